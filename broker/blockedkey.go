@@ -86,11 +86,10 @@ func CheckMayLift(doc *policy.Document, b statement.Block) error {
 
 // checkBlockSigner accepts a signer who may block by the revision that the block names, or by a later one: brokers judged
 // by their newest. A blocker chooses the revision and the name, so the key's present owner is checked too.
-func checkBlockSigner(c policy.Chain, b statement.Block, o statement.Opened, key statement.Key) (err error) {
-	newest := c.Ref().Revision
-	for revision := min(b.Policy.Revision, newest); revision <= newest; revision++ {
-		doc := c.Until(revision).Current()
-		err = cmp.Or(CheckSigner(doc, o), CheckMayBlock(doc, b))
+func checkBlockSigner(c policy.Chain, b statement.Block, o statement.Opened, key statement.Key) (first error) {
+	named := min(b.Policy.Revision, c.Ref().Revision)
+	for doc := range c.Versions(named, policy.TopicAdmins, policy.TopicBreakglass, policy.TopicUser(b.Person), policy.TopicUser(b.Of)) {
+		err := cmp.Or(CheckSigner(doc, o), CheckMayBlock(doc, b))
 		if err == nil && doc.Blocker(b.Person) {
 			owner, _ := c.Current().KeyOrPasskeyOwner(key)
 			err = CheckBlockerTarget(c.Current(), b.Person, owner)
@@ -98,8 +97,9 @@ func checkBlockSigner(c policy.Chain, b statement.Block, o statement.Opened, key
 		if err == nil {
 			return nil
 		}
+		first = cmp.Or(first, err)
 	}
-	return err
+	return cmp.Or(first, policy.ErrGap)
 }
 
 // checkHeldOnce refuses a key that was never the person's. It may have passed to another name since the block.
@@ -107,10 +107,8 @@ func checkHeldOnce(c policy.Chain, of statement.Person, key statement.Key) error
 	if slices.Contains(Unblockable(c.Current()), key) {
 		return Refuse(Denied, "block-custodian", key.Fingerprint())
 	}
-	for revision := c.Ref().Revision; revision > 0; revision-- {
-		if c.Until(revision).Current().HoldsKeyOrPasskey(of, key) {
-			return nil
-		}
+	if slices.Contains(c.AllOwners(key), of) {
+		return nil
 	}
 	return Refuse(Missing, "block-foreign-key", key.Fingerprint(), of)
 }

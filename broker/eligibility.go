@@ -37,8 +37,11 @@ func eligibleAt(doc *policy.Document, a SignedRequest, from statement.Time) (eli
 func eligibleSince(c policy.Chain, a SignedRequest, from statement.Time) (earlier [][]policy.Eligibility,
 	last statement.Time) {
 	last = Never
-	for revision := a.Policy.Revision; revision < c.Ref().Revision; revision++ {
-		doc, _ := c.At(revision)
+	for _, span := range c.Spans(a.Policy.Revision, policy.TopicRole(a.Role), policy.TopicUser(a.Person)) {
+		if span.First == c.Ref().Revision {
+			break
+		}
+		doc, _ := c.At(span.Last)
 		if role := doc.Roles[a.Role]; len(role.Dated) == 0 && len(role.Active) == 0 {
 			continue
 		}

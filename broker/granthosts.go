@@ -32,11 +32,10 @@ func Selects(g Grant, host statement.HostName, labels map[string]string) bool {
 // the revision that the request names, because a host that is cut off keeps the revision that it has.
 func LastSelecting(c policy.Chain, requested uint64, g Grant, host statement.HostName,
 	labelsUnder func(*policy.Document) map[string]string) uint64 {
-	for revision := c.Ref().Revision; revision >= max(requested, 1); revision-- {
-		doc, _ := c.At(revision)
+	for doc := range c.Versions(requested, policy.TopicRole(g.Role), policy.TopicLabels(host), policy.TopicPools) {
 		g.Reach = doc.Roles[g.Role].Hosts
 		if Selects(g, host, labelsUnder(doc)) {
-			return revision
+			return doc.Revision
 		}
 	}
 	return 0

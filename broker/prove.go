@@ -159,11 +159,11 @@ func CheckEligible(doc *policy.Document, a SignedRequest) (policy.Role, error) {
 // one, so that no later policy prolongs a window that people signed under an earlier one.
 func longestSince(c policy.Chain, a SignedRequest) (statement.Seconds, error) {
 	longest := c.Current().Roles[a.Role].Longest
-	for revision := a.Policy.Revision; revision < c.Ref().Revision; revision++ {
-		doc, _ := c.At(revision)
+	for _, span := range c.Spans(a.Policy.Revision, policy.TopicRole(a.Role)) {
+		doc, _ := c.At(span.Last)
 		role, known := doc.Roles[a.Role]
 		if !known {
-			return 0, Refuse(Denied, "role-new", revision, a.Role)
+			return 0, Refuse(Denied, "role-new", span.First, a.Role)
 		}
 		longest = min(longest, role.Longest)
 	}

@@ -118,7 +118,7 @@ func (n *Node) carryoverFrom(ctx context.Context, leader statement.BrokerName,
 		return nil, err
 	}
 	known := knownPolicies{chain: n.Chain()}
-	_ = known.learn(snapshot.Chain().Proofs()) // what does not follow proves no operator
+	_ = known.learn(snapshot.Chain().Packed(0)) // what does not follow proves no operator
 	c, err := carryover.Open(data, proof, known.chain)
 	if err != nil {
 		n.log.Error("another broker's archive snapshot FAILED verification", "broker", leader, "error", err)

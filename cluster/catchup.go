@@ -73,7 +73,7 @@ func (m *machine) copyState() (*fsm.State, error) {
 	if err := frozen.Encode(&data); err != nil {
 		return nil, err
 	}
-	return fsm.DecodeState(data.Bytes())
+	return fsm.DecodeOwnState(data.Bytes())
 }
 
 // skipArchived returns the state of a carryover that ends behind an index. An earlier attempt may have stored one.

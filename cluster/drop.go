@@ -127,11 +127,7 @@ func spareFor(state *fsm.State) int64 {
 	if state.Index() == 0 || state.Chain().Current().Archive == nil {
 		return 0
 	}
-	bytes := int64(spareBase + spareEach*state.Size())
-	for _, p := range state.Chain().Proofs() {
-		bytes += 4 * int64(len(p.Payload))
-	}
-	return bytes
+	return int64(spareBase+spareEach*state.Size()) + 4*state.Chain().Size()
 }
 
 // setAside keeps space for the next drop, so that a full disk can be freed.

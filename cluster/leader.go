@@ -57,6 +57,10 @@ func (n *Node) watchLeadership() {
 // spaceSnapshots makes snapshots of a large state rarer, so that their cost for each command stays the same.
 func (n *Node) spaceSnapshots(config raft.ReloadableConfig) {
 	_ = n.machine.read(func(state *fsm.State) { // a node that failed makes none
+		replayed := state.Chain().Ref().Revision - state.RevisionAfter(n.machine.snapshotted.Load())
+		if replayed > maxReplayedRevisions && state.Rules() >= 8 {
+			config.SnapshotThreshold = 1
+		}
 		config.SnapshotThreshold *= uint64(1 + 2*state.Size()/snapshotAfter)
 	})
 	if err := n.raft.ReloadConfig(config); err != nil {
@@ -146,12 +150,12 @@ func (n *Node) fileFounding(ctx context.Context) error {
 		return n.machine.read(fn)
 	}
 	for i, proof := range missingStatements(n.founding, have, epoch) {
-		command, err := fsm.CommandFor(proof, 0)
+		command, err := fsm.CommandFor(n.founding.Chain.Whole(proof), 0)
 		if err != nil {
 			return err
 		}
 		if have == 0 && i == 0 {
-			command.Founding = uint64(len(n.founding.Proofs))
+			command.Founding = n.founding.Chain.Ref().Revision
 		}
 		if _, err := n.propose(ctx, command, look); err != nil {
 			return err
@@ -164,7 +168,7 @@ func (n *Node) fileFounding(ctx context.Context) error {
 func missingStatements(f storage.Founding, revision, epoch uint64) []statement.Proof {
 	switch {
 	case f.Restore == nil:
-		return f.Proofs[min(revision, uint64(len(f.Proofs))):]
+		return f.Chain.Packed(revision)
 	case epoch < f.Epoch:
 		return []statement.Proof{*f.Restore}
 	default:

@@ -1,10 +1,10 @@
 package cluster
 
 import (
+	"encoding/binary"
 	"errors"
 	"sync"
 
-	"github.com/go-json-experiment/json"
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
@@ -15,7 +15,8 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// policiesKey is where raft.db keeps the policies that this broker knows.
+// policiesKey is where raft.db keeps the policies that this broker knows: knownPolicies.scanned in eight bytes, and
+// what policy.Save makes of them. A release that cannot read the value finds the policies in the events.
 var policiesKey = []byte("pim-policies")
 
 // policiesScan is how many events a start reads at once, and at most, but for a crash, after the policies it finds.
@@ -32,20 +33,15 @@ type knownPolicies struct {
 	scanned uint64 // chain has the policies of all events before this; only the start and watchLeadership use it
 }
 
-// storedPolicies is how they stand in raft.db.
-type storedPolicies struct {
-	Read     uint64            `json:"read"`
-	Policies []statement.Proof `json:"policies"`
-}
-
 // openPolicies reads the policies in the newest snapshot, which raft has restored by now, the stored ones, and those
 // that later events adopted. The time it takes does not depend on how many events there are.
-func (n *Node) openPolicies() (err error) {
-	failed := n.machine.read(func(state *fsm.State) {
-		n.policies.scanned, err = state.Index(), n.policies.learn(state.Chain().Proofs())
+func (n *Node) openPolicies() error {
+	err := n.machine.read(func(state *fsm.State) {
+		n.policies.scanned = state.Index()
+		n.policies.followLog(state.Chain())
 	})
-	if failed != nil || err != nil {
-		return errors.Join(failed, err)
+	if err != nil {
+		return err
 	}
 	return n.policies.catchUp(n.machine.log)
 }
@@ -57,9 +53,9 @@ func (p *knownPolicies) catchUp(log *storage.EventLog) error {
 	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) && !errors.Is(err, storage.ErrDamaged) {
 		return err
 	}
-	var kept storedPolicies
-	if err == nil && json.Unmarshal(data, &kept) == nil && p.learn(kept.Policies) == nil {
-		p.scanned = max(p.scanned, kept.Read)
+	if stored, err := policy.Load(data[min(8, len(data)):]); err == nil && stored.Deployment() == p.newest().Deployment() {
+		p.followLog(stored)
+		p.scanned = max(p.scanned, binary.BigEndian.Uint64(data))
 	}
 	if p.scanned < log.First() { // this broker was stopped while it caught up
 		c, err := log.Carryover()
@@ -116,20 +112,11 @@ func (p *knownPolicies) learnFromPeer(proofs []statement.Proof) error {
 	return p.extend(proofs, policy.Chain.CatchUp)
 }
 
-func (p *knownPolicies) extend(proofs []statement.Proof,
-	on func(policy.Chain, statement.Proof) (policy.Chain, error)) error {
+func (p *knownPolicies) extend(proofs []statement.Proof, step policy.Step) (err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, proof := range proofs {
-		next, err := on(p.chain, proof)
-		if err != nil && !errors.Is(err, policy.ErrKnown) {
-			return err
-		}
-		if err == nil {
-			p.chain = next
-		}
-	}
-	return nil
+	p.chain, err = p.chain.Extend(proofs, step)
+	return err
 }
 
 // followLog takes the chain that the log has adopted, unless that is only behind. It reports whether anything changed.
@@ -149,10 +136,7 @@ func (p *knownPolicies) save(adopted policy.Chain, events uint64) error {
 	if !p.followLog(adopted) && events < p.scanned+policiesScan {
 		return nil
 	}
-	data, err := json.Marshal(storedPolicies{events, adopted.Proofs()}, json.Deterministic(true))
-	if err != nil {
-		return err
-	}
+	data := append(binary.BigEndian.AppendUint64(nil, events), policy.Save(adopted)...)
 	if err := p.store.Set(policiesKey, data); err != nil {
 		return err
 	}

@@ -1,10 +1,9 @@
 package cluster
 
 import (
+	"encoding/binary"
 	"errors"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
@@ -26,8 +25,7 @@ func TestStartReadsEveryStoredPolicy(t *testing.T) {
 			return p.store.Set(policiesKey, kept[:len(kept)/2])
 		},
 		"kept before the second": func(p *knownPolicies, _ []byte) error {
-			data, err := json.Marshal(storedPolicies{1, p.chain.Until(1).Proofs()}, json.Deterministic(true))
-			return errors.Join(err, p.store.Set(policiesKey, data))
+			return p.store.Set(policiesKey, append(binary.BigEndian.AppendUint64(nil, 1), policy.Save(p.chain.Until(1))...))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

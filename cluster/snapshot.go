@@ -28,7 +28,7 @@ func (m *machine) Restore(stored io.ReadCloser) error {
 	if err != nil {
 		return fmt.Errorf("cannot read the snapshot: %w", err)
 	}
-	state, err := fsm.DecodeState(data)
+	state, err := fsm.DecodeOwnState(data)
 	if err != nil {
 		return fmt.Errorf("cannot decode the snapshot: %w", err)
 	}

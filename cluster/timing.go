@@ -9,8 +9,9 @@ import (
 
 // How raft is run. packaging/doc/dev/cluster.md gives the reasons for the timeouts under "Timing".
 const (
-	snapshotAfter    = 2048 // commands
-	trailingCommands = 10240
+	snapshotAfter        = 2048 // commands
+	maxReplayedRevisions = 2    // a start verifies the policy revisions after the newest snapshot again
+	trailingCommands     = 10240
 	// a broker that lives for seconds at a time has to get round to one, or replays ever more
 	snapshotCheck  = 2 * time.Second
 	enqueueTimeout = 5 * time.Second

@@ -51,6 +51,7 @@ type Config struct {
 	Identity crypto.Signer    // a host's key for TLS; nil for people
 	Skip     int              // begin with a later broker, because a host refused the ones before
 	Blocks   statement.Hash   // of a host: see HeaderBlocks
+	Newest   statement.Hash   // of a host: see HeaderPolicy
 
 	// Dial makes the connections below TLS; nil dials from here.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
@@ -68,6 +69,7 @@ type Client struct {
 	timeout   time.Duration // for one broker
 	reader    *Reader
 	blocks    statement.Hash
+	newest    statement.Hash
 	http      *http.Client
 	transport *http.Transport
 }
@@ -119,7 +121,7 @@ func NewClient(config Config) (*Client, error) {
 			return errors.New("unexpected redirect: brokers " +
 				"never send one")
 		}}
-	c := &Client{addresses: addresses, first: new(atomic.Int32), timeout: answer, blocks: config.Blocks,
+	c := &Client{addresses: addresses, first: new(atomic.Int32), timeout: answer, blocks: config.Blocks, newest: config.Newest,
 		reader: config.Reader,
 		http:   httpClient, transport: transport, hinted: new(atomic.Int32), isHost: config.Identity != nil}
 	c.hinted.Store(-1)
@@ -157,6 +159,13 @@ func (c *Client) Close() { c.transport.CloseIdleConnections() }
 func (c *Client) Policies(ctx context.Context, after uint64) (Policies, error) {
 	var answer Policies
 	err := c.get(ctx, "/v1/policy?after="+strconv.FormatUint(after, 10), &answer)
+	return answer, err
+}
+
+// PackedPolicies is Policies for a caller that reads the answer with policy.Chain.Unpack or Extend.
+func (c *Client) PackedPolicies(ctx context.Context, after uint64) (Policies, error) {
+	var answer Policies
+	err := c.get(ctx, "/v1/policy?packed&after="+strconv.FormatUint(after, 10), &answer)
 	return answer, err
 }
 

@@ -39,7 +39,8 @@ func (c *Client) UnverifiedPolicies(ctx context.Context, after uint64, take func
 	}
 }
 
-// UnverifiedPoliciesAt is UnverifiedPolicies for a caller that has no policy yet, and knows only one address.
+// UnverifiedPoliciesAt is UnverifiedPolicies for a caller that has no policy yet, and knows only one address. The
+// revisions may be packed.
 func UnverifiedPoliciesAt(ctx context.Context, address string, after uint64) ([]statement.Proof, error) {
 	c, err := NewClient(Config{Policy: &policy.Document{Brokers: map[statement.BrokerName]policy.Broker{"": {Address: address}}}})
 	if err != nil {
@@ -47,7 +48,7 @@ func UnverifiedPoliciesAt(ctx context.Context, address string, after uint64) ([]
 	}
 	unpinned := c.unpinned()
 	defer unpinned.Close()
-	answer, err := unpinned.Policies(ctx, after)
+	answer, err := unpinned.PackedPolicies(ctx, after)
 	if unavailable(err) { // its usual hint names a setting that does not apply to lines
 		return nil, broker.Refusef(broker.Unavailable, "check that this machine can reach "+address+", then repeat the command",
 			"%w", err)
@@ -57,10 +58,10 @@ func UnverifiedPoliciesAt(ctx context.Context, address string, after uint64) ([]
 
 // FetchHistory returns the verified policy history that ends with a line's pinned revision. It trusts neither the
 // broker nor the network.
-func FetchHistory(ctx context.Context, line invite.Line) (policy.Chain, error) {
+func FetchHistory(ctx context.Context, line invite.Line, progress func(revisions uint64)) (policy.Chain, error) {
 	return line.History(func(after uint64) ([]statement.Proof, error) {
 		return UnverifiedPoliciesAt(ctx, line.Address, after)
-	})
+	}, progress)
 }
 
 // unpinned returns a client with its own connections, which accepts any key and shows none.

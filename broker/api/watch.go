@@ -25,6 +25,10 @@ const (
 	MaxFrame  = watch.MaxFrame
 )
 
+// HeaderPolicy, on a host's watch, is the hash of the host's newest policy revision. Such a host gets revisions packed.
+// If the broker has that revision, it leaves out those up to it.
+const HeaderPolicy = "PIM-Policy"
+
 // HeaderBlocks, on a host's watch, is broker.BlocksDigest of the keys that the host refuses. Only hosts that send it
 // get frames with Blocks: older ones cannot read them.
 const HeaderBlocks = "PIM-Blocks"

@@ -130,8 +130,7 @@ func (d *Deployment) SignPolicyWith(doc policy.Document, signers ...ssh.Signer) 
 // NextPolicy returns the document that can follow the current policy, changed by edit and not yet signed.
 func (d *Deployment) NextPolicy(edit func(*policy.Document)) policy.Document {
 	d.T.Helper()
-	proofs := d.Chain.Proofs()
-	doc, err := policy.Parse(proofs[len(proofs)-1].Payload)
+	doc, err := policy.Parse(d.Chain.Proof(d.Chain.Ref().Revision).Payload)
 	d.must(err)
 	next := d.Chain.Next(*doc, Now()+90*24*3600)
 	if edit != nil {

@@ -2,7 +2,6 @@ package client
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 
 	"github.com/go-json-experiment/json"
@@ -13,6 +12,7 @@ import (
 )
 
 // ParseChainFile reads a chain file: one signed policy a line, revision 1 first. It verifies nothing: VerifyChain does.
+// In the file of a long history, revisions before the last may be packed: read their payloads from the verified chain.
 func ParseChainFile(data []byte) ([]statement.Proof, error) {
 	var proofs []statement.Proof
 	for number, line := range bytes.Split(bytes.TrimSpace(text.Decode(data)), []byte("\n")) {
@@ -45,17 +45,7 @@ func FormatChainFile(proofs []statement.Proof) ([]byte, error) {
 // VerifyChain verifies a policy chain from its first revision, as a person handed it out: what custodians signed in
 // place of the stewards counts at once.
 func VerifyChain(proofs []statement.Proof) (policy.Chain, error) {
-	if len(proofs) == 0 {
-		return policy.Chain{}, errors.New("it does not contain a policy")
-	}
-	chain, err := policy.Genesis(proofs[0])
-	for _, proof := range proofs[1:] {
-		if err != nil {
-			return policy.Chain{}, err
-		}
-		chain, err = chain.Adopt(proof)
-	}
-	return chain, err
+	return policy.Verify(proofs)
 }
 
 // ReadChain parses and verifies a chain file.

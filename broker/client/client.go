@@ -67,13 +67,17 @@ func Connect(ctx context.Context, config Config) (*Client, error) {
 	return c, nil
 }
 
-// Open reads the deployment that Config.Dir holds, and verifies it again. It asks no broker.
+// Open reads the deployment that Config.Dir holds. It asks no broker.
 func Open(config Config) (*Client, error) {
-	chain, err := readPinned(config.Dir)
+	pinned, err := readSaved(config.Dir)
 	if err != nil {
 		return nil, err
 	}
-	return newClient(config, chain), nil
+	c := newClient(config, pinned.chain)
+	if pinned.needsRepair {
+		_ = c.Pin() // the next command tries again
+	}
+	return c, nil
 }
 
 func newClient(config Config, chain policy.Chain) *Client {

@@ -1,21 +1,15 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
-
-// chainFile, in Config.Dir, is what Pin fixed. It never goes back.
-const chainFile = "chain"
 
 const joinHint = "pim-ssh account join CHAINFILE, with the signed policy file from a steward; " +
 	"if you were invited: pim-ssh login LINE"
@@ -31,75 +25,25 @@ func Join(config Config, file []byte) (*Client, error) {
 	if err != nil {
 		return nil, broker.Refusef(broker.Invalid, "ask a steward for the signed policy file", "this is not a signed policy file: %w", err)
 	}
+	pinned, errSaved := readSaved(config.Dir) // first, so that the revisions in it are not verified again
 	chain, err := VerifyChain(proofs)
 	if err != nil {
 		return nil, broker.Refusef(broker.Denied, "do not join; show the file to a steward",
 			"the signed policy file failed verification: %w", err)
 	}
-	data, err := os.ReadFile(filepath.Join(config.Dir, chainFile))
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(errSaved, ErrNotJoined) {
 		return newClient(config, chain), nil
 	}
-	if err != nil {
-		return nil, err
+	if errSaved != nil {
+		return nil, errSaved
 	}
-	pinned, err := ReadChain(data)
-	if err != nil {
-		path := filepath.Join(config.Dir, chainFile)
-		return nil, broker.Refusef(broker.Invalid, "remove it and join again: rm "+path,
-			"the saved policy history is damaged: %w", err)
-	}
-	if pinned.Deployment() != chain.Deployment() {
+	if pinned.chain.Deployment() != chain.Deployment() {
 		return nil, broker.Refusef(broker.Denied, "check that you have the right file; to leave your deployment, and "+
 			"with it the host keys that break-glass uses on this computer: mv "+config.Dir+" "+config.Dir+".old",
-			"this account has joined deployment %s, but the file is for deployment %s", pinned.Deployment(), chain.Deployment())
+			"this account has joined deployment %s, but the file is for deployment %s", pinned.chain.Deployment(), chain.Deployment())
 	}
-	c := newClient(config, pinned)
+	c := newClient(config, pinned.chain)
 	return c, c.Adopt(proofs)
-}
-
-// readPinned reads what Pin wrote, and verifies the chain again from its first revision.
-func readPinned(dir string) (policy.Chain, error) {
-	data, err := os.ReadFile(filepath.Join(dir, chainFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return policy.Chain{}, ErrNotJoined
-	}
-	if err != nil {
-		return policy.Chain{}, err
-	}
-	chain, err := ReadChain(data)
-	if err != nil {
-		return policy.Chain{}, broker.Refusef(broker.Invalid, joinHint, "the policy history saved in %s is damaged: %w",
-			dir, err)
-	}
-	return chain, nil
-}
-
-// Pin writes the chain to Config.Dir, unless another program has written a longer one meanwhile.
-func (c *Client) Pin() error {
-	unlock, err := c.lock()
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	if c.isLongerChainPinned() {
-		return nil
-	}
-	data, err := FormatChainFile(c.chain.Proofs())
-	if err != nil {
-		return err
-	}
-	return c.write(chainFile, data)
-}
-
-func (c *Client) isLongerChainPinned() bool {
-	data, _ := os.ReadFile(filepath.Join(c.config.Dir, chainFile)) // a file that cannot be read has no revisions
-	proofs, err := ParseChainFile(data)
-	if err != nil || uint64(len(proofs)) <= c.chain.Ref().Revision {
-		return false
-	}
-	kept, err := VerifyChain(proofs)
-	return err == nil && kept.Deployment() == c.chain.Deployment()
 }
 
 // origin is who showed a policy revision. It matters for one that has a delay.
@@ -123,14 +67,17 @@ func (c *Client) followBrokers(ctx context.Context) error {
 	}
 	for before := c.chain.Ref(); ; {
 		held := c.chain.Ref()
-		shown, err := brokers.Policies(ctx, held.Revision-1) // the one held here too: another in its place is a fork
+		shown, err := brokers.PackedPolicies(ctx, held.Revision-1) // the one held here too: another in its place is a fork
 		if err == nil {
 			err = c.advance(shown.Policies, fromBrokers)
 		}
 		if err == nil && c.chain.Ref() != held {
 			continue
 		}
-		if err := cmp.Or(c.pinMoved(before), err); err != nil {
+		if err := c.pinMoved(before); err != nil {
+			c.config.Warn("cannot save the new policy revision: %v", err)
+		}
+		if err != nil {
 			return err
 		}
 		if len(shown.Policies) < 2 && shown.Announced == nil {
@@ -149,14 +96,16 @@ func (c *Client) NewerChain(ctx context.Context) (policy.Chain, error) {
 		return policy.Chain{}, err
 	}
 	for chain := c.chain; ; {
-		shown, err := brokers.Policies(ctx, chain.Ref().Revision)
-		if err != nil || len(shown.Policies) == 0 {
+		shown, err := brokers.PackedPolicies(ctx, chain.Ref().Revision)
+		if err != nil {
 			return chain, err
 		}
-		for _, proof := range shown.Policies {
-			if chain, err = chain.CatchUp(proof); err != nil {
-				return policy.Chain{}, fmt.Errorf("cannot update to the brokers' policy: %w", err)
-			}
+		before := chain.Ref()
+		if chain, err = chain.Extend(shown.Policies, policy.Chain.CatchUp); err != nil {
+			return policy.Chain{}, fmt.Errorf("cannot update to the brokers' policy: %w", err)
+		}
+		if chain.Ref() == before {
+			return chain, nil
 		}
 	}
 }
@@ -175,10 +124,11 @@ func (c *Client) follow(proofs []statement.Proof, from origin) error {
 // until its delay is over. Anything else that does not follow is refused.
 func (c *Client) advance(proofs []statement.Proof, from origin) error {
 	for _, proof := range proofs {
-		if proof.Hash() == c.chain.Ref().Hash {
-			continue // every answer begins with it, and a large policy is slow to parse
+		var next policy.Chain
+		proof, err := c.chain.Unpack(proof)
+		if err == nil {
+			next, err = c.chain.Advance(proof)
 		}
-		next, err := c.chain.Advance(proof)
 		if early := (*policy.Announced)(nil); errors.As(err, &early) {
 			next, err = c.followAnnounced(early, proof, from)
 		}

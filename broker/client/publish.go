@@ -24,7 +24,7 @@ func (c *Client) PublishPolicy(ctx context.Context,
 		return newest, 0, err
 	}
 	var waiting *Announced
-	for _, proof := range chain.Proofs()[held:] {
+	for revision := held + 1; revision <= chain.Ref().Revision; revision++ {
 		if waiting != nil {
 			who := "custodians"
 			if len(waiting.Stewards) > 0 {
@@ -34,11 +34,13 @@ func (c *Client) PublishPolicy(ctx context.Context,
 				"revision %d, which %s signed, has not taken effect yet, so the brokers cannot accept a later one",
 				waiting.Revision, who)
 		}
+		proof := chain.Proof(revision)
+		hash := proof.Hash()
 		// The client may know the same payload with fewer signatures, and so with a delay.
-		if i := slices.IndexFunc(proofs, func(p statement.Proof) bool { return p.Hash() == proof.Hash() }); i >= 0 {
+		if i := slices.IndexFunc(proofs, func(p statement.Proof) bool { return p.Hash() == hash }); i >= 0 {
 			proof = proofs[i]
 		}
-		if waiting, err = c.publish(ctx, chain.Until(held+uint64(filed)), proof); err != nil {
+		if waiting, err = c.publish(ctx, chain.Until(revision-1), proof); err != nil {
 			return newest, filed, err
 		}
 		filed++
@@ -127,17 +129,12 @@ func taken(before policy.Chain, theirs statement.Proof) error {
 
 // extended returns a chain with the revisions that it does not have yet.
 func extended(chain policy.Chain, proofs []statement.Proof) (policy.Chain, error) {
-	for _, proof := range proofs {
-		next, err := chain.Adopt(proof)
-		var fork *policy.Fork
-		switch {
-		case err == nil:
-			chain = next
-		case errors.As(err, &fork):
-			return chain, Overtaken(fork.Revision)
-		case !errors.Is(err, policy.ErrKnown):
-			return chain, foreignPolicy(err)
-		}
+	chain, err := chain.Extend(proofs, policy.Chain.Adopt)
+	if fork, isFork := errors.AsType[*policy.Fork](err); isFork {
+		return chain, Overtaken(fork.Revision)
+	}
+	if err != nil {
+		return chain, foreignPolicy(err)
 	}
 	return chain, nil
 }

@@ -21,10 +21,10 @@ func (s *State) BlockedKeys() []broker.BlockedKey {
 
 // FirstListed returns the index of the event that adopted the first revision with a key.
 func (s *State) FirstListed(key statement.Key) (index uint64, isListed bool) {
-	for i, index := range s.adopted {
-		doc, _ := s.chain.At(uint64(i + 1))
+	for _, span := range s.chain.Spans(1, policy.TopicKey(key)) {
+		doc, _ := s.chain.At(span.Last)
 		if _, isListed := doc.KeyOrPasskeyOwner(key); isListed {
-			return index, true
+			return s.adopted[span.First-1], true
 		}
 	}
 	return 0, false

@@ -117,8 +117,8 @@ func (s *State) LimitsUsed(now statement.Time) map[string]float64 {
 			note("asks", ofHost[a.Host], mostAsksOfHost)
 		}
 	}
-	if proofs := s.chain.Proofs(); len(proofs) > 0 {
-		note("policy_size", len(proofs[len(proofs)-1].Payload), statement.MaxPolicy)
+	if newest := s.chain.Ref().Revision; newest > 0 {
+		note("policy_size", len(s.chain.Proof(newest).Payload), statement.MaxPolicy)
 	}
 	return used
 }

@@ -164,3 +164,9 @@ func (t *transition) recheckPending(r *Request, by statement.Hash) {
 		t.events = t.events[:before]
 	}
 }
+
+// RevisionAfter returns the revision that was in force after so many events.
+func (s *State) RevisionAfter(events uint64) uint64 {
+	revision, _ := slices.BinarySearch(s.adopted, events)
+	return uint64(revision)
+}

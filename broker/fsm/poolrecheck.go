@@ -65,11 +65,6 @@ func unaffectedHosts(chain policy.Chain, next *policy.Document, name statement.P
 
 // admitsSameInstances reports whether the next revision reads a cloud provider's tokens for a pool as the chain does.
 func admitsSameInstances(chain policy.Chain, next *policy.Document, name statement.PoolName) bool {
-	for revision := range chain.Ref().Revision {
-		if doc, _ := chain.At(revision + 1); doc.V > next.V { // an older version parses fewer tokens
-			return false
-		}
-	}
 	before := chain.Current()
 	old, pool := before.Pools[name], next.Pools[name]
 	was := before.Machines[pool.By]

@@ -1,8 +1,14 @@
 package fsm
 
 import (
+	"bytes"
+	"encoding/binary"
+	"errors"
 	"fmt"
+	"hash/crc32"
 	"testing"
+
+	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
@@ -180,4 +186,32 @@ func TestOneUserKeepsOnlySoManyExtendedGrants(t *testing.T) {
 	if kept := len(dep.state.Requests()); kept != maxExtendedKept+recent {
 		t.Errorf("%d requests are kept", kept)
 	}
+}
+
+func TestSnapshotsKeepTheVerifiedHistory(t *testing.T) {
+	underBothRules(t, func(t *testing.T, dep *deployment, isNew bool) {
+		dep.accept(dep.signRevision(changeRole("root", func(r *policy.Role) { r.Eligible = []policy.Name{"erin"} })))
+		var data bytes.Buffer
+		var form snapshot
+		if err := errors.Join(dep.state.Freeze().Encode(&data), json.Unmarshal(data.Bytes(), &form)); err != nil {
+			t.Fatal(err)
+		}
+		for _, decode := range []func([]byte) (*State, error){DecodeState, DecodeOwnState} {
+			if state, err := decode(data.Bytes()); err != nil || state.Digest() != dep.state.Digest() {
+				t.Errorf("it decodes to another state: %v", err)
+			}
+		}
+		if isPacked := len(form.Policy) == 0; isPacked != isNew {
+			t.Fatalf("the history is packed: %v", isPacked)
+		}
+		if !isNew {
+			return
+		}
+		lie := bytes.ReplaceAll(form.History[:len(form.History)-crc32.Size], []byte("role root"), []byte("role none"))
+		form.History = binary.BigEndian.AppendUint32(lie, crc32.ChecksumIEEE(lie))
+		forged, _ := json.Marshal(form, json.Deterministic(true))
+		if _, err := DecodeState(forged); err == nil {
+			t.Error("another broker's snapshot can hide that a role has changed")
+		}
+	})
 }

@@ -50,20 +50,24 @@ type snapshot struct {
 	Spendings []spending          `json:"spendings,omitempty"`
 
 	Unblocked map[Holder]statement.Time `json:"unblocked,omitempty"`
+
+	History []byte `json:"history,omitempty"` // from policy.Save, in place of Policy; in raft's snapshots from rules 8 on
 }
 
 // Frozen is what a snapshot holds of a state at one moment. It may be encoded after the state's lock is released, by
 // one goroutine.
 type Frozen struct {
 	form      snapshot // its long lists are not sorted yet, and it lacks those below
+	chain     policy.Chain
+	isPacked  bool // the chain goes into History
 	hosts     hostTable
 	spendings table[string, spending]
 }
 
 // Freeze copies references only, and none for each enrolled host.
 func (s *State) Freeze() *Frozen {
-	return &Frozen{hosts: s.hosts.clone(), spendings: s.spendings.clone(), form: snapshot{
-		V: StateVersion, Index: s.index, Now: s.now, Policy: s.chain.Proofs(), Adopted: s.adopted, Forked: s.forked,
+	return &Frozen{chain: s.chain, isPacked: s.index > 0 && s.Rules() >= 8, hosts: s.hosts.clone(), spendings: s.spendings.clone(), form: snapshot{
+		V: StateVersion, Index: s.index, Now: s.now, Adopted: s.adopted, Forked: s.forked,
 		Cluster: s.cluster, Reviews: s.sortedReviews(), Renewals: s.Renewals(), Asks: s.Asks(), Announced: s.announced,
 		Entries: s.Entries(), Blocked: s.BlockedKeys(), Proposals: slices.Clone(s.proposals), Providers: s.providers,
 		Subjects: s.BlockedSubjects(), Unblocked: maps.Clone(s.unblockedAt), Dropped: slices.Collect(s.dropOrder.values()),
@@ -76,9 +80,14 @@ func valuesOf[K comparable, V any](m map[K]V) []V {
 	return slices.AppendSeq(make([]V, 0, len(m)), maps.Values(m))
 }
 
-// Encode writes the state's only valid encoding.
+// Encode writes the state for raft's snapshots.
 func (f *Frozen) Encode(to io.Writer) error {
 	form := f.form
+	if f.isPacked {
+		form.History = policy.Save(f.chain)
+	} else {
+		form.Policy = f.chain.Proofs()
+	}
 	form.Hosts = slices.Collect(f.hosts.values())
 	form.Spendings = slices.SortedFunc(f.spendings.values(), compareSpendings)
 	slices.SortFunc(form.Requests, func(a, b *Request) int { return cmp.Compare(a.ID, b.ID) })
@@ -92,10 +101,12 @@ func (f *Frozen) Encode(to io.Writer) error {
 	return nil
 }
 
-// EncodeState returns the state's only valid encoding, for snapshots.
+// EncodeState returns the state with whole policy revisions. Operators sign these bytes in the archive, so they never change.
 func EncodeState(s *State) ([]byte, error) {
 	var data bytes.Buffer
-	if err := s.Freeze().Encode(&data); err != nil {
+	frozen := s.Freeze()
+	frozen.isPacked = false
+	if err := frozen.Encode(&data); err != nil {
 		return nil, err
 	}
 	return data.Bytes(), nil
@@ -103,7 +114,12 @@ func EncodeState(s *State) ([]byte, error) {
 
 // DecodeState reads a snapshot strictly and verifies its policy chain again. It refuses bytes that are not exactly the
 // encoding of the state that they describe. Another version is ErrUnknownVersion.
-func DecodeState(data []byte) (*State, error) {
+func DecodeState(data []byte) (*State, error) { return decodeState(data, policy.VerifySaved) }
+
+// DecodeOwnState is DecodeState for a snapshot on this broker's disk, whose policy history it has verified before.
+func DecodeOwnState(data []byte) (*State, error) { return decodeState(data, policy.Load) }
+
+func decodeState(data []byte, readHistory func([]byte) (policy.Chain, error)) (*State, error) {
 	var head struct {
 		V int `json:"v"`
 	}
@@ -117,12 +133,25 @@ func DecodeState(data []byte) (*State, error) {
 	if err := statement.DecodeStrict(data, &form); err != nil {
 		return nil, fmt.Errorf("state: %w", err)
 	}
-	s, err := form.state()
+	var chain policy.Chain
+	var err error
+	isPacked := len(form.History) > 0
+	if isPacked {
+		chain, err = readHistory(form.History)
+	} else if len(form.Policy) > 0 {
+		chain, err = policy.Verify(form.Policy)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("state: policy history: %w", err)
+	}
+	s, err := form.state(chain)
 	if err != nil {
 		return nil, err
 	}
 	again := sha256.New()
-	if err := s.Freeze().Encode(again); err != nil {
+	frozen := s.Freeze()
+	frozen.isPacked = isPacked
+	if err := frozen.Encode(again); err != nil {
 		return nil, err
 	}
 	if [sha256.Size]byte(again.Sum(nil)) != sha256.Sum256(data) {
@@ -132,20 +161,17 @@ func DecodeState(data []byte) (*State, error) {
 }
 
 // state builds the state, with the parts that are not encoded.
-func (form snapshot) state() (*State, error) {
+func (form snapshot) state(chain policy.Chain) (*State, error) {
 	s := NewState()
 	s.index, s.now, s.adopted, s.forked, s.cluster = form.Index, form.Now, form.Adopted, form.Forked, form.Cluster
 	s.announced, s.proposals = form.Announced, form.Proposals
 	if err := form.Cluster.validate(form.Index); err != nil {
 		return nil, err
 	}
-	if len(form.Adopted) != len(form.Policy) {
-		return nil, fmt.Errorf("state: %d policy revisions, %d adopted", len(form.Policy), len(form.Adopted))
+	if uint64(len(form.Adopted)) != chain.Ref().Revision {
+		return nil, fmt.Errorf("state: %d policy revisions, %d adopted", chain.Ref().Revision, len(form.Adopted))
 	}
-	var err error
-	if s.chain, err = chainOf(form.Policy); err != nil {
-		return nil, fmt.Errorf("state: %w", err)
-	}
+	s.chain = chain
 	s.putProviders(form.Providers)
 	slices.SortFunc(form.Requests, func(a, b *Request) int { return cmp.Compare(a.Index, b.Index) })
 	for _, r := range form.Requests {
@@ -195,16 +221,4 @@ func (form snapshot) state() (*State, error) {
 		s.blocked[b.Key] = b
 	}
 	return s, nil
-}
-
-// chainOf verifies a chain from its first revision on. No proofs give the zero chain.
-func chainOf(proofs []statement.Proof) (policy.Chain, error) {
-	var c policy.Chain
-	var err error
-	for _, p := range proofs {
-		if c, err = extendChain(c, p); err != nil {
-			return policy.Chain{}, err
-		}
-	}
-	return c, nil
 }

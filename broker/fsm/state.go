@@ -304,10 +304,8 @@ func (r *storedRefusal) err() error {
 
 // adoptionOutcome returns the outcome of a policy that is in the chain.
 func (s *State) adoptionOutcome(hash statement.Hash) Outcome {
-	for i, p := range s.chain.Proofs() {
-		if p.Hash() == hash {
-			return Outcome{Index: s.adopted[i]}
-		}
+	if revision := s.chain.RevisionOf(hash); revision != 0 {
+		return Outcome{Index: s.adopted[revision-1]}
 	}
 	return Outcome{}
 }

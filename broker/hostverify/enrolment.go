@@ -114,7 +114,8 @@ func (c Claim) checkPool(t Trust, isKnown bool) (doubt, err error) {
 	if err = c.token.checkProvider(admitted); err == nil || c.token.checkProvider(t.Chain) == nil {
 		return doubt, nil
 	}
-	for revision := admitted.Ref().Revision; revision <= t.newest(); revision++ {
+	for _, span := range t.Chain.Spans(admitted.Ref().Revision, policy.TopicIssuers, policy.TopicPools) {
+		revision := span.First
 		if c.token.checkProvider(t.Chain.Until(revision)) == nil {
 			return doubt, nil
 		}
@@ -128,8 +129,7 @@ func (c Claim) checkPool(t Trust, isKnown bool) (doubt, err error) {
 
 // labelsUnder returns a host's labels under a revision. A host keeps its labels when its pool leaves the policy.
 func labelsUnder(c policy.Chain, revision uint64, token statement.HostToken) map[string]string {
-	for ; revision > 0; revision-- {
-		doc, _ := c.At(revision)
+	for doc := range c.Until(revision).Versions(1, policy.TopicPools) {
 		if _, hasPool := doc.Pools[token.Pool]; hasPool || token.Pool == "" {
 			return doc.LabelsOf(token.Name, token.Pool, token.Labels)
 		}

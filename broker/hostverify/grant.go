@@ -205,12 +205,12 @@ func (g Grant) CheckHost(h Host) error {
 	}
 	err := errNoGrant
 	token := h.claim.token.body
-	first := max(g.revisions.Requested, token.Policy.Revision)
+	first := min(max(g.revisions.Requested, token.Policy.Revision), g.trust.newest())
 	for _, p := range g.proofs {
-		for revision := min(first, g.trust.newest()); revision <= g.trust.newest(); revision++ {
-			doc, _ := g.trust.Chain.At(revision)
+		for _, span := range g.trust.Chain.Spans(first, policy.TopicRole(p.grant.Role), policy.TopicLabels(h.Name()), policy.TopicPools) {
+			doc, _ := g.trust.Chain.At(span.Last)
 			p.grant.Reach = doc.Roles[p.grant.Role].Hosts
-			host := broker.Host{Name: h.Name(), Labels: labelsUnder(g.trust.Chain, revision, token), Admitted: token.AdmittedAt()}
+			host := broker.Host{Name: h.Name(), Labels: labelsUnder(g.trust.Chain, span.Last, token), Admitted: token.AdmittedAt()}
 			if err = CheckHost(p.grant, host); err == nil {
 				return nil
 			}

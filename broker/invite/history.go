@@ -7,47 +7,40 @@ import (
 )
 
 // Limits of a policy history, so that an impostor cannot send revisions for ever.
-const (
-	maxRevisions   = 1 << 16
-	maxHistorySize = 256 << 20 // bytes
+var (
+	maxRevisions   uint64 = 1 << 16
+	maxHistorySize        = 256 << 20 // bytes, packed
 )
+
+const progressEvery = 250 // revisions
 
 // History returns the verified policy history that ends with the line's pinned revision. Each revision contains the
 // hash of the one before it, so the pin vouches for all of them. fetch returns some of the revisions after a given one,
-// from a source that need not be trusted.
-func (l Line) History(fetch func(after uint64) ([]statement.Proof, error)) (policy.Chain, error) {
-	var proofs []statement.Proof
-	for size := 0; len(proofs) < maxRevisions && size < maxHistorySize; {
-		page, err := fetch(uint64(len(proofs)))
-		if err != nil {
-			return policy.Chain{}, err
-		}
+// from a source that need not be trusted. It does not wait for delayed revisions: they were in force for the user who
+// created the line. A long history takes some time, so progress is told how many revisions have been verified.
+func (l Line) History(fetch func(after uint64) ([]statement.Proof, error), progress func(revisions uint64)) (policy.Chain, error) {
+	var chain policy.Chain
+	var page []statement.Proof
+	var err error
+	for revision := uint64(1); revision <= maxRevisions && chain.Memory() < maxHistorySize; revision++ {
 		if len(page) == 0 {
+			if page, err = fetch(revision - 1); err != nil {
+				return policy.Chain{}, err
+			}
+		}
+		chain, err = chain.Extend(page[:min(1, len(page))], policy.Chain.Adopt)
+		if err != nil || chain.Ref().Revision != revision {
 			break
 		}
-		for _, proof := range page {
-			if proofs = append(proofs, proof); proof.Hash() == l.Pin {
-				return l.verify(proofs)
-			}
-			size += len(proof.Payload)
-			for _, signature := range proof.Signatures {
-				size += len(signature)
-			}
+		if chain.Ref().Hash == l.Pin {
+			return chain, nil
 		}
+		if revision%progressEvery == 0 {
+			progress(revision)
+		}
+		page = page[1:]
 	}
 	return policy.Chain{}, l.wrongHistory()
-}
-
-// verify does not wait for delayed revisions: they were in force for the user who created the line.
-func (l Line) verify(proofs []statement.Proof) (policy.Chain, error) {
-	chain, err := policy.Genesis(proofs[0])
-	for i := 1; err == nil && i < len(proofs); i++ {
-		chain, err = chain.Adopt(proofs[i])
-	}
-	if err != nil {
-		return policy.Chain{}, l.wrongHistory()
-	}
-	return chain, nil
 }
 
 func (l Line) wrongHistory() error {

@@ -59,13 +59,13 @@ func (a *Announced) Error() string {
 func (a *Announced) Is(target error) bool { return target == ErrAnnounced }
 
 // announced describes a link that has a delay. The document before it sets the delay.
-func (l link) announced(before *Document) *Announced {
-	signers, _ := statement.OpenPayload(statement.KindPolicy, l.proof) // verified before
-	signed, _ := before.Signatures(l.doc, signers)
-	if l.by == byStewardsDelayed {
-		return &Announced{Revision: l.doc.Revision, Stewards: signed.Stewards, Delay: before.Stewards.Delay, Next: l.doc}
+func (by authority) announced(p statement.Proof, before, next *Document) *Announced {
+	signers, _ := statement.OpenPayload(statement.KindPolicy, p) // verified before
+	signed, _ := before.Signatures(next, signers)
+	if by == byStewardsDelayed {
+		return &Announced{Revision: next.Revision, Stewards: signed.Stewards, Delay: before.Stewards.Delay, Next: next}
 	}
-	return &Announced{Revision: l.doc.Revision, By: signed.Custodians, Delay: before.Breakglass.Delay, Next: l.doc}
+	return &Announced{Revision: next.Revision, By: signed.Custodians, Delay: before.Breakglass.Delay, Next: next}
 }
 
 // authorize returns on whose authority next may follow this document, or which signatures are missing. The first

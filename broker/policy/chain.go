@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -60,19 +61,16 @@ func (p Placement) String() string {
 // Chain is every verified revision, from the first to the current one. It is an immutable value: Advance returns a new
 // one. The zero Chain has no policy and denies everything.
 //
+// Only the newest revision is kept as a Document. Older ones take milliseconds to decode, so do not loop over them: use
+// Versions or Spans.
+//
 // A Chain has no clock. Some revisions count only after a delay (authority.go), which the caller measures. Advance
 // refuses such a revision with *Announced; Adopt accepts it.
 type Chain struct {
-	links []link    // links[i] is revision i+1; never changed in place
-	keys  []KeySet  // see WithKeys
-	view  *Document // see As
-}
-
-type link struct {
-	hash  statement.Hash
-	doc   *Document
-	proof statement.Proof
-	by    authority
+	links  []*link   // links[i] is revision i+1; never changed in place
+	newest *Document // of the last link; nil: it is decoded when it is needed
+	keys   []KeySet  // see WithKeys
+	view   *Document // see As
 }
 
 // Genesis starts a chain with the first revision, which enough of its own stewards must have signed. Its hash
@@ -88,7 +86,7 @@ func Genesis(p statement.Proof) (Chain, error) {
 	if _, err := doc.authorize(doc, signers); err != nil {
 		return Chain{}, fmt.Errorf("policy revision 1: %w", err)
 	}
-	return Chain{links: []link{{hash: p.Hash(), doc: doc, proof: p, by: byStewards}}}, nil
+	return Chain{}.with(doc, p, byStewards), nil
 }
 
 // Advance returns the chain with its next revision. The revision must have the next number, name the current hash as
@@ -105,8 +103,8 @@ func (c Chain) Advance(p statement.Proof) (Chain, error) {
 	if err != nil {
 		return Chain{}, err
 	}
-	if newest := next.links[len(next.links)-1]; newest.by == byCustodians || newest.by == byStewardsDelayed {
-		return Chain{}, newest.announced(c.Current())
+	if by := next.links[len(next.links)-1].by; by == byCustodians || by == byStewardsDelayed {
+		return Chain{}, by.announced(p, c.Current(), next.Current())
 	}
 	return next, nil
 }
@@ -155,8 +153,7 @@ func (c Chain) Adopt(p statement.Proof) (Chain, error) {
 	if err != nil {
 		return Chain{}, fmt.Errorf("policy revision %d: %w", doc.Revision, err)
 	}
-	next := link{hash: p.Hash(), doc: doc, proof: p, by: by}
-	return Chain{links: append(slices.Clip(c.links), next), keys: c.keys}, nil
+	return c.with(doc, p, by), nil
 }
 
 // follows returns on whose authority doc is the next revision, or why it is not.
@@ -170,16 +167,16 @@ func (c Chain) follows(doc *Document, signers []statement.Signer, p statement.Pr
 	case doc.Revision == 1:
 		return unsigned, fmt.Errorf("it is the first revision of another deployment: %w", ErrForeign)
 	}
-	before := c.links[doc.Revision-2]
-	if doc.Previous != before.hash.String() {
+	if doc.Previous != c.links[doc.Revision-2].hash.String() {
 		return unsigned, fmt.Errorf("it is based on a different revision %d than the one known here: %w", doc.Revision-1, ErrForeign)
 	}
-	if doc.V < before.doc.V {
+	before, _ := c.At(doc.Revision - 1)
+	if doc.V < before.V {
 		return unsigned, fmt.Errorf("it uses signed format %d after a revision that used format %d, and the format "+
 			"cannot be downgraded: %w",
-			doc.V, before.doc.V, ErrForeign)
+			doc.V, before.V, ErrForeign)
 	}
-	by, err := before.doc.authorize(doc, signers)
+	by, err := before.authorize(doc, signers)
 	if err != nil || doc.Revision > newest {
 		return by, err
 	}
@@ -189,8 +186,8 @@ func (c Chain) follows(doc *Document, signers []statement.Signer, p statement.Pr
 // conflict returns the error for another validly signed revision of this link's number. It is a fork only if stewards
 // signed both to count at once. Otherwise the first revision that counted stays. So a revision that was stopped or
 // overtaken during its delay is harmless, and so are lost stewards' keys that turn up after custodians replaced them.
-func (l link) conflict(by authority, other statement.Proof, isNewest bool) error {
-	fork := &Fork{Revision: l.doc.Revision, Known: l.proof, Other: other}
+func (l *link) conflict(by authority, other statement.Proof, isNewest bool) error {
+	fork := &Fork{Revision: l.document().Revision, Known: l.proof(), Other: other}
 	taken := fmt.Errorf("the stewards signed a different revision with this number, which is already in effect: %w", ErrForeign)
 	switch {
 	case l.by == byStewards && by == byStewards:
@@ -199,7 +196,7 @@ func (l link) conflict(by authority, other statement.Proof, isNewest bool) error
 		return &lateRival{taken, fork}
 	case l.by == byStewardsDelayed && by == byOneSteward && isNewest: // stewards build on no revision that was stopped
 		return &lateRival{taken, fork}
-	case l.doc.Stops == other.Hash().String():
+	case l.document().Stops == other.Hash().String():
 		return fmt.Errorf("a steward has stopped it: %w", ErrForeign)
 	case l.by != byCustodians:
 		return taken
@@ -221,10 +218,10 @@ func (c Chain) Current() *Document {
 	if len(c.links) == 0 {
 		return &Document{}
 	}
-	if c.view != nil {
-		return c.view
+	if doc := cmp.Or(c.view, c.newest); doc != nil {
+		return doc
 	}
-	return c.links[len(c.links)-1].doc
+	return c.links[len(c.links)-1].document()
 }
 
 // Ref returns number and hash of the newest revision, as statements carry it; zero for the zero Chain.
@@ -240,22 +237,21 @@ func (c Chain) At(revision uint64) (*Document, bool) {
 	if revision == 0 || revision > uint64(len(c.links)) {
 		return nil, false
 	}
-	return c.links[revision-1].doc, true
+	return c.Until(revision).Current(), true
 }
 
 // Until returns the chain as it was when revision was the newest: all of it if there is no later one, the zero Chain
 // for 0.
 func (c Chain) Until(revision uint64) Chain {
-	return Chain{links: c.links[:min(revision, uint64(len(c.links)))], keys: c.keys}
+	if revision < uint64(len(c.links)) {
+		return Chain{links: c.links[:revision], keys: c.keys}
+	}
+	return c.As(nil)
 }
 
-// Proofs returns the signed bytes of every revision in order. They are enough to rebuild the chain elsewhere.
-func (c Chain) Proofs() []statement.Proof {
-	proofs := make([]statement.Proof, len(c.links))
-	for i, link := range c.links {
-		proofs[i] = link.proof
-	}
-	return proofs
+// RevisionOf returns the number of the revision with a hash; 0 if the chain has none.
+func (c Chain) RevisionOf(hash statement.Hash) uint64 {
+	return uint64(1 + slices.IndexFunc(c.links, func(l *link) bool { return l.hash == hash }))
 }
 
 // Place says whether the chain has the policy revision that a statement refers to.
@@ -274,9 +270,9 @@ func (c Chain) Place(ref statement.PolicyRef) Placement {
 
 // LastOwner returns who holds a key or passkey in the newest revision that lists it, and that revision; 0 if none does.
 func (c Chain) LastOwner(key statement.Key) (statement.Person, uint64) {
-	for _, link := range slices.Backward(c.links) {
-		if owner, listed := link.doc.KeyOrPasskeyOwner(key); listed {
-			return owner, link.doc.Revision
+	for doc := range c.Versions(1, TopicKey(key)) {
+		if owner, listed := doc.KeyOrPasskeyOwner(key); listed {
+			return owner, doc.Revision
 		}
 	}
 	return "", 0

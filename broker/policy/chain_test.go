@@ -269,7 +269,7 @@ func TestZeroChainDeniesEverything(t *testing.T) {
 	if _, err := c.Advance(signed(t, example(), "dave")); !errors.Is(err, ErrGap) {
 		t.Errorf("the zero chain advanced: %v", err)
 	}
-	ownerless := Chain{links: []link{{doc: &Document{}}}}
+	ownerless := Chain{links: []*link{{}}, newest: &Document{}}
 	if _, err := ownerless.Advance(signed(t, ownerless.Next(example(), 5), "dave")); !errors.Is(err, ErrUnsigned) {
 		t.Errorf("a document without stewards was followed: %v", err)
 	}

@@ -73,24 +73,19 @@ func (d *Document) HasDirectoryAccounts() bool {
 
 // PeoplesAccounts returns each account that some revision has given to a listed person, sorted.
 func (c Chain) PeoplesAccounts() []statement.Account {
-	found := map[statement.Account]bool{}
-	for _, l := range c.links {
-		for _, person := range l.doc.People {
-			found[person.Account] = true
-		}
-	}
-	delete(found, "") // blockers have none
-	return slices.Sorted(maps.Keys(found))
+	return slices.Sorted(maps.Keys(lastOwners[statement.Account](c, "account")))
 }
 
 // ListedSince returns the revision from which each one has listed a person; 0 if the newest does not. After a gap the
 // name may be somebody else's.
 func (c Chain) ListedSince(person statement.Person) (revision uint64) {
-	for _, l := range slices.Backward(c.links) {
-		if _, listed := l.doc.People[person]; !listed {
-			break
+	if _, isListed := c.Current().People[person]; !isListed {
+		return 0
+	}
+	for changed, detail := range c.changes(0, TopicUser(person)) {
+		if detail == "new" {
+			revision = changed
 		}
-		revision = l.doc.Revision
 	}
 	return revision
 }

@@ -47,11 +47,8 @@ func (c Chain) BackingOfSigner(p statement.Proof, signer statement.Signer, revis
 		return Backed
 	}
 	backing := Unpinned
-	for _, link := range c.links[min(revision, uint64(len(c.links))):] {
-		pins, isPinned := link.doc.Pins[signer.Key]
-		if !isPinned {
-			continue
-		}
+	for pinnedIn := range c.changes(revision, TopicPins+" "+Topic(signer.Key)) {
+		pins := c.Until(pinnedIn).Current().Pins[signer.Key]
 		if _, listed := slices.BinarySearch(pins, PinOf(p)); listed {
 			return Backed
 		}

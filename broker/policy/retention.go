@@ -48,8 +48,8 @@ func (d *Document) KeepEvents() statement.Seconds {
 // KeepRecordings returns how long brokers keep recordings, by the newest revision that says so: one that turns
 // recording off deletes nothing early. It is 0 if no revision ever had recordings.
 func (c Chain) KeepRecordings() statement.Seconds {
-	for i := len(c.links) - 1; i >= 0; i-- {
-		if r := c.links[i].doc.Recordings; r != nil {
+	for doc := range c.Versions(1, TopicRecordings) {
+		if r := doc.Recordings; r != nil {
 			return r.Keep
 		}
 	}
@@ -58,8 +58,8 @@ func (c Chain) KeepRecordings() statement.Seconds {
 
 // LongestKeepRecordings returns the longest time for which any revision had brokers keep recordings.
 func (c Chain) LongestKeepRecordings() (longest statement.Seconds) {
-	for _, l := range c.links {
-		if r := l.doc.Recordings; r != nil {
+	for doc := range c.Versions(1, TopicRecordings) {
+		if r := doc.Recordings; r != nil {
 			longest = max(longest, r.Keep)
 		}
 	}

@@ -53,8 +53,10 @@ func (s *Server) peerStatus(_ http.ResponseWriter, r *http.Request) (any, error)
 	}
 	status := s.ownStatus()
 	if given {
-		proofs := s.member.Chain().Until(after + policiesAtOnce).Proofs()
-		status.Policies = proofs[min(after, uint64(len(proofs))):]
+		chain := s.member.Chain().Until(after + policiesAtOnce)
+		for ; after < chain.Ref().Revision; after++ {
+			status.Policies = append(status.Policies, chain.Proof(after+1))
+		}
 	}
 	return status, nil
 }

@@ -16,6 +16,13 @@ type encodedPolicies struct {
 	texts map[string][]byte
 }
 
+const maxEncodedPolicies = 16
+
+// policyForm turns a revision that may be packed into the form that a reader understands.
+type policyForm func(statement.Proof) statement.Proof
+
+func asItIs(p statement.Proof) statement.Proof { return p }
+
 // policy is a policy's proof in JSON.
 func (s *encodedPolicies) policy(proof statement.Proof) ([]byte, error) {
 	return s.cached(cacheKey(proof), func() ([]byte, error) {
@@ -62,7 +69,7 @@ func (s *encodedPolicies) cached(key string, encode func() ([]byte, error)) ([]b
 	if err != nil {
 		return nil, err
 	}
-	if s.texts == nil {
+	if s.texts == nil || len(s.texts) >= maxEncodedPolicies {
 		s.texts = map[string][]byte{}
 	}
 	s.texts[key] = text

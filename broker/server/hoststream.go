@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"sync"
 
@@ -8,6 +9,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -20,6 +22,9 @@ type hostReader struct {
 	rules      int // in force when access was last checked
 	knownRules int // the newest rules that the host's build knows
 
+	newest statement.Hash // see api.HeaderPolicy; zero for a host that cannot unpack revisions
+	chain  policy.Chain   // as of the last check of access
+
 	ceilingUntil statement.Time // as of the last check of access; zero for a host that cannot read it
 
 	// of a host that was removed: it gets this, the policies to verify it by, and nothing else
@@ -30,6 +35,7 @@ type hostReader struct {
 func (h *hostReader) name() string { return "host " + string(h.identity) }
 
 func (h *hostReader) checkAccess(state *fsm.State) error {
+	h.chain = state.Chain()
 	enrolled, known := state.HostOf(h.identity)
 	if former, was := state.RemovedHost(h.identity); was {
 		h.removal = new(former.Removal) // a pointer into former would put it on the heap for every host
@@ -86,14 +92,12 @@ func (s *lastSeen) since(oldest statement.Time) (hosts int) {
 	return hosts
 }
 
-// openingFrames returns these policies, or the whole chain, and every dossier of this host whose window is not over.
+// openingFrames returns the policies that the host may lack, and every dossier of this host whose window is not over.
 // Ended ones are included: a host that lost its disk must learn what was ended.
-func (h *hostReader) openingFrames(state *fsm.State, policies []statement.Proof, whole bool) []api.Frame {
+func (h *hostReader) openingFrames(state *fsm.State, seen uint64, forks []statement.Proof) []api.Frame {
 	frames := []api.Frame{}
-	if whole {
-		policies = state.Chain().Proofs()
-	}
-	for _, proof := range policies {
+	known := cmp.Or(state.Chain().RevisionOf(h.newest), state.RevisionAfter(seen))
+	for _, proof := range append(state.Chain().Packed(known), forks...) {
 		frames = append(frames, api.Frame{Policy: &proof})
 	}
 	if h.removal != nil {
@@ -221,7 +225,7 @@ func (h *hostReader) frame(state *fsm.State, ev event.Event) (api.Frame, bool) {
 	stem, isOfRequest := requestOf(ev)
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
-		return api.Frame{Policy: &e.Proof}, true
+		return api.Frame{Policy: &state.Chain().Packed(e.Revision - 1)[0]}, true
 	case *event.PolicyAnnounced:
 		return api.Frame{Announced: &e.Proof}, h.knownRules >= 5
 	case *event.PolicyForked:

@@ -40,7 +40,7 @@ func TestALineLeadsToItsPolicyAndLetterAndTakesOneReply(t *testing.T) {
 	s.revise(func(*policy.Document) {})
 	events := s.events()
 
-	chain, err := api.FetchHistory(ctx, line)
+	chain, err := api.FetchHistory(ctx, line, func(uint64) {})
 	if err != nil || chain.Ref() != pinned {
 		t.Fatalf("got %v, %v", chain.Ref(), err)
 	}
@@ -72,7 +72,7 @@ func TestAnotherDeploymentAtTheAddressOfALineIsRefused(t *testing.T) {
 	s, other := newTestBroker(t, nil, nil), newTestBroker(t, nil, nil)
 	line := s.newLine()
 	line.Address = other.address
-	if _, err := api.FetchHistory(t.Context(), line); broker.KindOf(err) != broker.Denied {
+	if _, err := api.FetchHistory(t.Context(), line, func(uint64) {}); broker.KindOf(err) != broker.Denied {
 		t.Errorf("its policy: %v", err)
 	}
 	if _, err := s.clientOf("").ReadMailbox(t.Context(), line); !api.IsWrongBroker(err) {

@@ -11,7 +11,7 @@ import (
 // policyLogReach is how many events back policies are looked for. A reader that missed more gets the whole chain.
 const policyLogReach = 1 << 16
 
-// policyLog caches the policies that a range of the log adopted or found forked: when ten thousand hosts were
+// policyLog caches the policies that a range of the log found forked: when ten thousand hosts were
 // disconnected for the same hour, the log of that hour is read once.
 type policyLog struct {
 	mu       sync.Mutex // guards from, to and found
@@ -86,19 +86,12 @@ func readPolicies(read func(index uint64, limit int) ([][]byte, <-chan struct{},
 }
 
 func policyIn(leaf []byte) (proof statement.Proof, is bool, err error) {
-	if !event.MayBeKind(leaf, "PolicyAdopted") && !event.MayBeKind(leaf, "PolicyForked") {
+	if !event.MayBeKind(leaf, "PolicyForked") {
 		return proof, false, nil
 	}
 	ev, err := event.Decode(leaf)
-	if err != nil {
-		return proof, false, err
+	if forked, is := ev.(*event.PolicyForked); is {
+		return forked.Proof, true, nil
 	}
-	switch e := ev.(type) {
-	case *event.PolicyAdopted:
-		return e.Proof, true, nil
-	case *event.PolicyForked:
-		return e.Proof, true, nil
-	default:
-		return proof, false, nil
-	}
+	return proof, false, err
 }

@@ -59,18 +59,22 @@ func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 	if !given {
 		after = 0
 	}
-	var proofs []statement.Proof
+	var chain policy.Chain
 	var announced fsm.Announced
 	var is bool
 	if err := s.cluster.ReadLinearizable(r.Context(), func(state *fsm.State) {
-		proofs = state.Chain().Proofs()
+		chain = state.Chain()
 		announced, is = state.Announced()
 	}); err != nil {
 		return nil, err
 	}
-	answer := api.Policies{Policies: proofs[min(after, uint64(len(proofs))):]}
+	asSent := chain.Whole
+	if r.URL.Query().Has("packed") {
+		asSent = asItIs
+	}
+	answer := api.Policies{Policies: chain.Packed(after)}
 	if knownRules(r) >= 6 { // older clients do not ask for the rest
-		answer.Policies = firstPage(answer.Policies, func(p statement.Proof) int { return len(p.Payload) })
+		answer.Policies = firstPage(answer.Policies, func(p statement.Proof) int { return len(asSent(p).Payload) })
 	}
 	if is {
 		answer.Announced = &announced.Proof
@@ -78,17 +82,17 @@ func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 	if len(announced.Stewards) > 0 {
 		answer.AnnouncedFrom = announced.From
 	}
-	s.logFailure(r, s.writePolicies(w, forRules(answer, knownRules(r))))
+	s.logFailure(r, s.writePolicies(w, forRules(answer, knownRules(r)), asSent))
 	return nil, nil
 }
 
 // writePolicies writes api.Policies one revision at a time: anybody may ask for all revisions, and read slowly.
-func (s *Server) writePolicies(w http.ResponseWriter, answer api.Policies) error {
+func (s *Server) writePolicies(w http.ResponseWriter, answer api.Policies, asSent policyForm) error {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	before := `{"policies":[`
 	for _, proof := range answer.Policies {
-		encoded, err := s.encoded.policy(proof)
+		encoded, err := s.encoded.policy(asSent(proof))
 		if err != nil {
 			return err
 		}

@@ -104,9 +104,9 @@ type streamReader interface {
 	name() string
 	// checkAccess refuses a reader that may not read by this state. It is called before every batch.
 	checkAccess(*fsm.State) error
-	// openingFrames returns the first frames of a stream that does not replay all events: what a new reader needs
-	// (whole), or the same with only these policies.
-	openingFrames(state *fsm.State, policies []statement.Proof, whole bool) []api.Frame
+	// openingFrames returns the first frames of a stream that does not replay all events: what a reader needs that
+	// has seen so many events, and has missed these forks of the policy.
+	openingFrames(state *fsm.State, seen uint64, forks []statement.Proof) []api.Frame
 	// canResume reports whether a reader that missed so many events gets them one by one, without openingFrames.
 	canResume(events uint64) bool
 	// resumingFrames returns the first frames of a stream that starts without openingFrames.
@@ -180,7 +180,8 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamR
 // watcher finds out who watches: a proof in the headers is a person's, without one the TLS key is a host's.
 func (s *Server) watcher(r *http.Request) (streamReader, error) {
 	if key, shown := hostKey(r); shown && r.Header.Get(api.HeaderProof) == "" {
-		return &hostReader{identity: key, now: s.now, lastSeen: &s.lastSeen, knownRules: knownRules(r)}, nil
+		newest, _ := statement.ParseHash(r.Header.Get(api.HeaderPolicy)) // zero if there is none
+		return &hostReader{identity: key, newest: newest, now: s.now, lastSeen: &s.lastSeen, knownRules: knownRules(r)}, nil
 	}
 	shown, err := s.openRead(r)
 	if err == nil && shown.session != nil && !shown.session.Body.Header().SignIn.IsZero() {
@@ -223,7 +224,7 @@ func (st *stream) authorise(ctx context.Context, after uint64, given bool) (open
 		}
 		switch have := state.Index(); {
 		case !given || after >= have:
-			opening = st.openAt(state, have, nil, true)
+			opening = st.openAt(state, have, 0, nil)
 		case st.reader.canResume(have-after-1) && (after+1 >= first || isPerson):
 			st.next, opening = max(after+1, first), st.reader.resumingFrames(state)
 		default:
@@ -234,15 +235,19 @@ func (st *stream) authorise(ctx context.Context, after uint64, given bool) (open
 	if err != nil || far == 0 {
 		return opening, err
 	}
-	policies, near, err := st.server.policies.between(st.server.cluster.Events, first, after+1, far)
+	forks, near, err := st.server.policies.between(st.server.cluster.Events, first, after+1, far)
 	if err != nil {
 		return nil, err
+	}
+	var seen uint64
+	if near {
+		seen = after + 1
 	}
 	err = st.server.readState(ctx, func(state *fsm.State) error {
 		if err := st.reader.checkAccess(state); err != nil {
 			return err
 		}
-		opening = st.openAt(state, far, policies, !near) // newer events follow one by one
+		opening = st.openAt(state, far, seen, forks) // newer events follow one by one
 		return nil
 	})
 	return opening, err
@@ -250,8 +255,8 @@ func (st *stream) authorise(ctx context.Context, after uint64, given bool) (open
 
 // openAt returns the opening frames of a stream that goes on from event next. Without any, the stream starts with the
 // first event that this broker holds.
-func (st *stream) openAt(state *fsm.State, next uint64, policies []statement.Proof, whole bool) []api.Frame {
-	opening := st.reader.openingFrames(state, policies, whole)
+func (st *stream) openAt(state *fsm.State, next uint64, seen uint64, forks []statement.Proof) []api.Frame {
+	opening := st.reader.openingFrames(state, seen, forks)
 	if opening != nil {
 		st.next = next
 	}
@@ -389,6 +394,9 @@ func indexOf(index uint64) *uint64 { return &index }
 // write sends frames, one a line. A reader that does not take them in time is disconnected.
 func (st *stream) write(frames []api.Frame) error {
 	for _, frame := range frames {
+		if host, is := st.reader.(*hostReader); is && frame.Policy != nil && host.newest.IsZero() {
+			frame.Policy = new(host.chain.Whole(*frame.Policy)) // one at a time, because a whole history is large
+		}
 		line, err := st.server.encoded.frame(forRules(frame, st.knownRules))
 		if err != nil {
 			return err

@@ -1,11 +1,11 @@
 package storage
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"hash"
+	"iter"
 	"maps"
 	"os"
 	"path/filepath"
@@ -27,7 +27,6 @@ var foundingKey = []byte("pim-founding")
 // Founding is the policy chain that a deployment begins with. The brokers of its newest revision are the first voters,
 // and its keys are the ones that may speak raft until the log has a policy.
 type Founding struct {
-	Proofs  []statement.Proof
 	Chain   policy.Chain
 	Origin  statement.Hash   // of its one spelling, or of the restore statement: every broker of a cluster has the same
 	Restore *statement.Proof // what began the epoch that this disk was restored in; nil: it never was
@@ -35,44 +34,64 @@ type Founding struct {
 }
 
 func newFounding(proofs []statement.Proof) (Founding, error) {
-	if len(proofs) == 0 {
-		return Founding{}, errors.New("the signed policy file is empty")
-	}
-	chain, err := policy.Genesis(proofs[0])
-	for _, proof := range proofs[1:] {
-		if err == nil {
-			chain, err = chain.Adopt(proof)
-		}
-	}
+	chain, err := policy.Verify(proofs)
 	if err != nil {
-		return Founding{}, fmt.Errorf("first policy: %w", err)
+		return Founding{}, fmt.Errorf("signed policy file: %w", err)
 	}
-	data, err := json.Marshal(proofs, json.Deterministic(true))
-	return Founding{Proofs: proofs, Chain: chain, Origin: statement.HashOf(data)}, err
+	f := Founding{Chain: chain}
+	for origin := range origins(chain) {
+		f.Origin = origin
+	}
+	return f, nil
 }
 
-// Origins returns what the origin is of a founding with the first policy alone, with the first two, and so on.
-func Origins(proofs []statement.Proof) []statement.Hash {
-	var all []statement.Hash
-	so := sha256.New()
-	so.Write([]byte("["))
-	for i, proof := range proofs {
-		data, err := json.Marshal(proof, json.Deterministic(true))
-		if err != nil {
-			break
+// MayBeOrigin reports whether a cluster that was founded with the start of a chain has this origin.
+func MayBeOrigin(chain policy.Chain, origin statement.Hash) bool {
+	for possible := range origins(chain) {
+		if possible == origin {
+			return true
 		}
-		if i > 0 {
-			so.Write([]byte(","))
-		}
-		so.Write(data)
-		ended, err := so.(hash.Cloner).Clone()
-		if err != nil {
-			break
-		}
-		ended.Write([]byte("]"))
-		all = append(all, statement.Hash(ended.Sum(nil)))
 	}
-	return all
+	return false
+}
+
+// origins yields the origin of a founding with the first policy alone, with the first two, and so on: the hash of
+// their list in JSON.
+func origins(chain policy.Chain) iter.Seq[statement.Hash] {
+	return func(yield func(statement.Hash) bool) {
+		list := sha256.New()
+		separator := "["
+		for i := range chain.Ref().Revision {
+			list.Write([]byte(separator))
+			separator = ","
+			_ = json.MarshalWrite(list, chain.Proof(i+1)) // bytes always encode
+			ended, _ := list.(hash.Cloner).Clone()        // SHA-256 can
+			ended.Write([]byte("]"))
+			if !yield(statement.Hash(ended.Sum(nil))) {
+				return
+			}
+		}
+	}
+}
+
+// encode returns the list of the revisions in JSON, or for a long history what policy.Save makes of it, and the origin.
+func (f Founding) encode() ([]byte, error) {
+	if f.Chain.IsLong() {
+		return append(policy.Save(f.Chain), f.Origin[:]...), nil
+	}
+	return json.Marshal(f.Chain.Proofs())
+}
+
+func decodeFounding(data []byte) (Founding, error) {
+	if end := len(data) - sha256.Size; end > 0 && data[0] != '[' {
+		chain, err := policy.Load(data[:end])
+		return Founding{Chain: chain, Origin: statement.Hash(data[end:])}, err
+	}
+	var proofs []statement.Proof
+	if err := json.Unmarshal(data, &proofs); err != nil {
+		return Founding{}, fmt.Errorf("cannot read the initial policy: %w", err)
+	}
+	return newFounding(proofs)
 }
 
 // voters are the brokers of the newest revision. Raft knows them by name alone: where they are may change with policy.
@@ -122,8 +141,8 @@ func (f Founding) checkTarget(config Options) error {
 // dryRun decides the first commands on an empty state, so that what would be refused is refused now.
 func (f Founding) dryRun(now statement.Time) error {
 	state := fsm.NewState()
-	for i, proof := range f.Proofs {
-		command, err := fsm.CommandFor(proof, now)
+	for i := range f.Chain.Ref().Revision {
+		command, err := fsm.CommandFor(f.Chain.Proof(i+1), now)
 		if err != nil {
 			return fmt.Errorf("policy %d: %w", i+1, err)
 		}
@@ -178,7 +197,7 @@ func formatRaft(config Options, mark string, begin Founding, voters raft.Configu
 	if err != nil {
 		return err
 	}
-	data, err := json.Marshal(begin.Proofs, json.Deterministic(true))
+	data, err := begin.encode()
 	if err != nil {
 		return err
 	}
@@ -209,11 +228,7 @@ func ReadFounding(store *raftboltdb.BoltStore) (Founding, error) {
 	if err != nil {
 		return Founding{}, fmt.Errorf("%s: cannot read the initial policy: %w: %w", RaftFile, ErrDamaged, err)
 	}
-	var proofs []statement.Proof
-	if err := json.UnmarshalRead(bytes.NewReader(data), &proofs); err != nil {
-		return Founding{}, fmt.Errorf("%s: cannot read the initial policy: %w: %w", RaftFile, ErrDamaged, err)
-	}
-	begin, err := newFounding(proofs)
+	begin, err := decodeFounding(data)
 	if err == nil {
 		begin, err = begin.readRestore(store)
 	}

@@ -77,10 +77,7 @@ func formatRestored(config Options, r Restored) error {
 	if err := errors.Join(err, log.Close()); err != nil {
 		return err
 	}
-	begin, err := newFounding(state.Chain().Proofs())
-	if err == nil {
-		begin, err = begin.restoredBy(r.Proof)
-	}
+	begin, err := Founding{Chain: state.Chain()}.restoredBy(r.Proof)
 	if err != nil {
 		return err
 	}
@@ -165,22 +162,18 @@ func formatRestoredRaft(config Options, mark string, begin Founding, state *fsm.
 	if err != nil {
 		return err
 	}
-	data, err := fsm.EncodeState(state)
-	if err != nil {
-		return err
-	}
 	sink, err := kept.Create(raft.SnapshotVersionMax, restoredIndex, restoredTerm, begin.voters(), restoredIndex,
 		noTransport())
 	if err != nil {
 		return fmt.Errorf("raft: %w", err)
 	}
-	if _, err := sink.Write(data); err != nil {
+	if err := state.Freeze().Encode(sink); err != nil {
 		return errors.Join(fmt.Errorf("raft: %w", err), sink.Cancel())
 	}
 	if err := sink.Close(); err != nil {
 		return fmt.Errorf("raft: %w", err)
 	}
-	proofs, err := json.Marshal(begin.Proofs, json.Deterministic(true))
+	proofs, err := begin.encode()
 	if err != nil {
 		return err
 	}

@@ -63,7 +63,7 @@ func preflightSnapshots(dir string, events uint64) error {
 	}
 	var state *fsm.State
 	if err == nil {
-		state, err = fsm.DecodeState(data)
+		state, err = fsm.DecodeOwnState(data)
 	}
 	if err == nil && state.Index() > events {
 		err = fmt.Errorf("it has %d events, but %s has only %d", state.Index(), EventsFile, events)

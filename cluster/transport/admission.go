@@ -149,7 +149,7 @@ func (d *Admission) mayHaveFounded(g Hello) bool {
 		return true
 	}
 	if g.Restore == nil {
-		return epoch.Number == 0 && slices.Contains(storage.Origins(chain.Proofs()), g.Origin)
+		return epoch.Number == 0 && storage.MayBeOrigin(chain, g.Origin)
 	}
 	restore, _, err := statement.OpenAs[statement.Restore](*g.Restore)
 	isStillToCome := epoch.Number == 0 || (restore.Epoch > epoch.Number && restore.Size >= events)
@@ -192,8 +192,8 @@ func (d *Admission) showsAddition(seat Seat, g Hello) bool {
 		return false
 	}
 	chain := d.Chain()
-	for revision := chain.Ref().Revision; revision > 0; revision-- {
-		addition, err := fsm.CheckBrokerAdded(chain.Until(revision), *g.Added)
+	for doc := range chain.Versions(1, policy.TopicAdmins, policy.TopicBrokers) {
+		addition, err := fsm.CheckBrokerAdded(chain.Until(doc.Revision), *g.Added)
 		if err == nil {
 			return addition.Broker == seat.Name && addition.Disk == seat.Disk
 		}

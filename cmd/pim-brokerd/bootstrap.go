@@ -146,24 +146,6 @@ func readChain(data []byte) ([]statement.Proof, policy.Chain, error) {
 		}
 		proofs = append(proofs, proof)
 	}
-	chain, err := verifyChain(proofs)
+	chain, err := policy.Verify(proofs)
 	return proofs, chain, err
-}
-
-// verifyChain verifies the lines of a signed policy file.
-func verifyChain(proofs []statement.Proof) (chain policy.Chain, err error) {
-	if len(proofs) == 0 {
-		return chain, errors.New("there is no policy")
-	}
-	for number, proof := range proofs {
-		if number == 0 {
-			chain, err = policy.Genesis(proof)
-		} else {
-			chain, err = chain.Adopt(proof)
-		}
-		if err != nil {
-			return chain, fmt.Errorf("line %d: %w", number+1, err)
-		}
-	}
-	return chain, nil
 }

@@ -40,15 +40,7 @@ func (m *member) brokers() []statement.Key {
 	if node == nil {
 		return nil
 	}
-	var keys []statement.Key
-	chain := node.Chain()
-	for revision := chain.Ref().Revision; revision > 0; revision-- {
-		doc, _ := chain.At(revision)
-		for _, listed := range doc.Brokers {
-			keys = append(keys, listed.Identity)
-		}
-	}
-	return keys
+	return node.Chain().AllBrokerKeys()
 }
 
 // identify returns the broker whose key the other side of a connection proved. For a key that only an earlier policy
@@ -61,12 +53,11 @@ func (m *member) identify(conn net.Conn) (statement.BrokerName, error) {
 	key, _ := api.PeerKey(secure.ConnectionState())
 	chain := m.node.Load().Chain()
 	newest := chain.Ref().Revision
-	for revision := newest; revision > 0; revision-- {
-		doc, _ := chain.At(revision)
+	for doc := range chain.Versions(1, policy.TopicBrokers) {
 		for name, listed := range doc.Brokers {
 			switch {
 			case listed.Identity != key:
-			case revision == newest:
+			case doc.Revision == newest:
 				return name, nil
 			default:
 				return name,

@@ -22,6 +22,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/invite"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
@@ -182,7 +183,7 @@ func readHandover(body io.Reader) (handover api.Handover, err error) {
 
 // accept does what pim-brokerd bootstrap or join does. If it fails, the line stays valid.
 func (w *waitingBroker) accept(own api.Setup, handover api.Handover) (api.Setup, error) {
-	chain, err := verifyChain(handover.Policies)
+	chain, err := policy.Verify(handover.Policies)
 	if err == nil {
 		err = setAsideUnfinished(w.config.Dir)
 	}

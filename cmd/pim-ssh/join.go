@@ -162,7 +162,7 @@ func joinNewer(ctx context.Context, env *cli.Env, config client.Config, old *cli
 	if err != nil && (errors.Is(err, client.ErrArgument) || !maySignIn(env, newer.Current(), settings)) {
 		return nil, "", err
 	}
-	data, err := client.FormatChainFile(newer.Proofs())
+	data, err := client.FormatChainFile(newer.Export())
 	if err != nil {
 		return nil, "", err
 	}

@@ -110,7 +110,7 @@ func alreadyEnrolled(held storage.Enrolment) error {
 func (m *Machine) history(ctx context.Context, line invite.Line) (policy.Chain, error) {
 	return line.History(func(after uint64) ([]statement.Proof, error) {
 		return m.Uplink.PoliciesAt(ctx, cmp.Or(m.Broker, line.Address), after)
-	})
+	}, func(revisions uint64) { m.Log.Info("verifying the policy history", "revisions", revisions) })
 }
 
 // open begins a session with the line's broker, which must prove a key of the policy.
@@ -206,7 +206,7 @@ func (m *Machine) claim(ctx context.Context, client *link.Client, line invite.Li
 // save saves the token. Until the brokers accept it, the machine counts as unknown to them, so that another line can
 // replace it.
 func (m *Machine) save(in Invitation) error {
-	data, err := tokenfile.File{Chain: in.Chain.Proofs(), Token: in.letter.Token, Secret: in.letter.Key.Seed()}.Encode()
+	data, err := tokenfile.File{Chain: in.Chain.Export(), Token: in.letter.Token, Secret: in.letter.Key.Seed()}.Encode()
 	if err != nil {
 		return err
 	}

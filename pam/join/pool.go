@@ -55,7 +55,7 @@ func (m *Machine) awaitHistory(ctx context.Context, line invite.Line) (policy.Ch
 
 // PoolFiles returns the signed policy file and the provisioning key with which pam/pool enrols this machine.
 func (in Invitation) PoolFiles() (chain, key []byte, err error) {
-	for _, proof := range in.Chain.Proofs() {
+	for _, proof := range in.Chain.Export() {
 		line, err := json.Marshal(proof)
 		if err != nil {
 			return nil, nil, err

@@ -18,11 +18,7 @@ func (s *Spool) Enrol(data []byte, machineID statement.Hash, keyType statement.K
 	if _, err := s.Read(EnrolmentFile); !errors.Is(err, fs.ErrNotExist) && !s.MayEnrolAgain() {
 		return broker.Host{}, s.enrolledAlready()
 	}
-	var file TokenFile
-	if err := statement.DecodeStrict(data, &file); err != nil {
-		return broker.Host{}, fmt.Errorf("token file: %w", err)
-	}
-	enrolment, err := checkTokenFile(file)
+	enrolment, err := checkTokenFile(data)
 	if err != nil {
 		return broker.Host{}, err
 	}
@@ -38,14 +34,14 @@ func (s *Spool) Enrol(data []byte, machineID statement.Hash, keyType statement.K
 	if err := s.newIdentity(keyType, random); err != nil {
 		return broker.Host{}, err
 	}
-	for i, p := range enrolment.Chain.Proofs() {
-		if err := s.PutJSON(p, PolicyDir, PolicyName(uint64(i+1))); err != nil {
+	for revision := uint64(1); revision <= enrolment.Chain.Ref().Revision; revision++ {
+		if err := s.putRevision(enrolment.Chain, revision); err != nil {
 			return broker.Host{}, err
 		}
 	}
 	if !s.Has(NewestPolicyFile) { // one that stayed may name a later revision
 		err = s.PutJSON(enrolment.Chain.Ref(), NewestPolicyFile)
 	}
-	err = errors.Join(err, s.Put([]byte(machineID.String()+"\n"), machineFile), s.Put(data, EnrolmentFile))
+	err = errors.Join(err, s.Put([]byte(machineID.String()+"\n"), machineFile), s.putEnrolment(enrolment))
 	return enrolment.Host, err
 }

@@ -32,16 +32,27 @@ type Enrolment struct {
 	TokenSigner statement.Key
 	Secret      ed25519.PrivateKey
 	Chain       policy.Chain
+
+	history policy.Chain        // Chain with the later revisions in HistoryFiles
+	saved   statement.PolicyRef // the newest revision in HistoryFiles; zero if they need repair
 }
 
 // checkTokenFile verifies a token file: its policy revisions follow each other, an operator in that policy signed the
 // token, and the secret belongs to the token. It does not check whether the token has expired: only Enrol does.
-func checkTokenFile(file TokenFile) (Enrolment, error) {
-	fail := func(err error) (Enrolment, error) { return Enrolment{}, fmt.Errorf("token file: %w", err) }
-	chain, err := VerifyChain(file.Chain)
-	if err != nil {
-		return fail(err)
+func checkTokenFile(data []byte) (Enrolment, error) {
+	var file TokenFile
+	if err := statement.DecodeStrict(data, &file); err != nil {
+		return Enrolment{}, fmt.Errorf("token file: %w", err)
 	}
+	chain, err := policy.Verify(file.Chain)
+	if err != nil {
+		return Enrolment{}, fmt.Errorf("token file: %w", err)
+	}
+	return checkToken(file, chain)
+}
+
+func checkToken(file TokenFile, chain policy.Chain) (Enrolment, error) {
+	fail := func(err error) (Enrolment, error) { return Enrolment{}, fmt.Errorf("token file: %w", err) }
 	verified, err := hostverify.VerifyToken(chain, file.Token)
 	if err != nil {
 		return fail(explainTokenRefusal(err))
@@ -61,24 +72,28 @@ func checkTokenFile(file TokenFile) (Enrolment, error) {
 		Chain: chain}, nil
 }
 
-// VerifyChain verifies a policy chain that root put on this machine: what custodians signed in it counts at once.
-func VerifyChain(proofs []statement.Proof) (policy.Chain, error) {
-	if len(proofs) == 0 {
-		return policy.Chain{}, errors.New("it does not contain a policy")
-	}
-	chain, err := policy.Genesis(proofs[0])
-	if err != nil {
-		return policy.Chain{}, err
-	}
-	for _, p := range proofs[1:] {
-		if chain, err = chain.Adopt(p); err != nil {
-			return policy.Chain{}, err
-		}
-	}
-	return chain, nil
+// savedEnrolment is the content of EnrolmentFile.
+type savedEnrolment struct {
+	TokenFile
+
+	Policy statement.PolicyRef `json:"policy,omitzero"` // a revision in HistoryFiles, in place of a Chain that IsLong
 }
 
-// LoadEnrolment reads the enrolment of this host, and verifies it again.
+// putEnrolment saves an enrolment and its policy.
+func (s *Spool) putEnrolment(e Enrolment) error {
+	if err := s.putHistory(e.Chain); err != nil {
+		return err
+	}
+	file := savedEnrolment{TokenFile: TokenFile{Token: e.Token, Secret: base64.StdEncoding.EncodeToString(e.Secret.Seed())}}
+	if e.Chain.IsLong() {
+		file.Policy = e.Chain.Ref()
+	} else {
+		file.Chain = e.Chain.Proofs()
+	}
+	return s.PutJSON(file, EnrolmentFile)
+}
+
+// LoadEnrolment reads the enrolment of this host, and verifies its token again.
 func (s *Spool) LoadEnrolment() (Enrolment, error) {
 	data, err := s.Read(EnrolmentFile)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -87,16 +102,38 @@ func (s *Spool) LoadEnrolment() (Enrolment, error) {
 	if err != nil {
 		return Enrolment{}, fmt.Errorf("state directory: %w", err)
 	}
-	var file TokenFile
-	if err := statement.DecodeStrict(data, &file); err != nil {
-		return Enrolment{}, fmt.Errorf("%s: %w", s.Path(EnrolmentFile), err)
-	}
-	enrolment, err := checkTokenFile(file)
+	history, needsRepair := s.loadHistory()
+	enrolment, err := decodeEnrolment(data, history)
 	if err != nil {
 		return Enrolment{}, fmt.Errorf("%s: %w", s.Path(EnrolmentFile), err)
 	}
+	if !needsRepair {
+		enrolment.saved = history.Ref()
+	}
 	enrolment.Identity, err = s.loadIdentity()
 	return enrolment, err
+}
+
+func decodeEnrolment(data []byte, history policy.Chain) (Enrolment, error) {
+	var file savedEnrolment
+	err := statement.DecodeStrict(data, &file)
+	chain := history.Until(file.Policy.Revision)
+	switch {
+	case err != nil:
+	case file.Policy.Revision == 0:
+		chain, err = policy.Verify(file.Chain)
+	case chain.Ref() != file.Policy:
+		err = fmt.Errorf("both copies of the policy history in %s/ are damaged or missing; copy one from another host", historyDir)
+	}
+	if err != nil {
+		return Enrolment{}, err
+	}
+	e, err := checkToken(file.TokenFile, chain)
+	e.history = chain
+	if history.Place(chain.Ref()) == policy.Known { // an older release does not replace it when it enrols again
+		e.history = history
+	}
+	return e, err
 }
 
 // CheckMachine refuses a spool that was copied from another machine. It binds a spool that has no machine-id yet to

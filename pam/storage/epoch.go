@@ -39,8 +39,8 @@ func (e Epoch) MustBeShown(chain policy.Chain) bool {
 	if err != nil || mfa.CheckOperator(chain.Current(), o) != nil {
 		return false
 	}
-	for revision := chain.Ref().Revision; revision >= e.Policy.Revision; revision-- {
-		then := chain.Until(revision)
+	for doc := range chain.Versions(e.Policy.Revision, policy.TopicAdmins, policy.TopicBreakglass) {
+		then := chain.Until(doc.Revision)
 		if chain.Current().Breakglass != nil && then.Current().Breakglass == nil {
 			continue
 		}

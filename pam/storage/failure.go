@@ -33,7 +33,7 @@ func (s *Spool) HasUnsaved() bool {
 }
 
 // IsPolicySaved reports whether other programs find the agent's policy on the disk.
-func (s *Spool) IsPolicySaved() bool { return len(s.unsaved.below(PolicyDir+"/")) == 0 }
+func (s *Spool) IsPolicySaved() bool { return len(s.unsaved.below(historyDir+"/")) == 0 }
 
 // maxRefusals is how many refusals Retry takes for each kind of change. More than one, so that a single damaged file does
 // not hold up all others.

@@ -38,8 +38,8 @@ func TestAMissingDirectoryHasNoSize(t *testing.T) {
 
 func TestARefusedPolicyIsNotSaved(t *testing.T) {
 	s := startAgent(t, t.TempDir(), t.TempDir())
-	repair := occupy(t, s.Path(PolicyDir, "1"))
-	must(t, s.Put(nil, PolicyDir, "1"))
+	repair := occupy(t, s.Path(HistoryFiles[0]))
+	must(t, s.Put(nil, HistoryFiles[0]))
 	if s.IsPolicySaved() || !s.HasUnsaved() || !s.MayBeOutOfDate() {
 		t.Errorf("saved %v, unsaved %v, out of date %v", s.IsPolicySaved(), s.HasUnsaved(), s.MayBeOutOfDate())
 	}

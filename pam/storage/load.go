@@ -47,8 +47,11 @@ func (s *Spool) load() (Contents, error) {
 	c := Contents{Enrolment: enrolment, NewestTimeRemoved: !s.Has(NewestTimeFile)}
 	c.Contact, c.NewestTime, c.CertainTime = s.readTime(ContactFile), s.readTime(NewestTimeFile), s.readTime(CertainTimeFile)
 	c.Forgotten = s.loadForgotten(c.NewestTime)
-	if c.Chain, err = s.loadPolicies(enrolment.Chain); err != nil {
+	if c.Chain, err = s.loadPolicies(enrolment.history); err != nil {
 		return Contents{}, err
+	}
+	if c.Chain.Ref() != enrolment.saved {
+		_ = s.putHistory(c.Chain) // the next start tries again
 	}
 	var outsidePool error
 	c.Enrolment.Host, outsidePool = enrolment.HostUnder(c.Chain)

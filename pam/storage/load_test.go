@@ -258,6 +258,7 @@ func TestPolicyIsTheNewestStoredRevision(t *testing.T) {
 	unsigned := d.SignPolicy(d.NextPolicy(func(*policy.Document) {}), "mallory")
 	for _, data := range [][]byte{[]byte("{"), encode(t, unsigned)} {
 		writeSpoolFile(t, s, data, PolicyDir, PolicyName(2))
+		must(t, os.Remove(s.Path(HistoryFiles[0])), os.Remove(s.Path(HistoryFiles[1])))
 		if _, _, err := s.Policy(); err == nil {
 			t.Errorf("%.20s was accepted", data)
 		}

@@ -15,8 +15,38 @@ func PolicyName(revision uint64) string { return fmt.Sprintf("%08d.json", revisi
 
 // PutPolicy writes the newest revision of a verified chain. CheckNewest notes that it is the newest.
 func (s *Spool) PutPolicy(chain policy.Chain) error {
-	proofs := chain.Proofs()
-	return s.PutJSON(proofs[len(proofs)-1], PolicyDir, PolicyName(chain.Ref().Revision))
+	return errors.Join(s.putRevision(chain, chain.Ref().Revision), s.putHistory(chain))
+}
+
+// putRevision writes the file that releases before 0.5.0 read. For a long history they must ask the brokers again.
+func (s *Spool) putRevision(chain policy.Chain, revision uint64) error {
+	if chain.IsLong() {
+		return nil
+	}
+	return s.PutJSON(chain.Proof(revision), PolicyDir, PolicyName(revision))
+}
+
+// HistoryFiles each hold the whole verified policy history. There are two, because a host cannot start without it.
+var HistoryFiles = []string{historyDir + "/verified", historyDir + "/verified.copy"}
+
+// putHistory never shortens the history: a new enrolment or a renewed token may be behind the agent, or ahead of it.
+func (s *Spool) putHistory(chain policy.Chain) error {
+	if saved, _ := s.loadHistory(); saved.Place(chain.Ref()) == policy.Known {
+		chain = saved
+	}
+	data := policy.Save(chain)
+	return errors.Join(s.Put(data, HistoryFiles[0]), s.Put(data, HistoryFiles[1]))
+}
+
+// loadHistory returns the first intact copy of the history; the zero Chain if there is none.
+func (s *Spool) loadHistory() (chain policy.Chain, needsRepair bool) {
+	for i, name := range HistoryFiles {
+		data, _ := s.Read(name) // what cannot be read does not load
+		if chain, err := policy.Load(data); err == nil {
+			return chain, i > 0
+		}
+	}
+	return policy.Chain{}, true
 }
 
 // PutFork writes the evidence of a fork.
@@ -24,7 +54,7 @@ func (s *Spool) PutFork(fork *policy.Fork) error {
 	return s.PutJSON(fork.Other, forkDir, PolicyName(fork.Revision))
 }
 
-// loadPolicies adds the stored revisions to the chain of the enrolment. It sets aside a revision that does not
+// loadPolicies adds the revisions that only PolicyDir has to the saved history. It sets aside a revision that does not
 // follow, and all after it: the chain ends before the gap.
 func (s *Spool) loadPolicies(chain policy.Chain) (policy.Chain, error) {
 	names, err := s.List(PolicyDir)
@@ -32,6 +62,9 @@ func (s *Spool) loadPolicies(chain policy.Chain) (policy.Chain, error) {
 		return chain, err
 	}
 	for _, name := range names {
+		if name <= PolicyName(chain.Ref().Revision) {
+			continue
+		}
 		proof, err := s.ReadProof(PolicyDir, name)
 		if err != nil {
 			s.SetAside(err, PolicyDir, name)
@@ -62,7 +95,7 @@ func (s *Spool) Policy() (policy.Chain, broker.Host, error) {
 	if err != nil {
 		return policy.Chain{}, broker.Host{}, err
 	}
-	chain := enrolment.Chain
+	chain := enrolment.history
 	for {
 		next := PolicyName(chain.Ref().Revision + 1)
 		proof, err := s.ReadProof(PolicyDir, next)
@@ -96,8 +129,7 @@ func (s *Spool) CheckNewest(chain policy.Chain) error {
 	}
 	if chain.Place(newest) != policy.Known {
 		return fmt.Errorf("this host has verified policy revision %d before, but its file is now missing: restore "+
-			"%s, or wait for a broker to send it again",
-			newest.Revision, s.Path(PolicyDir, PolicyName(newest.Revision)))
+			"%s, or wait for a broker to send it again", newest.Revision, s.Path(HistoryFiles[0]))
 	}
 	if newest.Revision < chain.Ref().Revision {
 		return s.PutJSON(chain.Ref(), NewestPolicyFile)

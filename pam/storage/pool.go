@@ -2,12 +2,10 @@ package storage
 
 import (
 	"errors"
-	"fmt"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/poolenrol"
-	"pim-ssh/broker/statement"
 )
 
 // HostUnder returns this host with the labels that it has under a policy. For a host of a pool, if the
@@ -19,8 +17,7 @@ func (e Enrolment) HostUnder(chain policy.Chain) (host broker.Host, outside erro
 		host.Labels = chain.Current().LabelsOf(host.Name, "", e.TokenBody.Labels)
 		return host, nil
 	}
-	for revision := chain.Ref().Revision; revision > 0; revision-- {
-		doc, _ := chain.At(revision)
+	for doc := range chain.Versions(1, policy.TopicPools) {
 		_, err := poolenrol.Find(doc, e.TokenBody.Pool, host.Name)
 		if err == nil {
 			host.Labels = doc.LabelsOf(host.Name, e.TokenBody.Pool, nil)
@@ -40,11 +37,7 @@ func (s *Spool) ReplaceToken(data []byte) error {
 	if err != nil {
 		return err
 	}
-	var file TokenFile
-	if err := statement.DecodeStrict(data, &file); err != nil {
-		return fmt.Errorf("token file: %w", err)
-	}
-	next, err := checkTokenFile(file)
+	next, err := checkTokenFile(data)
 	switch token := next.TokenBody; {
 	case err != nil:
 		return err
@@ -53,5 +46,5 @@ func (s *Spool) ReplaceToken(data []byte) error {
 	case s.Has(EnrolledFile) && (token.AdmittedAt() < old.Host.Admitted || token.Name != old.Host.Name):
 		return errors.New("the new token is for a different host")
 	}
-	return s.Put(data, EnrolmentFile)
+	return s.putEnrolment(next)
 }

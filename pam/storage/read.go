@@ -28,6 +28,9 @@ func readDisk[T any](s *Spool, read func() (T, error)) (T, error) {
 // maxFile is the largest spool file in bytes that is read: a dossier of a thousand decisions fits.
 const maxFile = 8 << 20
 
+// maxHistory is the same for HistoryFiles.
+const maxHistory = 1 << 30
+
 // Read returns the content of one file; the error of a missing one is fs.ErrNotExist.
 func (s *Spool) Read(parts ...string) ([]byte, error) {
 	path := filepath.Join(parts...)
@@ -60,8 +63,12 @@ func readFile(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !info.Mode().IsRegular() || info.Size() > maxFile {
-		return nil, fmt.Errorf("%s: not a regular file of at most %d bytes", path, maxFile)
+	limit := int64(maxFile)
+	if filepath.Base(filepath.Dir(path)) == historyDir {
+		limit = maxHistory
+	}
+	if !info.Mode().IsRegular() || info.Size() > limit {
+		return nil, fmt.Errorf("%s: not a regular file of at most %d bytes", path, limit)
 	}
 	return os.ReadFile(path)
 }

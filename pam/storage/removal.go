@@ -42,7 +42,7 @@ var hostFiles = []string{DossierDir, ReportDir, forkDir, identityFile, machineFi
 // policy revision or restore took away, so those stay within one deployment.
 func (s *Spool) filesReplacedBy(e Enrolment) []string {
 	if !s.holdsSameChain(e.Chain) {
-		return append([]string{NewestPolicyFile, EpochFile, PolicyDir}, hostFiles...)
+		return append([]string{NewestPolicyFile, EpochFile, PolicyDir, historyDir}, hostFiles...)
 	}
 	if epoch, err := s.loadEpoch(); err == nil && epoch.Created >= e.Host.Admitted {
 		return hostFiles
@@ -53,12 +53,15 @@ func (s *Spool) filesReplacedBy(e Enrolment) []string {
 // holdsSameChain reports whether the stored policy and a chain agree as far as both go. They do not if the chain is of
 // another deployment, or the other side of a fork.
 func (s *Spool) holdsSameChain(chain policy.Chain) (same bool) {
-	for i, p := range chain.Proofs() {
-		stored, err := s.ReadProof(PolicyDir, PolicyName(uint64(i+1)))
+	if history, _ := s.loadHistory(); history.Ref().Revision > 0 {
+		return history.Place(chain.Ref()) == policy.Known || chain.Place(history.Ref()) == policy.Known
+	}
+	for revision := uint64(1); revision <= chain.Ref().Revision; revision++ {
+		stored, err := s.ReadProof(PolicyDir, PolicyName(revision))
 		if err != nil {
 			continue
 		}
-		if same = stored.Hash() == p.Hash(); !same {
+		if same = stored.Hash() == chain.Until(revision).Ref().Hash; !same {
 			break
 		}
 	}

@@ -45,6 +45,7 @@ const (
 	CertainTimeFile        = "certain"          // a time that has come even if this host's clock is wrong
 	ForgottenFile          = "forgotten.json"   // stands in for deleted tombstones
 	PolicyDir              = "policy"
+	historyDir             = "history"
 	DossierDir             = "dossiers"
 	TombstoneDir           = "tombstones"
 	ReportDir              = "reports"
@@ -84,7 +85,7 @@ type Spool struct {
 
 // NewSpool makes the directories of a spool in dir, which must be on a persistent disk.
 func NewSpool(dir string, log *slog.Logger, now func() time.Time) (*Spool, error) {
-	for _, sub := range []string{"", PolicyDir, DossierDir, TombstoneDir, ReportDir, PrivilegesDir, forkDir, AsideDir} {
+	for _, sub := range []string{"", PolicyDir, historyDir, DossierDir, TombstoneDir, ReportDir, PrivilegesDir, forkDir, AsideDir} {
 		if err := os.MkdirAll(filepath.Join(dir, sub), 0o700); err != nil {
 			return nil, fmt.Errorf("state directory: %w", err)
 		}

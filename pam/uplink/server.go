@@ -125,7 +125,7 @@ func (s *Server) answer(ctx context.Context, conn net.Conn) error {
 // open serves a session until ctx ends.
 func (s *Server) open(ctx context.Context, conn net.Conn, root *asker, call link.Call) error {
 	config := api.Config{Policy: &policy.Document{Brokers: call.Route.Brokers}, Address: call.Route.Address,
-		Skip: call.Route.Skip, Blocks: call.Route.Blocks}
+		Skip: call.Route.Skip, Blocks: call.Route.Blocks, Newest: call.Route.Newest}
 	if key, given := call.Identity.Public().(ssh.CryptoPublicKey); given {
 		config.Identity = identity{key.CryptoPublicKey(), root}
 	}
@@ -168,7 +168,7 @@ func relay(ctx context.Context, root io.Writer, brokers *api.Client, call link.C
 		}
 		return done(root, struct{}{}, brokers.PutPiece(ctx, piece))
 	case link.OpPolicies:
-		shown, err := brokers.Policies(ctx, revision)
+		shown, err := brokers.PackedPolicies(ctx, revision)
 		return done(root, shown.Policies, err)
 	case link.OpUnverifiedPolicies:
 		brokers.UnverifiedPolicies(ctx, revision, func(shown api.Policies) {

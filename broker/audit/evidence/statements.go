@@ -30,8 +30,8 @@ type looseFiles struct {
 
 func newLooseFiles(chain policy.Chain, put func(name string, data []byte)) *looseFiles {
 	l := &looseFiles{chain: chain, put: put, signers: map[string]bool{}}
-	for i, p := range chain.Proofs() {
-		revision := uint64(i + 1)
+	for revision := uint64(1); revision <= chain.Ref().Revision; revision++ {
+		p := chain.Proof(revision)
 		l.putProof(policyName(revision), p)
 		signers, _ := statement.OpenPayload(statement.KindPolicy, p) // the chain has verified it
 		authority := chain.Until(max(revision-1, 1)).Current()

@@ -18,6 +18,7 @@ import (
 	"pim-ssh/broker/audit/archive/store"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -26,12 +27,15 @@ import (
 
 // ArchiveLocation returns where the archive is; "" if there is none. One that has left the policy still has its events.
 func (c Config) ArchiveLocation() string {
-	for revision := c.Chain().Ref().Revision; revision > 0 && c.Archive == ""; revision-- {
-		if doc, _ := c.Chain().At(revision); doc.Archive != nil {
+	if c.Archive != "" {
+		return c.Archive
+	}
+	for doc := range c.Chain().Versions(1, policy.TopicArchive) {
+		if doc.Archive != nil {
 			return doc.Archive.At
 		}
 	}
-	return c.Archive
+	return ""
 }
 
 // OpenArchive opens the archive at ArchiveLocation.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -152,8 +153,8 @@ func (s *Selection) providerKeys() (found []*event.ProviderKeysChanged, err erro
 }
 
 func (s *Selection) hadIssuer() bool {
-	for revision := s.chain.Ref().Revision; revision > 0; revision-- {
-		if doc, _ := s.chain.At(revision); len(doc.Issuers) > 0 {
+	for doc := range s.chain.Versions(1, policy.TopicIssuers) {
+		if len(doc.Issuers) > 0 {
 			return true
 		}
 	}

@@ -152,8 +152,7 @@ func (x *gatherer) checkHosts() (verdict.Verdict, error) {
 }
 
 func (s *Selection) wasCustodian(person statement.Person) bool {
-	for revision := s.chain.Ref().Revision; revision > 0; revision-- {
-		doc, _ := s.chain.At(revision)
+	for doc := range s.chain.Versions(1, policy.TopicBreakglass) {
 		if _, is := doc.Custodians()[policy.CustodianName(person)]; is {
 			return true
 		}

@@ -142,8 +142,7 @@ func (s *Recordings) Accesses() ([]*summary.Access, error) {
 // mayBeRecorded spares a period the grants of roles that no revision ever recorded. A sudo run is also recorded if
 // another grant of its user requires that.
 func mayBeRecorded(chain policy.Chain, a *summary.Access) bool {
-	for revision := chain.Ref().Revision; revision > 0; revision-- {
-		doc, _ := chain.At(revision)
+	for doc := range chain.Versions(1, policy.TopicRole(a.Role), policy.TopicRecordings) {
 		if doc.Roles[a.Role].Record != policy.RecordNone ||
 			doc.Recordings != nil && (a.Kind == summary.ByBreakglass || a.Kind == summary.ByGrant && a.SudoRuns+a.Recordings > 0) {
 			return true

@@ -118,13 +118,15 @@ func CheckID(id string) error {
 // checkNames refuses a person or a role that no policy ever had: an empty answer would look like a clean one.
 func (s *Selection) checkNames() error {
 	hasPerson, hasRole := s.Person == "", s.Role == ""
-	for revision := s.chain.Ref().Revision; revision > 0 && !(hasPerson && hasRole); revision-- {
-		doc, _ := s.chain.At(revision)
+	for doc := range s.chain.Versions(1, policy.TopicRole(s.Role), policy.TopicUser(s.Person), policy.TopicBreakglass, policy.TopicIssuers) {
 		_, isRole := doc.Roles[s.Role]
 		_, isCustodian := doc.Custodians()[policy.CustodianName(s.Person)]
 		hasRole = hasRole || isRole
 		hasPerson = hasPerson || isCustodian || len(doc.People[s.Person].Keys) > 0 || doc.Machines[s.Person].Issuer != "" ||
 			s.Person.FromDirectory() && len(doc.Issuers) > 0
+		if hasPerson && hasRole {
+			break
+		}
 	}
 	switch {
 	case !hasPerson:

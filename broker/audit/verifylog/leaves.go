@@ -93,8 +93,7 @@ func openCheckpoint(e Leaves, own policy.Chain) (audit.Signed, *tiles.Fault) {
 // OpenCheckpoint verifies a signed checkpoint under the newest policy that lists its signer's key.
 func OpenCheckpoint(chain policy.Chain, text []byte) (audit.Signed, error) {
 	var first error
-	for revision := chain.Ref().Revision; revision > 0; revision-- {
-		doc, _ := chain.At(revision)
+	for doc := range chain.Versions(1, policy.TopicBrokers) {
 		signed, err := audit.Open(text, chain.Deployment(), doc.LogKeys())
 		if err == nil {
 			return signed, nil

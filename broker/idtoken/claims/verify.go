@@ -21,8 +21,8 @@ func Verify(c policy.Chain, h statement.Head, key statement.Key) (*policy.SignIn
 	}
 	// As with a role's longest, no later revision prolongs what was signed under an earlier one.
 	start := s.Until.Add(-lastsIn(c.Current(), s))
-	for revision := h.Policy.Revision; revision < c.Ref().Revision; revision++ {
-		if doc, known := c.At(revision); known && lastsIn(doc, s) > 0 {
+	for doc := range c.Versions(h.Policy.Revision, policy.TopicIssuers) {
+		if lastsIn(doc, s) > 0 {
 			s.Until = min(s.Until, start.Add(lastsIn(doc, s)))
 		}
 	}

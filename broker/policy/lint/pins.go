@@ -12,8 +12,8 @@ import (
 // have no pins since; sorted. They are keys that are no longer an operator's, and keys that now need stronger MFA.
 func UnpinnedKeys(chain policy.Chain, next *policy.Document) []statement.Key {
 	weakest := map[statement.Key]statement.Signer{} // the weakest signature of each key that was accepted
-	for revision := range chain.Ref().Revision {
-		doc, _ := chain.At(revision + 1)
+	for _, span := range chain.Spans(1, policy.TopicAdmins, policy.TopicPins) {
+		doc, _ := chain.At(span.Last)
 		for key := range doc.Pins {
 			delete(weakest, key)
 		}

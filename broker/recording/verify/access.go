@@ -177,8 +177,11 @@ func (a *Access) IsRecorded() bool {
 			}
 		}
 	}
-	for revision := a.revision; revision <= last; revision++ {
-		doc := a.chain.Until(revision).Current()
+	topic := policy.TopicRecordings
+	if a.Grant != nil {
+		topic = policy.TopicRole(a.Grant.Role)
+	}
+	for doc := range a.chain.Until(last).Versions(a.revision, topic) {
 		if a.Grant == nil && doc.Recordings != nil || a.Grant != nil && doc.Roles[a.Grant.Role].Record != policy.RecordNone {
 			return true
 		}

@@ -12,6 +12,7 @@ import (
 
 	"filippo.io/age"
 
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
 )
@@ -158,8 +159,8 @@ func (r *reader) checkBeginning(h recording.Header) {
 
 // laterOpens reports whether a revision after the grant's gave its role an account: hosts go by the newest.
 func (a *Access) laterOpens(account statement.Account) bool {
-	for revision := a.revision + 1; revision <= a.chain.Ref().Revision; revision++ {
-		if slices.Contains(a.chain.Until(revision).Current().Roles[a.Grant.Role].Accounts, account) {
+	for doc := range a.chain.Versions(a.revision+1, policy.TopicRole(a.Grant.Role)) {
+		if slices.Contains(doc.Roles[a.Grant.Role].Accounts, account) {
 			return true
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -125,8 +126,9 @@ func (rec *Recording) Overlaps(since, until statement.Time) bool {
 // recipients returns those of the revisions that may have been on the host during a recording.
 func (a *Access) recipients(rec *Recording) (all []string) {
 	_, newest := rec.newestAnchor()
-	for revision := rec.revision; revision <= cmp.Or(newest.Policy.Revision, a.chain.Ref().Revision); revision++ {
-		if r := a.chain.Until(revision).Current().Recordings; r != nil {
+	last := cmp.Or(newest.Policy.Revision, a.chain.Ref().Revision)
+	for doc := range a.chain.Until(last).Versions(rec.revision, policy.TopicRecordings) {
+		if r := doc.Recordings; r != nil {
 			for _, recipient := range r.Recipients {
 				all = append(all, string(recipient))
 			}

@@ -13,8 +13,8 @@ type Adoptions map[uint64]statement.Time
 // NeedsAdoptions reports whether any revision shortened the retention of recordings, so that Adoptions matter.
 func NeedsAdoptions(chain policy.Chain) bool {
 	var before statement.Seconds
-	for revision := uint64(1); revision <= chain.Ref().Revision; revision++ {
-		if doc, _ := chain.At(revision); doc.Recordings != nil {
+	for _, span := range chain.Spans(1, policy.TopicRecordings) {
+		if doc, _ := chain.At(span.Last); doc.Recordings != nil {
 			if doc.Recordings.Keep < before {
 				return true
 			}
@@ -24,8 +24,8 @@ func NeedsAdoptions(chain policy.Chain) bool {
 	return false
 }
 
-// inForce returns from when until when a revision was the brokers' newest.
-func (times Adoptions) inForce(revision uint64, now statement.Time) (from, until statement.Time) {
+// inForce returns from when until when a revision of a span was the brokers' newest.
+func (times Adoptions) inForce(span policy.RevisionSpan, now statement.Time) (from, until statement.Time) {
 	if times == nil {
 		return 0, now
 	}
@@ -35,19 +35,19 @@ func (times Adoptions) inForce(revision uint64, now statement.Time) (from, until
 		}
 		return now
 	}
-	return at(revision), at(revision + 1)
+	return at(span.First), at(span.Last + 1)
 }
 
 // expiredBy returns the retention under which brokers could have deleted a chunk that was sealed at a time; 0 if there
 // was none.
 func (a *Access) expiredBy(rec *Recording, sealed statement.Time) statement.Seconds {
 	var retention policy.Retention
-	for revision := uint64(1); revision <= a.chain.Ref().Revision; revision++ {
-		from, until := a.adopted.inForce(revision, a.now)
-		if doc, _ := a.chain.At(revision); doc.Recordings != nil {
+	for _, span := range a.chain.Spans(1, policy.TopicRecordings) {
+		from, until := a.adopted.inForce(span, a.now)
+		if doc, _ := a.chain.At(span.Last); doc.Recordings != nil {
 			retention = retention.Follow(doc.Recordings.Keep, from)
 		}
-		if keep := retention.At(until); keep != 0 && revision >= rec.revision && sealed.Add(keep) <= until {
+		if keep := retention.At(until); keep != 0 && span.Last >= rec.revision && sealed.Add(keep) <= until {
 			return keep
 		}
 	}

@@ -252,17 +252,14 @@ func (typed change) keyOwners(ctx context.Context, c *cli.Connection) (map[state
 		}
 		return owners, err
 	}
-	docs := slices.Clone(typed.revisions) // these come first, because brokers go by the last owner that a key has had
-	for revision := range c.Chain().Ref().Revision {
-		docs = append(docs, c.Chain().Until(revision+1).Current())
-	}
-	for _, doc := range docs {
+	for _, doc := range typed.revisions {
 		for person, entry := range doc.People {
 			for _, key := range slices.Concat(entry.Keys, entry.Passkeys) {
 				owners[key] = person
 			}
 		}
 	}
+	maps.Copy(owners, c.Chain().LastOwners()) // brokers go by the last owner that a key has had
 	for _, key := range broker.Unblockable(c.Policy()) {
 		delete(owners, key)
 	}

@@ -141,10 +141,7 @@ func (typed change) subjectsToBlock(ctx context.Context, c *cli.Connection, of s
 		c.Term.Warn("this blocks only the jobs of %s whose sub is exactly %q; for all of them, leave out --subject", of, subject)
 		return []api.SeenSubject{{Issuer: machine.Issuer, Subject: subject}}, nil
 	case !of.FromDirectory() && subject != "": // the user may have left, and could still log in as a member of a group
-		revisions := slices.Clone(typed.revisions)
-		for earlier := range doc.Revision {
-			revisions = append(revisions, c.Chain().Until(earlier+1).Current())
-		}
+		revisions := slices.AppendSeq(slices.Clone(typed.revisions), c.Chain().Versions(1, policy.TopicUser(of), policy.TopicIssuers))
 		return listedSubjects(revisions, of, subject)
 	case !of.FromDirectory():
 		return listedSubjects(typed.revisions, of, subject)

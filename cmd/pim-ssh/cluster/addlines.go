@@ -145,7 +145,7 @@ func listInPolicy(ctx context.Context, c *cli.Connection, flags policycmd.EditFl
 // admit hands a listed broker the policy, and adds the disk that it creates to the cluster.
 func admit(ctx context.Context, c *cli.Connection, flags changeFlags, b *api.InvitedBroker) error {
 	if b.IsWaiting() {
-		if err := b.HandOver(ctx, api.Handover{Policies: c.Chain().Proofs(), Join: true}); err != nil {
+		if err := b.HandOver(ctx, api.Handover{Policies: c.Chain().Export(), Join: true}); err != nil {
 			return err
 		}
 	}

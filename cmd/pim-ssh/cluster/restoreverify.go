@@ -51,16 +51,16 @@ func (r *restoration) read(ctx context.Context, keys []age.Identity) (err error)
 		return cli.Invalid(otherBackupHint(err), "cannot verify the backup %s: %v", r.flags.backup, err)
 	}
 	warnOfFuture(r.Env, r.record.Last)
-	if err := r.Adopt(r.record.Chain.Proofs()); err != nil {
+	if err := r.Adopt(r.record.Chain.Packed(0)); err != nil {
 		return err
 	}
 	state := r.record.State
-	for _, proof := range r.Chain().Proofs()[state.Chain().Ref().Revision:] {
+	for revision := state.Chain().Ref().Revision + 1; revision <= r.Chain().Ref().Revision; revision++ {
 		if err := r.raiseRules(ctx, state); err != nil {
 			return err
 		}
-		if err := r.add(state, proof, state.Now()); err != nil {
-			return r.explainRefusal(state.Chain().Ref().Revision+1, err)
+		if err := r.add(state, r.Chain().Proof(revision), state.Now()); err != nil {
+			return r.explainRefusal(revision, err)
 		}
 		if err := r.adoptAnnounced(state); err != nil {
 			return err

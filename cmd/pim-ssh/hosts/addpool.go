@@ -181,8 +181,8 @@ func proposedPool(ctx context.Context, c *cli.Connection, line invite.Line) (pol
 }
 
 func wasEverListed(chain policy.Chain, line invite.Line) bool {
-	for revision := chain.Ref().Revision; revision > 0; revision-- {
-		if _, listed := line.PoolIn(chain.Until(revision).Current()); listed {
+	for doc := range chain.Versions(1, policy.TopicPools) {
+		if _, listed := line.PoolIn(doc); listed {
 			return true
 		}
 	}

@@ -215,7 +215,7 @@ func signTokens(ctx context.Context, c *cli.Connection, life statement.Seconds,
 		if err := completeToken(c, &bodies[i], life, private); err != nil {
 			return nil, err
 		}
-		files = append(files, tokenfile.File{Chain: c.Chain().Proofs(), Secret: private.Seed(), Name: body.Name})
+		files = append(files, tokenfile.File{Chain: c.Chain().Export(), Secret: private.Seed(), Name: body.Name})
 	}
 	if _, err := statement.BatchTokens(bodies); err != nil {
 		return nil, cli.Usage("correct that, and run the command again", "%v", err)

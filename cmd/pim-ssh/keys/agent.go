@@ -149,11 +149,8 @@ func (a *Agent) grantPrincipals(chain policy.Chain) (map[string]bool, error) {
 	found := map[string]bool{}
 	for _, certificate := range held {
 		ca, unfit := statement.KeyOf(certificate.SignatureKey)
-		for revision := uint64(1); unfit == nil && revision <= chain.Ref().Revision; revision++ {
-			doc, _ := chain.At(revision)
-			if slices.Contains(doc.CAKeys(), ca) {
-				found[certificate.ValidPrincipals[0]] = true
-			}
+		if unfit == nil && slices.Contains(chain.AllCAKeys(), ca) {
+			found[certificate.ValidPrincipals[0]] = true
 		}
 	}
 	return found, err

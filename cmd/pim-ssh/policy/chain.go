@@ -23,7 +23,7 @@ type chainJSON struct {
 
 func chainCommand(env *cli.Env) *cobra.Command {
 	var path string
-	var proposed bool
+	var proposed, whole bool
 	cmd := &cobra.Command{
 		Use:   "chain",
 		Short: "export the signed policy file for a new user or broker",
@@ -32,15 +32,18 @@ func chainCommand(env *cli.Env) *cobra.Command {
 			"can compare it.",
 		Example: "  pim-ssh policy chain --out chain",
 		Args:    cli.NoArgs("pim-ssh policy chain --out chain"),
-		RunE:    func(cmd *cobra.Command, _ []string) error { return writeChain(cmd.Context(), env, path, proposed) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return writeChain(cmd.Context(), env, path, proposed, whole)
+		},
 	}
 	cli.OutFlag(cmd, env, &path, "write the signed policy to `FILE` instead of standard output")
 	cmd.Flags().BoolVar(&proposed, "proposed", false, "include the revision that is waiting, for "+
 		"custodians who sign a file")
+	cmd.Flags().BoolVar(&whole, "whole", false, "do not pack a long history, so that releases before 0.5.0 can read it")
 	return cmd
 }
 
-func writeChain(ctx context.Context, env *cli.Env, path string, proposed bool) error {
+func writeChain(ctx context.Context, env *cli.Env, path string, proposed, whole bool) error {
 	connect := env.ConnectOrOffline
 	if proposed {
 		connect = env.Connect
@@ -49,7 +52,10 @@ func writeChain(ctx context.Context, env *cli.Env, path string, proposed bool) e
 	if err != nil {
 		return err
 	}
-	proofs := c.Chain().Proofs()
+	proofs := c.Chain().Export()
+	if whole {
+		proofs = c.Chain().Proofs()
+	}
 	if proposed {
 		next, err := nextToSign(ctx, c)
 		if err != nil {

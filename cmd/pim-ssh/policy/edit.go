@@ -136,7 +136,7 @@ func planEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change Ch
 	case p.changesTerm() && waiting == nil: // only a new revision can have the new term
 	case p.after.isInForce(chain) && !p.changesTerm():
 		number := chain.Ref().Revision
-		p.sent = revision{before: chain.Until(number - 1), doc: chain.Current(), proof: chain.Proofs()[number-1]}
+		p.sent = revision{before: chain.Until(number - 1), doc: chain.Current(), proof: chain.Proof(number)}
 	case announced != nil && len(p.after.changesTo(chain, *announced.Next)) == 0:
 		p.sent = revision{before: chain, doc: announced.Next, proof: announced.Proof}
 	case waiting != nil && len(p.after.changesTo(chain, *waiting.Next)) == 0:

@@ -32,7 +32,7 @@ func readPublished(ctx context.Context, env *cli.Env, known policy.Chain) (publi
 	// The broker must send the newest known revision itself: that revision may have been signed, but never published.
 	chain, err := extend(known.Until(known.Ref().Revision-1), known.Deployment(), func(after uint64) ([]statement.Proof, error) {
 		var err error
-		last, err = brokers.Policies(ctx, after)
+		last, err = brokers.PackedPolicies(ctx, after)
 		return last.Policies, err
 	})
 	if err != nil {
@@ -89,19 +89,11 @@ func extend(chain policy.Chain, deployment statement.Hash, fetch func(after uint
 		case len(page) == 0:
 			return chain, nil
 		}
-		for _, proof := range page {
-			before := chain.Ref().Revision
-			if before == 0 {
-				chain, err = policy.Genesis(proof)
-			} else {
-				chain, err = chain.Adopt(proof)
-			}
-			if err == nil && chain.Ref().Revision == before {
-				err = errors.New("it repeats an earlier one")
-			}
-			if err != nil {
-				return chain, cli.Denied(hint, "the server sent a revision %d that fails verification: %v", before+1, err)
-			}
+		expected := chain.Ref().Revision + uint64(len(page))
+		chain, err = chain.Extend(page, policy.Chain.Adopt)
+		if chain.Ref().Revision != expected {
+			return chain, cli.Denied(hint, "the server sent a revision %d that fails verification: %v", chain.Ref().Revision+1,
+				cmp.Or(err, policy.ErrKnown))
 		}
 	}
 }

@@ -77,7 +77,7 @@ func show(c *cli.Connection, number uint64, out string, replace bool) error {
 	}
 	write := func(t *term.Terminal) error {
 		if c.JSON() {
-			return t.JSON(jsontext.Value(c.Chain().Proofs()[number-1].Payload))
+			return t.JSON(jsontext.Value(c.Chain().Proof(number).Payload))
 		}
 		t.Bytes([]byte(policyfile.Write(doc)))
 		return nil
@@ -158,7 +158,7 @@ func printLog(c *cli.Connection) error {
 	for number := c.Chain().Ref().Revision; number > 0; number-- {
 		before, _ := c.Chain().At(number - 1)
 		doc, _ := c.Chain().At(number)
-		entries = append(entries, newRevisionJSON(before, doc, c.Chain().Proofs()[number-1]))
+		entries = append(entries, newRevisionJSON(before, doc, c.Chain().Proof(number)))
 	}
 	for _, entry := range entries {
 		if c.JSON() {

@@ -219,7 +219,7 @@ func (r revision) ref() statement.PolicyRef {
 }
 
 // proofs returns the chain up to and with the revision.
-func (r revision) proofs() []statement.Proof { return append(r.before.Proofs(), r.proof) }
+func (r revision) proofs() []statement.Proof { return append(r.before.Export(), r.proof) }
 
 // review is change, with what else a steward should know before signing: the warnings that the revision brings, and
 // who has signed it.

@@ -88,11 +88,11 @@ func Accept(ctx context.Context, env *cli.Env, line invite.Line, o AcceptOptions
 
 // join fetches the policy that the line pins.
 func (a *answer) join(ctx context.Context) error {
-	chain, err := api.FetchHistory(ctx, a.line)
+	chain, err := api.FetchHistory(ctx, a.line, func(n uint64) { a.env.Term.Info("verified %d policy revisions so far", n) })
 	if err != nil {
 		return err
 	}
-	data, err := client.FormatChainFile(chain.Proofs())
+	data, err := client.FormatChainFile(chain.Export())
 	if err != nil {
 		return err
 	}
@@ -186,7 +186,7 @@ func (a *answer) sendAndWait(ctx context.Context, timeout statement.Seconds) err
 }
 
 func (a *answer) pinnedRevision() uint64 {
-	return uint64(1 + slices.IndexFunc(a.c.Chain().Proofs(), func(p statement.Proof) bool { return p.Hash() == a.line.Pin }))
+	return a.c.Chain().RevisionOf(a.line.Pin)
 }
 
 // send puts the key into the mailbox, unless it is there. A mailbox that is gone is no error: the steward may have

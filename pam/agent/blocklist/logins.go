@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/go-json-experiment/json"
@@ -154,11 +155,14 @@ func (l *List) CheckCaller(chain policy.Chain, account statement.Account, uid ui
 func (l *List) newestMoment(chain policy.Chain, account statement.Account) (moment, statement.Key, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	owners := sync.OnceValue(func() []statement.Person { return chain.AllAccountOwners(account) })
 	for _, m := range slices.Backward(l.logins.Moments) {
 		for _, key := range m.Keys {
 			b, isBlocked := l.blocked[key]
-			if isBlocked && !key.IsPasskey() && (chain.Current().People[b.of].Account == account ||
-				chain.Until(b.order.Revision).Current().People[b.of].Account == account) {
+			if !isBlocked || key.IsPasskey() || !slices.Contains(owners(), b.of) {
+				continue
+			}
+			if chain.Current().People[b.of].Account == account || chain.Until(b.order.Revision).Current().People[b.of].Account == account {
 				return m, key, true
 			}
 		}

@@ -147,6 +147,9 @@ func TestALostRevisionStopsGrantingUntilItIsBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.LoadSpool()
+	for _, name := range storage.HistoryFiles {
+		s.Discard(name)
+	}
 	if err := os.Remove(s.Path(storage.PolicyDir, storage.PolicyName(2))); err != nil {
 		t.Fatal(err)
 	}
@@ -242,6 +245,9 @@ func TestReloadTakesAccessAwayAndGivesNoneBack(t *testing.T) {
 	}
 
 	h.must(h.takePolicy(hosttest.NextRevision(h.d, replaceBroker).Proofs()[1]))
+	for _, name := range storage.HistoryFiles {
+		h.spool.Discard(name)
+	}
 	for _, lose := range [][2]string{{"policy/" + storage.PolicyName(2), "older"},
 		{storage.EnrolmentFile, "not enrolled"}} {
 		h.spool.Discard(lose[0])

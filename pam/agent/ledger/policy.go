@@ -15,7 +15,11 @@ import (
 // this host any more.
 func (r *Receiver) takePolicy(p statement.Proof) error {
 	l := r.ledger
-	next, err := l.Chain().AdvanceOnHost(p)
+	var next policy.Chain
+	p, err := l.Chain().Unpack(p)
+	if err == nil {
+		next, err = l.Chain().AdvanceOnHost(p)
+	}
 	var fork *policy.Fork
 	switch {
 	case errors.Is(err, policy.ErrKnown):
@@ -24,6 +28,8 @@ func (r *Receiver) takePolicy(p statement.Proof) error {
 		return r.takeAnnounced(p, true)
 	case errors.Is(err, policy.ErrGap) && r.announced != nil:
 		return nil // it follows the announced revision, and is requested again after that one
+	case errors.Is(err, policy.ErrGap) && r.skipped.policyRefusedAt != 0:
+		return nil // the warning about the revision before it names the cause
 	case errors.As(err, &fork):
 		if !r.throttle.Recently("fork", clock.LogPause) {
 			l.log.Error("GRANTING HAS STOPPED: two different signed policies have the same revision number", "error", err)

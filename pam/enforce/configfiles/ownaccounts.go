@@ -28,10 +28,7 @@ type ListedKeys struct {
 func ForChain(platform Platform, chain policy.Chain, name statement.HostName, labels map[string]string) Plan {
 	doc := chain.Current()
 	p := For(platform, doc, name, labels)
-	for revision := range doc.Revision {
-		earlier, _ := chain.At(revision + 1) // a chain has every revision
-		p.AllCAs = sortedSet(append(p.AllCAs, earlier.CAKeys()...))
-	}
+	p.AllCAs = chain.AllCAKeys()
 	only := doc.ListedKeysOnly
 	if only == nil || !only.Hosts.Selects(name, labels) {
 		return p

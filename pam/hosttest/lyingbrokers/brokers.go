@@ -5,9 +5,12 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/crypto/cryptobyte"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest/generate"
 	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
 	"pim-ssh/pam/agent/ledger"
@@ -34,6 +37,9 @@ type block struct {
 func (s *simulation) take(f watch.Frame) error {
 	s.expect.forgetDropped()
 	after := s.expect.beforeFrame(f)
+	if f.Policy != nil {
+		f.Policy = new(s.mayPack(*f.Policy))
+	}
 	err := s.stream.Take(f)
 	after(err)
 	if err != nil {
@@ -240,3 +246,22 @@ var resumeHeartbeats = &action{"brokers: resume heartbeats", func(s *simulation,
 	s.brokers.isSilent = false
 	return true
 }}
+
+// mayPack sends half of all revisions as a delta, whether they are honest, forged, old or rivals. The host must decide
+// as it does about the whole one.
+func (s *simulation) mayPack(p statement.Proof) statement.Proof {
+	doc, err := policy.Parse(p.Payload)
+	if err != nil || doc.Revision < 2 || p.Hash()[0]%2 == 0 {
+		return p
+	}
+	if next, err := s.ledger.Chain().Until(doc.Revision - 1).Adopt(p); err == nil {
+		return next.Packed(doc.Revision - 1)[0]
+	}
+	var delta cryptobyte.Builder // of one step, which copies nothing
+	delta.AddUint8(0)
+	delta.AddUint32(uint32(doc.Revision))
+	delta.AddUint24LengthPrefixed(func(b *cryptobyte.Builder) { b.AddBytes(p.Payload) })
+	delta.AddBytes(make([]byte, 6))
+	p.Payload = delta.BytesOrPanic()
+	return p
+}

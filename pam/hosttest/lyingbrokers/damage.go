@@ -37,6 +37,14 @@ var (
 	damageRemoval   = damage("the file of the host's removal", storage.RemovalFile)
 )
 
+var damageHistory = &action{"disk: damages one copy of the policy history", func(s *simulation, _ step) bool {
+	s.tell("one copy of the policy history is cut short, and the host starts a new agent")
+	s.stopAgent()
+	check(os.Truncate(s.statePath(generate.Pick(s.rand, storage.HistoryFiles...)), 1000))
+	s.startAgent()
+	return true
+}}
+
 var loseBlockList = &action{"disk: loses one list of blocked keys", func(s *simulation, _ step) bool {
 	s.tell("one of the two lists of blocked keys is lost, and the host starts a new agent")
 	s.stopAgent()
@@ -50,7 +58,10 @@ var loseRevision = onRequest("disk: loses the newest revision for a while", func
 	if s.agent == nil || newest == 1 {
 		return false
 	}
-	s.tell("the file of revision %d is lost", newest)
+	s.tell("every file with revision %d is lost", newest)
+	for _, name := range storage.HistoryFiles {
+		check(os.Remove(s.statePath(name)))
+	}
 	path := s.statePath(storage.PolicyDir, storage.PolicyName(newest))
 	check(os.Rename(path, s.dir+"/lost"))
 	_ = s.ledger.Reload() // it may fail, but must keep the revision

@@ -160,7 +160,7 @@ var plots = []plot{
 		first(resumeSudo)),
 
 	// Revisions that concern a grant.
-	anyInUse.then(first(narrowRole, relabelHost), first(showRevision, offerRevisions), first(loseRevision)),
+	anyInUse.then(first(narrowRole, relabelHost), first(showRevision, offerRevisions), first(loseRevision, damageHistory)),
 	anyInUse.then(first(relabelHost, removePool, narrowRole), first(showRevision), anyRestart,
 		second(requestAny), second(waitForStart), second(deliver)),
 	inUse(requestAny, requestShared, requestSudo).then(first(tryEverything), first(tightenings...), tellOrList,

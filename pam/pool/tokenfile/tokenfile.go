@@ -116,7 +116,7 @@ func (r Request) sign(token statement.HostToken, secret ed25519.PrivateKey, key 
 		return File{}, err
 	}
 	proof, err := statement.Sign(token, key)
-	return File{Chain: r.Chain.Proofs(), Token: proof, Secret: secret.Seed(), Name: token.Name}, err
+	return File{Chain: r.Chain.Export(), Token: proof, Secret: secret.Seed(), Name: token.Name}, err
 }
 
 // NewHead begins a statement under the newest revision of a chain. The caller names its person or host.

@@ -15,7 +15,6 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/pool/tokenfile"
-	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/uplink/link"
 )
@@ -48,7 +47,7 @@ func ReadFile(path string) (policy.Chain, error) {
 		}
 		proofs = append(proofs, proof)
 	}
-	chain, err := storage.VerifyChain(proofs)
+	chain, err := policy.Verify(proofs)
 	if err != nil {
 		return policy.Chain{}, fmt.Errorf("%s: %w", path, err)
 	}
@@ -71,17 +70,7 @@ func ForRenewal(ctx context.Context, dial Dial, chain policy.Chain) (policy.Chai
 
 // catchUp follows the revisions that brokers have, as far as advance accepts them. Also with an error it returns the
 // chain that it has come to.
-func catchUp(ctx context.Context, dial Dial, chain policy.Chain,
-	advance func(policy.Chain, statement.Proof) (policy.Chain, error)) (policy.Chain, error) {
-	follow := func(proofs []statement.Proof) {
-		for _, proof := range proofs {
-			next, err := advance(chain, proof)
-			if err != nil {
-				return // a revision that has a delay waits for the agent, which measures it
-			}
-			chain = next
-		}
-	}
+func catchUp(ctx context.Context, dial Dial, chain policy.Chain, advance policy.Step) (policy.Chain, error) {
 	for {
 		before := chain.Ref()
 		client, err := dial(ctx, chain)
@@ -89,7 +78,8 @@ func catchUp(ctx context.Context, dial Dial, chain policy.Chain,
 			return chain, err
 		}
 		proofs, err := client.Policies(ctx, before.Revision)
-		if follow(proofs); link.IsWrongBroker(err) { // they have other keys by now
+		chain, _ = chain.Extend(proofs, advance) // a revision that has a delay waits for the agent, which measures it
+		if link.IsWrongBroker(err) {             // they have other keys by now
 			client.UnverifiedPolicies(ctx, before.Revision, func(proofs []statement.Proof) { chain = chain.AdvanceUnverified(proofs) })
 		}
 		client.Close()

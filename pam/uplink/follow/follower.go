@@ -155,7 +155,7 @@ const proveTimeout = watch.DeadAfter
 
 func (f *Follower) route(chain policy.Chain) link.Route {
 	return link.Route{Brokers: chain.Current().Brokers, Address: f.config.Broker, Skip: f.skipBrokers,
-		Blocks: f.ledger.BlocksDigest()}
+		Blocks: f.ledger.BlocksDigest(), Newest: chain.Ref().Hash}
 }
 
 // followOnce connects to a broker of the present policy, enrols the host if that is still to do, and reads the stream

@@ -77,10 +77,10 @@ func mayBeLost(at storage.LogPosition, restore statement.Restore, known uint64) 
 // handInPolicies submits the policy revisions that this host follows and the brokers lack. The stewards' signatures
 // prove them. Without them brokers take no report of this host, and stewards might sign the same number twice.
 func (f *Follower) handInPolicies(ctx context.Context, client *link.Client) error {
-	proofs := f.ledger.Chain().Proofs()
-	held := len(proofs)
+	chain := f.ledger.Chain()
+	held := chain.Ref().Revision
 	for ; held > 0; held-- {
-		shown, err := client.Policies(ctx, uint64(held-1))
+		shown, err := client.Policies(ctx, held-1)
 		if err != nil {
 			return err
 		}
@@ -88,14 +88,14 @@ func (f *Follower) handInPolicies(ctx context.Context, client *link.Client) erro
 			break
 		}
 	}
-	for i, proof := range proofs[held:] {
-		if _, err := client.Submit(ctx, proof); err != nil {
-			err = fmt.Errorf("the brokers do not have policy revision %d, and refuse to accept it from this host: %w", held+i+1, err)
+	for revision := held + 1; revision <= chain.Ref().Revision; revision++ {
+		if _, err := client.Submit(ctx, chain.Proof(revision)); err != nil {
+			err = fmt.Errorf("the brokers do not have policy revision %d, and refuse to accept it from this host: %w", revision, err)
 			f.warnings.set(finding.New(finding.BrokersBehind, "policy", err.Error(),
 				"as an operator: pim-ssh cluster rules; as a steward: pim-ssh policy apply CHAINFILE"))
 			return err
 		}
-		f.log.Warn("submitted a policy revision that the brokers did not have", "revision", held+i+1)
+		f.log.Warn("submitted a policy revision that the brokers did not have", "revision", revision)
 	}
 	return nil
 }

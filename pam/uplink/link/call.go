@@ -59,6 +59,7 @@ type Route struct {
 	Address string         `json:"address,omitzero"` // dial only this host:port instead; the keys stay pinned
 	Skip    int            `json:"skip,omitzero"`    // begin with a later broker: the host refused the ones before
 	Blocks  statement.Hash `json:"blocks,omitzero"`  // the digest of the keys that the host refuses
+	Newest  statement.Hash `json:"newest,omitzero"`  // the hash of the host's newest policy revision
 }
 
 // The largest bodies, in bytes. A frame's is watch.MaxFrame.

@@ -99,7 +99,7 @@ func (r *revisions) UnmarshalJSONFrom(from *jsontext.Decoder) error {
 	return err
 }
 
-// Policies returns the policy revisions after one, in order.
+// Policies returns the policy revisions after one, in order. They may be packed.
 func (c *Client) Policies(ctx context.Context, after uint64) ([]statement.Proof, error) {
 	return callFor[revisions](ctx, c, Call{Op: OpPolicies, After: &after}, maxPolicies)
 }

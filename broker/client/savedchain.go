@@ -1,0 +1,102 @@
+package client
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+)
+
+// chainFile, in Config.Dir, is a signed policy file. Without it the user has not joined. Older releases read and write
+// only this file, so it is not rewritten once the history IsLong: they fetch the rest from the brokers.
+const chainFile = "chain"
+
+// verifiedFiles each hold the stamp of chainFile and the whole verified history. There are two, so that damage to one
+// never takes the client back to an older revision.
+var verifiedFiles = []string{"chain.verified", "chain.verified.copy"}
+
+// chainStamp returns a line that changes when chainFile does.
+func chainStamp(dir string) ([]byte, error) {
+	info, err := os.Stat(filepath.Join(dir, chainFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, ErrNotJoined
+	}
+	if err != nil {
+		return nil, err
+	}
+	return fmt.Appendln(nil, info.Size(), info.ModTime().UnixNano()), nil
+}
+
+// saved is the policy history in a directory.
+type saved struct {
+	chain       policy.Chain
+	needsRepair bool
+	hasFile     bool // chainFile is intact
+}
+
+// readSaved verifies only the revisions that no earlier command has verified.
+func readSaved(dir string) (saved, error) {
+	stamp, err := chainStamp(dir)
+	if err != nil {
+		return saved{}, err
+	}
+	var verified policy.Chain
+	for i, name := range verifiedFiles {
+		data, _ := os.ReadFile(filepath.Join(dir, name)) // what cannot be read does not load
+		_, history, _ := bytes.Cut(data, []byte("\n"))
+		if verified, err = policy.Load(history); err != nil {
+			continue
+		}
+		if bytes.HasPrefix(data, stamp) {
+			return saved{chain: verified, needsRepair: i > 0, hasFile: true}, nil
+		}
+		break
+	}
+	var inFile policy.Chain
+	data, err := os.ReadFile(filepath.Join(dir, chainFile))
+	if err == nil {
+		inFile, err = ReadChain(data)
+	}
+	switch {
+	case err == nil && verified.Place(inFile.Ref()) != policy.Known:
+		return saved{chain: inFile, needsRepair: true, hasFile: true}, nil
+	case verified.Ref().Revision > 0:
+		return saved{chain: verified, needsRepair: true, hasFile: err == nil}, nil
+	}
+	return saved{}, broker.Refusef(broker.Invalid, "rm "+filepath.Join(dir, chainFile)+", then "+joinHint,
+		"the policy history saved in %s is damaged: %w", dir, err)
+}
+
+// Pin writes the chain to Config.Dir, unless another program has written a longer one meanwhile.
+func (c *Client) Pin() error {
+	unlock, err := c.lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	old, _ := readSaved(c.config.Dir) // what cannot be read has no revisions
+	if old.chain.Deployment() == c.chain.Deployment() && c.chain.Place(old.chain.Ref()) == policy.Ahead {
+		return nil
+	}
+	keepsFile := c.chain.IsLong() && old.hasFile && c.chain.Place(old.chain.Ref()) == policy.Known
+	if !keepsFile {
+		data, err := FormatChainFile(c.chain.Export())
+		if err != nil {
+			return err
+		}
+		if err := c.write(chainFile, data); err != nil {
+			return err
+		}
+	}
+	stamp, err := chainStamp(c.config.Dir)
+	if err != nil {
+		return err
+	}
+	data := append(stamp, policy.Save(c.chain)...)
+	return errors.Join(c.write(verifiedFiles[0], data), c.write(verifiedFiles[1], data))
+}

@@ -1,0 +1,102 @@
+package policy
+
+import (
+	"bytes"
+	"errors"
+
+	"golang.org/x/crypto/cryptobyte"
+
+	"pim-ssh/broker/statement"
+)
+
+// A delta describes the payload of a revision by its differences from an earlier one, its base. It is deltaMark, the
+// revision number, and steps. A step adds some new bytes, and then copies a range of the base. Nothing about a delta
+// is trusted: signatures are checked on the payload that it produces.
+
+const (
+	deltaMark  = 0  // a whole payload starts with '{'
+	deltaBlock = 32 // bytes that must be equal before they are copied
+	deltaRadix = 32 // see baseOf
+)
+
+var errDelta = errors.New("a packed policy revision is malformed, or belongs to another policy history")
+
+// baseOf returns the base of a revision after the first. That is usually the one before it. Every 32nd goes back 32
+// revisions, every 1024th 1024, and so on, so that no payload is more than about a hundred deltas from the first.
+func baseOf(revision uint64) uint64 {
+	distance := uint64(1)
+	for (revision-1)%(distance*deltaRadix) == 0 {
+		distance *= deltaRadix
+	}
+	return revision - distance
+}
+
+// makeDelta returns the delta from base to payload, or the payload itself if that is shorter.
+func makeDelta(revision uint64, base, payload []byte) []byte {
+	blocks := make(map[[deltaBlock]byte]int, len(base)/deltaBlock)
+	for at := 0; at+deltaBlock <= len(base); at += deltaBlock {
+		blocks[[deltaBlock]byte(base[at:])] = at
+	}
+	var b cryptobyte.Builder
+	b.AddUint8(deltaMark)
+	b.AddUint32(uint32(revision))
+	addStep := func(added []byte, from, length int) {
+		addField(&b, added)
+		b.AddUint24(uint32(from))
+		b.AddUint24(uint32(length))
+	}
+	rest := payload
+	for at := 0; at+deltaBlock <= len(rest); {
+		from, isFound := blocks[[deltaBlock]byte(rest[at:])]
+		if !isFound {
+			at++
+			continue
+		}
+		for at > 0 && from > 0 && rest[at-1] == base[from-1] {
+			at--
+			from--
+		}
+		length := firstDifference(rest[at:], base[from:])
+		addStep(rest[:at], from, length)
+		rest = rest[at+length:]
+		at = 0
+	}
+	addStep(rest, 0, 0)
+	if delta := b.BytesOrPanic(); len(delta) < len(payload) {
+		return bytes.Clone(delta) // without spare capacity, because it is kept
+	}
+	return payload
+}
+
+// cutDelta splits a delta. The revision is 0 for anything else, such as a whole payload.
+func cutDelta(data cryptobyte.String) (revision uint64, steps []byte) {
+	var mark uint8
+	var number uint32
+	if !data.ReadUint8(&mark) || mark != deltaMark || !data.ReadUint32(&number) || number < 2 {
+		return 0, nil
+	}
+	return uint64(number), data
+}
+
+// applyDelta appends the payload that the steps make of a base to an empty buffer.
+func applyDelta(payload, base []byte, steps cryptobyte.String) ([]byte, error) {
+	for !steps.Empty() {
+		var added []byte
+		var from, length uint32
+		isWhole := readField(&steps, &added) && steps.ReadUint24(&from) && steps.ReadUint24(&length)
+		if !isWhole || int(from+length) > len(base) || len(payload)+len(added)+int(length) > statement.MaxPolicy {
+			return nil, errDelta
+		}
+		payload = append(payload, added...)
+		payload = append(payload, base[from:from+length]...)
+	}
+	return payload, nil
+}
+
+func addField(b *cryptobyte.Builder, field []byte) {
+	b.AddUint24LengthPrefixed(func(b *cryptobyte.Builder) { b.AddBytes(field) })
+}
+
+func readField(s *cryptobyte.String, field *[]byte) bool {
+	return s.ReadUint24LengthPrefixed((*cryptobyte.String)(field))
+}

@@ -1,0 +1,102 @@
+package policy
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/statement"
+)
+
+// link is what a chain keeps of a verified revision: usually about a kilobyte. It never changes.
+type link struct {
+	hash    statement.Hash
+	by      authority
+	size    uint32          // of the whole payload
+	packed  statement.Proof // with a delta as its payload, unless base is nil
+	base    *link
+	changed []byte // see topics.go
+}
+
+// with returns the chain with a revision that has been verified as its next one.
+func (c Chain) with(doc *Document, p statement.Proof, by authority) Chain {
+	c.view = nil
+	l := &link{hash: p.Hash(), by: by, size: uint32(len(p.Payload)), packed: p, changed: changedTopics(c.Current(), doc)}
+	if doc.Revision > 1 {
+		base := c.links[baseOf(doc.Revision)-1]
+		l.packed.Payload = makeDelta(doc.Revision, base.proof().Payload, p.Payload)
+		if len(l.packed.Payload) < len(p.Payload) {
+			l.base = base
+		}
+	}
+	c.links = append(slices.Clip(c.links), l)
+	c.newest = doc
+	return c
+}
+
+// proof returns the revision as stewards signed it.
+func (l *link) proof() statement.Proof {
+	room := l.size + l.size/8
+	return statement.Proof{Payload: l.payload(make([]byte, 0, room), make([]byte, 0, room)), Signatures: l.packed.Signatures}
+}
+
+// payload applies the deltas that lead to the revision. It writes to two buffers in turn.
+func (l *link) payload(buffer, other []byte) []byte {
+	if l.base == nil {
+		return l.packed.Payload
+	}
+	_, steps := cutDelta(l.packed.Payload)
+	payload, _ := applyDelta(buffer, l.base.payload(other, buffer), steps) // makeDelta wrote them
+	return payload
+}
+
+// decode parses the revision without checking its rules and signatures again.
+func (l *link) decode() (*Document, error) {
+	p := l.proof()
+	if p.Hash() != l.hash {
+		return nil, errDelta
+	}
+	if version := VersionOf(p.Payload); version > Version {
+		return nil, fmt.Errorf("policy format version %d needs a newer release", version)
+	}
+	doc := new(Document)
+	if err := json.Unmarshal(p.Payload, doc, json.RejectUnknownMembers(true)); err != nil {
+		return nil, err
+	}
+	doc.index()
+	return doc, nil
+}
+
+// decoded caches the old revisions that something has referred to.
+var decoded = struct {
+	sync.Mutex
+	docs map[*link]*Document
+	size uint32 // of their payloads
+}{docs: map[*link]*Document{}}
+
+const maxDecoded = 4 * statement.MaxPolicy
+
+// document is decode with a cache.
+func (l *link) document() *Document {
+	decoded.Lock()
+	defer decoded.Unlock()
+	if doc := decoded.docs[l]; doc != nil {
+		return doc
+	}
+	doc, err := l.decode()
+	if err != nil { // to go on without the revision would lift the limits that it sets
+		panic(fmt.Sprintf("verified policy %s has changed in memory: %v", l.hash, err))
+	}
+	decoded.size += l.size
+	for other := range decoded.docs { // in random order
+		if decoded.size <= maxDecoded {
+			break
+		}
+		decoded.size -= other.size
+		delete(decoded.docs, other)
+	}
+	decoded.docs[l] = doc
+	return doc
+}

@@ -1,0 +1,156 @@
+package policy
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"pim-ssh/broker/statement"
+)
+
+// This file turns chains into lists of revisions for other programs, and back. A revision in such a list is either
+// whole or packed: a packed one has a delta in place of its payload.
+
+// Proof returns the signed bytes of a revision, which the chain must have.
+func (c Chain) Proof(revision uint64) statement.Proof { return c.links[revision-1].proof() }
+
+// Proofs returns the signed bytes of every revision in order. They are enough to rebuild the chain elsewhere. For a
+// long history they take much memory: see Proof and Export.
+func (c Chain) Proofs() []statement.Proof {
+	proofs := make([]statement.Proof, len(c.links))
+	for i, l := range c.links {
+		proofs[i] = l.proof()
+	}
+	return proofs
+}
+
+// Packed returns the revisions after one, packed.
+func (c Chain) Packed(after uint64) (proofs []statement.Proof) {
+	for _, l := range c.links[min(after, uint64(len(c.links))):] {
+		proofs = append(proofs, l.packed)
+	}
+	return proofs
+}
+
+// Size returns the bytes of all whole payloads.
+func (c Chain) Size() (size int64) {
+	for _, l := range c.links {
+		size += int64(l.size)
+	}
+	return size
+}
+
+// Memory returns about how many bytes the chain itself takes.
+func (c Chain) Memory() (size int) {
+	for _, l := range c.links {
+		size += len(l.packed.Payload) + len(l.changed)
+		for _, signature := range l.packed.Signatures {
+			size += len(signature)
+		}
+	}
+	return size
+}
+
+// IsLong reports whether a host token with the whole revisions would be over the 8 MiB that 0.4.0 can use. A shorter
+// history is still written in the forms that 0.4.0 reads.
+func (c Chain) IsLong() bool { return c.Size() > 6<<20 }
+
+// Export returns every revision for a file. If the history IsLong, all but the newest are packed.
+func (c Chain) Export() []statement.Proof {
+	if !c.IsLong() {
+		return c.Proofs()
+	}
+	newest := c.Ref().Revision
+	return append(c.Until(newest-1).Packed(0), c.Proof(newest))
+}
+
+// Unpack returns a revision whole, and not yet verified. The error is ErrKnown if the chain has it already.
+func (c Chain) Unpack(p statement.Proof) (statement.Proof, error) {
+	revision, steps := cutDelta(p.Payload)
+	newest := c.Ref().Revision
+	switch {
+	case revision == 0 && c.RevisionOf(p.Hash()) != 0:
+		return p, ErrKnown
+	case revision == 0:
+		return p, nil
+	case revision > newest+1:
+		return p, fmt.Errorf("policy revision %d: revision %d must come first: %w", revision, newest+1, ErrGap)
+	case revision <= newest && bytes.Equal(p.Payload, c.links[revision-1].packed.Payload):
+		return p, ErrKnown
+	}
+	var err error
+	p.Payload, err = applyDelta(nil, c.Proof(baseOf(revision)).Payload, steps)
+	return p, err
+}
+
+// Whole undoes Packed for a revision of this chain. It leaves a whole revision as it is.
+func (c Chain) Whole(p statement.Proof) statement.Proof {
+	if revision, _ := cutDelta(p.Payload); revision != 0 {
+		return c.Proof(revision)
+	}
+	return p
+}
+
+// Step adds a whole revision to a chain: Chain.Advance, Chain.CatchUp or Chain.Adopt.
+type Step func(Chain, statement.Proof) (Chain, error)
+
+// Extend verifies and adds the revisions that the chain does not have yet. With an error it returns those before the
+// refused one. The zero Chain accepts any first revision, as Genesis does.
+func (c Chain) Extend(proofs []statement.Proof, step Step) (Chain, error) {
+	for _, p := range proofs {
+		next, err := c.extendBy(p, step)
+		if errors.Is(err, ErrKnown) {
+			continue
+		}
+		if err != nil {
+			return c, err
+		}
+		c = next
+		verified.Store(new(c.links))
+	}
+	return c, nil
+}
+
+func (c Chain) extendBy(p statement.Proof, step Step) (Chain, error) {
+	p, err := c.Unpack(p)
+	switch {
+	case err != nil:
+		return Chain{}, err
+	case len(c.links) == 0:
+		return Genesis(p)
+	}
+	return step(c, p)
+}
+
+// verified is the history that this process extended or loaded last. It saves Verify time, and never changes its result.
+var verified atomic.Pointer[[]*link]
+
+// Verify returns the chain of a whole history, whose delays the caller knows to be over. It does not verify again the
+// start of the list that this process has already verified, byte for byte and with the same signatures.
+func Verify(proofs []statement.Proof) (Chain, error) {
+	if len(proofs) == 0 {
+		return Chain{}, errors.New("it does not contain a policy")
+	}
+	known := *cmp.Or(verified.Load(), new([]*link))
+	same := 0
+	for same < min(len(known), len(proofs)) && known[same].is(proofs[same]) {
+		same++
+	}
+	c, err := Chain{links: known[:same]}.Extend(proofs[same:], Chain.Adopt)
+	switch {
+	case err != nil:
+		return Chain{}, fmt.Errorf("line %d: %w", len(c.links)+1, err)
+	case len(c.links) < len(proofs):
+		return Chain{}, fmt.Errorf("a line is repeated: %w", ErrKnown)
+	}
+	c.newest = c.Current()
+	return c, nil
+}
+
+func (l *link) is(p statement.Proof) bool {
+	isSamePayload := bytes.Equal(p.Payload, l.packed.Payload) || p.Hash() == l.hash
+	return isSamePayload && slices.EqualFunc(p.Signatures, l.packed.Signatures, bytes.Equal)
+}

@@ -1,0 +1,85 @@
+package policy
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+
+	"golang.org/x/crypto/cryptobyte"
+)
+
+// savedHeader starts a saved history. Brokers compare these bytes, so a change to deltas or topics needs a new number.
+const savedHeader = "pim-ssh verified policy history 1\n"
+
+var errSaved = errors.New("it is damaged, or a newer release wrote it")
+
+// Save encodes a chain with the results of its verification, for the program's own disk.
+func Save(c Chain) []byte {
+	b := cryptobyte.NewBuilder([]byte(savedHeader))
+	for _, l := range c.links {
+		b.AddBytes(l.hash[:])
+		b.AddUint8(uint8(l.by))
+		b.AddUint24(l.size)
+		addField(b, l.packed.Payload)
+		addField(b, l.changed)
+		b.AddUint8(uint8(len(l.packed.Signatures)))
+		for _, signature := range l.packed.Signatures {
+			addField(b, signature)
+		}
+	}
+	data := b.BytesOrPanic() // statement.MaxPolicy bounds every field
+	return binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data))
+}
+
+// Load reads what Save wrote, and keeps data. It notices damage, but checks no signature. So use it only for a file
+// whose writer could replace the first revision anyway, and VerifySaved for any other.
+func Load(data []byte) (Chain, error) {
+	c, err := parseSaved(data)
+	if err != nil {
+		return Chain{}, err
+	}
+	c.newest, err = c.links[len(c.links)-1].decode()
+	if err != nil {
+		return Chain{}, err
+	}
+	verified.Store(new(c.links))
+	return c, nil
+}
+
+// VerifySaved is Verify for the revisions that somebody else saved. It ignores the results that come with them.
+func VerifySaved(data []byte) (Chain, error) {
+	unverified, err := parseSaved(data)
+	if err != nil {
+		return Chain{}, err
+	}
+	return Verify(unverified.Packed(0))
+}
+
+func parseSaved(data []byte) (Chain, error) {
+	end := len(data) - crc32.Size
+	hasHeader := end > len(savedHeader) && bytes.HasPrefix(data, []byte(savedHeader))
+	if !hasHeader || crc32.ChecksumIEEE(data[:end]) != binary.BigEndian.Uint32(data[end:]) {
+		return Chain{}, errSaved
+	}
+	var c Chain
+	for s := cryptobyte.String(data[len(savedHeader):end]); !s.Empty(); {
+		l := new(link)
+		var by, signatures uint8
+		isWhole := s.CopyBytes(l.hash[:]) && s.ReadUint8(&by) && s.ReadUint24(&l.size) &&
+			readField(&s, &l.packed.Payload) && readField(&s, &l.changed) && s.ReadUint8(&signatures)
+		l.by = authority(by)
+		l.packed.Signatures = make([][]byte, signatures)
+		for i := range signatures {
+			isWhole = isWhole && readField(&s, &l.packed.Signatures[i])
+		}
+		if !isWhole {
+			return Chain{}, errSaved
+		}
+		c.links = append(c.links, l)
+		if revision, _ := cutDelta(l.packed.Payload); revision == uint64(len(c.links)) {
+			l.base = c.links[baseOf(revision)-1]
+		}
+	}
+	return c, nil
+}

@@ -1,0 +1,211 @@
+package policy
+
+import (
+	"bytes"
+	"fmt"
+	"iter"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/statement"
+)
+
+// Some rules ask about many revisions, and decoding them all would get slower every year. So a chain notes which
+// topics each revision changed, one on a line, and a rule reads only the revisions that differ in what it asks about.
+
+// Topic is a part of the policy.
+type Topic string
+
+// The topics that have no name in them.
+const (
+	TopicArchive    Topic = "archive"
+	TopicBreakglass Topic = "breakglass"
+	TopicBrokers    Topic = "brokers"
+	TopicIssuers    Topic = "issuers" // with Machines and the version, which also decide about tokens
+	TopicAdmins     Topic = "admins"  // who is a steward or a blocker, and who may be an operator with which keys and MFA
+	TopicPins       Topic = "pins"
+	TopicPools      Topic = "pools"
+	TopicRecordings Topic = "recordings"
+)
+
+// TopicRole is everything in a role.
+func TopicRole(name statement.RoleName) Topic { return Topic("role " + name) }
+
+// TopicUser is the entry of a user or a workload identity, and which groups it is in.
+func TopicUser(name statement.Person) Topic { return Topic("user " + name) }
+
+// TopicKey is who holds a key or passkey.
+func TopicKey(key statement.Key) Topic { return Topic("key " + key) }
+
+// TopicLabels is a host's entry in HostLabels.
+func TopicLabels(name statement.HostName) Topic { return Topic("labels " + name) }
+
+// changedTopics returns the lines for a revision. Each is a newline, a topic, a space, and perhaps a detail.
+func changedTopics(before, after *Document) []byte {
+	var lines []byte
+	note := func(topic Topic, detail any) { lines = fmt.Appendf(lines, "\n%s %s", topic, detail) }
+	for _, topic := range changedKeys(before.sections(), after.sections()) {
+		note(topic, "")
+	}
+	for _, key := range slices.Sorted(maps.Keys(after.Pins)) {
+		note(TopicPins, key+" ")
+	}
+	for _, name := range changedKeys(before.Roles, after.Roles) {
+		note(TopicRole(name), "")
+	}
+	for _, name := range changedKeys(before.labels, after.labels) {
+		note(TopicLabels(name), "")
+	}
+	for _, name := range changedKeys(before.Brokers, after.Brokers) {
+		note(TopicBrokers, "")
+		note("ca", after.Brokers[name].CA)
+		note("identity", after.Brokers[name].Identity)
+	}
+	for _, name := range changedKeys(before.Machines, after.Machines) {
+		note(TopicUser(name), "")
+	}
+	for _, group := range changedKeys(before.Groups, after.Groups) {
+		for _, name := range slices.Concat(before.Groups[group], after.Groups[group]) {
+			if before.contains(before.Groups[group], name) != after.contains(after.Groups[group], name) {
+				note(TopicUser(name), "")
+			}
+		}
+	}
+	people := changedKeys(before.People, after.People)
+	for _, name := range people {
+		detail := "new"
+		if _, wasListed := before.People[name]; wasListed {
+			detail = ""
+		}
+		note(TopicUser(name), detail)
+		if account := after.People[name].Account; account != "" {
+			note(Topic("account "+account), name)
+		}
+	}
+	for _, doc := range []*Document{before, after} { // so a key's last line names its last owner
+		for _, name := range people {
+			for _, key := range slices.Concat(doc.People[name].Keys, doc.People[name].Passkeys) {
+				note(TopicKey(key), name)
+			}
+		}
+	}
+	return lines
+}
+
+func (d *Document) sections() map[Topic]any {
+	admins := []any{d.Stewards, d.Blockers, d.OperatorSecondFactor, d.Operators}
+	for _, name := range d.Admins(statement.Operator) {
+		admins = append(admins, name, d.People[name].Keys)
+	}
+	return map[Topic]any{TopicArchive: d.Archive, TopicBreakglass: d.Breakglass, TopicIssuers: []any{d.V, d.Issuers, d.Machines},
+		TopicAdmins: admins, TopicPins: d.Pins, TopicPools: d.Pools, TopicRecordings: d.Recordings}
+}
+
+// changedKeys returns the keys that were added, removed or given another value, sorted.
+func changedKeys[K ~string, V any](before, after map[K]V) []K {
+	changed := map[K]V{}
+	maps.Copy(changed, before)
+	for key, value := range after {
+		if old, had := before[key]; had && reflect.DeepEqual(old, value) {
+			delete(changed, key)
+		} else {
+			changed[key] = value
+		}
+	}
+	return slices.Sorted(maps.Keys(changed))
+}
+
+// changes yields the revision and the detail of each line about a topic after a revision, oldest first.
+func (c Chain) changes(after uint64, topic Topic) iter.Seq2[uint64, string] {
+	return func(yield func(uint64, string) bool) {
+		start := []byte("\n" + topic + " ")
+		for i := after; i < uint64(len(c.links)); i++ {
+			_, rest, isFound := bytes.Cut(c.links[i].changed, start)
+			for isFound {
+				detail, _, _ := bytes.Cut(rest, []byte("\n"))
+				if !yield(i+1, string(detail)) {
+					return
+				}
+				_, rest, isFound = bytes.Cut(rest, start)
+			}
+		}
+	}
+}
+
+// RevisionSpan is a range of revisions that agree about some topics.
+type RevisionSpan struct{ First, Last uint64 }
+
+// Spans divides the revisions from one to the newest wherever one of the topics changed. The oldest span comes first.
+func (c Chain) Spans(from uint64, topics ...Topic) (spans []RevisionSpan) {
+	from = max(from, 1)
+	end := uint64(len(c.links)) + 1
+	starts := []uint64{min(from, end), end}
+	for _, topic := range topics {
+		for revision := range c.changes(from, topic) {
+			starts = append(starts, revision)
+		}
+	}
+	starts = slices.Compact(sorted(starts))
+	for i, next := range starts[1:] {
+		spans = append(spans, RevisionSpan{starts[i], next - 1})
+	}
+	return spans
+}
+
+// Versions yields the last revision of each of the Spans, newest first. Read only those topics from them.
+func (c Chain) Versions(from uint64, topics ...Topic) iter.Seq[*Document] {
+	return func(yield func(*Document) bool) {
+		newest := c.Ref().Revision
+		if newest < max(from, 1) || !yield(c.Until(newest).Current()) { // most callers need no more, so do not search yet
+			return
+		}
+		for _, span := range slices.Backward(c.Spans(from, topics...)) {
+			if span.Last < newest && !yield(c.Until(span.Last).Current()) {
+				return
+			}
+		}
+	}
+}
+
+// everListed returns the details that a topic has ever had, sorted.
+func everListed[T ~string](c Chain, topic Topic) []T {
+	found := map[T]bool{}
+	for _, detail := range c.changes(0, topic) {
+		found[T(detail)] = true
+	}
+	delete(found, "")
+	return slices.Sorted(maps.Keys(found))
+}
+
+// AllCAKeys returns the CA keys of all revisions, sorted.
+func (c Chain) AllCAKeys() []statement.Key { return everListed[statement.Key](c, "ca") }
+
+// AllBrokerKeys returns the brokers' identity keys of all revisions, sorted.
+func (c Chain) AllBrokerKeys() []statement.Key { return everListed[statement.Key](c, "identity") }
+
+// AllOwners returns the users who have held a key or passkey in any revision, sorted.
+func (c Chain) AllOwners(key statement.Key) []statement.Person {
+	return everListed[statement.Person](c, TopicKey(key))
+}
+
+// LastOwners returns every key and passkey that was ever listed, with the user who held it last.
+func (c Chain) LastOwners() map[statement.Key]statement.Person {
+	return lastOwners[statement.Key](c, "key")
+}
+
+// AllAccountOwners returns the users who have had an own account in any revision, sorted.
+func (c Chain) AllAccountOwners(account statement.Account) []statement.Person {
+	return everListed[statement.Person](c, Topic("account "+account))
+}
+
+// lastOwners reads the lines that name a thing and then its owner.
+func lastOwners[T ~string](c Chain, topic Topic) map[T]statement.Person {
+	owners := map[T]statement.Person{}
+	for _, line := range c.changes(0, topic) {
+		space := strings.LastIndexByte(line, ' ')
+		owners[T(line[:space])] = statement.Person(line[space+1:])
+	}
+	return owners
+}

@@ -1,0 +1,48 @@
+package server
+
+import (
+	"testing"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/statement"
+)
+
+func TestAHostGetsOnlyTheRevisionsThatItMayLack(t *testing.T) {
+	t.Parallel()
+	s := newTestBroker(t, nil, nil)
+	for range 3 {
+		s.revise(withPeople(s, 1))
+	}
+	chain := s.deployment.Chain
+	for name, c := range map[string]struct {
+		newest        statement.Hash
+		whole, packed int
+	}{
+		"up to date":       {chain.Ref().Hash, 0, 0},
+		"behind":           {chain.Until(2).Ref().Hash, 0, 2},
+		"on a fork":        {statement.HashOf(nil), 1, 3},
+		"an older release": {statement.Hash{}, 4, 0},
+	} {
+		host, err := api.NewClient(api.Config{Policy: chain.Current(), Address: s.address, Identity: s.hosts["db1"], Newest: c.newest})
+		s.must(err)
+		defer host.Close()
+		frames, err := host.Watch(t.Context(), nil)
+		s.must(err)
+		defer frames.Close()
+		var whole, packed int
+		for frame := (api.Frame{}); frame.Beat == 0; {
+			frame, err = frames.Next()
+			s.must(err)
+			switch {
+			case frame.Policy == nil:
+			case chain.RevisionOf(frame.Policy.Hash()) != 0:
+				whole++
+			default:
+				packed++
+			}
+		}
+		if whole != c.whole || packed != c.packed {
+			t.Errorf("%s: %d whole and %d packed revisions", name, whole, packed)
+		}
+	}
+}
