@@ -14,9 +14,9 @@ import (
 // Both ends pin each other's key in TLS, and a broker reads nothing before the handshake. So a balancer works only if it
 // passes the bytes on as they are. This file recognises what the other kinds look like to a client.
 
-// PlainTCPHint is the next step after an error for which MayBeBalancer is true.
-const PlainTCPHint = "a load balancer in front of a broker must pass plain TCP, without the PROXY protocol or TLS " +
-	"termination; if there is no load balancer, check the address, and on the broker run: journalctl -u pim-brokerd"
+// PlainTCPHint is the next step after a handshakeError.
+const PlainTCPHint = "a proxy or load balancer in front of a broker must pass plain TCP, without the PROXY protocol or TLS " +
+	"termination; if there is none, check the address, and on the broker run: journalctl -u pim-brokerd"
 
 // handshakeError means that something accepted the connection, and did not shake hands as a broker does.
 type handshakeError string
@@ -29,8 +29,14 @@ const (
 	errOtherTLS handshakeError = "it is not a broker, or a load balancer terminates TLS"
 )
 
-// MayBeBalancer reports whether an error is what a balancer causes that sends a PROXY header or ends TLS.
-func MayBeBalancer(err error) bool { return errors.As(err, new(handshakeError)) }
+// RouteHint returns the next step for an error that a proxy or a load balancer may have caused, and "" for any other.
+func RouteHint(err error) string {
+	if errors.As(err, new(handshakeError)) {
+		return PlainTCPHint
+	}
+	refusal, _ := errors.AsType[proxyError](err)
+	return refusal.hint
+}
 
 // explainingTransport says why a handshake failed. net/http returns the same EOF for a connection that ends later.
 type explainingTransport struct{ *http.Transport }

@@ -47,6 +47,7 @@ const maxAnswer = 64 << 20
 type Config struct {
 	Policy   *policy.Document // addresses and pinned identity keys of its brokers
 	Address  string           // dial only this host:port instead (PIM_SSH_BROKER); the keys stay pinned
+	Proxy    string           // the URL of an HTTP proxy; "" means that of PIM_SSH_PROXY, if it is set
 	Reader   *Reader          // signs a person's reads; nil can only read what anyone may
 	Identity crypto.Signer    // a host's key for TLS; nil for people
 	Skip     int              // begin with a later broker, because a host refused the ones before
@@ -108,6 +109,7 @@ func NewClient(config Config) (*Client, error) {
 	if config.LastAddresses != nil {
 		connect = config.LastAddresses.around(connect)
 	}
+	connect = withProxy(config.Proxy, connect)
 	transport := &http.Transport{
 		DialContext:           connect,
 		TLSClientConfig:       ClientTLS(ProtocolHTTP, pins, own),
@@ -404,14 +406,12 @@ func (c *Client) unreachable(causes []error) error {
 			Hint: UnlistedCAHint, Err: errors.Join(causes...)}
 	}
 	all := errors.Join(causes...)
-	hint := "check the network, or set PIM_SSH_BROKER=HOST:PORT"
+	hint := cmp.Or(RouteHint(all), "check the network, or set PIM_SSH_BROKER=HOST:PORT or PIM_SSH_PROXY=http://HOST:PORT")
 	if answer, reached := errors.AsType[*broker.Error](all); reached {
 		hint = cmp.Or(answer.Hint, "try again in a moment; an operator can find the cause with pim-ssh cluster status")
 	} else if IsWrongBroker(all) {
-		hint = "check the broker's address; if the brokers have new keys, ask a steward for the current signed " +
-			"policy file and run pim-ssh account join CHAINFILE"
-	} else if MayBeBalancer(all) {
-		hint = PlainTCPHint
+		hint = "check the broker's address, and that no proxy inspects TLS; if the brokers have new keys, ask a steward " +
+			"for the current signed policy file and run pim-ssh account join CHAINFILE"
 	}
 	return &broker.Error{Kind: broker.Unavailable, Msg: "no broker answered: " + summarize(causes), Hint: hint, Err: all}
 }

@@ -340,7 +340,7 @@ func TestTruncatedAnswerIsNotForwarded(t *testing.T) {
 
 func TestBrokerThatHangsUpLaterIsNoBalancer(t *testing.T) {
 	b := newFakeBroker(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
-	if err := newClient(t, Config{Policy: policyWith(b)}).Health(t.Context()); err == nil || MayBeBalancer(err) {
+	if err := newClient(t, Config{Policy: policyWith(b)}).Health(t.Context()); err == nil || RouteHint(err) != "" {
 		t.Errorf("got %v", err)
 	}
 }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -137,13 +138,14 @@ func (b *InvitedBroker) send(ctx context.Context, config *tls.Config, method str
 	request.Header = header
 	client := http.Client{Timeout: timeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Transport: &http.Transport{DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext, TLSClientConfig: config,
+		Transport: &http.Transport{DialContext: withProxy("", (&net.Dialer{Timeout: dialTimeout}).DialContext), TLSClientConfig: config,
 			DisableKeepAlives: true, DisableCompression: true}}
 	response, err := client.Do(request)
 	if err != nil {
 		return nil, &broker.Error{Kind: broker.Unavailable, Err: errors.Join(ErrNewBrokerDown, err),
-			Msg:  ErrNewBrokerDown.Error() + ": " + summarize([]error{err}),
-			Hint: "check that pim-brokerd is running there and that no firewall blocks its port, then run this command again"}
+			Msg: ErrNewBrokerDown.Error() + ": " + summarize([]error{err}),
+			Hint: cmp.Or(RouteHint(err),
+				"check that pim-brokerd is running there and that no firewall blocks its port, then run this command again")}
 	}
 	return response, nil
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -39,10 +40,11 @@ func (c *Client) UnverifiedPolicies(ctx context.Context, after uint64, take func
 	}
 }
 
-// UnverifiedPoliciesAt is UnverifiedPolicies for a caller that has no policy yet, and knows only one address. The
-// revisions may be packed.
-func UnverifiedPoliciesAt(ctx context.Context, address string, after uint64) ([]statement.Proof, error) {
-	c, err := NewClient(Config{Policy: &policy.Document{Brokers: map[statement.BrokerName]policy.Broker{"": {Address: address}}}})
+// UnverifiedPoliciesAt is UnverifiedPolicies for a caller that has no policy yet, and knows only one address. For
+// proxy, see Config.Proxy. The revisions may be packed.
+func UnverifiedPoliciesAt(ctx context.Context, address, proxy string, after uint64) ([]statement.Proof, error) {
+	c, err := NewClient(Config{Proxy: proxy,
+		Policy: &policy.Document{Brokers: map[statement.BrokerName]policy.Broker{"": {Address: address}}}})
 	if err != nil {
 		return nil, err
 	}
@@ -50,8 +52,8 @@ func UnverifiedPoliciesAt(ctx context.Context, address string, after uint64) ([]
 	defer unpinned.Close()
 	answer, err := unpinned.PackedPolicies(ctx, after)
 	if unavailable(err) { // its usual hint names a setting that does not apply to lines
-		return nil, broker.Refusef(broker.Unavailable, "check that this machine can reach "+address+", then repeat the command",
-			"%w", err)
+		hint := cmp.Or(RouteHint(err), "check that this machine can reach "+address+", or set PIM_SSH_PROXY; then repeat the command")
+		return nil, broker.Refusef(broker.Unavailable, hint, "%w", err)
 	}
 	return answer.Policies, err
 }
@@ -60,7 +62,7 @@ func UnverifiedPoliciesAt(ctx context.Context, address string, after uint64) ([]
 // broker nor the network.
 func FetchHistory(ctx context.Context, line invite.Line, progress func(revisions uint64)) (policy.Chain, error) {
 	return line.History(func(after uint64) ([]statement.Proof, error) {
-		return UnverifiedPoliciesAt(ctx, line.Address, after)
+		return UnverifiedPoliciesAt(ctx, line.Address, "", after)
 	}, progress)
 }
 

@@ -21,6 +21,8 @@
 // A program that supports passkeys starts with Client.For. The browser signs, so each message is first a Draft and then
 // a Tap.
 //
+// If the environment variable PIM_SSH_PROXY names an HTTP proxy, all connections to brokers go through it.
+//
 // The module path is pim-ssh, which no proxy serves, so a program's go.mod must point to a copy of this repository:
 //
 //	require pim-ssh v0.0.0

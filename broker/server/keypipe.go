@@ -1,11 +1,8 @@
 package server
 
 import (
-	"bufio"
 	"cmp"
 	"context"
-	"crypto/tls"
-	"encoding/base64"
 	"fmt"
 	"io"
 	"net"
@@ -118,43 +115,8 @@ func dialProvider(ctx context.Context, to, proxy *url.URL) (net.Conn, error) {
 	if proxy == nil {
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	}
-	conn, err := dialProxy(ctx, proxy)
-	if err == nil {
-		defer context.AfterFunc(ctx, func() { conn.Close() })()
-		if err = requestTunnel(conn, address, proxy.User); err != nil {
-			conn.Close()
-		}
+	if proxy.Scheme != "http" && proxy.Scheme != "https" {
+		return nil, fmt.Errorf("HTTPS_PROXY has the unsupported scheme %s; use http or https", proxy.Scheme)
 	}
-	if err != nil {
-		return nil, fmt.Errorf("proxy %s: %w", proxy.Host, cmp.Or(ctx.Err(), err))
-	}
-	return conn, nil
-}
-
-func dialProxy(ctx context.Context, proxy *url.URL) (net.Conn, error) {
-	switch proxy.Scheme {
-	case "http":
-		return new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(proxy.Hostname(), cmp.Or(proxy.Port(), "80")))
-	case "https":
-		return new(tls.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(proxy.Hostname(), cmp.Or(proxy.Port(), "443")))
-	}
-	return nil, fmt.Errorf("HTTPS_PROXY has the unsupported scheme %s; use http or https", proxy.Scheme)
-}
-
-// requestTunnel asks a proxy for a tunnel. Nothing follows its answer until the host has begun TLS, so the buffer
-// swallows no byte of the provider.
-func requestTunnel(proxy net.Conn, address string, user *url.Userinfo) error {
-	request := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: address}, Host: address, Header: http.Header{}}
-	if user != nil {
-		password, _ := user.Password()
-		request.Header.Set("Proxy-Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(user.Username()+":"+password)))
-	}
-	if err := request.Write(proxy); err != nil {
-		return err
-	}
-	answer, err := http.ReadResponse(bufio.NewReader(io.LimitReader(proxy, maxHeader)), request)
-	if err == nil && answer.StatusCode != http.StatusOK {
-		err = fmt.Errorf("it responded with %d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
-	}
-	return err
+	return api.Tunnel(ctx, new(net.Dialer).DialContext, proxy, address)
 }

@@ -23,6 +23,7 @@ var devHosts = map[statement.HostName]string{"db1": "db", "web1": "web"}
 
 // enrolHosts enrols the missing hosts by the broker's API: dave signs tokens, each host its own enrolment.
 func (d *deployment) enrolHosts(ctx context.Context) error {
+	os.Unsetenv("PIM_SSH_PROXY") // this broker is on loopback, where a company's proxy cannot reach it
 	reader := &api.Reader{Person: "dave", Deployment: d.chain.Deployment(), Policy: d.chain.Ref,
 		Signer: d.people["dave"], Now: clock, Random: rand.Reader}
 	client, err := api.NewClient(api.Config{Policy: d.chain.Current(), Reader: reader})

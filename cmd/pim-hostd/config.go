@@ -10,11 +10,13 @@ import (
 	"strings"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/proxyurl"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/yamlfile"
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/pool"
+	"pim-ssh/pam/uplink/link"
 )
 
 // config is /etc/pim-ssh/host.yaml. The file and every key in it are optional.
@@ -23,10 +25,16 @@ type config struct {
 	ExemptKeys []policy.ExemptKey
 	Accept     []string // accepted findings of doctor, as "ID WHERE"
 	Broker     string   // host:port to dial instead of the policy's addresses; the broker's key must still match
+	Proxy      string   // the URL of an HTTP proxy; never print it, because it may contain a password
 	Metrics    metricsConfig
 	Pool       *pool.Settings // nil: this machine enrols in none
 
 	AccountUIDs accounts.UIDRange
+}
+
+// uplink returns the uplink with the proxy that it must use.
+func (c config) uplink() link.Uplink {
+	return link.Uplink{Socket: uplink.Socket, Proxy: c.Proxy}
 }
 
 // configYAML has the keys of the file.
@@ -45,6 +53,7 @@ type configYAML struct {
 	} `yaml:"exempt_keys"`
 	Accept  []string      `yaml:"accept"`
 	Broker  string        `yaml:"broker"`
+	Proxy   string        `yaml:"proxy"`
 	Metrics metricsConfig `yaml:"metrics"`
 	Pool    *poolYAML     `yaml:"pool"`
 
@@ -56,7 +65,8 @@ type configYAML struct {
 
 // configKeys are the valid keys.
 var configKeys = []string{"exempt", "account", "as", "commands", "patterns", "exempt_keys", "key", "command", "from",
-	"accept", "broker", "metrics", "pool", "name", "chain", "token_command", "address", "key_type", "account_uids", "first", "last"}
+	"accept", "broker", "proxy", "metrics", "pool", "name", "chain", "token_command", "address", "key_type",
+	"account_uids", "first", "last"}
 
 // readConfig is strict. Unknown or repeated keys, commands that are not exact, and invalid accounts are errors with
 // file and line.
@@ -96,7 +106,10 @@ func parseConfig(path string, data []byte) (config, error) {
 // config checks the values. It uses the file's path and data only to locate a mistake.
 func (w configYAML) config(path string, data []byte) (config, error) {
 	at := func(setting ...any) string { return yamlfile.Locate(path, data, setting...) }
-	c := config{Broker: w.Broker, Metrics: w.Metrics}
+	c := config{Broker: w.Broker, Proxy: w.Proxy, Metrics: w.Metrics}
+	if _, err := proxyurl.Parse(w.Proxy); w.Proxy != "" && err != nil {
+		return config{}, fmt.Errorf("%s: %w", at("proxy"), err)
+	}
 	var err error
 	if c.Pool, err = w.Pool.settings(); err != nil {
 		return config{}, fmt.Errorf("%s: pool: %w", at("pool"), err)

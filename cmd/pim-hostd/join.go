@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -80,7 +81,8 @@ func joiningMachine(keyType statement.KeyType) (*join.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &join.Machine{Uplink: uplink, Broker: config.Broker, KeyType: keyType, Random: random, Log: program.NewLog(),
+	config.Proxy = cmp.Or(config.Proxy, os.Getenv("PIM_SSH_PROXY"))
+	m := &join.Machine{Uplink: config.uplink(), Broker: config.Broker, KeyType: keyType, Random: random, Log: program.NewLog(),
 		HostKeys: (&hostkeys.Reader{Server: sshd.Server{SSH: platform.SSH}}).Read, Clock: clock.Clock{Wall: time.Now, After: time.After}}
 	if m.Spool, err = openSpool(m.Log); err != nil {
 		return nil, err
@@ -101,7 +103,7 @@ func enrolWithLine(ctx context.Context, m *join.Machine, line invite.Line, enfor
 	if err := checkBeforeJoining(ctx, enforces && in.Pool == ""); err != nil {
 		return err
 	}
-	if err := writeJoinConfig(configFile, in, m.KeyType); err != nil {
+	if err := writeJoinConfig(configFile, in, m.KeyType, m.Uplink.Proxy); err != nil {
 		return err
 	}
 	if in.Pool != "" {

@@ -185,7 +185,7 @@ func TestJoinWritesHostYAMLAndKeepsItsMode(t *testing.T) {
 	}
 	in := join.Invitation{Chain: h.Chain, Line: h.newLine(invite.Host)}
 	for _, mode := range []os.FileMode{0o644, 0o600} {
-		h.must(writeJoinConfig(configFile, in, statement.Ed25519))
+		h.must(writeJoinConfig(configFile, in, statement.Ed25519, ""))
 		c, _ := readConfig(configFile)
 		if info, err := os.Stat(configFile); err != nil || info.Mode() != mode || c.Broker != in.Line.Address {
 			t.Fatalf("got %v, %v and the broker %q, want the mode %s", info, err, c.Broker, mode)
@@ -194,12 +194,12 @@ func TestJoinWritesHostYAMLAndKeepsItsMode(t *testing.T) {
 		h.must(os.Chmod(configFile, 0o600))
 	}
 	h.write("/etc/large.yaml", strings.Repeat(" ", yamlfile.MaxSize+1))
-	h.want(writeJoinConfig("/etc/large.yaml", in, statement.Ed25519), "larger than the limit")
+	h.want(writeJoinConfig("/etc/large.yaml", in, statement.Ed25519, ""), "larger than the limit")
 	h.must(unix.Mount("", "/etc", "", unix.MS_REMOUNT|unix.MS_RDONLY, ""))
-	h.want(writeJoinConfig(configFile, in, statement.Ed25519), "read-only")
-	h.want(writeJoinConfig("/etc/new.yaml", in, statement.Ed25519), "read-only")
+	h.want(writeJoinConfig(configFile, in, statement.Ed25519, ""), "read-only")
+	h.want(writeJoinConfig("/etc/new.yaml", in, statement.Ed25519, ""), "read-only")
 	in.IsRepeated = true // so nothing needs to be added
-	h.want(writeJoinConfig(configFile, in, statement.Ed25519), "")
+	h.want(writeJoinConfig(configFile, in, statement.Ed25519, ""), "")
 }
 
 func TestJoinWithAPoolsLineLeavesRenewalButNotTheModeToTheTimer(t *testing.T) {

@@ -28,7 +28,9 @@ var joinCommand = program.Command{
 		It contains a secret; give - to read it from standard input instead.
 
 		Without --enforce, the host is in observe mode, and only logs what it would refuse. It enforces only if the
-		policy has a break-glass custodian. If the command is interrupted, run it again and it continues.`,
+		policy has a break-glass custodian. If the command is interrupted, run it again and it continues.
+
+		To reach the brokers through an HTTP proxy, set PIM_SSH_PROXY=http://HOST:PORT. It is saved in host.yaml.`,
 	Example: "pim-hostd join LINE --enforce\n\n# Keep the line out of ps and the shell history\npim-hostd join - < line.txt",
 	Setup: func(flags *flag.FlagSet) program.Action {
 		var asJSON bool

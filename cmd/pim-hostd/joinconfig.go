@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"pim-ssh/broker/atomicfile"
@@ -24,8 +25,8 @@ const (
 
 const newConfig = "# Settings of the pim-ssh agent. See host.yaml(5).\n"
 
-// writeJoinConfig creates host.yaml, or appends to it what the line requires.
-func writeJoinConfig(path string, in join.Invitation, keyType statement.KeyType) error {
+// writeJoinConfig creates host.yaml, or appends to it what the line requires and the proxy that join has used.
+func writeJoinConfig(path string, in join.Invitation, keyType statement.KeyType, proxy string) error {
 	old, err := readConfigFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		old, err = nil, nil
@@ -33,9 +34,12 @@ func writeJoinConfig(path string, in join.Invitation, keyType statement.KeyType)
 	if err != nil {
 		return err
 	}
-	text, err := configWith(path, old, in, keyType)
+	text, err := configWith(path, old, in, keyType, proxy)
 	if err != nil || text == string(old) {
 		return err
+	}
+	if strings.Contains(proxy, "@") { // it has a password
+		return enforce.WriteFile(path, text, 0o600)
 	}
 	if info, err := os.Stat(path); err == nil {
 		return atomicfile.Write(path, []byte(text), info.Mode().Perm())
@@ -44,7 +48,7 @@ func writeJoinConfig(path string, in join.Invitation, keyType statement.KeyType)
 }
 
 // configWith returns the text of host.yaml with the settings that a line requires. It never changes an existing setting.
-func configWith(path string, old []byte, in join.Invitation, keyType statement.KeyType) (string, error) {
+func configWith(path string, old []byte, in join.Invitation, keyType statement.KeyType, proxy string) (string, error) {
 	text := string(old)
 	if text == "" {
 		text = newConfig
@@ -58,6 +62,9 @@ func configWith(path string, old []byte, in join.Invitation, keyType statement.K
 		func(b policy.Broker) bool { return b.Address == in.Line.Address })
 	if c.Broker == "" && !isListed && !in.IsRepeated { // the operator reaches the brokers through another address
 		added = fmt.Sprintf("broker: %q\n", in.Line.Address)
+	}
+	if c.Proxy == "" && proxy != "" && !in.IsRepeated { // a repeated join may not have tried the proxy
+		added += fmt.Sprintf("proxy: %q\n", proxy)
 	}
 	switch {
 	case c.Pool == nil && in.Pool != "":
@@ -73,6 +80,7 @@ func configWith(path string, old []byte, in join.Invitation, keyType statement.K
 	}
 	text = strings.TrimSuffix(text, "\n") + "\n" + added
 	if _, err := parseConfig(path, []byte(text)); err != nil {
+		added = strings.ReplaceAll(added, strconv.Quote(proxy), "THE VALUE OF PIM_SSH_PROXY")
 		return "", fmt.Errorf("cannot append to %s; add these settings to it, then repeat this command:\n%s", path, added)
 	}
 	return text, nil

@@ -38,12 +38,12 @@ func TestJoinOnlyAppendsToHostYAML(t *testing.T) {
 		{old: "{accept: []}", in: pool, err: "add these settings"},
 		{old: "acept: []", in: host, err: "acept"},
 	} {
-		got, err := configWith("host.yaml", []byte(c.old), c.in, statement.Ed25519)
+		got, err := configWith("host.yaml", []byte(c.old), c.in, statement.Ed25519, "")
 		if got != c.want || (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
 			t.Errorf("%q: got %q, %v", c.old, got, err)
 		}
 	}
-	if got, err := configWith("host.yaml", nil, pool, statement.ECDSA); got != newConfig+section+"  key_type: ecdsa\n" {
+	if got, err := configWith("host.yaml", nil, pool, statement.ECDSA, ""); got != newConfig+section+"  key_type: ecdsa\n" {
 		t.Errorf("with ECDSA: got %q, %v", got, err)
 	}
 }

@@ -117,7 +117,7 @@ func poolMachine() (*pool.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &pool.Machine{Settings: *config.Pool, RunDir: runDir, Uplink: uplink, Broker: config.Broker, Addresses: doctor.OwnAddresses,
+	m := &pool.Machine{Settings: *config.Pool, RunDir: runDir, Uplink: config.uplink(), Broker: config.Broker, Addresses: doctor.OwnAddresses,
 		HostKeys: (&hostkeys.Reader{Server: sshd.Server{SSH: platform.SSH}}).Read, Random: random, Log: program.NewLog(),
 		Clock: clock.Clock{Wall: time.Now, Boot: clockOf(unix.CLOCK_BOOTTIME), After: time.After}}
 	if m.Spool, err = openSpool(m.Log); err != nil {

@@ -156,7 +156,7 @@ func run(ctx context.Context) error {
 	}
 	defer reporter.Close()
 	hostKeys := hostkeys.Reader{Server: sshd.Server{SSH: platform.SSH}, Watch: new(filewatch.Watch)}
-	follower := follow.New(follow.Config{Ledger: l, Spool: m.spool, Reports: reporter, Pieces: sealer, Uplink: uplink,
+	follower := follow.New(follow.Config{Ledger: l, Spool: m.spool, Reports: reporter, Pieces: sealer, Uplink: config.uplink(),
 		Broker: config.Broker, MachineID: m.id, HostKeys: hostKeys.Read, Clock: clocks, Log: log})
 	programs, exempt := platform.Programs, newExemptions(configFile, lastConfig, log)
 	a, err := agent.New(ctx, agent.Config{

@@ -127,6 +127,7 @@ func runScripts(t *testing.T, files []string) {
 			"securitykey":  withScript((*script).securityKey),
 			"approvefirst": withScript((*script).approveFirst), "newhostkey": withScript((*script).newHostKey),
 			"refusing": withScript((*script).refusing), "passkey": withScript((*script).passkey),
+			"proxy":     withScript((*script).proxy),
 			"readdress": withScript((*script).readdress),
 			"code":      withScript((*script).code),
 			"hook":      withScript((*script).hook), "sudorequest": withScript((*script).sudoRequest),

@@ -99,8 +99,14 @@ func (s *script) startFollowing(ts *testscript.TestScript) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	ts.Check(err)
 	go h.relay(listener, h.ledger.Chain().Current().Brokers["dev"].Address)
-	follower := hostfollow.New(hostfollow.Config{Ledger: h.ledger, Spool: spool, Reports: reporter, Uplink: uplinktest.Start(s.t),
-		Broker: listener.Addr().String(), MachineID: id, HostKeys: hosttest.ReadHostKeys, Clock: clocks, Log: log})
+	address := listener.Addr().String()
+	uplink := uplinktest.Start(s.t)
+	uplink.Proxy = ts.Getenv("PIM_SSH_PROXY")
+	if uplink.Proxy != "" {
+		address = "" // that of the policy
+	}
+	follower := hostfollow.New(hostfollow.Config{Ledger: h.ledger, Spool: spool, Reports: reporter, Uplink: uplink,
+		Broker: address, MachineID: id, HostKeys: hosttest.ReadHostKeys, Clock: clocks, Log: log})
 	ctx, stop := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { follower.Run(ctx) })

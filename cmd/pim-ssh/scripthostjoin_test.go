@@ -28,6 +28,7 @@ func (s *script) hostJoin(ts *testscript.TestScript, neg bool, args []string) {
 	m := hostjoin.Machine{Spool: spool, Uplink: uplinktest.Start(s.t), ID: statement.HashOf([]byte(args[1])), Random: rand.Reader,
 		Clock: clock.Clock{Wall: time.Now, After: time.After}, Log: silent, KeyType: statement.Ed25519,
 		HostKeys: func(context.Context) ([]statement.Key, error) { return []statement.Key{publicKeyIn(ts, args[2])}, nil }}
+	m.Uplink.Proxy = ts.Getenv("PIM_SSH_PROXY")
 	in, err := m.Fetch(s.t.Context(), line)
 	if err == nil && in.Pool == "" {
 		err = m.Enrol(s.t.Context(), in)

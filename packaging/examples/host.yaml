@@ -22,5 +22,8 @@ accept: []          # For example:
 # verifies the brokers' keys.
 broker: ""
 
+# An HTTP proxy for connections to brokers, as http://[USER:PASSWORD@]HOST:PORT. With a password, chmod 600 this file.
+proxy: ""
+
 # Prometheus metrics, /healthz and /readyz: see pim-ssh-alerts(7).
 # metrics: {listen: "127.0.0.1:9444"}

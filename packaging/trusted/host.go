@@ -39,7 +39,7 @@ var hostEntries = []claim{{
 // hostBoundaries are the code that the first column calls on a host, but that cannot give access.
 var hostBoundaries = []claim{{
 	append(in("pam/uplink/link/", "call.go", "client.go", "conn.go", "failure.go", "invitation.go", "metrics.go"),
-		"pam/uplink/follow/"),
+		"pam/uplink/follow/", "broker/proxyurl/"),
 	"they carry what brokers send, and the first column verifies all of it",
 }, {
 	append(in("pam/agent/ledger/", "revocations.go", "removal.go", "restore.go", "blocks.go"),

@@ -161,7 +161,7 @@ func checkBrokers(ctx context.Context, p HostState) []Finding {
 		case err != nil:
 			found = append(found, finding.New(finding.BrokerUnreachable, string(name),
 				fmt.Sprintf("broker %s at %s: %v", name, address, err),
-				cmp.Or(link.BalancerHint(err),
+				cmp.Or(link.RouteHint(err),
 					"on this host: nc -vz "+strings.ReplaceAll(address, ":", " ")+"; on the broker: systemctl status pim-brokerd")))
 		}
 	}

@@ -95,7 +95,7 @@ func (s *Server) answer(ctx context.Context, conn net.Conn) error {
 	case link.OpMetrics:
 		return s.ServeMetrics(ctx, call.Endpoint, newAsker(conn, cancel).scrape)
 	case link.OpPoliciesAt:
-		proofs, err := api.UnverifiedPoliciesAt(ctx, call.Route.Address, *cmp.Or(call.After, new(uint64)))
+		proofs, err := api.UnverifiedPoliciesAt(ctx, call.Route.Address, call.Proxy, *cmp.Or(call.After, new(uint64)))
 		return done(conn, proofs, err)
 	}
 	s.mu.Lock()
@@ -125,7 +125,7 @@ func (s *Server) answer(ctx context.Context, conn net.Conn) error {
 // open serves a session until ctx ends.
 func (s *Server) open(ctx context.Context, conn net.Conn, root *asker, call link.Call) error {
 	config := api.Config{Policy: &policy.Document{Brokers: call.Route.Brokers}, Address: call.Route.Address,
-		Skip: call.Route.Skip, Blocks: call.Route.Blocks, Newest: call.Route.Newest}
+		Proxy: call.Proxy, Skip: call.Route.Skip, Blocks: call.Route.Blocks, Newest: call.Route.Newest}
 	if key, given := call.Identity.Public().(ssh.CryptoPublicKey); given {
 		config.Identity = identity{key.CryptoPublicKey(), root}
 	}
@@ -269,7 +269,7 @@ func send[Body any](root io.Writer, kind link.Kind, body Body) error {
 func failureOf(err error) link.Failure {
 	short := func(s string) string { return text.Shorten(text.Printable(s), link.MaxText) }
 	f := link.Failure{Kind: broker.Unavailable, Message: short(err.Error()), WrongBroker: api.IsWrongBroker(err),
-		UnknownHost: api.IsUnknownHost(err), Balancer: api.MayBeBalancer(err)}
+		UnknownHost: api.IsUnknownHost(err), OnRoute: api.RouteHint(err) != ""}
 	if refusal, is := errors.AsType[*broker.Error](err); is {
 		f.Kind, f.Hint = refusal.Kind, short(refusal.Hint)
 		if refusal.Err != nil {

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -119,8 +119,8 @@ func checkBroker(ctx context.Context, doc policy.Document, name statement.Broker
 
 // whyUnreachable returns the cause behind the client's "no broker answered", which is about the whole cluster.
 func whyUnreachable(err error) string {
-	if network, is := errors.AsType[*net.OpError](err); is && network.Op == "dial" {
-		return network.Error()
+	if request, is := errors.AsType[*url.Error](err); is {
+		return request.Err.Error()
 	}
 	if all, is := errors.AsType[*broker.Error](err); is && all.Err != nil {
 		err = all.Err

@@ -62,7 +62,7 @@ func readAsStranger(ctx context.Context, env *cli.Env, id string, file *policy.D
 	for _, name := range slices.Sorted(maps.Keys(file.Brokers)) {
 		address := cmp.Or(env.Getenv("PIM_SSH_BROKER"), file.Brokers[name].Address)
 		chain, err := extend(policy.Chain{}, deployment, func(after uint64) ([]statement.Proof, error) {
-			return api.UnverifiedPoliciesAt(ctx, address, after)
+			return api.UnverifiedPoliciesAt(ctx, address, "", after)
 		})
 		var p published
 		if err == nil {

@@ -205,7 +205,7 @@ func (f *Follower) disconnected() []finding.Finding {
 		found.ID, found.What = finding.BrokersRefuse, "the brokers refuse this host: "+refusal.Msg
 		found.Next = cmp.Or(refusal.Hint, "on an operator's machine: pim-ssh host list")
 	case broker.KindOf(failure) == broker.Unavailable:
-		found.What, found.Next = "this host cannot reach any broker: "+failure.Error(), cmp.Or(link.BalancerHint(failure), found.Next)
+		found.What, found.Next = "this host cannot reach any broker: "+failure.Error(), cmp.Or(link.RouteHint(failure), found.Next)
 	default:
 		found.ID, found.What, found.Next = finding.NotFollowing, failure.Error(), "journalctl -u pim-hostd | grep "+
 			"'not connected'"

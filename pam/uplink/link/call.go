@@ -37,6 +37,7 @@ type Call struct {
 	Version int    `json:"version"`
 	Op      Op     `json:"op"`
 	Session string `json:"session,omitzero"` // from OpOpen
+	Proxy   string `json:"proxy,omitzero"`   // from Uplink; OpOpen and OpPoliciesAt use it
 
 	Route     Route           `json:"route,omitzero"`     // OpOpen, OpPoliciesAt
 	Identity  statement.Key   `json:"identity,omitzero"`  // OpOpen; without it the uplink shows brokers no key

@@ -17,9 +17,10 @@ const (
 	callTimeout  = 20 * time.Second // for a call to brokers; the uplink gives up after 15 s
 )
 
-// Uplink is where pim-uplink listens.
+// Uplink is where pim-uplink listens, and how it reaches the brokers.
 type Uplink struct {
 	Socket string
+	Proxy  string // the URL of an HTTP proxy, or ""; it may contain a password
 }
 
 // conn is the connection of one call.
@@ -39,6 +40,7 @@ func (u Uplink) dial(ctx context.Context, call Call) (*conn, error) {
 		return down(err)
 	}
 	call.Version = Version
+	call.Proxy = u.Proxy
 	body, err := json.Marshal(call)
 	if err != nil {
 		return nil, fmt.Errorf("cannot encode the call %s: %w", call.Op, err)

@@ -29,7 +29,7 @@ type Failure struct {
 
 	WrongBroker bool `json:"wrong_broker,omitzero"` // a broker showed a key that the route does not list
 	UnknownHost bool `json:"unknown_host,omitzero"` // a broker refused a stream because no host has this identity
-	Balancer    bool `json:"balancer,omitzero"`     // a handshake failed as behind a balancer that does not pass plain TCP
+	OnRoute     bool `json:"balancer,omitzero"`     // a proxy or a load balancer may be the cause
 }
 
 // MaxText is how many bytes of each text of a Failure count.
@@ -55,10 +55,10 @@ func IsUnknownHost(err error) bool {
 	return c.UnknownHost
 }
 
-// BalancerHint returns the next step for an error that a balancer may have caused, and "" for any other.
-func BalancerHint(err error) string {
+// RouteHint returns the next step for an error that a proxy or a load balancer may have caused, and "" for any other.
+func RouteHint(err error) string {
 	c, _ := errors.AsType[cause](err)
-	if !c.Balancer {
+	if !c.OnRoute {
 		return ""
 	}
 	return printable(c.Hint)

@@ -34,7 +34,10 @@
       ansible.builtin.copy:
         src: "{{ pim_ssh_settings }}"
         dest: /etc/pim-ssh/host.yaml
-        mode: "0644"
+        mode: "{{ '0600' if pim_ssh_has_password else '0644' }}"
+      diff: "{{ ansible_diff_mode and not pim_ssh_has_password }}"
+      vars:
+        pim_ssh_has_password: "{{ pim_ssh_settings is file and lookup('ansible.builtin.file', pim_ssh_settings) is search('://[^ /[]+@') }}"
       register: pim_ssh_settings_copy
 
 # After host.yaml, which check reads. Nothing holds back a host that goes from enforce to observe.

@@ -1,0 +1,100 @@
+package api
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+
+	"pim-ssh/broker/proxyurl"
+)
+
+// A proxy only carries the bytes of TLS, so it is trusted no more than the network. http.Transport.Proxy cannot be used
+// here: with it, net/http does the handshake itself, and a host would not wait its turn at a busy broker (see hostDialer).
+
+// maxProxyAnswer is the largest answer to CONNECT in bytes.
+const maxProxyAnswer = 64 << 10
+
+// proxyError means that a proxy opened no tunnel. It does not unwrap, so that nobody takes a failure to dial the proxy for
+// one to dial a broker.
+type proxyError struct {
+	error
+	hint string
+}
+
+const proxyHint = "check the proxy's URL in PIM_SSH_PROXY (on a host: proxy in host.yaml), and that the proxy is running and can reach the broker"
+
+// withProxy returns a function that dials through the given proxy, or else that of PIM_SSH_PROXY. Without either, it
+// returns connect. The variable is read here so that no connection to a broker can miss it.
+func withProxy(setting string, connect dialFunc) dialFunc {
+	setting = cmp.Or(setting, os.Getenv("PIM_SSH_PROXY"))
+	if setting == "" {
+		return connect
+	}
+	return func(ctx context.Context, _, address string) (net.Conn, error) {
+		proxy, err := proxyurl.Parse(setting)
+		if err != nil {
+			return nil, proxyError{err, "correct or unset PIM_SSH_PROXY"}
+		}
+		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		defer cancel()
+		return Tunnel(ctx, connect, proxy, address)
+	}
+}
+
+// Tunnel connects to an address through an HTTP proxy, which resolves the name. Its errors contain neither the proxy's
+// password nor its error page.
+func Tunnel(ctx context.Context, connect dialFunc, proxy *url.URL, address string) (net.Conn, error) {
+	failed := func(hint string, err error) error {
+		return proxyError{fmt.Errorf("proxy %s: %w", proxy.Host, cmp.Or(ctx.Err(), err)), hint}
+	}
+	// net knows the default ports by the names of the schemes.
+	conn, err := connect(ctx, "tcp", net.JoinHostPort(proxy.Hostname(), cmp.Or(proxy.Port(), proxy.Scheme)))
+	if err != nil {
+		return nil, failed(proxyHint, err)
+	}
+	if proxy.Scheme == "https" {
+		conn = tls.Client(conn, &tls.Config{ServerName: proxy.Hostname()})
+	}
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	if hint, err := requestTunnel(conn, address, proxy.User); err != nil {
+		conn.Close()
+		return nil, failed(hint, err)
+	}
+	return conn, nil
+}
+
+// requestTunnel sends CONNECT. Nothing follows the answer until the caller has begun TLS, so the buffer swallows no byte
+// of the server.
+func requestTunnel(proxy net.Conn, address string, user *url.Userinfo) (hint string, err error) {
+	request := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: address}, Host: address, Header: http.Header{}}
+	if user != nil {
+		password, _ := user.Password()
+		request.Header.Set("Proxy-Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(user.Username()+":"+password)))
+	}
+	if err := request.Write(proxy); err != nil {
+		return proxyHint, err
+	}
+	answer, err := http.ReadResponse(bufio.NewReader(io.LimitReader(proxy, maxProxyAnswer)), request)
+	if err != nil {
+		return proxyHint, err
+	}
+	switch answer.StatusCode {
+	case http.StatusOK:
+		return "", nil
+	case http.StatusForbidden:
+		hint = "ask the proxy's administrator to allow CONNECT from this machine to " + address
+	case http.StatusProxyAuthRequired, http.StatusUnauthorized: // tinyproxy answers a wrong password with 401
+		hint = "put a valid user name and password in PIM_SSH_PROXY (on a host: proxy in host.yaml), as http://USER:PASSWORD@HOST:PORT"
+	default:
+		hint = "check that the broker is running, and that the proxy can resolve and reach " + address
+	}
+	return hint, fmt.Errorf("it responded with %d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
+}
