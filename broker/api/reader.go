@@ -27,6 +27,10 @@ type Reader struct {
 	Session    *statement.Proof
 	Now        func() statement.Time
 	Random     io.Reader
+
+	// After, unless it is nil, signs from Until on, so that a long command outlasts its session.
+	After *Reader
+	Until statement.Time
 }
 
 // Sign returns the headers that prove one read of pathAndQuery with an empty body.
@@ -35,6 +39,9 @@ func (r *Reader) Sign(method, pathAndQuery string) (http.Header, error) {
 }
 
 func (r *Reader) sign(method, pathAndQuery string, body []byte) (http.Header, error) {
+	if r.After != nil && r.Now() >= r.Until {
+		return r.After.sign(method, pathAndQuery, body)
+	}
 	nonce := make([]byte, 16)
 	if _, err := io.ReadFull(r.Random, nonce); err != nil {
 		return nil, fmt.Errorf("cannot generate a nonce: %w", err)

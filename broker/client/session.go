@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// sessionLife is for how many seconds one touch of a security key, or one passphrase, lets the person read.
+// sessionLife is for how many seconds one touch, passphrase or confirmation lets the person read.
 const sessionLife statement.Seconds = 12 * 60 * 60
 
 // Interactive is implemented by signers that ask the person for something, such as a passphrase. Security keys need not
@@ -37,13 +37,13 @@ const signInSessionSuffix = "-sign-in"
 const sessionMargin = 5
 
 // Reader returns what signs the person's reads: their key, or a session's key where each signature of the person's
-// costs a touch or a passphrase, or where they read by their sign-in.
+// may cost a touch, a passphrase or a confirmation, or where they read by their sign-in.
 func (c *Client) Reader(ctx context.Context) (*api.Reader, error) {
 	reader, _, err := c.reader(ctx)
 	return reader, err
 }
 
-// reader also returns when the reader has to be replaced, because its sign-in's session ends.
+// reader also returns when the reader has to be replaced, because its session ends.
 func (c *Client) reader(ctx context.Context) (*api.Reader, statement.Time, error) {
 	if c.passkey != nil {
 		return c.passkeyReader()
@@ -67,13 +67,18 @@ func (c *Client) reader(ctx context.Context) (*api.Reader, statement.Time, error
 	if !saves && head.SignIn.IsZero() {
 		return reader, broker.Never, nil
 	}
-	session, err := own.session(ctx, head, saves)
+	session, err := own.session(ctx, head, key, saves)
 	if err != nil {
 		return nil, 0, err
 	}
 	reader.Session = &session.Session
-	if reader.Signer, err = ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(session.Seed)); head.SignIn.IsZero() {
-		return reader, broker.Never, err
+	reader.Signer, err = ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(session.Seed))
+	if head.SignIn.IsZero() {
+		reader.Until = session.until - api.ReadLife // the broker's clock may be ahead
+		if !key.SecurityKey() {
+			reader.After = c.readerWith(signer)
+		}
+		return reader, reader.Until, err
 	}
 	if err == nil && c.SignsByListedKey() && !c.brokersAccept(ctx, reader) {
 		c.signIn.refused = true
@@ -103,30 +108,30 @@ func (c *Client) brokersAccept(ctx context.Context, reader *api.Reader) bool {
 	return true
 }
 
-// session returns a new key for reads. With saves it returns the one in the session file while that is good.
-func (c *Client) session(ctx context.Context, head statement.Head, saves bool) (sessionKey, error) {
+// session returns a new key for reads. With saves it returns the one in the session file while that is good. Where
+// the file cannot be written, each command signs its own session.
+func (c *Client) session(ctx context.Context, head statement.Head, own statement.Key, saves bool) (sessionKey, error) {
 	if !saves {
 		return c.newSession(ctx, head)
 	}
 	path, err := c.config.SessionFile()
 	if err != nil {
-		return sessionKey{}, err
+		return c.newSession(ctx, head)
 	}
 	if !head.SignIn.IsZero() {
 		path += signInSessionSuffix
 	}
-	if kept, err := c.readSession(path, head); err == nil {
+	if kept, err := c.readSession(path, head, own); err == nil {
 		return kept, nil
 	}
 	made, err := c.newSession(ctx, head)
 	if err != nil {
 		return sessionKey{}, err
 	}
-	data, err := json.Marshal(made)
-	if err != nil {
-		return sessionKey{}, err
+	if data, err := json.Marshal(made); err == nil {
+		_ = atomicfile.WriteNoDirSync(path, data, 0o600)
 	}
-	return made, atomicfile.WriteNoDirSync(path, data, 0o600)
+	return made, nil
 }
 
 func (c *Client) newSession(ctx context.Context, head statement.Head) (sessionKey, error) {
@@ -151,7 +156,7 @@ var errStaleSession = errors.New("the saved session has expired or belongs to an
 
 // readSession reads a session file, and checks that it has the person, deployment and sign-in of a new one with this
 // head, and is good for another minute or as long as that would be.
-func (c *Client) readSession(path string, head statement.Head) (sessionKey, error) {
+func (c *Client) readSession(path string, head statement.Head, own statement.Key) (sessionKey, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return sessionKey{}, err
@@ -173,7 +178,10 @@ func (c *Client) readSession(path string, head statement.Head) (sessionKey, erro
 		session.SignIn != head.SignIn {
 		return sessionKey{}, errStaleSession
 	}
-	if !c.Policy().HoldsKey(c.Person(), opened.Signers[0].Key) ||
+	// The user may have changed keys because the earlier one is blocked. Which security key would sign is not known yet.
+	signer := opened.Signers[0].Key
+	isOwn := signer == own || (signer.SecurityKey() && own.SecurityKey())
+	if !isOwn || !c.Policy().HoldsKey(c.Person(), signer) || session.Created > c.Clock() ||
 		session.Until < min(c.Clock().Add(61), c.sessionEnd(head)) {
 		return sessionKey{}, errStaleSession
 	}

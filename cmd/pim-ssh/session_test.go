@@ -1,11 +1,13 @@
 package main
 
 import (
+	"crypto/rand"
 	"encoding/base64"
 	"io"
 	"net/http"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"golang.org/x/crypto/ssh"
 
@@ -94,4 +96,42 @@ func (s *deployment) openHeader(header string, signer statement.Key) statement.B
 		s.t.Errorf("signed by %s, want %s", opened.Signers[0].Key.Fingerprint(), signer.Fingerprint())
 	}
 	return opened.Body
+}
+
+// A command may wait for longer than its session lasts, and a clock may be set back.
+func TestReadsNeverUseASessionOutsideItsLifetime(t *testing.T) {
+	o := startHostileBroker(t, listedIdentity)
+	alice := newUser(t, t.TempDir())
+	signer, err := ssh.NewSignerFromKey(o.keys["alice"])
+	o.must(err)
+	alice.env["SSH_AUTH_SOCK"] = signtest.Agent(t, signer)
+	o.join(alice, "alice")
+	now := time.Now()
+	env := alice.cliEnv()
+	env.Now = func() time.Time { return now }
+	env.Random = rand.Reader
+	c, err := env.Offline()
+	o.must(err)
+	reader, err := c.Reader(t.Context())
+	o.must(err)
+	header, err := reader.Sign("GET", "/")
+	o.must(err)
+	o.checkSessionKey(header, signtest.Public(signer))
+	before, err := c.API(t.Context())
+	o.must(err)
+
+	now = now.Add(12 * time.Hour)
+	header, err = reader.Sign("GET", "/")
+	o.must(err)
+	o.openHeader(header.Get(api.HeaderProof), signtest.Public(signer))
+	if after, err := c.API(t.Context()); err != nil || after == before {
+		t.Errorf("the session was not renewed: %v", err)
+	}
+
+	now = now.Add(-time.Hour)
+	reader, err = c.Reader(t.Context())
+	o.must(err)
+	if created := o.body(*reader.Session).Header().Created; created > c.Clock() {
+		t.Errorf("the session starts in the future, at %s", created)
+	}
 }

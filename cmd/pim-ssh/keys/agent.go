@@ -84,6 +84,9 @@ type agentSigner struct {
 
 func (s agentSigner) PublicKey() ssh.PublicKey { return s.public }
 
+// Interactive marks the signer as one that may ask: an ssh-agent does not tell which keys need a confirmation.
+func (s agentSigner) Interactive() {}
+
 // Sign signs with the algorithm that fits the key.
 func (s agentSigner) Sign(random io.Reader, data []byte) (*ssh.Signature, error) {
 	return s.SignWithAlgorithm(random, data, "")
