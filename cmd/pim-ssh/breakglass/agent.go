@@ -30,7 +30,7 @@ type custodianAgent struct {
 	agent.ExtendedAgent // the keys from files
 	kit                 kit
 	via                 string // the bastion, as the kit's script via takes it; "": none
-	dir                 string // for the kit, the socket and the public keys; removed by close
+	dir                 string // for the kit, the socket and the identity files; removed by close
 	identities          map[policy.CustodianName]string
 	agents              map[statement.Key]*keys.Agent // those that hold a custodian's key
 	listener            net.Listener
@@ -165,13 +165,13 @@ func (a *custodianAgent) addFile(ctx context.Context, path string) error {
 	if a.identities[name] != "" {
 		return nil
 	}
-	if file.Key.SecurityKey() {
-		a.identities[name], err = filepath.Abs(file.Path)
-		return err
-	}
 	data, err := os.ReadFile(file.Path)
 	if err != nil {
 		return cli.Invalid("specify the private key, not the .pub file", "%v", err)
+	}
+	if file.Key.SecurityKey() { // ssh ignores a file that others can read, as on a USB stick
+		a.identities[name] = filepath.Join(a.dir, string(name)+".key")
+		return os.WriteFile(a.identities[name], data, 0o600)
 	}
 	private, err := ssh.ParseRawPrivateKey(data)
 	var locked *ssh.PassphraseMissingError

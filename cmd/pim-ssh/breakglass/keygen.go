@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
@@ -155,12 +154,10 @@ func makeSecurityKey(ctx context.Context, env *cli.Env, name policy.CustodianNam
 		return "", err
 	}
 	env.Term.Info("enter the security key's PIN, then touch it")
-	cmd := exec.CommandContext(ctx, "ssh-keygen", "-q", "-t", string(keyType)+"-sk", "-O", "verify-required",
-		"-O", "application=ssh:break-glass",
-		"-N", "", "-C", "break-glass "+string(name), "-f", file)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, env.Stderr, env.Stderr
-	if err := cmd.Run(); err != nil {
-		return "", cli.Invalid("plug in a FIDO2 security key that has a PIN, or omit --security-key",
+	_, err := env.Keys("").Keygen(ctx, true, nil, "-q", "-t", string(keyType)+"-sk", "-O", "verify-required",
+		"-O", "application=ssh:break-glass", "-N", "", "-C", "break-glass "+string(name), "-f", file)
+	if err != nil {
+		return "", cli.Invalid(keys.KeygenHint(err, "plug in a FIDO2 security key that has a PIN, or omit --security-key"),
 			"ssh-keygen failed: %v", err)
 	}
 	created, err := keys.OpenFile(ctx, env.Term, file)

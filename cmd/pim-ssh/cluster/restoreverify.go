@@ -23,6 +23,7 @@ import (
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/keys"
 )
 
 // restoration is a restore that is being signed.
@@ -112,10 +113,8 @@ func (r *restoration) signNextRules(ctx context.Context, state *fsm.State) (stat
 	if err != nil {
 		return statement.Proof{}, err
 	}
-	then, touch := state.Chain().Current(), client.NoTouch
-	if then.OperatorSecondFactor != policy.NoFactor {
-		touch = client.Touched
-	}
+	then := state.Chain().Current()
+	touch := keys.Touches[then.OperatorSecondFactor]
 	for _, usualKey := range []string{cmp.Or(r.SigningKey, r.Settings.Key), ""} {
 		if signer, err := r.Keys(usualKey).Signer(ctx, "", then.People[r.Person()].Keys, touch); err == nil {
 			return client.SignPayload(ctx, statement.KindCluster, payload, signer)

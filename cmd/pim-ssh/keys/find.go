@@ -1,9 +1,11 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,12 +14,17 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // Hint is what to type when no key of the person's can sign.
 const Hint = "ssh-add YOURKEY, or join again with --key FILE"
+
+// Touches maps each kind of MFA that a key can show to what its signature must show.
+var Touches = map[policy.FactorKind]client.Touch{policy.NoFactor: client.NoTouch, policy.SecurityKeyTouch: client.Touched,
+	policy.SecurityKey: client.Verified}
 
 // Finder finds the keys of a person: in the ssh-agent first, else in files. It is a client.Keys.
 //
@@ -42,9 +49,13 @@ func (f Finder) Signer(ctx context.Context, name string, accepted []statement.Ke
 	switch {
 	case name == "" && touch == client.NoTouch:
 		plain := slices.DeleteFunc(slices.Clone(accepted), statement.Key.SecurityKey)
-		return f.Find(ctx, f.Default, append(plain, accepted...))
+		signer, err := f.Find(ctx, f.Default, append(plain, accepted...))
+		if err != nil || !isSecurityKey(signer.PublicKey()) {
+			return signer, err
+		}
+		fallthrough
 	case name == "":
-		return f.securityKey(ctx, accepted)
+		return f.securityKeys(ctx, accepted, touch)
 	}
 	signer, err := f.Find(ctx, name, accepted)
 	if err == nil && touch != client.NoTouch && !isSecurityKey(signer.PublicKey()) {
@@ -62,7 +73,7 @@ func (f Finder) Find(ctx context.Context, name string, accepted []statement.Key)
 	signer, agentErr := f.firstInAgent(slices.DeleteFunc(slices.Clone(accepted),
 		func(key statement.Key) bool { return name != "" && key.Fingerprint() != name }))
 	if signer != nil {
-		return signer, nil
+		return f.withFile(ctx, signer), nil
 	}
 	if agentErr != nil {
 		return nil, broker.Refusef(broker.Invalid, "eval $(ssh-agent); ssh-add, or join again with --key FILE", "%w",
@@ -75,6 +86,26 @@ func (f Finder) Find(ctx context.Context, name string, accepted []statement.Key)
 	}
 	return nil,
 		broker.Refusef(broker.Denied, Hint, "the ssh-agent has none of the keys that the policy lists for you")
+}
+
+// withFile lets a security key in an ssh-agent fall back on its file in ~/.ssh. GNOME Keyring lists all keys in that
+// directory, including those that it cannot sign with.
+func (f Finder) withFile(ctx context.Context, inAgent ssh.Signer) ssh.Signer {
+	key, _ := statement.KeyOf(inAgent.PublicKey()) // Agent.signers has checked it
+	if key.SecurityKey() {
+		for _, path := range f.inHome() {
+			if signer, err := f.fromFile(ctx, path, []statement.Key{key}); err == nil {
+				return signer
+			}
+		}
+	}
+	return inAgent
+}
+
+// inHome returns the paths of the public keys in ~/.ssh.
+func (f Finder) inHome() []string {
+	paths, _ := filepath.Glob(filepath.Join(f.Home, ".ssh", "*.pub"))
+	return paths
 }
 
 // firstInAgent returns a signer for the first of the keys that an ssh-agent holds, or nil.
@@ -132,19 +163,23 @@ func (f Finder) fromFile(ctx context.Context, path string, accepted []statement.
 			file.Key.Fingerprint(), path)
 	}
 	signer, _ := f.firstInAgent([]statement.Key{file.Key}) // without an ssh-agent the file signs
-	switch {
-	case file.Key.SecurityKey():
-		return &keygenSigner{path: file.Path, public: file.public, inAgent: signer, noInput: f.NoInput, term: f.Term},
-			nil
-	case signer != nil:
-		return signer, nil
+	if file.Key.SecurityKey() {
+		content, err := os.ReadFile(file.Path)
+		if err == nil {
+			return &keygenSigner{path: file.Path, content: content, public: file.public, inAgent: signer, finder: f}, nil
+		}
+		if signer == nil {
+			return nil, broker.Refusef(broker.Denied, fileHint, "a security key signs only together with its key file: %w", err)
+		}
 	}
-	return file, nil
+	return cmp.Or[ssh.Signer](signer, file), nil
 }
 
-// securityKey finds a security key of the person's: the one that was chosen at join, one in the ssh-agent, or one in
-// ~/.ssh.
-func (f Finder) securityKey(ctx context.Context, accepted []statement.Key) (ssh.Signer, error) {
+const fileHint = "copy the security key's two files into ~/.ssh from the computer that created them, or add --key FILE"
+
+// securityKeys finds the user's security keys: the one that was chosen at join, those in the ssh-agent, and those in
+// ~/.ssh. Keys that would ask for a needless PIN, or would not ask for a required one, come last.
+func (f Finder) securityKeys(ctx context.Context, accepted []statement.Key, touch client.Touch) (ssh.Signer, error) {
 	keys := slices.DeleteFunc(slices.Clone(accepted), func(key statement.Key) bool { return !key.SecurityKey() })
 	if len(keys) == 0 {
 		return nil,
@@ -152,15 +187,32 @@ func (f Finder) securityKey(ctx context.Context, accepted []statement.Key) (ssh.
 				"create one with ssh-keygen -t ed25519-sk -O verify-required, and ask a steward to add it to the policy",
 				"this must be signed with a security key, but the policy lists none for you")
 	}
-	names := []string{f.Default, ""}
-	inHome, _ := filepath.Glob(filepath.Join(f.Home, ".ssh", "*.pub"))
-	for _, name := range append(names, inHome...) {
-		if signer, err := f.Find(ctx, name, keys); err == nil {
-			return signer, nil
+	anyInAgent := make([]string, len(keys))
+	var first, last []ssh.Signer
+	for _, name := range slices.Concat([]string{f.Default}, anyInAgent, f.inHome()) {
+		signer, err := f.Find(ctx, name, keys)
+		if err != nil {
+			continue
+		}
+		found, _ := statement.KeyOf(signer.PublicKey()) // it is one of keys
+		keys = slices.DeleteFunc(keys, func(key statement.Key) bool { return key == found })
+		file, hasFile := signer.(*keygenSigner)
+		isChosen := name != "" && name == f.Default && touch != client.Verified
+		if isChosen || !hasFile || requiresPIN(file.content, file.public) == (touch == client.Verified) {
+			first = append(first, signer)
+		} else {
+			last = append(last, signer)
+		}
+		if len(keys) == 0 { // looking further would start MoreSockets
+			break
 		}
 	}
-	return nil, broker.Refusef(broker.Denied, "plug it in and run ssh-add FILE, or specify the file with --key FILE",
-		"this must be signed with a security key, but none of yours is in the ssh-agent or in ~/.ssh")
+	all := append(first, last...)
+	if len(all) == 0 {
+		return nil, broker.Refusef(broker.Denied, fileHint,
+			"this must be signed with a security key, but none of yours is in the ssh-agent or in ~/.ssh")
+	}
+	return securityKeys{all[0], all, touch}, nil
 }
 
 func isSecurityKey(public ssh.PublicKey) bool {

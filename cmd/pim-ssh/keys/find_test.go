@@ -8,14 +8,15 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
+	"testing"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cmd/pim-ssh/term"
-	"strings"
-	"testing"
 
 	"golang.org/x/crypto/ssh"
 )
@@ -137,6 +138,12 @@ func TestSignerFindsASecurityKeyInTheHomeDirectory(t *testing.T) {
 	}
 	public := ssh.MarshalAuthorizedKey(securityKey.PublicKey())
 	if err := os.WriteFile(filepath.Join(dir, "id_ed25519_sk.pub"), public, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := finder.Signer(t.Context(), "", accepted, client.Verified); broker.KindOf(err) != broker.Denied {
+		t.Errorf("with only its public half: %v", err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "id_ed25519_sk"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	signer, err := finder.Signer(t.Context(), "", accepted, client.Verified)

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -40,6 +39,16 @@ var keyKinds = map[client.Touch]struct{ files, options []string }{
 }
 
 const pinKeyFile = "id_ed25519_sk_pin"
+
+// UsualFiles returns the private keys in ~/.ssh that have one of the usual names, plain keys first.
+func (f Finder) UsualFiles() (paths []string) {
+	for _, name := range slices.Concat(keyKinds[client.NoTouch].files, keyKinds[client.Touched].files) {
+		if path := filepath.Join(f.Home, ".ssh", name); exists(path) {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
 
 // Own returns the key that the user named, or else a suitable one from ~/.ssh or the ssh-agent. If there is none, it
 // creates one in ~/.ssh, which the next call finds. It never replaces a file.
@@ -133,17 +142,10 @@ func (f Finder) create(ctx context.Context, w Wanted, options []string) error {
 	if err := os.MkdirAll(filepath.Dir(w.Name), 0o700); err != nil {
 		return err
 	}
-	cmd := exec.CommandContext(ctx, "ssh-keygen", slices.Concat([]string{"-q", "-f", w.Name}, options)...)
-	onTerminal := term.IsTerminal(os.Stderr)
+	args := append([]string{"-q", "-f", w.Name}, options...)
 	// The file of a security key is useless without the device, so it needs no passphrase.
-	if w.NoPassphrase || w.Touch != client.NoTouch || f.NoInput || !onTerminal {
-		cmd.Args = append(cmd.Args, "-N", "")
-	}
-	if f.NoInput || onTerminal { // else it prefers a graphical prompt, which may not be installed
-		cmd.Env = append(os.Environ(), "SSH_ASKPASS_REQUIRE=never")
-	}
-	if f.NoInput {
-		cmd.SysProcAttr = withoutTerminal()
+	if w.NoPassphrase || w.Touch != client.NoTouch || f.NoInput || !term.IsTerminal(os.Stderr) {
+		args = append(args, "-N", "")
 	}
 	hint := "create a key with ssh-keygen, and add --key FILE"
 	if w.Touch == client.NoTouch {
@@ -152,9 +154,8 @@ func (f Finder) create(ctx context.Context, w Wanted, options []string) error {
 		f.Term.Warn("creating %s: plug in your security key, and touch it when it blinks", w.Name)
 		hint = "plug in the security key and try again; an older one needs ssh-keygen -t ecdsa-sk, then --key FILE"
 	}
-	if complaint, err := cmd.CombinedOutput(); err != nil {
-		return broker.Refusef(broker.Invalid, hint, "ssh-keygen could not create %s: %v: %s", w.Name, err,
-			strings.Join(strings.Fields(string(complaint)), " "))
+	if _, err := f.Keygen(ctx, true, nil, args...); err != nil {
+		return broker.Refusef(broker.Invalid, KeygenHint(err, hint), "ssh-keygen could not create %s: %v", w.Name, err)
 	}
 	return nil
 }

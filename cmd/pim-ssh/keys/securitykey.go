@@ -2,29 +2,68 @@ package keys
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"encoding/pem"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
-	"strings"
+	"path/filepath"
 
 	"github.com/hiddeco/sshsig"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
-	"pim-ssh/cmd/pim-ssh/term"
 )
 
+// securityKeys signs with the first of a user's security keys that is plugged in. Only trying finds that out: a device
+// hides a key that requires a PIN until it has been given the PIN. It is a client.PayloadSigner.
+type securityKeys struct {
+	ssh.Signer // the first of all
+	all        []ssh.Signer
+	touch      client.Touch
+}
+
+// SignPayload tries each key once, and stops at a wrong PIN. If all keys sign without the PIN that is required, it
+// returns such a signature, for the caller to refuse.
+func (s securityKeys) SignPayload(ctx context.Context, kind statement.Kind, payload []byte) (proof statement.Proof, err error) {
+	var failed error
+	for _, key := range s.all {
+		proof, err = client.SignPayload(ctx, kind, payload, key)
+		if lacksSecret(err) || ctx.Err() != nil {
+			return proof, err
+		}
+		signers, unsigned := statement.OpenPayload(kind, proof)
+		if unsigned == nil && (signers[0].Verified || s.touch != client.Verified) {
+			return proof, nil
+		}
+		failed = cmp.Or(failed, err)
+	}
+	return proof, failed
+}
+
+// requiresPIN reports whether a key file was created with verify-required. It cannot tell for an encrypted file. In
+// OpenSSH's PROTOCOL.u2f, the flags follow the file's second copy of the public key.
+func requiresPIN(file []byte, public ssh.PublicKey) bool {
+	const verifyRequired = 0x04
+	block, _ := pem.Decode(file)
+	if block == nil {
+		return false
+	}
+	parts := bytes.Split(block.Bytes, public.Marshal())
+	return len(parts) == 3 && len(parts[2]) > 0 && parts[2][0]&verifyRequired != 0
+}
+
 // keygenSigner signs with the file of a security key: ssh-keygen does it, and asks for PIN and touch. An ssh-agent that
-// holds the key is tried first; without a display it cannot ask for a PIN. It is a client.PayloadSigner.
+// holds the key is tried first; without an askpass it cannot ask for a PIN. It is a client.PayloadSigner.
 type keygenSigner struct {
 	path    string
+	content []byte // of the file
 	public  ssh.PublicKey
 	inAgent ssh.Signer // nil: no ssh-agent holds it
-	noInput bool
-	term    *term.Terminal
+	finder  Finder
 }
 
 // PublicKey returns the public half.
@@ -46,21 +85,30 @@ func (k *keygenSigner) SignPayload(ctx context.Context, kind statement.Kind, pay
 			return proof, nil
 		}
 	}
-	var armoured, complaint bytes.Buffer
-	cmd := exec.CommandContext(ctx, "ssh-keygen", "-Y", "sign", "-q", "-f", k.path, "-n", kind.Namespace())
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(payload), &armoured, &complaint
-	cmd.Env = append(os.Environ(), "SSH_AUTH_SOCK=") // else ssh-keygen asks the same ssh-agent
-	if k.noInput {                                   // without a terminal and a helper ssh-keygen asks nobody
-		cmd.SysProcAttr = withoutTerminal()
-		cmd.Env = append(cmd.Env, "SSH_ASKPASS_REQUIRE=never")
+	path := k.path
+	// OpenSSH refuses a file that others can read, and on a USB stick chmod cannot change that.
+	if info, err := os.Stat(path); err == nil && info.Mode()&0o077 != 0 {
+		private, err := os.CreateTemp("", filepath.Base(path))
+		if err != nil {
+			return statement.Proof{}, err
+		}
+		path = private.Name()
+		defer os.Remove(path)
+		private.Write(k.content) // ssh-keygen refuses an incomplete copy
+		private.Close()
 	}
-	k.term.Info("touch the security key %s", k.path)
-	if err := cmd.Run(); err != nil {
-		return statement.Proof{}, broker.Refusef(broker.Denied, "ssh-add "+k.path,
-			"ssh-keygen failed to sign with %s: %v: %s", k.path, err,
-			strings.TrimSpace(complaint.String()))
+	args := []string{"-Y", "sign", "-q", "-f", path, "-n", kind.Namespace()}
+	k.finder.Term.Info("trying %s: if asked, enter the PIN of the security key that is plugged in; touch it when it blinks", k.path)
+	// ssh-keygen would ask for the PIN before it looks for a device.
+	armoured, err := k.finder.Keygen(ctx, false, payload, args...)
+	if lacksSecret(err) {
+		armoured, err = k.finder.Keygen(ctx, true, payload, args...)
 	}
-	signature, err := sshsig.Unarmor(armoured.Bytes())
+	if err != nil {
+		return statement.Proof{}, broker.Refusef(broker.Denied, KeygenHint(err, "plug in the security key, and touch it when it blinks"),
+			"ssh-keygen failed to sign with %s: %v", k.path, err)
+	}
+	signature, err := sshsig.Unarmor(armoured)
 	if err != nil {
 		return statement.Proof{}, fmt.Errorf("cannot parse the signature that ssh-keygen created with %s: %w", k.path, err)
 	}

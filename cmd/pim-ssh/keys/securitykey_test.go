@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"bytes"
 	"crypto/ed25519"
 	"crypto/rand"
 	"encoding/pem"
@@ -14,7 +15,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
-	"pim-ssh/cmd/pim-ssh/term"
+	"pim-ssh/broker/statement/signtest"
 )
 
 // TestSSHKeygenSignsStatements with a plain key, which needs no hardware.
@@ -47,8 +48,7 @@ func TestSSHKeygenSignsStatements(t *testing.T) {
 			if err := os.WriteFile(path+".pub", ssh.MarshalAuthorizedKey(signer.PublicKey()), 0o644); err != nil {
 				t.Fatal(err)
 			}
-			k := &keygenSigner{path: path, public: signer.PublicKey(), noInput: true, inAgent: lockedSigner{signer},
-				term: term.New(t.Output(), t.Output(), term.Options{})}
+			k := &keygenSigner{path: path, public: signer.PublicKey(), inAgent: lockedSigner{signer}, finder: testFinder(t)}
 			proof, err := k.SignPayload(t.Context(), statement.KindRequest, []byte("words"))
 			if broker.KindOf(err) != c.want || (err == nil) != (c.want == "") {
 				t.Fatalf("%v, want kind %q", err, c.want)
@@ -66,4 +66,19 @@ type lockedSigner struct{ ssh.Signer }
 
 func (lockedSigner) Sign(io.Reader, []byte) (*ssh.Signature, error) {
 	return nil, errors.New("agent refused operation")
+}
+
+func FuzzRequiresPIN(f *testing.F) {
+	public := signtest.SecurityEd25519("alice").PublicKey()
+	twice := bytes.Repeat(public.Marshal(), 2)
+	f.Add(twice)
+	f.Add(append(twice, 0x05))
+	f.Add(append(public.Marshal(), 0x05))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		requiresPIN(data, public)
+		file := pem.EncodeToMemory(&pem.Block{Type: "OPENSSH PRIVATE KEY", Bytes: data})
+		if requiresPIN(file, public) && bytes.Count(data, public.Marshal()) != 2 {
+			t.Error("found flags in a file without a readable private part")
+		}
+	})
 }

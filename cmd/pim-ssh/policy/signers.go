@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/keys"
 )
 
 // signatures returns who has signed. It refuses a signature of anybody who is neither a steward nor a custodian.
@@ -97,13 +98,13 @@ func stewardKey(ctx context.Context, env *cli.Env, flags signFlags, r revision,
 			accepted = append(accepted, doc.People[steward].Keys...)
 		}
 	}
-	if doc.RevisionFactor(r.doc) == policy.NoFactor {
-		return env.Keys(usualKey).Signer(ctx, env.SigningKey, accepted, client.NoTouch)
+	touch := keys.Touches[doc.RevisionFactor(r.doc)]
+	if touch != client.NoTouch {
+		if err := r.checkSecurityKeysAreListed(); err != nil {
+			return nil, err
+		}
 	}
-	if err := r.checkSecurityKeysAreListed(); err != nil {
-		return nil, err
-	}
-	return env.Keys(usualKey).Signer(ctx, env.SigningKey, accepted, client.Touched) // addSignature checks the PIN
+	return env.Keys(usualKey).Signer(ctx, env.SigningKey, accepted, touch) // addSignature checks the PIN
 }
 
 // checkSecurityKeysAreListed refuses a revision that requires security keys which only it lists: nobody could sign it.

@@ -42,6 +42,15 @@ func (t *Terminal) Passphrase(ctx context.Context, prompt string) ([]byte, error
 	return []byte(answer), err
 }
 
+// HasTTY reports whether this process has a terminal to ask on, wherever its input and output go.
+func HasTTY() bool {
+	tty, err := os.Open(ttyInput)
+	if err == nil {
+		tty.Close()
+	}
+	return err == nil
+}
+
 func (t *Terminal) ask(ctx context.Context, prompt string, read func(*os.File) (string, error)) (string, error) {
 	if t.opt.NoInput {
 		return "", ErrNoInput

@@ -1,0 +1,57 @@
+package keys
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+
+	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// Keygen runs ssh-keygen and returns its output. If mayAsk is set, ssh-keygen asks for a PIN or a passphrase on the
+// terminal, or through an askpass program where there is no terminal.
+func (f Finder) Keygen(ctx context.Context, mayAsk bool, input []byte, args ...string) ([]byte, error) {
+	var complaint strings.Builder
+	cmd := exec.CommandContext(ctx, "ssh-keygen", args...)
+	cmd.Stdin = bytes.NewReader(input)
+	cmd.Stderr = &complaint
+	cmd.Env = append(os.Environ(), "SSH_AUTH_SOCK=") // the caller has already tried the ssh-agent
+	// Without a terminal and without "force", ssh-keygen sends the first line of its input to the device as the PIN,
+	// which uses up an attempt. When an askpass program fails or is missing, it sends no PIN.
+	switch {
+	case !mayAsk || f.NoInput:
+		cmd.SysProcAttr = withoutTerminal() // OpenSSH before 8.4 ignores "force"
+		cmd.Env = append(cmd.Env, "SSH_ASKPASS_REQUIRE=force", "SSH_ASKPASS=false")
+	case !term.HasTTY():
+		cmd.Env = append(cmd.Env, "SSH_ASKPASS_REQUIRE=force")
+	case os.Getenv("SSH_ASKPASS_REQUIRE") == "": // with a display it would use an askpass, even one that is not installed
+		cmd.Env = append(cmd.Env, "SSH_ASKPASS_REQUIRE=never")
+	}
+	output, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("%v: %s", err, strings.Join(strings.Fields(complaint.String()), " "))
+	}
+	return output, nil
+}
+
+var noProvider = text.LazyRegexp(`No FIDO SecurityKeyProvider|security key support not enabled|dlopen failed`)
+
+// KeygenHint returns the next step after an error of Keygen. ssh-keygen has one exit code for all causes.
+func KeygenHint(err error, otherwise string) string {
+	switch {
+	case noProvider().MatchString(err.Error()):
+		return "install an OpenSSH that supports security keys (on macOS: brew install openssh), or set SSH_SK_PROVIDER"
+	case lacksSecret(err):
+		return "run the command in a terminal, and enter the correct PIN or passphrase; too many wrong PINs lock a security key"
+	}
+	return otherwise
+}
+
+// lacksSecret reports whether ssh-keygen failed because a PIN or a passphrase was missing or wrong.
+func lacksSecret(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "incorrect passphrase")
+}
