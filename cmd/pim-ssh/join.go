@@ -36,8 +36,8 @@ func joinCommand(env *cli.Env) *cobra.Command {
 		Short: "connect this computer to your company's pim-ssh",
 		Long: "CHAINFILE is the signed policy file, which you get from a steward (one of the users who sign the\n" +
 			"policy). The command verifies every revision in the file, pins the deployment permanently, and\n" +
-			"identifies you by the keys in your ssh-agent. Check that the deployment ID it prints matches the\n" +
-			"one your steward gave you.\n\n" +
+			"identifies you by the keys in your ssh-agent or in ~/.ssh. Check that the deployment ID it prints\n" +
+			"matches the one your steward gave you.\n\n" +
 			"The brokers are only contacted if the file does not list you, to look for newer revisions. You can\n" +
 			"join again with a newer file from the same deployment. If the policy has no key for you and your\n" +
 			"company uses SSO, run pim-ssh login next.",
@@ -92,28 +92,20 @@ func join(ctx context.Context, env *cli.Env, file string, settings cli.Settings)
 			return "", err
 		}
 	}
-	person, err := findPerson(ctx, env, c.Policy(), settings)
-	if err != nil && settings == (cli.Settings{}) { // a user who joins again keeps a key file that still works
-		saved, _ := env.ReadSettings() // there are none at first
-		if owner, unusable := findPerson(ctx, env, c.Policy(), saved); unusable == nil {
-			settings = saved
-			person = owner
-			err = nil
-		}
-	}
+	found, err := findSettings(ctx, env, c.Policy(), settings)
 	kind := broker.KindOf(err)
 	noAgent := kind == broker.Invalid && settings == cli.Settings{} && !errors.Is(err, client.ErrArgument)
 	if kind == broker.Denied || kind == broker.Missing || noAgent {
-		c, person, err = joinNewer(ctx, env, config, c, settings, err)
+		c, found, err = joinNewer(ctx, env, config, c, settings, err)
 	}
 	if err != nil {
 		return "", err
 	}
-	settings.Person = person
+	person := found.Person
 	if s := c.SignedIn(); s != nil && person != "" && (s.Person != person || !s.Listed) {
 		err = c.ForgetSignIn() // it would hide the listed key
 	}
-	if err := errors.Join(err, c.Pin(), env.WriteSettings(settings)); err != nil {
+	if err := errors.Join(err, c.Pin(), env.WriteSettings(found)); err != nil {
 		return "", err
 	}
 	person = cmp.Or(person, c.Person())
@@ -143,35 +135,63 @@ func maySignIn(env *cli.Env, doc *policy.Document, typed cli.Settings) bool {
 // verified from the file on, as any later command would. Nothing is pinned unless they list the person, or let them
 // sign in: then it returns no person.
 func joinNewer(ctx context.Context, env *cli.Env, config client.Config, old *client.Client, settings cli.Settings,
-	unlisted error) (*client.Client, statement.Person, error) {
+	unlisted error) (*client.Client, cli.Settings, error) {
 	known := old.Chain().Ref().Revision
 	newer, err := old.NewerChain(ctx)
 	if err != nil && maySignIn(env, old.Policy(), settings) {
-		return old, "", nil // the next command that reaches a broker follows them
+		return old, settings, nil // the next command that reaches a broker follows them
 	}
 	if err != nil && broker.KindOf(unlisted) == broker.Invalid { // no newer file would help
-		return nil, "", unlisted
+		return nil, settings, unlisted
 	}
 	if err != nil {
 		env.Term.Warn("%s", err)
-		return nil, "", broker.Refusef(broker.KindOf(unlisted), "ask a steward for the current file (from pim-ssh "+
+		return nil, settings, broker.Refusef(broker.KindOf(unlisted), "ask a steward for the current file (from pim-ssh "+
 			"policy chain -o chain), or: "+keys.Hint,
 			"%v; the file ends at revision %d, and no broker provided a newer one", unlisted, known)
 	}
-	person, err := findPerson(ctx, env, newer.Current(), settings)
+	found, err := findSettings(ctx, env, newer.Current(), settings)
 	if err != nil && (errors.Is(err, client.ErrArgument) || !maySignIn(env, newer.Current(), settings)) {
-		return nil, "", err
+		return nil, settings, err
 	}
 	data, err := client.FormatChainFile(newer.Export())
 	if err != nil {
-		return nil, "", err
+		return nil, settings, err
 	}
-	if person != "" {
+	if found.Person != "" {
 		env.Term.Info("the file ends at revision %d, which does not list you; fetched and verified revision %d from "+
 			"the brokers", known, newer.Ref().Revision)
 	}
 	c, err := client.Join(config, data)
-	return c, person, err
+	return c, found, err
+}
+
+// findSettings completes what the user typed. If they named no key and the ssh-agent has none, it tries the key with
+// which they joined before, and then the usual files in ~/.ssh. With an error it returns what was typed.
+func findSettings(ctx context.Context, env *cli.Env, doc *policy.Document, typed cli.Settings) (cli.Settings, error) {
+	candidates := []cli.Settings{typed}
+	if typed == (cli.Settings{}) {
+		saved, _ := env.ReadSettings() // there are none at first
+		candidates = append(candidates, saved)
+	}
+	if typed.Key == "" {
+		for _, path := range env.Keys("").UsualFiles() {
+			candidates = append(candidates, cli.Settings{Person: typed.Person, Key: path})
+		}
+	}
+	var failed error
+	for i, candidate := range candidates {
+		if i > 1 && errors.Is(failed, client.ErrArgument) { // a file must not choose among the ssh-agent's users
+			break
+		}
+		person, err := findPerson(ctx, env, doc, candidate)
+		if err == nil {
+			candidate.Person = person
+			return candidate, nil
+		}
+		failed = cmp.Or(failed, err)
+	}
+	return typed, failed
 }
 
 const unlistedHint = keys.Hint + "; if you are a new user, send your public key to a steward"

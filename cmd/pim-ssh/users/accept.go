@@ -149,7 +149,7 @@ func (a *answer) chooseKey(ctx context.Context, o AcceptOptions) error {
 		former, _ := a.c.Chain().LastOwner(key)
 		return former != "" && o.Key == ""
 	}
-	own, err := a.env.Keys("").Own(ctx, keys.Wanted{Name: o.Key, Touch: touches[l.Factor], Taken: taken, NoPassphrase: o.Yes})
+	own, err := a.env.Keys("").Own(ctx, keys.Wanted{Name: o.Key, Touch: keys.Touches[l.Factor], Taken: taken, NoPassphrase: o.Yes})
 	a.User, a.From, a.Key, a.KeyName = l.User, l.From, own.Key, own.Name
 	return err
 }

@@ -8,10 +8,10 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/backoff"
-	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/keys"
 )
 
 // letter is what the steward leaves in the mailbox. The reply is the user's public key, as the policy writes it.
@@ -23,16 +23,12 @@ type letter struct {
 	Cancelled bool              `json:"cancelled,omitzero"`
 }
 
-// touches has the factors that a key can show.
-var touches = map[policy.FactorKind]client.Touch{policy.NoFactor: client.NoTouch, policy.SecurityKeyTouch: client.Touched,
-	policy.SecurityKey: client.Verified}
-
 func parseLetter(data []byte) (letter, error) {
 	var l letter
 	err := json.Unmarshal(data, &l)
 	_, badUser := statement.ParsePerson(string(l.User))
 	_, badSteward := statement.ParsePerson(string(l.From))
-	if _, isKnown := touches[l.Factor]; err != nil || badUser != nil || badSteward != nil || !isKnown {
+	if _, isKnown := keys.Touches[l.Factor]; err != nil || badUser != nil || badSteward != nil || !isKnown {
 		return letter{}, cli.Invalid("upgrade pim-ssh, or ask for a new line", "cannot read the invitation")
 	}
 	return l, nil

@@ -1,6 +1,10 @@
 package users
 
-import "testing"
+import (
+	"testing"
+
+	"pim-ssh/cmd/pim-ssh/keys"
+)
 
 func FuzzParseLetter(f *testing.F) {
 	f.Add([]byte(`{"user":"bob","from":"dave","factor":"security-key","cancelled":true}`))
@@ -11,7 +15,7 @@ func FuzzParseLetter(f *testing.F) {
 		if err != nil {
 			return
 		}
-		_, isKnown := touches[l.Factor]
+		_, isKnown := keys.Touches[l.Factor]
 		if _, err := parseName(string(l.User)); err != nil || !isKnown {
 			t.Errorf("accepted %+v", l)
 		}
