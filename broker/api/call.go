@@ -138,6 +138,9 @@ func (c *Client) newRequest(ctx context.Context, address, method, pathAndQuery s
 		request.Header = headers
 	}
 	request.Header.Set(HeaderRules, strconv.Itoa(event.Rules))
+	if c.unpacks {
+		request.Header.Set(HeaderPacked, "1")
+	}
 	if !c.newest.IsZero() {
 		request.Header.Set(HeaderPolicy, c.newest.String())
 	}

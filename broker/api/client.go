@@ -71,6 +71,7 @@ type Client struct {
 	reader    *Reader
 	blocks    statement.Hash
 	newest    statement.Hash
+	unpacks   bool // see HeaderPacked
 	http      *http.Client
 	transport *http.Transport
 }
@@ -166,9 +167,9 @@ func (c *Client) Policies(ctx context.Context, after uint64) (Policies, error) {
 
 // PackedPolicies is Policies for a caller that reads the answer with policy.Chain.Unpack or Extend.
 func (c *Client) PackedPolicies(ctx context.Context, after uint64) (Policies, error) {
-	var answer Policies
-	err := c.get(ctx, "/v1/policy?packed&after="+strconv.FormatUint(after, 10), &answer)
-	return answer, err
+	packed := *c
+	packed.unpacks = true
+	return packed.Policies(ctx, after)
 }
 
 // Submit files one signed statement. Filing it again is harmless and returns the first answer: do that after an

@@ -29,6 +29,9 @@ const (
 // If the broker has that revision, it leaves out those up to it.
 const HeaderPolicy = "PIM-Policy"
 
+// HeaderPacked asks GET /v1/policy for packed revisions. Older brokers ignore it, but would refuse a query parameter.
+const HeaderPacked = "PIM-Packed"
+
 // HeaderBlocks, on a host's watch, is broker.BlocksDigest of the keys that the host refuses. Only hosts that send it
 // get frames with Blocks: older ones cannot read them.
 const HeaderBlocks = "PIM-Blocks"

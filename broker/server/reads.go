@@ -69,7 +69,7 @@ func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 		return nil, err
 	}
 	asSent := chain.Whole
-	if r.URL.Query().Has("packed") {
+	if r.Header.Get(api.HeaderPacked) != "" {
 		asSent = asItIs
 	}
 	answer := api.Policies{Policies: chain.Packed(after)}

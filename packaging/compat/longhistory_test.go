@@ -1,0 +1,75 @@
+//go:build root && slow
+
+package compat
+
+import (
+	"os"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+)
+
+// A policy history grows long under 0.4.0. This build packs it, and 0.4.0's users and hosts keep working beside it.
+func TestALongHistoryIsUpgraded(t *testing.T) {
+	t.Parallel()
+	r := releases[3]
+	old := r.build(t)
+	today := currentBuild(t)
+	l := &usedDeployment{deployment: newDeployment(t, old), release: r, stems: map[string]string{}}
+	dave := l.people["dave"]
+	l.awaitAnswer(old, "b1")
+	l.enrol(old, "db1", "db")
+	l.growHistory(old)
+	l.people["erin"].mustRun(old, 0, "whoami")
+	for _, name := range brokerNames {
+		l.upgrade(today, name)
+	}
+	l.machines["db1"].stop(t)
+	l.machines["db1"].runAgent(today)
+	dave.mustRun(today, 0, "policy", "sign", "policy.yaml", "--out", "next")
+	dave.mustRun(today, 0, "policy", "apply", "next")
+	l.people["erin"].mustRun(today, 0, "whoami")
+	l.upgrade(old, "b3")
+	l.upgrade(today, "b3")
+	dave.mustRun(today, 0, "cluster", "rules", "8", "--yes")
+	l.rollBackHost(old, today) // and its users
+
+	dave.mustRun(today, 0, "policy", "chain", "--out", "packed")
+	dave.mustRun(today, 0, "policy", "chain", "--whole", "--out", "whole")
+	for file, b := range map[string]build{"packed": today, "whole": old} {
+		newcomer := newPerson(t, t.TempDir())
+		newcomer.mustRun(b, 0, "join", dave.file(file), "--person", "alice", "--key", l.people["alice"].file("key"))
+		newcomer.mustRun(b, 0, "whoami")
+	}
+	l.enrol(today, "db2", "db")
+	token, err := os.Stat(dave.file("db2.token"))
+	must(t, err)
+	if token.Size() > 1<<20 {
+		t.Errorf("the token has %d bytes", token.Size())
+	}
+
+	l.restoreOnce(today)
+	l.upgrade(today, "b1")
+	l.ask(today, "at last", "erin", "db-admin@db2", "--for", "1h")
+	l.approve(today, "at last", "bob")
+	l.awaitOpen("db2", "at last")
+	l.verifyRecords(today)
+}
+
+func (l *usedDeployment) growHistory(b build) {
+	dave := l.people["dave"]
+	key, err := ssh.ParsePrivateKey([]byte(read(l.t, dave.file("key"))))
+	must(l.t, err)
+	d := brokertest.Deployment{T: l.t, Keys: map[statement.Person]ssh.Signer{"dave": key}}
+	d.Chain, err = client.ReadChain([]byte(read(l.t, dave.file("chain"))))
+	must(l.t, err)
+	d.GrowHistory()
+	data, err := client.FormatChainFile(d.Chain.Proofs())
+	must(l.t, err)
+	write(l.t, dave.file("long"), string(data))
+	dave.mustRun(b, 0, "policy", "apply", "long")
+}
