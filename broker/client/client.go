@@ -10,6 +10,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/client/hoststore"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -52,7 +53,7 @@ type shared struct {
 	passkey       *passkeySession     // nil: none
 	keySources    map[policy.KeySource]*keySource
 	enrolments    openedEnrolments
-	hostWarnings  atomic.Int64 // calls of warnOfHost
+	unsavedHosts  atomic.Pointer[hoststore.Unsaved]
 }
 
 // Connect opens the deployment that the program joined, and updates its policy.

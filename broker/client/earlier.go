@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/client/hoststore"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -65,7 +66,6 @@ func (c *Client) Earlier(ctx context.Context, r Request) (Earlier, error) {
 
 func (c *Client) verifyEarlier(shown summary.Earlier, of Request) Earlier {
 	e := Earlier{More: shown.More || len(shown.Grants) > maxEarlierGrants}
-	removed, unread := c.readRemovals()
 	for _, claimed := range shown.Grants[:min(len(shown.Grants), maxEarlierGrants)] {
 		g := EarlierGrant{Outline: claimed.Outline}
 		grant, err := c.proveOutline(&g.Outline, claimed.Dossier, of)
@@ -80,7 +80,7 @@ func (c *Client) verifyEarlier(shown summary.Earlier, of Request) Earlier {
 			if r.Grant != string(g.ID) {
 				continue
 			}
-			isVerified := err == nil && unread == nil && c.isSignedUnder(grant, r.Host, proof, shown.Enrolments[r.Host], removed)
+			isVerified := err == nil && c.isSignedUnder(grant, r.Host, proof, shown.Enrolments[r.Host])
 			for _, one := range r.Each() {
 				if text := summary.NotableText(one); text != "" {
 					g.Reports = append(g.Reports, EarlierReport{one.At, one.Host, one.What, one.Account, text, isVerified})
@@ -138,21 +138,23 @@ func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request
 
 // isSignedUnder reports whether a host of a grant signed a report. A host that is not known here counts by the enrolment
 // that brokers show, unless they could have made that up.
-func (c *Client) isSignedUnder(g hostverify.Grant, name statement.HostName, report, enrolment statement.Proof,
-	removed *removals) bool {
+func (c *Client) isSignedUnder(g hostverify.Grant, name statement.HostName, report, enrolment statement.Proof) bool {
+	store := c.openHosts()
+	defer store.Close()
 	var known []statement.Enrolment
-	hosts, _ := c.seenHosts(string(name)) // a file that cannot be read names no host
+	hosts := c.loadHosts(store.Find([]string{string(name)}))
 	if host, isKnown := hosts[name]; isKnown {
 		known = append(known, host.Enrolment)
 	}
 	fleet := hostverify.NewFleet(hostverify.Trust{Chain: c.Chain()}, known, false)
-	if removal, isRemoved := removed.of(c.chain, summary.Body[statement.Enrolment](enrolment).Identity); isRemoved {
-		fleet.AddRemoval(removal)
+	if removal := hoststore.Removals.Get(store, summary.Body[statement.Enrolment](enrolment).Identity); removal != nil {
+		fleet.AddRemoval(*removal)
 	}
-	if fleet.AddEnrolment(enrolment) != nil || fleet.AddReport(report) != nil {
+	state := store.State()
+	if store.Err != nil || fleet.AddEnrolment(enrolment) != nil || fleet.AddReport(report) != nil {
 		return false
 	}
 	reporters := fleet.Account(g, c.Clock(), name).Reporters()
 	return len(reporters) == 1 && reporters[0].Host.Doubt() == nil &&
-		(hosts[name].Enrolment.Identity == reporters[0].Host.Identity() || !removed.mayHavePruned(c.chain.Current(), reporters[0].Host))
+		(hosts[name].Enrolment.Identity == reporters[0].Host.Identity() || !mayHavePruned(state, c.chain.Current(), reporters[0].Host))
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"runtime"
 	"slices"
 	"sync"
@@ -12,14 +13,17 @@ import (
 
 // openedEnrolment is the result of hostverify.OpenEnrolment.
 type openedEnrolment struct {
-	proof statement.Proof
-	claim hostverify.Claim
-	err   error // why the proof is no enrolment
+	proof  statement.Proof
+	claim  hostverify.Claim
+	err    error               // why the proof is no enrolment
+	policy statement.PolicyRef // that its token names
+	index  int                 // in the list that was opened
 }
 
 func openEnrolment(proof statement.Proof) openedEnrolment {
 	claim, err := hostverify.OpenEnrolment(proof)
-	return openedEnrolment{proof, claim, err}
+	_, token := claim.Unverified()
+	return openedEnrolment{proof: proof, claim: claim, err: err, policy: token.Policy}
 }
 
 // openedEnrolments remembers the results of openEnrolment. One command reads the hosts several times, and there may be
@@ -30,14 +34,15 @@ type openedEnrolments struct {
 	longest int // of the lists that were opened; byHash has three times as many at most
 }
 
-// open is openEnrolment for each proof, on all processors.
-func (e *openedEnrolments) open(proofs []statement.Proof) []openedEnrolment {
+// open is openEnrolment for each proof, on all processors. The result is in the order of the tokens' revisions, so that
+// verifying it reads each old revision once.
+func (e *openedEnrolments) open(proofs []statement.Proof) []*openedEnrolment {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.longest = max(e.longest, len(proofs)); e.byHash == nil || len(e.byHash) > 2*e.longest {
 		e.byHash = map[statement.Hash]openedEnrolment{}
 	}
-	all, hashes := make([]openedEnrolment, len(proofs)), make([]statement.Hash, len(proofs))
+	all, hashes := make([]*openedEnrolment, len(proofs)), make([]statement.Hash, len(proofs))
 	var opening sync.WaitGroup
 	workers := min(len(proofs), runtime.GOMAXPROCS(0))
 	for worker := range workers {
@@ -48,15 +53,19 @@ func (e *openedEnrolments) open(proofs []statement.Proof) []openedEnrolment {
 				if !found || !slices.EqualFunc(known.proof.Signatures, proofs[i].Signatures, bytes.Equal) {
 					known = openEnrolment(proofs[i])
 				}
-				all[i] = known
+				known.index = i
+				all[i] = &known
 			}
 		})
 	}
 	opening.Wait()
 	for i, opened := range all {
 		if opened.err == nil {
-			e.byHash[hashes[i]] = opened
+			e.byHash[hashes[i]] = *opened
 		}
 	}
+	slices.SortFunc(all, func(a, b *openedEnrolment) int {
+		return cmp.Or(cmp.Compare(a.policy.Revision, b.policy.Revision), a.index-b.index)
+	})
 	return all
 }

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"slices"
 	"testing"
 
 	"pim-ssh/broker/brokertest"
@@ -14,6 +15,7 @@ func TestARememberedEnrolmentNeedsItsOwnSignatures(t *testing.T) {
 	var enrolments openedEnrolments
 	for range 2 {
 		opened := enrolments.open([]statement.Proof{db1, forged, db2})
+		slices.SortFunc(opened, func(a, b *openedEnrolment) int { return a.index - b.index })
 		first, _ := opened[0].claim.Unverified()
 		last, _ := opened[2].claim.Unverified()
 		if first.Host != "db1" || opened[1].err == nil || last.Host != "db2" {

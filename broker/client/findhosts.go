@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client/hoststore"
@@ -35,59 +36,119 @@ type FoundHosts struct {
 // FindHosts is Hosts for the hosts that match a filter, and costs the same in a fleet of any size. As with Hosts, a
 // broker can hide a host, but cannot invent or change one.
 //
-// It also keeps KnownHosts up to date. In a small fleet it fetches the whole list whenever that has changed. In a large
-// one it fetches the known hosts that were removed or have new keys, and after a call of Hosts also new ones.
+// It also keeps KnownHosts up to date: it fetches the known hosts that were removed or have new keys, and new hosts if
+// the whole list was ever fetched. If a host refers to a newer policy revision, it calls Update.
 func (c *Client) FindHosts(ctx context.Context, filter api.HostFilter) (FoundHosts, error) {
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return FoundHosts{}, err
 	}
-	progress := hoststore.ReadProgress(c.config.Dir)
-	search := api.HostSearch{Filter: filter, Since: progress.Position.Index, Added: c.readListed() > 0}
-	needsAll := filter.SelectsAll() || c.needsWholeList()
+	store := c.openHosts()
+	saved := store.State()
+	store.Close()
+	search := api.HostSearch{Filter: filter, Since: saved.Progress.Position.Index, Added: saved.Listed > 0}
+	needsAll := filter.SelectsAll() || (saved.KnewFleet && saved.Listed == 0) || c.hasNewUnpinnedKey(saved)
 	if needsAll {
 		search = api.HostSearch{Filter: api.HostsNamed()} // only for the position
 	}
 	answer, err := brokers.SearchHosts(ctx, search)
-	isSmall := !answer.Version.IsZero()
-	switch {
-	case errors.Is(err, api.ErrCannotSearch), err == nil && answer.Enrolled == 0: // an empty list forgets no saved host
-		return c.findInWholeList(ctx, brokers, filter)
-	case err != nil:
-		return FoundHosts{}, err
-	case needsAll,
-		isSmall && (answer.Version != progress.Version || progress.Revision != c.chain.Ref().Revision),
-		!isSmall && search.Added && c.mayHaveMissedChanges(progress, answer):
-		return c.refreshAll(ctx, brokers, filter, answer)
-	case isSmall:
-		return c.verifyMatches(ctx, filter, answer)
+	progress := hoststore.Progress{Revision: c.chain.Ref().Revision, Position: answer.Position, Version: answer.Version,
+		IsLarge: answer.Enrolled > api.SmallFleet}
+	if !answer.Version.IsZero() {
+		progress.Position.Index = 0 // the version shows every change, so other events need not be saved
 	}
-	if c.mayHaveMissedChanges(progress, answer) {
-		for _, host := range hoststore.Enrolled(c.config.Dir, "") {
-			answer.Changed = append(answer.Changed, host.Name())
+	missedChanges := c.mayHaveMissedChanges(saved.Progress, answer)
+	needsAll = needsAll || answer.Enrolled == 0 || answer.Version != saved.Progress.Version || (search.Added && missedChanges)
+	if err == nil && !needsAll {
+		err = c.refreshHosts(ctx, brokers, c.staleHosts(filter, answer, missedChanges))
+	}
+	shown := partOfList(filter, answer)
+	if answer.Enrolled > 0 { // otherwise the broker could not search, or hides the hosts from this user
+		shown.progress = progress
+	}
+	if errors.Is(err, api.ErrCannotSearch) || (err == nil && needsAll) {
+		shown.isWhole = true
+		shown.Hosts, err = brokers.Hosts(ctx)
+		answer = api.HostMatches{Enrolled: len(shown.Hosts.Hosts)}
+		if !progress.Version.IsZero() {
+			shown.progress.Version = shown.Version() // computed here, or one lie would outlast the liar
 		}
 	}
-	found, err := c.verifyMatches(ctx, filter, answer)
-	if err == nil {
-		err = c.fetchChanges(ctx, brokers, append(answer.Changed, c.missingPoolHosts(filter, found)...))
-	}
-	if next := c.progressAt(answer); err == nil && next != progress {
-		err = next.Write(c.config.Dir)
-	}
-	return found, err
-}
-
-func (c *Client) findInWholeList(ctx context.Context, brokers *api.Client, filter api.HostFilter) (FoundHosts, error) {
-	shown, err := brokers.Hosts(ctx)
 	if err != nil {
 		return FoundHosts{}, err
 	}
-	verified, err := c.verifyHosts(ctx, hostAnswer{Hosts: shown, isWhole: true})
-	return FoundHosts{Hosts: matching(filter, verified), Shown: shown, Enrolled: len(shown.Hosts)}, err
+	verified, err := c.verifyHosts(ctx, shown)
+	return FoundHosts{matching(filter, verified), shown.Hosts, answer.Omitted, answer.Enrolled}, err
 }
 
-func (c *Client) verifyMatches(ctx context.Context, filter api.HostFilter, answer api.HostMatches) (FoundHosts, error) {
-	shown := hostAnswer{Hosts: api.Hosts{Hosts: slices.Concat(answer.Hosts, answer.Rivals), Removed: answer.Removed}}
+// mayHaveMissedChanges reports whether the saved position is unreliable: there is none, the brokers were restored, or a
+// broker's key has left the policy. That broker may have been compromised, and have left changes out.
+func (c *Client) mayHaveMissedChanges(saved hoststore.Progress, answer api.HostMatches) bool {
+	then, isKnown := c.chain.At(saved.Revision)
+	if !isKnown || saved.Position.Epoch != answer.Position.Epoch {
+		return true
+	}
+	for name, b := range then.Brokers {
+		if c.chain.Current().Brokers[name].Identity != b.Identity {
+			return true
+		}
+	}
+	return false
+}
+
+// staleHosts returns the hosts that must be fetched beside those in an answer.
+func (c *Client) staleHosts(filter api.HostFilter, answer api.HostMatches, missedChanges bool) []statement.HostName {
+	store := c.openHosts()
+	defer store.Close()
+	saved := store.State()
+	doc := c.chain.Current()
+	stale := hoststore.Rejected.All(store)
+	if len(stale) > api.SmallFleet && saved.Progress.Revision == doc.Revision {
+		clear(stale) // too many to try in every command
+	}
+	for _, name := range answer.Changed {
+		if saved.Listed > 0 || hasSeen(store, string(name)) {
+			stale[name] = true
+		}
+	}
+	if missedChanges {
+		for _, host := range store.Summaries("") {
+			stale[host.Name()] = true
+		}
+	}
+	// A pool's host that a search by label omits has probably left. But the broker may have another policy revision, so
+	// only a search by name makes the client forget it.
+	if len(filter.Labels) > 0 && filter.Limit == 0 && filter.Names == nil {
+		matches := filter.Matcher()
+		for _, pool := range doc.Pools {
+			prefix, _, _ := strings.Cut(string(pool.Names), "*")
+			for _, host := range store.Summaries(prefix) {
+				if matches(host.Name(), nil, host.LabelsUnder(doc)) {
+					stale[host.Name()] = true
+				}
+			}
+		}
+	}
+	for _, view := range answer.Hosts {
+		delete(stale, view.Name)
+	}
+	return slices.Sorted(maps.Keys(stale))
+}
+
+func (c *Client) refreshHosts(ctx context.Context, brokers *api.Client, names []statement.HostName) error {
+	if len(names) == 0 {
+		return nil
+	}
+	filter := api.HostsNamed(names...)
+	answer, err := brokers.SearchHosts(ctx, api.HostSearch{Filter: filter})
+	if err == nil {
+		_, err = c.verifyHosts(ctx, partOfList(filter, answer))
+	}
+	return err
+}
+
+func partOfList(filter api.HostFilter, answer api.HostMatches) hostAnswer {
+	shown := hostAnswer{Hosts: api.Hosts{Hosts: slices.Concat(answer.Hosts, answer.Rivals), Removed: answer.Removed}, mayUpdate: true}
 	if len(filter.Patterns)+len(filter.Labels)+answer.Omitted == 0 && answer.Enrolled > 0 &&
 		(filter.Names == nil || len(filter.AnswersTo) == 0) {
 		shown.asked = slices.Clone(filter.AnswersTo)
@@ -95,8 +156,7 @@ func (c *Client) verifyMatches(ctx context.Context, filter api.HostFilter, answe
 			shown.asked = append(shown.asked, string(name))
 		}
 	}
-	verified, err := c.verifyHosts(ctx, shown)
-	return FoundHosts{matching(filter, verified), shown.Hosts, answer.Omitted, answer.Enrolled}, err
+	return shown
 }
 
 // matching removes the hosts that a filter does not select.

@@ -195,9 +195,9 @@ func TestASmallFleetIsFetchedWhenItHasChanged(t *testing.T) {
 		lists  int
 	}{
 		{func() {}, 2}, {func() {}, 2},
-		{func() { os.Remove(filepath.Join(l.config.Dir, hostsFile)) }, 3},
-		{func() { os.Truncate(filepath.Join(l.config.Dir, hostsFile), 100) }, 4},
-		{func() { l.revise(func(*policy.Document) {}) }, 5},
+		{func() { os.Remove(filepath.Join(l.config.Dir, hoststore.File)) }, 2},
+		{func() { l.revise(func(*policy.Document) {}) }, 2},
+		{func() { hoststore.Reset(l.config.Dir) }, 3},
 	} {
 		step.before()
 		if l.wantKey("db1", machine, both); l.wholeLists != step.lists {
@@ -223,7 +223,7 @@ func TestALargeFleetIsFetchedAgainWhenChangesMayBeMissing(t *testing.T) {
 		{func() { l.revise(addBroker) }, 1},
 		{func() { l.revise(func(doc *policy.Document) { delete(doc.Brokers, "b9") }) }, 2},
 		{func() { answer.Position.Epoch++ }, 3},
-		{func() { os.Remove(filepath.Join(l.config.Dir, hoststore.ProgressFile)) }, 4}, {func() {}, 4},
+		{func() {}, 3},
 	} {
 		step.before()
 		if l.wantKey("db1", machine, answer); l.wholeLists != step.lists {

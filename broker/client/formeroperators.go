@@ -4,15 +4,13 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/client/hoststore"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/lint"
@@ -24,25 +22,12 @@ import (
 // forged. Even that first list replaces no known host, takes no name or address from one, and brings no new DNS domain
 // to somebody who knew hosts before.
 
-// listedFile has the policy revision under which the client last verified the whole list.
-const listedFile = "hosts-listed"
-
 // maxTokenAhead is how far ahead of this clock a token may be dated: brokers and clients each differ a little.
 const maxTokenAhead = 5 * broker.MaxAhead
 
-// readListed returns the revision under which this client listed the hosts last; 0 if it never has.
-func (c *Client) readListed() uint64 {
-	if _, err := os.Stat(filepath.Join(c.config.Dir, hostsFile)); err != nil {
-		return 0
-	}
-	data, _ := os.ReadFile(filepath.Join(c.config.Dir, listedFile)) // versions before 0.3.0 wrote none
-	revision, _ := strconv.ParseUint(strings.TrimSpace(string(data)), 10, 64)
-	return revision
-}
-
 // hasNewUnpinnedKey reports whether that first list is due: an operator has left without pins since the last one.
-func (c *Client) hasNewUnpinnedKey() bool {
-	listed := c.readListed()
+func (c *Client) hasNewUnpinnedKey(saved hoststore.State) bool {
+	listed := max(saved.Listed, saved.Progress.Revision) // no list was due at the last search
 	if listed >= c.chain.Ref().Revision {
 		return false
 	}
@@ -80,17 +65,21 @@ var errNotPinned = fmt.Errorf("%w; if it is genuine, ask an operator to remove t
 	"is still needed", hostverify.ErrNotPinned)
 
 // checkNewStatement refuses a statement that is new here, if a former operator's key may have signed it late.
-func (c *Client) checkNewStatement(w signedByOperator, listed uint64) error {
-	switch backing := w.backing(c.chain); {
+func (m *hostMerge) checkNewStatement(w signedByOperator) error {
+	listed := m.chain.Ref().Revision
+	if m.shown.isWhole { // only a whole list may bring a former operator's hosts
+		listed = min(listed, m.state.Listed)
+	}
+	switch backing := w.backing(m.chain); {
 	case backing == policy.LeftOut:
 		return errNotPinned
-	case backing == policy.Unpinned && listed > w.revision && !c.chain.Until(listed).Current().AcceptsOperator(w.signer):
-		return c.unpinned("it was not listed when you first fetched the hosts after that operator left")
+	case backing == policy.Unpinned && listed > w.revision && !m.chain.Until(listed).Current().AcceptsOperator(w.signer):
+		return unpinnedError("it was not listed when you first fetched the hosts after that operator left")
 	}
 	return nil
 }
 
-func (c *Client) unpinned(why string) error {
+func unpinnedError(why string) error {
 	return fmt.Errorf("a former operator's key signed it, and %s; tell a steward, who can confirm genuine hosts with pim-ssh policy sign --pin-hosts", why)
 }
 
@@ -104,26 +93,25 @@ func (c *Client) stillCounts(h Host) bool {
 }
 
 // checkNewHost refuses a host that this client has not seen before, by the date and the signer of its token.
-func (c *Client) checkNewHost(h Host, known map[statement.HostName]Host, limits unpinnedLimits,
-	listed uint64) error {
-	if h.Token.Created > c.Clock().Add(maxTokenAhead) {
+func (m *hostMerge) checkNewHost(h Host, limits unpinnedLimits) error {
+	if h.Token.Created > m.client.Clock().Add(maxTokenAhead) {
 		return fmt.Errorf("its token is dated %s, in the future; check this machine's clock, and tell an operator",
 			h.Token.Created)
 	}
-	if err := c.checkNewStatement(h.signed(), listed); err != nil || h.signed().backing(c.chain) == policy.Backed {
+	if err := m.checkNewStatement(h.signed()); err != nil || h.signed().backing(m.chain) == policy.Backed {
 		return err
 	}
-	if older, seen := known[h.Token.Name]; seen && older.removal == nil {
-		return c.unpinned("you already know a different machine by that name")
+	if older, seen := m.known[h.Token.Name]; seen && older.removal == nil {
+		return unpinnedError("you already know a different machine by that name")
 	}
 	for i, name := range h.Names() {
 		whole, bare := hostaddr.Spellings(name)
 		if _, isTaken := limits.names[whole]; isTaken || limits.names[bare] {
-			return c.unpinned("another host already uses the name " + name)
+			return unpinnedError("another host already uses the name " + name)
 		}
 		_, notIP := netip.ParseAddr(bare)
 		if domain := domainOf(bare); limits.domains != nil && !limits.domains[domain] && (i == 0 || notIP != nil) {
-			return c.unpinned("you do not know any other host in " + domain)
+			return unpinnedError("you do not know any other host in " + domain)
 		}
 	}
 	return nil
@@ -135,7 +123,7 @@ type unpinnedLimits struct {
 	domains map[string]bool // only in these; nil for somebody who knew no host, and so no domain
 }
 
-func limitsBy(known map[statement.HostName]Host, knewHosts bool) unpinnedLimits {
+func limitsBy(known hostsByName, knewHosts bool) unpinnedLimits {
 	limits := unpinnedLimits{names: map[string]bool{}, domains: map[string]bool{"": true}}
 	for _, host := range known {
 		for _, name := range host.Names() {
@@ -171,14 +159,14 @@ func (c *Client) Pins(ctx context.Context, keys []statement.Key) (map[statement.
 		pins[key] = []policy.Pin{}
 	}
 	for _, view := range shown.Hosts {
-		host, err := openEnrolment(view.Enrolment).verify(c.chain, true) // whether it is believed is checked below
+		host, err := openEnrolment(view.Enrolment).verify(hostverify.Trust{Chain: c.chain}, true) // whether it is believed is checked below
 		key := host.signed().signer.Key
 		if _, wanted := pins[key]; err != nil || !wanted || host.Token.Pool != "" {
 			continue
 		}
 		if name := host.Token.Name; believed[name].proof.Hash() != host.proof.Hash() {
-			return nil, broker.Refusef(broker.Conflict, "if pim-ssh audit verify passes, run: rm "+
-				filepath.Join(c.config.Dir, hostsFile), "the brokers list a host %s that this computer does not trust", name)
+			return nil, broker.Refusef(broker.Conflict, hoststore.ResetHint,
+				"the brokers list a host %s that this computer does not trust", name)
 		}
 		pins[key] = append(pins[key], policy.PinOf(host.proof))
 	}

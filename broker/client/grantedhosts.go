@@ -15,22 +15,17 @@ func (c *Client) GrantedHosts(g broker.Grant) []statement.HostName {
 	if len(g.Hosts) > 0 {
 		return g.Hosts
 	}
-	names := []statement.HostName{}
-	store, err := hoststore.Open(c.config.Dir)
-	if err != nil {
-		return names
-	}
-	// A file that cannot be read names no host.
-	saved, _ := store.Summaries("")
-	proofs, _ := store.Proofs(slices.DeleteFunc(saved, func(h hoststore.Summary) bool {
-		return h.Removed || !broker.Selects(g, h.Name(), h.LabelsUnder(c.chain.Current()))
-	})...)
-	store.Close()
-	known := c.verifySaved(proofs)
-	for _, name := range slices.Sorted(maps.Keys(known)) {
-		if broker.Selects(g, name, known[name].Token.Labels) {
-			names = append(names, name)
+	store := c.openHosts()
+	selected := savedHosts{}
+	for _, host := range store.Summaries("") {
+		if !host.Removed && broker.Selects(g, host.Name(), host.LabelsUnder(c.chain.Current())) {
+			selected[host.Name()] = hoststore.Hosts.Get(store, host.Name())
 		}
 	}
-	return names
+	store.Close()
+	names := []statement.HostName{}
+	if store.Err != nil {
+		return names
+	}
+	return append(names, slices.Sorted(maps.Keys(c.loadHosts(selected)))...)
 }

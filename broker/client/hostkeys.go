@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/statement"
 )
@@ -18,17 +17,18 @@ import (
 
 // keyClaims is which hosts claim which ssh host keys.
 type keyClaims struct {
-	known, before map[statement.HostName]Host
+	known, before hostsByName
 	byKey         map[statement.Key][]statement.HostName
 	// enrolled is when each host first enrolled. That is unverified, but a broker could as well hide the other host.
 	enrolled map[statement.HostName]statement.Time
 }
 
 // ignoreCopiedKeys undoes the reports in which hosts that an operator enrolled claim the key of a pool's host, and
-// forgets the hosts of pools that may have copied a key. before is what the client knew until now.
-func (c *Client) ignoreCopiedKeys(known, before map[statement.HostName]Host, shown []api.HostView) {
-	claims := keyClaims{known, before, map[statement.Key][]statement.HostName{}, map[statement.HostName]statement.Time{}}
-	for _, view := range shown {
+// forgets the hosts of pools that may have copied a key.
+func (m *hostMerge) ignoreCopiedKeys() {
+	known := m.known
+	claims := keyClaims{known, m.before, map[statement.Key][]statement.HostName{}, map[statement.HostName]statement.Time{}}
+	for _, view := range m.shown.Hosts.Hosts {
 		claims.enrolled[view.Name] = view.EnrolledAt
 	}
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(known)), func(name statement.HostName) bool { return known[name].removal != nil })
@@ -40,7 +40,7 @@ func (c *Client) ignoreCopiedKeys(known, before map[statement.HostName]Host, sho
 	for _, name := range names {
 		if h := known[name]; h.Token.Pool == "" {
 			if owner := claims.victimOf(h); owner != "" {
-				c.warnOfHost("ignoring new ssh host keys of %s: it claims the ssh host key of %s; tell an operator", name, owner)
+				m.reject("ignoring new ssh host keys of %s: it claims the ssh host key of %s; tell an operator", name, owner)
 				known[name] = claims.withoutReport(h)
 			}
 		}
@@ -49,7 +49,7 @@ func (c *Client) ignoreCopiedKeys(known, before map[statement.HostName]Host, sho
 	for _, name := range names {
 		if h := known[name]; h.Token.Pool != "" {
 			if rival := claims.rivalOf(h); rival != "" {
-				c.warnOfHost("ignoring host %s: it claims the ssh host key of %s, so ssh could connect to the wrong "+
+				m.reject("ignoring host %s: it claims the ssh host key of %s, so ssh could connect to the wrong "+
 					"machine; ask an operator to give it new host keys or to remove it", name, rival)
 				doubted = append(doubted, name)
 			}

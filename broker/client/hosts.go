@@ -6,7 +6,6 @@ import (
 
 	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/hostverify"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -26,11 +25,12 @@ type Host struct {
 }
 
 // verify verifies an enrolment. isKnown says that this client has verified the same token before.
-func (o openedEnrolment) verify(chain policy.Chain, isKnown bool) (Host, error) {
+func (o openedEnrolment) verify(trust hostverify.Trust, isKnown bool) (Host, error) {
 	if o.err != nil {
 		return Host{}, o.err
 	}
-	h, err := o.claim.Verify(hostverify.Trust{Chain: chain, CurrentPools: true}, isKnown)
+	trust.CurrentPools = true
+	h, err := o.claim.Verify(trust, isKnown)
 	if err != nil {
 		return Host{}, err
 	}
@@ -63,19 +63,10 @@ func (h Host) Report(proof *statement.Proof, what statement.ReportWhat) (stateme
 
 // withKeys takes the host's own report of which ssh keys it shows now. An older report than the one that is known
 // changes nothing: a broker that is behind may show it.
-func (h Host) withKeys(proof statement.Proof) (Host, error) {
-	report, err := h.Report(&proof, statement.HostKeysChanged)
+func (h Host) withKeys(proof *statement.Proof) (Host, error) {
+	report, err := h.Report(proof, statement.HostKeysChanged)
 	if err == nil && report.Sequence > h.sequence {
-		h.Keys, h.sequence, h.report = report.HostKeys, report.Sequence, &proof
-	}
-	return h, err
-}
-
-// withRemoval takes an operator's removal of this very machine. A removal of another machine changes nothing.
-func (h Host) withRemoval(chain policy.Chain, proof statement.Proof) (Host, error) {
-	verified, err := hostverify.VerifyRemoval(chain, proof)
-	if removal := verified.Body(); err == nil && removal.Name == h.Enrolment.Host && removal.Identity == h.Enrolment.Identity {
-		h.removal = &proof
+		h.Keys, h.sequence, h.report = report.HostKeys, report.Sequence, proof
 	}
 	return h, err
 }

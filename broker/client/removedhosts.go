@@ -2,33 +2,21 @@ package client
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
-	"io/fs"
-	"maps"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
-	"github.com/go-json-experiment/json"
-
-	"pim-ssh/broker/client/formerhosts"
+	"pim-ssh/broker/client/hoststore"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
-// removedFile has the removals that this client has verified. Brokers forget a removal after a month, and hostsFile
-// forgets it sooner, but a pool's host can sign new enrolments indefinitely.
-//
-// The first line is the time up to which removals were pruned, or empty. Each other line is a machine's identity, its
-// name, when its pool's token was issued (if known), the expiry of the removal, and the removal, with tabs between them.
+// The client keeps the removals that it has verified. Brokers forget a removal after a month, but a pool's host can sign
+// new enrolments indefinitely.
 //
 // Pools can remove any number of machines, so their oldest removals are pruned. A machine gets its token before it is
-// removed. So one rule replaces all pruned lines: an unknown machine of a pool needs a token from after the last of them.
-const removedFile = "hosts-removed"
+// removed. So one rule replaces all pruned ones: an unknown machine of a pool needs a token from after the last of them.
 
 // A removal is pruned only beyond both limits, because the rule also refuses a genuine host that returns to its pool
 // with such an old token.
@@ -37,111 +25,71 @@ const (
 	poolRemovalKept  = 30 * statement.Day
 )
 
-// removals is the content of removedFile.
-type removals struct {
-	byIdentity  map[statement.Key]savedRemoval
-	lastToken   map[string]statement.Time // by name: the newest token of a removed machine
-	prunedUntil statement.Time
-	isChanged   bool
-}
-
-// savedRemoval is a line of removedFile. It is verified only when its machine appears.
-type savedRemoval struct {
-	name     string
-	token    statement.Time // 0 outside pools, and for a machine that this client never knew
-	notAfter statement.Time // brokers accepted the removal no later than this
-	proof    string
-}
-
-func (c *Client) readRemovals() (*removals, error) {
-	data, err := os.ReadFile(filepath.Join(c.config.Dir, removedFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		err = nil
+// addRemoval verifies a removal that a broker shows, and applies it.
+func (m *hostMerge) addRemoval(proof statement.Proof) {
+	named := removalIn(proof)
+	host, isKnown := m.known[named.Name]
+	isEnrolled := isKnown && host.removal == nil
+	isThisMachine := isEnrolled && host.Enrolment.Identity == named.Identity
+	if !isThisMachine && hoststore.Removals.Get(m.store, named.Identity) != nil {
+		return
 	}
-	return parseRemovals(string(data)), err
+	signed, err := signedRemoval(m.chain, proof)
+	if err == nil {
+		err = m.checkNewStatement(signed)
+	}
+	switch {
+	case err == nil:
+		m.applyRemoval(&proof)
+	case isThisMachine, isEnrolled && signed.signer.Key == "":
+		m.reject("ignoring a removal of %s, reported by a broker: %s", named.Name, err)
+	default:
+		m.fetchAgain(named.Name)
+	}
 }
 
-// parseRemovals skips damaged lines.
-func parseRemovals(text string) *removals {
-	all := &removals{byIdentity: map[statement.Key]savedRemoval{}, lastToken: map[string]statement.Time{}}
-	first, rest, _ := strings.Cut(text, "\n")
-	all.prunedUntil, _ = statement.ParseTime(first)
-	for line := range strings.Lines(rest) {
-		if f := strings.Split(strings.TrimSuffix(line, "\n"), "\t"); len(f) == 5 {
-			token, _ := statement.ParseTime(f[2])
-			if notAfter, err := statement.ParseTime(f[3]); err == nil {
-				all.byIdentity[statement.Key(f[0])] = savedRemoval{f[1], token, notAfter, f[4]}
-				all.lastToken[f[1]] = max(all.lastToken[f[1]], token)
-			}
+// applyRemoval saves a verified removal. If the machine is known, it also saves how custodians can reach it.
+func (m *hostMerge) applyRemoval(proof *statement.Proof) {
+	r := removalIn(*proof)
+	m.hasNewRemoval = true
+	hoststore.Removals.Put(m.store, r.Identity, proof)
+	former := hoststore.Former{Identity: r.Identity, By: r.Person, At: r.Created, Why: r.Why, Revision: r.Policy.Revision}
+	if host := m.known[r.Name]; host.Enrolment.Identity == r.Identity {
+		host.removal = proof
+		m.known[r.Name] = host
+		former.Pool = host.Token.Pool
+		former.Labels = host.Token.Labels
+		former.Addresses = host.Token.Addresses
+		former.Keys = host.Keys
+		issued := issuedAt(m.chain.Current(), host.verified)
+		if former.Pool != "" && issued > hoststore.RemovedTokens.Get(m.store, r.Name) {
+			hoststore.RemovedTokens.Put(m.store, r.Name, issued)
 		}
 	}
-	return all
+	if former.At >= hoststore.FormerHosts.Get(m.store, r.Name).At {
+		hoststore.FormerHosts.Put(m.store, r.Name, former)
+	}
 }
 
-func (all *removals) encode() []byte {
-	orEmpty := func(t statement.Time) string {
-		if t == 0 {
-			return ""
-		}
-		return t.String()
-	}
-	text := fmt.Appendln(nil, orEmpty(all.prunedUntil))
-	for _, identity := range slices.Sorted(maps.Keys(all.byIdentity)) {
-		r := all.byIdentity[identity]
-		text = fmt.Appendf(text, "%s\t%s\t%s\t%s\t%s\n", string(identity), r.name, orEmpty(r.token), r.notAfter, r.proof)
-	}
-	return text
-}
-
-// writeRemovals saves the removals. known still has the machines that they removed.
-func (c *Client) writeRemovals(all *removals, known map[statement.HostName]Host) error {
-	if all.prune(c.chain.Current(), c.Clock()); !all.isChanged {
-		return nil
-	}
-	// First, because an unchanged removedFile makes the next call try again.
-	if err := c.writeFormerHosts(all, known); err != nil {
-		return err
-	}
-	return c.write(removedFile, all.encode())
-}
-
-// writeFormerHosts saves how to reach the removed machines, for as long as their removals are kept.
-func (c *Client) writeFormerHosts(all *removals, known map[statement.HostName]Host) error {
-	before, _ := formerhosts.Read(c.config.Dir) // a damaged file is rebuilt from what is still known
-	former := formerhosts.Hosts{}
-	for identity, saved := range all.byIdentity {
-		name := statement.HostName(saved.name)
-		host := before[name]
-		if host.Identity != identity {
-			proof, _ := statement.ParseProof([]byte(saved.proof)) // it was verified before it was saved
-			r := removalIn(proof)
-			host = formerhosts.Host{Identity: identity, By: r.Person, At: r.Created, Why: r.Why, Revision: r.Policy.Revision}
-		}
-		if h := known[name]; h.Enrolment.Identity == identity {
-			host.Pool, host.Labels, host.Addresses, host.Keys = h.Token.Pool, h.Token.Labels, h.Token.Addresses, h.Keys
-		}
-		if host.At > former[name].At {
-			former[name] = host
+// pruneRemovals drops the oldest removals of hosts of pools.
+func (m *hostMerge) pruneRemovals() {
+	var pooled []statement.Removal
+	for _, proof := range hoststore.Removals.All(m.store) {
+		r := removalIn(*proof)
+		if _, isPooled := m.chain.Current().PoolOf(string(r.Name)); isPooled {
+			pooled = append(pooled, r)
 		}
 	}
-	return former.Write(c.config.Dir)
-}
-
-// prune drops the oldest removals of hosts of pools.
-func (all *removals) prune(doc *policy.Document, now statement.Time) {
-	var pooled []statement.Key
-	for identity, r := range all.byIdentity {
-		if _, isPooled := doc.PoolOf(r.name); isPooled {
-			pooled = append(pooled, identity)
+	slices.SortFunc(pooled, func(a, b statement.Removal) int { return cmp.Compare(a.NotAfter, b.NotAfter) })
+	for _, r := range pooled[:max(0, len(pooled)-keptPoolRemovals)] {
+		if r.NotAfter.Add(poolRemovalKept) >= m.client.Clock() {
+			return
 		}
-	}
-	slices.SortFunc(pooled, func(a, b statement.Key) int {
-		return cmp.Compare(all.byIdentity[a].notAfter, all.byIdentity[b].notAfter)
-	})
-	for _, identity := range pooled[:max(0, len(pooled)-keptPoolRemovals)] {
-		if notAfter := all.byIdentity[identity].notAfter; notAfter.Add(poolRemovalKept) < now {
-			all.prunedUntil, all.isChanged = max(all.prunedUntil, notAfter), true
-			delete(all.byIdentity, identity)
+		m.state.PrunedUntil = max(m.state.PrunedUntil, r.NotAfter)
+		hoststore.Removals.Delete(m.store, r.Identity)
+		if hoststore.FormerHosts.Get(m.store, r.Name).Identity == r.Identity {
+			hoststore.FormerHosts.Delete(m.store, r.Name)
+			hoststore.RemovedTokens.Delete(m.store, r.Name)
 		}
 	}
 }
@@ -156,83 +104,20 @@ func issuedAt(doc *policy.Document, host hostverify.Host) statement.Time {
 }
 
 // mayHavePruned reports whether a host's token is so old that its removal may be among the pruned ones.
-func (all *removals) mayHavePruned(doc *policy.Document, host hostverify.Host) bool {
+func mayHavePruned(state hoststore.State, doc *policy.Document, host hostverify.Host) bool {
 	_, isPooled := doc.PoolOf(string(host.Name()))
-	return all.prunedUntil != 0 && (isPooled || host.Token().Body().Pool != "") &&
-		issuedAt(doc, host) <= all.prunedUntil.Add(maxTokenAhead)
+	return state.PrunedUntil != 0 && (isPooled || host.Token().Body().Pool != "") &&
+		issuedAt(doc, host) <= state.PrunedUntil.Add(maxTokenAhead)
 }
 
-// mayHaveToken reports whether a host may use the token of a removed machine, which can sign it for another identity.
-func (all *removals) mayHaveToken(doc *policy.Document, host hostverify.Host) bool {
-	last := all.lastToken[string(host.Name())]
-	return last != 0 && issuedAt(doc, host) <= last || all.mayHavePruned(doc, host)
-}
-
-// of returns the removal of a machine, if one is saved and verifies.
-func (all *removals) of(chain policy.Chain, identity statement.Key) (statement.Proof, bool) {
-	saved, has := all.byIdentity[identity]
-	if !has {
-		return statement.Proof{}, false
-	}
-	proof, _ := statement.ParseProof([]byte(saved.proof)) // what does not parse does not verify
-	removal, err := hostverify.VerifyRemoval(chain, proof)
-	return proof, err == nil && removal.Body().Identity == identity
-}
-
-// put saves a verified removal. token is as in savedRemoval.
-func (all *removals) put(proof statement.Proof, token statement.Time) {
-	named := removalIn(proof)
-	line, err := json.Marshal(proof)
-	saved := savedRemoval{string(named.Name), token, named.NotAfter, string(line)}
-	if err == nil && all.byIdentity[named.Identity] != saved {
-		all.byIdentity[named.Identity], all.isChanged = saved, true
-		all.lastToken[saved.name] = max(all.lastToken[saved.name], token)
-	}
-}
-
-// putKnown saves the removals of the known hosts. Versions up to 0.3.0 kept them only in hostsFile.
-func (all *removals) putKnown(doc *policy.Document, known map[statement.HostName]Host) {
-	for _, host := range known {
-		switch {
-		case host.removal == nil:
-		case host.Token.Pool == "":
-			all.put(*host.removal, 0)
-		default:
-			all.put(*host.removal, issuedAt(doc, host.verified))
-		}
-	}
+// mayHaveRemovedToken reports whether a host may use the token of a removed machine, which can sign it for another identity.
+func (m *hostMerge) mayHaveRemovedToken(host hostverify.Host) bool {
+	doc := m.chain.Current()
+	last := hoststore.RemovedTokens.Get(m.store, host.Name())
+	return (last != 0 && issuedAt(doc, host) <= last) || mayHavePruned(m.state, doc, host)
 }
 
 // removalIn returns what a removal claims. It verifies nothing.
-func removalIn(proof statement.Proof) (named statement.Removal) {
-	_ = json.Unmarshal(proof.Payload, &named) // one that does not parse names no host
-	return named
-}
-
-// addRemoval verifies a removal that a broker shows. It applies it to the machine, if that is known, and remembers it.
-func (c *Client) addRemoval(removed *removals, known map[statement.HostName]Host, proof statement.Proof, listed uint64) {
-	named := removalIn(proof)
-	host, isKnown := known[named.Name]
-	isThisMachine := isKnown && host.Enrolment.Identity == named.Identity
-	if _, isSaved := removed.byIdentity[named.Identity]; isSaved && (!isThisMachine || host.removal != nil) {
-		return
-	}
-	if saved, isValid := removed.of(c.chain, named.Identity); isValid {
-		proof = saved
-	} else {
-		signed, err := signedRemoval(c.chain, proof)
-		if err == nil {
-			err = c.checkNewStatement(signed, listed)
-		}
-		if err != nil {
-			if isKnown && host.removal == nil && (isThisMachine || signed.signer.Key == "") {
-				c.warnOfHost("ignoring a removal of %s, reported by a broker: %s", named.Name, err)
-			}
-			return
-		}
-		removed.put(proof, 0)
-	}
-	if isThisMachine {
-		known[named.Name], _ = host.withRemoval(c.chain, proof) // it was verified above
-	}
+func removalIn(proof statement.Proof) statement.Removal {
+	return summary.Body[statement.Removal](proof)
 }

@@ -2,9 +2,6 @@ package client
 
 import (
 	"fmt"
-	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,7 +11,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/client/formerhosts"
+	"pim-ssh/broker/client/hoststore"
 	"pim-ssh/broker/statement"
 )
 
@@ -47,9 +44,10 @@ func (c *poolClient) replaceMachines(ago statement.Seconds) (removed []statement
 	return removed
 }
 
-func (c *poolClient) file(name string) string {
-	data, _ := os.ReadFile(filepath.Join(c.config.Dir, name))
-	return string(data)
+func savedIn[K ~string, V any](c *poolClient, table hoststore.Table[K, V]) map[K]V {
+	store := c.openHosts()
+	defer store.Close()
+	return table.All(store)
 }
 
 func TestTheKeysOfARemovedPoolHostAreKeptForBreakglass(t *testing.T) {
@@ -65,9 +63,9 @@ func TestTheKeysOfARemovedPoolHostAreKeptForBreakglass(t *testing.T) {
 	keys := c.show("app-1 app-7", living, enrolment("app-7", identity))["app-7"].Keys
 	c.showRemovals([]statement.Proof{c.removalOf("app-7", identity, 0)}, living)
 	c.showRemovals([]statement.Proof{c.removalOf("app-8", brokertest.Key(t), 0)}, living) // app-7 is forgotten by now
-	former, err := formerhosts.Read(c.config.Dir)
-	if err != nil || len(former) != 2 || !slices.Equal(former["app-7"].Keys, keys) || former["app-8"].By != "dave" {
-		t.Errorf("it keeps %+v, %v", former, err)
+	former := savedIn(c, hoststore.FormerHosts)
+	if len(former) != 2 || !slices.Equal(former["app-7"].Keys, keys) || former["app-8"].By != "dave" {
+		t.Errorf("it keeps %+v", former)
 	}
 	c.show("app-1", living)
 }
@@ -86,7 +84,7 @@ func TestRemovalsArePrunedAndTheirMachinesStayRemoved(t *testing.T) {
 	living := p.Enrol(oldToken("app-1"), "app-1", oldest, 0)
 	c.show("app-1 app-7", living, p.Enrol(stolenToken, "app-7", stolen, 0))
 	c.showRemovals([]statement.Proof{c.removalOf("app-7", stolen, 300*statement.Day), c.removalOf("db1", db1, 400*statement.Day)}, living)
-	if strings.Contains(c.file(hostsFile), "app-7") {
+	if savedIn(c, hoststore.Hosts)["app-7"] != nil {
 		t.Error("the file of hosts keeps a removed host of a pool")
 	}
 	if c.show("app-1", living, p.Enrol(stolenToken, "app-7", brokertest.Key(t), 1)); !strings.Contains(c.warnings, "it may have been removed") {
@@ -95,8 +93,8 @@ func TestRemovalsArePrunedAndTheirMachinesStayRemoved(t *testing.T) {
 	c.show("app-1 app-2", living, p.Enrol(oldToken("app-2"), "app-2", brokertest.Key(t), 0)) // nothing is pruned yet
 
 	c.showRemovals(c.replaceMachines(60*statement.Day), living)
-	if lines := strings.Count(c.file(removedFile), "\n"); lines != 1+keptPoolRemovals+1 || strings.Contains(c.file(removedFile), "\tapp-7\t") {
-		t.Errorf("the file has %d lines", lines)
+	if kept := len(savedIn(c, hoststore.Removals)); kept != keptPoolRemovals+1 || savedIn(c, hoststore.FormerHosts)["app-7"].By != "" {
+		t.Errorf("%d removals are kept", kept)
 	}
 	if c.show("app-1", living, p.Enrol(stolenToken, "app-7", stolen, 1)); !strings.Contains(c.warnings, "it may have been removed") {
 		t.Errorf("warned %q", c.warnings)
@@ -109,8 +107,8 @@ func TestRemovalsArePrunedAndTheirMachinesStayRemoved(t *testing.T) {
 
 	c.showRemovals(c.replaceMachines(statement.Day), living)
 	c.showRemovals([]statement.Proof{c.removalOf("app-8", brokertest.Key(t), 0)}, living)
-	if lines := strings.Count(c.file(removedFile), "\n"); lines != 1+keptPoolRemovals+2 {
-		t.Errorf("with the removals of the last month, the file has %d lines", lines)
+	if kept := len(savedIn(c, hoststore.Removals)); kept != keptPoolRemovals+2 {
+		t.Errorf("with the removals of the last month, %d removals are kept", kept)
 	}
 }
 
@@ -134,28 +132,4 @@ func TestAPrunedMachineCannotRedateItsProvidersToken(t *testing.T) {
 	if c.show("app-1", other, p.Enrol(redated, "web-1", stolen, 1)); !strings.Contains(c.warnings, "it may have been removed") {
 		t.Errorf("warned %q", c.warnings)
 	}
-}
-
-func TestADamagedRemovalIsIgnoredAndReplaced(t *testing.T) {
-	p := brokertest.NewWithPools(t, nil)
-	c, stolen := newPoolClient(t, p), brokertest.Key(t)
-	other, enrolment := p.Enrol(p.ByKey("app-1"), "app-1", brokertest.Key(t), 0), p.Enrol(p.ByKey("app-7"), "app-7", stolen, 0)
-	removal := []statement.Proof{c.removalOf("app-7", stolen, 0)}
-	c.showRemovals(removal, other)
-	if err := c.write(removedFile, []byte(strings.Replace(c.file(removedFile), "{", "[", 1))); err != nil {
-		t.Fatal(err)
-	}
-	c.show("app-1 app-7", other, enrolment)
-	c.showRemovals(removal, other)
-	c.show("app-1", other, enrolment)
-}
-
-func FuzzRemovedFile(f *testing.F) {
-	f.Add("2026-01-01T00:00:00Z\nssh-ed25519 AAAA\tapp-1\t\t2026-02-01T00:00:00Z\t{}\nother\n")
-	f.Fuzz(func(t *testing.T, text string) {
-		read := parseRemovals(text)
-		if again := parseRemovals(string(read.encode())); again.prunedUntil != read.prunedUntil || !maps.Equal(again.byIdentity, read.byIdentity) {
-			t.Errorf("%q is read as %+v, and then as %+v", text, read, again)
-		}
-	})
 }

@@ -1,21 +1,24 @@
 package client
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
+	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/client/hoststore"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
 // VerifyHosts is Hosts for an answer that the caller has already.
@@ -27,116 +30,202 @@ func (c *Client) VerifyHosts(shown api.Hosts) (map[statement.HostName]Host, erro
 // hostAnswer is what a broker shows: the whole list of hosts, or a part.
 type hostAnswer struct {
 	api.Hosts
-	isWhole bool
-	asked   []string // in a part: if a host with one of these names is missing, it is not enrolled
+	isWhole   bool
+	asked     []string           // in a part: if a host with one of these names is missing, it is not enrolled
+	mayUpdate bool               // the client may fetch the policy revisions that the answer refers to
+	progress  hoststore.Progress // to save with the hosts, if it has a revision
 }
 
-// coveredNames returns the names about which a part of the list is complete: those that were asked for, and the signed
-// names of the hosts in it. A removal covers no name, because it may be that of an earlier machine.
-func (a hostAnswer) coveredNames(opened []openedEnrolment) []string {
-	names := slices.Clone(a.asked)
-	for _, o := range opened {
-		_, token := o.claim.Unverified()
-		names = append(names, string(token.Name))
-	}
-	return names
-}
+// hostMerge merges one answer into the store.
+type hostMerge struct {
+	client *Client
+	chain  policy.Chain
+	store  *hoststore.Store
+	state  hoststore.State
+	shown  hostAnswer
+	opened []*openedEnrolment // of the shown hosts
 
-// covers returns a test of whether the answer would list the host of a pool with that name, if it were enrolled.
-func (a hostAnswer) covers(opened []openedEnrolment) func(statement.HostName) bool {
-	if a.isWhole {
-		return func(statement.HostName) bool { return true }
-	}
-	isCovered := map[statement.HostName]bool{}
-	for _, name := range a.coveredNames(opened) {
-		_, bare := hostaddr.Spellings(name)
-		isCovered[statement.HostName(bare)] = true
-	}
-	return func(name statement.HostName) bool { return isCovered[name] }
+	covered map[statement.HostName]bool // see covers
+	saved   savedHosts                  // those that the answer may change or contradict
+	before  hostsByName                 // those of saved that verify
+	known   hostsByName                 // the same, with the answer applied
+	listed  map[statement.HostName]bool // the known hosts that the answer lists
+
+	hasNewRemoval bool
 }
 
 // verifyHosts compares the shown hosts with the saved ones, saves the result, and returns those that verify.
-func (c *Client) verifyHosts(ctx context.Context, shown hostAnswer) (map[statement.HostName]Host, error) {
-	views := shown.Hosts.Hosts
-	proofs := make([]statement.Proof, len(views))
-	for i, view := range views {
-		proofs[i] = view.Enrolment
+func (c *Client) verifyHosts(ctx context.Context, shown hostAnswer) (hostsByName, error) {
+	var proofs []statement.Proof
+	for _, view := range shown.Hosts.Hosts {
+		proofs = append(proofs, view.Enrolment)
 	}
 	opened := c.enrolments.open(proofs) // the costly part, so other commands do not wait for it
-	unlock, err := c.lock()
-	if err != nil {
-		return nil, err
+	if shown.mayUpdate && c.needsNewerPolicy(opened, shown.Removed) {
+		_ = c.Update(ctx) // what still does not verify gets a warning, and is fetched again
 	}
-	defer unlock()
-	store, err := c.openHostsToWrite()
-	if err != nil {
-		return nil, err
-	}
+	store := hoststore.Edit(c.config.Dir, c.unsavedHosts.Load())
 	defer store.Close()
-	saved, err := proofsToCompare(store, shown, opened)
-	if err != nil {
-		return nil, err
+	m := &hostMerge{client: c, chain: c.chain, store: store, state: store.State(), shown: shown, opened: opened,
+		covered: map[statement.HostName]bool{}, listed: map[statement.HostName]bool{}}
+	verified := m.run(ctx)
+	if store.Err != nil {
+		return nil, store.Err
 	}
-	known := c.verifySaved(saved)
-	if !shown.isWhole && len(known)+len(views)+len(shown.Removed) == 0 {
-		return known, store.Update(nil, nil, c.poolPatterns())
+	unsaved, err := store.Save()
+	hasWarned := c.unsavedHosts.Swap(unsaved) != nil
+	if err != nil && !hasWarned {
+		c.config.Warn("cannot save the list of hosts, so ssh and break-glass may use outdated host keys: %s", err)
 	}
-	removed, err := c.readRemovals()
-	if err != nil {
-		return nil, err
+	return verified, nil
+}
+
+func (c *Client) needsNewerPolicy(opened []*openedEnrolment, removals []statement.Proof) bool {
+	for _, proof := range removals {
+		if c.chain.Place(removalIn(proof).Policy) == policy.Ahead {
+			return true
+		}
 	}
-	removed.putKnown(c.chain.Current(), known)
-	listed, before := c.chain.Ref().Revision, maps.Clone(known) // only a whole list may bring a former operator's hosts
-	if shown.isWhole {
-		listed = c.readListed()
+	return len(opened) > 0 && c.chain.Place(opened[len(opened)-1].policy) == policy.Ahead
+}
+
+func (m *hostMerge) run(ctx context.Context) hostsByName {
+	m.saved = m.readAffected()
+	m.before = m.client.loadHosts(m.saved)
+	m.known = maps.Clone(m.before)
+	for name := range hoststore.Rejected.All(m.store) {
+		if m.covers(name) {
+			hoststore.Rejected.Delete(m.store, name)
+		}
 	}
-	knewFleet := len(known) > 0 && (listed > 0 || store.NeedsReplace()) // and not only the hosts of some searches
-	names := c.addHosts(ctx, known, removed, views, opened, listed, knewFleet)
-	for _, proof := range shown.Removed {
-		c.addRemoval(removed, known, proof, listed)
+	for name, host := range m.before {
+		if host.removal != nil && m.saved[name].IsImported { // releases up to 0.3.0 kept it only with the host
+			m.applyRemoval(host.removal)
+		}
 	}
-	removed.putKnown(c.chain.Current(), known)
-	unsaved := c.writeRemovals(removed, known)
-	verified := map[statement.HostName]Host{}
-	for _, name := range names {
-		if known[name].removal == nil {
-			verified[name] = known[name]
+	m.addHosts(ctx)
+	for _, proof := range m.shown.Removed {
+		m.addRemoval(proof)
+	}
+	for name := range m.listed {
+		if m.known[name].removal != nil {
+			m.reject(ignoredHost, name, wasRemoved)
+		}
+	}
+	m.forgetDropped()
+	m.ignoreCopiedKeys()
+	verified := hostsByName{}
+	for name, host := range m.known {
+		if m.listed[name] && host.removal == nil {
+			verified[name] = host
+		}
+	}
+	if m.shown.isWhole || m.hasNewRemoval {
+		m.pruneRemovals()
+	}
+	if m.shown.isWhole {
+		m.state.Listed = max(m.state.Listed, m.chain.Ref().Revision)
+		m.notePoolsListed(verified)
+	}
+	m.putChanges()
+	return verified
+}
+
+// readAffected reads the saved hosts that the answer may change or contradict. It goes by the signed names and keys, not
+// by those that the broker put beside them.
+func (m *hostMerge) readAffected() savedHosts {
+	if m.shown.isWhole {
+		m.store.Preload()
+		return hoststore.Hosts.All(m.store)
+	}
+	names := m.shown.asked
+	var keys []statement.Key
+	for _, opened := range m.opened {
+		enrolment, token := opened.claim.Unverified()
+		names = append(names, string(token.Name))
+		if token.Pool == "" {
 			continue
 		}
-		c.warnOfHost(removedWarning, name)
-	}
-	if !shown.isWhole || len(views) > 0 { // somebody who has lost their rights for a while is shown none
-		unsaved = cmp.Or(unsaved, c.forgetDropped(known, verified, shown.covers(opened), shown.isWhole))
-	}
-	c.ignoreCopiedKeys(known, before, views)
-	for name := range verified {
-		if verified[name] = known[name]; known[name].Token.Name == "" {
-			delete(verified, name)
+		keys = append(keys, enrolment.HostKeys...)
+		if report := m.shown.Hosts.Hosts[opened.index].Rekeyed; report != nil {
+			keys = append(keys, summary.Body[statement.Report](*report).HostKeys...)
 		}
 	}
-	switch {
-	case unsaved != nil:
-		return verified, unsaved
-	case !shown.isWhole:
-		return verified, store.Update(toSave(before), toSave(known), c.poolPatterns())
+	for _, name := range names {
+		_, bare := hostaddr.Spellings(name)
+		m.covered[statement.HostName(bare)] = true
 	}
-	if err = store.Replace(toSave(known), c.poolPatterns()); err == nil && len(verified) == len(views) {
-		err = c.writePoolsListed(verified)
+	for _, proof := range m.shown.Removed { // a removal covers no name, because it may be that of an earlier machine
+		names = append(names, string(removalIn(proof).Name))
 	}
-	if err != nil || listed == c.chain.Ref().Revision {
-		return verified, err
-	}
-	return verified, c.write(listedFile, fmt.Appendf(nil, "%d\n", c.chain.Ref().Revision))
+	return m.store.Find(names, keys...)
 }
 
-// warnOfHost warns of something in a list of hosts that the client does not accept.
-func (c *Client) warnOfHost(format string, args ...any) {
-	c.hostWarnings.Add(1)
-	c.config.Warn(format, args...)
+// covers reports whether the answer would list a host, if it were enrolled. An empty list covers nothing: a user who has
+// lost their rights for a while is shown no hosts.
+func (m *hostMerge) covers(name statement.HostName) bool {
+	return m.covered[name] || (m.shown.isWhole && len(m.opened) > 0)
 }
 
-const removedWarning = "ignoring host %s, listed by a broker: an operator removed it; if a restore has undone that, " +
-	"an operator must remove it again"
+// isSavedAhead reports whether a host was saved under a policy revision that this client lacks, for example because the
+// saved policy was lost. It cannot be used for now, but nothing older may replace it.
+func (m *hostMerge) isSavedAhead(name statement.HostName) bool {
+	if _, isLoaded := m.before[name]; isLoaded || m.saved[name] == nil {
+		return false
+	}
+	_, token := openEnrolment(m.saved[name].Enrolment).claim.Unverified()
+	return token.Deployment == m.chain.Deployment() && m.chain.Place(token.Policy) == policy.Ahead
+}
+
+func (m *hostMerge) putChanges() {
+	var pools []policy.NamePattern
+	for _, pool := range m.chain.Current().Pools {
+		pools = append(pools, pool.Names)
+	}
+	slices.Sort(pools)
+	isChanged := !slices.Equal(pools, m.state.Pools)
+	m.state.Pools = pools
+	for name := range m.saved {
+		if _, isKnown := m.known[name]; !isKnown && !m.isSavedAhead(name) {
+			m.store.ReplaceHost(name, nil)
+			isChanged = true
+		}
+	}
+	for name, h := range m.known {
+		old := m.saved[name]
+		if old != nil && !old.IsImported && old.Report == h.report && old.Removal == h.removal &&
+			bytes.Equal(old.Enrolment.Payload, h.proof.Payload) {
+			continue
+		}
+		m.store.ReplaceHost(name, &hoststore.Host{Keys: h.Keys, Enrolment: h.proof, Report: h.report, Removal: h.removal,
+			Summary: hoststore.Summary{Names: h.Names(), Pool: h.Token.Pool, Labels: h.tokenLabels, Removed: h.removal != nil}})
+		isChanged = true
+	}
+	if isChanged {
+		m.state.ChangedAt = time.Now() // callers compare it with the times of files
+	}
+	if m.shown.progress.Revision != 0 {
+		m.state.Progress = m.shown.progress
+	}
+	m.store.SetState(m.state)
+}
+
+// reject warns of something that the client does not accept. The host's name is the first argument of the format.
+func (m *hostMerge) reject(format string, name statement.HostName, args ...any) {
+	m.client.config.Warn(format, append([]any{name}, args...)...)
+	m.fetchAgain(name)
+}
+
+func (m *hostMerge) fetchAgain(name statement.HostName) {
+	if _, err := statement.ParseHostName(string(name)); err == nil { // a broker may have made it up
+		hoststore.Rejected.Put(m.store, name, true)
+	}
+}
+
+const (
+	ignoredHost = "ignoring host %s, listed by a broker: %s"
+	wasRemoved  = "an operator removed it; if a restore has undone that, an operator must remove it again"
+)
 
 // shownHost is a verified host, and the report of its keys that a broker shows with it.
 type shownHost struct {
@@ -144,49 +233,50 @@ type shownHost struct {
 	rekeyed *statement.Proof
 }
 
-// addHosts adds the hosts that a broker shows to the known ones, and returns their names. Hosts of former operators
-// and of pools come last, because they may take no name or address from the others.
-func (c *Client) addHosts(ctx context.Context, known map[statement.HostName]Host, removed *removals,
-	views []api.HostView, opened []openedEnrolment, listed uint64, knewFleet bool) (names []statement.HostName) {
-	var backed, others, pooled []shownHost
-	chain, unfetched := c.chainForNewHosts(ctx, known, opened)
-	for i, view := range views {
-		enrolment, _ := opened[i].claim.Unverified()
-		older, seen := known[enrolment.Host]
-		host, err := older, error(nil)
-		if !seen || older.proof.Hash() != view.Enrolment.Hash() { // else verifySaved has just verified it
-			host, err = opened[i].verify(chain, older.hasPoolToken(enrolment.Token))
+// addHosts adds the hosts that a broker shows to the known ones. Hosts of former operators and of pools come last,
+// because they may take no name or address from the others.
+func (m *hostMerge) addHosts(ctx context.Context) {
+	var unpinned, pooled []shownHost
+	chain, unfetched := m.chainForNewHosts(ctx)
+	for _, opened := range m.opened {
+		view := m.shown.Hosts.Hosts[opened.index]
+		enrolment, _ := opened.claim.Unverified()
+		name := cmp.Or(enrolment.Host, view.Name)
+		older, seen := m.before[name]
+		isSameIdentity := older.Enrolment.Identity == enrolment.Identity
+		host := shownHost{older, view.Rekeyed}
+		var err error
+		if !seen || older.proof.Hash() != view.Enrolment.Hash() {
+			host.Host, err = opened.verify(hostverify.Trust{Chain: chain}, older.hasPoolToken(enrolment.Token))
 		}
-		_, isRemoved := removed.of(c.chain, enrolment.Identity)
 		switch {
-		case err == nil && isRemoved:
-			c.warnOfHost(removedWarning, enrolment.Host)
-		case err == nil && older.Enrolment.Identity != enrolment.Identity && removed.mayHaveToken(c.chain.Current(), host.verified):
-			c.warnOfHost("ignoring host %s, listed by a broker: its token is no newer than those of removed machines, "+
-				"so it may have been removed; if an operator confirms that it is genuine, run: rm %s",
-				enrolment.Host, filepath.Join(c.config.Dir, removedFile))
 		case err != nil:
-			c.warnOfHost("ignoring host %s, listed by a broker: %s", cmp.Or(view.Name, enrolment.Host),
-				explainRefusedHost(err, unfetched))
-			// what was verified before stays valid
-			if seen && (errors.Is(err, hostverify.ErrNotPinned) || older.Token.Pool != "" && older.Enrolment.Identity == enrolment.Identity) {
-				names = append(names, enrolment.Host)
+			m.reject(ignoredHost, name, explainRefusedHost(err, unfetched))
+			if seen && (errors.Is(err, hostverify.ErrNotPinned) || (older.Token.Pool != "" && isSameIdentity)) {
+				m.listed[name] = true // what was verified before stays valid
 			}
+		case hoststore.Removals.Get(m.store, enrolment.Identity) != nil:
+			m.reject(ignoredHost, name, wasRemoved)
+		case m.isSavedAhead(name):
+			m.reject(ignoredHost, name, "you know a machine of that name from a newer policy revision than the broker has")
+		case !isSameIdentity && m.mayHaveRemovedToken(host.verified):
+			m.reject(ignoredHost, name, "its token is no newer than those of removed machines, so it may have been removed"+renewHint)
 		case host.Token.Pool != "":
-			pooled = append(pooled, shownHost{host, view.Rekeyed})
-		case host.signed().backing(c.chain) == policy.Backed:
-			backed = append(backed, shownHost{host, view.Rekeyed})
+			pooled = append(pooled, host)
+		case host.signed().backing(m.chain) == policy.Backed:
+			m.addOperatorsHost(host, unpinnedLimits{})
 		default:
-			others = append(others, shownHost{host, view.Rekeyed})
+			unpinned = append(unpinned, host)
 		}
 	}
-	var limits unpinnedLimits
-	names = append(names, c.addEach(known, backed, limits, listed)...)
-	if len(others) > 0 {
-		limits = limitsBy(known, knewFleet)
+	if len(unpinned) > 0 {
+		knewFleet := len(m.before) > 0 && (m.state.Listed > 0 || m.state.KnewFleet) // and not only the hosts of some searches
+		limits := limitsBy(m.known, knewFleet)
+		for _, host := range unpinned {
+			m.addOperatorsHost(host, limits)
+		}
 	}
-	names = append(names, c.addEach(known, others, limits, listed)...)
-	return append(names, c.addPoolHosts(known, pooled)...)
+	m.addPoolHosts(pooled)
 }
 
 // explainRefusedHost adds the next step, or why a provider's keys may be missing.
@@ -202,25 +292,17 @@ func explainRefusedHost(err, unfetched error) error {
 	return err
 }
 
-func (c *Client) addEach(known map[statement.HostName]Host, hosts []shownHost, limits unpinnedLimits,
-	listed uint64) (names []statement.HostName) {
-	for _, host := range hosts {
-		name := host.Token.Name
-		older, seen := known[name]
-		var err error
-		if !seen || older.proof.Hash() != host.proof.Hash() {
-			err = c.checkNewHost(host.Host, known, limits, listed)
-		}
-		if err == nil {
-			known[name] = c.newerHost(known, host.Host, host.rekeyed)
-		} else {
-			c.warnOfHost("ignoring host %s, listed by a broker: %s", name, err)
-		}
-		if err == nil || seen {
-			names = append(names, name)
+func (m *hostMerge) addOperatorsHost(host shownHost, limits unpinnedLimits) {
+	name := host.Token.Name
+	older, seen := m.known[name]
+	if older.proof.Hash() != host.proof.Hash() {
+		if err := m.checkNewHost(host.Host, limits); err != nil {
+			m.reject(ignoredHost, name, err)
+			m.listed[name] = seen
+			return
 		}
 	}
-	return names
+	m.keepNewer(host)
 }
 
 // isNewerThan compares two hosts by their tokens. The revision counts first: a signer chooses the time, but a former
@@ -248,24 +330,22 @@ func (h Host) withEnrolmentOf(again Host) Host {
 	return h
 }
 
-// newerHost decides between a host that a broker shows and the one that is known by its name, and takes the report of
+// keepNewer decides between a host that a broker shows and the one that is known by its name, and takes the report of
 // its keys.
-func (c *Client) newerHost(known map[statement.HostName]Host, host Host, keys *statement.Proof) Host {
+func (m *hostMerge) keepNewer(shown shownHost) {
+	host := shown.Host
 	name := host.Token.Name
-	switch older, seen := known[name]; {
+	m.listed[name] = true
+	switch older, seen := m.known[name]; {
 	case seen && host.isSameMachine(older):
 		host = older.withEnrolmentOf(host)
 	case seen && !host.isNewerThan(older):
-		c.warnOfHost("ignoring a different machine that the broker lists as %s without a newer token; tell an operator",
-			name)
-		return older
+		m.reject("ignoring a different machine that the broker lists as %s without a newer token; tell an operator", name)
+		return
 	}
-	if keys == nil {
-		return host
-	}
-	host, err := host.withKeys(*keys)
+	host, err := host.withKeys(shown.rekeyed)
 	if err != nil {
-		c.warnOfHost("ignoring new ssh host keys of %s: %s", name, err)
+		m.reject("ignoring new ssh host keys of %s: %s", name, err)
 	}
-	return host
+	m.known[name] = host
 }

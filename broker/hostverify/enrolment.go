@@ -76,6 +76,9 @@ func (c Claim) Verify(t Trust, isKnown bool) (Host, error) {
 }
 
 func (c Claim) checkOperator(t Trust, isKnown bool) (doubt, err error) {
+	if isKnown && t.OperatorChecked {
+		return nil, nil
+	}
 	token := c.token.body
 	then := t.Chain.Until(token.Policy.Revision).Current()
 	if err := mfa.CheckOperator(then, c.token.opened); err != nil {

@@ -16,6 +16,9 @@ type Trust struct {
 	// CurrentPools accepts only those hosts of pools that the newest revision admits. It is for a caller who is about
 	// to connect to a host, and not for one who reads about the past.
 	CurrentPools bool
+	// OperatorChecked says that the caller has verified this very enrolment before, so the revision that an operator's
+	// token names need not be read again. It applies only to a known machine.
+	OperatorChecked bool
 	// LoggedUnder has the revision that was in force when an enrolment or a removal entered the audit log. It is for one
 	// who reads about the past: what an operator or a pool signed in time stays valid after its key has left the policy.
 	LoggedUnder map[statement.Hash]uint64

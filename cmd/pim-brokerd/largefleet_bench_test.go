@@ -35,7 +35,10 @@ func (d *cliUser) spend(program string, words ...string) (string, float64) {
 func (u commandUsers) activate(spent costs, prefix string) {
 	run := func(name string, d *cliUser, program string, words ...string) string {
 		if !u.isSetUp {
-			os.Remove(filepath.Join(d.stateDir(), hoststore.File))
+			files, _ := filepath.Glob(filepath.Join(d.stateDir(), hoststore.File+"*"))
+			for _, file := range files {
+				os.Remove(file)
+			}
 		}
 		out, ms := d.spend(program, words...)
 		spent[prefix+name+"-ms"] = append(spent[prefix+name+"-ms"], ms)

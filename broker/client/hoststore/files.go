@@ -1,163 +1,287 @@
 package hoststore
 
 import (
-	"cmp"
-	"crypto/sha256"
-	"errors"
+	"bytes"
 	"fmt"
-	"io/fs"
+	"io"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
+	"github.com/rogpeppe/go-internal/lockedfile"
+
+	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
 )
 
-// File has the saved hosts, and changesFile the lines that changed since it was written. Both are replaced atomically,
-// and end with the same trailer, a hash of File. Changes with another trailer are left over, and ignored.
+// File and copyFile have the same content. When they grow large, their lines move to a base file beside each, and they
+// keep only the later changes. One copy is replaced at a time, so the other is intact for readers and after a crash.
 const (
-	File        = "hosts"
-	changesFile = "hosts-changes"
+	File       = "hostdb"
+	copyFile   = "hostdb-copy"
+	baseSuffix = ".base"
+	lockFile   = "hostdb.lock" // empty until the first save, which tells a new store from a lost one
 
-	trailerKey  = "~~ "
-	trailerSize = int64(len(trailerKey)) + 2*sha256.Size + 1
+	versionKey = "version" // grows with each save
+	baseKey    = "base"    // the version of the base file, if there is one
 
-	// File is written again when it is less than this many times as large as the changes.
-	mergeRatio = 32
+	// Changes move to the base when they exceed this size and this fraction of the base.
+	mergeSize  = 64 << 10
+	mergeRatio = 64
 )
 
-// Store is the saved hosts at the time of Open. Writers must exclude each other; readers need no lock.
+// ResetHint is the way out when the store cannot be used, or contradicts brokers that are honest.
+const ResetHint = "pim-ssh host list --reset, once an auditor confirms that pim-ssh audit verify passes"
+
+// Store is what was saved at the time of Open, with the caller's changes.
 type Store struct {
-	dir           string
-	base, changes sorted
-	trailer       string
-	exists        bool
-	open          []*os.File
+	// Err is set once something is unreadable in both copies. That looks like a missing value, so callers must check Err
+	// before they trust a result.
+	Err error
+
+	dir         string
+	copies      []replica // the one that was last read successfully is first
+	needsRepair bool
+	unsaved     *io.SectionReader // on top of the files
+	preloaded   lines             // all of the above, after Preload
+	pending     lines             // on top of everything
+	files       []*os.File
+	lock        *lockedfile.File
+	lockErr     error
 }
 
-// Open opens the hosts in a client's directory. Without a file, the store is empty.
-func Open(dir string) (*Store, error) {
-	s := &Store{dir: dir}
-	// The changes come first: if they are merged meanwhile, the newer File has them.
-	changes, changesOf, _ := s.openFile(changesFile) // usually missing
-	base, trailer, err := s.openFile(File)
-	if errors.Is(err, fs.ErrNotExist) {
-		return s, nil
-	}
-	if err == nil && trailer == "" {
-		base, err = indexInMemory(base)
-	}
-	if err != nil {
+// replica is one copy of the store.
+type replica struct {
+	name          string
+	version       string
+	base, changes *io.SectionReader
+	isDamaged     bool
+}
+
+// Unsaved holds the changes that could not be written. They apply until another program changes the files.
+type Unsaved struct {
+	version string
+	changes *io.SectionReader
+}
+
+// Open opens the store in a client's directory for reading. unsaved may be nil.
+func Open(dir string, unsaved *Unsaved) *Store {
+	if unsaved == nil && isNew(dir) && hasContent(dir, legacyFile) {
+		s := Edit(dir, nil)
+		unsaved, _ = s.Save() // the next writer reports it
 		s.Close()
-		return nil, err
 	}
-	if s.base, s.trailer, s.exists = base, trailer, true; trailer != "" && changesOf == trailer {
-		s.changes = changes
-	}
-	return s, nil
+	s := &Store{dir: dir}
+	s.open(unsaved)
+	return s
 }
 
-func (s *Store) openFile(name string) (content sorted, trailer string, err error) {
+// Edit is Open for a caller that will Save. Other writers wait until Close.
+func Edit(dir string, unsaved *Unsaved) *Store {
+	s := &Store{dir: dir}
+	_ = os.MkdirAll(dir, 0o700) // without it, the lock fails
+	s.lock, s.lockErr = lockedfile.OpenFile(filepath.Join(dir, lockFile), os.O_CREATE|os.O_RDWR, 0o600)
+	s.open(unsaved)
+	return s
+}
+
+// Reset empties the store.
+func Reset(dir string) error {
+	s := Edit(dir, nil)
+	defer s.Close()
+	s.Err = nil
+	s.needsRepair = true
+	s.preloaded = lines{}
+	return s.write(lines{})
+}
+
+func hasContent(dir, name string) bool {
+	info, err := os.Stat(filepath.Join(dir, name))
+	return err == nil && info.Size() > 0
+}
+
+func isNew(dir string) bool {
+	return !hasContent(dir, File) && !hasContent(dir, copyFile) && !hasContent(dir, lockFile)
+}
+
+func (s *Store) open(unsaved *Unsaved) {
+	s.pending = lines{}
+	s.copies = []replica{{name: File}, {name: copyFile}}
+	if !isNew(s.dir) {
+		s.copies = []replica{s.openReplica(File), s.openReplica(copyFile)}
+	}
+	if s.copies[0].version < s.copies[1].version {
+		slices.Reverse(s.copies)
+	}
+	s.needsRepair = s.copies[0].version != s.copies[1].version
+	switch version := s.get(versionKey); {
+	case unsaved != nil && unsaved.version == version:
+		s.unsaved = unsaved.changes
+	case version == "" && s.Err == nil:
+		s.importLegacy()
+	}
+}
+
+func (s *Store) openReplica(name string) replica {
+	r := replica{name: name, changes: s.openFile(name)}
+	head := lines{}
+	isIntact := head.readFrom(r.changes, versionKey) && head.readFrom(r.changes, baseKey)
+	r.version = head[versionKey]
+	if isIntact && head[baseKey] != "" {
+		r.base = s.openFile(name + baseSuffix)
+		isIntact = head.readFrom(r.base, versionKey) && head[versionKey] == head[baseKey]
+	}
+	if !isIntact {
+		return replica{name: name, isDamaged: true}
+	}
+	return r
+}
+
+// openFile treats a file that cannot be opened like one that was emptied.
+func (s *Store) openFile(name string) *io.SectionReader {
 	file, err := os.Open(filepath.Join(s.dir, name))
 	if err != nil {
-		return sorted{}, "", err
+		return inMemory(nil)
 	}
-	s.open = append(s.open, file)
-	info, err := file.Stat()
-	if err != nil {
-		return sorted{}, "", err
-	}
-	end := make([]byte, trailerSize)
-	if _, err := file.ReadAt(end, info.Size()-trailerSize); err != nil || !strings.HasPrefix(string(end), trailerKey) {
-		return sorted{file, info.Size()}, "", nil
-	}
-	return sorted{file, info.Size() - trailerSize}, string(end), nil
+	s.files = append(s.files, file)
+	size, _ := file.Seek(0, io.SeekEnd)
+	return io.NewSectionReader(file, 0, size)
 }
 
-// Close releases the files.
+func inMemory(text []byte) *io.SectionReader {
+	return io.NewSectionReader(bytes.NewReader(text), 0, int64(len(text)))
+}
+
+// Close releases the files and the lock.
 func (s *Store) Close() {
-	for _, file := range s.open {
+	s.closeFiles()
+	if s.lock != nil {
+		s.lock.Close()
+	}
+}
+
+func (s *Store) closeFiles() {
+	for _, file := range s.files {
 		file.Close()
 	}
-	s.open = nil
 }
 
-// NeedsReplace reports whether File has no index, because a release before 0.4.0 wrote it or because it was cut short.
-// It can be read, but WithKeys finds nothing in it.
-func (s *Store) NeedsReplace() bool { return s.exists && s.trailer == "" }
+func (r replica) read(prefix string) (found lines, isIntact bool) {
+	found = lines{}
+	return found, !r.isDamaged && found.readFrom(r.base, prefix) && found.readFrom(r.changes, prefix)
+}
 
-// ChangedAt returns when the hosts in a directory were last written; zero if never.
-func ChangedAt(dir string) (at time.Time) {
-	for _, name := range []string{File, changesFile} {
-		info, err := os.Stat(filepath.Join(dir, name))
-		if err != nil {
-			break
+// read returns at least the lines that start with a prefix, without the pending ones.
+func (s *Store) read(prefix string) lines {
+	if s.preloaded != nil {
+		return s.preloaded
+	}
+	for range s.copies {
+		if found, isIntact := s.copies[0].read(prefix); isIntact {
+			found.readFrom(s.unsaved, prefix)
+			return found
 		}
-		if info.ModTime().After(at) {
-			at = info.ModTime()
-		}
+		s.needsRepair = true
+		slices.Reverse(s.copies)
 	}
-	return at
+	s.Err = broker.Refusef(broker.Invalid, ResetHint, "both copies of the hosts saved in %s are damaged or unreadable, "+
+		"so this computer cannot tell which hosts were removed or replaced", s.dir)
+	return nil
 }
 
-// read returns the current lines that start with a prefix.
-func (s *Store) read(prefix string) (lines, error) {
-	found, errBase := s.base.read(prefix)
-	changed, errChanges := s.changes.read(prefix)
-	if err := cmp.Or(errBase, errChanges); err != nil {
-		return nil, err
+// Preload reads everything at once, for a caller that will look up every host. It checks both copies.
+func (s *Store) Preload() {
+	if _, isIntact := s.copies[1].read(""); !isIntact {
+		s.needsRepair = true
 	}
-	return found.with(changed), nil
+	s.preloaded = s.read("")
 }
 
-func (l lines) with(changed lines) lines {
-	maps.Copy(l, changed)
-	maps.DeleteFunc(l, func(_ string, values []string) bool { return len(values) == 0 })
-	return l
+func (s *Store) get(key string) string {
+	if value, isPending := s.pending[key]; isPending {
+		return value
+	}
+	return s.read(key + "\t")[key]
 }
 
-// change saves the difference between two sets of lines, and closes the store.
-func (s *Store) change(before, after lines) error {
-	defer s.Close()
-	if s.exists && maps.EqualFunc(before, after, slices.Equal) {
-		return nil
-	}
-	changes, err := s.changes.read("")
-	if err != nil {
-		return err
-	}
-	for key := range before {
-		if after[key] == nil {
-			changes[key] = nil
+// list returns the values of the keys that start with a prefix, by the rest of their keys.
+func (s *Store) list(prefix string) lines {
+	found := lines{}
+	for _, layer := range []lines{s.read(prefix), s.pending} {
+		for key, value := range layer {
+			if rest, matches := strings.CutPrefix(key, prefix); matches {
+				found[rest] = value
+			}
 		}
 	}
-	for key, values := range after {
-		if !slices.Equal(before[key], values) {
-			changes[key] = values
+	maps.DeleteFunc(found, func(_, value string) bool { return value == "" })
+	return found
+}
+
+// Save writes the changes and repairs a damaged copy. If it fails, it returns the changes, for the next Open or Edit.
+// Only Close may follow it.
+func (s *Store) Save() (*Unsaved, error) {
+	changes := lines{}
+	changes.readFrom(s.unsaved, "")
+	maps.Copy(changes, s.pending)
+	if s.Err != nil || (len(changes) == 0 && !s.needsRepair) {
+		return nil, s.Err
+	}
+	if err := s.write(changes); err != nil {
+		return &Unsaved{s.copies[0].version, inMemory(changes.encode())}, err
+	}
+	return nil, nil
+}
+
+func (s *Store) write(changes lines) error {
+	if s.lockErr != nil {
+		return s.lockErr
+	}
+	last, _ := strconv.ParseInt(s.copies[0].version, 10, 64)
+	version := fmt.Sprintf("%019d", max(last+1, time.Now().UnixNano()))
+	top := lines{}
+	isIntact := top.readFrom(s.copies[0].changes, "")
+	maps.Copy(top, changes)
+	var base []byte
+	if s.needsRepair || !isIntact || s.copies[0].shouldMerge(top) {
+		s.pending = changes
+		all := s.list("")
+		all[versionKey] = version
+		base = all.encode()
+		top = lines{baseKey: version}
+	}
+	if s.Err != nil {
+		return s.Err
+	}
+	top[versionKey] = version
+	text := top.encode()
+	s.closeFiles() // Windows does not replace an open file
+	// The copy that is known to be intact is replaced last.
+	for _, r := range slices.Backward(s.copies) {
+		path := filepath.Join(s.dir, r.name)
+		write := atomicfile.WriteNoDirSync
+		if base != nil {
+			write = atomicfile.Write // a power cut must not leave both copies with the wrong base
+			if err := write(path+baseSuffix, base, 0o600); err != nil {
+				return err
+			}
+		}
+		if err := write(path, text, 0o600); err != nil {
+			return err
 		}
 	}
-	if text := changes.encode(); s.trailer != "" && int64(len(text))*mergeRatio < s.base.size {
-		return s.write(changesFile, append(text, s.trailer...))
-	}
-	all, err := s.base.read("")
-	if err != nil {
-		return err
-	}
-	return s.replace(all.with(changes))
+	_, err := s.lock.WriteString("saved\n")
+	return err
 }
 
-func (s *Store) replace(all lines) error {
-	text := all.encode()
-	if err := s.write(File, fmt.Appendf(text, "%s%x\n", trailerKey, sha256.Sum256(text))); err != nil {
-		return err
+func (r replica) shouldMerge(changes lines) bool {
+	size := 0
+	for _, value := range changes {
+		size += len(value)
 	}
-	return atomicfile.RemoveNoSync(filepath.Join(s.dir, changesFile))
-}
-
-func (s *Store) write(name string, text []byte) error {
-	s.Close() // Windows does not replace an open file
-	return atomicfile.WriteNoDirSync(filepath.Join(s.dir, name), text, 0o600)
+	return size > mergeSize && (r.base == nil || int64(size) > r.base.Size()/mergeRatio)
 }

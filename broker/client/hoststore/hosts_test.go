@@ -1,6 +1,7 @@
 package hoststore
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -8,24 +9,17 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 
-	"github.com/go-json-experiment/json"
-	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
+	"crypto/ed25519"
+	"crypto/sha256"
 
-	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/policy"
+	"golang.org/x/crypto/ssh"
+
 	"pim-ssh/broker/statement"
 )
-
-func open(t testing.TB, dir string) *Store {
-	t.Helper()
-	s, err := Open(dir)
-	must(t, err)
-	t.Cleanup(s.Close)
-	return s
-}
 
 func must(t testing.TB, err error) {
 	t.Helper()
@@ -35,100 +29,197 @@ func must(t testing.TB, err error) {
 }
 
 // machine is one of the machines that have had a name. Some lines are longer than one read.
-func machine(n, generation int) Host {
+func machine(n, generation int) *Host {
 	id := fmt.Sprint(n, ".", generation)
-	payload := id + strings.Repeat("x", n%7*n%5*readSize/4)
-	return Host{Summary{Names: []string{fmt.Sprint("h", n), "[10.0." + id + "]:2222"}, Labels: map[string]string{"id": id}},
-		[]statement.Key{statement.Key("key " + id)}, []statement.Proof{{Payload: []byte(payload), Signatures: [][]byte{{1}}}}}
+	return &Host{
+		Summary:   Summary{Names: []string{fmt.Sprint("h", n), "[10.0." + id + "]:2222"}, Labels: map[string]string{"id": id}},
+		Keys:      []statement.Key{keyOf(id)},
+		Enrolment: statement.Proof{Payload: []byte(id + strings.Repeat("x", n%5*readSize/2))},
+	}
+}
+
+func keyOf(id string) statement.Key {
+	seed := sha256.Sum256([]byte(id))
+	public, _ := ssh.NewPublicKey(ed25519.NewKeyFromSeed(seed[:]).Public())
+	key, _ := statement.KeyOf(public)
+	return key
+}
+
+type fleet map[statement.HostName]*Host
+
+func fleetOf(size, generation int) fleet {
+	all := fleet{}
+	for n := range size {
+		host := machine(n, generation)
+		all[host.Name()] = host
+	}
+	return all
+}
+
+func (f fleet) save(dir string) (*Unsaved, error) {
+	s := Edit(dir, nil)
+	defer s.Close()
+	for name, host := range f {
+		s.ReplaceHost(name, host)
+	}
+	return s.Save()
+}
+
+func (f fleet) mustSave(t testing.TB, dir string) {
+	t.Helper()
+	_, err := f.save(dir)
+	must(t, err)
+}
+
+// want demands that the store has exactly these hosts, by name, address and key.
+func (f fleet) want(t *testing.T, dir string, unsaved *Unsaved) {
+	t.Helper()
+	s := Open(dir, unsaved)
+	defer s.Close()
+	for name, host := range f {
+		for _, found := range []fleet{s.Find([]string{"[" + strings.ToUpper(host.Names[0]) + ".]:7"}), s.Find(host.Names[1:]), s.Find(nil, host.Keys...)} {
+			if len(found) != 1 || found[name].Enrolment.Hash() != host.Enrolment.Hash() {
+				t.Fatalf("%s is lost or outdated: %v", name, s.Err)
+			}
+		}
+	}
+	if len(Hosts.All(s)) != len(f) || len(s.Summaries("")) != len(f) || len(s.list(aliasKey)) != 3*len(f) {
+		t.Fatal("something is left over")
+	}
+	must(t, s.Err)
 }
 
 func TestEveryHostIsFoundAfterAnyChanges(t *testing.T) {
-	const names = 150
-	dir, random, want := t.TempDir(), rand.New(rand.NewPCG(1, 2)), map[int][]Host{}
-	for n := range names {
-		want[n] = []Host{machine(n, 0)}
-	}
-	all := func() []Host { return slices.Concat(slices.Collect(maps.Values(want))...) }
-	must(t, open(t, dir).Replace(all(), nil))
-	merged := map[bool]int{}
+	dir, random, all := t.TempDir(), rand.New(rand.NewPCG(1, 2)), fleetOf(30, 0)
+	all.mustSave(t, dir)
+	bases := map[string]bool{}
 	for generation := 1; generation < 60; generation++ {
-		n := random.IntN(10) * 13
-		before := want[n]
-		if want[n] = nil; random.IntN(3) > 0 {
-			want[n] = []Host{machine(n, generation)}
+		host := machine(random.IntN(40), generation)
+		all[host.Name()] = host
+		if random.IntN(4) == 0 {
+			delete(all, host.Name())
 		}
-		must(t, open(t, dir).Update(before, want[n], []policy.NamePattern{"app-*"}))
-		s := open(t, dir)
-		merged[s.changes.size == 0]++
-		if named, _ := s.Named(machine(n, 0).Name()); len(named) != len(want[n]) {
-			t.Fatalf("found %v by name", named)
+		fleet{host.Name(): all[host.Name()]}.mustSave(t, dir)
+		all.want(t, dir, nil)
+		s := Open(dir, nil)
+		bases[s.get(baseKey)] = true
+		s.Close()
+	}
+	if len(bases) < 2 || len(bases) > 10 {
+		t.Errorf("the base was written %d times", len(bases))
+	}
+}
+
+func TestAnyOneFileIsRepaired(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for name, damage := range map[string]func(data, outdated []byte) []byte{
+		"outdated":  func(_, outdated []byte) []byte { return outdated },
+		"cut short": func(data, _ []byte) []byte { return data[:random.IntN(len(data))] },
+		"a flipped bit": func(data, _ []byte) []byte {
+			data[random.IntN(len(data))] ^= 1
+			return data
+		},
+		"a missing line": func(data, _ []byte) []byte {
+			all := slices.Collect(bytes.Lines(data))
+			all[random.IntN(len(all))] = nil
+			return bytes.Join(all, nil)
+		},
+	} {
+		for _, file := range []string{File, copyFile, File + baseSuffix, copyFile + baseSuffix} {
+			t.Run(name+"/"+file, func(t *testing.T) {
+				dir := t.TempDir()
+				read := func(name string) []byte {
+					data, err := os.ReadFile(filepath.Join(dir, name))
+					must(t, err)
+					return data
+				}
+				fleetOf(20, 0).mustSave(t, dir)
+				outdated := read(file)
+				all, changes := fleetOf(20, 1), fleetOf(4, 2)
+				all.mustSave(t, dir)
+				changes.mustSave(t, dir)
+				maps.Copy(all, changes)
+				must(t, os.WriteFile(filepath.Join(dir, file), damage(read(file), outdated), 0o600))
+				all.want(t, dir, nil)
+				s := Edit(dir, nil)
+				s.Preload()
+				_, err := s.Save()
+				s.Close()
+				must(t, err)
+				all.want(t, dir, nil)
+				if !bytes.Equal(read(File), read(copyFile)) || !bytes.Equal(read(File+baseSuffix), read(copyFile+baseSuffix)) {
+					t.Error("the copies still differ")
+				}
+			})
 		}
-		for _, gone := range before {
-			byAddress, _ := s.AnsweringTo(gone.Names[1])
-			if byKey, _ := s.WithKeys(gone.Keys); len(byAddress)+len(byKey) > 0 {
-				t.Fatalf("%v is still found", gone.Names)
+	}
+}
+
+func TestUnsavedChangesApplyUntilAnotherProgramSaves(t *testing.T) {
+	dir := t.TempDir()
+	fleetOf(2, 0).mustSave(t, dir)
+	obstacle := filepath.Join(dir, copyFile+baseSuffix)
+	must(t, os.Mkdir(obstacle, 0o700))
+	unsaved, err := fleetOf(20, 1).save(dir)
+	if err == nil {
+		t.Fatal("it was saved")
+	}
+	fleetOf(20, 1).want(t, dir, unsaved)
+	fleetOf(2, 0).want(t, dir, nil)
+	fleetOf(2, 2).mustSave(t, dir)
+	fleetOf(2, 2).want(t, dir, unsaved)
+}
+
+func TestReadersSeeAnIntactStoreWhileItIsWritten(t *testing.T) {
+	dir := t.TempDir()
+	fleetOf(20, 0).mustSave(t, dir)
+	var isDone atomic.Bool
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	defer isDone.Store(true)
+	reading.Go(func() {
+		for !isDone.Load() {
+			if got := len(Enrolled(dir, "")); got != 20 {
+				t.Errorf("read %d hosts", got)
 			}
 		}
-		for _, h := range slices.Concat(want[n], want[random.IntN(names)], want[1], want[99]) {
-			byName, _ := s.AnsweringTo("[" + strings.ToUpper(h.Names[0]) + ".]:7")
-			byAddress, _ := s.AnsweringTo(h.Names[1])
-			byKey, _ := s.WithKeys(h.Keys)
-			proofs, _ := s.Proofs(byName...)
-			diff := cmp.Diff([]Summary{h.Summary, h.Summary, h.Summary}, slices.Concat(byName, byAddress, byKey), cmpopts.EquateEmpty())
-			if diff != "" || len(proofs) != 1 || proofs[0].Hash() != h.Proofs[0].Hash() {
-				t.Fatalf("%s has %d proofs: %s", h.Name(), len(proofs), diff)
-			}
-		}
-		if proofs, _ := s.AllProofs(); len(proofs) != len(all()) || len(Enrolled(dir, "")) != len(all()) {
-			t.Fatalf("%d proofs for %d hosts", len(proofs), len(all()))
-		}
-	}
-	if merged[true] == 0 || merged[false] == 0 {
-		t.Errorf("changes were always or never merged: %v", merged)
+	})
+	for generation := range 30 {
+		fleetOf(20, generation).mustSave(t, dir)
 	}
 }
 
-func TestChangesToAnotherFileAreIgnored(t *testing.T) {
-	dir := t.TempDir()
-	must(t, open(t, dir).Replace([]Host{machine(0, 0), machine(2, 0), machine(3, 0)}, nil))
-	must(t, open(t, dir).Update([]Host{machine(0, 0)}, nil, nil))
-	path := filepath.Join(dir, changesFile)
-	changes, err := os.ReadFile(path)
-	must(t, err)
-	must(t, open(t, dir).Replace([]Host{machine(0, 1)}, nil))
-	must(t, os.WriteFile(path, changes, 0o600)) // as after a crash
-	if len(Enrolled(dir, "h0")) != 1 {
-		t.Error("an old change removed the host")
-	}
-}
-
-func TestAFileOfAnEarlierReleaseIsRead(t *testing.T) {
-	dir := t.TempDir()
-	proof, err := json.Marshal(brokertest.New(t, nil).Enrolment("db1", "db", brokertest.Key(t)))
-	must(t, err)
-	must(t, os.WriteFile(filepath.Join(dir, File), fmt.Appendf(nil, "web-* \ndb1,10.0.0.1 %s\n", proof), 0o600))
-	s := open(t, dir)
-	hosts, _ := s.AnsweringTo("10.0.0.1")
-	proofs, _ := s.Proofs(hosts...)
-	pools, _ := s.Pools()
-	if !s.NeedsReplace() || len(proofs) != 1 || fmt.Sprint(pools) != "[web-*]" || Enrolled(dir, "")[0].Labels["tier"] != "db" {
-		t.Errorf("got %v, %d proofs, and the pools %v", Enrolled(dir, ""), len(proofs), pools)
-	}
-}
-
-// Whatever the file holds, it can be read, and a new host can be saved.
+// Whatever one copy holds, the other one is used.
 func FuzzHostsFile(f *testing.F) {
-	f.Add("web-* \ndb1,a {}\n")
-	f.Add("~host:db1 \n~host:x\n" + trailerKey + strings.Repeat("0", 64) + "\n")
-	f.Fuzz(func(t *testing.T, text string) {
+	f.Add(lines{"host:h0": "{}", baseKey: "1"}.encode())
+	f.Add([]byte("00000000\n"))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		dir, all := t.TempDir(), fleetOf(2, 0)
+		all.mustSave(t, dir)
+		must(t, os.WriteFile(filepath.Join(dir, File), data, 0o600))
+		all.want(t, dir, nil)
+	})
+}
+
+// Whatever the files of an earlier release hold, a new host can be saved.
+func FuzzLegacyFiles(f *testing.F) {
+	f.Add("web-* \ndb1,a {}\n", "2026-01-01T00:00:00Z\nssh-ed25519 AAAA\tapp-1\t\t2026-02-01T00:00:00Z\t{}\nother\n")
+	f.Add("~host:db1 \n~host:x\n~~ 0\n", `{"a\nb": "2026-01-01T00:00:00Z"}`)
+	f.Add("a\tb {}\n\xff \n, x\n", `{"db1": {"keys": [""], "by": "?"}}`)
+	f.Fuzz(func(t *testing.T, hosts, others string) {
 		dir := t.TempDir()
-		must(t, os.WriteFile(filepath.Join(dir, File), []byte(text), 0o600))
-		s := open(t, dir)
-		_, err := s.AllProofs()
-		must(t, err)
-		must(t, s.Update(nil, []Host{machine(0, 0)}, nil))
-		if !slices.ContainsFunc(Enrolled(dir, ""), func(h Summary) bool { return h.Name() == "h0" }) {
-			t.Error("the new host is lost")
+		must(t, os.WriteFile(filepath.Join(dir, legacyFile), []byte(hosts), 0o600))
+		for _, name := range strings.Fields("hosts-changes hosts-former hosts-listed hosts-progress hosts-removed pools-left pools-listed") {
+			must(t, os.WriteFile(filepath.Join(dir, name), []byte(others), 0o600))
+		}
+		fleetOf(1, 0).mustSave(t, dir)
+		s := Open(dir, nil)
+		defer s.Close()
+		s.Preload()
+		s.State()
+		FormerHosts.All(s)
+		if Hosts.All(s)["h0"] == nil || s.Err != nil {
+			t.Errorf("the new host is lost: %v", s.Err)
 		}
 	})
 }

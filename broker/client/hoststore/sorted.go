@@ -2,85 +2,95 @@ package hoststore
 
 import (
 	"bufio"
-	"bytes"
+	"fmt"
+	"hash/crc32"
 	"io"
 	"maps"
 	"slices"
 	"strings"
 )
 
-// lines is the content of a file: the values of each key. A key without values is deleted.
-type lines map[string][]string
+// lines has the value of each key. An empty value deletes the key from the layers below.
+type lines map[string]string
 
-// deleted is the value of a deleted key in a file.
-const deleted = "-"
+const (
+	lastLine     = "~\n" // sorts after every key
+	checksumSize = 8
+	readSize     = 4 << 10
+)
 
-// encode writes a line "KEY VALUE" for each value, sorted by key.
-func (l lines) encode() []byte {
-	var text []byte
-	for _, key := range slices.Sorted(maps.Keys(l)) {
-		if len(l[key]) == 0 {
-			text = append(text, key+" "+deleted+"\n"...)
-		}
-		for _, value := range l[key] {
-			text = append(append(append(append(text, key...), ' '), value...), '\n')
-		}
+// checksum also covers a line's offset, so that no line can go missing unnoticed.
+func checksum(offset int64, line []byte) string {
+	return fmt.Sprintf("%08x", crc32.Update(uint32(offset), crc32.IEEETable, line))
+}
+
+// encode writes a line for each key, sorted: its checksum, the key, a tab and the value.
+func (l lines) encode() (text []byte) {
+	add := func(line []byte) {
+		text = append(text, checksum(int64(len(text)), line)...)
+		text = append(text, line...)
 	}
+	for _, key := range slices.Sorted(maps.Keys(l)) {
+		add([]byte(key + "\t" + l[key] + "\n"))
+	}
+	add([]byte(lastLine))
 	return text
 }
 
-// sorted reads what encode wrote.
-type sorted struct {
-	io.ReaderAt
-	size int64
-}
-
-func sortedOf(text []byte) sorted { return sorted{bytes.NewReader(text), int64(len(text))} }
-
-// readSize holds a few lines.
-const readSize = 8 << 10
-
-// read returns the lines that start with a prefix. It finds them by binary search.
-func (s sorted) read(prefix string) (lines, error) {
-	found := lines{}
-	if s.size == 0 {
-		return found, nil
+// readFrom adds the lines of an encoded file that start with a prefix, which it finds by binary search. It reports
+// whether all that it read was intact. A nil file is empty.
+func (l lines) readFrom(file *io.SectionReader, prefix string) bool {
+	if file == nil {
+		return true
 	}
-	r := bufio.NewReaderSize(nil, readSize)
-	low := int64(0)
-	for high := s.size; high-low > readSize; {
-		middle := low + (high-low)/2
-		s.seekLine(r, middle)
-		// An error makes the search start earlier, and the loop below reports it.
-		if start, err := r.Peek(len(prefix)); err == nil && string(start) < prefix {
+	r := lineReader{file: file}
+	var low int64
+	for high := file.Size(); high-low > readSize; {
+		middle := (low + high) / 2
+		r.seek(middle)
+		line := r.next()
+		if line != "" && line < prefix {
 			low = middle
-		} else {
+		} else { // a damaged line only makes the loop below start earlier
 			high = middle
 		}
 	}
-	for s.seekLine(r, low); ; {
-		line, err := r.ReadString('\n')
-		switch {
-		case err == io.EOF:
-			return found, nil
-		case err != nil:
-			return nil, err
-		case strings.HasPrefix(line, prefix):
-			if key, value, _ := strings.Cut(line[:len(line)-1], " "); value != deleted {
-				found[key] = append(found[key], value)
-			} else {
-				found[key] = nil
-			}
+	r.seek(low)
+	for {
+		switch line := r.next(); {
+		case line == "":
+			return false
+		case line != lastLine && strings.HasPrefix(line, prefix):
+			key, value, _ := strings.Cut(line[:len(line)-1], "\t")
+			l[key] = value
 		case line > prefix:
-			return found, nil
+			return true
 		}
 	}
 }
 
-// seekLine moves to the first line that starts after an offset, or for 0 to the start.
-func (s sorted) seekLine(r *bufio.Reader, offset int64) {
-	r.Reset(io.NewSectionReader(s, offset, s.size-offset))
-	for err := bufio.ErrBufferFull; offset > 0 && err == bufio.ErrBufferFull; {
-		_, err = r.ReadSlice('\n')
+type lineReader struct {
+	file   *io.SectionReader
+	buffer bufio.Reader
+	offset int64
+}
+
+// seek moves to the first line that starts after an offset, or for 0 to the start.
+func (r *lineReader) seek(offset int64) {
+	r.buffer.Reset(io.NewSectionReader(r.file, offset, r.file.Size()))
+	r.offset = offset
+	if offset > 0 {
+		r.next()
 	}
+}
+
+// next returns a line without its checksum, or "" if it is damaged or missing.
+func (r *lineReader) next() string {
+	line, _ := r.buffer.ReadBytes('\n') // a partial line fails its checksum
+	start := r.offset
+	r.offset += int64(len(line))
+	if len(line) < checksumSize || string(line[:checksumSize]) != checksum(start, line[checksumSize:]) {
+		return ""
+	}
+	return string(line[checksumSize:])
 }

@@ -4,8 +4,8 @@ import (
 	"maps"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/client/formerhosts"
 	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/client/hoststore"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -25,7 +25,7 @@ func chooseHosts(c *cli.Connection, names []string) (chosen []client.Host, doc *
 	for i, name := range names {
 		host, err := cli.FindHost(known, name)
 		if err != nil {
-			var former formerhosts.Host
+			var former hoststore.Former
 			if host, former, missing = findRemoved(c, name, err); missing != nil {
 				break
 			}
@@ -75,7 +75,7 @@ func knownHosts(c *cli.Connection, names []string) (map[statement.HostName]clien
 
 // findRemoved returns a removed host with the SSH keys that this computer verified while it was enrolled. If there is
 // no such host, it returns notEnrolled.
-func findRemoved(c *cli.Connection, asked string, notEnrolled error) (client.Host, formerhosts.Host, error) {
+func findRemoved(c *cli.Connection, asked string, notEnrolled error) (client.Host, hoststore.Former, error) {
 	all, reachable := c.RemovedHosts(), map[statement.HostName]client.Host{}
 	for name, former := range all {
 		if len(former.Keys) > 0 && len(former.Addresses) > 0 {
@@ -94,5 +94,5 @@ func findRemoved(c *cli.Connection, asked string, notEnrolled error) (client.Hos
 		return host, former, cli.Missing("run this on the computer that removed it, or use a kit from before the removal",
 			"%s; this computer never saw its SSH host keys", c.RemovalText(name, former))
 	}
-	return host, formerhosts.Host{}, notEnrolled
+	return host, hoststore.Former{}, notEnrolled
 }

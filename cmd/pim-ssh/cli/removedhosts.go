@@ -3,27 +3,29 @@ package cli
 import (
 	"fmt"
 
-	"pim-ssh/broker/client/formerhosts"
 	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/client/hoststore"
 	"pim-ssh/broker/statement"
 )
 
 // RemovedHosts returns the hosts that this computer has seen removed. A name may have been given to another machine
 // since, so look among the enrolled hosts first.
-func (e *Env) RemovedHosts() formerhosts.Hosts {
+func (e *Env) RemovedHosts() map[statement.HostName]hoststore.Former {
 	dir, err := e.StateDir()
 	if err != nil {
 		return nil
 	}
-	all, err := formerhosts.Read(dir)
-	if err != nil {
-		e.Term.Warn("%s", err)
+	store := hoststore.Open(dir, nil)
+	defer store.Close()
+	all := hoststore.FormerHosts.All(store)
+	if store.Err != nil {
+		e.Term.Warn("%s", store.Err)
 	}
 	return all
 }
 
 // RemovalText says who removed a host, when and why.
-func (e *Env) RemovalText(name statement.HostName, host formerhosts.Host) string {
+func (e *Env) RemovalText(name statement.HostName, host hoststore.Former) string {
 	return fmt.Sprintf("host %s was removed by %s at %s: %q", name, host.By, e.Instant(host.At), host.Why)
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/client/hoststore"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -63,6 +64,7 @@ const freshFor statement.Seconds = 60
 
 func listCommand(env *cli.Env) *cobra.Command {
 	var labels, states []string
+	var reset bool
 	cmd := &cobra.Command{
 		Use:   "list [NAME|PATTERN…]",
 		Short: "list enrolled hosts and their state",
@@ -98,11 +100,18 @@ one of the names and all of the labels and states. The states are:
 			if err := wanted.checkVisible(c); err != nil {
 				return err
 			}
+			if reset { // after Connect: without a broker, break-glass needs the saved keys
+				dir, _ := env.StateDir() // Connect has used it
+				if err := hoststore.Reset(dir); err != nil {
+					return err
+				}
+			}
 			return list(cmd.Context(), c, wanted)
 		},
 	}
 	cmd.Flags().StringSliceVar(&labels, "label", nil, "list only hosts with this label, given as `KEY=VALUE`; can be repeated")
 	cmd.Flags().StringSliceVar(&states, "state", nil, "list only hosts in this `STATE`; can be repeated")
+	cmd.Flags().BoolVar(&reset, "reset", false, "first forget all hosts and removals that this computer has seen")
 	// These fail only for an unknown flag.
 	_ = cmd.RegisterFlagCompletionFunc("label", cli.Complete(env, completeLabels))
 	_ = cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(stateNames(), cobra.ShellCompDirectiveNoFileComp))

@@ -1,0 +1,120 @@
+package hoststore
+
+import (
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// legacyFile has the hosts of releases up to 0.4.0, as lines "NAME,ADDRESS,… PROOF". Since 0.4.0 it also has an index,
+// whose keys start with "~", and ends with a hash under the key "~~".
+const legacyFile = "hosts"
+
+// importLegacy reads the files of releases up to 0.4.0. Like those releases, it skips what it cannot parse. The files
+// stay, so that break-glass still works after a downgrade.
+func (s *Store) importLegacy() {
+	hosts := s.legacyLines(legacyFile)
+	if changes := s.legacyLines("hosts-changes"); changes["~~"] == hosts["~~"] {
+		maps.Copy(hosts, changes)
+	}
+	if len(hosts) == 0 {
+		return
+	}
+	state := State{KnewFleet: hosts["~~"] == "", ChangedAt: time.Now()}
+	for key, values := range hosts {
+		names := strings.Split(key, ",")
+		pattern := strings.TrimPrefix(key, "~pool:")
+		indexed := hosts["~host:"+names[0]]
+		switch {
+		case strings.HasPrefix(pattern, "~"), values == "-\n": // the index, or deleted
+		case values == "\n":
+			state.Pools = append(state.Pools, policy.NamePattern(pattern))
+		case indexed == "" || strings.HasPrefix(indexed, key+"\t"): // otherwise it is left over from an earlier machine
+			s.importHost(names, values)
+		}
+	}
+	state.Listed, _ = strconv.ParseUint(strings.TrimSpace(s.legacyText("hosts-listed")), 10, 64)
+	state.PoolsListed, _ = statement.ParseTime(strings.TrimSpace(s.legacyText("pools-listed")))
+	// This reads only IsLarge. 0.4.0 may have moved its position past a removal, so all changes are fetched again.
+	_ = json.Unmarshal([]byte(s.legacyText("hosts-progress")), &state.Progress)
+	importTable(s, LeftPool, "pools-left")
+	importTable(s, FormerHosts, "hosts-former")
+
+	prunedUntil, removals, _ := strings.Cut(s.legacyText("hosts-removed"), "\n")
+	state.PrunedUntil, _ = statement.ParseTime(prunedUntil)
+	for line := range strings.Lines(removals) {
+		fields := strings.Split(line, "\t") // identity, name, time of the token, expiry, removal
+		if len(fields) != 5 {
+			continue
+		}
+		proof, _ := statement.ParseProof([]byte(fields[4])) // the machine stays removed even if this is damaged
+		Removals.Put(s, statement.Key(fields[0]), &proof)
+		name := statement.HostName(fields[1])
+		if token, _ := statement.ParseTime(fields[2]); token > RemovedTokens.Get(s, name) {
+			RemovedTokens.Put(s, name, token)
+		}
+	}
+	s.SetState(state)
+}
+
+func (s *Store) importHost(names []string, proofs string) {
+	host := Host{Summary: Summary{Names: names}, IsImported: true}
+	for line := range strings.Lines(proofs) {
+		proof, _ := statement.ParseProof([]byte(line))
+		switch body := summary.Body[statement.Enrolment](proof); body.Kind {
+		case statement.KindEnrolment:
+			token := summary.Body[statement.HostToken](body.Token)
+			host.Enrolment = proof
+			host.Pool = token.Pool
+			host.Labels = token.Labels
+			host.Keys = body.HostKeys
+		case statement.KindReport:
+			host.Report = &proof
+			host.Keys = summary.Body[statement.Report](proof).HostKeys
+		case statement.KindRemoval:
+			host.Removal = &proof
+			host.Removed = true
+		}
+	}
+	s.ReplaceHost(host.Name(), &host)
+}
+
+func importTable[V any](s *Store, table Table[statement.HostName, V], file string) {
+	var values map[statement.HostName]V
+	_ = json.Unmarshal([]byte(s.legacyText(file)), &values)
+	for name, value := range values {
+		table.Put(s, name, value)
+	}
+}
+
+// legacyLines returns the values of each key, one on each line.
+func (s *Store) legacyLines(file string) lines {
+	all := lines{}
+	for line := range strings.Lines(s.legacyText(file)) {
+		key, value, _ := strings.Cut(line, " ")
+		if !strings.ContainsFunc(key, unicode.IsControl) {
+			all[key] += value
+		}
+	}
+	return all
+}
+
+func (s *Store) legacyText(file string) string {
+	data, err := os.ReadFile(filepath.Join(s.dir, file))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		s.Err = err
+	}
+	return strings.ToValidUTF8(string(data), "")
+}
