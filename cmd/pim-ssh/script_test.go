@@ -122,7 +122,7 @@ func runScripts(t *testing.T, files []string) {
 			"oldrelease": withScript((*script).oldRelease),
 			"keyfile":    withScript((*script).keyfile),
 			"interrupt":  interrupt, "port": port, "id": firstID, "agekey": ageKey,
-			"revise": withScript((*script).revise), "nextsecond": nextSecond,
+			"revise": withScript((*script).revise), "nextsecond": nextSecond, "forgetremovals": forgetRemovals,
 			"phone":        withScript((*script).phone),
 			"securitykey":  withScript((*script).securityKey),
 			"approvefirst": withScript((*script).approveFirst), "newhostkey": withScript((*script).newHostKey),

@@ -29,7 +29,7 @@ const (
 	versionKey = "version" // grows with each save
 	baseKey    = "base"    // the version of the base file, if there is one
 
-	// Changes move to the base when they exceed this size and this fraction of the base.
+	// Changes move to the base when they exceed this size plus this fraction of the base.
 	mergeSize  = 64 << 10
 	mergeRatio = 64
 )
@@ -190,7 +190,7 @@ func (s *Store) read(prefix string) lines {
 	}
 	s.Err = broker.Refusef(broker.Invalid, ResetHint, "both copies of the hosts saved in %s are damaged or unreadable, "+
 		"so this computer cannot tell which hosts were removed or replaced", s.dir)
-	return nil
+	return lines{}
 }
 
 // Preload reads everything at once, for a caller that will look up every host. It checks both copies.
@@ -208,13 +208,16 @@ func (s *Store) get(key string) string {
 	return s.read(key + "\t")[key]
 }
 
-// list returns the values of the keys that start with a prefix, by the rest of their keys.
+// list returns the current lines that start with a prefix.
 func (s *Store) list(prefix string) lines {
 	found := lines{}
-	for _, layer := range []lines{s.read(prefix), s.pending} {
+	if s.preloaded == nil {
+		found = s.read(prefix)
+	}
+	for _, layer := range []lines{s.preloaded, s.pending} {
 		for key, value := range layer {
-			if rest, matches := strings.CutPrefix(key, prefix); matches {
-				found[rest] = value
+			if strings.HasPrefix(key, prefix) {
+				found[key] = value
 			}
 		}
 	}
@@ -246,8 +249,12 @@ func (s *Store) write(changes lines) error {
 	top := lines{}
 	isIntact := top.readFrom(s.copies[0].changes, "")
 	maps.Copy(top, changes)
+	limit := int64(mergeSize)
+	if s.copies[0].base != nil {
+		limit += s.copies[0].base.Size() / mergeRatio
+	}
 	var base []byte
-	if s.needsRepair || !isIntact || s.copies[0].shouldMerge(top) {
+	if s.needsRepair || !isIntact || top.size() > limit {
 		s.pending = changes
 		all := s.list("")
 		all[versionKey] = version
@@ -276,12 +283,4 @@ func (s *Store) write(changes lines) error {
 	}
 	_, err := s.lock.WriteString("saved\n")
 	return err
-}
-
-func (r replica) shouldMerge(changes lines) bool {
-	size := 0
-	for _, value := range changes {
-		size += len(value)
-	}
-	return size > mergeSize && (r.base == nil || int64(size) > r.base.Size()/mergeRatio)
 }

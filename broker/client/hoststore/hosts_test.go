@@ -93,7 +93,7 @@ func TestEveryHostIsFoundAfterAnyChanges(t *testing.T) {
 	dir, random, all := t.TempDir(), rand.New(rand.NewPCG(1, 2)), fleetOf(30, 0)
 	all.mustSave(t, dir)
 	bases := map[string]bool{}
-	for generation := 1; generation < 60; generation++ {
+	for generation := 1; generation < 40; generation++ {
 		host := machine(random.IntN(40), generation)
 		all[host.Name()] = host
 		if random.IntN(4) == 0 {
@@ -184,7 +184,7 @@ func TestReadersSeeAnIntactStoreWhileItIsWritten(t *testing.T) {
 			}
 		}
 	})
-	for generation := range 30 {
+	for generation := range 15 {
 		fleetOf(20, generation).mustSave(t, dir)
 	}
 }

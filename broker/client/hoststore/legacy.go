@@ -93,7 +93,9 @@ func (s *Store) importHost(names []string, proofs string) {
 
 func importTable[V any](s *Store, table Table[statement.HostName, V], file string) {
 	var values map[statement.HostName]V
-	_ = json.Unmarshal([]byte(s.legacyText(file)), &values)
+	if json.Unmarshal([]byte(s.legacyText(file)), &values) != nil {
+		return
+	}
 	for name, value := range values {
 		table.Put(s, name, value)
 	}

@@ -2,7 +2,9 @@ package hoststore
 
 import (
 	"bufio"
-	"fmt"
+	"bytes"
+	"encoding/binary"
+	"encoding/hex"
 	"hash/crc32"
 	"io"
 	"maps"
@@ -19,15 +21,26 @@ const (
 	readSize     = 4 << 10
 )
 
-// checksum also covers a line's offset, so that no line can go missing unnoticed.
-func checksum(offset int64, line []byte) string {
-	return fmt.Sprintf("%08x", crc32.Update(uint32(offset), crc32.IEEETable, line))
+// appendChecksum also covers a line's offset, so that no line can go missing unnoticed.
+func appendChecksum(text []byte, offset int64, line []byte) []byte {
+	sum := crc32.Update(uint32(offset), crc32.IEEETable, line)
+	return hex.AppendEncode(text, binary.BigEndian.AppendUint32(make([]byte, 0, 4), sum))
+}
+
+// size is an upper bound of the encoded size.
+func (l lines) size() int64 {
+	size := checksumSize + len(lastLine)
+	for key, value := range l {
+		size += checksumSize + len(key) + len(value) + 2
+	}
+	return int64(size)
 }
 
 // encode writes a line for each key, sorted: its checksum, the key, a tab and the value.
-func (l lines) encode() (text []byte) {
+func (l lines) encode() []byte {
+	text := make([]byte, 0, l.size())
 	add := func(line []byte) {
-		text = append(text, checksum(int64(len(text)), line)...)
+		text = appendChecksum(text, int64(len(text)), line)
 		text = append(text, line...)
 	}
 	for _, key := range slices.Sorted(maps.Keys(l)) {
@@ -43,54 +56,47 @@ func (l lines) readFrom(file *io.SectionReader, prefix string) bool {
 	if file == nil {
 		return true
 	}
-	r := lineReader{file: file}
-	var low int64
-	for high := file.Size(); high-low > readSize; {
-		middle := (low + high) / 2
-		r.seek(middle)
-		line := r.next()
-		if line != "" && line < prefix {
-			low = middle
-		} else { // a damaged line only makes the loop below start earlier
+	r := bufio.NewReaderSize(nil, readSize)
+	var offset int64 // of a line before those that are wanted, or 0
+	for high := file.Size(); high-offset > readSize; {
+		middle := (offset + high) / 2
+		r.Reset(io.NewSectionReader(file, middle, file.Size()))
+		skipped := len(readLine(r))
+		// Damage cannot mislead the search, because the loop below checks the line where it ends.
+		start, err := r.Peek(checksumSize + len(prefix))
+		if err == nil && string(start[checksumSize:]) < prefix {
+			offset = middle + int64(skipped)
+		} else {
 			high = middle
 		}
 	}
-	r.seek(low)
+	r.Reset(io.NewSectionReader(file, offset, file.Size()))
+	var sum []byte
 	for {
-		switch line := r.next(); {
-		case line == "":
+		raw := readLine(r)
+		text := raw[min(checksumSize, len(raw)):]
+		sum = appendChecksum(sum[:0], offset, text)
+		offset += int64(len(raw))
+		switch {
+		case len(text) == 0, !bytes.HasPrefix(raw, sum):
 			return false
-		case line != lastLine && strings.HasPrefix(line, prefix):
-			key, value, _ := strings.Cut(line[:len(line)-1], "\t")
-			l[key] = value
-		case line > prefix:
+		case string(text) < prefix:
+		case string(text) == lastLine, !bytes.HasPrefix(text, []byte(prefix)):
 			return true
+		default:
+			key, value, _ := strings.Cut(string(text[:len(text)-1]), "\t")
+			l[key] = value
 		}
 	}
 }
 
-type lineReader struct {
-	file   *io.SectionReader
-	buffer bufio.Reader
-	offset int64
-}
-
-// seek moves to the first line that starts after an offset, or for 0 to the start.
-func (r *lineReader) seek(offset int64) {
-	r.buffer.Reset(io.NewSectionReader(r.file, offset, r.file.Size()))
-	r.offset = offset
-	if offset > 0 {
-		r.next()
+// readLine's result is valid until the next read. An error gives a partial line, which fails its checksum.
+func readLine(r *bufio.Reader) []byte {
+	line, err := r.ReadSlice('\n')
+	if err == bufio.ErrBufferFull {
+		line = slices.Clone(line)
+		rest, _ := r.ReadBytes('\n')
+		return append(line, rest...)
 	}
-}
-
-// next returns a line without its checksum, or "" if it is damaged or missing.
-func (r *lineReader) next() string {
-	line, _ := r.buffer.ReadBytes('\n') // a partial line fails its checksum
-	start := r.offset
-	r.offset += int64(len(line))
-	if len(line) < checksumSize || string(line[:checksumSize]) != checksum(start, line[checksumSize:]) {
-		return ""
-	}
-	return string(line[checksumSize:])
+	return line
 }

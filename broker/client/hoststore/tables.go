@@ -101,7 +101,7 @@ func (t Table[K, V]) Get(s *Store, key K) V { return t.decode(s, s.get(string(t)
 func (t Table[K, V]) All(s *Store) map[K]V {
 	all := map[K]V{}
 	for key, text := range s.list(string(t)) {
-		all[K(key)] = t.decode(s, text)
+		all[K(key[len(t):])] = t.decode(s, text)
 	}
 	return all
 }
