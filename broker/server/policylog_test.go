@@ -149,13 +149,17 @@ func TestHostLearnsTheSameAfterADisconnect(t *testing.T) {
 func TestPolicyLogReadsEachEventOnce(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	for i := range 3 {
+		rival := s.deployment.SignPolicy(s.deployment.NextPolicy(withPeople(s, 1)), "dave")
 		s.removeKey("mallory", statement.Key(fmt.Sprint("none of hers: ", i)))
+		if _, err := s.clientOf("").Submit(t.Context(), rival); broker.KindOf(err) != broker.Conflict {
+			t.Fatalf("a fork: %v", err)
+		}
 		s.addUnrelatedEvents(10)
 	}
 	total, counted, want := s.events(), uint64(0), map[uint64]statement.Hash{}
 	for index := range total {
-		if adopted, is := s.event(index).(*event.PolicyAdopted); is {
-			want[index] = adopted.Proof.Hash()
+		if forked, is := s.event(index).(*event.PolicyForked); is {
+			want[index] = forked.Proof.Hash()
 		}
 	}
 	read := func(index uint64, limit int) ([][]byte, <-chan struct{}, error) {
