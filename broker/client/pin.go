@@ -38,7 +38,8 @@ func Join(config Config, file []byte) (*Client, error) {
 		return nil, errSaved
 	}
 	if pinned.chain.Deployment() != chain.Deployment() {
-		return nil, broker.Refusef(broker.Denied, "check that you have the right file; to leave your deployment, and "+
+		return nil, broker.Refusef(broker.Denied, "check that you have the right file; to use both deployments, "+
+			"run this command again with --profile NAME, using a new name; to leave your deployment, and "+
 			"with it the host keys that break-glass uses on this computer: mv "+config.Dir+" "+config.Dir+".old",
 			"this account has joined deployment %s, but the file is for deployment %s", pinned.chain.Deployment(), chain.Deployment())
 	}

@@ -70,6 +70,9 @@ func commandsFor(env *cli.Env, args []string) *cobra.Command {
 	for _, hook := range sshHooks(env) {
 		if len(args) > 0 && args[0] == hook.Name() {
 			root := rootCommand(env)
+			if env.Profile != "" { // ssh runs the hooks of all profiles, so only --profile says whose this is
+				env.Profile = cli.DefaultProfile
+			}
 			root.AddCommand(hook)
 			cli.Finish(root, env)
 			return root
@@ -140,7 +143,7 @@ func rootCommand(env *cli.Env) *cobra.Command {
 				cli.PlainFlagTexts(cmd.Root())
 			}
 			env.Command, env.Subject = cli.CommandWords(cmd), strings.Join(args[:min(len(args), 1)], "")
-			return cmp.Or(cli.CheckWhy(cmd), cli.CheckOut(cmd))
+			return cmp.Or(env.CheckProfile(), cli.CheckWhy(cmd), cli.CheckOut(cmd))
 		},
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
@@ -148,6 +151,7 @@ func rootCommand(env *cli.Env) *cobra.Command {
 	root.SetErr(env.Stderr)
 	flags := root.PersistentFlags()
 	cli.FormatFlags(flags, env)
+	cli.ProfileFlag(root, env)
 	flags.BoolVarP(&env.Quiet, "quiet", "q", false, "print only results, warnings and prompts")
 	flags.BoolVar(&env.NoInput, "no-input", false, "never prompt")
 	flags.StringVar(&env.SigningKey, "key", "", "the `KEY` to sign with: a file, or SHA256:… in the ssh-agent")

@@ -54,8 +54,10 @@ func run(env *cli.Env, args []string) int {
 // hostFirst is ssh.HostFirst for both spellings, "ssh" and "access ssh".
 func hostFirst(args []string) []string {
 	command := slices.IndexFunc(args, func(arg string) bool { return !strings.HasPrefix(arg, "-") })
-	if command >= 0 && args[command] == "access" {
-		return slices.Concat(args[:command+1], ssh.HostFirst(args[command+1:]))
+	isProfile := command > 0 && args[command-1] == "--profile"
+	isAccess := command >= 0 && args[command] == "access"
+	if isProfile || isAccess {
+		return slices.Concat(args[:command+1], hostFirst(args[command+1:]))
 	}
 	return ssh.HostFirst(args)
 }

@@ -75,7 +75,7 @@ func (c connection) listAlerts(ctx context.Context, all bool, least string) erro
 		} else if a.Routine {
 			c.Term.Result("  routine: nothing to acknowledge")
 		} else {
-			c.Term.Result("  next: %s", NextStep(c.Connection, a))
+			c.Term.Result("  next: %s", c.InProfile(NextStep(c.Connection, a)))
 		}
 	}
 	if len(alerts) > 0 && !all {

@@ -15,32 +15,37 @@ const programDir = "pim-ssh"
 // ConfigDir returns the directory of config.json.
 func (e *Env) ConfigDir() (string, error) {
 	if dir := e.Getenv("PIM_SSH_CONFIG"); dir != "" {
-		return dir, nil
+		return e.profileDir(dir), nil
 	}
 	return e.xdgDir("XDG_CONFIG_HOME", ".config")
 }
 
 // StateDir returns the directory for what was verified and must not be lost: the policy chain, the hosts, evidence of a
 // fork.
-func (e *Env) StateDir() (string, error) { return e.xdgDir("XDG_STATE_HOME", ".local/state") }
+func (e *Env) StateDir() (string, error) {
+	if e.StateHome != "" {
+		return e.profileDir(filepath.Join(e.StateHome, programDir)), nil
+	}
+	return e.xdgDir("XDG_STATE_HOME", ".local/state")
+}
 
 // xdgDir follows the XDG base directory rules: a relative path in the variable does not count.
 func (e *Env) xdgDir(variable, underHome string) (string, error) {
 	if dir := e.Getenv(variable); filepath.IsAbs(dir) {
-		return filepath.Join(dir, programDir), nil
+		return e.profileDir(filepath.Join(dir, programDir)), nil
 	}
 	home := e.Getenv("HOME")
 	if !filepath.IsAbs(home) {
 		return "", Invalid("export HOME=…", "neither %s nor HOME is set to an absolute path", variable)
 	}
-	return filepath.Join(home, underHome, programDir), nil
+	return e.profileDir(filepath.Join(home, underHome, programDir)), nil
 }
 
 // RuntimeDir returns the directory for what must not outlive the login. It makes it if need be, mode 0700, and refuses
 // one that others can enter. Without XDG_RUNTIME_DIR it is /run/user/UID/pim-ssh, else pim-ssh-UID in the temporary
 // directory.
 func (e *Env) RuntimeDir() (string, error) {
-	dir := e.runtimePath()
+	dir := e.profileDir(e.runtimePath())
 	mkdir := os.Mkdir
 	if e.Windows { // no login makes its parent there
 		mkdir = os.MkdirAll

@@ -35,6 +35,9 @@ type Env struct {
 	NoInput bool
 	Archive string // --archive
 
+	Profile   string // --profile, or else PIM_SSH_PROFILE; "" if neither is set
+	StateHome string // replaces XDG_STATE_HOME, to look at a deployment that was joined with another one
+
 	SigningKey string // --key, as keys.Finder names it
 
 	Term    *term.Terminal
@@ -59,13 +62,17 @@ func (e *Env) OpenTerminal() {
 		options.ColourResults = term.Colour(options.Columns > 0, e.Getenv)
 	}
 	e.Term = term.New(&e.Results, e.Stderr, options)
+	e.Term.Rewrite = e.InProfile
 }
 
 // With returns the same environment with another terminal, and text as its format. Another goroutine may use it.
 func (e *Env) With(t *term.Terminal) *Env {
+	if t != e.Term {
+		t.Rewrite = e.InProfile
+	}
 	return &Env{Stdout: e.Stdout, Stderr: e.Stderr, Getenv: e.Getenv, Now: e.Now, Random: e.Random, UID: e.UID,
 		Windows: e.Windows, OtherHome: e.OtherHome, HostAgent: e.HostAgent, LookupHost: e.LookupHost, SignIn: e.SignIn,
-		NoInput: e.NoInput, SigningKey: e.SigningKey, Term: t, Command: e.Command}
+		NoInput: e.NoInput, SigningKey: e.SigningKey, Profile: e.Profile, Term: t, Command: e.Command}
 }
 
 // JSON reports whether results are printed as JSON.

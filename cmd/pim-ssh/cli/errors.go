@@ -138,6 +138,9 @@ func (e *Env) ShowError(err error) {
 	for _, one := range separate(err) {
 		e.Term.Warn("%s %s", term.Bad("pim-ssh:"), one)
 	}
+	if errors.Is(err, client.ErrNotJoined) {
+		e.SuggestProfiles()
+	}
 	if hint := hintOf(err); hint != "" {
 		e.Term.Warn("  try: %s", hint)
 	}

@@ -76,13 +76,14 @@ func Command(env *cli.Env) *cobra.Command {
 			if env.JSON() {
 				return term.JSONLines(env.Term, results)
 			}
-			printResults(env.Term, results)
+			printResults(env, results)
 			return nil
 		},
 	}
 }
 
-func printResults(t *term.Terminal, results []Result) {
+func printResults(env *cli.Env, results []Result) {
+	t := env.Term
 	with := func(s state) []Result {
 		return slices.DeleteFunc(slices.Clone(results), func(r Result) bool { return r.State != s })
 	}
@@ -97,7 +98,7 @@ func printResults(t *term.Terminal, results []Result) {
 			if s.Where != where {
 				t.Result("   # %s", cmp.Or(s.Where, "then here"))
 			}
-			t.Result("   %s", s.Command)
+			t.Result("   %s", env.InProfile(s.Command))
 			where = s.Where
 		}
 	}

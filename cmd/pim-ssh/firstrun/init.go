@@ -109,7 +109,8 @@ func (r *initRun) run(ctx context.Context, line invite.Line) error {
 	case err != nil:
 		return err
 	case b.IsWaiting():
-		return broker.Refusef(broker.Conflict, "pim-ssh cluster add LINE adds the broker to it; to leave it and start "+
+		return broker.Refusef(broker.Conflict, "pim-ssh cluster add LINE adds the broker to it; for a second deployment, "+
+			"run pim-ssh --profile NAME init LINE; to leave this one and start "+
 			"again, first run: mv "+stateDir+" "+stateDir+".old", "this account has already joined deployment %s", c.Chain().Deployment())
 	case b.Deployment != c.Chain().Deployment():
 		return b.CheckLine(r.Clock())
@@ -219,7 +220,7 @@ func (r *initRun) finish(ctx context.Context, b *api.InvitedBroker) error {
 	if err := ssh.Setup(ctx, onlyWarnings, false); err != nil {
 		return err
 	}
-	result := initJSON{Deployment: c.Chain().Deployment(), Broker: b.Name, Person: c.Person(), Next: nextCommand}
+	result := initJSON{Deployment: c.Chain().Deployment(), Broker: b.Name, Person: c.Person(), Next: r.InProfile(nextCommand)}
 	r.Term.Info("deployment %s is running on broker %s", result.Deployment, b.Name)
 	r.Term.Info("you are logged in as %s, and ssh now uses your grants", result.Person)
 	if exists(r.policyFile) {
@@ -235,7 +236,7 @@ func (r *initRun) finish(ctx context.Context, b *api.InvitedBroker) error {
 		return r.Term.JSON(result)
 	}
 	r.Term.Info("\nNext, add your first host:\n\n")
-	r.Term.Result(nextCommand)
+	r.Term.Result("%s", result.Next)
 	return nil
 }
 

@@ -35,15 +35,34 @@ func (g Grants) LinkLogins() error {
 	entries, err := os.ReadDir(dir)
 	for _, entry := range entries {
 		if name := strings.TrimSuffix(entry.Name(), CertificateSuffix); strings.Contains(name, "@") &&
-			logins[name] == nil {
+			logins[name] == nil && !g.isForeign(filepath.Join(dir, name)) {
 			err = errors.Join(err, atomicfile.RemoveNoSync(filepath.Join(dir, entry.Name())))
 		}
 	}
 	for name, grant := range logins {
 		key, link := filepath.Join(dir, string(grant.ID)), filepath.Join(dir, name)
-		err = errors.Join(err, relink(key, link), relink(key+CertificateSuffix, link+CertificateSuffix))
+		if !g.isForeign(link) {
+			err = errors.Join(err, relink(key, link), relink(key+CertificateSuffix, link+CertificateSuffix))
+		}
 	}
 	return err
+}
+
+// isForeign reports whether a name belongs to an unexpired grant of another deployment. Two share the runtime directory
+// if only XDG_STATE_HOME keeps them apart.
+func (g Grants) isForeign(link string) bool {
+	certificate, err := ReadCertificate(link)
+	if err != nil || len(certificate.ValidPrincipals) == 0 || certificate.ValidBefore <= uint64(g.Clock()) {
+		return false
+	}
+	// If one of these steps fails, there is no request to open.
+	stem, _ := broker.ParsePrincipal(certificate.ValidPrincipals[0])
+	path, _ := g.KeyPath(stem)
+	data, _ := os.ReadFile(path + dossierSuffix)
+	var dossier broker.Dossier
+	_ = statement.DecodeStrict(data, &dossier)
+	request, err := statement.Open(dossier.Request)
+	return err == nil && request.Body.Header().Deployment != g.Chain().Deployment()
 }
 
 func (g Grants) grantsByLogin() (map[string]*broker.Grant, error) {

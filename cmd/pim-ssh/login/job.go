@@ -170,6 +170,7 @@ func SetUpJob(ctx context.Context, env *cli.Env) error {
 	terminal := env.Term
 	defer func() { env.Term = terminal }()
 	env.Term = term.New(io.Discard, env.Stderr, term.Options{Quiet: true, NoInput: true})
+	env.Term.Rewrite = env.InProfile
 	home := filepath.Clean(env.Getenv("HOME"))
 	// A job in a container often has such a HOME.
 	if account, err := user.LookupId(strconv.Itoa(env.UID)); err == nil && filepath.Clean(account.HomeDir) != home {

@@ -217,7 +217,7 @@ func checkNotBlocked(ctx context.Context, c *cli.Connection, s *policy.SignIn) e
 func connect(ctx context.Context, env *cli.Env, chainFile, command string) (*cli.Connection, error) {
 	c, err := env.ConnectToSignIn(ctx, chainFile)
 	if errors.Is(err, client.ErrNotJoined) {
-		return nil, cli.Invalid(command+", using the signed policy file from a steward", "%v", client.ErrNotJoined)
+		return nil, cli.Invalid(command+", using the signed policy file from a steward", "%w", client.ErrNotJoined)
 	}
 	return c, err
 }

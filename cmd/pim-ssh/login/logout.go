@@ -52,6 +52,7 @@ func logout(ctx context.Context, env *cli.Env) error {
 	c, err := env.Offline()
 	if errors.Is(err, client.ErrNotJoined) { // a job that cleans up after a failure
 		env.Term.Info(notSignedIn)
+		env.SuggestProfiles()
 		return logoutJSON{}.print(env)
 	}
 	if err != nil {

@@ -107,6 +107,9 @@ func explain(ctx context.Context, c *cli.Connection, what string, who asker) err
 	if err != nil {
 		return err
 	}
+	for i, next := range e.Next {
+		e.Next[i] = c.InProfile(next)
+	}
 	if c.JSON() {
 		return c.Term.JSON(e)
 	}
@@ -246,7 +249,7 @@ func (e *explanation) addOwnGrants(ctx context.Context, c *cli.Connection, role 
 		}
 		CollectIfReady(ctx, c, r) // so that the ssh commands work
 		lines = append(lines, fmt.Sprintf("already granted to you on %s as %s, until %s", scope, id, c.Until(r.Grant.Until)))
-		next = append(append(next, ssh.LoginCommands(*r.Grant, hosts)...), requestview.ExtendCommandLine(r))
+		next = append(append(next, ssh.LoginCommands(c.Env, *r.Grant, hosts)...), requestview.ExtendCommandLine(r))
 		uncovered = slices.DeleteFunc(uncovered, func(host statement.HostName) bool { return slices.Contains(hosts, host) })
 	}
 	if len(where.Names) > 0 && len(uncovered) == 0 {
@@ -346,7 +349,7 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 		e.Problems = whyEnded(c, r)
 		e.Next = nextForGrant(ctx, c, r, now)
 		if len(r.Labels) == 0 { // by label, only one host was fetched
-			e.addMissingHosts(*r.Grant, hosts)
+			e.addMissingHosts(c.Env, *r.Grant, hosts)
 		}
 	case r.Invalid != nil && state == api.Pending:
 		e.Lines, e.Problems = []string{"pending, but it can no longer be granted"}, append(e.Problems, r.Invalid.Error())
@@ -362,12 +365,12 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 }
 
 // addMissingHosts says which of the hosts that a grant names are gone, and drops the commands that log in to them.
-func (e *explanation) addMissingHosts(g broker.Grant, found client.FoundHosts) {
+func (e *explanation) addMissingHosts(env *cli.Env, g broker.Grant, found client.FoundHosts) {
 	for _, name := range g.Hosts {
 		if _, isEnrolled := found.Hosts[name]; isEnrolled || found.Enrolled == 0 { // some users are shown no hosts
 			continue
 		}
-		logins := ssh.LoginCommands(g, []statement.HostName{name})
+		logins := ssh.LoginCommands(env, g, []statement.HostName{name})
 		e.Next = slices.DeleteFunc(e.Next, func(command string) bool { return slices.Contains(logins, command) })
 		e.Problems = append(e.Problems, string(name)+" is no longer enrolled")
 	}
@@ -394,7 +397,7 @@ func nextForGrant(ctx context.Context, c *cli.Connection, r client.Request, now 
 		return []string{requestview.ExtendCommandLine(r), "pim-ssh cancel " + cli.ShortID(r.GrantID())}
 	case live && c.Owns(r):
 		hosts, _ := c.HostsUnder(ctx, *r.Grant, api.HostFilter{})
-		return append(ssh.LoginCommands(*r.Grant, hosts), "pim-ssh access cert "+cli.ShortID(r.GrantID()),
+		return append(ssh.LoginCommands(c.Env, *r.Grant, hosts), "pim-ssh access cert "+cli.ShortID(r.GrantID()),
 			requestview.ExtendCommandLine(r),
 			"pim-ssh cancel "+cli.ShortID(r.GrantID()))
 	case live:

@@ -39,6 +39,7 @@ func untilCancelled(ctx context.Context) (_ context.Context, stop func()) {
 // runJobCommand runs a command until it exits or ctx ends. It stays in our process group, which GitLab signals as a whole.
 func runJobCommand(ctx context.Context, env *cli.Env, command []string) error {
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
+	cmd.Env = append(os.Environ(), cli.ProfileVariable+"="+env.Profile)
 	cmd.Stdin = os.Stdin
 	cmd.Stdout, cmd.Stderr = env.Stdout, env.Stderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }

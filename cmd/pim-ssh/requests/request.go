@@ -417,7 +417,7 @@ func printGrant(c *cli.Connection, r client.Request, where string) error {
 	if c.JSON() {
 		return c.Term.JSON(newGrantJSON(r, now))
 	}
-	for _, line := range ssh.LoginCommands(*r.Grant, granted) {
+	for _, line := range ssh.LoginCommands(c.Env, *r.Grant, granted) {
 		c.Term.Bytes([]byte(line + "\n")) // Result would double the backslash of CORP\alice
 	}
 	switch {

@@ -90,5 +90,5 @@ func Logins(ctx context.Context, c *cli.Connection, r client.Request) []string {
 		return nil
 	}
 	hosts, _ := c.HostsUnder(ctx, *r.Grant, api.HostFilter{})
-	return ssh.LoginCommands(*r.Grant, hosts)
+	return ssh.LoginCommands(c.Env, *r.Grant, hosts)
 }

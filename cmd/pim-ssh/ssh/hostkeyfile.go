@@ -48,7 +48,7 @@ func (l logins) writeHostKeyFile(host client.Host) (string, error) {
 func (l logins) knownHostsOption(ctx context.Context, host client.Host) (string, error) {
 	if hasKnownHostsCommand(ctx, l.env) {
 		self, err := os.Executable()
-		return knownHostsCommand(self), err
+		return knownHostsCommand(self) + profileFlag(l.env), err
 	}
 	unlock, err := l.lockAndSweep()
 	if err != nil {

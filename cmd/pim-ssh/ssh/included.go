@@ -47,13 +47,14 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	criteria = strings.Replace(criteria, " --port ", profileFlag(env)+" --port ", 1)
 	loginConfigs := quotePath(filepath.Join(logins.dir, "*.conf"))
 	if env.Windows {
 		loginConfigs = includeArgument(env, filepath.Join(logins.dir, "*.conf"))
 	}
 	options := slices.Concat(strictHostKeys, []string{"Include " + loginConfigs})
 	if hasKnownHostsCommand(ctx, env) {
-		options = slices.Insert(options, 0, knownHostsCommand(program))
+		options = slices.Insert(options, 0, knownHostsCommand(program)+profileFlag(env))
 	}
 	text := writtenBySetup + matchBlock("originalhost "+probeHost, []string{"IdentityFile " + quotePath(path)}) +
 		matchBlock(criteria, options)

@@ -12,15 +12,16 @@ import (
 )
 
 // LoginCommands returns the ssh commands that a grant allows; for a grant of sudo alone, the login in which sudo works.
-func LoginCommands(g broker.Grant, hosts []statement.HostName) []string {
+func LoginCommands(env *cli.Env, g broker.Grant, hosts []statement.HostName) []string {
 	var out []string
+	program := Program(env)
 	accounts := g.Logins()
 	if len(accounts) == 0 && g.Account != "" {
 		accounts = []statement.Account{g.Account}
 	}
 	for _, host := range hosts {
 		for _, account := range accounts {
-			out = append(out, "ssh "+text.ShellWord(string(account)+"@"+string(host)))
+			out = append(out, program+" "+text.ShellWord(string(account)+"@"+string(host)))
 		}
 	}
 	return out
@@ -40,7 +41,7 @@ func SuggestLogins(ctx context.Context, c *cli.Connection, g broker.Grant) {
 		return
 	}
 	hosts, moreHosts := c.HostsUnder(ctx, g, api.HostFilter{Limit: maxSuggestedLogins})
-	commands := LoginCommands(g, hosts)
+	commands := LoginCommands(c.Env, g, hosts)
 	if len(commands) == 0 {
 		return
 	}

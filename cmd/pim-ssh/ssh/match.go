@@ -39,7 +39,7 @@ func MatchCommand(env *cli.Env, request Requester) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			account, host := splitLogin(unquoteLogin(env, args[0]))
 			env.Stdout = nil // on Windows it is that of ssh, which carries the data of scp and git
-			return match(cmd.Context(), env, destination{statement.Account(account), host, port}, request)
+			return matchInProfile(cmd.Context(), env, destination{statement.Account(account), host, port}, request)
 		},
 	}
 	cmd.Flags().StringVar(&port, "port", defaultPort, "the `PORT` that ssh is about to connect to")

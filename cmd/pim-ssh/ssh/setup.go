@@ -256,14 +256,18 @@ func withLast(config, lines string) string {
 	return config + lines
 }
 
+// includedFiles returns the arguments of the Include that setup added.
+func includedFiles(config string) []string {
+	if lines := includeLines().FindStringSubmatch(config); lines != nil {
+		return includedFile().FindAllString(lines[1], -1)
+	}
+	return nil
+}
+
 // withInclude returns an ssh_config whose last lines include a file ("": none), and no longer the dropped ones. Files
 // that other machines have added to these lines stay: ssh passes over those that it does not find.
 func withInclude(config, file string, dropped ...string) string {
-	var files []string
-	if lines := includeLines().FindStringSubmatch(config); lines != nil {
-		files = includedFile().FindAllString(lines[1], -1)
-	}
-	files = slices.DeleteFunc(files,
+	files := slices.DeleteFunc(includedFiles(config),
 		func(other string) bool { return other != file && slices.Contains(dropped, other) })
 	if file != "" && !slices.Contains(files, file) {
 		files = append(files, file)

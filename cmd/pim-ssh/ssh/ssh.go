@@ -70,6 +70,7 @@ func login(ctx context.Context, env *cli.Env, destination string, rest []string)
 	if id.grant == nil {
 		options = a.withoutGrants(ctx)
 	}
+	options = append(options, stayInProfile(env, a.host.Token.Name)...)
 	knownHosts, err := a.logins.knownHostsOption(ctx, a.host)
 	if err != nil {
 		return err

@@ -25,6 +25,9 @@ type Options struct {
 // Terminal prints what one command has to say, and asks. Every argument of its printing methods is escaped; only the
 // formats, which are constants of this program, may carry line breaks.
 type Terminal struct {
+	// Rewrite is applied to what Info and Warn print. Results and cards stay exactly as they are.
+	Rewrite func(string) string
+
 	out, messages io.Writer
 	opt           Options
 	progress      atomic.Pointer[Progress] // the one on screen, if any
@@ -32,7 +35,7 @@ type Terminal struct {
 
 // New returns a terminal that writes results to out and everything else to messages.
 func New(out, messages io.Writer, opt Options) *Terminal {
-	return &Terminal{out: out, messages: messages, opt: opt}
+	return &Terminal{Rewrite: strings.Clone, out: out, messages: messages, opt: opt}
 }
 
 // Strong is text to be seen first; Bad is text that means no.
@@ -43,7 +46,7 @@ type (
 
 // Result writes to stdout what was asked for.
 func (t *Terminal) Result(format string, args ...any) {
-	t.write(t.out, t.opt.ColourResults, format, args)
+	t.print(t.out, t.line(t.opt.ColourResults, format, args))
 }
 
 // Columns returns the width of stdout, or 0 if it is not a terminal.
@@ -52,12 +55,14 @@ func (t *Terminal) Columns() int { return t.opt.Columns }
 // Info writes a message to stderr; --quiet silences it.
 func (t *Terminal) Info(format string, args ...any) {
 	if !t.opt.Quiet {
-		t.write(t.messages, t.opt.Colour, format, args)
+		t.Warn(format, args...)
 	}
 }
 
 // Warn writes to stderr what nobody may silence.
-func (t *Terminal) Warn(format string, args ...any) { t.write(t.messages, t.opt.Colour, format, args) }
+func (t *Terminal) Warn(format string, args ...any) {
+	t.print(t.messages, t.Rewrite(t.line(t.opt.Colour, format, args)))
+}
 
 // Bytes writes to stdout bytes meant for a program (known_hosts lines, a public certificate, YAML): line breaks and
 // tabs stay, everything else unsafe is escaped.
@@ -118,7 +123,7 @@ func (t *Terminal) WarnSome(lines []string, all string) {
 	}
 }
 
-func (t *Terminal) write(w io.Writer, colour bool, format string, args []any) {
+func (t *Terminal) line(colour bool, format string, args []any) string {
 	safe := make([]any, len(args))
 	for i, arg := range args {
 		safe[i] = t.clean(arg, colour)
@@ -128,7 +133,7 @@ func (t *Terminal) write(w io.Writer, colour bool, format string, args []any) {
 	if !bytes.HasSuffix(b.Bytes(), []byte("\n")) {
 		b.WriteByte('\n')
 	}
-	t.print(w, b.String())
+	return b.String()
 }
 
 // print writes text that is already escaped.

@@ -262,8 +262,8 @@ func nextCommand(ctx context.Context, c *cli.Connection) string {
 		// Without hosts, the list of roles is still of use.
 		if found, _ := c.FindHosts(ctx, api.HostFilter{Limit: 1}.Within(role.Hosts)); len(found.Hosts) > 0 {
 			host := slices.Min(slices.Collect(maps.Keys(found.Hosts)))
-			return "ssh " + text.ShellWord(string(role.Accounts[0])+"@"+string(host))
+			return ssh.Program(c.Env) + " " + text.ShellWord(string(role.Accounts[0])+"@"+string(host))
 		}
 	}
-	return "pim-ssh roles"
+	return c.InProfile("pim-ssh roles")
 }

@@ -190,7 +190,7 @@ func (s *server) showAction(w http.ResponseWriter, r *http.Request) {
 		p.Problem = problemOf(err)
 	}
 	p.Body, p.Scripts, p.Status = body, []string{"live.js"}, "The terminal running pim-ssh web shows the same information."
-	layout.Write(w, http.StatusOK, p)
+	s.write(w, http.StatusOK, p)
 }
 
 // formProblem returns why the form that led back to a view was not taken, or nil.

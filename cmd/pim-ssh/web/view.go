@@ -12,6 +12,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/web/layout"
 )
@@ -93,6 +94,18 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, v view) {
 	p.HasHeading = v.hasHeading && status == http.StatusOK
 	if !v.still {
 		p.Scripts = append(slices.Clip(p.Scripts), "live.js")
+	}
+	s.write(w, status, p)
+}
+
+// commandElement matches the commands that a page tells the user to run. What users wrote is never in such an element.
+var commandElement = text.LazyRegexp(`<code>pim-ssh [^<]*`)
+
+// write sends a page whose commands name the profile.
+func (s *server) write(w http.ResponseWriter, status int, p layout.Page) {
+	p.Body = template.HTML(commandElement().ReplaceAllStringFunc(string(p.Body), s.env.InProfile))
+	if p.Problem != nil {
+		p.Problem = &layout.Problem{Text: p.Problem.Text, Hint: s.env.InProfile(p.Problem.Hint)}
 	}
 	layout.Write(w, status, p)
 }

@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/text"
+)
+
+const (
+	// ProfileVariable chooses the profile when --profile does not, and for plain ssh.
+	ProfileVariable = "PIM_SSH_PROFILE"
+	// DefaultProfile is the profile of a user who names none.
+	DefaultProfile = "default"
+)
+
+// profileName needs no quotes in a shell or in ssh_config, and is short enough for the path of a socket. It is in lower
+// case, because macOS and Windows ignore the case of a folder's name.
+var profileName = text.LazyRegexp(`^[a-z0-9][a-z0-9_-]{0,15}$`)
+
+// ProfileFlag adds --profile, which every command takes.
+func ProfileFlag(root *cobra.Command, env *Env) {
+	root.PersistentFlags().StringVar(&env.Profile, "profile", env.Getenv(ProfileVariable),
+		"use the deployment that you joined as profile `NAME`")
+	_ = root.RegisterFlagCompletionFunc("profile",
+		func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
+			return env.Profiles(), cobra.ShellCompDirectiveNoFileComp
+		})
+}
+
+// ProfileName returns the name of the profile in use.
+func (e *Env) ProfileName() string { return cmp.Or(e.Profile, DefaultProfile) }
+
+// CheckProfile refuses a name that no profile can have.
+func (e *Env) CheckProfile() error {
+	if e.Profile != "" && !profileName().MatchString(e.Profile) {
+		return Usage(e.profileHint(), "%q is not a profile name: use up to 16 lower-case letters, digits, - and _", e.Profile)
+	}
+	return nil
+}
+
+// SuggestProfiles names the profiles that exist, if there are any and the one in use is not among them.
+func (e *Env) SuggestProfiles() {
+	if names := e.Profiles(); len(names) > 0 && !slices.Contains(names, e.ProfileName()) {
+		e.Term.Warn("  there is no profile %s; %s", e.ProfileName(), e.profileHint())
+	}
+}
+
+func (e *Env) profileHint() string {
+	return "choose one with --profile NAME; this computer has: " + cmp.Or(strings.Join(e.Profiles(), ", "), "none")
+}
+
+// profileDir returns the profile's counterpart of a directory of the default profile. It is beside that one, so that
+// each can be moved or deleted alone.
+func (e *Env) profileDir(dir string) string {
+	if e.ProfileName() == DefaultProfile {
+		return dir
+	}
+	return filepath.Clean(dir) + "-" + e.Profile
+}
+
+// Profiles returns the profiles that have a state directory.
+func (e *Env) Profiles() (names []string) {
+	state, _ := (&Env{Getenv: e.Getenv}).StateDir()
+	entries, _ := os.ReadDir(filepath.Dir(state)) // there are none before the first join
+	for _, entry := range entries {
+		name, isNamed := strings.CutPrefix(entry.Name(), programDir+"-")
+		if entry.Name() == programDir {
+			names = append(names, DefaultProfile)
+		} else if isNamed && profileName().MatchString(name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// commandStart leaves out pim-ssh sudo, which runs on a host. It includes the older spellings that brokers send.
+var commandStart = text.LazyRegexp(`\bpim-ssh (access|account|alerts|approve|audit|block|breakglass|cancel|cluster|` +
+	`confirm|deny|doctor|explain|extend|host|inbox|init|login|policy|request|revoke|roles|show|status|unblock|user|web|` +
+	`cert|join|key|notify|renew|return|review|setup|subject|totp|whoami|withdraw)\b`)
+
+// InProfile adds --profile to the commands in a text. It does so even if the variable chose the profile, because that
+// may have been set for one command only.
+func (e *Env) InProfile(message string) string {
+	if e.Profile == "" || e.CheckProfile() != nil {
+		return message
+	}
+	return commandStart().ReplaceAllString(message, "pim-ssh --profile "+e.Profile+" $1")
+}

@@ -1,0 +1,177 @@
+package ssh
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// Each profile has its own included file, whose commands name the profile. So ssh runs pim-ssh match for every profile
+// that lists the host, and this file makes sure that at most one of them answers.
+
+// profileFlag returns what ties a command in ssh's configuration to this profile. A command without it, as older
+// releases wrote it, is for the default profile.
+func profileFlag(env *cli.Env) string {
+	if env.ProfileName() == cli.DefaultProfile {
+		return ""
+	}
+	return " --profile " + env.Profile
+}
+
+// otherDeployments returns the other profiles, and the deployments that were set up with another XDG_STATE_HOME.
+func otherDeployments(env *cli.Env) (others []*cli.Env) {
+	for _, name := range env.Profiles() {
+		if name != env.ProfileName() {
+			other := env.With(env.Term)
+			other.Profile = name
+			others = append(others, other)
+		}
+	}
+	own, _ := includedPath(env)               // none without a home
+	config, _ := os.ReadFile(configPath(env)) // none before setup
+	for _, file := range includedFiles(string(config)) {
+		file = strings.Trim(file, `"`)
+		if below, inHome := strings.CutPrefix(file, "~/"); inHome {
+			file = filepath.Join(env.Getenv("HOME"), below)
+		}
+		other := env.With(env.Term)
+		other.StateHome = filepath.Join(file, "../..")
+		path, _ := includedPath(other)
+		// Machines that share a home may each have a copy of one deployment.
+		if path != own && path == filepath.Clean(file) && exists(path) && differ(env, other) {
+			others = append(others, other)
+		}
+	}
+	return others
+}
+
+// differ reports whether both have joined a deployment, and not the same one.
+func differ(a, b *cli.Env) bool {
+	first, errFirst := a.Offline()
+	second, errSecond := b.Offline()
+	return errFirst == nil && errSecond == nil && first.Chain().Deployment() != second.Chain().Deployment()
+}
+
+// Program returns the command that logs in to a host of this deployment. Plain ssh is certain to do that only if there
+// is no other.
+func Program(env *cli.Env) string {
+	others := otherDeployments(env)
+	if len(others) == 0 {
+		return "ssh"
+	}
+	command := env.InProfile("pim-ssh access") + " ssh"
+	if slices.ContainsFunc(others, func(other *cli.Env) bool { return other.StateHome != "" }) {
+		for name := range strings.FieldsSeq("PIM_SSH_CONFIG XDG_CONFIG_HOME XDG_RUNTIME_DIR XDG_STATE_HOME") {
+			if value := env.Getenv(name); value != "" {
+				command = name + "=" + text.ShellWord(value) + " " + command
+			}
+		}
+	}
+	return command
+}
+
+// stayInProfile returns the options that keep pim-ssh access ssh from using another deployment's connection to a host
+// of the same name. It also chooses this profile for jump hosts.
+func stayInProfile(env *cli.Env, host statement.HostName) []string {
+	for _, other := range otherDeployments(env) {
+		os.Setenv(cli.ProfileVariable, env.ProfileName())
+		if isOurs(other, string(host)) {
+			return []string{"ControlPath none"}
+		}
+	}
+	return nil
+}
+
+// matchInProfile is match, if the login is certainly meant for this profile.
+func matchInProfile(ctx context.Context, env *cli.Env, d destination, request Requester) error {
+	err := checkMeant(ctx, env, d)
+	if err == nil {
+		return match(ctx, env, d, request)
+	}
+	if errors.Is(err, cli.ErrNo) {
+		return err
+	}
+	env.ShowError(err)
+	return stopSSH(env, d)
+}
+
+// checkMeant returns cli.ErrNo if the login is another deployment's, and a refusal if that is not clear.
+func checkMeant(ctx context.Context, env *cli.Env, d destination) error {
+	others := otherDeployments(env)
+	lacksHost := func(e *cli.Env) bool { return !isOurs(e, d.address()) && !isAdded(e, d) }
+	if len(others) == 0 || env.Getenv(askingSSH) != "" || d.check() != nil || lacksHost(env) {
+		return nil
+	}
+	caller := findCaller()
+	if env.Getenv("PIM_SSH_PREPARED_SSH") == strconv.Itoa(caller.pid) {
+		return cli.ErrNo
+	}
+	wanted := env.Getenv(cli.ProfileVariable)
+	var candidates, chosen []string
+	for _, e := range append(others, env) {
+		// After one answer, ssh asks again about the host's address, which another deployment may use too.
+		if l, _ := loginsOf(e); caller.args != nil && l.wasPrepared(caller.pid, d.account) {
+			return cli.ErrNo
+		}
+		if lacksHost(e) {
+			continue
+		}
+		candidates = append(candidates, strings.TrimSuffix(e.ProfileName()+" in "+e.StateHome, " in "))
+		if e.ProfileName() == wanted && IsSetUp(e) {
+			chosen = append(chosen, e.ProfileName())
+		}
+	}
+	switch {
+	case len(candidates) == 1:
+		if wanted != "" && wanted != env.ProfileName() {
+			env.Term.Warn("pim-ssh: %s is a host of profile %s, not of %s", d.host, env.ProfileName(), wanted)
+		}
+		return nil
+	case len(chosen) != 1:
+		return cli.Invalid("pim-ssh --profile NAME access ssh "+text.ShellWord(string(d.account)+"@"+d.host)+
+			"; or set PIM_SSH_PROFILE=NAME for ssh, after pim-ssh --profile NAME account setup",
+			"%s is a host in several profiles: %s", d.host, strings.Join(candidates, ", "))
+	case chosen[0] != env.ProfileName():
+		return cli.ErrNo
+	}
+	return claimConnection(ctx, env, caller)
+}
+
+// claimConnection refuses a shared connection that another profile opened. A ControlPath that depends only on the
+// host's name, as Ansible's does, is the same in both, and the user's setting overrides ours.
+func claimConnection(ctx context.Context, env *cli.Env, caller sshProcess) error {
+	settings, _ := askSSH(ctx, caller.args...) // there are none if the arguments are unknown
+	socket := settings.first("controlpath")
+	if socket == "" {
+		return nil
+	}
+	ownerFile := socket + ".profile"
+	if !exists(socket) {
+		_ = cli.WriteFile(ownerFile, []byte(env.ProfileName()), 0o600) // else ssh cannot create the socket either
+		return nil
+	}
+	if owner, _ := os.ReadFile(ownerFile); string(owner) != env.ProfileName() {
+		return cli.Invalid("ssh -F none -O stop -S "+text.ShellWord(socket)+" "+probeHost,
+			"ssh would reuse a connection that another profile opened")
+	}
+	return nil
+}
+
+// stopSSH keeps ssh from logging in. After any exit code ssh would go on, perhaps over a shared connection, but it
+// gives up if Match exec dies of a signal. Windows has neither, so there ssh gets strict checking and no host key.
+func stopSSH(env *cli.Env, d destination) error {
+	if env.Windows {
+		l, _ := loginsOf(env)
+		return os.RemoveAll(l.configOf(d))
+	}
+	self, _ := os.FindProcess(os.Getpid()) // never fails on Unix
+	return self.Kill()
+}
