@@ -7,7 +7,8 @@ import (
 )
 
 // joinColons makes one word of corp:dba in {from: [corp:dba]}, and of 9:00-17:00. YAML has no key there, because no
-// space follows the colon, but the lexer sees one in every list inside braces.
+// space follows the colon, but the lexer sees one in every list inside braces. It also joins the lines of a value
+// that is wrapped inside braces, which the lexer returns separately.
 func joinColons(tokens token.Tokens) token.Tokens {
 	var joined token.Tokens
 	var open []token.Type
@@ -24,6 +25,11 @@ func joinColons(tokens token.Tokens) token.Tokens {
 			t.Value, t.Origin = t.Value+":"+tokens[i+2].Value, t.Origin+":"+tokens[i+2].Origin
 			i += 2
 		}
+		for len(open) > 0 && open[len(open)-1] == token.MappingStartType && isWrappedText(t, tokens[i+1:]) {
+			i++
+			t.Value += " " + tokens[i].Value
+			t.Origin += tokens[i].Origin
+		}
 		joined.Add(t)
 	}
 	return joined
@@ -35,4 +41,10 @@ func isSplitWord(word *token.Token, rest token.Tokens) bool {
 	isBare := func(t *token.Token) bool { return t.Indicator == token.NotIndicator && t.Type != token.InvalidType }
 	return len(rest) > 2 && len(word.Origin) < 1000 && isBare(word) && rest[0].Type == token.MappingValueType &&
 		isBare(rest[1]) && strings.HasSuffix(word.Origin, word.Value) && strings.HasPrefix(rest[1].Origin, rest[1].Value)
+}
+
+// isWrappedText reports whether unquoted text is followed by more of it that is not a key. Its limit fits any public key.
+func isWrappedText(start *token.Token, rest token.Tokens) bool {
+	return len(rest) > 1 && len(start.Origin) < 2000 && start.Type == token.StringType &&
+		rest[0].Type == token.StringType && rest[1].Type != token.MappingValueType
 }

@@ -1,6 +1,7 @@
 package yamlfile
 
 import (
+	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -31,10 +32,16 @@ var pastedTexts = []struct {
 // from it. Elsewhere such text is allowed, for example in a key's comment.
 func (r *Reader) pastedCauses() Errors {
 	var causes Errors
-	for i, line := range strings.Split(r.Source, "\n") {
+	next := math.MaxInt // the number of the next line that has more than a comment
+	for i, line := range slices.Backward(strings.Split(r.Source, "\n")) {
 		line, _, _ = strings.Cut(line, "#")
+		if strings.Trim(line, " \t") == "" {
+			continue
+		}
 		// The parser may notice the problem one line earlier or later.
-		if !slices.ContainsFunc(r.problems, func(e Error) bool { return e.Line >= i && e.Line <= i+2 }) {
+		isNear := slices.ContainsFunc(r.problems, func(e Error) bool { return e.Line >= i && e.Line <= next })
+		next = i + 1
+		if !isNear {
 			continue
 		}
 		for _, pasted := range pastedTexts {

@@ -6,6 +6,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/goccy/go-yaml/token"
+
+	"pim-ssh/broker/text"
 )
 
 // checkCharacters refuses text that is not UTF-8 or has invisible characters.
@@ -44,22 +46,18 @@ var refusedTokens = map[token.Type]string{
 	token.FoldedType:     "folded text (>) is not allowed: write it on one line",
 }
 
-// checkPlain refuses everything but one document of mappings, lists and one-line scalars.
+// checkPlain refuses everything but one document of mappings, lists and scalars.
 func (r *Reader) checkPlain() bool {
+	r.checkOneDocument()
 	for i, t := range r.Tokens {
 		at := placeOfToken(t)
 		switch t.Type {
-		case token.DocumentHeaderType:
-			if !onlyComments(r.Tokens[:i]) {
-				r.ReportAt(at, secondDocument)
-			}
-		case token.DocumentEndType:
-			r.ReportAt(at, endOfDocument)
 		case token.InvalidType:
 			r.ReportAt(at, "invalid YAML: %s", t.Error)
 		case token.StringType, token.SingleQuoteType, token.DoubleQuoteType:
-			if strings.Contains(strings.TrimSpace(t.Origin), "\n") && !afterBlock(r.Tokens, i) {
-				r.ReportAt(at, "text that spans several lines is not allowed: write it on one line")
+			if swallowsLine(t) && !afterBlock(r.Tokens, i) {
+				r.ReportAt(at, "text that spans several lines is ambiguous here: check indentation, quotes and commas, "+
+					"or write it on one line")
 			}
 		}
 		if why, is := refusedTokens[t.Type]; is && !beginsCertificates(r.Tokens, i) {
@@ -77,13 +75,33 @@ const (
 	endOfDocument  = "the document end marker (...) is not allowed: remove this line"
 )
 
-func onlyComments(tokens token.Tokens) bool {
-	for _, t := range tokens {
-		if t.Type != token.CommentType {
-			return false
-		}
+var (
+	// commentOrEnd matches a comment with the white space before it, or white space at the end of a line.
+	commentOrEnd = text.LazyRegexp(`(?m)(^|[ \t]+)(#.*)?$`)
+
+	// ownLine matches a later line of a text that looks like a list item, a comment, a setting or a public key.
+	ownLine = text.LazyRegexp(`\n *(-\s|# |(\S+|["'].*["']) *:[\s\p{Zs}]|\S+ AAAA)`)
+)
+
+// blankTabs turns the tabs in and before comments, and at the ends of lines, into spaces. They cannot mislead there.
+func blankTabs(source string) string {
+	return commentOrEnd().ReplaceAllStringFunc(source, strings.NewReplacer("\t", " ").Replace)
+}
+
+// swallowsLine reports whether a text continues on a line that a reviewer would read as something else. That comes from
+// wrong indentation or a missing quote or comma. Other text may be wrapped, as tools such as PyYAML do.
+func swallowsLine(t *token.Token) bool {
+	written := strings.TrimSpace(t.Origin)
+	if !strings.Contains(written, "\n") {
+		return false
 	}
-	return true
+	if t.NextType() == token.MappingValueType || ownLine().MatchString(written+"\n") {
+		return true
+	}
+	inBrackets := t.PreviousType() != token.MappingValueType && t.PreviousType() != token.SequenceEntryType
+	mayLackComma := inBrackets && !strings.Contains(t.Value, " AAAA")
+	hasComment := strings.Contains(t.Value, " #") // the lexer misses comments after a line that begins with a dash
+	return t.Type == token.StringType && (mayLackComma || hasComment)
 }
 
 // beginsCertificates reports whether a token is the | of "ca: |". The caller decides where block text is valid.

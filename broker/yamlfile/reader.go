@@ -53,10 +53,11 @@ func (r *Reader) Err() error {
 	return all
 }
 
-// Parse returns the root of a file that consists only of mappings, lists and one-line scalars, so that nothing in it is
+// Parse returns the root of a file that consists only of mappings, lists and scalars, so that nothing in it is
 // expanded or hidden. The only exception is block text after "ca: |". It returns nil after reporting a problem.
 func (r *Reader) Parse(data []byte) ast.Node {
 	source, ok := r.decodeText(data)
+	source = blankTabs(source)
 	if !ok || !r.checkCharacters(source) || !r.tokenize(source) || !r.checkPlain() {
 		return nil
 	}

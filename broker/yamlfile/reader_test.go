@@ -12,27 +12,35 @@ import (
 
 func TestParseRefusesWhatAReviewerCouldMisread(t *testing.T) {
 	for file, want := range map[string]string{
-		"":                             "1:1: the file is empty",
-		"a: &b c\n":                    "1:4: anchors (&)",
-		"a: *b\n":                      "1:4: aliases (*)",
-		"a: !!str b\n":                 "1:4: tags (!)",
-		"<<: {a: b}\n":                 "1:1: merge keys (<<)",
-		"? a\n":                        "1:1: complex keys (?)",
-		"|\n  b\n  c\n":                "1:1: block text (|)",
-		"a: |\n  b\n  c\n":             "1:4: block text (|)",
-		"ca: >\n  b\n  c\n":            "1:5: folded text (>)",
-		"- ca\n- |\n  b\n":             "2:3: block text (|)",
-		"a: b\n  c\n":                  "1:4: text that spans several lines",
-		"'a\n  b'\n":                   "1:1: text that spans several lines",
-		"a: b\n---\nc: d\n":            "2:1: a second YAML document",
-		"a: b\n...\n":                  "2:1: the document end marker",
-		"a: b # \xff\n":                "1:1: invalid UTF-8",
-		"a: b\r# c\n":                  "1:1: a CR without LF",
-		"a: b\n\u200bc: d\n":           "2:1: U+200B is a tab, a control character or an invisible character",
-		"a: b # \u202e\n":              "1:8: U+202E is",
-		"a: \"b\n":                     "1:4: invalid YAML: could not find end character",
-		"a: [b\n":                      "1:4: invalid YAML",
-		strings.Repeat("[", 17) + "*a": "1:17: " + nestedTooDeeply,
+		"":                                     "1:1: the file is empty",
+		"a: &b c\n":                            "1:4: anchors (&)",
+		"a: *b\n":                              "1:4: aliases (*)",
+		"a: !!str b\n":                         "1:4: tags (!)",
+		"<<: {a: b}\n":                         "1:1: merge keys (<<)",
+		"? a\n":                                "1:1: complex keys (?)",
+		"|\n  b\n  c\n":                        "1:1: block text (|)",
+		"a: |\n  b\n  c\n":                     "1:4: block text (|)",
+		"ca: >\n  b\n  c\n":                    "1:5: folded text (>)",
+		"- ca\n- |\n  b\n":                     "2:3: block text (|)",
+		"- a\n  - b\n":                         "2:6: text that spans several lines",
+		"a: 'b\n  c: d\n  e'\n":                "1:4: text that spans several lines",
+		"a: \"\\u00e9\n  c: d\"\n":             "1:4: text that spans several lines",
+		"a: \"b\n  'c d' : e\"\n":              "1:4: text that spans several lines",
+		"a: 'b\n  # c'\n":                      "1:4: text that spans several lines",
+		"- a\n  -b # c\n":                      "2:9: text that spans several lines",
+		"a: {b: c\n  d: e}\n":                  "2:3: invalid YAML",
+		"a: [/bin/b\n  /bin/c]\n":              "1:5: text that spans several lines",
+		"- ssh-rsa AAAA b\n  ssh-rsa AAAA c\n": "1:3: text that spans several lines",
+		"a:\n\tb: c # d\n":                     "2:1: U+0009 is a tab",
+		"a: b\n---\nc: d\n":                    "2:1: a second YAML document",
+		"a: b\n...\nc: d\n":                    "2:1: the document end marker",
+		"a: b # \xff\n":                        "1:1: invalid UTF-8",
+		"a: b\r# c\n":                          "1:1: a CR without LF",
+		"a: b\n\u200bc: d\n":                   "2:1: U+200B is a tab, a control character or an invisible character",
+		"a: b # \u202e\n":                      "1:8: U+202E is",
+		"a: \"b\n":                             "1:4: invalid YAML: could not find end character",
+		"a: [b\n":                              "1:4: invalid YAML",
+		strings.Repeat("[", 17) + "*a":         "1:17: " + nestedTooDeeply,
 	} {
 		r := Reader{Name: "a.yaml"}
 		root := r.Parse([]byte(file))
@@ -47,6 +55,10 @@ func TestParseReadsPlainYAML(t *testing.T) {
 		"# a comment\n---\na: b\n":          "map[a:b]",
 		"ca: |\n  b\n  c\n":                 "map[ca:b\nc\n]",
 		"{a: [corp:dba, 9:00-17:00], b: c}": "map[a:[corp:dba 9:00-17:00] b:c]",
+		"a: b\n...\n# c\n":                  "map[a:b]",
+		"a:\t# b\n\t# c\n  d: e\t#\tf\n":    "map[a:map[d:e]]",
+		"a: b\n  c\nd: 'e\n  f'\n":          "map[a:b c d:e f]",
+		"a:\n- b\n  --c d\n  -e\n- f\n":     "map[a:[b --c d -e f]]",
 		"{a: [b], c:d}":                     "map[a:[b] c:d]",
 		"{a: [b: c]}":                       "map[a:[map[b:c]]]",
 		"{a: [b :c]}":                       "map[a:[map[b:c]]]",
@@ -98,7 +110,7 @@ a.yaml:5:1: key 7 is a number: put it in quotes`
 
 func TestMessagesAreFewAndShort(t *testing.T) {
 	var r Reader
-	if r.Parse([]byte(strings.Repeat("\t\n", 2*maxProblems))); r.Problems() != maxProblems {
+	if r.Parse([]byte(strings.Repeat("\ta\n", 2*maxProblems))); r.Problems() != maxProblems {
 		t.Errorf("%d problems", r.Problems())
 	}
 	if fits := strings.Repeat("a", 60); Shorten(fits) != fits || Shorten(fits+"b") != fits+"…" {

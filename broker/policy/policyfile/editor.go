@@ -13,11 +13,23 @@ import (
 
 // Editor changes a policy.yaml in place: every byte that a change does not concern stays. Printing the parser's tree
 // again would lose empty lines and the columns of comments.
+//
+// Changes are queued, and the text is parsed again only when find needs a part that has changed. Nodes are therefore
+// valid only until the next call of find.
 type Editor struct {
 	name, text string
 	root       ast.Node
 	spans      map[*token.Token]span
+	end        int // of the document: before a closing "...", if there is one
+	queued     []replacement
 	err        error // the first; no change is made after it
+}
+
+// replacement is a change that has not been applied to the text yet.
+type replacement struct {
+	span
+	text   string
+	within span // the list, mapping or pair whose nodes it makes outdated
 }
 
 // span is the bytes text[start:end].
@@ -26,41 +38,82 @@ type span struct{ start, end int }
 // NewEditor starts from a text that Parse accepts.
 func NewEditor(name string, text []byte) *Editor {
 	e := &Editor{name: name}
-	e.load(string(text))
+	e.load(text)
 	return e
 }
 
 // Text returns the changed file in UTF-8 with LF. The caller parses it, to check the policy's rules.
-func (e *Editor) Text() ([]byte, error) { return []byte(e.text), e.err }
+func (e *Editor) Text() ([]byte, error) {
+	e.apply()
+	return []byte(e.text), e.err
+}
 
 var doubleQuoted = text.LazyRegexp(`(?s)"(?:[^"\\]|\\.)*"`)
 
 // load parses a text and finds each token in it: the lexer's own offsets drift after comments.
-func (e *Editor) load(text string) {
+func (e *Editor) load(data []byte) {
 	r := newReader(e.name)
-	root := r.Parse([]byte(text))
+	root := r.Parse(data)
 	if r.Problems() > 0 {
 		e.err = r.Err()
 		return
 	}
-	e.text, e.root, e.spans = r.Source, root, map[*token.Token]span{}
+	e.text = string(text.Decode(data)) // r.Source has spaces instead of tabs
+	e.root = root
+	e.spans = map[*token.Token]span{}
+	e.end = len(e.text)
 	end := 0
 	for _, t := range r.Tokens {
 		written := strings.TrimSpace(t.Origin)
 		if t.Type == token.DoubleQuoteType { // Origin is incomplete if there is an escape such as \u00a0
-			written = doubleQuoted().FindString(e.text[end:])
+			written = doubleQuoted().FindString(r.Source[end:])
 		}
-		gap, _, found := strings.Cut(e.text[end:], written)
+		gap, _, found := strings.Cut(r.Source[end:], written)
 		if !found || strings.TrimSpace(gap) != "" {
 			e.err = fmt.Errorf("%s:%d: cannot edit the file without changing the formatting of this line", e.name, t.Position.Line)
 			return
 		}
 		e.spans[t] = span{end + len(gap), end + len(gap) + len(written)}
 		end = e.spans[t].end
+		if t.Type == token.DocumentEndType {
+			e.end = min(e.end, e.spans[t].start)
+		}
 	}
 }
 
-func (e *Editor) find(path ...string) ast.Node { return nodeAt(e.root, path...) }
+// replace queues a change to a node's text.
+func (e *Editor) replace(within ast.Node, start, end int, text string) {
+	e.queued = append(e.queued, replacement{span{start, end}, text, e.spanOf(within)})
+}
+
+// apply makes the queued changes and parses the result.
+func (e *Editor) apply() {
+	if len(e.queued) == 0 || e.err != nil {
+		return
+	}
+	slices.SortStableFunc(e.queued, func(a, b replacement) int { return a.start - b.start })
+	var changed []byte
+	done := 0
+	for _, r := range e.queued {
+		changed = append(changed, e.text[done:max(done, r.start)]+r.text...)
+		done = max(done, r.end)
+	}
+	e.queued = nil
+	e.load(append(changed, e.text[done:]...))
+}
+
+// find returns the value at a path after all changes so far, or nil.
+func (e *Editor) find(path ...string) ast.Node {
+	var nearest span // of the value, or of the mapping that would get it
+	for n := len(path); n >= 0 && nearest.end == 0; n-- {
+		nearest = e.spanOf(nodeAt(e.root, path[:n]...))
+	}
+	overlaps := func(r replacement) bool { return r.within.start < nearest.end && nearest.start < r.within.end }
+	if slices.ContainsFunc(e.queued, overlaps) {
+		e.apply()
+	}
+	return nodeAt(e.root, path...)
+}
 
 // collection is a list or a mapping.
 type collection struct {
@@ -83,8 +136,13 @@ func collectionOf(n ast.Node) collection {
 }
 
 func (e *Editor) spanOf(n ast.Node) span {
-	if pair, is := n.(*ast.MappingValueNode); is {
-		return span{e.spanOf(pair.Key).start, max(e.spanOf(pair.Value).end, e.spans[pair.Start].end)} // the value may be empty
+	switch n := n.(type) {
+	case nil:
+		return span{}
+	case *ast.MappingValueNode:
+		return span{e.spanOf(n.Key).start, max(e.spanOf(n.Value).end, e.spans[n.Start].end)} // the value may be empty
+	case *ast.LiteralNode:
+		return span{e.spans[n.Start].start, e.spanOf(n.Value).end}
 	}
 	switch c := collectionOf(n); {
 	case c.close != nil:
@@ -123,59 +181,89 @@ func (e *Editor) linesWithComments(item span) span {
 	return s
 }
 
-// add writes an item after the last one of a list or mapping, in the same style.
+// add writes an item after the last one of a list or mapping.
 func (e *Editor) add(to ast.Node, item string) {
-	if e.err != nil {
-		return
-	}
-	c := collectionOf(to)
-	if len(c.items) == 0 {
-		at := e.spans[c.open].end
-		e.load(e.text[:at] + item + e.text[at:])
-		return
-	}
-	last := e.spanOf(c.items[len(c.items)-1])
+	e.change(to, func(ast.Node) bool { return false }, item)
+}
+
+// change removes the matching items of a list or mapping, and adds others at its end, in the same style. An item that
+// has lines of its own is removed with its comments.
+func (e *Editor) change(n ast.Node, isRemoved func(ast.Node) bool, added ...string) {
+	c := collectionOf(n)
 	if c.close != nil {
-		e.load(e.text[:last.end] + ", " + item + e.text[last.end:])
+		e.changeInBrackets(n, isRemoved, strings.Join(added, ", "))
 		return
+	}
+	if len(c.items) == 0 {
+		return
+	}
+	left := len(c.items) + len(added)
+	var last, lines span
+	for _, item := range c.items {
+		last = e.spanOf(item)
+		lines = e.linesWithComments(last)
+		if isRemoved(item) {
+			e.replace(n, lines.start, lines.end, "")
+			left--
+		}
 	}
 	prefix := e.text[e.lines(last).start:last.start]
-	end := e.linesWithComments(last).end
-	e.load(strings.TrimSuffix(e.text[:end], "\n") + "\n" + prefix + item + "\n" + e.text[end:])
+	if left == 0 { // no lines at all would be null
+		empty := "[]\n"
+		if n.Type() == ast.MappingType {
+			empty = "{}\n"
+		}
+		e.replace(n, lines.end, lines.end, strings.Repeat(" ", len(prefix))+empty)
+	}
+	if len(added) > 0 {
+		e.insertLines(n, lines.end, prefix+strings.Join(added, "\n"+prefix))
+	}
+}
+
+// insertLines adds lines where a line begins, or at the end of a file whose last newline is missing.
+func (e *Editor) insertLines(within ast.Node, at int, lines string) {
+	e.replace(within, at, at, when(e.text[at-1] != '\n', "\n")+lines+"\n")
 }
 
 var (
 	commaAfter  = text.LazyRegexp(`^\s*, *`)
 	commaBefore = text.LazyRegexp(`, *$`)
-	onlyComma   = text.LazyRegexp(`^ *,? *(#.*)?\n`)
+	onlyComma   = text.LazyRegexp(`^ *,?[ \t]*(#.*)?\n`)
 )
 
-// removeFirst removes the first matching item of a list or mapping, and reports whether there was one. An item that has
-// lines of its own goes with its comments.
-func (e *Editor) removeFirst(from ast.Node, matches func(ast.Node) bool) bool {
-	c := collectionOf(from)
-	at := slices.IndexFunc(c.items, matches)
-	if at < 0 || e.err != nil {
-		return false
-	}
-	item := e.spanOf(c.items[at])
-	before, after := e.text[:item.start], e.text[item.end:]
-	prefix := e.text[e.lines(item).start:item.start]
-	lines := e.linesWithComments(item)
-	sharesLine := c.close != nil && !onlyComma().MatchString(prefix+after)
-	switch {
-	case sharesLine && commaAfter().MatchString(after):
-		e.load(before + commaAfter().ReplaceAllString(after, ""))
-	case sharesLine:
-		e.load(commaBefore().ReplaceAllString(before, "") + after)
-	case c.close == nil && len(c.items) == 1: // no lines at all would be null
-		empty := "[]\n"
-		if from.Type() == ast.MappingType {
-			empty = "{}\n"
+func (e *Editor) changeInBrackets(n ast.Node, isRemoved func(ast.Node) bool, added string) {
+	c := collectionOf(n)
+	last := e.spans[c.open]
+	var removed []span // neighbours on one line count as one item
+	for _, item := range c.items {
+		last = e.spanOf(item)
+		previous := len(removed) - 1
+		switch {
+		case !isRemoved(item):
+		case previous >= 0 && strings.Trim(e.text[removed[previous].end:last.start], ", ") == "":
+			removed[previous].end = last.end
+		default:
+			removed = append(removed, last)
 		}
-		e.load(e.text[:lines.start] + strings.Repeat(" ", len(prefix)) + empty + e.text[lines.end:])
-	default:
-		e.load(e.text[:lines.start] + e.text[lines.end:])
 	}
-	return true
+	separator := when(len(c.items) > 0, ", ")
+	for _, item := range removed {
+		lines := e.lines(item)
+		before := e.text[lines.start:item.start]
+		comma := commaAfter().FindString(e.text[item.end:])
+		switch {
+		case item.end == last.end && added != "": // the new items take its place
+			separator = ""
+		case onlyComma().MatchString(before + e.text[item.end:lines.end]):
+			item = e.linesWithComments(item)
+		case comma != "":
+			item.end += len(comma)
+		default:
+			item.start -= len(commaBefore().FindString(before))
+		}
+		e.replace(n, item.start, item.end, "")
+	}
+	if added != "" {
+		e.replace(n, last.end, last.end, separator+added)
+	}
 }

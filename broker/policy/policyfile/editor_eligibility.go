@@ -13,61 +13,65 @@ import (
 // only this role. In place of any other group, the role names the members who stay. It returns those
 // groups, which the caller must tell people of: whoever joins one later is not eligible through it.
 func (e *Editor) RemoveEligibility(doc *policy.Document, role statement.RoleName, people []statement.Person) []policy.GroupName {
-	var replaced []policy.GroupName
+	var replaced, shrunk []policy.GroupName
+	var emptied []string
+	settings := e.find("roles", string(role))
 	for _, key := range []string{"eligible", "active"} {
-		path := []string{"roles", string(role), key}
-		for i := len(collectionOf(e.find(path...)).items) - 1; i >= 0 && e.err == nil; i-- {
-			if name := policy.GroupName(e.removeFromItem(doc, path, i, people)); doc.Groups[name] != nil {
-				replaced = append(replaced, name)
+		list := nodeAt(settings, key)
+		items := collectionOf(list).items
+		var removed []policy.GroupName // and users
+		var added []string
+		for _, item := range slices.Backward(items) {
+			name := policy.GroupName(nameOf(item).GetToken().Value)
+			members := doc.Members([]policy.Name{policy.Name(name)})
+			stay := slices.DeleteFunc(slices.Clone(members), func(p statement.Person) bool { return slices.Contains(people, p) })
+			switch {
+			case len(stay) == len(members):
+			case len(stay) > 0 && e.mentions(name) == 1:
+				shrunk = append(shrunk, name)
+			default:
+				removed = append(removed, name)
+				added = e.appendCopies(added, item, stay, items)
+				if doc.Groups[name] != nil {
+					replaced = append(replaced, name)
+				}
 			}
 		}
-		if len(collectionOf(e.find(path...)).items) == 0 {
-			e.removeFirst(e.find(path[:2]...), names(statement.Person(key)))
+		if len(removed) == len(items) && len(added) == 0 {
+			emptied = append(emptied, key)
+		} else {
+			e.change(list, names(removed...), added...)
 		}
+	}
+	e.change(settings, names(emptied...))
+	for _, group := range shrunk {
+		e.change(e.find("groups", string(group)), names(people...))
 	}
 	slices.Sort(replaced)
 	return slices.Compact(replaced)
 }
 
-// removeFromItem returns the item's name if it removes the item, else "".
-func (e *Editor) removeFromItem(doc *policy.Document, path []string, i int, people []statement.Person) string {
-	item := collectionOf(e.find(path...)).items[i]
-	who, _ := descend(item, "who")
-	if who == nil {
-		who = item
-	}
-	name := who.GetToken().Value
-	members := doc.Members([]policy.Name{policy.Name(name)})
-	stay := slices.DeleteFunc(slices.Clone(members),
-		func(p statement.Person) bool { return slices.Contains(people, p) })
-	if len(stay) == len(members) {
-		return ""
-	}
-	if len(stay) > 0 && e.mentions(name) == 1 {
-		for _, person := range people {
-			e.Leave(person, policy.GroupName(name))
-		}
-		return ""
-	}
-	before, after := e.text[e.spanOf(item).start:e.spanOf(who).start], e.text[e.spanOf(who).end:e.spanOf(item).end]
-	for _, person := range stay {
-		written, list := before+Word(person)+after, e.find(path...)
-		if !slices.ContainsFunc(collectionOf(list).items, func(other ast.Node) bool {
+// appendCopies appends the text of a group's item for each user, with the same dates, unless the list has it already.
+func (e *Editor) appendCopies(copies []string, item ast.Node, people []statement.Person, list []ast.Node) []string {
+	whole := e.spanOf(item)
+	name := e.spanOf(nameOf(item))
+	for _, person := range people {
+		written := e.text[whole.start:name.start] + Word(person) + e.text[name.end:whole.end]
+		isListed := slices.ContainsFunc(list, func(other ast.Node) bool {
 			return sameText(other, string(person)) || e.text[e.spanOf(other).start:e.spanOf(other).end] == written
-		}) {
-			e.add(list, written)
+		})
+		if !isListed && !slices.Contains(copies, written) {
+			copies = append(copies, written)
 		}
 	}
-	list := e.find(path...)
-	e.removeFirst(list, func(other ast.Node) bool { return other == collectionOf(list).items[i] })
-	return name
+	return copies
 }
 
-// mentions counts the items of lists that name a group.
-func (e *Editor) mentions(group string) (n int) {
-	for _, list := range e.listsOfPeople() {
+// mentions counts the items of lists that name a group, including those whose removal is still queued.
+func (e *Editor) mentions(group policy.GroupName) (n int) {
+	for _, list := range listsOfPeople(e.root) {
 		for _, item := range collectionOf(list).items {
-			if names(statement.Person(group))(item) {
+			if sameText(nameOf(item), string(group)) {
 				n++
 			}
 		}

@@ -24,12 +24,12 @@ func (e *Editor) Set(value string, path ...string) {
 	colon, old, c := e.spans[pair.Start].end, e.spanOf(pair.Value), collectionOf(pair.Value)
 	switch {
 	case old == span{}: // nothing follows the key
-		e.load(e.text[:colon] + " " + value + e.text[colon:])
+		e.replace(pair, colon, colon, " "+value)
 	case len(c.items) > 0 && c.close == nil: // the old value has lines of its own
 		lines := e.lines(old)
-		e.load(e.text[:colon] + " " + value + e.text[colon:lines.start] + e.text[lines.end:])
+		e.replace(pair, colon, lines.end, " "+value+e.text[colon:lines.start])
 	default:
-		e.load(e.text[:old.start] + value + e.text[old.end:])
+		e.replace(pair, old.start, old.end, value)
 	}
 }
 
@@ -46,7 +46,7 @@ func (e *Editor) Append(item string, path ...string) {
 // Remove removes the key, or the word of a list, that a path ends in. It does nothing if there is none.
 func (e *Editor) Remove(path ...string) {
 	last := len(path) - 1
-	e.removeFirst(e.find(path[:last]...), names(statement.Person(path[last])))
+	e.change(e.find(path[:last]...), names(path[last]))
 }
 
 // AddBroker lists a broker.
@@ -84,7 +84,7 @@ func (e *Editor) create(value string, path []string) {
 	case parent.End != nil:
 		e.add(parent, flowPair(value, missing))
 	case have == 0: // at the very end, because comments there belong to the last section
-		e.load(strings.TrimSuffix(e.text, "\n") + "\n\n" + blockPair(value, missing, e.indentOf(parent)) + "\n")
+		e.insertLines(parent, e.end, "\n"+blockPair(value, missing, e.indentOf(parent)))
 	default:
 		e.add(parent, strings.TrimSpace(blockPair(value, missing, e.indentOf(parent))))
 	}

@@ -1,6 +1,7 @@
 package policyfile
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -49,7 +50,7 @@ func (e *Editor) AddKey(person statement.Person, key PublicKey) {
 
 // RemoveKey removes a key of a person.
 func (e *Editor) RemoveKey(person statement.Person, key statement.Key) {
-	e.removeFirst(e.find("people", string(person), "keys"), func(item ast.Node) bool {
+	e.change(e.find("people", string(person), "keys"), func(item ast.Node) bool {
 		written, _ := parseKey(item.GetToken().Value) // Parse has accepted it
 		return written == key
 	})
@@ -62,40 +63,42 @@ func (e *Editor) Join(person statement.Person, group policy.GroupName) {
 
 // Leave takes a person out of a group.
 func (e *Editor) Leave(person statement.Person, group policy.GroupName) {
-	e.removeFirst(e.find("groups", string(group)), names(person))
+	e.change(e.find("groups", string(group)), names(person))
 }
 
 // RemovePerson removes a person from everywhere. Accounts, hosts and custodians of the same name stay.
 func (e *Editor) RemovePerson(person statement.Person) {
-	for removed := true; removed; { // each removal parses the text again
-		removed = slices.ContainsFunc(e.listsOfPeople(), func(list ast.Node) bool {
-			return e.removeFirst(list, names(person))
-		})
+	for _, list := range listsOfPeople(e.find()) {
+		e.change(list, names(person))
 	}
 }
 
-func (e *Editor) listsOfPeople() []ast.Node {
-	lists := []ast.Node{e.find("people"), e.find("stewards", "people"), e.find("operators"), e.find("auditors"),
-		e.find("blockers")}
-	for _, group := range collectionOf(e.find("groups")).items {
+func listsOfPeople(root ast.Node) []ast.Node {
+	lists := []ast.Node{nodeAt(root, "people"), nodeAt(root, "stewards", "people"), nodeAt(root, "operators"),
+		nodeAt(root, "auditors"), nodeAt(root, "blockers")}
+	for _, group := range collectionOf(nodeAt(root, "groups")).items {
 		lists = append(lists, group.(*ast.MappingValueNode).Value)
 	}
-	for _, node := range ast.Filter(ast.MappingValueType, e.root) {
-		pair := node.(*ast.MappingValueNode)
-		if pair.Value.Type() == ast.SequenceType && namesPeople(pair.Key.GetToken().Value) {
-			lists = append(lists, pair.Value)
+	for _, role := range collectionOf(nodeAt(root, "roles")).items {
+		for _, node := range ast.Filter(ast.MappingValueType, role) {
+			pair := node.(*ast.MappingValueNode)
+			if pair.Value.Type() == ast.SequenceType && namesPeople(pair.Key.GetToken().Value) {
+				lists = append(lists, pair.Value)
+			}
 		}
 	}
 	return lists
 }
 
-// names matches the items NAME, NAME: … and {who: NAME, …}.
-func names(person statement.Person) func(ast.Node) bool {
-	return func(item ast.Node) bool {
-		if pair, is := item.(*ast.MappingValueNode); is {
-			return sameText(pair.Key, string(person))
-		}
-		who, _ := descend(item, "who")
-		return sameText(item, string(person)) || sameText(who, string(person))
+// nameOf returns the NAME of the items NAME, NAME: … and {who: NAME, …}.
+func nameOf(item ast.Node) ast.Node {
+	if pair, is := item.(*ast.MappingValueNode); is {
+		return pair.Key
 	}
+	return cmp.Or(nodeAt(item, "who"), item)
+}
+
+// names matches the items that have one of the names.
+func names[T ~string](wanted ...T) func(ast.Node) bool {
+	return func(item ast.Node) bool { return slices.Contains(wanted, T(nameOf(item).GetToken().Value)) }
 }

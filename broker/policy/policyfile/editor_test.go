@@ -67,6 +67,10 @@ func TestEditorKeepsTheRest(t *testing.T) {
 		"the only key":             {removeKey, "a:\n  b: 1\nd: 1\n", "a:\n  {}\nd: 1\n"},
 		"labels": {move, "host_labels:\n- hosts: [a, b] # 1\n  labels: {site: x}\n- labels: {site: y}\n  hosts:\n  - c\nd: 1\n",
 			"host_labels:\n- hosts: [b] # 1\n  labels: {site: x}\n- {hosts: [a, c], labels: {site: z}}\nd: 1\n"},
+		"before the end marker":   {set, "d: 1\n# x\n...\n# y\n", "d: 1\n# x\n\na:\n  b:\n    c: 2\n...\n# y\n"},
+		"tabs before comments":    {remove, "auditors: [\t# a\n  al,\t# al\n  b\t#\tb\n  ]\t\n", "auditors: [\t# a\n  b\t#\tb\n  ]\t\n"},
+		"after block text":        {set, "a:\n  ca: |\n    x\n    y\nd: 1\n", "a:\n  ca: |\n    x\n    y\n  b:\n    c: 2\nd: 1\n"},
+		"after wrapped text":      {appendWord, "a:\n b:\n - x\n   y\n", "a:\n b:\n - x\n   y\n - al\n"},
 		"a key that is not there": {removeKey, "d: 1\n", "d: 1\n"},
 	} {
 		e := NewEditor("policy.yaml", []byte(c.before))

@@ -65,21 +65,21 @@ func (e *Editor) SetHostLabels(doc, next *policy.Document) {
 		new, isListed := after[name]
 		return wasListed == isListed && maps.Equal(old, new)
 	}
-	entries := func() []ast.Node { return collectionOf(e.find("host_labels")).items }
-	existing := len(entries())
+	isChanged := func(host ast.Node) bool { return !isKept(statement.HostName(host.GetToken().Value)) }
+	for _, entry := range collectionOf(e.find("host_labels")).items {
+		e.change(nodeAt(entry, "hosts"), isChanged)
+	}
+	var added []string
 	for _, entry := range next.HostLabels {
 		if changed := slices.DeleteFunc(slices.Clone(entry.Hosts), isKept); len(changed) > 0 {
-			e.Append("{hosts: "+flowList(byHand, changed)+", labels: "+flowMap(byHand, entry.Labels)+"}", "host_labels")
+			added = append(added, "{hosts: "+flowList(byHand, changed)+", labels: "+flowMap(byHand, entry.Labels)+"}")
 		}
 	}
-	isChanged := func(host ast.Node) bool { return !isKept(statement.HostName(host.GetToken().Value)) }
-	for i := existing - 1; i >= 0; i-- {
-		for e.removeFirst(nodeAt(entries()[i], "hosts"), isChanged) {
-		}
-		if entry := entries()[i]; len(collectionOf(nodeAt(entry, "hosts")).items) == 0 {
-			e.removeFirst(e.find("host_labels"), func(other ast.Node) bool { return other == entry })
-		}
+	if e.find("host_labels") == nil {
+		e.Set("[]", "host_labels")
 	}
+	hasNoHosts := func(entry ast.Node) bool { return len(collectionOf(nodeAt(entry, "hosts")).items) == 0 }
+	e.change(e.find("host_labels"), hasNoHosts, added...)
 }
 
 // hostLabels adds one line for all hosts with the same change. It names every host, so that none can hide among many.

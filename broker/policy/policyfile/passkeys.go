@@ -107,17 +107,12 @@ func (c *changes) passkeys(person statement.Person) {
 
 // AddPasskey gives a person of the file another passkey.
 func (e *Editor) AddPasskey(person statement.Person, key PublicKey) {
-	written := Word(strings.TrimSpace(string(key.Key) + " " + key.Comment))
-	if list := e.find("people", string(person), "passkeys"); list != nil {
-		e.add(list, written)
-		return
-	}
-	e.add(e.find("people", string(person)), "passkeys: ["+written+"]")
+	e.Append(Word(strings.TrimSpace(string(key.Key)+" "+key.Comment)), "people", string(person), "passkeys")
 }
 
 // RemovePasskey removes a passkey of a person.
 func (e *Editor) RemovePasskey(person statement.Person, key statement.Key) {
-	e.removeFirst(e.find("people", string(person), "passkeys"), func(item ast.Node) bool {
+	e.change(e.find("people", string(person), "passkeys"), func(item ast.Node) bool {
 		written, _ := splitKey(item.GetToken().Value)
 		return written == key
 	})

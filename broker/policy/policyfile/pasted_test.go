@@ -38,17 +38,18 @@ func TestPastedTextIsNamed(t *testing.T) {
 	key := regexp.MustCompile(`ssh-ed25519 [A-Za-z0-9+/]+`).FindString(plain)
 	_, blob, _ := strings.Cut(key, " ")
 	for sentence, c := range map[string]struct{ old, pasted, want string }{
-		"a no-break space after a colon": {"keys: ", "keys:\u00a0", "replace it with a plain space"},
-		"no-break spaces that indent":    {"\n  alice", "\n\u00a0\u00a0alice", "replace it with a plain space"},
-		"a line that ends with CR":       {"\n", "\r", "LF or CRLF"},
-		"typographic quotes":             {key, "“" + key + "”", "typographic quote"},
-		"a key with options":             {key, "restrict " + key, "remove the options"},
-		"a key without its type":         {key, blob, "ssh-ed25519 AAAA"},
-		"half a key":                     {key, key[:50], "copy the whole line"},
-		"a key in SSH2 format":           {key, "---- BEGIN SSH2 PUBLIC KEY ----\n    " + blob, "ssh-keygen -i -f"},
-		"a key in PEM format":            {key, "-----BEGIN PUBLIC KEY-----", "-m PKCS8"},
-		"a private key":                  {key, "-----BEGIN OPENSSH PRIVATE KEY-----", "ssh-keygen -y"},
-		"a file of PuTTY":                {key, "PuTTY-User-Key-File-3: ssh-ed25519", "puttygen -L"},
+		"a no-break space after a colon":  {"keys: ", "keys:\u00a0", "replace it with a plain space"},
+		"a no-break space above comments": {"\npeople:", "\nconsole:\u00a0refuse\n\n# a\n# b\npeople:", "replace it with a plain space"},
+		"no-break spaces that indent":     {"\n  alice", "\n\u00a0\u00a0alice", "replace it with a plain space"},
+		"a line that ends with CR":        {"\n", "\r", "LF or CRLF"},
+		"typographic quotes":              {key, "“" + key + "”", "typographic quote"},
+		"a key with options":              {key, "restrict " + key, "remove the options"},
+		"a key without its type":          {key, blob, "ssh-ed25519 AAAA"},
+		"half a key":                      {key, key[:50], "copy the whole line"},
+		"a key in SSH2 format":            {key, "---- BEGIN SSH2 PUBLIC KEY ----\n    " + blob, "ssh-keygen -i -f"},
+		"a key in PEM format":             {key, "-----BEGIN PUBLIC KEY-----", "-m PKCS8"},
+		"a private key":                   {key, "-----BEGIN OPENSSH PRIVATE KEY-----", "ssh-keygen -y"},
+		"a file of PuTTY":                 {key, "PuTTY-User-Key-File-3: ssh-ed25519", "puttygen -L"},
 	} {
 		_, err := Read("policy.yaml", []byte(strings.Replace(plain, c.old, c.pasted, 1)))
 		if err == nil || !strings.Contains(err.Error(), c.want) {

@@ -249,7 +249,7 @@ func (r *reader) alerts(n ast.Node) map[policy.AlertRule]policy.AlertSetting {
 	r.eachKey(n, "alerts", func(e yamlfile.Pair) {
 		rule, set := policy.AlertRule(e.Key), policy.AlertSetting{}
 		r.object(e.Value, "an alert, such as {severity: off},", nil,
-			parsedField(r, "severity", false, &set.Severity, policy.ParseSeverity),
+			fieldOf("severity", false, &set.Severity, r.severity),
 			field{"threshold", false, func(n ast.Node) {
 				if rule.HasDuration() {
 					set.Threshold = int(r.duration(n, "threshold"))
@@ -261,4 +261,13 @@ func (r *reader) alerts(n ast.Node) map[policy.AlertRule]policy.AlertSetting {
 		settings[rule] = set
 	})
 	return settings
+}
+
+// severity also accepts false, which is how PyYAML writes off after reading it.
+func (r *reader) severity(n ast.Node) (severity policy.Severity) {
+	if n.GetToken().Value == "false" {
+		return policy.Off
+	}
+	parseInto(r, n, "severity", &severity, policy.ParseSeverity)
+	return severity
 }

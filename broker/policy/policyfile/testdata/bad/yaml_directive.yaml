@@ -32,4 +32,3 @@ roles:
     longest: 4h
     default: 1h
 # want: policy.yaml:1:1: directives (%) are not allowed
-# want: policy.yaml:2:1: a second YAML document (---) is not allowed: remove this line

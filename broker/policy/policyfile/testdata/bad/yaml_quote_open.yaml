@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:15:14: text that spans several lines is not allowed: write it on one line
+# want: policy.yaml:15:14: text that spans several lines is ambiguous here: check indentation, quotes and commas, or write it on one line

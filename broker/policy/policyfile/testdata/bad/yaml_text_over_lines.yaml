@@ -24,11 +24,11 @@ roles:
       - as: root
         commands:
           - /usr/bin/systemctl
-            restart postgresql
+            - /usr/bin/id
     eligible: [alice]
     approvals:
       count: 1
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:26:13: text that spans several lines is not allowed: write it on one line
+# want: policy.yaml:26:13: text that spans several lines is ambiguous here: check indentation, quotes and commas, or write it on one line
