@@ -33,3 +33,10 @@ func tryLock(path string) (lock *os.File, isBusy bool) {
 	}
 	return lock, errors.Is(err, syscall.EWOULDBLOCK)
 }
+
+// ownerOf returns the UID of a file's owner, or 0 if there is no such file.
+func ownerOf(path string) int {
+	var info syscall.Stat_t
+	_ = syscall.Stat(path, &info)
+	return int(info.Uid)
+}

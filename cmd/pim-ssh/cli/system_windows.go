@@ -34,3 +34,6 @@ func tryLock(path string) (lock *os.File, isBusy bool) {
 	lock, err := os.OpenFile(path+".lock", os.O_RDWR|os.O_CREATE|windows.O_FILE_FLAG_DELETE_ON_CLOSE, 0o600)
 	return lock, errors.Is(err, windows.ERROR_SHARING_VIOLATION)
 }
+
+// ownerOf returns 0, because Windows has no UIDs.
+func ownerOf(string) int { return 0 }
