@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/refusal"
 )
 
@@ -14,7 +15,7 @@ func Read(argument string, stdin io.Reader) (Line, error) {
 	if argument != "-" {
 		return Parse(argument)
 	}
-	data, err := io.ReadAll(io.LimitReader(stdin, 16*MaxLength))
+	data, err := bounded.Read(stdin, bounded.MaxFile)
 	if err != nil {
 		return Line{}, refusal.Refusef(refusal.Invalid, "", "cannot read the line from standard input: %w", err)
 	}

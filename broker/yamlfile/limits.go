@@ -4,11 +4,13 @@ import (
 	"strings"
 
 	"github.com/goccy/go-yaml/token"
+
+	"pim-ssh/broker/bounded"
 )
 
 // MaxSize is the size of the largest file, in bytes. It leaves room for the indentation and comments of a policy that
 // is 1 MiB once signed.
-const MaxSize = 4 << 20
+const MaxSize = bounded.MaxFile
 
 // The library's parser is recursive, and its time or memory grows with the square of several things. Each has a limit
 // that is checked before the parser runs, and that a policy of the largest size does not reach.

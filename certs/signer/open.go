@@ -3,12 +3,12 @@ package signer
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 
 	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/statement"
 )
 
@@ -47,12 +47,9 @@ func openFile(path string) (ssh.Signer, error) {
 		return nil, fmt.Errorf("private key %s: mode %04o lets others read it: chmod 600 %s", path, info.Mode().Perm(),
 			path)
 	}
-	text, err := io.ReadAll(io.LimitReader(file, maxFile+1))
+	text, err := bounded.Read(file, maxFile)
 	if err != nil {
 		return nil, fmt.Errorf("private key: %w", err)
-	}
-	if len(text) > maxFile {
-		return nil, fmt.Errorf("private key %s: longer than %d bytes", path, maxFile)
 	}
 	return parse(path, text)
 }

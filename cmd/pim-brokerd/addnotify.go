@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/server/notify"
 	"pim-ssh/cmd/internal/program"
@@ -90,7 +91,7 @@ func writeDestination(settingsFile, dropIns, name, url string) error {
 
 // withDestination returns the text of broker.yaml with one more destination. Its comments and layout stay.
 func withDestination(path, name, credential string, isPager bool) ([]byte, error) {
-	text, err := os.ReadFile(path)
+	text, err := bounded.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
@@ -125,7 +126,7 @@ func openPublic(place string) (statement.Key, error) {
 }
 
 func readChainFile(path string) ([]statement.Proof, policy.Chain, error) {
-	data, err := os.ReadFile(path)
+	data, err := bounded.ReadSigned(path)
 	if err != nil {
 		return nil, policy.Chain{}, err
 	}

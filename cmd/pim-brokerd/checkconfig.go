@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/server/notify"
 	"pim-ssh/broker/yamlfile"
 	"pim-ssh/certs/signer"
@@ -20,7 +21,7 @@ func checkConfig(_ context.Context, args []string) error {
 	if len(args) > 0 {
 		path = args[0]
 	}
-	data, err := os.ReadFile(path)
+	data, err := bounded.ReadFile(path)
 	if len(args) == 0 && errors.Is(err, fs.ErrNotExist) {
 		fmt.Fprintln(stdout, path, "does not exist, so the broker uses the default settings")
 		return nil

@@ -82,3 +82,9 @@ func TestCheckConfigReadsCredentials(t *testing.T) {
 func TestCheckConfigRefusesAMissingFile(t *testing.T) {
 	runProgram(t, 1, "check-config", filepath.Join(t.TempDir(), "gone.yaml"))
 }
+
+func TestCheckConfigRefusesEndlessInput(t *testing.T) {
+	if said := runProgram(t, 1, "check-config", "/dev/zero"); !strings.Contains(said, "size limit") {
+		t.Error(said)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"strings"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/server/notify"
 	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/broker/statement"
@@ -98,7 +99,7 @@ func keyPlaces(dir, path string) (config, error) {
 
 // readFile reads a settings file, without defaults.
 func readFile(path string) (config, error) {
-	data, err := os.ReadFile(path)
+	data, err := bounded.ReadFile(path)
 	if err != nil {
 		return config{}, err
 	}

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/yamlfile"
 	"pim-ssh/cmd/internal/program"
 )
@@ -14,7 +15,7 @@ import (
 // checkConfig is `pim-hostd check-config FILE`. It applies the agent's checks, but never falls back to the saved copy,
 // and a missing file is an error. It also checks the addresses, which the agent checks only when it uses them.
 func checkConfig(w io.Writer, path string) error {
-	data, err := readConfigFile(path)
+	data, err := bounded.ReadFile(path)
 	if err != nil {
 		return err
 	}

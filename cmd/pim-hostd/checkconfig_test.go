@@ -33,7 +33,7 @@ func TestCheckConfigNamesEachMistakeWithItsLine(t *testing.T) {
 		"a no-break space as indent":   {"metrics:\n\u00a0\u00a0listen: a:1\n", ":2:1: this looks like a space"},
 		"a no-break space at the end":  {"broker: a:1\u00a0\n", ":1:9: this looks like a space"},
 		"100 000 nested brackets":      {"accept: " + strings.Repeat("[", 100_000), ":1:25: lists and mappings are nested too deeply"},
-		"a file over the limit":        {strings.Repeat(" ", yamlfile.MaxSize+1), ": the file is larger than"},
+		"a file over the limit":        {strings.Repeat(" ", yamlfile.MaxSize+1), " is longer than"},
 		"a misspelt key":               {"exmpt: []\n", `:1:1: unknown key "exmpt": did you mean "exempt"?`},
 		"a relative command":           {exemptBackup + "  - account: a\n    commands: [rsync]\n", ":4:"},
 		"a pool without a key":         {"\npool: {name: app, chain: /etc/chain}\n", ":2:"},

@@ -3,10 +3,10 @@ package main
 import (
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/internal/program"
@@ -15,7 +15,7 @@ import (
 
 // enrol writes the spool. It contacts no broker: run sends the enrolment when it first reaches one.
 func enrol(tokenFile string, keyType statement.KeyType) error {
-	data, err := os.ReadFile(tokenFile)
+	data, err := bounded.ReadSigned(tokenFile)
 	if err != nil {
 		return err
 	}

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"os"
 	"time"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/agent"
@@ -56,8 +56,8 @@ func (c metricsConfig) endpoint() (at link.Endpoint, err error) {
 	if c.Cert == "" {
 		return at, nil
 	}
-	if at.Cert, err = os.ReadFile(c.Cert); err == nil {
-		at.Key, err = os.ReadFile(cmp.Or(c.Key, c.Cert))
+	if at.Cert, err = bounded.ReadFile(c.Cert); err == nil {
+		at.Key, err = bounded.ReadFile(cmp.Or(c.Key, c.Cert))
 	}
 	return at, err
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"sync"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/yamlfile"
@@ -37,7 +38,7 @@ func currentConfig(path, last string) (c config, why error) {
 // second YAML document. The copy then keeps the meaning that it had, or an upgrade would remove the host's exemptions
 // and its route to the brokers.
 func readSavedConfig(last string) (config, error) {
-	data, err := readConfigFile(last)
+	data, err := bounded.ReadFile(last)
 	if err != nil {
 		return config{}, err
 	}
@@ -55,7 +56,7 @@ func warnOfFallback(warn io.Writer, why error) {
 
 // saveConfig updates the copy, or removes it with the file.
 func saveConfig(path, last string) error {
-	text, err := os.ReadFile(path)
+	text, err := bounded.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err := os.Remove(last); !errors.Is(err, fs.ErrNotExist) {
 			return err

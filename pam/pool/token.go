@@ -4,13 +4,13 @@ import (
 	"context"
 	"crypto/ed25519"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/idtoken/tokencommand"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -67,7 +67,7 @@ func (m *Machine) sign(ctx context.Context, pool policy.Pool, enrolled statement
 	if err != nil {
 		return tokenfile.File{}, err
 	}
-	data, err := os.ReadFile(m.Key)
+	data, err := bounded.ReadFile(m.Key)
 	if err != nil {
 		return tokenfile.File{}, fmt.Errorf("cannot read the pool's provisioning key: %w", err)
 	}

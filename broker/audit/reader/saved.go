@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/bounded"
 )
 
 // SavedCheckpoints returns the newest checkpoint of each broker and epoch that an earlier audit verified. It warns of one
@@ -24,7 +25,7 @@ func SavedCheckpoints(c Config) ([]verifylog.Seen, error) {
 	var all []verifylog.Seen
 	for _, entry := range entries {
 		path := filepath.Join(c.Checkpoints, entry.Name())
-		text, err := os.ReadFile(path)
+		text, err := bounded.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) { // the temporary file of an audit that runs at the same time
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/statement"
 )
 
@@ -79,18 +80,27 @@ func InflateLeaves(data []byte, leaves int) ([][]byte, error) {
 
 // readFile reads a tile, or a bundle in either form.
 func readFile(files fs.FS, name string) ([]byte, error) {
-	data, err := fs.ReadFile(files, name)
+	data, err := readStored(files, name)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return data, err
 	}
 	if isBundle, _ := CheckPath(name); !isBundle {
 		return nil, err
 	}
-	if data, err = fs.ReadFile(files, name+GzipSuffix); err != nil {
+	if data, err = readStored(files, name+GzipSuffix); err != nil {
 		return nil, err
 	}
 	if data, err = Inflate(data, MaxBundle); err != nil {
 		return nil, fmt.Errorf("%s: %w", name+GzipSuffix, err)
 	}
 	return data, nil
+}
+
+func readStored(files fs.FS, name string) ([]byte, error) {
+	file, err := files.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return bounded.Read(file, MaxBundle)
 }

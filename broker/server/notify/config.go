@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/statement"
 )
 
@@ -67,7 +67,7 @@ func (dir credentials) read(key, name string) (string, error) {
 	if name == "" {
 		return "", nil
 	}
-	data, err := os.ReadFile(filepath.Join(string(dir), filepath.Base(name)))
+	data, err := bounded.ReadFile(filepath.Join(string(dir), filepath.Base(name)))
 	if text := strings.TrimSpace(string(data)); err == nil && dir != "" && text != "" {
 		return text, nil
 	}

@@ -8,8 +8,9 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
+
+	"pim-ssh/broker/bounded"
 )
 
 func (e Endpoint) tls(dir credentials) (*tls.Config, error) {
@@ -18,7 +19,7 @@ func (e Endpoint) tls(dir credentials) (*tls.Config, error) {
 	case e.CA != "" && e.ServerCert != "":
 		return nil, errors.New("ca has no effect with server_cert: remove one of them")
 	case e.CA != "":
-		roots, err := os.ReadFile(e.CA)
+		roots, err := bounded.ReadFile(e.CA)
 		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(roots) {
 			return nil, fmt.Errorf("ca: %w", cmp.Or(err, fmt.Errorf("%s contains no PEM certificate", e.CA)))
 		}
@@ -45,7 +46,7 @@ func (e Endpoint) tls(dir credentials) (*tls.Config, error) {
 type pins [][]byte
 
 func readPins(path string) (pins, error) {
-	data, err := os.ReadFile(path)
+	data, err := bounded.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/cmd/internal/program"
 )
 
@@ -12,7 +13,7 @@ func (c Config) certificate() (*tls.Certificate, error) {
 	if c.Cert == "" {
 		return nil, nil
 	}
-	pair, err := tls.LoadX509KeyPair(c.Cert, cmp.Or(c.Key, c.Cert))
+	pair, err := bounded.ReadKeyPair(c.Cert, cmp.Or(c.Key, c.Cert), tls.X509KeyPair)
 	return &pair, err
 }
 

@@ -144,7 +144,7 @@ func RecoveryKeyFile(env *cli.Env, current *policy.Breakglass) string {
 // HasKitFor reports whether the last kit that this account created is for these custodians.
 func HasKitFor(env *cli.Env, custodians policy.Breakglass) bool {
 	dir, err := lastKitDir(env)
-	page, _ := os.ReadFile(filepath.Join(dir, "page.txt")) // a missing file names no custodian
-	rest, _ := os.ReadFile(filepath.Join(dir, "hosts.txt"))
+	page, _ := readKitFile(dir, "page.txt") // a missing file names no custodian
+	rest, _ := readKitFile(dir, "hosts.txt")
 	return err == nil && kit{Breakglass: custodians}.custodiansAreIn(string(page)+string(rest))
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -29,7 +30,7 @@ var comparedFiles = []string{"known_hosts", "page.txt", "hosts.txt"}
 func (k kit) changes(dir string, allHosts bool) (found []string, unlisted []statement.HostName, err error) {
 	files := map[string]string{}
 	for _, name := range comparedFiles {
-		data, err := os.ReadFile(filepath.Join(dir, name))
+		data, err := readKitFile(dir, name)
 		if err != nil && (name != "hosts.txt" || !errors.Is(err, fs.ErrNotExist)) {
 			return nil, nil, err
 		}
@@ -61,7 +62,7 @@ func (k kit) changes(dir string, allHosts bool) (found []string, unlisted []stat
 
 // warnOfLeftOut names the hosts that the kit in a directory loses when k, which has only named hosts, replaces it.
 func (k kit) warnOfLeftOut(env *cli.Env, dir string) {
-	data, _ := os.ReadFile(filepath.Join(dir, "known_hosts")) // usually there is no kit yet
+	data, _ := readKitFile(dir, "known_hosts") // usually there is no kit yet
 	had := linesByHost(string(data))
 	for _, host := range k.hosts {
 		delete(had, host.name)
@@ -204,4 +205,9 @@ func warnOfStaleKit(env *cli.Env) bool {
 			strings.Join(changes, "; "))
 	}
 	return err == nil
+}
+
+func readKitFile(dir, name string) ([]byte, error) {
+	const limit = 256 << 20 // bytes: the keys of a very large fleet
+	return bounded.ReadFileUpTo(filepath.Join(dir, name), limit)
 }

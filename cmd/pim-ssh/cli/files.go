@@ -14,20 +14,6 @@ import (
 	"pim-ssh/broker/backoff"
 )
 
-// ReadFile reads a file that a person named, and refuses one of more than limit bytes.
-func ReadFile(path string, limit int64) ([]byte, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	data, err := io.ReadAll(io.LimitReader(file, limit+1))
-	if int64(len(data)) > limit {
-		return nil, fmt.Errorf("%s is longer than %d bytes", path, limit)
-	}
-	return data, err
-}
-
 // WriteFile replaces a file whole or not at all. It makes the directory if need be.
 func WriteFile(path string, data []byte, mode fs.FileMode) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {

@@ -1,22 +1,22 @@
 package cli
 
 import (
-	"io"
 	"os"
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/invite"
 )
 
-// maxLinesInput is how many bytes of standard input are read for lines.
+// maxLinesInput is the limit for standard input, in bytes.
 const maxLinesInput = 16 << 10
 
 // ReadLines parses arguments that are lines of one kind, or "-" for those on standard input. It accepts an expired line,
 // because a command that is repeated may have used it in time.
 func ReadLines(args []string, kind invite.Kind) ([]invite.Line, error) {
 	if slices.Equal(args, []string{"-"}) {
-		data, err := io.ReadAll(io.LimitReader(os.Stdin, maxLinesInput))
+		data, err := bounded.Read(os.Stdin, maxLinesInput)
 		if err != nil {
 			return nil, Invalid("", "cannot read standard input: %v", err)
 		}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"pim-ssh/broker/bounded"
 )
 
 // Format is how results are printed.
@@ -74,7 +76,7 @@ func CheckOut(cmd *cobra.Command) error {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
-	if data, err := ReadFile(path, longestKeyFile); err == nil && privateKey.Match(data) {
+	if data, err := bounded.ReadFileUpTo(path, longestKeyFile); err == nil && privateKey.Match(data) {
 		return Usage("choose another name with --out", "%s already exists and contains a private key", path)
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 )
@@ -11,7 +12,7 @@ import (
 // PublicKeys reads an argument that is a file of public keys, or the line of one.
 func PublicKeys(argument string) ([]policyfile.PublicKey, error) {
 	const hint = "give a public key file, such as id_ed25519.pub"
-	data, err := ReadFile(argument, statement.MaxPayload)
+	data, err := bounded.ReadFile(argument)
 	if err != nil && strings.Contains(argument, "AAAA") { // the base64 of every key begins so
 		data, argument, err = []byte(argument), "the key", nil
 	}

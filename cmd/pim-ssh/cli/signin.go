@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"os"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -30,7 +30,7 @@ func (e *Env) offlineOrJoin(chainFile string) (*Connection, error) {
 	if chainFile == "" {
 		return e.Offline()
 	}
-	data, err := os.ReadFile(chainFile)
+	data, err := bounded.ReadSigned(chainFile)
 	if err != nil {
 		return nil, Invalid("ask a steward for the signed policy file", "cannot read the signed policy file: %v", err)
 	}

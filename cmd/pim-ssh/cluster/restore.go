@@ -23,6 +23,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/backup"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
@@ -144,7 +145,7 @@ func runRestore(ctx context.Context, env *cli.Env, flags restoreFlags) error {
 
 // readIdentities reads what age-keygen wrote.
 func readIdentities(path string) ([]age.Identity, error) {
-	data, err := os.ReadFile(path)
+	data, err := bounded.ReadFile(path)
 	if err != nil {
 		return nil, cli.Invalid(restoreHint, "cannot read the backup's key: %v", err)
 	}
@@ -385,7 +386,7 @@ func lastEpoch(env *cli.Env) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	data, err := os.ReadFile(path)
+	data, err := bounded.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
@@ -49,7 +50,7 @@ func sign(ctx context.Context, env *cli.Env, path string, text []byte, own keys.
 
 // writePolicy writes policy.yaml. A different file of that name gets a new name first.
 func writePolicy(env *cli.Env, path string, text []byte) error {
-	before, err := os.ReadFile(path)
+	before, err := bounded.ReadFile(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:

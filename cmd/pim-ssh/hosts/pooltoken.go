@@ -2,10 +2,10 @@ package hosts
 
 import (
 	"cmp"
-	"os"
 
 	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/pam/pool/tokenfile"
@@ -27,7 +27,7 @@ func runPoolToken(env *cli.Env, flags tokenFlags) error {
 	if r.Life, err = cli.ParseDuration(flags.expires); err != nil {
 		return err
 	}
-	data, err := os.ReadFile(flags.chain)
+	data, err := bounded.ReadSigned(flags.chain)
 	if err == nil {
 		r.Chain, err = client.ReadChain(data)
 	}
@@ -55,7 +55,7 @@ func runPoolToken(env *cli.Env, flags tokenFlags) error {
 }
 
 func readPoolKey(path string) (key ssh.Signer, err error) {
-	data, err := os.ReadFile(path)
+	data, err := bounded.ReadFile(path)
 	if err == nil {
 		key, err = ssh.ParsePrivateKey(data)
 	}

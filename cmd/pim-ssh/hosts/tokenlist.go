@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -127,7 +128,7 @@ func tokenPath(dir string, name statement.HostName) string {
 // tokenIn reads a token that an earlier command wrote.
 func tokenIn(path string) (token statement.HostToken, there bool) {
 	var file tokenfile.File
-	data, err := os.ReadFile(path)
+	data, err := bounded.ReadSigned(path)
 	there = err == nil && statement.DecodeStrict(data, &file) == nil &&
 		statement.DecodeStrict(file.Token.Payload, &token) == nil
 	return token, there
@@ -138,7 +139,7 @@ func readHostList(flags tokenFlags) ([]statement.HostToken, error) {
 	if len(flags.addresses) > 0 {
 		return nil, cli.Usage(listHint, "--address cannot be used with --from; put each host's addresses in the file")
 	}
-	data, err := cli.ReadFile(flags.from, maxHostList)
+	data, err := bounded.ReadFileUpTo(flags.from, maxHostList)
 	if err != nil {
 		return nil, cli.Invalid(listHint, "%v", err)
 	}

@@ -27,7 +27,7 @@ func TestJobRetriesTheTokenService(t *testing.T) {
 		}))
 		t.Cleanup(service.Close)
 		variables := map[string]string{actionsURL: service.URL, actionsBearer: "secret"}
-		p := &provider{client: &http.Client{Transport: bounded{service.Client().Transport}}}
+		p := &provider{client: &http.Client{Transport: boundedTransport{service.Client().Transport}}}
 		if token, err := actionsToken(t.Context(), func(name string) string { return variables[name] }, p, "x"); token != "a.b.c" {
 			t.Errorf("%s: %q, %v", name, token, err)
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
@@ -38,7 +39,7 @@ func AddSSOCommand(env *cli.Env) *cobra.Command {
 			case !isHTTPS(entry.URL) || entry.Client == "":
 				return cli.Usage(addSSOExample, "--client and an https --url are required")
 			case caFile != "":
-				pem, err := cli.ReadFile(caFile, statement.MaxPayload)
+				pem, err := bounded.ReadFile(caFile)
 				if err != nil {
 					return cli.Invalid("--ca with a file of PEM certificates", "%v", err)
 				}

@@ -47,7 +47,7 @@ func newProvider(name statement.IssuerName, entry policy.Issuer) (*provider, err
 	if err != nil {
 		return nil, err
 	}
-	client.Transport = bounded{client.Transport}
+	client.Transport = boundedTransport{client.Transport}
 	return &provider{name: name, Issuer: entry, client: client}, nil
 }
 
@@ -118,10 +118,10 @@ func quoted(answer string) string {
 	return text.Shorten(strings.Join(strings.Fields(answer), " "), maxQuoted)
 }
 
-// bounded cuts long answers, which go-oidc would read whole, and makes a server's failure an error of the connection.
-type bounded struct{ next http.RoundTripper }
+// boundedTransport cuts long answers, which go-oidc would read whole, and makes a server's failure an error of the connection.
+type boundedTransport struct{ next http.RoundTripper }
 
-func (b bounded) RoundTrip(request *http.Request) (*http.Response, error) {
+func (b boundedTransport) RoundTrip(request *http.Request) (*http.Response, error) {
 	answer, err := b.next.RoundTrip(request)
 	if err != nil {
 		return nil, err

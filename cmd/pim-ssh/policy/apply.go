@@ -3,12 +3,12 @@ package policy
 import (
 	"context"
 	"errors"
-	"os"
 	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -40,7 +40,7 @@ func applyCommand(env *cli.Env) *cobra.Command {
 var isPolicy = regexp.MustCompile(`(?m)^(version|people|roles):`)
 
 func apply(ctx context.Context, env *cli.Env, path string) error {
-	data, err := os.ReadFile(path)
+	data, err := bounded.ReadSigned(path)
 	if err != nil {
 		return cli.Invalid("pim-ssh policy sign policy.yaml", "%v", err)
 	}

@@ -7,10 +7,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/yamlfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -110,7 +110,7 @@ func checkReplaceable(path string) error {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
-	data, _ := cli.ReadFile(path, yamlfile.MaxSize) // what cannot be read does not parse
+	data, _ := bounded.ReadFile(path) // what cannot be read does not parse
 	if _, err := policyfile.Parse(path, data); err != nil {
 		return nil
 	}

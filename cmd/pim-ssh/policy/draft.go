@@ -16,6 +16,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
@@ -142,7 +143,7 @@ func readBrokers(path string) ([]string, error) {
 		return []string{
 			`b1: {address: "b1:7443", identity: "ssh-ed25519 …", ca: "ssh-ed25519 …", log: "ssh-ed25519 …"}`}, nil
 	}
-	data, err := cli.ReadFile(path, statement.MaxPayload)
+	data, err := bounded.ReadFile(path)
 	var lines []string
 	for line := range strings.Lines(string(text.Decode(data))) {
 		if strings.Contains(line, ": {address: ") {
@@ -160,7 +161,7 @@ func readBrokers(path string) ([]string, error) {
 func readInventories(paths []string) ([]hostprivileges.Host, error) {
 	hosts := map[string]hostprivileges.Host{}
 	for _, path := range paths {
-		data, err := cli.ReadFile(path, maxInventory)
+		data, err := bounded.ReadFileUpTo(path, maxInventory)
 		if err != nil {
 			return nil, cli.Invalid(inventoryHint, "%v", err)
 		}

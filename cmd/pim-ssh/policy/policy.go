@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -151,7 +152,7 @@ func printNotes(env *cli.Env, notes policyfile.Errors) {
 
 // readText reads a policy.yaml. For one that is not there it names the command that writes one to start from.
 func readText(path string) ([]byte, error) {
-	text, err := os.ReadFile(path)
+	text, err := bounded.ReadSigned(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, cli.Invalid("pim-ssh policy init "+path+", to create a new policy; to get the one in force: "+
 			"pim-ssh policy show --out "+path, "no such file: %s", path)

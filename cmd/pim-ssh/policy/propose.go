@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy/policyfile"
-	"pim-ssh/broker/yamlfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -31,7 +31,7 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 		Args:    cli.AtMostOneArg("FILE", "pim-ssh policy propose policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := sourcePath(env, strings.Join(args, ""))
-			data, err := cli.ReadFile(path, yamlfile.MaxSize)
+			data, err := bounded.ReadFile(path)
 			if err != nil {
 				return cli.Invalid(exportHint(path), "%v", err)
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
@@ -101,7 +102,7 @@ func saveExport(env *cli.Env, path string, text []byte, replace bool) error {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return cli.Invalid("leave out --out, and redirect the output with >", "%s is not a regular file", path)
 	}
-	old, err := os.ReadFile(path)
+	old, err := bounded.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/lint"
@@ -182,7 +183,7 @@ func chainToFollow(ctx context.Context, env *cli.Env, flags signFlags) (policy.C
 		j := update(ctx, c)
 		return c.Chain(), j, nil
 	}
-	data, err := os.ReadFile(flags.chain)
+	data, err := bounded.ReadSigned(flags.chain)
 	if err != nil {
 		return policy.Chain{}, joined{}, cli.Invalid("pim-ssh policy sign FILE --chain CHAINFILE", "%v", err)
 	}

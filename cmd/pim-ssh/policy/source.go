@@ -8,9 +8,9 @@ import (
 	"os"
 	"path/filepath"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
-	"pim-ssh/broker/yamlfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -49,7 +49,7 @@ type source struct {
 }
 
 func readSource(path string) (source, error) {
-	text, err := cli.ReadFile(path, yamlfile.MaxSize)
+	text, err := bounded.ReadFile(path)
 	if err != nil {
 		return source{}, cli.Invalid(exportHint(path), "%v", err)
 	}
@@ -75,7 +75,7 @@ func exported(chain policy.Chain) (source, error) {
 
 // replace writes the file, unless it has changed since it was read. An editor does not take the lock.
 func (s source) replace(text []byte) error {
-	now, err := os.ReadFile(s.path)
+	now, err := bounded.ReadFile(s.path)
 	if err != nil {
 		return err
 	}

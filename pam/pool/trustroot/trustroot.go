@@ -11,6 +11,7 @@ import (
 	"context"
 	"fmt"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
@@ -34,7 +35,10 @@ func FromImage(path string, now statement.Time) (policy.Chain, error) {
 
 // ReadFile reads a signed policy file, which has one signed revision a line.
 func ReadFile(path string) (policy.Chain, error) {
-	data, err := system.ReadRegular(path)
+	if system.IsSpecial(path) {
+		return policy.Chain{}, fmt.Errorf("cannot read the signed policy file %s: %w", path, system.ErrNotRegular)
+	}
+	data, err := bounded.ReadSigned(path)
 	if err != nil {
 		return policy.Chain{}, fmt.Errorf("cannot read the signed policy file, which the image or the user data must "+
 			"provide: %w", err)

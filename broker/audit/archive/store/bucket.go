@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/bounded"
 
 	"github.com/aws/smithy-go/aws-http-auth/sigv4"
 	v4 "github.com/aws/smithy-go/aws-http-auth/v4"
@@ -161,10 +162,10 @@ func (b *bucket) send(ctx context.Context, r request) (answer []byte, mayPass bo
 	}
 	defer response.Body.Close()
 	if response.StatusCode == http.StatusOK {
-		answer, err = readAtMost(response.Body, r.limit)
+		answer, err = bounded.Read(response.Body, r.limit)
 		return answer, !errors.Is(err, ErrTooLarge), err
 	}
-	text, _ := readAtMost(response.Body, maxAnswer) // the status is enough
+	text, _ := bounded.Read(response.Body, maxAnswer) // the status is enough
 	said := errorResponse{status: response.StatusCode}
 	_ = xml.Unmarshal(text, &said) // an answer to HEAD has no body
 	return nil, said.isTemporary(), b.refusal(r, said)

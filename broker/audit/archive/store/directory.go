@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/bounded"
 )
 
 // directory is a place on a file system. Its files can be read by their group: auditors are not who writes them.
@@ -42,12 +43,7 @@ func (d directory) Read(ctx context.Context, name string, limit int) ([]byte, er
 	if !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is not a regular file", d.path(name))
 	}
-	file, err := os.Open(d.path(name))
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	return readAtMost(file, limit)
+	return bounded.ReadFileUpTo(d.path(name), limit)
 }
 
 // Create syncs the folders also if the file exists: whoever made it may have been killed before that.

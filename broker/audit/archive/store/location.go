@@ -2,11 +2,11 @@ package store
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"time"
+
+	"pim-ssh/broker/bounded"
 )
 
 // Place has files by names with slashes. Its methods are safe for concurrent use.
@@ -20,7 +20,7 @@ type Place interface {
 }
 
 // ErrTooLarge is the error for a file past the reader's limit.
-var ErrTooLarge = errors.New("it exceeds the size limit for this kind of file")
+var ErrTooLarge = bounded.ErrTooLarge
 
 // Open returns the place at a path or at s3://BUCKET/PREFIX.
 func Open(at string, getenv func(string) string, now func() time.Time) (Place, error) {
@@ -31,12 +31,4 @@ func Open(at string, getenv func(string) string, now func() time.Time) (Place, e
 		return nil, fmt.Errorf("%.80q is neither a directory nor s3://BUCKET/PREFIX", at)
 	}
 	return openDirectory(at)
-}
-
-func readAtMost(from io.Reader, limit int) ([]byte, error) {
-	data, err := io.ReadAll(io.LimitReader(from, int64(limit)+1))
-	if err == nil && len(data) > limit {
-		return nil, ErrTooLarge
-	}
-	return data, err
 }

@@ -9,13 +9,14 @@ import (
 	"io/fs"
 	"net/http"
 	"net/url"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
 
 	"github.com/aws/smithy-go/aws-http-auth/credentials"
+
+	"pim-ssh/broker/bounded"
 )
 
 // settings say how to reach a bucket.
@@ -68,7 +69,7 @@ func readProfile(getenv func(string) string, name string) (map[string]string, er
 		if home := cmp.Or(getenv("USERPROFILE"), getenv("HOME")); path == "" && home != "" {
 			path = filepath.Join(home, ".aws", f.base)
 		}
-		text, err := os.ReadFile(path)
+		text, err := bounded.ReadFile(path)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
@@ -119,7 +120,7 @@ func (s settings) newClient() (*http.Client, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.DisableCompression, transport.MaxIdleConnsPerHost, transport.ResponseHeaderTimeout = true, 16, time.Minute
 	if s.caBundle != "" {
-		text, err := os.ReadFile(s.caBundle)
+		text, err := bounded.ReadFile(s.caBundle)
 		if err != nil {
 			return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
 		}

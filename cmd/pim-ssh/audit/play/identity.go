@@ -10,20 +10,18 @@ import (
 	"filippo.io/age"
 	"filippo.io/age/armor"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-const (
-	maxIdentityFile = 1 << 20
-	identityHint    = "specify the file that pim-ssh audit keygen or age-keygen wrote"
-)
+const identityHint = "specify the file that pim-ssh audit keygen or age-keygen wrote"
 
 // ReadIdentities reads files with secret keys of age. It asks for the passphrase of one that age -p has encrypted.
 func ReadIdentities(ctx context.Context, env *cli.Env, paths []string) (all []age.Identity, err error) {
 	for _, path := range paths {
-		data, err := cli.ReadFile(path, maxIdentityFile)
+		data, err := bounded.ReadFile(path)
 		if err != nil {
 			return nil, cli.Invalid(identityHint, "cannot read the key: %v", err)
 		}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"pim-ssh/broker/bounded"
 )
 
 // certificate is the server's TLS certificate, which somebody else renews on the disk.
@@ -16,7 +18,7 @@ type certificate struct {
 // load reads both files, and serves them if they fit each other, the host name and the time. Otherwise the certificate
 // from before stays: a renewal writes its two files one after the other.
 func (c *certificate) load(host string, now time.Time) error {
-	pair, err := tls.LoadX509KeyPair(c.file, c.keyFile)
+	pair, err := bounded.ReadKeyPair(c.file, c.keyFile, tls.X509KeyPair)
 	if err != nil {
 		return fmt.Errorf("cannot use %s with the key %s: %w", c.file, c.keyFile, err)
 	}

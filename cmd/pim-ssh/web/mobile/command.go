@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -70,7 +71,7 @@ func checkNoBroker(root string) error {
 
 // open joins the deployment, and reads the certificate and the secret. Brokers need not answer.
 func open(ctx context.Context, env *cli.Env, set settings, log *slog.Logger) (*server, error) {
-	file, err := os.ReadFile(set.Chain)
+	file, err := bounded.ReadSigned(set.Chain)
 	if err != nil {
 		return nil, cli.Invalid("ask a steward for the signed policy file", "%v", err)
 	}

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
-	"os"
 	"path/filepath"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/yamlfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -28,7 +28,7 @@ type settings struct {
 }
 
 func readSettings(path string) (settings, error) {
-	text, err := os.ReadFile(path)
+	text, err := bounded.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return settings{}, cli.Invalid(manual, "%s not found; it must specify the TLS certificate, its key and the "+
 			"signed policy file", path)

@@ -1,0 +1,92 @@
+// Package bounded reads the files and the standard input that users name. Every read has a limit, so that a disk image,
+// a device or an endless pipe is refused before it fills the memory.
+package bounded
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+)
+
+const (
+	// MaxFile is the limit for settings, keys and certificates, in bytes.
+	MaxFile = 4 << 20
+	// maxSigned is the limit for a file with every revision of the policy. Release 0.4.0 wrote some hundred MB.
+	maxSigned = 1 << 30
+)
+
+// ErrTooLarge is the error for input past the limit.
+var ErrTooLarge = errors.New("it exceeds the size limit for this kind of file")
+
+// Read returns all of the input, or ErrTooLarge if it has more than limit bytes.
+func Read(from io.Reader, limit int) ([]byte, error) {
+	return readRest(nil, from, limit)
+}
+
+// readRest is Read for input whose head has been read already.
+func readRest(head []byte, from io.Reader, limit int) ([]byte, error) {
+	name := "input"
+	var size int64
+	if file, is := from.(*os.File); is {
+		name = file.Name()
+		if info, err := file.Stat(); err == nil {
+			size = info.Size()
+		}
+	}
+	if size <= int64(limit) {
+		data := bytes.NewBuffer(head)
+		data.Grow(int(size) + bytes.MinRead)
+		_, err := data.ReadFrom(io.LimitReader(from, int64(limit-len(head))+1))
+		if data.Len() <= limit {
+			return data.Bytes(), err
+		}
+	}
+	return nil, fmt.Errorf("%s is longer than %d bytes: %w", name, limit, ErrTooLarge)
+}
+
+// ReadFile reads a file of at most MaxFile bytes.
+func ReadFile(path string) ([]byte, error) { return ReadFileUpTo(path, MaxFile) }
+
+// ReadFileUpTo reads a file of at most limit bytes.
+func ReadFileUpTo(path string, limit int) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return Read(file, limit)
+}
+
+// ReadSigned is ReadFile for what may be a signed policy file or a host token. Their limit is more than a small machine
+// can hold, so it applies only if the file begins like one of them.
+func ReadSigned(path string) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	head, err := io.ReadAll(io.LimitReader(file, MaxFile))
+	if err != nil || len(head) < MaxFile {
+		return head, err
+	}
+	ascii := bytes.ReplaceAll(head, []byte{0}, nil) // PowerShell saves UTF-16
+	if bytes.Contains(ascii, []byte(`"payload"`)) {
+		return readRest(head, file, maxSigned)
+	}
+	return readRest(head, file, MaxFile)
+}
+
+// ReadKeyPair replaces tls.LoadX509KeyPair. The caller passes tls.X509KeyPair, because pim-hostd must not link TLS.
+func ReadKeyPair[T any](certFile, keyFile string, parse func(cert, key []byte) (T, error)) (pair T, err error) {
+	cert, err := ReadFile(certFile)
+	if err != nil {
+		return pair, err
+	}
+	key, err := ReadFile(keyFile)
+	if err != nil {
+		return pair, err
+	}
+	return parse(cert, key)
+}
