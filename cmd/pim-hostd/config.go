@@ -3,12 +3,11 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/proxyurl"
 	"pim-ssh/broker/statement"
@@ -71,7 +70,7 @@ var configKeys = []string{"exempt", "account", "as", "commands", "patterns", "ex
 // readConfig is strict. Unknown or repeated keys, commands that are not exact, and invalid accounts are errors with
 // file and line.
 func readConfig(path string) (config, error) {
-	data, err := readConfigFile(path)
+	data, err := bounded.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return config{}, nil
 	}
@@ -79,20 +78,6 @@ func readConfig(path string) (config, error) {
 		return config{}, err
 	}
 	return parseConfig(path, data)
-}
-
-// readConfigFile reads no more than the YAML reader accepts.
-func readConfigFile(path string) ([]byte, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	data, err := io.ReadAll(io.LimitReader(file, yamlfile.MaxSize+1))
-	if len(data) > yamlfile.MaxSize {
-		return nil, fmt.Errorf("%s: the file is larger than the limit of %d bytes", path, yamlfile.MaxSize)
-	}
-	return data, err
 }
 
 func parseConfig(path string, data []byte) (config, error) {

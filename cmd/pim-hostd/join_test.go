@@ -194,7 +194,7 @@ func TestJoinWritesHostYAMLAndKeepsItsMode(t *testing.T) {
 		h.must(os.Chmod(configFile, 0o600))
 	}
 	h.write("/etc/large.yaml", strings.Repeat(" ", yamlfile.MaxSize+1))
-	h.want(writeJoinConfig("/etc/large.yaml", in, statement.Ed25519, ""), "larger than the limit")
+	h.want(writeJoinConfig("/etc/large.yaml", in, statement.Ed25519, ""), "size limit")
 	h.must(unix.Mount("", "/etc", "", unix.MS_REMOUNT|unix.MS_RDONLY, ""))
 	h.want(writeJoinConfig(configFile, in, statement.Ed25519, ""), "read-only")
 	h.want(writeJoinConfig("/etc/new.yaml", in, statement.Ed25519, ""), "read-only")

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce"
@@ -27,7 +28,7 @@ const newConfig = "# Settings of the pim-ssh agent. See host.yaml(5).\n"
 
 // writeJoinConfig creates host.yaml, or appends to it what the line requires and the proxy that join has used.
 func writeJoinConfig(path string, in join.Invitation, keyType statement.KeyType, proxy string) error {
-	old, err := readConfigFile(path)
+	old, err := bounded.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		old, err = nil, nil
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -74,7 +74,7 @@ func joinCommand(env *cli.Env) *cobra.Command {
 
 // join returns who has joined; "" if they have yet to sign in.
 func join(ctx context.Context, env *cli.Env, file string, settings cli.Settings) (statement.Person, error) {
-	data, err := os.ReadFile(file)
+	data, err := bounded.ReadSigned(file)
 	if err != nil {
 		return "", cli.Invalid("ask a steward for the signed policy file", "cannot read the signed policy file: %v", err)
 	}

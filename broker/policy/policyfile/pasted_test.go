@@ -39,7 +39,7 @@ func TestPastedTextIsNamed(t *testing.T) {
 	_, blob, _ := strings.Cut(key, " ")
 	for sentence, c := range map[string]struct{ old, pasted, want string }{
 		"a no-break space after a colon":  {"keys: ", "keys:\u00a0", "replace it with a plain space"},
-		"a no-break space above comments": {"\npeople:", "\nconsole:\u00a0refuse\n\n# a\n# b\npeople:", "replace it with a plain space"},
+		"a no-break space above comments": {"version: 1", "version:\u00a01\n\n# a\n# b", "replace it with a plain space"},
 		"no-break spaces that indent":     {"\n  alice", "\n\u00a0\u00a0alice", "replace it with a plain space"},
 		"a line that ends with CR":        {"\n", "\r", "LF or CRLF"},
 		"typographic quotes":              {key, "“" + key + "”", "typographic quote"},

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/agent"
 
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -165,7 +166,7 @@ func (a *custodianAgent) addFile(ctx context.Context, path string) error {
 	if a.identities[name] != "" {
 		return nil
 	}
-	data, err := os.ReadFile(file.Path)
+	data, err := bounded.ReadFile(file.Path)
 	if err != nil {
 		return cli.Invalid("specify the private key, not the .pub file", "%v", err)
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"sync"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
@@ -107,7 +107,7 @@ func (e *Env) ReadSettings() (Settings, error) {
 		return Settings{}, err
 	}
 	path := filepath.Join(dir, "config.json")
-	data, err := os.ReadFile(path)
+	data, err := bounded.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Settings{}, Invalid(client.ErrNotJoined.Hint, "this computer has not joined a deployment: %s does not exist", path)
 	}

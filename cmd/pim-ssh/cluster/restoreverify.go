@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/audit/backup"
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
@@ -267,7 +268,7 @@ func (r *restoration) compare() (err error) {
 // demandedCheckpoints reads those that --seen names.
 func (r *restoration) demandedCheckpoints() (all []verifylog.Seen, err error) {
 	for _, path := range r.flags.seen {
-		data, err := os.ReadFile(path)
+		data, err := bounded.ReadFile(path)
 		if err != nil {
 			return nil, cli.Invalid(restoreHint, "%v", err)
 		}

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"io"
-	"os"
 	"strings"
 
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -30,7 +30,7 @@ type File struct {
 func OpenFile(ctx context.Context, terminal *term.Terminal, path string) (*File, error) {
 	f := &File{Path: strings.TrimSuffix(path, ".pub"), term: terminal, ctx: func() context.Context { return ctx }}
 	for _, candidate := range []string{f.Path + ".pub", path} {
-		data, err := os.ReadFile(candidate)
+		data, err := bounded.ReadFile(candidate)
 		if err != nil {
 			continue
 		}
@@ -38,7 +38,7 @@ func OpenFile(ctx context.Context, terminal *term.Terminal, path string) (*File,
 			return f.withPublic(public)
 		}
 	}
-	data, err := os.ReadFile(f.Path)
+	data, err := bounded.ReadFile(f.Path)
 	if err != nil {
 		return nil, broker.Refusef(broker.Invalid, "--key FILE, with a file that you can read", "cannot read the key: %w", err)
 	}
@@ -82,7 +82,7 @@ func (f *File) SignWithAlgorithm(random io.Reader, data []byte, algorithm string
 }
 
 func (f *File) decrypt() error {
-	data, err := os.ReadFile(f.Path)
+	data, err := bounded.ReadFile(f.Path)
 	if err != nil {
 		return broker.Refusef(broker.Invalid, Hint, "cannot read the key: %w", err)
 	}

@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
@@ -60,7 +60,7 @@ func policyToCheck(ctx context.Context, env *cli.Env, file string) (*policy.Docu
 		}
 		return c.Policy(), nil
 	}
-	data, err := os.ReadFile(file)
+	data, err := bounded.ReadSigned(file)
 	if err != nil {
 		return nil, cli.Invalid(checkHint+" policy.yaml", "%v", err)
 	}
