@@ -15,14 +15,14 @@ import (
 const top = "../.."
 
 // packages builds the Debian packages, and returns their files by name.
-func packages(t *testing.T) map[string]string {
+func packages(t testing.TB) map[string]string {
 	t.Helper()
 	makeLocked(t, "package")
 	return debs(t, filepath.Join(top, "build"))
 }
 
 // makeLocked runs make in the top folder. A lock keeps labs from building meanwhile.
-func makeLocked(t *testing.T, args ...string) {
+func makeLocked(t testing.TB, args ...string) {
 	t.Helper()
 	cache := os.Getenv("LAB_CACHE")
 	if cache == "" {
@@ -34,7 +34,7 @@ func makeLocked(t *testing.T, args ...string) {
 	tool(t, "flock", append([]string{filepath.Join(cache, "build.lock"), "make", "-s", "-C", top}, args...)...)
 }
 
-func debs(t *testing.T, dir string) map[string]string {
+func debs(t testing.TB, dir string) map[string]string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.deb"))
 	if err != nil {
