@@ -16,6 +16,17 @@ type Login struct {
 
 	Refusal  HostRefusal `json:"refusal,omitzero"`  // why the host would refuse a login under this role now
 	Restored bool        `json:"restored,omitzero"` // the grant is from before the newest restore, and so has ended
+
+	HostKeys statement.Hash `json:"host_keys,omitzero" since:"8"` // HashOfKeys, once the host has reported new ones
+}
+
+// HashOfKeys identifies a host's SSH keys. A client that has others fetches the host again.
+func HashOfKeys(keys []statement.Key) statement.Hash {
+	var lines []byte
+	for _, key := range keys {
+		lines = append(lines, key+"\n"...)
+	}
+	return statement.HashOf(lines)
 }
 
 // Login asks about a grant on one of its hosts. ssh waits for the answer, so Login asks no broker twice and needs no

@@ -37,6 +37,9 @@ func (s *Server) login(_ http.ResponseWriter, r *http.Request) (any, error) {
 		}
 		host, _ = state.Host(name)
 		answer.Phase, answer.Token, role = found.Grant.Phase(s.now()), host.Token, found.Grant.Role
+		if host.Rekeyed != nil {
+			answer.HostKeys = api.HashOfKeys(host.HostKeys)
+		}
 		signIn = found.Grant.SignIn
 		answer.Restored = found.Grant.Asked <= state.Epoch().Begun
 	})

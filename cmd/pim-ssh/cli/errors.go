@@ -155,8 +155,11 @@ func (e *Env) ShowError(err error) {
 // showWayIn says how to enter a host while no broker answers, by the policy that was seen last.
 func (e *Env) showWayIn() {
 	c, err := e.Offline()
+	if err != nil {
+		return
+	}
+	e.Term.Warn("  if the brokers have moved, ask a steward for the signed policy file and run: pim-ssh account join CHAINFILE")
 	switch {
-	case err != nil:
 	case c.Policy().Breakglass == nil:
 		e.Term.Warn("  for emergency access, use the host's console; the policy has no break-glass custodians")
 	default:

@@ -1,8 +1,10 @@
 package keys
 
 import (
+	"bytes"
 	"context"
 	"crypto"
+	"crypto/ed25519"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -62,7 +64,7 @@ func (g Grants) SaveKey(stem broker.Stem, private crypto.Signer) error {
 	return atomicfile.WriteNoDirSync(path, pem.EncodeToMemory(block), 0o600)
 }
 
-// SavedKey reads what SaveKey wrote; nil without an error when there is none.
+// SavedKey reads what SaveKey wrote; nil without an error when there is none, or it is damaged: a new key replaces it.
 func (g Grants) SavedKey(stem broker.Stem) (crypto.Signer, error) {
 	path, err := g.KeyPath(stem)
 	if err != nil {
@@ -75,11 +77,24 @@ func (g Grants) SavedKey(stem broker.Stem) (crypto.Signer, error) {
 	if err != nil {
 		return nil, err
 	}
+	return parseKey(data), nil
+}
+
+// parseKey returns nil for a damaged key. The format has no checksum, so a key whose halves do not match still parses.
+func parseKey(data []byte) crypto.Signer {
 	private, err := statement.ParsePrivateKey(data)
 	if err != nil {
-		return nil, fmt.Errorf("key %s: %w", path, err)
+		return nil
 	}
-	return private, nil
+	block, _ := pem.Decode(data)
+	public, _ := ssh.NewPublicKey(private.Public())
+	if bytes.Count(block.Bytes, public.Marshal()) != 2 { // ssh compares the two copies in the file
+		return nil
+	}
+	if key, is := private.(ed25519.PrivateKey); is && !key.Equal(ed25519.NewKeyFromSeed(key.Seed())) {
+		return nil
+	}
+	return private
 }
 
 // SaveDossier saves what proves a grant, so that `pim-ssh ssh` needs no broker while the certificate lasts.
@@ -211,10 +226,11 @@ func (g Grants) fits(grant broker.Grant, certificate *ssh.Certificate) bool {
 		len(certificate.Extensions) > len(grant.Permit)
 }
 
-// ReadCertificate reads the certificate beside a private key. It verifies nothing.
+// ReadCertificate reads the certificate beside an intact private key. It does not verify the certificate.
 func ReadCertificate(keyPath string) (*ssh.Certificate, error) {
-	if _, err := os.Stat(keyPath); err != nil {
-		return nil, err
+	data, _ := os.ReadFile(keyPath) // a missing key is like an empty one
+	if parseKey(data) == nil {
+		return nil, fs.ErrNotExist
 	}
 	line, err := os.ReadFile(keyPath + CertificateSuffix)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -38,6 +39,12 @@ func newAttempt(env *cli.Env, ssh sshProcess, mayAsk bool) (*attempt, error) {
 	return a, err
 }
 
+// attemptOf is newAttempt for a command that ssh runs. Ansible and editors read ssh's messages, and nobody watches their
+// terminal.
+func attemptOf(env *cli.Env, caller sshProcess) (*attempt, error) {
+	return newAttempt(env, caller, caller.args != nil && term.IsTerminal(env.Stderr))
+}
+
 // allowQuestions lets the connection ask for a reason, a passphrase or a PIN, unless ssh is in BatchMode. Finding that
 // out runs ssh once more, so a login that has its certificate does without.
 func (a *attempt) allowQuestions(ctx context.Context) error {
@@ -55,6 +62,45 @@ func (a *attempt) allowQuestions(ctx context.Context) error {
 		a.Connection = c
 	}
 	return err
+}
+
+// update follows newer policy revisions, which may give the host other labels.
+func (a *attempt) update(ctx context.Context, timeout time.Duration) error {
+	soon, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	err := a.Update(soon)
+	if name := a.host.Token.Name; name != "" {
+		known, _ := a.KnownHosts(string(name)) // else the host stays as it was found
+		if host, isKnown := known[name]; isKnown {
+			a.host = host
+		}
+	}
+	return err
+}
+
+// updateBriefly is update for a login that may need no grant, and so must not wait for long.
+func (a *attempt) updateBriefly(ctx context.Context) (answered bool) {
+	if a.wasSlow {
+		return false
+	}
+	err := a.update(ctx, newsTimeout)
+	if err != nil {
+		_ = a.logins.note(slowFile) // else the next login waits too
+	}
+	return err == nil
+}
+
+// fetchHosts returns the hosts that now have one of some names or addresses.
+func (a *attempt) fetchHosts(ctx context.Context, timeout time.Duration,
+	names ...string) (map[statement.HostName]client.Host, error) {
+	if err := a.allowQuestions(ctx); err != nil {
+		return nil, err
+	}
+	if err := a.update(ctx, timeout); err != nil {
+		return nil, err
+	}
+	found, err := a.FindHosts(ctx, api.HostFilter{AnswersTo: names})
+	return found.Hosts, err
 }
 
 // maxChoices bounds how often brokers can make one login choose again.
@@ -148,24 +194,23 @@ func (a *attempt) takePolicy(ctx context.Context, news api.Login) (changed bool)
 	if news.Policy.Revision <= before.Revision {
 		return false
 	}
-	soon, cancel := context.WithTimeout(ctx, brokerTimeout)
-	defer cancel()
-	if err := a.Update(soon); err != nil {
+	if err := a.update(ctx, brokerTimeout); err != nil {
 		a.warn("cannot fetch policy revision %d: %s", news.Policy.Revision, err)
 	}
 	return a.Chain().Ref() != before
 }
 
-// takeHost learns that the host was removed or enrolled anew.
+// takeHost learns that the host was removed, was enrolled anew or has new keys.
 func (a *attempt) takeHost(ctx context.Context, news api.Login) (changed bool) {
 	name, token := a.host.Token.Name, a.host.Enrolment.Token.Hash()
-	if news.Token == token {
+	hasSameKeys := news.HostKeys.IsZero() || news.HostKeys == api.HashOfKeys(a.host.Keys)
+	if news.Token == token && hasSameKeys {
 		return false
 	}
 	err := a.allowQuestions(ctx)
 	enrolled, errHosts := a.HostsNamed(ctx, name)
 	if err = cmp.Or(err, errHosts); err != nil {
-		a.warn("the brokers report that %s was removed or enrolled again, but the host list could not be fetched: "+
+		a.warn("the brokers report that %s was removed or has changed, but the host list could not be fetched: "+
 			"%s; try: pim-ssh status", name, cli.Cause(err))
 		return false
 	}
@@ -175,7 +220,7 @@ func (a *attempt) takeHost(ctx context.Context, news api.Login) (changed bool) {
 		known, _ := a.KnownHosts(string(name)) // it stays known unless an operator signed its removal
 		host = known[name]
 	}
-	return host.Enrolment.Token.Hash() != token
+	return host.Enrolment.Token.Hash() != token || !slices.Equal(host.Keys, a.host.Keys)
 }
 
 // A login that has its certificate waits for brokers for at most newsTimeout. After an answer that took longer than

@@ -33,7 +33,7 @@ func setupNeedsHostKeyFile(env *cli.Env) bool {
 }
 
 // writeHostKeyFile returns the path of a file with a host's keys, as a word of ssh_config. The keys count for any name,
-// because ssh gets the file for this host alone. The caller holds the lock.
+// because ssh gets the file for this host alone.
 func (l logins) writeHostKeyFile(host client.Host) (string, error) {
 	name := string(host.Token.Name)
 	var text strings.Builder
@@ -44,17 +44,16 @@ func (l logins) writeHostKeyFile(host client.Host) (string, error) {
 	return quotePath(path), l.renew(path, text.String())
 }
 
-// knownHostsOption returns the option by which the ssh in PATH learns a host's keys.
-func (l logins) knownHostsOption(ctx context.Context, host client.Host) (string, error) {
-	if hasKnownHostsCommand(ctx, l.env) {
+// knownHostsOption returns the option by which the ssh in PATH learns a host's keys. A file is faster than the command.
+func (l logins) knownHostsOption(ctx context.Context, host client.Host, wantsCommand bool) (string, error) {
+	if wantsCommand && hasKnownHostsCommand(ctx, l.env) {
 		self, err := os.Executable()
 		return knownHostsCommand(self) + profileFlag(l.env), err
 	}
-	unlock, err := l.lockAndSweep()
-	if err != nil {
+	var err error
+	if l.dir, err = l.env.RuntimeDir(); err != nil { // the home may be full or read-only
 		return "", err
 	}
-	defer unlock()
 	file, err := l.writeHostKeyFile(host)
 	return "GlobalKnownHostsFile " + file, err
 }

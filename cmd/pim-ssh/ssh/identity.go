@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/rogpeppe/go-internal/lockedfile"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
@@ -109,10 +107,12 @@ func collectIdentity(ctx context.Context, c *cli.Connection, host client.Host,
 	if err != nil || chosen == nil {
 		return identity{account: account}, err
 	}
-	unlock, err := lockCollecting(c)
+	dir, err := c.RuntimeDir()
 	if err != nil {
 		return identity{}, err
 	}
+	// One of the logins that Ansible starts together collects the certificate. Else each would sign for a key of its own.
+	unlock := lockDir(dir)
 	defer unlock()
 	r, err := c.Grant(ctx, string(chosen.GrantID()))
 	if err != nil {
@@ -127,16 +127,6 @@ func collectIdentity(ctx context.Context, c *cli.Connection, host client.Host,
 	}
 	path, err := c.Grants.KeyPath(r.Grant.Stem)
 	return identity{account: account, grant: r.Grant, key: path}.withSpare(c, saved, host), err
-}
-
-// lockCollecting lets one of the logins that ansible starts together collect the certificate. Else each would sign for
-// a key of its own.
-func lockCollecting(c *cli.Connection) (unlock func(), err error) {
-	dir, err := c.RuntimeDir()
-	if err != nil {
-		return nil, err
-	}
-	return lockedfile.MutexAt(filepath.Join(dir, "lock")).Lock()
 }
 
 func identityOf(c *cli.Connection, grant broker.Grant, account statement.Account) (identity, error) {

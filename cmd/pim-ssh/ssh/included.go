@@ -1,6 +1,7 @@
 package ssh
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"pim-ssh/broker/client/hostaddr"
@@ -24,6 +26,13 @@ func includedPath(env *cli.Env) (string, error) {
 	}
 	return filepath.Join(state, "ssh_config"), nil
 }
+
+// If the included file is lost or damaged, ssh would treat an enrolled host like any other. So ssh also includes a spare
+// file with the same settings, which applies only while the included file differs from its copy.
+const (
+	spareSuffix = ".spare"
+	copySuffix  = ".copy"
+)
 
 // writtenBySetup is the first line of the files that setup writes.
 const writtenBySetup = "# Written by pim-ssh setup.\n"
@@ -43,7 +52,15 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	if err := checkPaths(`"%$*?[\`+"\n", path, logins.dir, program); err != nil {
 		return "", err
 	}
-	criteria, err := matchCriteria(program, env.Windows, knownNames(env, filepath.Dir(path)))
+	// ssh reads every file in logins, so a damaged one has to go. The next login makes a private directory.
+	if err := cmp.Or(makePrivate(env, filepath.Dir(path)), os.RemoveAll(logins.dir)); err != nil {
+		return "", err
+	}
+	names := knownNames(env, filepath.Dir(path))
+	if len(names) == 0 { // the saved hosts may be lost, with no broker to fetch them from
+		names = listedHosts(path)
+	}
+	criteria, err := matchCriteria(program, env.Windows, names)
 	if err != nil {
 		return "", err
 	}
@@ -65,7 +82,23 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 		os.Remove(path)
 		return "", cli.Invalid("install OpenSSH 8.4 or later", "ssh rejected the generated configuration: %v", err)
 	}
-	return path, nil
+	if env.Windows || strings.Contains(path, "'") { // the shell could not run this check
+		return path, nil
+	}
+	unlessIntact := fmt.Sprintf(`exec "cmp -s '%s' '%[1]s%s' 2>/dev/null && exit 1; `, path, copySuffix)
+	spare := writtenBySetup + matchBlock(strings.Replace(criteria, `exec "`, unlessIntact, 1), options)
+	return path, errors.Join(cli.WriteFile(path+copySuffix, []byte(text), 0o600),
+		cli.WriteFile(path+spareSuffix, []byte(spare), 0o600))
+}
+
+// makePrivate keeps others out of a directory from which ssh includes files.
+func makePrivate(env *cli.Env, dir string) error {
+	_ = os.Chmod(dir, 0o700)               // the check finds out
+	if env.CheckPrivate(dir+"/.") != nil { // it may be a link
+		return cli.Invalid("set XDG_STATE_HOME to a directory that you own, or connect with pim-ssh access ssh",
+			"cannot use %s in ssh_config, because it is not a private directory", dir)
+	}
+	return nil
 }
 
 // programPath prefers the name in PATH to the file that it links to: a package manager moves that at each upgrade.
@@ -101,9 +134,8 @@ func matchCriteria(program string, windows bool, addresses []string) (string, er
 }
 
 // hostList returns the patterns of ssh_config that match these names and addresses on any port. Unless there are very
-// many, they match nothing else.
-func hostList(addresses []string) string {
-	var patterns []string
+// many, they match nothing else. It adds them to any patterns that it is given.
+func hostList(addresses []string, patterns ...string) string {
 	for _, address := range addresses {
 		host, _ := hostaddr.Split(address)
 		// A pool's pattern has one *, and more than that.
@@ -162,37 +194,66 @@ func shorten(patterns []string) []string {
 // UpdateHostList tells ssh of the hosts that this program has learnt since setup. The included file has the time of
 // the hosts that it lists, so a few calls of stat are enough to see that nothing is new.
 func UpdateHostList(env *cli.Env) {
-	path, _ := includedPath(env) // none without a home
-	info, err := os.Stat(path)
+	path, err := includedPath(env)
 	if err != nil {
 		return
 	}
 	seenAt := namesChangedAt(env, filepath.Dir(path))
-	if seenAt.IsZero() || seenAt.Equal(info.ModTime()) {
-		return
+	names := sync.OnceValue(func() []string { return knownNames(env, filepath.Dir(path)) })
+	for _, file := range []string{path, path + copySuffix, path + spareSuffix} {
+		info, err := os.Stat(file)
+		if err != nil || seenAt.IsZero() || seenAt.Equal(info.ModTime()) {
+			continue
+		}
+		if err := replaceHostList(file, names()); err != nil {
+			env.Term.Warn("cannot add new hosts to the ssh configuration: %s; try: pim-ssh account setup", err)
+			continue
+		}
+		_ = os.Chtimes(file, time.Time{}, seenAt) // else the next command reads the hosts again
 	}
-	if err := replaceHostList(env, path); err != nil {
-		env.Term.Warn("cannot add new hosts to the ssh configuration: %s; try: pim-ssh account setup", err)
-		return
-	}
-	_ = os.Chtimes(path, time.Time{}, seenAt) // else the next command reads the hosts again
 }
 
-func replaceHostList(env *cli.Env, path string) error {
+// replaceHostList removes no host, because damage to the saved hosts must not relax the check of its key. Setup does.
+func replaceHostList(path string, names []string) error {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
-	const start = "\nMatch host \""
-	before, rest, _ := strings.Cut(string(data), start)
-	old, after, found := strings.Cut(rest, `"`)
-	if !found {
+	before, old, after := cutHostList(data)
+	if after == "" {
 		return fmt.Errorf("no host list found in %s", path)
 	}
-	if list := hostList(knownNames(env, filepath.Dir(path))); list != old {
-		return cli.WriteFile(path, []byte(before+start+list+`"`+after), 0o600)
+	if list := hostList(names, listedHosts(path)...); list != old {
+		return cli.WriteFile(path, []byte(before+hostListStart+list+`"`+after), 0o600)
 	}
 	return nil
+}
+
+const hostListStart = "\nMatch host \""
+
+func cutHostList(included []byte) (before, list, after string) {
+	before, rest, _ := strings.Cut(string(included), hostListStart)
+	list, after, _ = strings.Cut(rest, `"`)
+	return before, list, after
+}
+
+// listedHosts returns the patterns for which an included file runs pim-ssh match.
+func listedHosts(path string) []string {
+	data, _ := os.ReadFile(path) // a missing file lists none
+	_, list, _ := cutHostList(data)
+	return slices.DeleteFunc(strings.Split(list, ","), func(pattern string) bool { return strings.HasPrefix(pattern, "!") })
+}
+
+// isLost reports whether the included file lists a host that the saved hosts no longer have.
+func isLost(env *cli.Env, address string) bool {
+	_, host := hostaddr.Spellings(address)
+	matches := func(pattern string) bool {
+		is, _ := filepath.Match(pattern, host)
+		return is
+	}
+	path, _ := includedPath(env) // none without a home
+	return slices.ContainsFunc(listedHosts(path), matches) &&
+		!slices.ContainsFunc(strings.Split(hostList(knownNames(env, filepath.Dir(path))), ","), matches)
 }
 
 func checkPaths(special string, paths ...string) error {

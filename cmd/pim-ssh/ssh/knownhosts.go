@@ -1,55 +1,97 @@
 package ssh
 
 import (
+	"context"
+	"encoding/base64"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 // KnownHostsCommand is pim-ssh known-hosts.
 func KnownHostsCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	var offered string
+	cmd := &cobra.Command{
 		Use:   "known-hosts HOST",
 		Short: "print an enrolled host's SSH keys (used by KnownHostsCommand)",
 		Long: "After pim-ssh account setup, ssh runs this for you. The output is in known_hosts format.\n\n" +
-			"It works offline, from the most recently fetched enrolments, and verifies each one: it must be\n" +
+			"It reads the most recently fetched enrolments, and verifies each one: it must be\n" +
 			"signed by the host, under a token that an operator of this deployment signed. Nothing is printed\n" +
 			"for a host that is not enrolled.",
 		Example: "  pim-ssh known-hosts db1",
 		Args:    cli.OneArg("HOST", "pim-ssh known-hosts db1"),
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			// ssh asks for every host, also for those that are not ours, and refuses the host if this command fails.
-			if err := printKnownHosts(env, args[0]); err != nil && isOurs(env, args[0]) {
+			if err := printKnownHosts(cmd.Context(), env, args[0], withoutCertificate(offered)); err != nil && isOurs(env, args[0]) {
 				return err
 			}
 			return nil
 		},
 	}
+	cmd.Flags().StringVar(&offered, "offered", noKeyYet, "the `KEY` that the server offers, in base64; if it is unknown, fetch the host again")
+	return cmd
 }
+
+// noKeyYet is the value of %K when ssh only asks in order to choose a type of key.
+const noKeyYet = "NONE"
 
 func isOurs(env *cli.Env, host string) bool {
 	state, err := env.StateDir()
-	return err == nil && client.HasSeenHost(state, host)
+	return err == nil && (client.HasSeenHost(state, host) || isLost(env, host))
 }
 
 // printKnownHosts prints nothing for an unknown host.
-func printKnownHosts(env *cli.Env, asked string) error {
-	c, err := env.Offline()
+func printKnownHosts(ctx context.Context, env *cli.Env, asked, offered string) error {
+	a, err := attemptOf(env, findCaller())
 	if err != nil {
 		return err
 	}
-	hosts, err := c.KnownHosts(asked)
-	if err != nil {
-		return err
+	hosts, err := a.KnownHosts(asked)
+	isRefused := func() bool {
+		return offered != noKeyYet && !slices.Contains(strings.Fields(knownHostsLines(hosts, asked)), offered)
 	}
+	if isRefused() && isOurs(env, asked) {
+		if _, err := a.fetchHosts(ctx, brokerTimeout, asked); err != nil {
+			a.warn("cannot check whether %s has new keys: %s", asked, cli.Cause(err))
+		}
+		hosts, err = a.KnownHosts(asked)
+	}
+	if isRefused() && !a.ssh.refusesUnknownKeys(ctx) {
+		return cli.Denied("ask an operator whether the machine was replaced", "the server's key is not a host key of %s", asked)
+	}
+	env.Term.Bytes([]byte(knownHostsLines(hosts, asked)))
+	return err
+}
+
+func knownHostsLines(hosts map[statement.HostName]client.Host, asked string) (lines string) {
 	for _, host := range hosts {
 		if host.AnswersTo(asked) {
-			env.Term.Bytes([]byte(hostaddr.KnownHosts([]string{strings.ToLower(asked)}, host.Keys)))
+			lines += hostaddr.KnownHosts([]string{strings.ToLower(asked)}, host.Keys)
 		}
 	}
-	return nil
+	return lines
+}
+
+// refusesUnknownKeys is false if the user's own StrictHostKeyChecking, which overrides ours, accepts a key without
+// asking. Then only a failure of KnownHostsCommand stops ssh.
+func (p sshProcess) refusesUnknownKeys(ctx context.Context) bool {
+	settings, _ := askSSH(ctx, p.args...) // no answer counts as no
+	return slices.Contains([]string{"true", "ask"}, settings.first("stricthostkeychecking"))
+}
+
+// withoutCertificate returns the key in a host certificate, and any other text as it is. Both are in base64.
+func withoutCertificate(offered string) string {
+	data, _ := base64.StdEncoding.DecodeString(offered)
+	key, _ := ssh.ParsePublicKey(data)
+	if certificate, is := key.(*ssh.Certificate); is {
+		return base64.StdEncoding.EncodeToString(certificate.Key.Marshal())
+	}
+	return offered
 }

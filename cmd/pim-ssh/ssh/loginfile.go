@@ -146,9 +146,7 @@ func (l logins) lockAndSweep() (unlock func(), err error) {
 	if err := os.MkdirAll(l.dir, 0o700); err != nil {
 		return nil, err
 	}
-	if unlock, err = lockedfile.MutexAt(filepath.Join(l.dir, "lock")).Lock(); err != nil {
-		return nil, err
-	}
+	unlock = lockDir(l.dir)
 	files, _ := os.ReadDir(l.dir) // the next login sweeps again
 	for _, file := range files {
 		if file.Name() != "lock" && !l.isYounger(file.Name(), loginFileLife) {
@@ -156,6 +154,16 @@ func (l logins) lockAndSweep() (unlock func(), err error) {
 		}
 	}
 	return unlock, nil
+}
+
+// lockDir locks nothing where that is not possible, as on some network file systems. At worst, one of several logins that
+// start together then has to be repeated.
+func lockDir(dir string) (unlock func()) {
+	unlock, err := lockedfile.MutexAt(filepath.Join(dir, "lock")).Lock()
+	if err != nil {
+		return func() {}
+	}
+	return unlock
 }
 
 // isYounger is false also for a file that does not exist, or that was written before the clock was set far back.
@@ -182,7 +190,7 @@ func (l logins) notePrepared(pid int, account statement.Account) error {
 
 // wasPrepared forgets after a few seconds, before another process can have the same id.
 func (l logins) wasPrepared(pid int, account statement.Account) bool {
-	return l.isYounger(keys.LoginName(account, strconv.Itoa(pid)), 5*time.Second)
+	return isAccessSSH(l.env, pid) || l.isYounger(keys.LoginName(account, strconv.Itoa(pid)), 5*time.Second)
 }
 
 func matchBlock(criteria string, options []string) string {

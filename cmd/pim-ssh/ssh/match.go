@@ -18,8 +18,8 @@ import (
 	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // Requester does what `pim-ssh request SUBJECT --why REASON --ticket TICKET` does.
@@ -84,20 +84,32 @@ func (d destination) hostName() statement.HostName {
 	return statement.HostName(strings.ToLower(strings.TrimSuffix(d.host, ".")))
 }
 
-// match succeeds for an enrolled host, also without a grant: a host that only observes may let the person in.
+// match succeeds for an enrolled host, also without a grant: a host that only observes may let the person in. It also
+// succeeds after an error, because ssh takes any failure to mean "not enrolled", and then accepts an unknown host key.
 func match(ctx context.Context, env *cli.Env, d destination, request Requester) error {
 	if env.Getenv(askingSSH) != "" || d.check() != nil || !isOurs(env, d.address()) && !isAdded(env, d) {
 		return cli.ErrNo
 	}
+	err := prepareLogin(ctx, env, d, request)
+	if errors.Is(err, cli.ErrNo) {
+		return err
+	}
+	env.ShowError(cli.Cause(err))
+	return nil
+}
+
+// prepareLogin writes the options for a destination. It returns cli.ErrNo if ssh needs none.
+func prepareLogin(ctx context.Context, env *cli.Env, d destination, request Requester) error {
 	caller := findCaller()
-	// ansible and editors read ssh's messages, and nobody watches their terminal
-	a, err := newAttempt(env, caller, caller.args != nil && term.IsTerminal(env.Stderr))
+	if isAccessSSH(env, caller.pid) {
+		return cli.ErrNo
+	}
+	a, err := attemptOf(env, caller)
 	if err != nil {
 		return err
 	}
 	if err := a.learnNewHost(ctx, d); err != nil {
-		env.ShowError(cli.Cause(err))
-		return nil // so ssh accepts no unknown key for this name
+		return err
 	}
 	if a.logins.wasPrepared(caller.pid, d.account) { // Match final makes ssh read its configuration twice
 		if err := a.findHost(d); err != nil {
@@ -120,7 +132,11 @@ func match(ctx context.Context, env *cli.Env, d destination, request Requester) 
 	if id.grant == nil && (err == nil || broker.KindOf(err) == broker.Missing) {
 		options = a.withoutGrants(ctx)
 	}
-	return errors.Join(a.logins.write(d, a.host, options), a.logins.notePrepared(caller.pid, d.account))
+	if err := a.logins.write(d, a.host, options); err != nil {
+		return cli.Invalid("pim-ssh access ssh "+text.ShellWord(string(d.account)+"@"+d.address()),
+			"cannot pass the host's address and your certificate to ssh: %v", err)
+	}
+	return a.logins.notePrepared(caller.pid, d.account)
 }
 
 // findHost looks for the destination among the hosts that were seen. It returns cli.ErrNo for another one.
@@ -142,15 +158,18 @@ const brokerTimeout = 5 * time.Second
 
 // findIdentity tries the certificates that are here, then the brokers, then the person.
 func (a *attempt) findIdentity(ctx context.Context, account statement.Account, request Requester) (identity, error) {
-	if !slices.ContainsFunc(slices.Collect(maps.Values(a.Policy().Roles)),
-		func(role policy.Role) bool { return opens(a.Connection, role, a.host, account) }) {
+	isOwn := account == a.OwnAccount() && isListed(a.Connection)
+	if !isOwn && !a.hasRole(account) {
+		a.updateBriefly(ctx) // the role, or the host's label, may be new
+	}
+	if !a.hasRole(account) {
 		return identity{}, nil
 	}
 	saved, unusable := savedIdentity(a.Connection, a.host, account)
 	if unusable == nil && saved.grant != nil {
 		return saved, nil
 	}
-	if account == a.OwnAccount() && isListed(a.Connection) {
+	if isOwn {
 		return a.ownIdentity(ctx, account)
 	}
 	if unusable == nil {
@@ -166,17 +185,21 @@ func (a *attempt) findIdentity(ctx context.Context, account statement.Account, r
 	return saved, err
 }
 
+// hasRole reports whether any role gives an account on the host.
+func (a *attempt) hasRole(account statement.Account) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(a.Policy().Roles)),
+		func(role policy.Role) bool { return opens(a.Connection, role, a.host, account) })
+}
+
 func (a *attempt) collectOrRequest(ctx context.Context, account statement.Account,
 	request Requester) (identity, error) {
 	if err := a.allowQuestions(ctx); err != nil {
 		return identity{}, err
 	}
-	c, host := a.Connection, a.host
-	soon, cancel := context.WithTimeout(ctx, brokerTimeout)
-	defer cancel()
-	if err := c.Update(soon); err != nil {
+	if err := a.update(ctx, brokerTimeout); err != nil {
 		return identity{}, err
 	}
+	c, host := a.Connection, a.host
 	id, noGrant := collectIdentity(ctx, c, host, account)
 	if broker.KindOf(noGrant) != broker.Missing {
 		return id, noGrant

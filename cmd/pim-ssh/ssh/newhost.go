@@ -2,17 +2,19 @@ package ssh
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/client/hoststore"
 	"pim-ssh/broker/invite"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// learnNewHost asks the brokers about a host that may have enrolled a moment ago: one in a pool, or one that this user
-// has added. If it fails, ssh must accept no unknown key for the name, or brokers could get a key accepted by hiding it.
+// learnNewHost asks the brokers about a host that this computer has lost, or that may have enrolled a moment ago: one in
+// a pool, or one that this user has added. If it fails, ssh must accept no unknown key for the name, or brokers could
+// get a key accepted by hiding it.
 func (a *attempt) learnNewHost(ctx context.Context, d destination) error {
 	name := d.hostName()
 	added, err := a.SavedLines(invite.Host)
@@ -22,7 +24,7 @@ func (a *attempt) learnNewHost(ctx context.Context, d destination) error {
 	line, isAdded := added.Load(string(name))
 	pool, inPool := a.Policy().PoolOf(string(name))
 	if !isAdded && (!inPool || d.port != defaultPort) {
-		return nil
+		return a.recoverHost(ctx, d.address())
 	}
 	welcome := func(host client.Host) {
 		if isAdded && host.Token.Name == name {
@@ -31,19 +33,11 @@ func (a *attempt) learnNewHost(ctx context.Context, d destination) error {
 			added.Forget(string(name))
 		}
 	}
-	if !errors.Is(a.findHost(d), cli.ErrNo) {
+	if a.findHost(d) == nil {
 		welcome(a.host)
 		return nil
 	}
-	if err := a.allowQuestions(ctx); err != nil {
-		return err
-	}
-	soon, cancel := context.WithTimeout(ctx, brokerTimeout)
-	defer cancel()
-	if err := a.Update(soon); err != nil {
-		return err
-	}
-	enrolled, err := a.HostsNamed(ctx, name)
+	enrolled, err := a.fetchHosts(ctx, brokerTimeout, string(name))
 	switch host, isEnrolled := enrolled[name]; {
 	case err != nil:
 		return err
@@ -57,6 +51,23 @@ func (a *attempt) learnNewHost(ctx context.Context, d destination) error {
 	}
 	return cli.Missing("run pim-hostd join there; for a first login to do that: ssh -o StrictHostKeyChecking=ask",
 		"%s has not joined yet, so ssh accepts only a host key that is in your known_hosts", name)
+}
+
+// recoverHost fetches a host again if damage has removed it from the saved hosts, or keeps it from verifying.
+func (a *attempt) recoverHost(ctx context.Context, address string) error {
+	known, err := a.KnownHosts(address)
+	if len(known) > 0 {
+		return nil
+	}
+	hasAddress := func(host hoststore.Summary) bool { return slices.Contains(host.Names, hostaddr.Normalize(address)) }
+	if err == nil && !slices.ContainsFunc(a.SavedHosts(""), hasAddress) && !isLost(a.Env, address) {
+		return nil // an operator removed it
+	}
+	enrolled, err := a.fetchHosts(ctx, brokerTimeout, address)
+	if err != nil || len(enrolled) > 0 {
+		return err
+	}
+	return cli.Missing("pim-ssh account setup", "ssh's configuration lists %s as enrolled, but the brokers do not", address)
 }
 
 // isAdded reports whether this user has printed a line for the destination, and ssh has not seen that host yet.

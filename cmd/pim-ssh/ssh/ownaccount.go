@@ -22,13 +22,7 @@ func isListed(c *cli.Connection) bool {
 // role would give one.
 func (a *attempt) ownIdentity(ctx context.Context, account statement.Account) (identity, error) {
 	none := identity{account: account}
-	if a.wasSlow || roleFor(a.Connection, a.host, account) == "" {
-		return none, nil
-	}
-	soon, cancel := context.WithTimeout(ctx, newsTimeout)
-	defer cancel()
-	if a.Update(soon) != nil {
-		_ = a.logins.note(slowFile) // else the next login waits too
+	if roleFor(a.Connection, a.host, account) == "" || !a.updateBriefly(ctx) {
 		return none, nil
 	}
 	if err := a.allowQuestions(ctx); err != nil {

@@ -7,7 +7,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
+
+	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 // sshProcess is the ssh that a login is prepared for.
@@ -43,6 +46,12 @@ func (s sshSettings) first(keyword string) string {
 // askingSSH is set in the environment of an ssh that this program asks for its settings. pim-ssh match then does
 // nothing, so it does not ask again.
 const askingSSH = "PIM_SSH_ASKING_SSH"
+
+// preparedSSH is the variable with the process ID of an ssh that got its options from pim-ssh access ssh. The ssh that
+// it starts for a ProxyJump has another ID, and still needs pim-ssh match.
+const preparedSSH = "PIM_SSH_PREPARED_SSH"
+
+func isAccessSSH(env *cli.Env, pid int) bool { return env.Getenv(preparedSSH) == strconv.Itoa(pid) }
 
 // askSSH returns the settings that ssh takes from a command line and its files, without those of pim-ssh match.
 func askSSH(ctx context.Context, args ...string) (sshSettings, error) {

@@ -111,7 +111,7 @@ func checkMeant(ctx context.Context, env *cli.Env, d destination) error {
 		return nil
 	}
 	caller := findCaller()
-	if env.Getenv("PIM_SSH_PREPARED_SSH") == strconv.Itoa(caller.pid) {
+	if env.Getenv(preparedSSH) == strconv.Itoa(caller.pid) {
 		return cli.ErrNo
 	}
 	wanted := env.Getenv(cli.ProfileVariable)

@@ -126,7 +126,7 @@ func addInclude(ctx context.Context, env *cli.Env, included string) error {
 		if isRead && !includeLines().MatchString(config) {
 			return config
 		}
-		return withInclude(config, ours, quotePath(former))
+		return withInclude(withInclude(config, includeArgument(env, included+spareSuffix)), ours, quotePath(former))
 	})
 	switch {
 	case err != nil && !isRead:
@@ -162,7 +162,7 @@ func checkConfig(ctx context.Context, env *cli.Env) (sshSettings, error) {
 	if err != nil {
 		return nil, cli.Invalid("fix the file, and save it as UTF-8", "ssh cannot read %s: %v", configPath(env), err)
 	}
-	if settings.first("stricthostkeychecking") == "false" {
+	if settings.first("stricthostkeychecking") == "false" && setupNeedsHostKeyFile(env) {
 		env.Term.Warn("StrictHostKeyChecking no in your ssh_config overrides pim-ssh, so ssh accepts any host key, " +
 			"even for enrolled hosts; restrict that setting to other hosts")
 	}
@@ -179,11 +179,11 @@ func removeSetup(env *cli.Env) error {
 	included, errIncluded := includedPath(env)
 	former, errFormer := formerIncludedPath(env)
 	if err := errors.Join(errIncluded, errFormer, os.RemoveAll(included), os.RemoveAll(former),
-		os.RemoveAll(noAgentPath(env))); err != nil {
+		os.RemoveAll(included+spareSuffix), os.RemoveAll(included+copySuffix), os.RemoveAll(noAgentPath(env))); err != nil {
 		return err
 	}
 	_, err := editConfig(env, func(config string) string {
-		return withInclude(config, "", includeArgument(env, included), quotePath(former))
+		return withInclude(config, "", includeArgument(env, included), includeArgument(env, included+spareSuffix), quotePath(former))
 	})
 	if err != nil {
 		env.Term.Warn("cannot remove the Include from %s, but it no longer has any effect: %s", configPath(env), err)

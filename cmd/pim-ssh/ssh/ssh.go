@@ -7,11 +7,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/statement"
@@ -51,17 +52,21 @@ func login(ctx context.Context, env *cli.Env, destination string, rest []string)
 	account, asked := splitLogin(destination)
 	account, asked = cmp.Or(account, accountIn(rest)), hostaddr.Canonical(asked)
 	repairShell(ctx, env)
+	entry := hostEntryOf(ctx, asked, rest)
+	if account == "" {
+		account = entry.account(ctx, rest)
+	}
 	a, err := newAttempt(env, sshProcess{os.Getpid(), append([]string{destination}, rest...)}, true)
 	if err != nil {
 		return err
 	}
 	id, err := a.confirmed(ctx, func() (identity, error) {
-		if id, err := a.offlineIdentity(asked, statement.Account(account)); err == nil && id.grant == nil {
+		if id, err := a.offlineIdentity(entry, statement.Account(account)); err == nil && id.grant == nil {
 			return a.ownIdentity(ctx, id.account)
 		} else if err == nil {
 			return id, nil
 		}
-		return a.onlineIdentity(ctx, asked, statement.Account(account))
+		return a.onlineIdentity(ctx, entry, statement.Account(account))
 	})
 	if err != nil {
 		return err
@@ -71,13 +76,14 @@ func login(ctx context.Context, env *cli.Env, destination string, rest []string)
 		options = a.withoutGrants(ctx)
 	}
 	options = append(options, stayInProfile(env, a.host.Token.Name)...)
-	knownHosts, err := a.logins.knownHostsOption(ctx, a.host)
+	// Without a grant, only our command learns of new keys. It also overrides a command of the user's own.
+	knownHosts, err := a.logins.knownHostsOption(ctx, a.host, id.grant == nil || entry.hasKnownHostsCommand)
 	if err != nil {
 		return err
 	}
-	args := sshArguments(a.host, id.account, knownHosts, options)
+	args := sshArguments(entry, a.host, id.account, knownHosts, options)
 	UpdateHostList(env)
-	_ = a.logins.notePrepared(a.ssh.pid, id.account) // else ssh's Match exec asks the brokers once more
+	os.Setenv(preparedSSH, strconv.Itoa(a.ssh.pid))
 	return cli.Exec("ssh", "install the OpenSSH client; on Debian: apt install openssh-client", append(args, rest...))
 }
 
@@ -89,53 +95,85 @@ func splitLogin(destination string) (account, host string) {
 
 // offlineIdentity asks no broker, where host, grant and certificate were all verified before. So an open window works
 // with every broker dead.
-func (a *attempt) offlineIdentity(asked string, account statement.Account) (identity, error) {
-	known, err := a.KnownHosts(asked)
-	if err != nil {
-		return identity{}, err
+func (a *attempt) offlineIdentity(entry hostEntry, account statement.Account) (_ identity, err error) {
+	for _, name := range entry.names {
+		known, _ := a.KnownHosts(name) // onlineIdentity fetches what cannot be read
+		if a.host, err = cli.FindHost(known, name); err == nil {
+			return savedIdentity(a.Connection, a.host, account)
+		}
 	}
-	if a.host, err = cli.FindHost(known, asked); err != nil {
-		return identity{}, err
-	}
-	return savedIdentity(a.Connection, a.host, account)
+	return identity{}, err
 }
 
 // onlineIdentity goes by what brokers show now.
-func (a *attempt) onlineIdentity(ctx context.Context, asked string, account statement.Account) (identity, error) {
-	if err := a.allowQuestions(ctx); err != nil {
-		return identity{}, err
-	}
-	if err := a.Update(ctx); err != nil {
-		return identity{}, err
-	}
-	found, err := a.FindHosts(ctx, api.HostFilter{AnswersTo: []string{asked}})
+func (a *attempt) onlineIdentity(ctx context.Context, entry hostEntry, account statement.Account) (identity, error) {
+	enrolled, err := a.fetchHosts(ctx, time.Minute, entry.names...)
 	if err != nil {
 		return identity{}, err
 	}
-	if a.host, err = cli.FindHost(found.Hosts, asked); err != nil {
-		return identity{}, cmp.Or(a.CheckNotRemoved(asked), cli.NotEnrolled(asked, a.SavedHostNames("")))
+	for _, name := range entry.names {
+		if a.host, err = cli.FindHost(enrolled, name); err == nil {
+			return collectIdentity(ctx, a.Connection, a.host, account)
+		}
 	}
-	return collectIdentity(ctx, a.Connection, a.host, account)
+	asked := entry.names[0]
+	return identity{}, cmp.Or(a.CheckNotRemoved(asked), cli.NotEnrolled(asked, a.SavedHostNames("")))
+}
+
+// hostEntry is what the user's own ssh_config and options say about a destination.
+type hostEntry struct {
+	typed                string   // without a port
+	names                []string // by which to find the enrolled host, in order
+	hostName, port, user string   // the first two are "" unless the user sets them
+	hasKnownHostsCommand bool
+}
+
+func hostEntryOf(ctx context.Context, asked string, options []string) hostEntry {
+	entry := hostEntry{typed: hostaddr.WithoutPort(asked), names: []string{asked}}
+	// A name never becomes an option. If the configuration has a mistake, the real ssh reports it.
+	settings, _ := askSSH(ctx, append([]string{strings.TrimLeft(entry.typed, "-")}, options...)...)
+	entry.hasKnownHostsCommand = settings["knownhostscommand"] != nil
+	entry.user = settings.first("user")
+	address := hostaddr.Canonical("[" + settings.first("hostname") + "]:" + settings.first("port"))
+	entry.hostName, entry.port = hostaddr.Split(address)
+	if strings.EqualFold(entry.hostName, entry.typed) {
+		entry.hostName = ""
+	}
+	if address != "" && address != asked {
+		entry.names = append(entry.names, address)
+	}
+	return entry
+}
+
+// account returns the entry's User. It returns "" for the one that ssh uses for any host, so that the grant decides.
+func (e hostEntry) account(ctx context.Context, options []string) string {
+	if e.user == hostEntryOf(ctx, probeHost, options).user {
+		return ""
+	}
+	return e.user
 }
 
 // sshArguments tells ssh where the host is, how it learns its key, and what to offer. Of two values ssh takes the first.
-func sshArguments(host client.Host, account statement.Account, knownHosts string, offer []string) []string {
+func sshArguments(entry hostEntry, host client.Host, account statement.Account, knownHosts string, offer []string) []string {
 	address, port := cli.HostAddress(host)
+	if entry.hostName != string(host.Token.Name) {
+		address = cmp.Or(entry.hostName, address)
+	}
 	options := slices.Concat([]string{knownHosts}, strictHostKeys, offer, []string{"UserKnownHostsFile /dev/null",
 		"GlobalKnownHostsFile /dev/null", "HostKeyAlias " + string(host.Token.Name), "HostName " + address})
 	var args []string
 	for _, option := range options {
 		args = append(args, "-o", option)
 	}
-	if port != "" {
+	if port != "" && entry.port == "" {
 		args = append(args, "-p", port)
 	}
-	return append(args, fmt.Sprintf("%s@%s", account, host.Token.Name))
+	return append(args, fmt.Sprintf("%s@%s", account, entry.typed))
 }
 
 // knownHostsCommand makes ssh ask this program for a host's keys.
 func knownHostsCommand(program string) string {
-	return "KnownHostsCommand " + quotePath(program) + " known-hosts %H"
+	return "KnownHostsCommand " + quotePath(program) + " known-hosts %H --offered %K"
 }
 
 // strictHostKeys make ssh learn no other keys.
