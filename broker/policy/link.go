@@ -76,7 +76,11 @@ var decoded = struct {
 	size uint32 // of their payloads
 }{docs: map[*link]*Document{}}
 
-const maxDecoded = 4 * statement.MaxPolicy
+// The cache holds so many bytes of payloads, or so many revisions if they are large.
+const (
+	decodedBytes     = 1 << 20
+	decodedRevisions = 8
+)
 
 // document is decode with a cache.
 func (l *link) document() *Document {
@@ -91,7 +95,7 @@ func (l *link) document() *Document {
 	}
 	decoded.size += l.size
 	for other := range decoded.docs { // in random order
-		if decoded.size <= maxDecoded {
+		if decoded.size <= decodedBytes || len(decoded.docs) < decodedRevisions {
 			break
 		}
 		decoded.size -= other.size

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"slices"
 
 	"golang.org/x/crypto/cryptobyte"
 )
@@ -16,7 +17,7 @@ var errSaved = errors.New("it is damaged, or a newer release wrote it")
 
 // Save encodes a chain with the results of its verification, for the program's own disk.
 func Save(c Chain) []byte {
-	b := cryptobyte.NewBuilder([]byte(savedHeader))
+	b := cryptobyte.NewBuilder(slices.Grow([]byte(savedHeader), c.Memory()+64*len(c.links)))
 	for _, l := range c.links {
 		b.AddBytes(l.hash[:])
 		b.AddUint8(uint8(l.by))

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
 )
 
@@ -26,7 +27,7 @@ func TestAHostGetsOnlyTheRevisionsThatItMayLack(t *testing.T) {
 		host, err := api.NewClient(api.Config{Policy: chain.Current(), Address: s.address, Identity: s.hosts["db1"], Newest: c.newest})
 		s.must(err)
 		defer host.Close()
-		frames, err := host.Watch(t.Context(), nil)
+		frames, err := host.WatchAsHost(t.Context(), nil, new(hoststate.Feed))
 		s.must(err)
 		defer frames.Close()
 		var whole, packed int

@@ -137,6 +137,9 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamR
 		return err
 	}
 	st := &stream{server: s, reader: who, out: w, control: http.NewResponseController(w), knownRules: knownRules(r)}
+	if host, is := who.(*hostReader); is {
+		host.newest, _ = statement.ParseHash(r.Header.Get(api.HeaderPolicy)) // zero if there is none
+	}
 	opening, err := st.authorise(r.Context(), after, given)
 	if err != nil {
 		return err
@@ -180,8 +183,7 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamR
 // watcher finds out who watches: a proof in the headers is a person's, without one the TLS key is a host's.
 func (s *Server) watcher(r *http.Request) (streamReader, error) {
 	if key, shown := hostKey(r); shown && r.Header.Get(api.HeaderProof) == "" {
-		newest, _ := statement.ParseHash(r.Header.Get(api.HeaderPolicy)) // zero if there is none
-		return &hostReader{identity: key, newest: newest, now: s.now, lastSeen: &s.lastSeen, knownRules: knownRules(r)}, nil
+		return &hostReader{identity: key, now: s.now, lastSeen: &s.lastSeen, knownRules: knownRules(r)}, nil
 	}
 	shown, err := s.openRead(r)
 	if err == nil && shown.session != nil && !shown.session.Body.Header().SignIn.IsZero() {

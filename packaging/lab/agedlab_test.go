@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/crypto/ssh"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
@@ -118,13 +120,13 @@ func (s *agedLab) publishHistory(b *testing.B, company *agingPolicy, revisions i
 	}
 	s.historyBytes = len(first.Payload) + len(first.Signatures[0])
 	company.doc = d.Chain.Next(company.doc, d.Chain.Current().Expires)
-	stewards := company.doc.Stewards.People
+	stewards := company.stewards
 	newest := d.Chain.Ref()
 	hosts := 0
 	start := time.Now()
 	for revision := 2; revision <= revisions; revision++ {
 		company.revise(b, newest)
-		proof := d.SignPolicy(company.doc, stewards[revision%len(stewards)])
+		proof := d.SignPolicyWith(company.doc, stewards[revision%len(stewards)])
 		submitPatiently(b, brokers, proof)
 		s.historyBytes += len(proof.Payload) + len(proof.Signatures[0])
 		newest = statement.PolicyRef{Revision: uint64(revision), Hash: proof.Hash()}
@@ -173,14 +175,20 @@ func teamRole(n int) statement.RoleName { return statement.RoleName(teamGroup(n)
 
 // agingPolicy is a company's policy, which changes but keeps its size.
 type agingPolicy struct {
-	doc    policy.Document
-	staff  []statement.Person // the users who may leave
-	random *mathrand.Rand
+	doc      policy.Document
+	staff    []statement.Person // the users who may leave
+	stewards []ssh.Signer
+	random   *mathrand.Rand
 }
 
 func newAgingPolicy(b *testing.B, doc policy.Document) *agingPolicy {
 	p := &agingPolicy{doc: doc, random: mathrand.New(mathrand.NewPCG(1, 2))}
-	p.doc.Stewards.People = []statement.Person{"carol", "dave", "gwen"}
+	for i := range 24 { // brokers limit the rate of each, and the benchmark has minutes for the revisions of years
+		steward := statement.Person(fmt.Sprint("steward", i))
+		p.stewards = append(p.stewards, brokertest.Key(b))
+		p.doc.People[steward] = policy.PersonEntry{Keys: []statement.Key{keyOf(b, p.stewards[i])}, Account: statement.Account(steward)}
+		p.doc.Stewards.People = append(p.doc.Stewards.People, steward)
+	}
 	for len(p.doc.People) < agedUsers {
 		p.addUser(b)
 	}

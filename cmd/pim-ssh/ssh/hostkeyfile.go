@@ -3,6 +3,7 @@ package ssh
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -56,4 +57,18 @@ func (l logins) knownHostsOption(ctx context.Context, host client.Host, wantsCom
 	}
 	file, err := l.writeHostKeyFile(host)
 	return "GlobalKnownHostsFile " + file, err
+}
+
+// quickKnownHostsCommand has a shell print the keys of a host that was just verified, which saves a login two starts
+// of this program. The program runs only if the server offers another key.
+func quickKnownHostsCommand(program string, host client.Host) string {
+	expected := noKeyYet
+	answer := ""
+	for _, key := range host.Keys {
+		_, encoded, _ := strings.Cut(string(key), " ")
+		expected += "|" + encoded
+		answer += `echo "$3 ` + string(key) + `"; ` // $3 is the host in knownHostsCommand, and $5 the offered key
+	}
+	shell := fmt.Sprintf(` /bin/sh -c 'case $5 in %s) %s;; *) exec "$@";; esac' sh `, expected, answer)
+	return strings.Replace(knownHostsCommand(program), " ", shell, 1)
 }

@@ -71,7 +71,7 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	}
 	options := slices.Concat(strictHostKeys, []string{"Include " + loginConfigs})
 	if hasKnownHostsCommand(ctx, env) {
-		options = slices.Insert(options, 0, knownHostsCommand(program)+profileFlag(env))
+		options = append(options, knownHostsCommand(program)+profileFlag(env)) // unless the login's file has a quicker one
 	}
 	text := writtenBySetup + matchBlock("originalhost "+probeHost, []string{"IdentityFile " + quotePath(path)}) +
 		matchBlock(criteria, options)

@@ -69,6 +69,8 @@ func (l logins) write(d destination, host client.Host, options []string) error {
 			file += " /etc/ssh/ssh_known_hosts"
 		}
 		options = append(options, "GlobalKnownHostsFile "+file)
+	} else if program, err := programPath(); err == nil && len(host.Keys) > 0 {
+		options = append(options, quickKnownHostsCommand(program, host)+profileFlag(l.env))
 	}
 	if err := l.separatePorts(d); err != nil {
 		return err
