@@ -27,6 +27,8 @@ type Config struct {
 	Now     func() statement.Time
 	Log     io.Writer // raft's own warnings and this package's, one line each
 
+	PassedPreflight bool // the caller has just run storage.Preflight on Dir, without an error
+
 	Seams Seams // for test support alone
 }
 
@@ -77,8 +79,10 @@ type Node struct {
 
 // Open starts a node on a disk that Bootstrap made. ErrEmpty, ErrDamaged and a lock held by another process refuse.
 func Open(config Config) (*Node, error) {
-	if err := storage.Preflight(config.Dir); err != nil {
-		return nil, err
+	if !config.PassedPreflight {
+		if err := storage.Preflight(config.Dir); err != nil {
+			return nil, err
+		}
 	}
 	mark, err := storage.ReadID(config.Dir)
 	if err != nil {

@@ -21,11 +21,8 @@ func (s *State) BlockedKeys() []broker.BlockedKey {
 
 // FirstListed returns the index of the event that adopted the first revision with a key.
 func (s *State) FirstListed(key statement.Key) (index uint64, isListed bool) {
-	for _, span := range s.chain.Spans(1, policy.TopicKey(key)) {
-		doc, _ := s.chain.At(span.Last)
-		if _, isListed := doc.KeyOrPasskeyOwner(key); isListed {
-			return s.adopted[span.First-1], true
-		}
+	if revision := s.chain.FirstListed(key); revision != 0 {
+		return s.adopted[revision-1], true
 	}
 	return 0, false
 }

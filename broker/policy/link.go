@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 
 	"pim-ssh/broker/statement"
 )
@@ -62,12 +63,19 @@ func (l *link) decode() (*Document, error) {
 		return nil, fmt.Errorf("policy format version %d needs a newer release", version)
 	}
 	doc := new(Document)
-	if err := json.Unmarshal(p.Payload, doc, json.RejectUnknownMembers(true)); err != nil {
+	if err := json.Unmarshal(p.Payload, doc, json.RejectUnknownMembers(true), uncheckedKeys); err != nil {
 		return nil, err
 	}
 	doc.index()
 	return doc, nil
 }
+
+// uncheckedKeys saves decode from parsing each key again.
+var uncheckedKeys = json.WithUnmarshalers(json.UnmarshalFromFunc(func(d *jsontext.Decoder, key *statement.Key) error {
+	token, err := d.ReadToken()
+	*key = statement.Key(token.String())
+	return err
+}))
 
 // decoded caches the old revisions that something has referred to.
 var decoded = struct {

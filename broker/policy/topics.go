@@ -190,6 +190,14 @@ func (c Chain) AllOwners(key statement.Key) []statement.Person {
 	return everListed[statement.Person](c, TopicKey(key))
 }
 
+// FirstListed returns the first revision that lists a key or passkey; 0 if none does.
+func (c Chain) FirstListed(key statement.Key) uint64 {
+	for revision := range c.changes(0, TopicKey(key)) {
+		return revision
+	}
+	return 0
+}
+
 // LastOwners returns every key and passkey that was ever listed, with the user who held it last.
 func (c Chain) LastOwners() map[statement.Key]statement.Person {
 	return lastOwners[statement.Key](c, "key")

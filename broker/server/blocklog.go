@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
 )
@@ -21,7 +23,7 @@ import (
 const blocksPerFrame = 32
 
 // blockLog finds the blocks and lifts in the log, for hosts. The state has neither their signatures nor the lifts. The
-// log is read once after a broker's start, beside the streams: none of them waits for it.
+// log is read beside the streams, so none of them waits for it. A start goes on from what the history file has saved.
 type blockLog struct {
 	start  sync.Once
 	newest atomic.Pointer[blockView]
@@ -55,8 +57,16 @@ func (s *Server) followBlocks() {
 	newest, changed := map[statement.Key]loggedBlock{}, true
 	unlisted := map[statement.Key]loggedBlock{}
 	var revision uint64 // under which unlisted was last checked
-	for next := uint64(0); ; {
+	saved := cmp.Or(s.history.Blocks.Load(), &history.Blocks{})
+	var read [][]byte // the events about blocks that have been handled
+	for next := saved.End; ; {
 		leaves, end, grown, err := s.eventsOrKept(next)
+		leaves = slices.DeleteFunc(slices.Clone(leaves), func(leaf []byte) bool {
+			return !event.MayBeKind(leaf, "KeysBlocked", "KeysUnblocked")
+		})
+		if len(read) == 0 {
+			leaves = slices.Concat(saved.Events, leaves)
+		}
 		var found []loggedBlock
 		if err == nil {
 			found, err = blocksIn(leaves)
@@ -73,6 +83,12 @@ func (s *Server) followBlocks() {
 				}
 			})
 			changed = changed || len(unlisted) < before
+		}
+		if err == nil {
+			for _, leaf := range leaves {
+				read = append(read, bytes.Clone(leaf)) // a leaf would keep its whole bundle in memory
+			}
+			s.history.Blocks.Store(&history.Blocks{Events: read, End: end})
 		}
 		var again <-chan time.Time
 		switch {
@@ -109,9 +125,6 @@ func moveListed(state *fsm.State, from, to map[statement.Key]loggedBlock) {
 
 func blocksIn(leaves [][]byte) (found []loggedBlock, err error) {
 	for _, leaf := range leaves {
-		if !event.MayBeKind(leaf, "KeysBlocked", "KeysUnblocked") {
-			continue
-		}
 		ev, err := event.Decode(leaf)
 		if err != nil {
 			return nil, err

@@ -2,9 +2,14 @@ package server
 
 import (
 	"bytes"
+	"context"
 	"maps"
 	"os"
+	"path/filepath"
+	"runtime"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"pim-ssh/broker"
@@ -13,6 +18,7 @@ import (
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
 )
 
@@ -123,5 +129,48 @@ func TestBlocksOfRelease020ReachHosts(t *testing.T) {
 	}
 	if !maps.Equal(blocked, map[statement.Person]bool{"mallory": true, "alice": false}) {
 		t.Errorf("blocked: %v", blocked)
+	}
+}
+
+// lowestRead notes the oldest event that a server reads.
+type lowestRead struct {
+	Cluster
+	index atomic.Uint64
+}
+
+func (l *lowestRead) Events(index uint64, limit int) ([][]byte, <-chan struct{}, error) {
+	l.index.Store(min(index, l.index.Load()))
+	return l.Cluster.Events(index, limit)
+}
+
+func TestAStartDoesNotSearchTheWholeLogForBlocks(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	people := s.deployment.Chain.Current().People
+	awaitBlocks := func(server *Server) (view *blockView) {
+		for view = server.blockView(); !view.ready; view = server.blockView() {
+			<-view.outdated
+		}
+		return view
+	}
+	s.block("mallory", false, people["mallory"].Keys...)
+	awaitBlocks(s.server)
+	savedAt := s.events()
+	runner := history.Runner{History: s.server.history, File: filepath.Join(t.TempDir(), "history"), Cluster: s.node}
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { runner.Run(ctx) })
+	for runner.End().Events < savedAt {
+		runtime.Gosched()
+	}
+	stop()
+	running.Wait()
+	s.block("erin", false, people["erin"].Keys...)
+
+	log := &lowestRead{Cluster: s.node}
+	log.index.Store(s.events())
+	restarted := &Server{cluster: log, history: history.New(s.node, nil), stopping: s.server.stopping, log: s.server.log}
+	s.must(restarted.history.Load(runner.File))
+	if found := awaitBlocks(restarted).found; len(found) != 2 || log.index.Load() != savedAt {
+		t.Errorf("it found %d blocks, and read from event %d instead of %d", len(found), log.index.Load(), savedAt)
 	}
 }

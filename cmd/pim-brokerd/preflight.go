@@ -25,33 +25,33 @@ func preflightCommand(flags *flag.FlagSet) program.Action {
 }
 
 // preflight starts this program as a process that reads the disk first: a damaged disk may kill or block its reader. If
-// the reader only returns an error, the node will return it again.
-func preflight(ctx context.Context, dir string) error {
+// the reader only returns an error, the node must check the disk again, and return that error.
+func preflight(ctx context.Context, dir string) (isIntact bool, err error) {
 	self, err := os.Executable()
 	if err != nil {
-		return err
+		return false, err
 	}
 	return checkReader(ctx, preflightTimeout, self, "preflight", "--dir", dir)
 }
 
 // checkReader runs the reader and returns an error if it was killed or did not end.
-func checkReader(ctx context.Context, patience time.Duration, name string, args ...string) error {
+func checkReader(ctx context.Context, patience time.Duration, name string, args ...string) (isIntact bool, err error) {
 	limited, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	reader := exec.CommandContext(limited, name, args...)
-	err := reader.Run()
+	err = reader.Run()
 	var ended *exec.ExitError
 	switch {
 	case ctx.Err() != nil:
-		return ctx.Err()
+		return false, ctx.Err()
 	case limited.Err() != nil:
-		return fmt.Errorf("the disk check did not finish within %s: %w", patience, storage.ErrDamaged)
+		return false, fmt.Errorf("the disk check did not finish within %s: %w", patience, storage.ErrDamaged)
 	case err == nil || errors.As(err, &ended) && ended.ExitCode() == 1:
-		return nil
+		return err == nil, nil
 	case ended != nil:
-		return fmt.Errorf("the disk check crashed (%s): %w", ended, storage.ErrDamaged)
+		return false, fmt.Errorf("the disk check crashed (%s): %w", ended, storage.ErrDamaged)
 	default:
-		return fmt.Errorf("cannot run the disk check: %w", err)
+		return false, fmt.Errorf("cannot run the disk check: %w", err)
 	}
 }
 

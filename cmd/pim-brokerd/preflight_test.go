@@ -26,8 +26,10 @@ func TestPreflightThatDiesMeansADamagedDisk(t *testing.T) {
 		"is killed for memory": {"kill -KILL $$", "disk check crashed (signal: killed"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			err := checkReader(t.Context(), time.Second, "sh", "-c", try.does)
+			isIntact, err := checkReader(t.Context(), time.Second, "sh", "-c", try.does)
 			switch {
+			case isIntact != (try.does == "exit 0"):
+				t.Errorf("the disk counts as intact: %v", isIntact)
 			case try.says == "" && err != nil:
 				t.Errorf("got %v", err)
 			case try.says != "" && (!errors.Is(err, storage.ErrDamaged) || !strings.Contains(err.Error(), try.says)):

@@ -135,12 +135,13 @@ func serve(ctx context.Context, c config, listener net.Listener, ready func() er
 	m := &member{name: c.Name, config: c, secrets: held, disk: forecast.Open(c.Dir, clock),
 		calls: api.NewPeers(&held.certificate), log: program.NewLog()}
 	defer m.calls.Close()
-	if err := preflight(ctx, c.Dir); err != nil {
+	isIntact, err := preflight(ctx, c.Dir)
+	if err != nil {
 		return withAdvice(err)
 	}
 	m.front = server.NewListener(listener, api.ServerTLS(held.certificate, m.brokers), m.log)
 	node, err := cluster.Open(cluster.Config{
-		Name: c.Name, Dir: c.Dir, Now: clock, Log: program.Stderr(),
+		Name: c.Name, Dir: c.Dir, Now: clock, Log: program.Stderr(), PassedPreflight: isIntact,
 		Network: transport.Network{Listener: m.front.Raft(), Dial: m.dial, Identify: m.identify, Peers: m},
 	})
 	if errors.Is(err, storage.ErrEmpty) {

@@ -22,6 +22,15 @@ type saved[D derived | jsontext.Value] struct {
 	Version int
 	Sum     statement.Hash // of the events that it follows from
 	Derived D
+
+	Blocks    Blocks
+	BlocksSum statement.Hash // of the events before Blocks.End
+}
+
+// Blocks is the events before End that block or unblock keys.
+type Blocks struct {
+	Events [][]byte
+	End    uint64
 }
 
 // save writes the history to a file, durably: once events are dropped, it cannot be made from them again.
@@ -33,7 +42,9 @@ func (h *History) save(path string) error {
 	encoded, encodeErr := json.Marshal(h.derived)
 	h.mu.RUnlock()
 	sum, sumErr := h.log.Sum(events) // may wait for the disk
-	data, err := json.Marshal(saved[jsontext.Value]{fileVersion, sum, encoded})
+	blocks := *cmp.Or(h.Blocks.Load(), &Blocks{})
+	blocksSum, _ := h.log.Sum(blocks.End) // without it, Load leaves them out
+	data, err := json.Marshal(saved[jsontext.Value]{fileVersion, sum, encoded, blocks, blocksSum})
 	if err = cmp.Or(encodeErr, sumErr, err); err != nil {
 		return err
 	}
@@ -58,6 +69,9 @@ func (h *History) Load(path string) error {
 	}
 	if err := file.Derived.Detector.Resume(policyfile.Difference); err != nil {
 		return err
+	}
+	if sum, err := h.log.Sum(file.Blocks.End); err == nil && sum == file.BlocksSum {
+		h.Blocks.Store(&file.Blocks)
 	}
 	file.Derived.Index.resume()
 	h.mu.Lock()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
@@ -28,6 +29,9 @@ type Log interface {
 
 // History is safe for concurrent use.
 type History struct {
+	// Blocks is only saved and loaded here. The server finds them itself, because a block must not wait for the index.
+	Blocks atomic.Pointer[Blocks]
+
 	log  Log
 	tell func(summary.Event)
 
