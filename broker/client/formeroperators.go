@@ -28,7 +28,7 @@ const maxTokenAhead = 5 * broker.MaxAhead
 // hasNewUnpinnedKey reports whether that first list is due: an operator has left without pins since the last one.
 func (c *Client) hasNewUnpinnedKey(saved hoststore.State) bool {
 	listed := max(saved.Listed, saved.Progress.Revision) // no list was due at the last search
-	if listed >= c.chain.Ref().Revision {
+	if len(c.chain.Spans(listed, policy.TopicAdmins, policy.TopicPins)) < 2 {
 		return false
 	}
 	var before []statement.Key
@@ -158,8 +158,12 @@ func (c *Client) Pins(ctx context.Context, keys []statement.Key) (map[statement.
 	for _, key := range keys {
 		pins[key] = []policy.Pin{}
 	}
+	var enrolments []statement.Proof
 	for _, view := range shown.Hosts {
-		host, err := openEnrolment(view.Enrolment).verify(hostverify.Trust{Chain: c.chain}, true) // whether it is believed is checked below
+		enrolments = append(enrolments, view.Enrolment)
+	}
+	for _, opened := range c.enrolments.open(enrolments) {
+		host, err := opened.verify(hostverify.Trust{Chain: c.chain}, true) // whether it is believed is checked below
 		key := host.signed().signer.Key
 		if _, wanted := pins[key]; err != nil || !wanted || host.Token.Pool != "" {
 			continue

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 )
 
@@ -19,6 +20,9 @@ const chainFile = "chain"
 // verifiedFiles each hold the stamp of chainFile and the whole verified history. There are two, so that damage to one
 // never takes the client back to an older revision.
 var verifiedFiles = []string{"chain.verified", "chain.verified.copy"}
+
+// outdatedFile exists while chainFile lacks revisions, and so cannot replace verifiedFiles.
+const outdatedFile = "chain.outdated"
 
 // chainStamp returns a line that changes when chainFile does.
 func chainStamp(dir string) ([]byte, error) {
@@ -53,7 +57,9 @@ func readSaved(dir string) (saved, error) {
 			continue
 		}
 		if bytes.HasPrefix(data, stamp) {
-			return saved{chain: verified, needsRepair: i > 0, hasFile: true}, nil
+			spare, err := os.Stat(filepath.Join(dir, verifiedFiles[1]))
+			hasBoth := i == 0 && err == nil && spare.Size() == int64(len(data))
+			return saved{chain: verified, needsRepair: !hasBoth, hasFile: true}, nil
 		}
 		break
 	}
@@ -62,7 +68,10 @@ func readSaved(dir string) (saved, error) {
 	if err == nil {
 		inFile, err = ReadChain(data)
 	}
+	_, errOutdated := os.Stat(filepath.Join(dir, outdatedFile))
 	switch {
+	case errOutdated == nil && verified.Ref().Revision == 0:
+		err = errors.New("its newest revisions are lost")
 	case err == nil && verified.Place(inFile.Ref()) != policy.Known:
 		return saved{chain: inFile, needsRepair: true, hasFile: true}, nil
 	case verified.Ref().Revision > 0:
@@ -82,19 +91,27 @@ func (c *Client) Pin() error {
 		return nil
 	}
 	keepsFile := c.chain.IsLong() && old.hasFile && c.chain.Place(old.chain.Ref()) == policy.Known
-	if !keepsFile {
-		data, err := FormatChainFile(c.chain.Export())
-		if err != nil {
-			return err
-		}
-		if err := c.write(chainFile, data); err != nil {
-			return err
-		}
+	if err := c.writeChainFile(keepsFile); err != nil {
+		return err
 	}
 	stamp, err := chainStamp(c.config.Dir)
 	if err != nil {
 		return err
 	}
 	data := append(stamp, policy.Save(c.chain)...)
-	return errors.Join(c.write(verifiedFiles[0], data), c.write(verifiedFiles[1], data))
+	return errors.Join(c.write(verifiedFiles[1], data), c.write(verifiedFiles[0], data)) // the copy is never the older one
+}
+
+func (c *Client) writeChainFile(keepsFile bool) error {
+	if keepsFile {
+		return c.write(outdatedFile, nil)
+	}
+	data, err := FormatChainFile(c.chain.Export())
+	if err != nil {
+		return err
+	}
+	if err := c.write(chainFile, data); err != nil {
+		return err
+	}
+	return atomicfile.RemoveNoSync(filepath.Join(c.config.Dir, outdatedFile))
 }

@@ -32,7 +32,7 @@ func TestDamageToOneFileNeverTakesALongHistoryBack(t *testing.T) {
 	if err := errors.Join(c.Pin(), c.Adopt(d.Chain.Packed(1))); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{verifiedFiles[0], verifiedFiles[1], chainFile, verifiedFiles[0]} {
+	for _, name := range []string{verifiedFiles[0], verifiedFiles[1], verifiedFiles[0], chainFile} {
 		if err := os.Truncate(filepath.Join(config.Dir, name), 1000); err != nil {
 			t.Fatal(err)
 		}
@@ -75,4 +75,22 @@ func TestACutChainFileIsRestored(t *testing.T) {
 	if chain, err := ReadChain(data); err != nil || chain.Ref() != d.Chain.Ref() {
 		t.Errorf("the file ends at revision %d: %v", chain.Ref().Revision, err)
 	}
+}
+
+func TestALostLongHistoryIsNotReplacedByItsStart(t *testing.T) {
+	d := brokertest.New(t, nil)
+	config := Config{Dir: t.TempDir()}
+	c := joinWith(t, d, config)
+	d.GrowHistory()
+	remove := func(name string) error { return os.Remove(filepath.Join(config.Dir, name)) }
+	if err := errors.Join(c.Pin(), c.Adopt(d.Chain.Packed(1)), remove(verifiedFiles[0]), remove(verifiedFiles[1])); err != nil {
+		t.Fatal(err)
+	}
+	if c, err := Open(config); err == nil {
+		t.Errorf("it goes back to revision %d", c.Chain().Ref().Revision)
+	}
+	if err := errors.Join(remove(chainFile), joinWith(t, d, config).Pin()); err != nil {
+		t.Fatal(err)
+	}
+	wantSaved(t, d, config)
 }

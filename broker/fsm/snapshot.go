@@ -21,7 +21,7 @@ import (
 // StateVersion is the only state encoding this code understands.
 const StateVersion = 1
 
-// snapshot is the only valid encoding of a state. Its lists are sorted by what identifies their members.
+// snapshot is the encoding of a state, with either Policy or History. Its lists are sorted by what identifies their members.
 type snapshot struct {
 	V        int               `json:"v"`
 	Index    uint64            `json:"index"`

@@ -86,9 +86,9 @@ func (c Chain) Unpack(p statement.Proof) (statement.Proof, error) {
 	return p, err
 }
 
-// Whole undoes Packed for a revision of this chain. It leaves a whole revision as it is.
+// Whole undoes Packed for a revision of this chain. It leaves any other as it is.
 func (c Chain) Whole(p statement.Proof) statement.Proof {
-	if revision, _ := cutDelta(p.Payload); revision != 0 {
+	if revision, _ := cutDelta(p.Payload); revision != 0 && revision <= c.Ref().Revision {
 		return c.Proof(revision)
 	}
 	return p

@@ -7,32 +7,33 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
 // encodedPolicies caches encoded policies, which are large and may be sent to ten thousand slow readers at once.
 type encodedPolicies struct {
-	mu    sync.Mutex // guards texts
+	mu    sync.Mutex // guards the rest
 	texts map[string][]byte
+	size  int
 }
 
-const maxEncodedPolicies = 16
+// maxEncoded is how many bytes the cache holds: enough for every history that is not long.
+const maxEncoded = 10 << 20
 
-// policyForm turns a revision that may be packed into the form that a reader understands.
-type policyForm func(statement.Proof) statement.Proof
-
-func asItIs(p statement.Proof) statement.Proof { return p }
-
-// policy is a policy's proof in JSON.
-func (s *encodedPolicies) policy(proof statement.Proof) ([]byte, error) {
-	return s.cached(cacheKey(proof), func() ([]byte, error) {
-		return json.Marshal(proof, json.Deterministic(true))
+// policy is a revision in JSON. It is unpacked by a chain, unless that is the zero Chain.
+func (s *encodedPolicies) policy(proof statement.Proof, unpack policy.Chain) ([]byte, error) {
+	return s.cached(cacheKey(proof, unpack), func() ([]byte, error) {
+		return json.Marshal(unpack.Whole(proof), json.Deterministic(true))
 	})
 }
 
-// frame is a frame in JSON, as one line.
-func (s *encodedPolicies) frame(frame api.Frame) ([]byte, error) {
+// frame is a frame in JSON, as one line. For unpack, see policy.
+func (s *encodedPolicies) frame(frame api.Frame, unpack policy.Chain) ([]byte, error) {
 	line := func() ([]byte, error) {
+		if frame.Policy != nil {
+			frame.Policy = new(unpack.Whole(*frame.Policy))
+		}
 		line, err := json.Marshal(frame)
 		return append(line, '\n'), err
 	}
@@ -42,17 +43,17 @@ func (s *encodedPolicies) frame(frame api.Frame) ([]byte, error) {
 	}
 	switch {
 	case frame.Policy != nil:
-		return s.cached(cacheKey(*frame.Policy)+" "+at, line)
+		return s.cached(cacheKey(*frame.Policy, unpack)+" "+at, line)
 	case frame.Announced != nil:
-		return s.cached("announced "+cacheKey(*frame.Announced)+" "+at, line)
+		return s.cached("announced "+cacheKey(*frame.Announced, unpack)+" "+at, line)
 	}
 	return line()
 }
 
 // cacheKey names a proof with its signatures. The payload's hash is not enough: stewards may sign the payload that
 // custodians announced, and only their signatures make it count at once.
-func cacheKey(proof statement.Proof) string {
-	key := proof.Hash().String()
+func cacheKey(proof statement.Proof, unpack policy.Chain) string {
+	key := proof.Hash().String() + unpack.Deployment().String()
 	for _, signature := range proof.Signatures {
 		key += " " + statement.HashOf(signature).String()
 	}
@@ -69,9 +70,11 @@ func (s *encodedPolicies) cached(key string, encode func() ([]byte, error)) ([]b
 	if err != nil {
 		return nil, err
 	}
-	if s.texts == nil || len(s.texts) >= maxEncodedPolicies {
+	if s.texts == nil || s.size > maxEncoded {
+		s.size = 0
 		s.texts = map[string][]byte{}
 	}
 	s.texts[key] = text
+	s.size += len(text)
 	return text, nil
 }

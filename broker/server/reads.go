@@ -68,13 +68,13 @@ func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 	}); err != nil {
 		return nil, err
 	}
-	asSent := chain.Whole
-	if r.Header.Get(api.HeaderPacked) != "" {
-		asSent = asItIs
+	var unpack policy.Chain
+	if r.Header.Get(api.HeaderPacked) == "" {
+		unpack = chain
 	}
 	answer := api.Policies{Policies: chain.Packed(after)}
 	if knownRules(r) >= 6 { // older clients do not ask for the rest
-		answer.Policies = firstPage(answer.Policies, func(p statement.Proof) int { return len(asSent(p).Payload) })
+		answer.Policies = firstPage(answer.Policies, func(p statement.Proof) int { return len(unpack.Whole(p).Payload) })
 	}
 	if is {
 		answer.Announced = &announced.Proof
@@ -82,17 +82,17 @@ func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 	if len(announced.Stewards) > 0 {
 		answer.AnnouncedFrom = announced.From
 	}
-	s.logFailure(r, s.writePolicies(w, forRules(answer, knownRules(r)), asSent))
+	s.logFailure(r, s.writePolicies(w, forRules(answer, knownRules(r)), unpack))
 	return nil, nil
 }
 
 // writePolicies writes api.Policies one revision at a time: anybody may ask for all revisions, and read slowly.
-func (s *Server) writePolicies(w http.ResponseWriter, answer api.Policies, asSent policyForm) error {
+func (s *Server) writePolicies(w http.ResponseWriter, answer api.Policies, unpack policy.Chain) error {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	before := `{"policies":[`
 	for _, proof := range answer.Policies {
-		encoded, err := s.encoded.policy(asSent(proof))
+		encoded, err := s.encoded.policy(proof, unpack)
 		if err != nil {
 			return err
 		}
@@ -109,7 +109,7 @@ func (s *Server) writePolicies(w http.ResponseWriter, answer api.Policies, asSen
 	}
 	end := "]}\n"
 	if answer.Announced != nil {
-		encoded, err := s.encoded.policy(*answer.Announced)
+		encoded, err := s.encoded.policy(*answer.Announced, unpack)
 		if err != nil {
 			return err
 		}

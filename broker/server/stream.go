@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/inflight"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -395,11 +396,12 @@ func indexOf(index uint64) *uint64 { return &index }
 
 // write sends frames, one a line. A reader that does not take them in time is disconnected.
 func (st *stream) write(frames []api.Frame) error {
+	var unpack policy.Chain
+	if host, is := st.reader.(*hostReader); is && host.newest.IsZero() {
+		unpack = host.chain
+	}
 	for _, frame := range frames {
-		if host, is := st.reader.(*hostReader); is && frame.Policy != nil && host.newest.IsZero() {
-			frame.Policy = new(host.chain.Whole(*frame.Policy)) // one at a time, because a whole history is large
-		}
-		line, err := st.server.encoded.frame(forRules(frame, st.knownRules))
+		line, err := st.server.encoded.frame(forRules(frame, st.knownRules), unpack)
 		if err != nil {
 			return err
 		}

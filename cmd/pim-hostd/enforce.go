@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"time"
@@ -71,6 +72,9 @@ func planHere(config config) (hostPlan, error) {
 	chain, host, err := spool.Policy()
 	if err != nil {
 		return hostPlan{}, err
+	}
+	if spool.HasLostRevisions(chain) {
+		return hostPlan{}, errors.New("this host has lost its newest policy revisions; wait until the agent has fetched them again")
 	}
 	p := configfiles.ForChain(platform, chain, host.Name, host.Labels)
 	p.Exempt, p.ExemptKeys, p.Accept = config.Exempt, config.ExemptKeys, config.Accept

@@ -76,17 +76,17 @@ func checkToken(file TokenFile, chain policy.Chain) (Enrolment, error) {
 type savedEnrolment struct {
 	TokenFile
 
-	Policy statement.PolicyRef `json:"policy,omitzero"` // a revision in HistoryFiles, in place of a Chain that IsLong
+	Policy statement.PolicyRef `json:"policy,omitzero"` // a revision in enrolledHistory, in place of a Chain that IsLong
 }
 
 // putEnrolment saves an enrolment and its policy.
 func (s *Spool) putEnrolment(e Enrolment) error {
-	if err := s.putHistory(e.Chain); err != nil {
-		return err
-	}
 	file := savedEnrolment{TokenFile: TokenFile{Token: e.Token, Secret: base64.StdEncoding.EncodeToString(e.Secret.Seed())}}
 	if e.Chain.IsLong() {
 		file.Policy = e.Chain.Ref()
+		if err := s.Put(policy.Save(e.Chain), enrolledHistory); err != nil {
+			return err
+		}
 	} else {
 		file.Chain = e.Chain.Proofs()
 	}
@@ -103,7 +103,7 @@ func (s *Spool) LoadEnrolment() (Enrolment, error) {
 		return Enrolment{}, fmt.Errorf("state directory: %w", err)
 	}
 	history, needsRepair := s.loadHistory()
-	enrolment, err := decodeEnrolment(data, history)
+	enrolment, err := s.decodeEnrolment(data, history)
 	if err != nil {
 		return Enrolment{}, fmt.Errorf("%s: %w", s.Path(EnrolmentFile), err)
 	}
@@ -114,7 +114,7 @@ func (s *Spool) LoadEnrolment() (Enrolment, error) {
 	return enrolment, err
 }
 
-func decodeEnrolment(data []byte, history policy.Chain) (Enrolment, error) {
+func (s *Spool) decodeEnrolment(data []byte, history policy.Chain) (Enrolment, error) {
 	var file savedEnrolment
 	err := statement.DecodeStrict(data, &file)
 	chain := history.Until(file.Policy.Revision)
@@ -123,7 +123,12 @@ func decodeEnrolment(data []byte, history policy.Chain) (Enrolment, error) {
 	case file.Policy.Revision == 0:
 		chain, err = policy.Verify(file.Chain)
 	case chain.Ref() != file.Policy:
-		err = fmt.Errorf("both copies of the policy history in %s/ are damaged or missing; copy one from another host", historyDir)
+		saved, _ := s.Read(enrolledHistory) // what cannot be read does not load
+		chain, _ = policy.Load(saved)
+		chain = chain.Until(file.Policy.Revision)
+		if chain.Ref() != file.Policy {
+			err = fmt.Errorf("every copy of the policy history is damaged or missing; copy %s from another host", s.Path(HistoryFiles[0]))
+		}
 	}
 	if err != nil {
 		return Enrolment{}, err

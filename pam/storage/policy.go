@@ -26,21 +26,22 @@ func (s *Spool) putRevision(chain policy.Chain, revision uint64) error {
 	return s.PutJSON(chain.Proof(revision), PolicyDir, PolicyName(revision))
 }
 
-// HistoryFiles each hold the whole verified policy history. There are two, because a host cannot start without it.
+// HistoryFiles each hold the whole verified policy history. There are two, because a host that loses it grants
+// nothing until a broker answers.
 var HistoryFiles = []string{historyDir + "/verified", historyDir + "/verified.copy"}
 
-// putHistory never shortens the history: a new enrolment or a renewed token may be behind the agent, or ahead of it.
+// enrolledHistory has a long history up to the token's revision. It is apart from HistoryFiles, which only the agent
+// writes, because a pool's token is renewed while the agent runs.
+const enrolledHistory = historyDir + "/enrolled"
+
 func (s *Spool) putHistory(chain policy.Chain) error {
-	if saved, _ := s.loadHistory(); saved.Place(chain.Ref()) == policy.Known {
-		chain = saved
-	}
 	data := policy.Save(chain)
-	return errors.Join(s.Put(data, HistoryFiles[0]), s.Put(data, HistoryFiles[1]))
+	return errors.Join(s.Put(data, HistoryFiles[1]), s.Put(data, HistoryFiles[0])) // the copy is never the older one
 }
 
 // loadHistory returns the first intact copy of the history; the zero Chain if there is none.
 func (s *Spool) loadHistory() (chain policy.Chain, needsRepair bool) {
-	for i, name := range HistoryFiles {
+	for i, name := range append(HistoryFiles, enrolledHistory) {
 		data, _ := s.Read(name) // what cannot be read does not load
 		if chain, err := policy.Load(data); err == nil {
 			return chain, i > 0
@@ -135,6 +136,13 @@ func (s *Spool) CheckNewest(chain policy.Chain) error {
 		return s.PutJSON(chain.Ref(), NewestPolicyFile)
 	}
 	return nil
+}
+
+// HasLostRevisions reports whether this host has verified a later revision than a chain's newest. It changes nothing.
+func (s *Spool) HasLostRevisions(chain policy.Chain) bool {
+	data, _ := s.Read(NewestPolicyFile) // CheckNewest reports what is wrong with it
+	var newest statement.PolicyRef
+	return statement.DecodeStrict(data, &newest) == nil && chain.Place(newest) == policy.Ahead
 }
 
 // CheckForks returns an error for each fork whose stored evidence verifies.

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -43,8 +44,12 @@ func TestALongHistoryIsSmallAndSurvivesDamage(t *testing.T) {
 
 	other, err := s.Read(HistoryFiles[0])
 	must(t, err, os.Remove(s.Path(HistoryFiles[0])), os.Remove(s.Path(HistoryFiles[1])))
-	if _, err := s.Load(); err == nil || !strings.Contains(err.Error(), "copy one from another host") {
-		t.Errorf("without both copies: %v", err)
+	if chain, _, err := s.Policy(); err != nil || !s.HasLostRevisions(chain) {
+		t.Errorf("the token's revision counts as the newest: %v", err)
+	}
+	must(t, os.Remove(s.Path(enrolledHistory)))
+	if _, err := s.Load(); err == nil || !strings.Contains(err.Error(), "from another host") {
+		t.Errorf("without all copies: %v", err)
 	}
 	writeSpoolFile(t, s, other, HistoryFiles[0])
 	must(t, loadSpool(t, s).PolicyError)
@@ -69,4 +74,24 @@ func TestTheHistoryOfAnotherDeploymentIsIgnored(t *testing.T) {
 	if c := loadSpool(t, s); c.Chain.Ref() != d.Chain.Ref() {
 		t.Errorf("the host follows %v", c.Chain.Ref())
 	}
+}
+
+// A pool's token is renewed while the agent is still catching up.
+func TestAnAgentThatIsBehindItsTokenStarts(t *testing.T) {
+	d := brokertest.New(t, nil)
+	d.GrowHistory()
+	s := newEnrolled(t, d, io.Discard)
+	writeSpoolFile(t, s, policy.Save(d.Chain.Until(3)), HistoryFiles[0])
+	if c := loadSpool(t, s); c.Chain.Ref() != d.Chain.Ref() || c.PolicyError != nil {
+		t.Errorf("revision %d: %v", c.Chain.Ref().Revision, c.PolicyError)
+	}
+}
+
+// 0.4.0 wrote such a file, and then could not read it.
+func TestAnEnrolmentOfOver8MiBOpens(t *testing.T) {
+	d := brokertest.New(t, nil)
+	s := newEnrolled(t, d, io.Discard)
+	d.GrowHistory()
+	writeSpoolFile(t, s, d.HostToken("db1", nil), EnrolmentFile)
+	must(t, loadSpool(t, s).PolicyError)
 }

@@ -28,7 +28,7 @@ func readDisk[T any](s *Spool, read func() (T, error)) (T, error) {
 // maxFile is the largest spool file in bytes that is read: a dossier of a thousand decisions fits.
 const maxFile = 8 << 20
 
-// maxHistory is the same for HistoryFiles.
+// maxHistory is the same for the files with a policy history.
 const maxHistory = 1 << 30
 
 // Read returns the content of one file; the error of a missing one is fs.ErrNotExist.
@@ -64,7 +64,7 @@ func readFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	limit := int64(maxFile)
-	if filepath.Base(filepath.Dir(path)) == historyDir {
+	if filepath.Base(filepath.Dir(path)) == historyDir || filepath.Base(path) == EnrolmentFile {
 		limit = maxHistory
 	}
 	if !info.Mode().IsRegular() || info.Size() > limit {

@@ -61,9 +61,10 @@ func (j joined) addPins(ctx context.Context, next *policy.Document, keys []state
 // checkPinsAreComplete refuses a next revision whose pins lack a host that was enrolled after it was signed. Nobody
 // could use that host any more.
 func checkPinsAreComplete(ctx context.Context, c *cli.Connection, proofs []statement.Proof) error {
-	for i := c.Chain().Ref().Revision; i < uint64(len(proofs)); i++ {
-		before, _ := c.Chain().Extend(proofs[c.Chain().Ref().Revision:i], policy.Chain.Adopt)
-		proof, _ := before.Unpack(proofs[i])
+	chain := c.Chain()
+	for _, proof := range proofs[min(uint64(len(proofs)), chain.Ref().Revision):] {
+		proof, _ = chain.Unpack(proof)
+		chain, _ = chain.Adopt(proof)
 		next, err := policy.Parse(proof.Payload)
 		if err != nil || len(next.Pins) == 0 {
 			continue // publishing says what is wrong with it

@@ -28,8 +28,6 @@ func (r *Receiver) takePolicy(p statement.Proof) error {
 		return r.takeAnnounced(p, true)
 	case errors.Is(err, policy.ErrGap) && r.announced != nil:
 		return nil // it follows the announced revision, and is requested again after that one
-	case errors.Is(err, policy.ErrGap) && r.skipped.policyRefusedAt != 0:
-		return nil // the warning about the revision before it names the cause
 	case errors.As(err, &fork):
 		if !r.throttle.Recently("fork", clock.LogPause) {
 			l.log.Error("GRANTING HAS STOPPED: two different signed policies have the same revision number", "error", err)
@@ -39,8 +37,11 @@ func (r *Receiver) takePolicy(p statement.Proof) error {
 		l.setStop(policyBroken, err)
 		return l.spool.PutFork(fork)
 	case err != nil:
+		followsRefused := errors.Is(err, policy.ErrGap) && r.skipped.policyRefusedAt != 0
+		if !followsRefused { // else the earlier warning names the cause
+			l.warnOfPolicy(p.Payload, err)
+		}
 		r.skipped.policyRefusedAt = l.clock.Boot()
-		l.warnOfPolicy(p.Payload, err)
 		if !r.throttle.Recently("policy\x00"+err.Error(), writePause) {
 			l.log.Error("policy revision refused", "error", err)
 		}

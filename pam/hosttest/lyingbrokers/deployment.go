@@ -156,7 +156,7 @@ func (d *deployment) enrol(env *environment) {
 	d.identity = must(storage.PublicKey(must(spool.LoadEnrolment()).Identity))
 	d.files = map[string][]byte{}
 	check(fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && !entry.IsDir() && filepath.Dir(path) == "." { // the enrolment has revision 1 too
+		if err == nil && !entry.IsDir() && filepath.Dir(path) != storage.PolicyDir { // the enrolment has revision 1 too
 			d.files[path], err = os.ReadFile(spool.Path(path))
 		}
 		return err
