@@ -60,7 +60,7 @@ func TestFailedRestoreLeavesTheDirectoryEmpty(t *testing.T) {
 		"the file breaks off": {Restoring(l.deployment, size, nil), func(yield func([]byte, error) bool) {
 			yield(nil, broken)
 		}, 0, "b1", "cut short"},
-		"nothing is in it": {Restoring(l.deployment, 1, nil), Listed(nil), 0, "b1", "the signed policy file is empty"},
+		"nothing is in it": {Restoring(l.deployment, 1, nil), Listed(nil), 0, "b1", "has no events"},
 		"it is signed by mallory": {Restoring(l.deployment, size, func(r *statement.Restore) {
 			r.Person = "mallory"
 		}), Listed(leaves), 0, "b1", "not an operator"},

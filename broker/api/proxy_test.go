@@ -107,7 +107,7 @@ func TestProxyFailuresGiveTheCauseAndTheNextStep(t *testing.T) {
 			go func() { failures <- client.Health(t.Context()) }()
 		}
 		go func() {
-			_, err := FetchHistory(t.Context(), invite.Line{Address: c.address})
+			_, err := FetchHistory(t.Context(), invite.Line{Address: c.address}, func(uint64) {})
 			failures <- err
 		}()
 		go func() { // as MeetBroker does, but without its retries

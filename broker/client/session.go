@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -181,7 +182,8 @@ func (c *Client) readSession(path string, head statement.Head, own statement.Key
 	// The user may have changed keys because the earlier one is blocked. Which security key would sign is not known yet.
 	signer := opened.Signers[0].Key
 	isOwn := signer == own || (signer.SecurityKey() && own.SecurityKey())
-	if !isOwn || !c.Policy().HoldsKey(c.Person(), signer) || session.Created > c.Clock() ||
+	isDisputed := c.chain.Until(head.Policy.Revision).Place(session.Policy) != policy.Known
+	if !isOwn || isDisputed || !c.Policy().HoldsKey(c.Person(), signer) || session.Created > c.Clock() ||
 		session.Until < min(c.Clock().Add(61), c.sessionEnd(head)) {
 		return sessionKey{}, errStaleSession
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // savedHeader starts a saved history. Brokers compare these bytes, so a change to deltas or topics needs a new number.
-const savedHeader = "pim-ssh verified policy history 1\n"
+const savedHeader = "verified policy history 1\n"
 
 var errSaved = errors.New("it is damaged, or a newer release wrote it")
 

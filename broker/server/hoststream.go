@@ -225,7 +225,10 @@ func (h *hostReader) frame(state *fsm.State, ev event.Event) (api.Frame, bool) {
 	stem, isOfRequest := requestOf(ev)
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
-		return api.Frame{Policy: &state.Chain().Packed(e.Revision - 1)[0]}, true
+		if packed := state.Chain().Until(e.Revision).Packed(e.Revision - 1); len(packed) > 0 {
+			return api.Frame{Policy: &packed[0]}, true
+		}
+		return api.Frame{Policy: &e.Proof}, true
 	case *event.PolicyAnnounced:
 		return api.Frame{Announced: &e.Proof}, h.knownRules >= 5
 	case *event.PolicyForked:

@@ -154,6 +154,7 @@ func TestPolicyLogReadsEachEventOnce(t *testing.T) {
 		if _, err := s.clientOf("").Submit(t.Context(), rival); broker.KindOf(err) != broker.Conflict {
 			t.Fatalf("a fork: %v", err)
 		}
+		s.revise(withPeople(s, 0)) // which settles it
 		s.addUnrelatedEvents(10)
 	}
 	total, counted, want := s.events(), uint64(0), map[uint64]statement.Hash{}

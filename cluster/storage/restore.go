@@ -77,6 +77,9 @@ func formatRestored(config Options, r Restored) error {
 	if err := errors.Join(err, log.Close()); err != nil {
 		return err
 	}
+	if state.Index() == 0 {
+		return errors.New("the restore file has no events")
+	}
 	begin, err := Founding{Chain: state.Chain()}.restoredBy(r.Proof)
 	if err != nil {
 		return err

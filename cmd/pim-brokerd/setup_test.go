@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/invite"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -377,7 +378,7 @@ func FuzzHandover(f *testing.F) {
 	f.Add([]byte(`{"policies":[{"payload":"e30=","signatures":["AA=="]}],"join":true}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		handover, _ := readHandover(bytes.NewReader(body))
-		if _, err := verifyChain(handover.Policies); err == nil {
+		if _, err := policy.Verify(handover.Policies); err == nil {
 			t.Error("a policy that nobody signed was verified")
 		}
 	})

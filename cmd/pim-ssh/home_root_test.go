@@ -50,6 +50,19 @@ func TestRootWritesNothingInAnotherUsersHome(t *testing.T) {
 	if isRefused("policy check ../../packaging/examples/policy.yaml") {
 		t.Error("a command that needs no home is refused")
 	}
+	if err := os.MkdirAll(home+"/.local/state/pim-ssh-staging", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	owner := &cli.Env{UID: 54321, Getenv: func(name string) string { return variables[name] }}
+	if found := owner.Profiles(); len(found) != 1 {
+		t.Errorf("the home's owner has the profiles %v", found)
+	}
+	variables["XDG_STATE_HOME"] = t.TempDir()
+	variables["XDG_CONFIG_HOME"] = t.TempDir()
+	if isRefused("status") {
+		t.Error("root's own directories are refused")
+	}
+	delete(variables, "XDG_STATE_HOME")
 	variables["CI"] = "true"
 	if isRefused("status") {
 		t.Error("a CI job is refused")

@@ -87,7 +87,7 @@ func (g *attackedHost) removed(t *testing.T, old endedGrant) {
 func (g *attackedHost) rolledBack(t *testing.T, old endedGrant) {
 	newest := fmt.Sprintf("/var/lib/pim-ssh/host/policy/%08d.json", g.deployment.Chain.Ref().Revision)
 	since := g.journalEnd(t)
-	g.run(t, "mv "+newest+" /root/newest && systemctl reload pim-hostd")
+	g.run(t, "rm /var/lib/pim-ssh/host/history/* && mv "+newest+" /root/newest && systemctl reload pim-hostd")
 	g.wantJournal(t, since, "the state directory has policy revision 2, which is older than the current revision 3")
 	g.wantNothingStarts(t, old.d, "alice", "root", old.offer)
 	since = g.journalEnd(t)

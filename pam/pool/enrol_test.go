@@ -30,7 +30,7 @@ func TestAMachineWithAMistakeInItsImageDoesNotEnrol(t *testing.T) {
 	for want, spoil := range map[string]func(*booted){
 		"cannot read the signed policy file": func(b *booted) { b.Chain += ".none" },
 		"line 1 is not a signed policy":      func(b *booted) { put(b.Chain, []byte("roles: {}\n"), nil) },
-		"/chain: policy revision 2: ": func(b *booted) {
+		"/chain: line 2: policy revision 2: ": func(b *booted) {
 			forged := p.SignPolicyWith(p.NextPolicy(func(*policy.Document) {}), p.BrokerSigner())
 			chain, err := client.FormatChainFile(append(p.Chain.Proofs(), forged))
 			put(b.Chain, chain, err)

@@ -2,6 +2,7 @@ package hoststore
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/rogpeppe/go-internal/lockedfile"
@@ -241,7 +243,8 @@ func (s *Store) Save() (*Unsaved, error) {
 }
 
 func (s *Store) write(changes lines) error {
-	if s.lockErr != nil {
+	hasNoLocks := errors.Is(s.lockErr, syscall.ENOLCK) || errors.Is(s.lockErr, errors.ErrUnsupported)
+	if s.lockErr != nil && !hasNoLocks { // on such a home, never to save a removal is worse than a rare lost update
 		return s.lockErr
 	}
 	last, _ := strconv.ParseInt(s.copies[0].version, 10, 64)

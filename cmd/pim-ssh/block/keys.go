@@ -293,7 +293,7 @@ func WarnStewards(ctx context.Context, c *cli.Connection) {
 	blocked, _ := Keys(ctx, c) // brokers of 0.1.0 have no such route
 	for _, b := range blocked {
 		if c.Policy().HoldsKeyOrPasskey(b.Of, b.Key) {
-			c.Term.Warn("%s blocked a key of %s: %s%s", b.By, b.Of, b.Why, cli.Unverified)
+			c.Term.Warn("%s blocked a key of %s: %q%s", b.By, b.Of, b.Why, cli.Unverified)
 			c.Term.Warn("  replace it: %s", replaceCommand(b.Of, b.Key))
 		}
 	}

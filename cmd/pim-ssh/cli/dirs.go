@@ -31,11 +31,11 @@ func (e *Env) StateDir() (string, error) {
 
 // xdgDir follows the XDG base directory rules: a relative path in the variable does not count.
 func (e *Env) xdgDir(variable, underHome string) (string, error) {
-	if err := e.checkOwnHome(); err != nil {
-		return "", err
-	}
 	if dir := e.Getenv(variable); filepath.IsAbs(dir) {
 		return e.profileDir(filepath.Join(dir, programDir)), nil
+	}
+	if err := e.CheckOwnHome(); err != nil {
+		return "", err
 	}
 	home := e.Getenv("HOME")
 	if !filepath.IsAbs(home) {

@@ -158,7 +158,6 @@ func (e *Env) showWayIn() {
 	if err != nil {
 		return
 	}
-	e.Term.Warn("  if the brokers have moved, ask a steward for the signed policy file and run: pim-ssh account join CHAINFILE")
 	switch {
 	case c.Policy().Breakglass == nil:
 		e.Term.Warn("  for emergency access, use the host's console; the policy has no break-glass custodians")
@@ -166,6 +165,7 @@ func (e *Env) showWayIn() {
 		e.Term.Warn("  for emergency access without brokers, %s can use break-glass: pim-ssh breakglass open HOST",
 			SomeOf(c.Policy().Breakglass.Needed, slices.Sorted(maps.Keys(c.Policy().Custodians()))))
 	}
+	e.Term.Warn("  if the brokers have moved, ask a steward for the signed policy file and run: pim-ssh account join CHAINFILE")
 }
 
 // separate splits joined errors, for a line each. A policy file's mistakes come together.

@@ -6,10 +6,10 @@ import (
 	"strconv"
 )
 
-// checkOwnHome refuses to work as root in another user's home, as after sudo -E. That user could no longer read the
+// CheckOwnHome refuses to work as root in another user's home, as after sudo -E. That user could no longer read the
 // files that root writes, which include ~/.ssh/config. It allows CI jobs and containers, where root's HOME is often a
 // directory that is mounted from outside.
-func (e *Env) checkOwnHome() error {
+func (e *Env) CheckOwnHome() error {
 	home := filepath.Clean(e.Getenv("HOME"))
 	if e.UID != 0 || !filepath.IsAbs(home) || e.Getenv("CI") != "" {
 		return nil

@@ -66,7 +66,10 @@ func (e *Env) profileDir(dir string) string {
 
 // Profiles returns the profiles that have a state directory.
 func (e *Env) Profiles() (names []string) {
-	state, _ := (&Env{Getenv: e.Getenv}).StateDir()
+	state, err := (&Env{Getenv: e.Getenv, UID: e.UID}).StateDir()
+	if err != nil {
+		return nil
+	}
 	entries, _ := os.ReadDir(filepath.Dir(state)) // there are none before the first join
 	for _, entry := range entries {
 		name, isNamed := strings.CutPrefix(entry.Name(), programDir+"-")
@@ -79,8 +82,10 @@ func (e *Env) Profiles() (names []string) {
 	return names
 }
 
-// commandStart leaves out pim-ssh sudo, which runs on a host. It includes the older spellings that brokers send.
-var commandStart = text.LazyRegexp(`\bpim-ssh (access|account|alerts|approve|audit|block|breakglass|cancel|cluster|` +
+// commandStart leaves out pim-ssh sudo, which runs on a host. It includes the older spellings that brokers send. It also
+// matches quoted text and reasons, which are users' words.
+var commandStart = text.LazyRegexp(`"(\\.|[^"\\])*"|--why '[^']*'|` +
+	`\bpim-ssh (access|account|alerts|approve|audit|block|breakglass|cancel|cluster|` +
 	`confirm|deny|doctor|explain|extend|host|inbox|init|login|policy|request|revoke|roles|show|status|unblock|user|web|` +
 	`cert|join|key|notify|renew|return|review|setup|subject|totp|whoami|withdraw)\b`)
 
@@ -90,5 +95,10 @@ func (e *Env) InProfile(message string) string {
 	if e.Profile == "" || e.CheckProfile() != nil {
 		return message
 	}
-	return commandStart().ReplaceAllString(message, "pim-ssh --profile "+e.Profile+" $1")
+	return commandStart().ReplaceAllStringFunc(message, func(found string) string {
+		if command, isCommand := strings.CutPrefix(found, "pim-ssh"); isCommand {
+			return "pim-ssh --profile " + e.Profile + command
+		}
+		return found
+	})
 }

@@ -36,7 +36,7 @@ func warnOfUnblocking(ctx context.Context, c *cli.Connection, before, after *pol
 	for _, user := range slices.Sorted(maps.Keys(newest)) {
 		if !hasWorkingKey(before.People[user]) && hasWorkingKey(after.People[user]) {
 			undone = append(undone, newest[user])
-			c.Term.Warn("warning: %s blocked %s (%s), and this revision gives %[2]s a new key that works; if that is not "+
+			c.Term.Warn("warning: %s blocked %s (%q), and this revision gives %[2]s a new key that works; if that is not "+
 				"intended, block the user again: pim-ssh block %[2]s --why \"…\"", newest[user].By, user, newest[user].Why)
 		}
 	}

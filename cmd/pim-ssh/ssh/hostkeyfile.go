@@ -14,7 +14,7 @@ import (
 )
 
 // ssh before OpenSSH 8.5 has no KnownHostsCommand, and Git's ssh on Windows runs none. For such an ssh each login
-// writes the keys of its host into a file.
+// writes the keys of its host into a file. So does pim-ssh access ssh under a grant.
 
 // hasKnownHostsCommand reports whether the ssh in PATH knows that keyword. On Windows, where several share one
 // ssh_config, none counts as knowing it.
@@ -59,7 +59,7 @@ func (l logins) knownHostsOption(ctx context.Context, host client.Host, wantsCom
 	return "GlobalKnownHostsFile " + file, err
 }
 
-// quickKnownHostsCommand has a shell print the keys of a host that was just verified, which saves a login two starts
+// quickKnownHostsCommand has a shell print the keys of a host that match has verified, which saves a login two starts
 // of this program. The program runs only if the server offers another key.
 func quickKnownHostsCommand(program string, host client.Host) string {
 	expected := noKeyYet

@@ -35,7 +35,7 @@ func loginsOf(env *cli.Env) (logins, error) {
 	return logins{filepath.Join(state, "logins"), env}, err
 }
 
-// loginFileLife is how long a file stays. Every ssh to an enrolled host reads all of them.
+// loginFileLife is the age from which the next login removes a file. Every ssh to an enrolled host reads all of them.
 const loginFileLife = time.Minute
 
 var (
@@ -93,6 +93,13 @@ func (l logins) write(d destination, host client.Host, options []string) error {
 		options = append(options, "Port "+port)
 	}
 	return errors.Join(err, l.writeConfig(d, options))
+}
+
+// forgetLogin removes the options of an earlier login, whose host keys may no longer count.
+func forgetLogin(env *cli.Env, d destination) {
+	l, _ := loginsOf(env) // there are none without a home
+	os.Remove(l.configOf(d))
+	os.Remove(l.configOf(destination{d.account, d.host, defaultPort}))
 }
 
 func (l logins) configOf(d destination) string {
@@ -192,7 +199,7 @@ func (l logins) notePrepared(pid int, account statement.Account) error {
 
 // wasPrepared forgets after a few seconds, before another process can have the same id.
 func (l logins) wasPrepared(pid int, account statement.Account) bool {
-	return isAccessSSH(l.env, pid) || l.isYounger(keys.LoginName(account, strconv.Itoa(pid)), 5*time.Second)
+	return l.isYounger(keys.LoginName(account, strconv.Itoa(pid)), 5*time.Second)
 }
 
 func matchBlock(criteria string, options []string) string {

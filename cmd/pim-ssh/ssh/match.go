@@ -94,6 +94,9 @@ func match(ctx context.Context, env *cli.Env, d destination, request Requester) 
 	if errors.Is(err, cli.ErrNo) {
 		return err
 	}
+	if err != nil {
+		forgetLogin(env, d)
+	}
 	env.ShowError(cli.Cause(err))
 	return nil
 }

@@ -46,18 +46,17 @@ func otherDeployments(env *cli.Env) (others []*cli.Env) {
 		other.StateHome = filepath.Join(file, "../..")
 		path, _ := includedPath(other)
 		// Machines that share a home may each have a copy of one deployment.
-		if path != own && path == filepath.Clean(file) && exists(path) && differ(env, other) {
+		if path != own && path == filepath.Clean(file) && exists(path) && !isSameDeployment(env, other) {
 			others = append(others, other)
 		}
 	}
 	return others
 }
 
-// differ reports whether both have joined a deployment, and not the same one.
-func differ(a, b *cli.Env) bool {
+func isSameDeployment(a, b *cli.Env) bool {
 	first, errFirst := a.Offline()
 	second, errSecond := b.Offline()
-	return errFirst == nil && errSecond == nil && first.Chain().Deployment() != second.Chain().Deployment()
+	return errFirst == nil && errSecond == nil && first.Chain().Deployment() == second.Chain().Deployment()
 }
 
 // Program returns the command that logs in to a host of this deployment. Plain ssh is certain to do that only if there
@@ -106,22 +105,22 @@ func matchInProfile(ctx context.Context, env *cli.Env, d destination, request Re
 // checkMeant returns cli.ErrNo if the login is another deployment's, and a refusal if that is not clear.
 func checkMeant(ctx context.Context, env *cli.Env, d destination) error {
 	others := otherDeployments(env)
-	lacksHost := func(e *cli.Env) bool { return !isOurs(e, d.address()) && !isAdded(e, d) }
-	if len(others) == 0 || env.Getenv(askingSSH) != "" || d.check() != nil || lacksHost(env) {
+	wanted := env.Getenv(cli.ProfileVariable)
+	wantsOther := wanted != "" && wanted != env.ProfileName()
+	if (len(others) == 0 && !wantsOther) || env.Getenv(askingSSH) != "" || d.check() != nil || !mayHaveHost(env, d) {
 		return nil
 	}
 	caller := findCaller()
 	if env.Getenv(preparedSSH) == strconv.Itoa(caller.pid) {
 		return cli.ErrNo
 	}
-	wanted := env.Getenv(cli.ProfileVariable)
 	var candidates, chosen []string
 	for _, e := range append(others, env) {
 		// After one answer, ssh asks again about the host's address, which another deployment may use too.
 		if l, _ := loginsOf(e); caller.args != nil && l.wasPrepared(caller.pid, d.account) {
 			return cli.ErrNo
 		}
-		if lacksHost(e) {
+		if !mayHaveHost(e, d) || isBackup(e, env) {
 			continue
 		}
 		candidates = append(candidates, strings.TrimSuffix(e.ProfileName()+" in "+e.StateHome, " in "))
@@ -130,10 +129,10 @@ func checkMeant(ctx context.Context, env *cli.Env, d destination) error {
 		}
 	}
 	switch {
+	case len(candidates) == 1 && wantsOther:
+		return cli.Invalid("unset PIM_SSH_PROFILE; or, if the host is new: pim-ssh --profile "+text.ShellWord(wanted)+" host list",
+			"%s is a host of profile %s, not of %s", d.host, env.ProfileName(), wanted)
 	case len(candidates) == 1:
-		if wanted != "" && wanted != env.ProfileName() {
-			env.Term.Warn("pim-ssh: %s is a host of profile %s, not of %s", d.host, env.ProfileName(), wanted)
-		}
 		return nil
 	case len(chosen) != 1:
 		return cli.Invalid("pim-ssh --profile NAME access ssh "+text.ShellWord(string(d.account)+"@"+d.host)+
@@ -143,6 +142,27 @@ func checkMeant(ctx context.Context, env *cli.Env, d destination) error {
 		return cli.ErrNo
 	}
 	return claimConnection(ctx, env, caller)
+}
+
+// isBackup reports whether a profile is only a copy of another's state directory.
+func isBackup(other, env *cli.Env) bool {
+	path, _ := includedPath(other)
+	included, _ := os.ReadFile(path) // it names its own path if setup wrote it there
+	return other != env && !strings.Contains(string(included), quotePath(path)) && isSameDeployment(other, env)
+}
+
+// mayHaveHost reports whether a deployment knows the destination, and not only as a host that was removed.
+func mayHaveHost(env *cli.Env, d destination) bool {
+	if !isOurs(env, d.address()) || isAdded(env, d) {
+		return isAdded(env, d)
+	}
+	c, err := env.Offline()
+	if err != nil {
+		return true
+	}
+	known, _ := c.KnownHosts(d.address()) // a damaged store proves no removal either
+	_, inPool := c.Policy().PoolOf(d.host)
+	return len(known) > 0 || inPool || c.CheckNotRemoved(d.address()) == nil
 }
 
 // claimConnection refuses a shared connection that another profile opened. A ControlPath that depends only on the
@@ -169,8 +189,8 @@ func claimConnection(ctx context.Context, env *cli.Env, caller sshProcess) error
 // gives up if Match exec dies of a signal. Windows has neither, so there ssh gets strict checking and no host key.
 func stopSSH(env *cli.Env, d destination) error {
 	if env.Windows {
-		l, _ := loginsOf(env)
-		return os.RemoveAll(l.configOf(d))
+		forgetLogin(env, d)
+		return nil
 	}
 	self, _ := os.FindProcess(os.Getpid()) // never fails on Unix
 	return self.Kill()

@@ -280,6 +280,9 @@ func withInclude(config, file string, dropped ...string) string {
 
 // editConfig changes the person's ssh_config, and reports whether it wrote the file.
 func editConfig(env *cli.Env, edit func(config string) string) (changed bool, err error) {
+	if err := env.CheckOwnHome(); err != nil {
+		return false, err
+	}
 	path := configPath(env)
 	before, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -81,6 +81,9 @@ func login(ctx context.Context, env *cli.Env, destination string, rest []string)
 	if err != nil {
 		return err
 	}
+	if entry.port != "" && entry.port == hostEntryOf(ctx, probeHost, nil).port {
+		entry.port = "" // a Port for all hosts does not replace the enrolled one
+	}
 	args := sshArguments(entry, a.host, id.account, knownHosts, options)
 	UpdateHostList(env)
 	os.Setenv(preparedSSH, strconv.Itoa(a.ssh.pid))
@@ -142,6 +145,9 @@ func hostEntryOf(ctx context.Context, asked string, options []string) hostEntry 
 	if address != "" && address != asked {
 		entry.names = append(entry.names, address)
 	}
+	if entry.hostName != "" && entry.port == "" { // as for plain ssh; with a port it may be a tunnel
+		slices.Reverse(entry.names)
+	}
 	return entry
 }
 
@@ -168,7 +174,11 @@ func sshArguments(entry hostEntry, host client.Host, account statement.Account, 
 	if port != "" && entry.port == "" {
 		args = append(args, "-p", port)
 	}
-	return append(args, fmt.Sprintf("%s@%s", account, entry.typed))
+	name := string(host.Token.Name)
+	if entry.hostName != "" || entry.port != "" {
+		name = entry.typed
+	}
+	return append(args, fmt.Sprintf("%s@%s", account, name))
 }
 
 // knownHostsCommand makes ssh ask this program for a host's keys.
