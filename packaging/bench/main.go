@@ -97,7 +97,7 @@ func measure(rows []row, log io.Writer) (_ results, failed error) {
 		if done[name] == nil {
 			fmt.Printf("%s: row %d of %d: %s\n", time.Since(start).Round(time.Second), i+1, len(rows), name)
 			var output strings.Builder
-			cmd := exec.Command("go", "test", "-tags=root,lab,slow,browser", "-vet=off", "-run=^$", "-benchtime=1x",
+			cmd := exec.Command("go", "test", "-tags=root,lab,slow,browser", "-vet=off", "-run=^$", "-benchtime=1x", "-timeout=1h",
 				"-bench=^Benchmark"+r.function()+"$", "./"+r.pkg)
 			cmd.Stdout, cmd.Stderr = io.MultiWriter(&output, log), os.Stderr
 			if err := cmd.Run(); err != nil {

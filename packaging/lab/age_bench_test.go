@@ -60,15 +60,18 @@ func BenchmarkAge(b *testing.B) {
 	b.Run("whole-login-curve25519", func(b *testing.B) { aged.compareLogins(b, "curve25519-sha256") })
 	row("request", 9, (*agedLab).request)
 	row("approve", 9, (*agedLab).approval)
+	row("revoke", 5, (*agedLab).revocation)
 	row("agent-start", 3, (*agedLab).agentStart)
 	row("host-token", 1, (*agedLab).hostToken)
 	row("host-join", 1, (*agedLab).hostJoin)
 	// Only the first kill finds the files as the history left them: a start or a stop may tidy them.
 	row("broker-kill", 1, (*agedLab).startAfterKill)
 	row("broker-start", 5, (*agedLab).brokerStart)
+	row("propose", 1, (*agedLab).proposeFile)
 	row("user-join", 1, (*agedLab).userJoin)
 	row("publish", 3, (*agedLab).publish)
 	row("after-revision", 3, (*agedLab).afterRevision)
+	row("audit-verify", 1, (*agedLab).auditVerify)
 
 	if *ageKeep != "" {
 		young.copyFiles(b, filepath.Join(*ageKeep, "young"))
@@ -184,6 +187,27 @@ func (s *agedLab) approval(b *testing.B) readings {
 	r := s.measureAs(b, "bob", "pim-ssh", "approve", "--yes", id)
 	s.pim(b, "alice", "return", grantOf(id)).Want(b, 0)
 	return r
+}
+
+// revocation includes the wait for the host's confirmation.
+func (s *agedLab) revocation(b *testing.B) readings {
+	id := s.ask(b, "alice", "db-admin@db1", "1h")
+	s.pim(b, "bob", "approve", "--yes", id).Want(b, 0)
+	return s.measureAs(b, "dave", "pim-ssh", "revoke", grantOf(id), "--why", b.Name(), "--wait", "1m")
+}
+
+// auditVerify checks every revision, so it must grow with them.
+func (s *agedLab) auditVerify(b *testing.B) readings {
+	s.pim(b, "frank", "status").Want(b, 0) // fetches the revisions
+	return s.measureAs(b, "frank", "pim-ssh", "audit", "verify")
+}
+
+// proposeFile publishes a policy.yaml that was edited before, and so might undo the changes of recent revisions.
+func (s *agedLab) proposeFile(b *testing.B) readings {
+	user := s.prepareJoiner(b)
+	s.Put(b, "desk", "/srv/joiner.pub", 0o644, []byte(keyOf(b, brokertest.Key(b))))
+	s.pim(b, "dave", "policy", "person", "add", user, "--key", "/srv/joiner.pub", "--policy", "policy.yaml").Want(b, 0)
+	return s.measureAs(b, "dave", "pim-ssh", "policy", "propose", "policy.yaml", "--yes")
 }
 
 // agentStart includes the first login, and so any work that the start has put off.

@@ -31,7 +31,7 @@ const (
 	agedHosts = 100 // enrolled at even intervals, and without machines
 )
 
-// agedLab is a deployment with a policy history. The host db1 and the users alice, bob and dave joined at revision 1.
+// agedLab is a deployment with a policy history. The host db1 and four users joined at revision 1.
 // The host web1 has only the package, and h3 is a stock host with the client.
 type agedLab struct {
 	fullLab
@@ -89,7 +89,7 @@ func (s *agedLab) bootstrap(b *testing.B, doc *policy.Document) {
 	s.Put(b, "desk", "/srv/chain", 0o644, chain)
 	s.Put(b, "b1", "/root/chain", 0o644, chain)
 	s.Exec(b, "b1", "pim-brokerd", "bootstrap", "/root/chain", "--start").Want(b, 0)
-	for _, user := range []string{"alice", "bob", "dave"} {
+	for _, user := range []string{"alice", "bob", "dave", "frank"} {
 		s.pim(b, user, "account", "join", "/srv/chain", "--setup").Want(b, 0)
 	}
 	labtest.WaitFor(b, "the newest rules", time.Minute, func() bool {

@@ -22,6 +22,9 @@ func nearestRevision(chain policy.Chain, next policy.Document) (nearest *policy.
 	distance = math.MaxInt
 	for age := range min(chain.Ref().Revision, searched) {
 		doc, _ := chain.At(chain.Ref().Revision - age)
+		if usersOnlyIn(doc, &next)+usersOnlyIn(&next, doc) >= distance { // each is a change, and counting them is quick
+			continue
+		}
 		if keepsLabels { // as a file without host_labels does, however old it is
 			next.HostLabels = doc.HostLabels
 		}
@@ -34,6 +37,15 @@ func nearestRevision(chain policy.Chain, next policy.Document) (nearest *policy.
 		}
 	}
 	return nearest, distance
+}
+
+func usersOnlyIn(doc, other *policy.Document) (count int) {
+	for name := range doc.People {
+		if _, isListed := other.People[name]; !isListed {
+			count++
+		}
+	}
+	return count
 }
 
 // warnOfUndoing names the changes that a revision takes back, if it looks like an outdated copy of policy.yaml.
