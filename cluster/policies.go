@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/go-json-experiment/json"
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
@@ -52,6 +53,13 @@ func (p *knownPolicies) catchUp(log *storage.EventLog) error {
 	data, err := p.store.Get(policiesKey)
 	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) && !errors.Is(err, storage.ErrDamaged) {
 		return err
+	}
+	var released struct { // as up to 0.4.0
+		Read     uint64            `json:"read"`
+		Policies []statement.Proof `json:"policies"`
+	}
+	if json.Unmarshal(data, &released) == nil && p.learn(released.Policies) == nil {
+		p.scanned = max(p.scanned, released.Read)
 	}
 	if stored, err := policy.Load(data[min(8, len(data)):]); err == nil && stored.Deployment() == p.newest().Deployment() {
 		p.followLog(stored)

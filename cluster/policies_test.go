@@ -5,6 +5,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/go-json-experiment/json"
+
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -23,6 +25,10 @@ func TestStartReadsEveryStoredPolicy(t *testing.T) {
 		},
 		"what was kept is half": func(p *knownPolicies, kept []byte) error {
 			return p.store.Set(policiesKey, kept[:len(kept)/2])
+		},
+		"kept by 0.4.0": func(p *knownPolicies, kept []byte) error {
+			data, err := json.Marshal(map[string]any{"read": binary.BigEndian.Uint64(kept), "policies": p.chain.Proofs()})
+			return errors.Join(err, p.store.Set(policiesKey, data))
 		},
 		"kept before the second": func(p *knownPolicies, _ []byte) error {
 			return p.store.Set(policiesKey, append(binary.BigEndian.AppendUint64(nil, 1), policy.Save(p.chain.Until(1))...))

@@ -59,11 +59,14 @@ func UnverifiedPoliciesAt(ctx context.Context, address, proxy string, after uint
 }
 
 // FetchHistory returns the verified policy history that ends with a line's pinned revision. It trusts neither the
-// broker nor the network.
+// broker nor the network. For a long history, progress is told how many revisions have been verified.
 func FetchHistory(ctx context.Context, line invite.Line, progress func(revisions uint64)) (policy.Chain, error) {
 	return line.History(func(after uint64) ([]statement.Proof, error) {
+		if after > 0 {
+			progress(after)
+		}
 		return UnverifiedPoliciesAt(ctx, line.Address, "", after)
-	}, progress)
+	})
 }
 
 // unpinned returns a client with its own connections, which accepts any key and shows none.

@@ -12,13 +12,11 @@ var (
 	maxHistorySize        = 256 << 20 // bytes, packed
 )
 
-const progressEvery = 250 // revisions
-
 // History returns the verified policy history that ends with the line's pinned revision. Each revision contains the
 // hash of the one before it, so the pin vouches for all of them. fetch returns some of the revisions after a given one,
 // from a source that need not be trusted. It does not wait for delayed revisions: they were in force for the user who
-// created the line. A long history takes some time, so progress is told how many revisions have been verified.
-func (l Line) History(fetch func(after uint64) ([]statement.Proof, error), progress func(revisions uint64)) (policy.Chain, error) {
+// created the line. Each page is verified before the next is fetched.
+func (l Line) History(fetch func(after uint64) ([]statement.Proof, error)) (policy.Chain, error) {
 	var chain policy.Chain
 	var page []statement.Proof
 	var err error
@@ -34,9 +32,6 @@ func (l Line) History(fetch func(after uint64) ([]statement.Proof, error), progr
 		}
 		if chain.Ref().Hash == l.Pin {
 			return chain, nil
-		}
-		if revision%progressEvery == 0 {
-			progress(revision)
 		}
 		page = page[1:]
 	}

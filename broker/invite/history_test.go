@@ -32,7 +32,7 @@ func oneAtATime(proofs ...statement.Proof) func(uint64) ([]statement.Proof, erro
 func TestOnlyThePinnedHistoryIsAccepted(t *testing.T) {
 	own, other := threeRevisions(t), threeRevisions(t)
 	l := invite.Line{Kind: invite.Host, Address: "b1:7443", Pin: own[1].Hash()}
-	if chain, err := l.History(oneAtATime(own...), func(uint64) {}); err != nil || chain.Ref().Hash != l.Pin || chain.Deployment() != own[0].Hash() {
+	if chain, err := l.History(oneAtATime(own...)); err != nil || chain.Ref().Hash != l.Pin || chain.Deployment() != own[0].Hash() {
 		t.Fatalf("got %v, %v", chain.Ref(), err)
 	}
 	for name, fetch := range map[string]func(uint64) ([]statement.Proof, error){
@@ -47,7 +47,7 @@ func TestOnlyThePinnedHistoryIsAccepted(t *testing.T) {
 			statement.Proof{Payload: own[1].Payload, Signatures: other[1].Signatures}),
 		"no end": func(uint64) ([]statement.Proof, error) { return []statement.Proof{{}}, nil },
 	} {
-		if _, err := l.History(fetch, func(uint64) {}); refusal.KindOf(err) != refusal.Denied {
+		if _, err := l.History(fetch); refusal.KindOf(err) != refusal.Denied {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
@@ -58,19 +58,20 @@ func TestAnEndlessHistoryIsCutOffAtItsLimits(t *testing.T) {
 	for name, limits := range map[string][2]int{"revisions": {300, 1 << 30}, "bytes": {1 << 16, 150_000}} {
 		invite.SetHistoryLimits(t, limits[0], limits[1])
 		d := brokertest.New(t, nil)
-		var shown uint64
+		var fetched uint64
 		_, err := l.History(func(after uint64) ([]statement.Proof, error) {
+			fetched = after
 			if after == 1000 {
 				t.Fatalf("the limit on %s does not hold", name)
 			}
 			d.AdoptPolicy(d.SignPolicy(d.NextPolicy(nil), "dave"))
 			return d.Chain.Packed(after), nil
-		}, func(revisions uint64) { shown = revisions })
-		if err == nil || shown == 0 {
-			t.Errorf("%s: the progress was %d: %v", name, shown, err)
+		})
+		if err == nil || fetched < 200 {
+			t.Errorf("%s: it stopped after %d revisions: %v", name, fetched, err)
 		}
 	}
-	if _, err := l.History(func(uint64) ([]statement.Proof, error) { return nil, io.EOF }, func(uint64) {}); err != io.EOF {
+	if _, err := l.History(func(uint64) ([]statement.Proof, error) { return nil, io.EOF }); err != io.EOF {
 		t.Errorf("a failed fetch is reported as %v", err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/invite"
 	"pim-ssh/broker/statement"
 )
 
@@ -45,5 +46,23 @@ func TestAHostGetsOnlyTheRevisionsThatItMayLack(t *testing.T) {
 		if whole != c.whole || packed != c.packed {
 			t.Errorf("%s: %d whole and %d packed revisions", name, whole, packed)
 		}
+	}
+}
+
+func TestAJoinShowsItsProgressInAHistoryOfManyRevisions(t *testing.T) {
+	t.Parallel()
+	s := newTestBroker(t, nil, nil)
+	away := s.joinAs("alice")
+	for range packedAtOnce + 1 {
+		s.revise(withPeople(s, 0))
+	}
+	newest := s.deployment.Chain.Ref()
+	var shown uint64
+	chain, err := api.FetchHistory(t.Context(), invite.Line{Address: s.address, Pin: newest.Hash}, func(n uint64) { shown = n })
+	if err != nil || chain.Ref() != newest || shown != packedAtOnce {
+		t.Errorf("revision %d, after showing %d: %v", chain.Ref().Revision, shown, err)
+	}
+	if err := away.Update(t.Context()); err != nil || away.Chain().Ref() != newest {
+		t.Errorf("a client that was away is at revision %d: %v", away.Chain().Ref().Revision, err)
 	}
 }

@@ -50,6 +50,9 @@ func (s *Server) read(answer func(personRead) (any, error)) handler {
 // it. It may use an fsm.HostList and the policy, but not personRead.state.
 type afterUnlock func() (any, error)
 
+// packedAtOnce is about as many revisions as a caller verifies in a few seconds, so that it can show progress.
+const packedAtOnce = 250
+
 // policy answers anybody: the chain is signed.
 func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 	after, given, err := number(r, "after")
@@ -71,6 +74,8 @@ func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 	var unpack policy.Chain
 	if r.Header.Get(api.HeaderPacked) == "" {
 		unpack = chain
+	} else {
+		chain = chain.Until(after + packedAtOnce)
 	}
 	answer := api.Policies{Policies: chain.Packed(after)}
 	if knownRules(r) >= 6 { // older clients do not ask for the rest

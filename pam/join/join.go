@@ -109,8 +109,11 @@ func alreadyEnrolled(held storage.Enrolment) error {
 
 func (m *Machine) history(ctx context.Context, line invite.Line) (policy.Chain, error) {
 	return line.History(func(after uint64) ([]statement.Proof, error) {
+		if after > 0 {
+			m.Log.Info("verifying the policy history", "revisions", after)
+		}
 		return m.Uplink.PoliciesAt(ctx, cmp.Or(m.Broker, line.Address), after)
-	}, func(revisions uint64) { m.Log.Info("verifying the policy history", "revisions", revisions) })
+	})
 }
 
 // open begins a session with the line's broker, which must prove a key of the policy.

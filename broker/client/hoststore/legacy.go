@@ -47,8 +47,9 @@ func (s *Store) importLegacy() {
 	}
 	state.Listed, _ = strconv.ParseUint(strings.TrimSpace(s.legacyText("hosts-listed")), 10, 64)
 	state.PoolsListed, _ = statement.ParseTime(strings.TrimSpace(s.legacyText("pools-listed")))
-	// This reads only IsLarge. 0.4.0 may have moved its position past a removal, so all changes are fetched again.
 	_ = json.Unmarshal([]byte(s.legacyText("hosts-progress")), &state.Progress)
+	// 0.4.0 may have moved its position past a removal, so all changes are fetched again.
+	state.Progress = Progress{IsLarge: state.Progress.IsLarge}
 	importTable(s, LeftPool, "pools-left")
 	importTable(s, FormerHosts, "hosts-former")
 

@@ -75,10 +75,10 @@ type State struct {
 
 // Progress says how up to date the saved hosts are.
 type Progress struct {
-	Revision uint64          // of the policy at that time
-	Position api.LogPosition // the changes before it have been fetched
-	Version  statement.Hash  // of the last whole list, if brokers send versions
-	IsLarge  bool            `json:"large"` // the saved hosts may be only some of the enrolled ones
+	Revision uint64          `json:"revision"` // of the policy at that time
+	Position api.LogPosition `json:"position"` // the changes before it have been fetched
+	Version  statement.Hash  `json:"version"`  // of the last whole list, if brokers send versions
+	IsLarge  bool            `json:"large"`    // the saved hosts may be only some of the enrolled ones
 }
 
 // State returns the saved state.
