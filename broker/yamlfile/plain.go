@@ -79,8 +79,8 @@ var (
 	// commentOrEnd matches a comment with the white space before it, or white space at the end of a line.
 	commentOrEnd = text.LazyRegexp(`(?m)(^|[ \t]+)(#.*)?$`)
 
-	// ownLine matches a later line of a text that looks like a list item, a comment, a setting, a public key or a command.
-	ownLine = text.LazyRegexp(`\n *(-\s|# |(\S+|["'].*["']) *:[\s\p{Zs}]|\S+ AAAA|/\S*bin/)`)
+	// ownLine matches a later line of a text that looks like a list item, a comment, a setting or a public key.
+	ownLine = text.LazyRegexp(`\n *(-\s|# |(\S+|["'].*["']) *:[\s\p{Zs}]|\S+ AAAA)`)
 )
 
 // blankTabs turns the tabs in and before comments, and at the ends of lines, into spaces. They cannot mislead there.

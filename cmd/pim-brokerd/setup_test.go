@@ -248,7 +248,7 @@ func TestUnusableLinesGetAClearError(t *testing.T) {
 	}
 	refuses(guessed, "not the line")
 	refuses(parseLine(t, replaced), "not the line")
-	refuses(line, "there is no policy")
+	refuses(line, "does not contain a policy")
 	check(t, invitation{invite.Verifier(expired.Password()), expired.Expires}.write(b1.dir))
 	refuses(expired, "the line expired")
 	mustSay(t, dave.init(broker.Denied.ExitCode(), expired.Text()), "the line expired", "pim-brokerd setup")

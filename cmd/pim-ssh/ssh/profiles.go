@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -45,18 +46,25 @@ func otherDeployments(env *cli.Env) (others []*cli.Env) {
 		other := env.With(env.Term)
 		other.StateHome = filepath.Join(file, "../..")
 		path, _ := includedPath(other)
+		if path == own || path != filepath.Clean(file) || !exists(path) {
+			continue
+		}
 		// Machines that share a home may each have a copy of one deployment.
-		if path != own && path == filepath.Clean(file) && exists(path) && !isSameDeployment(env, other) {
+		if theirs := deploymentOf(other); !theirs.IsZero() && theirs != deploymentOf(env) {
 			others = append(others, other)
 		}
 	}
 	return others
 }
 
-func isSameDeployment(a, b *cli.Env) bool {
-	first, errFirst := a.Offline()
-	second, errSecond := b.Offline()
-	return errFirst == nil && errSecond == nil && first.Chain().Deployment() == second.Chain().Deployment()
+// deploymentOf returns the zero hash for a state directory that has not joined.
+func deploymentOf(env *cli.Env) statement.Hash {
+	state, _ := env.StateDir() // the caller has found it
+	c, err := client.Open(client.Config{Dir: state})
+	if err != nil {
+		return statement.Hash{}
+	}
+	return c.Chain().Deployment()
 }
 
 // Program returns the command that logs in to a host of this deployment. Plain ssh is certain to do that only if there
@@ -148,7 +156,7 @@ func checkMeant(ctx context.Context, env *cli.Env, d destination) error {
 func isBackup(other, env *cli.Env) bool {
 	path, _ := includedPath(other)
 	included, _ := os.ReadFile(path) // it names its own path if setup wrote it there
-	return other != env && !strings.Contains(string(included), quotePath(path)) && isSameDeployment(other, env)
+	return other != env && !strings.Contains(string(included), quotePath(path)) && deploymentOf(other) == deploymentOf(env)
 }
 
 // mayHaveHost reports whether a deployment knows the destination, and not only as a host that was removed.
