@@ -66,7 +66,9 @@ func (h Host) Report(proof *statement.Proof, what statement.ReportWhat) (stateme
 func (h Host) withKeys(proof *statement.Proof) (Host, error) {
 	report, err := h.Report(proof, statement.HostKeysChanged)
 	if err == nil && report.Sequence > h.sequence {
-		h.Keys, h.sequence, h.report = report.HostKeys, report.Sequence, proof
+		h.Keys = report.HostKeys
+		h.sequence = report.Sequence
+		h.report = proof
 	}
 	return h, err
 }

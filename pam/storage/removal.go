@@ -61,7 +61,8 @@ func (s *Spool) holdsSameChain(chain policy.Chain) (same bool) {
 		if err != nil {
 			continue
 		}
-		if same = stored.Hash() == chain.Until(revision).Ref().Hash; !same {
+		same = stored.Hash() == chain.Until(revision).Ref().Hash
+		if !same {
 			break
 		}
 	}
