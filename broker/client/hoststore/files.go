@@ -62,6 +62,7 @@ type replica struct {
 	version       string
 	base, changes *io.SectionReader
 	isDamaged     bool
+	wantedBase    string // of a damaged one
 }
 
 // Unsaved holds the changes that could not be written. They apply until another program changes the files.
@@ -114,7 +115,7 @@ func (s *Store) open(unsaved *Unsaved) {
 	s.pending = lines{}
 	s.copies = []replica{{name: File}, {name: copyFile}}
 	if !isNew(s.dir) {
-		s.copies = []replica{s.openReplica(File), s.openReplica(copyFile)}
+		s.copies = s.openReplicas()
 	}
 	if s.copies[0].version < s.copies[1].version {
 		slices.Reverse(s.copies)
@@ -128,6 +129,19 @@ func (s *Store) open(unsaved *Unsaved) {
 	}
 }
 
+// openReplicas opens both copies. Readers take no lock, so a slow one may meet each copy just as its base is being
+// replaced. Both are really damaged only if a second look finds the same.
+func (s *Store) openReplicas() []replica {
+	var before []replica
+	for {
+		both := []replica{s.openReplica(File), s.openReplica(copyFile)}
+		if !both[0].isDamaged || !both[1].isDamaged || slices.Equal(both, before) {
+			return both
+		}
+		before = both
+	}
+}
+
 func (s *Store) openReplica(name string) replica {
 	r := replica{name: name, changes: s.openFile(name)}
 	head := lines{}
@@ -138,7 +152,7 @@ func (s *Store) openReplica(name string) replica {
 		isIntact = head.readFrom(r.base, versionKey) && head[versionKey] == head[baseKey]
 	}
 	if !isIntact {
-		return replica{name: name, isDamaged: true}
+		return replica{name: name, isDamaged: true, wantedBase: head[baseKey]}
 	}
 	return r
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"crypto/ed25519"
@@ -222,4 +223,28 @@ func FuzzLegacyFiles(f *testing.F) {
 			t.Errorf("the new host is lost: %v", s.Err)
 		}
 	})
+}
+
+// Named pipes in place of the bases hold the reader up, while a writer finishes the first copy behind it.
+func TestASlowReaderMeetsAWriterAtBothCopies(t *testing.T) {
+	dir, next := t.TempDir(), t.TempDir()
+	fleetOf(20, 0).mustSave(t, dir)
+	fleetOf(21, 1).mustSave(t, next)
+	firstBase, secondBase := filepath.Join(dir, File+baseSuffix), filepath.Join(dir, copyFile+baseSuffix)
+	for _, base := range []string{firstBase, secondBase} {
+		must(t, os.Remove(base))
+		must(t, syscall.Mkfifo(base, 0o600))
+	}
+	read := make(chan int)
+	go func() { read <- len(Enrolled(dir, "")) }()
+	must(t, os.WriteFile(firstBase, nil, 0))
+	for _, name := range []string{File + baseSuffix, File} {
+		must(t, os.Rename(filepath.Join(next, name), filepath.Join(dir, name)))
+	}
+	pipe, err := os.OpenFile(secondBase, os.O_WRONLY, 0)
+	must(t, err)
+	defer pipe.Close()
+	if got := <-read; got != 21 {
+		t.Errorf("read %d hosts", got)
+	}
 }
