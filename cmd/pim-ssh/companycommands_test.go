@@ -90,7 +90,8 @@ func (pc *computer) start(line string) *process {
 	if cmd.Flag("yes") != nil && (cmd.Name() != "login" || joinCode.MatchString(line)) {
 		args = append(args, "--yes")
 	}
-	env := &cli.Env{Stdout: pc.outputFile(), Stderr: pc.outputFile(), Now: pc.c.now, Random: rand.Reader, UID: os.Getuid(),
+	env := &cli.Env{Dial: dialLoopback,
+		Stdout: pc.outputFile(), Stderr: pc.outputFile(), Now: pc.c.now, Random: rand.Reader, UID: os.Getuid(),
 		Getenv:     func(name string) string { return pc.env[name] },
 		LookupHost: func(context.Context, string) ([]string, error) { return []string{"127.0.0.1"}, nil }}
 	p := &process{pc: pc, name: cmd.CommandPath(), stdout: env.Stdout.Name(), stderr: env.Stderr.Name(), exited: make(chan int, 1)}

@@ -269,6 +269,7 @@ func (s *user) run(args ...string) (stdout, stderr string, code int) {
 	defer results.Close()
 	defer messages.Close()
 	code = run(&cli.Env{
+		Dial: dialLoopback, LookupHost: lookUpLoopback,
 		Stdout: results, Stderr: messages, Getenv: func(k string) string { return s.env[k] }, Now: s.now,
 		Random: rand.Reader, UID: os.Getuid(),
 	}, append([]string{"--no-input"}, args...))
@@ -363,6 +364,7 @@ func (s *user) cliEnv() *cli.Env {
 	out := s.outputFile()
 	s.t.Cleanup(func() { out.Close() })
 	env := &cli.Env{
+		Dial: dialLoopback, LookupHost: lookUpLoopback,
 		Stdout: out, Stderr: out, Getenv: func(k string) string { return s.env[k] }, Now: s.now, Random: rand.Reader,
 		UID: os.Getuid(),
 	}

@@ -29,7 +29,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	testscript.Main(cleanup{m}, map[string]func(){"pim-ssh": main})
+	testscript.Main(cleanup{m}, map[string]func(){"pim-ssh": mainOnLoopback})
 }
 
 // cleanup removes the directory that pim-brokerd was built in.

@@ -22,7 +22,8 @@ import (
 // realEnv is the environment of the program. Only this file touches the real one.
 func realEnv() *cli.Env {
 	env := &cli.Env{Stdout: os.Stdout, Stderr: os.Stderr, Getenv: os.Getenv, Now: time.Now, Random: rand.Reader,
-		UID: os.Getuid(), HostAgent: "/run/pim-ssh/ask.sock", LookupHost: net.DefaultResolver.LookupHost}
+		UID: os.Getuid(), HostAgent: "/run/pim-ssh/ask.sock", LookupHost: net.DefaultResolver.LookupHost,
+		Dial: new(net.Dialer).DialContext}
 	if runtime.GOOS == "windows" {
 		env.Windows, env.Getenv = true, cli.WindowsEnvironment(os.Getenv)
 		home := os.Getenv("HOME")

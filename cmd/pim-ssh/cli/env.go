@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/exec"
 	"time"
@@ -26,6 +27,9 @@ type Env struct {
 	OtherHome      bool   // on Windows: the variable HOME, which is ~ in ssh's Include, is not the person's profile
 	HostAgent      string // socket of the pim-hostd on this machine, for pim-ssh sudo
 	LookupHost     func(ctx context.Context, name string) (addresses []string, err error)
+
+	// Dial tries an address that is about to be signed.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 	// SignIn does what pim-ssh login does, for a command that finds that it needs a sign-in. It may be nil.
 	SignIn func(ctx context.Context, c *Connection, need client.SignInNeed) error
@@ -72,7 +76,7 @@ func (e *Env) With(t *term.Terminal) *Env {
 	}
 	return &Env{Stdout: e.Stdout, Stderr: e.Stderr, Getenv: e.Getenv, Now: e.Now, Random: e.Random, UID: e.UID,
 		Windows: e.Windows, OtherHome: e.OtherHome, HostAgent: e.HostAgent, LookupHost: e.LookupHost, SignIn: e.SignIn,
-		NoInput: e.NoInput, SigningKey: e.SigningKey, Profile: e.Profile, Term: t, Command: e.Command}
+		Dial: e.Dial, NoInput: e.NoInput, SigningKey: e.SigningKey, Profile: e.Profile, Term: t, Command: e.Command}
 }
 
 // JSON reports whether results are printed as JSON.

@@ -1,0 +1,41 @@
+package main
+
+import (
+	"context"
+	"net"
+	"os"
+	"syscall"
+)
+
+// mainOnLoopback is main on a computer without DNS or a network, so that the made-up addresses of tests are never tried.
+func mainOnLoopback() {
+	env := realEnv()
+	env.Dial = dialLoopback
+	env.LookupHost = lookUpLoopback
+	os.Exit(run(env, os.Args[1:]))
+}
+
+func lookUpLoopback(_ context.Context, name string) ([]string, error) {
+	if name == "localhost" {
+		name = "127.0.0.1"
+	}
+	if net.ParseIP(name) == nil {
+		return nil, &net.DNSError{Err: "no such host", Name: name, IsNotFound: true}
+	}
+	return []string{name}, nil
+}
+
+func dialLoopback(ctx context.Context, network, address string) (net.Conn, error) {
+	name, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return nil, err
+	}
+	found, err := lookUpLoopback(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if !net.ParseIP(found[0]).IsLoopback() {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ENETUNREACH}
+	}
+	return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(found[0], port))
+}
