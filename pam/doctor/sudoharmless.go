@@ -5,18 +5,17 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/sudoers/sudoersfile"
 )
 
-// The settings that may follow our drop-in, where hardening scripts append them. None of them decides who may run what,
-// changes how sudo asks PAM or records a terminal, or undoes a setting that custodians need. The agent leaves sudo's log
-// to an administrator who sets logfile.
+// Hardening scripts append settings to sudoers. No setting overrides a rule, and its place matters only if it undoes one
+// of ours. So any other may follow our drop-in.
 var (
-	harmlessWhenOn  = []string{"always_set_home", "env_reset", "ignore_dot", "tty_tickets", "use_pty"}
-	harmlessWhenOff = []string{"pwfeedback", "requiretty", "visiblepw"}
-	alwaysHarmless  = []string{"badpass_message", "insults", "lecture", "logfile", "mail_always", "mail_badpass",
-		"mail_no_host", "mail_no_perms", "mail_no_user", "mailsub", "mailto", "passwd_timeout", "passwd_tries", "syslog",
-		"syslog_badpri", "syslog_goodpri", "timestamp_timeout", "timestamp_type"}
+	ourSettings = append(configfiles.SudoSettings(), "log_allowed", "log_denied", "log_stdin", "log_ttyin", "log_ttyout")
+	// These change only what sudo asks, or what else it logs.
+	mayBeUndone = []string{"authfail_message", "log_stderr", "log_stdout", "passprompt", "passwd_tries", "verifypw"}
 )
 
 // notAComment matches the lines that begin with # and count: an include, or a rule for a uid.
@@ -51,11 +50,17 @@ func isHarmless(line string) bool {
 	}
 	for _, option := range read.Defaults[0].Options {
 		for name, value := range option {
-			if !slices.Contains(alwaysHarmless, name) && !(value == true && slices.Contains(harmlessWhenOn, name)) &&
-				!(value == false && slices.Contains(harmlessWhenOff, name)) {
+			if undoesOurSetting(name, value) {
 				return false
 			}
 		}
 	}
 	return true
+}
+
+func undoesOurSetting(name string, value any) bool {
+	isOurs := slices.ContainsFunc(ourSettings, func(setting string) bool {
+		return strings.HasPrefix(strings.TrimPrefix(setting, "!")+"=", name+"=")
+	})
+	return isOurs && !slices.Contains(mayBeUndone, name) && !slices.Contains(ourSettings, sudoers.FormatSetting(name, value))
 }

@@ -32,17 +32,21 @@ func defaultsLine(account statement.Account, options []Item) string {
 	var words []string
 	for _, option := range options {
 		for name, value := range option {
-			switch value {
-			case true:
-				words = append(words, name)
-			case false:
-				words = append(words, "!"+name)
-			default:
-				words = append(words, fmt.Sprintf("%s=%s", name, value))
-			}
+			words = append(words, FormatSetting(name, value))
 		}
 	}
 	return "Defaults:" + account.Sudoers() + " " + strings.Join(words, ", ") + "\n"
+}
+
+// FormatSetting writes one setting of a Defaults line, without quoting its value.
+func FormatSetting(name string, value any) string {
+	switch value {
+	case true:
+		return name
+	case false:
+		return "!" + name
+	}
+	return fmt.Sprintf("%s=%v", name, value)
 }
 
 // probeTerminalLog clears TerminalLog where it cannot be used. A run has one I/O log, and an administrator's stays.
