@@ -1,7 +1,6 @@
 package certs_test
 
 import (
-	"crypto/rand"
 	"strings"
 	"testing"
 
@@ -36,7 +35,7 @@ func signCertificate(t testing.TB, by ssh.Signer, edit func(*ssh.Certificate)) *
 		ValidPrincipals: []string{principal}, ValidAfter: uint64(from), ValidBefore: uint64(until),
 		Permissions: ssh.Permissions{Extensions: map[string]string{certs.PermitPTY: ""}}}
 	edit(cert)
-	if err := cert.SignCert(rand.Reader, by); err != nil {
+	if err := signtest.SignCertificate(cert, by); err != nil {
 		t.Fatal(err)
 	}
 	return cert

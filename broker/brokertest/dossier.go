@@ -1,13 +1,13 @@
 package brokertest
 
 import (
-	"crypto/rand"
 	"slices"
 
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 )
 
 // Head is the head of a new statement of a person under the current policy.
@@ -106,6 +106,6 @@ func (d *Deployment) Certificate(dossier broker.Dossier, key ssh.Signer, edit fu
 	if edit != nil {
 		edit(c)
 	}
-	d.must(c.SignCert(rand.Reader, d.CA))
+	d.must(signtest.SignCertificate(c, d.CA))
 	return c
 }

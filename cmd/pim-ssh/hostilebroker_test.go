@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 )
 
 // hostileBroker is a TLS server with the real identity and CA keys of the broker. It answers what the test sets, and
@@ -234,7 +235,7 @@ func (o *hostileBroker) certify(grant broker.Grant, key statement.Key, ca ssh.Si
 		Permissions: ssh.Permissions{Extensions: map[string]string{"permit-pty": ""}},
 	}
 	change(certificate)
-	o.must(certificate.SignCert(rand.Reader, ca))
+	o.must(signtest.SignCertificate(certificate, ca))
 	line := strings.TrimSuffix(string(ssh.MarshalAuthorizedKey(certificate)), "\n")
 	return api.CertificateView{Key: key, Serial: 7, Certificate: line}
 }

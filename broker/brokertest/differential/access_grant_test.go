@@ -2,7 +2,6 @@ package differential
 
 import (
 	"cmp"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
@@ -228,7 +227,7 @@ func (a *accessCase) compareCertificate(h generate.Host, got broker.Grant, want 
 		signer, _ = ssh.NewSignerWithAlgorithms(rsaCA(), []string{c.rsaAlgorithm})
 		cas = append(cas, signtest.Public(signer))
 	}
-	if err := c.SignCert(rand.Reader, signer); err != nil {
+	if err := signtest.SignCertificate(&c.Certificate, signer); err != nil {
 		return err
 	}
 	if c.isForged {
