@@ -42,10 +42,6 @@ func weakSigners(t testing.TB) map[string]ssh.Signer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dss, _, _, _, err := ssh.ParseAuthorizedKey(read(t, "dss.pub"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	plain := signtest.Ed25519("alice")
 	certificate := &ssh.Certificate{Key: plain.PublicKey(), CertType: ssh.UserCert, ValidPrincipals: []string{"alice"}}
 	if err := certificate.SignCert(rand.Reader, signtest.Ed25519("ca")); err != nil {
@@ -54,7 +50,6 @@ func weakSigners(t testing.TB) map[string]ssh.Signer {
 	out := map[string]ssh.Signer{
 		"rsa of 2048 bits": signtest.RSA(2048),
 		"a certificate":    otherPublicKey{plain, certificate},
-		"dss":              otherPublicKey{plain, dss},
 	}
 	for name, private := range map[string]any{"ecdsa-p384": signtest.P384("alice"), "ecdsa-p521": p521} {
 		if out[name], err = ssh.NewSignerFromKey(private); err != nil {

@@ -38,6 +38,9 @@ static const struct key_type {
 	{ "ssh-dss", "ssh-dss-cert-v01@openssh.com", 4 },
 };
 
+/* The key in any other certificate is taken to be one string, as that of ML-DSA is. */
+static const struct key_type newer_type = { "", "", 1 };
+
 struct bytes {
 	const uint8_t *at;
 	size_t size;
@@ -103,6 +106,10 @@ static struct key read_key(struct bytes blob, struct bytes *signer)
 	for (size_t i = 0; i < sizeof types / sizeof types[0] && !key.type; i++)
 		if ((certificate = is_name(name, types[i].certificate)) || is_name(name, types[i].plain))
 			key.type = &types[i];
+	if (!key.type && memmem(name.at, name.size, "-cert", 5)) {
+		key.type = &newer_type;
+		certificate = true;
+	}
 	if (certificate)
 		(void)take_string(&blob); /* nonce */
 	for (size_t i = 0; key.type && i < key.type->fields; i++) {

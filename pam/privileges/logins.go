@@ -97,13 +97,6 @@ func filesOf(s sshd.Settings, keyword string, a system.Account) []string {
 	return files
 }
 
-// keyLine is a line of a file with keys.
-type keyLine struct {
-	hostprivileges.Key
-	public  ssh.PublicKey
-	changed time.Time // the file
-}
-
 // linesOf returns the lines of a file that may belong to somebody else. A missing one has none.
 func (c *collector) linesOf(file string) (lines []string, changed time.Time) {
 	text, info, err := c.text(c.path(file))
@@ -128,12 +121,11 @@ func (c *collector) keysIn(views []sshd.Settings, keyword string, a system.Accou
 			read[file] = true
 			lines, changed := c.linesOf(file)
 			for _, line := range lines {
-				key, comment, options, _, err := ssh.ParseAuthorizedKey([]byte(line))
-				if err != nil {
-					continue // a comment, or a line that sshd ignores
+				if k, isKey := parseKeyLine(line); isKey {
+					k.File = file
+					k.changed = changed
+					keys = append(keys, k)
 				}
-				written := strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))
-				keys = append(keys, keyLine{hostprivileges.Key{Key: written, Comment: comment, Options: options, File: file}, key, changed})
 			}
 		}
 	}

@@ -122,6 +122,11 @@ func TestBlockedKeysOfEveryType(t *testing.T) {
 	if blocks(t, keys[0].Marshal(), keys[3].Marshal()) {
 		t.Error("a key blocks the security key with the same point")
 	}
+	afterKey := certificate(others[0], keys[1])[len(wireStrings(ssh.CertAlgoED25519v01, "nonce"))+4+ed25519.PublicKeySize:]
+	ofNewType := append(wireStrings("ssh-mldsa44-ed25519-cert", "nonce", string(make([]byte, 1344))), afterKey...)
+	if !blocks(t, keys[1].Marshal(), ofNewType) || blocks(t, keys[0].Marshal(), ofNewType) {
+		t.Error("the signer of a certificate of a newer type is not found")
+	}
 	var plain struct{ Type, E, N string }
 	must(t, ssh.Unmarshal(keys[2].Marshal(), &plain))
 	if !blocks(t, keys[2].Marshal(), wireStrings(ssh.CertAlgoRSAv01+"\x00", "nonce", "\x00"+plain.E, "\x00"+plain.N)) {

@@ -67,8 +67,8 @@ func (h *Reader) Read(ctx context.Context) ([]statement.Key, error) {
 	}
 	var keys []statement.Key
 	for _, file := range files {
-		if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
-			continue // sshd names its default files, and uses those that exist
+		if info, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size() == 0) {
+			continue // sshd names its default files, and uses those that have a key
 		}
 		public, err := publicHalf(ctx, file)
 		if err != nil {
@@ -110,7 +110,7 @@ func (h *Reader) keyFiles(ctx context.Context) ([]string, error) {
 }
 
 // publicHalf derives the public key with ssh-keygen, because the .pub file beside a private key may belong to another
-// key. With a HostKeyAgent there is only that file.
+// key. With a HostKeyAgent there is only that file. A key of an unknown type gives nil.
 func publicHalf(ctx context.Context, file string) (ssh.PublicKey, error) {
 	var out []byte
 	err := fmt.Errorf("%s: %w", file, system.ErrNotRegular)
@@ -124,9 +124,6 @@ func publicHalf(ctx context.Context, file string) (ssh.PublicKey, error) {
 		}
 		out = data
 	}
-	public, _, _, _, err := ssh.ParseAuthorizedKey(out)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
-	}
+	public, _, _, _, _ := ssh.ParseAuthorizedKey(out)
 	return public, nil
 }

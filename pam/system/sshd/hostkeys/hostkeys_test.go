@@ -94,3 +94,19 @@ func TestHostKeyThatIsAPipeIsNotRead(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// sshd starts without a key that it cannot load, as after a downgrade of OpenSSH or a first boot that was cut short.
+func TestHostKeysThatCannotBeUsedAreSkipped(t *testing.T) {
+	dir := t.TempDir()
+	setUp := exec.Command("sh", "-ec", `ssh-keygen -q -t ed25519 -N '' -f good; : > empty
+		echo new > new; echo ssh-mldsa44-ed25519 AAAAE3NzaC1tbGRzYTQ0LWVkMjU1MTkAAAABeA== > new.pub
+		printf 'HostKey %s\n' "$PWD/new" "$PWD/empty" "$PWD/good" > sshd_config`)
+	setUp.Dir = dir
+	if out, err := setUp.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	keys := Reader{Server: sshd.Server{SSH: configfiles.Debian().SSH, Args: []string{"-f", dir + "/sshd_config"}}}
+	if got, err := keys.Read(t.Context()); err != nil || len(got) != 1 {
+		t.Errorf("%v, %v", got, err)
+	}
+}
