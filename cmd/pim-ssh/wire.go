@@ -49,6 +49,9 @@ func run(env *cli.Env, args []string) int {
 	env.ShowError(err)
 	env.SaveRefusal(err)
 	ssh.UpdateHostList(env)
+	if env.Command != "known-hosts" { // ssh has run match before
+		ssh.WarnIfMoved(env)
+	}
 	return cli.ExitCode(err)
 }
 

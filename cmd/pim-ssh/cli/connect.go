@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 
 	"github.com/go-json-experiment/json"
@@ -118,7 +120,24 @@ func (e *Env) ReadSettings() (Settings, error) {
 	if err := statement.DecodeStrict(text.Decode(data), &s); err != nil {
 		return Settings{}, Invalid(client.ErrNotJoined.Hint, "%s: %v", path, err)
 	}
+	s.Key = e.movedKey(s.Key)
 	return s, nil
+}
+
+// movedKey returns the present path of a key that was in ~/.ssh when the home directory had another path. It returns any
+// other name unchanged.
+func (e *Env) movedKey(name string) string {
+	_, below, inSSHDir := strings.Cut(filepath.ToSlash(name), "/.ssh/")
+	if !inSSHDir {
+		return name
+	}
+	moved := filepath.Join(e.Getenv("HOME"), ".ssh", below)
+	_, errOld := os.Stat(name)
+	_, errMoved := os.Stat(moved)
+	if errOld != nil && errMoved == nil {
+		return moved
+	}
+	return name
 }
 
 // WriteSettings writes config.json.

@@ -3,7 +3,9 @@ package keys
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -50,6 +52,10 @@ func (f Finder) Signer(ctx context.Context, name string, accepted []statement.Ke
 	case name == "" && touch == client.NoTouch:
 		plain := slices.DeleteFunc(slices.Clone(accepted), statement.Key.SecurityKey)
 		signer, err := f.Find(ctx, f.Default, append(plain, accepted...))
+		if errors.Is(err, fs.ErrNotExist) && filepath.IsAbs(f.Default) {
+			return nil, broker.Refusef(broker.KindOf(err),
+				"put that file back, or run: pim-ssh account join CHAINFILE --key FILE", "%w", err)
+		}
 		if err != nil || !isSecurityKey(signer.PublicKey()) {
 			return signer, err
 		}

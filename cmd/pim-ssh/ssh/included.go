@@ -213,6 +213,23 @@ func UpdateHostList(env *cli.Env) {
 	}
 }
 
+// WarnIfMoved reports an included file that setup wrote at another path. ssh reads it, but then looks for each login's
+// options in the old place, and perhaps for this program too.
+func WarnIfMoved(env *cli.Env) {
+	path, _ := includedPath(env)     // none without a home
+	included, _ := os.ReadFile(path) // none before setup
+	_, rest, found := strings.Cut(string(included), `IdentityFile "`)
+	writtenAt, _, _ := strings.Cut(rest, `"`)
+	if !found || writtenAt == filepath.ToSlash(path) {
+		return
+	}
+	before, _ := os.Stat(writtenAt) // a missing file is not the same
+	now, _ := os.Stat(path)
+	if !os.SameFile(before, now) {
+		env.Term.Warn("ssh cannot use your grants, because %s has moved; try: pim-ssh account setup", writtenAt)
+	}
+}
+
 // replaceHostList removes no host, because damage to the saved hosts must not relax the check of its key. Setup does.
 func replaceHostList(path string, names []string) error {
 	data, err := os.ReadFile(path)
