@@ -23,12 +23,17 @@ func main() {
 	os.Exit(code)
 }
 
-// printError prints each line of an error after the program's name, and a hint if the command requires root.
+// printError prints each line of an error after the program's name, and a hint if permission was denied.
 func printError(err error) {
 	for line := range strings.SplitSeq(err.Error(), "\n") {
 		fmt.Fprintln(os.Stderr, "pim-brokerd:", line)
 	}
-	if errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 {
+	if !errors.Is(err, fs.ErrPermission) {
+		return
+	}
+	if os.Geteuid() != 0 {
 		fmt.Fprintln(os.Stderr, "  try: run the same command as root (sudo)")
+	} else if errors.As(err, new(*fs.PathError)) { // the service has no capabilities
+		fmt.Fprintln(os.Stderr, "  try: make root the owner of the broker's files, for example: chown -R root:", brokerDir)
 	}
 }

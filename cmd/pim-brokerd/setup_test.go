@@ -285,6 +285,7 @@ func TestSetupNamesTheBrokerAndKeepsItsSettings(t *testing.T) {
 	mustSay(t, string(settings), "# mine")
 	mustSay(t, runProgram(t, 0, "setup", "--address", "b7:443", "--config", b.config), "listens on :7444, not on port 443")
 	mustSay(t, runProgram(t, 2, "setup", "--address", "b7", "--config", b.config), "expected HOST:PORT")
+	mustSay(t, runProgram(t, 2, "setup", "--address", "::1:7443", "--config", b.config), "[2001:db8::7]:7443")
 	mustSay(t, runProgram(t, 1, "setup", "--address", "b7:7444", "--config", b.config, "--dir", t.TempDir()), "keeps the data in")
 }
 
