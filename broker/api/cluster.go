@@ -2,6 +2,8 @@ package api
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -77,6 +79,30 @@ type BrokerView struct {
 	NotDropped string                          `json:"not_dropped,omitzero" since:"6"` // why it holds events that are archived
 
 	DestinationProblems []string `json:"destination_problems,omitzero" since:"8"` // what would not be delivered if it led
+
+	// The brokers that it can connect to, including itself. It is empty for the only broker, and for those up to 0.4.0.
+	Reaches []statement.BrokerName `json:"reaches,omitzero" since:"8"`
+}
+
+// Voters returns the brokers that vote.
+func (c Cluster) Voters() []BrokerView {
+	return slices.DeleteFunc(slices.Clone(c.Brokers), func(b BrokerView) bool { return b.Membership != MembershipVoter })
+}
+
+// BrokenLinks names each direction in which one running voter cannot reach another; "" if there is none.
+func (c Cluster) BrokenLinks() string {
+	var links []string
+	for _, to := range c.Voters() {
+		reaches := func(from BrokerView) bool { return slices.Contains(from.Reaches, to.Name) }
+		isRunning := slices.ContainsFunc(c.Brokers, reaches)
+		for _, from := range c.Voters() {
+			isBroken := !reaches(from) || from.RefusedBy[to.Name] != ""
+			if isRunning && isBroken && from.Reaches != nil {
+				links = append(links, fmt.Sprintf("%s cannot reach %s at %s", from.Name, to.Name, to.Address))
+			}
+		}
+	}
+	return strings.Join(links, ", ")
 }
 
 // Cluster returns the status of all brokers, as one of them sees it, to operators, auditors and stewards.
@@ -115,4 +141,10 @@ func (p *Peers) Status(ctx context.Context, name statement.BrokerName, to policy
 			"broker %.70q answered at the address of %s", answer.Name, name)
 	}
 	return answer, nil
+}
+
+// Reaches asks a broker which brokers it can connect to now.
+func (p *Peers) Reaches(ctx context.Context, from policy.Broker) (names []statement.BrokerName, err error) {
+	err = p.get(ctx, from, "/v1/peer/status?links=true", &names)
+	return names, err
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"crypto"
 	"crypto/ed25519"
 	"crypto/rand"
@@ -10,10 +11,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/big"
+	"net"
 	"slices"
 	"time"
 
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -43,11 +45,11 @@ func hostCertificate(identity crypto.Signer) (tls.Certificate, error) {
 }
 
 func certificate(random io.Reader, identity, issuer crypto.Signer) (tls.Certificate, error) {
+	// The serial number is left to be random, so that a broker can tell its own certificate from a clone's.
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1),
-		Subject:      pkix.Name{CommonName: commonName},
-		NotBefore:    time.Unix(0, 0).UTC(),
-		NotAfter:     time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC), // RFC 5280: no expiry
+		Subject:   pkix.Name{CommonName: commonName},
+		NotBefore: time.Unix(0, 0).UTC(),
+		NotAfter:  time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC), // RFC 5280: no expiry
 	}
 	der, err := x509.CreateCertificate(random, template, template, identity.Public(), issuer)
 	if err != nil {
@@ -127,4 +129,27 @@ func ServerTLS(own tls.Certificate, brokers func() []statement.Key) *tls.Config 
 			}
 		},
 	}
+}
+
+// Probe checks that a broker proves its key at its address, and returns its certificate. It makes a new connection,
+// because an open one outlives a change to DNS or a firewall. Brokers pass no dial function, and use no proxy.
+func Probe(ctx context.Context, dial dialFunc, to policy.Broker) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	connect := new(net.Dialer).DialContext
+	if dial != nil {
+		connect = withProxy("", dial)
+	}
+	plain, err := connect(ctx, "tcp", to.Address)
+	if err != nil {
+		return nil, err
+	}
+	config := ClientTLS(ProtocolHTTP, []statement.Key{to.Identity}, nil)
+	config.ServerName, _, _ = net.SplitHostPort(to.Address) // a balancer may choose by it; connect has parsed it
+	conn := tls.Client(plain, config)
+	defer conn.Close()
+	if err := conn.HandshakeContext(ctx); err != nil {
+		return nil, err
+	}
+	return conn.ConnectionState().PeerCertificates[0].Raw, nil
 }

@@ -23,6 +23,9 @@ type State struct {
 	More     int       `json:"more,omitzero"` // how many findings were left out
 
 	Tally *statement.Proof `json:"tally,omitzero" since:"7"` // a signed Tally; hosts up to 0.3.0 send none
+
+	// The brokers that answered its doctor's last check. Hosts up to 0.4.0 do not say.
+	Reaches []statement.BrokerName `json:"reaches,omitzero" since:"8"`
 }
 
 // Finding is one thing that is wrong on a host, with the next step. If Refuses is empty, grants work in spite of it.

@@ -51,6 +51,9 @@ func (s *Server) peerStatus(_ http.ResponseWriter, r *http.Request) (any, error)
 	if err := s.checkPeer(r); err != nil {
 		return nil, err
 	}
+	if r.URL.Query().Has("links") {
+		return s.reaches(r.Context()), nil
+	}
 	status := s.ownStatus()
 	if given {
 		chain := s.member.Chain().Until(after + policiesAtOnce)
@@ -102,6 +105,7 @@ func (s *Server) clusterStatus(w http.ResponseWriter, r *http.Request) (any, err
 	answer := api.Cluster{AnsweredBy: self.Name, Leader: s.leader(r.Context(), self.Name, all.chain), Rules: all.rules,
 		Epoch: all.epoch, Events: all.events, Brokers: all.brokerViews(s.member.Seats())}
 	s.askAll(r.Context(), all, self, answer.Brokers)
+	s.askForLinks(r.Context(), all.chain.Current(), answer)
 	s.compareDestinations(r.Context(), all.chain.Current(), answer)
 	return answer, nil
 }

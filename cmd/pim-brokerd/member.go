@@ -1,7 +1,13 @@
 package main
 
 import (
+	"bytes"
+	"context"
+	"fmt"
+	"time"
+
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/server"
@@ -43,3 +49,21 @@ func (m *member) Seats() []server.Seat {
 
 // Chain is the policy as far as this broker knows it.
 func (m *member) Chain() policy.Chain { return m.node.Load().Chain() }
+
+const cloneCheckEvery = 10 * time.Second
+
+// stopIfClone returns an error once another process proves this broker's key at its address in the policy. The other
+// brokers cannot tell the two apart, so both would use the same vote.
+func (m *member) stopIfClone(ctx context.Context) error {
+	for {
+		own := policy.Broker{Address: m.listed()[m.name].Address, Identity: m.secrets.identity}
+		shown, err := api.Probe(ctx, nil, own)
+		if err == nil && !bytes.Equal(shown, m.secrets.certificate.Certificate[0]) {
+			return fmt.Errorf("another machine is running as broker %s at %s, so one of the two is a clone; switch the "+
+				"clone off, and see /usr/share/doc/pim-ssh/packaging/doc/operate/broker-changes.md", m.name, own.Address)
+		}
+		if !backoff.Sleep(ctx, cloneCheckEvery) {
+			return nil
+		}
+	}
+}

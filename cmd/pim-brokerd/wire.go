@@ -176,6 +176,7 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 	parts.Go(func() error { return srv.Serve(ctx, m.front.HTTP()) })
 	parts.Go(func() error { return m.announce(ctx, node, ready) })
 	parts.Go(func() error { return waitForFailure(ctx, node) })
+	parts.Go(func() error { return m.stopIfClone(ctx) })
 	parts.Go(func() error { defer stop(); return m.handOverAtStop(stopSignal, ctx, node) })
 	for _, run := range []func(context.Context){ // these log their errors and go on
 		sweep.Run, srv.ResealSeeds, srv.FetchProviderKeys, record.Run, oversight.history.Run, oversight.writeJournal,

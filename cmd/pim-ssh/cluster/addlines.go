@@ -95,6 +95,10 @@ func warnOfExpiringLines(c *cli.Connection, lines []invite.Line) {
 
 // meetAll verifies every line, so that nothing is signed if one of them is unusable.
 func meetAll(ctx context.Context, c *cli.Connection, lines []invite.Line) ([]*api.InvitedBroker, error) {
+	views, err := brokerViews(ctx, c)
+	if err != nil {
+		return nil, err
+	}
 	var all []*api.InvitedBroker
 	taken := map[statement.BrokerName]policy.Broker{}
 	for _, line := range lines {
@@ -108,9 +112,12 @@ func meetAll(ctx context.Context, c *cli.Connection, lines []invite.Line) ([]*ap
 			}
 		}
 		other, isTwice := taken[b.Name]
-		if other = cmp.Or(other, c.Policy().Brokers[b.Name], b.Entry()); other != b.Entry() {
-			return nil, broker.Refusef(broker.Conflict, "on the new broker, choose another name: pim-brokerd setup --address "+
-				line.Address+" --name NAME; to replace the other broker, remove it from the cluster and from policy.yaml first",
+		if view := views[b.Name]; isMember(view) && view.Membership != api.MembershipLeaving { // otherwise its name is free
+			other = cmp.Or(other, c.Policy().Brokers[b.Name])
+		}
+		if cmp.Or(other, b.Entry()) != b.Entry() {
+			return nil, broker.Refusef(broker.Conflict, "pim-ssh cluster remove "+string(b.Name)+", if the new broker replaces it; "+
+				"otherwise choose another name on the new broker: pim-brokerd setup --address "+line.Address+" --name NAME",
 				"there is already a broker %s, at %s, with other keys or another address", b.Name, other.Address)
 		}
 		if !isTwice {
@@ -194,8 +201,7 @@ func awaitMembers(ctx context.Context, c *cli.Connection, wanted api.Membership,
 		})
 		switch {
 		case err == nil && late < 0:
-			warnOfTwoVoters(c, views)
-			warnOfDestinations(ctx, c)
+			warnAfterAdding(ctx, c)
 			return nil
 		case err != nil && broker.KindOf(err) != broker.Unavailable:
 			return err
@@ -210,26 +216,24 @@ func awaitMembers(ctx context.Context, c *cli.Connection, wanted api.Membership,
 	}
 }
 
-// warnOfTwoVoters warns of the one size at which a cluster fails more often than a single broker.
-func warnOfTwoVoters(c *cli.Connection, views map[statement.BrokerName]api.BrokerView) {
-	voters := 0
-	for _, view := range views {
-		if view.Membership == api.MembershipVoter {
-			voters++
+// warnAfterAdding warns of what would go wrong if the leader failed.
+func warnAfterAdding(ctx context.Context, c *cli.Connection) {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return
+	}
+	shown, _ := brokers.Cluster(ctx) // the broker was added, so the command must not fail
+	for i, b := range shown.Brokers {
+		if b.Membership == api.MembershipCatchingUp { // it is about to vote
+			shown.Brokers[i].Membership = api.MembershipVoter
+			shown.Brokers[i].RefusedBy = nil // from before it was added
 		}
 	}
-	if voters == 2 {
+	if len(shown.Voters()) == 2 {
 		c.Term.Warn("warning: with two voting brokers, nobody can get new access if either of them fails; add a third")
 	}
-}
-
-// warnOfDestinations warns of brokers that would not send every notification if they led.
-func warnOfDestinations(ctx context.Context, c *cli.Connection) {
-	brokers, err := c.API(ctx)
-	if err == nil {
-		err = brokers.CheckDestinations(ctx)
-	}
-	if broker.KindOf(err) == broker.Invalid {
+	warnOfBrokenLinks(c.Env, shown)
+	if err := brokers.CheckDestinations(ctx); broker.KindOf(err) == broker.Invalid {
 		c.Term.Warn("warning: %v; give every broker the same destinations and credentials, then run: pim-ssh alerts notify test", err)
 	}
 }

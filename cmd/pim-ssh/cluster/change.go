@@ -88,8 +88,10 @@ func removeCommand(env *cli.Env) *cobra.Command {
 		Short: "remove a broker from the cluster",
 		Long: `The broker can never rejoin with its current disk. You must be an operator.
 
-To replace a lost or damaged disk, remove the broker, run pim-brokerd quarantine and pim-brokerd
-setup on it, and then run pim-ssh cluster add LINE.`,
+It first warns of voters that cannot reach each other, and of hosts that reach no other broker.
+
+To replace a broker, remove it, run pim-brokerd setup with its name on the new machine (or after
+pim-brokerd quarantine on the old one), and then run pim-ssh cluster add LINE.`,
 		Example:           `  pim-ssh cluster remove b3 --why "the disk failed"`,
 		Args:              cli.OneArg("NAME", "pim-ssh cluster remove b3"),
 		ValidArgsFunction: completeBrokers(env),
@@ -209,7 +211,7 @@ func change(ctx context.Context, env *cli.Env, flags changeFlags) error {
 		return err
 	}
 	if body.Action == statement.AddBroker {
-		warnOfDestinations(ctx, c)
+		warnAfterAdding(ctx, c)
 	}
 	return printChange(c, body, answer)
 }
@@ -236,12 +238,14 @@ func diskOf(ctx context.Context, c *cli.Connection, name statement.BrokerName) (
 		if b.Name != name {
 			continue
 		}
-		if b.Membership == api.MembershipListed || b.Membership == api.MembershipRemoved {
+		if !isMember(b) {
 			return "", cli.Missing("pim-ssh cluster status", "%s is not a member of the cluster", name)
 		}
 		for _, warning := range removalWarnings(shown, b) {
 			c.Term.Warn("warning: %s", warning)
 		}
+		warnOfBrokenLinks(c.Env, shown)
+		warnOfStrandedHosts(ctx, c, brokers, shown, name)
 		if b.Founding {
 			return "", nil
 		}
@@ -258,9 +262,9 @@ func removalWarnings(shown api.Cluster, removed api.BrokerView) (warnings []stri
 		return nil
 	}
 	var up, down []statement.BrokerName
-	for _, b := range shown.Brokers {
+	for _, b := range shown.Voters() {
 		switch {
-		case b.Name == removed.Name || b.Membership != api.MembershipVoter:
+		case b.Name == removed.Name:
 		case b.Reachable:
 			up = append(up, b.Name)
 		default:
@@ -276,6 +280,26 @@ func removalWarnings(shown api.Cluster, removed api.BrokerView) (warnings []stri
 			removed.Name, cli.List(up)))
 	}
 	return warnings
+}
+
+// warnOfStrandedHosts names the hosts that are not known to reach any member but the one that is removed.
+func warnOfStrandedHosts(ctx context.Context, c *cli.Connection, brokers *api.Client, shown api.Cluster, removed statement.BrokerName) {
+	hosts, err := brokers.HostStatesOf(ctx)
+	if err != nil {
+		c.Term.Warn("warning: cannot check which brokers the hosts reach: %v", err)
+	}
+	var stranded []statement.HostName
+	for _, h := range hosts {
+		if !slices.ContainsFunc(shown.Brokers, func(b api.BrokerView) bool {
+			return b.Name != removed && isMember(b) && slices.Contains(h.State.Reaches, b.Name)
+		}) {
+			stranded = append(stranded, h.Host)
+		}
+	}
+	if len(stranded) > 0 {
+		c.Term.Warn("warning: these hosts have not reported reaching another broker, and may get no grants or revocations "+
+			"without %s; run pim-hostd doctor on them: %s", removed, cli.List(stranded))
+	}
 }
 
 func names(shown api.Cluster) []string {
@@ -323,8 +347,7 @@ func printChange(c *cli.Connection, body statement.Cluster, answer api.Answer) e
 		}
 	case statement.RemoveBroker:
 		c.Term.Result("%s", body.Broker)
-		c.Term.Info("removed; its disk can never rejoin. To add %s again, run pim-brokerd quarantine on it, then "+
-			"pim-brokerd join CHAINFILE", body.Broker)
+		c.Term.Info("removed; its disk can never rejoin. To add it again, "+howToAdd, body.Broker)
 	default:
 		c.Term.Result("%d", body.Rules)
 		c.Term.Info("all brokers now use rules version %d", body.Rules)
@@ -340,7 +363,7 @@ func showRules(ctx context.Context, env *cli.Env) error {
 	}
 	newest := event.Rules
 	for _, b := range shown.Brokers {
-		if b.Membership != api.MembershipListed && b.Membership != api.MembershipRemoved {
+		if isMember(b) {
 			newest = min(newest, b.Rules)
 		}
 	}

@@ -36,6 +36,7 @@ func showReachable(ctx context.Context, env *cli.Env, cause error) error {
 		return err
 	}
 	brokers := checkAll(ctx, c.Policy())
+	defer env.Term.Info("if brokers have moved or are lost, see /usr/share/doc/pim-ssh/packaging/doc/operate/broker-changes.md")
 	cause = explainOutage(brokers, cause)
 	if env.JSON() {
 		return errors.Join(env.Term.JSON(map[string]any{"brokers": brokers}), cause)
@@ -68,7 +69,8 @@ func explainOutage(brokers []reachableJSON, cause error) error {
 	case up < majority:
 		outage.Msg = fmt.Sprintf("the cluster is unavailable: %d of %d brokers are needed, but only %d can be reached",
 			majority, len(brokers), up)
-		outage.Hint = "start " + anyOf(majority-up, down) + ": systemctl start pim-brokerd"
+		outage.Hint = "start " + anyOf(majority-up, down) + ": systemctl start pim-brokerd; if they are lost for good, " +
+			"restore from a surviving broker with pim-brokerd export and pim-ssh cluster restore"
 	default:
 		outage.Msg = fmt.Sprintf("the cluster has no leader, although %d of %d brokers can be reached", up, len(brokers))
 		outage.Hint = "wait a few seconds for an election; then check that the brokers can reach each other, and read " +

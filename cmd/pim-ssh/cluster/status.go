@@ -77,6 +77,7 @@ func printCluster(env *cli.Env, shown api.Cluster) error {
 			env.Term.Info("%s: %s", b.Name, note)
 		}
 	}
+	warnOfBrokenLinks(env, shown)
 	if shown.Leader == "" {
 		env.Term.Info("the cluster has no leader")
 	}
@@ -87,18 +88,28 @@ func printCluster(env *cli.Env, shown api.Cluster) error {
 	return nil
 }
 
+func warnOfBrokenLinks(env *cli.Env, shown api.Cluster) {
+	if broken := shown.BrokenLinks(); broken != "" {
+		env.Term.Warn("warning: %s, so losing or removing another broker may stop all new access; check DNS and "+
+			"firewalls between them", broken)
+	}
+}
+
+// howToAdd is for a broker that the policy lists, and that is not a member.
+const howToAdd = "run pim-brokerd setup --address HOST:PORT --name %s on a new machine, or on the old one after " +
+	"pim-brokerd quarantine; then run: pim-ssh cluster add LINE"
+
 // yearOfRoom is from how many days on a disk needs no word.
 const yearOfRoom = 365
 
-// notes returns what an operator may want to act on. It names no disk to add: pim-brokerd join prints that on the
-// machine itself.
+// notes returns what an operator may want to act on.
 func notes(b api.BrokerView) []string {
 	var all []string
-	switch b.Membership {
-	case api.MembershipRemoved:
-		all = append(all, "to add it again, run pim-brokerd quarantine on it, then pim-brokerd join CHAINFILE")
-	case api.MembershipListed:
-		all = append(all, "to add it to the cluster, run pim-brokerd join on it")
+	if !isMember(b) {
+		all = append(all, fmt.Sprintf("to add it, "+howToAdd, b.Name))
+	} else if !b.Reachable {
+		all = append(all, fmt.Sprintf("start it; if it has moved, run: pim-ssh policy set brokers.%s.address=HOST:PORT; "+
+			"if it is lost, run: pim-ssh cluster remove %[1]s", b.Name))
 	}
 	if b.First > 0 {
 		all = append(all, fmt.Sprintf("stores the audit log from event %d onwards; earlier events are in the archive", b.First))
@@ -121,6 +132,10 @@ func notes(b api.BrokerView) []string {
 		all = append(all, b.Why)
 	}
 	return append(all, b.DestinationProblems...)
+}
+
+func isMember(b api.BrokerView) bool {
+	return b.Membership != api.MembershipListed && b.Membership != api.MembershipRemoved
 }
 
 // membershipCell shows a broker's place in the cluster. A pipe gets the released words.

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -78,20 +79,21 @@ func checkBrokers(ctx context.Context, c *cli.Connection) Result {
 	if err != nil {
 		return unchecked(err)
 	}
-	var voters, answering int
-	for _, b := range shown.Brokers {
-		if b.Membership == api.MembershipVoter {
-			voters++
-			if b.Reachable {
-				answering++
-			}
-		}
+	if broken := shown.BrokenLinks(); broken != "" {
+		return missing("%s, so one failure may stop all new access", broken).run("pim-ssh cluster status")
 	}
-	if majority := voters/2 + 1; answering <= majority {
-		return missing("%s of %d in the policy can vote now, so one failure stops all new access", cli.Count(answering, "broker"),
+	voters := len(shown.Voters())
+	answering := slices.DeleteFunc(shown.Voters(), func(b api.BrokerView) bool { return !b.Reachable })
+	if majority := voters/2 + 1; len(answering) <= majority {
+		return missing("%s of %d in the policy can vote now, so one failure stops all new access", cli.Count(len(answering), "broker"),
 			len(c.Policy().Brokers)).run("pim-ssh cluster status")
 	}
-	return present("%d of %d voting brokers answer, as reported by %s", answering, voters, shown.AnsweredBy)
+	for _, b := range answering {
+		if b.Reaches == nil {
+			return unchecked(fmt.Errorf("%s did not report which brokers it reaches; it may need an upgrade", b.Name))
+		}
+	}
+	return present("%d of %d voting brokers answer and reach each other, as reported by %s", len(answering), voters, shown.AnsweredBy)
 }
 
 func checkCustodians(_ context.Context, c *cli.Connection) Result {

@@ -1,11 +1,14 @@
 package policy
 
 import (
+	"context"
 	"maps"
 	"slices"
 
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 // lockoutWarnings names the changes that a later revision could not repair if they contain a mistake.
@@ -34,4 +37,17 @@ func lockoutWarnings(before, next *policy.Document) (lines []string) {
 			"lose contact with the brokers and cannot receive a correction")
 	}
 	return lines
+}
+
+// warnOfWrongAddresses connects to each broker whose address the revision changes.
+func (r revision) warnOfWrongAddresses(ctx context.Context, env *cli.Env) {
+	for name, before := range r.before.Current().Brokers {
+		next, stays := r.doc.Brokers[name]
+		if !stays || next.Address == before.Address {
+			continue
+		}
+		if _, err := api.Probe(ctx, env.Dial, next); err != nil {
+			env.Term.Warn("warning: broker %s does not answer at %s: %v; check the address before you sign", name, next.Address, err)
+		}
+	}
 }

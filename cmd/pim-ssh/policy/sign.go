@@ -298,6 +298,7 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 	if _, err := j.warnOfSecondSignature(r); err != nil {
 		return err
 	}
+	r.warnOfWrongAddresses(ctx, env)
 	j.readLabelEffects(ctx, &r)
 	if !flags.Yes {
 		if err := confirm(ctx, env, r, flags.custodian != "", "add your signature to this revision?"); err != nil {

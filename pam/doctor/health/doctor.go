@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -28,6 +29,7 @@ func (w *restWatch) poll(ctx context.Context) time.Duration {
 		return 0
 	}
 	w.fingerprint = m.fingerprint()
+	brokers := m.c.Agent.Snapshot().Chain.Current().Brokers
 	found, err := m.c.Checks.Rest(ctx)
 	if ctx.Err() != nil {
 		return pollPause
@@ -38,8 +40,16 @@ func (w *restWatch) poll(ctx context.Context) time.Duration {
 			Where: "pim-hostd doctor --rest", Kind: finding.Unread, Next: "pim-hostd doctor",
 			What: "cannot check this host: " + err.Error()})
 	}
+	reaches := slices.DeleteFunc(slices.Sorted(maps.Keys(brokers)), func(name statement.BrokerName) bool {
+		return err != nil || slices.ContainsFunc(found, func(f finding.Finding) bool {
+			return f.ID == finding.UplinkDown || (f.ID == finding.BrokerUnreachable && f.Where == string(name))
+		})
+	})
 	found = slices.DeleteFunc(found, isKnownToAgent)
 	w.nextCheckAt = m.c.Clock.Boot() + m.pauseAfter(found)
+	if len(reaches) < len(brokers) {
+		w.nextCheckAt = m.c.Clock.Boot() + checkPause
+	}
 	if mode != w.mode || !slices.Equal(found, w.found) {
 		m.forgetInputs()
 	}
@@ -50,6 +60,7 @@ func (w *restWatch) poll(ctx context.Context) time.Duration {
 	w.mode, w.found, w.checkedAt = mode, found, m.c.Clock.Boot()
 	m.mu.Lock()
 	m.rest, m.restMode = found, mode
+	m.reaches = reaches
 	m.mu.Unlock()
 	m.c.Changed.Set()
 	return pollPause

@@ -2,8 +2,8 @@ package health
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -75,13 +75,14 @@ type Monitor struct {
 	fingerprintMu sync.Mutex    // one call of Checks.Fingerprint at a time
 	inputChanges  atomic.Uint64 // how often Checks.Inputs has changed or failed
 
-	mu         sync.Mutex        // guards the results of the checks, below; never held during one
-	accessMode statement.Mode    // in which Checks.Access last ran; "": not yet
-	rest       []finding.Finding // what Checks.Rest found last
-	restMode   statement.Mode    // in which it ran; "": not yet
-	trial      []finding.Finding // what enforce would refuse
-	tried      bool              // enforce was tried since the host began to observe
-	inputs     string            // the last result of Checks.Inputs; "": unknown
+	mu         sync.Mutex             // guards the results of the checks, below; never held during one
+	accessMode statement.Mode         // in which Checks.Access last ran; "": not yet
+	rest       []finding.Finding      // what Checks.Rest found last
+	restMode   statement.Mode         // in which it ran; "": not yet
+	reaches    []statement.BrokerName // the brokers that answered it
+	trial      []finding.Finding      // what enforce would refuse
+	tried      bool                   // enforce was tried since the host began to observe
+	inputs     string                 // the last result of Checks.Inputs; "": unknown
 }
 
 // New makes a Monitor, which checks nothing before Run.
@@ -129,16 +130,17 @@ func (m *Monitor) repeat(ctx context.Context, poll func(context.Context) time.Du
 	}
 }
 
-// fingerprint also changes with Checks.Inputs, and with each revision that has recordings: it may record more, and change
-// no file.
+// fingerprint also changes with Checks.Inputs, with the brokers, and with each revision that has recordings: it may
+// record more, and change no file.
 func (m *Monitor) fingerprint() string {
 	m.fingerprintMu.Lock()
 	defer m.fingerprintMu.Unlock()
 	var revision uint64
-	if doc := m.c.Agent.Snapshot().Chain.Current(); doc.Recordings != nil {
+	doc := m.c.Agent.Snapshot().Chain.Current()
+	if doc.Recordings != nil {
 		revision = doc.Revision
 	}
-	return m.c.Checks.Fingerprint() + " " + strconv.FormatUint(revision, 10) + " " + strconv.FormatUint(m.inputChanges.Load(), 10)
+	return fmt.Sprintln(m.c.Checks.Fingerprint(), revision, m.inputChanges.Load(), doc.Brokers)
 }
 
 func (m *Monitor) mode() statement.Mode {

@@ -147,3 +147,25 @@ func TestRepeatWaitsForThePauseOrTheNextTick(t *testing.T) {
 		t.Error(waits)
 	}
 }
+
+func TestTheStateNamesTheBrokersThatAnsweredTheLastCheck(t *testing.T) {
+	for _, c := range []struct {
+		found   finding.Finding
+		reaches bool
+	}{
+		{finding.New(finding.BrokerUnreachable, "b2", "", ""), true},
+		{finding.New(finding.BrokerUnreachable, "b1", "", ""), false},
+		{finding.New(finding.UplinkDown, "agent", "", ""), false},
+	} {
+		h := newWatchedHost(t)
+		h.c.Checks.Inputs = func(context.Context) (string, error) { return "", nil }
+		h.health = []finding.Finding{c.found}
+		h.doctor.poll(t.Context())
+		if got := h.Monitor.State().Reaches; slices.Contains(got, "b1") != c.reaches {
+			t.Errorf("after %v, it reaches %v", c.found, got)
+		}
+		if pause := h.doctor.nextCheckAt - h.doctor.checkedAt; (pause > checkPause) != c.reaches {
+			t.Errorf("after %v, the next check is in %v", c.found, pause)
+		}
+	}
+}

@@ -41,6 +41,7 @@ type assessment struct {
 	checking bool // the doctor has not checked in this mode yet
 	untried  bool // the host observes, and enforce was not tried yet
 	applying bool // the host enforces, and has not applied the newest revision yet
+	reaches  []statement.BrokerName
 	findings []effect
 	checked  []finding.Finding // those of the findings that the doctor found
 }
@@ -52,6 +53,7 @@ func (m *Monitor) assess() assessment {
 	now := assessment{mode: m.mode(), applying: m.c.Agent.IsApplyingPolicy()}
 	var rest []finding.Finding
 	m.mu.Lock()
+	now.reaches = m.reaches
 	if m.restMode == now.mode {
 		rest = m.rest
 	}
@@ -83,7 +85,7 @@ func skewFinding(skew statement.Seconds) []finding.Finding {
 
 // stateOf cuts an assessment to the size that brokers take.
 func (m *Monitor) stateOf(now assessment) hoststate.State {
-	state := hoststate.State{Mode: now.mode, Version: m.c.Version, PolicyVersion: policy.Version,
+	state := hoststate.State{Mode: now.mode, Version: m.c.Version, PolicyVersion: policy.Version, Reaches: now.reaches,
 		Checking: now.checking || now.untried || now.applying, More: max(0, len(now.findings)-hoststate.MaxFindings)}
 	short := func(s string) string { return text.Shorten(text.Printable(s), hoststate.MaxFindingText) }
 	for _, c := range now.findings[:len(now.findings)-state.More] {

@@ -1,0 +1,55 @@
+package server
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// askForLinks sets Reaches for the brokers that answer. Followers need only the leader, so a broken link between two of
+// them would otherwise show only when the leader fails.
+func (s *Server) askForLinks(ctx context.Context, doc *policy.Document, cluster api.Cluster) {
+	if s.peers == nil || len(doc.Brokers) == 1 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*statusTimeout)
+	defer cancel()
+	var asked sync.WaitGroup
+	for i := range cluster.Brokers {
+		b := &cluster.Brokers[i]
+		asked.Go(func() {
+			if b.Name == cluster.AnsweredBy {
+				b.Reaches = s.reaches(ctx)
+			} else if b.Reachable {
+				b.Reaches, _ = s.peers.Reaches(ctx, doc.Brokers[b.Name]) // without an answer, its links are unchecked
+			}
+		})
+	}
+	asked.Wait()
+}
+
+// reaches returns this broker and those that it can connect to.
+func (s *Server) reaches(ctx context.Context) []statement.BrokerName {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	brokers := s.member.Chain().Current().Brokers
+	names := slices.Sorted(maps.Keys(brokers))
+	var probes sync.WaitGroup
+	for i, name := range names {
+		if name == s.member.Self().Name {
+			continue
+		}
+		probes.Go(func() {
+			if _, err := api.Probe(ctx, nil, brokers[name]); err != nil {
+				names[i] = ""
+			}
+		})
+	}
+	probes.Wait()
+	return slices.DeleteFunc(names, func(name statement.BrokerName) bool { return name == "" })
+}
