@@ -36,6 +36,7 @@ type proxiedBroker struct {
 	policyFile string
 	chain      policy.Chain
 	identity   ed25519.PrivateKey
+	genuine    []byte // the broker's certificate; it would take another one with its key for a clone's
 	shown      atomic.Pointer[tls.Config]
 	lies       atomic.Pointer[map[string]any] // the answers to reads, by the beginning of their path
 	secret     atomic.Pointer[[]byte]         // must appear in no request
@@ -63,6 +64,10 @@ func startProxiedBroker(t *testing.T) *proxiedBroker {
 	config := filepath.Join(dir, "broker.yaml")
 	p.must(os.WriteFile(config, fmt.Appendf(nil, "dir: %s/broker\nlisten: 127.0.0.1:%s\n", dir, port), 0o600))
 	p.runBroker("run", "--config", config)
+	p.must(waitFor(func() bool {
+		p.genuine, err = api.Probe(t.Context(), nil, policy.Broker{Address: "127.0.0.1:" + port, Identity: publicKey(t, p.identity)})
+		return err == nil
+	}))
 
 	p.behave(p.identity, nil)
 	server := &http.Server{Handler: p.proxyTo("127.0.0.1:" + port), ErrorLog: quietLog()}
@@ -110,6 +115,9 @@ func (p *proxiedBroker) proxyTo(address string) http.Handler {
 func (p *proxiedBroker) behave(identity ed25519.PrivateKey, lies map[string]any) {
 	own, err := api.SelfSigned(rand.Reader, identity)
 	p.must(err)
+	if identity.Equal(p.identity) {
+		own.Certificate = [][]byte{p.genuine}
+	}
 	p.shown.Store(api.ServerTLS(own, func() []statement.Key { return nil }))
 	p.lies.Store(&lies)
 }

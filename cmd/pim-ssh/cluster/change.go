@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -234,8 +235,10 @@ func diskOf(ctx context.Context, c *cli.Connection, name statement.BrokerName) (
 	if err != nil {
 		return "", err
 	}
+	var others []string
 	for _, b := range shown.Brokers {
 		if b.Name != name {
+			others = append(others, string(b.Name))
 			continue
 		}
 		if !isMember(b) {
@@ -252,7 +255,7 @@ func diskOf(ctx context.Context, c *cli.Connection, name statement.BrokerName) (
 		return b.Disk, nil
 	}
 	return "", cli.Missing("pim-ssh cluster status", "no such broker: %s%s", name,
-		cli.DidYouMean(string(name), names(shown)))
+		cli.DidYouMean(string(name), others))
 }
 
 // removalWarnings says what removing a running voter puts at risk. Brokers refuse only a removal that ends the majority
@@ -302,21 +305,13 @@ func warnOfStrandedHosts(ctx context.Context, c *cli.Connection, brokers *api.Cl
 	}
 }
 
-func names(shown api.Cluster) []string {
-	var all []string
-	for _, b := range shown.Brokers {
-		all = append(all, string(b.Name))
-	}
-	return all
-}
-
 // confirmChange asks, unless --yes was typed: removals and new rules cannot be taken back.
 func confirmChange(ctx context.Context, c *cli.Connection, body statement.Cluster, yes bool) error {
 	if yes {
 		return nil
 	}
 	card := term.Card{Title: "remove " + string(body.Broker), Fields: []term.Field{
-		{Label: "disk", Lines: []string{diskText(body.Disk)}},
+		{Label: "disk", Lines: []string{cmp.Or(string(body.Disk), "the disk it was bootstrapped with")}},
 		{Label: "then", Lines: []string{"that disk can never rejoin, but the broker can join again with a new disk"}}}}
 	if body.Action == statement.SetRulesVersion {
 		card = term.Card{Title: fmt.Sprintf("raise the rules version to %d", body.Rules), Fields: []term.Field{
@@ -324,13 +319,6 @@ func confirmChange(ctx context.Context, c *cli.Connection, body statement.Cluste
 				Lines: []string{"all brokers use this version; an older pim-brokerd will stop, and this cannot be undone"}}}}
 	}
 	return c.Confirm(ctx, card)
-}
-
-func diskText(disk statement.Disk) string {
-	if disk == "" {
-		return "the disk it was bootstrapped with"
-	}
-	return string(disk)
 }
 
 func printChange(c *cli.Connection, body statement.Cluster, answer api.Answer) error {
