@@ -242,9 +242,12 @@ func (a *Account) span(m *machine, own []int) (first, last int, c *Closing) {
 			lastOwn = i
 		}
 	}
+	hasBegun := false // after that, a report that is dated earlier only shows that the clock went back
 	for last = first; last < len(m.reports) && (last <= lastOwn || !c.IsClosed()); last++ {
 		r := &m.reports[last].body
-		if c.See(r); !c.isEnded && !c.isBehind && a.beginsAfter(r) {
+		c.See(r)
+		hasBegun = hasBegun || (r.Grant == a.id && r.Created >= a.from)
+		if !hasBegun && !c.isEnded && !c.isBehind && a.beginsAfter(r) {
 			first = last + 1
 		}
 	}

@@ -126,6 +126,11 @@ func TestAGrantIsVerifiedOnceEveryHostHasClosedItsAccount(t *testing.T) {
 			ends(p)
 			p.report("app-2", 3, statement.SessionOpened, 3600)
 		}, missing},
+		"reports are lost when one returns to a snapshot, with the clock of that time": {func(p *pool) {
+			p.report("app-2", 1, statement.SessionOpened, 10)
+			p.report("app-2", 10001, statement.LogRefused, -9000, func(r *statement.Report) { r.Grant = "" })
+			p.report("app-2", 10002, statement.GrantEnded, 3600)
+		}, missing},
 		"a later report may have overtaken a session": {func(p *pool) {
 			p.report("app-2", 1, statement.SessionOpened, 10)
 			p.report("app-2", 2, statement.LogRefused, 5000)

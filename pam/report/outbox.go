@@ -62,8 +62,8 @@ type outbox struct {
 	unused atomic.Uint64 // sums.Unused, for other goroutines
 
 	// Only the goroutine of Send uses these.
-	sums         sums
-	isRenumbered bool // since a broker last accepted a report
+	sums       sums
+	renumbered int // how often since a broker last accepted a report
 }
 
 func newOutbox(c Config) (*outbox, error) {

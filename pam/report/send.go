@@ -269,7 +269,9 @@ func (o *outbox) sendNext(ctx context.Context, l *listing, at int,
 	var err error
 	if !o.sums.has(name) {
 		err = o.submitAs(ctx, name, o.nextNumber(*l), submit)
-		o.isRenumbered = o.isRenumbered && err != nil
+		if err == nil {
+			o.renumbered = 0
+		}
 	}
 	if isOverBudget(err) { // it leaves the spool as if it had been sent
 		if err = o.addToSum(name, err); err != nil {
@@ -280,7 +282,7 @@ func (o *outbox) sendNext(ctx context.Context, l *listing, at int,
 	case errors.Is(err, errChanged) || errors.Is(err, storage.ErrHung) || broker.KindOf(err) == broker.Unavailable ||
 		err != nil && ctx.Err() != nil:
 		return err
-	case broker.KindOf(err) == broker.Conflict && !o.isRenumbered:
+	case broker.KindOf(err) == broker.Conflict && o.renumbered < 2:
 		return o.renumber(err)
 	case broker.KindOf(err) == broker.Invalid && name.has(markBatch):
 		o.log.Warn("the broker cannot read a batch; its reports are sent one by one", "report", name, "error", err)
@@ -289,7 +291,7 @@ func (o *outbox) sendNext(ctx context.Context, l *listing, at int,
 		o.log.Warn("the broker refused a report; it is not sent again", "report", name, "error", err)
 		l.files = slices.Delete(l.files, at, at+1)
 		o.setAside(name, err)
-		o.isRenumbered = false
+		o.renumbered = 0
 		return nil
 	case at > 0:
 		l.files[at], l.placeholders = name.with(markPlaceholder), l.placeholders+1
@@ -307,12 +309,18 @@ func (o *outbox) renumber(refused error) error {
 	o.log.Warn("the brokers have seen this host's next report number already; the audit log will show a gap", "error", refused)
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()
-	o.isRenumbered = true
-	o.spool.SkipSequence(storage.UnknownNumbers)
+	skip := uint64(storage.UnknownNumbers)
+	if o.renumbered > 0 {
+		// The snapshot is old, or was restored before. The time in milliseconds grows faster than any host's numbers.
+		last := o.spool.LastSequence()
+		skip = max(last+skip, uint64(o.clock.Wall().UnixMilli())) - last
+	}
+	o.renumbered++
+	o.spool.SkipSequence(skip)
 	names, err := o.spool.List(storage.ReportDir)
 	for _, name := range slices.Backward(names) { // so that an interruption keeps their order
 		if f := file(name); f.number() > 0 && err == nil {
-			err = o.renameLocked(f, f.numbered(f.number()+storage.UnknownNumbers))
+			err = o.renameLocked(f, f.numbered(f.number()+skip))
 		}
 	}
 	return cmp.Or(err, errChanged)

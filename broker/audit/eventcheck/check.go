@@ -29,14 +29,14 @@ type Subject struct {
 // Checker checks events in the order of the audit log.
 type Checker struct {
 	trust    hostverify.Trust
-	seen     map[any]bool                            // what can happen only once, and has
-	reports  map[statement.HostName]statement.Report // the last under each name
+	seen     map[any]bool                       // what can happen only once, and has
+	reports  map[statement.Key]statement.Report // the last of each host identity
 	previous event.Event
 }
 
 // New returns a Checker that has seen no event.
 func New(trust hostverify.Trust) *Checker {
-	return &Checker{trust: trust, seen: map[any]bool{}, reports: map[statement.HostName]statement.Report{}}
+	return &Checker{trust: trust, seen: map[any]bool{}, reports: map[statement.Key]statement.Report{}}
 }
 
 // Check checks the next event. It accepts an event without a signed message, except for a denial.
@@ -153,12 +153,15 @@ func isFresh(body statement.Body, e event.Event) bool {
 	return age >= -broker.MaxAhead && age <= fsm.MaxAge
 }
 
-// checkReport refuses a report that was signed before the last one, or is the same. Another machine of that name has
-// numbers of its own, so the times must say so too.
+// checkReport refuses a report that its machine signed before its last one, or that is the same.
 func (c *Checker) checkReport(e *event.HostReported) error {
-	r := summary.Body[statement.Report](e.Proof)
-	last := c.reports[r.Host]
-	c.reports[r.Host] = r
+	r, signed, err := statement.OpenAs[statement.Report](e.Proof)
+	if err != nil {
+		return err
+	}
+	identity := signed.Signers[0].Key
+	last := c.reports[identity]
+	c.reports[identity] = r
 	if r.Sequence <= last.Sequence && r.Created <= last.Created {
 		return errOutOfPlace
 	}
