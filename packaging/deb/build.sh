@@ -3,7 +3,7 @@
 # calls it, in the top folder, with VERSION, ARCH, DIR and SOURCE_DATE_EPOCH, and perhaps GZIP_LEVEL.
 #
 # Beside this file each package has NAME.control (what dpkg reads of it) and, where it needs them, the maintainer scripts
-# NAME.postinst, .prerm and .postrm. Its files come from packaging/stage.
+# NAME.preinst, .postinst, .prerm and .postrm. Its files come from packaging/stage.
 set -euo pipefail
 : "${VERSION:?make package sets it}" "${ARCH:?}" "${DIR:?}"
 . packaging/stage/triplet.sh
@@ -35,8 +35,8 @@ write_control() { # PACKAGE: last, since it counts what is there
   glibc=$(packaging/stage/glibc.sh "$DIR")
   sed "s/@VERSION@/$VERSION/; s/@ARCH@/$ARCH/; s/@SIZE@/$size/; s/@GLIBC@/$glibc/" "$HERE/$1.control" >"$tree/DEBIAN/control"
   (cd "$tree" && find usr -type f -print0 | LC_ALL=C sort -z | xargs -0 md5sum) >"$tree/DEBIAN/md5sums"
-  for script in postinst prerm postrm; do
-    [ ! -f "$HERE/$1.$script" ] || sed "s/@TRIPLET@/$TRIPLET/" "$HERE/$1.$script" | install -m 755 /dev/stdin "$tree/DEBIAN/$script"
+  for script in preinst postinst prerm postrm; do
+    [ ! -f "$HERE/$1.$script" ] || sed "s/@TRIPLET@/$TRIPLET/; s/@VERSION@/$VERSION/" "$HERE/$1.$script" | install -m 755 /dev/stdin "$tree/DEBIAN/$script"
   done
 }
 

@@ -51,7 +51,7 @@ var programs = map[string][]string{
 	"pim-ssh-broker": {"/usr/sbin/pim-brokerd"},
 	"pim-ssh-host": {"/usr/sbin/pim-hostd", "/usr/lib/pim-ssh/enter", "/usr/lib/pim-ssh/pim-principals",
 		"/usr/lib/pim-ssh/pim-uplink", "/usr/lib/pim-ssh/pim-keyfetch", recorderProgram,
-		"/usr/share/pim-ssh/selinux/module.sh"},
+		"/usr/share/pim-ssh/selinux/module.sh", "/usr/share/pim-ssh/check-downgrade"},
 }
 
 // others are further files that each package must have.
@@ -116,7 +116,7 @@ func checkControl(t *testing.T, name, file string) {
 	}
 	for h, content := range archive(t, "--ctrl-tarfile", file) {
 		switch path.Base(h.Name) {
-		case "postinst", "prerm", "postrm":
+		case "preinst", "postinst", "prerm", "postrm":
 			if !bytes.HasPrefix(content, []byte("#!/bin/sh\n")) || !bytes.Contains(content, []byte("\nset -e\n")) ||
 				h.Mode != 0o755 {
 				t.Errorf("%s: want #!/bin/sh, set -e and mode 0755", h.Name)

@@ -61,15 +61,19 @@ SPEC
 scriptlets() {
   local erase=remove # a broker keeps its keys and its record
   [ "$1" != pim-ssh-host ] || erase=erase
+  scriptlet "$1" pre preinst ''
   scriptlet "$1" post postinst 'set -- configure upgraded' # what an upgrade restarts does not run at a first installation
   scriptlet "$1" preun prerm '[ "$1" = 0 ] || exit 0; set -- remove'
   scriptlet "$1" postun postrm '[ "$1" = 0 ] || exit 0; set -- '$erase
+  # A trigger can only warn, and is not told the version. 0.4.0 is the newest release that does not check for itself.
+  [ "$1" != pim-ssh-host ] || printf '%s\n' '%triggerprein -- pim-ssh-host < 0.5.0~' \
+    '[ ! -x /usr/share/pim-ssh/check-downgrade ] || /usr/share/pim-ssh/check-downgrade 0.4.0'
 }
 
 scriptlet() { # PACKAGE SECTION SCRIPT FIRST-LINE
   [ -f "packaging/deb/$1.$3" ] || return 0
   printf '%%%s\n%s\n' "$2" "$4"
-  sed "1d; s/@TRIPLET@/$TRIPLET/g; s/%/%%/g" "packaging/deb/$1.$3"
+  sed "1d; s/@TRIPLET@/$TRIPLET/g; s/@VERSION@/$VERSION/; s/%/%%/g" "packaging/deb/$1.$3"
 }
 
 files() { # PACKAGE TREE: a package owns the directories that have our name, and no others

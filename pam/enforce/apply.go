@@ -95,6 +95,7 @@ func (h Host) steps(ctx context.Context, first bool) []func() error {
 		func() error { return h.writeBreakglass(ctx) },
 		func() error { return h.lockSchedulers(ctx) },
 		writeNeedrestart,
+		writeAptHook,
 		h.writePenalties,
 		h.exemptKeys().write,
 		h.ownKeys().add,
@@ -233,6 +234,7 @@ func (h Host) undo(ctx context.Context) error {
 		os.RemoveAll(configfiles.ExemptKeysDir),
 		atomicfile.RemoveNoSync(configfiles.PenaltiesDropIn),
 		removeNeedrestart(),
+		atomicfile.RemoveNoSync(aptHook),
 		h.unlockSchedulers(ctx),
 		keyDir{path: configfiles.OwnKeysDir}.pruneAfter(h.reloadSSH(ctx)),
 	)
