@@ -294,7 +294,7 @@ var codes = map[Code]struct {
 	"pool-name-outside": {6, "pool host names", "{host} does not match the host names of pool {pool} ({names})",
 		"pim-ssh policy show"},
 	"pool-name-taken": {6, "host", "another machine is enrolled as {host}",
-		"wait until it is dropped for being unreachable, or: pim-ssh host remove {host}"},
+		"give this machine another hostname; only if the other one no longer exists: pim-ssh host remove {host}"},
 	"pool-other-instance": {6, "host instance",
 		"the enrolment token for {host} was signed with the workload identity of {instance}", ""},
 	"pool-other-machine": {6, "pool machine",

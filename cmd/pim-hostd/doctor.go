@@ -114,6 +114,10 @@ func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Re
 		r.Findings = append(r.Findings, doctor.CheckLogins(ctx, p)...)
 	}
 	if err == nil && !e.enforcement && !e.trial {
+		if id, err := machineID(); err == nil && storage.IsOfOtherMachine(spoolDir, id) {
+			r.Findings = append(r.Findings, finding.New(finding.MachineCopied, "/etc/machine-id",
+				"the agent cannot start, because this host was enrolled with a different machine-id", storage.ReplaceHint))
+		}
 		r.Findings = append(r.Findings, doctor.CheckHealth(ctx, p).Findings...)
 		for _, agent := range thisMachine().CloudAgents() { // not in the agent's checks, which decide whether the host is ready
 			r.Findings = append(r.Findings, agent.Finding(p.Accept))

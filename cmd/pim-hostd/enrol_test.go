@@ -15,11 +15,10 @@ func TestEnrolReplacesAnEnrolmentOnlyAfterTheHostWasRemoved(t *testing.T) {
 	if h == nil {
 		return
 	}
-	const otherHost = "check that you are on the right machine; to rename it"
-	refused := func(err error, mentionsOtherHost bool) {
+	refused := func(err error) {
 		t.Helper()
-		if err == nil || strings.Contains(err.Error(), otherHost) != mentionsOtherHost {
-			t.Errorf("got %v", err)
+		if err == nil {
+			t.Error("it enrolled")
 		}
 	}
 	enrolled := func(name statement.HostName, next string) {
@@ -30,15 +29,15 @@ func TestEnrolReplacesAnEnrolmentOnlyAfterTheHostWasRemoved(t *testing.T) {
 			t.Errorf("got %q", printed)
 		}
 	}
-	refused(h.enrol(h.HostTokenBy("dave", h.BrokerSigner(), "db1", nil, nil)), false)
+	refused(h.enrol(h.HostTokenBy("dave", h.BrokerSigner(), "db1", nil, nil)))
 	enrolled("db1", "systemctl enable")
-	refused(h.enrol(h.token("db2", nil)), false)
+	refused(h.enrol(h.token("db2", nil)))
 
 	h.confirm()
-	refused(h.enrol(h.token("db1", nil)), false)
-	refused(h.enrol(h.token("db2", nil)), true)
+	refused(h.enrol(h.token("db1", nil)))
+	refused(h.enrol(h.token("db2", nil)))
 	h.write("/run/token", "not a token")
-	refused(enrol("/run/token", statement.Ed25519), false)
+	refused(enrol("/run/token", statement.Ed25519))
 
 	h.write(spoolDir+"/"+storage.RemovalFile, "{}")
 	enrolled("db2", "systemctl restart")

@@ -27,7 +27,7 @@ const (
 	contactLimit = time.Minute      // for the agent to reach a broker
 )
 
-func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, enforces bool) (joined, error) {
+func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, enforces, replaces bool) (joined, error) {
 	if os.Geteuid() != 0 {
 		return joined{}, fmt.Errorf("join must run as root: %w", fs.ErrPermission)
 	}
@@ -40,6 +40,9 @@ func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, 
 	}
 	defer lock.Close()
 	m, err := joiningMachine(keyType)
+	if err == nil && replaces {
+		err = replaceEnrolment(ctx, m, line)
+	}
 	if err != nil {
 		return joined{}, err
 	}

@@ -81,7 +81,7 @@ func (h *testHost) addPoolLine() invite.Line {
 }
 
 func (h *testHost) join(line invite.Line, enforces bool) (mode string, err error) {
-	result, err := joinHere(h.t.Context(), line, statement.Ed25519, enforces)
+	result, err := joinHere(h.t.Context(), line, statement.Ed25519, enforces, false)
 	return result.Mode, err
 }
 
@@ -173,7 +173,7 @@ func TestARepeatedJoinReportsTheModeOrTheStepThatFailed(t *testing.T) {
 		defer cancel()
 		_, _ = os.ReadFile("/run/started")
 	}()
-	if _, err := joinHere(ctx, line, statement.Ed25519, false); err == nil {
+	if _, err := joinHere(ctx, line, statement.Ed25519, false, false); err == nil {
 		t.Error("join succeeded before the agent reached a broker")
 	}
 }

@@ -21,7 +21,7 @@ import (
 
 var joinCommand = program.Command{
 	Name: "join", SuggestFor: []string{"register", "add"},
-	Usage: []string{"LINE [--enforce] [--key-type TYPE] [--json | -o FORMAT]"},
+	Usage: []string{"LINE [--enforce] [--replace] [--key-type TYPE] [--json | -o FORMAT]"},
 	Args:  []string{"LINE"},
 	Short: "set up this host with a line from pim-ssh host add",
 	Long: `Check this machine, write host.yaml, enrol it, and start the agent. LINE is what "pim-ssh host add" printed.
@@ -35,6 +35,7 @@ var joinCommand = program.Command{
 	Setup: func(flags *flag.FlagSet) program.Action {
 		var asJSON bool
 		enforces := flags.Bool("enforce", false, "require grants at once, instead of observing first")
+		replaces := flags.Bool("replace", false, "replace this machine's enrolment, as on a clone")
 		keyTypeName := flags.String("key-type", "", keyTypeUsage)
 		flags.Bool("yes", false, "has no effect, because join asks no questions")
 		formatFlags(flags, &asJSON)
@@ -47,7 +48,7 @@ var joinCommand = program.Command{
 			if err := cmp.Or(err, keyType.Set(cmp.Or(*keyTypeName, "ed25519"))); err != nil {
 				return err
 			}
-			result, err := joinQuietly(ctx, line, keyType, *enforces)
+			result, err := joinQuietly(ctx, line, keyType, *enforces, *replaces)
 			if err != nil {
 				return err
 			}
@@ -76,11 +77,11 @@ func (j joined) print(asJSON bool) error {
 }
 
 // joinQuietly sends what check, observe and enforce print to stderr, so that stdout has only the result of join.
-func joinQuietly(ctx context.Context, line invite.Line, keyType statement.KeyType, enforces bool) (joined, error) {
+func joinQuietly(ctx context.Context, line invite.Line, keyType statement.KeyType, enforces, replaces bool) (joined, error) {
 	results := stdout
 	stdout = &program.Output{To: os.Stderr}
 	defer func() { stdout = results }()
-	return joinHere(ctx, line, keyType, enforces)
+	return joinHere(ctx, line, keyType, enforces, replaces)
 }
 
 // checkBeforeJoining prints why this machine cannot enforce, if that is so.

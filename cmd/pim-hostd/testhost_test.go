@@ -63,7 +63,7 @@ func newTestHost(t *testing.T) *testHost {
 	h.write("/etc/group", "root:x:0:\n")
 	h.write("/etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files\n")
 	h.write("/etc/machine-id", "0123456789abcdef0123456789abcdef\n")
-	h.write("/etc/ssh/key", "")
+	h.write("/etc/ssh/key", "a private key")
 	h.write("/etc/ssh/key.pub", string(ssh.MarshalAuthorizedKey(brokertest.Key(t).PublicKey())))
 	platform.PAM.ProfileDir = "/etc/pam-configs"
 	h.write("/etc/pam-configs/"+platform.PAM.ObserveProfile, "")

@@ -31,6 +31,7 @@ var guides = []string{
 	"quickstart.md", "use/request-access.md", "use/approve.md", "use/troubleshooting.md",
 	"deploy/production.md", "deploy/break-glass.md", "deploy/bastion.md", "deploy/admin-roles.md", "deploy/broker-machines.md",
 	"operate/runbooks.md", "operate/backup.md", "operate/troubleshooting.md", "audit/audit-log.md", manualSetup,
+	"operate/start-afresh.md",
 }
 
 // manualSetup is not in the manual. It has the commands with which earlier releases were set up.

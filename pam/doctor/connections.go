@@ -99,7 +99,7 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 	if status.CopyAt != "" {
 		found = append(found, finding.New(finding.MachineCopied, status.CopyAt,
 			"a clone of this machine is running at "+status.CopyAt+", with this host's keys",
-			"stop the clone, or enrol it with its own token: see HOST LIFECYCLE in pim-hostd(8)"))
+			storage.CloneHint))
 	}
 	if status.Skew > maxClockSkew || status.Skew < -maxClockSkew {
 		found = append(found, finding.New(finding.ClockSkew, "clock",

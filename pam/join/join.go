@@ -2,7 +2,8 @@
 //
 // It runs in `pim-hostd join`, and reaches brokers only through the uplink, which never gets the line. It accepts only
 // the policy that the line pins and a token that the line's secret vouches for. It never changes sshd, sudo or PAM.
-// Every step can be repeated. Read join.go first; pool.go is for the line that many machines share.
+// Every step can be repeated. Read join.go first; pool.go is for the line that many machines share, and replace.go
+// for a machine that starts afresh.
 package join
 
 import (
@@ -71,7 +72,8 @@ func (m *Machine) Fetch(ctx context.Context, line invite.Line) (Invitation, erro
 		return m.fetchPool(ctx, line, held)
 	}
 	if isEnrolled && !m.Spool.MayEnrolAgain() {
-		return Invitation{}, alreadyEnrolled(held)
+		return Invitation{}, broker.Refusef(broker.Conflict, storage.EnrolledHint,
+			"this machine is already enrolled as %s, and not with this line", held.Host.Name)
 	}
 	chain, err := m.history(ctx, line)
 	if err != nil {
@@ -99,12 +101,6 @@ func (m *Machine) resume(held storage.Enrolment, line invite.Line) (Invitation, 
 	}
 	chain, _, err := m.Spool.Policy()
 	return Invitation{Line: line, Chain: chain, Pool: held.TokenBody.Pool, IsRepeated: true}, err
-}
-
-func alreadyEnrolled(held storage.Enrolment) error {
-	return broker.Refusef(broker.Conflict, fmt.Sprintf("check that you are on the right machine; to change its labels: "+
-		"pim-ssh host label %s KEY=VALUE; to enrol it again, first: pim-ssh host remove %[1]s --why TEXT", held.Host.Name),
-		"this machine is already enrolled as %s, and not with this line", held.Host.Name)
 }
 
 func (m *Machine) history(ctx context.Context, line invite.Line) (policy.Chain, error) {

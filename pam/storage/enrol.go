@@ -16,7 +16,7 @@ import (
 func (s *Spool) Enrol(data []byte, machineID statement.Hash, keyType statement.KeyType,
 	random io.Reader) (broker.Host, error) {
 	if _, err := s.Read(EnrolmentFile); !errors.Is(err, fs.ErrNotExist) && !s.MayEnrolAgain() {
-		return broker.Host{}, s.enrolledAlready()
+		return broker.Host{}, broker.Refusef(broker.Conflict, EnrolledHint, "this host is already enrolled")
 	}
 	enrolment, err := checkTokenFile(data)
 	if err != nil {
@@ -28,20 +28,36 @@ func (s *Spool) Enrol(data []byte, machineID statement.Hash, keyType statement.K
 			fmt.Errorf("the token expired at %s: ask an operator to run pim-ssh host add %s",
 				token.Expires, token.Name)
 	}
-	if err := s.removeHostFiles(s.filesReplacedBy(enrolment)); err != nil {
-		return broker.Host{}, err
+	enrolment.Identity, _, err = keyType.NewKey(random)
+	if err != nil {
+		return broker.Host{}, fmt.Errorf("identity key: %w", err)
 	}
-	if err := s.newIdentity(keyType, random); err != nil {
-		return broker.Host{}, err
+	return enrolment.Host, s.install(enrolment, machineID)
+}
+
+// CopyEnrolmentFrom replaces this spool's enrolment with that of a temporary spool.
+func (s *Spool) CopyEnrolmentFrom(temporary *Spool, machineID statement.Hash) error {
+	enrolment, err := temporary.LoadEnrolment()
+	if err != nil {
+		return err
+	}
+	return s.install(enrolment, machineID)
+}
+
+func (s *Spool) install(enrolment Enrolment, machineID statement.Hash) (err error) {
+	if err := s.removeHostFiles(s.filesReplacedBy(enrolment)); err != nil {
+		return err
+	}
+	if err := s.putIdentity(enrolment.Identity); err != nil {
+		return err
 	}
 	for revision := uint64(1); revision <= enrolment.Chain.Ref().Revision; revision++ {
 		if err := s.putRevision(enrolment.Chain, revision); err != nil {
-			return broker.Host{}, err
+			return err
 		}
 	}
 	if !s.Has(NewestPolicyFile) { // one that stayed may name a later revision
 		err = s.PutJSON(enrolment.Chain.Ref(), NewestPolicyFile)
 	}
-	err = errors.Join(err, s.Put([]byte(machineID.String()+"\n"), machineFile), s.putEnrolment(enrolment))
-	return enrolment.Host, err
+	return errors.Join(err, s.Put([]byte(machineID.String()+"\n"), machineFile), s.putEnrolment(enrolment))
 }

@@ -22,18 +22,15 @@ func explainTokenRefusal(err error) error {
 	return err
 }
 
-// enrolledAlready returns an error that says what has to happen before another enrolment. It never suggests deleting
-// the whole spool, because the tombstones have to stay.
-func (s *Spool) enrolledAlready() error {
-	if !s.Has(EnrolledFile) {
-		return fmt.Errorf("this host is already enrolled, but no broker has answered yet; it accepts a new token "+
-			"once the brokers refuse the old one (see pim-hostd doctor); if no broker will ever answer, delete %s first",
-			s.Path(EnrolmentFile))
-	}
-	name := "NAME"
-	if _, host, err := s.Policy(); err == nil {
-		name = string(host.Name)
-	}
-	return fmt.Errorf("this host is already enrolled; to change its labels, a steward runs: pim-ssh host label %s "+
-		"KEY=VALUE; to enrol it as a new host, an operator must remove it first: pim-ssh host remove %[1]s --why TEXT", name)
-}
+// What to do on a machine whose enrolment does not fit it. None suggests removing the host, because on a clone that
+// would remove the original.
+const (
+	ReplaceHint  = "get a line from pim-ssh host add NAME, then run here: pim-hostd join LINE --replace"
+	EnrolledHint = "check that you are on the right machine; to change its labels: pim-ssh host label NAME KEY=VALUE; " +
+		"if it is a clone, or its machine-id or the deployment is new, " + ReplaceHint
+	CloneHint = "stop the clone; or get a line from pim-ssh host add NAME, then run on the clone: pim-hostd join LINE --replace"
+)
+
+// ErrOtherMachine is why the agent does not start after /etc/machine-id has changed.
+var ErrOtherMachine = errors.New("the state directory was copied from a machine with a different machine-id, or this " +
+	"machine has a new one; " + ReplaceHint)

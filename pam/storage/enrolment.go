@@ -151,8 +151,7 @@ func (s *Spool) CheckMachine(machineID statement.Hash) error {
 	case err != nil:
 		return fmt.Errorf("state directory: %w", err)
 	case string(data) != machineID.String()+"\n":
-		return errors.New("the state directory was copied from a machine with a different machine-id: enrol this " +
-			"machine with its own line (pim-ssh host add)")
+		return ErrOtherMachine
 	}
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
 
 	"golang.org/x/crypto/ssh"
 
@@ -14,11 +13,7 @@ import (
 
 // The host's identity key signs its enrolment and its reports. No grant depends on it.
 
-func (s *Spool) newIdentity(keyType statement.KeyType, random io.Reader) error {
-	private, _, err := keyType.NewKey(random)
-	if err != nil {
-		return fmt.Errorf("identity key: %w", err)
-	}
+func (s *Spool) putIdentity(private crypto.Signer) error {
 	block, err := ssh.MarshalPrivateKey(private, "pim-ssh host")
 	if err != nil {
 		return fmt.Errorf("identity key: %w", err)

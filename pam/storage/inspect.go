@@ -15,6 +15,12 @@ func ReadPolicy(dir string, log *slog.Logger) (policy.Chain, broker.Host, error)
 	return (&Spool{dir: dir, log: log}).Policy()
 }
 
+// IsOfOtherMachine reports whether the spool in dir belongs to another machine-id.
+func IsOfOtherMachine(dir string, machineID statement.Hash) bool {
+	s := Spool{dir: dir}
+	return s.Has(machineFile) && s.CheckMachine(machineID) == ErrOtherMachine
+}
+
 // ReadAddresses returns the addresses in this host's token, which people's ssh dials. A host that is not enrolled has
 // none.
 func ReadAddresses(dir string, log *slog.Logger) []string {

@@ -30,7 +30,7 @@ func IsRemovalOf(identity crypto.Signer, r statement.Removal) bool {
 }
 
 // RemovedHint says what root can do on a machine that was removed.
-const RemovedHint = "to restore /etc: pim-hostd release; to enrol this machine again: pim-hostd enrol NAME.token; systemctl restart pim-hostd"
+const RemovedHint = "to restore /etc: pim-hostd release; to enrol this machine again: pim-hostd join LINE"
 
 // hostFiles are the files that belong to one enrolment. Tombstones and the newest time seen are not among them: they
 // stay when the machine is enrolled again.
@@ -70,8 +70,9 @@ func (s *Spool) holdsSameChain(chain policy.Chain) (same bool) {
 }
 
 // removeHostFiles removes files of an earlier enrolment before a new one. The enrolment and the removal go last, so
-// that an interrupted call can be repeated. Reports that still wait are lost with the identity that signed them, so
-// the new enrolment's numbers begin with a gap. A host that brokers never accepted had no grants to report on.
+// that an interrupted call can be repeated. Reports that still wait cannot be sent under another identity, so they move
+// to a directory unsent-TIME, and the new enrolment's numbers begin with a gap.
+// A host that brokers never accepted had no grants to report on.
 func (s *Spool) removeHostFiles(names []string) error {
 	if err := s.forgetReportedEntries(); err != nil {
 		return err
@@ -79,6 +80,13 @@ func (s *Spool) removeHostFiles(names []string) error {
 	var lost []string
 	if s.Has(EnrolledFile) {
 		lost, _ = s.List(ReportDir) // an interrupted call may have removed it
+	}
+	if len(lost) > 0 {
+		unsent := s.Path(fmt.Sprint("unsent-", s.now().UnixNano()))
+		if err := os.Rename(s.Path(ReportDir), unsent); err != nil {
+			return err
+		}
+		s.log.Warn("kept the reports that the earlier enrolment had not sent", "directory", unsent)
 	}
 	for _, name := range names {
 		if err := os.RemoveAll(s.Path(name)); err != nil {

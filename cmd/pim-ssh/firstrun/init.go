@@ -111,7 +111,8 @@ func (r *initRun) run(ctx context.Context, line invite.Line) error {
 	case b.IsWaiting():
 		return broker.Refusef(broker.Conflict, "pim-ssh cluster add LINE adds the broker to it; for a second deployment, "+
 			"run pim-ssh --profile NAME init LINE; to leave this one and start "+
-			"again, first run: mv "+stateDir+" "+stateDir+".old", "this account has already joined deployment %s", c.Chain().Deployment())
+			"again, save your way into its hosts with pim-ssh breakglass kit, then run: mv "+stateDir+" "+stateDir+".old",
+			"this account has already joined deployment %s", c.Chain().Deployment())
 	case b.Deployment != c.Chain().Deployment():
 		return b.CheckLine(r.Clock())
 	}

@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/storage"
 )
 
 // There is no list of reasons to refuse here: effectsOf makes up a new grant for each role, and asks MayStartPart, as a
@@ -163,7 +164,7 @@ func findingOf(s ledger.Snapshot, err error, found []finding.Finding) finding.Fi
 	case errors.Is(err, ledger.ErrClockBehind):
 		f.Next = "timedatectl"
 	case errors.Is(err, ledger.ErrCopy):
-		f.Next = "stop the clone, or enrol it with its own token: see HOST LIFECYCLE in pim-hostd(8)"
+		f.Next = storage.CloneHint
 	case s.Stopped != nil:
 	case s.SudoError != nil && errors.Is(err, s.SudoError):
 		f.ID, f.Where, f.Next = finding.VersionSudo, "sudo", "pim-hostd doctor"

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/uplink/link"
 )
 
@@ -36,8 +37,7 @@ func (f *Follower) waitUntilUnique(ctx context.Context, client *link.Client) err
 		if r.streams >= copyStreams {
 			pause, patience = time.Minute, rebootTime
 			f.log.Error("granting has stopped on this host", "why", ledger.ErrCopy, "hint", "if this is the "+
-				"original, stop the other machine and restart pim-hostd; otherwise enrol this machine with its own "+
-				"token: see HOST LIFECYCLE in pim-hostd(8)")
+				"original, stop the other machine and restart pim-hostd; otherwise "+storage.ReplaceHint)
 			f.ledger.SetCopied(true)
 			f.ledger.RevokeAll("this machine is a clone of another host, so it would not receive revocations")
 		}

@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -133,7 +134,8 @@ func (f *Follower) follow(ctx context.Context) {
 			pauses.Reset()
 		}
 		if why := fmt.Sprint(err, causeOf(err)); why != logged || f.clock.Boot() > logAgainAt {
-			f.log.Warn("not connected to a broker", "error", err, "cause", causeOf(err))
+			f.log.Warn("not connected to a broker", "error", err, "cause", causeOf(err),
+				"try", cmp.Or(link.RouteHint(err), "pim-hostd doctor"))
 			logged, logAgainAt = why, f.clock.Boot()+clock.LogPause
 		}
 		f.waitToDial(ctx, &pauses, err)

@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/storage"
 )
 
 // warnings are the findings that the follower makes while it runs, one for each id. The zero value has none.
@@ -68,7 +69,7 @@ func (w *warnings) list(now time.Duration) []finding.Finding {
 	found := slices.SortedFunc(maps.Values(w.byID), func(a, b finding.Finding) int { return cmp.Compare(a.ID, b.ID) })
 	if w.copyAt.IsValid() && now-w.copySeenAt <= rebootTime {
 		found = append(found, finding.New(finding.MachineCopied, w.copyAt.String(),
-			"a clone of this machine is running at that address, with this host's keys", "stop the clone, or enrol it with its own token"))
+			"a clone of this machine is running at that address, with this host's keys", storage.CloneHint))
 	}
 	return found
 }

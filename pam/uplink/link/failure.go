@@ -55,13 +55,17 @@ func IsUnknownHost(err error) bool {
 	return c.UnknownHost
 }
 
-// RouteHint returns the next step for an error that a proxy or a load balancer may have caused, and "" for any other.
+// RouteHint returns the next step for an error that a proxy, a load balancer or another server at a broker's address
+// may have caused, and "" for any other.
 func RouteHint(err error) string {
-	c, _ := errors.AsType[cause](err)
-	if !c.OnRoute {
-		return ""
+	switch c, _ := errors.AsType[cause](err); {
+	case c.OnRoute:
+		return printable(c.Hint)
+	case c.WrongBroker:
+		return "check the broker's address; if an operator has set up a new deployment there, get a line from " +
+			"pim-ssh host add NAME, then run here: pim-hostd join LINE --replace"
 	}
-	return printable(c.Hint)
+	return ""
 }
 
 // parseFailure returns the error in the body of KindFailed.

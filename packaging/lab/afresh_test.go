@@ -1,0 +1,100 @@
+//go:build lab && slow
+
+package lab
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// TestStartingAfresh follows start-afresh.md on the deployment of the quickstart.
+func TestStartingAfresh(t *testing.T) {
+	parallel(t)
+	debs := packages(t)
+	r := newGuideReader(t, labtest.Up(t, "--bare", "--brokers", "1", "--hosts", "2"))
+	r.givePackages(t, debs, "b1", "db1", "web1", "desk")
+	for _, s := range readGuide(t, "quickstart.md").sections[:5] { // until db1 enforces
+		r.follow(t, s)
+	}
+	root := func(t *testing.T, machine, script string) {
+		t.Helper()
+		r.Exec(t, machine, "sh", "-ec", script).Want(t, 0)
+	}
+	wantWayOut := func(t *testing.T, host string) {
+		t.Helper()
+		r.awaitSuccess(t, host, "root", "journalctl -u pim-hostd | tail -n 30 | grep -q 'join LINE --replace'")
+		r.awaitSuccess(t, host, "root", "pim-hostd doctor | grep -q 'join LINE --replace'")
+	}
+	wantLogin := func(t *testing.T, host string) {
+		t.Helper()
+		r.As(t, "dave", "pim-ssh", "request", "root@"+host, "--why", "it works").Want(t, 0)
+		labtest.WaitFor(t, "a login to "+host, time.Minute, func() bool { return r.ssh(t, "dave", "root@"+host, "true").Code == 0 })
+	}
+	runStep(t, "downgrade", func(t *testing.T) { wantDowngradeRefused(t, r.Lab) })
+	r.followGuide(t, "operate/start-afresh.md", guideChecks{
+		"A clone": func(t *testing.T, follow func()) {
+			root(t, "db1", "tar -cf copy.tar /var/lib/pim-ssh/host /etc/ssh/ssh_host_* /etc/machine-id || test $? = 1")
+			r.Put(t, "web1", "/root/copy.tar", 0o600, r.Get(t, "db1", "/root/copy.tar"))
+			root(t, "web1", `apt install ./pim-ssh-host_*.deb ./pim-ssh_*.deb; tar --overwrite -C / -xf copy.tar
+				systemctl restart systemd-journald; systemctl enable --now pim-hostd.socket pim-hostd; pim-hostd enforce`)
+			wantWayOut(t, "web1")
+			follow()
+			wantLogin(t, "web1")
+			wantLogin(t, "db1")
+			line := r.As(t, "dave", "pim-ssh", "host", "add", "h3", "--yes").Want(t, 0).Out
+			underGrant := r.ssh(t, "dave", "root@db1", strings.TrimSpace(line)+" --replace").Want(t, 1)
+			if !strings.Contains(underGrant.Err, "running under grants") {
+				t.Errorf("under a grant: %s", underGrant.Err)
+			}
+			r.awaitSuccess(t, "db1", "root", `test -z "$(ls /run/pim-ssh/sessions)"`)
+		},
+		"A new machine-id": func(t *testing.T, follow func()) {
+			root(t, "db1", "systemd-id128 new >/etc/machine-id; systemctl restart systemd-journald; ! systemctl restart pim-hostd")
+			wantWayOut(t, "db1")
+			follow()
+			wantLogin(t, "db1")
+		},
+		"The broker was set up anew": func(t *testing.T, follow func()) {
+			root(t, "b1", "apt purge -y pim-ssh-broker; rm -r /var/lib/pim-ssh; apt install ./pim-ssh-broker_*.deb")
+			r.As(t, "dave", "mv", ".config/pim-ssh/recovery-key", "old-key").Want(t, 0)
+			var shell *labtest.Session
+			r.after["pim-ssh host add db1"] = func(t *testing.T) {
+				wantWayOut(t, "db1")
+				shell = r.Begin(t, "dave", "sh", "-c", "cd old-kit; ssh -F ssh_config -i ../old-key db1")
+				labtest.WaitFor(t, "break-glass", time.Minute, func() bool { return strings.Contains(shell.Output(), "breakglass@") })
+				shell.Type(t, "sudo pim-hostd join "+r.values["pim1.host.b1:7443.…"]+" --replace; echo status=$?")
+				labtest.WaitFor(t, "join", 2*time.Minute, func() bool { return strings.Contains(shell.Output(), "status=0") })
+			}
+			follow()
+			wantLogin(t, "db1")
+			shell.Type(t, "sudo -n true; exit")
+			shell.Wait(t, time.Minute).Want(t, 0)
+		},
+		"Uninstall everything": func(t *testing.T, follow func()) {
+			root(t, "db1", "mkdir -p .ssh; echo '"+r.publicKey(t, "dave")+"' >>.ssh/authorized_keys")
+			follow()
+			r.As(t, "dave", "ssh", "-o", "StrictHostKeyChecking=accept-new", "root@db1",
+				"test ! -e /var/lib/pim-ssh -a ! -e /etc/apt/apt.conf.d/50pim-ssh").Want(t, 0)
+		},
+	})
+}
+
+// wantDowngradeRefused offers db1 packages of an earlier version, while it has no file for each revision, as with a long history.
+func wantDowngradeRefused(t *testing.T, l *labtest.Lab) {
+	l.Exec(t, "db1", "sh", "-exc", `dpkg-deb -R pim-ssh-host_*.deb old
+		sed -i "s/$(dpkg-deb -f pim-ssh-host_*.deb Version)/0.4.0/" old/DEBIAN/control old/DEBIAN/preinst
+		mv /var/lib/pim-ssh/host/policy/00000001.json .
+		dpkg-deb -Znone -b old checks.deb
+		rm old/DEBIAN/preinst
+		dpkg-deb -Znone -b old released.deb
+		apt install -y --allow-downgrades ./released.deb >apt.log 2>&1 && exit 1
+		dpkg -i checks.deb >dpkg.log 2>&1 && exit 1
+		grep 'cannot read this host' apt.log
+		grep 'cannot read this host' dpkg.log
+		test -z "$(dpkg --audit)"
+		mv 00000001.json /var/lib/pim-ssh/host/policy
+		apt install -y --reinstall ./pim-ssh-host_*.deb`).Want(t, 0)
+}

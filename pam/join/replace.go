@@ -1,0 +1,96 @@
+package join
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"net/netip"
+	"os"
+	"reflect"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/pool"
+	"pim-ssh/pam/storage"
+)
+
+// Replacement is what Replace needs to know about the machine.
+type Replacement struct {
+	RunDir      string // the agent's
+	IsEnforcing bool
+
+	// For a pool's line, as in pool.Machine.
+	Address   string
+	Hostname  string
+	Addresses func() []netip.Addr
+}
+
+// Replace enrols this machine as a new host, whatever it was before. Nothing in the state directory changes until the
+// brokers have accepted the new enrolment. It signs nothing with the old identity, which a clone shares with its
+// original. The caller then joins with the same line, as after an interruption.
+func (m *Machine) Replace(ctx context.Context, line invite.Line, r Replacement) (Invitation, error) {
+	temporary, err := storage.NewSpool(r.RunDir+"/join-"+line.Mailbox().String(), m.Log, m.Clock.Wall)
+	if err != nil {
+		return Invitation{}, err
+	}
+	old, _ := m.Spool.LoadEnrolment() // either may be missing or damaged
+	earlierRun, _ := temporary.LoadEnrolment()
+	if old.Identity != nil && reflect.DeepEqual(old.Identity, earlierRun.Identity) {
+		return m.resume(old, line)
+	}
+	// The new agent would end these sessions, perhaps with this command, and report them as its own.
+	if sessions, _ := os.ReadDir(r.RunDir + "/sessions"); len(sessions) > 0 {
+		return Invitation{}, broker.Refusef(broker.Denied, "log in at the console or through break-glass, end those "+
+			"sessions or reboot, and repeat this command", "--replace would cut off the sessions that are running under grants")
+	}
+	next := *m
+	next.Spool = temporary
+	in, err := next.Fetch(ctx, line)
+	switch {
+	case err != nil:
+	case r.IsEnforcing && in.Chain.Current().Breakglass == nil:
+		err = broker.Refusef(broker.Denied, "add custodians (pim-ssh doctor shows how), then "+newLineHint,
+			"this host enforces grants, and the line's policy has no break-glass custodian")
+	case !in.IsRepeated && m.hasKeyOfOtherHost(ctx, old, in):
+		err = broker.Refusef(broker.Denied, "if it is a clone, keep this shell open and run: systemctl stop pim-hostd.socket "+
+			"pim-hostd; rm /etc/ssh/ssh_host_*; ssh-keygen -A; then restart sshd and repeat this command",
+			"this machine has the SSH host keys of %s, so ssh could not tell the two apart", old.Host.Name)
+	case in.Pool != "":
+		err = next.enrolInPool(ctx, in, r)
+	default:
+		err = next.Enrol(ctx, in)
+	}
+	if err != nil {
+		return in, err
+	}
+	return in, m.Spool.CopyEnrolmentFrom(temporary, m.ID)
+}
+
+// hasKeyOfOtherHost reports whether two hosts of one deployment would share an SSH host key. If the original is in a
+// pool, users' computers would then ignore it.
+func (m *Machine) hasKeyOfOtherHost(ctx context.Context, old storage.Enrolment, in Invitation) bool {
+	token, _, _ := statement.OpenAs[statement.HostToken](in.letter.Token) // a pool's line has none
+	if old.TokenBody.Deployment != in.Chain.Deployment() || old.Host.Name == token.Name {
+		return false
+	}
+	reported, _ := m.Spool.Read(storage.HostKeysFile) // missing if the agent never enrolled
+	keys, _ := m.HostKeys(ctx)                        // enrolling meets the same error
+	return slices.ContainsFunc(keys, func(key statement.Key) bool { return bytes.Contains(reported, []byte(key)) })
+}
+
+func (m *Machine) enrolInPool(ctx context.Context, in Invitation, r Replacement) error {
+	chain, key, err := in.PoolFiles()
+	if err := cmp.Or(err, m.Spool.Put(chain, "chain"), m.Spool.Put(key, "key")); err != nil {
+		return err
+	}
+	member := pool.Machine{
+		Settings: pool.Settings{Name: in.Pool, Chain: m.Spool.Path("chain"), Key: m.Spool.Path("key"),
+			Address: r.Address, KeyType: m.KeyType},
+		Spool: m.Spool, Uplink: m.Uplink, Broker: cmp.Or(m.Broker, in.Line.Address), ID: m.ID, HostKeys: m.HostKeys,
+		Hostname: r.Hostname, Addresses: r.Addresses, Clock: m.Clock, Random: m.Random, Log: m.Log,
+		Start: func(context.Context) error { return nil },
+	}
+	return member.Enrol(ctx, false)
+}

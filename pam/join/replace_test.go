@@ -1,0 +1,149 @@
+package join
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/storage"
+)
+
+// cloneOf returns a copy of a host whose agent has run, and has a report waiting.
+func (s *site) cloneOf(original machine) machine {
+	clone := newMachine(s.t)
+	clone.ID = original.ID
+	s.must(os.CopyFS(clone.Spool.Path(), os.DirFS(original.Spool.Path())))
+	keys, err := clone.HostKeys(s.t.Context())
+	s.must(err)
+	s.must(clone.Spool.PutJSON(map[string]any{"keys": keys}, storage.HostKeysFile))
+	s.must(clone.Spool.PutTime(storage.EnrolledFile, brokertest.Now()))
+	s.must(clone.Spool.Put([]byte("a report"), storage.ReportDir, "0000000000000001.json"))
+	return clone
+}
+
+func (m machine) newHostKeys() {
+	private, _ := brokertest.PrivateKey(m.t)
+	key, err := storage.PublicKey(private)
+	m.HostKeys = func(context.Context) ([]statement.Key, error) { return []statement.Key{key}, err }
+}
+
+func (m machine) files() map[string]string {
+	files := map[string]string{}
+	_ = filepath.WalkDir(m.Spool.Path(), func(path string, _ fs.DirEntry, _ error) error {
+		data, _ := os.ReadFile(path) // a directory counts as empty
+		files[path] = string(data)
+		return nil
+	})
+	return files
+}
+
+func (m machine) wantNotReplaced(line invite.Line, r Replacement, says string) {
+	m.t.Helper()
+	before := m.files()
+	if _, err := m.Replace(m.t.Context(), line, r); err == nil || !strings.Contains(err.Error(), says) {
+		m.t.Errorf("got %v, want %q", err, says)
+	}
+	if !maps.Equal(before, m.files()) {
+		m.t.Errorf("the state directory has changed despite %q", says)
+	}
+}
+
+func TestAMachineStartsAfreshAndLeavesTheOriginalAlone(t *testing.T) {
+	t.Parallel()
+	for _, state := range []string{"same machine-id", "new machine-id", "new deployment"} {
+		t.Run(state, func(t *testing.T) {
+			first, original := newSite(t), newMachine(t)
+			first.must(original.join(t.Context(), first.add("db1")))
+			s, m := first, first.cloneOf(original)
+			if state == "new deployment" {
+				s = newSite(t)
+			} else {
+				m.newHostKeys()
+			}
+			if state == "new machine-id" {
+				m.ID = statement.HashOf([]byte("new"))
+			}
+			line := s.add("db2")
+			refusal, _ := errors.AsType[*broker.Error](m.join(t.Context(), line))
+			if refusal == nil || !strings.Contains(refusal.Hint, "--replace") || strings.Contains(refusal.Hint, "remove") {
+				t.Fatalf("without --replace: %#v", refusal)
+			}
+			r := Replacement{RunDir: t.TempDir()}
+			for range 2 {
+				_, err := m.Replace(t.Context(), line, r)
+				s.must(err)
+				s.must(m.join(t.Context(), line))
+			}
+			if s.identityOf("db2") != m.identity() || first.identityOf("db1") != original.identity() {
+				t.Error("the brokers do not have both hosts")
+			}
+			if kept, _ := filepath.Glob(m.Spool.Path("unsent-*", "*")); len(kept) != 1 {
+				t.Errorf("the unsent reports are %q", kept)
+			}
+		})
+	}
+}
+
+func TestAReplacementThatFailsChangesNothing(t *testing.T) {
+	t.Parallel()
+	s, original := newSite(t), newMachine(t)
+	s.must(original.join(t.Context(), s.add("db1")))
+	m, r := s.cloneOf(original), Replacement{RunDir: t.TempDir()}
+	line := s.add("db2")
+	m.wantNotReplaced(line, r, "has the SSH host keys of db1")
+	m.newHostKeys()
+
+	m.wantNotReplaced(s.add("db1"), r, "cannot enrol as db1")
+	m.wantNotReplaced(s.newLine(invite.Host), r, "")
+	used := s.add("db3")
+	s.must(newMachine(t).join(t.Context(), used))
+	m.wantNotReplaced(used, r, "already used")
+	expired := line
+	expired.Expires = brokertest.Now() - 3600
+	m.wantNotReplaced(expired, r, "expired")
+
+	busy := Replacement{RunDir: t.TempDir()}
+	s.must(os.MkdirAll(busy.RunDir+"/sessions/1.json", 0o700))
+	m.wantNotReplaced(line, busy, "running under grants")
+	m.wantNotReplaced(line, Replacement{RunDir: r.RunDir, IsEnforcing: true}, "no break-glass custodian")
+
+	s.answer("POST /v1/", func(w http.ResponseWriter, r *http.Request) { panic(http.ErrAbortHandler) })
+	m.wantNotReplaced(line, r, "")
+	s.lie.Store(nil)
+	_, err := m.Replace(t.Context(), line, r)
+	s.must(err)
+}
+
+func TestACloneOfAPoolsHostStartsAfresh(t *testing.T) {
+	t.Parallel()
+	s, original := newSite(t), newMachine(t)
+	line := s.poolLine()
+	original.joinPool(s, line, "one")
+	m := s.cloneOf(original)
+	r := Replacement{RunDir: t.TempDir(), Hostname: "two",
+		Addresses: func() []netip.Addr { return []netip.Addr{netip.MustParseAddr(brokertest.PoolAddress)} }}
+	m.wantNotReplaced(line, r, "has the SSH host keys of app-one")
+	m.newHostKeys()
+	r.Hostname = "one"
+	m.wantNotReplaced(line, r, "another machine is enrolled as app-one")
+	r.Hostname = "two"
+	for range 2 {
+		_, err := m.Replace(t.Context(), line, r)
+		s.must(err)
+		m.joinPool(s, line, "two")
+	}
+	if s.identityOf("app-one") != original.identity() || s.identityOf("app-two") != m.identity() {
+		t.Error("the brokers do not have both hosts")
+	}
+}
