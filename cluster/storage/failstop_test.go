@@ -24,6 +24,12 @@ func TestIsFullTellsAFullDiskFromAFailedOne(t *testing.T) {
 			true},
 		"a file that cannot be made longer": {
 			errors.New("file resize error: truncate raft.db: no space left on device"), true},
+		"a file that would grow over the quota": {
+			errors.New("file resize error: truncate raft.db: disk quota exceeded"), true},
+		"an I/O error while a file grows": {
+			errors.New("file resize error: truncate raft.db: input/output error"), false},
+		"a file that grows on a read-only disk": {
+			errors.New("file resize error: truncate raft.db: read-only file system"), false},
 		"a sync without room":        {syscall.ENOSPC, false},
 		"a file's sync without room": {&fs.PathError{Op: "sync", Err: syscall.ENOSPC}, false},
 		"a failed sync":              {syscall.EIO, false},

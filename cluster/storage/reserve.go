@@ -7,7 +7,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"strings"
+	"regexp"
 	"sync"
 	"syscall"
 
@@ -219,6 +219,9 @@ func freeBytes(dir string) uint64 {
 // errNoRoom means that a file was not made, and that nothing else has changed.
 var errNoRoom = errors.New("not enough disk space or file descriptors to create a file")
 
+// noRoomToGrow matches bbolt's error for ENOSPC and EDQUOT, which has its cause only as text.
+var noRoomToGrow = regexp.MustCompile(`file resize error: .*: (no space left on device|disk quota exceeded)`)
+
 // IsFull reports whether a write failed for lack of room and nothing else: what was there before is whole, and it may
 // be tried again when there is room.
 func IsFull(err error) bool {
@@ -227,7 +230,7 @@ func IsFull(err error) bool {
 		return true
 	}
 	if !errors.As(err, &at) {
-		return err != nil && strings.Contains(err.Error(), "file resize error") // bbolt's, which wraps nothing
+		return err != nil && noRoomToGrow.MatchString(err.Error())
 	}
 	return at.Op != "sync" && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT))
 }
