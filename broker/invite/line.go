@@ -50,8 +50,8 @@ type Line struct {
 
 const (
 	prefix = "pim1."
-	// MaxLength leaves room for the command and a flag within 200 characters.
-	MaxLength    = 174
+	// MaxLength is that of a broker's line with the longest DNS name and port.
+	MaxLength    = 362
 	checksumSize = 4
 	dataSize     = sha256.Size + 16 + 4 + checksumSize
 )

@@ -39,10 +39,16 @@ func TestALineSurvivesShellsAndWrapping(t *testing.T) {
 
 func TestAnAddressThatDoesNotFitIsRefused(t *testing.T) {
 	for _, address := range []string{"", "b1", "b1:", ":7443", "b 1:7443", "b1;id:7443",
-		strings.Repeat("b", 80) + ":7443"} {
+		strings.Repeat("b", 300) + ":7443"} {
 		if _, err := invite.New(invite.Host, address, statement.Hash{}, expires); err == nil {
 			t.Errorf("%q is accepted", address)
 		}
+	}
+}
+
+func TestTheLongestDNSNameFits(t *testing.T) {
+	if text := newLine(t, invite.Broker, strings.Repeat("b.", 126)+"b:65535").Text(); len(text) != invite.MaxLength {
+		t.Errorf("the longest line has %d characters", len(text))
 	}
 }
 
