@@ -46,11 +46,8 @@ func initCommand(flags *flag.FlagSet) program.Action {
 
 func initialise(out io.Writer, c config, called, address string, caType statement.KeyType) error {
 	name, err := statement.ParseBrokerName(called)
-	if err != nil {
+	if err := errors.Join(err, checkAddress(address)); err != nil {
 		return err
-	}
-	if _, port, err := net.SplitHostPort(address); err != nil || port == "" {
-		return fmt.Errorf("invalid address %q: expected HOST:PORT", address)
 	}
 	listed, err := prepareKeys(c, name, caType)
 	if err != nil {
@@ -58,6 +55,16 @@ func initialise(out io.Writer, c config, called, address string, caType statemen
 	}
 	fmt.Fprintf(out, "brokers:\n  %s: {address: %q, identity: %q, ca: %q, log: %q}\n", name, address,
 		string(listed.Identity), string(listed.CA), string(listed.Log))
+	return nil
+}
+
+// checkAddress refuses an address that the policy cannot list, or that names no machine, such as 0.0.0.0.
+func checkAddress(address string) error {
+	host, _, _ := net.SplitHostPort(address)
+	if !policy.Dialable(address) || net.ParseIP(host).IsUnspecified() {
+		return fmt.Errorf("invalid address %.80q: expected HOST:PORT at which other machines reach this broker, in lower case, "+
+			"such as b1.corp.example:7443, 192.0.2.7:7443 or [2001:db8::7]:7443", address)
+	}
 	return nil
 }
 

@@ -21,6 +21,7 @@ const invitationFile = "invitation"
 type invitation struct {
 	Verifier statement.Hash `json:"verifier"`
 	Expires  statement.Time `json:"expires"`
+	Address  string         `json:"address,omitzero"`
 }
 
 func isInvited(dir string) bool {
@@ -38,6 +39,12 @@ func readInvitation(dir string) (invitation, error) {
 		return i, fmt.Errorf("cannot read the broker's invitation: %w; run pim-brokerd setup again", err)
 	}
 	return i, nil
+}
+
+// invitedAddress returns the address that the last setup gave a waiting broker, or "".
+func invitedAddress(dir string) string {
+	i, _ := readInvitation(dir)
+	return i.Address
 }
 
 func (i invitation) write(dir string) error {

@@ -8,13 +8,17 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"pim-ssh/broker/backoff"
+	"pim-ssh/cmd/internal/program"
 )
 
 // userTimeout is how long sent data may stay unacknowledged. The kernel would try for a quarter of an hour, and a host
 // whose network was cut would be shown as fresh in `pim-ssh host list` for as long.
 const userTimeout = 20 * time.Second
 
-// listenAt is net.Listen for TCP. Accepted connections end when the other side has disappeared.
+// listenAt is net.Listen for TCP. Accepted connections end when the other side has disappeared. It waits for an
+// address or a name that the machine does not have yet, as at boot: after ten quick failures, systemd would give up.
 func listenAt(ctx context.Context, address string) (net.Listener, error) {
 	config := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
 		var refused error
@@ -24,5 +28,18 @@ func listenAt(ctx context.Context, address string) (net.Listener, error) {
 		})
 		return errors.Join(err, refused)
 	}}
-	return config.Listen(ctx, "tcp", address)
+	if err := program.CheckAddress(address); err != nil {
+		return nil, err
+	}
+	for {
+		listener, err := config.Listen(ctx, "tcp", address)
+		_, isUnresolved := errors.AsType[*net.DNSError](err)
+		if !isUnresolved && !errors.Is(err, syscall.EADDRNOTAVAIL) {
+			return listener, err
+		}
+		program.NewLog().Warn("waiting for the listen address; if it is wrong, change it and restart the broker", "error", err)
+		if !backoff.Sleep(ctx, 3*time.Second) {
+			return nil, err
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -8,16 +9,17 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
-	"net/netip"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/invite"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/cluster/storage"
@@ -58,93 +60,153 @@ func setupCommand(flags *flag.FlagSet) program.Action {
 		if f.address == "" {
 			return program.Usagef("setup requires --address HOST:PORT")
 		}
-		if !policy.Dialable(f.address) {
-			return program.Usagef("invalid address %.80q: expected HOST:PORT in lower case, such as b1.corp.example:7443", f.address)
+		if err := checkAddress(f.address); err != nil {
+			return program.Usagef("%v", err)
 		}
 		return f.run()
 	}
 }
 
+// run checks the settings, the name and the port before it writes anything.
 func (f setupFlags) run() error {
-	c, err := f.settings()
+	path := cmp.Or(f.config, configFile)
+	c, settings, err := f.settings(path)
 	if err != nil {
 		return err
 	}
+	_, err = storage.ReadID(c.Dir)
+	isWaiting := errors.Is(err, storage.ErrEmpty) || (errors.Is(err, storage.ErrDamaged) && isInvited(c.Dir))
 	result := setupJSON{State: "done"}
-	switch _, err = storage.ReadID(c.Dir); {
-	case err == nil:
+	if isWaiting {
+		result.Broker, err = f.chooseName(c)
+	} else if err == nil {
 		result.Broker, err = readName(c.Dir)
-	case errors.Is(err, storage.ErrEmpty), errors.Is(err, storage.ErrDamaged) && isInvited(c.Dir):
-		result, err = f.invite(c)
 	}
 	if err != nil {
 		return withAdvice(err)
 	}
-	running, err := f.start(result.Line != "")
-	if err != nil {
-		return err
-	}
-	return f.print(result, running)
-}
-
-// settings reads broker.yaml, after creating it if there is none.
-func (f setupFlags) settings() (config, error) {
-	path := cmp.Or(f.config, configFile)
-	c, err := readFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		if err = f.writeSettings(path); err == nil {
-			c, err = readFile(path)
+	// A broker that has a policy is left as it is, because an operator may have stopped it.
+	command := f.startCommand(path)
+	starts := isWaiting && command == startLine && !f.noStart
+	if starts {
+		if err := checkPort(c); err != nil {
+			return err
 		}
 	}
-	if err != nil {
-		return c, err
+	if err := writeSettings(path, settings); err != nil {
+		return err
 	}
-	c = c.withDefaults()
-	if dir, _ := filepath.Abs(f.dir); f.dir != "" && dir != filepath.Clean(c.Dir) {
-		return c, fmt.Errorf("%s keeps the data in %s, not in %s; change dir in that file, or leave out --dir", path, c.Dir, dir)
+	if isWaiting {
+		if result, err = f.invite(c, result.Broker); err != nil {
+			return err
+		}
 	}
-	_, listens, _ := net.SplitHostPort(c.Listen)
-	if _, port, _ := net.SplitHostPort(f.address); port != listens {
-		fmt.Fprintf(os.Stderr, "note: the broker listens on %s, not on port %s. Unless that port is forwarded, change listen in %s "+
-			"and restart the broker.\n", c.Listen, port, path)
+	if !starts {
+		return f.print(result, "Start it with: "+command)
 	}
-	return c, nil
+	// An earlier setup may have started it with another listen address. Only the result of the start matters.
+	_ = exec.Command("systemctl", "stop", "pim-brokerd").Run()
+	_ = exec.Command("systemctl", "reset-failed", "pim-brokerd").Run()
+	if _, err := startOrHint(true); err != nil {
+		return err
+	}
+	return f.print(result, "It is running, and starts at boot.")
 }
 
-// firstSettings takes the listen address and the directory.
-const firstSettings = `# The settings of this broker; see broker.yaml(5). Nothing here grants access: that is the policy's job.
-# After a change, run: pim-brokerd check-config && systemctl restart pim-brokerd
+// settings returns what broker.yaml should say, parsed and as text. While the broker waits, the listen line that an
+// earlier setup wrote follows the address. One that the user wrote stays.
+func (f setupFlags) settings(path string) (config, []byte, error) {
+	dir, err := filepath.Abs(cmp.Or(f.dir, brokerDir))
+	if err != nil {
+		return config{}, nil, err
+	}
+	settings, err := bounded.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		settings = f.firstSettings(dir)
+	} else if err != nil {
+		return config{}, nil, err
+	}
+	c, err := parseConfig(path, settings)
+	if err != nil {
+		return c, nil, err
+	}
+	c = c.withDefaults()
+	if f.dir != "" && dir != filepath.Clean(c.Dir) {
+		return c, nil, fmt.Errorf("%s keeps the data in %s, not in %s; change dir in that file, or leave out --dir", path, c.Dir, dir)
+	}
+	earlierLine := listenLine(invitedAddress(c.Dir))
+	if bytes.Contains(settings, earlierLine) {
+		settings = bytes.Replace(settings, earlierLine, listenLine(f.address), 1)
+		c.Listen = listenFor(f.address)
+	}
+	if c.Listen != listenFor(f.address) {
+		fmt.Fprintf(os.Stderr, "note: the broker listens on %s. Unless connections to %s arrive there, change listen in %s "+
+			"and restart the broker.\n", c.Listen, f.address, path)
+	}
+	return c, settings, nil
+}
 
-listen: %q
+// settingsTemplate takes the listen line and the directory.
+const settingsTemplate = `# The settings of this broker; see broker.yaml(5). Nothing here grants access: that is the policy's job.
+# After a change, run: pim-brokerd check-config && systemctl restart pim-brokerd
+%s
 dir: %q
 `
 
-// writeSettings creates broker.yaml. A broker that has data already keeps listening where it did without the file.
-func (f setupFlags) writeSettings(path string) error {
-	dir, err := filepath.Abs(cmp.Or(f.dir, brokerDir))
-	if err != nil {
-		return err
-	}
-	host, port, _ := net.SplitHostPort(f.address)
-	listen := ":" + port
-	if ip, _ := netip.ParseAddr(host); ip.IsLoopback() {
-		listen = f.address
-	}
+// firstSettings returns a new broker.yaml. A broker that has data already keeps listening where it did without the file.
+func (f setupFlags) firstSettings(dir string) []byte {
+	address := f.address
 	if _, err := storage.ReadID(dir); !errors.Is(err, storage.ErrEmpty) {
-		listen = defaultListen
+		address = defaultListen
+	}
+	return fmt.Appendf(nil, settingsTemplate, listenLine(address), dir)
+}
+
+// listenFor returns where a broker with this address listens. Except for loopback that is every interface, because the
+// machine may get the address late or, behind NAT, never.
+func listenFor(address string) string {
+	host, port, _ := net.SplitHostPort(address)
+	if net.ParseIP(host).IsLoopback() {
+		return address
+	}
+	return ":" + port
+}
+
+func listenLine(address string) []byte {
+	return fmt.Appendf(nil, "\nlisten: %q", listenFor(address))
+}
+
+// writeSettings creates or replaces broker.yaml, unless it has this text already.
+func writeSettings(path string, settings []byte) error {
+	old, err := bounded.ReadFile(path)
+	if bytes.Equal(old, settings) {
+		return nil
+	}
+	if err == nil {
+		fmt.Fprintf(os.Stderr, "note: changing listen in %s. A broker that you started yourself must be restarted.\n", path)
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	return atomicfile.Write(path, fmt.Appendf(nil, firstSettings, listen, dir), 0o600)
+	return atomicfile.Write(path, settings, 0o600)
+}
+
+// checkPort returns an error if the broker could not listen. A running broker may be using the port itself.
+func checkPort(c config) error {
+	listener, err := net.Listen("tcp", c.Listen)
+	if err == nil {
+		return listener.Close()
+	}
+	saved, _ := readConfig("") // if it is unreadable, no port is the broker's own
+	_, port, _ := net.SplitHostPort(c.Listen)
+	if errors.Is(err, syscall.EADDRINUSE) && isInvited(c.Dir) && strings.HasSuffix(saved.Listen, ":"+port) {
+		return nil
+	}
+	return fmt.Errorf("nothing was changed: %w; choose another port, or set listen in %s", err, configFile)
 }
 
 // invite creates the keys that are missing, and a line that replaces any earlier one.
-func (f setupFlags) invite(c config) (setupJSON, error) {
-	name, err := f.chooseName(c)
-	if err != nil {
-		return setupJSON{}, err
-	}
+func (f setupFlags) invite(c config, name statement.BrokerName) (setupJSON, error) {
 	if isInvited(c.Dir) { // it has no policy yet, so its name may still change
 		if err := atomicfile.Write(filepath.Join(c.Dir, nameFile), []byte(name+"\n"), 0o600); err != nil {
 			return setupJSON{}, err
@@ -157,9 +219,9 @@ func (f setupFlags) invite(c config) (setupJSON, error) {
 	listed.Address = f.address
 	line, err := invite.New(invite.Broker, f.address, invite.BrokerPin(name, listed), clock().Add(lineLife))
 	if err != nil {
-		return setupJSON{}, fmt.Errorf("%w; use a shorter name for the broker, or its IP address", err)
+		return setupJSON{}, err
 	}
-	err = invitation{Verifier: invite.Verifier(line.Password()), Expires: line.Expires}.write(c.Dir)
+	err = invitation{Verifier: invite.Verifier(line.Password()), Expires: line.Expires, Address: f.address}.write(c.Dir)
 	return setupJSON{name, "waiting", line.Text(), line.Expires, "pim-ssh init " + line.Text()}, err
 }
 
@@ -169,14 +231,13 @@ func (f setupFlags) chooseName(c config) (statement.BrokerName, error) {
 		return "", fmt.Errorf("broker.yaml names this broker %s; change name in that file, or leave out --name", c.Name)
 	}
 	earlier, _ := readName(c.Dir) // there is none at first
+	if string(earlier) == nameFor(invitedAddress(c.Dir)) && !hasPublished(c.Dir) {
+		earlier = "" // it only came from the earlier address
+	}
 	if chosen := cmp.Or(f.name, string(c.Name), string(earlier)); chosen != "" {
 		return statement.ParseBrokerName(chosen)
 	}
-	host, _, _ := net.SplitHostPort(f.address)
-	if _, err := netip.ParseAddr(host); err == nil {
-		host, _ = os.Hostname() // without one, the name is invalid
-	}
-	first, _, _ := strings.Cut(strings.ToLower(host), ".")
+	first := nameFor(f.address)
 	name, err := statement.ParseBrokerName(first)
 	if err != nil {
 		return "", program.Usagef("%.70q cannot be the name of a broker; choose one with --name NAME", first)
@@ -184,19 +245,26 @@ func (f setupFlags) chooseName(c config) (statement.BrokerName, error) {
 	return name, nil
 }
 
-// start starts a waiting broker, unless the unit would not find its files. It returns what to tell the user. A broker that
-// has a policy is left as it is, because an operator may have stopped it.
-func (f setupFlags) start(isWaiting bool) (string, error) {
-	switch {
-	case !isWaiting:
-		return "", nil
-	case f.config != "" || f.dir != "":
-		return "Start it with: " + text.CommandLine([]string{"pim-brokerd", "run", "--config", cmp.Or(f.config, configFile)}), nil
-	case f.noStart:
-		return "Start it with: " + startLine, nil
+// nameFor returns the default name of a broker with this address. It may be invalid.
+func nameFor(address string) string {
+	host, _, _ := net.SplitHostPort(address)
+	if net.ParseIP(host) != nil {
+		host, _ = os.Hostname() // without one, the name is invalid
 	}
-	_, err := startOrHint(true)
-	return "It is running, and starts at boot.", err
+	first, _, _ := strings.Cut(strings.ToLower(host), ".")
+	return first
+}
+
+// startCommand returns the command that starts this broker. The unit finds its files only in the default places.
+func (f setupFlags) startCommand(path string) string {
+	if f.config != "" || f.dir != "" {
+		return "pim-brokerd run --config " + text.ShellWord(path)
+	}
+	if _, err := os.Stat("/run/systemd/system"); err != nil {
+		fmt.Fprintln(os.Stderr, "note: systemd is not running here, so you must start the broker yourself.")
+		return "pim-brokerd run"
+	}
+	return startLine
 }
 
 func (f setupFlags) print(result setupJSON, running string) error {
@@ -206,13 +274,15 @@ func (f setupFlags) print(result setupJSON, running string) error {
 		return err
 	}
 	if result.Line == "" {
-		fmt.Fprintf(stdout, "Broker %s is already set up. Check it with: pim-ssh cluster status\n", result.Broker)
+		fmt.Fprintf(stdout, "Broker %s is already set up, and keeps its name and address. Check it with: pim-ssh cluster status\n"+
+			"Is it stopped, as after a reinstall? %s\n", result.Broker, running)
 		return nil
 	}
 	fmt.Fprintf(os.Stderr, "Broker %s is ready for its first policy. %s\nUsers, hosts and other brokers must be able to reach %s.\n\n"+
 		"To create a new deployment, run this on your own computer:\n\n", result.Broker, running, f.address)
 	fmt.Fprintln(stdout, result.Next)
 	fmt.Fprintf(os.Stderr, "\nTo add this broker to an existing deployment instead, give the same line to: pim-ssh cluster add LINE\n"+
+		"If this machine replaces your only broker, run neither, and restore a backup: pim-ssh cluster restore --help\n"+
 		"Keep the line secret. It works once, and expires at %s. Running setup again replaces it.\n", result.Expires)
 	return nil
 }

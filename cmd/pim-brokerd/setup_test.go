@@ -249,7 +249,7 @@ func TestUnusableLinesGetAClearError(t *testing.T) {
 	refuses(guessed, "not the line")
 	refuses(parseLine(t, replaced), "not the line")
 	refuses(line, "does not contain a policy")
-	check(t, invitation{invite.Verifier(expired.Password()), expired.Expires}.write(b1.dir))
+	check(t, invitation{Verifier: invite.Verifier(expired.Password()), Expires: expired.Expires}.write(b1.dir))
 	refuses(expired, "the line expired")
 	mustSay(t, dave.init(broker.Denied.ExitCode(), expired.Text()), "the line expired", "pim-brokerd setup")
 
@@ -280,10 +280,10 @@ func TestSetupNamesTheBrokerAndKeepsItsSettings(t *testing.T) {
 		parseLine(t, first.Line).Pin != parseLine(t, again.Line).Pin {
 		t.Errorf("%+v\n%+v\n%+v", first, again, renamed)
 	}
+	run("--address", "b7:443")
 	settings, err = os.ReadFile(b.config)
 	check(t, err)
-	mustSay(t, string(settings), "# mine")
-	mustSay(t, runProgram(t, 0, "setup", "--address", "b7:443", "--config", b.config), "listens on :7444, not on port 443")
+	mustSay(t, string(settings), "# mine", `listen: ":443"`)
 	mustSay(t, runProgram(t, 2, "setup", "--address", "b7", "--config", b.config), "expected HOST:PORT")
 	mustSay(t, runProgram(t, 2, "setup", "--address", "::1:7443", "--config", b.config), "[2001:db8::7]:7443")
 	mustSay(t, runProgram(t, 1, "setup", "--address", "b7:7444", "--config", b.config, "--dir", t.TempDir()), "keeps the data in")

@@ -69,6 +69,8 @@ func TestPurgingABrokerKeepsTheAuditLogAndNoSecret(t *testing.T) {
 	r := newGuideReader(t, labtest.Up(t, "--bare", "--brokers", "1", "--hosts", "1"))
 	r.givePackages(t, debs, "b1", "desk")
 	r.follow(t, readGuide(t, "deploy/production.md").section(t, "1. Start with one broker"))
+	checkBrokerWaitsForItsAddress(t, r.Lab)
+	checkReinstalledBroker(t, r.Lab)
 	r.Exec(t, "b1", "pim-brokerd", "add-notify", "chat", "generic+http://127.0.0.1:8080/hook-secret").Want(t, 0)
 	r.Put(t, "b1", "/etc/systemd/system/pim-brokerd.service.d/override.conf", 0o644,
 		[]byte("[Service]\nLoadCredential=siem:/root/siem.token\n"))
@@ -82,6 +84,6 @@ func TestPurgingABrokerKeepsTheAuditLogAndNoSecret(t *testing.T) {
 	}
 	r.Exec(t, "b1", "sh", "-ec", `ls /var/lib/pim-ssh/broker/quarantine/purged-*/record/checkpoint
 		rm /etc/systemd/system/pim-brokerd.service.d/override.conf
-		dpkg -i pim-ssh-broker_*.deb
-		pim-brokerd setup --address b1:7443`).Want(t, 0)
+		dpkg -i pim-ssh-broker_*.deb`).Want(t, 0)
+	checkRepeatedSetup(t, r.Lab)
 }

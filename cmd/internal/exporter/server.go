@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"pim-ssh/broker/backoff"
 	"pim-ssh/cmd/internal/program"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -40,13 +41,20 @@ const (
 	maxConnections = 16 // anybody may connect, and the daemon needs its descriptors
 )
 
-// Run serves until ctx ends. It only logs an error: the daemon's work goes on without metrics.
+// Run serves until ctx ends. It logs an error and tries again, because the address may come late. The daemon works
+// without metrics.
 func (s Server) Run(ctx context.Context) {
 	if s.Listen == "" {
 		return
 	}
-	if err := s.serve(ctx); ctx.Err() == nil {
-		s.Log.Error("cannot serve metrics", "listen", s.Listen, "error", err)
+	logged := ""
+	for ctx.Err() == nil {
+		err := s.serve(ctx)
+		if ctx.Err() == nil && err.Error() != logged {
+			s.Log.Error("cannot serve metrics", "listen", s.Listen, "error", err)
+			logged = err.Error()
+		}
+		backoff.Sleep(ctx, 2*time.Second)
 	}
 }
 
