@@ -10,7 +10,7 @@ PACKAGES := $(LAB_PACKAGES) strace libssl-dev sudo openssh-server shellcheck oat
   openssh-tests gnome-keyring dbus-daemon tinyproxy-bin libnss-wrapper
 BROWSER_PACKAGES := chromium fonts-dejavu-core fonts-inter
 RELEASE_PACKAGES := gcc gcc-aarch64-linux-gnu wget rpm zip apt-utils createrepo-c
-PLATFORM_PACKAGES := $(RELEASE_PACKAGES) qemu-user gpg gpg-agent cpio unzip qemu-system-x86
+PLATFORM_PACKAGES := $(RELEASE_PACKAGES) qemu-user gpg gpg-agent cpio unzip qemu-system-x86 podman runc
 VERSION := 0.5.0
 # Tests then share compiled packages with the programs that they build. Both are linked without debug information.
 export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
@@ -67,7 +67,8 @@ lab-test: need-root deps ## run tests on real machines (RUN=Name selects; TAGS=s
 test-platforms: need-root deps ## test on other systems: Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows
 	@.ci/deps $(PLATFORM_PACKAGES)
 	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine
-	.ci/suite "-only platforms -tags lab,slow,platforms -count=1 -parallel 4 -timeout 60m ./packaging/lab"
+	.ci/suite "-only platforms -tags lab,slow,platforms -count=1 -parallel 4 -timeout 60m ./packaging/lab" \
+	  "-only platforms -tags platforms -count=1 ./cmd/pim-brokerd"
 test-s3: ## test the archive against a real S3 server (WEED=path to the weed program of SeaweedFS, or MINIO=path; needs aws)
 	@.ci/suite "-only s3 -tags root,slow,s3 -count=1 ./..."
 test-opensearch: ## test the SIEM export against the server at OPENSEARCH_URL

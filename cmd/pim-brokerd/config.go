@@ -136,13 +136,12 @@ func (c config) withDefaults() config {
 // withName fills in the defaults and the name.
 func (c config) withName() (config, error) {
 	c = c.withDefaults()
-	if c.Name != "" {
-		name, err := statement.ParseBrokerName(string(c.Name))
-		c.Name = name
-		return c, err
+	var err error
+	if c.Name == "" {
+		c.Name, err = readName(c.Dir)
+	} else {
+		_, err = statement.ParseBrokerName(string(c.Name))
 	}
-	name, err := readName(c.Dir)
-	c.Name = name
 	return c, err
 }
 

@@ -127,11 +127,7 @@ func makeKey(keyType statement.KeyType, path, comment string) (statement.Key, er
 
 // readIdentity reads an ed25519 private key that nobody but its owner can read.
 func readIdentity(path string) (ed25519.PrivateKey, statement.Key, error) {
-	held, err := signer.Open(path)
-	if err != nil {
-		return nil, "", err
-	}
-	public, err := statement.KeyOf(held.PublicKey())
+	public, err := openPublic(path)
 	if err != nil {
 		return nil, "", err
 	}

@@ -122,7 +122,7 @@ func (f setupFlags) settings(path string) (config, []byte, error) {
 	}
 	settings, err := bounded.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		settings = f.firstSettings(dir)
+		settings = firstSettings(f.address, dir)
 	} else if err != nil {
 		return config{}, nil, err
 	}
@@ -154,8 +154,7 @@ dir: %q
 `
 
 // firstSettings returns a new broker.yaml. A broker that has data already keeps listening where it did without the file.
-func (f setupFlags) firstSettings(dir string) []byte {
-	address := f.address
+func firstSettings(address, dir string) []byte {
 	if _, err := storage.ReadID(dir); !errors.Is(err, storage.ErrEmpty) {
 		address = defaultListen
 	}
