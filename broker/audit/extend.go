@@ -16,6 +16,16 @@ var (
 	ErrForged = errors.New("the tiles do not match the signed checkpoint")
 )
 
+// LacksEvents reports whether an error says that an audit log lacks events that someone saw before.
+func LacksEvents(err error) bool { return errors.Is(err, ErrShrunk) || errors.Is(err, ErrForked) }
+
+// Hints for brokers whose audit log cannot continue as it is.
+const (
+	HintRestore = "stop the brokers, run pim-brokerd export FILE --to KEY on one, and then " +
+		"pim-ssh cluster restore FILE --identity KEYFILE --why TEXT"
+	HintSnapshot = "if the brokers went back to a snapshot, an operator must " + HintRestore + " --despite TEXT"
+)
+
 // Extends checks that the newer tree begins with the older one, by tiles that the newer head authenticates. ErrShrunk,
 // ErrForked and ErrForged are the broker's fault and name the sizes; any other error is the source's.
 func Extends(source Source, older, newer statement.LogHead) error {

@@ -62,6 +62,7 @@ func (l *Logs) ChooseEnds(ctx context.Context, a *archive.Archive, r Log, latest
 	progress := l.config.Progress("verifying the audit log", r.Signed.Size-newest.Size)
 	defer progress.Done()
 	checks.Source = withProgress(r.Source, progress)
+	checks.IgnoreHosts = true
 	found, err := verifylog.Verify(checks, ends.Add)
 	if err != nil {
 		return nil, failed(verifyHint, "nothing was archived: the audit log of %s failed verification: %v", r.Name, err)

@@ -97,7 +97,7 @@ func (l *Logs) compareSaved(r Log) error {
 		case err == nil:
 		case l.client == nil && (epoch > 0 || errors.Is(err, audit.ErrShrunk)): // it may be an old copy, which is no fault
 			l.incomplete(NewestMissing, "", "%s lacks events that an earlier audit on this computer verified", r.Name)
-		case errors.Is(err, audit.ErrShrunk) || errors.Is(err, audit.ErrForked) || errors.Is(err, audit.ErrForged):
+		case audit.LacksEvents(err) || errors.Is(err, audit.ErrForged):
 			return l.checkRestored(r)
 		default:
 			l.incomplete(BrokerNotCompared, string(seen.Broker), "cannot compare the audit log with the saved checkpoint of broker %s: %v",

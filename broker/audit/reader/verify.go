@@ -1,10 +1,12 @@
 package reader
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
+	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/audit/verifylog"
@@ -106,8 +108,11 @@ func (x *verifier) verify(ctx context.Context, r Log) (Result, error) {
 	}
 	v.blame(err)
 	v.Verdict = failure(string(r.Signed.Broker), err).And(v.Verdict)
-	return v, failed("save a copy of this audit log, and send it to the stewards with this message", "the audit log of %s: %v", r.Name,
-		err)
+	hint := "save a copy of this audit log, and send it to the stewards with this message"
+	if audit.LacksEvents(err) {
+		hint += "; " + audit.HintSnapshot
+	}
+	return v, failed(hint, "the audit log of %s: %v", r.Name, err)
 }
 
 func (x *verifier) replay(ctx context.Context, r Log, v *Result) error {
@@ -128,8 +133,9 @@ func (x *verifier) replay(ctx context.Context, r Log, v *Result) error {
 	checks.From, checks.Earlier = from, x.last
 	x.last, err = verifylog.Verify(checks, nil)
 	v.From = from.Size() - before.Events
-	v.count(addVerified(before, x.last))
-	return err
+	whole := addVerified(before, x.last)
+	v.count(whole)
+	return cmp.Or(err, whole.CheckHosts())
 }
 
 // DescribeRestore names the operator who restored the brokers. Nobody else can have left out what was logged before.

@@ -105,7 +105,7 @@ func addVerified(before, next verifylog.Verified) verifylog.Verified {
 	next.Events, next.Statements, next.Grants = next.Events+before.Events, next.Statements+before.Statements, next.Grants+before.Grants
 	next.Refused, next.ByPasskey = next.Refused+before.Refused, next.ByPasskey+before.ByPasskey
 	return verifylog.Verified{Counts: next.Counts, Complaints: slices.Concat(before.Complaints, next.Complaints),
-		Epoch: next.Epoch, Epochs: next.Epochs}
+		Disputes: slices.Concat(before.Disputes, next.Disputes), Epoch: next.Epoch, Epochs: next.Epochs}
 }
 
 func archiveResult(at string, newest archive.Period, sum verifylog.Verified, damage archive.Damage) (v Result, problems []error) {

@@ -1,6 +1,7 @@
 package verifylog
 
 import (
+	"cmp"
 	"iter"
 
 	"pim-ssh/broker/audit"
@@ -28,14 +29,12 @@ type Sound struct {
 	Signed audit.Signed
 	Tree   *tiles.Tree
 	State  *fsm.State
-
-	restores []restoreAt
 }
 
 // VerifyLeaves is Verify without tiles: it makes the tree from the leaves. The checkpoint may be signed by the log
 // key of any broker in any revision of the policy, by the record's own chain or the pinned one, whichever is longer;
 // both must be the same chain. An error of the leaves themselves is returned unchanged, every fault as an
-// *tiles.Fault.
+// *tiles.Fault. It ignores what hosts report: see Record.IgnoreHosts.
 func VerifyLeaves(e Leaves) (Sound, error) {
 	run, err := newVerification(e.From, e.Now, nil)
 	if err != nil {
@@ -55,21 +54,15 @@ func VerifyLeaves(e Leaves) (Sound, error) {
 	run.end()
 	state := run.replay.State()
 	signed, wrong := openCheckpoint(e, state.Chain())
-	for _, check := range []func() *tiles.Fault{
-		func() *tiles.Fault { return checkHead(tree, signed) },
-		func() *tiles.Fault { return run.checkEnd(Record{Signed: signed, Pinned: e.Pinned}) },
-		func() *tiles.Fault { return run.checkBefore(tree, withinSize(e.Before, tree.Size())) },
-		func() *tiles.Fault { return run.checkClaims(tree) },
-	} {
-		if wrong != nil {
-			break
-		}
-		wrong = check()
+	if wrong == nil {
+		wrong = cmp.Or(checkHead(tree, signed), run.checkEnd(Record{Signed: signed, Pinned: e.Pinned}),
+			run.result.checkBefore(tree, withinSize(e.Before, tree.Size())))
 	}
 	if wrong != nil {
 		return Sound{}, wrong
 	}
-	return Sound{run.result, signed, tree, state, run.restores}, nil
+	run.findDisputes(tree)
+	return Sound{run.result, signed, tree, state}, nil
 }
 
 // openCheckpoint verifies the checkpoint by the longer of the two chains.
@@ -128,10 +121,9 @@ func withinSize(before []Seen, size uint64) []Seen {
 
 // Missing returns the checkpoints that this record does not reach or contradicts, unless a restore gives a reason.
 func (w Sound) Missing(before []Seen) []Seen {
-	run := &verification{result: w.Verified, restores: w.restores}
 	var lacking []Seen
 	for _, seen := range before {
-		if run.checkBefore(w.Tree, []Seen{seen}) != nil {
+		if w.checkBefore(w.Tree, []Seen{seen}) != nil {
 			lacking = append(lacking, seen)
 		}
 	}

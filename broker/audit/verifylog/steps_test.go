@@ -37,8 +37,9 @@ func TestALongRecordIsReadInSteps(t *testing.T) {
 	if own, _ := tree.Head(audit.Width); err != nil || taken != len(leaves) || own != early.LogHead {
 		t.Fatalf("%d leaves in order, the early head %v: %v", taken, own, err)
 	}
-	if wrong := run.checkClaims(tree); len(run.claims) != 1 || wrong == nil || wrong.Index != 301 {
-		t.Errorf("the claims %v are left: %v", run.claims, wrong)
+	run.findDisputes(tree)
+	if left := run.result.Disputes; len(left) != 1 || left[0].index != 301 {
+		t.Errorf("the claims %v are left", left)
 	}
 	for _, name := range []string{"tile/entries/002", "tile/0/001", "tile/1/000.p/5"} {
 		data := files[name].Data

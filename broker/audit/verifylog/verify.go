@@ -1,6 +1,7 @@
 package verifylog
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -27,6 +28,9 @@ type Record struct {
 
 	// Earlier is the result for another copy. If that is sound and has the same root, its replay serves this one too.
 	Earlier Verified
+
+	// IgnoreHosts leaves Verified.CheckHosts to the caller. No host may prevent a backup or an archive.
+	IgnoreHosts bool
 }
 
 // Seen is a checkpoint that an earlier audit found sound, and its epoch.
@@ -43,6 +47,8 @@ type Restored struct {
 	Why    string           `json:"why"`
 	// where its backup ends, and why it may leave out more; "" when it leaves out nothing
 	Despite string `json:"despite"`
+
+	body statement.Restore
 }
 
 // Verified is the result of a verification, as far as the record is sound.
@@ -51,6 +57,7 @@ type Verified struct {
 	Chain      policy.Chain   `json:"-"`
 	Last       statement.Time `json:"-"`    // when the newest event happened, as it says
 	Complaints []Complaint    `json:"told"` // complaints of hosts about a broker's record
+	Disputes   []claim        `json:"-"`    // the heads that hosts report and that contradict this audit log
 	Epochs     []Restored     `json:"epochs"`
 	Epoch      uint64         `json:"-"` // the newest
 	Failed     uint64         `json:"-"` // the first event that is not sound; tiles.NoIndex when all are
@@ -91,14 +98,6 @@ type verification struct {
 	result Verified
 	failed *tiles.Fault
 	each   func(Event)
-
-	restores []restoreAt
-}
-
-// restoreAt is a restore and the index of its event.
-type restoreAt struct {
-	statement.Restore
-	index uint64
 }
 
 // newVerification begins behind a carryover, whose restores still excuse what they left out.
@@ -140,15 +139,12 @@ func Verify(r Record, each func(Event)) (Verified, error) {
 	if run.failed != nil {
 		return run.result, run.failed
 	}
-	for _, check := range []func() *tiles.Fault{
-		func() *tiles.Fault { return run.checkEnd(r) },
-		func() *tiles.Fault { return checkOthers(tree, r.Others) },
-		func() *tiles.Fault { return run.checkBefore(tree, r.Before) },
-		func() *tiles.Fault { return run.checkClaims(tree) },
-	} {
-		if wrong := check(); wrong != nil {
-			return run.result, wrong
-		}
+	if wrong := cmp.Or(run.checkEnd(r), checkOthers(tree, r.Others), run.result.checkBefore(tree, r.Before)); wrong != nil {
+		return run.result, wrong
+	}
+	run.findDisputes(tree)
+	if err := run.result.CheckHosts(); err != nil && !r.IgnoreHosts {
+		return run.result, err
 	}
 	result := run.result
 	result.sound, result.head = run, r.Signed.LogHead
@@ -200,15 +196,12 @@ func (run *verification) addRestore(index uint64, e *event.EpochBegun, wrong err
 	if err := statement.DecodeStrict(e.Proof.Payload, &body); err != nil || wrong != nil {
 		return
 	}
-	run.result.Epochs = append(run.result.Epochs, Restored{index, body.Epoch, body.Person, body.Why, body.DespiteText()})
-	run.restores = append(run.restores, restoreAt{body, index})
+	run.result.Epochs = append(run.result.Epochs, Restored{index, body.Epoch, body.Person, body.Why, body.DespiteText(), body})
 }
 
-// excused reports whether a restore before an index says why the record need not agree with a head of an epoch.
-func (run *verification) excused(epoch uint64, head statement.LogHead, before uint64) bool {
-	return slices.ContainsFunc(run.restores, func(r restoreAt) bool {
-		return r.index < before && r.Excuses(epoch, head.Size)
-	})
+// excused reports whether a restore says why the audit log need not agree with a head of an epoch.
+func (v Verified) excused(epoch uint64, head statement.LogHead) bool {
+	return slices.ContainsFunc(v.Epochs, func(r Restored) bool { return r.body.Excuses(epoch, head.Size) })
 }
 
 // addReport stores what a host reports about the record itself.
@@ -221,7 +214,8 @@ func (run *verification) addReport(index uint64, e *event.HostReported, wrong er
 		run.result.Complaints = append(run.result.Complaints, Complaint{index, e.Host, report.Why})
 	}
 	if report.Log.Size > 0 {
-		run.claims = append(run.claims, claim{index, e.Host, report.Log, report.Epoch})
+		epoch := min(report.Epoch, run.replay.State().Epoch().Number) // or a host could name one that no restore excuses
+		run.claims = append(run.claims, claim{index, e.Host, report.Log, epoch})
 	}
 }
 
@@ -276,22 +270,27 @@ func checkOthers(tree *tiles.Tree, others []audit.Signed) *tiles.Fault {
 }
 
 // checkBefore checks that the tree agrees with the checkpoints of earlier audits.
-func (run *verification) checkBefore(tree *tiles.Tree, before []Seen) *tiles.Fault {
+func (v Verified) checkBefore(tree *tiles.Tree, before []Seen) *tiles.Fault {
 	for _, seen := range before {
-		if wrong := checkOthers(tree, []audit.Signed{seen.Signed}); wrong != nil &&
-			!run.excused(seen.Epoch, seen.LogHead, tiles.NoIndex) {
+		if wrong := checkOthers(tree, []audit.Signed{seen.Signed}); wrong != nil && !v.excused(seen.Epoch, seen.LogHead) {
 			return wrong
 		}
 	}
 	return nil
 }
 
-// checkClaims checks that the tree agrees with the heads that hosts were shown.
-func (run *verification) checkClaims(tree *tiles.Tree) *tiles.Fault {
-	for _, c := range run.claims {
-		own, reaches := tree.Head(c.head.Size)
-		if c.head.Size <= c.index && reaches && own.Root == c.head.Root || !tree.Covers(c.head.Size) ||
-			run.excused(c.epoch, c.head, c.index) {
+// findDisputes keeps the claims that the whole tree contradicts.
+func (run *verification) findDisputes(tree *tiles.Tree) {
+	run.forgetClaims(tree)
+	run.claims = slices.DeleteFunc(run.claims, func(c claim) bool { return !tree.Covers(c.head.Size) })
+	run.result.Disputes = run.claims
+}
+
+// CheckHosts returns a *tiles.Fault if a host reports that it was shown a different audit log, and no restore explains
+// that. The restore may follow the report, as it does when brokers have gone back to a snapshot.
+func (v Verified) CheckHosts() error {
+	for _, c := range v.Disputes {
+		if v.excused(c.epoch, c.head) {
 			continue
 		}
 		return &tiles.Fault{Index: c.index, Err: audit.ErrForked,

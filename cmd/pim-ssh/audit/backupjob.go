@@ -2,6 +2,7 @@ package audit
 
 import (
 	"context"
+	"errors"
 
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/statement"
@@ -21,9 +22,14 @@ func VerifyAndArchive(ctx context.Context, c *cli.Connection) error {
 	}
 	const withoutArchive = true // reading years of events every day would take too long
 	err = logs.Verify(ctx, withoutArchive, func(r reader.Result) error { return printResult(c.Env, r) })
+	return errors.Join(err, archiveOldEvents(ctx, c))
+}
+
+// archiveOldEvents verifies what it copies, so it can run after an audit that a host's report has failed.
+func archiveOldEvents(ctx context.Context, c *cli.Connection) error {
 	settings := c.Policy().Archive
-	if err != nil || settings == nil {
-		return err
+	if settings == nil {
+		return nil
 	}
 	run, err := newArchiveRun(c, 0, false)
 	if err != nil {

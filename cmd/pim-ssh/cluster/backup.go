@@ -17,6 +17,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
+	auditlog "pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/backup"
 	"pim-ssh/broker/audit/reader"
@@ -152,15 +153,26 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 	}
 	all := slices.Clone(logs.All)
 	slices.SortStableFunc(all, func(a, b reader.Log) int { return cmp.Compare(b.Signed.Size, a.Signed.Size) })
-	for _, r := range all {
+	hint := "pim-ssh audit verify"
+	for i, r := range all {
 		var written backupJSON
+		record := brokerRecord{r, env, logs.Checks(r)}
 		if err = r.Err; err == nil {
-			checks := logs.Checks(r)
-			checks.Now = noLimit
-			written, err = write(brokerRecord{r, env, checks})
+			written, err = write(record)
 		}
 		if err == nil {
 			return errors.Join(logs.Save(r.Signed, written.Epoch), printBackup(env, written, path))
+		}
+		// Only the longest log is compared with all others, so only it can show that every broker has lost the events.
+		// Its checkpoint is not saved, because that would replace the evidence.
+		if i == 0 && auditlog.LacksEvents(err) {
+			record.checks.Before = nil
+			if written, err = write(record); err == nil {
+				env.Term.Warn("this backup contradicts a checkpoint saved on this computer, so keep your earlier backups; %s",
+					auditlog.HintSnapshot)
+				return printBackup(env, written, path)
+			}
+			hint += "; if earlier backups have events that the brokers have lost, back up to a new file"
 		}
 		if errors.Is(err, backup.ErrOtherDeployment) {
 			return cli.Invalid("use a separate directory for each deployment", "%s: %v", path, err)
@@ -170,8 +182,7 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 		}
 		env.Term.Warn("cannot back up the audit log from %s: %v", r.Name, err)
 	}
-	return cli.Invalid("pim-ssh audit verify", "nothing was backed up: the audit log could not be verified and saved "+
-		"from any broker")
+	return cli.Invalid(hint, "nothing was backed up: the audit log could not be verified and saved from any broker")
 }
 
 // brokerRecord is one broker's record, and what it is verified against.
@@ -186,6 +197,8 @@ type brokerRecord struct {
 func (r brokerRecord) verify(from *carryover.Carryover, take func(verifylog.Event, []byte) error) (verifylog.Verified, error) {
 	var failed error
 	r.checks.From = from
+	r.checks.Now = noLimit
+	r.checks.IgnoreHosts = true
 	progress := r.env.Term.Progress("backing up the audit log", r.Signed.Size-min(from.Size(), r.Signed.Size))
 	defer progress.Done()
 	found, err := verifylog.Verify(r.checks, func(e verifylog.Event) {
@@ -196,7 +209,7 @@ func (r brokerRecord) verify(from *carryover.Carryover, take func(verifylog.Even
 		}
 	})
 	if err == nil && found.Events > 0 {
-		warnOfFuture(r.env, found.Last)
+		warnOfFaults(r.env, found)
 	}
 	return found, cmp.Or(err, failed)
 }
@@ -229,11 +242,14 @@ func writeFile(r brokerRecord, path string, keys []age.Recipient) (backupJSON, e
 // be backed up and restored.
 const noLimit = statement.Time(1) << 40
 
-// warnOfFuture warns when the newest event is stamped later than now.
-func warnOfFuture(env *cli.Env, newest statement.Time) {
-	if now := env.Clock(); newest > now.Add(broker.MaxAhead) {
+// warnOfFaults warns of what fails an audit, but must not prevent a backup or a restore.
+func warnOfFaults(env *cli.Env, found verifylog.Verified) {
+	if err := found.CheckHosts(); err != nil {
+		env.Term.Warn("%v; pim-ssh audit verify fails until a restore with --despite explains this", err)
+	}
+	if now := env.Clock(); found.Last > now.Add(broker.MaxAhead) {
 		env.Term.Warn("the newest event in the audit log is dated %s, but the time here is %s; either a broker's "+
-			"clock was ahead or yours is behind", env.Instant(newest), env.Instant(now))
+			"clock was ahead or yours is behind", env.Instant(found.Last), env.Instant(now))
 	}
 }
 

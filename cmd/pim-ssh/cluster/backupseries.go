@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -109,7 +108,7 @@ func (s series) plan(r *brokerRecord) (partPlan, error) {
 	}
 	r.checks.Before = append(slices.Clone(r.checks.Before), verifylog.Seen{Signed: end, Epoch: newest.Epoch})
 	switch err := audit.Extends(r.Source, end.LogHead, r.Signed.LogHead); {
-	case errors.Is(err, audit.ErrShrunk) || errors.Is(err, audit.ErrForked):
+	case audit.LacksEvents(err):
 		next.why = fmt.Sprintf("the brokers were restored from a backup; keep series %d, which contains events that "+
 			"they no longer have", newest.Number)
 		return next, nil

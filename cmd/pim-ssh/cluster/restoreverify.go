@@ -52,7 +52,7 @@ func (r *restoration) read(ctx context.Context, keys []age.Identity) (err error)
 	if r.record, err = r.backup.Verify(r.Chain(), noLimit); err != nil {
 		return cli.Invalid(otherBackupHint(err), "cannot verify the backup %s: %v", r.flags.backup, err)
 	}
-	warnOfFuture(r.Env, r.record.Last)
+	warnOfFaults(r.Env, r.record.Verified)
 	if err := r.Adopt(r.record.Chain.Packed(0)); err != nil {
 		return err
 	}
@@ -258,7 +258,7 @@ func (r *restoration) compare() (err error) {
 			end.Events, strings.Join(wrong, ", "))
 	case len(wrong) > 0:
 		r.Term.Warn("events that are missing from the backup will be undone: %s", strings.Join(wrong, ", "))
-	case r.flags.despite != "":
+	case r.flags.despite != "" && r.record.CheckHosts() == nil:
 		r.Term.Info("this restore does not require --despite; the flag makes auditors accept a backup that " +
 			"contradicts their saved checkpoints")
 	}

@@ -34,7 +34,7 @@ var checkpointErrors = []error{audit.ErrForked, audit.ErrShrunk, audit.ErrForged
 
 // isContradiction reports whether no honest broker could have caused an error of takeCheckpoint.
 func isContradiction(err error) bool {
-	return errors.Is(err, audit.ErrForked) || errors.Is(err, audit.ErrShrunk) || errors.Is(err, audit.ErrForged)
+	return audit.LacksEvents(err) || errors.Is(err, audit.ErrForged)
 }
 
 // takeCheckpoint compares the checkpoint that came with a beat with what this host has seen, and returns an error if

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"pim-ssh/broker/audit"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
@@ -25,6 +26,14 @@ func (l *Ledger) Warnings() []finding.Finding {
 	found = append(found, l.blocks.Findings()...)
 	slices.SortFunc(found, func(a, b finding.Finding) int { return cmp.Compare(a.ID, b.ID) })
 	return slices.Concat(found, l.crowdedEnds(), l.diskFindings())
+}
+
+// DoubtsAuditLog reports whether the broker's audit log lacks what this host has seen.
+func (l *Ledger) DoubtsAuditLog() bool {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	_, doubts := l.warnings[finding.RecordNotBelieved]
+	return doubts
 }
 
 func (l *Ledger) setWarning(f finding.Finding) {
@@ -82,7 +91,7 @@ const lagPatience = 12 * time.Second
 // warnOfAuditLog says why this host refuses the record that a broker showed last. A broker may lag or show no checkpoint
 // for a moment, so that counts only when the contact has grown old.
 func (l *Ledger) warnOfAuditLog(why error, s Snapshot) {
-	next := "pim-ssh audit verify; pim-ssh cluster status"
+	next := "pim-ssh audit verify; pim-ssh cluster status; " + audit.HintSnapshot
 	switch {
 	case !isContradiction(why) && l.clock.Boot()-s.Contact.Boot < lagPatience:
 		return
@@ -102,8 +111,9 @@ func (l *Ledger) warnOfOldEpoch(why error) {
 	epoch := l.Snapshot().Epoch.Epoch
 	l.setWarning(finding.New(finding.RecordNotBelieved, "record",
 		fmt.Sprintf("this host is in epoch %d, and disconnected from a broker: %v", epoch, why),
-		fmt.Sprintf("restore that broker from the same file as the others; if all brokers were restored from an "+
-			"older backup, sign the restore again: pim-ssh cluster restore BACKUP --epoch %d", epoch+1)))
+		fmt.Sprintf("restore that broker from the same file as the others; if all brokers went back to an older "+
+			"backup or snapshot, restore again, from a backup or from pim-brokerd export: "+
+			"pim-ssh cluster restore BACKUP --epoch %d", epoch+1)))
 }
 
 // recentEnds counts the tombstones of requests that were made within the time that a request can wait, in all and by

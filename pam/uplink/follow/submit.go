@@ -122,7 +122,8 @@ func (s *submitter) send(ctx context.Context, p statement.Proof) (uint64, error)
 	known := f.ledger.Snapshot()
 	index, err := s.client.Submit(ctx, p)
 	// Brokers that lack the revision which a statement names answer that they are unavailable.
-	mayLackPolicy := !known.Epoch.IsZero() && known.Chain.Ref().Revision > known.Epoch.Policy.Revision
+	isNewerThanRestore := !known.Epoch.IsZero() && known.Chain.Ref().Revision > known.Epoch.Policy.Revision
+	mayLackPolicy := isNewerThanRestore || f.ledger.DoubtsAuditLog()
 	if broker.KindOf(err) == broker.Unavailable && mayLackPolicy && !s.policiesSent {
 		s.policiesSent = f.handInPolicies(ctx, s.client) == nil
 		index, err = s.client.Submit(ctx, p)
