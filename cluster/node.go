@@ -69,8 +69,7 @@ type Node struct {
 	foundedTerm uint64                    // the term in which the founding was made sure of
 	caughtUp    map[transport.Seat]uint64 // raft's last index when a member first answered that it has caught up
 
-	mu    sync.Mutex     // guards the fields below
-	stamp statement.Time // the latest time this node stamped
+	mu sync.Mutex // guards the fields below
 	// the term in which this node has applied everything before its own leadership; 0: none
 	barrierTerm      uint64
 	barrierIndex     uint64    // the raft entry up to which that is so

@@ -9,9 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
 )
 
@@ -31,15 +29,16 @@ func (n *Node) Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, e
 // propose is Propose with a way to look at the state before.
 func (n *Node) propose(ctx context.Context, command fsm.Command,
 	look func(context.Context, func(*fsm.State)) error) (fsm.Outcome, error) {
-	command.At = n.time()
+	command.At = n.now()
 	changes := false
 	var idle applied
 	var urgency fsm.Urgency
-	var ahead statement.Time
+	var wrongClock error
 	preview := func(state *fsm.State) {
-		if state.Now() > n.now().Add(event.MaxSkew) && command.Kind != fsm.BeginEpoch {
-			// BeginEpoch is let through: it sets the log's time right
-			ahead = state.Now()
+		if command.Kind != fsm.BeginEpoch { // which sets the log's time right
+			wrongClock = state.CheckClock(n.now())
+		}
+		if wrongClock != nil {
 			return
 		}
 		command = command.WithRulesOf(state)
@@ -54,8 +53,9 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 	if !n.readIfLeading(preview) || !changes || n.Low() {
 		err = look(ctx, preview)
 	}
-	if err == nil && ahead != 0 {
-		err = n.handOverForTime(ahead)
+	if err == nil && wrongClock != nil {
+		n.handOverForTime(wrongClock)
+		err = wrongClock
 	}
 	if err != nil {
 		return fsm.Outcome{}, err
@@ -97,28 +97,15 @@ func (n *Node) apply(ctx context.Context, command fsm.Command) (fsm.Outcome, err
 	return answer.outcome, answer.err
 }
 
-// time returns the clock's time, but never one before an earlier stamp.
-func (n *Node) time() statement.Time {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.stamp = max(n.stamp, n.now())
-	return n.stamp
-}
-
-// handOverForTime refuses a command while the log's time is ahead of this broker's clock, and lets another broker lead,
-// whose clock may be right.
-func (n *Node) handOverForTime(ahead statement.Time) error {
+// handOverForTime lets another broker lead, whose clock may be right.
+func (n *Node) handOverForTime(why error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if time.Now().After(n.noHandOverBefore) {
 		n.noHandOverBefore = time.Now().Add(handOverEvery)
-		n.log.Error("CLOCK: the last event's time is ahead of this broker's clock; refusing writes until the clock catches up",
-			"log", ahead, "clock", n.now())
+		n.log.Error("CLOCK: the last event's time is ahead of this broker's clock; see pim-ssh cluster status", "error", why)
 		n.handOverSoon.set()
 	}
-	return &broker.Error{Kind: broker.Unavailable, Msg: fmt.Sprintf("the last event's time %s is ahead of this broker's clock",
-		ahead),
-		Hint: "ask an operator to check the brokers' clocks"}
 }
 
 // await waits for raft or for the end of ctx. After the latter the future still completes.

@@ -39,8 +39,8 @@ func (c *Client) sendJSON(ctx context.Context, method, path string, body, into a
 }
 
 // call sends a request to one broker after the other. It tries the next one only when a broker is unreachable, silent
-// or unavailable; every other answer counts. When none of several brokers answers it tries all again for as long as an
-// election may take.
+// or unavailable, or its clock differs; every other answer counts. When none of several brokers answers it tries all
+// again for as long as an election may take.
 func (c *Client) call(ctx context.Context, method, pathAndQuery string, body []byte, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
@@ -88,10 +88,15 @@ func (u *signError) Unwrap() error { return u.error }
 // error that is no *broker.Error counts as no answer.
 func (c *Client) eachBroker(try func(address string) error) error {
 	var causes []error
+	var wrongClock error
 	first := int(c.first.Load())
 	for i := range c.addresses {
 		at := (first + i) % len(c.addresses)
 		err := try(c.addresses[at])
+		if IsClockError(err) {
+			wrongClock = err
+			continue
+		}
 		if err == nil || broker.KindOf(err) != "" && !unavailable(err) {
 			c.first.Store(int32(at))
 			return err
@@ -100,6 +105,9 @@ func (c *Client) eachBroker(try func(address string) error) error {
 		if errors.As(err, new(*signError)) {
 			break
 		}
+	}
+	if wrongClock != nil && !slices.ContainsFunc(causes, unavailable) { // otherwise they may be electing a leader
+		return wrongClock
 	}
 	return c.unreachable(causes)
 }

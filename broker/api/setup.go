@@ -33,9 +33,10 @@ type Setup struct {
 	CA       statement.Key        `json:"ca"`
 	Log      statement.Key        `json:"log"`
 
-	Verifier   statement.Hash `json:"verifier,omitzero"`   // while it waits: of the line that it accepts
-	Deployment statement.Hash `json:"deployment,omitzero"` // once it has a policy
-	Disk       statement.Disk `json:"disk,omitzero"`       // once it has a policy: what an operator adds to the cluster
+	Verifier   statement.Hash `json:"verifier,omitzero"`      // while it waits: of the line that it accepts
+	Now        statement.Time `json:"now,omitzero" since:"8"` // while it waits: its clock
+	Deployment statement.Hash `json:"deployment,omitzero"`    // once it has a policy
+	Disk       statement.Disk `json:"disk,omitzero"`          // once it has a policy: what an operator adds to the cluster
 }
 
 // Handover gives a waiting broker its first policy.
@@ -98,6 +99,8 @@ func (b *InvitedBroker) CheckLine(now statement.Time) error {
 	case b.Verifier != invite.Verifier(b.line.Password()):
 		return broker.Refusef(broker.Denied, "use the line that pim-brokerd setup printed last",
 			"this line is no longer valid, because broker %s has printed a newer one", b.Name)
+	case b.Now != 0 && max(now.Sub(b.Now), b.Now.Sub(now)) > broker.MaxAhead:
+		return broker.Refusef(broker.Denied, HintClocks, "the time on broker %s is %s, but this machine's clock shows %s", b.Name, b.Now, now)
 	}
 	return b.line.Check(invite.Broker, now)
 }

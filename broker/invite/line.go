@@ -123,7 +123,8 @@ func (l Line) Check(kind Kind, now statement.Time) error {
 	case own.takes != commands[kind].takes:
 		return refusal.Refusef(refusal.Invalid, own.takes+" LINE", "this line adds a %s, not a %s", l.Kind, kind)
 	case now >= l.Expires:
-		return refusal.Refusef(refusal.Denied, "get a new line from "+own.prints, "the line expired at %s", l.Expires)
+		return refusal.Refusef(refusal.Denied, "if both clocks are right, get a new line from "+own.prints,
+			"the line expired at %s by the clock of the machine that printed it, and this machine's clock shows %s", l.Expires, now)
 	}
 	return nil
 }

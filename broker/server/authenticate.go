@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -183,7 +184,7 @@ func checkFresh(chain policy.Chain, read statement.Opened, now statement.Time) e
 		return err
 	}
 	if head.Created > now.Add(broker.MaxAhead) || now > head.Created.Add(api.ReadLife) || now > head.NotAfter {
-		return broker.Refusef(broker.Expired, "check the clock of this machine",
+		return broker.Refusef(broker.Expired, api.HintClocks,
 			"the request was signed at %s, but the broker's clock shows %s", head.Created, now)
 	}
 	return nil
@@ -198,7 +199,7 @@ func checkDeployment(chain policy.Chain, head statement.Head) error {
 	case policy.Known:
 		return nil
 	case policy.Ahead:
-		return broker.Refusef(broker.Unavailable, "try again in a moment",
+		return broker.Refusef(broker.Unavailable, "try again in a moment; "+audit.HintSnapshot,
 			"this broker has not received policy revision %d yet", head.Policy.Revision)
 	default:
 		return broker.Refusef(broker.Denied, "pim-ssh policy log", "this broker's policy revision %d differs from yours",

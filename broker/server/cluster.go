@@ -96,7 +96,7 @@ func (s *Server) clusterStatus(w http.ResponseWriter, r *http.Request) (any, err
 			return nil, cmp.Or(broker.RequireAdmin(a.doc, a.person, stranger, statement.Operator, statement.Auditor), error(stranger))
 		}
 		all = clusterStateOf(a.state)
-		return nil, nil
+		return nil, a.state.CheckClock(a.now)
 	})(w, r)
 	if err != nil {
 		return nil, err

@@ -85,7 +85,7 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 	defer leave()
 	outcome, err := s.propose(r.Context(), proof, command, source)
 	if err != nil {
-		return nil, err
+		return nil, s.explainClocks(err)
 	}
 	answer := api.Answer{Index: outcome.Index, Request: outcome.Request}
 	if outcome.Grant != "" {
@@ -96,6 +96,18 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 		answer.Granted = s.granted(r.Context(), outcome.Outcome)
 	}
 	return answer, nil
+}
+
+// explainClocks adds the broker's time to a refusal that a wrong clock may have caused.
+func (s *Server) explainClocks(err error) error {
+	switch broker.ReasonOf(err).Code {
+	case "statement-future":
+		return broker.Refusef(broker.Denied, api.HintClocks, "%w: the broker's clock shows %s", err, s.now())
+	case "statement-stale":
+		return broker.Refusef(broker.Expired, "run the command again; if that fails too, check the clocks of this machine and of the broker",
+			"%w by the broker's clock", err)
+	}
+	return err
 }
 
 // filed is the outcome of a statement.

@@ -57,6 +57,8 @@ func TestRunbooks(t *testing.T) {
 		"Back up":                   r.backUp,
 		"Restore":                   r.restore,
 		"Restore onto new machines": r.restoreOntoNew,
+
+		"Restore from a broker's disk": func(*testing.T, func()) {}, // cmd/pim-ssh/rollback_test.go follows it
 	})
 	r.followGuide(t, "operate/troubleshooting.md", guideChecks{
 		"A host is not ready": func(t *testing.T, follow func()) {

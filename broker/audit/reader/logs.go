@@ -81,7 +81,7 @@ func Connect(ctx context.Context, config Config, c *client.Client) (*Logs, error
 		if err = r.awaitCheckpoint(ctx, config.Chain(), name); err == nil && config.ArchiveLocation() != "" {
 			err = l.askDropped(ctx, &r)
 		}
-		if broker.KindOf(err) == broker.Unavailable {
+		if broker.KindOf(err) == broker.Unavailable || api.IsClockError(err) {
 			l.incomplete(BrokerNotCompared, r.Name, "broker %s is not responding, so its audit log is not checked", name)
 			unreachable = err
 			continue

@@ -56,7 +56,7 @@ type Letter struct {
 // not stop the broker.
 func Open(dir string) *Store { return &Store{dir: dir} }
 
-var errMissing = broker.Refusef(broker.Missing, "get a new line",
+var errMissing = broker.Refusef(broker.Missing, "get a new line; if this one is new, check the clocks of this machine and of the broker",
 	"this broker does not know the line: it has expired, or the broker was replaced")
 
 // Put creates a mailbox. If the same user has created it before, Put replaces only the letter.

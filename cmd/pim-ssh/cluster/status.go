@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -39,7 +40,7 @@ exits with status 69. It then assumes that every broker in the policy is a voter
 			if err := noteEpoch(env, shown.Epoch); err != nil {
 				env.Term.Warn("cannot save epoch %d for a later restore: %v", shown.Epoch, err)
 			}
-			return printCluster(env, shown)
+			return cmp.Or(printCluster(env, shown), shown.CheckClocks())
 		},
 	}
 }

@@ -2,11 +2,14 @@ package doctor
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -63,7 +66,8 @@ func Command(env *cli.Env) *cobra.Command {
 		Use:   "doctor",
 		Short: "list what the deployment lacks for production",
 		Long: "Lists what is missing, most important first, each with the command that adds it. Replace the words\n" +
-			"in capitals. It changes nothing, and exits with 0 even if something is missing.\n\n" +
+			"in capitals. It changes nothing, and exits with 0 even if something is missing. It fails if the\n" +
+			"brokers are unavailable or a clock is wrong.\n\n" +
 			"To check a host, run `pim-hostd doctor` there.",
 		Example: "  pim-ssh doctor",
 		Args:    cli.NoArgs("pim-ssh doctor"),
@@ -73,13 +77,27 @@ func Command(env *cli.Env) *cobra.Command {
 				return err
 			}
 			results := Examine(cmd.Context(), c)
+			broken := checkCluster(cmd.Context(), c)
 			if env.JSON() {
-				return term.JSONLines(env.Term, results)
+				return cmp.Or(term.JSONLines(env.Term, results), broken)
 			}
 			printResults(env, results)
-			return nil
+			return broken
 		},
 	}
+}
+
+// checkCluster returns an error if the brokers are unavailable or a clock is wrong, but not if the user may not ask.
+func checkCluster(ctx context.Context, c *cli.Connection) error {
+	var shown api.Cluster
+	brokers, err := c.API(ctx)
+	if err == nil {
+		shown, err = brokers.Cluster(ctx)
+	}
+	if broker.KindOf(err) == broker.Unavailable || api.IsClockError(err) {
+		return err
+	}
+	return shown.CheckClocks()
 }
 
 func printResults(env *cli.Env, results []Result) {

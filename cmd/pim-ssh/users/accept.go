@@ -260,7 +260,12 @@ func nextCommand(ctx context.Context, c *cli.Connection) string {
 			continue
 		}
 		// Without hosts, the list of roles is still of use.
-		if found, _ := c.FindHosts(ctx, api.HostFilter{Limit: 1}.Within(role.Hosts)); len(found.Hosts) > 0 {
+		found, err := c.FindHosts(ctx, api.HostFilter{Limit: 1}.Within(role.Hosts))
+		if api.IsClockError(err) {
+			c.Term.Warn("%v; %s", err, api.HintClocks)
+			break
+		}
+		if len(found.Hosts) > 0 {
 			host := slices.Min(slices.Collect(maps.Keys(found.Hosts)))
 			return ssh.Program(c.Env) + " " + text.ShellWord(string(role.Accounts[0])+"@"+string(host))
 		}

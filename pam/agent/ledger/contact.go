@@ -64,8 +64,16 @@ func (s *Stream) takeBeat(frame watch.Frame) error {
 	} else if !r.throttle.Recently("skew", writePause) {
 		l.log.Error("the clocks of this host and the broker differ too much; treating this broker as unreachable", "broker", frame.Beat, "host", now)
 	}
+	hasOtherBrokers := len(l.Chain().Current().Brokers) > 1
+	if !isContact && hasOtherBrokers && l.clock.Boot()-s.beganAt > skewPatience {
+		return ErrClocksDiffer
+	}
 	return nil
 }
+
+// skewPatience is how long a stream lasts although the clocks differ. The wrong one may be this host's, and it must
+// still get revocations and send reports.
+const skewPatience = 12 * time.Second
 
 // writePause is the time between two writes to disk or journal that a broker can cause.
 const writePause = time.Second

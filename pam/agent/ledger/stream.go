@@ -74,6 +74,7 @@ var (
 	ErrOldEpoch  = errors.New("the broker still uses the audit log from before a restore; on that broker, run " +
 		"pim-brokerd quarantine, then pim-brokerd restore FILE")
 	ErrInvalidRemoval = errors.New("the broker sent an invalid message that removes this host")
+	ErrClocksDiffer   = errors.New("the clocks of this host and the broker differ too much; trying another broker")
 )
 
 // Take verifies one frame and applies it. It returns an error only if the stream has to end: a frame that is refused is

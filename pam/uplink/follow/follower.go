@@ -234,7 +234,7 @@ func (f *Follower) prepareNextStream(why error) {
 	switch {
 	case errors.Is(why, ledger.ErrStartOver):
 		f.position = nil
-	case errors.Is(why, ledger.ErrOldEpoch), errors.Is(why, ledger.ErrInvalidRemoval):
+	case errors.Is(why, ledger.ErrOldEpoch), errors.Is(why, ledger.ErrInvalidRemoval), errors.Is(why, ledger.ErrClocksDiffer):
 		f.skipBrokers++
 	}
 }
