@@ -106,6 +106,7 @@ func (s *Server) readAs(ctx context.Context, shown *signedRead, ask func(personR
 			if err != nil {
 				return err
 			}
+			s.lastReadAt.Store(int64(now))
 			doc := state.ChainFor(reader, now).Current()
 			return ask(personRead{state: state, doc: doc, now: now, person: reader.Person, signer: reader,
 				byPasskey: shown.byPasskey()})

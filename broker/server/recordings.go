@@ -239,6 +239,10 @@ func (s *Server) keepPieces(ctx context.Context) error {
 	}); err != nil || keep == 0 {
 		return err
 	}
+	isAlone := len(s.member.Chain().Current().Brokers) == 1
+	if isAlone && agreed.Sub(statement.Time(s.lastReadAt.Load())) > statement.Day {
+		return nil // its clock may have jumped
+	}
 	return cmp.Or(s.pieces.Store.Expire(ctx, keep, longest, agreed), s.pieces.Repair(ctx))
 }
 

@@ -178,3 +178,28 @@ func TestRepairGoesOnAfterAFullQuotaAndFindsRotWithin90Days(t *testing.T) {
 		t.Errorf("without an answer: %v, behind %v", err, b2.Behind())
 	}
 }
+
+func TestTheOnlyBrokerDeletesNoRecordingsByItsOwnClockAlone(t *testing.T) {
+	now := brokertest.Now().Add(-40 * statement.Day)
+	store, err := recordingstore.Open(recordingstore.Config{Dir: t.TempDir(), Now: func() statement.Time { return now },
+		Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := newTestBroker(t, brokertest.WithRecordings, func(server *Server, _ *Listener) { server.pieces.Store = store })
+	header := s.deployment.Header("db1", "")
+	header.Began = now
+	s.must(s.hostClient("db1").PutPiece(t.Context(), s.deployment.Piece(header, 1, 10, s.hostSigner("db1"))))
+	now = brokertest.Now()
+	for _, want := range []int{1, 0} { // the first listing confirms the time
+		s.must(s.server.keepPieces(t.Context()))
+		listed := 0
+		_, err := s.clientOf("frank").Recordings(t.Context(), api.RecordingQuery{}, func(api.Recording) error {
+			listed++
+			return nil
+		})
+		if err != nil || listed != want {
+			t.Errorf("%d recordings, want %d: %v", listed, want, err)
+		}
+	}
+}

@@ -133,6 +133,7 @@ type Server struct {
 	largeFrom    addressSlots
 	slotWait     time.Duration // how long a statement waits for its slot
 	malformed    atomic.Uint64
+	lastReadAt   atomic.Int64 // when a user's signed read last showed that this broker's clock was right
 	streams      streamCounts
 	streamTurns  streamTurns // for sending frames
 	stateTurns   streamTurns // for reading states, which must not delay heartbeats
