@@ -129,6 +129,7 @@ type hostEntry struct {
 	names                []string // by which to find the enrolled host, in order
 	hostName, port, user string   // the first two are "" unless the user sets them
 	hasKnownHostsCommand bool
+	isProxied            bool
 }
 
 func hostEntryOf(ctx context.Context, asked string, options []string) hostEntry {
@@ -136,6 +137,7 @@ func hostEntryOf(ctx context.Context, asked string, options []string) hostEntry 
 	// A name never becomes an option. If the configuration has a mistake, the real ssh reports it.
 	settings, _ := askSSH(ctx, append([]string{strings.TrimLeft(entry.typed, "-")}, options...)...)
 	entry.hasKnownHostsCommand = settings["knownhostscommand"] != nil
+	entry.isProxied = settings["proxyjump"] != nil || settings["proxycommand"] != nil
 	entry.user = settings.first("user")
 	address := hostaddr.Canonical("[" + settings.first("hostname") + "]:" + settings.first("port"))
 	entry.hostName, entry.port = hostaddr.Split(address)

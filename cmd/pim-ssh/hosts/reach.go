@@ -1,0 +1,32 @@
+package hosts
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"time"
+
+	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/ssh"
+)
+
+// checkReachable dials the addresses that are about to be signed for a host, unless ssh reaches it through a proxy.
+func checkReachable(ctx context.Context, env *cli.Env, name statement.HostName, addresses []string) error {
+	if _, isProxied := ssh.Route(ctx, string(name)); isProxied {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	for _, address := range addresses {
+		host, port := hostaddr.Split(address)
+		conn, err := env.Dial(ctx, "tcp", net.JoinHostPort(host, cmp.Or(port, "22")))
+		if err != nil {
+			return fmt.Errorf("cannot connect to %s: %w", address, err)
+		}
+		conn.Close()
+	}
+	return nil
+}
