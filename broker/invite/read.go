@@ -4,22 +4,31 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"unicode"
 
 	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/refusal"
 )
 
-// Read parses a command's argument, which is a line or "-" for standard input. That input may be the whole command in
+// Words splits pasted text at white space, and at the quotes and backticks that mail and chat put around a line.
+func Words(pasted string) []string {
+	return strings.FieldsFunc(pasted, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("'\"`‘’“”", r) })
+}
+
+// HasLine reports whether pasted text has a word that is meant as a line.
+func HasLine(pasted string) bool { return slices.ContainsFunc(Words(pasted), IsLine) }
+
+// Read parses a command's argument, which is a line or "-" for standard input. Either may be the whole command in
 // which the line was printed; its flags are ignored.
 func Read(argument string, stdin io.Reader) (Line, error) {
-	if argument != "-" {
-		return Parse(argument)
+	if argument == "-" {
+		data, err := bounded.Read(stdin, bounded.MaxFile)
+		if err != nil {
+			return Line{}, refusal.Refusef(refusal.Invalid, "", "cannot read the line from standard input: %w", err)
+		}
+		argument = string(data)
 	}
-	data, err := bounded.Read(stdin, bounded.MaxFile)
-	if err != nil {
-		return Line{}, refusal.Refusef(refusal.Invalid, "", "cannot read the line from standard input: %w", err)
-	}
-	words := strings.Fields(string(data))
+	words := Words(argument)
 	words = words[max(0, slices.IndexFunc(words, IsLine)):]
 	if flag := slices.IndexFunc(words, func(word string) bool { return strings.HasPrefix(word, "--") }); flag >= 0 {
 		words = words[:flag]

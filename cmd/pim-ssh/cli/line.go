@@ -23,7 +23,7 @@ func ReadLines(args []string, kind invite.Kind) ([]invite.Line, error) {
 		args = []string{string(data)}
 	}
 	var lines []invite.Line
-	for _, text := range splitLines(strings.Fields(strings.Join(args, " "))) {
+	for _, text := range splitLines(invite.Words(strings.Join(args, " "))) {
 		line, err := invite.Parse(text)
 		if err == nil {
 			err = line.Check(kind, 0)
@@ -36,18 +36,26 @@ func ReadLines(args []string, kind invite.Kind) ([]invite.Line, error) {
 	return lines, nil
 }
 
+// maxPromptLength tells the words of a prompt or a command from a line that has lost its beginning.
+const maxPromptLength = 40
+
 // splitLines returns at least one text, each of which should be a line. It joins the parts of a line that mail or a
-// terminal has wrapped, and drops a command such as "pim-ssh init" that was copied with its line.
+// terminal has wrapped, and drops a prompt or command such as "$ pim-ssh init" that was copied with it, but no flag.
 func splitLines(words []string) []string {
-	texts := []string{""}
-	for i := 0; i < len(words); i++ {
-		if words[i] == "pim-ssh" && i+2 < len(words) && invite.IsLine(words[i+2]) {
-			i += 2
+	var texts []string
+	text := ""
+	for _, word := range words {
+		if text == "" && !invite.IsLine(word) && len(word) < maxPromptLength && word[0] != '-' {
+			continue
 		}
-		if invite.IsLine(words[i]) && texts[len(texts)-1] != "" {
-			texts = append(texts, "")
+		text += word
+		if _, err := invite.Parse(text); err == nil {
+			texts = append(texts, text)
+			text = ""
 		}
-		texts[len(texts)-1] += words[i]
+	}
+	if text != "" || texts == nil {
+		texts = append(texts, text)
 	}
 	return texts
 }

@@ -15,14 +15,16 @@ var (
 
 func TestLinesMayBeWrappedOrCopiedWithTheirCommand(t *testing.T) {
 	a, b := firstLine.Text(), secondLine.Text()
-	for _, typed := range []string{a + " " + b, a[:70] + "\r\n" + a[70:] + " " + b, "pim-ssh init " + a + "\npim-ssh init " + b} {
+	for _, typed := range []string{a + " " + b, a[:70] + "\r\n" + a[70:] + " " + b, "pim-ssh init " + a + "\npim-ssh init " + b,
+		"$ pim-ssh init '" + a + "'\n$ pim-ssh init \"" + b + "\"", "`pim-ssh cluster add " + a + " " + b + "`.",
+		"```sh\ndave@desk:~$ pim-ssh init “" + a + "”\n```\n‘" + b + "’"} {
 		for _, args := range [][]string{{typed}, strings.Fields(typed)} {
 			if got, err := ReadLines(args, invite.Broker); !slices.Equal(got, []invite.Line{firstLine, secondLine}) {
 				t.Errorf("%q: %v, %v", args, got, err)
 			}
 		}
 	}
-	for _, typed := range []string{"", "pim-ssh init", a[1:] + " " + b, a + " " + b[1:], a[:70] + " " + b} {
+	for _, typed := range []string{"", "pim-ssh init", a[1:] + " " + b, a + " " + b[1:], a[:70] + " " + b, a + " --security-key"} {
 		if got, err := ReadLines([]string{typed}, invite.Broker); err == nil {
 			t.Errorf("%q: %v", typed, got)
 		}

@@ -98,7 +98,7 @@ func Command(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-func hasLine(args []string) bool { return len(args) > 0 && (args[0] == "-" || invite.IsLine(args[0])) }
+func hasLine(args []string) bool { return len(args) > 0 && (args[0] == "-" || invite.HasLine(args[0])) }
 
 // acceptLine is pim-ssh login LINE.
 func acceptLine(cmd *cobra.Command, env *cli.Env, args []string, timeout string, o users.AcceptOptions) error {
