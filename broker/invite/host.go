@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/go-json-experiment/json"
@@ -72,6 +73,17 @@ func (l Line) PoolIn(doc *policy.Document) (statement.PoolName, bool) {
 		}
 	}
 	return "", false
+}
+
+// CheckRoles returns an error if no role applies to a host, as after a typo in its name or labels.
+func CheckRoles(doc *policy.Document, host statement.HostName, labels map[string]string) error {
+	for _, role := range doc.Roles {
+		if role.Hosts.Selects(host, labels) {
+			return nil
+		}
+	}
+	return fmt.Errorf("no role selects the name or labels of %s, so nobody can request access to it; "+
+		"after it has joined, a steward can run: pim-ssh host label %[1]s KEY=VALUE", host)
 }
 
 // SSHCommand returns the command to print once a host has joined: a login to an account that a role gives there,

@@ -33,20 +33,21 @@ func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer) {
 	f.printUnlistedLogins(ctx, w, "from now on")
 	fmt.Fprintln(w, "\nif you are locked out:")
 	if b := f.plan.Breakglass; b != nil {
-		fmt.Fprintf(w, "  break-glass, with the keys of %d of the custodians %s: ssh breakglass@%s, then: sudo -i\n", b.Needed,
+		fmt.Fprintf(w, "  break-glass, with the keys of %d of the custodians %s: pim-ssh breakglass open %s --key FILE\n", b.Needed,
 			custodianNames(b.Custodians), f.host)
 	}
-	if f.plan.Console != policy.ConsoleRefuses {
+	// Without the findings that host.yaml accepts: accepting a closed console does not open it.
+	if f.plan.Console != policy.ConsoleRefuses && doctor.CheckConsole(ctx, configfiles.Plan{}, time.Now()) == nil {
 		fmt.Fprintln(w, "  log in with root's password at this machine's console")
 	}
-	fmt.Fprintln(w, "  as root, to undo all of this: pim-hostd observe")
+	fmt.Fprintln(w, "  once you are in, to undo all of this: sudo pim-hostd observe")
 	if f.plan.Breakglass == nil {
 		fmt.Fprintf(warn, "pim-hostd: the policy has no break-glass custodians, so while the brokers or the agent "+
 			"are down, %s\n"+
 			"  try: pim-ssh breakglass keygen NAME, once for each custodian\n", f.lockedOut())
 	}
 	for _, closed := range doctor.CheckConsole(ctx, f.plan, time.Now()) {
-		fmt.Fprintf(warn, "pim-hostd: %s\n  try: %s\n", closed.What, closed.Next)
+		fmt.Fprintf(warn, "pim-hostd: %s\n", closed.What)
 	}
 }
 
@@ -113,7 +114,8 @@ func (f hostPlan) belongsToPerson(account statement.Account) bool {
 			return true
 		}
 	}
-	return f.plan.HasDirectory && !system.IsLocalSystemAccount(string(account))
+	isInDirectory := f.plan.HasDirectory && !system.IsLocalSystemAccount(string(account))
+	return isInDirectory || string(account) == os.Getenv("SUDO_USER")
 }
 
 func (f hostPlan) isExempt(r sudoCommand) bool {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/internal/program"
@@ -27,7 +28,7 @@ const (
 	contactLimit = time.Minute      // for the agent to reach a broker
 )
 
-func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, enforces, replaces bool) (joined, error) {
+func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, enforces, replaces, yes bool) (joined, error) {
 	if os.Geteuid() != 0 {
 		return joined{}, fmt.Errorf("join must run as root: %w", fs.ErrPermission)
 	}
@@ -65,8 +66,12 @@ func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, 
 		return joined{}, err
 	}
 	fmt.Fprintf(stdout, "enrolled as %s%s\n", host.Name, labels(host.Labels))
-	if hostname, err := os.Hostname(); err == nil && line.Kind == invite.Host {
-		fmt.Fprint(stdout, otherNameWarning(host.Name, hostname))
+	risk := invite.CheckRoles(chain.Current(), host.Name, host.Labels)
+	if line.Kind == invite.Host {
+		risk = errors.Join(risk, checkOwnAddress(ctx, chain.Current(), host.Name, held.TokenBody.Addresses))
+	}
+	if err := confirmRisk(risk, enforces && !yes && !enforce.Enforcing()); err != nil {
+		return joined{}, err
 	}
 	hasWayBack := chain.Current().Breakglass != nil
 	if err := withLock(ctx, func(ctx context.Context) error { return setMode(ctx, enforces, hasWayBack) }); err != nil {
@@ -99,6 +104,18 @@ func enrolWithLine(ctx context.Context, m *join.Machine, line invite.Line, enfor
 	ctx, cancel := context.WithTimeout(ctx, joinLimit)
 	defer cancel()
 	in, err := m.Fetch(ctx, line)
+	toSave := in
+	mayFallBack := line.Kind == invite.Host && m.Broker == "" && m.Uplink.Proxy == ""
+	if broker.KindOf(err) == broker.Unavailable && mayFallBack && runsBroker(ctx) {
+		// NAT or a firewall can keep a machine from reaching its own public address.
+		_, port := hostaddr.Split(line.Address)
+		m.Broker = "127.0.0.1:" + port
+		fmt.Fprintf(stdout, "cannot reach %s; using the broker on this machine instead (if you add brokers later, "+
+			"remove the setting broker from %s)\n", line.Address, configFile)
+		in, err = m.Fetch(ctx, line)
+		toSave = in
+		toSave.Line.Address = m.Broker
+	}
 	if err != nil {
 		return err
 	}
@@ -106,7 +123,7 @@ func enrolWithLine(ctx context.Context, m *join.Machine, line invite.Line, enfor
 	if err := checkBeforeJoining(ctx, enforces && in.Pool == ""); err != nil {
 		return err
 	}
-	if err := writeJoinConfig(configFile, in, m.KeyType, m.Uplink.Proxy); err != nil {
+	if err := writeJoinConfig(configFile, toSave, m.KeyType, m.Uplink.Proxy); err != nil {
 		return err
 	}
 	if in.Pool != "" {

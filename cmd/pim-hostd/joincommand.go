@@ -1,11 +1,13 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"time"
@@ -21,7 +23,7 @@ import (
 
 var joinCommand = program.Command{
 	Name: "join", SuggestFor: []string{"register", "add"},
-	Usage: []string{"LINE [--enforce] [--replace] [--key-type TYPE] [--json | -o FORMAT]"},
+	Usage: []string{"LINE [--enforce] [--replace] [--yes] [--key-type TYPE] [--json | -o FORMAT]"},
 	Args:  []string{"LINE"},
 	Short: "set up this host with a line from pim-ssh host add",
 	Long: `Check this machine, write host.yaml, enrol it, and start the agent. LINE is what "pim-ssh host add" printed.
@@ -37,10 +39,11 @@ var joinCommand = program.Command{
 		enforces := flags.Bool("enforce", false, "require grants at once, instead of observing first")
 		replaces := flags.Bool("replace", false, "replace this machine's enrolment, as on a clone")
 		keyTypeName := flags.String("key-type", "", keyTypeUsage)
-		flags.Bool("yes", false, "has no effect, because join asks no questions")
+		yes := flags.Bool("yes", false, "do not ask, even if enforcing could lock everyone out")
 		formatFlags(flags, &asJSON)
 		return func(ctx context.Context, args []string) error {
-			line, err := invite.Read(args[0], os.Stdin)
+			pasted := bytes.NewBufferString(args[0])
+			line, err := invite.Read(args[0], io.TeeReader(os.Stdin, pasted))
 			if err == nil {
 				err = line.Check(invite.Host, 0)
 			}
@@ -48,9 +51,12 @@ var joinCommand = program.Command{
 			if err := cmp.Or(err, keyType.Set(cmp.Or(*keyTypeName, "ed25519"))); err != nil {
 				return err
 			}
-			result, err := joinQuietly(ctx, line, keyType, *enforces, *replaces)
+			result, err := joinQuietly(ctx, line, keyType, *enforces, *replaces, *yes)
 			if err != nil {
 				return err
+			}
+			if strings.Contains(pasted.String(), "--enforce") && !enforce.Enforcing() {
+				fmt.Fprintln(os.Stderr, "warning: the pasted --enforce was ignored, so this host only observes\n  try: sudo pim-hostd enforce")
 			}
 			return result.print(asJSON)
 		}
@@ -77,11 +83,11 @@ func (j joined) print(asJSON bool) error {
 }
 
 // joinQuietly sends what check, observe and enforce print to stderr, so that stdout has only the result of join.
-func joinQuietly(ctx context.Context, line invite.Line, keyType statement.KeyType, enforces, replaces bool) (joined, error) {
+func joinQuietly(ctx context.Context, line invite.Line, keyType statement.KeyType, enforces, replaces, yes bool) (joined, error) {
 	results := stdout
 	stdout = &program.Output{To: os.Stderr}
 	defer func() { stdout = results }()
-	return joinHere(ctx, line, keyType, enforces, replaces)
+	return joinHere(ctx, line, keyType, enforces, replaces, yes)
 }
 
 // checkBeforeJoining prints why this machine cannot enforce, if that is so.
@@ -115,14 +121,4 @@ func awaitContact(ctx context.Context, spool *storage.Spool) error {
 		}
 	}
 	return nil
-}
-
-// otherNameWarning is empty unless the enrolled name differs from the machine's own, as after a typo in host add.
-func otherNameWarning(name statement.HostName, hostname string) string {
-	enrolled, _, _ := strings.Cut(string(name), ".")
-	if own, _, _ := strings.Cut(hostname, "."); strings.EqualFold(own, enrolled) {
-		return ""
-	}
-	return fmt.Sprintf("warning: this machine is called %s, but grants work only for the name %s; keep this shell open "+
-		"until ssh works\n  if the name is wrong, run pim-ssh host remove %[2]s, then add and join the host again\n", hostname, name)
 }

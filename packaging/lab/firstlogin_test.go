@@ -66,7 +66,7 @@ func firstLogin(t *testing.T, l *labtest.Lab, debs map[string]string) *newDeploy
 
 	command := d.start(t, "b1#", "pim-brokerd setup --address b1:7443").finish(t).next(t, "pim-ssh init ")
 	command = d.start(t, "dave$", command).finish(t).next(t, "pim-ssh host add ")
-	command = d.start(t, "dave$", strings.Replace(command, "NAME", "db1", 1)).finish(t).next(t, "pim-hostd join ")
+	command = d.start(t, "dave$", strings.Replace(command, "NAME", "db1", 1)).finish(t).next(t, "sudo pim-hostd join ")
 	command = d.start(t, "db1#", command).finish(t).next(t, "ssh ")
 	d.AwaitSSHD(t, "db1")
 	d.start(t, "dave$", command).wantRoot(t)

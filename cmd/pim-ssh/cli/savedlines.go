@@ -3,9 +3,11 @@ package cli
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/invite"
 )
 
@@ -22,21 +24,33 @@ func (e *Env) SavedLines(kind invite.Kind) (SavedLines, error) {
 	return SavedLines{filepath.Join(state, string(kind)+"-lines")}, nil
 }
 
+// AddressKey returns a further name for a host's line, because ssh has replaced an alias with its address by the time it
+// runs pim-ssh. It is still an address, but never the name of a host.
+func AddressKey(address string) string {
+	host, port := hostaddr.Split(address)
+	return "[" + host + "]:" + port
+}
+
+// path replaces the colons of an address, which Windows does not allow in a file's name.
+func (s SavedLines) path(name string) string {
+	return filepath.Join(s.dir, strings.ReplaceAll(name, ":", "+"))
+}
+
 // Load returns the line that was saved under a name. A damaged file counts as none.
 func (s SavedLines) Load(name string) (invite.Line, bool) {
-	data, _ := os.ReadFile(filepath.Join(s.dir, name))
+	data, _ := os.ReadFile(s.path(name))
 	line, err := invite.Parse(string(data))
 	return line, err == nil
 }
 
 // Save saves a line under a name.
 func (s SavedLines) Save(name string, line invite.Line) error {
-	return WriteFile(filepath.Join(s.dir, name), []byte(line.Text()+"\n"), 0o600)
+	return WriteFile(s.path(name), []byte(line.Text()+"\n"), 0o600)
 }
 
 // Forget deletes a line that has been used or has expired.
 func (s SavedLines) Forget(name string) {
-	_ = atomicfile.RemoveNoSync(filepath.Join(s.dir, name)) // such a line opens nothing
+	_ = atomicfile.RemoveNoSync(s.path(name)) // such a line opens nothing
 }
 
 // Names returns the names under which lines are saved.
@@ -44,7 +58,7 @@ func (s SavedLines) Names() (names []string) {
 	files, _ := os.ReadDir(s.dir) // missing before the first line
 	for _, file := range files {
 		if !atomicfile.IsTemporary(file.Name()) {
-			names = append(names, file.Name())
+			names = append(names, strings.ReplaceAll(file.Name(), "+", ":"))
 		}
 	}
 	return names

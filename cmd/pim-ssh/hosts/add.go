@@ -1,20 +1,27 @@
 package hosts
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
+	"net"
+	"os"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/ssh"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // addFlags are those of host add, and its argument.
@@ -31,7 +38,8 @@ func addCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
 		Use:   "add NAME | --pool NAME",
 		Short: "print the command that sets up a new host",
 		Long: "Prints a pim-hostd join command, which you run as root on the machine after installing the package\n" +
-			"pim-ssh-host. Its line contains a secret, works for one machine, and expires.\n\n" +
+			"pim-ssh-host. Its line contains a secret, works for one machine, and expires. NAME can be\n" +
+			"a DNS name, an alias in your ssh configuration, or an IP address.\n\n" +
 			"With --pool, it prints a line that many machines can use, for cloud-init or Ansible. That adds a\n" +
 			"pool to policy.yaml and proposes the revision, so you must be a steward.",
 		Example: "  " + addExample + "\n\n" +
@@ -51,13 +59,13 @@ func addCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
 				return addPool(cmd.Context(), env, flags, edit)
 			}
 			flags.name = args[0]
-			return addHost(cmd.Context(), env, flags.tokenFlags)
+			return addHost(cmd.Context(), env, flags.tokenFlags, flags.pool.Yes)
 		},
 	}
 	set := cmd.Flags()
 	set.StringSliceVar(&flags.labels, "label", nil, "a label, as `KEY=VALUE`, that roles use to select hosts; can be repeated")
 	set.StringSliceVar(&flags.addresses, "address", nil,
-		"the `ADDRESS` that ssh connects to, with an optional :PORT; can be repeated (default: NAME)")
+		"the `ADDRESS` that ssh connects to, with an optional :PORT; can be repeated (default: as for ssh NAME)")
 	set.StringVar(&flags.expires, "expires", "24h", "how long the line is valid, as a `DURATION` of at most 7d")
 	flags.pool.declare(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("label", cli.Complete(env, completeLabels)) // fails only for an unknown flag
@@ -108,11 +116,11 @@ func invited(c *cli.Connection, name string, line invite.Line) addedJSON {
 	return addedJSON{Name: name, State: "invited", Line: line.Text(), Expires: line.Expires, Next: next}
 }
 
-func addHost(ctx context.Context, env *cli.Env, flags tokenFlags) error {
+func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) error {
 	if flags.name == "NAME" {
 		return cli.Usage(addExample, "replace NAME with the name of the host")
 	}
-	body, err := flags.body()
+	body, err := flags.bodyAsSSH(ctx)
 	if err != nil {
 		return err
 	}
@@ -142,14 +150,52 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 		env.Term.Warn("warning: %s had other labels or addresses before it was removed; to keep them, run: pim-ssh host add %s",
 			body.Name, arguments)
 	}
+	isInteractive := term.IsTerminal(os.Stdin) && term.IsTerminal(env.Stdout) && !env.JSON() && !env.NoInput
+	if err := confirmUsable(ctx, c, body, isInteractive && !yes); err != nil {
+		return err
+	}
 	line, err := hostLine(ctx, c, brokers, body, life)
 	if err != nil {
 		return err
 	}
 	result := invited(c, string(body.Name), line)
-	env.Term.Info("this line works once, until %s; install pim-ssh-host on %s, and run this there as root:",
-		env.Time(line.Expires), body.Name)
+	if isInteractive { // scripts take the line from the third word
+		result.Next = "sudo " + result.Next
+	}
+	env.Term.Info("this line works once, until %s; install pim-ssh-host on %s (address %s), and run this there as root:",
+		env.Time(line.Expires), body.Name, cli.List(body.Addresses))
 	return result.print(env)
+}
+
+// bodyAsSSH is body for a name that is a destination of ssh: an alias or an IP address, perhaps with a port.
+func (flags tokenFlags) bodyAsSSH(ctx context.Context) (statement.HostToken, error) {
+	route, _ := ssh.Route(ctx, flags.name)
+	if _, err := hostaddr.Parse(route); err == nil && len(flags.addresses) == 0 {
+		flags.addresses = []string{route}
+	}
+	flags.name, _ = hostaddr.Split(flags.name)
+	if net.ParseIP(flags.name) != nil {
+		flags.name = "ip-" + strings.NewReplacer(".", "-", ":", "-").Replace(flags.name)
+	}
+	return flags.body()
+}
+
+// confirmUsable warns if nobody could log in to a new host, and may ask whether to continue.
+func confirmUsable(ctx context.Context, c *cli.Connection, body statement.HostToken, asks bool) error {
+	risk := cmp.Or(checkReachable(ctx, c.Env, body.Name, body.Addresses),
+		invite.CheckRoles(c.Policy(), body.Name, c.Policy().LabelsOf(body.Name, "", body.Labels)))
+	if risk == nil {
+		return nil
+	}
+	c.Term.Warn("warning: %s", risk)
+	if !asks {
+		return nil
+	}
+	agreed, err := c.Term.Confirm(ctx, term.Card{}, "enforcing could lock everyone out of this host; add it anyway?")
+	if err == nil && !agreed {
+		return cli.Invalid("correct the name or --label, or add --address HOST:PORT", "nothing was signed")
+	}
+	return err
 }
 
 // confirmEnrolled answers for a name that is taken. It signs nothing, so it cannot give that host other labels.
@@ -194,6 +240,14 @@ func hostLine(ctx context.Context, c *cli.Connection, brokers *api.Client, body 
 	line, err := newHostLine(ctx, c, brokers, body, life)
 	if err != nil {
 		return invite.Line{}, err
+	}
+	for _, address := range body.Addresses {
+		if address == string(body.Name) {
+			continue
+		}
+		if err := saved.Save(cli.AddressKey(address), line); err != nil {
+			return invite.Line{}, err
+		}
 	}
 	return line, saved.Save(string(body.Name), line)
 }

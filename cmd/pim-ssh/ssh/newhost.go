@@ -21,24 +21,32 @@ func (a *attempt) learnNewHost(ctx context.Context, d destination) error {
 	if err != nil {
 		return err
 	}
-	line, isAdded := added.Load(string(name))
+	asked := d.savedAs(added)
+	line, isAdded := added.Load(asked)
 	pool, inPool := a.Policy().PoolOf(string(name))
 	if !isAdded && (!inPool || d.port != defaultPort) {
 		return a.recoverHost(ctx, d.address())
 	}
 	welcome := func(host client.Host) {
-		if isAdded && host.Token.Name == name {
-			a.Term.Warn("%s has joined with the identity %s; check that pim-hostd join printed the same", name,
+		if _, isNew := added.Load(string(host.Token.Name)); isNew {
+			a.Term.Warn("%s has joined with the identity %s; check that pim-hostd join printed the same", host.Token.Name,
 				host.Enrolment.Identity.Fingerprint())
-			added.Forget(string(name))
+			added.Forget(string(host.Token.Name))
+			for _, address := range host.Token.Addresses {
+				added.Forget(cli.AddressKey(address))
+			}
 		}
 	}
 	if a.findHost(d) == nil {
 		welcome(a.host)
 		return nil
 	}
-	enrolled, err := a.fetchHosts(ctx, brokerTimeout, string(name))
-	switch host, isEnrolled := enrolled[name]; {
+	enrolled, err := a.fetchHosts(ctx, brokerTimeout, hostaddr.Canonical(asked))
+	host, isEnrolled := enrolled[name]
+	if !isEnrolled {
+		host, isEnrolled = d.find(enrolled)
+	}
+	switch {
 	case err != nil:
 		return err
 	case isEnrolled:
@@ -47,7 +55,7 @@ func (a *attempt) learnNewHost(ctx context.Context, d destination) error {
 	case inPool:
 		return cli.Missing("pim-ssh host list", "pool %s currently has no host named %s", pool, name)
 	case a.Clock() >= line.Expires:
-		added.Forget(string(name))
+		added.Forget(asked)
 	}
 	return cli.Missing("run pim-hostd join there; for a first login to do that: ssh -o StrictHostKeyChecking=ask",
 		"%s has not joined yet, so ssh accepts only a host key that is in your known_hosts", name)
@@ -73,7 +81,15 @@ func (a *attempt) recoverHost(ctx context.Context, address string) error {
 // isAdded reports whether this user has printed a line for the destination, and ssh has not seen that host yet.
 func isAdded(env *cli.Env, d destination) bool {
 	added, err := env.SavedLines(invite.Host)
-	return err == nil && slices.Contains(added.Names(), string(d.hostName()))
+	return err == nil && slices.Contains(added.Names(), d.savedAs(added))
+}
+
+// savedAs returns the name under which to look for the destination's line.
+func (d destination) savedAs(added cli.SavedLines) string {
+	if key := cli.AddressKey(d.address()); slices.Contains(added.Names(), key) {
+		return key
+	}
+	return string(d.hostName())
 }
 
 // knownNames returns the hosts for which ssh runs pim-ssh match.

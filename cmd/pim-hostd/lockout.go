@@ -1,0 +1,63 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+
+	"golang.org/x/term"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor"
+)
+
+// confirmRisk warns of a mistake that could lock everyone out, if there is one. It never asks a script.
+func confirmRisk(risk error, mayAsk bool) error {
+	if risk == nil {
+		return nil
+	}
+	fmt.Fprintln(stdout, "warning:", risk)
+	if !mayAsk || !term.IsTerminal(syscall.Stdin) || !term.IsTerminal(syscall.Stdout) {
+		return nil
+	}
+	fmt.Fprint(stdout, "this could lock everyone out; enforce anyway? [y/N] ")
+	var answer string
+	fmt.Scanln(&answer) // no answer means no
+	if strings.HasPrefix(strings.ToLower(answer), "y") {
+		return nil
+	}
+	return broker.Refusef(broker.Denied, "fix that, then run: sudo pim-hostd enforce", "this host is enrolled, but does not enforce")
+}
+
+// checkOwnAddress returns an error unless one of a host's addresses is known to be this machine's.
+func checkOwnAddress(ctx context.Context, doc *policy.Document, name statement.HostName, addresses []string) error {
+	hostname, _ := os.Hostname() // without one, only the IP addresses count
+	shortName, _, _ := strings.Cut(strings.ToLower(hostname), ".")
+	for _, address := range addresses {
+		host, _ := hostaddr.Split(address)
+		ip, _ := netip.ParseAddr(host)
+		if strings.HasPrefix(host+".", shortName+".") || slices.Contains(doctor.OwnAddresses(), ip) {
+			return nil
+		}
+		// Behind NAT the public address is on no interface, but the only broker was reached at it.
+		for _, b := range doc.Brokers {
+			if strings.HasPrefix(b.Address, host+":") && len(doc.Brokers) == 1 && runsBroker(ctx) {
+				return nil
+			}
+		}
+	}
+	return fmt.Errorf("this machine is called %s, and cannot confirm that %s leads to it, as is usual behind NAT\n"+
+		"  if the name or address is wrong, run pim-ssh host remove %s --why typo, then add and join the host again",
+		hostname, strings.Join(addresses, " or "), name)
+}
+
+func runsBroker(ctx context.Context) bool {
+	return systemctl(ctx, "is-active", "pim-brokerd.service") == nil
+}
