@@ -81,6 +81,7 @@ var (
 var groupPrompts = map[string]string{
 	"# on each broker, as root":      "brokers#",
 	"# on each workstation, as root": "desk#",
+	"# on the VM":                    "dave@db1$",
 	"# as each user":                 "everybody$",
 	"# as a custodian":               "offline$",
 }

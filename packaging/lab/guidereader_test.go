@@ -26,12 +26,14 @@ type guideReader struct {
 	edit    func(policy string) string  // what the reader does in the editor
 	after   map[string]func(*testing.T) // by command: what the reader then does, as the text around it says
 	waiting map[string]*typedCommand    // by prompt: the command that waits for another user
+	instead *strings.Replacer           // where the reader's names differ from those of the guide
+	output  string                      // of the last command
 	shell   *labtest.Session            // the open login, into which the account breakglass types
 }
 
 func newGuideReader(t *testing.T, l *labtest.Lab) *guideReader {
 	r := &guideReader{fullLab: fullLab{l}, test: t, values: map[string]string{}, printed: map[string]string{},
-		waiting: map[string]*typedCommand{}, after: map[string]func(*testing.T){}}
+		waiting: map[string]*typedCommand{}, after: map[string]func(*testing.T){}, instead: strings.NewReplacer()}
 	r.Put(t, "desk", "/srv/editor", 0o755, []byte("#!/bin/sh\ncat /srv/edited >\"$1\"\n"))
 	return r
 }
@@ -53,6 +55,10 @@ var examples = map[string]string{
 	"pim1.broker.b3:7443.…": `pim1\.broker\.b3:7443\.[a-z2-7]{90}`,
 	"pim1.host.b1:7443.…":   `pim1\.host\.b[0-9]:7443\.[a-z2-7]{90}`,
 	"pim1.user.b1:7443.…":   `pim1\.user\.b[0-9]:7443\.[a-z2-7]{90}`,
+
+	"pim1.broker.203.0.113.5:7443.…": `pim1\.broker\.203\.0\.113\.5:7443\.[a-z2-7]{90}`,
+	"pim1.host.203.0.113.5:7443.…":   `pim1\.host\.203\.0\.113\.5:7443\.[a-z2-7]{90}`,
+	"pim1.user.203.0.113.5:7443.…":   `pim1\.user\.203\.0\.113\.5:7443\.[a-z2-7]{90}`,
 }
 
 // deploymentExample stands for the one value that must be the same wherever it is shown.
@@ -74,7 +80,7 @@ var (
 	// onlyLooks matches commands that a reader repeats until they show what the guide says.
 	onlyLooks = regexp.MustCompile(`^(pim-ssh (cluster status|host list|audit|alerts$|inbox|status)|pim-hostd doctor)`)
 	// shellPrompt matches the last line of a command that opens a shell.
-	shellPrompt = regexp.MustCompile(`^[a-z]+@[a-z0-9]+:\S+[#$]$`)
+	shellPrompt = regexp.MustCompile(`^[a-z]+@[a-z0-9…]+:\S+[#$]$`)
 	// policyLine matches the entry of a broker or custodian. pim-ssh init writes the first broker's on several lines.
 	policyLine = regexp.MustCompile(`(?m)^ *"?([bc][0-9])"?:(?: (?:\{address|"ssh-)[^\r\n]*|(?:\n    [a-z]+: .*){4})`)
 )
@@ -149,6 +155,8 @@ func (r *guideReader) finish(t *testing.T, prompt string) {
 
 func (r *guideReader) typeCommand(t *testing.T, c guideCommand) {
 	t.Helper()
+	c.prompt = r.instead.Replace(c.prompt)
+	c.line = r.instead.Replace(c.line)
 	r.finish(t, c.prompt)
 	for example, value := range r.values {
 		c.line = strings.ReplaceAll(c.line, example, value)
@@ -179,6 +187,7 @@ func (r *guideReader) typeCommand(t *testing.T, c guideCommand) {
 		return !onlyLooks.MatchString(c.line) || got.Code == 0 && len(missing) == 0
 	})
 	t.Logf("%s %s\n%s", c.prompt, c.line, got.Out)
+	r.output = got.Out
 	switch {
 	case c.refused:
 		got.Want(t, 1)
@@ -238,6 +247,7 @@ func (r *guideReader) run(t *testing.T, c guideCommand) labtest.Result {
 // numbers of revisions may differ.
 func (r *guideReader) compare(shows []string, output string) (missing []string) {
 	for _, shown := range shows {
+		shown = r.instead.Replace(shown)
 		pattern, example := regexp.QuoteMeta(strings.Join(strings.Fields(shown), " ")), ""
 		pattern = regexp.MustCompile(`revision [0-9]+`).ReplaceAllLiteralString(pattern, `revision [0-9]+`)
 		for e, form := range examples {

@@ -7,23 +7,12 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-
-	"pim-ssh/packaging/lab/labtest"
 )
 
 // TestQuickstart follows quickstart.md word for word, starting from bare machines.
 func TestQuickstart(t *testing.T) {
-	parallel(t)
-	debs := packages(t)
-	r := newGuideReader(t, labtest.Up(t, "--bare", "--brokers", "1", "--hosts", "1"))
-	r.givePackages(t, debs, "b1", "db1", "desk")
-	r.followGuide(t, "quickstart.md", guideChecks{
-		"3. Add the host": func(t *testing.T, follow func()) {
-			follow()
-			r.AwaitSSHD(t, "db1")
-			r.wantNoAccess(t, "dave", "db1", "root")
-		},
-	})
+	t.Parallel()
+	followQuickstart(t, "bookworm")
 }
 
 // The README has the commands of the quickstart, which TestQuickstart runs.

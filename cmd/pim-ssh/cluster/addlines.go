@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"pim-ssh/broker"
@@ -29,11 +28,6 @@ const (
 type addedJSON struct {
 	Brokers []statement.BrokerName `json:"brokers"`
 	State   string                 `json:"state"` // added; or waiting or announced, as the revision is
-}
-
-// isLineOrCommand reports whether an argument has a line in it. No broker's name does, because a name has no dot.
-func isLineOrCommand(argument string) bool {
-	return slices.ContainsFunc(strings.Fields(argument), invite.IsLine)
 }
 
 // addLines adds the brokers that printed these lines to the policy, hands them that policy, and makes them members. It

@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	policycmd "pim-ssh/cmd/pim-ssh/policy"
@@ -63,7 +64,7 @@ prints this command with the right disk ID. You must be an operator.`,
 		Args:              cli.SomeArgs("LINE", "run pim-brokerd setup --address HOST:PORT on the new broker, which prints the line"),
 		ValidArgsFunction: completeBrokers(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if args[0] == "-" || slices.ContainsFunc(args, isLineOrCommand) {
+			if args[0] == "-" || slices.ContainsFunc(args, invite.HasLine) {
 				return addLines(cmd.Context(), env, flags, args)
 			}
 			if err := cli.OneArg("NAME", "pim-ssh cluster add b4 --disk DISK")(cmd, args); err != nil {
