@@ -12,7 +12,7 @@ import (
 // Host is an enrolled host, as an operator's token and the host's own enrolment say. Nothing in it comes from a broker
 // alone.
 type Host struct {
-	Token     statement.HostToken // name, addresses, and the labels that the host has under the current policy
+	Token     statement.HostToken // with the addresses and labels that the host has under the current policy
 	Enrolment statement.Enrolment // what the host signed
 	Keys      []statement.Key     // of its sshd, as the enrolment or the newest report of the host says
 
@@ -35,7 +35,9 @@ func (o openedEnrolment) verify(trust hostverify.Trust, isKnown bool) (Host, err
 		return Host{}, err
 	}
 	_, token := o.claim.Unverified()
-	return Host{Token: h.Token().Body(), Enrolment: h.Enrolment(), Keys: h.Enrolment().HostKeys, tokenLabels: token.Labels,
+	current := h.Token().Body()
+	current.Addresses = trust.Chain.Current().AddressesOf(token.Name, token.Addresses)
+	return Host{Token: current, Enrolment: h.Enrolment(), Keys: h.Enrolment().HostKeys, tokenLabels: token.Labels,
 		verified: h, proof: o.proof}, nil
 }
 
@@ -73,7 +75,7 @@ func (h Host) withKeys(proof *statement.Proof) (Host, error) {
 	return h, err
 }
 
-// Names returns what ssh may look for the host by: its name, and the addresses of its token if an operator signed them.
+// Names returns what ssh may look for the host by: its name, and its addresses unless it chose them itself.
 func (h Host) Names() []string {
 	if h.Token.Pool != "" {
 		return []string{string(h.Token.Name)}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"time"
@@ -25,6 +26,11 @@ func (c *Client) openHosts() *hoststore.Store {
 // no broker.
 func (c *Client) KnownHosts(name string) (map[statement.HostName]Host, error) {
 	store := c.openHosts()
+	if state := store.State(); !state.ChangedAt.IsZero() && len(movedHosts(state, c.chain.Current())) > 0 {
+		store.Close()
+		_, _ = c.verifyHosts(context.Background(), hostAnswer{}) // saves their addresses; damage is reported below
+		store = c.openHosts()
+	}
 	saved := store.Find([]string{name})
 	if name == "" {
 		saved = hoststore.Hosts.All(store)

@@ -158,7 +158,19 @@ func (m *hostMerge) readAffected() savedHosts {
 	for _, proof := range m.shown.Removed { // a removal covers no name, because it may be that of an earlier machine
 		names = append(names, string(removalIn(proof).Name))
 	}
-	return m.store.Find(names, keys...)
+	return m.store.Find(append(names, movedHosts(m.state, m.chain.Current())...), keys...)
+}
+
+// movedHosts returns the hosts whose addresses the policy has changed since the store was saved.
+func movedHosts(saved hoststore.State, doc *policy.Document) (names []string) {
+	for _, listed := range []map[statement.HostName][]string{saved.Addresses, doc.HostAddresses} {
+		for name := range listed {
+			if !slices.Equal(saved.Addresses[name], doc.HostAddresses[name]) {
+				names = append(names, string(name))
+			}
+		}
+	}
+	return names
 }
 
 // covers reports whether the answer would list a host, if it were enrolled. An empty list covers nothing: a user who has
@@ -185,6 +197,7 @@ func (m *hostMerge) putChanges() {
 	slices.Sort(pools)
 	isChanged := !slices.Equal(pools, m.state.Pools)
 	m.state.Pools = pools
+	m.state.Addresses = m.chain.Current().HostAddresses
 	for name := range m.saved {
 		if _, isKnown := m.known[name]; !isKnown && !m.isSavedAhead(name) {
 			m.store.ReplaceHost(name, nil)
@@ -194,7 +207,7 @@ func (m *hostMerge) putChanges() {
 	for name, h := range m.known {
 		old := m.saved[name]
 		if old != nil && !old.IsImported && old.Report == h.report && old.Removal == h.removal &&
-			bytes.Equal(old.Enrolment.Payload, h.proof.Payload) {
+			bytes.Equal(old.Enrolment.Payload, h.proof.Payload) && slices.Equal(old.Names, h.Names()) {
 			continue
 		}
 		m.store.ReplaceHost(name, &hoststore.Host{Keys: h.Keys, Enrolment: h.proof, Report: h.report, Removal: h.removal,

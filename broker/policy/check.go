@@ -125,6 +125,7 @@ func (c *checker) checkRules() {
 	c.checkListedKeysOnly()
 	c.checkPools()
 	c.checkHostLabels()
+	c.checkHostAddresses()
 	c.checkRecordings()
 	c.checkArchive()
 	c.checkDailyBudget()

@@ -106,6 +106,7 @@ func TestThreatARemovalThatGivesPowerWaits(t *testing.T) {
 			d.People["bob"] = PersonEntry{Keys: []statement.Key{key("thief")},
 				Account: "bob"}
 		},
+		"host addresses":      func(d *Document) { d.HostAddresses = map[statement.HostName][]string{"db1": {"db"}} },
 		"host labels":         func(d *Document) { d.HostLabels = []HostLabels{labelled("web", "db1")} },
 		"pins of another key": func(d *Document) { d.Pins = map[statement.Key][]Pin{key("thief"): {}} },
 		"a broker": func(d *Document) {

@@ -47,6 +47,8 @@ type Document struct {
 
 	HostLabels []HostLabels `json:"host_labels,omitempty"` // from version 6 on; see LabelsOf
 
+	HostAddresses map[statement.HostName][]string `json:"host_addresses,omitempty"` // from version 7 on; see AddressesOf
+
 	// From version 6 on: the hash of the waiting revision that this one stops. policy.yaml has no word for it: see stop.go.
 	Stops string `json:"stops,omitzero"`
 

@@ -19,6 +19,10 @@ func (d Document) Sorted() Document {
 	for group, people := range d.Groups {
 		d.Groups[group] = sorted(people)
 	}
+	d.HostAddresses = maps.Clone(d.HostAddresses)
+	for name, addresses := range d.HostAddresses {
+		d.HostAddresses[name] = sorted(addresses)
+	}
 	d.Blockers = sorted(d.Blockers)
 	d.Stewards.People = sorted(d.Stewards.People)
 	d.Operators, d.ListedKeysOnly = sorted(d.Operators), d.ListedKeysOnly.sorted()

@@ -27,6 +27,7 @@ func TestMinVersionOfEachTopLevelKey(t *testing.T) {
 			"archive":          func(d *Document) { d.Archive = &Archive{} },
 			"daily_budget":     func(d *Document) { d.DailyBudget.Host = 1 },
 		},
+		7: {"host_addresses": func(d *Document) { d.HostAddresses = map[statement.HostName][]string{"db1": {"db"}} }},
 		6: {
 			"name":                   func(d *Document) { d.Name = "ours" },
 			"host_labels":            func(d *Document) { d.HostLabels = []HostLabels{{}, {}} },

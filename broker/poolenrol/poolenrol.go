@@ -105,8 +105,7 @@ func IPOf(address string) netip.Addr {
 // could take that name and pose as this host.
 func CheckOutside(doc *policy.Document, token statement.HostToken) error {
 	for _, name := range append([]string{string(token.Name)}, token.Addresses...) {
-		host, _, _ := strings.Cut(strings.TrimPrefix(name, "["), ":")
-		if pool, taken := doc.PoolOf(strings.TrimRight(host, ".]")); taken {
+		if pool, taken := doc.PoolOfAddress(name); taken {
 			return refusal.Refuse(refusal.Denied, "name-of-pool", name, pool)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/server/hostsearch"
 	"pim-ssh/broker/statement"
 )
@@ -38,7 +39,7 @@ func (s *Server) hosts(a personRead) (any, error) {
 				answer.Removed = append(answer.Removed, former.Removal)
 			}
 		}
-		answer.Hosts = s.describeHosts(page, seesAll)
+		answer.Hosts = s.describeHosts(a.doc, page, seesAll)
 		return answer, s.addCeilings(a.request, seesAll, answer.Hosts)
 	}), nil
 }
@@ -52,7 +53,7 @@ func (s *Server) searchHosts(a personRead) (any, error) {
 	fleet, seesAll := hostsearch.FleetOf(a.state), a.seesAllHosts()
 	return afterUnlock(func() (any, error) {
 		answer := fleet.Search(search, s.hostsPerPage, func(hosts []*fsm.EnrolledHost) []api.HostView {
-			return s.describeHosts(hosts, seesAll)
+			return s.describeHosts(a.doc, hosts, seesAll)
 		})
 		return answer, s.addCeilings(a.request, seesAll, answer.Hosts)
 	}), nil
@@ -60,10 +61,10 @@ func (s *Server) searchHosts(a personRead) (any, error) {
 
 // describeHosts returns the views of hosts. A host was last seen at its last report in the log, or when this broker last
 // served its stream.
-func (s *Server) describeHosts(hosts []*fsm.EnrolledHost, seesAll bool) (views []api.HostView) {
+func (s *Server) describeHosts(doc *policy.Document, hosts []*fsm.EnrolledHost, seesAll bool) (views []api.HostView) {
 	for _, host := range hosts {
 		view := api.HostView{
-			Name: host.Name, Labels: host.Labels, Addresses: host.Addresses, Enrolment: host.Enrolment,
+			Name: host.Name, Labels: host.Labels, Addresses: doc.AddressesOf(host.Name, host.Addresses), Enrolment: host.Enrolment,
 			EnrolledAt: host.At, LastSeen: max(host.SeenAt, s.lastSeen.of(host.Name)), Rekeyed: host.Rekeyed,
 		}
 		if seesAll {

@@ -30,7 +30,7 @@ func (t HostToken) check() error {
 		t.Head.check(KindHostToken, byPerson),
 		checkParses("name", t.Name, ParseHostName),
 		CheckLabels(t.Labels),
-		checkSorted("addresses", t.Addresses, 1, maxAddresses, ParseAddress),
+		CheckAddresses(t.Addresses),
 		checkKeyOf("key", t.Key, Ed25519),
 		checkBetween("expires", t.Expires, t.Created+1, t.Created.Add(MaxLifetime)),
 		t.checkPool(),
@@ -63,3 +63,8 @@ func (t HostToken) checkPool() error {
 
 // maxAddresses limits the addresses in a host token.
 const maxAddresses = 16
+
+// CheckAddresses checks the list of one host's addresses.
+func CheckAddresses(addresses []string) error {
+	return checkSorted("addresses", addresses, 1, maxAddresses, ParseAddress)
+}

@@ -40,6 +40,7 @@ func confirmRisk(risk error, mayAsk bool) error {
 func checkOwnAddress(ctx context.Context, doc *policy.Document, name statement.HostName, addresses []string) error {
 	hostname, _ := os.Hostname() // without one, only the IP addresses count
 	shortName, _, _ := strings.Cut(strings.ToLower(hostname), ".")
+	addresses = doc.AddressesOf(name, addresses)
 	for _, address := range addresses {
 		host, _ := hostaddr.Split(address)
 		ip, _ := netip.ParseAddr(host)

@@ -96,7 +96,8 @@ func commands(env *cli.Env) *cobra.Command {
 		requests.ExtendCommand(env), requests.CancelCommand(env), sudo.Command(env), requests.ConfirmCommand(env),
 		inbox, requests.ApproveCommand(env), requests.DenyCommand(env), requests.ExplainCommand(env), login.Command(env),
 		requests.RevokeCommand(env), block.Command(env), block.UnblockCommand(env),
-		breakglass.WithKitWarning(env, hosts.Command(env, policy.ProposeLabels, policy.EditPools)), cluster.Command(env), policies,
+		breakglass.WithKitWarning(env, hosts.Command(env, policy.ProposeLabels, policy.EditPools, policy.ProposeEdit)),
+		cluster.Command(env), policies,
 		breakglass.Command(env))
 	root.AddCommand(firstrun.Command(env), doctor.Command(env))
 

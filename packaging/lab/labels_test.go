@@ -46,6 +46,8 @@ func TestHostLabel(t *testing.T) {
 		labtest.WaitFor(t, "erin's session to end", 2*time.Minute, func() bool { return len(s.running(t, "db1", "sleep 7932")) == 0 })
 		prints(t, kept, "again")
 	})
+
+	t.Run("a host is renumbered during a grant", s.renumber)
 }
 
 // relabel runs host label as the only steward, and returns what it showed.

@@ -19,7 +19,7 @@ func CheckHealth(ctx context.Context, p HostState) Report {
 	for _, check := range []func(context.Context, HostState) []Finding{checkAdvice, checkVersions, checkClock,
 		checkConnections, checkLoginsUnlessSkipped,
 		checkPolicyExpiry, checkGroupLookup, checkPackageFiles, checkDiskSpace, checkDrills, checkConsole, checkPool,
-		checkSpecialFiles} {
+		checkSpecialFiles, checkOwnAddresses} {
 		r.Findings = append(r.Findings, finished(check(ctx, p))...)
 	}
 	if !enforce.Enforcing() { // else CheckEnforcement has them, because the agent refuses by them

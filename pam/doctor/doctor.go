@@ -42,7 +42,7 @@ type HostState struct {
 
 	Uplink link.Uplink // brokers are reached through it
 
-	Addresses []string // by which people's ssh knows this host
+	Addresses []string // in this host's token
 	Pool      Pool
 
 	Entries report.EntryFiles // they include drills

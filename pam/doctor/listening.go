@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -20,7 +19,7 @@ import (
 // listenWait is how long doctor waits for an sshd that does not listen, because it may be starting or reloading.
 const listenWait = 2 * time.Second
 
-// checkListening checks that an sshd listens where this host's token tells people's ssh to dial. It connects to
+// checkListening checks that an sshd listens at one of this host's listed addresses. It connects to
 // nothing, because sshd would log each connection and could penalise its address.
 func checkListening(ctx context.Context, p HostState) []Finding {
 	if host := p.host(); len(host.Logins) == 0 && !host.OwnLogins && p.Chain.Current().Breakglass == nil {
@@ -35,6 +34,7 @@ func checkListening(ctx context.Context, p HostState) []Finding {
 		at, err = sshd.Addresses(ctx, p.Platform.SSH)
 	}
 	own := OwnAddresses()
+	listed := p.Chain.Current().AddressesOf(p.Host.Name, p.Addresses)
 	switch {
 	case err != nil: // another finding says that /proc cannot be read
 		return nil
@@ -42,13 +42,13 @@ func checkListening(ctx context.Context, p HostState) []Finding {
 		return []Finding{finding.New(finding.SSHDNotListening, "sshd", "sshd is not listening on this host, so "+
 			"nobody can log in",
 			fmt.Sprintf("systemctl start %s; for the cause: journalctl -u %[1]s", p.Platform.SSH.ShortName()))}
-	case len(p.Addresses) == 0 || slices.ContainsFunc(p.Addresses, func(a string) bool { return reaches(a, at, own) }):
+	case len(listed) == 0 || slices.ContainsFunc(listed, func(a string) bool { return reaches(a, at, own) }):
 		return nil
 	}
-	known := strings.Join(p.Addresses, ",")
+	known := strings.Join(listed, ",")
 	f := finding.New(finding.SSHDPort, known,
-		fmt.Sprintf("this host is enrolled with the address %s (port 22 by default), but sshd listens on %v", known, at),
-		"configure sshd to listen on that address too, or enrol this host again: pim-ssh host add "+string(p.Host.Name)+" --address [HOST]:PORT")
+		fmt.Sprintf("this host is listed with the address %s (port 22 by default), but sshd listens on %v", known, at),
+		"configure sshd to listen on that address too, or ask a steward: pim-ssh host address "+string(p.Host.Name)+" HOST:PORT")
 	if p.host().Accepts(f) {
 		return nil // a gateway forwards the port, which is no privilege that operators must see
 	}
@@ -71,16 +71,4 @@ func reaches(address string, listening []netip.AddrPort, own []netip.Addr) bool 
 		}
 		return !at.Addr().IsLoopback() || host == "localhost"
 	})
-}
-
-// OwnAddresses returns the addresses of this machine's interfaces.
-func OwnAddresses() []netip.Addr {
-	networks, _ := net.InterfaceAddrs() // without them, only the port is compared
-	var own []netip.Addr
-	for _, network := range networks {
-		if prefix, err := netip.ParsePrefix(network.String()); err == nil {
-			own = append(own, prefix.Addr())
-		}
-	}
-	return own
 }

@@ -59,6 +59,8 @@ type Former struct {
 type State struct {
 	Progress Progress
 	Pools    []policy.NamePattern // they only make ssh ask about a host that has enrolled since
+	// Addresses is the policy's host_addresses that the Names of the saved hosts follow.
+	Addresses map[statement.HostName][]string `json:",omitempty"`
 	// Listed is the newest policy revision under which the whole list was verified; 0 if it never was.
 	Listed uint64
 	// KnewFleet says that some whole list was saved. Releases before 0.3.0 did so without setting Listed.

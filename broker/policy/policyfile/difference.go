@@ -60,6 +60,7 @@ func Difference(old, new *policy.Document) []string {
 	c.archive()
 	c.pools()
 	c.hostLabels()
+	c.hostAddresses()
 	for _, role := range keysOfBoth(old.Roles, new.Roles) {
 		c.role(role)
 	}

@@ -51,6 +51,7 @@ func (r *reader) policy(root ast.Node) File {
 		parsedField(r, "page", false, &d.Page, policy.ParsePage),
 		fieldOf("archive", false, &d.Archive, r.archive),
 		field{"host_labels", false, func(n ast.Node) { d.HostLabels, file.HasHostLabels = r.hostLabels(n), true }},
+		fieldOf("host_addresses", false, &d.HostAddresses, r.hostAddresses),
 	)
 	setDefaultAccounts(d)
 	d.V = d.FirstVersion()

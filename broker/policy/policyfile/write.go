@@ -25,12 +25,7 @@ func Write(doc *policy.Document) string {
 			when(entry.Account != "", ", account: "+scalar(signed, entry.Account)),
 			subjectsText(entry.Subjects)+passkeysText(entry.Passkeys))
 	}
-	if len(doc.Groups) > 0 {
-		y.line(0, "groups:")
-	}
-	for _, name := range slices.Sorted(maps.Keys(doc.Groups)) {
-		y.line(1, "%s: %s", scalar(signed, name), flowList(signed, doc.Groups[name]))
-	}
+	writeLists(y, "groups", doc.Groups)
 	y.issuers(doc)
 	y.line(0, "stewards: {threshold: %d, people: %s%s%s}", doc.Stewards.Threshold, flowList(signed, doc.Stewards.People),
 		when(doc.Stewards.SecondFactor != policy.NoFactor, ", second_factor: "+string(doc.Stewards.SecondFactor)),
@@ -58,6 +53,7 @@ func Write(doc *policy.Document) string {
 	y.archive(doc)
 	y.pools(doc)
 	y.hostLabels(doc)
+	writeLists(y, "host_addresses", doc.HostAddresses)
 	if len(doc.Roles) > 0 {
 		y.line(0, "roles:")
 	}
@@ -71,6 +67,15 @@ func Write(doc *policy.Document) string {
 }
 
 // breakglass writes the section about custodians.
+func writeLists[K, V ~string](y *yamlText, key string, lists map[K][]V) {
+	if len(lists) > 0 {
+		y.line(0, "%s:", key)
+	}
+	for _, name := range slices.Sorted(maps.Keys(lists)) {
+		y.line(1, "%s: %s", scalar(signed, name), flowList(signed, lists[name]))
+	}
+}
+
 func (y *yamlText) breakglass(doc *policy.Document) {
 	if doc.Console != policy.ConsoleOpens {
 		y.line(0, "console: %s", doc.Console)

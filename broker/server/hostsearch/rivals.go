@@ -45,7 +45,7 @@ const maxRivalRounds = 4
 // rivalsOf returns the other hosts whose claims conflict with those of some hosts, or with those of such a rival.
 func (f Fleet) rivalsOf(hosts []*fsm.EnrolledHost) (rivals []*fsm.EnrolledHost) {
 	// No pool can dispute the name or the keys with which an operator enrolled a host.
-	if !f.hasPools || !slices.ContainsFunc(hosts, func(h *fsm.EnrolledHost) bool { return h.Pool != "" || h.Rekeyed != nil }) {
+	if len(f.doc.Pools) == 0 || !slices.ContainsFunc(hosts, func(h *fsm.EnrolledHost) bool { return h.Pool != "" || h.Rekeyed != nil }) {
 		return nil
 	}
 	listed := map[*fsm.EnrolledHost]bool{}

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -20,13 +21,13 @@ type Fleet struct {
 	hosts    fsm.HostList
 	removed  iter.Seq[fsm.RemovedHost]
 	position api.LogPosition // of the next event
-	hasPools bool
+	doc      *policy.Document
 }
 
 // FleetOf reads a state. The result stays valid when the state changes.
 func FleetOf(state *fsm.State) Fleet {
 	return Fleet{state.HostList(), state.RemovedHosts(), api.LogPosition{Epoch: state.Epoch().Number, Index: state.Index()},
-		len(state.Chain().Current().Pools) > 0}
+		state.Chain().Current()}
 }
 
 // Search returns one page of the answer.
@@ -68,19 +69,19 @@ func (f Fleet) matching(search api.HostSearch) iter.Seq[*fsm.EnrolledHost] {
 	}
 	return func(yield func(*fsm.EnrolledHost) bool) {
 		for host := range candidates {
-			if host.Name > search.After && matches(host.Name, signedAddresses(host), host.Labels) && !yield(host) {
+			if host.Name > search.After && matches(host.Name, f.signedAddresses(host), host.Labels) && !yield(host) {
 				return
 			}
 		}
 	}
 }
 
-// signedAddresses returns the addresses of a host that an operator has signed.
-func signedAddresses(host *fsm.EnrolledHost) []string {
+// signedAddresses returns the addresses of a host that an operator or the stewards have signed.
+func (f Fleet) signedAddresses(host *fsm.EnrolledHost) []string {
 	if host.Pool != "" {
 		return nil
 	}
-	return host.Addresses
+	return f.doc.AddressesOf(host.Name, host.Addresses)
 }
 
 // removalsOf returns the removals of machines with the names that were asked for or found.

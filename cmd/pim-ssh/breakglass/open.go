@@ -9,11 +9,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 func openCommand(env *cli.Env) *cobra.Command {
 	var flags entryFlags
+	var address string
 	cmd := &cobra.Command{
 		Use:   "open HOST",
 		Short: "log in to a host with the custodians' keys",
@@ -29,14 +31,15 @@ func openCommand(env *cli.Env) *cobra.Command {
 		Args:              cli.OneArg("HOST", "pim-ssh breakglass open db1"),
 		ValidArgsFunction: cli.CompleteFirst(env, savedHosts),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return open(cmd.Context(), env, args[0], flags)
+			return open(cmd.Context(), env, args[0], address, flags)
 		},
 	}
 	flags.addTo(cmd, env)
+	cmd.Flags().StringVar(&address, "address", "", "connect to this `ADDRESS`, with an optional :PORT; the host key is still verified")
 	return cmd
 }
 
-func open(ctx context.Context, env *cli.Env, host string, flags entryFlags) error {
+func open(ctx context.Context, env *cli.Env, host, address string, flags entryFlags) error {
 	names := []string{host}
 	if flags.via != "" && !strings.Contains(flags.via, "@") {
 		names = append(names, flags.via)
@@ -44,6 +47,13 @@ func open(ctx context.Context, env *cli.Env, host string, flags entryFlags) erro
 	k, err := newKit(ctx, env, names)
 	if err != nil {
 		return err
+	}
+	if address != "" {
+		address, err = hostaddr.Parse(address)
+		if err != nil {
+			return cli.Usage("--address 10.0.0.5:2222", "%v", err)
+		}
+		k.hosts[0].addresses = []string{address}
 	}
 	if len(k.hosts) > 1 {
 		flags.via = string(k.hosts[1].name)
@@ -62,7 +72,7 @@ func open(ctx context.Context, env *cli.Env, host string, flags entryFlags) erro
 	var ended *exec.ExitError
 	if errors.As(err, &ended) && ended.ExitCode() == sshFailed {
 		return cli.Denied("see page.txt in the kit for what ssh's errors mean: pim-ssh breakglass kit "+host,
-			"ssh could not log in, or lost the connection")
+			"ssh could not log in, or lost the connection; if the host has moved, add --address ADDRESS")
 	}
 	if errors.As(err, &ended) {
 		return nil // the exit code of the last command in that shell

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/bounded"
+	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -196,7 +198,11 @@ func warnOfStaleKit(env *cli.Env) bool {
 	}
 	k := kit{Breakglass: *c.Policy().Breakglass}
 	for _, name := range lastingHosts(known) {
-		k.hosts = append(k.hosts, kitHost{name: name, keys: known[name].Keys})
+		host := kitHost{name: name, keys: known[name].Keys}
+		if addresses := known[name].Token.Addresses; !slices.ContainsFunc(addresses, needsDNS) {
+			host.addresses = addresses
+		}
+		k.hosts = append(k.hosts, host)
 	}
 	changes, _, err := k.changes(dir, true)
 	if len(changes) > 0 {
@@ -206,6 +212,8 @@ func warnOfStaleKit(env *cli.Env) bool {
 	}
 	return err == nil
 }
+
+func needsDNS(address string) bool { return net.ParseIP(hostaddr.WithoutPort(address)) == nil }
 
 func readKitFile(dir, name string) ([]byte, error) {
 	const limit = 256 << 20 // bytes: the keys of a very large fleet

@@ -118,8 +118,14 @@ func CommandWords(cmd *cobra.Command) string {
 	return strings.TrimPrefix(cmd.CommandPath(), "pim-ssh ")
 }
 
-// DidYouMean is ": did you mean X?" when one of the words is near what was typed, else nothing.
+// DidYouMean is ": did you mean X?" when one of the words is near what was typed, else nothing. The same name
+// with or without a domain is the nearest.
 func DidYouMean(typed string, words []string) string {
+	for _, word := range words {
+		if strings.HasPrefix(word, typed+".") || strings.HasPrefix(typed, word+".") {
+			return ": did you mean " + word + "?"
+		}
+	}
 	if near, found := text.Nearest(typed, words); found {
 		return ": did you mean " + near + "?"
 	}

@@ -67,6 +67,12 @@ func (e *Env) SavedHostNames(prefix string) (names []string) {
 	return names
 }
 
+// SimilarHosts returns the names from which to suggest one for an unknown host.
+func (c *Connection) SimilarHosts(ctx context.Context, typed string) []string {
+	withDomain, _ := c.HostWords(ctx, api.HostFilter{}, typed+".")
+	return append(withDomain, c.SavedHostNames("")...)
+}
+
 // IsLargeFleet reports whether the brokers last had so many hosts that this computer may have saved only some.
 func (e *Env) IsLargeFleet() bool {
 	dir, err := e.StateDir()

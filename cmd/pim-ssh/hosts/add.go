@@ -182,7 +182,7 @@ func (flags tokenFlags) bodyAsSSH(ctx context.Context) (statement.HostToken, err
 
 // confirmUsable warns if nobody could log in to a new host, and may ask whether to continue.
 func confirmUsable(ctx context.Context, c *cli.Connection, body statement.HostToken, asks bool) error {
-	risk := cmp.Or(checkReachable(ctx, c.Env, body.Name, body.Addresses),
+	risk := cmp.Or(checkReachable(ctx, c.Env, body.Name, c.Policy().AddressesOf(body.Name, body.Addresses)),
 		invite.CheckRoles(c.Policy(), body.Name, c.Policy().LabelsOf(body.Name, "", body.Labels)))
 	if risk == nil {
 		return nil
@@ -210,8 +210,9 @@ func confirmEnrolled(c *cli.Connection, listed api.HostView, host client.Host, f
 		return broker.Refusef(broker.Conflict, fmt.Sprintf("to change them, a steward runs: pim-ssh host label %s KEY=VALUE",
 			wanted.Name), "%s is already enrolled with other labels (%s)", wanted.Name, labelsOrNone(host.Token.Labels))
 	case len(flags.addresses) > 0 && !slices.Equal(host.Token.Addresses, wanted.Addresses):
-		return broker.Refusef(broker.Conflict, replace, "%s is already enrolled with other addresses (%s)", wanted.Name,
-			cli.List(host.Token.Addresses))
+		return broker.Refusef(broker.Conflict,
+			fmt.Sprintf("if it has moved, a steward runs: pim-ssh host address %s ADDRESS; %s", wanted.Name, replace),
+			"%s is already enrolled with other addresses (%s)", wanted.Name, cli.List(host.Token.Addresses))
 	}
 	c.Term.Info("%s is already enrolled, with the identity %s; %s", wanted.Name, host.Enrolment.Identity.Fingerprint(), replace)
 	return addedJSON{Name: string(wanted.Name), State: "enrolled",

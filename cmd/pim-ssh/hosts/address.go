@@ -6,11 +6,82 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/spf13/cobra"
+
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
+
+func addressCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
+	const example = "pim-ssh host address db1 10.0.0.7"
+	flags := SignOptions{FileIsOptional: true}
+	var reset, allowUnreachable bool
+	cmd := &cobra.Command{
+		Use:   "address HOST [ADDRESS...]",
+		Short: "change the addresses of a host",
+		Long: "Replaces the addresses at which ssh reaches the host. Each is a name or an IP address, with an\n" +
+			"optional :PORT. The change is a policy revision, which stewards sign. Grants continue.",
+		Example:           "  " + example,
+		Args:              cobra.ArbitraryArgs,
+		ValidArgsFunction: cli.CompleteFirst(env, cli.Hosts),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			hasAddresses := len(args) > 1
+			if len(args) == 0 || hasAddresses == reset {
+				return cli.Usage(example, "name a host, and either its addresses or --reset")
+			}
+			wanted, err := tokenFlags{name: args[0], addresses: args[1:]}.body()
+			if err != nil {
+				return cli.Usage(example, "%v", err)
+			}
+			if reset {
+				wanted.Addresses = nil
+			}
+			c, err := env.Connect(cmd.Context())
+			if err != nil {
+				return err
+			}
+			if err := checkMove(cmd.Context(), c, wanted, allowUnreachable); err != nil {
+				return err
+			}
+			return edit(cmd.Context(), c, flags, func(e *policyfile.Editor, _ *policy.Document) error {
+				e.SetHostAddresses(wanted.Name, wanted.Addresses)
+				return nil
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&reset, "reset", false, "go back to the addresses that the host was enrolled with")
+	cmd.Flags().BoolVar(&allowUnreachable, "allow-unreachable", false, "sign an address that this computer cannot connect to")
+	flags.Add(cmd)
+	return cmd
+}
+
+// checkMove checks a host's next addresses. None stands for those of its enrolment.
+func checkMove(ctx context.Context, c *cli.Connection, wanted statement.HostToken, allowUnreachable bool) error {
+	enrolled, err := c.HostsNamed(ctx, wanted.Name)
+	if err != nil {
+		return err
+	}
+	host, isEnrolled := enrolled[wanted.Name]
+	if !isEnrolled && c.Policy().HostAddresses[wanted.Name] == nil { // a removed host keeps its entry
+		return noSuchHost(c, wanted.Name)
+	}
+	if isEnrolled && wanted.Addresses == nil {
+		wanted.Addresses = summary.Body[statement.HostToken](host.Enrolment.Token).Addresses
+	}
+	warnOfSharedAddresses(c.Env, conflictingHosts(ctx, c, wanted), wanted)
+	if allowUnreachable {
+		return nil
+	}
+	if err := checkReachable(ctx, c.Env, wanted.Name, wanted.Addresses); err != nil {
+		return cli.Invalid("if the address is right, add --allow-unreachable", "%v", err)
+	}
+	return nil
+}
 
 // addressBook has the hosts that are known by each address.
 type addressBook map[string][]statement.HostName
@@ -27,8 +98,8 @@ func (b addressBook) add(name statement.HostName, addresses []string) {
 func (b addressBook) warnOfShared(env *cli.Env, addresses addressBook) {
 	for _, address := range slices.Sorted(maps.Keys(addresses)) {
 		if names := b[address]; len(names) > 1 {
-			env.Term.Warn("%s have the same address %s, so ssh can reach only one of them; correct the address, or, "+
-				"for a machine that no longer exists, run: pim-ssh host remove NAME", cli.List(names), address)
+			env.Term.Warn("%s have the same address %s, so ssh can reach only one of them; correct it with pim-ssh host "+
+				"address, or, for a machine that no longer exists, run: pim-ssh host remove NAME", cli.List(names), address)
 		}
 	}
 }

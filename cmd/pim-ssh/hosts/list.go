@@ -248,7 +248,8 @@ func NamedIn(ctx context.Context, c *cli.Connection, seen []Host, name statement
 }
 
 func noSuchHost(c *cli.Connection, name statement.HostName) error {
-	return cmp.Or(c.CheckNotRemoved(string(name)), cli.Missing("pim-ssh host list", "no such host: %s", name))
+	return cmp.Or(c.CheckNotRemoved(string(name)),
+		cli.Missing("pim-ssh host list", "no such host: %s%s", name, cli.DidYouMean(string(name), c.SavedHostNames(""))))
 }
 
 // Facts returns what is known of a host, as labels and texts.

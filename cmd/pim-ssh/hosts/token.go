@@ -22,14 +22,14 @@ import (
 	"pim-ssh/pam/pool/tokenfile"
 )
 
-// Command is pim-ssh host. host label hands its revision to propose, and host add --pool its change to edit.
-func Command(env *cli.Env, propose Proposer, edit PolicyEditor) *cobra.Command {
+// Command is pim-ssh host. The commands that change the policy do so through the other arguments.
+func Command(env *cli.Env, propose Proposer, edit, editAndPrint PolicyEditor) *cobra.Command {
 	cmd := &cobra.Command{Use: "host", Short: "add, list, label and remove hosts",
 		Example: `  pim-ssh host add db1 --label tier=db
   pim-ssh host list
   pim-ssh host show db1`}
-	cmd.AddCommand(addCommand(env, edit), listCommand(env), showCommand(env), labelCommand(env, propose), removeCommand(env),
-		tokenCommand(env))
+	cmd.AddCommand(addCommand(env, edit), listCommand(env), showCommand(env), labelCommand(env, propose),
+		addressCommand(env, editAndPrint), removeCommand(env), tokenCommand(env))
 	return cli.Group(cmd)
 }
 
@@ -243,6 +243,10 @@ func completeToken(c *cli.Connection, body *statement.HostToken, life statement.
 		return err
 	}
 	body.Expires = body.Created.Add(life)
+	if listed := c.Policy().AddressesOf(body.Name, body.Addresses); !slices.Equal(listed, body.Addresses) {
+		c.Term.Warn("ssh will look for %s at %s, the address that the policy gives this name; to use %s, a steward "+
+			"runs: pim-ssh host address %[1]s --reset", body.Name, cli.List(listed), cli.List(body.Addresses))
+	}
 	return poolenrol.CheckOutside(c.Policy(), *body)
 }
 

@@ -13,7 +13,7 @@ import (
 
 // Change edits a policy.yaml that says doc. It runs more than once, so it must have no other effect. If doc already has
 // the change, it must do nothing: that is how a repeated command continues.
-type Change func(e *policyfile.Editor, doc *policy.Document) error
+type Change = func(e *policyfile.Editor, doc *policy.Document) error
 
 // EditFlags are the flags of every command that changes the policy.
 type EditFlags = cli.EditFlags
@@ -24,11 +24,16 @@ func editAndPrint(ctx context.Context, env *cli.Env, flags EditFlags, change Cha
 	if err != nil {
 		return err
 	}
+	return ProposeEdit(ctx, c, flags, change)
+}
+
+// ProposeEdit is Edit, and prints the outcome.
+func ProposeEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change Change) error {
 	outcome, err := Edit(ctx, c, flags, change)
 	if err != nil {
 		return err
 	}
-	return outcome.Print(env)
+	return outcome.Print(c.Env)
 }
 
 // Edit makes a change to policy.yaml, keeping its comments and layout, and proposes the result. It shows the change and

@@ -23,14 +23,10 @@ func ProposeLabels(ctx context.Context, c *cli.Connection, next policy.Document,
 	}
 	if s.HasHostLabels && (isNamed || s.isInForce(c.Chain())) {
 		before := c.Policy() // Edit may fetch a newer revision, whose changes to other hosts must stay
-		outcome, err := Edit(ctx, c, flags, func(e *policyfile.Editor, _ *policy.Document) error {
+		return ProposeEdit(ctx, c, flags, func(e *policyfile.Editor, _ *policy.Document) error {
 			e.SetHostLabels(before, &next)
 			return nil
 		})
-		if err != nil {
-			return err
-		}
-		return outcome.Print(c.Env)
 	}
 	file.Lifetime = keptTerm(ctx, c)
 	return propose(ctx, c, file, signFlags{SignFlags: flags.SignFlags, isEdit: true})

@@ -145,6 +145,9 @@ func draftRequest(ctx context.Context, c *cli.Connection, role statement.RoleNam
 		if err := c.CheckNotRemoved(string(name)); err != nil {
 			return statement.Request{}, err
 		}
+		if suggestion := cli.DidYouMean(string(name), c.SimilarHosts(ctx, string(name))); suggestion != "" {
+			return statement.Request{}, cli.Missing("pim-ssh roles", "no such host: %s%s", name, suggestion)
+		}
 	}
 	body, err := newRequest(c, flags, role, nil)
 	if err != nil {

@@ -64,7 +64,7 @@ func (a *attempt) allowQuestions(ctx context.Context) error {
 	return err
 }
 
-// update follows newer policy revisions, which may give the host other labels.
+// update follows newer policy revisions, which may give the host other labels or addresses.
 func (a *attempt) update(ctx context.Context, timeout time.Duration) error {
 	soon, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -175,7 +175,7 @@ func (a *attempt) takeEnd(grant broker.Grant, news api.Login) (ended bool, err e
 	return true, a.Grants.Remove(grant.Stem)
 }
 
-// takeHostNews is takeHost for a login that uses no grant. Without the person's key, brokers answer only about a grant,
+// takeHostNews is takeNews for a login that uses no grant. Without the person's key, brokers answer only about a grant,
 // so it needs one on this host.
 func (a *attempt) takeHostNews(ctx context.Context) (changed bool) {
 	saved, _ := a.Grants.Saved() // the login goes on with the host as it was seen last
@@ -185,7 +185,7 @@ func (a *attempt) takeHostNews(ctx context.Context) (changed bool) {
 		return false
 	}
 	news, answered := a.askBrokers(ctx, *saved[at].Grant)
-	return answered && news.Phase != "" && a.takeHost(ctx, news)
+	return answered && news.Phase != "" && (a.takePolicy(ctx, news) || a.takeHost(ctx, news))
 }
 
 // takePolicy follows a newer revision, which may have another CA or no longer allow the grant.

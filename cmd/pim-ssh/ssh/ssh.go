@@ -120,7 +120,7 @@ func (a *attempt) onlineIdentity(ctx context.Context, entry hostEntry, account s
 		}
 	}
 	asked := entry.names[0]
-	return identity{}, cmp.Or(a.CheckNotRemoved(asked), cli.NotEnrolled(asked, a.SavedHostNames("")))
+	return identity{}, cmp.Or(a.CheckNotRemoved(asked), cli.NotEnrolled(asked, a.SimilarHosts(ctx, asked)))
 }
 
 // hostEntry is what the user's own ssh_config and options say about a destination.

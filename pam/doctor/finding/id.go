@@ -7,6 +7,7 @@ type ID string
 const (
 	AccountNotGoverned    ID = "account_not_governed"
 	AccountUnusable       ID = "account_unusable"
+	AddressStale          ID = "address_stale"
 	AgentBehind           ID = "agent_behind"
 	AgentNotEnabled       ID = "agent_not_enabled"
 	AgentSilent           ID = "agent_silent"

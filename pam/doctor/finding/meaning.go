@@ -119,7 +119,7 @@ func meaning(id ID, about Subject) (Kind, Part) {
 			return Unfit, "" // root can have systemd start anything anyway
 		}
 		return Unfit, OneAccount // what a session asks the user manager to start would outlive the window
-	case AccountUnusable, AgentBehind, AgentNotEnabled, BlockForgotten, BlockNotLifted, BlockedKeysLost,
+	case AccountUnusable, AddressStale, AgentBehind, AgentNotEnabled, BlockForgotten, BlockNotLifted, BlockedKeysLost,
 		BlockedKeysRepaired, BlockedKeysUnwritten, BreakglassDrill, BreakglassDrillFailed, BreakglassProgram,
 		BreakglassSSHD, BreakglassSudo, ClockSkew, ClockUnsynchronised, ConsoleClosed, DiskFull, DiskHung, DiskUnwritable,
 		EndsCrowded, EnforceRefuses, EnforceUntried, ExemptionRefused, FileAltered, FileMissing, FrameSkipped,

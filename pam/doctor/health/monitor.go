@@ -130,17 +130,18 @@ func (m *Monitor) repeat(ctx context.Context, poll func(context.Context) time.Du
 	}
 }
 
-// fingerprint also changes with Checks.Inputs, with the brokers, and with each revision that has recordings: it may
-// record more, and change no file.
+// fingerprint also changes with Checks.Inputs, the brokers, this host's addresses, and each revision that has
+// recordings: it may record more, and change no file.
 func (m *Monitor) fingerprint() string {
 	m.fingerprintMu.Lock()
 	defer m.fingerprintMu.Unlock()
 	var revision uint64
-	doc := m.c.Agent.Snapshot().Chain.Current()
+	now := m.c.Agent.Snapshot()
+	doc := now.Chain.Current()
 	if doc.Recordings != nil {
 		revision = doc.Revision
 	}
-	return fmt.Sprintln(m.c.Checks.Fingerprint(), revision, m.inputChanges.Load(), doc.Brokers)
+	return fmt.Sprintln(m.c.Checks.Fingerprint(), revision, m.inputChanges.Load(), doc.Brokers, doc.HostAddresses[now.Host.Name])
 }
 
 func (m *Monitor) mode() statement.Mode {

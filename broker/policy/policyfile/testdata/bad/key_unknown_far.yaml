@@ -30,4 +30,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:13:1: unknown key "blockchain": the keys allowed here are version, name, expires, people, groups, issuers, machines, stewards, operators, operator_second_factor, auditors, blockers, brokers, pools, roles, console, breakglass, alerts, listed_keys_only, recordings, daily_budget, page, archive, host_labels
+# want: policy.yaml:13:1: unknown key "blockchain": the keys allowed here are version, name, expires, people, groups, issuers, machines, stewards, operators, operator_second_factor, auditors, blockers, brokers, pools, roles, console, breakglass, alerts, listed_keys_only, recordings, daily_budget, page, archive, host_labels, host_addresses

@@ -1,0 +1,37 @@
+package policyfile
+
+import (
+	"github.com/goccy/go-yaml/ast"
+
+	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/yamlfile"
+)
+
+func (r *reader) hostAddresses(n ast.Node) map[statement.HostName][]string {
+	byHost := map[statement.HostName][]string{}
+	r.eachKey(n, "host_addresses", func(e yamlfile.Pair) {
+		byHost[statement.HostName(e.Key)] = textList(r, e.Value, "a host's addresses", hostaddr.Parse)
+	})
+	return byHost
+}
+
+// SetHostAddresses replaces a host's entry in host_addresses. Without addresses it removes the entry.
+func (e *Editor) SetHostAddresses(name statement.HostName, addresses []string) {
+	if len(addresses) == 0 {
+		e.Remove("host_addresses", string(name))
+		return
+	}
+	e.Set(flowList(signed, addresses), "host_addresses", string(name))
+}
+
+func (c *changes) hostAddresses() {
+	enrolled := []string{"the address it enrolled with"}
+	for _, name := range keysOfBoth(c.old.HostAddresses, c.new.HostAddresses) {
+		before := list(c.old.AddressesOf(name, enrolled))
+		after := list(c.new.AddressesOf(name, enrolled))
+		if before != after {
+			c.add("host %s is reached at %s, instead of %s", name, after, before)
+		}
+	}
+}

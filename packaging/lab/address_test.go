@@ -1,0 +1,29 @@
+//go:build lab && slow
+
+package lab
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// renumber moves db1, on which alice has a grant for root, and follows the finding.
+func (s fullLab) renumber(t *testing.T) {
+	const command = "pim-ssh host address db1 10.77.0.121"
+	s.pim(t, "alice", "account", "setup").Want(t, 0) // otherwise her ssh goes by /etc/hosts
+	db1 := probedHost{fullLab: s, host: "db1"}
+	db1.awaitReady(t)
+	// The new file in /etc makes the agent check before its five minutes are over.
+	s.Exec(t, "db1", "sh", "-ec", "ip -4 address flush dev host0; ip address add 10.77.0.121/24 dev host0; touch /etc/moved").Want(t, 0)
+	labtest.WaitFor(t, "the finding", 3*time.Minute, func() bool {
+		return strings.Contains(s.pim(t, "dave", "host", "list", "-o", "json").Out, command)
+	})
+	db1.awaitLine(t, "not ready", func(line readyLine) bool { return line.shows(breakage{cause: "address_stale"}) })
+
+	s.pim(t, "dave", append(strings.Fields(command)[1:], "--yes")...).Want(t, 0)
+	labtest.WaitFor(t, "a login under the same grant", 2*time.Minute, func() bool { return s.ssh(t, "alice", "root@db1", "true").Code == 0 })
+	db1.awaitReady(t)
+}

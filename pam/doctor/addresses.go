@@ -1,0 +1,83 @@
+package doctor
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/pam/doctor/finding"
+)
+
+// OwnAddresses returns the addresses of this machine's interfaces. Those of loopback and dummy interfaces come last,
+// because that is where a load balancer's address is put.
+func OwnAddresses() []netip.Addr {
+	interfaces, _ := net.Interfaces() // callers treat a failure like a network that is down
+	var own, last []netip.Addr
+	for _, device := range interfaces {
+		networks, _ := device.Addrs()
+		for _, network := range networks {
+			switch prefix, err := netip.ParsePrefix(network.String()); {
+			case err != nil:
+			case device.Flags&(net.FlagMulticast|net.FlagPointToPoint) == 0:
+				last = append(last, prefix.Addr())
+			default:
+				own = append(own, prefix.Addr())
+			}
+		}
+	}
+	return append(own, last...)
+}
+
+func checkOwnAddresses(_ context.Context, p HostState) []Finding {
+	return CheckAddresses(p, OwnAddresses())
+}
+
+// CheckAddresses finds listed addresses that were once among this machine's own, and no longer are. An address that it
+// never had may reach it through NAT. It remembers those that it has had in a file in p.Spool.
+func CheckAddresses(p HostState, own []netip.Addr) []Finding {
+	if p.Unread != nil {
+		return nil
+	}
+	if _, inPool := p.Chain.Current().PoolOf(string(p.Host.Name)); inPool { // it renews its token instead
+		return nil
+	}
+	path := filepath.Join(p.Spool, "own-addresses")
+	seen, _ := os.ReadFile(path) // there is none at first
+	var stale []string
+	command := "pim-ssh host address " + string(p.Host.Name)
+	for _, address := range p.Chain.Current().AddressesOf(p.Host.Name, p.Addresses) {
+		host, _ := hostaddr.Split(address)
+		ip, _ := netip.ParseAddr(host) // a name gives the zero address
+		isOwn := slices.Contains(own, ip)
+		wasOwn := slices.Contains(strings.Fields(string(seen)), host)
+		successor := slices.IndexFunc(own, func(other netip.Addr) bool {
+			return other.Is4() == ip.Is4() && other.IsGlobalUnicast() == ip.IsGlobalUnicast()
+		})
+		switch {
+		case isOwn && !wasOwn:
+			seen = append(seen, host+"\n"...)
+			_ = atomicfile.Write(path, seen, 0o600) // the next check tries again
+		case wasOwn && !isOwn && successor >= 0: // without one the network is down, as during a boot
+			stale = append(stale, address)
+			address = strings.Replace(address, host, own[successor].String(), 1)
+		}
+		if strings.HasPrefix(address, "[") {
+			address = "'" + address + "'"
+		}
+		command += " " + address
+	}
+	where := strings.Join(stale, ",")
+	f := finding.New(finding.AddressStale, where, "this host is listed with the address "+where+", which it no longer has",
+		"ask a steward: "+command)
+	if len(stale) == 0 || p.host().Accepts(f) {
+		return nil
+	}
+	f.Fails = finding.Parts(finding.Logins)
+	return []Finding{f}
+}
