@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"pim-ssh/broker/brokertest/seeded"
@@ -32,7 +33,8 @@ const seedsForAllPairs = 300
 
 func TestCompany(t *testing.T) {
 	program := brokerWithCompanyClock(t)
-	if *stepsFlag != "" && !*shrinkFlag {
+	if os.Getenv("COMPANY_HAS_OWN_NETWORK") != "" {
+		setUpOwnNetwork(t)
 		newCompany(t, program).play(strings.Fields(*stepsFlag))
 		return
 	}
@@ -44,7 +46,7 @@ func TestCompany(t *testing.T) {
 	}
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(*companiesFlag)) // seeded runs that many, and a company mostly waits
 	outcomes := seeded.Run(t, 5, func(c *seeded.Case) error {
-		reached, err := playAndShrink(t, program, randomYear(c.Rand))
+		reached, err := playAndShrink(t, program, randomYear(c.Rand, c.Seed))
 		c.Count(append(reached, "a year")...)
 		if err != nil {
 			t.Logf("seed %d: %s", c.Seed, failureLine.FindString(err.Error()))
@@ -66,10 +68,27 @@ func TestCompany(t *testing.T) {
 // Among the steps, the word "delay" turns on stewards.delay, and "busy" logs enough events to fill the archive.
 const stepFormat = "%s:%d:%d"
 
-// randomYear returns ten steps, spread over a year. The kinds that leave the most behind are twice as likely.
-func randomYear(r *rand.Rand) (steps []string) {
-	kinds := append(slices.Sorted(maps.Keys(stepKinds())), "reinstall", "handover")
-	days := make([]int, 10)
+// randomKinds returns the kinds of ten steps. Those that leave the most behind are twice as likely. Two pairs are chosen by
+// the seed, so that consecutive seeds go through all pairs.
+func randomKinds(r *rand.Rand, seed uint64) (chosen []string) {
+	kinds := slices.Sorted(maps.Keys(stepKinds()))
+	weighted := append(slices.Clone(kinds), "reinstall", "handover")
+	for range 10 {
+		chosen = append(chosen, weighted[r.IntN(len(weighted))])
+	}
+	for half := range 2 {
+		pair := int((2*seed + uint64(half)) % uint64(len(kinds)*len(kinds)))
+		at := 5*half + r.IntN(4)
+		chosen[at] = kinds[pair/len(kinds)]
+		chosen[at+1] = kinds[pair%len(kinds)]
+	}
+	return chosen
+}
+
+// randomYear spreads random steps over a year.
+func randomYear(r *rand.Rand, seed uint64) (steps []string) {
+	kinds := randomKinds(r, seed)
+	days := make([]int, len(kinds))
 	breaks := r.Perm(len(days))[:4]
 	for range 15 {
 		days[breaks[r.IntN(len(breaks))]] += 25
@@ -77,8 +96,8 @@ func randomYear(r *rand.Rand) (steps []string) {
 	if r.IntN(3) == 0 {
 		steps = append(steps, "delay")
 	}
-	for _, before := range days {
-		steps = append(steps, fmt.Sprintf(stepFormat, kinds[r.IntN(len(kinds))], r.IntN(100), before))
+	for i, before := range days {
+		steps = append(steps, fmt.Sprintf(stepFormat, kinds[i], r.IntN(100), before))
 	}
 	if r.IntN(4) == 0 {
 		steps = append(steps, "busy")
@@ -92,12 +111,13 @@ var (
 )
 
 // playAndShrink plays each list of steps in a process of its own, because the commands use the working directory and
-// keep files open until they exit.
+// keep files open until they exit. It has its own network, in which links can be cut.
 func playAndShrink(t *testing.T, program string, steps []string) (reached []string, err error) {
 	play := func(steps []string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.run=^TestCompany$", "-test.timeout=15m",
 			"-steps= "+strings.Join(steps, " "))
-		cmd.Env = append(os.Environ(), "COMPANY_BROKER="+program)
+		cmd.Env = append(os.Environ(), "COMPANY_BROKER="+program, "COMPANY_HAS_OWN_NETWORK=y")
+		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 		output, err := cmd.CombinedOutput()
 		return string(output), err
 	}

@@ -48,15 +48,18 @@ func brokerWithCompanyClock(t *testing.T) string {
 	return dir + "/pim-brokerd"
 }
 
-// shareClock maps the file from which brokers read how far the clock has been moved.
-func (c *company) shareClock() {
-	file, err := os.Create(c.dir + "/clock")
+// shareClock maps the file from which a broker reads how far its clock has been moved.
+func (b *companyBroker) shareClock() {
+	c := b.c
+	file, err := os.Create(b.dir + "/clock")
 	c.must(err)
 	defer file.Close()
 	c.must(file.Truncate(8))
 	shared, err := syscall.Mmap(int(file.Fd()), 0, 8, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_SHARED)
 	c.must(err)
-	c.brokerClock = (*atomic.Int64)(unsafe.Pointer(&shared[0]))
+	b.clock = (*atomic.Int64)(unsafe.Pointer(&shared[0]))
+	b.clock.Store(int64(c.passed))
+	c.brokerClocks = append(c.brokerClocks, b.clock)
 }
 
 // companyBroker is a machine that runs pim-brokerd.
@@ -65,6 +68,8 @@ type companyBroker struct {
 	name, address, dir string
 	log                hosttest.Journal
 	stop               func()
+	clock              *atomic.Int64
+	uid                uint32 // by which the network tells its connections from those of others
 }
 
 // newBroker installs b1, b2 or b3 with a copy of the company's broker.yaml.
@@ -72,9 +77,16 @@ func (c *company) newBroker(name string) *companyBroker {
 	pid := os.Getpid() // gives each company a loopback address of its own
 	address := fmt.Sprintf("127.%d.%d.%d:1744%s", 100+pid>>16, byte(pid>>8), byte(pid), name[1:])
 	b := &companyBroker{c: c, name: name, address: address, dir: c.newDir(name)}
-	c.write(b.dir+"/broker.yaml", fmt.Sprintf("listen: %q\ndir: %s/data\nnotify: [{name: chat, url_credential: chat}]\n", address, b.dir))
+	b.uid = uint32(62000 + c.serial)
+	b.shareClock()
+	b.listenAt(address)
 	c.brokers[name] = b
 	return b
+}
+
+func (b *companyBroker) listenAt(address string) {
+	b.address = address
+	b.c.write(b.dir+"/broker.yaml", fmt.Sprintf("listen: %q\ndir: %s/data\nnotify: [{name: chat, url_credential: chat}]\n", address, b.dir))
 }
 
 // addCredential does the part of pim-brokerd add-notify that needs systemd.
@@ -85,9 +97,12 @@ func (b *companyBroker) addCredential() {
 
 func (b *companyBroker) command(line string) *exec.Cmd {
 	b.c.tell("%s# pim-brokerd %s", b.name, line)
-	cmd := exec.Command(b.c.program, strings.Fields(line)...)
+	const capabilities = "+dac_override,+fowner,+chown" // the test's files are root's
+	cmd := exec.Command("setpriv", "--reuid", fmt.Sprint(b.uid), "--inh-caps", capabilities, "--ambient-caps", capabilities,
+		"--pdeathsig", "KILL", b.c.program)
+	cmd.Args = append(cmd.Args, strings.Fields(line)...)
 	cmd.Dir = b.dir
-	cmd.Env = []string{"COMPANY_CLOCK=" + b.c.dir + "/clock", "CREDENTIALS_DIRECTORY=" + b.dir, "GOMAXPROCS=1"}
+	cmd.Env = []string{"COMPANY_CLOCK=" + b.dir + "/clock", "CREDENTIALS_DIRECTORY=" + b.dir, "GOMAXPROCS=1"}
 	return cmd
 }
 
@@ -102,7 +117,6 @@ func (b *companyBroker) do(format string, args ...any) string {
 func (b *companyBroker) start() {
 	cmd := b.command("run --config broker.yaml")
 	cmd.Stderr = &b.log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	b.c.must(cmd.Start())
 	b.stop = sync.OnceFunc(func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)

@@ -75,6 +75,7 @@ type listedHost struct {
 	Name         string
 	Labels       map[string]string
 	HostKeys     []statement.Key
+	Addresses    []string
 	Fresh, Ready bool
 	ReportedAt   time.Time
 	FindingCount int
@@ -92,7 +93,7 @@ func (c *company) checkHostList() (listed []listedHost) {
 			if h == nil || !slices.Contains(shown.HostKeys, h.key) || shown.Labels["tier"] != h.tier {
 				return errors.New(o.String())
 			}
-			if h.isOnline && shown.Fresh && shown.Ready && h.ledger.Host().Labels["tier"] == h.tier {
+			if h.isOnline && shown.Fresh && shown.Ready && h.ledger.Host().Labels["tier"] == h.tier && slices.Contains(shown.Addresses, h.address) {
 				ready++
 			} else if h.isOnline && shown.FindingCount > 0 {
 				withFinding = shown.Name

@@ -28,6 +28,7 @@ import (
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
+	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/hosttest"
@@ -48,11 +49,14 @@ type companyHost struct {
 	*hosttest.Machine
 	c          *company
 	name, tier string
+	address    string
+	machineID  string
 	key        statement.Key
 	uplink     link.Uplink
 	pool       *pool.Machine // nil outside a pool
 	installed  time.Time
 	isOnline   bool
+	isClone    bool
 	ledger     *ledger.Ledger
 	reporter   *report.Reporter
 	follower   *hostfollow.Follower
@@ -60,15 +64,27 @@ type companyHost struct {
 	stop       func()
 }
 
-// install sets up a new machine with the code of pim-hostd join.
-func (c *company) install(name, tier, code string) error {
-	c.tell("%s# pim-hostd join CODE --enforce", name)
+// newMachine returns a host that has not enrolled.
+func (c *company) newMachine(name, tier string) *companyHost {
 	h := &companyHost{c: c, name: name, tier: tier, key: publicKey(c.t, newKey(c.t)), uplink: uplinktest.Start(c.t),
-		installed: c.now(), Machine: &hosttest.Machine{T: c.t, Dir: c.newDir(name), Clock: &c.clock, BootID: "boot",
+		installed: c.now(), Machine: &hosttest.Machine{T: c.t, Dir: c.newDir(name), Clock: &hosttest.FakeClock{}, BootID: "boot",
 			Log: &hosttest.Journal{}, Units: hosttest.NewCgroupUnits(c.t)}}
+	h.address = c.addressOf(name)
+	h.machineID = h.Dir
+	h.Clock.Set(time.Until(c.now()), c.passed)
 	h.StartKeyFetcher()
 	h.Enforce()
 	c.must(os.Mkdir(h.Dir+"/run", 0o755))
+	return h
+}
+
+// install sets up a new machine with the code of pim-hostd join.
+func (c *company) install(name, tier, code string) error {
+	return c.enrol(c.newMachine(name, tier), code)
+}
+
+func (c *company) enrol(h *companyHost, code string) error {
+	c.tell("%s# pim-hostd join CODE --enforce", h.name)
 	line, err := invite.Read(code, nil)
 	c.must(err)
 	c.await("the brokers stay unavailable", func() error {
@@ -81,7 +97,7 @@ func (c *company) install(name, tier, code string) error {
 	if err != nil {
 		return err
 	}
-	c.hosts[name] = h
+	c.hosts[h.name] = h
 	h.start()
 	scanned := filepath.Join(h.Dir, "host", storage.StandingPrivilegesFile)
 	hosttest.WaitFor(c.t, "the agent's first scan", func() bool { return exists(scanned) })
@@ -96,6 +112,11 @@ func (h *companyHost) join(line invite.Line) error {
 	defer cancel()
 	m := hostjoin.Machine{Spool: h.Spool(), Uplink: h.uplink, ID: h.id(), Random: rand.Reader, Clock: h.clocks(),
 		Log: h.Log.Logger(), KeyType: statement.Ed25519, HostKeys: h.hostKeys}
+	if h.isClone {
+		if _, err := m.Replace(ctx, line, hostjoin.Replacement{RunDir: h.Dir + "/run", IsEnforcing: true}); err != nil {
+			return err
+		}
+	}
 	invitation, err := m.Fetch(ctx, line)
 	if err != nil {
 		return err
@@ -106,7 +127,7 @@ func (h *companyHost) join(line invite.Line) error {
 	chain, key, err := invitation.PoolFiles()
 	h.c.must(err)
 	settings := pool.Settings{Name: invitation.Pool, Chain: h.Dir + "/pool.chain", Key: h.Dir + "/pool.key",
-		Address: fmt.Sprintf("127.0.1.%d", h.c.serial), KeyType: m.KeyType}
+		Address: h.address, KeyType: m.KeyType}
 	h.c.write(settings.Chain, string(chain))
 	h.c.write(settings.Key, string(key))
 	h.pool = &pool.Machine{Settings: settings, Spool: m.Spool, RunDir: h.Dir + "/run", Uplink: m.Uplink, ID: m.ID,
@@ -127,7 +148,7 @@ func (c *company) runPoolTimers() {
 	}
 }
 
-func (h *companyHost) id() statement.Hash { return statement.HashOf([]byte(h.Dir)) }
+func (h *companyHost) id() statement.Hash { return statement.HashOf([]byte(h.machineID)) }
 
 func (h *companyHost) hostKeys(context.Context) ([]statement.Key, error) {
 	return []statement.Key{h.key}, nil
@@ -166,7 +187,10 @@ func (h *companyHost) start() {
 	monitor := health.New(health.Config{Agent: a, Reports: reporter, Publish: follower.Publish, Changed: follower.Connected(),
 		Clock: clocks, Log: log, RunDir: runDir, Version: "0.5.0", Checks: health.Checks{ // there is no /etc to check
 			Fingerprint: func() string { return "" },
-			Rest:        func(context.Context) ([]finding.Finding, error) { return nil, nil }}})
+			Rest: func(context.Context) ([]finding.Finding, error) {
+				return doctor.CheckAddresses(doctor.HostState{Chain: l.Snapshot().Chain, Host: l.Host(), Spool: h.Dir + "/host",
+					Addresses: l.Enrolment().TokenBody.Addresses}, []netip.Addr{netip.MustParseAddr(h.address)}), nil
+			}}})
 	sockets, err := agent.ListenOwn(h.Dir+"/pam", h.Dir+"/principals", 0)
 	c.must(err)
 

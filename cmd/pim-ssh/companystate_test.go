@@ -22,17 +22,19 @@ import (
 
 // company is a deployment, its people, and what the test expects of both. Its working directory is the admins' checkout.
 type company struct {
-	t           *testing.T
-	dir         string
-	program     string // pim-brokerd
-	clock       hosttest.FakeClock
-	brokerClock *atomic.Int64
+	t            *testing.T
+	dir          string
+	program      string             // pim-brokerd
+	clock        hosttest.FakeClock // of users' computers
+	passed       time.Duration
+	brokerClocks []*atomic.Int64
 
-	corp    *issuertest.Provider
-	github  *issuertest.Actions
-	chat    *chatServer
-	brokers map[string]*companyBroker
-	hosts   map[string]*companyHost
+	corp      *issuertest.Provider
+	github    *issuertest.Actions
+	chat      *chatServer
+	brokers   map[string]*companyBroker
+	hosts     map[string]*companyHost
+	addresses map[string]string // of hosts, which keep them when they are reinstalled
 
 	computers    map[string]*computer
 	bestInformed *computer // has the newest revision
@@ -79,10 +81,9 @@ type step struct {
 func newCompany(t *testing.T, program string) *company {
 	c := &company{t: t, dir: t.TempDir(), program: program, corp: issuertest.New(t), github: issuertest.NewActions(t),
 		chat: newChatServer(t), brokers: map[string]*companyBroker{}, hosts: map[string]*companyHost{},
-		computers: map[string]*computer{}, busy: map[string]bool{}, choices: seeded.NewRand(0)}
+		computers: map[string]*computer{}, busy: map[string]bool{}, addresses: map[string]string{}, choices: seeded.NewRand(0)}
 	c.corp.SetClock(c.now)
 	c.github.SetClock(c.now)
-	c.shareClock()
 	t.Chdir(c.newDir("checkout"))
 	return c
 }
@@ -130,10 +131,14 @@ func (c *company) takeStep() {
 		c.reach(c.lastKind + ", then " + s.kind)
 	}
 	c.lastKind = s.kind
-	c.expectedAlerts = append(c.expectedAlerts, strings.Fields(stepKinds()[s.kind].alerts)...)
+	c.expectAlerts(stepKinds()[s.kind].alerts)
 	stepKinds()[s.kind].run(c)
 	c.choices = outer
 	c.busy = wasBusy
+}
+
+func (c *company) expectAlerts(rules string) {
+	c.expectedAlerts = append(c.expectedAlerts, strings.Fields(rules)...)
 }
 
 // meanwhile is where a step waits for someone. The next step happens now, if it is due and can overlap this one.
@@ -172,7 +177,13 @@ func (c *company) pass(d time.Duration) {
 		h.disconnect()
 	}
 	c.clock.Pass(d)
-	c.brokerClock.Add(int64(d))
+	c.passed += d
+	for _, clock := range c.brokerClocks {
+		clock.Add(int64(d))
+	}
+	for _, h := range c.hosts {
+		h.Clock.Pass(d)
+	}
 	for _, h := range online {
 		h.connect()
 	}

@@ -40,8 +40,14 @@ func stepKinds() map[string]stepKind {
 		"broker":    {run: (*company).replaceBroker, revises: true, alerts: "cluster_change policy_change"},
 		"reboot":    {run: (*company).reboot},
 		"backup":    {run: (*company).backUp},
-		"restore":   {run: (*company).restore, isAlone: true, alerts: "cluster_change reports_missing host_finding"},
+		"restore":   {run: (*company).restore, isAlone: true},
 		"review":    {run: (*company).review, isAlone: true},
+
+		"renumber": {run: oneOf((*company).renumberHost, (*company).renumberBroker), isAlone: true},
+		"clone":    {run: oneOf((*company).cloneHost, (*company).cloneBroker), isAlone: true},
+		"rollback": {run: oneOf((*company).rollBackHost, (*company).rollBackBroker, (*company).rollBackCluster), isAlone: true},
+		"clock":    {run: oneOf((*company).jumpHostClock, (*company).jumpBrokerClock, (*company).jumpClusterClock), isAlone: true},
+		"cut":      {run: (*company).cutLink, isAlone: true},
 	}
 }
 
@@ -243,9 +249,11 @@ func (c *company) relabel() {
 	c.checkHostList()
 }
 
-func (c *company) addHost(name, tier string) {
-	code := joinCode.FindString(c.as(c.operator).do("host add %s --label tier=%s", name, tier).stdout)
-	if err := c.install(name, tier, code); err != nil {
+func (c *company) addHost(name, tier string) { c.addMachine(c.newMachine(name, tier)) }
+
+func (c *company) addMachine(h *companyHost) {
+	added := c.as(c.operator).do("host add %s --label tier=%s --address %s", h.name, h.tier, h.address)
+	if err := c.enrol(h, joinCode.FindString(added.stdout)); err != nil {
 		c.fail("a host cannot enrol", err)
 	}
 }
@@ -334,8 +342,11 @@ func (c *company) backUp() {
 	c.as("pim-ssh-backup").do("cluster backup backups --job --to %s", c.backupTo)
 }
 
-// restore follows the runbook, and repeats what the brokers have forgotten.
-func (c *company) restore() {
+func (c *company) restore() { c.restoreFrom("backups") }
+
+// restoreFrom follows the runbook, and repeats what the brokers have forgotten.
+func (c *company) restoreFrom(arguments string) {
+	c.expectAlerts("cluster_change reports_missing host_finding")
 	operator := c.as(c.operator)
 	c.isRestoring = true
 	for _, b := range c.brokers {
@@ -346,7 +357,8 @@ func (c *company) restore() {
 		operator.do("account join CHAINFILE")
 	}
 	epoch := filepath.Join(c.dir, c.newName("epoch"))
-	signed := operator.do(`cluster restore backups --identity ../backup.key --custodian c1 --custodian c2 --why "disks lost" --out %s`, epoch)
+	signed := operator.do(`cluster restore %s --identity ../backup.key --custodian c1 --custodian c2 --why "disks lost" --out %s`,
+		arguments, epoch)
 	c.pass(time.Second) // a request must be newer than the restore
 	for _, b := range c.brokers {
 		b.do("quarantine --dir data")
@@ -368,11 +380,16 @@ func (c *company) restore() {
 	}
 	c.checkHostList()
 	c.isRestoring = false
-	c.periods = slices.DeleteFunc(c.periods, func(p period) bool { return p.until.After(c.backedUpAt.Add(-2 * day)) })
+	c.loseReportsSince(c.backedUpAt)
+	c.backUp()
+}
+
+// loseReportsSince gives up the periods that really are incomplete now.
+func (c *company) loseReportsSince(at time.Time) {
+	c.periods = slices.DeleteFunc(c.periods, func(p period) bool { return p.until.After(at.Add(-2 * day)) })
 	c.openSince = time.Time{}
 	c.pass(day)
 	if len(c.onlineHosts()) == len(c.hosts) {
 		c.beginPeriod()
 	}
-	c.backUp()
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -36,18 +35,11 @@ func newIncident(t *testing.T, program string, brokers ...string) (c incident, c
 	c.newComputer("dave")
 	for _, name := range brokers {
 		b := c.newBroker(name)
-		b.c = &company{t: t, dir: b.dir, program: program, chat: c.chat} // for a clock of its own
-		b.c.shareClock()
 		codes = append(codes, joinCode.FindString(b.do("setup --name %s --address %s --config broker.yaml", name, b.address)))
 		b.addCredential()
 		b.start()
 	}
 	return c, codes
-}
-
-func (c incident) skewBroker(name string, by time.Duration) {
-	c.tell("# the clock of %s moves by %s", name, by)
-	c.brokers[name].c.brokerClock.Add(int64(by))
 }
 
 // smallDeployment has one admin and one host.
@@ -98,25 +90,8 @@ func (c incident) expect(line string, code int, pattern string) {
 	})
 }
 
-// snapshotDisks returns a function that takes the brokers back to this moment.
-func (c incident) snapshotDisks(names ...string) (goBack func()) {
-	whileStopped := func(script string) {
-		for _, name := range names {
-			c.brokers[name].stop()
-		}
-		for _, name := range names {
-			cmd := exec.Command("sh", "-ec", script)
-			cmd.Dir = c.brokers[name].dir
-			c.must(cmd.Run())
-			c.brokers[name].start()
-		}
-	}
-	whileStopped("cp -a data snapshot")
-	return func() { whileStopped("rm -r data; cp -a snapshot data") }
-}
-
 // awaitNewestCheckpoint reconnects a host, which otherwise saves a checkpoint only once a minute.
-func (c incident) awaitNewestCheckpoint(h *companyHost) {
+func (c *company) awaitNewestCheckpoint(h *companyHost) {
 	events := c.checkCluster().Events
 	c.await("the host does not save the checkpoint", func() error {
 		if seen, _ := h.ledger.SeenRecord(); seen.Size >= events {
@@ -367,8 +342,8 @@ func TestBrokerClockJumps(t *testing.T) {
 		h := c.hosts["db1"]
 		for name := range c.brokers {
 			c.skewBroker(name, 9*time.Hour)
-			c.clock.Set(0, time.Minute)
-			since := c.clock.Boot()
+			h.Clock.Set(0, time.Minute)
+			since := h.Clock.Boot()
 			c.await("the host stays with "+name, func() error {
 				if h.ledger.Snapshot().Contact.Boot < since {
 					return errors.New("no contact")
