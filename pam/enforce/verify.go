@@ -49,6 +49,10 @@ func (h Host) Verify() []finding.Finding {
 				file.path+" differs from what the policy requires", RunEnforce))
 		}
 	}
+	if _, err := os.Stat(configfiles.PenaltiesDropIn); (err == nil) != h.needsPenalties() {
+		found = append(found, finding.New(finding.SSHDPenalties, configfiles.PenaltiesDropIn,
+			"pim-ssh's PerSourcePenalties setting is out of date for this sshd", RunEnforce))
+	}
 	marker := filepath.Join(configfiles.EnforcingDir, configfiles.ConsoleRefused)
 	if _, err := os.Lstat(marker); (err == nil) != (h.Console == policy.ConsoleRefuses) {
 		found = append(found, finding.New(finding.ConsoleMode, marker,

@@ -20,6 +20,8 @@ func TestVerifyFindsEachChange(t *testing.T) {
 			configfiles.InsideLine + "session optional pam_systemd.so\n"
 		for _, c := range []struct{ path, text, want string }{
 			{configfiles.SSHDDropIn, gone, "file_gone"},
+			{h.Platform.SSH.SessionProgram, gone, "sshd_penalties"}, // as after a downgrade of OpenSSH
+			{configfiles.PenaltiesDropIn, gone, "sshd_penalties"},   // as after an upgrade
 			{configfiles.CAFile, "another key", "file_changed"},
 			{configfiles.SudoersDropIn, "ALL ALL=ALL", "file_changed"},
 			{configfiles.EnforcingDir + "/postgres", gone, "account_not_governed postgres"},

@@ -106,6 +106,7 @@ const (
 	SSHDNotListening      ID = "sshd_not_listening"
 	SSHDOfAnotherMake     ID = "sshd_of_another_make"
 	SSHDOverruled         ID = "sshd_overruled"
+	SSHDPenalties         ID = "sshd_penalties"
 	SSHDPort              ID = "sshd_port"
 	SSHDRefuses           ID = "sshd_refuses"
 	SSHDSpecialFile       ID = "sshd_special_file"

@@ -33,7 +33,7 @@ func meaning(id ID, about Subject) (Kind, Part) {
 	case SudoersNoDeny:
 		return Written, Sudo // an old rule would let the holder of any grant run more
 
-	case BreakglassEntries, BreakglassKeys, BreakglassPAM, PAMAsksPassword:
+	case BreakglassEntries, BreakglassKeys, BreakglassPAM, PAMAsksPassword, SSHDPenalties:
 		return Mended, ""
 	case BreakglassAccount, BreakglassUnit:
 		if about == AboutOthersFiles {
