@@ -103,16 +103,25 @@ raise_alarm() { # TEXT: to the journal, every terminal, and the host's alarm pro
   local journal
   timeout 2 logger -p authpriv.alert -t pim-ssh -- "$1" &
   journal=$!
-  timeout 2 wall "pim-ssh: $1" &
+  announce "$1" &
   wait $journal $! # only for these two: save_entry may still hang on a broken disk
   [ ! -x "$alarm" ] || setsid timeout 60 "$alarm" "$1" &
+}
+
+# announce TEXT: writes to each terminal that is a process's standard input. wall misses ssh sessions where there is no
+# utmp, and some other terminals in /dev/pts are the keyboards of virtual machines.
+announce() {
+  local terminal
+  for terminal in $(timeout 2 find /proc/[0-9]*/fd/0 -printf '%l\n' 2>/dev/null | grep -xE '/dev/(pts/|tty[A-Z]*|hvc)[0-9]+' | sort -u); do
+    [ ! -c "$terminal" ] || printf '\r\npim-ssh: %s\r\n' "$1" | timeout 2 tee "$terminal" >/dev/null &
+  done
 }
 
 hold() { # N-PID SECONDS: background processes may still run after the login has ended
   local others=y file process second
   file=$(processes_of "$1" | head -n 1)
   for ((second = 0; ${#others}; second++)); do
-    [ $second != $(($2 > 600 ? $2 - 600 : 0)) ] || timeout 2 wall "pim-ssh: break-glass session e-${1%-*} ends within 10 minutes; all its processes will be killed"
+    [ $second != $(($2 > 600 ? $2 - 600 : 0)) ] || announce "break-glass session e-${1%-*} ends within 10 minutes; all its processes will be killed"
     sleep 1
     cut_recordings 5
     others=
