@@ -197,6 +197,9 @@ func resolveAddresses(ctx context.Context, env *cli.Env, host client.Host, known
 		resolved, err := env.LookupHost(limited, name)
 		cancel()
 		switch {
+		case slices.Contains(resolved, "127.0.1.1"): // Debian's address for a machine's own name
+			env.Term.Warn("the kit will depend on DNS to reach %s, which is this computer; create it on another one", name)
+			resolved = []string{name}
 		case err == nil:
 			known[name] = resolved
 		case len(known[name]) > 0:
