@@ -64,6 +64,7 @@ unit: need-root deps ## run the part of make test that boots no machines (still 
 	@.ci/suite "-tags root $(UNIT) ./..."
 lab-test: need-root deps ## run tests on real machines (RUN=Name selects; TAGS=soak or platforms adds those)
 	@.ci/suite "-tags lab,slow,$(TAGS) -count=1 -parallel 5 -timeout 60m -run $(or $(RUN),.) ./packaging/lab/..."
+test-platforms: export LAB_SHORTCUTS = no
 test-platforms: need-root deps ## test on other systems: Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows
 	@.ci/deps $(PLATFORM_PACKAGES)
 	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine

@@ -208,14 +208,14 @@ hang_dns() {
   if ! grep -qs "$BLACK_HOLE" "$etc/resolv.conf"; then
     rm -f "$etc/resolv.conf"
     printf 'nameserver %s\noptions timeout:10 attempts:2\n' "$BLACK_HOLE" >"$etc/resolv.conf"
-    grep -wE "localhost|$1" "$STATE/hosts" >"$etc/hosts"
+    hosts_of "$1" | grep -wE "localhost|$1" >"$etc/hosts"
   fi
   drop_packets "$1" "$BLACK_HOLE"
 }
 
 restore_dns() { # MACHINE
   : >"/proc/$INIT/root/etc/resolv.conf"
-  cat "$STATE/hosts" >"/proc/$INIT/root/etc/hosts"
+  hosts_of "$1" >"/proc/$INIT/root/etc/hosts"
 }
 
 # hang_nss MACHINE: a source of users and groups that never answers, like a hung sssd. Lookups of unknown names and of

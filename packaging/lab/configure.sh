@@ -1,5 +1,5 @@
 # configure.sh: give each machine its name, address and keys, and each person their files on desk. Runs in the holder's
-# namespaces, before the machine boots. The keys made here exist as long as the lab.
+# namespaces, before the machine boots. The keys made here exist as long as the lab, except RSA host keys.
 # shellcheck shell=bash
 
 # make_network: make the bridge that connects all machines; the holder's end has the address GATEWAY. The bridge gets a
@@ -43,11 +43,8 @@ configure_machine() {
   echo "$1" >"$root/etc/hostname"
   tr -d - </proc/sys/kernel/random/uuid >"$root/etc/machine-id"
   printf 'address add %s/24 dev host0\nlink set host0 up\n' "$(address_of "$1")" >"$root/etc/lab-net"
-  cp "$STATE/hosts" "$root/etc/hosts"
-  # Starting an account's user manager at each login would double the time of a login.
-  mkdir -p "$root/etc/systemd/logind.conf.d"
-  printf '[Login]\nUserStopDelaySec=10min\n' >"$root/etc/systemd/logind.conf.d/lab.conf"
-  ssh-keygen -q -t ed25519 -N '' -C "$1" -f "$root/etc/ssh/ssh_host_ed25519_key"
+  hosts_of "$1" >"$root/etc/hosts"
+  make_host_keys "$1"
   echo "$1,$(address_of "$1") $(<"$root/etc/ssh/ssh_host_ed25519_key.pub")" >>"$STATE/known_hosts"
   if [ "$kind" = host ]; then
     # Root has a password, as doctor wants it for the console. Nobody knows it. The file comes from the tree without
@@ -57,12 +54,26 @@ configure_machine() {
     for person in "${PEOPLE[@]}"; do
       cp "$STATE/keys/$person.pub" "$root/home/$person/.ssh/authorized_keys"
     done
-  else # nobody logs in there
+  elif has_shortcuts "$(system_of "$1")"; then # nobody logs in there
     ln -s /dev/null "$root/etc/systemd/system/ssh.service"
     [ -L "$root/etc/systemd/system/sshd.service" ] || ln -s /dev/null "$root/etc/systemd/system/sshd.service"
     ln -s /dev/null "$root/etc/systemd/system/cron.service"
     ln -s /dev/null "$root/etc/systemd/system/atd.service"
   fi
+}
+
+# make_host_keys MACHINE: make a key of each type that its OpenSSH makes by default. An RSA key takes about a second, so
+# the cache has one for each machine's name.
+make_host_keys() {
+  local root=$DISKS/$1/root cached=$LAB_CACHE/rsa-keys/$1
+  mkdir -p "$cached"
+  (
+    flock 6
+    [ -s "$cached/ssh_host_rsa_key.pub" ] || ssh-keygen -q -t rsa -N '' -C "root@$1" -f "$cached/ssh_host_rsa_key" <<<y
+  ) 6<"$cached"
+  cp -p "$cached"/* "$root/etc/ssh/"
+  chroot "$root" ssh-keygen -A >/dev/null
+  rm -f "$root"/etc/ssh/ssh_host_dsa_key* # Debian 11's ssh-keygen makes one, but its package does not
 }
 
 # configure_desk: give everybody on desk a key, an ssh-agent and a runtime directory, and put the custodians' keys
@@ -84,10 +95,11 @@ configure_desk() {
   done >"$root/etc/tmpfiles.d/lab-people.conf"
 }
 
-# write_hosts: write /etc/hosts for every machine
+# write_hosts: print the names that every machine knows
 write_hosts() {
   local machine
   echo "127.0.0.1 localhost"
+  echo "::1 localhost ip6-localhost ip6-loopback"
   while read -r machine; do
     echo "$(address_of "$machine") $machine"
   done < <(machines)

@@ -111,7 +111,6 @@ offline_timeout = 1
 offline_timeout_max = 1
 offline_timeout_random_offset = 0
 CONF
-  echo 'PerSourcePenalties no' >"$1/etc/ssh/sshd_config.d/lab.conf" # everybody comes from desk, and many are refused
   echo 'session optional pam_mkhomedir.so' >>"$1/etc/pam.d/common-session"
   ln -s /usr/lib/systemd/system/sssd.service "$1/etc/systemd/system/multi-user.target.wants/"
 }

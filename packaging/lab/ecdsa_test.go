@@ -37,7 +37,6 @@ func TestPlatformWithoutEd25519(t *testing.T) {
 	id := s.grant(t, "alice", "db-admin@db1", "1h", "bob")
 	s.awaitLogin(t)
 
-	s.root(t, "ssh-keygen -q -t ecdsa -N '' -f /etc/ssh/ssh_host_ecdsa_key")
 	s.Put(t, "db1", "/etc/ssh/sshd_config.d/40-fips.conf", 0o644, []byte(fipsAlgorithms))
 	s.Put(t, "desk", "/etc/ssh/ssh_config.d/40-fips.conf", 0o644, []byte(fipsAlgorithms))
 	s.root(t, "systemctl reload ssh")

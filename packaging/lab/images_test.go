@@ -62,7 +62,8 @@ const writtenSinceStamp = `find /etc /usr /var /run /tmp /dev/shm /root /home \(
 // check wants that pim-hostd check says these words, and changes nothing.
 func (s *imageHost) check(t *testing.T, code int, words ...string) (v checkResult) {
 	t.Helper()
-	const state = "cat /proc/1/mounts; systemctl show -P MainPID ssh; journalctl -q -o cat _PID=1 | grep -c ^Reload || true"
+	// logind unmounts /run/user/UID ten seconds after a logout.
+	const state = "grep -v /run/user/ /proc/1/mounts; systemctl show -P MainPID ssh; journalctl -q -o cat _PID=1 | grep -c ^Reload || true"
 	before := s.run(t, "touch /srv/stamp; "+state)
 	got := s.root(t, "db1", "pim-hostd check -o json").Want(t, code)
 	if diff := s.run(t, writtenSinceStamp) + cmp.Diff(before, s.run(t, state)); diff != "" {

@@ -56,8 +56,7 @@ var mistakes = []mistake{
 	{area: "sshd", sentence: "sshd_config for all to write", says: sshdFile,
 		plant: "keep " + sshdFile + "; chmod 666 " + sshdFile},
 	{area: "sshd", sentence: "sshd's host keys made anew",
-		plant: `keep /etc/ssh/ssh_host_ed25519_key /etc/ssh/ssh_host_ed25519_key.pub; rm /etc/ssh/ssh_host_*
-			ssh-keygen -q -t ed25519 -N '' -f /etc/ssh/ssh_host_ed25519_key`},
+		plant: "keep /etc/ssh/ssh_host_*; rm /etc/ssh/ssh_host_*; ssh-keygen -A"},
 
 	{area: "sudo", sentence: "a sudoers file that everybody may read",
 		plant: added(sudoersOwn, "Defaults insults") + "; chmod 644 " + sudoersOwn},

@@ -67,6 +67,20 @@ system_of() {
   if [ -e "$STATE/machines/$1/system" ]; then cat "$STATE/machines/$1/system"; else echo bookworm; fi
 }
 
+# has_shortcuts SYSTEM: whether the system gets the changes that only save time. Those that CI boots have them, unless
+# LAB_SHORTCUTS is no. selinux always has them, because its processor is emulated.
+has_shortcuts() {
+  case $1 in
+    bookworm | trixie | cloud | directory) [ "${LAB_SHORTCUTS:-}" != no ] ;;
+    *) [ "$1" = selinux ] ;;
+  esac
+}
+
+# hosts_of MACHINE: its /etc/hosts. Its own name is a loopback address, as Debian's installer and cloud-init write it.
+hosts_of() {
+  sed "s/^.* $1\$/127.0.1.1 $1/" "$STATE/hosts"
+}
+
 # tree_of MACHINE: the tree of its system
 tree_of() {
   cat "$STATE/tree-$(system_of "$1")"

@@ -90,6 +90,13 @@ func (p platform) withBroker(t *testing.T) {
 	t.Run("the story", s.story)
 	t.Run("an upgrade ends no session", s.upgrade)
 	t.Run("break-glass", s.breakglass)
+	s.grant(t, "alice", "root@db1", "1h", "bob", "carol")
+	s.awaitSuccess(t, "db1", "alice", "sudo -n true")
+	t.Run("break-glass is announced", func(t *testing.T) { s.announcement(t, "db1") })
+	if p.name == "forky" {
+		t.Run("systemd's socket for sshd", func(t *testing.T) { s.localSocket(t, "db1") })
+	}
+	t.Run("mistakes shut nobody out", func(t *testing.T) { s.mistakenLogins(t, "db1") })
 }
 
 func (s platformLab) root(t *testing.T, line string) string {
@@ -118,6 +125,8 @@ func (s platformLab) story(t *testing.T) {
 	s.root(t, "rm /etc/sudoers.d/mallory")
 	s.wantNoAccess(t, "alice", "db1", "postgres")
 	s.pim(t, "alice", "setup").Want(t, 0)
+	// From here on, alice has the host's keys only from pim-ssh.
+	s.As(t, "alice", "sh", "-ec", `printf 'Host *\nGlobalKnownHostsFile /dev/null\n' >>.ssh/config`).Want(t, 0)
 
 	id := s.grant(t, "alice", "db-admin@db1", "1h", "bob")
 	s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres setsid -f sleep 7501 >/dev/null 2>&1")

@@ -196,7 +196,7 @@ growpart: {mode: "off"}
 resize_rootfs: false
 locale: false
 apt: {preserve_sources_list: true}
-ssh_genkeytypes: [ed25519]
+ssh_genkeytypes: [ecdsa, ed25519]
 `
 
 // prepare gives a machine that is off what each has from the image, and the manual's cloud-init file as its user data.
@@ -214,8 +214,6 @@ func (s *cloudLab) prepare(t *testing.T, machine string, chain, key []byte) {
 		"etc/cloud/cloud.cfg.d/99_lab.cfg":     cloudConfig,
 		"var/lib/cloud/seed/nocloud/meta-data": "instance-id: " + machine + "\nlocal-hostname: " + machine + "\n",
 		"var/lib/cloud/seed/nocloud/user-data": userData,
-		// The lab's trees have no generators, and cloud-init's would do this.
-		"etc/systemd/system/multi-user.target.d/cloud.conf": "[Unit]\nWants=cloud-init.target\n",
 	} {
 		mode := os.FileMode(0o644)
 		if strings.HasPrefix(text, "#!") {

@@ -40,6 +40,8 @@ func TestHostsOfBothReleases(t *testing.T) {
 		{"accounts of a directory", s.directory},
 		{"each of 40 runs at once is reported with its session", s.manyRuns},
 		{"sub-commands are reported with the session of their run", s.subCommands},
+		{"break-glass is announced without utmp", func(t *testing.T) { s.announcement(t, "web1") }},
+		{"systemd's socket for sshd needs a grant too", func(t *testing.T) { s.localSocket(t, "web1") }},
 		{"an upgrade with needrestart ends no session", s.upgrade},
 		{"the window ends with everything dead", s.deadEnd},
 		{"doctor names an account that no grant can use", s.unusableAccount},
@@ -92,11 +94,12 @@ func (s *twoReleases) setUp(t *testing.T) {
 func (s *twoReleases) refusals(t *testing.T) {
 	s.wantNoAccess(t, "alice", "db1", "root")
 	s.wantNoAccess(t, "alice", "web1", "root")
-	got := s.As(t, "mallory", "sh", "-c", "for i in $(seq 8); do ssh -o BatchMode=yes root@web1 true; done")
-	if strings.Count(got.Err, "Permission denied") != 8 {
-		t.Errorf("want 8 refusals of the key:\n%s", got.Err)
-	}
-	s.ssh(t, "alice", "web1", "true").Want(t, 0)
+	// An upgrade from Debian 12 leaves a host without this file.
+	const penalties = "/etc/ssh/sshd_config.d/zz-pim-ssh.conf"
+	s.root(t, "web1", "rm "+penalties)
+	s.awaitSuccess(t, "web1", "root", "test -e "+penalties+" && test ! -e /run/pim-ssh/sshd-reload-pending")
+	s.AwaitSSHD(t, "web1")
+	s.mistakenLogins(t, "web1")
 }
 
 func (s *twoReleases) polkit(t *testing.T) {

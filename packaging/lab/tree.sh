@@ -21,10 +21,11 @@ verb_trees() {
 
 # ensure_tree SYSTEM: build the system's tree if there is none for this version of the lab, and note it for the lab
 ensure_tree() {
-  local SUITE BASE PACKAGES ADAPTER TREE base
+  local SUITE BASE PACKAGES ADAPTER TREE base name=$1
   describe_system "$1"
+  has_shortcuts "$1" || name=$1.full
   base=$LAB_CACHE/$BASE/base-$(digest "$SUITE $PACKAGES")
-  TREE=$LAB_CACHE/$BASE/$1-$(digest "$base $(cat "$HERE/tree.sh" ${ADAPTER:+"$HERE/$ADAPTER"}) ${PEOPLE[*]} $FIRST_UID")
+  TREE=$LAB_CACHE/$BASE/$name-$(digest "$base $(cat "$HERE/tree.sh" ${ADAPTER:+"$HERE/$ADAPTER"}) ${PEOPLE[*]} $FIRST_UID")
   mkdir -p "$LAB_CACHE/$BASE"
   exec 8>"$LAB_CACHE/$BASE.lock"
   flock -s 8
@@ -32,8 +33,8 @@ ensure_tree() {
     flock -u 8
     flock 8
     [ -d "$base" ] || build_base "$base"
-    [ -d "$TREE" ] || build_tree "$base"
-    forget_old_trees "$1" "$base"
+    [ -d "$TREE" ] || build_tree "$1" "$base"
+    forget_old_trees "$name" "$base"
   fi
   [ ! -d "$STATE" ] || [ -e "$STATE/ready" ] || echo "$TREE" >"$STATE/tree-$1"
   exec 8>&-
@@ -110,16 +111,13 @@ mirror() {
   echo "${LAB_MIRROR:-${found:-http://deb.debian.org/debian}}"
 }
 
-build_tree() { # BASE
+build_tree() { # SYSTEM BASE
   local tree=$TREE.part
   rm -rf "$tree"
-  cp -a "$1" "$tree"
+  cp -a "$2" "$tree"
   : >"$tree/etc/machine-id"
-  rm -f "$tree/etc/default/locale" && : >"$tree/etc/default/locale"
-  # Manuals and translations are a third of all files, and a host lists all files before and after each grant.
-  rm -rf "$tree"/usr/share/{doc,locale,man/man?}/* "$tree"/usr/share/man/??{,_??}
-  # ssh's default key exchange, sntrup761, takes more processor time than the rest of a login.
-  echo 'KexAlgorithms curve25519-sha256' >"$tree/etc/ssh/ssh_config.d/lab.conf"
+  chroot "$tree" sh -c 'echo LANG=C.UTF-8 >/etc/default/locale' # as in Debian's cloud images; mmdebstrap writes none
+  ! has_shortcuts "$1" || take_shortcuts "$tree"
   add_accounts "$tree"
   add_units "$tree"
   [ -z "$ADAPTER" ] || unshare --mount "$HERE/$ADAPTER" "$tree" >"$TREE.log" 2>&1 || die "$ADAPTER: $(tail -n 5 "$TREE.log")"
@@ -129,26 +127,45 @@ build_tree() { # BASE
 add_accounts() { # TREE
   local person
   for person in "${PEOPLE[@]}"; do
-    chroot "$1" useradd --create-home --shell /bin/bash --uid "$(uid_of "$person")" --user-group --password '*' "$person"
+    chroot "$1" useradd --create-home --shell /bin/bash --uid "$(uid_of "$person")" --user-group "$person"
     install -d -m 700 -o "$(uid_of "$person")" -g "$(uid_of "$person")" "$1/home/$person/.ssh"
   done
   # The accounts exist on every host, so that a refusal never comes from a missing account.
-  chroot "$1" useradd --create-home --shell /bin/bash --uid 1100 --user-group --password '*' deploy
-  chroot "$1" useradd --system --create-home --home-dir /var/lib/postgresql --shell /bin/bash --uid 900 --user-group --password '*' postgres
+  chroot "$1" useradd --create-home --shell /bin/bash --uid 1100 --user-group deploy
+  chroot "$1" useradd --system --create-home --home-dir /var/lib/postgresql --shell /bin/bash --uid 900 --user-group postgres
+}
+
+# take_shortcuts TREE: make the changes that only save time
+take_shortcuts() {
+  # Manuals and translations are a third of all files, and a host lists all files before and after each grant.
+  rm -rf "$1"/usr/share/{doc,locale,man/man?}/* "$1"/usr/share/man/??{,_??}
+  # ssh's default key exchange, sntrup761, takes more processor time than the rest of a login.
+  echo 'KexAlgorithms curve25519-sha256' >"$1/etc/ssh/ssh_config.d/lab.conf"
+  # Starting an account's user manager at each login would double the time of a login.
+  mkdir -p "$1/etc/systemd/logind.conf.d"
+  printf '[Login]\nUserStopDelaySec=10min\n' >"$1/etc/systemd/logind.conf.d/lab.conf"
+  # About twelve generators run at every boot and daemon-reload.
+  find "$1"/usr/lib/systemd/{system,user}-generators -name 'systemd-*' ! -name systemd-ssh-generator -delete
+  mask_units "$1" dpkg-db-backup.timer ldconfig.service systemd-journal-catalog-update.service systemd-update-done.service \
+    remote-cryptsetup.target systemd-sysusers.service systemd-tmpfiles-setup-dev.service systemd-tmpfiles-clean.timer \
+    systemd-update-utmp.service systemd-update-utmp-runlevel.service
+}
+
+mask_units() { # TREE UNIT...
+  local unit
+  for unit in "${@:2}"; do
+    ln -sf /dev/null "$1/etc/systemd/system/$unit"
+  done
 }
 
 add_units() { # TREE
-  # About twelve generators run at every boot and daemon-reload. A lab's machines have no disks, terminals or swap for
-  # them.
-  rm -f "$1"/usr/lib/systemd/{system,user}-generators/*
-  local units=$1/etc/systemd/system unit
-  for unit in console-getty.service getty.target apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_all.timer \
-    e2scrub_reap.service fstrim.timer systemd-firstboot.service ldconfig.service systemd-journal-catalog-update.service \
-    systemd-update-done.service proc-sys-fs-binfmt_misc.automount systemd-udevd.service systemd-networkd.service \
-    dev-hugepages.mount sys-fs-fuse-connections.mount remote-cryptsetup.target systemd-sysusers.service systemd-tmpfiles-setup-dev.service \
-    systemd-tmpfiles-clean.timer systemd-update-utmp.service systemd-update-utmp-runlevel.service; do
-    ln -sf /dev/null "$units/$unit"
-  done
+  local units=$1/etc/systemd/system
+  # A machine has no keyboard and no route to a mirror, and lab-net.service sets its address.
+  mask_units "$1" console-getty.service getty.target systemd-firstboot.service apt-daily.timer apt-daily-upgrade.timer \
+    systemd-networkd.service
+  # The kernel, devices and disks belong to the computer that runs the lab.
+  mask_units "$1" e2scrub_all.timer e2scrub_reap.service fstrim.timer proc-sys-fs-binfmt_misc.automount systemd-udevd.service \
+    dev-hugepages.mount sys-fs-fuse-connections.mount
   cat >"$units/lab-net.service" <<'UNIT'
 [Unit]
 Description=Lab: this machine's address
@@ -193,7 +210,7 @@ UNIT
   ln -s ../lab.service "$units/multi-user.target.wants/"
 }
 
-# forget_old_trees SYSTEM BASE: remove the system's trees of other versions that no lab uses
+# forget_old_trees NAME BASE: remove other versions of this tree that no lab uses
 forget_old_trees() {
   local tree
   for tree in "$LAB_CACHE/$BASE"/{base,"$1"}-*; do

@@ -36,7 +36,7 @@ adapt_to_qemu() { # ROOT
     ln -sf /dev/null "$units/$unit"
   done
   # With further units that name an sshd, each of the agent's checks asks systemd about all services.
-  rm "$1"/usr/lib/systemd/system/sshd{@,-keygen}.service
+  rm "$1"/usr/lib/systemd/system/sshd{@,-keygen}.service "$1/usr/lib/systemd/system-generators/systemd-ssh-generator"
   # Each daemon-reload takes seconds, and more with each unit.
   rm -rf "$1"/usr/lib/systemd/system/{,*.wants/}{initrd*,sys-kernel-*,dev-mqueue*,*{pcr,tpm2,hibernate,sysext,confext,udev,hwdb,pstore,binfmt,ask-password}*}.*
   mkdir "$units/lab-net.service.d"

@@ -77,8 +77,7 @@ func (s fullLab) setUpWorkload(t *testing.T) {
 	s.pim(t, "dave", "policy", "chain", "--out", "pool.chain").Want(t, 0)
 
 	s.Exec(t, "web1", "sh", "-ec", `systemctl disable --now pim-hostd.socket pim-hostd
-		ssh-keygen -q -t ed25519 -N '' -f /etc/ssh/new; mv /etc/ssh/new /etc/ssh/ssh_host_ed25519_key
-		mv /etc/ssh/new.pub /etc/ssh/ssh_host_ed25519_key.pub; systemctl restart ssh
+		rm /etc/ssh/ssh_host_*; ssh-keygen -A; systemctl restart ssh
 		pim-hostd release; rm -r /var/lib/pim-ssh/host`).Want(t, 0)
 	s.AwaitSSHD(t, "web1")
 	s.Put(t, "web1", "/etc/pim-ssh/chain", 0o644, s.Get(t, "desk", "/home/dave/pool.chain"))
