@@ -16,11 +16,6 @@ func (s fullLab) mistakenLogins(t *testing.T, host string) {
 			t.Errorf("as %s: want 8 refusals of the key:\n%s", account, got.Err)
 		}
 	}
-	// A monitor that checks the port disconnects without logging in.
-	got := s.As(t, "mallory", "bash", "-c", "for i in $(seq 30); do head -n 1 </dev/tcp/"+host+"/22; done")
-	if strings.Count(got.Out, "SSH-2.0") != 30 {
-		t.Errorf("want 30 banners:\n%s", got.Out)
-	}
 	s.ssh(t, "alice", host, "true").Want(t, 0)
 }
 

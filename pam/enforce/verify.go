@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/sshd"
 )
 
@@ -49,7 +50,7 @@ func (h Host) Verify() []finding.Finding {
 				file.path+" differs from what the policy requires", RunEnforce))
 		}
 	}
-	if _, err := os.Stat(configfiles.PenaltiesDropIn); (err == nil) != h.needsPenalties() {
+	if text, _ := system.ReadRegular(configfiles.PenaltiesDropIn); string(text) != h.penalties() {
 		found = append(found, finding.New(finding.SSHDPenalties, configfiles.PenaltiesDropIn,
 			"pim-ssh's PerSourcePenalties setting is out of date for this sshd", RunEnforce))
 	}

@@ -22,6 +22,7 @@ func TestVerifyFindsEachChange(t *testing.T) {
 			{configfiles.SSHDDropIn, gone, "file_gone"},
 			{h.Platform.SSH.SessionProgram, gone, "sshd_penalties"}, // as after a downgrade of OpenSSH
 			{configfiles.PenaltiesDropIn, gone, "sshd_penalties"},   // as after an upgrade
+			{h.Platform.SSH.SessionProgram, "invaliduser:", "sshd_penalties"},
 			{configfiles.CAFile, "another key", "file_changed"},
 			{configfiles.SudoersDropIn, "ALL ALL=ALL", "file_changed"},
 			{configfiles.EnforcingDir + "/postgres", gone, "account_not_governed postgres"},

@@ -19,10 +19,9 @@ const (
 	PenaltiesDropIn = "/etc/ssh/sshd_config.d/zz-pim-ssh.conf"
 )
 
-// Penalties keeps sshd from refusing everybody behind an address, custodians too, after a few mistakes from there. With
-// max no higher than min, short penalties never add up to a refusal. That covers invaliduser without naming it, which
-// would stop an sshd that is downgraded below 10.3.
-const Penalties = header + "PerSourcePenalties authfail:0s min:15s max:15s\n"
+// Penalties keeps sshd from refusing everybody behind an address, custodians too, after a few logins without a grant
+// from there. sshd has no such setting for single accounts.
+const Penalties = header + "PerSourcePenalties authfail:0s\n"
 
 // Setting is a line of sshd_config.
 type Setting struct{ Keyword, Value string }
