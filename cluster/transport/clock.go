@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	refuseFor    = 5 * time.Second  // a leader whose clock is ahead is refused for longer than an election takes
-	clockTimeout = 1 * time.Second  // for the answer of a broker
-	trustFor     = 30 * time.Second // a leader is trusted for so long after most clocks agreed with it
+	refuseFor    = 5 * time.Second // a leader whose clock is ahead is refused for longer than an election takes
+	clockTimeout = 1 * time.Second // for the answer of a broker
+	trustFor     = 30              // seconds after a timestamp that most clocks agreed with, up to which no other is compared
 )
 
 // errAhead is why a leader is refused.
@@ -37,14 +37,13 @@ type Clocks struct {
 	mu           sync.Mutex // guards asking, refusedUntil and trustedUntil
 	asking       bool
 	refusedUntil map[raft.ServerID]time.Time // leaders whose clock is ahead
-	trustedUntil map[raft.ServerID]time.Time // leaders that most clocks agreed with
+	trustedUntil statement.Time              // the latest timestamp that needs no comparison
 }
 
 // NewClocks asks the members that vote for their time.
 func NewClocks(now func() statement.Time, votes func() []Seat,
 	ask func(context.Context, statement.BrokerName) (Status, error), log *slog.Logger) *Clocks {
-	return &Clocks{now: now, votes: votes, ask: ask, log: log, refusedUntil: map[raft.ServerID]time.Time{},
-		trustedUntil: map[raft.ServerID]time.Time{}}
+	return &Clocks{now: now, votes: votes, ask: ask, log: log, refusedUntil: map[raft.ServerID]time.Time{}}
 }
 
 // check returns errAhead for a message that must not reach raft. When it also returns a time, the caller has to call
@@ -56,11 +55,11 @@ func (c *Clocks) check(id raft.ServerID, sent any) (ahead statement.Time, err er
 		return 0, errAhead
 	}
 	entries, is := sent.(*raft.AppendEntriesRequest)
-	if !is || time.Now().Before(c.trustedUntil[id]) {
+	if !is {
 		return 0, nil
 	}
 	for _, entry := range entries.Entries {
-		if at := timeOf(entry); entry.Index > entries.LeaderCommitIndex && at > c.now().Add(event.MaxSkew) {
+		if at := timeOf(entry); entry.Index > entries.LeaderCommitIndex && at > max(c.now().Add(event.MaxSkew), c.trustedUntil) {
 			if c.asking {
 				return 0, errAhead
 			}
@@ -83,7 +82,7 @@ func timeOf(entry *raft.Log) statement.Time {
 }
 
 // compare asks the members that vote whether a stamped time has come. It then refuses the leader for a while, or trusts
-// it.
+// that time.
 func (c *Clocks) compare(ctx context.Context, leader raft.ServerID, at statement.Time) {
 	most := c.most(ctx, func(now statement.Time) bool { return at > now.Add(event.MaxSkew) })
 	c.mu.Lock()
@@ -95,7 +94,7 @@ func (c *Clocks) compare(ctx context.Context, leader raft.ServerID, at statement
 			leader, "stamped", at, "clock", c.now())
 		return
 	}
-	c.trustedUntil[leader] = time.Now().Add(trustFor)
+	c.trustedUntil = at.Add(trustFor)
 }
 
 // Differ reports whether this broker's clock differs from most clocks of the members that vote.
