@@ -200,7 +200,7 @@ func checkDeployment(chain policy.Chain, head statement.Head) error {
 	case policy.Known:
 		return nil
 	case policy.Ahead:
-		return broker.Refusef(broker.Unavailable, "try again in a moment; "+audit.HintSnapshot,
+		return broker.Refusef(broker.Unavailable, "try again in a moment; only "+audit.HintSnapshot,
 			"this broker has not received policy revision %d yet", head.Policy.Revision)
 	default:
 		return broker.Refusef(broker.Denied, "pim-ssh policy log", "this broker's policy revision %d differs from yours",

@@ -157,11 +157,20 @@ func (pc *computer) try(format string, args ...any) (o outcome) {
 	pc.c.await("the brokers stay unavailable", func() error {
 		o = pc.start(fmt.Sprintf(format, args...)).wait()
 		if o.code == broker.Unavailable.ExitCode() {
+			pc.learnOfNewBrokers(o)
 			return o.err()
 		}
 		return nil
 	})
 	return o
+}
+
+// learnOfNewBrokers follows the hint for a computer that was not used while every broker was replaced or moved.
+func (pc *computer) learnOfNewBrokers(refused outcome) {
+	if pc != pc.c.bestInformed && strings.Contains(refused.stderr, "if the brokers have new keys") {
+		pc.c.bestInformed.do("policy chain --out chain")
+		pc.start("account join chain").wait()
+	}
 }
 
 // do runs a routine command. It must succeed at once, or after at most three hints.
@@ -217,6 +226,7 @@ func (pc *computer) request(line string) (p *process, id string) {
 		if refused.code != broker.Unavailable.ExitCode() {
 			pc.followHint(refused, &hints)
 		}
+		pc.learnOfNewBrokers(refused)
 		return errors.New(refused.String())
 	})
 	return p, id

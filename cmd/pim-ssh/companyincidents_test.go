@@ -4,6 +4,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"regexp"
 	"strings"
@@ -45,6 +46,9 @@ func (c *company) awaitOutput(line, pattern string) (found string) {
 	return found
 }
 
+// hostDisk is the shell's list of the files that a host keeps across a reboot.
+const hostDisk = "host $(find . -maxdepth 1 -name 'blocked*')"
+
 // cloneHost makes a new host from a copy of one that has a grant. In half of the cases the copy first runs as it is.
 func (c *company) cloneHost() {
 	c.reach("a host is cloned")
@@ -55,7 +59,7 @@ func (c *company) cloneHost() {
 	clone := c.newMachine(c.newName("copy"), "test")
 	clone.isClone = true
 	c.tell("# %s is a clone of %s", clone.name, original.name)
-	shell(c.t, original.Dir, "cp -a host "+clone.Dir)
+	shell(c.t, original.Dir, "cp -a "+hostDisk+" "+clone.Dir)
 	original.switchOn()
 	runsAsItIs := c.choices.IntN(2) == 0
 	if runsAsItIs {
@@ -69,6 +73,8 @@ func (c *company) cloneHost() {
 		c.await("the clone does not connect", func() error { return clone.admits(a.certificate) })
 		clone.stop()
 		clone.key = newKey
+		c.pass(20 * time.Minute) // the original reports a clone for 15
+		clone.Clock.Pass(20 * time.Minute)
 	}
 	c.addMachine(clone)
 	c.checkAdmitted(pc, a)
@@ -107,14 +113,14 @@ func (c *company) rollBackHost() {
 	h := a.host
 	takenAt := c.now()
 	h.stop()
-	shell(c.t, h.Dir, "cp -a host snapshot")
+	shell(c.t, h.Dir, "mkdir snapshot; cp -a "+hostDisk+" snapshot")
 	h.switchOn()
 	pc.do("cancel %s", a.id)
 	c.checkEnds(a)
 	c.meanwhile()
 	c.tell("# %s goes back to its snapshot", h.name)
 	h.stop()
-	shell(c.t, h.Dir, "rm -r host run; mv snapshot host; mkdir run")
+	shell(c.t, h.Dir, "rm -r run "+hostDisk+"; mv snapshot/* .; mv snapshot run")
 	h.BootID = c.newName("boot")
 	h.switchOn()
 	c.checkEnds(a)
@@ -152,13 +158,14 @@ func (c *company) rollBackBroker() {
 // rollBackCluster takes all brokers back to before a grant was cancelled.
 func (c *company) rollBackCluster() {
 	c.reach("all brokers go back to a snapshot")
+	c.expectAlerts("record_contradicted")
 	pc, a := c.openGrant()
 	goBack := c.snapshotDisks("b1", "b2", "b3")
 	pc.do("cancel %s", a.id)
 	c.checkEnds(a)
 	c.awaitNewestCheckpoint(a.host)
 	goBack()
-	c.awaitOutput("host show "+a.host.name, namesTheRestore)
+	c.awaitOutput("host show "+a.host.name, `record_not_believed.*\n.*try: pim-ssh audit verify`)
 	c.as(c.operator).do("cluster backup %s --to %s", c.newName("../backup"), c.backupTo)
 	c.checkEnds(a)
 	c.restoreFromDisk(`--despite "went back to a snapshot"`)
@@ -181,7 +188,7 @@ func (c *company) anyJump() time.Duration {
 // jumpHostClock starts a host with a wrong clock during a grant, and corrects it.
 func (c *company) jumpHostClock() {
 	c.reach("a host's clock jumps")
-	c.expectAlerts("reports_missing host_finding")
+	c.expectAlerts("reports_missing")
 	pc, a := c.openGrant()
 	h := a.host
 	by := c.anyJump()
@@ -209,7 +216,7 @@ func (c *company) jumpBrokerClock() {
 	b := c.anyBroker()
 	by := c.anyJump()
 	c.skewBroker(b.name, by)
-	c.awaitOutput("cluster status", "clock of "+b.name)
+	c.awaitOutput("cluster status --json", fmt.Sprintf(`(?s)"leader":"b[^%c]".*clock of %s`, b.name[1], b.name))
 	c.checkAccessWorks()
 	c.skewBroker(b.name, -by)
 	c.checkCluster()

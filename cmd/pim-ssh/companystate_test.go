@@ -36,13 +36,14 @@ type company struct {
 	hosts     map[string]*companyHost
 	addresses map[string]string // of hosts, which keep them when they are reinstalled
 
-	computers    map[string]*computer
-	bestInformed *computer // has the newest revision
-	stewards     []string
-	operator     string // one of the stewards
-	successor    string // of the operator, during a handover
-	engineers    []string
-	leavers      []string
+	computers      map[string]*computer
+	bestInformed   *computer // has the newest revision
+	newestRevision string    // its hash
+	stewards       []string
+	operator       string // one of the stewards
+	successor      string // of the operator, during a handover
+	engineers      []string
+	leavers        []string
 
 	hasExpired bool // the policy, at some time
 	hasDelay   bool

@@ -46,8 +46,9 @@ func stepKinds() map[string]stepKind {
 		"renumber": {run: oneOf((*company).renumberHost, (*company).renumberBroker), isAlone: true},
 		"clone":    {run: oneOf((*company).cloneHost, (*company).cloneBroker), isAlone: true},
 		"rollback": {run: oneOf((*company).rollBackHost, (*company).rollBackBroker, (*company).rollBackCluster), isAlone: true},
-		"clock":    {run: oneOf((*company).jumpHostClock, (*company).jumpBrokerClock, (*company).jumpClusterClock), isAlone: true},
-		"cut":      {run: (*company).cutLink, isAlone: true},
+		"clock": {run: oneOf((*company).jumpHostClock, (*company).jumpBrokerClock, (*company).jumpClusterClock),
+			isAlone: true, alerts: "clock_skew host_finding"},
+		"cut": {run: (*company).cutLink, isAlone: true},
 	}
 }
 
@@ -71,7 +72,8 @@ func (c *company) revise(by *computer, format string, args ...any) outcome {
 	wasOverlapped := !c.hasDelay && c.meanwhile()
 	c.renewedAt = c.now()
 	second := c.otherSteward(by.owner)
-	approved := second.try("policy approve %s", revisionHash.FindStringSubmatch(proposed.stderr)[1])
+	c.newestRevision = revisionHash.FindStringSubmatch(proposed.stderr)[1]
+	approved := second.try("policy approve %s", c.newestRevision)
 	if approved.code != 0 && wasOverlapped {
 		c.reach("a revision must be proposed again")
 		second.followHint(approved, new(3))
@@ -353,7 +355,10 @@ func (c *company) restoreFrom(arguments string) {
 		b.stop()
 	}
 	c.bestInformed.do("policy chain --out CHAINFILE")
-	if c.hasDelay { // as the guide to the delay says
+	isOnAHost := slices.ContainsFunc(c.onlineHosts(), func(h *companyHost) bool {
+		return h.ledger.Snapshot().Chain.Ref().Hash.String() == c.newestRevision
+	})
+	if c.hasDelay || !isOnAHost { // as the guides say
 		operator.do("account join CHAINFILE")
 	}
 	epoch := filepath.Join(c.dir, c.newName("epoch"))
@@ -366,6 +371,9 @@ func (c *company) restoreFrom(arguments string) {
 		b.start()
 	}
 	c.checkCluster()
+	if isOnAHost {
+		c.awaitOutput("policy log --json", c.newestRevision)
+	}
 	for _, lost := range regexp.MustCompile(`lacks this block: pim-ssh (.*)`).FindAllStringSubmatch(signed.stderr, -1) {
 		c.reach("a restore names a lost block")
 		operator.do("%s", lost[1])
