@@ -15,10 +15,10 @@ func IsClockError(err error) bool {
 	return is && refusal.Hint == HintClocks
 }
 
-// CheckClocks returns an error if a broker's clock is so far off that it cannot serve users and hosts.
+// CheckClocks returns an error if a member's clock is so far off that it cannot serve users and hosts.
 func (c Cluster) CheckClocks() error {
 	for _, b := range c.Brokers {
-		if offset := max(b.ClockAhead, -b.ClockAhead); offset > broker.MaxAhead {
+		if offset := max(b.ClockAhead, -b.ClockAhead); b.IsMember() && offset > broker.MaxAhead {
 			return broker.Refusef(broker.Invalid, "on that broker, as root: timedatectl set-ntp true",
 				"the clock of %s differs from that of %s by %s", b.Name, c.AnsweredBy, offset.Std())
 		}

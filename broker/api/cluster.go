@@ -84,6 +84,11 @@ type BrokerView struct {
 	Reaches []statement.BrokerName `json:"reaches,omitzero" since:"8"`
 }
 
+// IsMember reports whether the broker was added to the cluster, and has not left it yet.
+func (b BrokerView) IsMember() bool {
+	return b.Membership != MembershipListed && b.Membership != MembershipRemoved
+}
+
 // Voters returns the brokers that vote.
 func (c Cluster) Voters() []BrokerView {
 	return slices.DeleteFunc(slices.Clone(c.Brokers), func(b BrokerView) bool { return b.Membership != MembershipVoter })

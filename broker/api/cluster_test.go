@@ -26,3 +26,14 @@ func TestBrokenLinks(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheClocksOfMembersAreChecked(t *testing.T) {
+	for membership, counts := range map[Membership]bool{
+		MembershipVoter: true, MembershipWatching: true, MembershipListed: false, MembershipRemoved: false,
+	} {
+		err := Cluster{Brokers: []BrokerView{{Membership: membership, ClockAhead: statement.Day}}}.CheckClocks()
+		if (err != nil) != counts {
+			t.Errorf("%s: %v", membership, err)
+		}
+	}
+}

@@ -136,6 +136,10 @@ func TestClusterRemoveNamesHostsThatReachNoOtherBroker(t *testing.T) {
 	if said := dave.mustRun(2, "cluster", "remove", "b3", "--no-input"); strings.Contains(said, "web1") {
 		t.Errorf("web1 does not need b3:\n%s", said)
 	}
+	feed.Publish(hoststate.State{Mode: statement.Enforcing, Version: "0.4.0"})
+	if said := dave.eventuallySays("1 host did not report", "cluster", "remove", "b2", "--no-input"); strings.Contains(said, "web1") {
+		t.Errorf("web1 may reach every broker:\n%s", said)
+	}
 }
 
 func TestOneOfThreeBrokersMovesAndIsThenReplacedUnderItsName(t *testing.T) {
@@ -172,6 +176,7 @@ func TestTheOnlyBrokerLosesItsAddress(t *testing.T) {
 	dave, brokers := deploymentOf(t, "b1")
 	laptop := newUser(t)
 	laptop.mustRun(0, "account", "join", dave.file(userChain), "--key", dave.file(".ssh/id_ed25519"))
+	mustSay(t, dave.mustRun(1, "policy", "set", "brokers.b1.address="+freeAddress(), "--yes"), "pim-ssh policy sign")
 	brokers[0].renumber()
 	mustSay(t, dave.mustRun(69, "cluster", "status"), "PIM_SSH_BROKER=HOST:PORT", "broker-changes.md")
 	dave.followRunbook("If it is the only broker", "dave", exampleAddress, brokers[0].address)

@@ -66,7 +66,7 @@ func devCommand(flags *flag.FlagSet) program.Action {
 			return err
 		}
 		d := deployment{dir: whole}
-		if err := d.listenAndMakeKeys(*listen); err != nil {
+		if err := d.listenAndMakeKeys(ctx, *listen); err != nil {
 			return err
 		}
 		defer d.listener.Close()
@@ -94,7 +94,7 @@ func (d *deployment) keysDir() string   { return filepath.Join(d.dir, "keys") }
 func (d *deployment) chainFile() string { return filepath.Join(d.dir, "chain") }
 
 // listenAndMakeKeys listens, at the earlier address when there was one, and reads or makes people's keys.
-func (d *deployment) listenAndMakeKeys(listen string) error {
+func (d *deployment) listenAndMakeKeys(ctx context.Context, listen string) error {
 	if data, err := os.ReadFile(d.chainFile()); err == nil {
 		if _, d.chain, err = readChain(data); err != nil {
 			return fmt.Errorf("%s: %w", d.chainFile(), err)
@@ -102,7 +102,7 @@ func (d *deployment) listenAndMakeKeys(listen string) error {
 		listen = d.chain.Current().Brokers[devName].Address
 	}
 	var err error
-	if d.listener, err = listenAt(context.Background(), listen); err != nil {
+	if d.listener, err = listenAt(ctx, listen); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(d.keysDir(), 0o700); err != nil {

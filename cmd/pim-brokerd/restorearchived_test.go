@@ -167,7 +167,7 @@ func TestBackupAndRestoreBesideAnArchive(t *testing.T) {
 	if events := r.log("b1"); events[0].Head().Index != 0 {
 		t.Errorf("the record begins at %d", events[0].Head().Index)
 	}
-	r.backUp("backups", "started series 4: the brokers were restored from a backup; keep series 3")
+	r.backUp("backups", "started series 4: the brokers were restored from a backup or a snapshot; keep series 3")
 	if said := r.dave.mustRun(0, "cluster", "backup", "backups", "--to", r.public); strings.Contains(said, "no longer needed") {
 		t.Error(said)
 	}

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bufio"
+	"context"
 	"net"
 	"os"
 	"path/filepath"
@@ -102,4 +104,38 @@ func TestRunFailsAtOnceIfWaitingCannotHelp(t *testing.T) {
 	mustSay(t, runProgram(t, 1, "run", "--config", b.config), "address already in use")
 	write(t, filepath.Dir(b.config), "broker.yaml", "dir: "+b.dir+"\nlisten: 127.0.0.1:x7443\n")
 	mustSay(t, runProgram(t, 1, "run", "--config", b.config), "x7443")
+}
+
+// The address is only bound, which fails. Nothing is dialled.
+func TestASignalEndsTheWaitForTheListenAddress(t *testing.T) {
+	t.Parallel()
+	waiting := installBroker(t, "b1")
+	waiting.setup()
+	waiting.listenOn(exampleAddress)
+	plain := installBroker(t, "b1")
+	runProgram(t, 0, "init", "--address", plain.address, "--name", "b1", "--dir", plain.dir)
+	plain.listenOn(exampleAddress)
+	for _, c := range []struct {
+		words []string
+		code  int
+	}{
+		{[]string{"run", "--config", waiting.config}, 0},
+		{[]string{"run", "--config", plain.config}, 0},
+		{[]string{"dev", "--dir", t.TempDir(), "--listen", exampleAddress}, 1},
+	} {
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+		cmd := brokerd(ctx, c.words...)
+		stderr, err := cmd.StderrPipe()
+		check(t, err)
+		check(t, cmd.Start())
+		for lines := bufio.NewScanner(stderr); lines.Scan(); {
+			if strings.Contains(lines.Text(), "waiting for the listen address") {
+				check(t, cmd.Process.Signal(os.Interrupt))
+			}
+		}
+		if err := cmd.Wait(); cmd.ProcessState.ExitCode() != c.code {
+			t.Errorf("%v: %v, want exit code %d", c.words, err, c.code)
+		}
+		cancel()
+	}
 }

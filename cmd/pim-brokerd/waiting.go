@@ -58,6 +58,9 @@ func waitForPolicy(ctx context.Context, c config, ready func() error) error {
 		return err
 	}
 	listener, err := listenAt(ctx, c.Listen)
+	if ctx.Err() != nil { // a stop is not a failure
+		return nil
+	}
 	if err != nil {
 		return err
 	}

@@ -68,6 +68,9 @@ func runCommand(flags *flag.FlagSet) program.Action {
 			}
 		}
 		listener, err := listenAt(ctx, c.Listen)
+		if ctx.Err() != nil { // a stop is not a failure
+			return nil
+		}
 		if err != nil {
 			return err
 		}

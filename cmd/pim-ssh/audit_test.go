@@ -287,3 +287,25 @@ func TestAuditEscapesTheTextOfRecords(t *testing.T) {
 		}
 	}
 }
+
+func TestVerifySuggestsARestoreOnlyIfTheBrokersAgree(t *testing.T) {
+	three := startThreeBrokers(t)
+	frank := three.user("frank")
+	honest := three.newRecord()
+	forked := honest.fork(len(honest.leaves))
+	honest.file(three.plainRequest("alice"))
+	forked.file(three.plainRequest("erin"))
+	for name, dir := range three.dirs {
+		honest.publish(dir, three.logs[name])
+	}
+	if _, stderr, code := frank.run("audit", "verify"); code != 0 {
+		t.Fatal(stderr)
+	}
+	for _, name := range []string{"b1", "b2", "b3"} {
+		forked.publish(three.dirs[name], three.logs[name])
+		allAgree := name == "b3"
+		if _, stderr, code := frank.run("audit", "verify"); code != 1 || strings.Contains(stderr, "--despite") != allAgree {
+			t.Errorf("forked up to %s: exit %d\n%s", name, code, stderr)
+		}
+	}
+}

@@ -306,7 +306,7 @@ func (c *company) switchOff() {
 	host.stop()
 }
 
-// replaceBroker follows the runbook, but misses the credentials when it copies broker.yaml.
+// replaceBroker uses init and join, but misses the credentials when it copies broker.yaml.
 func (c *company) replaceBroker() {
 	old := c.brokers[c.pick("b1", "b2", "b3")]
 	operator := c.as(c.operator)

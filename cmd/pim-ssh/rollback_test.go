@@ -157,7 +157,9 @@ func TestBrokersGoBackToASnapshot(t *testing.T) {
 		c.expect("audit verify", 1, "host db1 reported.*"+namesTheRestore)
 		c.expect("host show db1", 0, namesTheRestore)
 		c.expect("cluster backup file --to "+c.backupTo, 0, "host db1 was shown.*saved on this computer")
-		c.expect("cluster backup series --to "+c.backupTo, 1, "new file")
+		c.expect("cluster backup series --to "+c.backupTo, 0, "keep series 1")
+		const restoreSeries = "cluster restore series --identity ../backup.key --custodian c1 --custodian c2 --why test"
+		c.expect(restoreSeries, 1, "0001-000001.age.*0002-000001.age")
 		c.expect("audit verify", 1, "broker b1 signed") // the backup has not replaced the saved checkpoint
 		if old.host.admits(old.certificate) == nil {
 			t.Fatal("the snapshot brought back revoked access")
@@ -167,6 +169,7 @@ func TestBrokersGoBackToASnapshot(t *testing.T) {
 		c.adminGetsIn()
 		c.expect("audit verify", 0, "host db1 reported.*went back to a snapshot")
 		dave.do("cluster backup series --to %s", c.backupTo)
+		dave.do(restoreSeries)
 	})
 	t.Run("from before a restore", func(t *testing.T) {
 		c, dave := smallDeployment(t, program, "b1")
@@ -191,10 +194,13 @@ func TestBrokersGoBackToASnapshot(t *testing.T) {
 		c.checkEnds(old)
 		c.renew()
 		c.as("frank").do("audit verify")
+		c.backUp()
 		c.awaitNewestCheckpoint(old.host)
 		goBack()
 		c.expect("host show "+old.host.name, 0, namesTheRestore)
 		c.as("dave").do("cluster backup file --to %s", c.backupTo)
+		c.wantJobToFailAfter(`keep series 1.*and encrypted`)
+		c.wantJobToFailAfter(`and encrypted.*2 parts`)
 		c.followRunbook(true)
 		c.checkEnds(old)
 		c.getIn(c.as("erin"), "request")
@@ -229,23 +235,37 @@ func TestBrokersGoBackToASnapshot(t *testing.T) {
 	})
 }
 
+// wantJobToFailAfter runs the backup job, which must do its work and then report a problem.
+func (c incident) wantJobToFailAfter(pattern string) {
+	job := c.as("pim-ssh-backup").start("cluster backup backups --job --to " + c.backupTo)
+	code := <-job.exited
+	if o := job.output(); code == 0 || !regexp.MustCompile("(?s)"+pattern).MatchString(o.stderr) {
+		c.fail("the job does not fail after "+pattern, o)
+	}
+}
+
+func TestARestoreNeedsAReasonIfAHostDisputesTheBackup(t *testing.T) {
+	c, dave := smallDeployment(t, brokerWithCompanyClock(t), "b1")
+	c.reportFalseCheckpoint(c.hosts["db1"])
+	dave.do("cluster backup file --to %s", c.backupTo)
+	const restore = "cluster restore file --identity ../backup.key --custodian c1 --custodian c2 --why test"
+	c.expect(restore, 7, "db1 was shown.*--despite TEXT")
+	dave.do(restore + " --despite broken")
+}
+
 func TestAHostCannotPreventBackups(t *testing.T) {
 	c, _ := newIncident(t, brokerWithCompanyClock(t))
 	c.setUp(false)
 	c.reportFalseCheckpoint(c.hosts["db1"])
 	c.fillLog()
 	c.passDays(65)
-	job := c.as("pim-ssh-backup").start("cluster backup backups --job --to " + c.backupTo)
-	code := <-job.exited
-	if o := job.output(); code == 0 || !regexp.MustCompile(`(?s)and encrypted.*period 1: wrote.*db1 was shown`).MatchString(o.stderr) {
-		c.fail("the job does not back up, archive and report the host", o)
-	}
+	c.wantJobToFailAfter(`and encrypted.*period 1: wrote.*db1 was shown`)
 	c.as("dave").do("audit archive --drop")
 	c.expect("cluster status", 0, "(earlier events are in the archive.*){3}")
 	c.as("frank").do("cluster backup file --to %s", c.backupTo)
-	audit := c.as("frank").start("audit verify")
-	code = <-audit.exited
-	if o := audit.output(); code != 1 || !strings.Contains(o.stderr, "db1 was shown") {
+	audit := c.as("frank").start("audit verify --json")
+	code := <-audit.exited
+	if o := audit.output(); code != 1 || !strings.Contains(o.stderr, "db1 was shown") || strings.Contains(o.stdout, `"sound":true`) {
 		c.fail("archiving hides the host's report", o)
 	}
 	c.followRunbook(true)
@@ -388,4 +408,20 @@ func TestJoinWithAWrongClock(t *testing.T) {
 	adding.succeed()
 	withWrongClocks(func() string { return alice.try("login %s", code).stderr }, all...)
 	withWrongClocks(func() string { return c.newComputer("bob").try("login %s", code).stderr }, 365*day)
+}
+
+func TestTwoStewardsReplaceABroker(t *testing.T) {
+	c, _ := newIncident(t, brokerWithCompanyClock(t))
+	c.setUp(false)
+	dave := c.as("dave")
+	dave.do("cluster remove b3")
+	c.brokers["b3"].stop()
+	b := c.newBroker("b3")
+	code := joinCode.FindString(b.do("setup --name b3 --address %s --config broker.yaml", b.address))
+	b.addCredential()
+	b.start()
+	proposed := dave.do("cluster add %s", code)
+	c.as("carol").do("policy approve %s", revisionHash.FindStringSubmatch(proposed.stderr)[1])
+	dave.do("cluster add %s", code)
+	c.checkCluster()
 }

@@ -46,7 +46,6 @@ var examples = map[string]string{
 	"k7m2-9qxt":       `[0-9a-z]{4}-[0-9a-z]{4}`,
 	"a-47.1":          `a-[0-9]+\.[0-9]+`,
 	"e-3@db1":         `e-[0-9]+@db1`,
-	"1f2e…":           `[0-9a-f]{8,}`,
 	"age1…":           `age1[0-9a-z]+`,
 	deploymentExample: `[0-9a-f]{64}`,
 

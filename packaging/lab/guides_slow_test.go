@@ -296,7 +296,7 @@ func (r *runbooks) unpack(t *testing.T, machine string, packed []byte) {
 
 func (r *runbooks) replaceBroker(t *testing.T, follow func()) {
 	r.reinstall(t, "b3")
-	r.after["pim-ssh policy chain --out chain"] = r.copySettingsToB3
+	r.after["apt install ./pim-ssh-broker_*.deb"] = r.copySettingsToB3
 	follow()
 	clear(r.after)
 	r.Kill(t, "b1") // now nothing is decided without b3
@@ -318,11 +318,8 @@ func (r *runbooks) compromisedBroker(t *testing.T, follow func()) {
 	}
 
 	r.reinstall(t, "b3")
-	r.edit = func(policy string) string {
-		return strings.Replace(policy, "\nbrokers:\n", "\nbrokers:\n  "+r.printed["b3"]+"\n", 1)
-	}
 	replace := readGuide(t, "operate/runbooks.md").section(t, "Replace a broker")
-	r.after["pim-ssh policy chain --out chain"] = r.copySettingsToB3
+	r.after["apt install ./pim-ssh-broker_*.deb"] = r.copySettingsToB3
 	r.follow(t, guideSection{commands: replace.commands[1:]})
 	clear(r.after)
 	if status := r.typeAs(t, "dave", "pim-ssh cluster status"); strings.Contains(status, "destination") {

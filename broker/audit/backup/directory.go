@@ -33,7 +33,7 @@ const (
 var ErrOtherDeployment = errors.New("it contains the backups of another deployment")
 
 // Series is what the writer knows of its parts, which it cannot read. It is not encrypted, and a restore believes
-// nothing of it but that the last part must be there.
+// nothing of it but that the last part must be there, and that the operator must choose if series contradict each other.
 type Series struct {
 	Number     int            `json:"series"`
 	Bytes      []int64        `json:"bytes"` // of each part
@@ -44,6 +44,8 @@ type Series struct {
 	Epoch      uint64         `json:"epoch"`      // of that checkpoint
 	// Replaces is the first of the earlier series that have nothing which this one and the archive lack.
 	Replaces int `json:"replaces"`
+	// Contradicts lists the last parts of earlier series whose events the brokers lost without a restore.
+	Contradicts []string `json:"contradicts,omitempty"`
 }
 
 // Last returns the name of the last part.

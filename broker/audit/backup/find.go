@@ -102,6 +102,10 @@ func (b *Backup) lastPart(dir string) (part, error) {
 	if newest, b.Doubt = readSeries(filepath.Join(dir, newestFile)); b.Doubt == nil {
 		parts = append(parts, newest.last())
 	}
+	if len(newest.Contradicts) > 0 {
+		return part{}, fmt.Errorf("the brokers lost events that are in %s, and were then backed up to %s; "+
+			"name one of these files instead of the directory", newest.Contradicts, newest.Last())
+	}
 	if len(parts) == 0 {
 		return part{}, fmt.Errorf("it contains no backup parts (files such as %s)", part{1, 1})
 	}

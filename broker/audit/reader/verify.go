@@ -109,7 +109,8 @@ func (x *verifier) verify(ctx context.Context, r Log) (Result, error) {
 	v.blame(err)
 	v.Verdict = failure(string(r.Signed.Broker), err).And(v.Verdict)
 	hint := "save a copy of this audit log, and send it to the stewards with this message"
-	if audit.LacksEvents(err) {
+	// A restore is no fix while another broker has more events, or different ones.
+	if audit.LacksEvents(err) && r.Signed.Size == x.longest().Signed.Size && x.compareBrokers(r) == nil {
 		hint += "; " + audit.HintSnapshot
 	}
 	return v, failed(hint, "the audit log of %s: %v", r.Name, err)

@@ -61,6 +61,18 @@ func (l *Logs) verifyArchive(ctx context.Context, take func(Result) error) (soun
 		warnOfUnfinished(ctx, c, a)
 	}
 	result, problems := archiveResult(at, a.Newest(), sum, damage)
+	if sum.CheckHosts() != nil { // the restore that explains it may not be archived yet
+		x := verifier{Logs: l, archived: sound}
+		if live, err := x.verify(ctx, l.longest()); err == nil {
+			sum.Epochs = live.Epochs
+		}
+	}
+	if err := sum.CheckHosts(); err != nil && result.Sound {
+		result.Sound = false
+		result.Verdict = failure("", err)
+		result.blame(err)
+		problems = append(problems, failed("tell the stewards", "the archive %s: %v", at, err))
+	}
 	return sound, append(problems, take(result))
 }
 

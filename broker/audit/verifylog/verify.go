@@ -300,3 +300,9 @@ func (v Verified) CheckHosts() error {
 	}
 	return nil
 }
+
+// CheckHostsWithin is CheckHosts without the heads beyond the end of a backup, which any restore of it explains.
+func (v Verified) CheckHostsWithin(end statement.BackupEnd) error {
+	v.Disputes = slices.DeleteFunc(slices.Clone(v.Disputes), func(c claim) bool { return end.Lacks(c.epoch, c.head.Size) })
+	return v.CheckHosts()
+}

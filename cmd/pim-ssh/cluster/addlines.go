@@ -106,7 +106,7 @@ func meetAll(ctx context.Context, c *cli.Connection, lines []invite.Line) ([]*ap
 			}
 		}
 		other, isTwice := taken[b.Name]
-		if view := views[b.Name]; isMember(view) && view.Membership != api.MembershipLeaving { // otherwise its name is free
+		if view := views[b.Name]; view.IsMember() && view.Membership != api.MembershipLeaving { // otherwise its name is free
 			other = cmp.Or(other, c.Policy().Brokers[b.Name])
 		}
 		if cmp.Or(other, b.Entry()) != b.Entry() {

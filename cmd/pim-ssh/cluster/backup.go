@@ -153,10 +153,9 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 	}
 	all := slices.Clone(logs.All)
 	slices.SortStableFunc(all, func(a, b reader.Log) int { return cmp.Compare(b.Signed.Size, a.Signed.Size) })
-	hint := "pim-ssh audit verify"
 	for i, r := range all {
 		var written backupJSON
-		record := brokerRecord{r, env, logs.Checks(r)}
+		record := brokerRecord{Log: r, env: env, checks: logs.Checks(r)}
 		if err = r.Err; err == nil {
 			written, err = write(record)
 		}
@@ -166,13 +165,12 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 		// Only the longest log is compared with all others, so only it can show that every broker has lost the events.
 		// Its checkpoint is not saved, because that would replace the evidence.
 		if i == 0 && auditlog.LacksEvents(err) {
-			record.checks.Before = nil
+			record.wentBack = true
 			if written, err = write(record); err == nil {
 				env.Term.Warn("this backup contradicts a checkpoint saved on this computer, so keep your earlier backups; %s",
 					auditlog.HintSnapshot)
 				return printBackup(env, written, path)
 			}
-			hint += "; if earlier backups have events that the brokers have lost, back up to a new file"
 		}
 		if errors.Is(err, backup.ErrOtherDeployment) {
 			return cli.Invalid("use a separate directory for each deployment", "%s: %v", path, err)
@@ -182,7 +180,7 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 		}
 		env.Term.Warn("cannot back up the audit log from %s: %v", r.Name, err)
 	}
-	return cli.Invalid(hint, "nothing was backed up: the audit log could not be verified and saved from any broker")
+	return cli.Invalid("pim-ssh audit verify", "nothing was backed up: the audit log could not be verified and saved from any broker")
 }
 
 // brokerRecord is one broker's record, and what it is verified against.
@@ -190,6 +188,8 @@ type brokerRecord struct {
 	reader.Log
 	env    *cli.Env
 	checks verifylog.Record
+
+	wentBack bool // it need not agree with earlier audits and backups
 }
 
 // verify verifies the record behind a carryover, and passes on each event. What take has written is sound only if
@@ -199,6 +199,9 @@ func (r brokerRecord) verify(from *carryover.Carryover, take func(verifylog.Even
 	r.checks.From = from
 	r.checks.Now = noLimit
 	r.checks.IgnoreHosts = true
+	if r.wentBack {
+		r.checks.Before = nil
+	}
 	progress := r.env.Term.Progress("backing up the audit log", r.Signed.Size-min(from.Size(), r.Signed.Size))
 	defer progress.Done()
 	found, err := verifylog.Verify(r.checks, func(e verifylog.Event) {
@@ -245,7 +248,7 @@ const noLimit = statement.Time(1) << 40
 // warnOfFaults warns of what fails an audit, but must not prevent a backup or a restore.
 func warnOfFaults(env *cli.Env, found verifylog.Verified) {
 	if err := found.CheckHosts(); err != nil {
-		env.Term.Warn("%v; pim-ssh audit verify fails until a restore with --despite explains this", err)
+		env.Term.Warn("%v; pim-ssh audit verify fails until a restore explains this", err)
 	}
 	if now := env.Clock(); found.Last > now.Add(broker.MaxAhead) {
 		env.Term.Warn("the newest event in the audit log is dated %s, but the time here is %s; either a broker's "+

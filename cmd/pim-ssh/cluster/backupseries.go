@@ -83,15 +83,19 @@ func (s series) write(r brokerRecord, plan *partPlan, from *carryover.Carryover,
 			return out.Add(leaf)
 		})
 		plan.Epoch = found.Epoch
+		if found.Epoch > s.dir.Newest.Epoch { // an operator has chosen what to restore
+			plan.Contradicts = nil
+		}
 		return cmp.Or(err, filing.Check(found.Chain))
 	})
 }
 
 // plan decides whether the newest series goes on. It adds the end of that series to what the record must agree with,
-// so that a record which lacks it is backed up only if a restore says why.
+// so that a record which lacks it is noticed unless a restore says why.
 func (s series) plan(r *brokerRecord) (partPlan, error) {
 	newest, next := s.dir.Newest, partPlan{Series: s.dir.Begin()}
 	next.Deployment, next.To = r.checks.Pinned.Deployment(), slices.Compact(slices.Sorted(slices.Values(s.to)))
+	next.Contradicts = newest.Contradicts
 	if newest.Number == 0 {
 		if s.dir.Broken != nil {
 			next.why = s.dir.Broken.Error()
@@ -109,7 +113,8 @@ func (s series) plan(r *brokerRecord) (partPlan, error) {
 	r.checks.Before = append(slices.Clone(r.checks.Before), verifylog.Seen{Signed: end, Epoch: newest.Epoch})
 	switch err := audit.Extends(r.Source, end.LogHead, r.Signed.LogHead); {
 	case audit.LacksEvents(err):
-		next.why = fmt.Sprintf("the brokers were restored from a backup; keep series %d, which contains events that "+
+		next.Contradicts = append(next.Contradicts, newest.Last())
+		next.why = fmt.Sprintf("the brokers were restored from a backup or a snapshot; keep series %d, which contains events that "+
 			"they no longer have", newest.Number)
 		return next, nil
 	case err != nil:

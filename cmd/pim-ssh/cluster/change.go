@@ -242,7 +242,7 @@ func diskOf(ctx context.Context, c *cli.Connection, name statement.BrokerName) (
 			others = append(others, string(b.Name))
 			continue
 		}
-		if !isMember(b) {
+		if !b.IsMember() {
 			return "", cli.Missing("pim-ssh cluster status", "%s is not a member of the cluster", name)
 		}
 		for _, warning := range removalWarnings(shown, b) {
@@ -286,19 +286,25 @@ func removalWarnings(shown api.Cluster, removed api.BrokerView) (warnings []stri
 	return warnings
 }
 
-// warnOfStrandedHosts names the hosts that are not known to reach any member but the one that is removed.
+// warnOfStrandedHosts names the hosts that report reaching no member but the one that is removed.
 func warnOfStrandedHosts(ctx context.Context, c *cli.Connection, brokers *api.Client, shown api.Cluster, removed statement.BrokerName) {
 	hosts, err := brokers.HostStatesOf(ctx)
 	if err != nil {
 		c.Term.Warn("warning: cannot check which brokers the hosts reach: %v", err)
 	}
 	var stranded []statement.HostName
+	unknown := 0
 	for _, h := range hosts {
-		if !slices.ContainsFunc(shown.Brokers, func(b api.BrokerView) bool {
-			return b.Name != removed && isMember(b) && slices.Contains(h.State.Reaches, b.Name)
+		if h.State.Reaches == nil {
+			unknown++
+		} else if !slices.ContainsFunc(shown.Brokers, func(b api.BrokerView) bool {
+			return b.Name != removed && b.IsMember() && slices.Contains(h.State.Reaches, b.Name)
 		}) {
 			stranded = append(stranded, h.Host)
 		}
+	}
+	if unknown > 0 {
+		c.Term.Info("%s did not report which brokers are reachable; releases before 0.5.0 never do", cli.Count(unknown, "host"))
 	}
 	if len(stranded) > 0 {
 		c.Term.Warn("warning: these hosts have not reported reaching another broker, and may get no grants or revocations "+
@@ -352,7 +358,7 @@ func showRules(ctx context.Context, env *cli.Env) error {
 	}
 	newest := event.Rules
 	for _, b := range shown.Brokers {
-		if isMember(b) {
+		if b.IsMember() {
 			newest = min(newest, b.Rules)
 		}
 	}

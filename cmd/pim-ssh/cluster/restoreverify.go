@@ -219,7 +219,7 @@ func (r *restoration) backupEnd() statement.BackupEnd {
 }
 
 // compare holds the backup against checkpoints. That this account has seen a later one is the ordinary case. A backup
-// that contradicts an earlier one, or lacks one that --seen demands, is refused unless --despite gives a reason.
+// that contradicts an earlier one or a host's, or lacks one that --seen demands, is refused without --despite.
 func (r *restoration) compare() (err error) {
 	config, err := audit.ReaderConfig(r.Connection)
 	if err == nil {
@@ -233,6 +233,9 @@ func (r *restoration) compare() (err error) {
 		return err
 	}
 	end := r.backupEnd()
+	if err := r.record.CheckHostsWithin(end); err != nil && r.flags.despite == "" {
+		return broker.Refusef(broker.Conflict, "use a different backup, or give a reason with --despite TEXT", "%v", err)
+	}
 	var wrong []string
 	for _, lost := range r.record.Missing(r.saved) {
 		if lost.Epoch == end.Epoch {

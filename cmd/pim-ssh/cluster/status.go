@@ -106,7 +106,7 @@ const yearOfRoom = 365
 // notes returns what an operator may want to act on.
 func notes(b api.BrokerView) []string {
 	var all []string
-	if !isMember(b) {
+	if !b.IsMember() {
 		all = append(all, fmt.Sprintf("to add it, "+howToAdd, b.Name))
 	} else if !b.Reachable {
 		all = append(all, fmt.Sprintf("start it; if it has moved, run: pim-ssh policy set brokers.%s.address=HOST:PORT; "+
@@ -133,10 +133,6 @@ func notes(b api.BrokerView) []string {
 		all = append(all, b.Why)
 	}
 	return append(all, b.DestinationProblems...)
-}
-
-func isMember(b api.BrokerView) bool {
-	return b.Membership != api.MembershipListed && b.Membership != api.MembershipRemoved
 }
 
 // membershipCell shows a broker's place in the cluster. A pipe gets the released words.

@@ -3,6 +3,7 @@ package policy
 import (
 	"context"
 	"maps"
+	"net"
 	"slices"
 
 	"pim-ssh/broker/api"
@@ -39,15 +40,40 @@ func lockoutWarnings(before, next *policy.Document) (lines []string) {
 	return lines
 }
 
-// warnOfWrongAddresses connects to each broker whose address the revision changes.
-func (r revision) warnOfWrongAddresses(ctx context.Context, env *cli.Env) {
+// movedBrokers returns the brokers whose address the revision changes.
+func (r revision) movedBrokers() (names []statement.BrokerName) {
 	for name, before := range r.before.Current().Brokers {
-		next, stays := r.doc.Brokers[name]
-		if !stays || next.Address == before.Address {
-			continue
+		if next, stays := r.doc.Brokers[name]; stays && next.Address != before.Address {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// warnOfWrongAddresses connects to each broker that moves. On its own machine, it also answers at a local address.
+func (r revision) warnOfWrongAddresses(ctx context.Context, env *cli.Env) {
+	for _, name := range r.movedBrokers() {
+		next := r.doc.Brokers[name]
+		host, _, _ := net.SplitHostPort(next.Address)
+		if ip := net.ParseIP(host); ip.IsUnspecified() || ip.IsLoopback() || host == "localhost" {
+			env.Term.Warn("warning: other machines cannot reach broker %s at %s", name, next.Address)
 		}
 		if _, err := api.Probe(ctx, env.Dial, next); err != nil {
 			env.Term.Warn("warning: broker %s does not answer at %s: %v; check the address before you sign", name, next.Address, err)
 		}
 	}
+}
+
+// checkABrokerAnswers refuses a move after which hosts and users could not receive a correction.
+func (r revision) checkABrokerAnswers(ctx context.Context, env *cli.Env) error {
+	if len(r.movedBrokers()) == 0 {
+		return nil
+	}
+	for _, b := range r.doc.Brokers {
+		if _, err := api.Probe(ctx, env.Dial, b); err == nil {
+			return nil
+		}
+	}
+	return cli.Invalid("correct the address; if it is right, put it in policy.yaml and run: pim-ssh policy sign policy.yaml",
+		"no broker answers at its address in this revision, so nothing was signed")
 }

@@ -162,6 +162,9 @@ func signAndSend(ctx context.Context, c *cli.Connection, r *revision, flags sign
 	if err := r.checkBrokers(); err != nil {
 		return err
 	}
+	if err := r.checkABrokerAnswers(ctx, c.Env); err != nil {
+		return err
+	}
 	if err := checkNoOtherWaits(c, *r); err != nil && flags.custodian == "" { // custodians' signatures end the wait
 		return err
 	}
