@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/doctor"
+	"pim-ssh/pam/enforce"
 )
 
 // commandLine returns the commands of pim-hostd, in the order in which an administrator first needs them.
@@ -118,6 +119,11 @@ var enforceCommand = program.Command{
 				return printTrial(ctx, doctor.CheckTrial)
 			case *forCheck:
 				return printTrial(ctx, doctor.TryEnforce)
+			}
+			if f, err := planHere(config{}); err == nil && !enforce.Enforcing() { // enforceHere reports the error
+				if err := confirmRisk(invite.CheckRoles(f.doc, f.host, f.labels), true); err != nil {
+					return err
+				}
 			}
 			return withLock(ctx, func(ctx context.Context) error { return enforceHere(ctx, *stop) })
 		}

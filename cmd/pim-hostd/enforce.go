@@ -78,7 +78,7 @@ func planHere(config config) (hostPlan, error) {
 	}
 	p := configfiles.ForChain(platform, chain, host.Name, host.Labels)
 	p.Exempt, p.ExemptKeys, p.Accept = config.Exempt, config.ExemptKeys, config.Accept
-	return hostPlan{host.Name, p, chain.Current()}, nil
+	return hostPlan{host.Name, host.Labels, p, chain.Current()}, nil
 }
 
 // enforceLimit limits one enforce, including its wait for another. It asks sshd about each account in passwd, which
@@ -113,7 +113,8 @@ func withLock(ctx context.Context, change func(context.Context) error) error {
 // hostPlan is what a host must enforce. The first enforcement prints it, because it may lock out the person who runs
 // it.
 type hostPlan struct {
-	host statement.HostName
-	plan configfiles.Plan
-	doc  *policy.Document
+	host   statement.HostName
+	labels map[string]string
+	plan   configfiles.Plan
+	doc    *policy.Document
 }

@@ -48,6 +48,9 @@ func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer) {
 	}
 	for _, closed := range doctor.CheckConsole(ctx, f.plan, time.Now()) {
 		fmt.Fprintf(warn, "pim-hostd: %s\n", closed.What)
+		if f.plan.Breakglass == nil {
+			fmt.Fprintln(warn, "  try:", closed.Next)
+		}
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/clock"
+	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/join"
 	"pim-ssh/pam/storage"
@@ -41,11 +42,17 @@ func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, 
 	}
 	defer lock.Close()
 	m, err := joiningMachine(keyType)
-	if err == nil && replaces {
-		err = replaceEnrolment(ctx, m, line)
-	}
 	if err != nil {
 		return joined{}, err
+	}
+	if replaces {
+		hostname, _ := os.Hostname() // a pool refuses an empty one
+		m.Replacement = &join.Replacement{RunDir: runDir, IsEnforcing: enforce.Enforcing(), Hostname: hostname,
+			Addresses: doctor.OwnAddresses,
+			Confirm:   func(next *storage.Spool) error { return confirmEnrolment(ctx, next, !yes) }}
+		if config, _ := readConfig(configFile); config.Pool != nil { // joiningMachine has reported any error
+			m.Replacement.Address = config.Pool.Address
+		}
 	}
 	if err := enrolWithLine(ctx, m, line, enforces); err != nil {
 		return joined{}, err
@@ -66,11 +73,7 @@ func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, 
 		return joined{}, err
 	}
 	fmt.Fprintf(stdout, "enrolled as %s%s\n", host.Name, labels(host.Labels))
-	risk := invite.CheckRoles(chain.Current(), host.Name, host.Labels)
-	if line.Kind == invite.Host {
-		risk = errors.Join(risk, checkOwnAddress(ctx, chain.Current(), host.Name, held.TokenBody.Addresses))
-	}
-	if err := confirmRisk(risk, enforces && !yes && !enforce.Enforcing()); err != nil {
+	if err := confirmEnrolment(ctx, m.Spool, enforces && !yes && !enforce.Enforcing()); err != nil {
 		return joined{}, err
 	}
 	hasWayBack := chain.Current().Breakglass != nil
@@ -121,6 +124,13 @@ func enrolWithLine(ctx context.Context, m *join.Machine, line invite.Line, enfor
 	}
 	// A pool's machine enrols even if it cannot enforce, because otherwise no operator would see it.
 	if err := checkBeforeJoining(ctx, enforces && in.Pool == ""); err != nil {
+		return err
+	}
+	old, _ := os.ReadFile(configFile) // it may be missing
+	if _, err := configWith(configFile, old, toSave, m.KeyType, m.Uplink.Proxy); err != nil {
+		return err
+	}
+	if err := m.Replace(ctx, &in); err != nil {
 		return err
 	}
 	if err := writeJoinConfig(configFile, toSave, m.KeyType, m.Uplink.Proxy); err != nil {

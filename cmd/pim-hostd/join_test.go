@@ -81,7 +81,7 @@ func (h *testHost) addPoolLine() invite.Line {
 }
 
 func (h *testHost) join(line invite.Line, enforces bool) (mode string, err error) {
-	result, err := joinHere(h.t.Context(), line, statement.Ed25519, enforces, false)
+	result, err := joinHere(h.t.Context(), line, statement.Ed25519, enforces, false, false)
 	return result.Mode, err
 }
 
@@ -137,11 +137,11 @@ func TestARepeatedJoinReportsTheModeOrTheStepThatFailed(t *testing.T) {
 	h.calls()
 	h.confirm()
 	wantJoin(line, true, "", "nothing was changed")
-	wantJoin(line, false, "observing", "")
+	printed := h.stderrOf(func() { wantJoin(line, false, "observing", "") })
 	if calls := h.calls(); !strings.Contains(calls, "systemctl start pim-hostd.service") {
 		t.Errorf("the agent was not started, or was restarted:\n%s", calls)
 	}
-	if printed := h.output(); !strings.Contains(printed, "this machine is called vm1") {
+	if !strings.Contains(printed, "this machine is called vm1") {
 		t.Errorf("no warning of the other name: %q", printed)
 	}
 	h.setEnforcing(true)
@@ -173,7 +173,7 @@ func TestARepeatedJoinReportsTheModeOrTheStepThatFailed(t *testing.T) {
 		defer cancel()
 		_, _ = os.ReadFile("/run/started")
 	}()
-	if _, err := joinHere(ctx, line, statement.Ed25519, false, false); err == nil {
+	if _, err := joinHere(ctx, line, statement.Ed25519, false, false, false); err == nil {
 		t.Error("join succeeded before the agent reached a broker")
 	}
 }

@@ -51,7 +51,10 @@ var joinCommand = program.Command{
 			if err := cmp.Or(err, keyType.Set(cmp.Or(*keyTypeName, "ed25519"))); err != nil {
 				return err
 			}
-			result, err := joinQuietly(ctx, line, keyType, *enforces, *replaces, *yes)
+			results := stdout
+			stdout = &program.Output{To: os.Stderr} // for what check, observe and enforce print
+			result, err := joinHere(ctx, line, keyType, *enforces, *replaces, *yes)
+			stdout = results
 			if err != nil {
 				return err
 			}
@@ -80,14 +83,6 @@ func (j joined) print(asJSON bool) error {
 		j.Identity.Fingerprint())
 	_, err := fmt.Fprintln(stdout, j.Next)
 	return err
-}
-
-// joinQuietly sends what check, observe and enforce print to stderr, so that stdout has only the result of join.
-func joinQuietly(ctx context.Context, line invite.Line, keyType statement.KeyType, enforces, replaces, yes bool) (joined, error) {
-	results := stdout
-	stdout = &program.Output{To: os.Stderr}
-	defer func() { stdout = results }()
-	return joinHere(ctx, line, keyType, enforces, replaces, yes)
 }
 
 // checkBeforeJoining prints why this machine cannot enforce, if that is so.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -13,9 +14,11 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor"
+	"pim-ssh/pam/storage"
 )
 
 // confirmRisk warns of a mistake that could lock everyone out, if there is one. It never asks a script.
@@ -23,17 +26,34 @@ func confirmRisk(risk error, mayAsk bool) error {
 	if risk == nil {
 		return nil
 	}
-	fmt.Fprintln(stdout, "warning:", risk)
+	fmt.Fprintln(os.Stderr, "warning:", risk)
 	if !mayAsk || !term.IsTerminal(syscall.Stdin) || !term.IsTerminal(syscall.Stdout) {
 		return nil
 	}
-	fmt.Fprint(stdout, "this could lock everyone out; enforce anyway? [y/N] ")
+	fmt.Fprint(os.Stderr, "this could lock everyone out; enforce anyway? [y/N] ")
 	var answer string
 	fmt.Scanln(&answer) // no answer means no
 	if strings.HasPrefix(strings.ToLower(answer), "y") {
 		return nil
 	}
-	return broker.Refusef(broker.Denied, "fix that, then run: sudo pim-hostd enforce", "this host is enrolled, but does not enforce")
+	return broker.Refusef(broker.Denied, "fix that, then repeat this command", "cancelled; access to this machine has not changed")
+}
+
+// confirmEnrolment is confirmRisk for the enrolment in a spool.
+func confirmEnrolment(ctx context.Context, spool *storage.Spool, mayAsk bool) error {
+	chain, host, err := spool.Policy()
+	if err != nil {
+		return err
+	}
+	held, err := spool.LoadEnrolment()
+	if err != nil {
+		return err
+	}
+	risk := invite.CheckRoles(chain.Current(), host.Name, host.Labels)
+	if held.TokenBody.Pool == "" {
+		risk = errors.Join(risk, checkOwnAddress(ctx, chain.Current(), host.Name, held.TokenBody.Addresses))
+	}
+	return confirmRisk(risk, mayAsk)
 }
 
 // checkOwnAddress returns an error unless one of a host's addresses is known to be this machine's.

@@ -113,12 +113,14 @@ func (h *companyHost) join(line invite.Line) error {
 	m := hostjoin.Machine{Spool: h.Spool(), Uplink: h.uplink, ID: h.id(), Random: rand.Reader, Clock: h.clocks(),
 		Log: h.Log.Logger(), KeyType: statement.Ed25519, HostKeys: h.hostKeys}
 	if h.isClone {
-		if _, err := m.Replace(ctx, line, hostjoin.Replacement{RunDir: h.Dir + "/run", IsEnforcing: true}); err != nil {
-			return err
-		}
+		m.Replacement = &hostjoin.Replacement{RunDir: h.Dir + "/run", IsEnforcing: true,
+			Confirm: func(*storage.Spool) error { return nil }}
 	}
 	invitation, err := m.Fetch(ctx, line)
 	if err != nil {
+		return err
+	}
+	if err := m.Replace(ctx, &invitation); err != nil {
 		return err
 	}
 	if invitation.Pool == "" {

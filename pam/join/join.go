@@ -35,6 +35,8 @@ type Machine struct {
 	Clock    clock.Clock
 	Random   io.Reader
 	Log      *slog.Logger
+
+	Replacement *Replacement // nil without --replace
 }
 
 // Invitation is a line with what it vouches for.
@@ -47,6 +49,7 @@ type Invitation struct {
 	ChangesKey bool // this machine is a host of the pool, and enrolled with another provisioning key
 
 	letter invite.HostLetter // for a host's line that this machine has not used yet
+	next   *Machine          // for Replace: this machine with a temporary spool
 }
 
 const newLineHint = "get a new line from pim-ssh host add"
@@ -56,6 +59,9 @@ const newLineHint = "get a new line from pim-ssh host add"
 func (m *Machine) Fetch(ctx context.Context, line invite.Line) (Invitation, error) {
 	if err := line.Check(invite.Host, 0); err != nil {
 		return Invitation{}, err
+	}
+	if m.Replacement != nil {
+		return m.fetchReplacement(ctx, line, *m.Replacement)
 	}
 	held, err := m.Spool.LoadEnrolment()
 	isEnrolled := err == nil

@@ -20,6 +20,7 @@ import (
 type Replacement struct {
 	RunDir      string // the agent's
 	IsEnforcing bool
+	Confirm     func(next *storage.Spool) error // called before an enforcing host changes
 
 	// For a pool's line, as in pool.Machine.
 	Address   string
@@ -27,10 +28,7 @@ type Replacement struct {
 	Addresses func() []netip.Addr
 }
 
-// Replace enrols this machine as a new host, whatever it was before. Nothing in the state directory changes until the
-// brokers have accepted the new enrolment. It signs nothing with the old identity, which a clone shares with its
-// original. The caller then joins with the same line, as after an interruption.
-func (m *Machine) Replace(ctx context.Context, line invite.Line, r Replacement) (Invitation, error) {
+func (m *Machine) fetchReplacement(ctx context.Context, line invite.Line, r Replacement) (Invitation, error) {
 	temporary, err := storage.NewSpool(r.RunDir+"/join-"+line.Mailbox().String(), m.Log, m.Clock.Wall)
 	if err != nil {
 		return Invitation{}, err
@@ -43,29 +41,54 @@ func (m *Machine) Replace(ctx context.Context, line invite.Line, r Replacement) 
 	// The new agent would end these sessions, perhaps with this command, and report them as its own.
 	if sessions, _ := os.ReadDir(r.RunDir + "/sessions"); len(sessions) > 0 {
 		return Invitation{}, broker.Refusef(broker.Denied, "log in at the console or through break-glass, end those "+
-			"sessions or reboot, and repeat this command", "--replace would cut off the sessions that are running under grants")
+			"sessions (if the agent is stopped, also run: rm "+r.RunDir+"/sessions/*), and repeat this command",
+			"--replace would cut off the sessions that are running under grants")
 	}
 	next := *m
 	next.Spool = temporary
+	next.Replacement = nil
 	in, err := next.Fetch(ctx, line)
 	switch {
 	case err != nil:
 	case r.IsEnforcing && in.Chain.Current().Breakglass == nil:
 		err = broker.Refusef(broker.Denied, "add custodians (pim-ssh doctor shows how), then "+newLineHint,
 			"this host enforces grants, and the line's policy has no break-glass custodian")
-	case !in.IsRepeated && m.hasKeyOfOtherHost(ctx, old, in):
-		err = broker.Refusef(broker.Denied, "if it is a clone, keep this shell open and run: systemctl stop pim-hostd.socket "+
-			"pim-hostd; rm /etc/ssh/ssh_host_*; ssh-keygen -A; then restart sshd and repeat this command",
+	case in.IsRepeated: // host.yaml does not have the route to the broker yet
+		in.IsRepeated = false
+		_, err = m.history(ctx, line)
+	case m.hasKeyOfOtherHost(ctx, old, in):
+		err = broker.Refusef(broker.Denied, "keep this shell open and run: systemctl stop pim-hostd.socket pim-hostd; "+
+			"rm /etc/ssh/ssh_host_*; ssh-keygen -A; then restart sshd and repeat this command. If this is the original "+
+			"and not a clone, an operator first runs: pim-ssh host remove "+string(old.Host.Name),
 			"this machine has the SSH host keys of %s, so ssh could not tell the two apart", old.Host.Name)
-	case in.Pool != "":
-		err = next.enrolInPool(ctx, in, r)
-	default:
-		err = next.Enrol(ctx, in)
+	}
+	in.next = &next
+	return in, err
+}
+
+// Replace follows Fetch and, with a Replacement, enrols this machine as a new host. Nothing in the state directory
+// changes until the brokers have accepted that. It signs nothing with the old identity, which a clone shares with its
+// original. The caller then continues as after an interruption.
+func (m *Machine) Replace(ctx context.Context, in *Invitation) error {
+	next := in.next
+	if next == nil {
+		return nil
+	}
+	_, err := next.Spool.LoadEnrolment()
+	in.IsRepeated = err == nil
+	if in.Pool != "" {
+		err = next.enrolInPool(ctx, *in, *m.Replacement)
+	} else {
+		err = next.Enrol(ctx, *in)
+	}
+	if err == nil && m.Replacement.IsEnforcing {
+		err = m.Replacement.Confirm(next.Spool)
 	}
 	if err != nil {
-		return in, err
+		return err
 	}
-	return in, m.Spool.CopyEnrolmentFrom(temporary, m.ID)
+	in.IsRepeated = true
+	return m.Spool.CopyEnrolmentFrom(next.Spool, m.ID)
 }
 
 // hasKeyOfOtherHost reports whether two hosts of one deployment would share an SSH host key. If the original is in a

@@ -3,6 +3,7 @@ package join
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
@@ -48,10 +50,20 @@ func (m machine) files() map[string]string {
 	return files
 }
 
+func (m machine) replace(line invite.Line, r Replacement) error {
+	m.Replacement = &r
+	defer func() { m.Replacement = nil }()
+	in, err := m.Fetch(m.t.Context(), line)
+	if err != nil {
+		return err
+	}
+	return m.Replace(m.t.Context(), &in)
+}
+
 func (m machine) wantNotReplaced(line invite.Line, r Replacement, says string) {
 	m.t.Helper()
 	before := m.files()
-	if _, err := m.Replace(m.t.Context(), line, r); err == nil || !strings.Contains(err.Error(), says) {
+	if err := m.replace(line, r); err == nil || !strings.Contains(fmt.Sprintf("%v %#[1]v", err), says) {
 		m.t.Errorf("got %v, want %q", err, says)
 	}
 	if !maps.Equal(before, m.files()) {
@@ -81,7 +93,7 @@ func TestAMachineStartsAfreshAndLeavesTheOriginalAlone(t *testing.T) {
 			}
 			r := Replacement{RunDir: t.TempDir()}
 			for range 2 {
-				_, err := m.Replace(t.Context(), line, r)
+				err := m.replace(line, r)
 				s.must(err)
 				s.must(m.join(t.Context(), line))
 			}
@@ -116,12 +128,13 @@ func TestAReplacementThatFailsChangesNothing(t *testing.T) {
 	busy := Replacement{RunDir: t.TempDir()}
 	s.must(os.MkdirAll(busy.RunDir+"/sessions/1.json", 0o700))
 	m.wantNotReplaced(line, busy, "running under grants")
+	m.wantNotReplaced(line, busy, "rm "+busy.RunDir+"/sessions/*")
 	m.wantNotReplaced(line, Replacement{RunDir: r.RunDir, IsEnforcing: true}, "no break-glass custodian")
 
 	s.answer("POST /v1/", func(w http.ResponseWriter, r *http.Request) { panic(http.ErrAbortHandler) })
 	m.wantNotReplaced(line, r, "")
 	s.lie.Store(nil)
-	_, err := m.Replace(t.Context(), line, r)
+	err := m.replace(line, r)
 	s.must(err)
 }
 
@@ -139,11 +152,32 @@ func TestACloneOfAPoolsHostStartsAfresh(t *testing.T) {
 	m.wantNotReplaced(line, r, "another machine is enrolled as app-one")
 	r.Hostname = "two"
 	for range 2 {
-		_, err := m.Replace(t.Context(), line, r)
+		err := m.replace(line, r)
 		s.must(err)
 		m.joinPool(s, line, "two")
 	}
 	if s.identityOf("app-one") != original.identity() || s.identityOf("app-two") != m.identity() {
 		t.Error("the brokers do not have both hosts")
+	}
+}
+
+func TestAPoolsHostWithANewMachineIDKeepsItsName(t *testing.T) {
+	t.Parallel()
+	s, original := newSite(t), newMachine(t)
+	line := s.poolLine()
+	original.joinPool(s, line, "one")
+	m := s.cloneOf(original)
+	m.ID = statement.HashOf([]byte("new"))
+	r := Replacement{RunDir: t.TempDir(), Hostname: "one",
+		Addresses: func() []netip.Addr { return []netip.Addr{netip.MustParseAddr(brokertest.PoolAddress)} }}
+	m.wantNotReplaced(line, r, "pim-ssh host remove app-one")
+	removal := statement.Removal{Head: s.Head(statement.KindRemoval, "dave"), Name: "app-one", Identity: m.identity(), Why: "new ID"}
+	_, err := s.operator().Submit(t.Context(), s.Sign(removal, s.Keys["dave"]))
+	s.must(err)
+	m.newHostKeys()
+	m.clock.Advance(time.Minute)
+	s.must(m.replace(line, r))
+	if s.identityOf("app-one") != m.identity() {
+		t.Error("the brokers do not have the new identity")
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/yamlfile"
 )
@@ -17,7 +18,12 @@ func (r *reader) hostAddresses(n ast.Node) map[statement.HostName][]string {
 }
 
 // SetHostAddresses replaces a host's entry in host_addresses. Without addresses it removes the entry.
-func (e *Editor) SetHostAddresses(name statement.HostName, addresses []string) {
+func (e *Editor) SetHostAddresses(current *policy.Document, name statement.HostName, addresses []string) {
+	if e.find("host_addresses") == nil { // the file stops inheriting them
+		for _, host := range keysOfBoth(current.HostAddresses, nil) {
+			e.Set(flowList(signed, current.HostAddresses[host]), "host_addresses", string(host))
+		}
+	}
 	if len(addresses) == 0 {
 		e.Remove("host_addresses", string(name))
 		return

@@ -11,13 +11,20 @@ import (
 	"pim-ssh/broker/yamlfile"
 )
 
-// Next returns the file as the next revision of a chain. A file without host_labels keeps those of the current revision,
-// because `pim-ssh host label` changes them without adding that key to policy.yaml.
+// Next returns the file as the next revision of a chain.
 func (f File) Next(chain policy.Chain, expires statement.Time) policy.Document {
-	if !f.HasHostLabels {
-		f.Document.HostLabels = chain.Current().HostLabels
-	}
+	f.Inherit(chain.Current())
 	return chain.Next(f.Document, expires)
+}
+
+// Inherit fills in host_labels and host_addresses if the file lacks them, because commands change them without policy.yaml.
+func (f *File) Inherit(from *policy.Document) {
+	if !f.HasHostLabels {
+		f.Document.HostLabels = from.HostLabels
+	}
+	if f.Document.HostAddresses == nil {
+		f.Document.HostAddresses = from.HostAddresses
+	}
 }
 
 func (r *reader) hostLabels(n ast.Node) (entries []policy.HostLabels) {

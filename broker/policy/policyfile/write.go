@@ -66,7 +66,6 @@ func Write(doc *policy.Document) string {
 	return y.String()
 }
 
-// breakglass writes the section about custodians.
 func writeLists[K, V ~string](y *yamlText, key string, lists map[K][]V) {
 	if len(lists) > 0 {
 		y.line(0, "%s:", key)
@@ -76,6 +75,7 @@ func writeLists[K, V ~string](y *yamlText, key string, lists map[K][]V) {
 	}
 }
 
+// breakglass writes the section about custodians.
 func (y *yamlText) breakglass(doc *policy.Document) {
 	if doc.Console != policy.ConsoleOpens {
 		y.line(0, "console: %s", doc.Console)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -20,8 +21,8 @@ func openCommand(env *cli.Env) *cobra.Command {
 		Use:   "open HOST",
 		Short: "log in to a host with the custodians' keys",
 		Long: "Collects the custodians' keys on this workstation from key files, security keys and ssh-agents, and\n" +
-			"shows who is still missing. Once it has enough keys, it opens a shell on the host. No broker is\n" +
-			"contacted. All users who are logged in to the host are notified, and the session is recorded.\n\n" +
+			"shows who is still missing. Once it has enough keys, it opens a shell on the host. A known host needs\n" +
+			"no broker. All users who are logged in to the host are notified, and the session is recorded.\n\n" +
 			"A remote custodian can take part by logging in to this workstation with ssh -A and staying logged\n" +
 			"in. If --via names an enrolled host without YOU@, break-glass access is used on that bastion too.\n\n" +
 			"HOST may have been removed, if this computer saw it while it was enrolled.",
@@ -43,6 +44,15 @@ func open(ctx context.Context, env *cli.Env, host, address string, flags entryFl
 	names := []string{host}
 	if flags.via != "" && !strings.Contains(flags.via, "@") {
 		names = append(names, flags.via)
+	}
+	c, err := env.Offline()
+	if err != nil {
+		return err
+	}
+	if known, _ := c.KnownHosts(host); len(known) == 0 { // it may have just joined
+		limited, cancel := context.WithTimeout(ctx, 15*time.Second)
+		refreshHosts(limited, env)
+		cancel()
 	}
 	k, err := newKit(ctx, env, names)
 	if err != nil {

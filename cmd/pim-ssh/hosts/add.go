@@ -120,7 +120,7 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) erro
 	if flags.name == "NAME" {
 		return cli.Usage(addExample, "replace NAME with the name of the host")
 	}
-	body, err := flags.bodyAsSSH(ctx)
+	body, err := flags.bodyAsSSH(ctx, env)
 	if err != nil {
 		return err
 	}
@@ -168,12 +168,16 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) erro
 }
 
 // bodyAsSSH is body for a name that is a destination of ssh: an alias or an IP address, perhaps with a port.
-func (flags tokenFlags) bodyAsSSH(ctx context.Context) (statement.HostToken, error) {
+func (flags tokenFlags) bodyAsSSH(ctx context.Context, env *cli.Env) (statement.HostToken, error) {
 	route, _ := ssh.Route(ctx, flags.name)
+	flags.name, _ = hostaddr.Split(flags.name)
 	if _, err := hostaddr.Parse(route); err == nil && len(flags.addresses) == 0 {
 		flags.addresses = []string{route}
+		host, _ := hostaddr.Split(route)
+		if host != flags.name && (host == "localhost" || net.ParseIP(host).IsLoopback()) {
+			env.Term.Warn("warning: %s from your ssh_config works only on this computer; for other users, add --address", route)
+		}
 	}
-	flags.name, _ = hostaddr.Split(flags.name)
 	if net.ParseIP(flags.name) != nil {
 		flags.name = "ip-" + strings.NewReplacer(".", "-", ":", "-").Replace(flags.name)
 	}

@@ -49,7 +49,7 @@ func addressCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
 				return err
 			}
 			return edit(cmd.Context(), c, flags, func(e *policyfile.Editor, _ *policy.Document) error {
-				e.SetHostAddresses(wanted.Name, wanted.Addresses)
+				e.SetHostAddresses(c.Policy(), wanted.Name, wanted.Addresses)
 				return nil
 			})
 		},

@@ -16,6 +16,7 @@ import (
 // checkReachable dials the addresses that are about to be signed for a host, unless ssh reaches it through a proxy.
 func checkReachable(ctx context.Context, env *cli.Env, name statement.HostName, addresses []string) error {
 	if _, isProxied := ssh.Route(ctx, string(name)); isProxied {
+		env.Term.Warn("%s is behind a proxy, so its address was not checked, and break-glass needs --via", name)
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)

@@ -66,9 +66,7 @@ func diffFiles(ctx context.Context, env *cli.Env, old, path string) error {
 	if err != nil {
 		return err
 	}
-	if !after.HasHostLabels { // as when it is signed
-		after.Document.HostLabels = before.Document.HostLabels
-	}
+	after.Inherit(&before.Document)
 	warnOfRemovedKeys(ctx, env, nil, &before.Document, &after.Document)
 	return printDifference(env, old, path, &before.Document, &after.Document)
 }

@@ -15,6 +15,7 @@ import (
 func nearestRevision(chain policy.Chain, next policy.Document) (nearest *policy.Document, distance int) {
 	const searched = 50 // each comparison reads the whole policy
 	keepsLabels := maps.EqualFunc(next.LabelsByHost(), chain.Current().LabelsByHost(), maps.Equal)
+	keepsAddresses := maps.EqualFunc(next.HostAddresses, chain.Current().HostAddresses, slices.Equal)
 	next.Expires = 0 // no file has the expiry date, the version or the pins
 	next.V = 0
 	next.Pins = nil
@@ -27,6 +28,9 @@ func nearestRevision(chain policy.Chain, next policy.Document) (nearest *policy.
 		}
 		if keepsLabels { // as a file without host_labels does, however old it is
 			next.HostLabels = doc.HostLabels
+		}
+		if keepsAddresses {
+			next.HostAddresses = doc.HostAddresses
 		}
 		if changes := len(policyfile.Difference(doc, &next)); changes < distance {
 			nearest = doc

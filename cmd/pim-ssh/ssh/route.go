@@ -13,5 +13,8 @@ import (
 func Route(ctx context.Context, destination string) (address string, isProxied bool) {
 	host, port := hostaddr.Split(destination)
 	entry := hostEntryOf(ctx, host, nil)
-	return net.JoinHostPort(cmp.Or(entry.hostName, host), cmp.Or(port, entry.port, defaultPort)), entry.isProxied
+	if !entry.hasProxyCommand { // only that command may understand the HostName
+		host = cmp.Or(entry.hostName, host)
+	}
+	return net.JoinHostPort(host, cmp.Or(port, entry.port, defaultPort)), entry.hasProxyJump || entry.hasProxyCommand
 }

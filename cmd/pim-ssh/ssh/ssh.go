@@ -125,11 +125,11 @@ func (a *attempt) onlineIdentity(ctx context.Context, entry hostEntry, account s
 
 // hostEntry is what the user's own ssh_config and options say about a destination.
 type hostEntry struct {
-	typed                string   // without a port
-	names                []string // by which to find the enrolled host, in order
-	hostName, port, user string   // the first two are "" unless the user sets them
-	hasKnownHostsCommand bool
-	isProxied            bool
+	typed                         string   // without a port
+	names                         []string // by which to find the enrolled host, in order
+	hostName, port, user          string   // the first two are "" unless the user sets them
+	hasKnownHostsCommand          bool
+	hasProxyJump, hasProxyCommand bool
 }
 
 func hostEntryOf(ctx context.Context, asked string, options []string) hostEntry {
@@ -137,7 +137,8 @@ func hostEntryOf(ctx context.Context, asked string, options []string) hostEntry 
 	// A name never becomes an option. If the configuration has a mistake, the real ssh reports it.
 	settings, _ := askSSH(ctx, append([]string{strings.TrimLeft(entry.typed, "-")}, options...)...)
 	entry.hasKnownHostsCommand = settings["knownhostscommand"] != nil
-	entry.isProxied = settings["proxyjump"] != nil || settings["proxycommand"] != nil
+	entry.hasProxyJump = settings["proxyjump"] != nil
+	entry.hasProxyCommand = settings["proxycommand"] != nil
 	entry.user = settings.first("user")
 	address := hostaddr.Canonical("[" + settings.first("hostname") + "]:" + settings.first("port"))
 	entry.hostName, entry.port = hostaddr.Split(address)

@@ -1,0 +1,126 @@
+//go:build root
+
+package main
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// onTerminal runs a command with a terminal as its standard input and output, on which an answer has been typed.
+func (h *testHost) onTerminal(answer string, command func() error) error {
+	near, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	h.must(err)
+	defer near.Close()
+	h.must(unix.IoctlSetPointerInt(int(near.Fd()), unix.TIOCSPTLCK, 0))
+	number, err := unix.IoctlGetInt(int(near.Fd()), unix.TIOCGPTN)
+	h.must(err)
+	far, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	h.must(err)
+	defer far.Close()
+	fmt.Fprintln(near, answer)
+	for _, fd := range []int{unix.Stdin, unix.Stdout} {
+		saved, err := unix.Dup(fd)
+		h.must(err)
+		h.must(unix.Dup2(int(far.Fd()), fd))
+		defer func() { h.must(unix.Dup2(saved, fd)) }()
+	}
+	return command()
+}
+
+// stderrOf returns what a function prints on standard error.
+func (h *testHost) stderrOf(run func()) string {
+	file, err := os.Create("/run/stderr")
+	h.must(err)
+	defer file.Close()
+	saved := os.Stderr
+	os.Stderr = file
+	defer func() { os.Stderr = saved }()
+	run()
+	printed, err := os.ReadFile(file.Name())
+	h.must(err)
+	return string(printed)
+}
+
+func TestTheFirstEnforceAsksIfNoRoleSelectsTheHost(t *testing.T) {
+	h := newTestHost(t)
+	if h == nil {
+		return
+	}
+	h.revise(func(doc *policy.Document) { doc.Roles = nil })
+	h.must(h.enrol(h.token("db1", nil)))
+	run := func() error { return enforceCommand.Setup(new(flag.FlagSet))(t.Context(), nil) }
+	h.want(h.onTerminal("", run), "cancelled")
+	h.want(h.onTerminal("y", run), noSystemd)
+	if printed := h.stderrOf(func() { h.want(run(), noSystemd) }); !strings.Contains(printed, "no role selects") {
+		t.Errorf("a script is not warned: %q", printed)
+	}
+	h.setEnforcing(true)
+	h.want(h.onTerminal("", run), "sshd is not installed")
+}
+
+func TestReplaceChecksAndAsksBeforeItChangesTheHost(t *testing.T) {
+	h := newTestHost(t)
+	if h == nil {
+		return
+	}
+	h.enrolWithNewLine()
+	line := h.addPoolLine()
+	h.revise(func(doc *policy.Document) { doc.V, doc.Breakglass = policy.Version, h.Custodians(3600) })
+	line.Pin = h.Chain.Ref().Hash
+	h.revise(func(doc *policy.Document) { doc.Roles = nil })
+	line.Address = h.startBroker().Address()
+	h.setEnforcing(true)
+	h.tool("systemctl", `test "$1" != restart`) // no agent runs in this test
+	replace := func(answer, says string, name statement.HostName, address string) {
+		t.Helper()
+		h.want(h.onTerminal(answer, func() error {
+			_, err := joinHere(t.Context(), line, statement.Ed25519, false, true, false)
+			return err
+		}), says)
+		held, _ := h.spool().LoadEnrolment()
+		if config, _ := readConfig(configFile); held.Host.Name != name || config.Broker != address {
+			t.Fatalf("after %q, the host is %s and its broker is %q", says, held.Host.Name, config.Broker)
+		}
+	}
+	h.write(configFile, "pool: {name: app, chain: /c, key: /k, address: 127.0.0.7}\n")
+	replace("y", "does not match this line", "db1", "")
+	h.write(configFile, "pool: {name: app, chain: "+poolChainFile+", key: "+poolKeyFile+", address: 127.0.0.7}\n")
+	replace("n", "cancelled", "db1", "")
+	replace("y", "restart pim-hostd.service", "app-vm1", line.Address)
+}
+
+func TestWithoutCustodiansTheFirstEnforceSaysHowToOpenTheConsole(t *testing.T) {
+	h := newTestHost(t)
+	if h == nil {
+		return
+	}
+	h.write("/etc/shadow", "root:!:20000::::::\n")
+	var printed strings.Builder
+	hostPlan{host: "db1", doc: &policy.Document{}}.printFirstEnforce(t.Context(), &printed, &printed)
+	if !strings.Contains(printed.String(), "try: passwd root") {
+		t.Error(&printed)
+	}
+}
+
+func TestReplaceFallsBackToTheBrokerOnThisMachine(t *testing.T) {
+	h := newTestHost(t)
+	if h == nil {
+		return
+	}
+	h.enrolWithNewLine()
+	h.startBroker()
+	_, err := joinHere(t.Context(), h.newLine(invite.Host), statement.Ed25519, false, true, false)
+	if !strings.Contains(h.output(), "using the broker on this machine") {
+		t.Error(err)
+	}
+}
