@@ -10,15 +10,32 @@ import (
 	"pim-ssh/packaging/lab/labtest"
 )
 
-// TestStartingAfresh follows start-afresh.md on the deployment of the quickstart.
+// TestStartingAfresh follows start-afresh.md on a new deployment.
 func TestStartingAfresh(t *testing.T) {
 	parallel(t)
 	debs := packages(t)
 	r := newGuideReader(t, labtest.Up(t, "--bare", "--brokers", "1", "--hosts", "2"))
 	r.givePackages(t, debs, "b1", "db1", "web1", "desk")
-	for _, s := range readGuide(t, "quickstart.md").sections[:5] { // until db1 enforces
-		r.follow(t, s)
+	const initCommand = "pim-ssh init pim1.broker.b1:7443.…"
+	const joinCommand = "pim-hostd join pim1.host.b1:7443.… --enforce"
+	for _, c := range []guideCommand{
+		{prompt: "b1#", line: "apt install ./pim-ssh-broker_*.deb"},
+		{prompt: "db1#", line: "apt install ./pim-ssh-host_*.deb ./pim-ssh_*.deb"},
+		{prompt: "desk#", line: "apt install ./pim-ssh_*.deb"},
+		{prompt: "b1#", line: "pim-brokerd setup --address b1:7443", shows: []string{initCommand}},
+		{prompt: "dave$", line: initCommand},
+		{prompt: "dave$", line: "pim-ssh host add db1", shows: []string{joinCommand}},
+		{prompt: "db1#", line: joinCommand},
+	} {
+		r.typeCommand(t, c)
 	}
+	t.Run("break-glass straight after join", func(t *testing.T) {
+		r.AwaitSSHD(t, "db1")
+		shell := r.Begin(t, "dave", "pim-ssh", "breakglass", "open", "db1", "--key", ".config/pim-ssh/recovery-key")
+		shell.Expect(t, "breakglass@", time.Minute)
+		shell.Type(t, "exit")
+		shell.Wait(t, time.Minute).Want(t, 0)
+	})
 	root := func(t *testing.T, machine, script string) {
 		t.Helper()
 		r.Exec(t, machine, "sh", "-ec", script).Want(t, 0)

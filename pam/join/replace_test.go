@@ -172,10 +172,10 @@ func TestAPoolsHostWithANewMachineIDKeepsItsName(t *testing.T) {
 		Addresses: func() []netip.Addr { return []netip.Addr{netip.MustParseAddr(brokertest.PoolAddress)} }}
 	m.wantNotReplaced(line, r, "pim-ssh host remove app-one")
 	removal := statement.Removal{Head: s.Head(statement.KindRemoval, "dave"), Name: "app-one", Identity: m.identity(), Why: "new ID"}
-	_, err := s.operator().Submit(t.Context(), s.Sign(removal, s.Keys["dave"]))
+	_, err := s.operator().Submit(t.Context(), s.Sign(removal, "dave"))
 	s.must(err)
 	m.newHostKeys()
-	m.clock.Advance(time.Minute)
+	m.clock.Pass(10 * time.Second)
 	s.must(m.replace(line, r))
 	if s.identityOf("app-one") != m.identity() {
 		t.Error("the brokers do not have the new identity")
