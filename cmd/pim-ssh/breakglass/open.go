@@ -21,7 +21,7 @@ func openCommand(env *cli.Env) *cobra.Command {
 		Use:   "open HOST",
 		Short: "log in to a host with the custodians' keys",
 		Long: "Collects the custodians' keys on this workstation from key files, security keys and ssh-agents, and\n" +
-			"shows who is still missing. Once it has enough keys, it opens a shell on the host. A known host needs\n" +
+			"shows who is still missing. Once it has enough keys, it opens a shell on the host. Known hosts need\n" +
 			"no broker. All users who are logged in to the host are notified, and the session is recorded.\n\n" +
 			"A remote custodian can take part by logging in to this workstation with ssh -A and staying logged\n" +
 			"in. If --via names an enrolled host without YOU@, break-glass access is used on that bastion too.\n\n" +
