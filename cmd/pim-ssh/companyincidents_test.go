@@ -145,6 +145,7 @@ func (c *company) snapshotDisks(names ...string) (goBack func()) {
 
 func (c *company) rollBackBroker() {
 	c.reach("a broker goes back to a snapshot")
+	c.expectAlerts("record_contradicted") // if a host sees it before it has caught up
 	goBack := c.snapshotDisks(c.anyBroker().name)
 	c.checkCluster()
 	if !c.meanwhile() {
