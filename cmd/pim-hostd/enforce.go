@@ -22,6 +22,10 @@ const unattendedVariable = "PIM_HOSTD_UNATTENDED"
 func enforceHere(ctx context.Context, stopServices bool) error {
 	config, why := currentConfig(configFile, lastConfig)
 	begins := !enforce.Enforcing()
+	isUnattended := os.Getenv(unattendedVariable) != ""
+	if begins && isUnattended { // observe or release had the lock first
+		return nil
+	}
 	if why != nil && begins {
 		return why
 	}
@@ -29,7 +33,7 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 	if err != nil {
 		return err
 	}
-	host := enforce.Host{Plan: f.plan, Unattended: os.Getenv(unattendedVariable) != ""}
+	host := enforce.Host{Plan: f.plan, Unattended: isUnattended}
 	if stopServices {
 		printUserServices(stdout, "stopping", f.plan)
 		host.StopServices = true
