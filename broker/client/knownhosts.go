@@ -22,15 +22,21 @@ func (c *Client) openHosts() *hoststore.Store {
 	return hoststore.Open(c.config.Dir, c.unsavedHosts.Load())
 }
 
+// saveMovedHosts saves the addresses that the policy has changed, so that ssh recognises them.
+func (c *Client) saveMovedHosts() {
+	store := c.openHosts()
+	state := store.State()
+	store.Close()
+	if !state.ChangedAt.IsZero() && len(movedHosts(state, c.chain.Current())) > 0 {
+		_, _ = c.verifyHosts(context.Background(), hostAnswer{}) // the next reader reports any damage
+	}
+}
+
 // KnownHosts returns the hosts that Hosts or FindHosts has seen and that answer to a name, or all of them for "". It asks
 // no broker.
 func (c *Client) KnownHosts(name string) (map[statement.HostName]Host, error) {
+	c.saveMovedHosts()
 	store := c.openHosts()
-	if state := store.State(); !state.ChangedAt.IsZero() && len(movedHosts(state, c.chain.Current())) > 0 {
-		store.Close()
-		_, _ = c.verifyHosts(context.Background(), hostAnswer{}) // saves their addresses; damage is reported below
-		store = c.openHosts()
-	}
 	saved := store.Find([]string{name})
 	if name == "" {
 		saved = hoststore.Hosts.All(store)

@@ -181,6 +181,7 @@ func (c *Client) pinMoved(before statement.PolicyRef) error {
 		note = "; it changes nothing, and stops the waiting revision"
 	}
 	c.config.Info("policy revision %d is now in effect (was %d)%s", c.chain.Ref().Revision, before.Revision, note)
+	defer c.saveMovedHosts()
 	return c.Pin()
 }
 

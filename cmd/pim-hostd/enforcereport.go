@@ -33,7 +33,7 @@ func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer) {
 	f.printUnlistedLogins(ctx, w, "from now on")
 	fmt.Fprintln(w, "\nif you are locked out:")
 	if b := f.plan.Breakglass; b != nil {
-		fmt.Fprintf(w, "  break-glass, with the keys of %d of the custodians %s: pim-ssh breakglass open %s --key FILE\n", b.Needed,
+		fmt.Fprintf(w, "  break-glass, with %d of the custodian keys (%s): pim-ssh breakglass open %s --key FILE\n", b.Needed,
 			custodianNames(b.Custodians), f.host)
 	}
 	// Without the findings that host.yaml accepts: accepting a closed console does not open it.

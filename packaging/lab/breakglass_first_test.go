@@ -46,7 +46,7 @@ func TestEnforceWaitsForBreakglass(t *testing.T) {
 	s.root(t, host, "userdel breakglass").Want(t, 0)
 	got := s.root(t, host, "pim-hostd enforce").Want(t, 0)
 	for _, want := range []string{"mallory as root, once: /usr/bin/id -u",
-		"2 of the custodians c1, c2, c3: pim-ssh breakglass open " + host, "pim-hostd observe", "/etc/sudoers.d/zz-pim-ssh"} {
+		"2 of the custodian keys (c1, c2, c3): pim-ssh breakglass open " + host, "pim-hostd observe", "/etc/sudoers.d/zz-pim-ssh"} {
 		if !strings.Contains(got.Out, want) {
 			t.Errorf("it does not say %q:\n%s", want, got.Out)
 		}

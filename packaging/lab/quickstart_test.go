@@ -16,8 +16,9 @@ import (
 // publicAddress is that of the quickstart's VM. It exists only on the lab's bridge, which forwards to the VM.
 const publicAddress = "203.0.113.5"
 
-// followQuickstart follows the quickstart on a cloud VM, once for each way in which dave may reach it.
-func followQuickstart(t *testing.T, system string) {
+// followQuickstart follows the quickstart on a cloud VM, once for each way in which dave may reach it. With the alias, it
+// takes more steps before enforcement is turned off.
+func followQuickstart(t *testing.T, system string, more ...func(*testing.T, *guideReader)) {
 	t.Run("by an alias with another port", func(t *testing.T) {
 		r := rentVM(t, system, "2222")
 		r.As(t, "dave", "sh", "-ec", `printf '%s\n' 'Host db1' 'HostName `+publicAddress+`' 'Port 2222' 'User admin' \
@@ -27,7 +28,7 @@ func followQuickstart(t *testing.T, system string) {
 			r.Exec(t, "db1", "sh", "-ec", "ip route add $0 dev host0; ip neigh add $0 lladdr 02:00:00:00:00:00 dev host0",
 				publicAddress).Want(t, 0)
 		}
-		r.followOnVM(t, "db1", "db1")
+		r.followOnVM(t, "db1", "db1", more)
 	})
 	t.Run("by its IP address", func(t *testing.T) {
 		const name = "ip-203-0-113-5"
@@ -37,12 +38,12 @@ func followQuickstart(t *testing.T, system string) {
 		// Unlike the other VM, this one can reach its own public address.
 		r.Exec(t, "db1", "ip", "route", "add", publicAddress, "dev", "host0").Want(t, 0)
 		r.instead = strings.NewReplacer("dave@db1", "dave@"+login, "add db1", "add "+publicAddress, "db1", name)
-		r.followOnVM(t, name, login)
+		r.followOnVM(t, name, login, nil)
 	})
 }
 
 // followOnVM takes the name that the host will get, and ssh's destination for its default user.
-func (r *guideReader) followOnVM(t *testing.T, name, login string) {
+func (r *guideReader) followOnVM(t *testing.T, name, login string, more []func(*testing.T, *guideReader)) {
 	r.As(t, "dave", "ssh", "-o", "StrictHostKeyChecking=accept-new", login, "sudo -n true").Want(t, 0)
 	r.followGuide(t, "quickstart.md", guideChecks{
 		"3. Add the host": func(t *testing.T, follow func()) {
@@ -63,8 +64,13 @@ func (r *guideReader) followOnVM(t *testing.T, name, login string) {
 			r.As(t, "dave", "ssh", "root@"+name, "sudo -n true").Want(t, 0) // root can paste commands with sudo, too
 		},
 		"Turn enforcement off": func(t *testing.T, follow func()) {
+			for _, step := range more {
+				step(t, r)
+			}
 			r.Exec(t, "db1", "systemctl", "stop", "pim-brokerd").Want(t, 0)
 			follow()
+			// The agent may have started this for a new revision, just before observe took the lock.
+			r.Exec(t, "db1", "env", "PIM_HOSTD_UNATTENDED=1", "pim-hostd", "enforce").Want(t, 0)
 			r.AwaitSSHD(t, "db1")
 			r.As(t, "dave", "ssh", login, "sudo -n true").Want(t, 0)
 		},
@@ -109,18 +115,24 @@ func rentVM(t *testing.T, system, port string) *guideReader {
 	r.givePackages(t, debs, "db1", "desk")
 	key := r.As(t, "dave", "sh", "-ec", "ssh-keygen -q -t ed25519 -N '' -f .ssh/cloud; cat .ssh/cloud.pub").Want(t, 0).Out
 	r.Exec(t, "db1", "sh", "-ec", cloudImage, "sh", key).Want(t, 0)
-	r.Exec(t, "desk", "sh", "-ec", "sed -i /db1/d /etc/hosts /etc/ssh/ssh_known_hosts; ip route add "+publicAddress+" dev host0").Want(t, 0)
-	r.Inside(t, func() error { return exec.Command("ip", "address", "add", publicAddress, "dev", "lab").Run() })
-	r.forward(t, port, "db1:"+port)
-	r.forward(t, "7443", "db1:7443")
+	r.Exec(t, "desk", "sed", "-i", "/db1/d", "/etc/hosts", "/etc/ssh/ssh_known_hosts").Want(t, 0)
+	r.assignAddress(t, publicAddress, port)
 	return r
 }
 
-// forward passes on the connections to a port of publicAddress.
-func (r *guideReader) forward(t *testing.T, port, to string) {
+// assignAddress puts an address on the lab's bridge, at which the desk reaches the VM's sshd and broker.
+func (r *guideReader) assignAddress(t *testing.T, address, sshPort string) {
+	r.Exec(t, "desk", "ip", "route", "add", address, "dev", "host0").Want(t, 0)
+	r.Inside(t, func() error { return exec.Command("ip", "address", "add", address, "dev", "lab").Run() })
+	r.forward(r.test, net.JoinHostPort(address, sshPort), "db1:"+sshPort)
+	r.forward(r.test, net.JoinHostPort(address, "7443"), "db1:7443")
+}
+
+// forward passes on the connections to an address of the lab's bridge.
+func (r *guideReader) forward(t *testing.T, from, to string) {
 	var listener net.Listener
 	r.Inside(t, func() (err error) {
-		listener, err = net.Listen("tcp", net.JoinHostPort(publicAddress, port))
+		listener, err = net.Listen("tcp", from)
 		return err
 	})
 	t.Cleanup(func() { listener.Close() })

@@ -43,7 +43,10 @@ func listField[T ~string](r *reader, name string, required bool, into *[]T, pars
 }
 
 // whereFrom says for a missing key where its value comes from.
-var whereFrom = map[string]string{"brokers": ": under this one key, list the line that pim-brokerd init prints on each broker"}
+var whereFrom = map[string]string{
+	"brokers":  ": under this one key, list the line that pim-brokerd init prints on each broker",
+	"identity": ": if you meant an existing broker, pim-ssh cluster status shows the names",
+}
 
 // object reads a mapping with a closed set of keys. It reports unknown keys, repeated keys, missing required keys, and
 // keys in later, which are not enforced yet.

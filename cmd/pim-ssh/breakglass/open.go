@@ -59,7 +59,7 @@ func open(ctx context.Context, env *cli.Env, host, address string, flags entryFl
 		return err
 	}
 	if address != "" {
-		address, err = hostaddr.Parse(address)
+		address, err = hostaddr.Parse(cli.KeepPort(address, k.hosts[0].addresses))
 		if err != nil {
 			return cli.Usage("--address 10.0.0.5:2222", "%v", err)
 		}

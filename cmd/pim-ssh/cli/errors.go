@@ -165,7 +165,7 @@ func (e *Env) showWayIn() {
 		e.Term.Warn("  for emergency access without brokers, %s can use break-glass: pim-ssh breakglass open HOST",
 			SomeOf(c.Policy().Breakglass.Needed, slices.Sorted(maps.Keys(c.Policy().Custodians()))))
 	}
-	e.Term.Warn("  if the brokers have moved, ask a steward for the signed policy file and run: pim-ssh account join CHAINFILE")
+	e.Term.Warn("  if the brokers have moved or are lost, see /usr/share/doc/pim-ssh/packaging/doc/operate/broker-changes.md")
 }
 
 // separate splits joined errors, for a line each. A policy file's mistakes come together.

@@ -3,7 +3,9 @@ package cli
 import (
 	"cmp"
 	"maps"
+	"net"
 	"slices"
+	"strings"
 
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/client/hostaddr"
@@ -44,4 +46,18 @@ func HostAddress(of client.Host) (host, port string) {
 		return string(of.Token.Name), ""
 	}
 	return hostaddr.Split(of.Token.Addresses[0])
+}
+
+// KeepPort gives an address that was typed without a port the one that all listed addresses have.
+func KeepPort(typed string, listed []string) string {
+	var ports []string
+	for _, address := range listed {
+		_, port := hostaddr.Split(address)
+		ports = append(ports, cmp.Or(port, "22"))
+	}
+	host, _ := hostaddr.Split(typed)
+	if host != strings.Trim(typed, "[]") || len(slices.Compact(ports)) != 1 {
+		return typed
+	}
+	return net.JoinHostPort(host, ports[0])
 }

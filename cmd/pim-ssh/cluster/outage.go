@@ -36,7 +36,6 @@ func showReachable(ctx context.Context, env *cli.Env, cause error) error {
 		return err
 	}
 	brokers := checkAll(ctx, c.Policy())
-	defer env.Term.Info("if brokers have moved or are lost, see /usr/share/doc/pim-ssh/packaging/doc/operate/broker-changes.md")
 	cause = explainOutage(brokers, cause)
 	if env.JSON() {
 		return errors.Join(env.Term.JSON(map[string]any{"brokers": brokers}), cause)

@@ -34,22 +34,20 @@ func addressCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
 			if len(args) == 0 || hasAddresses == reset {
 				return cli.Usage(example, "name a host, and either its addresses or --reset")
 			}
-			wanted, err := tokenFlags{name: args[0], addresses: args[1:]}.body()
+			name, err := statement.ParseHostName(args[0])
 			if err != nil {
 				return cli.Usage(example, "%v", err)
-			}
-			if reset {
-				wanted.Addresses = nil
 			}
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
 				return err
 			}
-			if err := checkMove(cmd.Context(), c, wanted, allowUnreachable); err != nil {
+			addresses, err := planMove(cmd.Context(), c, name, args[1:], allowUnreachable)
+			if err != nil {
 				return err
 			}
 			return edit(cmd.Context(), c, flags, func(e *policyfile.Editor, _ *policy.Document) error {
-				e.SetHostAddresses(c.Policy(), wanted.Name, wanted.Addresses)
+				e.SetHostAddresses(c.Policy(), name, addresses)
 				return nil
 			})
 		},
@@ -60,27 +58,44 @@ func addressCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
 	return cmd
 }
 
-// checkMove checks a host's next addresses. None stands for those of its enrolment.
-func checkMove(ctx context.Context, c *cli.Connection, wanted statement.HostToken, allowUnreachable bool) error {
-	enrolled, err := c.HostsNamed(ctx, wanted.Name)
+// planMove returns a host's next addresses after checking them. None stands for those of its enrolment.
+func planMove(ctx context.Context, c *cli.Connection, name statement.HostName, typed []string, allowUnreachable bool) ([]string, error) {
+	enrolled, err := c.HostsNamed(ctx, name)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	host, isEnrolled := enrolled[wanted.Name]
-	if !isEnrolled && c.Policy().HostAddresses[wanted.Name] == nil { // a removed host keeps its entry
-		return noSuchHost(c, wanted.Name)
+	host, isEnrolled := enrolled[name]
+	if !isEnrolled && c.Policy().HostAddresses[name] == nil { // a removed host keeps its entry
+		return nil, noSuchHost(c, name)
 	}
-	if isEnrolled && wanted.Addresses == nil {
+	addresses, err := parseAddresses(typed, host.Token.Addresses)
+	if err != nil {
+		return nil, cli.Usage("an address such as 10.0.0.7:2222", "%v", err)
+	}
+	wanted := statement.HostToken{Name: name, Addresses: addresses}
+	if isEnrolled && addresses == nil {
 		wanted.Addresses = summary.Body[statement.HostToken](host.Enrolment.Token).Addresses
 	}
 	warnOfSharedAddresses(c.Env, conflictingHosts(ctx, c, wanted), wanted)
 	if allowUnreachable {
-		return nil
+		return addresses, nil
 	}
-	if err := checkReachable(ctx, c.Env, wanted.Name, wanted.Addresses); err != nil {
-		return cli.Invalid("if the address is right, add --allow-unreachable", "%v", err)
+	if err := checkReachable(ctx, c.Env, name, wanted.Addresses); err != nil {
+		return nil, cli.Invalid("if the address is right, add --allow-unreachable", "%v", err)
 	}
-	return nil
+	return addresses, nil
+}
+
+func parseAddresses(typed, listed []string) (addresses []string, err error) {
+	for _, one := range typed {
+		address, err := hostaddr.Parse(cli.KeepPort(one, listed))
+		if err != nil {
+			return nil, err
+		}
+		addresses = append(addresses, address)
+	}
+	slices.Sort(addresses)
+	return slices.Compact(addresses), nil
 }
 
 // addressBook has the hosts that are known by each address.

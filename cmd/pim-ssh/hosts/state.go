@@ -203,7 +203,7 @@ func warnOfRefusals(c *cli.Connection, all []Host) bool {
 			c.Term.Warn("  it may miss new grants and revocations; if its agent still works, existing grants work " +
 				"until their role's offline limit")
 		} else {
-			c.Term.Warn("%s refuses %s: %s; on that host, try: %s", h.Name, refusedText(cause), cause.What, cause.Next)
+			c.Term.Warn("%s refuses %s: %s; %s", h.Name, refusedText(cause), cause.What, nextStep("try", cause.Next))
 		}
 		if others := names[cause.ID][1:]; len(others) > 0 {
 			c.Term.Warn("  %s also affects: %s", cause.ID, summary.Some(others, ", "))

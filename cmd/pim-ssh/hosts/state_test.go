@@ -73,3 +73,19 @@ func TestAHostAtItsCeilingIsNotShownAsReady(t *testing.T) {
 		}
 	}
 }
+
+func TestAStewardsCommandIsNotSentToTheHost(t *testing.T) {
+	for next, want := range map[string]string{
+		"ask a steward: pim-ssh policy renew": "broken; on a workstation, a steward can try: pim-ssh policy renew",
+		"pim-hostd doctor":                    "broken; on that host, try: pim-hostd doctor",
+	} {
+		host := Host{Name: "db1", Fresh: true}
+		host.setState(hoststate.State{Findings: []hoststate.Finding{{What: "broken", Next: next, Refuses: []string{"logins"}}}})
+		var printed strings.Builder
+		env := &cli.Env{Now: time.Now, Term: term.New(io.Discard, &printed, term.Options{})}
+		warnOfRefusals(&cli.Connection{Env: env}, []Host{host})
+		if !strings.Contains(printed.String(), want) {
+			t.Errorf("the warning lacks %q:\n%s", want, &printed)
+		}
+	}
+}

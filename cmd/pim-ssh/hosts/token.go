@@ -15,7 +15,6 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -172,15 +171,10 @@ func (flags tokenFlags) body() (statement.HostToken, error) {
 	if err != nil {
 		return statement.HostToken{}, err
 	}
-	var addresses []string
-	for _, typed := range flags.addresses {
-		address, err := hostaddr.Parse(typed)
-		if err != nil {
-			return statement.HostToken{}, cli.Usage("--address db1.example.org, or --address 10.0.0.5:2222", "%v", err)
-		}
-		addresses = append(addresses, address)
+	addresses, err := parseAddresses(flags.addresses, nil)
+	if err != nil {
+		return statement.HostToken{}, cli.Usage("--address db1.example.org, or --address 10.0.0.5:2222", "%v", err)
 	}
-	addresses = slices.Compact(slices.Sorted(slices.Values(addresses)))
 	if len(addresses) == 0 {
 		addresses = []string{string(name)}
 	}

@@ -2,6 +2,7 @@ package hosts
 
 import (
 	"context"
+	"strings"
 
 	"pim-ssh/broker"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -24,7 +25,7 @@ func PrintUnready(ctx context.Context, c *cli.Connection, id broker.RequestID) {
 				len(unready.Refusing)-i)
 			break
 		}
-		c.Term.Warn("%s is not ready for this grant: %s; on that host, an operator can try: %s", r.Host, r.What, r.Next)
+		c.Term.Warn("%s is not ready for this grant: %s; %s", r.Host, r.What, nextStep("an operator can try", r.Next))
 	}
 	for _, r := range unready.FailingDisks[:min(len(unready.FailingDisks), maxRefusals)] {
 		c.Term.Warn("%s has a disk problem: %s; on that host, try: %s", r.Host, r.What, r.Next)
@@ -33,4 +34,12 @@ func PrintUnready(ctx context.Context, c *cli.Connection, id broker.RequestID) {
 		c.Term.Info("problems were found on %s; if your login is refused, ask an operator to run: pim-ssh host show %s",
 			cli.List(unready.Findings), unready.Findings[0])
 	}
+}
+
+// nextStep says where to fix a finding.
+func nextStep(verb, next string) string {
+	if command, found := strings.CutPrefix(next, "ask a steward: "); found {
+		return "on a workstation, a steward can try: " + command
+	}
+	return "on that host, " + verb + ": " + next
 }

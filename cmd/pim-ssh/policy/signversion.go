@@ -48,8 +48,7 @@ func (j joined) checkReadable(ctx context.Context, env *cli.Env, r revision, all
 	switch {
 	case !raises:
 	case len(obstacles) > 0 && !allowed:
-		return cli.Denied(fmt.Sprintf("upgrade first, or remove the features that require %s (see Upgrading in the manual); to sign anyway, "+
-			"add --allow-unreadable", release),
+		return cli.Denied("take the next steps above, or leave out the new features; to sign anyway, add --allow-unreadable",
 			"revision %d requires pim-ssh %s or later, and an older host would start no new grants", r.doc.Revision, release)
 	default:
 		env.Term.Info("from revision %d on, the policy permanently requires pim-ssh %s or later; users with an older "+
@@ -141,7 +140,7 @@ func hostObstacles(seen []hosts.Host, version int) []obstacle {
 	}
 	if len(silent) > 0 {
 		found = append(found, obstacle{"cannot tell whether " + cli.Count(len(silent), "host") +
-			" can read it: " + someOf(silent), "upgrade and start pim-hostd on those hosts; for a machine that no " +
+			" can read it: " + someOf(silent), "reconnect those hosts (run pim-hostd doctor there); for a machine that no " +
 			"longer exists, run: pim-ssh host remove HOST"})
 	}
 	return found
