@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/cluster/storage"
 )
@@ -36,7 +37,7 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 	var wrongClock error
 	preview := func(state *fsm.State) {
 		if command.Kind != fsm.BeginEpoch { // which sets the log's time right
-			wrongClock = state.CheckClock(n.now())
+			wrongClock = event.CheckLogTime(state.Now(), n.now())
 		}
 		if wrongClock != nil {
 			return

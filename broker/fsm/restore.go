@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
@@ -85,16 +84,6 @@ func (t *transition) endAll(r statement.Restore) {
 			t.addEvent(&event.GrantLapsed{Grant: open.Grant.ID})
 		}
 	}
-}
-
-// CheckClock refuses while the audit log's time is ahead of a broker's clock. Only a restore sets that time back.
-func (s *State) CheckClock(now statement.Time) error {
-	if s.now <= now.Add(event.MaxSkew) {
-		return nil
-	}
-	return broker.Refusef(broker.Unavailable,
-		"correct the broker's clock if it is wrong; otherwise wait until that date, or have an operator "+audit.HintRestore,
-		"the last event is dated %s, but the broker's clock shows %s, so it refuses all changes", s.now, now)
 }
 
 // checkEpoch refuses what was signed before the newest restore: it was sent to brokers whose record is gone.

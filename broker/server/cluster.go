@@ -13,6 +13,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -96,7 +97,7 @@ func (s *Server) clusterStatus(w http.ResponseWriter, r *http.Request) (any, err
 			return nil, cmp.Or(broker.RequireAdmin(a.doc, a.person, stranger, statement.Operator, statement.Auditor), error(stranger))
 		}
 		all = clusterStateOf(a.state)
-		return nil, a.state.CheckClock(a.now)
+		return nil, event.CheckLogTime(a.state.Now(), a.now)
 	})(w, r)
 	if err != nil {
 		return nil, err

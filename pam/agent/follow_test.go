@@ -286,7 +286,7 @@ func TestThreatRemovedHostStartsNothing(t *testing.T) {
 	s.awaitRound(t.Context())
 	m.WantPresent(d.Stem(), false)
 	m.WantPresent(unseen.Stem(), false)
-	if !strings.Contains(m.Log.String(), "pim-hostd release") || !strings.Contains(m.Log.String(), "pim-hostd enrol") {
+	if !strings.Contains(m.Log.String(), "pim-hostd release") || !strings.Contains(m.Log.String(), "pim-hostd join") {
 		t.Errorf("the journal does not say what to do\n%s", m.Log)
 	}
 }

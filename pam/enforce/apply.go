@@ -234,7 +234,7 @@ func (h Host) undo(ctx context.Context) error {
 		os.RemoveAll(configfiles.ExemptKeysDir),
 		atomicfile.RemoveNoSync(configfiles.PenaltiesDropIn),
 		removeNeedrestart(),
-		atomicfile.RemoveNoSync(aptHook),
+		atomicfile.RemoveNoSync(configfiles.AptHookFile),
 		h.unlockSchedulers(ctx),
 		keyDir{path: configfiles.OwnKeysDir}.pruneAfter(h.reloadSSH(ctx)),
 	)

@@ -23,6 +23,7 @@ var harmless = map[string]string{
 	"policy.recordings":                   "it says who can read recordings",
 	"policy.archive":                      "it says where old events are kept",
 	"policy.daily_budget":                 "it limits what is logged",
+	"policy.host_addresses":               "it says where ssh connects, and host keys are verified there too",
 	"policy.brokers.address":              "the model lets anybody speak as a broker",
 	"policy.brokers.identity":             "the model lets anybody speak as a broker",
 	"policy.brokers.log":                  "it verifies the audit log, on which no grant depends",

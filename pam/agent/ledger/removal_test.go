@@ -6,9 +6,9 @@ import (
 	"crypto/rand"
 	"errors"
 	"reflect"
-	"strings"
 	"testing"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -94,15 +94,13 @@ func TestARemovedMachineIsEnrolledAnew(t *testing.T) {
 	deployment := brokertest.New(t, hosttest.AddRoles)
 	m := hosttest.NewMachine(t, deployment)
 	token := deployment.HostToken("db1", map[string]string{"tier": "db"})
-	if _, err := m.Spool().Enrol(token, hosttest.MachineID, statement.Ed25519, rand.Reader); err == nil ||
-		!strings.Contains(err.Error(), storage.EnrolmentFile) {
+	if _, err := m.Spool().Enrol(token, hosttest.MachineID, statement.Ed25519, rand.Reader); broker.KindOf(err) != broker.Conflict {
 		t.Errorf("a host that no broker knows was enrolled again: %v", err)
 	}
 	if err := m.Spool().PutTime(storage.EnrolledFile, 1); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.Spool().Enrol(token, hosttest.MachineID, statement.Ed25519, rand.Reader); err == nil ||
-		!strings.Contains(err.Error(), "pim-ssh host remove db1 --why TEXT") {
+	if _, err := m.Spool().Enrol(token, hosttest.MachineID, statement.Ed25519, rand.Reader); broker.KindOf(err) != broker.Conflict {
 		t.Errorf("a host that is one was enrolled again: %v", err)
 	}
 	a := openLedger(m)

@@ -72,3 +72,11 @@ func Debian() Platform {
 		},
 	}
 }
+
+// AptHook, in AptHookFile, makes apt refuse a downgrade to a release that cannot read this host's policy.
+const (
+	AptHookFile = "/etc/apt/apt.conf.d/50pim-ssh"
+	AptHook     = `# Written by pim-hostd enforce.
+DPkg::Pre-Install-Pkgs { "if [ -x /usr/share/pim-ssh/check-downgrade ]; then /usr/share/pim-ssh/check-downgrade --apt; fi"; };
+`
+)

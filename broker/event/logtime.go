@@ -1,0 +1,17 @@
+package event
+
+import (
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/statement"
+)
+
+// CheckLogTime refuses while the time of the audit log is ahead of a broker's clock. Only a restore sets that time back.
+func CheckLogTime(logged, now statement.Time) error {
+	if logged <= now.Add(MaxSkew) {
+		return nil
+	}
+	return broker.Refusef(broker.Unavailable,
+		"correct the broker's clock if it is wrong; otherwise wait until that date, or have an operator "+audit.HintRestore,
+		"the last event is dated %s, but the broker's clock shows %s, so it refuses all changes", logged, now)
+}
