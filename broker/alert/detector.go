@@ -83,6 +83,7 @@ func (d *Detector) Observe(e event.Event) summary.Event {
 	row := summary.Of(e)
 	if d.Events == 0 || row.At.Add(hour) < d.Checked { // a clock was ahead
 		d.Checked = row.At - row.At%hour
+		d.withdrawExpiry(row.At)
 	}
 	d.Advance(row.At)
 	d.Events, d.Raised, d.Now = row.Index+1, 0, row.At

@@ -34,6 +34,16 @@ func (d *Detector) checkExpiry() {
 	}
 }
 
+// withdrawExpiry undoes the alerts of a clock that was ahead, so that the real expiry is still announced.
+func (d *Detector) withdrawExpiry(now statement.Time) {
+	for i, a := range d.Alerts {
+		if d.Rules >= 8 && a.Rule == policy.PolicyExpiry && a.At > now {
+			d.Alerts[i].Routine = true
+			d.Term = term{Began: d.Term.Began}
+		}
+	}
+}
+
 // onlyRenews reports whether the next revision expires later, and changes nothing else. One that ends a dispute about
 // the policy does more than that.
 func (d *Detector) onlyRenews(next policy.Document) bool {

@@ -58,3 +58,15 @@ func TestOnlyAPlainRenewalRaisesNoAlert(t *testing.T) {
 		})
 	}
 }
+
+func TestExpiryIsAnnouncedAfterAClockWasAhead(t *testing.T) {
+	r := newRecord(t, currentVersion)
+	r.Now += 365 * day
+	r.ready("db1")
+	r.Now -= 365 * day
+	r.Add(&event.EpochBegun{Epoch: 1, Person: "dave", Rules: event.Rules})
+	r.Now += 29 * day
+	if a := r.wantAlerts(t, policy.PolicyExpiry, 3); !a[0].Routine || !a[1].Routine || a[2].Routine {
+		t.Errorf("%+v", a)
+	}
+}
