@@ -45,7 +45,7 @@ func TestCompany(t *testing.T) {
 		return
 	}
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(*companiesFlag)) // seeded runs that many, and a company mostly waits
-	outcomes := seeded.Run(t, 5, func(c *seeded.Case) error {
+	outcomes := seeded.Run(t, 9, func(c *seeded.Case) error {
 		reached, err := playAndShrink(t, program, randomYear(c.Rand, c.Seed))
 		c.Count(append(reached, "a year")...)
 		if err != nil {

@@ -80,7 +80,12 @@ type step struct {
 }
 
 func newCompany(t *testing.T, program string) *company {
-	c := &company{t: t, dir: t.TempDir(), program: program, corp: issuertest.New(t), github: issuertest.NewActions(t),
+	dir, err := os.MkdirTemp("", "company") // the paths of sockets must be short
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	c := &company{t: t, dir: dir, program: program, corp: issuertest.New(t), github: issuertest.NewActions(t),
 		chat: newChatServer(t), brokers: map[string]*companyBroker{}, hosts: map[string]*companyHost{},
 		computers: map[string]*computer{}, busy: map[string]bool{}, addresses: map[string]string{}, choices: seeded.NewRand(0)}
 	c.corp.SetClock(c.now)

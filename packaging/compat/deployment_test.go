@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 )
 
@@ -158,6 +159,8 @@ func (d *person) run(b build, words ...string) (out, talk string, code int) {
 	ctx, cancel := context.WithTimeout(d.t.Context(), timeout)
 	defer cancel()
 	cmd := d.command(ctx, b, words...)
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // shows where it hangs
+	cmd.WaitDelay = timeout
 	var printed, text strings.Builder
 	cmd.Stdout, cmd.Stderr = &printed, &text
 	_ = cmd.Run() // the exit code has it

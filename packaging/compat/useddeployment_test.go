@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -150,7 +151,14 @@ func (l *usedDeployment) restoreOnce(b build) {
 	l.awaitOpen("db1", "void")
 	l.awaitEvent(b, "void", "GrantOpened")
 	l.ageKey()
+	signalHosts := func(signal syscall.Signal) {
+		for _, m := range l.machines {
+			must(l.t, m.cmd.Process.Signal(signal))
+		}
+	}
+	signalHosts(syscall.SIGSTOP) // a report that followed the backup would be lost
 	l.restore(b, l.backUp(b, "first"))
+	signalHosts(syscall.SIGCONT)
 	l.awaitLog("db1", "epoch=1")
 }
 
