@@ -166,6 +166,7 @@ func (c *company) rollBackCluster() {
 	c.checkEnds(a)
 	c.awaitNewestCheckpoint(a.host)
 	goBack()
+	c.pass(time.Minute) // a host checks a longer audit log once a minute
 	c.awaitOutput("host show "+a.host.name, `record_not_believed.*\n.*try: pim-ssh audit verify`)
 	c.as(c.operator).do("cluster backup %s --to %s", c.newName("../backup"), c.backupTo)
 	c.checkEnds(a)

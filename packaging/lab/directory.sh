@@ -81,7 +81,7 @@ Type=exec
 User=www-data
 AmbientCapabilities=CAP_NET_BIND_SERVICE
 ExecStartPre=+/usr/local/sbin/lab-directory _provider-starts
-ExecStart=/usr/bin/starman --preload-app --workers 4 --disable-keepalive --listen idp:443:ssl \
+ExecStart=/usr/bin/starman --preload-app --workers 4 --disable-keepalive --listen 0.0.0.0:443:ssl \
   --ssl-cert /etc/lab-directory/tls.pem --ssl-key /etc/lab-directory/tls.key /etc/lab-directory/provider.psgi
 ExecStartPost=/usr/local/sbin/lab-directory _provider-started
 UNIT
