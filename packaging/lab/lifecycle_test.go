@@ -122,9 +122,7 @@ func (s fullLab) removeHost(t *testing.T) {
 }
 
 func (s fullLab) enrolAgain(t *testing.T) {
-	s.pim(t, "dave", "host", "token", "db1", "--label", "tier=db", "--address", "db1", "-o", "/tmp/db1.token").Want(t,
-		0)
-	s.Put(t, "db1", "/root/db1.token", 0o600, s.Get(t, "desk", "/tmp/db1.token"))
+	code := strings.Fields(s.pim(t, "dave", "host", "add", "db1", "--label", "tier=db").Want(t, 0).Out)[2]
 	doctor := s.Exec(t, "db1", "pim-hostd", "doctor").Want(t, 1).Out
 	_, lines, shown := strings.Cut(doctor, "to enrol this machine again: ")
 	lines, _, _ = strings.Cut(lines, "\n")
@@ -132,7 +130,7 @@ func (s fullLab) enrolAgain(t *testing.T) {
 		!strings.Contains(doctor, "pim-hostd release") {
 		t.Fatalf("its doctor says\n%s", doctor)
 	}
-	s.Exec(t, "db1", "sh", "-ec", strings.ReplaceAll(lines, "NAME.token", "/root/db1.token")).Want(t, 0)
+	s.Exec(t, "db1", "sh", "-ec", strings.ReplaceAll(lines, "LINE", code)).Want(t, 0)
 	labtest.WaitFor(t, "the host to be one again", time.Minute, func() bool {
 		return strings.Contains(s.pim(t, "dave", "host", "list").Out, "db1")
 	})
