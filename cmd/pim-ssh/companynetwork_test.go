@@ -46,6 +46,9 @@ func (c *company) addressOf(host string) string {
 
 // cutLink keeps one broker from reaching another, in one direction or both.
 func (c *company) cutLink() {
+	for _, h := range c.hosts {
+		h.switchOn() // now, because host list will not see the hosts of a broker behind the cut
+	}
 	from := c.anyBroker()
 	to := c.anyBroker()
 	cut := func(from, to *companyBroker) {
