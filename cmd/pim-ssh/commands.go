@@ -154,6 +154,7 @@ func rootCommand(env *cli.Env) *cobra.Command {
 	cli.FormatFlags(flags, env)
 	cli.ProfileFlag(root, env)
 	flags.BoolVarP(&env.Quiet, "quiet", "q", false, "print only results, warnings and prompts")
+	flags.BoolVar(&env.Verbose, "verbose", false, "show details, such as the fingerprints of keys")
 	flags.BoolVar(&env.NoInput, "no-input", false, "never prompt")
 	flags.StringVar(&env.SigningKey, "key", "", "the `KEY` to sign with: a file, or SHA256:… in the ssh-agent")
 	return cli.Group(root)

@@ -36,6 +36,7 @@ type Env struct {
 
 	Format  Format
 	Quiet   bool
+	Verbose bool
 	NoInput bool
 	Archive string // --archive
 
@@ -60,6 +61,7 @@ func (e *Env) OpenTerminal() {
 		e.Results.To = io.Discard
 	}
 	options := term.Options{Quiet: e.Quiet, NoInput: e.NoInput, Colour: term.Colour(term.IsTerminal(e.Stderr), e.Getenv),
+		Verbose: e.Verbose, MessageColumns: term.Columns(e.Stderr, e.Getenv),
 		ShowProgress: term.IsTerminal(e.Stderr) && e.Getenv("TERM") != "dumb"}
 	if !e.JSON() {
 		options.Columns = term.Columns(e.Stdout, e.Getenv)
@@ -81,6 +83,11 @@ func (e *Env) With(t *term.Terminal) *Env {
 
 // JSON reports whether results are printed as JSON.
 func (e *Env) JSON() bool { return e.Format == JSON }
+
+// MayAsk reports whether a command may ask for a missing argument. A script that captures its output gets an error.
+func (e *Env) MayAsk() bool {
+	return !e.NoInput && e.Term.Columns() > 0 && term.IsTerminal(e.Stderr) && term.HasTTY()
+}
 
 // Clock returns the present in whole seconds, as statements carry it.
 func (e *Env) Clock() statement.Time { return statement.TimeOf(e.Now()) }

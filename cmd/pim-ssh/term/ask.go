@@ -2,6 +2,7 @@ package term
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,9 @@ import (
 
 // ErrNoInput means that a question had to be asked and nobody can be: --no-input, or no terminal.
 var ErrNoInput = errors.New("cannot prompt for input without a terminal")
+
+// ErrNoChoice means that the user picked nothing from a list.
+var ErrNoChoice = errors.New("nothing was chosen")
 
 // Confirm shows the card on /dev/tty, asks the question there and reports whether the answer was y or yes. Anything
 // else, an end of input included, is no. When the context ends first, its cause is returned.
@@ -34,6 +38,26 @@ func (t *Terminal) Confirm(ctx context.Context, c Card, question string) (bool, 
 func (t *Terminal) Ask(ctx context.Context, prompt string) (string, error) {
 	answer, err := t.ask(ctx, Escape(prompt)+": ", readLine)
 	return strings.TrimSpace(answer), err
+}
+
+// Choose shows numbered choices on /dev/tty, and returns the index of the one that the user picks. An empty answer is
+// ErrNoChoice.
+func (t *Terminal) Choose(ctx context.Context, question string, choices []string) (int, error) {
+	var list strings.Builder
+	for i, choice := range choices {
+		fmt.Fprintf(&list, "%3d  %s\n", i+1, Brief(choice, cmp.Or(t.opt.MessageColumns, unknownColumns)-5))
+	}
+	for {
+		answer, err := t.ask(ctx, fmt.Sprintf("%s%s [1-%d] ", &list, Escape(question), len(choices)), readLine)
+		answer = strings.TrimSpace(answer)
+		if err != nil || answer == "" {
+			return 0, cmp.Or(err, ErrNoChoice)
+		}
+		if n, err := strconv.Atoi(answer); err == nil && n >= 1 && n <= len(choices) {
+			return n - 1, nil
+		}
+		list.Reset()
+	}
 }
 
 // Passphrase asks on /dev/tty without echo.

@@ -14,12 +14,14 @@ import (
 // Options say how a Terminal prints and asks.
 type Options struct {
 	Quiet   bool // no Info: only results, warnings and questions
+	Verbose bool // a terminal gets the details too
 	NoInput bool // never ask: every question is ErrNoInput
 	Colour  bool // messages and questions may have colour
 
-	Columns       int  // the width of stdout if it is a terminal; 0 for a pipe, whose layout is released and never changes
-	ColourResults bool // results may have colour
-	ShowProgress  bool // stderr is a terminal that can redraw a line
+	Columns        int  // the width of stdout if it is a terminal; 0 for a pipe, whose layout is released and never changes
+	MessageColumns int  // the same for stderr
+	ColourResults  bool // results may have colour
+	ShowProgress   bool // stderr is a terminal that can redraw a line
 }
 
 // Terminal prints what one command has to say, and asks. Every argument of its printing methods is escaped; only the
@@ -56,6 +58,19 @@ func (t *Terminal) Columns() int { return t.opt.Columns }
 func (t *Terminal) Info(format string, args ...any) {
 	if !t.opt.Quiet {
 		t.Warn(format, args...)
+	}
+}
+
+// Short reports whether messages leave out details: on a terminal, without --verbose.
+func (t *Terminal) Short() bool { return t.opt.MessageColumns > 0 && !t.opt.Verbose }
+
+// ShortResults is Short for stdout.
+func (t *Terminal) ShortResults() bool { return t.opt.Columns > 0 && !t.opt.Verbose }
+
+// Detail is Info for a message that a terminal shows only with --verbose.
+func (t *Terminal) Detail(format string, args ...any) {
+	if !t.Short() {
+		t.Info(format, args...)
 	}
 }
 
