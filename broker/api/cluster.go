@@ -117,6 +117,13 @@ func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
 	return answer, err
 }
 
+// ClusterWithLinks is Cluster with Reaches. Every broker then dials every other, so a broken link costs seconds.
+func (c *Client) ClusterWithLinks(ctx context.Context) (Cluster, error) {
+	var answer Cluster
+	err := c.get(ctx, "/v1/cluster?links=true", &answer)
+	return answer, err
+}
+
 // CheckDestinations returns an error of the kind Invalid if a broker has DestinationProblems.
 func (c *Client) CheckDestinations(ctx context.Context) error {
 	shown, err := c.Cluster(ctx)

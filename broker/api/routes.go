@@ -219,7 +219,7 @@ func Routes() []Route {
 			"the first event that this broker still holds, and the operator's signed message about the archived ones"},
 		{RouteCarryover, http.MethodGet, "/v1/carryover", nil, OperatorOrAuditor, 0,
 			"this broker's archive snapshot, as a gzip file"},
-		{RouteCluster, http.MethodGet, "/v1/cluster", nil, OperatorAuditorOrSteward, 0,
+		{RouteCluster, http.MethodGet, "/v1/cluster", []string{"links"}, OperatorAuditorOrSteward, 0,
 			"the brokers: which one is the leader, which vote, which answer, and how far behind each one is"},
 		{RouteSetup, http.MethodGet, SetupPath, nil, Anyone, 0, "this broker's name, public keys, deployment and disk ID"},
 		{RouteHealth, http.MethodGet, "/healthz", nil, Anyone, 0, "whether this broker can answer"},

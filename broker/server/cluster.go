@@ -106,7 +106,9 @@ func (s *Server) clusterStatus(w http.ResponseWriter, r *http.Request) (any, err
 	answer := api.Cluster{AnsweredBy: self.Name, Leader: s.leader(r.Context(), self.Name, all.chain), Rules: all.rules,
 		Epoch: all.epoch, Events: all.events, Brokers: all.brokerViews(s.member.Seats())}
 	s.askAll(r.Context(), all, self, answer.Brokers)
-	s.askForLinks(r.Context(), all.chain.Current(), answer)
+	if r.URL.Query().Has("links") {
+		s.askForLinks(r.Context(), all.chain.Current(), answer)
+	}
 	s.compareDestinations(r.Context(), all.chain.Current(), answer)
 	return answer, nil
 }

@@ -45,6 +45,9 @@ func statusNamesUnlistedKeys(t *testing.T, r *testCluster) {
 			r.waitFor("the status at "+string(at)+" names exactly the unlisted keys", func() bool {
 				shown, err := client.Cluster(t.Context())
 				for _, b := range shown.Brokers {
+					if b.Reaches != nil {
+						t.Fatalf("%s dialled the other brokers, although nobody asked for links", b.Name)
+					}
 					if !b.Reachable || !strings.Contains(b.Why, want[b.Name]) || want[b.Name] == "" && b.Why != "" {
 						return false
 					}

@@ -216,7 +216,7 @@ func warnAfterAdding(ctx context.Context, c *cli.Connection) {
 	if err != nil {
 		return
 	}
-	shown, _ := brokers.Cluster(ctx) // the broker was added, so the command must not fail
+	shown, _ := brokers.ClusterWithLinks(ctx) // the broker was added, so the command must not fail
 	for i, b := range shown.Brokers {
 		if b.Membership == api.MembershipCatchingUp { // it is about to vote
 			shown.Brokers[i].Membership = api.MembershipVoter

@@ -232,7 +232,7 @@ func diskOf(ctx context.Context, c *cli.Connection, name statement.BrokerName) (
 	if err != nil {
 		return "", err
 	}
-	shown, err := brokers.Cluster(ctx)
+	shown, err := brokers.ClusterWithLinks(ctx)
 	if err != nil {
 		return "", err
 	}

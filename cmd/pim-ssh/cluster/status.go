@@ -55,7 +55,7 @@ func readCluster(ctx context.Context, env *cli.Env) (api.Cluster, error) {
 	if err != nil {
 		return api.Cluster{}, err
 	}
-	return brokers.Cluster(ctx)
+	return brokers.ClusterWithLinks(ctx)
 }
 
 func printCluster(env *cli.Env, shown api.Cluster) error {

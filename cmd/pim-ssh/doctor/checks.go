@@ -75,7 +75,7 @@ func checkBrokers(ctx context.Context, c *cli.Connection) Result {
 	if err != nil {
 		return unchecked(err)
 	}
-	shown, err := brokers.Cluster(ctx)
+	shown, err := brokers.ClusterWithLinks(ctx)
 	if err != nil {
 		return unchecked(err)
 	}
