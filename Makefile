@@ -32,7 +32,7 @@ need-root:
 	@.ci/need-root $(MAKECMDGOALS)
 try: ## start a trial with one broker and sample users; requires only Go, not root; Ctrl-C stops it
 	@CGO_ENABLED=0 packaging/try.sh $(GO_BUILD) -v -o $(OUT)/ ./cmd/pim-ssh ./cmd/pim-brokerd
-	@$(OUT)/pim-brokerd dev
+	@$(OUT)/pim-brokerd dev --tour
 demo: need-root ## show a request, an approval and an expiry on real hosts in containers
 	@.ci/deps-compiling $(LAB_PACKAGES)
 	packaging/lab/demo

@@ -13,7 +13,8 @@ person=$1
 shift
 export HOME="$dir/people/$person"
 export XDG_CONFIG_HOME="$HOME/config" XDG_STATE_HOME="$HOME/state" XDG_RUNTIME_DIR="$HOME/run"
-PATH="$dir/programs:$PATH" # the pim-ssh next to pim-brokerd, if there is one
+programs=@programs@ # the directory of pim-brokerd
+[ ! -x "$programs/pim-ssh" ] || PATH="$programs:$PATH"
 unset SSH_AUTH_SOCK PIM_SSH_CONFIG PIM_SSH_BROKER PIM_SSH_PROXY
 mkdir -p "$XDG_RUNTIME_DIR"
 [ -d "$XDG_STATE_HOME" ] || pim-ssh -q join "$dir/chain" --person "$person" --key "$dir/keys/$person" >/dev/null

@@ -97,7 +97,7 @@ func commandLine() program.CommandLine {
 			Example: "sudo pim-brokerd quarantine\nsudo pim-brokerd restore /root/restore\nsudo systemctl start pim-brokerd",
 		}, {
 			Name: "dev", Setup: devCommand, SuggestFor: []string{"try", "demo"},
-			Usage: []string{"[--dir DIR] [--listen HOST:PORT]"},
+			Usage: []string{"[--dir DIR] [--listen HOST:PORT] [--tour]"},
 			Short: "start a trial with one broker and sample users, roles and hosts",
 			Long: `Start a trial deployment with one broker and sample users, roles and hosts, and print commands to
 				try. It does not require root, and keeps all of its files in one directory. The hosts are simulated, so

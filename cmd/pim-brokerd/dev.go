@@ -1,19 +1,21 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	_ "embed"
-	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
+	"golang.org/x/term"
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
@@ -21,6 +23,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/certs/signer"
+	"pim-ssh/cluster"
 	"pim-ssh/cmd/internal/program"
 )
 
@@ -30,13 +33,12 @@ var devPolicy string
 // asScript is DIR/as, with which one person at one desk plays several.
 //
 //go:embed as.sh
-var asScript []byte
+var asScript string
 
-// devTour is printed once everything runs, with the trial's directory in place of DIR. The hosts do not exist, so the
-// tour has no ssh. Indented lines are commands, and a test runs them.
+// tourScript leaves a request waiting, and prints the tour.
 //
-//go:embed devtour.txt
-var devTour string
+//go:embed devtour.sh
+var tourScript string
 
 // devName is the name of the one broker.
 const devName = "dev"
@@ -47,11 +49,14 @@ const devPolicySeconds = 90 * 24 * 3600
 // devPeople are the people of dev.yaml; each gets a key in DIR/keys.
 var devPeople = []statement.Person{"alice", "erin", "bob", "carol", "gwen", "dave", "frank", "mallory"}
 
-// devCommand runs a whole deployment of one broker. It prints one line each: CHAIN=path of the chain file,
-// ADDRESS=host:port, KEYS=directory with everybody's private key, and READY=1 last. DIR/ready holds the same lines.
+// devCommand runs a whole deployment of one broker. Scripts rely on what it does without the tour: the deployment has
+// no requests or reports, and stdout gets the lines of DIR/ready.
 func devCommand(flags *flag.FlagSet) program.Action {
 	dir := flags.String("dir", "", "keep the trial in `DIR` (default: a temporary directory that is removed on exit)")
 	listen := flags.String("listen", "127.0.0.1:0", "listen on `HOST:PORT`; port 0 picks a free port")
+	// A script that starts the trial in the background may leave it the terminal as stdout, but not as stdin.
+	isInteractive := term.IsTerminal(syscall.Stdin) && term.IsTerminal(syscall.Stdout)
+	tour := flags.Bool("tour", isInteractive, "simulate the hosts and print a tour, as on a terminal")
 	return func(ctx context.Context, _ []string) error {
 		if *dir == "" {
 			made, err := os.MkdirTemp("", "pim-ssh-dev-")
@@ -65,7 +70,7 @@ func devCommand(flags *flag.FlagSet) program.Action {
 		if err != nil {
 			return err
 		}
-		d := deployment{dir: whole}
+		d := deployment{dir: whole, hasTour: *tour}
 		if err := d.listenAndMakeKeys(ctx, *listen); err != nil {
 			return err
 		}
@@ -73,11 +78,24 @@ func devCommand(flags *flag.FlagSet) program.Action {
 		if err := d.bootstrapOnce(); err != nil {
 			return err
 		}
-		c, err := config{Dir: d.brokerDir()}.withName()
+		c, err := config{Dir: d.path("broker")}.withName()
 		if err != nil {
 			return err
 		}
-		return serve(ctx, c, d.listener, func() error { return d.enrolAndPrint(ctx) })
+		if d.hasTour {
+			log, err := os.OpenFile(d.path("broker.log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+			if err != nil {
+				return err
+			}
+			terminal := os.Stderr
+			defer func() { os.Stderr = terminal }() // for the error that stops the trial
+			os.Stderr = log
+		}
+		d.log = program.NewLog()
+		return serve(ctx, c, d.listener, func(node *cluster.Node) error {
+			d.node = node
+			return d.start(ctx)
+		})
 	}
 }
 
@@ -85,19 +103,21 @@ func devCommand(flags *flag.FlagSet) program.Action {
 type deployment struct {
 	dir      string
 	listener net.Listener
-	people   map[statement.Person]ssh.Signer
+	people   map[statement.Person]statement.Key
 	chain    policy.Chain
+	dave     ssh.Signer // the steward and operator
+	hasTour  bool
+	node     *cluster.Node
+	log      *slog.Logger
 }
 
-func (d *deployment) brokerDir() string { return filepath.Join(d.dir, "broker") }
-func (d *deployment) keysDir() string   { return filepath.Join(d.dir, "keys") }
-func (d *deployment) chainFile() string { return filepath.Join(d.dir, "chain") }
+func (d *deployment) path(name string) string { return filepath.Join(d.dir, name) }
 
 // listenAndMakeKeys listens, at the earlier address when there was one, and reads or makes people's keys.
 func (d *deployment) listenAndMakeKeys(ctx context.Context, listen string) error {
-	if data, err := os.ReadFile(d.chainFile()); err == nil {
+	if data, err := os.ReadFile(d.path("chain")); err == nil {
 		if _, d.chain, err = readChain(data); err != nil {
-			return fmt.Errorf("%s: %w", d.chainFile(), err)
+			return fmt.Errorf("%s: %w", d.path("chain"), err)
 		}
 		listen = d.chain.Current().Brokers[devName].Address
 	}
@@ -105,24 +125,23 @@ func (d *deployment) listenAndMakeKeys(ctx context.Context, listen string) error
 	if d.listener, err = listenAt(ctx, listen); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(d.keysDir(), 0o700); err != nil {
+	if err := os.MkdirAll(d.path("keys"), 0o700); err != nil {
 		return err
 	}
-	d.people = map[statement.Person]ssh.Signer{}
+	d.people = map[statement.Person]statement.Key{}
 	for _, person := range devPeople {
-		path := filepath.Join(d.keysDir(), string(person))
+		path := filepath.Join(d.path("keys"), string(person))
 		public, err := makeKey(statement.Ed25519, path, string(person))
 		if err != nil {
 			return err
 		}
-		if d.people[person], err = signer.Open(path); err != nil {
-			return err
-		}
+		d.people[person] = public
 		if err := os.WriteFile(path+".pub", []byte(string(public)+" "+string(person)+"\n"), 0o600); err != nil {
 			return err
 		}
 	}
-	return nil
+	d.dave, err = signer.Open(d.path("keys/dave"))
+	return err
 }
 
 // bootstrapOnce signs the first policy and bootstraps the broker, unless that was done before.
@@ -137,29 +156,32 @@ func (d *deployment) bootstrapOnce() error {
 	if d.chain, err = policy.Genesis(proof); err != nil {
 		return err
 	}
-	if err := bootstrap(config{Dir: d.brokerDir()}.withDefaults(), []statement.Proof{proof}, d.chain); err != nil {
+	if err := bootstrap(config{Dir: d.path("broker")}.withDefaults(), []statement.Proof{proof}, d.chain); err != nil {
 		return err
 	}
 	line, err := json.Marshal(proof)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(d.chainFile(), append(line, '\n'), 0o600)
+	return os.WriteFile(d.path("chain"), append(line, '\n'), 0o600)
 }
 
 func (d *deployment) firstPolicy() (statement.Proof, error) {
-	listed, err := makeKeys(d.brokerDir(), devName, statement.Ed25519)
+	listed, err := makeKeys(d.path("broker"), devName, statement.Ed25519)
 	if err != nil {
 		return statement.Proof{}, err
 	}
 	fill := []string{"@address@", d.listener.Addr().String(), "@identity@", string(listed.Identity),
 		"@ca@", string(listed.CA), "@log@", string(listed.Log)}
-	for person, held := range d.people {
-		fill = append(fill, "@"+string(person)+"@",
-			strings.TrimSpace(string(ssh.MarshalAuthorizedKey(held.PublicKey()))))
+	for person, key := range d.people {
+		fill = append(fill, "@"+string(person)+"@", string(key))
 	}
 	filled := strings.NewReplacer(fill...).Replace(devPolicy)
-	if err := os.WriteFile(filepath.Join(d.dir, "policy.yaml"), []byte(filled), 0o600); err != nil {
+	if d.hasTour {
+		filled = strings.Replace(filled, "count: 2", "count: 1", 1) // so that bob alone can grant root
+		filled += "\n# Shown at the top of every web page.\nname: Trial with simulated hosts\n"
+	}
+	if err := os.WriteFile(d.path("policy.yaml"), []byte(filled), 0o600); err != nil {
 		return statement.Proof{}, err
 	}
 	doc, err := policyfile.Read("dev.yaml", []byte(filled))
@@ -170,43 +192,38 @@ func (d *deployment) firstPolicy() (statement.Proof, error) {
 	if err != nil {
 		return statement.Proof{}, err
 	}
-	return statement.SignPayload(statement.KindPolicy, payload, d.people["dave"])
+	return statement.SignPayload(statement.KindPolicy, payload, d.dave)
 }
 
-// linkCLI makes DIR/as use the pim-ssh beside this program, whatever PATH is.
-func (d *deployment) linkCLI() error {
-	program, err := os.Executable()
+// start starts the hosts once the broker answers, and prints the tour or where everything is.
+func (d *deployment) start(ctx context.Context) error {
+	os.Unsetenv("PIM_SSH_PROXY") // this broker is on loopback, where a company's proxy cannot reach it
+	for name := range devHosts {
+		if err := d.startHost(ctx, name); err != nil {
+			return fmt.Errorf("host %s: %w", name, err)
+		}
+	}
+	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	link := filepath.Join(d.dir, "programs", "pim-ssh")
-	if err := errors.Join(os.RemoveAll(filepath.Dir(link)), os.Mkdir(filepath.Dir(link), 0o700)); err != nil {
+	as := strings.Replace(asScript, "@programs@", text.CommandLine([]string{filepath.Dir(self)}), 1)
+	if err := os.WriteFile(d.path("as"), []byte(as), 0o700); err != nil {
 		return err
 	}
-	beside := filepath.Join(filepath.Dir(program), "pim-ssh")
-	if _, err := os.Stat(beside); err != nil {
-		return nil // then it is on PATH, or the shell says that it is not
+	ready := fmt.Appendf(nil, "CHAIN=%s\nADDRESS=%s\nKEYS=%s\nREADY=1\n", d.path("chain"), d.listener.Addr(), d.path("keys"))
+	if d.hasTour {
+		tour := exec.Command("/bin/sh", "-c", tourScript, "tour", text.CommandLine([]string{d.dir}))
+		tour.Dir = d.dir
+		tour.Stdout = stdout
+		tour.Stderr = os.Stderr
+		err = tour.Run()
+	} else {
+		fmt.Fprintln(os.Stderr, "For a guided tour with simulated hosts, add --tour.")
+		_, err = stdout.Write(ready)
 	}
-	return os.Symlink(beside, link)
-}
-
-// enrolAndPrint enrols the hosts and prints where everything is.
-func (d *deployment) enrolAndPrint(ctx context.Context) error {
-	if err := d.enrolHosts(ctx); err != nil {
+	if err != nil {
 		return err
 	}
-	var said bytes.Buffer
-	fmt.Fprintf(&said, "CHAIN=%s\nADDRESS=%s\nKEYS=%s\nREADY=1\n", d.chainFile(), d.listener.Addr(), d.keysDir())
-	as := filepath.Join(d.dir, "as")
-	if err := os.WriteFile(as, asScript, 0o700); err != nil {
-		return err
-	}
-	if err := d.linkCLI(); err != nil {
-		return err
-	}
-	if _, err := stdout.Write(said.Bytes()); err != nil {
-		return err
-	}
-	fmt.Fprint(os.Stderr, "\n", strings.ReplaceAll(devTour, "DIR", text.CommandLine([]string{d.dir})))
-	return atomicfile.WriteNoSync(filepath.Join(d.dir, "ready"), said.Bytes())
+	return atomicfile.WriteNoSync(d.path("ready"), ready)
 }

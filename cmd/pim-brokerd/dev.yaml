@@ -32,7 +32,7 @@ roles:
     eligible: [engineers]
     approvals: {count: 1, from: [approvers]}
     longest: 4h
-  # Root on any host for up to an hour, with two approvals.
+  # Root on any host for up to an hour.
   root:
     hosts: any
     accounts: [root]

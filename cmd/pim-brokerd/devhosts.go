@@ -2,124 +2,186 @@ package main
 
 import (
 	"context"
-	"crypto/ed25519"
 	"crypto/rand"
-	"encoding/hex"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
 )
 
-// devHosts are the machines of a dev deployment: enrolled, so that people can ask for them, and that is all. Their
-// identity keys lie in DIR/hosts, so that a test can be one of them.
+// devHosts are the trial's hosts, with their tiers. Their identity keys are in DIR/hosts. Without the tour they never
+// connect, so that a test can be one of them.
 var devHosts = map[statement.HostName]string{"db1": "db", "web1": "web"}
 
-// enrolHosts enrols the missing hosts by the broker's API: dave signs tokens, each host its own enrolment.
-func (d *deployment) enrolHosts(ctx context.Context) error {
-	os.Unsetenv("PIM_SSH_PROXY") // this broker is on loopback, where a company's proxy cannot reach it
-	reader := &api.Reader{Person: "dave", Deployment: d.chain.Deployment(), Policy: d.chain.Ref,
-		Signer: d.people["dave"], Now: clock, Random: rand.Reader}
-	client, err := api.NewClient(api.Config{Policy: d.chain.Current(), Reader: reader})
+// devHostVersion appears wherever a host's version does.
+const devHostVersion = "simulated"
+
+// devHost is a simulated host. It signs and sends what an idle agent would. It reads the broker's state instead of
+// keeping its own, so it verifies nothing.
+type devHost struct {
+	*deployment
+	name     statement.HostName
+	identity ssh.Signer
+	key      statement.Key
+	client   *api.Client
+	statuses hoststate.Feed
+}
+
+// startHost enrols a host unless an earlier run did. For the tour, it then simulates the host until ctx ends.
+func (d *deployment) startHost(ctx context.Context, name statement.HostName) error {
+	path := filepath.Join(d.dir, "hosts", string(name))
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	if _, err := makeKey(statement.Ed25519, path, string(name)); err != nil {
+		return err
+	}
+	private, key, err := readIdentity(path)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
-	known, err := client.Hosts(ctx)
-	if err != nil {
+	h := &devHost{deployment: d, name: name, key: key}
+	if h.identity, err = signer.Open(path); err != nil {
 		return err
 	}
-	for name, tier := range devHosts {
-		if slices.ContainsFunc(known.Hosts, func(h api.HostView) bool { return h.Name == name }) ||
-			slices.ContainsFunc(known.Removed, isRemovalOf(name)) {
-			continue
-		}
-		proof, err := d.enrolment(name, tier)
-		if err != nil {
-			return fmt.Errorf("host %s: %w", name, err)
-		}
-		if _, err := client.Submit(ctx, proof); err != nil {
-			return fmt.Errorf("host %s: %w", name, err)
-		}
+	if h.client, err = api.NewClient(api.Config{Policy: d.chain.Current(), Identity: private}); err != nil {
+		return err
 	}
-	return nil
+	defer h.client.Close() // only its idle connections
+	var isEnrolled, isRemoved bool
+	err = d.node.ReadStale(func(state *fsm.State) {
+		_, isEnrolled = state.Host(name)
+		_, isRemoved = state.RemovedHost(key)
+	})
+	if err != nil || isRemoved {
+		return err
+	}
+	if !isEnrolled {
+		err = h.enrol(ctx)
+	}
+	if d.hasTour {
+		go h.repeat(ctx, h.watch)
+		go h.repeat(ctx, h.report)
+	}
+	return err
 }
 
-// isRemovalOf reports whether a removal is of a host.
-func isRemovalOf(name statement.HostName) func(statement.Proof) bool {
-	return func(p statement.Proof) bool {
-		var said statement.Removal
-		return statement.DecodeStrict(p.Payload, &said) == nil && said.Name == name
-	}
-}
-
-func (d *deployment) enrolment(name statement.HostName, tier string) (statement.Proof, error) {
-	_, once, err := ed25519.GenerateKey(rand.Reader)
+// enrol enrols the host with a token that dave signs.
+func (h *devHost) enrol(ctx context.Context) error {
+	once, onceKey, err := statement.Ed25519.NewKey(rand.Reader)
 	if err != nil {
-		return statement.Proof{}, err
+		return err
 	}
 	onceSigner, err := ssh.NewSignerFromSigner(once)
 	if err != nil {
-		return statement.Proof{}, err
+		return err
 	}
-	onceKey, err := statement.KeyOf(onceSigner.PublicKey())
-	if err != nil {
-		return statement.Proof{}, err
-	}
-	identity, public, err := d.hostIdentity(name)
-	if err != nil {
-		return statement.Proof{}, err
-	}
-	head, err := d.head(statement.KindHostToken)
-	if err != nil {
-		return statement.Proof{}, err
-	}
+	head := h.head(statement.KindHostToken)
+	head.Host = ""
 	head.Person = "dave"
 	token, err := statement.Sign(statement.HostToken{
-		Head: head, Name: name, Labels: map[string]string{"tier": tier}, Addresses: []string{string(name)},
+		Head: head, Name: h.name, Labels: map[string]string{"tier": devHosts[h.name]}, Addresses: []string{string(h.name)},
 		Key: onceKey, Expires: head.NotAfter,
-	}, d.people["dave"])
+	}, h.dave)
 	if err != nil {
-		return statement.Proof{}, err
+		return err
 	}
-	if head, err = d.head(statement.KindEnrolment); err != nil {
-		return statement.Proof{}, err
-	}
-	head.Host = name
-	return statement.Sign(statement.Enrolment{
-		Head: head, Token: token, MachineID: statement.HashOf([]byte("dev " + name)), Identity: public,
-		HostKeys: []statement.Key{public},
-	}, onceSigner, identity)
+	return h.submit(ctx, statement.Enrolment{
+		Head: h.head(statement.KindEnrolment), Token: token, MachineID: statement.HashOf([]byte("dev " + h.name)),
+		Identity: h.key, HostKeys: []statement.Key{h.key},
+	}, onceSigner, h.identity)
 }
 
-// hostIdentity reads or makes DIR/hosts/NAME.
-func (d *deployment) hostIdentity(name statement.HostName) (ssh.Signer, statement.Key, error) {
-	path := filepath.Join(d.dir, "hosts", string(name))
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return nil, "", err
+// repeat runs a step again and again until ctx ends, so the host also recovers after the computer has slept.
+func (h *devHost) repeat(ctx context.Context, step func(context.Context) error) {
+	for ctx.Err() == nil {
+		if err := step(ctx); err != nil {
+			h.log.Warn("a simulated host will try again", "host", h.name, "error", err)
+		}
+		backoff.Sleep(ctx, time.Second)
 	}
-	public, err := makeKey(statement.Ed25519, path, string(name))
-	if err != nil {
-		return nil, "", err
-	}
-	identity, err := signer.Open(path)
-	return identity, public, err
 }
 
-func (d *deployment) head(kind statement.Kind) (statement.Head, error) {
-	var nonce [16]byte
-	if _, err := rand.Read(nonce[:]); err != nil {
-		return statement.Head{}, err
+// watch keeps open the stream that carries the host's status.
+func (h *devHost) watch(ctx context.Context) error {
+	stream, err := h.client.WatchAsHost(ctx, nil, &h.statuses)
+	if err != nil {
+		return err
 	}
+	defer stream.Close()
+	for err == nil {
+		_, err = stream.NextLine()
+	}
+	return err
+}
+
+// report sends the reports that are due, and then the host's status.
+func (h *devHost) report(ctx context.Context) error {
+	var host fsm.EnrolledHost
+	var due []statement.Report
+	err := h.node.ReadStale(func(state *fsm.State) {
+		host, _ = state.HostOf(h.key)
+		for _, r := range state.RequestsAt(host.Name) {
+			isOver := r.Grant != nil && r.ClosedAt != 0
+			isReported := slices.ContainsFunc(r.EndedOn.All(), func(e broker.EndedOn) bool { return e.Host == h.name })
+			if isOver && !isReported && state.GrantNames(r.Grant, h.name) {
+				due = append(due, statement.Report{What: statement.GrantEnded, Grant: string(r.Grant.ID)})
+			}
+		}
+	})
+	if err != nil || host.Name == "" { // an operator may have removed it
+		return err
+	}
+	if host.SeenAt.Add(statement.Day) < clock() {
+		due = append(due,
+			statement.Report{What: statement.HostReady, Mode: statement.Enforcing, Version: devHostVersion},
+			statement.Report{What: statement.HostPrivileges})
+	}
+	for _, r := range due {
+		host.Sequence++
+		r.Head = h.head(statement.KindReport)
+		r.Sequence = host.Sequence
+		r.Service = "pim-hostd"
+		r.At = r.Created
+		if err := h.submit(ctx, r, h.identity); err != nil {
+			return err
+		}
+	}
+	tally, err := hoststate.Tally{At: clock(), Last: host.Sequence}.Sign(h.identity)
+	if err != nil {
+		return err
+	}
+	h.statuses.Publish(hoststate.State{
+		Mode: statement.Enforcing, Version: devHostVersion, PolicyVersion: policy.Version, Tally: &tally,
+	})
+	return nil
+}
+
+func (h *devHost) submit(ctx context.Context, body statement.Body, signers ...ssh.Signer) error {
+	proof, err := statement.Sign(body, signers...)
+	if err != nil {
+		return err
+	}
+	_, err = h.client.Submit(ctx, proof)
+	return err
+}
+
+func (h *devHost) head(kind statement.Kind) statement.Head {
 	now := clock()
 	return statement.Head{
-		V: statement.Version, Kind: kind, Deployment: d.chain.Deployment(), Policy: d.chain.Ref(),
-		Nonce: hex.EncodeToString(nonce[:]), Created: now, NotAfter: now + 3600,
-	}, nil
+		V: statement.Version, Kind: kind, Deployment: h.chain.Deployment(), Policy: h.node.Chain().Ref(), Host: h.name,
+		Nonce: fmt.Sprintf("%.16x", rand.Text()), Created: now, NotAfter: now + 3600,
+	}
 }

@@ -2,62 +2,62 @@ package main
 
 import (
 	"bufio"
-	"io"
-	"net/http"
-	"net/http/cookiejar"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
 )
 
-// newcomer is someone who starts the trial and pastes commands into a shell.
+// newcomer is someone who starts the trial and pastes commands into a shell. The tour itself is tested in packaging/browser.
 type newcomer struct {
 	t    *testing.T
-	dir  string   // of the trial
-	home string   // their real one
-	tour []string // the commands that the trial printed
+	dir  string // of the trial
+	home string // their real one
+	tour string // what the trial printed
+	stop func()
 }
 
 func startTrial(t *testing.T) *newcomer {
 	t.Parallel()
 	n := &newcomer{t: t, dir: filepath.Join(t.TempDir(), "my trial"), home: t.TempDir()}
-	dev := brokerd(t.Context(), "dev", "--dir", n.dir)
-	printed := n.start(dev, &dev.Stderr)
-	for printed.Scan() && !strings.Contains(printed.Text(), "Ctrl-C") {
-		if command, is := strings.CutPrefix(printed.Text(), "     "); is {
-			n.tour = append(n.tour, command)
-		}
-	}
-	go func() { // the broker's log, until it exits
-		for printed.Scan() {
-		}
-	}()
+	n.start()
 	return n
 }
 
-// start starts a program that runs until the test ends, and returns the lines of one of its outputs.
-func (n *newcomer) start(cmd *exec.Cmd, output *io.Writer) *bufio.Scanner {
-	read, write, err := os.Pipe()
+func (n *newcomer) start() {
+	dev := brokerd(n.t.Context(), "dev", "--tour", "--dir", n.dir)
+	dev.Env = append(dev.Env, n.shell("").Env...)
+	output, err := dev.StdoutPipe()
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	defer write.Close()
-	*output = write
-	if err := cmd.Start(); err != nil {
+	dev.Stderr = dev.Stdout
+	if err := dev.Start(); err != nil {
 		n.t.Fatal(err)
 	}
-	n.t.Cleanup(func() {
-		_ = cmd.Wait() // it was killed when the test's context ended
-		read.Close()
-	})
-	return bufio.NewScanner(read)
+	n.stop = func() {
+		_ = dev.Process.Signal(os.Interrupt) // it may have ended
+		_ = dev.Wait()
+	}
+	n.t.Cleanup(n.stop)
+	n.tour = ""
+	for lines := bufio.NewScanner(output); !strings.Contains(n.tour, "to stop the trial"); {
+		if !lines.Scan() {
+			n.t.Fatalf("the trial ended:\n%s", n.tour)
+		}
+		n.tour += lines.Text() + "\n"
+	}
 }
 
 func (n *newcomer) shell(command string) *exec.Cmd {
 	cmd := exec.CommandContext(n.t.Context(), "sh", "-c", "exec "+command)
+	cmd.Dir = n.dir
 	cmd.Env = []string{"HOME=" + n.home, "PATH=" + filepath.Dir(cli(n.t)) + ":" + os.Getenv("PATH")}
 	return cmd
 }
@@ -74,55 +74,89 @@ func (n *newcomer) run(command string) string {
 	return string(out)
 }
 
-// browse runs pim-ssh web, and returns the page at the URL that it prints.
-func (n *newcomer) browse(command string) string {
-	web := n.shell(command)
-	printed := n.start(web, &web.Stdout)
-	printed.Scan()
-	jar, _ := cookiejar.New(nil) // fails only with options
-	response, err := (&http.Client{Jar: jar}).Get(printed.Text())
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	defer response.Body.Close()
-	page, err := io.ReadAll(response.Body)
-	if err != nil || response.StatusCode != http.StatusOK {
-		n.t.Fatalf("%s: %s, %v", command, response.Status, err)
-	}
-	return string(page)
+func (n *newcomer) as(user, command string) string {
+	n.t.Helper()
+	return n.run("./as " + user + " pim-ssh " + command + " 2>&1")
 }
 
-func TestTheTrialsCommandsWorkAsPrinted(t *testing.T) {
+// await repeats a command of frank's until its output matches.
+func (n *newcomer) await(command, pattern string) {
+	n.t.Helper()
+	deadline := time.Now().Add(time.Minute)
+	for range time.Tick(100 * time.Millisecond) {
+		out := n.as("frank", command)
+		if regexp.MustCompile(pattern).MatchString(out) {
+			return
+		}
+		if time.Now().After(deadline) {
+			n.t.Fatalf("%s does not show %s:\n%s", command, pattern, out)
+		}
+	}
+}
+
+const bothHostsReady = `(.* fresh +enforcing +simulated +ready\n){2}`
+
+var wholeRequestID = regexp.MustCompile(`r-[a-z2-7]{26}`)
+
+func TestTheTrialAcceptsTheNewestPolicyVersion(t *testing.T) {
 	n := startTrial(t)
-	steps := []struct{ command, shows string }{
-		{"request", "r-"}, {"inbox", "first try"}, {"approve ID", "r-"}, {"status", "active"},
-		{"alice pim-ssh explain", "2 of bob"}, {"mallory pim-ssh explain", "not eligible"},
-		{"audit list", "GrantOpened"}, {"audit verify", "verified"}, {"policy.yaml", "db-admin:"}, {"web", "frank"},
+	n.await("host list", bothHostsReady)
+	n.as("dave", `policy set --yes roles.root.description=Everything 'host_addresses={db1: ["127.0.0.1"]}'`)
+	source, err := os.ReadFile(filepath.Join(n.dir, "policy.yaml"))
+	if err != nil {
+		t.Fatal(err)
 	}
-	if len(n.tour) != len(steps) {
-		t.Fatalf("the trial printed these commands: %q", n.tour)
+	doc, err := policyfile.Read("policy.yaml", source)
+	if err != nil {
+		t.Fatal(err)
 	}
-	id := ""
-	for i, command := range n.tour {
-		run := n.run
-		if steps[i].command == "web" {
-			run = n.browse
-		}
-		// --yes stands for the answer that a terminal would ask for.
-		out := run(strings.Replace(command, " approve ID", " approve "+id+" --yes", 1))
-		for end := time.Now().Add(time.Minute); steps[i].command == "audit list" && time.Now().Before(end) &&
-			!strings.Contains(out, steps[i].shows); {
-			out = run(command) // the audit log is published in the background
-		}
-		if !strings.Contains(command, steps[i].command) || !strings.Contains(out, steps[i].shows) {
-			t.Errorf("want %+v, got %s:\n%s", steps[i], command, out)
-		}
-		if i == 0 {
-			id = strings.TrimSpace(out)
-		}
+	if doc.MinVersion() != policy.Version {
+		t.Errorf("this test must set a field of policy version %d", policy.Version)
 	}
-	if left, err := os.ReadDir(n.home); err != nil || len(left) > 0 {
-		t.Errorf("the trial wrote to the real home directory: %v %v", left, err)
+	n.await("host list", bothHostsReady)
+}
+
+func TestTheTrialsHostsConfirmEndsAcrossRestarts(t *testing.T) {
+	n := startTrial(t)
+	first := n.tour
+	n.stop()
+	n.start()
+	if n.tour != first {
+		t.Errorf("the second run does not offer the request that still waits:\n%s%s", first, n.tour)
+	}
+	for user, end := range map[string]string{"alice": "cancel ", "dave": "revoke --why test "} {
+		id := wholeRequestID.FindString(n.tour)
+		n.as("bob", "approve --yes "+id)
+		if out := n.as(user, end+id); !strings.Contains(out, "confirmed by every host") {
+			t.Errorf("%s:\n%s", end, out)
+		}
+		n.stop()
+		n.start()
+	}
+	n.await("host list", bothHostsReady)
+	n.as("frank", "audit grants --require-complete")
+	if log := n.as("frank", "audit list"); strings.Count(log, "ended 0 sessions") != 2 {
+		t.Errorf("want one report for each end:\n%s", log)
+	}
+}
+
+func TestTheTrialsHostsReportAnExpiry(t *testing.T) {
+	n := startTrial(t)
+	n.as("alice", "request web-deploy@web1 --for 5s --why test --no-wait")
+	n.await("audit list", "ended 0 sessions")
+	n.as("frank", "audit grants --require-complete")
+	if alerts := n.as("dave", "-q alerts --json"); alerts != "" {
+		t.Errorf("the simulation raised alerts:\n%s", alerts)
+	}
+}
+
+func TestTheTrialSaysWhenItsRequestFails(t *testing.T) {
+	n := startTrial(t)
+	n.as("dave", "host remove db1 --why test --yes")
+	n.stop()
+	n.start()
+	if !strings.Contains(n.tour, "The sample request failed") {
+		t.Errorf("db1 is removed, and the tour is:\n%s", n.tour)
 	}
 }
 

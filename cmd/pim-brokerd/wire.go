@@ -75,7 +75,7 @@ func runCommand(flags *flag.FlagSet) program.Action {
 			return err
 		}
 		defer listener.Close()
-		return serve(ctx, c, listener, notifyReady)
+		return serve(ctx, c, listener, func(*cluster.Node) error { return notifyReady() })
 	}
 }
 
@@ -128,7 +128,7 @@ type member struct {
 }
 
 // serve runs a broker on a listener until ctx ends, and calls ready once it answers.
-func serve(ctx context.Context, c config, listener net.Listener, ready func() error) error {
+func serve(ctx context.Context, c config, listener net.Listener, ready func(*cluster.Node) error) error {
 	syscall.Umask(0o077)
 	defer runtime.KeepAlive(make([]byte, heapFloor))
 	held, err := readSecrets(c)
@@ -160,7 +160,7 @@ func serve(ctx context.Context, c config, listener net.Listener, ready func() er
 
 // run starts every part, and stops them all when one fails. At a stop signal it first lets another broker lead, while
 // it still answers.
-func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func() error) error {
+func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(*cluster.Node) error) error {
 	running, stop := context.WithCancel(context.WithoutCancel(stopSignal))
 	defer stop()
 	parts, ctx := errgroup.WithContext(running)
@@ -224,7 +224,7 @@ func (m *member) handOverAtStop(stopSignal, ctx context.Context, node *cluster.N
 
 // announce calls ready once the cluster answers. In a cluster of several it does not wait for a majority for long: the
 // others may only be started once this command has returned.
-func (m *member) announce(ctx context.Context, node *cluster.Node, ready func() error) error {
+func (m *member) announce(ctx context.Context, node *cluster.Node, ready func(*cluster.Node) error) error {
 	chain, patience := node.Chain(), ctx
 	if len(chain.Current().Brokers) > 1 {
 		limited, cancel := context.WithTimeout(ctx, readyTimeout)
@@ -249,7 +249,7 @@ func (m *member) announce(ctx context.Context, node *cluster.Node, ready func() 
 	}
 	m.log.Info("ready", "broker", m.name, "address", m.front.HTTP().Addr(), "deployment", chain.Deployment(), "policy",
 		chain.Ref().Revision)
-	return ready()
+	return ready(node)
 }
 
 // waitingHint returns what to do when this broker waits for others.
