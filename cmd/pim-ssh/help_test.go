@@ -23,7 +23,7 @@ func eachCommand(cmd *cobra.Command, visit func(*cobra.Command)) {
 
 func TestTopHelpFitsOneScreenAndNamesEveryVisibleCommand(t *testing.T) {
 	root := commands(realEnv())
-	if lines := strings.Count(cli.Help(root), "\n"); lines > 24 {
+	if lines := strings.Count(cli.Help(root, 80), "\n"); lines > 24 {
 		t.Errorf("the top help has %d lines", lines)
 	}
 	listed := map[string]bool{"unblock": true} // named beside block
@@ -45,7 +45,7 @@ func TestTopHelpFitsOneScreenAndNamesEveryVisibleCommand(t *testing.T) {
 
 func TestNoHelpLineIsOver100Columns(t *testing.T) {
 	check := func(cmd *cobra.Command) {
-		for line := range strings.SplitSeq(cli.Help(cmd), "\n") {
+		for line := range strings.SplitSeq(cli.Help(cmd, 0), "\n") {
 			if columns := utf8.RuneCountInString(line); columns > 100 || columns > 80 && !cmd.HasParent() {
 				t.Errorf("%s: %s", cmd.CommandPath(), line)
 			}
@@ -54,6 +54,18 @@ func TestNoHelpLineIsOver100Columns(t *testing.T) {
 	root := commands(realEnv())
 	check(root)
 	eachCommand(root, check)
+}
+
+// Only commands may be wider, because they are copied.
+func TestHelpFitsATerminalOf80Columns(t *testing.T) {
+	eachCommand(commands(realEnv()), func(cmd *cobra.Command) {
+		for line := range strings.SplitSeq(cli.Help(cmd, 80), "\n") {
+			isCommand := strings.Contains(cmd.Example+"  "+cmd.UseLine(), line) && !strings.HasPrefix(line, "  #")
+			if utf8.RuneCountInString(line) > 80 && !isCommand {
+				t.Errorf("%s: %s", cmd.CommandPath(), line)
+			}
+		}
+	})
 }
 
 // exampleCall matches one use of pim-ssh in an example, up to a pipe, a redirection or a comment.

@@ -61,10 +61,11 @@ func (e *Env) OpenTerminal() {
 		e.Results.To = io.Discard
 	}
 	options := term.Options{Quiet: e.Quiet, NoInput: e.NoInput, Colour: term.Colour(term.IsTerminal(e.Stderr), e.Getenv),
-		Verbose: e.Verbose, MessageColumns: term.Columns(e.Stderr, e.Getenv),
+		Verbose: e.Verbose, MessageColumns: term.Columns(e.Stderr, e.Getenv), WrapMessages: term.Width(e.Stderr, e.Getenv),
 		ShowProgress: term.IsTerminal(e.Stderr) && e.Getenv("TERM") != "dumb"}
 	if !e.JSON() {
 		options.Columns = term.Columns(e.Stdout, e.Getenv)
+		options.WrapResults = term.Width(e.Stdout, e.Getenv)
 		options.ColourResults = term.Colour(options.Columns > 0, e.Getenv)
 	}
 	e.Term = term.New(&e.Results, e.Stderr, options)

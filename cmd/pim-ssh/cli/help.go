@@ -8,15 +8,23 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // helpColumns is the longest line of help.
 const helpColumns = 100
 
-// Help returns the help page of a command. The root's page is its Long text alone, which fits one screen.
-func Help(cmd *cobra.Command) string {
+// breakInParagraph matches a line break that is only there to keep a help text within helpColumns.
+var breakInParagraph = text.LazyRegexp(`(\S)\n(\S)`)
+
+// Help returns the help page of a command for a terminal's width, which is 0 for a pipe. The root's page is its Long text
+// alone, which fits one screen.
+func Help(cmd *cobra.Command, columns int) string {
+	columns = min(columns, helpColumns)
 	if !cmd.HasParent() {
-		return cmd.Long + "\n"
+		return term.Wrap(cmd.Long, columns, "  ") + "\n"
 	}
 	var b strings.Builder
 	section := func(title, body string) {
@@ -24,18 +32,19 @@ func Help(cmd *cobra.Command) string {
 			fmt.Fprintf(&b, "\n%s:\n%s\n", title, body)
 		}
 	}
-	b.WriteString(strings.ToUpper(cmd.Short[:1]) + cmd.Short[1:] + ".\n")
-	if cmd.Long != "" {
-		b.WriteString("\n" + strings.TrimSpace(cmd.Long) + "\n")
+	about := strings.TrimSpace(strings.ToUpper(cmd.Short[:1]) + cmd.Short[1:] + ".\n\n" + cmd.Long)
+	if columns > 0 {
+		about = term.Wrap(breakInParagraph().ReplaceAllString(about, "$1 $2"), columns, "")
 	}
+	b.WriteString(about + "\n")
 	section("Usage", usageLines(cmd))
 	if len(cmd.Aliases) > 0 {
 		section("Aliases", "  "+cmd.NameAndAliases())
 	}
-	section("Commands", commandLines(cmd))
+	section("Commands", term.Wrap(commandLines(cmd), columns, "    "))
 	section("Examples", cmd.Example)
-	section("Flags", ownFlags(cmd).FlagUsagesWrapped(helpColumns))
-	section("Global flags", globalFlags(cmd).FlagUsagesWrapped(helpColumns))
+	section("Flags", ownFlags(cmd).FlagUsagesWrapped(cmp.Or(columns, helpColumns)))
+	section("Global flags", globalFlags(cmd).FlagUsagesWrapped(cmp.Or(columns, helpColumns)))
 	return b.String()
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // onlyGroup is the annotation of a command that does nothing but hold subcommands.
@@ -43,7 +44,7 @@ func Finish(root *cobra.Command, env *Env) {
 	root.SetGlobalNormalizationFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		return pflag.NormalizedName(cmp.Or(flagSynonyms[name], name))
 	})
-	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { cmd.Print(Help(cmd)) })
+	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { cmd.Print(Help(cmd, term.Width(env.Stdout, env.Getenv))) })
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	for _, cmd := range root.Commands() {

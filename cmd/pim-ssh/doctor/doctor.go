@@ -116,7 +116,7 @@ func printResults(env *cli.Env, results []Result) {
 			if s.Where != where {
 				t.Result("   # %s", cmp.Or(s.Where, "then here"))
 			}
-			t.Result("   %s", env.InProfile(s.Command))
+			t.Result("%s", "   "+env.InProfile(s.Command))
 			where = s.Where
 		}
 	}

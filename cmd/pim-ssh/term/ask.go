@@ -88,7 +88,8 @@ func (t *Terminal) ask(ctx context.Context, prompt string, read func(*os.File) (
 	if state, err := xterm.GetState(int(tty.Fd())); err == nil {
 		defer xterm.Restore(int(tty.Fd()), state)
 	}
-	if err := writeTTY(prompt); err != nil {
+	question := strings.LastIndex(prompt, "\n") + 1 // a card or a list above it has its own layout
+	if err := writeTTY(prompt[:question] + Wrap(prompt[question:], t.opt.WrapMessages, continuation)); err != nil {
 		return "", err
 	}
 	type answered struct {
@@ -142,13 +143,16 @@ func Columns(file *os.File, getenv func(string) string) int {
 	if !IsTerminal(file) {
 		return 0
 	}
-	if columns, err := strconv.Atoi(getenv("COLUMNS")); err == nil && columns > 0 {
+	return cmp.Or(Width(file, getenv), unknownColumns)
+}
+
+// Width is Columns, but 0 also for a terminal that reports no width.
+func Width(file *os.File, getenv func(string) string) int {
+	if columns, _ := strconv.Atoi(getenv("COLUMNS")); columns > 0 && IsTerminal(file) {
 		return columns
 	}
-	if columns, _, err := xterm.GetSize(int(file.Fd())); err == nil && columns > 0 {
-		return columns
-	}
-	return unknownColumns
+	columns, _, _ := xterm.GetSize(int(file.Fd())) // 0 after an error
+	return columns
 }
 
 // unknownColumns is assumed for a terminal that reports no width, such as a serial console.

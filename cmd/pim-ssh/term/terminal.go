@@ -1,7 +1,6 @@
 package term
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"reflect"
@@ -22,6 +21,8 @@ type Options struct {
 	MessageColumns int  // the same for stderr
 	ColourResults  bool // results may have colour
 	ShowProgress   bool // stderr is a terminal that can redraw a line
+
+	WrapResults, WrapMessages int // the Width of stdout and of stderr, at which prose wraps
 }
 
 // Terminal prints what one command has to say, and asks. Every argument of its printing methods is escaped; only the
@@ -46,9 +47,13 @@ type (
 	Bad    string
 )
 
-// Result writes to stdout what was asked for.
+// Result writes to stdout what was asked for. The format "%s" prints a value, which is never wrapped.
 func (t *Terminal) Result(format string, args ...any) {
-	t.print(t.out, t.line(t.opt.ColourResults, format, args))
+	line := t.line(t.opt.ColourResults, format, args)
+	if format != "%s" {
+		line = Wrap(line, t.opt.WrapResults, continuation)
+	}
+	t.print(t.out, line)
 }
 
 // Columns returns the width of stdout, or 0 if it is not a terminal.
@@ -76,7 +81,7 @@ func (t *Terminal) Detail(format string, args ...any) {
 
 // Warn writes to stderr what nobody may silence.
 func (t *Terminal) Warn(format string, args ...any) {
-	t.print(t.messages, t.Rewrite(t.line(t.opt.Colour, format, args)))
+	t.print(t.messages, Wrap(t.Rewrite(t.line(t.opt.Colour, format, args)), t.opt.WrapMessages, continuation))
 }
 
 // Bytes writes to stdout bytes meant for a program (known_hosts lines, a public certificate, YAML): line breaks and
@@ -143,12 +148,7 @@ func (t *Terminal) line(colour bool, format string, args []any) string {
 	for i, arg := range args {
 		safe[i] = t.clean(arg, colour)
 	}
-	var b bytes.Buffer
-	fmt.Fprintf(&b, format, safe...)
-	if !bytes.HasSuffix(b.Bytes(), []byte("\n")) {
-		b.WriteByte('\n')
-	}
-	return b.String()
+	return strings.TrimSuffix(fmt.Sprintf(format, safe...), "\n") + "\n"
 }
 
 // print writes text that is already escaped.

@@ -1,0 +1,60 @@
+package term
+
+import (
+	"strings"
+
+	pretty "github.com/jedib0t/go-pretty/v6/text"
+
+	"pim-ssh/broker/text"
+)
+
+const (
+	// continuation indents the later lines of a message. It is deeper than a hint, so that no quoted text can pass for one.
+	continuation = "    "
+	// glue marks a space that must not become a line break. Escaped text never contains it.
+	glue = "\x00"
+)
+
+// copyable matches what users copy. A command that a sentence introduces continues to the end of its clause; the first
+// group is that introduction. Elsewhere it matches only a command's name, or a public key.
+var copyable = text.LazyRegexp(`(^ *|: |\brun |\bthen )([A-Z_]+=\S+ )*` +
+	`(pim-\w+|ssh|ssh-\w+|sudo|systemctl|journalctl|chmod|chown|eval|export|git|grep|mkdir|mv|rm|sed|visudo) ` +
+	`("[^"]*"|'[^']*'|; (pim-|systemctl)|[,;.]\S|[^,;.])*` +
+	`|pim-(ssh|hostd|brokerd)( [a-z-]+){1,2}|\S+ AAAA`)
+
+// Wrap breaks escaped text between words, so that it fits a width; 0 leaves it as it is. Continuation lines have their
+// first line's indentation, and then indent. Commands and long words are never broken, so that they can be copied.
+func Wrap(safe string, columns int, indent string) string {
+	if columns == 0 {
+		return safe
+	}
+	var rows []string
+	for line := range strings.SplitSeq(safe, "\n") {
+		sentence := strings.TrimLeft(line, " ")
+		row := strings.TrimSuffix(line, sentence)
+		margin := row + indent
+		for i, word := range strings.SplitAfter(glueCommands(sentence, columns-len(margin)), " ") {
+			overflows := width(pretty.StripEscape(row+strings.TrimSpace(word))) > columns
+			if overflows && i > 1 && word != "" { // a label such as "try:" never stands alone
+				rows = append(rows, strings.TrimRight(row, " "))
+				row = margin
+			}
+			row += word
+		}
+		rows = append(rows, row)
+	}
+	return strings.ReplaceAll(strings.Join(rows, "\n"), glue, " ")
+}
+
+// glueCommands makes one word of each command. After a quotation mark the text may be another user's, so there it must
+// fit: the terminal would continue it in the first column.
+func glueCommands(line string, columns int) string {
+	for _, match := range copyable().FindAllStringSubmatchIndex(line, -1) {
+		start := max(match[0], match[3])
+		command := line[start:match[1]]
+		if width(command) < columns || !strings.Contains(line[:start], `"`) {
+			line = line[:start] + strings.ReplaceAll(command, " ", glue) + line[match[1]:]
+		}
+	}
+	return line
+}
