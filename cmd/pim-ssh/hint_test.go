@@ -55,7 +55,9 @@ func checkHint(hint hinttest.Hint) error {
 	if last != "" {
 		words[len(words)-1] = last
 	}
-	cmd, rest, err := commands(realEnv()).Find(hostFirst(words))
+	env := realEnv()
+	env.NoInput = true
+	cmd, rest, err := commands(env).Find(hostFirst(words))
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -95,8 +96,8 @@ func showWhoami(ctx context.Context, c *cli.Connection) error {
 	roles, totpLabel := term.Field{Label: "may ask", Lines: me.mayAsk(c)}, "codes" // scripts may read these in a pipe
 	if c.Term.Columns() > 0 {
 		roles.Label, totpLabel = "roles", "TOTP"
-		for i, line := range roles.Lines {
-			roles.Lines[i] = "can request " + line
+		if len(roles.Lines) > 0 {
+			roles.Lines = []string{"can request " + strings.Join(roles.Lines, "; ")}
 		}
 	}
 	c.Term.Card(card.With([]term.Field{

@@ -20,7 +20,7 @@ import (
 // Command is pim-ssh alerts.
 func Command(env *cli.Env) *cobra.Command {
 	var all bool
-	var why string
+	var why, only string
 	least := string(policy.Info)
 	cmd := &cobra.Command{
 		Use:   "alerts",
@@ -31,10 +31,11 @@ func Command(env *cli.Env) *cobra.Command {
   pim-ssh alerts ack a-4711.1 --why "she is on call this week"`,
 		Args: cli.NoArgs("pim-ssh alerts ack ID --why TEXT"),
 		RunE: connected(env, func(ctx context.Context, c connection, _ []string) error {
-			return c.listAlerts(ctx, all, least)
+			return c.listAlerts(ctx, all, least, only)
 		}),
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "also list routine and acknowledged alerts")
+	cmd.Flags().StringVar(&only, "show", "", "show in full the alert with this `ID`, or those of a rule")
 	cmd.Flags().StringVar(&least, "severity", least, "list only alerts of this `SEVERITY` or higher: info, warning "+
 		"or critical")
 	_ = cmd.RegisterFlagCompletionFunc("severity", cobra.FixedCompletions([]string{"info", "warning", "critical"},
@@ -50,23 +51,63 @@ func Command(env *cli.Env) *cobra.Command {
 			return c.acknowledge(ctx, names, why)
 		}),
 	}
-	cli.RequireWhy(ack, &why)
+	cli.RequireWhy(ack, env, &why)
 	cmd.AddCommand(ack)
 	return cmd
 }
 
 var tones = map[policy.Severity]term.Tone{policy.Warning: term.Waiting, policy.Critical: term.Danger}
 
-func (c connection) listAlerts(ctx context.Context, all bool, least string) error {
+func (c connection) listAlerts(ctx context.Context, all bool, least, only string) error {
 	severity, err := policy.ParseSeverity(least)
 	if err != nil {
 		return cli.Usage("--severity warning", "%v", err)
 	}
 	alerts, err := c.brokers.Alerts(ctx, all)
-	alerts = slices.DeleteFunc(alerts, func(a alert.Alert) bool { return !a.Severity.AtLeast(severity) })
+	alerts = slices.DeleteFunc(alerts, func(a alert.Alert) bool {
+		return !a.Severity.AtLeast(severity) || (only != "" && !isNamed(a, only))
+	})
 	if err != nil || c.JSON() {
 		return cmp.Or(err, term.JSONLines(c.Term, alerts))
 	}
+	if c.Term.ShortResults() && !all && only == "" && len(alerts) > 1 {
+		c.printMostUrgent(alerts)
+	} else {
+		c.printInFull(alerts)
+	}
+	if only != "" && len(alerts) == 0 {
+		return cli.Missing("pim-ssh alerts --all", "no open alert has the id or rule %s", only)
+	}
+	if len(alerts) > 0 && !all {
+		c.Term.Info("after you have investigated: pim-ssh alerts ack ID --why TEXT")
+	}
+	// The record cannot have these: a silent host reports nothing.
+	refusing := policy.Warning.AtLeast(severity) && hosts.WarnOfRefusingHosts(ctx, c.Connection)
+	if len(alerts) == 0 && !refusing {
+		c.Term.Info("no alerts")
+	}
+	return nil
+}
+
+// maxRows leaves room on a screen of 24 rows for the hints and for warnings about hosts.
+const maxRows = 15
+
+// printMostUrgent prints one row for each of the most severe alerts, the newest first.
+func (c connection) printMostUrgent(alerts []alert.Alert) {
+	var rows [][]term.Cell
+	for _, severity := range []policy.Severity{policy.Critical, policy.Warning, policy.Info} {
+		for _, a := range slices.Backward(alerts) {
+			if a.Severity == severity && len(rows) < maxRows {
+				rows = append(rows, []term.Cell{{Text: a.ID.String()}, {Text: string(severity), Tone: tones[severity]},
+					c.TimeCell(a.At, ""), {Text: string(a.Rule) + ": " + a.Text}})
+			}
+		}
+	}
+	c.Term.PrintTable(term.Table{Header: []string{"ID", "SEVERITY", "WHEN", "ALERT"}, Rows: rows})
+	c.Term.Result("%d of %d alerts; --verbose shows all in full. For one: %s", len(rows), len(alerts), c.InProfile("pim-ssh alerts --show ID"))
+}
+
+func (c connection) printInFull(alerts []alert.Alert) {
 	for _, a := range alerts {
 		c.Term.Result("%s  %s  %s  %s", a.ID, c.Instant(a.At), term.Cell{Text: string(a.Severity), Tone: tones[a.Severity]}, a.Rule)
 		c.Term.Result("  %s", a.Text)
@@ -78,15 +119,6 @@ func (c connection) listAlerts(ctx context.Context, all bool, least string) erro
 			c.Term.Result("  next: %s", c.InProfile(NextStep(c.Connection, a)))
 		}
 	}
-	if len(alerts) > 0 && !all {
-		c.Term.Info("after you have investigated: pim-ssh alerts ack ID --why TEXT")
-	}
-	// The record cannot have these: a silent host reports nothing.
-	refusing := policy.Warning.AtLeast(severity) && hosts.WarnOfRefusingHosts(ctx, c.Connection)
-	if len(alerts) == 0 && !refusing {
-		c.Term.Info("no alerts")
-	}
-	return nil
 }
 
 // NextStep is the command to type about an alert. It sends auditors to the record for an old request: brokers show one until an hour after its end.
@@ -119,7 +151,8 @@ func (c connection) acknowledge(ctx context.Context, names []string, why string)
 		return c.Term.JSON(map[string]any{"acknowledged": ids})
 	}
 	for _, a := range open { // a notification does not name the hosts that were added to its alert later
-		if _, isClosed := slices.BinarySearchFunc(ids, a.ID, statement.AlertID.Compare); isClosed {
+		isShown := !c.Term.Short() || a.Host != ""
+		if isShown && slices.Contains(ids, a.ID) {
 			c.Term.Info("%s  %s", a.ID, a.Text)
 		}
 	}
@@ -142,18 +175,14 @@ func Acknowledge(ctx context.Context, c *cli.Connection, ids []statement.AlertID
 
 // alertsNamed returns the alerts with one of these ids or rules. Those about the person are own.
 func (c connection) alertsNamed(open []alert.Alert, names []string) (others, own []statement.AlertID, err error) {
-	has := func(a alert.Alert, name string) bool {
-		id, _, _ := strings.Cut(name, "@") // messages add the epoch
-		return a.ID.String() == id || string(a.Rule) == name
-	}
 	for _, name := range names {
-		if !slices.ContainsFunc(open, func(a alert.Alert) bool { return has(a, name) }) {
+		if !slices.ContainsFunc(open, func(a alert.Alert) bool { return isNamed(a, name) }) {
 			return nil, nil, cli.Missing("pim-ssh alerts", "no open alert has the id or rule %s", name)
 		}
 	}
 	for _, a := range open {
 		switch {
-		case !slices.ContainsFunc(names, func(name string) bool { return has(a, name) }):
+		case !slices.ContainsFunc(names, func(name string) bool { return isNamed(a, name) }):
 		case a.Involves(c.Person()):
 			own = append(own, a.ID)
 		default:
@@ -161,6 +190,11 @@ func (c connection) alertsNamed(open []alert.Alert, names []string) (others, own
 		}
 	}
 	return others, own, nil
+}
+
+func isNamed(a alert.Alert, idOrRule string) bool {
+	id, _, _ := strings.Cut(idOrRule, "@") // messages add the epoch
+	return a.ID.String() == id || string(a.Rule) == idOrRule
 }
 
 // aboutYou names alerts that the person cannot acknowledge.

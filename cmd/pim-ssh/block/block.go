@@ -41,7 +41,12 @@ block any user except stewards and custodians.`,
 	})
 	list := cmd.Flags().Bool("list", false, "list what is blocked")
 	oneName, checkWhy, block := cmd.Args, cmd.PreRunE, cmd.RunE
-	cmd.PreRunE = nil
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+		if *list {
+			return nil
+		}
+		return checkWhy(cmd, args)
+	}
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if *list {
 			return cli.NoArgs("pim-ssh block --list")(cmd, args)
@@ -49,10 +54,7 @@ block any user except stewards and custodians.`,
 		if len(args) == 1 && args[0] == "list" && !cmd.Flags().Changed("why") {
 			return cli.Usage("pim-ssh block --list", "to list what is blocked, use --list")
 		}
-		if err := oneName(cmd, args); err != nil {
-			return err
-		}
-		return checkWhy(cmd, args)
+		return oneName(cmd, args)
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *list {
@@ -103,7 +105,7 @@ func (typed *change) subjectFlag(cmd *cobra.Command) {
 
 // attach makes cmd fill in the change and then run.
 func (typed *change) attach(cmd *cobra.Command, env *cli.Env, run func(context.Context, *cli.Connection) error) {
-	cli.RequireWhy(cmd, &typed.why)
+	cli.RequireWhy(cmd, env, &typed.why)
 	cmd.ValidArgsFunction = cli.CompleteFirst(env, cli.Users)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if typed.subject == "" && cmd.Flags().Changed("subject") {

@@ -130,13 +130,15 @@ func sayHowToUndo(c *cli.Connection, of statement.Person) {
 		c.Term.Warn("warning: %s is the only steward, so nobody can undo this block; %[1]s must sign a revision that "+
 			"lists a new key with pim-ssh policy sign, and another user must publish it with pim-ssh policy apply", of)
 	case !c.JSON():
-		c.Term.Info("if you blocked the wrong user, a steward (%s) can run: pim-ssh unblock %s --why \"…\"", cli.List(others), of)
+		c.Term.Detail("if you blocked the wrong user, a steward (%s) can run: pim-ssh unblock %s --why \"…\"", cli.List(others), of)
 	}
 }
 
 func printChange(c *cli.Connection, body statement.Block) {
-	for _, key := range body.Keys {
-		c.Term.Result("%s", key.Fingerprint())
+	if !c.Term.ShortResults() {
+		for _, key := range body.Keys {
+			c.Term.Result("%s", key.Fingerprint())
+		}
 	}
 	keys := cli.Count(len(body.Keys), "key")
 	if body.Lift {
@@ -152,12 +154,12 @@ func printChange(c *cli.Connection, body statement.Block) {
 	if !slices.ContainsFunc(body.Keys, func(key statement.Key) bool { return !key.IsPasskey() }) {
 		return // a passkey opens no account, and signs no revision
 	}
-	c.Term.Info("enforcing hosts refuse it as soon as they receive the block; logins without a grant continue, but cannot use sudo")
+	c.Term.Info("enforcing hosts refuse it once they sync; ordinary sessions stay, but lose sudo")
 	listed := slices.IndexFunc(body.Keys, func(key statement.Key) bool { return c.Policy().HoldsKey(body.Of, key) })
 	if listed < 0 {
 		return
 	}
-	c.Term.Info("next, unless the user has left, a steward replaces their keys: %s", replaceCommand(body.Of, body.Keys[listed]))
+	c.Term.Info("next, a steward can replace their keys: %s", replaceCommand(body.Of, body.Keys[listed]))
 	WarnOfPoolKeys(c, body.Of)
 	if c.Policy().Steward(body.Of) {
 		c.Term.Warn("%s is a steward: a blocked key can still sign policy revisions until it is removed from the policy", body.Of)
@@ -220,7 +222,7 @@ func (typed change) findKeys(ctx context.Context, c *cli.Connection) (statement.
 	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(owners)), func(key statement.Key) bool { return !matches(key) })
 	switch {
 	case len(keys) == 0 && blocked:
-		return "", nil, cli.Missing("pim-ssh block --list", "%s is not blocked", name)
+		return "", nil, cli.Missing("pim-ssh block --list", "%s is not blocked%s", name, c.DidYouMeanUser(name))
 	case len(keys) == 0 && slices.ContainsFunc(broker.Unblockable(c.Policy()), cli.KeyNamed(name)):
 		return "", nil, cli.Denied("replace it in the policy: pim-ssh policy propose",
 			"%s is a break-glass key or a CA key, and cannot be blocked", name)
@@ -230,8 +232,7 @@ func (typed change) findKeys(ctx context.Context, c *cli.Connection) (statement.
 		return "", nil, cli.Missing(`if it is the key of an SSO session, block its user: pim-ssh block NAME@ISSUER --why "…"`,
 			"the policy has never listed the key %s", name)
 	case len(keys) == 0:
-		return "", nil, cli.Missing("pim-ssh policy show", "no such user or key in the policy: %s%s", name,
-			cli.DidYouMean(name, cli.Strings(slices.Compact(slices.Sorted(maps.Values(owners))))))
+		return "", nil, cli.Missing("pim-ssh policy show", "no such user or key in the policy: %s%s", name, c.DidYouMeanUser(name))
 	case slices.ContainsFunc(keys, func(key statement.Key) bool { return owners[key] != owners[keys[0]] }):
 		return "", nil, cli.Usage("run the command once for each user", "%s contains keys of several users", name)
 	}

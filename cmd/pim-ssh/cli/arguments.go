@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -121,6 +122,9 @@ func CommandWords(cmd *cobra.Command) string {
 // DidYouMean is ": did you mean X?" when one of the words is near what was typed, else nothing. The same name
 // with or without a domain is the nearest.
 func DidYouMean(typed string, words []string) string {
+	if slices.Contains(words, typed) {
+		return ""
+	}
 	for _, word := range words {
 		if strings.HasPrefix(word, typed+".") || strings.HasPrefix(typed, word+".") {
 			return ": did you mean " + word + "?"

@@ -6,10 +6,15 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// RequireWhy gives a command the flag --why, and refuses to run the command without it.
-func RequireWhy(cmd *cobra.Command, why *string) {
+// RequireWhy gives a command the flag --why, which it asks for on a terminal and requires elsewhere.
+func RequireWhy(cmd *cobra.Command, env *Env, why *string) {
 	cmd.Flags().StringVar(why, "why", "", "the reason, as `TEXT` for the audit log")
-	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
+		if *why == "" && env.MayAsk() {
+			if *why, err = env.Term.Ask(cmd.Context(), "reason"); err != nil {
+				return err
+			}
+		}
 		if strings.TrimSpace(*why) == "" {
 			return Usage(cmd.CommandPath()+" "+strings.Join(args, " ")+` --why "…"`, "a reason is required for the audit log")
 		}

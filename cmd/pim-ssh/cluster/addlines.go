@@ -242,7 +242,7 @@ func printAdded(c *cli.Connection, result addedJSON) error {
 	for _, name := range result.Brokers {
 		c.Term.Result("%s", name)
 	}
-	c.Term.Info("added %s; hosts and users learn of new brokers from the policy. Check with: pim-ssh cluster status",
+	c.Term.Info("added %s; check with: pim-ssh cluster status",
 		term.Strong(cli.List(result.Brokers)))
 	return nil
 }

@@ -277,9 +277,8 @@ func printBackup(env *cli.Env, b backupJSON, path string) error {
 		return env.Term.JSON(b)
 	}
 	env.Term.Result("%s", b.File)
-	env.Term.Info("verified and encrypted %d events, root %s, signed by %s; to restore: pim-ssh cluster restore %s "+
-		"--identity KEYFILE --why TEXT",
-		b.Events, b.Root, b.SignedBy, filepath.Base(path))
+	env.Term.Info("verified and encrypted %d events, root %s, signed by %s", b.Events, b.Root, b.SignedBy)
+	env.Term.Detail("to restore: pim-ssh cluster restore %s --identity KEYFILE --why TEXT", filepath.Base(path))
 	if b.Added != nil {
 		env.Term.Info("added %s; a restore requires the whole series, which now has %s", cli.Count(int(*b.Added), "event"), cli.Count(b.Parts, "part"))
 	}

@@ -109,9 +109,9 @@ func invited(c *cli.Connection, name string, line invite.Line) addedJSON {
 	next := "pim-hostd join " + line.Text()
 	if c.Policy().Breakglass != nil {
 		next += " --enforce"
-		c.Term.Info("to only log what would be refused, leave out --enforce")
+		c.Term.Detail("to only log what would be refused, leave out --enforce")
 	} else {
-		c.Term.Info("the policy has no break-glass custodian, so hosts only log what they would refuse; see: pim-ssh doctor")
+		c.Term.Info("hosts only observe while there is no break-glass custodian; see: pim-ssh doctor")
 	}
 	return addedJSON{Name: name, State: "invited", Line: line.Text(), Expires: line.Expires, Next: next}
 }

@@ -102,7 +102,7 @@ func (f filter) explainUnknownLabels(ctx context.Context, c *cli.Connection) {
 func (f filter) explainUnmatchedPatterns(c *cli.Connection, hosts []Host) {
 	for _, pattern := range f.patterns {
 		if pattern != "" && !slices.ContainsFunc(hosts, func(h Host) bool { return h.isNamedBy(pattern) }) {
-			c.Term.Info("%q matches none of the listed hosts", pattern)
+			c.Term.Info("%q matches none of the listed hosts%s", pattern, cli.DidYouMean(pattern, c.SavedHostNames("")))
 		}
 	}
 }

@@ -104,7 +104,7 @@ func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why
 	printLastGrant(ctx, c, host)
 	c.Term.Info("to restore the host's /etc, run pim-hostd release on it")
 	if host.Pool == "" {
-		c.Term.Info("to enrol it again, or another machine with this name, run: %s",
+		c.Term.Detail("to enrol it again, or another machine with this name, run: %s",
 			"pim-ssh host add "+hostArguments(name, host.Labels, host.Addresses))
 	}
 	return nil

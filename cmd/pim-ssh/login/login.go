@@ -187,7 +187,7 @@ func login(ctx context.Context, env *cli.Env, o options) error {
 	case ssh.IsSetUp(env):
 		env.Term.Info("next, list the roles you can request: pim-ssh roles")
 	default:
-		env.Term.Info("next, run pim-ssh roles to list your roles, and pim-ssh account setup to use grants with plain ssh")
+		env.Term.Info("next, run pim-ssh account setup for plain ssh, then pim-ssh roles")
 	}
 	return nil
 }
@@ -349,14 +349,14 @@ func describe(c *cli.Connection, s *policy.SignIn) {
 	_, isListed := c.Policy().People[s.Person]
 	switch {
 	case len(groups) > 0:
-		c.Term.Info("your groups that the policy uses: %s", cli.List(groups))
+		c.Term.Detail("your groups that the policy uses: %s", cli.List(groups))
 	case !s.Listed:
 		c.Term.Warn("%s does not list you in any group that the policy uses; after you are added to one, run: "+
 			"pim-ssh login --fresh", s.Issuer)
 	}
 	switch roles := rolesNeedingFactor(c.Policy(), s); {
 	case len(roles) > 0 && s.SecondFactor:
-		c.Term.Info("this SSO session used MFA")
+		c.Term.Detail("this SSO session used MFA")
 	case len(roles) > 0:
 		c.Term.Warn("this SSO session did not use MFA, which is required for %s: %s", cli.List(roles), c.FactorAdvice(s.Issuer))
 	}

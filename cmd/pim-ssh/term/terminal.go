@@ -51,7 +51,7 @@ type (
 func (t *Terminal) Result(format string, args ...any) {
 	line := t.line(t.opt.ColourResults, format, args)
 	if format != "%s" {
-		line = Wrap(line, t.opt.WrapResults, continuation)
+		line = wrapMessage(format, line, t.opt.WrapResults)
 	}
 	t.print(t.out, line)
 }
@@ -81,7 +81,7 @@ func (t *Terminal) Detail(format string, args ...any) {
 
 // Warn writes to stderr what nobody may silence.
 func (t *Terminal) Warn(format string, args ...any) {
-	t.print(t.messages, Wrap(t.Rewrite(t.line(t.opt.Colour, format, args)), t.opt.WrapMessages, continuation))
+	t.print(t.messages, wrapMessage(format, t.Rewrite(t.line(t.opt.Colour, format, args)), t.opt.WrapMessages))
 }
 
 // Bytes writes to stdout bytes meant for a program (known_hosts lines, a public certificate, YAML): line breaks and

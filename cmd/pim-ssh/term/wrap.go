@@ -1,6 +1,7 @@
 package term
 
 import (
+	"math"
 	"strings"
 
 	pretty "github.com/jedib0t/go-pretty/v6/text"
@@ -18,9 +19,12 @@ const (
 // copyable matches what users copy. A command that a sentence introduces continues to the end of its clause; the first
 // group is that introduction. Elsewhere it matches only a command's name, or a public key.
 var copyable = text.LazyRegexp(`(^ *|: |\brun |\bthen )([A-Z_]+=\S+ )*` +
-	`(pim-\w+|ssh|ssh-\w+|sudo|systemctl|journalctl|chmod|chown|eval|export|git|grep|mkdir|mv|rm|sed|visudo) ` +
+	`(pim-\w+|ssh|ssh-\w+|sudo|systemctl|journalctl|chmod|chown|eval|export|gpasswd|grep|mkdir|mount|mv|rm|sed|visudo) ` +
 	`("[^"]*"|'[^']*'|; (pim-|systemctl)|[,;.]\S|[^,;.])*` +
 	`|pim-(ssh|hostd|brokerd)( [a-z-]+){1,2}|\S+ AAAA`)
+
+// announcesCommand matches a format that contains a command, or that ends like "try: %s".
+var announcesCommand = text.LazyRegexp(`pim-|\b(try|next|run|with|it|keys|policy|block|more|time|that): %s$`)
 
 // Wrap breaks escaped text between words, so that it fits a width; 0 leaves it as it is. Continuation lines have their
 // first line's indentation, and then indent. Commands and long words are never broken, so that they can be copied.
@@ -46,13 +50,21 @@ func Wrap(safe string, columns int, indent string) string {
 	return strings.ReplaceAll(strings.Join(rows, "\n"), glue, " ")
 }
 
-// glueCommands makes one word of each command. After a quotation mark the text may be another user's, so there it must
-// fit: the terminal would continue it in the first column.
+// wrapMessage wraps a line that was made from a format. Another user's text can look like a long command, which the
+// terminal would continue in the first column. So a command may overflow only if the format announces one.
+func wrapMessage(format, line string, columns int) string {
+	if columns > 0 && announcesCommand().MatchString(format) && !strings.Contains(format, "%q") {
+		line = glueCommands(line, math.MaxInt)
+	}
+	return Wrap(line, columns, continuation)
+}
+
+// glueCommands makes one word of each command that starts the line or fits the width.
 func glueCommands(line string, columns int) string {
 	for _, match := range copyable().FindAllStringSubmatchIndex(line, -1) {
 		start := max(match[0], match[3])
 		command := line[start:match[1]]
-		if width(command) < columns || !strings.Contains(line[:start], `"`) {
+		if start == 0 || width(command) < columns {
 			line = line[:start] + strings.ReplaceAll(command, " ", glue) + line[match[1]:]
 		}
 	}

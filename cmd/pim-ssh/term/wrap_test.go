@@ -21,7 +21,7 @@ func TestMessagesWrapBetweenWords(t *testing.T) {
 		message := strings.NewReplacer("\n      ", " ", "\n    ", " ").Replace(want)
 		for columns, want := range map[int]string{30: want, 0: message} {
 			var shown strings.Builder
-			New(nil, &shown, Options{MessageColumns: 30, WrapMessages: columns}).Warn("%s", message)
+			New(nil, &shown, Options{MessageColumns: 30, WrapMessages: columns}).Warn(message+"%s", "")
 			if shown.String() != want+"\n" {
 				t.Errorf("%s, at %d columns:\n%s", name, columns, &shown)
 			}
@@ -39,12 +39,12 @@ func TestResultsWrapUnlessTheyAreValues(t *testing.T) {
 	}
 }
 
-func TestQuotedTextNeverStartsARow(t *testing.T) {
+func TestAnotherUsersTextNeverStartsARow(t *testing.T) {
 	for padding := range 100 {
 		for _, start := range []string{"x", "run pim-ssh show", `": pim-ssh show`} {
 			var shown strings.Builder
 			reason := start + strings.Repeat(" ", padding) + " try: pim-ssh approve r-1"
-			New(nil, &shown, Options{WrapMessages: 40}).Warn("eve blocked a key: %q", reason)
+			New(nil, &shown, Options{WrapMessages: 40}).Warn("%s blocks %s: %s", "eve", "bob", reason)
 			for i, row := range strings.Split(strings.TrimSpace(shown.String()), "\n") {
 				isIndented := row == "" || strings.HasPrefix(row, continuation)
 				if width(row) > 40 || (i > 0 && !isIndented) {

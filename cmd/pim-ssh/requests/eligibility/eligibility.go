@@ -172,7 +172,7 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example strin
 		}
 		return cli.CompleteFirst(env, cli.Roles)(cmd, args, typed)
 	}
-	cli.RequireWhy(cmd, &why)
+	cli.RequireWhy(cmd, env, &why)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if (answer == alert.Open) != (len(args) == 1) {
 			return cli.Usage("pim-ssh access eligibility "+use, "keep and remove require a role and at least one user; "+
@@ -198,7 +198,8 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example strin
 		}
 		for _, name := range named {
 			if !slices.Contains(people[answer], statement.Person(name)) {
-				return cli.Missing("pim-ssh access eligibility list "+args[0], "%s is not eligible for %s", name, role)
+				return cli.Missing("pim-ssh access eligibility list "+args[0], "%s is not eligible for %s%s", name, role,
+					c.DidYouMeanUser(name))
 			}
 		}
 		if answer == alert.Open {
