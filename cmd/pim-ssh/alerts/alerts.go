@@ -99,11 +99,11 @@ func (c connection) printMostUrgent(alerts []alert.Alert) {
 		for _, a := range slices.Backward(alerts) {
 			if a.Severity == severity && len(rows) < maxRows {
 				rows = append(rows, []term.Cell{{Text: a.ID.String()}, {Text: string(severity), Tone: tones[severity]},
-					c.TimeCell(a.At, ""), {Text: string(a.Rule) + ": " + a.Text}})
+					c.TimeCell(a.At, ""), {Text: cmp.Or(string(a.Host), string(a.Person), "-")}, {Text: string(a.Rule) + ": " + a.Text}})
 			}
 		}
 	}
-	c.Term.PrintTable(term.Table{Header: []string{"ID", "SEVERITY", "WHEN", "ALERT"}, Rows: rows})
+	c.Term.PrintTable(term.Table{Header: []string{"ID", "SEVERITY", "WHEN", "ABOUT", "ALERT"}, Rows: rows})
 	c.Term.Result("%d of %d alerts; --verbose shows all in full. For one: %s", len(rows), len(alerts), c.InProfile("pim-ssh alerts --show ID"))
 }
 

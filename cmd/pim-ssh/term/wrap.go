@@ -23,8 +23,8 @@ var copyable = text.LazyRegexp(`(^ *|: |\brun |\bthen )([A-Z_]+=\S+ )*` +
 	`("[^"]*"|'[^']*'|; (pim-|systemctl)|[,;.]\S|[^,;.])*` +
 	`|pim-(ssh|hostd|brokerd)( [a-z-]+){1,2}|\S+ AAAA`)
 
-// announcesCommand matches a format that contains a command, or that ends like "try: %s".
-var announcesCommand = text.LazyRegexp(`pim-|\b(try|next|run|with|it|keys|policy|block|more|time|that): %s$`)
+// announcesCommand matches a format that contains a command or a hint, or that ends like "next: %s".
+var announcesCommand = text.LazyRegexp(`pim-|try: |\b(next|run|with|it|keys|policy|block|more|time|that): %s$`)
 
 // Wrap breaks escaped text between words, so that it fits a width; 0 leaves it as it is. Continuation lines have their
 // first line's indentation, and then indent. Commands and long words are never broken, so that they can be copied.
