@@ -3,8 +3,8 @@
 set -eu
 if [ $# != 2 ] || [ "$(id -u)" != 0 ] || ! echo "$2" | grep -Eqx 'age1[0-9a-z]+(,age1[0-9a-z]+)*'; then
   cat >&2 <<USAGE
-usage, as root: $0 LINE KEY
-  LINE  the join code from: pim-ssh user add pim-ssh-backup
+usage, as root: $0 CODE KEY
+  CODE  the join code from: pim-ssh user add pim-ssh-backup
   KEY   the public key (age1...) from: pim-ssh audit keygen ~/backup.key
 USAGE
   exit 2

@@ -32,7 +32,7 @@ func (c *Client) PutLetter(ctx context.Context, line invite.Line, letter []byte)
 	}
 	err := c.only(line.Address).sendJSON(ctx, http.MethodPut, path, line.SealLetter(letter), &struct{}{})
 	if broker.KindOf(err) == broker.Missing { // it has no such route
-		return broker.Refusef(broker.Missing, "upgrade the brokers", "the broker at %s is too old to accept lines", line.Address)
+		return broker.Refusef(broker.Missing, "upgrade the brokers", "the broker at %s is too old to accept join codes", line.Address)
 	}
 	return err
 }

@@ -75,8 +75,8 @@ func MeetBroker(ctx context.Context, line invite.Line) (*InvitedBroker, error) {
 	err = readAnswer(response, &b.Setup)
 	if err != nil || shown != b.Identity || invite.BrokerPin(b.Name, b.Entry()) != line.Pin {
 		return nil, broker.Refusef(broker.Denied, "check where that address leads from this computer; if the broker has a "+
-			"new name or new keys, get a new line from pim-brokerd setup",
-			"the server at %s is not the broker that printed this line; nothing secret was sent to it", line.Address)
+			"new name or new keys, get a new join code from pim-brokerd setup",
+			"the server at %s is not the broker that printed this join code; nothing secret was sent to it", line.Address)
 	}
 	return b, nil
 }
@@ -95,10 +95,10 @@ func (b *InvitedBroker) CheckLine(now statement.Time) error {
 	case !b.IsWaiting():
 		return broker.Refusef(broker.Conflict, "to use that deployment, ask its admin to run pim-ssh user add NAME; if nobody "+
 			"you know set it up, stop the broker, move /var/lib/pim-ssh/broker away, and run pim-brokerd setup again",
-			"this line has already been used: broker %s belongs to deployment %s", b.Name, b.Deployment)
+			"this join code has already been used: broker %s belongs to deployment %s", b.Name, b.Deployment)
 	case b.Verifier != invite.Verifier(b.line.Password()):
-		return broker.Refusef(broker.Denied, "use the line that pim-brokerd setup printed last",
-			"this line is no longer valid, because broker %s has printed a newer one", b.Name)
+		return broker.Refusef(broker.Denied, "use the join code that pim-brokerd setup printed last",
+			"this join code is no longer valid, because broker %s has printed a newer one", b.Name)
 	case b.Now != 0 && max(now.Sub(b.Now), b.Now.Sub(now)) > broker.MaxAhead:
 		return broker.Refusef(broker.Denied, HintClocks, "the time on broker %s is %s, but this machine's clock shows %s", b.Name, b.Now, now)
 	}
@@ -125,7 +125,7 @@ func (b *InvitedBroker) HandOver(ctx context.Context, handover Handover) error {
 	var now Setup
 	err = readAnswer(response, &now)
 	if broker.KindOf(err) == broker.Missing { // the route has gone since MeetBroker
-		return broker.Refusef(broker.Conflict, "run this command again, to see by which deployment", "this line has just been used")
+		return broker.Refusef(broker.Conflict, "run this command again, to see by which deployment", "this join code has just been used")
 	}
 	b.Deployment, b.Disk = now.Deployment, now.Disk
 	return err
@@ -136,7 +136,7 @@ func (b *InvitedBroker) send(ctx context.Context, config *tls.Config, method str
 	timeout time.Duration) (*http.Response, error) {
 	request, err := http.NewRequestWithContext(ctx, method, "https://"+b.line.Address+SetupPath, bytes.NewReader(body))
 	if err != nil {
-		return nil, broker.Refusef(broker.Invalid, "get a new line from pim-brokerd setup", "the line has an invalid address: %w", err)
+		return nil, broker.Refusef(broker.Invalid, "get a new join code from pim-brokerd setup", "the join code has an invalid address: %w", err)
 	}
 	request.Header = header
 	client := http.Client{Timeout: timeout,
@@ -154,4 +154,4 @@ func (b *InvitedBroker) send(ctx context.Context, config *tls.Config, method str
 }
 
 // ErrNewBrokerDown is the cause of an error about the broker of a line. The brokers of the cluster may be well.
-var ErrNewBrokerDown = errors.New("cannot reach the broker that printed this line")
+var ErrNewBrokerDown = errors.New("cannot reach the broker that printed this join code")

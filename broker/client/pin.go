@@ -12,7 +12,7 @@ import (
 )
 
 const joinHint = "pim-ssh account join CHAINFILE, with the signed policy file from a steward; " +
-	"if you were invited: pim-ssh login LINE"
+	"if you were invited: pim-ssh login CODE"
 
 // ErrNotJoined says that Config.Dir holds no deployment.
 var ErrNotJoined = broker.Refusef(broker.Invalid, joinHint, "this account has not joined a deployment")

@@ -40,6 +40,6 @@ func (l Line) History(fetch func(after uint64) ([]statement.Proof, error)) (poli
 
 func (l Line) wrongHistory() error {
 	return refusal.Refusef(refusal.Denied, "check that "+l.Address+" leads to your broker from this machine, and tell an operator",
-		"the server at %s did not send the policy that this line names: it belongs to another deployment, or "+
+		"the server at %s did not send the policy that this join code names: it belongs to another deployment, or "+
 			"someone is intercepting the connection", l.Address)
 }

@@ -67,7 +67,7 @@ func New(kind Kind, address string, pin statement.Hash, expires statement.Time) 
 	rand.Read(l.Secret[:])
 	if _, err := Parse(l.Text()); err != nil {
 		return Line{}, refusal.Refusef(refusal.Invalid, "use a shorter name for the broker, or its IP address, with the port",
-			"the address %q does not fit into a line", address)
+			"the address %q does not fit into a join code", address)
 	}
 	return l, nil
 }
@@ -81,22 +81,22 @@ func (l Line) Text() string {
 }
 
 // String leaves out the secret, so that no log or error can show it.
-func (l Line) String() string { return "the " + string(l.Kind) + " line for " + l.Address }
+func (l Line) String() string { return "the " + string(l.Kind) + " join code for " + l.Address }
 
 // IsLine reports whether an argument is meant as a line, and not as the name of a file or a host.
 func IsLine(argument string) bool { return strings.HasPrefix(strings.TrimSpace(argument), prefix) }
 
 // Parse reads a line. It ignores white space, which mail and terminals add when they wrap a line.
 func Parse(text string) (Line, error) {
-	const hint = "copy the whole line again; it starts with " + prefix
+	const hint = "copy the whole join code again; it starts with " + prefix
 	if len(text) > 4*MaxLength || !IsLine(text) {
-		return Line{}, refusal.Refusef(refusal.Invalid, hint, "this is not a line that pim-ssh has printed")
+		return Line{}, refusal.Refusef(refusal.Invalid, hint, "this is not a join code that pim-ssh has printed")
 	}
 	text = strings.Join(strings.Fields(text), "")
 	kind, rest, _ := strings.Cut(text[len(prefix):], ".")
 	dot := strings.LastIndex(rest, ".")
 	data, err := encoding.DecodeString(rest[dot+1:])
-	damaged := refusal.Refusef(refusal.Invalid, hint, "the line is cut short or mistyped")
+	damaged := refusal.Refusef(refusal.Invalid, hint, "the join code is cut short or mistyped")
 	if dot < 0 || err != nil || len(data) != dataSize || len(text) > MaxLength {
 		return Line{}, damaged
 	}
@@ -121,10 +121,10 @@ func isAddress(address string) bool {
 func (l Line) Check(kind Kind, now statement.Time) error {
 	switch own := commands[l.Kind]; {
 	case own.takes != commands[kind].takes:
-		return refusal.Refusef(refusal.Invalid, own.takes+" LINE", "this line adds a %s, not a %s", l.Kind, kind)
+		return refusal.Refusef(refusal.Invalid, own.takes+" CODE", "this join code adds a %s, not a %s", l.Kind, kind)
 	case now >= l.Expires:
-		return refusal.Refusef(refusal.Denied, "if both clocks are right, get a new line from "+own.prints,
-			"the line expired at %s by the clock of the machine that printed it, and this machine's clock shows %s", l.Expires, now)
+		return refusal.Refusef(refusal.Denied, "if both clocks are right, get a new join code from "+own.prints,
+			"the join code expired at %s by the clock of the machine that printed it, and this machine's clock shows %s", l.Expires, now)
 	}
 	return nil
 }

@@ -73,8 +73,8 @@ func (l Line) open(part string, sealed []byte) ([]byte, error) {
 			return message, nil
 		}
 	}
-	return nil, refusal.Refusef(refusal.Denied, "tell an operator, and get a new line from "+commands[l.Kind].prints,
-		"the broker at %s returned a forged or damaged %s for this line", l.Address, part)
+	return nil, refusal.Refusef(refusal.Denied, "tell an operator, and get a new join code from "+commands[l.Kind].prints,
+		"the broker at %s returned a forged or damaged %s for this join code", l.Address, part)
 }
 
 func (l Line) cipher(part string) cipher.AEAD {

@@ -24,7 +24,7 @@ func Read(argument string, stdin io.Reader) (Line, error) {
 	if argument == "-" {
 		data, err := bounded.Read(stdin, bounded.MaxFile)
 		if err != nil {
-			return Line{}, refusal.Refusef(refusal.Invalid, "", "cannot read the line from standard input: %w", err)
+			return Line{}, refusal.Refusef(refusal.Invalid, "", "cannot read the join code from standard input: %w", err)
 		}
 		argument = string(data)
 	}

@@ -82,7 +82,7 @@ func (s *Server) checkMajorityRemains(ctx context.Context, chain policy.Chain, s
 		return nil
 	}
 	slices.Sort(silent)
-	hint := "add another broker first: pim-ssh cluster add LINE"
+	hint := "add another broker first: pim-ssh cluster add CODE"
 	if len(silent) > 0 {
 		hint = "start " + string(silent[0]) + " first, or remove that broker instead"
 	}

@@ -164,7 +164,7 @@ func TestOneOfThreeBrokersMovesAndIsThenReplacedUnderItsName(t *testing.T) {
 		_, line := waitingBrokerLine(t, lost.name)
 		dave.eventuallySays("leads", "cluster", "status")
 		mustSay(t, dave.mustRun(broker.Conflict.ExitCode(), "cluster", "add", line, "--yes"), "pim-ssh cluster remove "+lost.name)
-		mustSay(t, dave.mustRun(0, "cluster", "remove", lost.name, "--yes"), "pim-ssh cluster add LINE")
+		mustSay(t, dave.mustRun(0, "cluster", "remove", lost.name, "--yes"), "pim-ssh cluster add CODE")
 		dave.mustRun(0, "cluster", "add", line, "--yes")
 		dave.eventuallySays(threeAnswer, "doctor")
 	}

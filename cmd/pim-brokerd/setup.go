@@ -280,8 +280,8 @@ func (f setupFlags) print(result setupJSON, running string) error {
 	fmt.Fprintf(os.Stderr, "Broker %s is ready for its first policy. %s\nUsers, hosts and other brokers must be able to reach %s.\n\n"+
 		"To create a new deployment, run this on your own computer:\n\n", result.Broker, running, f.address)
 	fmt.Fprintln(stdout, result.Next)
-	fmt.Fprintf(os.Stderr, "\nTo add this broker to an existing deployment instead, give the same line to: pim-ssh cluster add LINE\n"+
+	fmt.Fprintf(os.Stderr, "\nTo add this broker to an existing deployment instead, give the same join code to: pim-ssh cluster add CODE\n"+
 		"If this machine replaces your only broker, run neither, and restore a backup: pim-ssh cluster restore --help\n"+
-		"Keep the line secret. It works once, and expires at %s. Running setup again replaces it.\n", result.Expires)
+		"Keep the join code secret. It works once, and expires at %s. Running setup again replaces it.\n", result.Expires)
 	return nil
 }

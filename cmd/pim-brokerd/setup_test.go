@@ -191,7 +191,7 @@ func TestSetupAndInitCreateADeploymentAndCanBeRepeated(t *testing.T) {
 	dave.eventually("audit", "verify")
 
 	_, second := waitingBrokerLine(t, "b2")
-	mustSay(t, dave.init(broker.Conflict.ExitCode(), second), "already joined", "pim-ssh cluster add LINE")
+	mustSay(t, dave.init(broker.Conflict.ExitCode(), second), "already joined", "pim-ssh cluster add CODE")
 }
 
 func TestUsedLineOpensNothing(t *testing.T) {
@@ -228,7 +228,7 @@ func TestUnusableLinesGetAClearError(t *testing.T) {
 	later.Expires++
 	forHost.Kind = invite.Host
 	for text, want := range map[string]string{
-		line.Text()[:len(line.Text())-9]: "cut short", line.Text()[3:]: "not a line", forHost.Text(): "pim-hostd join",
+		line.Text()[:len(line.Text())-9]: "cut short", line.Text()[3:]: "not a join code", forHost.Text(): "pim-hostd join",
 		replaced: "printed a newer one", guessed.Text(): "no longer valid", later.Text(): "no longer valid",
 	} {
 		_, talk, code := dave.run("init", text, "--yes")
@@ -246,16 +246,16 @@ func TestUnusableLinesGetAClearError(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
-	refuses(guessed, "not the line")
-	refuses(parseLine(t, replaced), "not the line")
+	refuses(guessed, "not the join code")
+	refuses(parseLine(t, replaced), "not the join code")
 	refuses(line, "does not contain a policy")
 	check(t, invitation{Verifier: invite.Verifier(expired.Password()), Expires: expired.Expires}.write(b1.dir))
-	refuses(expired, "the line expired")
-	mustSay(t, dave.init(broker.Denied.ExitCode(), expired.Text()), "the line expired", "pim-brokerd setup")
+	refuses(expired, "the join code expired")
+	mustSay(t, dave.init(broker.Denied.ExitCode(), expired.Text()), "the join code expired", "pim-brokerd setup")
 
 	b1.mustStillWait()
 	if _, err := os.Stat(dave.file(userRecovery)); err == nil {
-		t.Error("a refused line created a recovery key")
+		t.Error("a refused join code created a recovery key")
 	}
 	dave.init(0, b1.line())
 }

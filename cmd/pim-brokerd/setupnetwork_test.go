@@ -121,7 +121,7 @@ func TestThreatTheNetworkCannotSwapANewBrokersKeys(t *testing.T) {
 		},
 	} {
 		network.handle(plan)
-		if said := dave.init(broker.Denied.ExitCode(), line); !strings.Contains(said, "is not the broker that printed this line") ||
+		if said := dave.init(broker.Denied.ExitCode(), line); !strings.Contains(said, "is not the broker that printed this join code") ||
 			strings.Contains(said, "bait") {
 			t.Errorf("an attacker who %s:\n%s", what, said)
 		}
@@ -155,7 +155,7 @@ func TestThreatANewBrokerCannotSwapItsKeysOrThePolicy(t *testing.T) {
 		check(t, os.Rename(path, path+".pinned"))
 		_, err := makeKey(statement.Ed25519, path, "swapped")
 		check(t, err)
-		mustSay(t, dave.init(broker.Denied.ExitCode(), line), "is not the broker that printed this line")
+		mustSay(t, dave.init(broker.Denied.ExitCode(), line), "is not the broker that printed this join code")
 		check(t, os.Rename(path+".pinned", path))
 	}
 

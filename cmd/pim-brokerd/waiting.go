@@ -135,17 +135,17 @@ func (w *waitingBroker) describe() (api.Setup, invitation, error) {
 
 // admit returns an error unless the caller holds the broker's current line.
 func (w *waitingBroker) admit(r *http.Request) (api.Setup, error) {
-	const hint = "get a new line from pim-brokerd setup"
+	const hint = "get a new join code from pim-brokerd setup"
 	own, invited, err := w.describe()
 	switch {
 	case err != nil:
 		return own, err
 	case w.accepted != nil:
-		return own, broker.Refusef(broker.Conflict, "run this command again, to see by which deployment", "this line has just been used")
+		return own, broker.Refusef(broker.Conflict, "run this command again, to see by which deployment", "this join code has just been used")
 	case invite.Verifier(r.Header.Get(api.HeaderPassword)) != invited.Verifier:
-		return own, broker.Refusef(broker.Denied, hint, "this is not the line that the broker printed last")
+		return own, broker.Refusef(broker.Denied, hint, "this is not the join code that the broker printed last")
 	case clock() >= invited.Expires:
-		return own, broker.Refusef(broker.Denied, hint, "the line expired at %s, by the broker's clock", invited.Expires)
+		return own, broker.Refusef(broker.Denied, hint, "the join code expired at %s, by the broker's clock", invited.Expires)
 	}
 	return own, nil
 }

@@ -72,7 +72,7 @@ pim-hostd enrol --pool --renew`,
 			case *pool && *keyType != "":
 				return program.Usagef("--pool cannot be used with --key-type; set key_type under pool in host.yaml")
 			case len(args) > 0 && invite.IsLine(args[0]):
-				return program.Usagef("enrol takes a token file; for a line, run: pim-hostd join LINE")
+				return program.Usagef("enrol takes a token file; for a join code, run: pim-hostd join CODE")
 			case *pool:
 				return enrolInPool(ctx, *renew)
 			case *renew:

@@ -160,7 +160,7 @@ func TestARepeatedJoinReportsTheModeOrTheStepThatFailed(t *testing.T) {
 		unblock()
 	}
 	h.write(configFile, "pool: {name: app, chain: /c, key: /k}\n")
-	wantJoin(line, false, "", "does not match this line")
+	wantJoin(line, false, "", "does not match this join code")
 	h.must(os.Remove(configFile))
 
 	// The user gives up once the agent has been started, and before it has reached a broker.

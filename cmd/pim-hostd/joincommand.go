@@ -23,17 +23,17 @@ import (
 
 var joinCommand = program.Command{
 	Name: "join", SuggestFor: []string{"register", "add"},
-	Usage: []string{"LINE [--enforce] [--replace] [--yes] [--key-type TYPE] [--json | -o FORMAT]"},
-	Args:  []string{"LINE"},
-	Short: "set up this host with a line from pim-ssh host add",
-	Long: `Check this machine, write host.yaml, enrol it, and start the agent. LINE is what "pim-ssh host add" printed.
+	Usage: []string{"CODE [--enforce] [--replace] [--yes] [--key-type TYPE] [--json | -o FORMAT]"},
+	Args:  []string{"CODE"},
+	Short: "set up this host with a join code from pim-ssh host add",
+	Long: `Check this machine, write host.yaml, enrol it, and start the agent. CODE is the join code from "pim-ssh host add".
 		It contains a secret; give - to read it from standard input instead.
 
 		Without --enforce, the host is in observe mode, and only logs what it would refuse. It enforces only if the
 		policy has a break-glass custodian. If the command is interrupted, run it again and it continues.
 
 		To reach the brokers through an HTTP proxy, set PIM_SSH_PROXY=http://HOST:PORT. It is saved in host.yaml.`,
-	Example: "pim-hostd join LINE --enforce\n\n# Keep the line out of ps and the shell history\npim-hostd join - < line.txt",
+	Example: "pim-hostd join CODE --enforce\n\n# Keep the join code out of ps and the shell history\npim-hostd join - < code.txt",
 	Setup: func(flags *flag.FlagSet) program.Action {
 		var asJSON bool
 		enforces := flags.Bool("enforce", false, "require grants at once, instead of observing first")

@@ -74,7 +74,7 @@ func configWith(path string, old []byte, in join.Invitation, keyType statement.K
 			added += "  key_type: ecdsa\n"
 		}
 	case c.Pool != nil && (c.Pool.Name != in.Pool || c.Pool.Chain != poolChainFile || c.Pool.Key != poolKeyFile):
-		return "", fmt.Errorf("%s has a pool section that does not match this line: remove it, then repeat this command", path)
+		return "", fmt.Errorf("%s has a pool section that does not match this join code: remove it, then repeat this command", path)
 	}
 	if added == "" {
 		return text, nil

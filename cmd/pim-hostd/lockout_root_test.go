@@ -93,7 +93,7 @@ func TestReplaceChecksAndAsksBeforeItChangesTheHost(t *testing.T) {
 		}
 	}
 	h.write(configFile, "pool: {name: app, chain: /c, key: /k, address: 127.0.0.7}\n")
-	replace("y", "does not match this line", "db1", "")
+	replace("y", "does not match this join code", "db1", "")
 	h.write(configFile, "pool: {name: app, chain: "+poolChainFile+", key: "+poolKeyFile+", address: 127.0.0.7}\n")
 	replace("n", "cancelled", "db1", "")
 	replace("y", "restart pim-hostd.service", "app-vm1", line.Address)

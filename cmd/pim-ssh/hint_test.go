@@ -56,8 +56,8 @@ func checkHint(hint hinttest.Hint) error {
 		words[len(words)-1] = last
 	}
 	env := realEnv()
-	env.NoInput = true
 	cmd, rest, err := commands(env).Find(hostFirst(words))
+	env.NoInput = true
 	if err != nil {
 		return err
 	}

@@ -99,7 +99,7 @@ func (p *proxiedBroker) proxyTo(address string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		seen, _ := httputil.DumpRequest(r, true)
 		if secret := p.secret.Load(); secret != nil && bytes.Contains(seen, *secret) {
-			p.t.Errorf("%s %s shows the line to the broker", r.Method, r.URL)
+			p.t.Errorf("%s %s shows the join code to the broker", r.Method, r.URL)
 		}
 		for path, lie := range *p.lies.Load() {
 			if r.Method == http.MethodGet && strings.HasPrefix(r.URL.RequestURI(), path) {
@@ -206,7 +206,7 @@ func TestNobodyBetweenThemCanSwapAnInvitedUsersKeyOrPolicy(t *testing.T) {
 	foreign := map[string]any{"/v1/policy?after=0": api.Policies{Policies: []statement.Proof{p.forged(policy.Chain{}, mallory)}}}
 	for _, identity := range []ed25519.PrivateKey{newKey(t), p.identity} {
 		p.behave(identity, foreign)
-		p.want(hana, 3, "did not send the policy that this line names", "login", line.Text(), "--timeout", "1m")
+		p.want(hana, 3, "did not send the policy that this join code names", "login", line.Text(), "--timeout", "1m")
 	}
 	// Someone in the middle who passes on the real policy gets no further.
 	p.behave(newKey(t), nil)
@@ -248,7 +248,7 @@ func TestAnExpiredLineAddsNobodyButAnAnsweredOneContinues(t *testing.T) {
 	tomorrow := func() time.Time { return time.Now().Add(25 * time.Hour) }
 	line, hana := p.invite("hana"), newUser(t, t.TempDir())
 	hana.now = tomorrow
-	p.want(hana, 3, "the line expired at", "login", line.Text(), "--timeout", "1m")
+	p.want(hana, 3, "the join code expired at", "login", line.Text(), "--timeout", "1m")
 	p.wantNotJoined(hana)
 
 	hana.now = time.Now
@@ -262,7 +262,7 @@ func TestAnExpiredLineAddsNobodyButAnAnsweredOneContinues(t *testing.T) {
 	p.reply(newUser(t, t.TempDir()), line)
 	p.dave.now = tomorrow
 	if _, stderr, _ := p.dave.run("user", "add", "ivan", "--policy", p.policyFile, "--no-wait", "--yes"); strings.Contains(stderr, "received") ||
-		!strings.Contains(stderr, "the earlier line for ivan has expired") {
+		!strings.Contains(stderr, "the earlier join code for ivan has expired") {
 		t.Error(stderr)
 	}
 }

@@ -42,8 +42,8 @@ func TestStartingAfresh(t *testing.T) {
 	}
 	wantWayOut := func(t *testing.T, host string) {
 		t.Helper()
-		r.awaitSuccess(t, host, "root", "journalctl -u pim-hostd | tail -n 30 | grep -q 'join LINE --replace'")
-		r.awaitSuccess(t, host, "root", "pim-hostd doctor | grep -q 'join LINE --replace'")
+		r.awaitSuccess(t, host, "root", "journalctl -u pim-hostd | tail -n 30 | grep -q 'join CODE --replace'")
+		r.awaitSuccess(t, host, "root", "pim-hostd doctor | grep -q 'join CODE --replace'")
 	}
 	wantLogin := func(t *testing.T, host string) {
 		t.Helper()

@@ -26,7 +26,7 @@ func TestBackupRunsByItsUnit(t *testing.T) {
 	run("dave$", "pim-ssh policy add-admin-roles")
 	run("dave$", "pim-ssh policy set stewards.threshold=2 archive.at=/srv/archive archive.keep=1s")
 	run("desk#", "install -d /srv/archive; ! systemctl is-enabled pim-ssh-backup.timer", "disabled")
-	run("desk#", "! /usr/share/pim-ssh/setup-backup LINE AGE-SECRET-KEY-1Q", "usage")
+	run("desk#", "! /usr/share/pim-ssh/setup-backup CODE AGE-SECRET-KEY-1Q", "usage")
 
 	r.follow(t, readGuide(t, "operate/backup.md").section(t, "Schedule backups"))
 	run("desk#", "/usr/share/pim-ssh/setup-backup pim1.user.b1:7443.… age1…") // it is safe to repeat

@@ -33,7 +33,7 @@ func (d *newDeployment) growInTwelveCommands(t *testing.T) {
 		setup := d.start(t, broker+"#", advice("pim-brokerd setup", "HOST", broker)).finish(t)
 		lines = append(lines, setup.await(t, `pim1\.broker\.\S+`))
 	}
-	d.start(t, "dave$", advice("pim-ssh cluster add", "LINE", lines...)).finish(t)
+	d.start(t, "dave$", advice("pim-ssh cluster add", "CODE", lines...)).finish(t)
 	custodians := []string{"c1", "c2", "c3"}
 	for _, name := range custodians {
 		d.start(t, "mallory$", advice("pim-ssh breakglass keygen", "NAME", name)).finish(t)

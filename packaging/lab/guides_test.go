@@ -21,7 +21,7 @@ func TestTheReadmeBeginsWithTheQuickstart(t *testing.T) {
 	var typed []string
 	for _, s := range readGuide(t, "quickstart.md").sections[2:] { // after the installation
 		for _, c := range s.commands {
-			typed = append(typed, regexp.MustCompile(`pim1\.\S+`).ReplaceAllString(c.line, "LINE")+" ")
+			typed = append(typed, regexp.MustCompile(`pim1\.\S+`).ReplaceAllString(c.line, "CODE")+" ")
 		}
 	}
 	blocks := fencedBlock.FindAllStringSubmatch(string(read(t, filepath.Join(top, "README.md"))), 2)

@@ -73,7 +73,7 @@ func TestHostsJoinWithLines(t *testing.T) {
 	root("web1", "echo "+line+" | pim-hostd join - --enforce", 0, "ssh root@app-web1")
 	root("h3", "echo "+line+" | pim-hostd join -; systemctl start pim-hostd-pool.service; pim-hostd join "+line+" --json", 0,
 		`"mode":"observing"`)
-	root("db1", "pim-hostd join "+line, 1, "not a host of this line's pool")
+	root("db1", "pim-hostd join "+line, 1, "not a host of this join code's pool")
 	wantRoot("app-web1")
 
 	// A new key replaces the old one without a new host.

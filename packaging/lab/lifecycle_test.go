@@ -130,7 +130,7 @@ func (s fullLab) enrolAgain(t *testing.T) {
 		!strings.Contains(doctor, "pim-hostd release") {
 		t.Fatalf("its doctor says\n%s", doctor)
 	}
-	s.Exec(t, "db1", "sh", "-ec", strings.ReplaceAll(lines, "LINE", code)).Want(t, 0)
+	s.Exec(t, "db1", "sh", "-ec", strings.ReplaceAll(lines, "CODE", code)).Want(t, 0)
 	labtest.WaitFor(t, "the host to be one again", time.Minute, func() bool {
 		return strings.Contains(s.pim(t, "dave", "host", "list").Out, "db1")
 	})

@@ -52,7 +52,7 @@ type Invitation struct {
 	next   *Machine          // for Replace: this machine with a temporary spool
 }
 
-const newLineHint = "get a new line from pim-ssh host add"
+const newLineHint = "get a new join code from pim-ssh host add"
 
 // Fetch verifies a line, and that this machine may use it. It changes nothing, here or on the brokers. A machine that
 // has already enrolled with the line needs no broker for this, and may use the line after its expiry.
@@ -79,7 +79,7 @@ func (m *Machine) Fetch(ctx context.Context, line invite.Line) (Invitation, erro
 	}
 	if isEnrolled && !m.Spool.MayEnrolAgain() {
 		return Invitation{}, broker.Refusef(broker.Conflict, storage.EnrolledHint,
-			"this machine is already enrolled as %s, and not with this line", held.Host.Name)
+			"this machine is already enrolled as %s, and not with this join code", held.Host.Name)
 	}
 	chain, err := m.history(ctx, line)
 	if err != nil {
@@ -99,8 +99,8 @@ func isEnrolledWith(held storage.Enrolment, line invite.Line) bool {
 
 func (m *Machine) resume(held storage.Enrolment, line invite.Line) (Invitation, error) {
 	if m.Spool.Has(storage.RemovalFile) {
-		return Invitation{}, broker.Refusef(broker.Denied, "get a line for this one host: pim-ssh host add NAME",
-			"this machine has already used the line, and an operator has since removed host %s", held.Host.Name)
+		return Invitation{}, broker.Refusef(broker.Denied, "get a join code for this one host: pim-ssh host add NAME",
+			"this machine has already used the join code, and an operator has since removed host %s", held.Host.Name)
 	}
 	if err := m.Spool.CheckMachine(m.ID); err != nil {
 		return Invitation{}, err
@@ -124,7 +124,7 @@ func (m *Machine) open(ctx context.Context, line invite.Line, chain policy.Chain
 }
 
 var errUsed = broker.Refusef(broker.Conflict, "if you did not expect that, check pim-ssh host list and tell an operator; "+
-	newLineHint, "this line was already used by another machine, or was cancelled")
+	newLineHint, "this join code was already used by another machine, or was cancelled")
 
 func (m *Machine) readLetter(ctx context.Context, line invite.Line, chain policy.Chain) (invite.HostLetter, error) {
 	client, err := m.open(ctx, line, chain)

@@ -75,7 +75,7 @@ func TestOfTwoMachinesThatReadTheLetterOnlyOneEnrols(t *testing.T) {
 		}
 		m.wantRefused(line, broker.Conflict, want)
 		if !m.Spool.MayEnrolAgain() {
-			t.Error("the machine would refuse a new line")
+			t.Error("the machine would refuse a new join code")
 		}
 	}
 }
@@ -84,14 +84,14 @@ func TestALineThatCannotWorkChangesNothing(t *testing.T) {
 	t.Parallel()
 	s, m := newSite(t), newMachine(t)
 	m.wantRefused(s.newLine(invite.User), broker.Invalid, "adds a user, not a host")
-	m.wantRefused(s.newLine(invite.Host), broker.Missing, "does not know the line")
-	m.wantRefused(s.newLine(invite.Pool), broker.Denied, "no pool in the policy accepts this line")
+	m.wantRefused(s.newLine(invite.Host), broker.Missing, "does not know the join code")
+	m.wantRefused(s.newLine(invite.Pool), broker.Denied, "no pool in the policy accepts this join code")
 	line := s.add("db1")
 	extended := line
 	extended.Expires += 3600
-	m.wantRefused(extended, broker.Missing, "does not know the line")
+	m.wantRefused(extended, broker.Missing, "does not know the join code")
 	m.clock.Pass(time.Hour)
-	m.wantRefused(line, broker.Denied, "the line expired")
+	m.wantRefused(line, broker.Denied, "the join code expired")
 	m.wantUntouched()
 }
 
@@ -108,7 +108,7 @@ func TestALyingBrokerCannotSwapThePolicyOrTheHost(t *testing.T) {
 		}
 		s.with(api.Policies{})(w, r)
 	})
-	m.wantRefused(line, broker.Denied, "did not send the policy that this line names")
+	m.wantRefused(line, broker.Denied, "did not send the policy that this join code names")
 
 	othersMail, err := s.operator().SealedMail(t.Context(), other.Mailbox())
 	s.must(err)
@@ -176,7 +176,7 @@ func TestANewLineReplacesOneThatWasInterruptedAndHasExpired(t *testing.T) {
 	m.wantRefused(line, broker.Unavailable, "")
 	s.lie.Store(nil)
 	m.clock.Pass(time.Hour)
-	m.wantRefused(line, broker.Denied, "the line expired")
+	m.wantRefused(line, broker.Denied, "the join code expired")
 	m.clock.Pass(-time.Hour)
 	s.must(m.join(t.Context(), s.add("db1")))
 	if s.identityOf("db1") != m.identity() {
@@ -331,11 +331,11 @@ func TestAPoolsLineEnrolsManyMachinesAndGivesThemANewKey(t *testing.T) {
 	if s.identityOf("app-one") != one.identity() || s.identityOf("app-two") != two.identity() {
 		t.Error("the machines are not enrolled")
 	}
-	if _, err := db1.Fetch(t.Context(), line); err == nil || !strings.Contains(err.Error(), "not a host of this line's pool") {
+	if _, err := db1.Fetch(t.Context(), line); err == nil || !strings.Contains(err.Error(), "not a host of this join code's pool") {
 		t.Errorf("an enrolled host: %v", err)
 	}
 	other := newSite(t)
-	one.wantRefused(other.poolLine(), broker.Conflict, "not a host of this line's pool")
+	one.wantRefused(other.poolLine(), broker.Conflict, "not a host of this join code's pool")
 	newer := s.poolLine()
 	if one.joinPool(s, newer, "one").IsRepeated || !one.joinPool(s, newer, "one").IsRepeated || s.identityOf("app-one") != one.identity() {
 		t.Error("the host has not taken the new key")
@@ -346,7 +346,7 @@ func TestAPoolsLineEnrolsManyMachinesAndGivesThemANewKey(t *testing.T) {
 	for i, revision := range s.Chain.Proofs() { // as the agent does
 		s.must(one.Spool.PutJSON(revision, storage.PolicyDir, storage.PolicyName(uint64(i+1))))
 	}
-	one.wantRefused(line, broker.Denied, "no pool in the policy accepts this line")
+	one.wantRefused(line, broker.Denied, "no pool in the policy accepts this join code")
 }
 
 func TestAPoolsLineIsRefusedOnceItHasExpiredOrIfThePolicyIsNotThePinnedOne(t *testing.T) {
@@ -355,9 +355,9 @@ func TestAPoolsLineIsRefusedOnceItHasExpiredOrIfThePolicyIsNotThePinnedOne(t *te
 	line := s.poolLine()
 	otherPin := line
 	otherPin.Pin = statement.HashOf([]byte("another policy"))
-	m.wantRefused(otherPin, broker.Denied, "did not send the policy that this line names")
+	m.wantRefused(otherPin, broker.Denied, "did not send the policy that this join code names")
 	m.clock.Pass(time.Hour)
-	if _, err := m.Fetch(t.Context(), line); err == nil || !strings.Contains(err.Error(), "the line expired") {
+	if _, err := m.Fetch(t.Context(), line); err == nil || !strings.Contains(err.Error(), "the join code expired") {
 		t.Errorf("got %v", err)
 	}
 }

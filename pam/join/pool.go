@@ -28,10 +28,10 @@ func (m *Machine) fetchPool(ctx context.Context, line invite.Line, held storage.
 	}
 	switch {
 	case !listed:
-		return Invitation{}, broker.Refusef(broker.Denied, newLineHint, "no pool in the policy accepts this line")
+		return Invitation{}, broker.Refusef(broker.Denied, newLineHint, "no pool in the policy accepts this join code")
 	case held.Identity != nil && (held.TokenBody.Pool != name || held.Chain.Deployment() != chain.Deployment()):
 		return Invitation{}, broker.Refusef(broker.Conflict, storage.EnrolledHint,
-			"this machine has been enrolled as %s, which is not a host of this line's pool %s", held.Host.Name, name)
+			"this machine has been enrolled as %s, which is not a host of this join code's pool %s", held.Host.Name, name)
 	}
 	return Invitation{Line: line, Chain: chain, Pool: name, ChangesKey: held.Identity != nil}, nil
 }

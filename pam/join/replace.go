@@ -52,7 +52,7 @@ func (m *Machine) fetchReplacement(ctx context.Context, line invite.Line, r Repl
 	case err != nil:
 	case r.IsEnforcing && in.Chain.Current().Breakglass == nil:
 		err = broker.Refusef(broker.Denied, "add custodians (pim-ssh doctor shows how), then "+newLineHint,
-			"this host enforces grants, and the line's policy has no break-glass custodian")
+			"this host enforces grants, and the join code's policy has no break-glass custodian")
 	case in.IsRepeated: // host.yaml does not have the route to the broker yet
 		in.IsRepeated = false
 		_, err = m.history(ctx, line)

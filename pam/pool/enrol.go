@@ -61,7 +61,7 @@ const renewAfter = statement.Day / 2
 
 // imageHint is the next step on a copy of an enrolled machine.
 const imageHint = "its image was created from an enrolled machine: see POOLS in pim-hostd(8); to keep this machine, run: " +
-	"pim-hostd join LINE --replace"
+	"pim-hostd join CODE --replace"
 
 // Enrol returns when brokers have taken this machine's enrolment, or refuse it. The first time it waits for brokers,
 // network and provider. Later it does nothing unless the token is due or renew is set, and an error then leaves the host

@@ -25,10 +25,10 @@ func explainTokenRefusal(err error) error {
 // What to do on a machine whose enrolment does not fit it. None suggests removing the host, because on a clone that
 // would remove the original.
 const (
-	ReplaceHint  = "get a line from pim-ssh host add NAME, then run here: pim-hostd join LINE --replace"
+	ReplaceHint  = "get a join code from pim-ssh host add NAME, then run here: pim-hostd join CODE --replace"
 	EnrolledHint = "check that you are on the right machine; to change its labels: pim-ssh host label NAME KEY=VALUE; " +
 		"if it is a clone, or its machine-id or the deployment is new, " + ReplaceHint
-	CloneHint = "stop the clone; or get a line from pim-ssh host add NAME, then run on the clone: pim-hostd join LINE --replace"
+	CloneHint = "stop the clone; or get a join code from pim-ssh host add NAME, then run on the clone: pim-hostd join CODE --replace"
 )
 
 // ErrOtherMachine is why the agent does not start after /etc/machine-id has changed.

@@ -157,4 +157,4 @@ func (s *Spool) CheckMachine(machineID statement.Hash) error {
 }
 
 // ErrNotEnrolled means that the spool has no enrolment. One that is damaged gives another error.
-var ErrNotEnrolled = errors.New("this host is not enrolled; run pim-hostd join LINE, or pim-hostd enrol TOKENFILE")
+var ErrNotEnrolled = errors.New("this host is not enrolled; run pim-hostd join CODE, or pim-hostd enrol TOKENFILE")

@@ -30,7 +30,7 @@ func IsRemovalOf(identity crypto.Signer, r statement.Removal) bool {
 }
 
 // RemovedHint says what root can do on a machine that was removed.
-const RemovedHint = "to restore /etc: pim-hostd release; to enrol this machine again: pim-hostd join LINE"
+const RemovedHint = "to restore /etc: pim-hostd release; to enrol this machine again: pim-hostd join CODE"
 
 // hostFiles are the files that belong to one enrolment. Tombstones and the newest time seen are not among them: they
 // stay when the machine is enrolled again.

@@ -56,8 +56,8 @@ type Letter struct {
 // not stop the broker.
 func Open(dir string) *Store { return &Store{dir: dir} }
 
-var errMissing = broker.Refusef(broker.Missing, "get a new line; if this one is new, check the clocks of this machine and of the broker",
-	"this broker does not know the line: it has expired, or the broker was replaced")
+var errMissing = broker.Refusef(broker.Missing, "get a new join code; if this one is new, check the clocks of this machine and of the broker",
+	"this broker does not know the join code: it has expired, or the broker was replaced")
 
 // Put creates a mailbox. If the same user has created it before, Put replaces only the letter.
 func (s *Store) Put(id statement.Hash, l Letter, now statement.Time) error {
@@ -66,7 +66,7 @@ func (s *Store) Put(id statement.Hash, l Letter, now statement.Time) error {
 	}
 	if l.Expires <= now || l.Expires > now.Add(invite.MaxLife+broker.MaxAhead) {
 		return broker.Refusef(broker.Invalid, "choose another expiry, or check the clock of this machine",
-			"a line must expire within 7 days, but this one expires at %s and the broker's clock shows %s", l.Expires, now)
+			"a join code must expire within 7 days, but this one expires at %s and the broker's clock shows %s", l.Expires, now)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -78,7 +78,7 @@ func (s *Store) Put(id statement.Hash, l Letter, now statement.Time) error {
 		return err
 	}
 	if f.Entry.Creator != l.Creator {
-		return broker.Refusef(broker.Conflict, "get a new line", "another user created this line")
+		return broker.Refusef(broker.Conflict, "get a new join code", "another user created this join code")
 	}
 	f.Mail.Letter = l.Sealed
 	return s.write(id, f)
@@ -104,8 +104,8 @@ func (s *Store) Reply(id statement.Hash, reply []byte, now statement.Time) error
 	case err != nil || bytes.Equal(f.Mail.Reply, reply):
 		return err
 	case len(f.Mail.Reply) > 0:
-		return broker.Refusef(broker.Conflict, "if that was not you, tell whoever gave you the line; then get a new one",
-			"this line was already used")
+		return broker.Refusef(broker.Conflict, "if that was not you, tell whoever gave you the join code; then get a new one",
+			"this join code was already used")
 	}
 	if f.Mail.Reply = reply; f.Once {
 		f.Mail.Letter = nil
@@ -128,8 +128,8 @@ func (s *Store) checkCapacity(creator statement.Person) error {
 		}
 	}
 	if own >= maxPerUser || len(s.index) >= maxTotal {
-		return broker.Refusef(broker.Denied, "wait until some expire; for many hosts, use one line: pim-ssh host add --pool NAME",
-			"this broker has too many unexpired lines: %d of yours (the limit is %d), and %d in all (the limit is %d)",
+		return broker.Refusef(broker.Denied, "wait until some expire; for many hosts, use one join code: pim-ssh host add --pool NAME",
+			"this broker has too many unexpired join codes: %d of yours (the limit is %d), and %d in all (the limit is %d)",
 			own, maxPerUser, len(s.index), maxTotal)
 	}
 	return nil

@@ -171,7 +171,7 @@ func WarnOfPoolKeys(c *cli.Connection, user statement.Person) {
 	doc := c.Policy()
 	for _, name := range slices.Sorted(maps.Keys(doc.Pools)) {
 		if doc.Steward(user) && len(doc.Pools[name].Keys) > 0 {
-			c.Term.Warn("if %s printed the line of pool %s, that computer can still enrol hosts; to replace the pool's key: "+
+			c.Term.Warn("if %s printed the join code of pool %s, that computer can still enrol hosts; to replace the pool's key: "+
 				"pim-ssh host add --pool %[2]s --new-key", user, name)
 		}
 	}

@@ -24,7 +24,7 @@ const (
 	catchUpEvery   = 500 * time.Millisecond
 )
 
-// addedJSON is what cluster add LINE prints with --json.
+// addedJSON is what cluster add CODE prints with --json.
 type addedJSON struct {
 	Brokers []statement.BrokerName `json:"brokers"`
 	State   string                 `json:"state"` // added; or waiting or announced, as the revision is
@@ -34,7 +34,7 @@ type addedJSON struct {
 // keeps nothing between runs: the policy, the new brokers and the cluster each say whether their step is done.
 func addLines(ctx context.Context, env *cli.Env, flags changeFlags, args []string) error {
 	if flags.disk != "" {
-		return cli.Usage("leave out --disk", "--disk cannot be used with a line")
+		return cli.Usage("leave out --disk", "--disk cannot be used with a join code")
 	}
 	lines, err := cli.ReadLines(args, invite.Broker)
 	if err != nil {
@@ -61,7 +61,7 @@ func addLines(ctx context.Context, env *cli.Env, flags changeFlags, args []strin
 		return printAdded(c, result)
 	}
 	if err := c.CheckAdmin(statement.Operator); err != nil {
-		c.Term.Warn("the policy lists %s; to finish, an operator must run this command with the same lines", cli.List(result.Brokers))
+		c.Term.Warn("the policy lists %s; to finish, an operator must run this command with the same join codes", cli.List(result.Brokers))
 		return err
 	}
 	for _, b := range added {
@@ -82,8 +82,8 @@ func warnOfExpiringLines(c *cli.Connection, lines []invite.Line) {
 		from = waiting.From
 	}
 	if slices.ContainsFunc(lines, func(line invite.Line) bool { return line.Expires <= from }) {
-		c.Term.Warn("the lines expire before the revision can take effect; when it has, repeat pim-brokerd setup on the new " +
-			"brokers, which keep their keys, and use the new lines")
+		c.Term.Warn("the join codes expire before the revision can take effect; when it has, repeat pim-brokerd setup on the new " +
+			"brokers, which keep their keys, and use the new join codes")
 	}
 }
 

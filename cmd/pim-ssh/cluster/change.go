@@ -48,9 +48,9 @@ type changeFlags struct {
 func addCommand(env *cli.Env) *cobra.Command {
 	flags := changeFlags{change: statement.AddBroker}
 	cmd := &cobra.Command{
-		Use:   "add {LINE... | NAME --disk DISK}",
+		Use:   "add {CODE... | NAME --disk DISK}",
 		Short: "add brokers to the cluster",
-		Long: `Each LINE is what pim-brokerd setup printed on a new broker; - reads the lines from standard input.
+		Long: `Each CODE is a join code from pim-brokerd setup on a new broker; - reads them from standard input.
 The command adds the brokers to policy.yaml, proposes that revision, hands it to them, and waits
 until they vote. You must be a steward and an operator. If other stewards must sign the revision,
 run the same command again once they have.
@@ -61,7 +61,7 @@ prints this command with the right disk ID. You must be an operator.`,
 
   # Add a broker that the policy lists, after pim-brokerd join
   pim-ssh cluster add b4 --disk 1f2e3d4c5b6a79880f1e2d3c4b5a6978`,
-		Args:              cli.SomeArgs("LINE", "run pim-brokerd setup --address HOST:PORT on the new broker, which prints the line"),
+		Args:              cli.SomeArgs("CODE", "run pim-brokerd setup --address HOST:PORT on the new broker, which prints the join code"),
 		ValidArgsFunction: completeBrokers(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if args[0] == "-" || slices.ContainsFunc(args, invite.HasLine) {
@@ -93,7 +93,7 @@ func removeCommand(env *cli.Env) *cobra.Command {
 It first warns of voters that cannot reach each other, and of hosts that reach no other broker.
 
 To replace a broker, remove it, run pim-brokerd setup with its name on the new machine (or after
-pim-brokerd quarantine on the old one), and then run pim-ssh cluster add LINE.`,
+pim-brokerd quarantine on the old one), and then run pim-ssh cluster add CODE.`,
 		Example:           `  pim-ssh cluster remove b3 --why "the disk failed"`,
 		Args:              cli.OneArg("NAME", "pim-ssh cluster remove b3"),
 		ValidArgsFunction: completeBrokers(env),

@@ -98,7 +98,7 @@ func warnOfBrokenLinks(env *cli.Env, shown api.Cluster) {
 
 // howToAdd is for a broker that the policy lists, and that is not a member.
 const howToAdd = "run pim-brokerd setup --address HOST:PORT --name %s on a new machine, or on the old one after " +
-	"pim-brokerd quarantine; then run: pim-ssh cluster add LINE"
+	"pim-brokerd quarantine; then run: pim-ssh cluster add CODE"
 
 // yearOfRoom is from how many days on a disk needs no word.
 const yearOfRoom = 365

@@ -68,8 +68,8 @@ func checkBrokers(ctx context.Context, c *cli.Connection) Result {
 	if listed := len(c.Policy().Brokers); listed < enoughBrokers {
 		more := enoughBrokers - listed
 		return missing("the policy has %s, so one failure stops all new access", cli.Count(listed, "broker")).
-			runAt("as root on "+cli.Count(more, "new machine")+"; it prints a LINE", "pim-brokerd setup --address HOST:7443").
-			run("pim-ssh cluster add" + strings.Repeat(" LINE", more))
+			runAt("as root on "+cli.Count(more, "new machine")+"; it prints a join code", "pim-brokerd setup --address HOST:7443").
+			run("pim-ssh cluster add" + strings.Repeat(" CODE", more))
 	}
 	brokers, err := c.API(ctx)
 	if err != nil {

@@ -59,9 +59,9 @@ func Command(env *cli.Env) *cobra.Command {
 	r := initRun{Env: env}
 	const hint = "run pim-brokerd setup --address HOST:PORT on the broker, which prints this command"
 	cmd := &cobra.Command{
-		Use:   "init LINE",
+		Use:   "init CODE",
 		Short: "create a new deployment, with you as its admin",
-		Long: `LINE is what pim-brokerd setup printed on the first broker, or - to read it from standard input.
+		Long: `CODE is the join code from pim-brokerd setup on the first broker; - reads it from standard input.
 
 The command writes and signs a first policy.yaml, hands it to the broker, and configures ssh. The
 policy makes you the admin, and lets you request root on every host without approval. The command
@@ -69,16 +69,16 @@ also creates an SSH key if you have none, and a recovery key that you must move 
 
 If it is interrupted, run it again.`,
 		Example: "  pim-ssh init pim1.broker.b1:7443.mfrgg…\n\n" +
-			"  # Keep the line out of the shell history\n" +
+			"  # Keep the join code out of the shell history\n" +
 			"  ssh b1 sudo pim-brokerd setup --address b1:7443 | pim-ssh init -",
-		Args: cli.SomeArgs("LINE", hint),
+		Args: cli.SomeArgs("CODE", hint),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			lines, err := cli.ReadLines(args, invite.Broker)
 			if err != nil {
 				return err
 			}
 			if len(lines) > 1 {
-				return cli.Usage("pim-ssh init with the first line, then pim-ssh cluster add with the others", "init takes one line")
+				return cli.Usage("pim-ssh init with the first join code, then pim-ssh cluster add with the others", "init takes one join code")
 			}
 			return r.run(cmd.Context(), lines[0])
 		},
@@ -109,8 +109,8 @@ func (r *initRun) run(ctx context.Context, line invite.Line) error {
 	case err != nil:
 		return err
 	case b.IsWaiting():
-		return broker.Refusef(broker.Conflict, "pim-ssh cluster add LINE adds the broker to it; for a second deployment, "+
-			"run pim-ssh --profile NAME init LINE; to leave this one and start "+
+		return broker.Refusef(broker.Conflict, "pim-ssh cluster add CODE adds the broker to it; for a second deployment, "+
+			"run pim-ssh --profile NAME init CODE; to leave this one and start "+
 			"again, save your way into its hosts with pim-ssh breakglass kit, then run: mv "+stateDir+" "+stateDir+".old",
 			"this account has already joined deployment %s", c.Chain().Deployment())
 	case b.Deployment != c.Chain().Deployment():
@@ -197,13 +197,13 @@ func (r *initRun) confirm(ctx context.Context, b *api.InvitedBroker, admin state
 		return nil
 	}
 	card := term.Card{Title: "a new deployment", Fields: []term.Field{
-		{Label: "broker", Lines: []string{string(b.Name) + " at " + b.Entry().Address + "; its keys match the line"}},
+		{Label: "broker", Lines: []string{string(b.Name) + " at " + b.Entry().Address + "; its keys match the join code"}},
 		{Label: "admin", Lines: []string{string(admin) + ", who signs the policy, adds hosts and reads the audit log"}},
 		{Label: "role root", Lines: []string{string(admin) + " can request root on every host, without approval"}},
 		{Label: "recovery", Lines: []string{"one key that opens every host when nothing else works"}}}}
 	agreed, err := r.Term.Confirm(ctx, card, "sign this policy and create the deployment?")
 	if err == nil && !agreed {
-		return cli.Invalid("", "nothing was signed; the line is still valid")
+		return cli.Invalid("", "nothing was signed; the join code is still valid")
 	}
 	return err
 }

@@ -39,7 +39,7 @@ breakglass:
   custodians:
     recovery: @recovery@
 
-# The pim-ssh servers. Add one with: pim-ssh cluster add LINE
+# The pim-ssh servers. Add one with: pim-ssh cluster add CODE
 brokers:
   @broker@:
     address: @address@

@@ -38,12 +38,12 @@ func addCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
 		Use:   "add NAME | --pool NAME",
 		Short: "print the command that sets up a new host",
 		Long: "Prints a pim-hostd join command, which you run as root on the machine after installing the package\n" +
-			"pim-ssh-host. Its line contains a secret, works for one machine, and expires. NAME can be\n" +
+			"pim-ssh-host. Its join code contains a secret, works for one machine, and expires. NAME can be\n" +
 			"a DNS name, an alias in your ssh configuration, or an IP address.\n\n" +
-			"With --pool, it prints a line that many machines can use, for cloud-init or Ansible. That adds a\n" +
+			"With --pool, it prints a join code for many machines, for cloud-init or Ansible. That adds a\n" +
 			"pool to policy.yaml and proposes the revision, so you must be a steward.",
 		Example: "  " + addExample + "\n\n" +
-			"  # One line for up to 100 machines named web-*\n" +
+			"  # One join code for up to 100 machines named web-*\n" +
 			"  " + poolExample,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if flags.pool.name != "" {
@@ -66,7 +66,7 @@ func addCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
 	set.StringSliceVar(&flags.labels, "label", nil, "a label, as `KEY=VALUE`, that roles use to select hosts; can be repeated")
 	set.StringSliceVar(&flags.addresses, "address", nil,
 		"the `ADDRESS` that ssh connects to, with an optional :PORT; can be repeated (default: as for ssh NAME)")
-	set.StringVar(&flags.expires, "expires", "24h", "how long the line is valid, as a `DURATION` of at most 7d")
+	set.StringVar(&flags.expires, "expires", "24h", "how long the join code is valid, as a `DURATION` of at most 7d")
 	flags.pool.declare(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("label", cli.Complete(env, completeLabels)) // fails only for an unknown flag
 	return cmd
@@ -129,7 +129,7 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) erro
 		return err
 	}
 	if life > invite.MaxLife {
-		return cli.Usage("--expires 7d", "a line cannot be valid for longer than 7 days")
+		return cli.Usage("--expires 7d", "a join code cannot be valid for longer than 7 days")
 	}
 	brokers, err := c.API(ctx)
 	if err != nil {
@@ -162,7 +162,7 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) erro
 	if isInteractive { // scripts take the line from the third word
 		result.Next = "sudo " + result.Next
 	}
-	env.Term.Info("this line works once, until %s; install pim-ssh-host on %s (address %s), and run this there as root:",
+	env.Term.Info("this join code works once, until %s; install pim-ssh-host on %s (address %s), and run this there as root:",
 		env.Time(line.Expires), body.Name, cli.List(body.Addresses))
 	return result.print(env)
 }
@@ -238,7 +238,7 @@ func hostLine(ctx context.Context, c *cli.Connection, brokers *api.Client, body 
 				slices.Equal(token.Addresses, body.Addresses) {
 				return line, nil
 			}
-			c.Term.Warn("the earlier line for %s (%s) also stays valid until one of them is used, or until %s", body.Name,
+			c.Term.Warn("the earlier join code for %s (%s) also stays valid until one of them is used, or until %s", body.Name,
 				labelsOrNone(token.Labels), c.Time(line.Expires))
 		}
 	}
@@ -273,7 +273,7 @@ func cancelLine(ctx context.Context, c *cli.Connection, name statement.HostName)
 	}
 	if err := brokers.Reply(ctx, line, []byte("cancelled")); err == nil {
 		saved.Forget(string(name))
-		c.Term.Warn("%s has not joined; cancelled the last line that this computer printed for it, but no other line "+
+		c.Term.Warn("%s has not joined; cancelled the last join code that this computer printed for it, but no other join code "+
 			"or token file", name)
 	} else if broker.KindOf(err) == broker.Unavailable {
 		return err

@@ -42,7 +42,7 @@ const (
 func (f *poolFlags) declare(cmd *cobra.Command) {
 	f.Add(cmd)
 	set := cmd.Flags()
-	set.StringVar(&f.name, "pool", "", "print a reusable line for the pool with this `NAME`, and create the pool if it is new")
+	set.StringVar(&f.name, "pool", "", "print a reusable join code for the pool with this `NAME`, and create the pool if it is new")
 	set.StringSliceVar(&f.networks, "network", nil, "with --pool: a `NETWORK` that its hosts are in; can be repeated")
 	set.StringVar(&f.names, "names", "", "with --pool: the `PATTERN` of its hosts' names (default: NAME-*)")
 	set.IntVar(&f.most, "most", 0, "with --pool: the largest `NUMBER` of hosts (default: 100)")
@@ -88,16 +88,16 @@ func addPool(ctx context.Context, env *cli.Env, flags addFlags, edit PolicyEdito
 		env.Term.Warn("%s", err) // the line does not depend on the file
 	}
 	if _, isListed := line.PoolIn(c.Policy()); !isListed {
-		env.Term.Info("to get the line, run this when the revision is in effect:")
+		env.Term.Info("to get the join code, run this when the revision is in effect:")
 		next := "pim-ssh host add --pool " + string(name)
 		return addedJSON{Name: string(name), State: "waiting", Next: next}.print(env)
 	}
 	c.LearnHosts(ctx) // tells ssh about the pool's names
 	line.Pin, line.Expires = c.Chain().Ref().Hash, c.Policy().Expires
 	result, pool := invited(c, string(name), line), c.Policy().Pools[name]
-	env.Term.Info("keep this line secret: until you remove the key %s from the pool, anyone with the line can enrol "+
+	env.Term.Info("keep this join code secret: until you remove the key %s from the pool, anyone with it can enrol "+
 		"hosts named %s from %s", key.Fingerprint(), pool.Names, cli.List(pool.Networks))
-	env.Term.Info("repeat this command for a new line before %s; install pim-ssh-host on each machine, and run this "+
+	env.Term.Info("repeat this command for a new join code before %s; install pim-ssh-host on each machine, and run this "+
 		"there as root:", env.Time(line.Expires))
 	return result.print(env)
 }
@@ -128,7 +128,7 @@ func checkPool(doc *policy.Document, name statement.PoolName, wanted policy.Pool
 	case !exists:
 		return nil
 	case pool.By != "":
-		return broker.Refusef(broker.Conflict, "choose another name for a pool with a line",
+		return broker.Refusef(broker.Conflict, "choose another name for a pool with a join code",
 			"the hosts of pool %s enrol with the workload identity %s", name, pool.By)
 	case len(wanted.Labels) > 0 && !maps.Equal(wanted.Labels, pool.Labels), cmp.Or(wanted.Names, pool.Names) != pool.Names,
 		len(wanted.Networks) > 0 && !slices.Equal(wanted.Networks, pool.Networks), cmp.Or(wanted.Most, pool.Most) != pool.Most:

@@ -39,9 +39,9 @@ func Command(env *cli.Env) *cobra.Command {
 	var invited users.AcceptOptions
 	var timeout string
 	cmd := &cobra.Command{
-		Use:   "login [LINE | [ISSUER] [CHAINFILE]]",
+		Use:   "login [CODE | [ISSUER] [CHAINFILE]]",
 		Short: "accept an invitation, or log in with SSO",
-		Long: "With the LINE that pim-ssh user add printed (or - to read it from standard input), sends your public\n" +
+		Long: "With a join code from pim-ssh user add (or - to read it from standard input), sends your public\n" +
 			"key to the user who invited you, waits until it is in the policy, and configures ssh. If you have no\n" +
 			"suitable key, it creates one. If you interrupt it, run it again to continue.\n\n" +
 			"Otherwise, opens your browser at the identity provider (OIDC) that the policy specifies. After you\n" +
@@ -73,7 +73,7 @@ func Command(env *cli.Env) *cobra.Command {
 				return acceptLine(cmd, env, args, timeout, invited)
 			}
 			if invited.SecurityKey {
-				return cli.Usage("pim-ssh login --key FILE", "--security-key only applies to a LINE")
+				return cli.Usage("pim-ssh login --key FILE", "--security-key only applies to a join code")
 			}
 			if err := o.read(env, args, timeout); err != nil {
 				return err
@@ -88,23 +88,23 @@ func Command(env *cli.Env) *cobra.Command {
 	flags.BoolVar(&o.check, "check", false, "test the SSO configuration and report problems, without saving anything")
 	flags.BoolVar(&o.fresh, "fresh", false, "authenticate again, even if your browser is already logged in")
 	flags.StringVar(&o.key, "key", "", "use `KEY`: a file, or the SHA256:… fingerprint of a key in the ssh-agent")
-	flags.BoolVar(&invited.SecurityKey, "security-key", false, "with LINE, use a security key with a PIN")
-	flags.BoolVarP(&invited.Yes, "yes", "y", false, "with LINE, create a key without asking for a passphrase")
+	flags.BoolVar(&invited.SecurityKey, "security-key", false, "with CODE, use a security key with a PIN")
+	flags.BoolVarP(&invited.Yes, "yes", "y", false, "with CODE, create a key without asking for a passphrase")
 	flags.BoolVar(&o.noBrowser, "no-browser", false, "print the URL without opening a browser")
 	flags.IntVar(&o.port, "port", 0, "listen for the browser's redirect on this `PORT` of 127.0.0.1 (default: 7480, "+
 		"7481 or 7482)")
 	flags.BoolVar(&o.setup, "setup", false, "also configure ssh, as pim-ssh account setup does")
-	flags.StringVar(&timeout, "timeout", "", "stop waiting after `DURATION` (default: 5m for the browser, 1h with LINE)")
+	flags.StringVar(&timeout, "timeout", "", "stop waiting after `DURATION` (default: 5m for the browser, 1h with CODE)")
 	return cmd
 }
 
 func hasLine(args []string) bool { return len(args) > 0 && (args[0] == "-" || invite.HasLine(args[0])) }
 
-// acceptLine is pim-ssh login LINE.
+// acceptLine is pim-ssh login CODE.
 func acceptLine(cmd *cobra.Command, env *cli.Env, args []string, timeout string, o users.AcceptOptions) error {
 	for _, flag := range []string{"check", "fresh", "no-browser", "port"} {
 		if cmd.Flags().Changed(flag) {
-			return cli.Usage("pim-ssh login LINE", "--%s only applies to SSO", flag)
+			return cli.Usage("pim-ssh login CODE", "--%s only applies to SSO", flag)
 		}
 	}
 	lines, err := cli.ReadLines(args, invite.User)
@@ -115,7 +115,7 @@ func acceptLine(cmd *cobra.Command, env *cli.Env, args []string, timeout string,
 		return err
 	}
 	if len(lines) > 1 {
-		return cli.Usage("pim-ssh login LINE", "login takes one line")
+		return cli.Usage("pim-ssh login CODE", "login takes one join code")
 	}
 	return users.Accept(cmd.Context(), env, lines[0], o)
 }

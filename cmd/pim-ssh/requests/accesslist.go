@@ -64,13 +64,13 @@ func (f accessFilter) warnOfUnknown(c *cli.Connection, isEnrolled bool) {
 	_, isUser := c.Policy().People[f.user]
 	_, isMachine := c.Policy().Machines[f.user]
 	if f.user != "" && !isUser && !isMachine && !f.user.FromDirectory() {
-		c.Term.Warn("the policy has no user %s; write an SSO user as NAME@ISSUER", f.user)
+		c.Term.Warn("the policy has no user %s%s", f.user, c.DidYouMeanUser(string(f.user)))
 	}
 	if _, isRole := c.Policy().Roles[f.role]; f.role != "" && !isRole {
-		c.Term.Warn("the policy has no role %s; see: pim-ssh policy show", f.role)
+		c.Term.Warn("the policy has no role %s%s", f.role, cli.DidYouMean(string(f.role), cli.RoleNames(c.Policy())))
 	}
 	if f.host != "" && !isEnrolled {
-		c.Term.Warn("no host is enrolled as %s; see: pim-ssh host list", f.host)
+		c.Term.Warn("no host is enrolled as %s%s", f.host, cli.DidYouMean(string(f.host), c.SavedHostNames("")))
 	}
 }
 

@@ -270,7 +270,11 @@ func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id str
 		return u.Stem, nil
 	}
 	if broker.KindOf(err) == broker.Missing && how != statement.Withdraw {
-		return "", cli.Missing(listHint(how), "no such grant: %s", id)
+		hint := listHint(how)
+		if how == statement.Revoke && !strings.Contains(id, "-") { // probably a name, which access list corrects
+			hint += " --user " + cli.ShellWord(id)
+		}
+		return "", cli.Missing(hint, "no such grant: %s", id)
 	}
 	if err != nil {
 		return "", err

@@ -45,7 +45,7 @@ type answer struct {
 	mailbox *api.Client
 }
 
-// Accept is pim-ssh login LINE. It sends the user's key to the steward who printed the line, waits until the policy lists
+// Accept is pim-ssh login CODE. It sends the user's key to the steward who printed the line, waits until the policy lists
 // it, and sets up this computer.
 func Accept(ctx context.Context, env *cli.Env, line invite.Line, o AcceptOptions) error {
 	file, err := savedFileAt(env, "invitation.json")
@@ -118,10 +118,10 @@ func (a *answer) read(ctx context.Context, own statement.Key) (l letter, isSent 
 	}
 	switch {
 	case l.Cancelled:
-		err = cli.Denied("ask "+string(l.From)+" for a new line", "%s has cancelled this line", l.From)
+		err = cli.Denied("ask "+string(l.From)+" for a new join code", "%s has cancelled this join code", l.From)
 	case mail.Reply != nil && string(mail.Reply) != string(own):
-		err = broker.Refusef(broker.Conflict, "tell "+string(l.From)+" at once if that was not you. For a new line, they "+
-			"run: pim-ssh user add "+string(l.User)+" --new-line", "this line was already used")
+		err = broker.Refusef(broker.Conflict, "tell "+string(l.From)+" at once if that was not you. For a new join code, they "+
+			"run: pim-ssh user add "+string(l.User)+" --new-line", "this join code was already used")
 	}
 	return l, mail.Reply != nil, err
 }
@@ -135,7 +135,7 @@ func (a *answer) chooseKey(ctx context.Context, o AcceptOptions) error {
 	if settings, _ := a.env.ReadSettings(); settings.Person != l.User { // there are none at first
 		if _, isListed := a.c.Policy().People[settings.Person]; isListed {
 			return cli.Invalid("run this command as "+string(l.User)+", on their computer or in their account",
-				"the line is for %s, but this account is logged in as %s", l.User, settings.Person)
+				"the join code is for %s, but this account is logged in as %s", l.User, settings.Person)
 		}
 	}
 	if o.SecurityKey {
@@ -169,7 +169,7 @@ func (a *answer) sendAndWait(ctx context.Context, timeout statement.Seconds) err
 			return true, nil
 		}
 		if owner, revision := a.c.Chain().LastOwner(a.Key); owner == a.User && revision > a.pinnedRevision() {
-			return false, cli.Denied("ask "+string(a.From)+" for a new line", "this line was already used, and its key has "+
+			return false, cli.Denied("ask "+string(a.From)+" for a new join code", "this join code was already used, and its key has "+
 				"since been removed from the policy")
 		}
 		if unsent == nil && !told {
@@ -205,7 +205,7 @@ func (a *answer) send(ctx context.Context) error {
 	return err
 }
 
-// acceptedJSON is what login LINE prints with --json.
+// acceptedJSON is what login CODE prints with --json.
 type acceptedJSON struct {
 	Deployment statement.Hash   `json:"deployment"`
 	Person     statement.Person `json:"person"`

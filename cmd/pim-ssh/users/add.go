@@ -35,8 +35,8 @@ func Command(env *cli.Env) *cobra.Command {
 		Short: "invite a user, and add their key to the policy",
 		Long: "Prints a command for the new user to run, and waits for the key that it sends. It then edits\n" +
 			"policy.yaml, shows the change and asks you to sign it. You must be a steward.\n\n" +
-			"The line in that command is a secret: whoever uses it first is added. It expires after 24 hours.\n" +
-			"If you interrupt this command, run it again to continue with the same line.\n\n" +
+			"Its join code is a secret: whoever uses it first is added. It expires after 24 hours.\n" +
+			"If you interrupt this command, run it again to continue with the same join code.\n\n" +
 			"For a user who is already in the policy, it only adds the rights that you name, or the key of a\n" +
 			"new computer with --new-line or --lost.",
 		Example: "  pim-ssh user add bob\n" +
@@ -58,9 +58,9 @@ func Command(env *cli.Env) *cobra.Command {
 	flags.BoolVar(&o.steward, "steward", false, "make the user a steward, and an operator unless that is a role")
 	flags.StringVar(&o.account, "account", "", "the user's own `ACCOUNT` on hosts (default: NAME)")
 	flags.BoolVar(&o.securityKey, "security-key", false, "require a security key with a PIN, even if the policy does not")
-	flags.BoolVar(&o.newLine, "new-line", false, "cancel the earlier line and print a new one; for an existing user, add another computer")
+	flags.BoolVar(&o.newLine, "new-line", false, "cancel the earlier join code and print a new one; for an existing user, add another computer")
 	flags.BoolVar(&o.lost, "lost", false, "replace all of the user's keys and passkeys with the key of a new computer")
-	flags.BoolVar(&o.noWait, "no-wait", false, "print the line and exit; run the command again to continue")
+	flags.BoolVar(&o.noWait, "no-wait", false, "print the join code and exit; run the command again to continue")
 	o.edit.Add(add)
 	_ = add.RegisterFlagCompletionFunc("role", cli.Complete(env, cli.Roles)) // fails only for an unknown flag
 	cmd := &cobra.Command{Use: "user", Short: "invite users", Example: "  pim-ssh user add bob"}

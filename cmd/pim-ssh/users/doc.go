@@ -1,5 +1,5 @@
 // Package users adds a user to the policy by invitation. It implements pim-ssh user add, which a steward runs, and
-// pim-ssh login LINE, which the new user runs.
+// pim-ssh login CODE, which the new user runs.
 //
 // The two commands talk through a mailbox on a broker, encrypted with a key from the line. They never trust that broker:
 // the steward accepts only a key that comes from a holder of the line, and the user only the policy that the line pins

@@ -50,7 +50,7 @@ func loadInvitation(ctx context.Context, c *cli.Connection, user statement.Perso
 	case err != nil || inv.isOvertaken():
 		return inv, inv.forget()
 	case inv.Key == "" && inv.line.Expires <= c.Clock():
-		c.Term.Info("the earlier line for %s has expired", user)
+		c.Term.Info("the earlier join code for %s has expired", user)
 		return inv, inv.forget()
 	case inv.Proposed:
 		return inv, inv.cancelIfRejected(ctx)
@@ -71,7 +71,7 @@ func (inv *invitation) cancelIfRejected(ctx context.Context) error {
 	if slices.ContainsFunc(block.Revisions(ctx, c), listsKey) && !slices.ContainsFunc(blocked, isKey) {
 		return nil
 	}
-	c.Term.Warn("the key %s from the earlier line was blocked, or its revision did not take effect; "+
+	c.Term.Warn("the key %s from the earlier join code was blocked, or its revision did not take effect; "+
 		"do not publish a policy.yaml that adds it", inv.Key.Fingerprint())
 	return inv.cancel(ctx)
 }
@@ -142,7 +142,7 @@ func (inv *invitation) forget() error {
 func (inv *invitation) cancel(ctx context.Context) error {
 	if inv.isOpen() {
 		_ = inv.putLetter(ctx, true) // the mailbox may have expired, or its broker may be gone
-		inv.c.Term.Info("cancelled the line for %s", inv.user)
+		inv.c.Term.Info("cancelled the join code for %s", inv.user)
 	}
 	return inv.forget()
 }
@@ -204,7 +204,7 @@ func (inv *invitation) receiveKey(ctx context.Context, o addOptions) error {
 
 // readReply saves the user's key if it has arrived. The expiry is checked here, because a broker could ignore it.
 func (inv *invitation) readReply(ctx context.Context) (done bool, err error) {
-	const again = "repeat this command to get a new line"
+	const again = "repeat this command to get a new join code"
 	brokers, err := inv.c.API(ctx)
 	if err != nil {
 		return false, err
@@ -212,7 +212,7 @@ func (inv *invitation) readReply(ctx context.Context) (done bool, err error) {
 	mail, err := brokers.ReadMailbox(ctx, inv.line)
 	switch {
 	case inv.line.Expires <= inv.c.Clock():
-		return false, &cli.TimedOut{For: "the key of " + string(inv.user) + ", and the line has expired", Hint: again}
+		return false, &cli.TimedOut{For: "the key of " + string(inv.user) + ", and the join code has expired", Hint: again}
 	case broker.KindOf(err) == broker.Missing:
 		return false, cli.Missing("repeat this command", "the broker at %s has lost the invitation", inv.line.Address)
 	case err != nil || mail.Reply == nil:

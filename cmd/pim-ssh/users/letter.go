@@ -29,7 +29,7 @@ func parseLetter(data []byte) (letter, error) {
 	_, badUser := statement.ParsePerson(string(l.User))
 	_, badSteward := statement.ParsePerson(string(l.From))
 	if _, isKnown := keys.Touches[l.Factor]; err != nil || badUser != nil || badSteward != nil || !isKnown {
-		return letter{}, cli.Invalid("upgrade pim-ssh, or ask for a new line", "cannot read the invitation")
+		return letter{}, cli.Invalid("upgrade pim-ssh, or ask for a new join code", "cannot read the invitation")
 	}
 	return l, nil
 }

@@ -104,5 +104,5 @@ var (
 	ErrClockBehind = errors.New("this machine's clock is earlier than a time it has already seen: correct the clock " +
 		"(or, if that later time was wrong, delete /var/lib/pim-ssh/host/floor and restart pim-hostd)")
 	ErrCopy = errors.New("this machine is a clone of another running host; root can make it a separate one with " +
-		"pim-hostd join LINE --replace")
+		"pim-hostd join CODE --replace")
 )

@@ -41,7 +41,7 @@ var (
 
 // newTokenHint is the cure for an enrolment that brokers refuse.
 const newTokenHint = "on an operator's machine: pim-ssh host add NAME, with a name that pim-ssh host list does not " +
-	"show; then on this host: pim-hostd join LINE"
+	"show; then on this host: pim-hostd join CODE"
 
 // connection is how the follower is connected, for the goroutines that answer questions.
 type connection struct {

@@ -85,7 +85,7 @@ func (f *Follower) enrolAgain(ctx context.Context, client *link.Client) {
 		return
 	}
 	next := fmt.Sprintf("as an operator: pim-ssh host add %s, after pim-ssh host remove %s if that name is listed; "+
-		"then on this host: pim-hostd join LINE", name, name)
+		"then on this host: pim-hostd join CODE", name, name)
 	f.warnings.set(finding.New(finding.HostUnknown, "agent",
 		"the brokers do not know this host, possibly because they were restored from an older backup: "+err.Error(), next))
 	if broker.KindOf(err) == broker.Unavailable {
@@ -102,7 +102,7 @@ func (f *Follower) allowNewToken() {
 		return
 	}
 	if err := f.spool.PutTime(storage.UnknownHostFile, f.clock.Now()); err != nil {
-		f.log.Error("cannot save that the brokers refuse this host's enrolment; pim-hostd join will refuse a new line", "error", err)
+		f.log.Error("cannot save that the brokers refuse this host's enrolment; pim-hostd join will refuse a new join code", "error", err)
 	}
 }
 

@@ -62,8 +62,8 @@ func RouteHint(err error) string {
 	case c.OnRoute:
 		return printable(c.Hint)
 	case c.WrongBroker:
-		return "check the broker's address; if an operator has set up a new deployment there, get a line from " +
-			"pim-ssh host add NAME, then run here: pim-hostd join LINE --replace"
+		return "check the broker's address; if an operator has set up a new deployment there, get a join code from " +
+			"pim-ssh host add NAME, then run here: pim-hostd join CODE --replace"
 	}
 	return ""
 }
