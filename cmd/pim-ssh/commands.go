@@ -62,7 +62,7 @@ type constructor func(*cli.Env) *cobra.Command
 
 // sshHooks returns the commands that ssh runs before each connection.
 func sshHooks(env *cli.Env) []*cobra.Command {
-	return []*cobra.Command{hidden(ssh.KnownHostsCommand(env)), hidden(ssh.MatchCommand(env, requests.Requester(env)))}
+	return []*cobra.Command{hidden(ssh.KnownHostsCommand(env)), hidden(ssh.MatchCommand(env, requests.Offer))}
 }
 
 // commandsFor returns a tree that can run these arguments. ssh does not have to wait for the whole tree to be built.

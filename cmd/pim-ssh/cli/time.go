@@ -24,18 +24,21 @@ func ParseDuration(typed string) (statement.Seconds, error) {
 	return d, nil
 }
 
-// ParseTime reads an instant: RFC 3339, "+2h" from now, or "15:04" in local time, the next one to come.
+// ParseTime reads an instant: RFC 3339, "2006-01-02 15:04" in UTC, "+2h" from now, or "15:04" in local time, the
+// next one to come.
 func ParseTime(text string, now time.Time) (statement.Time, error) {
 	if after, relative := strings.CutPrefix(text, "+"); relative {
 		d, err := ParseDuration(after)
 		return statement.TimeOf(now).Add(d), err
 	}
-	if t, err := time.Parse(time.RFC3339, text); err == nil {
-		return statement.TimeOf(t), nil
+	for _, layout := range []string{time.RFC3339, "2006-01-02 15:04", "2006-01-02 15:04Z07:00"} {
+		if t, err := time.Parse(layout, text); err == nil {
+			return statement.TimeOf(t), nil
+		}
 	}
 	clock, err := time.Parse("15:04", text)
 	if err != nil {
-		return 0, Usage("write it like 2026-11-23T22:00:00Z, 22:00 or +2h", "%q is not a time", text)
+		return 0, Usage("write it like 22:00 (local), '2027-01-02 22:00' (UTC) or +2h", "%q is not a time", text)
 	}
 	year, month, day := now.Date()
 	at := time.Date(year, month, day, clock.Hour(), clock.Minute(), 0, 0, now.Location())

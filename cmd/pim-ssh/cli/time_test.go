@@ -50,6 +50,9 @@ func TestParseTime(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"RFC 3339 in UTC":            {"2026-11-23T22:00:00Z", "2026-11-23T22:00:00Z"},
 		"RFC 3339 with an offset":    {"2026-11-23T22:00:00+01:00", "2026-11-23T21:00:00Z"},
+		"a date is in UTC":           {"2027-01-02 22:00", "2027-01-02T22:00:00Z"},
+		"a date with an offset":      {"2027-01-02 22:00+01:00", "2027-01-02T21:00:00Z"},
+		"a date without a time":      {"2027-01-02", ""},
 		"from now":                   {"+2h", "2026-11-23T10:30:00Z"},
 		"a time of day still ahead":  {"22:00", "2026-11-23T21:00:00Z"},
 		"a time of day already over": {"09:00", "2026-11-24T08:00:00Z"},

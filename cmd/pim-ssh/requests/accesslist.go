@@ -140,7 +140,7 @@ func (open openGrants) printTable(c *cli.Connection) {
 	for _, u := range open.unverified {
 		r := u.Claimed
 		table.Rows = append(table.Rows, []term.Cell{{Text: cli.ShortID(u.Stem.Grant())}, {Text: string(r.Person)}, {Text: string(r.Role)},
-			{Text: cli.Scope(r.Hosts, r.Labels)}, {Text: "unverified"}, c.UntilCell(u.View.Until, u.View.Until.String()), {Text: r.Reason}})
+			{Text: cli.Scope(r.Hosts, r.Labels)}, {Text: "unverified"}, c.TimeCell(u.View.Until, u.View.Until.String()), {Text: r.Reason}})
 	}
 	if len(table.Rows) == 0 {
 		c.Term.Info("found no active or scheduled grants")

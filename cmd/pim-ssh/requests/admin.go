@@ -1,6 +1,8 @@
 package requests
 
 import (
+	"context"
+
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
@@ -10,7 +12,7 @@ import (
 
 // This file has what differs for a role that makes its holder an operator or an auditor.
 
-func draftAdminRequest(c *cli.Connection, role statement.RoleName, where roleScope, flags requestFlags) (statement.Request, error) {
+func draftAdminRequest(ctx context.Context, c *cli.Connection, role statement.RoleName, where roleScope, flags requestFlags) (statement.Request, error) {
 	if !where.isEmpty() {
 		return statement.Request{}, cli.Usage("pim-ssh request "+string(role)+` --why "…"`,
 			"%s is an admin role, so it is requested without hosts", role)
@@ -19,16 +21,16 @@ func draftAdminRequest(c *cli.Connection, role statement.RoleName, where roleSco
 	if err != nil {
 		return body, err
 	}
-	return body, checkLimits(c, body, nil)
+	return finishDraft(ctx, c, body, nil, flags)
 }
 
 func printAdminGrant(c *cli.Connection, r client.Request) error {
-	c.Term.Info("granted %s, which makes you an %s until %s", r.Grant.ID, r.Admin, c.Until(r.Grant.Until))
+	c.Term.Info("granted %s, which makes you an %s until %s", cli.ShortID(r.Grant.ID), r.Admin, grantEnd(c, r))
 	printGrantTerms(c, r)
 	if c.JSON() {
 		return c.Term.JSON(newGrantJSON(r, c.Clock()))
 	}
-	c.Term.Info("for more time: %s", requestview.ExtendCommandLine(r))
+	c.Term.Detail("for more time: %s", requestview.ExtendCommandLine(r))
 	c.Term.Info("when you are done: pim-ssh cancel %s", cli.ShortID(r.GrantID()))
 	return nil
 }

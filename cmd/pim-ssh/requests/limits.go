@@ -41,13 +41,34 @@ func checkNotAnAccount(ctx context.Context, c *cli.Connection, name statement.Ro
 	if _, isRole := c.Policy().Roles[name]; isRole {
 		return nil
 	}
-	enrolled, _ := c.HostsNamed(ctx, where.Names...) // without their labels, the hint may name more roles
+	enrolled, err := c.HostsNamed(ctx, where.Names...)
+	if err == nil { // without the hosts' labels, the hint may name more roles
+		if err := checkHostNames(ctx, c, where, enrolled); err != nil {
+			return err
+		}
+	}
 	var hosts []broker.Host
 	for _, host := range where.Names {
 		hosts = append(hosts, broker.Host{Name: host, Labels: enrolled[host].Token.Labels})
 	}
 	if refusal := rolehint.ForAccount(c.Policy(), c.Person(), name, hosts...); refusal != nil {
 		return refusal
+	}
+	return nil
+}
+
+// checkHostNames refuses a host that was removed, or whose name looks mistyped.
+func checkHostNames(ctx context.Context, c *cli.Connection, where roleScope, enrolled map[statement.HostName]client.Host) error {
+	for _, name := range where.Names {
+		if _, is := enrolled[name]; is {
+			continue
+		}
+		if err := c.CheckNotRemoved(string(name)); err != nil {
+			return err
+		}
+		if suggestion := cli.DidYouMean(string(name), c.SimilarHosts(ctx, string(name))); suggestion != "" {
+			return cli.Missing("pim-ssh roles", "no such host: %s%s", name, suggestion)
+		}
 	}
 	return nil
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/keys"
@@ -32,6 +32,9 @@ type requestFlags struct {
 	noWait                       bool
 	timeout                      string
 
+	prompts         bool // ask on the terminal for what is missing
+	offersEmergency bool // plain ssh would also offer an emergency role
+
 	cleansUp bool                 // the caller cancels the request after any error
 	filed    func(client.Request) // called in place of waiting, by a caller that collects the certificate itself
 }
@@ -40,10 +43,11 @@ type requestFlags struct {
 func Command(env *cli.Env) *cobra.Command {
 	var flags requestFlags
 	cmd := &cobra.Command{
-		Use:   "request ROLE[@SCOPE]",
+		Use:   "request [ROLE[@SCOPE]]",
 		Short: "request temporary access to hosts",
 		Long: "This waits until the role is granted. You can then use plain ssh until the grant expires.\n" +
-			"The first line on stdout is the request's ID, followed by the ssh commands that you can run.\n\n" +
+			"On a terminal, it asks for what you leave out. In a pipe, the first line is the request's ID,\n" +
+			"followed by the ssh commands that you can run.\n\n" +
 			"SCOPE is a host, a comma-separated list of hosts, labels such as tier=db, or * for all hosts that\n" +
 			"the role covers now. Labels are expanded to the hosts that match now. If the role has by_label,\n" +
 			"they also cover hosts that enrol later. A role that makes you an operator or an auditor takes no\n" +
@@ -56,11 +60,15 @@ func Command(env *cli.Env) *cobra.Command {
 		Args:              roleAndScope(env, &flags),
 		ValidArgsFunction: completeSubject(env, EligibleRoles),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			flags.prompts = env.MayAsk()
+			if len(args) == 0 {
+				return requestAnyRole(cmd.Context(), env, flags)
+			}
 			return runRequest(cmd.Context(), env, args[0], flags)
 		},
 	}
 	flags.register(cmd)
-	cmd.Flags().StringVar(&flags.at, "at", "", "start at this `TIME` instead of now: 22:00, +2h or RFC 3339")
+	cmd.Flags().StringVar(&flags.at, "at", "", "start at this `TIME` instead of now: 22:00 (local), '2027-01-02 22:00' (UTC), +2h or RFC 3339")
 	return cmd
 }
 
@@ -81,6 +89,10 @@ func (f *requestFlags) register(cmd *cobra.Command) {
 // of a reason without quotes.
 func roleAndScope(env *cli.Env, flags *requestFlags) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
+		env.OpenTerminal() // cobra checks arguments before the flags have been applied
+		if len(args) == 0 && env.MayAsk() {
+			return nil
+		}
 		if len(args) == 2 && !strings.Contains(args[0], "@") {
 			state, _ := env.StateDir() // without one, no host is known
 			mayContinueReason := flags.reason != "" && !strings.Contains(flags.reason, " ")
@@ -92,19 +104,12 @@ func roleAndScope(env *cli.Env, flags *requestFlags) cobra.PositionalArgs {
 	}
 }
 
-// Requester asks for a role on behalf of ssh.
-func Requester(env *cli.Env) ssh.Requester {
-	return func(ctx context.Context, subject, reason, ticket string) error {
-		return runRequest(ctx, env, subject, requestFlags{reason: reason, ticket: ticket})
-	}
-}
-
 func runRequest(ctx context.Context, env *cli.Env, subject string, flags requestFlags) error {
 	role, where, err := parseScope(subject)
 	if err != nil {
 		return err
 	}
-	if flags.reason == "" {
+	if flags.reason == "" && !flags.prompts {
 		return cli.Usage(fmt.Sprintf("pim-ssh request %s --why \"…\"", quoteSubject(subject)),
 			"a reason is required; approvers read it before they decide")
 	}
@@ -112,6 +117,10 @@ func runRequest(ctx context.Context, env *cli.Env, subject string, flags request
 	if err != nil {
 		return err
 	}
+	return requestRole(ctx, c, role, where, flags)
+}
+
+func requestRole(ctx context.Context, c *cli.Connection, role statement.RoleName, where roleScope, flags requestFlags) error {
 	body, err := draftRequest(ctx, c, role, where, flags)
 	if err != nil {
 		return err
@@ -132,22 +141,24 @@ func draftRequest(ctx context.Context, c *cli.Connection, role statement.RoleNam
 		return statement.Request{}, err
 	}
 	if c.Policy().Roles[role].Admin != "" {
-		return draftAdminRequest(c, role, where, flags)
+		return draftAdminRequest(ctx, c, role, where, flags)
 	}
 	enrolled, err := c.FindHosts(ctx, where.filter(c.Policy().Roles[role]))
 	if err != nil {
 		return statement.Request{}, err
 	}
-	for _, name := range where.Names {
-		if _, is := enrolled.Hosts[name]; is {
-			continue
+	if flags.prompts && where.isEmpty() && len(enrolled.Hosts) > 1 {
+		typed, err := askFor(ctx, c, "Enter a host for %s (%s)", role, requestview.SomeHosts(enrolled))
+		if err == nil {
+			_, where, err = parseScope(string(role) + "@" + typed)
 		}
-		if err := c.CheckNotRemoved(string(name)); err != nil {
+		if err != nil {
 			return statement.Request{}, err
 		}
-		if suggestion := cli.DidYouMean(string(name), c.SimilarHosts(ctx, string(name))); suggestion != "" {
-			return statement.Request{}, cli.Missing("pim-ssh roles", "no such host: %s%s", name, suggestion)
-		}
+		return draftRequest(ctx, c, role, where, flags)
+	}
+	if err := checkHostNames(ctx, c, where, enrolled.Hosts); err != nil {
+		return statement.Request{}, err
 	}
 	body, err := newRequest(c, flags, role, nil)
 	if err != nil {
@@ -158,11 +169,18 @@ func draftRequest(ctx context.Context, c *cli.Connection, role statement.RoleNam
 	} else if body.Hosts, err = where.Expand(role, c.Policy().Roles[role], enrolled); err != nil {
 		return statement.Request{}, err
 	}
-	if err := checkLimits(c, body, enrolled.Hosts); err != nil {
-		return statement.Request{}, err
-	}
 	warnOfUnmatchedLabels(c, body, enrolled)
-	return body, nil
+	return finishDraft(ctx, c, body, enrolled.Hosts, flags)
+}
+
+func finishDraft(ctx context.Context, c *cli.Connection, body statement.Request, hosts map[statement.HostName]client.Host,
+	flags requestFlags) (_ statement.Request, err error) {
+	if flags.prompts {
+		if body, err = askForDetails(ctx, c, body); err != nil {
+			return body, err
+		}
+	}
+	return body, checkLimits(c, body, hosts)
 }
 
 // newRequest drafts the statement. It has no key yet.
@@ -252,22 +270,7 @@ func (f requestFlags) longestWait(most statement.Seconds) (time.Duration, error)
 // findPending finds the person's own pending request for the same. Another start, length or reason is another request:
 // approvers have to see it.
 func findPending(ctx context.Context, c *cli.Connection, body statement.Request) (*client.Request, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	views, err := brokers.OwnRequests(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, view := range views {
-		r, err := c.VerifyView(view)
-		if err == nil && c.Owns(r) && c.CanCertify(r) && requestsTheSame(r.Request, body) &&
-			r.State(c.Clock()) == api.Pending && r.Invalid == nil {
-			return &r, nil
-		}
-	}
-	return nil, nil
+	return ssh.FindPending(ctx, c, func(r client.Request) bool { return requestsTheSame(r.Request, body) })
 }
 
 func requestsTheSame(a, b statement.Request) bool {
@@ -277,7 +280,7 @@ func requestsTheSame(a, b statement.Request) bool {
 
 // resume waits for a request that is pending already.
 func resume(ctx context.Context, c *cli.Connection, r client.Request, flags requestFlags) error {
-	c.Term.Info("you made the same request %s ago, for %s; it is still pending, so no new one was created",
+	c.Term.Info("you made the same request %s ago, for %s; it is still pending",
 		cli.RoughDuration(c.Clock().Sub(r.Created)), cli.Duration(r.Duration))
 	timeout, err := flags.longestWait(r.Expires.Sub(c.Clock()))
 	if err != nil {
@@ -299,20 +302,27 @@ func printRequest(c *cli.Connection, r client.Request) error {
 		if err := c.Term.JSON(newRequestJSON(r, c.Clock())); err != nil {
 			return err
 		}
-	} else {
+	} else if !c.Term.Short() || !c.Term.ShortResults() || c.Quiet {
 		c.Term.Result("%s", r.ID())
 	}
-	c.Term.Info("%s on %s for %s", r.Role, cli.Scope(r.Hosts, r.Labels), cli.Duration(r.Duration))
+	if c.Term.Short() {
+		line := fmt.Sprintf("requested %s for %s (%s)", shortSubject(r.Request), cli.Duration(r.Duration), cli.ShortID(r.ID()))
+		if len(r.Needs) > 0 {
+			line += "; waiting for " + requestview.NeedsText(r.Needs)
+		}
+		c.Term.Info("%s", line)
+	}
+	c.Term.Detail("%s on %s for %s", r.Role, cli.Scope(r.Hosts, r.Labels), cli.Duration(r.Duration))
 	if recorded := policyfile.Recorded(r.Under.Roles[r.Role].Record); recorded != "" {
 		c.Term.Info("%s", recorded)
 	}
 	if r.At > c.Clock() {
 		c.Term.Info("starts at %s, if it is still allowed then", c.Time(r.At))
 	}
-	if len(r.Needs) > 0 {
+	if len(r.Needs) > 0 && !c.Term.Short() {
 		c.Term.Info("to approve it, an approver runs:\n  pim-ssh approve %s", cli.ShortID(r.ID()))
+		printMissing(c, r)
 	}
-	printMissing(c, r)
 	return nil
 }
 
@@ -324,13 +334,12 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 		flags.filed(r)
 		return saveKey(c, r, private)
 	}
-	if flags.noWait && r.Admin != "" {
-		c.Term.Info("to check on it, run: pim-ssh status")
-		return nil
-	}
 	if flags.noWait {
-		c.Term.Info("to check on it, and to get the certificate once it is granted, run: pim-ssh status")
+		c.Term.Info("to check on it, run: pim-ssh status")
 		return saveKey(c, r, private)
+	}
+	if flags.offersEmergency && len(r.Needs) > 0 {
+		c.Term.Info("if nobody answers, press Ctrl-C and run ssh again to choose the emergency role")
 	}
 	waiting, cancel := context.WithTimeoutCause(ctx, timeout, &cli.TimedOut{Request: r.ID()})
 	defer cancel()
@@ -368,13 +377,14 @@ func saveKeyIfOpen(c *cli.Connection, reason error, r client.Request, private cr
 		broker.KindOf(reason) != broker.Unavailable {
 		return nil
 	}
-	if r.Admin != "" {
-		c.Term.Warn("%s is still open; check on it with pim-ssh status, or run pim-ssh cancel %s", r.ID(), cli.ShortID(r.ID()))
-		return nil
+	if c.Stdout != nil { // under ssh, the line would follow the shell's next prompt
+		warnStillOpen(c, r)
 	}
-	c.Term.Warn("%s is still open; run pim-ssh access cert %s once it is granted, or pim-ssh cancel %s", r.ID(),
-		cli.ShortID(r.ID()), cli.ShortID(r.ID()))
 	return saveKey(c, r, private)
+}
+
+func warnStillOpen(c *cli.Connection, r client.Request) {
+	c.Term.Warn("%s is still open; see pim-ssh status, or run: pim-ssh cancel %[1]s", cli.ShortID(r.ID()))
 }
 
 func saveKey(c *cli.Connection, r client.Request, private crypto.Signer) error {
@@ -391,8 +401,10 @@ func printApprovals(c *cli.Connection, r client.Request, printed int) int {
 			c.Term.Warn("a decision in the name of %s cannot be verified: %s", d.Person, d.Unverified)
 			continue
 		}
-		c.Term.Info("%s approved", d.Person)
-		printMissing(c, r)
+		if len(r.Needs) > 0 || !c.Term.Short() {
+			c.Term.Info("%s approved", d.Person)
+			printMissing(c, r)
+		}
 	}
 	return len(r.Decisions)
 }
@@ -409,8 +421,11 @@ func printMissing(c *cli.Connection, r client.Request) {
 
 // printGrant says until when the grant lasts, and prints the ssh commands that work now.
 func printGrant(c *cli.Connection, r client.Request, where string) error {
-	now := c.Clock()
-	c.Term.Info("granted %s until %s; certificate in: %s", r.Grant.ID, c.Until(r.Grant.Until), where)
+	if c.Term.Short() {
+		scope := summary.Some(summary.Where(r.Grant.Hosts, r.Grant.Labels), ",") // approvers may have narrowed it
+		c.Term.Info("granted %s on %s until %s", cli.ShortID(r.Grant.ID), scope, grantEnd(c, r))
+	}
+	c.Term.Detail("granted %s until %s; certificate in: %s", r.Grant.ID, grantEnd(c, r), where)
 	printGrantTerms(c, r)
 	granted := c.Grants.HostsOf(*r.Grant) // they were fetched with the certificate
 	if len(r.Grant.Hosts) == 0 {
@@ -418,20 +433,32 @@ func printGrant(c *cli.Connection, r client.Request, where string) error {
 			cli.Scope(nil, r.Labels))
 	}
 	if c.JSON() {
-		return c.Term.JSON(newGrantJSON(r, now))
+		return c.Term.JSON(newGrantJSON(r, c.Clock()))
 	}
-	for _, line := range ssh.LoginCommands(c.Env, *r.Grant, granted) {
+	logins := ssh.LoginCommands(c.Env, *r.Grant, granted)
+	if c.Term.ShortResults() {
+		logins = logins[:min(len(logins), 1)]
+	}
+	for _, line := range logins {
 		c.Term.Bytes([]byte(line + "\n")) // Result would double the backslash of CORP\alice
 	}
 	switch {
 	case ssh.IsSetUp(c.Env):
 	case where == keys.InAgent:
-		c.Term.Info("if ssh cannot find the host or the certificate, run this once: pim-ssh account setup")
+		c.Term.Info("if ssh cannot find the host or the certificate, run once: pim-ssh account setup")
 	default:
 		c.Term.Warn("the key could not be added to an ssh-agent; to let ssh find it, run this once: pim-ssh account setup")
 	}
-	c.Term.Info("for more time: %s", requestview.ExtendCommandLine(r))
+	c.Term.Detail("for more time: %s", requestview.ExtendCommandLine(r))
 	return nil
+}
+
+// grantEnd shows the time that is left only for a grant that has started.
+func grantEnd(c *cli.Connection, r client.Request) string {
+	if r.Grant.From > c.Clock() {
+		return c.Instant(r.Grant.Until)
+	}
+	return c.Until(r.Grant.Until)
 }
 
 // printGrantTerms says what is unusual about a new grant.
@@ -441,13 +468,13 @@ func printGrantTerms(c *cli.Connection, r client.Request) {
 			s.Person)
 	}
 	if r.Grant.From > c.Clock() {
-		c.Term.Info("it starts at %s, if it is still allowed then", c.Time(r.Grant.From))
+		c.Term.Detail("it starts at %s, if it is still allowed then", c.Time(r.Grant.From))
 	}
 	if r.Grant.RaisesAlarm(r.Under) {
 		c.Term.Warn("granted without approval; this raises an alert")
 	}
 	if r.Under.Roles[r.Role].Emergency {
-		c.Term.Info("another user must review it afterwards with: pim-ssh access review %s --why …", cli.ShortID(r.GrantID()))
+		c.Term.Detail("another user must review it afterwards with: pim-ssh access review %s --why …", cli.ShortID(r.GrantID()))
 	}
 }
 

@@ -18,15 +18,12 @@ import (
 // signInToBeEligible signs in somebody who can ask for a role only that way. It goes by the role's demands from the
 // start, so that they go to the browser once.
 func signInToBeEligible(ctx context.Context, c *cli.Connection, name statement.RoleName, flags requestFlags) error {
-	role, known := c.Policy().Roles[name]
+	_, known := c.Policy().Roles[name]
 	if !known {
 		return nil
 	}
 	return c.WithSignIn(ctx, func() error {
-		doc := c.Policy()
-		mayHelp := doc.SignInOf(c.Person()) == nil && !doc.Eligible(c.Person(), name) &&
-			len(policy.DirectoryGroups(role.AskerNames())) > 0
-		if err := c.CheckCanSign(); !needsSignIn(err) && (err != nil || !mayHelp) {
+		if !needsSignIn(c.CheckCanSign()) && !ssoMayMakeEligible(c, name) {
 			return nil
 		}
 		body, err := newRequest(c, flags, name, nil)
@@ -35,6 +32,17 @@ func signInToBeEligible(ctx context.Context, c *cli.Connection, name statement.R
 		}
 		return err
 	})
+}
+
+// ssoMayMakeEligible reports whether a role is for SSO groups, and a login would show whether the user is in one.
+func ssoMayMakeEligible(c *cli.Connection, name statement.RoleName) bool {
+	doc := c.Policy()
+	groups := policy.DirectoryGroups(doc.Roles[name].AskerNames())
+	if len(groups) == 0 || doc.SignInOf(c.Person()) != nil || doc.Eligible(c.Person(), name) {
+		return false
+	}
+	_, err := c.SignInToAsk(statement.Request{Role: name})
+	return needsSignIn(err)
 }
 
 func needsSignIn(err error) bool { return errors.As(err, new(*client.SignInError)) }
@@ -61,7 +69,7 @@ func dateAnew(c *cli.Connection, body statement.Request) (_ statement.Request, e
 	if body.Extends == "" {
 		body.Expires = body.Expires.Add(body.Created.Sub(asked))
 	}
-	if body.At != 0 {
+	if body.At >= asked { // a start that was already past must still be refused
 		body.At = max(body.At, body.Created)
 	}
 	return body, nil

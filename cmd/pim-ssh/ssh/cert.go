@@ -94,11 +94,11 @@ func whyNoGrant(ctx context.Context, c *cli.Connection, id string, missing error
 	if refused := r.Refusal(c.Clock()); refused != nil {
 		return refused
 	}
-	return pendingError(r)
+	return pendingError(r, "")
 }
 
-func pendingError(r client.Request) error {
-	return cli.Missing("pim-ssh status "+cli.ShortID(r.ID()), "%s is still waiting for approval", r.ID())
+func pendingError(r client.Request, otherHint string) error {
+	return cli.Missing("pim-ssh status "+cli.ShortID(r.ID())+otherHint, "%s is still waiting for approval", r.ID())
 }
 
 // Collect makes sure that a certificate of a grant is where ssh finds it, and returns it with that place.

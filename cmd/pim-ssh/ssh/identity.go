@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -199,7 +198,8 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 	if account == own && (isListed(c) || roleFor(c, host, own) == "") {
 		return nil, own, nil
 	}
-	return nil, "", cli.Missing(requestFor(c, host, account), "no active grant lets you log in as %s on %s%s", account,
+	hint := requestFor(c, host, account) + emergencyHint(c, host, account)
+	return nil, "", cli.Missing(hint, "no active grant lets you log in as %s on %s%s", account,
 		host.Token.Name, strings.Join(reasons, ""))
 }
 
@@ -256,22 +256,43 @@ func requestFor(c *cli.Connection, host client.Host, account statement.Account) 
 		cli.Duration(c.Policy().Roles[name].Default))
 }
 
-// roleFor returns a role that opens the account and that the person may ask for, or "". It is never an emergency role.
+// emergencyHint returns what to add to a hint if the user has an emergency role that opens the account.
+func emergencyHint(c *cli.Connection, host client.Host, account statement.Account) string {
+	for _, name := range rolesOpening(c, host, account) {
+		if c.Policy().Roles[name].Emergency && IsEligibleOn(c, name, host) {
+			return fmt.Sprintf("; in an emergency (raises an alert): pim-ssh request %s@%s --why …", name, host.Token.Name)
+		}
+	}
+	return ""
+}
+
+// roleFor returns a role that opens the account and that the user may request, or "". It is never an emergency role.
 func roleFor(c *cli.Connection, host client.Host, account statement.Account) statement.RoleName {
-	doc := c.Policy()
-	covers := func(e policy.Eligibility) bool { return e.Covers(host.Token.Name, host.Token.Labels, c.Clock()) }
-	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
-		if role := doc.Roles[name]; opens(c, role, host, account) && !role.Emergency &&
-			slices.ContainsFunc(doc.EligibilityOf(c.Person(), name), covers) {
+	for _, name := range rolesOpening(c, host, account) {
+		if !c.Policy().Roles[name].Emergency && IsEligibleOn(c, name, host) {
 			return name
 		}
 	}
 	return ""
 }
 
-func opens(c *cli.Connection, role policy.Role, host client.Host, account statement.Account) bool {
-	gives := slices.Contains(role.Accounts, account) || role.OwnAccount != policy.OwnAccountNone && account == c.OwnAccount()
-	return gives && role.Hosts.Selects(host.Token.Name, host.Token.Labels)
+// IsEligibleOn reports whether the user may request a role on a host now.
+func IsEligibleOn(c *cli.Connection, role statement.RoleName, host client.Host) bool {
+	return slices.ContainsFunc(c.Policy().EligibilityOf(c.Person(), role),
+		func(e policy.Eligibility) bool { return e.Covers(host.Token.Name, host.Token.Labels, c.Clock()) })
+}
+
+// rolesOpening returns the roles that give an account on a host, sorted.
+func rolesOpening(c *cli.Connection, host client.Host, account statement.Account) (names []statement.RoleName) {
+	for name, role := range c.Policy().Roles {
+		givesOwn := role.OwnAccount != policy.OwnAccountNone && account == c.OwnAccount()
+		gives := givesOwn || slices.Contains(role.Accounts, account)
+		if gives && role.Hosts.Selects(host.Token.Name, host.Token.Labels) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // OwnGrants returns the person's waiting and active grants.

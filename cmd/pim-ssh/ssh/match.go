@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -20,10 +19,12 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Requester does what `pim-ssh request SUBJECT --why REASON --ticket TICKET` does.
-type Requester func(ctx context.Context, subject, reason, ticket string) error
+// Requester lets the user request one of some roles on a host, or resume a pending request, and waits for the grant.
+// It returns term.ErrNoChoice if they decline, or are eligible for none.
+type Requester func(ctx context.Context, c *cli.Connection, host client.Host, roles []statement.RoleName, pending *client.Request) error
 
 // MatchCommand is pim-ssh match.
 func MatchCommand(env *cli.Env, request Requester) *cobra.Command {
@@ -130,7 +131,9 @@ func prepareLogin(ctx context.Context, env *cli.Env, d destination, request Requ
 	if errors.Is(err, cli.ErrNo) {
 		return err
 	}
-	env.ShowError(cli.Cause(err))
+	if ctx.Err() == nil { // after Ctrl-C, ssh has ended and the shell shows its prompt
+		env.ShowError(cli.Cause(err))
+	}
 	options := a.offer(id)
 	if id.grant == nil && (err == nil || broker.KindOf(err) == broker.Missing) {
 		options = a.withoutGrants(ctx)
@@ -179,7 +182,7 @@ func (a *attempt) findIdentity(ctx context.Context, account statement.Account, r
 		return saved, nil
 	}
 	id, err := a.collectOrRequest(ctx, account, request)
-	if err == nil || broker.KindOf(err) == broker.Missing {
+	if err == nil || ctx.Err() != nil || broker.KindOf(err) == broker.Missing {
 		return id, err
 	}
 	if !errors.Is(unusable, errNoCertificate) {
@@ -190,8 +193,7 @@ func (a *attempt) findIdentity(ctx context.Context, account statement.Account, r
 
 // hasRole reports whether any role gives an account on the host.
 func (a *attempt) hasRole(account statement.Account) bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(a.Policy().Roles)),
-		func(role policy.Role) bool { return opens(a.Connection, role, a.host, account) })
+	return len(rolesOpening(a.Connection, a.host, account)) > 0
 }
 
 func (a *attempt) collectOrRequest(ctx context.Context, account statement.Account,
@@ -203,60 +205,52 @@ func (a *attempt) collectOrRequest(ctx context.Context, account statement.Accoun
 		return identity{}, err
 	}
 	c, host := a.Connection, a.host
+	prompts := !c.NoInput && logsIn(a.ssh.args) && term.HasTTY()
+	if prompts {
+		if err := c.WithSignIn(ctx, c.CheckCanSign); err != nil {
+			return identity{}, err
+		}
+	}
 	id, noGrant := collectIdentity(ctx, c, host, account)
 	if broker.KindOf(noGrant) != broker.Missing {
 		return id, noGrant
 	}
-	if err := checkNonePending(ctx, c, host, account); err != nil {
+	roles := rolesOpening(c, host, account)
+	pending, err := FindPending(ctx, c, func(r client.Request) bool {
+		selected := policy.Selector{Names: r.Hosts, Labels: r.Labels}.Selects(host.Token.Name, host.Token.Labels)
+		return selected && r.At <= c.Clock() && slices.Contains(roles, r.Role)
+	})
+	if err != nil {
 		return identity{}, err
 	}
-	if !logsIn(a.ssh.args) {
+	if pending != nil {
+		noGrant = pendingError(*pending, emergencyHint(c, host, account))
+	}
+	if !prompts {
 		return identity{}, noGrant
 	}
-	role := roleFor(c, host, account)
-	reason, ticket := offerRequest(ctx, c, role, host)
-	if reason == "" {
+	err = request(ctx, c, host, roles, pending)
+	if errors.Is(err, term.ErrNoChoice) {
 		return identity{}, noGrant
 	}
-	if err := request(ctx, string(role)+"@"+string(host.Token.Name), reason, ticket); err != nil {
+	if err != nil {
 		return identity{}, err
 	}
 	return savedIdentity(c, host, account)
 }
 
-// checkNonePending names the person's pending request for a login, so that they file no second one.
-func checkNonePending(ctx context.Context, c *cli.Connection, host client.Host, account statement.Account) error {
+// FindPending returns a pending request that fits and whose grant the user could use on this computer, or nil.
+func FindPending(ctx context.Context, c *cli.Connection, fits func(client.Request) bool) (*client.Request, error) {
 	brokers, err := c.API(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	views, err := brokers.OwnRequests(ctx)
 	for _, view := range views {
-		r, invalid := c.VerifyView(view)
-		if invalid == nil && r.Person == c.Person() && r.State(c.Clock()) == api.Pending && r.At <= c.Clock() &&
-			(policy.Selector{Names: r.Hosts, Labels: r.Labels}).Selects(host.Token.Name, host.Token.Labels) &&
-			opens(c, c.Policy().Roles[r.Role], host, account) {
-			return pendingError(r)
+		r, err := c.VerifyView(view)
+		if err == nil && c.Owns(r) && c.CanCertify(r) && r.State(c.Clock()) == api.Pending && r.Invalid == nil && fits(r) {
+			return &r, nil
 		}
 	}
-	return err
-}
-
-// offerRequest asks the person for a reason. It returns none if they give none, or if nobody can be asked.
-func offerRequest(ctx context.Context, c *cli.Connection, name statement.RoleName,
-	host client.Host) (reason, ticket string) {
-	role, exists := c.Policy().Roles[name]
-	if !exists {
-		return "", ""
-	}
-	reason, err := c.Term.Ask(ctx,
-		fmt.Sprintf("pim-ssh: you have no grant. To request %s@%s for %s, enter a reason (to skip, press Enter)",
-			name, host.Token.Name, cli.Duration(role.Default)))
-	if err == nil && reason != "" && role.Ticket != "" {
-		ticket, err = c.Term.Ask(ctx, "ticket")
-	}
-	if err != nil {
-		return "", ""
-	}
-	return reason, ticket
+	return nil, err
 }

@@ -1,0 +1,140 @@
+package requests
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"unicode/utf8"
+
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requestview"
+	"pim-ssh/cmd/pim-ssh/ssh"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// This file asks on a terminal for what a request lacks, for plain ssh and for pim-ssh request. An empty answer is
+// term.ErrNoChoice.
+
+// Offer is the ssh.Requester.
+func Offer(ctx context.Context, c *cli.Connection, host client.Host, roles []statement.RoleName, pending *client.Request) error {
+	roles = slices.DeleteFunc(roles, func(name statement.RoleName) bool {
+		return !ssh.IsEligibleOn(c, name, host) && !ssoMayMakeEligible(c, name)
+	})
+	role, err := chooseRole(ctx, c, roles, pending)
+	if err != nil {
+		return err
+	}
+	flags := requestFlags{prompts: true}
+	flags.offersEmergency = slices.ContainsFunc(roles, func(name statement.RoleName) bool { return c.Policy().Roles[name].Emergency })
+	if pending != nil {
+		if role == pending.Role {
+			return resume(ctx, c, *pending, flags)
+		}
+		warnStillOpen(c, *pending)
+	}
+	return requestRole(ctx, c, role, roleScope{Names: []statement.HostName{host.Token.Name}}, flags)
+}
+
+// maxRoleChoices is how many roles fit on a screen of 24 rows with the question.
+const maxRoleChoices = 20
+
+// requestAnyRole is pim-ssh request without an argument.
+func requestAnyRole(ctx context.Context, env *cli.Env, flags requestFlags) error {
+	c, err := env.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	if err := c.WithSignIn(ctx, c.CheckCanSign); err != nil {
+		return err
+	}
+	var roles []statement.RoleName
+	for name := range c.Policy().Roles {
+		if c.Policy().Eligible(c.Person(), name) || ssoMayMakeEligible(c, name) {
+			roles = append(roles, name)
+		}
+	}
+	if len(roles) == 0 || len(roles) > maxRoleChoices {
+		return cli.Usage("pim-ssh roles", "a role is required; you have %d to choose from", len(roles))
+	}
+	role, err := chooseRole(ctx, c, roles, nil)
+	if err != nil {
+		return err
+	}
+	return requestRole(ctx, c, role, roleScope{}, flags)
+}
+
+// chooseRole lists emergency roles last, and never picks one for the user.
+func chooseRole(ctx context.Context, c *cli.Connection, roles []statement.RoleName, pending *client.Request) (statement.RoleName, error) {
+	doc := c.Policy()
+	var ordinary, emergency []statement.RoleName
+	slices.Sort(roles)
+	for _, name := range roles {
+		if doc.Roles[name].Emergency {
+			emergency = append(emergency, name)
+		} else {
+			ordinary = append(ordinary, name)
+		}
+	}
+	if len(roles) == 0 {
+		return "", term.ErrNoChoice
+	}
+	if len(ordinary) == 1 && emergency == nil && pending == nil {
+		return ordinary[0], nil
+	}
+	roles = append(ordinary, emergency...)
+	var choices []string
+	for _, name := range roles {
+		about := "approvals: " + requestview.ShortApprovals(doc, name, c.Person())
+		switch {
+		case doc.Roles[name].Emergency:
+			about = "EMERGENCY: no approval; raises an alert and is reviewed"
+		case pending != nil && pending.Role == name:
+			about = "keep waiting for " + cli.ShortID(pending.ID())
+		case ssoMayMakeEligible(c, name):
+			about = "if your SSO groups allow it; " + about
+		}
+		choices = append(choices, fmt.Sprintf("%-14s  %s", name, about))
+	}
+	chosen, err := c.Term.Choose(ctx, "Request which role? (to skip, press Enter)", choices)
+	return roles[chosen], err
+}
+
+// askForDetails asks for a reason and a ticket until the role accepts them.
+func askForDetails(ctx context.Context, c *cli.Connection, body statement.Request) (_ statement.Request, err error) {
+	role := c.Policy().Roles[body.Role]
+	reason := "a reason (to skip, press Enter)"
+	if role.ReasonLeast > 1 {
+		reason = fmt.Sprintf("a reason of at least %d characters", role.ReasonLeast)
+	}
+	for utf8.RuneCountInString(body.Reason) < max(role.ReasonLeast, 1) {
+		body.Reason, err = askFor(ctx, c, "To request %s for %s, enter %s", shortSubject(body), cli.Duration(body.Duration), reason)
+		if err != nil {
+			return body, err
+		}
+	}
+	for !role.TicketFits(body.Ticket) {
+		if body.Ticket, err = askFor(ctx, c, "Enter a ticket that matches %s", role.Ticket); err != nil {
+			return body, err
+		}
+	}
+	return dateAnew(c, body)
+}
+
+func askFor(ctx context.Context, c *cli.Connection, format string, args ...any) (string, error) {
+	answer, err := c.Term.Ask(ctx, fmt.Sprintf(format, args...))
+	if answer == "" {
+		return "", cmp.Or(err, term.ErrNoChoice)
+	}
+	return answer, err
+}
+
+// shortSubject is ROLE@SCOPE, with many hosts counted instead of listed.
+func shortSubject(r statement.Request) string {
+	if len(r.Hosts) > cli.FewHosts {
+		return fmt.Sprintf("%s on %d hosts", r.Role, len(r.Hosts))
+	}
+	return cli.RoleAndScope(r.Role, r.Hosts, r.Labels)
+}
