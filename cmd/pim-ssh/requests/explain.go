@@ -164,6 +164,9 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker)
 	if err != nil {
 		return explanation{}, err
 	}
+	if err := checkHostNames(ctx, c, where, hosts.Hosts); err != nil {
+		c.Term.Warn("%s", err)
+	}
 	host := statement.HostName("")
 	if len(where.Names) > 0 {
 		host = where.Names[0]

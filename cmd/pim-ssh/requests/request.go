@@ -306,7 +306,7 @@ func printRequest(c *cli.Connection, r client.Request) error {
 		c.Term.Result("%s", r.ID())
 	}
 	if c.Term.Short() {
-		line := fmt.Sprintf("requested %s for %s (%s)", shortSubject(r.Request), cli.Duration(r.Duration), cli.ShortID(r.ID()))
+		line := fmt.Sprintf("%s: requested %s for %s", cli.ShortID(r.ID()), shortSubject(r.Request), cli.Duration(r.Duration))
 		if len(r.Needs) > 0 {
 			line += "; waiting for " + requestview.NeedsText(r.Needs)
 		}

@@ -173,7 +173,7 @@ func roleCell(r client.Request) term.Cell {
 func untilCell(c *cli.Connection, r client.Request) term.Cell {
 	switch g, state := r.Grant, r.State(c.Clock()); {
 	case g == nil && (state == api.Pending || r.Expires <= c.Clock() && state == api.Expired):
-		return c.UntilCell(r.Expires, r.Expires.String())
+		return c.TimeCell(r.Expires, r.Expires.String())
 	case g == nil:
 		return term.Cell{Text: r.Expires.String(), OnTerminal: "-"}
 	case g.Ended != nil:

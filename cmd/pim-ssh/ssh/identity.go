@@ -260,7 +260,7 @@ func requestFor(c *cli.Connection, host client.Host, account statement.Account) 
 func emergencyHint(c *cli.Connection, host client.Host, account statement.Account) string {
 	for _, name := range rolesOpening(c, host, account) {
 		if c.Policy().Roles[name].Emergency && IsEligibleOn(c, name, host) {
-			return fmt.Sprintf("; in an emergency (raises an alert): pim-ssh request %s@%s --why …", name, host.Token.Name)
+			return fmt.Sprintf("; in an emergency (raises an alert), run pim-ssh request %s@%s --why …", name, host.Token.Name)
 		}
 	}
 	return ""

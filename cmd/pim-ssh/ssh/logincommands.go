@@ -27,10 +27,7 @@ func LoginCommands(env *cli.Env, g broker.Grant, hosts []statement.HostName) []s
 	return out
 }
 
-// maxSuggestedLogins is how many ssh commands SuggestLogins prints for one grant.
-const maxSuggestedLogins = 5
-
-// SuggestLogins prints the ssh commands of an active grant to stderr, for a user at a terminal.
+// SuggestLogins prints the first ssh command of an active grant to stderr, for a user at a terminal.
 func SuggestLogins(ctx context.Context, c *cli.Connection, g broker.Grant) {
 	if c.Term.Columns() == 0 || c.JSON() || g.Admin != "" || g.Phase(c.Clock()) != broker.PhaseActive {
 		return
@@ -40,21 +37,15 @@ func SuggestLogins(ctx context.Context, c *cli.Connection, g broker.Grant) {
 		c.Term.Info("to use %s on this computer, first run: pim-ssh access cert %s", id, id)
 		return
 	}
-	hosts, moreHosts := c.HostsUnder(ctx, g, api.HostFilter{Limit: maxSuggestedLogins})
+	hosts, _ := c.HostsUnder(ctx, g, api.HostFilter{Limit: 1})
 	commands := LoginCommands(c.Env, g, hosts)
 	if len(commands) == 0 {
 		return
 	}
-	c.Term.Info("to use %s, run:", id)
-	for _, command := range commands[:min(len(commands), maxSuggestedLogins)] {
-		// Info would double the backslash of CORP\alice in an argument, so backslashes go into the format.
-		var parts []any
-		for part := range strings.SplitSeq(command, `\`) {
-			parts = append(parts, part)
-		}
-		c.Term.Info("  %s"+strings.Repeat(`\%s`, len(parts)-1), parts...)
+	// Info would double the backslash of CORP\alice in an argument, so backslashes go into the format.
+	parts := []any{id}
+	for part := range strings.SplitSeq(commands[0], `\`) {
+		parts = append(parts, part)
 	}
-	if more := len(commands)/len(hosts)*(len(hosts)+moreHosts) - maxSuggestedLogins; more > 0 {
-		c.Term.Info("  and %d more; to list them all: pim-ssh explain %s", more, id)
-	}
+	c.Term.Info("to use %s, run: %s"+strings.Repeat(`\%s`, len(parts)-2), parts...)
 }
