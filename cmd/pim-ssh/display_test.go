@@ -84,7 +84,7 @@ func (s *deployment) card(change func(*statement.Request)) string {
 	r, err := bob.VerifyDossier(broker.Dossier{Request: proof})
 	s.must(err)
 	var out bytes.Buffer
-	term.New(&out, &out, term.Options{}).Card(requestview.SignedCard(s.t.Context(), bob, r))
+	term.New(&out, &out, term.Options{}).Card(requestview.Card(s.t.Context(), bob, r))
 	return strings.NewReplacer(
 		string(r.ID()), "r-STEM", s.public(s.keys["alice"]).Fingerprint(), "SHA256:ALICE", certified.Fingerprint(),
 		"SHA256:FRESH",

@@ -115,6 +115,7 @@ func runScripts(t *testing.T, files []string) {
 			"as": withScript((*script).as), "broker": withScript((*script).broker), "exits": exits,
 			"eventually": eventually, "lapsed": lapsed, "screen": withScript((*script).screen),
 			"firstline": firstLine, "enrol": withScript((*script).enrol), "sshd": withScript((*script).sshd),
+			"dialog":   withScript((*script).dialog),
 			"hostjoin": withScript((*script).hostJoin),
 			"host":     withScript((*script).followingHost),
 			"touches":  withScript((*script).wantTouches), "enroltokens": withScript((*script).enrolTokens),

@@ -91,7 +91,7 @@ func TestSudoWaitsForTheGrant(t *testing.T) {
 		t.Errorf("asked %v", asked)
 	}
 	if !strings.HasPrefix(stderr,
-		"the role db-admin allows this; to request it, run this on your workstation within 10m: pim-ssh confirm k7m2-9qxt\nwaiting …\n") ||
+		"the role db-admin allows this; to request the whole role,\nrun this on your workstation within 10m: pim-ssh confirm k7m2-9qxt\nwaiting …\n") ||
 		strings.Count(stderr, "this host is cut") != 1 || strings.Contains(stderr, "\x1b") {
 		t.Errorf("stderr:\n%s", stderr)
 	}

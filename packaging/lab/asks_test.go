@@ -42,7 +42,8 @@ func (s fullLab) askOnTheHost(t *testing.T) {
 	}
 	before := started()
 	shell.Type(t, "pim-ssh sudo --why 'INC-42 replica lag' systemctl restart postgresql; echo whole=$?")
-	shell.Expect(t, "the role db-admin allows this; to request it, run this on your workstation within 10m: pim-ssh confirm ", time.Minute)
+	shell.Expect(t, "the role db-admin allows this; to request the whole role,", time.Minute)
+	shell.Expect(t, "run this on your workstation within 10m: pim-ssh confirm ", time.Minute)
 	code := codeShown(t, shell, "")
 	s.phishedCodes(t, code)
 

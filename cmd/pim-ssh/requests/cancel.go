@@ -2,7 +2,6 @@ package requests
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,7 +12,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/requestview"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // CancelCommand is pim-ssh cancel.
@@ -26,7 +25,7 @@ func CancelCommand(env *cli.Env) *cobra.Command {
 		Long: "A pending request is withdrawn. If it has been approved, its grant ends immediately, together with\n" +
 			"its sessions and its extensions. The ID of any of them works, except that the ID of a pending\n" +
 			"extension withdraws only that extension.\n\n" +
-			"If you have only one open request or grant, you can leave out the ID and confirm at the prompt.",
+			"Without an ID, you confirm at a prompt, after picking from a list if several are open.",
 		Example: `  pim-ssh cancel r-7k2mq
   pim-ssh cancel g-7k2mq --why "finished early"
 
@@ -40,7 +39,7 @@ func CancelCommand(env *cli.Env) *cobra.Command {
 				return err
 			}
 			if len(args) == 0 {
-				return cancelOnlyOpen(cmd.Context(), c, flags, yes)
+				return cancelWithoutID(cmd.Context(), c, flags, yes)
 			}
 			return cancelByID(cmd.Context(), c, args[0], flags)
 		},
@@ -74,29 +73,28 @@ func cancelByID(ctx context.Context, c *cli.Connection, id string, flags endFlag
 	return cancelOwn(ctx, c, stem, granted, flags)
 }
 
-// cancelOnlyOpen offers to cancel the user's open request or grant, if there is exactly one.
-func cancelOnlyOpen(ctx context.Context, c *cli.Connection, flags endFlags, yes bool) error {
-	own, err := Own(ctx, c)
+// cancelWithoutID offers to cancel the user's open request or grant, or one of several.
+func cancelWithoutID(ctx context.Context, c *cli.Connection, flags endFlags, yes bool) error {
+	own, err := ownRequests(ctx, c)
 	if err != nil {
 		return err
 	}
-	own = Related(own).Open(c.Clock()).firsts()
-	switch len(own) {
-	case 0:
+	own = Related(own).firsts()
+	var r client.Request
+	switch {
+	case len(own) == 0:
 		return cli.Missing("pim-ssh status --all", "you have no open request or grant to cancel")
-	case 1:
-	default:
-		ids := make([]string, len(own))
-		for i, r := range own {
-			ids[i] = currentID(r)
+	case len(own) == 1:
+		r = own[0]
+	case c.MayAsk():
+		if r, err = choose(ctx, c, "cancel", own); err != nil {
+			return err
 		}
-		return cli.Usage("pim-ssh status, then pim-ssh cancel ID", "you have %d open requests and grants; name one of: %s",
-			len(own), strings.Join(ids, ", "))
+	default:
+		return cli.Usage("pim-ssh status, then pim-ssh cancel ID", "you have %d open requests and grants", len(own))
 	}
-	r := own[0]
 	if !yes {
-		question := fmt.Sprintf("cancel %s on %s?", r.Role, cli.Scope(r.Hosts, r.Labels))
-		agreed, err := c.Term.Confirm(ctx, requestview.SignedCard(ctx, c, r), question)
+		agreed, err := c.Term.Confirm(ctx, term.Card{}, endQuestion(r, false))
 		if err != nil {
 			return err
 		}

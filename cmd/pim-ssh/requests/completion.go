@@ -20,20 +20,12 @@ func anyRequests(ctx context.Context, c *cli.Connection) ([]client.Request, erro
 		return nil, err
 	}
 	views, err := brokers.AllRequests(ctx)
-	var found []client.Request
-	for _, view := range views {
-		if r, err := c.VerifyViewContext(ctx, view); err == nil {
-			found = append(found, r)
-		}
-	}
-	return found, err
+	return VerifiedRequests(ctx, c, views), err
 }
 
 func ownRequests(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
 	found, err := Own(ctx, c)
-	return slices.DeleteFunc(found, func(r client.Request) bool {
-		return !requestview.IsOpen(r, c.Clock())
-	}), err
+	return Related(found).Open(c.Clock()), err
 }
 
 func inboxRequests(ctx context.Context, c *cli.Connection) ([]client.Request, error) {

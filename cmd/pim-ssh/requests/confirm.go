@@ -25,7 +25,8 @@ func ConfirmCommand(env *cli.Env) *cobra.Command {
 		Short: "confirm a request that you started on a host with pim-ssh sudo",
 		Long: "This shows the command that was typed on the host, as signed by that host, and asks you to confirm\n" +
 			"it. It then requests the role with your own key and waits, as pim-ssh request does. The command on\n" +
-			"the host runs automatically once the request is granted.\n\n" +
+			"the host runs automatically once the request is granted. You get the whole role on that host until the\n" +
+			"grant ends, not only that command.\n\n" +
 			"Confirm only a command that you have just typed yourself. If someone sends you a code, treat it as\n" +
 			"an attack.",
 		Example:           "  pim-ssh confirm k7m2-9qxt\n  pim-ssh confirm k7m2-9qxt --why \"INC-42 replica lag\" --for 30m",
@@ -73,18 +74,21 @@ func confirmRequest(ctx context.Context, env *cli.Env, typed string, flags reque
 	if err != nil {
 		return err
 	}
-	if flags.reason, err = confirmTyped(ctx, c, asked, flags, yes); err != nil {
-		return err
-	}
 	body, err := newRequest(c, flags, role, names)
 	if err != nil {
+		return err
+	}
+	if body.Reason, err = confirmTyped(ctx, c, asked, body, yes); err != nil {
+		return err
+	}
+	if body, err = dateAnew(c, body); err != nil {
 		return err
 	}
 	if err := checkLimits(c, body, hosts); err != nil {
 		return err
 	}
 	// This format is signed into the request, and a pending request is resumed only if its reason is identical.
-	body.Reason = fmt.Sprintf("%s [%s]", flags.reason, asked.commandLine())
+	body.Reason = fmt.Sprintf("%s [%s]", body.Reason, asked.commandLine())
 	return submitOrResume(ctx, c, body, flags)
 }
 
@@ -150,9 +154,7 @@ func isOwnAccount(person statement.Person, own, named statement.Account) bool {
 // defaults takes from the host what was not typed here. The window can only be made shorter here.
 func (r hostRequest) defaults(flags requestFlags) (requestFlags, error) {
 	most := r.Asked.Duration
-	if flags.duration == "" {
-		flags.duration = cli.Duration(most)
-	}
+	flags.duration = cmp.Or(flags.duration, cli.Duration(most))
 	duration, err := cli.ParseDuration(flags.duration)
 	if err != nil {
 		return flags, err
@@ -162,9 +164,7 @@ func (r hostRequest) defaults(flags requestFlags) (requestFlags, error) {
 			"duration or a shorter one",
 			cli.Duration(most), r.Host)
 	}
-	if flags.reason == "" {
-		flags.reason = r.Why
-	}
+	flags.reason = cmp.Or(flags.reason, r.Why)
 	return flags, nil
 }
 
@@ -173,48 +173,31 @@ func (r hostRequest) commandLine() string { return fmt.Sprintf("sudo -u %s %s", 
 
 // confirmTyped shows what was typed on the host and asks whether this person typed it. It returns the reason for the
 // request.
-func confirmTyped(ctx context.Context, c *cli.Connection, r hostRequest, flags requestFlags, yes bool) (string, error) {
-	noReason := cli.Usage(fmt.Sprintf("pim-ssh confirm %s --why \"…\"", r.Asked.Code.Display()),
-		"a reason is required; approvers read it before they decide")
-	card := r.card(c, flags)
+func confirmTyped(ctx context.Context, c *cli.Connection, r hostRequest, body statement.Request, yes bool) (reason string, err error) {
+	card := requestview.DraftCard(ctx, c, body).With([]term.Field{
+		{Label: "command", Weight: term.Notable, Lines: []string{r.commandLine()}, Quoted: true},
+		{Label: "warning", Weight: term.Notable, Tone: term.Waiting, Lines: []string{
+			"this requests the whole role, not only this command",
+			"confirm only if you have just typed this command yourself;",
+			"if someone sent you this code, it is an attack"}},
+	})
+	card.Title = fmt.Sprintf("typed on %s by the account %s at %s", r.Host, r.Account, c.Time(r.At))
+	question := fmt.Sprintf("did you type this on %s yourself, and do you want to request %s?", r.Host, body.Role)
 	if yes {
 		c.Term.StderrCard(card)
-		if flags.reason == "" {
-			return "", noReason
-		}
-		return flags.reason, nil
-	}
-	question := fmt.Sprintf("did you type this on %s yourself, and do you want to request %s there for %s?", r.Host, r.Asked.Role,
-		flags.duration)
-	typed, err := c.Term.Confirm(ctx, card, question)
-	if err != nil {
+	} else if typed, err := c.Term.Confirm(ctx, card, question); err != nil {
 		return "", err
-	}
-	if !typed {
+	} else if !typed {
 		return "", cli.Invalid(fmt.Sprintf("if it was not you, tell your security team: someone is logged in as %s on %s",
 			r.Account, r.Host), "nothing was requested")
 	}
-	reason := flags.reason
-	if reason == "" {
+	reason = body.Reason
+	if reason == "" && (!yes || c.MayAsk()) {
 		reason, err = c.Term.Ask(ctx, "reason (shown to approvers)")
 	}
 	if err == nil && reason == "" {
-		err = noReason
+		err = cli.Usage(fmt.Sprintf("pim-ssh confirm %s --why \"…\"", r.Asked.Code.Display()),
+			"a reason is required; approvers read it before they decide")
 	}
 	return reason, err
-}
-
-func (r hostRequest) card(c *cli.Connection, flags requestFlags) term.Card {
-	role := c.Policy().Roles[r.Asked.Role]
-	return term.Card{Title: "typed on " + string(r.Host), Fields: []term.Field{
-		{Label: "command", Lines: []string{r.commandLine()}, Quoted: true},
-		{Label: "by", Lines: []string{"account " + string(r.Account)}},
-		{Label: "at", Lines: []string{c.Time(r.At)}},
-		{Label: "role", Lines: []string{string(r.Asked.Role)}},
-		{Label: "gives", Lines: cli.RoleGives(role), Tone: requestview.RoleTone(role)},
-		{Label: "for", Lines: []string{flags.duration}},
-		{Label: "why", Lines: cli.NonEmpty(flags.reason), Quoted: true},
-		{Label: "warning", Lines: []string{"confirm only if you have just typed this command yourself;",
-			"if someone sent you this code, it is an attack"}},
-	}}
 }

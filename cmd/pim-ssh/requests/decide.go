@@ -1,6 +1,7 @@
 package requests
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,7 +47,7 @@ type decisionJSON struct {
 // ApproveCommand is pim-ssh approve.
 func ApproveCommand(env *cli.Env) *cobra.Command {
 	flags := Choice{Verdict: statement.Approve}
-	cmd := decisionCommand(env, &flags, "approve ID", "approve a request")
+	cmd := decisionCommand(env, &flags, "approve [ID]", "approve a request")
 	cmd.Long += "\n\nYou can approve fewer hosts or less time than was requested, but never more."
 	cmd.Example = `  pim-ssh approve r-7k2mq
 
@@ -65,7 +66,7 @@ func ApproveCommand(env *cli.Env) *cobra.Command {
 
 // DenyCommand is pim-ssh deny.
 func DenyCommand(env *cli.Env) *cobra.Command {
-	cmd := decisionCommand(env, &Choice{Verdict: statement.Deny}, "deny ID", "deny a request")
+	cmd := decisionCommand(env, &Choice{Verdict: statement.Deny}, "deny [ID]", "deny a request")
 	cmd.Aliases = []string{"reject"}
 	cmd.Long += "\n\nA single denial ends the request. The role's approvers can deny it, even after approving it, and so\n" +
 		"can operators and stewards."
@@ -79,27 +80,24 @@ func decisionCommand(env *cli.Env, flags *Choice, use, short string) *cobra.Comm
 		Short: short,
 		Long: "The request is verified on this computer and shown to you for confirmation. Your decision is signed\n" +
 			"with your own key and applies only to the exact request that you were shown. Without a terminal,\n" +
-			"--yes is required.",
-		Args:              cli.OneArg("ID", "pim-ssh inbox"),
-		ValidArgsFunction: cli.CompleteIDs(env, inboxRequests),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return decide(cmd.Context(), env, args[0], *flags)
-		},
+			"--yes is required. Without an ID, you pick from a list and always confirm.",
 	}
+	takeID(env, cmd, "pim-ssh inbox", inboxRequests, func(ctx context.Context, c *cli.Connection, id string) error {
+		if cmd.Flags().NArg() == 0 {
+			flags.yes = false // a line of a list is not enough to sign by
+		}
+		return decide(ctx, c, id, *flags)
+	})
 	cmd.Flags().StringVar(&flags.Reason, "why", "", "the reason for your decision; the requester sees this `TEXT`")
 	cmd.Flags().BoolVarP(&flags.yes, "yes", "y", false, "skip the confirmation prompt")
 	return cmd
 }
 
-func decide(ctx context.Context, env *cli.Env, id string, flags Choice) error {
+func decide(ctx context.Context, c *cli.Connection, id string, flags Choice) error {
 	var malformed *broker.Error
 	if errors.As(client.CheckID(id), &malformed) {
 		malformed.Hint = "pim-ssh inbox"
 		return malformed
-	}
-	c, err := env.Connect(ctx)
-	if err != nil {
-		return err
 	}
 	if err := c.WithSignIn(ctx, c.CheckCanSign); err != nil {
 		return err
@@ -114,7 +112,16 @@ func decide(ctx context.Context, env *cli.Env, id string, flags Choice) error {
 		return err
 	}
 	return Decide(ctx, c, r, flags, func(ctx context.Context, card term.Card, question string) error {
-		return confirmDecision(ctx, c, card, question, flags)
+		switch {
+		case !flags.yes:
+			return confirmDecision(ctx, c, card, question, flags.Verdict)
+		case c.Term.Short():
+			s := requestview.Summarise(c, r)
+			c.Term.Warn("%s (%s risk)", s.Sentence, s.Risk.Level)
+		default:
+			c.Term.StderrCard(card)
+		}
+		return nil
 	})
 }
 
@@ -128,6 +135,12 @@ func Decide(ctx context.Context, c *cli.Connection, r client.Request, flags Choi
 	if err := check(c, r); err != nil {
 		return err
 	}
+	lacksReason := flags.Verdict == statement.Approve && c.Policy().Roles[r.Role].ApproverReason && strings.TrimSpace(flags.Reason) == ""
+	noReason := cli.Usage(fmt.Sprintf("pim-ssh approve %s --why \"…\"", cli.ShortID(r.ID())),
+		"%s requires approvers to give a reason", r.Role)
+	if lacksReason && !c.MayAsk() {
+		return noReason
+	}
 	decision, err := newDecision(ctx, c, r, flags)
 	if err != nil {
 		return err
@@ -140,10 +153,16 @@ func Decide(ctx context.Context, c *cli.Connection, r client.Request, flags Choi
 		card = card.With(earlier.Short(earlierOf(ctx, c, r)))
 	}
 	if len(decision.Hosts) > maxAskedAbout {
-		card = card.With([]term.Field{{Label: "only on", Lines: cli.Strings(decision.Hosts)}})
+		card = card.With([]term.Field{{Label: "only on", Join: ", ", Lines: cli.Strings(decision.Hosts)}})
 	}
 	if err := consent(ctx, card, decisionQuestion(r, decision)); err != nil {
 		return err
+	}
+	if lacksReason {
+		decision.Reason, err = c.Term.Ask(ctx, "reason for your approval")
+		if decision.Reason == "" {
+			return cmp.Or(err, error(noReason))
+		}
 	}
 	if flags.Verdict == statement.Approve {
 		if decision.Code, err = totp.ForApproval(ctx, c, flags.Code, r.Role); err != nil {
@@ -168,11 +187,6 @@ func Decide(ctx context.Context, c *cli.Connection, r client.Request, flags Choi
 func newDecision(ctx context.Context, c *cli.Connection, r client.Request,
 	flags Choice) (statement.Decision, error) {
 	decision := statement.Decision{Verdict: flags.Verdict, Reason: flags.Reason}
-	approves := flags.Verdict == statement.Approve
-	if approves && c.Policy().Roles[r.Role].ApproverReason && strings.TrimSpace(flags.Reason) == "" {
-		return decision, cli.Usage(fmt.Sprintf("pim-ssh approve %s --why \"…\"", cli.ShortID(r.ID())),
-			"%s requires approvers to give a reason", r.Role)
-	}
 	var err error
 	if flags.Duration != "" {
 		if decision.Duration, err = cli.ParseDuration(flags.Duration); err != nil {
@@ -235,16 +249,12 @@ func chooseHosts(requested []statement.HostName, named []string) ([]statement.Ho
 	return chosen, nil
 }
 
-// confirmDecision shows the request, and asks unless --yes was typed. No is an error.
-func confirmDecision(ctx context.Context, c *cli.Connection, card term.Card, question string, flags Choice) error {
-	if flags.yes {
-		c.Term.StderrCard(card)
-		return nil
-	}
+// confirmDecision shows the request and asks. No is an error.
+func confirmDecision(ctx context.Context, c *cli.Connection, card term.Card, question string, verdict statement.Verdict) error {
 	agreed, err := c.Term.Confirm(ctx, card, question)
 	if err == nil && !agreed {
 		c.Term.Info("nothing was signed")
-		return cli.Invalid("", "not %s", requestview.VerdictText(flags.Verdict))
+		return cli.Invalid("", "not %s", requestview.VerdictText(verdict))
 	}
 	return err
 }
@@ -256,10 +266,8 @@ func decisionQuestion(r client.Request, decision statement.Decision) string {
 	if decision.Verdict == statement.Deny {
 		return fmt.Sprintf("deny %s to %s?", r.Role, r.Person)
 	}
-	duration, hosts := r.Duration, r.Hosts
-	if decision.Duration > 0 {
-		duration = decision.Duration
-	}
+	duration := cmp.Or(decision.Duration, r.Duration)
+	hosts := r.Hosts
 	if decision.Hosts != nil {
 		hosts = decision.Hosts
 	}
@@ -303,7 +311,9 @@ func printDecision(ctx context.Context, c *cli.Connection, r client.Request, ver
 		}
 		return c.Term.JSON(out)
 	}
-	c.Term.Result("%s", r.ID())
+	if !c.Term.ShortResults() {
+		c.Term.Result("%s", r.ID())
+	}
 	switch {
 	case verdict == statement.Deny:
 		c.Term.Info("denied")

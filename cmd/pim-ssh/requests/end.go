@@ -129,7 +129,9 @@ func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out en
 	flags endFlags) error {
 	watcher := endWatcher{id: out.Grant}
 	if !c.JSON() {
-		c.Term.Result("%s", out.Grant)
+		if !c.Term.ShortResults() {
+			c.Term.Result("%s", out.Grant)
+		}
 		c.Term.Info("%s", endedText(watcher.describe(ctx, c), out.How, out.wasEnded))
 	}
 	if out.wasEnded && flags.reason != "" {
@@ -289,23 +291,28 @@ func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id str
 // not confirm the end within a moment, the error wraps ErrUnconfirmed.
 func End(ctx context.Context, c *cli.Connection, r client.Request, how statement.How, reason string,
 	consent cli.Consent) error {
+	if err := consent(ctx, requestview.Card(ctx, c, r), endQuestion(r, how == statement.Revoke)); err != nil {
+		return err
+	}
+	id := string(r.ID())
+	if r.Grant != nil {
+		id = string(r.GrantID())
+	}
+	return end(ctx, c, how, id, endFlags{reason: reason, wait: new(hostsTimeout.String()), mustSign: true})
+}
+
+func endQuestion(r client.Request, revokes bool) string {
 	whose := "cancel your"
-	if how == statement.Revoke {
+	if revokes {
 		whose = fmt.Sprintf("revoke %s's", r.Person)
 	}
 	what := "request for"
 	hosts := r.Hosts
-	id := string(r.ID())
 	if r.Grant != nil {
-		id = string(r.GrantID())
 		what = "grant of"
 		hosts = r.Grant.Hosts
 	}
-	question := fmt.Sprintf("%s %s %s on %s?", whose, what, r.Role, summary.Some(summary.Where(hosts, r.Labels), ", "))
-	if err := consent(ctx, requestview.Card(ctx, c, r), question); err != nil {
-		return err
-	}
-	return end(ctx, c, how, id, endFlags{reason: reason, wait: new(hostsTimeout.String()), mustSign: true})
+	return fmt.Sprintf("%s %s %s on %s?", whose, what, r.Role, summary.Some(summary.Where(hosts, r.Labels), ", "))
 }
 
 // HowToEnd returns how the person can end a request or its grant now, and "" if they cannot.

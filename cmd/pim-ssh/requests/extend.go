@@ -23,32 +23,31 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 	var flags requestFlags
 	var hosts []string
 	cmd := &cobra.Command{
-		Use:   "extend ID",
+		Use:   "extend [ID]",
 		Short: "request more time for a grant, keeping its sessions open",
 		Long: "An extension is a request for the same role on the same hosts (or fewer) that starts when the grant\n" +
 			"or its last extension expires. It has the same approvals and limits as any other request.\n\n" +
 			"If it is approved before the grant expires, your open sessions continue. Otherwise it expires too.",
-		Example:           "  pim-ssh extend g-7k2mq --for 1h --why \"INC-42 still copying\"",
-		Args:              cli.OneArg("ID", "pim-ssh status"),
-		ValidArgsFunction: cli.CompleteIDs(env, ssh.OwnGrants),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return runExtend(cmd.Context(), env, args[0], hosts, flags)
-		},
+		Example: "  pim-ssh extend g-7k2mq --for 1h --why \"INC-42 still copying\"",
 	}
+	takeID(env, cmd, "pim-ssh status", ssh.OwnGrants, func(ctx context.Context, c *cli.Connection, id string) error {
+		return runExtend(ctx, c, id, hosts, flags)
+	})
 	flags.register(cmd)
 	cmd.Flags().StringSliceVar(&hosts, "hosts", nil, "extend only on these `HOSTS` of the grant (comma-separated)")
 	_ = cmd.RegisterFlagCompletionFunc("hosts", completeRequestedHosts(env)) // fails only for an unknown flag
 	return cmd
 }
 
-func runExtend(ctx context.Context, env *cli.Env, id string, only []string, flags requestFlags) error {
+func runExtend(ctx context.Context, c *cli.Connection, id string, only []string, flags requestFlags) (err error) {
+	if flags.reason == "" && c.MayAsk() {
+		if flags.reason, err = c.Term.Ask(ctx, "reason (shown to approvers)"); err != nil {
+			return err
+		}
+	}
 	if flags.reason == "" {
 		return cli.Usage(fmt.Sprintf("pim-ssh extend %s --why \"…\"", id), "a reason is required; approvers read it "+
 			"before they decide")
-	}
-	c, err := env.Connect(ctx)
-	if err != nil {
-		return err
 	}
 	body, err := draftExtension(ctx, c, id, only, flags)
 	if err != nil {

@@ -29,7 +29,7 @@ func warnOfOtherGrants(ctx context.Context, c *cli.Connection, user statement.Pe
 			summary.Some(summary.Where(g.Hosts, g.Labels), ", "), c.Instant(g.Until), cli.ShortID(g.ID))
 	}
 	if !c.SeesEverything() || len(others) > requestview.MaxWarnings {
-		c.Term.Info("%s may have more grants; an operator sees them all with: pim-ssh access list --user %[1]s", user)
+		c.Term.Info("%s may have more grants; operators run: pim-ssh access list --user %[1]s", user)
 	}
 	if len(others) > 0 {
 		c.Term.Info("to end all of %s's access and refuse new requests, an operator runs: pim-ssh block %[1]s --why \"…\"", user)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -45,10 +44,6 @@ func ReviewCommand(env *cli.Env) *cobra.Command {
 		Args:              cli.SomeArgs("ID", "pim-ssh inbox"),
 		ValidArgsFunction: cli.CompleteIDs(env, openReviews),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if why == "" {
-				return cli.Usage(fmt.Sprintf("pim-ssh access review %s --why \"…\"", args[0]),
-					"describe what you found with --why; it is kept in the audit log")
-			}
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
 				return err
@@ -65,7 +60,7 @@ func ReviewCommand(env *cli.Env) *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&why, "why", "", "what you found; this `TEXT` is kept in the audit log")
+	cli.RequireWhy(cmd, &why)
 	return cmd
 }
 

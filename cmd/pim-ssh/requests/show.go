@@ -24,32 +24,27 @@ import (
 func ShowCommand(env *cli.Env) *cobra.Command {
 	var verifyHosts bool
 	cmd := &cobra.Command{
-		Use:   "show ID",
+		Use:   "show [ID]",
 		Short: "show the details of a request, grant or break-glass session",
 		Long: "The request and its approvals are verified against the policy on this computer. The output shows who\n" +
 			"requested which role, on which hosts, for how long and why, and who approved or denied it.",
 		Example: `  pim-ssh show r-7k2mq
   pim-ssh show g-7k2mq --json`,
-		Args:              cli.OneArg("ID", "pim-ssh inbox; for grants: pim-ssh access list"),
-		ValidArgsFunction: CompleteAnyID(env),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := env.Connect(cmd.Context())
-			if err != nil {
-				return err
-			}
-			if summary.IsEntry(args[0]) {
-				return hosts.ShowEntry(cmd.Context(), c, args[0])
-			}
-			r, err := c.Find(cmd.Context(), args[0])
-			if broker.KindOf(err) == broker.Missing {
-				return showOpenReview(cmd.Context(), c, args[0], err)
-			}
-			if err != nil {
-				return showIfUnverified(cmd.Context(), c, args[0], err)
-			}
-			return printInFull(cmd.Context(), c, r, args[0], verifyHosts)
-		},
 	}
+	takeID(env, cmd, "pim-ssh inbox; for grants: pim-ssh access list", anyRequests,
+		func(ctx context.Context, c *cli.Connection, id string) error {
+			if summary.IsEntry(id) {
+				return hosts.ShowEntry(ctx, c, id)
+			}
+			r, err := c.Find(ctx, id)
+			if broker.KindOf(err) == broker.Missing {
+				return showOpenReview(ctx, c, id, err)
+			}
+			if err != nil {
+				return showIfUnverified(ctx, c, id, err)
+			}
+			return printInFull(ctx, c, r, id, verifyHosts)
+		})
 	cmd.Flags().BoolVar(&verifyHosts, "verify-hosts", false,
 		fmt.Sprintf("verify each host's confirmation of an early end, even with over %d hosts", reader.ManyHosts))
 	return cmd

@@ -8,13 +8,11 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/ssh"
-	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // Wish is a request as it was typed: ROLE[@SCOPE] or the ID of a grant to extend, and the flags of request.
@@ -44,30 +42,13 @@ func Ask(ctx context.Context, c *cli.Connection, wish Wish, consent cli.Consent)
 	}
 	question := fmt.Sprintf("request %s on %s for %s?", body.Role, summary.Some(summary.Where(body.Hosts, body.Labels), ", "),
 		cli.Duration(body.Duration))
-	if err := consent(ctx, draftCard(ctx, c, client.Request{Request: body, Under: c.Policy()}), question); err != nil {
+	if err := consent(ctx, requestview.DraftCard(ctx, c, body), question); err != nil {
 		return filed, err
 	}
 	if body, err = dateAnew(c, body); err == nil {
 		err = submitOrResume(ctx, c, body, flags)
 	}
 	return filed, err
-}
-
-func draftCard(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
-	role := r.Under.Roles[r.Role]
-	return term.Card{Title: "new request by " + string(r.Person), Fields: []term.Field{
-		{Label: "summary", Lines: []string{requestview.NewSentence(r, c.Clock()).String()}, Tone: term.Bold},
-		{Label: "why", Lines: []string{r.Reason}, Quoted: true},
-		{Label: "ticket", Lines: cli.NonEmpty(r.Ticket), Quoted: true},
-		{Label: "role", Lines: []string{string(r.Role)}},
-		{Label: "hosts", Lines: requestview.HostsLines(ctx, c, r)},
-		{Label: "gives", Verbatim: true, Lines: cli.RoleGives(role)},
-		{Label: "recorded", Lines: cli.NonEmpty(policyfile.Recorded(role.Record))},
-		{Label: "approvals", Lines: []string{requestview.ShortApprovals(r.Under, r.Role, r.Person)}},
-		{Label: "for", Lines: []string{cli.Duration(r.Duration)}},
-		{Label: "from", Lines: requestview.StartText(c, r)},
-		{Label: "extends", Lines: cli.NonEmpty(r.Extends)},
-	}}
 }
 
 // Own returns the person's requests that brokers still hold.

@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/lint"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -22,50 +23,57 @@ func Card(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
 
 // CardWithReason is Card with the reason for which the grant was revoked.
 func CardWithReason(ctx context.Context, c *cli.Connection, r client.Request, whyRevoked string) term.Card {
-	card := signedCard(ctx, c, r, whyRevoked)
-	if lines := NewUnverifiedJSON(c, r).lines(); len(lines) > 0 {
-		card.Fields = append(card.Fields, term.Field{Label: "brokers", Minor: true, Unverified: true,
-			Lines: append([]string{"report the following (unverified):"}, lines...)})
-	}
-	return card
-}
-
-// SignedCard shows what was verified of a request: who asks, what that gives, where, for how long, and why.
-func SignedCard(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
-	return signedCard(ctx, c, r, "")
-}
-
-func signedCard(ctx context.Context, c *cli.Connection, r client.Request, whyRevoked string) term.Card {
 	summary := Summarise(c, r)
 	r, _ = asDescribed(c, r)
-	role, now := r.Under.Roles[r.Role], c.Clock()
 	fields := slices.Concat(summary.fields(stateLine(c, r)), []term.Field{
-		{Label: "who", Minor: r.SignedIn == nil, Lines: []string{whoText(r)}},
-	}, askerFields(c, r), []term.Field{
-		{Label: "role", InSummary: true, Lines: []string{string(r.Role)}, Tone: RoleTone(role)},
-		{Label: "purpose", Quoted: true, Lines: cli.NonEmpty(role.Description)},
-		{Label: "hosts", InSummary: len(summary.Hosts) > 0, Lines: HostsLines(ctx, c, r)},
-		{Label: "gives", Verbatim: true, Lines: cli.RoleGives(role), Tone: RoleTone(role)},
-		{Label: "recorded", Lines: cli.NonEmpty(policyfile.Recorded(role.Record))},
-		{Label: "for", Minor: r.Duration <= role.Longest, Lines: []string{durationText(r, role)}},
-		{Label: "from", Lines: StartText(c, r)},
-		{Label: "extends", Lines: extendsText(r)},
-		{Label: "requested", InSummary: true, Lines: []string{c.Time(r.Created)}},
-		{Label: "expires", Minor: true, Lines: expiresText(c, r)},
-		{Label: "signed by", Minor: true, Tone: term.Faint,
+		{Label: "who", Weight: term.Background, Minor: r.SignedIn == nil, Lines: []string{whoText(r)}},
+	}, askerFields(c, r), accessFields(ctx, c, r, term.Background), []term.Field{
+		{Label: "requested", Weight: term.Background, InSummary: true, Lines: []string{c.Time(r.Created)}},
+		{Label: "expires", Weight: term.Background, Minor: true, Lines: expiresText(c, r)},
+		{Label: "signed by", Weight: term.Detail, Minor: true, Tone: term.Faint,
 			Lines: append([]string{cli.Fingerprint(r.Signer.Key)}, touchText(r.Signer)...)},
-		{Label: "for key", Minor: true, Tone: term.Faint, Lines: cli.Fingerprints(r.Keys)},
+		{Label: "for key", Weight: term.Detail, Minor: true, Tone: term.Faint, Lines: cli.Fingerprints(r.Keys)},
 	})
 	for _, d := range r.Decisions {
-		fields = append(fields, decisionFields(c, d, r.State(now) == api.Pending)...)
+		fields = append(fields, decisionFields(c, d, r.State(c.Clock()) == api.Pending)...)
 	}
 	for _, need := range r.Needs {
 		fields = append(fields, term.Field{Label: "needs", Lines: []string{need.String()}})
 	}
 	for _, more := range FallbackText(c, r) {
-		fields = append(fields, term.Field{Label: "", Lines: []string{"from " + more}})
+		fields = append(fields, term.Field{Weight: term.Background, Lines: []string{"from " + more}})
 	}
-	return term.Card{Title: "request " + string(r.ID()), Fields: append(fields, outcomeFields(c, r, whyRevoked)...)}
+	fields = append(fields, outcomeFields(c, r, whyRevoked)...)
+	if lines := NewUnverifiedJSON(c, r).lines(); len(lines) > 0 {
+		fields = append(fields, term.Field{Label: "brokers", Weight: term.Background, Minor: true, Unverified: true,
+			Lines: append([]string{"report the following (unverified):"}, lines...)})
+	}
+	return term.Card{Title: "request " + string(r.ID()), Fields: fields}
+}
+
+// DraftCard shows a request that the user is about to sign.
+func DraftCard(ctx context.Context, c *cli.Connection, body statement.Request) term.Card {
+	r := client.Request{Request: body, Under: c.Policy()}
+	summary := Summary{Sentence: NewSentence(r, c.Clock()), Reason: r.Reason, Ticket: r.Ticket, Risk: lint.RiskOf(r.Under, r.Role)}
+	fields := slices.Concat(summary.fields(""), accessFields(ctx, c, r, 0), []term.Field{
+		{Label: "approvals", Lines: []string{ShortApprovals(r.Under, r.Role, r.Person)}},
+	})
+	return term.Card{Title: "new request by " + string(r.Person), Fields: fields}
+}
+
+// accessFields says what a request gives, where and when. Recording matters more to a requester than to an approver.
+func accessFields(ctx context.Context, c *cli.Connection, r client.Request, recorded term.Weight) []term.Field {
+	role := r.Under.Roles[r.Role]
+	return []term.Field{
+		{Label: "role", InSummary: true, Lines: []string{string(r.Role)}, Tone: RoleTone(role)},
+		{Label: "purpose", Weight: term.Background, Quoted: true, Lines: cli.NonEmpty(role.Description)},
+		hostsField(ctx, c, r),
+		{Label: "gives", Verbatim: true, Lines: cli.RoleGives(role), Tone: RoleTone(role)},
+		{Label: "recorded", Weight: recorded, Lines: cli.NonEmpty(policyfile.Recorded(role.Record))},
+		{Label: "for", Weight: term.Background, Minor: r.Duration <= role.Longest, Lines: []string{durationText(r, role)}},
+		{Label: "from", Lines: startText(c, r)},
+		{Label: "extends", Lines: extendsText(r)},
+	}
 }
 
 // StateText is the state of a request, and that of its grant when it cannot be used now.
@@ -104,8 +112,8 @@ func durationText(r client.Request, role policy.Role) string {
 	return cli.Duration(r.Duration)
 }
 
-// StartText says when a request for later would start; nothing for a request that starts at once.
-func StartText(c *cli.Connection, r client.Request) []string {
+// startText says when a request for later would start; nothing for a request that starts at once.
+func startText(c *cli.Connection, r client.Request) []string {
 	if r.At == 0 {
 		return nil
 	}
@@ -164,8 +172,8 @@ func decisionFields(c *cli.Connection, d client.Decision, pending bool) []term.F
 		text = append(text, "this approval is valid until "+c.Instant(d.NotAfter))
 	}
 	return []term.Field{
-		{Label: VerdictText(d.Verdict), Lines: text},
-		{Label: "", Lines: cli.NonEmpty(d.Reason), Quoted: true},
+		{Label: VerdictText(d.Verdict), Join: "; ", Lines: text},
+		{Lines: cli.NonEmpty(d.Reason), Quoted: true},
 	}
 }
 
@@ -179,7 +187,7 @@ func outcomeFields(c *cli.Connection, r client.Request, whyRevoked string) []ter
 			{Label: "ended", Unverified: true, Lines: EndedText(c, r)},
 			{Lines: cli.NonEmpty(whyRevoked), Quoted: true},
 			{Label: "alert", Lines: alarmText(r), Tone: term.Waiting},
-			{Label: "to extend", Minor: true, Lines: extendText(c, r)},
+			{Label: "to extend", Weight: term.Background, Minor: true, Lines: extendText(c, r)},
 		}
 	case r.Invalid != nil:
 		return []term.Field{{Label: "no grant", Minor: r.State(now) == api.Denied, Lines: []string{r.Invalid.Error()}}}

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // Reached returns the names of the hosts that a role reaches, sorted.
@@ -39,11 +40,17 @@ func SomeHosts(found client.FoundHosts) string {
 	return fmt.Sprintf("%s and %d more (counted by the brokers)", summary.Join(first, ", "), len(names)-len(first)+found.Omitted)
 }
 
-// HostsLines shows where a request would work. Whoever approves labels must know that they approve hosts to come.
-func HostsLines(ctx context.Context, c *cli.Connection, r client.Request) []string {
+// hostsField shows where a request would work.
+func hostsField(ctx context.Context, c *cli.Connection, r client.Request) term.Field {
 	if len(r.Labels) == 0 {
-		return cli.Strings(r.Hosts)
+		return term.Field{Label: "hosts", InSummary: true, Join: ", ", Lines: cli.Strings(r.Hosts)}
 	}
+	isNarrowed := r.Grant != nil && len(r.Grant.Hosts) > 0
+	return term.Field{Label: "hosts", InSummary: isNarrowed, Lines: labelLines(ctx, c, r)}
+}
+
+// labelLines describes a request by label. Whoever approves it must know that they approve hosts to come.
+func labelLines(ctx context.Context, c *cli.Connection, r client.Request) []string {
 	lines := []string{"EVERY host of the role with " + cli.Scope(nil, r.Labels) + ",",
 		"with no limit, including hosts that enrol during the window"}
 	switch now, err := c.FindHosts(ctx, HostsFilter(r, api.HostFilter{Limit: cli.FewHosts})); {

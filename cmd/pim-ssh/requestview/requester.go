@@ -92,7 +92,7 @@ func askerFields(c *cli.Connection, r client.Request) []term.Field {
 	if asker == nil {
 		return nil
 	}
-	fields := []term.Field{{Label: "known by", Lines: []string{KnownByText(r.SignedIn)}}}
+	fields := []term.Field{{Label: "known by", Weight: term.Background, Lines: []string{KnownByText(r.SignedIn)}}}
 	if s := asker.SignIn; s != nil {
 		fields = append(fields, signInFields(s, c.Clock(), c.Time)...)
 	}
@@ -100,7 +100,7 @@ func askerFields(c *cli.Connection, r client.Request) []term.Field {
 		fields = append(fields, term.Field{Label: known.label, Lines: cli.NonEmpty(asker.Claims[known.claim]), Quoted: true})
 	}
 	if r.SignedIn != nil && r.SignedIn.Machine {
-		fields = append(fields, term.Field{Label: "matches", Lines: claimLines(r.Under.Machines[r.Person])})
+		fields = append(fields, term.Field{Label: "matches", Weight: term.Background, Lines: claimLines(r.Under.Machines[r.Person])})
 	}
 	return append(fields, term.Field{Label: "trust", Lines: policyfile.ExposureLines(r.Under, r.Role, r.Created)})
 }
@@ -136,9 +136,9 @@ func signInFields(s *policy.SignIn, now statement.Time, format func(statement.Ti
 		end = "expired " + format(s.Until)
 	}
 	return []term.Field{
-		{Label: "SSO login", Lines: []string{when, end}},
-		{Label: "subject", Minor: true, Lines: cli.NonEmpty(s.Subject), Quoted: true},
-		{Label: "member of", Lines: cli.Strings(s.Groups)},
+		{Label: "SSO login", Weight: term.Background, Lines: []string{when, end}},
+		{Label: "subject", Weight: term.Background, Minor: true, Lines: cli.NonEmpty(s.Subject), Quoted: true},
+		{Label: "member of", Weight: term.Background, Lines: cli.Strings(s.Groups)},
 	}
 }
 

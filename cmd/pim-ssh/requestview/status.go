@@ -81,6 +81,8 @@ func (s Status) Label() string {
 // Tone is the colour of the status on a terminal.
 func (s Status) Tone() term.Tone {
 	switch s {
+	case Pending, Scheduled:
+		return term.Normal
 	case Active:
 		return term.Good
 	case Denied, Revoked:

@@ -67,6 +67,9 @@ func summarise(r client.Request, now statement.Time) Summary {
 		if s.Approvals = approvalsText(r, len(s.Answers)); r.AwaitsBroker || r.View.MoreApprovals > 0 {
 			s.Unusual = append(s.Unusual, "the brokers want more approvals than the role needs"+cli.Unverified)
 		}
+		if strings.Contains(r.Reason, "[sudo ") { // as pim-ssh confirm writes it
+			s.Unusual = append(s.Unusual, "this grants the whole role, not only the command in the reason")
+		}
 		for _, d := range s.Answers {
 			if d.Duration > 0 || d.Hosts != nil {
 				s.Unusual = append(s.Unusual, string(d.Person)+" approved less time or fewer hosts")
@@ -133,12 +136,12 @@ func (s Summary) SearchText() string {
 // fields is the summary at the top of a card.
 func (s Summary) fields(state string) []term.Field {
 	fields := []term.Field{
-		{Label: "summary", Lines: []string{s.String()}, Tone: term.Bold},
-		{Label: "why", Lines: []string{s.Reason}, Quoted: true},
-		{Label: "ticket", Lines: cli.NonEmpty(s.Ticket), Quoted: true},
-		{Label: stateLabel, Lines: append([]string{state}, cli.NonEmpty(s.Approvals)...), Tone: s.Status.Tone()},
+		{Label: "summary", Weight: term.Decisive, Lines: []string{s.String()}, Tone: term.Bold},
+		{Label: "why", Weight: term.Notable, Lines: []string{s.Reason}, Quoted: true},
+		{Label: "ticket", Weight: term.Notable, Lines: cli.NonEmpty(s.Ticket), Quoted: true},
+		{Label: stateLabel, Weight: term.Background, Join: ", ", Lines: append(cli.NonEmpty(state), cli.NonEmpty(s.Approvals)...), Tone: s.Status.Tone()},
 		RiskField(s.Risk),
-		{Label: "unusual", Lines: s.Unusual, Tone: term.Waiting},
+		{Label: "unusual", Weight: term.Notable, Join: "; ", Lines: s.Unusual, Tone: term.Waiting},
 	}
 	for i := range fields {
 		fields[i].InSummary = true
@@ -153,6 +156,6 @@ func RiskField(risk lint.Risk) term.Field {
 	if risk.Level == "" {
 		return term.Field{}
 	}
-	return term.Field{Label: "risk", Lines: []string{string(risk.Level) + ": " + risk.Why},
+	return term.Field{Label: "risk", Weight: term.Decisive, Lines: []string{string(risk.Level) + ": " + risk.Why},
 		Tone: map[lint.Level]term.Tone{lint.High: term.Danger, lint.Medium: term.Waiting}[risk.Level]}
 }

@@ -29,10 +29,10 @@ func Command(env *cli.Env) *cobra.Command {
 	var typed options
 	cmd := &cobra.Command{
 		Use:   "sudo [FLAGS] COMMAND [ARGUMENTS…]",
-		Short: "request access for a command on this host, then run it",
+		Short: "request a role that allows a command here, then run it",
 		Long: "Run this on a host. It needs no key or configuration there. It finds a role that allows the command\n" +
 			"and shows a code. On your workstation, run pim-ssh confirm CODE to request that role with your own\n" +
-			"key.\n\n" +
+			"key. You get the whole role on this host until the grant ends, not only this command.\n\n" +
 			"Once the request is granted, the command runs through sudo and its exit code is passed on. If you\n" +
 			"already have an active grant that allows the command, it runs immediately.",
 		Example: "  pim-ssh sudo systemctl restart postgresql\n" +
@@ -102,7 +102,7 @@ func awaitPermission(ctx context.Context, env *cli.Env, question wire.Ask) error
 	}
 	code, role, _ := strings.Cut(answer.Text, " ")
 	life := time.Duration(answer.Seconds) * time.Second
-	env.Term.Warn("the role %s allows this; to request it, run this on your workstation within %s: pim-ssh confirm %s", role,
+	env.Term.Warn("the role %s allows this; to request the whole role,\nrun this on your workstation within %s: pim-ssh confirm %s", role,
 		cli.Duration(statement.Seconds(answer.Seconds)), statement.AskCode(code).Display())
 	env.Term.Info("waiting …")
 	question.Code = code

@@ -6,9 +6,20 @@ import (
 )
 
 const (
-	cardColumns    = 72 // the widest text beside a label
+	cardColumns    = 72 // the widest text beside a label, in a pipe
 	minCardColumns = 24 // the same on a narrow terminal
 	cardMargin     = 16 // the label, its padding and the bar before quoted text
+)
+
+// Weight is how much a field matters to a user who decides. Pipes and --verbose show all fields.
+type Weight int
+
+// The weights. A prompt ends with the heaviest fields, so that they cannot scroll away.
+const (
+	Detail     Weight = -2 // a terminal leaves it out
+	Background Weight = -1 // a prompt leaves it out
+	Notable    Weight = 1
+	Decisive   Weight = 2
 )
 
 // Field is one labelled part of a card. Quoted text came from a person: it stands behind a bar on every line, so
@@ -18,6 +29,8 @@ type Field struct {
 	Lines  []string
 	Quoted bool
 	Tone   Tone // of the lines, on a terminal
+	Weight Weight
+	Join   string // if set, a terminal puts this between the lines instead of a line break
 
 	// Web pages use these.
 	InSummary  bool // the page of a request shows it in its own way
@@ -36,20 +49,46 @@ type Card struct {
 func (c Card) With(more []Field) Card { return Card{c.Title, slices.Concat(c.Fields, more)} }
 
 // Card writes a card to stdout.
-func (t *Terminal) Card(c Card) { t.print(t.out, c.text(t.opt.Columns, t.opt.ColourResults)) }
+func (t *Terminal) Card(c Card) {
+	if t.ShortResults() {
+		c = c.above(Detail)
+	}
+	t.print(t.out, c.text(t.opt.Columns, t.opt.ColourResults))
+}
 
-// StderrCard writes a card to stderr, also with --quiet: the person decides about it.
-func (t *Terminal) StderrCard(c Card) { t.print(t.messages, c.text(0, t.opt.Colour)) }
+// StderrCard writes a card to stderr, also with --quiet: the user decides about it.
+func (t *Terminal) StderrCard(c Card) { t.print(t.messages, t.promptText(c)) }
+
+// promptText lays out a card about which the user decides.
+func (t *Terminal) promptText(c Card) string {
+	if t.Short() {
+		c = c.above(Background)
+	}
+	c.Fields = slices.SortedStableFunc(slices.Values(c.Fields), func(a, b Field) int {
+		return int(max(a.Weight, 0) - max(b.Weight, 0))
+	})
+	return c.text(t.opt.MessageColumns, t.opt.Colour)
+}
+
+func (c Card) above(w Weight) Card {
+	c.Fields = slices.DeleteFunc(slices.Clone(c.Fields), func(f Field) bool { return f.Weight <= w })
+	return c
+}
 
 // text lays the card out for a terminal of the given width; 0 is a pipe.
 func (c Card) text(columns int, colour bool) string {
 	beside := cardColumns
 	if columns > 0 {
-		beside = max(min(beside, columns-cardMargin), minCardColumns)
+		beside = max(columns-cardMargin, minCardColumns)
 	}
 	var b strings.Builder
-	b.WriteString(Escape(c.Title) + "\n")
+	if c.Title != "" {
+		b.WriteString(Escape(c.Title) + "\n")
+	}
 	for _, f := range c.Fields {
+		if columns > 0 && f.Join != "" {
+			f.Lines = []string{strings.Join(f.Lines, f.Join)}
+		}
 		label := f.Label
 		for _, line := range f.wrapped(beside) {
 			b.WriteString("  " + pad(label, 10) + "  " + f.Tone.paint(line, colour) + "\n")

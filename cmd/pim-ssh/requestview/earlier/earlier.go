@@ -3,6 +3,7 @@ package earlier
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"pim-ssh/broker"
@@ -36,16 +37,19 @@ func Fields(e reader.Earlier, err error) []term.Field {
 	return fields
 }
 
-// Short shows the last of the grants in a line each; nothing if there is none.
+// Short sums up the grants for a prompt; nothing if there is none.
 func Short(e reader.Earlier, err error) []term.Field {
 	if err != nil || len(e.Grants) == 0 {
 		return failure(err)
 	}
-	lines := []string{"grants of this role (unverified; pim-ssh show has details):"}
-	for _, g := range e.Grants[:min(len(e.Grants), maxShort)] {
-		lines = append(lines, fmt.Sprintf("%s on %s: %s; %s", g.From.Std().UTC().Format("2006-01-02"), where(g), stateOf(g), done(g)))
+	line := cli.Count(len(e.Grants), "recent grant") + " of this role"
+	if slices.ContainsFunc(e.Grants, func(g client.EarlierGrant) bool { return g.State == broker.PhaseRevoked }) {
+		line += "; access was revoked"
 	}
-	return []term.Field{{Label: label, Lines: lines}}
+	if slices.ContainsFunc(e.Grants, func(g client.EarlierGrant) bool { return g.Residues > 0 }) {
+		line += "; changes were left behind"
+	}
+	return []term.Field{{Label: label, Lines: []string{line + cli.Unverified}}}
 }
 
 func failure(err error) []term.Field {

@@ -1,0 +1,56 @@
+package requests
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/client"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requestview"
+)
+
+// takeID completes a command that takes one ID. The list serves completion, and is offered on a terminal if the ID is
+// missing. The hint is a command that prints IDs.
+func takeID(env *cli.Env, cmd *cobra.Command, hint string, list func(context.Context, *cli.Connection) ([]client.Request, error),
+	run func(ctx context.Context, c *cli.Connection, id string) error) {
+	cmd.ValidArgsFunction = cli.CompleteIDs(env, list)
+	cmd.Args = cli.AtMostOneArg("ID", hint)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 && !env.MayAsk() {
+			return cli.Usage(hint, "%s takes exactly one ID", cmd.Name())
+		}
+		ctx := cmd.Context()
+		c, err := env.Connect(ctx)
+		if err != nil {
+			return err
+		}
+		if len(args) == 1 {
+			return run(ctx, c, args[0])
+		}
+		offered, err := list(ctx, c)
+		if err != nil {
+			return err
+		}
+		if len(offered) == 0 {
+			return cli.Missing(hint, "there is nothing to %s", cmd.Name())
+		}
+		r, err := choose(ctx, c, cmd.Name(), offered)
+		if err != nil {
+			return err
+		}
+		return run(ctx, c, string(r.ID()))
+	}
+}
+
+// choose lets the user pick a request, even if there is only one: it may have arrived a moment ago.
+func choose(ctx context.Context, c *cli.Connection, verb string, offered []client.Request) (client.Request, error) {
+	var lines []string
+	for _, r := range offered {
+		lines = append(lines, fmt.Sprintf("%s  %s  %s  %s │ %s", currentID(r), r.Person, requestview.StatusOf(r, c.Clock()),
+			cli.RoleAndScope(r.Role, r.Hosts, r.Labels), r.Reason))
+	}
+	i, err := c.Term.Choose(ctx, verb+" which one?", lines)
+	return offered[i], err
+}
