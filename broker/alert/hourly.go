@@ -106,7 +106,7 @@ func (d *Detector) findOverdueReviews() {
 			d.remindOfDrill(u)
 		default:
 			u.Reminded = d.Now
-			about := Alert{Person: u.Person, Role: u.Role, Host: u.Host, Next: "pim-ssh access review " + id}
+			about := Alert{Person: u.Person, Role: u.Role, Host: u.Host, Next: "pim-ssh access review " + id + " --why …"}
 			d.raise(policy.ReviewOverdue, about, "%s has been waiting for a review for %d hours", id, d.Now.Sub(u.Since)/hour)
 		}
 	}

@@ -18,13 +18,12 @@ import (
 func CheckMayDecide(c *cli.Connection, r client.Request) error {
 	now := c.Clock()
 	state := r.State(now)
+	askOthers := "ask one of " + requestview.PeopleText(r.Needs) + " to run pim-ssh inbox"
 	switch s := c.SignedIn(); {
 	case s != nil && s.Machine:
-		return cli.Denied("ask one of "+requestview.PeopleText(r.Needs)+" to run pim-ssh inbox",
-			"%s is a workload identity, and only users can approve or deny requests", s.Person)
+		return cli.Denied(askOthers, "%s is a workload identity, and only users can approve or deny requests", s.Person)
 	case r.Person == c.Person() || c.Owns(r):
-		return cli.Denied("ask one of "+requestview.PeopleText(r.Needs)+" to run pim-ssh inbox",
-			"you cannot approve or deny your own request")
+		return cli.Denied(askOthers, "you cannot approve or deny your own request")
 	case !Approves(c.Policy(), c.Person(), r.Role):
 		return cli.Denied(groupsHint(c, "pim-ssh inbox", c.Policy().Roles[r.Role].ApproverNames()), "you are not an approver of %s", r.Role)
 	case state == api.Pending && !c.Policy().Decides(c.Person(), r.Role, now.Sub(r.Created)):

@@ -25,8 +25,8 @@ func ConfirmCommand(env *cli.Env) *cobra.Command {
 		Short: "confirm a request that you started on a host with pim-ssh sudo",
 		Long: "This shows the command that was typed on the host, as signed by that host, and asks you to confirm\n" +
 			"it. It then requests the role with your own key and waits, as pim-ssh request does. The command on\n" +
-			"the host runs automatically once the request is granted. You get the whole role on that host until the\n" +
-			"grant ends, not only that command.\n\n" +
+			"the host runs automatically once the request is granted. You get the whole role on that host\n" +
+			"until the grant ends, not only that command.\n\n" +
 			"Confirm only a command that you have just typed yourself. If someone sends you a code, treat it as\n" +
 			"an attack.",
 		Example:           "  pim-ssh confirm k7m2-9qxt\n  pim-ssh confirm k7m2-9qxt --why \"INC-42 replica lag\" --for 30m",

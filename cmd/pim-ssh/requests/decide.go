@@ -114,7 +114,11 @@ func decide(ctx context.Context, c *cli.Connection, id string, flags Choice) err
 	return Decide(ctx, c, r, flags, func(ctx context.Context, card term.Card, question string) error {
 		switch {
 		case !flags.yes:
-			return confirmDecision(ctx, c, card, question, flags.Verdict)
+			agreed, err := c.Term.Confirm(ctx, card, question)
+			if err == nil && !agreed {
+				return cli.Invalid("", "not %s: nothing was signed", requestview.VerdictText(flags.Verdict))
+			}
+			return err
 		case c.Term.Short():
 			s := requestview.Summarise(c, r)
 			c.Term.Warn("%s (%s risk)", s.Sentence, s.Risk.Level)
@@ -249,16 +253,6 @@ func chooseHosts(requested []statement.HostName, named []string) ([]statement.Ho
 	return chosen, nil
 }
 
-// confirmDecision shows the request and asks. No is an error.
-func confirmDecision(ctx context.Context, c *cli.Connection, card term.Card, question string, verdict statement.Verdict) error {
-	agreed, err := c.Term.Confirm(ctx, card, question)
-	if err == nil && !agreed {
-		c.Term.Info("nothing was signed")
-		return cli.Invalid("", "not %s", requestview.VerdictText(verdict))
-	}
-	return err
-}
-
 // maxAskedAbout is how many hosts a question names. It counts more.
 const maxAskedAbout = 3
 
@@ -311,7 +305,7 @@ func printDecision(ctx context.Context, c *cli.Connection, r client.Request, ver
 		}
 		return c.Term.JSON(out)
 	}
-	if !c.Term.ShortResults() {
+	if c.Quiet || !c.Term.ShortResults() {
 		c.Term.Result("%s", r.ID())
 	}
 	switch {

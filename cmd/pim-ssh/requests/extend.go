@@ -93,9 +93,7 @@ func draftExtension(ctx context.Context, c *cli.Connection, id string, only []st
 	}
 	body.Extends, body.At = string(r.GrantID()), r.Grant.Until
 	body.Expires = min(body.Expires, r.Grant.Until)
-	if body.Ticket == "" {
-		body.Ticket = r.Ticket
-	}
+	body.Ticket = cmp.Or(body.Ticket, r.Ticket)
 	for _, other := range related.Open(c.Clock()) {
 		if other.Grant == nil && mayShareHost(other.Hosts, names) && !requestsTheSame(other.Request, body) {
 			return body, broker.Refusef(broker.Conflict, "wait for its approval, or withdraw it: pim-ssh cancel "+currentID(other),
@@ -149,21 +147,15 @@ func warnOfRunningGrant(ctx context.Context, c *cli.Connection, r client.Request
 const extendNotice statement.Seconds = 30 * 60
 
 // printStartsAndEnds says when waiting grants start, and which active ones end soon.
-func printStartsAndEnds(c *cli.Connection, own []client.Request) {
+func printStartsAndEnds(c *cli.Connection, open Related) {
 	now := c.Clock()
-	for _, r := range own {
-		if r.Grant == nil {
-			continue
-		}
-		isExtended := slices.ContainsFunc(own, func(other client.Request) bool {
-			return other.Extends == string(r.GrantID()) && requestview.IsOpen(other, now)
-		})
-		switch phase := r.Grant.Phase(now); {
-		case phase == broker.PhaseWaiting:
-			c.Term.Info("%s starts at %s, if it is still allowed then", cli.ShortID(r.GrantID()), c.Time(r.Grant.From))
-		case phase == broker.PhaseActive && r.Grant.Until.Sub(now) <= extendNotice && !isExtended:
-			c.Term.Info("%s expires in %s; to extend it: %s", cli.ShortID(r.GrantID()), cli.RoughDuration(r.Grant.Until.Sub(now)),
-				requestview.ExtendCommandLine(r))
+	for _, r := range open.openGrants(now) {
+		isExtended := slices.ContainsFunc(open, func(other client.Request) bool { return other.Extends == string(r.GrantID()) })
+		left := r.Grant.Until.Sub(now)
+		if r.Grant.Phase(now) == broker.PhaseWaiting {
+			c.Term.Info("%s starts at %s, if it is still allowed then", currentID(r), c.Time(r.Grant.From))
+		} else if left <= extendNotice && !isExtended {
+			c.Term.Info("%s expires in %s; to extend it: %s", currentID(r), cli.RoughDuration(left), requestview.ExtendCommandLine(r))
 		}
 	}
 }

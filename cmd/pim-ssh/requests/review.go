@@ -73,9 +73,7 @@ func reviewGrant(ctx context.Context, c *cli.Connection, id, why string) error {
 	if err != nil {
 		return err
 	}
-	if len(card.Fields) > 0 {
-		c.Term.StderrCard(card)
-	}
+	c.Term.StderrCard(card)
 	return SignReview(ctx, c, stem, why)
 }
 
@@ -85,8 +83,7 @@ func ReviewCard(ctx context.Context, c *cli.Connection, stem broker.Stem) (term.
 		activity := hosts.ReadActivity(ctx, c, reader.NewReports(c.Client).Of(r))
 		return requestview.Card(ctx, c, r).With(hosts.ActivityFields(c, activity)), nil
 	} else if broker.KindOf(err) == broker.Missing {
-		c.Term.Warn("the signed request for %s is now only in the audit log: pim-ssh audit show %s",
-			stem.Grant(), stem.Grant())
+		c.Term.Warn("the signed request for %s is now only in the audit log: pim-ssh audit show %[1]s", stem.Grant())
 	} else if errors.Is(err, idtoken.ErrNoKey) && broker.KindOf(err) == broker.Denied { // no later try would differ
 		c.Term.Warn("%s; see the audit log: pim-ssh audit show %s", err, stem.Grant())
 		if u, found := reader.FindUnverified(ctx, c.Client, string(stem), err); found {

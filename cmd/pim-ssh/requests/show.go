@@ -128,7 +128,7 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 		out.EndedOn, out.EndedWhy, out.Revocation = endedOn(ctx, c, d.reports), d.whyRevoked, newRevocationJSON(d.confirmation)
 		return c.Term.JSON(out)
 	}
-	out, unverified := newRequestJSON(r, now), requestview.NewUnverifiedJSON(c, r)
+	out, unverified := newRequestJSON(r, now), requestview.NewUnverifiedJSON(r)
 	out.Activity, out.ActivityVerdict = hosts.ActivityIn(d.activity), d.activity.Verdict
 	out.Brokers, out.EndedWhy, out.Revocation = &unverified, d.whyRevoked, newRevocationJSON(d.confirmation)
 	out.Continues = related.continuation(r.Dossier.Stem(), now)

@@ -42,9 +42,6 @@ func StatusCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if len(args) == 1 && summary.IsEntry(args[0]) {
-				return hosts.ShowEntry(cmd.Context(), c, args[0])
-			}
 			if len(args) == 1 {
 				return showStatus(cmd.Context(), c, args[0])
 			}
@@ -71,19 +68,23 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 		return err
 	}
 	now := c.Clock()
-	var own, shown []client.Request
 	views = slices.DeleteFunc(views, func(view api.RequestView) bool { return !c.MayOwn(view.Person) })
 	verified := VerifiedRequests(ctx, c, views)
-	enrolled, unknownHosts := c.HostsNamed(ctx, grantedHosts(verified, now)...)
-	for _, r := range verified {
-		if !c.Owns(r) {
-			continue
-		}
+	own := Related(verified).where(c.Owns)
+	for _, r := range own {
 		CollectIfReady(ctx, c, r)
-		if own = append(own, r); all || requestview.IsOpen(r, now) {
-			shown = append(shown, r)
-		}
-		if unknownHosts == nil && r.Grant != nil && requestview.IsOpen(r, now) {
+	}
+	shown := own
+	if !all {
+		shown = own.Open(now)
+	}
+	grants := own.openGrants(now)
+	var granted []statement.HostName
+	for _, r := range grants {
+		granted = append(granted, r.Grant.Hosts...)
+	}
+	if enrolled, err := c.HostsNamed(ctx, granted...); err == nil {
+		for _, r := range grants {
 			ssh.WarnOfVoidHosts(c, *r.Grant, enrolled)
 		}
 	}
@@ -116,23 +117,11 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 		rows[i] = statusRow(c, r)
 	}
 	c.Term.PrintTable(term.Table{Header: []string{"ID", "ROLE", "HOSTS", "STATE", "UNTIL", "WHY"}, Rows: rows})
-	for _, r := range shown {
-		if r.Grant != nil {
-			ssh.SuggestLogins(ctx, c, *r.Grant)
-		}
+	for _, r := range grants {
+		ssh.SuggestLogins(ctx, c, *r.Grant)
 	}
-	printStartsAndEnds(c, shown)
+	printStartsAndEnds(c, own.Open(now))
 	return nil
-}
-
-// grantedHosts returns the hosts that the active and scheduled grants list.
-func grantedHosts(requests []client.Request, now statement.Time) (names []statement.HostName) {
-	for _, r := range requests {
-		if r.Grant != nil && requestview.IsOpen(r, now) {
-			names = append(names, r.Grant.Hosts...)
-		}
-	}
-	return names
 }
 
 // VerifiedRequests returns the requests of a list that verify, and warns of the others.
@@ -231,16 +220,18 @@ func CollectIfReady(ctx context.Context, c *cli.Connection, r client.Request) {
 	}
 	if granted, err := c.Grant(ctx, string(r.GrantID())); err == nil {
 		if _, where, err := ssh.CollectFor(ctx, c, granted, private); err == nil {
-			c.Term.Info("%s is granted; certificate in: %s", cli.ShortID(r.GrantID()), where)
+			c.Term.Info("%s is granted; certificate in: %s", currentID(r), where)
 			return
 		}
 	}
-	c.Term.Warn("%s is granted, but its certificate could not be fetched; try: pim-ssh access cert %s",
-		cli.ShortID(r.GrantID()), cli.ShortID(r.GrantID()))
+	c.Term.Warn("%s is granted, but its certificate could not be fetched; try: pim-ssh access cert %[1]s", currentID(r))
 }
 
 // showStatus shows one request or grant in full.
 func showStatus(ctx context.Context, c *cli.Connection, id string) error {
+	if summary.IsEntry(id) {
+		return hosts.ShowEntry(ctx, c, id)
+	}
 	r, err := c.Find(ctx, id)
 	if err != nil {
 		return showIfUnverified(ctx, c, id, err)

@@ -59,7 +59,7 @@ func Own(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
 	}
 	views, err := brokers.AllOwnRequests(ctx)
 	views = slices.DeleteFunc(views, func(view api.RequestView) bool { return !c.MayOwn(view.Person) })
-	return slices.DeleteFunc(VerifiedRequests(ctx, c, views), func(r client.Request) bool { return !c.Owns(r) }), err
+	return Related(VerifiedRequests(ctx, c, views)).where(c.Owns), err
 }
 
 // Logins returns the ssh commands of a grant that is open and has its certificate on this machine.

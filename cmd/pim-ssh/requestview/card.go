@@ -44,7 +44,7 @@ func CardWithReason(ctx context.Context, c *cli.Connection, r client.Request, wh
 		fields = append(fields, term.Field{Weight: term.Background, Lines: []string{"from " + more}})
 	}
 	fields = append(fields, outcomeFields(c, r, whyRevoked)...)
-	if lines := NewUnverifiedJSON(c, r).lines(); len(lines) > 0 {
+	if lines := NewUnverifiedJSON(r).lines(r, c.Policy().Roles[r.Role]); len(lines) > 0 {
 		fields = append(fields, term.Field{Label: "brokers", Weight: term.Background, Minor: true, Unverified: true,
 			Lines: append([]string{"report the following (unverified):"}, lines...)})
 	}

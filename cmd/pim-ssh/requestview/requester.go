@@ -102,7 +102,11 @@ func askerFields(c *cli.Connection, r client.Request) []term.Field {
 	if r.SignedIn != nil && r.SignedIn.Machine {
 		fields = append(fields, term.Field{Label: "matches", Weight: term.Background, Lines: claimLines(r.Under.Machines[r.Person])})
 	}
-	return append(fields, term.Field{Label: "trust", Lines: policyfile.ExposureLines(r.Under, r.Role, r.Created)})
+	trust := term.Field{Label: "trust", Lines: policyfile.ExposureLines(r.Under, r.Role, r.Created)}
+	if r.SignedIn == nil {
+		trust.Weight = term.Background
+	}
+	return append(fields, trust)
 }
 
 func claimLines(m policy.Machine) []string {

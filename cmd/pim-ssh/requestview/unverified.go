@@ -6,7 +6,6 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -21,20 +20,14 @@ type UnverifiedJSON struct {
 	First   bool            `json:"first"`            // the person never had this role before
 	Unusual bool            `json:"unusual,omitzero"` // the person asked often before, and hardly ever at such an hour
 	Budget  *api.BudgetView `json:"budget,omitzero"`
-	filed   statement.Time
-	role    policy.Role
-	asked   statement.Seconds // for how long
-	person  statement.Person
 }
 
 // NewUnverifiedJSON collects what only the brokers report of r.
-func NewUnverifiedJSON(c *cli.Connection, r client.Request) UnverifiedJSON {
+func NewUnverifiedJSON(r client.Request) UnverifiedJSON {
 	view := r.View
 	w := UnverifiedJSON{
 		Source: view.Judged.Source, Local: view.Judged.Local, More: view.MoreApprovals, First: view.First,
 		Unusual: view.Unusual, Budget: view.Budget,
-		filed: view.FiledAt,
-		role:  c.Policy().Roles[r.Role], asked: r.Duration, person: r.Person,
 	}
 	w.Code = view.Judged.Code != nil && view.Judged.Code.Right
 	if view.Judged.Hook != nil {
@@ -44,34 +37,34 @@ func NewUnverifiedJSON(c *cli.Connection, r client.Request) UnverifiedJSON {
 }
 
 // lines is the same for approvers to read.
-func (w UnverifiedJSON) lines() []string {
+func (w UnverifiedJSON) lines(r client.Request, role policy.Role) []string {
 	var lines []string
 	if w.Source != "" {
 		lines = append(lines, "source address: "+w.Source)
 	}
-	if w.role.Hours != nil && w.Local != "" {
-		lines = append(lines, "local time: "+w.Local+" in "+w.role.Hours.Zone)
+	if role.Hours != nil && w.Local != "" {
+		lines = append(lines, "local time: "+w.Local+" in "+role.Hours.Zone)
 	}
-	if w.role.Factors.Ask == policy.TOTP {
+	if role.Factors.Ask == policy.TOTP {
 		lines = append(lines, map[bool]string{true: "the TOTP code was correct",
 			false: "a correct TOTP code was entered shortly before"}[w.Code])
 	}
 	if w.First {
-		lines = append(lines, fmt.Sprintf("%s has never had this role before", w.person))
+		lines = append(lines, fmt.Sprintf("%s has never had this role before", r.Person))
 	}
 	if w.Unusual {
-		lines = append(lines, fmt.Sprintf("outside %s's usual hours: requested on %s UTC", w.person,
-			w.filed.Std().UTC().Format("Mon 15:04")))
+		lines = append(lines, fmt.Sprintf("outside %s's usual hours: requested on %s UTC", r.Person,
+			r.View.FiledAt.Std().UTC().Format("Mon 15:04")))
 	}
 	if w.Budget != nil {
 		lines = append(lines, fmt.Sprintf("budget: %s of %s per %s used; this request would add %s",
 			cli.Duration(w.Budget.Used),
-			cli.Duration(w.Budget.Time), cli.Duration(w.Budget.Per), cli.Duration(w.asked)))
+			cli.Duration(w.Budget.Time), cli.Duration(w.Budget.Per), cli.Duration(r.Duration)))
 	}
-	if w.Hook != "" && w.role.Hook == nil {
+	if w.Hook != "" && role.Hook == nil {
 		lines = append(lines, fmt.Sprintf("a hook allowed it (evaluation %s), but the role has none now", w.Hook))
 	} else if w.Hook != "" {
-		lines = append(lines, fmt.Sprintf("the hook %s allows it (evaluation %s)", w.role.Hook.URL,
+		lines = append(lines, fmt.Sprintf("the hook %s allows it (evaluation %s)", role.Hook.URL,
 			w.Hook))
 	}
 	if w.More > 0 {

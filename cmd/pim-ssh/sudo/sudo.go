@@ -1,6 +1,7 @@
 package sudo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -113,10 +114,7 @@ func awaitPermission(ctx context.Context, env *cli.Env, question wire.Ask) error
 // parts decide only on which lines it is printed.
 func hostRefusal(text string) error {
 	why, hint, _ := strings.Cut(strings.TrimPrefix(text, "pim-ssh: "), "; try: ")
-	if why == "" {
-		why = "the agent on this host refused the command"
-	}
-	return cli.Denied(hint, "%s", why)
+	return cli.Denied(hint, "%s", cmp.Or(why, "the agent on this host refused the command"))
 }
 
 const (
@@ -186,10 +184,7 @@ func accountName(env *cli.Env) string {
 	if u, err := user.LookupId(strconv.Itoa(env.UID)); err == nil {
 		return u.Username
 	}
-	if name := env.Getenv("USER"); name != "" {
-		return name
-	}
-	return env.Getenv("LOGNAME")
+	return cmp.Or(env.Getenv("USER"), env.Getenv("LOGNAME"))
 }
 
 // securePath is where sudo looks for commands on Debian, whatever PATH says.

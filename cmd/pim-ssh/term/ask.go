@@ -23,7 +23,7 @@ var ErrNoChoice = errors.New("nothing was chosen")
 // Confirm shows the card on /dev/tty, asks the question there and reports whether the answer was y or yes. Anything
 // else, an end of input included, is no. When the context ends first, its cause is returned.
 func (t *Terminal) Confirm(ctx context.Context, c Card, question string) (bool, error) {
-	answer, err := t.ask(ctx, c.text(0, t.opt.Colour)+Escape(question)+" [y/N] ", readLine)
+	answer, err := t.ask(ctx, t.promptText(c)+Escape(question)+" [y/N] ", readLine)
 	if err != nil {
 		return false, err
 	}

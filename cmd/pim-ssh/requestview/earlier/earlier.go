@@ -43,13 +43,14 @@ func Short(e reader.Earlier, err error) []term.Field {
 		return failure(err)
 	}
 	line := cli.Count(len(e.Grants), "recent grant") + " of this role"
-	if slices.ContainsFunc(e.Grants, func(g client.EarlierGrant) bool { return g.State == broker.PhaseRevoked }) {
-		line += "; access was revoked"
-	}
-	if slices.ContainsFunc(e.Grants, func(g client.EarlierGrant) bool { return g.Residues > 0 }) {
-		line += "; changes were left behind"
+	if i := slices.IndexFunc(e.Grants, isUnusual); i >= 0 {
+		line += fmt.Sprintf("; the last unusual one: %s, %s", stateOf(e.Grants[i]), done(e.Grants[i]))
 	}
 	return []term.Field{{Label: label, Lines: []string{line + cli.Unverified}}}
+}
+
+func isUnusual(g client.EarlierGrant) bool {
+	return g.State == broker.PhaseRevoked || g.Refusals+g.Residues > 0
 }
 
 func failure(err error) []term.Field {

@@ -33,7 +33,7 @@ func NewHistory(e reader.Earlier, err error) History {
 	var all []Grant
 	for _, g := range e.Grants {
 		all = append(all, Grant{ID: g.ID, From: g.From, Where: terms(g), Reason: word(g.Reason), IsUnverified: g.Unverified != "",
-			Done: done(g) + "; " + ending(g), IsUnusual: g.State == broker.PhaseRevoked || g.Refusals+g.Residues > 0,
+			Done: done(g) + "; " + ending(g), IsUnusual: isUnusual(g),
 			Reports: reportFields(g)})
 	}
 	latest := min(len(all), maxShort)
