@@ -52,7 +52,7 @@ More commands:
   access           certificates, CI jobs, eligibility and access reviews
   revoke, block    end someone's grant, or lock out a key or user (also unblock)
   host, cluster    manage hosts, and the cluster of brokers
-  policy, user     edit, check and publish the access policy; invite users
+  policy, user     edit, check and publish the access policy; manage users
   audit, alerts    search and verify the audit log and recordings; handle alerts
   breakglass       get into a host when nothing else works
 Run "pim-ssh COMMAND --help" for examples and flags. Add --json for JSON output.`

@@ -133,7 +133,7 @@ func (c *company) leaver() {
 	steward := c.otherSteward("")
 	steward.do(`block %s --why "has left"`, name)
 	c.checkEnds(last)
-	c.revise(steward, "policy person remove %s --propose", name)
+	c.revise(steward, "user remove %s", name)
 	c.leavers = append(c.leavers, name)
 }
 

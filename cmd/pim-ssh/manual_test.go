@@ -106,7 +106,7 @@ func TestManualNamesNothingElse(t *testing.T) {
 func TestManualLeadsFromOlderSpellingsToCurrentOnes(t *testing.T) {
 	for older, current := range olderSpellings(t) {
 		first, _, _ := strings.Cut(older, " ")
-		if !findCommand(t, first).Hidden {
+		if !findCommand(t, first).Hidden && !findCommand(t, older).Hidden {
 			t.Errorf("%s is not an older spelling", older)
 		}
 		replacement := findCommand(t, current)

@@ -125,7 +125,7 @@ func TestCommandsAreFoundInEveryKindOfBlock(t *testing.T) {
 }
 
 func TestWrongCommandsInAManualAreNoticed(t *testing.T) {
-	for _, call := range []string{"nothing", "audit nothing", "policy", "inbox --nothing", "policy check", "policy check a b",
+	for _, call := range []string{"nothing", "audit nothing", "policy", "inbox --nothing", "policy sign", "policy check a b",
 		"join chain", "evidence verify x --deployment y", "return g-1"} {
 		if checkCall(call) == nil {
 			t.Errorf("pim-ssh %s is accepted", call)

@@ -16,19 +16,37 @@ import (
 // first ("bob can no longer approve db-admin"), then the changed fields. Revision and previous are left out, because
 // they always change. A nil or zero document means "no policy yet".
 func Difference(old, new *policy.Document) []string {
+	return compare(old, new, false).lines
+}
+
+// ShortDifference is Difference for a terminal. Users who get the same right to a role share a line, and a new role's
+// default durations are left out. The summary accounts for every line except the expiry date.
+func ShortDifference(old, new *policy.Document) (lines, summary []string) {
+	c := compare(old, new, true)
+	for _, verb := range slices.Sorted(maps.Keys(c.roles)) {
+		summary = append(summary, fmt.Sprintf("%s %s: %s", verb, count(len(c.roles[verb]), "role"), list(c.roles[verb])))
+	}
+	if others := len(c.lines) - c.summarised; others > 0 {
+		summary = append(summary, count(others, "change")+" to users, groups or settings; see above")
+	}
+	return c.lines, summary
+}
+
+func compare(old, new *policy.Document, short bool) *changes {
 	if old == nil {
 		old = &policy.Document{}
 	}
 	if new == nil {
 		new = &policy.Document{}
 	}
-	c := &changes{old: old, new: new, memberCache: map[memberKey][]string{},
+	c := &changes{old: old, new: new, short: short, roles: map[string][]statement.RoleName{}, memberCache: map[memberKey][]string{},
 		changedCache: map[[2]string][2][]string{}, fields: fieldsInOrder(diffOrder)}
 	if new.Stops != "" && new.Revision == old.Revision+1 {
 		c.add("none: it stops the waiting revision %s", new.Stops)
 	}
 	if old.Expires != new.Expires && new.Expires != 0 {
 		c.add("the policy expires %s%s", new.Expires, was(old.Expires.String()))
+		c.summarised++
 	}
 	c.people()
 	for _, group := range keysOfBoth(old.Groups, new.Groups) {
@@ -62,10 +80,15 @@ func Difference(old, new *policy.Document) []string {
 	c.hostLabels()
 	c.hostAddresses()
 	for _, role := range keysOfBoth(old.Roles, new.Roles) {
-		c.role(role)
+		start := len(c.lines)
+		verb := c.role(role)
+		if len(c.lines) > start {
+			c.roles[verb] = append(c.roles[verb], role)
+			c.summarised += len(c.lines) - start
+		}
 	}
 	c.descriptions() // last, because an alert shows only the first few lines
-	return c.lines
+	return c
 }
 
 // changes collects the lines of one Difference.
@@ -75,6 +98,13 @@ type changes struct {
 	fields       []roleField
 	memberCache  map[memberKey][]string
 	changedCache map[[2]string][2][]string
+
+	short      bool
+	roles      map[string][]statement.RoleName // the changed roles, by what the revision does to them
+	summarised int                             // how many lines are about them, or about the expiry date
+
+	lastRight    string // see addRight
+	lastRightEnd int    // the number of lines after it was added
 }
 
 func (c *changes) add(format string, args ...any) {

@@ -20,11 +20,24 @@ func (c *changes) eligibility(role statement.RoleName) {
 		right{nil, after.Active})
 	removed, added := c.changedMembers(before.ApproverNames(), after.ApproverNames())
 	for _, person := range added {
-		c.addMarked(isSignedIn(person), "%s can now approve %s", person, role)
+		c.addRight(person, " can now approve "+string(role))
 	}
 	for _, person := range removed {
 		c.add("%s can no longer approve %s", person, role)
 	}
+}
+
+// addRight reports a new right. In the short form, it extends the last line if that gives the same right.
+func (c *changes) addRight(who, right string) {
+	right += when(isSignedIn(who), widening)
+	if c.short && c.lastRight == right && c.lastRightEnd == len(c.lines) {
+		last := &c.lines[len(c.lines)-1]
+		*last = strings.TrimSuffix(*last, right) + ", " + who + right
+		return
+	}
+	c.lines = append(c.lines, who+right)
+	c.lastRight = right
+	c.lastRightEnd = len(c.lines)
 }
 
 // right says who may do something: names without limits, and eligibilities with dates or hosts.
@@ -44,7 +57,7 @@ func (c *changes) rights(role statement.RoleName, now, no string, before, after 
 		removed, added := removedAndAdded(c.boundsOf(c.old, before.names, old, person),
 			c.boundsOf(c.new, after.names, new, person))
 		for _, bound := range added {
-			c.addMarked(isSignedIn(person), "%s %s %s%s%s", person, now, role, bound, wasBound(removed))
+			c.addRight(person, fmt.Sprintf(" %s %s%s%s", now, role, bound, wasBound(removed)))
 		}
 		for _, bound := range removed {
 			if len(added) == 0 {

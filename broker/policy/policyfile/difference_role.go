@@ -16,23 +16,33 @@ type roleChange struct {
 	isNew         bool
 }
 
-func (c *changes) role(name statement.RoleName) {
+// role reports the changes to one role, and returns the verb for the summary.
+func (c *changes) role(name statement.RoleName) (verb string) {
 	before, known := c.old.Roles[name]
 	after, stays := c.new.Roles[name]
 	if !stays {
 		c.add("role %s is removed", name)
 		c.eligibility(name)
-		return
+		return "removes"
 	}
-	if !known {
+	var omitted map[string]bool
+	if !known && c.short {
+		c.add("role %s is new, for at most %s%s", name, duration(after.Longest), when(after.Admin == "", " on "+after.Hosts.Describe()))
+		omitted = map[string]bool{"longest": true, "hosts": true, "default": after.Default == min(defaultWindow, after.Longest),
+			"pending": after.Pending == defaultPending, "offline": after.Offline == defaultOffline}
+	} else if !known {
 		c.add("role %s is new", name)
 	}
 	c.eligibility(name)
 	for _, f := range c.fields {
-		if f.diff != nil {
+		if f.diff != nil && !omitted[f.key] {
 			f.diff(roleChange{c, name, before, after, !known})
 		}
 	}
+	if known {
+		return "affects"
+	}
+	return "adds"
 }
 
 // value reports a change of what describe says about the role: in the words of format, or of gone if it says nothing

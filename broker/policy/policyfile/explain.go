@@ -142,6 +142,18 @@ func (q Query) Eligibility() Rule {
 	return r
 }
 
+// EligibleNow returns who may request the role on the host: SSO groups and workload identities, and then listed users.
+func (q Query) EligibleNow() []string {
+	role := q.Role()
+	names := slices.Clone(role.Eligible)
+	for _, e := range slices.Concat(role.Dated, role.Active) {
+		if e.Covers(q.Host, q.Labels, statement.TimeOf(q.Now)) {
+			names = append(names, e.Who)
+		}
+	}
+	return append(signedInNames(q.Policy, names, "members of "), texts(q.Policy.Members(names))...)
+}
+
 // eligibilityText is one eligibility in words: "alice, without an end", "alice until …, on db1".
 func (q Query) eligibilityText(e policy.Eligibility, now statement.Time) string {
 	_, isGroup := q.Policy.Groups[policy.GroupName(e.Who)]

@@ -25,7 +25,11 @@ func addAdminRolesCommand(env *cli.Env) *cobra.Command {
 		Example: "  pim-ssh policy add-admin-roles",
 		Args:    cli.NoArgs("pim-ssh policy add-admin-roles"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return editAndPrint(cmd.Context(), env, flags, addAdminRoles)
+			c, err := env.Connect(cmd.Context())
+			if err != nil {
+				return err
+			}
+			return ProposeEdit(cmd.Context(), c, flags, addAdminRoles)
 		},
 	}
 	flags.Add(cmd)

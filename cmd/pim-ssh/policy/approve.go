@@ -87,16 +87,7 @@ func approve(ctx context.Context, c *cli.Connection, p *client.Proposal, flags s
 	if err := checkNoSignerIsBlocked(ctx, c, p); err != nil {
 		return err
 	}
-	if err := j.checkNumberIsFree(ctx, r); err != nil {
-		return err
-	}
-	if err := j.checkReadable(ctx, c.Env, r, flags.AllowUnreadable); err != nil {
-		return err
-	}
-	warnOfUndoing(c.Env, r.before, r.doc)
-	j.warnOfChanges(ctx, c.Env, r)
-	j.readLabelEffects(ctx, &r)
-	second, err := j.warnOfSecondSignature(r)
+	second, err := j.inspect(ctx, c.Env, &r, flags)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,8 @@ package policy
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -42,20 +44,20 @@ type warningJSON struct {
 func checkCommand(env *cli.Env) *cobra.Command {
 	strict := false
 	cmd := &cobra.Command{
-		Use:     "check FILE",
+		Use:     "check [FILE]",
 		Aliases: []string{"validate"},
 		Short:   "check a policy.yaml for errors and risky settings",
-		Long: "Reports errors in FILE with their line and column. Unknown keys and malformed values are reported\n" +
-			"first. Once those are fixed, it reports undefined names and rules that contradict each other.\n\n" +
+		Long: "Reports errors in FILE (default: policy.yaml) with their line and column: first unknown keys and\n" +
+			"malformed values, and once those are fixed, undefined names and rules that contradict each other.\n\n" +
 			"It also warns about valid but risky settings: commands that can start a shell, roles that undercut\n" +
 			"each other, and approvals or stewards that depend on one user. It shows what an attacker could do\n" +
 			"with an operator's key, or by compromising an identity provider or the mobile approval server.",
-		Example: "  pim-ssh policy check policy.yaml\n\n" +
+		Example: "  pim-ssh policy check\n\n" +
 			"  # In CI, fail on warnings too\n" +
 			"  pim-ssh policy check policy.yaml --strict",
-		Args: cli.OneArg("FILE", "pim-ssh policy check policy.yaml"),
+		Args: cli.AtMostOneArg("FILE", "pim-ssh policy check policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return check(cmd.Context(), env, args[0], strict)
+			return check(cmd.Context(), env, sourcePath(env, strings.Join(args, "")), strict)
 		},
 	}
 	cmd.Flags().BoolVar(&strict, "strict", false, "treat warnings as errors")
@@ -63,7 +65,11 @@ func checkCommand(env *cli.Env) *cobra.Command {
 }
 
 func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
-	file, warnings, err := parsePolicy(env, path)
+	text, err := readText(path)
+	if err != nil {
+		return err
+	}
+	file, warnings, err := policyfile.ParseWarned(path, text, env.Clock())
 	if err != nil {
 		return err
 	}
@@ -71,14 +77,19 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 	people, roles := len(file.Document.People), len(file.Document.Roles)
 	findings, unrecorded := hostFindings(ctx, env, &file.Document)
 	if env.JSON() {
-		all := []warningJSON{}
+		doc := &file.Document
+		now := env.Clock()
+		out := checkJSON{File: path, People: people, Roles: roles, Breakglass: findings, Recording: unrecorded,
+			Page: pageExposures(doc, now), Auditors: policyfile.AuditorExposures(doc, now), Pools: policyfile.PoolExposures(doc),
+			Operators: policyfile.OperatorExposures(doc, now), Blockers: doc.Blockers}
 		for _, w := range warnings {
-			all = append(all, warningJSON{w.Line, w.Column, w.Msg})
+			out.Warnings = append(out.Warnings, warningJSON{w.Line, w.Column, w.Msg})
 		}
-		doc, now := &file.Document, env.Clock()
-		if err := env.Term.JSON(checkJSON{path, people, roles, all, findings, exposures(doc, now), unrecorded,
-			pageExposures(doc, now), policyfile.AuditorExposures(doc, now), policyfile.PoolExposures(doc),
-			policyfile.OperatorExposures(doc, now), indirectExposures(doc, now), doc.Blockers}); err != nil {
+		for _, role := range slices.Sorted(maps.Keys(doc.Roles)) {
+			out.Exposure = append(out.Exposure, policyfile.Exposures(doc, role, now)...)
+			out.Indirect = append(out.Indirect, policyfile.IndirectExposures(doc, role, now)...)
+		}
+		if err := env.Term.JSON(out); err != nil {
 			return err
 		}
 	} else {
@@ -86,25 +97,21 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 		printPageExposures(env, &file.Document)
 		printOperatorExposures(env, &file.Document)
 		printBlockers(env, &file.Document)
-		printWarnings(env, warnings)
-		env.Term.Info("%s is %s: %s, %s%s", path, term.Cell{Text: "valid", Tone: term.Good}, cli.Count(people, "user"),
-			cli.Count(roles, "role"), warningCount(warnings))
-		env.Term.Info("publish it with: pim-ssh policy propose %s (for a new deployment: pim-ssh policy sign %[1]s --first)", path)
 		checkNewlyGrantOnly(ctx, env, &file.Document)
 		if file.Document.Breakglass == nil {
 			env.Term.Info("the policy has no break-glass custodians: if the brokers, the policy or the agent fail, " +
 				"an enforcing host can only be reached through its console")
 		}
-	}
-	for _, host := range findings {
-		if !env.JSON() {
+		for _, host := range findings {
 			env.Term.Warn("break-glass on %s: %s", host.Host, strings.Join(host.Findings, "; "))
 		}
-	}
-	for _, host := range unrecorded {
-		if !env.JSON() {
+		for _, host := range unrecorded {
 			env.Term.Warn("recording on %s: %s", host.Host, strings.Join(host.Findings, "; "))
 		}
+		printRemarks(env.Term.Warn, "warning", warnings)
+		env.Term.Info("%s is %s: %s, %s%s", path, term.Cell{Text: "valid", Tone: term.Good}, cli.Count(people, "user"),
+			cli.Count(roles, "role"), warningCount(warnings))
+		env.Term.Info("publish it with: pim-ssh policy propose %s (for a new deployment: pim-ssh policy sign %[1]s --first)", path)
 	}
 	if strict && len(warnings) > 0 {
 		return cli.Invalid("fix the warnings, or run without --strict", "%s has %s", path, cli.Count(len(warnings), "warning"))
@@ -139,13 +146,14 @@ func checkNewlyGrantOnly(ctx context.Context, env *cli.Env, doc *policy.Document
 // maxWarnings is how many warnings are printed.
 const maxWarnings = 50
 
-func printWarnings(env *cli.Env, warnings policyfile.Errors) {
-	for i, w := range warnings {
+// printRemarks prints the first warnings or notes about a file, and counts the rest.
+func printRemarks(say func(string, ...any), kind string, remarks policyfile.Errors) {
+	for i, remark := range remarks {
 		if i == maxWarnings {
-			env.Term.Warn("… and %s more", cli.Count(len(warnings)-i, "warning"))
+			say("… and %s more", cli.Count(len(remarks)-i, kind))
 			return
 		}
-		env.Term.Warn("%s:%d:%d: warning: %s", w.File, w.Line, w.Column, w.Msg)
+		say("%s:%d:%d: %s: %s", remark.File, remark.Line, remark.Column, kind, remark.Msg)
 	}
 }
 
@@ -154,12 +162,4 @@ func warningCount(warnings policyfile.Errors) string {
 		return ""
 	}
 	return ", " + cli.Count(len(warnings), "warning")
-}
-
-func parsePolicy(env *cli.Env, path string) (policyfile.File, policyfile.Errors, error) {
-	text, err := readText(path)
-	if err != nil {
-		return policyfile.File{}, nil, err
-	}
-	return policyfile.ParseWarned(path, text, env.Clock())
 }

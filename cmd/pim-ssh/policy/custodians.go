@@ -55,7 +55,7 @@ func addCustodians(ctx context.Context, c *cli.Connection, r *revision, custodia
 			continue
 		}
 		if !agreed {
-			if err := confirm(ctx, c.Env, *r, true, "add the custodians' signatures to this revision?"); err != nil {
+			if err := r.confirm(ctx, c.Env, true, false, "add the custodians' signatures to this revision?"); err != nil {
 				return err
 			}
 			agreed = true

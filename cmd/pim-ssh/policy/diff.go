@@ -3,6 +3,7 @@ package policy
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -30,13 +31,10 @@ func diffCommand(env *cli.Env) *cobra.Command {
 			"  pim-ssh policy diff before.yaml after.yaml",
 		Args: cli.AtMostTwoArgs("FILE", "pim-ssh policy diff policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			switch len(args) {
-			case 2:
+			if len(args) == 2 {
 				return diffFiles(cmd.Context(), env, args[0], args[1])
-			case 1:
-				return diffWithCurrent(cmd.Context(), env, args[0])
 			}
-			return diffWithCurrent(cmd.Context(), env, sourcePath(env, ""))
+			return diffWithCurrent(cmd.Context(), env, sourcePath(env, strings.Join(args, "")))
 		},
 	}
 }

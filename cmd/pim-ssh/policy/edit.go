@@ -18,15 +18,6 @@ type Change = func(e *policyfile.Editor, doc *policy.Document) error
 // EditFlags are the flags of every command that changes the policy.
 type EditFlags = cli.EditFlags
 
-// editAndPrint is a whole command that makes one change.
-func editAndPrint(ctx context.Context, env *cli.Env, flags EditFlags, change Change) error {
-	c, err := env.Connect(ctx)
-	if err != nil {
-		return err
-	}
-	return ProposeEdit(ctx, c, flags, change)
-}
-
 // ProposeEdit is Edit, and prints the outcome.
 func ProposeEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change Change) error {
 	outcome, err := Edit(ctx, c, flags, change)

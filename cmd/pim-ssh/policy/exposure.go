@@ -11,21 +11,6 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// exposures returns what each compromised provider could do to each role.
-func exposures(doc *policy.Document, now statement.Time) (all []policyfile.Exposure) {
-	for _, role := range slices.Sorted(maps.Keys(doc.Roles)) {
-		all = append(all, policyfile.Exposures(doc, role, now)...)
-	}
-	return all
-}
-
-func indirectExposures(doc *policy.Document, now statement.Time) (all []policyfile.IndirectExposure) {
-	for _, role := range slices.Sorted(maps.Keys(doc.Roles)) {
-		all = append(all, policyfile.IndirectExposures(doc, role, now)...)
-	}
-	return all
-}
-
 // printExposures says what compromised providers could do, if the policy has any. It prints each sentence once, with
 // all the roles that it applies to.
 func printExposures(env *cli.Env, doc *policy.Document) {

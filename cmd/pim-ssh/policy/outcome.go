@@ -30,7 +30,9 @@ func (o Outcome) Print(env *cli.Env) error {
 	if env.JSON() {
 		return env.Term.JSON(o)
 	}
-	env.Term.Result("%s", o.Hash)
+	if !env.Term.ShortResults() { // the signer has just seen it
+		env.Term.Result("%s", o.Hash)
+	}
 	return nil
 }
 

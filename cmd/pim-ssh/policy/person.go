@@ -32,42 +32,70 @@ type personChange struct {
 	editor *policyfile.Editor
 }
 
+// SubjectUsage is the help text of --subject.
+const SubjectUsage = "the user's identity at an identity provider, as `ISSUER=SUBJECT` or ISSUER=none"
+
+// RemoveUserCommand is pim-ssh user remove. Its older spelling, policy person remove, does not propose by default.
+func RemoveUserCommand(env *cli.Env, propose bool) *cobra.Command {
+	c := personChange{propose: propose}
+	cmd := c.command(env, c.remove, "remove NAME", "remove a user from the policy or from groups",
+		"  pim-ssh user remove erin\n  pim-ssh user remove erin --group approvers")
+	cmd.Flags().StringSliceVar(&c.leave, "group", nil, "remove the user only from this `GROUP`")
+	_ = cmd.RegisterFlagCompletionFunc("group", c.complete(env, groupNames)) // fails only for an unknown flag
+	return cmd
+}
+
+// SetGroupsAndSubjects returns the change that the flags --group and --subject ask for.
+func SetGroupsAndSubjects(user statement.Person, groups, subjects []string) Change {
+	c := personChange{path: "the policy", person: user, join: groups, subjects: subjects}
+	return c.change(func() error { return cmp.Or(c.changeGroups(), c.setSubjects()) })
+}
+
+// ParseUser parses the name of a user whom the policy can list.
+func ParseUser(name string) (statement.Person, error) {
+	if user := cli.TypedUser(name); user.FromDirectory() {
+		return "", cli.Usage("change their groups at the identity provider; to lock them out now: pim-ssh block "+
+			cli.ShellWord(string(user))+" --why \"…\"", "a name with @ belongs to an SSO user, and SSO users are not listed in the policy")
+	}
+	user, err := statement.ParsePerson(name)
+	if err != nil {
+		return "", cli.Usage("a simpler name, and give the user's login with --account", "%v", err)
+	}
+	return user, nil
+}
+
 func personCommand(env *cli.Env) *cobra.Command {
 	var c personChange
 	add := c.command(env, c.add, "add NAME", "add a user to policy.yaml or to groups",
 		"  pim-ssh policy person add hana --key hana.pub --group engineers\n"+
 			"  pim-ssh policy person add erin --group approvers --leave engineers\n"+
 			"  pim-ssh policy person add bob --subject corp=6f1c2a9e")
-	add.Flags().StringArrayVar(&c.subjects, "subject", nil, "the user's identity at an identity provider, as "+
-		"`ISSUER=SUBJECT` or ISSUER=none")
+	add.Flags().StringArrayVar(&c.subjects, "subject", nil, SubjectUsage)
 	add.Flags().StringArrayVar(&c.newKeys, "key", nil, "a `FILE` with the new user's public keys, or one public key; "+
 		"with --propose, repeat it to give your own key to sign with")
 	add.Flags().StringVar(&c.account, "account", "", "the new user's own `ACCOUNT` on hosts (default: NAME)")
 	add.Flags().StringSliceVar(&c.join, "group", nil, "add the user to this `GROUP`")
 	add.Flags().StringSliceVar(&c.leave, "leave", nil, "remove the user from this `GROUP`")
-	remove := c.command(env, c.remove, "remove NAME", "remove a user from policy.yaml or from groups",
-		"  pim-ssh policy person remove erin")
-	remove.Flags().StringSliceVar(&c.leave, "group", nil, "remove the user only from this `GROUP`")
+	remove := RemoveUserCommand(env, false)
+	remove.Hidden = true
 	key := c.command(env, c.changeKeys, "key NAME", "add or remove a user's SSH keys in policy.yaml",
 		"  pim-ssh policy person key alice --remove all --add new.pub")
 	key.Flags().StringArrayVar(&c.addKeys, "add", nil, "a `FILE` with public keys to add, or one public key")
 	key.Flags().StringArrayVar(&c.removeKeys, "remove", nil, "the `KEY` to remove: SHA256:…, a file, or all")
-	for _, cmd := range []*cobra.Command{add, remove} {
-		_ = cmd.RegisterFlagCompletionFunc("group", c.complete(env, groupNames)) // fails only for an unknown flag
-	}
+	_ = add.RegisterFlagCompletionFunc("group", c.complete(env, groupNames)) // fails only for an unknown flag
 	_ = add.RegisterFlagCompletionFunc("leave", c.complete(env, groupNames))
-	cmd := &cobra.Command{Use: "person", Short: "add or remove users and their keys",
+	cmd := &cobra.Command{Use: "person", Short: "edit users' keys and groups in policy.yaml",
 		Example: "  # Edit policy.yaml\n" +
 			"  pim-ssh policy person add hana --key hana.pub --group engineers\n\n" +
 			"  # Edit it and publish the change in one step\n" +
-			"  pim-ssh policy person remove erin --propose"}
+			"  pim-ssh policy person key erin --add new.pub --propose"}
 	cmd.AddCommand(add, remove, key, c.passkeyCommand(env))
 	return cli.Group(cmd)
 }
 
 func (c *personChange) command(env *cli.Env, edit func() error, use, short, example string) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Example: example,
-		Args: cli.OneArg("NAME", "pim-ssh policy person add --help"),
+		Args: cli.OneArg("NAME", "pim-ssh user list"),
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			if len(args) > 0 {
 				return nil, cobra.ShellCompDirectiveNoFileComp
@@ -77,7 +105,7 @@ func (c *personChange) command(env *cli.Env, edit func() error, use, short, exam
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return c.run(cmd.Context(), env, args[0], edit)
 		}}
-	cmd.Flags().BoolVar(&c.propose, "propose", false, "also sign the change and send it to the brokers")
+	cmd.Flags().BoolVar(&c.propose, "propose", c.propose, "also sign the change and send it to the brokers")
 	c.flags.Add(cmd)
 	return cmd
 }
@@ -89,13 +117,8 @@ type editedJSON struct {
 }
 
 func (c *personChange) run(ctx context.Context, env *cli.Env, name string, edit func() error) (err error) {
-	if person, err := statement.ParseAnyPerson(name); err == nil && person.FromDirectory() {
-		return cli.Usage("change their groups at the identity provider; to list a user in the policy, use a name "+
-			"without @ and give their login with --account",
-			"a name with @ belongs to an SSO user, and SSO users are not listed in the policy")
-	}
-	if c.person, err = statement.ParsePerson(name); err != nil {
-		return cli.Usage("a simpler name, and give the user's login with --account", "%v", err)
+	if c.person, err = ParseUser(name); err != nil {
+		return err
 	}
 	if c.propose {
 		return c.proposeChange(ctx, env, edit)
@@ -125,11 +148,7 @@ func (c *personChange) proposeChange(ctx context.Context, env *cli.Env, edit fun
 	if _, _, err := c.apply(before, edit); err != nil && before.isInForce(to.Chain()) {
 		return err
 	}
-	outcome, err := Edit(ctx, to, c.flags, c.change(edit))
-	if err != nil {
-		return err
-	}
-	return outcome.Print(env)
+	return ProposeEdit(ctx, to, c.flags, c.change(edit))
 }
 
 func (c *personChange) editFile(ctx context.Context, env *cli.Env, edit func() error) error {
@@ -272,11 +291,9 @@ func (c *personChange) changeGroups() error {
 		case strings.Contains(name, ":"):
 			return cli.Usage("change the membership at the identity provider; the policy does not need to change", "%s is an SSO group", name)
 		case !known:
-			return cli.Missing("one of: "+cli.List(slices.Sorted(maps.Keys(c.before.Groups))), "%s has no group %s",
-				c.path,
-				name)
+			return cli.Missing("pim-ssh policy show", "%s has no group %s%s", c.path, name, cli.DidYouMean(name, groupNames(&c.before)))
 		case slices.Contains(c.leave, name) && !member:
-			return cli.Missing("pim-ssh policy show", "%s is not in group %s", c.person, name)
+			return cli.Missing("pim-ssh user list", "%s is not in group %s", c.person, name)
 		case slices.Contains(c.leave, name):
 			c.editor.Leave(c.person, group)
 		case !member:
@@ -290,6 +307,6 @@ func (c *personChange) checkKnown() error {
 	if _, known := c.before.People[c.person]; known {
 		return nil
 	}
-	return cli.Missing("pim-ssh policy show", "%s has no user %s%s", c.path, c.person,
-		cli.DidYouMean(string(c.person), cli.Strings(slices.Sorted(maps.Keys(c.before.People)))))
+	return cli.Missing("pim-ssh user list", "%s has no user %s%s", c.path, c.person,
+		cli.DidYouMean(string(c.person), userNames(&c.before)))
 }

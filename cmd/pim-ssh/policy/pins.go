@@ -3,6 +3,7 @@ package policy
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -15,8 +16,7 @@ import (
 // pinHosts adds to the next revision the pins of the keys that are no operator's any more, or need stronger MFA from
 // now on. Unless it is asked to, it does so only in a policy of version 5, which older programs cannot read, and a
 // failure is only a warning: nothing may keep stewards from removing an operator.
-func (j joined) pinHosts(ctx context.Context, env *cli.Env, chain policy.Chain, next *policy.Document,
-	asked bool) error {
+func (j joined) pinHosts(ctx context.Context, chain policy.Chain, next *policy.Document, asked bool) (warning string, _ error) {
 	keys := lint.UnpinnedKeys(chain, next)
 	if !asked { // an older key may have been misused since: only a steward decides to pin that
 		keys = slices.DeleteFunc(keys, func(key statement.Key) bool {
@@ -24,23 +24,21 @@ func (j joined) pinHosts(ctx context.Context, env *cli.Env, chain policy.Chain, 
 		})
 	}
 	if len(keys) == 0 {
-		return nil
+		return "", nil
 	}
 	err := errors.New("pinning requires release 0.3.0 on all hosts and brokers")
 	if asked || next.V >= 5 {
 		err = j.addPins(ctx, next, keys)
 	}
 	if err == nil || asked {
-		return err
+		return "", err
 	}
 	what := "an operator's key is being removed"
 	if next.OperatorKey(keys[0]) {
 		what = "an operator's key will no longer be enough without MFA"
 	}
-	env.Term.Warn("%s, but its hosts are not pinned (%v): with that key, a "+
-		"compromised broker could present a fake host to users who have not listed the hosts since", what, err)
-	env.Term.Warn("  to pin them, in this revision or a later one: pim-ssh policy propose --pin-hosts")
-	return nil
+	return fmt.Sprintf("%s, but its hosts are not pinned (%v): with that key, a "+
+		"compromised broker could present a fake host to users who have not listed the hosts since", what, err), nil
 }
 
 func (j joined) addPins(ctx context.Context, next *policy.Document, keys []statement.Key) (err error) {

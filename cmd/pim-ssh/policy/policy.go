@@ -18,10 +18,7 @@ func Command(env *cli.Env) *cobra.Command {
 		Long: "The policy says who may request which role, and who must approve. You write it as policy.yaml. A\n" +
 			"change takes effect once enough stewards, the users who sign the policy, have signed it.",
 		Example: "  # Check that your file is up to date, edit it, and publish the change\n" +
-			"  pim-ssh policy status policy.yaml\n" +
-			"  $EDITOR policy.yaml\n" +
-			"  pim-ssh policy check policy.yaml\n" +
-			"  pim-ssh policy propose policy.yaml"}
+			"  pim-ssh policy status\n  $EDITOR policy.yaml\n  pim-ssh policy check\n  pim-ssh policy propose"}
 	cmd.AddCommand(initCommand(env), checkCommand(env), diffCommand(env), testCommand(env), signCommand(env),
 		proposeCommand(env), renewCommand(env), approveCommand(env), declineCommand(env), withdrawCommand(env),
 		chainCommand(env), applyCommand(env), showCommand(env), logCommand(env), personCommand(env), draftCommand(env), pruneCommand(env),
@@ -141,13 +138,7 @@ func readFile(env *cli.Env, path string) (policyfile.File, error) {
 
 // printNotes says how values were read that could also mean something else, such as a date without a time.
 func printNotes(env *cli.Env, notes policyfile.Errors) {
-	for i, note := range notes {
-		if i == maxWarnings {
-			env.Term.Info("… and %s more", cli.Count(len(notes)-i, "note"))
-			return
-		}
-		env.Term.Info("%s:%d:%d: note: %s", note.File, note.Line, note.Column, note.Msg)
-	}
+	printRemarks(env.Term.Info, "note", notes)
 }
 
 // readText reads a policy.yaml. For one that is not there it names the command that writes one to start from.

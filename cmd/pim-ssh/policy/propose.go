@@ -178,16 +178,8 @@ func signAndSend(ctx context.Context, c *cli.Connection, r *revision, flags sign
 	if err != nil {
 		return err
 	}
-	card, err := r.review(c.Clock(), flags.custodian != "")
-	if err != nil {
+	if err := r.confirm(ctx, c.Env, flags.custodian != "", flags.Yes, "sign this revision?"); err != nil {
 		return err
-	}
-	if flags.Yes {
-		c.Term.StderrCard(card)
-	} else if agreed, err := c.Term.Confirm(ctx, card, "sign this revision?"); err != nil {
-		return err
-	} else if !agreed {
-		return ErrNotSigned
 	}
 	// The person may have read for a long time.
 	if err := c.Update(ctx); err != nil {

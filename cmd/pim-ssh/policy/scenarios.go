@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -120,17 +121,10 @@ func printScenario(env *cli.Env, path string, p simulate.Result) error {
 	env.Term.Result("       %s:%d", path, p.Line)
 	for _, one := range wrong {
 		env.Term.Result("     - %-8s %s", one.Field+":", one.Want)
-		env.Term.Result("     + %-8s %s", one.Field+":", orNothing(one.Got))
+		env.Term.Result("     + %-8s %s", one.Field+":", cmp.Or(one.Got, "nothing"))
 	}
 	if p.Explanation != "" && p.Because == "" {
 		env.Term.Result("       %s", p.Explanation)
 	}
 	return nil
-}
-
-func orNothing(text string) string {
-	if text == "" {
-		return "nothing"
-	}
-	return text
 }

@@ -1,6 +1,8 @@
 package policy
 
 import (
+	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -27,24 +29,52 @@ func setCommand(env *cli.Env) *cobra.Command {
 		Example: "  " + example + "\n  pim-ssh policy set roles.root.longest=2h \"roles.root.eligible=[alice, dave]\"",
 		Args:    cli.SomeArgs("KEY=VALUE", example),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 2 && !strings.Contains(args[0]+args[1], "=") { // KEY VALUE, as in git config
+				args = []string{args[0] + "=" + args[1]}
+			}
 			for _, arg := range args {
 				key, value, _ := strings.Cut(arg, "=")
 				if slices.Contains(strings.Split(key, "."), "") || strings.TrimSpace(value) == "" || strings.ContainsAny(arg, "\r\n") {
 					return cli.Usage(example, "%.60q is not KEY=VALUE on one line", arg)
 				}
 			}
-			return editAndPrint(cmd.Context(), env, flags, func(e *policyfile.Editor, _ *policy.Document) error {
-				for _, arg := range args {
-					key, value, _ := strings.Cut(arg, "=")
-					if !readsAsTyped().MatchString(value) {
-						value = policyfile.Word(value)
-					}
-					e.Set(value, strings.Split(key, ".")...)
-				}
-				return nil
-			})
+			return set(cmd.Context(), env, flags, args)
 		},
 	}
 	flags.Add(cmd)
 	return cmd
+}
+
+func set(ctx context.Context, env *cli.Env, flags EditFlags, settings []string) error {
+	c, err := env.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	doc := c.Policy()
+	names := map[string][]string{"roles": cli.RoleNames(doc), "groups": groupNames(doc), "people": userNames(doc)}
+	for _, setting := range settings {
+		key, _, _ := strings.Cut(setting, "=")
+		section, rest, _ := strings.Cut(key, ".")
+		name, field, _ := strings.Cut(rest, ".")
+		near, isNear := text.Nearest(name, names[section])
+		if !isNear || slices.Contains(names[section], name) {
+			continue
+		}
+		problem := fmt.Sprintf("the policy has no %s.%s: did you mean %s?", section, name, near)
+		mayCreate := field == "" || field == "keys" || len(settings) > 1
+		if !mayCreate {
+			return cli.Invalid("pim-ssh policy set "+cli.ShellWord(strings.Replace(setting, "."+name, "."+near, 1)), "%s", problem)
+		}
+		env.Term.Warn("warning: %s", problem)
+	}
+	return ProposeEdit(ctx, c, flags, func(e *policyfile.Editor, _ *policy.Document) error {
+		for _, setting := range settings {
+			key, value, _ := strings.Cut(setting, "=")
+			if !readsAsTyped().MatchString(value) {
+				value = policyfile.Word(value)
+			}
+			e.Set(value, strings.Split(key, ".")...)
+		}
+		return nil
+	})
 }

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -118,7 +119,7 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 	}
 	// Scripts have always signed their own file without --yes, so only a user at a terminal is asked.
 	if !flags.Yes && term.IsTerminal(os.Stdin) {
-		if err := confirm(ctx, env, r, flags.custodian != "", "sign this revision?"); err != nil && !errors.Is(err, term.ErrNoInput) {
+		if err := r.confirm(ctx, env, flags.custodian != "", flags.Yes, "sign this revision?"); err != nil && !errors.Is(err, term.ErrNoInput) {
 			return err
 		}
 	}
@@ -132,7 +133,8 @@ func isChainFile(data []byte) bool {
 // draft compiles a file as the revision after a chain, and applies the guards and warnings of a first signature.
 func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, file policyfile.File, flags signFlags) (revision, error) {
 	next := file.Next(chain, env.Clock().Add(file.Lifetime))
-	if err := j.pinHosts(ctx, env, chain, &next, flags.pinHosts); err != nil {
+	unpinned, err := j.pinHosts(ctx, chain, &next, flags.pinHosts)
+	if err != nil {
 		return revision{}, err
 	}
 	j.upgradeSSO(ctx, env, chain, &next, flags.upgrade)
@@ -145,20 +147,36 @@ func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, fil
 		return revision{}, err
 	}
 	r := revision{before: chain, doc: doc, proof: statement.Proof{Payload: payload}}
-	if err := j.checkNumberIsFree(ctx, r); err != nil {
+	if _, err := j.inspect(ctx, env, &r, flags); err != nil {
 		return revision{}, err
 	}
-	if err := j.checkReadable(ctx, env, r, flags.AllowUnreadable); err != nil {
-		return revision{}, err
+	if unpinned != "" {
+		env.Term.Warn("%s\n  to pin them, in this revision or a later one: pim-ssh policy propose --pin-hosts", unpinned)
+	}
+	j.warnOfChangedTerm(ctx, env, r, file.Lifetime)
+	return r, nil
+}
+
+// inspect applies the guards and prints the warnings that come before every signature. A terminal gets the changes
+// first, so that they do not push the warnings off the screen.
+func (j joined) inspect(ctx context.Context, env *cli.Env, r *revision, flags signFlags) (signedAnother bool, _ error) {
+	j.readLabelEffects(ctx, r)
+	if env.Term.Short() {
+		lines, summary := policyfile.ShortDifference(r.before.Current(), r.doc)
+		env.Term.StderrCard(r.card(lines))
+		r.summary = &term.Card{Fields: []term.Field{{Label: "summary", Lines: summary}}}
+	}
+	if err := j.checkNumberIsFree(ctx, *r); err != nil {
+		return false, err
+	}
+	if err := j.checkReadable(ctx, env, *r, flags.AllowUnreadable); err != nil {
+		return false, err
 	}
 	if !flags.isEdit {
-		warnOfUndoing(env, chain, doc)
+		warnOfUndoing(env, r.before, r.doc)
 	}
-	j.warnOfChanges(ctx, env, r)
-	j.warnOfChangedTerm(ctx, env, r, file.Lifetime)
-	j.readLabelEffects(ctx, &r)
-	_, err = j.warnOfSecondSignature(r)
-	return r, err
+	j.warnOfChanges(ctx, env, *r)
+	return j.warnOfSecondSignature(*r)
 }
 
 // chainToFollow returns the chain that the new revision follows, and what the person joined if that is the same
@@ -205,6 +223,8 @@ type revision struct {
 	proof  statement.Proof // with the signatures so far
 
 	labelEffects hosts.LabelEffects // see readLabelEffects
+	summary      *term.Card         // replaces the changes, once a terminal has shown them
+	isConfirmed  bool               // the signer has seen it and agreed
 }
 
 // signedBy returns the document whose stewards must sign: the revision before, or the first revision itself.
@@ -222,16 +242,6 @@ func (r revision) ref() statement.PolicyRef {
 // proofs returns the chain up to and with the revision.
 func (r revision) proofs() []statement.Proof { return append(r.before.Export(), r.proof) }
 
-// review is change, with what else a steward should know before signing: the warnings that the revision brings, and
-// who has signed it.
-func (r revision) review(now statement.Time, asCustodian bool) (term.Card, error) {
-	have, err := r.signatures()
-	return r.change().With([]term.Field{
-		{Label: "applies", Lines: r.timing(asCustodian)},
-		{Label: "warnings", Lines: newWarnings(r.before.Current(), r.doc, now)},
-	}).With(signerFields(have.Stewards, have.Custodians)), err
-}
-
 // newWarnings returns what policy check says of one document, and did not say of the one before it.
 func newWarnings(before, after *policy.Document, now statement.Time) (lines []string) {
 	known := map[string]bool{}
@@ -246,9 +256,9 @@ func newWarnings(before, after *policy.Document, now statement.Time) (lines []st
 	return lines
 }
 
-// changes says in words what the revision changes.
-func (r revision) changes() []string {
-	lines := append(policyfile.Difference(r.before.Current(), r.doc), policyfile.NewlyGrantOnly(r.before.Current(), r.doc)...)
+// withEffects adds to the lines of a difference what follows from them on hosts.
+func (r revision) withEffects(lines []string) []string {
+	lines = append(lines, policyfile.NewlyGrantOnly(r.before.Current(), r.doc)...)
 	lines = append(lines, policyfile.NewlyRefused(r.before, r.doc)...)
 	if len(lines) == 0 {
 		lines = []string{"only the revision number and the expiry date"}
@@ -258,8 +268,15 @@ func (r revision) changes() []string {
 
 // change shows what the revision changes.
 func (r revision) change() term.Card {
+	if r.summary != nil {
+		return *r.summary
+	}
+	return r.card(policyfile.Difference(r.before.Current(), r.doc))
+}
+
+func (r revision) card(difference []string) term.Card {
 	return term.Card{Title: fmt.Sprintf("policy revision %d", r.doc.Revision), Fields: slices.Concat(
-		[]term.Field{{Label: "changes", Lines: r.changes()}}, r.labelEffects.Fields(),
+		[]term.Field{{Label: "changes", Lines: r.withEffects(difference)}}, r.labelEffects.Fields(),
 		[]term.Field{{Label: "hash", Lines: []string{r.proof.Hash().String()}}})}
 }
 
@@ -276,10 +293,10 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 				err)
 		}
 	}
-	if r.doc, err = policy.Parse(r.proof.Payload); err != nil {
-		return cli.Denied("do not sign; show the file to the other stewards", "%s: %v", flags.file, err)
+	if r.doc, err = policy.Parse(r.proof.Payload); err == nil {
+		_, err = r.signatures()
 	}
-	if _, err := r.signatures(); err != nil {
+	if err != nil {
 		return cli.Denied("do not sign; show the file to the other stewards", "%s: %v", flags.file, err)
 	}
 	var j joined // custodians and the first stewards may not have joined
@@ -289,19 +306,11 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 	if err := j.checkFollows(r, flags.file); err != nil {
 		return err
 	}
-	if err := j.checkNumberIsFree(ctx, r); err != nil {
+	if _, err := j.inspect(ctx, env, &r, flags); err != nil {
 		return err
 	}
-	if err := j.checkReadable(ctx, env, r, flags.AllowUnreadable); err != nil {
-		return err
-	}
-	if _, err := j.warnOfSecondSignature(r); err != nil {
-		return err
-	}
-	r.warnOfWrongAddresses(ctx, env)
-	j.readLabelEffects(ctx, &r)
 	if !flags.Yes {
-		if err := confirm(ctx, env, r, flags.custodian != "", "add your signature to this revision?"); err != nil {
+		if err := r.confirm(ctx, env, flags.custodian != "", flags.Yes, "add your signature to this revision?"); err != nil {
 			return err
 		}
 	}
@@ -311,11 +320,26 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 	return j.signToFile(ctx, env, flags, r)
 }
 
-// confirm shows a revision and asks whether to sign it. No is an error.
-func confirm(ctx context.Context, env *cli.Env, r revision, asCustodian bool, question string) error {
-	card, err := r.review(env.Clock(), asCustodian)
+// confirm shows a revision, who has signed it and the warnings that it brings, and asks whether to sign it.
+func (r *revision) confirm(ctx context.Context, env *cli.Env, asCustodian, yes bool, question string) error {
+	have, err := r.signatures()
 	if err != nil {
 		return err
+	}
+	card := r.change().With(signerFields(have.Stewards, have.Custodians)).With([]term.Field{
+		{Label: "applies", Lines: r.timing(asCustodian)},
+		{Label: "warnings", Lines: newWarnings(r.before.Current(), r.doc, env.Clock())},
+	})
+	err = ask(ctx, env, card, yes, question)
+	r.isConfirmed = err == nil
+	return err
+}
+
+// ask shows a card, and asks unless the answer is already yes. No is an error.
+func ask(ctx context.Context, env *cli.Env, card term.Card, yes bool, question string) error {
+	if yes {
+		env.Term.StderrCard(card)
+		return nil
 	}
 	agreed, err := env.Term.Confirm(ctx, card, question)
 	if err == nil && !agreed {
@@ -363,10 +387,7 @@ func (j joined) signToFile(ctx context.Context, env *cli.Env, flags signFlags, r
 	if err != nil {
 		return err
 	}
-	path := flags.out
-	if path == "" {
-		path = "policy.chain"
-	}
+	path := cmp.Or(flags.out, "policy.chain")
 	if !complete {
 		path += partialSuffix
 	}
@@ -409,7 +430,9 @@ func printSigned(env *cli.Env, r revision, path string, complete bool, announced
 		return env.Term.JSON(signedJSON{path, r.doc.Revision, r.proof.Hash(), len(have.Stewards),
 			have.Threshold, complete, len(have.Custodians), have.Needed})
 	}
-	env.Term.StderrCard(r.change())
+	if !r.isConfirmed {
+		env.Term.StderrCard(r.change())
+	}
 	env.Term.Result("%s", path)
 	switch {
 	case !complete:

@@ -90,12 +90,8 @@ func publishStop(ctx context.Context, c *cli.Connection, a *client.Announced, fl
 		{Label: "signed by", Lines: cli.Strings(a.Stewards)},
 		{Label: "applies", Lines: []string{c.Time(a.From)}},
 	})
-	if flags.Yes {
-		c.Term.StderrCard(card)
-	} else if agreed, err := c.Term.Confirm(ctx, card, "stop this revision?"); err != nil {
+	if err := ask(ctx, c.Env, card, flags.Yes, "stop this revision?"); err != nil {
 		return err
-	} else if !agreed {
-		return ErrNotSigned
 	}
 	if r.proof, err = client.SignPayload(ctx, statement.KindPolicy, payload, signer); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -28,7 +29,9 @@ func ReadUpcoming(ctx context.Context, c *cli.Connection) (all []Upcoming, _ err
 		j, r := joined{c, true}, revision{before: c.Chain(), doc: doc, proof: proof}
 		j.warnOfChanges(ctx, c.Env, r)
 		j.readLabelEffects(ctx, &r)
-		u.Revision, u.Changes, u.Warnings = doc.Revision, r.changes(), newWarnings(c.Policy(), doc, c.Clock())
+		u.Revision = doc.Revision
+		u.Changes = r.withEffects(policyfile.Difference(c.Policy(), doc))
+		u.Warnings = newWarnings(c.Policy(), doc, c.Clock())
 		u.Facts = append(u.Facts, r.labelEffects.Fields()...)
 		if u.Proposal != nil {
 			u.Facts = append(u.Facts, term.Field{Label: "applies", Lines: r.timing(false)})

@@ -89,17 +89,10 @@ func askerOf(c *cli.Connection, person string, groups []string) (asker, error) {
 	if who.supposed = who.Person != c.Person() || len(groups) > 0; !who.supposed {
 		return who, nil
 	}
-	known := slices.Sorted(slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(doc.People)), maps.Keys(doc.Machines))))
-	if _, err := statement.ParseAnyPerson(string(who.Person)); err != nil || !who.FromDirectory() && !slices.Contains(known, who.Person) {
-		return who, cli.Missing("pim-ssh policy show", "no such user in the policy: %s%s", person, cli.DidYouMean(person, cli.Strings(known)))
-	}
 	for _, group := range groups {
 		who.groups = append(who.groups, policy.Name(group))
 	}
-	if _, err := (policyfile.SignIn{Groups: who.groups}).Of(doc, who.Person); err != nil {
-		return who, cli.Missing("pim-ssh policy show", "%v", err)
-	}
-	return who, nil
+	return who, cli.CheckUser(doc, who.Person, who.groups)
 }
 
 func explain(ctx context.Context, c *cli.Connection, what string, who asker) error {
@@ -445,7 +438,7 @@ func explainRefusal(ctx context.Context, c *cli.Connection, who asker) (explanat
 	return e, nil
 }
 
-// explainHost lists the roles that reach a host, and which of them the person may ask for.
+// explainHost lists the roles that reach a host, who is eligible for each, and which of them the user may request.
 func explainHost(c *cli.Connection, name statement.HostName, who asker,
 	hosts client.FoundHosts) explanation {
 	doc, host := c.Policy(), hosts.Hosts[name]
@@ -462,6 +455,7 @@ func explainHost(c *cli.Connection, name statement.HostName, who asker,
 		q := newRoleQuery(c, who, statement.RoleName(role), name, hosts)
 		says := []string{strings.Join(policyfile.Gives(q.Role()), "; "), strings.Join(q.Approvals().Lines, "; ")}
 		says = append(says, policyfile.ExposureLines(doc, q.Name, c.Clock())...)
+		says = append(says, "eligible: "+cmp.Or(summary.Some(q.EligibleNow(), ", "), "nobody at present"))
 		e.Exposure = append(e.Exposure, policyfile.Exposures(doc, q.Name, c.Clock())...)
 		e.Rules = append(e.Rules, policyfile.Rule{Key: role, Lines: says, CheckedBy: policyfile.Everybody,
 			Stops: q.Eligibility().Stops})

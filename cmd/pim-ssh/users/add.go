@@ -20,8 +20,8 @@ import (
 
 type addOptions struct {
 	edit                                  policycmd.EditFlags
-	roles                                 []string
-	hasRoles                              bool // --role was given, perhaps empty
+	roles, groups, subjects               []string
+	hasRoles                              bool // --role or --group was given, perhaps empty
 	account                               string
 	steward, securityKey, newLine, noWait bool
 	lost                                  bool
@@ -40,7 +40,8 @@ func Command(env *cli.Env) *cobra.Command {
 			"For a user who is already in the policy, it only adds the rights that you name, or the key of a\n" +
 			"new computer with --new-line or --lost.",
 		Example: "  pim-ssh user add bob\n" +
-			"  pim-ssh user add carol --role db-admin\n\n" +
+			"  pim-ssh user add carol --role db-admin\n" +
+			"  pim-ssh user add hana --group engineers --subject corp=6f1c2a9e\n\n" +
 			"  # Set up the daily backup\n" +
 			"  pim-ssh user add pim-ssh-backup\n\n" +
 			"  # Add a second steward, with a security key\n" +
@@ -49,12 +50,14 @@ func Command(env *cli.Env) *cobra.Command {
 			"  pim-ssh user add alice --lost",
 		Args: cli.OneArg("NAME", "pim-ssh user add bob"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o.hasRoles = cmd.Flags().Changed("role")
+			o.hasRoles = cmd.Flags().Changed("role") || cmd.Flags().Changed("group")
 			return addUser(cmd.Context(), env, args[0], o)
 		},
 	}
 	flags := add.Flags()
 	flags.StringSliceVar(&o.roles, "role", nil, "make the user eligible for this `ROLE` (default: the policy's role, if it has only one)")
+	flags.StringSliceVar(&o.groups, "group", nil, "add the user to this `GROUP`")
+	flags.StringArrayVar(&o.subjects, "subject", nil, policycmd.SubjectUsage)
 	flags.BoolVar(&o.steward, "steward", false, "make the user a steward, and an operator unless that is a role")
 	flags.StringVar(&o.account, "account", "", "the user's own `ACCOUNT` on hosts (default: NAME)")
 	flags.BoolVar(&o.securityKey, "security-key", false, "require a security key with a PIN, even if the policy does not")
@@ -63,8 +66,8 @@ func Command(env *cli.Env) *cobra.Command {
 	flags.BoolVar(&o.noWait, "no-wait", false, "print the join code and exit; run the command again to continue")
 	o.edit.Add(add)
 	_ = add.RegisterFlagCompletionFunc("role", cli.Complete(env, cli.Roles)) // fails only for an unknown flag
-	cmd := &cobra.Command{Use: "user", Short: "invite users", Example: "  pim-ssh user add bob"}
-	cmd.AddCommand(add)
+	cmd := &cobra.Command{Use: "user", Short: "list, invite and remove users", Example: "  pim-ssh user list\n  pim-ssh user add bob"}
+	cmd.AddCommand(add, listCommand(env), showCommand(env), policycmd.RemoveUserCommand(env, true))
 	return cli.Group(cmd)
 }
 
@@ -76,7 +79,7 @@ type addedJSON struct {
 }
 
 func addUser(ctx context.Context, env *cli.Env, name string, o addOptions) error {
-	user, err := parseName(name)
+	user, err := policycmd.ParseUser(name)
 	if err != nil {
 		return err
 	}
@@ -125,27 +128,16 @@ func addUser(ctx context.Context, env *cli.Env, name string, o addOptions) error
 	return printAdded(c, ch, outcome)
 }
 
-func parseName(name string) (statement.Person, error) {
-	if person, err := statement.ParseAnyPerson(name); err == nil && person.FromDirectory() {
-		return "", cli.Usage("add them to a group at the identity provider", "a name with @ belongs to an SSO user, who "+
-			"needs no invitation")
-	}
-	user, err := statement.ParsePerson(name)
-	if err != nil {
-		return "", cli.Usage("a simpler name, and give the user's login with --account", "%v", err)
-	}
-	return user, nil
-}
-
 // prepare works out the change, and opens an invitation if the change needs a key and none is open. It checks first that
 // the change can be made, so that nobody answers an invitation in vain.
 func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err error) {
 	c, doc := inv.c, inv.c.Policy()
-	ch = change{user: inv.user, account: statement.Account(o.account), steward: o.steward, purpose: inv.Purpose}
+	ch = change{user: inv.user, account: statement.Account(o.account), steward: o.steward, purpose: inv.Purpose,
+		groups: o.groups, subjects: o.subjects}
 	_, isListed := doc.People[inv.user]
 	switch {
 	case o.lost && !isListed:
-		return ch, cli.Missing("pim-ssh policy show", "%s is not in the policy", inv.user)
+		return ch, cli.Missing("pim-ssh user list", "%s is not in the policy", inv.user)
 	case o.lost:
 		ch.purpose = lostComputer
 	case o.newLine && isListed && !inv.isForLostComputer():
@@ -227,7 +219,7 @@ func printAdded(c *cli.Connection, ch change, outcome policycmd.Outcome) error {
 		c.Term.Info("%s gets access when revision %d takes effect", ch.user, outcome.Revision)
 	case len(rolesOf(doc, ch.user)) > 0:
 		c.Term.Info("%s is in the policy, and can request: %s", ch.user, cli.List(rolesOf(doc, ch.user)))
-		c.Term.Info("to see the requests that wait for your approval, run:\n  pim-ssh inbox")
+		c.Term.Detail("to see the requests that wait for your approval, run:\n  pim-ssh inbox")
 	default:
 		c.Term.Info("%s is in the policy, but cannot request any role; to change that, run:\n  pim-ssh user add %[1]s --role ROLE", ch.user)
 	}

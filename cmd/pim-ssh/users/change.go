@@ -8,6 +8,7 @@ import (
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	policycmd "pim-ssh/cmd/pim-ssh/policy"
 )
 
 // firstRole is the role that pim-ssh init writes. It needs no approval while there is nobody to give one.
@@ -28,6 +29,8 @@ type change struct {
 	account   statement.Account
 	key       statement.Key // "": the user's keys stay as they are
 	roles     []statement.RoleName
+	groups    []string
+	subjects  []string // ISSUER=SUBJECT
 	steward   bool
 	purpose   purpose
 	approvers []statement.Person // if there are any, firstRole needs the approval of one of them
@@ -76,7 +79,7 @@ func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
 			"roles", string(firstRole), "approvals")
 		e.Remove("roles", string(firstRole), "plain_key")
 	}
-	return nil
+	return policycmd.SetGroupsAndSubjects(ch.user, ch.groups, ch.subjects)(e, doc)
 }
 
 // factor returns what the user's key must be able to show for the rights that the change gives. On a new
@@ -86,23 +89,24 @@ func (ch change) factor(doc *policy.Document) policy.FactorKind {
 	if ch.steward {
 		needed = append(needed, doc.Stewards.SecondFactor, doc.OperatorSecondFactor)
 	}
-	roles := ch.roles
 	if ch.purpose != newRights && doc.Steward(ch.user) {
 		needed = append(needed, doc.Stewards.SecondFactor)
 	}
 	if ch.purpose != newRights && doc.MayBe(statement.Operator, ch.user) {
 		needed = append(needed, doc.OperatorSecondFactor)
 	}
-	if ch.purpose != newRights && doc.HasSecurityKey(ch.user) {
-		roles = append(rolesOf(doc, ch.user), roles...)
-		for name, role := range doc.Roles {
-			if slices.Contains(doc.Approvers(name), ch.user) {
-				needed = append(needed, role.Factors.Approve)
-			}
-		}
+	keepsRights := ch.purpose != newRights && doc.HasSecurityKey(ch.user)
+	includesUser := func(names []policy.Name) bool {
+		joins := slices.ContainsFunc(names, func(name policy.Name) bool { return slices.Contains(ch.groups, string(name)) })
+		return joins || (keepsRights && slices.Contains(doc.Members(names), ch.user))
 	}
-	for _, name := range roles {
-		role := doc.Roles[name]
+	for name, role := range doc.Roles {
+		if includesUser(role.ApproverNames()) {
+			needed = append(needed, role.Factors.Approve)
+		}
+		if !slices.Contains(ch.roles, name) && !includesUser(role.AskerNames()) {
+			continue
+		}
 		needed = append(needed, role.Factors.Ask)
 		if role.NeedsTouch() && (name != firstRole || len(ch.approvers) == 0) {
 			needed = append(needed, policy.SecurityKeyTouch)

@@ -49,7 +49,9 @@ func TestTheKeyMustMeetTheStrongestOfTheNewRights(t *testing.T) {
 			"totp":     {Factors: policy.Factors{Ask: policy.TOTP}},
 			"pin":      {Factors: policy.Factors{Ask: policy.SecurityKey}},
 			"operator": {Admin: statement.Operator},
-			firstRole:  {Approvals: policy.Approvals{None: true}},
+			"grouped": {Eligible: []policy.Name{"dba"}, Approvals: policy.Approvals{Count: 1, From: []policy.Name{"leads"}},
+				Factors: policy.Factors{Ask: policy.SecurityKeyTouch, Approve: policy.SecurityKey}},
+			firstRole: {Approvals: policy.Approvals{None: true}},
 		}}
 	roles := func(names ...statement.RoleName) []statement.RoleName { return names }
 	for _, c := range []struct {
@@ -61,6 +63,9 @@ func TestTheKeyMustMeetTheStrongestOfTheNewRights(t *testing.T) {
 		{change{roles: roles(firstRole), approvers: []statement.Person{"dave", "bob"}}, policy.NoFactor},
 		{change{roles: roles(firstRole, "pin")}, policy.SecurityKey},
 		{change{roles: roles("operator")}, policy.SecurityKeyTouch},
+		{change{groups: []string{"dba"}}, policy.SecurityKeyTouch},
+		{change{groups: []string{"leads"}}, policy.SecurityKey},
+		{change{groups: []string{"other"}}, policy.NoFactor},
 		{change{steward: true}, policy.SecurityKey},
 	} {
 		if got := c.change.factor(doc); got != c.want {

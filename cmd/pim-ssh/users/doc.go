@@ -1,8 +1,8 @@
-// Package users adds a user to the policy by invitation. It implements pim-ssh user add, which a steward runs, and
-// pim-ssh login CODE, which the new user runs.
+// Package users implements pim-ssh user. Most of it adds a user to the policy by invitation: a steward runs pim-ssh user
+// add, and the new user runs pim-ssh login CODE.
 //
-// The two commands talk through a mailbox on a broker, encrypted with a key from the line. They never trust that broker:
-// the steward accepts only a key that comes from a holder of the line, and the user only the policy that the line pins
+// The two commands talk through a mailbox on a broker, encrypted with a key from the join code. They never trust that broker:
+// the steward accepts only a key that comes from a holder of the code, and the user only the policy that the code pins
 // and its signed successors. The line's secret is never sent anywhere.
 //
 // Read add.go first, then accept.go.

@@ -3,6 +3,7 @@ package users
 import (
 	"testing"
 
+	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
@@ -16,7 +17,7 @@ func FuzzParseLetter(f *testing.F) {
 			return
 		}
 		_, isKnown := keys.Touches[l.Factor]
-		if _, err := parseName(string(l.User)); err != nil || !isKnown {
+		if _, err := statement.ParsePerson(string(l.User)); err != nil || !isKnown {
 			t.Errorf("accepted %+v", l)
 		}
 	})

@@ -1,0 +1,162 @@
+package users
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// Description is what the policy says about a user. It serves user list, user show, their JSON, and the web.
+type Description struct {
+	User   statement.Person `json:"user"`
+	Listed bool             `json:"listed"`
+	policy.PersonEntry
+	Duties   []string             `json:"duties"`
+	Groups   []string             `json:"groups"`
+	Eligible []statement.RoleName `json:"eligible"` // now or later
+	Approves []statement.RoleName `json:"approves"`
+	Caveat   string               `json:"caveat,omitzero"` // why these lists may be incomplete
+
+	eligibility []string // Eligible, with dates and hosts
+}
+
+// Describe also describes users whom the policy does not list.
+func Describe(c *cli.Connection, user statement.Person) Description {
+	doc := c.Policy()
+	d := Description{User: user}
+	_, d.Listed = doc.People[user]
+	if d.Listed {
+		doc = doc.As(nil) // the viewer's own SSO session would hide the rights of their listed keys
+	}
+	d.PersonEntry, _ = doc.Entry(user)
+	d.Duties = dutiesOf(doc, user)
+	for _, group := range slices.Sorted(maps.Keys(doc.Groups)) {
+		if slices.Contains(doc.Groups[group], user) {
+			d.Groups = append(d.Groups, string(group))
+		}
+	}
+	for _, role := range slices.Sorted(maps.Keys(doc.Roles)) {
+		for _, e := range doc.EligibilityOf(user, role) {
+			if e.Until == 0 || c.Clock() < e.Until {
+				d.Eligible = append(d.Eligible, role)
+				d.eligibility = append(d.eligibility, string(role)+strings.TrimPrefix(e.String(), string(e.Who)))
+			}
+		}
+		if doc.Decides(user, role, math.MaxInt32) { // also as a fallback
+			d.Approves = append(d.Approves, role)
+		}
+	}
+	d.Eligible = slices.Compact(d.Eligible)
+	switch {
+	case user.FromDirectory():
+		d.Caveat = "The policy does not list SSO users. Only the identity provider knows whether this one exists, and " +
+			"which groups give them roles."
+	case d.Listed && doc.HasSSO():
+		d.Caveat = "SSO groups may give this user more roles. Only the identity provider knows their members."
+	case !d.Listed && len(d.Duties) == 0:
+		d.Caveat = "The current policy does not list this user."
+	}
+	return d
+}
+
+func dutiesOf(doc *policy.Document, user statement.Person) (duties []string) {
+	_, isWorkload := doc.Machines[user]
+	_, isCustodian := doc.Custodians()[policy.CustodianName(user)]
+	for duty, has := range map[string]bool{"steward": doc.Steward(user), "operator": doc.Operator(user), "auditor": doc.Auditor(user),
+		"blocker": doc.Blocker(user), "custodian": isCustodian, "workload identity": isWorkload} {
+		if has {
+			duties = append(duties, duty)
+		}
+	}
+	slices.Sort(duties)
+	return duties
+}
+
+// Facts returns who the user is.
+func (d Description) Facts() []term.Field {
+	return []term.Field{{Label: "account", Lines: cli.NonEmpty(string(d.Account))}, {Label: "is", Lines: d.Duties},
+		{Label: "groups", Lines: d.Groups}}
+}
+
+// Folded returns the user's credentials, which a web page folds away.
+func (d Description) Folded() []term.Field {
+	if !d.Listed {
+		return nil
+	}
+	var subjects []string
+	for _, issuer := range slices.Sorted(maps.Keys(d.Subjects)) {
+		subjects = append(subjects, string(issuer)+"="+cmp.Or(d.Subjects[issuer], "none"))
+	}
+	return []term.Field{{Label: "keys", Lines: cli.Fingerprints(d.Keys)}, {Label: "passkeys", Lines: cli.Fingerprints(d.Passkeys)},
+		{Label: "subjects", Lines: subjects}}
+}
+
+func listCommand(env *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:     "list",
+		Short:   "list the users in the policy",
+		Example: "  pim-ssh user list",
+		Args:    cli.NoArgs("pim-ssh user list"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := env.ConnectOrOffline(cmd.Context())
+			if err != nil {
+				return err
+			}
+			if c.Policy().HasSSO() {
+				defer c.Term.Warn("SSO users, and roles from SSO groups, are not shown: only the identity provider knows them")
+			}
+			var all []Description
+			var rows [][]string
+			for _, user := range slices.Sorted(maps.Keys(c.Policy().People)) {
+				d := Describe(c, user)
+				all = append(all, d)
+				rows = append(rows, []string{string(user), cmp.Or(cli.List(d.Groups), "-"), cmp.Or(cli.List(d.Eligible), "-"),
+					cli.List(d.Duties)})
+			}
+			if c.JSON() {
+				return term.JSONLines(c.Term, all)
+			}
+			c.Term.WholeTable([]string{"USER", "GROUPS", "ELIGIBLE", "ALSO"}, rows)
+			return nil
+		},
+	}
+}
+
+func showCommand(env *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:     "show NAME",
+		Short:   "show a user's groups, roles and keys in the policy",
+		Example: "  pim-ssh user show alice",
+		Args:    cli.OneArg("NAME", "pim-ssh user list"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := env.ConnectOrOffline(cmd.Context())
+			if err != nil {
+				return err
+			}
+			user := cli.TypedUser(args[0])
+			if err := cli.CheckUser(c.Policy(), user, nil); err != nil {
+				return err
+			}
+			d := Describe(c, user)
+			if c.JSON() {
+				return c.Term.JSON(d)
+			}
+			c.Term.Card(term.Card{Title: string(user), Fields: d.Facts()}.With(d.Folded()).With([]term.Field{
+				{Label: "eligible", Lines: slices.Compact(d.eligibility)},
+				{Label: "approves", Lines: cli.Strings(d.Approves)},
+				{Label: "note", Lines: cli.NonEmpty(d.Caveat)},
+			}))
+			c.Term.Info("for grants and blocks, run:\n  pim-ssh access list --user %s\n  pim-ssh block --list", cli.ShellWord(string(user)))
+			return nil
+		},
+	}
+}
