@@ -42,6 +42,7 @@ type Account struct {
 type Reporter struct {
 	Host    Host
 	Retired statement.Time // when it was removed, or another machine got its name; zero: never
+	Last    uint64         // the number of the last report that was checked for holes
 
 	// Reports are those about the access, and those about sessions with the same names, in the order of their numbers. For
 	// a break-glass session they also include all recordings without a grant.
@@ -126,11 +127,11 @@ func (f *Fleet) addHost(a *Account, name statement.HostName, isNamed, isByLabel 
 		switch err := a.checkCovers(m, retired); {
 		case err == nil && (len(own) > 0 || owesAccount):
 			isAccountedFor, isConcerned = true, true
-			a.reporters = append(a.reporters, Reporter{m.host, retired, a.relatedReports(m, own)})
 			if doubt := m.host.Doubt(); doubt != nil {
 				a.add(gapIn(name, 0, 0), Unconfirmed, "the identity of %s is not confirmed: %v", name, doubt)
 			}
-			a.checkNumbers(m, own)
+			last := a.checkNumbers(m, own)
+			a.reporters = append(a.reporters, Reporter{m.host, retired, last, a.relatedReports(m, own)})
 			a.checkSums(m, own)
 		case err != nil && slices.ContainsFunc(own, func(i int) bool { return m.reports[i].body.Session != "" }):
 			isAccountedFor, isConcerned = true, true
@@ -189,8 +190,8 @@ func (a *Account) checkCovers(m *machine, retired statement.Time) error {
 }
 
 // checkNumbers looks for holes in a machine's reports, from the last one that it signed before the access to the first
-// that shows the access to be over. Brokers who hide a whole session cannot hide that.
-func (a *Account) checkNumbers(m *machine, own []int) {
+// that shows the access to be over. Brokers who hide a whole session cannot hide that. It returns Reporter.Last.
+func (a *Account) checkNumbers(m *machine, own []int) uint64 {
 	name := m.host.Name()
 	first, last, closing := a.span(m, own)
 	sequence, at := uint64(0), m.enrolled
@@ -202,12 +203,7 @@ func (a *Account) checkNumbers(m *machine, own []int) {
 		if r.Sequence > sequence+1 {
 			hole := gapIn(name, at, r.At)
 			hole.First, hole.Last = sequence+1, r.Sequence-1
-			reports := fmt.Sprintf("reports %d to %d of %s are", hole.First, hole.Last, name)
-			if hole.First == hole.Last {
-				reports = fmt.Sprintf("report %d of %s is", hole.First, name)
-			}
-			a.add(hole, ReportsMissing, "%s not in the audit log (between %s and %s): whole sessions may be missing",
-				reports, at, max(at, r.At))
+			a.add(hole, ReportsMissing, "%s", DescribeHole(name, r.Sequence-hole.First, at, r.At))
 		}
 		sequence, at = r.Sequence, r.At
 	}
@@ -228,6 +224,20 @@ func (a *Account) checkNumbers(m *machine, own []int) {
 	default:
 		a.add(silent, Running, "%s has not reported the end of %s: more may arrive", name, a.id)
 	}
+	return sequence
+}
+
+// DescribeHole says what is known when a host's report numbers skip some. from is zero if it is unknown.
+func DescribeHole(host statement.HostName, skipped uint64, from, until statement.Time) string {
+	when := "before " + until.String()
+	if from != 0 {
+		when = fmt.Sprintf("between %s and %s", from, max(from, until))
+	}
+	if skipped >= statement.UnknownReports {
+		return fmt.Sprintf("%s seems to have stopped uncleanly, as in a power cut (%s): an unknown number of its reports may be missing, "+
+			"including whole sessions", host, when)
+	}
+	return fmt.Sprintf("the audit log lacks %d of the reports of %s (%s): whole sessions may be missing", skipped, host, when)
 }
 
 // span returns which of a machine's reports must have no hole, and how far they have closed its account.

@@ -333,7 +333,7 @@ func (s *stolenBroker) forgedAnchors(t *testing.T) {
 		}
 		return proof
 	}
-	const hole, forged = `FAULT: .*reports? \d+.* of db1 (is|are) not in the audit log`, `FAULT: .*the report "(recorded|batch)" of db1 in event \d+ is forged`
+	const hole, forged = `FAULT: .*the audit log lacks \d+ of the reports of db1`, `FAULT: .*the report "(recorded|batch)" of db1 in event \d+ is forged`
 	for name, c := range map[string]struct {
 		says  string
 		forge func(*forger.View)
@@ -362,7 +362,7 @@ func (s *stolenBroker) forgedAnchors(t *testing.T) {
 	}
 	// That looks like a host that is cut off, and must not pass for a whole recording.
 	t.Run("left out with all that the host reported later", func(t *testing.T) {
-		s.wantNamed(t, 0, `the recording is not finished(?s:.*)verified so far, but not finished`, func(v *forger.View) {
+		s.wantNamed(t, 0, `the recording is not finished(?s:.*)not finished`, func(v *forger.View) {
 			opened := reportIn(t, v.Events[slices.IndexFunc(v.Events, holding(func(r statement.Report) bool { return r.Session == session }))])
 			hide(v, func(r statement.Report) bool { return r.Sequence > opened.Sequence })
 			v.Pieces[s.login] = pieces[:last]

@@ -61,10 +61,10 @@ func TestAFolderSaysWhatHoldsAndWhatDoesNot(t *testing.T) {
 		"the recording expired": {func(s *story) { s.pieces, s.config.Now = nil, s.grant.From.Add(40*statement.Day) }, true, `expired: `},
 		"a piece is lost":       {func(s *story) { s.pieces = slices.Delete(s.pieces, 1, 2) }, false, `missing: .*chunk 2`},
 		"brokers hide a report": {func(s *story) { s.Events = slices.Delete(s.Events, atErins, atErins+1) }, false,
-			`reports-missing: report 2 of db1`},
+			`reports-missing: the audit log lacks 1 of the reports of db1`},
 		"brokers hide a report, and the folder has all others": {func(s *story) {
 			s.Events, s.config.AllReports = slices.Delete(s.Events, atErins, atErins+1), true
-		}, false, `reports-missing: report 2 of db1`},
+		}, false, `reports-missing: the audit log lacks 1 of the reports of db1`},
 		"brokers open a grant that nobody approved": {func(s *story) { s.Events = slices.Delete(s.Events, atRequest+1, atRequest+2) },
 			false, `unapproved: `},
 		"brokers open a longer window": {func(s *story) { s.Events[atOpened].(*event.GrantOpened).Grant.Until++ }, false,

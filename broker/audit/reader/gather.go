@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -18,6 +19,7 @@ import (
 // gatherer finds the events that package verify needs to judge grants and sessions. It believes none of them: an event
 // that it fails to find can only make a verdict incomplete.
 type gatherer struct {
+	tallies map[statement.Key]hoststate.Tally // verified, by the identity that signed them
 	record  *Selection
 	members *membership
 	shared  verify.Input           // what all grants have in common
@@ -25,11 +27,12 @@ type gatherer struct {
 }
 
 func (s *Selection) newGatherer(ctx context.Context) (*gatherer, error) {
-	x := &gatherer{record: s, members: newMembership(s), causes: map[uint64]event.Event{},
+	x := &gatherer{record: s, members: newMembership(s), causes: map[uint64]event.Event{}, tallies: map[statement.Key]hoststate.Tally{},
 		shared: verify.Input{Host: s.Host, Now: s.logs.config.clock(), AllHosts: true, LastRevisions: map[string]uint64{}}}
 	if err := x.learnHosts(ctx); err != nil {
 		s.logs.config.Warn("cannot list the current hosts to confirm their keys: %s", err)
 	}
+	x.shared.VerifiedUpTo = x.verifiedUpTo
 	x.shared.LoggedUnder = x.members.loggedUnder
 	x.shared.Chain = s.logs.config.Chain()
 	changes, err := s.providerKeys()

@@ -55,6 +55,24 @@ func (s *Selection) tallyOf(m *machine) (hoststate.Tally, bool) {
 	return t, true
 }
 
+// verifiedUpTo implements verify.Input.VerifiedUpTo. The time is that of the oldest tally that it would accept, so it also
+// holds for every other host of the answer.
+func (x *gatherer) verifiedUpTo(r hostverify.Reporter) statement.Time {
+	s := x.record
+	m := machine{name: r.Host.Name()}
+	m.Identity = r.Host.Identity()
+	tally, isCached := x.tallies[m.Identity]
+	if !isCached {
+		tally, _ = s.tallyOf(&m)
+		x.tallies[m.Identity] = tally
+	}
+	upTo := s.now.Add(-hostverify.Slack)
+	if tally.At < upTo || tally.Last > r.Last {
+		return 0
+	}
+	return min(upTo, cmp.Or(s.Until, upTo))
+}
+
 // checkTail returns why a machine may still hold reports from a period that ends at end, if it may.
 func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 	if m.isClosed {
@@ -92,7 +110,7 @@ func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 	case max(m.heard, m.enrolled) < s.now.Add(-maxSilence):
 		return silent("has sent no report for two days")
 	case !isCounted:
-		return silent("has made %d reports, but the audit log ends with its report %d", tally.Last, m.last.Sequence)
+		return silent("is ahead of the audit log")
 	case tally.At > end:
 		return nil
 	case s.statuses.err != nil:

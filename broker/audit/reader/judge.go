@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
@@ -104,6 +105,9 @@ func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdic
 		log := verify.NewLog(in)
 		for _, a := range group {
 			proven := log.Open(a.ID, nil)
+			if a.State == string(broker.PhaseRevoked) || a.State == string(broker.PhaseReturned) {
+				proven.VerifiedUpTo = nil // it should not be open anywhere
+			}
 			wrong, err := g.checkRow(log.Trust(), a, proven)
 			if err != nil {
 				return verdicts, err

@@ -2,7 +2,6 @@ package reader
 
 import (
 	"cmp"
-	"fmt"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/verdict"
@@ -70,12 +69,8 @@ func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 		m.isUnrooted, missed, from = isLate && !p.isLast, e.Missed, 0
 	}
 	if isLate && missed > 0 {
-		when := "before " + r.At.String()
-		if from != 0 {
-			when = fmt.Sprintf("between %s and %s", from, max(from, r.At))
-		}
 		m.gaps = append(m.gaps, verdict.Reason{State: verdict.Incomplete, Code: hostverify.ReportsMissing, Host: m.name, From: from,
-			Until: r.At, Text: fmt.Sprintf("reports of %s are not in the audit log (%s): whole sessions may be missing", m.name, when)})
+			Until: r.At, Text: hostverify.DescribeHole(m.name, missed, from, r.At)})
 	}
 	if m.last, m.heard = r, e.At; r.What == statement.HostReady {
 		m.hasTallies = hoststate.SignsTallies(r.Version)

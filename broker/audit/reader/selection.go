@@ -50,9 +50,7 @@ func (s *Selection) Open(ctx context.Context, l *Logs) error {
 	if err := CheckID(s.ID); err != nil {
 		return err
 	}
-	if s.ID == "" && s.Role == "" {
-		s.statuses = l.askStatuses(ctx)
-	}
+	s.statuses = l.askStatuses(ctx)
 	r, err := l.agreed(ctx)
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ const (
 
 // nextSteps says what to do about each reason for "incomplete". HOST stands for the reason's host.
 var nextSteps = map[Code]string{
-	"running":            "try again after the grant or session has ended, or check pim-ssh host show HOST if it already has",
+	"running":            "check the connection with pim-ssh host show HOST, and try again after the grant or session has ended",
 	"end-unconfirmed":    "check pim-ssh host show HOST, then try again",
 	"host-silent":        "check pim-ssh host show HOST, then try again",
 	"reports-missing":    checkHostLogs,

@@ -36,6 +36,10 @@ type Reason struct {
 	Until  statement.Time     `json:"until,omitzero"`
 	Text   string             `json:"text"`          // for people; its wording may change
 	Next   string             `json:"next,omitzero"` // what to do, for people; Of gives one to every reason for Incomplete
+
+	// VerifiedUpTo is set if the reason is only that something is still open, on a host that has proved that the audit log
+	// has all its reports up to this time. It affects how a verdict is displayed, and never its state.
+	VerifiedUpTo statement.Time `json:"-"`
 }
 
 // Verdict is a state with the reasons for it.

@@ -41,6 +41,9 @@ type Input struct {
 	// LastRevisions has, by ID, the last policy revision in the window of a grant by label. Without it, all revisions count.
 	LastRevisions map[string]uint64
 	LoggedUnder   map[statement.Hash]uint64 // see hostverify.Trust; optional
+
+	// VerifiedUpTo returns verdict.Reason.VerifiedUpTo for a machine, or zero if it may hold back reports. It is optional.
+	VerifiedUpTo func(hostverify.Reporter) statement.Time
 }
 
 // Listed is a store's claim that it has a recording. The session is what its first piece claims.
@@ -62,6 +65,8 @@ type Access struct {
 	Recordings []*Recording // in order of time; each needs Read
 	Remarks    []Remark     // those that are about no one recording
 
+	VerifiedUpTo map[statement.HostName]statement.Time // see Input
+
 	chain    policy.Chain
 	adopted  Adoptions
 	revision uint64 // that proves the grant
@@ -77,7 +82,7 @@ func Open(in Input) *Access { return NewLog(in).Open(in.ID, in.Listed) }
 
 // Open is the function Open for one of the log's grants or entries. listed may be nil.
 func (l *Log) Open(id string, listed []Listed) *Access {
-	a := &Access{ID: id, chain: l.trust.Chain, adopted: l.in.Adopted, now: l.in.Now}
+	a := &Access{ID: id, chain: l.trust.Chain, adopted: l.in.Adopted, now: l.in.Now, VerifiedUpTo: map[statement.HostName]statement.Time{}}
 	var account hostverify.Account
 	only := l.in.Host
 	if session, host, isEntry := strings.Cut(id, "@"); isEntry {
@@ -93,6 +98,11 @@ func (l *Log) Open(id string, listed []Listed) *Access {
 	a.hosts = hostsToJudge(account, listed, only)
 	for _, reporter := range account.Reporters() {
 		a.machines = append(a.machines, a.machineOf(reporter))
+		name := reporter.Host.Name()
+		_, isReplacement := a.VerifiedUpTo[name] // which cannot vouch for the machine before it
+		if l.in.VerifiedUpTo != nil && !isReplacement {
+			a.VerifiedUpTo[name] = l.in.VerifiedUpTo(reporter)
+		}
 	}
 	l.tellForgeries(a)
 	a.tellGaps(account)

@@ -98,7 +98,7 @@ func (r *reader) remark(remark Remark) {
 	if remark.From == 0 && remark.Until == 0 {
 		remark.From = r.rec.Began
 	}
-	r.rec.reasons = r.access.appendReason(r.rec.reasons, remark)
+	r.rec.reasons = append(r.rec.reasons, r.access.Reasons(remark)...)
 	r.step(Step{Remark: &remark})
 }
 

@@ -32,12 +32,12 @@ func (r Remark) Reason() (verdict.Reason, bool) {
 func (a *Access) Verdict() verdict.Verdict {
 	reasons := slices.Clone(a.limits)
 	for _, r := range a.Remarks {
-		reasons = a.appendReason(reasons, r)
+		reasons = append(reasons, a.Reasons(r)...)
 	}
 	for _, rec := range a.Recordings {
 		reasons = append(reasons, rec.reasons...)
 		if !rec.isRead {
-			reasons = a.appendReason(reasons, a.judgeByAnchors(rec))
+			reasons = append(reasons, a.Reasons(a.judgeByAnchors(rec))...)
 		}
 	}
 	if a.From == 0 && len(reasons) == 0 {
@@ -66,13 +66,17 @@ func (a *Access) judgeByAnchors(rec *Recording) Remark {
 	return about.saying(Running, "the recording of %s on %s is not finished", rec.Session, rec.Host)
 }
 
-func (a *Access) appendReason(reasons []verdict.Reason, r Remark) []verdict.Reason {
+// Reasons returns the reason that a remark adds to the verdict, if it adds one.
+func (a *Access) Reasons(r Remark) []verdict.Reason {
 	reason, counts := r.Reason()
 	if !counts || r.Kind == "" {
-		return reasons
+		return nil
 	}
 	reason.Grant = a.grantID()
-	return append(reasons, reason)
+	if r.Kind == Running {
+		reason.VerifiedUpTo = a.VerifiedUpTo[r.Host]
+	}
+	return []verdict.Reason{reason}
 }
 
 // grantID returns the id of a grant, and nothing for an entry.

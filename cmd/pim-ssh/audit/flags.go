@@ -64,6 +64,29 @@ func (f SelectionFlags) open(ctx context.Context, env *cli.Env, dir string) (*re
 	return s, err
 }
 
+// DescribePeriod writes the period of a question in a time zone.
+func DescribePeriod(q summary.Question, zone *time.Location) string {
+	format := func(t statement.Time, unset string) string {
+		if t == 0 {
+			return unset
+		}
+		return t.Std().In(zone).Format("2006-01-02 15:04 MST")
+	}
+	return format(q.Since, "the start of the audit log") + " to " + format(q.Until, "now")
+}
+
+// TellPeriod prints the period, if one was given. Dates in flags are UTC, so it adds local time where that differs.
+func TellPeriod(env *cli.Env, q summary.Question) {
+	if q.Since == 0 && q.Until == 0 {
+		return
+	}
+	period := DescribePeriod(q, time.UTC)
+	if local := DescribePeriod(q, env.Now().Location()); local != period {
+		period += " (" + local + ")"
+	}
+	env.Term.Info("period: %s", period)
+}
+
 // formatOfOut returns the format that the extension of --out names, if it is one of those given. Otherwise, and if the
 // user chose a format with a flag, it returns chosen.
 func formatOfOut(cmd *cobra.Command, chosen string, formats ...string) string {

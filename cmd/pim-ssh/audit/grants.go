@@ -68,7 +68,11 @@ With --json --with-verdict, it is also the last line of the output.`,
 			if err != nil {
 				return err
 			}
-			what := fmt.Sprintf("the list of grants (%s), from %s", cli.Count(len(answer.Grants), "row"), DescribeBasis(s.Basis()))
+			what := fmt.Sprintf("the list of grants (%s)", cli.Count(len(answer.Grants), "row"))
+			if !env.Term.Short() {
+				what += ", from " + DescribeBasis(s.Basis())
+			}
+			TellPeriod(env, s.Question)
 			TellVerdict(env, answer.Verdict, what, allReasons)
 			return VerdictError(answer.Verdict, requireComplete)
 		},

@@ -34,7 +34,7 @@ func printGrants(env *cli.Env, found []reader.Grant) {
 		cells := grantCells(env, a.Access)
 		if a.Verdict.State != verdict.Verified && env.Term.Columns() > 0 { // a pipe keeps the released columns
 			done := &cells[len(cells)-1]
-			word := VerdictWord(a.Verdict.State)
+			word := VerdictWord(ShownState(a.Verdict))
 			done.Text, done.Tone = word.Text+": "+done.Text, word.Tone
 		}
 		table.Rows = append(table.Rows, cells)
@@ -92,9 +92,9 @@ func endingCell(a *summary.Access) term.Cell {
 		cell.OnTerminal = "expired" + strings.TrimPrefix(cell.Text, a.State)
 	case string(broker.PhaseRevoked):
 		cell.Tone = term.Danger
-	case string(broker.PhaseActive):
-		cell.Tone = term.Good
-	case string(broker.PhaseWaiting), summary.EntryOpen:
+	case string(broker.PhaseActive), string(broker.PhaseWaiting):
+		cell.Tone = term.Normal
+	case summary.EntryOpen:
 		cell.Tone = term.Waiting
 	}
 	return cell

@@ -7,9 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -50,18 +52,52 @@ func (w withVerdict) print(env *cli.Env, v verdict.Verdict) error {
 	return env.Term.JSON(verdictLine{"verdict", v})
 }
 
+// StillOpen is displayed instead of "incomplete" if nothing is missing so far. It never appears in JSON or CSV.
+const StillOpen verdict.State = "verified so far"
+
+// ShownState returns the state to display for a verdict.
+func ShownState(v verdict.Verdict) verdict.State {
+	mayBeLost := func(r verdict.Reason) bool { return r.VerifiedUpTo == 0 }
+	if v.State != verdict.Incomplete || len(v.Reasons) == 0 || slices.ContainsFunc(v.Reasons, mayBeLost) {
+		return v.State
+	}
+	return StillOpen
+}
+
+// Headline is VerdictWord for a whole answer, such as "verified up to 10:31; 3 grants are still open".
+func Headline(v verdict.Verdict, formatTime func(statement.Time) string) term.Cell {
+	state := ShownState(v)
+	if state != StillOpen {
+		return VerdictWord(state)
+	}
+	grants := map[broker.GrantID]bool{}
+	for _, r := range v.Reasons {
+		grants[r.Grant] = true
+	}
+	delete(grants, "") // ReasonLines names each open break-glass session
+	text := "verified up to " + formatTime(v.Reasons[0].VerifiedUpTo)
+	if len(grants) == 1 {
+		text += "; 1 grant is still open"
+	} else if len(grants) > 1 {
+		text += fmt.Sprintf("; %d grants are still open", len(grants))
+	}
+	return term.Cell{Text: text}
+}
+
 // VerdictWord returns a verdict as a terminal shows it.
 func VerdictWord(state verdict.State) term.Cell {
 	switch state {
 	case verdict.Verified:
 		return term.Cell{Text: string(state), Tone: term.Good}
+	case StillOpen:
+		return term.Cell{Text: string(state)}
 	case verdict.Incomplete:
 		return term.Cell{Text: string(state), Tone: term.Waiting}
 	}
 	return term.Cell{Text: "FAILED", Tone: term.Danger}
 }
 
-// ReasonLines returns a line for each reason. Failures come first, and grants that are merely still open come last.
+// ReasonLines returns a line for each reason. Failures come first. Grants that are merely still open are left out.
 func ReasonLines(v verdict.Verdict) []string {
 	var failures, missing, running []string
 	for _, r := range v.Reasons {
@@ -72,6 +108,7 @@ func ReasonLines(v verdict.Verdict) []string {
 		switch {
 		case r.State == verdict.Failed:
 			failures = append(failures, line)
+		case r.VerifiedUpTo != 0 && r.Grant != "":
 		case r.Code == hostverify.Running:
 			running = append(running, line)
 		default:
@@ -88,7 +125,7 @@ func TellVerdict(env *cli.Env, v verdict.Verdict, what, all string) {
 		env.Term.Info("%s: %s", VerdictWord(v.State), what)
 		return
 	}
-	env.Term.Warn("%s: %s", VerdictWord(v.State), what)
+	env.Term.Warn("%s: %s", Headline(v, env.Instant), what)
 	env.Term.WarnSome(ReasonLines(v), all)
 }
 

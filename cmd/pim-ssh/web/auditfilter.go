@@ -4,20 +4,29 @@ import (
 	"context"
 	"net/url"
 	"strings"
+	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 // grantFilter is the options of pim-ssh audit grants, as they were typed.
-type grantFilter struct{ Since, Until, Person, Host, Role, Account string }
+type grantFilter struct {
+	Since, Until, Person, Host, Role, Account string
+
+	Asked summary.Question // set by open
+}
+
+// Period returns the period in UTC.
+func (f grantFilter) Period() string { return audit.DescribePeriod(f.Asked, time.UTC) }
 
 func grantFilterOf(query url.Values) grantFilter {
 	get := func(name string) string { return strings.TrimSpace(query.Get(name)) }
-	f := grantFilter{get("since"), get("until"), get("person"), get("host"), get("role"), get("account")}
+	f := grantFilter{get("since"), get("until"), get("person"), get("host"), get("role"), get("account"), summary.Question{}}
 	if !query.Has("since") {
 		f.Since = defaultPeriod
 	}
@@ -29,7 +38,7 @@ func (f grantFilter) query() url.Values {
 		"account": {f.Account}}
 }
 
-func (f grantFilter) open(ctx context.Context, c *cli.Connection) (*reader.Selection, error) {
+func (f *grantFilter) open(ctx context.Context, c *cli.Connection) (*reader.Selection, error) {
 	s, err := audit.Filters(f.Since, f.Until, f.Person, f.Host, f.Role).Selection(c.Env)
 	if err != nil {
 		return nil, err
@@ -37,6 +46,7 @@ func (f grantFilter) open(ctx context.Context, c *cli.Connection) (*reader.Selec
 	if _, err := statement.ParseAccount(f.Account); err != nil && f.Account != "" {
 		return nil, cli.Usage("root", "account: %v", err)
 	}
+	f.Asked = s.Question
 	return s, audit.OpenWith(ctx, c, s)
 }
 

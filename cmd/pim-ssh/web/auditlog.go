@@ -41,7 +41,7 @@ type auditViews struct {
 func (a *auditViews) views() []view {
 	all := []view{
 		{path: "record", tab: "Audit log", read: readRecord, reader: a.reader, scripts: []string{"complete.js"}},
-		{path: "record-grant", under: "record", read: readRecordedGrant, reader: a.reader},
+		{path: "record-grant", under: "record", read: readRecordedGrant, reader: a.reader, hasHeading: true},
 		{path: "search", under: "record", read: a.readSearch, reader: a.player, scripts: []string{"complete.js"}},
 		{path: "recordings", under: "record", read: a.readRecordings, reader: a.player, scripts: []string{"playback.js"}},
 	}
@@ -81,16 +81,18 @@ func completeLink(path string, query url.Values) string {
 
 // shownVerdict is a verdict as a page shows it.
 type shownVerdict struct {
-	State   verdict.State
-	Basis   string
-	Reasons []string
-	Omitted int
+	State    verdict.State
+	Headline string
+	Basis    string
+	Reasons  []string
+	Omitted  int
 }
 
 func newShownVerdict(s *reader.Selection, v verdict.Verdict) shownVerdict {
 	lines := audit.ReasonLines(v)
 	shown := min(len(lines), maxReasons)
-	return shownVerdict{v.State, audit.DescribeBasis(s.Basis()), lines[:shown], len(lines) - shown}
+	return shownVerdict{audit.ShownState(v), audit.Headline(v, statement.Time.String).Text,
+		audit.DescribeBasis(s.Basis()), lines[:shown], len(lines) - shown}
 }
 
 type recordPage struct {
@@ -127,6 +129,9 @@ func (r recordRow) Status() requestview.Status {
 	}
 	return requestview.StatusOfPhase(broker.Phase(r.State))
 }
+
+// ShownState is the verdict on the row.
+func (r recordRow) ShownState() verdict.State { return audit.ShownState(r.Verdict) }
 
 // NeedsALook reports whether a host refused something, found residue or recorded less than it should.
 func (r recordRow) NeedsALook() bool {

@@ -142,12 +142,10 @@ func (p *recordedGrantPage) facts(approvals []term.Field) []term.Field {
 		{Label: "labels", Lines: cli.NonEmpty(cli.Labels(p.Labels))},
 		{Label: "as", Lines: cli.NonEmpty(p.As)},
 		{Label: "window", Lines: []string{window}},
-		{Label: "why", Lines: cli.NonEmpty(p.Reason), Quoted: true},
 		{Label: "ticket", Lines: cli.NonEmpty(p.Ticket), Quoted: true},
 	}, approvals, []term.Field{
 		{Label: "state", Lines: []string{ended.Ending()}},
 		{Lines: cli.NonEmpty(p.EndedWhy), Quoted: true},
-		{Label: "activity", Lines: []string{p.Done()}},
 		{Label: "reviewed", Lines: cli.NonEmpty(string(p.ReviewedBy))},
 		{Lines: cli.NonEmpty(p.Review), Quoted: true},
 	})

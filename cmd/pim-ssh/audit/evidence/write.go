@@ -74,6 +74,7 @@ func write(ctx context.Context, env *cli.Env, s *reader.Selection, dir string, a
 	if _, err := audit.Open(ctx, env, "", s); err != nil {
 		return err
 	}
+	audit.TellPeriod(env, s.Question)
 	v, err := s.WriteEvidence(ctx, dir, allReports)
 	if err != nil {
 		return err

@@ -42,7 +42,7 @@ func (v *listView) end(s state) error {
 		account.Tone = term.Danger
 	}
 	row := term.Cells(shortID(h.Recording), shortGrant(h.Grant), h.Person, string(h.Host), h.Session)
-	v.rows = append(v.rows, append(row, account, term.Cell{Text: v.env.Instant(h.Began)}, term.Cell{Text: lasted}, s.cell(h.Verdict.State),
+	v.rows = append(v.rows, append(row, account, term.Cell{Text: v.env.Instant(h.Began)}, term.Cell{Text: lasted}, s.cell(audit.ShownState(h.Verdict)),
 		term.Cell{Text: text.Shorten(h.what(), 200)}))
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/audit/play/screen"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -67,7 +68,7 @@ type Listed struct {
 }
 
 func (h *heading) listed(s state) Listed {
-	return Listed{h.Recording, h.Host, h.Person, h.Session, h.Account, h.Began, h.Until, h.what(), string(s), h.Verdict.State, h.Grant}
+	return Listed{h.Recording, h.Host, h.Person, h.Session, h.Account, h.Began, h.Until, h.what(), string(s), audit.ShownState(h.Verdict), h.Grant}
 }
 
 // Frame is how the terminal differs from the frame before it.

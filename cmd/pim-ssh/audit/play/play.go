@@ -65,6 +65,7 @@ func play(ctx context.Context, env *cli.Env, s *reader.Selection, o Options) err
 	if _, err := audit.Open(ctx, env, "", s); err != nil {
 		return err
 	}
+	audit.TellPeriod(env, s.Question)
 	recordings, accesses, err := find(ctx, s)
 	if err != nil {
 		return err

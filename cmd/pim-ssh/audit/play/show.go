@@ -7,14 +7,12 @@ import (
 	"fmt"
 	"strings"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -164,7 +162,7 @@ func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Reco
 			return context.Cause(ctx)
 		}
 		if r := step.Remark; r != nil {
-			if summed, own = summed.with(*r), own.And(verdictOn(a, *r)); !hasBegun {
+			if summed, own = summed.with(*r), own.And(verdict.Of(a.Reasons(*r)...)); !hasBegun {
 				early = append(early, *r)
 				return nil
 			}
@@ -191,18 +189,6 @@ func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Reco
 	return s.view.end(summed)
 }
 
-// verdictOn returns what one remark means for the verdict.
-func verdictOn(a *verify.Access, r verify.Remark) verdict.Verdict {
-	reason, counts := r.Reason()
-	if !counts {
-		return verdict.Of()
-	}
-	if !summary.IsEntry(a.ID) {
-		reason.Grant = broker.GrantID(a.ID)
-	}
-	return verdict.Of(reason)
-}
-
 // add is Verdict.And without copying the reasons each time.
 func (s *Show) add(v verdict.Verdict) {
 	s.Verdict.State = verdict.Verdict{State: s.Verdict.State}.And(verdict.Verdict{State: v.State}).State
@@ -217,6 +203,7 @@ func (s *Show) AddReasons(reasons ...verdict.Reason) {
 			s.State, s.Faults, label = notSound, s.Faults+1, "FAULT"
 		}
 		switch {
+		case r.VerifiedUpTo != 0: // the verdict says that something is not finished
 		case s.options.Search != "" && r.Code == hostverify.Running:
 			s.folded++
 		case len(s.repeated) < maxRepeated || r.State == verdict.Failed && s.Faults <= maxRepeated:
@@ -229,8 +216,9 @@ func (s *Show) AddReasons(reasons ...verdict.Reason) {
 
 // note counts a remark for the verdict.
 func (s *Show) note(a *verify.Access, r verify.Remark) error {
-	v, text := verdictOn(a, r), r.Text
-	if s.add(v); v.State == verdict.Incomplete {
+	v, text := verdict.Of(a.Reasons(r)...), r.Text
+	s.add(v)
+	if audit.ShownState(v) == verdict.Incomplete {
 		text += "; " + v.Reasons[0].Next
 	}
 	if s.State = s.State.with(r); r.Kind.IsFault() {
@@ -316,7 +304,6 @@ func (s *Show) Finish(failed error) error {
 // Verdict is what play says at its end.
 type Verdict struct {
 	State   verdict.State
-	IsSound bool   // there are recordings, and all are whole, kept and without a fault
 	Text    string // begins with the state; "" if Err has the verdict, or there is none
 	Err     error  // there is a fault, or nothing to show
 	Notes   []string
@@ -327,7 +314,7 @@ type Verdict struct {
 const soundWord = "verified:"
 
 func (s *Show) judge() Verdict {
-	id, v := s.options.question.ID, Verdict{State: s.Verdict.State, Remarks: s.repeated, Omitted: s.omitted}
+	id, v := s.options.question.ID, Verdict{State: audit.ShownState(s.Verdict), Remarks: s.repeated, Omitted: s.omitted}
 	counted := fmt.Sprintf("%s, %s", cli.Count(s.Recordings, "recording"), cli.Count(int(s.Pieces), "chunk"))
 	if s.NotRecorded > 0 && (id == "" || s.Recordings > 0) {
 		v.Notes = append(v.Notes, fmt.Sprintf("note: the policy did not require recording for %d of the grants and "+
@@ -357,8 +344,10 @@ func (s *Show) judge() Verdict {
 		if !s.options.RequireComplete { // with it, the exit code depends on the verdict alone
 			v.Text, v.Err = fmt.Sprintf("%s: no recordings", v.State), cli.Missing("pim-ssh audit show "+id, "%s %s", id, why)
 		}
+	case v.State == audit.StillOpen:
+		v.Text = "verified so far, but not finished: " + counted
 	case s.State == running:
-		v.Text = "incomplete: verified so far, but not finished: " + counted
+		v.Text = "incomplete: not finished, and something may be missing: " + counted
 	case s.State == expired:
 		v.Text = "incomplete: some chunks have expired; the rest is verified: " + counted
 	case v.State != verdict.Verified:
@@ -366,7 +355,7 @@ func (s *Show) judge() Verdict {
 	case s.Recordings == 0:
 		v.Text = soundWord + " no recordings"
 	default:
-		v.IsSound, v.Text = true, soundWord+" "+counted+", signed by their hosts and matching the hashes in the audit log"
+		v.Text = soundWord + " " + counted + ", signed by their hosts and matching the hashes in the audit log"
 	}
 	return v
 }

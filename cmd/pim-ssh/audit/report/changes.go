@@ -22,7 +22,7 @@ type revision struct {
 const maxChanges = 50
 
 // noteOversight notes the month's policy revisions and reviews.
-func (m *month) noteOversight(ev event.Event, row summary.Event) {
+func (m *months) noteOversight(ev event.Event, row summary.Event) {
 	review := &incident{At: row.At, Who: row.Actor, Where: summary.Some(row.Scope(), ", ")}
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
@@ -43,7 +43,7 @@ func (m *month) noteOversight(ev event.Event, row summary.Event) {
 	}
 }
 
-func (m *month) revisionOf(e *event.PolicyAdopted) revision {
+func (m *months) revisionOf(e *event.PolicyAdopted) revision {
 	r := revision{At: e.At, Number: e.Revision}
 	doc, known := m.chain.At(e.Revision)
 	if !known {

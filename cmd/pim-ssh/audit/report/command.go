@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,35 +18,53 @@ import (
 
 // Command is pim-ssh audit report.
 func Command(env *cli.Env) *cobra.Command {
-	var name, dir, file string
+	var month, quarter, dir, file string
 	var requireComplete bool
 	cmd := &cobra.Command{
 		Use:   "report",
-		Short: "write a monthly report of privileged access as an HTML page",
+		Short: "write a monthly or quarterly report of privileged access as HTML",
 		Example: `  pim-ssh audit report
-  pim-ssh audit report --month 2026-12 --out report.html`,
+  pim-ssh audit report --month 2026-12 --out report.html
+  pim-ssh audit report --quarter 2026-Q4`,
 		Args: cli.NoArgs("pim-ssh audit report --month 2026-12"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			start, err := time.Parse("2006-01", cmp.Or(name, env.Clock().Std().Format("2006-01")))
-			if err != nil || start.After(env.Now()) || start.Unix() <= 0 {
-				return cli.Usage("use a month such as 2026-12", "%q is not the current month or an earlier one", name)
+			if month != "" && quarter != "" {
+				return cli.Usage("pim-ssh audit report --quarter "+quarter, "--month and --quarter cannot be combined")
 			}
-			m := newMonth(start)
-			if err := writeReport(cmd.Context(), env, m, dir, cmp.Or(file, start.Format("report-2006-01.html"))); err != nil {
+			name := cmp.Or(month, quarter, env.Clock().Std().Format("2006-01"))
+			m := parseMonths(name)
+			if m == nil || m.since > env.Clock() || m.since <= 0 {
+				return cli.Usage("--month 2026-12, or --quarter 2026-Q4", "%q is not a month or quarter that has begun", name)
+			}
+			if err := writeReport(cmd.Context(), env, m, dir, cmp.Or(file, "report-"+name+".html")); err != nil {
 				return audit.TellFailure(env, err, audit.IfJSON(env, func(v verdict.Verdict) any { return map[string]any{"verdict": v} }))
 			}
 			return audit.VerdictError(m.Verdict, requireComplete)
 		},
 	}
-	cmd.Flags().StringVar(&name, "month", "", "the `MONTH` in UTC, such as 2026-12 (default: the current month)")
+	cmd.Flags().StringVar(&month, "month", "", "the `MONTH` in UTC, such as 2026-12 (default: the current month)")
+	cmd.Flags().StringVar(&quarter, "quarter", "", "the calendar `QUARTER` in UTC, such as 2026-Q4")
 	audit.AddDirFlag(cmd, &dir)
 	audit.AddArchiveFlag(cmd, env)
 	audit.AddRequireCompleteFlag(cmd, &requireComplete)
-	cli.OutFlag(cmd, env, &file, "write the report to `FILE` (default: report-MONTH.html)")
+	cli.OutFlag(cmd, env, &file, "write the report to `FILE` (default: report-PERIOD.html)")
 	return cmd
 }
 
-func writeReport(ctx context.Context, env *cli.Env, m *month, dir, file string) error {
+// parseMonths reads 2026-12 or 2026-Q4. It returns nil for anything else.
+func parseMonths(text string) *months {
+	if start, err := time.Parse("2006-01", text); err == nil {
+		return newMonths(start.Format("January 2006"), start, 1)
+	}
+	parsed, err := time.Parse("2006-Q1", strings.ToUpper(text)) // this reads the quarter as a month
+	quarter := int(parsed.Month())
+	if err != nil || quarter > 4 {
+		return nil
+	}
+	return newMonths(parsed.Format("Q1 2006"), parsed.AddDate(0, 2*(quarter-1), 0), 3)
+}
+
+func writeReport(ctx context.Context, env *cli.Env, m *months, dir, file string) error {
 	events := reader.Selection{Question: summary.Question{Since: m.since.Add(-leadIn), Until: m.until}}
 	c, err := audit.Open(ctx, env, dir, &events)
 	if err != nil {
@@ -57,9 +76,11 @@ func writeReport(ctx context.Context, env *cli.Env, m *month, dir, file string) 
 		return err
 	}
 	if m.Events == 0 {
-		return cli.Missing("choose another --month", "the audit log has no events in %s", m.Name())
+		return cli.Missing("choose another --month or --quarter", "the audit log has no events in %s", m.Name)
 	}
 	events.Since = m.since
+	m.Span = audit.DescribePeriod(events.Question, time.UTC)
+	audit.TellPeriod(env, events.Question)
 	answer, err := events.Answer(ctx, nil)
 	if err != nil {
 		return err
@@ -75,7 +96,7 @@ func writeReport(ctx context.Context, env *cli.Env, m *month, dir, file string) 
 	if err := cli.WriteFile(file, text.Bytes(), 0o600); err != nil {
 		return err
 	}
-	audit.TellVerdict(env, m.Verdict, "the report on "+m.Name(), "--json lists them all")
+	audit.TellVerdict(env, m.Verdict, "the report on "+m.Name, "--json lists them all")
 	if env.JSON() {
 		return env.Term.JSON(map[string]any{"file": file, "events": m.Events, "verdict": m.Verdict})
 	}

@@ -14,11 +14,13 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// leadIn is read before the month, for the requests of its first grants and the hosts' last reports.
+// leadIn is read before the period, for the requests of its first grants and the hosts' last reports.
 const leadIn = 2 * statement.Day
 
-// month is the counts of one month.
-type month struct {
+// months is the counts of one month, or of the three in a quarter.
+type months struct {
+	Name         string // "December 2026" or "Q4 2026"
+	Span         string // since and until in words
 	since, until statement.Time
 	chain        policy.Chain
 	revision     uint64 // the newest that an event has named
@@ -31,7 +33,7 @@ type month struct {
 	Drills      []*incident
 	Reviews     []*incident
 	Revisions   []revision
-	Accesses    []*summary.Access // that were open in the month
+	Accesses    []*summary.Access // that were open in the period
 	Verdict     verdict.Verdict
 	Basis       string
 
@@ -61,35 +63,32 @@ type incident struct {
 	ReviewedBy       statement.Person
 }
 
-func newMonth(start time.Time) *month {
-	end := start.AddDate(0, 1, 0)
-	return &month{since: statement.TimeOf(start), until: statement.TimeOf(end),
+func newMonths(name string, start time.Time, count int) *months {
+	end := start.AddDate(0, count, 0)
+	return &months{Name: name, since: statement.TimeOf(start), until: statement.TimeOf(end),
 		roles: map[statement.RoleName]*roleCounts{}, requests: map[broker.RequestID]summary.Event{},
 		incidents: map[string]*incident{}, commands: map[string]int{}, privileges: map[statement.HostName]int{},
 		unlisted: map[statement.Person]bool{}, unapprovedByDay: make([]int, end.Sub(start)/statement.Day.Std())}
 }
 
-// Name returns "December 2026".
-func (m *month) Name() string { return m.since.Std().Format("January 2006") }
-
-func (m *month) policy() *policy.Document {
+func (m *months) policy() *policy.Document {
 	if doc, known := m.chain.At(m.revision); known {
 		return doc
 	}
 	return m.chain.Current()
 }
 
-func (m *month) role(name statement.RoleName) *roleCounts {
+func (m *months) role(name statement.RoleName) *roleCounts {
 	if m.roles[name] == nil {
 		m.roles[name] = &roleCounts{Name: name, people: map[statement.Person]bool{}}
 	}
 	return m.roles[name]
 }
 
-func (m *month) dayOf(at statement.Time) int { return int(at.Sub(m.since) / statement.Day) }
+func (m *months) dayOf(at statement.Time) int { return int(at.Sub(m.since) / statement.Day) }
 
 // closeDays notes the standing privileges for each day before this one.
-func (m *month) closeDays(day int) {
+func (m *months) closeDays(day int) {
 	for len(m.standingByDay) < day {
 		sum := 0
 		for _, n := range m.privileges {
@@ -99,7 +98,7 @@ func (m *month) closeDays(day int) {
 	}
 }
 
-func (m *month) add(ev event.Event, row summary.Event) error {
+func (m *months) add(ev event.Event, row summary.Event) error {
 	if row.At >= m.until { // a clock was ahead before a restore
 		return nil
 	}
@@ -129,7 +128,7 @@ func (m *month) add(ev event.Event, row summary.Event) error {
 	return nil
 }
 
-func (m *month) count(ev event.Event, row summary.Event) {
+func (m *months) count(ev event.Event, row summary.Event) {
 	reviewed := ""
 	switch e := ev.(type) {
 	case *event.GrantOpened:
@@ -146,7 +145,7 @@ func (m *month) count(ev event.Event, row summary.Event) {
 	}
 }
 
-func (m *month) countGrant(e *event.GrantOpened, row summary.Event) {
+func (m *months) countGrant(e *event.GrantOpened, row summary.Event) {
 	role := m.role(row.Role)
 	role.Grants++
 	role.Hours[e.Grant.From.Std().Hour()]++
@@ -168,11 +167,11 @@ func (m *month) countGrant(e *event.GrantOpened, row summary.Event) {
 	}
 }
 
-func (m *month) addUnapproved(id string, one *incident) {
+func (m *months) addUnapproved(id string, one *incident) {
 	m.incidents[id], m.Unapproved = one, append(m.Unapproved, one)
 }
 
-func (m *month) countReport(report statement.Report, row summary.Event) {
+func (m *months) countReport(report statement.Report, row summary.Event) {
 	one := &incident{At: row.When(), Who: string(row.Person), Where: row.Actor, What: summary.Some(report.Items, "; ")}
 	switch report.What {
 	case statement.CommandRan:

@@ -8,7 +8,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strconv"
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -22,7 +21,7 @@ var pageText string
 
 // page is what report.html shows.
 type page struct {
-	*month
+	*months
 	Head                    statement.LogHead
 	Deployment              statement.Hash
 	Revision                uint64
@@ -42,6 +41,7 @@ type bar struct {
 	Label   string
 	N       int
 	Percent int
+	Day     int // of the month, in a chart by day
 }
 
 // unused is who was eligible for a role and had no grant.
@@ -63,16 +63,16 @@ const (
 	maxAccesses  = 1000
 )
 
-func (m *month) render(to io.Writer, head statement.LogHead) error {
+func (m *months) render(to io.Writer, head statement.LogHead) error {
 	m.closeDays(m.dayOf(m.Last) + 1)
-	p := page{month: m, Head: head, Deployment: m.chain.Deployment(), Revision: m.policy().Revision,
+	p := page{months: m, Head: head, Deployment: m.chain.Deployment(), Revision: m.policy().Revision,
 		Standing: m.dayBars(m.standingByDay), WithoutAnswer: m.dayBars(m.unapprovedByDay), Commands: m.commandBars(),
 		FailedDrills: slices.DeleteFunc(slices.Clone(m.Drills), func(d *incident) bool { return d.What == "" })}
 	p.addRoles()
 	p.addUnused()
 	t, err := template.New("").Funcs(template.FuncMap{
 		"span": text.Duration, "text": text.Printable, "share": percent[int], "wait": percent[statement.Seconds],
-		"date":  func(at statement.Time) string { return at.Std().Format("Jan 2, 15:04") },
+		"date":  date,
 		"some":  func(words []string) string { return summary.Some(words, ", ") },
 		"names": func(people []statement.Person) string { return summary.Join(people, ", ") },
 		"first": func(all []*incident) []*incident { return all[:min(len(all), maxIncidents)] },
@@ -83,26 +83,30 @@ func (m *month) render(to io.Writer, head statement.LogHead) error {
 	return t.Execute(to, &p)
 }
 
+func date(at statement.Time) string { return at.Std().Format("Jan 2, 15:04") }
+
 // percent rounds up, so that one among thousands still shows.
 func percent[T ~int | ~int64](n, of T) int { return int((100*n + max(of, 1) - 1) / max(of, 1)) }
 
-func (m *month) dayBars(values []int) []bar {
+func (m *months) dayBars(values []int) []bar {
 	bars := make([]bar, len(m.unapprovedByDay))
 	for i := range bars {
-		if bars[i].Label = strconv.Itoa(i + 1); i < len(values) {
+		day := m.since.Std().AddDate(0, 0, i)
+		bars[i] = bar{Label: day.Format("Jan"), Day: day.Day()}
+		if i < len(values) {
 			bars[i].N, bars[i].Percent = values[i], percent(values[i], slices.Max(values))
 		}
 	}
 	return bars
 }
 
-func (m *month) commandBars() []bar {
+func (m *months) commandBars() []bar {
 	names := slices.SortedFunc(maps.Keys(m.commands), func(a, b string) int {
 		return cmp.Or(m.commands[b]-m.commands[a], cmp.Compare(a, b))
 	})
 	var bars []bar
 	for _, name := range names[:min(len(names), maxCommands)] {
-		bars = append(bars, bar{name, m.commands[name], percent(m.commands[name], m.commands[names[0]])})
+		bars = append(bars, bar{Label: name, N: m.commands[name], Percent: percent(m.commands[name], m.commands[names[0]])})
 	}
 	return bars
 }
@@ -142,7 +146,7 @@ func (p *page) FirstAccesses() []*summary.Access {
 	return p.Accesses[:min(len(p.Accesses), maxAccesses)]
 }
 
-// Period returns the flags that select the month.
+// Period returns the flags that select the period.
 func (p *page) Period() string {
 	return p.since.Std().Format("--since 2006-01") + p.until.Std().Format(" --until 2006-01")
 }
@@ -176,6 +180,9 @@ func (r *roleCounts) Wait(percentile int) statement.Seconds {
 	slices.Sort(r.waits)
 	return r.waits[(len(r.waits)*percentile+99)/100-1]
 }
+
+// Headline returns the verdict in words.
+func (p *page) Headline() string { return audit.Headline(p.Verdict, date).Text }
 
 // Reasons returns the first reasons for the verdict.
 func (p *page) Reasons() []string {

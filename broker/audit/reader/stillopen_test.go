@@ -1,0 +1,73 @@
+package reader
+
+import (
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+func TestAnOpenGrantIsVerifiedOnlyAsFarAsItsHostProves(t *testing.T) {
+	for name, c := range map[string]struct {
+		signer     statement.HostName // none: no tally
+		age        statement.Time
+		withheld   uint64
+		isRevoked  bool
+		isVerified bool
+	}{
+		"the host has sent everything":     {signer: "db1", age: 30, isVerified: true},
+		"the host has gone silent":         {signer: "db1", age: 300},
+		"its clock is far ahead":           {signer: "db1", age: -600},
+		"a broker withholds a report":      {signer: "db1", withheld: 1},
+		"a broker withholds the tally":     {},
+		"another host signed the tally":    {signer: "db2"},
+		"the host has missed a revocation": {signer: "db1", isRevoked: true},
+	} {
+		h := newSignedHistory(t, 1, 2)
+		h.pass(1)
+		g := h.open("alice", "db1")
+		if c.isRevoked {
+			(&scenario{signedHistory: h}).logEnd("dave", statement.Revoke, g)
+		}
+		now := h.Now + 600
+		h.Now = now - hour // the auditor asks an hour after h.Now
+		tally := hoststate.Tally{At: now - c.age, Last: h.sequence["db1"] + c.withheld}
+		var state hoststate.State
+		if c.signer != "" {
+			state.Tally = new(must(tally.Sign(h.hostKeys[c.signer])))
+		}
+		for _, q := range []summary.Question{{}, {ID: string(g.ID)}, {Role: g.Role}, {Person: "alice"}, {Until: now - 500}} {
+			s := h.selection(t, Selection{Question: q}, h.serveAll(t, h.Events))
+			s.statuses.of = map[statement.HostName]api.HostStateView{"db1": {Host: "db1", State: state}}
+			got := must(s.Answer(t.Context(), nil)).Grants[0].Verdict
+			if got.State != verdict.Incomplete || reasonsOf(got) != "running db1" {
+				t.Fatalf("%s, %+v: %+v", name, q, got)
+			}
+			upTo := got.Reasons[0].VerifiedUpTo
+			if (upTo != 0) != c.isVerified || upTo > tally.At || (q.Until != 0 && upTo > q.Until) {
+				t.Errorf("%s, %+v: verified up to %s, with a tally from %s", name, q, upTo, tally.At)
+			}
+		}
+	}
+}
+
+func TestNumbersSkippedAfterAPowerCutAreNotCountedAsReports(t *testing.T) {
+	for skipped, want := range map[uint64]string{2: "lacks 2 of the reports", statement.UnknownReports: "an unknown number"} {
+		for _, hasGrant := range []bool{false, true} {
+			h := newSignedHistory(t, 1, 1)
+			h.pass(1)
+			if hasGrant {
+				h.open("alice", "db1")
+			}
+			h.report("db1", skipped, readinessReport(""))
+			got := must(h.answer(t, Selection{}, h.serveAll(t, h.Events))).Verdict
+			if text := got.Reasons[0].Text; !strings.Contains(text, want) {
+				t.Errorf("%d skipped: %s", skipped, text)
+			}
+		}
+	}
+}
