@@ -88,7 +88,7 @@ func TestTheAuditPagesAreAmberOnlyForAPossibleLoss(t *testing.T) {
 		t.Errorf("the heading is %q", title)
 	}
 	tab.Open(web.address + pages["list"])
-	for _, words := range []string{"1 grant is still open", "2020-12-30 00:00 UTC to now", "Dec 30, 2020, 9:00:00", "GMT+9"} {
+	for _, words := range []string{"1 grant is still open", "2020-12-30 00:00 UTC to now", "Dec 30, 2020, 9:00:00"} {
 		if !strings.Contains(tab.Text(), words) {
 			t.Errorf("the list lacks %q", words)
 		}

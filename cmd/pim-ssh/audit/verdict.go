@@ -118,6 +118,23 @@ func ReasonLines(v verdict.Verdict) []string {
 	return slices.Concat(failures, missing, running)
 }
 
+// PageVerdict is a verdict as a web page or a report shows it.
+type PageVerdict struct {
+	State    verdict.State
+	Headline string
+	Basis    string
+	Reasons  []string
+	Omitted  int
+}
+
+// NewPageVerdict returns the verdict on a selection, with at most maxReasons reasons.
+func NewPageVerdict(s *reader.Selection, v verdict.Verdict, maxReasons int) PageVerdict {
+	lines := ReasonLines(v)
+	shown := min(len(lines), maxReasons)
+	headline := Headline(v, statement.Time.String)
+	return PageVerdict{ShownState(v), headline.Text, DescribeBasis(s.Basis()), lines[:shown], len(lines) - shown}
+}
+
 // TellVerdict prints a verdict on something with its reasons, to standard error so that it stays out of a table or a file.
 // all says how to see the reasons that do not fit.
 func TellVerdict(env *cli.Env, v verdict.Verdict, what, all string) {
@@ -125,7 +142,11 @@ func TellVerdict(env *cli.Env, v verdict.Verdict, what, all string) {
 		env.Term.Info("%s: %s", VerdictWord(v.State), what)
 		return
 	}
-	env.Term.Warn("%s: %s", Headline(v, env.Instant), what)
+	format := "%s: %s"
+	if ShownState(v) == StillOpen {
+		format = "%[2]s: %[1]s" // the headline is a sentence
+	}
+	env.Term.Warn(format, Headline(v, env.Instant), what)
 	env.Term.WarnSome(ReasonLines(v), all)
 }
 

@@ -79,29 +79,13 @@ func completeLink(path string, query url.Values) string {
 	return path + "?" + query.Encode() + "&complete"
 }
 
-// shownVerdict is a verdict as a page shows it.
-type shownVerdict struct {
-	State    verdict.State
-	Headline string
-	Basis    string
-	Reasons  []string
-	Omitted  int
-}
-
-func newShownVerdict(s *reader.Selection, v verdict.Verdict) shownVerdict {
-	lines := audit.ReasonLines(v)
-	shown := min(len(lines), maxReasons)
-	return shownVerdict{audit.ShownState(v), audit.Headline(v, statement.Time.String).Text,
-		audit.DescribeBasis(s.Basis()), lines[:shown], len(lines) - shown}
-}
-
 type recordPage struct {
 	Filter  grantFilter
 	Problem *layout.Problem
 	Rows    []recordRow
 	Pager   layout.Pager
 	CSV     string
-	Verdict shownVerdict
+	Verdict audit.PageVerdict
 
 	Complete  string // the link to the verified list, if this is a preview
 	IsLastDay bool   // the preview has only that
@@ -174,7 +158,7 @@ func readRecord(ctx context.Context, c *cli.Connection, query url.Values) (conte
 		p.Rows = append(p.Rows, newRecordRow(a))
 	}
 	p.Pager = layout.NewPager("record", p.Filter.query(), skip, len(p.Rows), grantsPerPage, len(found))
-	p.CSV, p.Verdict = "record.csv?"+p.Filter.query().Encode(), newShownVerdict(s, answer.Verdict)
+	p.CSV, p.Verdict = "record.csv?"+p.Filter.query().Encode(), audit.NewPageVerdict(s, answer.Verdict, maxReasons)
 	return content{"Audit log", "record", p}, nil
 }
 

@@ -24,7 +24,7 @@ const (
 
 type recordedGrantPage struct {
 	recordRow
-	Shown      shownVerdict
+	Shown      audit.PageVerdict
 	Facts      []term.Field
 	Unverified string // why the request and its approvals prove no grant here
 	Anchored   []anchored
@@ -60,7 +60,7 @@ func readRecordedGrant(ctx context.Context, c *cli.Connection, query url.Values)
 		return content{}, err
 	}
 	found := answer.Grants[len(answer.Grants)-1]
-	p := recordedGrantPage{recordRow: newRecordRow(found), Shown: newShownVerdict(s, found.Verdict)}
+	p := recordedGrantPage{recordRow: newRecordRow(found), Shown: audit.NewPageVerdict(s, found.Verdict, maxReasons)}
 	var dossier broker.Dossier
 	skip, all := layout.SkipOf(query), 0
 	err = s.Each(func(e event.Event, row summary.Event) error {

@@ -88,7 +88,8 @@ func writeReport(ctx context.Context, env *cli.Env, m *months, dir, file string)
 	for _, g := range answer.Grants {
 		m.Accesses = append(m.Accesses, g.Access)
 	}
-	m.Verdict, m.Basis = reader.Join(counted, answer.Verdict), audit.DescribeBasis(events.Basis())
+	m.Verdict = reader.Join(counted, answer.Verdict)
+	m.Shown = audit.NewPageVerdict(&events, m.Verdict, maxIncidents)
 	var text bytes.Buffer
 	if err := m.render(&text, events.Basis().LogHead); err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/audit"
 )
 
 // leadIn is read before the period, for the requests of its first grants and the hosts' last reports.
@@ -35,7 +36,7 @@ type months struct {
 	Revisions   []revision
 	Accesses    []*summary.Access // that were open in the period
 	Verdict     verdict.Verdict
-	Basis       string
+	Shown       audit.PageVerdict
 
 	roles      map[statement.RoleName]*roleCounts
 	requests   map[broker.RequestID]summary.Event // until their grant opens

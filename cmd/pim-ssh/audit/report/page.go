@@ -3,7 +3,6 @@ package report
 import (
 	"cmp"
 	_ "embed"
-	"fmt"
 	"html/template"
 	"io"
 	"maps"
@@ -12,7 +11,6 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
-	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/audit/standing"
 )
 
@@ -72,7 +70,7 @@ func (m *months) render(to io.Writer, head statement.LogHead) error {
 	p.addUnused()
 	t, err := template.New("").Funcs(template.FuncMap{
 		"span": text.Duration, "text": text.Printable, "share": percent[int], "wait": percent[statement.Seconds],
-		"date":  date,
+		"date":  func(at statement.Time) string { return at.Std().Format("Jan 2, 15:04") },
 		"some":  func(words []string) string { return summary.Some(words, ", ") },
 		"names": func(people []statement.Person) string { return summary.Join(people, ", ") },
 		"first": func(all []*incident) []*incident { return all[:min(len(all), maxIncidents)] },
@@ -82,8 +80,6 @@ func (m *months) render(to io.Writer, head statement.LogHead) error {
 	}
 	return t.Execute(to, &p)
 }
-
-func date(at statement.Time) string { return at.Std().Format("Jan 2, 15:04") }
 
 // percent rounds up, so that one among thousands still shows.
 func percent[T ~int | ~int64](n, of T) int { return int((100*n + max(of, 1) - 1) / max(of, 1)) }
@@ -179,16 +175,4 @@ func (r *roleCounts) Wait(percentile int) statement.Seconds {
 	}
 	slices.Sort(r.waits)
 	return r.waits[(len(r.waits)*percentile+99)/100-1]
-}
-
-// Headline returns the verdict in words.
-func (p *page) Headline() string { return audit.Headline(p.Verdict, date).Text }
-
-// Reasons returns the first reasons for the verdict.
-func (p *page) Reasons() []string {
-	lines := audit.ReasonLines(p.Verdict)
-	if len(lines) > maxIncidents {
-		lines = append(lines[:maxIncidents], fmt.Sprintf("and %d more", len(lines)-maxIncidents))
-	}
-	return lines
 }

@@ -1,7 +1,7 @@
 // Shows times in the browser's time zone, and makes the copy buttons work.
 "use strict";
 
-// localTimes rewrites each <time> under root. The exact time appears on hover.
+// localTimes rewrites each <time> under root. The exact time appears on hover, and always inside the class "exact".
 const localTimes = (() => {
   const format = (options) => new Intl.DateTimeFormat(undefined, options);
   const clock = { hour: "numeric", minute: "2-digit" };
@@ -9,13 +9,14 @@ const localTimes = (() => {
   const thisYear = format({ ...clock, month: "short", day: "numeric" });
   const otherYear = format({ ...clock, month: "short", day: "numeric", year: "numeric" });
   const exact = format({ dateStyle: "full", timeStyle: "long" });
+  const precise = format({ dateStyle: "medium", timeStyle: "medium" });
   return (root) => {
     const now = new Date();
     for (const e of root.querySelectorAll("time[datetime]")) {
       const at = new Date(e.dateTime);
       if (isNaN(at)) continue;
       const short = at.toDateString() === now.toDateString() ? today : at.getFullYear() === now.getFullYear() ? thisYear : otherYear;
-      e.textContent = short.format(at);
+      e.textContent = (e.closest(".exact") ? precise : short).format(at);
       e.title = `${exact.format(at)}\n${e.dateTime}`;
     }
   };
