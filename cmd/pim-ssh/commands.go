@@ -84,7 +84,7 @@ func commandsFor(env *cli.Env, args []string) *cobra.Command {
 // commands returns the tree of all commands.
 func commands(env *cli.Env) *cobra.Command {
 	root := rootCommand(env)
-	inbox := requests.InboxCommand(env, block.WarnStewards)
+	inbox := requests.InboxCommand(env)
 	status := requests.StatusCommand(env)
 	roles := rolesCommand(env)
 	policies := policy.Command(env)

@@ -39,6 +39,7 @@ func ordinaryHistory(t testing.TB) history {
 	emergency := d.ask("erin", "emergency", "INC-4170 the site is down, nobody answers", "web1")
 	d.work(emergency, "web1", "/usr/bin/systemctl restart nginx")
 	d.setClock(1500)
+	d.leaveAccountBehind(emergency, "web1")
 	d.ready("db1")
 	d.ready("db2")
 	d.ready("web1", "other_way: /root/.ssh/authorized_keys: 1 key opens root")
@@ -120,4 +121,9 @@ func (h *history) fiveRequests() {
 	h.setClock(60)
 	h.add("request-5", h.askFor("erin", statement.Request{Role: "root", Labels: map[string]string{"tier": "db"}, Duration: 3600,
 		Reason: "quick check"}))
+}
+
+func (d *deployment) leaveAccountBehind(request statement.Proof, host statement.HostName) {
+	d.report(host, statement.Report{What: statement.ResidueFound, Grant: string(grantID(request)),
+		Items: []string{"planted: /etc/passwd:toor: account, uid 0, gid 0"}})
 }

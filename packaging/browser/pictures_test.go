@@ -155,7 +155,7 @@ func (a *album) look(tab *browsertest.Tab, page, root string, v view) {
 		}
 	}
 	for _, address := range tab.Fetched() {
-		if !strings.HasPrefix(address, root) {
+		if !strings.HasPrefix(address, root) && !strings.HasPrefix(address, "data:image/svg") { // Chromium's own icon in a date field
 			a.t.Errorf("%s %s fetched %s", page, v.name, address)
 		}
 	}

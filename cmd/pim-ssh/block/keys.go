@@ -148,7 +148,7 @@ func printChange(c *cli.Connection, body statement.Block) {
 	c.Term.Info("blocked %s of %s, and ended every request and grant that depends on it", keys, body.Of)
 	for _, key := range body.Keys {
 		if c.Policy().ListsPasskey(body.Of, key) {
-			c.Term.Info("next, a steward removes the passkey from the policy: %s", replaceCommand(body.Of, key))
+			c.Term.Info("next, a steward removes the passkey from the policy: %s", ReplaceCommand(body.Of, key))
 		}
 	}
 	if !slices.ContainsFunc(body.Keys, func(key statement.Key) bool { return !key.IsPasskey() }) {
@@ -159,7 +159,7 @@ func printChange(c *cli.Connection, body statement.Block) {
 	if listed < 0 {
 		return
 	}
-	c.Term.Info("next, a steward can replace their keys: %s", replaceCommand(body.Of, body.Keys[listed]))
+	c.Term.Info("next, a steward can replace their keys: %s", ReplaceCommand(body.Of, body.Keys[listed]))
 	WarnOfPoolKeys(c, body.Of)
 	if c.Policy().Steward(body.Of) {
 		c.Term.Warn("%s is a steward: a blocked key can still sign policy revisions until it is removed from the policy", body.Of)
@@ -190,8 +190,8 @@ func printStillOpen(ctx context.Context, c *cli.Connection, body statement.Block
 	uses.PrintGaps(c.Env)
 }
 
-// replaceCommand returns the command that prepares a revision without a key.
-func replaceCommand(of statement.Person, key statement.Key) string {
+// ReplaceCommand returns the command that prepares a revision without a key.
+func ReplaceCommand(of statement.Person, key statement.Key) string {
 	if key.IsPasskey() {
 		return "pim-ssh policy person passkey " + string(of) + " --remove " + key.Fingerprint()
 	}
@@ -284,20 +284,6 @@ func Keys(ctx context.Context, c *cli.Connection) ([]broker.BlockedKey, error) {
 		return nil, err
 	}
 	return brokers.BlockedKeys(ctx)
-}
-
-// WarnStewards tells a steward of the blocked keys that the policy still lists.
-func WarnStewards(ctx context.Context, c *cli.Connection) {
-	if !c.Policy().Steward(c.Person()) {
-		return
-	}
-	blocked, _ := Keys(ctx, c) // brokers of 0.1.0 have no such route
-	for _, b := range blocked {
-		if c.Policy().HoldsKeyOrPasskey(b.Of, b.Key) {
-			c.Term.Warn("%s blocked a key of %s: %q%s", b.By, b.Of, b.Why, cli.Unverified)
-			c.Term.Warn("  replace it: %s", replaceCommand(b.Of, b.Key))
-		}
-	}
 }
 
 func listKeys(ctx context.Context, c *cli.Connection) error {

@@ -28,11 +28,7 @@ func (l Listed) sorted() Listed {
 // Waiting lists the requests that the user can decide now.
 func Waiting(ctx context.Context, c *cli.Connection) (Listed, error) {
 	waiting, skipped, err := decidable(ctx, c)
-	l := Listed{Skipped: skipped}
-	for _, r := range waiting {
-		l.Summaries = append(l.Summaries, requestview.Summarise(c, r))
-	}
-	return l.sorted(), err
+	return Inbox{requests: waiting, skipped: skipped}.Requests(c), err
 }
 
 // decidable returns the requests that the user can decide now, and how many failed verification.

@@ -102,7 +102,9 @@ func decide(ctx context.Context, c *cli.Connection, id string, flags Choice) err
 	if err := c.WithSignIn(ctx, c.CheckCanSign); err != nil {
 		return err
 	}
-	WarnOfEndedSignIn(c)
+	if err := checkInboxSession(c); err != nil {
+		c.Term.Warn("%s", err)
+	}
 	r, err := c.Find(ctx, id)
 	if broker.KindOf(err) == broker.Missing {
 		// brokers name pim-ssh status, which lists one's own

@@ -17,20 +17,19 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
-	"pim-ssh/cmd/pim-ssh/requests/eligibility"
 	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // InboxCommand is pim-ssh inbox.
-func InboxCommand(env *cli.Env, warnOfBlocks func(context.Context, *cli.Connection)) *cobra.Command {
+func InboxCommand(env *cli.Env) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use:   "inbox",
 		Short: "list requests and reviews that are waiting for you",
-		Long: "The inbox has the requests that you can approve or deny now, and the emergency grants and\n" +
-			"break-glass sessions that you can review. Stewards, who sign the policy, also see policy revisions\n" +
-			"that need their signature and requests to renew eligibility.",
+		Long: "The inbox has the requests that you can approve or deny now, and the emergency grants,\n" +
+			"break-glass sessions and eligibility that you can review. Stewards, who sign the policy, also see\n" +
+			"revisions to sign and changes that the policy needs.",
 		Example: `  pim-ssh inbox
   pim-ssh inbox --watch`,
 		Args: cli.NoArgs("pim-ssh inbox"),
@@ -39,13 +38,10 @@ func InboxCommand(env *cli.Env, warnOfBlocks func(context.Context, *cli.Connecti
 			if err != nil {
 				return err
 			}
-			warnOfBlocks(cmd.Context(), c)
-			WarnOfEndedSignIn(c)
-			reminded := eligibility.RemindOfReviews(cmd.Context(), c)
 			if watch {
 				return watchInbox(cmd.Context(), c)
 			}
-			return listInbox(cmd.Context(), c, reminded)
+			return listInbox(cmd.Context(), c)
 		},
 	}
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "keep running and print each new item, until you press Ctrl-C")
@@ -54,8 +50,9 @@ func InboxCommand(env *cli.Env, warnOfBlocks func(context.Context, *cli.Connecti
 
 // Item is one thing that waits for the person.
 type Item struct {
-	Key  string   // tells it from the others; of a review, it is "review GRANT" or "entry HASH"
+	Key  string   // tells it from the others; of a review, it is the grant's ID or the session's hash
 	Row  []string // as inboxHeader
+	Task string   // a sentence, for an item that has no Row
 	json any
 	Next string // what to type about it
 
@@ -116,32 +113,30 @@ type renewalJSON struct {
 	Reason  string             `json:"reason"`
 }
 
-func listInbox(ctx context.Context, c *cli.Connection, reminded bool) error {
-	items, whole, err := inboxItems(ctx, c)
+func listInbox(ctx context.Context, c *cli.Connection) error {
+	inbox, err := ReadInbox(ctx, c)
 	if err != nil {
 		return err
 	}
 	c.LearnHosts(ctx)
-	var rows [][]term.Cell
-	for i := range items {
-		items[i] = items[i].withDetails()
+	if c.JSON() {
+		return inbox.printNew(c, map[string]bool{})
 	}
-	for _, item := range items {
-		if c.JSON() {
-			if err := c.Term.JSON(item.json); err != nil {
-				return err
-			}
+	inbox.Warn(c)
+	if inbox.IsEmpty() {
+		c.Term.Info("nothing is waiting for you")
+	}
+	var items []Item
+	var rows [][]term.Cell
+	for _, item := range inbox.items(c.Clock()) {
+		if item.Task != "" {
+			item.printAlone(c.Term)
 			continue
 		}
+		items = append(items, item.withDetails())
 		rows = append(rows, item.cells(c))
 	}
-	if c.JSON() {
-		return nil
-	}
 	if len(rows) == 0 {
-		if !reminded && whole {
-			c.Term.Info("nothing is waiting for you")
-		}
 		return nil
 	}
 	c.Term.PrintTable(term.Table{Header: inboxHeader, Rows: rows})
@@ -183,64 +178,109 @@ func printNewItems(ctx context.Context, c *cli.Connection, printed map[string]bo
 	if err := c.Update(ctx); err != nil {
 		return err
 	}
-	items, _, err := inboxItems(ctx, c)
+	inbox, err := ReadInbox(ctx, c)
 	if err != nil {
 		return err
 	}
-	for _, item := range items {
+	return inbox.printNew(c, printed)
+}
+
+func (in Inbox) printNew(c *cli.Connection, printed map[string]bool) error {
+	for _, warning := range in.Unread {
+		if !printed[warning] {
+			c.Term.Warn("%s", warning)
+		}
+		printed[warning] = true
+	}
+	for _, item := range in.items(c.Clock()) {
 		if printed[item.Key] {
 			continue
 		}
-		printed[item.Key], item = true, item.withDetails()
-		if c.JSON() {
-			if err := c.Term.JSON(item.json); err != nil {
-				return err
-			}
-			continue
+		printed[item.Key] = true
+		item = item.withDetails()
+		if !c.JSON() {
+			item.printAlone(c.Term)
+		} else if err := c.Term.JSON(item.json); err != nil {
+			return err
 		}
-		row := slices.Clone(item.Row)
-		if c.Term.Columns() > 0 && item.reason != "" {
-			row[slices.Index(inboxHeader, "WHY")] = item.reason
-		}
-		c.Term.Table(row, nil)
-		item.printNotes(c.Term)
 	}
 	return nil
 }
 
-// inboxItems returns everything that waits for the person, the requests first, and whether all of those verify.
-func inboxItems(ctx context.Context, c *cli.Connection) (items []Item, whole bool, err error) {
-	waiting, skipped, err := decidable(ctx, c)
-	if err != nil {
-		return nil, false, err
+// printAlone prints an item outside the table. A task goes to stderr, because scripts read IDs from the first column.
+func (item Item) printAlone(t *term.Terminal) {
+	if item.Task != "" {
+		t.Warn("%s; run: %s", item.Task, item.Next)
+		return
 	}
-	for _, r := range waiting {
-		items = append(items, requestItem(r, c.Clock()))
+	row := slices.Clone(item.Row)
+	if t.Columns() > 0 && item.reason != "" {
+		row[slices.Index(inboxHeader, "WHY")] = item.reason
 	}
-	reviews, err := ReviewItems(ctx, c)
-	if err != nil && ctx.Err() == nil {
-		c.Term.Warn("cannot list reviews: %s", err)
-	}
-	forSteward, _ := StewardItems(ctx, c) // it has warned
-	return slices.Concat(items, reviews, forSteward), skipped == 0, nil
+	t.Table(row, nil)
+	item.printNotes(t)
 }
 
-// StewardItems returns the renewals and the revision that wait for a steward.
-func StewardItems(ctx context.Context, c *cli.Connection) (items []Item, isWhole bool) {
-	if !c.Policy().Steward(c.Person()) {
-		return nil, true
+// Inbox is everything that waits for the user.
+type Inbox struct {
+	requests []client.Request
+	skipped  int      // requests that failed verification
+	Reviews  []Item   // of grants and break-glass sessions
+	Policy   []Item   // access reviews, and what waits for a steward
+	Unread   []string // a warning for each part that could not be read
+}
+
+// ReadInbox fails if it cannot read the requests. Other failures are in Unread.
+func ReadInbox(ctx context.Context, c *cli.Connection) (in Inbox, err error) {
+	in.requests, in.skipped, err = decidable(ctx, c)
+	if err != nil {
+		return in, err
 	}
-	renewals, err := renewalItems(ctx, c)
-	if err != nil && ctx.Err() == nil {
-		c.Term.Warn("cannot list renewals: %s", err)
+	if err := checkInboxSession(c); err != nil {
+		in.Unread = append(in.Unread, err.Error())
 	}
-	p, unread := c.Proposal(ctx)
-	if errors.Is(unread, client.ErrNoProposals) {
-		unread = nil
-	} else if unread != nil && ctx.Err() == nil {
-		c.Term.Warn("cannot list proposed revisions: %s", unread)
+	read := func(part string, list func(context.Context, *cli.Connection) ([]Item, error)) []Item {
+		items, err := list(ctx, c)
+		if err != nil {
+			in.Unread = append(in.Unread, fmt.Sprintf("cannot list %s: %s", part, cli.Cause(err)))
+		}
+		return items
 	}
-	return append(renewals, proposalItems(ctx, c, p)...), err == nil && unread == nil
+	in.Reviews = read("reviews", ReviewItems)
+	if c.Policy().Steward(c.Person()) {
+		in.Policy = slices.Concat(read("renewals", renewalItems), read("proposed revisions", proposalItems),
+			read("blocked keys", blockedKeyItems))
+	}
+	in.Policy = append(in.Policy, read("access reviews", accessReviewItems)...)
+	return in, context.Cause(ctx)
+}
+
+// IsEmpty reports whether every part was read, and nothing waits.
+func (in Inbox) IsEmpty() bool {
+	return len(in.requests)+in.skipped+len(in.Reviews)+len(in.Policy)+len(in.Unread) == 0
+}
+
+// Warn names the parts that could not be read.
+func (in Inbox) Warn(c *cli.Connection) {
+	for _, warning := range in.Unread {
+		c.Term.Warn("%s", warning)
+	}
+}
+
+// Requests lists the requests for a web page.
+func (in Inbox) Requests(c *cli.Connection) Listed {
+	l := Listed{Skipped: in.skipped}
+	for _, r := range in.requests {
+		l.Summaries = append(l.Summaries, requestview.Summarise(c, r))
+	}
+	return l.sorted()
+}
+
+func (in Inbox) items(now statement.Time) (items []Item) {
+	for _, r := range in.requests {
+		items = append(items, requestItem(r, now))
+	}
+	return slices.Concat(items, in.Reviews, in.Policy)
 }
 
 func requestItem(r client.Request, now statement.Time) Item {
@@ -281,7 +321,7 @@ func ReviewItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 	entries, err := hosts.Entries(ctx, c)
 	for _, entry := range entries {
 		if entry.MayReview(doc, c.Person()) {
-			items = append(items, Item{Key: "entry " + entry.Key(), json: entry.JSON(), Row: entry.InboxRow(now),
+			items = append(items, Item{Key: entry.Key(), json: entry.JSON(), Row: entry.InboxRow(now),
 				Next: reviewHint})
 		}
 	}
@@ -299,7 +339,7 @@ func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review, he
 		reason = "alert " + string(review.Alert) + "; " + reason
 	}
 	return Item{
-		Key: "review " + string(review.Grant), json: reviewJSON{review.Grant, review.Person, review.Role, review.At,
+		Key: string(review.Grant), json: reviewJSON{review.Grant, review.Person, review.Role, review.At,
 			review.Reason},
 		Row: []string{cli.ShortID(review.Grant), string(review.Person), string(review.Role), hosts, "review",
 			cli.RoughDuration(c.Clock().Sub(review.At)) + " ago", reason},
@@ -342,9 +382,13 @@ type proposalJSON struct {
 }
 
 // proposalItems returns the policy revision that waits, unless the steward has signed it.
-func proposalItems(ctx context.Context, c *cli.Connection, p *client.Proposal) []Item {
+func proposalItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
+	p, err := c.Proposal(ctx)
+	if errors.Is(err, client.ErrNoProposals) {
+		return nil, nil
+	}
 	if p == nil || slices.Contains(p.Signed.Stewards, c.Person()) {
-		return nil
+		return nil, err
 	}
 	hash, changes := p.Proof.Hash(), policyfile.Difference(c.Policy(), p.Next)
 	shown := proposalJSON{Revision: p.Next.Revision, Hash: hash, Person: p.By, Signers: p.Signed.Stewards,
@@ -368,5 +412,5 @@ func proposalItems(ctx context.Context, c *cli.Connection, p *client.Proposal) [
 				item.notes = append(item.notes, field.Lines...)
 			}
 		},
-	}}
+	}}, err
 }

@@ -77,7 +77,7 @@ func reviewGrant(ctx context.Context, c *cli.Connection, id, why string) error {
 	return SignReview(ctx, c, stem, why)
 }
 
-// ReviewCard shows a grant with what was done under it. Where it cannot, it warns, and the card has only a title.
+// ReviewCard shows a grant with what was done under it. Without the signed request, it warns, and shows the rest.
 func ReviewCard(ctx context.Context, c *cli.Connection, stem broker.Stem) (term.Card, error) {
 	if r, err := c.Find(ctx, string(stem.Grant())); err == nil {
 		activity := hosts.ReadActivity(ctx, c, reader.NewReports(c.Client).Of(r))
@@ -93,7 +93,8 @@ func ReviewCard(ctx context.Context, c *cli.Connection, stem broker.Stem) (term.
 	} else {
 		return term.Card{}, err
 	}
-	return term.Card{Title: "grant " + string(stem.Grant())}, nil
+	activity := hosts.ReadActivity(ctx, c, reader.NewReports(c.Client).OfID(stem.Grant()))
+	return term.Card{Title: "grant " + string(stem.Grant()), Fields: hosts.ActivityFields(c, activity)}, nil
 }
 
 // SignReview signs what the person found about a grant.

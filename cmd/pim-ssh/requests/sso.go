@@ -139,16 +139,17 @@ func groupsHint(c *cli.Connection, hint string, names []policy.Name) string {
 	return fmt.Sprintf("%s; if you are now a member of %s, run: %s", hint, which, c.LoginCommand(again))
 }
 
-// WarnOfEndedSignIn tells a listed person that their inbox lacks what waits for their groups.
-func WarnOfEndedSignIn(c *cli.Connection) {
+// checkInboxSession fails if a listed user's inbox lacks what waits for their groups.
+func checkInboxSession(c *cli.Connection) error {
 	s := c.SignedIn()
 	if s == nil || c.Clock() < s.Until || !c.SignsByListedKey() {
-		return
+		return nil
 	}
 	if groups := s.Among(allApprovers(c.Policy())).Groups; len(groups) > 0 {
-		c.Term.Warn("your SSO session expired at %s, so requests waiting for %s are not listed; run: %s", c.Instant(s.Until), cli.List(groups),
+		return fmt.Errorf("your SSO session expired at %s, so requests waiting for %s are not listed; run: %s", c.Instant(s.Until), cli.List(groups),
 			c.LoginCommand(client.SignInNeed{Issuer: s.Issuer}))
 	}
+	return nil
 }
 
 func allApprovers(doc *policy.Document) []policy.Name {

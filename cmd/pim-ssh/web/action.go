@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,6 +32,11 @@ type form struct {
 	onlyGivesUp func(fields url.Values) bool
 }
 
+// stillPending is how a form says that it succeeded, but that the request is not granted yet. It is the page's title.
+type stillPending string
+
+func (p stillPending) Error() string { return string(p) }
+
 type link struct{ Text, To string }
 
 // action is one posted form, on its way to a signature.
@@ -40,6 +46,7 @@ type action struct {
 	Touch         bool   // a touch answers it
 	Agreed        bool
 	Done          bool
+	Pending       stillPending
 	IsUnconfirmed bool     // it is done, but has not taken effect everywhere
 	Said          []string // what the command would have printed
 	Problem       *layout.Problem
@@ -154,13 +161,22 @@ func (s *server) act(ctx context.Context, id int, f form, fields url.Values, set
 		s.env.Term.Warn("%s", err)
 		err = nil
 	}
+	pending, isPending := errors.AsType[stillPending](err)
+	if isPending {
+		err = nil
+	}
 	s.situation.drop()
 	s.readiness.drop()
 	if err = cli.Cause(err); err != nil {
 		s.env.Term.Warn("%s %s", term.Bad("pim-ssh:"), err)
 	}
 	s.actions.change(id, func(a *action) {
-		if a.Done, a.Said, a.Next, a.IsUnconfirmed = true, lines, next, isUnconfirmed; err != nil {
+		a.Done = true
+		a.Said = lines
+		a.Next = next
+		a.Pending = pending
+		a.IsUnconfirmed = isUnconfirmed
+		if err != nil {
 			a.Problem = problemOf(err)
 		}
 	})
@@ -181,7 +197,7 @@ func (s *server) showAction(w http.ResponseWriter, r *http.Request) {
 		redirect(w, a.Next.To) // the grant's page warns until the hosts have confirmed
 		return
 	case a.Done:
-		p.Title = "Done"
+		p.Title = cmp.Or(string(a.Pending), "Done")
 	case a.Agreed && !a.Touch:
 		p.Title = "Submitting"
 	}

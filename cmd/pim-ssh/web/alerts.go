@@ -85,7 +85,9 @@ func readAlerts(ctx context.Context, c *cli.Connection, query url.Values) (conte
 	if err != nil {
 		return content{}, err
 	}
-	hosts.WarnOfRefusingHosts(ctx, c)
+	if len(rows) == 0 || rows[0].Severity != policy.Critical { // a critical alert comes first
+		hosts.WarnOfRefusingHosts(ctx, c)
+	}
 	for i, a := range rows {
 		rows[i].Ticked = slices.Contains(query["alert"], a.ID.String())
 	}

@@ -9,7 +9,6 @@ import (
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/requests"
 )
 
 const (
@@ -19,8 +18,6 @@ const (
 
 // chart counts the grants that started on each of the last days, in this computer's time zone.
 type chart struct {
-	IsOwn       bool // only auditors can read everybody's
-	Notes       []string
 	Total, Most int
 	Days        []chartDay
 }
@@ -30,9 +27,9 @@ type chartDay struct {
 	Grants, Height int
 }
 
-func (s *server) readChart(ctx context.Context, c *cli.Connection) (chart, error) {
+func readChart(ctx context.Context, c *cli.Connection) (chart, error) {
 	if !c.Policy().Auditor(c.Person()) {
-		return s.readOwnChart(ctx, c)
+		return chart{}, nil
 	}
 	selection := &reader.Selection{Question: summary.Question{Since: c.Clock().Add(-(chartDays + 1) * statement.Day)}}
 	if err := audit.OpenWith(ctx, c, selection); err != nil {
@@ -46,23 +43,6 @@ func (s *server) readChart(ctx context.Context, c *cli.Connection) (chart, error
 		}
 	}
 	return newChart(starts, c.Now()), err
-}
-
-func (s *server) readOwnChart(ctx context.Context, c *cli.Connection) (chart, error) {
-	past, err := s.past.get(ctx, c)
-	if err != nil {
-		return chart{}, err
-	}
-	held, err := requests.Own(ctx, c)
-	var starts []statement.Time
-	for _, r := range past.With(held) {
-		if r.Grant != nil {
-			starts = append(starts, r.Grant.From)
-		}
-	}
-	own := newChart(starts, c.Now())
-	own.IsOwn, own.Notes = true, past.Notes
-	return own, err
 }
 
 func newChart(starts []statement.Time, now time.Time) (c chart) {

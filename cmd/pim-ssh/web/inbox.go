@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/url"
 
+	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requests"
 	"pim-ssh/cmd/pim-ssh/requestview"
@@ -20,8 +21,10 @@ func approves(c *cli.Connection) bool {
 	return false
 }
 
-func notApprover(c *cli.Connection) string {
-	if approves(c) || c.Policy().Steward(c.Person()) {
+func hasNoInbox(c *cli.Connection) string {
+	doc := c.Policy()
+	reviewed := rolesWhere(doc, func(role statement.RoleName) bool { return doc.ReviewsEligibility(c.Person(), role) })
+	if approves(c) || doc.Steward(c.Person()) || len(reviewed) > 0 {
 		return ""
 	}
 	return "You are not an approver for any role, so you have no inbox. Your own requests are under My requests."
@@ -29,18 +32,15 @@ func notApprover(c *cli.Connection) string {
 
 type inboxPage struct {
 	layout.List[requestview.Summary]
-	Skipped  int
-	Stewards []requests.Item
+	requests.Inbox
 }
 
 func readInbox(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
-	requests.WarnOfEndedSignIn(c)
-	waiting, err := requests.Waiting(ctx, c)
+	inbox, err := requests.ReadInbox(ctx, c)
 	if err != nil {
 		return content{}, err
 	}
-	forSteward, _ := requests.StewardItems(ctx, c) // it has warned
-	list, err := newSummaryList(ctx, c, "inbox", query, waiting.Summaries)
-	p := inboxPage{list, waiting.Skipped, forSteward}
-	return content{layout.Counted("Inbox", p.Total+len(p.Stewards)), "inbox", p}, err
+	inbox.Warn(c)
+	list, err := newSummaryList(ctx, c, "inbox", query, inbox.Requests(c).Summaries)
+	return content{layout.Counted("Inbox", list.Total+len(inbox.Policy)), "inbox", inboxPage{list, inbox}}, err
 }

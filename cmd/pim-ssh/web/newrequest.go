@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/url"
@@ -125,7 +126,11 @@ func (s *server) ask(ctx context.Context, c *cli.Connection, fields url.Values, 
 	} else if c.Policy().Roles[statement.RoleName(subject)].Admin == "" {
 		return link{}, cli.Usage("", "choose the hosts on which you need the role")
 	}
-	return s.submit(ctx, c, requests.Wish{Subject: subject, At: strings.TrimSpace(fields.Get("at"))}, fields, consent)
+	at := fields.Get("at")
+	if at != "" {
+		at = cmp.Or(fields.Get("instant"), at+":00Z") // common.js adds the instant; without scripts, the form asks for UTC
+	}
+	return s.submit(ctx, c, requests.Wish{Subject: subject, At: at}, fields, consent)
 }
 
 func (s *server) extend(ctx context.Context, c *cli.Connection, fields url.Values, consent cli.Consent) (link, error) {
@@ -151,5 +156,8 @@ func (s *server) submit(ctx context.Context, c *cli.Connection, w requests.Wish,
 	case s.asked <- struct{}{}:
 	default:
 	}
-	return link{"View the request", "request?id=" + string(r.ID())}, nil
+	if r.Grant == nil {
+		err = stillPending("Submitted for approval")
+	}
+	return link{"View the request", "request?id=" + string(r.ID())}, err
 }

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"net/url"
 	"slices"
-	"strconv"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -20,37 +19,32 @@ import (
 // overviewPage answers "is everything all right?".
 type overviewPage struct {
 	At, HostsAt     statement.Time
-	Tiles           []tile
 	Concerns        []link // what needs attention, the most urgent first
 	IsUrgent        bool
 	Unchecked       map[string]string
 	Waiting, Grants few[requestview.Summary]
 	Unconfirmed     few[unconfirmedEnd]
-	Alerts          few[alertGroup]
+	Critical        few[alertGroup]
+	Policy          few[requests.Item]
+	Unread          []string // as in requests.Inbox
 	NotReady        few[hostRow]
 	Sees            string
 	MayRequest      bool
 
-	Missing []doctor.Result
+	Missing int // production checks
 	Chart   chart
 	Awaited map[string]bool // the slow parts that are still being read
 }
 
-// tile is one figure.
-type tile struct {
-	ID, Figure, Label, Link string
-	Tone                    string // a class of the style sheet
-}
-
 func (s *server) readOverview(ctx context.Context, c *cli.Connection, _ url.Values) (content, error) {
-	requests.WarnOfEndedSignIn(c)
 	now, err := s.situation.get(ctx, c)
 	if err != nil {
 		return content{}, err
 	}
 	p := overviewPage{At: now.At, Unchecked: maps.Clone(now.Unchecked), Sees: visibleGrants(c), MayRequest: notAsker(c) == "",
 		Waiting: fewOf(now.Waiting.Summaries, "inbox"), Grants: fewOf(activeByRisk(now.Grants.Summaries), "access"),
-		Unconfirmed: fewOf(now.Unconfirmed, "access"), Alerts: fewOf(groupAlerts(now.Alerts), "alerts"), Awaited: map[string]bool{}}
+		Unconfirmed: fewOf(now.Unconfirmed, "access"), Policy: fewOf(now.Inbox.Policy, "inbox"), Unread: now.Inbox.Unread,
+		Awaited: map[string]bool{}}
 	ctx, cancel := context.WithTimeout(ctx, briefly)
 	defer cancel()
 	var ready readiness
@@ -61,7 +55,6 @@ func (s *server) readOverview(ctx context.Context, c *cli.Connection, _ url.Valu
 	p.NotReady, p.Chart = fewOf(ready.notReady, "hosts?state=not+ready"), slowPart(ctx, c, &p, "past grants", s.chart)
 	p.HostsAt = ready.at
 	p.addConcerns(c, now, ready)
-	p.addTiles(c, now, ready)
 	return content{"Overview", "overview", p}, nil
 }
 
@@ -85,53 +78,29 @@ func (p *overviewPage) addConcerns(c *cli.Connection, now situation, ready readi
 			p.Concerns = append(p.Concerns, link{cli.Count(n, noun) + rest, to})
 		}
 	}
-	critical := len(keep(now.Alerts, func(a alertRow) bool { return a.Severity == policy.Critical }))
+	critical := keep(now.Alerts, func(a alertRow) bool { return a.Severity == policy.Critical })
+	p.Critical = fewOf(groupAlerts(critical), "alerts?severity=critical")
 	skipped := now.Grants.Skipped + now.Waiting.Skipped
-	p.IsUrgent = critical+skipped+len(ready.entries) > 0
+	p.IsUrgent = len(critical)+skipped+len(ready.entries) > 0
+	concern(len(critical), "critical alert", "", p.Critical.Link)
 	concern(skipped, "request", " that failed verification", "#notes")
 	concern(len(ready.entries), "break-glass or console session", " not reviewed", "#notes")
 	concern(len(keep(now.Grants.Summaries, func(s requestview.Summary) bool { return s.Status == requestview.Unverified })),
 		"unverified grant", "", "access")
-	concern(critical, "critical alert", "", "alerts?severity=critical")
 	concern(len(now.Unconfirmed), "unconfirmed revocation", "", "access")
 	concern(len(ready.notReady), "host", " not ready", p.NotReady.Link)
 	concern(len(now.Waiting.Summaries), "request", " to decide", "inbox")
-	concern(now.StewardItems, "policy change", " to consider", "inbox")
-	concern(now.Reviews, "review", " to do", "reviews")
-	concern(len(now.Alerts)-critical, "non-critical alert", "", "alerts")
+	concern(p.Policy.Total, "policy task", "", "inbox")
+	concern(len(now.Inbox.Reviews), "review", " to do", "reviews")
+	concern(len(now.Alerts)-len(critical), "non-critical alert", "", "alerts")
 	if a := c.Announced(); a != nil && c.Oversees() {
 		p.Concerns = append(p.Concerns, link{fmt.Sprintf("policy revision %d is about to take effect", a.Revision), "revision"})
 	}
-	concern(len(p.Missing), "production check", " not passed", "#doctor")
 }
 
-func (p *overviewPage) addTiles(c *cli.Connection, now situation, ready readiness) {
-	p.addTile("grants", p.Grants.Total, "Active grants", "access", "")
-	if notApprover(c) == "" {
-		p.addTile("inbox", now.tabCounts()["inbox"], "Waiting for you", "inbox", "warn")
-	}
-	p.addTile("revocations", len(now.Unconfirmed), "Unconfirmed revocations", "access", "warn")
-	if c.Oversees() {
-		p.addTile("hosts", len(ready.notReady), "Hosts not ready", p.NotReady.Link, "warn")
-	}
-	if notForAlerts(c) == "" {
-		p.addTile("alerts", len(now.Alerts), "Open alerts", "alerts", "warn")
-	}
-}
-
-// addTile never shows a zero for a part that could not be read.
-func (p *overviewPage) addTile(part string, n int, label, to, tone string) {
-	t := tile{part, strconv.Itoa(n), label, to, tone}
-	if p.Unchecked[part] != "" || p.Awaited[part] {
-		t.Figure = "?"
-	} else if n == 0 {
-		t.Tone = ""
-	}
-	p.Tiles = append(p.Tiles, t)
-}
-
-func readDoctor(ctx context.Context, c *cli.Connection) ([]doctor.Result, error) {
-	return slices.DeleteFunc(doctor.Examine(ctx, c), doctor.Result.IsInPlace), nil
+// readDoctor counts the production checks that do not pass.
+func readDoctor(ctx context.Context, c *cli.Connection) (int, error) {
+	return len(slices.DeleteFunc(doctor.Examine(ctx, c), doctor.Result.IsInPlace)), nil
 }
 
 // activeByRisk leaves out the grants that have not started, and puts the riskiest first.

@@ -129,7 +129,15 @@ func decide(ctx context.Context, c *cli.Connection, fields url.Values, consent c
 	default:
 		return link{}, cli.Usage("", "choose Approve or Deny")
 	}
-	return link{"Back to Inbox", "inbox"}, requests.Decide(ctx, c, r, choice, withReason(consent, choice.Reason))
+	if err := requests.Decide(ctx, c, r, choice, withReason(consent, choice.Reason)); err != nil {
+		return link{}, err
+	}
+	next := link{"Back to Inbox", "inbox"}
+	r, err = c.Find(ctx, string(r.ID()))
+	if err != nil || r.State(c.Clock()) == api.Pending {
+		return next, stillPending("Decision submitted")
+	}
+	return next, nil
 }
 
 // hostWords returns the hosts or labels of a form: ticked, or typed with commas or blanks between them.

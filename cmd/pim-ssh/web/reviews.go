@@ -2,10 +2,12 @@ package web
 
 import (
 	"context"
+	"fmt"
 	"net/url"
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -23,23 +25,10 @@ func notReviewer(c *cli.Connection) string {
 	return "Only approvers, operators and auditors can view reviews." + requestAdvice(c, statement.Auditor, statement.Operator)
 }
 
-type reviewRow struct {
-	ID, Short, Who, Role, Hosts, When, Why string
-	IsGrant                                bool // else a break-glass or console session, which has no role and perhaps no user
-}
-
 func readReviews(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
 	items, err := requests.ReviewItems(ctx, c)
-	var rows []reviewRow
-	for _, item := range items {
-		kind, id, _ := strings.Cut(item.Key, " ")
-		rows = append(rows, reviewRow{ID: id, Short: item.Row[0], Who: item.Row[1], Role: item.Row[2], Hosts: item.Row[3],
-			When: item.Row[5], Why: item.Row[6], IsGrant: kind == "review"})
-	}
-	list := layout.NewList("reviews", query, rows, func(r reviewRow) string {
-		return strings.Join([]string{r.ID, r.Short, r.Who, r.Role, r.Hosts, r.Why}, " ")
-	})
-	return content{layout.Counted("Reviews", len(rows)), "reviews", list}, err
+	list := layout.NewList("reviews", query, items, func(item requests.Item) string { return fmt.Sprint(item.Key, item.Row) })
+	return content{layout.Counted("Reviews", len(items)), "reviews", list}, err
 }
 
 // reviewed is a grant or an entry to a host that waits for a review.
@@ -72,6 +61,8 @@ type reviewPage struct {
 	Card  term.Card
 	Shown string
 	Typed url.Values
+
+	LeftBehind []hosts.Activity
 }
 
 func readReview(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
@@ -81,9 +72,14 @@ func readReview(ctx context.Context, c *cli.Connection, query url.Values) (conte
 	}
 	p := reviewPage{Card: found.card, Shown: found.shown, Typed: query}
 	if found.shown == "" {
+		reports := reader.NewReports(c.Client).OfID(broker.Stem(client.BareID(query.Get("id"))).Grant())
 		if r, err := c.Find(ctx, query.Get("id")); err == nil { // else the card says what is known
 			p.Grant = new(requests.Page(ctx, c, r, requests.ReadRelated(ctx, c, r.Dossier.Stem())))
+			reports = reports.Of(r)
 		}
+		p.LeftBehind = keep(hosts.ActivityIn(hosts.ReadActivity(ctx, c, reports)), func(a hosts.Activity) bool {
+			return a.What == statement.ResidueFound && !a.Cleared
+		})
 	}
 	return content{"Review", "review", p}, nil
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/doctor"
 	"pim-ssh/cmd/pim-ssh/requests"
 	"pim-ssh/cmd/pim-ssh/web/layout"
 )
@@ -36,7 +35,7 @@ type server struct {
 	situation  *cache[situation]
 	readiness  *cache[readiness]
 	past       *cache[requests.Past]
-	doctor     *cache[[]doctor.Result]
+	doctor     *cache[int]
 	chart      *cache[chart]
 	dropCaches []func()
 }
@@ -57,8 +56,8 @@ func newServer(ctx context.Context, env *cli.Env, at netip.AddrPort, secret stri
 	s.situation = newCache(ctx, s, readSituation, every[situation](5*time.Second))
 	s.readiness = newCache(ctx, s, s.readReadiness, every[readiness](10*time.Second))
 	s.past = newCache(ctx, s, requests.ReadPast, every[requests.Past](5*time.Minute))
-	s.doctor = newCache(ctx, s, readDoctor, every[[]doctor.Result](time.Minute))
-	s.chart = newCache(ctx, s, s.readChart, every[chart](time.Minute))
+	s.doctor = newCache(ctx, s, readDoctor, every[int](time.Minute))
+	s.chart = newCache(ctx, s, readChart, every[chart](time.Minute))
 	s.reader, s.audit = s.newReader(), &auditViews{reader: s.newReader(), player: s.newReader()}
 	s.actions.byID, s.asked = map[int]action{}, make(chan struct{}, 1)
 	s.setFrame(c)

@@ -14,8 +14,7 @@ type situation struct {
 	At              statement.Time
 	Waiting, Grants requests.Listed
 	Unconfirmed     []unconfirmedEnd
-	Reviews         int
-	StewardItems    int
+	Inbox           requests.Inbox
 	Alerts          []alertRow
 
 	Unchecked map[string]string // why a part could not be read, by its name
@@ -26,25 +25,17 @@ func readSituation(ctx context.Context, c *cli.Connection) (now situation, err e
 	if now.Grants, err = requests.OpenGrants(ctx, c); err != nil {
 		return now, err
 	}
-	if now.Waiting, err = requests.Waiting(ctx, c); err != nil {
+	if now.Inbox, err = requests.ReadInbox(ctx, c); err != nil {
 		return now, err
 	}
+	now.Waiting = now.Inbox.Requests(c)
 	note := func(part string, err error) {
 		if err != nil {
 			now.Unchecked[part] = cli.Cause(err).Error()
 		}
 	}
-	forSteward, isWhole := requests.StewardItems(ctx, c)
-	if now.StewardItems = len(forSteward); !isWhole {
-		now.Unchecked["inbox"] = "what waits for stewards could not be read"
-	}
 	now.Unconfirmed, err = readUnconfirmed(ctx, c)
 	note("revocations", err)
-	if notReviewer(c) == "" {
-		items, err := requests.ReviewItems(ctx, c)
-		now.Reviews = len(items)
-		note("reviews", err)
-	}
 	if notForAlerts(c) == "" {
 		now.Alerts, err = readAlertRows(ctx, c)
 		note("alerts", err)
@@ -54,8 +45,8 @@ func readSituation(ctx context.Context, c *cli.Connection) (now situation, err e
 
 // tabCounts is by the paths of the views.
 func (now situation) tabCounts() map[string]int {
-	return map[string]int{"inbox": len(now.Waiting.Summaries) + now.StewardItems, "access": len(now.Grants.Summaries),
-		"reviews": now.Reviews, "alerts": len(now.Alerts)}
+	return map[string]int{"inbox": len(now.Waiting.Summaries) + len(now.Inbox.Policy), "access": len(now.Grants.Summaries),
+		"reviews": len(now.Inbox.Reviews), "alerts": len(now.Alerts)}
 }
 
 // few is the start of a list, and the link to all of it.

@@ -7,7 +7,7 @@ import "slices"
 func (s *server) views() []view {
 	return slices.Concat([]view{
 		{path: "overview", tab: "Overview", read: s.readOverview, styles: []string{"overview.css"}},
-		{path: "inbox", tab: "Inbox", refusal: notApprover, read: readInbox},
+		{path: "inbox", tab: "Inbox", refusal: hasNoInbox, read: readInbox},
 		{path: "ask", tab: "New request", refusal: notAsker, read: s.readAsk},
 		{path: "history", tab: "My requests", read: s.readHistory},
 		{path: "access", tab: "Access", read: readAccess},

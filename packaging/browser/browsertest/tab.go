@@ -125,10 +125,15 @@ func (tab *Tab) fail(what string, err error) {
 func (tab *Tab) Resize(width int) {
 	tab.t.Helper()
 	tab.width = width
-	tab.setWindow(windowHeight)
+	tab.setWindow(tab.height())
 }
 
-const windowHeight = 780
+func (tab *Tab) height() int64 {
+	if tab.width == Phone {
+		return 640
+	}
+	return 780
+}
 
 func (tab *Tab) setWindow(height int64) {
 	tab.t.Helper()
@@ -221,7 +226,13 @@ func (tab *Tab) Picture(file string) {
 	tab.t.Helper()
 	// The window grows, because a page may draw only what is in it, and keeps its foot at the window's end.
 	tab.setWindow(min(1600, Eval[int64](tab, "document.documentElement.scrollHeight")))
-	defer tab.setWindow(windowHeight)
+	defer tab.setWindow(tab.height())
+	tab.FirstScreen(file)
+}
+
+// FirstScreen writes what the window shows to a PNG file.
+func (tab *Tab) FirstScreen(file string) {
+	tab.t.Helper()
 	Eval[bool](tab, "new Promise(done => requestAnimationFrame(() => requestAnimationFrame(() => done(true))))")
 	png := run(tab, "drawing", chromedp.CaptureScreenshot())
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {

@@ -7,7 +7,6 @@ package eligibility
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -234,28 +233,4 @@ func attest(ctx context.Context, c *cli.Connection, role statement.RoleName,
 		c.Term.Info("these users stay eligible until a steward runs: pim-ssh policy prune")
 	}
 	return nil
-}
-
-// RemindOfReviews tells reviewers of open answers, and stewards of removals that are in no revision yet.
-func RemindOfReviews(ctx context.Context, c *cli.Connection) (reminded bool) {
-	doc := c.Policy()
-	for _, role := range slices.Sorted(maps.Keys(doc.Roles)) {
-		reviews, steward := doc.ReviewsEligibility(c.Person(), role), doc.Steward(c.Person())
-		if doc.Roles[role].Review == nil || !reviews && !steward {
-			continue
-		}
-		all, _ := Of(ctx, c, role) // only a reminder
-		has := func(outcome alert.Outcome) bool {
-			return slices.ContainsFunc(all, func(e alert.Eligibility) bool { return e.Outcome == outcome })
-		}
-		if reviews && has(alert.Open) {
-			c.Term.Warn("the eligibility review of %s is open: pim-ssh access eligibility list %s", role, role)
-			reminded = true
-		}
-		if steward && has(alert.Remove) {
-			c.Term.Warn("the eligibility review of %s removed users; to update the policy, run: pim-ssh policy prune", role)
-			reminded = true
-		}
-	}
-	return reminded
 }

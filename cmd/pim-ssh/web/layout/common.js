@@ -11,6 +11,7 @@ const localTimes = (() => {
   const exact = format({ dateStyle: "full", timeStyle: "long" });
   const precise = format({ dateStyle: "medium", timeStyle: "medium" });
   return (root) => {
+    for (const e of root.querySelectorAll(".zone")) e.textContent = exact.resolvedOptions().timeZone;
     const now = new Date();
     for (const e of root.querySelectorAll("time[datetime]")) {
       const at = new Date(e.dateTime);
@@ -22,6 +23,11 @@ const localTimes = (() => {
   };
 })();
 localTimes(document);
+
+// The server may be in another time zone.
+document.addEventListener("formdata", ({ formData }) => {
+  if (formData.get("at")) formData.set("instant", new Date(formData.get("at")).toISOString());
+});
 
 document.addEventListener("click", async (event) => {
   const code = event.target.closest(".command > button")?.previousElementSibling;

@@ -41,7 +41,7 @@ type offer struct {
 // outcome has no Text while there is nothing to say.
 type outcome struct {
 	Text  string
-	Style string // good, warn or bad, as in the style sheet
+	Style string // good, warn or bad, as in the style sheet; "" is neutral
 }
 
 func showRequest(r *http.Request, c *cli.Connection) (layout.Page, error) {
@@ -138,15 +138,15 @@ func outcomeOf(c *cli.Connection, r client.Request) outcome {
 			return outcome{}
 		}
 		if len(r.Needs) == 0 {
-			return outcome{"You approved this request. The brokers have not issued the grant yet.", "warn"}
+			return outcome{"You approved this request. The brokers have not issued the grant yet.", ""}
 		}
-		return outcome{"You approved this request. It is still waiting for " + requestview.NeedsText(r.Needs) + ".", "warn"}
+		return outcome{"You approved this request. It is still waiting for " + requestview.NeedsText(r.Needs) + ".", ""}
 	case api.Denied:
 		return outcome{"Denied by " + strings.Join(deciders(c, r, statement.Deny), ", ") + ".", "bad"}
 	case api.Approved:
 		return grantOutcome(c, r, approvers)
 	}
-	return outcome{r.Refusal(now).Error() + ".", "warn"}
+	return outcome{r.Refusal(now).Error() + ".", ""}
 }
 
 func grantOutcome(c *cli.Connection, r client.Request, approvers []string) outcome {
@@ -162,5 +162,5 @@ func grantOutcome(c *cli.Connection, r client.Request, approvers []string) outco
 	case g.Phase(now) == broker.PhaseWaiting:
 		return outcome{fmt.Sprintf("%s Access starts at %s.", approved, cli.Time(g.From, now)), "good"}
 	}
-	return outcome{approved + " The grant has ended.", "warn"}
+	return outcome{approved + " The grant has ended.", ""}
 }

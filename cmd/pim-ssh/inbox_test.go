@@ -1,0 +1,18 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/statement"
+)
+
+// This broker lists requests, but not everything else that may wait for a steward.
+func TestAnInboxThatIsPartlyUnreadIsNotCalledEmpty(t *testing.T) {
+	o := startHostileBroker(t, listedIdentity)
+	o.filed = []statement.Proof{o.request("alice", func(*statement.Request) {})} // dave cannot decide it
+	_, stderr, code := o.user("dave").run("inbox")
+	if code != 0 || !strings.Contains(stderr, "cannot list") || strings.Contains(stderr, "nothing is waiting") {
+		t.Errorf("exit %d\n%s", code, stderr)
+	}
+}

@@ -1,0 +1,73 @@
+package requests
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/alert"
+	"pim-ssh/cmd/pim-ssh/block"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requests/eligibility"
+)
+
+// taskJSON shares no key with the inbox's other lines, so that no script mistakes it for one of them.
+type taskJSON struct {
+	Task    string `json:"task"`
+	About   string `json:"about"`
+	Command string `json:"command"`
+}
+
+// item takes a value that differs when the same task comes up again.
+func (t taskJSON) item(occasion any, text string) Item {
+	return Item{Key: fmt.Sprint(t, occasion), json: t, Task: text, Next: t.Command}
+}
+
+// accessReviewItems returns the access reviews that the user can answer. A steward also gets the removals that are not
+// in the policy yet.
+func accessReviewItems(ctx context.Context, c *cli.Connection) (items []Item, _ error) {
+	doc := c.Policy()
+	isSteward := doc.Steward(c.Person())
+	for _, role := range slices.Sorted(maps.Keys(doc.Roles)) {
+		isReviewer := doc.ReviewsEligibility(c.Person(), role)
+		if doc.Roles[role].Review == nil || (!isReviewer && !isSteward) {
+			continue
+		}
+		all, err := eligibility.Of(ctx, c, role)
+		if err != nil {
+			return items, err
+		}
+		name := string(role)
+		open := slices.IndexFunc(all, func(e alert.Eligibility) bool { return e.Outcome == alert.Open && e.Person != c.Person() })
+		if isReviewer && open >= 0 {
+			task := taskJSON{"access_review", name, "pim-ssh access eligibility list " + name}
+			items = append(items, task.item(all[open].Due, "the eligibility review of "+name+" is open"))
+		}
+		removed := slices.IndexFunc(all, func(e alert.Eligibility) bool { return e.Outcome == alert.Remove })
+		if isSteward && removed >= 0 {
+			task := taskJSON{"prune", name, "pim-ssh policy prune"}
+			items = append(items, task.item(all[removed].Person, "the eligibility review of "+name+" removed users who are still in the policy"))
+		}
+	}
+	return items, nil
+}
+
+// blockedKeyItems returns the blocked keys that the policy still lists.
+func blockedKeyItems(ctx context.Context, c *cli.Connection) (items []Item, _ error) {
+	blocked, err := block.Keys(ctx, c)
+	if broker.KindOf(err) == broker.Missing { // brokers of 0.1.0 have no such route
+		return nil, nil
+	}
+	for _, b := range blocked {
+		if c.Policy().HoldsKeyOrPasskey(b.Of, b.Key) {
+			task := taskJSON{"replace_key", string(b.Of), block.ReplaceCommand(b.Of, b.Key)}
+			items = append(items, task.item(b.At, fmt.Sprintf("%s blocked a key of %s: %q%s", b.By, b.Of, b.Why, cli.Unverified)))
+		}
+	}
+	// One command replaces all of a user's keys.
+	slices.SortFunc(items, func(a, b Item) int { return cmp.Compare(a.Key, b.Key) })
+	return slices.CompactFunc(items, func(a, b Item) bool { return a.Key == b.Key }), err
+}
