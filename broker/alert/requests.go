@@ -2,6 +2,7 @@ package alert
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"pim-ssh/broker"
@@ -21,12 +22,20 @@ type Request struct {
 	Network     string               `json:",omitzero"`
 	First       bool                 `json:",omitzero"` // the person never had the role; also while the rule is off
 	UnusualHour bool                 `json:",omitzero"` // also while the rule is off
+	HourAlert   string               `json:",omitzero"` // the text of an unusual_hour alert that waits for the on-call bot
 	Fired       []policy.AlertRule   `json:",omitempty"`
 	Approvals   int                  `json:",omitzero"`
 	Granted     bool                 `json:",omitzero"`
 	Ended       statement.Time       `json:",omitzero"`
 	Hosts       []statement.HostName `json:",omitempty"` // of the grant, once it is one
 	Labels      map[string]string    `json:",omitempty"` // the same
+}
+
+// onCallBot is the name of the approver that checks an on-call schedule. The name gives no rights.
+const onCallBot = "pim-ssh-oncall"
+
+func (d *Detector) isOnCallBot(approver statement.Person) bool {
+	return d.Rules >= 8 && approver == onCallBot
 }
 
 func (r *Request) alert(id broker.RequestID) Alert {
@@ -61,8 +70,19 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 	}
 	r.UnusualHour = usual.Hours.total() >= d.threshold(policy.UnusualHour) && usual.Hours.near(e.At) == 0 && !d.isLearning()
 	if r.UnusualHour {
-		d.raise(policy.UnusualHour, about, "%s: %s; this one was on %s%s", r.Person, usual.Hours.describe(),
+		r.HourAlert = fmt.Sprintf("%s: %s; this one was on %s%s", r.Person, usual.Hours.describe(),
 			e.At.Std().Format("Monday at 15:04"), from)
+		mayBeOnCall := slices.ContainsFunc(d.doc.Approvers(r.Role), d.isOnCallBot)
+		if !mayBeOnCall || d.doc.Roles[r.Role].OnAlert[policy.UnusualHour] != "" {
+			d.raiseHourAlert(e.Request, r)
+		}
+	}
+}
+
+func (d *Detector) raiseHourAlert(id broker.RequestID, r *Request) {
+	if r.HourAlert != "" {
+		d.raise(policy.UnusualHour, r.alert(id), "%s", r.HourAlert)
+		r.HourAlert = ""
 	}
 }
 
@@ -99,16 +119,22 @@ func (d *Detector) observeRequest(ev event.Event, id broker.RequestID, r *Reques
 	case *event.RequestWithdrawn, *event.RequestExpired, *event.GrantRevoked, *event.GrantLapsed:
 		r.Ended = d.Now
 	}
+	d.raiseHourAlert(id, r)
 }
 
 func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *Request) {
+	r.Approvals++
+	if d.isOnCallBot(by) {
+		r.HourAlert = "" // no hour is unusual for a user who is on call
+		return
+	}
 	about := r.alert(id)
 	about.Actors = []statement.Person{by}
 	if took := d.Now.Sub(r.At); took < d.duration(policy.FastApproval) {
 		d.raise(policy.FastApproval, about, "%s approved %s for %s only %d s after the request; a review is expected "+
 			"to take at least %d s", by, r.Role, r.Person, took, d.duration(policy.FastApproval))
 	}
-	if r.Approvals++; r.Approvals > 1 {
+	if r.Approvals > 1 {
 		return
 	}
 	use := d.useOf(r)
@@ -118,7 +144,7 @@ func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *
 	if use.InARow++; use.InARow != d.threshold(policy.SamePair) {
 		return
 	}
-	able := slices.DeleteFunc(d.doc.Approvers(r.Role), func(p statement.Person) bool { return p == r.Person })
+	able := slices.DeleteFunc(d.doc.Approvers(r.Role), func(p statement.Person) bool { return p == r.Person || d.isOnCallBot(p) })
 	if len(able) > policy.Slots(d.doc.Roles[r.Role].Quorum()) {
 		d.raise(policy.SamePair, about, "%s approved the last %d requests by %s for %s, although %d users can approve them", by, use.InARow, r.Person, r.Role, len(able))
 	} else if groups := policy.DirectoryGroups(d.doc.Roles[r.Role].ApproverNames()); len(groups) > 0 {

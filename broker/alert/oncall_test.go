@@ -1,0 +1,70 @@
+package alert
+
+import (
+	"testing"
+
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// newNight returns a log at 3 a.m., in which alice has only worked by day. The bot is an approver of her role.
+func newNight(t *testing.T, change func(*policy.Role)) *record {
+	r := newRecord(t, func(doc *policy.Document) {
+		bot := doc.People["mallory"]
+		bot.Account = "pim-ssh-oncall"
+		doc.People["pim-ssh-oncall"] = bot
+		delete(doc.People, "mallory")
+		changeRole("db-admin", func(role *policy.Role) {
+			role.Approvals.From = []policy.Name{"bob", "carol", "pim-ssh-oncall"}
+			change(role)
+		})(doc)
+	})
+	r.activate(10, "carol")
+	r.Now = monday + 36*day - 6*3600
+	return r
+}
+
+func TestOnCallBot(t *testing.T) {
+	approveAtOnce := func(by statement.Person) func(*record) {
+		return func(r *record) {
+			for range 25 {
+				r.Open(r.ask(office), by)
+			}
+		}
+	}
+	unchanged := func(*policy.Role) {}
+	for sentence, c := range map[string]struct {
+		role             func(*policy.Role)
+		night            func(*record)
+		fast, pair, hour int
+	}{
+		"its approvals raise no alert":      {role: unchanged, night: approveAtOnce("pim-ssh-oncall")},
+		"a human who does the same does":    {role: unchanged, night: approveAtOnce("bob"), fast: 25, pair: 1, hour: 1},
+		"a denied request is still unusual": {role: unchanged, night: func(r *record) { r.deny(1) }, hour: 1},
+		"so is one that expires": {role: unchanged, hour: 1, night: func(r *record) {
+			r.Add(&event.RequestExpired{Request: r.ask(office).Stem.Request()})
+		}},
+		"a role that acts on the hour gets its alert": {night: approveAtOnce("pim-ssh-oncall"), hour: 1,
+			role: func(role *policy.Role) {
+				role.OnAlert = map[policy.AlertRule]policy.AlertAction{policy.UnusualHour: policy.DemandReview}
+			}},
+		"it is no alternative to the only human": {night: approveAtOnce("bob"), fast: 25, hour: 1,
+			role: func(role *policy.Role) { role.Approvals.From = []policy.Name{"bob", "pim-ssh-oncall"} }},
+		"its name means nothing under older rules": {role: unchanged, fast: 25, pair: 1, hour: 1, night: func(r *record) {
+			r.Events[0].(*event.PolicyAdopted).Rules = 7
+			approveAtOnce("pim-ssh-oncall")(r)
+		}},
+	} {
+		t.Run(sentence, func(t *testing.T) {
+			r := newNight(t, c.role)
+			c.night(r)
+			want := map[policy.AlertRule]int{policy.FastApproval: c.fast, policy.SamePair: c.pair, policy.UnusualHour: c.hour}
+			for rule, n := range want {
+				if got := len(r.alerts(rule)); got != n {
+					t.Errorf("%s: %d alerts, want %d", rule, got, n)
+				}
+			}
+		})
+	}
+}
