@@ -45,7 +45,9 @@ func TestDirectory(t *testing.T) {
 		{"the hook of the guide ends the root shells of leavers", s.hook},
 		{"a thief with the hook's key gains nothing, and a steward undoes the blocks", s.stolenHook},
 		{"100 000 more people change neither the policy nor a host's memory", s.crowd},
+		{"two users log in on the day before a night on call", s.dayBeforeOnCall},
 		{"a leaver's window ends with her sign-in, also with the brokers dead", s.leaver},
+		{"whoever is on call gets root with ssh alone, and others wait for a human", s.onCall},
 		{"the record verifies", s.verify},
 	} {
 		if !t.Run(chapter.sentence, chapter.run) {

@@ -1,0 +1,163 @@
+//go:build slow
+
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// trial is the directory of a `pim-brokerd dev`.
+type trial string
+
+func (d trial) path(name string) string { return filepath.Join(string(d), name) }
+
+func (d trial) pim(t *testing.T, user string, args ...string) string {
+	t.Helper()
+	return output(t, d.path("as"), append([]string{user, "pim-ssh", "--quiet"}, args...)...)
+}
+
+// await waits until a file contains some text.
+func (d trial) await(t *testing.T, file, text string) {
+	t.Helper()
+	var got []byte
+	if !labtest.Poll(time.Minute, func() bool {
+		got, _ = os.ReadFile(d.path(file))
+		return strings.Contains(string(got), text)
+	}) {
+		t.Fatalf("%s lacks %q:\n%s", file, text, got)
+	}
+}
+
+func output(t *testing.T, program string, args ...string) string {
+	t.Helper()
+	cmd := exec.Command(program, args...)
+	cmd.Stderr = t.Output()
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%v: %v", cmd, err)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// startTrial starts a broker, and a bot that is an approver of db-admin and root.
+func startTrial(t *testing.T, schedules map[string]schedule) (trial, *os.Process) {
+	programs := t.TempDir()
+	output(t, "go", "build", "-o", programs, "pim-ssh/cmd/pim-ssh", "pim-ssh/cmd/pim-brokerd")
+	t.Setenv("PATH", programs+":"+os.Getenv("PATH"))
+	for _, name := range []string{"HOME", "XDG_CONFIG_HOME", "XDG_STATE_HOME", "XDG_RUNTIME_DIR"} {
+		t.Setenv(name, t.TempDir())
+	}
+	for _, name := range []string{"SSH_AUTH_SOCK", "PIM_SSH_CONFIG", "PIM_SSH_BROKER", "PIM_SSH_PROXY"} {
+		t.Setenv(name, "")
+	}
+	d := trial(t.TempDir())
+	broker := exec.CommandContext(t.Context(), "pim-brokerd", "dev", "--dir", string(d))
+	must(t, broker.Start())
+	t.Cleanup(func() { broker.Wait() })
+	d.await(t, "ready", "READY")
+
+	output(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", d.path("key"))
+	d.pim(t, "dave", "policy", "set", "--yes", "--policy", d.path("policy.yaml"),
+		fmt.Sprintf("people.pim-ssh-oncall={keys: [%q]}", output(t, "cat", d.path("key.pub"))),
+		"groups.approvers=[bob, carol, gwen, pim-ssh-oncall]", "alerts.fast_approval.threshold=10m")
+	output(t, "pim-ssh", "account", "join", d.path("chain"), "--key", d.path("key"))
+
+	file, err := os.Create(d.path("bot.log"))
+	must(t, err)
+	b := bot{schedules: schedules, retryEvery: 200 * time.Millisecond, log: log.New(file, "", 0)}
+	stopped := make(chan error)
+	go func() { stopped <- b.run(t.Context()) }()
+	t.Cleanup(func() {
+		<-stopped
+		file.Close()
+	})
+	return d, broker.Process
+}
+
+func TestWithARealBroker(t *testing.T) {
+	shiftEnd := time.Now().Add(50 * time.Minute).Truncate(time.Second)
+	p, mock := newPagerDuty(t, shiftEnd)
+	d, broker := startTrial(t, map[string]schedule{
+		"db-admin": p.schedule("P1", []int{1}),
+		"root":     commandSchedule([]string{"echo", "alice", shiftEnd.Format(time.RFC3339)}),
+	})
+	filed := 0
+	file := func(user string, args ...string) string {
+		t.Helper()
+		filed++
+		return d.pim(t, user, append(args, "--no-wait", "--why", fmt.Sprint("INC-", filed))...)
+	}
+	approved := func(id string) string {
+		t.Helper()
+		d.await(t, "bot.log", id+": approved")
+		return "g" + id[1:]
+	}
+	wantEndsWithShift := func(id string) {
+		t.Helper()
+		var grant struct{ Until time.Time }
+		must(t, json.Unmarshal([]byte(d.pim(t, "alice", "show", "--json", id)), &grant))
+		if early := shiftEnd.Sub(grant.Until); early < 0 || early > 2*time.Minute {
+			t.Errorf("the grant ends at %s, and the shift at %s", grant.Until, shiftEnd)
+		}
+	}
+
+	t.Log("a request waits while PagerDuty fails, and is approved afterwards")
+	mock.LastPageStatus.Store(500)
+	id := file("alice", "request", "db-admin@db1", "--for", "4h")
+	d.await(t, "bot.log", "500 Internal Server Error")
+	mock.LastPageStatus.Store(429)
+	d.await(t, "bot.log", "429 Too Many Requests")
+	if shown := d.pim(t, "alice", "show", "--json", id); !strings.Contains(shown, `"state":"pending"`) {
+		t.Fatal(shown)
+	}
+	mock.LastPageStatus.Store(0)
+	wantEndsWithShift(approved(id))
+
+	t.Log("extensions and scheduled grants end with the shift")
+	first := approved(file("alice", "request", "db-admin@db1", "--for", "10m"))
+	wantEndsWithShift(approved(file("alice", "extend", first, "--for", "2h")))
+	d.await(t, "bot.log", file("alice", "extend", first, "--for", "1h")+": not approved: the shift of alice ends")
+	start := shiftEnd.Add(-10 * time.Minute).Format(time.RFC3339)
+	wantEndsWithShift(approved(file("alice", "request", "db-admin@db1", "--for", "1h", "--at", start)))
+
+	t.Log("so does a grant that needs a second approver")
+	id = file("alice", "request", "root@db1", "--for", "1h")
+	grant := approved(id)
+	d.pim(t, "carol", "approve", "--yes", id)
+	wantEndsWithShift(grant)
+
+	t.Log("a user who is not on call waits for a human, and only humans raise alerts")
+	id = file("erin", "request", "db-admin@db1")
+	d.await(t, "bot.log", id+": not approved: erin is not on call")
+	d.pim(t, "bob", "approve", "--yes", id)
+	var alerts string
+	labtest.WaitFor(t, "the alert about bob", time.Minute, func() bool {
+		alerts = d.pim(t, "frank", "alerts", "--json")
+		return strings.Contains(alerts, "bob approved db-admin for erin only")
+	})
+	if strings.Contains(alerts, "pim-ssh-oncall approved") {
+		t.Error(alerts)
+	}
+
+	t.Log("a broker that stalls cannot delay the signature")
+	must(t, broker.Signal(syscall.SIGSTOP))
+	r := request{ID: id, User: "erin", Seconds: 60}
+	err := approve(t.Context(), r, []shift{{user: "erin", end: shiftEnd}}, time.Now().Add(time.Second-signingTime))
+	wasStopped := errors.Is(err, context.DeadlineExceeded) || strings.Contains(fmt.Sprint(err), "killed")
+	if !wasStopped || isFinal(err) {
+		t.Errorf("got %v, want it to be killed and tried again", err)
+	}
+}

@@ -1,0 +1,55 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+const (
+	signingTime  = 30 * time.Second // pim-ssh approve is killed after this, because a slow broker could delay its signature
+	minValidity  = time.Minute      // for an approval to reach a broker
+	minDuration  = time.Minute      // of a shortened grant
+	maxLeadTime  = time.Hour        // a request that starts later waits, because the schedule may still change
+	maxOpenEnded = time.Hour        // of a grant in a shift that has no end
+)
+
+// approval holds the values of `pim-ssh approve --for` and `--valid`.
+type approval struct {
+	duration time.Duration
+	valid    time.Duration
+}
+
+// fitToShift returns an approval whose grant cannot outlast the requester's current shift.
+//
+// An approval limits the duration of a grant, not its end. The grant starts at the requested time or with the last
+// required approval, whichever is later. This approval therefore expires when a grant would no longer fit in the shift.
+func fitToShift(r request, shifts []shift, now time.Time) (approval, error) {
+	signedBy := now.Add(signingTime)
+	start := latest(r.FiledAt, r.StartsAt, signedBy.Add(minValidity))
+	var end time.Time
+	for _, s := range shifts {
+		if s.user != r.User {
+			continue
+		}
+		if s.isOpenEnded {
+			s.end = start.Add(maxOpenEnded)
+		}
+		end = latest(end, s.end)
+	}
+	switch {
+	case !end.After(now):
+		return approval{}, fmt.Errorf("%s is not on call", r.User)
+	case start.Sub(now) > maxLeadTime:
+		return approval{}, fmt.Errorf("it does not start until %s", start.Format(time.RFC3339))
+	case end.Sub(start) < minDuration:
+		return approval{}, fmt.Errorf("the shift of %s ends at %s", r.User, end.Format(time.RFC3339))
+	}
+	duration := min(time.Duration(r.Seconds)*time.Second, end.Sub(start))
+	lastStart := end.Add(-duration)
+	return approval{duration: duration, valid: min(lastStart.Sub(signedBy), maxLeadTime)}, nil
+}
+
+func latest(times ...time.Time) time.Time {
+	return slices.MaxFunc(times, time.Time.Compare)
+}
