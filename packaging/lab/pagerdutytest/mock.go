@@ -42,6 +42,7 @@ func Crowd(policy string) []OnCall {
 
 type object = map[string]any
 
+// ServeHTTP answers with one page of shifts, or with an error.
 func (m *Mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	m.Calls.Add(1)
 	page, status := m.answer(r)
