@@ -60,7 +60,7 @@ func ReviewCommand(env *cli.Env) *cobra.Command {
 			return nil
 		},
 	}
-	cli.RequireWhy(cmd, &why)
+	cli.RequireWhy(cmd, env, &why)
 	return cmd
 }
 
