@@ -24,6 +24,13 @@ func (s *script) report(ts *testscript.TestScript, _ bool, args []string) {
 	}))
 }
 
+// leftbehind HOST REQUEST ITEM... reports changes that a grant left behind.
+func (s *script) leftBehind(ts *testscript.TestScript, _ bool, args []string) {
+	ts.Check(s.hosts[statement.HostName(args[0])].report(statement.Report{
+		What: statement.ResidueFound, Grant: "g" + args[1][1:], Service: "pim-hostd", Items: args[2:],
+	}))
+}
+
 // drilled HOST FAILURE... is what brokers get of a drill: dave's announcement, two entries of c1 and c2, and the result.
 func (s *script) drilled(ts *testscript.TestScript, _ bool, args []string) {
 	name := statement.HostName(args[0])

@@ -1,8 +1,8 @@
 package main
 
 import (
-	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,26 +14,30 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dialog is "dialog ROWS [PROMPT ANSWER]... -- COMMAND". It runs a command on a terminal of 80 columns, answers its
+// dialog is "dialog [ROWS] [PROMPT ANSWER]... -- COMMAND". It runs a command on a terminal of 80 columns, answers its
 // prompts, and makes the screen the script's stdout. At most ROWS rows may be printed without a prompt in between.
+// The answer ^C is that key.
 func (s *script) dialog(ts *testscript.TestScript, fails bool, args []string) {
 	const columns = 80
-	maxRows, err := strconv.Atoi(args[0])
-	ts.Check(err)
 	split := slices.Index(args, "--")
-	replies := args[1:split]
+	replies := args[:split]
+	maxRows := math.MaxInt
+	if rows, err := strconv.Atoi(args[0]); err == nil {
+		maxRows = rows
+		replies = replies[1:]
+	}
 	near, far, err := terminalPair()
 	ts.Check(err)
 	defer near.Close()
 	ts.Check(unix.IoctlSetWinsize(int(far.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: columns}))
-	cmd := s.command(ts, args[split+1:])
-	cmd.Env = append(cmd.Env, "NO_COLOR=1", "TZ=UTC")
+	cmd := s.command(ts, args[split+1:], "TZ", "BROWSER")
+	cmd.Env = append(cmd.Env, "NO_COLOR=1")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = far, far, far
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	ts.Check(cmd.Start())
 	far.Close()
 	// An unexpected prompt would wait forever.
-	defer time.AfterFunc(time.Minute, func() { cmd.Process.Kill() }).Stop()
+	defer time.AfterFunc(time.Minute, func() { syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }).Stop()
 
 	pages := []string{""}
 	buffer := make([]byte, 4096)
@@ -42,8 +46,8 @@ func (s *script) dialog(ts *testscript.TestScript, fails bool, args []string) {
 		n, err = near.Read(buffer)
 		last := len(pages) - 1
 		pages[last] += strings.ReplaceAll(string(buffer[:n]), "\r", "")
-		if len(replies) > 0 && strings.HasSuffix(pages[last], replies[0]) {
-			fmt.Fprintln(near, replies[1])
+		if len(replies) > 0 && strings.Contains(pages[last], replies[0]) {
+			io.WriteString(near, strings.Replace(replies[1]+"\n", "^C\n", "\x03", 1))
 			replies = replies[2:]
 			pages = append(pages, "")
 		}

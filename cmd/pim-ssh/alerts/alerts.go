@@ -151,8 +151,7 @@ func (c connection) acknowledge(ctx context.Context, names []string, why string)
 		return c.Term.JSON(map[string]any{"acknowledged": ids})
 	}
 	for _, a := range open { // a notification does not name the hosts that were added to its alert later
-		isShown := !c.Term.Short() || a.Host != ""
-		if isShown && slices.Contains(ids, a.ID) {
+		if slices.Contains(ids, a.ID) {
 			c.Term.Info("%s  %s", a.ID, a.Text)
 		}
 	}

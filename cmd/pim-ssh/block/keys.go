@@ -135,10 +135,8 @@ func sayHowToUndo(c *cli.Connection, of statement.Person) {
 }
 
 func printChange(c *cli.Connection, body statement.Block) {
-	if !c.Term.ShortResults() {
-		for _, key := range body.Keys {
-			c.Term.Result("%s", key.Fingerprint())
-		}
+	for _, key := range body.Keys {
+		c.Term.Value(key.Fingerprint())
 	}
 	keys := cli.Count(len(body.Keys), "key")
 	if body.Lift {

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -79,10 +78,7 @@ func (e *Env) Quietly(ctx context.Context, work func(context.Context, *Connectio
 func Roles(_ context.Context, c *Connection, _ string) []string { return RoleNames(c.Policy()) }
 
 // Users are the users and workload identities that the policy lists.
-func Users(_ context.Context, c *Connection, _ string) []string {
-	doc := c.Policy()
-	return Strings(slices.Concat(slices.Sorted(maps.Keys(doc.People)), slices.Sorted(maps.Keys(doc.Machines))))
-}
+func Users(_ context.Context, c *Connection, _ string) []string { return c.userNames() }
 
 // Hosts are the names of the enrolled hosts.
 func Hosts(ctx context.Context, c *Connection, typed string) []string {

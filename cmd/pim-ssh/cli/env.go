@@ -95,10 +95,18 @@ func (e *Env) Clock() statement.Time { return statement.TimeOf(e.Now()) }
 
 // Confirm shows what will be signed, and asks whether to sign and file it. No is an error.
 func (e *Env) Confirm(ctx context.Context, card term.Card) error {
-	agreed, err := e.Term.Confirm(ctx, card, "sign and submit it?")
+	return e.Agree(ctx, card, false, "sign and submit it?", Invalid("", "nothing was signed"))
+}
+
+// Agree shows a card, and asks unless the answer is already yes. It returns ifNo if the user declines.
+func (e *Env) Agree(ctx context.Context, card term.Card, yes bool, question string, ifNo error) error {
+	if yes {
+		e.Term.StderrCard(card)
+		return nil
+	}
+	agreed, err := e.Term.Confirm(ctx, card, question)
 	if err == nil && !agreed {
-		e.Term.Info("nothing was signed")
-		return Invalid("", "not changed")
+		return ifNo
 	}
 	return err
 }

@@ -5,14 +5,33 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 )
 
+func (c *Connection) userNames() []string {
+	doc := c.Policy()
+	return Strings(slices.Concat(slices.Sorted(maps.Keys(doc.People)), slices.Sorted(maps.Keys(doc.Machines))))
+}
+
+// CheckUser refuses a name that is not in the policy, and that none of its identity providers could give with these groups.
+func (c *Connection) CheckUser(user statement.Person, groups []policy.Name) error {
+	name := string(user)
+	if _, err := statement.ParseAnyPerson(name); err != nil || (!user.FromDirectory() && !slices.Contains(c.userNames(), name)) {
+		return Missing("pim-ssh user list", "no such user in the policy: %s%s", name, c.DidYouMeanUser(name))
+	}
+	if _, err := (policyfile.SignIn{Groups: groups}).Of(c.Policy(), user); err != nil {
+		return Missing("pim-ssh policy show", "%v", err)
+	}
+	return nil
+}
+
 // DidYouMeanUser is DidYouMean for a user. The policy does not list SSO users, so it offers the name at each provider.
 func (c *Connection) DidYouMeanUser(typed string) string {
 	doc := c.Policy()
-	known := Strings(slices.AppendSeq(slices.Collect(maps.Keys(doc.People)), maps.Keys(doc.Machines)))
+	known := c.userNames()
 	near, _ := text.Nearest(typed, known)
 	meant := NonEmpty(near)
 	for _, issuer := range slices.Sorted(maps.Keys(doc.Issuers)) {

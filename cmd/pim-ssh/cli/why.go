@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -10,16 +11,20 @@ import (
 func RequireWhy(cmd *cobra.Command, env *Env, why *string) {
 	cmd.Flags().StringVar(why, "why", "", "the reason, as `TEXT` for the audit log")
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
-		if *why == "" && env.MayAsk() {
-			if *why, err = env.Term.Ask(cmd.Context(), "reason"); err != nil {
-				return err
-			}
-		}
-		if strings.TrimSpace(*why) == "" {
-			return Usage(cmd.CommandPath()+" "+strings.Join(args, " ")+` --why "…"`, "a reason is required for the audit log")
-		}
-		return nil
+		*why, err = env.AskWhy(cmd.Context(), *why, cmd.CommandPath()+" "+strings.Join(args, " "))
+		return err
 	}
+}
+
+// AskWhy returns the --why of a command, or asks for it if it is missing.
+func (e *Env) AskWhy(ctx context.Context, why, command string) (_ string, err error) {
+	if why == "" && e.MayAsk() {
+		why, err = e.Term.Ask(ctx, "reason")
+	}
+	if err == nil && strings.TrimSpace(why) == "" {
+		err = Usage(command+` --why "…"`, "a reason is required for the audit log")
+	}
+	return why, err
 }
 
 // CheckWhy refuses a --why that has taken the next flag as its reason, as happens with an empty shell variable.

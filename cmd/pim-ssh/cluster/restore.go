@@ -258,16 +258,8 @@ func (r *restoration) confirm(ctx context.Context, body statement.Restore, custo
 		{Label: "why", Lines: []string{body.Why}, Quoted: true},
 		{Label: "despite", Lines: cli.NonEmpty(r.flags.despite), Quoted: true},
 	}}
-	if r.flags.yes {
-		r.Term.StderrCard(card)
-		return nil
-	}
-	agreed, err := r.Term.Confirm(ctx, card, "end all grants and requests, and restore from this backup?")
-	if err == nil && !agreed {
-		r.Term.Info("nothing was written")
-		return cli.Invalid("", "restore cancelled")
-	}
-	return err
+	return r.Agree(ctx, card, r.flags.yes, "end all grants and requests, and restore from this backup?",
+		cli.Invalid("", "restore cancelled: nothing was written"))
 }
 
 // archived says what the backup leaves to the archive.

@@ -201,11 +201,8 @@ func (r *initRun) confirm(ctx context.Context, b *api.InvitedBroker, admin state
 		{Label: "admin", Lines: []string{string(admin) + ", who signs the policy, adds hosts and reads the audit log"}},
 		{Label: "role root", Lines: []string{string(admin) + " can request root on every host, without approval"}},
 		{Label: "recovery", Lines: []string{"one key that opens every host when nothing else works"}}}}
-	agreed, err := r.Term.Confirm(ctx, card, "sign this policy and create the deployment?")
-	if err == nil && !agreed {
-		return cli.Invalid("", "nothing was signed; the join code is still valid")
-	}
-	return err
+	return r.Agree(ctx, card, false, "sign this policy and create the deployment?",
+		cli.Invalid("", "nothing was signed; the join code is still valid"))
 }
 
 // finish runs after the account has joined. It proves that the broker accepts the admin's key, and configures ssh.

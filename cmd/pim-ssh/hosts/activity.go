@@ -66,12 +66,14 @@ func ActivityFields(c *cli.Connection, activity reader.Activity) []term.Field {
 	var fields []term.Field
 	for _, a := range ActivityIn(activity) {
 		where := strings.TrimPrefix(string(a.Account)+"@"+string(a.Host), "@")
-		label := activityLabels[a.What]
+		heading := term.Field{Label: activityLabels[a.What], Lines: []string{c.Instant(a.At) + " " + where}}
 		if a.Cleared {
-			label = "noticed"
+			heading.Label = "noticed"
+		} else if a.What == statement.ResidueFound {
+			heading.Weight = term.Decisive
+			heading.Tone = term.Waiting
 		}
-		fields = append(fields, term.Field{Label: label, Lines: []string{c.Instant(a.At) + " " + where}},
-			term.Field{Lines: a.Detail, Quoted: true})
+		fields = append(fields, heading, term.Field{Weight: heading.Weight, Lines: a.Detail, Quoted: true})
 	}
 	if len(fields) > 0 {
 		fields = append(fields, term.Field{Label: "reports", Lines: []string{"signed by their hosts; only an auditor can check that none is missing"}})

@@ -195,11 +195,8 @@ func confirmUsable(ctx context.Context, c *cli.Connection, body statement.HostTo
 	if !asks {
 		return nil
 	}
-	agreed, err := c.Term.Confirm(ctx, term.Card{}, "enforcing could lock everyone out of this host; add it anyway?")
-	if err == nil && !agreed {
-		return cli.Invalid("correct the name or --label, or add --address HOST:PORT", "nothing was signed")
-	}
-	return err
+	return c.Agree(ctx, term.Card{}, false, "enforcing could lock everyone out of this host; add it anyway?",
+		cli.Invalid("correct the name or --label, or add --address HOST:PORT", "nothing was signed"))
 }
 
 // confirmEnrolled answers for a name that is taken. It signs nothing, so it cannot give that host other labels.

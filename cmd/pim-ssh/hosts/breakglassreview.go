@@ -126,6 +126,9 @@ func ReviewEntry(ctx context.Context, c *cli.Connection, id, reason string) erro
 		return err
 	}
 	c.Term.StderrCard(e.card(c.Clock(), c.Time))
+	if reason, err = c.AskWhy(ctx, reason, "pim-ssh access review "+id); err != nil {
+		return err
+	}
 	return e.Review(ctx, c, reason)
 }
 

@@ -30,9 +30,7 @@ func (o Outcome) Print(env *cli.Env) error {
 	if env.JSON() {
 		return env.Term.JSON(o)
 	}
-	if !env.Term.ShortResults() { // the signer has just seen it
-		env.Term.Result("%s", o.Hash)
-	}
+	env.Term.Value(o.Hash)
 	return nil
 }
 

@@ -53,9 +53,9 @@ func SetGroupsAndSubjects(user statement.Person, groups, subjects []string) Chan
 
 // ParseUser parses the name of a user whom the policy can list.
 func ParseUser(name string) (statement.Person, error) {
-	if user := cli.TypedUser(name); user.FromDirectory() {
-		return "", cli.Usage("change their groups at the identity provider; to lock them out now: pim-ssh block "+
-			cli.ShellWord(string(user))+" --why \"…\"", "a name with @ belongs to an SSO user, and SSO users are not listed in the policy")
+	if cli.TypedUser(name).FromDirectory() {
+		return "", cli.Usage("change their groups at the identity provider, or use a name without @",
+			"a name with @ belongs to an SSO user, and SSO users are not listed in the policy")
 	}
 	user, err := statement.ParsePerson(name)
 	if err != nil {
@@ -103,6 +103,9 @@ func (c *personChange) command(env *cli.Env, edit func() error, use, short, exam
 			return c.complete(env, userNames)(cmd, args, typed)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if user := cli.TypedUser(args[0]); user.FromDirectory() && cmd.Name() == "remove" {
+				env.Term.Warn(`to lock them out now: pim-ssh block %s --why "…"`, cli.ShellWord(string(user)))
+			}
 			return c.run(cmd.Context(), env, args[0], edit)
 		}}
 	cmd.Flags().BoolVar(&c.propose, "propose", c.propose, "also sign the change and send it to the brokers")

@@ -330,21 +330,8 @@ func (r *revision) confirm(ctx context.Context, env *cli.Env, asCustodian, yes b
 		{Label: "applies", Lines: r.timing(asCustodian)},
 		{Label: "warnings", Lines: newWarnings(r.before.Current(), r.doc, env.Clock())},
 	})
-	err = ask(ctx, env, card, yes, question)
+	err = env.Agree(ctx, card, yes, question, ErrNotSigned)
 	r.isConfirmed = err == nil
-	return err
-}
-
-// ask shows a card, and asks unless the answer is already yes. No is an error.
-func ask(ctx context.Context, env *cli.Env, card term.Card, yes bool, question string) error {
-	if yes {
-		env.Term.StderrCard(card)
-		return nil
-	}
-	agreed, err := env.Term.Confirm(ctx, card, question)
-	if err == nil && !agreed {
-		return ErrNotSigned
-	}
 	return err
 }
 

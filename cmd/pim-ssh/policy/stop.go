@@ -90,7 +90,7 @@ func publishStop(ctx context.Context, c *cli.Connection, a *client.Announced, fl
 		{Label: "signed by", Lines: cli.Strings(a.Stewards)},
 		{Label: "applies", Lines: []string{c.Time(a.From)}},
 	})
-	if err := ask(ctx, c.Env, card, flags.Yes, "stop this revision?"); err != nil {
+	if err := c.Agree(ctx, card, flags.Yes, "stop this revision?", ErrNotSigned); err != nil {
 		return err
 	}
 	if r.proof, err = client.SignPayload(ctx, statement.KindPolicy, payload, signer); err != nil {

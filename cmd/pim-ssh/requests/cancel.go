@@ -93,14 +93,8 @@ func cancelWithoutID(ctx context.Context, c *cli.Connection, flags endFlags, yes
 	default:
 		return cli.Usage("pim-ssh status, then pim-ssh cancel ID", "you have %d open requests and grants", len(own))
 	}
-	if !yes {
-		agreed, err := c.Term.Confirm(ctx, term.Card{}, endQuestion(r, false))
-		if err != nil {
-			return err
-		}
-		if !agreed {
-			return cli.Invalid("", "nothing was cancelled")
-		}
+	if err := c.Agree(ctx, term.Card{}, yes, endQuestion(r, false), cli.Invalid("", "nothing was cancelled")); err != nil {
+		return err
 	}
 	return cancelOwn(ctx, c, r.Dossier.Stem(), r.Grant != nil, flags)
 }

@@ -1,8 +1,10 @@
 package requests
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -46,6 +48,12 @@ func takeID(env *cli.Env, cmd *cobra.Command, hint string, list func(context.Con
 
 // choose lets the user pick a request, even if there is only one: it may have arrived a moment ago.
 func choose(ctx context.Context, c *cli.Connection, verb string, offered []client.Request) (client.Request, error) {
+	const maxChoices = 20
+	slices.SortStableFunc(offered, func(a, b client.Request) int { return cmp.Compare(b.Created, a.Created) })
+	if len(offered) > maxChoices {
+		c.Term.Warn("the newest %d of %d; for another, give its ID", maxChoices, len(offered))
+		offered = offered[:maxChoices]
+	}
 	var lines []string
 	for _, r := range offered {
 		lines = append(lines, fmt.Sprintf("%s  %s  %s  %s │ %s", currentID(r), r.Person, requestview.StatusOf(r, c.Clock()),

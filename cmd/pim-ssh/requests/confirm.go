@@ -183,13 +183,9 @@ func confirmTyped(ctx context.Context, c *cli.Connection, r hostRequest, body st
 	})
 	card.Title = fmt.Sprintf("typed on %s by the account %s at %s", r.Host, r.Account, c.Time(r.At))
 	question := fmt.Sprintf("did you type this on %s yourself, and do you want to request %s?", r.Host, body.Role)
-	if yes {
-		c.Term.StderrCard(card)
-	} else if typed, err := c.Term.Confirm(ctx, card, question); err != nil {
+	ifNot := fmt.Sprintf("if it was not you, tell your security team: someone is logged in as %s on %s", r.Account, r.Host)
+	if err := c.Agree(ctx, card, yes, question, cli.Invalid(ifNot, "nothing was requested")); err != nil {
 		return "", err
-	} else if !typed {
-		return "", cli.Invalid(fmt.Sprintf("if it was not you, tell your security team: someone is logged in as %s on %s",
-			r.Account, r.Host), "nothing was requested")
 	}
 	reason = body.Reason
 	if reason == "" && (!yes || c.MayAsk()) {

@@ -114,20 +114,12 @@ func decide(ctx context.Context, c *cli.Connection, id string, flags Choice) err
 		return err
 	}
 	return Decide(ctx, c, r, flags, func(ctx context.Context, card term.Card, question string) error {
-		switch {
-		case !flags.yes:
-			agreed, err := c.Term.Confirm(ctx, card, question)
-			if err == nil && !agreed {
-				return cli.Invalid("", "not %s: nothing was signed", requestview.VerdictText(flags.Verdict))
-			}
-			return err
-		case c.Term.Short():
+		if flags.yes && c.Term.Short() {
 			s := requestview.Summarise(c, r)
 			c.Term.Warn("%s (%s risk)", s.Sentence, s.Risk.Level)
-		default:
-			c.Term.StderrCard(card)
+			return nil
 		}
-		return nil
+		return c.Agree(ctx, card, flags.yes, question, cli.Invalid("", "not %s: nothing was signed", requestview.VerdictText(flags.Verdict)))
 	})
 }
 
@@ -307,9 +299,7 @@ func printDecision(ctx context.Context, c *cli.Connection, r client.Request, ver
 		}
 		return c.Term.JSON(out)
 	}
-	if c.Quiet || !c.Term.ShortResults() {
-		c.Term.Result("%s", r.ID())
-	}
+	c.Term.Value(r.ID())
 	switch {
 	case verdict == statement.Deny:
 		c.Term.Info("denied")

@@ -129,9 +129,7 @@ func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out en
 	flags endFlags) error {
 	watcher := endWatcher{id: out.Grant}
 	if !c.JSON() {
-		if c.Quiet || !c.Term.ShortResults() {
-			c.Term.Result("%s", out.Grant)
-		}
+		c.Term.Value(out.Grant)
 		c.Term.Info("%s", endedText(watcher.describe(ctx, c), out.How, out.wasEnded))
 	}
 	if out.wasEnded && flags.reason != "" {

@@ -85,14 +85,14 @@ func ExplainCommand(env *cli.Env) *cobra.Command {
 
 // askerOf reads the flags --person and --group.
 func askerOf(c *cli.Connection, person string, groups []string) (asker, error) {
-	doc, who := c.Policy(), asker{Person: cmp.Or(cli.TypedUser(person), c.Person())}
+	who := asker{Person: cmp.Or(cli.TypedUser(person), c.Person())}
 	if who.supposed = who.Person != c.Person() || len(groups) > 0; !who.supposed {
 		return who, nil
 	}
 	for _, group := range groups {
 		who.groups = append(who.groups, policy.Name(group))
 	}
-	return who, cli.CheckUser(doc, who.Person, who.groups)
+	return who, c.CheckUser(who.Person, who.groups)
 }
 
 func explain(ctx context.Context, c *cli.Connection, what string, who asker) error {

@@ -60,7 +60,7 @@ func ReviewCommand(env *cli.Env) *cobra.Command {
 			return nil
 		},
 	}
-	cli.RequireWhy(cmd, env, &why)
+	cmd.Flags().StringVar(&why, "why", "", "what you found, as `TEXT` for the audit log")
 	return cmd
 }
 
@@ -74,6 +74,9 @@ func reviewGrant(ctx context.Context, c *cli.Connection, id, why string) error {
 		return err
 	}
 	c.Term.StderrCard(card)
+	if why, err = c.AskWhy(ctx, why, "pim-ssh access review "+id); err != nil {
+		return err
+	}
 	return SignReview(ctx, c, stem, why)
 }
 

@@ -56,6 +56,13 @@ func (t *Terminal) Result(format string, args ...any) {
 	t.print(t.out, line)
 }
 
+// Value is Result for an ID that scripts capture. A terminal gets it only with --quiet or --verbose.
+func (t *Terminal) Value(id any) {
+	if t.opt.Quiet || !t.ShortResults() {
+		t.Result("%s", id)
+	}
+}
+
 // Columns returns the width of stdout, or 0 if it is not a terminal.
 func (t *Terminal) Columns() int { return t.opt.Columns }
 

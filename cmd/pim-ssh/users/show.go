@@ -143,7 +143,7 @@ func showCommand(env *cli.Env) *cobra.Command {
 				return err
 			}
 			user := cli.TypedUser(args[0])
-			if err := cli.CheckUser(c.Policy(), user, nil); err != nil {
+			if err := c.CheckUser(user, nil); err != nil {
 				return err
 			}
 			d := Describe(c, user)
