@@ -78,14 +78,11 @@ func TestAReviewShowsWhatWasDoneAfterTheBrokersDropTheRequest(t *testing.T) {
 	tab.WaitText(restartPostgres)
 }
 
-func TestANewOverviewHasNoChartAndOneLineOfTips(t *testing.T) {
+func TestANewOverviewHasOneLineOfTips(t *testing.T) {
 	t.Parallel()
 	tab := browsertest.Start(t).Tab(t, browsertest.Phone)
 	tab.Open(emptyHistory(t).startWeb().address)
 	tab.Wait(`!document.querySelector("#waits")`)
-	if browsertest.Eval[bool](tab, `!!document.querySelector("#chart")`) {
-		t.Error("it has a chart of no grants")
-	}
 	if height := browsertest.Eval[int](tab, `document.querySelector("#doctor").offsetHeight`); height > 30 {
 		t.Errorf("the set-up tips take %d px", height)
 	}

@@ -31,8 +31,7 @@ type overviewPage struct {
 	Sees            string
 	MayRequest      bool
 
-	Missing int // production checks
-	Chart   chart
+	Missing int             // production checks
 	Awaited map[string]bool // the slow parts that are still being read
 }
 
@@ -49,10 +48,11 @@ func (s *server) readOverview(ctx context.Context, c *cli.Connection, _ url.Valu
 	defer cancel()
 	var ready readiness
 	if c.Oversees() {
-		ready, p.Missing = slowPart(ctx, c, &p, "hosts", s.readiness), slowPart(ctx, c, &p, "the set-up", s.doctor)
+		ready = slowPart(ctx, c, &p, "hosts", s.readiness)
+		p.Missing = slowPart(ctx, c, &p, "the set-up", s.doctor)
 		hosts.WarnOfEntries(c, ready.entries)
 	}
-	p.NotReady, p.Chart = fewOf(ready.notReady, "hosts?state=not+ready"), slowPart(ctx, c, &p, "past grants", s.chart)
+	p.NotReady = fewOf(ready.notReady, "hosts?state=not+ready")
 	p.HostsAt = ready.at
 	p.addConcerns(c, now, ready)
 	return content{"Overview", "overview", p}, nil

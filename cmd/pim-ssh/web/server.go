@@ -36,7 +36,6 @@ type server struct {
 	readiness  *cache[readiness]
 	past       *cache[requests.Past]
 	doctor     *cache[int]
-	chart      *cache[chart]
 	dropCaches []func()
 }
 
@@ -57,7 +56,6 @@ func newServer(ctx context.Context, env *cli.Env, at netip.AddrPort, secret stri
 	s.readiness = newCache(ctx, s, s.readReadiness, every[readiness](10*time.Second))
 	s.past = newCache(ctx, s, requests.ReadPast, every[requests.Past](5*time.Minute))
 	s.doctor = newCache(ctx, s, readDoctor, every[int](time.Minute))
-	s.chart = newCache(ctx, s, readChart, every[chart](time.Minute))
 	s.reader, s.audit = s.newReader(), &auditViews{reader: s.newReader(), player: s.newReader()}
 	s.actions.byID, s.asked = map[int]action{}, make(chan struct{}, 1)
 	s.setFrame(c)
