@@ -104,10 +104,7 @@ func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdic
 		}
 		log := verify.NewLog(in)
 		for _, a := range group {
-			proven := log.Open(a.ID, nil)
-			if a.State == string(broker.PhaseRevoked) || a.State == string(broker.PhaseReturned) {
-				proven.VerifiedUpTo = nil // it should not be open anywhere
-			}
+			proven := openAccess(log, a, nil)
 			wrong, err := g.checkRow(log.Trust(), a, proven)
 			if err != nil {
 				return verdicts, err
@@ -116,6 +113,15 @@ func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdic
 		}
 	}
 	return verdicts, nil
+}
+
+// openAccess verifies an access. A grant that was ended early should not be open anywhere, so it is never "verified so far".
+func openAccess(log *verify.Log, a *summary.Access, listed []verify.Listed) *verify.Access {
+	proven := log.Open(a.ID, listed)
+	if a.State == string(broker.PhaseRevoked) || a.State == string(broker.PhaseReturned) {
+		proven.VerifiedUpTo = nil
+	}
+	return proven
 }
 
 func isActivity(r statement.Report) bool {

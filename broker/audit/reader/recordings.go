@@ -92,7 +92,7 @@ func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, take 
 		if err != nil {
 			return err
 		}
-		opened := verify.Open(in)
+		opened := openAccess(verify.NewLog(in), a, in.Listed)
 		opened.Recordings = slices.DeleteFunc(opened.Recordings, func(rec *verify.Recording) bool {
 			return rec.AllowedBy != a.ID && isAsked[rec.AllowedBy] // it comes with that grant
 		})

@@ -1,12 +1,14 @@
 package reader
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -51,6 +53,16 @@ func TestAnOpenGrantIsVerifiedOnlyAsFarAsItsHostProves(t *testing.T) {
 			if (upTo != 0) != c.isVerified || upTo > tally.At || (q.Until != 0 && upTo > q.Until) {
 				t.Errorf("%s, %+v: verified up to %s, with a tally from %s", name, q, upTo, tally.At)
 			}
+			recordings := must(s.Recordings(t.Context()))
+			recordings.brokers = nil // these logs have no stores to ask
+			var played verdict.Verdict
+			_, rest, err := recordings.Each(t.Context(), must(recordings.Accesses()), func(a *verify.Access) error {
+				played = a.Verdict()
+				return nil
+			})
+			if reasons := slices.Concat(played.Reasons, rest.Reasons); err != nil || !slices.Contains(reasons, got.Reasons[0]) {
+				t.Errorf("%s, %+v: playback disagrees with the list of grants: %+v, %v", name, q, reasons, err)
+			}
 		}
 	}
 }
@@ -68,6 +80,30 @@ func TestNumbersSkippedAfterAPowerCutAreNotCountedAsReports(t *testing.T) {
 			if text := got.Reasons[0].Text; !strings.Contains(text, want) {
 				t.Errorf("%d skipped: %s", skipped, text)
 			}
+		}
+	}
+}
+
+func TestGrantsByLabelOnAnIdleFleetAreVerifiedSoFar(t *testing.T) {
+	h := newSignedHistory(t, 1, 3*fewHosts)
+	h.pass(1)
+	h.Now += 20 * hour
+	first := h.open("alice")
+	h.report("db2", 0, readinessReport(""))
+	extension := h.openAfter(first, "alice")
+	now := h.Now + 600
+	h.Now = now - hour
+	statuses := map[statement.HostName]api.HostStateView{}
+	for _, host := range h.hosts {
+		tally := hoststate.Tally{At: now - statement.Time(2*hoststate.TallyEvery.Seconds()), Last: h.sequence[host]}
+		statuses[host] = api.HostStateView{Host: host, State: hoststate.State{Tally: new(must(tally.Sign(h.hostKeys[host])))}}
+	}
+	for _, q := range []summary.Question{{}, {ID: string(first.ID)}, {ID: string(extension.ID)}, {Host: "db3"}} {
+		s := h.selection(t, Selection{Question: q}, h.serveAll(t, h.Events))
+		s.statuses.of = statuses
+		reasons := must(s.Answer(t.Context(), nil)).Verdict.Reasons
+		if len(reasons) == 0 || slices.ContainsFunc(reasons, func(r verdict.Reason) bool { return r.VerifiedUpTo == 0 }) {
+			t.Errorf("%+v: %+v", q, reasons)
 		}
 	}
 }
