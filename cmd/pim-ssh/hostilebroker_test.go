@@ -34,9 +34,10 @@ type hostileBroker struct {
 	removed     []statement.Proof
 	standing    []api.HostReport
 	states      []api.HostStateView
-	proposals   *api.Proposals // nil: no such route, as in release 0.2.0
-	revocations int            // the status with which they fail; 0: no such route
-	earlyEnd    *api.EarlyEnd  // nil: no such route, as in release 0.3.0
+	proposals   *api.Proposals  // nil: no such route, as in release 0.2.0
+	revocations int             // the status with which they fail; 0: no such route
+	earlyEnd    *api.EarlyEnd   // nil: no such route, as in release 0.3.0
+	entries     []api.EntryView // nil: it lists neither these nor reviews
 	activity    []statement.Proof
 	submit      func(statement.Proof) (any, int)
 	approvers   []statement.Person // approve every request
@@ -123,6 +124,18 @@ func (o *hostileBroker) routes() http.Handler {
 		answer(w, api.Activity{Reports: o.activity}, 200)
 	})
 	mux.HandleFunc("GET /v1/blocked-keys", func(w http.ResponseWriter, r *http.Request) { answer(w, struct{}{}, 200) })
+	reviews := func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case o.entries == nil:
+			http.NotFound(w, r)
+		case r.URL.Path == "/v1/reviews":
+			answer(w, api.Reviews{}, 200)
+		default:
+			answer(w, api.Entries{Entries: o.entries}, 200)
+		}
+	}
+	mux.HandleFunc("GET /v1/reviews", reviews)
+	mux.HandleFunc("GET /v1/entries", reviews)
 	mux.HandleFunc("POST /v1/statements", o.statements)
 	mux.HandleFunc("GET /v1/requests/{id}", func(w http.ResponseWriter, r *http.Request) {
 		answer(w, o.showRequest(o.dossier()), 200)

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/statement"
 )
 
@@ -13,6 +14,16 @@ func TestAnInboxThatIsPartlyUnreadIsNotCalledEmpty(t *testing.T) {
 	o.filed = []statement.Proof{o.request("alice", func(*statement.Request) {})} // dave cannot decide it
 	_, stderr, code := o.user("dave").run("inbox")
 	if code != 0 || !strings.Contains(stderr, "cannot list") || strings.Contains(stderr, "nothing is waiting") {
+		t.Errorf("exit %d\n%s", code, stderr)
+	}
+}
+
+func TestAnInboxWithAnInvalidBreakGlassReportIsNotCalledEmpty(t *testing.T) {
+	o := startHostileBroker(t, listedIdentity)
+	o.filed = []statement.Proof{o.request("alice", func(*statement.Request) {})}
+	o.entries = []api.EntryView{{Index: 1, Host: "db1", Report: o.filed[0]}}
+	_, stderr, code := o.user("frank").run("inbox")
+	if code != 0 || !strings.Contains(stderr, "invalid report") || strings.Contains(stderr, "nothing is waiting") {
 		t.Errorf("exit %d\n%s", code, stderr)
 	}
 }

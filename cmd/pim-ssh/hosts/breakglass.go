@@ -93,28 +93,28 @@ func (e Entry) JSON() any {
 	return out
 }
 
-// Entries returns the entries that nobody has reviewed yet, with one for each drill.
-func Entries(ctx context.Context, c *cli.Connection) ([]Entry, error) {
-	all, err := singleEntries(ctx, c)
-	return foldDrills(all, c.Clock()), err
+// Entries returns the entries that nobody has reviewed yet, with one for each drill. It warns of the invalid ones.
+func Entries(ctx context.Context, c *cli.Connection) (all []Entry, invalid int, err error) {
+	all, invalid, err = singleEntries(ctx, c)
+	return foldDrills(all, c.Clock()), invalid, err
 }
 
 // singleEntries returns the entries that nobody has reviewed yet. Brokers show them only to people who oversee hosts;
 // brokers of 0.1.0 know none.
-func singleEntries(ctx context.Context, c *cli.Connection) ([]Entry, error) {
+func singleEntries(ctx context.Context, c *cli.Connection) (all []Entry, invalid int, err error) {
 	if !c.Oversees() {
-		return nil, nil
+		return nil, 0, nil
 	}
 	brokers, err := c.API(ctx)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	views, err := brokers.Entries(ctx)
 	if broker.KindOf(err) == broker.Missing {
-		return nil, nil
+		return nil, 0, nil
 	}
 	if err != nil || len(views) == 0 {
-		return nil, err
+		return nil, 0, err
 	}
 	var names []statement.HostName
 	for _, view := range views {
@@ -122,9 +122,8 @@ func singleEntries(ctx context.Context, c *cli.Connection) ([]Entry, error) {
 	}
 	hosts, err := c.HostsNamed(ctx, names...)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	var all []Entry
 	for _, view := range views {
 		one, err := verifyEntry(c, view, hosts)
 		if err != nil {
@@ -133,12 +132,12 @@ func singleEntries(ctx context.Context, c *cli.Connection) ([]Entry, error) {
 		}
 		all = append(all, one)
 	}
-	return all, nil
+	return all, len(views) - len(all), nil
 }
 
 // EntriesOrWarn is Entries for a list of something else, which is useful without them.
 func EntriesOrWarn(ctx context.Context, c *cli.Connection) []Entry {
-	all, err := Entries(ctx, c)
+	all, _, err := Entries(ctx, c)
 	if err != nil && ctx.Err() == nil {
 		c.Term.Warn("cannot list break-glass and console sessions: %s", err)
 	}

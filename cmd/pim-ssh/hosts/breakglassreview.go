@@ -76,7 +76,7 @@ func findEntry(ctx context.Context, c *cli.Connection, id string) (Entry, error)
 		"see break-glass and console sessions", id)); err != nil {
 		return Entry{}, err
 	}
-	all, err := singleEntries(ctx, c)
+	all, _, err := singleEntries(ctx, c)
 	if err != nil {
 		return Entry{}, err
 	}

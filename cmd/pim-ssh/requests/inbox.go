@@ -230,6 +230,17 @@ type Inbox struct {
 	Unread   []string // a warning for each part that could not be read
 }
 
+// HasInbox reports whether requests or policy tasks can wait for the user, if only after a new SSO login.
+func HasInbox(c *cli.Connection) bool {
+	doc := c.Policy()
+	for role := range doc.Roles {
+		if Approves(doc, c.Person(), role) || doc.ReviewsEligibility(c.Person(), role) {
+			return true
+		}
+	}
+	return doc.Steward(c.Person()) || checkInboxSession(c) != nil
+}
+
 // ReadInbox fails if it cannot read the requests. Other failures are in Unread.
 func ReadInbox(ctx context.Context, c *cli.Connection) (in Inbox, err error) {
 	in.requests, in.skipped, err = decidable(ctx, c)
@@ -318,7 +329,10 @@ func ReviewItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 	for _, review := range reviews {
 		items = append(items, reviewItem(ctx, c, review, held[review.Grant]))
 	}
-	entries, err := hosts.Entries(ctx, c)
+	entries, invalid, err := hosts.Entries(ctx, c)
+	if invalid > 0 {
+		err = fmt.Errorf("%s failed verification", cli.Count(invalid, "break-glass or console session"))
+	}
 	for _, entry := range entries {
 		if entry.MayReview(doc, c.Person()) {
 			items = append(items, Item{Key: entry.Key(), json: entry.JSON(), Row: entry.InboxRow(now),

@@ -80,7 +80,7 @@ func (s *server) readReadiness(ctx context.Context, c *cli.Connection) (readines
 	if err != nil {
 		return readiness{}, err
 	}
-	entries, err := hosts.Entries(ctx, c)
+	entries, _, err := hosts.Entries(ctx, c)
 	return readiness{f.at, len(f.rows), keep(f.rows, func(h hostRow) bool { return !h.IsReady }), entries}, err
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/url"
 
-	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requests"
 	"pim-ssh/cmd/pim-ssh/requestview"
@@ -22,9 +21,7 @@ func approves(c *cli.Connection) bool {
 }
 
 func hasNoInbox(c *cli.Connection) string {
-	doc := c.Policy()
-	reviewed := rolesWhere(doc, func(role statement.RoleName) bool { return doc.ReviewsEligibility(c.Person(), role) })
-	if approves(c) || doc.Steward(c.Person()) || len(reviewed) > 0 {
+	if requests.HasInbox(c) {
 		return ""
 	}
 	return "You are not an approver for any role, so you have no inbox. Your own requests are under My requests."

@@ -27,6 +27,10 @@ func notReviewer(c *cli.Connection) string {
 
 func readReviews(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
 	items, err := requests.ReviewItems(ctx, c)
+	if err != nil && len(items) > 0 { // these can still be reviewed
+		c.Term.Warn("cannot list all reviews: %s", err)
+		err = nil
+	}
 	list := layout.NewList("reviews", query, items, func(item requests.Item) string { return fmt.Sprint(item.Key, item.Row) })
 	return content{layout.Counted("Reviews", len(items)), "reviews", list}, err
 }
@@ -44,7 +48,7 @@ func findReviewed(ctx context.Context, c *cli.Connection, id string) (reviewed, 
 		card, err := requests.ReviewCard(ctx, c, stem)
 		return reviewed{card, "", func(why string) error { return requests.SignReview(ctx, c, stem, why) }}, err
 	}
-	entries, err := hosts.Entries(ctx, c)
+	entries, _, err := hosts.Entries(ctx, c)
 	if err != nil {
 		return reviewed{}, err
 	}
