@@ -54,8 +54,7 @@ func (s fullLab) askOnTheHost(t *testing.T) {
 		"confirm only if you have just typed this command yourself"} {
 		desk.Expect(t, words, time.Minute)
 	}
-	id, _, _ := strings.Cut(desk.Output()[strings.Index(desk.Output(), "r-"):], "\n")
-	id = strings.TrimSpace(id)
+	id := regexp.MustCompile(`(?m)^r-[a-z2-7]+`).FindString(desk.Output())
 	if got := s.pim(t, "bob", "show", id).Want(t, 0).Out; !strings.Contains(got,
 		"INC-42 replica lag [sudo -u root /usr/bin/systemctl restart postgresql]") {
 		t.Errorf("bob reads\n%s", got)

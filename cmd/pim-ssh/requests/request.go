@@ -319,8 +319,11 @@ func printRequest(c *cli.Connection, r client.Request) error {
 	if r.At > c.Clock() {
 		c.Term.Info("starts at %s, if it is still allowed then", c.Time(r.At))
 	}
-	if len(r.Needs) > 0 && !c.Term.Short() {
+	isPlainSSH := c.Command == "match" // its user may know no command of ours
+	if len(r.Needs) > 0 && (isPlainSSH || !c.Term.Short()) {
 		c.Term.Info("to approve it, an approver runs:\n  pim-ssh approve %s", cli.ShortID(r.ID()))
+	}
+	if len(r.Needs) > 0 && !c.Term.Short() {
 		printMissing(c, r)
 	}
 	return nil
