@@ -45,7 +45,7 @@ func TestOnCallBot(t *testing.T) {
 		"so is one that expires": {role: unchanged, hour: 1, night: func(r *record) {
 			r.Add(&event.RequestExpired{Request: r.ask(office).Stem.Request()})
 		}},
-		"a role that acts on the hour gets its alert": {night: approveAtOnce("pim-ssh-oncall"), hour: 1,
+		"a role that acts on the hour gets its alerts": {night: approveAtOnce("pim-ssh-oncall"), hour: 25,
 			role: func(role *policy.Role) {
 				role.OnAlert = map[policy.AlertRule]policy.AlertAction{policy.UnusualHour: policy.DemandReview}
 			}},
@@ -66,5 +66,25 @@ func TestOnCallBot(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestOnCallBotDoesNotMakeTheNightUsual(t *testing.T) {
+	r := newNight(t, func(*policy.Role) {})
+	r.Open(r.ask(office), "pim-ssh-oncall")
+	r.Now += 7 * day
+	r.deny(1)
+	if got := len(r.alerts(policy.UnusualHour)); got != 1 {
+		t.Errorf("%d alerts for a night off call, want 1", got)
+	}
+}
+
+func TestOnCallBotDoesNotHideTheSamePair(t *testing.T) {
+	r := newNight(t, func(*policy.Role) {})
+	for range 25 {
+		r.Open(r.ask(office), "pim-ssh-oncall", "bob")
+	}
+	if got := len(r.alerts(policy.SamePair)); got != 1 {
+		t.Errorf("%d alerts about bob, want 1", got)
 	}
 }

@@ -24,7 +24,7 @@ type Request struct {
 	UnusualHour bool                 `json:",omitzero"` // also while the rule is off
 	HourAlert   string               `json:",omitzero"` // the text of an unusual_hour alert that waits for the on-call bot
 	Fired       []policy.AlertRule   `json:",omitempty"`
-	Approvals   int                  `json:",omitzero"`
+	Approvals   int                  `json:",omitzero"` // by humans
 	Granted     bool                 `json:",omitzero"`
 	Ended       statement.Time       `json:",omitzero"`
 	Hosts       []statement.HostName `json:",omitempty"` // of the grant, once it is one
@@ -123,7 +123,6 @@ func (d *Detector) observeRequest(ev event.Event, id broker.RequestID, r *Reques
 }
 
 func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *Request) {
-	r.Approvals++
 	if d.isOnCallBot(by) {
 		r.HourAlert = "" // no hour is unusual for a user who is on call
 		return
@@ -134,7 +133,7 @@ func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *
 		d.raise(policy.FastApproval, about, "%s approved %s for %s only %d s after the request; a review is expected "+
 			"to take at least %d s", by, r.Role, r.Person, took, d.duration(policy.FastApproval))
 	}
-	if r.Approvals > 1 {
+	if r.Approvals++; r.Approvals > 1 {
 		return
 	}
 	use := d.useOf(r)
