@@ -1,11 +1,10 @@
 package main
 
 import (
-	"strings"
 	"testing"
 )
 
-func TestOnlyRequestsForConfiguredRolesAreRead(t *testing.T) {
+func TestOnlyRequestsAreRead(t *testing.T) {
 	const inbox = `{"review":"g-a","person":"alice","role":"root","at":"2027-01-31T09:00:00Z"}
 {"renewal":"root","person":"alice"}
 {"revision":2,"person":"alice"}
@@ -14,10 +13,7 @@ func TestOnlyRequestsForConfiguredRolesAreRead(t *testing.T) {
 {"id":"r-a","person":"alice","role":"other","duration":60}
 {"id":"r-b","person":"alice","role":"root","duration":60}
 `
-	arrivals := make(chan request, 10)
-	b := bot{schedules: map[string]schedule{"root": commandSchedule([]string{"true"})}}
-	b.readInbox(strings.NewReader(inbox), arrivals)
-	if first := <-arrivals; first.ID != "r-b" || len(arrivals) > 0 {
-		t.Errorf("read %v and %d more", first, len(arrivals))
+	if got := parseInbox([]byte(inbox))["root"]; len(got) != 1 || got[0].ID != "r-b" {
+		t.Errorf("read %v", got)
 	}
 }

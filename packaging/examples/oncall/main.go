@@ -30,7 +30,7 @@ func main() {
 	if err != nil {
 		log.Fatalf("%s: %v", os.Args[1], err)
 	}
-	b := bot{schedules: schedules, retryEvery: 15 * time.Second, log: log.Default()}
+	b := bot{schedules: schedules, retryEvery: 15 * time.Second, outcomes: map[string]string{}}
 	log.Fatal(b.run(context.Background()))
 }
 

@@ -112,7 +112,7 @@ func FuzzParsers(f *testing.F) {
 	f.Add([]byte(`{"roles":{"root":{"command":["true"]}}}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		parseConfig(data)
-		parseRequest(data)
+		parseInbox(data)
 		parsePage(bytes.NewReader(data))
 		if shifts, err := parseShifts(string(data)); err != nil && shifts != nil {
 			t.Error("an invalid schedule has shifts")
