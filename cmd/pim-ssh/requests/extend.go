@@ -39,13 +39,9 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-func runExtend(ctx context.Context, c *cli.Connection, id string, only []string, flags requestFlags) (err error) {
-	if flags.reason == "" && c.MayAsk() {
-		if flags.reason, err = c.Term.Ask(ctx, "reason (shown to approvers)"); err != nil {
-			return err
-		}
-	}
-	if flags.reason == "" {
+func runExtend(ctx context.Context, c *cli.Connection, id string, only []string, flags requestFlags) error {
+	flags.prompts = c.MayAsk()
+	if flags.reason == "" && !flags.prompts {
 		return cli.Usage(fmt.Sprintf("pim-ssh extend %s --why \"…\"", id), "a reason is required; approvers read it "+
 			"before they decide")
 	}
@@ -100,7 +96,7 @@ func draftExtension(ctx context.Context, c *cli.Connection, id string, only []st
 				"the extension %s is still pending, and a second one would cover the same time", currentID(other))
 		}
 	}
-	return body, checkLimits(c, body, hosts)
+	return finishDraft(ctx, c, body, hosts, flags)
 }
 
 // findLastGrant returns the grant to extend so that time adds up: of all that are related to an ID and cover the hosts,

@@ -204,7 +204,7 @@ func newRequest(c *cli.Connection, flags requestFlags, role statement.RoleName,
 
 // submitOrResume files a request, unless one of the person's for the same is pending.
 func submitOrResume(ctx context.Context, c *cli.Connection, body statement.Request, flags requestFlags) error {
-	if same, err := findPending(ctx, c, body); err == nil && same != nil {
+	if same, _ := findPending(ctx, c, body); same != nil {
 		return resume(ctx, c, *same, flags)
 	}
 	if err := checkBudget(ctx, c, body); err != nil {
