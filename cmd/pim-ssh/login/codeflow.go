@@ -24,6 +24,7 @@ import (
 type browsing struct {
 	port      int // 0: see listen
 	noBrowser bool
+	maySkip   bool              // with Enter, because Ctrl-C would also end an ssh that has another key to try
 	timeout   statement.Seconds // 0: defaultTimeout
 }
 
@@ -112,6 +113,9 @@ func (f codeFlow) await(ctx context.Context, env *cli.Env, back *callback, addre
 	}
 	if pasted != nil {
 		env.Term.Warn("if the browser ends at a page on 127.0.0.1 that does not load, paste that page's URL here and press Enter")
+		if f.maySkip {
+			env.Term.Warn("to skip the login, press Enter")
+		}
 	} else if failed == nil {
 		sayForwarding(env, back.port)
 	}
@@ -124,6 +128,9 @@ func (f codeFlow) await(ctx context.Context, env *cli.Env, back *callback, addre
 			back.browserWaits = true
 			return answer, nil
 		case line := <-pasted:
+			if line == "" && f.maySkip {
+				return nil, cli.Denied("pim-ssh login", "you skipped the SSO login")
+			}
 			if answer, ok := back.parsePasted(line); ok {
 				return answer, nil
 			}

@@ -224,7 +224,9 @@ func connect(ctx context.Context, env *cli.Env, chainFile, command string) (*cli
 
 // OnDemand signs the person in during another command, which needs that. It is cli.Env's SignIn.
 func OnDemand(ctx context.Context, c *cli.Connection, need client.SignInNeed) error {
-	_, err := signIn(ctx, c, options{issuer: need.Issuer, fresh: need.Fresh || need.SecondFactor}, need.Left)
+	o := options{issuer: need.Issuer, fresh: need.Fresh || need.SecondFactor}
+	o.maySkip = true
+	_, err := signIn(ctx, c, o, need.Left)
 	return err
 }
 

@@ -195,10 +195,15 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 		return nil, "", cli.Missing("pim-ssh roles", "no active grant lets you log in to %s, and %s has no account of their own",
 			host.Token.Name, c.Person())
 	}
-	if account == own && (isListed(c) || roleFor(c, host, own) == "") {
+	role := roleFor(c, host, account)
+	if account == own && (isListed(c) || role == "") {
 		return nil, own, nil
 	}
-	hint := requestFor(c, host, account) + emergencyHint(c, host, account)
+	hint := "pim-ssh roles"
+	if role != "" {
+		hint = fmt.Sprintf("pim-ssh request %s@%s --for %s --why …", role, host.Token.Name, cli.Duration(c.Policy().Roles[role].Default))
+	}
+	hint += emergencyHint(c, host, account)
 	return nil, "", cli.Missing(hint, "no active grant lets you log in as %s on %s%s", account,
 		host.Token.Name, strings.Join(reasons, ""))
 }
@@ -244,16 +249,6 @@ func onlyAccount(here []client.Request, own statement.Account, host statement.Ho
 	}
 	return "", cli.Usage("pim-ssh access ssh "+text.ShellWord(fmt.Sprintf("%s@%s", opened[0], host)),
 		"your grants give access to several accounts on %s: %s", host, cli.List(opened))
-}
-
-// requestFor returns the request that would open an account, when there is a role for it.
-func requestFor(c *cli.Connection, host client.Host, account statement.Account) string {
-	name := roleFor(c, host, account)
-	if name == "" {
-		return "pim-ssh roles"
-	}
-	return fmt.Sprintf("pim-ssh request %s@%s --for %s --why …", name, host.Token.Name,
-		cli.Duration(c.Policy().Roles[name].Default))
 }
 
 // emergencyHint returns what to add to a hint if the user has an emergency role that opens the account.

@@ -172,10 +172,7 @@ func (a *attempt) findIdentity(ctx context.Context, account statement.Account, r
 		return identity{}, nil
 	}
 	saved, unusable := savedIdentity(a.Connection, a.host, account)
-	if unusable == nil && saved.grant != nil {
-		return saved, nil
-	}
-	if isOwn {
+	if isOwn && (unusable != nil || saved.grant == nil) {
 		return a.ownIdentity(ctx, account)
 	}
 	if unusable == nil {

@@ -64,7 +64,7 @@ func readPasted(ctx context.Context, tty int, lines chan<- string) {
 			time.Sleep(pasteInterval)
 		case b != '\n' && b != '\r' && len(line) < maxPastedLine:
 			line = append(line, b)
-		case len(line) > 0:
+		default:
 			select {
 			case lines <- string(line):
 			case <-ctx.Done():
