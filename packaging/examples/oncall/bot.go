@@ -58,7 +58,7 @@ func (b bot) run(ctx context.Context) error {
 	for {
 		select {
 		case err := <-stopped:
-			return fmt.Errorf("pim-ssh inbox stopped: %v", err)
+			return fmt.Errorf("watching the inbox failed: %v", err)
 		case <-news:
 		case <-time.After(b.retryEvery):
 		}
