@@ -2,7 +2,7 @@
 # try.sh BUILD-COMMAND…: run the `go build` of `make try` and show its progress, because a first build takes minutes.
 # The command must have the flag -v, with which Go names each package that it compiles.
 set -euo pipefail
-echo "Building pim-ssh and pim-brokerd. The first build downloads and compiles the dependencies, which takes a few minutes." >&2
+echo "Building pim-ssh and pim-brokerd. The first build takes a few minutes." >&2
 total=$(CGO_ENABLED=0 go list -deps ./cmd/pim-ssh ./cmd/pim-brokerd | wc -l) # Go prints each download
 compiled=0 shown=0 erase=''
 while IFS= read -r line; do

@@ -3,7 +3,7 @@
 # quoted for a shell. The tour must fit 80x24. Lines that are indented by five spaces are commands, and a test runs them.
 
 # On a later run with --dir, request finds the request that still waits.
-id=$(./as alice pim-ssh request root@db1 --for 1h --why "The disk of db1 is almost full" --no-wait --no-input | head -n 1)
+id=$(./as alice pim-ssh request root@db1 --for 1h --why "The disk of db1 is almost full" --no-wait --no-input | head -n 1 | cut -c 1-9)
 if [ -n "$id" ]; then
   task="alice has requested root on db1. As bob, open the URL that this prints, click
    Approve, and then confirm with y in the second terminal."
@@ -29,7 +29,7 @@ to them. Leave this open, and paste the commands into a second terminal.
      ./as frank pim-ssh audit grants
      ./as frank pim-ssh audit verify
 
-4. See what it takes to get root. As dave, change that in policy.yaml.
+4. See what it takes to get root. As dave, allow it for up to two hours.
      ./as alice pim-ssh explain root@db1
      ./as dave pim-ssh policy set roles.root.longest=2h
 

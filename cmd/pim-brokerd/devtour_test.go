@@ -96,7 +96,7 @@ func (n *newcomer) await(command, pattern string) {
 
 const bothHostsReady = `(.* fresh +enforcing +simulated +ready\n){2}`
 
-var wholeRequestID = regexp.MustCompile(`r-[a-z2-7]{26}`)
+var shortRequestID = regexp.MustCompile(`\br-[a-z2-7]{7}\b`)
 
 func TestTheTrialAcceptsTheNewestPolicyVersion(t *testing.T) {
 	n := startTrial(t)
@@ -125,7 +125,7 @@ func TestTheTrialsHostsConfirmEndsAcrossRestarts(t *testing.T) {
 		t.Errorf("the second run does not offer the request that still waits:\n%s%s", first, n.tour)
 	}
 	for user, end := range map[string]string{"alice": "cancel ", "dave": "revoke --why test "} {
-		id := wholeRequestID.FindString(n.tour)
+		id := shortRequestID.FindString(n.tour)
 		n.as("bob", "approve --yes "+id)
 		if out := n.as(user, end+id); !strings.Contains(out, "confirmed by every host") {
 			t.Errorf("%s:\n%s", end, out)

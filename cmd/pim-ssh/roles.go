@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -117,7 +118,12 @@ func listRoles(ctx context.Context, c *cli.Connection, all bool) error {
 		c.Term.Info("you are not eligible for any role; to list all roles, run: pim-ssh roles --all")
 		return nil
 	}
-	c.Term.PrintTable(term.Table{Header: []string{"ROLE", "HOSTS", "LONGEST", "APPROVALS", "ALSO", "GIVES"}, Rows: rows})
+	table := term.Table{Header: []string{"ROLE", "HOSTS", "LONGEST", "APPROVALS", "ALSO", "GIVES"}, Rows: rows}
+	const alsoColumn = 4
+	if !slices.ContainsFunc(rows, func(row []term.Cell) bool { return row[alsoColumn].Text != "-" }) {
+		table.Optional = []string{"ALSO"}
+	}
+	c.Term.PrintTable(table)
 	if len(descriptions) > 0 && c.Term.Columns() > 0 { // in a pipe, scripts expect one line for each role
 		c.Term.Result("")
 		c.Term.WholeTable([]string{"ROLE", "DESCRIPTION"}, descriptions)

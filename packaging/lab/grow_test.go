@@ -46,7 +46,7 @@ func (d *newDeployment) growInTwelveCommands(t *testing.T) {
 	login.await(t, "waiting for dave")
 	adding.finish(t)
 	login.finish(t)
-	_, inPlace, _ := strings.Cut(d.start(t, "dave$", "pim-ssh doctor").finish(t).Output(), "In place:")
+	_, inPlace, _ := strings.Cut(d.start(t, "dave$", "pim-ssh doctor --verbose").finish(t).Output(), "In place:")
 	if len(d.typed) > 12 {
 		t.Errorf("it took %d commands: %q", len(d.typed), d.typed)
 	}
@@ -112,7 +112,7 @@ func (r *runbooks) growToProduction(t *testing.T) {
 	}
 	r.typeCommand(t, guideCommand{prompt: "dave$", line: "$EDITOR policy.yaml && pim-ssh policy propose"})
 
-	advice := r.typeAs(t, "dave", "pim-ssh doctor")
+	advice := r.typeAs(t, "dave", "pim-ssh doctor --verbose")
 	for _, command := range []string{"pim-ssh breakglass kit", "pim-ssh policy set stewards.threshold=2", "pim-ssh policy add-admin-roles"} {
 		if !strings.Contains(advice, command) {
 			t.Errorf("doctor does not advise %s", command)
@@ -125,7 +125,7 @@ func (r *runbooks) growToProduction(t *testing.T) {
 
 // wantDoctorIsContent checks that what doctor advised is in place.
 func (r *runbooks) wantDoctorIsContent(t *testing.T) {
-	_, inPlace, _ := strings.Cut(r.typeAs(t, "dave", "pim-ssh doctor"), "In place:")
+	_, inPlace, _ := strings.Cut(r.typeAs(t, "dave", "pim-ssh doctor --verbose"), "In place:")
 	for _, claim := range []string{"Brokers: 3 of 3", "Custodians: any 2 of 3", "MFA: ", "Stewards: any 2 of", "Admin roles: ", "Backups: "} {
 		if !strings.Contains(inPlace, claim) {
 			t.Errorf("doctor does not say %q", claim)

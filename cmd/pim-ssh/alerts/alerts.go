@@ -67,6 +67,9 @@ func (c connection) listAlerts(ctx context.Context, all bool, least, only string
 	alerts = slices.DeleteFunc(alerts, func(a alert.Alert) bool {
 		return !a.Severity.AtLeast(severity) || (only != "" && !isNamed(a, only))
 	})
+	if err == nil && only != "" && len(alerts) == 0 {
+		return cli.Missing("pim-ssh alerts --all", "no open alert has the id or rule %s", only)
+	}
 	if err != nil || c.JSON() {
 		return cmp.Or(err, term.JSONLines(c.Term, alerts))
 	}
@@ -74,9 +77,6 @@ func (c connection) listAlerts(ctx context.Context, all bool, least, only string
 		c.printMostUrgent(alerts)
 	} else {
 		c.printInFull(alerts)
-	}
-	if only != "" && len(alerts) == 0 {
-		return cli.Missing("pim-ssh alerts --all", "no open alert has the id or rule %s", only)
 	}
 	if len(alerts) > 0 && !all {
 		c.Term.Info("after you have investigated: pim-ssh alerts ack ID --why TEXT")

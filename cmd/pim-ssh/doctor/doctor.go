@@ -65,7 +65,7 @@ func Command(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "doctor",
 		Short: "list what the deployment lacks for production",
-		Long: "Lists what is missing, most important first, each with the command that adds it. Replace the words\n" +
+		Long: "Lists what is missing, most important first, with the commands that add it. Replace the words\n" +
 			"in capitals. It changes nothing, and exits with 0 even if something is missing. It fails if the\n" +
 			"brokers are unavailable or a clock is wrong.\n\n" +
 			"To check a host, run `pim-hostd doctor` there.",
@@ -100,6 +100,9 @@ func checkCluster(ctx context.Context, c *cli.Connection) error {
 	return shown.CheckClocks()
 }
 
+// maxWithSteps is how many items have room for their commands on a screen of 24 rows.
+const maxWithSteps = 4
+
 func printResults(env *cli.Env, results []Result) {
 	t := env.Term
 	with := func(s state) []Result {
@@ -110,7 +113,14 @@ func printResults(env *cli.Env, results []Result) {
 		t.Result("%s", term.Strong("Missing for production, most important first:"))
 	}
 	for i, r := range lacking {
-		t.Result("\n%d. %s: %s", i+1, term.Strong(r.Title), r.Summary)
+		if t.ShortResults() {
+			t.Result("%s", term.Brief(fmt.Sprintf("%d. %s: %s", i+1, r.Title, r.Summary), t.Columns()))
+			if i >= maxWithSteps {
+				continue
+			}
+		} else {
+			t.Result("\n%d. %s: %s", i+1, term.Strong(r.Title), r.Summary)
+		}
 		where := ""
 		for _, s := range r.Steps {
 			if s.Where != where {
@@ -119,6 +129,10 @@ func printResults(env *cli.Env, results []Result) {
 			t.Result("%s", "   "+env.InProfile(s.Command))
 			where = s.Where
 		}
+	}
+	if t.ShortResults() && len(lacking) > 0 {
+		t.Result("%d in place, %d not checked; --verbose shows all details and commands", len(with(isPresent)), len(with(isUnchecked)))
+		return
 	}
 	separator := ""
 	if len(lacking) > 0 {

@@ -111,7 +111,11 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 		printRemarks(env.Term.Warn, "warning", warnings)
 		env.Term.Info("%s is %s: %s, %s%s", path, term.Cell{Text: "valid", Tone: term.Good}, cli.Count(people, "user"),
 			cli.Count(roles, "role"), warningCount(warnings))
-		env.Term.Info("publish it with: pim-ssh policy propose %s (for a new deployment: pim-ssh policy sign %[1]s --first)", path)
+		if c, err := env.Offline(); err != nil {
+			env.Term.Info("for a new deployment, run: pim-ssh policy sign %s --first", path)
+		} else if !(source{File: file}).isInForce(c.Chain()) {
+			env.Term.Info("publish it with: pim-ssh policy propose %s", path)
+		}
 	}
 	if strict && len(warnings) > 0 {
 		return cli.Invalid("fix the warnings, or run without --strict", "%s has %s", path, cli.Count(len(warnings), "warning"))

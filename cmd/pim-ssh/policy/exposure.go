@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // printExposures says what compromised providers could do, if the policy has any. It prints each sentence once, with
@@ -91,6 +92,7 @@ func printOperatorExposures(env *cli.Env, doc *policy.Document) {
 		if len(line.Operators) > 1 {
 			who = "operators"
 		}
-		env.Term.Result("%s %s: %s", who, strings.Join(cli.Strings(line.Operators), ", "), line.Text)
+		env.Term.Result("%s %s: %s", term.Cell{Text: who, OnTerminal: "among the keys of"},
+			strings.Join(cli.Strings(line.Operators), ", "), line.Text)
 	}
 }

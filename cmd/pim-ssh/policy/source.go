@@ -100,7 +100,7 @@ func (s source) with(change Change) (source, error) {
 	}
 	changed, err := parseSource(s.path, text)
 	if mistakes := policyfile.Errors(nil); errors.As(err, &mistakes) {
-		return source{}, cli.Invalid(fmt.Sprintf("see near line %d, and make this change in an editor", mistakes[0].Line),
+		return source{}, cli.Invalid("correct the command, or make this change in an editor",
 			"%s was not changed, because the result would be invalid: %s", s.path, mistakes[0].Msg)
 	}
 	return changed, err

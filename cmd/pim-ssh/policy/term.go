@@ -42,7 +42,7 @@ func keptTerm(ctx context.Context, c *cli.Connection) statement.Seconds {
 	doc := c.Policy()
 	term, known := currentTerm(ctx, c)
 	if known && term > 0 {
-		c.Term.Info("keeping the term of revision %d, which the brokers report as %s", doc.Revision, days(term))
+		c.Term.Info("the new revision will be valid for %s, as the brokers report revision %d was", days(term), doc.Revision)
 		return term
 	}
 	why := "the brokers cannot tell the term of revision %d"

@@ -75,11 +75,11 @@ func cancelByID(ctx context.Context, c *cli.Connection, id string, flags endFlag
 
 // cancelWithoutID offers to cancel the user's open request or grant, or one of several.
 func cancelWithoutID(ctx context.Context, c *cli.Connection, flags endFlags, yes bool) error {
-	own, err := ownRequests(ctx, c)
+	open, err := ownRequests(ctx, c)
 	if err != nil {
 		return err
 	}
-	own = Related(own).firsts()
+	own := Related(open).firsts()
 	var r client.Request
 	switch {
 	case len(own) == 0:
@@ -92,6 +92,9 @@ func cancelWithoutID(ctx context.Context, c *cli.Connection, flags endFlags, yes
 		}
 	default:
 		return cli.Usage("pim-ssh status, then pim-ssh cancel ID", "you have %d open requests and grants", len(own))
+	}
+	if Related(open).hasExtensionOf(r) {
+		c.Term.Warn("this also cancels the extension of %s", currentID(r))
 	}
 	if err := c.Agree(ctx, term.Card{}, yes, endQuestion(r, false), cli.Invalid("", "nothing was cancelled")); err != nil {
 		return err

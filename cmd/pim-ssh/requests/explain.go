@@ -106,7 +106,7 @@ func explain(ctx context.Context, c *cli.Connection, what string, who asker) err
 	if c.JSON() {
 		return c.Term.JSON(e)
 	}
-	c.Term.Card(e.card())
+	c.Term.Card(e.card(c))
 	return nil
 }
 
@@ -135,6 +135,9 @@ func explainSubject(ctx context.Context, c *cli.Connection, what string, who ask
 	}
 	if account, where, err := parseScope(what); err == nil {
 		if err := checkNotAnAccount(ctx, c, account, where); err != nil {
+			if refusal, ok := errors.AsType[*broker.Error](err); ok {
+				refusal.Hint = strings.NewReplacer(" request ", " explain ", ` --why "…"`, "").Replace(refusal.Hint)
+			}
 			return explanation{}, err
 		}
 	}
@@ -467,8 +470,11 @@ func explainHost(c *cli.Connection, name statement.HostName, who asker,
 	return e
 }
 
-func (e explanation) card() term.Card {
+func (e explanation) card(c *cli.Connection) term.Card {
 	fields := []term.Field{{Label: "is", Lines: e.Lines}, {Label: "blocked by", Lines: e.Problems, Tone: term.Danger}}
+	if c.Term.Columns() > 0 {
+		fields[0].Label = "summary"
+	}
 	for _, r := range e.Rules {
 		text := slices.Clone(r.Lines)
 		if r.CheckedBy == policyfile.OnlyBrokers {

@@ -145,12 +145,17 @@ const extendNotice statement.Seconds = 30 * 60
 // printStartsAndEnds says when waiting grants start, and which active ones end soon.
 func printStartsAndEnds(c *cli.Connection, open Related) {
 	now := c.Clock()
-	for _, r := range open.openGrants(now) {
-		isExtended := slices.ContainsFunc(open, func(other client.Request) bool { return other.Extends == string(r.GrantID()) })
+	for _, r := range open {
+		if r.Grant == nil {
+			if r.At > now {
+				c.Term.Info("%s starts at %s, if it is approved", currentID(r), c.Time(r.At))
+			}
+			continue
+		}
 		left := r.Grant.Until.Sub(now)
 		if r.Grant.Phase(now) == broker.PhaseWaiting {
 			c.Term.Info("%s starts at %s, if it is still allowed then", currentID(r), c.Time(r.Grant.From))
-		} else if left <= extendNotice && !isExtended {
+		} else if left <= extendNotice && !open.hasExtensionOf(r) {
 			c.Term.Info("%s expires in %s; to extend it: %s", currentID(r), cli.RoughDuration(left), requestview.ExtendCommandLine(r))
 		}
 	}

@@ -98,14 +98,14 @@ func chooseRole(ctx context.Context, c *cli.Connection, roles []statement.RoleNa
 		}
 		choices = append(choices, fmt.Sprintf("%-14s  %s", name, about))
 	}
-	chosen, err := c.Term.Choose(ctx, "Request which role? (to skip, press Enter)", choices)
+	chosen, err := c.Term.Choose(ctx, "Request which role? (to cancel, press Enter)", choices)
 	return roles[chosen], err
 }
 
 // askForDetails asks for a reason and a ticket until the role accepts them.
 func askForDetails(ctx context.Context, c *cli.Connection, body statement.Request) (_ statement.Request, err error) {
 	role := c.Policy().Roles[body.Role]
-	reason := "a reason (to skip, press Enter)"
+	reason := "a reason (to cancel, press Enter)"
 	if role.ReasonLeast > 1 {
 		reason = fmt.Sprintf("a reason of at least %d characters", role.ReasonLeast)
 	}

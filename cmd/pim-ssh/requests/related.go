@@ -86,6 +86,10 @@ func (all Related) unexpired(now statement.Time) Related {
 	return all.where(func(r client.Request) bool { return r.Grant != nil && now < r.Grant.Until })
 }
 
+func (all Related) hasExtensionOf(r client.Request) bool {
+	return slices.ContainsFunc(all, func(other client.Request) bool { return other.Extends == string(r.GrantID()) })
+}
+
 // firsts returns those that extend none of the others.
 func (all Related) firsts() Related {
 	return all.where(func(r client.Request) bool {

@@ -56,7 +56,7 @@ func Command(env *cli.Env) *cobra.Command {
 			"MFA, you are prompted for a TOTP code (or pass --totp), or your security key is used. If you already\n" +
 			"have an identical pending request, this command waits for that one instead of creating another.",
 		Example: "  pim-ssh request db-admin@db1 --for 1h --why \"INC-42 replica lag\"\n" +
-			"  pim-ssh request web-deploy@tier=web --at 22:00 --why \"release 7\" --ticket REL-7",
+			"  pim-ssh request web-deploy@tier=web --at 22:00 --why release --ticket REL-7",
 		Args:              roleAndScope(env, &flags),
 		ValidArgsFunction: completeSubject(env, EligibleRoles),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -318,6 +318,9 @@ func printRequest(c *cli.Connection, r client.Request) error {
 	}
 	if r.At > c.Clock() {
 		c.Term.Info("starts at %s, if it is still allowed then", c.Time(r.At))
+		if _, offset := r.At.Std().In(c.Now().Location()).Zone(); offset != 0 && r.Extends == "" && c.Term.Columns() > 0 {
+			c.Term.Info("that is %s", r.At.Std().UTC().Format("2006-01-02 15:04 MST"))
+		}
 	}
 	isPlainSSH := c.Command == "match" // its user may know no command of ours
 	if len(r.Needs) > 0 && (isPlainSSH || !c.Term.Short()) {
@@ -338,7 +341,7 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 		return saveKey(c, r, private)
 	}
 	if flags.noWait {
-		c.Term.Info("to check on it, run: pim-ssh status")
+		c.Term.Info("to check on it, run: pim-ssh status %s", cli.ShortID(r.ID()))
 		return saveKey(c, r, private)
 	}
 	if flags.offersEmergency && len(r.Needs) > 0 {
@@ -450,7 +453,7 @@ func printGrant(c *cli.Connection, r client.Request, where string) error {
 	case where == keys.InAgent:
 		c.Term.Info("if ssh cannot find the host or the certificate, run once: pim-ssh account setup")
 	default:
-		c.Term.Warn("the key could not be added to an ssh-agent; to let ssh find it, run this once: pim-ssh account setup")
+		c.Term.Warn("no ssh-agent has the key; so that ssh finds it, run once: pim-ssh account setup")
 	}
 	c.Term.Detail("for more time: %s", requestview.ExtendCommandLine(r))
 	return nil

@@ -44,6 +44,11 @@ func ReviewCommand(env *cli.Env) *cobra.Command {
 		Args:              cli.SomeArgs("ID", "pim-ssh inbox"),
 		ValidArgsFunction: cli.CompleteIDs(env, openReviews),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if !env.MayAsk() { // a usage error comes before any other
+				if _, err := env.AskWhy(cmd.Context(), why, "pim-ssh access review "+args[0]); err != nil {
+					return err
+				}
+			}
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
 				return err

@@ -108,7 +108,8 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	defer hosts.WarnOfEntries(c, entered)
 	if len(shown) == 0 {
 		if len(verified) == len(views) {
-			c.Term.Info("you have no open requests or grants; to request access: pim-ssh request ROLE@HOST --for 1h --why …")
+			c.Term.Info("you have no open requests or grants; for past ones: pim-ssh status --history")
+			c.Term.Info("to request access: pim-ssh request ROLE@HOST --for 1h --why …")
 		}
 		return nil
 	}
@@ -146,7 +147,8 @@ func VerifiedRequests(ctx context.Context, c *cli.Connection, views []api.Reques
 // statusRow is one line of the list: the request, or its grant once there is one.
 func statusRow(c *cli.Connection, r client.Request) []term.Cell {
 	now := c.Clock()
-	hosts, state := r.Hosts, term.Cell{Text: string(r.State(now)), Tone: requestview.StatusOf(r, now).Tone()}
+	status := requestview.StatusOf(r, now)
+	hosts, state := r.Hosts, term.Cell{Text: string(r.State(now)), OnTerminal: status.Label(), Tone: status.Tone()}
 	if r.Grant != nil {
 		hosts, state.Text = r.Grant.Hosts, string(r.Grant.Phase(now))
 	}
@@ -220,7 +222,7 @@ func CollectIfReady(ctx context.Context, c *cli.Connection, r client.Request) {
 	}
 	if granted, err := c.Grant(ctx, string(r.GrantID())); err == nil {
 		if _, where, err := ssh.CollectFor(ctx, c, granted, private); err == nil {
-			c.Term.Info("%s is granted; certificate in: %s", currentID(r), where)
+			c.Term.Detail("%s is granted; certificate in: %s", currentID(r), where)
 			return
 		}
 	}

@@ -205,7 +205,7 @@ func (s *server) showAction(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		p.Problem = problemOf(err)
 	}
-	p.Body, p.Scripts, p.Status = body, []string{"live.js"}, "The terminal running pim-ssh web shows the same information."
+	p.Body, p.Scripts, p.Status = body, []string{"live.js"}, "The terminal running pim-ssh web shows what you sign."
 	s.write(w, http.StatusOK, p)
 }
 

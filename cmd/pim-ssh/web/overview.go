@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -18,8 +19,8 @@ import (
 
 // overviewPage answers "is everything all right?".
 type overviewPage struct {
-	At, HostsAt     statement.Time
-	Concerns        []link // what needs attention, the most urgent first
+	At              statement.Time // of the oldest part
+	Concerns        []link         // what needs attention, the most urgent first
 	IsUrgent        bool
 	Unchecked       map[string]string
 	Waiting, Grants few[requestview.Summary]
@@ -53,7 +54,7 @@ func (s *server) readOverview(ctx context.Context, c *cli.Connection, _ url.Valu
 		hosts.WarnOfEntries(c, ready.entries)
 	}
 	p.NotReady = fewOf(ready.notReady, "hosts?state=not+ready")
-	p.HostsAt = ready.at
+	p.At = min(p.At, cmp.Or(ready.at, p.At))
 	p.addConcerns(c, now, ready)
 	return content{"Overview", "overview", p}, nil
 }

@@ -11,7 +11,10 @@ const localTimes = (() => {
   const exact = format({ dateStyle: "full", timeStyle: "long" });
   const precise = format({ dateStyle: "medium", timeStyle: "medium" });
   return (root) => {
-    for (const e of root.querySelectorAll(".zone")) e.textContent = exact.resolvedOptions().timeZone;
+    for (const e of root.querySelectorAll(".zone")) {
+      e.textContent = exact.resolvedOptions().timeZone;
+      if (e.closest("#period")) e.parentElement.hidden = e.textContent === "UTC";
+    }
     const now = new Date();
     for (const e of root.querySelectorAll("time[datetime]")) {
       const at = new Date(e.dateTime);
