@@ -19,7 +19,7 @@ func TestEveryTestThatADocumentNamesExists(t *testing.T) {
 			}
 		}
 	}
-	least := map[string]int{"../packaging/doc/dev/threat-model.md": 80}
+	least := map[string]int{"../packaging/doc/dev/testing.md": 5} // the tests of the four guarantees
 	for _, document := range append(documents(t), "../.ci/repeat") {
 		text, err := os.ReadFile(document)
 		if err != nil {
