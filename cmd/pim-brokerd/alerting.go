@@ -21,6 +21,9 @@ import (
 	"pim-ssh/cmd/pim-brokerd/metrics"
 )
 
+// maxJournalLines is how many lines may wait. Further ones are dropped and counted, so that a hung journal stops nothing.
+const maxJournalLines = 8192
+
 // oversight is what tells people of the events: the history with its alerts, the journal, and the notifier.
 type oversight struct {
 	*member
@@ -34,7 +37,7 @@ type oversight struct {
 
 func newOversight(m *member, credentials string) *oversight {
 	node := m.node.Load()
-	o := &oversight{member: m, started: clock(), counts: metrics.NewEvents(), lines: make(chan summary.Event, 8192)}
+	o := &oversight{member: m, started: clock(), counts: metrics.NewEvents(), lines: make(chan summary.Event, maxJournalLines)}
 	o.history = history.Runner{History: history.New(node, o.tell), File: filepath.Join(m.config.Dir, historyFile),
 		Cluster: node, Others: m.othersHistories, Now: clock, Log: m.log}
 	if err := o.history.Load(o.history.File); err != nil && !errors.Is(err, fs.ErrNotExist) {

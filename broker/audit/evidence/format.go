@@ -38,7 +38,7 @@ const (
 	maxDocument = 4 << 20  // bytes of an event, a policy revision or the manifest
 	maxSmall    = 8 << 10  // bytes of a signature, a checkpoint or a proof
 	maxHeld     = 1 << 30  // bytes of all that is read into memory; recordings are not
-	maxFaults   = 1000
+	maxFaults   = 1000     // damaged files that are named, so that a hostile folder cannot flood the output
 )
 
 // The files that every folder has.

@@ -19,8 +19,8 @@ import (
 const AudienceVariable = "PIM_SSH_AUDIENCE"
 
 const (
-	timeout   = time.Minute
-	maxOutput = 64 << 10 // more than a token may have, so that whoever verifies it can name its size
+	timeout   = time.Minute // then the command is killed, so that it cannot hang its caller
+	maxOutput = 64 << 10    // more than a token may have, so that whoever verifies it can name its size
 	maxShown  = 500
 )
 

@@ -28,6 +28,7 @@ var libraryLimits = map[string]int{"bark": 2000, "googlechat": 4000, "hangouts":
 	"notifiarr": 2000, "opsgenie": 4000, "pushbullet": 2000, "pushover": 1024, "rocketchat": 4000, "signal": 2000,
 	"wecom": 2048, "zulip": 4000}
 
+// maxCalls limits calls that have not returned, so that a receiver that never answers cannot use up our connections.
 const maxCalls = 64
 
 func newService(e Endpoint, address string, u *url.URL) (sender, error) {

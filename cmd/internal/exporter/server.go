@@ -37,8 +37,8 @@ type Server struct {
 }
 
 const (
-	timeout        = 10 * time.Second
-	maxConnections = 16 // anybody may connect, and the daemon needs its descriptors
+	timeout        = 10 * time.Second // so that an idle caller gives up its connection
+	maxConnections = 16               // anybody may connect, and the daemon needs its descriptors
 )
 
 // Run serves until ctx ends. It logs an error and tries again, because the address may come late. The daemon works

@@ -17,7 +17,7 @@ type Limits struct {
 	Dossiers   int // beyond it, those that open nothing are dropped
 }
 
-// DefaultLimits returns the limits that packaging/doc/dev/limits.md documents.
+// DefaultLimits returns a host's limits. Live grants may exceed Dossiers, because brokers limit them only per user.
 func DefaultLimits() Limits { return Limits{Tombstones: 16_384, Dossiers: 4096} }
 
 const (

@@ -25,10 +25,10 @@ import (
 )
 
 const (
-	attempts       = 4
+	attempts       = 4 // of one request, to outlast a brief outage; then the command fails
 	firstPause     = 200 * time.Millisecond
-	requestTimeout = 10 * time.Minute
-	maxAnswer      = 4 << 20 // of all but a file
+	requestTimeout = 10 * time.Minute // of each attempt, which may transfer a large file
+	maxAnswer      = 4 << 20          // of all but a file
 )
 
 // bucket is a place behind the S3 interface.

@@ -21,13 +21,13 @@ const (
 	maxHeader = 8 << 10 // bytes; net/http reads 4 KiB more
 	maxBody   = 16 << 10
 
-	maxConnections       = 512
-	maxSourceConnections = 32
+	maxConnections       = 512 // unauthenticated ones must fit into half of the systemd unit's memory
+	maxSourceConnections = 32  // so that one address cannot take them all
 
-	sourceBurst  = 200 // requests
-	sourceRefill = 10  // a second
-	signInWeight = 10  // a tap of a stranger is tried against every passkey of the policy
-	maxSources   = 8192
+	sourceBurst  = 200  // requests
+	sourceRefill = 10   // a second
+	signInWeight = 10   // a tap of a stranger is tried against every passkey of the policy
+	maxSources   = 8192 // that are remembered; beyond that, all counts are reset to bound memory
 
 	maxReaders   = 8 // requests of people who are signed in that are served at once
 	maxStrangers = 2 // taps of strangers that are checked at once
