@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"flag"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -48,5 +49,23 @@ func TestEveryRowHasItsBenchmarkAndAKeptFigure(t *testing.T) {
 		}) {
 			t.Errorf("%s: no kept figure, or no benchmark", r.name)
 		}
+	}
+}
+
+var update = flag.Bool("update", false, "rewrite the manual's table from kept.json")
+
+func TestTheManualShowsTheKeptFigures(t *testing.T) {
+	const path = "../../" + manualFile
+	rows, rowsErr := pickRows(".")
+	kept, keptErr := readResults("kept.json")
+	if keptErr == nil && *update {
+		keptErr = updateManual(path, kept)
+	}
+	text, err := os.ReadFile(path)
+	if err := cmp.Or(rowsErr, keptErr, err); err != nil {
+		t.Fatal(err)
+	}
+	if string(generatedPart.Find(text)) != manualTable(rows, kept) {
+		t.Errorf("%s differs from kept.json: run go test ./packaging/bench -update", manualFile)
 	}
 }

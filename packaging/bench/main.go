@@ -21,10 +21,11 @@ import (
 )
 
 const (
-	keptFile = "packaging/bench/kept.json"
-	logFile  = "build/bench.log"
-	pageFile = "build/bench.md"
-	jsonFile = "build/bench.json"
+	keptFile   = "packaging/bench/kept.json"
+	manualFile = "packaging/doc/dev/benchmarks.md"
+	logFile    = "build/bench.log"
+	pageFile   = "build/bench.md"
+	jsonFile   = "build/bench.json"
 )
 
 // results is the content of keptFile and jsonFile.
@@ -69,7 +70,7 @@ func run(pattern string, keep bool) error {
 		failed = errors.Join(failed, r.compare(now.Figures[r.name], kept.Figures[r.name]))
 	}
 	if keep && failed == nil {
-		return kept.write(keptFile)
+		return errors.Join(kept.write(keptFile), updateManual(manualFile, kept))
 	}
 	return failed
 }

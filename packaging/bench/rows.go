@@ -15,7 +15,7 @@ var rowsText string
 type row struct {
 	pkg, name, benchmark, metric, floor string
 	goal, tolerance                     float64 // 0: none
-	goalIsRatio                         bool
+	goalIsRatio, inManual               bool
 }
 
 func parseRows(text string) (rows []row, _ error) {
@@ -38,7 +38,8 @@ func parseRows(text string) (rows []row, _ error) {
 			if err := cmp.Or(goalErr, err); err != nil {
 				return nil, fmt.Errorf("rows.txt:%d: %w", n+1, err)
 			}
-			rows = append(rows, row{pkg, fields[0], fields[1], fields[2], fields[3], goal, tolerance, isRatio})
+			name, inManual := strings.CutPrefix(fields[0], "* ")
+			rows = append(rows, row{pkg, name, fields[1], fields[2], fields[3], goal, tolerance, isRatio, inManual})
 		}
 	}
 	return rows, nil

@@ -1,0 +1,50 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+)
+
+var (
+	// generatedPart is the part of the manual that comes from the saved results.
+	generatedPart = regexp.MustCompile(`(?m)^Measured on .*\n\n(\|.*\n)+`)
+	// unit finds the unit in the name of a metric.
+	unit = regexp.MustCompile(`\b((events-)?per-s|ms|s|KB|MB|bytes|cores)\b`)
+)
+
+// updateManual replaces the table of figures in the page at path.
+func updateManual(path string, kept results) error {
+	rows, rowsErr := parseRows(rowsText)
+	text, err := os.ReadFile(path)
+	if err := cmp.Or(rowsErr, err); err != nil {
+		return err
+	}
+	if !generatedPart.Match(text) {
+		return fmt.Errorf("%s has no table after a line that begins with \"Measured on\"", path)
+	}
+	return os.WriteFile(path, generatedPart.ReplaceAllLiteral(text, []byte(manualTable(rows, kept))), 0o644)
+}
+
+func manualTable(rows []row, kept results) string {
+	var table strings.Builder
+	fmt.Fprintf(&table, "Measured on %s.\n\n| Figure | Value | Baseline | Benchmark |\n|---|---|---|---|\n", kept.Run)
+	for _, r := range rows {
+		if !r.inManual {
+			continue
+		}
+		f := kept.Figures[r.name]
+		baseline := ""
+		if strings.Contains(r.floor, "floor") { // other floors only stand for the speed of the machine
+			baseline = withUnit(f.Floor, r.floor)
+		}
+		fmt.Fprintf(&table, "| %s | %s | %s | %s |\n", r.name, withUnit(f.Median, r.metric), baseline, r.function())
+	}
+	return table.String()
+}
+
+func withUnit(value float64, metric string) string {
+	return number(value) + " " + strings.ReplaceAll(unit.FindString(metric), "-", " ")
+}
