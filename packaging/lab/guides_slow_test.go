@@ -236,10 +236,17 @@ func (r *runbooks) joiner(t *testing.T, follow func()) {
 	r.wantGrantWorks(t, "gwen")
 }
 
-func (r *runbooks) leaver(t *testing.T, follow func()) {
+// leaver types the commands of integrate/leavers.md, to which the runbook links.
+func (r *runbooks) leaver(t *testing.T, _ func()) {
 	r.wantGrantWorks(t, "erin")
 	session := r.openSession(t, "erin")
-	follow()
+	page := string(read(t, filepath.Join(top, "packaging/doc/integrate/leavers.md")))
+	runbook, _, _ := strings.Cut(page, "\n## Block leavers automatically\n")
+	g, err := parseGuide(runbook)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.follow(t, g.section(t, "Offboard a user"))
 	session.Wait(t, time.Minute)
 	r.ssh(t, "erin", "db1", "true").Want(t, 255)
 	r.pim(t, "erin", "request", "db-admin@db1", "--why", "once more", "--no-wait").Refused(t)

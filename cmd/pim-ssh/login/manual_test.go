@@ -73,7 +73,7 @@ var explained = regexp.MustCompile(`^issuers\.corp(: is not used|\.account:|\.si
 
 func TestPolicyExcerptsOfTheManualAreValid(t *testing.T) {
 	pages, _ := filepath.Glob("../../../packaging/doc/integrate/sso*.md")
-	if len(pages) < 5 {
+	if len(pages) < 2 {
 		t.Fatalf("there are only %v", pages)
 	}
 	_, expected, err := policyfile.ParseWarned("around", []byte(policyOf(t, "")), brokertest.Now())
@@ -86,7 +86,7 @@ func TestPolicyExcerptsOfTheManualAreValid(t *testing.T) {
 			t.Fatal(err)
 		}
 		guides := []string{string(page)}
-		if filepath.Base(path) == "sso-others.md" { // one provider in each section
+		if filepath.Base(path) == "sso-providers.md" { // one provider in each section
 			guides = strings.Split(string(page), "\n## ")[1:]
 		}
 		for _, guide := range guides {

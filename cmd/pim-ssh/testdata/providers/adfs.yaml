@@ -3,7 +3,7 @@
 #   token      Custom-Id-Tokens-in-AD-FS.md; unique_name is from https://github.com/jumbojett/OpenID-Connect-PHP/issues/132
 # From memory: the key set, the names group and primarysid, and that one group is a string.
 # Microsoft documents added claims only for response_mode=form_post, so the last case goes without them.
-guide: sso-others.md
+guide: sso-providers.md
 section: ADFS
 client: CLIENT-ID
 discovery:

@@ -3,7 +3,7 @@
 #   token   https://auth0.com/docs/tokens/id-tokens/id-token-structure
 #           https://auth0.com/docs/tokens/create-namespaced-custom-claims
 # From memory: the rest of the discovery document, the key set, and that max_age adds auth_time.
-guide: sso-others.md
+guide: sso-providers.md
 section: Auth0
 client: CLIENT-ID
 discovery:

@@ -4,7 +4,7 @@
 #   token      authentik/providers/oauth2/id_token.py, blueprints/system/providers-oauth2.yaml
 #   HS256      authentik/providers/oauth2/models.py
 # From memory: the endpoints' paths and the value of acr.
-guide: sso-others.md
+guide: sso-providers.md
 section: Authentik
 client: CLIENT-ID
 discovery:

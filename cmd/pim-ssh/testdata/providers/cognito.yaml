@@ -2,7 +2,7 @@
 #   keys   amazon-cognito-user-pools-using-tokens-verifying-a-jwt.md, also for issuer and jwks_uri
 #   token  amazon-cognito-user-pools-using-the-id-token.md
 # From memory: the rest of the discovery document, and the claim cognito:groups.
-guide: sso-others.md
+guide: sso-providers.md
 section: Amazon Cognito
 client: CLIENT-ID
 discovery:

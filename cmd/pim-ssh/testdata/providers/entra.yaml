@@ -3,8 +3,8 @@
 #   keys       access-tokens.md, also for ?appid=
 #   token      id-token-claims-reference.md, optional-claims-reference.md
 # From memory: the list of algorithms, and that iat and nbf are five minutes early.
-guide: sso-entra.md
-section: Add it to the policy
+guide: sso-providers.md
+section: Microsoft Entra ID
 client: APPLICATION-ID
 discovery:
   issuer: https://login.microsoftonline.com/TENANT-ID/v2.0

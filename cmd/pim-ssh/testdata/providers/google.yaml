@@ -5,8 +5,8 @@
 # The other values in the discovery document match copies that users have published.
 # From memory: the key set, and that the secret is required.
 # The mock has another issuer URL, so login/request_test.go tests that Google gets no prompt=login.
-guide: sso-google.md
-section: Add it to the policy
+guide: sso-providers.md
+section: Google Workspace
 client: CLIENT-ID.apps.googleusercontent.com
 secret: CLIENT-SECRET
 discovery:

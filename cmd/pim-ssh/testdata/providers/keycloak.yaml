@@ -2,8 +2,8 @@
 #   discovery  OIDCWellKnownProvider.java, which also lists the default claims
 #   keys       utils/JWKSServerUtils.java, which publishes every enabled key, whatever its use
 # From memory: the algorithms, the claims typ, azp and sid, and what the guide's mappers add (roles and amr).
-guide: sso-keycloak.md
-section: Add it to the policy
+guide: sso-providers.md
+section: Keycloak
 client: pim-ssh
 discovery:
   issuer: https://id.corp.example/realms/staff

@@ -1,8 +1,8 @@
 # Okta, with a custom authorization server. The source of the discovery document, keys and token is
 # https://github.com/okta/okta-developer-docs, packages/@okta/vuepress-site/docs/reference/api/oidc/index.md.
 # From memory: that the code flow keeps name and preferred_username in the ID token.
-guide: sso-okta.md
-section: Add it to the policy
+guide: sso-providers.md
+section: Okta
 client: CLIENT-ID
 discovery:
   issuer: https://corp.okta.com/oauth2/default

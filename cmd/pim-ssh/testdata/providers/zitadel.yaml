@@ -3,7 +3,7 @@
 #   token      docs/docs/apis/openidoauth/claims.md. Its example wraps the role object in a list; the tokens that users
 #              have published have the bare object, as here.
 # From memory: the endpoints' paths, the algorithms and the key set.
-guide: sso-others.md
+guide: sso-providers.md
 section: Zitadel
 client: CLIENT-ID
 discovery:
