@@ -61,7 +61,9 @@ func (s *archiveStory) recoverFiles(server s3test.Server) {
 }
 
 func (s *archiveStory) protectBucket(server s3test.Server) {
-	policy, apply := s.block("Protect the bucket", "json"), s.block("Protect the bucket", "sh")
+	example, err := os.ReadFile("../../packaging/examples/bucket-policy.json")
+	s.must(err)
+	policy, apply := string(example), s.block("Protect the bucket", "sh")
 	if server.IsMinIO {
 		policy = strings.Replace(policy, `"Principal": "*",`, "", 1)
 		apply = "mc admin policy create minio no-delete policy.json; mc admin policy attach minio no-delete --user operator"

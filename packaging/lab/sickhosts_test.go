@@ -91,7 +91,7 @@ var worseRow = regexp.MustCompile(`(?m)^\| ([^|]+) \| ([^|]+) \| [^|]+ \|$`)
 
 func TestManualListsWhereASickHostDoesWorseThanStock(t *testing.T) {
 	parallel(t)
-	_, section, _ := strings.Cut(string(read(t, "../doc/operate/sick-hosts.md")), "| Condition | What fails | Why |\n")
+	_, section, _ := strings.Cut(string(read(t, "../doc/operate/troubleshooting.md")), "| Condition | What fails | Why |\n")
 	section, _, _ = strings.Cut(section, "\n\n")
 	listed, expected := map[string][]string{}, map[string][]string{}
 	for _, row := range worseRow.FindAllStringSubmatch(section, -1) {
@@ -103,6 +103,6 @@ func TestManualListsWhereASickHostDoesWorseThanStock(t *testing.T) {
 		}
 	}
 	if diff := cmp.Diff(expected, listed); diff != "" {
-		t.Errorf("operate/sick-hosts.md differs from the table (-table +manual):\n%s", diff)
+		t.Errorf("operate/troubleshooting.md differs from the table (-table +manual):\n%s", diff)
 	}
 }
