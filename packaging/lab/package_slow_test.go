@@ -61,6 +61,7 @@ var others = map[string][]string{
 		"/usr/share/doc/pim-ssh/examples/policy.yaml",
 		"/usr/lib/systemd/system/pim-ssh-page.service", "/usr/share/man/man8/pim-ssh-page.8.gz",
 		"/usr/share/doc/pim-ssh/examples/page.yaml",
+		"/usr/share/doc/pim-ssh/examples/bucket-policy.json", "/usr/share/doc/pim-ssh/examples/bucket-policy-aws.json",
 		"/usr/share/doc/pim-ssh/packaging/doc/README.md", "/usr/share/doc/pim-ssh/packaging/doc/operate/runbooks.md",
 		"/usr/share/doc/pim-ssh/examples/company.yaml", "/usr/share/doc/pim-ssh/examples/company-scenarios.yaml",
 		"/usr/share/doc/pim-ssh/examples/scenarios.yaml"},
