@@ -29,7 +29,7 @@ import (
 // A command that is marked "refused" must exit with 1, and one that is marked "fails" with anything but 0.
 var guides = []string{
 	"quickstart.md", "use/request-access.md", "use/approve.md", "use/troubleshooting.md",
-	"deploy/production.md", "deploy/break-glass.md", "deploy/bastion.md", "deploy/admin-roles.md", "deploy/broker-machines.md",
+	"deploy/production.md", "deploy/break-glass.md", "deploy/bastion.md", "deploy/protect-admins.md",
 	"operate/runbooks.md", "operate/backup.md", "operate/troubleshooting.md", "audit/audit-log.md", manualSetup,
 	"operate/start-afresh.md",
 }

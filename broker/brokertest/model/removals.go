@@ -19,7 +19,7 @@ var removable = []string{
 	"name", "roles.*.description", // these may change freely
 }
 
-// onlyRemoves reports whether a revision need not wait for stewards.delay; see deploy/policy-delay.md. A difference in
+// onlyRemoves reports whether a revision need not wait for stewards.delay; see deploy/protect-admins.md. A difference in
 // any other field makes it wait, even in one that the model does not know.
 func onlyRemoves(old, next *Policy) bool {
 	if !sameExcept(old, next, removable...) {
