@@ -74,6 +74,9 @@ var others = map[string][]string{
 		"/usr/lib/sysusers.d/pim-ssh-host.conf", "/usr/share/man/man5/host.yaml.5.gz",
 		"/usr/lib/tmpfiles.d/pim-ssh-host.conf", "/usr/share/pam-configs/pim-ssh",
 		"/usr/share/pam-configs/systemd+pim-ssh",
+		"/usr/share/doc/pim-ssh-host/examples/pool/cloud-init.yaml",
+		"/usr/share/doc/pim-ssh-host/examples/pool/token-aws.sh",
+		"/usr/share/doc/pim-ssh-host/examples/pool/token-google.sh",
 		"/usr/share/doc/pim-ssh-host/examples/host.yaml"},
 }
 

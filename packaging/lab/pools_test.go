@@ -199,10 +199,9 @@ apt: {preserve_sources_list: true}
 ssh_genkeytypes: [ecdsa, ed25519]
 `
 
-// prepare gives a machine that is off what each has from the image, and the manual's cloud-init file as its user data.
+// prepare gives a machine that is off what each has from the image, and the example's cloud-init file as its user data.
 func (s *cloudLab) prepare(t *testing.T, machine string, chain, key []byte) {
-	manual := string(read(t, filepath.Join(top, "packaging/doc/deploy/pools.md")))
-	userData := strings.ReplaceAll(regexp.MustCompile(`(?s)\n    #cloud-config\n.*?\n\n`).FindString(manual), "\n    ", "\n")[1:]
+	userData := string(read(t, "../examples/pool/cloud-init.yaml"))
 	if strings.HasPrefix(cloudHosts[machine], "app-") {
 		userData = strings.NewReplacer("name: web", "name: app", "token_command: /usr/local/sbin/cloud-token", "key: /etc/pim-ssh/pool.key",
 			"runcmd:", fmt.Sprintf("  - {path: /etc/pim-ssh/pool.key, permissions: '0600', content: %q}\nruncmd:", key)).Replace(userData)

@@ -141,8 +141,8 @@ func TestCompanyPolicyGivesWhatTheGuideSays(t *testing.T) {
 // The fragments of the SSO and CI guides are tested in cmd/pim-ssh/login.
 func TestPolicyFragmentsOfTheGuidesAreValid(t *testing.T) {
 	recipients := regexp.MustCompile(`age1\w+`).FindAllString(string(read(t, "company.yaml")), -1)
-	placeholders := strings.NewReplacer("age1…, age1…", strings.Join(recipients, ", "), "//ISSUER", "//issuer.example")
-	for _, page := range []string{policyGuide, "../doc/deploy/pools.md", "../doc/deploy/mobile-approvals.md",
+	placeholders := strings.NewReplacer("age1…, age1…", strings.Join(recipients, ", "))
+	for _, page := range []string{policyGuide, "../doc/deploy/mobile-approvals.md",
 		"../doc/operate/archive.md", "../doc/audit/session-recording.md"} {
 		t.Run(page, func(t *testing.T) {
 			text := companyText(t)
@@ -153,6 +153,14 @@ func TestPolicyFragmentsOfTheGuidesAreValid(t *testing.T) {
 	}
 }
 
+func TestPolicyFragmentsForPoolsAreValid(t *testing.T) {
+	comments := regexp.MustCompile(`(?m)^#.*\n`)
+	for _, name := range []string{"pool/policy-google.yaml", "pool/policy-aws.yaml"} {
+		fragment := comments.ReplaceAllString(string(read(t, name)), "")
+		companyText(t).wantValid(t, strings.ReplaceAll(fragment, "//ISSUER", "//issuer.example"))
+	}
+}
+
 func TestTheRoleInTheReadmeIsValid(t *testing.T) {
 	for _, role := range yamlBlocks(t, "../../README.md") {
 		companyText(t).wantValid(t, "roles:\n"+regexp.MustCompile(`(?m)^.`).ReplaceAllString(role, "  $0"))
@@ -160,7 +168,8 @@ func TestTheRoleInTheReadmeIsValid(t *testing.T) {
 }
 
 func TestEachRoleSettingInTheGuideIsValid(t *testing.T) {
-	settings := regexp.MustCompile("\\| `(([a-z_]+): [^`]+)` \\|").FindAllStringSubmatch(string(read(t, policyGuide)), -1)
+	guides := string(read(t, policyGuide)) + string(read(t, "../doc/deploy/own-accounts.md"))
+	settings := regexp.MustCompile("\\| `(([a-z_]+): [^`]+)` \\|").FindAllStringSubmatch(guides, -1)
 	if len(settings) < 10 {
 		t.Fatalf("the guide's tables have %d settings", len(settings))
 	}
