@@ -74,7 +74,7 @@ var manyPrompts = map[string][]string{
 
 var (
 	// travelling are the files that the guides have somebody hand to somebody else.
-	travelling = []string{"chain", "chain.partial", "db1.token", "bastion.token", "record.tar", "epoch", "new-epoch", "c1", "c2",
+	travelling = []string{"chain", "chain.partial", "db1.token", "record.tar", "epoch", "new-epoch", "c1", "c2",
 		"c1.pub", "c2.pub", "c3.pub"}
 	// onlyLooks matches commands that a reader repeats until they show what the guide says.
 	onlyLooks = regexp.MustCompile(`^(pim-ssh (cluster status|host list|audit|alerts$|inbox|status)|pim-hostd doctor)`)
