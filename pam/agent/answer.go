@@ -12,11 +12,11 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"
 )
 
-// verdict is the decision on a question, with its reasons. The zero verdict denies.
+// verdict is the decision on a question, with its reasons. The zero verdict denies, and only allow.go makes one that
+// allows.
 type verdict struct {
 	allow bool
 	left  time.Duration // of the window, on an allowance under a grant
@@ -40,70 +40,6 @@ func (r verdict) under(grant broker.Stem) verdict {
 // DoctorRemoteHost is the remote host in doctor's own account question. No host can have this name. The question is
 // refused like any other, and the refusal is not reported.
 const DoctorRemoteHost = "pim-hostd doctor"
-
-// answer decides one question. It returns the verdict as well, for what remains to be done once the answer is given. It
-// never fails: it denies what it cannot decide.
-func (a *Agent) answer(ctx context.Context, q wire.Question, p *system.Peer) (wire.Answer, verdict) {
-	if _, asked := q.(*wire.Status); asked && a.status != nil {
-		return wire.Answer{Text: a.status()}, verdict{}
-	}
-	if account, is := q.(*wire.Account); is && account.RHost == DoctorRemoteHost {
-		return wire.Answer{}, verdict{}
-	}
-	a.expectStart()
-	var r verdict
-	switch q := q.(type) {
-	case *wire.Principals:
-		return a.answerPrincipals(ctx, q, p), r
-	case *wire.Account:
-		switch q.Service {
-		case "sshd":
-			r = a.judgeLogin(ctx, statement.Account(q.User))
-		case "sudo", "sudo-i":
-			r = a.startSudo(ctx, q, p)
-		default:
-			hint, why := a.whyNotService(q.Service, statement.Account(q.User))
-			r = deny(why, hint)
-		}
-		return a.toAnswer(q.Service, q.User, p, r), r
-	case *wire.Open:
-		switch q.Service {
-		case "sshd":
-			r = a.openLogin(ctx, q, p)
-		case "sudo", "sudo-i":
-			r = a.openSudo(ctx, q, p)
-		default:
-			r = deny(fmt.Errorf("%s cannot start a session under a grant", q.Service), "sudo")
-		}
-		return a.toAnswer(q.Service, q.User, p, r), r
-	default:
-		return wire.Answer{}, r
-	}
-}
-
-// toAnswer turns a verdict into an answer for PAM. A host that only observes refuses nothing, and logs what it would
-// refuse.
-func (a *Agent) toAnswer(service, user string, p *system.Peer, r verdict) wire.Answer {
-	if r.allow {
-		answer := wire.Answer{Allow: true, Seconds: uint32(max(0, r.left/time.Second)), Record: recorderOf(r.started)}
-		if r.runAs != "" && r.started.Stem != "" {
-			answer.Session, answer.RunAs = r.started.CgroupPath(), r.runAs
-		}
-		return answer
-	}
-	account, invalid := statement.ParseAccount(user) // a name outside the grammar is in the text only, quoted
-	log := a.log.With("service", service, "account", user, "pid", p.PID, "uid", p.RealUID, "why", r.why)
-	if !a.IsEnforcing() {
-		// An enforcing host asks about no other login.
-		if service != "sshd" || invalid != nil || a.isGrantOnly(account) {
-			log.Info("would refuse, but this host is in observe mode")
-		}
-		return wire.Answer{Allow: true}
-	}
-	log.Warn("refused", "hint", r.hint)
-	a.observer.Refused(service, account, r.grant, r.why.Error())
-	return wire.Answer{Text: refusalText(r)}
-}
 
 // timeLeft returns how long what starts now under a part of a grant may last, or why nothing may start. Every login and
 // every sudo run passes here.

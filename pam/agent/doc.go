@@ -11,6 +11,6 @@
 // A single goroutine, the loop, opens and closes windows. Answering a query only reads state and moves a process into
 // an existing unit.
 //
-// Read login.go first (an SSH login), then sudo.go and session.go (starting a session), window.go (the state and its
-// locks), loop.go, open.go and end.go.
+// Read allow.go first (every way to answer "allow"), then login.go and sudo.go (its checks), window.go (the state and
+// its locks), loop.go, open.go and end.go.
 package agent

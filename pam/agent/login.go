@@ -10,48 +10,12 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/certs"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/module/wire"
-	"pim-ssh/pam/system"
 )
-
-// sshd asks three times for one login: pim-principals asks about the certificate (answerPrincipals), PAM's account
-// phase about the account (judgeLogin), and open_session about both (openLogin). The last one alone starts something,
-// and it relies on neither of the others.
-
-// openLogin decides on a login and, if it is allowed, has moved sshd's process into the grant's unit.
-func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *system.Peer) verdict {
-	account := statement.Account(q.User)
-	session := system.Session{Process: system.Process{PID: p.PID}, Service: q.Service, Account: account}
-	if keys := grantCertificates(q.AuthInfo); len(keys) > 0 && !a.isGrantOnly(account) {
-		return a.openOwnLogin(ctx, keys, session, p)
-	}
-	if a.isPersonal(account) {
-		grants, r := a.judgePersonalLogin(account)
-		if !r.allow {
-			return r
-		}
-		return a.moveIntoUnit(grants, session, p)
-	}
-	if a.isExemptLogin(account, q.AuthInfo) {
-		return verdict{allow: true}
-	}
-	cert, err := authCertificate(q.AuthInfo)
-	if err != nil {
-		return deny(err, a.suggestCommand("", account))
-	}
-	g, err := a.awaitLogin(ctx, account, cert)
-	if err != nil {
-		return deny(err, a.suggestCommand("", account)).under(g.Stem)
-	}
-	session.Record = g.Record
-	return a.moveIntoUnit([]ledger.Grant{g}, session, p)
-}
 
 // awaitLogin is checkLogin for a grant that may be opening just now. After the wait everything is checked again: the
 // grant may have been closed because a policy revision took the account away.
@@ -112,28 +76,6 @@ func authCertificate(info string) (*ssh.Certificate, error) {
 	return certs.Parse([]byte(key))
 }
 
-// answerPrincipals answers sshd's AuthorizedPrincipalsCommand. Also on a host that only observes, a certificate gets a
-// principal only when a live grant calls for it: an answer here gives access.
-func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *system.Peer) wire.Answer {
-	g, err := a.judgePrincipals(ctx, q)
-	isCatchingUp := err != nil && a.catchUp(ctx)
-	if isCatchingUp {
-		g, err = a.judgePrincipals(ctx, q)
-	}
-	if err != nil && a.shouldAskAgain(q, g.Stem, err, isCatchingUp) {
-		return wire.Answer{Seconds: 1} // pim-principals asks again
-	}
-	if err != nil {
-		return wire.Answer{Text: a.reportRefusedCertificate(q, p, g.Stem, err)}
-	}
-	s := system.Session{Account: statement.Account(q.Account), Record: g.Record}
-	if err := a.checkRecording(&s); err != nil && a.IsEnforcing() {
-		// PAM refuses, and can tell the person why. Its account phase does not learn whose login it is.
-		a.observer.Refused("sshd", s.Account, g.Stem, err.Error())
-	}
-	return wire.Answer{Allow: true, Principal: g.Stem.Principal(), Record: recorderOf(s)}
-}
-
 func (a *Agent) judgePrincipals(ctx context.Context, q *wire.Principals) (ledger.Grant, error) {
 	cert, err := certs.Parse([]byte(q.KeyType + " " + q.Certificate))
 	if err != nil {
@@ -145,77 +87,6 @@ func (a *Agent) judgePrincipals(ctx context.Context, q *wire.Principals) (ledger
 		return ledger.Grant{}, errors.New("the CA that sshd passed is not the CA that signed the certificate")
 	}
 	return a.awaitLogin(ctx, statement.Account(q.Account), cert)
-}
-
-// judgeLogin allows sshd to go on when anybody holds a live grant for the account, or it has an exempt key. Whose
-// certificate or which key it is, sshd says only in open_session.
-func (a *Agent) judgeLogin(ctx context.Context, account statement.Account) (r verdict) {
-	if a.isPersonal(account) {
-		_, r := a.judgePersonalLogin(account)
-		return r
-	}
-	if len(a.exemptKeys(account)) > 0 {
-		return verdict{allow: true}
-	}
-	_ = a.retryWhenOpen(ctx, func() error {
-		r = a.judgeLoginNow(account)
-		return r.why
-	})
-	return r
-}
-
-func (a *Agent) judgeLoginNow(account statement.Account) verdict {
-	s := a.Snapshot()
-	fits := func(g broker.Grant) bool {
-		return slices.Contains(g.Accounts, account) && hostverify.CheckHost(g, s.Host) == nil
-	}
-	why := fmt.Errorf("no active grant allows logging in as %q on %s", account, s.Host.Name)
-	firstLive := func(grants []ledger.Grant) verdict {
-		for _, g := range grants {
-			left, err := a.timeLeft(s, g.Grant, finding.Logins)
-			if err == nil {
-				err = a.checkRecording(&system.Session{Account: account, Record: g.Record})
-			}
-			if err == nil {
-				return verdict{allow: true, left: left, grant: g.Stem}
-			}
-			if !errors.Is(why, errNotOpen) { // retryWhenOpen waits for it, whatever other reasons there are
-				why = err
-			}
-		}
-		return verdict{}
-	}
-	r := firstLive(a.ledger.FindAmong(a.openGrants.forLogin(account), fits))
-	if !r.allow { // the whole ledger is searched only when none of the few open grants allows it
-		r = firstLive(a.ledger.Find(fits))
-	}
-	if !r.allow {
-		return deny(why, a.suggestCommand("", account))
-	}
-	return r
-}
-
-// judgePersonalLogin decides on a login to a person's own account, and returns the grants whose groups the login would
-// have: it belongs into their units. The module asks only about accounts that are in a group by a grant, so without
-// such a grant the groups are ending, or beginning, at this moment.
-func (a *Agent) judgePersonalLogin(account statement.Account) ([]ledger.Grant, verdict) {
-	grants := a.groupGrants(account, true)
-	s := a.Snapshot()
-	command := "ssh " + text.ShellWord(string(account)+"@"+string(s.Host.Name))
-	if len(grants) == 0 {
-		return nil, deny(fmt.Errorf("a grant is changing the groups of %q right now", account), command)
-	}
-	r := verdict{allow: true}
-	for i, g := range grants {
-		left, err := a.timeLeft(s, g.Grant, "")
-		if err != nil {
-			return nil, deny(fmt.Errorf("the groups that a grant added %q to are being removed: %w", account, err), command)
-		}
-		if i == 0 || left < r.left {
-			r.left, r.grant = left, g.Stem
-		}
-	}
-	return grants, r
 }
 
 // groupGrants returns the open grants that put an account into groups here; with onlyJoined, those whose userdb files

@@ -12,7 +12,6 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/certs"
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/system"
@@ -75,32 +74,6 @@ func grantCertificates(info string) (found []string) {
 		}
 	}
 	return found
-}
-
-// openOwnLogin is openLogin for a certificate at an account that no role gives. sshd may have demanded more beside it.
-// The session also belongs to the grants whose groups it has.
-func (a *Agent) openOwnLogin(ctx context.Context, keys []string, session system.Session, p *system.Peer) verdict {
-	cert, err := certs.Parse([]byte(keys[0]))
-	if len(keys) > 1 {
-		err = errors.New("a login can use the certificate of only one grant")
-	}
-	if err != nil {
-		return deny(err, "")
-	}
-	g, err := a.awaitLogin(ctx, session.Account, cert)
-	if err != nil {
-		return deny(err, "pim-ssh status").under(g.Stem)
-	}
-	grants := []ledger.Grant{g}
-	session.Record = g.Record
-	if len(a.groupGrants(session.Account, true)) > 0 {
-		others, r := a.judgePersonalLogin(session.Account)
-		if !r.allow {
-			return r
-		}
-		grants = append(grants, slices.DeleteFunc(others, func(other ledger.Grant) bool { return other.Stem == g.Stem })...)
-	}
-	return a.moveIntoUnit(grants, session, p)
 }
 
 // resolveOwn returns the account of this host that is the holder's own, and first makes it if the role says so. Stewards

@@ -138,8 +138,8 @@ func TestARefusedSudoWaitsForAHungNameServiceOnlyOnce(t *testing.T) {
 	}
 	a, asked := m.startAgent(), 0
 	a.config.Lookup = func(statement.Account) (uint32, error) { asked++; return 0, system.ErrNameServiceHangs }
-	if _, r := a.sudoGrantsNow(hosttest.ErinUID, "erin"); r.allow || asked != 1 {
-		t.Errorf("allowed: %v, after %d lookups", r.allow, asked)
+	if live, _ := a.sudoGrantsNow(hosttest.ErinUID, "erin"); len(live) > 0 || asked != 1 {
+		t.Errorf("%d grants, after %d lookups", len(live), asked)
 	}
 }
 

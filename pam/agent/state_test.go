@@ -64,7 +64,8 @@ func TestTheStateAgreesWithTheAnswers(t *testing.T) {
 			}
 			a.reconcile(t.Context())
 			state := a.monitor().State()
-			_, sudo := a.sudoGrantsNow(hosttest.AliceUID, "alice")
+			live, sudo := a.sudoGrantsNow(hosttest.AliceUID, "alice")
+			sudo.allow = len(live) > 0
 			for part, r := range map[string]verdict{"logins": a.judgeLoginNow("postgres"), "sudo": sudo} {
 				refuses := slices.ContainsFunc(state.Findings, func(c hoststate.Finding) bool {
 					return c.RefusesRole("db-admin") && slices.Contains(c.Refuses, part)

@@ -128,11 +128,11 @@ func TestASudoRunThatTheAgentRefusesMakesTheHostDial(t *testing.T) {
 	dossier := hosttest.DBAdminDossier("alice", "db1")(d)
 	b.SendFrame(watch.Frame{Dossier: &dossier})
 	b.SendBeat(m.Machine, 7)
-	_, r := a.sudoGrants(patient(t), caller{account: "alice", uid: hosttest.AliceUID}, &system.Peer{PID: os.Getpid()})
-	if r.allow || !errors.Is(r.why, errHeardTooLate) {
+	live, r := a.sudoGrants(patient(t), caller{account: "alice", uid: hosttest.AliceUID}, &system.Peer{PID: os.Getpid()})
+	if len(live) > 0 || !errors.Is(r.why, errHeardTooLate) {
 		t.Fatalf("%+v\n%s", r, m.Log)
 	}
-	if _, r := a.sudoGrantsNow(hosttest.AliceUID, "alice"); !r.allow || !a.monitor().State().Granting() {
+	if live, r := a.sudoGrantsNow(hosttest.AliceUID, "alice"); len(live) == 0 || !a.monitor().State().Granting() {
 		t.Errorf("the next run: %v; the state: %+v", r.why, a.monitor().State())
 	}
 	if late := a.heardTooLate(patient(t), hosttest.ErinUID, "erin"); late || b.Watches() != 2 {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/hostverify"
@@ -14,89 +13,12 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
 )
 
 // maxRunAs keeps an answer below wire.MaxAnswer.
 const maxRunAs = 600
-
-// startSudo decides PAM's account phase. It allows a sudo run when its real caller holds a live grant with a sudo rule
-// here, and puts it into its session at once: then open_session need not be asked. Which rule matched, PAM cannot see:
-// sudoers decides that, and may still let nothing begin.
-func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *system.Peer) verdict {
-	c, err := a.sudoCaller(q.User, p)
-	if err != nil {
-		return deny(err, "")
-	}
-	if c.exempt {
-		return verdict{allow: true}
-	}
-	if next, err := a.ledger.CheckCaller(c.account, c.uid, p.PID); err != nil {
-		return deny(err, next)
-	}
-	live, r := a.sudoGrants(ctx, c, p)
-	if !r.allow {
-		return r
-	}
-	as, cmdline := a.runAs(live), p.Cmdline()
-	run, known := sudoers.ParseCmdline(cmdline)
-	if known && slices.Contains(strings.Fields(as), string(run.As)) {
-		if owners := a.ownersOfRun(live, run, p); len(owners) < len(live) {
-			live, as = owners, string(run.As) // for another account open_session is asked, and moves the run
-		}
-	}
-	if len(live) > 1 {
-		live = ownerFirst(live, run)
-		as = strings.Join(slices.DeleteFunc(strings.Fields(as), func(account string) bool {
-			run.As = statement.Account(account)
-			return ownerFirst(live, run)[0].Stem != live[0].Stem // open_session is asked, and names the other grant
-		}), " ")
-	}
-	staysConnected := len(as) <= maxRunAs && a.sessions.connectionCount() < a.maxConnections
-	if live, err = a.addGroupGrants(live, c.account, p); err != nil {
-		return deny(err, "").under(r.grant)
-	}
-	r = a.moveIntoUnit(live, system.Session{Process: system.Process{PID: p.PID}, Service: q.Service,
-		Connected: staysConnected, Caller: c.account, Cmdline: cmdline}, p)
-	if staysConnected {
-		r.runAs = as // else open_session is asked too
-	}
-	return r
-}
-
-// openSudo decides open_session. It asks the kernel again who runs this sudo: its real uid is the caller's here too,
-// and `sudo -b` opens the session in a child of the process that asked the account question.
-func (a *Agent) openSudo(ctx context.Context, q *wire.Open, p *system.Peer) verdict {
-	c, err := a.sudoCaller(q.RUser, p)
-	if err != nil {
-		return deny(err, "")
-	}
-	if c.exempt {
-		return verdict{allow: true}
-	}
-	live, r := a.sudoGrants(ctx, c, p)
-	if !r.allow {
-		return r
-	}
-	as := statement.Account(q.User)
-	if !slices.Contains(strings.Fields(a.runAs(live)), string(as)) {
-		if err := a.Snapshot().Findings.WhyAccountWithheld(as, live[0].Grant); err != nil {
-			return deny(err, "").under(r.grant)
-		}
-		return deny(fmt.Errorf("you have no active grant that allows running commands as %q", as), a.suggestCommand(c.account, "")).under(r.grant)
-	}
-	run, known := sudoers.ParseCmdline(p.Cmdline())
-	if run.As = as; known {
-		live = a.ownersOfRun(live, run, p)
-	}
-	if live, err = a.addGroupGrants(ownerFirst(live, run), c.account, p); err != nil {
-		return deny(err, "").under(r.grant)
-	}
-	return a.moveIntoUnit(live, system.Session{Process: system.Process{PID: p.PID}, Service: q.Service, Account: as,
-		Caller: c.account, Cmdline: p.Cmdline()}, p)
-}
 
 // caller is who runs sudo.
 type caller struct {
@@ -126,47 +48,51 @@ func (a *Agent) sudoCaller(name string, p *system.Peer) (caller, error) {
 	return caller{account: account, uid: uid, exempt: exempt}, nil
 }
 
-// sudoGrants returns the grants under which a process may start a sudo run now, those that lapse first in front; when
-// there is none, the verdict says why not.
-func (a *Agent) sudoGrants(ctx context.Context, c caller, p *system.Peer) (live []ledger.Grant, r verdict) {
+// sudoGrants returns the grants under which a process may start a sudo run now, those that expire first in front. If
+// there are none, it returns the refusal.
+func (a *Agent) sudoGrants(ctx context.Context, c caller, p *system.Peer) (live []ledger.Grant, refusal verdict) {
 	_ = a.retryWhenOpen(ctx, func() error {
-		live, r = a.sudoGrantsNow(c.uid, c.account)
-		return r.why
+		live, refusal = a.sudoGrantsNow(c.uid, c.account)
+		return refusal.why
 	})
-	if r.allow {
-		live, r = a.keepCallersGrants(live, r, c.account, p)
-	} else if a.heardTooLate(ctx, c.uid, c.account) {
-		r = deny(errHeardTooLate, "")
-	}
-	if !r.allow {
-		if grant, hint, why := a.whyOtherSudoCaller(c.account, p); why != nil {
-			r = deny(why, hint).under(grant)
+	if len(live) > 0 {
+		live = a.keepCallersGrants(live, p)
+		if len(live) == 0 {
+			why := fmt.Errorf("sudo from the shared account %s works only in a session of a user whose grant allows it",
+				c.account)
+			refusal = deny(why, a.suggestCommand(c.account, ""))
 		}
-		return nil, r
+	} else if a.heardTooLate(ctx, c.uid, c.account) {
+		refusal = deny(errHeardTooLate, "")
+	}
+	if len(live) == 0 {
+		if grant, hint, why := a.whyOtherSudoCaller(c.account, p); why != nil {
+			refusal = deny(why, hint).under(grant)
+		}
+		return nil, refusal
 	}
 	if err := a.checkRulesUsed(live, c, p); err != nil {
-		return nil, deny(err, "").under(r.grant)
+		return nil, deny(err, "").under(live[0].Stem)
 	}
-	return live, r
+	return live, verdict{}
 }
 
 func (a *Agent) sudoGrantsNow(uid uint32, name statement.Account) ([]ledger.Grant, verdict) {
 	s := a.Snapshot()
 	fits := func(g broker.Grant) bool { return len(g.Sudo) > 0 && hostverify.CheckHost(g, s.Host) == nil }
-	live, left, refusal := a.liveSudo(s, a.ledger.FindAmong(a.openGrants.forSudo(name, uid), fits), name, uid)
+	live, refusal := a.liveSudo(s, a.ledger.FindAmong(a.openGrants.forSudo(name, uid), fits), name, uid)
 	if len(live) == 0 { // only grants that are not open can say why not
-		live, left, refusal = a.liveSudo(s, a.ledger.Find(fits), name, uid)
+		live, refusal = a.liveSudo(s, a.ledger.Find(fits), name, uid)
 	}
 	if len(live) == 0 {
 		return nil, deny(refusal.why, a.suggestCommand(name, "")).under(refusal.grant)
 	}
-	return live, verdict{allow: true, left: left, grant: live[0].Stem}
+	return live, verdict{}
 }
 
-// liveSudo picks those of some grants under which the uid may start a sudo run now, and how long what starts now may
-// last.
+// liveSudo picks those of some grants under which the uid may start a sudo run now.
 func (a *Agent) liveSudo(s ledger.Snapshot, grants []ledger.Grant, name statement.Account,
-	uid uint32) (live []ledger.Grant, left time.Duration, refusal verdict) {
+	uid uint32) (live []ledger.Grant, refusal verdict) {
 	hangs := false // then the caller does not wait for the name service again, for each other user's grant
 	for _, g := range grants {
 		if account := g.SudoCaller(); account != name { // the uid of name is known
@@ -178,7 +104,7 @@ func (a *Agent) liveSudo(s ledger.Snapshot, grants []ledger.Grant, name statemen
 				continue
 			}
 		}
-		remaining, err := a.timeLeft(s, g.Grant, finding.Sudo)
+		_, err := a.timeLeft(s, g.Grant, finding.Sudo)
 		if err != nil {
 			if !errors.Is(refusal.why, errNotOpen) { // retryWhenOpen waits for it, whatever other reasons there are
 				refusal = verdict{why: err}
@@ -188,15 +114,12 @@ func (a *Agent) liveSudo(s ledger.Snapshot, grants []ledger.Grant, name statemen
 			}
 			continue
 		}
-		if len(live) == 0 || remaining < left {
-			left = remaining
-		}
 		live = append(live, g)
 	}
 	if len(live) == 0 && refusal.why == nil {
 		refusal.why = fmt.Errorf("%s has no active grant that allows sudo on %s", name, s.Host.Name)
 	}
-	return live, left, refusal
+	return live, refusal
 }
 
 // runAs names the accounts that sudo rules of the grants run commands as, except for those that are withheld.

@@ -1,11 +1,9 @@
 package agent
 
 import (
-	"fmt"
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/system"
 )
@@ -16,20 +14,14 @@ import (
 // keepCallersGrants drops the grants that give a shared account sudo to somebody else than the caller. The caller is
 // the holder of the grant in whose unit the process runs. That may be another of their grants, because ssh cannot know
 // which one a login will need.
-func (a *Agent) keepCallersGrants(live []ledger.Grant, r verdict, name statement.Account, p *system.Peer) ([]ledger.Grant, verdict) {
+func (a *Agent) keepCallersGrants(live []ledger.Grant, p *system.Peer) []ledger.Grant {
 	if !slices.ContainsFunc(live, func(g ledger.Grant) bool { return g.SudoFrom != "" }) {
-		return live, r
+		return live
 	}
 	login, inside := a.grantOfProcess(p)
-	live = slices.DeleteFunc(live, func(g ledger.Grant) bool {
+	return slices.DeleteFunc(live, func(g ledger.Grant) bool {
 		return g.SudoFrom != "" && (!inside || !ledger.SameHolder(g.Grant, login.Grant))
 	})
-	if len(live) == 0 {
-		return nil, deny(fmt.Errorf("sudo from the shared account %s works only in a session of a user whose grant allows it", name),
-			a.suggestCommand(name, ""))
-	}
-	r.grant = live[0].Stem
-	return live, r
 }
 
 // grantOfProcess returns the grant in whose unit a process runs. It asks the unit's own cgroup too, because an account

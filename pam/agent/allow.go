@@ -1,0 +1,433 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+	"pim-ssh/certs"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/system"
+)
+
+// This file holds every way in which the agent answers "allow" to sshd or sudo. There are four reasons:
+//
+//   - A grant that this host has proved is active (answerPrincipals, judgeLoginNow, moveIntoUnit).
+//   - A user logs in to their own account, and the grants that add it to Unix groups are active (judgePersonalLogin).
+//   - host.yaml exempts the key (judgeLogin, openLogin) or the caller of sudo (startSudo, openSudo).
+//   - The host is in observe mode (toAnswer, moveIntoUnit).
+//
+// Other files supply grants and reasons to refuse. They never touch a verdict's allow field, and call nothing here but
+// answer. TestOnlyOneFileAllows checks both.
+
+// answer decides one question, and denies what it cannot decide. It also returns the verdict, which says what remains
+// to be done after the answer is sent.
+//
+// sshd asks three times for one login: about the certificate (answerPrincipals), about the account (judgeLogin), and
+// about both (openLogin). Only the last starts a session, and it relies on neither of the others.
+func (a *Agent) answer(ctx context.Context, q wire.Question, p *system.Peer) (wire.Answer, verdict) {
+	var v verdict
+	_, wantsStatus := q.(*wire.Status)
+	if wantsStatus && a.status != nil {
+		return wire.Answer{Text: a.status()}, v
+	}
+	account, isAccountPhase := q.(*wire.Account)
+	if isAccountPhase && account.RHost == DoctorRemoteHost {
+		return wire.Answer{}, v
+	}
+
+	a.expectStart()
+	switch q := q.(type) {
+	case *wire.Principals:
+		return a.answerPrincipals(ctx, q, p), v
+	case *wire.Account:
+		switch q.Service {
+		case "sshd":
+			v = a.judgeLogin(ctx, statement.Account(q.User))
+		case "sudo", "sudo-i":
+			v = a.startSudo(ctx, q, p)
+		default:
+			hint, why := a.whyNotService(q.Service, statement.Account(q.User))
+			v = deny(why, hint)
+		}
+		return a.toAnswer(q.Service, q.User, p, v), v
+	case *wire.Open:
+		switch q.Service {
+		case "sshd":
+			v = a.openLogin(ctx, q, p)
+		case "sudo", "sudo-i":
+			v = a.openSudo(ctx, q, p)
+		default:
+			v = deny(fmt.Errorf("%s cannot start a session under a grant", q.Service), "sudo")
+		}
+		return a.toAnswer(q.Service, q.User, p, v), v
+	}
+	return wire.Answer{}, v
+}
+
+// toAnswer turns a verdict into an answer for PAM. In observe mode it turns a refusal into "allow".
+func (a *Agent) toAnswer(service, user string, p *system.Peer, v verdict) wire.Answer {
+	if v.allow {
+		answer := wire.Answer{Allow: true, Seconds: uint32(max(0, v.left/time.Second)), Record: recorderOf(v.started)}
+		coversOpenSession := v.runAs != "" && v.started.Stem != ""
+		if coversOpenSession {
+			answer.Session = v.started.CgroupPath()
+			answer.RunAs = v.runAs
+		}
+		return answer
+	}
+
+	account, invalid := statement.ParseAccount(user) // an invalid name is reported only in the reason, which quotes it
+	log := a.log.With("service", service, "account", user, "pid", p.PID, "uid", p.RealUID, "why", v.why)
+	if !a.IsEnforcing() {
+		// In observe mode the module asks about every login, including those that would never need a grant.
+		wouldNeedGrant := service != "sshd" || invalid != nil || a.isGrantOnly(account)
+		if wouldNeedGrant {
+			log.Info("would refuse, but this host is in observe mode")
+		}
+		return wire.Answer{Allow: true}
+	}
+	log.Warn("refused", "hint", v.hint)
+	a.observer.Refused(service, account, v.grant, v.why.Error())
+	return wire.Answer{Text: refusalText(v)}
+}
+
+// answerPrincipals answers sshd's AuthorizedPrincipalsCommand. A principal makes sshd accept the certificate, so this
+// answer needs an active grant even in observe mode.
+func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *system.Peer) wire.Answer {
+	g, err := a.judgePrincipals(ctx, q)
+	isCatchingUp := err != nil && a.catchUp(ctx)
+	if isCatchingUp { // the grant may have arrived just now
+		g, err = a.judgePrincipals(ctx, q)
+	}
+	if err != nil {
+		if a.shouldAskAgain(q, g.Stem, err, isCatchingUp) {
+			return wire.Answer{Seconds: 1} // a refusal, after which pim-principals asks again
+		}
+		return wire.Answer{Text: a.reportRefusedCertificate(q, p, g.Stem, err)}
+	}
+
+	s := system.Session{Account: statement.Account(q.Account), Record: g.Record}
+	err = a.checkRecording(&s)
+	if err != nil && a.IsEnforcing() {
+		// The refusal is left to PAM, which can tell the user why. It is reported here, because PAM's account phase
+		// does not learn whose login it is.
+		a.observer.Refused("sshd", s.Account, g.Stem, err.Error())
+	}
+	return wire.Answer{Allow: true, Principal: g.Stem.Principal(), Record: recorderOf(s)}
+}
+
+// judgeLogin decides PAM's account phase for sshd. sshd does not name the key until open_session, so any exempt key of
+// the account, or anybody's active grant for it, is enough to continue.
+func (a *Agent) judgeLogin(ctx context.Context, account statement.Account) (v verdict) {
+	if a.isPersonal(account) {
+		_, v = a.judgePersonalLogin(account)
+		return v
+	}
+	hasExemptKey := len(a.exemptKeys(account)) > 0
+	if hasExemptKey {
+		return verdict{allow: true}
+	}
+	_ = a.retryWhenOpen(ctx, func() error {
+		v = a.judgeLoginNow(account)
+		return v.why
+	})
+	return v
+}
+
+// judgeLoginNow allows if any grant could start a login to the account at this moment.
+func (a *Agent) judgeLoginNow(account statement.Account) verdict {
+	s := a.Snapshot()
+	givesAccount := func(g broker.Grant) bool {
+		return slices.Contains(g.Accounts, account) && hostverify.CheckHost(g, s.Host) == nil
+	}
+	why := fmt.Errorf("no active grant allows logging in as %q on %s", account, s.Host.Name)
+	firstActive := func(grants []ledger.Grant) verdict {
+		for _, g := range grants {
+			left, err := a.timeLeft(s, g.Grant, finding.Logins)
+			if err == nil {
+				err = a.checkRecording(&system.Session{Account: account, Record: g.Record})
+			}
+			if err == nil {
+				return verdict{allow: true, left: left, grant: g.Stem}
+			}
+			if !errors.Is(why, errNotOpen) { // retryWhenOpen must see this reason, whatever others there are
+				why = err
+			}
+		}
+		return verdict{}
+	}
+
+	// The index comes first, so that a login does not get slower as the ledger grows.
+	v := firstActive(a.ledger.FindAmong(a.openGrants.forLogin(account), givesAccount))
+	if !v.allow {
+		v = firstActive(a.ledger.Find(givesAccount))
+	}
+	if !v.allow {
+		return deny(why, a.suggestCommand("", account))
+	}
+	return v
+}
+
+// judgePersonalLogin decides whether a login to a user's own account may have the Unix groups that grants added it to.
+// It does not authenticate the user. It returns those grants, because the session must end with them.
+func (a *Agent) judgePersonalLogin(account statement.Account) ([]ledger.Grant, verdict) {
+	grants := a.groupGrants(account, true)
+	s := a.Snapshot()
+	hint := "ssh " + text.ShellWord(string(account)+"@"+string(s.Host.Name))
+	if len(grants) == 0 {
+		// The module asks because it saw such a membership, so one is beginning or ending at this moment.
+		return nil, deny(fmt.Errorf("a grant is changing the groups of %q right now", account), hint)
+	}
+
+	var v verdict
+	for i, g := range grants {
+		left, err := a.timeLeft(s, g.Grant, "")
+		if err != nil {
+			return nil, deny(fmt.Errorf("the groups that a grant added %q to are being removed: %w", account, err), hint)
+		}
+		if i == 0 || left < v.left {
+			v.left = left
+			v.grant = g.Stem
+		}
+	}
+	v.allow = true
+	return grants, v
+}
+
+// openLogin decides open_session for sshd, which now says how the user authenticated.
+func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *system.Peer) verdict {
+	account := statement.Account(q.User)
+	session := system.Session{Service: q.Service, Account: account}
+
+	// This case must come first. The next one checks no certificate, and brokers can sign any.
+	keys := grantCertificates(q.AuthInfo)
+	claimsOwnAccount := len(keys) > 0 && !a.isGrantOnly(account)
+	if claimsOwnAccount {
+		return a.openOwnLogin(ctx, keys, session, p)
+	}
+	if a.isPersonal(account) {
+		grants, v := a.judgePersonalLogin(account)
+		if !v.allow {
+			return v
+		}
+		return a.moveIntoUnit(grants, session, p)
+	}
+	if a.isExemptLogin(account, q.AuthInfo) {
+		return verdict{allow: true}
+	}
+
+	cert, err := authCertificate(q.AuthInfo)
+	if err != nil {
+		return deny(err, a.suggestCommand("", account))
+	}
+	g, err := a.awaitLogin(ctx, account, cert)
+	if err != nil {
+		return deny(err, a.suggestCommand("", account)).under(g.Stem)
+	}
+	session.Record = g.Record
+	return a.moveIntoUnit([]ledger.Grant{g}, session, p)
+}
+
+// openOwnLogin is openLogin for a grant's certificate at an account that no role names. Other authentication methods
+// may accompany the certificate, because the host's own sshd settings apply to such an account.
+func (a *Agent) openOwnLogin(ctx context.Context, keys []string, session system.Session, p *system.Peer) verdict {
+	cert, err := certs.Parse([]byte(keys[0]))
+	if len(keys) > 1 {
+		err = errors.New("a login can use the certificate of only one grant")
+	}
+	if err != nil {
+		return deny(err, "")
+	}
+	g, err := a.awaitLogin(ctx, session.Account, cert)
+	if err != nil {
+		return deny(err, "pim-ssh status").under(g.Stem)
+	}
+	grants := []ledger.Grant{g}
+	session.Record = g.Record
+
+	// The session keeps its Unix groups for life, so it must also end with each grant that gave one.
+	hasGrantedGroups := len(a.groupGrants(session.Account, true)) > 0
+	if hasGrantedGroups {
+		others, v := a.judgePersonalLogin(session.Account)
+		if !v.allow {
+			return v
+		}
+		for _, other := range others {
+			if other.Stem != g.Stem {
+				grants = append(grants, other)
+			}
+		}
+	}
+	return a.moveIntoUnit(grants, session, p)
+}
+
+// startSudo decides PAM's account phase for sudo. The real caller must hold an active grant with a sudo rule on this
+// host. PAM cannot see which rule matched: sudoers decides that, and may still refuse the command.
+//
+// The session starts at once, so that the module need not ask again in open_session.
+func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *system.Peer) verdict {
+	c, err := a.sudoCaller(q.User, p)
+	if err != nil {
+		return deny(err, "")
+	}
+	if c.exempt {
+		return verdict{allow: true}
+	}
+	if hint, err := a.ledger.CheckCaller(c.account, c.uid, p.PID); err != nil {
+		return deny(err, hint)
+	}
+	live, refusal := a.sudoGrants(ctx, c, p)
+	if len(live) == 0 {
+		return refusal
+	}
+	reported := live[0].Stem
+
+	// The command line is the caller's claim, so it only narrows the grants and the accounts in this answer. If the run
+	// continues as any other account, the module asks again in open_session.
+	as := a.runAs(live)
+	cmdline := p.Cmdline()
+	run, known := sudoers.ParseCmdline(cmdline)
+	namesGrantedAccount := known && slices.Contains(strings.Fields(as), string(run.As))
+	if namesGrantedAccount {
+		owners := a.ownersOfRun(live, run, p)
+		if len(owners) < len(live) {
+			live = owners
+			as = string(run.As)
+		}
+	}
+	if len(live) > 1 {
+		live = ownerFirst(live, run)
+		belongsToOtherGrant := func(account string) bool {
+			run.As = statement.Account(account)
+			return ownerFirst(live, run)[0].Stem != live[0].Stem
+		}
+		as = strings.Join(slices.DeleteFunc(strings.Fields(as), belongsToOtherGrant), " ")
+	}
+	staysConnected := len(as) <= maxRunAs && a.sessions.connectionCount() < a.maxConnections
+
+	live, err = a.addGroupGrants(live, c.account, p)
+	if err != nil {
+		return deny(err, "").under(reported)
+	}
+	session := system.Session{Service: q.Service, Connected: staysConnected, Caller: c.account, Cmdline: cmdline}
+	v := a.moveIntoUnit(live, session, p)
+	if staysConnected { // otherwise only open_session can tell the agent that the run began
+		v.runAs = as
+	}
+	return v
+}
+
+// openSudo decides open_session for sudo. It identifies the caller again, because `sudo -b` opens the session in a
+// child of the process that asked in the account phase. The real uid is the caller's here too.
+func (a *Agent) openSudo(ctx context.Context, q *wire.Open, p *system.Peer) verdict {
+	c, err := a.sudoCaller(q.RUser, p)
+	if err != nil {
+		return deny(err, "")
+	}
+	if c.exempt {
+		return verdict{allow: true}
+	}
+	live, refusal := a.sudoGrants(ctx, c, p)
+	if len(live) == 0 {
+		return refusal
+	}
+	reported := live[0].Stem
+
+	as := statement.Account(q.User)
+	isGrantedAccount := slices.Contains(strings.Fields(a.runAs(live)), q.User)
+	if !isGrantedAccount {
+		if err := a.Snapshot().Findings.WhyAccountWithheld(as, live[0].Grant); err != nil {
+			return deny(err, "").under(reported)
+		}
+		why := fmt.Errorf("you have no active grant that allows running commands as %q", as)
+		return deny(why, a.suggestCommand(c.account, "")).under(reported)
+	}
+
+	run, known := sudoers.ParseCmdline(p.Cmdline())
+	run.As = as
+	if known {
+		live = a.ownersOfRun(live, run, p)
+	}
+	live, err = a.addGroupGrants(ownerFirst(live, run), c.account, p)
+	if err != nil {
+		return deny(err, "").under(reported)
+	}
+	session := system.Session{Service: q.Service, Account: as, Caller: c.account, Cmdline: p.Cmdline()}
+	return a.moveIntoUnit(live, session, p)
+}
+
+// moveIntoUnit starts a session under grants that its caller has checked. An enforcing host allows the session only
+// once the process is in the unit of the grant that ends first, where systemd will kill it without the agent's help.
+func (a *Agent) moveIntoUnit(grants []ledger.Grant, s system.Session, p *system.Peer) verdict {
+	if !a.IsEnforcing() {
+		return verdict{allow: true} // observe mode must not end sessions, so it moves no process
+	}
+	if s.Caller != "" && a.Policy().Recordings != nil {
+		s.Record = a.recordingOfSudo(s.Caller, grants)
+	}
+	if err := a.checkRecording(&s); err != nil {
+		demands := slices.IndexFunc(grants, func(g ledger.Grant) bool { return g.Record == s.Record })
+		return deny(err, "").under(grants[max(0, demands)].Stem)
+	}
+
+	// Every gate is held until the session is registered, so that no grant can end in between and miss it. This cannot
+	// deadlock: only the loop locks gates for writing, one at a time.
+	var held []*window
+	for _, g := range grants {
+		held = append(held, cmp.Or(a.windows.find(g.Stem), &window{stem: g.Stem}))
+		s.Grants = append(s.Grants, g.Stem)
+	}
+	for _, w := range held {
+		w.gate.RLock()
+		defer w.gate.RUnlock()
+	}
+	now := a.clock.Moment()
+	for _, w := range held {
+		hasEnded := w.open == nil || now.Remaining(w.open.end) <= 0
+		if hasEnded {
+			return deny(fmt.Errorf("grant %s has just ended: try again", w.stem.Grant()), "").under(w.stem)
+		}
+	}
+	first := slices.MinFunc(held, func(x, y *window) int {
+		return cmp.Compare(now.Remaining(x.open.sessionsEnd), now.Remaining(y.open.sessionsEnd))
+	})
+
+	s.Process.PID = p.PID
+	s.Stem = first.stem
+	s.Opened = now.Now()
+	s.Asked = now.Wall.UnixNano()
+	s, err := a.sessions.start(s, first.open.cgroup)
+	if errors.Is(err, syscall.ENODEV) { // the unit was restarted, which removed the prepared cgroups
+		a.sessions.dropPrepared(s.Stem)
+		s, err = a.sessions.start(s, first.open.cgroup)
+	}
+	a.lastMove.Store(int64(now.Boot))
+	if err == nil {
+		err = p.CheckAlive() // otherwise the pid that was moved may have been another process's
+	}
+	if err != nil {
+		a.sessions.markDisconnected(s.N)
+		why := fmt.Errorf("cannot move the process into the unit of grant %s: %w", first.stem.Grant(), err)
+		return deny(why, "").under(first.stem)
+	}
+	return verdict{
+		allow:       true,
+		left:        now.Remaining(first.open.sessionsEnd),
+		grant:       first.stem,
+		started:     s,
+		afterAnswer: func() { a.finishStart(first, s, p) },
+	}
+}
