@@ -36,7 +36,7 @@ func main() {
 	o.paths = flag.Args()
 	var err error
 	if o.top, err = os.Getwd(); err == nil {
-		o.trusted, err = firstColumn(o.top)
+		o.trusted, err = trustedFiles(o.top)
 	}
 	if err == nil {
 		err = run(o, os.Stdout)
@@ -47,15 +47,15 @@ func main() {
 	}
 }
 
-// firstColumn returns the Go and C files in the first column of packaging/doc/dev/trusted-code.md.
-func firstColumn(top string) ([]string, error) {
+// trustedFiles returns the Go and C files of all three lists of trusted code.
+func trustedFiles(top string) ([]string, error) {
 	list, err := trusted.Derive(top)
 	if err != nil {
 		return nil, err
 	}
 	var paths []string
 	for _, file := range list.Files {
-		if file.GivesAccess && filepath.Ext(file.Path) != ".sh" {
+		if file.GivesAccess() && filepath.Ext(file.Path) != ".sh" {
 			paths = append(paths, file.Path)
 		}
 	}

@@ -3,46 +3,44 @@ package trusted
 import (
 	"fmt"
 	"io"
-	"maps"
 	"path"
 	"slices"
 	"strings"
 )
 
-// sum is the size of some files.
-type sum struct{ gives, reached, takes int }
-
-func (s sum) plus(f File) sum {
-	if f.GivesAccess {
-		return sum{s.gives + f.Lines, s.reached + f.Reached, s.takes}
+// Print prints each list with its files, its libraries and their sizes, and then the size of the remaining code.
+func (l *Lists) Print(w io.Writer) {
+	for i, q := range l.rules.questions {
+		fmt.Fprintf(w, "List %d: %s\n  lines reached\n", i+1, q.text)
+		files := inList(l.Files, i+1)
+		for _, f := range files {
+			fmt.Fprintf(w, "%7d %7d  %s\n", f.Lines, f.Reached, f.Path)
+		}
+		printTotal(w, files)
+		for _, f := range inList(l.Libraries, i+1) {
+			fmt.Fprintf(w, "%7d          library %s\n", f.Lines, f.Path)
+		}
+		fmt.Fprintln(w)
 	}
-	return sum{s.gives, s.reached, s.takes + f.Lines}
+	fmt.Fprintln(w, "In no list: code on hosts that can only take access away")
+	printTotal(w, inList(l.Files, 0))
 }
 
-func sumOf(files []File) (s sum) {
+func inList(files []File, list int) []File {
+	return slices.DeleteFunc(slices.Clone(files), func(f File) bool { return f.List != list })
+}
+
+func printTotal(w io.Writer, files []File) {
+	var lines, reached int
 	for _, f := range files {
-		s = s.plus(f)
+		lines += f.Lines
+		reached += f.Reached
 	}
-	return s
+	fmt.Fprintf(w, "%7d %7d  total of %d files\n", lines, reached, len(files))
 }
 
-// PrintTotals prints the size of both columns for each package.
-func (l *List) PrintTotals(w io.Writer) {
-	packages := map[string]sum{}
-	for _, f := range l.Files {
-		packages[path.Dir(f.Path)] = packages[path.Dir(f.Path)].plus(f)
-	}
-	row := func(name string, s sum) { fmt.Fprintf(w, "%7d %7d %7d  %s\n", s.gives, s.reached, s.takes, name) }
-	fmt.Fprintln(w, "  gives reached   takes")
-	for _, name := range slices.Sorted(maps.Keys(packages)) {
-		row(name, packages[name])
-	}
-	row("total", sumOf(l.Files))
-	fmt.Fprintf(w, "%s links %d lines of ours\n", l.rules.programs[0], l.Linked)
-}
-
-// PrintWhy explains the column of each file whose path begins with prefix. It fails if the list has no such file.
-func (l *List) PrintWhy(w io.Writer, prefix string) error {
+// PrintWhy explains the list of each file whose path begins with prefix. It fails if hosts use no such file.
+func (l *Lists) PrintWhy(w io.Writer, prefix string) error {
 	cleaned, found := path.Clean(prefix), false
 	if strings.HasSuffix(prefix, "/") {
 		cleaned += "/"
@@ -54,29 +52,31 @@ func (l *List) PrintWhy(w io.Writer, prefix string) error {
 		}
 	}
 	if !found {
-		return fmt.Errorf("no file in either column begins with %q: give a path from the top of the repository", prefix)
+		return fmt.Errorf("no file that hosts use begins with %q: give a path from the top of the repository", prefix)
 	}
 	return nil
 }
 
-// printWhy prints how the search gets to a file of the first column, and which of its declarations it reaches.
-func (l *List) printWhy(w io.Writer, f File) {
-	if !f.GivesAccess {
-		fmt.Fprintf(w, "%s: second column; the search for code that can give access does not reach it\n", f.Path)
+// printWhy prints how the search gets to a listed file, and which of its declarations it reaches.
+func (l *Lists) printWhy(w io.Writer, f File) {
+	if !f.GivesAccess() {
+		fmt.Fprintf(w, "%s: in no list; the search for code that can give access does not reach it\n", f.Path)
 		return
 	}
-	fmt.Fprintf(w, "%s: %d of %d lines reached\n", f.Path, f.Reached, f.Lines)
-	first := slices.IndexFunc(l.gives.order, func(d *declaration) bool { return d.file == f.Path })
+	fmt.Fprintf(w, "%s: list %d, %d of %d lines reached\n", f.Path, f.List, f.Reached, f.Lines)
+	search := l.searches[f.List-1]
+	first := slices.IndexFunc(search.order, func(d *declaration) bool { return d.file == f.Path })
 	if first < 0 {
+		fmt.Fprintln(w, "  C and shell files are not searched: each is in the first list of which it is no boundary (see -claims)")
 		return
 	}
 	local := strings.NewReplacer(path.Dir(f.Path)+".", "")
-	fmt.Fprintln(w, "  path:", local.Replace(strings.Join(l.gives.pathTo(l.gives.order[first]), ", which uses ")))
+	fmt.Fprintln(w, "  path:", local.Replace(strings.Join(search.pathTo(search.order[first]), ", which uses ")))
 	var entered, others []string
-	for _, d := range l.gives.named([]string{f.Path}) {
-		if from := l.gives.from[d]; d.lines > 0 && from != nil && from.file != d.file {
+	for _, d := range search.named([]string{f.Path}) {
+		if from := search.from[d]; d.lines > 0 && from != nil && from.file != d.file {
 			entered = append(entered, d.name+" (used by "+from.name+")")
-		} else if d.lines > 0 && !l.gives.has(d) {
+		} else if d.lines > 0 && !search.has(d) {
 			others = append(others, fmt.Sprintf("%s %d", d.name, d.lines))
 		}
 	}
@@ -90,16 +90,27 @@ func (l *List) printWhy(w io.Writer, f File) {
 
 // PrintClaims prints the entry points and the boundaries with their reasons, and each reference at which the search
 // stops.
-func (l *List) PrintClaims(w io.Writer) {
-	for _, c := range l.rules.entries {
-		fmt.Fprintf(w, "entry point: %s\n  %s\n", c.why, strings.Join(c.names, ", "))
+func (l *Lists) PrintClaims(w io.Writer) {
+	for i, q := range l.rules.questions {
+		for _, c := range q.entries {
+			fmt.Fprintf(w, "entry point of list %d: %s\n  %s\n", i+1, c.why, strings.Join(c.names, ", "))
+		}
+		for _, c := range q.assumed {
+			fmt.Fprintf(w, "boundary that relies on list %d: %s\n", i+1, c.why)
+			l.searches[i-1].printStops(w, c)
+		}
 	}
 	for _, c := range l.rules.boundaries {
-		fmt.Fprintln(w, "boundary:", c.why)
-		for _, d := range l.gives.named(c.names) {
-			if from := l.gives.stoppedAt[d]; from != nil {
-				fmt.Fprintf(w, "  %s, used by %s\n", d.name, from.name)
-			}
+		fmt.Fprintln(w, "boundary of every list:", c.why)
+		l.searches[len(l.searches)-1].printStops(w, c)
+	}
+}
+
+func (r *reach) printStops(w io.Writer, boundary claim) {
+	fmt.Fprintf(w, "  %s\n", strings.Join(boundary.names, ", "))
+	for _, d := range r.named(boundary.names) {
+		if from := r.stoppedAt[d]; from != nil {
+			fmt.Fprintf(w, "    %s, used by %s\n", d.name, from.name)
 		}
 	}
 }

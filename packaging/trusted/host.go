@@ -7,44 +7,15 @@ var hostPrograms = []string{"cmd/pim-hostd", "cmd/pim-keyfetch", "cmd/pim-record
 var hostOtherFiles = []string{"pam/module/*.[ch]", "pam/module/*.sh", "pam/expiry/*.sh", "pam/groups/*.sh",
 	"pam/recording/recorder/*.[ch]"}
 
-// hostEntries are where a host starts to decide. Code behind a boundary may call back into the first column, and what
-// it calls there must be an entry point too.
-var hostEntries = []claim{{
-	[]string{"cmd/pim-hostd.run", "pam/agent.newConn"},
-	"the agent: it answers sshd and sudo, and opens and ends windows",
-}, {
-	in("pam/agent/ledger", ".Ledger.NewReceiver", ".Receiver.NewStream", ".Stream.Take",
-		".Receiver.TakeStewardsPolicies", ".Ledger.FetchKeys"),
-	"what brokers and identity providers send enters the ledger here",
-}, {
-	[]string{"cmd/pim-hostd.makeAccount"},
-	"it creates a user's own account, and binds it to that user",
-}, {
-	[]string{"cmd/pim-hostd.enrol", "cmd/pim-hostd.joinHere", "cmd/pim-hostd.enrolInPool", "broker/invite.Read"},
-	"they choose the host's root of trust, name and labels",
-}, {
-	[]string{"cmd/pim-hostd.enforceHere", "cmd/pim-hostd.observeHere", "cmd/pim-hostd.releaseHere"},
-	"they configure sshd, sudo and PAM to trust our CA and to ask the agent, and undo that",
-}, {
-	[]string{"cmd/pim-hostd.runDoctor"},
-	"the agent runs it to find an sshd, sudo or PAM that lets our certificates or rules give more than a grant says",
-}, {
-	[]string{"cmd/pim-keyfetch.main"},
-	"the agent believes the identity provider's keys that it fetches",
-}, {
-	[]string{"cmd/pim-record.main"},
-	"it starts as root in a recorded sudo run",
-}}
-
-// hostBoundaries are the code that the first column calls on a host, but that cannot give access.
+// hostBoundaries are the code that listed code calls on a host, but that cannot give access.
 var hostBoundaries = []claim{{
 	append(in("pam/uplink/link/", "call.go", "client.go", "conn.go", "failure.go", "invitation.go", "metrics.go"),
 		"pam/uplink/follow/", "broker/proxyurl/"),
-	"they carry what brokers send, and the first column verifies all of it",
+	"they carry what brokers send, and the first list verifies all of it",
 }, {
 	append(in("pam/agent/ledger/", "revocations.go", "removal.go", "restore.go", "blocks.go"),
 		"pam/agent/blocklist/", "pam/agent/lostrights.go", "pam/storage/removal.go", "pam/storage/epoch.go",
-		"pam/module/blockedkeys.c", "broker/statement.Restore.*"),
+		"broker/statement.Restore.*"),
 	"they end or refuse a grant before its signed end",
 }, {
 	in("pam/agent/ledger/", "offline.go", "checkpoint.go", "skipped.go", "disk.go"),

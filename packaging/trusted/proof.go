@@ -1,21 +1,6 @@
 package trusted
 
-// proofEntries are where signed bytes become a grant.
-var proofEntries = []claim{{
-	[]string{"broker.Prove", "broker.Grant.On", "broker.Grant.LiveOn"},
-	"they decide whether signatures make a grant, on which hosts, and until when",
-}, {
-	[]string{"broker/policy.Genesis", "broker/policy.Chain.Advance"},
-	"they decide which policy is in force",
-}, {
-	[]string{"certs.Check"},
-	"it decides whether a certificate gives no more than its grant",
-}, {
-	[]string{"broker/invite.Parse"},
-	"it reads the join line, which names the deployment that a new host trusts",
-}}
-
-// proofBoundaries are the code in broker/ and certs/ that the first column calls, but that cannot give access.
+// proofBoundaries are the code in broker/ and certs/ that listed code calls, but that cannot give access.
 var proofBoundaries = []claim{{
 	[]string{"broker/refusal/codes.go", "broker/refusal.Reason.*", "broker/refusal.Kind.HTTPStatus",
 		"broker/policy/problem.go", "broker/statement.Restore.DespiteText", "broker/text/display.go",

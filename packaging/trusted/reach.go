@@ -38,6 +38,13 @@ func (r *reach) has(d *declaration) bool {
 	return reached
 }
 
+// usesLibrary reports whether reached code refers to a library's package, or to another that imports it.
+func (r *reach) usesLibrary(path string) bool {
+	return slices.ContainsFunc(r.packages, func(p listedPackage) bool {
+		return !p.isOurs() && r.libraries[p.ImportPath] && (p.ImportPath == path || slices.Contains(p.Deps, path))
+	})
+}
+
 func (r *reach) visit(d, from *declaration) {
 	switch {
 	case d == nil || r.has(d) || r.stoppedAt[d] != nil:

@@ -25,58 +25,89 @@ func covers(name string, d *declaration) bool {
 		isType && (d.name == owner || strings.HasPrefix(d.name, owner+"."))
 }
 
+// A question is what an auditor asks. Its list has the files that the answer needs beyond those of earlier lists.
+type question struct {
+	text    string
+	entries []claim
+	// assumed is code that earlier lists call and leave to this one. It is a boundary of their searches only, so
+	// moving code here never takes it out of all lists.
+	assumed []claim
+}
+
 // rules say what to analyse.
 type rules struct {
-	programs            []string // the folders of main packages
-	otherFiles          []string // patterns of files that are not Go; they can give access unless they are boundaries
-	entries, boundaries []claim
+	programs   []string // the folders of main packages
+	otherFiles []string // patterns of files that are not Go; each is in the first list of which it is no boundary
+	questions  []question
+	boundaries []claim // of every list
 }
 
 var ourRules = rules{programs: hostPrograms, otherFiles: hostOtherFiles,
-	entries: slices.Concat(proofEntries, hostEntries), boundaries: slices.Concat(proofBoundaries, hostBoundaries)}
+	questions:  []question{shellQuestion, limitsQuestion, setupQuestion},
+	boundaries: slices.Concat(proofBoundaries, hostBoundaries)}
+
+// boundariesOf returns the names at which the search for a list stops. Lists are numbered from 1.
+func (r rules) boundariesOf(list int) []string {
+	names := namesOf(r.boundaries)
+	for _, later := range r.questions[list:] {
+		names = append(names, namesOf(later.assumed)...)
+	}
+	return names
+}
 
 // File is a source file of ours, or a library.
 type File struct {
-	Path        string // from the top of the repository; a library's module path
-	Lines       int
-	GivesAccess bool
-	Reached     int // the lines of the declarations that can give access
+	Path    string // from the top of the repository; a library's module path
+	Lines   int
+	List    int // the number of the first list that needs it; 0 if it can only take access away
+	Reached int // the lines of the declarations that this list needs
 }
 
-// List is the trusted code.
-type List struct {
-	Files     []File // those that can give access first, in the order in which the search finds them
+// GivesAccess reports whether the file is in any list.
+func (f File) GivesAccess() bool { return f.List > 0 }
+
+// Lists is the trusted code.
+type Lists struct {
+	Files     []File // all that the programs use, sorted by path
 	Libraries []File
-	Linked    int // our lines in the packages that the first program links, whether it uses them or not
 
 	// Stale has the entry points and boundaries that name nothing.
 	Stale []string
 
-	rules rules
-	gives *reach
+	rules    rules
+	graph    *graph
+	searches []*reach // one for each question; each reaches all that the one before it does
 }
 
-// Derive computes the list for the repository at root.
-func Derive(root string) (*List, error) { return ourRules.derive(root) }
+// Derive computes the lists for the repository at root.
+func Derive(root string) (*Lists, error) { return ourRules.derive(root) }
 
-func (r rules) derive(root string) (*List, error) {
+func (r rules) derive(root string) (*Lists, error) {
 	s, err := load(root, r.programs)
 	if err != nil {
 		return nil, err
 	}
 	g := newGraph(s)
-	entries, boundaries := g.named(namesOf(r.entries)), map[*declaration]bool{}
-	for _, d := range g.named(namesOf(r.boundaries)) {
-		boundaries[d] = true
+	l := &Lists{rules: r, graph: g}
+	var entries []*declaration
+	for i, q := range r.questions {
+		entries = append(entries, g.named(namesOf(q.entries))...)
+		boundaries := map[*declaration]bool{}
+		for _, d := range g.named(r.boundariesOf(i + 1)) {
+			boundaries[d] = true
+		}
+		found := g.search(entries, func(d *declaration) bool { return boundaries[d] })
+		l.searches = append(l.searches, found)
+		l.addGoFiles(i+1, found)
 	}
-	l := &List{rules: r, gives: g.search(entries, func(d *declaration) bool { return boundaries[d] })}
 	for _, program := range r.programs {
 		entries = append(entries, g.named([]string{program + ".main"})...)
 	}
-	l.addGoFiles(g.search(entries, func(*declaration) bool { return false }))
+	l.addGoFiles(0, g.search(entries, func(*declaration) bool { return false }))
 	if err := l.addOtherFiles(root); err != nil {
 		return nil, err
 	}
+	slices.SortFunc(l.Files, func(a, b File) int { return strings.Compare(a.Path, b.Path) })
 	l.findStale()
 	return l, l.addLibraries()
 }
@@ -99,22 +130,20 @@ func (g *graph) named(names []string) (found []*declaration) {
 	return found
 }
 
-func (l *List) addGoFiles(used *reach) {
-	index := map[string]int{}
-	for i, d := range slices.Concat(l.gives.order, used.order) {
-		gives := i < len(l.gives.order)
-		if _, known := index[d.file]; !known {
-			index[d.file] = len(l.Files)
-			lines := used.fset.File(d.object.Pos()).LineCount()
-			l.Files = append(l.Files, File{Path: d.file, Lines: lines, GivesAccess: gives})
-		}
-		if gives {
-			l.Files[index[d.file]].Reached += d.lines
-		}
+// addGoFiles puts into a list the files that a search reaches and that no earlier list has.
+func (l *Lists) addGoFiles(list int, found *reach) {
+	files := map[string]File{}
+	for _, d := range found.order {
+		lines := found.fset.File(d.object.Pos()).LineCount()
+		files[d.file] = File{Path: d.file, Lines: lines, List: list, Reached: files[d.file].Reached + d.lines}
 	}
+	for _, earlier := range l.Files {
+		delete(files, earlier.Path)
+	}
+	l.Files = slices.AppendSeq(l.Files, maps.Values(files))
 }
 
-func (l *List) addOtherFiles(root string) error {
+func (l *Lists) addOtherFiles(root string) error {
 	for _, pattern := range l.rules.otherFiles {
 		found, err := filepath.Glob(filepath.Join(root, pattern))
 		if err != nil {
@@ -125,8 +154,11 @@ func (l *List) addOtherFiles(root string) error {
 			if f.Lines, err = countLines(name); err != nil {
 				return err
 			}
-			if !slices.Contains(namesOf(l.rules.boundaries), f.Path) {
-				f.GivesAccess, f.Reached = true, f.Lines
+			f.Reached = f.Lines
+			for list := len(l.searches); list > 0; list-- {
+				if !slices.Contains(l.rules.boundariesOf(list), f.Path) {
+					f.List = list
+				}
 			}
 			l.Files = append(l.Files, f)
 		}
@@ -134,43 +166,40 @@ func (l *List) addOtherFiles(root string) error {
 	return nil
 }
 
-func (l *List) findStale() {
-	for _, name := range namesOf(slices.Concat(l.rules.entries, l.rules.boundaries)) {
+func (l *Lists) findStale() {
+	var entries []string
+	for _, q := range l.rules.questions {
+		entries = append(entries, namesOf(q.entries)...)
+	}
+	for _, name := range slices.Concat(entries, l.rules.boundariesOf(1)) {
 		isListed := slices.ContainsFunc(l.Files, func(f File) bool { return f.Path == name })
-		if !isListed && len(l.gives.named([]string{name})) == 0 {
+		if !isListed && len(l.graph.named([]string{name})) == 0 {
 			l.Stale = append(l.Stale, name)
 		}
 	}
 }
 
-// addLibraries adds every module that the programs link. It can give access if code that can give access refers to one
-// of its packages, or to a package that imports one.
-func (l *List) addLibraries() error {
-	gives, modules := map[string]bool{}, map[string]File{}
-	var linked []string
-	for _, p := range l.gives.packages {
-		if p.isOurs() && p.folder() == l.rules.programs[0] {
-			linked = append(p.Deps, p.ImportPath)
-		} else if !p.isOurs() && l.gives.libraries[p.ImportPath] {
-			for _, used := range append(p.Deps, p.ImportPath) {
-				gives[used] = true
-			}
-		}
-	}
-	for _, p := range l.gives.packages {
-		if p.Module == nil {
+// addLibraries adds every module that the programs link. A module is in the first list whose code refers to one of its
+// packages, or to a package that imports one.
+func (l *Lists) addLibraries() error {
+	modules := map[string]File{}
+	for _, p := range l.graph.packages {
+		if p.Module == nil || p.isOurs() {
 			continue
 		}
 		lines, err := p.lines()
 		if err != nil {
 			return err
 		}
-		if before := modules[p.Module.Path]; !p.isOurs() {
-			modules[p.Module.Path] = File{Path: p.Module.Path, Lines: before.Lines + lines,
-				GivesAccess: before.GivesAccess || gives[p.ImportPath]}
-		} else if slices.Contains(linked, p.ImportPath) {
-			l.Linked += lines
+		module := modules[p.Module.Path]
+		module.Path = p.Module.Path
+		module.Lines += lines
+		list := 1 + slices.IndexFunc(l.searches, func(r *reach) bool { return r.usesLibrary(p.ImportPath) })
+		isEarlier := list > 0 && list < module.List
+		if module.List == 0 || isEarlier {
+			module.List = list
 		}
+		modules[module.Path] = module
 	}
 	for _, module := range slices.Sorted(maps.Keys(modules)) {
 		l.Libraries = append(l.Libraries, modules[module])

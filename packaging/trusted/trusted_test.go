@@ -12,7 +12,12 @@ import (
 // example has one file for each way in which code is reached, or is not.
 var example = map[string]string{
 	"main.go":      "func main() { decide(); help() }",
-	"decide.go":    "func decide() { var j judge = wired{}; j.allows(); _ = message{}; _ = state{}.n; warn() }",
+	"decide.go":    "func decide() { var j judge = wired{}; j.allows(); _ = message{}; _ = state{}.n; warn(); end(); setUp() }",
+	"end.go":       "func end() { timer(); warn(); setUp() }",
+	"timer.go":     "func timer() {}",
+	"setup.go":     "func setUp() {}",
+	"join.go":      "func join() { timer() }",
+	"c/end.c":      "",
 	"judge.go":     "type judge interface{ allows() bool }\ntype wired struct{}\ntype unwired struct{}",
 	"wired.go":     "func (wired) allows() bool { return true }\nfunc unused() {}",
 	"unwired.go":   "func (unwired) allows() bool { return true }",
@@ -28,7 +33,7 @@ var example = map[string]string{
 	"c/refusals.c": "",
 }
 
-func TestTheColumnsFollowFromReferences(t *testing.T) {
+func TestTheListsFollowFromReferences(t *testing.T) {
 	root := t.TempDir()
 	write := func(name, text string) {
 		path := filepath.Join(root, name)
@@ -44,29 +49,34 @@ func TestTheColumnsFollowFromReferences(t *testing.T) {
 		write("p/"+name, "package main\n"+text+"\n")
 	}
 	list, err := rules{programs: []string{"p"}, otherFiles: []string{"p/c/*.c"},
-		entries:    []claim{{names: []string{"p.decide", "p.renamed"}}},
+		questions: []question{
+			{entries: []claim{{names: []string{"p.decide", "p.renamed"}}}},
+			{assumed: []claim{{names: []string{"p.end", "p/c/end.c", "p.moved"}}}},
+			{entries: []claim{{names: []string{"p.join"}}}, assumed: []claim{{names: []string{"p/setup.go"}}}},
+		},
 		boundaries: []claim{{names: []string{"p.warn", "p/c/refusals.c", "p/gone.go"}}}}.derive(root)
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := map[string]bool{}
+	got := map[string]int{}
 	for _, f := range list.Files {
-		got[strings.TrimPrefix(f.Path, "p/")] = f.GivesAccess
+		got[strings.TrimPrefix(f.Path, "p/")] = f.List
 	}
-	want := map[string]bool{"decide.go": true, "judge.go": true, "wired.go": true, "message.go": true,
-		"decoder.go": true, "state.go": true, "init.go": true, "c/module.c": true,
-		"main.go": false, "help.go": false, "warn.go": false, "behind.go": false, "c/refusals.c": false}
+	want := map[string]int{"decide.go": 1, "judge.go": 1, "wired.go": 1, "message.go": 1,
+		"decoder.go": 1, "state.go": 1, "init.go": 1, "c/module.c": 1,
+		"end.go": 2, "timer.go": 2, "c/end.c": 2, "setup.go": 3, "join.go": 3,
+		"main.go": 0, "help.go": 0, "warn.go": 0, "behind.go": 0, "c/refusals.c": 0}
 	if !maps.Equal(got, want) {
 		t.Errorf("got %v\nwant %v", got, want)
 	}
-	if want := []string{"p.renamed", "p/gone.go"}; !slices.Equal(list.Stale, want) {
+	if want := []string{"p.renamed", "p/gone.go", "p.moved"}; !slices.Equal(list.Stale, want) {
 		t.Errorf("stale: got %v, want %v", list.Stale, want)
 	}
-	const wired = "p/wired.go: 1 of 3 lines reached\n" +
+	const wired = "p/wired.go: list 1, 1 of 3 lines reached\n" +
 		"  path: decide, which uses judge.allows, which uses wired.allows\n" +
 		"  used from other files: wired.allows (used by judge.allows)\n  not reached, with lines: unused 1\n"
 	for prefix, want := range map[string]string{"p/wired.go": wired, "./p/wired.go": wired, "p/wried.go": "",
-		"p/help.go": "p/help.go: second column; the search for code that can give access does not reach it\n"} {
+		"p/help.go": "p/help.go: in no list; the search for code that can give access does not reach it\n"} {
 		var why strings.Builder
 		if err := list.PrintWhy(&why, prefix); why.String() != want || (err != nil) != (want == "") {
 			t.Errorf("%s: got error %v and:\n%swant:\n%s", prefix, err, why.String(), want)

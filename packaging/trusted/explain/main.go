@@ -1,7 +1,7 @@
-// Command explain shows how package trusted arrives at the list of trusted code. Run it at the top of the repository.
+// Command explain prints the three lists of trusted code, and explains them. Run it at the top of the repository.
 //
-//	go run ./packaging/trusted/explain                  the size of both columns, by package
-//	go run ./packaging/trusted/explain broker/prove.go  the column of each file that begins with a path, and why
+//	go run ./packaging/trusted/explain                  the lists, with their files and sizes
+//	go run ./packaging/trusted/explain broker/prove.go  the list of each file that begins with a path, and why
 //	go run ./packaging/trusted/explain -claims          the entry points and boundaries, with their reasons
 package main
 
@@ -31,7 +31,7 @@ func main() {
 	if *claims {
 		list.PrintClaims(os.Stdout)
 	} else if flag.NArg() == 0 {
-		list.PrintTotals(os.Stdout)
+		list.Print(os.Stdout)
 	}
 	for _, name := range list.Stale {
 		fmt.Fprintln(os.Stderr, "explain: there is no", name)
