@@ -1,7 +1,7 @@
 // Package inflight limits how much work is in progress at one time, in total and for each caller, so that one caller cannot
 // take all of it.
 //
-// It never waits: work over a limit is refused, and the caller says why. It remembers nothing of finished work.
+// A Counter refuses work that is over a limit, and a Queue lets it wait. Neither remembers anything of finished work.
 package inflight
 
 import "sync"

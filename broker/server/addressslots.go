@@ -3,69 +3,47 @@ package server
 import (
 	"context"
 	"net/netip"
-	"slices"
-	"sync"
 	"sync/atomic"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/addrlimit"
+	"pim-ssh/broker/inflight"
 )
 
 // addressSlots gives each address half of a set of slots, so that a flood from one address leaves the other half to
-// everybody else. An IPv6 /64 has a share too. The zero value has no callers.
+// everybody else. An IPv6 /64 has a share too.
 type addressSlots struct {
+	inflight.Queue[netip.Prefix]
 	shed atomic.Uint64 // callers that got no slot
-
-	mu sync.Mutex // guards by
-	by map[netip.Prefix]*addressShare
 }
 
-type addressShare struct {
-	slots   chan struct{}
-	callers int // that hold a slot or wait for one
+func newAddressSlots(total int) *addressSlots {
+	slots := &addressSlots{}
+	slots.All = make(chan struct{}, total)
+	return slots
 }
 
-// takeShared waits for a slot of each of an address's shares, and then for one of all. The caller calls release when it is done.
-func (s *Server) takeShared(ctx context.Context, all chan struct{}, shares *addressSlots,
-	from netip.Addr) (release func(), err error) {
-	var undo []func()
-	release = func() {
-		for _, step := range slices.Backward(undo) {
-			step()
-		}
+// takeSlot waits until a caller at this address gets one of the slots. The caller calls release when it is done.
+func (s *Server) takeSlot(ctx context.Context, slots *addressSlots, from netip.Addr) (release func(), err error) {
+	total := cap(slots.All)
+	var shares []inflight.Share[netip.Prefix]
+	for _, share := range addrlimit.Shares(from, total/2, total) {
+		shares = append(shares, inflight.Share[netip.Prefix]{Key: share.Prefix, Limit: share.Limit})
 	}
-	var needed []chan struct{}
-	for _, share := range addrlimit.Shares(from, cap(all)/2, cap(all)) {
-		needed = append(needed, shares.join(share.Prefix, share.Limit))
-		undo = append(undo, func() { shares.leave(share.Prefix) })
-	}
-	for _, slots := range append(needed, all) {
-		if err := s.takeSlot(ctx, slots); err != nil {
-			shares.shed.Add(1)
-			release()
-			return nil, err
+	release, err = slots.Take(shares, func(taken chan<- struct{}) error {
+		ctx, cancel := context.WithTimeout(ctx, s.slotWait)
+		defer cancel()
+		select {
+		case taken <- struct{}{}:
+			return nil
+		case <-ctx.Done():
+			return broker.Refusef(broker.Unavailable, "try again in a moment", "too many signed messages are being processed")
 		}
-		undo = append(undo, func() { <-slots })
+	})
+	if err != nil {
+		slots.shed.Add(1)
+		release()
+		return nil, err
 	}
 	return release, nil
-}
-
-func (a *addressSlots) join(from netip.Prefix, size int) chan struct{} {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.by == nil {
-		a.by = map[netip.Prefix]*addressShare{}
-	}
-	if a.by[from] == nil {
-		a.by[from] = &addressShare{slots: make(chan struct{}, size)}
-	}
-	a.by[from].callers++
-	return a.by[from].slots
-}
-
-func (a *addressSlots) leave(from netip.Prefix) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.by[from].callers--; a.by[from].callers == 0 {
-		delete(a.by, from)
-	}
 }

@@ -108,7 +108,7 @@ const maxLargeAnswers = 4
 // the file is cut off, which the caller notices.
 func (s *Server) sendLarge(w http.ResponseWriter, r *http.Request, read func() ([]byte, error)) error {
 	from, _ := netip.ParseAddrPort(r.RemoteAddr) // not Server.source, which another broker can choose
-	release, err := s.takeShared(r.Context(), s.sending, &s.sendingTo, from.Addr())
+	release, err := s.takeSlot(r.Context(), s.sending, from.Addr())
 	if err != nil {
 		return broker.Refusef(broker.Unavailable, "try again in a minute", "this broker is sending too many large "+
 			"responses at the same time")

@@ -22,7 +22,7 @@ func TestOneAddressGetsFewLargeAnswersAtOnce(t *testing.T) {
 	}
 	s.must(ask())
 	for range maxLargeAnswers / 2 { // as readers do who take their time
-		release, err := s.server.takeShared(t.Context(), s.server.sending, &s.server.sendingTo, netip.MustParseAddr("127.0.0.1"))
+		release, err := s.server.takeSlot(t.Context(), s.server.sending, netip.MustParseAddr("127.0.0.1"))
 		s.must(err)
 		defer release()
 	}

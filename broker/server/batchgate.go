@@ -30,15 +30,14 @@ const (
 // batchGate makes batches of reports wait for each other, so that nothing else waits for them. Hosts keep what is not
 // taken, and send it again.
 type batchGate struct {
-	open     chan struct{}
-	openFrom addressSlots
+	open     *addressSlots
 	deciding *semaphore.Weighted
 	ahead    atomic.Int32  // statements other than reports that are being decided
 	shed     atomic.Uint64 // batches whose turn did not come
 }
 
 func newBatchGate() *batchGate {
-	return &batchGate{open: make(chan struct{}, maxOpenBatches), deciding: semaphore.NewWeighted(batchBytesAtOnce)}
+	return &batchGate{open: newAddressSlots(maxOpenBatches), deciding: semaphore.NewWeighted(batchBytesAtOnce)}
 }
 
 // looksLikeBatch reads the beginning of a proof as hosts write it. The answer chooses a queue and nothing else, so it
@@ -57,7 +56,7 @@ func (s *Server) openBatch(r *http.Request) (release func(), err error) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), batchOpenWait)
 	defer cancel()
-	return s.takeShared(ctx, s.batches.open, &s.batches.openFrom, s.source(r))
+	return s.takeSlot(ctx, s.batches.open, s.source(r))
 }
 
 // enter waits until the cluster may decide a statement, which only a batch has to. The caller calls leave afterwards.

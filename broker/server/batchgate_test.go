@@ -40,7 +40,7 @@ func TestOnlyBatchesWaitForBatches(t *testing.T) {
 		t.Errorf("a batch behind the largest: %d", status)
 	}
 	for range maxOpenBatches {
-		s.server.batches.open <- struct{}{}
+		s.server.batches.open.All <- struct{}{}
 	}
 	s.mustSubmit(s.endOf("bob", grant, statement.Revoke))
 	s.submitReport("web1", statement.Report{What: statement.GrantEnded, Grant: string(grant)})
@@ -49,9 +49,9 @@ func TestOnlyBatchesWaitForBatches(t *testing.T) {
 	if _, err := s.server.openBatch(httptest.NewRequestWithContext(ended, http.MethodPost, "/v1/statements", nil)); err == nil {
 		t.Error("one batch too many is open")
 	}
-	<-s.server.batches.open
+	<-s.server.batches.open.All
 	s.server.batches.ahead.Add(1) // a statement whose hook hangs
-	if endTurn(); post() != http.StatusOK || len(s.server.batches.open) != maxOpenBatches-1 {
+	if endTurn(); post() != http.StatusOK || len(s.server.batches.open.All) != maxOpenBatches-1 {
 		t.Error("the batch is not taken when it comes again, or keeps its slot")
 	}
 }

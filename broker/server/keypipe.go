@@ -33,8 +33,7 @@ const (
 
 // keyPipes counts the pipes that are open.
 type keyPipes struct {
-	slots  chan struct{}
-	from   addressSlots
+	slots  *addressSlots
 	byHost ratelimit.Limiter
 }
 
@@ -51,7 +50,7 @@ func (s *Server) keyPipe(w http.ResponseWriter, r *http.Request) (any, error) {
 		return nil, tooMany
 	}
 	from, _ := netip.ParseAddrPort(r.RemoteAddr) // callers without an address share one
-	release, err := s.takeShared(r.Context(), s.keyPipes.slots, &s.keyPipes.from, from.Addr())
+	release, err := s.takeSlot(r.Context(), s.keyPipes.slots, from.Addr())
 	if err != nil {
 		return nil, tooMany
 	}

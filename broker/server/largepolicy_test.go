@@ -83,8 +83,8 @@ func TestThreatStrangersLargePolicyIsRefusedEarly(t *testing.T) {
 // accepted.
 func TestThreatLargeBodiesAreLimited(t *testing.T) {
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) { server.slotWait = 50 * time.Millisecond })
-	for range cap(s.server.large) {
-		s.server.large <- struct{}{}
+	for range cap(s.server.large.All) {
+		s.server.large.All <- struct{}{}
 	}
 	if status, output := s.request("POST", "/v1/statements", nil,
 		strings.NewReader(strings.Repeat("x", api.MaxStatementBody+1))); status != 503 {

@@ -6,8 +6,8 @@ func (s *Server) LimitsUsed() map[string]float64 {
 	streams, signedIn := s.streams.all.Total(), s.streams.signedIn.Total()
 	return map[string]float64{
 		"streams":          max(float64(streams)/watchersTotal, float64(signedIn)/watchersSignedIn),
-		"statements":       float64(len(s.filing)) / maxFiling,
-		"large_statements": float64(len(s.large)) / maxLarge,
+		"statements":       float64(len(s.filing.All)) / maxFiling,
+		"large_statements": float64(len(s.large.All)) / maxLarge,
 		"statement_rate": max(s.knownKeys.MostUsed(s.now()), s.endKeys.MostUsed(s.now()),
 			s.signedIn.MostUsed(s.now()), s.signedInEnds.MostUsed(s.now())),
 		"hooks": s.hooks.Used(),
@@ -29,9 +29,9 @@ func (l *Listener) Used() float64 {
 // Shed returns how many signed messages of each kind were turned away because too many were in progress.
 func (s *Server) Shed() map[string]uint64 {
 	return map[string]uint64{
-		"report_batch": s.batches.openFrom.shed.Load() + s.batches.shed.Load(),
-		"report":       s.reportsFrom.shed.Load(),
-		"message":      s.filingFrom.shed.Load() + s.largeFrom.shed.Load(),
+		"report_batch": s.batches.open.shed.Load() + s.batches.shed.Load(),
+		"report":       s.reporting.shed.Load(),
+		"message":      s.filing.shed.Load() + s.large.shed.Load(),
 	}
 }
 

@@ -63,11 +63,11 @@ func TestStatementsAtOnceAreLimited(t *testing.T) {
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) { server.slotWait = 50 * time.Millisecond })
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	for range maxFiling {
-		s.server.filing <- struct{}{}
+		s.server.filing.All <- struct{}{}
 	}
 	s.wantUsed("statements", 1)
 	s.mustRefuse(s.endOf("bob", grant, statement.Revoke), broker.Unavailable)
-	<-s.server.filing
+	<-s.server.filing.All
 	s.mustSubmit(s.endOf("bob", grant, statement.Revoke))
 }
 
@@ -84,10 +84,9 @@ func TestOneAddressGetsHalfOfTheSlotsForStatements(t *testing.T) {
 		return w.Code
 	}
 	var releases []func()
-	for all, shares := range map[chan struct{}]*addressSlots{s.server.filing: &s.server.filingFrom,
-		s.server.large: &s.server.largeFrom} {
-		for range cap(all) / 2 {
-			release, err := s.server.takeShared(t.Context(), all, shares, flooder)
+	for _, slots := range []*addressSlots{s.server.filing, s.server.large} {
+		for range cap(slots.All) / 2 {
+			release, err := s.server.takeSlot(t.Context(), slots, flooder)
 			s.must(err)
 			releases = append(releases, release)
 		}
@@ -102,7 +101,7 @@ func TestOneAddressGetsHalfOfTheSlotsForStatements(t *testing.T) {
 	for _, release := range releases {
 		release()
 	}
-	if len(s.server.largeFrom.by) != 0 || post("192.0.2.1", 1) != http.StatusBadRequest {
+	if s.server.large.Keys() != 0 || post("192.0.2.1", 1) != http.StatusBadRequest {
 		t.Error("the address has no slots again, or stays listed")
 	}
 }

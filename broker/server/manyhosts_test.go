@@ -26,7 +26,7 @@ func TestTheListOfHostsComesInPages(t *testing.T) {
 func TestWaitingReportsTakeNoSlotOfPeople(t *testing.T) {
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) { server.slotWait = time.Hour })
 	for range maxReporting {
-		s.server.reporting <- struct{}{}
+		s.server.reporting.All <- struct{}{}
 	}
 	host, report, filed := s.hostClient("db1"), s.refusalReport("db1", s.hosts["db1"]), make(chan error, 1)
 	go func() {
@@ -34,14 +34,12 @@ func TestWaitingReportsTakeNoSlotOfPeople(t *testing.T) {
 		filed <- err
 	}()
 	for waiting := 0; waiting == 0 && len(filed) == 0; <-time.After(time.Millisecond) {
-		s.server.reportsFrom.mu.Lock()
-		waiting = len(s.server.reportsFrom.by)
-		s.server.reportsFrom.mu.Unlock()
+		waiting = s.server.reporting.Keys()
 	}
-	if taken := len(s.server.filing); taken > 0 || len(filed) > 0 {
+	if taken := len(s.server.filing.All); taken > 0 || len(filed) > 0 {
 		t.Fatalf("%d slots of people are taken, and %d reports were answered", taken, len(filed))
 	}
 	s.grant("alice", "web-deploy", "web1", brokertest.Key(t))
-	<-s.server.reporting
+	<-s.server.reporting.All
 	s.must(<-filed)
 }

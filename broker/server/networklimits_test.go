@@ -38,15 +38,14 @@ func TestOneIPv6NetworkHoldsEveryStreamButNotEveryConnection(t *testing.T) {
 func TestOneIPv6NetworkLeavesSlotsToOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &Server{slotWait: time.Second}
-		all := make(chan struct{}, 4)
-		var shares addressSlots
+		slots := newAddressSlots(4)
 		var releases []func()
 		for i, c := range []struct {
 			from     string
 			getsSlot bool
 		}{{"2001:db8::1", true}, {"2001:db8::1", true}, {"2001:db8::1", false}, {"2001:db8::2", true}, {"2001:db8::3", false},
 			{"2001:db8:0:1::1", true}, {"2001:db8:0:2::1", false}} {
-			release, err := s.takeShared(t.Context(), all, &shares, netip.MustParseAddr(c.from))
+			release, err := s.takeSlot(t.Context(), slots, netip.MustParseAddr(c.from))
 			if (err == nil) != c.getsSlot {
 				t.Errorf("caller %d, from %s: %v", i, c.from, err)
 			}
@@ -57,8 +56,8 @@ func TestOneIPv6NetworkLeavesSlotsToOthers(t *testing.T) {
 		for _, release := range releases {
 			release()
 		}
-		if len(all) > 0 || len(shares.by) > 0 {
-			t.Errorf("%d slots and %d shares are left", len(all), len(shares.by))
+		if len(slots.All) > 0 || slots.Keys() > 0 {
+			t.Errorf("%d slots and %d shares are left", len(slots.All), slots.Keys())
 		}
 	})
 }

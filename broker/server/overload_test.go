@@ -106,12 +106,12 @@ func TestWorkIsShedInOrderAndResumes(t *testing.T) {
 	s.must(leaving.CloseWrite())
 	isShed("host_connection", <-left)
 
-	freeBatches := fill(s.server.batches.open)
+	freeBatches := fill(s.server.batches.open.All)
 	isShed("report_batch", submit(host, signed(brokertest.Batch(report))))
 	s.must(submit(host, signed(report)))
 	report.Sequence++
 
-	freeReports := fill(s.server.reporting)
+	freeReports := fill(s.server.reporting.All)
 	isShed("report", submit(host, signed(report)))
 	s.must(user.Health(t.Context()))
 
@@ -120,7 +120,7 @@ func TestWorkIsShedInOrderAndResumes(t *testing.T) {
 	revocation := s.endOf("bob", grant, statement.Revoke)
 	s.must(submit(user, revocation))
 
-	freeMessages := fill(s.server.filing)
+	freeMessages := fill(s.server.filing.All)
 	isShed("message", submit(user, revocation))
 	own, err := api.SelfSigned(rand.Reader, s.deployment.BrokerKey)
 	s.must(err)

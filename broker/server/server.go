@@ -123,14 +123,10 @@ type Server struct {
 	random       io.Reader
 	log          *slog.Logger
 	mux          *http.ServeMux
-	filing       chan struct{} // one slot for each open statement
-	large        chan struct{} // one slot for each large one
-	reporting    chan struct{} // one slot for each open report of a host
-	sending      chan struct{} // one slot for each large answer
-	sendingTo    addressSlots
-	reportsFrom  addressSlots
-	filingFrom   addressSlots
-	largeFrom    addressSlots
+	filing       *addressSlots // one slot for each open statement
+	large        *addressSlots // one slot for each large one
+	reporting    *addressSlots // one slot for each open report of a host
+	sending      *addressSlots // one slot for each large answer
 	slotWait     time.Duration // how long a statement waits for its slot
 	malformed    atomic.Uint64
 	lastReadAt   atomic.Int64 // when a user's signed read last showed that this broker's clock was right
@@ -171,16 +167,16 @@ func New(config Config) *Server {
 	s := &Server{
 		cluster: config.Cluster, peer: config.Peer, peers: config.Peers, member: config.Member, ca: config.CA,
 		identity: config.Seeds, hooks: hook.NewCaller(config.Random), record: config.Record, now: config.Now,
-		random: config.Random, log: config.Log, mux: http.NewServeMux(), filing: make(chan struct{}, maxFiling),
-		large: make(chan struct{}, maxLarge), reporting: make(chan struct{}, maxReporting), hostsPerPage: hostsPerPage,
+		random: config.Random, log: config.Log, mux: http.NewServeMux(), filing: newAddressSlots(maxFiling),
+		large: newAddressSlots(maxLarge), reporting: newAddressSlots(maxReporting), hostsPerPage: hostsPerPage,
 		knownKeys: ratelimit.Limiter{KeepAll: true}, slotWait: headerTimeout, frameTimeout: frameTimeout,
 		streamTurns: make(streamTurns, streamsAtOnce), stateTurns: make(streamTurns, streamsAtOnce/2),
 		batches:  newBatchGate(),
-		sending:  make(chan struct{}, maxLargeAnswers),
+		sending:  newAddressSlots(maxLargeAnswers),
 		endKeys:  ratelimit.Limiter{KeepAll: true},
 		refusals: ratelimit.Limiter{KeepAll: true, Burst: refusalBurst, Refill: refusalRefill}, poolNetworks: ratelimit.ForNetworks(),
 		providers:  providers{wake: make(chan struct{}, 1)},
-		keyPipes:   keyPipes{slots: make(chan struct{}, maxKeyPipes), byHost: ratelimit.Limiter{KeepAll: true}},
+		keyPipes:   keyPipes{slots: newAddressSlots(maxKeyPipes), byHost: ratelimit.Limiter{KeepAll: true}},
 		formerKeys: config.FormerSeeds, mailboxes: config.Mailboxes,
 		stopping: make(chan struct{}), history: config.History, deliveries: config.Deliveries,
 	}

@@ -36,11 +36,12 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 		}
 		defer closeBatch()
 	}
-	slots, shares, source := s.filing, &s.filingFrom, s.source(r)
+	source := s.source(r)
+	slots := s.filing
 	if len(body) > api.MaxStatementBody {
-		slots, shares = s.large, &s.largeFrom
+		slots = s.large
 	}
-	release, err := s.takeShared(r.Context(), slots, shares, source)
+	release, err := s.takeSlot(r.Context(), slots, source)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +70,7 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 		release() // it has a slot of the gate
 	} else if command.Kind == fsm.ReportHost { // all hosts report one revocation at once, and people must not wait behind them
 		release()
-		releaseReport, err := s.takeShared(r.Context(), s.reporting, &s.reportsFrom, source)
+		releaseReport, err := s.takeSlot(r.Context(), s.reporting, source)
 		if err != nil {
 			return nil, err
 		}
@@ -304,18 +305,6 @@ func firstSigner(proof statement.Proof, command fsm.Command) (statement.Key, sta
 		return "", nil, err
 	}
 	return opened.Signers[0].Key, opened.Body, nil
-}
-
-// takeSlot waits for one of the slots that limit how many statements are open.
-func (s *Server) takeSlot(ctx context.Context, slots chan struct{}) error {
-	ctx, cancel := context.WithTimeout(ctx, s.slotWait)
-	defer cancel()
-	select {
-	case slots <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return broker.Refusef(broker.Unavailable, "try again in a moment", "too many signed messages are being processed")
-	}
 }
 
 // readRest reads the rest of a large body, within a deadline of its own: it occupies one of few slots.

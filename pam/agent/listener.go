@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/inflight"
 	"pim-ssh/pam/clock"
 )
 
@@ -22,7 +23,7 @@ type Listener struct {
 	log      *slog.Logger
 	socket   *net.UnixListener
 	clock    clock.Clock
-	shares   shares
+	shares   inflight.Queue[uint32] // the slots of accounts, by uid
 }
 
 const (
@@ -36,7 +37,7 @@ const (
 func NewListener(l *net.UnixListener, c clock.Clock, log *slog.Logger) *Listener {
 	l.SetUnlinkOnClose(false)
 	return &Listener{MaxAtOnce: maxAtOnce, log: log, socket: l, clock: c,
-		shares: shares{all: make(chan struct{}, accountsAtOnce), by: map[uint32]*share{}}}
+		shares: inflight.Queue[uint32]{All: make(chan struct{}, accountsAtOnce)}}
 }
 
 // Serve answers every connection until ctx ends, and returns after the last answer. Connections that were not

@@ -91,7 +91,7 @@ func TestAccountsLeaveRoomForEachOtherAndForRoot(t *testing.T) {
 	connect(2000, 1, 0)
 	connect(0, 1, 1)
 	close(over)
-	if stop(); <-served != nil || len(l.shares.by)+len(l.shares.all) != 0 {
-		t.Errorf("the listener failed, or %v stay", l.shares.by)
+	if stop(); <-served != nil || l.shares.Keys()+len(l.shares.All) != 0 {
+		t.Errorf("the listener failed, or %d accounts stay", l.shares.Keys())
 	}
 }

@@ -87,7 +87,7 @@ func TestBusyAccountsDelayNeitherRootNorTheHelper(t *testing.T) {
 	h := newManualHost(t, nil)
 	h.status = func() string { return "ready" }
 	path, stop := h.listen(func(l *Listener) {
-		l.shares.all = nil // no slot is ever free
+		l.shares.All = nil // no slot is ever free
 		l.clock.After = func(time.Duration) <-chan time.Time { return time.After(0) }
 	})
 	defer stop()

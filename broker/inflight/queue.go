@@ -1,0 +1,83 @@
+package inflight
+
+import (
+	"slices"
+	"sync"
+)
+
+// Share is how many slots one key may hold.
+type Share[K comparable] struct {
+	Key   K
+	Limit int
+}
+
+// Queue is a set of slots that callers wait for. It is safe for concurrent use.
+type Queue[K comparable] struct {
+	All chan struct{} // holds one value for each slot that is taken, so its capacity is the number of slots
+
+	mu    sync.Mutex // guards byKey and the counts in it
+	byKey map[K]*keySlots
+}
+
+type keySlots struct {
+	slots   chan struct{}
+	callers int // that hold a slot or wait for one
+}
+
+// Take takes a slot of each share, and then one of All. In that order, a key that has used up its share delays nobody else.
+// For each slot, wait must either send a value to the channel or give up with an error.
+// The caller must call release exactly once, even after an error.
+func (q *Queue[K]) Take(shares []Share[K], wait func(slots chan<- struct{}) error) (release func(), err error) {
+	var held []chan struct{}
+	release = func() {
+		for _, slots := range slices.Backward(held) {
+			<-slots
+		}
+		q.leave(shares)
+	}
+	for _, slots := range append(q.join(shares), q.All) {
+		if err := wait(slots); err != nil {
+			return release, err
+		}
+		held = append(held, slots)
+	}
+	return release, nil
+}
+
+// join counts a caller under each key, and returns the slots of those keys.
+func (q *Queue[K]) join(shares []Share[K]) (slots []chan struct{}) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.byKey == nil {
+		q.byKey = map[K]*keySlots{}
+	}
+	for _, share := range shares {
+		own := q.byKey[share.Key]
+		if own == nil {
+			own = &keySlots{slots: make(chan struct{}, share.Limit)}
+			q.byKey[share.Key] = own
+		}
+		own.callers++
+		slots = append(slots, own.slots)
+	}
+	return slots
+}
+
+func (q *Queue[K]) leave(shares []Share[K]) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, share := range shares {
+		own := q.byKey[share.Key]
+		own.callers--
+		if own.callers == 0 {
+			delete(q.byKey, share.Key)
+		}
+	}
+}
+
+// Keys returns how many keys hold a slot or wait for one.
+func (q *Queue[K]) Keys() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.byKey)
+}
