@@ -2,144 +2,45 @@ package api
 
 import (
 	"math"
-	"net/http"
+	"strings"
 
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
 )
 
 // Who is who may call a route.
-type Who int
+type Who string
 
 // All kinds of callers. The zero value admits nobody.
 const (
-	Nobody                   Who = iota
-	Anyone                       // unknown; the answer is public, or the statement in the request proves its author
-	Person                       // a person or machine, by a read proof with a listed key or a sign-in
-	PersonConcerned              // a person, who sees only what concerns them
-	PersonOrHost                 // a person by a read proof, or an enrolled host by its TLS key
-	OperatorOrAuditor            // an operator or an auditor, by a read proof
-	OperatorAuditorOrHost        // the same, or an enrolled host by its TLS key
-	Broker                       // another broker of the current policy, by its TLS key
-	OperatorAuditorOrSteward     // an operator, an auditor or a steward, by a read proof
-	KeyHolder                    // anybody with a TLS key, who learns only about that key
-	Host                         // an enrolled host by its TLS key
-	OperatorOrSteward            // an operator or a steward, by a read proof
-)
-
-// String returns the caller's name.
-func (w Who) String() string {
-	switch w {
-	case Anyone:
-		return "anyone"
-	case Person:
-		return "person"
-	case PersonConcerned:
-		return "person concerned"
-	case PersonOrHost:
-		return "person or host"
-	case OperatorOrAuditor:
-		return "operator or auditor"
-	case OperatorAuditorOrHost:
-		return "operator, auditor or host"
-	case Broker:
-		return "broker"
-	case OperatorAuditorOrSteward:
-		return "operator, auditor or steward"
-	case OperatorOrSteward:
-		return "operator or steward"
-	case KeyHolder:
-		return "key holder"
-	case Host:
-		return "host"
-	default:
-		return "nobody"
-	}
-}
-
-// RouteName names a route. Package server maps these names to its handlers.
-type RouteName string
-
-// All routes.
-const (
-	RoutePolicy           RouteName = "policy"
-	RouteSetup            RouteName = "setup"
-	RouteStatements       RouteName = "statements"
-	RouteWhoami           RouteName = "whoami"
-	RouteRoles            RouteName = "roles"
-	RouteRequests         RouteName = "requests"
-	RouteRequest          RouteName = "request"
-	RouteGrants           RouteName = "grants"
-	RouteGrant            RouteName = "grant"
-	RouteLogin            RouteName = "login"
-	RouteInbox            RouteName = "inbox"
-	RouteReviews          RouteName = "reviews"
-	RouteEntries          RouteName = "entries"
-	RouteBlockedKeys      RouteName = "blocked-keys"
-	RouteBlockedSubjects  RouteName = "blocked-subjects"
-	RouteSubjectsOf       RouteName = "subjects"
-	RouteActivity         RouteName = "activity"
-	RouteUnready          RouteName = "unready"
-	RouteRenewals         RouteName = "renewals"
-	RouteProposals        RouteName = "proposals"
-	RouteHosts            RouteName = "hosts"
-	RouteHostSearch       RouteName = "host search"
-	RouteHostReports      RouteName = "standing"
-	RoutePutLetter        RouteName = "put letter"
-	RouteMailbox          RouteName = "mailbox"
-	RouteReply            RouteName = "reply"
-	RouteAsk              RouteName = "ask"
-	RouteWatch            RouteName = "watch"
-	RouteHostWatch        RouteName = "host-watch"
-	RouteHostStates       RouteName = "host-states"
-	RoutePeerHostStates   RouteName = "peer host-states"
-	RouteIdentityUse      RouteName = "identity-use"
-	RouteKeyPipe          RouteName = "key-pipe"
-	RouteCheckpoint       RouteName = "checkpoint"
-	RouteTile             RouteName = "tile"
-	RouteArchived         RouteName = "archived"
-	RouteCarryover        RouteName = "carryover"
-	RoutePeerCarryover    RouteName = "peer carryover"
-	RoutePeerTile         RouteName = "peer tile"
-	RoutePeerHistory      RouteName = "peer history"
-	RouteCluster          RouteName = "cluster"
-	RouteHealth           RouteName = "health"
-	RouteAlerts           RouteName = "alerts"
-	RouteEligibility      RouteName = "eligibility"
-	RouteEventsFor        RouteName = "events-for"
-	RouteRevocation       RouteName = "revocation"
-	RouteEarlyEnds        RouteName = "early-ends"
-	RouteEarlier          RouteName = "earlier"
-	RoutePastRequests     RouteName = "past-requests"
-	RouteEventsOf         RouteName = "events-of"
-	RouteDeliveries       RouteName = "deliveries"
-	RoutePeerDeliveries   RouteName = "peer deliveries"
-	RoutePeerIndex        RouteName = "peer index"
-	RoutePeerEvents       RouteName = "peer events"
-	RoutePeerSum          RouteName = "peer sum"
-	RoutePeerSeed         RouteName = "peer seed"
-	RoutePeerProviderKeys RouteName = "peer provider-keys"
-	RoutePeerStatus       RouteName = "peer status"
-	RoutePutPiece         RouteName = "put piece"
-	RouteRecordings       RouteName = "recordings"
-	RoutePieces           RouteName = "pieces"
-	RoutePeerPutPiece     RouteName = "peer put piece"
-	RoutePeerRecordings   RouteName = "peer recordings"
-	RoutePeerPieces       RouteName = "peer pieces"
-	RoutePeerJournals     RouteName = "peer journals"
-	RoutePeerJournal      RouteName = "peer journal"
+	Nobody                   Who = ""
+	Anyone                   Who = "anyone"                       // unknown; the answer is public, or the statement in the request proves its author
+	Person                   Who = "person"                       // a person or machine, by a read proof with a listed key or a sign-in
+	PersonConcerned          Who = "person concerned"             // a person, who sees only what concerns them
+	PersonOrHost             Who = "person or host"               // a person by a read proof, or an enrolled host by its TLS key
+	OperatorOrAuditor        Who = "operator or auditor"          // an operator or an auditor, by a read proof
+	OperatorAuditorOrHost    Who = "operator, auditor or host"    // the same, or an enrolled host by its TLS key
+	Broker                   Who = "broker"                       // another broker of the current policy, by its TLS key
+	OperatorAuditorOrSteward Who = "operator, auditor or steward" // an operator, an auditor or a steward, by a read proof
+	KeyHolder                Who = "key holder"                   // anybody with a TLS key, who learns only about that key
+	Host                     Who = "host"                         // an enrolled host by its TLS key
+	OperatorOrSteward        Who = "operator or steward"          // an operator or a steward, by a read proof
 )
 
 // Route is one route of a broker's API.
 type Route struct {
-	Name    RouteName
-	Method  string
-	Path    string   // a net/http.ServeMux pattern without the method
+	Pattern string   // the method and path, as for net/http.ServeMux; package server maps it to a handler
 	Query   []string // the parameters it takes, each at most once; any other is refused
 	Who     Who
 	MaxBody int64 // bytes; 0 means a body is refused
 	Doc     string
 }
+
+// Method returns the method of the route's pattern.
+func (r Route) Method() string { return strings.Fields(r.Pattern)[0] }
+
+// Path returns the route's pattern without the method.
+func (r Route) Path() string { return strings.Fields(r.Pattern)[1] }
 
 // Largest bodies of POST /v1/statements in bytes: a proof with the largest payload, and one with the largest policy.
 const (
@@ -150,136 +51,136 @@ const (
 // Routes returns all routes. A broker answers no other.
 func Routes() []Route {
 	return []Route{
-		{RoutePolicy, http.MethodGet, "/v1/policy", []string{"after"}, Anyone, 0,
+		{"GET /v1/policy", []string{"after"}, Anyone, 0,
 			"the signed policy revisions that are newer than the parameter after"},
-		{RouteStatements, http.MethodPost, "/v1/statements", nil, Anyone, MaxPolicyBody,
+		{"POST /v1/statements", nil, Anyone, MaxPolicyBody,
 			"submits one signed message; its signature identifies the caller"},
-		{RouteWhoami, http.MethodGet, "/v1/whoami", nil, Person, 0, "who the caller is in the current policy"},
-		{RouteRoles, http.MethodGet, "/v1/roles", []string{"hosts"}, Person, 0,
+		{"GET /v1/whoami", nil, Person, 0, "who the caller is in the current policy"},
+		{"GET /v1/roles", []string{"hosts"}, Person, 0,
 			"the roles, what they reach (unless hosts=false), and who approves them"},
-		{RouteRequests, http.MethodGet, "/v1/requests", []string{"all", "only", "related"}, PersonConcerned, 0,
+		{"GET /v1/requests", []string{"all", "only", "related"}, PersonConcerned, 0,
 			"requests that concern the caller; all=true includes ended ones; only=own, only=unreviewed or related=ID narrows the list"},
-		{RouteRequest, http.MethodGet, "/v1/requests/{id}", nil, PersonConcerned, 0,
+		{"GET /v1/requests/{id}", nil, PersonConcerned, 0,
 			"one request, by any unambiguous prefix of its id"},
-		{RouteGrants, http.MethodGet, "/v1/grants", []string{"all", "only"}, PersonConcerned, 0,
+		{"GET /v1/grants", []string{"all", "only"}, PersonConcerned, 0,
 			"grants that concern the caller; all=true includes ended ones; only=own or only=unreviewed narrows the list"},
-		{RouteGrant, http.MethodGet, "/v1/grants/{id}", nil, PersonConcerned, 0,
+		{"GET /v1/grants/{id}", nil, PersonConcerned, 0,
 			"one grant, with its certificates if the caller holds it"},
-		{RouteActivity, http.MethodGet, "/v1/activity/{id}", []string{"after", "ends"}, PersonConcerned, 0,
+		{"GET /v1/activity/{id}", []string{"after", "ends"}, PersonConcerned, 0,
 			"the logins, commands and changes left behind that hosts reported for one grant, by its full id, after an event; " +
 				"ends=false leaves out their reports of its end"},
-		{RouteUnready, http.MethodGet, "/v1/unready/{id}", nil, PersonConcerned, 0,
+		{"GET /v1/unready/{id}", nil, PersonConcerned, 0,
 			"the hosts of one request that are in observe mode, would refuse its grant, or have findings"},
-		{RouteLogin, http.MethodGet, "/v1/login/{hash}/{host}", nil, Anyone, 0,
+		{"GET /v1/login/{hash}/{host}", nil, Anyone, 0,
 			"whether a grant still gives access to a host, for any caller who knows the full hash of its request"},
-		{RouteInbox, http.MethodGet, "/v1/inbox", nil, PersonConcerned, 0, "requests the caller can decide now"},
-		{RouteReviews, http.MethodGet, "/v1/reviews", nil, PersonConcerned, 0,
+		{"GET /v1/inbox", nil, PersonConcerned, 0, "requests the caller can decide now"},
+		{"GET /v1/reviews", nil, PersonConcerned, 0,
 			"unreviewed emergency grants that the caller may review; auditors see all"},
-		{RouteEntries, http.MethodGet, "/v1/entries", []string{"after"}, OperatorAuditorOrSteward, 0,
+		{"GET /v1/entries", []string{"after"}, OperatorAuditorOrSteward, 0,
 			"unreviewed break-glass and console sessions, after an event"},
-		{RouteRenewals, http.MethodGet, "/v1/renewals", nil, PersonConcerned, 0,
+		{"GET /v1/renewals", nil, PersonConcerned, 0,
 			"the caller's requests to renew an eligibility; stewards see all"},
-		{RouteProposals, http.MethodGet, "/v1/proposals", nil, OperatorAuditorOrSteward, 0,
+		{"GET /v1/proposals", nil, OperatorAuditorOrSteward, 0,
 			"the policy revision that is waiting for stewards' signatures"},
-		{RouteBlockedKeys, http.MethodGet, "/v1/blocked-keys", nil, PersonConcerned, 0,
+		{"GET /v1/blocked-keys", nil, PersonConcerned, 0,
 			"the caller's blocked keys; operators, auditors and stewards see all"},
-		{RouteBlockedSubjects, http.MethodGet, "/v1/blocked-subjects", nil, OperatorAuditorOrSteward, 0,
+		{"GET /v1/blocked-subjects", nil, OperatorAuditorOrSteward, 0,
 			"the blocked SSO users and workload identities"},
-		{RouteSubjectsOf, http.MethodGet, "/v1/subjects/{person}", nil, OperatorAuditorOrSteward, 0,
+		{"GET /v1/subjects/{person}", nil, OperatorAuditorOrSteward, 0,
 			"the SSO subjects that most recently signed messages under a user name; blockers may ask too"},
-		{RouteHosts, http.MethodGet, "/v1/hosts", []string{"after", "dropped"}, Person, 0,
+		{"GET /v1/hosts", []string{"after", "dropped"}, Person, 0,
 			"the enrolled hosts with their enrolment proofs; empty for an SSO user who has no rights"},
-		{RouteHostSearch, http.MethodGet, "/v1/host-search", []string{"q"}, Person, 0,
+		{"GET /v1/host-search", []string{"q"}, Person, 0,
 			"the enrolled hosts that match a filter, and which hosts have changed"},
-		{RouteHostReports, http.MethodGet, "/v1/standing", []string{"after", "host"}, OperatorAuditorOrSteward, 0,
+		{"GET /v1/standing", []string{"after", "host"}, OperatorAuditorOrSteward, 0,
 			"the readiness and standing privileges that hosts reported: for the hosts after a name, or for one host"},
-		{RoutePutLetter, http.MethodPut, "/v1/mailboxes/{id}", []string{"expires", "once"}, OperatorOrSteward, maxMailBody,
+		{"PUT /v1/mailboxes/{id}", []string{"expires", "once"}, OperatorOrSteward, maxMailBody,
 			"creates a mailbox on this broker with an encrypted letter, or replaces the letter; with once=true, the reply erases it"},
-		{RouteMailbox, http.MethodGet, "/v1/mailboxes/{id}", nil, Anyone, 0,
+		{"GET /v1/mailboxes/{id}", nil, Anyone, 0,
 			"the encrypted letter and reply in a mailbox, for any caller who knows its ID"},
-		{RouteReply, http.MethodPost, "/v1/mailboxes/{id}/reply", nil, Anyone, maxMailBody,
+		{"POST /v1/mailboxes/{id}/reply", nil, Anyone, maxMailBody,
 			"stores the one encrypted reply of a mailbox, for any caller who knows its ID"},
-		{RouteAsk, http.MethodGet, "/v1/asks/{code}", nil, PersonConcerned, 0,
+		{"GET /v1/asks/{code}", nil, PersonConcerned, 0,
 			"the request that the caller started on a host, by the code that was shown there"},
-		{RouteWatch, http.MethodGet, "/v1/watch", []string{"after"}, PersonOrHost, 0,
+		{"GET /v1/watch", []string{"after"}, PersonOrHost, 0,
 			"a stream of frames after an index"},
-		{RouteHostWatch, http.MethodPost, "/v1/host-watch", []string{"after"}, Host, math.MaxInt64,
+		{"POST /v1/host-watch", []string{"after"}, Host, math.MaxInt64,
 			"the watch stream for a host, which sends its state in the body for as long as the stream is open"},
-		{RouteHostStates, http.MethodGet, "/v1/host-states", []string{"host"}, OperatorAuditorOrSteward, 0,
+		{"GET /v1/host-states", []string{"host"}, OperatorAuditorOrSteward, 0,
 			"whether hosts would start a grant now, as they reported to any broker: all hosts, up to 200 named ones, or one with all its findings"},
-		{RouteIdentityUse, http.MethodPost, "/v1/identity-use", nil, KeyHolder, 0,
+		{"POST /v1/identity-use", nil, KeyHolder, 0,
 			"whether a host with the caller's TLS key has a stream open here; that stream is notified and closed"},
-		{RouteKeyPipe, http.MethodPost, "/v1/key-pipe/{issuer}", nil, Host, 0,
+		{"POST /v1/key-pipe/{issuer}", nil, Host, 0,
 			"upgrades the connection to a tunnel to an identity provider's key server, through which the host speaks TLS"},
-		{RouteCheckpoint, http.MethodGet, "/v1/checkpoint", nil, OperatorAuditorOrHost, 0,
+		{"GET /v1/checkpoint", nil, OperatorAuditorOrHost, 0,
 			"the newest signed checkpoint of this broker's audit log"},
-		{RouteTile, http.MethodGet, "/v1/tile/{path...}", nil, OperatorAuditorOrHost, 0,
+		{"GET /v1/tile/{path...}", nil, OperatorAuditorOrHost, 0,
 			"a tile of the audit log; hosts cannot read bundles of events"},
-		{RouteArchived, http.MethodGet, "/v1/archived", nil, OperatorOrAuditor, 0,
+		{"GET /v1/archived", nil, OperatorOrAuditor, 0,
 			"the first event that this broker still holds, and the operator's signed message about the archived ones"},
-		{RouteCarryover, http.MethodGet, "/v1/carryover", nil, OperatorOrAuditor, 0,
+		{"GET /v1/carryover", nil, OperatorOrAuditor, 0,
 			"this broker's archive snapshot, as a gzip file"},
-		{RouteCluster, http.MethodGet, "/v1/cluster", []string{"links"}, OperatorAuditorOrSteward, 0,
+		{"GET /v1/cluster", []string{"links"}, OperatorAuditorOrSteward, 0,
 			"the brokers: which one is the leader, which vote, which answer, and how far behind each one is"},
-		{RouteSetup, http.MethodGet, SetupPath, nil, Anyone, 0, "this broker's name, public keys, deployment and disk ID"},
-		{RouteHealth, http.MethodGet, "/healthz", nil, Anyone, 0, "whether this broker can answer"},
-		{RouteAlerts, http.MethodGet, "/v1/alerts", []string{"after", "all"}, OperatorOrAuditor, 0,
+		{"GET /v1/setup", nil, Anyone, 0, "this broker's name, public keys, deployment and disk ID"},
+		{"GET /healthz", nil, Anyone, 0, "whether this broker can answer"},
+		{"GET /v1/alerts", []string{"after", "all"}, OperatorOrAuditor, 0,
 			"open alerts after an id; all=true includes acknowledged ones"},
-		{RouteEligibility, http.MethodGet, "/v1/eligibility/{role}", nil, PersonConcerned, 0,
+		{"GET /v1/eligibility/{role}", nil, PersonConcerned, 0,
 			"who is eligible for a role and who used it; for its reviewers, operators, auditors and stewards"},
-		{RouteEventsOf, http.MethodGet, "/v1/events-of/{person}", []string{"from"}, OperatorOrAuditor, 0,
+		{"GET /v1/events-of/{person}", []string{"from"}, OperatorOrAuditor, 0,
 			"the indexes of the events by or about a user"},
-		{RouteEventsFor, http.MethodGet, "/v1/events-for",
+		{"GET /v1/events-for",
 			[]string{"person", "host", "role", "id", "since", "until", "first", "end", "keys", "hosts", "from"}, OperatorOrAuditor, 0,
 			"the indexes of the events that an audit query needs"},
-		{RouteRevocation, http.MethodGet, "/v1/revocations/{id}", nil, PersonConcerned, 0, "why a grant was revoked"},
-		{RouteEarlyEnds, http.MethodGet, "/v1/early-ends", []string{"grant"}, PersonConcerned, 0,
+		{"GET /v1/revocations/{id}", nil, PersonConcerned, 0, "why a grant was revoked"},
+		{"GET /v1/early-ends", []string{"grant"}, PersonConcerned, 0,
 			"the ended grants that some host has not confirmed; or, for one grant by its full id, which hosts have"},
-		{RouteEarlier, http.MethodGet, "/v1/earlier/{id}", nil, PersonConcerned, 0,
+		{"GET /v1/earlier/{id}", nil, PersonConcerned, 0,
 			"the requester's previous grants of the same role; for the request's approvers, operators and auditors"},
-		{RoutePastRequests, http.MethodGet, "/v1/past-requests", nil, PersonConcerned, 0,
+		{"GET /v1/past-requests", nil, PersonConcerned, 0,
 			"the caller's own latest requests, from the audit log"},
-		{RouteDeliveries, http.MethodGet, "/v1/deliveries", nil, OperatorOrAuditor, 0,
+		{"GET /v1/deliveries", nil, OperatorOrAuditor, 0,
 			"the leader's delivery progress for each notification destination in broker.yaml"},
-		{RoutePutPiece, http.MethodPost, "/v1/pieces", nil, Host, recording.MaxPiece,
+		{"POST /v1/pieces", nil, Host, recording.MaxPiece,
 			"stores a chunk of the calling host's recordings on two disks"},
-		{RouteRecordings, http.MethodGet, "/v1/recordings", []string{"grant", "host", "from", "to", "after"},
+		{"GET /v1/recordings", []string{"grant", "host", "from", "to", "after"},
 			OperatorOrAuditor, 0, "the recordings of a grant, a host or a period, from all brokers, after a given recording"},
-		{RoutePieces, http.MethodGet, "/v1/pieces/{recording...}", []string{"number", "sum"}, OperatorOrAuditor, 0,
+		{"GET /v1/pieces/{recording...}", []string{"number", "sum"}, OperatorOrAuditor, 0,
 			"the chunks of one recording, from all brokers, after a given chunk"},
 
 		// Brokers call each other on these.
-		{RoutePeerHostStates, http.MethodGet, "/v1/peer/host-states", []string{"hosts"}, Broker, 0,
+		{"GET /v1/peer/host-states", []string{"hosts"}, Broker, 0,
 			"the states that some or all hosts sent to this broker"},
-		{RoutePeerDeliveries, http.MethodGet, "/v1/peer/deliveries", nil, Broker, 0,
+		{"GET /v1/peer/deliveries", nil, Broker, 0,
 			"the delivery progress for each notification destination in broker.yaml, as known to this broker"},
-		{RoutePeerIndex, http.MethodGet, "/v1/peer/index", nil, Broker, 0,
+		{"GET /v1/peer/index", nil, Broker, 0,
 			"the number of events; only the leader answers"},
-		{RoutePeerEvents, http.MethodGet, "/v1/peer/events", []string{"from"}, Broker, 0,
+		{"GET /v1/peer/events", []string{"from"}, Broker, 0,
 			"this broker's committed events, starting at an index"},
-		{RoutePeerSum, http.MethodGet, "/v1/peer/sum", []string{"of"}, Broker, 0,
+		{"GET /v1/peer/sum", []string{"of"}, Broker, 0,
 			"the checksum of a given number of events from the start of the audit log"},
-		{RoutePeerCarryover, http.MethodGet, "/v1/peer/carryover", nil, Broker, 0,
+		{"GET /v1/peer/carryover", nil, Broker, 0,
 			"this broker's archive snapshot"},
-		{RoutePeerTile, http.MethodGet, "/v1/peer/tile/{path...}", nil, Broker, 0,
+		{"GET /v1/peer/tile/{path...}", nil, Broker, 0,
 			"a tile of hashes, if this broker has it"},
-		{RoutePeerHistory, http.MethodGet, "/v1/peer/history", []string{"first"}, Broker, 0,
+		{"GET /v1/peer/history", []string{"first"}, Broker, 0,
 			"the state of the alert rules, for a broker that has no events before an index"},
-		{RoutePeerSeed, http.MethodGet, "/v1/peer/seed/{person}", nil, Broker, 0,
+		{"GET /v1/peer/seed/{person}", nil, Broker, 0,
 			"a user's TOTP secret, encrypted again for the brokers in the policy"},
-		{RoutePeerProviderKeys, http.MethodGet, "/v1/peer/keys/{issuer}", []string{"issued"}, Broker, 0,
+		{"GET /v1/peer/keys/{issuer}", []string{"issued"}, Broker, 0,
 			"makes the leader fetch an identity provider's keys, for a token issued at that time with an unknown key"},
-		{RoutePeerStatus, http.MethodGet, "/v1/peer/status", []string{"after", "links"}, Broker, 0,
+		{"GET /v1/peer/status", []string{"after", "links"}, Broker, 0,
 			"this broker's own report of its status; with links, the brokers that it can connect to"},
-		{RoutePeerPutPiece, http.MethodPost, "/v1/peer/pieces", nil, Broker, recording.MaxPiece,
+		{"POST /v1/peer/pieces", nil, Broker, recording.MaxPiece,
 			"stores the second copy of a chunk"},
-		{RoutePeerRecordings, http.MethodGet, "/v1/peer/recordings", []string{"grant", "host", "from", "to", "after"},
+		{"GET /v1/peer/recordings", []string{"grant", "host", "from", "to", "after"},
 			Broker, 0, "the recordings that this broker has"},
-		{RoutePeerPieces, http.MethodGet, "/v1/peer/pieces/{recording...}", []string{"number", "sum"}, Broker, 0,
+		{"GET /v1/peer/pieces/{recording...}", []string{"number", "sum"}, Broker, 0,
 			"this broker's chunks of one recording"},
-		{RoutePeerJournals, http.MethodGet, "/v1/peer/journals", nil, Broker, 0,
+		{"GET /v1/peer/journals", nil, Broker, 0,
 			"the journals in which this broker lists its chunks, with their sizes"},
-		{RoutePeerJournal, http.MethodGet, "/v1/peer/journals/{name}", []string{"offset"}, Broker, 0,
+		{"GET /v1/peer/journals/{name}", []string{"offset"}, Broker, 0,
 			"the chunks that one journal lists, starting at an offset"},
 	}
 }

@@ -56,7 +56,7 @@ func TestAccessOfEveryCallerToEveryRoute(t *testing.T) {
 		for i, c := range m.callers {
 			cells[i] = fmt.Sprintf("%-12s", m.call(route, c))
 		}
-		fmt.Fprintf(&got, "%-27s %s\n", route.Method+" "+route.Path, strings.TrimRight(strings.Join(cells, ""), " "))
+		fmt.Fprintf(&got, "%-27s %s\n", route.Pattern, strings.TrimRight(strings.Join(cells, ""), " "))
 	}
 	if *update {
 		m.broker.must(os.WriteFile(accessFile, []byte(got.String()), 0o600))
@@ -196,91 +196,91 @@ func (m *accessTable) call(route api.Route, c accessCaller) string {
 
 func (m *accessTable) callRoute(route api.Route, c accessCaller) (string, error) {
 	ctx := m.broker.t.Context()
-	switch route.Name {
-	case api.RoutePolicy:
+	switch route.Pattern {
+	case "GET /v1/policy":
 		all, err := c.client.Policies(ctx, 0)
 		return okCount(len(all.Policies)), err
-	case api.RouteStatements:
+	case "POST /v1/statements":
 		return m.file(ctx, c)
-	case api.RouteWhoami:
+	case "GET /v1/whoami":
 		who, err := c.client.Whoami(ctx)
 		return string(who.Person), err
-	case api.RouteRoles:
+	case "GET /v1/roles":
 		all, err := c.client.Roles(ctx)
 		return okCount(len(all)), err
-	case api.RouteRequests:
+	case "GET /v1/requests":
 		all, err := c.client.AllRequests(ctx)
 		return okCount(len(all)), err
-	case api.RouteRequest:
+	case "GET /v1/requests/{id}":
 		_, err := c.client.Request(ctx, string(m.grant.Stem().Request()))
 		return "ok", err
-	case api.RouteGrants:
+	case "GET /v1/grants":
 		all, err := c.client.Grants(ctx)
 		return okCount(len(all)), err
-	case api.RouteGrant:
+	case "GET /v1/grants/{id}":
 		grant, err := c.client.Grant(ctx, string(m.grant))
 		return map[int]string{0: "ok", 1: "certificate"}[len(grant.Certificates)], err
-	case api.RouteActivity:
+	case "GET /v1/activity/{id}":
 		_, err := c.client.Activity(ctx, m.grant, 0)
 		return "ok", err
-	case api.RouteUnready:
+	case "GET /v1/unready/{id}":
 		_, err := c.client.Unready(ctx, m.grant.Stem().Request())
 		return "ok", err
-	case api.RouteLogin: // nobody here has more than the id
+	case "GET /v1/login/{hash}/{host}": // nobody here has more than the id
 		login, err := c.client.Login(ctx, statement.Hash{1}, "db1")
 		return "ok" + string(login.Phase), err
-	case api.RouteInbox:
+	case "GET /v1/inbox":
 		all, err := c.client.Inbox(ctx)
 		return okCount(len(all)), err
-	case api.RouteReviews:
+	case "GET /v1/reviews":
 		all, err := c.client.Reviews(ctx)
 		return okCount(len(all)), err
-	case api.RouteEntries:
+	case "GET /v1/entries":
 		all, err := c.client.Entries(ctx)
 		return okCount(len(all)), err
-	case api.RouteRenewals:
+	case "GET /v1/renewals":
 		all, err := c.client.Renewals(ctx)
 		return okCount(len(all)), err
-	case api.RouteProposals:
+	case "GET /v1/proposals":
 		_, err := c.client.Proposals(ctx)
 		return "ok", err
-	case api.RouteBlockedKeys:
+	case "GET /v1/blocked-keys":
 		all, err := c.client.BlockedKeys(ctx)
 		return okCount(len(all)), err
-	case api.RouteBlockedSubjects:
+	case "GET /v1/blocked-subjects":
 		_, err := c.client.BlockedSubjects(ctx)
 		return "ok", err
-	case api.RouteSubjectsOf:
+	case "GET /v1/subjects/{person}":
 		_, err := c.client.SubjectsOf(ctx, "o'zoe+x@corp")
 		return "ok", err
-	case api.RouteAlerts:
+	case "GET /v1/alerts":
 		_, err := c.client.Alerts(ctx, true)
 		return "ok", err
-	case api.RouteEligibility:
+	case "GET /v1/eligibility/{role}":
 		all, err := c.client.Eligibilities(ctx, "db-admin")
 		return okCount(len(all.People)), err
-	case api.RouteEventsOf:
+	case "GET /v1/events-of/{person}":
 		all, err := c.client.EventsOf(ctx, "carol", 0)
 		return okCount(len(all)), err
-	case api.RouteEventsFor:
+	case "GET /v1/events-for":
 		_, err := c.client.EventsFor(ctx, summary.Lookup{Question: summary.Question{Person: "o'zoe+x@corp"}}, 0)
 		return "ok", err
-	case api.RouteRevocation:
+	case "GET /v1/revocations/{id}":
 		_, err := c.client.Revocation(ctx, m.grant)
 		return "ok", err
-	case api.RouteEarlyEnds:
+	case "GET /v1/early-ends":
 		ends, err := c.client.UnconfirmedEnds(ctx)
 		return okCount(len(ends)), err
-	case api.RoutePastRequests:
+	case "GET /v1/past-requests":
 		past, err := c.client.PastRequests(ctx)
 		return okCount(len(past.Requests)), err
-	case api.RouteEarlier:
+	case "GET /v1/earlier/{id}":
 		_, err := c.client.Earlier(ctx, m.grant.Stem().Request())
 		return "ok", err
-	case api.RouteDeliveries:
+	case "GET /v1/deliveries":
 		_, err := c.client.Deliveries(ctx)
 		return "ok", err
-	case api.RoutePeerDeliveries:
+	case "GET /v1/peer/deliveries":
 		_, err := c.peers.Deliveries(ctx, m.broker.deployment.Chain.Current().Brokers["b1"])
 		return "ok", err
 	}
@@ -289,94 +289,94 @@ func (m *accessTable) callRoute(route api.Route, c accessCaller) (string, error)
 
 // callMachineRoute calls the routes about hosts, brokers and their record.
 func (m *accessTable) callMachineRoute(ctx context.Context, route api.Route, c accessCaller) (string, error) {
-	switch route.Name {
-	case api.RouteHosts:
+	switch route.Pattern {
+	case "GET /v1/hosts":
 		all, err := c.client.Hosts(ctx)
 		return okCount(len(all.Hosts)), err
-	case api.RouteHostSearch:
+	case "GET /v1/host-search":
 		found, err := c.client.SearchHosts(ctx, api.HostSearch{})
 		return okCount(len(found.Hosts)), err
-	case api.RoutePutLetter:
+	case "PUT /v1/mailboxes/{id}":
 		return "ok", c.client.PutLetter(ctx, m.broker.newLine(), []byte("letter"))
-	case api.RouteMailbox:
+	case "GET /v1/mailboxes/{id}":
 		_, err := c.client.ReadMailbox(ctx, m.broker.lineWithLetter("letter"))
 		return "ok", err
-	case api.RouteReply:
+	case "POST /v1/mailboxes/{id}/reply":
 		return "ok", c.client.Reply(ctx, m.broker.lineWithLetter("letter"), []byte("reply"))
-	case api.RouteAsk:
+	case "GET /v1/asks/{code}":
 		_, err := c.client.Ask(ctx, askCode)
 		return "ok", err
-	case api.RouteHostReports:
+	case "GET /v1/standing":
 		n := 0
 		err := c.client.AllHostReports(ctx, func(api.HostReport) error { n++; return nil })
 		return okCount(n), err
-	case api.RouteWatch:
+	case "GET /v1/watch":
 		stream, err := c.client.Watch(ctx, nil)
 		return countFrames(c, stream, err)
-	case api.RouteHostWatch:
+	case "POST /v1/host-watch":
 		stream, err := c.client.WatchAsHost(ctx, nil, new(hoststate.Feed))
 		return countFrames(c, stream, err)
-	case api.RouteHostStates:
+	case "GET /v1/host-states":
 		_, err := c.client.HostStates(ctx, "")
 		return "ok", err
-	case api.RoutePeerHostStates:
+	case "GET /v1/peer/host-states":
 		_, err := c.peers.HostStates(ctx, m.broker.deployment.Chain.Current().Brokers["b1"], nil)
 		return "ok", err
-	case api.RouteIdentityUse: // TestACopyOfARunningHostIsRefused has a stream open
+	case "POST /v1/identity-use": // TestACopyOfARunningHostIsRefused has a stream open
 		_, err := c.client.ClaimIdentity(ctx)
 		return "own-key", err
-	case api.RouteKeyPipe: // TestKeyPipeLeadsToTheIssuersKeysWithinItsLimits has issuers
+	case "POST /v1/key-pipe/{issuer}": // TestKeyPipeLeadsToTheIssuersKeysWithinItsLimits has issuers
 		_, err := c.client.KeyPipe(ctx, "corp")
 		return "ok", err
-	case api.RouteCheckpoint:
+	case "GET /v1/checkpoint":
 		text, err := c.client.Record(ctx)(audit.PathCheckpoint)
 		if err == nil {
 			_, err = audit.Open(text, m.broker.deployment.Chain.Deployment(),
 				m.broker.deployment.Chain.Current().LogKeys())
 		}
 		return "ok", err
-	case api.RouteTile:
+	case "GET /v1/tile/{path...}":
 		return m.tiles(ctx, c)
-	case api.RouteArchived:
+	case "GET /v1/archived":
 		_, err := c.client.Archived(ctx)
 		return "ok", err
-	case api.RouteCarryover: // nothing is dropped here
+	case "GET /v1/carryover": // nothing is dropped here
 		_, err := c.client.Carryover(ctx)
 		return "ok", err
-	case api.RoutePeerCarryover:
+	case "GET /v1/peer/carryover":
 		_, err := c.peers.Carryover(ctx, m.broker.deployment.Chain.Current().Brokers["b1"])
 		return "ok", err
-	case api.RoutePeerTile:
+	case "GET /v1/peer/tile/{path...}":
 		_, err := c.peers.Tile(ctx, m.broker.deployment.Chain.Current().Brokers["b1"], "tile/0/000.p/1")
 		return "ok", err
-	case api.RoutePeerHistory:
+	case "GET /v1/peer/history":
 		_, err := c.peers.History(ctx, m.broker.deployment.Chain.Current().Brokers["b1"], 0)
 		return "ok", err
-	case api.RouteCluster:
+	case "GET /v1/cluster":
 		all, err := c.client.Cluster(ctx)
 		return okCount(len(all.Brokers)), err
-	case api.RouteSetup:
+	case "GET /v1/setup":
 		own := m.broker.server.ownStatus()
 		listed := policy.Broker{Address: m.broker.deployment.Chain.Current().Brokers["b1"].Address, Identity: own.Identity, CA: own.CA, Log: own.Log}
 		_, err := api.MeetBroker(ctx, invite.Line{Address: listed.Address, Pin: invite.BrokerPin(own.Name, listed)})
 		return "ok", err
-	case api.RouteHealth:
+	case "GET /healthz":
 		return "ok", c.client.Health(ctx)
-	case api.RoutePeerIndex:
+	case "GET /v1/peer/index":
 		_, err := c.peers.Index(ctx, m.broker.deployment.Chain.Current().Brokers["b1"])
 		return "ok", err
-	case api.RoutePeerEvents:
+	case "GET /v1/peer/events":
 		_, err := c.peers.Events(ctx, m.broker.deployment.Chain.Current().Brokers["b1"], 0)
 		return "ok", err
-	case api.RoutePeerSum:
+	case "GET /v1/peer/sum":
 		_, err := c.peers.Sum(ctx, m.broker.deployment.Chain.Current().Brokers["b1"], 1)
 		return "ok", err
-	case api.RoutePeerSeed:
+	case "GET /v1/peer/seed/{person}":
 		_, err := c.peers.ResealedSeed(ctx, m.broker.deployment.Chain.Current().Brokers["b1"], "alice")
 		return "ok", err
-	case api.RoutePeerProviderKeys:
+	case "GET /v1/peer/keys/{issuer}":
 		return "ok", c.peers.FetchProviderKeys(ctx, m.broker.deployment.Chain.Current().Brokers["b1"], "corp", 1)
-	case api.RoutePeerStatus:
+	case "GET /v1/peer/status":
 		status, err := c.peers.Status(ctx, "b1", m.broker.deployment.Chain.Current().Brokers["b1"], 0)
 		return string(status.Name), err
 	default:
@@ -454,22 +454,27 @@ func countFrames(c accessCaller, stream *api.Stream, err error) (string, error) 
 func TestEveryRouteHasAHandler(t *testing.T) {
 	s := New(Config{})
 	bound := s.handlers()
+	for _, pattern := range slices.Concat(passkeyRoutes, blockerRoutes) {
+		if bound[pattern] == nil {
+			t.Errorf("%s is allowed to passkeys or blockers, but is not a route", pattern)
+		}
+	}
 	for _, route := range api.Routes() {
-		if bound[route.Name] == nil {
-			t.Errorf("%s %s has no handler", route.Method, route.Path)
+		if bound[route.Pattern] == nil {
+			t.Errorf("%s %s has no handler", route.Method(), route.Path())
 		}
 		if route.Who == api.Nobody {
-			t.Errorf("%s %s says nobody may call it", route.Method, route.Path)
+			t.Errorf("%s %s says nobody may call it", route.Method(), route.Path())
 		}
-		if !strings.HasPrefix(route.Path, "/v1/") && route.Path != "/healthz" {
-			t.Errorf("%s is outside /v1/", route.Path)
+		if !strings.HasPrefix(route.Path(), "/v1/") && route.Path() != "/healthz" {
+			t.Errorf("%s is outside /v1/", route.Path())
 		}
-		if (route.MaxBody > 0) != (route.Name == api.RouteStatements || route.Name == api.RouteHostWatch ||
-			route.Name == api.RoutePutPiece || route.Name == api.RoutePeerPutPiece ||
-			route.Name == api.RoutePutLetter || route.Name == api.RouteReply) {
-			t.Errorf("%s %s takes %d bytes", route.Method, route.Path, route.MaxBody)
+		if (route.MaxBody > 0) != (route.Pattern == "POST /v1/statements" || route.Pattern == "POST /v1/host-watch" ||
+			route.Pattern == "POST /v1/pieces" || route.Pattern == "POST /v1/peer/pieces" ||
+			route.Pattern == "PUT /v1/mailboxes/{id}" || route.Pattern == "POST /v1/mailboxes/{id}/reply") {
+			t.Errorf("%s %s takes %d bytes", route.Method(), route.Path(), route.MaxBody)
 		}
-		delete(bound, route.Name)
+		delete(bound, route.Pattern)
 	}
 	for name := range bound {
 		t.Errorf("handler %s has no route", name)

@@ -32,17 +32,17 @@ func TestAnAuditorOutsideAWindowReadsNoMoreThanAnyUserOnAnyRoute(t *testing.T) {
 	m := newAccessTable(t)
 	frank, mallory := m.person("frank", "auditor"), m.person("mallory", "mallory")
 	frank.peers, mallory.peers = m.broker.peersWithKey(nil), m.broker.peersWithKey(nil)
-	permanent := map[api.RouteName]string{}
+	permanent := map[string]string{}
 	for _, route := range api.Routes() {
-		permanent[route.Name] = m.call(route, frank)
+		permanent[route.Pattern] = m.call(route, frank)
 	}
 	m.broker.useAdminRoles()
 	// Their answers have his own name, requests or events.
-	own := map[api.RouteName]bool{api.RouteWhoami: true, api.RouteRequests: true, api.RoutePastRequests: true, api.RouteWatch: true}
+	own := map[string]bool{"GET /v1/whoami": true, "GET /v1/requests": true, "GET /v1/past-requests": true, "GET /v1/watch": true}
 	wantNothing := func(when string) {
 		for _, route := range api.Routes() {
-			if got, want := m.call(route, frank), m.call(route, mallory); got != want && !own[route.Name] {
-				t.Errorf("%s, %s: %s, but mallory gets %s", when, route.Path, got, want)
+			if got, want := m.call(route, frank), m.call(route, mallory); got != want && !own[route.Pattern] {
+				t.Errorf("%s, %s: %s, but mallory gets %s", when, route.Path(), got, want)
 			}
 		}
 		if all, err := frank.client.AllRequests(t.Context()); err != nil || len(all) > 1 {
@@ -56,8 +56,8 @@ func TestAnAuditorOutsideAWindowReadsNoMoreThanAnyUserOnAnyRoute(t *testing.T) {
 	window := m.broker.openWindow("frank", statement.Auditor, 3600)
 	for _, route := range api.Routes() {
 		got, _, _ := strings.Cut(m.call(route, frank), ":")
-		if want, _, _ := strings.Cut(permanent[route.Name], ":"); got != want {
-			t.Errorf("in the window, %s: %s, but a permanent auditor gets %s", route.Path, got, want)
+		if want, _, _ := strings.Cut(permanent[route.Pattern], ":"); got != want {
+			t.Errorf("in the window, %s: %s, but a permanent auditor gets %s", route.Path(), got, want)
 		}
 	}
 	m.broker.mustSubmit(m.broker.endOf("erin", window, statement.Revoke))

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/base64"
 	"net/http"
-	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
@@ -58,13 +57,6 @@ func (s *Server) openSigned(r *http.Request, body []byte) (signedRead, error) {
 		err = shown.checkPasskeyRoute()
 	}
 	return shown, err
-}
-
-// isFor reports whether the read is for one of these routes.
-func (e *signedRead) isFor(names []api.RouteName) bool {
-	return slices.ContainsFunc(api.Routes(), func(route api.Route) bool {
-		return e.pattern == route.Method+" "+route.Path && slices.Contains(names, route.Name)
-	})
 }
 
 // proofIn opens the proof in a header, or returns nil when the header is absent.

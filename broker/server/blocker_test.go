@@ -12,15 +12,15 @@ func TestThreatABlockerReadsNoMoreThanAnOutsider(t *testing.T) {
 	m.broker.revise(brokertest.WithBlocker)
 	outsider, blocker := m.callers[0], m.person("mallory", "blocker")
 	blocker.peers = outsider.peers
-	except := map[api.RouteName]string{api.RouteWhoami: "mallory", api.RouteSubjectsOf: "ok", api.RouteProposals: "ok",
-		api.RouteStatements: "denied"}
+	except := map[string]string{"GET /v1/whoami": "mallory", "GET /v1/subjects/{person}": "ok", "GET /v1/proposals": "ok",
+		"POST /v1/statements": "denied"}
 	for _, route := range api.Routes() {
-		want, differs := except[route.Name]
+		want, differs := except[route.Pattern]
 		if !differs {
 			want = m.call(route, outsider)
 		}
 		if got := m.call(route, blocker); got != want {
-			t.Errorf("%s %s: got %s, want %s", route.Method, route.Path, got, want)
+			t.Errorf("%s %s: got %s, want %s", route.Method(), route.Path(), got, want)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -38,7 +37,7 @@ func TestHostStatesOfSeveralNames(t *testing.T) {
 			t.Errorf("%s: %+v, %v", name, views, err)
 		}
 	}
-	route := checkedRoute{route: api.Route{Name: api.RouteHostStates, Method: http.MethodGet, Query: []string{"host"}}}
+	route := checkedRoute{route: api.Route{Pattern: "GET /v1/host-states", Query: []string{"host"}}}
 	most := strings.Repeat("host=a&", api.MaxNamedHosts)
 	if route.checkQuery(most) != nil || route.checkQuery(most+"host=a") == nil {
 		t.Errorf("the route does not take exactly %d names", api.MaxNamedHosts)

@@ -123,15 +123,15 @@ func TestThreatPageReadsNoRecordWithAnAuditorsPasskey(t *testing.T) {
 		if slices.Contains(unsigned, route.Who) {
 			continue
 		}
-		path := regexp.MustCompile(`\{.*\}`).ReplaceAllString(strings.Replace(route.Path, "{path...}", "0/000", 1), string(id))
-		request, answer := httptest.NewRequestWithContext(ctx, route.Method, path, nil), httptest.NewRecorder()
-		request.Header, err = reader.Sign(route.Method, path)
+		path := regexp.MustCompile(`\{.*\}`).ReplaceAllString(strings.Replace(route.Path(), "{path...}", "0/000", 1), string(id))
+		request, answer := httptest.NewRequestWithContext(ctx, route.Method(), path, nil), httptest.NewRecorder()
+		request.Header, err = reader.Sign(route.Method(), path)
 		s.must(err)
 		s.server.mux.ServeHTTP(answer, request)
 		status, body := answer.Code, answer.Body.String()
 		refused := status == http.StatusForbidden && strings.Contains(body, "a passkey can only be used to read")
-		if refused == slices.Contains(passkeyRoutes, route.Name) || strings.Contains(body, string(id)) && status == http.StatusOK {
-			t.Errorf("%s: %d %s", route.Path, status, body)
+		if refused == slices.Contains(passkeyRoutes, route.Pattern) || strings.Contains(body, string(id)) && status == http.StatusOK {
+			t.Errorf("%s: %d %s", route.Path(), status, body)
 		}
 	}
 }

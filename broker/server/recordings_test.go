@@ -34,26 +34,26 @@ func (m *accessTable) callPiecesRoute(ctx context.Context, route api.Route, c ac
 	b1, header := s.deployment.Chain.Current().Brokers["b1"], s.deployment.Header("db1", m.grant)
 	piece := s.deployment.Piece(header, 1, 10, s.hostSigner("db1"))
 	var err error
-	switch route.Name {
-	case api.RoutePutPiece:
+	switch route.Pattern {
+	case "POST /v1/pieces":
 		err = c.client.PutPiece(ctx, piece)
-	case api.RouteRecordings:
+	case "GET /v1/recordings":
 		_, err = c.client.Recordings(ctx, api.RecordingQuery{Grant: m.grant}, func(api.Recording) error { return nil })
-	case api.RoutePieces:
+	case "GET /v1/pieces/{recording...}":
 		_, err = c.client.Pieces(ctx, api.RecordingOf(header), func(recording.Piece) error { return nil })
-	case api.RoutePeerPutPiece:
+	case "POST /v1/peer/pieces":
 		data, _ := piece.Encode()
 		err = c.peers.PutPiece(ctx, b1, data)
-	case api.RoutePeerRecordings:
+	case "GET /v1/peer/recordings":
 		_, err = c.peers.Recordings(ctx, b1, api.RecordingQuery{})
-	case api.RoutePeerPieces:
+	case "GET /v1/peer/pieces/{recording...}":
 		_, err = c.peers.Pieces(ctx, b1, api.RecordingOf(header), api.PieceKey{})
-	case api.RoutePeerJournals:
+	case "GET /v1/peer/journals":
 		_, err = c.peers.Journals(ctx, b1)
-	case api.RoutePeerJournal:
+	case "GET /v1/peer/journals/{name}":
 		_, err = c.peers.Journal(ctx, b1, "none", 0)
 	default:
-		err = fmt.Errorf("no caller for %s", route.Name)
+		err = fmt.Errorf("no caller for %s", route.Pattern)
 	}
 	return "ok", err
 }

@@ -41,12 +41,11 @@ func (g checkedRoute) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (g checkedRoute) check(r *http.Request) error {
-	if g.handle == nil || g.route.Who == api.Nobody || r.Method != g.route.Method {
+	if g.handle == nil || g.route.Who == api.Nobody || r.Method != g.route.Method() {
 		return errNoRoute
 	}
 	if r.ContentLength > g.route.MaxBody || g.route.MaxBody == 0 && r.ContentLength != 0 {
-		return broker.Refusef(broker.Invalid, "", "the body of %s %s is larger than %d bytes", g.route.Method,
-			g.route.Path, g.route.MaxBody)
+		return broker.Refusef(broker.Invalid, "", "the body of %s is larger than %d bytes", g.route.Pattern, g.route.MaxBody)
 	}
 	return g.checkQuery(r.URL.RawQuery)
 }
@@ -59,7 +58,7 @@ func (g checkedRoute) checkQuery(raw string) error {
 	}
 	for name, given := range values {
 		if !slices.Contains(g.route.Query, name) || len(given) > g.maxValues() {
-			return broker.Refusef(broker.Invalid, "", "%s has an unknown or repeated query parameter", g.route.Path)
+			return broker.Refusef(broker.Invalid, "", "%s has an unknown or repeated query parameter", g.route.Path())
 		}
 	}
 	return nil
@@ -67,7 +66,7 @@ func (g checkedRoute) checkQuery(raw string) error {
 
 // maxValues is how often a query parameter may be given.
 func (g checkedRoute) maxValues() int {
-	if g.route.Name == api.RouteHostStates {
+	if g.route.Pattern == "GET /v1/host-states" {
 		return api.MaxNamedHosts
 	}
 	return 1

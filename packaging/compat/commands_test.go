@@ -96,7 +96,7 @@ func isHelpFor(help, command string) bool {
 func routes() [][]string {
 	var all [][]string
 	for _, r := range api.Routes() {
-		words := []string{r.Method, r.Path}
+		words := []string{r.Method(), r.Path()}
 		for _, parameter := range r.Query {
 			words = append(words, "?"+parameter)
 		}
