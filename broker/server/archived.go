@@ -33,11 +33,7 @@ func (s *Server) refuseArchived(kind broker.Kind) error {
 
 // checkRecordReader accepts auditors and operators, and lets look see the state.
 func (s *Server) checkRecordReader(r *http.Request, look func(*fsm.State)) error {
-	shown, err := s.openRead(r)
-	if err != nil {
-		return err
-	}
-	return s.readAs(r.Context(), &shown, func(a personRead) error {
+	return s.readAsCaller(r, func(a personRead) error {
 		stranger := broker.Refusef(broker.Denied, "ask an auditor", "%s is not an auditor or an operator", a.person)
 		if err := a.requireAdmin(stranger); err != nil {
 			return err

@@ -17,22 +17,22 @@ const entriesOnPage = 50
 
 // entries answers GET /v1/entries: who entered hosts without a grant. The state has only the indexes of the reports in
 // the log. The log is read after the state is released.
-func (s *Server) entries(w http.ResponseWriter, r *http.Request) (any, error) {
+func (s *Server) entries(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var open []fsm.Entry
-	if _, err := s.read(func(a personRead) (any, error) {
+	if err := s.readAsCaller(r, func(a personRead) error {
 		if !a.seesAllHosts() {
-			return nil, a.refuseAllHosts()
+			return a.refuseAllHosts()
 		}
 		after := uint64(0)
 		if typed := a.request.URL.Query().Get("after"); typed != "" {
 			var err error
 			if after, err = strconv.ParseUint(typed, 10, 64); err != nil {
-				return nil, broker.Refusef(broker.Invalid, "", "invalid after=%.20q: expected an event index", typed)
+				return broker.Refusef(broker.Invalid, "", "invalid after=%.20q: expected an event index", typed)
 			}
 		}
 		open = slices.DeleteFunc(a.state.Entries(), func(e fsm.Entry) bool { return e.Index <= after })
-		return nil, nil
-	})(w, r); err != nil {
+		return nil
+	}); err != nil {
 		return nil, err
 	}
 	_ = s.updateHistory(r.Context()) // an entry that is not read yet belongs to no drill

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -15,27 +14,18 @@ import (
 
 // grant answers with one grant. Its holder also gets, while it is waiting or active, a certificate for each key whose
 // CertificateIssued is committed. They are signed after the state is released, because the CA may be a slow device.
-func (s *Server) grant(w http.ResponseWriter, r *http.Request) (any, error) {
-	var issue []signer.Spec
-	answer, err := s.read(func(a personRead) (any, error) {
-		found, err := a.find("grant", a.state.FindGrant, true)
-		if err != nil {
-			return nil, err
-		}
-		if a.signer.Owns(found.Asker()) && live(*found.Grant, a.now) && !a.byPasskey {
-			issue = certificateSpecs(found)
-			err = s.checkCA(a)
-		}
-		return a.grantView(found), err
-	})(w, r)
+func (s *Server) grant(a personRead) (any, error) {
+	found, err := a.find("grant", a.state.FindGrant, true)
 	if err != nil {
 		return nil, err
 	}
-	view, isGrant := answer.(api.GrantView)
-	if !isGrant {
-		return nil, broker.Refusef(broker.Unavailable, "", "the grant is not available")
+	var issue []signer.Spec
+	if a.signer.Owns(found.Asker()) && live(*found.Grant, a.now) && !a.byPasskey {
+		issue = certificateSpecs(found)
+		err = s.checkCA(a)
 	}
-	return s.withCertificates(view, issue)
+	view := a.grantView(found)
+	return afterUnlock(func() (any, error) { return s.withCertificates(view, issue) }), err
 }
 
 // granted returns a grant with the certificates that its holder's statement has just made. After any error it

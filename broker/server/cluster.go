@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -88,17 +89,17 @@ func clusterStateOf(state *fsm.State) clusterState {
 }
 
 // clusterStatus answers operators, auditors and stewards with the status of all brokers.
-func (s *Server) clusterStatus(w http.ResponseWriter, r *http.Request) (any, error) {
+func (s *Server) clusterStatus(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var all clusterState
-	_, err := s.read(func(a personRead) (any, error) {
+	err := s.readAsCaller(r, func(a personRead) error {
 		if !a.seesAllHosts() {
 			stranger := broker.Refusef(broker.Denied, "ask an operator or an auditor",
 				"%s is not an operator or an auditor", a.person)
-			return nil, cmp.Or(broker.RequireAdmin(a.doc, a.person, stranger, statement.Operator, statement.Auditor), error(stranger))
+			return cmp.Or(broker.RequireAdmin(a.doc, a.person, stranger, statement.Operator, statement.Auditor), error(stranger))
 		}
 		all = clusterStateOf(a.state)
-		return nil, event.CheckLogTime(a.state.Now(), a.now)
-	})(w, r)
+		return event.CheckLogTime(a.state.Now(), a.now)
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -166,12 +167,7 @@ func (all clusterState) brokerViews(seats []Seat) []api.BrokerView {
 		}
 		views[m.Name] = view
 	}
-	var list []api.BrokerView
-	for _, view := range views {
-		list = append(list, view)
-	}
-	slices.SortFunc(list, func(a, b api.BrokerView) int { return strings.Compare(string(a.Name), string(b.Name)) })
-	return list
+	return slices.SortedFunc(maps.Values(views), func(a, b api.BrokerView) int { return cmp.Compare(a.Name, b.Name) })
 }
 
 // stays reports whether a founding member keeps its seat.

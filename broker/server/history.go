@@ -51,7 +51,7 @@ func (s *Server) addHistory(view *api.RequestView, r fsm.Request) {
 
 // openHistory lets a person read the history if check accepts them, and brings it up to date.
 func (s *Server) openHistory(r *http.Request, check func(personRead) error) error {
-	if _, err := s.read(func(a personRead) (any, error) { return nil, check(a) })(nil, r); err != nil {
+	if err := s.readAsCaller(r, check); err != nil {
 		return err
 	}
 	return s.updateHistory(r.Context())

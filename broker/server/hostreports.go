@@ -35,17 +35,17 @@ func (a personRead) seesBlocks() bool {
 
 // hostReports answers GET /v1/standing: the newest reports of hosts. The state has only their indexes in the log. The
 // log is read after the state is released.
-func (s *Server) hostReports(w http.ResponseWriter, r *http.Request) (any, error) {
+func (s *Server) hostReports(_ http.ResponseWriter, r *http.Request) (any, error) {
 	answer := api.HostReports{}
 	var hosts []*fsm.EnrolledHost
-	if _, err := s.read(func(a personRead) (any, error) {
+	if err := s.readAsCaller(r, func(a personRead) error {
 		if !a.seesAllHosts() {
-			return nil, a.refuseAllHosts()
+			return a.refuseAllHosts()
 		}
 		var err error
 		hosts, err = a.hostPage()
-		return nil, err
-	})(w, r); err != nil {
+		return err
+	}); err != nil {
 		return nil, err
 	}
 	answer.More = len(hosts) > hostReportsPage

@@ -222,7 +222,6 @@ func requestOf(ev event.Event) (broker.Stem, bool) {
 // frame turns one event into this host's frame; false when it does not concern the host. It must have nothing for a
 // host outside audienceOf the event: streams skip such events.
 func (h *hostReader) frame(state *fsm.State, ev event.Event) (api.Frame, bool) {
-	stem, isOfRequest := requestOf(ev)
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
 		if packed := state.Chain().Until(e.Revision).Packed(e.Revision - 1); len(packed) > 0 {
@@ -237,31 +236,18 @@ func (h *hostReader) frame(state *fsm.State, ev event.Event) (api.Frame, bool) {
 		return api.Frame{Restore: &e.Proof}, true
 	case *event.HostRemoved:
 		return api.Frame{Removal: &e.Proof}, h.removal != nil && h.removal.Hash() == e.Proof.Hash()
+	}
+	stem, isOfRequest := requestOf(ev)
+	if !isOfRequest {
+		return api.Frame{}, false
+	}
+	r, held := state.Request(stem.Request())
+	if !held || !state.Concerns(r, h.host) {
+		return api.Frame{}, false
+	}
+	switch ev.(type) {
 	case *event.GrantOpened, *event.CertificateIssued:
-		if isOfRequest {
-			return h.dossier(state, stem)
-		}
-	default:
-		if isOfRequest {
-			return h.ended(state, stem)
-		}
-	}
-	return api.Frame{}, false
-}
-
-// dossier is a request's current dossier. One that the state has dropped ended long ago.
-func (h *hostReader) dossier(state *fsm.State, stem broker.Stem) (api.Frame, bool) {
-	r, held := state.Request(stem.Request())
-	if !held || !state.Concerns(r, h.host) {
-		return api.Frame{}, false
-	}
-	return api.Frame{Dossier: &r.Dossier}, true
-}
-
-func (h *hostReader) ended(state *fsm.State, stem broker.Stem) (api.Frame, bool) {
-	r, held := state.Request(stem.Request())
-	if !held || !state.Concerns(r, h.host) {
-		return api.Frame{}, false
+		return api.Frame{Dossier: &r.Dossier}, true
 	}
 	return api.Frame{Ended: endedOf(r)}, true
 }

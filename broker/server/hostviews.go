@@ -147,22 +147,22 @@ func (g *gathered) views(hosts []*fsm.EnrolledHost) []api.HostStateView {
 }
 
 // hostStatesAnswer answers GET /v1/host-states. The other brokers are asked after the state is released.
-func (s *Server) hostStatesAnswer(w http.ResponseWriter, r *http.Request) (any, error) {
+func (s *Server) hostStatesAnswer(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var names []statement.HostName
 	for _, name := range r.URL.Query()["host"] {
 		names = append(names, statement.HostName(name))
 	}
 	var doc *policy.Document
 	var enrolled fsm.HostList
-	if _, err := s.read(func(a personRead) (_ any, err error) {
+	if err := s.readAsCaller(r, func(a personRead) (err error) {
 		switch doc, enrolled = a.doc, a.state.HostList(); {
 		case !a.seesAllHosts():
 			err = a.refuseAllHosts()
 		case len(names) == 1:
 			_, err = a.hostPage() // refuses an unknown name
 		}
-		return nil, err
-	})(w, r); err != nil {
+		return err
+	}); err != nil {
 		return nil, err
 	}
 	wanted := enrolled.All()
@@ -175,18 +175,18 @@ func (s *Server) hostStatesAnswer(w http.ResponseWriter, r *http.Request) (any, 
 }
 
 // unready answers GET /v1/unready/{id}.
-func (s *Server) unready(w http.ResponseWriter, r *http.Request) (any, error) {
+func (s *Server) unready(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var doc *policy.Document
 	var role statement.RoleName
 	var concerned iter.Seq[*fsm.EnrolledHost]
-	if _, err := s.read(func(a personRead) (any, error) {
+	if err := s.readAsCaller(r, func(a personRead) error {
 		request, err := a.find("request", a.state.FindRequest, false)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		doc, role, concerned = a.doc, request.Body.Role, a.state.HostsOf(request)
-		return nil, nil
-	})(w, r); err != nil {
+		return nil
+	}); err != nil {
 		return nil, err
 	}
 	hosts := slices.Collect(concerned)

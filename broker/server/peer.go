@@ -11,10 +11,24 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// peerIndex tells another broker how many events there are.
+var errNotPeer = broker.Refusef(broker.Denied, "", "only brokers listed in the policy may call this route")
+
+// peerIndex tells a broker of the current policy how many events there are. Only the leader answers, because two
+// followers that passed the question on could ask each other for ever.
 func (s *Server) peerIndex(_ http.ResponseWriter, r *http.Request) (any, error) {
+	key, shown := hostKey(r)
+	if !shown {
+		return nil, errNotPeer
+	}
 	var answer api.PeerIndex
-	err := s.readForPeer(r, func(state *fsm.State) { answer.Events = state.Index() })
+	var isListed bool
+	err := s.readAsLeader(r.Context(), func(state *fsm.State) {
+		isListed = listsBroker(state.Chain().Current(), key)
+		answer.Events = state.Index()
+	})
+	if err == nil && !isListed {
+		return nil, errNotPeer
+	}
 	return answer, err
 }
 
@@ -64,30 +78,9 @@ func (s *Server) peerEvents(_ http.ResponseWriter, r *http.Request) (any, error)
 // checkPeer refuses callers that have not proved the key of a broker in the newest policy that this broker knows.
 func (s *Server) checkPeer(r *http.Request) error {
 	if key, shown := hostKey(r); !shown || !listsBroker(s.member.Chain().Current(), key) {
-		return broker.Refusef(broker.Denied, "", "only brokers listed in the policy may call this route")
+		return errNotPeer
 	}
 	return nil
-}
-
-// readForPeer calls fn with the state for a caller that has proved the key of a broker in the current policy. Only the
-// leader answers: two brokers that both asked on would ask each other for ever.
-func (s *Server) readForPeer(r *http.Request, fn func(*fsm.State)) error {
-	denied := broker.Refusef(broker.Denied, "", "only brokers listed in the policy may call this route")
-	key, shown := hostKey(r)
-	if !shown {
-		return denied
-	}
-	refused := error(denied)
-	err := s.readAsLeader(r.Context(), func(state *fsm.State) {
-		if listsBroker(state.Chain().Current(), key) {
-			refused = nil
-			fn(state)
-		}
-	})
-	if err != nil {
-		return err
-	}
-	return refused
 }
 
 func (s *Server) readAsLeader(ctx context.Context, fn func(*fsm.State)) error {

@@ -72,26 +72,18 @@ func readPolicies(read func(index uint64, limit int) ([][]byte, <-chan struct{},
 				"this broker has not received event %d yet", from)
 		}
 		for i, leaf := range leaves {
-			proof, is, err := policyIn(leaf)
+			if !event.MayBeKind(leaf, "PolicyForked") {
+				continue
+			}
+			e, err := event.Decode(leaf)
 			if err != nil {
 				return nil, err
 			}
-			if is {
-				found = append(found, loggedPolicy{from + uint64(i), proof})
+			if forked, is := e.(*event.PolicyForked); is {
+				found = append(found, loggedPolicy{from + uint64(i), forked.Proof})
 			}
 		}
 		from += uint64(len(leaves))
 	}
 	return found, nil
-}
-
-func policyIn(leaf []byte) (proof statement.Proof, is bool, err error) {
-	if !event.MayBeKind(leaf, "PolicyForked") {
-		return proof, false, nil
-	}
-	ev, err := event.Decode(leaf)
-	if forked, is := ev.(*event.PolicyForked); is {
-		return forked.Proof, true, nil
-	}
-	return proof, false, err
 }

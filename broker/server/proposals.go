@@ -1,8 +1,6 @@
 package server
 
 import (
-	"net/http"
-
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/statement"
@@ -10,21 +8,7 @@ import (
 
 // proposals answers GET /v1/proposals: the policy revision that waits for stewards' signatures, and when the current one
 // arrived.
-func (s *Server) proposals(w http.ResponseWriter, r *http.Request) (any, error) {
-	read, err := s.read(waitingProposal)(w, r)
-	answer, is := read.(api.Proposals)
-	if err != nil || !is {
-		return read, err
-	}
-	if s.updateHistory(r.Context()) == nil { // stewards can sign without it
-		if revision, received := s.history.NewestRevision(); revision != 0 {
-			answer.Current = &api.RevisionTime{Revision: revision, Received: received}
-		}
-	}
-	return answer, nil
-}
-
-func waitingProposal(a personRead) (any, error) {
+func (s *Server) proposals(a personRead) (any, error) {
 	mayBlock := a.doc.Blocker(a.person) || a.doc.MayBe(statement.Operator, a.person) // a block covers proposed keys too
 	if !a.seesAllHosts() && !mayBlock {
 		return nil, broker.Refusef(broker.Denied, "ask a steward", "%s is not an operator, an auditor or a steward", a.person)
@@ -33,5 +17,12 @@ func waitingProposal(a personRead) (any, error) {
 	if p, waits := a.state.Proposal(a.now); waits {
 		answer.Waiting = &api.ProposalView{Proof: *p.Proof, By: p.By, At: p.At, Until: p.Until}
 	}
-	return answer, nil
+	return afterUnlock(func() (any, error) {
+		if s.updateHistory(a.request.Context()) == nil { // stewards can sign without it
+			if revision, received := s.history.NewestRevision(); revision != 0 {
+				answer.Current = &api.RevisionTime{Revision: revision, Received: received}
+			}
+		}
+		return answer, nil
+	}), nil
 }

@@ -29,13 +29,8 @@ type personRead struct {
 // read makes a handler of a function that answers an authenticated person from the state.
 func (s *Server) read(answer func(personRead) (any, error)) handler {
 	return func(_ http.ResponseWriter, r *http.Request) (any, error) {
-		shown, err := s.openRead(r)
-		if err != nil {
-			return nil, err
-		}
 		var body any
-		err = s.readAs(r.Context(), &shown, func(a personRead) (err error) {
-			a.request = r
+		err := s.readAsCaller(r, func(a personRead) (err error) {
 			body, err = answer(a)
 			return err
 		})
@@ -44,6 +39,18 @@ func (s *Server) read(answer func(personRead) (any, error)) handler {
 		}
 		return body, err
 	}
+}
+
+// readAsCaller authenticates the user who signed a read, and calls look while it holds the state's lock.
+func (s *Server) readAsCaller(r *http.Request, look func(personRead) error) error {
+	shown, err := s.openRead(r)
+	if err != nil {
+		return err
+	}
+	return s.readAs(r.Context(), &shown, func(a personRead) error {
+		a.request = r
+		return look(a)
+	})
 }
 
 // afterUnlock is an answer that read computes after it has released the state's lock, so that decisions do not wait for
@@ -55,12 +62,9 @@ const packedAtOnce = 250
 
 // policy answers anybody: the chain is signed.
 func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
-	after, given, err := number(r, "after")
+	after, _, err := number(r, "after")
 	if err != nil {
 		return nil, err
-	}
-	if !given {
-		after = 0
 	}
 	var chain policy.Chain
 	var announced fsm.Announced

@@ -78,19 +78,19 @@ func inbox(a personRead) ([]fsm.Request, error) {
 // requests makes a handler of a function that finds requests. What only the log knows of them is read after the state
 // is released.
 func (s *Server) requests(find func(personRead) ([]fsm.Request, error)) handler {
-	return func(w http.ResponseWriter, r *http.Request) (any, error) {
+	return func(_ http.ResponseWriter, r *http.Request) (any, error) {
 		var found []fsm.Request
 		answer := api.Requests{}
-		_, err := s.read(func(a personRead) (any, error) {
+		err := s.readAsCaller(r, func(a personRead) error {
 			var err error
 			if found, err = find(a); err != nil {
-				return nil, err
+				return err
 			}
 			for _, one := range found {
 				answer.Requests = append(answer.Requests, a.requestView(one))
 			}
-			return nil, nil
-		})(w, r)
+			return nil
+		})
 		if err != nil {
 			return nil, err
 		}
