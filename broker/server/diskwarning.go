@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/alert"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
@@ -22,12 +23,7 @@ const (
 // WarnOfFillingDisks records which brokers' disks have room for less time than the alert disk_filling says, while this
 // broker leads and until ctx ends.
 func (s *Server) WarnOfFillingDisks(ctx context.Context) {
-	for pause := fillingRetryEvery; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
+	for pause := fillingRetryEvery; backoff.Sleep(ctx, pause); {
 		if pause = fillingRetryEvery; s.warnOfFillingDisks(ctx) {
 			pause = fillingEvery
 		}

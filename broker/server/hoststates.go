@@ -13,6 +13,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
 )
@@ -127,10 +128,7 @@ func (s *Server) readStates(ctx context.Context, host statement.HostName, lines 
 	for first := true; ctx.Err() == nil && lines.Scan() && lines.Err() == nil; first = false {
 		s.stateTurns.wait()
 		if wait := statePause - time.Since(heard.at); wait > 0 { // an ordinary line needs no timer
-			select {
-			case <-ctx.Done():
-			case <-time.After(wait):
-			}
+			backoff.Sleep(ctx, wait)
 		}
 		if line := lines.Bytes(); first || len(line) > 0 {
 			heard.state = s.parseState(line)

@@ -134,7 +134,7 @@ func (h *hostReader) framesBefore(state *fsm.State, ev event.Event) []api.Frame 
 	}
 	frames := h.listFrames(state, state.NewlySelecting(h.host, adopted.Revision))
 	for i := range frames {
-		frames[i].Index = indexOf(adopted.Index - 1)
+		frames[i].Index = new(adopted.Index - 1)
 	}
 	return frames
 }
@@ -171,7 +171,7 @@ func (h *hostReader) frames(state *fsm.State, events []event.Event) ([]api.Frame
 		if !ours || h.removal != nil && frame.Policy == nil && frame.Removal == nil {
 			continue
 		}
-		frame.Index = indexOf(event.Head().Index)
+		frame.Index = new(event.Head().Index)
 		frames = append(frames, h.framesBefore(state, event)...)
 		frames = append(frames, frame)
 		if frame.Removal != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/backoff"
 )
 
 // Limits on connections. At the limit, a new connection replaces the one that has been idle for longest. Raft's
@@ -70,7 +71,7 @@ func (l *Listener) Run(ctx context.Context) error {
 			return nil
 		}
 		if temporary(err) {
-			pause(ctx)
+			backoff.Sleep(ctx, 50*time.Millisecond)
 			continue
 		}
 		if err != nil {
@@ -87,13 +88,6 @@ func (l *Listener) Run(ctx context.Context) error {
 func temporary(err error) bool {
 	timeout, is := err.(interface{ Temporary() bool })
 	return is && timeout.Temporary()
-}
-
-func pause(ctx context.Context) {
-	select {
-	case <-time.After(50 * time.Millisecond):
-	case <-ctx.Done():
-	}
 }
 
 // handshake finishes the handshake and passes the connection on.

@@ -69,7 +69,7 @@ func (p *personReader) frames(state *fsm.State, events []event.Event) ([]api.Fra
 		if err != nil {
 			return nil, err
 		}
-		frames = append(frames, api.Frame{Index: indexOf(e.Head().Index), Event: leaf})
+		frames = append(frames, api.Frame{Index: new(e.Head().Index), Event: leaf})
 	}
 	return frames, nil
 }

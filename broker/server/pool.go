@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
@@ -24,12 +25,7 @@ type silences map[statement.Key]time.Duration
 // DropSilentHosts drops the hosts of pools that have fallen silent, while this broker leads and until ctx ends.
 func (s *Server) DropSilentHosts(ctx context.Context) {
 	var silent silences
-	for pause := policy.MinSilence.Std() / poolRounds; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
+	for pause := policy.MinSilence.Std() / poolRounds; backoff.Sleep(ctx, pause); {
 		silent, pause = s.lookForPoolHosts(ctx, silent, pause)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
@@ -53,13 +54,8 @@ func (r *refusalSums) take() []event.RefusalSum {
 
 // SumRefusals records the sums at every sumPause until ctx ends.
 func (s *Server) SumRefusals(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(sumPause):
-			s.recordRefusalSums(ctx)
-		}
+	for backoff.Sleep(ctx, sumPause) {
+		s.recordRefusalSums(ctx)
 	}
 }
 

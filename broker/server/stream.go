@@ -387,12 +387,10 @@ func (st *stream) beat() error {
 		frame.Checkpoint, frame.Rules, frame.CeilingUntil = st.server.newestCheckpoint(), host.rules, host.ceilingUntil
 	}
 	if st.next > 0 {
-		frame.Index = indexOf(st.next - 1)
+		frame.Index = new(st.next - 1)
 	}
 	return st.write([]api.Frame{frame})
 }
-
-func indexOf(index uint64) *uint64 { return &index }
 
 // write sends frames, one a line. A reader that does not take them in time is disconnected.
 func (st *stream) write(frames []api.Frame) error {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/mfa/totp"
@@ -50,12 +51,7 @@ func (all recipients) lacking(sealed []byte) (names []statement.BrokerName) {
 
 // ResealSeeds keeps every seed sealed to every broker of the policy, while this broker leads and until ctx ends.
 func (s *Server) ResealSeeds(ctx context.Context) {
-	for pause, logged := resealEvery, 0; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
+	for pause, logged := resealEvery, 0; backoff.Sleep(ctx, pause); {
 		left, err := s.resealOnce(ctx)
 		if pause = resealEvery; left > 0 {
 			pause = resealRetryEvery

@@ -16,6 +16,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
 )
 
@@ -97,21 +98,13 @@ func writeFile(path string, data []byte) error {
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(path))
+	return atomicfile.SyncDir(filepath.Dir(path))
 }
 
 // markDamaged prevents every later start on this disk. If the mark cannot be written either, the next start meets the
 // damage again.
 func markDamaged(dir string, why error) {
 	_ = writeFile(filepath.Join(dir, damagedFile), []byte(why.Error()+"\n"))
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // ReadID returns the id of a complete disk, after checking that every part is there.

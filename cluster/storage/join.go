@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
 )
 
@@ -93,7 +94,7 @@ func Quarantine(dir, aside string, now statement.Time) (string, error) {
 			return "", err
 		}
 	}
-	return to, errors.Join(syncDir(to), syncDir(aside), syncDir(dir))
+	return to, errors.Join(atomicfile.SyncDir(to), atomicfile.SyncDir(aside), atomicfile.SyncDir(dir))
 }
 
 // makeNewDir makes a directory of this name, or of this name and a number if it exists.

@@ -62,7 +62,7 @@ func (l *EventLog) writeSealed(path string, parts ...[]byte) error {
 	}
 	for dir := path; err == nil && dir != filepath.Clean(l.dir); { // a killed process may have made any of them
 		dir = filepath.Dir(dir)
-		err = syncDir(dir)
+		err = atomicfile.SyncDir(dir)
 	}
 	return errors.Join(orNoRoom(err), atomicfile.RemoveNoSync(unfinished))
 }

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -67,11 +66,10 @@ func (f EntryFiles) recordings(after, last uint64) []string {
 }
 
 func hashAll(dir string) (string, error) {
-	files, err := os.ReadDir(dir)
+	files, err := os.ReadDir(dir) // sorted by name
 	if err != nil {
 		return "", err
 	}
-	slices.SortFunc(files, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
 	sum := sha256.New()
 	for _, file := range files {
 		if err := addFile(sum, filepath.Join(dir, file.Name())); err != nil {

@@ -23,6 +23,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -102,10 +103,7 @@ func (r *Publisher) Run(ctx context.Context) {
 			case <-ctx.Done():
 			}
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		backoff.Sleep(ctx, pause)
 	}
 }
 
