@@ -1,26 +1,14 @@
 package policyfile
 
 import (
-	"slices"
-
 	"github.com/goccy/go-yaml/ast"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/yamlfile"
 )
 
 // adminFactor reads the MFA that stewards or operators need.
 func (r *reader) adminFactor(n ast.Node, what string) policy.FactorKind {
-	words := []string{"none", string(policy.SecurityKey), string(policy.SecurityKeyTouch)}
-	written, is := r.text(n, what)
-	switch {
-	case !is || written == "none":
-		return policy.NoFactor
-	case !slices.Contains(words, written):
-		r.Report(n, "%s must be none, security-key or security-key-touch, not %q%s", what, yamlfile.Shorten(written),
-			didYouMean(written, words))
-	}
-	return policy.FactorKind(written)
+	return factorNamed(oneOf(r, n, what, "none", policy.SecurityKey, policy.SecurityKeyTouch))
 }
 
 func (c *changes) adminFactor(who string, before, after policy.FactorKind) {

@@ -19,11 +19,7 @@ func (r *reader) dailyBudget(n ast.Node) (b policy.DailyBudget) {
 
 // size reads "500kB", "100MB" or "2GB".
 func (r *reader) size(n ast.Node, what string) int64 {
-	written := ""
-	if scalar, is := n.(*ast.StringNode); is {
-		written = scalar.Value
-	}
-	bytes, fits := text.ParseSize(written)
+	bytes, fits := text.ParseSize(textOf(n))
 	if !fits {
 		r.Report(n, "%s must be a number with a unit, such as 500kB, 100MB or 2GB", what)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
@@ -57,14 +56,11 @@ func (c tokenChange) value(format, gone, before, after string) {
 	switch {
 	case before == after:
 	case after == "":
-		c.say(false, "%s%s", gone, was(quoted(before)))
+		c.say(false, "%s%s", gone, was(quoteText(before)))
 	default:
-		c.say(true, "%s%s", fmt.Sprintf(format, quoted(after)), was(quoted(before)))
+		c.say(true, "%s%s", fmt.Sprintf(format, quoteText(after)), was(quoteText(before)))
 	}
 }
-
-// quoted writes a provider's text so that its ends show; "" for none.
-func quoted(text string) string { return when(text != "", strconv.Quote(text)) }
 
 func (c *changes) issuer(name statement.IssuerName) {
 	before, known := c.old.Issuers[name]
@@ -131,9 +127,9 @@ func (c tokenChange) claims(before, after map[string]string) {
 		old, had := before[claim]
 		switch value, has := after[claim]; {
 		case !has:
-			c.say(true, "accepts tokens with any %s%s", claim, was(quoted(old)))
+			c.say(true, "accepts tokens with any %s%s", claim, was(quoteText(old)))
 		case !had || old != value:
-			c.say(had, "accepts only tokens whose %s is %q%s", claim, value, was(quoted(old)))
+			c.say(had, "accepts only tokens whose %s is %q%s", claim, value, was(quoteText(old)))
 		}
 	}
 }
@@ -185,7 +181,7 @@ func (c *changes) subjects(person statement.Person) {
 		switch subject, has := after[issuer]; {
 		case had == has && old == subject:
 		case subject != "":
-			c.addMarked(true, "%s is the subject %q at %s%s", person, subject, issuer, was(quoted(old)))
+			c.addMarked(true, "%s is the subject %q at %s%s", person, subject, issuer, was(quoteText(old)))
 		case old != "":
 			c.addMarked(stays && issuerStays, "%s is no longer the subject %q at %s%s", person, old, issuer,
 				when(issuerStays, "; that subject can still log in with SSO and keeps the access of its groups"))

@@ -66,19 +66,6 @@ func diffValue(format, gone string, describe func(policy.Role) string) func(role
 	return func(c roleChange) { c.value(format, gone, describe) }
 }
 
-// diffFlag returns a row's diff for a field that is on or off.
-func diffFlag(on, off string, isOn func(policy.Role) bool) func(roleChange) {
-	return func(c roleChange) {
-		switch before, after := isOn(c.before), isOn(c.after); {
-		case before == after:
-		case after:
-			c.add("%s %s", c.name, on)
-		default:
-			c.add("%s %s", c.name, off)
-		}
-	}
-}
-
 func (c roleChange) accounts() {
 	removed, added := removedAndAdded(c.before.Accounts, c.after.Accounts)
 	for _, account := range added {

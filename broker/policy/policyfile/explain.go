@@ -84,7 +84,7 @@ func Gives(role policy.Role) []string {
 
 // says returns a rule with those of the lines that are not empty.
 func says(lines ...string) Rule {
-	return Rule{Lines: slices.DeleteFunc(lines, func(line string) bool { return line == "" })}
+	return Rule{Lines: withoutEmpty(lines...)}
 }
 
 // each returns one line for each item.

@@ -8,7 +8,6 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/yamlfile"
 )
 
 // Next returns the file as the next revision of a chain.
@@ -28,12 +27,7 @@ func (f *File) Inherit(from *policy.Document) {
 }
 
 func (r *reader) hostLabels(n ast.Node) (entries []policy.HostLabels) {
-	sequence, is := n.(*ast.SequenceNode)
-	if !is {
-		r.Report(n, "host_labels must be a list of {hosts: […], labels: {…}}, not %s", yamlfile.KindOf(n))
-		return nil
-	}
-	for _, item := range sequence.Values {
+	for _, item := range r.sequence(n, "host_labels", "of {hosts: […], labels: {…}}") {
 		var entry policy.HostLabels
 		r.object(item, "an entry of host_labels", nil,
 			listField(r, "hosts", true, &entry.Hosts, statement.ParseHostName),

@@ -72,8 +72,7 @@ func sameText(item ast.Node, member string) bool {
 }
 
 func sameKey(item ast.Node, member string) bool {
-	text, is := item.(*ast.StringNode)
-	return is && strings.HasPrefix(text.Value, member+" ")
+	return strings.HasPrefix(textOf(item), member+" ")
 }
 
 func sameAccount(item ast.Node, member string) bool {
@@ -104,10 +103,6 @@ func describe[T fmt.Stringer](item ast.Node, read func(*reader, ast.Node) T) str
 }
 
 func sameSpan(item ast.Node, member string) bool {
-	text, is := item.(*ast.StringNode)
-	if !is {
-		return false
-	}
-	spans, _ := parseSpans(text.Value)
+	spans, _ := parseSpans(textOf(item))
 	return slices.ContainsFunc(spans, func(s policy.Span) bool { return s.String() == member })
 }

@@ -100,13 +100,8 @@ func (r *reader) text(n ast.Node, what string) (string, bool) {
 
 // textList reads a list of text without repetitions, and returns it sorted.
 func textList[T ~string](r *reader, n ast.Node, what string, parse func(string) (T, error)) []T {
-	sequence, is := n.(*ast.SequenceNode)
-	if !is {
-		r.Report(n, "%s must be a list such as [a, b], not %s", what, yamlfile.KindOf(n))
-		return nil
-	}
 	list, held := []T{}, map[T]bool{}
-	for _, item := range sequence.Values {
+	for _, item := range r.sequence(n, what, "such as [a, b]") {
 		written, is := r.text(item, "each of "+what)
 		if !is {
 			continue
@@ -151,9 +146,52 @@ func (r *reader) number(n ast.Node, what string) int {
 		r.Report(n, "%s must be a whole number such as 2", what)
 		return 0
 	}
-	value, err := strconv.Atoi(written)
-	if err != nil {
-		r.Report(n, "%s: %v", what, err)
-	}
+	value, _ := strconv.Atoi(written) // it has at most four digits
 	return value
+}
+
+// mapField is a mapping from names to values, such as roles. It reports and skips an invalid name.
+func mapField[K comparable, V any](r *reader, name string, required bool, into *map[K]V, parse func(string) (K, error),
+	read func(yamlfile.Pair) V) field {
+	return field{name, required, func(n ast.Node) {
+		values := map[K]V{}
+		r.eachKey(n, name, func(e yamlfile.Pair) {
+			key, err := parse(e.Key)
+			if err != nil {
+				r.ReportAt(e.At, "%v", err)
+				return
+			}
+			values[key] = read(e)
+		})
+		*into = values
+	}}
+}
+
+// oneOf reads a text, and reports it unless it is one of two or more words.
+func oneOf[T ~string](r *reader, n ast.Node, what string, words ...T) T {
+	written, is := r.text(n, what)
+	if is && !slices.Contains(words, T(written)) {
+		last := len(words) - 1
+		r.Report(n, "%s must be %s or %s, not %q%s", what, list(words[:last]), words[last], yamlfile.Shorten(written),
+			didYouMean(written, texts(words)))
+	}
+	return T(written)
+}
+
+// sequence returns the items of a list. If the node is not a list, it reports that it must be "a list " + shape.
+func (r *reader) sequence(n ast.Node, what, shape string) []ast.Node {
+	sequence, is := n.(*ast.SequenceNode)
+	if !is {
+		r.Report(n, "%s must be a list %s, not %s", what, shape, yamlfile.KindOf(n))
+		return nil
+	}
+	return sequence.Values
+}
+
+// textOf returns the value of a text node, and "" for any other node.
+func textOf(n ast.Node) string {
+	if scalar, is := n.(*ast.StringNode); is {
+		return scalar.Value
+	}
+	return ""
 }

@@ -13,22 +13,9 @@ import (
 	"pim-ssh/broker/yamlfile"
 )
 
-func (r *reader) pools(n ast.Node) map[statement.PoolName]policy.Pool {
-	pools := map[statement.PoolName]policy.Pool{}
-	r.eachKey(n, "pools", func(e yamlfile.Pair) {
-		name, err := statement.ParsePoolName(e.Key)
-		if err != nil {
-			r.ReportAt(e.At, "%v", err)
-			return
-		}
-		pools[name] = r.pool(e.Value)
-	})
-	return pools
-}
-
-func (r *reader) pool(n ast.Node) policy.Pool {
+func (r *reader) pool(e yamlfile.Pair) policy.Pool {
 	pool := policy.Pool{Labels: map[string]string{}, Silence: policy.DefaultSilence}
-	r.object(n, "a pool", nil,
+	r.object(e.Value, "a pool", nil,
 		field{"names", true, func(n ast.Node) {
 			pattern, _ := r.text(n, "names")
 			pool.Names = policy.NamePattern(pattern)
@@ -45,10 +32,7 @@ func (r *reader) pool(n ast.Node) policy.Pool {
 }
 
 func (y *yamlText) pools(doc *policy.Document) {
-	if len(doc.Pools) > 0 {
-		y.line(0, "pools:")
-	}
-	for _, name := range slices.Sorted(maps.Keys(doc.Pools)) {
+	for _, name := range startSection(y, "pools", doc.Pools) {
 		pool := doc.Pools[name]
 		y.line(1, "%s:", scalar(signed, name))
 		y.line(2, "names: %s", scalar(signed, pool.Names))

@@ -3,7 +3,6 @@ package policyfile
 import (
 	"cmp"
 	"errors"
-	"slices"
 	"strings"
 
 	"github.com/goccy/go-yaml/ast"
@@ -25,22 +24,9 @@ const (
 // NoSubject is the subject of a person who has no account at an issuer.
 const NoSubject = "none"
 
-func (r *reader) issuers(n ast.Node) map[statement.IssuerName]policy.Issuer {
-	issuers := map[statement.IssuerName]policy.Issuer{}
-	r.eachKey(n, "issuers", func(e yamlfile.Pair) {
-		name, err := statement.ParseIssuerName(e.Key)
-		if err != nil {
-			r.ReportAt(e.At, "%v", err)
-			return
-		}
-		issuers[name] = r.issuer(e.Value)
-	})
-	return issuers
-}
-
-func (r *reader) issuer(n ast.Node) policy.Issuer {
+func (r *reader) issuer(e yamlfile.Pair) policy.Issuer {
 	var i policy.Issuer
-	r.object(n, "an identity provider", nil,
+	r.object(e.Value, "an identity provider", nil,
 		r.textField("url", true, &i.URL),
 		field{"keys", true, func(n ast.Node) { i.KeysURL, i.Keys = r.issuerKeys(n) }},
 		fieldOf("ca", false, &i.CA, r.certificates),
@@ -138,11 +124,7 @@ func (r *reader) factorClaims(n ast.Node) map[string][]string {
 
 // since reports whether a sign-in dates from iat.
 func (r *reader) since(n ast.Node) bool {
-	written, is := r.text(n, "since")
-	if words := []string{"auth_time", "iat"}; is && !slices.Contains(words, written) {
-		r.Report(n, "since must be auth_time or iat, not %q%s", yamlfile.Shorten(written), didYouMean(written, words))
-	}
-	return written == "iat"
+	return oneOf(r, n, "since", "auth_time", "iat") == "iat"
 }
 
 func (r *reader) machines(n ast.Node) map[statement.Person]policy.Machine {
@@ -164,18 +146,10 @@ func (r *reader) machines(n ast.Node) map[statement.Person]policy.Machine {
 	return machines
 }
 
-func (r *reader) subjects(n ast.Node) map[statement.IssuerName]string {
-	subjects := map[statement.IssuerName]string{}
-	r.eachKey(n, "subjects", func(e yamlfile.Pair) {
-		issuer, err := statement.ParseIssuerName(e.Key)
-		if err != nil {
-			r.ReportAt(e.At, "%v", err)
-			return
-		}
-		subject := r.typed(e.Value, "the subject at "+e.Key)
-		subjects[issuer] = when(subject != NoSubject, subject)
-	})
-	return subjects
+// subject reads a user's subject at one identity provider. NoSubject becomes "".
+func (r *reader) subject(e yamlfile.Pair) string {
+	subject := r.typed(e.Value, "the subject at "+e.Key)
+	return when(subject != NoSubject, subject)
 }
 
 // auditors reads one list of people and of groups in directories.

@@ -32,16 +32,16 @@ func (r *reader) policy(root ast.Node) File {
 		field{"expires", false, func(n ast.Node) { file.Lifetime, file.HasLifetime = r.lifetime(n), true }},
 		fieldOf("people", true, &d.People, r.people),
 		fieldOf("groups", false, &d.Groups, r.groups),
-		fieldOf("issuers", false, &d.Issuers, r.issuers),
+		mapField(r, "issuers", false, &d.Issuers, statement.ParseIssuerName, r.issuer),
 		fieldOf("machines", false, &d.Machines, r.machines),
 		fieldOf("stewards", true, &d.Stewards, r.stewards),
 		listField(r, "operators", true, &d.Operators, statement.ParsePerson),
 		scalarField("operator_second_factor", false, &d.OperatorSecondFactor, r.adminFactor),
 		field{"auditors", true, func(n ast.Node) { d.Auditors, d.AuditorGroups = r.auditors(n) }},
 		listField(r, "blockers", false, &d.Blockers, statement.ParsePerson),
-		fieldOf("brokers", true, &d.Brokers, r.brokers),
-		fieldOf("pools", false, &d.Pools, r.pools),
-		fieldOf("roles", false, &d.Roles, r.roles),
+		mapField(r, "brokers", true, &d.Brokers, statement.ParseBrokerName, r.broker),
+		mapField(r, "pools", false, &d.Pools, statement.ParsePoolName, r.pool),
+		mapField(r, "roles", false, &d.Roles, statement.ParseRoleName, r.role),
 		fieldOf("console", false, &d.Console, r.console),
 		fieldOf("breakglass", false, &d.Breakglass, r.breakglass),
 		fieldOf("alerts", false, &d.Alerts, r.alerts),
@@ -87,7 +87,7 @@ func (r *reader) people(n ast.Node) map[statement.Person]policy.PersonEntry {
 		r.object(e.Value, "a user", notYetInPerson,
 			listField(r, "keys", true, &one.Keys, public),
 			parsedField(r, "account", false, &one.Account, statement.ParseAccount),
-			fieldOf("subjects", false, &one.Subjects, r.subjects),
+			mapField(r, "subjects", false, &one.Subjects, statement.ParseIssuerName, r.subject),
 			fieldOf("passkeys", false, &one.Passkeys, r.passkeys),
 		)
 		people[person] = one
@@ -174,38 +174,16 @@ func mergeBrokers(root ast.Node) {
 	})
 }
 
-func (r *reader) brokers(n ast.Node) map[statement.BrokerName]policy.Broker {
-	brokers := map[statement.BrokerName]policy.Broker{}
-	r.eachKey(n, "brokers", func(e yamlfile.Pair) {
-		name, err := statement.ParseBrokerName(e.Key)
-		if err != nil {
-			r.ReportAt(e.At, "%v", err)
-			return
-		}
-		var one policy.Broker
-		printed := keyFrom("what pim-brokerd init printed")
-		r.object(e.Value, "a broker", nil,
-			r.textField("address", true, &one.Address),
-			parsedField(r, "identity", true, &one.Identity, printed),
-			parsedField(r, "ca", true, &one.CA, printed),
-			parsedField(r, "log", true, &one.Log, printed),
-		)
-		brokers[name] = one
-	})
-	return brokers
-}
-
-func (r *reader) roles(n ast.Node) map[statement.RoleName]policy.Role {
-	roles := map[statement.RoleName]policy.Role{}
-	r.eachKey(n, "roles", func(e yamlfile.Pair) {
-		name, err := statement.ParseRoleName(e.Key)
-		if err != nil {
-			r.ReportAt(e.At, "%v", err)
-			return
-		}
-		roles[name] = r.role(e.Value)
-	})
-	return roles
+func (r *reader) broker(e yamlfile.Pair) policy.Broker {
+	var one policy.Broker
+	printed := keyFrom("what pim-brokerd init printed")
+	r.object(e.Value, "a broker", nil,
+		r.textField("address", true, &one.Address),
+		parsedField(r, "identity", true, &one.Identity, printed),
+		parsedField(r, "ca", true, &one.CA, printed),
+		parsedField(r, "log", true, &one.Log, printed),
+	)
+	return one
 }
 
 // console accepts only "refuse".
@@ -222,27 +200,16 @@ func (r *reader) breakglass(n ast.Node) *policy.Breakglass {
 	b := &policy.Breakglass{Longest: policy.BreakglassLongest, Delay: policy.BreakglassDelay}
 	r.object(n, "breakglass", nil,
 		scalarField("needed", true, &b.Needed, r.number),
-		fieldOf("custodians", true, &b.Custodians, r.custodians),
+		mapField(r, "custodians", true, &b.Custodians, policy.ParseCustodianName, r.custodian),
 		scalarField("longest", false, &b.Longest, r.duration),
 		scalarField("delay", false, &b.Delay, r.duration),
 	)
 	return b
 }
 
-func (r *reader) custodians(n ast.Node) map[policy.CustodianName]statement.Key {
-	custodians := map[policy.CustodianName]statement.Key{}
-	r.eachKey(n, "custodians", func(e yamlfile.Pair) {
-		name, err := policy.ParseCustodianName(e.Key)
-		if err != nil {
-			r.ReportAt(e.At, "%v", err)
-			return
-		}
-		var key statement.Key
-		parseInto(r, e.Value, "the key of custodian "+e.Key, &key,
-			keyFrom("what pim-ssh breakglass keygen printed"))
-		custodians[name] = key
-	})
-	return custodians
+func (r *reader) custodian(e yamlfile.Pair) (key statement.Key) {
+	parseInto(r, e.Value, "the key of custodian "+e.Key, &key, keyFrom("what pim-ssh breakglass keygen printed"))
+	return key
 }
 
 func (r *reader) alerts(n ast.Node) map[policy.AlertRule]policy.AlertSetting {

@@ -13,7 +13,8 @@ import (
 	"pim-ssh/broker/yamlfile"
 )
 
-func (r *reader) role(n ast.Node) policy.Role {
+func (r *reader) role(e yamlfile.Pair) policy.Role {
+	n := e.Value
 	var role policy.Role
 	given := map[string]ast.Node{}
 	fields := make([]field, len(roleFields))
@@ -56,13 +57,8 @@ func (r *reader) labels(n ast.Node) map[string]string {
 }
 
 func (r *reader) sudo(n ast.Node) []policy.SudoRule {
-	sequence, is := n.(*ast.SequenceNode)
-	if !is {
-		r.Report(n, "sudo must be a list of {as: ACCOUNT, commands: […]}, not %s", yamlfile.KindOf(n))
-		return nil
-	}
 	rules := []policy.SudoRule{}
-	for _, item := range sequence.Values {
+	for _, item := range r.sequence(n, "sudo", "of {as: ACCOUNT, commands: […]}") {
 		var rule policy.SudoRule
 		r.object(item, "a sudo rule", nil,
 			parsedField(r, "as", true, &rule.As, statement.ParseAccount),
@@ -152,15 +148,9 @@ func items[T any](r *reader, n ast.Node, what, shape string, one func(ast.Node) 
 
 // eligible reads names, and mappings such as {who: b, until: …} for people who may ask for a while or on some hosts.
 func (r *reader) eligible(n ast.Node) ([]policy.Name, []policy.Eligibility) {
-	sequence, is := n.(*ast.SequenceNode)
-	if !is {
-		r.Report(n, "eligible must be a list such as [a, {who: b, until: 2027-01-31}], not %s",
-			yamlfile.KindOf(n))
-		return nil, nil
-	}
 	names := []policy.Name{}
 	var dated []policy.Eligibility
-	for _, item := range sequence.Values {
+	for _, item := range r.sequence(n, "eligible", "such as [a, {who: b, until: 2027-01-31}]") {
 		if _, is := item.(*ast.MappingNode); is {
 			dated = append(dated, r.eligibility(item))
 			continue
@@ -276,18 +266,16 @@ func completeSecondFactor(role *policy.Role, given ast.Node) {
 	}
 }
 
-// factorWords are the words for second factors.
-var factorWords = map[string]policy.FactorKind{"none": policy.NoFactor, string(policy.SecurityKey): policy.SecurityKey,
-	string(policy.TOTP): policy.TOTP, string(policy.SignInFactor): policy.SignInFactor}
-
 func (r *reader) factor(n ast.Node, what string) policy.FactorKind {
-	written, is := r.text(n, what)
-	kind, known := factorWords[written]
-	if is && !known {
-		r.Report(n, "%s must be none, security-key, totp or sign-in, not %q%s", what, yamlfile.Shorten(written),
-			didYouMean(written, []string{"none", "security-key", "totp", "sign-in"}))
+	return factorNamed(oneOf(r, n, what, "none", policy.SecurityKey, policy.TOTP, policy.SignInFactor))
+}
+
+// factorNamed translates "none", which a signed policy leaves out.
+func factorNamed(word policy.FactorKind) policy.FactorKind {
+	if word == "none" {
+		return policy.NoFactor
 	}
-	return kind
+	return word
 }
 
 func (r *reader) reason(n ast.Node) int {
@@ -318,11 +306,7 @@ func (r *reader) ticket(n ast.Node) string {
 }
 
 func (r *reader) budget(n ast.Node) policy.Budget {
-	written := ""
-	if scalar, is := n.(*ast.StringNode); is {
-		written = scalar.Value
-	}
-	time, per, _ := strings.Cut(written, " per ")
+	time, per, _ := strings.Cut(textOf(n), " per ")
 	var b policy.Budget
 	var fits, also bool
 	if b.Time, fits = parseDuration(time); fits {

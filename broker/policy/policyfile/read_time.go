@@ -14,11 +14,7 @@ import (
 
 // duration reads "90s", "15m", "1h30m" or "90d".
 func (r *reader) duration(n ast.Node, what string) statement.Seconds {
-	written := ""
-	if scalar, is := n.(*ast.StringNode); is {
-		written = scalar.Value
-	}
-	length, fits := parseDuration(written)
+	length, fits := parseDuration(textOf(n))
 	if !fits {
 		r.Report(n, "%s must be a duration such as 90s, 15m, 1h30m or 7d", what)
 	}

@@ -158,20 +158,18 @@ var roleFields = []roleField{
 				when(r.ApproverReason, "approvers must also give a reason"))
 		},
 	},
-	{
-		key:   "approver_reason", // reason explains it
-		read:  func(r *reader, n ast.Node, role *policy.Role) { role.ApproverReason = r.boolean(n, "approver_reason") },
-		write: func(_ style, r policy.Role) string { return when(r.ApproverReason, "true") },
-		diff: diffFlag("now requires a reason from each approver", "no longer requires a reason from approvers",
-			func(r policy.Role) bool { return r.ApproverReason }),
-	},
-	{
-		key:   "emergency", // approvals explains it
-		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Emergency = r.boolean(n, "emergency") },
-		write: func(_ style, r policy.Role) string { return when(r.Emergency, "true") },
-		diff: diffFlag("is now an emergency role: it is granted immediately, raises an alert, and is reviewed afterwards", "is no longer an emergency role",
-			func(r policy.Role) bool { return r.Emergency }),
-	},
+	roleFlag{
+		key:       "approver_reason", // reason explains it
+		value:     func(r *policy.Role) *bool { return &r.ApproverReason },
+		turnedOn:  "now requires a reason from each approver",
+		turnedOff: "no longer requires a reason from approvers",
+	}.field(),
+	roleFlag{
+		key:       "emergency", // approvals explains it
+		value:     func(r *policy.Role) *bool { return &r.Emergency },
+		turnedOn:  "is now an emergency role: it is granted immediately, raises an alert, and is reviewed afterwards",
+		turnedOff: "is no longer an emergency role",
+	}.field(),
 	{
 		key:     "plain_key",
 		read:    func(r *reader, n ast.Node, role *policy.Role) { role.PlainKey = r.boolean(n, "plain_key") },
@@ -216,13 +214,12 @@ var roleFields = []roleField{
 		diff:  roleChange.unixGroups,
 		gives: givesUnixGroups,
 	},
-	{
-		key:   "root_equivalent", // it only confirms what groups gives
-		read:  func(r *reader, n ast.Node, role *policy.Role) { role.RootEquivalent = r.boolean(n, "root_equivalent") },
-		write: func(_ style, r policy.Role) string { return when(r.RootEquivalent, "true") },
-		diff: diffFlag("may now grant groups that are equivalent to root", "may no longer grant groups that are equivalent to root",
-			func(r policy.Role) bool { return r.RootEquivalent }),
-	},
+	roleFlag{
+		key:       "root_equivalent", // it only confirms what groups gives
+		value:     func(r *policy.Role) *bool { return &r.RootEquivalent },
+		turnedOn:  "may now grant groups that are equivalent to root",
+		turnedOff: "may no longer grant groups that are equivalent to root",
+	}.field(),
 	{
 		key: "permit",
 		read: func(r *reader, n ast.Node, role *policy.Role) {
@@ -285,33 +282,27 @@ var roleFields = []roleField{
 		diff:    roleChange.trusts,
 		explain: Query.trusts,
 	},
-	{
+	roleFlag{
 		key:   "by_label",
-		read:  func(r *reader, n ast.Node, role *policy.Role) { role.ByLabel = r.boolean(n, "by_label") },
-		write: func(_ style, r policy.Role) string { return when(r.ByLabel, "true") },
-		diff: diffFlag("can now be requested by label: one grant then covers any number of hosts, including hosts "+
-			"enrolled later"+widening,
-			"can no longer be requested by label", func(r policy.Role) bool { return r.ByLabel }),
-		explain: func(_ Query, r policy.Role) Rule {
-			return says(when(r.ByLabel, "a request may use labels: it then covers every matching host, including "+
-				"hosts that enrol during the grant"))
-		},
-	},
+		value: func(r *policy.Role) *bool { return &r.ByLabel },
+		turnedOn: "can now be requested by label: one grant then covers any number of hosts, including hosts " +
+			"enrolled later" + widening,
+		turnedOff: "can no longer be requested by label",
+		explanation: "a request may use labels: it then covers every matching host, including " +
+			"hosts that enrol during the grant",
+	}.field(),
 	ownAccountField,
 	recordField,
 	passkeysField,
 	adminField,
 	descriptionField,
-	{
-		key:   "expect_changes",
-		read:  func(r *reader, n ast.Node, role *policy.Role) { role.ExpectChanges = r.boolean(n, "expect_changes") },
-		write: func(_ style, r policy.Role) string { return when(r.ExpectChanges, "true") },
-		diff: diffFlag("now expects changes to hosts: while it is in use, only dangerous ones raise an alert",
-			"no longer expects changes to hosts", func(r policy.Role) bool { return r.ExpectChanges }),
-		explain: func(_ Query, r policy.Role) Rule {
-			return says(when(r.ExpectChanges, "only dangerous changes to a host raise an alert"))
-		},
-	},
+	roleFlag{
+		key:         "expect_changes",
+		value:       func(r *policy.Role) *bool { return &r.ExpectChanges },
+		turnedOn:    "now expects changes to hosts: while it is in use, only dangerous ones raise an alert",
+		turnedOff:   "no longer expects changes to hosts",
+		explanation: "only dangerous changes to a host raise an alert",
+	}.field(),
 }
 
 // The orders in which released commands print fields. A field that is not listed follows, in the order of roleFields.
@@ -335,4 +326,31 @@ func fieldsInOrder(keys []string) []roleField {
 // namesPeople reports whether the list under a key of a role, at any depth, names groups and people.
 func namesPeople(key string) bool {
 	return key != "" && slices.ContainsFunc(roleFields, func(f roleField) bool { return f.people == key })
+}
+
+// roleFlag is a key of a role that is true or false.
+type roleFlag struct {
+	key                 string
+	value               func(*policy.Role) *bool
+	turnedOn, turnedOff string // what a difference says after the role's name
+	explanation         string // what Query.Rules says while it is true; "" if another key explains it
+}
+
+func (f roleFlag) field() roleField {
+	isOn := func(r policy.Role) bool { return *f.value(&r) }
+	return roleField{
+		key:   f.key,
+		read:  func(r *reader, n ast.Node, role *policy.Role) { *f.value(role) = r.boolean(n, f.key) },
+		write: func(_ style, r policy.Role) string { return when(isOn(r), "true") },
+		diff: func(c roleChange) {
+			switch {
+			case isOn(c.before) == isOn(c.after):
+			case isOn(c.after):
+				c.add("%s %s", c.name, f.turnedOn)
+			default:
+				c.add("%s %s", c.name, f.turnedOff)
+			}
+		},
+		explain: func(_ Query, r policy.Role) Rule { return says(when(isOn(r), f.explanation)) },
+	}
 }

@@ -2,6 +2,7 @@ package policyfile
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -108,7 +109,7 @@ func (s *scenarios) file(root ast.Node) Scenarios {
 	var list ast.Node
 	s.object(root, "a scenario file", nil,
 		scalarField("at", false, &s.at, s.instant),
-		field{"hosts", true, func(n ast.Node) { s.hostLabels(n) }},
+		mapField(s.reader, "hosts", true, &s.hosts, statement.ParseHostName, s.hostLabels),
 		field{"scenarios", true, func(n ast.Node) { list = n }},
 	)
 	if list == nil {
@@ -122,19 +123,12 @@ func (s *scenarios) file(root ast.Node) Scenarios {
 	return read
 }
 
-func (s *scenarios) hostLabels(n ast.Node) {
-	s.hosts = map[statement.HostName]map[string]string{}
-	s.eachKey(n, "hosts", func(e yamlfile.Pair) {
-		name, err := statement.ParseHostName(e.Key)
-		if err != nil {
-			s.ReportAt(e.At, "%v", err)
-			return
-		}
-		s.hosts[name] = s.labels(e.Value)
-		if err := statement.CheckLabels(s.hosts[name]); err != nil {
-			s.Report(e.Value, "%v", err)
-		}
-	})
+func (s *scenarios) hostLabels(e yamlfile.Pair) map[string]string {
+	labels := s.labels(e.Value)
+	if err := statement.CheckLabels(labels); err != nil {
+		s.Report(e.Value, "%v", err)
+	}
+	return labels
 }
 
 func (s *scenarios) scenario(n ast.Node) Scenario {
@@ -250,31 +244,15 @@ func (s *scenarios) hostList(n ast.Node) []statement.HostName {
 }
 
 func suggestKey[K ~string, V any](word string, among map[K]V) string {
-	var names []string
-	for name := range among {
-		names = append(names, string(name))
-	}
-	return didYouMean(word, names)
+	return didYouMean(word, texts(slices.Collect(maps.Keys(among))))
 }
 
 func (s *scenarios) key(n ast.Node) KeyKind {
-	written, is := s.text(n, "key")
-	word := KeyKind(written)
-	if is && word != PlainKey && word != TouchKey && word != UnlistedKey {
-		s.Report(n, "key must be plain, security-key or unlisted, not %q%s", yamlfile.Shorten(written),
-			didYouMean(written, []string{string(PlainKey), string(TouchKey), string(UnlistedKey)}))
-	}
-	return word
+	return oneOf(s.reader, n, "key", PlainKey, TouchKey, UnlistedKey)
 }
 
 func (s *scenarios) ending(n ast.Node) Ending {
-	written, is := s.text(n, "then")
-	ending := Ending(written)
-	if words := []Ending{Granted, Pending, Refused}; is && !slices.Contains(words, ending) {
-		s.Report(n, "then must be granted, pending or refused, not %q%s", yamlfile.Shorten(written),
-			didYouMean(written, []string{"granted", "pending", "refused"}))
-	}
-	return ending
+	return oneOf(s.reader, n, "then", Granted, Pending, Refused)
 }
 
 // checkKey reports a kind of key that the person does not have in the policy.

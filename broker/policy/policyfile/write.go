@@ -54,10 +54,7 @@ func Write(doc *policy.Document) string {
 	y.pools(doc)
 	y.hostLabels(doc)
 	writeLists(y, "host_addresses", doc.HostAddresses)
-	if len(doc.Roles) > 0 {
-		y.line(0, "roles:")
-	}
-	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
+	for _, name := range startSection(y, "roles", doc.Roles) {
 		y.line(1, "%s:", scalar(signed, name))
 		for _, line := range signed.role(doc.Roles[name]) {
 			y.line(2, "%s", line)
@@ -66,11 +63,16 @@ func Write(doc *policy.Document) string {
 	return y.String()
 }
 
-func writeLists[K, V ~string](y *yamlText, key string, lists map[K][]V) {
-	if len(lists) > 0 {
+// startSection writes a top-level key unless its mapping is empty. It returns the names to write under it, sorted.
+func startSection[K ~string, V any](y *yamlText, key string, values map[K]V) []K {
+	if len(values) > 0 {
 		y.line(0, "%s:", key)
 	}
-	for _, name := range slices.Sorted(maps.Keys(lists)) {
+	return slices.Sorted(maps.Keys(values))
+}
+
+func writeLists[K, V ~string](y *yamlText, key string, lists map[K][]V) {
+	for _, name := range startSection(y, key, lists) {
 		y.line(1, "%s: %s", scalar(signed, name), flowList(signed, lists[name]))
 	}
 }
@@ -95,10 +97,7 @@ func (y *yamlText) breakglass(doc *policy.Document) {
 }
 
 func (y *yamlText) alerts(doc *policy.Document) {
-	if len(doc.Alerts) > 0 {
-		y.line(0, "alerts:")
-	}
-	for _, rule := range slices.Sorted(maps.Keys(doc.Alerts)) {
+	for _, rule := range startSection(y, "alerts", doc.Alerts) {
 		var given []string
 		if severity := doc.Alerts[rule].Severity; severity != "" {
 			given = append(given, "severity: "+string(severity))

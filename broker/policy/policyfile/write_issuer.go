@@ -10,17 +10,11 @@ import (
 )
 
 func (y *yamlText) issuers(doc *policy.Document) {
-	if len(doc.Issuers) > 0 {
-		y.line(0, "issuers:")
-	}
-	for _, name := range slices.Sorted(maps.Keys(doc.Issuers)) {
+	for _, name := range startSection(y, "issuers", doc.Issuers) {
 		y.line(1, "%s:", scalar(signed, name))
 		y.issuer(doc.Issuers[name])
 	}
-	if len(doc.Machines) > 0 {
-		y.line(0, "machines:")
-	}
-	for _, name := range slices.Sorted(maps.Keys(doc.Machines)) {
+	for _, name := range startSection(y, "machines", doc.Machines) {
 		m := doc.Machines[name]
 		y.line(1, "%s: {issuer: %s, claims: %s, lasts: %s}", scalar(signed, name), scalar(signed, m.Issuer),
 			flowMap(signed, m.Claims), duration(m.Lasts))
