@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/go-json-experiment/json"
 	"github.com/hashicorp/raft"
@@ -131,11 +130,7 @@ func (f Founding) checkTarget(config Options) error {
 	if _, listed := f.Chain.Current().Brokers[config.Name]; !listed {
 		return fmt.Errorf("broker %s is not in the policy", config.Name)
 	}
-	found, err := existingParts(config.Dir)
-	if err == nil && len(found) > 0 {
-		err = fmt.Errorf("%s contains %s: %w", config.Dir, strings.Join(found, ", "), ErrUsed)
-	}
-	return err
+	return checkUnused(config.Dir)
 }
 
 // dryRun decides the first commands on an empty state, so that what would be refused is refused now.
@@ -159,10 +154,7 @@ func (f Founding) dryRun(now statement.Time) error {
 
 // format writes an empty disk: the voters, or none of one that will join; no events. The mark comes last.
 func format(config Options, begin Founding, voters raft.Configuration) error {
-	mark, err := newID()
-	if err != nil {
-		return err
-	}
+	mark := newID()
 	log, err := OpenEvents(config.Dir)
 	if err != nil {
 		return err
@@ -170,13 +162,15 @@ func format(config Options, begin Founding, voters raft.Configuration) error {
 	if err := errors.Join(log.setDiskID(mark), log.Close()); err != nil {
 		return err
 	}
-	if err := formatRaft(config, mark, begin, voters); err != nil {
+	if err := formatRaft(config, mark, begin, voters, nil); err != nil {
 		return err
 	}
 	return writeID(config.Dir, mark)
 }
 
-func formatRaft(config Options, mark string, begin Founding, voters raft.Configuration) error {
+// formatRaft writes raft's files for a broker that is restored to a state, that starts a cluster with these voters, or,
+// without either, that joins a cluster.
+func formatRaft(config Options, mark string, begin Founding, voters raft.Configuration, restored *fsm.State) error {
 	store, err := OpenRaft(config.Dir, nil)
 	if err != nil {
 		return err
@@ -189,9 +183,12 @@ func formatRaft(config Options, mark string, begin Founding, voters raft.Configu
 	if err != nil {
 		return err
 	}
-	if len(voters.Servers) > 0 {
+	switch {
+	case restored != nil:
+		err = writeRestored(store, kept, voters, restored, begin.Restore)
+	case len(voters.Servers) > 0:
 		err = writeVoters(config, store, kept, voters)
-	} else {
+	default:
 		err = store.Set(joinedKey, []byte(mark))
 	}
 	if err != nil {

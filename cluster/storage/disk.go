@@ -74,13 +74,20 @@ func existingParts(dir string) ([]string, error) {
 	return found, nil
 }
 
-// newID draws a disk's id: 32 hex digits.
-func newID() (string, error) {
-	var raw [16]byte
-	if _, err := rand.Read(raw[:]); err != nil {
-		return "", fmt.Errorf("cannot generate a disk ID: %w", err)
+// checkUnused refuses a directory that already has any of a broker's data.
+func checkUnused(dir string) error {
+	found, err := existingParts(dir)
+	if len(found) > 0 {
+		return fmt.Errorf("%s contains %s: %w", dir, strings.Join(found, ", "), ErrUsed)
 	}
-	return hex.EncodeToString(raw[:]), nil
+	return err
+}
+
+// newID draws a disk's id: 32 hex digits.
+func newID() string {
+	var raw [16]byte
+	rand.Read(raw[:]) // it never fails
+	return hex.EncodeToString(raw[:])
 }
 
 // writeID completes a disk. It is durable when it returns.

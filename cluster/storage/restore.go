@@ -6,7 +6,6 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/go-json-experiment/json"
 	"github.com/hashicorp/raft"
@@ -44,12 +43,8 @@ type Restored struct {
 // broker's disk is ErrUsed, and a failed restore leaves the directory as empty as it was. The caller has verified the
 // events as a record; Restore checks their number and that the rules accept the statement.
 func Restore(config Options, r Restored) error {
-	found, err := existingParts(config.Dir)
-	if err != nil {
+	if err := checkUnused(config.Dir); err != nil {
 		return err
-	}
-	if len(found) > 0 {
-		return fmt.Errorf("%s contains %s: %w", config.Dir, strings.Join(found, ", "), ErrUsed)
 	}
 	if err := formatRestored(config, r); err != nil {
 		for _, name := range []string{idFile, RaftFile, EventsFile, EventsDir, SnapshotsDir} {
@@ -62,10 +57,7 @@ func Restore(config Options, r Restored) error {
 
 // formatRestored writes the disk. The disk's id comes last.
 func formatRestored(config Options, r Restored) error {
-	mark, err := newID()
-	if err != nil {
-		return err
-	}
+	mark := newID()
 	log, err := OpenEvents(config.Dir)
 	if err != nil {
 		return err
@@ -90,7 +82,7 @@ func formatRestored(config Options, r Restored) error {
 	if err := dryRunRestore(state, r.Proof, config.Now()); err != nil {
 		return err
 	}
-	if err := formatRestoredRaft(config, mark, begin, state); err != nil {
+	if err := formatRaft(config, mark, begin, begin.voters(), state); err != nil {
 		return err
 	}
 	if r.Finish != nil {
@@ -151,22 +143,10 @@ func dryRunRestore(state *fsm.State, proof statement.Proof, now statement.Time) 
 	return err
 }
 
-// formatRestoredRaft writes raft's side: a snapshot of the state, and no log.
-func formatRestoredRaft(config Options, mark string, begin Founding, state *fsm.State) error {
-	store, err := OpenRaft(config.Dir, nil)
-	if err != nil {
-		return err
-	}
-	defer store.Close()
-	if err := os.MkdirAll(filepath.Join(config.Dir, SnapshotsDir), 0o700); err != nil {
-		return err
-	}
-	kept, err := OpenSnapshots(config.Dir, &FailStop{}, config.Log)
-	if err != nil {
-		return err
-	}
-	sink, err := kept.Create(raft.SnapshotVersionMax, restoredIndex, restoredTerm, begin.voters(), restoredIndex,
-		noTransport())
+// writeRestored writes a snapshot of the state and the operator's signed restore. Raft's log stays empty.
+func writeRestored(store raft.StableStore, kept raft.SnapshotStore, voters raft.Configuration, state *fsm.State,
+	proof *statement.Proof) error {
+	sink, err := kept.Create(raft.SnapshotVersionMax, restoredIndex, restoredTerm, voters, restoredIndex, noTransport())
 	if err != nil {
 		return fmt.Errorf("raft: %w", err)
 	}
@@ -176,17 +156,11 @@ func formatRestoredRaft(config Options, mark string, begin Founding, state *fsm.
 	if err := sink.Close(); err != nil {
 		return fmt.Errorf("raft: %w", err)
 	}
-	proofs, err := begin.encode()
+	restore, err := json.Marshal(proof, json.Deterministic(true))
 	if err != nil {
 		return err
 	}
-	restore, err := json.Marshal(begin.Restore, json.Deterministic(true))
-	if err != nil {
-		return err
-	}
-	return errors.Join(CheckedValues{store}.SetUint64([]byte("CurrentTerm"), restoredTerm),
-		store.Set(foundingKey, proofs), store.Set(restoreKey, restore),
-		store.Set(idKey, []byte(mark)))
+	return errors.Join(CheckedValues{store}.SetUint64([]byte(termKey), restoredTerm), store.Set(restoreKey, restore))
 }
 
 // restoredBy is the founding of an epoch.
@@ -199,7 +173,7 @@ func (f Founding) restoredBy(proof statement.Proof) (Founding, error) {
 	return f, nil
 }
 
-// readRestore takes in what formatRestoredRaft wrote, if this disk was ever restored.
+// readRestore takes in what writeRestored wrote, if this disk was ever restored.
 func (f Founding) readRestore(store *raftboltdb.BoltStore) (Founding, error) {
 	data, err := store.Get(restoreKey)
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) {
