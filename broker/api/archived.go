@@ -34,9 +34,7 @@ type Archived struct {
 
 // Archived returns where a broker's part of the record begins.
 func (c *Client) Archived(ctx context.Context) (Archived, error) {
-	var answer Archived
-	err := c.get(ctx, "/v1/archived", &answer)
-	return answer, err
+	return getAs[Archived](ctx, c, "/v1/archived")
 }
 
 // UnverifiedCarryover is what a broker keeps in place of the archived events. carryover.Open verifies it.

@@ -26,6 +26,12 @@ func (c *Client) get(ctx context.Context, pathAndQuery string, into any) error {
 	return c.call(ctx, http.MethodGet, pathAndQuery, nil, into)
 }
 
+// getAs is get for an answer of type T.
+func getAs[T any](ctx context.Context, c *Client, pathAndQuery string) (answer T, err error) {
+	err = c.get(ctx, pathAndQuery, &answer)
+	return answer, err
+}
+
 func (c *Client) post(ctx context.Context, path string, body, into any) error {
 	return c.sendJSON(ctx, http.MethodPost, path, body, into)
 }

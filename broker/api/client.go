@@ -160,9 +160,7 @@ func (c *Client) Close() { c.transport.CloseIdleConnections() }
 // Policies returns the policy revisions after a revision, in order, and the announced one. They are not verified: check
 // them with policy.Chain.
 func (c *Client) Policies(ctx context.Context, after uint64) (Policies, error) {
-	var answer Policies
-	err := c.get(ctx, "/v1/policy?after="+strconv.FormatUint(after, 10), &answer)
-	return answer, err
+	return getAs[Policies](ctx, c, "/v1/policy?after="+strconv.FormatUint(after, 10))
 }
 
 // PackedPolicies is Policies for a caller that reads the answer with policy.Chain.Unpack or Extend.
@@ -182,64 +180,52 @@ func (c *Client) Submit(ctx context.Context, proof statement.Proof) (Answer, err
 
 // Whoami returns who the caller is in the broker's current policy.
 func (c *Client) Whoami(ctx context.Context) (Whoami, error) {
-	var answer Whoami
-	err := c.get(ctx, "/v1/whoami", &answer)
-	return answer, err
+	return getAs[Whoami](ctx, c, "/v1/whoami")
 }
 
 // Roles returns every role.
 func (c *Client) Roles(ctx context.Context) ([]RoleView, error) {
-	var answer Roles
-	err := c.get(ctx, "/v1/roles", &answer)
+	answer, err := getAs[Roles](ctx, c, "/v1/roles")
 	return answer.Roles, err
 }
 
 // Requests returns the pending requests that concern the caller.
 func (c *Client) Requests(ctx context.Context) ([]RequestView, error) {
-	var answer Requests
-	err := c.get(ctx, "/v1/requests", &answer)
+	answer, err := getAs[Requests](ctx, c, "/v1/requests")
 	return answer.Requests, err
 }
 
 // AllRequests returns the requests that concern the caller, including ended ones that brokers still have.
 func (c *Client) AllRequests(ctx context.Context) ([]RequestView, error) {
-	var answer Requests
-	err := c.get(ctx, "/v1/requests?all=true", &answer)
+	answer, err := getAs[Requests](ctx, c, "/v1/requests?all=true")
 	return answer.Requests, err
 }
 
 // Request returns one request by any unambiguous prefix of its id or of its grant's.
 func (c *Client) Request(ctx context.Context, id string) (RequestView, error) {
-	var answer RequestView
-	err := c.get(ctx, "/v1/requests/"+url.PathEscape(id), &answer)
-	return answer, err
+	return getAs[RequestView](ctx, c, "/v1/requests/"+url.PathEscape(id))
 }
 
 // Grants returns the waiting and active grants that concern the caller.
 func (c *Client) Grants(ctx context.Context) ([]GrantView, error) {
-	var answer Grants
-	err := c.get(ctx, "/v1/grants", &answer)
+	answer, err := getAs[Grants](ctx, c, "/v1/grants")
 	return answer.Grants, err
 }
 
 // Grant returns one grant by any unambiguous prefix of its id or of its request's, with certificates for its holder.
 func (c *Client) Grant(ctx context.Context, id string) (GrantView, error) {
-	var answer GrantView
-	err := c.get(ctx, "/v1/grants/"+url.PathEscape(id), &answer)
-	return answer, err
+	return getAs[GrantView](ctx, c, "/v1/grants/"+url.PathEscape(id))
 }
 
 // Inbox returns the requests that the caller can decide now.
 func (c *Client) Inbox(ctx context.Context) ([]RequestView, error) {
-	var answer Requests
-	err := c.get(ctx, "/v1/inbox", &answer)
+	answer, err := getAs[Requests](ctx, c, "/v1/inbox")
 	return answer.Requests, err
 }
 
 // Reviews returns the emergency grants whose review the caller may close, or, to an auditor, all.
 func (c *Client) Reviews(ctx context.Context) ([]broker.Review, error) {
-	var answer Reviews
-	err := c.get(ctx, "/v1/reviews", &answer)
+	answer, err := getAs[Reviews](ctx, c, "/v1/reviews")
 	return answer.Reviews, err
 }
 
@@ -247,8 +233,7 @@ func (c *Client) Reviews(ctx context.Context) ([]broker.Review, error) {
 func (c *Client) Entries(ctx context.Context) ([]EntryView, error) {
 	return pagedList[EntryView, uint64]{
 		fetch: func(after uint64) ([]EntryView, bool, error) {
-			var page Entries
-			err := c.get(ctx, fmt.Sprintf("/v1/entries?after=%d", after), &page)
+			page, err := getAs[Entries](ctx, c, fmt.Sprintf("/v1/entries?after=%d", after))
 			return page.Entries, page.More, err
 		},
 		key: func(e EntryView) uint64 { return e.Index }, compare: cmp.Compare[uint64],
@@ -257,29 +242,23 @@ func (c *Client) Entries(ctx context.Context) ([]EntryView, error) {
 
 // BlockedKeys returns the caller's blocked keys, or, to operators, auditors and stewards, everybody's.
 func (c *Client) BlockedKeys(ctx context.Context) ([]broker.BlockedKey, error) {
-	var answer BlockedKeys
-	err := c.get(ctx, "/v1/blocked-keys", &answer)
+	answer, err := getAs[BlockedKeys](ctx, c, "/v1/blocked-keys")
 	return answer.Keys, err
 }
 
 // Activity returns one page of what hosts reported of a grant. The first is the one after 0.
 func (c *Client) Activity(ctx context.Context, id broker.GrantID, after uint64) (Activity, error) {
-	var answer Activity
-	err := c.get(ctx, fmt.Sprintf("/v1/activity/%s?after=%d", id, after), &answer)
-	return answer, err
+	return getAs[Activity](ctx, c, fmt.Sprintf("/v1/activity/%s?after=%d", id, after))
 }
 
 // Unready returns the hosts of a request on which its grant may not work.
 func (c *Client) Unready(ctx context.Context, id broker.RequestID) (Unready, error) {
-	var answer Unready
-	err := c.get(ctx, "/v1/unready/"+string(id), &answer)
-	return answer, err
+	return getAs[Unready](ctx, c, "/v1/unready/"+string(id))
 }
 
 // Renewals returns the caller's open requests for a later end of an eligibility, or, to a steward, everybody's.
 func (c *Client) Renewals(ctx context.Context) ([]broker.Renewal, error) {
-	var answer Renewals
-	err := c.get(ctx, "/v1/renewals", &answer)
+	answer, err := getAs[Renewals](ctx, c, "/v1/renewals")
 	return answer.Renewals, err
 }
 
@@ -318,15 +297,13 @@ func (c *Client) Hosts(ctx context.Context) (Hosts, error) {
 // DroppedHost returns the identity of the machine that was last dropped from a pool under a name, or "". Only brokers
 // whose policy has pools know the question.
 func (c *Client) DroppedHost(ctx context.Context, name statement.HostName) (statement.Key, error) {
-	var answer Hosts
-	err := c.get(ctx, "/v1/hosts?dropped="+string(name), &answer)
+	answer, err := getAs[Hosts](ctx, c, "/v1/hosts?dropped="+string(name))
 	return answer.Dropped, err
 }
 
 // Ask returns the report of what the caller asked for on a host, by its code.
 func (c *Client) Ask(ctx context.Context, code statement.AskCode) (statement.Proof, error) {
-	var answer AskView
-	err := c.get(ctx, "/v1/asks/"+string(code), &answer)
+	answer, err := getAs[AskView](ctx, c, "/v1/asks/"+string(code))
 	return answer.Report, err
 }
 
@@ -347,8 +324,7 @@ func (c *Client) HostReports(ctx context.Context, host statement.HostName) (Host
 func (c *Client) AllHostReports(ctx context.Context, take func(HostReport) error) error {
 	return pagedList[HostReport, statement.HostName]{
 		fetch: func(after statement.HostName) ([]HostReport, bool, error) {
-			var page HostReports
-			err := c.get(ctx, "/v1/standing?after="+string(after), &page)
+			page, err := getAs[HostReports](ctx, c, "/v1/standing?after="+string(after))
 			return page.Hosts, page.More, err
 		},
 		key: func(r HostReport) statement.HostName { return r.Host }, compare: cmp.Compare[statement.HostName],

@@ -112,16 +112,12 @@ func (c Cluster) BrokenLinks() string {
 
 // Cluster returns the status of all brokers, as one of them sees it, to operators, auditors and stewards.
 func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
-	var answer Cluster
-	err := c.get(ctx, "/v1/cluster", &answer)
-	return answer, err
+	return getAs[Cluster](ctx, c, "/v1/cluster")
 }
 
 // ClusterWithLinks is Cluster with Reaches. Every broker then dials every other, so a broken link costs seconds.
 func (c *Client) ClusterWithLinks(ctx context.Context) (Cluster, error) {
-	var answer Cluster
-	err := c.get(ctx, "/v1/cluster?links=true", &answer)
-	return answer, err
+	return getAs[Cluster](ctx, c, "/v1/cluster?links=true")
 }
 
 // CheckDestinations returns an error of the kind Invalid if a broker has DestinationProblems.

@@ -50,8 +50,7 @@ type UnconfirmedHost struct {
 // UnconfirmedEnds returns the early ends in the state EndUnconfirmed among the grants that concern the caller. Brokers
 // up to 0.3.0 refuse with broker.Missing.
 func (c *Client) UnconfirmedEnds(ctx context.Context) ([]EarlyEnd, error) {
-	var answer EarlyEnds
-	err := c.get(ctx, "/v1/early-ends", &answer)
+	answer, err := getAs[EarlyEnds](ctx, c, "/v1/early-ends")
 	return answer.Ends, err
 }
 

@@ -166,8 +166,7 @@ func (m *HostMatches) add(next HostMatches) {
 
 // RolesWithoutHosts is Roles for a caller that does not need RoleView.Hosts, which may be very long.
 func (c *Client) RolesWithoutHosts(ctx context.Context) ([]RoleView, error) {
-	var answer Roles
-	err := c.get(ctx, "/v1/roles?hosts=false", &answer)
+	answer, err := getAs[Roles](ctx, c, "/v1/roles?hosts=false")
 	if broker.KindOf(err) == broker.Invalid { // brokers before 0.4.0 refuse the parameter
 		return c.Roles(ctx)
 	}

@@ -98,8 +98,7 @@ func (c *Client) hostStates(ctx context.Context, hosts []statement.HostName) ([]
 		path += separator + "host=" + string(host)
 		separator = "&"
 	}
-	var answer HostStates
-	err := c.get(ctx, path, &answer)
+	answer, err := getAs[HostStates](ctx, c, path)
 	return answer.Hosts, err
 }
 

@@ -29,7 +29,5 @@ type Revocation struct {
 
 // Revocation returns why a grant was revoked.
 func (c *Client) Revocation(ctx context.Context, id broker.GrantID) (Revocation, error) {
-	var answer Revocation
-	err := c.get(ctx, "/v1/revocations/"+string(id), &answer)
-	return answer, err
+	return getAs[Revocation](ctx, c, "/v1/revocations/"+string(id))
 }

@@ -24,8 +24,7 @@ func (c *Client) Alerts(ctx context.Context, all bool) ([]alert.Alert, error) {
 			if after != (statement.AlertID{}) {
 				query += "&after=" + after.String()
 			}
-			var page Alerts
-			err := c.get(ctx, "/v1/alerts"+query, &page)
+			page, err := getAs[Alerts](ctx, c, "/v1/alerts"+query)
 			fetched += len(page.Alerts)
 			return page.Alerts, page.More && fetched <= alert.MaxAlerts, err // no broker keeps more
 		},
@@ -41,9 +40,7 @@ type Eligibilities struct {
 
 // Eligibilities returns who is eligible for a role, with use and review.
 func (c *Client) Eligibilities(ctx context.Context, role statement.RoleName) (Eligibilities, error) {
-	var answer Eligibilities
-	err := c.get(ctx, "/v1/eligibility/"+string(role), &answer)
-	return answer, err
+	return getAs[Eligibilities](ctx, c, "/v1/eligibility/"+string(role))
 }
 
 // Indexes names events of the record.
@@ -54,8 +51,7 @@ type Indexes struct {
 
 // EventsOf returns the indexes of some events by or about a person, from an index on; none at the end.
 func (c *Client) EventsOf(ctx context.Context, person statement.Person, from uint64) ([]uint64, error) {
-	var answer Indexes
-	err := c.get(ctx, fmt.Sprintf("/v1/events-of/%s?from=%d", inPath(person), from), &answer)
+	answer, err := getAs[Indexes](ctx, c, fmt.Sprintf("/v1/events-of/%s?from=%d", inPath(person), from))
 	return answer.Indexes, err
 }
 
@@ -114,9 +110,7 @@ type GivenUp struct {
 
 // Deliveries returns the leader's cursors.
 func (c *Client) Deliveries(ctx context.Context) (Deliveries, error) {
-	var answer Deliveries
-	err := c.get(ctx, "/v1/deliveries", &answer)
-	return answer, err
+	return getAs[Deliveries](ctx, c, "/v1/deliveries")
 }
 
 // Deliveries asks another broker for its own cursors.

@@ -30,7 +30,5 @@ type ProposalView struct {
 
 // Proposals returns the policy revision that waits for signatures. Brokers of release 0.2.0 answer broker.Missing.
 func (c *Client) Proposals(ctx context.Context) (Proposals, error) {
-	var answer Proposals
-	err := c.get(ctx, "/v1/proposals", &answer)
-	return answer, err
+	return getAs[Proposals](ctx, c, "/v1/proposals")
 }

@@ -160,8 +160,7 @@ func (c *Client) Pieces(ctx context.Context, of Recording,
 	take func(recording.Piece) error) (unanswered []statement.BrokerName, err error) {
 	err = pagedList[StoredPiece, PieceKey]{
 		fetch: func(after PieceKey) ([]StoredPiece, bool, error) {
-			var page Pieces
-			err := c.get(ctx, "/v1/pieces/"+of.String()+after.encode(), &page)
+			page, err := getAs[Pieces](ctx, c, "/v1/pieces/"+of.String()+after.encode())
 			unanswered = union(unanswered, page.Unanswered)
 			return page.Pieces, page.More, err
 		},

@@ -36,15 +36,13 @@ type SeenSubject struct {
 
 // BlockedSubjects returns the blocked subjects and machines.
 func (c *Client) BlockedSubjects(ctx context.Context) ([]BlockedSubject, error) {
-	var answer BlockedSubjects
-	err := c.get(ctx, "/v1/blocked-subjects", &answer)
+	answer, err := getAs[BlockedSubjects](ctx, c, "/v1/blocked-subjects")
 	return answer.Subjects, err
 }
 
 // SubjectsOf returns the subjects that signed a person's latest statements in the record.
 func (c *Client) SubjectsOf(ctx context.Context, person statement.Person) ([]SeenSubject, error) {
-	var answer SeenSubjects
-	err := c.get(ctx, "/v1/subjects/"+inPath(person), &answer)
+	answer, err := getAs[SeenSubjects](ctx, c, "/v1/subjects/"+inPath(person))
 	return answer.Subjects, err
 }
 

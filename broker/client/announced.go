@@ -4,11 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
@@ -45,16 +42,12 @@ func (c *Client) firstSeen(revision statement.Hash) (statement.Time, error) {
 	}
 	defer unlock()
 	var noted sighting
-	data, err := os.ReadFile(filepath.Join(c.config.Dir, announcedFile))
-	if err == nil && statement.DecodeStrict(data, &noted) == nil && noted.Revision == revision &&
-		noted.Seen <= c.Clock() {
+	err = readJSON(filepath.Join(c.config.Dir, announcedFile), &noted)
+	if err == nil && noted.Revision == revision && noted.Seen <= c.Clock() {
 		return noted.Seen, nil
 	}
 	noted = sighting{revision, c.Clock()}
-	if data, err = json.Marshal(noted); err != nil {
-		return 0, err
-	}
-	return noted.Seen, c.write(announcedFile, append(data, '\n'))
+	return noted.Seen, c.writeJSON(announcedFile, noted)
 }
 
 var errDelayed = errors.New("its delay has not ended yet")

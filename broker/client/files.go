@@ -5,9 +5,11 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/go-json-experiment/json"
 	"github.com/rogpeppe/go-internal/lockedfile"
 
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/statement"
 )
 
 // write replaces a file of Config.Dir, which it makes if need be.
@@ -30,4 +32,22 @@ func (c *Client) lock() (unlock func(), err error) {
 		return nil, fmt.Errorf("cannot lock %s: %w", dir, err)
 	}
 	return func() { file.Close() }, nil
+}
+
+// writeJSON saves a value as one line of JSON in the client's directory.
+func (c *Client) writeJSON(name string, value any) error {
+	data, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	return c.write(name, append(data, '\n'))
+}
+
+// readJSON decodes a file, and refuses unknown fields.
+func readJSON(path string, into any) error {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	return statement.DecodeStrict(data, into)
 }

@@ -225,8 +225,7 @@ func (c *Client) keepKeys(r Request) {
 // readKeys returns no keys for a file that is missing or damaged: they are fetched again.
 func (c *Client) readKeys(name string) savedKeys {
 	var saved savedKeys
-	data, err := os.ReadFile(filepath.Join(c.config.Dir, keysDir, name))
-	if err != nil || statement.DecodeStrict(data, &saved) != nil {
+	if readJSON(filepath.Join(c.config.Dir, keysDir, name), &saved) != nil {
 		return savedKeys{}
 	}
 	return saved

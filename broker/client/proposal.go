@@ -5,11 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
@@ -121,13 +118,10 @@ const maxSigned = 64
 // revision of one number learns it from here, not from the brokers.
 func (c *Client) SignedRevisions() ([]statement.PolicyRef, error) {
 	path := filepath.Join(c.config.Dir, signedFile)
-	data, err := os.ReadFile(path)
+	var signed []statement.PolicyRef
+	err := readJSON(path, &signed)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
-	}
-	var signed []statement.PolicyRef
-	if err == nil {
-		err = statement.DecodeStrict(data, &signed)
 	}
 	if err != nil {
 		return nil, broker.Refusef(broker.Invalid, "rm "+path, "cannot read which revisions this account signed: %w", err)
@@ -147,9 +141,5 @@ func (c *Client) NoteSigned(revision statement.PolicyRef) error {
 		return err
 	}
 	signed = append(signed, revision)
-	data, err := json.Marshal(signed[max(0, len(signed)-maxSigned):])
-	if err != nil {
-		return err
-	}
-	return c.write(signedFile, append(data, '\n'))
+	return c.writeJSON(signedFile, signed[max(0, len(signed)-maxSigned):])
 }

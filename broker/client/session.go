@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/ed25519"
 	"errors"
-	"os"
 
 	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
@@ -158,12 +157,8 @@ var errStaleSession = errors.New("the saved session has expired or belongs to an
 // readSession reads a session file, and checks that it has the person, deployment and sign-in of a new one with this
 // head, and is good for another minute or as long as that would be.
 func (c *Client) readSession(path string, head statement.Head, own statement.Key) (sessionKey, error) {
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return sessionKey{}, err
-	}
 	var kept sessionKey
-	if err := statement.DecodeStrict(data, &kept); err != nil {
+	if err := readJSON(path, &kept); err != nil {
 		return sessionKey{}, err
 	}
 	opened, err := statement.Open(kept.Session)

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
@@ -93,23 +92,16 @@ func (c *Client) SaveSignIn() error {
 	if c.signIn == nil {
 		return errors.New("no SSO session to save")
 	}
-	data, err := json.Marshal(c.signIn.SignIn)
-	if err != nil {
-		return err
-	}
-	return c.write(signInFile, append(data, '\n'))
+	return c.writeJSON(signInFile, c.signIn.SignIn)
 }
 
 // loadSignIn takes the sign-in that was saved, if there is one. A damaged file must not stop a listed key from working.
 func (c *Client) loadSignIn() {
 	path := filepath.Join(c.config.Dir, signInFile)
-	data, err := os.ReadFile(path)
+	var s SignIn
+	err := readJSON(path, &s)
 	if errors.Is(err, os.ErrNotExist) {
 		return
-	}
-	var s SignIn
-	if err == nil {
-		err = statement.DecodeStrict(data, &s)
 	}
 	if err != nil {
 		c.config.Warn("ignoring the SSO session saved in %s: %s; log in again with: pim-ssh login", path, err)
