@@ -241,7 +241,7 @@ func (h *hostReader) frame(state *fsm.State, ev event.Event) (api.Frame, bool) {
 	if !isOfRequest {
 		return api.Frame{}, false
 	}
-	r, held := state.Request(stem.Request())
+	r, held := state.Request(stem.Request()) // one that the state has dropped ended long ago
 	if !held || !state.Concerns(r, h.host) {
 		return api.Frame{}, false
 	}

@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
 // concerns reports whether a request and its grant concern the caller.
@@ -161,10 +162,7 @@ func (a personRead) budget(who fsm.Signer, name statement.RoleName) *api.BudgetV
 func decisions(d broker.Dossier) []api.DecisionView {
 	var views []api.DecisionView
 	for _, proof := range d.Decisions {
-		var decision statement.Decision
-		if err := statement.DecodeStrict(proof.Payload, &decision); err != nil {
-			continue
-		}
+		decision := summary.Body[statement.Decision](proof)
 		views = append(views, api.DecisionView{Person: decision.Person, Verdict: decision.Verdict,
 			Reason: decision.Reason, At: decision.Created})
 	}

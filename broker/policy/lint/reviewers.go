@@ -3,7 +3,6 @@ package lint
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -22,24 +21,18 @@ func (l *linter) reviewersSubjects() {
 		if slices.ContainsFunc(reviewed, isGroup) {
 			names = append(names, reviewers...)
 		}
-		var users []string
-		for _, user := range l.doc.FindMembers(names, 5, func(p statement.Person) bool { return l.doc.LacksSubject(p, issuer) }) {
-			users = append(users, string(user))
-		}
+		users := l.doc.FindMembers(names, 5, func(p statement.Person) bool { return l.doc.LacksSubject(p, issuer) })
 		if len(users) > 0 {
 			l.warn([]string{"auditors"}, "%s could be any user of %s, so they cannot review its users or be reviewed by "+
 				"them: add subjects: {%[2]s: …} to each, or {%[2]s: none} if they have no account there",
-				strings.Join(users, ", "), issuer)
+				list(users), issuer)
 		}
 	}
 }
 
 // namesInReviews returns who can be an auditor, and whose access can need a review.
 func (l *linter) namesInReviews() (reviewers, reviewed []policy.Name) {
-	reviewers = slices.Clone(l.doc.AuditorGroups)
-	for _, auditor := range l.doc.Auditors {
-		reviewers = append(reviewers, policy.Name(auditor))
-	}
+	reviewers = slices.Concat(l.doc.AuditorGroups, namesOf(l.doc.Auditors))
 	for _, custodian := range slices.Sorted(maps.Keys(l.doc.Custodians())) {
 		reviewed = append(reviewed, policy.Name(custodian))
 	}

@@ -72,7 +72,7 @@ func (r *Publisher) writeBundle(n, width uint64) error {
 }
 
 func (r *Publisher) bundlePath(n, width uint64) string {
-	return filepath.Join(r.Dir, filepath.FromSlash(tiles.BundlePath(n, width)))
+	return r.path(tiles.BundlePath(n, width))
 }
 
 // linkSealed replaces the bundles before end by links, as far as they are sealed. It goes in order, so that a start

@@ -361,7 +361,7 @@ func (r *Publisher) markDamaged(err error) error {
 // write replaces a whole file. It does not sync: after a crash the files are made again from the events, which are
 // synced.
 func (r *Publisher) write(name string, data []byte) error {
-	path := filepath.Join(r.Dir, filepath.FromSlash(name))
+	path := r.path(name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
@@ -375,7 +375,7 @@ func (r *Publisher) removePartials(before statement.LogHead) error {
 		if slices.Contains(current, name) {
 			continue
 		}
-		path := filepath.Join(r.Dir, filepath.FromSlash(name))
+		path := r.path(name)
 		if err := errors.Join(atomicfile.RemoveNoSync(path), atomicfile.RemoveNoSync(path+tiles.GzipSuffix)); err != nil {
 			return err
 		}
