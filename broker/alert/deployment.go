@@ -41,9 +41,7 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 			string(e.Person)}, "a TOTP secret was enrolled with a key of %s", e.Person)
 	case *event.FactorReset:
 		d.occurred(policy.FactorChange, by("pim-ssh account totp enrol"), "%s", row.Sentence())
-	case *event.KeysBlocked, *event.KeysUnblocked:
-		d.occurred(policy.KeyBlock, by("pim-ssh block --list"), "%s", row.Sentence())
-	case *event.SubjectBlocked, *event.SubjectUnblocked:
+	case *event.KeysBlocked, *event.KeysUnblocked, *event.SubjectBlocked, *event.SubjectUnblocked:
 		d.occurred(policy.KeyBlock, by("pim-ssh block --list"), "%s", row.Sentence())
 	case *event.StatementRefused:
 		d.observeBlockerRefusal(e)

@@ -1,7 +1,6 @@
 package event
 
 import (
-	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 )
 
@@ -40,6 +39,3 @@ type RefusalSum struct {
 	From    statement.Time `json:"from"`
 	Until   statement.Time `json:"until"`
 }
-
-func (BudgetSpent) kind() broker.EventKind    { return "BudgetSpent" }
-func (RefusalsSummed) kind() broker.EventKind { return "RefusalsSummed" }

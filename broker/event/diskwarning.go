@@ -1,7 +1,6 @@
 package event
 
 import (
-	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 )
 
@@ -10,8 +9,6 @@ type DiskFilling struct {
 	Header `json:",embed"`
 	Room   `json:",embed"`
 }
-
-func (DiskFilling) kind() broker.EventKind { return "DiskFilling" }
 
 // Room says for how many days a broker's disk has room.
 type Room struct {

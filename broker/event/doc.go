@@ -3,6 +3,48 @@
 //
 // The package makes no decisions and verifies no signatures. Hosts do not read events, and no grant depends on one.
 //
-// Read event.go first, then encoding.go. A new kind of event needs a type, a row in eventTypes, a case in ProofOf and
-// statementKind if it carries a signed message, and a golden file in broker/fsm/testdata/events.
+// Read event.go first, then kinds.go and encoding.go.
+//
+// # Common fields
+//
+// These fields mean the same in every kind of event, so verifiers, indexes and lists find them by name:
+//
+//	Person   the user who acted
+//	Of       the user whom the event is about
+//	Host     the host that it is about
+//	Request  the ID of the request that it is about
+//	Grant    the ID of the grant that it is about
+//	Checks   what only the leader could check
+//	Proof    the signed message; a pointer if it may be absent
+//
+// # Adding a kind of event
+//
+// If you skip one of the numbered steps, a test in event, fsm, summary or audit/archive fails. Paths are below broker/.
+//
+//  1. Declare its type here. Embed Header first, and use the common fields.
+//  2. List it in event/kinds.go.
+//  3. Call addEvent where package fsm decides it, but only under rules that are not released yet. A broker stops at an
+//     event that it does not know.
+//  4. Apply it to the state in fsm/evolve.go. If it changes nothing, list it in fsm/kinds_test.go instead.
+//  5. Describe it in summary/describe.go, and add its subject to summary/subject_test.go.
+//  6. Make it happen in everyKind, in fsm/golden_test.go. Then write its golden files with
+//     "go test ./broker/fsm -run EveryKind -update" and "go test ./broker/audit/archive -run EachKind -update".
+//  7. Name it in the manual's dev/formats.md.
+//
+// If no existing command causes it:
+//
+//  1. Declare a CommandKind in fsm/command.go. Add a case there to commandKind if the command is a signed message, which
+//     package statement defines, or to CommandOf if the leader makes it.
+//  2. Add a case to decide in fsm/decide.go, and for a signed message to decideByKind.
+//  3. State in fsm/urgency_test.go whether it works in an emergency. If it does, add it to fsm/urgency.go.
+//
+// The event is then replayed, indexed, listed, counted and exported. Anything more is optional:
+//
+//	it is about the user or host that acted      summary/subject.go; for a host, also Event.ByHost
+//	it has an OCSF activity                      summary/ocsftype.go
+//	it raises an alert                           alert/deployment.go
+//	it belongs to a topic of notifications       server/notify/filter.go
+//	hosts or the affected user are told          server/hoststream.go, server/personstream.go
+//	its fields are verified without a replay     audit/eventcheck/check.go
+//	brokers still need it after it is archived   audit/archive/carryover/kept.go
 package event

@@ -34,8 +34,8 @@ func TestEveryKindOfEventDecodesAndEncodesToItsGoldenFile(t *testing.T) {
 			t.Errorf("%s: %v", kind, err)
 			continue
 		}
-		if again, err := Encode(e); err != nil || !bytes.Equal(again, leaf) || e.kind() != kind {
-			t.Errorf("%s is a %s, and encodes as %s (%v)", kind, e.kind(), again, err)
+		if again, err := Encode(e); err != nil || !bytes.Equal(again, leaf) || kindOf(e) != kind {
+			t.Errorf("%s is a %s, and encodes as %s (%v)", kind, kindOf(e), again, err)
 		}
 		if unchecked, err := DecodeUnchecked(leaf); err != nil || !reflect.DeepEqual(unchecked, e) {
 			t.Errorf("%s without checks: %+v (%v)", kind, unchecked, err)

@@ -22,20 +22,18 @@ func (h Header) Head() Header { return h }
 
 func (h *Header) stamp(with Header) { *h = with }
 
-// Event is one thing that happened: a pointer to one of the types below. Nobody changes it once Decide has returned it.
-// Its encoding is a leaf of the record: golden files freeze the field order.
+// Event is one thing that happened: a pointer to a type that kinds.go lists. Nobody changes it once Decide has returned
+// it. Its encoding is a leaf of the audit log: golden files freeze the field order.
 type Event interface {
 	// Head returns the version, index, time and kind.
 	Head() Header
 	// stamp sets the head; see Stamp.
 	stamp(with Header)
-	// kind returns the type's own name; it seals the set.
-	kind() broker.EventKind
 }
 
 // Stamp sets an event's head. Only the state machine stamps events, when it decides them.
 func Stamp(e Event, index uint64, at statement.Time) {
-	e.stamp(Header{V: Version, Index: index, At: at, Kind: e.kind()})
+	e.stamp(Header{V: Version, Index: index, At: at, Kind: kindOf(e)})
 }
 
 // RequestFiled: somebody requested a role.
@@ -327,40 +325,3 @@ type GrantAlert struct {
 	Grant broker.GrantID   `json:"grant"`
 	Rule  policy.AlertRule `json:"rule"`
 }
-
-func (RequestFiled) kind() broker.EventKind        { return "RequestFiled" }
-func (DecisionFiled) kind() broker.EventKind       { return "DecisionFiled" }
-func (RequestApproved) kind() broker.EventKind     { return "RequestApproved" }
-func (RequestDenied) kind() broker.EventKind       { return "RequestDenied" }
-func (RequestWithdrawn) kind() broker.EventKind    { return "RequestWithdrawn" }
-func (RequestExpired) kind() broker.EventKind      { return "RequestExpired" }
-func (GrantOpened) kind() broker.EventKind         { return "GrantOpened" }
-func (GrantReturned) kind() broker.EventKind       { return "GrantReturned" }
-func (GrantRevoked) kind() broker.EventKind        { return "GrantRevoked" }
-func (GrantLapsed) kind() broker.EventKind         { return "GrantLapsed" }
-func (CertificateIssued) kind() broker.EventKind   { return "CertificateIssued" }
-func (PolicyAdopted) kind() broker.EventKind       { return "PolicyAdopted" }
-func (PolicyAnnounced) kind() broker.EventKind     { return "PolicyAnnounced" }
-func (PolicyForked) kind() broker.EventKind        { return "PolicyForked" }
-func (HostEnrolled) kind() broker.EventKind        { return "HostEnrolled" }
-func (HostReported) kind() broker.EventKind        { return "HostReported" }
-func (BrokerAdded) kind() broker.EventKind         { return "BrokerAdded" }
-func (BrokerRemoved) kind() broker.EventKind       { return "BrokerRemoved" }
-func (RulesRaised) kind() broker.EventKind         { return "RulesRaised" }
-func (EpochBegun) kind() broker.EventKind          { return "EpochBegun" }
-func (StatementRefused) kind() broker.EventKind    { return "StatementRefused" }
-func (GrantStarted) kind() broker.EventKind        { return "GrantStarted" }
-func (GrantReviewed) kind() broker.EventKind       { return "GrantReviewed" }
-func (EntryReviewed) kind() broker.EventKind       { return "EntryReviewed" }
-func (RenewalAsked) kind() broker.EventKind        { return "RenewalAsked" }
-func (FactorEnrolled) kind() broker.EventKind      { return "FactorEnrolled" }
-func (FactorReset) kind() broker.EventKind         { return "FactorReset" }
-func (HostRemoved) kind() broker.EventKind         { return "HostRemoved" }
-func (KeysBlocked) kind() broker.EventKind         { return "KeysBlocked" }
-func (KeysUnblocked) kind() broker.EventKind       { return "KeysUnblocked" }
-func (RecordArchived) kind() broker.EventKind      { return "RecordArchived" }
-func (DrillAnnounced) kind() broker.EventKind      { return "DrillAnnounced" }
-func (NotifyTested) kind() broker.EventKind        { return "NotifyTested" }
-func (EligibilityReviewed) kind() broker.EventKind { return "EligibilityReviewed" }
-func (AlertsAcknowledged) kind() broker.EventKind  { return "AlertsAcknowledged" }
-func (GrantAlerted) kind() broker.EventKind        { return "GrantAlerted" }

@@ -29,5 +29,20 @@ type PoolHost struct {
 	Identity statement.Key      `json:"identity"`
 }
 
-func (HostRenewed) kind() broker.EventKind { return "HostRenewed" }
-func (HostDropped) kind() broker.EventKind { return "HostDropped" }
+// ChangesEnrolment reports whether a host joins, renews its enrolment or leaves in an event.
+func ChangesEnrolment(e Event) bool {
+	switch e.(type) {
+	case *HostEnrolled, *HostRenewed, *HostRemoved, *HostDropped:
+		return true
+	}
+	return false
+}
+
+// JoinsOrLeaves is ChangesEnrolment without the renewals of hosts that had not left. Indexes list these events for each
+// host, so the result must never change for a released kind of event.
+func JoinsOrLeaves(e Event) bool {
+	if renewed, is := e.(*HostRenewed); is {
+		return renewed.Returned
+	}
+	return ChangesEnrolment(e)
+}

@@ -1,7 +1,6 @@
 package event
 
 import (
-	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 )
 
@@ -31,7 +30,3 @@ type RevisionDeclined struct {
 	Withdrawn bool             `json:"withdrawn,omitzero"` // the person had proposed it
 	Proof     statement.Proof  `json:"proof"`              // a denial that names the revision's hash
 }
-
-func (RevisionProposed) kind() broker.EventKind { return "RevisionProposed" }
-func (RevisionSigned) kind() broker.EventKind   { return "RevisionSigned" }
-func (RevisionDeclined) kind() broker.EventKind { return "RevisionDeclined" }

@@ -1,7 +1,6 @@
 package event
 
 import (
-	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 )
 
@@ -11,5 +10,3 @@ type ProviderKeysChanged struct {
 	Header `json:",embed"`
 	Set    policy.KeySet `json:"set"` // sorted; 1 to idtoken.MaxKeys
 }
-
-func (ProviderKeysChanged) kind() broker.EventKind { return "ProviderKeysChanged" }

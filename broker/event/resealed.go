@@ -1,7 +1,6 @@
 package event
 
 import (
-	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 )
 
@@ -11,8 +10,6 @@ type FactorsResealed struct {
 	Header `json:",embed"`
 	Seeds  []ResealedSeed `json:"seeds"` // sorted by person; 1 to MaxResealed
 }
-
-func (FactorsResealed) kind() broker.EventKind { return "FactorsResealed" }
 
 // ResealedSeed is the same seed and recovery codes in another age file.
 type ResealedSeed struct {

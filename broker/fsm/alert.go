@@ -44,19 +44,12 @@ func (s *State) applyAlert(e *event.GrantAlerted) {
 	})
 }
 
-// acknowledgeAlerts only records the statement: alerts follow from the record, and are not in the state.
-func (t *transition) acknowledgeAlerts(a statement.Acknowledgement, p statement.Proof) error {
+// logNotice logs an operator's or auditor's message that changes no state. Alerts and notifications follow from the audit
+// log, and the sessions of a drill wait for a review as all others do.
+func (t *transition) logNotice(e event.Event) error {
 	if err := t.requireOperatorOrAuditor(); err != nil {
 		return err
 	}
-	t.addEvent(&event.AlertsAcknowledged{Person: a.Person, Proof: p})
-	return nil
-}
-
-func (t *transition) sendTestMessage(n statement.NotifyTest, p statement.Proof) error {
-	if err := t.requireOperatorOrAuditor(); err != nil {
-		return err
-	}
-	t.addEvent(&event.NotifyTested{Person: n.Person, Proof: p})
+	t.addEvent(e)
 	return nil
 }

@@ -99,6 +99,31 @@ func CommandFor(p statement.Proof, at statement.Time) (Command, error) {
 	return c, nil
 }
 
+// CommandOf returns the command that caused an event, if that was its first event. An auditor decides it again. Like
+// CommandFor, it sets neither rules nor checks.
+func CommandOf(ev event.Event) (Command, error) {
+	at := ev.Head().At
+	if p, isSigned := event.ProofOf(ev); isSigned {
+		return CommandFor(p, at)
+	}
+	switch e := ev.(type) {
+	case *event.GrantAlerted:
+		return ActOn(e.GrantAlert, at), nil
+	case *event.HostDropped:
+		return DropSilent([]event.PoolHost{e.PoolHost}, at), nil
+	case *event.RefusalsSummed:
+		return SumUp(e.RefusalSum, at), nil
+	case *event.FactorsResealed:
+		return Reseal(e.Seeds, at), nil
+	case *event.DiskFilling:
+		return WarnOf(e.Room, at), nil
+	case *event.ProviderKeysChanged:
+		return SetKeys(e.Set, at), nil
+	default:
+		return TickAt(at, nil), nil
+	}
+}
+
 // TickAt returns the command that records what time alone has ended, without rules yet: see WithRulesOf. state may be
 // nil.
 func TickAt(at statement.Time, state *StateAt) Command {

@@ -258,15 +258,15 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 		}
 		return t.blockSubject(body, p)
 	case statement.Acknowledgement:
-		return t.acknowledgeAlerts(body, p)
+		return t.logNotice(&event.AlertsAcknowledged{Person: body.Person, Proof: p})
 	case statement.Attestation:
 		return t.reviewEligibility(body, p)
 	case statement.Archive:
 		return t.archiveRecord(body, p)
 	case statement.Drill:
-		return t.announceDrill(body, p)
+		return t.logNotice(&event.DrillAnnounced{Person: body.Person, Proof: p})
 	case statement.NotifyTest:
-		return t.sendTestMessage(body, p)
+		return t.logNotice(&event.NotifyTested{Person: body.Person, Proof: p})
 	default:
 		return broker.Refuse(broker.Invalid, "statement-not-filed", body.Header().Kind)
 	}

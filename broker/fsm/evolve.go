@@ -108,13 +108,6 @@ func (s *State) apply(e event.Event) {
 		s.applySubjectBlock(e.Proof)
 	case *event.StatementRefused:
 		s.recordRefusedCode(e)
-	default:
-		s.applyGrant(e)
-	}
-}
-
-func (s *State) applyGrant(e event.Event) {
-	switch e := e.(type) {
 	case *event.GrantOpened:
 		s.endPending(e.Grant.Stem.Request(), broker.StateApproved, "")
 		s.changeRequest(e.Grant.Stem, func(r *Request) { r.Grant, r.Waiting = &e.Grant, e.Grant.From > s.now })

@@ -32,8 +32,14 @@ func everyEvent(t *testing.T) *deployment {
 	return dep
 }
 
-// everyKind is everyEvent, and then what came with rules 6.
+// everyKind makes every kind of event happen. Add a new kind here, after raising the rules: what the other functions of
+// this file make happen is frozen.
 func everyKind(t *testing.T) *deployment {
+	return everyKindOfRules6(t)
+}
+
+// everyKindOfRules6 is everyEvent, and then what came with rules 6.
+func everyKindOfRules6(t *testing.T) *deployment {
 	dep := everyEvent(t)
 	dep.accept(dep.signRulesRaise("dave", 6))
 	dep.accept(dep.signDrill("dave"))
@@ -389,7 +395,7 @@ func TestRules5AreFrozen(t *testing.T) {
 }
 
 func TestRules6AreFrozen(t *testing.T) {
-	dep := everyKind(t)
+	dep := everyKindOfRules6(t)
 	dep.accept(signPolicy(t, dep.draftRevision(changeRole("web-deploy", func(r *policy.Role) {
 		r.Sudo, r.SudoFrom = []policy.SudoRule{{As: "root", Commands: []policy.Command{policy.All}}}, "deploy"
 		r.Hook, r.Hours, r.Networks = nil, nil, nil

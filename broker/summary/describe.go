@@ -10,21 +10,25 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// describe says what happened, in words that follow the actor's name. It leaves out the reasons that users wrote, which
-// Reason returns, and hosts' reports, which describeReport handles.
-func describe(ev event.Event) string {
+// describe says what happened, in words that follow the actor's name. It also sets the fields of the row that depend on
+// the kind of event, such as the reason that a user wrote. Hosts' reports are left to describeReport.
+func describe(ev event.Event, row *Event) (what string) {
 	switch e := ev.(type) {
 	case *event.RequestFiled:
-		return "requests " + string(e.Role)
+		return describeRequest(e, row)
 	case *event.DecisionFiled:
-		return string(e.Verdict)
+		row.Detail = string(e.Verdict)
+		row.Why = Body[statement.Decision](e.Proof).Reason
+		return row.Detail
 	case *event.RequestApproved:
 		return "approved"
 	case *event.RequestDenied:
 		return "denied"
 	case *event.RequestWithdrawn:
+		row.Why = Body[statement.End](e.Proof).Reason
 		return "withdraws the request"
 	case *event.RequestExpired:
+		row.Why = endReason(e.Why)
 		return "expired"
 	case *event.PolicyAdopted:
 		if e.StoppedBy != "" {
@@ -48,6 +52,7 @@ func describe(ev event.Event) string {
 		return fmt.Sprintf("the proposed policy revision %d has %s", e.Revision,
 			count(len(e.Proof.Signatures), "signature", "signatures"))
 	case *event.RevisionDeclined:
+		row.Why = Body[statement.Decision](e.Proof).Reason
 		if e.Withdrawn {
 			return fmt.Sprintf("withdraws the proposed policy revision %d", e.Revision)
 		}
@@ -55,16 +60,22 @@ func describe(ev event.Event) string {
 	case *event.HostEnrolled:
 		return "joins" + poolText(e.Proof)
 	case *event.HostRenewed:
-		return renewalText(e)
+		if e.Returned {
+			return "rejoins" + poolText(e.Proof)
+		}
+		return "renews its enrolment in" + poolText(e.Proof)
 	case *event.HostDropped:
-		return dropText(e)
+		if e.Why.IsZero() {
+			return fmt.Sprintf("host %s leaves pool %s: it stopped reporting", e.Host, e.Pool)
+		}
+		return fmt.Sprintf("host %s leaves pool %s: %s", e.Host, e.Pool, e.Why)
 	case *event.HostRemoved:
 		return fmt.Sprintf("removes host %s: %s", e.Host,
 			Body[statement.Removal](e.Proof).Why)
 	case *event.KeysBlocked:
-		return "blocks " + blockText(Body[statement.Block](e.Proof))
+		return "blocks " + blockText(e.Proof)
 	case *event.KeysUnblocked:
-		return "unblocks " + blockText(Body[statement.Block](e.Proof))
+		return "unblocks " + blockText(e.Proof)
 	case *event.SubjectBlocked:
 		return "blocks " + subjectBlockText(e.Proof)
 	case *event.SubjectUnblocked:
@@ -84,24 +95,41 @@ func describe(ev event.Event) string {
 		return fmt.Sprintf("restores the brokers from a backup, starting epoch %d: %s", e.Epoch,
 			Body[statement.Restore](e.Proof).Why)
 	case *event.StatementRefused:
+		row.Detail = string(e.Statement)
 		return fmt.Sprintf("refused: %s: %s", e.Statement, e.Why)
 	case *event.GrantOpened:
-		return fmt.Sprintf("may use %s on %s until %s", e.Grant.Role, Join(Where(e.Grant.Hosts, e.Grant.Labels), ","), e.Grant.Until)
+		g := e.Grant
+		row.Role = g.Role
+		row.Hosts = g.Hosts
+		row.Labels = g.Labels
+		row.Duration = g.Until.Sub(g.From)
+		return fmt.Sprintf("may use %s on %s until %s", g.Role, Join(Where(g.Hosts, g.Labels), ","), g.Until)
 	case *event.GrantReturned:
+		row.Why = Body[statement.End](e.Proof).Reason
 		return "ends the grant early"
 	case *event.GrantRevoked:
+		if e.Proof != nil {
+			row.Why = e.Why.String()
+		} else {
+			row.Why = endReason(e.Why)
+		}
 		return "revoked"
 	case *event.GrantReviewed:
+		row.Why = Body[statement.Review](e.Proof).Reason
 		return "reviewed"
 	case *event.EntryReviewed:
+		row.Why = Body[statement.Review](e.Proof).Reason
 		return "reviewed " + EntryID(e.Session, e.Host)
 	case *event.GrantStarted:
 		return "started"
 	case *event.RenewalAsked:
+		row.Role = e.Role
+		row.Why = Body[statement.Renewal](e.Proof).Reason
 		return fmt.Sprintf("requests eligibility for %s until %s", e.Role, e.Until)
 	case *event.FactorEnrolled:
 		return "enrols a TOTP secret"
 	case *event.FactorReset:
+		row.Why = Body[statement.Factor](e.Proof).Reason
 		return "resets the TOTP secret of " + string(e.Of)
 	case *event.DiskFilling:
 		return fmt.Sprintf("broker %s has disk space left for %s", e.Broker, count(int(e.Days), "day", "days"))
@@ -113,16 +141,21 @@ func describe(ev event.Event) string {
 	case *event.GrantAlerted:
 		return fmt.Sprintf("the role responds to the alert %s: %s", e.Rule, e.Action)
 	case *event.AlertsAcknowledged:
-		ids := fmt.Sprint(Body[statement.Acknowledgement](e.Proof).Alerts)
-		return "acknowledges " + strings.Trim(ids, "[]")
+		a := Body[statement.Acknowledgement](e.Proof)
+		row.Why = a.Reason
+		return "acknowledges " + strings.Trim(fmt.Sprint(a.Alerts), "[]")
 	case *event.EligibilityReviewed:
-		a, answer := Body[statement.Attestation](e.Proof), "remove"
+		a := Body[statement.Attestation](e.Proof)
+		row.Role = a.Role
+		row.Why = a.Reason
+		answer := "remove"
 		if a.Keep {
 			answer = "keep"
 		}
 		return fmt.Sprintf("reviews %s: %s %s", a.Role, answer, Join(a.People, ","))
 	case *event.DrillAnnounced:
 		d := Body[statement.Drill](e.Proof)
+		row.Hosts = []statement.HostName{d.On}
 		return fmt.Sprintf("announces a break-glass drill of %s on %s",
 			Join(d.Custodians, ","), d.On)
 	case *event.RecordArchived:
@@ -142,6 +175,23 @@ func describe(ev event.Event) string {
 	default:
 		return string(ev.Head().Kind)
 	}
+}
+
+func describeRequest(e *event.RequestFiled, row *Event) string {
+	r := Body[statement.Request](e.Proof)
+	row.Person = r.Person
+	row.Role = r.Role
+	row.Hosts = r.Hosts
+	row.Labels = r.Labels
+	row.Duration = r.Duration
+	row.Ticket = r.Ticket
+	row.Why = r.Reason
+	row.requested = r.Policy.Revision
+	what := "requests " + string(e.Role)
+	if r.At != 0 {
+		what += " from " + r.At.String()
+	}
+	return what
 }
 
 func providerKeysText(set policy.KeySet) string {
@@ -165,7 +215,8 @@ func subjectBlockText(p statement.Proof) string {
 	return SubjectText(b.Of, b.Issuer, b.Subject) + ": " + b.Why
 }
 
-func blockText(b statement.Block) string {
+func blockText(p statement.Proof) string {
+	b := Body[statement.Block](p)
 	var keys []string
 	for _, key := range b.Keys {
 		keys = append(keys, key.Label())

@@ -65,37 +65,12 @@ func Of(ev event.Event) Event {
 		row.addReport(reported)
 		return row
 	}
-	row.What = describe(ev)
+	row.What = describe(ev, &row)
 	if proof, signed := event.ProofOf(ev); signed {
 		if signer := event.PasskeyOf(proof); signer.ByPasskey() {
 			row.Passkey = signer.Key.Fingerprint()
 		}
 	}
-	switch e := ev.(type) {
-	case *event.RequestFiled:
-		r := Body[statement.Request](e.Proof)
-		row.Person, row.Role, row.Hosts, row.Duration, row.Ticket = r.Person, r.Role, r.Hosts, r.Duration, r.Ticket
-		row.Labels = r.Labels
-		row.requested = r.Policy.Revision
-		if row.Why = r.Reason; r.At != 0 {
-			row.What += " from " + r.At.String()
-		}
-		return row
-	case *event.DecisionFiled:
-		row.Detail = string(e.Verdict)
-	case *event.GrantOpened:
-		g := e.Grant
-		row.Role, row.Hosts, row.Labels, row.Duration = g.Role, g.Hosts, g.Labels, g.Until.Sub(g.From)
-	case *event.DrillAnnounced:
-		row.Hosts = []statement.HostName{Body[statement.Drill](e.Proof).On}
-	case *event.EligibilityReviewed:
-		row.Role = Body[statement.Attestation](e.Proof).Role
-	case *event.StatementRefused:
-		row.Detail = string(e.Statement)
-	case *event.RenewalAsked:
-		row.Role = e.Role
-	}
-	row.Why = listedReason(ev)
 	return row
 }
 

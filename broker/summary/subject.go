@@ -1,6 +1,8 @@
 package summary
 
 import (
+	"cmp"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
@@ -24,94 +26,24 @@ func (s Subject) Actor() string { return string(s.By) + string(s.ByHost) }
 //
 // The archive's index is derived from the result, so it must never change for a released kind of event.
 func SubjectOf(ev event.Event) Subject {
+	request := event.Field[broker.RequestID](ev, "Request")
+	grant := event.Field[broker.GrantID](ev, "Grant")
+	s := Subject{
+		By:     event.Field[statement.Person](ev, "Person"),
+		Person: event.Field[statement.Person](ev, "Of"),
+		Host:   event.Field[statement.HostName](ev, "Host"),
+		Stem:   cmp.Or(request.Stem(), grant.Stem()),
+	}
 	switch e := ev.(type) {
-	case *event.RequestFiled:
-		return Subject{By: e.Person, Person: e.Person, Stem: e.Request.Stem()}
-	case *event.DecisionFiled:
-		return Subject{By: e.Person, Stem: e.Request.Stem()}
-	case *event.RequestApproved:
-		return Subject{Stem: e.Request.Stem()}
-	case *event.RequestDenied:
-		return Subject{By: e.Person, Stem: e.Request.Stem()}
-	case *event.RequestWithdrawn:
-		return Subject{By: e.Person, Stem: e.Request.Stem()}
-	case *event.RequestExpired:
-		return Subject{Stem: e.Request.Stem()}
-
+	case *event.RequestFiled, *event.RenewalAsked, *event.FactorEnrolled, *event.HostEnrolled, *event.HostRenewed,
+		*event.HostReported, *event.StatementRefused, *event.BudgetSpent, *event.RefusalsSummed:
+		// These are about the user or host that acted.
+		s.Person = s.By
+		s.ByHost = s.Host
 	case *event.GrantOpened:
 		return Subject{By: e.Grant.Person, Person: e.Grant.Person, Stem: e.Grant.Stem}
-	case *event.GrantStarted:
-		return Subject{Stem: e.Grant.Stem()}
-	case *event.CertificateIssued:
-		return Subject{Stem: e.Grant.Stem()}
-	case *event.GrantAlerted:
-		return Subject{Stem: e.Grant.Stem()}
-	case *event.GrantLapsed:
-		return Subject{Stem: e.Grant.Stem()}
-	case *event.GrantReturned:
-		return Subject{By: e.Person, Stem: e.Grant.Stem()}
-	case *event.GrantRevoked:
-		return Subject{By: e.Person, Stem: e.Grant.Stem()}
-	case *event.GrantReviewed:
-		return Subject{By: e.Person, Stem: e.Grant.Stem()}
-
-	case *event.HostEnrolled:
-		return Subject{ByHost: e.Host, Host: e.Host}
-	case *event.HostRenewed:
-		return Subject{ByHost: e.Host, Host: e.Host}
-	case *event.HostReported:
-		return Subject{ByHost: e.Host, Host: e.Host}
-	case *event.HostDropped:
-		return Subject{Host: e.Host}
-	case *event.HostRemoved:
-		return Subject{By: e.Person, Host: e.Host}
 	case *event.EntryReviewed:
-		return Subject{By: e.Person, Host: e.Host, Entry: EntryID(e.Session, e.Host)}
-
-	case *event.RenewalAsked:
-		return Subject{By: e.Person, Person: e.Person}
-	case *event.FactorEnrolled:
-		return Subject{By: e.Person, Person: e.Person}
-	case *event.FactorReset:
-		return Subject{By: e.Person, Person: e.Of}
-	case *event.KeysBlocked:
-		return Subject{By: e.Person, Person: e.Of}
-	case *event.KeysUnblocked:
-		return Subject{By: e.Person, Person: e.Of}
-	case *event.SubjectBlocked:
-		return Subject{By: e.Person, Person: e.Of}
-	case *event.SubjectUnblocked:
-		return Subject{By: e.Person, Person: e.Of}
-
-	case *event.StatementRefused:
-		return Subject{By: e.Person, ByHost: e.Host, Person: e.Person, Host: e.Host}
-	case *event.BudgetSpent:
-		return Subject{By: e.Person, ByHost: e.Host, Person: e.Person, Host: e.Host}
-	case *event.RefusalsSummed:
-		return Subject{By: e.Person, ByHost: e.Host, Person: e.Person, Host: e.Host}
-
-	case *event.RevisionProposed:
-		return Subject{By: e.Person}
-	case *event.RevisionDeclined:
-		return Subject{By: e.Person}
-	case *event.BrokerAdded:
-		return Subject{By: e.Person}
-	case *event.BrokerRemoved:
-		return Subject{By: e.Person}
-	case *event.RulesRaised:
-		return Subject{By: e.Person}
-	case *event.EpochBegun:
-		return Subject{By: e.Person}
-	case *event.RecordArchived:
-		return Subject{By: e.Person}
-	case *event.AlertsAcknowledged:
-		return Subject{By: e.Person}
-	case *event.EligibilityReviewed:
-		return Subject{By: e.Person}
-	case *event.DrillAnnounced:
-		return Subject{By: e.Person}
-	case *event.NotifyTested:
-		return Subject{By: e.Person}
+		s.Entry = EntryID(e.Session, e.Host)
 	}
-	return Subject{} // the event is about the deployment as a whole
+	return s
 }

@@ -83,7 +83,7 @@ func TestEveryKindOfEventHasASubjectAndADescription(t *testing.T) {
 	for _, kind := range event.Kinds() {
 		want, isListed := subjects[kind]
 		if !isListed {
-			t.Errorf("%s is new: add it to SubjectOf, to describe and to this test", kind)
+			t.Errorf("%s is new: add it to describe and to this test; see broker/event/doc.go", kind)
 			continue
 		}
 		e := goldenEvent(t, kind)

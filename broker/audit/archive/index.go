@@ -103,24 +103,14 @@ func (t *thread) cover(first, last statement.Time) {
 }
 
 func (x *indexer) addLink(ev event.Event) {
-	var host statement.HostName
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
 		x.links.Policies = append(x.links.Policies, e.Index)
 	case *event.ProviderKeysChanged:
 		x.links.Keys = append(x.links.Keys, e.Index)
-	case *event.HostEnrolled:
-		host = e.Host
-	case *event.HostRenewed:
-		if e.Returned {
-			host = e.Host
-		}
-	case *event.HostRemoved:
-		host = e.Host
-	case *event.HostDropped:
-		host = e.Host
 	}
-	if host != "" {
+	if event.JoinsOrLeaves(ev) {
+		host := summary.SubjectOf(ev).Host
 		x.links.Terms[host] = append(x.links.Terms[host], ev.Head().Index)
 	}
 }

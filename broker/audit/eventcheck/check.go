@@ -55,7 +55,7 @@ func (c *Checker) Check(ev event.Event, about Subject) error {
 		return nil
 	}
 	p, isSigned := event.ProofOf(ev)
-	if !isSigned || HasPolicy(ev) {
+	if !isSigned || event.HasPolicy(ev) {
 		return nil
 	}
 	body, err := c.open(p, about.allows)
@@ -63,15 +63,6 @@ func (c *Checker) Check(ev event.Event, about Subject) error {
 		return err
 	}
 	return cmp.Or(asSigned(matches(ev, body)), c.checkOnce([2]statement.Hash{p.Hash(), session}))
-}
-
-// HasPolicy reports whether an event's proof is a policy revision instead of a message.
-func HasPolicy(e event.Event) bool {
-	switch e.(type) {
-	case *event.PolicyAdopted, *event.PolicyAnnounced, *event.PolicyForked, *event.RevisionProposed, *event.RevisionSigned:
-		return true
-	}
-	return false
 }
 
 // open verifies that the user whom a message names signed it, and was allowed to.

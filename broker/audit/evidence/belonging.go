@@ -26,8 +26,11 @@ func (f *Folder) checkBelonging() {
 		if extended := Extended(e); extended != "" && ids[extended] {
 			ids[accessOf(e)] = true
 		}
+		if event.ChangesEnrolment(e) {
+			continue
+		}
 		switch e.(type) {
-		case *event.HostEnrolled, *event.HostRenewed, *event.HostRemoved, *event.HostDropped, *event.ProviderKeysChanged:
+		case *event.ProviderKeysChanged:
 			continue
 		case *event.HostReported:
 			if f.contents.AllReports || slices.ContainsFunc(f.Accesses, func(a *Access) bool { return a.Needs(e) }) {

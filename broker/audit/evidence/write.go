@@ -212,12 +212,10 @@ func (w *Writer) needed(g Gathered, access *verify.Access) []event.Event {
 		if continued[Extended(e)] {
 			continued[accessOf(e)] = true
 		}
-		isNeeded := false
+		isNeeded := event.ChangesEnrolment(e)
 		switch e.(type) {
 		case *event.RequestFiled, *event.DecisionFiled:
 			isNeeded = continued[accessOf(e)]
-		case *event.HostEnrolled, *event.HostRenewed, *event.HostRemoved, *event.HostDropped:
-			isNeeded = true
 		case *event.HostReported:
 			isNeeded = w.config.AllReports || access.Needs(e)
 		}
@@ -260,8 +258,7 @@ func (w *Writer) needLaterFormat(isNeeded bool) {
 // needsThirdFormat reports whether release 0.4.0 cannot verify a folder with this event.
 func needsThirdFormat(e event.Event) bool {
 	if enrolled, is := e.(*event.HostEnrolled); is {
-		token := summary.Body[statement.Enrolment](enrolled.Proof).Token
-		return len(summary.Body[statement.HostToken](token).Batch) > 0
+		return len(summary.TokenIn(enrolled.Proof).Batch) > 0
 	}
 	return eventcheck.NeedsCause(e) || event.ChecksOf(e).Tally != nil
 }

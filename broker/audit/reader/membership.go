@@ -28,8 +28,7 @@ func newMembership(s *Selection) *membership {
 
 // memberOf returns the host that joins, renews its enrolment or leaves in an event; "" for any other event.
 func memberOf(e event.Event) statement.HostName {
-	switch e.(type) {
-	case *event.HostEnrolled, *event.HostRenewed, *event.HostRemoved, *event.HostDropped:
+	if event.ChangesEnrolment(e) {
 		return summary.SubjectOf(e).Host
 	}
 	return ""

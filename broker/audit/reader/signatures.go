@@ -3,7 +3,6 @@ package reader
 import (
 	"strings"
 
-	"pim-ssh/broker/audit/eventcheck"
 	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
@@ -41,7 +40,7 @@ func signatures(e verifylog.Event, failed uint64) (text string, holds bool) {
 }
 
 func openSigners(proof statement.Proof, e event.Event) ([]statement.Signer, error) {
-	if eventcheck.HasPolicy(e) {
+	if event.HasPolicy(e) {
 		return statement.OpenPayload(statement.KindPolicy, proof)
 	}
 	o, err := statement.Open(proof)

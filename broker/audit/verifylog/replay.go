@@ -144,32 +144,11 @@ func (r *Replay) checkPlace(e event.Event) error {
 // decide computes the events that must stand here, from the first of them.
 func (r *Replay) decide(e event.Event) error {
 	head := e.Head()
-	command := fsm.TickAt(head.At, nil)
-	if alerted, is := e.(*event.GrantAlerted); is {
-		command = fsm.ActOn(alerted.GrantAlert, head.At)
+	command, err := fsm.CommandOf(e)
+	if err != nil {
+		return fmt.Errorf("%s: its signed message is invalid: %w", head.Kind, err)
 	}
-	if dropped, is := e.(*event.HostDropped); is {
-		command = fsm.DropSilent([]event.PoolHost{dropped.PoolHost}, head.At)
-	}
-	if summed, is := e.(*event.RefusalsSummed); is {
-		command = fsm.SumUp(summed.RefusalSum, head.At)
-	}
-	if resealed, is := e.(*event.FactorsResealed); is {
-		command = fsm.Reseal(resealed.Seeds, head.At)
-	}
-	if filling, is := e.(*event.DiskFilling); is {
-		command = fsm.WarnOf(filling.Room, head.At)
-	}
-	if changed, is := e.(*event.ProviderKeysChanged); is {
-		command = fsm.SetKeys(changed.Set, head.At)
-	}
-	proof, carries := event.ProofOf(e)
-	if carries {
-		var err error
-		if command, err = fsm.CommandFor(proof, head.At); err != nil {
-			return fmt.Errorf("%s: its signed message is invalid: %w", head.Kind, err)
-		}
-	}
+	_, carries := event.ProofOf(e)
 	decided, err := fsm.Decide(r.state, r.withRules(command, e))
 	switch {
 	case len(decided.Events) > 0:

@@ -190,17 +190,12 @@ func (x *index) addContext(ev event.Event, doc *policy.Document) {
 	case *event.HostEnrolled:
 		h, enrolment := entryOf(x.Hosts, e.Host), summary.EnrolmentOf(e)
 		h.Enrolled, h.Labels = e.Index, h.Labels.with(enrolment.Labels)
-		if h.Terms.add(e.Index); enrolment.Pool != "" && !slices.Contains(h.Pools, enrolment.Pool) {
+		if enrolment.Pool != "" && !slices.Contains(h.Pools, enrolment.Pool) {
 			h.Pools = append(h.Pools, enrolment.Pool)
 		}
-	case *event.HostRenewed:
-		if e.Returned {
-			entryOf(x.Hosts, e.Host).Terms.add(e.Index)
-		}
-	case *event.HostRemoved:
-		entryOf(x.Hosts, e.Host).Terms.add(e.Index)
-	case *event.HostDropped:
-		entryOf(x.Hosts, e.Host).Terms.add(e.Index)
+	}
+	if event.JoinsOrLeaves(ev) {
+		entryOf(x.Hosts, summary.SubjectOf(ev).Host).Terms.add(ev.Head().Index)
 	}
 }
 
