@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"pim-ssh/broker"
@@ -10,12 +9,6 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
-
-// entry is an entry into a host with the hash of its encoding.
-type entry struct {
-	Entry
-	sum statement.Hash
-}
 
 // longestEntry is how long an entry can last. After that it can be reviewed even without a report of its end: a host
 // that died sends none.
@@ -29,10 +22,7 @@ func longestEntry(doc *policy.Document) statement.Seconds {
 
 // Entries returns the entries that wait for a review, in the order reported.
 func (s *State) Entries() []Entry {
-	all := make([]Entry, 0, len(s.entries))
-	for _, e := range s.entries {
-		all = append(all, e.Entry)
-	}
+	all := valuesOf(s.entries)
 	slices.SortFunc(all, func(a, b Entry) int { return cmp.Compare(a.Index, b.Index) })
 	return all
 }
@@ -85,7 +75,7 @@ func (t *transition) reviewEntry(b statement.Review, p statement.Proof) error {
 func (s *State) entriesNamed(b statement.Review) []Entry {
 	if b.Span == nil {
 		if e, open := s.entries[b.Entry]; open {
-			return []Entry{e.Entry}
+			return []Entry{e}
 		}
 		return nil
 	}
@@ -100,11 +90,14 @@ func (s *State) entriesNamed(b statement.Review) []Entry {
 	return entries
 }
 
-func reviewedReport(e *event.EntryReviewed) statement.Hash {
-	if !e.Report.IsZero() {
-		return e.Report
+// deleteEntry forgets a session that was reviewed.
+func (s *State) deleteEntry(e *event.EntryReviewed) {
+	report := e.Report
+	if report.IsZero() {
+		report = bodyOf[statement.Review](e.Proof).Entry
 	}
-	return bodyOf[statement.Review](e.Proof).Entry
+	delete(s.entries, report)
+	s.entrySums.Set(report, nil)
 }
 
 // addEntry keeps an entry until somebody has reviewed it. A report of a gap in the host's files counts as an entry that
@@ -125,7 +118,7 @@ func (s *State) addEntry(e *event.HostReported, report statement.Report) {
 			continue
 		}
 		if ofHost++; ofHost == 1 || last.Index < other.Index {
-			last = other.Entry
+			last = other
 		}
 	}
 	if ofHost >= MaxEntries {
@@ -141,7 +134,7 @@ func (s *State) endEntry(e *event.HostReported, report statement.Report) {
 	var last Entry
 	for _, other := range s.entries {
 		if other.Host == e.Host && other.Session == report.Session && (!found || last.Index < other.Index) {
-			found, last = true, other.Entry
+			found, last = true, other
 		}
 	}
 	if found && last.Left == 0 {
@@ -151,14 +144,9 @@ func (s *State) endEntry(e *event.HostReported, report statement.Report) {
 }
 
 // putEntry records an entry.
-func (s *State) putEntry(e Entry) { s.entries[e.Report] = entry{e, digestOf(e)} }
-
-func (s *State) entrySums() []statement.Hash {
-	var sums []statement.Hash
-	for e := range maps.Values(s.entries) {
-		sums = append(sums, e.sum)
-	}
-	return sums
+func (s *State) putEntry(e Entry) {
+	s.entries[e.Report] = e
+	s.entrySums.Set(e.Report, e)
 }
 
 // Entry is an entry into a host without a grant, by break-glass or at its console, that nobody has reviewed yet. Read

@@ -21,25 +21,19 @@ func (s *State) Digest() statement.Hash { return s.DigestLater()() }
 // DigestLater returns a function that computes the digest of the state as it is now. Call it after the state's lock is
 // released, so that decisions do not wait for the hashing.
 func (s *State) DigestLater() func() statement.Hash {
-	var factors []statement.Hash
-	for _, f := range s.factors {
-		factors = append(factors, f.sum)
-	}
 	parts := []any{StateVersion, s.index, s.now, s.chain.Ref(), s.adopted, s.forked, s.requestSums.Later(),
 		s.hostSums.Later(), s.outcomeSums.Later(), s.cluster,
-		[]any{digestOfSetLater(factors), s.usageSums.Later(), s.sortedReviews(), s.Renewals()}}
+		[]any{s.factorSums.Later(), s.usageSums.Later(), s.sortedReviews(), s.Renewals()}}
 	addIf := func(isPresent bool, more ...any) {
 		if isPresent {
 			parts = append(parts, more...)
 		}
 	}
-	var formers []statement.Hash
-	for _, f := range s.removedHosts {
-		formers = append(formers, f.sum)
-	}
-	addIf(len(formers) > 0, digestOfSetLater(formers))
+	removed := s.removedSums.Later()
+	entries := s.entrySums.Later()
+	addIf(len(s.removedHosts) > 0, removed)
 	addIf(len(s.asks) > 0, s.Asks())
-	addIf(len(s.entries) > 0, []laterHash{digestOfSetLater(s.entrySums())})
+	addIf(len(s.entries) > 0, []laterHash{entries})
 	addIf(s.announced != nil, s.announced)
 	addIf(len(s.blocked) > 0, s.BlockedKeys())
 	addIf(len(s.proposals) > 0, slices.Clone(s.proposals))
@@ -50,7 +44,9 @@ func (s *State) DigestLater() func() statement.Hash {
 	addIf(s.spendings.len() > 0, "spendings", spendings)
 	addIf(len(s.unblockedAt) > 0, "unblocked", maps.Clone(s.unblockedAt))
 	return func() statement.Hash {
-		_, _, _ = dropped(), subjects(), spendings() // also those of empty maps, to free their changes
+		for _, hash := range []laterHash{removed, entries, dropped, subjects, spendings} {
+			hash() // also those of empty maps, to free their changes
+		}
 		return digestOf(parts)
 	}
 }
@@ -61,10 +57,6 @@ type laterHash func() statement.Hash
 // MarshalText encodes it as a statement.Hash.
 func (h laterHash) MarshalText() ([]byte, error) { return h().MarshalText() }
 
-func digestOfSetLater(set []statement.Hash) laterHash {
-	return func() statement.Hash { return digestOfSet(set) }
-}
-
 // digestOf returns the hash of a value's only valid encoding.
 func digestOf(value any) statement.Hash {
 	whole := sha256.New()
@@ -72,12 +64,6 @@ func digestOf(value any) statement.Hash {
 		return statement.Hash{} // no event that parses leads here
 	}
 	return statement.Hash(whole.Sum(nil))
-}
-
-// digestOfSet returns one hash of a set of hashes, which it sorts.
-func digestOfSet(set []statement.Hash) statement.Hash {
-	slices.SortFunc(set, compareHashes)
-	return ofSorted(set)
 }
 
 func ofSorted(set []statement.Hash) statement.Hash {

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// digestMap is digestOfSet of the hashes of a map's values, for a map that is large and changes often. A value is hashed
+// digestMap is one hash of the sorted hashes of a map's values, for a map that can be large. A value is hashed
 // when a digest is computed, not at each change.
 type digestMap[K comparable] struct {
 	mu      sync.Mutex      // several readers of a state may call Later; it is not held while hashing
@@ -33,7 +33,7 @@ func (s *digestMap[K]) Later() laterHash {
 	defer s.mu.Unlock()
 	if s.newest == nil {
 		s.hashes = &valueHashes[K]{sums: map[K]statement.Hash{}}
-		s.newest = digestOfSetLater(nil)
+		s.newest = func() statement.Hash { return ofSorted(nil) }
 	}
 	if len(s.changed) > 0 {
 		previous, hashes, changed := s.newest, s.hashes, s.changed

@@ -18,7 +18,7 @@ func TestAMapHasTheHashOfItsValues(t *testing.T) {
 	for step := range 20_000 {
 		switch key, value := random.IntN(500), random.IntN(2000); { // some values are equal
 		case random.IntN(30) == 0 || step == 0:
-			later, want := m.Later(), digestOfSet(slices.Collect(maps.Values(plain)))
+			later, want := m.Later(), ofSorted(slices.SortedFunc(maps.Values(plain), compareHashes))
 			hashing.Go(func() {
 				if later() != want {
 					t.Errorf("another hash after %d steps", step)

@@ -133,7 +133,7 @@ func (s *State) apply(e event.Event) {
 	case *event.GrantReviewed:
 		delete(s.reviews, e.Grant)
 	case *event.EntryReviewed:
-		delete(s.entries, reviewedReport(e))
+		s.deleteEntry(e)
 	case *event.RenewalAsked:
 		s.renewals[personRole{e.Person, e.Role}] = broker.Renewal{
 			Person: e.Person, Role: e.Role, Until: e.Until, At: e.At, Reason: bodyOf[statement.Renewal](e.Proof).Reason,

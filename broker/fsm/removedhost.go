@@ -29,7 +29,6 @@ type RemovedHost struct {
 
 	Identity statement.Key `json:"-"` // what the removal says
 
-	sum statement.Hash // of the encoding
 }
 
 // removedHostKept is how many seconds at least a removed host, and people, can read its removal.
@@ -121,7 +120,7 @@ func (s *State) removeHost(e *event.HostRemoved) {
 // putRemovedHost stores a removed machine and derives what is not encoded.
 func (s *State) putRemovedHost(f *RemovedHost) {
 	f.Identity = bodyOf[statement.Removal](f.Removal).Identity
-	f.sum = digestOf(f)
+	s.removedSums.Set(f.Identity, f)
 	s.removedHosts[f.Identity] = f
 	s.useTokens(f.Name, f.Token, f.FirstToken)
 	s.sweepAt = min(s.sweepAt, f.Until)
@@ -132,6 +131,7 @@ func (s *State) dropRemovedHosts() {
 	for identity, f := range s.removedHosts {
 		if s.now > f.Until {
 			delete(s.removedHosts, identity)
+			s.removedSums.Set(identity, nil)
 			delete(s.tokens, f.Token)
 			delete(s.tokens, f.FirstToken)
 			continue

@@ -35,7 +35,7 @@ type State struct {
 
 	announced *Announced               // nil: none
 	proposals []Proposal               // since the newest revision; only the last can wait
-	entries   map[statement.Hash]entry // by the report
+	entries   map[statement.Hash]Entry // by the report
 	blocked   map[statement.Key]broker.BlockedKey
 	providers []providerKeys // in the order of their last changes; chain has their keys
 
@@ -58,11 +58,14 @@ type State struct {
 
 	usageSweepAt statement.Time // the same for usage, which is large and seldom due
 
-	// Every change of requests, hosts, outcomes, usage, droppedHosts, blockedSubjects or spendings must call Set on the
-	// matching one.
+	// Every change of requests, hosts, outcomes, factors, entries, removedHosts, droppedHosts, usage, blockedSubjects or
+	// spendings must call Set on the matching one.
 	requestSums digestMap[broker.Stem]
 	hostSums    digestMap[statement.HostName]
 	outcomeSums digestMap[statement.Hash]
+	factorSums  digestMap[statement.Person]
+	entrySums   digestMap[statement.Hash]
+	removedSums digestMap[statement.Key]
 	droppedSums digestMap[statement.Key]
 	usageSums   digestMap[usageKey]
 
@@ -96,7 +99,7 @@ func NewState() *State {
 		renewals:     map[personRole]broker.Renewal{},
 		removedHosts: map[statement.Key]*RemovedHost{},
 		asks:         map[statement.AskCode]Ask{},
-		entries:      map[statement.Hash]entry{},
+		entries:      map[statement.Hash]Entry{},
 		blocked:      map[statement.Key]broker.BlockedKey{},
 		open:         map[broker.Stem]statement.Time{},
 		openBy:       map[Holder]int{},
@@ -187,9 +190,11 @@ func (s *State) RequestsWhere(wanted func(*Request) bool) []Request {
 			all = append(all, *r)
 		}
 	}
-	slices.SortFunc(all, func(a, b Request) int { return cmp.Compare(a.Index, b.Index) })
+	slices.SortFunc(all, compareFiled)
 	return all
 }
+
+func compareFiled(a, b Request) int { return cmp.Compare(a.Index, b.Index) }
 
 // OpenRequests returns the requests whose end is not recorded yet, in no order. They are read only.
 func (s *State) OpenRequests() []*Request {
@@ -211,7 +216,7 @@ func (s *State) RequestsAt(host statement.HostName) []Request {
 			all = append(all, r)
 		}
 	}
-	slices.SortFunc(all, func(a, b Request) int { return cmp.Compare(a.Index, b.Index) })
+	slices.SortFunc(all, compareFiled)
 	return all
 }
 
@@ -234,7 +239,7 @@ func (s *State) Inbox(approver Signer, now statement.Time) []Request {
 			inbox = append(inbox, *r)
 		}
 	}
-	slices.SortFunc(inbox, func(a, b Request) int { return cmp.Compare(a.Index, b.Index) })
+	slices.SortFunc(inbox, compareFiled)
 	return inbox
 }
 

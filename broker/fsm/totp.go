@@ -81,8 +81,6 @@ type factor struct {
 	// Was is the hash of the file that Sealed replaced when the seed was last sealed again. A code may have been
 	// checked with that one a moment before.
 	Was statement.Hash `json:"was,omitzero"`
-
-	sum statement.Hash
 }
 
 // After MaxFailures wrong codes in a row, no code is accepted for a while. That time doubles with each lock.
@@ -218,6 +216,6 @@ func (f *factor) markUsed(code broker.CodeCheck, now statement.Time) {
 
 // putFactor stores a factor. Nobody changes it from now on.
 func (s *State) putFactor(f *factor) {
-	f.sum = digestOf(f)
+	s.factorSums.Set(f.Person, f)
 	s.factors[f.Person] = f
 }
