@@ -48,15 +48,11 @@ var (
 )
 
 func (b bulk) send(ctx context.Context, batch []message) (int, error) {
-	actions, err := encodeSome(batch, b.encode)
+	sent, a, err := b.post(ctx, batch, "application/x-ndjson", b.encode, joinLines)
 	if err != nil {
 		return 0, err
 	}
-	a, err := b.post(ctx, batch[:len(actions)], "application/x-ndjson", joinLines(actions))
-	if err != nil {
-		return 0, err
-	}
-	return b.taken(a, len(actions))
+	return b.taken(a, sent)
 }
 
 func (b bulk) encode(m message) ([]byte, error) {

@@ -69,13 +69,13 @@ func readReply(a answer) reply {
 	return r
 }
 
-// callJSON sends a value as JSON.
-func (c *caller) callJSON(ctx context.Context, method, address string, header http.Header, value any) (reply, error) {
+// postJSON sends a value as JSON.
+func (c *caller) postJSON(ctx context.Context, address string, header http.Header, value any) (reply, error) {
 	body, err := marshal(value)
 	if err != nil {
 		return reply{}, err
 	}
-	a, err := c.call(ctx, method, address, header, body)
+	a, err := c.call(ctx, http.MethodPost, address, header, body)
 	return readReply(a), err
 }
 

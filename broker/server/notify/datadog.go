@@ -3,7 +3,6 @@ package notify
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -43,11 +42,7 @@ type datadogLog struct {
 const datadogOldest = 17 * time.Hour
 
 func (d datadog) send(ctx context.Context, batch []message) (int, error) {
-	logs, err := encodeSome(batch, d.encode)
-	if err != nil {
-		return 0, err
-	}
-	a, err := d.post(ctx, batch[:len(logs)], "application/json", fmt.Appendf(nil, "[%s]", bytes.Join(logs, []byte(","))))
+	sent, a, err := d.post(ctx, batch, "application/json", d.encode, joinArray)
 	if err != nil {
 		return 0, err
 	}
@@ -55,7 +50,7 @@ func (d datadog) send(ctx context.Context, batch []message) (int, error) {
 	if a.status != http.StatusAccepted && !isAcceptedByV1 {
 		return 0, d.refusal(a, slices.Contains(aboutRows, a.status))
 	}
-	return len(logs), nil
+	return sent, nil
 }
 
 func (d datadog) encode(m message) ([]byte, error) {

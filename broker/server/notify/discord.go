@@ -3,7 +3,6 @@ package notify
 import (
 	"context"
 	"errors"
-	"net/http"
 	"net/url"
 	"strings"
 )
@@ -46,7 +45,7 @@ func discordChannel(c *caller, hook *url.URL, o options) channel {
 	}
 	hook.RawQuery = query.Encode()
 	return channel{markup: markdown, post: func(ctx context.Context, _ string, p post) error {
-		r, err := c.callJSON(ctx, http.MethodPost, hook.String(), nil, discordMessage{Content: p.text(),
+		r, err := c.postJSON(ctx, hook.String(), nil, discordMessage{Content: p.text(),
 			Username: o["username"], Avatar: o.get("avatar", "avatarurl"), Flags: suppressEmbeds})
 		return c.verdict(r, err, r.ID != nil, aboutMessage...)
 	}}

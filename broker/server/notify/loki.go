@@ -1,7 +1,6 @@
 package notify
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"net/http"
@@ -61,18 +60,16 @@ func (l loki) send(ctx context.Context, batch []message) (int, error) {
 // push sends the first messages as one stream, and returns how many.
 func (l loki) push(ctx context.Context, batch []message, moreLabels string,
 	timeOf func(message) time.Time) (int, answer, error) {
-	entries, err := encodeSome(batch, func(m message) ([]byte, error) {
+	encode := func(m message) ([]byte, error) {
 		line, err := marshal(l.format(m.Event))
 		if err != nil {
 			return nil, err
 		}
 		return marshal([]string{strconv.FormatInt(timeOf(m).UnixNano(), 10), string(line)})
-	})
-	if err != nil {
-		return 0, answer{}, err
 	}
-	a, err := l.post(ctx, batch[:len(entries)], "application/json",
-		fmt.Appendf(nil, `{"streams":[{"stream":{"service_name":"pim-ssh","deployment":%q%s},"values":[%s]}]}`,
-			batch[0].deployment, moreLabels, bytes.Join(entries, []byte(","))))
-	return len(entries), a, err
+	join := func(entries [][]byte) []byte {
+		return fmt.Appendf(nil, `{"streams":[{"stream":{"service_name":"pim-ssh","deployment":%q%s},"values":%s}]}`,
+			batch[0].deployment, moreLabels, joinArray(entries))
+	}
+	return l.post(ctx, batch, "application/json", encode, join)
 }

@@ -64,7 +64,7 @@ func (m matrix) token(ctx context.Context) (string, error) {
 	} else if token, known := m.learned.Load("token " + m.user); known {
 		return token.(string), nil
 	}
-	r, err := m.callJSON(ctx, http.MethodPost, m.api+"login", nil, matrixLogin{"m.login.password",
+	r, err := m.postJSON(ctx, m.api+"login", nil, matrixLogin{"m.login.password",
 		map[string]string{"type": "m.id.user", "user": m.user}, m.password, "pim-ssh-" + m.name})
 	if r.status/100 == 2 {
 		r.body = nil // it has tokens

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net/http"
 	"net/url"
 	"regexp"
 	"slices"
@@ -61,7 +60,7 @@ func openPagerDuty(c *caller, u *url.URL, o options) (channel, error) {
 				e.Links = append(e.Links, pagerLink{n.link})
 			}
 		}
-		r, err := c.callJSON(ctx, http.MethodPost, address, nil, e)
+		r, err := c.postJSON(ctx, address, nil, e)
 		if strings.HasPrefix(string(r.body), "Invalid routing key") { // status 400, like a bad event
 			return c.verdict(r, err, false)
 		}

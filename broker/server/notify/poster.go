@@ -84,11 +84,19 @@ func (p *poster) defaultScheme(scheme string) {
 	}
 }
 
-// post sends a body that holds these messages.
-func (p *poster) post(ctx context.Context, batch []message, contentType string, body []byte) (answer, error) {
+// post sends the first messages of a batch, as many as fit, and returns how many. It encodes each one, and join makes the
+// body of them.
+func (p *poster) post(ctx context.Context, batch []message, contentType string, encode func(message) ([]byte, error),
+	join func([][]byte) []byte) (int, answer, error) {
+	entries, err := encodeSome(batch, encode)
+	if err != nil {
+		return 0, answer{}, err
+	}
+	body := join(entries)
 	header := http.Header{"Content-Type": {contentType}}
-	p.sign(header, batch, body)
-	return p.call(ctx, http.MethodPost, p.url.String(), header, body)
+	p.sign(header, batch[:len(entries)], body)
+	a, err := p.call(ctx, http.MethodPost, p.url.String(), header, body)
+	return len(entries), a, err
 }
 
 func (p *poster) sign(header http.Header, batch []message, body []byte) {

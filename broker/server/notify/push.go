@@ -73,7 +73,7 @@ func openGotify(c *caller, u *url.URL, o options) (channel, error) {
 		if m.Title, m.Message = p.title, p.body; o["priority"] == "" && p.severity() == policy.Critical {
 			m.Priority = gotifyCritical
 		}
-		r, err := c.callJSON(ctx, http.MethodPost, o.origin(u)+dir+"message", http.Header{"X-Gotify-Key": {token}}, m)
+		r, err := c.postJSON(ctx, o.origin(u)+dir+"message", http.Header{"X-Gotify-Key": {token}}, m)
 		return c.verdict(r, err, r.ID != nil, aboutMessage...)
 	}}, nil
 }

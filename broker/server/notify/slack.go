@@ -103,7 +103,7 @@ func slackChannel(c *caller, address string, header http.Header, m slackMessage)
 	return channel{markup: slackMarkup, post: func(ctx context.Context, _ string, p post) error {
 		m.Text = p.title
 		m.Blocks = []slackBlock{{"section", slackText{"mrkdwn", "*" + p.title + "*\n" + p.body, true}}}
-		r, err := c.callJSON(ctx, http.MethodPost, address, header, m)
+		r, err := c.postJSON(ctx, address, header, m)
 		var never []int
 		if r.status < http.StatusInternalServerError && slackNever.Match(r.body) {
 			never = []int{r.status}

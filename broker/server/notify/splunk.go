@@ -43,18 +43,15 @@ const splunkInvalidData = 6
 var splunkAccepted = []int{0, 24, 25}
 
 func (s splunk) send(ctx context.Context, batch []message) (int, error) {
-	events, err := encodeSome(batch, func(m message) ([]byte, error) {
+	encode := func(m message) ([]byte, error) {
 		return marshal(splunkEvent{int64(stamp(m.Event, longestLate)), m.host(), "pim-ssh:" + m.deployment, s.sourceType,
 			s.format(m.Event)})
-	})
+	}
+	sent, a, err := s.post(ctx, batch, "application/json", encode, joinLines)
 	if err != nil {
 		return 0, err
 	}
-	a, err := s.post(ctx, batch[:len(events)], "application/json", joinLines(events))
-	if err != nil {
-		return 0, err
-	}
-	return s.taken(a, len(events))
+	return s.taken(a, sent)
 }
 
 // taken reads an answer. Splunk itself keeps the events before an invalid one, but not every compatible collector does.

@@ -63,7 +63,7 @@ func openTeams(c *caller, u *url.URL, o options) (channel, error) {
 			"and allow Anyone to trigger the workflow")
 	}
 	return channel{markup: teamsMarkup, post: func(ctx context.Context, _ string, p post) error {
-		r, err := c.callJSON(ctx, http.MethodPost, own.String(), nil, teamsMessage{"message", p.title,
+		r, err := c.postJSON(ctx, own.String(), nil, teamsMessage{"message", p.title,
 			[]teamsAttachment{{"application/vnd.microsoft.card.adaptive", newTeamsCard(p)}}})
 		// 400 is also the answer of a workflow that is turned off, so it is tried again.
 		return c.verdict(r, err, !r.isPage(), http.StatusRequestEntityTooLarge)

@@ -32,7 +32,7 @@ func openTelegram(c *caller, u *url.URL, o options) (channel, error) {
 	return channel{tagged, rooms, func(ctx context.Context, room string, p post) error {
 		id, topic, _ := strings.Cut(room, ":")
 		thread, _ := strconv.Atoi(topic) // none is 0
-		r, err := c.callJSON(ctx, http.MethodPost, "https://api.telegram.org/bot"+token+"/sendMessage", nil,
+		r, err := c.postJSON(ctx, "https://api.telegram.org/bot"+token+"/sendMessage", nil,
 			telegramMessage{id, thread, p.text(), "HTML", true, o.no("notification")})
 		if len(r.body) > 0 && r.body[0] != '{' { // not Telegram's own answer
 			return c.verdict(r, err, false)

@@ -1,7 +1,9 @@
 package notify
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"slices"
 )
 
@@ -14,17 +16,14 @@ type webhook struct {
 }
 
 func (w webhook) send(ctx context.Context, batch []message) (int, error) {
-	lines, err := encodeSome(batch, func(m message) ([]byte, error) { return marshal(w.format(m.Event)) })
-	if err != nil {
-		return 0, err
-	}
-	a, err := w.post(ctx, batch[:len(lines)], w.contentType, joinLines(lines))
+	encode := func(m message) ([]byte, error) { return marshal(w.format(m.Event)) }
+	sent, a, err := w.post(ctx, batch, w.contentType, encode, joinLines)
 	if err != nil {
 		return 0, err
 	} else if a.status/100 != 2 {
 		return 0, w.refusal(a, slices.Contains(w.rejecting, a.status))
 	}
-	return len(lines), nil
+	return sent, nil
 }
 
 func joinLines(lines [][]byte) (text []byte) {
@@ -32,4 +31,8 @@ func joinLines(lines [][]byte) (text []byte) {
 		text = append(append(text, line...), '\n')
 	}
 	return text
+}
+
+func joinArray(values [][]byte) []byte {
+	return fmt.Appendf(nil, "[%s]", bytes.Join(values, []byte(",")))
 }
