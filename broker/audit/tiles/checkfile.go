@@ -22,10 +22,7 @@ func CheckFile(source audit.Source, head statement.LogHead, name string, data []
 		return err
 	}
 	first := uint64(tile.N) * audit.Width
-	indexes := make([]int64, tile.W)
-	for i := range indexes {
-		indexes[i] = tlog.StoredHashIndex(audit.TileHeight*max(tile.L, 0), int64(first)+int64(i))
-	}
+	indexes := hashIndexes(audit.TileHeight*max(tile.L, 0), first, tile.W)
 	hashes, err := audit.ProvenHashes(head, source).ReadHashes(indexes)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
@@ -71,17 +68,8 @@ func checkLeaves(name string, data []byte, first uint64, hashes []tlog.Hash) err
 
 // CheckEnd checks the files to which a record appends: the last bundle, and the tiles above it.
 func CheckEnd(source audit.Source, head statement.LogHead) error {
-	if head.Size == 0 {
-		return nil
-	}
-	last := (head.Size - 1) / audit.Width
-	names := []string{audit.TilePath(bundle(last, head.Size-last*audit.Width))}
-	for level := 0; head.Size>>(audit.TileHeight*level) > 0; level++ {
-		hashes := head.Size >> (audit.TileHeight * level)
-		n := (hashes - 1) / audit.Width
-		names = append(names, audit.TilePath(tlog.Tile{H: audit.TileHeight, L: level, N: int64(n), W: int(hashes - n*audit.Width)}))
-	}
-	for _, name := range names {
+	for _, tile := range lastTiles(head.Size) {
+		name := audit.TilePath(tile)
 		data, err := source(name)
 		if err == nil {
 			err = CheckFile(source, head, name, data)

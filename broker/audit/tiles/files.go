@@ -32,12 +32,10 @@ func CheckPath(text string) (leaves bool, err error) {
 	return t.L < 0, err
 }
 
-func bundle(n, width uint64) tlog.Tile {
-	return tlog.Tile{H: audit.TileHeight, L: -1, N: int64(n), W: int(width)}
-}
-
 // BundlePath returns the path of the first width leaves of bundle n.
-func BundlePath(n, width uint64) string { return audit.TilePath(bundle(n, width)) }
+func BundlePath(n, width uint64) string {
+	return audit.TilePath(tlog.Tile{H: audit.TileHeight, L: -1, N: int64(n), W: int(width)})
+}
 
 // FromFS is the Source of a directory with a record or a copy of one. A bundle may be plain or compressed.
 func FromFS(files fs.FS) audit.Source {
@@ -135,14 +133,23 @@ func readLeaves(data []byte, width uint64) ([][]byte, error) {
 // Partials returns the paths of the partial tiles and bundle in a record of this size: all others are full.
 func Partials(size uint64) []string {
 	var all []string
-	if width := size % audit.Width; width > 0 {
-		all = append(all, audit.TilePath(bundle(size/audit.Width, width)))
-	}
-	for level := 0; size>>(audit.TileHeight*level) > 0; level++ {
-		hashes := size >> (audit.TileHeight * level)
-		if width := hashes % audit.Width; width > 0 {
-			all = append(all, audit.TilePath(tlog.Tile{H: audit.TileHeight, L: level, N: int64(hashes / audit.Width), W: int(width)}))
+	for _, tile := range lastTiles(size) {
+		if tile.W < audit.Width {
+			all = append(all, audit.TilePath(tile))
 		}
 	}
 	return all
+}
+
+// lastTiles returns the last bundle in an audit log of this size, and then the last tile on each level.
+func lastTiles(size uint64) []tlog.Tile {
+	var all []tlog.Tile
+	for level := -1; ; level++ { // bundles are level -1, and as wide as the tiles of level 0
+		count := size >> (audit.TileHeight * max(level, 0))
+		if count == 0 {
+			return all
+		}
+		n := (count - 1) / audit.Width
+		all = append(all, tlog.Tile{H: audit.TileHeight, L: level, N: int64(n), W: int(count - n*audit.Width)})
+	}
 }

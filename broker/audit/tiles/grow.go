@@ -35,71 +35,29 @@ func GrowTiles(old statement.LogHead, source audit.Source, first uint64, leaves 
 	if first > old.Size || size < old.Size || size > audit.MaxSize {
 		return old, nil, fmt.Errorf("an audit log of %d events cannot grow to %d", old.Size, size)
 	}
-	g := grownTree{old: audit.ProvenHashes(old, source), freshFrom: tlog.StoredHashCount(int64(old.Size))}
-	if err := g.checkKnown(first, leaves[:old.Size-first]); err != nil {
+	tree := TreeAfter(Edge{LogHead: old}, source)
+	if err := tree.checkKnown(first, leaves[:old.Size-first]); err != nil {
 		return old, nil, err
 	}
-	for i, leaf := range leaves[old.Size-first:] {
-		hashes, err := tlog.StoredHashes(int64(old.Size)+int64(i), leaf, g)
-		if err != nil {
+	for _, leaf := range leaves[old.Size-first:] {
+		if err := tree.addHash(tlog.RecordHash(leaf)); err != nil {
 			return old, nil, err
 		}
-		g.fresh = append(g.fresh, hashes...)
 	}
-	root, err := tlog.TreeHash(int64(size), g)
+	root, err := tlog.TreeHash(int64(size), tree)
 	if err != nil {
 		return old, nil, err
 	}
-	files, err := g.files(int64(old.Size), int64(size))
+	files, err := tree.newTiles()
 	if err != nil {
 		return old, nil, err
 	}
 	return statement.LogHead{Size: size, Root: statement.Hash(root)}, files, nil
 }
 
-// grownTree reads hashes of the old tree from its tiles, and holds those of new leaves.
-type grownTree struct {
-	old       tlog.HashReader
-	freshFrom int64 // the stored index of fresh[0]
-	fresh     []tlog.Hash
-}
-
-// ReadHashes returns hashes of old and new leaves.
-func (g grownTree) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
-	var older []int64
-	for _, index := range indexes {
-		if index < g.freshFrom {
-			older = append(older, index)
-		}
-	}
-	var read []tlog.Hash
-	if len(older) > 0 {
-		var err error
-		if read, err = g.old.ReadHashes(older); err != nil {
-			return nil, err
-		}
-	}
-	all := make([]tlog.Hash, len(indexes))
-	for i, index := range indexes {
-		switch {
-		case index < g.freshFrom:
-			all[i], read = read[0], read[1:]
-		case index < g.freshFrom+int64(len(g.fresh)):
-			all[i] = g.fresh[index-g.freshFrom]
-		default:
-			return nil, fmt.Errorf("hash %d is not in the tree", index)
-		}
-	}
-	return all, nil
-}
-
 // checkKnown compares leaves that the record already has. It reads their hashes at once: each read proves its tiles.
-func (g grownTree) checkKnown(first uint64, leaves [][]byte) error {
-	indexes := make([]int64, len(leaves))
-	for i := range leaves {
-		indexes[i] = tlog.StoredHashIndex(0, int64(first)+int64(i))
-	}
-	held, err := g.ReadHashes(indexes)
+func (t *Tree) checkKnown(first uint64, leaves [][]byte) error {
+	held, err := t.ReadHashes(hashIndexes(0, first, len(leaves)))
 	for i, hash := range held {
 		if hash != tlog.RecordHash(leaves[i]) {
 			return fmt.Errorf("event %d differs from the one in the audit log: %w", first+uint64(i), audit.ErrForked)
@@ -108,10 +66,11 @@ func (g grownTree) checkKnown(first uint64, leaves [][]byte) error {
 	return err
 }
 
-func (g grownTree) files(from, to int64) ([]File, error) {
+// newTiles returns the tiles that the added leaves have changed.
+func (t *Tree) newTiles() ([]File, error) {
 	var files []File
-	for _, tile := range tlog.NewTiles(audit.TileHeight, from, to) {
-		data, err := tlog.ReadTileData(tile, g)
+	for _, tile := range tlog.NewTiles(audit.TileHeight, int64(t.from.Size), int64(t.size)) {
+		data, err := tlog.ReadTileData(tile, t)
 		if err != nil {
 			return nil, err
 		}
@@ -134,7 +93,7 @@ func bundles(first uint64, leaves [][]byte) []File {
 		for _, leaf := range some {
 			data = appendLeaf(data, leaf)
 		}
-		files = append(files, File{audit.TilePath(bundle(n, uint64(len(some)))), data})
+		files = append(files, File{BundlePath(n, uint64(len(some))), data})
 	}
 	return files
 }

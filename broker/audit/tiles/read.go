@@ -71,7 +71,7 @@ func ReadAfter(from Edge, source audit.Source, head statement.LogHead, take func
 }
 
 func readBundle(source audit.Source, n, width uint64) ([][]byte, error) {
-	name := audit.TilePath(bundle(n, width))
+	name := BundlePath(n, width)
 	data, err := source(name)
 	if err != nil {
 		return nil, &Fault{name, n * audit.Width, "cannot be read: " + err.Error(), err}
@@ -117,7 +117,7 @@ func readLeafHashes(source audit.Source, from, size uint64) ([]tlog.Hash, error)
 func findFault(tree *Tree, stored []tlog.Hash, head statement.LogHead) error {
 	tiles := TreeAfter(tree.from, nil)
 	for _, leaf := range stored {
-		tiles.addHash(leaf)
+		_ = tiles.addHash(leaf) // see Add
 	}
 	signed, _ := tiles.Head(head.Size)
 	for i, leaf := range stored {
@@ -126,7 +126,7 @@ func findFault(tree *Tree, stored []tlog.Hash, head statement.LogHead) error {
 			continue
 		}
 		if signed == head {
-			return &Fault{audit.TilePath(bundle(index/audit.Width, min(head.Size-First(index), audit.Width))), index,
+			return &Fault{BundlePath(index/audit.Width, min(head.Size-First(index), audit.Width)), index,
 				"it was changed after it was signed", nil}
 		}
 		return &Fault{audit.TilePath(levelTiles(index, head.Size, 0)[0]), index,

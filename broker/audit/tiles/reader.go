@@ -20,7 +20,7 @@ type Reader struct {
 func (r *Reader) Leaf(index uint64) ([]byte, error) {
 	if first := First(index); r.leaves == nil || first != r.first {
 		width := min(r.Head.Size-first, audit.Width)
-		name := audit.TilePath(bundle(first/audit.Width, width))
+		name := BundlePath(first/audit.Width, width)
 		data, err := r.Source(name)
 		if err == nil {
 			err = CheckFile(r.tile, r.Head, name, data)

@@ -19,22 +19,32 @@ type Tree struct {
 	proven map[int64]tlog.Hash // those hashes from before the edge that were read
 }
 
-// TreeAfter returns a tree that goes on from an edge. It reads older only for the heads of fewer leaves, and proves
+// TreeAfter returns a tree that goes on from an edge. It reads older only for tiles that the edge lacks, and proves
 // what it reads; older may be nil.
 func TreeAfter(from Edge, older audit.Source) *Tree {
 	return &Tree{size: from.Size, from: from, older: older, proven: map[int64]tlog.Hash{}}
 }
 
-// Add appends a leaf.
-func (t *Tree) Add(leaf []byte) { t.addHash(tlog.RecordHash(leaf)) }
+// Add appends a leaf. It cannot fail: every hash that it needs was added, or is in an edge that passes Check.
+func (t *Tree) Add(leaf []byte) { _ = t.addHash(tlog.RecordHash(leaf)) }
 
-func (t *Tree) addHash(leaf tlog.Hash) {
+func (t *Tree) addHash(leaf tlog.Hash) error {
 	hashes, err := tlog.StoredHashesForRecordHash(int64(t.size), leaf, t)
 	if err != nil {
-		return // every hash that it needs was added, or is in an edge that passes Check
+		return err
 	}
 	t.hashes = append(t.hashes, hashes...)
 	t.size++
+	return nil
+}
+
+// hashIndexes returns tlog's indexes of n consecutive hashes on one level of the tree.
+func hashIndexes(level int, first uint64, n int) []int64 {
+	indexes := make([]int64, n)
+	for i := range indexes {
+		indexes[i] = tlog.StoredHashIndex(level, int64(first)+int64(i))
+	}
+	return indexes
 }
 
 // ReadHashes returns stored hashes by tlog's index.
