@@ -17,13 +17,16 @@ const adminRolesVersion = 6
 
 // Is reports whether the user is an operator or an auditor now: permanently, or because the document is Holding it.
 func (d *Document) Is(admin statement.Admin, person statement.Person) bool {
-	return d.isPermanent(admin, person) || d.holder == person && slices.Contains(d.held, admin) && d.MayBe(admin, person)
+	hasOpenWindow := d.holder == person && slices.Contains(d.held, admin)
+	return d.isPermanent(admin, person) || (hasOpenWindow && d.MayBe(admin, person))
 }
 
 // isPermanent reports whether the policy lists the user under operators or auditors.
 func (d *Document) isPermanent(admin statement.Admin, person statement.Person) bool {
-	return d.countsByName(person) && slices.Contains(d.permanent(admin), person) ||
-		admin == statement.Auditor && d.includes(d.AuditorGroups, person)
+	if d.hasRightsByName(person) && slices.Contains(d.permanent(admin), person) {
+		return true
+	}
+	return admin == statement.Auditor && d.includes(d.AuditorGroups, person)
 }
 
 // MayBe reports whether the user is such an admin permanently, or is eligible for a role that makes them one.
@@ -38,7 +41,8 @@ func (d *Document) Holding(person statement.Person, admins ...statement.Admin) *
 		return d
 	}
 	view := *d
-	view.holder, view.held = person, admins
+	view.holder = person
+	view.held = admins
 	return &view
 }
 
@@ -114,7 +118,7 @@ func (c *checker) checkAdmins(path []string, admin statement.Admin) {
 	if len(c.doc.rolesMaking(admin)) > 0 {
 		c.checkKnown(path, c.doc.permanent(admin))
 	} else {
-		c.checkOffice(path, c.doc.permanent(admin))
+		c.checkRequiredUsers(path, c.doc.permanent(admin))
 	}
 }
 
@@ -126,9 +130,16 @@ func (c *checker) checkAdminRole(path []string, role Role) {
 		c.report(path, "%v", err)
 	}
 	forHosts := map[string]bool{
-		"hosts": role.Hosts.Describe() != "", "accounts": len(role.Accounts) > 0, "own_account": role.OwnAccount != OwnAccountNone,
-		"sudo": len(role.Sudo) > 0, "groups": len(role.Groups) > 0, "permit": len(role.Permit) > 0, "by_label": role.ByLabel,
-		"record": role.Record != RecordNone, "offline": role.Offline != Offline{}, "on_finding": role.OnFinding != OnFindingContinue,
+		"hosts":          role.Hosts.Describe() != "",
+		"accounts":       len(role.Accounts) > 0,
+		"own_account":    role.OwnAccount != OwnAccountNone,
+		"sudo":           len(role.Sudo) > 0,
+		"groups":         len(role.Groups) > 0,
+		"permit":         len(role.Permit) > 0,
+		"by_label":       role.ByLabel,
+		"record":         role.Record != RecordNone,
+		"offline":        role.Offline != Offline{},
+		"on_finding":     role.OnFinding != OnFindingContinue,
 		"expect_changes": role.ExpectChanges,
 	}
 	for _, key := range slices.Sorted(maps.Keys(forHosts)) {
@@ -145,11 +156,12 @@ func (c *checker) checkAdminRole(path []string, role Role) {
 func (c *checker) checkAdminEligibility(path []string, admin statement.Admin, names []Name, limited []Eligibility) {
 	for _, e := range limited {
 		names = append(slices.Clip(names), e.Who)
-		switch one := below(path, e.String()); {
+		itemPath := below(path, e.String())
+		switch {
 		case e.Hosts != nil:
-			c.report(one, "cannot be limited to hosts, because an admin role applies to the whole deployment")
+			c.report(itemPath, "cannot be limited to hosts, because an admin role applies to the whole deployment")
 		case admin == statement.Operator && (e.From != 0 || e.Until != 0):
-			c.report(one, "cannot have dates, because hosts cannot tell when an operator signed a message: write just "+
+			c.report(itemPath, "cannot have dates, because hosts cannot tell when an operator signed a message: write just "+
 				"the name, and remove it in a later revision")
 		}
 	}

@@ -29,7 +29,8 @@ func (d *Document) RevisionFactor(next *Document) FactorKind {
 
 // checkStewardFactor refuses a steward's signature on the next revision if it lacks the required MFA.
 func (d *Document) checkStewardFactor(next *Document, steward statement.Person, s statement.Signer) error {
-	switch required := d.RevisionFactor(next); {
+	required := d.RevisionFactor(next)
+	switch {
 	case required.ShownBy(s):
 		return nil
 	case s.Key.SecurityKey():

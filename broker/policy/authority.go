@@ -77,8 +77,9 @@ func (d *Document) authorize(next *Document, signers []statement.Signer) (author
 	}
 	enoughStewards := s.Threshold > 0 && len(s.Stewards) >= s.Threshold
 	enoughCustodians := d.Breakglass.enough(len(s.Custodians))
+	isStop := next.Stops != ""
 	switch {
-	case next.Stops != "":
+	case isStop:
 		return d.authorizeStop(next, s)
 	case s.Complete() && !enoughCustodians && d.Delays(next):
 		return byStewardsDelayed, nil

@@ -50,8 +50,8 @@ func (d *Document) otherRights(blocker statement.Person) []string {
 		rights["is in group "+string(group)] = slices.Contains(members, blocker)
 	}
 	for name, role := range d.Roles {
-		rights["is named in role "+string(name)] = slices.Contains(role.Names(), Name(blocker)) ||
-			role.Review != nil && slices.Contains(role.Review.By, Name(blocker))
+		isReviewer := role.Review != nil && slices.Contains(role.Review.By, Name(blocker))
+		rights["is named in role "+string(name)] = slices.Contains(role.Names(), Name(blocker)) || isReviewer
 	}
 	maps.DeleteFunc(rights, func(_ string, has bool) bool { return !has })
 	return slices.Sorted(maps.Keys(rights))

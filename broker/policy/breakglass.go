@@ -93,7 +93,7 @@ func (b *Breakglass) Custodian(key statement.Key) (CustodianName, bool) {
 
 // checkConsole refuses unknown console modes.
 func (c *checker) checkConsole() {
-	if written := c.doc.Console; written != ConsoleOpens && written != ConsoleRefuses {
+	if c.doc.Console != ConsoleOpens && c.doc.Console != ConsoleRefuses {
 		c.report(at("console"), "must be refuse, or left out")
 	}
 	if c.doc.Console != ConsoleOpens {
@@ -104,7 +104,8 @@ func (c *checker) checkConsole() {
 // checkBreakglass refuses a section that any one of several keys could open, or that nobody could change again. It runs after
 // checkBrokers, which collects the machines' keys.
 func (c *checker) checkBreakglass() {
-	b, path := c.doc.Breakglass, at("breakglass")
+	b := c.doc.Breakglass
+	path := at("breakglass")
 	if b == nil {
 		return
 	}
@@ -112,11 +113,13 @@ func (c *checker) checkBreakglass() {
 	if b.IsOneKey() {
 		c.minVersion = max(c.minVersion, oneKeyVersion) // older versions are refused below, in their own words
 	}
-	switch number := len(b.Custodians); {
+	isRecoveryKey := b.IsOneKey() && c.doc.V >= oneKeyVersion
+	number := len(b.Custodians)
+	switch {
 	case number > MaxCustodians:
 		c.report(below(path, "custodians"), "has %d custodians, but the limit is %d, because sshd limits how many "+
 			"keys one login may try", number, MaxCustodians)
-	case b.Needed < 2 && !(b.IsOneKey() && c.doc.V >= oneKeyVersion):
+	case b.Needed < 2 && !isRecoveryKey:
 		c.report(below(path, "needed"), "is %d, but must be at least 2: otherwise one stolen key would open every host", b.Needed)
 	case b.Needed > number:
 		c.report(below(path, "needed"), "is %d, but custodians lists only %d, so nobody could log in", b.Needed, number)
@@ -148,8 +151,8 @@ func (c *checker) checkCustodian(path []string, name CustodianName, key statemen
 			"pim-ssh breakglass keygen %s",
 			owner, name)
 	}
-	if other, taken := c.machineKeys[key]; taken {
+	if other, taken := c.keyPurposes[key]; taken {
 		c.report(path, "is already the %s: use a separate key for each purpose", other)
 	}
-	c.machineKeys[key] = "key of custodian " + string(name)
+	c.keyPurposes[key] = "key of custodian " + string(name)
 }

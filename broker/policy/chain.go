@@ -103,7 +103,9 @@ func (c Chain) Advance(p statement.Proof) (Chain, error) {
 	if err != nil {
 		return Chain{}, err
 	}
-	if by := next.links[len(next.links)-1].by; by == byCustodians || by == byStewardsDelayed {
+	by := next.links[len(next.links)-1].by
+	hasDelay := by == byCustodians || by == byStewardsDelayed
+	if hasDelay {
 		return Chain{}, by.announced(p, c.Current(), next.Current())
 	}
 	return next, nil
@@ -114,26 +116,27 @@ func (c Chain) Advance(p statement.Proof) (Chain, error) {
 // keep granting what the stewards have removed. For brokers, the same rival merely came too late.
 func (c Chain) AdvanceOnHost(p statement.Proof) (Chain, error) {
 	next, err := c.Advance(p)
-	var late *lateRival
+	var late *lateReplacement
 	if errors.As(err, &late) {
 		return Chain{}, late.fork
 	}
 	return next, err
 }
 
-// lateRival refuses a revision that would have discarded a known one during its delay.
-type lateRival struct {
+// lateReplacement refuses a revision that would have discarded a known one during its delay.
+type lateReplacement struct {
 	error
 	fork *Fork
 }
 
-func (l *lateRival) Unwrap() error { return l.error }
+func (l *lateReplacement) Unwrap() error { return l.error }
 
 // CatchUp is Advance for a revision that an authenticated broker says is in force, and a caller that cannot tell since
 // when it has existed. It relies on the broker for the stewards' delay, but never for the custodians'.
 func (c Chain) CatchUp(p statement.Proof) (Chain, error) {
 	next, err := c.Advance(p)
-	if early := (*Announced)(nil); errors.As(err, &early) && len(early.Stewards) > 0 {
+	var waiting *Announced
+	if errors.As(err, &waiting) && len(waiting.Stewards) > 0 {
 		return c.Adopt(p)
 	}
 	return next, err
@@ -177,10 +180,12 @@ func (c Chain) follows(doc *Document, signers []statement.Signer, p statement.Pr
 			doc.V, before.V, ErrForeign)
 	}
 	by, err := before.authorize(doc, signers)
-	if err != nil || doc.Revision > newest {
+	isNext := doc.Revision > newest
+	if err != nil || isNext {
 		return by, err
 	}
-	return unsigned, c.links[doc.Revision-1].conflict(by, p, doc.Revision == newest)
+	known := c.links[doc.Revision-1]
+	return unsigned, known.conflict(by, p, doc.Revision == newest)
 }
 
 // conflict returns the error for another validly signed revision of this link's number. It is a fork only if stewards
@@ -193,9 +198,9 @@ func (l *link) conflict(by authority, other statement.Proof, isNewest bool) erro
 	case l.by == byStewards && by == byStewards:
 		return fork
 	case l.by == byStewardsDelayed && by == byStewards:
-		return &lateRival{taken, fork}
+		return &lateReplacement{taken, fork}
 	case l.by == byStewardsDelayed && by == byOneSteward && isNewest: // stewards build on no revision that was stopped
-		return &lateRival{taken, fork}
+		return &lateReplacement{taken, fork}
 	case l.document().Stops == other.Hash().String():
 		return fmt.Errorf("a steward has stopped it: %w", ErrForeign)
 	case l.by != byCustodians:
@@ -251,7 +256,8 @@ func (c Chain) Until(revision uint64) Chain {
 
 // RevisionOf returns the number of the revision with a hash; 0 if the chain has none.
 func (c Chain) RevisionOf(hash statement.Hash) uint64 {
-	return uint64(1 + slices.IndexFunc(c.links, func(l *link) bool { return l.hash == hash }))
+	i := slices.IndexFunc(c.links, func(l *link) bool { return l.hash == hash })
+	return uint64(i + 1)
 }
 
 // Place says whether the chain has the policy revision that a statement refers to.

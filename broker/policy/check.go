@@ -46,7 +46,7 @@ func (d *Document) CheckRules() error {
 type checker struct {
 	doc         *Document
 	problems    Problems
-	machineKeys map[statement.Key]string // the purpose of each key that belongs to no person
+	keyPurposes map[statement.Key]string // the purpose of each key that belongs to no person
 	minVersion  int                      // the highest that checkVersion has been given
 }
 
@@ -143,7 +143,8 @@ func (c *checker) checkPeople() {
 	owners := map[statement.Key]string{}
 	grantOnly := c.doc.accountsOfRoles()
 	for _, person := range slices.Sorted(maps.Keys(c.doc.People)) {
-		entry, path := c.doc.People[person], at("people", string(person))
+		entry := c.doc.People[person]
+		path := at("people", string(person))
 		if _, err := statement.ParsePerson(string(person)); err != nil {
 			c.report(path, "%v", err)
 		}
@@ -184,11 +185,11 @@ func (c *checker) checkOwnAccount(path []string, account statement.Account,
 	grantOnly map[statement.Account]statement.RoleName) {
 	path = below(path, "account")
 	c.checkAccountName(path, account)
-	if why, is := reserved[account.Folded()]; is {
+	if why, isReserved := reserved[account.Folded()]; isReserved {
 		c.report(path, "%s is %s, so it cannot be a user's own account", account, why)
 		return
 	}
-	if role, is := grantOnly[account.Folded()]; is {
+	if role, isGrantOnly := grantOnly[account.Folded()]; isGrantOnly {
 		c.report(path, "%s is granted by role %s, so it cannot be a user's own account", account, role)
 	}
 }
@@ -229,8 +230,9 @@ func (c *checker) checkGroups() {
 }
 
 func (c *checker) checkStewards() {
-	people, threshold := c.doc.Stewards.People, c.doc.Stewards.Threshold
-	c.checkOffice(at("stewards", "people"), people)
+	people := c.doc.Stewards.People
+	threshold := c.doc.Stewards.Threshold
+	c.checkRequiredUsers(at("stewards", "people"), people)
 	if threshold < 1 {
 		c.report(at("stewards", "threshold"), "is %d, but must be at least 1", threshold)
 	}
@@ -243,8 +245,8 @@ func (c *checker) checkStewards() {
 	}
 }
 
-// checkOffice checks a list of people that must not be empty.
-func (c *checker) checkOffice(path []string, people []statement.Person) {
+// checkRequiredUsers checks a list of people that must not be empty.
+func (c *checker) checkRequiredUsers(path []string, people []statement.Person) {
 	if len(people) == 0 {
 		c.report(path, "names no user: add at least one from people")
 	}
@@ -268,7 +270,8 @@ func below(path []string, more ...string) []string { return slices.Concat(path, 
 // checkSet reports members of a list that are out of order or there twice.
 func checkSet[T cmp.Ordered](c *checker, path []string, list []T) {
 	for i := 1; i < len(list); i++ {
-		if member := fmt.Sprint(list[i]); list[i] == list[i-1] {
+		member := fmt.Sprint(list[i])
+		if list[i] == list[i-1] {
 			c.report(below(path, member), "is listed twice")
 		} else if list[i] < list[i-1] {
 			c.report(below(path, member), "is out of order: lists must be sorted")
@@ -279,11 +282,12 @@ func checkSet[T cmp.Ordered](c *checker, path []string, list []T) {
 // checkNames checks that a list of groups and people is a set of names that each pass a check.
 func (c *checker) checkNames(path []string, names []Name, check func([]string, Name) bool) bool {
 	checkSet(c, path, names)
-	all := true
+	allValid := true
 	for _, name := range names {
-		all = check(below(path, string(name)), name) && all
+		isValid := check(below(path, string(name)), name)
+		allValid = allValid && isValid
 	}
-	return all
+	return allValid
 }
 
 // checkName checks that the document has a group or a person of this name.

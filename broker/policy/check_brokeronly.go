@@ -81,7 +81,7 @@ func (c *checker) checkHook(path []string, role Role) {
 	if owner, held := c.doc.KeyOwner(hook.Key); held {
 		c.report(below(path, "key"), "is a key of %s: a user and a hook cannot share a key", owner)
 	}
-	if owner, held := c.machineKeys[hook.Key]; held {
+	if owner, held := c.keyPurposes[hook.Key]; held {
 		c.report(below(path, "key"), "is already the %s: use a separate key for each purpose", owner)
 	}
 }

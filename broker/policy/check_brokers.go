@@ -13,10 +13,11 @@ func (c *checker) checkBrokers() {
 	if len(c.doc.Brokers) == 0 {
 		c.report(at("brokers"), "is empty: at least one broker is required to handle requests")
 	}
-	c.machineKeys = map[statement.Key]string{}
+	c.keyPurposes = map[statement.Key]string{}
 	addresses := map[string]statement.BrokerName{}
 	for _, name := range slices.Sorted(maps.Keys(c.doc.Brokers)) {
-		broker, path := c.doc.Brokers[name], at("brokers", string(name))
+		broker := c.doc.Brokers[name]
+		path := at("brokers", string(name))
 		if _, err := statement.ParseBrokerName(string(name)); err != nil {
 			c.report(path, "%v", err)
 		}
@@ -27,22 +28,24 @@ func (c *checker) checkBrokers() {
 			c.report(below(path, "address"), "is already the address of broker %s", other)
 		}
 		addresses[broker.Address] = name
-		c.checkMachineKey(below(path, "identity"), broker.Identity)
-		c.checkMachineKey(below(path, "ca"), broker.CA)
-		c.checkMachineKey(below(path, "log"), broker.Log)
+		c.checkBrokerKey(below(path, "identity"), broker.Identity)
+		c.checkBrokerKey(below(path, "ca"), broker.CA)
+		c.checkBrokerKey(below(path, "log"), broker.Log)
 	}
 }
 
-// checkMachineKey checks that a broker's key has one purpose: it is no other broker's, no CA's and no person's key.
-func (c *checker) checkMachineKey(path []string, key statement.Key) {
+// checkBrokerKey checks that a broker's key has one purpose: it is no other broker's, no CA's and no person's key.
+func (c *checker) checkBrokerKey(path []string, key statement.Key) {
 	if _, err := statement.ParseKey(string(key)); err != nil {
 		c.report(path, "%v", err)
 		return
 	}
-	if path[2] == "identity" && key.Type() != ssh.KeyAlgoED25519 {
+	broker := path[1]
+	purpose := path[2]
+	if purpose == "identity" && key.Type() != ssh.KeyAlgoED25519 {
 		c.report(path, "must be an ssh-ed25519 key, because it is the broker's TLS key")
 	}
-	if path[2] == "log" && key.Type() != ssh.KeyAlgoED25519 {
+	if purpose == "log" && key.Type() != ssh.KeyAlgoED25519 {
 		c.report(path, "must be an ssh-ed25519 key, because it signs audit log checkpoints")
 	}
 	if key.SecurityKey() {
@@ -51,8 +54,8 @@ func (c *checker) checkMachineKey(path []string, key statement.Key) {
 	if owner, held := c.doc.KeyOwner(key); held {
 		c.report(path, "is a key of %s: a user and a broker cannot share a key", owner)
 	}
-	if other, taken := c.machineKeys[key]; taken {
+	if other, taken := c.keyPurposes[key]; taken {
 		c.report(path, "is already the %s: use a separate key for each purpose", other)
 	}
-	c.machineKeys[key] = path[2] + " of broker " + path[1]
+	c.keyPurposes[key] = purpose + " of broker " + broker
 }

@@ -14,7 +14,7 @@ const (
 )
 
 func (c *checker) checkEligible(path []string, role Role) {
-	c.checkNames(path, role.Eligible, c.checkAsker)
+	c.checkNames(path, role.Eligible, c.checkRequester)
 	if len(role.Eligible)+len(role.Dated)+len(role.Active) == 0 {
 		c.report(path, "is empty: list the users or groups who may request this role")
 	}
@@ -31,25 +31,25 @@ func (c *checker) checkEligibility(path []string, eligibilities []Eligibility, d
 		c.report(path, "is out of order")
 	}
 	for i, e := range eligibilities {
-		one := below(path, e.String())
-		c.checkAsker(below(one, "who"), e.Who)
+		itemPath := below(path, e.String())
+		c.checkRequester(below(itemPath, "who"), e.Who)
 		if dated && e.From == 0 && e.Until == 0 && e.Hosts == nil {
-			c.report(one, "has no from, until or hosts: write just the name")
+			c.report(itemPath, "has no from, until or hosts: write just the name")
 		}
 		if e.Until != 0 && e.Until <= e.From {
-			c.report(below(one, "until"), "ends before it begins")
+			c.report(below(itemPath, "until"), "ends before it begins")
 		}
 		if i > 0 && compareEligibilities(eligibilities[i-1], e) == 0 {
-			c.report(one, "is listed twice")
+			c.report(itemPath, "is listed twice")
 		}
 		if e.Hosts == nil {
 			continue
 		}
-		c.checkSelector(below(one, "hosts"), *e.Hosts)
+		c.checkSelector(below(itemPath, "hosts"), *e.Hosts)
 		if dated && e.Hosts.Any {
-			c.report(below(one, "hosts"), "must be names or labels, or be left out")
+			c.report(below(itemPath, "hosts"), "must be names or labels, or be left out")
 		} else if !dated && (e.Hosts.Any || len(e.Hosts.Labels) > 0) {
-			c.report(below(one, "hosts"), "must be names, or be left out")
+			c.report(below(itemPath, "hosts"), "must be names, or be left out")
 		}
 	}
 }
@@ -67,8 +67,9 @@ func (c *checker) checkFactors(path []string, role Role) {
 	if role.Factors.Approve != NoFactor && role.NeedsNoApproval() {
 		c.report(path, "requires MFA from approvers, but the role is granted without approval")
 	}
-	if fresh := role.Factors.Fresh; fresh < 0 || fresh > MaxWindow ||
-		fresh > 0 && !slices.Contains(kinds, TOTP) && !slices.Contains(kinds, SignInFactor) {
+	fresh := role.Factors.Fresh
+	freshApplies := slices.Contains(kinds, TOTP) || slices.Contains(kinds, SignInFactor)
+	if fresh < 0 || fresh > MaxWindow || (fresh > 0 && !freshApplies) {
 		c.report(below(path, "fresh"), "must be at most 7d, and only applies if ask or approve is totp or sign-in")
 	}
 	if role.Factors.Ask == SecurityKey {
@@ -91,7 +92,8 @@ func (c *checker) checkTicket(path []string, role Role) {
 		c.report(path, "is not a regular expression: %v", err)
 		return
 	}
-	if program, err := syntax.Compile(parsed.Simplify()); err != nil || len(program.Inst) > maxProgram {
+	program, err := syntax.Compile(parsed.Simplify())
+	if err != nil || len(program.Inst) > maxProgram {
 		c.report(path, "has too many repetitions to be matched quickly: simplify the pattern")
 	}
 	if strings.Contains(pattern, `\p`) || strings.Contains(pattern, `\P`) {

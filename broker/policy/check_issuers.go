@@ -28,7 +28,8 @@ func (c *checker) checkIssuers() {
 	}
 	urls := map[string]statement.IssuerName{}
 	for _, name := range slices.Sorted(maps.Keys(c.doc.Issuers)) {
-		issuer, path := c.doc.Issuers[name], at("issuers", string(name))
+		issuer := c.doc.Issuers[name]
+		path := at("issuers", string(name))
 		if _, err := statement.ParseIssuerName(string(name)); err != nil {
 			c.report(path, "%v", err)
 		}
@@ -52,14 +53,16 @@ func (c *checker) checkIssuers() {
 
 func (c *checker) checkHTTPS(path []string, address string) {
 	u, err := url.Parse(address)
-	if err != nil || u.Scheme != "https" || u.Hostname() == "" || u.User != nil || u.Fragment != "" ||
-		statement.CheckText(address, 500) != nil {
+	isHTTPS := err == nil && u.Scheme == "https" && u.Hostname() != ""
+	if !isHTTPS || u.User != nil || u.Fragment != "" || statement.CheckText(address, 500) != nil {
 		c.report(path, "must be an https URL")
 	}
 }
 
 func (c *checker) checkIssuerKeys(path []string, issuer Issuer) {
-	switch keys := below(path, "keys"); {
+	keys := below(path, "keys")
+	distinct := slices.Compact(slices.Clone(issuer.Keys))
+	switch {
 	case (issuer.KeysURL == "") == (len(issuer.Keys) == 0):
 		c.report(keys, "must be the URL of the identity provider's keys (jwks_uri in its openid-configuration), or a "+
 			"list of keys")
@@ -67,12 +70,12 @@ func (c *checker) checkIssuerKeys(path []string, issuer Issuer) {
 		c.checkHTTPS(keys, issuer.KeysURL)
 	case len(issuer.Keys) > idtoken.MaxKeys:
 		c.report(keys, "has %d keys, but the limit is %d", len(issuer.Keys), idtoken.MaxKeys)
-	case !slices.IsSortedFunc(issuer.Keys, idtoken.Compare) || len(slices.Compact(slices.Clone(issuer.Keys))) < len(issuer.Keys):
+	case !slices.IsSortedFunc(issuer.Keys, idtoken.Compare) || len(distinct) < len(issuer.Keys):
 		c.report(keys, "is out of order, or lists a key twice")
 	}
 	for _, key := range issuer.Keys {
 		if _, err := key.Parse(); err != nil {
-			c.report(below(path, "keys"), "key %.40q: %v", key.ID, err)
+			c.report(keys, "key %.40q: %v", key.ID, err)
 		}
 	}
 	if issuer.CA != "" && (len(issuer.CA) > maxCA || !x509.NewCertPool().AppendCertsFromPEM([]byte(issuer.CA))) {
@@ -83,7 +86,10 @@ func (c *checker) checkIssuerKeys(path []string, issuer Issuer) {
 // checkIssuerClaims checks how an issuer's tokens speak of people.
 func (c *checker) checkIssuerClaims(path []string, issuer Issuer) {
 	if issuer.Client == "" {
-		issuer.URL, issuer.KeysURL, issuer.Keys, issuer.CA = "", "", nil, ""
+		issuer.URL = ""
+		issuer.KeysURL = ""
+		issuer.Keys = nil
+		issuer.CA = ""
 		if !reflect.ValueOf(issuer).IsZero() {
 			c.report(below(path, "client"), "is missing: SSO for users requires a client, and a provider that is "+
 				"only for workload identities takes only url, keys and ca")
@@ -100,11 +106,12 @@ func (c *checker) checkIssuerClaims(path []string, issuer Issuer) {
 	c.checkClaimTexts(below(path, "scopes"), issuer.Scopes)
 	c.checkClaims(below(path, "claims"), issuer.Claims)
 	for _, claim := range slices.Sorted(maps.Keys(issuer.SecondFactor)) {
-		one := below(path, "second_factor", claim)
-		if claim != "amr" && claim != "acr" && claim != "acrs" || len(issuer.SecondFactor[claim]) == 0 {
-			c.report(one, "must be amr, acr or acrs, with the values that indicate MFA")
+		itemPath := below(path, "second_factor", claim)
+		isMFAClaim := claim == "amr" || claim == "acr" || claim == "acrs"
+		if !isMFAClaim || len(issuer.SecondFactor[claim]) == 0 {
+			c.report(itemPath, "must be amr, acr or acrs, with the values that indicate MFA")
 		}
-		c.checkClaimTexts(one, issuer.SecondFactor[claim])
+		c.checkClaimTexts(itemPath, issuer.SecondFactor[claim])
 	}
 	c.checkDuration(below(path, "lasts"), issuer.Lasts)
 }
@@ -141,7 +148,8 @@ func (c *checker) checkMachine(name statement.Person, m Machine) {
 	}
 	c.checkDottedName(path, name)
 	_, isPerson := c.doc.People[name]
-	if _, isGroup := c.doc.Groups[GroupName(name)]; isPerson || isGroup {
+	_, isGroup := c.doc.Groups[GroupName(name)]
+	if isPerson || isGroup {
 		c.report(path, "%s is also the name of a user or a group: rename the workload identity", name)
 	}
 	if _, known := c.doc.Issuers[m.Issuer]; !known {
@@ -158,11 +166,12 @@ func (c *checker) checkMachine(name statement.Person, m Machine) {
 // checkSubjects checks who a listed person is at the issuers.
 func (c *checker) checkSubjects(path []string, person statement.Person, entry PersonEntry) {
 	for _, issuer := range slices.Sorted(maps.Keys(entry.Subjects)) {
-		one, subject := below(path, "subjects", string(issuer)), entry.Subjects[issuer]
-		c.checkIssuerOfPeople(one, issuer)
-		c.checkClaimText(one, subject, false)
+		itemPath := below(path, "subjects", string(issuer))
+		subject := entry.Subjects[issuer]
+		c.checkIssuerOfPeople(itemPath, issuer)
+		c.checkClaimText(itemPath, subject, false)
 		if owner, named := c.doc.SubjectOwner(issuer, subject); named && owner != person {
-			c.report(one, "is already the subject of %s: two users cannot share an SSO identity", owner)
+			c.report(itemPath, "is already the subject of %s: two users cannot share an SSO identity", owner)
 		}
 	}
 }

@@ -24,27 +24,32 @@ func (c *checker) checkQuorum(path []string, role Role) {
 	}
 	parts := role.ReviewQuorum()
 	parts[0].Count = need.Count // ReviewQuorum has raised it to 1 or more
-	sound := slices.IsSortedFunc(parts, compareParts)
-	if !sound {
+	isValid := slices.IsSortedFunc(parts, compareParts)
+	if !isValid {
 		c.report(path, "parts are out of order")
 	}
 	for _, part := range parts {
-		one := path
+		itemPath := path
 		if len(parts) > 1 {
-			one = below(path, part.String())
+			itemPath = below(path, part.String())
 		}
-		sound = c.checkPart(one, part) && sound
+		isValidPart := c.checkPart(itemPath, part)
+		isValid = isValid && isValidPart
 	}
-	sound = c.checkFallback(beside(path, "fallback"), role) && sound
-	if slots := Slots(parts); sound && slots > maxSlots {
+	isValidFallback := c.checkFallback(beside(path, "fallback"), role)
+	if !isValid || !isValidFallback {
+		return
+	}
+	if slots := Slots(parts); slots > maxSlots {
 		c.report(below(path, "count"), "requires %d approvals in total, but the limit is %d", slots, maxSlots)
-	} else if sound {
-		c.checkReachable(path, role, slices.DeleteFunc(parts, Part.namesDirectory))
+	} else {
+		c.checkReachable(path, role, slices.DeleteFunc(parts, Part.hasSSOGroup))
 	}
 }
 
 func (c *checker) checkPart(path []string, part Part) bool {
-	if !c.checkNames(below(path, "from"), part.From, c.checkApprover) {
+	hasValidNames := c.checkNames(below(path, "from"), part.From, c.checkApprover)
+	if !hasValidNames {
 		return false
 	}
 	if part.Count < 1 {
@@ -53,7 +58,8 @@ func (c *checker) checkPart(path []string, part Part) bool {
 			part.Count)
 		return false
 	}
-	if people := c.doc.FindMembers(part.From, part.Count, anybody); len(people) < part.Count && !part.namesDirectory() {
+	people := c.doc.FindMembers(part.From, part.Count, anybody)
+	if len(people) < part.Count && !part.hasSSOGroup() {
 		c.report(below(path, "count"), "is %d, but from covers only %d users, so no request could ever be approved", part.Count,
 			len(people))
 		return false
@@ -61,24 +67,24 @@ func (c *checker) checkPart(path []string, part Part) bool {
 	return true
 }
 
-// namesDirectory reports whether people may approve whom the policy cannot count.
-func (p Part) namesDirectory() bool { return len(DirectoryGroups(p.From)) > 0 }
+// hasSSOGroup reports whether people may approve whom the policy cannot count.
+func (p Part) hasSSOGroup() bool { return len(DirectoryGroups(p.From)) > 0 }
 
 func (c *checker) checkFallback(path []string, role Role) bool {
 	before := len(c.problems)
 	for i, f := range role.Fallback {
-		one := below(path, f.String())
+		itemPath := below(path, f.String())
 		if f.After < 1 || f.After >= role.Pending {
-			c.report(below(one, "after"), "is %s, but must be at least 1s and less than pending (%s)", duration(f.After),
+			c.report(below(itemPath, "after"), "is %s, but must be at least 1s and less than pending (%s)", duration(f.After),
 				duration(role.Pending))
 		}
 		if i > 0 && role.Fallback[i-1].After >= f.After {
-			c.report(below(one, "after"), "is %s, the same as in another fallback: merge them", duration(f.After))
+			c.report(below(itemPath, "after"), "is %s, the same as in another fallback: merge them", duration(f.After))
 		}
 		if len(f.From) == 0 {
-			c.report(one, "lists no approvers")
+			c.report(itemPath, "lists no approvers")
 		}
-		c.checkNames(below(one, "from"), f.From, c.checkApprover)
+		c.checkNames(below(itemPath, "from"), f.From, c.checkApprover)
 	}
 	return len(c.problems) == before
 }

@@ -40,7 +40,7 @@ func (c *checker) checkGivenAccounts(path []string, accounts []statement.Account
 	checkSet(c, path, accounts)
 	for _, account := range accounts {
 		c.checkAccountName(below(path, string(account)), account)
-		if why, is := reserved[account.Folded()]; is && account != "root" {
+		if why, isReserved := reserved[account.Folded()]; isReserved && account != "root" {
 			c.report(below(path, string(account)), "%s is %s, so a role cannot grant it", account, why)
 		}
 	}
@@ -71,7 +71,8 @@ func (c *checker) checkOffline(path []string, role Role) {
 	if role.Admin != "" {
 		return
 	}
-	switch offline := role.Offline; offline.Mode {
+	offline := role.Offline
+	switch offline.Mode {
 	case OfflineStrict, OfflineWindow:
 		if offline.Grace != 0 {
 			c.report(path, "only grace takes a duration")

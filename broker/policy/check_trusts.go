@@ -9,8 +9,8 @@ import (
 
 // This file checks a role that rests on a provider's word.
 
-// checkAsker checks a name that may ask: also a group in a directory, or a machine.
-func (c *checker) checkAsker(path []string, name Name) bool {
+// checkRequester checks a name that may ask: also a group in a directory, or a machine.
+func (c *checker) checkRequester(path []string, name Name) bool {
 	_, isMachine := c.doc.Machines[statement.Person(name)]
 	return isMachine || c.checkApprover(path, name)
 }
@@ -44,43 +44,46 @@ func (c *checker) checkTrusts(path []string, role Role) {
 		}
 	}
 	if len(exposure) > 0 {
-		c.checkOneHuman(beside(path, "approvals"), role)
-		c.checkSignedInAskers(path, role)
+		c.checkDistinctUsers(beside(path, "approvals"), role)
+		c.checkSSORequesters(path, role)
 		c.checkSignedInFactor(beside(path, "second_factor"), role.Factors.Ask, role.RequesterNames())
 		c.checkSignedInFactor(beside(path, "second_factor"), role.Factors.Approve, role.ApproverNames())
 	}
 }
 
-// checkOneHuman refuses a role in which one human could count as two: once by sign-in, and once by a listed key or by
+// checkDistinctUsers refuses a role in which one human could count as two: once by sign-in, and once by a listed key or by
 // another sign-in.
-func (c *checker) checkOneHuman(path []string, role Role) {
-	approving, listed := issuersOfGroups(role.ApproverNames()), role.ApproverNames()
-	if len(approving) > 0 {
+func (c *checker) checkDistinctUsers(path []string, role Role) {
+	hasSSOApprovers := len(issuersOfGroups(role.ApproverNames())) > 0
+	listed := role.ApproverNames()
+	if hasSSOApprovers {
 		listed = append(listed, role.RequesterNames()...)
 	}
 	issuers := issuersOfGroups(append(role.ApproverNames(), role.RequesterNames()...))
-	if len(approving) > 0 && len(issuers) > 1 {
+	if hasSSOApprovers && len(issuers) > 1 {
 		c.report(path, "a user who has an account at both %s and %s would count twice: use groups of only one "+
 			"identity provider", issuers[0],
 			issuers[1])
 	}
 	for _, issuer := range issuers {
-		silent := c.doc.FindMembers(listed, 5, func(p statement.Person) bool { return c.doc.LacksSubject(p, issuer) })
-		if len(silent) > 0 {
+		lacksSubject := func(p statement.Person) bool { return c.doc.LacksSubject(p, issuer) }
+		withoutSubject := c.doc.FindMembers(listed, 5, lacksSubject)
+		if len(withoutSubject) > 0 {
 			c.report(path, "%s could also log in at %s and would then count twice: add subjects: {%s: …} to each "+
 				"user, or {%s: none} if they have no account there",
-				list(silent), issuer, issuer, issuer)
+				list(withoutSubject), issuer, issuer, issuer)
 		}
 	}
 }
 
-// checkSignedInAskers refuses what askers without a listed key could never use.
-func (c *checker) checkSignedInAskers(path []string, role Role) {
+// checkSSORequesters refuses what askers without a listed key could never use.
+func (c *checker) checkSSORequesters(path []string, role Role) {
 	needsAccount := role.RaisesOwnAccount()
 	for _, name := range role.AskerNames() {
 		issuer, inDirectory := name.Issuer()
 		_, isMachine := c.doc.Machines[statement.Person(name)]
-		switch eligible := beside(path, "eligible"); {
+		eligible := beside(path, "eligible")
+		switch {
 		case needsAccount && isMachine:
 			c.report(eligible, "workload identity %s has no own account for sudo or groups: set sudo_from, or give "+
 				"it a separate role", name)

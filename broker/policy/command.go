@@ -54,8 +54,8 @@ func checkPath(path string) error {
 		if step == "" || step == "." || step == ".." {
 			return fmt.Errorf("path %q must name one file, without empty, . or .. components", path)
 		}
-		if odd, found := firstOutside(step, pathAlpha); found {
-			return fmt.Errorf("path %q contains %q: only letters, digits and _ . + - are allowed", path, odd)
+		if invalid, found := firstOutside(step, pathAlpha); found {
+			return fmt.Errorf("path %q contains %q: only letters, digits and _ . + - are allowed", path, invalid)
 		}
 	}
 	if steps[len(steps)-1] == "sudoedit" {
@@ -68,9 +68,9 @@ func checkArgument(word string) error {
 	if word == "" {
 		return errors.New("arguments must be separated by exactly one space, with no space at the end")
 	}
-	if odd, found := firstOutside(word, argsAlpha); found {
+	if invalid, found := firstOutside(word, argsAlpha); found {
 		return fmt.Errorf("argument %q contains %q: only letters, digits and _ . + - / @ %% : = , are allowed", word,
-			odd)
+			invalid)
 	}
 	for step := range strings.FieldsFuncSeq(word, isSeparator) {
 		if step == ".." {

@@ -27,7 +27,14 @@ func (k FactorKind) StrongerThan(other FactorKind) bool { return factorRanks[k] 
 // ShownBy reports whether a signature alone meets the requirement.
 func (k FactorKind) ShownBy(s statement.Signer) bool {
 	touched := s.Key.SecurityKey() && s.Presence && !s.Synced
-	return k == NoFactor || k == SecurityKeyTouch && touched || k == SecurityKey && touched && s.Verified
+	switch k {
+	case SecurityKeyTouch:
+		return touched
+	case SecurityKey:
+		return touched && s.Verified
+	default:
+		return k == NoFactor
+	}
 }
 
 // Factors are the second factors that a role needs.

@@ -28,10 +28,17 @@ func (d *Document) Delays(next *Document) bool {
 // a role, whose accounts would accept ordinary logins again; of a part of a quorum or of any other condition; and of a
 // user's SSO subject, which would turn one user into two who can approve each other.
 func (d *Document) onlyRemoves(next *Document) bool {
+	// rest is next without the changes that are permitted, so it must equal this document.
 	rest := next.rules()
-	rest.People, rest.Groups, rest.Machines, rest.Roles = d.People, d.Groups, d.Machines, d.Roles
-	rest.Operators, rest.Auditors, rest.AuditorGroups = d.Operators, d.Auditors, d.AuditorGroups
-	rest.Blockers, rest.Name = d.Blockers, d.Name
+	rest.People = d.People
+	rest.Groups = d.Groups
+	rest.Machines = d.Machines
+	rest.Roles = d.Roles
+	rest.Operators = d.Operators
+	rest.Auditors = d.Auditors
+	rest.AuditorGroups = d.AuditorGroups
+	rest.Blockers = d.Blockers
+	rest.Name = d.Name
 	for key := range next.Pins {
 		// Pinning a key that can no longer sign for an operator makes statements valid that were in doubt.
 		if !d.AcceptsOperator(statement.Signer{Key: key, Presence: true, Verified: true}) {
@@ -41,9 +48,12 @@ func (d *Document) onlyRemoves(next *Document) bool {
 	return d.onlyRemovesPeople(next) &&
 		shrinks(d.Groups, next.Groups, isSubset) &&
 		shrinks(d.Machines, next.Machines, isSame) &&
-		isSubset(d.Operators, next.Operators) && isSubset(d.Auditors, next.Auditors) &&
-		isSubset(d.AuditorGroups, next.AuditorGroups) && isSubset(d.Blockers, next.Blockers) &&
-		len(d.Roles) == len(next.Roles) && shrinks(d.Roles, next.Roles, Role.onlyRemoves) &&
+		isSubset(d.Operators, next.Operators) &&
+		isSubset(d.Auditors, next.Auditors) &&
+		isSubset(d.AuditorGroups, next.AuditorGroups) &&
+		isSubset(d.Blockers, next.Blockers) &&
+		len(d.Roles) == len(next.Roles) &&
+		shrinks(d.Roles, next.Roles, Role.onlyRemoves) &&
 		isSame(d.rules(), rest)
 }
 
@@ -58,7 +68,8 @@ func (d *Document) onlyRemovesPeople(next *Document) bool {
 	}
 	return shrinks(d.People, next.People, func(before, after PersonEntry) bool {
 		shrunk := isSubset(before.Keys, after.Keys) && isSubset(before.Passkeys, after.Passkeys)
-		after.Keys, after.Passkeys = before.Keys, before.Passkeys
+		after.Keys = before.Keys
+		after.Passkeys = before.Passkeys
 		return shrunk && isSame(before, after)
 	})
 }
@@ -80,14 +91,22 @@ func (r Role) onlyRemoves(next Role) bool {
 	for _, name := range r.Eligible {
 		requesters = append(requesters, Eligibility{Who: name})
 	}
-	shrunk := isSubset(r.Eligible, next.Eligible) && covers(requesters, next.Dated, Eligibility.contains) &&
+	fallbackContains := func(a, b Fallback) bool { return a.After == b.After && isSubset(a.From, b.From) }
+	shrunk := isSubset(r.Eligible, next.Eligible) &&
+		covers(requesters, next.Dated, Eligibility.contains) &&
 		covers(r.Active, next.Active, Eligibility.contains) &&
-		covers(r.Fallback, next.Fallback, func(a, b Fallback) bool { return a.After == b.After && isSubset(a.From, b.From) })
-	next.Eligible, next.Dated, next.Active, next.Fallback = r.Eligible, r.Dated, r.Active, r.Fallback
+		covers(r.Fallback, next.Fallback, fallbackContains)
+
+	// Undo the permitted changes in next, which is a copy, so that any other change shows as a difference.
+	next.Eligible = r.Eligible
+	next.Dated = r.Dated
+	next.Active = r.Active
+	next.Fallback = r.Fallback
 	next.Description = r.Description
 	if r.Review != nil && next.Review != nil && isSubset(r.Review.By, next.Review.By) {
 		review := *next.Review
-		review.By, next.Review = r.Review.By, &review
+		review.By = r.Review.By
+		next.Review = &review
 	}
 	return shrunk && isSame(r.withApproversOf(next), next)
 }
@@ -101,7 +120,8 @@ func (r Role) withApproversOf(other Role) Role {
 	keep := func(names []Name) []Name {
 		return slices.DeleteFunc(slices.Clone(names), func(name Name) bool { return !slices.Contains(kept, name) })
 	}
-	r.Approvals.From, r.And = keep(r.Approvals.From), slices.Clone(r.And)
+	r.Approvals.From = keep(r.Approvals.From)
+	r.And = slices.Clone(r.And)
 	for i := range r.And {
 		r.And[i].From = keep(r.And[i].From)
 	}
@@ -111,14 +131,18 @@ func (r Role) withApproversOf(other Role) Role {
 
 // contains reports whether the other eligibility gives nothing beyond this one.
 func (e Eligibility) contains(other Eligibility) bool {
-	return e.Who == other.Who && e.From <= other.From && (e.Until == 0 || other.Until != 0 && other.Until <= e.Until) &&
-		(e.Hosts == nil || isSame(e.Hosts, other.Hosts))
+	startsNoEarlier := e.From <= other.From
+	endsNoLater := e.Until == 0 || (other.Until != 0 && other.Until <= e.Until)
+	return e.Who == other.Who && startsNoEarlier && endsNoLater && (e.Hosts == nil || isSame(e.Hosts, other.Hosts))
 }
 
 // rules returns a copy of the document without the fields that belong to one revision only.
 func (d *Document) rules() Document {
 	rules := *d
-	rules.Revision, rules.Previous, rules.Pins, rules.Stops = 0, "", nil, ""
+	rules.Revision = 0
+	rules.Previous = ""
+	rules.Pins = nil
+	rules.Stops = ""
 	rules.Expires = 1 // the zero time has no encoding
 	return rules
 }
@@ -135,17 +159,22 @@ func shrinks[K comparable, V any](before, after map[K]V, within func(before, aft
 
 // covers reports whether each item of after is within some item of before.
 func covers[T any](before, after []T, within func(before, after T) bool) bool {
-	return !slices.ContainsFunc(after, func(item T) bool {
-		return !slices.ContainsFunc(before, func(old T) bool { return within(old, item) })
-	})
+	for _, item := range after {
+		if !slices.ContainsFunc(before, func(old T) bool { return within(old, item) }) {
+			return false
+		}
+	}
+	return true
 }
 
 // isSubset reports whether before has every member of after. Both are sorted.
 func isSubset[T ~string](before, after []T) bool {
-	return !slices.ContainsFunc(after, func(member T) bool {
-		_, had := slices.BinarySearch(before, member)
-		return !had
-	})
+	for _, member := range after {
+		if _, had := slices.BinarySearch(before, member); !had {
+			return false
+		}
+	}
+	return true
 }
 
 // isSame reports whether two parts of documents would be signed as the same bytes.
@@ -156,8 +185,11 @@ func isSame[T any](a, b T) bool {
 }
 
 func (c *checker) checkDelay() {
-	delay, path := c.doc.Stewards.Delay, at("stewards", "delay")
-	if _, err := statement.ParseHash(c.doc.Stops); c.doc.Stops != "" && (err != nil || delay == 0 || c.doc.Revision < 2) {
+	delay := c.doc.Stewards.Delay
+	path := at("stewards", "delay")
+	_, err := statement.ParseHash(c.doc.Stops)
+	isInvalidStop := err != nil || delay == 0 || c.doc.Revision < 2
+	if c.doc.Stops != "" && isInvalidStop {
 		c.report(at("stops"), "must be the hash of a revision that stewards.delay made wait")
 	}
 	if delay == 0 {

@@ -72,7 +72,8 @@ func makeDelta(revision uint64, base, payload []byte) []byte {
 func cutDelta(data cryptobyte.String) (revision uint64, steps []byte) {
 	var mark uint8
 	var number uint32
-	if !data.ReadUint8(&mark) || mark != deltaMark || !data.ReadUint32(&number) || number < 2 {
+	hasHeader := data.ReadUint8(&mark) && mark == deltaMark && data.ReadUint32(&number)
+	if !hasHeader || number < 2 {
 		return 0, nil
 	}
 	return uint64(number), data
@@ -84,7 +85,9 @@ func applyDelta(payload, base []byte, steps cryptobyte.String) ([]byte, error) {
 		var added []byte
 		var from, length uint32
 		isWhole := readField(&steps, &added) && steps.ReadUint24(&from) && steps.ReadUint24(&length)
-		if !isWhole || int(from+length) > len(base) || len(payload)+len(added)+int(length) > statement.MaxPolicy {
+		isOutsideBase := int(from+length) > len(base)
+		isTooLarge := len(payload)+len(added)+int(length) > statement.MaxPolicy
+		if !isWhole || isOutsideBase || isTooLarge {
 			return nil, errDelta
 		}
 		payload = append(payload, added...)

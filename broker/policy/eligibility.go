@@ -19,7 +19,8 @@ type Eligibility struct {
 
 // Covers reports whether the eligibility holds at this moment on this host.
 func (e Eligibility) Covers(name statement.HostName, labels map[string]string, now statement.Time) bool {
-	return now >= e.From && (e.Until == 0 || now < e.Until) && (e.Hosts == nil || e.Hosts.Selects(name, labels))
+	isCurrent := now >= e.From && (e.Until == 0 || now < e.Until)
+	return isCurrent && (e.Hosts == nil || e.Hosts.Selects(name, labels))
 }
 
 // String returns "erin from 2026-12-01T00:00:00Z on the hosts db1". The text is unique in a list.
@@ -44,7 +45,8 @@ func (d *Document) EligibilityOf(person statement.Person, name statement.RoleNam
 	if d.includes(role.Eligible, person) {
 		eligibilities = append(eligibilities, Eligibility{Who: Name(person)})
 	}
-	return append(append(eligibilities, d.eligibilitiesOf(role.Dated, person)...), d.ActiveEligibilityOf(person, name)...)
+	eligibilities = append(eligibilities, d.eligibilitiesOf(role.Dated, person)...)
+	return append(eligibilities, d.ActiveEligibilityOf(person, name)...)
 }
 
 // ActiveEligibilityOf returns the eligibilities of Active that include the person.
@@ -87,7 +89,7 @@ func (d *Document) includes(names []Name, person statement.Person) bool {
 	if s := d.SignInOf(person); s != nil && slices.ContainsFunc(names, s.inGroup) {
 		return true
 	}
-	if !d.countsByName(person) {
+	if !d.hasRightsByName(person) {
 		return false
 	}
 	for _, name := range names {

@@ -32,7 +32,8 @@ func ParseExemptKey(account, key, command, from string) (ExemptKey, error) {
 		return ExemptKey{}, err
 	}
 	words := strings.Fields(key)
-	public, err := statement.ParseKey(strings.Join(words[:min(2, len(words))], " "))
+	withoutComment := words[:min(2, len(words))]
+	public, err := statement.ParseKey(strings.Join(withoutComment, " "))
 	switch {
 	case err != nil:
 	case name == BreakglassAccount:

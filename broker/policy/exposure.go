@@ -17,32 +17,40 @@ type Exposure struct {
 // to decide which roles need trusts, so its results must never change. It ignores dates, hosts, the lifetime of tokens
 // and keys that issuers share; package exposure takes those into account.
 func (d *Document) Exposure(name statement.RoleName) map[statement.IssuerName]Exposure {
-	role, all := d.Roles[name], map[statement.IssuerName]Exposure{}
+	role := d.Roles[name]
+	all := map[statement.IssuerName]Exposure{}
 	for issuer, entry := range d.Issuers {
-		speaksFor := func(n Name) bool { return d.IssuerOf(n) == issuer }
-		isActive := func(e Eligibility) bool { return speaksFor(e.Who) }
-		givesFactor := len(entry.SecondFactor) > 0 && (role.Factors.Ask == SignInFactor || role.Factors.Approve == SignInFactor)
-		if role.SignIn != issuer && !givesFactor && !slices.ContainsFunc(role.Names(), speaksFor) {
+		isFromIssuer := func(n Name) bool { return d.IssuerOf(n) == issuer }
+		isActive := func(e Eligibility) bool { return isFromIssuer(e.Who) }
+		needsSSOFactor := role.Factors.Ask == SignInFactor || role.Factors.Approve == SignInFactor
+		givesFactor := len(entry.SecondFactor) > 0 && needsSSOFactor
+		dependsOnIssuer := role.SignIn == issuer || givesFactor || slices.ContainsFunc(role.Names(), isFromIssuer)
+		if !dependsOnIssuer {
 			continue
 		}
-		asks := role.Factors.Ask != SecurityKey && slices.ContainsFunc(role.RequesterNames(), speaksFor)
-		parts, filled := role.Quorum(), 0
+		canRequest := role.Factors.Ask != SecurityKey && slices.ContainsFunc(role.RequesterNames(), isFromIssuer)
+		parts := role.Quorum()
+		filled := 0
 		for _, part := range parts {
 			if d.providerFills(issuer, role, part) {
 				filled++
 			}
 		}
 		active := slices.ContainsFunc(role.Active, isActive)
-		all[issuer] = Exposure{Asks: asks || active, Approves: filled > 0, Opens: active || asks && filled == len(parts)}
+		all[issuer] = Exposure{
+			Asks:     canRequest || active,
+			Approves: filled > 0,
+			Opens:    active || (canRequest && filled == len(parts)),
+		}
 	}
 	return all
 }
 
 // providerFills reports whether a compromised provider could give all approvals of one part of a role's quorum.
 func (d *Document) providerFills(issuer statement.IssuerName, role Role, part Part) bool {
-	speaksFor := func(n Name) bool { return d.IssuerOf(n) == issuer }
-	standsIn := slices.ContainsFunc(role.Fallback, func(f Fallback) bool { return slices.ContainsFunc(f.From, speaksFor) })
-	return role.Factors.Approve != SecurityKey && (standsIn || slices.ContainsFunc(part.From, speaksFor))
+	isFromIssuer := func(n Name) bool { return d.IssuerOf(n) == issuer }
+	isFallbackApprover := slices.ContainsFunc(role.Fallback, func(f Fallback) bool { return slices.ContainsFunc(f.From, isFromIssuer) })
+	return role.Factors.Approve != SecurityKey && (isFallbackApprover || slices.ContainsFunc(part.From, isFromIssuer))
 }
 
 // IssuerOf returns the issuer that speaks for a directory's group or a machine, and "" for any other name.

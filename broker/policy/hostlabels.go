@@ -68,14 +68,16 @@ func labelsKey(labels map[string]string) string {
 }
 
 func (c *checker) checkHostLabels() {
-	entries, path := c.doc.HostLabels, at("host_labels")
+	entries := c.doc.HostLabels
+	path := at("host_labels")
 	if len(entries) > 0 {
 		c.checkVersion(path, hostLabelsVersion)
 	}
 	if !slices.IsSortedFunc(entries, compareHostLabels) {
 		c.report(path, "is out of order: lists must be sorted")
 	}
-	hosts, sets := map[statement.HostName]bool{}, map[string]bool{}
+	hosts := map[statement.HostName]bool{}
+	sets := map[string]bool{}
 	for _, entry := range entries {
 		if err := statement.CheckLabels(entry.Labels); err != nil {
 			c.report(path, "%v", err)
@@ -100,7 +102,8 @@ func (c *checker) checkHostLabels() {
 
 func (c *checker) checkLabelledHost(path []string, name statement.HostName, isRepeated bool) {
 	pool, inPool := c.doc.PoolOf(string(name))
-	switch _, err := statement.ParseHostName(string(name)); {
+	_, err := statement.ParseHostName(string(name))
+	switch {
 	case err != nil:
 		c.report(path, "%v", err)
 	case isRepeated:

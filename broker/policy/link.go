@@ -24,7 +24,13 @@ type link struct {
 // with returns the chain with a revision that has been verified as its next one.
 func (c Chain) with(doc *Document, p statement.Proof, by authority) Chain {
 	c.view = nil
-	l := &link{hash: p.Hash(), by: by, size: uint32(len(p.Payload)), packed: p, changed: changedTopics(c.Current(), doc)}
+	l := &link{
+		hash:    p.Hash(),
+		by:      by,
+		size:    uint32(len(p.Payload)),
+		packed:  p,
+		changed: changedTopics(c.Current(), doc),
+	}
 	if doc.Revision > 1 {
 		base := c.links[baseOf(doc.Revision)-1]
 		l.packed.Payload = makeDelta(doc.Revision, base.proof().Payload, p.Payload)
@@ -39,8 +45,9 @@ func (c Chain) with(doc *Document, p statement.Proof, by authority) Chain {
 
 // proof returns the revision as stewards signed it.
 func (l *link) proof() statement.Proof {
-	room := l.size + l.size/8
-	return statement.Proof{Payload: l.payload(make([]byte, 0, room), make([]byte, 0, room)), Signatures: l.packed.Signatures}
+	capacity := l.size + l.size/8
+	payload := l.payload(make([]byte, 0, capacity), make([]byte, 0, capacity))
+	return statement.Proof{Payload: payload, Signatures: l.packed.Signatures}
 }
 
 // payload applies the deltas that lead to the revision. It writes to two buffers in turn.
@@ -49,7 +56,8 @@ func (l *link) payload(buffer, other []byte) []byte {
 		return l.packed.Payload
 	}
 	_, steps := cutDelta(l.packed.Payload)
-	payload, _ := applyDelta(buffer, l.base.payload(other, buffer), steps) // makeDelta wrote them
+	base := l.base.payload(other, buffer)
+	payload, _ := applyDelta(buffer, base, steps) // cannot fail, because makeDelta wrote the steps
 	return payload
 }
 

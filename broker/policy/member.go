@@ -10,26 +10,18 @@ import (
 // Members returns the distinct people that the names stand for, sorted. A name is a person or a group of people.
 // Unknown names are ignored.
 func (d *Document) Members(names []Name) []statement.Person {
-	found := map[statement.Person]bool{}
-	for _, name := range names {
-		for _, person := range d.peopleNamed(name) {
-			if _, known := d.People[person]; known {
-				found[person] = true
-			}
-		}
-	}
-	return slices.Sorted(maps.Keys(found))
+	return d.FindMembers(names, len(d.People), anybody)
 }
 
 // FindMembers returns distinct people of the names for whom able is true, sorted, and at most so many.
-func (d *Document) FindMembers(names []Name, most int, able func(statement.Person) bool) []statement.Person {
+func (d *Document) FindMembers(names []Name, limit int, matches func(statement.Person) bool) []statement.Person {
 	found := map[statement.Person]bool{}
 	for _, name := range names {
 		for _, person := range d.peopleNamed(name) {
-			if len(found) >= most {
+			if len(found) >= limit {
 				break
 			}
-			if _, known := d.People[person]; known && able(person) {
+			if _, known := d.People[person]; known && matches(person) {
 				found[person] = true
 			}
 		}
@@ -77,7 +69,7 @@ func (r Role) ApproverNames() []Name {
 
 // Steward reports whether the person may sign the next revision.
 func (d *Document) Steward(person statement.Person) bool {
-	return d.countsByName(person) && slices.Contains(d.Stewards.People, person)
+	return d.hasRightsByName(person) && slices.Contains(d.Stewards.People, person)
 }
 
 // Operator reports whether the person may enrol and remove hosts now. See Is and MayBe.
@@ -114,7 +106,8 @@ func (d *Document) KeyOwner(key statement.Key) (statement.Person, bool) {
 // index prepares fast lookups of keys and members. The document must not change afterwards.
 func (d *Document) index() {
 	d.indexSignIns()
-	d.labels, d.adminRoles = d.LabelsByHost(), d.findAdminRoles()
+	d.labels = d.LabelsByHost()
+	d.adminRoles = d.findAdminRoles()
 	d.owners = make(map[statement.Key]statement.Person, len(d.People))
 	for person, entry := range d.People {
 		for _, key := range entry.Keys {

@@ -38,7 +38,8 @@ func (c *checker) checkRoleOwnAccount(path []string, role Role) {
 	}
 	for _, name := range slices.Compact(sorted(role.AskerNames())) {
 		_, isMachine := c.doc.Machines[statement.Person(name)]
-		if issuer, inDirectory := name.Issuer(); inDirectory && c.doc.Issuers[issuer].Account == "" {
+		issuer, inDirectory := name.Issuer()
+		if inDirectory && c.doc.Issuers[issuer].Account == "" {
 			c.report(path, "members of %s have no own account: set account for %s under issuers", name, issuer)
 		} else if isMachine {
 			c.report(path, "%s is a workload identity and has no own account: give it a separate role", name)
@@ -54,7 +55,8 @@ type ListedKeysOnly struct {
 }
 
 func (c *checker) checkListedKeysOnly() {
-	only, path := c.doc.ListedKeysOnly, at("listed_keys_only")
+	only := c.doc.ListedKeysOnly
+	path := at("listed_keys_only")
 	if only == nil {
 		return
 	}
@@ -68,7 +70,12 @@ func (c *checker) checkListedKeysOnly() {
 
 // HasDirectoryAccounts reports whether people whom the policy does not list can have own accounts.
 func (d *Document) HasDirectoryAccounts() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(d.Issuers)), func(i Issuer) bool { return i.Account != "" })
+	for _, issuer := range d.Issuers {
+		if issuer.Account != "" {
+			return true
+		}
+	}
+	return false
 }
 
 // PeoplesAccounts returns each account that some revision has given to a listed person, sorted.
@@ -92,5 +99,6 @@ func (c Chain) ListedSince(person statement.Person) (revision uint64) {
 
 // RaisesOwnAccount reports whether the role gives sudo or groups to the holder's own account.
 func (r Role) RaisesOwnAccount() bool {
-	return len(r.Groups) > 0 || len(r.Sudo) > 0 && r.SudoFrom == ""
+	sudoFromOwnAccount := len(r.Sudo) > 0 && r.SudoFrom == ""
+	return len(r.Groups) > 0 || sudoFromOwnAccount
 }

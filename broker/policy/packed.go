@@ -29,7 +29,8 @@ func (c Chain) Proofs() []statement.Proof {
 
 // Packed returns the revisions after one, packed.
 func (c Chain) Packed(after uint64) (proofs []statement.Proof) {
-	for _, l := range c.links[min(after, uint64(len(c.links))):] {
+	start := min(after, uint64(len(c.links)))
+	for _, l := range c.links[start:] {
 		proofs = append(proofs, l.packed)
 	}
 	return proofs
@@ -81,8 +82,9 @@ func (c Chain) Unpack(p statement.Proof) (statement.Proof, error) {
 	case revision <= newest && bytes.Equal(p.Payload, c.links[revision-1].packed.Payload):
 		return p, ErrKnown
 	}
+	base := c.Proof(baseOf(revision))
 	var err error
-	p.Payload, err = applyDelta(nil, c.Proof(baseOf(revision)).Payload, steps)
+	p.Payload, err = applyDelta(nil, base.Payload, steps)
 	return p, err
 }
 
@@ -136,10 +138,11 @@ func Verify(proofs []statement.Proof) (Chain, error) {
 	}
 	known := *cmp.Or(verified.Load(), new([]*link))
 	same := 0
-	for same < min(len(known), len(proofs)) && known[same].is(proofs[same]) {
+	for same < min(len(known), len(proofs)) && known[same].matches(proofs[same]) {
 		same++
 	}
-	c, err := Chain{links: known[:same]}.Extend(proofs[same:], Chain.Adopt)
+	prefix := Chain{links: known[:same]}
+	c, err := prefix.Extend(proofs[same:], Chain.Adopt)
 	switch {
 	case err != nil:
 		return Chain{}, fmt.Errorf("line %d: %w", len(c.links)+1, err)
@@ -150,7 +153,8 @@ func Verify(proofs []statement.Proof) (Chain, error) {
 	return c, nil
 }
 
-func (l *link) is(p statement.Proof) bool {
+// matches reports whether p is this revision, whole or packed, with the same signatures.
+func (l *link) matches(p statement.Proof) bool {
 	isSamePayload := bytes.Equal(p.Payload, l.packed.Payload) || p.Hash() == l.hash
 	return isSamePayload && slices.EqualFunc(p.Signatures, l.packed.Signatures, bytes.Equal)
 }

@@ -80,7 +80,8 @@ func (c *checker) checkPage() {
 		c.report(at("page"), "%v", err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.doc.Brokers)) {
-		if strings.HasPrefix(strings.ToLower(c.doc.Brokers[name].Address), c.doc.Page.Host()+":") {
+		address := strings.ToLower(c.doc.Brokers[name].Address)
+		if strings.HasPrefix(address, c.doc.Page.Host()+":") {
 			c.report(at("page"), "is on the same host as broker %s, which could then choose what passkeys sign: run "+
 				"the mobile approval server on a separate machine", name)
 		}
@@ -95,7 +96,8 @@ func (c *checker) checkPasskeys(path []string, keys []statement.Key, person stri
 	}
 	for _, key := range keys {
 		_, err := statement.ParsePasskey(string(key))
-		switch other, taken := owners[key]; {
+		other, taken := owners[key]
+		switch {
 		case err != nil:
 			c.report(path, "%v", err)
 		case c.doc.Page == "":
@@ -110,7 +112,8 @@ func (c *checker) checkPasskeys(path []string, keys []statement.Key, person stri
 }
 
 func (c *checker) checkRolePasskeys(path []string, role Role) {
-	switch slots := Slots(role.Quorum()); {
+	slots := Slots(role.Quorum())
+	switch {
 	case role.Passkeys == 0:
 	case role.Passkeys < 0 || role.Passkeys > slots:
 		c.report(path, "must be between 0 and the number of approvals that the role requires, which is %d", slots)

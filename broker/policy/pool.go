@@ -54,7 +54,8 @@ func (p NamePattern) With(instance string) (statement.HostName, bool) {
 func (p NamePattern) isValid() bool {
 	prefix, domain, _ := strings.Cut(string(p), "*")
 	_, fits := p.With("x")
-	return fits && p != "*" && !strings.Contains(prefix, ".") && (domain == "" || domain[0] == '.')
+	starEndsFirstLabel := !strings.Contains(prefix, ".") && (domain == "" || domain[0] == '.')
+	return fits && p != "*" && starEndsFirstLabel
 }
 
 // overlaps reports whether a name fits both of two valid patterns.
@@ -88,7 +89,8 @@ func (c *checker) checkPools() {
 	}
 	names := slices.Sorted(maps.Keys(c.doc.Pools))
 	for i, name := range names {
-		pool, path := c.doc.Pools[name], at("pools", string(name))
+		pool := c.doc.Pools[name]
+		path := at("pools", string(name))
 		if _, err := statement.ParsePoolName(string(name)); err != nil {
 			c.report(path, "%v", err)
 		}
@@ -127,7 +129,8 @@ func (c *checker) checkPoolLimits(path []string, pool Pool) {
 }
 
 func (c *checker) checkPoolSigners(path []string, pool Pool) {
-	switch _, isMachine := c.doc.Machines[pool.By]; {
+	_, isMachine := c.doc.Machines[pool.By]
+	switch {
 	case (pool.By == "") == (len(pool.Keys) == 0):
 		c.report(path, "requires exactly one of by (a workload identity) and keys (the keys of a provisioning system)")
 	case pool.By != "" && !isMachine:
@@ -142,14 +145,15 @@ func (c *checker) checkPoolSigners(path []string, pool Pool) {
 	checkSet(c, below(path, "keys"), pool.Keys)
 	for _, key := range pool.Keys {
 		keyPath := below(path, "keys", string(key))
-		owner, isPersons := c.doc.KeyOwner(key)
-		_, isCustodians := c.doc.Breakglass.Custodian(key)
-		switch _, err := statement.ParseKey(string(key)); {
+		owner, isUserKey := c.doc.KeyOwner(key)
+		_, isCustodianKey := c.doc.Breakglass.Custodian(key)
+		_, err := statement.ParseKey(string(key))
+		switch {
 		case err != nil:
 			c.report(keyPath, "%v", err)
-		case isPersons:
+		case isUserKey:
 			c.report(keyPath, "is a key of %s: create a separate key for the pool", owner)
-		case isCustodians || c.machineKeys[key] != "":
+		case isCustodianKey || c.keyPurposes[key] != "":
 			c.report(keyPath, "is a key of a custodian or a broker: create a separate key for the pool")
 		}
 	}

@@ -41,7 +41,8 @@ func (r Role) ReviewQuorum() []Part {
 	if r.Approvals.None {
 		return nil
 	}
-	return append([]Part{{Count: max(r.Approvals.Count, 1), From: r.Approvals.From}}, r.And...)
+	first := Part{Count: max(r.Approvals.Count, 1), From: r.Approvals.From}
+	return append([]Part{first}, r.And...)
 }
 
 // NeedsNoApproval reports whether the asker's signature alone opens the role.
@@ -52,7 +53,7 @@ func (d *Document) Approves(person statement.Person, name statement.RoleName, pa
 	if d.includes(part.From, person) {
 		return d.isHuman(person)
 	}
-	return d.standsIn(person, d.Roles[name], age)
+	return d.isFallbackApprover(person, d.Roles[name], age)
 }
 
 // isHuman reports whether the document knows the person, and not as a machine.
@@ -62,8 +63,8 @@ func (d *Document) isHuman(person statement.Person) bool {
 	return known && !isMachine
 }
 
-// standsIn reports whether a fallback lets the person approve requests of this age.
-func (d *Document) standsIn(person statement.Person, role Role, age statement.Seconds) bool {
+// isFallbackApprover reports whether a fallback lets the person approve requests of this age.
+func (d *Document) isFallbackApprover(person statement.Person, role Role, age statement.Seconds) bool {
 	return d.isHuman(person) && slices.ContainsFunc(role.Fallback, func(f Fallback) bool {
 		return age >= f.After && d.includes(f.From, person)
 	})
@@ -95,10 +96,11 @@ func Slots(parts []Part) int {
 // Fill gives each person at most one slot of a part that they fit, so that as many slots as possible are filled. It
 // returns how many are filled in each part.
 func Fill(parts []Part, people []statement.Person, fits func(statement.Person, Part) bool) []int {
-	m, each := fill(parts, people, fits), make([]int, len(parts))
+	m := fill(parts, people, fits)
+	each := make([]int, len(parts))
 	for i, person := range m.taken {
 		if person != nobody {
-			each[m.of[i]]++
+			each[m.partOf[i]]++
 		}
 	}
 	return each
@@ -113,14 +115,18 @@ func fill(parts []Part, people []statement.Person, fits func(statement.Person, P
 	m := &matching{people: people, fits: fits}
 	for i, part := range parts {
 		for range part.Count {
-			m.slots, m.of, m.taken = append(m.slots, part), append(m.of, i), append(m.taken, nobody)
+			m.slots = append(m.slots, part)
+			m.partOf = append(m.partOf, i)
+			m.taken = append(m.taken, nobody)
 		}
 	}
 	for person := range people {
 		if m.filled == len(m.slots) {
 			break
 		}
-		if m.place(person, make([]bool, len(m.slots))) {
+		tried := make([]bool, len(m.slots))
+		isPlaced := m.place(person, tried)
+		if isPlaced {
 			m.filled++
 		}
 	}
@@ -135,7 +141,7 @@ type matching struct {
 	people []statement.Person
 	fits   func(statement.Person, Part) bool
 	slots  []Part
-	of     []int // index of each slot's part
+	partOf []int // index of each slot's part
 	taken  []int // index of the person in each slot, or nobody
 	filled int   // how many slots are taken
 }
@@ -147,7 +153,9 @@ func (m *matching) place(person int, tried []bool) bool {
 			continue
 		}
 		tried[i] = true
-		if m.taken[i] == nobody || m.place(m.taken[i], tried) {
+		// A slot that is taken becomes free if its user can move to another one.
+		isFree := m.taken[i] == nobody || m.place(m.taken[i], tried)
+		if isFree {
 			m.taken[i] = person
 			return true
 		}
@@ -162,7 +170,8 @@ func sortQuorum(r *Role) {
 		parts[i].From = sorted(parts[i].From)
 	}
 	slices.SortStableFunc(parts, compareParts)
-	r.Approvals.Count, r.Approvals.From = parts[0].Count, parts[0].From
+	r.Approvals.Count = parts[0].Count
+	r.Approvals.From = parts[0].From
 	if len(r.And) > 0 {
 		r.And = parts[1:]
 	}

@@ -52,7 +52,8 @@ func (c *checker) checkRecord(path []string, role Role) {
 }
 
 func (c *checker) checkRecordings() {
-	r, path := c.doc.Recordings, at("recordings")
+	r := c.doc.Recordings
+	path := at("recordings")
 	if r == nil {
 		return
 	}

@@ -92,7 +92,11 @@ var roleFields = []roleField{
 	{key: "accounts", sort: func(r *Role) { r.Accounts = sorted(r.Accounts) },
 		check: func(c *checker, path []string, r Role) { c.checkGivenAccounts(path, r.Accounts) }},
 	{key: "sudo", sort: sortSudo, check: (*checker).checkSudo},
-	{key: "eligible", sort: func(r *Role) { r.Eligible, r.Dated = sorted(r.Eligible), sortedEligibilities(r.Dated) },
+	{key: "eligible",
+		sort: func(r *Role) {
+			r.Eligible = sorted(r.Eligible)
+			r.Dated = sortedEligibilities(r.Dated)
+		},
 		check: (*checker).checkEligible},
 	{key: "active", sort: func(r *Role) { r.Active = sortedEligibilities(r.Active) },
 		check: func(c *checker, path []string, r Role) { c.checkEligibility(path, r.Active, false) }},

@@ -17,7 +17,8 @@ var errSaved = errors.New("it is damaged, or a newer release wrote it")
 
 // Save encodes a chain with the results of its verification, for the program's own disk.
 func Save(c Chain) []byte {
-	b := cryptobyte.NewBuilder(slices.Grow([]byte(savedHeader), c.Memory()+64*len(c.links)))
+	capacity := c.Memory() + 64*len(c.links)
+	b := cryptobyte.NewBuilder(slices.Grow([]byte(savedHeader), capacity))
 	for _, l := range c.links {
 		b.AddBytes(l.hash[:])
 		b.AddUint8(uint8(l.by))
@@ -67,8 +68,12 @@ func parseSaved(data []byte) (Chain, error) {
 	for s := cryptobyte.String(data[len(savedHeader):end]); !s.Empty(); {
 		l := new(link)
 		var by, signatures uint8
-		isWhole := s.CopyBytes(l.hash[:]) && s.ReadUint8(&by) && s.ReadUint24(&l.size) &&
-			readField(&s, &l.packed.Payload) && readField(&s, &l.changed) && s.ReadUint8(&signatures)
+		isWhole := s.CopyBytes(l.hash[:]) &&
+			s.ReadUint8(&by) &&
+			s.ReadUint24(&l.size) &&
+			readField(&s, &l.packed.Payload) &&
+			readField(&s, &l.changed) &&
+			s.ReadUint8(&signatures)
 		l.by = authority(by)
 		l.packed.Signatures = make([][]byte, signatures)
 		for i := range signatures {

@@ -75,10 +75,12 @@ func (s Selector) Describe() string {
 }
 
 func (c *checker) checkSelector(path []string, s Selector) {
+	hasNames := len(s.Names) > 0
+	hasLabels := len(s.Labels) > 0
 	switch {
-	case s.Any && len(s.Names)+len(s.Labels) > 0, len(s.Names) > 0 && len(s.Labels) > 0:
+	case s.Any && (hasNames || hasLabels), hasNames && hasLabels:
 		c.report(path, "must be exactly one of any, names and labels")
-	case !s.Any && len(s.Names)+len(s.Labels) == 0:
+	case !s.Any && !hasNames && !hasLabels:
 		c.report(path, "selects no host: write any, names or labels")
 	}
 	checkSet(c, below(path, "names"), s.Names)

@@ -34,8 +34,8 @@ func (s *SignIn) ProvidersWord() bool { return s != nil && !s.Listed }
 
 // SameSubject reports whether two sign-ins are one human's, under whatever names. It is false for nil.
 func (s *SignIn) SameSubject(other *SignIn) bool {
-	return s != nil && other != nil && !s.Machine && !other.Machine && s.Issuer == other.Issuer &&
-		s.Subject == other.Subject
+	bothAreUsers := s != nil && other != nil && !s.Machine && !other.Machine
+	return bothAreUsers && s.Issuer == other.Issuer && s.Subject == other.Subject
 }
 
 func (s *SignIn) inGroup(name Name) bool {
@@ -48,14 +48,14 @@ func (s *SignIn) Among(names []Name) *SignIn {
 	if s == nil {
 		return nil
 	}
-	few := *s
-	few.Groups = nil
+	filtered := *s
+	filtered.Groups = nil
 	for _, name := range DirectoryGroups(names) {
 		if s.inGroup(name) {
-			few.Groups = append(few.Groups, name)
+			filtered.Groups = append(filtered.Groups, name)
 		}
 	}
-	return &few
+	return &filtered
 }
 
 // As returns the document as it applies to a statement with this sign-in; nil is a statement without one. It then also
@@ -96,8 +96,8 @@ func (d *Document) Entry(person statement.Person) (entry PersonEntry, known bool
 	return entry, known
 }
 
-// countsByName reports whether the person has what the policy gives to their name and to its own groups.
-func (d *Document) countsByName(person statement.Person) bool {
+// hasRightsByName reports whether the person has what the policy gives to their name and to its own groups.
+func (d *Document) hasRightsByName(person statement.Person) bool {
 	s := d.SignInOf(person)
 	return !s.ProvidersWord() || s.Machine
 }
@@ -115,8 +115,11 @@ func (n Name) Issuer() (statement.IssuerName, bool) {
 
 // DirectoryGroups returns those of the names that are groups in a directory, sorted, each once.
 func DirectoryGroups(names []Name) []Name {
-	own := func(n Name) bool { _, inDirectory := n.Issuer(); return !inDirectory }
-	return slices.Compact(slices.DeleteFunc(sorted(names), own))
+	groups := slices.DeleteFunc(sorted(names), func(n Name) bool {
+		_, inDirectory := n.Issuer()
+		return !inDirectory
+	})
+	return slices.Compact(groups)
 }
 
 // SubjectOwner returns the listed person who names a subject of an issuer as theirs.
@@ -156,15 +159,18 @@ func (d *Document) indexed() *Document {
 
 // indexSignIns prepares SubjectOwner and AccountOwner, which only a policy with issuers needs.
 func (d *Document) indexSignIns() {
-	d.subjects, d.accounts = map[issuerSubject]statement.Person{}, map[statement.Account]statement.Person{}
+	d.subjects = map[issuerSubject]statement.Person{}
+	d.accounts = map[statement.Account]statement.Person{}
 	if len(d.Issuers) == 0 {
 		return
 	}
 	for person, entry := range d.People {
 		d.accounts[entry.Account.Folded()] = person
 		for issuer, subject := range entry.Subjects {
-			if other, shared := d.subjects[issuerSubject{issuer, subject}]; subject != "" && (!shared || person < other) {
-				d.subjects[issuerSubject{issuer, subject}] = person
+			identity := issuerSubject{issuer, subject}
+			other, shared := d.subjects[identity]
+			if subject != "" && (!shared || person < other) {
+				d.subjects[identity] = person
 			}
 		}
 	}

@@ -13,7 +13,8 @@ import (
 
 // authorizeStop is authorize for a stop.
 func (d *Document) authorizeStop(stop *Document, s Signatures) (authority, error) {
-	if stop.Expires != d.Expires || len(stop.Pins) > 0 || !isSame(d.rules(), stop.rules()) {
+	changesPolicy := stop.Expires != d.Expires || len(stop.Pins) > 0 || !isSame(d.rules(), stop.rules())
+	if changesPolicy {
 		return unsigned, errors.New("it stops a waiting revision, but also changes the policy")
 	}
 	if len(s.Stewards) == 0 {
@@ -32,7 +33,8 @@ func (c Chain) AdvanceUnverified(proofs []statement.Proof) Chain {
 		if err != nil {
 			break
 		}
-		if c = next; c.Current().Stops == "" {
+		c = next
+		if c.Current().Stops == "" {
 			kept = c
 		}
 	}

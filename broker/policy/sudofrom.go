@@ -23,7 +23,8 @@ func (c *checker) checkSudoFrom(path []string, role Role) {
 	sameRule := func(a, b SudoRule) bool { return a.As == b.As && slices.Equal(a.Commands, b.Commands) }
 	for _, otherName := range c.doc.RolesGiving(role.SudoFrom, role.Hosts) {
 		other := c.doc.Roles[otherName]
-		if otherName < roleAt(path) && other.SudoFrom == role.SudoFrom && !slices.EqualFunc(role.Sudo, other.Sudo, sameRule) {
+		isEarlier := otherName < roleAt(path) // so that only one role of a pair reports the conflict
+		if isEarlier && other.SudoFrom == role.SudoFrom && !slices.EqualFunc(role.Sudo, other.Sudo, sameRule) {
 			c.report(path, "%s gives %s different sudo rules on some of the same hosts, and sudo cannot tell the "+
 				"users of the two roles apart: give both roles the same rules, or different accounts", otherName, role.SudoFrom)
 			return
@@ -36,8 +37,8 @@ func (d *Document) RolesGiving(account statement.Account, hosts Selector) []stat
 	runsAs := func(rule SudoRule) bool { return rule.As == account }
 	found := map[statement.RoleName]bool{}
 	for name, other := range d.Roles {
-		if (slices.Contains(other.Accounts, account) || slices.ContainsFunc(other.Sudo, runsAs)) &&
-			hosts.MayOverlap(other.Hosts) {
+		givesAccount := slices.Contains(other.Accounts, account) || slices.ContainsFunc(other.Sudo, runsAs)
+		if givesAccount && hosts.MayOverlap(other.Hosts) {
 			found[name] = true
 		}
 	}

@@ -68,7 +68,9 @@ func changedTopics(before, after *Document) []byte {
 	}
 	for _, group := range changedKeys(before.Groups, after.Groups) {
 		for _, name := range slices.Concat(before.Groups[group], after.Groups[group]) {
-			if before.contains(before.Groups[group], name) != after.contains(after.Groups[group], name) {
+			wasMember := before.contains(before.Groups[group], name)
+			isMember := after.contains(after.Groups[group], name)
+			if wasMember != isMember {
 				note(TopicUser(name), "")
 			}
 		}
@@ -99,8 +101,15 @@ func (d *Document) sections() map[Topic]any {
 	for _, name := range d.Admins(statement.Operator) {
 		admins = append(admins, name, d.People[name].Keys)
 	}
-	return map[Topic]any{TopicArchive: d.Archive, TopicBreakglass: d.Breakglass, TopicIssuers: []any{d.V, d.Issuers, d.Machines},
-		TopicAdmins: admins, TopicPins: d.Pins, TopicPools: d.Pools, TopicRecordings: d.Recordings}
+	return map[Topic]any{
+		TopicArchive:    d.Archive,
+		TopicBreakglass: d.Breakglass,
+		TopicIssuers:    []any{d.V, d.Issuers, d.Machines},
+		TopicAdmins:     admins,
+		TopicPins:       d.Pins,
+		TopicPools:      d.Pools,
+		TopicRecordings: d.Recordings,
+	}
 }
 
 // changedKeys returns the keys that were added, removed or given another value, sorted.
@@ -158,7 +167,11 @@ func (c Chain) Spans(from uint64, topics ...Topic) (spans []RevisionSpan) {
 func (c Chain) Versions(from uint64, topics ...Topic) iter.Seq[*Document] {
 	return func(yield func(*Document) bool) {
 		newest := c.Ref().Revision
-		if newest < max(from, 1) || !yield(c.Until(newest).Current()) { // most callers need no more, so do not search yet
+		if newest < max(from, 1) {
+			return
+		}
+		// Most callers need only the newest revision, so yield it before searching for spans.
+		if !yield(c.Until(newest).Current()) {
 			return
 		}
 		for _, span := range slices.Backward(c.Spans(from, topics...)) {
