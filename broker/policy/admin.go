@@ -9,13 +9,15 @@ import (
 
 // An admin role gives nothing on hosts. It makes its holder an operator or an auditor for the window of a grant.
 //
-// Only brokers know whether a window is open when a message arrives, because a signer can write any time into a message.
-// They decide by Holding, and so does the replay of the audit log. Whoever verifies a single message later asks MayBe.
+// Only brokers know whether a window is open when a message arrives, because a signer can write any time into a
+// message. So brokers use Holding and Is, as does the replay of the audit log. Code that verifies a single message
+// later can only use MayBe.
 
-// adminRolesVersion is the version of documents that added admin roles.
+// adminRolesVersion is the format version that added admin roles.
 const adminRolesVersion = 6
 
-// Is reports whether the user is an operator or an auditor now: permanently, or because the document is Holding it.
+// Is reports whether the user is an operator or an auditor now, either permanently or through an open window that the
+// caller has declared with Holding.
 func (d *Document) Is(admin statement.Admin, person statement.Person) bool {
 	hasOpenWindow := d.holder == person && slices.Contains(d.held, admin)
 	return d.isPermanent(admin, person) || (hasOpenWindow && d.MayBe(admin, person))
@@ -46,12 +48,12 @@ func (d *Document) Holding(person statement.Person, admins ...statement.Admin) *
 	return &view
 }
 
-// AssumingWindows returns the document in which Is says of the user what MayBe does.
+// AssumingWindows returns the document as if all of the user's admin windows were open, so that Is agrees with MayBe.
 func (d *Document) AssumingWindows(person statement.Person) *Document {
 	return d.Holding(person, statement.Operator, statement.Auditor)
 }
 
-// Holding returns a chain whose Current is Document.Holding. Call As first, because it starts afresh.
+// Holding returns a chain whose Current is Document.Holding. Call As first, because As discards this view.
 func (c Chain) Holding(person statement.Person, admins ...statement.Admin) Chain {
 	if len(admins) > 0 {
 		c.view = c.Current().Holding(person, admins...)

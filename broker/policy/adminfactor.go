@@ -10,7 +10,7 @@ import (
 // is the only method that hosts and clients can verify from a signature alone. Package mfa lists the signed messages
 // other than revisions that need it.
 
-// adminFactorVersion is the version of documents that added Stewards.SecondFactor and Document.OperatorSecondFactor.
+// adminFactorVersion is the format version that added Stewards.SecondFactor and Document.OperatorSecondFactor.
 const adminFactorVersion = 6
 
 // RevisionFactor returns the MFA with which this document's stewards must sign the next revision: the stronger of what

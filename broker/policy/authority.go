@@ -9,15 +9,17 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// authority says who signed a revision: the stewards, or custodians in their place.
+// authority says who signed a revision, which decides when it takes effect.
 //
-// Stewards sign revisions. When too few stewards are left, custodians may sign in their place: as many as are needed to
-// open a host. That gives them little, as they can be root on every host anyway. But somebody who stole their keys must
-// not rewrite the policy unseen, so such a revision counts only after a delay, which the policy before it sets. Brokers
-// start the delay when the revision is filed, by the replicated time. Each host and each client starts it when it first
-// sees the revision, by its own clock, so that compromised brokers cannot shorten it. Meanwhile the revision is
-// announced everywhere, and the stewards can sign another of the same number, which counts at once. A change of the
-// custodians themselves always needs stewards and custodians together.
+// Stewards sign revisions. When too few stewards are left, custodians may sign instead: as many as a break-glass login
+// needs. That gives them little, because they can be root on every enforcing host anyway. But an attacker who stole
+// their keys must not rewrite the policy unnoticed, so such a revision takes effect only after a delay, which the
+// previous revision sets.
+//
+// Brokers start the delay when they receive the revision, by the replicated time. Each host and each client starts it
+// when it first sees the revision, by its own clock, so that compromised brokers cannot shorten it. Meanwhile the
+// revision is announced everywhere, and the stewards can replace it by signing another with the same number. Changing
+// the custodians themselves always needs stewards and custodians together.
 //
 // Stewards.Delay applies the same mechanism to the stewards' own revisions (delay.go), and lets any one of them stop
 // such a revision (stop.go). A revision that stewards and custodians sign together never waits. That is the way to make an
@@ -26,21 +28,21 @@ type authority int
 
 const (
 	unsigned          authority = iota
-	byStewards                  // counts at once
-	byCustodians                // counts after Breakglass.Delay
-	byStewardsDelayed           // counts after Stewards.Delay
-	byOneSteward                // a stop; counts at once
+	byStewards                  // takes effect immediately
+	byCustodians                // takes effect after Breakglass.Delay
+	byStewardsDelayed           // takes effect after Stewards.Delay
+	byOneSteward                // a stop; takes effect immediately
 )
 
 // ErrAnnounced refuses a revision whose delay is not over; errors.As gives the *Announced.
 var ErrAnnounced = errors.New("its delay has not passed yet")
 
-// Announced is a next revision that counts only after a delay: custodians signed it in place of the stewards, or the
-// policy makes the stewards' own revisions wait.
+// Announced describes a waiting revision, which takes effect only after a delay. Either custodians signed it instead of
+// the stewards, or the policy makes the stewards' own revisions wait.
 type Announced struct {
 	Revision uint64
 	By       []CustodianName    // sorted; empty if stewards signed it
-	Stewards []statement.Person // sorted; empty if custodians signed it in their place
+	Stewards []statement.Person // sorted; empty if custodians signed it instead
 	Delay    statement.Seconds  // each broker and host measures it itself
 	Next     *Document          // the revision itself; the caller must not change it
 }
@@ -58,9 +60,9 @@ func (a *Announced) Error() string {
 // Is makes errors.Is(err, ErrAnnounced) true.
 func (a *Announced) Is(target error) bool { return target == ErrAnnounced }
 
-// announced describes a link that has a delay. The document before it sets the delay.
+// announced describes a revision that has a delay. The previous revision sets the delay.
 func (by authority) announced(p statement.Proof, before, next *Document) *Announced {
-	signers, _ := statement.OpenPayload(statement.KindPolicy, p) // verified before
+	signers, _ := statement.OpenPayload(statement.KindPolicy, p) // Adopt has already verified and authorized it
 	signed, _ := before.Signatures(next, signers)
 	if by == byStewardsDelayed {
 		return &Announced{Revision: next.Revision, Stewards: signed.Stewards, Delay: before.Stewards.Delay, Next: next}
@@ -111,8 +113,8 @@ func (s Signatures) Complete() bool {
 	return s.Threshold > 0 && len(s.Stewards) >= s.Threshold && len(s.Custodians) >= s.Needed
 }
 
-// Signatures counts the stewards and custodians of this document who signed the next revision. Each person counts once,
-// however many keys they signed with. A signature of anybody else is an error, and so is a steward's without the
+// Signatures counts the stewards and custodians of this document who signed the next revision. Each user counts once,
+// however many keys they signed with. A signature by any other key is an error, and so is a steward's without the
 // required MFA.
 func (d *Document) Signatures(next *Document, signers []statement.Signer) (Signatures, error) {
 	s := Signatures{Threshold: d.Stewards.Threshold}
@@ -146,7 +148,7 @@ func (d *Document) Signatures(next *Document, signers []statement.Signer) (Signa
 	return s, nil
 }
 
-// enough reports whether this many custodians can open a host.
+// enough reports whether this many custodians are enough for a break-glass login.
 func (b *Breakglass) enough(custodians int) bool {
 	return b != nil && b.Needed > 0 && custodians >= b.Needed
 }

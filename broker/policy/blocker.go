@@ -10,7 +10,7 @@ import (
 // A blocker is an entry of People whose keys can only block users, for an HR system or a directory hook. It is the only
 // kind of entry without an account: with listed_keys_only, its keys would log in to that account.
 
-// blockersVersion is the version of documents that added Blockers.
+// blockersVersion is the format version that added Blockers.
 const blockersVersion = 6
 
 // Blocker reports whether the name is a blocker's.

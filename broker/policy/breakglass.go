@@ -8,22 +8,22 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// BreakglassAccount is the account that custodians log in to on every enforcing host. It belongs to no person, and no
+// BreakglassAccount is the account that custodians log in to on every enforcing host. It belongs to no user, and no
 // role gives it.
 const BreakglassAccount statement.Account = "breakglass"
 
-// ConsoleMode says whether root's password opens a machine's own console on a host that enforces.
+// ConsoleMode says whether root's password works on the console of an enforcing host.
 type ConsoleMode string
 
-// The closed set of console modes. By default the password opens the console and raises every alarm, because a console
-// is the last way in.
+// The console modes. By default the password works, because the console is the last resort, and using it raises an
+// alert.
 const (
 	ConsoleOpens   ConsoleMode = ""
 	ConsoleRefuses ConsoleMode = "refuse"
 )
 
-// CustodianName names the holder of a break-glass key: ^[a-z_][a-z0-9._-]{0,30}$, the grammar of people's names. A
-// custodian with the name of somebody in People is that person. Other custodians, such as a safe, are not in People.
+// CustodianName names the holder of a break-glass key: ^[a-z_][a-z0-9._-]{0,30}$, the same as for user names. A
+// custodian with the name of somebody in People is that user. Other custodians, such as a safe, are not in People.
 type CustodianName string
 
 // ParseCustodianName reads the name of a custodian.
@@ -44,13 +44,13 @@ func (n *CustodianName) UnmarshalText(b []byte) error {
 	return err
 }
 
-// Breakglass is the way in that works without any pim-ssh process: sshd alone lets Needed different keys of Custodians
-// into the account breakglass, on every host that enforces. It needs documents of version 4.
+// Breakglass is emergency access that works without any pim-ssh process. On every enforcing host, sshd itself accepts a
+// login to the account breakglass with Needed different keys of Custodians. It requires version 4.
 type Breakglass struct {
 	Needed     int                             `json:"needed"`
-	Custodians map[CustodianName]statement.Key `json:"custodians"` // one key each, held by nobody in People
+	Custodians map[CustodianName]statement.Key `json:"custodians"` // one key each, never also a user's key
 	Longest    statement.Seconds               `json:"longest"`    // no session lasts longer
-	// before a revision counts that they signed for the stewards
+	// how long a revision waits if custodians signed it instead of stewards
 	Delay statement.Seconds `json:"delay"`
 }
 
@@ -101,8 +101,8 @@ func (c *checker) checkConsole() {
 	}
 }
 
-// checkBreakglass refuses a section that any one of several keys could open, or that nobody could change again. It runs after
-// checkBrokers, which collects the machines' keys.
+// checkBreakglass refuses a section under which any one of several keys could log in, or which could never be changed
+// again. It must run after checkBrokers, which creates keyPurposes.
 func (c *checker) checkBreakglass() {
 	b := c.doc.Breakglass
 	path := at("breakglass")
@@ -111,7 +111,7 @@ func (c *checker) checkBreakglass() {
 	}
 	c.checkVersion(path, 4)
 	if b.IsOneKey() {
-		c.minVersion = max(c.minVersion, oneKeyVersion) // older versions are refused below, in their own words
+		c.minVersion = max(c.minVersion, oneKeyVersion) // older versions are refused below, with their released message
 	}
 	isRecoveryKey := b.IsOneKey() && c.doc.V >= oneKeyVersion
 	number := len(b.Custodians)

@@ -18,8 +18,8 @@ var (
 	ErrForeign  = errors.New("not part of this policy history")
 )
 
-// Fork proves that the stewards of one revision signed two different next ones. A program that receives it shows both
-// to people and grants nothing more. errors.Is(err, ErrFork) holds.
+// Fork proves that the stewards of one revision signed two different next ones. A program that receives it reports both
+// and grants nothing more. It matches ErrFork in errors.Is.
 type Fork struct {
 	Revision uint64
 	Known    statement.Proof // the one this chain holds
@@ -35,14 +35,14 @@ func (f *Fork) Error() string {
 // Is makes errors.Is(err, ErrFork) true.
 func (f *Fork) Is(target error) bool { return target == ErrFork }
 
-// Placement says whether a chain has the policy revision that a statement refers to.
+// Placement says whether a chain has the policy revision that a signed message refers to.
 type Placement int
 
-// The closed set of placements. The zero value denies.
+// The possible placements. The zero value denies.
 const (
-	Foreign Placement = iota // not in this chain, and no later revision can add it: refuse the statement
+	Foreign Placement = iota // not in this chain, and no later revision can add it: refuse the message
 	Known                    // a revision of this chain
-	Ahead                    // a later revision than the chain's newest: the judge must catch up before it answers
+	Ahead                    // newer than this chain: the verifier must catch up before it answers
 )
 
 // String returns the placement in lower case.
@@ -58,14 +58,15 @@ func (p Placement) String() string {
 	return fmt.Sprintf("placement %d", int(p))
 }
 
-// Chain is every verified revision, from the first to the current one. It is an immutable value: Advance returns a new
-// one. The zero Chain has no policy and denies everything.
+// Chain is the policy history: every verified revision, from the first to the current one. The manual calls its
+// exported form the signed policy file. It is an immutable value: Advance returns a new one. The zero Chain has no
+// policy and denies everything.
 //
 // Only the newest revision is kept as a Document. Older ones take milliseconds to decode, so do not loop over them: use
 // Versions or Spans.
 //
-// A Chain has no clock. Some revisions count only after a delay (authority.go), which the caller measures. Advance
-// refuses such a revision with *Announced; Adopt accepts it.
+// A Chain has no clock. Some revisions take effect only after a delay (authority.go), which the caller measures.
+// Advance refuses such a revision with *Announced; Adopt accepts it.
 type Chain struct {
 	links  []*link   // links[i] is revision i+1; never changed in place
 	newest *Document // of the last link; nil: it is decoded when it is needed
@@ -94,7 +95,7 @@ func Genesis(p statement.Proof) (Chain, error) {
 //   - ErrKnown: the chain has this revision already
 //   - ErrGap: a revision before it is missing
 //   - *Fork: the stewards signed another revision of the same number
-//   - *Announced: it counts only after a delay
+//   - *Announced: it takes effect only after a delay
 //   - ErrUnsigned, ErrForeign: anything else
 //
 // The receiver does not change.
@@ -111,9 +112,9 @@ func (c Chain) Advance(p statement.Proof) (Chain, error) {
 	return next, nil
 }
 
-// AdvanceOnHost is Advance for a host, which cannot know whether a revision was stopped or overtaken while it waited.
+// AdvanceOnHost is Advance for a host, which cannot know whether a revision was stopped or replaced while it waited.
 // If the host follows such a revision and is then shown what replaced it, that is a *Fork too: the host would otherwise
-// keep granting what the stewards have removed. For brokers, the same rival merely came too late.
+// keep granting what the stewards have removed. For brokers, the same replacement merely came too late.
 func (c Chain) AdvanceOnHost(p statement.Proof) (Chain, error) {
 	next, err := c.Advance(p)
 	var late *lateReplacement
@@ -131,8 +132,9 @@ type lateReplacement struct {
 
 func (l *lateReplacement) Unwrap() error { return l.error }
 
-// CatchUp is Advance for a revision that an authenticated broker says is in force, and a caller that cannot tell since
-// when it has existed. It relies on the broker for the stewards' delay, but never for the custodians'.
+// CatchUp is Advance for a caller that cannot tell how long a revision has existed, when an authenticated broker
+// reports that it is in effect. It trusts the broker that the stewards' delay is over, but never that the custodians'
+// is.
 func (c Chain) CatchUp(p statement.Proof) (Chain, error) {
 	next, err := c.Advance(p)
 	var waiting *Announced
@@ -142,7 +144,7 @@ func (c Chain) CatchUp(p statement.Proof) (Chain, error) {
 	return next, err
 }
 
-// Adopt is Advance without any delay. Callers must know that the delay is over: the revision was in force here before,
+// Adopt is Advance without any delay. Callers must know that the delay is over: the revision was in effect here before,
 // the replicated log says so, or the chain comes from a trusted source.
 func (c Chain) Adopt(p statement.Proof) (Chain, error) {
 	if len(c.links) == 0 {
@@ -188,9 +190,10 @@ func (c Chain) follows(doc *Document, signers []statement.Signer, p statement.Pr
 	return unsigned, known.conflict(by, p, doc.Revision == newest)
 }
 
-// conflict returns the error for another validly signed revision of this link's number. It is a fork only if stewards
-// signed both to count at once. Otherwise the first revision that counted stays. So a revision that was stopped or
-// overtaken during its delay is harmless, and so are lost stewards' keys that turn up after custodians replaced them.
+// conflict returns the error for another validly signed revision with this link's number. It is a fork only if stewards
+// signed both to take effect immediately. Otherwise the revision that took effect first remains. So a revision that was
+// stopped or replaced during its delay is harmless, and so are lost stewards' keys that turn up after custodians
+// replaced them.
 func (l *link) conflict(by authority, other statement.Proof, isNewest bool) error {
 	fork := &Fork{Revision: l.document().Revision, Known: l.proof(), Other: other}
 	taken := fmt.Errorf("the stewards signed a different revision with this number, which is already in effect: %w", ErrForeign)
@@ -199,7 +202,8 @@ func (l *link) conflict(by authority, other statement.Proof, isNewest bool) erro
 		return fork
 	case l.by == byStewardsDelayed && by == byStewards:
 		return &lateReplacement{taken, fork}
-	case l.by == byStewardsDelayed && by == byOneSteward && isNewest: // stewards build on no revision that was stopped
+	case l.by == byStewardsDelayed && by == byOneSteward && isNewest:
+		// Stewards do not build on a revision that was stopped, so a stop matters only until there is a later revision.
 		return &lateReplacement{taken, fork}
 	case l.document().Stops == other.Hash().String():
 		return fmt.Errorf("a steward has stopped it: %w", ErrForeign)
@@ -229,7 +233,7 @@ func (c Chain) Current() *Document {
 	return c.links[len(c.links)-1].document()
 }
 
-// Ref returns number and hash of the newest revision, as statements carry it; zero for the zero Chain.
+// Ref returns the number and hash of the newest revision, as signed messages carry it; zero for the zero Chain.
 func (c Chain) Ref() statement.PolicyRef {
 	if len(c.links) == 0 {
 		return statement.PolicyRef{}
@@ -260,7 +264,7 @@ func (c Chain) RevisionOf(hash statement.Hash) uint64 {
 	return uint64(i + 1)
 }
 
-// Place says whether the chain has the policy revision that a statement refers to.
+// Place says whether the chain has the policy revision that a signed message refers to.
 func (c Chain) Place(ref statement.PolicyRef) Placement {
 	newest := uint64(len(c.links))
 	switch {

@@ -19,15 +19,16 @@ var nameGrammar = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^[a-z][a-z0-9-]*$`) // a counted repeat would be slow to compile
 })
 
-// reserved accounts belong to the machine, not to a person.
+// reserved accounts belong to the system, not to a user.
 var reserved = map[statement.Account]string{
 	"root":            "uid 0",
 	BreakglassAccount: "the break-glass account",
 	"pim-principals":  "sshd's helper account",
 }
 
-// Check returns nil or every rule that the document breaks, as Problems. A document that passes cannot lock its people
-// out: they can sign the next revision, and every request that somebody may file can be approved.
+// Check returns every rule that the document breaks, as Problems, or nil. It guards against lockouts: in a document
+// that passes, there are enough stewards to sign the next revision, and enough approvers for every request. It cannot
+// count the members of SSO groups, and assumes that there are enough.
 func (d *Document) Check() error {
 	c := newChecker(d)
 	c.checkHeader()
@@ -46,7 +47,7 @@ func (d *Document) CheckRules() error {
 type checker struct {
 	doc         *Document
 	problems    Problems
-	keyPurposes map[statement.Key]string // the purpose of each key that belongs to no person
+	keyPurposes map[statement.Key]string // what each key of a broker or a custodian is used for
 	minVersion  int                      // the highest that checkVersion has been given
 }
 
@@ -245,7 +246,7 @@ func (c *checker) checkStewards() {
 	}
 }
 
-// checkRequiredUsers checks a list of people that must not be empty.
+// checkRequiredUsers checks a list of users that must not be empty.
 func (c *checker) checkRequiredUsers(path []string, people []statement.Person) {
 	if len(people) == 0 {
 		c.report(path, "names no user: add at least one from people")
@@ -253,7 +254,7 @@ func (c *checker) checkRequiredUsers(path []string, people []statement.Person) {
 	c.checkKnown(path, people)
 }
 
-// checkKnown checks that a list of people is a set, and that the document has them all.
+// checkKnown checks that a list of users is a set, and that the document has them all.
 func (c *checker) checkKnown(path []string, people []statement.Person) {
 	checkSet(c, path, people)
 	for _, person := range people {
@@ -267,7 +268,7 @@ func at(path ...string) []string { return path }
 
 func below(path []string, more ...string) []string { return slices.Concat(path, more) }
 
-// checkSet reports members of a list that are out of order or there twice.
+// checkSet reports members of a list that are out of order or repeated.
 func checkSet[T cmp.Ordered](c *checker, path []string, list []T) {
 	for i := 1; i < len(list); i++ {
 		member := fmt.Sprint(list[i])
@@ -279,7 +280,7 @@ func checkSet[T cmp.Ordered](c *checker, path []string, list []T) {
 	}
 }
 
-// checkNames checks that a list of groups and people is a set of names that each pass a check.
+// checkNames checks that a list of groups and users is a set of names that each pass a check.
 func (c *checker) checkNames(path []string, names []Name, check func([]string, Name) bool) bool {
 	checkSet(c, path, names)
 	allValid := true
@@ -290,7 +291,7 @@ func (c *checker) checkNames(path []string, names []Name, check func([]string, N
 	return allValid
 }
 
-// checkName checks that the document has a group or a person of this name.
+// checkName checks that the document has a group or a user of this name.
 func (c *checker) checkName(path []string, name Name) bool {
 	_, isGroup := c.doc.Groups[GroupName(name)]
 	_, isPerson := c.doc.People[statement.Person(name)]

@@ -34,7 +34,8 @@ func (c *checker) checkBrokers() {
 	}
 }
 
-// checkBrokerKey checks that a broker's key has one purpose: it is no other broker's, no CA's and no person's key.
+// checkBrokerKey checks that a broker's key has only one purpose, and is not shared with another broker or a user. The
+// path is brokers, the broker's name, and the purpose.
 func (c *checker) checkBrokerKey(path []string, key statement.Key) {
 	if _, err := statement.ParseKey(string(key)); err != nil {
 		c.report(path, "%v", err)

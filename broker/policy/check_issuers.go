@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Bounds of issuers and machines.
+// Limits of identity providers and workload identities.
 const (
 	MaxIssuers = 16
 	MaxClaim   = 256 // bytes of a subject, a group, and the name or the value of a claim
@@ -83,9 +83,10 @@ func (c *checker) checkIssuerKeys(path []string, issuer Issuer) {
 	}
 }
 
-// checkIssuerClaims checks how an issuer's tokens speak of people.
+// checkIssuerClaims checks the settings that map an identity provider's tokens to users.
 func (c *checker) checkIssuerClaims(path []string, issuer Issuer) {
 	if issuer.Client == "" {
+		// Clear the fields that are allowed without a client, in this copy, to see whether any other is set.
 		issuer.URL = ""
 		issuer.KeysURL = ""
 		issuer.Keys = nil
@@ -163,7 +164,7 @@ func (c *checker) checkMachine(name statement.Person, m Machine) {
 	c.checkDuration(below(path, "lasts"), m.Lasts)
 }
 
-// checkSubjects checks who a listed person is at the issuers.
+// checkSubjects checks a listed user's SSO subjects.
 func (c *checker) checkSubjects(path []string, person statement.Person, entry PersonEntry) {
 	for _, issuer := range slices.Sorted(maps.Keys(entry.Subjects)) {
 		itemPath := below(path, "subjects", string(issuer))

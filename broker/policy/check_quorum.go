@@ -6,10 +6,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// maxSlots limits the approvals that a role may need in all, so that judging a dossier takes a bounded time.
+// maxSlots limits the approvals that a role may need in total, so that verifying a grant proof takes bounded time.
 const maxSlots = 20
 
-// checkQuorum checks that everybody who may ask for the role can get enough approvals. Nobody can approve their own
+// checkQuorum checks that everybody who may request the role can get enough approvals. Nobody can approve their own
 // request.
 func (c *checker) checkQuorum(path []string, role Role) {
 	need := role.Approvals
@@ -67,7 +67,7 @@ func (c *checker) checkPart(path []string, part Part) bool {
 	return true
 }
 
-// hasSSOGroup reports whether people may approve whom the policy cannot count.
+// hasSSOGroup reports whether the approvers include an SSO group, whose members the policy cannot count.
 func (p Part) hasSSOGroup() bool { return len(DirectoryGroups(p.From)) > 0 }
 
 func (c *checker) checkFallback(path []string, role Role) bool {

@@ -7,15 +7,15 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file checks a role that rests on a provider's word.
+// This file checks roles that trust an identity provider to say who a user is.
 
-// checkRequester checks a name that may ask: also a group in a directory, or a machine.
+// checkRequester checks the name of a requester: a user, a group, an SSO group or a workload identity.
 func (c *checker) checkRequester(path []string, name Name) bool {
 	_, isMachine := c.doc.Machines[statement.Person(name)]
 	return isMachine || c.checkApprover(path, name)
 }
 
-// checkApprover checks a name that may approve: also a group in a directory.
+// checkApprover checks the name of an approver: a user, a group or an SSO group.
 func (c *checker) checkApprover(path []string, name Name) bool {
 	if _, inDirectory := name.Issuer(); inDirectory {
 		return c.checkDirectoryGroup(path, name)
@@ -27,7 +27,8 @@ func (c *checker) checkApprover(path []string, name Name) bool {
 	return c.checkName(path, name)
 }
 
-// checkTrusts refuses a role that a provider can open alone, unless the role says so.
+// checkTrusts refuses a role that a compromised identity provider could obtain alone, unless the role lists that
+// provider under trusts.
 func (c *checker) checkTrusts(path []string, role Role) {
 	checkSet(c, path, role.Trusts)
 	for _, issuer := range role.Trusts {
@@ -51,8 +52,8 @@ func (c *checker) checkTrusts(path []string, role Role) {
 	}
 }
 
-// checkDistinctUsers refuses a role in which one human could count as two: once by sign-in, and once by a listed key or by
-// another sign-in.
+// checkDistinctUsers refuses a role in which one user could act as two: once through SSO, and once with a listed key or
+// through another identity provider. They could then approve twice, or approve their own request.
 func (c *checker) checkDistinctUsers(path []string, role Role) {
 	hasSSOApprovers := len(issuersOfGroups(role.ApproverNames())) > 0
 	listed := role.ApproverNames()
@@ -76,7 +77,7 @@ func (c *checker) checkDistinctUsers(path []string, role Role) {
 	}
 }
 
-// checkSSORequesters refuses what askers without a listed key could never use.
+// checkSSORequesters refuses what requesters without a listed key could never use.
 func (c *checker) checkSSORequesters(path []string, role Role) {
 	needsAccount := role.RaisesOwnAccount()
 	for _, name := range role.AskerNames() {
@@ -97,7 +98,7 @@ func (c *checker) checkSSORequesters(path []string, role Role) {
 	}
 }
 
-// issuersOfGroups returns the issuers in whose directories some of the names are, sorted.
+// issuersOfGroups returns the identity providers of the SSO groups among the names, sorted.
 func issuersOfGroups(names []Name) []statement.IssuerName {
 	var issuers []statement.IssuerName
 	for _, group := range DirectoryGroups(names) {

@@ -6,15 +6,15 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// FactorKind is a kind of second factor.
+// FactorKind is an MFA method.
 type FactorKind string
 
-// The closed set of second factors. The zero value is none: the signature of the statement is enough.
+// The MFA methods. The zero value requires no MFA: the message's signature is enough.
 const (
 	NoFactor     FactorKind = ""
 	SecurityKey  FactorKind = "security-key" // a security key signs, with touch and verification; hosts check it
-	TOTP         FactorKind = "totp"         // a code of RFC 6238; only brokers can check it
-	SignInFactor FactorKind = "sign-in"      // the provider's token shows one; hosts check it
+	TOTP         FactorKind = "totp"         // a TOTP code (RFC 6238); only brokers can check it
+	SignInFactor FactorKind = "sign-in"      // the identity provider's token shows MFA; hosts check it
 
 	SecurityKeyTouch FactorKind = "security-key-touch" // SecurityKey without verification; only for stewards and operators
 )
@@ -28,24 +28,27 @@ func (k FactorKind) StrongerThan(other FactorKind) bool { return factorRanks[k] 
 func (k FactorKind) ShownBy(s statement.Signer) bool {
 	touched := s.Key.SecurityKey() && s.Presence && !s.Synced
 	switch k {
+	case NoFactor:
+		return true
 	case SecurityKeyTouch:
 		return touched
 	case SecurityKey:
 		return touched && s.Verified
-	default:
-		return k == NoFactor
+	case TOTP, SignInFactor: // a signature cannot show these
 	}
+	return false
 }
 
-// Factors are the second factors that a role needs.
+// Factors are the MFA methods that a role requires of requesters (Ask) and approvers.
 type Factors struct {
 	Ask     FactorKind `json:"ask,omitzero"`
 	Approve FactorKind `json:"approve,omitzero"`
-	// how long a code or a sign-in counts; 0: each statement needs its own code, and a sign-in counts while it lasts
+	// How long a TOTP code or an SSO login satisfies MFA. With 0, each signed message needs its own TOTP code, and an SSO
+	// login is accepted until it expires.
 	Fresh statement.Seconds `json:"fresh,omitzero"`
 }
 
-// RequestFactor returns the second factor that a request needs.
+// RequestFactor returns the MFA that a request needs.
 func (d *Document) RequestFactor(r statement.Request) FactorKind {
 	if d.Preapproved(r) {
 		return NoFactor
@@ -53,18 +56,18 @@ func (d *Document) RequestFactor(r statement.Request) FactorKind {
 	return d.Roles[r.Role].Factors.Ask
 }
 
-// NeedsTouch reports whether the role opens without approval, but only for a security key's signature.
+// NeedsTouch reports whether the role is granted without approval, but only for a security key's signature.
 func (r Role) NeedsTouch() bool {
 	return r.NeedsNoApproval() && !r.PlainKey && r.Factors.Ask != SignInFactor
 }
 
-// Budget limits how long one person can have a role: Time within the last Per.
+// Budget limits how long one user can have a role: Time within the last Per.
 type Budget struct {
 	Time statement.Seconds `json:"time"`
 	Per  statement.Seconds `json:"per"`
 }
 
-// Hook is a web service that brokers ask before they accept a request or open a grant. It can only refuse, or demand
+// Hook is a web service that brokers call before they accept a request or open a grant. It can only refuse, or demand
 // more approvals.
 type Hook struct {
 	URL string        `json:"url"`

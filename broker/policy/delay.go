@@ -9,11 +9,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// With Stewards.Delay, a revision that stewards signed waits, unless it can give nobody anything. This file decides
+// With Stewards.Delay, a revision that stewards signed waits, unless it gives nobody more access. This file decides
 // which revisions those are. It lists what may shrink, and requires everything else to be unchanged, so a change to a
 // field that is added later waits too.
 
-// delayVersion is the version of documents that added Stewards.Delay and Document.Stops.
+// delayVersion is the format version that added Stewards.Delay and Document.Stops.
 const delayVersion = 6
 
 // Delays reports whether this document makes the next revision wait if only stewards sign it.
@@ -24,9 +24,10 @@ func (d *Document) Delays(next *Document) bool {
 // onlyRemoves reports whether next differs from this document only by its expiry, its name and the descriptions of
 // roles, and by removing users, keys or eligibility.
 //
-// Some removals give more power, and do not count: that of a steward or a steward's key, who could then stop nothing; of
-// a role, whose accounts would accept ordinary logins again; of a part of a quorum or of any other condition; and of a
-// user's SSO subject, which would turn one user into two who can approve each other.
+// Some removals give more power, so they still wait. A removed steward, or a steward without their key, could stop
+// nothing. The accounts of a removed role would accept ordinary logins again. Removing a part of a quorum, or any other
+// condition, makes a grant easier to get. Removing an SSO subject would turn one user into two who can approve each
+// other.
 func (d *Document) onlyRemoves(next *Document) bool {
 	// rest is next without the changes that are permitted, so it must equal this document.
 	rest := next.rules()
@@ -40,7 +41,8 @@ func (d *Document) onlyRemoves(next *Document) bool {
 	rest.Blockers = d.Blockers
 	rest.Name = d.Name
 	for key := range next.Pins {
-		// Pinning a key that can no longer sign for an operator makes statements valid that were in doubt.
+		// A pin confirms what a key has signed (pins.go). If the key can no longer sign for an operator, that makes host
+		// enrolments and removals valid that were in doubt.
 		if !d.AcceptsOperator(statement.Signer{Key: key, Presence: true, Verified: true}) {
 			return false
 		}
@@ -64,7 +66,7 @@ func (d *Document) onlyRemovesPeople(next *Document) bool {
 		}
 	}
 	if len(next.People) < len(d.People) && d.opensDirectoryAccounts() {
-		return false // a directory user with the same account name could log in to the removed user's account
+		return false // an SSO user with the same account name could log in to the removed user's account
 	}
 	return shrinks(d.People, next.People, func(before, after PersonEntry) bool {
 		shrunk := isSubset(before.Keys, after.Keys) && isSubset(before.Passkeys, after.Passkeys)

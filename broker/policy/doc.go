@@ -9,8 +9,14 @@
 // Every zero value denies: a zero Document has no users, a zero Selector selects no host, a zero Chain has no revision,
 // and an empty list means nobody.
 //
-// Read document.go and role.go first, then payload.go, check.go and chain.go. No access decision depends on draft.go,
-// routine.go, sort.go, version.go, check_usable.go or check_brokeronly.go.
+// Released names keep some older words. A Person is a user, a Machine is a workload identity, an Issuer is an identity
+// provider, and a SignIn is an SSO login. A "version" is a version of the signed format, and a "revision" is one signed
+// policy. A "listed" user or key is one that the policy itself contains, so it does not depend on SSO.
+//
+// Read document.go and role.go first, then payload.go, chain.go and authority.go, which show why a broker cannot change
+// the policy. Then read eligibility.go, quorum.go and signin.go for who may request and approve, and check.go for what
+// they can assume. No access decision depends on draft.go, routine.go, sort.go, version.go, check_usable.go or
+// check_brokeronly.go.
 //
 // # Adding a field to a role
 //

@@ -2,10 +2,10 @@ package policy
 
 import "pim-ssh/broker/statement"
 
-// GroupName names a group of people: ^[a-z][a-z0-9-]{0,62}$, and never the name of a person.
+// GroupName names a group of users: ^[a-z][a-z0-9-]{0,62}$, and never the name of a user.
 type GroupName string
 
-// Name is a group, a person, a machine, or a DirectoryGroup, as written in a role.
+// Name is a group, a user, a workload identity or an SSO group (see DirectoryGroup), as written in a role.
 type Name string
 
 // Document is one revision of the policy: the JSON object that stewards sign. One document has exactly one encoding:
@@ -30,13 +30,13 @@ type Document struct {
 	Breakglass *Breakglass                `json:"breakglass,omitzero"`
 	Alerts     map[AlertRule]AlertSetting `json:"alerts,omitempty"`
 
-	// From version 5 on. `policy sign` writes it, and policy.yaml has no word for it: see pins.go.
+	// From version 5 on. `policy sign` writes it, and policy.yaml has no key for it: see pins.go.
 	Pins map[statement.Key][]Pin `json:"pins,omitempty"`
 
 	// From version 5 on.
 	Issuers       map[statement.IssuerName]Issuer `json:"issuers,omitempty"`
 	Machines      map[statement.Person]Machine    `json:"machines,omitempty"`
-	AuditorGroups []Name                          `json:"auditor_groups,omitempty"` // in directories
+	AuditorGroups []Name                          `json:"auditor_groups,omitempty"` // SSO groups
 	Pools         map[statement.PoolName]Pool     `json:"pools,omitempty"`
 
 	ListedKeysOnly *ListedKeysOnly `json:"listed_keys_only,omitzero"` // from version 5 on
@@ -49,7 +49,7 @@ type Document struct {
 
 	HostAddresses map[statement.HostName][]string `json:"host_addresses,omitempty"` // from version 7 on; see AddressesOf
 
-	// From version 6 on: the hash of the waiting revision that this one stops. policy.yaml has no word for it: see stop.go.
+	// From version 6 on: the hash of the waiting revision that this one stops. policy.yaml has no key for it: see stop.go.
 	Stops string `json:"stops,omitzero"`
 
 	OperatorSecondFactor FactorKind `json:"operator_second_factor,omitzero"` // from version 6 on; see adminfactor.go
@@ -69,24 +69,24 @@ type Document struct {
 	adminRoles map[statement.Admin][]statement.RoleName // with owners: see rolesMaking
 }
 
-// Version is the newest version of documents, and OldestVersion the oldest that a release signed. The rules for an
-// older version never change, because every record is judged again by newer builds.
+// Version is the newest format version, and OldestVersion the oldest that a release signed. The rules for an
+// older version never change, because newer releases verify the whole audit log again.
 const (
 	Version       = 7
 	OldestVersion = 2
 )
 
-// PersonEntry is what the policy holds about one person.
+// PersonEntry is what the policy lists for one user. Released names say Person and People for users.
 type PersonEntry struct {
-	Keys    []statement.Key   `json:"keys"`             // each signs for the person; at least one
-	Account statement.Account `json:"account,omitzero"` // the person's own login on every host; "" for a blocker
-	// from version 5 on: who the person is at each issuer; "": nobody
+	Keys    []statement.Key   `json:"keys"`             // each signs for the user; at least one
+	Account statement.Account `json:"account,omitzero"` // the user's own login on every host; "" for a blocker
+	// from version 5 on: the user's subject at each identity provider, or "" if they have no account there
 	Subjects map[statement.IssuerName]string `json:"subjects,omitempty"`
-	// from version 5 on: they sign for the person on the Page, and only decisions, ends and sessions
+	// from version 5 on: they sign only at the mobile approval server, and only decisions, ends of grants and API sessions
 	Passkeys []statement.Key `json:"passkeys,omitempty"`
 }
 
-// Stewards may sign the next revision: Threshold distinct people of People, however many keys each has.
+// Stewards may sign the next revision: Threshold distinct users of People, however many keys each has.
 type Stewards struct {
 	Threshold int                `json:"threshold"`
 	People    []statement.Person `json:"people"`
@@ -97,8 +97,8 @@ type Stewards struct {
 
 // Broker is one member of the cluster.
 type Broker struct {
-	Address  string        `json:"address"`  // host:port that people, hosts and brokers dial
-	Identity statement.Key `json:"identity"` // ssh-ed25519: its TLS and statement key
+	Address  string        `json:"address"`  // host:port that users, hosts and brokers dial
+	Identity statement.Key `json:"identity"` // ssh-ed25519: its key for TLS and signed messages
 	CA       statement.Key `json:"ca"`       // signs certificates, never a security key
-	Log      statement.Key `json:"log"`      // ssh-ed25519: signs checkpoints of the record and nothing else
+	Log      statement.Key `json:"log"`      // ssh-ed25519: signs checkpoints of the audit log and nothing else
 }

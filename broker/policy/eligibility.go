@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Eligibility lets Who ask for a role from From until Until, on Hosts. A zero From means always, a zero Until for ever,
-// and no Hosts every host of the role.
+// Eligibility lets Who request a role between From and Until, on Hosts. A zero From or Until sets no limit, and nil
+// Hosts means every host of the role.
 type Eligibility struct {
 	Who   Name           `json:"who"`
 	From  statement.Time `json:"from,omitzero"`
@@ -17,7 +17,7 @@ type Eligibility struct {
 	Hosts *Selector      `json:"hosts,omitzero"`
 }
 
-// Covers reports whether the eligibility holds at this moment on this host.
+// Covers reports whether the eligibility applies at this moment on this host.
 func (e Eligibility) Covers(name statement.HostName, labels map[string]string, now statement.Time) bool {
 	isCurrent := now >= e.From && (e.Until == 0 || now < e.Until)
 	return isCurrent && (e.Hosts == nil || e.Hosts.Selects(name, labels))
@@ -38,7 +38,7 @@ func (e Eligibility) String() string {
 	return text
 }
 
-// EligibilityOf returns the eligibilities of Eligible, Dated and Active that include the person, in that order.
+// EligibilityOf returns the eligibilities of Eligible, Dated and Active that include the user, in that order.
 func (d *Document) EligibilityOf(person statement.Person, name statement.RoleName) []Eligibility {
 	role := d.Roles[name]
 	var eligibilities []Eligibility
@@ -49,7 +49,7 @@ func (d *Document) EligibilityOf(person statement.Person, name statement.RoleNam
 	return append(eligibilities, d.ActiveEligibilityOf(person, name)...)
 }
 
-// ActiveEligibilityOf returns the eligibilities of Active that include the person.
+// ActiveEligibilityOf returns the eligibilities of Active that include the user.
 func (d *Document) ActiveEligibilityOf(person statement.Person, name statement.RoleName) []Eligibility {
 	return d.eligibilitiesOf(d.Roles[name].Active, person)
 }
@@ -66,13 +66,13 @@ func (d *Document) Preapproved(r statement.Request) bool {
 	return d.ActiveFor(r.Person, r.Role, r.Hosts, r.EarliestStart())
 }
 
-// ActiveEverywhere reports whether an eligibility of Active covers the person on every host of the role at a time.
+// ActiveEverywhere reports whether an eligibility of Active covers the user on every host of the role at a time.
 func (d *Document) ActiveEverywhere(person statement.Person, name statement.RoleName, from statement.Time) bool {
 	return slices.ContainsFunc(d.ActiveEligibilityOf(person, name),
 		func(e Eligibility) bool { return e.Hosts == nil && e.Covers("", nil, from) })
 }
 
-// ActiveFor reports whether eligibilities of Active cover the person on every one of the hosts at a time.
+// ActiveFor reports whether eligibilities of Active cover the user on every one of the hosts at a time.
 func (d *Document) ActiveFor(person statement.Person, name statement.RoleName, hosts []statement.HostName,
 	from statement.Time) bool {
 	eligibilities := d.ActiveEligibilityOf(person, name)
@@ -84,7 +84,7 @@ func (d *Document) ActiveFor(person statement.Person, name statement.RoleName, h
 	return len(hosts) > 0
 }
 
-// includes reports whether one of the names is the person, or a group with the person.
+// includes reports whether one of the names is the user, or a group with the user.
 func (d *Document) includes(names []Name, person statement.Person) bool {
 	if s := d.SignInOf(person); s != nil && slices.ContainsFunc(names, s.inGroup) {
 		return true
@@ -104,7 +104,7 @@ func (d *Document) includes(names []Name, person statement.Person) bool {
 	return false
 }
 
-// contains searches a list of people, which is sorted if the document was parsed.
+// contains searches a list of users, which is sorted if the document was parsed.
 func (d *Document) contains(people []statement.Person, person statement.Person) bool {
 	if d.owners == nil {
 		return slices.Contains(people, person)

@@ -9,7 +9,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// ExemptKey is a program's key that opens an account without a grant, for one command. It stands in a host's settings.
+// ExemptKey is a program's key that can log in to an account without a grant, to run one command. It is set in
+// host.yaml, not in the signed policy.
 type ExemptKey struct {
 	Account statement.Account
 	Key     statement.Key

@@ -6,16 +6,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Exposure says what a compromised provider could do to a role, beside keeping its people out.
+// Exposure says what a compromised identity provider could do to a role, besides locking its users out.
 type Exposure struct {
-	Asks     bool `json:"asks"`     // in the name of anybody in the role's groups, or of its machines
-	Approves bool `json:"approves"` // some of the approvals that a request needs, or all
-	Opens    bool `json:"opens"`    // with nobody's help
+	Asks     bool `json:"asks"`     // request it as a member of its SSO groups, or as its workload identities
+	Approves bool `json:"approves"` // give some or all of the approvals that a request needs
+	Opens    bool `json:"opens"`    // obtain a grant without anyone's help
 }
 
-// Exposure returns the issuers that a role depends on, and what the names in the role allow each of them. Check uses it
-// to decide which roles need trusts, so its results must never change. It ignores dates, hosts, the lifetime of tokens
-// and keys that issuers share; package exposure takes those into account.
+// Exposure returns the identity providers that a role depends on, and what the names in the role allow each of them.
+// Check uses it to decide which roles need trusts, so its results must never change. It ignores dates, hosts, the
+// lifetime of tokens and keys that identity providers share; package exposure takes those into account.
 func (d *Document) Exposure(name statement.RoleName) map[statement.IssuerName]Exposure {
 	role := d.Roles[name]
 	all := map[statement.IssuerName]Exposure{}
@@ -49,11 +49,13 @@ func (d *Document) Exposure(name statement.RoleName) map[statement.IssuerName]Ex
 // providerFills reports whether a compromised provider could give all approvals of one part of a role's quorum.
 func (d *Document) providerFills(issuer statement.IssuerName, role Role, part Part) bool {
 	isFromIssuer := func(n Name) bool { return d.IssuerOf(n) == issuer }
-	isFallbackApprover := slices.ContainsFunc(role.Fallback, func(f Fallback) bool { return slices.ContainsFunc(f.From, isFromIssuer) })
+	isFallbackApprover := slices.ContainsFunc(role.Fallback, func(f Fallback) bool {
+		return slices.ContainsFunc(f.From, isFromIssuer)
+	})
 	return role.Factors.Approve != SecurityKey && (isFallbackApprover || slices.ContainsFunc(part.From, isFromIssuer))
 }
 
-// IssuerOf returns the issuer that speaks for a directory's group or a machine, and "" for any other name.
+// IssuerOf returns the identity provider of an SSO group or a workload identity, and "" for any other name.
 func (d *Document) IssuerOf(name Name) statement.IssuerName {
 	if issuer, inDirectory := name.Issuer(); inDirectory {
 		return issuer
@@ -61,7 +63,7 @@ func (d *Document) IssuerOf(name Name) statement.IssuerName {
 	return d.Machines[statement.Person(name)].Issuer
 }
 
-// RequesterNames returns who may ask for the role and is not Active.
+// RequesterNames returns the names in Eligible and Dated, whose requests are subject to approval and MFA.
 func (r Role) RequesterNames() []Name {
 	names := slices.Clone(r.Eligible)
 	for _, e := range r.Dated {
@@ -70,7 +72,7 @@ func (r Role) RequesterNames() []Name {
 	return names
 }
 
-// AskerNames returns everybody who may ask for the role.
+// AskerNames returns the names of all requesters: RequesterNames and the names in Active.
 func (r Role) AskerNames() []Name {
 	names := r.RequesterNames()
 	for _, e := range r.Active {
@@ -79,5 +81,5 @@ func (r Role) AskerNames() []Name {
 	return names
 }
 
-// Names returns everybody who may ask for the role or approve it.
+// Names returns everybody who may request the role or approve it.
 func (r Role) Names() []Name { return append(r.AskerNames(), r.ApproverNames()...) }

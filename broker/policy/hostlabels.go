@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// hostLabelsVersion is the version of documents that added Document.HostLabels.
+// hostLabelsVersion is the format version that added Document.HostLabels.
 const hostLabelsVersion = 6
 
 // HostLabels gives hosts their labels by name. They replace all labels of the enrolment, also for a machine that enrols

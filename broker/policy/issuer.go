@@ -7,61 +7,62 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Issuer is an OpenID Connect provider whose tokens count. One without Client speaks for machines only, and has none of
-// the fields after it. Claims are named by their paths, as in package idtoken.
+// Issuer is an identity provider (OIDC) whose tokens the policy accepts. One without Client is only for workload
+// identities, and has none of the fields after Client. Claims are named by their paths, as in package idtoken.
 type Issuer struct {
 	URL     string        `json:"url"`               // exactly as its tokens have it in iss
-	KeysURL string        `json:"keys_url,omitzero"` // where each judge fetches its keys
-	Keys    []idtoken.Key `json:"keys,omitempty"`    // in place of KeysURL
-	CA      string        `json:"ca,omitzero"`       // certificates in PEM, in place of the system's
+	KeysURL string        `json:"keys_url,omitzero"` // where each verifier fetches its keys
+	Keys    []idtoken.Key `json:"keys,omitempty"`    // instead of KeysURL
+	CA      string        `json:"ca,omitzero"`       // certificates in PEM, instead of the system's
 
-	Client string `json:"client,omitzero"` // the only audience of people's tokens
-	// some providers want one from programs on a desktop too; it is as public as the policy
+	Client string `json:"client,omitzero"` // the only audience of users' tokens
+	// some providers require one even from desktop programs; it is as public as the policy
 	ClientSecret string            `json:"client_secret,omitzero"`
-	Scopes       []string          `json:"scopes,omitempty"` // what pim-ssh login asks for beside openid
-	Subject      string            `json:"subject,omitzero"` // the claim that is one human's for ever
-	Name         string            `json:"name,omitzero"`    // the claim by which people know them
+	Scopes       []string          `json:"scopes,omitempty"` // what pim-ssh login requests besides openid
+	Subject      string            `json:"subject,omitzero"` // the claim with the user's permanent ID
+	Name         string            `json:"name,omitzero"`    // the claim with their user name
 	Account      string            `json:"account,omitzero"` // the claim with their login on hosts; "": they have none
 	Groups       string            `json:"groups,omitzero"`  // the claim with their groups
 	Domain       string            `json:"domain,omitzero"`  // "@" and this are cut from the end of name and account
 	Claims       map[string]string `json:"claims,omitempty"` // what every token must say
-	// a token shows a second factor if one of these claims has one of its values
+	// a token shows MFA if one of these claims has one of its values
 	SecondFactor map[string][]string `json:"second_factor,omitempty"`
-	SinceIssued  bool                `json:"since_issued,omitzero"` // a sign-in dates from iat, not from auth_time
-	Lasts        statement.Seconds   `json:"lasts,omitzero"`        // no window ends later after a sign-in that it rests on
+	SinceIssued  bool                `json:"since_issued,omitzero"` // an SSO login dates from iat, not from auth_time
+	Lasts        statement.Seconds   `json:"lasts,omitzero"`        // a window ends at most this long after an SSO login that it depends on
 }
 
-// Machine is a pipeline or a cloud's instance: whoever shows a token of Issuer that has exactly these Claims. It may ask
-// like a person of its name. It has no account of its own, and never approves.
+// Machine is a workload identity, such as a CI job or a cloud instance: whoever presents a token from Issuer with
+// exactly these values of Claims. It requests roles under its name, as a user does. It has no account of its own, and
+// can never approve.
 type Machine struct {
 	Issuer statement.IssuerName `json:"issuer"`
 	Claims map[string]string    `json:"claims"`
-	Lasts  statement.Seconds    `json:"lasts"` // no window ends later after its token was issued
+	Lasts  statement.Seconds    `json:"lasts"` // a window ends at most this long after its token was issued
 }
 
-// KeySource says where an issuer's keys come from. Keys that came from elsewhere never count for it.
+// KeySource says where an identity provider's keys come from. Keys from any other source never verify its tokens.
 type KeySource struct {
 	URL string `json:"url"`
 	CA  string `json:"ca,omitzero"`
 }
 
-// KeySource returns where the issuer's keys are fetched. Its URL is empty if the policy lists them.
+// KeySource returns where the identity provider's keys are fetched. Its URL is empty if the policy lists them.
 func (i Issuer) KeySource() KeySource { return KeySource{i.KeysURL, i.CA} }
 
-// KeySet is keys that a judge has fetched.
+// KeySet holds the keys that a verifier, such as a host or a broker, has fetched from one source.
 type KeySet struct {
 	From KeySource     `json:"from"`
 	Keys []idtoken.Key `json:"keys"`
 }
 
-// WithKeys returns the chain of a judge who believes these keys of providers, and no others. Later and earlier revisions
-// of the chain keep them. The caller must not change them.
+// WithKeys returns a chain that trusts these fetched keys of identity providers, instead of any that it had before.
+// Chains that are derived from it keep them. The caller must not change them.
 func (c Chain) WithKeys(sets []KeySet) Chain {
 	c.keys = sets
 	return c
 }
 
-// KeysOf returns the keys that may have signed an issuer's tokens.
+// KeysOf returns the keys that may have signed an identity provider's tokens.
 func (c Chain) KeysOf(i Issuer) []idtoken.Key {
 	if i.KeysURL == "" {
 		return i.Keys

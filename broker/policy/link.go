@@ -92,7 +92,7 @@ var decoded = struct {
 	size uint32 // of their payloads
 }{docs: map[*link]*Document{}}
 
-// The cache holds so many bytes of payloads, or so many revisions if they are large.
+// The cache holds up to decodedBytes of payloads, but always has capacity for decodedRevisions.
 const (
 	decodedBytes     = 1 << 20
 	decodedRevisions = 8
@@ -106,7 +106,8 @@ func (l *link) document() *Document {
 		return doc
 	}
 	doc, err := l.decode()
-	if err != nil { // to go on without the revision would lift the limits that it sets
+	if err != nil {
+		// Continuing without the revision would lift the limits that it sets.
 		panic(fmt.Sprintf("verified policy %s has changed in memory: %v", l.hash, err))
 	}
 	decoded.size += l.size

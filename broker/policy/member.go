@@ -7,13 +7,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Members returns the distinct people that the names stand for, sorted. A name is a person or a group of people.
+// Members returns the distinct users that the names refer to, sorted. A name is a user or a group of users.
 // Unknown names are ignored.
 func (d *Document) Members(names []Name) []statement.Person {
 	return d.FindMembers(names, len(d.People), anybody)
 }
 
-// FindMembers returns distinct people of the names for whom able is true, sorted, and at most so many.
+// FindMembers is like Members, but returns only users who match, and stops when it has found limit of them.
 func (d *Document) FindMembers(names []Name, limit int, matches func(statement.Person) bool) []statement.Person {
 	found := map[statement.Person]bool{}
 	for _, name := range names {
@@ -29,12 +29,12 @@ func (d *Document) FindMembers(names []Name, limit int, matches func(statement.P
 	return slices.Sorted(maps.Keys(found))
 }
 
-// HasSecurityKey reports whether the person has a security key.
+// HasSecurityKey reports whether the user has a security key.
 func (d *Document) HasSecurityKey(person statement.Person) bool {
 	return slices.ContainsFunc(d.People[person].Keys, statement.Key.SecurityKey)
 }
 
-// peopleNamed returns the people that one name stands for. Check makes sure that no name is both a group and a person.
+// peopleNamed returns the users that one name refers to. Check makes sure that no name is both a group and a user.
 func (d *Document) peopleNamed(name Name) []statement.Person {
 	if members, isGroup := d.Groups[GroupName(name)]; isGroup {
 		return members
@@ -42,15 +42,15 @@ func (d *Document) peopleNamed(name Name) []statement.Person {
 	return []statement.Person{statement.Person(name)}
 }
 
-// Eligible reports whether the person may ask for the role at some time, on some host.
+// Eligible reports whether the user may request the role at some time, on some host.
 func (d *Document) Eligible(person statement.Person, role statement.RoleName) bool {
 	_, known := d.Entry(person)
 	return known && len(d.EligibilityOf(person, role)) > 0
 }
 
-// Approvers returns the distinct people whose decisions count for the role, sorted, fallbacks included. It returns
-// nobody if the role needs no approval or does not exist. People never count for their own request, even if they are
-// approvers.
+// Approvers returns the distinct listed users who may approve or deny the role, sorted, fallbacks included. It returns
+// nobody if the role has "approvals: none" or does not exist. The caller must exclude the requester, because users
+// cannot approve their own requests.
 func (d *Document) Approvers(role statement.RoleName) []statement.Person {
 	return d.Members(d.Roles[role].ApproverNames())
 }
@@ -67,29 +67,29 @@ func (r Role) ApproverNames() []Name {
 	return names
 }
 
-// Steward reports whether the person may sign the next revision.
+// Steward reports whether the user may sign the next revision.
 func (d *Document) Steward(person statement.Person) bool {
 	return d.hasRightsByName(person) && slices.Contains(d.Stewards.People, person)
 }
 
-// Operator reports whether the person may enrol and remove hosts now. See Is and MayBe.
+// Operator reports whether the user may enrol and remove hosts now. See Is and MayBe.
 func (d *Document) Operator(person statement.Person) bool { return d.Is(statement.Operator, person) }
 
-// Auditor reports whether the person may read everything now. See Is and MayBe.
+// Auditor reports whether the user may read everything now. See Is and MayBe.
 func (d *Document) Auditor(person statement.Person) bool { return d.Is(statement.Auditor, person) }
 
-// HoldsKey reports whether the key signs for the person, by the policy or by their sign-in.
+// HoldsKey reports whether the key signs for the user, according to the policy or their SSO login.
 func (d *Document) HoldsKey(person statement.Person, key statement.Key) bool {
 	entry, _ := d.Entry(person)
 	return slices.Contains(entry.Keys, key)
 }
 
-// ListsKey reports whether the policy itself lists the key for the person.
+// ListsKey reports whether the policy itself lists the key for the user.
 func (d *Document) ListsKey(person statement.Person, key statement.Key) bool {
 	return slices.Contains(d.People[person].Keys, key)
 }
 
-// KeyOwner returns the one person who holds the key.
+// KeyOwner returns the one user who holds the key.
 func (d *Document) KeyOwner(key statement.Key) (statement.Person, bool) {
 	if d.owners != nil {
 		person, held := d.owners[key]
@@ -128,7 +128,7 @@ func (d *Document) CAKeys() []statement.Key {
 	return keys
 }
 
-// LogKeys returns the keys that sign checkpoints of the record, by broker.
+// LogKeys returns the keys that sign checkpoints of the audit log, by broker.
 func (d *Document) LogKeys() map[statement.BrokerName]statement.Key {
 	keys := map[statement.BrokerName]statement.Key{}
 	for name, broker := range d.Brokers {

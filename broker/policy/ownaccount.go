@@ -11,11 +11,11 @@ import (
 // OwnAccount says whether a role's grant opens its holder's own account.
 type OwnAccount string
 
-// The closed set of values. By default a grant opens only the role's accounts.
+// The possible values. By default a grant opens only the role's accounts.
 const (
 	OwnAccountNone   OwnAccount = ""
 	OwnAccountOpen   OwnAccount = "open"
-	OwnAccountCreate OwnAccount = "create" // and a host that does not know the account makes it
+	OwnAccountCreate OwnAccount = "create" // as open, and a host creates the account if it is missing
 )
 
 // ParseOwnAccount reads a role's own_account.
@@ -47,11 +47,12 @@ func (c *checker) checkRoleOwnAccount(path []string, role Role) {
 	}
 }
 
-// ListedKeysOnly says where people's own accounts take only the keys that the policy lists for them, and grants. It
-// covers Chain.PeoplesAccounts, and with Document.HasDirectoryAccounts those that a host has from a directory.
+// ListedKeysOnly selects the hosts on which users' own accounts accept only grants and the keys that the policy lists
+// for them. It covers Chain.PeoplesAccounts and, if Document.HasDirectoryAccounts, the accounts that a host gets from a
+// directory service.
 type ListedKeysOnly struct {
 	Hosts  Selector            `json:"hosts"`
-	Except []statement.Account `json:"except,omitempty"` // these stay as they are
+	Except []statement.Account `json:"except,omitempty"` // accounts that it does not restrict
 }
 
 func (c *checker) checkListedKeysOnly() {
@@ -68,7 +69,7 @@ func (c *checker) checkListedKeysOnly() {
 	}
 }
 
-// HasDirectoryAccounts reports whether people whom the policy does not list can have own accounts.
+// HasDirectoryAccounts reports whether users whom the policy does not list can have own accounts.
 func (d *Document) HasDirectoryAccounts() bool {
 	for _, issuer := range d.Issuers {
 		if issuer.Account != "" {
@@ -78,13 +79,13 @@ func (d *Document) HasDirectoryAccounts() bool {
 	return false
 }
 
-// PeoplesAccounts returns each account that some revision has given to a listed person, sorted.
+// PeoplesAccounts returns each account that some revision has given to a listed user, sorted.
 func (c Chain) PeoplesAccounts() []statement.Account {
 	return slices.Sorted(maps.Keys(lastOwners[statement.Account](c, "account")))
 }
 
-// ListedSince returns the revision from which each one has listed a person; 0 if the newest does not. After a gap the
-// name may be somebody else's.
+// ListedSince returns the revision since which a user has been listed without a gap, or 0 if the newest does not list
+// them. Before a gap, the name may have belonged to someone else.
 func (c Chain) ListedSince(person statement.Person) (revision uint64) {
 	if _, isListed := c.Current().People[person]; !isListed {
 		return 0

@@ -12,7 +12,7 @@ import (
 )
 
 // This file turns chains into lists of revisions for other programs, and back. A revision in such a list is either
-// whole or packed: a packed one has a delta in place of its payload.
+// whole or packed: a packed one has a delta instead of its payload.
 
 // Proof returns the signed bytes of a revision, which the chain must have.
 func (c Chain) Proof(revision uint64) statement.Proof { return c.links[revision-1].proof() }
@@ -27,7 +27,7 @@ func (c Chain) Proofs() []statement.Proof {
 	return proofs
 }
 
-// Packed returns the revisions after one, packed.
+// Packed returns the revisions after the given one, packed.
 func (c Chain) Packed(after uint64) (proofs []statement.Proof) {
 	start := min(after, uint64(len(c.links)))
 	for _, l := range c.links[start:] {

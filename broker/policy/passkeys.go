@@ -12,15 +12,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Page is the origin at which passkeys sign, exactly as browsers write it: https://approve.corp.example.
+// Page is the origin of the mobile approval server, at which passkeys sign, exactly as browsers write it:
+// https://approve.corp.example.
 type Page string
 
-// The last label begins with a letter, because browsers make no passkey for an address.
+// The last label begins with a letter, because browsers do not create passkeys for an IP address.
 var pageForm = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^https://((?:[a-z0-9-]{1,63}\.){0,9}[a-z][a-z0-9-]{0,62})(?::([1-9][0-9]{0,4}))?$`)
 })
 
-// ParsePage reads a page's origin.
+// ParsePage parses the origin of a mobile approval server.
 func ParsePage(s string) (Page, error) {
 	parts := pageForm().FindStringSubmatch(s)
 	if parts != nil {
@@ -32,7 +33,7 @@ func ParsePage(s string) (Page, error) {
 		"443, and with no IP address, path or trailing /", s)
 }
 
-// Host returns the page's host name, which is the relying party of its passkeys; "" if there is no page.
+// Host returns the server's host name, which is the relying party of its passkeys, or "" if there is no server.
 func (p Page) Host() string {
 	if parts := pageForm().FindStringSubmatch(string(p)); parts != nil {
 		return parts[1]
@@ -40,20 +41,20 @@ func (p Page) Host() string {
 	return ""
 }
 
-// MaxPasskeys is how many passkeys one person may have.
+// MaxPasskeys is how many passkeys one user may have.
 const MaxPasskeys = 8
 
-// ListsPasskey reports whether the policy lists the passkey for the person.
+// ListsPasskey reports whether the policy lists the passkey for the user.
 func (d *Document) ListsPasskey(person statement.Person, key statement.Key) bool {
 	return slices.Contains(d.People[person].Passkeys, key)
 }
 
-// SignsOnPage reports whether a signature is by a passkey of the person, and was made on exactly the policy's page.
+// SignsOnPage reports whether a signature is by a passkey of the user, and was made at exactly the origin d.Page.
 func (d *Document) SignsOnPage(person statement.Person, s statement.Signer) bool {
 	return d.ListsPasskey(person, s.Key) && Page(s.Origin) == d.Page
 }
 
-// HoldsKeyOrPasskey is HoldsKey for a key that may be a passkey. It does not say that a signature counts.
+// HoldsKeyOrPasskey is HoldsKey for a key that may be a passkey. It does not say that a signature is valid.
 func (d *Document) HoldsKeyOrPasskey(person statement.Person, key statement.Key) bool {
 	return d.HoldsKey(person, key) || d.ListsPasskey(person, key)
 }

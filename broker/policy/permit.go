@@ -2,10 +2,10 @@ package policy
 
 import "fmt"
 
-// Permission is something that ssh may do beside a terminal. Certificates have it as the extension permit-NAME.
+// Permission is something that ssh may do besides opening a terminal. Certificates have it as the extension permit-NAME.
 type Permission string
 
-// The closed set of permissions.
+// The possible permissions.
 const (
 	AgentForwarding Permission = "agent-forwarding"
 	PortForwarding  Permission = "port-forwarding" // of TCP ports and Unix sockets, in both directions

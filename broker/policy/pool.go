@@ -14,12 +14,12 @@ import (
 type Pool struct {
 	Names    NamePattern       `json:"names"`
 	Labels   map[string]string `json:"labels"`   // of each of its hosts, whenever it enrolled
-	Networks []string          `json:"networks"` // have its hosts' addresses, and the addresses that they enrol from
-	Most     int               `json:"most"`     // hosts at a time
-	Silence  statement.Seconds `json:"silence"`  // after which brokers drop a host
+	Networks []string          `json:"networks"` // must contain its hosts' addresses, and the addresses that they enrol from
+	Most     int               `json:"most"`     // the maximum number of hosts at a time
+	Silence  statement.Seconds `json:"silence"`  // brokers remove a host that is out of contact this long
 
 	Keys     []statement.Key  `json:"keys,omitempty"`    // of a provisioning system, which chooses the names
-	By       statement.Person `json:"by,omitzero"`       // a machine; each instance signs its own token
+	By       statement.Person `json:"by,omitzero"`       // a workload identity; each instance signs its own token
 	Instance string           `json:"instance,omitzero"` // with By: the claim that makes the name
 }
 
@@ -31,8 +31,8 @@ const (
 	MinSilence     statement.Seconds = 30 // a host needs some seconds to find another broker
 )
 
-// NamePattern is a host name with a * at the end of its first label, such as web-* or web-*.example.org. The * stands
-// for one or more characters, and never for a dot.
+// NamePattern is a host name with a * at the end of its first label, such as web-* or web-*.example.org. The * matches
+// one or more characters other than a dot.
 type NamePattern string
 
 // Matches reports whether a name fits the pattern.
@@ -43,8 +43,8 @@ func (p NamePattern) Matches(name string) bool {
 	return hasStar && hasPrefix && hasDomain && star != "" && !strings.Contains(star, ".")
 }
 
-// With returns the name that has an instance in place of the *. Of an instance with slashes, such as an ARN, the last
-// part counts.
+// With returns the host name in which an instance replaces the *. If the instance has slashes, as an ARN does, only its
+// last part is used.
 func (p NamePattern) With(instance string) (statement.HostName, bool) {
 	last := instance[strings.LastIndexByte(instance, '/')+1:]
 	name, err := statement.ParseHostName(strings.Replace(string(p), "*", last, 1))
@@ -73,7 +73,7 @@ func (p Pool) HasAddress(address netip.Addr) bool {
 	})
 }
 
-// PoolOf returns the pool whose pattern has a name. Check guarantees that there is at most one.
+// PoolOf returns the pool whose pattern matches a name. Check guarantees that there is at most one.
 func (d *Document) PoolOf(name string) (statement.PoolName, bool) {
 	for poolName, pool := range d.Pools {
 		if pool.Names.Matches(name) {

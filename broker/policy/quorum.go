@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Part is one part of a quorum: Count distinct people of From. Nobody counts for two parts.
+// Part is one part of a quorum: Count distinct users from From. One user's approval is used for only one part.
 type Part struct {
 	Count int    `json:"count"`
 	From  []Name `json:"from"`
@@ -17,7 +17,7 @@ type Part struct {
 // String returns "2 of approvers, sre".
 func (p Part) String() string { return fmt.Sprintf("%d of %s", p.Count, list(p.From)) }
 
-// Fallback lets From stand in for the approvers of every part once a request is After seconds old.
+// Fallback lets the users in From approve for any part of the quorum once a request is After seconds old.
 type Fallback struct {
 	After statement.Seconds `json:"after"`
 	From  []Name            `json:"from"`
@@ -26,8 +26,8 @@ type Fallback struct {
 // String returns "after 1h sre".
 func (f Fallback) String() string { return "after " + duration(f.After) + " " + list(f.From) }
 
-// Quorum returns who must approve before the role opens; nothing if it needs no approval. A role that says neither none
-// nor a count needs one approval from nobody, and so never opens.
+// Quorum returns who must approve before the role is granted, or nil if it needs no approval. A zero Approvals requires
+// one approval from an empty list, so such a role is never granted.
 func (r Role) Quorum() []Part {
 	if r.Approvals.None || r.Emergency {
 		return nil
@@ -45,10 +45,10 @@ func (r Role) ReviewQuorum() []Part {
 	return append([]Part{first}, r.And...)
 }
 
-// NeedsNoApproval reports whether the asker's signature alone opens the role.
+// NeedsNoApproval reports whether the requester's signature alone is enough for a grant.
 func (r Role) NeedsNoApproval() bool { return r.Approvals.None || r.Emergency }
 
-// Approves reports whether a person's decision counts for a part of the role's quorum, for a request of this age.
+// Approves reports whether a user may approve for a part of the role's quorum, for a request of this age.
 func (d *Document) Approves(person statement.Person, name statement.RoleName, part Part, age statement.Seconds) bool {
 	if d.includes(part.From, person) {
 		return d.isHuman(person)
@@ -56,21 +56,21 @@ func (d *Document) Approves(person statement.Person, name statement.RoleName, pa
 	return d.isFallbackApprover(person, d.Roles[name], age)
 }
 
-// isHuman reports whether the document knows the person, and not as a machine.
+// isHuman reports whether the document knows the user, and not as a workload identity.
 func (d *Document) isHuman(person statement.Person) bool {
 	_, known := d.Entry(person)
 	_, isMachine := d.Machines[person]
 	return known && !isMachine
 }
 
-// isFallbackApprover reports whether a fallback lets the person approve requests of this age.
+// isFallbackApprover reports whether a fallback lets the user approve requests of this age.
 func (d *Document) isFallbackApprover(person statement.Person, role Role, age statement.Seconds) bool {
 	return d.isHuman(person) && slices.ContainsFunc(role.Fallback, func(f Fallback) bool {
 		return age >= f.After && d.includes(f.From, person)
 	})
 }
 
-// Decides reports whether a person may decide requests of this age for the role.
+// Decides reports whether a user may decide requests of this age for the role.
 func (d *Document) Decides(person statement.Person, name statement.RoleName, age statement.Seconds) bool {
 	for _, part := range d.Roles[name].ReviewQuorum() {
 		if d.Approves(person, name, part, age) {
@@ -84,7 +84,7 @@ func compareParts(a, b Part) int {
 	return cmp.Or(slices.Compare(a.From, b.From), cmp.Compare(a.Count, b.Count))
 }
 
-// Slots returns how many approvals the parts need in all.
+// Slots returns how many approvals the parts need in total.
 func Slots(parts []Part) int {
 	slots := 0
 	for _, part := range parts {
@@ -93,7 +93,7 @@ func Slots(parts []Part) int {
 	return slots
 }
 
-// Fill gives each person at most one slot of a part that they fit, so that as many slots as possible are filled. It
+// Fill gives each user at most one slot of a part that they fit, so that as many slots as possible are filled. It
 // returns how many are filled in each part.
 func Fill(parts []Part, people []statement.Person, fits func(statement.Person, Part) bool) []int {
 	m := fill(parts, people, fits)
@@ -106,7 +106,7 @@ func Fill(parts []Part, people []statement.Person, fits func(statement.Person, P
 	return each
 }
 
-// Filled returns how many slots Fill fills in all.
+// Filled returns how many slots Fill fills in total.
 func Filled(parts []Part, people []statement.Person, fits func(statement.Person, Part) bool) int {
 	return fill(parts, people, fits).filled
 }
@@ -136,17 +136,18 @@ func fill(parts []Part, people []statement.Person, fits func(statement.Person, P
 // nobody marks a free slot.
 const nobody = -1
 
-// matching assigns people to slots (a bipartite matching). It moves people between slots to make room.
+// matching assigns users to slots (a bipartite matching). Taking the first free slot is not enough, because a user
+// who fits two parts could take the only slot that another user fits.
 type matching struct {
 	people []statement.Person
 	fits   func(statement.Person, Part) bool
 	slots  []Part
 	partOf []int // index of each slot's part
-	taken  []int // index of the person in each slot, or nobody
+	taken  []int // index of the user in each slot, or nobody
 	filled int   // how many slots are taken
 }
 
-// place finds a slot for a person, along an augmenting path. It reports whether there is one.
+// place finds a slot for a user, along an augmenting path. It reports whether there is one.
 func (m *matching) place(person int, tried []bool) bool {
 	for i, part := range m.slots {
 		if tried[i] || !m.fits(m.people[person], part) {
@@ -163,7 +164,7 @@ func (m *matching) place(person int, tried []bool) bool {
 	return false
 }
 
-// sortQuorum puts the first part in order into Approvals, and the others into And.
+// sortQuorum sorts the parts, and puts the first into Approvals and the others into And.
 func sortQuorum(r *Role) {
 	parts := append([]Part{{r.Approvals.Count, r.Approvals.From}}, r.And...)
 	for i := range parts {

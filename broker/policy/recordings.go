@@ -10,14 +10,14 @@ import (
 // Record says whether hosts record the logins and sudo runs of a role's grants.
 type Record string
 
-// The closed set of values. By default nothing is recorded.
+// The possible values. By default nothing is recorded.
 const (
 	RecordNone     Record = ""
-	RecordOn       Record = "true"     // what cannot be recorded goes on, and shows as a gap
-	RecordRequired Record = "required" // what cannot be recorded does not start, and is ended
+	RecordOn       Record = "true"     // a session that cannot be recorded continues, and appears as a gap
+	RecordRequired Record = "required" // a session that cannot be recorded is refused or ended
 )
 
-// Recordings says for whom hosts seal recordings, and how long brokers keep them. With it hosts also send what sudo
+// Recordings says for whom hosts encrypt recordings, and how long brokers keep them. With it hosts also send what sudo
 // recorded of break-glass sessions.
 type Recordings struct {
 	Recipients []Recipient       `json:"recipients"` // each one alone can read every recording
@@ -64,7 +64,8 @@ func (c *checker) checkRecordings() {
 	}
 	for _, recipient := range r.Recipients {
 		if !recipientForm().MatchString(string(recipient)) {
-			c.report(below(path, "recipients"), "must be age public keys, which begin with age1") // it may be a secret
+			// The message does not quote the value, which may be a secret key.
+			c.report(below(path, "recipients"), "must be age public keys, which begin with age1")
 		}
 	}
 	if r.Keep < MinKeep || r.Keep > MaxKeep {

@@ -2,38 +2,38 @@ package policy
 
 import "pim-ssh/broker/statement"
 
-// Role says which hosts and accounts it opens, who may ask, who must approve, and for how long. Each field has a row
-// in roleFields.
+// Role says which hosts and accounts it opens, who may request it, who must approve, and for how long. Each field has a
+// row in roleFields.
 type Role struct {
 	Hosts     Selector            `json:"hosts"`
 	Accounts  []statement.Account `json:"accounts"` // SSH logins
 	Sudo      []SudoRule          `json:"sudo"`     // one rule for each account run as, sorted by it
-	Eligible  []Name              `json:"eligible"` // who may ask
+	Eligible  []Name              `json:"eligible"` // who may request it
 	Approvals Approvals           `json:"approvals"`
 	Longest   statement.Seconds   `json:"longest"` // no window is longer
 	Default   statement.Seconds   `json:"default"` // when a request names no duration
 	Pending   statement.Seconds   `json:"pending"` // a request without an answer expires after this
 	Offline   Offline             `json:"offline"`
-	Permit    []Permission        `json:"permit"` // what ssh may do beside a terminal; empty before version 4
+	Permit    []Permission        `json:"permit"` // what ssh may do besides opening a terminal; empty before version 4
 
 	// From here on, zero fields are left out.
-	Dated  []Eligibility `json:"dated,omitempty"`  // who else may ask: for a while, or on some hosts
-	Active []Eligibility `json:"active,omitempty"` // who needs neither approval nor second factor
-	And    []Part        `json:"and,omitempty"`    // further parts of the quorum, beside Approvals
+	Dated  []Eligibility `json:"dated,omitempty"`  // who else may request it: for a while, or on some hosts
+	Active []Eligibility `json:"active,omitempty"` // who needs neither approval nor MFA
+	And    []Part        `json:"and,omitempty"`    // further parts of the quorum, besides Approvals
 	// who may also decide once a request is old enough, the earliest first
 	Fallback       []Fallback `json:"fallback,omitempty"`
-	Factors        Factors    `json:"factors,omitzero"`         // second factors
+	Factors        Factors    `json:"factors,omitzero"`         // MFA
 	ReasonLeast    int        `json:"reason_least,omitzero"`    // minimum length of a reason in characters
-	ApproverReason bool       `json:"approver_reason,omitzero"` // an approval without a reason does not count
+	ApproverReason bool       `json:"approver_reason,omitzero"` // an approval without a reason is not valid
 	// regular expression for the whole ticket; "": any ticket, or none
 	Ticket string `json:"ticket,omitzero"`
 	Budget Budget `json:"budget,omitzero"` // zero: no limit
-	// opens at once and raises an alarm; the approvers review it afterwards
+	// granted without approval, which raises an alert; the approvers review it afterwards
 	Emergency bool `json:"emergency,omitzero"`
-	// without approval, a plain key opens it too, not only a security key
+	// without approval, an ordinary key can obtain it too, not only a security key
 	PlainKey bool   `json:"plain_key,omitzero"`
 	Hours    *Hours `json:"hours,omitzero"` // only brokers can check it
-	// where people may ask and decide from; only brokers can check it
+	// the networks from which users may request and decide; only brokers can check it
 	Networks []string `json:"networks,omitempty"`
 	Hook     *Hook    `json:"hook,omitzero"` // only brokers can check it
 
@@ -50,34 +50,34 @@ type Role struct {
 	// From version 5 on.
 	// one of Accounts, from which Sudo works in a login of the holder; "": from the holder's own account
 	SudoFrom statement.Account      `json:"sudo_from,omitzero"`
-	Trusts   []statement.IssuerName `json:"trusts,omitempty"` // the issuers that may be able to open the role alone
-	// people who ask or approve must have signed in there, also with a listed key
+	Trusts   []statement.IssuerName `json:"trusts,omitempty"` // the identity providers that may be able to obtain the role alone
+	// requesters and approvers must have logged in at this identity provider, even if their key is listed
 	SignIn  statement.IssuerName `json:"sign_in,omitzero"`
-	ByLabel bool                 `json:"by_label,omitzero"` // a request may name labels in place of hosts
+	ByLabel bool                 `json:"by_label,omitzero"` // a request may name labels instead of hosts
 
-	OwnAccount OwnAccount `json:"own_account,omitzero"` // an SSH login beside Accounts
+	OwnAccount OwnAccount `json:"own_account,omitzero"` // an SSH login besides Accounts
 	Record     Record     `json:"record,omitzero"`
-	Passkeys   int        `json:"passkeys,omitzero"` // at most so many approvals of the quorum may be by passkey
+	Passkeys   int        `json:"passkeys,omitzero"` // at most this many approvals of the quorum may be by passkey
 
 	// From version 6 on.
 	Admin       statement.Admin `json:"admin,omitzero"`       // what the holder is during the window; see admin.go
 	Description string          `json:"description,omitzero"` // what the role is for; see description.go
 
 	// From version 7 on.
-	ExpectChanges bool `json:"expect_changes,omitzero"` // only dangerous changes to a host raise the alert residue
+	ExpectChanges bool `json:"expect_changes,omitzero"` // only dangerous changes to a host raise the alert "residue"
 }
 
 // roleField says what a signed document may hold under one key of a role. Package policyfile has a row of the same key
-// for all that people read and write.
+// that reads, writes and explains it.
 type roleField struct {
 	key   string          // in policy.yaml, and in the paths of problems
-	since int             // the version of documents that added it; 0: the oldest
+	since int             // the format version that added it; 0: the oldest
 	used  func(Role) bool // whether a role has it; only with since
 	sort  func(*Role)     // replaces its lists with sorted copies
 	check func(c *checker, path []string, r Role)
 }
 
-// version returns the oldest version of documents that can hold the field as the role has it.
+// version returns the oldest format version that can hold the field as the role has it.
 func (f roleField) version(r Role) int {
 	if f.since == 0 || !f.used(r) {
 		return 0
@@ -150,7 +150,7 @@ var roleFields = []roleField{
 // OnFinding says what happens to a role's grants on a host that has another way to get privileges.
 type OnFinding string
 
-// The closed set of reactions. By default grants continue, and operators are told of the finding.
+// The possible reactions. By default grants continue, and operators are told of the finding.
 const (
 	OnFindingContinue OnFinding = ""
 	OnFindingWithhold OnFinding = "withhold" // grants end, and none starts until somebody closes or accepts the finding
@@ -162,7 +162,7 @@ type SudoRule struct {
 	Commands []Command         `json:"commands"` // only ALL, or exact commands
 }
 
-// Approvals says what a request needs: either None, or Count distinct people of From. The asker never counts.
+// Approvals says what a request needs: either None, or Count distinct users from From, other than the requester.
 // The zero value is neither, and no request can satisfy it.
 type Approvals struct {
 	None  bool   `json:"none"`
@@ -170,10 +170,10 @@ type Approvals struct {
 	From  []Name `json:"from"`
 }
 
-// OfflineMode says how long a host without connection to a broker goes on starting sessions.
+// OfflineMode says how long a host without a connection to a broker continues to start sessions.
 type OfflineMode string
 
-// The closed set of offline modes. The zero value is none of them; judges treat it as OfflineStrict.
+// The possible offline modes. The zero value is none of them; verifiers treat it as OfflineStrict.
 const (
 	OfflineStrict OfflineMode = "strict" // nothing starts without a connection
 	OfflineGrace  OfflineMode = "grace"  // sessions start for Offline.Grace after the last contact

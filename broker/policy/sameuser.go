@@ -7,10 +7,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// MayBeSameUser reports whether two names may be one human's, so that neither may approve or review the other.
+// MayBeSameUser reports whether two names may belong to one user, so that neither may approve or review the other.
 //
 // A listed user who logs in with their listed subject keeps their name. But if that subject is missing or wrong, they
-// get a second name, such as bob@corp. Two SSO users of one issuer are told apart by SignIn.SameSubject instead.
+// get a second name, such as bob@corp. Two SSO users of one identity provider are told apart by SignIn.SameSubject
+// instead.
 func (d *Document) MayBeSameUser(a, b statement.Person) bool {
 	_, issuerOfA := a.CutIssuer()
 	_, issuerOfB := b.CutIssuer()
@@ -30,7 +31,8 @@ func (d *Document) mayLogInAs(user, ssoUser statement.Person) bool {
 	return d.LacksSubject(user, issuer) || slices.Contains(d.Namesakes(ssoUser), user)
 }
 
-// LacksSubject reports whether the policy lists a user without saying who they are at an issuer, not even "none".
+// LacksSubject reports whether the policy lists a user without saying who they are at an identity provider, not even
+// "none".
 func (d *Document) LacksSubject(user statement.Person, issuer statement.IssuerName) bool {
 	entry, isListed := d.People[user]
 	_, hasSubject := entry.Subjects[issuer]

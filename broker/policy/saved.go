@@ -34,8 +34,9 @@ func Save(c Chain) []byte {
 	return binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data))
 }
 
-// Load reads what Save wrote, and keeps data. It notices damage, but checks no signature. So use it only for a file
-// whose writer could replace the first revision anyway, and VerifySaved for any other.
+// Load reads what Save wrote. The chain refers to data, which the caller must not change. Load detects damage, but
+// verifies no signature. So use it only for a file whose writer could replace the first revision anyway, and
+// VerifySaved for any other.
 func Load(data []byte) (Chain, error) {
 	c, err := parseSaved(data)
 	if err != nil {

@@ -8,23 +8,24 @@ import (
 )
 
 // SSOVersion is the first version under which a claim that gives no access never stops an SSO login, and under which
-// MayBeSameUser applies. Both depend on the version so that brokers and hosts of every release, and later audits, judge
+// MayBeSameUser applies. Both depend on the version so that brokers and hosts of every release, and later audits, treat
 // a token alike. No field needs it, so stewards choose when to raise the version.
 const SSOVersion = 6
 
-// SignIn is what a provider's token says of the key that signed a statement. Package broker makes it.
+// SignIn is an SSO login: what an identity provider's token says about the key that signed a message. Package broker
+// creates it when it verifies the token.
 type SignIn struct {
-	// a machine; the listed person who names Subject; or else somebody from the directory, such as zoe@corp
+	// a workload identity, the listed user who has this Subject, or else an SSO user such as zoe@corp
 	Person  statement.Person     `json:"person"`
 	Issuer  statement.IssuerName `json:"issuer"`
 	Subject string               `json:"subject"`
 	Account statement.Account    `json:"account,omitzero"` // their own login; "": none
 	Groups  []Name               `json:"groups,omitempty"` // such as corp:dba, sorted
 	Key     statement.Key        `json:"key"`
-	At      statement.Time       `json:"at"`    // when they proved themselves to the provider
-	Until   statement.Time       `json:"until"` // no window that rests on it ends later
+	At      statement.Time       `json:"at"`    // when they authenticated to the identity provider
+	Until   statement.Time       `json:"until"` // no window that depends on it ends later
 
-	Listed       bool `json:"listed,omitzero"` // the policy lists Key for Person; else this is the provider's word alone
+	Listed       bool `json:"listed,omitzero"` // the policy lists Key for Person; otherwise only the provider vouches for it
 	Machine      bool `json:"machine,omitzero"`
 	SecondFactor bool `json:"second_factor,omitzero"`
 }
@@ -32,7 +33,7 @@ type SignIn struct {
 // ProvidersWord reports whether only a provider vouches for the signer's key. It is false for nil.
 func (s *SignIn) ProvidersWord() bool { return s != nil && !s.Listed }
 
-// SameSubject reports whether two sign-ins are one human's, under whatever names. It is false for nil.
+// SameSubject reports whether two SSO logins belong to one user, under whatever names. It is false for nil.
 func (s *SignIn) SameSubject(other *SignIn) bool {
 	bothAreUsers := s != nil && other != nil && !s.Machine && !other.Machine
 	return bothAreUsers && s.Issuer == other.Issuer && s.Subject == other.Subject
@@ -58,9 +59,10 @@ func (s *SignIn) Among(names []Name) *SignIn {
 	return &filtered
 }
 
-// As returns the document as it applies to a statement with this sign-in; nil is a statement without one. It then also
-// knows the person who signed in, as a member of the token's groups. If their key is not listed, they have nothing that
-// the policy gives them by name, so that a provider cannot act as a listed approver or operator.
+// As returns the document as it applies to a signed message with this SSO login, or without one if s is nil. The result
+// also knows the user who logged in, as a member of the token's groups. If their key is not listed, they have none of
+// the rights that the policy gives them by name, so that an identity provider cannot act as a listed approver or
+// operator.
 func (d *Document) As(s *SignIn) *Document {
 	if d.signIn == s {
 		return d
@@ -70,7 +72,7 @@ func (d *Document) As(s *SignIn) *Document {
 	return &view
 }
 
-// As returns a chain whose Current is Document.As. Its other revisions, and chains made from it, have no sign-in.
+// As returns a chain whose Current is Document.As. Its other revisions, and chains made from it, have no SSO login.
 func (c Chain) As(s *SignIn) Chain {
 	c.view = nil
 	if s != nil {
@@ -79,7 +81,7 @@ func (c Chain) As(s *SignIn) Chain {
 	return c
 }
 
-// SignInOf returns the person's sign-in if the document is As that, else nil.
+// SignInOf returns the SSO login that was passed to As if it is this user's, and otherwise nil.
 func (d *Document) SignInOf(person statement.Person) *SignIn {
 	if d.signIn == nil || d.signIn.Person != person {
 		return nil
@@ -87,7 +89,7 @@ func (d *Document) SignInOf(person statement.Person) *SignIn {
 	return d.signIn
 }
 
-// Entry returns the keys that sign for a person, and their account. Unlike People, it knows who signed in.
+// Entry returns the keys that sign for a user, and their account. Unlike People, it includes the SSO login from As.
 func (d *Document) Entry(person statement.Person) (entry PersonEntry, known bool) {
 	if s := d.SignInOf(person); s.ProvidersWord() {
 		return PersonEntry{Keys: []statement.Key{s.Key}, Account: s.Account}, true
@@ -96,24 +98,27 @@ func (d *Document) Entry(person statement.Person) (entry PersonEntry, known bool
 	return entry, known
 }
 
-// hasRightsByName reports whether the person has what the policy gives to their name and to its own groups.
+// hasRightsByName reports whether the user has the rights that the policy gives to their name, directly or through its
+// own groups. They do not if only an identity provider vouches for their key (see As). A workload identity does,
+// because it never has a listed key.
 func (d *Document) hasRightsByName(person statement.Person) bool {
 	s := d.SignInOf(person)
 	return !s.ProvidersWord() || s.Machine
 }
 
-// DirectoryGroup returns the name of a group in an issuer's directory, such as corp:dba.
+// DirectoryGroup returns the name of an SSO group, such as corp:dba. In this package's names, "directory" means the
+// users and groups of an identity provider.
 func DirectoryGroup(issuer statement.IssuerName, group string) Name {
 	return Name(string(issuer) + ":" + group)
 }
 
-// Issuer returns in whose directory a group is. It is false for a name that the policy defines.
+// Issuer returns the identity provider of an SSO group. It returns false for a name that the policy defines.
 func (n Name) Issuer() (statement.IssuerName, bool) {
 	issuer, _, inDirectory := strings.Cut(string(n), ":")
 	return statement.IssuerName(issuer), inDirectory
 }
 
-// DirectoryGroups returns those of the names that are groups in a directory, sorted, each once.
+// DirectoryGroups returns those of the names that are SSO groups, sorted, each once.
 func DirectoryGroups(names []Name) []Name {
 	groups := slices.DeleteFunc(sorted(names), func(n Name) bool {
 		_, inDirectory := n.Issuer()
@@ -122,14 +127,14 @@ func DirectoryGroups(names []Name) []Name {
 	return slices.Compact(groups)
 }
 
-// SubjectOwner returns the listed person who names a subject of an issuer as theirs.
+// SubjectOwner returns the listed user who has this subject at an identity provider.
 func (d *Document) SubjectOwner(issuer statement.IssuerName, subject string) (statement.Person, bool) {
 	person, named := d.indexed().subjects[issuerSubject{issuer, subject}]
 	return person, named
 }
 
-// AccountOwner reports whether an account, in any case of letters, is the system's, a role's or a listed user's, and
-// returns that user. Nobody from a directory can have it as their own. Hosts compare uids as well.
+// AccountOwner reports whether an account, ignoring case, is the system's, a role's or a listed user's, and
+// returns that user. An SSO user who is not listed cannot have it as their own. Hosts compare uids as well.
 func (d *Document) AccountOwner(account statement.Account) (owner statement.Person, isTaken bool) {
 	_, isReserved := reserved[account.Folded()]
 	owner, isTaken = d.indexed().accounts[account.Folded()]
@@ -157,7 +162,7 @@ func (d *Document) indexed() *Document {
 	return &copied
 }
 
-// indexSignIns prepares SubjectOwner and AccountOwner, which only a policy with issuers needs.
+// indexSignIns prepares SubjectOwner and AccountOwner, which only a policy with identity providers needs.
 func (d *Document) indexSignIns() {
 	d.subjects = map[issuerSubject]statement.Person{}
 	d.accounts = map[statement.Account]statement.Person{}

@@ -25,7 +25,8 @@ func (d *Document) authorizeStop(stop *Document, s Signatures) (authority, error
 
 // AdvanceUnverified returns the chain with those revisions from an unauthenticated source that may be followed. It ends
 // before the first one that has a delay, because only brokers announce a revision to the stewards. It never ends with a
-// new stop, because one steward's key and a position on the network must not be enough to lead a host astray.
+// new stop, because one steward's key and a position on the network must not be enough to put a host on a different
+// history.
 func (c Chain) AdvanceUnverified(proofs []statement.Proof) Chain {
 	kept := c
 	for _, proof := range proofs {

@@ -12,8 +12,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Some rules ask about many revisions, and decoding them all would get slower every year. So a chain notes which
-// topics each revision changed, one on a line, and a rule reads only the revisions that differ in what it asks about.
+// Some rules depend on many revisions, and decoding them all would get slower every year. So a chain notes which topics
+// each revision changed, one on a line, and a rule decodes only the revisions that differ in its topics.
 
 // Topic is a part of the policy.
 type Topic string

@@ -15,8 +15,8 @@ type UnixGroup string
 const maxUnixGroups = 32
 
 // rootEquivalent says how the members of a group can become root at any time. It has the groups that distributions ship
-// and is not complete. A group added here must count only from a new version of documents on: brokers of two builds
-// must accept the same policies, and newer builds judge old records again.
+// and is not complete. A group that is added here must apply only from a new format version on, because brokers of two
+// releases must accept the same policies, and newer releases verify old audit logs again.
 var rootEquivalent = map[UnixGroup]string{
 	"admin":       "sudo's default rules make its members root",
 	"disk":        "its members can read and write every file on the host's disks",
