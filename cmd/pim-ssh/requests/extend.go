@@ -3,7 +3,6 @@ package requests
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -29,27 +28,25 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 			"or its last extension expires. It has the same approvals and limits as any other request.\n\n" +
 			"If it is approved before the grant expires, your open sessions continue. Otherwise it expires too.",
 		Example: "  pim-ssh extend g-7k2mq --for 1h --why \"INC-42 still copying\"",
+		PreRunE: func(_ *cobra.Command, args []string) error {
+			flags.prompts = env.MayAsk()
+			if len(args) == 1 && flags.reason == "" && !flags.prompts {
+				return cli.Usage("pim-ssh extend "+args[0]+` --why "…"`, "a reason is required; approvers read it before they decide")
+			}
+			return nil
+		},
 	}
 	takeID(env, cmd, "pim-ssh status", ssh.OwnGrants, func(ctx context.Context, c *cli.Connection, id string) error {
-		return runExtend(ctx, c, id, hosts, flags)
+		body, err := draftExtension(ctx, c, id, hosts, flags)
+		if err != nil {
+			return err
+		}
+		return submitOrResume(ctx, c, body, flags)
 	})
 	flags.register(cmd)
 	cmd.Flags().StringSliceVar(&hosts, "hosts", nil, "extend only on these `HOSTS` of the grant (comma-separated)")
 	_ = cmd.RegisterFlagCompletionFunc("hosts", completeRequestedHosts(env)) // fails only for an unknown flag
 	return cmd
-}
-
-func runExtend(ctx context.Context, c *cli.Connection, id string, only []string, flags requestFlags) error {
-	flags.prompts = c.MayAsk()
-	if flags.reason == "" && !flags.prompts {
-		return cli.Usage(fmt.Sprintf("pim-ssh extend %s --why \"…\"", id), "a reason is required; approvers read it "+
-			"before they decide")
-	}
-	body, err := draftExtension(ctx, c, id, only, flags)
-	if err != nil {
-		return err
-	}
-	return submitOrResume(ctx, c, body, flags)
 }
 
 func draftExtension(ctx context.Context, c *cli.Connection, id string, only []string,
