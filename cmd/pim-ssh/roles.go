@@ -67,13 +67,9 @@ func rolesCommand(env *cli.Env) *cobra.Command {
 		Example: `  pim-ssh roles
   pim-ssh roles --all`,
 		Args: cli.NoArgs("pim-ssh roles"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := env.Connect(cmd.Context())
-			if err != nil {
-				return err
-			}
-			return listRoles(cmd.Context(), c, all)
-		},
+		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, _ []string) error {
+			return listRoles(ctx, c, all)
+		}),
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "include roles that you cannot request")
 	return cmd

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -55,22 +56,12 @@ func whoamiCommand(env *cli.Env) *cobra.Command {
 		Example: "  pim-ssh account whoami\n" +
 			"  pim-ssh account whoami --json",
 		Args: cli.NoArgs("pim-ssh account whoami"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := env.Connect(cmd.Context())
-			if err != nil {
-				return err
-			}
-			return showWhoami(cmd.Context(), c)
-		},
+		RunE: env.Connected(showWhoami),
 	}
 }
 
-func showWhoami(ctx context.Context, c *cli.Connection) error {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return err
-	}
-	known, err := brokers.Whoami(ctx)
+func showWhoami(ctx context.Context, c *cli.Connection, _ []string) error {
+	known, err := cli.Read(ctx, c, (*api.Client).Whoami)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/alert"
+	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -163,9 +164,11 @@ func (c connection) acknowledge(ctx context.Context, names []string, why string)
 func Acknowledge(ctx context.Context, c *cli.Connection, ids []statement.AlertID, why string) error {
 	slices.SortFunc(ids, statement.AlertID.Compare)
 	for some := range slices.Chunk(ids, statement.MaxListed) {
-		if _, err := (connection{Connection: c}).submit(ctx, statement.KindAcknowledgement, func(head statement.Head) statement.Body {
-			return statement.Acknowledgement{Head: head, Alerts: some, Reason: why}
-		}); err != nil {
+		head, err := c.Head(statement.KindAcknowledgement, client.FilingLife)
+		if err != nil {
+			return err
+		}
+		if _, err := c.Submit(ctx, statement.Acknowledgement{Head: head, Alerts: some, Reason: why}); err != nil {
 			return err
 		}
 	}

@@ -6,8 +6,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/client"
-	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -19,24 +17,11 @@ type connection struct {
 
 func connected(env *cli.Env,
 	run func(context.Context, connection, []string) error) func(*cobra.Command, []string) error {
-	return func(cmd *cobra.Command, args []string) error {
-		c, err := env.Connect(cmd.Context())
+	return env.Connected(func(ctx context.Context, c *cli.Connection, args []string) error {
+		brokers, err := c.API(ctx)
 		if err != nil {
 			return err
 		}
-		brokers, err := c.API(cmd.Context())
-		if err != nil {
-			return err
-		}
-		return run(cmd.Context(), connection{c, brokers}, args)
-	}
-}
-
-func (c connection) submit(ctx context.Context, kind statement.Kind,
-	body func(statement.Head) statement.Body) (api.Answer, error) {
-	head, err := c.Head(kind, client.FilingLife)
-	if err != nil {
-		return api.Answer{}, err
-	}
-	return c.Submit(ctx, body(head))
+		return run(ctx, connection{c, brokers}, args)
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -95,8 +96,11 @@ func testAddresses(ctx context.Context, c connection, _ []string) error {
 	if err != nil {
 		return err
 	}
-	filed, err := c.submit(ctx, statement.KindNotifyTest,
-		func(head statement.Head) statement.Body { return statement.NotifyTest{Head: head} })
+	head, err := c.Head(statement.KindNotifyTest, client.FilingLife)
+	if err != nil {
+		return err
+	}
+	filed, err := c.Submit(ctx, statement.NotifyTest{Head: head})
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive"
 	"pim-ssh/broker/audit/archive/carryover"
@@ -213,11 +214,7 @@ func (r *archiveRun) drop(ctx context.Context) error {
 
 // isFiled reports whether brokers have a statement about the period, and have only not acted on it yet.
 func (r *archiveRun) isFiled(ctx context.Context, p archive.Period) (bool, error) {
-	brokers, err := r.API(ctx)
-	if err != nil {
-		return false, err
-	}
-	shown, err := brokers.Archived(ctx)
+	shown, err := cli.Read(ctx, r.Connection, (*api.Client).Archived)
 	if err != nil || shown.Newest == nil {
 		return false, err
 	}

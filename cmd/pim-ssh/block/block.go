@@ -173,7 +173,7 @@ func (typed change) kinds(ctx context.Context, c *cli.Connection) (hasKeys, hasS
 		return true, false, nil
 	}
 	if typed.lift {
-		blocked, err := blockedSubjects(ctx, c)
+		blocked, err := cli.Read(ctx, c, (*api.Client).BlockedSubjects)
 		return hasKeys, slices.ContainsFunc(blocked, func(b api.BlockedSubject) bool { return b.Of == typed.user() }), err
 	}
 	_, noSubjects := listedSubjects(typed.revisions, typed.user(), "")
@@ -188,12 +188,8 @@ func listAll(ctx context.Context, c *cli.Connection) error {
 }
 
 func connected(env *cli.Env, run func(context.Context, *cli.Connection) error) func(*cobra.Command, []string) error {
-	return func(cmd *cobra.Command, _ []string) error {
-		c, err := env.Connect(cmd.Context())
-		if err != nil {
-			return err
-		}
-		defer save(cmd.Context(), c)
-		return run(cmd.Context(), c)
-	}
+	return env.Connected(func(ctx context.Context, c *cli.Connection, _ []string) error {
+		defer save(ctx, c)
+		return run(ctx, c)
+	})
 }

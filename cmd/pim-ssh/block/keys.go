@@ -277,11 +277,7 @@ func printEnded(ctx context.Context, c *cli.Connection, before []api.GrantView, 
 
 // Keys returns the blocked keys that the user may see.
 func Keys(ctx context.Context, c *cli.Connection) ([]broker.BlockedKey, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return brokers.BlockedKeys(ctx)
+	return cli.Read(ctx, c, (*api.Client).BlockedKeys)
 }
 
 func listKeys(ctx context.Context, c *cli.Connection) error {

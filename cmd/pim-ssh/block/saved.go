@@ -32,7 +32,7 @@ func save(ctx context.Context, c *cli.Connection) {
 		return
 	}
 	keys, keysErr := Keys(ctx, c)
-	subjects, subjectsErr := blockedSubjects(ctx, c)
+	subjects, subjectsErr := cli.Read(ctx, c, (*api.Client).BlockedSubjects)
 	data, encodeErr := json.Marshal(savedBlocks{keys, subjects})
 	dir, dirErr := c.StateDir()
 	if errors.Join(keysErr, subjectsErr, encodeErr, dirErr) != nil {

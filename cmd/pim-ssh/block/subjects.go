@@ -194,7 +194,7 @@ func listedSubjects(revisions []*policy.Document, of statement.Person, only stri
 }
 
 func subjectsToUnblock(ctx context.Context, c *cli.Connection, of statement.Person, only string) ([]api.SeenSubject, error) {
-	blocked, err := blockedSubjects(ctx, c)
+	blocked, err := cli.Read(ctx, c, (*api.Client).BlockedSubjects)
 	if err != nil {
 		return nil, err
 	}
@@ -228,16 +228,8 @@ func checkOneSubject(of statement.Person, found []api.SeenSubject) error {
 	return cli.Usage("choose one with --subject ID", "several users have had the name %s: %s", of, summary.Some(each, ", "))
 }
 
-func blockedSubjects(ctx context.Context, c *cli.Connection) ([]api.BlockedSubject, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return brokers.BlockedSubjects(ctx)
-}
-
 func listSubjects(ctx context.Context, c *cli.Connection) error {
-	blocked, err := blockedSubjects(ctx, c)
+	blocked, err := cli.Read(ctx, c, (*api.Client).BlockedSubjects)
 	if err != nil {
 		return err
 	}

@@ -56,11 +56,9 @@ func otherIdentity(ctx context.Context, c *cli.Connection, of statement.Person, 
 
 // warnOfRevivedSessions names the cases in which a thief can get back in after an unblock.
 func warnOfRevivedSessions(ctx context.Context, c *cli.Connection, of statement.Person, unblocked []api.SeenSubject) {
-	if brokers, err := c.API(ctx); err == nil {
-		if cluster, err := brokers.Cluster(ctx); err == nil && cluster.Rules < 7 {
-			c.Term.Warn("the earlier SSO sessions of %s work again, because the upgrade to 0.4.0 is not finished; if one "+
-				"was stolen, block the user again until it expires or an operator has run: pim-ssh cluster rules 7", of)
-		}
+	if cluster, err := cli.Read(ctx, c, (*api.Client).Cluster); err == nil && cluster.Rules < 7 {
+		c.Term.Warn("the earlier SSO sessions of %s work again, because the upgrade to 0.4.0 is not finished; if one "+
+			"was stolen, block the user again until it expires or an operator has run: pim-ssh cluster rules 7", of)
 	}
 	_, isMachine := c.Policy().Machines[of]
 	for _, one := range unblocked {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -25,18 +26,10 @@ func (c *Connection) Update(ctx context.Context) error {
 	}
 	c.admin = adminWindows{}
 	if _, eligible := c.Policy().AdminRoleFor(c.Person(), statement.Operator, statement.Auditor); eligible {
-		c.admin.until, c.admin.unread = c.readAdminWindows(ctx)
+		me, err := Read(ctx, c, (*api.Client).Whoami)
+		c.admin = adminWindows{until: me.AdminUntil, unread: err}
 	}
 	return nil
-}
-
-func (c *Connection) readAdminWindows(ctx context.Context) (map[statement.Admin]statement.Time, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	me, err := brokers.Whoami(ctx)
-	return me.AdminUntil, err
 }
 
 // Policy returns the revision in force as it applies to the user, with the admin windows that were open at the last Update.

@@ -13,8 +13,10 @@ import (
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
@@ -51,6 +53,27 @@ func (e *Env) Connect(ctx context.Context) (*Connection, error) {
 		return nil, err
 	}
 	return c, nil
+}
+
+// Connected returns a RunE that connects and then calls run. A command that checks its flags calls Connect itself after
+// that check, so that a usage error has the same exit code whether or not a broker answers.
+func (e *Env) Connected(run func(ctx context.Context, c *Connection, args []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		c, err := e.Connect(cmd.Context())
+		if err != nil {
+			return err
+		}
+		return run(cmd.Context(), c, args)
+	}
+}
+
+// Read makes one API call as the user, such as (*api.Client).Whoami. The answer is unverified.
+func Read[T any](ctx context.Context, c *Connection, call func(*api.Client, context.Context) (T, error)) (none T, _ error) {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return none, err
+	}
+	return call(brokers, ctx)
 }
 
 // ConnectOrOffline is Connect, or Offline when no broker answers: a policy can be read without one.

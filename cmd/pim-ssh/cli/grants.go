@@ -14,11 +14,7 @@ import (
 // UnverifiedGrants returns the active and scheduled grants that the brokers show to the user. They are only good for
 // a warning.
 func (c *Connection) UnverifiedGrants(ctx context.Context) ([]api.GrantView, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return brokers.Grants(ctx)
+	return Read(ctx, c, (*api.Client).Grants)
 }
 
 // SeesEverything reports whether brokers show the user every grant, block and proposal. That includes users who are

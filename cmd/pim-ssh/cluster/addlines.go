@@ -173,11 +173,7 @@ func (flags changeFlags) membership() api.Membership {
 }
 
 func brokerViews(ctx context.Context, c *cli.Connection) (map[statement.BrokerName]api.BrokerView, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	shown, err := brokers.Cluster(ctx)
+	shown, err := cli.Read(ctx, c, (*api.Client).Cluster)
 	views := map[statement.BrokerName]api.BrokerView{}
 	for _, view := range shown.Brokers {
 		views[view.Name] = view

@@ -51,11 +51,7 @@ func readCluster(ctx context.Context, env *cli.Env) (api.Cluster, error) {
 	if err != nil {
 		return api.Cluster{}, err
 	}
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return api.Cluster{}, err
-	}
-	return brokers.ClusterWithLinks(ctx)
+	return cli.Read(ctx, c, (*api.Client).ClusterWithLinks)
 }
 
 func printCluster(env *cli.Env, shown api.Cluster) error {

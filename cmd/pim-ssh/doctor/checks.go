@@ -71,11 +71,7 @@ func checkBrokers(ctx context.Context, c *cli.Connection) Result {
 			runAt("as root on "+cli.Count(more, "new machine")+"; it prints a join code", "pim-brokerd setup --address HOST:7443").
 			run("pim-ssh cluster add" + strings.Repeat(" CODE", more))
 	}
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return unchecked(err)
-	}
-	shown, err := brokers.ClusterWithLinks(ctx)
+	shown, err := cli.Read(ctx, c, (*api.Client).ClusterWithLinks)
 	if err != nil {
 		return unchecked(err)
 	}

@@ -71,29 +71,21 @@ func Command(env *cli.Env) *cobra.Command {
 			"To check a host, run `pim-hostd doctor` there.",
 		Example: "  pim-ssh doctor",
 		Args:    cli.NoArgs("pim-ssh doctor"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := env.Connect(cmd.Context())
-			if err != nil {
-				return err
-			}
-			results := Examine(cmd.Context(), c)
-			broken := checkCluster(cmd.Context(), c)
+		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, _ []string) error {
+			results := Examine(ctx, c)
+			broken := checkCluster(ctx, c)
 			if env.JSON() {
 				return cmp.Or(term.JSONLines(env.Term, results), broken)
 			}
 			printResults(env, results)
 			return broken
-		},
+		}),
 	}
 }
 
 // checkCluster returns an error if the brokers are unavailable or a clock is wrong, but not if the user may not ask.
 func checkCluster(ctx context.Context, c *cli.Connection) error {
-	var shown api.Cluster
-	brokers, err := c.API(ctx)
-	if err == nil {
-		shown, err = brokers.Cluster(ctx)
-	}
+	shown, err := cli.Read(ctx, c, (*api.Client).Cluster)
 	if broker.KindOf(err) == broker.Unavailable || api.IsClockError(err) {
 		return err
 	}

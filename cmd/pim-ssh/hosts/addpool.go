@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
@@ -146,11 +147,7 @@ func poolSecret(ctx context.Context, c *cli.Connection, name statement.PoolName,
 	if err != nil {
 		return invite.Line{}, err
 	}
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return invite.Line{}, err
-	}
-	address, err := brokers.ReadyAddress(ctx)
+	address, err := cli.Read(ctx, c, (*api.Client).ReadyAddress)
 	if err != nil {
 		return invite.Line{}, err
 	}

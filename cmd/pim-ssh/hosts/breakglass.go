@@ -105,11 +105,7 @@ func singleEntries(ctx context.Context, c *cli.Connection) (all []Entry, invalid
 	if !c.Oversees() {
 		return nil, 0, nil
 	}
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, 0, err
-	}
-	views, err := brokers.Entries(ctx)
+	views, err := cli.Read(ctx, c, (*api.Client).Entries)
 	if broker.KindOf(err) == broker.Missing {
 		return nil, 0, nil
 	}

@@ -202,11 +202,7 @@ func grantEffects(ctx context.Context, c *cli.Connection, hosts []relabelled, ne
 	if !c.Oversees() {
 		return []string{unknown + "only operators, auditors and stewards can list all grants"}
 	}
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return []string{unknown + err.Error()}
-	}
-	views, err := brokers.Grants(ctx)
+	views, err := c.UnverifiedGrants(ctx)
 	if err != nil {
 		return []string{unknown + err.Error()}
 	}

@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -110,11 +111,7 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 
 // checkBatchRules refuses to sign a batch of tokens that the brokers would not accept yet.
 func checkBatchRules(ctx context.Context, c *cli.Connection) error {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return err
-	}
-	cluster, err := brokers.Cluster(ctx)
+	cluster, err := cli.Read(ctx, c, (*api.Client).Cluster)
 	if err == nil && cluster.Rules < 8 {
 		return broker.Refuse(broker.Invalid, "rules-too-old", cluster.Rules+1)
 	}

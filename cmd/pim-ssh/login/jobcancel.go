@@ -60,11 +60,7 @@ func listRequests(ctx context.Context, c *cli.Connection) ([]api.RequestView, er
 	if err := c.Update(ctx); err != nil { // the policy may have changed during the job
 		return nil, err
 	}
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return brokers.AllOwnRequests(ctx)
+	return cli.Read(ctx, c, (*api.Client).AllOwnRequests)
 }
 
 // cancelRequest withdraws a request, or returns its grant. An approval can overtake the withdrawal.

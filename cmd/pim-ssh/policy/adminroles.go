@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,13 +25,9 @@ func addAdminRolesCommand(env *cli.Env) *cobra.Command {
 			"Your own scripts that run as an operator or auditor then need a grant too.",
 		Example: "  pim-ssh policy add-admin-roles",
 		Args:    cli.NoArgs("pim-ssh policy add-admin-roles"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := env.Connect(cmd.Context())
-			if err != nil {
-				return err
-			}
-			return ProposeEdit(cmd.Context(), c, flags, addAdminRoles)
-		},
+		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, _ []string) error {
+			return ProposeEdit(ctx, c, flags, addAdminRoles)
+		}),
 	}
 	flags.Add(cmd)
 	return cmd

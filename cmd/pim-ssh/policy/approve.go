@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -120,11 +121,7 @@ func checkStillWaits(ctx context.Context, c *cli.Connection, r revision) error {
 
 // checkNoSignerIsBlocked refuses a revision that a key signed which was blocked afterwards: a thief may have proposed it.
 func checkNoSignerIsBlocked(ctx context.Context, c *cli.Connection, p *client.Proposal) error {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return err
-	}
-	blocked, err := brokers.BlockedKeys(ctx)
+	blocked, err := cli.Read(ctx, c, (*api.Client).BlockedKeys)
 	for _, b := range blocked {
 		if slices.Contains(p.Keys, b.Key) {
 			return cli.Denied(declineIt, "key %s of %s signed the proposed revision %d, and has since been blocked", b.Key.Fingerprint(), b.Of, p.Next.Revision)

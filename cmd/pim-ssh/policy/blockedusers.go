@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -19,11 +20,7 @@ func warnOfUnblocking(ctx context.Context, c *cli.Connection, before, after *pol
 	if c == nil {
 		return nil
 	}
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil
-	}
-	blocked, _ := brokers.BlockedKeys(ctx) // brokers of 0.1.0 have no such route
+	blocked, _ := cli.Read(ctx, c, (*api.Client).BlockedKeys) // brokers of 0.1.0 have no such route
 	isBlocked := map[statement.Key]bool{}
 	newest := map[statement.Person]broker.BlockedKey{}
 	for _, b := range blocked {

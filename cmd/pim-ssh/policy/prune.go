@@ -25,18 +25,14 @@ func pruneCommand(env *cli.Env) *cobra.Command {
 		Example: "  pim-ssh policy prune --policy policy.yaml\n" +
 			"  pim-ssh policy propose policy.yaml",
 		Args: cli.NoArgs("pim-ssh policy prune --policy FILE"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := env.Connect(cmd.Context())
-			if err != nil {
-				return err
-			}
-			err = change.editFile(cmd.Context(), env, func() error { return change.prune(cmd.Context(), c) })
+		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, _ []string) error {
+			err := change.editFile(ctx, env, func() error { return change.prune(ctx, c) })
 			if errors.Is(err, errNothingToPrune) {
 				env.Term.Info("no review removes any user from %s", change.path)
 				return nil
 			}
 			return err
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&change.flags.Path, "policy", "", cli.PolicyUsage)
 	return cmd

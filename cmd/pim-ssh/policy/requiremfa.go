@@ -28,21 +28,17 @@ func requireMFACommand(env *cli.Env) *cobra.Command {
 			"wait, run the command again once it is in effect.",
 		Example: "  pim-ssh policy require-mfa",
 		Args:    cli.NoArgs("pim-ssh policy require-mfa"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := env.Connect(cmd.Context())
-			if err != nil {
-				return err
-			}
+		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, _ []string) error {
 			factor, touch := policy.SecurityKey, client.Verified
 			if noPIN {
 				factor, touch = policy.SecurityKeyTouch, client.Touched
 			}
-			outcome, err := requireMFA(cmd.Context(), c, flags, factor, keys.Wanted{Name: key, Touch: touch})
+			outcome, err := requireMFA(ctx, c, flags, factor, keys.Wanted{Name: key, Touch: touch})
 			if err != nil {
 				return err
 			}
 			return outcome.Print(env)
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&key, "key", "", "add and sign with the security key in `FILE`, instead of creating one")
 	cmd.Flags().BoolVar(&noPIN, "no-pin", false, "require only a touch of the security key, not its PIN")

@@ -26,13 +26,9 @@ func stopCommand(env *cli.Env) *cobra.Command {
 			"With HASH, only that revision is stopped.",
 		Example: "  pim-ssh policy stop",
 		Args:    cli.AtMostOneArg("HASH", "pim-ssh policy stop"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := env.Connect(cmd.Context())
-			if err != nil {
-				return err
-			}
-			return stop(cmd.Context(), c, strings.Join(args, ""), flags)
-		},
+		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, args []string) error {
+			return stop(ctx, c, strings.Join(args, ""), flags)
+		}),
 	}
 	cmd.Flags().BoolVarP(&flags.Yes, "yes", "y", false, "stop it without asking for confirmation")
 	return cmd

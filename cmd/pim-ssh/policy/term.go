@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -25,12 +26,8 @@ func wholeDays(term statement.Seconds) statement.Seconds {
 
 // currentTerm returns for how long the current revision was signed, if the brokers can tell.
 func currentTerm(ctx context.Context, c *cli.Connection) (term statement.Seconds, known bool) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return 0, false
-	}
+	shown, err := cli.Read(ctx, c, (*api.Client).Proposals)
 	doc := c.Policy()
-	shown, err := brokers.Proposals(ctx)
 	if err != nil || shown.Current == nil || shown.Current.Revision != doc.Revision {
 		return 0, false
 	}

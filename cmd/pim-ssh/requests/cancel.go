@@ -33,16 +33,12 @@ func CancelCommand(env *cli.Env) *cobra.Command {
   pim-ssh cancel`,
 		Args:              cli.AtMostOneArg("ID", "pim-ssh status"),
 		ValidArgsFunction: cli.CompleteIDs(env, ownRequests),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := env.Connect(cmd.Context())
-			if err != nil {
-				return err
-			}
+		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, args []string) error {
 			if len(args) == 0 {
-				return cancelWithoutID(cmd.Context(), c, flags, yes)
+				return cancelWithoutID(ctx, c, flags, yes)
 			}
-			return cancelByID(cmd.Context(), c, args[0], flags)
-		},
+			return cancelByID(ctx, c, args[0], flags)
+		}),
 	}
 	flags.register(cmd, true)
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt that is shown when you give no ID")

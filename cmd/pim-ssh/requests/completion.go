@@ -15,11 +15,7 @@ import (
 )
 
 func anyRequests(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	views, err := brokers.AllRequests(ctx)
+	views, err := cli.Read(ctx, c, (*api.Client).AllRequests)
 	return VerifiedRequests(ctx, c, views), err
 }
 

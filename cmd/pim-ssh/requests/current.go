@@ -33,11 +33,7 @@ func Waiting(ctx context.Context, c *cli.Connection) (Listed, error) {
 
 // decidable returns the requests that the user can decide now, and how many failed verification.
 func decidable(ctx context.Context, c *cli.Connection) (waiting []client.Request, skipped int, err error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, 0, err
-	}
-	views, err := brokers.Inbox(ctx)
+	views, err := cli.Read(ctx, c, (*api.Client).Inbox)
 	if err != nil {
 		return nil, 0, err
 	}

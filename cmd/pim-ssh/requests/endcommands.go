@@ -1,6 +1,7 @@
 package requests
 
 import (
+	"context"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -83,13 +84,9 @@ func endCommand(env *cli.Env, how statement.How, cmd *cobra.Command) *cobra.Comm
 	var flags endFlags
 	flags.register(cmd, how != statement.Withdraw)
 	cmd.Args = cli.OneArg("ID", listHint(how))
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		c, err := env.Connect(cmd.Context())
-		if err != nil {
-			return err
-		}
-		return end(cmd.Context(), c, how, args[0], flags)
-	}
+	cmd.RunE = env.Connected(func(ctx context.Context, c *cli.Connection, args []string) error {
+		return end(ctx, c, how, args[0], flags)
+	})
 	return cmd
 }
 

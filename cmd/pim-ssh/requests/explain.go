@@ -64,17 +64,13 @@ func ExplainCommand(env *cli.Env) *cobra.Command {
 		Example: "  pim-ssh explain db-admin@db1\n  pim-ssh explain db-admin --person erin\n" +
 			"  pim-ssh explain db-admin --person zoe@corp --group corp:dba\n  pim-ssh explain r-7k2mq",
 		Args: cli.AtMostOneArg("ROLE, ID or HOST", "pim-ssh explain ROLE"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := env.Connect(cmd.Context())
-			if err != nil {
-				return err
-			}
+		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, args []string) error {
 			who, err := askerOf(c, person, groups)
 			if err != nil {
 				return err
 			}
-			return explain(cmd.Context(), c, strings.Join(args, ""), who)
-		},
+			return explain(ctx, c, strings.Join(args, ""), who)
+		}),
 		ValidArgsFunction: completeSubject(env, cli.Roles, cli.Hosts),
 	}
 	cmd.Flags().StringVar(&person, "person", "", "explain for this `USER` or workload identity instead of yourself")
@@ -221,11 +217,7 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker)
 // active grants cover all the named hosts, it drops the command that requests the role.
 func (e *explanation) addOwnGrants(ctx context.Context, c *cli.Connection, role statement.RoleName, where roleScope,
 	request string) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return
-	}
-	views, _ := brokers.AllOwnRequests(ctx) // the rules hold without them
+	views, _ := cli.Read(ctx, c, (*api.Client).AllOwnRequests) // the rules hold without them
 	var lines, next []string
 	uncovered := slices.Clone(where.Names)
 	for _, view := range views {
@@ -266,11 +258,7 @@ func (e *explanation) addBlock(ctx context.Context, c *cli.Connection, q policyf
 		listed && byName.Eligible(q.Person, q.Name) && role.SignIn == "" && role.Factors.Ask != policy.SignInFactor {
 		return false
 	}
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return false
-	}
-	blocks, _ := brokers.BlockedSubjects(ctx) // the rules hold without them
+	blocks, _ := cli.Read(ctx, c, (*api.Client).BlockedSubjects) // the rules hold without them
 	for _, b := range blocks {
 		if b.Of == q.Person && (!isMachine || b.Subject == "") {
 			e.Problems = append(e.Problems, fmt.Sprintf("%s blocked %s (unverified)", b.By, summary.SubjectText(b.Of, b.Issuer, b.Subject)))

@@ -120,11 +120,7 @@ func findLastGrant(ctx context.Context, c *cli.Connection, id string, only []str
 
 // warnOfRunningGrant tells a user who requests a role again that the new grant does not keep their sessions open.
 func warnOfRunningGrant(ctx context.Context, c *cli.Connection, r client.Request) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return
-	}
-	own, _ := brokers.OwnGrants(ctx) // only for the warning; the newest come first
+	own, _ := cli.Read(ctx, c, (*api.Client).OwnGrants) // only for the warning; the newest come first
 	for _, g := range own {
 		isRunning := g.Phase == broker.PhaseActive || summary.Body[statement.Request](g.Dossier.Request).Extends != ""
 		isSameAccess := g.Person == r.Person && g.Role == r.Role && mayShareHost(g.Hosts, r.Hosts)

@@ -27,11 +27,7 @@ type Past struct {
 
 // ReadPast verifies each request as if brokers still held it. That none is missing cannot be verified.
 func ReadPast(ctx context.Context, c *cli.Connection) (Past, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return Past{}, err
-	}
-	shown, err := brokers.PastRequests(ctx)
+	shown, err := cli.Read(ctx, c, (*api.Client).PastRequests)
 	if broker.KindOf(err) == broker.Missing {
 		return Past{Notes: []string{"brokers before release 0.4.0 show a request only until an hour after it ends"}}, nil
 	}

@@ -33,16 +33,12 @@ func InboxCommand(env *cli.Env) *cobra.Command {
 		Example: `  pim-ssh inbox
   pim-ssh inbox --watch`,
 		Args: cli.NoArgs("pim-ssh inbox"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := env.Connect(cmd.Context())
-			if err != nil {
-				return err
-			}
+		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, _ []string) error {
 			if watch {
-				return watchInbox(cmd.Context(), c)
+				return watchInbox(ctx, c)
 			}
-			return listInbox(cmd.Context(), c)
-		},
+			return listInbox(ctx, c)
+		}),
 	}
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "keep running and print each new item, until you press Ctrl-C")
 	return cmd
@@ -363,11 +359,7 @@ func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review, he
 
 // renewalItems returns the later ends that people ask of the stewards.
 func renewalItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	renewals, err := brokers.Renewals(ctx)
+	renewals, err := cli.Read(ctx, c, (*api.Client).Renewals)
 	var items []Item
 	for _, r := range renewals {
 		items = append(items, Item{

@@ -156,11 +156,7 @@ func checkBudget(ctx context.Context, c *cli.Connection, body statement.Request)
 
 // budgetOf returns what the person has used of a role's budget, and nil when the role has none.
 func budgetOf(ctx context.Context, c *cli.Connection, role statement.RoleName) (*api.BudgetView, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	views, err := brokers.RolesWithoutHosts(ctx)
+	views, err := cli.Read(ctx, c, (*api.Client).RolesWithoutHosts)
 	for _, view := range views {
 		if view.Role == role {
 			return view.Budget, err

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/fsm"
@@ -141,11 +142,7 @@ func showOpenReview(ctx context.Context, c *cli.Connection, id string, missing e
 
 // openReviews returns the emergency grants whose review the person may close, for completion.
 func openReviews(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	open, err := brokers.Reviews(ctx)
+	open, err := cli.Read(ctx, c, (*api.Client).Reviews)
 	var found []client.Request
 	for _, one := range open {
 		if r, err := c.Find(ctx, string(one.Grant)); err == nil && fsm.MayReview(c.Policy(), one, c.Person()) {
@@ -179,11 +176,7 @@ func findReview(ctx context.Context, c *cli.Connection, id string) (broker.Stem,
 }
 
 func reviewsNamed(ctx context.Context, c *cli.Connection, id string) ([]broker.GrantID, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	open, err := brokers.Reviews(ctx)
+	open, err := cli.Read(ctx, c, (*api.Client).Reviews)
 	if err != nil {
 		return nil, err
 	}

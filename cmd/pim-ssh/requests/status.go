@@ -59,11 +59,7 @@ func StatusCommand(env *cli.Env) *cobra.Command {
 
 // listStatus lists the person's own requests and grants.
 func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return err
-	}
-	views, err := brokers.AllOwnRequests(ctx)
+	views, err := cli.Read(ctx, c, (*api.Client).AllOwnRequests)
 	if err != nil {
 		return err
 	}

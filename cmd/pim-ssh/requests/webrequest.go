@@ -53,11 +53,7 @@ func Ask(ctx context.Context, c *cli.Connection, wish Wish, consent cli.Consent)
 
 // Own returns the person's requests that brokers still hold.
 func Own(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	views, err := brokers.AllOwnRequests(ctx)
+	views, err := cli.Read(ctx, c, (*api.Client).AllOwnRequests)
 	views = slices.DeleteFunc(views, func(view api.RequestView) bool { return !c.MayOwn(view.Person) })
 	return Related(VerifiedRequests(ctx, c, views)).where(c.Owns), err
 }

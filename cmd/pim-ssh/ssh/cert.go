@@ -39,13 +39,9 @@ func CertCommand(env *cli.Env) *cobra.Command {
 			"  pim-ssh access cert g-7k2mq4x --out db1-cert.pub",
 		Args:              cli.OneArg("ID", "pim-ssh status"),
 		ValidArgsFunction: cli.CompleteIDs(env, OwnGrants),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := env.Connect(cmd.Context())
-			if err != nil {
-				return err
-			}
-			return printCertificate(cmd.Context(), c, args[0])
-		},
+		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, args []string) error {
+			return printCertificate(ctx, c, args[0])
+		}),
 	}
 	cli.RedirectFlag(cmd, env)
 	return cmd

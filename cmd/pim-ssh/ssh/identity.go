@@ -303,11 +303,7 @@ func AllGrants(ctx context.Context, c *cli.Connection) ([]client.Request, error)
 
 func grantsOf(ctx context.Context, c *cli.Connection, list func(*api.Client, context.Context) ([]api.GrantView, error),
 	wanted func(statement.Person) bool) ([]client.Request, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	views, err := list(brokers, ctx)
+	views, err := cli.Read(ctx, c, list)
 	var found []client.Request
 	for _, view := range views {
 		if !wanted(view.Person) {

@@ -238,11 +238,7 @@ func (a *attempt) collectOrRequest(ctx context.Context, account statement.Accoun
 
 // FindPending returns a pending request that fits and whose grant the user could use on this computer, or nil.
 func FindPending(ctx context.Context, c *cli.Connection, fits func(client.Request) bool) (*client.Request, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	views, err := brokers.OwnRequests(ctx)
+	views, err := cli.Read(ctx, c, (*api.Client).OwnRequests)
 	for _, view := range views {
 		r, err := c.VerifyView(view)
 		if err == nil && c.Owns(r) && c.CanCertify(r) && r.State(c.Clock()) == api.Pending && r.Invalid == nil && fits(r) {

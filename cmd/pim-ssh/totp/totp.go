@@ -52,13 +52,9 @@ func enrolCommand(env *cli.Env) *cobra.Command {
 			"  # Move to a new phone, using a code from the old one\n" +
 			"  pim-ssh account totp enrol --code 123456",
 		Args: cli.NoArgs("pim-ssh account totp enrol"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := env.Connect(cmd.Context())
-			if err != nil {
-				return err
-			}
-			return enrol(cmd.Context(), c, plainCode(old))
-		},
+		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, _ []string) error {
+			return enrol(ctx, c, plainCode(old))
+		}),
 	}
 	cmd.Flags().StringVar(&old, "code", "", "a TOTP `CODE` from your old secret, or a recovery code")
 	return cmd
@@ -163,13 +159,7 @@ func statusCommand(env *cli.Env) *cobra.Command {
 		Short:   "show whether you are enrolled and brokers can verify your codes",
 		Example: "  pim-ssh account totp status",
 		Args:    cli.NoArgs("pim-ssh account totp status"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := env.Connect(cmd.Context())
-			if err != nil {
-				return err
-			}
-			return showStatus(cmd.Context(), c)
-		},
+		RunE:    env.Connected(showStatus),
 	}
 }
 
@@ -268,15 +258,11 @@ func StatusOf(person statement.Person, known api.Whoami) *StatusJSON {
 
 // readFactor returns whether the person has enrolled codes, as brokers say.
 func readFactor(ctx context.Context, c *cli.Connection) (*StatusJSON, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	known, err := brokers.Whoami(ctx)
+	known, err := cli.Read(ctx, c, (*api.Client).Whoami)
 	return StatusOf(c.Person(), known), err
 }
 
-func showStatus(ctx context.Context, c *cli.Connection) error {
+func showStatus(ctx context.Context, c *cli.Connection, _ []string) error {
 	factor, err := readFactor(ctx, c)
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -110,11 +111,7 @@ func (inv *invitation) open(ctx context.Context, factor policy.FactorKind, purpo
 	if err := inv.cancel(ctx); err != nil {
 		return err
 	}
-	brokers, err := inv.c.API(ctx)
-	if err != nil {
-		return err
-	}
-	address, err := brokers.ReadyAddress(ctx)
+	address, err := cli.Read(ctx, inv.c, (*api.Client).ReadyAddress)
 	if err != nil {
 		return err
 	}

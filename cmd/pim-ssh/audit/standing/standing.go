@@ -65,13 +65,9 @@ host last reported, and which request could replace each privilege.`,
   # Fail a scheduled job if any host has a standing privilege
   pim-ssh audit standing --check`,
 		Args: cli.NoArgs("pim-ssh audit standing"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := env.Connect(cmd.Context())
-			if err != nil {
-				return err
-			}
-			return listStanding(cmd.Context(), c, flags)
-		},
+		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, _ []string) error {
+			return listStanding(ctx, c, flags)
+		}),
 	}
 	cmd.Flags().StringVar(&flags.host, "host", "", "show only what this `HOST` reported")
 	cmd.Flags().BoolVar(&flags.check, "check", false,

@@ -35,13 +35,7 @@ func Command(env *cli.Env) *cobra.Command {
   pim-ssh access eligibility list db-admin`,
 		ValidArgsFunction: cli.CompleteFirst(env, cli.Roles),
 		Args:              cli.AtMostOneArg("ROLE", "pim-ssh access eligibility list"),
-		RunE: func(cmd *cobra.Command, roles []string) error {
-			c, err := env.Connect(cmd.Context())
-			if err != nil {
-				return err
-			}
-			return list(cmd.Context(), c, roles)
-		},
+		RunE:              env.Connected(list),
 	},
 		answerCommand(env, alert.Keep, "keep ROLE USER…", "confirm that users should stay eligible for a role",
 			`keep db-admin alice erin --why "still on the database team"`),

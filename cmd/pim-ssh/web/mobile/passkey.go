@@ -43,13 +43,9 @@ func PasskeyCommand(env *cli.Env) *cobra.Command {
 			"You can use the passkey once the stewards, who sign the policy, have added it to the policy.",
 		Example: "  pim-ssh account passkey add",
 		Args:    cli.NoArgs("pim-ssh account passkey add"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := env.Connect(cmd.Context())
-			if err != nil {
-				return err
-			}
-			return addPasskey(cmd.Context(), c, http.DefaultTransport)
-		},
+		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, _ []string) error {
+			return addPasskey(ctx, c, http.DefaultTransport)
+		}),
 	})
 	return cli.Group(cmd)
 }
