@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/cluster/transport"
 )
 
@@ -136,7 +136,7 @@ func (n *Node) checkRoom(urgency fsm.Urgency) error {
 	}
 	return &broker.Error{Kind: broker.Unavailable,
 		Msg: fmt.Sprintf("the disk is almost full on %s, so this is refused; revocations, policy changes and admin roles still work",
-			names(lows)),
+			text.Join(lows, ", ")),
 		Hint: "free disk space on those brokers"}
 }
 
@@ -149,12 +149,4 @@ func (n *Node) handOverForRoom() {
 	to := n.room.withRoom[0]
 	n.log.Warn("this broker's disk is almost full; handing over leadership", "broker", to.Name)
 	n.transferLeadership(to) // settles by itself
-}
-
-func names(all []statement.BrokerName) string {
-	text := make([]string, len(all))
-	for i, name := range all {
-		text[i] = string(name)
-	}
-	return strings.Join(text, ", ")
 }

@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"fmt"
 	"strings"
 
 	"pim-ssh/broker/statement"
@@ -39,19 +38,8 @@ func (p Problems) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-func count(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
-}
+func count(n int, noun string) string { return text.Count(n, noun) }
 
-func list[T ~string](members []T) string {
-	words := make([]string, len(members))
-	for i, member := range members {
-		words[i] = string(member)
-	}
-	return strings.Join(words, ", ")
-}
+func list[T ~string](members []T) string { return text.Join(members, ", ") }
 
 func duration(d statement.Seconds) string { return text.DurationInOneUnit(d) }

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 // ForAccount returns the error for a name that is not a role, but an account that roles give on all of the hosts, by
@@ -51,10 +52,7 @@ func rolesGive(roles []statement.RoleName) string {
 	if len(roles) == 1 {
 		return fmt.Sprintf("role %s gives", roles[0])
 	}
-	names := make([]string, len(roles))
-	for i, role := range roles {
-		names[i] = string(role)
-	}
+	names := text.Strings(roles)
 	last := len(names) - 1
 	return fmt.Sprintf("roles %s and %s give", strings.Join(names[:last], ", "), names[last])
 }

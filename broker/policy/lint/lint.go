@@ -8,11 +8,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/exposure"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 // Warnings returns the Risks of a document that passes Check, and then what keeps ssh from logging in.
@@ -76,13 +76,7 @@ func (l *linter) warn(path []string, format string, args ...any) {
 
 func below(path []string, more ...string) []string { return slices.Concat(path, more) }
 
-func list(people []statement.Person) string {
-	names := make([]string, len(people))
-	for i, person := range people {
-		names[i] = string(person)
-	}
-	return strings.Join(names, ", ")
-}
+func list(people []statement.Person) string { return text.Join(people, ", ") }
 
 // stewards warns if one steward can change the policy alone, or if one lost key prevents every change.
 func (l *linter) stewards() {

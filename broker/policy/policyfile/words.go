@@ -1,31 +1,15 @@
 package policyfile
 
 import (
-	"strconv"
-	"strings"
-
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 )
 
-func texts[T ~string](list []T) []string {
-	words := make([]string, len(list))
-	for i, member := range list {
-		words[i] = string(member)
-	}
-	return words
-}
+func texts[T ~string](list []T) []string { return text.Strings(list) }
 
-// list writes "a, b".
-func list[T ~string](members []T) string { return strings.Join(texts(members), ", ") }
+func list[T ~string](members []T) string { return text.Join(members, ", ") }
 
-// count writes "1 steward" or "2 stewards".
-func count(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return strconv.Itoa(n) + " " + noun
-}
+func count(n int, noun string) string { return text.Count(n, noun) }
 
 // duration writes seconds as policy.yaml has them; "" for none.
 func duration(d statement.Seconds) string { return when(d != 0, text.DurationInOneUnit(d)) }

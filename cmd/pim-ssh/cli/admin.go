@@ -4,12 +4,12 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 // adminWindows is what brokers last said about the user's grants of admin roles. It only decides what commands try and
@@ -56,7 +56,7 @@ func (c *Connection) WhileAdmin(admin statement.Admin, life statement.Seconds) s
 // CheckAdmin refuses a user who is none of these admins now. The refusal names the request that would help, or else whom
 // to ask.
 func (c *Connection) CheckAdmin(admins ...statement.Admin) error {
-	words := strings.Join(Strings(admins), " or an ")
+	words := text.Join(admins, " or an ")
 	return c.RequireAdmin(Denied("ask one of: "+List(c.Policy().Admins(admins[0])), "you are not an %s", words), admins...)
 }
 

@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 // Unverified marks what brokers alone say, so that nobody can check it.
@@ -21,16 +22,10 @@ func ShortID[T ~string](id T) string {
 }
 
 // List writes names with commas between them.
-func List[T ~string](names []T) string { return strings.Join(Strings(names), ",") }
+func List[T ~string](names []T) string { return text.Join(names, ",") }
 
 // Strings turns names into strings, such as the lines of a card.
-func Strings[T ~string](names []T) []string {
-	out := make([]string, len(names))
-	for i, name := range names {
-		out[i] = string(name)
-	}
-	return out
-}
+func Strings[T ~string](names []T) []string { return text.Strings(names) }
 
 // NonEmpty returns the text as the only line of a card's field, and no line for "".
 func NonEmpty(text string) []string {
@@ -41,12 +36,7 @@ func NonEmpty(text string) []string {
 }
 
 // Count is "1 host" or "3 hosts".
-func Count(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
-}
+func Count(n int, what string) string { return text.Count(n, what) }
 
 // Fingerprint names a key with its kind.
 func Fingerprint(key statement.Key) string { return key.Label() }

@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -75,7 +76,7 @@ func explainOutage(brokers []reachableJSON, cause error) error {
 		outage.Hint = "wait a few seconds for an election; then check that the brokers can reach each other, and read " +
 			"journalctl -u pim-brokerd on them"
 		if len(down) > 0 {
-			outage.Hint = "start " + strings.Join(cli.Strings(down), " and ") + ", or " + outage.Hint
+			outage.Hint = "start " + text.Join(down, " and ") + ", or " + outage.Hint
 		}
 	}
 	return outage
@@ -84,9 +85,9 @@ func explainOutage(brokers []reachableJSON, cause error) error {
 // anyOf describes a choice of count brokers: "b1 or b3", or "2 of b1, b3, b4".
 func anyOf(count int, names []statement.BrokerName) string {
 	if count == 1 {
-		return strings.Join(cli.Strings(names), " or ")
+		return text.Join(names, " or ")
 	}
-	return fmt.Sprintf("%d of %s", count, strings.Join(cli.Strings(names), ", "))
+	return fmt.Sprintf("%d of %s", count, text.Join(names, ", "))
 }
 
 // checkAll asks every broker at the same time whether it is ready.

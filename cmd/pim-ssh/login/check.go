@@ -131,7 +131,7 @@ func (r *report) print(env *cli.Env) {
 	if s := r.SignIn; s != nil {
 		add("person", string(s.Person))
 		add("account", string(s.Account))
-		add("groups", strings.Join(cli.Strings(s.Groups), " "))
+		add("groups", text.Join(s.Groups, " "))
 		add("factor", map[bool]string{true: "the token shows MFA", false: "the token does not show MFA"}[s.SecondFactor])
 		add("lasts", "from "+env.Time(s.At)+" until "+env.Until(s.Until))
 	}

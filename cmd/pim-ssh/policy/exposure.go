@@ -8,6 +8,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -93,6 +94,6 @@ func printOperatorExposures(env *cli.Env, doc *policy.Document) {
 			who = "operators"
 		}
 		env.Term.Result("%s %s: %s", term.Cell{Text: who, OnTerminal: "among the keys of"},
-			strings.Join(cli.Strings(line.Operators), ", "), line.Text)
+			text.Join(line.Operators, ", "), line.Text)
 	}
 }

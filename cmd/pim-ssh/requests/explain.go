@@ -195,7 +195,7 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker)
 	case len(e.Problems) > 0 && !who.supposed && signingInMayHelp(q):
 		e.Next = []string{"pim-ssh login", "pim-ssh roles"}
 	case len(e.Problems) > 0 && !q.Policy.Eligible(who.Person, name):
-		e.Next = []string{"ask a steward: " + strings.Join(cli.Strings(q.Policy.Stewards.People), ", "), "pim-ssh roles"}
+		e.Next = []string{"ask a steward: " + text.Join(q.Policy.Stewards.People, ", "), "pim-ssh roles"}
 	case len(e.Problems) > 0:
 		e.Next = []string{"pim-ssh roles"}
 	case who.Person != c.Person():

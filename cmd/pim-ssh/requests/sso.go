@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -132,7 +133,7 @@ func groupsHint(c *cli.Connection, hint string, names []policy.Name) string {
 	}
 	issuer, _ := groups[0].Issuer()
 	again := client.SignInNeed{Issuer: issuer, Fresh: c.Policy().SignInOf(c.Person()) != nil}
-	which := strings.Join(cli.Strings(groups), " or ")
+	which := text.Join(groups, " or ")
 	if len(groups) > 3 {
 		which = "one of the groups"
 	}

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -44,9 +45,9 @@ func unconfirmedNames(end api.EarlyEnd) string {
 		names = append(names, name)
 	}
 	if more := end.Hosts - end.Confirmed - len(names); more > 0 {
-		return fmt.Sprintf("%s and %d more", summary.Join(names, ", "), more)
+		return fmt.Sprintf("%s and %d more", text.Join(names, ", "), more)
 	}
-	return summary.Join(names, ", ")
+	return text.Join(names, ", ")
 }
 
 // ConfirmedBy is "every host (db1, db2)" or "1 of 2 hosts (db1)", and "" if no host has confirmed.

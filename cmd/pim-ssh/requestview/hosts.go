@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -37,7 +38,7 @@ func SomeHosts(found client.FoundHosts) string {
 		return summary.Some(names, ", ")
 	}
 	first := names[:min(len(names), cli.FewHosts)]
-	return fmt.Sprintf("%s and %d more (counted by the brokers)", summary.Join(first, ", "), len(names)-len(first)+found.Omitted)
+	return fmt.Sprintf("%s and %d more (counted by the brokers)", text.Join(first, ", "), len(names)-len(first)+found.Omitted)
 }
 
 // hostsField shows where a request would work.

@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
@@ -98,8 +99,8 @@ type recordRow struct {
 }
 
 func newRecordRow(a reader.Grant) recordRow {
-	row := recordRow{Grant: a, Short: a.ID, Who: summary.Join(a.People(), ", "), Where: summary.Some(a.Where(), ", "),
-		As: strings.Join(audit.AccountsOf(a.Access), ", "), ApprovedBy: summary.Join(a.Approvers, ", ")}
+	row := recordRow{Grant: a, Short: a.ID, Who: text.Join(a.People(), ", "), Where: summary.Some(a.Where(), ", "),
+		As: strings.Join(audit.AccountsOf(a.Access), ", "), ApprovedBy: text.Join(a.Approvers, ", ")}
 	if a.Kind == summary.ByGrant {
 		row.Short = cli.ShortID(a.ID)
 	}

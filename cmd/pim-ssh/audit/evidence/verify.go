@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/audit/play"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -145,7 +146,7 @@ func tellSentences(env *cli.Env, v evidence.Verdict) {
 	t.Result("%s, an auditor, wrote it at %s and signed the list of its files. No file has been altered, removed or added.", v.Auditor,
 		v.Copied)
 	t.Result("Its %d events are among the %d in the audit log that these brokers signed: %s.", v.Events, v.Record.Size,
-		strings.Join(cli.Strings(v.Brokers), ", "))
+		text.Join(v.Brokers, ", "))
 	t.Result("%s selected: %s.", v.Auditor, asked(v.Question))
 	for _, a := range v.Accesses {
 		t.Result("\n%s", a.ID)

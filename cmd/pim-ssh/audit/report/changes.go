@@ -8,6 +8,7 @@ import (
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
 )
 
 // revision is one change of the policy.
@@ -68,9 +69,9 @@ func signersOf(before, doc *policy.Document, proof statement.Proof) string {
 	}
 	signers, _ := statement.OpenPayload(statement.KindPolicy, proof) // nobody is named for a signature that fails
 	signed, _ := before.Signatures(doc, signers)
-	names := summary.Join(signed.Stewards, ", ")
+	names := text.Join(signed.Stewards, ", ")
 	if len(signed.Custodians) > 0 {
-		names += " (custodians: " + summary.Join(signed.Custodians, ", ") + ")"
+		names += " (custodians: " + text.Join(signed.Custodians, ", ") + ")"
 	}
 	return names
 }

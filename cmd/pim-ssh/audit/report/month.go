@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/audit"
 )
 
@@ -195,7 +196,7 @@ func (m *months) countReport(report statement.Report, row summary.Event) {
 		m.Residue = append(m.Residue, one)
 	case statement.HostEntered:
 		if one.Who = summary.EntryKind(report); len(row.Custodians) > 0 {
-			one.Who += ": " + summary.Join(row.Custodians, ", ")
+			one.Who += ": " + text.Join(row.Custodians, ", ")
 		}
 		m.unapprovedByDay[m.dayOf(row.At)]++
 		m.addUnapproved(summary.EntryID(report.Session, report.Host), one)

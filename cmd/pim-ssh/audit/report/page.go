@@ -72,7 +72,7 @@ func (m *months) render(to io.Writer, head statement.LogHead) error {
 		"span": text.Duration, "text": text.Printable, "share": percent[int], "wait": percent[statement.Seconds],
 		"date":  func(at statement.Time) string { return at.Std().Format("Jan 2, 15:04") },
 		"some":  func(words []string) string { return summary.Some(words, ", ") },
-		"names": func(people []statement.Person) string { return summary.Join(people, ", ") },
+		"names": func(people []statement.Person) string { return text.Join(people, ", ") },
 		"first": func(all []*incident) []*incident { return all[:min(len(all), maxIncidents)] },
 	}).Parse(pageText)
 	if err != nil {
@@ -126,7 +126,7 @@ func (p *page) addUnused() {
 			continue
 		}
 		if names := summary.EligibleByProvider(doc, name, p.Last); len(names) > 0 {
-			p.NotCounted = append(p.NotCounted, notCounted{name, summary.Join(names, ", ")})
+			p.NotCounted = append(p.NotCounted, notCounted{name, text.Join(names, ", ")})
 		}
 		eligible := doc.EligiblePeople(name, p.Last)
 		u := unused{name, len(eligible),
