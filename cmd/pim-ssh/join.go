@@ -209,13 +209,13 @@ func findPerson(ctx context.Context, env *cli.Env, doc *policy.Document,
 		}
 		if !known {
 			return "", cli.Missing("ask a steward to add you", "no such user in the policy: %s%s", settings.Person,
-				cli.DidYouMean(string(settings.Person), peopleOf(doc)))
+				cli.DidYouMean(string(settings.Person), cli.Names(doc.People)))
 		}
 		_, err := finder.Find(ctx, settings.Key, entry.Keys)
 		return settings.Person, err
 	}
 	if settings.Key != "" {
-		for _, person := range peopleOf(doc) {
+		for _, person := range cli.Names(doc.People) {
 			if _, err := finder.Find(ctx, settings.Key, doc.People[statement.Person(person)].Keys); err == nil {
 				return statement.Person(person), nil
 			}
@@ -241,13 +241,4 @@ func findPerson(ctx context.Context, env *cli.Env, doc *policy.Document,
 	}
 	return "", cli.Usage("pim-ssh account join CHAINFILE --person "+string(found[0]),
 		"the ssh-agent has keys for several users: %s", cli.List(found))
-}
-
-func peopleOf(doc *policy.Document) []string {
-	names := make([]string, 0, len(doc.People))
-	for name := range doc.People {
-		names = append(names, string(name))
-	}
-	slices.Sort(names)
-	return names
 }

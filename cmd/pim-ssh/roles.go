@@ -175,11 +175,7 @@ func newRoleJSON(c *cli.Connection, name statement.RoleName, hosts map[statement
 			out.Parts = parts
 		}
 	}
-	for _, person := range doc.Approvers(name) {
-		if person != c.Person() {
-			out.Approvers = append(out.Approvers, person)
-		}
-	}
+	out.Approvers = cli.Without(doc.Approvers(name), c.Person())
 	out.Hosts = requestview.Reached(role, hosts)
 	out.Until, out.Fallback, out.Factors, out.Reason = requests.EligibleUntil(c, name), role.Fallback, role.Factors,
 		role.ReasonLeast
@@ -200,12 +196,12 @@ func roleRow(c *cli.Connection, r roleJSON, listsHosts bool) []term.Cell {
 	role := c.Policy().Roles[r.Role]
 	tone, hosts := requestview.RoleTone(role), cli.List(r.Hosts)
 	if !listsHosts && role.Admin == "" {
-		hosts = cli.Selector(role.Hosts)
+		hosts = policyfile.ShortSelector(role.Hosts)
 	}
 	return []term.Cell{
 		{Text: string(r.Role), Tone: tone}, {Text: hosts}, {Text: cli.Duration(r.Longest)},
 		{Text: requestview.ShortApprovals(c.Policy(), r.Role, c.Person())}, {Text: strings.Join(r.extras(c), "; ")},
-		{Text: strings.Join(cli.RoleGives(role), "; "), Tone: tone},
+		{Text: strings.Join(policyfile.Gives(role), "; "), Tone: tone},
 	}
 }
 

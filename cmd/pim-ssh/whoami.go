@@ -81,7 +81,7 @@ func showWhoami(ctx context.Context, c *cli.Connection, _ []string) error {
 	}
 	card := term.Card{Title: string(me.Person), Fields: []term.Field{{Label: "account", Lines: cli.NonEmpty(string(me.Account))}}}
 	if me.SignIn != nil {
-		known := term.Field{Label: "known by", Lines: []string{requestview.KnownByText(c.Policy().SignInOf(me.Person))}}
+		known := term.NewField("known by", requestview.KnownByText(c.Policy().SignInOf(me.Person)))
 		card = card.With([]term.Field{known}).With(requestview.SignInFields(me.SignIn, c.Clock()))
 	}
 	roles, totpLabel := term.Field{Label: "may ask", Lines: me.mayAsk(c)}, "codes" // scripts may read these in a pipe
@@ -98,8 +98,8 @@ func showWhoami(ctx context.Context, c *cli.Connection, _ []string) error {
 		{Label: "keys", Lines: cli.Fingerprints(me.Keys)},
 		{Label: "passkeys", Lines: cli.Fingerprints(me.Passkeys)},
 		{Label: totpLabel, Lines: cli.NonEmpty(codes.Text), Tone: codes.Tone},
-		{Label: "policy", Lines: []string{fmt.Sprintf("revision %d, expires %s", me.Policy.Revision,
-			c.Time(me.Expires))}},
+		term.NewField("policy", fmt.Sprintf("revision %d, expires %s", me.Policy.Revision,
+			c.Time(me.Expires))),
 		{Label: "deployment", Lines: append([]string{me.Deployment.String()}, cli.NonEmpty(me.DeploymentName)...)},
 	}))
 	requests.WarnOfEligibilityEnd(c, me.Eligible...)

@@ -133,7 +133,7 @@ func printHistory(env *cli.Env, history historyJSON) error {
 		}
 		e.What = shownWhat(env, e.Kind, e.What)
 		card.Fields = append(card.Fields,
-			term.Field{Label: "event " + e.ID, Lines: []string{when, e.sentence()}},
+			term.NewField("event "+e.ID, when, e.sentence()),
 			term.Field{Lines: cli.NonEmpty(e.Why), Quoted: true}, term.Field{Lines: signer, Tone: tone})
 	}
 	env.Term.Card(card)

@@ -124,7 +124,7 @@ func (typed change) submitKeys(ctx context.Context, c *cli.Connection, body stat
 
 // sayHowToUndo is for whoever blocked the wrong user. A block asks for no confirmation, because it is urgent.
 func sayHowToUndo(c *cli.Connection, of statement.Person) {
-	others := slices.DeleteFunc(slices.Clone(c.Policy().Stewards.People), func(p statement.Person) bool { return p == of })
+	others := cli.Without(c.Policy().Stewards.People, of)
 	switch {
 	case len(others) == 0:
 		c.Term.Warn("warning: %s is the only steward, so nobody can undo this block; %[1]s must sign a revision that "+

@@ -32,7 +32,7 @@ func FindHost(hosts map[statement.HostName]client.Host, asked string) (client.Ho
 			return newestFirst[at], nil
 		}
 	}
-	return client.Host{}, NotEnrolled(asked, Strings(slices.Sorted(maps.Keys(hosts))))
+	return client.Host{}, NotEnrolled(asked, Names(hosts))
 }
 
 // NotEnrolled is the error for an unknown host, with the nearest of the known names.

@@ -16,3 +16,8 @@ func Scope(hosts []statement.HostName, labels map[string]string) string {
 func RoleAndScope(role statement.RoleName, hosts []statement.HostName, labels map[string]string) string {
 	return strings.TrimSuffix(string(role)+"@"+List(summary.Scope(hosts, labels)), "@")
 }
+
+// ShortScope is Scope for a sentence. It names the first few hosts, and counts the others.
+func ShortScope(hosts []statement.HostName, labels map[string]string) string {
+	return summary.Some(summary.Where(hosts, labels), ", ")
+}

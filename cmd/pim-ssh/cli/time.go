@@ -70,6 +70,9 @@ func RoughDuration(d statement.Seconds) string {
 	return Duration(d)
 }
 
+// Ago writes how long before now something happened.
+func Ago(t, now statement.Time) string { return RoughDuration(now.Sub(t)) + " ago" }
+
 // Time writes an instant in UTC with its distance from now.
 func Time(t, now statement.Time) string {
 	switch {

@@ -13,7 +13,7 @@ import (
 
 func (c *Connection) userNames() []string {
 	doc := c.Policy()
-	return Strings(slices.Concat(slices.Sorted(maps.Keys(doc.People)), slices.Sorted(maps.Keys(doc.Machines))))
+	return append(Names(doc.People), Names(doc.Machines)...)
 }
 
 // CheckUser refuses a name that is not in the policy, and that none of its identity providers could give with these groups.

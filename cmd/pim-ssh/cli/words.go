@@ -4,11 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
 )
 
@@ -38,42 +37,25 @@ func NonEmpty(text string) []string {
 // Count is "1 host" or "3 hosts".
 func Count(n int, what string) string { return text.Count(n, what) }
 
-// Fingerprint names a key with its kind.
-func Fingerprint(key statement.Key) string { return key.Label() }
-
-// Fingerprints is Fingerprint for each key.
+// Fingerprints names each key with its kind.
 func Fingerprints(keys []statement.Key) []string {
 	out := make([]string, len(keys))
 	for i, key := range keys {
-		out[i] = Fingerprint(key)
+		out[i] = key.Label()
 	}
 	return out
 }
 
 // Labels writes labels as tier=db,zone=a.
-func Labels(labels map[string]string) string {
-	var words []string
-	for _, key := range slices.Sorted(maps.Keys(labels)) {
-		words = append(words, fmt.Sprintf("%s=%s", key, labels[key]))
-	}
-	return strings.Join(words, ",")
+func Labels(labels map[string]string) string { return List(summary.Scope(nil, labels)) }
+
+// Names returns the keys of a map, sorted.
+func Names[K ~string, V any](byName map[K]V) []string {
+	return Strings(slices.Sorted(maps.Keys(byName)))
 }
-
-// Selector writes which hosts a role reaches.
-func Selector(s policy.Selector) string { return policyfile.ShortSelector(s) }
-
-// RoleGives says what a role lets its holder do.
-func RoleGives(role policy.Role) []string { return policyfile.Gives(role) }
 
 // RoleNames returns the names of all roles, sorted.
-func RoleNames(doc *policy.Document) []string {
-	names := make([]string, 0, len(doc.Roles))
-	for name := range doc.Roles {
-		names = append(names, string(name))
-	}
-	slices.Sort(names)
-	return names
-}
+func RoleNames(doc *policy.Document) []string { return Names(doc.Roles) }
 
 // SomeOf names who of several is still needed: "2 of carol, dave, frank".
 func SomeOf[T ~string](missing int, left []T) string {

@@ -318,12 +318,12 @@ func confirmChange(ctx context.Context, c *cli.Connection, body statement.Cluste
 		return nil
 	}
 	card := term.Card{Title: "remove " + string(body.Broker), Fields: []term.Field{
-		{Label: "disk", Lines: []string{cmp.Or(string(body.Disk), "the disk it was bootstrapped with")}},
-		{Label: "then", Lines: []string{"that disk can never rejoin, but the broker can join again with a new disk"}}}}
+		term.NewField("disk", cmp.Or(string(body.Disk), "the disk it was bootstrapped with")),
+		term.NewField("then", "that disk can never rejoin, but the broker can join again with a new disk")}}
 	if body.Action == statement.SetRulesVersion {
 		card = term.Card{Title: fmt.Sprintf("raise the rules version to %d", body.Rules), Fields: []term.Field{
-			{Label: "then",
-				Lines: []string{"all brokers use this version; an older pim-brokerd will stop, and this cannot be undone"}}}}
+			term.NewField("then",
+				"all brokers use this version; an older pim-brokerd will stop, and this cannot be undone")}}
 	}
 	return c.Confirm(ctx, card)
 }

@@ -247,11 +247,11 @@ func (r *restoration) confirm(ctx context.Context, body statement.Restore, custo
 		ends = append(ends[:most], fmt.Sprintf("and %d more", len(ends)-most))
 	}
 	card := term.Card{Title: fmt.Sprintf("restore, epoch %d", body.Epoch), Fields: []term.Field{
-		{Label: "events", Lines: []string{fmt.Sprintf("%d, root %s", body.Size, body.Root)}},
+		term.NewField("events", fmt.Sprintf("%d, root %s", body.Size, body.Root)),
 		{Label: "archived", Lines: r.archived()},
-		{Label: "newest", Lines: []string{r.Time(r.record.Last)}},
-		{Label: "policy", Lines: []string{fmt.Sprintf("revision %d", state.Chain().Ref().Revision)}},
-		{Label: "brokers", Lines: []string{cli.List(r.brokers())}},
+		term.NewField("newest", r.Time(r.record.Last)),
+		term.NewField("policy", fmt.Sprintf("revision %d", state.Chain().Ref().Revision)),
+		term.NewField("brokers", cli.List(r.brokers())),
 		{Label: "custodians", Lines: custodianNames(custodians)},
 		{Label: "ends", Lines: ends},
 		{Label: "loses", Lines: r.losses()},

@@ -106,7 +106,7 @@ func checkCustodians(_ context.Context, c *cli.Connection) Result {
 	case len(b.Custodians) == b.Needed:
 		return missing("all %d are needed, so one lost key makes break-glass unusable", b.Needed).
 			runAt("one more custodian, on an offline computer; it writes NAME.pub", "pim-ssh breakglass keygen NAME").
-			run("pim-ssh breakglass custodians " + strings.Join(cli.Strings(slices.Sorted(maps.Keys(b.Custodians))), ".pub ") +
+			run("pim-ssh breakglass custodians " + strings.Join(cli.Names(b.Custodians), ".pub ") +
 				".pub NAME.pub")
 	default:
 		return present("any %d of %d must act together", b.Needed, len(b.Custodians))
@@ -145,7 +145,7 @@ const addSteward = "pim-ssh user add NAME --steward --security-key"
 func checkStewards(_ context.Context, c *cli.Connection) Result {
 	s := c.Policy().Stewards
 	if s.SecondFactor != policy.NoFactor {
-		s.People = slices.DeleteFunc(slices.Clone(s.People), func(p statement.Person) bool { return !c.Policy().HasSecurityKey(p) })
+		s.People = cli.Keep(s.People, c.Policy().HasSecurityKey)
 	}
 	switch {
 	case len(s.People) == 1:

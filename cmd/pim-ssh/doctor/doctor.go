@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -98,7 +97,7 @@ const maxWithSteps = 4
 func printResults(env *cli.Env, results []Result) {
 	t := env.Term
 	with := func(s state) []Result {
-		return slices.DeleteFunc(slices.Clone(results), func(r Result) bool { return r.State != s })
+		return cli.Keep(results, func(r Result) bool { return r.State == s })
 	}
 	lacking := with(isMissing)
 	if len(lacking) > 0 {

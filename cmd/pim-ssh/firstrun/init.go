@@ -197,10 +197,10 @@ func (r *initRun) confirm(ctx context.Context, b *api.InvitedBroker, admin state
 		return nil
 	}
 	card := term.Card{Title: "a new deployment", Fields: []term.Field{
-		{Label: "broker", Lines: []string{string(b.Name) + " at " + b.Entry().Address + "; its keys match the join code"}},
-		{Label: "admin", Lines: []string{string(admin) + ", who signs the policy, adds hosts and reads the audit log"}},
-		{Label: "role root", Lines: []string{string(admin) + " can request root on every host, without approval"}},
-		{Label: "recovery", Lines: []string{"one key that opens every host when nothing else works"}}}}
+		term.NewField("broker", string(b.Name)+" at "+b.Entry().Address+"; its keys match the join code"),
+		term.NewField("admin", string(admin)+", who signs the policy, adds hosts and reads the audit log"),
+		term.NewField("role root", string(admin)+" can request root on every host, without approval"),
+		term.NewField("recovery", "one key that opens every host when nothing else works")}}
 	return r.Agree(ctx, card, false, "sign this policy and create the deployment?",
 		cli.Invalid("", "nothing was signed; the join code is still valid"))
 }

@@ -66,7 +66,7 @@ func ActivityFields(c *cli.Connection, activity reader.Activity) []term.Field {
 	var fields []term.Field
 	for _, a := range ActivityIn(activity) {
 		where := strings.TrimPrefix(string(a.Account)+"@"+string(a.Host), "@")
-		heading := term.Field{Label: activityLabels[a.What], Lines: []string{c.Instant(a.At) + " " + where}}
+		heading := term.NewField(activityLabels[a.What], c.Instant(a.At)+" "+where)
 		if a.Cleared {
 			heading.Label = "noticed"
 		} else if a.What == statement.ResidueFound {
@@ -76,7 +76,7 @@ func ActivityFields(c *cli.Connection, activity reader.Activity) []term.Field {
 		fields = append(fields, heading, term.Field{Weight: heading.Weight, Lines: a.Detail, Quoted: true})
 	}
 	if len(fields) > 0 {
-		fields = append(fields, term.Field{Label: "reports", Lines: []string{"signed by their hosts; only an auditor can check that none is missing"}})
+		fields = append(fields, term.NewField("reports", "signed by their hosts; only an auditor can check that none is missing"))
 	}
 	return fields
 }

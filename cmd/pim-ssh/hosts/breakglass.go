@@ -171,7 +171,7 @@ func verifyEntry(c *cli.Connection, view api.EntryView, hosts map[statement.Host
 
 // text describes the entry in one line.
 func (e Entry) text(now statement.Time) string {
-	when := cli.RoughDuration(now.Sub(e.view.At)) + " ago"
+	when := cli.Ago(e.view.At, now)
 	if e.drill != nil {
 		return fmt.Sprintf("%s logged in to %s in a drill%s %s", enteredBy(e.entered), cli.Count(len(e.drill.hosts()), "host"),
 			cli.Unverified, when)
@@ -225,14 +225,14 @@ func (e Entry) Key() string {
 func (e Entry) InboxRow(now statement.Time) []string {
 	if e.drill != nil {
 		return []string{e.ID(), enteredBy(e.entered), "drill" + cli.Unverified, cli.Count(len(e.drill.hosts()), "host"), "review",
-			cli.RoughDuration(now.Sub(e.view.At)) + " ago", cli.Count(len(e.drill.entries), "login") + " with break-glass keys"}
+			cli.Ago(e.view.At, now), cli.Count(len(e.drill.entries), "login") + " with break-glass keys"}
 	}
 	credentials := strings.Join(e.credentials(), "; ")
 	if e.unverified != nil {
 		credentials += cli.Unverified
 	}
 	return []string{e.ID(), enteredBy(e.entered), summary.EntryKind(e.entered), string(e.entered.Host), "review",
-		cli.RoughDuration(now.Sub(e.view.At)) + " ago", credentials}
+		cli.Ago(e.view.At, now), credentials}
 }
 
 // MayReview reports whether a person may review the entry: whoever entered may not.

@@ -38,18 +38,18 @@ func (e Entry) card(now statement.Time, format func(statement.Time) string) term
 		signed = []string{"a machine that is not currently enrolled as " + string(e.entered.Host) + cli.Unverified}
 	}
 	fields := []term.Field{
-		{Label: "host", Lines: []string{string(e.entered.Host)}},
-		{Label: "how", Lines: []string{summary.EntryKind(e.entered)}},
+		term.NewField("host", string(e.entered.Host)),
+		term.NewField("how", summary.EntryKind(e.entered)),
 		{Label: "who", Lines: e.credentials()},
-		{Label: "started", Lines: []string{format(e.view.At)}},
+		term.NewField("started", format(e.view.At)),
 		{Label: "ended", Lines: over},
 		{Label: "activity", Lines: e.left.Items},
 		{Label: "replay", Lines: e.replays()},
 		{Label: "signed by", Lines: signed},
 	}
 	if e.view.More > 0 {
-		fields = append(fields, term.Field{Label: "later",
-			Lines: []string{fmt.Sprintf("%d more sessions, listed only in the audit log: pim-ssh audit list", e.view.More)}})
+		fields = append(fields, term.NewField("later",
+			fmt.Sprintf("%d more sessions, listed only in the audit log: pim-ssh audit list", e.view.More)))
 	}
 	return term.Card{Title: "session " + e.ID(), Fields: fields}
 }

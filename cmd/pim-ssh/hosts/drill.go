@@ -93,14 +93,14 @@ func (e Entry) drillCard(now statement.Time, format func(statement.Time) string)
 		logins = append(logins, "except these, which no enrolled machine has signed"+cli.Unverified+": "+summary.Some(ids, ", "))
 	}
 	return term.Card{Title: "drill " + e.ID(), Fields: []term.Field{
-		{Label: "how", Lines: []string{"break-glass, announced as a drill" + cli.Unverified}},
+		term.NewField("how", "break-glass, announced as a drill"+cli.Unverified),
 		{Label: "who", Lines: e.credentials()},
-		{Label: "hosts", Lines: []string{summary.Some(e.drill.hosts(), ", ")}},
+		term.NewField("hosts", summary.Some(e.drill.hosts(), ", ")),
 		{Label: "logins", Lines: logins},
-		{Label: "first", Lines: []string{format(e.view.At)}},
-		{Label: "last", Lines: []string{format(entries[len(entries)-1].view.At)}},
-		{Label: "longest", Lines: []string{fmt.Sprintf("%d s, in %s", longest.lasted(now), longest.ID())}},
-		{Label: "excluded", Lines: []string{"failed hosts and other sessions are reviewed separately: pim-ssh inbox"}},
+		term.NewField("first", format(e.view.At)),
+		term.NewField("last", format(entries[len(entries)-1].view.At)),
+		term.NewField("longest", fmt.Sprintf("%d s, in %s", longest.lasted(now), longest.ID())),
+		term.NewField("excluded", "failed hosts and other sessions are reviewed separately: pim-ssh inbox"),
 	}}
 }
 

@@ -117,10 +117,10 @@ func labelsOrNone(labels map[string]string) string { return cmp.Or(cli.Labels(la
 func (h relabelled) addAccounts(to *hostsByLine, before, next *policy.Document) {
 	name := h.after.Name
 	old, now := before.GrantOnlyAccounts(name, h.before.Labels), next.GrantOnlyAccounts(name, h.after.Labels)
-	for _, account := range missingFrom(old, now) {
+	for _, account := range cli.Without(now, old...) {
 		to.add(name, string(account)+" becomes grant-only on ", ": its keys and password stop working")
 	}
-	for _, account := range missingFrom(now, old) {
+	for _, account := range cli.Without(old, now...) {
 		to.add(name, string(account)+" is no longer grant-only on ", ": any keys and password that it has work without a grant")
 	}
 	onlyListed := func(doc *policy.Document, host broker.Host) bool {
@@ -146,7 +146,9 @@ func accessEffects(hosts []relabelled, before, next *policy.Document, now statem
 			names := [2][]policy.Name{eligibleOn(before.Roles[role], h.before, now), eligibleOn(next.Roles[role], h.after, now)}
 			if i == 0 || !reflect.DeepEqual(names, last) {
 				old, new := usersOf(before, names[0]), usersOf(next, names[1])
-				last, gained, lost = names, strings.Join(missingFrom(old, new), ", "), strings.Join(missingFrom(new, old), ", ")
+				last = names
+				gained = strings.Join(cli.Without(new, old...), ", ")
+				lost = strings.Join(cli.Without(old, new...), ", ")
 			}
 			if gained != "" {
 				gains.add(h.after.Name, gained+" can request "+string(role)+withoutApproval(next.Roles[role])+" on ", "")
@@ -244,15 +246,6 @@ func untilOn(g broker.Grant, host broker.Host) statement.Time {
 		return 0
 	}
 	return g.On(host).Until
-}
-
-// missingFrom returns those of the members that a list lacks.
-func missingFrom[T comparable](list, members []T) []T {
-	has := map[T]bool{}
-	for _, member := range list {
-		has[member] = true
-	}
-	return slices.DeleteFunc(slices.Clone(members), func(member T) bool { return has[member] })
 }
 
 // hostsByLine collects sentences, each with the hosts that it is true for, in the order in which they first came.

@@ -148,7 +148,7 @@ func list(ctx context.Context, c *cli.Connection, wanted filter) error {
 	if err != nil {
 		return err
 	}
-	shown := slices.DeleteFunc(slices.Clone(all), func(h Host) bool { return !wanted.matches(h) })
+	shown := cli.Keep(all, wanted.matches)
 	defer warnOfListedAddresses(c.Env, all, shown)
 	entered := EntriesOrWarn(ctx, c)
 	for i, host := range shown {

@@ -231,8 +231,8 @@ func removeUnverified(ctx context.Context, c *cli.Connection, body statement.Rem
 	warnOfLockout(c, Host{Name: body.Name})
 	if !yes {
 		err = c.Confirm(ctx, term.Card{Title: "remove " + string(body.Name), Fields: []term.Field{
-			{Label: "now", Lines: []string{"it has left its pool, was removed before a restore, or its enrolment is unverified"}},
-			{Label: "then", Lines: []string{"it cannot rejoin, and will end its sessions under grants as soon as it is connected"}}}})
+			term.NewField("now", "it has left its pool, was removed before a restore, or its enrolment is unverified"),
+			term.NewField("then", "it cannot rejoin, and will end its sessions under grants as soon as it is connected")}})
 	}
 	if err != nil {
 		return err
@@ -246,11 +246,11 @@ func confirmRemoval(ctx context.Context, c *cli.Connection, host Host, yes bool)
 		return nil
 	}
 	return c.Confirm(ctx, term.Card{Title: "remove " + string(host.Name), Fields: []term.Field{
-		{Label: "labels", Lines: []string{cli.Labels(host.Labels)}},
+		term.NewField("labels", cli.Labels(host.Labels)),
 		{Label: "addresses", Lines: host.Addresses},
-		{Label: "enrolled", Lines: []string{c.Instant(host.enrolled.Enrolment.Created) + ", with a token from " +
-			host.enrolled.SignedBy()}},
-		{Label: "seen", Lines: []string{host.readinessCells(c.Clock())[0].Text}},
-		{Label: "then",
-			Lines: []string{"its sessions under grants end, it is no longer enrolled, and its name can be reused"}}}})
+		term.NewField("enrolled", c.Instant(host.enrolled.Enrolment.Created)+", with a token from "+
+			host.enrolled.SignedBy()),
+		term.NewField("seen", host.readinessCells(c.Clock())[0].Text),
+		term.NewField("then",
+			"its sessions under grants end, it is no longer enrolled, and its name can be reused")}})
 }

@@ -60,11 +60,11 @@ func (h *Host) setReported(last broker.Readiness, policyVersion int) {
 func (h *Host) setState(state hoststate.State) {
 	h.Mode, h.Version, h.PolicyVersion, h.Checking = state.Mode, state.Version, state.PolicyVersion, state.Checking
 	h.Count = len(state.Findings) + state.More
-	h.Refusals = slices.DeleteFunc(slices.Clone(state.Findings),
-		func(c hoststate.Finding) bool { return len(c.Refuses) == 0 })
-	h.lacksKeys = slices.DeleteFunc(slices.Clone(state.Findings), func(c hoststate.Finding) bool { return c.Issuer == "" })
-	h.diskFaults = slices.DeleteFunc(slices.Clone(state.Findings), func(c hoststate.Finding) bool { return !c.IsAboutDisk() })
-	h.unrecorded = slices.DeleteFunc(slices.Clone(state.Findings), func(c hoststate.Finding) bool { return len(c.Unrecorded) == 0 })
+	h.Refusals = cli.Keep(state.Findings,
+		func(c hoststate.Finding) bool { return len(c.Refuses) > 0 })
+	h.lacksKeys = cli.Keep(state.Findings, func(c hoststate.Finding) bool { return c.Issuer != "" })
+	h.diskFaults = cli.Keep(state.Findings, hoststate.Finding.IsAboutDisk)
+	h.unrecorded = cli.Keep(state.Findings, func(c hoststate.Finding) bool { return len(c.Unrecorded) > 0 })
 	h.Ready, h.Granting = new(h.Count == 0 && !state.Checking && h.CeilingUntil == 0), new(state.Granting())
 }
 

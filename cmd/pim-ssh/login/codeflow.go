@@ -87,12 +87,7 @@ func (f codeFlow) attempt(ctx context.Context, env *cli.Env, accept acceptToken,
 }
 
 func (f codeFlow) config(redirect string) *oauth2.Config {
-	scopes := []string{oidc.ScopeOpenID}
-	for _, scope := range f.Scopes {
-		if scope != oidc.ScopeOpenID {
-			scopes = append(scopes, scope)
-		}
-	}
+	scopes := append([]string{oidc.ScopeOpenID}, cli.Without(f.Scopes, oidc.ScopeOpenID)...)
 	// Left to guess the style, oauth2 sends the code twice, and strict providers void it at the first try.
 	return &oauth2.Config{ClientID: f.Client, ClientSecret: f.ClientSecret, RedirectURL: redirect, Scopes: scopes,
 		Endpoint: oauth2.Endpoint{AuthURL: f.says.AuthURL, TokenURL: f.says.TokenURL, AuthStyle: oauth2.AuthStyleInParams}}

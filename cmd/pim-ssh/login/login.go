@@ -311,7 +311,7 @@ func newSalt(random io.Reader) (string, error) {
 // chooseIssuer returns the issuer that was named, or else the only one for people, or else the only one.
 func chooseIssuer(doc *policy.Document, named statement.IssuerName) (statement.IssuerName, error) {
 	all := slices.Sorted(maps.Keys(doc.Issuers))
-	forPeople := slices.DeleteFunc(slices.Clone(all), func(n statement.IssuerName) bool { return doc.Issuers[n].Client == "" })
+	forPeople := cli.Keep(all, func(n statement.IssuerName) bool { return doc.Issuers[n].Client != "" })
 	switch {
 	case len(all) == 0:
 		return "", cli.Missing("if the policy lists your key: pim-ssh account join CHAINFILE", "SSO is not configured: "+

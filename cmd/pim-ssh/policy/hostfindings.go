@@ -57,7 +57,7 @@ func hostFindings(ctx context.Context, env *cli.Env, doc *policy.Document) (brea
 }
 
 func withPrefix(findings []string, prefixes ...string) []string {
-	return slices.DeleteFunc(slices.Clone(findings), func(f string) bool {
-		return !slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(f, prefix) })
+	return cli.Keep(findings, func(f string) bool {
+		return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(f, prefix) })
 	})
 }

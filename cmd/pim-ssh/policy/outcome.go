@@ -78,7 +78,7 @@ func explainState(c *cli.Connection, r revision, state string) error {
 	default:
 		c.Term.Info("revision %d is waiting in the stewards' inbox: %d of %d stewards have signed", r.doc.Revision, len(have.Stewards), have.Threshold)
 		if missing := have.Threshold - len(have.Stewards); missing > 0 {
-			c.Term.Info("%s: pim-ssh policy approve", cli.SomeOf(missing, without(r.signedBy().Stewards.People, have.Stewards)))
+			c.Term.Info("%s: pim-ssh policy approve", cli.SomeOf(missing, cli.Without(r.signedBy().Stewards.People, have.Stewards...)))
 		}
 		if missing := have.Needed - len(have.Custodians); missing > 0 {
 			c.Term.Info("it changes breakglass, so %s must also sign. On a steward's computer, they run: pim-ssh "+

@@ -3,7 +3,6 @@ package policy
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strings"
 
@@ -272,7 +271,7 @@ func (c *personChange) addNamedKeys(arguments []string) error {
 func (c *personChange) setSubjects() error {
 	for _, argument := range c.subjects {
 		name, subject, _ := strings.Cut(argument, "=")
-		issuer, known := statement.IssuerName(name), cli.Strings(slices.Sorted(maps.Keys(c.before.Issuers)))
+		issuer, known := statement.IssuerName(name), cli.Names(c.before.Issuers)
 		switch {
 		case subject == "" || statement.CheckText(subject, policy.MaxClaim) != nil:
 			return cli.Usage("ask the directory's administrator for the user's ID", "invalid --subject %.60q: must "+

@@ -2,8 +2,6 @@ package policy
 
 import (
 	"context"
-	"maps"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -22,9 +20,9 @@ func (c *personChange) complete(env *cli.Env, names func(*policy.Document) []str
 }
 
 func userNames(doc *policy.Document) []string {
-	return cli.Strings(slices.Sorted(maps.Keys(doc.People)))
+	return cli.Names(doc.People)
 }
 
 func groupNames(doc *policy.Document) []string {
-	return cli.Strings(slices.Sorted(maps.Keys(doc.Groups)))
+	return cli.Names(doc.Groups)
 }

@@ -57,7 +57,7 @@ func requireMFA(ctx context.Context, c *cli.Connection, flags EditFlags, factor 
 	if err := checkSteward(c); err != nil {
 		return Outcome{}, err
 	}
-	if others := without(AdminsWithoutSecurityKey(c.Policy()), []statement.Person{c.Person()}); len(others) > 0 {
+	if others := cli.Without(AdminsWithoutSecurityKey(c.Policy()), c.Person()); len(others) > 0 {
 		return Outcome{}, cli.Invalid("pim-ssh user add "+string(others[0])+" --security-key", "MFA would lock out the "+
 			"stewards and operators who have no security key in the policy: %s", cli.List(others))
 	}
@@ -65,7 +65,7 @@ func requireMFA(ctx context.Context, c *cli.Connection, flags EditFlags, factor 
 	if err != nil {
 		return Outcome{}, err
 	}
-	own := slices.DeleteFunc(slices.Clone(c.Policy().People[c.Person()].Keys), func(k statement.Key) bool { return !k.SecurityKey() })
+	own := cli.Keep(c.Policy().People[c.Person()].Keys, statement.Key.SecurityKey)
 	if len(own) == 0 || wanted.Name != "" {
 		created, err := c.Keys("").Own(ctx, wanted)
 		if err != nil {
@@ -73,10 +73,10 @@ func requireMFA(ctx context.Context, c *cli.Connection, flags EditFlags, factor 
 		}
 		own = []statement.Key{created.Key}
 	}
-	isListed := func(doc *policy.Document) bool { return len(without(own, doc.People[c.Person()].Keys)) == 0 }
+	isListed := func(doc *policy.Document) bool { return len(cli.Without(own, doc.People[c.Person()].Keys...)) == 0 }
 	if !isListed(c.Policy()) || !isListed(&file.Document) {
 		outcome, err := Edit(ctx, c, flags, func(e *policyfile.Editor, doc *policy.Document) error {
-			for _, key := range without(own, doc.People[c.Person()].Keys) {
+			for _, key := range cli.Without(own, doc.People[c.Person()].Keys...) {
 				e.Append(policyfile.Word(key), "people", string(c.Person()), "keys")
 			}
 			return nil

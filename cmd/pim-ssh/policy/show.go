@@ -175,8 +175,8 @@ func printLog(c *cli.Connection) error {
 		c.Term.Card(term.Card{Title: title, Fields: []term.Field{
 			{Label: "signed by", Lines: cli.Strings(entry.Signers)},
 			{Label: "custodians", Lines: cli.Strings(entry.Custodians)},
-			{Label: "hash", Lines: []string{entry.Hash.String()}},
-			{Label: "expires", Lines: []string{c.Time(entry.Expires)}},
+			term.NewField("hash", entry.Hash.String()),
+			term.NewField("expires", c.Time(entry.Expires)),
 			{Label: "changes", Lines: entry.Changes},
 		}})
 	}

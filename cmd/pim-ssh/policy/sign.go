@@ -277,7 +277,7 @@ func (r revision) change() term.Card {
 func (r revision) card(difference []string) term.Card {
 	return term.Card{Title: fmt.Sprintf("policy revision %d", r.doc.Revision), Fields: slices.Concat(
 		[]term.Field{{Label: "changes", Lines: r.withEffects(difference)}}, r.labelEffects.Fields(),
-		[]term.Field{{Label: "hash", Lines: []string{r.proof.Hash().String()}}})}
+		[]term.Field{term.NewField("hash", r.proof.Hash().String())})}
 }
 
 // cosign adds a signature to a revision that another steward wrote. So it shows the revision and asks.

@@ -133,11 +133,11 @@ func (r revision) printMissing(env *cli.Env, have policy.Signatures, path string
 		env.Term.Info("it takes effect once %s signed, or %s after %d custodians have signed instead",
 			countHave(have.Threshold, "steward"), text.DurationInOneUnit(doc.Breakglass.Delay), needed)
 	}
-	stewards := without(doc.Stewards.People, have.Stewards)
+	stewards := cli.Without(doc.Stewards.People, have.Stewards...)
 	if missing := have.Threshold - len(have.Stewards); missing > 0 {
 		env.Term.Info("%s: pim-ssh policy sign %s", cli.SomeOf(missing, stewards), path)
 	}
-	custodians := without(slices.Sorted(maps.Keys(doc.Breakglass.Custodians)), have.Custodians)
+	custodians := cli.Without(slices.Sorted(maps.Keys(doc.Breakglass.Custodians)), have.Custodians...)
 	if missing := needed - len(have.Custodians); missing > 0 {
 		env.Term.Info("%s: pim-ssh policy sign %s --custodian NAME --key FILE", cli.SomeOf(missing, custodians), path)
 	}
@@ -148,8 +148,4 @@ func countHave(n int, who string) string {
 		return "1 " + who + " has"
 	}
 	return cli.Count(n, who) + " have"
-}
-
-func without[T comparable](list, gone []T) []T {
-	return slices.DeleteFunc(slices.Clone(list), func(one T) bool { return slices.Contains(gone, one) })
 }

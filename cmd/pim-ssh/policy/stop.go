@@ -84,7 +84,7 @@ func publishStop(ctx context.Context, c *cli.Connection, a *client.Announced, fl
 	}
 	card := revision{before: c.Chain(), doc: a.Next, proof: a.Proof}.change().With([]term.Field{
 		{Label: "signed by", Lines: cli.Strings(a.Stewards)},
-		{Label: "applies", Lines: []string{c.Time(a.From)}},
+		term.NewField("applies", c.Time(a.From)),
 	})
 	if err := c.Agree(ctx, card, flags.Yes, "stop this revision?", ErrNotSigned); err != nil {
 		return err

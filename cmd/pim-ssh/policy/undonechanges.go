@@ -59,7 +59,7 @@ func warnOfUndoing(env *cli.Env, chain policy.Chain, next *policy.Document) {
 	current.Expires = 0 // every revision changes that
 	current.Pins = nil  // they stay in force
 	current.Stops = ""  // a stop changes nothing
-	for _, change := range without(policyfile.Difference(base, &current), policyfile.Difference(base, next)) {
+	for _, change := range cli.Without(policyfile.Difference(base, &current), policyfile.Difference(base, next)...) {
 		env.Term.Warn("this overrides a change made after revision %d: %s", base.Revision, change)
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
@@ -97,7 +96,7 @@ func grantsToEnd(typed broker.Stem, mustBeGrant bool, related Related, now state
 // submitEnds ends grants, usually with one signature, because brokers end the extensions of a grant with it. It returns
 // the first end, or the grant that was refused.
 func submitEnds(ctx context.Context, c *cli.Connection, body statement.End, grants []broker.Grant, mayBeEnded bool) (endJSON, error) {
-	open := slices.DeleteFunc(slices.Clone(grants), func(g broker.Grant) bool { return g.Ended != nil })
+	open := cli.Keep(grants, func(g broker.Grant) bool { return g.Ended == nil })
 	if len(open) == 0 {
 		open = grants[:1]
 	}
@@ -310,7 +309,7 @@ func endQuestion(r client.Request, revokes bool) string {
 		what = "grant of"
 		hosts = r.Grant.Hosts
 	}
-	return fmt.Sprintf("%s %s %s on %s?", whose, what, r.Role, summary.Some(summary.Where(hosts, r.Labels), ", "))
+	return fmt.Sprintf("%s %s %s on %s?", whose, what, r.Role, cli.ShortScope(hosts, r.Labels))
 }
 
 // HowToEnd returns how the person can end a request or its grant now, and "" if they cannot.

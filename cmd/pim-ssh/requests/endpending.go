@@ -9,7 +9,6 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -46,7 +45,7 @@ func stopIfPending(ctx context.Context, c *cli.Connection, stem broker.Stem, fla
 	}
 	if !c.JSON() {
 		c.Term.Result("%s", r.ID())
-		c.Term.Info("denied %s's pending request for %s on %s", r.Person, r.Role, summary.Some(summary.Where(r.Hosts, r.Labels), ", "))
+		c.Term.Info("denied %s's pending request for %s on %s", r.Person, r.Role, cli.ShortScope(r.Hosts, r.Labels))
 	}
 	if flags.wait != nil {
 		c.Term.Warn("the brokers show no grant, so no host was asked to confirm")

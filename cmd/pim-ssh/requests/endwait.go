@@ -14,7 +14,6 @@ import (
 	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
@@ -92,7 +91,7 @@ func (w *endWatcher) describe(ctx context.Context, c *cli.Connection) string {
 	if g == nil {
 		return cli.ShortID(w.id) + ", an unverified grant"
 	}
-	return fmt.Sprintf("%s's grant of %s on %s", g.Person, g.Role, summary.Some(summary.Where(g.Hosts, g.Labels), ", "))
+	return fmt.Sprintf("%s's grant of %s on %s", g.Person, g.Role, cli.ShortScope(g.Hosts, g.Labels))
 }
 
 // read returns how far the end has come. With an error, it may return what the reports up to then show.

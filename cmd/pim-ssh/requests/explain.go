@@ -471,7 +471,7 @@ func (e explanation) card(c *cli.Connection) term.Card {
 		fields = append(fields, term.Field{Label: strings.ReplaceAll(r.Key, "second_factor", "factor"), Lines: text})
 	}
 	for _, need := range e.Needs {
-		fields = append(fields, term.Field{Label: "needs", Lines: []string{need.String()}})
+		fields = append(fields, term.NewField("needs", need.String()))
 	}
 	fields = append(fields, term.Field{Label: "next", Lines: e.Next})
 	return term.Card{Title: fmt.Sprintf("%s, for %s", cmp.Or(e.title, e.What), e.Person), Fields: fields}

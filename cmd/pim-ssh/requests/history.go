@@ -55,8 +55,8 @@ func ReadPast(ctx context.Context, c *cli.Connection) (Past, error) {
 
 // Find returns the one request whose ID, or whose grant's, starts as typed.
 func (p Past) Find(id string) (client.Request, bool) {
-	found := slices.DeleteFunc(slices.Clone(p.Requests), func(r client.Request) bool {
-		return !strings.HasPrefix(string(r.Dossier.Stem()), client.BareID(id))
+	found := cli.Keep(p.Requests, func(r client.Request) bool {
+		return strings.HasPrefix(string(r.Dossier.Stem()), client.BareID(id))
 	})
 	if len(found) != 1 {
 		return client.Request{}, false

@@ -296,7 +296,7 @@ func requestItem(r client.Request, now statement.Time) Item {
 		Key: string(r.ID()), json: newRequestJSON(r, now), at: r.Created, tone: roleCell(r).Tone,
 		reason: r.Reason, notes: notes,
 		Row: []string{cli.ShortID(r.ID()), string(r.Person), string(r.Role), cli.Scope(r.Hosts, r.Labels),
-			cli.Duration(r.Duration), cli.RoughDuration(now.Sub(r.Created)) + " ago",
+			cli.Duration(r.Duration), cli.Ago(r.Created, now),
 			strings.Join(append(slices.Clone(notes), r.Reason), ": ")},
 		Next: "to decide, run: pim-ssh approve ID, or pim-ssh deny ID --why …",
 	}
@@ -352,7 +352,7 @@ func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review, he
 		Key: string(review.Grant), json: reviewJSON{review.Grant, review.Person, review.Role, review.At,
 			review.Reason},
 		Row: []string{cli.ShortID(review.Grant), string(review.Person), string(review.Role), hosts, "review",
-			cli.RoughDuration(c.Clock().Sub(review.At)) + " ago", reason},
+			cli.Ago(review.At, c.Clock()), reason},
 		Next: reviewHint, at: review.At, tone: requestview.RoleTone(c.Policy().Roles[review.Role]),
 	}
 }
@@ -367,7 +367,7 @@ func renewalItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 			json: renewalJSON{r.Role, r.Person, r.Until, r.At, r.Reason},
 			at:   r.At,
 			Row: []string{"renewal", string(r.Person), string(r.Role), "", "until " + r.Until.String(),
-				cli.RoughDuration(c.Clock().Sub(r.At)) + " ago", r.Reason + cli.Unverified},
+				cli.Ago(r.At, c.Clock()), r.Reason + cli.Unverified},
 			Next: "to renew an eligibility, edit policy.yaml, then run pim-ssh policy propose",
 		})
 	}
@@ -408,7 +408,7 @@ func proposalItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 		json: shown,
 		at:   p.At,
 		Row: []string{fmt.Sprintf("revision %d", p.Next.Revision), string(p.By), "", "", "signature",
-			cli.RoughDuration(c.Clock().Sub(p.At)) + " ago",
+			cli.Ago(p.At, c.Clock()),
 			fmt.Sprintf("%s; %d of %d stewards have signed", what, len(p.Signed.Stewards), p.Signed.Threshold)},
 		Next: "to read and sign the revision, run: pim-ssh policy approve; to reject it: pim-ssh policy decline --why …",
 		addDetails: func(item *Item) {

@@ -69,7 +69,7 @@ func readRelated(ctx context.Context, c *cli.Connection, stem broker.Stem) (Rela
 }
 
 func (all Related) where(wanted func(client.Request) bool) Related {
-	return slices.DeleteFunc(slices.Clone(all), func(r client.Request) bool { return !wanted(r) })
+	return cli.Keep(all, wanted)
 }
 
 // Open returns those that are pending, scheduled or active.

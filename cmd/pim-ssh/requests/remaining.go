@@ -7,7 +7,6 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
@@ -26,7 +25,7 @@ func warnOfOtherGrants(ctx context.Context, c *cli.Connection, user statement.Pe
 	}
 	for _, g := range others[:min(len(others), requestview.MaxWarnings)] {
 		c.Term.Warn("%s still has %s on %s until %s; to end it: pim-ssh revoke %s", user, g.Role,
-			summary.Some(summary.Where(g.Hosts, g.Labels), ", "), c.Instant(g.Until), cli.ShortID(g.ID))
+			cli.ShortScope(g.Hosts, g.Labels), c.Instant(g.Until), cli.ShortID(g.ID))
 	}
 	if !c.SeesEverything() || len(others) > requestview.MaxWarnings {
 		c.Term.Info("%s may have more grants; operators run: pim-ssh access list --user %[1]s", user)

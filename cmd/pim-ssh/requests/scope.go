@@ -139,12 +139,7 @@ const noHostWithLabels = "role %s does not cover any host with these labels"
 func (s roleScope) byLabel(role statement.RoleName, hosts map[statement.HostName]client.Host,
 	reached []statement.HostName) ([]statement.HostName, error) {
 	wanted := policy.Selector{Labels: s.Labels}
-	var chosen []statement.HostName
-	for _, name := range reached {
-		if wanted.Selects(name, hosts[name].Token.Labels) {
-			chosen = append(chosen, name)
-		}
-	}
+	chosen := cli.Keep(reached, func(name statement.HostName) bool { return wanted.Selects(name, hosts[name].Token.Labels) })
 	if len(chosen) == 0 {
 		return nil, cli.Missing("pim-ssh roles", noHostWithLabels, role)
 	}

@@ -9,7 +9,6 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/ssh"
@@ -40,7 +39,7 @@ func Ask(ctx context.Context, c *cli.Connection, wish Wish, consent cli.Consent)
 	if err != nil {
 		return filed, err
 	}
-	question := fmt.Sprintf("request %s on %s for %s?", body.Role, summary.Some(summary.Where(body.Hosts, body.Labels), ", "),
+	question := fmt.Sprintf("request %s on %s for %s?", body.Role, cli.ShortScope(body.Hosts, body.Labels),
 		cli.Duration(body.Duration))
 	if err := consent(ctx, requestview.DraftCard(ctx, c, body), question); err != nil {
 		return filed, err

@@ -57,7 +57,7 @@ func FallbackText(c *cli.Connection, r client.Request) []string {
 
 // othersOf returns the listed people that the names stand for, without one, and then the directory groups among them.
 func othersOf(doc *policy.Document, names []policy.Name, but statement.Person) []string {
-	people := slices.DeleteFunc(doc.Members(names), func(one statement.Person) bool { return one == but })
+	people := cli.Without(doc.Members(names), but)
 	return append(cli.Strings(people), cli.Strings(policy.DirectoryGroups(names))...)
 }
 

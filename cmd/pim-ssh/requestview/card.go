@@ -31,14 +31,14 @@ func CardWithReason(ctx context.Context, c *cli.Connection, r client.Request, wh
 		{Label: "requested", Weight: term.Background, InSummary: true, Lines: []string{c.Time(r.Created)}},
 		{Label: "expires", Weight: term.Background, Minor: true, Lines: expiresText(c, r)},
 		{Label: "signed by", Weight: term.Detail, Minor: true, Tone: term.Faint,
-			Lines: append([]string{cli.Fingerprint(r.Signer.Key)}, touchText(r.Signer)...)},
+			Lines: append([]string{r.Signer.Key.Label()}, touchText(r.Signer)...)},
 		{Label: "for key", Weight: term.Detail, Minor: true, Tone: term.Faint, Lines: cli.Fingerprints(r.Keys)},
 	})
 	for _, d := range r.Decisions {
 		fields = append(fields, decisionFields(c, d, r.State(c.Clock()) == api.Pending)...)
 	}
 	for _, need := range r.Needs {
-		fields = append(fields, term.Field{Label: "needs", Lines: []string{need.String()}})
+		fields = append(fields, term.NewField("needs", need.String()))
 	}
 	for _, more := range FallbackText(c, r) {
 		fields = append(fields, term.Field{Weight: term.Background, Lines: []string{"from " + more}})
@@ -56,7 +56,7 @@ func DraftCard(ctx context.Context, c *cli.Connection, body statement.Request) t
 	r := client.Request{Request: body, Under: c.Policy()}
 	summary := Summary{Sentence: NewSentence(r, c.Clock()), Reason: r.Reason, Ticket: r.Ticket, Risk: lint.RiskOf(r.Under, r.Role)}
 	fields := slices.Concat(summary.fields(""), accessFields(ctx, c, r, 0), []term.Field{
-		{Label: "approvals", Lines: []string{ShortApprovals(r.Under, r.Role, r.Person)}},
+		term.NewField("approvals", ShortApprovals(r.Under, r.Role, r.Person)),
 	})
 	return term.Card{Title: "new request by " + string(r.Person), Fields: fields}
 }
@@ -68,7 +68,7 @@ func accessFields(ctx context.Context, c *cli.Connection, r client.Request, reco
 		{Label: "role", InSummary: true, Lines: []string{string(r.Role)}, Tone: RoleTone(role)},
 		{Label: "purpose", Weight: term.Background, Quoted: true, Lines: cli.NonEmpty(role.Description)},
 		hostsField(ctx, c, r),
-		{Label: "gives", Verbatim: true, Lines: cli.RoleGives(role), Tone: RoleTone(role)},
+		{Label: "gives", Verbatim: true, Lines: policyfile.Gives(role), Tone: RoleTone(role)},
 		{Label: "recorded", Weight: recorded, Lines: cli.NonEmpty(policyfile.Recorded(role.Record))},
 		{Label: "for", Weight: term.Background, Minor: r.Duration <= role.Longest, Lines: []string{durationText(r, role)}},
 		{Label: "from", Lines: startText(c, r)},
@@ -150,8 +150,8 @@ func VerdictText(v statement.Verdict) string {
 
 func decisionFields(c *cli.Connection, d client.Decision, pending bool) []term.Field {
 	if d.Unverified != nil {
-		return []term.Field{{Label: "unverified", Lines: []string{
-			fmt.Sprintf("a decision in the name of %s could not be verified and is ignored:", d.Person), d.Unverified.Error()}}}
+		return []term.Field{term.NewField("unverified",
+			fmt.Sprintf("a decision in the name of %s could not be verified and is ignored:", d.Person), d.Unverified.Error())}
 	}
 	text := append([]string{fmt.Sprintf("%s, %s", d.Person, c.Time(d.Created))}, touchText(d.Signer)...)
 	text = append(text, cli.NonEmpty(ProvidersWordText(d.SignedIn))...)

@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy/lint"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -46,7 +47,7 @@ func Summarise(c *cli.Connection, r client.Request) Summary {
 // than when it was requested. Narrowing a role must not make what is over look harmless.
 func asDescribed(c *cli.Connection, r client.Request) (_ client.Request, hasChanged bool) {
 	then, known := c.Chain().At(r.Policy.Revision)
-	if !known || then.Revision == r.Under.Revision || slices.Equal(cli.RoleGives(then.Roles[r.Role]), cli.RoleGives(r.Under.Roles[r.Role])) {
+	if !known || then.Revision == r.Under.Revision || slices.Equal(policyfile.Gives(then.Roles[r.Role]), policyfile.Gives(r.Under.Roles[r.Role])) {
 		return r, false
 	}
 	if !IsOpen(r, c.Clock()) && lint.RiskOf(then, r.Role).Level.Rank() >= lint.RiskOf(r.Under, r.Role).Level.Rank() {

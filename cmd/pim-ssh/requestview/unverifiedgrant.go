@@ -24,7 +24,7 @@ func UnverifiedCard(c *cli.Connection, u reader.UnverifiedGrant) term.Card {
 	r := u.Claimed
 	return term.Card{Title: "grant " + string(u.Stem.Grant()), Fields: []term.Field{
 		{Label: stateLabel, Lines: []string{fmt.Sprintf("unverified; the brokers report it as %.10s", u.View.Phase)}, Tone: term.Waiting},
-		{Label: "cause", Lines: []string{u.Cause.Error(), "Hosts that have accepted the grant honour it until it ends."}},
+		term.NewField("cause", u.Cause.Error(), "Hosts that have accepted the grant honour it until it ends."),
 		{Label: "brokers", Unverified: true, Lines: []string{"report the following (unverified):",
 			"user: " + string(r.Person), "role: " + string(r.Role), "requested hosts: " + cli.Scope(r.Hosts, r.Labels),
 			"window: " + c.Instant(u.View.From) + " to " + c.Instant(u.View.Until), "reason:"}},

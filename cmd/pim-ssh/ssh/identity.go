@@ -98,7 +98,7 @@ func collectIdentity(ctx context.Context, c *cli.Connection, host client.Host,
 		return identity{}, err
 	}
 	// Several jobs of one machine, or two computers of one person, each have grants that only they can use.
-	usable := slices.DeleteFunc(slices.Clone(live), func(r client.Request) bool { return !c.CanCertify(r) })
+	usable := cli.Keep(live, c.CanCertify)
 	if r, _, _ := chooseGrant(c, slices.Clone(usable), host, account); r != nil {
 		live = usable
 	}

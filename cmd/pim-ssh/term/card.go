@@ -39,6 +39,9 @@ type Field struct {
 	Unverified bool // only the brokers report it
 }
 
+// NewField returns a field that has only a label and lines.
+func NewField(label string, lines ...string) Field { return Field{Label: label, Lines: lines} }
+
 // Card is a thing shown in full: a title and fields. Fields without lines are left out.
 type Card struct {
 	Title  string

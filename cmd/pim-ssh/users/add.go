@@ -196,8 +196,8 @@ func checkChange(ctx context.Context, c *cli.Connection, flags policycmd.EditFla
 func offerApproval(ctx context.Context, c *cli.Connection, user statement.Person, yes bool) (bool, error) {
 	card := term.Card{Title: fmt.Sprintf("With %s, there are two users, so %s can require approval", user, firstRole),
 		Fields: []term.Field{
-			{Label: "approvers", Lines: []string{fmt.Sprintf("%s and %s approve each other's requests", c.Person(), user)}},
-			{Label: "effect", Lines: []string{fmt.Sprintf("current grants for %s end, with their sessions", firstRole)}},
+			term.NewField("approvers", fmt.Sprintf("%s and %s approve each other's requests", c.Person(), user)),
+			term.NewField("effect", fmt.Sprintf("current grants for %s end, with their sessions", firstRole)),
 		}}
 	if yes {
 		c.Term.StderrCard(card)

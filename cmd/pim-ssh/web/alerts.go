@@ -122,7 +122,7 @@ func acknowledge(ctx context.Context, c *cli.Connection, fields url.Values, cons
 	for _, a := range open {
 		if slices.Contains(fields["alert"], a.ID.String()) && !a.Involves(c.Person()) {
 			ids = append(ids, a.ID)
-			card = card.With([]term.Field{{Label: string(a.Severity), Lines: []string{fmt.Sprintf("%s, %s, %s", a.ID, a.Rule, a.At)}},
+			card = card.With([]term.Field{term.NewField(string(a.Severity), fmt.Sprintf("%s, %s, %s", a.ID, a.Rule, a.At)),
 				{Lines: []string{a.Text}, Quoted: true}})
 		}
 	}

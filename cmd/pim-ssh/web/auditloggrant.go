@@ -121,12 +121,12 @@ func (p *recordedGrantPage) approvals(ctx context.Context, c *cli.Connection, d 
 	}
 	for _, d := range r.Decisions {
 		if d.Counts && d.Verdict == statement.Approve {
-			fields = append(fields, term.Field{Label: "approved", Lines: []string{string(d.Person) + ", " + d.Created.String(),
-				"signature verified: " + cli.Fingerprint(d.Signer.Key)}}, term.Field{Lines: cli.NonEmpty(d.Reason), Quoted: true})
+			fields = append(fields, term.NewField("approved", string(d.Person)+", "+d.Created.String(),
+				"signature verified: "+d.Signer.Key.Label()), term.Field{Lines: cli.NonEmpty(d.Reason), Quoted: true})
 		}
 	}
 	if len(fields) == 0 {
-		return []term.Field{{Label: "approved", Lines: []string{"no approval was required by the policy"}}}
+		return []term.Field{term.NewField("approved", "no approval was required by the policy")}
 	}
 	return fields
 }
@@ -141,10 +141,10 @@ func (p *recordedGrantPage) facts(approvals []term.Field) []term.Field {
 	return slices.Concat([]term.Field{
 		{Label: "labels", Lines: cli.NonEmpty(cli.Labels(p.Labels))},
 		{Label: "as", Lines: cli.NonEmpty(p.As)},
-		{Label: "window", Lines: []string{window}},
+		term.NewField("window", window),
 		{Label: "ticket", Lines: cli.NonEmpty(p.Ticket), Quoted: true},
 	}, approvals, []term.Field{
-		{Label: "state", Lines: []string{ended.Ending()}},
+		term.NewField("state", ended.Ending()),
 		{Lines: cli.NonEmpty(p.EndedWhy), Quoted: true},
 		{Label: "reviewed", Lines: cli.NonEmpty(string(p.ReviewedBy))},
 		{Lines: cli.NonEmpty(p.Review), Quoted: true},

@@ -85,7 +85,7 @@ func onlySecurityKeys(c *cli.Connection) bool {
 		return false
 	}
 	listed := c.Policy().People[c.Person()].Keys
-	chosen := slices.DeleteFunc(slices.Clone(listed), func(k statement.Key) bool { return k.Fingerprint() != c.Settings.Key })
+	chosen := cli.Keep(listed, func(k statement.Key) bool { return k.Fingerprint() == c.Settings.Key })
 	if len(chosen) == 0 { // a file, or whichever the ssh-agent holds
 		chosen = listed
 	}

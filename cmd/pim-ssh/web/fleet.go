@@ -81,7 +81,7 @@ func (s *server) readReadiness(ctx context.Context, c *cli.Connection) (readines
 		return readiness{}, err
 	}
 	entries, _, err := hosts.Entries(ctx, c)
-	return readiness{f.at, len(f.rows), keep(f.rows, func(h hostRow) bool { return !h.IsReady }), entries}, err
+	return readiness{f.at, len(f.rows), cli.Keep(f.rows, func(h hostRow) bool { return !h.IsReady }), entries}, err
 }
 
 // toneOf is good only for a host that enforces and has no finding.

@@ -79,14 +79,14 @@ func (p *overviewPage) addConcerns(c *cli.Connection, now situation, ready readi
 			p.Concerns = append(p.Concerns, link{cli.Count(n, noun) + rest, to})
 		}
 	}
-	critical := keep(now.Alerts, func(a alertRow) bool { return a.Severity == policy.Critical })
+	critical := cli.Keep(now.Alerts, func(a alertRow) bool { return a.Severity == policy.Critical })
 	p.Critical = fewOf(groupAlerts(critical), "alerts?severity=critical")
 	skipped := now.Grants.Skipped + now.Waiting.Skipped
 	p.IsUrgent = len(critical)+skipped+len(ready.entries) > 0
 	concern(len(critical), "critical alert", "", p.Critical.Link)
 	concern(skipped, "request", " that failed verification", "#notes")
 	concern(len(ready.entries), "break-glass or console session", " not reviewed", "#notes")
-	concern(len(keep(now.Grants.Summaries, func(s requestview.Summary) bool { return s.Status == requestview.Unverified })),
+	concern(len(cli.Keep(now.Grants.Summaries, func(s requestview.Summary) bool { return s.Status == requestview.Unverified })),
 		"unverified grant", "", "access")
 	concern(len(now.Unconfirmed), "unconfirmed revocation", "", "access")
 	concern(len(ready.notReady), "host", " not ready", p.NotReady.Link)
@@ -106,7 +106,7 @@ func readDoctor(ctx context.Context, c *cli.Connection) (int, error) {
 
 // activeByRisk leaves out the grants that have not started, and puts the riskiest first.
 func activeByRisk(all []requestview.Summary) []requestview.Summary {
-	active := keep(all, func(s requestview.Summary) bool { return s.Status != requestview.Scheduled })
+	active := cli.Keep(all, func(s requestview.Summary) bool { return s.Status != requestview.Scheduled })
 	slices.SortStableFunc(active, func(a, b requestview.Summary) int { return b.Risk.Level.Rank() - a.Risk.Level.Rank() })
 	return active
 }

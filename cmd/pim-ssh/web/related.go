@@ -3,7 +3,6 @@ package web
 import (
 	"context"
 	"net/url"
-	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
@@ -38,10 +37,10 @@ func (s *server) readRelated(ctx context.Context, c *cli.Connection, of subject)
 		}
 	}
 	filter := url.Values{of.field: {of.name}}.Encode()
-	r := related{At: now.At, Waiting: fewOf(keep(now.Waiting.Summaries, of.concerns), "inbox?"+filter),
-		Grants: fewOf(keep(now.Grants.Summaries, of.concerns), "access?"+filter),
-		Alerts: fewOf(keep(now.Alerts, of.isAbout), "alerts?q="+url.QueryEscape(of.name)), Sees: visibleGrants(c)}
-	r.Unconfirmed = keep(now.Unconfirmed, func(end unconfirmedEnd) bool {
+	r := related{At: now.At, Waiting: fewOf(cli.Keep(now.Waiting.Summaries, of.concerns), "inbox?"+filter),
+		Grants: fewOf(cli.Keep(now.Grants.Summaries, of.concerns), "access?"+filter),
+		Alerts: fewOf(cli.Keep(now.Alerts, of.isAbout), "alerts?q="+url.QueryEscape(of.name)), Sees: visibleGrants(c)}
+	r.Unconfirmed = cli.Keep(now.Unconfirmed, func(end unconfirmedEnd) bool {
 		ended := requestview.Summary{Sentence: requestview.Sentence{Who: end.Person}, Role: end.Role}
 		for _, host := range end.Unconfirmed {
 			ended.Hosts = append(ended.Hosts, host.Host)
@@ -52,10 +51,6 @@ func (s *server) readRelated(ctx context.Context, c *cli.Connection, of subject)
 		r.AuditLog = "record?" + filter
 	}
 	return r, err
-}
-
-func keep[T any](all []T, wanted func(T) bool) []T {
-	return slices.DeleteFunc(slices.Clone(all), func(one T) bool { return !wanted(one) })
 }
 
 // coversHost reports whether a request or grant is for a host, by its name or by its labels.

@@ -81,7 +81,7 @@ func readReview(ctx context.Context, c *cli.Connection, query url.Values) (conte
 			p.Grant = new(requests.Page(ctx, c, r, requests.ReadRelated(ctx, c, r.Dossier.Stem())))
 			reports = reports.Of(r)
 		}
-		p.LeftBehind = keep(hosts.ActivityIn(hosts.ReadActivity(ctx, c, reports)), func(a hosts.Activity) bool {
+		p.LeftBehind = cli.Keep(hosts.ActivityIn(hosts.ReadActivity(ctx, c, reports)), func(a hosts.Activity) bool {
 			return a.What == statement.ResidueFound && !a.Cleared
 		})
 	}

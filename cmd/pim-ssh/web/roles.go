@@ -20,7 +20,7 @@ import (
 
 // rolesWhere returns the names of some roles, sorted.
 func rolesWhere(doc *policy.Document, wanted func(statement.RoleName) bool) []statement.RoleName {
-	return keep(slices.Sorted(maps.Keys(doc.Roles)), wanted)
+	return cli.Keep(slices.Sorted(maps.Keys(doc.Roles)), wanted)
 }
 
 // roleRow is a role of the policy. Every user has the whole policy, so every user may see it.
@@ -61,7 +61,7 @@ func newRoleRow(c *cli.Connection, name statement.RoleName) roleRow {
 	}
 	r.Eligible, r.MayRequest, r.Approvals = membersOf(doc, names), doc.Eligible(c.Person(), name), requestview.ShortApprovals(doc, name, "")
 	if r.Role.Admin == "" {
-		r.Hosts = cli.Selector(r.Role.Hosts)
+		r.Hosts = policyfile.ShortSelector(r.Role.Hosts)
 	}
 	return r
 }
@@ -98,8 +98,8 @@ func (s *server) readRole(ctx context.Context, c *cli.Connection, query url.Valu
 	}
 	p := rolePage{roleRow: newRoleRow(c, name), Approvers: membersOf(doc, role.ApproverNames()), YAML: policyfile.RoleLines(role)}
 	p.Facts = append(givesFields(role), []term.Field{
-		{Label: "maximum", Lines: []string{p.Longest}},
-		{Label: "approvals", Lines: []string{p.Approvals}},
+		term.NewField("maximum", p.Longest),
+		term.NewField("approvals", p.Approvals),
 		{Label: "trust", Lines: policyfile.ExposureLines(doc, name, c.Clock())},
 	}...)
 	p.Related, err = s.readRelated(ctx, c, subject{"role", string(name),
@@ -109,7 +109,7 @@ func (s *server) readRole(ctx context.Context, c *cli.Connection, query url.Valu
 
 func givesFields(role policy.Role) []term.Field {
 	return []term.Field{
-		{Label: "gives", Verbatim: true, Lines: cli.RoleGives(role)},
+		{Label: "gives", Verbatim: true, Lines: policyfile.Gives(role)},
 		{Label: "recorded", Lines: cli.NonEmpty(policyfile.Recorded(role.Record))},
 	}
 }

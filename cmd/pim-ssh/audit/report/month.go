@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/audit"
+	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 // leadIn is read before the period, for the requests of its first grants and the hosts' last reports.
@@ -165,7 +166,7 @@ func (m *months) countGrant(e *event.GrantOpened, row summary.Event) {
 	}
 	if m.policy().Roles[row.Role].Emergency {
 		m.addUnapproved(string(e.Grant.ID), &incident{At: row.At, Who: string(row.Person),
-			Where: summary.Some(summary.Where(row.Hosts, row.Labels), ", "), What: string(row.Role) + ": " + filed.Why})
+			Where: cli.ShortScope(row.Hosts, row.Labels), What: string(row.Role) + ": " + filed.Why})
 	}
 }
 

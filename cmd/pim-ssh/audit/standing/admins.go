@@ -2,7 +2,6 @@ package standing
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -31,7 +30,7 @@ func PermanentAdmins(doc *policy.Document) []Admins {
 		{"blocker", cli.Strings(doc.Blockers), 1, signedWithAnyKey},
 	}
 	if b := doc.Breakglass; b != nil {
-		all = append(all, Admins{"custodian", cli.Strings(slices.Sorted(maps.Keys(b.Custodians))), b.Needed, "break-glass key"})
+		all = append(all, Admins{"custodian", cli.Names(b.Custodians), b.Needed, "break-glass key"})
 	}
 	return slices.DeleteFunc(all, func(a Admins) bool { return len(a.Who) == 0 })
 }

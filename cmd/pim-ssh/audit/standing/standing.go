@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -159,14 +160,14 @@ func exceptions(doc *policy.Document, name statement.RoleName, now statement.Tim
 		found = append(found, standingJSON{
 			Exception: exceptionActive, Role: name, Who: who, People: doc.Members(who), Hosts: hostsText(role, e),
 			From: e.From, Until: e.Until,
-			Signed: withWorkloads(doc, who, signedWithAnyKey), Gives: cli.RoleGives(role),
+			Signed: withWorkloads(doc, who, signedWithAnyKey), Gives: policyfile.Gives(role),
 		})
 	}
 	if !role.NeedsNoApproval() {
 		return found
 	}
 	open := standingJSON{Exception: exceptionUnapproved, Role: name, Hosts: hostsText(role, policy.Eligibility{}),
-		Gives: cli.RoleGives(role)}
+		Gives: policyfile.Gives(role)}
 	if role.Emergency {
 		open.Exception = exceptionEmergency
 	}
@@ -186,9 +187,9 @@ func exceptions(doc *policy.Document, name statement.RoleName, now statement.Tim
 
 func hostsText(role policy.Role, e policy.Eligibility) string {
 	if e.Hosts == nil {
-		return cmp.Or(cli.Selector(role.Hosts), cli.Scope(nil, nil))
+		return cmp.Or(policyfile.ShortSelector(role.Hosts), cli.Scope(nil, nil))
 	}
-	return cli.Selector(*e.Hosts)
+	return policyfile.ShortSelector(*e.Hosts)
 }
 
 // These are released values of standingJSON.Signed, so only a terminal shows other words for them.

@@ -30,7 +30,7 @@ func Fields(e reader.Earlier, err error) []term.Field {
 	if err != nil {
 		return failure(err)
 	}
-	fields := []term.Field{{Label: label, Lines: []string{heading(len(e.Grants), e.More)}}}
+	fields := []term.Field{term.NewField(label, heading(len(e.Grants), e.More))}
 	for _, g := range e.Grants {
 		fields = append(fields, grantFields(g)...)
 	}
@@ -46,7 +46,7 @@ func Short(e reader.Earlier, err error) []term.Field {
 	if i := slices.IndexFunc(e.Grants, isUnusual); i >= 0 {
 		line += fmt.Sprintf("; the last unusual one: %s, %s", stateOf(e.Grants[i]), done(e.Grants[i]))
 	}
-	return []term.Field{{Label: label, Lines: []string{line + cli.Unverified}}}
+	return []term.Field{term.NewField(label, line+cli.Unverified)}
 }
 
 func isUnusual(g client.EarlierGrant) bool {
@@ -57,7 +57,7 @@ func failure(err error) []term.Field {
 	if err == nil || broker.KindOf(err) == broker.Missing {
 		return nil
 	}
-	return []term.Field{{Label: label, Lines: []string{"unknown: the brokers did not return this user's history for this role"}},
+	return []term.Field{term.NewField(label, "unknown: the brokers did not return this user's history for this role"),
 		quoted(err.Error())}
 }
 
@@ -79,7 +79,7 @@ func grantFields(g client.EarlierGrant) []term.Field {
 	if g.Unverified != "" {
 		what = "unverified: " + what
 	}
-	fields := []term.Field{{Label: "had", Lines: []string{word(cli.ShortID(string(g.ID))) + ", " + what}}, quoted(g.Reason)}
+	fields := []term.Field{term.NewField("had", word(cli.ShortID(string(g.ID)))+", "+what), quoted(g.Reason)}
 	if g.Unverified != "" {
 		fields = append(fields, term.Field{Lines: []string{"verification failed:"}}, quoted(g.Unverified))
 	}
