@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 // Announced is the next policy revision while it waits for its delay, so that stewards can object. If custodians signed
@@ -118,10 +118,4 @@ func (c *Client) refuseWhileBehind(id string, err error) error {
 		"%s cannot be verified until policy revision %d takes effect on this computer: %v", id, a.Revision, err)
 }
 
-func commaList(names []policy.CustodianName) string {
-	words := make([]string, len(names))
-	for i, name := range names {
-		words[i] = string(name)
-	}
-	return strings.Join(words, ",")
-}
+func commaList(names []policy.CustodianName) string { return text.Join(names, ",") }

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 // KindAlert is the kind of a row that is an alert, not an event of the record.
@@ -225,13 +226,7 @@ func Body[B statement.Body](proof statement.Proof) (body B) {
 }
 
 // Join is strings.Join for names.
-func Join[T ~string](names []T, separator string) string {
-	texts := make([]string, len(names))
-	for i, name := range names {
-		texts[i] = string(name)
-	}
-	return strings.Join(texts, separator)
-}
+func Join[T ~string](names []T, separator string) string { return text.Join(names, separator) }
 
 // Some lists the first five names, and counts the rest.
 func Some[T ~string](names []T, separator string) string {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
@@ -140,12 +141,7 @@ func (a *custodianAgent) typedPath(path string) string {
 
 // present names the custodians whose keys are here: " (c1, c2)".
 func (a *custodianAgent) present() string {
-	var names []string
-	for _, name := range a.kit.sorted() {
-		if a.identities[name] != "" {
-			names = append(names, string(name))
-		}
-	}
+	names := cli.Names(a.identities)
 	if len(names) == 0 {
 		return ""
 	}
@@ -295,6 +291,5 @@ func (a *custodianAgent) ssh(ctx context.Context, custodians []policy.CustodianN
 
 // chosen returns as many of the custodians as are needed.
 func (a *custodianAgent) chosen() []policy.CustodianName {
-	names := slices.DeleteFunc(a.kit.sorted(), func(name policy.CustodianName) bool { return a.identities[name] == "" })
-	return names[:a.kit.Needed]
+	return slices.Sorted(maps.Keys(a.identities))[:a.kit.Needed]
 }

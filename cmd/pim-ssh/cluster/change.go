@@ -97,7 +97,7 @@ pim-brokerd quarantine on the old one), and then run pim-ssh cluster add CODE.`,
 		Example:           `  pim-ssh cluster remove b3 --why "the disk failed"`,
 		Args:              cli.OneArg("NAME", "pim-ssh cluster remove b3"),
 		ValidArgsFunction: completeBrokers(env),
-		RunE:              flags.run(env, func(f *changeFlags, name string) { f.name = name }),
+		RunE:              flags.run(env, &flags.name),
 	}
 	flags.register(cmd, true)
 	return cmd
@@ -120,7 +120,7 @@ pim-brokerd that does not support N stops. You must be an operator.`,
   # Raise it after upgrading every broker
   pim-ssh cluster rules 7`,
 		Args: cli.AtMostOneArg("N", "pim-ssh cluster rules 5"),
-		RunE: flags.run(env, func(f *changeFlags, rules string) { f.rules = rules }),
+		RunE: flags.run(env, &flags.rules),
 	}
 	flags.register(cmd, true)
 	return cmd
@@ -133,12 +133,12 @@ func (flags *changeFlags) register(cmd *cobra.Command, asks bool) {
 	}
 }
 
-func (flags *changeFlags) run(env *cli.Env, set func(*changeFlags, string)) func(*cobra.Command, []string) error {
+func (flags *changeFlags) run(env *cli.Env, argument *string) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return showRules(cmd.Context(), env)
 		}
-		set(flags, args[0])
+		*argument = args[0]
 		return change(cmd.Context(), env, *flags)
 	}
 }

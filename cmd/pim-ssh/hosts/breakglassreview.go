@@ -15,19 +15,15 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Card shows the entry in full, with times in UTC.
-func (e Entry) Card(now statement.Time) term.Card {
-	return e.card(now, func(t statement.Time) string { return cli.Time(t, now) })
-}
-
-func (e Entry) card(now statement.Time, format func(statement.Time) string) term.Card {
+// Card shows the entry in full.
+func (e Entry) Card(env *cli.Env) term.Card {
 	if e.drill != nil {
-		return e.drillCard(now, format)
+		return e.drillCard(env)
 	}
 	over := []string{"the host has not reported a logout yet"}
 	switch {
 	case e.left.At != 0:
-		over = []string{format(e.left.At)}
+		over = []string{env.Time(e.left.At)}
 	case e.view.LeftArchived:
 		over = []string{"yes" + cli.Unverified, "the details are only in the archive: pim-ssh audit show " + e.ID()}
 	case summary.EntryKind(e.entered) == summary.ByGap:
@@ -41,7 +37,7 @@ func (e Entry) card(now statement.Time, format func(statement.Time) string) term
 		term.NewField("host", string(e.entered.Host)),
 		term.NewField("how", summary.EntryKind(e.entered)),
 		{Label: "who", Lines: e.credentials()},
-		term.NewField("started", format(e.view.At)),
+		term.NewField("started", env.Time(e.view.At)),
 		{Label: "ended", Lines: over},
 		{Label: "activity", Lines: e.left.Items},
 		{Label: "replay", Lines: e.replays()},
@@ -108,7 +104,7 @@ func ShowEntry(ctx context.Context, c *cli.Connection, id string) error {
 	if c.JSON() {
 		return c.Term.JSON(e.JSON())
 	}
-	c.Term.Card(e.card(c.Clock(), c.Time))
+	c.Term.Card(e.Card(c.Env))
 	return nil
 }
 
@@ -125,7 +121,7 @@ func ReviewEntry(ctx context.Context, c *cli.Connection, id, reason string) erro
 	if err != nil {
 		return err
 	}
-	c.Term.StderrCard(e.card(c.Clock(), c.Time))
+	c.Term.StderrCard(e.Card(c.Env))
 	if reason, err = c.AskWhy(ctx, reason, "pim-ssh access review "+id); err != nil {
 		return err
 	}

@@ -81,7 +81,8 @@ func (d *drill) hosts() (names []statement.HostName) {
 	return slices.Compact(names)
 }
 
-func (e Entry) drillCard(now statement.Time, format func(statement.Time) string) term.Card {
+func (e Entry) drillCard(env *cli.Env) term.Card {
+	now := env.Clock()
 	entries, longest := e.drill.entries, e
 	for _, one := range entries {
 		if one.lasted(now) >= longest.lasted(now) {
@@ -97,8 +98,8 @@ func (e Entry) drillCard(now statement.Time, format func(statement.Time) string)
 		{Label: "who", Lines: e.credentials()},
 		term.NewField("hosts", summary.Some(e.drill.hosts(), ", ")),
 		{Label: "logins", Lines: logins},
-		term.NewField("first", format(e.view.At)),
-		term.NewField("last", format(entries[len(entries)-1].view.At)),
+		term.NewField("first", env.Time(e.view.At)),
+		term.NewField("last", env.Time(entries[len(entries)-1].view.At)),
 		term.NewField("longest", fmt.Sprintf("%d s, in %s", longest.lasted(now), longest.ID())),
 		term.NewField("excluded", "failed hosts and other sessions are reviewed separately: pim-ssh inbox"),
 	}}

@@ -3,7 +3,6 @@ package hosts
 import (
 	"context"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 
@@ -210,7 +209,7 @@ func checkPattern(doc *policy.Document, pattern string, all []Host) error {
 	}
 	var names []string
 	for _, host := range all {
-		if matches, _ := path.Match(pattern, string(host.Name)); matches { // parseFilter has checked the pattern
+		if host.isNamedBy(pattern) {
 			return nil
 		}
 		names = append(names, string(host.Name))

@@ -253,9 +253,9 @@ func noSuchHost(c *cli.Connection, name statement.HostName) error {
 }
 
 // Facts returns what is known of a host, as labels and texts.
-func (h Host) Facts(now statement.Time) (facts [][2]string) {
+func (h Host) Facts(now statement.Time) (facts []term.Field) {
 	for _, f := range h.facts(now, h.EnrolledAt.String()) {
-		facts = append(facts, [2]string{f.label, f.value.Text})
+		facts = append(facts, term.Field{Label: f.label, Lines: cli.NonEmpty(f.value.Text)})
 	}
 	return facts
 }

@@ -150,10 +150,8 @@ func (h Host) readyText() string {
 		return "at daily ceiling"
 	case h.Ready == nil:
 		return "-"
-	case h.Count == 1:
-		return "1 finding"
-	case h.Count > 1:
-		return fmt.Sprintf("%d findings", h.Count)
+	case h.Count > 0:
+		return cli.Count(h.Count, "finding")
 	case h.Checking:
 		return "checking"
 	case h.Mode == statement.Observing && !h.live: // its agent may be too old to try enforce

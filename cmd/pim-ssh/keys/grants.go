@@ -364,9 +364,7 @@ func (g Grants) removeFiles(stem broker.Stem) error {
 	}
 	var failed error
 	for _, suffix := range []string{"", CertificateSuffix, dossierSuffix} {
-		if err := os.Remove(path + suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			failed = errors.Join(failed, err)
-		}
+		failed = errors.Join(failed, atomicfile.RemoveNoSync(path+suffix))
 	}
 	return failed
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -77,10 +78,7 @@ func doPatiently(client *http.Client, request *http.Request) (*http.Response, er
 			}
 			answer.Body.Close()
 		}
-		select {
-		case <-time.After(pause):
-		case <-request.Context().Done():
-		}
+		backoff.Sleep(request.Context(), pause) // if the context has ended, the next attempt fails
 	}
 	return client.Do(request)
 }

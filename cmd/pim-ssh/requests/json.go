@@ -32,7 +32,7 @@ type requestJSON struct {
 	Admin   statement.Admin             `json:"admin,omitzero"`       // of an admin role, which has no scope
 	At      statement.Time              `json:"at,omitzero"`          // it starts then; none: at once
 	Extends broker.GrantID              `json:"extends,omitzero"`     // whose sessions go on under its grant
-	Factor  secondFactorJSON            `json:"factor,omitzero"`      // what its signature shows beside the key
+	Factor  policy.FactorKind           `json:"factor,omitzero"`      // what its signature shows beside the key
 	Brokers *requestview.UnverifiedJSON `json:"brokers_say,omitzero"` // with show: what only they know, and nobody else can check
 
 	Earlier *reader.Earlier `json:"earlier,omitzero"` // with show, for those who may decide it
@@ -54,9 +54,6 @@ type signedDecisionJSON struct {
 	api.DecisionView `json:",embed"`
 	Passkey          string `json:"passkey,omitzero"` // its fingerprint, if one signed
 }
-
-// secondFactorJSON is a second factor that a signature shows.
-type secondFactorJSON string
 
 // grantJSON is a grant as -o json prints it, computed here from verified bytes.
 type grantJSON struct {
@@ -94,7 +91,7 @@ func newRequestJSON(r client.Request, now statement.Time) requestJSON {
 		Labels: r.Labels, At: r.At, Extends: broker.GrantID(r.Extends), Asker: requestview.NewRequesterJSON(r),
 	}
 	if r.Signer.Verified {
-		out.Factor = secondFactorJSON(policy.SecurityKey)
+		out.Factor = policy.SecurityKey
 	}
 	for _, d := range r.Decisions {
 		if d.Unverified != nil {

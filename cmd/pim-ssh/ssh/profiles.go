@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"pim-ssh/broker/client"
@@ -119,7 +118,7 @@ func checkMeant(ctx context.Context, env *cli.Env, d destination) error {
 		return nil
 	}
 	caller := findCaller()
-	if env.Getenv(preparedSSH) == strconv.Itoa(caller.pid) {
+	if isAccessSSH(env, caller.pid) {
 		return cli.ErrNo
 	}
 	var candidates, chosen []string

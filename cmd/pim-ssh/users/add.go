@@ -65,7 +65,6 @@ func Command(env *cli.Env) *cobra.Command {
 	flags.BoolVar(&o.lost, "lost", false, "replace all of the user's keys and passkeys with the key of a new computer")
 	flags.BoolVar(&o.noWait, "no-wait", false, "print the join code and exit; run the command again to continue")
 	o.edit.Add(add)
-	_ = add.RegisterFlagCompletionFunc("role", cli.Complete(env, cli.Roles)) // fails only for an unknown flag
 	cmd := &cobra.Command{Use: "user", Short: "list, invite and remove users", Example: "  pim-ssh user list\n  pim-ssh user add bob"}
 	cmd.AddCommand(add, listCommand(env), showCommand(env), policycmd.RemoveUserCommand(env, true))
 	return cli.Group(cmd)

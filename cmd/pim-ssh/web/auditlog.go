@@ -69,8 +69,6 @@ func requestAdvice(c *cli.Connection, admins ...statement.Admin) string {
 	return " To become one, run pim-ssh request " + string(role) + ` --why "…".`
 }
 
-func (a *auditViews) routes(mux *http.ServeMux) { mux.HandleFunc("GET /record.csv", a.saveGrants) }
-
 // completeLink returns the address of the page that a preview stands in for, and "" if that is the one to show now.
 // complete.js loads it.
 func completeLink(path string, query url.Values) string {

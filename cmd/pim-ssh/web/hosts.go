@@ -73,10 +73,7 @@ func (s *server) readHost(ctx context.Context, c *cli.Connection, query url.Valu
 	hosts.WarnOfCeilings(c, h)
 	hosts.WarnOfSignedOnly(c, h)
 	doc, p := c.Policy(), hostPage{Host: h, Row: newHostRow(h, c.Clock()), Oversees: c.Oversees()}
-	var facts []term.Field
-	for _, fact := range h.Facts(c.Clock()) {
-		facts = append(facts, term.Field{Label: fact[0], Lines: cli.NonEmpty(fact[1])})
-	}
+	facts := h.Facts(c.Clock())
 	p.Facts, p.Folded = facts[1:len(facts)-1], facts[len(facts)-1:] // the first is its name, and the last its keys
 	p.Roles = rolesWhere(doc, func(role statement.RoleName) bool { return doc.Roles[role].Hosts.Selects(name, h.Labels) })
 	p.Related, err = s.readRelated(ctx, c, subject{"host", string(name),

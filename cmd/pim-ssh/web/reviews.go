@@ -54,7 +54,7 @@ func findReviewed(ctx context.Context, c *cli.Connection, id string) (reviewed, 
 	}
 	for _, e := range entries {
 		if e.Key() == id {
-			return reviewed{e.Card(c.Clock()), e.Sum().String(), func(why string) error { return e.Review(ctx, c, why) }}, nil
+			return reviewed{e.Card(c.Env), e.Sum().String(), func(why string) error { return e.Review(ctx, c, why) }}, nil
 		}
 	}
 	return reviewed{}, cli.Missing("", "this is not waiting for your review; another reviewer may have closed it")

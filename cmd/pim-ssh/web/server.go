@@ -83,7 +83,7 @@ func (s *server) routes(ctx context.Context) http.Handler {
 	for _, v := range s.views() {
 		mux.HandleFunc("GET /"+v.path, func(w http.ResponseWriter, r *http.Request) { s.show(w, r, v) })
 	}
-	s.audit.routes(mux)
+	mux.HandleFunc("GET /record.csv", s.audit.saveGrants)
 	for _, f := range s.forms() {
 		mux.HandleFunc("POST /"+f.path, func(w http.ResponseWriter, r *http.Request) { s.post(ctx, w, r, f) })
 	}
