@@ -14,24 +14,27 @@ type Account string
 // maxAccount is the longest account in bytes. pam/module/client.h has the same limit.
 const maxAccount = 128
 
-// accountName has no character that sshd's patterns, lists or paths give a meaning. Its letters are the Latin ones, by
-// number: Unicode's classes change with Go's version, and all brokers must decide alike.
+// accountName allows no character that is special in sshd's patterns, lists or paths. It lists the Latin letters by
+// code point, because Unicode's classes change with Go's version and all brokers must reach the same result.
 var accountName = regexp.MustCompile(strings.ReplaceAll(`^([L][L.-]*\\)?[L][L.@'-]*$`, "L",
 	`\w\x{C0}-\x{D6}\x{D8}-\x{F6}\x{F8}-\x{17F}`))
 
-// ParseAccount reads a login name. It refuses a number, which tools take for a uid, and sudo's word ALL.
+// ParseAccount reads a login name. It refuses a number, which tools take for a uid, and sudo's keyword ALL.
 func ParseAccount(s string) (Account, error) {
 	if strings.ContainsFunc(s, unicode.IsControl) {
 		return "", fmt.Errorf("account %.40q has a control character: in YAML, a backslash needs single quotes", s)
 	}
-	if !Account(s).IsPlain() && (len(s) > maxAccount || !accountName.MatchString(s) || only(s, digits) || s == "ALL") {
+	if Account(s).IsPlain() {
+		return Account(s), nil
+	}
+	if len(s) > maxAccount || !accountName.MatchString(s) || only(s, digits) || s == "ALL" {
 		return "", fmt.Errorf("account %.40q: expected a login name such as alice, Alice.Smith, alice@corp.example "+
 			"or CORP\\alice, without spaces and at most %d bytes long", s, maxAccount)
 	}
 	return Account(s), nil
 }
 
-// IsPlain reports whether the name needs quotes nowhere. Release 0.1.0 knows no other names.
+// IsPlain reports whether the name never needs quoting. Release 0.1.0 accepts no other names.
 func (a Account) IsPlain() bool { return matches(string(a), lower+"_", lower+digits+"_-", 31) }
 
 // Sudoers returns the name as sudoers reads it. Without quotes a name in capitals would be an alias.
@@ -42,5 +45,5 @@ func (a Account) Sudoers() string {
 	return `"` + string(a) + `"`
 }
 
-// Folded returns the name in lower case. sudo and most directories take names that differ in case for the same.
+// Folded returns the name in lower case. sudo and most directories ignore case when they compare names.
 func (a Account) Folded() Account { return Account(strings.ToLower(string(a))) }

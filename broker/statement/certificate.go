@@ -1,6 +1,7 @@
 package statement
 
-// Certificate asks brokers to certify one more key of the holder for a grant.
+// Certificate is the message with which a grant's holder adds a key to the grant. It is not an SSH certificate: it
+// allows brokers to issue one for that key.
 type Certificate struct {
 	Head  `json:",embed"`
 	Grant string `json:"grant"` // g-<stem>

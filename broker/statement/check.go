@@ -7,20 +7,20 @@ import (
 	"strings"
 )
 
-// Limits of statements.
+// Limits of signed messages.
 const (
 	MaxHosts    = 1000
 	MaxKeys     = 8
 	MaxReason   = 1000 // bytes
 	MaxTicket   = 200  // bytes
 	MaxLabels   = 64
-	MaxLifetime = 366 * Day // of a statement, and of the access that it asks for
+	MaxLifetime = 366 * Day // of a message, and of the access that it requests
 	MaxSession  = 12 * 60 * 60
 	MaxRead     = 60 // seconds
 	maxPath     = 4096
 )
 
-// authorKind says whether a person or a host may sign a statement.
+// authorKind says whether a user or a host may sign a message.
 type authorKind int
 
 const (
@@ -29,12 +29,12 @@ const (
 	byEither
 )
 
-// Namespace returns the SSHSIG namespace of this kind, so that a signature never counts for another kind.
+// Namespace returns the SSHSIG namespace of this kind, so that a signature is never valid for another kind.
 func (k Kind) Namespace() string { return string(k) + "@pim-ssh" }
 
-// signatures returns how many signatures a statement of this kind needs, and how many more it may have: custodians may
+// signatures returns how many signatures a message of this kind needs, and how many more it may have: custodians may
 // also sign a restore.
-func (k Kind) signatures() (number, more int) {
+func (k Kind) signatures() (required, optional int) {
 	switch k {
 	case KindEnrolment:
 		return 2, 0
@@ -45,7 +45,7 @@ func (k Kind) signatures() (number, more int) {
 	}
 }
 
-// Header returns the head itself.
+// Header implements Body for every type that embeds Head.
 func (h Head) Header() Head { return h }
 
 func (h Head) check(kind Kind, author authorKind) error {
@@ -88,7 +88,7 @@ func (h Head) checkAuthor(author authorKind) error {
 	}
 }
 
-// firstError returns the first error.
+// firstError returns the first error that is not nil. All the checks have run by then, so none may rely on another.
 func firstError(errs ...error) error {
 	return cmp.Or(errs...)
 }
@@ -100,7 +100,7 @@ func inField(field string, err error) error {
 	return nil
 }
 
-// checkParses checks a value by its grammar, as it may not come from decoding.
+// checkParses checks a value's syntax. Decoding does that too, but the value may be absent or have been built in code.
 func checkParses[T ~string](field string, v T, parse func(string) (T, error)) error {
 	_, err := parse(string(v))
 	return inField(field, err)

@@ -15,8 +15,8 @@ const (
 	Deny    Verdict = "deny"
 )
 
-// Decision is one approver's answer to exactly the bytes with this hash. Hosts and Duration can only narrow the
-// request.
+// Decision approves or denies one request. It names the request by the hash of its payload, so it cannot be reused for
+// another. Hosts and Duration can only narrow the request.
 type Decision struct {
 	Head     `json:",embed"`
 	Request  Hash       `json:"request"`

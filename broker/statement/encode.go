@@ -33,7 +33,8 @@ func Encode(b Body) ([]byte, error) {
 	return payload, nil
 }
 
-// claimedKind returns the kind that a payload names, without decoding it, and "" if it does not begin like a statement.
+// claimedKind returns the unverified kind that a payload names, without decoding it. It returns "" if the payload does
+// not begin like a signed message.
 func claimedKind(payload []byte) Kind {
 	rest, hasHead := bytes.CutPrefix(payload, []byte(`{"v":1,"kind":"`))
 	kind, _, _ := bytes.Cut(rest, []byte(`"`))
@@ -52,11 +53,11 @@ func decodeAs[B Body](payload []byte) (Body, error) {
 	if err := DecodeStrict(payload, &b); err != nil {
 		return nil, err
 	}
-	again, err := Encode(b)
+	canonical, err := Encode(b)
 	if err != nil {
 		return nil, err
 	}
-	if !bytes.Equal(again, payload) {
+	if !bytes.Equal(canonical, payload) {
 		return nil, fmt.Errorf("%s: not in canonical form", b.kind())
 	}
 	return b, nil

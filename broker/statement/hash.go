@@ -19,7 +19,8 @@ func HashOf(b []byte) Hash { return sha256.Sum256(b) }
 func ParseHash(s string) (Hash, error) {
 	var h Hash
 	if len(s) == 2*len(h) {
-		if _, err := hex.Decode(h[:], []byte(s)); err == nil && !strings.ContainsAny(s, "ABCDEF") {
+		_, err := hex.Decode(h[:], []byte(s))
+		if err == nil && !strings.ContainsAny(s, "ABCDEF") {
 			return h, nil
 		}
 	}

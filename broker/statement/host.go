@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// checkIdentity accepts the keys that a host can prove in TLS.
+// checkIdentity accepts the types of key with which a host can authenticate in TLS.
 func checkIdentity(field string, k Key) error { return checkKeyOf(field, k, Ed25519, ECDSA) }
 
 func checkKeyOf(field string, k Key, types ...KeyType) error {

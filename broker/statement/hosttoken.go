@@ -15,7 +15,7 @@ type HostToken struct {
 	Key       Key               `json:"key"`       // ssh-ed25519, one-time
 	Expires   Time              `json:"expires"`
 
-	// From rules 6 on. The pool's key or machine signs such a token in place of an operator.
+	// From rules 6 on. The pool's key or workload identity signs such a token instead of an operator.
 	Pool     PoolName `json:"pool,omitzero"`
 	Admitted Time     `json:"admitted,omitzero"` // see AdmittedAt
 
@@ -37,10 +37,10 @@ func (t HostToken) check() error {
 	)
 }
 
-// MaxPoolToken is how long the token of a pool's host may be valid. Brokers remember for so long that it was used.
+// MaxPoolToken is how long the token of a pool's host may be valid. Brokers remember for this long that it was used.
 const MaxPoolToken = 7 * Day
 
-// AdmittedAt returns when the machine got its first token. Requests by name from before then are void there.
+// AdmittedAt returns when the machine got its first token. Requests by name from before then are invalid there.
 func (t HostToken) AdmittedAt() Time { return cmp.Or(t.Admitted, t.Created) }
 
 func (t HostToken) checkPool() error {

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// Key is a public key in canonical authorized_keys form without comment, "ssh-ed25519 AAAA…". It is ed25519,
-// sk-ed25519, ecdsa-p256, sk-ecdsa-p256 or rsa of 3072 to 8192 bits, never a certificate; or a passkey. Two keys are the same if the
-// strings are equal.
+// Key is a public key in canonical authorized_keys form without a comment, "ssh-ed25519 AAAA…". It is ed25519,
+// sk-ed25519, ecdsa-p256, sk-ecdsa-p256, rsa of 3072 to 8192 bits or a passkey, and never a certificate. Because the
+// form is canonical, keys can be compared as strings.
 type Key string
 
 // Limits for parsing. The longest key is rsa of 8192 bits.
@@ -72,8 +72,8 @@ const ed25519Header = "\x00\x00\x00\x0bssh-ed25519\x00\x00\x00\x20"
 
 // wireForm is public.Marshal, without its reflection for the most common type of key.
 func wireForm(public ssh.PublicKey) []byte {
-	if parsed, is := public.(ssh.CryptoPublicKey); is && public.Type() == ssh.KeyAlgoED25519 {
-		if point, is := parsed.CryptoPublicKey().(ed25519.PublicKey); is {
+	if parsed, ok := public.(ssh.CryptoPublicKey); ok && public.Type() == ssh.KeyAlgoED25519 {
+		if point, ok := parsed.CryptoPublicKey().(ed25519.PublicKey); ok {
 			return append([]byte(ed25519Header), point...)
 		}
 	}
@@ -109,7 +109,7 @@ func (k Key) Fingerprint() string {
 	return ssh.FingerprintSHA256(public)
 }
 
-// SecurityKey reports whether the private key is in a FIDO2 authenticator.
+// SecurityKey reports whether the key has a FIDO2 type. Without attestation, that does not prove that it is hardware.
 func (k Key) SecurityKey() bool {
 	return k.Type() == ssh.KeyAlgoSKED25519 || k.Type() == ssh.KeyAlgoSKECDSA256
 }
@@ -119,15 +119,23 @@ func (k Key) IsEd25519() bool {
 	return k.Type() == ssh.KeyAlgoED25519 || k.Type() == ssh.KeyAlgoSKED25519
 }
 
-// UnmarshalText parses strictly, so that decoding is parsing. The checks of statements and policies refuse a passkey
+// UnmarshalText parses strictly, so that decoding is parsing. The checks of messages and policies refuse a passkey
 // where none belongs.
 func (k *Key) UnmarshalText(b []byte) error { return parseInto(k, b, ParseKeyOrPasskey) }
+
+// skECDSAKey is the wire form of an ECDSA security key or a passkey.
+type skECDSAKey struct {
+	Name, Curve string
+	Point       []byte
+	Application string
+}
 
 // checkKeyType refuses every type and strength of key that is not accepted.
 func checkKeyType(public ssh.PublicKey) error {
 	switch public.Type() {
 	case ssh.KeyAlgoED25519:
-		return checkEd25519Point(bytes.TrimPrefix(wireForm(public), []byte(ed25519Header)))
+		point := bytes.TrimPrefix(wireForm(public), []byte(ed25519Header))
+		return checkEd25519Point(point)
 	case ssh.KeyAlgoSKED25519:
 		var w struct {
 			Name        string
@@ -139,11 +147,7 @@ func checkKeyType(public ssh.PublicKey) error {
 		}
 		return errors.Join(checkEd25519Point(w.Point), checkApplication(w.Application))
 	case ssh.KeyAlgoSKECDSA256:
-		var w struct {
-			Name, Curve string
-			Point       []byte
-			Application string
-		}
+		var w skECDSAKey
 		if err := ssh.Unmarshal(public.Marshal(), &w); err != nil {
 			return err
 		}
@@ -199,8 +203,10 @@ func checkEd25519Point(point []byte) error {
 		return fmt.Errorf("ed25519 point of %d bytes", len(point))
 	}
 	y := slices.Clone(point)
-	y[31] &= 0x7f
-	if y[31] == 0x7f && y[0] >= 0xed && !slices.ContainsFunc(y[1:31], func(b byte) bool { return b != 0xff }) {
+	y[31] &= 0x7f // clear the sign bit
+	// In little-endian order, 2^255 − 19 is 0xed, 30 times 0xff, and 0x7f.
+	overflows := y[31] == 0x7f && y[0] >= 0xed && bytes.Count(y[1:31], []byte{0xff}) == 30
+	if overflows {
 		return errors.New("ed25519 point is not canonical")
 	}
 	if slices.Contains(smallOrder, hex.EncodeToString(y)) {
@@ -209,7 +215,7 @@ func checkEd25519Point(point []byte) error {
 	return nil
 }
 
-// Label returns the key's fingerprint and kind, as people are shown it.
+// Label returns the key's fingerprint and kind, for display.
 func (k Key) Label() string {
 	kind := strings.TrimPrefix(k.Type(), "ssh-")
 	if k.IsPasskey() {

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// Person is a human or a machine in the policy, ^[a-z_][a-z0-9._-]{0,30}$, or a DirectoryPerson.
+// Person is the name of what the manual calls a user, or of a workload identity. A name in the policy matches
+// ^[a-z_][a-z0-9._-]{0,30}$. For an SSO user whom the policy does not list, see DirectoryPerson.
 type Person string
 
 // HostName is a host's own name in the deployment: lower-case DNS labels, at most 253 bytes, never an address.

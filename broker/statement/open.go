@@ -16,9 +16,9 @@ const (
 	flagVerification = 0x04
 )
 
-// OpenAs checks that a proof is one well-formed statement of B's kind, and that every signature on it is valid. It never
-// decodes the payload as another kind. The caller must then judge whether the signers may make the statement.
-// B must be the type of one kind, and not Body itself: use Open for that.
+// OpenAs checks that a proof is one well-formed message of B's kind, and that every signature on it is valid. It never
+// decodes the payload as another kind. Anyone can make a valid signature, so the caller must then check whose keys
+// signed. B must be the type of one kind, and not Body itself: use Open for that.
 func OpenAs[B Body](p Proof) (B, Opened, error) {
 	var none B
 	if claimed := claimedKind(p.Payload); claimed != "" && claimed != none.kind() {
@@ -46,10 +46,11 @@ func openCached(p Proof, decode func([]byte) (Body, error)) (Opened, error) {
 	var err error
 	o, known := verified.get(p)
 	if !known {
-		if o, err = open(p, decode); err == nil {
+		o, err = open(p, decode)
+		if err == nil {
 			verified.put(o, p)
 		}
-	} else if o.Body == nil {
+	} else if o.Body == nil { // only the signers were cached
 		o.Body, err = decode(p.Payload)
 	}
 	return o, err
@@ -64,8 +65,9 @@ func open(p Proof, decode func([]byte) (Body, error)) (Opened, error) {
 		return Opened{}, fmt.Errorf("signed message: %w", err)
 	}
 	kind := b.kind()
-	if want, more := kind.signatures(); len(p.Signatures) < want || len(p.Signatures) > want+more {
-		return Opened{}, fmt.Errorf("%s: has %d signatures, expected %d", kind, len(p.Signatures), want)
+	required, optional := kind.signatures()
+	if n := len(p.Signatures); n < required || n > required+optional {
+		return Opened{}, fmt.Errorf("%s: has %d signatures, expected %d", kind, n, required)
 	}
 	signedAs, signed, err := SignedBytes(b, p.Payload)
 	if err != nil {
@@ -75,7 +77,7 @@ func open(p Proof, decode func([]byte) (Body, error)) (Opened, error) {
 	if err != nil {
 		return Opened{}, err
 	}
-	if b, is := b.(signersChecker); is {
+	if b, ok := b.(signersChecker); ok {
 		if err := b.checkSigners(signers); err != nil {
 			return Opened{}, fmt.Errorf("%s: %w", kind, err)
 		}
@@ -109,8 +111,9 @@ func verify(kind Kind, payload, blob []byte) (Signer, error) {
 	if err != nil {
 		return Signer{}, err
 	}
+	byPasskey := sig.Signature.Format == PasskeyFormat
 	key, err := KeyOf(sig.PublicKey)
-	if err != nil && sig.Signature.Format != PasskeyFormat {
+	if err != nil && !byPasskey { // KeyOf refuses every passkey; verifyPasskey checks the key instead
 		return Signer{}, err
 	}
 	if !bytes.Equal(sig.Marshal(), blob) {
@@ -122,7 +125,7 @@ func verify(kind Kind, payload, blob []byte) (Signer, error) {
 	if sig.HashAlgorithm != sshsig.HashSHA512 {
 		return Signer{}, fmt.Errorf("hash %s: expected sha512", sig.HashAlgorithm)
 	}
-	if sig.Signature.Format == PasskeyFormat {
+	if byPasskey {
 		return verifyPasskey(kind, payload, sig)
 	}
 	if !slices.Contains(formats(key), sig.Signature.Format) {

@@ -18,9 +18,9 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// A passkey signs in a browser, by WebAuthn. Its Key is that of an ECDSA security key whose application is a page's host
-// name, and its signatures are those of OpenSSH's PROTOCOL.u2f. Whoever serves that page chooses what a tap signs. So
-// ParseKey refuses a passkey, and Open takes its signature only on passkeyKinds.
+// A passkey signs in a browser, with WebAuthn. Its Key is that of an ECDSA security key whose application is the host
+// name of the mobile approval server, and its signatures follow OpenSSH's PROTOCOL.u2f. That server chooses what the
+// passkey signs. ParseKey therefore refuses a passkey, and its signature is valid only on the messages in passkeyKinds.
 
 // PasskeyFormat is the algorithm of a passkey's signature.
 const PasskeyFormat = "webauthn-" + ssh.KeyAlgoSKECDSA256
@@ -38,13 +38,15 @@ const (
 
 // ParsePasskey is ParseKey for a passkey.
 func ParsePasskey(s string) (Key, error) {
-	if len(s) > maxKeyText || Key(s).RelyingParty() == "" || textOf(Key(s).Public()) != Key(s) {
-		return "", fmt.Errorf("passkey %.40q: expected a key of type %s for the host name of a mobile approval server", s, ssh.KeyAlgoSKECDSA256)
+	key := Key(s)
+	if len(s) > maxKeyText || !key.IsPasskey() || textOf(key.Public()) != key {
+		return "", fmt.Errorf("passkey %.40q: expected a key of type %s for the host name of a mobile approval server",
+			s, ssh.KeyAlgoSKECDSA256)
 	}
-	return Key(s), nil
+	return key, nil
 }
 
-// ParseKeyOrPasskey reads either.
+// ParseKeyOrPasskey accepts what either ParseKey or ParsePasskey does.
 func ParseKeyOrPasskey(s string) (Key, error) {
 	if Key(s).IsPasskey() {
 		return ParsePasskey(s)
@@ -52,7 +54,7 @@ func ParseKeyOrPasskey(s string) (Key, error) {
 	return ParseKey(s)
 }
 
-// IsPasskey reports whether the key signs on a page.
+// IsPasskey reports whether the key belongs to a web site instead of to ssh.
 func (k Key) IsPasskey() bool { return k.RelyingParty() != "" }
 
 // RelyingParty returns the host name that a passkey is for; "" for every other key.
@@ -60,13 +62,13 @@ func (k Key) RelyingParty() string {
 	if k.Type() != ssh.KeyAlgoSKECDSA256 || len(k) > maxKeyText {
 		return ""
 	}
-	var w struct {
-		Name, Curve string
-		Point       []byte
-		Application string
-	}
+	var w skECDSAKey
 	public := k.Public()
-	if public == nil || ssh.Unmarshal(public.Marshal(), &w) != nil || !matches(w.Application, lower+digits, lower+digits+".-", 253) {
+	if public == nil || ssh.Unmarshal(public.Marshal(), &w) != nil {
+		return ""
+	}
+	// The application of an ssh key starts with "ssh:", so it is never a host name.
+	if !matches(w.Application, lower+digits, lower+digits+".-", 253) {
 		return ""
 	}
 	return w.Application
@@ -75,10 +77,11 @@ func (k Key) RelyingParty() string {
 // Challenge returns what a passkey must sign for a payload: the signed data of SSHSIG.
 func Challenge(kind Kind, payload []byte) []byte {
 	hash := sha512.Sum512(payload)
-	return append([]byte("SSHSIG"), ssh.Marshal(struct {
+	fields := ssh.Marshal(struct {
 		Namespace, Reserved, Algorithm string
 		Hash                           []byte
-	}{kind.Namespace(), "", string(sshsig.HashSHA512), hash[:]})...)
+	}{kind.Namespace(), "", string(sshsig.HashSHA512), hash[:]})
+	return append([]byte("SSHSIG"), fields...)
 }
 
 // Assertion is what follows r and s in a passkey's signature.
@@ -90,11 +93,13 @@ type Assertion struct {
 	Extensions []byte
 }
 
-// page returns the origin. Android writes its slashes with the backslashes that JSON allows.
-func (a Assertion) page() string { return strings.Replace(a.Origin, `https:\/\/`, "https://", 1) }
+// unescapedOrigin returns Origin with plain slashes. Android escapes them, as JSON allows.
+func (a Assertion) unescapedOrigin() string {
+	return strings.Replace(a.Origin, `https:\/\/`, "https://", 1)
+}
 
-// verifyPasskey demands all that ssh-keygen does, and also a verified user and a page that no other site framed. The
-// caller must compare the signer's Origin with the policy.
+// verifyPasskey checks all that ssh-keygen does. It also requires that the passkey verified its user, and was not used
+// in another site's frame. The caller must compare the signer's Origin with the policy.
 func verifyPasskey(kind Kind, payload []byte, sig *sshsig.Signature) (Signer, error) {
 	key, err := ParsePasskey(string(textOf(sig.PublicKey)))
 	if err != nil {
@@ -102,7 +107,11 @@ func verifyPasskey(kind Kind, payload []byte, sig *sshsig.Signature) (Signer, er
 	}
 	var a Assertion
 	var numbers struct{ R, S *big.Int }
-	if err := errors.Join(ssh.Unmarshal(sig.Signature.Rest, &a), ssh.Unmarshal(sig.Signature.Blob, &numbers)); err != nil {
+	err = errors.Join(
+		ssh.Unmarshal(sig.Signature.Rest, &a),
+		ssh.Unmarshal(sig.Signature.Blob, &numbers),
+	)
+	if err != nil {
 		return Signer{}, err
 	}
 	if !slices.Contains(passkeyKinds, kind) {
@@ -111,30 +120,43 @@ func verifyPasskey(kind Kind, payload []byte, sig *sshsig.Signature) (Signer, er
 	if err := a.check(Challenge(kind, payload)); err != nil {
 		return Signer{}, err
 	}
-	party, client := sha256.Sum256([]byte(key.RelyingParty())), sha256.Sum256(a.ClientData)
-	signed := sha256.Sum256(slices.Concat(party[:], binary.BigEndian.AppendUint32([]byte{a.Flags}, a.Counter), a.Extensions, client[:]))
-	public, is := sig.PublicKey.(ssh.CryptoPublicKey).CryptoPublicKey().(*ecdsa.PublicKey)
+	// WebAuthn signs the authenticator data, followed by the hash of the client data, which contains the challenge.
+	partyHash := sha256.Sum256([]byte(key.RelyingParty()))
+	flagsAndCounter := binary.BigEndian.AppendUint32([]byte{a.Flags}, a.Counter)
+	clientHash := sha256.Sum256(a.ClientData)
+	signed := sha256.Sum256(slices.Concat(partyHash[:], flagsAndCounter, a.Extensions, clientHash[:]))
+	public, ok := sig.PublicKey.(ssh.CryptoPublicKey).CryptoPublicKey().(*ecdsa.PublicKey)
 	verifications.Add(1)
-	if !is || !ecdsa.Verify(public, signed[:], numbers.R, numbers.S) {
+	if !ok || !ecdsa.Verify(public, signed[:], numbers.R, numbers.S) {
 		return Signer{}, errors.New("the passkey's signature does not verify")
 	}
-	return Signer{Key: key, Presence: true, Verified: true, Origin: a.page(), Synced: a.Flags&flagBackupEligible != 0}, nil
+	return Signer{
+		Key:      key,
+		Presence: true, // a.check requires both flags
+		Verified: true,
+		Origin:   a.unescapedOrigin(),
+		Synced:   a.Flags&flagBackupEligible != 0,
+	}, nil
 }
 
 func (a Assertion) check(challenge []byte) error {
-	begin := `{"type":"webauthn.get","challenge":"` + base64.RawURLEncoding.EncodeToString(challenge) + `","origin":"` + a.Origin + `"`
+	encoded := base64.RawURLEncoding.EncodeToString(challenge)
+	wantPrefix := `{"type":"webauthn.get","challenge":"` + encoded + `","origin":"` + a.Origin + `"`
 	var rest struct { // browsers add members, and some leave these out
 		CrossOrigin bool   `json:"crossOrigin"`
 		TopOrigin   string `json:"topOrigin"`
 	}
+	origin := a.unescapedOrigin()
+	claimsExtensions := a.Flags&flagExtensions != 0
+	hasExtensions := len(a.Extensions) > 0
 	switch {
 	case a.Flags&flagPresence == 0 || a.Flags&flagVerification == 0:
 		return errors.New("the passkey did not verify its user by PIN, face or fingerprint")
-	case a.Flags&flagCredentialData != 0 || (a.Flags&flagExtensions != 0) != (len(a.Extensions) > 0):
+	case a.Flags&flagCredentialData != 0 || claimsExtensions != hasExtensions:
 		return errors.New("the passkey's flags do not match its data")
-	case !strings.HasPrefix(a.page(), "https://") || !only(a.page(), lower+digits+".-:/"):
+	case !strings.HasPrefix(origin, "https://") || !only(origin, lower+digits+".-:/"):
 		return fmt.Errorf("the passkey was used on %.80q, which is not an https origin", a.Origin)
-	case !bytes.HasPrefix(a.ClientData, []byte(begin)) || json.Unmarshal(a.ClientData, &rest) != nil:
+	case !bytes.HasPrefix(a.ClientData, []byte(wantPrefix)) || json.Unmarshal(a.ClientData, &rest) != nil:
 		return errors.New("the passkey signed a different message")
 	case rest.CrossOrigin || rest.TopOrigin != "":
 		return errors.New("the passkey was used inside a frame of another site")

@@ -14,8 +14,9 @@ const (
 	MaxProof      = 17 << 17 // bytes of a proof's JSON
 )
 
-// Proof is the exact signed bytes with their signatures, stored unchanged for ever. In JSON both are standard base64. A
-// signature is the raw SSHSIG blob, which `ssh-keygen -Y sign` prints between its armour lines.
+// Proof is one signed message as it is sent and stored: the exact signed bytes and their signatures, unverified. (A
+// grant proof, broker.Dossier, holds several.) In JSON both fields are standard base64. A signature is the raw SSHSIG
+// blob, which `ssh-keygen -Y sign` prints between its armour lines.
 type Proof struct {
 	Payload    []byte   `json:"payload"`
 	Signatures [][]byte `json:"signatures"`
@@ -27,17 +28,16 @@ type Signer struct {
 	Presence bool // sk: flag 0x01, always required to verify
 	Verified bool // sk: flag 0x04 (PIN or biometric)
 
-	Origin string // of a passkey: the page on which it signed
+	Origin string // of a passkey: the web origin at which it signed
 	Synced bool   // of a passkey: flag 0x08, its maker may copy it to other devices
 }
 
 // ByPasskey reports whether a passkey signed.
 func (s Signer) ByPasskey() bool { return s.Origin != "" }
 
-// Opened is a well-formed statement with valid signatures. Whether its signers may make it is decided in package
-// broker.
+// Opened is a well-formed message with valid signatures. Package broker decides whether those keys may sign it.
 type Opened struct {
-	Hash    Hash     // of the payload; it identifies the statement
+	Hash    Hash     // of the payload; it identifies the message
 	Body    Body     // by value: Request, never *Request
 	Signers []Signer // in the order of Proof.Signatures, at least one, distinct keys
 }

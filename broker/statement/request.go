@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// Request asks for one role for one duration, on named hosts or on all that have some labels.
+// Request is a user's request for one role and one duration, on named hosts or on all hosts that have certain labels.
 type Request struct {
 	Head     `json:",embed"`
 	Role     RoleName   `json:"role"`
@@ -20,7 +20,7 @@ type Request struct {
 	Keys     []Key      `json:"keys"`        // keys that certificates may be issued for: sorted, unique, at most 8
 	// g-<stem>: a grant of the same role, whose sessions continue under this one
 	Extends string `json:"extends,omitzero"`
-	Code    string `json:"code,omitzero"` // a second factor that brokers check: six digits, or a recovery code
+	Code    string `json:"code,omitzero"` // a TOTP code or a recovery code; only brokers can check it
 	// from rules 6 on: every host that has all of these, also one that enrols during the window
 	Labels map[string]string `json:"labels,omitempty"`
 	// from rules 7 on: what an admin role makes the requester. Such a request has no hosts, labels or keys.
@@ -70,18 +70,19 @@ func (r Request) checkExtends() error {
 func (r Request) EarliestStart() Time { return max(r.Created, r.At) }
 
 func (r Request) clone() Body {
-	r.Hosts, r.Keys, r.Labels = slices.Clone(r.Hosts), slices.Clone(r.Keys), maps.Clone(r.Labels)
+	r.Hosts = slices.Clone(r.Hosts)
+	r.Keys = slices.Clone(r.Keys)
+	r.Labels = maps.Clone(r.Labels)
 	return r
 }
 
 // checkCode accepts six digits, a recovery code (5+1+5 of a-z 2-7), or "" for none.
 func checkCode(field, code string) error {
-	switch {
-	case code == "", len(code) == 6 && only(code, digits), RecoveryCode(code):
+	isTOTP := len(code) == 6 && only(code, digits)
+	if code == "" || isTOTP || RecoveryCode(code) {
 		return nil
-	default:
-		return fmt.Errorf("%s: expected six digits, or a recovery code such as abcde-fgh23", field)
 	}
+	return fmt.Errorf("%s: expected six digits, or a recovery code such as abcde-fgh23", field)
 }
 
 // RecoveryCode reports whether a code has the form of a recovery code.

@@ -13,7 +13,7 @@ const MaxToken = 16 << 10
 // IssuerName names an identity provider in the policy: ^[a-z][a-z0-9-]{0,30}$.
 type IssuerName string
 
-// ParseIssuerName reads the name of an issuer.
+// ParseIssuerName reads the name of an identity provider.
 func ParseIssuerName(s string) (IssuerName, error) {
 	if !matches(s, lower, lower+digits+"-", 31) {
 		return "", fmt.Errorf("issuer %.40q: expected a lower-case letter followed by at most 30 characters from a-z 0-9 -", s)
@@ -24,35 +24,35 @@ func ParseIssuerName(s string) (IssuerName, error) {
 // UnmarshalText parses strictly, so that decoding is parsing.
 func (n *IssuerName) UnmarshalText(b []byte) error { return parseInto(n, b, ParseIssuerName) }
 
-// SignIn is a provider's word for the key that signs a statement. Only its form is checked here: broker.Identify says
-// what it proves.
+// SignIn is what the manual calls an SSO token: with it, an identity provider vouches for the key that signs a message.
+// This package checks only its syntax, and broker.Identify verifies it.
 type SignIn struct {
 	Issuer IssuerName `json:"issuer"`
 	Token  string     `json:"token"` // a JWT in compact form, which has the Commitment of the key
 	Salt   string     `json:"salt"`  // 32 lower-case hex digits
 }
 
-// IsZero reports whether there is no sign-in.
+// IsZero reports whether there is no SSO token.
 func (s SignIn) IsZero() bool { return s == SignIn{} }
 
-// Commitment returns what a token must have to speak for a key in a deployment: as its nonce for a person, as its
-// audience for a machine. The salt keeps the provider from learning the key.
+// Commitment returns the value that binds a token to one key in one deployment. A user's token must have it as its
+// nonce, and a workload identity's as its audience. The salt keeps the identity provider from learning the key.
 func Commitment(deployment Hash, key Key, salt string) string {
 	sum := HashOf(fmt.Appendf(nil, "pim-ssh sign-in 1\n%s\n%s\n%s\n", deployment, key, salt))
 	return "pim-ssh." + base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-// kindsWithSignIn are the statements that may rest on a provider's word. All others need a listed key.
+// kindsWithSignIn are the messages that may carry an SSO token. All others need a listed key.
 var kindsWithSignIn = []Kind{KindRequest, KindDecision, KindCertificate, KindEnd, KindSession, KindReview,
 	KindAcknowledgement, KindHostToken}
 
-// TakesSignIn reports whether statements of the kind may rest on a provider's word.
+// TakesSignIn reports whether messages of this kind may carry an SSO token.
 func (k Kind) TakesSignIn() bool { return slices.Contains(kindsWithSignIn, k) }
 
 func (h Head) checkSignIn() error {
 	s := h.SignIn
 	switch {
-	case s.IsZero() && h.Person.FromDirectory() && h.Kind != KindRead: // a read has it in its session
+	case s.IsZero() && h.Person.FromDirectory() && h.Kind != KindRead: // a read uses its session's token
 		return fmt.Errorf("user %s: a name with @ requires an SSO token, because the policy cannot list such a user", h.Person)
 	case s.IsZero():
 		return nil
@@ -60,8 +60,7 @@ func (h Head) checkSignIn() error {
 		return errors.New("sign_in: this kind of message requires a key that the policy lists")
 	case len(s.Token) > MaxToken:
 		return fmt.Errorf("sign_in: the token has %d bytes, and the limit is %d; configure the identity provider to "+
-			"send fewer groups", len(s.Token),
-			MaxToken)
+			"send fewer groups", len(s.Token), MaxToken)
 	case s.Token == "" || !only(s.Token, labelValue):
 		return errors.New("sign_in: the token is not a JWT in compact form")
 	case len(s.Salt) != 32 || !only(s.Salt, hexDigits):

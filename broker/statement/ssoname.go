@@ -5,15 +5,15 @@ import (
 	"strings"
 )
 
-// The part of an SSO user's name before the issuer has these characters, and those that EscapeName adds.
+// The part of an SSO user's name before the last @ has these characters, and those that EscapeName adds.
 const (
 	ssoNameFirst = lower + digits + "_"
 	ssoNameRest  = ssoNameFirst + ".-+'@"
 	maxSSOName   = 100
 )
 
-// DirectoryPerson returns the user whom an issuer calls by a name, such as zoe@corp. The name is only a label: the
-// issuer may give it to somebody else later.
+// DirectoryPerson returns the full name of an SSO user whom the policy does not list, such as zoe@corp. Unlike the
+// subject, the name is not permanent: the identity provider may later give it to another user.
 func DirectoryPerson(name string, issuer IssuerName) (Person, error) {
 	if !matches(name, ssoNameFirst+"%", ssoNameRest+"%~", maxSSOName) {
 		return "", fmt.Errorf("name %.40q: expected at most 100 characters from a-z 0-9 . _ - + ' @ %% ~", name)
@@ -57,7 +57,7 @@ func LowerASCII(s string) string {
 // IsEscaped reports whether EscapeName had to change more than the case. Releases before 0.4.0 refuse such a name.
 func (p Person) IsEscaped() bool { return strings.ContainsAny(string(p), "%~") }
 
-// FromDirectory reports whether the person is known to an issuer alone.
+// FromDirectory reports whether this is an SSO user whom the policy does not list.
 func (p Person) FromDirectory() bool { return strings.Contains(string(p), "@") }
 
 // CutIssuer splits zoe@corp into zoe and corp. The issuer of a name without @ is empty.
@@ -69,7 +69,7 @@ func (p Person) CutIssuer() (name string, issuer IssuerName) {
 	return string(p[:at]), IssuerName(p[at+1:])
 }
 
-// ParseAnyPerson reads the name of a person whom the policy lists, of a machine, or of a person from a directory.
+// ParseAnyPerson reads the name of a listed user, a workload identity or an SSO user.
 func ParseAnyPerson(s string) (Person, error) {
 	if !Person(s).FromDirectory() {
 		return ParsePerson(s)

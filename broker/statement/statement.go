@@ -6,7 +6,7 @@ const Version = 1
 // MaxPayload is the largest payload in bytes that Open reads.
 const MaxPayload = 64 << 10
 
-// Kind names a statement's shape; its SSHSIG namespace is Kind + "@pim-ssh".
+// Kind is the type of a signed message; its SSHSIG namespace is Kind + "@pim-ssh".
 type Kind string
 
 // The closed set of kinds.
@@ -42,8 +42,8 @@ type PolicyRef struct {
 	Hash     Hash   `json:"hash"`     // of that revision's payload
 }
 
-// Head is part of every statement but policy. Exactly one of Person and Host is set: a person's statement is signed by
-// one of that person's keys or by the key of SignIn, a host's by its identity key.
+// Head is the header of every signed message except a policy. Exactly one of Person and Host is set. A user signs with
+// a key that the policy lists for them or that SignIn commits to, and a host signs with its identity key.
 type Head struct {
 	V          int       `json:"v"`
 	Kind       Kind      `json:"kind"`
@@ -57,11 +57,11 @@ type Head struct {
 	SignIn     SignIn    `json:"sign_in,omitzero"` // from rules 6 on
 }
 
-// Body is the content of one statement. Each Kind but the policy has a type.
+// Body is the content of one signed message. Each Kind but the policy has a type.
 type Body interface {
-	// Header returns the common head.
+	// Header returns the common header.
 	Header() Head
-	// kind returns the kind that bodies of this type must name in their head.
+	// kind returns the kind that bodies of this type must name in their header.
 	kind() Kind
 	// check returns the first rule that the body breaks.
 	check() error

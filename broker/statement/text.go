@@ -10,7 +10,7 @@ import (
 // printable is ASCII without space and control characters.
 const printable = lower + digits + "ABCDEFGHIJKLMNOPQRSTUVWXYZ" + "!\"#$%&'()*+,-./:;<=>?@[\\]^_`{|}~"
 
-// CheckText checks text that people write: valid UTF-8 of at most limit bytes without control characters, newline and
+// CheckText checks text that users write: valid UTF-8 of at most limit bytes without control characters, newline and
 // escape included. It accepts bidirectional marks; programs escape them when they display text.
 func CheckText(s string, limit int) error {
 	if len(s) > limit {

@@ -6,7 +6,7 @@ import (
 )
 
 // Time is an instant in whole seconds since 1970 UTC. In JSON it is RFC 3339 in UTC ("2026-11-23T08:00:00Z"). Zero
-// means "not given" (in text: empty) and is never valid in a statement.
+// means "not given" (in text: empty) and is never valid where a signed message requires a time.
 type Time int64
 
 // Seconds is a duration in whole seconds; in JSON a plain integer.
@@ -82,5 +82,5 @@ func (t *Time) UnmarshalText(b []byte) error {
 // Std returns d as a time.Duration.
 func (d Seconds) Std() time.Duration { return time.Duration(d) * time.Second }
 
-// MaxAhead is how many seconds in the future a statement's creation time may be.
+// MaxAhead is how many seconds in the future a signed message's creation time may be.
 const MaxAhead Seconds = 60

@@ -6,15 +6,16 @@ import (
 	"sync/atomic"
 )
 
-// verifiedProofs remembers the results of Open and OpenAs. The rules open a request again with each decision of its
-// dossier. A hit needs the same payload and the same signatures, so both stay pure functions.
+// verifiedProofs caches the results of Open and OpenAs, because brokers verify a request again with each decision on
+// it. A hit requires the same payload and the same signatures, so the cache never changes a result.
 type verifiedProofs struct {
-	mu           sync.Mutex
-	newer, older map[Hash]verifiedProof
-	batches      []rememberedBatch // the newest last
+	mu           sync.Mutex             // guards the fields below
+	newer, older map[Hash]verifiedProof // by payload; when newer is full, it replaces older
+	batches      []rememberedBatch      // the newest last
 }
 
-// rememberedBatch is the body of a large batch. A broker needs it several times within a moment, and then never again.
+// rememberedBatch is the body of a large batch of reports. A broker needs it several times in quick succession, and
+// then never again.
 type rememberedBatch struct {
 	hash Hash
 	body Body
@@ -69,30 +70,33 @@ func (v *verifiedProofs) get(p Proof) (Opened, bool) {
 }
 
 func (v *verifiedProofs) put(o Opened, p Proof) {
-	if o.Body.Header().Kind == KindRead { // it comes once
+	if o.Body.Header().Kind == KindRead { // each read is sent only once
 		return
 	}
 	known := verifiedProof{signatures: hashOfSignatures(p), signers: slices.Clone(o.Signers)}
 	var batch Body
 	if len(p.Payload) <= maxRemembered {
 		known.body = copyOf(o.Body)
-	} else if b, is := o.Body.(batcher); is && b.isBatch() {
+	} else if b, ok := o.Body.(batcher); ok && b.isBatch() {
 		batch = copyOf(o.Body)
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if batch != nil {
-		v.batches = append(slices.Delete(v.batches, 0, max(0, len(v.batches)+1-maxBatches)), rememberedBatch{o.Hash, batch})
+		excess := max(0, len(v.batches)+1-maxBatches)
+		v.batches = slices.Delete(v.batches, 0, excess)
+		v.batches = append(v.batches, rememberedBatch{o.Hash, batch})
 	}
 	if v.newer == nil || len(v.newer) >= generationSize {
-		v.newer, v.older = map[Hash]verifiedProof{}, v.newer
+		v.older = v.newer
+		v.newer = map[Hash]verifiedProof{}
 	}
 	v.newer[o.Hash] = known
 }
 
-// A cloner is a body of a frequent kind, which is worth remembering.
+// A cloner is a body of a frequent kind, which is worth caching.
 type cloner interface {
-	// clone returns a body that shares no memory with this one, or nil if it is not to be remembered.
+	// clone returns a body that shares no memory with this one, or nil if it must not be cached.
 	clone() Body
 }
 
@@ -100,7 +104,7 @@ type cloner interface {
 type batcher interface{ isBatch() bool }
 
 func copyOf(b Body) Body {
-	if b, is := b.(cloner); is {
+	if b, ok := b.(cloner); ok {
 		return b.clone()
 	}
 	return nil
