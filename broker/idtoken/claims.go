@@ -7,10 +7,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Claims are what a token says. A claim is named by its path: "a.b" is the claim of that name, or else b inside a.
+// Claims is the payload of a token. A path such as "a.b" selects the claim with exactly that name if there is one, and
+// otherwise the member b of the claim a.
 type Claims map[string]jsontext.Value
 
-// anyText keeps one string that is not valid Unicode from hiding the values beside it.
+// anyText tolerates invalid Unicode, so that one bad string does not make the other claims unreadable.
 var anyText = jsontext.AllowInvalidUTF8(true)
 
 // find returns nil for a claim that is missing.
@@ -19,8 +20,11 @@ func (c Claims) find(path string) jsontext.Value {
 		return value
 	}
 	for i := range len(path) {
+		if path[i] != '.' {
+			continue
+		}
 		var inner Claims
-		if path[i] == '.' && json.Unmarshal(c[path[:i]], &inner, anyText) == nil {
+		if json.Unmarshal(c[path[:i]], &inner, anyText) == nil {
 			return inner.find(path[i+1:])
 		}
 	}

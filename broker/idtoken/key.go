@@ -44,7 +44,7 @@ func Compare(a, b Key) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(
 
 var errKeyType = errors.New("expected an RSA key of 2048 to 8192 bits, or an ECDSA key on P-256")
 
-// Parse returns the key as package crypto has it. It refuses a key that may not sign tokens.
+// Parse decodes the key. It refuses a type or size of key that may not sign tokens.
 func (k Key) Parse() (crypto.PublicKey, error) {
 	if err := statement.CheckText(k.ID, maxKeyID); err != nil {
 		return nil, fmt.Errorf("key id: %w", err)

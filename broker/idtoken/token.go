@@ -31,12 +31,11 @@ type Token struct {
 
 var algorithms = []jose.SignatureAlgorithm{jose.RS256, jose.ES256}
 
-// Parse reads a token in compact form that is signed with RS256 or ES256. It refuses a claim that is there twice.
+// Parse reads a token in compact form that is signed with RS256 or ES256. It refuses duplicate claims.
 func Parse(compact string) (Token, error) {
 	if len(compact) > statement.MaxToken {
 		return Token{}, fmt.Errorf("it has %d bytes, and the limit is %d; configure the identity provider to send "+
-			"fewer groups", len(compact),
-			statement.MaxToken)
+			"fewer groups", len(compact), statement.MaxToken)
 	}
 	if t, found := verified.get(compact); found {
 		return t, nil
@@ -60,7 +59,8 @@ func Parse(compact string) (Token, error) {
 // Verify returns the key that signed the token, or ErrNoKey. The token's key id only saves trying the other keys.
 func (t Token) Verify(keys []Key) (Key, error) {
 	for _, key := range keys {
-		if t.keyID != "" && key.ID != "" && key.ID != t.keyID {
+		namesOtherKey := t.keyID != "" && key.ID != "" && key.ID != t.keyID
+		if namesOtherKey {
 			continue
 		}
 		if t.signedBy != nil && *t.signedBy == key {

@@ -6,7 +6,7 @@ import "sync"
 const maxVerifiedBytes = 2 << 20
 
 // verifiedTokens caches tokens whose signature was valid, by their exact text. Every message of an SSO session carries
-// the same token, and the rules check it again with each later message about the same grant. Verify still requires the
+// the same token, and brokers check it again with each later message about the same grant. Verify still requires the
 // signing key to be among its arguments, so the cache never changes a result.
 type verifiedTokens struct {
 	mu     sync.Mutex // guards tokens and bytes
@@ -28,7 +28,8 @@ func (v *verifiedTokens) put(t Token) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.tokens == nil || v.bytes+len(t.compact) > maxVerifiedBytes {
-		v.tokens, v.bytes = map[string]Token{}, 0
+		v.tokens = map[string]Token{}
+		v.bytes = 0
 	}
 	v.tokens[t.compact] = t
 	v.bytes += len(t.compact)

@@ -38,21 +38,21 @@ For the manual, run "man pim-keyfetch".
 func main() {
 	about.Program{Name: "pim-keyfetch", Version: version, Commit: commit, Help: help}.ExitIfAsked(os.Args[1:])
 	conn, _ := net.FileConn(os.Stdin)
-	root, isSocket := conn.(*net.UnixConn)
+	agent, isSocket := conn.(*net.UnixConn)
 	if len(os.Args) > 1 || !isSocket {
 		fmt.Fprintln(os.Stderr, "usage: pim-keyfetch takes no arguments; systemd starts it for pim-hostd; see pim-keyfetch(8)")
 		os.Exit(2)
 	}
-	if err := run(root); err != nil {
+	if err := run(agent); err != nil {
 		fmt.Fprintln(os.Stderr, "pim-keyfetch:", err)
 		os.Exit(1)
 	}
 }
 
-func run(root *net.UnixConn) error {
-	// The process that reads another provider's answer has the same account.
+func run(agent *net.UnixConn) error {
+	// Fetches from other providers run under the same account. A compromised one must not be able to trace this one.
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
 		return fmt.Errorf("cannot disable ptrace: %w", err)
 	}
-	return keyfetch.Answer(context.Background(), root)
+	return keyfetch.Answer(context.Background(), agent)
 }

@@ -14,13 +14,18 @@ import (
 // This file reads the token of a user. Each case marked isOld is a refusal of release 0.3.0, which has to stay, in this
 // order, for policies before policy.SSOVersion: audit logs contain them.
 
+// readUser checks the token of a user, which commits to the signing key in its nonce, and fills in s.
 func readUser(s *policy.SignIn, doc *policy.Document, claims idtoken.Claims, commitment string) error {
-	issuer, isOld := doc.Issuers[s.Issuer], doc.V < policy.SSOVersion
+	issuer := doc.Issuers[s.Issuer]
+	isOld := doc.V < policy.SSOVersion
 	s.Subject = claims.Text(issuer.Subject)
-	switch audience := claims.Texts("aud"); {
+	audience := claims.Texts("aud")
+	// With several audiences, only azp says which client the token was issued to.
+	ambiguousAudience := len(audience) > 1 && (isOld || !claims.Has("azp"))
+	switch {
 	case issuer.Client == "":
 		return refusal.Refuse(refusal.Denied, "issuer-for-machines", s.Issuer)
-	case !slices.Contains(audience, issuer.Client), len(audience) > 1 && (isOld || !claims.Has("azp")):
+	case !slices.Contains(audience, issuer.Client), ambiguousAudience:
 		return refusal.Refuse(refusal.Denied, "sign-in-claim-differs", s.Issuer, "aud", Shorten(strings.Join(audience, " ")), issuer.Client)
 	case claims.Has("azp") && claims.Text("azp") != issuer.Client:
 		return refusal.Refuse(refusal.Denied, "sign-in-claim-differs", s.Issuer, "azp", Shorten(claims.Text("azp")), issuer.Client)
@@ -41,15 +46,15 @@ func readUser(s *policy.SignIn, doc *policy.Document, claims idtoken.Claims, com
 	}
 	s.Groups = policy.DirectoryGroups(s.Groups)
 	for claim, values := range issuer.SecondFactor {
-		shows := func(value string) bool { return slices.Contains(values, value) }
-		s.SecondFactor = s.SecondFactor || slices.ContainsFunc(claims.Texts(claim), shows)
+		provesMFA := func(value string) bool { return slices.Contains(values, value) }
+		s.SecondFactor = s.SecondFactor || slices.ContainsFunc(claims.Texts(claim), provesMFA)
 	}
 	return cmp.Or(checkClaims(s.Issuer, claims, issuer.Claims), readName(s, doc, claims, isOld))
 }
 
 // GroupsLeftOut reports whether the provider says that the user's groups did not fit into the token.
 func GroupsLeftOut(issuer policy.Issuer, claims idtoken.Claims) bool {
-	return claims.Has("_claim_names."+issuer.Groups) || issuer.Groups == "groups" && claims.Has("hasgroups")
+	return claims.Has("_claim_names."+issuer.Groups) || (issuer.Groups == "groups" && claims.Has("hasgroups"))
 }
 
 // groupsIn never splits a string, because anyone who can name a group could call it "x,admins".
@@ -60,13 +65,17 @@ func groupsIn(claims idtoken.Claims, path string, isOld bool) []string {
 	case isOld:
 		return claims.Texts(path)
 	}
-	return slices.DeleteFunc(append(claims.Texts(path), claims.Keys(path)...), func(group string) bool { return group == "" })
+	groups := append(claims.Texts(path), claims.Keys(path)...)
+	return slices.DeleteFunc(groups, func(group string) bool { return group == "" })
 }
 
-// readName finds out who logged in, and their own account.
+// readName sets the user's name and own account: from the policy if it lists the subject, and otherwise from the
+// claims.
 func readName(s *policy.SignIn, doc *policy.Document, claims idtoken.Claims, isOld bool) error {
 	if person, listed := doc.SubjectOwner(s.Issuer, s.Subject); listed {
-		s.Person, s.Account, s.Listed = person, doc.People[person].Account, doc.ListsKey(person, s.Key)
+		s.Person = person
+		s.Account = doc.People[person].Account
+		s.Listed = doc.ListsKey(person, s.Key)
 		return nil
 	}
 	issuer := doc.Issuers[s.Issuer]
@@ -78,15 +87,17 @@ func readName(s *policy.SignIn, doc *policy.Document, claims idtoken.Claims, isO
 	case issuer.Account == "":
 		return nil
 	}
-	return readAccount(s, doc, withoutDomain(claims.Text(issuer.Account), issuer.Domain), isOld)
+	account := withoutDomain(claims.Text(issuer.Account), issuer.Domain)
+	return readAccount(s, doc, account, isOld)
 }
 
 // readAccount leaves the user without an account if the claimed one is unusable. It refuses the account of a listed
-// user: the provider then says that this is that user, who must not get a second name.
+// user: the claim implies that both are the same user, who must not get a second identity.
 func readAccount(s *policy.SignIn, doc *policy.Document, claimed string, isOld bool) error {
-	account, invalid := statement.ParseAccount(claimed)
-	switch owner, isTaken := doc.AccountOwner(account); {
-	case isOld && invalid != nil:
+	account, err := statement.ParseAccount(claimed)
+	owner, isTaken := doc.AccountOwner(account)
+	switch {
+	case isOld && err != nil:
 		return refusal.Refuse(refusal.Denied, "sign-in-claim-unfit", s.Issuer, doc.Issuers[s.Issuer].Account, Shorten(claimed))
 	case owner != "", isOld && isTaken:
 		return refusal.Refuse(refusal.Denied, "sign-in-account-taken", s.Person, account, s.Issuer, s.Subject)

@@ -9,8 +9,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Verify checks the token in a head, for the key that signed the statement, and returns what it says. It has no clock, so
-// a caller that has one also compares it with Until.
+// Verify checks the signature and claims of the SSO token in a message's header, and returns the login that it proves.
+// The token must commit to key, which signed the message, so a broker that has seen a token cannot use it with a key of
+// its own. Verify has no clock: a caller that has one must also compare it with the result's Until.
 func Verify(c policy.Chain, h statement.Head, key statement.Key) (*policy.SignIn, error) {
 	if _, err := KeyOfToken(c, h.SignIn); err != nil {
 		return nil, err
@@ -19,11 +20,11 @@ func Verify(c policy.Chain, h statement.Head, key statement.Key) (*policy.SignIn
 	if err != nil {
 		return nil, err
 	}
-	// As with a role's longest, no later revision prolongs what was signed under an earlier one.
-	start := s.Until.Add(-lastsIn(c.Current(), s))
+	// A later revision must not extend the session, so the shortest length since the signer's revision applies.
+	start := s.Until.Add(-sessionLength(c.Current(), s))
 	for doc := range c.Versions(h.Policy.Revision, policy.TopicIssuers) {
-		if lastsIn(doc, s) > 0 {
-			s.Until = min(s.Until, start.Add(lastsIn(doc, s)))
+		if length := sessionLength(doc, s); length > 0 {
+			s.Until = min(s.Until, start.Add(length))
 		}
 	}
 	switch {
@@ -50,7 +51,7 @@ func KeyOfToken(c policy.Chain, s statement.SignIn) (idtoken.Key, error) {
 	return key, nil
 }
 
-// ParseToken parses a token of one of the policy's issuers. It verifies nothing.
+// ParseToken parses a token from one of the policy's identity providers. It verifies nothing.
 func ParseToken(doc *policy.Document, s statement.SignIn) (policy.Issuer, idtoken.Token, error) {
 	issuer, known := doc.Issuers[s.Issuer]
 	if !known {
@@ -66,11 +67,13 @@ func ParseToken(doc *policy.Document, s statement.SignIn) (policy.Issuer, idtoke
 	return issuer, token, nil
 }
 
-// CheckDemands checks a sign-in against what a role demands of somebody who asks or approves at a time.
+// CheckDemands checks the SSO login of a requester or approver against what a role requires: the identity provider, MFA
+// there, and that the login is still fresh at the given time. s is nil if the message has no token.
 func CheckDemands(role policy.Role, name statement.RoleName, factor policy.FactorKind, s *policy.SignIn,
 	at statement.Time) error {
+	providerAccepted := s != nil && (s.Machine || s.Issuer == role.SignIn)
 	switch {
-	case role.SignIn != "" && (s == nil || !s.Machine && s.Issuer != role.SignIn):
+	case role.SignIn != "" && !providerAccepted:
 		return refusal.Refuse(refusal.Denied, "sign-in-missing", name, role.SignIn)
 	case factor != policy.SignInFactor:
 		return nil
@@ -82,8 +85,8 @@ func CheckDemands(role policy.Role, name statement.RoleName, factor policy.Facto
 	return nil
 }
 
-// TrustedSigner returns a statement's signer. Any software can set the flags of a security key, so they count only for a
-// key that stewards have listed.
+// TrustedSigner returns a message's signer, without its security key flags if only an identity provider vouches for the
+// key. Any software can set those flags, so they are trusted only for a key that the stewards have listed.
 func TrustedSigner(o statement.Opened, s *policy.SignIn) statement.Signer {
 	if s.ProvidersWord() {
 		return statement.Signer{Key: o.Signers[0].Key}

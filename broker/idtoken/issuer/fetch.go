@@ -22,8 +22,8 @@ const timeout = 10 * time.Second
 // Dial makes the connection over which TLS then runs. It need not be trusted.
 type Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
-// HTTPClient returns a client that believes the certificates of ca, or the system's if that is empty, and follows no
-// redirect. Without dial it connects directly, or through HTTPS_PROXY.
+// HTTPClient returns a client that trusts only the certificates in ca, or the system's roots if ca is empty. It follows
+// no redirects. If dial is nil, it connects directly or through HTTPS_PROXY.
 func HTTPClient(ca string, dial Dial) (*http.Client, error) {
 	return newClient(x509.NewCertPool(), ca, dial)
 }
@@ -40,8 +40,12 @@ const CertificateHint = "check the clock, and install ca-certificates in a conta
 	"this computer's trust store, not to the policy; if the identity provider itself uses a private CA, ask a steward to add that to ca"
 
 func newClient(roots *x509.CertPool, ca string, dial Dial) (*http.Client, error) {
-	transport := &http.Transport{DialContext: dial, DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10,
-		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12}}
+	transport := &http.Transport{
+		DialContext:            dial,
+		DisableKeepAlives:      true,
+		MaxResponseHeaderBytes: 64 << 10,
+		TLSClientConfig:        &tls.Config{MinVersion: tls.VersionTLS12},
+	}
 	if dial == nil {
 		transport.Proxy = http.ProxyFromEnvironment
 	}
@@ -51,8 +55,8 @@ func newClient(roots *x509.CertPool, ca string, dial Dial) (*http.Client, error)
 			return nil, errors.New("the identity provider's ca setting does not contain a certificate")
 		}
 	}
-	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &http.Client{Transport: transport, Timeout: timeout, CheckRedirect: stay}, nil
+	noRedirects := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	return &http.Client{Transport: transport, Timeout: timeout, CheckRedirect: noRedirects}, nil
 }
 
 // Fetch returns the keys that a provider lists now. dial may be nil: see HTTPClient.
@@ -94,7 +98,7 @@ func get(ctx context.Context, from policy.KeySource, clientFor clientFunc) ([]by
 	response, err := client.Do(request)
 	var withAddress *url.Error
 	if errors.As(err, &withAddress) {
-		err = withAddress.Err
+		err = withAddress.Err // fetch adds the URL itself
 	}
 	if err != nil {
 		return nil, err

@@ -74,7 +74,8 @@ var toBase64URL = strings.NewReplacer("+", "-", "/", "_", "=", "")
 // ParseKey reads one JSON Web Key that may sign tokens.
 func ParseKey(data []byte) (idtoken.Key, error) {
 	var key webKey
-	switch err := json.Unmarshal(data, &key); {
+	err := json.Unmarshal(data, &key)
+	switch {
 	case err != nil:
 		return idtoken.Key{}, err
 	case key.Use != "" && key.Use != "sig":

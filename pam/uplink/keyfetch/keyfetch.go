@@ -26,40 +26,43 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// maxCall is the largest call of root in bytes: an address with its CAs.
+// maxCall is the size limit in bytes of the agent's call, which holds a URL and its CAs.
 const maxCall = 1 << 20
 
-// Answer serves one call of root. It fails only if root cannot be told the outcome.
-func Answer(ctx context.Context, root *net.UnixConn) error {
-	keys, err := fetch(ctx, root)
+// Answer serves one call from the agent. A failed fetch is reported to the agent, not returned as an error.
+func Answer(ctx context.Context, agent *net.UnixConn) error {
+	keys, err := fetch(ctx, agent)
 	var body []byte
 	if err == nil {
 		body, err = json.Marshal(keys)
 	}
 	if err != nil {
-		return link.Write(root, link.KindFailed, []byte(text.Shorten(text.Printable(err.Error()), link.MaxText)))
+		message := text.Shorten(text.Printable(err.Error()), link.MaxText)
+		return link.Write(agent, link.KindFailed, []byte(message))
 	}
-	return link.Write(root, link.KindDone, body)
+	return link.Write(agent, link.KindDone, body)
 }
 
-func fetch(ctx context.Context, root *net.UnixConn) ([]idtoken.Key, error) {
-	pipe, err := receivePipe(root)
+func fetch(ctx context.Context, agent *net.UnixConn) ([]idtoken.Key, error) {
+	pipe, err := receivePipe(agent)
 	if err != nil {
 		return nil, fmt.Errorf("pim-keyfetch did not receive a pipe: %w", err)
 	}
 	defer pipe.Close()
 	var from policy.KeySource
-	if kind, body, err := link.Read(root, maxCall); err != nil || kind != link.KindCall || statement.DecodeStrict(body, &from) != nil {
+	kind, body, err := link.Read(agent, maxCall)
+	if err != nil || kind != link.KindCall || statement.DecodeStrict(body, &from) != nil {
 		return nil, errors.New("pim-keyfetch and pim-hostd have different versions; run: systemctl restart pim-hostd")
 	}
-	set, err := issuer.Fetch(ctx, from, func(context.Context, string, string) (net.Conn, error) { return pipe, nil })
+	dialPipe := func(context.Context, string, string) (net.Conn, error) { return pipe, nil }
+	set, err := issuer.Fetch(ctx, from, dialPipe)
 	return set.Keys, err
 }
 
 // receivePipe reads the byte that carries the pipe's descriptor.
-func receivePipe(root *net.UnixConn) (net.Conn, error) {
+func receivePipe(agent *net.UnixConn) (net.Conn, error) {
 	control := make([]byte, unix.CmsgSpace(4))
-	_, length, _, _, err := root.ReadMsgUnix(make([]byte, 1), control)
+	_, length, _, _, err := agent.ReadMsgUnix(make([]byte, 1), control)
 	if err != nil {
 		return nil, err
 	}

@@ -15,8 +15,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// KeyFetcher is where systemd starts pim-keyfetch for each connection. Root believes its answer, and no other word
-// about a provider's keys.
+// KeyFetcher calls pim-keyfetch, which systemd starts for each connection to Socket. Apart from the signed policy, its
+// answer is the only source of an identity provider's keys that the agent trusts.
 type KeyFetcher struct {
 	Socket string
 }
@@ -27,8 +27,9 @@ var ErrKeyFetcherDown = errors.New("pim-keyfetch is not working")
 // maxKeys is the largest answer of pim-keyfetch in bytes.
 const maxKeys = 256 << 10
 
-// Fetch has a provider's keys fetched through a pipe. Root sends one byte with the pipe's descriptor, and a KindCall
-// with their source. The answer is KindDone with the keys, or KindFailed with a sentence.
+// Fetch makes pim-keyfetch fetch an identity provider's keys through a pipe. The agent sends one byte that carries the
+// pipe's descriptor, then a KindCall with the keys' source. The answer is KindDone with the keys, or KindFailed with an
+// error message.
 func (f KeyFetcher) Fetch(ctx context.Context, from policy.KeySource, pipe *net.UnixConn) ([]idtoken.Key, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -60,12 +61,14 @@ func (f KeyFetcher) call(ctx context.Context, from policy.KeySource, pipe *net.U
 		return 0, nil, err
 	}
 	defer socket.Close()
-	defer context.AfterFunc(ctx, func() { _ = socket.SetDeadline(time.Now()) })()
-	var unsent error
+	stop := context.AfterFunc(ctx, func() { _ = socket.SetDeadline(time.Now()) })
+	defer stop()
+	var sendErr error
 	err = raw.Control(func(fd uintptr) {
-		_, _, unsent = socket.(*net.UnixConn).WriteMsgUnix([]byte{0}, unix.UnixRights(int(fd)), nil)
+		_, _, sendErr = socket.(*net.UnixConn).WriteMsgUnix([]byte{0}, unix.UnixRights(int(fd)), nil)
 	})
-	if err = errors.Join(err, unsent); err == nil {
+	err = errors.Join(err, sendErr)
+	if err == nil {
 		err = Write(socket, KindCall, question)
 	}
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 // Kind is the first byte of a message. Four bytes of length follow, big-endian, and then the body.
 type Kind byte
 
-// What root sends.
+// What the agent sends.
 const (
 	KindCall  Kind = 'C' // a Call; it begins each connection
 	KindReply Kind = 'R' // the answer to KindAsk
@@ -20,7 +20,7 @@ const (
 	KindDone   Kind = 'D' // the call succeeded; the Op says what the body is
 	KindFailed Kind = 'F' // a Failure; it ends the connection
 	KindItem   Kind = 'I' // one of several results
-	KindAsk    Kind = 'A' // a question to root: for a signature after OpOpen, for metrics after OpMetrics
+	KindAsk    Kind = 'A' // a question to the agent: for a signature after OpOpen, for metrics after OpMetrics
 )
 
 // Write sends one message.
