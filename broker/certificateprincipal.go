@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// What a grant is called on a host is made of its stem: the certificate's principal, the systemd unit, the sudoers
-// file.
+// A grant's certificate principal, systemd unit and sudoers file are all named after its Stem.
 
 // Principal returns the one principal that the grant's certificates have.
 func (s Stem) Principal() string { return unitPrefix + string(s) }

@@ -13,20 +13,21 @@ const (
 	EndedByRestore  EndedHow = "restore"  // the request was pending when the brokers were restored from a backup
 )
 
-// Ended is a broker's claim that a request or grant is over. It needs no signature, because it only takes access away.
+// Ended is a broker's unverified claim that a request or grant is over. It needs no signature, because it only takes access away.
 type Ended struct {
 	How EndedHow       `json:"how"`
 	At  statement.Time `json:"at"`
 }
 
-// Dossier is a grant with the statements that prove it. Its id, window and hosts are computed from them and never
-// stored.
+// Dossier is what the manual calls a grant proof: the signed messages that prove a grant. It comes from a broker, and
+// is untrusted until Prove accepts it. It has no fields for the grant's id, window or hosts, which are always computed
+// from the signed bytes.
 type Dossier struct {
 	Request      statement.Proof   `json:"request"`
-	Decisions    []statement.Proof `json:"decisions"`    // in the order filed; the order has no meaning
-	Certificates []statement.Proof `json:"certificates"` // by the holder, each for one more key
-	Ended        *Ended            `json:"ended"`        // null while nothing ended it
+	Decisions    []statement.Proof `json:"decisions"`    // approvals and denials, in any order
+	Certificates []statement.Proof `json:"certificates"` // signed by the holder; each adds one key
+	Ended        *Ended            `json:"ended"`        // nil unless it was ended early
 }
 
-// Stem returns the stem that the request's bytes give.
+// Stem returns the stem of the request. It verifies nothing.
 func (d Dossier) Stem() Stem { return StemOf(d.Request.Hash()) }

@@ -7,13 +7,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Grant is what a proven dossier gives. Only Prove makes one; every field follows from signed bytes and policy.
+// Grant is the access that a verified grant proof gives. Prove computes it from signed bytes and the policy alone.
 type Grant struct {
 	ID       GrantID              `json:"id"`
 	Stem     Stem                 `json:"stem"`
 	Request  statement.Hash       `json:"request"` // of the request's payload
 	Person   statement.Person     `json:"person"`
-	Account  statement.Account    `json:"account,omitzero"` // the person's own login; a machine has none
+	Account  statement.Account    `json:"account,omitzero"` // the holder's own; a workload identity has none
 	Role     statement.RoleName   `json:"role"`
 	Hosts    []statement.HostName `json:"hosts"`    // sorted; see Names
 	From     statement.Time       `json:"from"`     // the window is [From, Until)
@@ -27,24 +27,24 @@ type Grant struct {
 	Offline  policy.Offline       `json:"offline"`
 	Reach    policy.Selector      `json:"reach"` // the role's selector: each host compares it with its own labels
 
-	Labels map[string]string `json:"labels,omitempty"` // what the request names in place of hosts
-	SignIn *policy.SignIn    `json:"sign_in,omitzero"` // of the request, with those groups that the role names
+	Labels map[string]string `json:"labels,omitempty"` // what the request names instead of hosts
+	SignIn *policy.SignIn    `json:"sign_in,omitzero"` // the requester's SSO login, with only the role's groups
 
 	OwnAccount policy.OwnAccount `json:"own_account,omitzero"` // see Logins
-	Record     policy.Record     `json:"record,omitzero"`
+	Record     policy.Record     `json:"record,omitzero"`      // session recording
 
 	Admin statement.Admin `json:"admin,omitzero"` // of an admin role; the grant then has no hosts and no keys
 
-	// What makes the person eligible, if all of it is limited in time or hosts.
+	// The holder's eligibilities under the current policy; empty if one of them is unlimited in both time and hosts.
 	Eligible []policy.Eligibility `json:"eligible,omitempty"`
-	// The same by each policy revision since the request that differs, so that no later one prolongs a window.
+	// The same for earlier revisions since the request, so that a later revision cannot extend the window.
 	Earlier [][]policy.Eligibility `json:"earlier,omitempty"`
 
 	Extends GrantID        `json:"extends,omitzero"` // its sessions continue under this grant
-	Alarm   bool           `json:"alarm,omitzero"`   // nobody approved it beforehand; see RaisesAlarm
-	Newest  statement.Time `json:"newest"`           // when the newest statement in the dossier was created
-	Expires statement.Time `json:"policy_expires"`   // when the policy expires by which it was proven
-	Ended   *Ended         `json:"ended"`            // null while nothing ended it; Prove never sets it
+	Alarm   bool           `json:"alarm,omitzero"`   // granted without approval; see RaisesAlarm
+	Newest  statement.Time `json:"newest"`           // when the newest message in the grant proof was created
+	Expires statement.Time `json:"policy_expires"`   // when the policy that proved it expires
+	Ended   *Ended         `json:"ended"`            // nil unless it was ended early; Prove never sets it
 
 	// Only Prove sets these two; they are never stored.
 	Asked          statement.Time `json:"-"` // when the request was created
@@ -52,10 +52,10 @@ type Grant struct {
 }
 
 // SudoCaller returns the account from which the grant's sudo rules work: the role's shared account if it names one,
-// else the person's own.
+// otherwise the holder's own.
 func (g Grant) SudoCaller() statement.Account { return cmp.Or(g.SudoFrom, g.Account) }
 
-// Extensions returns what the grant's certificates may have beside permit-pty.
+// Extensions returns the extensions that the grant's certificates may have besides permit-pty.
 func (g Grant) Extensions() []string {
 	var names []string
 	for _, permission := range g.Permit {
@@ -64,28 +64,31 @@ func (g Grant) Extensions() []string {
 	return names
 }
 
-// Host is one machine, as it knows itself. A request from before Admitted or Restored is void there: whoever made it
-// cannot have meant this machine, and the host cannot know whether a restored cluster had ended it. A request by
-// label does mean the machines that are admitted later.
+// Host is what a host knows about itself.
+//
+// A request from before Admitted is invalid there, because the requester cannot have meant this machine. The exception
+// is a grant that selects hosts by label alone, which is meant to cover hosts that enrol later. A request from before
+// Restored is always invalid, because the restore may have lost its revocation.
 type Host struct {
 	Name     statement.HostName
 	Labels   map[string]string
-	Admitted statement.Time // when an operator signed its token; zero: never
+	Admitted statement.Time // when an operator or a pool signed its token; zero: never
 	Restored statement.Time // when the newest restore it knows of was signed; zero: never
 }
 
-// MaxAhead is how many seconds in the future a statement's creation time may be.
+// MaxAhead is how many seconds in the future a signed message's creation time may be.
 const MaxAhead = statement.MaxAhead
 
-// LiveOn reports why the grant gives no access on this host at this moment; nil when it does. It checks what depends on
-// host and clock. Prove checks the rest.
+// LiveOn returns nil if the grant gives access on this host now, and otherwise the reason why not. It checks only what
+// depends on the host and the clock, and assumes that Prove has checked the rest.
 func (g Grant) LiveOn(h Host, now statement.Time) error {
+	listsHosts := len(g.Labels) == 0 || len(g.Hosts) > 0
 	switch {
 	case g.Ended != nil:
 		return Refuse(Denied, "grant-ended", g.ID, g.Ended.How, g.Role)
 	case h.Restored != 0 && g.Asked <= h.Restored:
 		return Refuse(Denied, "grant-before-restore", g.ID, g.Asked, h.Restored, g.Role)
-	case g.Asked < h.Admitted && (len(g.Labels) == 0 || len(g.Hosts) > 0):
+	case g.Asked < h.Admitted && listsHosts:
 		return Refuse(Denied, "grant-before-host", g.ID, g.Asked, h.Name, h.Admitted, g.Role)
 	case g.Newest > now.Add(MaxAhead):
 		return Refuse(Denied, "grant-future", g.ID, g.Newest)

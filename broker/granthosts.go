@@ -10,8 +10,8 @@ import (
 // This file answers "which hosts could honour this grant?" for brokers, hosts, clients and readers of the audit log.
 // A host that it selects may still refuse the grant: see LiveOn.
 
-// Names reports whether request and approvals cover a host. A grant by label has Hosts only if an approver named some.
-// The role must reach the host as well.
+// Names reports whether the request and its approvals cover a host. A grant by label has Hosts only if an approver
+// named some. It does not check that the role selects the host.
 func (g Grant) Names(host statement.HostName, labels map[string]string) bool {
 	if len(g.Labels) == 0 {
 		return slices.Contains(g.Hosts, host)

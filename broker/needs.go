@@ -47,7 +47,7 @@ func Needs(c policy.Chain, d Dossier, now statement.Time) []Need {
 // Needs returns the parts of the quorum that are still open.
 func (t Tally) Needs(now statement.Time) []Need {
 	t = t.withinCap(now)
-	people, age := t.approversAt(now), now.Sub(t.asked)
+	people, age := t.approversAt(now), now.Sub(t.requestedAt)
 	filled := policy.Fill(t.parts, people, t.approvesPart(now))
 	var needs []Need
 	for i, part := range t.parts {
@@ -55,7 +55,7 @@ func (t Tally) Needs(now statement.Time) []Need {
 			continue
 		}
 		left := slices.DeleteFunc(t.doc.Approvers(t.role), func(p statement.Person) bool {
-			return t.doc.MayBeSameUser(p, t.asker) || slices.Contains(people, p) ||
+			return t.doc.MayBeSameUser(p, t.requester) || slices.Contains(people, p) ||
 				!t.doc.As(nil).Approves(p, t.role, part, age)
 		})
 		needs = append(needs, Need{Count: part.Count - filled[i], From: left, Groups: t.directoryGroups(age, part)})
@@ -67,7 +67,7 @@ func (t Tally) Needs(now statement.Time) []Need {
 func (t Tally) withinCap(now statement.Time) Tally {
 	var taps []Approval
 	for _, a := range t.approvals {
-		if a.Passkey && a.countsAt(now) {
+		if a.Passkey && a.validAt(now) {
 			taps = append(taps, a)
 		}
 	}
@@ -89,10 +89,10 @@ func (t Tally) ExtraNeeds(more int, now statement.Time) []Need {
 		return nil
 	}
 	from := slices.DeleteFunc(t.doc.Approvers(t.role), func(p statement.Person) bool {
-		return slices.Contains(people, p) || !t.doc.As(nil).Decides(p, t.role, now.Sub(t.asked)) ||
-			t.doc.MayBeSameUser(p, t.asker)
+		return slices.Contains(people, p) || !t.doc.As(nil).Decides(p, t.role, now.Sub(t.requestedAt)) ||
+			t.doc.MayBeSameUser(p, t.requester)
 	})
-	return []Need{{Count: left, From: from, Groups: t.directoryGroups(now.Sub(t.asked), t.doc.Roles[t.role].ReviewQuorum()...)}}
+	return []Need{{Count: left, From: from, Groups: t.directoryGroups(now.Sub(t.requestedAt), t.doc.Roles[t.role].ReviewQuorum()...)}}
 }
 
 // directoryGroups returns the groups in directories that approve for the parts, or stand in at a request's age.
@@ -119,7 +119,7 @@ func (t Tally) HasExtra(extra int, now statement.Time) bool {
 
 // CanHaveExtra reports whether the role has enough approvers for HasExtra. A group in a directory may have any number.
 func (t Tally) CanHaveExtra(extra int) bool {
-	others := slices.DeleteFunc(t.doc.Approvers(t.role), func(p statement.Person) bool { return t.doc.MayBeSameUser(p, t.asker) })
+	others := slices.DeleteFunc(t.doc.Approvers(t.role), func(p statement.Person) bool { return t.doc.MayBeSameUser(p, t.requester) })
 	return len(others) >= policy.Slots(t.parts)+extra || len(policy.DirectoryGroups(t.doc.Roles[t.role].ApproverNames())) > 0
 }
 

@@ -7,28 +7,30 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// checkOwnAccount refuses a request for a role that needs an own account, unless the signer's key may have one. Stewards
-// have tied a listed person's account to their keys, and a provider must not add another.
-func checkOwnAccount(doc *policy.Document, role policy.Role, a SignedRequest) error {
-	if !a.SignedIn.ProvidersWord() {
+// checkOwnAccount applies to a request whose key only an identity provider vouches for. Such a key must not log in to a
+// listed user's own account, which the stewards have tied to that user's listed keys. And if the role uses the
+// requester's own account, the requester must have one.
+func checkOwnAccount(doc *policy.Document, role policy.Role, req SignedRequest) error {
+	if !req.SignedIn.ProvidersWord() {
 		return nil
 	}
-	opens := role.OwnAccount != policy.OwnAccountNone
-	if _, listed := doc.People[a.Person]; listed && opens {
-		return Refuse(Denied, "own-account-unlisted-key", a.Role, a.Person, a.Signer.Key.Fingerprint())
+	opensOwn := role.OwnAccount != policy.OwnAccountNone
+	_, userIsListed := doc.People[req.Person]
+	if userIsListed && opensOwn {
+		return Refuse(Denied, "own-account-unlisted-key", req.Role, req.Person, req.Signer.Key.Fingerprint())
 	}
-	if a.SignedIn.Account == "" && (opens || role.RaisesOwnAccount()) {
-		return Refuse(Denied, "own-account-none", a.Role, a.Person)
+	if req.SignedIn.Account == "" && (opensOwn || role.RaisesOwnAccount()) {
+		return Refuse(Denied, "own-account-none", req.Role, req.Person)
 	}
 	return nil
 }
 
-// OpensOwn reports whether the account is the holder's own, and the grant opens it.
+// OpensOwn reports whether the account is the holder's own, and the grant allows logins to it.
 func (g Grant) OpensOwn(account statement.Account) bool {
 	return g.OwnAccount != policy.OwnAccountNone && account != "" && account == g.Account
 }
 
-// Logins returns the accounts that the grant logs in to: the role's, and then perhaps the holder's own.
+// Logins returns the accounts that the grant logs in to: the role's, then the holder's own if the role allows it.
 func (g Grant) Logins() []statement.Account {
 	if !g.OpensOwn(g.Account) {
 		return g.Accounts

@@ -8,16 +8,22 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Prove checks everything about a dossier that depends on neither host nor clock, under the chain's current policy:
-// every signature; that each key belongs to the person who signed (Identify); eligibility; a quorum of distinct current
-// approvers, never the requester; that nobody denied or ended it; limits, hosts, keys and the window. It refuses with
-// Unavailable when a statement names a newer policy than this chain has: get the newer policy, then ask again.
+// Prove verifies a grant proof under the current policy, and returns the grant that it proves. A broker cannot forge
+// one, because it holds none of the users' keys. Prove checks everything that depends on neither host nor clock:
 //
-// The window ends with the first sign-in to end that the request or an approval rests on. Another statement or revision
-// can only move that end nearer, with one exception: if a spare approval stops counting, the others decide the window.
+//   - Every signature is valid, and the requester's and approvers' keys belong to them (Identify).
+//   - The requester is eligible, and the request meets the role's requirements.
+//   - A quorum of distinct, current approvers approved exactly this request. The requester is never one of them.
+//   - The proof contains no denial, and is not marked as ended. A broker can withhold either.
 //
-// Prove is the only function that makes a Grant. Hosts call it for each dossier, brokers before a grant opens, and
-// auditors when they decide the record again. Grant.On and Grant.LiveOn then check host and clock.
+// It computes the hosts, keys and window from those messages. If one of them names a newer policy revision than c has,
+// the error's kind is Unavailable: fetch that revision and try again.
+//
+// The window ends no later than the SSO session behind the request or any valid approval. A further message or revision
+// can only bring that end forward, with one exception: if a spare approval becomes invalid, the others decide the window.
+//
+// Prove is the only function that makes a Grant. Hosts call it for each grant proof, brokers before a grant opens, and
+// auditors when they replay the audit log. Grant.On and Grant.LiveOn then check the host and the clock.
 func Prove(c policy.Chain, d Dossier) (Grant, error) {
 	checked, err := CheckDossier(c, d)
 	if err != nil {
@@ -34,60 +40,60 @@ type SignedRequest struct {
 	statement.Request
 	Hash     statement.Hash
 	Signer   statement.Signer
-	SignedIn *policy.SignIn // what the request's token says; nil without one
+	SignedIn *policy.SignIn // the requester's SSO login; nil if the request has no token
 }
 
-// Stem returns the stem that the request's bytes give.
-func (a SignedRequest) Stem() Stem { return StemOf(a.Hash) }
+// Stem returns the stem that the ids of the request and its grant share.
+func (req SignedRequest) Stem() Stem { return StemOf(req.Hash) }
 
-// CheckedDossier is a dossier that breaks no rule. Its quorum may still be incomplete.
+// CheckedDossier is a grant proof that breaks no rule. Its quorum may still be incomplete.
 type CheckedDossier struct {
 	Tally
 	Request SignedRequest
 	Role    policy.Role
-	longest statement.Seconds
+	longest statement.Seconds // see longestSince
 }
 
-// CheckDossier checks a dossier against every rule but the complete quorum. It is the first half of Prove, by which
-// brokers learn what a pending request lacks. It gives no grant.
+// CheckDossier is the first half of Prove: it verifies the request and the decisions, but accepts an incomplete quorum.
+// Brokers use it to find out what a pending request still needs. Its result gives no access.
 func CheckDossier(c policy.Chain, d Dossier) (CheckedDossier, error) {
-	c = c.As(nil) // each statement counts by its own sign-in
+	c = c.As(nil) // only a message's own SSO token may vouch for it
 	if d.Ended != nil {
 		return CheckedDossier{}, Refuse(Denied, "request-ended", d.Stem().Request(), d.Ended.How, d.Ended.At)
 	}
-	a, err := openRequest(c, d.Request)
+	req, err := openRequest(c, d.Request)
 	if err != nil {
 		return CheckedDossier{}, err
 	}
 	if len(d.Decisions) > MaxDecisions {
-		return CheckedDossier{}, Refuse(Invalid, "decisions-too-many", a.Stem().Request(), len(d.Decisions), MaxDecisions)
+		return CheckedDossier{}, Refuse(Invalid, "decisions-too-many", req.Stem().Request(), len(d.Decisions), MaxDecisions)
 	}
-	role, err := CheckEligible(c.Current(), a)
+	role, err := CheckEligible(c.Current(), req)
 	if err != nil {
 		return CheckedDossier{}, err
 	}
-	longest, err := longestSince(c, a)
+	longest, err := longestSince(c, req)
 	if err != nil {
 		return CheckedDossier{}, err
 	}
-	if err := checkRoleDemands(c.Current().As(a.SignedIn), role, a); err != nil {
+	if err := checkRoleRequirements(c.Current().As(req.SignedIn), role, req); err != nil {
 		return CheckedDossier{}, err
 	}
-	t, err := tallyDecisions(c, a, role, d.Decisions)
+	t, err := tallyDecisions(c, req, role, d.Decisions)
 	if err != nil {
 		return CheckedDossier{}, err
 	}
-	return CheckedDossier{Tally: t, Request: a, Role: role, longest: longest}, nil
+	return CheckedDossier{Tally: t, Request: req, Role: role, longest: longest}, nil
 }
 
-// MaxDecisions is how many decisions one dossier may hold, so that proving it takes a bounded time whoever made it.
+// MaxDecisions limits the decisions in a grant proof, so that even a hostile one is verified in bounded time.
 const MaxDecisions = 1000
 
-// OpenStatement opens a proof as one kind of statement and checks its deployment and policy revision. It does not check
-// whose key signed it: CheckSigner does.
+// OpenStatement decodes a signed message of B's kind, and checks its signatures, deployment and policy revision. It
+// does not check whose key signed it: Identify and CheckSigner do.
 func OpenStatement[B statement.Body](c policy.Chain, p statement.Proof) (B, statement.Opened, error) {
 	body, o, err := statement.OpenAs[B](p)
-	if other, is := err.(statement.OtherKindError); is {
+	if other, ok := err.(statement.OtherKindError); ok {
 		return body, o, Refuse(Invalid, "statement-misplaced", other.Got)
 	}
 	if err != nil {
@@ -96,8 +102,7 @@ func OpenStatement[B statement.Body](c policy.Chain, p statement.Proof) (B, stat
 	return body, o, CheckHead(c, body.Header())
 }
 
-// CheckHead refuses a statement that is for another deployment, or made under a policy revision that this chain does
-// not have.
+// CheckHead refuses a message that is for another deployment, or that names a policy revision that c does not have.
 func CheckHead(c policy.Chain, h statement.Head) error {
 	if h.Deployment != c.Deployment() {
 		return Refuse(Denied, "deployment-other", h.Kind)
@@ -112,7 +117,8 @@ func CheckHead(c policy.Chain, h statement.Head) error {
 	}
 }
 
-// CheckSigner refuses a statement whose key this policy does not list for the person whom it names. No sign-in helps.
+// CheckSigner refuses a message unless the policy lists its key for the user whom it names. Unlike Identify, it does
+// not accept an SSO token instead.
 func CheckSigner(doc *policy.Document, o statement.Opened) error {
 	h := o.Body.Header()
 	key := o.Signers[0].Key
@@ -134,92 +140,127 @@ func openRequest(c policy.Chain, p statement.Proof) (SignedRequest, error) {
 	return SignedRequest{Request: body, Hash: o.Hash, Signer: claims.TrustedSigner(o, signIn), SignedIn: signIn}, nil
 }
 
-// CheckEligible refuses a request for a role that the requester may not ask for today, and returns the role.
-func CheckEligible(doc *policy.Document, a SignedRequest) (policy.Role, error) {
-	role, known := doc.Roles[a.Role]
+// CheckEligible returns the requested role, or an error if this policy does not let the user request it. It does not
+// check an eligibility's dates and hosts: Prove and LiveOn do, once the window is known.
+func CheckEligible(doc *policy.Document, req SignedRequest) (policy.Role, error) {
+	role, known := doc.Roles[req.Role]
 	if !known {
-		return role, Refuse(Missing, "role-missing", a.Role)
+		return role, Refuse(Missing, "role-missing", req.Role)
 	}
-	if !doc.As(a.SignedIn).Eligible(a.Person, a.Role) {
-		return role, Refuse(Missing, "not-eligible", a.Person, a.Role)
+	if !doc.As(req.SignedIn).Eligible(req.Person, req.Role) {
+		return role, Refuse(Missing, "not-eligible", req.Person, req.Role)
 	}
-	if a.Admin != role.Admin {
-		return role, Refuse(Denied, "admin-role-mismatch", a.Role)
+	if req.Admin != role.Admin {
+		return role, Refuse(Denied, "admin-role-mismatch", req.Role)
 	}
-	if len(a.Labels) > 0 && !role.ByLabel {
-		return role, Refuse(Denied, "labels-not-allowed", a.Role)
+	if len(req.Labels) > 0 && !role.ByLabel {
+		return role, Refuse(Denied, "labels-not-allowed", req.Role)
 	}
-	if err := checkOwnAccount(doc, role, a); err != nil {
+	if err := checkOwnAccount(doc, role, req); err != nil {
 		return role, err
 	}
-	return role, policy.CheckKeyOwner(doc, a.Person, a.Keys...)
+	return role, policy.CheckKeyOwner(doc, req.Person, req.Keys...)
 }
 
-// longestSince returns the least value that the role's longest had in any revision from the requester's to the current
-// one, so that no later policy prolongs a window that people signed under an earlier one.
-func longestSince(c policy.Chain, a SignedRequest) (statement.Seconds, error) {
-	longest := c.Current().Roles[a.Role].Longest
-	for _, span := range c.Spans(a.Policy.Revision, policy.TopicRole(a.Role)) {
+// longestSince returns the role's lowest duration limit in any revision from the one that the request names to the
+// current one. A later revision therefore cannot extend a window that users signed under an earlier one.
+func longestSince(c policy.Chain, req SignedRequest) (statement.Seconds, error) {
+	longest := c.Current().Roles[req.Role].Longest
+	for _, span := range c.Spans(req.Policy.Revision, policy.TopicRole(req.Role)) {
 		doc, _ := c.At(span.Last)
-		role, known := doc.Roles[a.Role]
+		role, known := doc.Roles[req.Role]
 		if !known {
-			return 0, Refuse(Denied, "role-new", span.First, a.Role)
+			return 0, Refuse(Denied, "role-new", span.First, req.Role)
 		}
 		longest = min(longest, role.Longest)
 	}
 	return longest, nil
 }
 
-// grant computes what a dossier with a complete quorum gives. The chain is As the request's sign-in.
+// grant computes the grant once the quorum is complete. c must be the requester's view of the policy (Chain.As).
 func (d CheckedDossier) grant(c policy.Chain, certificates []statement.Proof) (Grant, error) {
-	from := max(d.Request.EarliestStart(), d.filledAt())
-	until := from.Add(min(d.Request.Duration, d.duration, d.longest))
-	entries, last := eligibleAt(c.Current(), d.Request, from)
-	earlier, before := eligibleSince(c, d.Request, from)
-	signInsEnd := d.signInsEnd(d.Request)
-	until = min(until, last, before, signInsEnd)
-	switch {
-	case len(entries) == 0:
-		return Grant{}, Refuse(Missing, "not-eligible-then", d.Request.Person, d.Request.Role, from)
-	case len(d.hosts) == 0 && !d.allHosts && d.Role.Admin == "":
-		return Grant{}, Refuse(Denied, "approvals-leave-no-host", d.Request.Stem().Request())
-	case signInsEnd <= from:
-		return Grant{}, Refuse(Expired, "sign-in-ends-first", d.Request.Stem().Request(), from, signInsEnd)
-	case until <= from:
-		return Grant{}, Refuse(Denied, "window-empty", d.Request.Stem().Request())
-	}
 	doc := c.Current()
-	holder, _ := doc.Entry(d.Request.Person)
+	req := d.Request
+	role := d.Role
+	stem := req.Stem()
+
+	// The window comes from signed times only, so a broker cannot move it by delivering the proof late.
+	from := max(req.EarliestStart(), d.filledAt())
+	duration := min(req.Duration, d.duration, d.longest)
+	eligibilities, eligibleUntil := eligibleAt(doc, req, from)
+	earlier, earlierUntil := eligibleSince(c, req, from)
+	ssoUntil := d.firstSSOExpiry(req)
+	until := min(from.Add(duration), eligibleUntil, earlierUntil, ssoUntil)
+
+	noHostLeft := len(d.hosts) == 0 && !d.allHosts
+	switch {
+	case len(eligibilities) == 0:
+		return Grant{}, Refuse(Missing, "not-eligible-then", req.Person, req.Role, from)
+	case noHostLeft && role.Admin == "":
+		return Grant{}, Refuse(Denied, "approvals-leave-no-host", stem.Request())
+	case ssoUntil <= from:
+		return Grant{}, Refuse(Expired, "sign-in-ends-first", stem.Request(), from, ssoUntil)
+	case until <= from:
+		return Grant{}, Refuse(Denied, "window-empty", stem.Request())
+	}
+
+	holder, _ := doc.Entry(req.Person)
 	g := Grant{
-		ID: d.Request.Stem().Grant(), Stem: d.Request.Stem(), Request: d.Request.Hash,
-		Person: d.Request.Person, Account: holder.Account, Role: d.Request.Role,
-		Hosts: d.hosts, From: from, Until: until, Keys: slices.Clone(d.Request.Keys),
-		Accounts: d.Role.Accounts, Sudo: d.Role.Sudo, Groups: d.Role.Groups, RootEquivalent: d.Role.RootEquivalent,
-		Permit: append([]policy.Permission(nil), d.Role.Permit...), Offline: d.Role.Offline, Reach: d.Role.Hosts,
-		Eligible: unlessUnlimited(entries), Earlier: earlier, Extends: GrantID(d.Request.Extends),
-		Alarm: d.NeedsNoApproval(), Newest: max(d.Request.Created, d.newest), Expires: doc.Expires,
-		Asked: d.Request.Created, SudoFrom: d.Role.SudoFrom, Labels: d.Request.Labels,
-		SignIn: d.Request.SignedIn.Among(d.Role.AskerNames()), OwnAccount: d.Role.OwnAccount, Record: d.Role.Record,
-		Admin: d.Role.Admin,
+		// From the signed request.
+		ID:      stem.Grant(),
+		Stem:    stem,
+		Request: req.Hash,
+		Person:  req.Person,
+		Role:    req.Role,
+		Labels:  req.Labels,
+		Keys:    slices.Clone(req.Keys),
+		Extends: GrantID(req.Extends),
+		Asked:   req.Created,
+		SignIn:  req.SignedIn.Among(role.AskerNames()),
+
+		// From the request, its approvals and the policy together.
+		Account:  holder.Account,
+		Hosts:    d.hosts,
+		From:     from,
+		Until:    until,
+		Eligible: unlessUnlimited(eligibilities),
+		Earlier:  earlier,
+		Alarm:    d.NeedsNoApproval(),
+		Newest:   max(req.Created, d.newest),
+
+		// From the current policy.
+		Accounts:       role.Accounts,
+		OwnAccount:     role.OwnAccount,
+		Sudo:           role.Sudo,
+		SudoFrom:       role.SudoFrom,
+		Groups:         role.Groups,
+		RootEquivalent: role.RootEquivalent,
+		Permit:         append([]policy.Permission(nil), role.Permit...),
+		Offline:        role.Offline,
+		Reach:          role.Hosts,
+		Record:         role.Record,
+		Admin:          role.Admin,
+		Expires:        doc.Expires,
 	}
 	if len(certificates) > MaxCertificates {
 		return Grant{}, Refuse(Denied, "certificates-too-many", g.ID, len(certificates), MaxCertificates)
 	}
 	for _, p := range certificates {
-		if err := g.addKey(c, d.Request, p); err != nil {
+		if err := g.addKey(c, req, p); err != nil {
 			return Grant{}, err
 		}
 	}
 	return g, nil
 }
 
-// addKey adds a key that the holder wants certified too.
-func (g *Grant) addKey(c policy.Chain, a SignedRequest, p statement.Proof) error {
+// addKey verifies a message in which the holder names one more key for the grant, and adds the key. Hosts accept
+// certificates only for the grant's Keys, so a broker gains nothing by certifying a key of its own.
+func (g *Grant) addKey(c policy.Chain, req SignedRequest, p statement.Proof) error {
 	body, o, err := OpenStatement[statement.Certificate](c, p)
 	if err != nil {
 		return err
 	}
-	if err := checkCertificateSigner(c.Current(), a, o); err != nil {
+	if err := checkCertificateSigner(c.Current(), req, o); err != nil {
 		return err
 	}
 	switch {
@@ -242,5 +283,5 @@ func (g *Grant) addKey(c policy.Chain, a SignedRequest, p statement.Proof) error
 	return nil
 }
 
-// MaxCertificates is how many certificate statements one dossier may hold.
+// MaxCertificates limits the messages in a grant proof that add a key.
 const MaxCertificates = 32

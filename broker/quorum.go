@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// CheckApprover refuses a person who may not decide a request under this policy at this moment.
+// CheckApprover refuses a user who may not approve or deny a request under this policy at the given time.
 func CheckApprover(doc *policy.Document, r statement.Request, person statement.Person, at statement.Time) error {
 	switch {
 	case person == r.Person:
@@ -21,7 +21,8 @@ func CheckApprover(doc *policy.Document, r statement.Request, person statement.P
 	case doc.MayBeSameUser(person, r.Person):
 		return Refuse(Denied, "same-user", person, r.Person)
 	}
-	for _, namesake := range doc.Namesakes(person) { // who could approve a second time, with their listed key
+	// An SSO user who may also be a listed approver could approve a second time with the listed key.
+	for _, namesake := range doc.Namesakes(person) {
 		if doc.Decides(namesake, r.Role, policy.MaxWindow) {
 			return Refuse(Denied, "same-user", person, namesake)
 		}
@@ -29,61 +30,67 @@ func CheckApprover(doc *policy.Document, r statement.Request, person statement.P
 	return nil
 }
 
-// MayDecide reports whether a person may decide a request.
+// MayDecide reports whether a user may approve or deny a request.
 func MayDecide(doc *policy.Document, r statement.Request, person statement.Person, at statement.Time) bool {
 	return doc.Decides(person, r.Role, at.Sub(r.Created)) && CheckApprover(doc, r, person, at) == nil
 }
 
 // MayRevoke reports whether a user may revoke a grant or deny a request: operators, stewards, and the role's
-// approvers. That never waits for the grant of an operator role.
+// approvers. A user who is eligible for an operator role needs no grant for this.
 func MayRevoke(doc *policy.Document, person statement.Person, role statement.RoleName) bool {
 	return doc.MayBe(statement.Operator, person) || doc.Steward(person) || doc.Decides(person, role, policy.MaxWindow)
 }
 
-// Approval is one approver's yes. It counts from Created to Until.
+// Approval is one verified approval. It is valid from Created to Until, inclusive.
 type Approval struct {
 	Decision       statement.Hash // of the decision's payload
 	Person         statement.Person
 	Created, Until statement.Time
-	SignIn         *policy.SignIn // what the decision's token says; nil without one
+	SignIn         *policy.SignIn // the approver's SSO login; nil if the decision has no token
 	Passkey        bool
 }
 
-func (a Approval) countsAt(at statement.Time) bool { return a.Created <= at && at <= a.Until }
+func (a Approval) validAt(at statement.Time) bool { return a.Created <= at && at <= a.Until }
 
 // Tally counts the decisions on one request under the current policy.
 type Tally struct {
-	doc       *policy.Document
-	role      statement.RoleName
-	asker     statement.Person
-	asked     statement.Time // when the request was created
-	parts     []policy.Part  // of the quorum; empty when no approval is needed
-	approvals []Approval     // by current approvers, the earliest first
-	ignored   error          // why the last approval that does not count does not
-	hosts     []statement.HostName
-	allHosts  bool              // the request names labels, and no approver named hosts
-	duration  statement.Seconds // the shortest that the requester or an approver named
-	newest    statement.Time    // when the newest decision was created
+	doc         *policy.Document
+	role        statement.RoleName
+	requester   statement.Person
+	requestedAt statement.Time
+	parts       []policy.Part // of the quorum; empty when no approval is needed
+	approvals   []Approval    // by current approvers, the earliest first
+	ignored     error         // why an approval was last ignored; only for QuorumError
+	hosts       []statement.HostName
+	allHosts    bool              // the request names labels, and no approver named hosts
+	duration    statement.Seconds // the shortest that the requester or an approver named
+	newest      statement.Time    // when the newest decision was created
 }
 
-// approversAt returns the distinct people whose approvals count at a moment. Somebody whom their provider renamed counts
-// under the first name only.
+// approversAt returns the distinct users whose approvals are valid at a given time. A user whom the identity provider
+// has renamed appears only under the first name, and so cannot approve twice.
 func (t Tally) approversAt(at statement.Time) []statement.Person {
-	var people []statement.Person
-	var signIns []*policy.SignIn
+	var users []statement.Person
+	var logins []*policy.SignIn
 	for _, a := range t.approvals {
-		if a.countsAt(at) && !slices.Contains(people, a.Person) && !slices.ContainsFunc(signIns, a.SignIn.SameSubject) {
-			people, signIns = append(people, a.Person), append(signIns, a.SignIn)
+		if !a.validAt(at) {
+			continue
+		}
+		seen := slices.Contains(users, a.Person) || slices.ContainsFunc(logins, a.SignIn.SameSubject)
+		if !seen {
+			users = append(users, a.Person)
+			logins = append(logins, a.SignIn)
 		}
 	}
-	return people
+	return users
 }
 
-// signInsEnd returns when the first sign-in ends that the request or an approval rests on; Never without one.
-func (t Tally) signInsEnd(a SignedRequest) statement.Time {
+// firstSSOExpiry returns the earliest end of the SSO sessions behind the request and its approvals, or Never if there
+// are none.
+func (t Tally) firstSSOExpiry(req SignedRequest) statement.Time {
 	end := Never
-	if a.SignedIn != nil {
-		end = a.SignedIn.Until
+	if req.SignedIn != nil {
+		end = req.SignedIn.Until
 	}
 	for _, approval := range t.approvals {
 		if approval.SignIn != nil {
@@ -93,25 +100,29 @@ func (t Tally) signInsEnd(a SignedRequest) statement.Time {
 	return end
 }
 
-// approvesPart returns a function that reports whether a person has an approval that counts at a moment, and that was
-// valid for a part of the quorum when it was made.
+// approvesPart returns a function that reports whether a user has an approval that is valid at the given time, and was
+// allowed to approve for a part of the quorum when they signed it.
 func (t Tally) approvesPart(at statement.Time) func(statement.Person, policy.Part) bool {
 	return func(person statement.Person, part policy.Part) bool {
 		return slices.ContainsFunc(t.approvals, func(a Approval) bool {
-			return a.Person == person && a.countsAt(at) &&
-				t.doc.As(a.SignIn).Approves(person, t.role, part, a.Created.Sub(t.asked))
+			if a.Person != person || !a.validAt(at) {
+				return false
+			}
+			requestAge := a.Created.Sub(t.requestedAt)
+			return t.doc.As(a.SignIn).Approves(person, t.role, part, requestAge)
 		})
 	}
 }
 
-// fewestMissing returns the least number of approvals that were missing at any moment, and the earliest such moment: an
-// approval may run out before the next one comes.
+// fewestMissing returns the lowest number of approvals that were missing at any time, and the earliest such time. It
+// tries the time of each approval, because one approval may expire before the next is signed.
 func (t Tally) fewestMissing() (missing int, at statement.Time) {
 	missing = policy.Slots(t.parts)
 	for _, a := range t.approvals {
 		left := policy.Slots(t.parts) - t.filled(a.Created)
 		if left < missing {
-			missing, at = left, a.Created
+			missing = left
+			at = a.Created
 		}
 	}
 	return missing, at
@@ -129,10 +140,10 @@ func (t Tally) filledAt() statement.Time {
 	return at
 }
 
-// NeedsNoApproval reports whether the request opens without approval.
+// NeedsNoApproval reports whether the request is granted without approval.
 func (t Tally) NeedsNoApproval() bool { return len(t.parts) == 0 }
 
-// QuorumError says how many approvals are missing, and why the last one that does not count does not.
+// QuorumError says how many approvals are missing, and, if any were ignored, the reason for the last one.
 func (t Tally) QuorumError() error {
 	if t.ignored != nil {
 		return Refuse(Denied, "approvals-missing-ignored", t.Missing(), t.ignored)
@@ -140,9 +151,10 @@ func (t Tally) QuorumError() error {
 	return Refuse(Denied, "approvals-missing", t.Missing())
 }
 
-// TallyApprovals counts approvals that were verified when they were filed. The document is As the request's sign-in.
+// TallyApprovals counts approvals that the caller has already verified. doc must be the requester's view of the policy
+// (Document.As).
 func TallyApprovals(doc *policy.Document, r statement.Request, role policy.Role, filed []Approval) Tally {
-	t := Tally{doc: doc, role: r.Role, asker: r.Person, asked: r.Created, parts: role.Quorum()}
+	t := Tally{doc: doc, role: r.Role, requester: r.Person, requestedAt: r.Created, parts: role.Quorum()}
 	if doc.Preapproved(r) {
 		t.parts = nil
 	}
@@ -150,38 +162,47 @@ func TallyApprovals(doc *policy.Document, r statement.Request, role policy.Role,
 	return t
 }
 
-// tallyDecisions verifies and counts every decision. A denial makes the dossier void, whoever signed it: brokers add
-// only denials of approvers. An approval may always narrow the request, but it counts only while its signer is an
-// approver.
-func tallyDecisions(c policy.Chain, a SignedRequest, role policy.Role, decisions []statement.Proof) (Tally, error) {
-	t := TallyApprovals(c.Current().As(a.SignedIn), a.Request, role, nil)
-	t.hosts, t.allHosts, t.duration, t.newest = slices.Clone(a.Hosts), len(a.Labels) > 0, a.Duration, a.Created
+// tallyDecisions verifies and counts every decision. A denial invalidates the grant proof and an approval may narrow
+// the request, whoever signed them, because both only take access away. An approval adds to the quorum only while its
+// signer is an approver.
+func tallyDecisions(c policy.Chain, req SignedRequest, role policy.Role, decisions []statement.Proof) (Tally, error) {
+	t := TallyApprovals(c.Current().As(req.SignedIn), req.Request, role, nil)
+	t.hosts = slices.Clone(req.Hosts)
+	t.allHosts = len(req.Labels) > 0
+	t.duration = req.Duration
+	t.newest = req.Created
 	for _, p := range decisions {
-		if err := t.addDecision(c, a, p); err != nil {
+		if err := t.addDecision(c, req, p); err != nil {
 			return Tally{}, err
 		}
 	}
 	slices.SortFunc(t.approvals, func(x, y Approval) int {
-		return cmp.Or(cmp.Compare(x.Created, y.Created), cmp.Compare(x.Person, y.Person), cmp.Compare(x.Until, y.Until))
+		return cmp.Or(
+			cmp.Compare(x.Created, y.Created),
+			cmp.Compare(x.Person, y.Person),
+			cmp.Compare(x.Until, y.Until),
+		)
 	})
 	return t, nil
 }
 
-func (t *Tally) addDecision(c policy.Chain, a SignedRequest, p statement.Proof) error {
+// addDecision returns an error if a decision invalidates the whole grant proof. An approval that the current policy does
+// not accept is only left out of the quorum, so a grant survives the removal of an approver whom it does not need.
+func (t *Tally) addDecision(c policy.Chain, req SignedRequest, p statement.Proof) error {
 	d, o, err := OpenStatement[statement.Decision](c, p)
 	if err != nil {
 		return err
 	}
-	id := a.Stem().Request()
+	id := req.Stem().Request()
 	switch {
-	case d.Request != a.Hash:
+	case d.Request != req.Hash:
 		return Refuse(Denied, "decision-misplaced", d.Person, StemOf(d.Request).Request(), id)
 	case d.Verdict != statement.Approve:
-		return Refuse(Denied, "decision-denied", d.Person, id, a.Role)
-	case d.Created > a.Expires:
-		return Refuse(Expired, "decision-late", d.Person, id, a.Expires)
+		return Refuse(Denied, "decision-denied", d.Person, id, req.Role)
+	case d.Created > req.Expires:
+		return Refuse(Expired, "decision-late", d.Person, id, req.Expires)
 	}
-	if err := t.narrow(a, d); err != nil {
+	if err := t.narrow(req, d); err != nil {
 		return err
 	}
 	t.newest = max(t.newest, d.Created)
@@ -190,29 +211,37 @@ func (t *Tally) addDecision(c policy.Chain, a SignedRequest, p statement.Proof) 
 		t.ignored = err
 		return nil
 	}
-	if err := t.checkApproval(a, d, o, signIn); err != nil {
+	if err := t.checkApproval(req, d, o, signIn); err != nil {
 		t.ignored = err
 		return nil
 	}
 	if slices.ContainsFunc(t.approvals, func(x Approval) bool { return x.Person == d.Person }) {
+		// It is still added, because the user's other approval may expire. approversAt returns each user once.
 		t.ignored = Refuse(Denied, "decision-repeated", d.Person)
 	}
-	t.approvals = append(t.approvals, Approval{o.Hash, d.Person, d.Created, d.NotAfter, signIn, o.Signers[0].ByPasskey()})
+	t.approvals = append(t.approvals, Approval{
+		Decision: o.Hash,
+		Person:   d.Person,
+		Created:  d.Created,
+		Until:    d.NotAfter,
+		SignIn:   signIn,
+		Passkey:  o.Signers[0].ByPasskey(),
+	})
 	return nil
 }
 
-// checkApproval reports why an approval does not count.
-func (t *Tally) checkApproval(a SignedRequest, d statement.Decision, o statement.Opened, signIn *policy.SignIn) error {
-	if signIn.SameSubject(a.SignedIn) {
+// checkApproval returns an error if an approval must be left out of the quorum.
+func (t *Tally) checkApproval(req SignedRequest, d statement.Decision, o statement.Opened, signIn *policy.SignIn) error {
+	if signIn.SameSubject(req.SignedIn) {
 		return Refuse(Denied, "decision-own")
 	}
-	if err := CheckApprover(t.doc.As(signIn), a.Request, d.Person, d.Created); err != nil {
+	if err := CheckApprover(t.doc.As(signIn), req.Request, d.Person, d.Created); err != nil {
 		return err
 	}
-	return CheckApproval(t.doc.Roles[a.Role], a.Request, d, o, signIn)
+	return CheckApproval(t.doc.Roles[req.Role], req.Request, d, o, signIn)
 }
 
-// CheckApproval checks an approval's reason, key and sign-in against what the role demands of its approvers.
+// CheckApproval checks an approval's reason, key and SSO login against what the role requires of its approvers.
 func CheckApproval(role policy.Role, r statement.Request, d statement.Decision, o statement.Opened,
 	signIn *policy.SignIn) error {
 	if o.Signers[0].ByPasskey() && role.Passkeys == 0 {
@@ -221,26 +250,28 @@ func CheckApproval(role policy.Role, r statement.Request, d statement.Decision, 
 	if role.ApproverReason && strings.TrimSpace(d.Reason) == "" {
 		return Refuse(Denied, "decision-without-reason", d.Person, r.Role)
 	}
-	if err := claims.CheckDemands(role, r.Role, role.Factors.Approve, signIn, max(d.Created, r.Created)); err != nil {
+	freshAt := max(d.Created, r.Created) // dating an approval before its request must not make a login look fresh
+	if err := claims.CheckDemands(role, r.Role, role.Factors.Approve, signIn, freshAt); err != nil {
 		return err
 	}
 	o.Signers = []statement.Signer{claims.TrustedSigner(o, signIn)}
 	return mfa.CheckMessage(role.Factors.Approve, o)
 }
 
-// narrow applies the hosts and the duration that an approver leaves of a request. An approval for more than the request
-// is refused.
-func (t *Tally) narrow(a SignedRequest, d statement.Decision) error {
+// narrow reduces the hosts and the duration to those that an approval names. It refuses an approval for more than was
+// requested. With a request by label, an approver may name any host, because Grant.Names still requires the labels.
+func (t *Tally) narrow(req SignedRequest, d statement.Decision) error {
 	for _, h := range d.Hosts {
-		if _, named := slices.BinarySearch(a.Hosts, h); !named && len(a.Labels) == 0 {
+		if _, named := slices.BinarySearch(req.Hosts, h); !named && len(req.Labels) == 0 {
 			return Refuse(Invalid, "approval-foreign-host", d.Person, h)
 		}
 	}
-	if d.Duration > a.Duration {
-		return Refuse(Invalid, "approval-too-long", d.Person, d.Duration, a.Duration)
+	if d.Duration > req.Duration {
+		return Refuse(Invalid, "approval-too-long", d.Person, d.Duration, req.Duration)
 	}
 	if d.Hosts != nil && t.allHosts {
-		t.hosts, t.allHosts = slices.Clone(d.Hosts), false
+		t.hosts = slices.Clone(d.Hosts)
+		t.allHosts = false
 	}
 	if d.Hosts != nil {
 		t.hosts = slices.DeleteFunc(t.hosts, func(h statement.HostName) bool { return !slices.Contains(d.Hosts, h) })

@@ -9,11 +9,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Identify refuses a statement that the person in its head did not sign: with a key or passkey that the policy lists for
-// them, or with a key that their provider's token commits to. It returns what the token says, or nil if there is none. Judge the
-// statement by Document.As of that.
+// Identify checks that the user whom a message names really signed it: either with a key or passkey that the policy
+// lists for them, or with a key that their SSO token commits to. It returns the SSO login, or nil if there is no token.
+// The caller must pass that result to Document.As before it checks what the user may do.
 //
-// It has no clock, and a signer chooses the time in the head. So whoever has a clock also compares it with Until.
+// Identify has no clock, and the signer chooses the time in the message. A caller that has a clock must also compare it
+// with the login's Until.
 func Identify(c policy.Chain, o statement.Opened) (*policy.SignIn, error) {
 	h := o.Body.Header()
 	if o.Signers[0].ByPasskey() {
@@ -25,21 +26,23 @@ func Identify(c policy.Chain, o statement.Opened) (*policy.SignIn, error) {
 	return claims.Verify(c, h, o.Signers[0].Key)
 }
 
-// SignInsOf returns the sign-ins in a dossier's statements. It verifies none of them.
+// SignInsOf returns the SSO tokens in a grant proof's request and decisions. It verifies none of them.
 func SignInsOf(d Dossier) []statement.SignIn {
 	var all []statement.SignIn
-	if r, _, err := statement.OpenAs[statement.Request](d.Request); err == nil && !r.SignIn.IsZero() {
+	r, _, err := statement.OpenAs[statement.Request](d.Request)
+	if err == nil && !r.SignIn.IsZero() {
 		all = append(all, r.SignIn)
 	}
 	for _, p := range d.Decisions[:min(len(d.Decisions), MaxDecisions)] {
-		if decision, _, err := statement.OpenAs[statement.Decision](p); err == nil && !decision.SignIn.IsZero() {
+		decision, _, err := statement.OpenAs[statement.Decision](p)
+		if err == nil && !decision.SignIn.IsZero() {
 			all = append(all, decision.SignIn)
 		}
 	}
 	return all
 }
 
-// IssuersOf returns, sorted, the issuers whose keys a judge must fetch to prove a dossier.
+// IssuersOf returns the sorted names of the identity providers whose keys must be fetched to verify a grant proof.
 func IssuersOf(c policy.Chain, d Dossier) []statement.IssuerName {
 	if len(c.Current().Issuers) == 0 {
 		return nil

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"golang.org/x/crypto/ssh"
 
@@ -20,7 +19,7 @@ const maxLine = 12 << 10
 // PermitPTY is the extension that every certificate has.
 const PermitPTY = "permit-pty"
 
-// Want is what a certificate must have. Its zero value fits no certificate.
+// Want is what a certificate must have. Its zero value matches no certificate.
 type Want struct {
 	Principal string          // the only one, pim-g-<stem>
 	Keys      []statement.Key // keys that the holder's signatures name
@@ -28,7 +27,7 @@ type Want struct {
 	Until     statement.Time
 	CAs       []statement.Key // of the brokers in the current policy
 
-	Extensions []string // that it may have beside permit-pty
+	Extensions []string // allowed in addition to permit-pty
 }
 
 // Parse reads one line "type base64", with or without a newline at its end, in canonical form only: no options, no
@@ -60,14 +59,16 @@ func Parse(line []byte) (*ssh.Certificate, error) {
 	if _, err := statement.KeyOf(cert.SignatureKey); err != nil {
 		return nil, fmt.Errorf("certificate: ca: %w", err)
 	}
-	if cert.Type() != string(name) || !bytes.Equal(cert.Marshal(), blob) || bytes.ContainsAny(text, "\r\n") {
+	// Even strict base64 decoding skips line breaks.
+	canonical := cert.Type() == string(name) && bytes.Equal(cert.Marshal(), blob) && !bytes.ContainsAny(text, "\r\n")
+	if !canonical {
 		return nil, errors.New("certificate: not in canonical form")
 	}
 	return cert, nil
 }
 
-// Check reports why a certificate does not have what is wanted at this time. A caller that gets a certificate before
-// its window opens passes the window's start.
+// Check returns an error unless a certificate matches want, is signed by one of its CAs, and is valid now. A caller
+// that gets a certificate before its window opens passes the window's start as now.
 func Check(cert *ssh.Certificate, want Want, now statement.Time) error {
 	if cert == nil || cert.Key == nil || cert.SignatureKey == nil || cert.Signature == nil {
 		return errors.New("the certificate is missing")
@@ -85,13 +86,17 @@ func Check(cert *ssh.Certificate, want Want, now statement.Time) error {
 	if err := checkAlgorithm(ca, cert.Signature); err != nil {
 		return err
 	}
-	if now < statement.Time(cert.ValidAfter) || now < want.From {
-		return fmt.Errorf("certificate: not valid before %s", statement.Time(cert.ValidAfter))
+	// checkContents has put both times inside the window, so they do not overflow.
+	validAfter := statement.Time(cert.ValidAfter)
+	validBefore := statement.Time(cert.ValidBefore)
+	if now < validAfter || now < want.From {
+		return fmt.Errorf("certificate: not valid before %s", validAfter)
 	}
-	if now >= statement.Time(cert.ValidBefore) || now >= want.Until {
-		return fmt.Errorf("certificate: expired at %s", statement.Time(cert.ValidBefore))
+	if now >= validBefore || now >= want.Until {
+		return fmt.Errorf("certificate: expired at %s", validBefore)
 	}
-	checker := ssh.CertChecker{Clock: func() time.Time { return now.Std() }}
+	// CheckCert verifies the CA's signature.
+	checker := ssh.CertChecker{Clock: now.Std}
 	if err := checker.CheckCert(want.Principal, cert); err != nil {
 		return fmt.Errorf("certificate: %w", err)
 	}
@@ -120,7 +125,8 @@ func (w Want) checkContents(cert *ssh.Certificate) error {
 		return errors.New("certificate: carries critical options")
 	}
 	for name, value := range cert.Extensions {
-		if name != PermitPTY && !slices.Contains(w.Extensions, name) || value != "" {
+		permitted := name == PermitPTY || slices.Contains(w.Extensions, name)
+		if !permitted || value != "" {
 			return errors.New("certificate: carries extensions beyond permit-pty and what the role permits")
 		}
 	}
@@ -137,13 +143,13 @@ func (w Want) checkContents(cert *ssh.Certificate) error {
 }
 
 // checkAlgorithm refuses ssh-rsa (sha1) and data after a plain signature. Like OpenSSH, it ignores the flags of a CA's
-// security key: a touch there proves nothing about the person who logs in.
+// security key: a touch there proves nothing about the user who logs in.
 func checkAlgorithm(ca statement.Key, sig *ssh.Signature) error {
-	fits := []string{ca.Type()}
+	allowed := []string{ca.Type()}
 	if ca.Type() == ssh.KeyAlgoRSA {
-		fits = []string{ssh.KeyAlgoRSASHA512, ssh.KeyAlgoRSASHA256}
+		allowed = []string{ssh.KeyAlgoRSASHA512, ssh.KeyAlgoRSASHA256}
 	}
-	if !slices.Contains(fits, sig.Format) {
+	if !slices.Contains(allowed, sig.Format) {
 		return fmt.Errorf("certificate: signature algorithm %.40q does not match a CA of type %s", sig.Format, ca.Type())
 	}
 	if !ca.SecurityKey() && len(sig.Rest) != 0 {

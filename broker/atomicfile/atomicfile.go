@@ -46,8 +46,8 @@ func WriteNoDirSync(path string, data []byte, mode fs.FileMode) error {
 	return replace(path, bytesOf(data), mode, nil)
 }
 
-// WriteNoSync is Write without any sync, for files of mode 0600 that one process alone writes. Its temporary file has
-// one name for each path, so that the next write removes what an interrupted one left.
+// WriteNoSync is Write without any sync, for files of mode 0600 that only one process writes. The temporary file's name
+// depends only on path, so the next write replaces what an interrupted one left behind.
 func WriteNoSync(path string, data []byte) error {
 	temp := filepath.Join(filepath.Dir(path), tempPrefix+filepath.Base(path)+"~")
 	if err := os.WriteFile(temp, data, 0o600); err != nil {
@@ -70,8 +70,8 @@ func bytesOf(data []byte) func(io.Writer) error {
 
 type owner struct{ uid, gid int }
 
-// replace writes a temporary file in the same directory and renames it. Each writer has one of its own: the agent and
-// an operator may write the same file at once.
+// replace writes a temporary file in the same directory and renames it. The temporary name is unique, because the agent
+// and an operator may write the same file at once.
 func replace(path string, fill func(io.Writer) error, mode fs.FileMode, to *owner) error {
 	f, err := os.CreateTemp(filepath.Dir(path), tempPattern)
 	if err != nil {
@@ -81,10 +81,11 @@ func replace(path string, fill func(io.Writer) error, mode fs.FileMode, to *owne
 	if to != nil {
 		err = errors.Join(err, f.Chown(to.uid, to.gid))
 	}
-	if mode != 0o600 { // which it has already; the file system of a USB stick may refuse any chmod
+	if mode != 0o600 { // CreateTemp sets 0600, and the file system of a USB stick may refuse any chmod
 		err = errors.Join(err, f.Chmod(mode))
 	}
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {
@@ -93,7 +94,7 @@ func replace(path string, fill func(io.Writer) error, mode fs.FileMode, to *owne
 	return nil
 }
 
-// Remove removes path and returns once that is on the disk. A file that does not exist is no error.
+// Remove removes path and returns once that is on the disk. A file that does not exist is not an error.
 func Remove(path string) error {
 	if err := RemoveNoSync(path); err != nil {
 		return err

@@ -20,7 +20,7 @@ func (t Token) Body() statement.HostToken { return t.body }
 // Signer returns the key that signed the token.
 func (t Token) Signer() statement.Key { return t.Signature().Key }
 
-// Signature returns that key with the MFA that it showed.
+// Signature returns the signing key together with its security key flags.
 func (t Token) Signature() statement.Signer {
 	if len(t.opened.Signers) == 0 {
 		return statement.Signer{}

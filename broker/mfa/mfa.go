@@ -54,7 +54,8 @@ func CheckSteward(doc *policy.Document, o statement.Opened) error {
 }
 
 func checkAdminFactor(required policy.FactorKind, o statement.Opened) error {
-	kind, signer := o.Body.Header().Kind, o.Signers[0]
+	kind := o.Body.Header().Kind
+	signer := o.Signers[0]
 	switch {
 	case required.ShownBy(signer):
 		return nil

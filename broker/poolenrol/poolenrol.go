@@ -45,7 +45,7 @@ func CheckMember(doc *policy.Document, token statement.HostToken, signer stateme
 			return refusal.Refuse(refusal.Denied, "pool-address-outside", token.Pool, address, pool.Networks)
 		}
 	}
-	if pool.By == "" {
+	if pool.By == "" { // the pool has provisioning keys instead of a workload identity
 		if !slices.Contains(pool.Keys, signer) || !token.SignIn.IsZero() {
 			return refusal.Refuse(refusal.Denied, "pool-key-unlisted", token.Pool, signer.Fingerprint())
 		}
@@ -58,9 +58,10 @@ func CheckMember(doc *policy.Document, token statement.HostToken, signer stateme
 	return err
 }
 
-// Find returns a pool if the policy has it, and a name is in its pattern.
+// Find returns the named pool. It refuses a host name that does not match the pool's pattern.
 func Find(doc *policy.Document, name statement.PoolName, host statement.HostName) (policy.Pool, error) {
-	switch pool, listed := doc.Pools[name]; {
+	pool, listed := doc.Pools[name]
+	switch {
 	case !listed:
 		return policy.Pool{}, refusal.Refuse(refusal.Missing, "pool-missing", name)
 	case !pool.Names.Matches(string(host)):
@@ -70,8 +71,8 @@ func Find(doc *policy.Document, name statement.PoolName, host statement.HostName
 	}
 }
 
-// InstanceName returns the name that the provider's token in a host token gives the machine. It refuses a token that is
-// not of the pool's machine, or does not commit to signer. It does not verify the provider's signature.
+// InstanceName derives a host's name from the cloud provider's token inside its host token. It refuses a token that is
+// not for the pool's workload identity, or does not commit to signer. It does not verify the provider's signature.
 func InstanceName(doc *policy.Document, token statement.HostToken, signer statement.Key) (statement.HostName, error) {
 	pool := doc.Pools[token.Pool]
 	if token.SignIn.IsZero() || token.Person != pool.By {
@@ -101,8 +102,8 @@ func IPOf(address string) netip.Addr {
 	return ip
 }
 
-// CheckOutside refuses an operator's token that has a name of a pool, also as an address: a machine of the pool
-// could take that name and pose as this host.
+// CheckOutside refuses an operator's token if its name or one of its addresses matches a pool's names. A machine in the
+// pool could otherwise take that name and impersonate this host.
 func CheckOutside(doc *policy.Document, token statement.HostToken) error {
 	for _, name := range append([]string{string(token.Name)}, token.Addresses...) {
 		if pool, taken := doc.PoolOfAddress(name); taken {

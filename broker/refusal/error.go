@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// Kind says in which way something is refused. The zero Kind is an internal fault.
+// Kind classifies a refusal. The zero Kind is an internal fault.
 type Kind string
 
 // The closed set of kinds.
@@ -15,7 +15,7 @@ const (
 	Missing     Kind = "missing"     // names something that does not exist
 	Conflict    Kind = "conflict"    // contradicts what was decided before
 	Expired     Kind = "expired"     // too late
-	Unavailable Kind = "unavailable" // not now: the same statement may be accepted later
+	Unavailable Kind = "unavailable" // not now: the same message may be accepted later
 )
 
 // Error is a refusal: Msg says in lower case what is refused and why, Hint names the next command to type, Err is the
@@ -26,7 +26,7 @@ type Error struct {
 	Hint string
 	Err  error
 
-	Reason Reason // for the record; zero when the refusal is never recorded
+	Reason Reason // what the audit log stores; zero for a refusal from Refusef
 }
 
 // Error returns Msg, which already contains the text of what it wraps.
@@ -35,8 +35,8 @@ func (e *Error) Error() string { return e.Msg }
 // Unwrap returns the wrapped error.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Refusef makes a refusal from free text. It must never be recorded: the rules use Refuse, which has a code. Format and
-// args are those of fmt.Errorf, %w included.
+// Refusef makes a refusal from free text, which must never reach the audit log: the state machine uses Refuse, which
+// has a code. The format and args are those of fmt.Errorf, including %w.
 func Refusef(kind Kind, hint, format string, args ...any) *Error {
 	err := fmt.Errorf(format, args...)
 	return &Error{Kind: kind, Msg: err.Error(), Hint: hint, Err: errors.Unwrap(err)}
@@ -51,25 +51,26 @@ func KindOf(err error) Kind {
 	return ""
 }
 
-// Refuse makes a refusal that may be recorded. The arguments are those of the code, in order; an error after them is
-// the cause. The audit log stores each argument as fmt.Sprint prints it, so that form must not change for any type that
-// is passed here.
+// Refuse makes a refusal that the audit log can store. The arguments are those of the code, in order; an error after
+// them is the cause. Each argument is stored as fmt.Sprint prints it, so that form must not change for any type that is
+// passed here.
 func Refuse(kind Kind, code Code, args ...any) *Error {
 	e := &Error{Kind: kind, Reason: Reason{Code: code}}
 	for _, arg := range args {
-		if cause, is := arg.(error); is {
-			why := ReasonOf(cause)
-			e.Err, e.Reason.Cause = cause, &why
+		if cause, ok := arg.(error); ok {
+			e.Err = cause
+			e.Reason.Cause = new(ReasonOf(cause))
 			continue
 		}
 		e.Reason.Args = append(e.Reason.Args, fmt.Sprint(arg))
 	}
 	w := e.Reason.wording()
-	e.Msg, e.Hint = w.Text, w.Hint
+	e.Msg = w.Text
+	e.Hint = w.Hint
 	return e
 }
 
-// ReasonOf returns the reason of a refusal, and of any other error its text.
+// ReasonOf returns the reason of a refusal that has a code. For any other error, the result holds only its text.
 func ReasonOf(err error) Reason {
 	var e *Error
 	if errors.As(err, &e) && e.Reason.Code != "" {
