@@ -14,11 +14,11 @@ type Clock struct {
 	After func(time.Duration) <-chan time.Time // a timer
 }
 
-// Now is the wall clock in whole seconds, the unit of statements.
+// Now is the wall clock in whole seconds, the unit of signed messages.
 func (c Clock) Now() statement.Time { return statement.TimeOf(c.Wall()) }
 
-// Tick is a timer for a loop that polls: it fires at the next multiple of period on the boottime clock. So such loops
-// wake together, and waking costs more than most of them do.
+// Tick is a timer for a polling loop. It fires at the next multiple of period on the boottime clock, so that such loops
+// wake together: waking the process costs more than most of their work.
 func (c Clock) Tick(period time.Duration) <-chan time.Time { return c.After(period - c.Boot()%period) }
 
 // Moment is one reading of both clocks. All checks of one decision use the same moment.
@@ -30,11 +30,11 @@ type Moment struct {
 // Moment reads both clocks.
 func (c Clock) Moment() Moment { return Moment{c.Wall(), c.Boot()} }
 
-// Now is the wall clock in whole seconds, the unit of statements.
+// Now is the wall clock in whole seconds, the unit of signed messages.
 func (m Moment) Now() statement.Time { return statement.TimeOf(m.Wall) }
 
-// MaxBehind is how far the wall clock may stand behind the newest time this host has seen before nothing starts:
-// statements may be that much ahead of an honest clock.
+// MaxBehind is how far the wall clock may be behind the newest time seen before this host refuses grants. Signed
+// messages may be dated that far ahead of a correct clock.
 const MaxBehind statement.Seconds = broker.MaxAhead
 
 // Deadline is the end of one window on both clocks.

@@ -33,8 +33,9 @@ const (
 	minFreeInRun = 8 << 20
 )
 
-// TakeOver makes this the agent's spool: from now on no write fails, and none waits long for the disk. It takes over the
-// unsaved changes that an earlier agent left in runDir. Call it before anything else uses the spool; later calls do nothing.
+// TakeOver makes this the agent's Spool: from now on no write fails, and none waits long for the disk. It takes over
+// the unsaved changes that an earlier agent left in runDir. Call it before anything else uses the state directory;
+// later calls do nothing.
 func (s *Spool) TakeOver(runDir string) error {
 	u := &s.unsaved
 	if u.copyDir != "" {
@@ -47,7 +48,8 @@ func (s *Spool) TakeOver(runDir string) error {
 	if err != nil {
 		return fmt.Errorf("identity key: %w", err)
 	}
-	dir := filepath.Join(runDir, copyDirPrefix+statement.HashOf(identity).String()[:16])
+	identityHash := statement.HashOf(identity).String()
+	dir := filepath.Join(runDir, copyDirPrefix+identityHash[:16])
 	changes, unread := readCopies(dir)
 	u.isFirstAgent = errors.Is(unread, fs.ErrNotExist)
 	if u.isFirstAgent {
@@ -55,17 +57,23 @@ func (s *Spool) TakeOver(runDir string) error {
 	} else {
 		u.mayBeLost = unread != nil || !hasFlag(filepath.Join(dir, completeFile))
 	}
-	u.copyDir, u.identity, u.uncopied, u.changes = dir, string(identity), map[string]bool{}, map[string]*change{}
+	u.copyDir = dir
+	u.identity = string(identity)
+	u.uncopied = map[string]bool{}
+	u.changes = map[string]*change{}
 	for path, c := range changes {
 		u.changes[path] = &c
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		s.log.Error("cannot create the directory for unsaved state; if the disk fails too, restarting the agent loses some", "error", err)
 	}
-	if u.mayBeLost = u.mayBeLost || hasFlag(filepath.Join(dir, lostFile)); u.mayBeLost {
-		setFlag(filepath.Join(dir, lostFile), true)
+	lostPath := filepath.Join(dir, lostFile)
+	u.mayBeLost = u.mayBeLost || hasFlag(lostPath)
+	if u.mayBeLost {
+		setFlag(lostPath, true)
 	}
-	setFlag(filepath.Join(dir, completeFile), !u.mayBeLost || hasFlag(filepath.Join(dir, lostFile)))
+	// If lostFile could not be created, the missing completeFile tells the next agent about the loss.
+	setFlag(filepath.Join(dir, completeFile), !u.mayBeLost || hasFlag(lostPath))
 	return nil
 }
 
@@ -75,7 +83,8 @@ func (u *unsaved) putCopy(path string, c change) {
 		return
 	}
 	err := u.writeCopy(path, c)
-	if u.noteCopied(path, err == nil); err != nil {
+	u.noteCopied(path, err == nil)
+	if err != nil {
 		_ = os.Remove(u.copyOf(path)) // it is out of date, if there is one
 	}
 }
@@ -83,7 +92,8 @@ func (u *unsaved) putCopy(path string, c change) {
 // dropCopy removes the copy of a change. The caller holds mu.
 func (u *unsaved) dropCopy(path string) {
 	if u.copyDir != "" {
-		u.noteCopied(path, atomicfile.RemoveNoSync(u.copyOf(path)) == nil)
+		err := atomicfile.RemoveNoSync(u.copyOf(path))
+		u.noteCopied(path, err == nil)
 	}
 }
 
@@ -92,15 +102,17 @@ func hasFlag(path string) bool {
 	return err == nil
 }
 
-// noteCopied keeps completeFile true. Removing a file works in a full /run, and a file that cannot be created only
-// costs a gap.
+// noteCopied keeps completeFile accurate. Removing it works even if /run is full, and failing to create it only causes
+// a needless gap in the reports' numbers.
 func (u *unsaved) noteCopied(path string, isCopied bool) {
-	was := len(u.uncopied) == 0
-	if delete(u.uncopied, path); !isCopied {
+	wasComplete := len(u.uncopied) == 0
+	delete(u.uncopied, path)
+	if !isCopied {
 		u.uncopied[path] = true
 	}
-	if is := len(u.uncopied) == 0; is != was {
-		setFlag(filepath.Join(u.copyDir, completeFile), is)
+	isComplete := len(u.uncopied) == 0
+	if isComplete != wasComplete {
+		setFlag(filepath.Join(u.copyDir, completeFile), isComplete)
 	}
 }
 
@@ -150,9 +162,12 @@ func readCopies(dir string) (map[string]change, error) {
 			continue
 		}
 		path := strings.ReplaceAll(name, copySeparator, "/")
-		data, unread := os.ReadFile(filepath.Join(dir, e.Name()))
-		if unread != nil || len(data) == 0 || data[0] != copyWritten && data[0] != copyRemoved || !filepath.IsLocal(path) {
-			err = errors.Join(err, unread, fmt.Errorf("%s is damaged", e.Name()), os.Remove(filepath.Join(dir, e.Name())))
+		file := filepath.Join(dir, e.Name())
+		data, unread := os.ReadFile(file)
+		lacksKind := len(data) == 0 || (data[0] != copyWritten && data[0] != copyRemoved)
+		if unread != nil || lacksKind || !filepath.IsLocal(path) {
+			removeErr := os.Remove(file)
+			err = errors.Join(err, unread, fmt.Errorf("%s is damaged", e.Name()), removeErr)
 			continue
 		}
 		changes[path] = change{data: data[1:], isRemoved: data[0] == copyRemoved}

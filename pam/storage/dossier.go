@@ -9,39 +9,41 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// ProviderKeys are the keys that signed the tokens of one dossier, and were their providers' when it was proved.
+// ProviderKeys are the keys that signed the ID tokens in one grant proof. They were current when it was verified.
 type ProviderKeys map[statement.IssuerName][]idtoken.Key
 
-// dossierFile is a dossier on disk. Without keys it is what every release wrote.
+// dossierFile is a grant proof (broker.Dossier) on disk. Without keys, its format is the same in every release.
 type dossierFile struct {
 	broker.Dossier
 	ProviderKeys ProviderKeys `json:"provider_keys,omitempty"`
 }
 
-// PutDossier writes a dossier, with the keys that proved it if it rests on a sign-in.
+// PutDossier writes a grant proof, with the identity providers' keys that verified it, if any.
 func (s *Spool) PutDossier(d broker.Dossier, keys ProviderKeys) error {
 	return s.PutJSON(dossierFile{d, keys}, DossierDir, string(d.Stem())+".json")
 }
 
-// DropDossier removes a dossier; its tombstone stays.
+// DropDossier removes a grant proof; its tombstone stays.
 func (s *Spool) DropDossier(stem broker.Stem) { s.Discard(dossierPath(stem)) }
 
 func dossierPath(stem broker.Stem) string { return filepath.Join(DossierDir, string(stem)+".json") }
 
-// loadDossiers reads all dossiers and sets aside those that cannot be read.
+// loadDossiers reads all grant proofs and sets aside those that cannot be read.
 func (s *Spool) loadDossiers() (map[broker.Stem]broker.Dossier, map[broker.Stem]ProviderKeys, error) {
 	names, err := s.List(DossierDir)
 	if err != nil {
 		return nil, nil, err
 	}
-	found, keys := map[broker.Stem]broker.Dossier{}, map[broker.Stem]ProviderKeys{}
+	found := map[broker.Stem]broker.Dossier{}
+	keys := map[broker.Stem]ProviderKeys{}
 	for _, name := range names {
 		d, err := s.readDossier(name)
 		if err != nil {
 			s.SetAside(err, DossierDir, name)
 			continue
 		}
-		found[d.Stem()], keys[d.Stem()] = d.Dossier, d.ProviderKeys
+		found[d.Stem()] = d.Dossier
+		keys[d.Stem()] = d.ProviderKeys
 	}
 	return found, keys, nil
 }

@@ -18,7 +18,7 @@ import (
 // verified, the token that this operator signed, and a one-time secret that no broker ever sees.
 type TokenFile struct {
 	Chain  []statement.Proof `json:"chain"`  // revision 1 …
-	Token  statement.Proof   `json:"token"`  // a host-token statement
+	Token  statement.Proof   `json:"token"`  // the operator's signed host token
 	Secret string            `json:"secret"` // base64 of the ed25519 seed whose public half the token names
 }
 
@@ -63,25 +63,36 @@ func checkToken(file TokenFile, chain policy.Chain) (Enrolment, error) {
 		return fail(errors.New("its secret is not an ed25519 seed in base64"))
 	}
 	secret := ed25519.NewKeyFromSeed(seed)
-	if key, err := PublicKey(secret); err != nil || key != token.Key {
+	key, err := PublicKey(secret)
+	if err != nil || key != token.Key {
 		return fail(errors.New("its secret does not match the token"))
 	}
-	host := broker.Host{Name: token.Name, Labels: chain.Current().LabelsOf(token.Name, token.Pool, token.Labels),
-		Admitted: token.AdmittedAt()}
-	return Enrolment{Host: host, Token: file.Token, TokenBody: token, TokenSigner: verified.Signer(), Secret: secret,
-		Chain: chain}, nil
+	host := broker.Host{
+		Name:     token.Name,
+		Labels:   chain.Current().LabelsOf(token.Name, token.Pool, token.Labels),
+		Admitted: token.AdmittedAt(),
+	}
+	return Enrolment{
+		Host:        host,
+		Token:       file.Token,
+		TokenBody:   token,
+		TokenSigner: verified.Signer(),
+		Secret:      secret,
+		Chain:       chain,
+	}, nil
 }
 
 // savedEnrolment is the content of EnrolmentFile.
 type savedEnrolment struct {
 	TokenFile
 
-	Policy statement.PolicyRef `json:"policy,omitzero"` // a revision in enrolledHistory, in place of a Chain that IsLong
+	Policy statement.PolicyRef `json:"policy,omitzero"` // a revision in enrolledHistory, instead of a Chain that IsLong
 }
 
 // putEnrolment saves an enrolment and its policy.
 func (s *Spool) putEnrolment(e Enrolment) error {
-	file := savedEnrolment{TokenFile: TokenFile{Token: e.Token, Secret: base64.StdEncoding.EncodeToString(e.Secret.Seed())}}
+	secret := base64.StdEncoding.EncodeToString(e.Secret.Seed())
+	file := savedEnrolment{TokenFile: TokenFile{Token: e.Token, Secret: secret}}
 	if e.Chain.IsLong() {
 		file.Policy = e.Chain.Ref()
 		if err := s.Put(policy.Save(e.Chain), enrolledHistory); err != nil {
@@ -123,7 +134,7 @@ func (s *Spool) decodeEnrolment(data []byte, history policy.Chain) (Enrolment, e
 	case file.Policy.Revision == 0:
 		chain, err = policy.Verify(file.Chain)
 	case chain.Ref() != file.Policy:
-		saved, _ := s.Read(enrolledHistory) // what cannot be read does not load
+		saved, _ := s.Read(enrolledHistory) // an unreadable file fails the check below
 		chain, _ = policy.Load(saved)
 		chain = chain.Until(file.Policy.Revision)
 		if chain.Ref() != file.Policy {
@@ -141,8 +152,8 @@ func (s *Spool) decodeEnrolment(data []byte, history policy.Chain) (Enrolment, e
 	return e, err
 }
 
-// CheckMachine refuses a spool that was copied from another machine. It binds a spool that has no machine-id yet to
-// this machine.
+// CheckMachine refuses a state directory that was copied from another machine. It binds a state directory that has no
+// machine-id yet to this machine.
 func (s *Spool) CheckMachine(machineID statement.Hash) error {
 	data, err := s.Read(machineFile)
 	switch {
@@ -156,5 +167,5 @@ func (s *Spool) CheckMachine(machineID statement.Hash) error {
 	return nil
 }
 
-// ErrNotEnrolled means that the spool has no enrolment. One that is damaged gives another error.
+// ErrNotEnrolled means that the state directory has no enrolment. One that is damaged gives another error.
 var ErrNotEnrolled = errors.New("this host is not enrolled; run pim-hostd join CODE, or pim-hostd enrol TOKENFILE")

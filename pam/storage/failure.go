@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Whether the disk works, and how the changes that it refused are saved later.
+// This file reports whether the disk works, and retries the changes that it refused.
 
 // hungAfter is how long one call to the disk may take before that is a failure, and not just a busy moment.
 const hungAfter = 3 * time.Second
@@ -19,7 +19,8 @@ func (s *Spool) Failure() error {
 	u := &s.unsaved
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if !u.busyFrom.IsZero() && time.Since(u.busyFrom) > hungAfter || s.reads.overdueFor() > hungAfter {
+	writeHangs := !u.busyFrom.IsZero() && time.Since(u.busyFrom) > hungAfter
+	if writeHangs || s.reads.overdueFor() > hungAfter {
 		return ErrHung
 	}
 	return u.refusal
@@ -35,12 +36,12 @@ func (s *Spool) HasUnsaved() bool {
 // IsPolicySaved reports whether other programs find the agent's policy on the disk.
 func (s *Spool) IsPolicySaved() bool { return len(s.unsaved.below(historyDir+"/")) == 0 }
 
-// maxRefusals is how many refusals Retry takes for each kind of change. More than one, so that a single damaged file does
-// not hold up all others.
+// maxRefusals is how many refusals Retry tolerates for each kind of change. More than one, so that a single damaged
+// file does not hold up all others.
 const maxRefusals = 4
 
-// Retry saves the unsaved changes: first ends, then removals, which free space, and then the rest. On a slow disk it
-// continues in the background.
+// Retry saves the unsaved changes: first those that take access away, then deletions, which free disk space, and then
+// the rest. On a slow disk it continues in the background.
 func (s *Spool) Retry() {
 	if !s.HasUnsaved() && !s.needsReserve.Load() {
 		return
@@ -52,7 +53,7 @@ func (s *Spool) Retry() {
 			kind := 2
 			if all[path].isRemoved {
 				kind = 1
-			} else if isEnd(path) {
+			} else if removesAccess(path) {
 				kind = 0
 			}
 			kinds[kind] = append(kinds[kind], path)
@@ -64,8 +65,11 @@ func (s *Spool) Retry() {
 				}
 			}
 		}
-		// Last, because on a disk that is nearly full the reserve would take the room of the files above.
-		if !s.HasUnsaved() && s.needsReserve.Swap(false) {
+		if s.HasUnsaved() {
+			return nil // on a nearly full disk, the reserve would take the space that those files need
+		}
+		neededReserve := s.needsReserve.Swap(false)
+		if neededReserve {
 			defer s.lockDisk("")()
 			s.reserve()
 		}
@@ -85,8 +89,8 @@ func (s *Spool) Statfs() (unix.Statfs_t, error) {
 }
 
 // MayBeOutOfDate reports whether there is a sign of changes that neither the disk nor /run has: the disk refuses the first
-// writes of this boot, or an earlier agent of this boot could not make its copies. The mark alone is no such sign, because
-// every power cut leaves it.
+// writes of this boot, or an earlier agent of this boot could not make its copies. reportingFile alone is no such sign,
+// because every power cut leaves it.
 func (s *Spool) MayBeOutOfDate() bool {
 	if s.unsaved.isFirstAgent {
 		err := s.Failure()

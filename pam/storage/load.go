@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Contents is what a spool held when it was read. The policy is verified; the dossiers are not proved yet.
+// Contents is what Load read. The policy is verified; the grant proofs are not verified yet.
 type Contents struct {
 	Enrolment         Enrolment
 	Chain             policy.Chain
@@ -27,8 +27,8 @@ type Contents struct {
 	Removed           error // why nothing may ever start: this host was removed
 }
 
-// Load reads the whole spool. It fails if this host is not enrolled, if its enrolment cannot be read, or if a hung disk
-// or a shortage hid a file. Every other file that fails verification is set aside.
+// Load reads the whole state directory. It fails if this host is not enrolled, if its enrolment cannot be read, or if a
+// hung disk or a shortage hid a file. Every other file that fails verification is set aside.
 func (s *Spool) Load() (Contents, error) {
 	before := s.failedRead.Load()
 	c, err := s.load()
@@ -45,7 +45,9 @@ func (s *Spool) load() (Contents, error) {
 		return Contents{}, err
 	}
 	c := Contents{Enrolment: enrolment, NewestTimeRemoved: !s.Has(NewestTimeFile)}
-	c.Contact, c.NewestTime, c.CertainTime = s.readTime(ContactFile), s.readTime(NewestTimeFile), s.readTime(CertainTimeFile)
+	c.Contact = s.readTime(ContactFile)
+	c.NewestTime = s.readTime(NewestTimeFile)
+	c.CertainTime = s.readTime(CertainTimeFile)
 	c.Forgotten = s.loadForgotten(c.NewestTime)
 	if c.Chain, err = s.loadPolicies(enrolment.history); err != nil {
 		return Contents{}, err

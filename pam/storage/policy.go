@@ -13,7 +13,7 @@ import (
 // PolicyName is the file name of a policy revision.
 func PolicyName(revision uint64) string { return fmt.Sprintf("%08d.json", revision) }
 
-// PutPolicy writes the newest revision of a verified chain. CheckNewest notes that it is the newest.
+// PutPolicy writes the newest revision of a verified policy. CheckNewest notes that it is the newest.
 func (s *Spool) PutPolicy(chain policy.Chain) error {
 	return errors.Join(s.putRevision(chain, chain.Ref().Revision), s.putHistory(chain))
 }
@@ -42,7 +42,7 @@ func (s *Spool) putHistory(chain policy.Chain) error {
 // loadHistory returns the first intact copy of the history; the zero Chain if there is none.
 func (s *Spool) loadHistory() (chain policy.Chain, needsRepair bool) {
 	for i, name := range append(HistoryFiles, enrolledHistory) {
-		data, _ := s.Read(name) // what cannot be read does not load
+		data, _ := s.Read(name) // an unreadable file fails in policy.Load
 		if chain, err := policy.Load(data); err == nil {
 			return chain, i > 0
 		}
@@ -56,7 +56,7 @@ func (s *Spool) PutFork(fork *policy.Fork) error {
 }
 
 // loadPolicies adds the revisions that only PolicyDir has to the saved history. It sets aside a revision that does not
-// follow, and all after it: the chain ends before the gap.
+// follow, and all after it: the history ends before the gap.
 func (s *Spool) loadPolicies(chain policy.Chain) (policy.Chain, error) {
 	names, err := s.List(PolicyDir)
 	if err != nil {
@@ -89,8 +89,8 @@ func (s *Spool) loadPolicies(chain policy.Chain) (policy.Chain, error) {
 	return chain, nil
 }
 
-// Policy returns the name and labels of this host and the newest policy that its spool proves. It changes nothing, so
-// it may run beside an agent.
+// Policy returns the newest saved policy, and this host's name and labels under it. It changes nothing, so it is safe
+// to call while an agent runs.
 func (s *Spool) Policy() (policy.Chain, broker.Host, error) {
 	enrolment, err := s.LoadEnrolment()
 	if err != nil {
@@ -101,7 +101,7 @@ func (s *Spool) Policy() (policy.Chain, broker.Host, error) {
 		next := PolicyName(chain.Ref().Revision + 1)
 		proof, err := s.ReadProof(PolicyDir, next)
 		if errors.Is(err, fs.ErrNotExist) {
-			host, _ := enrolment.HostUnder(chain) // outside its pool it goes on enforcing
+			host, _ := enrolment.HostUnder(chain) // a host that is no longer in its pool continues to enforce
 			return chain, host, nil
 		}
 		if err == nil {

@@ -8,9 +8,9 @@ import (
 	"pim-ssh/broker/poolenrol"
 )
 
-// HostUnder returns this host with the labels that it has under a policy. For a host of a pool, if the
-// policy has no such pool or name any more, the error says so, and the host keeps its last labels: without them its
-// accounts would open without a grant.
+// HostUnder returns this host with its labels under a policy. If the host's pool, or its name in that pool, has left
+// the policy, it also returns an error. The host then keeps its last labels, because without them its accounts would no
+// longer need a grant.
 func (e Enrolment) HostUnder(chain policy.Chain) (host broker.Host, outside error) {
 	host = e.Host
 	if e.TokenBody.Pool == "" {
@@ -30,15 +30,16 @@ func (e Enrolment) HostUnder(chain policy.Chain) (host broker.Host, outside erro
 	return host, outside
 }
 
-// ReplaceToken gives a host of a pool another token of that pool. It keeps its identity and all that it knows. Once
-// brokers have taken it, it also keeps its name.
+// ReplaceToken gives a host in a pool a new token for that pool. The host keeps its identity and state. Once brokers
+// have accepted its enrolment, it must also keep its name.
 func (s *Spool) ReplaceToken(data []byte) error {
 	old, err := s.LoadEnrolment()
 	if err != nil {
 		return err
 	}
 	next, err := checkTokenFile(data)
-	switch token := next.TokenBody; {
+	token := next.TokenBody
+	switch {
 	case err != nil:
 		return err
 	case token.Pool == "" || token.Pool != old.TokenBody.Pool || next.Chain.Place(old.Chain.Ref()) != policy.Known:

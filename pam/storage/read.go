@@ -25,7 +25,7 @@ func readDisk[T any](s *Spool, read func() (T, error)) (T, error) {
 	return Wait(&s.reads, read)
 }
 
-// maxFile is the largest spool file in bytes that is read: a dossier of a thousand decisions fits.
+// maxFile is the size limit in bytes for reading a file. A grant proof with a thousand decisions fits.
 const maxFile = 8 << 20
 
 // maxHistory is the same for the files with a policy history.
@@ -47,7 +47,8 @@ func (s *Spool) Read(parts ...string) ([]byte, error) {
 		if !errors.Is(err, ErrHung) {
 			return data, err
 		}
-		if c = s.known.file(path); c == nil {
+		c = s.known.file(path)
+		if c == nil {
 			s.failedRead.Store(new(err))
 			return nil, &fs.PathError{Op: "open", Path: s.Path(path), Err: err}
 		}
@@ -94,7 +95,10 @@ func (s *Spool) List(dir string) ([]string, error) {
 	if err != nil && (len(changes) == 0 || !errors.Is(err, fs.ErrNotExist)) {
 		return nil, fmt.Errorf("state directory: %w", err)
 	}
-	names = slices.DeleteFunc(names, func(name string) bool { _, isChanged := changes[name]; return isChanged })
+	names = slices.DeleteFunc(names, func(name string) bool {
+		_, isChanged := changes[name]
+		return isChanged
+	})
 	for name, c := range changes {
 		if !c.isRemoved {
 			names = append(names, name)

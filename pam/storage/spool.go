@@ -19,31 +19,31 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Names in the spool directory.
+// Names in the state directory.
 const (
 	EnrolmentFile     = "enrolment.json"
 	identityFile      = "identity"
-	machineFile       = "machine"  // sha256 of the machine-id this spool belongs to
-	EnrolledFile      = "enrolled" // exists once a broker has taken the enrolment
+	machineFile       = "machine"  // sha256 of the machine-id this state directory belongs to
+	EnrolledFile      = "enrolled" // exists once a broker has accepted the enrolment
 	NewestPolicyFile  = "newest"   // the newest policy revision ever verified here
 	AppliedPolicyFile = "in-step"  // the policy revision that was last applied to /etc
-	// what custodians signed in place of the stewards, and when this host first saw it
+	// the policy revision that is waiting for its delay, and when this host first saw it
 	AnnouncedFile  = "announced.json"
 	LogIndexFile   = "reached"      // the newest log index that a broker ever named
 	rulesFile      = "rules"        // written by 0.1.0 only
-	CheckpointFile = "checkpoint"   // the newest checkpoint of the brokers' record that was verified here
+	CheckpointFile = "checkpoint"   // the newest checkpoint of the audit log that was verified here
 	EpochFile      = "epoch.json"   // the newest restore of the brokers that was verified here
 	RemovalFile    = "removal.json" // an operator's removal of this host: nothing may start any more
 	// the highest report number that may have been used
 	sequenceFile           = "sequence"
 	SumsFile               = "sums.json"        // reports past the daily budget, summed up
-	ContactFile            = "heard"            // when a broker last sent a valid beat
-	NeedsListFile          = "needs-list"       // exists while this host may have forgotten an end, until a broker has sent its list
+	ContactFile            = "heard"            // when a broker last sent a valid heartbeat
+	NeedsListFile          = "needs-list"       // exists while a revocation may be lost, until a broker lists the active grants
 	SudoTakenFile          = "sudo-taken.json"  // what was taken from sudo's log and is not reported yet
 	SudoBackupFile         = "sudo-backup.json" // the lines of sudo's log in /run that are not reported yet
 	NewestTimeFile         = "floor"            // the newest time that this host has seen
 	CertainTimeFile        = "certain"          // a time that has come even if this host's clock is wrong
-	ForgottenFile          = "forgotten.json"   // stands in for deleted tombstones
+	ForgottenFile          = "forgotten.json"   // a summary of deleted tombstones
 	PolicyDir              = "policy"
 	historyDir             = "history"
 	DossierDir             = "dossiers"
@@ -59,19 +59,19 @@ const (
 	BlockCountFile = "blocked-count" // how many keys are blocked, so that a lost list is noticed after a reboot
 )
 
-// Spool is the directory in which the host saves what it must remember. It is safe for concurrent use. Each write is
-// atomic; a caller that needs several writes to agree with its memory holds a lock of its own.
+// Spool is the host's state directory. It is safe for concurrent use. Each write is atomic; a caller that needs several
+// writes to agree with its memory holds a lock of its own.
 type Spool struct {
 	dir string
 	log *slog.Logger
 	now func() time.Time
 
-	// writing is held while the disk is changed. Only calls that writes runs take it, so nobody waits long for it.
+	// writing is held while the disk is changed. The agent takes it only through writes, which limits the wait.
 	writing       sync.Mutex
 	writes, reads Waiter
 	limitsReads   atomic.Bool           // see LimitReads
 	failedRead    atomic.Pointer[error] // the last read that says nothing about its file; see Load
-	needsReserve  atomic.Bool           // the room for ends may have shrunk
+	needsReserve  atomic.Bool           // the disk space that is reserved for revocations may have shrunk
 
 	// numbering guards the numbers of reports: the last that was used, and the last that the disk says is used.
 	numbering                  sync.Mutex
@@ -83,7 +83,7 @@ type Spool struct {
 	known   known
 }
 
-// NewSpool makes the directories of a spool in dir, which must be on a persistent disk.
+// NewSpool creates the state directory dir and its subdirectories. It must be on a persistent disk.
 func NewSpool(dir string, log *slog.Logger, now func() time.Time) (*Spool, error) {
 	for _, sub := range []string{"", PolicyDir, historyDir, DossierDir, TombstoneDir, ReportDir, PrivilegesDir, forkDir, AsideDir} {
 		if err := os.MkdirAll(filepath.Join(dir, sub), 0o700); err != nil {
@@ -100,7 +100,7 @@ func NewSpool(dir string, log *slog.Logger, now func() time.Time) (*Spool, error
 	return &Spool{dir: dir, log: log, now: now}, nil
 }
 
-// Path returns the path of a file in the spool.
+// Path returns the path of a file in the state directory.
 func (s *Spool) Path(parts ...string) string {
 	return filepath.Join(append([]string{s.dir}, parts...)...)
 }
@@ -179,7 +179,7 @@ func (s *Spool) PutNumber(name string, n uint64) error {
 	return s.Put([]byte(strconv.FormatUint(n, 10)+"\n"), name)
 }
 
-// ReadProof reads a file that holds one signed statement.
+// ReadProof reads a file that holds one signed message.
 func (s *Spool) ReadProof(parts ...string) (statement.Proof, error) {
 	data, err := s.Read(parts...)
 	if err != nil {

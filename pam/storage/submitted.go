@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// submittedDir holds the newest reports of entries that brokers have taken. They show what need not be reported
-	// again, and what a restore has lost.
+	// submittedDir holds the newest reports of break-glass and console sessions that brokers have accepted. They show
+	// what need not be reported again, and what a restore has lost.
 	submittedDir = "recorded"
-	// maxSubmitted is how many it holds; then the oldest goes. An entry has two reports: its start and its end.
+	// maxSubmitted is how many reports are kept. A session has two: its start and its end.
 	maxSubmitted = 256
 )
 
@@ -25,14 +25,15 @@ const submittedFormat = "%08d-%020d.json"
 
 func (r LogPosition) fileName() string { return fmt.Sprintf(submittedFormat, r.Epoch, r.Index) }
 
-// PutSubmitted saves a report that brokers have taken.
+// PutSubmitted saves a report that brokers have accepted.
 func (s *Spool) PutSubmitted(at LogPosition, report statement.Proof) error {
 	data, err := json.Marshal(report)
 	if err != nil {
 		return err
 	}
 	all, err := s.ListSubmitted()
-	for _, old := range all[:max(0, len(all)+1-maxSubmitted)] {
+	excess := max(0, len(all)+1-maxSubmitted)
+	for _, old := range all[:excess] {
 		s.Discard(submittedDir, old.fileName())
 	}
 	s.Keep(data, submittedDir, at.fileName())
@@ -49,7 +50,8 @@ func (s *Spool) ListSubmitted() ([]LogPosition, error) {
 	var all []LogPosition
 	for _, name := range names {
 		var at LogPosition
-		if _, err := fmt.Sscanf(name, submittedFormat, &at.Epoch, &at.Index); err == nil && at.fileName() == name {
+		_, err := fmt.Sscanf(name, submittedFormat, &at.Epoch, &at.Index)
+		if err == nil && at.fileName() == name {
 			all = append(all, at)
 		}
 	}

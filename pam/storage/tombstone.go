@@ -9,8 +9,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Tombstone records that the grant of one request is over: it opens nothing on this host again, whatever brokers show
-// later. When it is deleted, Forgotten takes its place.
+// Tombstone marks the grant of one request as ended. It never gives access on this host again, whatever brokers send
+// later. When the tombstone is deleted, Forgotten takes its place.
 type Tombstone struct {
 	How EndedHow       `json:"how"`
 	At  statement.Time `json:"at"`
@@ -18,7 +18,7 @@ type Tombstone struct {
 	Span broker.RequestSpan `json:"span,omitzero"`
 }
 
-// EndedHow is how a grant ended: one of the ways that brokers know, or "lapse" when its window was over.
+// EndedHow is how a grant ended: one of the ways that brokers know, or "lapse", the stored name for expiry.
 type EndedHow string
 
 // The ways in which the host itself ends a grant.
@@ -53,8 +53,8 @@ func (how EndedHow) PastTense() string {
 	}
 }
 
-// PutTombstone ends the grant of a request for ever. On a full disk it uses the reserved room. If that does not help, as
-// when there are no inodes, it deletes the grant's dossier: without one a later agent opens nothing either.
+// PutTombstone ends the grant of a request permanently. On a full disk it uses the reserved space. If that fails too,
+// as when there are no inodes, it deletes the grant proof, so that a later agent cannot open the grant from disk.
 func (s *Spool) PutTombstone(request statement.Hash, t Tombstone) error {
 	path := filepath.Join(TombstoneDir, request.String()+".json")
 	err := s.PutJSON(t, path)
@@ -96,12 +96,14 @@ func (s *Spool) readTombstone(name string) Tombstone {
 	return t
 }
 
-// addTombstones writes a tombstone for every end that a dossier contains, because a broker may show the dossier again
-// without it. On a host that was removed, it ends every grant.
+// addTombstones writes a tombstone for every end that a grant proof contains, because a broker may show the grant proof
+// again without it. On a host that was removed, it ends every grant.
 func (s *Spool) addTombstones(c Contents) error {
 	for _, d := range c.Dossiers {
 		request := d.Request.Hash()
-		if _, known := c.Tombstones[request]; known || d.Ended == nil && c.Removed == nil {
+		_, known := c.Tombstones[request]
+		isLive := d.Ended == nil && c.Removed == nil
+		if known || isLive {
 			continue
 		}
 		t := Tombstone{How: EndedByRevoke, At: statement.TimeOf(s.now())}
@@ -117,13 +119,16 @@ func (s *Spool) addTombstones(c Contents) error {
 	return nil
 }
 
-// addSpans gives each tombstone the span of its dossier, if that is still there. One without any span gets the widest.
+// addSpans gives each tombstone the span of its grant proof, if that is still there. One without any span gets the
+// widest.
 func (s *Spool) addSpans(c Contents) {
 	for request, t := range c.Tombstones {
 		if d, held := c.Dossiers[broker.StemOf(request)]; held {
 			t.Span = d.Span()
 		}
-		t.Span = cmp.Or(t.Span, broker.WidestSpan(cmp.Or(t.At, max(c.NewestTime, statement.TimeOf(s.now())))))
+		now := max(c.NewestTime, statement.TimeOf(s.now()))
+		endedAt := cmp.Or(t.At, now)
+		t.Span = cmp.Or(t.Span, broker.WidestSpan(endedAt))
 		c.Tombstones[request] = t
 	}
 }

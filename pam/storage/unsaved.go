@@ -26,7 +26,7 @@ type unsaved struct {
 	mayBeLost    bool   // an earlier agent may have had changes that have no copy
 
 	mu       sync.Mutex         // guards the rest, and the copies; never held while waiting for the disk
-	changes  map[string]*change // by path in the spool
+	changes  map[string]*change // by path in the state directory
 	uncopied map[string]bool
 	refusal  error     // why the disk last refused a change; nil once all are saved
 	busyPath string    // the file that is being written now
@@ -37,11 +37,12 @@ type unsaved struct {
 type change struct {
 	data          []byte
 	isRemoved     bool
-	mayUseReserve bool // although it is not an end
+	mayUseReserve bool // even though it does not take access away
 }
 
-// isEnd reports whether a file takes access away. Such files may use the reserved room, and are saved first.
-func isEnd(path string) bool {
+// removesAccess reports whether a file takes access away. Such files may use the reserved disk space, and are saved
+// first.
+func removesAccess(path string) bool {
 	first, _, _ := strings.Cut(path, "/")
 	return slices.Contains([]string{TombstoneDir, forkDir, NewestPolicyFile, EpochFile, RemovalFile, ForgottenFile}, first)
 }
@@ -66,7 +67,8 @@ func (s *Spool) keepUnsynced(path string, c change) {
 
 // Rename renames a file. It fails only if the file cannot be read.
 func (s *Spool) Rename(dir, from, to string) error {
-	from, to = filepath.Join(dir, from), filepath.Join(dir, to)
+	from = filepath.Join(dir, from)
+	to = filepath.Join(dir, to)
 	data, err := s.Read(from) // first, because a move that takes too long may still happen
 	if err == nil && s.move(from, to) != nil {
 		s.keep(to, change{data: data})
@@ -114,7 +116,8 @@ func (s *Spool) lockDisk(path string) (unlock func()) {
 	s.unsaved.setBusy(path)
 	return func() {
 		s.unsaved.mu.Lock()
-		s.unsaved.busyPath, s.unsaved.busyFrom = "", time.Time{}
+		s.unsaved.busyPath = ""
+		s.unsaved.busyFrom = time.Time{}
 		s.unsaved.mu.Unlock()
 		s.writing.Unlock()
 	}
@@ -153,7 +156,7 @@ func (s *Spool) save(path string, syncsDir bool) error {
 	switch {
 	case c.isRemoved:
 		err = s.removeFile(path, syncsDir)
-	case c.mayUseReserve || isEnd(path):
+	case c.mayUseReserve || removesAccess(path):
 		err = s.withReserve(func() error { return s.writeFile(path, c.data, syncsDir) })
 	default:
 		err = s.writeFile(path, c.data, syncsDir)
@@ -186,7 +189,8 @@ func (s *Spool) save(path string, syncsDir bool) error {
 }
 
 func (s *Spool) removeFile(path string, syncsDir bool) error {
-	switch _, err := os.Lstat(s.Path(path)); {
+	_, err := os.Lstat(s.Path(path))
+	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil // a read-only disk refuses even to remove this
 	case s.isTombstoneNeeded(path):
@@ -232,7 +236,8 @@ func (s *Spool) checkSameEnrolment() error {
 func (u *unsaved) setBusy(path string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.busyPath, u.busyFrom = path, time.Now()
+	u.busyPath = path
+	u.busyFrom = time.Now()
 }
 
 // get returns the unsaved change of a file, or nil.

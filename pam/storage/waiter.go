@@ -31,13 +31,15 @@ func Wait[T any](w *Waiter, call func() (T, error)) (T, error) {
 	}
 	var err error
 	var isDone, isAbandoned bool // guarded by mu
-	began, done := time.Now(), make(chan struct{})
+	began := time.Now()
+	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		result, err = call()
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if isDone = true; isAbandoned {
+		isDone = true
+		if isAbandoned {
 			w.overdue--
 		}
 	}()
@@ -56,7 +58,8 @@ func Wait[T any](w *Waiter, call func() (T, error)) (T, error) {
 	if isDone {
 		return result, err
 	}
-	if w.overdue++; w.overdue == 1 {
+	w.overdue++
+	if w.overdue == 1 {
 		w.since = began
 	}
 	isAbandoned = true

@@ -22,7 +22,7 @@ const (
 	briefWait = 100 * time.Millisecond
 )
 
-// directory asks the name service for uids. While that is slow, its last answer for a name still counts.
+// directory looks up uids in the name service. While that is slow, it uses the last answer for each name.
 type directory struct {
 	ask   func(statement.Account) (uint32, error)
 	slots chan struct{}
@@ -32,7 +32,7 @@ type directory struct {
 	last    map[statement.Account]uint32
 }
 
-// lookup is one call, which all who want that name share.
+// lookup is one call into libc, which concurrent callers for the same name share.
 type lookup struct {
 	begun time.Time
 	done  chan struct{} // closed when uid and err are set
@@ -41,8 +41,12 @@ type lookup struct {
 }
 
 func newDirectory(ask func(statement.Account) (uint32, error)) *directory {
-	return &directory{ask: ask, slots: make(chan struct{}, maxLookups), pending: map[statement.Account]*lookup{},
-		last: map[statement.Account]uint32{}}
+	return &directory{
+		ask:     ask,
+		slots:   make(chan struct{}, maxLookups),
+		pending: map[statement.Account]*lookup{},
+		last:    map[statement.Account]uint32{},
+	}
 }
 
 func askLibc(account statement.Account) (uint32, error) {

@@ -23,13 +23,14 @@ var ErrNoAccount = errors.New("no such account on this host")
 // Getent is the path of getent(1), which asks the name service as sshd and sudo do.
 type Getent string
 
-// Account returns the account that a name leads to, under the name that its uid has. A directory may know one account
-// by many spellings, and sudo matches its rules against this one.
+// Account resolves a name to an account, and returns it under the canonical name of its uid. A directory may know one
+// account by many spellings, and sudo matches its rules against this one.
 func (g Getent) Account(ctx context.Context, name statement.Account) (Account, error) {
 	found, err := g.passwd(ctx, []string{string(name)})
 	if err == nil && len(found) == 1 {
 		uid := found[0].UID
-		if found, err = g.passwd(ctx, []string{strconv.FormatUint(uint64(uid), 10)}); len(found) == 1 && found[0].UID == uid {
+		found, err = g.passwd(ctx, []string{strconv.FormatUint(uint64(uid), 10)})
+		if len(found) == 1 && found[0].UID == uid {
 			return found[0], nil
 		}
 	}
@@ -57,7 +58,8 @@ func (g Getent) Accounts(ctx context.Context, names []statement.Account) (all Pa
 
 func (g Getent) passwd(ctx context.Context, keys []string) (Passwd, error) {
 	const someNotFound = 2 // getent's exit code
-	out, err := Runner{Timeout: NameServiceTimeout}.Run(ctx, string(g), append([]string{"passwd", "--"}, keys...)...)
+	args := append([]string{"passwd", "--"}, keys...)
+	out, err := Runner{Timeout: NameServiceTimeout}.Run(ctx, string(g), args...)
 	exit, hasRun := errors.AsType[*exec.ExitError](err)
 	switch {
 	case err == nil, hasRun && exit.ExitCode() == someNotFound:
@@ -80,8 +82,9 @@ func IsLocalSystemAccount(name string) bool {
 	return found && account.IsSystem()
 }
 
-// IsSystem reports whether no person has this account: its uid is one that Linux systems reserve, or it has no shell.
+// IsSystem reports whether this is a system account rather than a user's own.
 func (a Account) IsSystem() bool {
-	return a.UID < 1000 || a.UID == 65534 || a.UID == 65535 || a.UID >= 1<<32-2 ||
-		strings.HasSuffix(a.Shell, "/nologin") || strings.HasSuffix(a.Shell, "/false")
+	hasReservedUID := a.UID < 1000 || a.UID == 65534 || a.UID == 65535 || a.UID >= 1<<32-2
+	hasNoShell := strings.HasSuffix(a.Shell, "/nologin") || strings.HasSuffix(a.Shell, "/false")
+	return hasReservedUID || hasNoShell
 }

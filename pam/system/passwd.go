@@ -133,7 +133,8 @@ func (u *UIDs) local(account statement.Account) (uint32, bool) {
 		if err != nil {
 			return 0, false
 		}
-		u.seen, u.byName = now, map[statement.Account]uint32{}
+		u.seen = now
+		u.byName = map[statement.Account]uint32{}
 		for _, a := range accounts {
 			u.byName[statement.Account(a.Name)] = a.UID
 		}

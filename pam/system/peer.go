@@ -53,7 +53,8 @@ func SocketPeer(fd int) (*Peer, error) {
 // process still lives.
 func (p *Peer) ReadRealUID() error {
 	info := unix.PidfdInfo{Mask: unix.PIDFD_INFO_CREDS}
-	if err := unix.IoctlPidfdInfo(p.Pidfd, &info); err == nil && info.Mask&unix.PIDFD_INFO_CREDS != 0 {
+	err := unix.IoctlPidfdInfo(p.Pidfd, &info)
+	if err == nil && info.Mask&unix.PIDFD_INFO_CREDS != 0 {
 		p.RealUID = info.Ruid
 		return nil
 	}

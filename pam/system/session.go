@@ -22,7 +22,7 @@ type Session struct {
 	Caller  statement.Account `json:"caller,omitzero"` // of sudo: the account that ran it
 	// of sudo: wall time in nanoseconds at which it asked for the session
 	Asked int64 `json:"asked,omitzero"`
-	// of sudo: its own command line, as /proc has it. Its caller chose it, so it decides nothing.
+	// of sudo: its command line from /proc, which the caller chose and which is unverified
 	Cmdline string `json:"-"`
 
 	Record     policy.Record `json:"record,omitzero"`     // whether it should have a recording

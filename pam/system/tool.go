@@ -22,7 +22,7 @@ type Runner struct {
 	Attr    *syscall.SysProcAttr
 }
 
-// Run returns a tool's output, also if it fails. The error has the command line and all that the tool printed.
+// Run returns a tool's output, even if it fails. The error has the command line and all that the tool printed.
 func (r Runner) Run(ctx context.Context, tool string, args ...string) ([]byte, error) {
 	if r.Timeout > 0 {
 		var cancel context.CancelFunc
@@ -37,13 +37,16 @@ func (r Runner) Run(ctx context.Context, tool string, args ...string) ([]byte, e
 	}
 	var out, errs bytes.Buffer
 	cmd.Env = append([]string{"LC_ALL=C", "PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, r.Env...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = bytes.NewReader(r.Stdin), &out, &errs, r.Attr
+	cmd.Stdin = bytes.NewReader(r.Stdin)
+	cmd.Stdout = &out
+	cmd.Stderr = &errs
+	cmd.SysProcAttr = r.Attr
 	if r.Stderr {
 		cmd.Stderr = &out
 	}
 	if err := cmd.Run(); err != nil {
-		return out.Bytes(), fmt.Errorf("%s: %w: %s", strings.Join(cmd.Args, " "), err,
-			bytes.TrimSpace(append(errs.Bytes(), out.Bytes()...)))
+		printed := bytes.TrimSpace(append(errs.Bytes(), out.Bytes()...))
+		return out.Bytes(), fmt.Errorf("%s: %w: %s", strings.Join(cmd.Args, " "), err, printed)
 	}
 	return out.Bytes(), nil
 }
