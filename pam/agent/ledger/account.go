@@ -6,23 +6,29 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Stewards sign the account of a listed person. That of anybody else is a claim in a token, and may be another spelling
-// of postgres. So such a grant has no account here, and nothing that goes to one, until the agent has checked the claim.
+// Stewards sign a listed user's account name. Any other user's account name is a claim in an ID token, and could be an
+// alias of a service account such as postgres. So until the agent has checked the claim, such a grant has no own
+// account, and none of the Unix groups or sudo rules that would apply to one.
 
-// withoutClaimedAccount takes from a proved grant the account that no steward has signed, or that may have to be made.
+// withoutClaimedAccount removes a proved grant's own account if no steward signed it, or if it may have to be created.
 func (g Grant) withoutClaimedAccount(doc *policy.Document) Grant {
-	if _, listed := doc.People[g.Person]; listed && g.OwnAccount != policy.OwnAccountCreate || g.Refused != nil {
+	_, listed := doc.People[g.Person]
+	needsNoCheck := listed && g.OwnAccount != policy.OwnAccountCreate
+	if needsNoCheck || g.Refused != nil {
 		return g
 	}
 	claim := g.Grant
-	if claim.Account != "" { // a machine has none
+	if claim.Account != "" { // a CI job has none
 		g.Claim = &claim
 	}
 	return g.withAccount(claim, "")
 }
 
+// withAccount sets the holder's own account, and keeps the Unix groups and sudo rules that have an account to apply to.
 func (g Grant) withAccount(claim broker.Grant, account statement.Account) Grant {
-	g.Account, g.Sudo, g.Groups = account, claim.Sudo, claim.Groups
+	g.Account = account
+	g.Sudo = claim.Sudo
+	g.Groups = claim.Groups
 	if account == "" {
 		g.Groups = nil
 	}
@@ -32,7 +38,7 @@ func (g Grant) withAccount(claim broker.Grant, account statement.Account) Grant 
 	return g
 }
 
-// withAccountOf keeps the outcome of the check when a dossier is proved again. The agent checks again after a revision.
+// withAccountOf keeps the result of the check when a grant is proved again. The agent repeats it after a revision.
 func (g Grant) withAccountOf(before Grant) Grant {
 	if g.Claim == nil || before.Claim == nil || g.Claim.Account != before.Claim.Account {
 		return g
@@ -41,7 +47,7 @@ func (g Grant) withAccountOf(before Grant) Grant {
 	return g.withAccount(*g.Claim, before.Account)
 }
 
-// SetAccount says which account of this host a grant's claim leads to; "" if it leads to none that the holder may have.
+// SetAccount stores the account that a grant's claim resolves to on this host, or "" if the holder may use none.
 func (l *Ledger) SetAccount(stem broker.Stem, claimed, account statement.Account) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -54,7 +60,7 @@ func (l *Ledger) SetAccount(stem broker.Stem, claimed, account statement.Account
 	l.changed.Set()
 }
 
-// Claims returns the grants that have not ended and whose holder's account is a claim, those that end first in front.
+// Claims returns the grants that have not ended and whose holder's account is a claim, sorted by expiry.
 func (l *Ledger) Claims() (found []Grant) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -52,8 +52,8 @@ func (r *Receiver) takeAnnounced(p statement.Proof, inForce bool) error {
 	return err
 }
 
-// firstSeen returns since when this host knows a revision. It reads that from disk, so that a restarted agent does
-// not wait from the start again.
+// firstSeen returns a revision with the time at which this host first saw it. That time is saved, so that restarting
+// the agent does not restart the delay.
 func (l *Ledger) firstSeen(p statement.Proof, early *policy.Announced) *announced {
 	var noted announced
 	data, err := l.spool.Read(storage.AnnouncedFile)
@@ -67,7 +67,8 @@ func (l *Ledger) firstSeen(p statement.Proof, early *policy.Announced) *announce
 	if noted.Boot != l.config.BootID {
 		noted.Since = wholeSeconds(contactAt(noted.Seen, l.clock).Boot)
 	}
-	noted.delay, noted.byStewards = early.Delay.Std(), len(early.Stewards) > 0
+	noted.delay = early.Delay.Std()
+	noted.byStewards = len(early.Stewards) > 0
 	return &noted
 }
 
@@ -87,8 +88,8 @@ func (a *announced) remaining(c clock.Clock) time.Duration {
 
 func wholeSeconds(d time.Duration) statement.Seconds { return statement.Seconds(d / time.Second) }
 
-// followAnnounced adopts the announced revision once brokers have done so and its delay is over here. Everything is
-// then requested again, because this host could not check what came meanwhile under that revision.
+// followAnnounced adopts the announced revision once brokers have done so and its delay is over here. It then restarts
+// the stream, because this host could not verify the grants that arrived under that revision in the meantime.
 func (r *Receiver) followAnnounced() error {
 	if r.announced == nil || !r.announced.inForce || r.announced.remaining(r.ledger.clock) > 0 {
 		return nil

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// Contact is when this host last had a valid beat from a broker, on both clocks, so that setting the wall clock back
-// does not make a contact newer. The zero value means never.
+// Contact is when this host last had a valid heartbeat from a broker, on both clocks, so that setting the wall clock
+// back does not make a contact newer. The zero value means never.
 type Contact struct {
 	Wall statement.Time
 	Boot time.Duration // the same moment on this boot's boottime clock
@@ -32,10 +32,11 @@ func (l *Ledger) loadContact(inSpool statement.Time) (Contact, error) {
 	return Contact{Wall: inSpool, Boot: boot}, err
 }
 
-// takeBeat completes the list, and counts the beat as contact unless this host may have missed an end, is behind
-// the broker's policy, or doubts the broker's record or clock.
+// takeBeat handles a heartbeat, which completes the list of grants. It updates the last contact, unless this host may
+// have missed a revocation, is behind the broker's policy, or cannot verify the broker's audit log or clock.
 func (s *Stream) takeBeat(frame watch.Frame) error {
-	r, l := s.receiver, s.receiver.ledger
+	r := s.receiver
+	l := r.ledger
 	if frame.Index != nil {
 		s.completeList(*frame.Index)
 	}
@@ -43,18 +44,24 @@ func (s *Stream) takeBeat(frame watch.Frame) error {
 		return err
 	}
 	r.warnOfDelay()
-	if r.skipped.mayLackEnd || r.takeCheckpoint(frame.Checkpoint, s.auditLog) != nil {
-		return nil // both were logged
+	if r.skipped.mayLackEnd {
+		return nil // already logged
 	}
-	if a := r.announced; a != nil && a.inForce && a.byStewards {
+	if r.takeCheckpoint(frame.Checkpoint, s.auditLog) != nil {
+		return nil // already logged
+	}
+	awaitsStewardsDelay := r.announced != nil && r.announced.inForce && r.announced.byStewards
+	if awaitsStewardsDelay {
 		return nil // a contact would start the delay anew for each later revision that this host has missed
 	}
 
 	now := l.clock.Now()
 	skew := now.Sub(frame.Beat)
-	contact, isContact := contactAt(now, l.clock), max(skew, -skew) <= broker.MaxAhead
+	contact := contactAt(now, l.clock)
+	isContact := max(skew, -skew) <= broker.MaxAhead
 	l.mu.Lock()
-	l.skew, l.rules = skew, int64(frame.Rules)
+	l.skew = skew
+	l.rules = int64(frame.Rules)
 	if isContact {
 		l.contact = contact
 	}
@@ -78,10 +85,11 @@ const skewPatience = 12 * time.Second
 // writePause is the time between two writes to disk or journal that a broker can cause.
 const writePause = time.Second
 
-// saveContact writes the time of the last contact and the log index. These writes also show within a beat that the disk
-// has failed.
+// saveContact writes the time of the last contact and the log index. These writes also show within a heartbeat that the
+// disk has failed.
 func (r *Receiver) saveContact(contact Contact) {
-	l, now := r.ledger, r.ledger.clock.Boot()
+	l := r.ledger
+	now := l.clock.Boot()
 	if r.contactSavedAt != 0 && now-r.contactSavedAt < writePause {
 		return
 	}
@@ -94,5 +102,5 @@ func (r *Receiver) saveContact(contact Contact) {
 	}
 }
 
-// strictLimit is the greatest age of the last contact under `offline: strict`: three beats.
+// strictLimit is the greatest age of the last contact under `offline: strict`: three heartbeats.
 const strictLimit = 15 * time.Second

@@ -11,17 +11,18 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// takeDossier adds what a broker shows to what is known of the same request. A dossier that proves nothing yet is saved
-// too: a policy revision that comes later may change that.
+// takeDossier merges a grant proof from a broker with what this host has for the same request. It also saves one that
+// does not verify yet, because a later policy revision may change that.
 func (r *Receiver) takeDossier(d broker.Dossier) error {
-	l, stem := r.ledger, d.Stem()
+	l := r.ledger
+	stem := d.Stem()
 	if d.Ended != nil {
 		t := storage.Tombstone{How: storage.HowEnded(d.Ended.How), At: d.Ended.At, Span: d.Span()}
 		if err := r.takeEnded(d.Request.Hash(), t); err != nil {
 			return err
 		}
-		// The tombstone ends the grant. With the end in it, the dossier would no longer prove whose grant it was, which
-		// reports of what ran under it still need.
+		// The tombstone ends the grant. With the end merged in, the proof would no longer show whose grant it was, and
+		// the reports about its sessions still need that.
 		if g, known := l.Lookup(stem); known && g.Refused == nil {
 			return nil
 		}
@@ -35,7 +36,7 @@ func (r *Receiver) takeDossier(d broker.Dossier) error {
 	return err
 }
 
-// addDossier saves and proves a dossier, unless it may be of a request whose tombstone was forgotten.
+// addDossier verifies and saves a grant proof, unless it could replay a request whose tombstone has been deleted.
 func (l *Ledger) addDossier(d broker.Dossier) (forgotten bool, err error) {
 	l.saving.Lock()
 	defer l.saving.Unlock()
@@ -43,7 +44,9 @@ func (l *Ledger) addDossier(d broker.Dossier) (forgotten bool, err error) {
 		if d, err = broker.Merge(held, d); err != nil {
 			return false, nil // another request with the same stem: the first one stays
 		}
-		if had, has := encodeDossier(held), encodeDossier(d); bytes.Equal(had, has) || len(has) > watch.MaxFrame {
+		had := encodeDossier(held)
+		has := encodeDossier(d)
+		if bytes.Equal(had, has) || len(has) > watch.MaxFrame {
 			return false, nil // nothing new, or larger than any frame of a broker
 		}
 	} else if l.forgotten.Covers(d.Span()) {
@@ -52,8 +55,8 @@ func (l *Ledger) addDossier(d broker.Dossier) (forgotten bool, err error) {
 	return false, l.proveAndSave(d, true)
 }
 
-// proveAndSave proves a dossier, and holds it once it is saved with the keys that proved it. One that is not new is
-// saved only if it proves a grant now. The caller holds saving.
+// proveAndSave verifies a grant proof, saves it with the provider keys that verified it, and only then adds it to the
+// ledger. One that is not new is saved only if it verifies now. The caller holds saving.
 func (l *Ledger) proveAndSave(d broker.Dossier, isNew bool) error {
 	before, _ := l.Lookup(d.Stem())
 	proved := l.proveWithCopies(d, before.kept) // without mu, so that answers do not wait for the signatures
@@ -84,7 +87,7 @@ func (l *Ledger) dossierOf(stem broker.Stem) (d broker.Dossier, known bool) {
 	return broker.Dossier{}, false
 }
 
-// encodeDossier returns a dossier as the spool saves it.
+// encodeDossier returns a grant proof as JSON.
 func encodeDossier(d broker.Dossier) []byte {
 	data, _ := json.Marshal(d) // no error: it was read from JSON
 	return data

@@ -12,18 +12,18 @@ import (
 // enforcingPatience is how long an answer to sshd or sudo waits for the disk, once.
 const enforcingPatience = 250 * time.Millisecond
 
-// IsEnforcing looks at the disk each time. While the disk hangs, the last answer stays valid.
+// IsEnforcing reports whether this host enforces. It reads the disk each time, and uses the last result if that hangs.
 func (l *Ledger) IsEnforcing() bool {
-	is, err := storage.Wait(&l.enforcingDisk, func() (bool, error) { return l.readEnforcing(), nil })
+	enforcing, err := storage.Wait(&l.enforcingDisk, func() (bool, error) { return l.readEnforcing(), nil })
 	if err != nil {
 		return l.wasEnforcing.Load()
 	}
-	l.wasEnforcing.Store(is)
-	return is
+	l.wasEnforcing.Store(enforcing)
+	return enforcing
 }
 
-// readEnforcing follows the same rule as the C module: this host only observes when the directory is plainly absent, and
-// not when it cannot be read.
+// readEnforcing fails closed, like the PAM module: the host is in observe mode only if the directory does not exist,
+// and not if it cannot be read.
 func (l *Ledger) readEnforcing() bool {
 	_, err := os.Lstat(l.config.EnforcingDir)
 	return !errors.Is(err, fs.ErrNotExist)

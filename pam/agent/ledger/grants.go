@@ -15,81 +15,87 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// Grant is what the ledger knew about one request when it was asked. Whether it may start something is decided with a
-// Snapshot.
+// Grant is a copy of what the ledger knows about one request. A Snapshot decides whether it may start a session.
 type Grant struct {
-	broker.Grant                    // as it applies to this host; beside ID and Stem, it counts only if Refused is nil
+	broker.Grant                    // as it applies to this host; if Refused is set, only ID and Stem are valid
 	Certified    statement.Time     // the end of its certificates; later than Until if an eligibility ends sooner here
-	Refused      error              // why its dossier proves no grant under the policy in force
+	Refused      error              // why its proof does not verify under the current policy
 	Tombstone    *storage.Tombstone // how it ended; set once and never changed
 	Unreported   bool               // it ended since this agent started, and MarkReported was not called yet
 
 	Claim          *broker.Grant // the grant with the account that a token claims; nil if none does. See account.go.
 	IsClaimChecked bool          // SetAccount was called for it
 
-	signers []statement.Key // of its statements, if it is proved; see CheckSigners
+	signers []statement.Key // the keys that signed its messages, if it is proved; see CheckSigners
 
 	// See signin.go.
-	kept    storage.ProviderKeys // that proved it
-	awaits  statement.IssuerName // it is refused, and this issuer's keys may change that
-	isAhead bool                 // it has the keys, and is dated ahead
+	kept    storage.ProviderKeys // the identity providers' keys that verified it
+	awaits  statement.IssuerName // it is refused, and this identity provider's keys may change that
+	isAhead bool                 // it has the keys, but is dated in the future
 }
 
-// heldDossier is a dossier that this host received, and what it proves. The ledger's mu guards it.
+// heldDossier is a grant proof that this host received, and what it proves. The ledger's mu guards it.
 type heldDossier struct {
 	dossier broker.Dossier
 	grant   Grant
 	heldAt  time.Duration // boottime at which this agent first held it
 
-	loggedReason string // why it opens nothing, as last logged
+	loggedReason string // why it gives no access, as last logged
 }
 
-// prove is the only way from a dossier to a grant. When the policy changes, every dossier is proved again.
+// prove is the only way from a grant proof to a grant. It runs again whenever the policy changes.
 func prove(chain policy.Chain, d broker.Dossier, kept storage.ProviderKeys, host broker.Host) Grant {
 	whole, err := broker.Prove(withKeptKeys(chain, kept), d)
 	g := Grant{Grant: whole.On(host), Certified: whole.Until, Refused: err, kept: kept}
-	g.Stem, g.ID = d.Stem(), d.Stem().Grant()
+	g.Stem = d.Stem()
+	g.ID = d.Stem().Grant()
 	if err == nil {
 		g.signers = broker.SignersOf(d)
 	}
 	return g.withoutClaimedAccount(chain.Current())
 }
 
-// hold puts a dossier into the ledger with what it proves. A grant that has ended stays ended. The caller holds mu.
+// hold puts a grant proof into the ledger with what it proves. A grant that has ended stays ended. The caller holds mu.
 func (l *Ledger) hold(d broker.Dossier, proved Grant) *heldDossier {
 	h := l.dossiers[proved.Stem]
 	if h == nil {
 		h = &heldDossier{heldAt: l.clock.Boot()}
 		l.dossiers[proved.Stem] = h
 	}
-	proved.Tombstone, proved.Unreported = h.grant.Tombstone, h.grant.Unreported
+	proved.Tombstone = h.grant.Tombstone
+	proved.Unreported = h.grant.Unreported
 	if t, ended := l.tombstones[d.Request.Hash()]; ended && proved.Tombstone == nil {
 		proved.Tombstone = &t
 	}
-	h.dossier, h.grant = d, proved.withAccountOf(h.grant)
+	h.dossier = d
+	h.grant = proved.withAccountOf(h.grant)
 	return h
 }
 
 // IsOver reports whether nothing may ever start under the grant again.
 func (g Grant) IsOver(now statement.Time) bool {
-	return g.Tombstone != nil || g.Refused == nil && now >= g.Until
+	hasExpired := g.Refused == nil && now >= g.Until
+	return g.Tombstone != nil || hasExpired
 }
 
-// EndedEarly reports whether the grant ended in another way than by the end of its window.
+// EndedEarly reports whether the grant ended for any reason other than expiry.
 func (g Grant) EndedEarly() bool {
 	return g.Tombstone != nil && g.Tombstone.How != storage.EndedByLapse
 }
 
 // IsExtensionOf reports whether the grant continues another without a gap. It is also true for an extension that has
-// lapsed, because a third grant may extend it in turn.
+// expired, because a third grant may extend it in turn.
 func (g Grant) IsExtensionOf(earlier broker.Grant, host broker.Host) bool {
-	return g.Refused == nil && !g.EndedEarly() && g.Extends == earlier.ID &&
-		SameHolder(g.Grant, earlier) && g.Role == earlier.Role &&
-		g.From <= earlier.Until && g.Until > earlier.Until && hostverify.CheckHost(g.Grant, host) == nil
+	isValid := g.Refused == nil && !g.EndedEarly()
+	isSameAccess := SameHolder(g.Grant, earlier) && g.Role == earlier.Role
+	continuesWindow := g.From <= earlier.Until && g.Until > earlier.Until
+	return isValid && g.Extends == earlier.ID && isSameAccess && continuesWindow &&
+		hostverify.CheckHost(g.Grant, host) == nil
 }
 
-// SameHolder reports whether what one grant started may use another. On a provider's word that takes the same key: the
-// provider can sign in under anybody's name and subject, and all jobs of a machine have one name.
+// SameHolder reports whether a session of one grant may use the other. If only an identity provider vouches for the
+// holder, the keys must match too: the provider can issue a token for any name and subject, and all CI jobs of a
+// workload identity share one name.
 func SameHolder(a, b broker.Grant) bool {
 	if a.SignIn.ProvidersWord() && b.SignIn.ProvidersWord() {
 		return a.Person == b.Person && a.SignIn.Key == b.SignIn.Key
@@ -97,7 +103,7 @@ func SameHolder(a, b broker.Grant) bool {
 	return a.Person == b.Person && !a.SignIn.ProvidersWord() && !b.SignIn.ProvidersWord()
 }
 
-// Stems returns the stems of all dossiers that the ledger holds, sorted.
+// Stems returns the stems of all grant proofs that the ledger holds, sorted.
 func (l *Ledger) Stems() []broker.Stem {
 	l.mu.RLock()
 	stems := slices.Collect(maps.Keys(l.dossiers))
@@ -106,7 +112,7 @@ func (l *Ledger) Stems() []broker.Stem {
 	return stems
 }
 
-// Lookup returns what is known about a request, also if it is refused or has ended.
+// Lookup returns what is known about a request, even if it is refused or has ended.
 func (l *Ledger) Lookup(stem broker.Stem) (g Grant, known bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -116,7 +122,7 @@ func (l *Ledger) Lookup(stem broker.Stem) (g Grant, known bool) {
 	return Grant{}, false
 }
 
-// Proved returns a grant that is proved and has not ended, or an error that says why it opens nothing.
+// Proved returns a grant that is proved and has not ended, or an error that says why it gives no access.
 func (l *Ledger) Proved(stem broker.Stem) (Grant, error) {
 	g, known := l.Lookup(stem)
 	switch {
@@ -134,8 +140,8 @@ func (l *Ledger) Proved(stem broker.Stem) (Grant, error) {
 	return g, nil
 }
 
-// Find returns the grants that are proved, have not ended and fit, those that end first in front. fits is called under
-// the ledger's lock, and must not call the ledger.
+// Find returns the grants that are proved, have not ended and satisfy fits, sorted by expiry. fits runs under the
+// ledger's lock, and must not call the ledger.
 func (l *Ledger) Find(fits func(broker.Grant) bool) []Grant {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -152,7 +158,8 @@ func (l *Ledger) Find(fits func(broker.Grant) bool) []Grant {
 func (l *Ledger) FindAmong(stems []broker.Stem, fits func(broker.Grant) bool) []Grant {
 	var found []Grant
 	for _, stem := range stems {
-		if g, known := l.Lookup(stem); known && g.Refused == nil && g.Tombstone == nil && fits(g.Grant) {
+		g, known := l.Lookup(stem)
+		if known && g.Refused == nil && g.Tombstone == nil && fits(g.Grant) {
 			found = append(found, g)
 		}
 	}
@@ -160,7 +167,9 @@ func (l *Ledger) FindAmong(stems []broker.Stem, fits func(broker.Grant) bool) []
 }
 
 func sortedByEnd(grants []Grant) []Grant {
-	slices.SortFunc(grants, func(a, b Grant) int { return cmp.Or(cmp.Compare(a.Until, b.Until), cmp.Compare(a.Stem, b.Stem)) })
+	slices.SortFunc(grants, func(a, b Grant) int {
+		return cmp.Or(cmp.Compare(a.Until, b.Until), cmp.Compare(a.Stem, b.Stem))
+	})
 	return grants
 }
 
@@ -182,7 +191,7 @@ func (l *Ledger) extensions() map[broker.GrantID][]broker.Stem {
 	return found
 }
 
-// ErrUnknownGrant ends the error about a grant of which the ledger holds nothing.
+// ErrUnknownGrant means that the ledger has no proof for a grant. Its text follows the grant's ID.
 var ErrUnknownGrant = errors.New("is not known to this host")
 
 func unknownGrant(stem broker.Stem) error {

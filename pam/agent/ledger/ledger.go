@@ -26,7 +26,7 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// Config is what a ledger needs of the machine. All fields are needed.
+// Config holds the ledger's dependencies. Every field is required.
 type Config struct {
 	Spool        *storage.Spool
 	RunDir       string             // /run/pim-ssh
@@ -43,9 +43,9 @@ type Config struct {
 
 // Ledger is everything that this host knows about grants. It is safe for concurrent use, and its methods return copies.
 //
-// The Receiver changes it, the agent (EndLapsed, Maintain, Prune, Reload, SetAccount), pam/uplink/follow (FetchKeys) and
-// pam/doctor/health (SetFindings, SetSudoError). The lock order is saving, then mu.
-// The only code of a caller that runs under one of them is the fits of Find.
+// It is changed by the Receiver, the agent (EndLapsed, Maintain, Prune, Reload, SetAccount), pam/uplink/follow
+// (FetchKeys) and pam/doctor/health (SetFindings, SetSudoError). The lock order is saving, then mu. The only callback
+// that runs under either lock is the one passed to Find.
 type Ledger struct {
 	config    Config
 	spool     *storage.Spool
@@ -60,10 +60,9 @@ type Ledger struct {
 	enforcingDisk storage.Waiter
 	wasEnforcing  atomic.Bool // when the disk last answered
 
-	// saving is held while the spool and memory change together, so that Reload and Prune never see one change without
-	// the other. It is held over signature checks and the spool's short waits for the disk;
-	// no answer to sshd or sudo waits for it. It guards
-	// forgotten.
+	// saving is held while disk and memory change together, so that Reload and Prune never see one change without the
+	// other. It is held during signature checks and short waits for the disk, so no answer to sshd or sudo may wait for
+	// it. It also guards forgotten.
 	saving    sync.Mutex
 	forgotten storage.Forgotten
 
@@ -71,16 +70,16 @@ type Ledger struct {
 	certain      certainTime
 	nextExpiryAt time.Duration // boottime of the next search for expired tombstones
 
-	// mu guards everything below. It is never held over a write to the spool, and over signature checks only when the
-	// policy changes.
+	// mu guards everything below. It is never held over a write to the state directory, and over signature checks only
+	// when the policy changes.
 	mu         sync.RWMutex
 	host       broker.Host
 	chain      policy.Chain
 	epoch      storage.Epoch
 	checkpoint *audit.Signed // the newest that was verified here; nil before the first
-	// A dossier is never dropped while something of its grant is on the machine.
+	// A grant proof is never dropped while its grant has units in systemd or files in /run.
 	dossiers   map[broker.Stem]*heldDossier
-	tombstones map[statement.Hash]storage.Tombstone // by request, also for requests whose dossier never came
+	tombstones map[statement.Hash]storage.Tombstone // by request, also for requests whose grant proof never came
 	contact    Contact
 	skew       statement.Seconds
 	rules      int64
@@ -93,17 +92,26 @@ type Ledger struct {
 	keyErrors  map[statement.IssuerName]error // of the last fetch
 }
 
-// Open takes the machine's one agent lock, reads the spool and proves every dossier in it. The caller calls Close.
+// Open locks out other agents, reads the state directory and verifies every grant proof in it. The caller calls Close.
 func Open(c Config) (*Ledger, error) {
 	lockFile, err := lockOutOtherAgents(c.RunDir)
 	if err != nil {
 		return nil, err
 	}
-	l := &Ledger{config: c, spool: c.Spool, clock: c.Clock, log: c.Log, lockFile: lockFile,
-		changed: clock.NewEvent(), policyChanged: clock.NewEvent(),
-		dossiers: map[broker.Stem]*heldDossier{}, warnings: map[finding.ID]finding.Finding{}}
+	l := &Ledger{
+		config:        c,
+		spool:         c.Spool,
+		clock:         c.Clock,
+		log:           c.Log,
+		lockFile:      lockFile,
+		changed:       clock.NewEvent(),
+		policyChanged: clock.NewEvent(),
+		dossiers:      map[broker.Stem]*heldDossier{},
+		warnings:      map[finding.ID]finding.Finding{},
+	}
 	var saved storage.Contents
-	if err = l.spool.TakeOver(c.RunDir); err == nil {
+	err = l.spool.TakeOver(c.RunDir)
+	if err == nil {
 		saved, err = l.spool.Load()
 	}
 	if err == nil {
@@ -121,11 +129,15 @@ func Open(c Config) (*Ledger, error) {
 
 	l.enforcingDisk.Patience = enforcingPatience
 	l.wasEnforcing.Store(l.readEnforcing())
-	l.enrolment, l.host, l.chain, l.epoch = saved.Enrolment, saved.Enrolment.Host, saved.Chain, saved.Epoch
+	l.enrolment = saved.Enrolment
+	l.host = saved.Enrolment.Host
+	l.chain = saved.Chain
+	l.epoch = saved.Epoch
 	l.checkpoint = l.loadCheckpoint(saved.Chain)
 	l.newestTime = saved.NewestTime
 	l.saveBoottime(contactFile, l.contact.Wall, l.contact.Boot) // so that the wall clock gives its age only once
-	l.tombstones, l.forgotten = saved.Tombstones, saved.Forgotten
+	l.tombstones = saved.Tombstones
+	l.forgotten = saved.Forgotten
 	if saved.NewestTimeRemoved {
 		l.rewindForgotten(l.clock.Now())
 	}
@@ -137,22 +149,31 @@ func Open(c Config) (*Ledger, error) {
 		l.log.Error("granting has stopped on this host", "why", saved.Removed, "try", storage.RemovedHint)
 	}
 	for stem, d := range saved.Dossiers {
-		l.logIfRefused(l.hold(d, l.proveSaved(saved, stem)))
+		h := l.hold(d, l.proveSaved(saved, stem))
+		l.logIfRefused(h)
 	}
-	l.keyCopies, l.keyErrors = l.loadKeyCopies(), map[statement.IssuerName]error{}
-	l.blocks = blocklist.Open(blocklist.Config{StateDir: filepath.Dir(c.EnforcingDir), RunDir: c.RunDir,
-		CountFile: l.spool.Path(storage.BlockCountFile), Hierarchies: c.Hierarchies, IsEnforcing: l.IsEnforcing,
-		Clock: c.Clock, Log: c.Log})
+	l.keyCopies = l.loadKeyCopies()
+	l.keyErrors = map[statement.IssuerName]error{}
+	l.blocks = blocklist.Open(blocklist.Config{
+		StateDir:    filepath.Dir(c.EnforcingDir),
+		RunDir:      c.RunDir,
+		CountFile:   l.spool.Path(storage.BlockCountFile),
+		Hierarchies: c.Hierarchies,
+		IsEnforcing: l.IsEnforcing,
+		Clock:       c.Clock,
+		Log:         c.Log,
+	})
 	l.blocks.Sync(l.chain.Current())
 
 	l.spool.Reserve()
 	l.saveNewestTime(max(l.newestTime, l.clock.Now()))
-	l.checkUpToDate() // after a write, which shows whether the disk takes any
+	l.checkUpToDate() // after a write, which shows whether the disk is writable
 	l.proveWaiting()
 	return l, nil
 }
 
-// lockOutOtherAgents makes a second agent exit: two would write the same spool, and open and end the same grants.
+// lockOutOtherAgents makes a second agent exit: two would write the same state directory, and open and end the same
+// grants.
 func lockOutOtherAgents(runDir string) (*os.File, error) {
 	if err := os.MkdirAll(runDir, 0o755); err != nil {
 		return nil, err
@@ -162,21 +183,20 @@ func lockOutOtherAgents(runDir string) (*os.File, error) {
 		return nil, err
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return nil, errors.Join(fmt.Errorf("another pim-hostd is already running on this machine (see systemctl "+
-			"status pim-hostd): %w", err),
-			f.Close())
+		err = fmt.Errorf("another pim-hostd is already running on this machine (see systemctl status pim-hostd): %w", err)
+		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil
 }
 
-// Close releases the agent lock, also when a child process that is just being started has the lock file open too.
+// Close releases the agent lock, even if a child process that is just being started has the lock file open too.
 func (l *Ledger) Close() error {
 	return errors.Join(unix.Flock(int(l.lockFile.Fd()), unix.LOCK_UN), l.lockFile.Close())
 }
 
 var errNotInSpool = errors.New("its grant proof is no longer in the state directory")
 
-// Reload takes the spool's present content into the ledger. It never walks the policy back and never forgets an end.
+// Reload reads the state directory again. It never returns to an older policy, and never forgets that a grant ended.
 func (l *Ledger) Reload() error {
 	defer l.proveWaiting()
 	l.saving.Lock()
@@ -185,7 +205,9 @@ func (l *Ledger) Reload() error {
 	if err != nil {
 		return err
 	}
-	if onDisk, known := saved.Chain.Ref().Revision, l.Chain().Ref().Revision; onDisk < known {
+	onDisk := saved.Chain.Ref().Revision
+	known := l.Chain().Ref().Revision
+	if onDisk < known {
 		return fmt.Errorf("the state directory has policy revision %d, which is older than the current revision %d", onDisk, known)
 	}
 	proved := map[broker.Stem]Grant{}
@@ -199,7 +221,9 @@ func (l *Ledger) Reload() error {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.chain, l.host.Labels, l.stops[policyBroken] = saved.Chain, saved.Enrolment.Host.Labels, saved.PolicyError
+	l.chain = saved.Chain
+	l.host.Labels = saved.Enrolment.Host.Labels
+	l.stops[policyBroken] = saved.PolicyError
 	l.newestTime = max(l.newestTime, saved.NewestTime)
 	if saved.Contact != 0 && saved.Contact != l.contact.Wall {
 		l.contact = contact
@@ -221,8 +245,7 @@ func (l *Ledger) Reload() error {
 	return nil
 }
 
-// Maintain does what is due by time alone: it advances the newest time seen. The agent's loop calls it at the start
-// of each round.
+// Maintain advances the newest time seen. The agent's loop calls it at the start of each round.
 func (l *Ledger) Maintain() {
 	l.spool.LimitReads() // the agent has started, and has read what it cannot do without
 	l.advanceCertainTime()
@@ -245,7 +268,7 @@ func (l *Ledger) Host() broker.Host {
 	return l.host
 }
 
-// Chain returns the policy in force.
+// Chain returns the current policy with its earlier revisions.
 func (l *Ledger) Chain() policy.Chain {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -20,8 +20,8 @@ type Snapshot struct {
 	Chain      policy.Chain
 	Epoch      storage.Epoch
 	Contact    Contact
-	Skew       statement.Seconds // how far this host's clock was ahead of the broker's at the last beat
-	Rules      int64             // version of the rules by which brokers decide, from the last beat; 0 before the first
+	Skew       statement.Seconds // how far this host's clock was ahead of the broker's at the last heartbeat
+	Rules      int64             // the version of the brokers' rules, from the last heartbeat; 0 before it
 	NewestTime statement.Time    // that this host has seen
 	Findings   Findings
 	needsList  bool // see disk.go
@@ -34,16 +34,27 @@ type Snapshot struct {
 // Snapshot returns what is known at this moment.
 func (l *Ledger) Snapshot() Snapshot {
 	l.mu.RLock()
-	s := Snapshot{Host: l.host, Chain: l.chain, Epoch: l.epoch, Contact: l.contact, Skew: l.skew, Rules: l.rules,
-		NewestTime: l.newestTime, Findings: l.findings, needsList: l.needsList,
-		Stopped: errors.Join(l.stops[:sudoUnsafe]...), Removed: l.stops[hostRemoved], SudoError: l.stops[sudoUnsafe]}
+	s := Snapshot{
+		Host:       l.host,
+		Chain:      l.chain,
+		Epoch:      l.epoch,
+		Contact:    l.contact,
+		Skew:       l.skew,
+		Rules:      l.rules,
+		NewestTime: l.newestTime,
+		Findings:   l.findings,
+		needsList:  l.needsList,
+		Stopped:    errors.Join(l.stops[:sudoUnsafe]...),
+		Removed:    l.stops[hostRemoved],
+		SudoError:  l.stops[sudoUnsafe],
+	}
 	l.mu.RUnlock()
 	s.Moment = l.clock.Moment()
 	return s
 }
 
-// MayStart returns an error if a grant may start nothing here and now. With MayStartPart and CheckSigners it is the
-// whole rule, except that the agent also checks that the grant's unit and timers exist.
+// MayStart returns an error if a grant cannot start a session on this host now. With MayStartPart and CheckSigners it
+// is the whole rule, except that the agent also checks that the grant's unit and timers exist.
 func (s Snapshot) MayStart(g broker.Grant) error {
 	if err := s.MayOpen(g); err != nil {
 		return err
@@ -73,8 +84,8 @@ func (s Snapshot) MayOpen(g broker.Grant) error {
 	return g.LiveOn(s.Host, s.Now())
 }
 
-// MayExtend returns an error if an extension, whose own window may lie ahead, may not prolong the grant before it: one
-// that could start nothing prolongs nothing.
+// MayExtend returns an error if an extension, whose own window may not have begun, must not prolong the sessions of the
+// grant before it. An extension that could not start a session must not prolong one either.
 func (s Snapshot) MayExtend(extension broker.Grant) error {
 	if err := s.checkGranting(); err != nil {
 		return err

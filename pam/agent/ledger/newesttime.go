@@ -13,21 +13,21 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// The ledger remembers the newest time that this host has seen, so that a clock that is set back starts nothing.
+// The ledger remembers the newest time that this host has seen, and refuses grants while the clock is set back from it.
 
-// certainTime is a time that has come even if this host's wall clock is wrong: the newest on which the host and a
-// broker agreed, plus what has passed since on the clock that nobody sets.
+// certainTime is a time that has passed even if this host's wall clock is wrong. It is the last time on which the host
+// and a broker agreed, plus the boottime that has elapsed since.
 type certainTime struct {
 	time  statement.Time // 0: no broker has agreed yet
 	boot  time.Duration  // the same moment on the boottime clock
 	saved statement.Time // what this agent last saved
 }
 
-// certainFile, in /run, has the certain time together with its boottime. So the time during which no agent runs counts
-// too, as long as the machine does not reboot.
+// certainFile, in /run, has the certain time together with its boottime. So the certain time also advances while no
+// agent runs, unless the host reboots.
 const certainFile = "certain-time.json"
 
-// loadCertainTime continues from the last agent of this boot, or else from the time in the spool.
+// loadCertainTime continues from the last agent of this boot, or else from the time in the state directory.
 func (l *Ledger) loadCertainTime(inSpool statement.Time) (certainTime, error) {
 	boot, err := l.loadBoottime(certainFile, inSpool, l.clock.Boot())
 	return certainTime{time: inSpool, boot: boot}, err
@@ -40,7 +40,7 @@ func (l *Ledger) saveCertainTime() {
 	l.saveBoottime(certainFile, c.time, c.boot)
 }
 
-// timeInBoot is the content of a file in /run that says at which boottime a time in the spool was current.
+// timeInBoot is the content of a file in /run that says at which boottime a time in the state directory was current.
 type timeInBoot struct {
 	Time     statement.Time `json:"time"`
 	BootID   string         `json:"boot_id"`
@@ -63,12 +63,13 @@ func (l *Ledger) loadBoottime(file string, t statement.Time, fallback time.Durat
 
 func (l *Ledger) saveBoottime(file string, t statement.Time, boot time.Duration) {
 	data, err := json.Marshal(timeInBoot{t, l.config.BootID, int64(boot)})
-	if l.logIfInvalid(err); err == nil {
-		_ = atomicfile.WriteNoSync(filepath.Join(l.config.RunDir, file), data) // or else the spool has the time
+	l.logIfInvalid(err)
+	if err == nil {
+		_ = atomicfile.WriteNoSync(filepath.Join(l.config.RunDir, file), data) // or else the state directory has the time
 	}
 }
 
-// raiseNewestTime follows the clock and the statements of grants.
+// raiseNewestTime advances the newest time seen, from the wall clock and the dates in proved grants.
 func (l *Ledger) raiseNewestTime() {
 	m := l.clock.Moment()
 	newest := m.Now()
@@ -98,22 +99,28 @@ func (l *Ledger) saveNewestTime(newest statement.Time) {
 	l.logIfInvalid(l.spool.PutTime(storage.NewestTimeFile, newest))
 }
 
-// advanceCertainTime keeps the certain time. It also lowers the newest time seen if only this host's clock ever showed
-// that time, and a broker agrees with the clock now: a clock that was ahead for a while must not keep everybody out
-// until its time comes. It never goes below the certain time, so a broker and a clock that is set back reopen nothing.
+// advanceCertainTime updates the certain time. It also lowers the newest time seen if only this host's clock ever
+// showed that time, and a broker agrees with the clock now. Otherwise a clock that was briefly ahead would lock
+// everyone out until that time. It never goes below the certain time, so even a compromised broker and a clock that is
+// set back cannot return to an earlier one.
 func (l *Ledger) advanceCertainTime() {
-	s, c := l.Snapshot(), &l.certain
+	s := l.Snapshot()
+	c := &l.certain
 	passed := (s.Boot - c.boot).Truncate(time.Second)
-	if c.boot += passed; c.time != 0 {
+	c.boot += passed
+	if c.time != 0 {
 		c.time = c.time.Add(statement.Seconds(passed / time.Second))
 	}
 	if s.Contact.Wall > c.time {
-		c.time, c.boot = s.Contact.Wall, s.Boot
+		c.time = s.Contact.Wall
+		c.boot = s.Boot
 	}
 	c.time = min(c.time, max(s.NewestTime, s.Now()))
 	agrees := s.Contact.Wall != 0 && s.Boot-s.Contact.Boot <= strictLimit &&
 		s.Wall.Sub(s.Contact.Wall.Std()).Abs() <= strictLimit
-	if latest := s.Now().Add(clock.MaxBehind); agrees && c.time <= latest && latest < s.NewestTime {
+	latest := s.Now().Add(clock.MaxBehind)
+	wasAhead := c.time <= latest && latest < s.NewestTime
+	if agrees && wasAhead {
 		lowered := max(s.Now(), c.time)
 		l.log.Warn("this machine's clock was ahead, and now matches the brokers' clocks again", "was", s.NewestTime, "now", lowered)
 		l.mu.Lock()
@@ -127,7 +134,7 @@ func (l *Ledger) advanceCertainTime() {
 	}
 }
 
-// rewindForgotten corrects what was forgotten under a time that turned out wrong.
+// rewindForgotten corrects the summary of deleted tombstones after the clock turned out to have been ahead.
 func (l *Ledger) rewindForgotten(now statement.Time) {
 	l.saving.Lock()
 	defer l.saving.Unlock()

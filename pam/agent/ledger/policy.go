@@ -11,8 +11,8 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// takePolicy adds a revision to the chain. It refuses and logs one that does not follow. After a fork nothing starts on
-// this host any more.
+// takePolicy verifies and adopts a revision. It logs and ignores one that is not a valid successor of the current
+// policy. Two signed revisions with the same number (a fork) stop all new sessions under grants on this host.
 func (r *Receiver) takePolicy(p statement.Proof) error {
 	l := r.ledger
 	var next policy.Chain
@@ -50,8 +50,8 @@ func (r *Receiver) takePolicy(p statement.Proof) error {
 	return r.followPolicy(next)
 }
 
-// TakeStewardsPolicies follows revisions from a source that is not known to be a broker, as far as stewards signed
-// them and they have no delay. The others count only from brokers, who announce them to everybody.
+// TakeStewardsPolicies adopts revisions from an unauthenticated source, as long as stewards signed them and they have
+// no delay. Other revisions are accepted only from brokers, which announce them to everyone.
 func (r *Receiver) TakeStewardsPolicies(proofs []statement.Proof) {
 	known := r.ledger.Chain()
 	newest := known.AdvanceUnverified(proofs)
@@ -62,15 +62,16 @@ func (r *Receiver) TakeStewardsPolicies(proofs []statement.Proof) {
 	}
 }
 
-// followPolicy saves a verified policy and uses it from now on. A grant that was proved before and is not any more ends
-// for good, as it does on brokers.
+// followPolicy saves a verified policy and uses it from now on. A grant that it no longer allows ends permanently, as
+// it does on brokers.
 func (r *Receiver) followPolicy(next policy.Chain) error {
 	l := r.ledger
 	l.saving.Lock()
 	var err error
 	if !maps.Equal(l.Chain().Current().Brokers, next.Current().Brokers) {
 		// A broker that was removed from the policy may have named any index, and the others must not seem behind it.
-		r.reachedIndex, r.savedIndex = 0, 0
+		r.reachedIndex = 0
+		r.savedIndex = 0
 		err = l.spool.PutNumber(storage.LogIndexFile, 0)
 	}
 	r.announced = nil
@@ -92,13 +93,15 @@ func (r *Receiver) followPolicy(next policy.Chain) error {
 	return nil
 }
 
-// proveAgain puts a policy in force, proves every dossier under it, and returns those that no longer prove a grant.
-// Answers wait meanwhile, so none of them sees the new policy with an old proof.
+// proveAgain makes a policy current, proves the grants again under it, and returns those that it no longer allows.
+// Answers wait meanwhile, so none of them sees the new policy with a grant that was proved under the old one.
 func (l *Ledger) proveAgain(chain policy.Chain, broken error) (lost map[broker.GrantID]*heldDossier) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	host, outsidePool := l.enrolment.HostUnder(chain)
-	l.chain, l.host.Labels, l.stops[policyBroken] = chain, host.Labels, errors.Join(broken, outsidePool)
+	l.chain = chain
+	l.host.Labels = host.Labels
+	l.stops[policyBroken] = errors.Join(broken, outsidePool)
 	lost = map[broker.GrantID]*heldDossier{}
 	for _, h := range l.dossiers {
 		if h.grant.Tombstone != nil {

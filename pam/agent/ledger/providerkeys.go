@@ -18,16 +18,17 @@ import (
 	"pim-ssh/pam/clock"
 )
 
-// The ledger has a copy of each provider's keys, which only pim-keyfetch can give it, from the address in the verified
-// policy. pam/uplink/follow says when to fetch and brings the pipe, and can only delay that.
+// The ledger caches each identity provider's keys. They come only from pim-keyfetch, which fetches them from the URL in
+// the verified policy. pam/uplink/follow schedules the fetch and supplies the connection, so it can delay the keys but
+// not choose them.
 
-// KeysLife is how long a copy proves new grants. So brokers cannot hide for longer that a key was withdrawn.
+// KeysLife is how long cached keys can verify new grants. It limits how long brokers can hide that a key was withdrawn.
 const KeysLife = 24 * time.Hour
 
 // keysFile has the copies for the next agent. It is in /run, because their age on the boottime clock ends with the boot.
 const keysFile = "provider-keys.json"
 
-// keyCopy is what a provider listed at one moment.
+// keyCopy is the key set that an identity provider published at one moment.
 type keyCopy struct {
 	Set  policy.KeySet     `json:"set"`
 	Wall statement.Time    `json:"fetched"`
@@ -44,8 +45,8 @@ func (c keyCopy) age(m clock.Moment) time.Duration {
 	return max(m.Wall.Sub(c.Wall.Std()), m.Boot-c.Boot.Std())
 }
 
-// believedKeys returns the copies that prove new grants now.
-func (l *Ledger) believedKeys() (sets []policy.KeySet) {
+// freshKeys returns the cached key sets that are recent enough to verify new grants.
+func (l *Ledger) freshKeys() (sets []policy.KeySet) {
 	m := l.clock.Moment()
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -57,11 +58,12 @@ func (l *Ledger) believedKeys() (sets []policy.KeySet) {
 	return sets
 }
 
-// FetchKeys replaces the copy of an issuer's keys, and proves the dossiers that wait. It holds no lock while it fetches.
-// open returns a pipe that is meant to lead to the provider.
+// FetchKeys refreshes an identity provider's keys, and retries the grant proofs that wait for them. It holds no lock
+// while it fetches. open returns an untrusted connection, which should lead to the provider.
 func (l *Ledger) FetchKeys(ctx context.Context, name statement.IssuerName,
 	open func(context.Context, statement.IssuerName) (*net.UnixConn, error)) error {
-	began, set := l.clock.Moment(), policy.KeySet{From: l.Chain().Current().Issuers[name].KeySource()}
+	began := l.clock.Moment()
+	set := policy.KeySet{From: l.Chain().Current().Issuers[name].KeySource()}
 	pipe, err := open(ctx, name)
 	if err == nil {
 		set.Keys, err = l.config.KeyFetcher.Fetch(ctx, set.From, pipe)
@@ -71,7 +73,8 @@ func (l *Ledger) FetchKeys(ctx context.Context, name statement.IssuerName,
 		return ctx.Err()
 	}
 	l.mu.Lock()
-	if l.keyErrors[name] = err; err == nil {
+	l.keyErrors[name] = err
+	if err == nil {
 		l.keyCopies[name] = keyCopy{set, began.Now(), wholeSeconds(began.Boot)}
 	}
 	l.mu.Unlock()
@@ -83,7 +86,7 @@ func (l *Ledger) FetchKeys(ctx context.Context, name statement.IssuerName,
 	return nil
 }
 
-// saveKeyCopies writes the copies, and forgets those of issuers that the policy no longer has.
+// saveKeyCopies writes the copies, and forgets those of identity providers that the policy no longer has.
 func (l *Ledger) saveKeyCopies() {
 	l.saving.Lock()
 	defer l.saving.Unlock()

@@ -13,10 +13,11 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// The keys that proved a grant are saved with its dossier, and count for it alone until it ends: a rotation ends no
-// window. A dossier whose key this host lacks proves nothing, and is proved again after each fetch.
+// The identity provider's keys that verified a grant are saved with its proof. They stay valid for that grant alone, so
+// a key rotation does not end it. A proof whose key this host lacks gives no access, and is retried after each fetch.
 
-// withKeptKeys returns the chain for one dossier. Its keys outlast a revision that moves the issuer's address or CA.
+// withKeptKeys adds one grant's saved keys to the policy. They outlast a revision that changes the provider's URL or
+// CA.
 func withKeptKeys(chain policy.Chain, kept storage.ProviderKeys) policy.Chain {
 	var sets []policy.KeySet
 	for name, keys := range kept {
@@ -25,21 +26,24 @@ func withKeptKeys(chain policy.Chain, kept storage.ProviderKeys) policy.Chain {
 	return chain.WithKeys(sets)
 }
 
-// proveWithCopies is prove for a dossier that may need more keys than it has kept: it takes them from the believed
-// copies, or from the policy's list. A dossier keeps them only by proving a grant that is not dated ahead. Otherwise a
-// stolen key could be stored now, for a window long after the provider or the stewards have withdrawn it.
+// proveWithCopies is prove for a grant that may need more keys than it has saved. It takes them from the cache or the
+// policy. They are saved only if they verify a grant that is not dated in the future. Otherwise a stolen key could be
+// stored now, for a window long after the provider or the stewards have withdrawn it.
 func (l *Ledger) proveWithCopies(d broker.Dossier, kept storage.ProviderKeys) Grant {
-	chain, host := l.Chain(), l.Host()
+	chain := l.Chain()
+	host := l.Host()
 	if len(chain.Current().Issuers) == 0 {
 		return prove(chain, d, kept, host)
 	}
-	keys, believed := storage.ProviderKeys{}, chain.WithKeys(l.believedKeys())
+	withFreshKeys := chain.WithKeys(l.freshKeys())
+	keys := storage.ProviderKeys{}
 	maps.Copy(keys, kept)
 	var lacks, copied statement.IssuerName
 	for _, s := range broker.SignInsOf(d) {
 		key, err := claims.KeyOfToken(withKeptKeys(chain, kept), s)
 		if err != nil {
-			if key, err = claims.KeyOfToken(believed, s); err == nil {
+			key, err = claims.KeyOfToken(withFreshKeys, s)
+			if err == nil {
 				copied = s.Issuer
 			}
 		}
@@ -53,34 +57,40 @@ func (l *Ledger) proveWithCopies(d broker.Dossier, kept storage.ProviderKeys) Gr
 	g := prove(chain, d, keys, host)
 	switch {
 	case g.Refused != nil:
-		g.kept, g.awaits = kept, lacks
+		g.kept = kept
+		g.awaits = lacks
 	case g.Newest > l.clock.Now().Add(broker.MaxAhead):
 		ahead := broker.Refuse(broker.Denied, "grant-future", g.ID, g.Newest)
-		if g = prove(chain, d, kept, host); g.Refused != nil {
-			g.Refused, g.awaits, g.isAhead = ahead, copied, true // this host's clock may be behind
+		g = prove(chain, d, kept, host)
+		if g.Refused != nil {
+			g.Refused = ahead
+			g.awaits = copied // it is retried, because this host's clock may be behind
+			g.isAhead = true
 		}
 	}
 	return g
 }
 
-// proveSaved proves a dossier of the spool with its saved keys. If it is dated ahead, it loses them, on disk too: version
-// 0.3.0 saved listed keys with such dossiers.
+// proveSaved verifies a saved grant proof with its saved keys. A proof that is dated in the future loses them, on disk
+// too, because version 0.3.0 saved the policy's keys with such proofs.
 func (l *Ledger) proveSaved(saved storage.Contents, stem broker.Stem) Grant {
-	d, host := saved.Dossiers[stem], saved.Enrolment.Host
+	d := saved.Dossiers[stem]
+	host := saved.Enrolment.Host
 	g := prove(saved.Chain, d, saved.ProviderKeys[stem], host)
 	var request statement.Request
 	_ = statement.DecodeStrict(d.Request.Payload, &request) // what is not a request never proves a grant
 
-	date := max(g.Newest, request.Created) // a dossier that proves nothing yet has only the second
-	if len(g.kept) == 0 || date <= max(l.clock.Now(), saved.NewestTime).Add(broker.MaxAhead) {
+	date := max(g.Newest, request.Created) // a proof that does not verify yet has only the request's date
+	latest := max(l.clock.Now(), saved.NewestTime).Add(broker.MaxAhead)
+	if len(g.kept) == 0 || date <= latest {
 		return g
 	}
 	l.logIfInvalid(l.spool.PutDossier(d, nil))
 	return prove(saved.Chain, d, nil, host)
 }
 
-// proveWaiting proves those dossiers again that prove nothing, and that a provider's keys may help. It takes the lock
-// for one at a time, so that a revocation waits for no more than that.
+// proveWaiting retries the refused grant proofs that depend on an identity provider's keys. It takes the lock for one
+// at a time, so that a revocation does not wait for all of them.
 func (l *Ledger) proveWaiting() {
 	if len(l.Chain().Current().Issuers) == 0 {
 		return
@@ -89,7 +99,8 @@ func (l *Ledger) proveWaiting() {
 		l.saving.Lock()
 		g, _ := l.Lookup(stem)
 		mayProve := g.Refused != nil && g.Refused != errNotInSpool && g.Tombstone == nil
-		if d, known := l.dossierOf(stem); known && mayProve && len(broker.SignInsOf(d)) > 0 {
+		d, known := l.dossierOf(stem)
+		if known && mayProve && len(broker.SignInsOf(d)) > 0 {
 			l.logIfInvalid(l.proveAndSave(d, false))
 		}
 		l.saving.Unlock()

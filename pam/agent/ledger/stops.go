@@ -1,6 +1,6 @@
 package ledger
 
-// stopReason is a reason why this host starts nothing. Sessions that run are not affected.
+// stopReason is a reason why this host refuses new sessions under grants. By itself it ends no running session.
 type stopReason int
 
 const (
@@ -14,15 +14,16 @@ const (
 // stopReasons is the set of reasons that hold now, each with its cause.
 type stopReasons [sudoUnsafe + 1]error
 
-// setStop sets the cause of a reason, nil if the reason does not hold, and returns the cause before.
+// setStop sets the cause of a reason, or clears it with nil. It returns the previous cause.
 func (l *Ledger) setStop(reason stopReason, cause error) (before error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	before, l.stops[reason] = l.stops[reason], cause
+	before = l.stops[reason]
+	l.stops[reason] = cause
 	return before
 }
 
-// SetCopied says whether another running machine has this host's identity. A copy starts nothing.
+// SetCopied stores whether another running machine has this host's identity. A clone refuses new sessions under grants.
 func (l *Ledger) SetCopied(isCopy bool) {
 	if isCopy {
 		l.setStop(hostCopied, ErrCopy)
@@ -31,7 +32,7 @@ func (l *Ledger) SetCopied(isCopy bool) {
 	}
 }
 
-// SetSudoError says why no sudo may start under grants, nil if it may, and returns what was said before.
+// SetSudoError stores why grants cannot use sudo, or nil if they can. It returns the previous value.
 func (l *Ledger) SetSudoError(cause error) (before error) {
 	defer l.changed.Set()
 	return l.setStop(sudoUnsafe, cause)

@@ -23,8 +23,8 @@ type Receiver struct {
 	reachedIndex     uint64        // the newest log index that a broker of the present policy named here
 	savedIndex       uint64        // the reachedIndex that this receiver last saved
 	contactSavedAt   time.Duration // boottime; 0 before the first
-	auditLogProvedAt time.Duration // boottime at which new events of the record were last proved
-	restoreProved    bool          // it was proved that the record continues the restored one
+	auditLogProvedAt time.Duration // boottime at which new events of the audit log were last proved
+	restoreProved    bool          // it was proved that the audit log continues the restored one
 	announced        *announced    // nil: no revision is announced
 	skipped          skipped
 
@@ -37,31 +37,41 @@ func (l *Ledger) NewReceiver(reports Reports, beforeRestore func(restore stateme
 	if err != nil {
 		l.log.Error("cannot read the last log index; continuing from the index of the next broker", "error", err)
 	}
-	return &Receiver{ledger: l, reports: reports, beforeRestore: beforeRestore, throttle: clock.NewThrottle(l.clock),
-		reachedIndex: index}
+	return &Receiver{
+		ledger:        l,
+		reports:       reports,
+		beforeRestore: beforeRestore,
+		throttle:      clock.NewThrottle(l.clock),
+		reachedIndex:  index,
+	}
 }
 
 // Stream is the frames of one connection to a broker.
 //
-// A stream from the beginning lists all live grants before its first beat. When that list is complete, a grant that is
-// not on it has ended while this host had no stream.
+// A stream from the beginning lists all live grants before its first heartbeat. When that list is complete, a grant
+// that is not on it has ended while this host had no stream.
 type Stream struct {
 	receiver *Receiver
 	auditLog audit.Source // the broker's
 	beganAt  time.Duration
 
 	fromBeginning bool
-	listDone      bool // a beat with a log index has come
+	listDone      bool // a heartbeat with a log index has come
 	listed        map[broker.Stem]bool
 	epochShown    bool // the broker has shown the restore that this host knows, or a later one that was accepted
-	skippedAny    bool // this host did not take one of the frames
-	mayLackEnd    bool // that frame may have been an end which the list does not make up for
+	skippedAny    bool // this host skipped a frame
+	mayLackEnd    bool // that frame may have ended a grant, and the list would not show it
 }
 
-// NewStream begins a stream. record reads the record of the same broker.
+// NewStream begins a stream. auditLog must read from the same broker.
 func (r *Receiver) NewStream(fromBeginning bool, auditLog audit.Source) *Stream {
-	return &Stream{receiver: r, auditLog: auditLog, beganAt: r.ledger.clock.Boot(), fromBeginning: fromBeginning,
-		listed: map[broker.Stem]bool{}}
+	return &Stream{
+		receiver:      r,
+		auditLog:      auditLog,
+		beganAt:       r.ledger.clock.Boot(),
+		fromBeginning: fromBeginning,
+		listed:        map[broker.Stem]bool{},
+	}
 }
 
 // HasList reports whether the broker has sent all that it had when the stream began.
@@ -89,12 +99,14 @@ func (s *Stream) Take(frame watch.Frame) error {
 
 func (s *Stream) take(frame watch.Frame) error {
 	r := s.receiver
-	if frame.Beat != 0 && (s.listDone || !s.fromBeginning) && r.mustRelist() {
+	isListing := s.fromBeginning && !s.listDone
+	if frame.Beat != 0 && !isListing && r.mustRelist() {
 		return ErrStartOver
 	}
 	if frame.Index == nil && (frame.Policy != nil || frame.Dossier != nil) {
 		s.fromBeginning = true // the broker did not know our position
 	}
+	// A broker that missed a restore could serve grants that the restore cancelled, so it must show the restore first.
 	if (frame.Dossier != nil || frame.Beat != 0) && !s.epochShown {
 		if known := r.ledger.Snapshot(); known.Epoch.MustBeShown(known.Chain) {
 			return ErrOldEpoch
