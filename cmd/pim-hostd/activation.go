@@ -19,7 +19,8 @@ import (
 // package activation of go-systemd does the same, but would link crypto/tls into root's program.
 func passedListeners() ([]net.Listener, error) {
 	const firstFD = 3
-	pid, count := os.Getenv("LISTEN_PID"), os.Getenv("LISTEN_FDS")
+	pid := os.Getenv("LISTEN_PID")
+	count := os.Getenv("LISTEN_FDS")
 	for _, name := range []string{"LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES"} {
 		os.Unsetenv(name) // they are not meant for children
 	}

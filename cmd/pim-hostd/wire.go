@@ -116,17 +116,28 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	config, unread := currentConfig(configFile, lastConfig) // doctor names a mistake
-	if unread == nil {
-		if err := new(storage.Waiter).Do(func() error { return saveConfig(configFile, lastConfig) }); err != nil {
+	config, configErr := currentConfig(configFile, lastConfig) // doctor reports the error
+	if configErr == nil {
+		save := func() error { return saveConfig(configFile, lastConfig) }
+		if err := new(storage.Waiter).Do(save); err != nil {
 			log.Error("cannot save the fallback copy of host.yaml", "error", err)
 		}
 	}
 	clocks := clock.Clock{Wall: time.Now, Boot: clockOf(unix.CLOCK_BOOTTIME), After: time.After}
 
-	l, err := ledger.Open(ledger.Config{Spool: m.spool, RunDir: runDir, EnforcingDir: enforcingDir, MachineID: m.id,
-		BootID: m.bootID, Hierarchies: m.cgroups, Limits: ledger.DefaultLimits(), Clock: clocks, Random: random, Log: log,
-		KeyFetcher: link.KeyFetcher{Socket: runDir + "/keyfetch.sock"}})
+	l, err := ledger.Open(ledger.Config{
+		Spool:        m.spool,
+		RunDir:       runDir,
+		EnforcingDir: enforcingDir,
+		MachineID:    m.id,
+		BootID:       m.bootID,
+		Hierarchies:  m.cgroups,
+		Limits:       ledger.DefaultLimits(),
+		Clock:        clocks,
+		Random:       random,
+		Log:          log,
+		KeyFetcher:   link.KeyFetcher{Socket: runDir + "/keyfetch.sock"},
+	})
 	if err != nil {
 		return err
 	}
@@ -140,42 +151,107 @@ func run(ctx context.Context) error {
 	if err != nil {
 		log.Error("cannot listen for pim-record; sessions are not recorded", "error", err)
 	}
-	sealer, err := sealing.New(sealing.Config{Host: l, Identity: l.Enrolment().Identity, Spool: m.spool, Socket: recorders,
-		BootID: m.bootID, Clock: clocks, Log: log})
+	sealer, err := sealing.New(sealing.Config{
+		Host:     l,
+		Identity: l.Enrolment().Identity,
+		Spool:    m.spool,
+		Socket:   recorders,
+		BootID:   m.bootID,
+		Clock:    clocks,
+		Log:      log,
+	})
 	if err != nil {
 		return err
 	}
 	entries := entryFiles
 	entries.Logs = sealer.EntryLogs
-	reporter, err := report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: m.spool, Clock: clocks, Log: log,
-		RunDir: runDir, SudoLog: tools.Log, Entries: entries, BootID: m.bootID, RefusedCustodians: new(refusedLogins).read,
-		EntriesWatch: new(filewatch.Watch), Scan: scanInUnit, Lookup: m.users.Lookup,
-		Accepted: func() []hostprivileges.Privilege { return health.AcceptedPrivileges(l.Snapshot().Findings.All) }})
+	reporter, err := report.New(report.Config{
+		Host:              l,
+		Identity:          l.Enrolment().Identity,
+		Spool:             m.spool,
+		Clock:             clocks,
+		Log:               log,
+		RunDir:            runDir,
+		SudoLog:           tools.Log,
+		Entries:           entries,
+		BootID:            m.bootID,
+		RefusedCustodians: new(refusedLogins).read,
+		EntriesWatch:      new(filewatch.Watch),
+		Scan:              scanInUnit,
+		Lookup:            m.users.Lookup,
+		Accepted:          func() []hostprivileges.Privilege { return health.AcceptedPrivileges(l.Snapshot().Findings.All) },
+	})
 	if err != nil {
 		return err
 	}
 	defer reporter.Close()
 	hostKeys := hostkeys.Reader{Server: sshd.Server{SSH: platform.SSH}, Watch: new(filewatch.Watch)}
-	follower := follow.New(follow.Config{Ledger: l, Spool: m.spool, Reports: reporter, Pieces: sealer, Uplink: config.uplink(),
-		Broker: config.Broker, MachineID: m.id, HostKeys: hostKeys.Read, Clock: clocks, Log: log})
-	programs, exempt := platform.Programs, newExemptions(configFile, lastConfig, log)
+	follower := follow.New(follow.Config{
+		Ledger:    l,
+		Spool:     m.spool,
+		Reports:   reporter,
+		Pieces:    sealer,
+		Uplink:    config.uplink(),
+		Broker:    config.Broker,
+		MachineID: m.id,
+		HostKeys:  hostKeys.Read,
+		Clock:     clocks,
+		Log:       log,
+	})
+	programs := platform.Programs
+	exempt := newExemptions(configFile, lastConfig, log)
 	a, err := agent.New(ctx, agent.Config{
-		Ledger: l, Spool: m.spool, Observer: observers{reporter, sealer}, Recorder: sealer, Connection: follower,
-		Tools: tools, Clock: clocks, Log: log,
-		Units: expiry.Systemd{Hierarchies: m.cgroups, Monotonic: clockOf(unix.CLOCK_MONOTONIC), Watch: &filewatch.Watch{},
-			Sleep: programs.Sleep, Systemctl: programs.Systemctl, Rm: programs.Rm},
-		Names: groups.NameService{Getent: programs.Getent, ID: programs.ID, Switch: "/etc/nsswitch.conf",
-			Cache: "/run/nscd/socket", UserDB: enforce.UserDBDir},
-		RunDir: runDir, RunSpace: runSpace, BootID: m.bootID, OwnProcs: m.ownProcs, Helper: m.helper, Lookup: m.users.Lookup,
-		Exempt: exempt.now, ExemptKeys: exempt.keysNow, ApplyPolicy: reapply, OwnAccounts: ownAccounts{accounts.Machine},
-		NameServiceHangs: m.users.NameServiceHangs, StateChanged: follower.Connected(),
-		Watchdog: func() { notify(log, daemon.SdNotifyWatchdog) },
+		Ledger:     l,
+		Spool:      m.spool,
+		Observer:   observers{reporter, sealer},
+		Recorder:   sealer,
+		Connection: follower,
+		Tools:      tools,
+		Clock:      clocks,
+		Log:        log,
+		Units: expiry.Systemd{
+			Hierarchies: m.cgroups,
+			Monotonic:   clockOf(unix.CLOCK_MONOTONIC),
+			Watch:       &filewatch.Watch{},
+			Sleep:       programs.Sleep,
+			Systemctl:   programs.Systemctl,
+			Rm:          programs.Rm,
+		},
+		Names: groups.NameService{
+			Getent: programs.Getent,
+			ID:     programs.ID,
+			Switch: "/etc/nsswitch.conf",
+			Cache:  "/run/nscd/socket",
+			UserDB: enforce.UserDBDir,
+		},
+		RunDir:           runDir,
+		RunSpace:         runSpace,
+		BootID:           m.bootID,
+		OwnProcs:         m.ownProcs,
+		Helper:           m.helper,
+		Lookup:           m.users.Lookup,
+		Exempt:           exempt.now,
+		ExemptKeys:       exempt.keysNow,
+		ApplyPolicy:      reapply,
+		OwnAccounts:      ownAccounts{accounts.Machine},
+		NameServiceHangs: m.users.NameServiceHangs,
+		StateChanged:     follower.Connected(),
+		Watchdog:         func() { notify(log, daemon.SdNotifyWatchdog) },
 	})
 	if err != nil {
 		return err
 	}
-	monitor := health.New(health.Config{Agent: a, Reports: reporter, Checks: checks(clocks.Boot, a.RepairEtc),
-		Publish: follower.Publish, Changed: follower.Connected(), Clock: clocks, Log: log, RunDir: runDir, Version: version})
+	monitor := health.New(health.Config{
+		Agent:   a,
+		Reports: reporter,
+		Checks:  checks(clocks.Boot, a.RepairEtc),
+		Publish: follower.Publish,
+		Changed: follower.Connected(),
+		Clock:   clocks,
+		Log:     log,
+		RunDir:  runDir,
+		Version: version,
+	})
 	scrape := func() link.Metrics { return scrapeAgent(a, reporter.Stats(), sealer.Stats(), monitor.State()) }
 	go serveMetrics(ctx, scrape, config.Metrics, log)
 
@@ -186,7 +262,8 @@ func run(ctx context.Context) error {
 	sockets.Status = monitor.Status
 	tasks := []func(context.Context){follower.Run, monitor.Run, func(ctx context.Context) { reporter.Watch(ctx, a) }}
 	go m.users.ProbeNameService(ctx)
-	if asks, err := sudorequest.Listen(askSocket); err != nil {
+	asks, err := sudorequest.Listen(askSocket)
+	if err != nil {
 		log.Error("cannot listen for pim-ssh sudo; grants still work", "error", err)
 	} else {
 		server := sudorequest.New(sudorequest.Config{Agent: a, Report: reporter.Put, Clock: clocks, Random: random, Log: log})
@@ -223,7 +300,7 @@ func (o observers) SessionOpened(s system.Session) {
 	o.sealer.SessionOpened(s)
 }
 
-// machine is what run reads of this machine once.
+// machine holds the facts about this host that run reads once, at startup.
 type machine struct {
 	spool    *storage.Spool
 	id       statement.Hash
@@ -245,7 +322,8 @@ func readMachine(log *slog.Logger) (m machine, err error) {
 	if err != nil {
 		return m, err
 	}
-	m.bootID, m.users = strings.TrimSpace(string(bootID)), system.NewUIDs(system.PasswdFile)
+	m.bootID = strings.TrimSpace(string(bootID))
+	m.users = system.NewUIDs(system.PasswdFile)
 	if m.cgroups, err = system.Hierarchies(cgroupRoot); err != nil {
 		return m, err
 	}
@@ -266,5 +344,5 @@ func machineID() (statement.Hash, error) {
 	return ledger.HashMachineID(string(id)), nil
 }
 
-// platform is this machine's kind of system.
+// platform describes this host's Linux distribution.
 var platform = enforce.DetectPlatform()

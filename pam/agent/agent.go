@@ -43,7 +43,7 @@ type Units interface {
 	Stems(ctx context.Context) ([]broker.Stem, error)
 }
 
-// Connection is how this host hears from brokers.
+// Connection is this host's link to the brokers. It is not trusted.
 type Connection interface {
 	// CatchUp dials at once if there is no working stream. It reports whether the ledger has just got the brokers' list,
 	// or a provider's keys.
@@ -52,7 +52,7 @@ type Connection interface {
 	Findings() []finding.Finding
 }
 
-// Config is the machine as the agent sees it. All fields are needed unless they say otherwise.
+// Config holds the agent's dependencies. Every field is required unless its comment says otherwise.
 type Config struct {
 	Ledger     *ledger.Ledger
 	Spool      *storage.Spool
@@ -84,16 +84,16 @@ type Config struct {
 	OwnAccounts OwnAccounts
 	// Recorder may be nil: then nothing can be recorded.
 	Recorder Recorder
-	// ApplyPolicy brings /etc in step with the policy in the spool. It is called after each new revision, one call at a
-	// time, and may be nil.
+	// ApplyPolicy updates /etc to match the saved policy. It is called after each new revision, one call at a time, and
+	// may be nil.
 	ApplyPolicy func(ctx context.Context) error
 	// StateChanged is set when IsApplyingPolicy may have changed. It may be nil.
 	StateChanged clock.Event
-	// Watchdog is called while the loop works: at least each 30 s, at most each second. It may be nil.
+	// Watchdog is called every 1 to 30 s for as long as the loop makes progress. It may be nil.
 	Watchdog func()
 }
 
-// Agent is pim-hostd at run time. New recovers what an earlier agent left, Run serves until its context ends.
+// Agent is pim-hostd at run time. New recovers the state of an earlier agent, and Run serves until its context ends.
 //
 // The lock order is a window's gate, then the locks of the sessions. No other lock is held while one is taken.
 type Agent struct {
@@ -115,12 +115,12 @@ type Agent struct {
 
 	loop      loopState
 	wake      clock.Event // starts a round of the loop; the ledger sets it too
-	reload    clock.Event // has the loop read the spool again
+	reload    clock.Event // makes the loop read the state directory again
 	rounds    rounds
 	progress  progress
 	shortages shortage.Probe
 
-	claimsDue clock.Event // has checkClaims look at the ledger
+	claimsDue clock.Event // wakes checkClaims
 
 	applying sync.Mutex                    // one call of ApplyPolicy at a time
 	applied  atomic.Pointer[appliedPolicy] // nil until applyPolicies has looked
@@ -132,9 +132,9 @@ type Agent struct {
 	maxConnections int
 
 	// For cgrouplock.go.
-	startExpected    clock.Event  // somebody is about to start something
+	startExpected    clock.Event  // a login or sudo run is about to start
 	startLikelyUntil atomic.Int64 // boottime
-	lastMove         atomic.Int64 // boottime at which somebody was last put into a session
+	lastMove         atomic.Int64 // boottime at which a process was last moved into a session
 }
 
 // Directories in RunDir.
@@ -144,13 +144,25 @@ const (
 	sessionsDir = "sessions"
 )
 
-// New makes an agent, and first of all ends what a dead agent left overdue. What it later puts on the machine stays
-// when the program exits: windows end without the agent.
+// New returns an agent, after ending the grants that expired while none was running. The units and timers that an agent
+// creates outlive it, so access expires without it.
 func New(ctx context.Context, c Config) (*Agent, error) {
-	a := &Agent{config: c, ledger: c.Ledger, observer: c.Observer, clock: c.Clock, log: c.Log,
-		throttle: clock.NewThrottle(c.Clock), openGrants: newIndex(), terminals: terminals.NewNotifier(c.Log),
-		wake: c.Ledger.Changed(), reload: clock.NewEvent(), startExpected: clock.NewEvent(), maxConnections: 4096}
-	a.claimsDue, a.writeRulesFile = clock.NewEvent(), sudoers.Tools.WriteRules
+	a := &Agent{
+		config:         c,
+		ledger:         c.Ledger,
+		observer:       c.Observer,
+		clock:          c.Clock,
+		log:            c.Log,
+		throttle:       clock.NewThrottle(c.Clock),
+		openGrants:     newIndex(),
+		terminals:      terminals.NewNotifier(c.Log),
+		wake:           c.Ledger.Changed(),
+		reload:         clock.NewEvent(),
+		claimsDue:      clock.NewEvent(),
+		startExpected:  clock.NewEvent(),
+		writeRulesFile: sudoers.Tools.WriteRules,
+		maxConnections: 4096,
+	}
 	a.shortages = shortage.Probe{RunDir: c.RunDir, RunSpace: c.RunSpace, NameServiceHangs: c.NameServiceHangs}
 	a.rounds.done.L = &a.rounds.mu
 	_, err := os.Stat(filepath.Join(c.RunDir, sudoersDir))
@@ -163,7 +175,8 @@ func New(ctx context.Context, c Config) (*Agent, error) {
 		return nil, err
 	}
 	a.sessions.space = c.RunSpace
-	if findings := a.loadFindings(); a.IsEnforcing() && len(findings) > 0 {
+	findings := a.loadFindings()
+	if a.IsEnforcing() && len(findings) > 0 {
 		a.ledger.SetFindings(ledger.NewFindings(findings))
 	}
 	a.loop.lostRights.checked = a.readCheckedRevision()
@@ -190,9 +203,9 @@ func (a *Agent) prepareRunDir() error {
 	return a.groups.Prepare()
 }
 
-// Run serves the sockets, and opens and ends grants until ctx ends. It also runs the caller's tasks. These may take a
-// while to end, as a program that checks the machine does: so they end first, and the agent answers questions
-// meanwhile. Questions that come later wait in the socket for the next agent, and not for long.
+// Run serves the sockets, opens and ends grants, and runs the caller's tasks until ctx ends. The tasks can be slow to
+// stop, so the agent keeps answering until they have. That shortens the time for which logins wait in the socket for
+// the next agent.
 func (a *Agent) Run(ctx context.Context, s Sockets, tasks ...func(context.Context)) error {
 	a.status = s.Status
 	ctx, stop := context.WithCancel(ctx)
@@ -217,14 +230,14 @@ func (a *Agent) Run(ctx context.Context, s Sockets, tasks ...func(context.Contex
 	return err
 }
 
-// Reload makes the loop read the spool again.
+// Reload makes the loop read the state directory again.
 func (a *Agent) Reload() { a.reload.Set() }
 
 // Snapshot returns what the ledger knows at this moment.
 func (a *Agent) Snapshot() ledger.Snapshot { return a.ledger.Snapshot() }
 
-// IsEnforcing reports whether this host refuses, or only observes.
+// IsEnforcing reports whether this host enforces. If not, it is in observe mode.
 func (a *Agent) IsEnforcing() bool { return a.ledger.IsEnforcing() }
 
-// Policy returns the policy in force.
+// Policy returns the current policy.
 func (a *Agent) Policy() *policy.Document { return a.ledger.Chain().Current() }

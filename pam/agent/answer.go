@@ -19,36 +19,36 @@ import (
 // allows.
 type verdict struct {
 	allow bool
-	left  time.Duration // of the window, on an allowance under a grant
+	left  time.Duration // how long the session may last, if a grant allows it
 	grant broker.Stem   // the grant that allows it, or that a refused caller is known to hold
-	// the session that the asking process was put into; its Stem is empty when it was put nowhere
+	// the session that the calling process was moved into; its Stem is empty if it was not moved
 	started     system.Session
-	runAs       string // beside started, under account: what its grants run commands as
+	runAs       string // in sudo's account phase: the accounts that the session may run commands as
 	afterAnswer func() // what is left to do once the answer is given; may be nil
 	why         error  // for the journal, on a denial
-	hint        string // for the person, on a denial: the next thing to type
+	hint        string // for the user, on a denial: the command to try next
 }
 
 func deny(why error, hint string) verdict { return verdict{why: why, hint: hintFor(why, hint)} }
 
 // under names the grant in a refusal, whose report then names the holder.
-func (r verdict) under(grant broker.Stem) verdict {
-	r.grant = grant
-	return r
+func (v verdict) under(grant broker.Stem) verdict {
+	v.grant = grant
+	return v
 }
 
 // DoctorRemoteHost is the remote host in doctor's own account question. No host can have this name. The question is
 // refused like any other, and the refusal is not reported.
 const DoctorRemoteHost = "pim-hostd doctor"
 
-// timeLeft returns how long what starts now under a part of a grant may last, or why nothing may start. Every login and
-// every sudo run passes here.
+// timeLeft returns how long a session that starts now may last, or why the grant cannot start one. Every login and sudo
+// run under a grant passes this check. part says which kind of access the session needs.
 func (a *Agent) timeLeft(s ledger.Snapshot, g broker.Grant, part finding.Part) (time.Duration, error) {
 	if err := a.mayStart(s, part, g); err != nil {
 		return 0, err
 	}
 	open, _ := a.windows.state(g.Stem)
-	if open == nil || part == finding.Sudo && open.rulesHidden {
+	if open == nil || (part == finding.Sudo && open.rulesHidden) {
 		return 0, fmt.Errorf("grant %s: %w", g.ID, errNotOpen)
 	}
 	if s.Remaining(open.end) <= 0 {
@@ -57,7 +57,7 @@ func (a *Agent) timeLeft(s ledger.Snapshot, g broker.Grant, part finding.Part) (
 	return s.Remaining(open.sessionsEnd), nil
 }
 
-// mayStart returns why the ledger lets nothing start under a part of a grant.
+// mayStart holds the checks of timeLeft that depend only on the ledger.
 func (a *Agent) mayStart(s ledger.Snapshot, part finding.Part, g broker.Grant) error {
 	if err := s.MayStartPart(part, g); err != nil {
 		return err
@@ -67,32 +67,34 @@ func (a *Agent) mayStart(s ledger.Snapshot, part finding.Part, g broker.Grant) e
 
 var errNotOpen = errors.New("this host is still setting up the grant: try again in a moment")
 
-// retryWhenOpen calls ask, and calls it once more after the loop's next round when a grant is just being opened:
-// somebody approved at this moment, or this agent has just started.
-func (a *Agent) retryWhenOpen(ctx context.Context, ask func() error) error {
-	err := ask()
+// retryWhenOpen calls check. If a grant is still being set up, because it was just approved or the agent has just
+// started, it waits for the loop and calls check once more.
+func (a *Agent) retryWhenOpen(ctx context.Context, check func() error) error {
+	err := check()
 	if !errors.Is(err, errNotOpen) {
 		return err
 	}
 	a.awaitOpening(ctx)
-	return ask()
+	return check()
 }
 
-// isGrantOnly reports whether a role that reaches this host gives the account, so that only a grant opens it.
+// isGrantOnly reports whether logging in to the account needs a grant, because a role for this host names it.
 func (a *Agent) isGrantOnly(account statement.Account) bool {
 	host := a.ledger.Host()
 	runsAs := func(rule policy.SudoRule) bool { return rule.As == account }
 	for _, role := range a.Policy().Roles {
-		if role.Hosts.Selects(host.Name, host.Labels) &&
-			(slices.Contains(role.Accounts, account) || slices.ContainsFunc(role.Sudo, runsAs)) {
+		if !role.Hosts.Selects(host.Name, host.Labels) {
+			continue
+		}
+		if slices.Contains(role.Accounts, account) || slices.ContainsFunc(role.Sudo, runsAs) {
 			return true
 		}
 	}
 	return false
 }
 
-// isPersonal reports whether an account is a person's own and no role's here. Somebody whom the policy does not list
-// has one while their grant is open.
+// isPersonal reports whether an account is a user's own, and no role for this host names it. The account of a user whom
+// the policy does not list is known only while their grant is open.
 func (a *Agent) isPersonal(account statement.Account) bool {
 	for _, person := range a.Policy().People {
 		if person.Account == account && account != "" {

@@ -34,7 +34,9 @@ func newConn(socket *net.UnixConn) (*Conn, error) {
 		return nil, err
 	}
 	c := &Conn{UnixConn: socket}
-	return c, errors.Join(raw.Control(func(fd uintptr) { c.FD = int(fd) }), c.SetDeadline(time.Now().Add(exchangeTime)))
+	err = raw.Control(func(fd uintptr) { c.FD = int(fd) })
+	deadline := time.Now().Add(exchangeTime)
+	return c, errors.Join(err, c.SetDeadline(deadline))
 }
 
 // detach returns the connection without a deadline, and makes Close of c leave it open. The caller has to close the
@@ -59,7 +61,7 @@ func (c *Conn) isAbandoned() bool {
 	return err == nil && fds[0].Revents&unix.POLLHUP != 0
 }
 
-// peer identifies the caller. That takes a descriptor, so it waits out a shortage for as long as the caller waits.
+// peer identifies the caller. That needs a file descriptor, so during a shortage it retries until the caller gives up.
 func (c *Conn) peer(ctx context.Context) (*system.Peer, error) {
 	for {
 		p, err := system.SocketPeer(c.FD)
@@ -87,13 +89,13 @@ func (c *Conn) Close() error {
 var errLate = errors.New("the caller timed out or was interrupted")
 
 // readQuestion waits for a slow caller as long as that caller would wait for us, but only briefly once ctx has ended.
-func readQuestion(ctx context.Context, t *Conn) (wire.Question, error) {
-	if err := t.SetDeadline(time.Now().Add(moduleWait)); err != nil {
+func readQuestion(ctx context.Context, conn *Conn) (wire.Question, error) {
+	if err := conn.SetDeadline(time.Now().Add(moduleWait)); err != nil {
 		return nil, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = t.SetReadDeadline(time.Now().Add(exchangeTime)) })
+	stop := context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Now().Add(exchangeTime)) })
 	defer stop()
-	return wire.ReadQuestion(t)
+	return wire.ReadQuestion(conn)
 }
 
 // markIfLate wraps errLate around an error which says only that the caller has gone or that its time has run out.

@@ -6,15 +6,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// exemptKeys returns the keys by which host.yaml lets programs log in to an account without a grant. A person's key is
-// never exempt, also when host.yaml had it before the policy did.
+// exemptKeys returns the keys that host.yaml allows to log in to an account without a grant. A user's key is never
+// exempt, even if host.yaml listed it before the policy did.
 func (a *Agent) exemptKeys(account statement.Account) []statement.Key {
 	if a.config.ExemptKeys == nil {
 		return nil
 	}
 	var keys []statement.Key
 	for _, k := range a.config.ExemptKeys() {
-		if _, owned := a.Policy().KeyOwner(k.Key); k.Account == account && !owned {
+		_, owned := a.Policy().KeyOwner(k.Key)
+		if k.Account == account && !owned {
 			keys = append(keys, k.Key)
 		}
 	}

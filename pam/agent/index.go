@@ -11,17 +11,17 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// index finds open grants by the account that starts something under them, so that a start takes no longer when ten
-// thousand other grants are open. It allows nothing: callers check every grant that it returns.
+// index finds open grants by account, so that logins and sudo do not get slower as more grants are open. It allows
+// nothing: callers check every grant that it returns.
 type index struct {
 	mu       sync.RWMutex               // guards the maps, and is held for one call
 	byCaller stemsBy[statement.Account] // by the account that runs sudo
 	byUID    stemsBy[uint32]            // by the uid that this account had when the grant opened
-	byHolder stemsBy[statement.Account] // by the person's own account
+	byHolder stemsBy[statement.Account] // by the user's own account
 	byLogin  stemsBy[statement.Account] // by the account that is logged in to
 	keys     map[broker.Stem]indexKeys
 
-	lookups atomic.Int32 // of uids, that have not returned
+	lookups atomic.Int32 // the number of uid lookups in progress
 }
 
 // indexKeys are the keys under which a grant is in the index.
@@ -44,15 +44,21 @@ func (m stemsBy[K]) add(stem broker.Stem, keys ...K) {
 
 func (m stemsBy[K]) remove(stem broker.Stem, keys ...K) {
 	for _, k := range keys {
-		if delete(m[k], stem); len(m[k]) == 0 {
+		delete(m[k], stem)
+		if len(m[k]) == 0 {
 			delete(m, k)
 		}
 	}
 }
 
 func newIndex() *index {
-	return &index{byCaller: stemsBy[statement.Account]{}, byUID: stemsBy[uint32]{}, byHolder: stemsBy[statement.Account]{},
-		byLogin: stemsBy[statement.Account]{}, keys: map[broker.Stem]indexKeys{}}
+	return &index{
+		byCaller: stemsBy[statement.Account]{},
+		byUID:    stemsBy[uint32]{},
+		byHolder: stemsBy[statement.Account]{},
+		byLogin:  stemsBy[statement.Account]{},
+		keys:     map[broker.Stem]indexKeys{},
+	}
 }
 
 // lookupPatience is how long the loop waits for the uid of a grant's account.
@@ -69,14 +75,16 @@ func (x *index) add(g broker.Grant, lookup func(statement.Account) (uint32, erro
 	x.putLocked(g.Stem, keys)
 	x.mu.Unlock()
 
-	isBehind, done := x.lookups.Add(1) > 1, make(chan struct{})
+	isBehind := x.lookups.Add(1) > 1
+	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		defer x.lookups.Add(-1)
 		uid, err := lookup(keys.caller)
 		x.mu.Lock()
 		defer x.mu.Unlock()
-		if now, isOpen := x.keys[g.Stem]; err == nil && isOpen && now.caller == keys.caller {
+		now, isOpen := x.keys[g.Stem]
+		if err == nil && isOpen && now.caller == keys.caller {
 			now.uids = []uint32{uid}
 			x.putLocked(g.Stem, now)
 		}
@@ -98,7 +106,7 @@ func (x *index) putLocked(stem broker.Stem, keys indexKeys) {
 	x.byLogin.add(stem, keys.logins...)
 }
 
-// remove removes a grant that may start nothing more.
+// remove removes a grant that can no longer start sessions.
 func (x *index) remove(stem broker.Stem) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -130,7 +138,7 @@ func (x *index) forSudo(account statement.Account, uid uint32) []broker.Stem {
 	return found
 }
 
-// forHolder returns the grants of a person's own account, by its name.
+// forHolder returns the grants of a user's own account, by its name.
 func (x *index) forHolder(account statement.Account) []broker.Stem {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
@@ -144,7 +152,8 @@ func (x *index) forLogin(account statement.Account) []broker.Stem {
 	defer x.mu.RUnlock()
 	var found []broker.Stem
 	for stem := range x.byLogin[account] {
-		if found = append(found, stem); len(found) == few {
+		found = append(found, stem)
+		if len(found) == few {
 			break
 		}
 	}

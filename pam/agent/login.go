@@ -27,11 +27,13 @@ func (a *Agent) awaitLogin(ctx context.Context, account statement.Account, cert 
 	return g, err
 }
 
-// checkLogin is the whole rule for a login by certificate. The certificate only names a grant and a key: this host
-// has proved the grant itself, and checks everything in the certificate against it. With an error it
-// returns the grant only if the certificate passed that check: a forged one must accuse nobody.
+// checkLogin is the whole rule for a login by certificate. Brokers can sign any certificate, so one only names a grant
+// that this host has proved itself, and everything in it is checked against that grant.
+//
+// With an error, it returns the grant only if the certificate matched it. A forged certificate must not get a refusal
+// reported under an innocent user's name.
 func (a *Agent) checkLogin(account statement.Account, cert *ssh.Certificate) (ledger.Grant, error) {
-	// The certificate names a grant that people's signatures prove, and that has not ended.
+	// The certificate names a grant that users' own signatures prove, and that has not ended.
 	if len(cert.ValidPrincipals) != 1 {
 		return ledger.Grant{}, fmt.Errorf("the certificate has %d principals, but a grant's certificate has exactly one", len(cert.ValidPrincipals))
 	}
@@ -51,13 +53,19 @@ func (a *Agent) checkLogin(account statement.Account, cert *ssh.Certificate) (le
 
 	// The certificate is for a key that the holder named, and gives no more than the grant.
 	s := a.Snapshot()
-	want := certs.Want{Principal: g.Stem.Principal(), Keys: g.Keys, From: g.From, Until: g.Certified,
-		CAs: s.Chain.Current().CAKeys(), Extensions: g.Extensions()}
+	want := certs.Want{
+		Principal:  g.Stem.Principal(),
+		Keys:       g.Keys,
+		From:       g.From,
+		Until:      g.Certified,
+		CAs:        s.Chain.Current().CAKeys(),
+		Extensions: g.Extensions(),
+	}
 	if err := certs.Check(cert, want, s.Now()); err != nil {
 		return ledger.Grant{}, fmt.Errorf("grant %s: %w", g.ID, err)
 	}
 
-	// The grant may start something here and now, and the timers that end it exist.
+	// The grant is active on this host, and the timers that end it exist.
 	if err := s.Findings.WhyAccountWithheld(account, g.Grant); err != nil {
 		return g, err
 	}
@@ -76,6 +84,7 @@ func authCertificate(info string) (*ssh.Certificate, error) {
 	return certs.Parse([]byte(key))
 }
 
+// judgePrincipals applies checkLogin to the certificate that sshd passed to pim-principals.
 func (a *Agent) judgePrincipals(ctx context.Context, q *wire.Principals) (ledger.Grant, error) {
 	cert, err := certs.Parse([]byte(q.KeyType + " " + q.Certificate))
 	if err != nil {
@@ -83,18 +92,20 @@ func (a *Agent) judgePrincipals(ctx context.Context, q *wire.Principals) (ledger
 	}
 	ca, err := statement.KeyOf(cert.SignatureKey)
 	_, blob, _ := strings.Cut(string(ca), " ") // sshd's %K is the base64, with or without a type before it
-	if err != nil || q.CA != blob && q.CA != string(ca) {
+	isSameCA := q.CA == blob || q.CA == string(ca)
+	if err != nil || !isSameCA {
 		return ledger.Grant{}, errors.New("the CA that sshd passed is not the CA that signed the certificate")
 	}
 	return a.awaitLogin(ctx, statement.Account(q.Account), cert)
 }
 
-// groupGrants returns the open grants that put an account into groups here; with onlyJoined, those whose userdb files
-// may exist.
+// groupGrants returns the open grants that add an account to Unix groups on this host. With onlyJoined, it returns only
+// those whose userdb files may already exist.
 func (a *Agent) groupGrants(account statement.Account, onlyJoined bool) []ledger.Grant {
 	gives := func(g broker.Grant) bool { return len(g.Groups) > 0 && g.Account == account }
-	return slices.DeleteFunc(a.ledger.FindAmong(a.openGrants.forHolder(account), gives), func(g ledger.Grant) bool {
+	grants := a.ledger.FindAmong(a.openGrants.forHolder(account), gives)
+	return slices.DeleteFunc(grants, func(g ledger.Grant) bool {
 		open, joined := a.windows.state(g.Stem)
-		return open == nil || len(open.membership.Groups) == 0 || onlyJoined && !joined
+		return open == nil || len(open.membership.Groups) == 0 || (onlyJoined && !joined)
 	})
 }

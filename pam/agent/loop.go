@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// loopState is what only the loop reads and writes, beside the windows.
+// loopState needs no lock, because only the loop uses it.
 type loopState struct {
 	// These two are as they were when the round began. Each change starts another round.
 	extensions map[broker.GrantID][]broker.Stem // by the grant that they extend
@@ -27,13 +27,13 @@ const (
 	longPause  = 30 * time.Second
 )
 
-// pauseAfter is the pause after so many failures in a row: PID 1 must not pay for what does not work.
+// pauseAfter returns the backoff after consecutive failures, so that retries do not overload systemd.
 func pauseAfter(failures int) time.Duration {
 	return backoff.Pauses{First: shortPause, Max: longPause}.After(failures)
 }
 
-// In a round that only the timer started, the loop pauses after each batch of grants. A start that comes meanwhile then
-// shares its CPU with less than a millisecond of the loop's work, also beside ten thousand grants.
+// In a round that only the timer started, the loop pauses after each batch of grants. A login or sudo run then competes
+// with less than a millisecond of the loop's work, even with ten thousand grants.
 const (
 	batchSize  = 100
 	yieldPause = 200 * time.Microsecond
@@ -56,36 +56,39 @@ func (a *Agent) runLoop(ctx context.Context) {
 				a.log.Error("cannot reload the state directory; the grants and the policy in memory stay in effect", "error", err)
 			}
 		case <-a.clock.After(pause):
-			a.loop.isIdle = pause >= shortPause // else it is time for something
+			a.loop.isIdle = pause >= shortPause // a shorter pause means that a deadline is due
 		}
 	}
 }
 
-// reconcile is one round: it makes the machine agree with the ledger. It ends grants before it opens any, and returns
-// how long nothing will change by time alone.
+// reconcile runs one round, which makes the host match the ledger. It ends grants before it opens any, and returns how
+// long the loop may sleep.
 func (a *Agent) reconcile(ctx context.Context) time.Duration {
 	select {
 	case <-a.wake: // this round handles whatever it was for
 		a.loop.isIdle = false
 	default:
 	}
-	isWanted := func() bool { return len(a.wake) > 0 || len(a.reload) > 0 }
+	hasEvent := func() bool { return len(a.wake) > 0 || len(a.reload) > 0 }
 	a.ledger.Maintain()
 	if mayHaveClaims(a.Policy()) {
 		a.claimsDue.Set()
 	}
-	a.loop.extensions, a.loop.maySudo = a.ledger.Extensions(), a.accountsWithSudo()
-	a.checkNewRevision() // after accountsWithSudo: what it closes for a moment must bring no hidden rules back
+	a.loop.extensions = a.ledger.Extensions()
+	a.loop.maySudo = a.accountsWithSudo()
+	a.checkNewRevision() // after accountsWithSudo, so that closing a grant briefly does not restore hidden sudo rules
 	pause := a.endSessionsWithoutRights(ctx)
 
-	var due []*window // to be opened, or put right
+	var due []*window // to be opened or repaired
 	unitsChanged := len(a.windows.all) > 0 && a.config.Units.MayHaveChanged()
 	s := a.Snapshot()
 	for i, w := range a.windows.match(a.ledger.Stems()) {
-		if (i+1)%batchSize == 0 && a.loop.isIdle && !isWanted() {
+		endsBatch := (i+1)%batchSize == 0
+		if endsBatch && a.loop.isIdle && !hasEvent() {
 			<-a.clock.After(yieldPause)
 		}
-		if a.clock.Wall().Sub(s.Wall).Abs() > snapshotLife { // most take a microsecond, and an end half a second
+		isStale := a.clock.Wall().Sub(s.Wall).Abs() > snapshotLife
+		if isStale { // most grants take a microsecond, but ending one can take half a second
 			s = a.Snapshot()
 			a.signalAlive(s.Boot)
 		}
@@ -102,22 +105,28 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 		}
 	}
 
-	nextChange, isWhole := a.clock.Boot()+pause, true
+	nextChange := a.clock.Boot() + pause
+	isComplete := true
 	for i, w := range due {
 		s := a.Snapshot()
-		if isWanted() || i > 0 && s.Boot >= nextChange { // perhaps an end, which goes before all openings
-			pause, isWhole = 0, false
+		deadlinePassed := i > 0 && s.Boot >= nextChange
+		if hasEvent() || deadlinePassed { // a grant may have to end, which is more urgent than opening others
+			pause = 0
+			isComplete = false
 			break
 		}
 		a.signalAlive(s.Boot)
 		// A revision may have many grants to open again, and the sessions that it ends must not wait for them.
-		pause = min(pause, a.endIfOver(ctx, s, w), a.openIfDue(ctx, w), a.endSessionsWithoutRights(ctx))
+		untilEnd := a.endIfOver(ctx, s, w)
+		untilOpen := a.openIfDue(ctx, w)
+		untilSessionCheck := a.endSessionsWithoutRights(ctx)
+		pause = min(pause, untilEnd, untilOpen, untilSessionCheck)
 	}
 
 	a.removeEndedSessions()
 	a.config.RunSpace.Refill()
 	a.ledger.Prune(a.windows.onMachine())
-	if isWhole {
+	if isComplete {
 		a.rounds.finish()
 	}
 	a.signalAlive(a.clock.Boot())

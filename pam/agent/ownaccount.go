@@ -17,19 +17,19 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// OwnAccounts makes the own accounts of holders, and knows whom it made each for.
+// OwnAccounts creates users' own accounts, and remembers whom each was created for.
 type OwnAccounts interface {
-	// CheckOwner refuses an account that was made for somebody else than the grant's holder. It asks no directory.
+	// CheckOwner refuses an account that was created for anyone but the grant's holder. It queries no directory.
 	CheckOwner(chain policy.Chain, g broker.Grant, account statement.Account) error
 	// Make creates, renames or repairs an account; see accounts.Maker.
 	Make(ctx context.Context, order accounts.Order) error
 	// NeedsRepair reports whether Make may have left an account unfinished.
 	NeedsRepair(account statement.Account) bool
-	// Note tells the PAM module that an account belongs to somebody from a directory.
+	// Note tells the PAM module that an account belongs to an SSO user.
 	Note(account statement.Account) (isNew bool, err error)
 }
 
-// mayHaveClaims reports whether a grant under the policy can have an account that is not known to be here.
+// mayHaveClaims reports whether a grant under the policy can name an account that must first be checked or created.
 func mayHaveClaims(doc *policy.Document) bool {
 	for _, role := range doc.Roles {
 		if role.OwnAccount == policy.OwnAccountCreate {
@@ -39,7 +39,7 @@ func mayHaveClaims(doc *policy.Document) bool {
 	return len(doc.Issuers) > 0
 }
 
-// checkOwner refuses a grant that gives something to an account which was made for somebody else.
+// checkOwner refuses a grant that gives access to an account which was created for another user.
 func (a *Agent) checkOwner(g broker.Grant, account statement.Account) error {
 	if a.config.OwnAccounts == nil || !needsAccount(g) {
 		return nil
@@ -47,7 +47,7 @@ func (a *Agent) checkOwner(g broker.Grant, account statement.Account) error {
 	return a.config.OwnAccounts.CheckOwner(a.ledger.Chain(), g, account)
 }
 
-// checkGivesLogin refuses an account that is neither the role's, nor the holder's own under a role that opens that.
+// checkGivesLogin accepts the role's accounts, and the holder's own account if the role allows that.
 func (a *Agent) checkGivesLogin(g ledger.Grant, account statement.Account) error {
 	switch {
 	case slices.Contains(g.Accounts, account):
@@ -62,22 +62,23 @@ func (a *Agent) checkGivesLogin(g ledger.Grant, account statement.Account) error
 
 var errOtherAccount = errors.New("does not allow logging in as")
 
-// grantCertificates returns the keys in sshd's SSH_AUTH_INFO_0 that may name a grant. It must find all that
-// pim_used_grant_certificate finds, or the module would take the answer about another login for a yes to them.
+// grantCertificates returns the keys in sshd's SSH_AUTH_INFO_0 that may name a grant. It must find every key that
+// pim_used_grant_certificate finds. Otherwise the agent could allow the login without checking that certificate.
 func grantCertificates(info string) (found []string) {
+	principalPrefix := []byte(broker.Stem("").Principal())
 	for line := range strings.Lines(info) {
 		key, isKey := strings.CutPrefix(strings.TrimSuffix(line, "\n"), "publickey ")
 		_, text, _ := strings.Cut(key, " ")
 		blob, err := base64.StdEncoding.DecodeString(text)
-		if isKey && (err != nil || bytes.Contains(blob, []byte(broker.Stem("").Principal()))) {
+		if isKey && (err != nil || bytes.Contains(blob, principalPrefix)) {
 			found = append(found, key)
 		}
 	}
 	return found
 }
 
-// resolveOwn returns the account of this host that is the holder's own, and first makes it if the role says so. Stewards
-// have signed that of a listed person, so it is only looked for.
+// resolveOwn returns the holder's own account on this host, and first creates it if the role says so. Stewards have
+// signed a listed user's account name, so that account only has to exist.
 func (a *Agent) resolveOwn(ctx context.Context, chain policy.Chain, g broker.Grant, others func() *otherAccounts) (statement.Account, error) {
 	doc := chain.Current()
 	_, listed := doc.People[g.Person]
@@ -102,14 +103,15 @@ func (a *Agent) resolveOwn(ctx context.Context, chain policy.Chain, g broker.Gra
 		}
 		account, err = resolve()
 	}
-	if own == nil || err != nil || listed { // open checks the owner for listed people
+	if own == nil || err != nil || listed { // open checks the owner for listed users
 		return account, err
 	}
 	if err := a.checkOwner(g, account); err != nil {
 		return "", fmt.Errorf("%w; %w", err, errAccountTaken)
 	}
 	if g.OwnAccount != policy.OwnAccountNone || doc.ListedKeysOnly != nil {
-		if isNew, err := own.Note(account); err != nil {
+		isNew, err := own.Note(account)
+		if err != nil {
 			a.log.Error("cannot save that an account belongs to an SSO user; it may still accept keys that the "+
 				"policy does not list", "account", account, "error", err)
 		} else if isNew {

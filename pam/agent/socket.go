@@ -34,93 +34,104 @@ func (a *Agent) serve(ctx context.Context, s Sockets) error {
 	defer stop()
 	var group sync.WaitGroup
 	errs := make([]error, 2)
-	group.Go(func() { errs[0] = a.serveSocket(ctx, s.PAM, a.mayAskPAM); stop() })
-	group.Go(func() { errs[1] = a.serveSocket(ctx, s.Principals, a.mayAskPrincipals); stop() })
+	group.Go(func() {
+		errs[0] = a.serveSocket(ctx, s.PAM, a.mayAskPAM)
+		stop()
+	})
+	group.Go(func() {
+		errs[1] = a.serveSocket(ctx, s.Principals, a.mayAskPrincipals)
+		stop()
+	})
 	group.Wait()
 	return errors.Join(errs...)
 }
 
-// serveSocket answers what connects until ctx ends.
+// serveSocket answers connections until ctx ends. may decides which callers can send which questions.
 func (a *Agent) serveSocket(ctx context.Context, l *net.UnixListener, may func(wire.Question, *system.Peer) error) error {
 	name := l.Addr().String()
-	d := NewListener(l, a.clock, a.log.With("socket", name))
-	return d.Serve(ctx, a.handler(ctx, d, may))
+	listener := NewListener(l, a.clock, a.log.With("socket", name))
+	return listener.Serve(ctx, a.handler(ctx, listener, may))
 }
 
 // handler returns the function that answers a connection. What remains to be done after the answer runs in goroutines
 // of its own.
-func (a *Agent) handler(ctx context.Context, d *Listener,
+func (a *Agent) handler(ctx context.Context, listener *Listener,
 	may func(wire.Question, *system.Peer) error) func(*Conn) {
-	return func(t *Conn) {
-		r, err := a.answerQuestion(ctx, t, may)
+	return func(conn *Conn) {
+		v, err := a.answerQuestion(ctx, conn, may)
 		switch {
 		case errors.Is(err, errLate):
-			d.log.Warn("a login or sudo run ended before pim-hostd answered; if this repeats, check the host's load and memory",
+			listener.log.Warn("a login or sudo run ended before pim-hostd answered; if this repeats, check the host's load and memory",
 				"error", err)
 		case errors.Is(err, errCrowded):
-			d.log.Warn("refused a sudo run", "error", err)
+			listener.log.Warn("refused a sudo run", "error", err)
 		case err != nil:
-			d.log.Warn("refused a malformed or unauthorised query", "error", err)
+			listener.log.Warn("refused a malformed or unauthorised query", "error", err)
 		}
-		if !r.started.Connected {
+		if !v.started.Connected {
 			return
 		}
-		line := t.detach()
-		d.sessions.Go(func() {
-			if recorderOf(r.started) == "" { // a recording waits for sudo's message, and sudo for the recording
+		kept := conn.detach()
+		listener.sessions.Go(func() {
+			if recorderOf(v.started) == "" { // a recording waits for sudo's message, and sudo for the recording
 				select {
 				case <-ctx.Done():
 				case <-a.clock.After(quietTime):
 				}
 			}
-			over := line.isClosed()
-			if !over {
-				r.afterAnswer()
+			hasEnded := kept.isClosed()
+			if !hasEnded {
+				v.afterAnswer()
 			}
-			a.watchSession(ctx, line, r.started)
-			if over { // then nothing is saved if no process is left
-				r.afterAnswer()
+			a.watchSession(ctx, kept, v.started)
+			if hasEnded { // then nothing is saved if no process is left
+				v.afterAnswer()
 			}
 		})
 	}
 }
 
-// answerQuestion takes one question and gives one answer; without an answer the other side refuses. It returns the
-// verdict: when more may come on the connection of a session, the caller does what is left to do.
-func (a *Agent) answerQuestion(ctx context.Context, t *Conn,
+// answerQuestion reads one question and sends one answer. If it sends none, the other side refuses access. If the
+// session keeps its connection, the caller must run the verdict's afterAnswer.
+func (a *Agent) answerQuestion(ctx context.Context, conn *Conn,
 	may func(wire.Question, *system.Peer) error) (verdict, error) {
-	p, err := t.peer(ctx)
-	if err != nil && t.isAbandoned() {
+	p, err := conn.peer(ctx)
+	if err != nil && conn.isAbandoned() {
 		return verdict{}, fmt.Errorf("%w: %w", errLate, err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return verdict{}, fmt.Errorf("peer: %w", err)
 	}
 	defer p.Close()
-	if p.RealUID != 0 && p.RealUID != a.config.Helper {
-		if err := t.moveToShare(ctx, p.RealUID); err != nil {
+	isOrdinaryUser := p.RealUID != 0 && p.RealUID != a.config.Helper
+	if isOrdinaryUser {
+		if err := conn.moveToShare(ctx, p.RealUID); err != nil {
 			return verdict{}, fmt.Errorf("uid %d: %w", p.RealUID, err)
 		}
 	}
-	q, err := readQuestion(ctx, t)
+	q, err := readQuestion(ctx, conn)
 	if err != nil {
 		return verdict{}, fmt.Errorf("pid %d: %w", p.PID, markIfLate(err))
 	}
 	if err := may(q, p); err != nil {
-		return verdict{}, errors.Join(err, wire.WriteAnswer(t, wire.Answer{}))
+		return verdict{}, errors.Join(err, wire.WriteAnswer(conn, wire.Answer{}))
 	}
 	if _, isClose := q.(*wire.Close); isClose {
 		a.sessionClosedBy(p) // the module closes the connection at once and reads no answer
 		return verdict{}, nil
 	}
-	if t.isAbandoned() { // the module has decided without us, so nothing may be moved or reported
+	if conn.isAbandoned() { // the module has decided without us, so nothing may be moved or reported
 		return verdict{}, fmt.Errorf("pid %d: %w", p.PID, errLate)
 	}
-	answer, r := a.answer(context.WithValue(ctx, waitsKey{}, func() waits { return a.waitsFor(q) }), q, p)
-	err = markIfLate(errors.Join(wire.WriteAnswer(t, answer), t.CloseWrite())) // the other side reads to the end
-	if r.afterAnswer != nil && !r.started.Connected {
-		r.afterAnswer()
+	ctx = context.WithValue(ctx, waitsKey{}, func() waits { return a.waitsFor(q) })
+	answer, v := a.answer(ctx, q, p)
+	writeErr := wire.WriteAnswer(conn, answer)
+	closeErr := conn.CloseWrite() // the other side reads to the end
+	err = markIfLate(errors.Join(writeErr, closeErr))
+	if v.afterAnswer != nil && !v.started.Connected {
+		v.afterAnswer()
 	}
-	return r, err
+	return v, err
 }
 
 // mayAskPAM refuses callers other than root and questions other than PAM's on the PAM socket. The socket's mode does
@@ -143,7 +154,7 @@ func (a *Agent) mayAskPrincipals(q wire.Question, p *system.Peer) error {
 	if p.EffectiveUID != 0 && p.EffectiveUID != a.config.Helper {
 		return fmt.Errorf("uid %d may not use the principals socket", p.EffectiveUID)
 	}
-	if _, right := q.(*wire.Principals); !right {
+	if _, ok := q.(*wire.Principals); !ok {
 		return errors.New("the principals socket accepts only queries from pim-principals")
 	}
 	return nil

@@ -20,14 +20,14 @@ import (
 // maxRunAs keeps an answer below wire.MaxAnswer.
 const maxRunAs = 600
 
-// caller is who runs sudo.
+// caller is the account that runs sudo.
 type caller struct {
 	account statement.Account
 	uid     uint32
 	exempt  bool // by host.yaml, for named commands
 }
 
-// sudoCaller names who runs sudo: the kernel's real uid, which must be the uid of the name PAM was given.
+// sudoCaller identifies who runs sudo. The name from PAM is unverified, so it must match the kernel's real uid.
 func (a *Agent) sudoCaller(name string, p *system.Peer) (caller, error) {
 	account, err := statement.ParseAccount(name)
 	if err != nil {
@@ -42,14 +42,14 @@ func (a *Agent) sudoCaller(name string, p *system.Peer) (caller, error) {
 	case uid == 0:
 		return caller{}, fmt.Errorf("account %s has uid 0, and grants do not apply to uid 0", account)
 	}
-	// An account of a person or a role is never exempt, also when host.yaml exempted it before the policy named it:
-	// what grants start from it would be in no unit.
+	// A user's or a role's account is never exempt, even if host.yaml exempted it before the policy named it. Otherwise
+	// its commands under a grant would run outside the grant's unit, and outlive the window.
 	exempt := slices.Contains(a.config.Exempt(), account) && !a.isPersonal(account) && !a.isGrantOnly(account)
 	return caller{account: account, uid: uid, exempt: exempt}, nil
 }
 
-// sudoGrants returns the grants under which a process may start a sudo run now, those that expire first in front. If
-// there are none, it returns the refusal.
+// sudoGrants returns the grants under which a process may start a sudo run now, sorted by expiry. If there are none, it
+// returns the refusal.
 func (a *Agent) sudoGrants(ctx context.Context, c caller, p *system.Peer) (live []ledger.Grant, refusal verdict) {
 	_ = a.retryWhenOpen(ctx, func() error {
 		live, refusal = a.sudoGrantsNow(c.uid, c.account)
@@ -77,11 +77,13 @@ func (a *Agent) sudoGrants(ctx context.Context, c caller, p *system.Peer) (live 
 	return live, verdict{}
 }
 
+// sudoGrantsNow returns the account's active sudo grants, without waiting for one that is being set up.
 func (a *Agent) sudoGrantsNow(uid uint32, name statement.Account) ([]ledger.Grant, verdict) {
 	s := a.Snapshot()
 	fits := func(g broker.Grant) bool { return len(g.Sudo) > 0 && hostverify.CheckHost(g, s.Host) == nil }
-	live, refusal := a.liveSudo(s, a.ledger.FindAmong(a.openGrants.forSudo(name, uid), fits), name, uid)
-	if len(live) == 0 { // only grants that are not open can say why not
+	indexed := a.ledger.FindAmong(a.openGrants.forSudo(name, uid), fits)
+	live, refusal := a.liveSudo(s, indexed, name, uid)
+	if len(live) == 0 { // a grant that is not open, and so not in the index, may explain the refusal
 		live, refusal = a.liveSudo(s, a.ledger.Find(fits), name, uid)
 	}
 	if len(live) == 0 {
@@ -90,16 +92,17 @@ func (a *Agent) sudoGrantsNow(uid uint32, name statement.Account) ([]ledger.Gran
 	return live, verdict{}
 }
 
-// liveSudo picks those of some grants under which the uid may start a sudo run now.
+// liveSudo selects the grants under which the uid may start a sudo run now.
 func (a *Agent) liveSudo(s ledger.Snapshot, grants []ledger.Grant, name statement.Account,
 	uid uint32) (live []ledger.Grant, refusal verdict) {
-	hangs := false // then the caller does not wait for the name service again, for each other user's grant
+	hangs := false // avoids waiting for a hung name service once for each other user's grant
 	for _, g := range grants {
 		if account := g.SudoCaller(); account != name { // the uid of name is known
 			if hangs {
 				continue
 			}
-			if other, err := a.config.Lookup(account); err != nil || other != uid {
+			other, err := a.config.Lookup(account)
+			if err != nil || other != uid {
 				hangs = errors.Is(err, system.ErrNameServiceHangs)
 				continue
 			}
@@ -137,7 +140,8 @@ func (a *Agent) runAs(grants []ledger.Grant) string {
 	return strings.Join(slices.Compact(accounts), " ")
 }
 
-// ownersOfRun returns the grants that allow a run, or all if the run would else leave the grant of its session.
+// ownersOfRun returns the grants that allow a run. It returns all of live if none does, or if the run would otherwise
+// escape from the grant of its login session.
 func (a *Agent) ownersOfRun(live []ledger.Grant, run sudoers.Run, p *system.Peer) []ledger.Grant {
 	owners := grantsThatAllow(live, run.MayMatch)
 	if len(owners) == 0 || len(owners) == len(live) {
@@ -149,11 +153,12 @@ func (a *Agent) ownersOfRun(live []ledger.Grant, run sudoers.Run, p *system.Peer
 	return owners
 }
 
-// ownerFirst puts in front the grant under which a run is reported and recorded: one that allows any command as the
-// run's account, or else one that may have allowed this command. The run still ends with each of the grants.
+// ownerFirst moves to the front the grant under which a run is reported and recorded: one that allows any command as
+// the run's account, or else one that may have allowed this command. The run still ends with each of the grants.
 func ownerFirst(grants []ledger.Grant, run sudoers.Run) []ledger.Grant {
-	doubt := func(g ledger.Grant) int {
-		switch commands := run.MayMatch(g.Sudo); {
+	rank := func(g ledger.Grant) int {
+		commands := run.MayMatch(g.Sudo)
+		switch {
 		case slices.Contains(commands, policy.All):
 			return 0
 		case len(commands) > 0:
@@ -161,7 +166,7 @@ func ownerFirst(grants []ledger.Grant, run sudoers.Run) []ledger.Grant {
 		}
 		return 2
 	}
-	return slices.SortedStableFunc(slices.Values(grants), func(x, y ledger.Grant) int { return doubt(x) - doubt(y) })
+	return slices.SortedStableFunc(slices.Values(grants), func(x, y ledger.Grant) int { return rank(x) - rank(y) })
 }
 
 // grantsThatAllow picks the live grants to which a sudo run belongs. mayMatch returns the commands by which sudo may
@@ -172,14 +177,17 @@ func grantsThatAllow(live []ledger.Grant, mayMatch func([]policy.SudoRule) []pol
 	var all []policy.Command
 	for _, g := range live {
 		if commands := mayMatch(g.Sudo); len(commands) > 0 {
-			owners, all = append(owners, g), append(all, commands...)
+			owners = append(owners, g)
+			all = append(all, commands...)
 		}
 	}
 	var last []ledger.Grant
 	for _, g := range owners {
 		own := mayMatch(g.Sudo)
 		lacks := func(c policy.Command) bool { return !slices.Contains(own, c) && !slices.Contains(own, policy.All) }
-		if !slices.ContainsFunc(all, lacks) && (last == nil || g.Until > last[0].Until) {
+		allowsAll := !slices.ContainsFunc(all, lacks)
+		endsLater := last == nil || g.Until > last[0].Until
+		if allowsAll && endsLater {
 			last = []ledger.Grant{g}
 		}
 	}
@@ -189,31 +197,32 @@ func grantsThatAllow(live []ledger.Grant, mayMatch func([]policy.SudoRule) []pol
 	return owners
 }
 
-// addGroupGrants adds to the grants of a sudo run those that put its caller into groups, because sudo may pass on the
-// caller's groups. It refuses a run that would leave, by sudo, the unit of a grant that is not among them.
+// addGroupGrants adds the grants that gave the caller Unix groups, because sudo may pass those groups on. If the caller
+// is already in a session, the run must also end with each of that session's grants, or it is refused.
 func (a *Agent) addGroupGrants(live []ledger.Grant, account statement.Account, p *system.Peer) ([]ledger.Grant, error) {
 	for _, g := range a.groupGrants(account, false) {
 		if !slices.ContainsFunc(live, func(have ledger.Grant) bool { return have.Stem == g.Stem }) {
 			live = append(live, g)
 		}
 	}
-	in, name, err := system.GrantOfProcess(p.PID)
-	if in == "" || err != nil {
+	unit, name, err := system.GrantOfProcess(p.PID)
+	if unit == "" || err != nil {
 		return live, err
 	}
 	s, known := a.sessions.byName(name)
-	if !known || s.Stem != in {
+	if !known || s.Stem != unit {
 		return nil, errors.New("the agent does not know which grants this session belongs to: log in again")
 	}
 	for _, stem := range s.Grants {
-		if live = a.addLoginGrant(live, stem); !a.isAmong(stem, live...) {
+		live = a.addLoginGrant(live, stem)
+		if !a.isAmong(stem, live...) {
 			return nil, fmt.Errorf("this session belongs to grant %s, which has ended: log in again", stem.Grant())
 		}
 	}
 	return live, nil
 }
 
-// isAmong reports whether one of the grants is the one named, or continues it. A request can claim to extend any grant,
+// isAmong reports whether one of the grants is the one named, or extends it. A request can claim to extend any grant,
 // so each link is checked as it is for the timers.
 func (a *Agent) isAmong(stem broker.Stem, grants ...ledger.Grant) bool {
 	return slices.ContainsFunc(grants, func(g ledger.Grant) bool {

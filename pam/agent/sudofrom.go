@@ -11,9 +11,9 @@ import (
 // A grant's sudo rules work from one account: the holder's own, or the shared account that the role names in
 // sudo_from. In a shared account the uid does not say who calls. The unit in which the caller runs does.
 
-// keepCallersGrants drops the grants that give a shared account sudo to somebody else than the caller. The caller is
-// the holder of the grant in whose unit the process runs. That may be another of their grants, because ssh cannot know
-// which one a login will need.
+// keepCallersGrants drops other users' grants for sudo from a shared account. The caller is the holder of the grant in
+// whose unit the process runs. That may be another of their grants, because ssh cannot know which one a login will
+// need.
 func (a *Agent) keepCallersGrants(live []ledger.Grant, p *system.Peer) []ledger.Grant {
 	if !slices.ContainsFunc(live, func(g ledger.Grant) bool { return g.SudoFrom != "" }) {
 		return live
@@ -32,14 +32,15 @@ func (a *Agent) grantOfProcess(p *system.Peer) (g ledger.Grant, inside bool) {
 		return g, false
 	}
 	cgroup, exists := a.cgroupOf(stem)
-	if pids, err := cgroup.Child(session).PIDs(); !exists || err != nil || !slices.Contains(pids, p.PID) {
+	pids, err := cgroup.Child(session).PIDs()
+	if !exists || err != nil || !slices.Contains(pids, p.PID) {
 		return g, false
 	}
 	return a.ledger.Lookup(stem)
 }
 
-// addLoginGrant adds to the grants of a sudo run the same person's grant that opened the shared or own account in which
-// it runs, or the extension that carries it. The run then ends with either.
+// addLoginGrant adds the same user's grant for the login in which sudo runs, or an extension of that grant. The run
+// then ends with whichever grant ends first.
 func (a *Agent) addLoginGrant(live []ledger.Grant, login broker.Stem) []ledger.Grant {
 	if a.isAmong(login, live...) {
 		return live

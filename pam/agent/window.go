@@ -27,20 +27,20 @@ import (
 type window struct {
 	stem broker.Stem
 
-	// gate guards open and joined. Answers hold it for reading while they move a process into the grant's unit. The
-	// loop alone writes them, with the gate held for writing: once it has stopped starts, no process can enter the unit
-	// after the kill. The loop reads them without the gate.
+	// gate guards open and joined. Answers hold it for reading while they move a process into the grant's unit. Only
+	// the loop writes them, with the gate held for writing, so once it has cleared open, no process can enter the unit
+	// and miss the kill. The loop reads them without the gate.
 	gate   sync.RWMutex
 	open   *openWindow // nil unless unit, timers and sudo rules exist
 	joined bool        // the userdb files of the grant's groups may exist
 
-	dueAt atomic.Int64 // boottime since which the loop is to open it; 0 while it is not. Only the loop writes it.
+	dueAt atomic.Int64 // boottime since which it has waited to be opened, or 0. Only the loop writes it.
 
 	// Only the loop uses the rest.
-	onMachine     bool              // something of the grant may exist in systemd or /run
-	end           clock.Deadline    // of starts
-	sessionsEnd   clock.Deadline    // of what runs: end, or later when an extension continues it
-	extension     broker.GrantID    // that sessionsEnd comes from; "": none
+	onMachine     bool              // the grant may have units in systemd or files in /run
+	end           clock.Deadline    // no session starts after this
+	sessionsEnd   clock.Deadline    // running sessions end then: at end, or later under an extension
+	extension     broker.GrantID    // the extension that set sessionsEnd, if any
 	timersFor     statement.Time    // sessionsEnd, once this agent has read unit and timers back; else 0
 	membership    groups.Membership // what the timers remove
 	withheld      bool              // taken off the machine because of a finding, except for its window file
@@ -53,7 +53,7 @@ type window struct {
 	failedOpens, failedEnds int    // since the last that succeeded
 	refusedGroups           string // why some of the grant's groups cannot be given, as last logged
 	// Boottimes.
-	nextOpenAt, nextEndAt, nextJoinAt time.Duration // before which what failed is not tried again
+	nextOpenAt, nextEndAt, nextJoinAt time.Duration // the earliest retry after a failure
 	lateLoginsUntil                   time.Duration // until which logins may appear that began before the groups did
 	claimSeenAt                       time.Duration // at which the loop first waited for the check of the holder's account
 }
@@ -62,13 +62,13 @@ type window struct {
 type openWindow struct {
 	cgroup           system.Cgroup
 	end, sessionsEnd clock.Deadline
-	grant            broker.Grant  // that the sudoers file was made from
+	grant            broker.Grant  // the grant as written to the sudoers file
 	rulesHidden      bool          // the grant is open without its sudo rules
 	sudo             sudoers.Tools // for which the rules were written
 	membership       groups.Membership
 }
 
-// setOpen allows starts, or with nil stops them. It waits for the answers that are moving a process.
+// setOpen lets sessions start, or with nil stops that. It waits for the answers that are moving a process.
 func (w *window) setOpen(open *openWindow) {
 	w.gate.Lock()
 	defer w.gate.Unlock()
@@ -82,7 +82,7 @@ func (w *window) setJoined(joined bool) {
 	w.joined = joined
 }
 
-// windows holds a window for each dossier in the ledger. The zero value has none.
+// windows holds a window for each grant proof in the ledger. The zero value has none.
 type windows struct {
 	mu  sync.RWMutex // guards all, and is held for one access to it. The loop alone writes it, and reads it without mu.
 	all map[broker.Stem]*window
@@ -95,7 +95,7 @@ func (ws *windows) find(stem broker.Stem) *window {
 	return ws.all[stem]
 }
 
-// state returns what is open of a grant at this moment, nil if nothing is, and whether its groups may be given.
+// state returns a grant's open and joined fields. open is nil unless the grant is set up at this moment.
 func (ws *windows) state(stem broker.Stem) (open *openWindow, joined bool) {
 	w := ws.find(stem)
 	if w == nil {
@@ -138,7 +138,7 @@ func (ws *windows) match(stems []broker.Stem) []*window {
 	return matched
 }
 
-// onMachine returns the grants of which something may exist in systemd or /run.
+// onMachine returns the grants that may have units in systemd or files in /run.
 func (ws *windows) onMachine() (stems []broker.Stem) {
 	for stem, w := range ws.all {
 		if w.onMachine {
@@ -148,8 +148,8 @@ func (ws *windows) onMachine() (stems []broker.Stem) {
 	return stems
 }
 
-// cgroupOf returns the cgroup of a grant's unit: also for a grant that this agent has not opened again, or may not
-// open.
+// cgroupOf returns the cgroup of a grant's unit, even if an earlier agent created it and this one has not opened the
+// grant.
 func (a *Agent) cgroupOf(stem broker.Stem) (cgroup system.Cgroup, exists bool) {
 	if open, _ := a.windows.state(stem); open != nil {
 		return open.cgroup, true
@@ -177,8 +177,13 @@ func (a *Agent) windowFilePath(stem broker.Stem) string {
 }
 
 func (a *Agent) saveWindowFile(w *window, g broker.Grant) error {
-	data, err := json.Marshal(windowFile{Grant: g.ID, Until: g.Until, BootID: a.config.BootID, Boottime: int64(w.end.Boot),
-		Member: w.membership})
+	data, err := json.Marshal(windowFile{
+		Grant:    g.ID,
+		Until:    g.Until,
+		BootID:   a.config.BootID,
+		Boottime: int64(w.end.Boot),
+		Member:   w.membership,
+	})
 	if err != nil {
 		return err
 	}
@@ -204,7 +209,8 @@ func (a *Agent) deadlineOf(g broker.Grant) (clock.Deadline, error) {
 	case err != nil:
 		return clock.Deadline{}, fmt.Errorf("cannot read the window file of %s: %w", g.ID, err)
 	case f.BootID == a.config.BootID:
-		d.Boot = min(d.Boot, time.Duration(f.Boottime)-max(0, f.Until.Sub(g.Until).Std()))
+		shortenedBy := max(0, f.Until.Sub(g.Until).Std())
+		d.Boot = min(d.Boot, time.Duration(f.Boottime)-shortenedBy)
 	}
 	return d, nil
 }
