@@ -1,5 +1,5 @@
 /*
- * accounts.c: which accounts only a grant opens, and who is in a Unix group by a grant. The agent
+ * accounts.c: which accounts need a grant, and which a grant has added to a Unix group. The agent
  * creates a file for each name. See host.h.
  */
 #define _GNU_SOURCE
@@ -20,7 +20,7 @@ bool pim_observing(const char *state)
 	return lstat(state, &st) != 0 && errno == ENOENT;
 }
 
-/* An invalid name counts as listed, and so does any name if the directory cannot be read. */
+/* Fails closed: an invalid name is treated as listed, and so is any name if the directory cannot be read. */
 static bool is_listed(const char *state, const char *name)
 {
 	char path[4096];

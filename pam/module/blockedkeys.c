@@ -61,8 +61,11 @@ size_t pim_decode_base64(char *text)
 
 	for (const char *in = text, *digit; *in && (digit = strchr(digits, *in)); in++) {
 		held = held << 6 | (unsigned)(digit - digits);
-		if ((bits += 6) >= 8)
-			out[size++] = (uint8_t)(held >> (bits -= 8));
+		bits += 6;
+		if (bits >= 8) {
+			bits -= 8;
+			out[size++] = (uint8_t)(held >> bits);
+		}
 	}
 	return size;
 }
@@ -103,9 +106,11 @@ static struct key read_key(struct bytes blob, struct bytes *signer)
 	struct key key = { 0 };
 	bool certificate = false;
 
-	for (size_t i = 0; i < sizeof types / sizeof types[0] && !key.type; i++)
-		if ((certificate = is_name(name, types[i].certificate)) || is_name(name, types[i].plain))
+	for (size_t i = 0; i < sizeof types / sizeof types[0] && !key.type; i++) {
+		certificate = is_name(name, types[i].certificate);
+		if (certificate || is_name(name, types[i].plain))
 			key.type = &types[i];
+	}
 	if (!key.type && memmem(name.at, name.size, "-cert", 5)) {
 		key.type = &newer_type;
 		certificate = true;
@@ -196,8 +201,10 @@ static bool is_blocked(char *line)
 bool pim_refuses_key(pam_handle_t *pamh, const char *state)
 {
 	const char *info = pam_getenv(pamh, "SSH_AUTH_INFO_0");
-	char *lines = info ? strdup(info) : NULL, *rest = lines;
-	bool blocked = info && !lines, enforcing;
+	char *lines = info ? strdup(info) : NULL;
+	char *rest = lines;
+	bool blocked = info && !lines; /* fail closed if out of memory */
+	bool enforcing;
 
 	while (rest && !blocked)
 		blocked = is_blocked(strsep(&rest, "\n"));

@@ -1,9 +1,9 @@
 /*
- * breakglass.c: entries without a grant and without the agent; see host.h.
+ * breakglass.c: break-glass and console logins, which need neither a grant nor the agent; see host.h.
  *
  * sshd checks the custodians' keys, and login checks root's password. This file only starts a
- * program (enter.sh) before the shell. It saves the entry and lets systemd create the unit that
- * ends a session of custodians.
+ * program (enter.sh) before the shell. That program saves a note of the login, and has systemd
+ * create the unit that ends a break-glass session.
  */
 #define _GNU_SOURCE
 #include "host.h"
@@ -79,7 +79,7 @@ bool pim_is_custodian(const pam_handle_t *pamh)
 }
 
 /*
- * Does the work of pam_loginuid, whose line comes after ours and does not run. The audit log needs
+ * Does the work of pam_loginuid, whose line comes after ours and does not run. Linux auditing needs
  * the login uid to name the account behind each later action.
  */
 static void set_loginuid(pam_handle_t *pamh)
@@ -112,7 +112,7 @@ bool pim_enter_custodian(pam_handle_t *pamh)
 
 /*
  * Whether a terminal belongs to the machine itself. Terminals of a network login or a program are named pts/N. One
- * without a name of its own may be such a terminal too: login calls it UNKNOWN or tty??, and /dev/tty stands for any.
+ * without a name of its own may be such a terminal too: login calls it UNKNOWN or tty??, and /dev/tty can be any.
  */
 static bool is_local(const char *tty)
 {

@@ -75,8 +75,8 @@ bool pim_inside(const char *session)
 }
 
 /*
- * Finds this process's service whose name begins with lead, and copies size - 1 bytes behind the lead
- * as a string. Only the first service of a line counts. A user manager is a service too, and its
+ * Finds this process's service whose name begins with lead, and copies the next size - 1 bytes as a
+ * string. Only the first service of a line is trusted: a user manager is a service too, and its
  * user can give the units in it any name.
  */
 static bool own_service(const char *lead, char *behind, size_t size)

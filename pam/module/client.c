@@ -118,7 +118,8 @@ bool pim_decode(const uint8_t *buf, size_t size, struct pim_answer *a)
 	if (!take_field(&rest, &left, a->principal, sizeof a->principal) ||
 	    !take_field(&rest, &left, a->session, sizeof a->session) ||
 	    !take_field(&rest, &left, a->run_as, sizeof a->run_as) ||
-	    !take_field(&rest, &left, a->text, sizeof a->text) || !take_record(&rest, &left, a) || left != 0) {
+	    !take_field(&rest, &left, a->text, sizeof a->text) ||
+	    !take_record(&rest, &left, a) || left != 0) {
 		memset(a, 0, sizeof *a);
 		return false;
 	}

@@ -2,7 +2,7 @@
  * client.h: sends one question to the agent and reads one answer, for pam_pim.so and
  * pim-principals. The protocol is that of pam/module/wire, with the same test vectors.
  *
- * It denies unless a well-formed allowance from uid 0 arrives in time. It reads no
+ * It denies unless a well-formed "allow" from uid 0 arrives in time. It reads no
  * environment, has no state between calls or forks, and never causes a signal.
  */
 #ifndef PIM_CLIENT_H
@@ -50,7 +50,7 @@ struct pim_answer {
 	bool allow;
 	uint32_t seconds;
 	char principal[PIM_MAX_ANSWER];
-	char session[PIM_MAX_ANSWER]; /* the cgroup that the agent moved the asking process into */
+	char session[PIM_MAX_ANSWER]; /* the cgroup that the agent moved the calling process into */
 	char run_as[PIM_MAX_ANSWER];  /* accounts that commands may run as there */
 	char text[PIM_MAX_ANSWER];
 	bool record;   /* pim-record is to run in the session */

@@ -1,6 +1,6 @@
 /*
- * host.h: what pam_pim.so finds out on the host itself: which accounts only a grant opens, who
- * is in a Unix group by a grant, which unit a process is in, and who may enter without a grant.
+ * host.h: what pam_pim.so finds out without the agent: which accounts need a grant, which a grant
+ * has added to a Unix group, which unit a process is in, and who may log in without a grant.
  */
 #ifndef PIM_HOST_H
 #define PIM_HOST_H
@@ -18,17 +18,17 @@ static inline const char *item(const pam_handle_t *pamh, int which)
 	return pam_get_item(pamh, which, &value) == PAM_SUCCESS && value ? value : "";
 }
 
-/* Whether this host only observes: the state directory does not exist. (accounts.c) */
+/* Whether this host is in observe mode: the "enforcing" directory, state, does not exist. (accounts.c) */
 bool pim_observing(const char *state);
 
 /*
- * Whether only a grant opens the account. It looks for the given name, the name of the same uid,
+ * Whether the account needs a grant. It looks for the given name, the name of the same uid,
  * and for uid 0 also root. (accounts.c)
  */
 bool pim_is_grant_only(pam_handle_t *pamh, const char *state, const char *name);
 
 /*
- * Whether an account is in a Unix group by a grant, so that its new sessions belong to that grant.
+ * Whether a grant has added an account to a Unix group, so that its new sessions belong to that grant.
  * It looks for the given name and the names of the same uid. The agent creates the file before the
  * membership and removes it afterwards. (accounts.c)
  */
@@ -50,7 +50,7 @@ void pim_set_socket_dir(pam_handle_t *pamh);
 
 /*
  * Whether this login of sshd must be refused for a blocked key: the key itself, a certificate of it, or
- * a certificate that it signed. It logs that, also on a host that only observes and refuses nothing.
+ * a certificate that it signed. It logs that, even in observe mode, where it returns false.
  * sshd names the keys in open_session only. (blockedkeys.c)
  */
 bool pim_refuses_key(pam_handle_t *pamh, const char *state);
@@ -61,14 +61,14 @@ size_t pim_decode_base64(char *text);
 /* Opens only a regular file, because anything else could make the login wait for ever. (blockedkeys.c) */
 FILE *pim_open_list(const char *path);
 
-/* What opens an account that no role gives, beside a grant that opens its holder's own account. */
+/* What can log in to an account that no role names, apart from a grant for the user's own account. */
 enum pim_opened_by {
 	PIM_BY_ANYTHING,     /* whatever sshd and PAM accept */
 	PIM_BY_LISTED_KEYS,  /* the keys in a file, which may have none */
 	PIM_MADE_FOR_GRANTS, /* nothing, and nothing runs as it outside of a grant */
 };
 
-/* Says that of PAM_USER. With PIM_BY_LISTED_KEYS, keys is the path of the file, or empty. (ownaccounts.c) */
+/* Classifies PAM_USER. With PIM_BY_LISTED_KEYS, keys is the path of the file, or empty. (ownaccounts.c) */
 #define PIM_PATH_SIZE 256
 enum pim_opened_by pim_own_account(pam_handle_t *pamh, char keys[PIM_PATH_SIZE]);
 
@@ -88,13 +88,13 @@ bool pim_used_ca_without_grant(pam_handle_t *pamh);
 bool pim_in_breakglass(void);
 
 /*
- * Whether this is a login of custodians: by sshd as breakglass, or by sudo of that account inside a
+ * Whether this is a break-glass session: by sshd as breakglass, or by sudo of that account inside a
  * break-glass unit. (breakglass.c)
  */
 bool pim_is_custodian(const pam_handle_t *pamh);
 
 /*
- * Records a login of custodians and moves it into a unit that has a fixed end. Returns false for any
+ * Records a break-glass login and moves it into a unit that has a fixed end. Returns false for any
  * other login. Without such a unit the process exits. (breakglass.c)
  */
 bool pim_enter_custodian(pam_handle_t *pamh);

@@ -1,6 +1,6 @@
 /*
- * ownaccounts.c: what opens a person's own account, other than sshd's and PAM's usual rules, and which keys a login
- * used. It reads files that only root writes (pam/enforce/configfiles, pam/accounts), and asks nobody. See host.h.
+ * ownaccounts.c: what can log in to a user's own account, beyond sshd's and PAM's usual rules, and which keys a login
+ * used. It reads files that only root writes (pam/enforce/configfiles, pam/accounts), without the agent. See host.h.
  */
 #define _GNU_SOURCE
 #include "host.h"
@@ -31,7 +31,7 @@ static bool is_of_account(const char *line, const char *name)
 	return strncmp(line, name, strlen(name)) == 0 && line[strlen(name)] == ':';
 }
 
-/* Whether a line of passwd is that of the name, and has the uid and comment of a made account. */
+/* Whether a line of passwd is that of the name, and has the uid and comment of an account that pim-ssh created. */
 static bool is_of_made_account(const char *line, const char *name)
 {
 	const char *colon = is_of_account(line, name) ? strchr(line + strlen(name) + 1, ':') : NULL;
@@ -71,8 +71,8 @@ bool pim_has_file(const char *dir, const char *name, char path[PIM_PATH_SIZE])
 	       snprintf(path, PIM_PATH_SIZE, "%s/%s", dir, name) < PIM_PATH_SIZE && exists(path);
 }
 
-/* Whether the account comes from a directory, or somebody from there had a grant for it, and it is no service's. */
-static bool is_directory_persons(const char *name)
+/* Whether the account comes from a directory, or an SSO user had a grant for it, and it is not a service account. */
+static bool is_directory_user(const char *name)
 {
 	char path[PIM_PATH_SIZE];
 
@@ -87,7 +87,10 @@ enum pim_opened_by pim_own_account(pam_handle_t *pamh, char keys[PIM_PATH_SIZE])
 
 	if (has_line("/etc/passwd", is_of_made_account, name))
 		return PIM_MADE_FOR_GRANTS;
-	if (!(exists(MADE_DIR) || exists(KEYS_DIR)) || !(pw = pam_modutil_getpwnam(pamh, name)))
+	if (!(exists(MADE_DIR) || exists(KEYS_DIR)))
+		return PIM_BY_ANYTHING;
+	pw = pam_modutil_getpwnam(pamh, name);
+	if (!pw)
 		return PIM_BY_ANYTHING;
 	(void)snprintf(keys, PIM_PATH_SIZE, MADE_DIR "/%lu", (unsigned long)pw->pw_uid);
 	if (exists(keys))
@@ -97,7 +100,7 @@ enum pim_opened_by pim_own_account(pam_handle_t *pamh, char keys[PIM_PATH_SIZE])
 	    (first && pim_has_file(KEYS_DIR, first->pw_name, keys)))
 		return PIM_BY_LISTED_KEYS;
 	keys[0] = 0;
-	return is_directory_persons(pw->pw_name) ? PIM_BY_LISTED_KEYS : PIM_BY_ANYTHING;
+	return is_directory_user(pw->pw_name) ? PIM_BY_LISTED_KEYS : PIM_BY_ANYTHING;
 }
 
 /* Whether the test holds for "TYPE BASE64" of a key that this login used. Without memory it returns unknown. */
@@ -105,7 +108,8 @@ static bool any_key(pam_handle_t *pamh, bool (*test)(char *key, const char *arg)
 {
 	static const char method[] = "publickey ";
 	const char *info = pam_getenv(pamh, "SSH_AUTH_INFO_0");
-	char *lines = info ? strdup(info) : NULL, *rest = lines;
+	char *lines = info ? strdup(info) : NULL;
+	char *rest = lines;
 	bool found = info && !lines && unknown;
 
 	while (rest && !found) {
@@ -148,8 +152,9 @@ static bool is_of_used_key(const char *line, const char *info)
 {
 	const char *space = strchr(line, ' ');
 	char *key = strdup(space ? space + 1 : "");
-	char *words = strdup(info), *rest = words;
-	bool found = !key || !words;
+	char *words = strdup(info);
+	char *rest = words;
+	bool found = !key || !words; /* fail closed if out of memory */
 	size_t size = found ? 0 : pim_decode_base64(key);
 
 	while (size >= MIN_KEY_SIZE && rest && !found) {

@@ -7,15 +7,17 @@
  * With `inside` or `breakglass` it also returns PAM_IGNORE. In an auth stack it never
  * succeeds.
  *
- * The host enforces while the state directory exists. Then no answer is a refusal.
- * Otherwise the host observes: the agent is asked about sudo and sshd and logs what it
- * would refuse, and everything passes.
+ * The host enforces while /var/lib/pim-ssh/enforcing exists. The module then refuses if the agent
+ * does not answer. Otherwise the host is in observe mode: the agent is asked about sudo and
+ * sshd and logs what it would refuse, and everything passes.
+ *
+ * The letters 'A', 'O' and 'C' name PAM's account phase, open_session and close_session.
  *
  *   inside        succeed in a session stack if the process is already in a unit of ours
  *   breakglass    let custodians in, and ignore everybody else (breakglass.c)
  *   socket=PATH   the agent's socket (for tests)
- *   state=DIR     a file for each account that only a grant opens (for tests)
- *   members=DIR   a file for each account in a Unix group by a grant (for tests)
+ *   state=DIR     a file for each account that needs a grant (for tests)
+ *   members=DIR   a file for each account that a grant has added to a Unix group (for tests)
  */
 #define _GNU_SOURCE
 #include "client.h"
@@ -44,7 +46,7 @@ struct settings {
 
 /* What a PAM service gives, and to whom. An unknown service is a login. */
 enum service_kind {
-	/* a login as PAM_USER, by a password or similar: refused if only a grant opens the account */
+	/* a login as PAM_USER, by a password or similar: refused if the account needs a grant */
 	SERVICE_LOGIN,
 	/* a login by our certificates */
 	SERVICE_SSHD,
@@ -56,9 +58,9 @@ enum service_kind {
 	SERVICE_POLKIT,
 	/* commands as PAM_USER, started by PID 1 after polkit allowed it */
 	SERVICE_RUN0,
-	/* becoming PAM_USER: refused if only a grant opens the account, except for root */
+	/* becoming PAM_USER: refused if the account needs a grant, except for root */
 	SERVICE_TARGET,
-	/* the same for changing PAM_USER's line in passwd, which is no login to a person's own account */
+	/* the same for changing PAM_USER's line in passwd, which is not a login to a user's own account */
 	SERVICE_PROFILE,
 	/* started by root or a schedule, guarded by deny files and masks: refused with a group by a grant, and as breakglass */
 	SERVICE_BACKGROUND,
@@ -141,7 +143,7 @@ static bool called_by_root(const pam_handle_t *pamh)
 	return pam_get_data(pamh, caller_is_root, &value) == PAM_SUCCESS && value == caller_is_root;
 }
 
-/* A refusal is shown even with PAM_SILENT, which sudo sets, because the person must know the reason. */
+/* A refusal is shown even with PAM_SILENT, which sudo sets, because the user must know the reason. */
 static void show_text(pam_handle_t *pamh, struct pim_answer *a, int flags)
 {
 	pim_make_printable(a->text);
@@ -174,11 +176,12 @@ static bool is_enforcing(const void *state)
 static struct pim_wait wait_of(pam_handle_t *pamh, const struct settings *s)
 {
 	enum service_kind kind = kind_of(item(pamh, PAM_SERVICE));
+	bool needs_agent = kind == SERVICE_SSHD || kind == SERVICE_SUDO;
 
-	return (struct pim_wait){ PIM_BRIEF_MS, kind == SERVICE_SSHD || kind == SERVICE_SUDO ? is_enforcing : NULL, s->state };
+	return (struct pim_wait){ PIM_BRIEF_MS, needs_agent ? is_enforcing : NULL, s->state };
 }
 
-/* Returns true only for a well-formed allowance. Otherwise *a has the agent's text or ours. */
+/* Returns true only for a well-formed "allow". Otherwise *a has the agent's text or ours. */
 static bool ask(pam_handle_t *pamh, const struct settings *s, char kind, struct pim_answer *a,
 		struct pim_connection *connection)
 {
@@ -318,7 +321,9 @@ static int decide(pam_handle_t *pamh, const struct settings *s, char kind, bool 
 	show_text(pamh, &a, flags);
 	if (!yes)
 		return PAM_PERM_DENIED;
-	return kind != 'O' || begin_recording(pamh, &a) || pim_observing(s->state) ? PAM_SUCCESS : PAM_PERM_DENIED;
+	if (kind != 'O' || begin_recording(pamh, &a) || pim_observing(s->state))
+		return PAM_SUCCESS;
+	return PAM_PERM_DENIED;
 }
 
 /* The caller can forge this. But anybody who may use run0 may use systemd-run, which asks no PAM. */
@@ -329,7 +334,7 @@ static bool is_run0_by_root(pam_handle_t *pamh)
 	return uid && strcmp(uid, "0") == 0;
 }
 
-/* Whether this is a login by a grant's certificate, of whichever account, also by an sshd with another service name. */
+/* Whether this login used a grant's certificate, for any account, even through an sshd with another service name. */
 static bool is_login_by_grant(pam_handle_t *pamh)
 {
 	enum service_kind kind = kind_of(item(pamh, PAM_SERVICE));
@@ -370,18 +375,19 @@ static bool must_ask(pam_handle_t *pamh, const struct settings *s, char kind)
 }
 
 /*
- * Whether a person's own account is closed to this service or key. The agent has no part in that. sshd is judged in
+ * Whether a user's own account is closed to this service or key. The agent has no part in that. sshd is judged in
  * open_session ('O'), where it names the keys, and all others in the account phase ('A').
  */
 static bool refuses_own_account(pam_handle_t *pamh, const struct settings *s, char phase)
 {
 	enum service_kind kind = kind_of(item(pamh, PAM_SERVICE));
 	bool enters = kind == SERVICE_SSHD || kind == SERVICE_LOGIN || (kind == SERVICE_TARGET && !called_by_root(pamh));
+	bool is_other_phase = (phase == 'O') != (kind == SERVICE_SSHD);
 	char keys[PIM_PATH_SIZE];
 	enum pim_opened_by by;
 	const char *why;
 
-	if ((phase == 'O') != (kind == SERVICE_SSHD) || !(enters || kind == SERVICE_BACKGROUND) ||
+	if (is_other_phase || !(enters || kind == SERVICE_BACKGROUND) ||
 	    (kind == SERVICE_SSHD && is_login_by_grant(pamh)) || pim_observing(s->state))
 		return false;
 	by = pim_own_account(pamh, keys);
@@ -445,7 +451,7 @@ EXPORT int pam_sm_acct_mgmt(pam_handle_t *pamh, int flags, int argc, const char 
 	return must_ask(pamh, &s, 'A') ? decide(pamh, &s, 'A', false, flags) : PAM_SUCCESS;
 }
 
-/* A person's own account keeps its usual tmux, also while a grant's Unix group puts its logins into a unit. */
+/* A user's own account keeps its usual tmux, also while a grant's Unix group puts its logins into a unit. */
 static bool is_own_login(pam_handle_t *pamh, const struct settings *s)
 {
 	return kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SSHD && !is_login_by_grant(pamh) &&

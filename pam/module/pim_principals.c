@@ -23,7 +23,7 @@
 /* The wait for an account that has other ways in: ssh tries the user's own keys only after this certificate. */
 #define OTHER_ACCOUNT_MS 3000
 
-/* Whether only a grant opens the account. This decides how long to wait, and nothing else. */
+/* Whether the account needs a grant. This decides how long to wait, and nothing else. */
 static bool needs_grant(const void *account)
 {
 	const struct passwd *pw;

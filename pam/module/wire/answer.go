@@ -13,12 +13,12 @@ type Answer struct {
 	Allow     bool
 	Seconds   uint32 // left in the window; 0 on a denial, but 1 if Principals is to be asked again
 	Principal string // answers Principals: "pim-g-<stem>"; else ""
-	// answers Account, if the agent moved the asking process: the cgroup "pim-g-<stem>.service/s-<N>"; else ""
+	// answers Account, if the agent moved the calling process: the cgroup "pim-g-<stem>.service/s-<N>"; else ""
 	Session string
 	RunAs   string // with Session: the accounts that its grants run commands as, separated by single spaces; else ""
-	Text    string // one line for the person, "" for none; the module does not print control characters
-	// with an allowance: "true" or "required" if a recorder is to run in the session. It is a last field that is left out
-	// when it is empty, so a module that cannot record refuses exactly those answers.
+	Text    string // one line for the user, "" for none; the module does not print control characters
+	// with Allow: "true" or "required" if the session is to be recorded. The field comes last and is omitted when
+	// empty, so a module that cannot record refuses exactly those answers.
 	Record string
 }
 
@@ -53,10 +53,17 @@ func DecodeAnswer(b []byte) (Answer, error) {
 	if err != nil {
 		return Answer{}, fmt.Errorf("answer: %w", err)
 	}
-	a := Answer{Allow: r.byte() == allowed, Seconds: r.uint32(), Principal: r.field(), Session: r.field(),
-		RunAs: r.field(), Text: r.field()}
+	a := Answer{
+		Allow:     r.byte() == allowed,
+		Seconds:   r.uint32(),
+		Principal: r.field(),
+		Session:   r.field(),
+		RunAs:     r.field(),
+		Text:      r.field(),
+	}
 	if len(r.b) > 0 {
-		if a.Record = r.field(); a.Record != "true" && a.Record != "required" {
+		a.Record = r.field()
+		if a.Record != "true" && a.Record != "required" {
 			return Answer{}, fmt.Errorf("answer: %w", errLong)
 		}
 	}
@@ -67,7 +74,7 @@ func DecodeAnswer(b []byte) (Answer, error) {
 }
 
 // ReadAnswer reads the one answer of a connection up to the end of the stream. Like the C module, it refuses an answer
-// with more data behind it.
+// with more data after it.
 func ReadAnswer(r io.Reader) (Answer, error) {
 	b, err := io.ReadAll(io.LimitReader(r, prefix+MaxAnswer+1))
 	if err != nil {
@@ -79,12 +86,12 @@ func ReadAnswer(r io.Reader) (Answer, error) {
 // WriteAnswer writes an answer in one Write. If the answer is too long, it writes a denial and returns an error. The
 // caller must close the connection for writing at once, because the C module waits for the end of the stream.
 func WriteAnswer(w io.Writer, a Answer) error {
-	b, bad := encodeAnswer(a)
-	if bad != nil {
+	b, encodeErr := encodeAnswer(a)
+	if encodeErr != nil {
 		b, _ = encodeAnswer(Answer{})
 	}
 	if _, err := w.Write(b); err != nil {
 		return fmt.Errorf("answer: %w", err)
 	}
-	return bad
+	return encodeErr
 }

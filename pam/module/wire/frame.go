@@ -101,7 +101,8 @@ func (r *reader) byte() byte     { return r.take(1)[0] }
 func (r *reader) uint32() uint32 { return order.Uint32(r.take(4)) }
 
 func (r *reader) field() string {
-	s := string(r.take(int(order.Uint16(r.take(2)))))
+	size := order.Uint16(r.take(2))
+	s := string(r.take(int(size)))
 	if r.err == nil && strings.IndexByte(s, 0) >= 0 {
 		r.err = errNUL
 	}

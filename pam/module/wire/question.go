@@ -23,7 +23,7 @@ type Account struct {
 	RHost   string // PAM_RHOST, "" when unset
 }
 
-// Open asks in open_session to start a session and to move the asking process into the grant's unit. For sudo, User is
+// Open asks in open_session to start a session and to move the calling process into the grant's unit. For sudo, User is
 // the target account and RUser the caller.
 type Open struct {
 	Service  string
@@ -63,9 +63,9 @@ type Principals struct {
 // the state as its text.
 type Status struct{}
 
-// Ask asks for the right to run a command with sudo. Only pim-ssh sends it. The answer allows if sudo would run the
-// command now. Otherwise, with Seconds, its text is the code that the person confirms the request with, valid for so
-// long. Without Seconds the text says why not.
+// Ask requests the right to run a command with sudo. Only pim-ssh sends it. The answer allows if sudo would run the
+// command now. Otherwise its text is the code with which the user confirms the request, valid for Seconds. If Seconds
+// is 0, the text is the reason for the refusal.
 type Ask struct {
 	User    string // the caller's account; the agent compares it with the kernel's credentials
 	As      string // the account that the command runs as
