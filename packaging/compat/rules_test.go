@@ -40,7 +40,10 @@ func (l *usedDeployment) raiseRules(old, today build) {
 	ctx, cancel := context.WithTimeout(l.t.Context(), timeout)
 	defer cancel()
 	text, err := old.program(ctx, "pim-brokerd", "run", "--config", l.brokers["b3"].config).CombinedOutput()
-	if err == nil || !strings.Contains(string(text), "written by a newer pim-brokerd") {
+	seesNewerRules := strings.Contains(string(text), "written by a newer pim-brokerd")
+	// On a slow machine, users have filled a bundle of events by now. 0.1.0 stops at that before it reads the rules.
+	seesBundles := l.release.version == "0.1.0" && strings.Contains(string(text), `it lists "bundles"`)
+	if err == nil || !(seesNewerRules || seesBundles) {
 		l.t.Errorf("%s goes on under rules %d: %v\n%s", l.release.version, event.Rules, err, text)
 	}
 	l.serve(today, "b3")
