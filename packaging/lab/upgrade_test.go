@@ -25,13 +25,22 @@ func packageRelease(t *testing.T, commit string) string {
 	return source
 }
 
+// copySystems gives the lab of an older source tree our installed systems. Without them, it would download its own and
+// meanwhile rebuild the packages, which needs git.
+func copySystems(t *testing.T, source string, systems ...string) {
+	t.Helper()
+	labtest.InstallTrees(t, systems...)
+	for _, system := range systems {
+		tool(t, "bash", "-ec", `mkdir -p "$2"; cp -a "${LAB_CACHE:-$0/.cache/lab}/$1"/base-* "$2"`,
+			top, system, filepath.Join(source, ".cache/lab", system))
+	}
+}
+
 // A deployment that 0.3.0 set up is upgraded in the documented order, with an open ssh session and a pending request.
 func TestADeploymentUpgradesInPlace(t *testing.T) {
 	parallel(t)
 	source := packageRelease(t, release030)
-	// Without a Debian of its own, the old lab would download one and meanwhile rebuild the packages, which needs git.
-	tool(t, "bash", "-ec", `"$0/packaging/lab/lab" trees bookworm; mkdir -p "$1"; cp -a "${LAB_CACHE:-$0/.cache/lab}"/bookworm/base-* "$1"`,
-		top, filepath.Join(source, ".cache/lab/bookworm"))
+	copySystems(t, source, "bookworm")
 	s := fullLab{labtest.UpFrom(t, source, "--brokers", "3")}
 	upgrade := func(machine, program string, names ...string) {
 		s.Exec(t, machine, "sh", "-c", program+" version | grep -F 0.3.0").Want(t, 0)

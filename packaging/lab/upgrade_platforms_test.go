@@ -1,0 +1,399 @@
+//go:build lab && slow && platforms
+
+package lab
+
+import (
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+const (
+	release040 = "3b8fb2f8a6eb48abfd3b57e16787ad1001878815"
+
+	// client040 is a copy of pim-ssh on desk that the upgrade does not replace.
+	client040 = "/opt/0.4.0/pim-ssh"
+
+	// upgradeDelay is stewards.delay. The upgrade must fit into it, even on a busy machine.
+	upgradeDelay = 3 * time.Minute
+)
+
+// productionUpgrade is a lab that 0.4.0 set up, with three brokers and an identity provider. The stewards are carol, dave
+// and gwen. The host web1 and the user alice keep 0.4.0 for as long as they can.
+type productionUpgrade struct {
+	newDeployment
+	debs      map[string]string // of this release
+	backupKey string
+
+	session         *labtest.Session // of the SSO user zoe, on db1
+	sessionGrant    string
+	pendingRequest  string // of erin
+	waitingRevision int    // it makes mallory eligible for db-admin and web-deploy
+	announcedEffect string // the time that 0.4.0 showed to stewards
+	earliestEffect  time.Time
+}
+
+// A deployment with everything that the doctor of 0.4.0 recommends is upgraded as operate/upgrading.md says, with an open
+// session, a pending request and a waiting revision.
+func TestAProductionDeploymentUpgradesInPlace(t *testing.T) {
+	labtest.InstallTrees(t, "directory")
+	parallel(t)
+	u := &productionUpgrade{debs: packages(t)}
+	source := packageRelease(t, release040)
+	copySystems(t, source, "bookworm", "directory")
+	u.Lab = labtest.UpFrom(t, source, "--brokers", "3", "--directory")
+
+	runStep(t, "follow the advice of 0.4.0", u.followAdvice)
+	runStep(t, "its doctor finds nothing missing", func(t *testing.T) { u.wantMissing(t, client040) })
+	u.openSession(t) // in a subtest, it would end with that subtest
+	runStep(t, "leave a request and a revision waiting", u.leaveWaiting)
+	runStep(t, "upgrade the brokers", u.upgradeBrokers)
+	runStep(t, "0.4.0 works with the new brokers", u.wantOldReleaseWorks)
+	runStep(t, "upgrade db1 and the clients", u.upgradeHostAndClients)
+	runStep(t, "switch to rules 8", u.switchRules)
+	runStep(t, "0.4.0 works under rules 8", u.wantOldReleaseWorks)
+	runStep(t, "the revision takes effect after its delay", u.awaitRevision)
+	runStep(t, "the request is granted", u.grantPendingRequest)
+	runStep(t, "a new feature is refused until web1 is upgraded", u.upgradeLastHost)
+	runStep(t, "the backup job needs new clients", u.addBackupJob)
+	runStep(t, "the session ends when it is revoked", u.revokeSession)
+	runStep(t, "the upgrade raised no false alert", u.checkAlerts)
+}
+
+// typeAs runs a command on a terminal, where it can ask for confirmation and for the PIN of a security key.
+func (u *productionUpgrade) typeAs(t *testing.T, user, line string) string {
+	t.Helper()
+	return u.start(t, user+"$", line).finish(t).Output()
+}
+
+// setPolicy has two stewards sign a change.
+func (u *productionUpgrade) setPolicy(t *testing.T, settings string) string {
+	t.Helper()
+	u.typeAs(t, "dave", "pim-ssh policy set "+settings)
+	return u.typeAs(t, "carol", "pim-ssh policy approve")
+}
+
+// followAdvice adds what the lab lacks. It already has three brokers, three custodians and SSO.
+func (u *productionUpgrade) followAdvice(t *testing.T) {
+	u.Exec(t, "desk", "install", "-D", "/usr/bin/pim-ssh", client040).Want(t, 0)
+	wantSaid(t, u.As(t, "alice", client040, "version").Want(t, 0), "0.4.0")
+	u.As(t, "alice", client040, "account", "setup").Want(t, 0)
+	u.plugInSecurityKeys(t)
+	u.revise(t, "dave: {", "dave: {subjects: {corp: none}, ", "alice: {", "alice: {subjects: {corp: none}, ",
+		"mallory: {", "mallory: {subjects: {corp: none}, ",
+		"[deploy]\n    eligible: [", "[deploy]\n    eligible: [alice, ")
+
+	u.typeAs(t, "dave", "pim-ssh policy require-mfa")
+	for _, steward := range []string{"carol", "gwen"} {
+		adding := u.start(t, "dave$", "pim-ssh user add "+steward+" --steward --security-key")
+		login := u.start(t, steward+"$", adding.next(t, "pim-ssh login "))
+		login.await(t, "waiting for dave")
+		adding.finish(t)
+		login.finish(t)
+	}
+	u.typeAs(t, "dave", "pim-ssh breakglass kit")
+	said := u.typeAs(t, "dave", "mkdir backups && pim-ssh cluster backup backups --new-key backup.key")
+	u.backupKey = regexp.MustCompile(examples["age1…"]).FindString(said)
+	u.addNotifications(t)
+	u.typeAs(t, "dave", "pim-ssh policy add-admin-roles")
+	u.typeAs(t, "dave", "pim-ssh policy set stewards.threshold=2")
+	u.setPolicy(t, fmt.Sprintf("stewards.delay=%.0fm", upgradeDelay.Minutes()))
+
+	// These grants and SSO sessions must survive the upgrade too.
+	u.approve(t, u.ask(t, "dave", "operator", "2h"), "carol")
+	u.approve(t, u.ask(t, "frank", "auditor", "2h"), "carol")
+	for _, user := range []string{"zoe", "xavier"} {
+		u.pim(t, user, "login", "--setup", "--timeout", "1m").Want(t, 0)
+	}
+}
+
+// chatServer accepts one HTTP request, and appends its body to /run/chat.
+const chatServer = `#!/bin/sh
+sed -un '/^\r$/q'
+printf 'HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok'
+cat >>/run/chat
+`
+
+// addNotifications gives each broker a destination on its own loopback.
+func (u *productionUpgrade) addNotifications(t *testing.T) {
+	for _, broker := range []string{"b1", "b2", "b3"} {
+		u.Put(t, broker, "/usr/local/bin/chat", 0o755, []byte(chatServer))
+		u.Exec(t, broker, "sh", "-ec", `systemd-run systemd-socket-activate --accept --inetd -l 127.0.0.1:8080 /usr/local/bin/chat
+			pim-brokerd add-notify chat generic+http://127.0.0.1:8080/`).Want(t, 0)
+		u.awaitBroker(t, broker, "0.4.0")
+	}
+	u.typeAs(t, "dave", "pim-ssh alerts notify test")
+}
+
+// awaitOutput repeats a command of dave until it succeeds, and prints a line with all the words.
+func (u *productionUpgrade) awaitOutput(t *testing.T, command string, words ...string) {
+	t.Helper()
+	hasWords := func(line string) bool {
+		return !slices.ContainsFunc(words, func(word string) bool { return !slices.Contains(strings.Fields(line), word) })
+	}
+	var got labtest.Result
+	if !labtest.Poll(timeout, func() bool {
+		got = u.As(t, "dave", "sh", "-c", command)
+		return got.Code == 0 && slices.ContainsFunc(strings.Split(got.Out, "\n"), hasWords)
+	}) {
+		t.Fatalf("%s: want exit code 0 and a line with %q, got %d:\n%s%s", command, words, got.Code, got.Out, got.Err)
+	}
+}
+
+func (u *productionUpgrade) awaitBroker(t *testing.T, broker, version string) {
+	t.Helper()
+	u.awaitOutput(t, "pim-ssh cluster status", broker, version, "yes")
+}
+
+func (u *productionUpgrade) awaitLogin(t *testing.T, user, destination string) {
+	t.Helper()
+	var got labtest.Result
+	labtest.Poll(timeout, func() bool {
+		got = u.ssh(t, user, destination, "true")
+		return got.Code == 0
+	})
+	got.Want(t, 0)
+}
+
+// wantMissing waits until a client's doctor says that everything is in place, except for the named checks.
+func (u *productionUpgrade) wantMissing(t *testing.T, client string, want ...string) {
+	t.Helper()
+	const checks = 12
+	var said string
+	if !labtest.Poll(timeout, func() bool {
+		said = u.As(t, "dave", client, "doctor", "--json").Want(t, 0).Out
+		var missing []string
+		for line := range strings.Lines(said) {
+			var result struct{ Check, State string }
+			if err := json.Unmarshal([]byte(line), &result); err != nil {
+				t.Fatalf("%v: %s", err, line)
+			}
+			if result.State != "ok" {
+				missing = append(missing, result.Check)
+			}
+		}
+		return strings.Count(said, "\n") >= checks && slices.Equal(missing, want)
+	}) {
+		t.Errorf("%s doctor: want only %q missing, got:\n%s", client, want, said)
+	}
+}
+
+func (u *productionUpgrade) openSession(t *testing.T) {
+	u.sessionGrant = u.grant(t, "zoe", "db-admin@db1", "1h", "bob")
+	u.awaitLogin(t, "zoe", "postgres@db1")
+	u.session = u.Begin(t, "zoe", sshLine("postgres@db1", "while read word; do echo alive $word; done")...)
+	u.wantSessionAlive(t)
+}
+
+func (u *productionUpgrade) wantSessionAlive(t *testing.T) {
+	t.Helper()
+	word := time.Now().Format(time.RFC3339Nano)
+	u.session.Type(t, word)
+	u.session.Expect(t, "alive "+word, timeout)
+}
+
+func (u *productionUpgrade) leaveWaiting(t *testing.T) {
+	u.pendingRequest = u.ask(t, "erin", "db-admin@db1", "30m")
+	u.earliestEffect = time.Now().Add(upgradeDelay)
+	said := u.setPolicy(t, `'groups.engineers=[alice, erin, mallory]' 'roles.web-deploy.eligible=[alice, mallory, "corp:dba"]'`)
+	waiting := regexp.MustCompile(`revision \d+ is waiting`).FindString(said)
+	if _, err := fmt.Sscanf(waiting, "revision %d", &u.waitingRevision); err != nil {
+		t.Fatalf("the revision does not wait: %v", err)
+	}
+	status := u.pim(t, "gwen", "status").Want(t, 0).Err
+	u.announcedEffect = regexp.MustCompile(`takes effect \S+Z`).FindString(status)
+	if u.announcedEffect == "" {
+		t.Fatalf("status does not say when the revision takes effect:\n%s", status)
+	}
+	for _, host := range bothHosts {
+		u.awaitJournal(t, host, "pim-hostd", fmt.Sprintf(`waiting for its delay" revision=%d`, u.waitingRevision))
+	}
+	u.wantAllThreeUnchanged(t)
+}
+
+// wantAllThreeUnchanged checks that the session is open, the request is pending and the revision is waiting.
+func (u *productionUpgrade) wantAllThreeUnchanged(t *testing.T) {
+	t.Helper()
+	u.wantSessionAlive(t)
+	if state := u.showJSON(t, "erin", u.pendingRequest)["state"]; state != "pending" {
+		t.Errorf("erin's request is %v", state)
+	}
+	status := u.pim(t, "gwen", "status").Want(t, 0)
+	request := u.pim(t, "mallory", "request", "db-admin@db1", "--why", "too early", "--no-wait")
+	if time.Now().After(u.earliestEffect) {
+		t.Fatal("this machine is too slow to upgrade within upgradeDelay")
+	}
+	wantSaid(t, status, fmt.Sprintf("policy revision %d, signed by carol,dave, is waiting", u.waitingRevision), u.announcedEffect)
+	request.Want(t, 4)
+}
+
+// install upgrades packages of 0.4.0 on a machine.
+func (u *productionUpgrade) install(t *testing.T, machine string, names ...string) {
+	t.Helper()
+	for _, name := range names {
+		wantSaid(t, u.Exec(t, machine, "dpkg-query", "--show", name).Want(t, 0), "0.4.0")
+		u.Put(t, machine, "/root/"+name+".deb", 0o644, read(t, u.debs[name]))
+	}
+	u.Exec(t, machine, "sh", "-c", "apt install --yes /root/*.deb").Want(t, 0)
+}
+
+// newVersion is the version in the names of this release's packages.
+func (u *productionUpgrade) newVersion() string {
+	return strings.Split(filepath.Base(u.debs["pim-ssh"]), "_")[1]
+}
+
+func (u *productionUpgrade) backUp(t *testing.T) {
+	t.Helper()
+	u.typeAs(t, "dave", "pim-ssh cluster backup backups --to "+u.backupKey)
+}
+
+func (u *productionUpgrade) upgradeBrokers(t *testing.T) {
+	u.backUp(t)
+	for _, broker := range []string{"b1", "b2", "b3"} {
+		u.install(t, broker, "pim-ssh-broker")
+		u.awaitBroker(t, broker, u.newVersion())
+		u.wantAllThreeUnchanged(t)
+	}
+}
+
+// wantOldReleaseWorks takes a grant on web1 from its request to its revocation, with only the client of 0.4.0.
+func (u *productionUpgrade) wantOldReleaseWorks(t *testing.T) {
+	u.awaitOutput(t, client040+" host list", "web1", "0.4.0", "ready")
+	got := u.As(t, "alice", client040, "request", "web-deploy@web1", "--why", t.Name(), "--no-wait", "--quiet").Want(t, 0)
+	request := strings.TrimSpace(got.Out)
+	u.As(t, "xavier", client040, "approve", "--yes", request).Want(t, 0)
+	u.awaitLogin(t, "alice", "deploy@web1")
+	u.typeAs(t, "dave", client040+" revoke --why enough "+grantOf(request))
+	u.ssh(t, "alice", "deploy@web1", "true").Want(t, 255)
+
+	for _, command := range []string{"status", "inbox", "alerts", "cluster status", "policy log", "show " + request} {
+		u.As(t, "dave", "sh", "-c", client040+" "+command).Want(t, 0)
+	}
+	u.wantMissing(t, client040)
+}
+
+func (u *productionUpgrade) upgradeHost(t *testing.T, host string) {
+	t.Helper()
+	u.install(t, host, "pim-ssh-host", "pim-ssh")
+	u.awaitOutput(t, "pim-ssh host list", host, u.newVersion(), "enforcing", "ready")
+	u.Exec(t, host, "pim-hostd", "doctor").Want(t, 0)
+}
+
+func (u *productionUpgrade) upgradeHostAndClients(t *testing.T) {
+	u.upgradeHost(t, "db1")
+	u.awaitLogin(t, "zoe", "postgres@db1")
+	u.install(t, "desk", "pim-ssh")
+	u.awaitLogin(t, "zoe", "postgres@db1") // with the certificate and the ssh_config that 0.4.0 saved
+	for _, user := range []string{"zoe", "erin", "mallory"} {
+		u.pim(t, user, "account", "setup").Want(t, 0)
+	}
+	u.wantAllThreeUnchanged(t)
+}
+
+// switchRules also checks that 0.4.0 verifies and backs up the audit log until the switch, and refuses to afterwards.
+func (u *productionUpgrade) switchRules(t *testing.T) {
+	readers := map[string]string{
+		"frank": client040 + " audit verify",
+		"dave":  client040 + " cluster backup backups --to " + u.backupKey,
+	}
+	for user, command := range readers {
+		u.typeAs(t, user, command)
+	}
+	wantSaid(t, u.pim(t, "dave", "cluster", "rules").Want(t, 0), "pim-ssh cluster rules 8")
+	u.typeAs(t, "dave", "pim-ssh cluster rules 8")
+	u.wantAllThreeUnchanged(t)
+	for user, command := range readers {
+		var got labtest.Result
+		labtest.Poll(timeout, func() bool { // the audit log is published a moment later
+			got = u.As(t, user, "sh", "-c", command)
+			return got.Code != 0
+		})
+		wantSaid(t, got.Refused(t), "written by a newer pim-brokerd")
+	}
+	u.backUp(t)
+}
+
+// awaitRevision checks that the upgrade has neither shortened the delay nor lost the revision, on hosts of both releases.
+func (u *productionUpgrade) awaitRevision(t *testing.T) {
+	labtest.WaitFor(t, "the revision to take effect", max(0, time.Until(u.earliestEffect))+timeout, func() bool {
+		return u.pim(t, "dave", "policy", "status").Code == 0
+	})
+	if early := time.Until(u.earliestEffect); early > time.Second { // brokers count whole seconds
+		t.Errorf("the revision took effect %v early", early)
+	}
+	for _, host := range bothHosts {
+		u.awaitPolicy(t, host, fmt.Sprintf("revision=%d", u.waitingRevision))
+	}
+	u.grant(t, "mallory", "db-admin@db1", "30m", "bob")
+	u.awaitLogin(t, "mallory", "postgres@db1")
+	u.grant(t, "mallory", "web-deploy@web1", "30m", "xavier")
+	u.awaitLogin(t, "mallory", "deploy@web1")
+}
+
+func (u *productionUpgrade) grantPendingRequest(t *testing.T) {
+	u.approve(t, u.pendingRequest, "bob")
+	u.awaitLogin(t, "erin", "postgres@db1")
+	u.awaitSuccess(t, "db1", "erin", "sudo -n -u postgres true")
+}
+
+func (u *productionUpgrade) upgradeLastHost(t *testing.T) {
+	refusal := u.pim(t, "dave", "policy", "set", "roles.db-admin.expect_changes=true", "--yes").Refused(t)
+	wantSaid(t, refusal, "1 host cannot read it: web1 (0.4.0")
+	u.upgradeHost(t, "web1")
+	u.awaitLogin(t, "mallory", "deploy@web1")
+}
+
+// addBackupJob raises the policy version. Custodians sign too, so that the test does not wait for a second delay.
+func (u *productionUpgrade) addBackupJob(t *testing.T) {
+	u.wantMissing(t, "pim-ssh", "backups")
+	u.As(t, "alice", client040, "status").Want(t, 0)
+
+	adding := u.start(t, "dave$", "pim-ssh user add pim-ssh-backup")
+	command := strings.TrimSuffix(adding.await(t, `/usr/share/pim-ssh/setup-backup \S+ KEY`), "KEY")
+	u.Put(t, "desk", "/root/backup.pub", 0o644, []byte(u.backupKey))
+	setup := u.start(t, "desk#", command+"$(</root/backup.pub)")
+	adding.finish(t)
+	u.typeAs(t, "carol", "pim-ssh policy approve")
+	u.typeAs(t, "dave", "pim-ssh policy chain --proposed --out urgent.chain")
+	for _, custodian := range []string{"c1", "c2"} {
+		u.Exec(t, "desk", "install", "-o", "dave", "-m", "600", "/root/custodians/"+custodian, "/home/dave").Want(t, 0)
+		u.typeAs(t, "dave", "pim-ssh policy sign urgent.chain --custodian "+custodian+" --key "+custodian)
+	}
+	u.typeAs(t, "dave", "pim-ssh policy apply urgent.chain")
+	setup.finish(t)
+	u.wantMissing(t, "pim-ssh")
+
+	wantSaid(t, u.As(t, "alice", client040, "request", "web-deploy@web1", "--why", t.Name(), "--no-wait").Refused(t), "upgrade")
+	u.pim(t, "alice", "account", "setup").Want(t, 0)
+	u.grant(t, "alice", "web-deploy@web1", "10m", "xavier")
+	u.awaitLogin(t, "alice", "deploy@web1")
+}
+
+func (u *productionUpgrade) revokeSession(t *testing.T) {
+	u.wantSessionAlive(t)
+	u.typeAs(t, "dave", "pim-ssh revoke --why enough "+u.sessionGrant)
+	u.session.Wait(t, timeout).Refused(t)
+	u.pim(t, "frank", "audit", "verify").Want(t, 0)
+}
+
+func (u *productionUpgrade) checkAlerts(t *testing.T) {
+	expected := regexp.MustCompile(`"rule":"(policy_change|cluster_change|fast_approval)"`)
+	for alert := range strings.Lines(u.pim(t, "dave", "alerts", "--json").Want(t, 0).Out) {
+		if !expected.MatchString(alert) {
+			t.Errorf("unexpected alert: %s", alert)
+		}
+	}
+	hasNotified := func(broker string) bool {
+		return u.Exec(t, broker, "grep", "-q", "rules version to 8", "/run/chat").Code == 0
+	}
+	if !slices.ContainsFunc([]string{"b1", "b2", "b3"}, hasNotified) {
+		t.Error("no broker sent the alert about rules 8 to the destination that 0.4.0 set up")
+	}
+}
