@@ -307,7 +307,7 @@ func (u *productionUpgrade) switchRules(t *testing.T) {
 		u.typeAs(t, user, command)
 	}
 	wantSaid(t, u.pim(t, "dave", "cluster", "rules").Want(t, 0), "pim-ssh cluster rules 8")
-	u.typeAs(t, "dave", "pim-ssh cluster rules 8")
+	u.start(t, "dave$", "pim-ssh cluster rules 8").finish(t).await(t, "an older pim-ssh can no longer verify or back up")
 	u.wantAllThreeUnchanged(t)
 	for user, command := range readers {
 		var got labtest.Result

@@ -322,8 +322,10 @@ func confirmChange(ctx context.Context, c *cli.Connection, body statement.Cluste
 		term.NewField("then", "that disk can never rejoin, but the broker can join again with a new disk")}}
 	if body.Action == statement.SetRulesVersion {
 		card = term.Card{Title: fmt.Sprintf("raise the rules version to %d", body.Rules), Fields: []term.Field{
-			term.NewField("then",
-				"all brokers use this version; an older pim-brokerd will stop, and this cannot be undone")}}
+			{Label: "then", Lines: []string{
+				"all brokers use this version; an older pim-brokerd will stop, and this cannot be undone",
+				"an older pim-ssh can no longer verify or back up the audit log",
+			}}}}
 	}
 	return c.Confirm(ctx, card)
 }
