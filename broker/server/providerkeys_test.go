@@ -35,7 +35,7 @@ func TestARotationKeepsNobodyWaitingAndIsInTheRecord(t *testing.T) {
 	d.corp.Down()
 	leaves, _, err := d.node.Events(0, 1000)
 	d.must(err)
-	auditor := verifylog.NewReplay(brokertest.Now())
+	auditor, _ := verifylog.NewReplayAfter(nil, brokertest.Now())
 	for _, leaf := range leaves {
 		_, err := auditor.Take(leaf)
 		d.must(err)

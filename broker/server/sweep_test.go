@@ -136,7 +136,7 @@ func TestSweepChecksTheHoursOfAScheduledStart(t *testing.T) {
 		if log.State.Due(start + 10) {
 			t.Error("the start is still due")
 		}
-		auditor := verifylog.NewReplay(start + 10)
+		auditor, _ := verifylog.NewReplayAfter(nil, start+10)
 		for i, leaf := range log.Leaves {
 			if _, err := auditor.Take(leaf); err != nil {
 				t.Fatalf("an audit refuses event %d: %v", i, err)

@@ -76,7 +76,7 @@ func (j *limitedBroker) wantSoundWithout(seed totp.Seed) {
 	j.t.Helper()
 	leaves, _, err := j.node.Events(0, batch)
 	j.must(err)
-	log := verifylog.NewReplay(brokertest.Now())
+	log, _ := verifylog.NewReplayAfter(nil, brokertest.Now())
 	for _, leaf := range leaves {
 		_, err := log.Take(leaf)
 		j.must(err)

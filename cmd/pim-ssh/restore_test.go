@@ -155,7 +155,7 @@ func TestRestoreRaisesTheRulesThatThePolicyNeeds(t *testing.T) {
 		t.Fatalf("exit %d\n%s%s", code, out, stderr)
 	}
 	body, events := s.openRestore(made)
-	log := verifylog.NewReplay(s.now())
+	log, _ := verifylog.NewReplayAfter(nil, s.now())
 	for _, e := range events {
 		leaf, err := event.Encode(e)
 		s.must(err)

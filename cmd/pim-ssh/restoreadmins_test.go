@@ -72,7 +72,7 @@ func (r *laterRestore) restore(hours time.Duration, wantCode int, want string, k
 		return // there is no file, or only the new broker can open it
 	}
 	_, events := r.openRestore(made)
-	log := verifylog.NewReplay(statement.TimeOf(dave.now()))
+	log, _ := verifylog.NewReplayAfter(nil, statement.TimeOf(dave.now()))
 	for _, e := range events {
 		leaf, err := event.Encode(e)
 		r.must(err)

@@ -159,7 +159,7 @@ func (s *stolenBroker) events(t *testing.T) (all []events.Event) {
 	key, errKey := statement.KeyOf(s.front.LogKey.PublicKey())
 	text, errText := record(audit.PathCheckpoint)
 	signed, errOpen := audit.Open(text, s.front.Deployment, map[statement.BrokerName]statement.Key{"b1": key})
-	_, err := tiles.Read(record, signed.LogHead, func(_ uint64, leaf []byte) {
+	_, err := tiles.ReadAfter(tiles.Edge{}, record, signed.LogHead, func(_ uint64, leaf []byte) {
 		e, err := events.Decode(leaf)
 		if err != nil {
 			t.Error(err)

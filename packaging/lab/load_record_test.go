@@ -88,7 +88,7 @@ func (c *load) checkRecord(t *testing.T, b string) {
 	source, signed := c.newestCheckpoint(t, b)
 	took := map[statement.Hash][]uint64{}
 	opened := map[string]uint64{}
-	_, err := tiles.Read(source, signed.LogHead, func(index uint64, entry []byte) {
+	_, err := tiles.ReadAfter(tiles.Edge{}, source, signed.LogHead, func(index uint64, entry []byte) {
 		var e struct {
 			Kind  string
 			Proof *statement.Proof

@@ -52,7 +52,7 @@ func (a *Archive) begin(record audit.Source, signed audit.Signed, size uint64, i
 	if size <= before.Size || size-before.Size > maxSpan && !isLost {
 		return writer{}, Period{}, fmt.Errorf("a period cannot span the events %d to %d", before.Size, size)
 	}
-	return writer{a, cached(record), signed.LogHead, sums{}}, Period{Format: format, Deployment: a.chain.Deployment(),
+	return writer{a, tiles.Cached(record, audit.Width), signed.LogHead, sums{}}, Period{Format: format, Deployment: a.chain.Deployment(),
 		Number: before.Number + 1, First: before.Size, Lost: isLost, LogHead: statement.LogHead{Size: size},
 		Checkpoint: string(signed.Text)}, nil
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -184,7 +183,7 @@ func (a *Archive) CheckAgrees(record audit.Source, head statement.LogHead) error
 
 // Source returns the bundles and the full tiles, unproven. Its errors are Damage.
 func (a *Archive) Source(ctx context.Context) audit.Source {
-	files := cached(sourceOf(a.reader(ctx)))
+	files := sourceOf(a.reader(ctx))
 	return func(path string) ([]byte, error) {
 		for _, p := range a.periods {
 			if p.Lost && storedName(path) != path && tiles.IsBefore(p.Size, path) && !tiles.IsBefore(p.First, path) {
@@ -215,31 +214,8 @@ func (read reader) content(name string) ([]byte, error) {
 }
 
 func sourceOf(read reader) audit.Source {
-	return func(path string) ([]byte, error) { return read.content(storedName(path)) }
-}
-
-// cached remembers tiles: each proof needs those near the root.
-func cached(source audit.Source) audit.Source {
-	var mu sync.Mutex
-	known := map[string][]byte{}
-	return func(path string) ([]byte, error) {
-		mu.Lock()
-		data, isKnown := known[path]
-		mu.Unlock()
-		if isKnown {
-			return data, nil
-		}
-		data, err := source(path)
-		if isBundle, _ := tiles.CheckPath(path); err == nil && !isBundle {
-			mu.Lock()
-			defer mu.Unlock()
-			if len(known) > audit.Width {
-				clear(known)
-			}
-			known[path] = data
-		}
-		return data, err
-	}
+	files := func(path string) ([]byte, error) { return read.content(storedName(path)) }
+	return tiles.Cached(files, audit.Width)
 }
 
 // Carryover returns the one that a period's manifest names; nil for the zero Period.

@@ -58,7 +58,7 @@ func TestAnArchiveHoldsTheRecordAndNamesItsDamage(t *testing.T) {
 		must(t, a.Verify(t.Context(), Period{}, m.now, func(_ Period, found verifylog.Verified) { events += found.Events }))
 		c, err := a.Carryover(t.Context(), a.Newest())
 		must(t, err)
-		_, err = tiles.Read(c.Edge().Over(a.Source(t.Context())), a.Newest().LogHead, func(index uint64, leaf []byte) {
+		_, err = tiles.ReadAfter(tiles.Edge{}, c.Edge().Over(a.Source(t.Context())), a.Newest().LogHead, func(index uint64, leaf []byte) {
 			if !bytes.Equal(leaf, m.leaves[index]) {
 				t.Errorf("event %d differs", index)
 			}

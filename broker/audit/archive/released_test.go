@@ -37,7 +37,7 @@ func TestAnArchiveOfFormat1StaysSound(t *testing.T) {
 	leaves, err := tiles.InflateLeaves(bundle, audit.Width)
 	must(t, err)
 	const never = statement.Time(1) << 40
-	first := verifylog.NewReplay(never)
+	first, _ := verifylog.NewReplayAfter(nil, never)
 	_, err = first.Take(leaves[0])
 	must(t, err)
 	a, err := Open(t.Context(), placeAt(t, dir), first.State().Chain())

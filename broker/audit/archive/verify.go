@@ -101,7 +101,7 @@ func (p Period) record(read reader) (verifylog.Record, error) {
 	if err != nil {
 		return verifylog.Record{}, Damage{faultIn(p.file(carryoverFile), err)}
 	}
-	return verifylog.Record{Source: stored.Edge().Over(cached(sourceOf(read))), IgnoreHosts: true,
+	return verifylog.Record{Source: stored.Edge().Over(sourceOf(read)), IgnoreHosts: true,
 		Signed: audit.Signed{Checkpoint: audit.Checkpoint{LogHead: p.LogHead, State: state.Digest()}}}, nil
 }
 

@@ -22,6 +22,7 @@ import (
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/eventcheck"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hostverify"
@@ -86,7 +87,7 @@ func Create(dir string, c Config) (*Writer, error) {
 		return nil, fmt.Errorf("cannot create a temporary folder next to %s: %w", dir, err)
 	}
 	w := &Writer{config: c, dir: dir, temp: temp, format: firstFormat, sums: sums{}, removals: map[statement.Hash]int{},
-		hashes:   audit.ProvenHashes(c.Record.Signed.LogHead, cached(c.Record.Source)),
+		hashes:   audit.ProvenHashes(c.Record.Signed.LogHead, tiles.Cached(c.Record.Source, 1024)),
 		contents: contents{Question: c.Question, Copied: c.Now, AllReports: c.AllReports, Disputed: c.Disputed}}
 	w.needLaterFormat(c.Chain.Current().V > firstFormatPolicy)
 	if c.Chain.Current().V > secondFormatPolicy {
@@ -120,21 +121,6 @@ func CheckAbsent(dir string) error {
 
 // Discard removes what an unfinished folder has.
 func (w *Writer) Discard() { os.RemoveAll(w.temp) }
-
-// cached keeps the tiles that were read last: the proofs of neighbours need the same ones.
-func cached(source audit.Source) audit.Source {
-	tiles := map[string][]byte{}
-	return func(name string) (data []byte, err error) {
-		if len(tiles) > 1024 {
-			clear(tiles)
-		}
-		if data = tiles[name]; data == nil {
-			data, err = source(name)
-			tiles[name] = data
-		}
-		return data, err
-	}
-}
 
 // Add adds a grant or an entry, with the sound pieces of its recordings. It returns what is wrong with the stores.
 func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {

@@ -9,8 +9,6 @@ import (
 	"sort"
 	"sync"
 
-	"golang.org/x/mod/sumdb/tlog"
-
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive"
@@ -107,7 +105,7 @@ var errDroppedMeanwhile = broker.Refusef(broker.Conflict, "run the command again
 // findDropped looks for the first bundle of a copy.
 func (l *Logs) findDropped(ctx context.Context, r *Log) {
 	has := func(n int) bool {
-		_, err := r.Source(audit.TilePath(tlog.Tile{H: audit.TileHeight, L: -1, N: int64(n), W: audit.Width}))
+		_, err := r.Source(tiles.BundlePath(uint64(n), audit.Width))
 		return !errors.Is(err, fs.ErrNotExist)
 	}
 	var size uint64

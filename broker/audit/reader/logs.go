@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -137,13 +138,15 @@ func (r *Log) readCheckpoint(chain policy.Chain, name statement.BrokerName) erro
 // after a start.
 const publishTimeout = 5 * time.Second
 
+const pollInterval = publishTimeout / 100
+
 // awaitCheckpoint is readCheckpoint for a broker that may have started a moment ago: it answers before it has found its
 // log.
 func (r *Log) awaitCheckpoint(ctx context.Context, chain policy.Chain, name statement.BrokerName) error {
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
 	err := r.readCheckpoint(chain, name)
-	for errors.Is(err, fs.ErrNotExist) && pause(ctx) {
+	for errors.Is(err, fs.ErrNotExist) && backoff.Sleep(ctx, pollInterval) {
 		err = r.readCheckpoint(chain, name)
 	}
 	return err
@@ -174,7 +177,7 @@ func (l *Logs) await(ctx context.Context, limit time.Duration, size uint64, enou
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for len(l.reaching(size)) < min(enough, len(l.reaching(0))) {
-		if l.client == nil || !pause(ctx) {
+		if l.client == nil || !backoff.Sleep(ctx, pollInterval) {
 			return false
 		}
 		l.refresh(size)
@@ -195,16 +198,6 @@ func (l *Logs) refresh(size uint64) {
 // reaching returns the logs whose broker has signed at least so many events.
 func (l *Logs) reaching(size uint64) []Log {
 	return slices.DeleteFunc(slices.Clone(l.All), func(r Log) bool { return r.Err != nil || r.Signed.Size < size })
-}
-
-// pause waits before the next attempt, and reports whether there is time for one.
-func pause(ctx context.Context) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(publishTimeout / 100):
-		return true
-	}
 }
 
 // longest returns the log with the most events. It has an Err only if all have one.

@@ -225,8 +225,8 @@ func (s *Selection) Grants() ([]*summary.Access, error) {
 
 // explainMissing tells an ID that the record lacks from one that the rest of the question rules out.
 func (s *Selection) explainMissing() error {
-	alone := *s
-	if alone.Question = (summary.Question{ID: s.ID}); alone.Question == s.Question {
+	alone := s.ask(summary.Question{ID: s.ID})
+	if alone.Question == s.Question {
 		return broker.Refusef(broker.Missing, "pim-ssh audit grants", "no such grant or break-glass session in the audit log: %s", s.ID)
 	}
 	found, err := alone.Grants()
@@ -247,18 +247,16 @@ func (s *Selection) checkEmpty(f *summary.Follower) error {
 	if !s.Person.FromDirectory() {
 		return nil
 	}
-	always, errFound := *s, errors.New("found")
-	always.Question = summary.Question{Person: s.Person}
-	p, err := always.plan()
+	p, err := s.ask(summary.Question{Person: s.Person}).plan()
 	if err == nil {
 		err = s.read(p, func(e event.Event) error {
 			if slices.Contains(summary.Of(e).People(), s.Person) {
-				return errFound
+				return errEnough
 			}
 			return nil
 		})
 	}
-	if errors.Is(err, errFound) {
+	if errors.Is(err, errEnough) {
 		return nil
 	}
 	return cmp.Or[error](err, broker.Refusef(broker.Missing, "pim-ssh audit list", "the audit log has no events by or about %s", s.Person))

@@ -80,7 +80,7 @@ func TestPartialTileIsCutFromAWiderOne(t *testing.T) {
 				delete(now.files, name)
 			}
 		}
-		if _, err := Read(now.source(), before.head, func(uint64, []byte) {}); err != nil {
+		if _, err := ReadAfter(Edge{}, now.source(), before.head, func(uint64, []byte) {}); err != nil {
 			t.Errorf("the record of 40 among %d: %v", size, err)
 		}
 	}
@@ -115,7 +115,7 @@ func TestEachFlippedByteIsNamed(t *testing.T) {
 		for name, file := range r.files {
 			for at := 0; at < len(file.Data); at += stride {
 				file.Data[at] ^= byte(1 + at%255)
-				_, err := Read(r.source(), r.head, func(uint64, []byte) {})
+				_, err := ReadAfter(Edge{}, r.source(), r.head, func(uint64, []byte) {})
 				var wrong *Fault
 				if !errors.As(err, &wrong) || wrong.Where != name {
 					t.Errorf("%s byte %d flipped: %v", name, at, err)
@@ -137,7 +137,7 @@ func TestMissingOrTruncatedFileIsNamed(t *testing.T) {
 			if changed == nil {
 				delete(r.files, name)
 			}
-			_, err := Read(r.source(), r.head, func(uint64, []byte) {})
+			_, err := ReadAfter(Edge{}, r.source(), r.head, func(uint64, []byte) {})
 			var wrong *Fault
 			if !errors.As(err, &wrong) || wrong.Where != name {
 				t.Errorf("%s %s: %v", name, what, err)
@@ -145,7 +145,7 @@ func TestMissingOrTruncatedFileIsNamed(t *testing.T) {
 		}
 		r.files[name] = file
 	}
-	_, err := Read(r.source(), statement.LogHead{Size: 600, Root: statement.HashOf(nil)}, func(uint64, []byte) {})
+	_, err := ReadAfter(Edge{}, r.source(), statement.LogHead{Size: 600, Root: statement.HashOf(nil)}, func(uint64, []byte) {})
 	var wrong *Fault
 	if !errors.As(err, &wrong) || wrong.Where != audit.PathCheckpoint || wrong.Index != NoIndex {
 		t.Errorf("another root: %v", err)

@@ -51,7 +51,7 @@ func TestHeadsMatchASimpleImplementation(t *testing.T) {
 				t.Fatalf("in steps of %d: head of %d is %s, want %s", step, r.head.Size, r.head.Root, want)
 			}
 		}
-		read, err := Read(r.source(), r.head, func(index uint64, leaf []byte) {
+		read, err := ReadAfter(Edge{}, r.source(), r.head, func(index uint64, leaf []byte) {
 			if string(leaf) != string(leaves[index]) {
 				t.Errorf("entry %d was read as something else", index)
 			}

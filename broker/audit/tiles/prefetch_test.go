@@ -17,7 +17,7 @@ func TestPrefetchReadsEachFileOnce(t *testing.T) {
 			return r.source()(name)
 		}
 	}
-	_, err := Read(Prefetch(counted(&direct), counted(&ahead), r.head.Size), r.head, func(uint64, []byte) {})
+	_, err := ReadAfter(Edge{}, Prefetch(counted(&direct), counted(&ahead), r.head.Size), r.head, func(uint64, []byte) {})
 	if err != nil || ahead.Load() != 6 || int(direct.Load()) != len(r.files)-6 {
 		t.Errorf("of %d files, %d were read directly and %d ahead: %v", len(r.files), direct.Load(), ahead.Load(), err)
 	}
@@ -27,7 +27,7 @@ func TestPrefetchFallsBackAfterAnError(t *testing.T) {
 	r := newRecord(t)
 	r.grow(testLeaves(600))
 	missing := func(string) ([]byte, error) { return nil, fs.ErrNotExist }
-	if _, err := Read(Prefetch(r.source(), missing, r.head.Size), r.head, func(uint64, []byte) {}); err != nil {
+	if _, err := ReadAfter(Edge{}, Prefetch(r.source(), missing, r.head.Size), r.head, func(uint64, []byte) {}); err != nil {
 		t.Error(err)
 	}
 }
@@ -38,7 +38,7 @@ func TestAlteredPrefetchedFilesAreNamed(t *testing.T) {
 		honest.grow(testLeaves(600))
 		lying.grow(testLeaves(600))
 		lying.files[name].Data[5] ^= 1
-		_, err := Read(Prefetch(honest.source(), lying.source(), honest.head.Size), honest.head, func(uint64, []byte) {})
+		_, err := ReadAfter(Edge{}, Prefetch(honest.source(), lying.source(), honest.head.Size), honest.head, func(uint64, []byte) {})
 		if fault, is := errors.AsType[*Fault](err); !is || fault.Where != name {
 			t.Errorf("%s: got %v", name, err)
 		}

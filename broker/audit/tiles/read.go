@@ -36,13 +36,8 @@ func (w *Fault) Error() string {
 // Unwrap returns the cause.
 func (w *Fault) Unwrap() error { return w.Err }
 
-// Read reads every leaf under a head and passes each to take, in order. Then it checks leaves, tiles and head against
-// each other, and returns the first *Fault. Take sees the leaves before they are checked.
-func Read(source audit.Source, head statement.LogHead, take func(index uint64, leaf []byte)) (*Tree, error) {
-	return ReadAfter(Edge{}, source, head, take)
-}
-
-// ReadAfter is Read for the leaves behind an edge, and the tiles above them.
+// ReadAfter reads every leaf between an edge and a head, and passes each to take, in order. Then it checks leaves, tiles
+// and head against each other, and returns the first *Fault. Take sees the leaves before they are checked.
 func ReadAfter(from Edge, source audit.Source, head statement.LogHead, take func(index uint64, leaf []byte)) (*Tree, error) {
 	tree := TreeAfter(from, source)
 	if head.Size < from.Size {

@@ -1,6 +1,8 @@
 package tiles
 
 import (
+	"sync"
+
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/statement"
 )
@@ -13,17 +15,20 @@ type Reader struct {
 
 	first  uint64
 	leaves [][]byte
-	tiles  map[string][]byte
+	tiles  audit.Source
 }
 
 // Leaf returns the leaf at an index below the head's size.
 func (r *Reader) Leaf(index uint64) ([]byte, error) {
+	if r.tiles == nil {
+		r.tiles = Cached(r.Source, audit.Width)
+	}
 	if first := First(index); r.leaves == nil || first != r.first {
 		width := min(r.Head.Size-first, audit.Width)
 		name := BundlePath(first/audit.Width, width)
 		data, err := r.Source(name)
 		if err == nil {
-			err = CheckFile(r.tile, r.Head, name, data)
+			err = CheckFile(r.tiles, r.Head, name, data)
 		}
 		if err != nil {
 			return nil, err
@@ -34,14 +39,27 @@ func (r *Reader) Leaf(index uint64) ([]byte, error) {
 	return r.leaves[index-r.first], nil
 }
 
-// tile caches the tiles near the root, which every proof needs.
-func (r *Reader) tile(name string) (data []byte, err error) {
-	if r.tiles == nil || len(r.tiles) > audit.Width {
-		r.tiles = map[string][]byte{}
+// Cached remembers about limit hash tiles, because every proof needs those near the root. It is safe for concurrent use
+// if the source is.
+func Cached(source audit.Source, limit int) audit.Source {
+	var mu sync.Mutex
+	known := map[string][]byte{}
+	return func(path string) ([]byte, error) {
+		mu.Lock()
+		data, isKnown := known[path]
+		mu.Unlock()
+		if isKnown {
+			return data, nil
+		}
+		data, err := source(path)
+		if isBundle, _ := CheckPath(path); err == nil && !isBundle {
+			mu.Lock()
+			defer mu.Unlock()
+			if len(known) > limit {
+				clear(known)
+			}
+			known[path] = data
+		}
+		return data, err
 	}
-	if data = r.tiles[name]; data == nil {
-		data, err = r.Source(name)
-		r.tiles[name] = data
-	}
-	return data, err
 }

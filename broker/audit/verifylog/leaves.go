@@ -3,6 +3,7 @@ package verifylog
 import (
 	"cmp"
 	"iter"
+	"slices"
 
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive/carryover"
@@ -55,8 +56,9 @@ func VerifyLeaves(e Leaves) (Sound, error) {
 	state := run.replay.State()
 	signed, wrong := openCheckpoint(e, state.Chain())
 	if wrong == nil {
+		withinSize := slices.DeleteFunc(slices.Clone(e.Before), func(s Seen) bool { return s.Size > tree.Size() })
 		wrong = cmp.Or(checkHead(tree, signed), run.checkEnd(Record{Signed: signed, Pinned: e.Pinned}),
-			run.result.checkBefore(tree, withinSize(e.Before, tree.Size())))
+			run.result.checkBefore(tree, withinSize))
 	}
 	if wrong != nil {
 		return Sound{}, wrong
@@ -106,17 +108,6 @@ func checkHead(tree *tiles.Tree, signed audit.Signed) *tiles.Fault {
 	}
 	return &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex, Err: audit.ErrForged,
 		Why: "the checkpoint does not match these events: some were removed, added or altered"}
-}
-
-// withinSize are the checkpoints that a record of this size can be compared with.
-func withinSize(before []Seen, size uint64) []Seen {
-	var within []Seen
-	for _, other := range before {
-		if other.Size <= size {
-			within = append(within, other)
-		}
-	}
-	return within
 }
 
 // Missing returns the checkpoints that this record does not reach or contradicts, unless a restore gives a reason.

@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
@@ -13,19 +14,14 @@ import (
 
 // Replay decides a record again. Every event with a statement is decided as the brokers did, at the event's time, and
 // must be the result, like the events that follow from it. That verifies the statement's signatures, and a grant opens
-// only when the policy in force at that time proves it. Use NewReplay.
+// only when the policy in force at that time proves it. Use NewReplayAfter.
 type Replay struct {
 	state  *fsm.State
 	now    statement.Time // the auditor's clock: no event may be later
 	due    []event.Event  // events that must follow from the latest statement
 	counts Counts
-	future *futureEvent // the first event of this epoch with a time in the future
-}
-
-// futureEvent is an event with a time in the future. It is no fault when a restore follows, which sets the clock right.
-type futureEvent struct {
-	index uint64
-	why   error
+	// The first event of this epoch with a time in the future. A later restore corrects the clock, and clears this.
+	future *tiles.Fault
 }
 
 // Counts is how much was decided again.
@@ -37,10 +33,8 @@ type Counts struct {
 	ByPasskey  uint64 `json:"by_passkey,omitzero"` // of Statements
 }
 
-// NewReplay returns a Replay before the first event.
-func NewReplay(now statement.Time) *Replay { return &Replay{state: fsm.NewState(), now: now} }
-
-// NewReplayAfter returns a Replay that goes on from a carryover. With nil it is NewReplay.
+// NewReplayAfter returns a Replay that continues from an archive snapshot. With nil, it starts before the first event
+// and cannot fail.
 func NewReplayAfter(from *carryover.Carryover, now statement.Time) (*Replay, error) {
 	state, err := from.State()
 	return &Replay{state: state, now: now}, err
@@ -58,8 +52,8 @@ func (r *Replay) Take(leaf []byte) (event.Event, error) { return r.takeDecoded(l
 // takeDecoded is Take with the result of event.Decode, or with nil if the caller has none.
 func (r *Replay) takeDecoded(leaf []byte, e event.Event) (event.Event, error) {
 	e, err := r.take(leaf, e)
-	if err != nil && r.future != nil && e != nil && e.Head().Index == r.future.index {
-		err = r.future.why // which explains the other error
+	if err != nil && r.future != nil && e != nil && e.Head().Index == r.future.Index {
+		err = r.future.Err // which explains the other error
 	}
 	return e, err
 }
@@ -101,14 +95,6 @@ func (r *Replay) expects(leaf []byte) bool {
 	return err == nil && bytes.Equal(want, leaf)
 }
 
-// firstFutureEvent returns the first event with a time in the future, unless a restore follows it.
-func (r *Replay) firstFutureEvent() (uint64, error) {
-	if r.future == nil {
-		return 0, nil
-	}
-	return r.future.index, r.future.why
-}
-
 // Done returns an error when the record ends before all events that follow from its last statement: commands are recorded
 // whole.
 func (r *Replay) Done() error {
@@ -134,9 +120,9 @@ func (r *Replay) checkPlace(e event.Event) error {
 			"decreasing timestamps", head.At,
 			r.state.Now())
 	case head.At > r.now.Add(broker.MaxAhead) && r.future == nil:
-		r.future = &futureEvent{head.Index,
-			fmt.Errorf("has the timestamp %s, which is in the future (the local time is %s): the leader's clock was "+
-				"ahead, or this computer's is behind", head.At, r.now)}
+		err := fmt.Errorf("has the timestamp %s, which is in the future (the local time is %s): the leader's clock was "+
+			"ahead, or this computer's is behind", head.At, r.now)
+		r.future = &tiles.Fault{Index: head.Index, Why: err.Error(), Err: err}
 	}
 	return nil
 }

@@ -225,9 +225,9 @@ func (run *verification) checkEnd(r Record) *tiles.Fault {
 	if err := run.replay.Done(); err != nil {
 		return &tiles.Fault{Index: state.Index(), Why: err.Error(), Err: err}
 	}
-	if index, err := run.replay.firstFutureEvent(); err != nil {
-		run.result.Failed = index
-		return &tiles.Fault{Index: index, Why: err.Error(), Err: err}
+	if future := run.replay.future; future != nil {
+		run.result.Failed = future.Index
+		return future
 	}
 	if r.Signed.Size > 0 && state.Digest() != r.Signed.State {
 		return &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex,

@@ -210,7 +210,7 @@ func FuzzTake(f *testing.F) {
 	}
 	leaves := recorded(f)
 	f.Fuzz(func(t *testing.T, leaf []byte) {
-		r := NewReplay(later)
+		r, _ := NewReplayAfter(nil, later)
 		for _, honest := range leaves[:8] {
 			if _, err := r.Take(honest); err != nil {
 				t.Fatal(err)

@@ -8,25 +8,6 @@ import (
 	"pim-ssh/broker/audit/verdict"
 )
 
-// Reason returns the remark as a reason for a verdict, with the remark's kind as its code. It returns false for a remark
-// that does not mean that anything is missing or wrong.
-func (r Remark) Reason() (verdict.Reason, bool) {
-	reason := verdict.Reason{State: verdict.Failed, Code: verdict.Code(r.Kind), Host: r.Host, From: r.From, Until: r.Until,
-		Text: r.Text}
-	switch r.Kind {
-	case NoCommand, Unavailable:
-		return verdict.Reason{}, false
-	case Elsewhere:
-		if r.Host == "" { // the grant extends another, which has the sessions that began earlier
-			return verdict.Reason{}, false
-		}
-		reason.State = verdict.Incomplete
-	case Unconfirmed, ReportsMissing, Summed, Unrecorded, Missing, Unanchored, Cut, Gap, Unreadable, Running, Expired:
-		reason.State = verdict.Incomplete
-	}
-	return reason, true
-}
-
 // Verdict sums up the remarks, and what Read has found in each recording. A recording that was not read to its end
 // counts by what the audit log says of it, so the verdict is then not about its chunks.
 func (a *Access) Verdict() verdict.Verdict {
@@ -66,13 +47,22 @@ func (a *Access) judgeByAnchors(rec *Recording) Remark {
 	return about.saying(Running, "the recording of %s on %s is not finished", rec.Session, rec.Host)
 }
 
-// Reasons returns the reason that a remark adds to the verdict, if it adds one.
+// Reasons returns the reason that a remark adds to the verdict, with the remark's kind as its code. It returns none for
+// a remark that does not mean that anything is missing or wrong.
 func (a *Access) Reasons(r Remark) []verdict.Reason {
-	reason, counts := r.Reason()
-	if !counts || r.Kind == "" {
+	reason := verdict.Reason{State: verdict.Failed, Code: verdict.Code(r.Kind), Host: r.Host, From: r.From, Until: r.Until,
+		Grant: a.grantID(), Text: r.Text}
+	switch r.Kind {
+	case "", NoCommand, Unavailable:
 		return nil
+	case Elsewhere:
+		if r.Host == "" { // the grant extends another, which has the sessions that began earlier
+			return nil
+		}
+		reason.State = verdict.Incomplete
+	case Unconfirmed, ReportsMissing, Summed, Unrecorded, Missing, Unanchored, Cut, Gap, Unreadable, Running, Expired:
+		reason.State = verdict.Incomplete
 	}
-	reason.Grant = a.grantID()
 	if r.Kind == Running {
 		reason.VerifiedUpTo = a.VerifiedUpTo[r.Host]
 	}

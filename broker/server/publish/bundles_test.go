@@ -53,7 +53,7 @@ func (l sealingLog) wantBundles(t *testing.T, record *Publisher, want ...string)
 	t.Helper()
 	must(t, record.Once())
 	for _, source := range []audit.Source{record.Read, tiles.FromFS(os.DirFS(record.Dir))} {
-		_, err := tiles.Read(source, record.newest.Load().LogHead, func(uint64, []byte) {})
+		_, err := tiles.ReadAfter(tiles.Edge{}, source, record.newest.Load().LogHead, func(uint64, []byte) {})
 		must(t, err)
 	}
 	if size := record.newest.Load().Size; size != uint64(len(l.Leaves)) {

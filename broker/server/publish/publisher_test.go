@@ -160,7 +160,7 @@ func TestEachOfAThousandFlippedBytesIsNamed(t *testing.T) {
 			source := tiles.FromFS(os.DirFS(record.Dir))
 			signed, err := audit.Open(text, d.Chain.Deployment(), d.Chain.Current().LogKeys())
 			if err == nil {
-				_, err = tiles.Read(source, signed.LogHead, func(uint64, []byte) {})
+				_, err = tiles.ReadAfter(tiles.Edge{}, source, signed.LogHead, func(uint64, []byte) {})
 			}
 			var wrong *tiles.Fault
 			if err == nil || errors.As(err, &wrong) != (name != audit.PathCheckpoint) || wrong != nil &&
