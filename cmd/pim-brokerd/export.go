@@ -85,18 +85,18 @@ func export(c config, path string, keys []age.Recipient) (audit.Signed, *storage
 	if err != nil {
 		return audit.Signed{}, nil, err
 	}
-	sealed, err := backup.NewWriter(out, backup.Record, backup.Head{Signed: signed.Text, From: found.Carryover}, keys...)
-	for leaf, broken := range found.Events() {
-		if err == nil {
-			err = broken
+	head := backup.Head{Signed: signed.Text, From: found.Carryover}
+	err = backup.Write(out, backup.Record, head, keys, func(sealed *backup.Writer) error {
+		for leaf, err := range found.Events() {
+			if err == nil {
+				err = sealed.Add(leaf)
+			}
+			if err != nil {
+				return err
+			}
 		}
-		if err == nil {
-			err = sealed.Add(leaf)
-		}
-	}
-	if err == nil {
-		err = sealed.Close()
-	}
+		return nil
+	})
 	if err = errors.Join(err, out.Sync(), out.Close()); err != nil {
 		return audit.Signed{}, nil, errors.Join(err, os.Remove(path))
 	}

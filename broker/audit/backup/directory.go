@@ -194,13 +194,7 @@ func (d *Directory) Add(s *Series, head Head, keys []age.Recipient, fill func(*W
 	head.Compressed = true
 	s.Bytes, s.Checkpoint = append(slices.Clone(s.Bytes), 0), string(head.Signed)
 	err := atomicfile.WriteStream(d.file(s.Last()), 0o600, func(file io.Writer) error {
-		out, err := NewWriter(counter{file, &s.Bytes[len(s.Bytes)-1]}, Record, head, keys...)
-		if err == nil {
-			err = fill(out)
-		}
-		if err == nil {
-			err = out.Close()
-		}
+		err := Write(counter{file, &s.Bytes[len(s.Bytes)-1]}, Record, head, keys, fill)
 		if err != nil {
 			return err
 		}

@@ -66,6 +66,18 @@ type Writer struct {
 	layers []io.WriteCloser // under out, the nearest first
 }
 
+// Write writes a complete file, to which fill adds the events.
+func Write(out io.Writer, kind Kind, head Head, to []age.Recipient, fill func(*Writer) error) error {
+	w, err := NewWriter(out, kind, head, to...)
+	if err != nil {
+		return err
+	}
+	if err := fill(w); err != nil {
+		return err
+	}
+	return w.Close()
+}
+
 // NewWriter begins a file that only the holders of these keys can read.
 func NewWriter(out io.Writer, kind Kind, head Head, to ...age.Recipient) (*Writer, error) {
 	if len(to) == 0 || len(head.Signed) > maxHead {

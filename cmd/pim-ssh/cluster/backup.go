@@ -70,7 +70,8 @@ never deletes files.`,
 				out = args[0]
 			}
 			if newKey != "" {
-				if err := checkMayBackUp(cmd.Context(), env); err != nil {
+				// Check before the key is written, because the same command cannot be repeated after that.
+				if _, err := connectToBackUp(cmd.Context(), env); err != nil {
 					return err
 				}
 				recipient, err := createBackupKey(env, newKey)
@@ -137,11 +138,8 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 	} else if _, err := os.Lstat(path); err == nil {
 		return cli.Usage("choose another name or remove the file; for repeated backups, give a directory", "%s already exists", path)
 	}
-	c, err := env.Connect(ctx)
+	c, err := connectToBackUp(ctx, env)
 	if err != nil {
-		return err
-	}
-	if err := c.CheckAdmin(statement.Operator, statement.Auditor); err != nil {
 		return err
 	}
 	logs, err := audit.Connect(ctx, c)
@@ -261,14 +259,7 @@ func warnOfFaults(env *cli.Env, found verifylog.Verified) {
 func writeEncrypted(path string, kind backup.Kind, head backup.Head, keys []age.Recipient,
 	fill func(*backup.Writer) error) error {
 	return atomicfile.WriteStream(path, 0o600, func(file io.Writer) error {
-		out, err := backup.NewWriter(file, kind, head, keys...)
-		if err != nil {
-			return err
-		}
-		if err := fill(out); err != nil {
-			return err
-		}
-		return out.Close()
+		return backup.Write(file, kind, head, keys, fill)
 	})
 }
 
@@ -295,11 +286,11 @@ func printBackup(env *cli.Env, b backupJSON, path string) error {
 	return nil
 }
 
-// checkMayBackUp comes before a new key is written, because the same command cannot be repeated after that.
-func checkMayBackUp(ctx context.Context, env *cli.Env) error {
+// connectToBackUp connects, and checks that the user may read the audit log.
+func connectToBackUp(ctx context.Context, env *cli.Env) (*cli.Connection, error) {
 	c, err := env.Connect(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return c.CheckAdmin(statement.Operator, statement.Auditor)
+	return c, c.CheckAdmin(statement.Operator, statement.Auditor)
 }
