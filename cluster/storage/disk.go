@@ -97,12 +97,7 @@ func writeID(dir, mark string) error {
 
 // writeFile makes a new file. It is durable when it returns.
 func writeFile(path string, data []byte) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+	if err := createFile(path, 0o600, data); err != nil {
 		return err
 	}
 	return atomicfile.SyncDir(filepath.Dir(path))
@@ -163,12 +158,5 @@ func CheckID(mark string, store *raftboltdb.BoltStore, log *EventLog) error {
 	if string(inRaft) != mark {
 		return fmt.Errorf("%s has a different disk ID: %w", RaftFile, ErrDamaged)
 	}
-	inEvents, err := log.diskID()
-	if err != nil {
-		return err
-	}
-	if inEvents != mark {
-		return fmt.Errorf("%s has a different disk ID: %w", EventsFile, ErrDamaged)
-	}
-	return nil
+	return log.checkDiskID(mark)
 }

@@ -139,14 +139,16 @@ func (l *EventLog) load() error {
 	return err
 }
 
-func (l *EventLog) diskID() (mark string, err error) {
+// checkDiskID returns an error unless the event database belongs to the disk with this ID.
+func (l *EventLog) checkDiskID(mark string) error {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	err = l.view(func(tx *bbolt.Tx) error {
-		mark = string(tx.Bucket(bucketDisk).Get(keyID))
+	return l.view(func(tx *bbolt.Tx) error {
+		if string(tx.Bucket(bucketDisk).Get(keyID)) != mark {
+			return fmt.Errorf("%s has a different disk ID: %w", EventsFile, ErrDamaged)
+		}
 		return nil
 	})
-	return mark, err
 }
 
 func (l *EventLog) setDiskID(mark string) error {

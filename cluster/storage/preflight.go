@@ -94,9 +94,5 @@ func preflightEvents(dir, mark string) (have uint64, err error) {
 		return 0, err
 	}
 	defer log.Close()
-	own, err := log.diskID()
-	if err == nil && own != mark {
-		err = fmt.Errorf("%s has a different disk ID: %w", EventsFile, ErrDamaged)
-	}
-	return log.Len(), err
+	return log.Len(), log.checkDiskID(mark)
 }

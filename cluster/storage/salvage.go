@@ -64,7 +64,7 @@ func (s *Salvaged) Close() error { return s.log.Close() }
 // Events returns the bytes of every event behind the carryover, in order.
 func (s *Salvaged) Events() iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
-		for leaf, err := range s.log.all() {
+		for leaf, err := range s.log.all {
 			if !yield(leaf, err) || err != nil {
 				return
 			}
@@ -91,22 +91,20 @@ func eventsToRead(dir string) (*EventLog, error) {
 }
 
 // all reads every event that is not archived, in order. It does not mark a damaged disk.
-func (l *EventLog) all() iter.Seq2[[]byte, error] {
-	return func(yield func([]byte, error) bool) {
-		for next := l.First(); ; {
-			leaves, err := l.checked(next, salvageBatch)
-			if err != nil {
-				yield(nil, err)
+func (l *EventLog) all(yield func([]byte, error) bool) {
+	for next := l.First(); ; {
+		leaves, err := l.checked(next, salvageBatch)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		for _, leaf := range leaves {
+			if !yield(leaf, nil) {
 				return
 			}
-			for _, leaf := range leaves {
-				if !yield(leaf, nil) {
-					return
-				}
-			}
-			if next += uint64(len(leaves)); len(leaves) == 0 {
-				return
-			}
+		}
+		if next += uint64(len(leaves)); len(leaves) == 0 {
+			return
 		}
 	}
 }
@@ -117,7 +115,7 @@ func (s *Salvaged) fold() (*fsm.State, error) {
 	if err != nil {
 		return nil, err
 	}
-	for leaf, err := range s.log.all() {
+	for leaf, err := range s.log.all {
 		if err != nil {
 			return nil, err
 		}

@@ -55,7 +55,7 @@ func (l *EventLog) writeSealed(path string, parts ...[]byte) error {
 	unfinished := filepath.Join(l.dir, EventsDir, unfinishedFile)
 	err := os.MkdirAll(filepath.Dir(path), 0o700)
 	if err == nil {
-		err = writeReadOnly(unfinished, parts)
+		err = createFile(unfinished, 0o400, parts...)
 	}
 	if err == nil {
 		err = l.step(StepRename, func() error { return os.Rename(unfinished, path) })
@@ -67,8 +67,9 @@ func (l *EventLog) writeSealed(path string, parts ...[]byte) error {
 	return errors.Join(orNoRoom(err), atomicfile.RemoveNoSync(unfinished))
 }
 
-func writeReadOnly(path string, parts [][]byte) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o400)
+// createFile writes and syncs a new file. The caller syncs its directory.
+func createFile(path string, mode fs.FileMode, parts ...[]byte) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
 		return err
 	}

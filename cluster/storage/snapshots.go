@@ -2,9 +2,7 @@ package storage
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"encoding/binary"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
 )
 
 // What stands in a snapshot's directory. Raft writes the first two, of which only the second carries a checksum.
@@ -127,10 +126,7 @@ func readSnapshotInfo(dir string) (snapshotInfo, error) {
 	return k, nil
 }
 
-func sumText(data []byte) string {
-	sum := sha256.Sum256(data)
-	return hex.EncodeToString(sum[:]) + "\n"
-}
+func sumText(data []byte) string { return statement.HashOf(data).String() + "\n" }
 
 // CheckedSnapshots are raft's snapshots with a sum of what raft wrote of each beside it.
 type CheckedSnapshots struct {

@@ -118,18 +118,10 @@ func parseConfig(path string, data []byte) (config, error) {
 
 // withDefaults fills in every default except the name.
 func (c config) withDefaults() config {
-	if c.Dir == "" {
-		c.Dir = brokerDir
-	}
-	if c.Listen == "" {
-		c.Listen = defaultListen
-	}
-	if c.CA == "" {
-		c.CA = filepath.Join(c.Dir, caFile)
-	}
-	if c.Log == "" {
-		c.Log = filepath.Join(c.Dir, logFile)
-	}
+	c.Dir = cmp.Or(c.Dir, brokerDir)
+	c.Listen = cmp.Or(c.Listen, defaultListen)
+	c.CA = cmp.Or(c.CA, filepath.Join(c.Dir, caFile))
+	c.Log = cmp.Or(c.Log, filepath.Join(c.Dir, logFile))
 	return c
 }
 

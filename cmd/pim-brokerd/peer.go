@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -153,16 +154,12 @@ func (m *member) Events(ctx context.Context, from statement.BrokerName, index ui
 func (m *member) Leader(ctx context.Context) (policy.Broker, bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
-	retry := time.NewTicker(leaderEvery)
-	defer retry.Stop()
 	for {
 		if leader := m.node.Load().Leader(); leader != "" {
 			to, err := m.listedBroker(leader)
 			return to, leader == m.name, err
 		}
-		select {
-		case <-retry.C:
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, leaderEvery) {
 			return policy.Broker{}, false, broker.Refusef(broker.Unavailable, "try again in a moment",
 				"the cluster has no leader: %w", errors.Join(fsm.ErrNotLeader, ctx.Err()))
 		}

@@ -25,6 +25,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/server/mailbox"
 	"pim-ssh/broker/server/publish"
@@ -263,8 +264,6 @@ func (m *member) waitingHint(node *cluster.Node) string {
 // reportStatus shows in `systemctl status` who leads, as far as this broker knows.
 func (m *member) reportStatus(ctx context.Context) {
 	node := m.node.Load()
-	look := time.NewTicker(statusEvery)
-	defer look.Stop()
 	said := ""
 	for {
 		now := statusOf(m.name, node.Leader(), node.Refusals())
@@ -275,9 +274,7 @@ func (m *member) reportStatus(ctx context.Context) {
 			said = now
 			_, _ = daemon.SdNotify(false, "STATUS="+now) // nothing depends on it
 		}
-		select {
-		case <-look.C:
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, statusEvery) {
 			return
 		}
 	}

@@ -7,12 +7,12 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/go-json-experiment/json"
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/statement"
 )
 
@@ -71,10 +71,8 @@ func (d *Disk) Run(ctx context.Context, log *slog.Logger) {
 		if err := d.takeSample(); err != nil {
 			log.Warn("cannot save disk usage; the forecast of when the disk will be full may be wrong after a restart", "error", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, sampleEvery.Std()) {
 			return
-		case <-time.After(sampleEvery.Std()):
 		}
 	}
 }
