@@ -114,7 +114,7 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 			return context.Cause(ctx)
 		}
 		if env.JSON() {
-			result := drillJSON{host.name, len(failures) == 0, append([]string{}, failures...), a.chosen()}
+			result := drillJSON{host.name, len(failures) == 0, failures, a.chosen()}
 			if err := env.Term.JSON(result); err != nil {
 				return err
 			}

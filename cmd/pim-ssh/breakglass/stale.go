@@ -138,7 +138,7 @@ func checkKit(env *cli.Env, k kit, dir string, allHosts bool) error {
 		return cli.Invalid("specify the kit's folder with --dir", "%s is not a break-glass kit: %v", dir, err)
 	}
 	if env.JSON() {
-		err = env.Term.JSON(checkJSON{dir, append([]string{}, changes...), unlisted})
+		err = env.Term.JSON(checkJSON{dir, changes, unlisted})
 	} else if len(changes) == 0 {
 		env.Term.Result("%s: %s", dir, term.Cell{Text: "up to date", Tone: term.Good})
 		for _, hosts := range named("it does not list", unlisted) {

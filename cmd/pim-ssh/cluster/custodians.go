@@ -32,31 +32,24 @@ func (r *restoration) custodians(ctx context.Context) ([]custodian, error) {
 	}
 	var found []custodian
 	left := maps.Clone(b.Custodians)
-	add := func(signer ssh.Signer) error {
+	for _, typed := range r.flags.custodians {
+		signer, err := r.Keys("").Find(ctx, typed, slices.Collect(maps.Values(left)))
+		if err != nil {
+			return nil, err
+		}
 		key, err := statement.KeyOf(signer.PublicKey())
 		if err != nil {
-			return err
+			return nil, err
 		}
 		name, _ := b.Custodian(key)
 		delete(left, name)
 		found = append(found, custodian{name, signer})
-		return nil
-	}
-	for _, key := range r.flags.custodians {
-		signer, err := r.Keys("").Find(ctx, key, slices.Collect(maps.Values(left)))
-		if err != nil {
-			return nil, err
-		}
-		if err := add(signer); err != nil {
-			return nil, err
-		}
 	}
 	held, _ := r.Keys("").InAgent() // no ssh-agent: no more keys
 	for _, name := range slices.Sorted(maps.Keys(left)) {
 		if signer, is := held[left[name]]; is && len(found) < b.Needed {
-			if err := add(signer); err != nil {
-				return nil, err
-			}
+			delete(left, name)
+			found = append(found, custodian{name, signer})
 		}
 	}
 	if missing := b.Needed - len(found); missing > 0 {

@@ -54,9 +54,8 @@ type Host struct {
 	cures    []string // of Findings, if it is live
 	// what its last signed report says, and its state does not
 	onlySigned []string
-	unrecorded []hoststate.Finding // under which sessions start without their recording
-	diskFaults []hoststate.Finding // about disks that are full, read-only or hung
-	lacksKeys  []hoststate.Finding // about providers
+	// all findings of its state, which the warnings group by cause
+	stateFindings []hoststate.Finding
 }
 
 // freshFor is for how many seconds a host counts as fresh after a broker saw it. Hosts are connected all the time.

@@ -62,9 +62,7 @@ func (h *Host) setState(state hoststate.State) {
 	h.Count = len(state.Findings) + state.More
 	h.Refusals = cli.Keep(state.Findings,
 		func(c hoststate.Finding) bool { return len(c.Refuses) > 0 })
-	h.lacksKeys = cli.Keep(state.Findings, func(c hoststate.Finding) bool { return c.Issuer != "" })
-	h.diskFaults = cli.Keep(state.Findings, hoststate.Finding.IsAboutDisk)
-	h.unrecorded = cli.Keep(state.Findings, func(c hoststate.Finding) bool { return len(c.Unrecorded) > 0 })
+	h.stateFindings = state.Findings
 	h.Ready, h.Granting = new(h.Count == 0 && !state.Checking && h.CeilingUntil == 0), new(state.Granting())
 }
 
@@ -231,34 +229,50 @@ func WarnOfCeilings(c *cli.Connection, all ...Host) {
 		"daily_budget.host in the policy")
 }
 
-// warnOfProviders says once for each provider which hosts cannot get its keys.
-func warnOfProviders(c *cli.Connection, all []Host) {
-	first, names := map[statement.IssuerName]hoststate.Finding{}, map[statement.IssuerName][]statement.HostName{}
+// findingGroup is the first of several findings with the same key, and the host of each.
+type findingGroup struct {
+	hoststate.Finding
+	key   string
+	hosts []statement.HostName
+}
+
+// groupFindings returns the groups in the order in which they first appear.
+func groupFindings(all []Host, keyOf func(hoststate.Finding) (key string, isWanted bool)) (groups []*findingGroup) {
+	byKey := map[string]*findingGroup{}
 	for _, h := range all {
-		for _, f := range h.lacksKeys {
-			if names[f.Issuer] = append(names[f.Issuer], h.Name); len(names[f.Issuer]) == 1 {
-				first[f.Issuer] = f
+		for _, f := range h.stateFindings {
+			key, isWanted := keyOf(f)
+			if !isWanted {
+				continue
 			}
+			if byKey[key] == nil {
+				byKey[key] = &findingGroup{Finding: f, key: key}
+				groups = append(groups, byKey[key])
+			}
+			byKey[key].hosts = append(byKey[key].hosts, h.Name)
 		}
 	}
-	for _, issuer := range slices.Sorted(maps.Keys(names)) {
-		c.Term.Warn("%s: %s; try: %s", summary.Some(names[issuer], ", "), first[issuer].What, first[issuer].Next)
+	return groups
+}
+
+func compareKeys(a, b *findingGroup) int { return strings.Compare(a.key, b.key) }
+
+// warnOfProviders says once for each provider which hosts cannot get its keys.
+func warnOfProviders(c *cli.Connection, all []Host) {
+	groups := groupFindings(all, func(f hoststate.Finding) (string, bool) { return string(f.Issuer), f.Issuer != "" })
+	slices.SortFunc(groups, compareKeys)
+	for _, g := range groups {
+		c.Term.Warn("%s: %s; try: %s", summary.Some(g.hosts, ", "), g.What, g.Next)
 	}
 }
 
 // diskLines says which hosts have a failing disk. Hosts with the same kind of failure share a line.
 func diskLines(all []Host) (lines []string) {
-	first, names := map[string]hoststate.Finding{}, map[string][]statement.HostName{}
-	for _, h := range all {
-		for _, f := range h.diskFaults {
-			if names[f.ID] = append(names[f.ID], h.Name); len(names[f.ID]) == 1 {
-				first[f.ID] = f
-			}
-		}
-	}
-	for _, id := range slices.Sorted(maps.Keys(names)) {
-		lines = append(lines, fmt.Sprintf("%s on %s: %s; on the host, try: %s", id, summary.Some(slices.Compact(names[id]), ", "),
-			first[id].What, first[id].Next))
+	groups := groupFindings(all, func(f hoststate.Finding) (string, bool) { return f.ID, f.IsAboutDisk() })
+	slices.SortFunc(groups, compareKeys)
+	for _, g := range groups {
+		lines = append(lines, fmt.Sprintf("%s on %s: %s; on the host, try: %s", g.ID,
+			summary.Some(slices.Compact(g.hosts), ", "), g.What, g.Next))
 	}
 	return lines
 }
@@ -266,21 +280,12 @@ func diskLines(all []Host) (lines []string) {
 // unrecordedLines says where sessions of a role with `record: true` start although the host cannot record them. Hosts with
 // the same cause and roles share a line.
 func unrecordedLines(all []Host) (lines []string) {
-	type cause struct{ id, roles string }
-	var causes []cause
-	first, names := map[cause]hoststate.Finding{}, map[cause][]statement.HostName{}
-	for _, h := range all {
-		for _, f := range h.unrecorded {
-			c := cause{f.ID, cli.List(f.Unrecorded)}
-			if names[c] == nil {
-				causes, first[c] = append(causes, c), f
-			}
-			names[c] = append(names[c], h.Name)
-		}
-	}
-	for _, c := range causes {
-		lines = append(lines, fmt.Sprintf("sessions under %s can run unrecorded on %s: %s; on the host, try: %s", c.roles,
-			summary.Some(slices.Compact(names[c]), ", "), first[c].What, first[c].Next))
+	groups := groupFindings(all, func(f hoststate.Finding) (string, bool) {
+		return f.ID + " " + cli.List(f.Unrecorded), len(f.Unrecorded) > 0
+	})
+	for _, g := range groups {
+		lines = append(lines, fmt.Sprintf("sessions under %s can run unrecorded on %s: %s; on the host, try: %s",
+			cli.List(g.Unrecorded), summary.Some(slices.Compact(g.hosts), ", "), g.What, g.Next))
 	}
 	return lines
 }

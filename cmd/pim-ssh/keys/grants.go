@@ -110,6 +110,15 @@ func (g Grants) SaveDossier(dossier broker.Dossier) error {
 	return atomicfile.WriteNoDirSync(path+dossierSuffix, data, 0o600)
 }
 
+// readDossier reads a grant proof that SaveDossier wrote, without verifying it.
+func readDossier(path string) (dossier broker.Dossier, err error) {
+	data, err := os.ReadFile(path)
+	if err == nil {
+		err = statement.DecodeStrict(data, &dossier)
+	}
+	return dossier, err
+}
+
 // Saved verifies again what SaveDossier wrote. It leaves out what proves no grant of the person's, and removes what is
 // over.
 func (g Grants) Saved() ([]client.Request, error) {
@@ -123,12 +132,8 @@ func (g Grants) Saved() ([]client.Request, error) {
 	}
 	var saved []client.Request
 	for _, path := range paths {
-		data, err := os.ReadFile(path)
+		dossier, err := readDossier(path)
 		if err != nil {
-			continue
-		}
-		var dossier broker.Dossier
-		if statement.DecodeStrict(data, &dossier) != nil {
 			continue
 		}
 		r, err := g.VerifyDossier(dossier)
@@ -314,9 +319,8 @@ func (g Grants) RemoveSignedOut() (removed []broker.GrantID, _ error) {
 // isSignedOut verifies nothing: a key must go also when the provider's keys are no longer here. A request that waits has
 // no dossier yet; it can be a listed person's only if one has joined.
 func (g Grants) isSignedOut(keyPath string) bool {
-	var dossier broker.Dossier
-	data, err := os.ReadFile(keyPath + dossierSuffix)
-	if err != nil || statement.DecodeStrict(data, &dossier) != nil {
+	dossier, err := readDossier(keyPath + dossierSuffix)
+	if err != nil {
 		return g.Person() == ""
 	}
 	opened, err := statement.Open(dossier.Request)

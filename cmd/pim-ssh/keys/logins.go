@@ -58,9 +58,7 @@ func (g Grants) isForeign(link string) bool {
 	// If one of these steps fails, there is no request to open.
 	stem, _ := broker.ParsePrincipal(certificate.ValidPrincipals[0])
 	path, _ := g.KeyPath(stem)
-	data, _ := os.ReadFile(path + dossierSuffix)
-	var dossier broker.Dossier
-	_ = statement.DecodeStrict(data, &dossier)
+	dossier, _ := readDossier(path + dossierSuffix)
 	request, err := statement.Open(dossier.Request)
 	return err == nil && request.Body.Header().Deployment != g.Chain().Deployment()
 }

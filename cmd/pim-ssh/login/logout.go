@@ -41,7 +41,6 @@ func (l logoutJSON) print(env *cli.Env) error {
 	if !env.JSON() {
 		return nil
 	}
-	l.Grants = append([]broker.GrantID{}, l.Grants...)
 	return env.Term.JSON(l)
 }
 

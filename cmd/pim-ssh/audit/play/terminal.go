@@ -9,6 +9,7 @@ import (
 
 	xterm "golang.org/x/term"
 
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/cmd/pim-ssh/audit/play/screen"
@@ -59,12 +60,10 @@ func terminalSize(file *os.File) func() (columns, rows int) {
 }
 
 func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
+	if !backoff.Sleep(ctx, d) {
 		return context.Cause(ctx)
 	}
+	return nil
 }
 
 func (p *player) begin(h *heading) error {
