@@ -1,5 +1,10 @@
 package clock
 
+import (
+	"context"
+	"time"
+)
+
 // Event wakes a loop that waits for it beside a timer. Several calls of Set before the loop waits wake it once.
 type Event chan struct{}
 
@@ -11,5 +16,20 @@ func (e Event) Set() {
 	select {
 	case e <- struct{}{}:
 	default:
+	}
+}
+
+// Sleep waits for the pause, and reports whether ctx lasted that long.
+func (c Clock) Sleep(ctx context.Context, pause time.Duration) bool {
+	return Await(ctx, c.After(pause))
+}
+
+// Await waits for an Event, a timer or another channel. It returns false if ctx ends first.
+func Await[T any](ctx context.Context, signal <-chan T) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-signal:
+		return true
 	}
 }

@@ -45,10 +45,8 @@ func (m *Machine) awaitHistory(ctx context.Context, line invite.Line) (policy.Ch
 			return chain, err
 		}
 		m.Log.Warn("cannot fetch the policy yet; retrying", "error", err)
-		select {
-		case <-ctx.Done():
+		if !m.Clock.Sleep(ctx, pauses.Next()) {
 			return chain, err
-		case <-m.Clock.After(pauses.Next()):
 		}
 	}
 }

@@ -3,6 +3,7 @@ package pool
 import (
 	"cmp"
 	"context"
+	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"io"
@@ -75,10 +76,8 @@ func (m *Machine) Enrol(ctx context.Context, renew bool) error {
 			return err
 		}
 		m.Log.Warn("cannot enrol in the pool yet; retrying", "pool", m.Name, "error", err)
-		select {
-		case <-ctx.Done():
+		if !m.Clock.Sleep(ctx, pauses.Next()) {
 			return err
-		case <-m.Clock.After(pauses.Next()):
 		}
 	}
 }
@@ -182,11 +181,12 @@ func (m *Machine) renew(ctx context.Context, held storage.Enrolment, chain polic
 	if err != nil {
 		return err
 	}
-	if file.name != held.Host.Name {
+	if file.Name != held.Host.Name {
 		return fmt.Errorf("this machine is enrolled as %s, but the cloud's token names it %s; either the pool's settings "+
-			"changed, or %s", held.Host.Name, file.name, imageHint)
+			"changed, or %s", held.Host.Name, file.Name, imageHint)
 	}
-	held.Token, held.Secret = file.token, file.secret
+	held.Token = file.Token
+	held.Secret = ed25519.NewKeyFromSeed(file.Secret)
 	if err := m.submit(ctx, held, chain); err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package pool
 
 import (
 	"context"
-	"crypto/ed25519"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,10 +21,8 @@ const tokenLife statement.Seconds = 60 * 60
 
 // tokenFile is a token that this machine has just made.
 type tokenFile struct {
-	data   []byte // as the spool saves it
-	name   statement.HostName
-	token  statement.Proof
-	secret ed25519.PrivateKey
+	tokenfile.File
+	data []byte // as the spool saves it
 }
 
 // newToken makes a token for the host that this machine is enrolled as, which is zero the first time.
@@ -44,7 +41,7 @@ func (m *Machine) newToken(ctx context.Context, chain policy.Chain, host broker.
 		return tokenFile{}, err
 	}
 	data, err := file.Encode()
-	return tokenFile{data, file.Name, file.Token, ed25519.NewKeyFromSeed(file.Secret)}, err
+	return tokenFile{file, data}, err
 }
 
 func (m *Machine) sign(ctx context.Context, pool policy.Pool, enrolled statement.HostName, r tokenfile.Request) (tokenfile.File, error) {

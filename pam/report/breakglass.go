@@ -65,10 +65,7 @@ func (w *entryWatcher) run(ctx context.Context) {
 		return
 	}
 	var saved entryProgress
-	data, err := w.Spool.Read(storage.EntriesFile)
-	if err == nil {
-		err = statement.DecodeStrict(data, &saved)
-	}
+	err := w.Spool.ReadJSON(&saved, storage.EntriesFile)
 	now, isSaved, known := w.reopenIfRemoved(saved), err == nil, err == nil
 	isIdle := false // the last poll found nothing new, and left nothing to do
 	for poll := 0; ctx.Err() == nil; poll++ {
@@ -78,7 +75,7 @@ func (w *entryWatcher) run(ctx context.Context) {
 		if w.EntriesWatch.Changed() {
 			w.EntriesWatch.Add(w.Entries.Spool, w.Entries.Spare)
 		} else if isIdle {
-			awaitTick(ctx, w.Clock, pollPause)
+			clock.Await(ctx, w.Clock.Tick(pollPause))
 			continue
 		}
 		w.isCaughtUp = false
@@ -97,7 +94,7 @@ func (w *entryWatcher) run(ctx context.Context) {
 				"after a reboot", "error", err)
 		}
 		isIdle = w.isCaughtUp && err == nil
-		awaitTick(ctx, w.Clock, pollPause)
+		clock.Await(ctx, w.Clock.Tick(pollPause))
 	}
 }
 

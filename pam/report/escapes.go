@@ -85,7 +85,7 @@ func (w *escapeWatcher) forget(stem broker.Stem) {
 }
 
 func (w *escapeWatcher) stat(pid int) (system.Stat, error) {
-	data, err := os.ReadFile(filepath.Join(w.proc, strconv.Itoa(pid), "stat"))
+	data, err := w.readProc(pid, "stat")
 	if err != nil {
 		return system.Stat{}, err
 	}
@@ -94,7 +94,7 @@ func (w *escapeWatcher) stat(pid int) (system.Stat, error) {
 
 // realUID reads a process's real uid.
 func (w *escapeWatcher) realUID(pid int) (uint32, error) {
-	status, err := os.ReadFile(filepath.Join(w.proc, strconv.Itoa(pid), "status"))
+	status, err := w.readProc(pid, "status")
 	if err != nil {
 		return 0, err
 	}
@@ -173,7 +173,7 @@ func (w *escapeWatcher) reason(stem broker.Stem, b baseline, s system.Stat) stri
 			return "its session began in the grant's unit"
 		}
 	}
-	environ, err := os.ReadFile(filepath.Join(w.proc, strconv.Itoa(s.PID), "environ"))
+	environ, err := w.readProc(s.PID, "environ")
 	if err == nil && s.Name != "sudo" && slices.Contains(strings.Split(string(environ), "\x00"),
 		fmt.Sprintf("SUDO_UID=%d", b.Holder)) {
 		return "sudo began it for the holder"
@@ -189,7 +189,7 @@ func (w *escapeWatcher) reason(stem broker.Stem, b baseline, s system.Stat) stri
 // grant's unit in any of them, that one is returned.
 func (w *escapeWatcher) cgroup(pid int) string {
 	// a process that has exited is in no cgroup
-	data, _ := os.ReadFile(filepath.Join(w.proc, strconv.Itoa(pid), "cgroup"))
+	data, _ := w.readProc(pid, "cgroup")
 	group := ""
 	for line := range strings.Lines(string(data)) {
 		parts := strings.SplitN(strings.TrimSpace(line), ":", 3)
@@ -204,10 +204,15 @@ func (w *escapeWatcher) cgroup(pid int) string {
 }
 
 func (w *escapeWatcher) command(s system.Stat) string {
-	line, _ := os.ReadFile(filepath.Join(w.proc, strconv.Itoa(s.PID), "cmdline")) // without it, the name is used
+	line, _ := w.readProc(s.PID, "cmdline") // without it, the name is used
 	words := strings.Split(strings.TrimRight(string(line), "\x00"), "\x00")
 	if len(line) == 0 {
 		words = []string{s.Name}
 	}
 	return text.Shorten(text.CommandLine(words), 120)
+}
+
+// readProc reads one of a process's files in /proc.
+func (w *escapeWatcher) readProc(pid int, name string) ([]byte, error) {
+	return os.ReadFile(filepath.Join(w.proc, strconv.Itoa(pid), name))
 }

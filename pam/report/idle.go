@@ -18,12 +18,5 @@ func awaitPoll(ctx context.Context, c clock.Clock, pause time.Duration, isIdle b
 			return
 		}
 	}
-	awaitTick(ctx, c, pause)
-}
-
-func awaitTick(ctx context.Context, c clock.Clock, pause time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-c.Tick(pause):
-	}
+	clock.Await(ctx, c.Tick(pause))
 }

@@ -245,12 +245,8 @@ func (w *residueWatcher) load() {
 
 // run scans whenever one is due, until ctx ends.
 func (w *residueWatcher) run(ctx context.Context) {
-	for pause := time.Duration(0); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-w.Clock.After(max(pause, settlePause)):
-		}
+	var pause time.Duration
+	for w.Clock.Sleep(ctx, max(pause, settlePause)) {
 		begun := w.Clock.Boot()
 		if w.due() {
 			w.compare(ctx)
@@ -438,11 +434,7 @@ func (w *residueWatcher) loadSnapshot(l snapshotRef) (p privileges.Snapshot, err
 	if l.Hash == "" {
 		return p, errors.New("there was no scan")
 	}
-	data, err := w.Spool.Read(storage.PrivilegesDir, l.Hash+".print")
-	if err != nil {
-		return p, err
-	}
-	err = statement.DecodeStrict(data, &p)
+	err = w.Spool.ReadJSON(&p, storage.PrivilegesDir, l.Hash+".print")
 	p.At = l.At // equal snapshots share a file
 	return p, err
 }

@@ -17,10 +17,7 @@ type reportedPrivileges struct {
 }
 
 func loadStanding(s *storage.Spool) (last reportedPrivileges) {
-	data, err := s.Read(storage.StandingPrivilegesFile)
-	if err == nil {
-		err = statement.DecodeStrict(data, &last)
-	}
+	err := s.ReadJSON(&last, storage.StandingPrivilegesFile)
 	if err != nil || last.Since == nil {
 		return reportedPrivileges{Since: map[string]statement.Time{}} // everything is reported again
 	}

@@ -323,9 +323,10 @@ func (l logLine) mayBeOf(s *system.Session) bool {
 func (r *sudoRuns) report(s system.Session, command, why string) {
 	r.journal.Info("sudo ran", "session", s.Name(), "grant", s.AllowedBy().Grant(), "account", s.Account, "by", s.Caller,
 		"command", command)
-	r.out.Put(statement.Report{What: statement.CommandRan, Grant: string(s.AllowedBy().Grant()), Session: s.Name(),
-		Service: s.Service, Account: s.Account,
-		At: s.Opened, Command: command, Why: why})
+	ran := sessionReport(statement.CommandRan, s, s.Opened)
+	ran.Command = command
+	ran.Why = why
+	r.out.Put(ran)
 }
 
 // reportUnmatched reports a line without a session: an earlier agent started the session, or the run belongs to no

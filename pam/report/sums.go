@@ -44,10 +44,7 @@ func (g grantSum) isDue(now statement.Time) bool { return now < g.Sent || now >=
 
 // loadSums starts anew if the file is damaged. Brokers then see a gap.
 func loadSums(s *storage.Spool) (all sums) {
-	data, err := s.Read(storage.SumsFile)
-	if err == nil {
-		err = statement.DecodeStrict(data, &all)
-	}
+	err := s.ReadJSON(&all, storage.SumsFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		s.SetAside(err, storage.SumsFile)
 		return sums{}

@@ -85,10 +85,7 @@ func (s *Spool) PutForgotten(f Forgotten) error { return s.PutJSON(f, ForgottenF
 // newest time that this host has seen, and is replaced by one that says so.
 func (s *Spool) loadForgotten(newest statement.Time) Forgotten {
 	var f Forgotten
-	data, err := s.Read(ForgottenFile)
-	if err == nil {
-		err = statement.DecodeStrict(data, &f)
-	}
+	err := s.ReadJSON(&f, ForgottenFile)
 	if err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrHung) || IsShortage(err) {
 		return f // in the last two cases, Load fails
 	}

@@ -46,7 +46,7 @@ func TestARevocationLeavesNoGap(t *testing.T) {
 
 func TestThreatALoginPastTheRecorderShowsAndEndsIfRequired(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordRequired)
-	h.sessions.with(r.Session, h.time.Boot(), func(e *session) { e.awaitedBy, e.isWatched = 0, true }) // as a login
+	h.withSession(r.Session, func(e *session) { e.awaitedBy, e.isWatched = 0, true }) // as a login
 	h.step()
 	if h.recordings.used() > 0 {
 		t.Error("a program of a PAM module would have counted")
@@ -60,7 +60,7 @@ func TestThreatALoginPastTheRecorderShowsAndEndsIfRequired(t *testing.T) {
 
 func TestALoginWhoseRecorderCannotStartIsMarkedOnce(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordOn)
-	h.sessions.with(r.Session, h.time.Boot(), func(e *session) { e.awaitedBy, e.isWatched = 0, true }) // as a login
+	h.withSession(r.Session, func(e *session) { e.awaitedBy, e.isWatched = 0, true }) // as a login
 	launcher := must(net.Dial("unix", r.socket))
 	defer launcher.Close()
 	must(launcher.Write(recording.Event{Kind: 'U'}.Append(nil)))

@@ -141,17 +141,7 @@ func (s *Sealer) Run(ctx context.Context, a Agent, reports Reports) {
 
 // repeat calls step after a pause, whenever the event is set or step has more to do, until ctx ends.
 func (s *Sealer) repeat(ctx context.Context, wake clock.Event, step func() (more bool)) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-wake:
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-s.c.Clock.After(tickPause):
-		}
+	for clock.Await(ctx, wake) && s.c.Clock.Sleep(ctx, tickPause) {
 		if step() {
 			wake.Set()
 		}

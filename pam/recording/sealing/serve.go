@@ -53,7 +53,7 @@ func (s *Sealer) serve(ctx context.Context, socket *net.UnixListener) {
 		}
 		if err != nil {
 			s.logRarely("cannot accept a recorder; trying again", err)
-			s.pause(ctx, 100*time.Millisecond)
+			s.c.Clock.Sleep(ctx, 100*time.Millisecond)
 			continue
 		}
 		st := s.admit(conn)
@@ -65,15 +65,6 @@ func (s *Sealer) serve(ctx context.Context, socket *net.UnixListener) {
 			defer s.release(ctx, st)
 			s.receive(ctx, st)
 		})
-	}
-}
-
-func (s *Sealer) pause(ctx context.Context, d time.Duration) {
-	if d > 0 {
-		select {
-		case <-ctx.Done():
-		case <-s.c.Clock.After(d):
-		}
 	}
 }
 
@@ -90,7 +81,7 @@ func (s *Sealer) admit(conn *net.UnixConn) *stream {
 	if s.identify(st) != nil || st.session.Record == policy.RecordNone {
 		return nil
 	}
-	s.sessions.with(st.session, s.c.Clock.Boot(), func(e *session) {
+	s.withSession(st.session, func(e *session) {
 		grant := st.session.AllowedBy().Grant()
 		if e.streams >= sessionStreams || !s.streams.fits(grant, 1, s.limits.streams) || !e.starts.AllowN(s.bootTime(), 1) {
 			e.missed = errTooMany.Error()
@@ -127,7 +118,7 @@ func (s *Sealer) identify(st *stream) error {
 func (s *Sealer) release(ctx context.Context, st *stream) {
 	_ = st.conn.Close()
 	s.streams.add(st.session.AllowedBy().Grant(), -1)
-	s.sessions.with(st.session, s.c.Clock.Boot(), func(e *session) { e.streams-- })
+	s.withSession(st.session, func(e *session) { e.streams-- })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c := st.chain; c != nil && c.stream == st {
@@ -146,7 +137,7 @@ func (s *Sealer) receive(ctx context.Context, st *stream) {
 	_ = st.conn.SetReadDeadline(time.Now().Add(helloWait)) // it fails only on a closed socket, as Read does
 	if st.in, err = protocol.Receive(st.conn); err != nil {
 		if errors.Is(err, protocol.ErrUnrecorded) {
-			s.sessions.with(st.session, s.c.Clock.Boot(), func(e *session) {
+			s.withSession(st.session, func(e *session) {
 				e.missed = err.Error()
 				e.isHeard = e.isHeard || st.session.Record != policy.RecordRequired // or it would get a second gap
 			})
@@ -157,7 +148,7 @@ func (s *Sealer) receive(ctx context.Context, st *stream) {
 	_ = st.conn.SetReadDeadline(time.Time{})
 	have, err := s.attach(st)
 	if err != nil {
-		s.sessions.with(st.session, s.c.Clock.Boot(), func(e *session) { e.missed = err.Error() })
+		s.withSession(st.session, func(e *session) { e.missed = err.Error() })
 		s.wake.Set()
 		_ = st.in.Stop(err.Error())
 		return
@@ -174,7 +165,9 @@ func (s *Sealer) receive(ctx context.Context, st *stream) {
 		if err != nil || !s.take(st, e) {
 			return
 		}
-		s.pause(ctx, s.delay(st.entry.bytes, len(e.Data)+eventCost))
+		if delay := s.delay(st.entry.bytes, len(e.Data)+eventCost); delay > 0 {
+			s.c.Clock.Sleep(ctx, delay)
+		}
 	}
 }
 
@@ -209,7 +202,7 @@ func (s *Sealer) answer(st *stream, told uint64, done <-chan struct{}) {
 // attach finds or begins the recording of a recorder, and returns how many of its events are dealt with.
 func (s *Sealer) attach(st *stream) (have uint64, err error) {
 	var header recording.Header
-	s.sessions.with(st.session, s.c.Clock.Boot(), func(e *session) { e.isHeard, header = true, e.header() })
+	s.withSession(st.session, func(e *session) { e.isHeard, header = true, e.header() })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	hello := st.in.Hello
@@ -278,7 +271,7 @@ func (s *Sealer) awaitAccount(ctx context.Context, st *stream) {
 	case <-s.c.Clock.After(pendingWait):
 	}
 	var header recording.Header
-	s.sessions.with(st.session, s.c.Clock.Boot(), func(e *session) { header = e.header() })
+	s.withSession(st.session, func(e *session) { header = e.header() })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c := st.chain; c != nil && c.Header.Number == 0 {
@@ -298,7 +291,7 @@ func (s *Sealer) take(st *stream, e recording.Event) bool {
 	}
 	if st.chain == nil && s.recipients() != nil { // the policy records again
 		var header recording.Header
-		s.sessions.with(st.session, s.c.Clock.Boot(), func(e *session) { header = e.header() })
+		s.withSession(st.session, func(e *session) { header = e.header() })
 		if err := s.begin(st, header, st.skipped); err != nil {
 			st.stop(err)
 		}

@@ -54,22 +54,22 @@ type session struct {
 	missedAt  time.Duration // boottime of the last such anchor
 }
 
-// with calls use with a session's entry, under the lock.
-func (all *sessions) with(of system.Session, now time.Duration, use func(*session)) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	e := all.byNumber[of.N]
+// withSession calls use with a session's entry, under the lock.
+func (s *Sealer) withSession(of system.Session, use func(*session)) {
+	s.sessions.mu.Lock()
+	defer s.sessions.mu.Unlock()
+	e := s.sessions.byNumber[of.N]
 	if e == nil {
 		e = &session{opened: make(chan struct{}), bytes: rate.NewLimiter(sessionRate, sessionBurst),
 			starts: rate.NewLimiter(startRate, startBurst)}
-		all.byNumber[of.N] = e
+		s.sessions.byNumber[of.N] = e
 	}
 	if e.IsPending() {
 		if e.Session = of; !of.IsPending() {
 			close(e.opened)
 		}
 	}
-	e.usedAt = now
+	e.usedAt = s.c.Clock.Boot()
 	use(e)
 }
 
@@ -85,13 +85,12 @@ func (s *Sealer) SessionOpened(opened system.Session) {
 	if opened.Record == policy.RecordNone {
 		return
 	}
-	now := s.c.Clock.Boot()
-	s.sessions.with(opened, now, func(e *session) {
+	s.withSession(opened, func(e *session) {
 		e.missed = cmp.Or(opened.Unrecorded, e.missed)
 		switch {
 		case opened.Unrecorded != "":
 		case opened.Caller != "":
-			e.awaitedBy = now + recorderWait
+			e.awaitedBy = s.c.Clock.Boot() + recorderWait
 		default: // a login may run no command
 			e.isWatched = true
 		}
@@ -101,7 +100,7 @@ func (s *Sealer) SessionOpened(opened system.Session) {
 
 // Missed notes a session that ran already when the policy began to record it. It does not wait.
 func (s *Sealer) Missed(running system.Session) {
-	s.sessions.with(running, s.c.Clock.Boot(), func(e *session) {
+	s.withSession(running, func(e *session) {
 		e.missed = cmp.Or(running.Unrecorded, "the session started before the policy turned recording on")
 	})
 	s.wake.Set()

@@ -29,10 +29,7 @@ func (s *Sealer) Ship(ctx context.Context, put putFunc) {
 	for width := 1; ctx.Err() == nil; {
 		pieces := s.nextPieces(width)
 		if len(pieces) == 0 {
-			select {
-			case <-ctx.Done():
-			case <-s.newReady:
-			}
+			clock.Await(ctx, s.newReady)
 			continue
 		}
 		err := s.shipAll(ctx, pieces, put)
@@ -44,7 +41,7 @@ func (s *Sealer) Ship(ctx context.Context, put putFunc) {
 		if ctx.Err() == nil && !s.logged.Recently("ship", clock.LogPause) {
 			s.c.Log.Warn("cannot send recordings; they stay queued on disk", "error", err)
 		}
-		s.pause(ctx, pauses.Next())
+		s.c.Clock.Sleep(ctx, pauses.Next())
 		width = 1
 	}
 }

@@ -45,10 +45,7 @@ func (f *Follower) waitUntilUnique(ctx context.Context, client *link.Client) err
 			f.ledger.SetCopied(false)
 			break
 		}
-		select {
-		case <-ctx.Done():
-		case <-f.clock.After(pause):
-		}
+		f.clock.Sleep(ctx, pause)
 	}
 	return nil
 }

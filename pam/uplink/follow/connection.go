@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/watch"
 	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/clock"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/uplink/link"
 )
@@ -68,13 +69,8 @@ func (f *Follower) CatchUp(ctx context.Context) bool {
 
 func (f *Follower) awaitList(ctx context.Context) bool {
 	settled := f.connection.dialNow(f.clock.Boot())
-	if settled == nil {
+	if settled == nil || !clock.Await(ctx, settled) {
 		return false
-	}
-	select {
-	case <-ctx.Done():
-		return false
-	case <-settled:
 	}
 	f.connection.mu.Lock()
 	defer f.connection.mu.Unlock()

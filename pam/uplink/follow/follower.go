@@ -261,10 +261,7 @@ func newFrameLimiter(c clock.Clock) frameLimiter {
 func (l frameLimiter) wait(ctx context.Context) {
 	now := time.Unix(0, 0).Add(l.clock.Boot())
 	if delay := l.bucket.ReserveN(now, 1).DelayFrom(now); delay > 0 {
-		select {
-		case <-ctx.Done():
-		case <-l.clock.After(delay):
-		}
+		l.clock.Sleep(ctx, delay)
 	}
 }
 

@@ -65,7 +65,7 @@ func (f *Follower) savedHostKeys() (last reportedKeys) {
 	if saved := f.hostKeys.Load(); saved != nil {
 		return *saved
 	}
-	if data, err := f.spool.Read(storage.HostKeysFile); err != nil || statement.DecodeStrict(data, &last) != nil {
+	if err := f.spool.ReadJSON(&last, storage.HostKeysFile); err != nil {
 		return reportedKeys{}
 	}
 	f.hostKeys.CompareAndSwap(nil, &last)

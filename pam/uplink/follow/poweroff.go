@@ -43,10 +43,8 @@ const sentPoll = 10 * time.Millisecond
 
 func (f *Follower) awaitSent(ctx context.Context) error {
 	for f.config.Reports.Flush(); f.config.Reports.HasWaiting(); {
-		select {
-		case <-ctx.Done():
+		if !f.clock.Sleep(ctx, sentPoll) {
 			return errors.New("the brokers did not accept all reports in time")
-		case <-f.clock.After(sentPoll):
 		}
 	}
 	return nil

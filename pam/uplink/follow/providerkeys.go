@@ -100,12 +100,7 @@ func (f *Follower) askForKeys(issuers ...statement.IssuerName) {
 func (f *Follower) fetchKeys(ctx context.Context, client *link.Client) {
 	var fetches sync.WaitGroup
 	defer fetches.Wait()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-f.providers.wake:
-		}
+	for clock.Await(ctx, f.providers.wake) {
 		for name, p := range f.beginDueFetches() {
 			fetches.Go(func() { f.endFetch(ctx, name, p, f.ledger.FetchKeys(ctx, name, client.KeyPipe)) })
 		}
@@ -214,10 +209,7 @@ func (f *Follower) awaitKeys(ctx context.Context) bool {
 		for _, w := range waiting {
 			f.askForKeys(w.Issuer)
 		}
-		select {
-		case <-ctx.Done():
-		case <-fetched:
-		}
+		clock.Await(ctx, fetched)
 	}
 	ps.mu.Lock()
 	defer ps.mu.Unlock()

@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
 )
 
 // backlogAfter is how long reports must have been waiting to count as a backlog. A busy host often has one on its way.
@@ -48,10 +49,7 @@ func (f *Follower) keepTally(ctx context.Context) {
 				f.log.Error("cannot sign the tally of reports; audits of this host will be incomplete", "error", err)
 			}
 		}
-		select {
-		case <-ctx.Done():
-		case <-f.clock.Tick(hoststate.Every):
-		}
+		clock.Await(ctx, f.clock.Tick(hoststate.Every))
 	}
 }
 
