@@ -25,7 +25,7 @@ type unixGroup struct {
 func parseGroup(text string) []unixGroup {
 	var groups []unixGroup
 	for line := range strings.Lines(text) {
-		f := strings.Split(strings.TrimSuffix(line, "\n"), ":")
+		f := splitFields(line)
 		if len(f) != 4 || f[0] == "" {
 			continue
 		}
@@ -51,7 +51,7 @@ type shadowLine struct {
 func parseShadow(text string) map[string]shadowLine {
 	passwords := map[string]shadowLine{}
 	for line := range strings.Lines(text) {
-		f := strings.Split(strings.TrimSuffix(line, "\n"), ":")
+		f := splitFields(line)
 		if len(f) < 3 || f[0] == "" {
 			continue
 		}
@@ -116,17 +116,17 @@ func (s *scanner) accounts() {
 			s.states[file.path] = whole
 		}
 		for line := range strings.Lines(string(text)) {
-			fields := strings.Split(strings.TrimSuffix(line, "\n"), ":")
+			fields := splitFields(line)
 			if account, isMade := made.Find(fields[0]); isMade && isAsMade(account, file.path, fields) {
 				continue
 			}
-			s.states[file.path+":"+fields[0]] = State{Kind: file.kind, Mark: markOfLine(line), Detail: file.detail(fields)}
+			s.states[file.path+":"+fields[0]] = State{Kind: file.kind, Mark: markOf(line), Detail: file.detail(fields)}
 		}
 	}
 }
 
-func markOfLine(line string) string {
-	sum := sha256.Sum256([]byte(line))
+func markOf(text string) string {
+	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:12])
 }
 
@@ -137,8 +137,8 @@ func (m Machine) ServiceLines() map[string]string {
 	for _, file := range []string{"/etc/passwd", "/etc/shadow", "/etc/group", "/etc/gshadow"} {
 		text, _ := os.ReadFile(m.path(file)) // the snapshot names a file that cannot be read
 		for line := range strings.Lines(string(text)) {
-			if fields := strings.Split(strings.TrimSuffix(line, "\n"), ":"); isServiceLine(file, fields) {
-				marks[file+":"+fields[0]] = markOfLine(line)
+			if fields := splitFields(line); isServiceLine(file, fields) {
+				marks[file+":"+fields[0]] = markOf(line)
 			}
 		}
 	}
@@ -200,3 +200,6 @@ func field(fields []string, n int) string {
 	}
 	return ""
 }
+
+// splitFields splits a line of passwd, shadow, group or gshadow.
+func splitFields(line string) []string { return strings.Split(strings.TrimSuffix(line, "\n"), ":") }

@@ -25,7 +25,7 @@ func (m Machine) Inventory(ctx context.Context) (hostprivileges.Host, error) {
 	c.accounts, _ = m.readAccounts() // errAccounts has the error
 	host := hostprivileges.Host{Host: strings.ToLower(m.Hostname), Format: hostprivileges.Format, Defaults: read.defaults}
 	for _, a := range accounts {
-		if line, _ := c.account(a.Name); !RefusesLogins(line.Shell) {
+		if line, _ := c.accounts.Find(a.Name); !RefusesLogins(line.Shell) {
 			a.Groups, a.GIDs = m.withDirectoryGroups(a)
 			a.Keys = c.judgedKeys(ctx, line, a.Groups)
 		}

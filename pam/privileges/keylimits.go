@@ -88,7 +88,7 @@ func (c *collector) limitsOfKey(s sshd.Settings, a system.Account, k keyLine) []
 }
 
 func acceptsAlgorithm(s sshd.Settings, key ssh.PublicKey) bool {
-	accepted := strings.Split(cmp.Or(s.Get("PubkeyAcceptedAlgorithms"), s.Get("PubkeyAcceptedKeyTypes")), ",")
+	accepted := strings.Split(s.Get("PubkeyAcceptedAlgorithms"), ",")
 	names := []string{key.Type()}
 	if plain, is := key.(ssh.CryptoPublicKey); is {
 		if public, is := plain.CryptoPublicKey().(*rsa.PublicKey); is {
@@ -108,7 +108,7 @@ func (c *collector) isWritable(file string, a system.Account, bit os.FileMode) b
 		if err != nil {
 			return true
 		}
-		if uid, _ := owner(info); info.Mode()&bit != 0 || uid != 0 && uid != a.UID {
+		if uid := accessOf(info).UID; info.Mode()&bit != 0 || uid != 0 && uid != a.UID {
 			return true
 		}
 		if path == filepath.Clean(a.Home) {

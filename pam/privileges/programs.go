@@ -2,8 +2,6 @@ package privileges
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -100,8 +98,7 @@ func (s *scanner) program(path string, info fs.FileInfo, inPath bool) {
 	case deviceNumber(info) != 0 && !strings.HasPrefix(s.machinePath(path), "/dev/"):
 		s.add("device", path)
 	case inPath:
-		sum := sha256.Sum256([]byte(modeAndOwner(info) + sizeAndTimes(info)))
-		s.states[s.machinePath(path)] = State{Kind: "program", Mark: hex.EncodeToString(sum[:12]),
+		s.states[s.machinePath(path)] = State{Kind: "program", Mark: markOf(modeAndOwner(info) + sizeAndTimes(info)),
 			Detail: accessOf(info).String(), Access: accessOf(info)}
 	}
 }
@@ -121,11 +118,11 @@ const maxSetuid = 10
 
 // countSetuid counts a setuid file and reports whether it is below the limit.
 func (s *scanner) countSetuid(info fs.FileInfo) bool {
-	uid, gid := owner(info)
-	if uid == 0 {
+	access := accessOf(info)
+	if access.UID == 0 {
 		return true
 	}
-	who := fmt.Sprintf("%d:%d", uid, gid)
+	who := fmt.Sprintf("%d:%d", access.UID, access.GID)
 	s.setuid[who]++
 	if s.setuid[who] > maxSetuid {
 		s.omit("more than %d setuid files of %s", maxSetuid, who)

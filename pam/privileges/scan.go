@@ -173,8 +173,8 @@ func openFile(path string) (*os.File, fs.FileInfo, error) {
 
 // modeAndOwner returns the exact mode and owner, and the number of a device.
 func modeAndOwner(info fs.FileInfo) string {
-	uid, gid := owner(info)
-	text := fmt.Sprint(info.Mode(), uid, gid)
+	access := accessOf(info)
+	text := fmt.Sprint(info.Mode(), access.UID, access.GID)
 	if info.Mode()&fs.ModeDevice != 0 {
 		text += fmt.Sprint(" ", deviceNumber(info))
 	}
@@ -186,27 +186,9 @@ func sizeAndTimes(info fs.FileInfo) string {
 	return fmt.Sprint(info.Size(), st.Mtim, st.Ctim)
 }
 
-func owner(info fs.FileInfo) (uid, gid uint32) {
-	st, _ := info.Sys().(*syscall.Stat_t) // always this type on Linux
-	return st.Uid, st.Gid
-}
-
 func accessOf(info fs.FileInfo) Access {
-	uid, gid := owner(info)
-	return Access{IsKnown: true, Mode: unixMode(info.Mode()), UID: uid, GID: gid}
-}
-
-func unixMode(m fs.FileMode) uint32 {
-	bits := uint32(m.Perm())
-	for _, b := range []struct {
-		mode fs.FileMode
-		bit  uint32
-	}{{fs.ModeSetuid, 0o4000}, {fs.ModeSetgid, 0o2000}, {fs.ModeSticky, 0o1000}} {
-		if m&b.mode != 0 {
-			bits |= b.bit
-		}
-	}
-	return bits
+	st, _ := info.Sys().(*syscall.Stat_t) // always this type on Linux
+	return Access{IsKnown: true, Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid}
 }
 
 // homes adds the keys of every account, and the shell start files of privileged accounts. It returns Snapshot.Homes.

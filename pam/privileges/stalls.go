@@ -91,17 +91,14 @@ func isBelowAny(path string, dirs []string) bool {
 	})
 }
 
-func (s *stalls) lstat(path string) (fs.FileInfo, error) {
-	return guarded(s, path, func() (fs.FileInfo, error) { return os.Lstat(path) })
-}
-
 func (s *stalls) stat(path string) (fs.FileInfo, error) {
 	return guarded(s, path, func() (fs.FileInfo, error) { return os.Stat(path) })
 }
 
 // walk is filepath.WalkDir, which leaves out what does not respond.
 func (s *stalls) walk(top string, visit fs.WalkDirFunc) {
-	if info, err := s.lstat(top); err == nil {
+	info, err := guarded(s, top, func() (fs.FileInfo, error) { return os.Lstat(top) })
+	if err == nil {
 		_ = s.walkEntry(top, fs.FileInfoToDirEntry(info), visit) // its only error is fs.SkipAll
 	} else if !errors.Is(err, errStalled) && !errors.Is(err, unix.ENOTDIR) {
 		_ = visit(top, nil, err)

@@ -31,7 +31,7 @@ type collector struct {
 	Machine
 	Configuration
 	items      []hostprivileges.Privilege
-	accounts   []system.Account
+	accounts   system.Passwd
 	privileged map[string]string // accounts with an effective privilege, and which one
 	failed     []error
 	stalls     stalls
@@ -63,18 +63,10 @@ func (m Machine) StandingPrivileges(ctx context.Context, d Configuration, p Snap
 
 func (c *collector) add(i hostprivileges.Privilege) {
 	i.BreakGlass = slices.Contains(c.BreakGlass, i.Subject)
-	if a, found := c.account(i.Subject); found && i.Used.IsZero() {
+	if a, found := c.accounts.Find(i.Subject); found && i.Used.IsZero() {
 		i.Used = c.lastUsed(a)
 	}
 	c.items = append(c.items, i)
-}
-
-func (c *collector) account(name string) (system.Account, bool) {
-	i := slices.IndexFunc(c.accounts, func(a system.Account) bool { return a.Name == name })
-	if i < 0 {
-		return system.Account{}, false
-	}
-	return c.accounts[i], true
 }
 
 // needsGrant reports whether only a grant opens the account.
@@ -113,7 +105,7 @@ func (c *collector) addGroups() {
 			}
 		}
 		for _, member := range members {
-			a, found := c.account(member)
+			a, found := c.accounts.Find(member)
 			if found && a.UID == 0 {
 				continue
 			}
@@ -135,7 +127,7 @@ func (c *collector) addSudoRules(ctx context.Context) {
 	host.Accounts, _ = c.inventoryAccounts() // others report the errors
 	var effective []hostprivileges.SudoRule
 	for _, r := range read.rules {
-		a, found := c.account(r.Who)
+		a, found := c.accounts.Find(r.Who)
 		grants := strings.HasPrefix(r.File, configfiles.GrantRulesDir+"/g-")
 		commands := strings.Join(r.Commands, ", ")
 		if commands == "!ALL" || grants || found && a.UID == 0 || r.Who == "#0" {

@@ -1,8 +1,6 @@
 package privileges
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -21,8 +19,7 @@ var writtenDirs = []string{configfiles.OwnKeysDir, configfiles.EnforcingDir}
 func (s Snapshot) AsWritten(files map[string]string) map[string]bool {
 	is := func(path, content string, modes ...fs.FileMode) bool {
 		return slices.ContainsFunc(modes, func(mode fs.FileMode) bool {
-			sum := sha256.Sum256(fmt.Append(fmt.Appendln(nil, mode, os.Geteuid(), os.Getegid()), content))
-			return s.States[path].Mark == hex.EncodeToString(sum[:12])
+			return s.States[path].Mark == markOf(fmt.Sprintln(mode, os.Geteuid(), os.Getegid())+content)
 		})
 	}
 	written := map[string]bool{}
