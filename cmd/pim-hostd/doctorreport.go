@@ -31,16 +31,16 @@ func printReport(w io.Writer, r doctor.Report) error {
 	return err
 }
 
-func printFinding(b *strings.Builder, f finding.Finding) {
+func printFinding(w io.Writer, f finding.Finding) {
 	if f.Accepted {
-		fmt.Fprintf(b, "%s: %s\n  accepted in host.yaml\n", f.ID, f.What)
+		fmt.Fprintf(w, "%s: %s\n  accepted in host.yaml\n", f.ID, f.What)
 		return
 	}
 	if f.Kind == finding.Warning {
 		f.What = "warning: " + f.What
 	}
-	fmt.Fprintf(b, "%s: %s\n  try: %s\n", f.ID, f.What, f.Next)
-	printAccept(b, f)
+	fmt.Fprintf(w, "%s: %s\n  try: %s\n", f.ID, f.What, f.Next)
+	printAccept(w, f)
 }
 
 // configFileHint names host.yaml where root is told to write it. Installing puts nothing into /etc, so its directory

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/configfiles"
@@ -34,7 +36,7 @@ func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer) {
 	fmt.Fprintln(w, "\nif you are locked out:")
 	if b := f.plan.Breakglass; b != nil {
 		fmt.Fprintf(w, "  break-glass, with %d of the custodian keys (%s): pim-ssh breakglass open %s --key FILE\n", b.Needed,
-			custodianNames(b.Custodians), f.host)
+			text.Join(slices.Sorted(maps.Keys(b.Custodians)), ", "), f.host)
 	}
 	// Without the findings that host.yaml accepts: accepting a closed console does not open it.
 	if f.plan.Console != policy.ConsoleRefuses && doctor.CheckConsole(ctx, configfiles.Plan{}, time.Now()) == nil {
@@ -60,14 +62,6 @@ func (f hostPlan) lockedOut() string {
 		return fmt.Sprintf("nobody can become root on %s, not even at its console", f.host)
 	}
 	return fmt.Sprintf("nobody can become root on %s over ssh", f.host)
-}
-
-func custodianNames(custodians map[policy.CustodianName]statement.Key) string {
-	var all []string
-	for _, name := range slices.Sorted(maps.Keys(custodians)) {
-		all = append(all, string(name))
-	}
-	return strings.Join(all, ", ")
 }
 
 // printRefused lists what people and service accounts did on this host that needs a grant under enforcement. The
@@ -131,10 +125,7 @@ func (f hostPlan) isExempt(r sudoCommand) bool {
 // byCount returns the keys, the most frequent first.
 func byCount[K comparable](seen map[K]int) []K {
 	return slices.SortedFunc(maps.Keys(seen), func(a, b K) int {
-		if seen[a] != seen[b] {
-			return seen[b] - seen[a]
-		}
-		return strings.Compare(fmt.Sprint(a), fmt.Sprint(b))
+		return cmp.Or(seen[b]-seen[a], strings.Compare(fmt.Sprint(a), fmt.Sprint(b)))
 	})
 }
 
@@ -146,14 +137,10 @@ func printUserServices(w io.Writer, verb string, p configfiles.Plan) {
 }
 
 func grantOnlyNames(p configfiles.Plan) string {
-	var names []string
-	for _, a := range p.GrantOnly {
-		names = append(names, string(a))
-	}
-	if len(names) == 0 {
+	if len(p.GrantOnly) == 0 {
 		return "no account (no role applies to this host)"
 	}
-	return strings.Join(names, ", ")
+	return text.Join(p.GrantOnly, ", ")
 }
 
 // warnOfClosedWays is for whoever got root through pim-ssh: the keys and sudo rules from before it may be long gone.

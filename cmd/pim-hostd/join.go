@@ -80,11 +80,7 @@ func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, 
 	if err := withLock(ctx, func(ctx context.Context) error { return setMode(ctx, enforces, hasWayBack) }); err != nil {
 		return joined{}, err
 	}
-	mode := "observing"
-	if enforce.Enforcing() {
-		mode = "enforcing"
-	}
-	return joined{host.Name, host.Labels, identity, mode, invite.SSHCommand(chain.Current(), host.Name, host.Labels)}, nil
+	return joined{host.Name, host.Labels, identity, doctor.Mode(), invite.SSHCommand(chain.Current(), host.Name, host.Labels)}, nil
 }
 
 func joiningMachine(keyType statement.KeyType) (*join.Machine, error) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/internal/program"
@@ -91,11 +92,9 @@ func checkBeforeJoining(ctx context.Context, mustPass bool) error {
 		return nil
 	}
 	v := doctor.Judge(ctx, hostState(), tryEnforce(ctx, checkTrialFlag))
-	var problems strings.Builder
 	for _, f := range v.Findings {
-		printFinding(&problems, f)
+		printFinding(stdout, f)
 	}
-	fmt.Fprint(stdout, problems.String())
 	if mustPass && !v.CanEnforce {
 		return broker.Refusef(broker.Denied, "fix them and repeat this command, or leave out --enforce to observe first",
 			"this machine cannot enforce grants because of the problems above; nothing was changed")
@@ -108,11 +107,9 @@ func awaitContact(ctx context.Context, spool *storage.Spool) error {
 	ctx, cancel := context.WithTimeout(ctx, contactLimit)
 	defer cancel()
 	for !spool.Has(storage.ContactFile) {
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, 100*time.Millisecond) {
 			return broker.Refusef(broker.Unavailable, "pim-hostd doctor; then repeat this command",
 				"this host is enrolled, but its agent has not reached a broker")
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/cmd/internal/program"
@@ -42,10 +43,8 @@ func serveMetrics(ctx context.Context, scrape func() link.Metrics, config metric
 			log.Error("cannot serve metrics", "listen", config.Listen, "error", err)
 			logged = why
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, 2*time.Second) {
 			return
-		case <-time.After(2 * time.Second):
 		}
 	}
 }

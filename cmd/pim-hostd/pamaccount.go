@@ -11,10 +11,13 @@ import (
 	"pim-ssh/pam/doctor"
 )
 
+// silent answers every question of a PAM module with an empty text.
+var silent = pam.ConversationFunc(func(pam.Style, string) (string, error) { return "", nil })
+
 // accountPhase runs the account phase of a PAM service for an account with this machine's libpam. It returns nil if PAM
 // lets the account pass. Only this shows whether the module that a stack names is really ours.
 func accountPhase(service, account string) error {
-	t, err := pam.StartFunc(service, account, func(pam.Style, string) (string, error) { return "", nil })
+	t, err := pam.Start(service, account, silent)
 	if err != nil {
 		return err
 	}
@@ -33,7 +36,6 @@ func tryStack(stack, account, remoteHost string) error {
 			return err
 		}
 	}
-	silent := pam.ConversationFunc(func(pam.Style, string) (string, error) { return "", nil })
 	t, err := pam.StartConfDir("sshd", account, silent, dir)
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/configfiles"
@@ -142,11 +143,11 @@ func scan(ctx context.Context) (privileges.Scan, error) {
 	for _, e := range config.Exempt {
 		d.Exempt = append(d.Exempt, string(e.Account))
 	}
-	grantOnly, err := grantOnlyHere()
+	chain, host, err := enrolmentHere()
 	if err != nil {
 		return privileges.Scan{}, err
 	}
-	m.GrantOnly = grantOnly
+	m.GrantOnly = text.Strings(configfiles.For(platform, chain.Current(), host.Name, host.Labels).GrantOnly)
 	p, err := m.TakeSnapshot(ctx)
 	if err != nil {
 		return privileges.Scan{}, err
@@ -159,19 +160,6 @@ func scan(ctx context.Context) (privileges.Scan, error) {
 		}
 	}
 	return found, nil
-}
-
-// grantOnlyHere returns the accounts that only a grant opens here: none if the machine was never enrolled.
-func grantOnlyHere() ([]string, error) {
-	chain, host, err := enrolmentHere()
-	if err != nil {
-		return nil, err
-	}
-	var names []string
-	for _, a := range configfiles.For(platform, chain.Current(), host.Name, host.Labels).GrantOnly {
-		names = append(names, string(a))
-	}
-	return names, nil
 }
 
 // enrolmentHere returns zero values if the machine was never enrolled.

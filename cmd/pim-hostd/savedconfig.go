@@ -6,9 +6,9 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
-	"os"
 	"sync"
 
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -58,10 +58,7 @@ func warnOfFallback(warn io.Writer, why error) {
 func saveConfig(path, last string) error {
 	text, err := bounded.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err := os.Remove(last); !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		return nil
+		return atomicfile.RemoveNoSync(last)
 	}
 	if err != nil {
 		return err

@@ -71,7 +71,7 @@ func runScanInUnit(ctx context.Context, unit string, limit time.Duration, proper
 	program ...string) ([]byte, error) {
 	if _, err := os.Lstat("/run/systemd/transient/" + unit + ".service"); err == nil {
 		// If this fails, systemd-run reports why.
-		_, _ = system.Run(ctx, nil, platform.Programs.Systemctl, "stop", unit+".service")
+		_ = systemctl(ctx, "stop", unit+".service")
 	}
 	return runInUnit(ctx, unit, limit, properties, program...)
 }

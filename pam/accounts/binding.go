@@ -112,6 +112,15 @@ func (f Files) Made() (system.Passwd, error) {
 	return slices.DeleteFunc(passwd, isOther), errors.Join(errBound, err)
 }
 
+// MadeNames returns the names of the accounts that Made finds, even if a file cannot be read.
+func (f Files) MadeNames() (names []statement.Account) {
+	made, _ := f.Made() // doctor reports that, and the PAM module keeps the accounts closed all the same
+	for _, account := range made {
+		names = append(names, statement.Account(account.Name))
+	}
+	return names
+}
+
 // Unbound returns, by the name of each made account whose binding is lost or damaged, why no grant opens it.
 func (f Files) Unbound() map[string]error {
 	made, _ := f.Made() // readBinding fails for the same cause, and doctor reads passwd itself

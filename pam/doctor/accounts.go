@@ -26,13 +26,14 @@ func CheckLogins(ctx context.Context, p HostState) []Finding {
 // checkAccounts finds the accounts that a role logs in as here, and that the host would refuse despite a grant.
 func checkAccounts(ctx context.Context, p HostState) []Finding {
 	var found []Finding
-	accounts := p.host().Logins
-	bySSHD := checker{p.host()}.sshdRefusals(ctx, p.servers(ctx).Servers, accounts) // Findings reports unread ones
-	for _, account := range accounts {
+	host := checker{p.host()}
+	servers := p.servers(ctx).Servers // Findings reports unread ones
+	for _, account := range host.Logins {
 		name := string(account)
 		why, next := readLogin(ctx, name).refusal(dayOf(p.Now()))
 		what := "grants cannot be used to log in as "
-		if r := bySSHD[account]; why == "" {
+		if why == "" {
+			r := host.refusalByAll(ctx, servers, name, groupsOf(ctx, name))
 			why, next = r.why, cmp.Or(r.next, "change that setting in /etc/ssh/sshd_config or sshd_config.d; then: "+
 				"sshd -t && systemctl reload "+p.Platform.SSH.ShortName())
 			if r.partial {

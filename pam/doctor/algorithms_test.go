@@ -55,7 +55,8 @@ func TestSSHDWithoutAnAlgorithmRefusesLogins(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := checkerOf(configfiles.For(configfiles.Debian(), doc, "db1", nil)).refusalByAll(t.Context(),
-			[]sshd.Server{{SSH: configfiles.Debian().SSH, Args: []string{"-f", config}}}, "root")
+			[]sshd.Server{{SSH: configfiles.Debian().SSH, Args: []string{"-f", config}}}, "root",
+			groupsOf(t.Context(), "root"))
 		if !strings.Contains(got.why, c.want) || (got.why == "") != (c.want == "") || got.partial != c.partial {
 			t.Errorf("%s: %+v, want %q", name, got, c.want)
 		}

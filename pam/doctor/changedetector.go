@@ -98,12 +98,8 @@ func addFileState(sum hash.Hash, file string) {
 		fmt.Fprintln(sum, file, err)
 		return
 	}
-	var b [56]byte
-	for i, n := range []uint64{uint64(st.Dev), st.Ino, uint64(st.Mode)<<32 | uint64(st.Uid), uint64(st.Size),
-		uint64(st.Mtim.Nano()), uint64(st.Ctim.Nano()), uint64(len(file))} {
-		binary.LittleEndian.PutUint64(b[8*i:], n)
-	}
-	_, _ = sum.Write(b[:])
+	_ = binary.Write(sum, binary.LittleEndian, []uint64{uint64(st.Dev), st.Ino, uint64(st.Mode)<<32 | uint64(st.Uid),
+		uint64(st.Size), uint64(st.Mtim.Nano()), uint64(st.Ctim.Nano()), uint64(len(file))})
 	_, _ = sum.Write([]byte(file))
 }
 

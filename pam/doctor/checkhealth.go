@@ -45,13 +45,9 @@ func addHealthInputs(ctx context.Context, sum hash.Hash, p HostState) {
 // loginAccounts returns the accounts whose logins are checked.
 func (p HostState) loginAccounts() []statement.Account {
 	own := p.ownHolders().listed
-	names := slices.Concat([]statement.Account{"root", policy.BreakglassAccount}, p.host().Logins, p.recorded().logins,
-		own[:min(len(own), maxOwnAccounts)])
-	made, _ := accounts.Machine.Made() // Findings reports a passwd that cannot be read
-	for _, account := range made[:min(len(made), maxOwnAccounts)] {
-		names = append(names, statement.Account(account.Name))
-	}
-	return names
+	made := accounts.Machine.MadeNames()
+	return slices.Concat([]statement.Account{"root", policy.BreakglassAccount}, p.host().Logins, p.recorded().logins,
+		own[:min(len(own), maxOwnAccounts)], made[:min(len(made), maxOwnAccounts)])
 }
 
 func checkLoginsUnlessSkipped(ctx context.Context, p HostState) []Finding {

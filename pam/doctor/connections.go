@@ -25,8 +25,6 @@ import (
 
 const (
 	answerTimeout = 2 * time.Second
-	// maxClockSkew, in seconds, is a sixth of how far ahead a statement may be.
-	maxClockSkew statement.Seconds = 10
 	// maxSilence, in seconds, is many times the interval at which brokers send.
 	maxSilence statement.Seconds = 60
 )
@@ -101,11 +99,7 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 			"a clone of this machine is running at "+status.CopyAt+", with this host's keys",
 			storage.CloneHint))
 	}
-	if status.Skew > maxClockSkew || status.Skew < -maxClockSkew {
-		found = append(found, finding.New(finding.ClockSkew, "clock",
-			fmt.Sprintf(statement.SkewText, status.Skew),
-			"run timedatectl on this host and on the brokers, and correct the clock that is wrong"))
-	}
+	found = append(found, health.CheckSkew(status.Skew)...)
 	if now.Sub(status.Heard) > maxSilence {
 		found = append(found, finding.New(finding.BrokersUnheard, "agent", lastContact(now, status.Heard),
 			"for the cause: journalctl -u pim-hostd | grep 'not connected'"))

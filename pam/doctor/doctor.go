@@ -123,7 +123,7 @@ func (p HostState) checkPAM(service, account string) []Finding {
 
 // report returns a report without findings.
 func (p HostState) report() Report {
-	r := Report{Host: p.Host.Name, Mode: mode(), Version: p.Version, CheckedAt: statement.TimeOf(p.Now()),
+	r := Report{Host: p.Host.Name, Mode: Mode(), Version: p.Version, CheckedAt: statement.TimeOf(p.Now()),
 		Findings: []Finding{}}
 	if p.Unread == nil {
 		r.Policy, r.PolicyExpires = p.Chain.Ref().Revision, p.Chain.Current().Expires
@@ -178,7 +178,8 @@ func finished(found []Finding) []Finding {
 	return found
 }
 
-func mode() string {
+// Mode returns "enforcing" or "observing".
+func Mode() string {
 	if enforce.Enforcing() {
 		return "enforcing"
 	}

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/sudoers/sudoersfile"
 	"pim-ssh/pam/system"
@@ -115,12 +116,9 @@ func addSudoers(sum hash.Hash) error {
 
 // addAccounts adds what the name service says about accounts, and the state of their shells.
 func addAccounts(ctx context.Context, sum hash.Hash, all []statement.Account) error {
-	names := []string{"--"}
-	for _, account := range slices.Compact(slices.Sorted(slices.Values(all))) {
-		names = append(names, string(account))
-	}
+	names := text.Strings(slices.Compact(slices.Sorted(slices.Values(all))))
 	for _, command := range [][]string{{"getent", "passwd"}, {"getent", "shadow"}, {"id", "-Gn"}} {
-		out, err := system.Run(ctx, nil, command[0], slices.Concat(command[1:], names)...)
+		out, err := system.Run(ctx, nil, command[0], slices.Concat(command[1:], []string{"--"}, names)...)
 		// These tools fail if one account is missing, but still print the others. Root always exists.
 		if exit, ran := errors.AsType[*exec.ExitError](err); err != nil && (!ran || !exit.Exited() || len(out) == 0) {
 			return fmt.Errorf("cannot run %s: %w", strings.Join(command, " "), errors.Unwrap(err)) // err quotes password hashes

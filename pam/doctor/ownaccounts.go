@@ -70,7 +70,7 @@ func checkOwnLogins(ctx context.Context, p HostState) []Finding {
 func (p checker) ownRefusals(ctx context.Context, servers []sshd.Server, h ownHolders, made system.Passwd) []Finding {
 	var ofListed, ofMade []refusal
 	ask := func(account string, groups []string) refusal {
-		return p.refusalWithGroups(ctx, servers, account, slices.Concat(groups, h.groups))
+		return p.refusalByAll(ctx, servers, account, slices.Concat(groups, h.groups))
 	}
 	// sshd is asked no more once it has admitted one
 	refusesAll := func(all []refusal) bool { return len(all) > 0 && all[len(all)-1].why != "" }

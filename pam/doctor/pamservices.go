@@ -175,7 +175,7 @@ func (p checker) verifyPAM() []Finding {
 			finding.AboutLoginSessions,
 			hasInsideLines},
 		{pam.NoninteractiveStack, "call pam_pim.so", "", func(lines []string) bool {
-			return slices.Index(lines, "session required pam_pim.so") >= 0
+			return slices.Contains(lines, "session required pam_pim.so")
 		}},
 		{pam.NoninteractiveStack, "call pam_pim.so inside directly before pam_systemd", "sudo", func(lines []string) bool {
 			return pam.Tool != configfiles.Authselect || hasInsideLines(lines) // there sudo passes pam_systemd

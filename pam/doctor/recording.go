@@ -42,10 +42,7 @@ func (p HostState) recorded() (r recorded) {
 		inDirectory = inDirectory || len(policy.DirectoryGroups(role.AskerNames())) > 0
 	}
 	if inDirectory {
-		made, _ := accounts.Machine.Made() // Findings reports a passwd that cannot be read
-		for _, account := range made {
-			own = append(own, statement.Account(account.Name))
-		}
+		own = append(own, accounts.Machine.MadeNames()...)
 	}
 	slices.Sort(r.logins)
 	own = slices.Compact(slices.Sorted(slices.Values(own)))
@@ -86,12 +83,7 @@ func checkRecording(ctx context.Context, p HostState) (found []Finding) {
 		found = append(found, checkConfinedLogins("/etc/selinux", r.logins)...)
 	}
 	found = append(found, checkSSHDEnvironment(p)...)
-	seen := map[string]bool{}
-	return slices.DeleteFunc(found, func(f Finding) bool {
-		again := seen[f.Name()]
-		seen[f.Name()] = true
-		return again
-	})
+	return finding.Distinct(found)
 }
 
 func checkSSHDEnvironment(p HostState) []Finding {

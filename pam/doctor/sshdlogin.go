@@ -14,27 +14,10 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-// sshdRefusals returns, for each account that no certificate of our CAs could log in to, the setting of sshd that
-// refuses it. A host does not know where people connect from. So an account that one sshd admits from one network
-// counts as usable.
-func (p checker) sshdRefusals(ctx context.Context, servers []sshd.Server,
-	accounts []statement.Account) map[statement.Account]refusal {
-	refusals := map[statement.Account]refusal{}
-	for _, account := range accounts {
-		if found := p.refusalByAll(ctx, servers, string(account)); found.why != "" {
-			refusals[account] = found
-		}
-	}
-	return refusals
-}
-
-// refusalByAll returns the first refusal if every sshd refuses the account from everywhere. It returns none if an sshd
-// cannot be asked.
-func (p checker) refusalByAll(ctx context.Context, servers []sshd.Server, account string) refusal {
-	return p.refusalWithGroups(ctx, servers, account, groupsOf(ctx, account))
-}
-
-func (p checker) refusalWithGroups(ctx context.Context, servers []sshd.Server, account string, groups []string) (first refusal) {
+// refusalByAll returns the first refusal if no certificate of our CAs could log in to the account. A host does not know
+// where users connect from, so an account is usable if one sshd admits it from one network. It returns no refusal if an
+// sshd cannot be asked.
+func (p checker) refusalByAll(ctx context.Context, servers []sshd.Server, account string, groups []string) (first refusal) {
 	for _, s := range servers {
 		all, err := sshd.ReadConfig(s.ConfigFile())
 		if err != nil || enforce.Enforcing() && !all.IncludesOurs() {

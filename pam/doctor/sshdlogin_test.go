@@ -48,7 +48,8 @@ func TestSSHDSettingsThatRefuseALogin(t *testing.T) {
 		if err := os.WriteFile(config, []byte("HostKey "+key+"\n"+text+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		got := p.refusalByAll(t.Context(), []sshd.Server{{SSH: configfiles.Debian().SSH, Args: []string{"-f", config}}}, "root").why
+		got := p.refusalByAll(t.Context(), []sshd.Server{{SSH: configfiles.Debian().SSH, Args: []string{"-f", config}}}, "root",
+			groupsOf(t.Context(), "root")).why
 		if !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("%q: %q, want %q", text, got, want)
 		}

@@ -37,10 +37,13 @@ func Judge(ctx context.Context, p HostState, trial Outcome) Verdict {
 		v.Findings = append(v.Findings, p.notEnrolled())
 	}
 	v.CanEnforce = len(v.Findings) == 0
-	v.Warnings = append(v.Warnings, finished(checkGroupLookup(ctx, p))...)
-	v.Warnings = append(v.Warnings, finished(checkSpecialFiles(ctx, p))...)
-	v.Warnings = append(v.Warnings, CheckConsole(ctx, p.trialHost().Plan, p.Now())...)
-	v.Warnings = append(v.Warnings, trial.Logins...)
-	v.Warnings = append(v.Warnings, finished(checkRecording(ctx, p))...)
+	warnings := slices.Concat(
+		finished(checkGroupLookup(ctx, p)),
+		finished(checkSpecialFiles(ctx, p)),
+		CheckConsole(ctx, p.trialHost().Plan, p.Now()),
+		trial.Logins,
+		finished(checkRecording(ctx, p)),
+	)
+	v.Warnings = append(v.Warnings, warnings...)
 	return v
 }

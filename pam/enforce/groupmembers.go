@@ -17,10 +17,7 @@ const (
 // endGroupMemberships ends every membership in a Unix group that a grant gave. Processes that still have the group are
 // in units that end with their grants.
 func endGroupMemberships() error {
-	groups, err := filepath.Glob(membersDir + "/*/*")
-	if err != nil {
-		return err
-	}
+	groups, _ := filepath.Glob(membersDir + "/*/*") // the pattern is valid
 	var errs []error
 	for _, dir := range groups {
 		account, group := filepath.Base(filepath.Dir(dir)), filepath.Base(dir)

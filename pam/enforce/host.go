@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
@@ -34,7 +35,9 @@ func (h Host) WithAccounts() (Host, error) {
 	if err != nil {
 		return h, err
 	}
-	return h.withPasswd(passwd).withMadeAccounts(), nil
+	h = h.withPasswd(passwd)
+	h.Plan = h.WithMadeAccounts(accounts.Machine.MadeNames())
+	return h, nil
 }
 
 func (h Host) withPasswd(passwd system.Passwd) Host {

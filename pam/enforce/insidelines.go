@@ -10,11 +10,8 @@ import (
 
 // ownStacks returns the PAM files that may call pam_systemd themselves. It leaves out the generated ones and that
 // of the user manager.
-func (h Host) ownStacks() ([]string, error) {
-	files, err := filepath.Glob(configfiles.PAMDir + "/*")
-	if err != nil {
-		return nil, err
-	}
+func (h Host) ownStacks() []string {
+	files, _ := filepath.Glob(configfiles.PAMDir + "/*") // the pattern is valid
 	return slices.DeleteFunc(files, func(path string) bool {
 		name := filepath.Base(path)
 		generated := slices.ContainsFunc(h.Platform.PAM.Generated, func(pattern string) bool {
@@ -22,24 +19,16 @@ func (h Host) ownStacks() ([]string, error) {
 			return matches
 		})
 		return generated || name == "systemd-user" || strings.Contains(name, ".")
-	}), nil
-}
-
-// addInsideLines puts our line before every pam_systemd line of these files.
-func (h Host) addInsideLines() error { return h.editOwnStacks(configfiles.WithInsideLines) }
-
-// removeOurLines removes exactly our lines, and our change to user_readenv.
-func (h Host) removeOurLines() error {
-	return h.editOwnStacks(func(text string) string {
-		return configfiles.WithoutLines(withUserReadenv(text), configfiles.InsideLine, configfiles.NoPasswordLine, configfiles.CustodianLine("account"),
-			configfiles.CustodianLine("session"))
 	})
 }
 
-func (h Host) editOwnStacks(edit func(text string) string) error {
-	files, err := h.ownStacks()
-	if err != nil {
-		return err
-	}
-	return editStacks(files, edit)
+// addInsideLines puts our line before every pam_systemd line of these files.
+func (h Host) addInsideLines() error { return editStacks(h.ownStacks(), configfiles.WithInsideLines) }
+
+// removeOurLines removes exactly our lines, and our change to user_readenv.
+func (h Host) removeOurLines() error {
+	return editStacks(h.ownStacks(), func(text string) string {
+		return configfiles.WithoutLines(withUserReadenv(text), configfiles.InsideLine, configfiles.NoPasswordLine, configfiles.CustodianLine("account"),
+			configfiles.CustodianLine("session"))
+	})
 }

@@ -16,16 +16,6 @@ func (h Host) ownKeys() keyDir {
 	return keyDir{configfiles.OwnKeysDir, h.OwnKeyFiles(), "the keys that the policy lists"}
 }
 
-func (h Host) withMadeAccounts() Host {
-	made, _ := accounts.Machine.Made() // the PAM module keeps them closed all the same
-	var names []statement.Account
-	for _, account := range made {
-		names = append(names, statement.Account(account.Name))
-	}
-	h.Plan = h.WithMadeAccounts(names)
-	return h
-}
-
 // RemoveKeysOfMade does for an account that has just been made what the next Apply would do, so that doctor finds
 // nothing.
 func RemoveKeysOfMade(account statement.Account) error {

@@ -39,10 +39,7 @@ var callsOurModule = regexp.MustCompile(`(?m)^[^#\n]*pam_pim\.so`)
 
 // verifyReleased checks that no PAM service calls our module. Lines that somebody else wrote are left to them.
 func (h Host) verifyReleased() error {
-	files, err := filepath.Glob(configfiles.PAMDir + "/*")
-	if err != nil {
-		return err
-	}
+	files, _ := filepath.Glob(configfiles.PAMDir + "/*") // the pattern is valid
 	var calling []string
 	for _, path := range files {
 		text, err := os.ReadFile(path)

@@ -120,8 +120,8 @@ func (h Host) unmaskAccepted(ctx context.Context, u *undo) error {
 		if !h.acceptsManager(account) || !slices.Contains(u.Masked, unit) {
 			continue
 		}
-		if _, err := h.run(ctx, "systemctl", "unmask", unit); err != nil {
-			return withHint(err.Error(), "systemctl status "+unit)
+		if err := h.changeUnits(ctx, "unmask", unit); err != nil {
+			return err
 		}
 		if slices.Contains(u.Linger, account) {
 			if err := h.restoreLinger(ctx, account); err != nil {
@@ -169,11 +169,7 @@ func (h Host) maskManagers(ctx context.Context, u *undo) error {
 	if err := writeUndo(*u); err != nil {
 		return err
 	}
-	if _, err := h.run(ctx, "systemctl", append([]string{"mask"}, names...)...); err != nil {
-		// one call, because systemd reloads every unit each time
-		return withHint(err.Error(), "systemctl status "+strings.Join(names, " "))
-	}
-	return nil
+	return h.changeUnits(ctx, "mask", names...) // one call, because systemd reloads every unit each time
 }
 
 // saveLinger saves that an account lingered before.

@@ -56,12 +56,17 @@ func (h Host) endManagers(ctx context.Context) error {
 	}
 	soon, cancel := context.WithTimeout(ctx, managerGrace)
 	defer cancel()
-	if _, err := h.run(soon, "systemctl", append([]string{"stop"}, names...)...); err == nil {
+	if err := h.changeUnits(soon, "stop", names...); err == nil {
 		return nil
 	}
 	// a unit that ended meanwhile is no error, and the stop below reports the others
 	_, _ = h.run(ctx, "systemctl", append([]string{"kill", "--signal=KILL"}, names...)...)
-	if _, err := h.run(ctx, "systemctl", append([]string{"stop"}, names...)...); err != nil {
+	return h.changeUnits(ctx, "stop", names...)
+}
+
+// changeUnits runs a systemctl command on units. Its error says how to see their status.
+func (h Host) changeUnits(ctx context.Context, verb string, names ...string) error {
+	if _, err := h.run(ctx, "systemctl", append([]string{verb}, names...)...); err != nil {
 		return withHint(err.Error(), "systemctl status "+strings.Join(names, " "))
 	}
 	return nil

@@ -72,12 +72,8 @@ func (h Host) Verify() []finding.Finding {
 
 // verifyOwnStacks checks for our line before each pam_systemd that a service calls itself.
 func (h Host) verifyOwnStacks() []finding.Finding {
-	files, err := h.ownStacks()
-	if err != nil {
-		return finding.CannotRead(configfiles.PAMDir, err)
-	}
 	var found []finding.Finding
-	for _, path := range files {
+	for _, path := range h.ownStacks() {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			found = append(found, finding.CannotRead(path, err)...)
@@ -95,9 +91,8 @@ func (h Host) verifyOwnStacks() []finding.Finding {
 
 // verifyJumps checks that no jump skips our line before pam_systemd. Only the administrator knows where it should land.
 func (h Host) verifyJumps() (found []finding.Finding) {
-	own, _ := h.ownStacks() // other checks report what cannot be read
-	for _, path := range append(own, h.sharedStacks()...) {
-		text, _ := os.ReadFile(path)
+	for _, path := range append(h.ownStacks(), h.sharedStacks()...) {
+		text, _ := os.ReadFile(path) // other checks report what cannot be read
 		for _, rule := range configfiles.JumpsToSystemd(string(text)) {
 			found = append(found, finding.New(finding.PAMJumpsToSystemd, path,
 				path+`: "`+rule+`" jumps over pam_pim.so to pam_systemd, so a session can outlive its grant`,

@@ -5,6 +5,7 @@ import (
 	"context"
 	_ "embed"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -42,7 +43,7 @@ const (
 func (m Membership) ScriptArguments() []string {
 	var words []string
 	for _, g := range m.Groups {
-		words = append(words, string(g.Name)+":"+strconv.FormatUint(uint64(g.GID), 10))
+		words = append(words, string(g.Name)+":"+fmt.Sprint(g.GID))
 	}
 	return words
 }
@@ -62,7 +63,7 @@ func (r *Memberships) KillCommand(m Membership) []string {
 		return nil
 	}
 	return append([]string{posixSh, filepath.Join(r.RunDir, killFile), r.Names.UserDB, string(m.Account),
-		strconv.FormatUint(uint64(m.UID), 10)}, m.ScriptArguments()...)
+		fmt.Sprint(m.UID)}, m.ScriptArguments()...)
 }
 
 // KillOutsideUnits kills processes that have a membership's groups outside of every grant's unit. Such a process
@@ -111,10 +112,10 @@ func (m Membership) carriedBy(status string) bool {
 		key, values, _ := strings.Cut(line, ":")
 		switch key {
 		case "Uid":
-			theirs = slices.Contains(strings.Fields(values), strconv.FormatUint(uint64(m.UID), 10))
+			theirs = slices.Contains(strings.Fields(values), fmt.Sprint(m.UID))
 		case "Gid", "Groups":
 			carries = carries || slices.ContainsFunc(m.Groups, func(g Group) bool {
-				return slices.Contains(strings.Fields(values), strconv.FormatUint(uint64(g.GID), 10))
+				return slices.Contains(strings.Fields(values), fmt.Sprint(g.GID))
 			})
 		}
 	}

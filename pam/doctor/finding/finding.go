@@ -118,3 +118,13 @@ func (f Finding) IsAcceptable() bool {
 	return f.Kind == OtherWay || f.Kind == Warning || f.ID == ConsoleClosed || f.ID == SSHDPort || f.ID == UserServices ||
 		f.ID == AddressStale || f.ID == SSHDSpecialFile || f.ID == BreakglassSSHD && f.Where == FromSomeAddresses
 }
+
+// Distinct keeps the first finding of each Name. It modifies found.
+func Distinct(found []Finding) []Finding {
+	seen := map[string]bool{}
+	return slices.DeleteFunc(found, func(f Finding) bool {
+		again := seen[f.Name()]
+		seen[f.Name()] = true
+		return again
+	})
+}

@@ -27,7 +27,8 @@ type effect struct {
 	Unrecorded []statement.RoleName // sorted; what starts under them may lack its recording
 }
 
-// maxHarmlessSkew is how many seconds the clocks of host and broker may differ without a finding.
+// maxHarmlessSkew is how many seconds the clocks of host and broker may differ without a finding. It is a sixth of how
+// far ahead a signed message may be dated.
 const maxHarmlessSkew statement.Seconds = 10
 
 // effectsOf returns the findings, and one more for each other reason why a grant that brokers opened at this moment
@@ -152,8 +153,7 @@ func findingOf(s ledger.Snapshot, err error, found []finding.Finding) finding.Fi
 	if withheld := (ledger.FindingError{}); errors.As(err, &withheld) {
 		return withheld.Finding
 	}
-	f := finding.Finding{ID: finding.GrantingStopped, Where: "agent", What: err.Error(), Next: "journalctl -u pim-hostd -p err",
-		Kind: finding.Unfit}
+	f := finding.New(finding.GrantingStopped, "agent", err.Error(), "journalctl -u pim-hostd -p err")
 	skewed := slices.IndexFunc(found, func(f finding.Finding) bool { return f.ID == finding.ClockSkew })
 	disbelief := slices.IndexFunc(found, func(f finding.Finding) bool { return f.ID == finding.RecordNotBelieved })
 	switch {

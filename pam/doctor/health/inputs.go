@@ -13,13 +13,8 @@ const FullRoundEvery = time.Hour
 
 // watchInputs compares the inputs of the checks every checkPause, until ctx ends.
 func (m *Monitor) watchInputs(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-m.c.Clock.After(m.untilNext(checkPause)):
-			m.compareInputs(ctx)
-		}
+	for m.c.Clock.Sleep(ctx, m.untilNext(checkPause)) {
+		m.compareInputs(ctx)
 	}
 }
 

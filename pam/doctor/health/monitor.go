@@ -117,15 +117,10 @@ const (
 // repeat calls poll until ctx ends. poll returns the pause before the next call, or 0 for the next tick.
 func (m *Monitor) repeat(ctx context.Context, poll func(context.Context) time.Duration) {
 	for ctx.Err() == nil {
-		var next <-chan time.Time
 		if pause := poll(ctx); pause > 0 {
-			next = m.c.Clock.After(pause)
+			m.c.Clock.Sleep(ctx, pause)
 		} else {
-			next = m.c.Clock.Tick(pollPause)
-		}
-		select {
-		case <-ctx.Done():
-		case <-next:
+			clock.Await(ctx, m.c.Clock.Tick(pollPause))
 		}
 	}
 }

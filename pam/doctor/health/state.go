@@ -70,17 +70,17 @@ func (m *Monitor) assess() assessment {
 	now.checked = slices.DeleteFunc(slices.Concat(s.Findings.All, rest), func(f finding.Finding) bool {
 		return f.Accepted
 	})
-	now.findings = effectsOf(s, slices.Concat(now.checked, m.c.Agent.OwnFindings(), skewFinding(s.Skew)))
+	now.findings = effectsOf(s, slices.Concat(now.checked, m.c.Agent.OwnFindings(), CheckSkew(s.Skew)))
 	return now
 }
 
-func skewFinding(skew statement.Seconds) []finding.Finding {
+// CheckSkew returns a finding if this host's clock differs too much from a broker's.
+func CheckSkew(skew statement.Seconds) []finding.Finding {
 	if max(skew, -skew) <= maxHarmlessSkew {
 		return nil
 	}
-	return []finding.Finding{{ID: finding.ClockSkew, Where: "clock", Kind: finding.Unfit,
-		What: fmt.Sprintf(statement.SkewText, skew), Next: "run timedatectl on this host and on the brokers, and " +
-			"correct the clock that is wrong"}}
+	return []finding.Finding{finding.New(finding.ClockSkew, "clock", fmt.Sprintf(statement.SkewText, skew),
+		"run timedatectl on this host and on the brokers, and correct the clock that is wrong")}
 }
 
 // stateOf cuts an assessment to the size that brokers take.

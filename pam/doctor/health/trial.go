@@ -38,8 +38,8 @@ func (w *trialWatch) poll(ctx context.Context, m *Monitor) {
 		return
 	}
 	if err != nil {
-		found = []finding.Finding{{ID: finding.EnforceUntried, Where: "enforce", Kind: finding.Unfit, Next: "pim-hostd doctor",
-			What: "cannot test whether enforce would work here: " + err.Error()}}
+		found = []finding.Finding{finding.New(finding.EnforceUntried, "enforce",
+			"cannot test whether enforce would work here: "+err.Error(), "pim-hostd doctor")}
 	}
 	now = m.c.Clock.Boot()
 	*w = trialWatch{fingerprint: fingerprint, notBefore: now + trialPause, nextTrial: now + checkPause}

@@ -16,22 +16,17 @@ import (
 // verifyAccounts checks the grant-only accounts for each kind of connection. It reports each account and keyword once.
 func (h Host) verifyAccounts(ctx context.Context, s sshd.Server, all sshd.Config) []finding.Finding {
 	var found []finding.Finding
-	reported := map[string]bool{}
 	from := all.Connections()
 	for _, a := range h.accountsToCheck(all) {
 		for _, c := range from {
 			have, err := s.Settings(ctx, string(a), c)
 			if err != nil {
-				return append(found, sshdRefuses(s, err))
+				return append(finding.Distinct(found), sshdRefuses(s, err))
 			}
-			found = append(found, slices.DeleteFunc(h.verifyGrantOnly(s, string(a), c, have), func(f finding.Finding) bool {
-				again := reported[f.Name()]
-				reported[f.Name()] = true
-				return again
-			})...)
+			found = append(found, h.verifyGrantOnly(s, string(a), c, have)...)
 		}
 	}
-	return found
+	return finding.Distinct(found)
 }
 
 // accountsToCheck returns the grant-only accounts for which sshd may have different settings. One is enough if our own

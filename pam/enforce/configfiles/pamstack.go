@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"pim-ssh/broker/text"
 )
 
 // The functions of this file edit PAM files that belong to others. Every other line keeps its text and its meaning:
@@ -172,11 +174,7 @@ func parsePAMFile(text string) (s pamFile) {
 }
 
 func (s pamFile) String() string {
-	var b strings.Builder
-	for _, line := range s {
-		b.WriteString(string(line))
-	}
-	return b.String()
+	return text.Join(s, "")
 }
 
 // startOf returns where a phase that the file has begins. That is above the comments of its first line, because they may

@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 const (
@@ -158,11 +159,7 @@ func (p Plan) CAKeys() string {
 }
 
 func joinAccounts(accounts []statement.Account) string {
-	var out []string
-	for _, a := range accounts {
-		out = append(out, string(a))
-	}
-	list := strings.Join(out, ",")
+	list := text.Join(accounts, ",")
 	if strings.Contains(list, "'") { // newer versions of sshd read it as a quote
 		return `"` + list + `"`
 	}

@@ -58,10 +58,7 @@ type runningServer struct {
 // runningServers returns root's sshds on this machine. It leaves out containers, and servers of other users: these open
 // only their own account, and anybody could start one to block enforcement.
 func runningServers() (found []runningServer, others []Other, err error) {
-	programs, err := filepath.Glob("/proc/[0-9]*/exe")
-	if err != nil {
-		return nil, nil, err
-	}
+	programs, _ := filepath.Glob("/proc/[0-9]*/exe") // the pattern is valid
 	here, err := os.Readlink("/proc/self/ns/pid")
 	if err != nil {
 		return nil, nil, err
@@ -106,7 +103,7 @@ func belongsToRoot(dir string) bool {
 // serverWords returns the words that a listening sshd was started with. sshd shows itself as `sshd: /usr/sbin/sshd -D
 // [listener] 0 of 10-100 startups`. The process of a connection, `sshd: alice [priv]`, has none.
 func serverWords(cmdline []byte) []string {
-	text := string(bytes.ReplaceAll(cmdline, []byte{0}, []byte{' '}))
+	text := strings.ReplaceAll(string(cmdline), "\x00", " ")
 	title, titled := strings.CutPrefix(text, "sshd: ")
 	words, _, listens := strings.Cut(title, " [listener]")
 	if titled && !listens {
