@@ -5,6 +5,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"sync"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
@@ -80,10 +81,16 @@ type description struct {
 	fields  map[string][]int // for FieldByIndex, because FieldByName is too slow to call for each event of an audit log
 }
 
-var structTypes, descriptions = describeKinds()
-
-func describeKinds() (map[broker.EventKind]reflect.Type, map[reflect.Type]description) {
+// structTypes and descriptions are built on first use, because ssh starts pim-ssh before each connection.
+var structTypes = sync.OnceValue(func() map[broker.EventKind]reflect.Type {
 	byName := map[broker.EventKind]reflect.Type{}
+	for e := range kinds {
+		byName[kindOf(e)] = reflect.TypeOf(e).Elem()
+	}
+	return byName
+})
+
+var descriptions = sync.OnceValue(func() map[reflect.Type]description {
 	byType := map[reflect.Type]description{}
 	for e, message := range kinds {
 		pointer := reflect.TypeOf(e)
@@ -91,22 +98,21 @@ func describeKinds() (map[broker.EventKind]reflect.Type, map[reflect.Type]descri
 		for _, field := range reflect.VisibleFields(pointer.Elem()) {
 			fields[field.Name] = field.Index
 		}
-		byName[kindOf(e)] = pointer.Elem()
 		byType[pointer] = description{message, fields}
 	}
-	return byName, byType
-}
+	return byType
+})
 
 // descriptionOf returns the zero description for nil.
-func descriptionOf(e Event) description { return descriptions[reflect.TypeOf(e)] }
+func descriptionOf(e Event) description { return descriptions()[reflect.TypeOf(e)] }
 
 func kindOf(e Event) broker.EventKind { return broker.EventKind(reflect.TypeOf(e).Elem().Name()) }
 
 // Kinds returns all kinds of events.
-func Kinds() []broker.EventKind { return slices.Sorted(maps.Keys(structTypes)) }
+func Kinds() []broker.EventKind { return slices.Sorted(maps.Keys(structTypes())) }
 
 func newEvent(kind broker.EventKind) (Event, error) {
-	structType, isKnown := structTypes[kind]
+	structType, isKnown := structTypes()[kind]
 	if !isKnown {
 		return nil, fmt.Errorf("event kind %.40q: %w", kind, ErrUnknownVersion)
 	}

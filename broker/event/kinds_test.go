@@ -27,7 +27,7 @@ func TestEveryTypeOfEventIsListed(t *testing.T) {
 		}
 		for _, match := range declaration.FindAllSubmatch(source, -1) {
 			base := broker.EventKind(match[2])
-			if base == "Header" || structTypes[base] != nil {
+			if base == "Header" || structTypes()[base] != nil {
 				declared = append(declared, broker.EventKind(match[1]))
 			}
 		}
@@ -59,7 +59,7 @@ func TestCommonFieldsHaveTheirNamesAndTypes(t *testing.T) {
 		}
 	}
 	exceptions := []string{"GrantOpened.Grant", "PolicyAdopted.StoppedBy"}
-	for kind, structType := range structTypes {
+	for kind, structType := range structTypes() {
 		for _, field := range reflect.VisibleFields(structType) {
 			names, isCommonType := common[field.Type.String()]
 			isRight := slices.Contains(names, field.Name) || slices.Contains(exceptions, string(kind)+"."+field.Name)
