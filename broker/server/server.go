@@ -203,7 +203,7 @@ func New(config Config) *Server {
 // the answer itself returns nil, nil.
 type handler func(w http.ResponseWriter, r *http.Request) (any, error)
 
-// handlers maps the names of api.Routes to their handlers. A route without one is refused.
+// handlers maps the patterns of api.Routes to their handlers. A route without one is refused.
 func (s *Server) handlers() map[string]handler {
 	return map[string]handler{
 		"GET /v1/policy":                     s.policy,

@@ -67,7 +67,8 @@ var limitsQuestion = question{
 		"list 1 only creates it and passes it on. List 2 uses it to notice that a grant's timers were stopped",
 	}, {
 		[]string{"pam/module/enter.sh"},
-		"it logs a break-glass session that sshd or login has authenticated. List 1 assumes that it puts only that " +
+		"it logs a break-glass session that sshd or login has authenticated, and counts the custodians' keys again. " +
+			"List 1 assumes that it puts only that " +
 			"session into the break-glass unit, and limits its time",
 	}},
 }
