@@ -147,7 +147,7 @@ func interrupt(t *testing.T, cmd *exec.Cmd, after time.Duration, signal syscall.
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	time.AfterFunc(after, func() { _ = syscall.Kill(-cmd.Process.Pid, signal) })
+	defer time.AfterFunc(after, func() { _ = syscall.Kill(-cmd.Process.Pid, signal) }).Stop()
 	_ = cmd.Wait()
 	return cmd.ProcessState.ExitCode()
 }

@@ -3,6 +3,7 @@ package labtest
 import (
 	"bytes"
 	"errors"
+	"os"
 	"os/exec"
 	"strings"
 	"syscall"
@@ -78,5 +79,10 @@ func codeOf(err error) int {
 
 // endGroup kills a command with everything that it started.
 func endGroup(cmd *exec.Cmd) {
+	// Labs use up all pids within minutes, so that of a finished command may now lead another test's group.
+	hasFinished := errors.Is(cmd.Process.Signal(syscall.Signal(0)), os.ErrProcessDone)
+	if hasFinished && syscall.Kill(cmd.Process.Pid, 0) == nil {
+		return
+	}
 	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 }
