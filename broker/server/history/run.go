@@ -48,7 +48,7 @@ type Runner struct {
 func (r Runner) Run(ctx context.Context) {
 	read, advance, save := time.Tick(readEvery), time.Tick(time.Minute), time.Tick(saveEvery)
 	saved := r.End()
-	for ctx.Err() == nil {
+	for stopped := false; !stopped; {
 		select {
 		case <-read:
 			if r.End().Events < r.First() {
@@ -63,6 +63,7 @@ func (r Runner) Run(ctx context.Context) {
 			continue
 		case <-save:
 		case <-ctx.Done():
+			stopped = true
 		}
 		if end := r.End(); end != saved && end.Events >= r.First() && !r.Cluster.Low() {
 			if err := r.save(r.File); err != nil {
