@@ -2,6 +2,9 @@ module pim-ssh
 
 go 1.26.0
 
+// Packages are staged there, with a copy of the example bot.
+ignore ./build
+
 require (
 	filippo.io/age v1.3.2
 	github.com/aws/smithy-go/aws-http-auth v1.2.2
