@@ -103,7 +103,8 @@ func (l *EventLog) all(yield func([]byte, error) bool) {
 				return
 			}
 		}
-		if next += uint64(len(leaves)); len(leaves) == 0 {
+		next += uint64(len(leaves))
+		if len(leaves) == 0 {
 			return
 		}
 	}

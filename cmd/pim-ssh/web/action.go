@@ -205,7 +205,9 @@ func (s *server) showAction(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		p.Problem = problemOf(err)
 	}
-	p.Body, p.Scripts, p.Status = body, []string{"live.js"}, "The terminal running pim-ssh web shows what you sign."
+	p.Body = body
+	p.Scripts = []string{"live.js"}
+	p.Status = "The terminal running pim-ssh web shows what you sign."
 	s.write(w, http.StatusOK, p)
 }
 

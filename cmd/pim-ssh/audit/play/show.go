@@ -162,7 +162,9 @@ func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Reco
 			return context.Cause(ctx)
 		}
 		if r := step.Remark; r != nil {
-			if summed, own = summed.with(*r), own.And(verdict.Of(a.Reasons(*r)...)); !hasBegun {
+			summed = summed.with(*r)
+			own = own.And(verdict.Of(a.Reasons(*r)...))
+			if !hasBegun {
 				early = append(early, *r)
 				return nil
 			}
