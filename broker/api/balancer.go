@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"os"
 	"sync/atomic"
 )
 
@@ -58,6 +59,8 @@ const alertInternalError tls.AlertError = 80
 func explainHandshake(err error) error {
 	network, _ := errors.AsType[*net.OpError](err)
 	switch {
+	case os.IsTimeout(err):
+		return errHandshakeTimeout
 	case errors.Is(err, io.EOF), network != nil && !network.Timeout() && (network.Op == "read" || network.Op == "write"):
 		return errHungUp
 	case errors.As(err, new(tls.RecordHeaderError)),

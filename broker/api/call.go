@@ -46,7 +46,8 @@ func (c *Client) sendJSON(ctx context.Context, method, path string, body, into a
 
 // call sends a request to one broker after the other. It tries the next one only when a broker is unreachable, silent
 // or unavailable, or its clock differs; every other answer counts. When none of several brokers answers it tries all
-// again for as long as an election may take.
+// again for as long as an election may take. It tries a single address again only after a stalled handshake: either side
+// may have paused, or a load balancer may have chosen a frozen broker.
 func (c *Client) call(ctx context.Context, method, pathAndQuery string, body []byte, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
@@ -54,7 +55,8 @@ func (c *Client) call(ctx context.Context, method, pathAndQuery string, body []b
 	pauses := backoff.Pauses{First: firstPause, Max: lastPause}
 	for {
 		err := c.tryAll(ctx, method, pathAndQuery, body, into)
-		if !unavailable(err) || errors.As(err, new(*signError)) || len(c.addresses) == 1 || time.Now().After(again) {
+		mayDiffer := len(c.addresses) > 1 || errors.Is(err, errHandshakeTimeout)
+		if !unavailable(err) || errors.As(err, new(*signError)) || !mayDiffer || time.Now().After(again) {
 			return err
 		}
 		if !backoff.Sleep(ctx, backoff.Jitter(pauses.Next())) {

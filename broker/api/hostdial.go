@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net"
 	"net/http/httptrace"
-	"os"
 	"sync/atomic"
 	"time"
 )
@@ -75,11 +74,8 @@ func (d *hostDialer) handshake(ctx context.Context, plain *firstByteConn, addres
 		return conn, nil
 	}
 	plain.Close()
-	switch {
-	case plain.received.Load() == 1:
+	if plain.received.Load() == 1 {
 		return nil, errBusy
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, errHandshakeTimeout
 	}
 	return nil, explainHandshake(err)
 }

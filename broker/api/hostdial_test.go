@@ -44,6 +44,10 @@ func TestAHostWaitsLongOnlyForItsLastBroker(t *testing.T) {
 
 // hostOf returns the client of a host whose connections are served by these functions, one each.
 func hostOf(t *testing.T, brokers int, serve ...func(net.Conn, *tls.Config)) *Client {
+	return newClient(t, hostConfig(t, brokers, serve...))
+}
+
+func hostConfig(t *testing.T, brokers int, serve ...func(net.Conn, *tls.Config)) Config {
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	own, err := SelfSigned(rand.Reader, key)
 	if err != nil {
@@ -51,7 +55,7 @@ func hostOf(t *testing.T, brokers int, serve ...func(net.Conn, *tls.Config)) *Cl
 	}
 	pin, _ := statement.KeyOfPublic(key.Public())
 	all := []fakeBroker{{t, "b1:7443", pin}, {t, "b2:7443", pin}}
-	return newClient(t, Config{Identity: key, Policy: policyWith(all[:brokers]...),
+	return Config{Identity: key, Policy: policyWith(all[:brokers]...),
 		Dial: func(context.Context, string, string) (net.Conn, error) {
 			if len(serve) == 0 {
 				return nil, errors.New("one connection too many")
@@ -61,7 +65,7 @@ func hostOf(t *testing.T, brokers int, serve ...func(net.Conn, *tls.Config)) *Cl
 			go serve[0](far, ServerTLS(own, nil))
 			serve = serve[1:]
 			return near, nil
-		}})
+		}}
 }
 
 func frozen(conn net.Conn, _ *tls.Config) { io.Copy(io.Discard, conn) }
@@ -98,6 +102,21 @@ func TestAHostBehindOneAddressLeavesAFrozenBroker(t *testing.T) {
 			t.Fatalf("the next stream after %s: %v", took, err)
 		}
 		stream.Close()
+	})
+}
+
+func TestAUserBehindOneAddressRetriesAStalledHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		config := hostConfig(t, 1, frozen, func(plain net.Conn, config *tls.Config) {
+			conn := tls.Server(plain, config)
+			conn.Read(make([]byte, 4096))
+			io.WriteString(conn, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")
+			frozen(plain, nil)
+		})
+		config.Identity = nil
+		if _, err := newClient(t, config).Policies(t.Context(), 0); err != nil {
+			t.Fatal(err)
+		}
 	})
 }
 
