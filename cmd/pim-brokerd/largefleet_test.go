@@ -111,6 +111,13 @@ func TestCommandsInALargeFleet(t *testing.T) {
 	elsewhere.hasSaved(50)
 	dave.says(0, `50 hosts now: h000000`, "show", id)
 
+	auditor := r.person("frank")
+	auditor.mustRun(0, "audit", "show", id)
+	auditor.hasSaved(size)
+	if hoststore.ReadProgress(auditor.stateDir()).Position.Index == 0 {
+		t.Error("the whole list was saved without its position, so the next command would verify it again")
+	}
+
 	// Any command brings removals and new keys of saved hosts, and after a whole list also new hosts.
 	bob.mustRun(0, "account", "setup")
 	key, _ := statement.KeyOf(brokertest.Key(t).PublicKey())

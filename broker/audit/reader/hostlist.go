@@ -34,23 +34,12 @@ func WithHostList(ctx context.Context, read func(context.Context) (HostList, err
 
 // ReadHostList fetches and verifies the hosts.
 func ReadHostList(ctx context.Context, c *client.Client) (HostList, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return HostList{}, err
-	}
-	return readHostList(ctx, c, brokers)
-}
-
-func readHostList(ctx context.Context, c *client.Client, brokers reportSource) (HostList, error) {
 	if read, isShared := ctx.Value(hostListKey{}).(func(context.Context) (HostList, error)); isShared {
 		return read(ctx)
 	}
-	shown, err := brokers.Hosts(ctx)
-	if err != nil {
-		return HostList{}, err
-	}
-	verified, err := c.VerifyHosts(shown)
-	return HostList{shown, verified, sync.OnceValue(func() map[statement.HostName]listedHost { return listedIn(shown, verified) })}, err
+	found, err := c.FindHosts(ctx, api.HostFilter{})
+	listed := sync.OnceValue(func() map[statement.HostName]listedHost { return listedIn(found.Shown, found.Hosts) })
+	return HostList{found.Shown, found.Hosts, listed}, err
 }
 
 func listedIn(shown api.Hosts, verified map[statement.HostName]client.Host) map[statement.HostName]listedHost {
@@ -66,9 +55,6 @@ func listedIn(shown api.Hosts, verified map[statement.HostName]client.Host) map[
 
 // VerifiedHosts is Client.Hosts, but honours WithHostList.
 func VerifiedHosts(ctx context.Context, c *client.Client) (map[statement.HostName]client.Host, error) {
-	if ctx.Value(hostListKey{}) == nil {
-		return c.Hosts(ctx) // unlike VerifyHosts, it stops fetching an identity provider's keys when ctx ends
-	}
 	list, err := ReadHostList(ctx, c)
 	return list.Verified, err
 }

@@ -24,7 +24,7 @@ func (x *Reports) fetchHosts(ctx context.Context, filter api.HostFilter) error {
 			return nil
 		}
 	} else if ctx.Value(hostListKey{}) != nil { // labels may select the whole fleet, which a web server has already verified
-		list, err := readHostList(ctx, x.client, x.brokers)
+		list, err := ReadHostList(ctx, x.client)
 		if err == nil {
 			maps.Copy(x.hosts, list.listed())
 		}

@@ -33,7 +33,6 @@ const activityTimeout = 20 * time.Second
 
 // reportSource is the routes of a broker that the holder of a grant and its approvers may read.
 type reportSource interface {
-	Hosts(context.Context) (api.Hosts, error)
 	Activity(ctx context.Context, id broker.GrantID, after uint64) (api.Activity, error)
 	ActivityWithoutEnds(ctx context.Context, id broker.GrantID, after uint64) (api.Activity, error)
 	EarlyEnd(context.Context, broker.GrantID) (*api.EarlyEnd, error)
