@@ -217,12 +217,16 @@ func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool)
 // scanOf returns the scan for the machines of one name.
 func (p pass) scanOf(machines []*machine) *hostScan {
 	return &hostScan{host: machines[0].name, since: p.from, take: func(e event.Event) bool {
-		if reported, is := e.(*event.HostReported); is {
-			signed, _ := statement.Open(reported.Proof) // what does not open leaves a gap
-			for _, m := range machines {
-				m.see(p, reported, signed)
-			}
+		reported, isReport := e.(*event.HostReported)
+		if !isReport {
+			return false
 		}
-		return !slices.ContainsFunc(machines, func(m *machine) bool { return !m.isClosed && m.Until >= e.Head().At })
+		signed, _ := statement.Open(reported.Proof) // what does not open leaves a gap
+		for _, m := range machines {
+			m.see(p, reported, signed)
+		}
+		// If the brokers' clocks were ahead, a machine's own report can be dated after its removal.
+		mayReportMore := func(m *machine) bool { return !m.isClosed && max(m.Until, m.heard) >= reported.At }
+		return !slices.ContainsFunc(machines, mayReportMore)
 	}}
 }

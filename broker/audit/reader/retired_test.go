@@ -47,6 +47,24 @@ func TestARemovedHostClosesAPeriodWithItsLastTally(t *testing.T) {
 	}
 }
 
+func TestARemovedHostIsReadPastAReportThatAWrongClockDated(t *testing.T) {
+	h := newSignedHistory(t, 1, 2)
+	h.pass(1)
+	h.report("db2", 0, readinessReport(""))
+	misdated := h.signReport("db2", 0, readinessReport(""))
+	now := h.Now
+	h.Now = now.Add(365 * statement.Day)
+	h.Add(&event.HostReported{Host: "db2", Proof: misdated})
+	h.Now = now // as after a restore
+	h.pass(1)
+	tally := hoststate.Tally{At: h.Now, Last: h.sequence["db2"]}
+	h.retire(new(must(tally.Sign(h.hostKeys["db2"]))))
+	got := must(h.answer(t, Selection{Question: summary.Question{Since: h.began, Host: "db2"}}, h.serveAll(t, h.Events)))
+	if got.Verdict.State != verdict.Verified {
+		t.Errorf("%+v", got.Verdict)
+	}
+}
+
 // replaceOperator returns a revision in which carol succeeds dave. Its pins, if any, leave out db2.
 func (s *scenario) replaceOperator(hasPins bool) statement.Proof {
 	var pins []policy.Pin
