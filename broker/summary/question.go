@@ -21,7 +21,7 @@ type Question struct {
 type Lookup struct {
 	Question
 	First, End uint64 // the events that were recorded in the period, or up to Prompt after it; End is not included
-	Keys       bool   // also every event ProviderKeysChanged
+	Keys       bool   // also every event ProviderKeysChanged, and from 0.5.0 EpochBegun
 	Hosts      bool   // also every event by which a host joined or left, and every policy; brokers up to 0.3.0 refuse it
 }
 

@@ -23,19 +23,32 @@ type plan struct {
 }
 
 func (s *Selection) plan() (plan, error) {
-	size := s.record.Head.Size
-	first, errFirst := s.firstAt(s.Since, 0)
-	end, err := s.firstAt(s.Until, size)
-	l := summary.Lookup{Question: s.Question, First: first, End: end}
-	if err == nil && s.Late && end < size {
-		l.End, err = s.firstAt(s.Until.Add(summary.Prompt), size)
+	l, end, err := s.findPeriod()
+	if err != nil {
+		return plan{}, err
 	}
-	if err = cmp.Or(errFirst, err); err != nil {
+	restores, err := s.restoresFrom(cmp.Or(l.First, end))
+	if err == nil && len(restores) > 0 {
+		l, end, err = s.findPeriod(restores...)
+	}
+	if err != nil {
 		return plan{}, err
 	}
 	p, err := s.planFor(l)
 	p.end, p.whole = end, !s.NamesSomething()
 	return p, err
+}
+
+// findPeriod returns the lookup for the question, and the index at which its period ends.
+func (s *Selection) findPeriod(restores ...event.Header) (summary.Lookup, uint64, error) {
+	size := s.record.Head.Size
+	first, errFirst := s.firstAt(s.Since, 0, restores...)
+	end, err := s.firstAt(s.Until, size, restores...)
+	l := summary.Lookup{Question: s.Question, First: first, End: end}
+	if err == nil && s.Late && end < size {
+		l.End, err = s.firstAt(s.Until.Add(summary.Prompt), size, restores...)
+	}
+	return l, end, cmp.Or(errFirst, err)
 }
 
 func (s *Selection) planFor(l summary.Lookup) (p plan, err error) {
@@ -120,8 +133,34 @@ func (s *Selection) readLeaves(p plan, take func([]byte) error) (err error) {
 	return nil
 }
 
+// restoresFrom returns the restores that were logged from an index on.
+func (s *Selection) restoresFrom(start uint64) (restores []event.Header, err error) {
+	if start == s.record.Head.Size {
+		return nil, nil
+	}
+	finder := *s
+	if start >= s.log.First() {
+		finder.across = nil // it would open the archive for old keys of providers
+	}
+	p, err := finder.planFor(summary.Lookup{Question: summary.Question{Until: beforeAnyEvent}, Keys: true})
+	if err != nil {
+		return nil, err
+	}
+	p.start = start
+	err = s.read(p, func(e event.Event) error {
+		if begun, isRestore := e.(*event.EpochBegun); isRestore {
+			restores = append(restores, begun.Header)
+		}
+		return nil
+	})
+	return restores, err
+}
+
 // firstAt returns the index of the first event at or after a time, and without a time the index given.
-func (s *Selection) firstAt(at statement.Time, without uint64) (index uint64, err error) {
+//
+// If the brokers' clocks were ahead, a restore sets the log's time back. The events that are dated ahead count as of
+// that restore. Without the restores, the result can be too early, but never too late.
+func (s *Selection) firstAt(at statement.Time, without uint64, restores ...event.Header) (index uint64, err error) {
 	if at == 0 {
 		return without, nil
 	}
@@ -135,6 +174,14 @@ func (s *Selection) firstAt(at statement.Time, without uint64) (index uint64, er
 		if first, end, err = s.across.around(at, isLate, s.event); err != nil {
 			return 0, err
 		}
+	}
+	for _, restore := range restores {
+		if restore.At < at {
+			first = max(first, restore.Index+1)
+		}
+	}
+	if first > end {
+		end = s.record.Head.Size
 	}
 	index = first + uint64(sort.Search(int(end-first), func(i int) bool { return isLate(first + uint64(i)) }))
 	return index, err

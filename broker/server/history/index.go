@@ -20,7 +20,7 @@ type index struct {
 	ByLabels map[string]*labelled // by their summary.Scope
 	Pools    map[statement.PoolName]labelSet
 	Policies indexes // PolicyAdopted
-	Keys     indexes // ProviderKeysChanged
+	Keys     indexes // ProviderKeysChanged and EpochBegun
 
 	numbers map[string]int // of the newest thread with an id
 }
@@ -185,8 +185,8 @@ func (x *index) addContext(ev event.Event, doc *policy.Document) {
 			h := entryOf(x.Hosts, name)
 			h.Labels = h.Labels.with(labels)
 		}
-	case *event.ProviderKeysChanged:
-		x.Keys.add(e.Index)
+	case *event.ProviderKeysChanged, *event.EpochBegun:
+		x.Keys.add(e.Head().Index)
 	case *event.HostEnrolled:
 		h, enrolment := entryOf(x.Hosts, e.Host), summary.EnrolmentOf(e)
 		h.Enrolled, h.Labels = e.Index, h.Labels.with(enrolment.Labels)
