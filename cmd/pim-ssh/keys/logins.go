@@ -122,18 +122,16 @@ func Prefer(a, b broker.Grant, now statement.Time) int {
 }
 
 func relink(target, link string) error {
-	want, err := os.Stat(target)
-	if err != nil {
-		return err
-	}
+	want, _ := os.Stat(target) // Link reports the same error
 	if have, err := os.Stat(link); err == nil && os.SameFile(have, want) {
 		return nil
 	}
 	if err := atomicfile.RemoveNoSync(link); err != nil {
 		return err
 	}
-	if err := os.Link(target, link); !errors.Is(err, fs.ErrExist) { // another pim-ssh may have made it meanwhile
-		return err
+	err := os.Link(target, link)
+	if errors.Is(err, fs.ErrExist) || errors.Is(err, fs.ErrNotExist) {
+		return nil // another pim-ssh has made the link, or removed the grant, meanwhile
 	}
-	return nil
+	return err
 }

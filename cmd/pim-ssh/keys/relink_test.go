@@ -1,0 +1,13 @@
+package keys
+
+import (
+	"path/filepath"
+	"testing"
+)
+
+func TestAGrantThatAnotherCommandRemovedNeedsNoLink(t *testing.T) {
+	dir := t.TempDir()
+	if err := relink(filepath.Join(dir, "removed"), filepath.Join(dir, "link")); err != nil {
+		t.Error(err)
+	}
+}
