@@ -237,8 +237,10 @@ func (w *workload) losePower(t *testing.T) {
 	w.cutFromBroker(t)
 	w.onWorkloadHosts(t, fillDisk)
 	w.work(t)
-	// The small disk is in memory, so copy its files to where the next boot finds them.
-	w.onWorkloadHosts(t, "unshare --mount sh -ec 'umount -l /var/lib/pim-ssh; rsync -aI --delete --exclude /filler /mnt/ /var/lib/pim-ssh'")
+	// The small disk is in memory, so copy its files to where the next boot finds them. Exit code 24 means that the
+	// running agent deleted one meanwhile.
+	w.onWorkloadHosts(t, `unshare --mount sh -ec 'umount -l /var/lib/pim-ssh
+		rsync -aI --delete --exclude /filler /mnt/ /var/lib/pim-ssh || [ $? = 24 ]'`)
 	w.powerCycle(t)
 	w.work(t)
 }
