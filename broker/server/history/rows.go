@@ -163,9 +163,20 @@ func (h *History) leaf(index uint64, retained map[uint64][]byte) ([]byte, error)
 
 // FirstAt returns the index of the first event at or after a time, among those that were read and are not archived.
 func (h *History) FirstAt(at statement.Time) uint64 {
-	first := h.First()
-	return first + uint64(sort.Search(int(max(h.End().Events, first)-first), func(i int) bool {
-		event, err := h.Event(first + uint64(i))
+	isLate := func(index uint64) bool {
+		event, err := h.Event(index)
 		return err != nil || event.Head().At >= at
-	}))
+	}
+	first := h.First()
+	h.mu.RLock()
+	keysAndRestores := slices.Collect(h.derived.Index.Keys.all)
+	h.mu.RUnlock()
+	// A restore can set the log's time back, so the search starts at the last one before the time.
+	for _, index := range slices.Backward(keysAndRestores) {
+		if index > first && !isLate(index) {
+			first = index
+		}
+	}
+	count := max(h.End().Events, first) - first
+	return first + uint64(sort.Search(int(count), func(i int) bool { return isLate(first + uint64(i)) }))
 }
