@@ -375,6 +375,47 @@ func TestBrokerClockJumps(t *testing.T) {
 	})
 }
 
+func TestAnArchivedPeriodIsFoundBehindEventsThatAWrongClockDated(t *testing.T) {
+	c, _ := newIncident(t, brokerWithCompanyClock(t))
+	c.setUp(false)
+	const ahead = 20 * day
+	c.pass(ahead)
+	c.fillLog()
+	c.fillLog() // a binary search of the archive then starts among these events
+	for _, h := range c.hosts {
+		h.stop()
+		h.Clock.Set(0, ahead)            // the time since boot never goes back
+		shell(t, h.Dir, "rm host/floor") // as the host's finding would say
+	}
+	c.pass(-ahead)
+	c.restoreFromDisk("")
+	for _, h := range c.hosts {
+		h.switchOn()
+	}
+	c.passDays(1)
+	since := c.now()
+	c.as("dave").do("host remove db2 --why scrapped")
+	c.hosts["db2"].stop()
+	delete(c.hosts, "db2")
+	c.passDays(1)
+	search := fmt.Sprintf("audit list --json --since %s --until %s", since.UTC().Format(time.RFC3339),
+		c.now().UTC().Format(time.RFC3339))
+	c.passDays(1)
+	c.fillLog()
+	c.fillLog()
+	c.passDays(65)
+	c.as("pim-ssh-backup").do("cluster backup backups --job --to %s", c.backupTo)
+	if o := c.as("dave").do("audit archive --drop --json"); !strings.Contains(o.stdout, `"dropped":768`) {
+		c.fail("the period is not archived", o)
+	}
+	c.expect("cluster status", 0, "(earlier events are in the archive.*){3}")
+	for _, flag := range []string{"", "--no-index"} {
+		if o := c.as("frank").do("%s %s", search, flag); !strings.Contains(o.stdout, "HostRemoved") {
+			c.fail("the search omits the removal", o)
+		}
+	}
+}
+
 func TestJoinWithAWrongClock(t *testing.T) {
 	c, codes := newIncident(t, brokerWithCompanyClock(t), "b1")
 	dave := c.as("dave")
