@@ -387,8 +387,11 @@ func (c *Client) unreachable(causes []error) error {
 	if answer, reached := errors.AsType[*broker.Error](all); reached {
 		hint = cmp.Or(answer.Hint, "try again in a moment; an operator can find the cause with pim-ssh cluster status")
 	} else if IsWrongBroker(all) {
-		hint = "check the broker's address, and that no proxy inspects TLS; if the brokers have new keys, ask a steward " +
-			"for the current signed policy file and run pim-ssh account join CHAINFILE"
+		hint = "check the broker's address, and that no proxy inspects TLS"
+	}
+	if IsWrongBroker(all) {
+		hint += "; if the brokers have new keys, ask a steward for the current signed policy file and run " +
+			"pim-ssh account join CHAINFILE"
 	}
 	return &broker.Error{Kind: broker.Unavailable, Msg: "no broker answered: " + summarize(causes), Hint: hint, Err: all}
 }
