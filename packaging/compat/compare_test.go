@@ -21,7 +21,7 @@ var changingFields = []string{"version", "fresh", "last_seen", "reported_at", "l
 	"clock_ahead", "answers", "now", "signed_by", "spent", "root", "rules", "known", "ready"}
 
 // countFields are counts, which only grow.
-var countFields = []string{"events", "statements", "grants"}
+var countFields = []string{"events", "statements", "grants", "residue_unchecked"}
 
 // textFields have sentences. A later build may word them differently, but must not leave them empty.
 var textFields = []string{"what", "verdict", "says", "stops", "changes", "gives", "next", "unseen", "text",
