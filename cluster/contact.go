@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	contactEvery = 1 * time.Second // how often members that were never met are dialled
+	contactEvery = 1 * time.Second // how often members that were never met, or that refused, are dialled
 	askWhyEvery  = 5               // of those times, how often a broker that is no member asks the others why
 )
 
@@ -30,8 +30,12 @@ func (n *Node) contactMembers() {
 				n.contact(name)
 			}
 		}
+		refusals := n.Refusals()
 		for _, seat := range seats {
-			if member && seat.Disk == "" && !n.admission.HasMet(seat.Name) {
+			isUnknown := seat.Disk == "" && !n.admission.HasMet(seat.Name)
+			// Followers do not otherwise dial each other, so a refusal would outlast its cause and show as a broken link.
+			_, hasRefused := refusals[seat.Name]
+			if member && (isUnknown || hasRefused) {
 				n.contact(seat.Name)
 			}
 		}

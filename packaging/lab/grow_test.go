@@ -46,22 +46,10 @@ func (d *newDeployment) growInTwelveCommands(t *testing.T) {
 	login.await(t, "waiting for dave")
 	adding.finish(t)
 	login.finish(t)
-	askDoctor := func() string {
-		_, inPlace, _ := strings.Cut(d.start(t, "dave$", "pim-ssh doctor --verbose").finish(t).Output(), "In place:")
-		return inPlace
-	}
-	inPlace := askDoctor()
+	_, inPlace, _ := strings.Cut(d.start(t, "dave$", "pim-ssh doctor --verbose").finish(t).Output(), "In place:")
 	if len(d.typed) > 12 {
 		t.Errorf("it took %d commands: %q", len(d.typed), d.typed)
 	}
-	// doctor probes each link between brokers once, and on a busy machine a probe can time out.
-	labtest.Poll(timeout, func() bool {
-		if strings.Contains(inPlace, "Brokers: ") {
-			return true
-		}
-		inPlace = askDoctor()
-		return false
-	})
 	for _, claim := range []string{"Brokers: 3 of 3", "Custodians: any 2 of 3", "MFA: ", "Stewards: any 1 of bob,dave"} {
 		if !strings.Contains(inPlace, claim) {
 			t.Errorf("doctor does not say %q", claim)
