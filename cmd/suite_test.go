@@ -18,7 +18,7 @@ func TestSuiteFailsUnlessAllTestsPass(t *testing.T) {
 		last string
 	}{
 		"Passes":       {0, "1 passed, 0 failed, 0 skipped"},
-		"Passes|Fails": {1, "1 passed, 1 failed, 0 skipped"},
+		"Passes|Fails": {1, "as it should\n\nfailed: pim-ssh/cmd/testdata/outcomes TestFails\n1 passed, 1 failed, 0 skipped"},
 		"Passes|Skips": {1, "1 passed, 0 failed, 1 skipped"},
 		"Nothing":      {1, "0 passed, 0 failed, 0 skipped"},
 	} {
