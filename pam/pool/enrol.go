@@ -150,11 +150,23 @@ func (m *Machine) isDue(held storage.Enrolment, chain policy.Chain) bool {
 	if m.Spool.Has(storage.UnknownHostFile) || poolenrol.CheckMember(doc, token, held.TokenSigner) != nil {
 		return true
 	}
+	if m.mayBeLostByRestore(token) {
+		return true
+	}
 	if pool.By == "" {
 		return false
 	}
 	age := m.Clock.Now().Sub(token.Created)
 	return age >= renewAfter || age < 0
+}
+
+// mayBeLostByRestore reports whether restored brokers may have an earlier token of this host, with its old address.
+// If they lack its first token, they do not know the host, and the agent enrols it again.
+func (m *Machine) mayBeLostByRestore(token statement.HostToken) bool {
+	restore, _ := m.Spool.LoadEpoch() // the agent repairs a damaged file
+	isRenewal := token.Admitted != 0
+	isInThePast := restore.Created < m.Clock.Now() // otherwise the next token would be due too
+	return isRenewal && isInThePast && token.Created <= restore.Created
 }
 
 // saveFirst saves a token before brokers have it, so that the machine enforces and has break-glass while they are down.

@@ -175,6 +175,30 @@ func TestATokenOfAProvisioningKeyIsRenewedOnlyIfBrokersWouldNotAcceptIt(t *testi
 	}
 }
 
+func TestARenewalIsRepeatedOnceAfterARestore(t *testing.T) {
+	p := brokertest.NewWithPools(t, nil)
+	b := boot(t, p)
+	b.clock.Stop()
+	restoreInAMinute := func() {
+		proof := hosttest.SignRestore(p.Deployment, func(r *statement.Restore) { r.Created = b.Clock.Now() + 60 })
+		b.must(b.Spool.PutJSON(proof, storage.EpochFile))
+	}
+	b.enrol()
+	restoreInAMinute()
+	b.clock.Pass(2 * time.Minute)
+	if got := b.enrol(); got != 1 {
+		t.Fatalf("%d enrolments of a host that still has its first token", got)
+	}
+	b.must(b.Enrol(t.Context(), true))
+	restoreInAMinute()
+	for minute, want := range []int{2, 2, 3, 3} {
+		if got := b.enrol(); got != want {
+			t.Errorf("%d enrolments after %d minutes, want %d", got, minute, want)
+		}
+		b.clock.Pass(time.Minute)
+	}
+}
+
 func TestACloudTokenIsRenewedAtHalfADayOrWhenTheClockGoesBack(t *testing.T) {
 	instance, b := "1", boot(t, brokertest.NewWithPools(t, nil))
 	b.inCloud(&instance)

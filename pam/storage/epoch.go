@@ -51,9 +51,9 @@ func (e Epoch) MustBeShown(chain policy.Chain) bool {
 	return false
 }
 
-// loadEpoch reads the last restore that this host accepted. It was verified then. If it cannot be read, nothing
+// LoadEpoch reads the last restore that this host accepted. It was verified then. If it cannot be read, nothing
 // starts until a broker has shown it again.
-func (s *Spool) loadEpoch() (Epoch, error) {
+func (s *Spool) LoadEpoch() (Epoch, error) {
 	proof, err := s.ReadProof(EpochFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Epoch{}, nil

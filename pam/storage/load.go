@@ -57,7 +57,7 @@ func (s *Spool) load() (Contents, error) {
 	}
 	var outsidePool error
 	c.Enrolment.Host, outsidePool = enrolment.HostUnder(c.Chain)
-	c.Epoch, c.EpochError = s.loadEpoch()
+	c.Epoch, c.EpochError = s.LoadEpoch()
 	c.Enrolment.Host.Restored = c.Epoch.Created
 	c.Removed = s.loadRemoval(enrolment.Identity)
 	if c.Tombstones, err = s.loadTombstones(); err != nil {

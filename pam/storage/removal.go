@@ -44,7 +44,7 @@ func (s *Spool) filesReplacedBy(e Enrolment) []string {
 	if !s.holdsSameChain(e.Chain) {
 		return append([]string{NewestPolicyFile, EpochFile, PolicyDir, historyDir}, hostFiles...)
 	}
-	if epoch, err := s.loadEpoch(); err == nil && epoch.Created >= e.Host.Admitted {
+	if epoch, err := s.LoadEpoch(); err == nil && epoch.Created >= e.Host.Admitted {
 		return hostFiles
 	}
 	return append([]string{EpochFile}, hostFiles...)
