@@ -12,7 +12,7 @@ import (
 // make its state differ from that of the others.
 //
 // Rules 5 write codes into the record where rules 4 write texts. packaging/doc/dev/formats.md lists what later rules add.
-const Rules = 8
+const Rules = 9
 
 // OldestRules is the version under which release 0.1.0 begins a deployment.
 const OldestRules = 4
