@@ -5,12 +5,17 @@ package lab
 import (
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
 
+	"pim-ssh/broker/event"
 	"pim-ssh/packaging/lab/labtest"
 )
 
-const release030 = "fee0336c89ff20b5e4cf5bb7bdbaca2e5b8acc5b"
+const (
+	release030 = "fee0336c89ff20b5e4cf5bb7bdbaca2e5b8acc5b"
+	release050 = "3e2a8fdb37b2710aae51ee7313226c9fa3993026"
+)
 
 // packageRelease returns the source tree of a commit, with its packages in build/.
 func packageRelease(t *testing.T, commit string) string {
@@ -36,19 +41,33 @@ func copySystems(t *testing.T, source string, systems ...string) {
 	}
 }
 
-// A deployment that 0.3.0 set up is upgraded in the documented order, with an open ssh session and a pending request.
+// upRelease starts a lab with the packages and lab scripts of a released commit. The flags are those of `lab up`.
+func upRelease(t *testing.T, commit string, flags ...string) fullLab {
+	t.Helper()
+	source := packageRelease(t, commit)
+	copySystems(t, source, "bookworm")
+	return fullLab{labtest.UpFrom(t, source, flags...)}
+}
+
+// upgradePackages replaces a machine's packages, which must have the given version, with those of this checkout.
+func (s fullLab) upgradePackages(t *testing.T, machine, from string, names ...string) {
+	t.Helper()
+	for _, name := range names {
+		wantSaid(t, s.Exec(t, machine, "dpkg-query", "--show", name).Want(t, 0), from)
+		s.Put(t, machine, filepath.Join("/root", name+".deb"), 0o644, read(t, packages(t)[name]))
+	}
+	s.Exec(t, machine, "sh", "-c", "DEBIAN_FRONTEND=noninteractive dpkg --force-confold -i /root/*.deb").Want(t, 0)
+}
+
+// A deployment that a release set up is upgraded in the documented order, with an open ssh session and a pending request.
 func TestADeploymentUpgradesInPlace(t *testing.T) {
 	parallel(t)
-	source := packageRelease(t, release030)
-	copySystems(t, source, "bookworm")
-	s := fullLab{labtest.UpFrom(t, source, "--brokers", "3")}
-	upgrade := func(machine, program string, names ...string) {
-		s.Exec(t, machine, "sh", "-c", program+" version | grep -F 0.3.0").Want(t, 0)
-		for _, name := range names {
-			s.Put(t, machine, filepath.Join("/root", name+".deb"), 0o644, read(t, packages(t)[name]))
-		}
-		s.Exec(t, machine, "sh", "-c", "DEBIAN_FRONTEND=noninteractive dpkg --force-confold -i /root/*.deb").Want(t, 0)
-	}
+	t.Run("0.3.0", func(t *testing.T) { upgradeInPlace(t, release030, "0.3.0", 6) })
+	t.Run("0.5.0", func(t *testing.T) { upgradeInPlace(t, release050, "0.5.0", 8) })
+}
+
+func upgradeInPlace(t *testing.T, commit, version string, rules int) {
+	s := upRelease(t, commit, "--brokers", "3")
 	awaitLogin := func(person string) {
 		labtest.WaitFor(t, person+"'s login", timeout, func() bool { return s.ssh(t, person, "postgres@db1", "true").Code == 0 })
 	}
@@ -63,23 +82,24 @@ func TestADeploymentUpgradesInPlace(t *testing.T) {
 	pending := s.ask(t, "erin", "db-admin@db1", "20m")
 
 	for _, machine := range []string{"b1", "b2", "b3"} {
-		upgrade(machine, "pim-brokerd", "pim-ssh-broker")
+		s.upgradePackages(t, machine, version, "pim-ssh-broker")
 		labtest.WaitFor(t, machine, timeout, func() bool {
 			return s.As(t, "dave", "env", "PIM_SSH_BROKER="+machine+":7443", "pim-ssh", "whoami").Code == 0
 		})
 	}
 	isAlive("brokers")
-	byOldClient := s.grant(t, "erin", "db-admin@db1", "10m", "bob") // on a host of 0.3.0
+	byOldClient := s.grant(t, "erin", "db-admin@db1", "10m", "bob") // on a host of the release
 	awaitLogin("erin")
 	s.pim(t, "erin", "return", byOldClient).Want(t, 0)
 
 	for _, host := range []string{"db1", "web1"} {
-		upgrade(host, "pim-hostd", "pim-ssh-host", "pim-ssh")
+		s.upgradePackages(t, host, version, "pim-ssh-host", "pim-ssh")
 	}
-	upgrade("desk", "pim-ssh", "pim-ssh")
-	awaitLogin("alice") // with the hosts, the certificate and the ssh_config that 0.3.0 saved
-	s.pim(t, "dave", "cluster", "rules", "7", "--yes").Want(t, 0)
-	s.pim(t, "dave", "cluster", "rules", "8", "--yes").Want(t, 0)
+	s.upgradePackages(t, "desk", version, "pim-ssh")
+	awaitLogin("alice") // with the hosts, the certificate and the ssh_config that the release saved
+	for next := rules + 1; next <= event.Rules; next++ {
+		s.pim(t, "dave", "cluster", "rules", strconv.Itoa(next), "--yes").Want(t, 0)
+	}
 	s.approve(t, pending, "bob")
 	s.pim(t, "erin", "cert", grantOf(pending)).Want(t, 0)
 	awaitLogin("erin")
