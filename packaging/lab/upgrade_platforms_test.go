@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	brokerevent "pim-ssh/broker/event"
 	"pim-ssh/packaging/lab/labtest"
 )
 
@@ -57,8 +58,8 @@ func TestAProductionDeploymentUpgradesInPlace(t *testing.T) {
 	runStep(t, "upgrade the brokers", u.upgradeBrokers)
 	runStep(t, "0.4.0 works with the new brokers", u.wantOldReleaseWorks)
 	runStep(t, "upgrade db1 and the clients", u.upgradeHostAndClients)
-	runStep(t, "switch to rules 8", u.switchRules)
-	runStep(t, "0.4.0 works under rules 8", u.wantOldReleaseWorks)
+	runStep(t, "switch to the newest rules", u.switchRules)
+	runStep(t, "0.4.0 works under the newest rules", u.wantOldReleaseWorks)
 	runStep(t, "the revision takes effect after its delay", u.awaitRevision)
 	runStep(t, "the request is granted", u.grantPendingRequest)
 	runStep(t, "a new feature is refused until web1 is upgraded", u.upgradeLastHost)
@@ -308,6 +309,9 @@ func (u *productionUpgrade) switchRules(t *testing.T) {
 	}
 	wantSaid(t, u.pim(t, "dave", "cluster", "rules").Want(t, 0), "pim-ssh cluster rules 8")
 	u.start(t, "dave$", "pim-ssh cluster rules 8").finish(t).await(t, "an older pim-ssh can no longer verify or back up")
+	for rules := 9; rules <= brokerevent.Rules; rules++ {
+		u.typeAs(t, "dave", fmt.Sprintf("pim-ssh cluster rules %d", rules))
+	}
 	u.wantAllThreeUnchanged(t)
 	for user, command := range readers {
 		var got labtest.Result

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"testing"
 
-	"pim-ssh/broker/event"
+	brokerevent "pim-ssh/broker/event"
 	"pim-ssh/packaging/lab/labtest"
 )
 
@@ -97,7 +97,7 @@ func upgradeInPlace(t *testing.T, commit, version string, rules int) {
 	}
 	s.upgradePackages(t, "desk", version, "pim-ssh")
 	awaitLogin("alice") // with the hosts, the certificate and the ssh_config that the release saved
-	for next := rules + 1; next <= event.Rules; next++ {
+	for next := rules + 1; next <= brokerevent.Rules; next++ {
 		s.pim(t, "dave", "cluster", "rules", strconv.Itoa(next), "--yes").Want(t, 0)
 	}
 	s.approve(t, pending, "bob")
