@@ -108,7 +108,7 @@ func (f Field) wrapped(columns int) []string {
 	}
 	var lines []string
 	for _, line := range f.Lines {
-		for _, part := range Block(line, columns) {
+		for _, part := range wrapSudo(line, columns, Block) {
 			lines = append(lines, strings.TrimRight(bar+part, " "))
 		}
 	}

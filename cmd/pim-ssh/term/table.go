@@ -132,7 +132,7 @@ func (t *Terminal) fitted(tab Table) string {
 func (t *Terminal) fittedCell(cell Cell, columns int, whole bool) string {
 	lines := []string{Brief(t.textOf(cell), columns)}
 	if whole {
-		lines = Block(t.textOf(cell), columns)
+		lines = wrapSudo(t.textOf(cell), columns, Block)
 	}
 	for i, line := range lines {
 		lines[i] = cell.Tone.paint(line, t.opt.ColourResults)

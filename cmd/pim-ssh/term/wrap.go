@@ -32,20 +32,26 @@ func Wrap(safe string, columns int, indent string) string {
 	if columns == 0 {
 		return safe
 	}
-	var rows []string
-	for line := range strings.SplitSeq(safe, "\n") {
+	wrapLine := func(line string, columns int) (rows []string) {
 		sentence := strings.TrimLeft(line, " ")
 		row := strings.TrimSuffix(line, sentence)
 		margin := row + indent
 		for i, word := range strings.SplitAfter(glueCommands(sentence, columns-len(margin)), " ") {
 			overflows := width(pretty.StripEscape(row+strings.TrimSpace(word))) > columns
 			if overflows && i > 1 && word != "" { // a label such as "try:" never stands alone
-				rows = append(rows, strings.TrimRight(row, " "))
+				rows = append(rows, row)
 				row = margin
 			}
 			row += word
 		}
-		rows = append(rows, row)
+		return append(rows, row)
+	}
+	var rows []string
+	for line := range strings.SplitSeq(safe, "\n") {
+		rows = append(rows, wrapSudo(line, columns, wrapLine)...)
+	}
+	for i := range len(rows) - 1 {
+		rows[i] = strings.TrimRight(rows[i], " ")
 	}
 	return strings.ReplaceAll(strings.Join(rows, "\n"), glue, " ")
 }

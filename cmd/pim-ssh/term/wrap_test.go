@@ -57,9 +57,10 @@ func TestAnotherUsersTextNeverStartsARow(t *testing.T) {
 
 func FuzzWrapChangesOnlySpaces(f *testing.F) {
 	f.Add(`  a "b" run: pim-ssh block --why "c, d"; e`, uint8(9))
+	f.Add("a runs as b: /bin/c /bin/d", uint8(9))
 	f.Fuzz(func(t *testing.T, text string, columns uint8) {
 		safe := Escape(text)
-		wrapped := Wrap(safe, int(columns), continuation)
+		wrapped := strings.ReplaceAll(Wrap(safe, int(columns), continuation), " \\\n", "\n")
 		if strings.Join(strings.Fields(wrapped), " ") != strings.Join(strings.Fields(safe), " ") {
 			t.Errorf("%q became %q", safe, wrapped)
 		}
