@@ -32,6 +32,9 @@ func checkConfig(w io.Writer, path string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", yamlfile.Locate(path, data, "metrics", "listen"), err)
 	}
+	for _, joined := range yamlfile.JoinedValues(path, data) {
+		fmt.Fprintf(os.Stderr, "%s:%d:%d: warning: %s\n", path, joined.Line, joined.Column, joined.Msg)
+	}
 	fmt.Fprintln(w, path, "is valid")
 	return nil
 }

@@ -117,3 +117,18 @@ func TestPoolWithoutValidSettingsReturnsTheMistake(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestCheckConfigWarnsOfJoinedCommands(t *testing.T) {
+	for mistake, list := range map[string]string{
+		"a forgotten dash":  "commands:\n      - /usr/bin/rm /run/lock\n        /usr/bin/true\n",
+		"an indented dash":  "commands:\n      - /usr/bin/rm /run/lock\n        - /usr/bin/true\n",
+		"a comma":           "commands:\n      - /usr/bin/rm /run/lock, /usr/bin/true\n",
+		"a forgotten comma": "commands: [\n        /usr/bin/rm /run/lock\n        /usr/bin/true]\n",
+		"patterns":          "patterns:\n      - /usr/bin/ls *\n        /usr/bin/du *\n",
+	} {
+		path := writeConfig(t, "exempt:\n  - account: backup\n    "+list)
+		if said := hostd(t, 0, "check-config", path); !strings.Contains(said, path+":4:") {
+			t.Errorf("%s: got %q", mistake, said)
+		}
+	}
+}

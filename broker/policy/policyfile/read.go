@@ -3,6 +3,7 @@ package policyfile
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/goccy/go-yaml/ast"
 
@@ -20,6 +21,7 @@ type File struct {
 	Document policy.Document   // sorted; Chain.Next fills in revision, previous and expires
 	Lifetime statement.Seconds // from signing to expiry
 	Notes    Errors            // not problems: how values were read that could also mean something else
+	Joined   Errors            // warnings of values that were probably meant as two
 
 	HasLifetime   bool // the file has the key expires
 	HasHostLabels bool // the file has the key host_labels, even if the list is empty; see Next
@@ -57,16 +59,17 @@ func parse(name string, text []byte) (File, ast.Node, error) {
 		return File{}, nil, err
 	}
 	file.Notes = r.notes
+	file.Joined = r.JoinedValues()
 	return file, root, nil
 }
 
-// ParseWarned is Parse, and also returns the warnings of package lint with their places in the file.
+// ParseWarned is Parse, and also returns File.Joined and the warnings of package lint, with their places in the file.
 func ParseWarned(name string, text []byte, now statement.Time) (File, Errors, error) {
 	file, root, err := parse(name, text)
 	if err != nil {
 		return File{}, nil, err
 	}
-	var warnings Errors
+	warnings := slices.Clone(file.Joined)
 	for _, warning := range lint.Warnings(&file.Document, now) {
 		p := locate(root, warning.Path)
 		warnings = append(warnings, Error{File: name, Line: p.Line, Column: p.Column, Msg: warning.Error()})

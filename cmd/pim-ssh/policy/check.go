@@ -60,7 +60,7 @@ func checkCommand(env *cli.Env) *cobra.Command {
 			return check(cmd.Context(), env, sourcePath(env, strings.Join(args, "")), strict)
 		},
 	}
-	cmd.Flags().BoolVar(&strict, "strict", false, "treat warnings as errors")
+	cmd.Flags().BoolVar(&strict, "strict", false, "treat warnings about risky settings as errors")
 	return cmd
 }
 
@@ -117,7 +117,8 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 			env.Term.Info("publish it with: pim-ssh policy propose %s", path)
 		}
 	}
-	if strict && len(warnings) > 0 {
+	// A file that a tool has wrapped can have joined values that are right, and its author cannot change them.
+	if strict && len(warnings) > len(file.Joined) {
 		return cli.Invalid("fix the warnings, or run without --strict", "%s has %s", path, cli.Count(len(warnings), "warning"))
 	}
 	return nil

@@ -154,6 +154,7 @@ func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, fil
 		env.Term.Warn("%s\n  to pin them, in this revision or a later one: pim-ssh policy propose --pin-hosts", unpinned)
 	}
 	j.warnOfChangedTerm(ctx, env, r, file.Lifetime)
+	printRemarks(env.Term.Warn, "warning", file.Joined)
 	return r, nil
 }
 
