@@ -104,14 +104,18 @@ func (a addedJSON) print(env *cli.Env) error {
 	return nil
 }
 
-// invited returns the command for a line. It enforces only if custodians could get back in.
-func invited(c *cli.Connection, name string, line invite.Line) addedJSON {
+// invited returns the command for a line. It enforces only if that is not risky, and custodians could get back in.
+func invited(c *cli.Connection, name string, line invite.Line, isRisky bool) addedJSON {
 	next := "pim-hostd join " + line.Text()
-	if c.Policy().Breakglass != nil {
+	switch {
+	case c.Policy().Breakglass == nil:
+		c.Term.Info("hosts only observe while there is no break-glass custodian; see: pim-ssh doctor")
+	case isRisky:
+		c.Term.Warn("enforcing could lock everyone out, so the command below only observes; once you have checked the " +
+			"address and labels, run on the host: sudo pim-hostd enforce")
+	default:
 		next += " --enforce"
 		c.Term.Detail("to only log what would be refused, leave out --enforce")
-	} else {
-		c.Term.Info("hosts only observe while there is no break-glass custodian; see: pim-ssh doctor")
 	}
 	return addedJSON{Name: name, State: "invited", Line: line.Text(), Expires: line.Expires, Next: next}
 }
@@ -145,21 +149,23 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags, yes bool) erro
 		}
 	}
 	warnOfListedLabels(c, body)
+	warnOfUnusedLabels(c, body.Labels)
 	warnOfSharedAddresses(env, conflictingHosts(ctx, c, body), body)
 	if arguments, isLost := lostSettings(env, flags, body); isLost {
 		env.Term.Warn("warning: %s had other labels or addresses before it was removed; to keep them, run: pim-ssh host add %s",
 			body.Name, arguments)
 	}
-	isInteractive := term.IsTerminal(os.Stdin) && term.IsTerminal(env.Stdout) && !env.JSON() && !env.NoInput
-	if err := confirmUsable(ctx, c, body, isInteractive && !yes); err != nil {
-		return err
+	risk := checkUsable(ctx, c, body)
+	if risk != nil {
+		c.Term.Warn("warning: %s", risk)
 	}
 	line, err := hostLine(ctx, c, brokers, body, life)
 	if err != nil {
 		return err
 	}
-	result := invited(c, string(body.Name), line)
-	if isInteractive { // scripts take the line from the third word
+	isShown := term.IsTerminal(env.Stdout) && !env.JSON()
+	result := invited(c, string(body.Name), line, risk != nil && isShown && !yes)
+	if isShown && term.IsTerminal(os.Stdin) && !env.NoInput { // scripts take the line from the third word
 		result.Next = "sudo " + result.Next
 	}
 	env.Term.Info("this join code works once, until %s; install pim-ssh-host on %s (address %s), and run this there as root:",
@@ -184,19 +190,10 @@ func (flags tokenFlags) bodyAsSSH(ctx context.Context, env *cli.Env) (statement.
 	return flags.body()
 }
 
-// confirmUsable warns if nobody could log in to a new host, and may ask whether to continue.
-func confirmUsable(ctx context.Context, c *cli.Connection, body statement.HostToken, asks bool) error {
-	risk := cmp.Or(checkReachable(ctx, c.Env, body.Name, c.Policy().AddressesOf(body.Name, body.Addresses)),
+// checkUsable returns an error if it seems that nobody could log in to a new host.
+func checkUsable(ctx context.Context, c *cli.Connection, body statement.HostToken) error {
+	return cmp.Or(checkReachable(ctx, c.Env, body.Name, c.Policy().AddressesOf(body.Name, body.Addresses)),
 		invite.CheckRoles(c.Policy(), body.Name, c.Policy().LabelsOf(body.Name, "", body.Labels)))
-	if risk == nil {
-		return nil
-	}
-	c.Term.Warn("warning: %s", risk)
-	if !asks {
-		return nil
-	}
-	return c.Agree(ctx, term.Card{}, false, "enforcing could lock everyone out of this host; add it anyway?",
-		cli.Invalid("correct the name or --label, or add --address HOST:PORT", "nothing was signed"))
 }
 
 // confirmEnrolled answers for a name that is taken. It signs nothing, so it cannot give that host other labels.

@@ -64,6 +64,7 @@ func addPool(ctx context.Context, env *cli.Env, flags addFlags, edit PolicyEdito
 	if err := checkPool(c.Policy(), name, wanted); err != nil {
 		return err
 	}
+	warnOfUnusedLabels(c, wanted.Labels)
 	line, err := poolSecret(ctx, c, name, flags.pool.newKey)
 	if err != nil {
 		return err
@@ -95,7 +96,7 @@ func addPool(ctx context.Context, env *cli.Env, flags addFlags, edit PolicyEdito
 	}
 	c.LearnHosts(ctx) // tells ssh about the pool's names
 	line.Pin, line.Expires = c.Chain().Ref().Hash, c.Policy().Expires
-	result, pool := invited(c, string(name), line), c.Policy().Pools[name]
+	result, pool := invited(c, string(name), line, false), c.Policy().Pools[name]
 	env.Term.Info("keep this join code secret: until you remove the key %s from the pool, anyone with it can enrol "+
 		"hosts named %s from %s", key.Fingerprint(), pool.Names, cli.List(pool.Networks))
 	env.Term.Info("repeat this command for a new join code before %s; install pim-ssh-host on each machine, and run this "+

@@ -103,6 +103,7 @@ func runToken(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 			"if another machine replaces it, run: pim-ssh host remove %[1]s", body.Name)
 	}
 	warnOfListedLabels(c, body)
+	warnOfUnusedLabels(c, body.Labels)
 	warnOfSharedAddresses(env, enrolled, body)
 	warnOfLostSettings(env, flags, body)
 	path := cmp.Or(flags.file, flags.name+".token")
@@ -200,6 +201,7 @@ func parseLabels(typed []string) (map[string]string, error) {
 // signTokens gives each body a new one-time key, signs them all with one signature, and returns their files.
 func signTokens(ctx context.Context, c *cli.Connection, life statement.Seconds,
 	bodies ...statement.HostToken) ([]tokenfile.File, error) {
+	history := c.Chain().Export()
 	var files []tokenfile.File
 	for i, body := range bodies {
 		private, _, err := client.NewKey(c.Random)
@@ -209,7 +211,7 @@ func signTokens(ctx context.Context, c *cli.Connection, life statement.Seconds,
 		if err := completeToken(c, &bodies[i], life, private); err != nil {
 			return nil, err
 		}
-		files = append(files, tokenfile.File{Chain: c.Chain().Export(), Secret: private.Seed(), Name: body.Name})
+		files = append(files, tokenfile.File{Chain: history, Secret: private.Seed(), Name: body.Name})
 	}
 	if _, err := statement.BatchTokens(bodies); err != nil {
 		return nil, cli.Usage("correct that, and run the command again", "%v", err)

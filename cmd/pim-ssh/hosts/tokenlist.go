@@ -3,6 +3,7 @@ package hosts
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/bounded"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -29,7 +31,7 @@ const (
 // runTokens is host token --from. It skips hosts that are enrolled or have a token, so it can be typed again after an
 // interruption, or with a longer list.
 func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
-	bodies, err := readHostList(flags)
+	bodies, doubts, err := readHostList(flags)
 	if err != nil {
 		return err
 	}
@@ -43,8 +45,10 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 		}
 	}
 	var names []statement.HostName
+	var labels []map[string]string
 	for _, body := range bodies {
 		names = append(names, body.Name)
+		labels = append(labels, body.Labels)
 	}
 	enrolled, err := c.HostsNamed(ctx, names...)
 	if err != nil {
@@ -55,6 +59,7 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
+	blocked, _ := cli.Read(ctx, c, (*api.Client).BlockedKeys) // only to recognise tokens that no longer work
 	removed := env.RemovedHosts()
 	var needed []statement.HostToken
 	var otherLabels []statement.HostName
@@ -67,9 +72,10 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 			continue
 		}
 		warnOfListedLabels(c, body)
-		old, there := tokenIn(path)
-		isSpent := old.Expires <= env.Clock() || old.Created <= removed[body.Name].At
+		old, proof, there := tokenIn(path)
+		isSpent := old.Expires <= env.Clock() || old.Created <= removed[body.Name].At || !isAccepted(c, proof, blocked)
 		if there && isSpent {
+			env.Term.Info("replacing %s, which these brokers would not accept", path)
 			os.Remove(path)
 		} else if there && maps.Equal(old.Labels, body.Labels) && slices.Equal(old.Addresses, body.Addresses) {
 			continue
@@ -81,6 +87,11 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 		env.Term.Info("%s: labels %s, addresses %s", body.Name, labelsOrNone(body.Labels),
 			cli.List(body.Addresses))
 		needed = append(needed, body)
+	}
+	warnOfUnusedLabels(c, labels...)
+	if len(doubts) > 0 {
+		env.Term.Warn("warning: check these lines; if one is misread, correct it, delete its token and run this again:")
+		env.Term.WarnSome(doubts, "see "+flags.from)
 	}
 	perSignature := 1
 	if flags.signOnce {
@@ -123,24 +134,30 @@ func tokenPath(dir string, name statement.HostName) string {
 }
 
 // tokenIn reads a token that an earlier command wrote.
-func tokenIn(path string) (token statement.HostToken, there bool) {
+func tokenIn(path string) (token statement.HostToken, proof statement.Proof, there bool) {
 	var file tokenfile.File
 	data, err := bounded.ReadSigned(path)
 	there = err == nil && statement.DecodeStrict(data, &file) == nil &&
 		statement.DecodeStrict(file.Token.Payload, &token) == nil
-	return token, there
+	return token, file.Token, there
 }
 
-// readHostList reads the whole list before anything is signed. The labels of --label go to every host.
-func readHostList(flags tokenFlags) ([]statement.HostToken, error) {
+// isAccepted reports whether brokers still accept the signature of a token.
+func isAccepted(c *cli.Connection, proof statement.Proof, blocked []broker.BlockedKey) bool {
+	token, err := hostverify.VerifyToken(c.Chain(), proof)
+	return err == nil && !slices.ContainsFunc(blocked, func(b broker.BlockedKey) bool { return b.Key == token.Signer() })
+}
+
+// readHostList reads the whole list before anything is signed. The labels of --label go to every host. doubts are
+// the possible misreadings, each with its line.
+func readHostList(flags tokenFlags) (bodies []statement.HostToken, doubts []string, _ error) {
 	if len(flags.addresses) > 0 {
-		return nil, cli.Usage(listHint, "--address cannot be used with --from; put each host's addresses in the file")
+		return nil, nil, cli.Usage(listHint, "--address cannot be used with --from; put each host's addresses in the file")
 	}
 	data, err := bounded.ReadFileUpTo(flags.from, maxHostList)
 	if err != nil {
-		return nil, cli.Invalid(listHint, "%v", err)
+		return nil, nil, cli.Invalid(listHint, "%v", err)
 	}
-	var bodies []statement.HostToken
 	lineOf := map[statement.HostName]int{}
 	for i, line := range strings.Split(strings.ReplaceAll(string(text.Decode(data)), "\r", "\n"), "\n") {
 		host := parseHostLine(line, flags.labels)
@@ -148,21 +165,24 @@ func readHostList(flags tokenFlags) ([]statement.HostToken, error) {
 			continue
 		}
 		if len(bodies) == 0 && slices.Contains([]string{"name", "host", "hostname"}, host.name) {
-			return nil, cli.Invalid("put # before that line", "%s:%d looks like a header", flags.from, i+1)
+			return nil, nil, cli.Invalid("put # before that line", "%s:%d looks like a header", flags.from, i+1)
 		}
 		body, err := host.body()
 		if err != nil {
-			return nil, cli.Invalid(listHint, "%s:%d: %v", flags.from, i+1, err)
+			return nil, nil, cli.Invalid(listHint, "%s:%d: %v", flags.from, i+1, err)
 		}
 		if first := lineOf[body.Name]; first != 0 {
-			return nil, cli.Invalid(listHint, "%s:%d: %s is already on line %d", flags.from, i+1, body.Name, first)
+			return nil, nil, cli.Invalid(listHint, "%s:%d: %s is already on line %d", flags.from, i+1, body.Name, first)
+		}
+		for _, doubt := range possibleMisreadings(host, len(bodies) == 0) {
+			doubts = append(doubts, fmt.Sprintf("%s:%d: %s", flags.from, i+1, doubt))
 		}
 		bodies, lineOf[body.Name] = append(bodies, body), i+1
 	}
 	if len(bodies) == 0 {
-		return nil, cli.Invalid(listHint, "%s does not list any hosts", flags.from)
+		return nil, nil, cli.Invalid(listHint, "%s does not list any hosts", flags.from)
 	}
-	return bodies, nil
+	return bodies, doubts, nil
 }
 
 // parseHostLine also takes the separators and quotes that a spreadsheet writes.
