@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,51 +23,85 @@ import (
 type savedBlocks struct {
 	Keys     []broker.BlockedKey  `json:"keys"`
 	Subjects []api.BlockedSubject `json:"subjects"`
+	Epoch    uint64               `json:"epoch"`
+
+	// Lost has the commands for the blocks of earlier epochs that have not been seen since.
+	Lost map[string]string `json:"lost"`
 }
 
 const savedFile = "blocks"
 
-// save notes what is blocked now, for Missing. If brokers do not answer, the earlier list stays.
+// save notes what is blocked now, for Missing, and warns of the blocks that have disappeared in a restore. If brokers do
+// not answer, the earlier list stays.
 func save(ctx context.Context, c *cli.Connection) {
-	if !c.SeesEverything() {
+	brokers, err := c.API(ctx)
+	if err != nil || !c.SeesEverything() {
 		return
 	}
-	keys, keysErr := Keys(ctx, c)
-	subjects, subjectsErr := cli.Read(ctx, c, (*api.Client).BlockedSubjects)
-	data, encodeErr := json.Marshal(savedBlocks{keys, subjects})
-	dir, dirErr := c.StateDir()
-	if errors.Join(keysErr, subjectsErr, encodeErr, dirErr) != nil {
+	keys, keysErr := brokers.BlockedKeys(ctx)
+	subjects, subjectsErr := brokers.BlockedSubjects(ctx)
+	search, searchErr := brokers.SearchHosts(ctx, api.HostSearch{Filter: api.HostsNamed()}) // only for the epoch
+	if errors.Join(keysErr, subjectsErr, searchErr) != nil {
 		return
 	}
-	if err := cli.WriteFile(filepath.Join(dir, savedFile), data, 0o600); err != nil {
+	before, path := load(c.Env)
+	now := savedBlocks{keys, subjects, search.Position.Epoch, map[string]string{}}
+	maps.Copy(now.Lost, before.Lost)
+	if now.Epoch != before.Epoch {
+		maps.Copy(now.Lost, before.commands())
+	}
+	for blocked := range now.commands() {
+		delete(now.Lost, blocked)
+	}
+	for _, command := range slices.Sorted(maps.Values(now.Lost)) {
+		c.Term.Warn("a restore may have lost this block: %s", command)
+	}
+	if len(now.Lost) > 0 {
+		c.Term.Warn("repeat the blocks that you still need; to forget the others, delete %s", path)
+	}
+	data, _ := json.Marshal(now) // everything in it was decoded from JSON
+	if err := cli.WriteFile(path, data, 0o600); err != nil {
 		c.Term.Warn("cannot save the list of blocks, so a restore from this computer would not name them: %s", err)
 	}
 }
 
-// Missing returns a command for each block that this computer knows of, and that came after the end of a backup.
-func Missing(env *cli.Env, backup *fsm.State, end statement.Time) (commands []string) {
+func load(env *cli.Env) (saved savedBlocks, path string) {
 	dir, _ := env.StateDir() // the caller has read the policy from it
-	var saved savedBlocks
-	data, err := os.ReadFile(filepath.Join(dir, savedFile))
+	path = filepath.Join(dir, savedFile)
+	data, err := os.ReadFile(path)
 	if err == nil {
 		err = json.Unmarshal(data, &saved)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		env.Term.Warn("cannot tell which blocks the backup lacks: %s", err)
+		env.Term.Warn("cannot tell which blocks a restore loses, because %s is unreadable: %s", path, err)
 	}
-	for _, b := range saved.Keys {
-		if b.At >= end && backup.CheckNotBlocked(b.Key) == nil {
-			commands = append(commands, blockCommand(b.Key.Fingerprint(), "--why", fmt.Sprintf("%s: %s", b.Of, b.Why)))
-		}
-	}
+	return saved, path
+}
+
+// Missing returns a command for each block that this computer knows of, and that came after the end of a backup.
+func Missing(env *cli.Env, backup *fsm.State, end statement.Time) []string {
+	saved, _ := load(env)
+	saved.Keys = slices.DeleteFunc(saved.Keys, func(b broker.BlockedKey) bool {
+		return b.At < end || backup.CheckNotBlocked(b.Key) != nil
+	})
 	kept := backup.BlockedSubjects()
-	for _, b := range saved.Subjects {
-		switch {
-		case b.At < end || slices.Contains(kept, fsm.BlockedSubject(b)):
-		case b.Subject == "":
-			commands = append(commands, blockCommand(string(b.Of), "--why", b.Why))
-		default:
-			commands = append(commands, blockCommand(string(b.Of), "--subject", b.Subject, "--why", b.Why))
+	saved.Subjects = slices.DeleteFunc(saved.Subjects, func(b api.BlockedSubject) bool {
+		return b.At < end || slices.Contains(kept, fsm.BlockedSubject(b))
+	})
+	return slices.Sorted(maps.Values(saved.commands()))
+}
+
+// commands maps each blocked key or identity to the command that blocks it again.
+func (s savedBlocks) commands() map[string]string {
+	commands := map[string]string{}
+	for _, b := range s.Keys {
+		commands[string(b.Key)] = blockCommand(b.Key.Fingerprint(), "--why", fmt.Sprintf("%s: %s", b.Of, b.Why))
+	}
+	for _, b := range s.Subjects {
+		if b.Subject == "" {
+			commands[string(b.Of)] = blockCommand(string(b.Of), "--why", b.Why)
+		} else {
+			commands[string(b.Issuer)+":"+b.Subject] = blockCommand(string(b.Of), "--subject", b.Subject, "--why", b.Why)
 		}
 	}
 	return commands
