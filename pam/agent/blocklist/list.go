@@ -187,13 +187,17 @@ func (l *List) Findings() []finding.Finding {
 		name := key.Fingerprint()
 		add(finding.BlockNotLifted, name, fmt.Sprintf("this key of %s is still blocked on this host, because the "+
 			"signed message that unblocks it was refused: %v", l.blocked[key].of, l.notLifted[key]),
-			"pim-ssh block "+name+" --why …; then, to unblock it: pim-ssh unblock "+name+" --why …")
+			"pim-ssh block "+name+" --why …; then, to unblock it: pim-ssh unblock "+name+" --why …"+earlierDeploymentHint)
 	}
 	if len(l.forgotten) > 0 {
 		key := slices.Min(slices.Collect(maps.Keys(l.forgotten)))
 		add(finding.BlockForgotten, key.Fingerprint(), fmt.Sprintf("this key of %s is blocked on this host but not "+
 			"on the brokers, which can happen after a restore; keys affected: %d", l.blocked[key].of, len(l.forgotten)),
-			"pim-ssh block "+key.Fingerprint()+" --why …")
+			"pim-ssh block "+key.Fingerprint()+" --why …"+earlierDeploymentHint)
 	}
 	return found
 }
+
+// earlierDeploymentHint is for a block from before join --replace. The new deployment may be unable to lift it, because
+// its revisions start at 1 again, and it may not list the key. The command is too long for a finding.
+const earlierDeploymentHint = "; if an earlier deployment blocked it, root removes the block: see block_forgotten in findings.md"
