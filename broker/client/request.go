@@ -17,7 +17,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Request is a request as its signed bytes say, verified against the pinned policy chain.
+// Request is a request as its signed bytes say, verified against the pinned policy chain. Only Expires can
+// differ from them: it is the end of the requested window if brokers expire the request then.
 type Request struct {
 	statement.Request
 	Dossier      broker.Dossier   // the signed statements
@@ -252,13 +253,16 @@ func (c *Client) verifyView(view api.RequestView, id string) (Request, error) {
 		return r, err
 	}
 	r.View = view
+	if view.ExpiresAt == r.At.Add(r.Duration) && r.At != 0 {
+		r.Expires = min(r.Expires, view.ExpiresAt)
+	}
 	if err := r.unverified(); err != nil && r.Grant == nil && (view.State == api.Approved || view.State == api.Denied) {
 		return Request{}, err
 	}
 	if r.Grant != nil && r.State(c.Clock()) == api.Withdrawn && c.hadHook(r) {
 		r.Grant = nil // it had the role's own approvals, but not the hook's
 	}
-	if r.Grant != nil && r.Grant.Ended == nil && (view.State == api.Pending || view.State == api.Expired) {
+	if r.Grant != nil && (r.Grant.Ended == nil || r.missedWindow()) && (view.State == api.Pending || view.State == api.Expired) {
 		r.AwaitsBroker, r.Grant, r.Under = true, nil, c.chain.Current().As(r.SignedIn)
 		r.Needs = possibleNeeds(r.Under, r.Role, view.Needs)
 	}
@@ -336,7 +340,12 @@ func (r Request) OutlivedSignIn(now statement.Time) *policy.SignIn {
 	return nil
 }
 
-// Orphaned reports whether a person ended the grant that this request was to extend, before it was granted itself.
+// missedWindow reports whether brokers ended a scheduled request after the window that it asked for.
+func (r Request) missedWindow() bool {
+	return r.Dossier.Ended != nil && r.Dossier.Ended.At > r.Expires && r.Expires == r.At.Add(r.Duration)
+}
+
+// Orphaned reports whether the grant that this request was to extend was ended before the request was granted.
 func (r Request) Orphaned() bool {
 	return r.Grant == nil && r.Dossier.Ended != nil && r.Dossier.Ended.How == broker.EndedByRevoke && r.Extends != ""
 }
@@ -365,13 +374,16 @@ func (r Request) Refusal(now statement.Time) *broker.Error {
 	case api.Withdrawn:
 		return broker.Refusef(broker.Conflict, "", "%s was withdrawn", r.ID())
 	case api.Expired:
+		if r.missedWindow() {
+			return broker.Refusef(broker.Expired, "", "%s expired at %s, when its window would have ended", r.ID(), r.Expires)
+		}
 		wasStopped := r.Dossier.Ended != nil && r.Dossier.Ended.How == broker.EndedByRevoke
 		if wasStopped && r.Invalid != nil {
 			return broker.Refusef(broker.Expired, "", "%s has ended, and can no longer be granted: %v", r.ID(), r.Invalid)
 		}
 		if r.Orphaned() {
 			return broker.Refusef(broker.Expired, "",
-				"%s has ended: either %s, which it would have extended, was ended, or a key that signed it was blocked", r.ID(),
+				"%s has ended: either %s, which it would have extended, was ended or shortened, or a key that signed it was blocked", r.ID(),
 				r.Extends)
 		}
 		if wasStopped {

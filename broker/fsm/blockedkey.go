@@ -85,11 +85,8 @@ func (t *transition) endBlocked(by statement.Person, refusal func(*Request) erro
 		for base := t.state.baseOf(r); err == nil && base != nil && base.live(t.now); base = t.state.baseOf(base) {
 			err = refusal(base)
 		}
-		switch {
-		case err != nil && r.live(t.now):
-			t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Person: by, Why: t.reasonFor(err)})
-		case err != nil && r.StateAt(t.now) == broker.StatePending:
-			t.addEvent(&event.RequestExpired{Request: r.ID, Why: t.reasonFor(err)})
+		if err != nil {
+			t.endRequest(r, by, t.reasonFor(err))
 		}
 	}
 }

@@ -52,7 +52,7 @@ func decide(s *State, c Command, recheck func(t *transition, by statement.Hash))
 		return Decided{}, err
 	}
 	t := &transition{state: s, chain: s.chain, now: max(s.now, c.At), rules: c.Rules, checks: c.Checks,
-		starts: c.Starts, recheck: recheck}
+		starts: c.Starts, recheck: recheck, isEnded: map[*Request]bool{}}
 	var out Outcome
 	var err error
 	switch c.Kind {
@@ -96,6 +96,9 @@ type transition struct {
 	checks broker.ProposerChecks
 	starts []event.StartCheck
 	events []event.Event
+
+	isEnded    map[*Request]bool     // by these events, which the state does not show yet
+	extensions map[string][]*Request // see extensionsOf
 
 	recheck func(t *transition, by statement.Hash) // decides requests and grants again under a new policy
 }
@@ -335,6 +338,11 @@ func (t *transition) tick(leader *StateAt) (Outcome, error) {
 // recordDue records what time alone has made of a request.
 func (t *transition) recordDue(r *Request) {
 	switch {
+	case t.isEnded[r]:
+	case r.Grant == nil && r.ScheduledEnd != 0 && t.now > r.ScheduledEnd:
+		// Hosts and older clients go by the signed expiry, and learn of an earlier end only if it has a reason.
+		why := t.reasonFor(broker.Refuse(broker.Expired, "window-over", r.ID, r.ScheduledEnd, r.Body.Role))
+		t.addEvent(&event.RequestExpired{Request: r.ID, Why: why})
 	case r.Grant == nil:
 		t.addEvent(&event.RequestExpired{Request: r.ID})
 	case t.now >= r.Grant.Until:
@@ -347,7 +355,7 @@ func (t *transition) recordDue(r *Request) {
 // startGrant checks a grant again whose window was requested for later, and starts or revokes it.
 func (t *transition) startGrant(r *Request) {
 	if err := t.checkStart(r); err != nil {
-		t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Why: t.reasonFor(err)})
+		t.revokeByPolicy(r, err, broker.ProposerChecks{})
 		return
 	}
 	if t.chain.Current().Roles[r.Body.Role].Hours != nil {
@@ -379,7 +387,7 @@ func (t *transition) checkStart(r *Request) error {
 func (t *transition) startWithinHours(judged event.StartCheck) {
 	r := t.state.requests[judged.Grant.Stem()]
 	if r == nil || r.Grant == nil || !r.Waiting || r.ClosedAt != 0 || t.now < r.Grant.From || t.now >= r.Grant.Until ||
-		t.checkStart(r) != nil {
+		t.isEnded[r] || t.checkStart(r) != nil {
 		return
 	}
 	role := t.chain.Current().Roles[r.Body.Role]
@@ -388,7 +396,7 @@ func (t *transition) startWithinHours(judged event.StartCheck) {
 		return
 	}
 	if err := t.checkHours(r.Body.Role, role); err != nil {
-		t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Why: t.reasonFor(err), Checks: t.checks})
+		t.revokeByPolicy(r, err, t.checks)
 		return
 	}
 	t.addEvent(&event.GrantStarted{Grant: r.Grant.ID, Checks: t.checks})

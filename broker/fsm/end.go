@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 
 	"pim-ssh/broker"
@@ -58,27 +59,44 @@ func (t *transition) endAccess(e statement.End, p statement.Proof) error {
 	return nil
 }
 
-// endExtensions ends what extends a grant that a person ended, and what extends that. Otherwise access that was taken
-// away or given back would return at the grant's old end. After an end by a policy or at a start this is not needed,
-// because those check each extension too.
+// endExtensions ends what extends a grant that was ended, and what extends that. Otherwise access that was taken
+// away or given back would return at the grant's old end.
 func (t *transition) endExtensions(of broker.GrantID, by statement.Person, reason func(broker.GrantID) broker.Reason) {
-	var extensions []broker.Stem
-	for stem := range t.state.open {
-		if broker.GrantID(t.state.requests[stem].Body.Extends) == of {
-			extensions = append(extensions, stem)
-		}
-	}
-	slices.Sort(extensions)
-	for _, stem := range extensions {
-		why := reason(of)
-		switch r := t.state.requests[stem]; {
-		case r.live(t.now):
-			t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Person: by, Why: why})
+	for _, r := range t.extensionsOf(of) {
+		t.endRequest(r, by, reason(of))
+		if r.live(t.now) {
 			t.endExtensions(r.Grant.ID, by, reason)
-		case r.StateAt(t.now) == broker.StatePending:
-			t.addEvent(&event.RequestExpired{Request: r.ID, Why: why})
 		}
 	}
+}
+
+// extensionsOf returns the open requests that extend a grant, sorted by ID. It searches the state only once, because a
+// revision asks about every grant.
+func (t *transition) extensionsOf(id broker.GrantID) []*Request {
+	if t.extensions == nil {
+		t.extensions = map[string][]*Request{}
+		for stem := range t.state.open {
+			r := t.state.requests[stem]
+			t.extensions[r.Body.Extends] = append(t.extensions[r.Body.Extends], r)
+		}
+	}
+	found := t.extensions[string(id)]
+	slices.SortFunc(found, func(a, b *Request) int { return cmp.Compare(a.ID, b.ID) })
+	return found
+}
+
+// endRequest ends a pending request or a live grant, unless this command has already ended it.
+func (t *transition) endRequest(r *Request, by statement.Person, why broker.Reason) {
+	switch {
+	case t.isEnded[r]:
+	case r.live(t.now):
+		t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Person: by, Why: why})
+	case r.StateAt(t.now) == broker.StatePending:
+		t.addEvent(&event.RequestExpired{Request: r.ID, Why: why})
+	default:
+		return // it has expired, which a Tick must still record
+	}
+	t.isEnded[r] = true
 }
 
 func (t *transition) withdraw(e statement.End, p statement.Proof) error {

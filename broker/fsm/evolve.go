@@ -268,11 +268,12 @@ func (s *State) addRequest(e *event.RequestFiled) {
 	signIn := s.signInOf(body.Head, e.Proof)
 	coded := s.chain.Current().As(signIn).RequestFactor(body) == policy.TOTP
 	r := &Request{
-		ID: e.Request, Index: e.Index, FiledAt: e.At, State: broker.StatePending,
+		ID: e.Request, Index: e.Index, FiledAt: e.At, State: broker.StatePending, Body: body,
 		Dossier:        broker.Dossier{Request: e.Proof},
 		ExtraApprovals: e.Checks.ExtraApprovals(), AskedWithCode: coded, SignIn: signIn.Among(nil),
 	}
 	s.updateSignInsEnd(r)
+	s.updateScheduledEnd(r)
 	s.loadRequest(r)
 	if s.awaitsBrokerChecks(r) {
 		s.changeRequest(e.Request.Stem(), s.updateWindowOver)

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"errors"
-	"maps"
 	"slices"
 
 	"pim-ssh/broker"
@@ -115,54 +114,6 @@ func (s *State) checkVoterListed(next policy.Chain) error {
 		return nil
 	}
 	return broker.Refuse(broker.Denied, "policy-without-voter", now)
-}
-
-// recheckRequests proves every live grant and every pending request again, under the policy just adopted. It checks the
-// hosts of pools again too.
-func (t *transition) recheckRequests(by statement.Hash) {
-	for _, stem := range slices.Sorted(maps.Keys(t.state.requests)) {
-		r := t.state.requests[stem]
-		switch {
-		case r.live(t.now):
-			t.recheckGrant(r)
-		case r.StateAt(t.now) == broker.StatePending:
-			t.recheckPending(r, by)
-		}
-	}
-	t.recheckPools()
-}
-
-// recheckGrant revokes a live grant that the policy no longer allows. A grant whose window the policy shortens lapses
-// earlier.
-func (t *transition) recheckGrant(r *Request) {
-	if _, err := broker.Prove(t.chain, r.Dossier); err != nil {
-		t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Why: t.reasonFor(err)})
-	}
-}
-
-// needsProposerChecks reports whether a role demands what only a proposer can check. The requester's code is not among
-// it: the state knows whether it came.
-func needsProposerChecks(role policy.Role) bool {
-	return len(role.Networks) > 0 || role.Hours != nil || role.Hook != nil || role.Factors.Approve == policy.TOTP
-}
-
-// recheckPending ends a pending request that the policy no longer allows, and opens one whose quorum it makes complete.
-// Where a role demands what only a proposer can check, nobody checked it under this policy: such a request opens with
-// its next decision, or must be made again.
-func (t *transition) recheckPending(r *Request, by statement.Hash) {
-	checked, err := broker.CheckDossier(t.chain, r.Dossier)
-	if err != nil && t.rules >= 8 { // like a grant, so that undoing the revision does not bring it back
-		t.addEvent(&event.RequestExpired{Request: r.ID, Why: t.reasonFor(err)})
-	}
-	if err != nil || needsProposerChecks(checked.Role) || checked.Missing() > 0 ||
-		!checked.HasExtra(r.ExtraApprovals, t.now) || t.now >= t.chain.Current().Expires {
-		return
-	}
-	before := len(t.events)
-	t.addEvent(&event.RequestApproved{Request: r.ID})
-	if err := t.openGrant(checked, r.Dossier, by); err != nil {
-		t.events = t.events[:before]
-	}
 }
 
 // RevisionAfter returns the revision that was in force after so many events.

@@ -33,6 +33,8 @@ type Request struct {
 	SignInsEnd       statement.Time      `json:"sign_ins_end,omitzero"` // see updateSignInsEnd
 	FormerUntil      statement.Time      `json:"former_until,omitzero"` // see recomputeGrant
 
+	ScheduledEnd statement.Time `json:"scheduled_end,omitzero"` // see updateScheduledEnd
+
 	Body      statement.Request `json:"-"` // what Dossier.Request says
 	approvals []approval        // in the order filed
 }
@@ -69,6 +71,21 @@ func (s *State) updateSignInsEnd(r *Request) {
 	}
 }
 
+// rulesExpiringScheduled are the first rules under which a scheduled request expires with its window.
+const rulesExpiringScheduled = 9
+
+// updateScheduledEnd notes when the window of a scheduled request would end, if that is before its signed expiry. An
+// approval after that would open the whole window at a time that nobody requested.
+func (s *State) updateScheduledEnd(r *Request) {
+	end := r.Body.At.Add(r.Body.Duration)
+	if s.Rules() >= rulesExpiringScheduled && r.Body.At != 0 && r.Body.Extends == "" && end < r.Body.Expires {
+		r.ScheduledEnd = end
+	}
+}
+
+// Deadline returns the time after which the request expires unanswered.
+func (r Request) Deadline() statement.Time { return cmp.Or(r.ScheduledEnd, r.Body.Expires) }
+
 // awaitsBrokerChecks reports whether brokers may demand more for a pending request than every host does.
 func (s *State) awaitsBrokerChecks(r *Request) bool {
 	return r.StateAt(s.now) == broker.StatePending &&
@@ -86,7 +103,7 @@ func (r Request) StateAt(now statement.Time) broker.RequestState {
 
 // expires returns from when on a pending request can no longer become a grant.
 func (r Request) expires() statement.Time {
-	return min(r.Body.Expires+1, cmp.Or(r.WindowOver, broker.Never), cmp.Or(r.SignInsEnd, broker.Never))
+	return min(r.Deadline()+1, cmp.Or(r.WindowOver, broker.Never), cmp.Or(r.SignInsEnd, broker.Never))
 }
 
 // lastMoment returns the last moment at which the request or its grant could matter.
@@ -267,7 +284,7 @@ func (s *State) requestKeyOf(r statement.Request, asker Signer) requestKey {
 	return key
 }
 
-// raiseRules puts rules into force. They may tell apart what people ask for in another way.
+// raiseRules puts rules into force. They may tell apart what people ask for in another way, and when it expires.
 func (s *State) raiseRules(rules int) {
 	s.cluster.Rules = rules
 	pending := slices.Collect(maps.Values(s.pending))
@@ -276,6 +293,9 @@ func (s *State) raiseRules(rules int) {
 		if r, held := s.requests[stem]; held {
 			s.pending[s.requestKeyOf(r.Body, r.Asker())] = stem
 		}
+	}
+	for stem := range s.open {
+		s.changeRequest(stem, s.updateScheduledEnd)
 	}
 }
 
@@ -310,10 +330,10 @@ func (t *transition) checkPending(r *Request) error {
 		if r.SignInsEnd == r.expires() && t.now >= r.SignInsEnd {
 			return broker.Refuse(broker.Expired, "sign-in-ends-first", r.ID, t.now, r.SignInsEnd)
 		}
-		if at := cmp.Or(r.WindowOver, r.ClosedAt); at != 0 && at <= r.Body.Expires {
+		if at := cmp.Or(r.WindowOver, r.ClosedAt); at != 0 && at <= r.Deadline() {
 			return broker.Refuse(broker.Expired, "request-over", r.ID, at)
 		}
-		return broker.Refuse(broker.Expired, "request-expired", r.ID, r.Body.Expires)
+		return broker.Refuse(broker.Expired, "request-expired", r.ID, r.Deadline())
 	default:
 		return broker.Refuse(broker.Conflict, "request-closed", r.ID, state)
 	}

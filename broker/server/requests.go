@@ -135,7 +135,7 @@ func (a personRead) requestView(r fsm.Request) api.RequestView {
 		ID: r.ID, Role: r.Body.Role, Scope: r.Body.Hosts, Labels: r.Body.Labels,
 		Person: r.Body.Person, State: r.StateAt(a.now),
 		Reason: r.Body.Reason,
-		Ticket: r.Body.Ticket, Duration: r.Body.Duration, FiledAt: r.FiledAt, ExpiresAt: r.Body.Expires,
+		Ticket: r.Body.Ticket, Duration: r.Body.Duration, FiledAt: r.FiledAt, ExpiresAt: r.Deadline(),
 		Decisions: decisions(r.Dossier), Dossier: r.Dossier, MoreApprovals: r.ExtraApprovals,
 		Budget: a.budget(r.Asker(), r.Body.Role),
 	}

@@ -240,7 +240,7 @@ func (w *modelState) moments(op *Op) []int64 {
 	edge(created - 61)
 	edge(created + 60)
 	for _, r := range w.requests {
-		edge(r.Expires)
+		edge(r.Deadline())
 		edge(r.Window().Until - 1)
 	}
 	slices.Sort(all)
@@ -299,6 +299,13 @@ func ended(r oracle.Request) broker.EndedHow {
 	return ""
 }
 
+// mayShowEnd reports whether an answer is right about how a request ended. A scheduled request that missed its window is
+// shown as revoked from the next Tick on, and the model has no Ticks.
+func mayShowEnd(r oracle.Request, op *Op) bool {
+	missedWindow := r.State == oracle.Pending && r.Deadline() < min(r.Expires, int64(op.Hi))
+	return op.Answer.ended == ended(r) || missedWindow && op.Answer.ended == broker.EndedByRevoke
+}
+
 // shows reports whether what somebody saw is what there is.
 func (w *modelState) shows(op *Op) bool {
 	r, filed := w.requests[op.About]
@@ -314,7 +321,7 @@ func (w *modelState) shows(op *Op) bool {
 		if r.State == oracle.RequestDenied { // to a host, that is the same
 			return op.Answer.ended == broker.EndedByWithdraw
 		}
-		return filed && ended(r) == op.Answer.ended
+		return filed && mayShowEnd(r, op)
 	case ActionStart:
 		return filed && r.State == oracle.Approved
 	default:
@@ -326,11 +333,11 @@ func (w *modelState) shows(op *Op) bool {
 func reads(r oracle.Request, op *Op) bool {
 	state := string(op.Answer.state) == string(r.State)
 	if r.State == oracle.Pending {
-		state = op.Answer.state == broker.StatePending && int64(op.Lo) <= r.Expires ||
-			op.Answer.state == broker.StateExpired && int64(op.Hi) > r.Expires
+		state = op.Answer.state == broker.StatePending && int64(op.Lo) <= r.Deadline() ||
+			op.Answer.state == broker.StateExpired && int64(op.Hi) > r.Deadline()
 	}
 	same := slices.EqualFunc(op.Answer.decisions, r.Decided, func(x statement.Person, y string) bool {
 		return string(x) == y
 	})
-	return state && same && op.Answer.ended == ended(r) && (op.Answer.grant != "") == (r.State == oracle.Approved)
+	return state && same && mayShowEnd(r, op) && (op.Answer.grant != "") == (r.State == oracle.Approved)
 }

@@ -72,6 +72,17 @@ func (h *tale) tooOld(resent bool, after statement.Time) {
 	h.see(ActionStart, a, result{})
 }
 
+// missed tells of a request for the first ten seconds after noon, which is shown as ended after some seconds.
+func (h *tale) missed(after statement.Time) {
+	a := h.ask("alice", "db-admin", "db1")
+	body := a.Body.(statement.Request)
+	body.At = noon
+	body.Duration = 10
+	a.Body = body
+	h.see(ActionHear, a, result{ended: broker.EndedByRevoke}).Hi = noon + after
+	h.see(ActionRead, a, result{state: broker.StateExpired, ended: broker.EndedByRevoke}).Hi = noon + after
+}
+
 func (h *tale) see(did Action, about *Op, seen result) *Op {
 	return h.add(&Op{Action: did, About: about.About, Person: "frank", Answer: seen})
 }
@@ -91,6 +102,8 @@ func TestModelAcceptsOnlyWhatTheRulesAllow(t *testing.T) {
 			h.end("dave", a, statement.Revoke)
 			h.see(ActionHear, a, result{ended: broker.EndedByRevoke})
 		}, true},
+		"a scheduled request ends after its window": {func(h *tale) { h.missed(11) }, true},
+		"a scheduled request does not end earlier":  {func(h *tale) { h.missed(10) }, false},
 		"nobody approves their own": {func(h *tale) {
 			h.decide("bob", h.ask("bob", "root", "db1"), statement.Approve, false)
 		}, false},

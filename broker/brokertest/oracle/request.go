@@ -31,6 +31,7 @@ type Terms struct {
 	Hosts                          []string
 	Created, At, Expires, Duration int64
 	Reason, Ticket                 string
+	IsExtension                    bool
 	Revision                       int // of the policy that the requester had
 }
 
@@ -82,13 +83,14 @@ type Request struct {
 	GrantEnded   State // "" while the grant has not ended
 	Closed       int64 // when nothing more could happen; 0: not yet
 	Certificates int
+	Rules        int // in force; whoever raises them sets this
 }
 
 // TermsOf returns the terms of a signed request.
 func TermsOf(r statement.Request) Terms {
 	return Terms{Person: string(r.Person), Role: string(r.Role), Hosts: names(r.Hosts), Created: int64(r.Created),
 		At: int64(r.At), Expires: int64(r.Expires), Duration: int64(r.Duration), Reason: r.Reason, Ticket: r.Ticket,
-		Revision: int(r.Policy.Revision)}
+		IsExtension: r.Extends != "", Revision: int(r.Policy.Revision)}
 }
 
 // ApprovalOf returns the approval of a signed decision.
@@ -113,7 +115,18 @@ func (r Request) Window() (all Window) {
 }
 
 // IsPending reports whether the request may still be decided.
-func (r Request) IsPending(now int64) bool { return r.State == Pending && now <= r.Expires }
+func (r Request) IsPending(now int64) bool { return r.State == Pending && now <= r.Deadline() }
+
+// rulesExpiringScheduled are the first rules under which a scheduled request expires with its window.
+const rulesExpiringScheduled = 9
+
+// Deadline returns the last moment at which the request may be decided.
+func (r Request) Deadline() int64 {
+	if r.Rules < rulesExpiringScheduled || r.At == 0 || r.IsExtension {
+		return r.Expires
+	}
+	return min(r.Expires, r.At+r.Duration)
+}
 
 // Live reports whether the grant gives access now or later.
 func (r Request) Live(now int64) bool {

@@ -19,7 +19,7 @@ func (p Policies) File(a Terms, others []Request, now int64, rules int) (Request
 	for _, r := range others {
 		why.when(r.IsPending(now) && r.requestsTheSame(a, rules), Conflict)
 	}
-	r := Request{Terms: a, State: Pending}
+	r := Request{Terms: a, State: Pending, Rules: rules}
 	if _, full := policy.quorumComplete(r); full {
 		r = p.open(r, now, &why)
 	}
@@ -96,7 +96,7 @@ func (p Policies) mayDecide(r Request, person string, created, now int64) (why r
 
 // checkPending refuses to decide or withdraw a request that is not pending.
 func (r Request) checkPending(now int64) (why refusals) {
-	why.when(r.State == RequestExpired || r.State == Pending && now > r.Expires, Expired)
+	why.when(r.State == RequestExpired || r.State == Pending && now > r.Deadline(), Expired)
 	why.when(r.State != Pending && r.State != RequestExpired, Conflict)
 	return why
 }
@@ -192,7 +192,7 @@ func (p Policies) Adopted(r Request, now int64, rules int) Request {
 // Due returns a request after time alone has ended it or its grant.
 func (r Request) Due(now int64) (Request, bool) {
 	switch {
-	case r.State == Pending && now > r.Expires:
+	case r.State == Pending && now > r.Deadline():
 		r.State, r.Closed = RequestExpired, now
 	case r.State == Approved && r.GrantEnded == "" && now >= r.Window().Until:
 		r.GrantEnded, r.Closed = Lapsed, now

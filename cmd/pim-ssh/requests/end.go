@@ -66,12 +66,13 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id string, f
 			return err
 		}
 	}
+	hadOrphans, notStopped := stopOrphans(ctx, c, how, related, flags.reason)
 	grants := grantsToEnd(stem, mustBeGrant, related, c.Clock())
-	out, err := submitEnds(ctx, c, statement.End{How: how, Reason: flags.reason}, grants, timeout > 0 && !flags.mustSign)
+	out, err := submitEnds(ctx, c, statement.End{How: how, Reason: flags.reason}, grants, hadOrphans || timeout > 0 && !flags.mustSign)
 	if err != nil {
-		return explainFailedEnd(ctx, c, how, out.Grant.Stem(), err)
+		return cmp.Or(notStopped, explainFailedEnd(ctx, c, how, out.Grant.Stem(), err))
 	}
-	err = reportEnd(ctx, c, how, out, grants, timeout, flags)
+	err = cmp.Or(notStopped, reportEnd(ctx, c, how, out, grants, timeout, flags))
 	if err == nil && unread != nil && timeout > 0 {
 		return unconfirmedError(how, out.Grant, timeout, requestview.Confirmation{Warning: unread.Error()})
 	}

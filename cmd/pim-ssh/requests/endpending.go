@@ -57,6 +57,29 @@ func stopIfPending(ctx context.Context, c *cli.Connection, stem broker.Stem, fla
 	return true, nil
 }
 
+// stopOrphans ends the pending extensions of grants that are over. Before rules 9, brokers leave them pending when the
+// policy ends a grant.
+func stopOrphans(ctx context.Context, c *cli.Connection, how statement.How, related Related, reason string) (hadAny bool, err error) {
+	for _, r := range related.Open(c.Clock()).firsts() {
+		switch {
+		case r.Grant != nil || r.Extends == "":
+			continue
+		case c.Owns(r):
+			_, err = c.End(ctx, statement.End{How: statement.Withdraw, Request: string(r.ID()), Reason: reason})
+		case how == statement.Revoke:
+			_, err = c.Decide(ctx, r, statement.Decision{Verdict: statement.Deny, Reason: reason})
+		default:
+			continue
+		}
+		if err != nil {
+			return false, explainFailedDenial(c, r, err)
+		}
+		c.Term.Info("ended the pending extension %s", currentID(r))
+		hadAny = true
+	}
+	return hadAny, nil
+}
+
 func findIfPending(ctx context.Context, c *cli.Connection, stem broker.Stem) (r client.Request, isPending bool) {
 	r, err := c.Find(ctx, string(stem.Request()))
 	return r, err == nil && r.State(c.Clock()) == api.Pending

@@ -249,6 +249,11 @@ func submitRequest(ctx context.Context, c *cli.Connection, body statement.Reques
 	if err != nil {
 		return err
 	}
+	if r.At != 0 && c.JSON() { // only the brokers know whether it expires with its window
+		if filed, err := c.Find(ctx, string(r.ID())); err == nil {
+			r.Expires = filed.Expires
+		}
+	}
 	if err := printRequest(c, r); err != nil {
 		return err
 	}

@@ -71,7 +71,7 @@ func accessFields(ctx context.Context, c *cli.Connection, r client.Request, reco
 		{Label: "gives", Verbatim: true, Lines: policyfile.Gives(role), Tone: RoleTone(role)},
 		{Label: "recorded", Weight: recorded, Lines: cli.NonEmpty(policyfile.Recorded(role.Record))},
 		{Label: "for", Weight: term.Background, Minor: r.Duration <= role.Longest, Lines: []string{durationText(r, role)}},
-		{Label: "from", Lines: startText(c, r)},
+		{Label: "from", Lines: startText(c, r, role)},
 		{Label: "extends", Lines: extendsText(r)},
 	}
 }
@@ -112,12 +112,21 @@ func durationText(r client.Request, role policy.Role) string {
 	return cli.Duration(r.Duration)
 }
 
-// startText says when a request for later would start; nothing for a request that starts at once.
-func startText(c *cli.Connection, r client.Request) []string {
+// startText says when a request for later would start and end; nothing for a request that starts at once.
+func startText(c *cli.Connection, r client.Request, role policy.Role) []string {
 	if r.At == 0 {
 		return nil
 	}
-	return []string{c.Instant(r.At) + ", if still allowed then"}
+	now := c.Clock()
+	requested := c.Instant(r.At)
+	end := "if granted now, it ends by " + c.Instant(max(r.At, now).Add(min(r.Duration, role.Longest)))
+	switch isPending := r.State(now) == api.Pending; {
+	case isPending && r.At >= now:
+		return []string{requested + ", if still allowed then", end}
+	case isPending:
+		return []string{"when granted, not " + requested + " as requested", end}
+	}
+	return []string{requested + " was requested"}
 }
 
 // extendsText names the grant whose sessions go on under this one.

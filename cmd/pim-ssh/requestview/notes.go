@@ -16,8 +16,12 @@ func Notes(r client.Request, now statement.Time, span func(statement.Seconds) st
 	if r.Extends != "" {
 		notes = append(notes, "extension")
 	}
-	if r.At > now && r.State(now) == api.Pending {
+	switch {
+	case r.At == 0 || r.State(now) != api.Pending:
+	case r.At > now:
 		notes = append(notes, "starts in "+span(r.At.Sub(now)))
+	default:
+		notes = append(notes, "requested start has passed")
 	}
 	var risks []string
 	if r.View.First {

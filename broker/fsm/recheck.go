@@ -1,0 +1,86 @@
+package fsm
+
+import (
+	"maps"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// recheckRequests proves every live grant and every pending request again, under the policy just adopted. It checks the
+// hosts of pools again too.
+func (t *transition) recheckRequests(by statement.Hash) {
+	stems := slices.Sorted(maps.Keys(t.state.requests))
+	if t.rules >= rulesEndingExtensions { // a grant must end before the same revision can open its extension
+		slices.SortFunc(stems, func(a, b broker.Stem) int { return compareFiled(*t.state.requests[a], *t.state.requests[b]) })
+	}
+	for _, stem := range stems {
+		r := t.state.requests[stem]
+		switch {
+		case t.isEnded[r]:
+		case r.live(t.now):
+			t.recheckGrant(r)
+		case r.StateAt(t.now) == broker.StatePending:
+			t.recheckPending(r, by)
+		}
+	}
+	t.recheckPools()
+}
+
+// recheckGrant revokes a live grant that the policy no longer allows. A grant whose window the policy shortens lapses
+// earlier, and a pending extension ends if it would no longer follow without a gap.
+func (t *transition) recheckGrant(r *Request) {
+	g, err := broker.Prove(t.chain, r.Dossier)
+	if err != nil {
+		t.revokeByPolicy(r, err, broker.ProposerChecks{})
+		return
+	}
+	for _, next := range t.extensionsOf(g.ID) {
+		if t.rules >= rulesEndingExtensions && next.Grant == nil && next.Body.At > g.Until {
+			t.endRequest(next, "", t.reasonFor(broker.Refuse(broker.Invalid, "extension-with-gap", g.ID, g.Until, g.Role)))
+		}
+	}
+}
+
+// rulesEndingExtensions are the first rules under which extensions also end with a grant that the policy ends.
+const rulesEndingExtensions = 9
+
+// revokeByPolicy revokes a grant that a revision, or the check at its start, does not allow.
+func (t *transition) revokeByPolicy(r *Request, cause error, checks broker.ProposerChecks) {
+	t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Why: t.reasonFor(cause), Checks: checks})
+	if t.rules < rulesEndingExtensions {
+		return
+	}
+	t.isEnded[r] = true
+	t.endExtensions(r.Grant.ID, "", func(of broker.GrantID) broker.Reason {
+		return t.reasonFor(broker.Refuse(broker.Conflict, "grant-ended-before", of, broker.PhaseRevoked))
+	})
+}
+
+// needsProposerChecks reports whether a role demands what only a proposer can check. The requester's code is not among
+// it: the state knows whether it came.
+func needsProposerChecks(role policy.Role) bool {
+	return len(role.Networks) > 0 || role.Hours != nil || role.Hook != nil || role.Factors.Approve == policy.TOTP
+}
+
+// recheckPending ends a pending request that the policy no longer allows, and opens one whose quorum it makes complete.
+// Where a role demands what only a proposer can check, nobody checked it under this policy: such a request opens with
+// its next decision, or must be made again.
+func (t *transition) recheckPending(r *Request, by statement.Hash) {
+	checked, err := broker.CheckDossier(t.chain, r.Dossier)
+	if err != nil && t.rules >= 8 { // like a grant, so that undoing the revision does not bring it back
+		t.addEvent(&event.RequestExpired{Request: r.ID, Why: t.reasonFor(err)})
+	}
+	if err != nil || needsProposerChecks(checked.Role) || checked.Missing() > 0 ||
+		!checked.HasExtra(r.ExtraApprovals, t.now) || t.now >= t.chain.Current().Expires {
+		return
+	}
+	before := len(t.events)
+	t.addEvent(&event.RequestApproved{Request: r.ID})
+	if err := t.openGrant(checked, r.Dossier, by); err != nil {
+		t.events = t.events[:before]
+	}
+}
