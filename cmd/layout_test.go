@@ -97,7 +97,7 @@ var testSupport = []string{"pam/hosttest", "pam/agent/agenttest", "broker/broker
 	"pam/module/pamtest", "pam/uplink/uplinktest", "packaging/lab",
 	"packaging/lab/labtest", "packaging/lab/forger", "broker/idtoken/issuer/issuertest", "packaging/browser/browsertest",
 	"broker/brokertest/seeded", "broker/brokertest/generate", "broker/brokertest/differential",
-	"broker/brokertest/fleet", "broker/brokertest/logtest", "broker/brokertest/proxytest",
+	"broker/brokertest/fleet", "broker/brokertest/logtest", "broker/brokertest/proxytest", "broker/brokertest/topictest",
 	"pam/hosttest/mounttest", "broker/brokertest/model",
 	"pam/hosttest/lyingbrokers", "pam/hosttest/ostest", "broker/brokertest/soak", "cmd/internal/hinttest"}
 

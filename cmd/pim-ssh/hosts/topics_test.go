@@ -1,0 +1,21 @@
+package hosts
+
+import (
+	"testing"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/topictest"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+func TestTopicsOfAPoolsJoinCode(t *testing.T) {
+	var line invite.Line
+	key, err := statement.KeyOfPublic(line.ProvisioningKey().Public())
+	if err != nil {
+		t.Fatal(err)
+	}
+	topictest.Compare(brokertest.NewWithPools(t, nil).Deployment, func(c policy.Chain) any { return wasEverListed(c, line) },
+		topictest.Pool("app", func(p *policy.Pool) { p.Keys = []statement.Key{key} }))
+}
