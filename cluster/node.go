@@ -54,8 +54,9 @@ type Node struct {
 	room         room
 	distrusted   map[statement.BrokerName]bool // who sent events that were not the leader's; raft's one goroutine's
 	closing      chan struct{}
-	handOverSoon signal      // tells watchLeadership to hand over
-	announcement *time.Timer // calls announceCommit; each commit of a proposal restarts it
+	handOverSoon signal        // tells watchLeadership to hand over
+	adopting     chan struct{} // full while a policy revision is being proposed
+	announcement *time.Timer   // calls announceCommit; each commit of a proposal restarts it
 	background   sync.WaitGroup
 	closers      []func() error // in the order to close
 
@@ -107,7 +108,7 @@ func Open(config Config) (*Node, error) {
 		distrusted: map[statement.BrokerName]bool{}, closing: make(chan struct{}),
 		caughtUp: map[transport.Seat]uint64{}, reserve: kept,
 		closers:      []func() error{store.Close, log.Close, kept.Close},
-		handOverSoon: make(chan struct{}, 1)}
+		handOverSoon: make(chan struct{}, 1), adopting: make(chan struct{}, 1)}
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	go func() { defer close(stopped); node.machine.storeEvents(stop) }()
 	node.closers = slices.Insert(node.closers, 0, func() error { close(stop); <-stopped; return nil })

@@ -24,6 +24,14 @@ const handOverEvery = 5 * time.Second
 // A command that would change nothing (a repeated statement, or one of an unknown signer) is answered from committed
 // state and never becomes a raft entry. So only members of the deployment can fill the log.
 func (n *Node) Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, error) {
+	if command.Kind == fsm.AdoptPolicy { // one at a time, so that the preview finds the loser of a race
+		select {
+		case n.adopting <- struct{}{}:
+			defer func() { <-n.adopting }()
+		case <-ctx.Done():
+			return fsm.Outcome{}, unavailable(ctx.Err())
+		}
+	}
 	return n.propose(ctx, command, n.ReadLinearizableAsLeader)
 }
 
@@ -61,7 +69,8 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 	if err != nil {
 		return fsm.Outcome{}, err
 	}
-	if !changes {
+	// Rules before 9 would stop granting if the revision that lost a race reached the log.
+	if !changes || errors.Is(idle.err, fsm.ErrLostRace) {
 		return idle.outcome, idle.err
 	}
 	if err := n.checkRoom(urgency); err != nil {

@@ -30,8 +30,9 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 		d.announcePolicy(e)
 	case *event.PolicyForked:
 		d.Contested = true
-		d.occurred(policy.PolicyContested, Alert{Next: "pim-ssh policy sign policy.yaml"},
-			"stewards signed two different policies as revision %d: no access is granted until they sign the next revision", e.Revision)
+		d.occurred(policy.PolicyContested, Alert{Next: "pim-ssh doctor"},
+			"stewards signed two different policies as revision %d: brokers grant nothing until the next revision, and "+
+				"hosts that saw both refuse grants until root resolves the fork", e.Revision)
 	case *event.BrokerAdded, *event.BrokerRemoved, *event.RulesRaised, *event.EpochBegun, *event.RecordArchived:
 		d.occurred(policy.ClusterChange, by("pim-ssh cluster status"), "%s", row.Sentence())
 	case *event.DiskFilling:

@@ -56,6 +56,9 @@ type Cluster struct {
 	Epoch      uint64               `json:"epoch"`           // 0: there was no restore
 	Events     uint64               `json:"events"`          // how many there are
 	Brokers    []BrokerView         `json:"brokers"`
+
+	// The policy revision that was signed twice, if the brokers grant nothing until the next one.
+	Forked uint64 `json:"forked,omitzero" since:"9"`
 }
 
 // BrokerView is one broker as the answering one sees it. What follows Reachable is the broker's own word.

@@ -149,8 +149,8 @@ type PolicyAnnounced struct {
 	Stewards []statement.Person `json:"stewards,omitempty"`
 }
 
-// PolicyForked: the stewards signed two policies with the same number. Nothing is granted until a later revision is
-// adopted.
+// PolicyForked: the stewards signed two policies with the same number. Brokers grant nothing until a later revision is
+// adopted. Only rules before 9 record it.
 type PolicyForked struct {
 	Header   `json:",embed"`
 	Revision uint64          `json:"revision"`

@@ -191,10 +191,7 @@ func TestAddingAMemberAgainChangesNothing(t *testing.T) {
 // get one.
 func TestTheClusterCanChangeUnderAnExpiredOrForkedPolicy(t *testing.T) {
 	dep := newFourBrokers(t)
-	one := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7200 }))
-	two := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 3000 }))
-	dep.accept(one)
-	dep.refuse(broker.Conflict, two)
+	dep.signFork()
 	dep.accept(dep.signBrokerAdded("dave", "b2", disk("x"), false))
 	dep.now = startTime.Add(91 * statement.Day)
 	dep.refuse(broker.Denied, dep.signRequest("alice", "web-deploy", "web1"))

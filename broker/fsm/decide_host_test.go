@@ -250,8 +250,8 @@ func TestARepeatedPolicyGetsItsFirstOutcome(t *testing.T) {
 	}
 }
 
-func TestAForkStopsGrantingUntilTheNextRevision(t *testing.T) {
-	dep := newDeployment(t)
+func TestUnderOlderRulesAForkStopsGrantingUntilTheNextRevision(t *testing.T) {
+	dep := newDeploymentUnder(t, rulesRefusingRaces-1)
 	one := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7200 }))
 	two := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7201 }))
 	dep.accept(one)

@@ -119,15 +119,6 @@ func TestRefusedRequests(t *testing.T) {
 	}
 }
 
-// signFork has two policies with one number signed and filed.
-func (dep *deployment) signFork() {
-	dep.t.Helper()
-	one := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7200 }))
-	two := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7201 }))
-	dep.accept(one)
-	dep.refuse(broker.Conflict, two)
-}
-
 // decisionOnRoot files a decision on alice's request for root on db1, which needs two.
 func decisionOnRoot(file func(dep *deployment,
 	request statement.Proof) statement.Proof) func(dep *deployment) statement.Proof {

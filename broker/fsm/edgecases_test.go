@@ -57,7 +57,7 @@ func TestOperatorsAndStewardsMayRevoke(t *testing.T) {
 }
 
 func TestOnlyAForkOfTheNewestRevisionStopsGranting(t *testing.T) {
-	dep := newDeployment(t)
+	dep := newDeploymentUnder(t, rulesRefusingRaces-1)
 	var twos []statement.Proof
 	for _, longest := range []statement.Seconds{7200, 7201, 7202, 7203} {
 		twos = append(twos, dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = longest })))

@@ -30,7 +30,7 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 	}
 	var fork *policy.Fork
 	if errors.As(err, &fork) {
-		return t.recordFork(fork, p)
+		return t.refuseSecondRevision(fork, p)
 	}
 	if t.rules >= 6 && errors.Is(err, policy.ErrUnsigned) {
 		return t.propose(p, err)
@@ -93,10 +93,21 @@ func policyRefusal(err error) error {
 	}
 }
 
-// recordFork records that stewards signed two policies with the newest number. A fork of an older revision was settled
-// when a later one was adopted.
-func (t *transition) recordFork(fork *policy.Fork, p statement.Proof) (Outcome, error) {
-	refusal := broker.Refuse(broker.Conflict, "policy-forked", fork)
+// ErrLostRace is the cause of the refusal of a revision whose number another one has taken.
+var ErrLostRace = errors.New("someone else changed the policy first")
+
+// rulesRefusingRaces are the first rules under which a second revision with the same number is only refused.
+const rulesRefusingRaces = 9
+
+// refuseSecondRevision refuses a revision whose number is taken, usually because another steward was faster. It stays
+// out of the audit log, because a host that is shown both revisions stops granting.
+//
+// Older rules record it, if it has the newest number, and grant nothing until the next revision.
+func (t *transition) refuseSecondRevision(fork *policy.Fork, p statement.Proof) (Outcome, error) {
+	refusal := broker.Refuse(broker.Conflict, "policy-forked", ErrLostRace)
+	if t.rules >= rulesRefusingRaces {
+		return Outcome{}, refusal
+	}
 	if first, seen := t.state.outcomes[p.Hash()]; seen {
 		return first.Outcome, refusal
 	}
@@ -106,6 +117,9 @@ func (t *transition) recordFork(fork *policy.Fork, p statement.Proof) (Outcome, 
 	}
 	return outcomeOf(p.Hash(), t.events), refusal
 }
+
+// Forked returns the revision whose fork keeps the brokers from granting, or 0. See refuseSecondRevision.
+func (s *State) Forked() uint64 { return s.forked }
 
 // checkVoterListed refuses a policy that lists none of the brokers that vote: no decision would be possible after it.
 func (s *State) checkVoterListed(next policy.Chain) error {

@@ -138,7 +138,8 @@ func TestAProposalThatEndedCannotBeFiledAgain(t *testing.T) {
 }
 
 func TestAnotherRevisionOvertakesAProposal(t *testing.T) {
-	dep := newDeploymentWithStewards(t, 2)
+	dep := newDeploymentUnder(t, rulesRefusingRaces-1) // which record a fork
+	dep.accept(dep.signRevision(threeStewards(2)))
 	slow := dep.draftRenewed(30)
 	dep.accept(signPolicy(t, slow, "dave"))
 	dep.fileFor(signPolicy(t, dep.draftRenewed(31), "frank", "gwen"), "PolicyAdopted")

@@ -22,10 +22,7 @@ func TestAScheduledGrantIsCheckedAgainAtItsStart(t *testing.T) {
 			dep.accept(signPolicy(dep.t, doc, "dave"))
 		}, []broker.EventKind{"GrantRevoked"}},
 		"the policy was signed twice": {func(dep *deployment, _ statement.Proof) {
-			one, other := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 1800 })),
-				dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 1801 }))
-			dep.accept(one)
-			dep.refuse(broker.Conflict, other)
+			dep.signFork()
 		}, []broker.EventKind{"GrantRevoked"}},
 		"it was returned": {func(dep *deployment, p statement.Proof) {
 			dep.accept(dep.signEnd("alice", statement.Return, p))

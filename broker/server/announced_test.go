@@ -66,7 +66,7 @@ func (s *testBroker) checkOldBuildsGetNoAnnouncement(t *testing.T, rescue statem
 	s.must(s.server.cluster.ReadLinearizable(t.Context(), func(state *fsm.State) {
 		for rules, announced := range map[int]bool{4: false, 5: true} {
 			host := &hostReader{host: "db1", now: s.server.now, knownRules: rules}
-			frames := host.openingFrames(state, 0, nil)
+			frames := host.openingFrames(state, 0)
 			event, err := host.frames(state, []event.Event{&event.PolicyAnnounced{Revision: 3, Proof: rescue}})
 			if is := len(frames) == 3; is != announced || err != nil || len(event) == 1 != announced {
 				t.Errorf("a host that knows rules %d gets %d frames at first, and %d later: %v", rules,

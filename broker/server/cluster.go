@@ -81,11 +81,12 @@ type clusterState struct {
 	events   uint64
 	members  []fsm.Member
 	removals []fsm.RemovedDisk
+	forked   uint64
 }
 
 func clusterStateOf(state *fsm.State) clusterState {
 	return clusterState{state.Chain(), state.Rules(), state.Epoch().Number, state.Index(), state.Members(),
-		state.RemovedDisks()}
+		state.RemovedDisks(), state.Forked()}
 }
 
 // clusterStatus answers operators, auditors and stewards with the status of all brokers.
@@ -105,7 +106,7 @@ func (s *Server) clusterStatus(_ http.ResponseWriter, r *http.Request) (any, err
 	}
 	self := s.ownStatus()
 	answer := api.Cluster{AnsweredBy: self.Name, Leader: s.leader(r.Context(), self.Name, all.chain), Rules: all.rules,
-		Epoch: all.epoch, Events: all.events, Brokers: all.brokerViews(s.member.Seats())}
+		Epoch: all.epoch, Events: all.events, Forked: all.forked, Brokers: all.brokerViews(s.member.Seats())}
 	s.askAll(r.Context(), all, self, answer.Brokers)
 	if r.URL.Query().Has("links") {
 		s.askForLinks(r.Context(), all.chain.Current(), answer)

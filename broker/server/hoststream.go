@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"sync"
 
@@ -94,10 +93,13 @@ func (s *lastSeen) since(oldest statement.Time) (hosts int) {
 
 // openingFrames returns the policies that the host may lack, and every dossier of this host whose window is not over.
 // Ended ones are included: a host that lost its disk must learn what was ended.
-func (h *hostReader) openingFrames(state *fsm.State, seen uint64, forks []statement.Proof) []api.Frame {
+func (h *hostReader) openingFrames(state *fsm.State, seen uint64) []api.Frame {
 	frames := []api.Frame{}
-	known := cmp.Or(state.Chain().RevisionOf(h.newest), state.RevisionAfter(seen))
-	for _, proof := range append(state.Chain().Packed(known), forks...) {
+	known := state.Chain().RevisionOf(h.newest) // 0 for a host on another branch, which then sees the fork
+	if h.newest.IsZero() {                      // hosts up to 0.4.0 do not name their revision
+		known = state.RevisionAfter(seen)
+	}
+	for _, proof := range state.Chain().Packed(known) {
 		frames = append(frames, api.Frame{Policy: &proof})
 	}
 	if h.removal != nil {
@@ -186,8 +188,7 @@ func (h *hostReader) frames(state *fsm.State, events []event.Event) ([]api.Frame
 // state.
 func audienceOf(ev event.Event) audience {
 	switch e := ev.(type) {
-	case *event.PolicyAdopted, *event.PolicyAnnounced, *event.PolicyForked, *event.EpochBegun,
-		*event.KeysBlocked, *event.KeysUnblocked:
+	case *event.PolicyAdopted, *event.PolicyAnnounced, *event.EpochBegun, *event.KeysBlocked, *event.KeysUnblocked:
 		return audience{all: true}
 	case *event.HostRemoved:
 		return audience{hosts: []statement.HostName{e.Host}}
@@ -230,8 +231,6 @@ func (h *hostReader) frame(state *fsm.State, ev event.Event) (api.Frame, bool) {
 		return api.Frame{Policy: &e.Proof}, true
 	case *event.PolicyAnnounced:
 		return api.Frame{Announced: &e.Proof}, h.knownRules >= 5
-	case *event.PolicyForked:
-		return api.Frame{Policy: &e.Proof}, true
 	case *event.EpochBegun:
 		return api.Frame{Restore: &e.Proof}, true
 	case *event.HostRemoved:

@@ -44,7 +44,7 @@ func (p *personReader) checkAccess(state *fsm.State) error {
 }
 
 // openingFrames returns none: a person's stream starts with the first event.
-func (p *personReader) openingFrames(*fsm.State, uint64, []statement.Proof) []api.Frame { return nil }
+func (p *personReader) openingFrames(*fsm.State, uint64) []api.Frame { return nil }
 
 // canResume is always true: a person's stream is the events.
 func (p *personReader) canResume(uint64) bool { return true }

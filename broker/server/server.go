@@ -151,7 +151,6 @@ type Server struct {
 	lastSeen     lastSeen
 	history      *history.History
 	deliveries   func() api.Deliveries
-	policies     policyLog
 	blocks       blockLog
 	pieces       *recordingstore.Cluster
 	mailboxes    *mailbox.Store

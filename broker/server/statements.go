@@ -265,7 +265,7 @@ func checkReviewable(state *fsm.State, body statement.Body, signer fsm.Signer, n
 }
 
 // policyKeys returns the keys of stewards and custodians, in the newest revision and in the one before. The latter
-// signed the newest: they file it again when an answer was lost, and they may have signed a fork of it.
+// signed the newest: they file it again when an answer was lost, and one of them may have lost a race for its number.
 func policyKeys(chain policy.Chain) []statement.Key {
 	var keys []statement.Key
 	for _, doc := range []*policy.Document{chain.Current(), chain.Until(chain.Ref().Revision - 1).Current()} {

@@ -106,8 +106,8 @@ type streamReader interface {
 	// checkAccess refuses a reader that may not read by this state. It is called before every batch.
 	checkAccess(*fsm.State) error
 	// openingFrames returns the first frames of a stream that does not replay all events: what a reader needs that
-	// has seen so many events, and has missed these forks of the policy.
-	openingFrames(state *fsm.State, seen uint64, forks []statement.Proof) []api.Frame
+	// has seen so many events.
+	openingFrames(state *fsm.State, seen uint64) []api.Frame
 	// canResume reports whether a reader that missed so many events gets them one by one, without openingFrames.
 	canResume(events uint64) bool
 	// resumingFrames returns the first frames of a stream that starts without openingFrames.
@@ -216,7 +216,6 @@ type stream struct {
 // authorise checks that the reader may read, and finds out where the stream begins and with which frames. Until it
 // returns nothing is sent, so the caller can answer with its error.
 func (st *stream) authorise(ctx context.Context, after uint64, given bool) (opening []api.Frame, err error) {
-	far := uint64(0) // how many events there are, when the reader missed too many of them
 	// A person's stream leaves archived events out; a host that missed some gets all that is live.
 	first := st.server.cluster.First()
 	_, isPerson := st.reader.(*personReader)
@@ -227,41 +226,23 @@ func (st *stream) authorise(ctx context.Context, after uint64, given bool) (open
 		}
 		switch have := state.Index(); {
 		case !given || after >= have:
-			opening = st.openAt(state, have, 0, nil)
+			opening = st.openAt(state, 0)
 		case st.reader.canResume(have-after-1) && (after+1 >= first || isPerson):
 			st.next, opening = max(after+1, first), st.reader.resumingFrames(state)
 		default:
-			far = have
+			opening = st.openAt(state, after+1)
 		}
-		return nil
-	})
-	if err != nil || far == 0 {
-		return opening, err
-	}
-	forks, near, err := st.server.policies.between(st.server.cluster.Events, first, after+1, far)
-	if err != nil {
-		return nil, err
-	}
-	var seen uint64
-	if near {
-		seen = after + 1
-	}
-	err = st.server.readState(ctx, func(state *fsm.State) error {
-		if err := st.reader.checkAccess(state); err != nil {
-			return err
-		}
-		opening = st.openAt(state, far, seen, forks) // newer events follow one by one
 		return nil
 	})
 	return opening, err
 }
 
-// openAt returns the opening frames of a stream that goes on from event next. Without any, the stream starts with the
+// openAt returns the opening frames of a stream that continues after the state. Without any, the stream starts with the
 // first event that this broker holds.
-func (st *stream) openAt(state *fsm.State, next uint64, seen uint64, forks []statement.Proof) []api.Frame {
-	opening := st.reader.openingFrames(state, seen, forks)
+func (st *stream) openAt(state *fsm.State, seen uint64) []api.Frame {
+	opening := st.reader.openingFrames(state, seen)
 	if opening != nil {
-		st.next = next
+		st.next = state.Index()
 	}
 	return opening
 }

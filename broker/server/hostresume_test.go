@@ -1,15 +1,12 @@
 package server
 
 import (
-	"errors"
-	"fmt"
 	"maps"
 	"testing"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -142,61 +139,5 @@ func TestHostLearnsTheSameAfterADisconnect(t *testing.T) {
 	}
 	if len(received) != int(reached)+1 || anew == 0 {
 		t.Errorf("%d indexes of %d, %d policies that are not in the log", len(received), reached+1, anew)
-	}
-}
-
-// TestPolicyLogReadsEachEventOnce asks for many ranges of one log.
-func TestPolicyLogReadsEachEventOnce(t *testing.T) {
-	s := newTestBroker(t, nil, nil)
-	for i := range 3 {
-		rival := s.deployment.SignPolicy(s.deployment.NextPolicy(withPeople(s, 1)), "dave")
-		s.removeKey("mallory", statement.Key(fmt.Sprint("none of hers: ", i)))
-		if _, err := s.clientOf("").Submit(t.Context(), rival); broker.KindOf(err) != broker.Conflict {
-			t.Fatalf("a fork: %v", err)
-		}
-		s.revise(withPeople(s, 0)) // which settles it
-		s.addUnrelatedEvents(10)
-	}
-	total, counted, want := s.events(), uint64(0), map[uint64]statement.Hash{}
-	for index := range total {
-		if forked, is := s.event(index).(*event.PolicyForked); is {
-			want[index] = forked.Proof.Hash()
-		}
-	}
-	read := func(index uint64, limit int) ([][]byte, <-chan struct{}, error) {
-		leaves, grown, err := s.node.Events(index, min(limit, 7))
-		counted += uint64(len(leaves))
-		return leaves, grown, err
-	}
-	var known policyLog
-	for _, events := range [][2]uint64{{total / 2, total - 3}, {total - 2, total}, {3, total / 2}, {0, total}, {0, 0},
-		{total, total}, {1, total - 1}} {
-		proofs, near, err := known.between(read, 0, events[0], events[1])
-		s.must(err)
-		for index := events[0]; index < events[1]; index++ {
-			if hash, is := want[index]; is {
-				if len(proofs) == 0 || proofs[0].Hash() != hash {
-					t.Fatalf("from %d to %d the policy of event %d is missing", events[0], events[1], index)
-				}
-				proofs = proofs[1:]
-			}
-		}
-		if !near || len(proofs) > 0 {
-			t.Errorf("from %d to %d there are %d more; near: %t", events[0], events[1], len(proofs), near)
-		}
-	}
-	if counted > total {
-		t.Errorf("%d events were read of %d", counted, total)
-	}
-	if _, near, err := known.between(read, 0, 0, policyLogReach+1); near || err != nil {
-		t.Errorf("so far back it goes: %v", err)
-	}
-	broken := errors.New("broken")
-	failing := func(uint64, int) ([][]byte, <-chan struct{}, error) { return nil, nil, broken }
-	if _, _, err := (&policyLog{}).between(failing, 0, 3, 9); !errors.Is(err, broken) {
-		t.Errorf("a log that cannot be read: %v", err)
-	}
-	if _, _, err := (&policyLog{}).between(read, 0, total, total+1); broker.KindOf(err) != broker.Unavailable {
-		t.Errorf("a log that is not there yet: %v", err)
 	}
 }

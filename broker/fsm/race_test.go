@@ -1,0 +1,37 @@
+package fsm
+
+import (
+	"errors"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+)
+
+func TestTheLoserOfARaceLeavesNoTrace(t *testing.T) {
+	dep := newDeployment(t)
+	winner := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7200 }))
+	loser := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7201 }))
+	dep.accept(winner)
+
+	decided, err := dep.file(loser)
+	if broker.KindOf(err) != broker.Conflict || !errors.Is(err, ErrLostRace) {
+		t.Errorf("the loser gets %v, want a conflict", err)
+	}
+	if len(decided.Events) > 0 {
+		t.Errorf("the audit log got %v", kinds(decided.Events))
+	}
+	dep.accept(dep.signRequest("alice", "web-deploy", "web1"))
+}
+
+// signFork leaves the state as older rules do when two revisions with one number are filed. Raising the rules keeps it.
+func (dep *deployment) signFork() {
+	dep.t.Helper()
+	one := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7200 }))
+	two := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7201 }))
+	dep.accept(one)
+	rules := dep.state.cluster.Rules
+	dep.state.cluster.Rules = rulesRefusingRaces - 1
+	dep.refuse(broker.Conflict, two)
+	dep.state.cluster.Rules = rules
+}
