@@ -140,7 +140,7 @@ func (c *Client) advance(proofs []statement.Proof, from origin) error {
 		case errors.Is(err, errDelayed):
 			return nil
 		case errors.As(err, &fork) && from == fromBrokers:
-			c.config.Warn("%s", err)
+			c.config.Warn("%s; tell the stewards", err)
 			return c.keepFork(fork)
 		case errors.As(err, &fork):
 			return errors.Join(c.keepFork(fork), broker.Refusef(broker.Denied, "stop, and show this to the stewards",

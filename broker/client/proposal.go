@@ -42,7 +42,11 @@ func (c *Client) Proposal(ctx context.Context) (*Proposal, error) {
 	case err != nil || shown.Waiting == nil:
 		return nil, err
 	}
+	known := c.chain.Ref()
 	p, err := c.verifyProposal(*shown.Waiting)
+	if errors.Is(err, policy.ErrGap) && c.Update(ctx) == nil && c.chain.Ref() != known {
+		return c.Proposal(ctx) // a revision was published while this program was running
+	}
 	if err != nil {
 		return nil, broker.Refusef(broker.Denied, "pim-ssh policy log; if that shows nothing new, tell the other stewards and an operator",
 			"a broker returned a proposed revision that fails verification against revision %d: %w", c.chain.Ref().Revision, err)

@@ -140,7 +140,7 @@ func extended(chain policy.Chain, proofs []statement.Proof) (policy.Chain, error
 }
 
 // Overtaken is the refusal of a revision whose number another one has taken. The file should go: with all its
-// signatures, anybody could show it to brokers and hosts as evidence of a fork.
+// signatures, a compromised broker could show it to hosts as evidence of a fork.
 func Overtaken(revision uint64) error {
 	return broker.Refusef(broker.Conflict,
 		"delete the file, add the changes that pim-ssh policy log shows to policy.yaml, and sign it again",

@@ -20,8 +20,12 @@ import (
 // SignOptions are the flags that say which file is edited, and how the revision is signed.
 type SignOptions = cli.EditFlags
 
-// Proposer signs a document as the next policy revision and sends it to the brokers.
-type Proposer func(context.Context, *cli.Connection, policy.Document, SignOptions) error
+// Relabel returns a policy with changed labels, or nil if there is nothing to sign.
+type Relabel func(*policy.Document) (*policy.Document, error)
+
+// Proposer waits for this user's other policy changes, relabels the policy in force, signs the result, and sends it to
+// the brokers.
+type Proposer func(context.Context, *cli.Connection, SignOptions, Relabel) error
 
 // labelFlags are those of host label.
 type labelFlags struct {
@@ -128,33 +132,48 @@ func label(ctx context.Context, c *cli.Connection, change labelChange, flags lab
 		return cli.Denied("ask one of these stewards to run this command: "+cli.List(doc.Stewards.People),
 			"%s is not a steward: labels decide who gets access, so only stewards can change them", c.Person())
 	}
-	enrolled, err := c.Hosts(ctx)
-	if err != nil {
+	warnOfUnusedLabels(c, change.set)
+	if !flags.dryRun {
+		return propose(ctx, c, flags.SignOptions, func(current *policy.Document) (*policy.Document, error) {
+			return change.relabel(ctx, c, current)
+		})
+	}
+
+	next, err := change.relabel(ctx, c, doc)
+	if next == nil {
 		return err
 	}
-	selected, err := change.selectHosts(ctx, c, enrolled)
-	if err != nil {
-		return err
-	}
-	next, isChanged, err := change.apply(doc, selected)
-	switch {
-	case err != nil:
-		return err
-	case !isChanged && c.JSON():
-		return c.Term.JSON(previewJSON{State: "unchanged"})
-	case !isChanged:
-		c.Term.Info("nothing to change: the labels of %s are already as requested", cli.Count(len(selected), "host"))
-		return nil
-	case !flags.dryRun:
-		return propose(ctx, c, next, flags.SignOptions)
-	}
-	changes, effects := policyfile.Difference(doc, &next), ReadLabelEffects(ctx, c, doc, &next)
+	changes := policyfile.Difference(doc, next)
+	effects := ReadLabelEffects(ctx, c, doc, next)
 	if c.JSON() {
 		return c.Term.JSON(previewJSON{"dry-run", changes, effects})
 	}
 	c.Term.Card(term.Card{Title: "dry run: nothing is signed", Fields: []term.Field{{Label: "changes", Lines: changes}}}.
 		With(effects.Fields()))
 	return nil
+}
+
+// relabel returns the policy with the change. If that is the same policy, it says so and returns nil.
+func (change labelChange) relabel(ctx context.Context, c *cli.Connection, doc *policy.Document) (*policy.Document, error) {
+	enrolled, err := c.Hosts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	selected, err := change.selectHosts(ctx, c, enrolled)
+	if err != nil {
+		return nil, err
+	}
+	next, isChanged, err := change.apply(doc, selected)
+	switch {
+	case err != nil:
+		return nil, err
+	case isChanged:
+		return &next, nil
+	case c.JSON():
+		return nil, c.Term.JSON(previewJSON{State: "unchanged"})
+	}
+	c.Term.Info("nothing to change: the labels of %s are already as requested", cli.Count(len(selected), "host"))
+	return nil, nil
 }
 
 // selectHosts returns the hosts to change. Every name and pattern must match one, so that a typo is not overlooked.

@@ -237,7 +237,7 @@ func grantEffects(ctx context.Context, c *cli.Connection, hosts []relabelled, ne
 	if lines = append(changed.lines(), lines...); len(lines) > 0 {
 		return lines
 	}
-	return []string{"no running grant is affected"}
+	return []string{"no running grant is affected by the labels"}
 }
 
 // untilOn returns when a grant ends on a host, by the host's own rule; zero if it does not cover the host.

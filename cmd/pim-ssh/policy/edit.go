@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
@@ -29,16 +30,31 @@ func ProposeEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change
 
 // Edit makes a change to policy.yaml, keeping its comments and layout, and proposes the result. It shows the change and
 // asks before it signs, and it writes the file only once the brokers have the revision. If they have it already, it
-// signs nothing. It refuses a file that differs from the policy in force in any other way. It prints only to stderr.
+// signs nothing. A file that is an older revision also gets the changes that were published since. Edit refuses a file
+// that differs from the policy in force in any other way. It prints only to stderr.
 func Edit(ctx context.Context, c *cli.Connection, flags EditFlags, change Change) (Outcome, error) {
-	lock, err := c.LockFile(ctx, sourcePath(c.Env, flags.Path))
+	lock, err := takeTurn(ctx, c, flags)
 	if err != nil {
 		return Outcome{}, err
 	}
 	defer lock.Close()
-	if err := c.Update(ctx); err != nil { // whoever had the lock before may have published a revision
-		return Outcome{}, err
+	return editInTurn(ctx, c, flags, change)
+}
+
+// takeTurn waits for the other commands that use the same policy.yaml, and fetches the revisions that they published.
+func takeTurn(ctx context.Context, c *cli.Connection, flags EditFlags) (io.Closer, error) {
+	lock, err := c.LockFile(ctx, sourcePath(c.Env, flags.Path))
+	if err != nil {
+		return nil, err
 	}
+	if err := c.Update(ctx); err != nil {
+		_ = lock.Close() // nothing was written
+		return nil, err
+	}
+	return lock, nil
+}
+
+func editInTurn(ctx context.Context, c *cli.Connection, flags EditFlags, change Change) (Outcome, error) {
 	p, err := planEdit(ctx, c, flags, change)
 	if err != nil {
 		return Outcome{}, err
@@ -53,7 +69,7 @@ func Edit(ctx context.Context, c *cli.Connection, flags EditFlags, change Change
 		if !file.HasLifetime {
 			file.Lifetime = keptTerm(ctx, c)
 		}
-		if p.sent, err = submit(ctx, c, file, signFlags{SignFlags: flags.SignFlags, isEdit: true}); err != nil {
+		if p.sent, err = submit(ctx, c, p.chain, file, signFlags{SignFlags: flags.SignFlags, isEdit: true}); err != nil {
 			return Outcome{}, err
 		}
 	}
@@ -101,7 +117,9 @@ func CheckEditable(ctx context.Context, c *cli.Connection, flags EditFlags, chan
 
 // plannedEdit is a change that has been checked, and not yet signed or written.
 type plannedEdit struct {
+	chain         policy.Chain // to which the change was made
 	before, after source
+	wasOutdated   bool     // after also has the changes of revisions that before lacks
 	sent          revision // the revision that has the change, if the brokers have one
 }
 
@@ -113,17 +131,24 @@ func planEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change Ch
 	if err := checkSteward(c); err != nil {
 		return p, err
 	}
-	if p.before, err = sourceToEdit(c, flags); err != nil {
-		return p, err
-	}
-	chain := c.Chain()
 	waiting, err := c.Proposal(ctx)
 	if err != nil && !errors.Is(err, client.ErrNoProposals) {
 		return p, err
 	}
+	if p.before, err = sourceToEdit(c, flags); err != nil {
+		return p, err
+	}
+	chain := c.Chain()
+	p.chain = chain
+
 	p.after, err = p.before.with(change)
 	if !p.before.isInForce(chain) && (err != nil || !p.after.differsOnlyBy(change, chain)) {
-		return p, notInForce(c, p.before, waiting)
+		current, ok := p.before.caughtUp(chain)
+		if !ok {
+			return p, notInForce(c, p.before, waiting)
+		}
+		p.wasOutdated = true
+		p.after, err = current.with(change)
 	}
 	if err != nil {
 		return p, err
@@ -163,6 +188,9 @@ func (p plannedEdit) write(c *cli.Connection) error {
 			"was not updated: %v", p.sent.doc.Revision, p.after.path, err)
 	}
 	c.Term.Info("updated %s", p.after.path)
+	if p.wasOutdated {
+		c.Term.Info("it was outdated, so it also got the changes up to revision %d", p.chain.Ref().Revision)
+	}
 	return nil
 }
 

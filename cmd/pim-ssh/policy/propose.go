@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -48,7 +49,7 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return propose(cmd.Context(), c, file, flags)
+			return propose(cmd.Context(), c, c.Chain(), file, flags)
 		},
 	}
 	flags.addProposeFlags(cmd)
@@ -85,7 +86,8 @@ func renewCommand(env *cli.Env) *cobra.Command {
 			}
 			file := policyfile.File{Document: *c.Policy(), Lifetime: lifetime}
 			file.Document.Pins = nil // those of earlier revisions stay in force
-			return propose(cmd.Context(), c, file, flags)
+			flags.isEdit = true
+			return propose(cmd.Context(), c, c.Chain(), file, flags)
 		},
 	}
 	cmd.Flags().StringVar(&expires, "expires", "", "how long the policy stays valid, as a `DURATION` from now "+
@@ -102,22 +104,25 @@ func (f *signFlags) addProposeFlags(cmd *cobra.Command) {
 }
 
 // propose signs a file as the next revision, hands it to the brokers, and prints the result.
-func propose(ctx context.Context, c *cli.Connection, file policyfile.File, flags signFlags) error {
-	r, err := submit(ctx, c, file, flags)
+func propose(ctx context.Context, c *cli.Connection, base policy.Chain, file policyfile.File, flags signFlags) error {
+	r, err := submit(ctx, c, base, file, flags)
 	if err != nil {
 		return err
 	}
 	return printProposed(c, r)
 }
 
-// submit signs a file as the next revision and hands it to the brokers. It refuses before anything is signed what the
-// brokers would not take.
-func submit(ctx context.Context, c *cli.Connection, file policyfile.File, flags signFlags) (revision, error) {
+// submit signs a file as the revision after base and hands it to the brokers. It refuses before anything is signed what
+// the brokers would not take.
+//
+// base must be the policy from which the file was made. The connection may have fetched a newer revision since, and the
+// file would silently undo that one's changes.
+func submit(ctx context.Context, c *cli.Connection, base policy.Chain, file policyfile.File, flags signFlags) (revision, error) {
 	if err := checkSteward(c); err != nil {
 		return revision{}, err
 	}
 	j := joined{c, true}
-	r, err := j.draft(ctx, c.Env, c.Chain(), file, flags)
+	r, err := j.draft(ctx, c.Env, base, file, flags)
 	if err != nil {
 		return revision{}, err
 	}
@@ -186,8 +191,7 @@ func signAndSend(ctx context.Context, c *cli.Connection, r *revision, flags sign
 		return err
 	}
 	if j.knowsAnother(*r) {
-		return broker.Refusef(broker.Conflict, "pim-ssh policy log", "another revision %d was published in the "+
-			"meantime; nothing was signed", r.doc.Revision)
+		return lostRace(c, r.before, r.isEdit)
 	}
 	if len(r.proof.Signatures) > 0 { // somebody else proposed it
 		if err := checkStillWaits(ctx, c, *r); err != nil {
@@ -206,7 +210,7 @@ func send(ctx context.Context, c *cli.Connection, r revision) error {
 	if err != nil {
 		return err
 	}
-	defer watchGrants(ctx, c)()
+	reportGrants := watchGrants(ctx, c)
 	if complete {
 		if err = checkPinsAreComplete(ctx, c, r.proofs()); err == nil {
 			_, _, err = c.PublishPolicy(ctx, r.proofs())
@@ -214,5 +218,9 @@ func send(ctx context.Context, c *cli.Connection, r revision) error {
 	} else {
 		err = c.Propose(ctx, r.proof)
 	}
+	if broker.KindOf(err) != broker.Unavailable && isOvertaken(ctx, c, r) {
+		return lostRace(c, r.before, r.isEdit)
+	}
+	reportGrants()
 	return err
 }

@@ -133,6 +133,9 @@ func isChainFile(data []byte) bool {
 // draft compiles a file as the revision after a chain, and applies the guards and warnings of a first signature.
 func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, file policyfile.File, flags signFlags) (revision, error) {
 	next := file.Next(chain, env.Clock().Add(file.Lifetime))
+	if err := checkNotOfOtherProfile(env, chain, &next); err != nil {
+		return revision{}, err
+	}
 	unpinned, err := j.pinHosts(ctx, chain, &next, flags.pinHosts)
 	if err != nil {
 		return revision{}, err
@@ -146,7 +149,7 @@ func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, fil
 	if err != nil {
 		return revision{}, err
 	}
-	r := revision{before: chain, doc: doc, proof: statement.Proof{Payload: payload}}
+	r := revision{before: chain, doc: doc, proof: statement.Proof{Payload: payload}, isEdit: flags.isEdit}
 	if _, err := j.inspect(ctx, env, &r, flags); err != nil {
 		return revision{}, err
 	}
@@ -161,13 +164,17 @@ func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, fil
 // inspect applies the guards and prints the warnings that come before every signature. A terminal gets the changes
 // first, so that they do not push the warnings off the screen.
 func (j joined) inspect(ctx context.Context, env *cli.Env, r *revision, flags signFlags) (signedAnother bool, _ error) {
-	j.readLabelEffects(ctx, r)
+	j.readEffects(ctx, r)
 	if env.Term.Short() {
 		lines, summary := policyfile.ShortDifference(r.before.Current(), r.doc)
 		env.Term.StderrCard(r.card(lines))
 		r.summary = &term.Card{Fields: []term.Field{{Label: "summary", Lines: summary}}}
 	}
 	if err := j.checkNumberIsFree(ctx, *r); err != nil {
+		signsToFile := flags.file != ""
+		if !signsToFile && isOvertaken(ctx, j.c, *r) {
+			return false, lostRace(j.c, r.before, r.isEdit)
+		}
 		return false, err
 	}
 	if err := j.checkReadable(ctx, env, *r, flags.AllowUnreadable); err != nil {
@@ -222,8 +229,10 @@ type revision struct {
 	before policy.Chain // the revisions before it; zero: it is the first
 	doc    *policy.Document
 	proof  statement.Proof // with the signatures so far
+	isEdit bool            // as in signFlags
 
-	labelEffects hosts.LabelEffects // see readLabelEffects
+	labelEffects hosts.LabelEffects // see readEffects
+	affected     term.Field         // the grants and requests that it ends or changes
 	summary      *term.Card         // replaces the changes, once a terminal has shown them
 	isConfirmed  bool               // the signer has seen it and agreed
 }
@@ -267,12 +276,13 @@ func (r revision) withEffects(lines []string) []string {
 	return lines
 }
 
-// change shows what the revision changes.
+// change shows what the revision changes, and whose access that affects.
 func (r revision) change() term.Card {
+	affected := []term.Field{r.affected}
 	if r.summary != nil {
-		return *r.summary
+		return r.summary.With(affected)
 	}
-	return r.card(policyfile.Difference(r.before.Current(), r.doc))
+	return r.card(policyfile.Difference(r.before.Current(), r.doc)).With(affected)
 }
 
 func (r revision) card(difference []string) term.Card {

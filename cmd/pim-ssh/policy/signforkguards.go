@@ -47,8 +47,8 @@ func (j joined) checkFollows(r revision, file string) error {
 	return nil
 }
 
-// checkNumberIsFree refuses a revision whose number the brokers have given to another: two that stewards signed are a
-// fork, which stops all granting. It only warns of another that was never published, or is only announced.
+// checkNumberIsFree refuses a revision whose number the brokers have given to another: a host that is shown
+// both stops granting. It only warns of another that was never published, or is only announced.
 func (j joined) checkNumberIsFree(ctx context.Context, r revision) error {
 	if j.c == nil {
 		return nil
@@ -99,7 +99,7 @@ func (j joined) warnOfSecondSignature(r revision) (second bool, err error) {
 		if other.Revision == r.doc.Revision && other != r.ref() && (waiting == nil || other.Hash != waiting.Proof.Hash()) {
 			second = true
 			j.c.Term.Warn("you already signed a different revision %d, %s. That signature stays valid: if both "+
-				"revisions get enough signatures, the policy forks", other.Revision, other.Hash)
+				"revisions get enough signatures, a compromised broker could use them to fork the policy", other.Revision, other.Hash)
 		}
 	}
 	return second, err

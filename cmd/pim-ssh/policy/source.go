@@ -106,6 +106,26 @@ func (s source) with(change Change) (source, error) {
 	return changed, err
 }
 
+// caughtUp returns a source that is an older revision with the changes that were published since. It reports false for
+// a source with changes of its own, and for one that cannot be edited.
+func (s source) caughtUp(chain policy.Chain) (source, bool) {
+	if _, distance := nearestRevision(chain, s.Next(chain, 0)); distance > 0 {
+		return s, false
+	}
+	for range 2 { // the second pass corrects the defaults that the first one changed
+		says := s.Next(chain, 0)
+		next, err := s.with(func(e *policyfile.Editor, _ *policy.Document) error {
+			e.CatchUp(&says, chain.Current())
+			return nil
+		})
+		if err != nil || next.isInForce(chain) {
+			return next, err == nil
+		}
+		s = next
+	}
+	return s, false
+}
+
 // changesTo returns what signing the source after the chain would change compared with a revision. The expiry date and
 // the pins are left out, because no file has them.
 func (s source) changesTo(chain policy.Chain, doc policy.Document) []string {

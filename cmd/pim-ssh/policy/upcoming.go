@@ -28,11 +28,12 @@ func ReadUpcoming(ctx context.Context, c *cli.Connection) (all []Upcoming, _ err
 	add := func(u Upcoming, doc *policy.Document, proof statement.Proof) {
 		j, r := joined{c, true}, revision{before: c.Chain(), doc: doc, proof: proof}
 		j.warnOfChanges(ctx, c.Env, r)
-		j.readLabelEffects(ctx, &r)
+		j.readEffects(ctx, &r)
 		u.Revision = doc.Revision
 		u.Changes = r.withEffects(policyfile.Difference(c.Policy(), doc))
 		u.Warnings = newWarnings(c.Policy(), doc, c.Clock())
 		u.Facts = append(u.Facts, r.labelEffects.Fields()...)
+		u.Facts = append(u.Facts, r.affected)
 		if u.Proposal != nil {
 			u.Facts = append(u.Facts, term.Field{Label: "applies", Lines: r.timing(false)})
 		}

@@ -1,0 +1,30 @@
+package policy
+
+import (
+	"context"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// isOvertaken reports whether the brokers have adopted another revision with the same number.
+func isOvertaken(ctx context.Context, c *cli.Connection, r revision) bool {
+	if c.Chain().Place(r.ref()) == policy.Ahead {
+		_ = c.Update(ctx) // without an answer, the caller's own result stands
+	}
+	return c.Chain().Place(r.ref()) == policy.Foreign
+}
+
+// lostRace is the refusal of a change to base, once the connection has a newer revision.
+func lostRace(c *cli.Connection, base policy.Chain, isEdit bool) error {
+	hint := "run this command again"
+	if !isEdit { // the same file would undo the other revision
+		hint = "add the changes that pim-ssh policy log shows to policy.yaml, then run: pim-ssh policy propose"
+	}
+	doc, _ := c.Chain().At(base.Ref().Revision + 1)
+	winner := newRevisionJSON(base.Current(), doc, c.Chain().Proof(doc.Revision))
+	signers := append(cli.Strings(winner.Signers), cli.Strings(winner.Custodians)...)
+	return broker.Refusef(broker.Conflict, hint, "someone else changed the policy first (revision %d, signed by %s), so "+
+		"this change was not made", doc.Revision, cli.List(signers))
+}
