@@ -11,25 +11,24 @@ import (
 
 // Reasons why Genesis and Advance refuse a revision; test with errors.Is.
 var (
-	ErrFork     = errors.New("two validly signed policies have the same revision number")
+	ErrFork     = errors.New("two validly signed policies have the same revision number") // pim-ssh doctor looks for this text
 	ErrKnown    = errors.New("this policy revision is already known")
 	ErrGap      = errors.New("an earlier policy revision is missing")
 	ErrUnsigned = errors.New("not signed by enough stewards")
 	ErrForeign  = errors.New("not part of this policy history")
 )
 
-// Fork proves that the stewards of one revision signed two different next ones. A program that receives it reports both
-// and grants nothing more. It matches ErrFork in errors.Is.
+// Fork proves that the stewards of one revision signed two different next ones. Brokers refuse the second one. A
+// host or a client cannot tell which came first, so it stops giving access. It matches ErrFork in errors.Is.
 type Fork struct {
 	Revision uint64
 	Known    statement.Proof // the one this chain holds
 	Other    statement.Proof
 }
 
-// Error names the revision and both hashes.
+// Error names both hashes. Adopt adds the revision's number.
 func (f *Fork) Error() string {
-	return fmt.Sprintf("policy revision %d: %v: %s and %s; stop and contact the stewards", f.Revision, ErrFork,
-		f.Known.Hash(), f.Other.Hash())
+	return fmt.Sprintf("the policy has forked: %v: %s and %s", ErrFork, f.Known.Hash(), f.Other.Hash())
 }
 
 // Is makes errors.Is(err, ErrFork) true.
@@ -119,7 +118,7 @@ func (c Chain) AdvanceOnHost(p statement.Proof) (Chain, error) {
 	next, err := c.Advance(p)
 	var late *lateReplacement
 	if errors.As(err, &late) {
-		return Chain{}, late.fork
+		return Chain{}, fmt.Errorf("policy revision %d: %w", late.fork.Revision, late.fork)
 	}
 	return next, err
 }

@@ -24,8 +24,8 @@ func commandLine() program.CommandLine {
 		Version:    version + " " + program.Commit(commit),
 		PrintError: printError,
 		Commands: []program.Command{joinCommand, checkCommand, observeCommand, enforceCommand, doctorCommand,
-			checkConfigCommand, enrolCommand, standingCommand, drilledCommand, releaseCommand, runCommand, surfaceCommand,
-			makeAccountCommand},
+			checkConfigCommand, enrolCommand, standingCommand, drilledCommand, resolveForkCommand, releaseCommand, runCommand,
+			surfaceCommand, makeAccountCommand},
 	}
 }
 

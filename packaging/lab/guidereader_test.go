@@ -47,6 +47,7 @@ var examples = map[string]string{
 	"a-47.1":          `a-[0-9]+\.[0-9]+`,
 	"e-3@db1":         `e-[0-9]+@db1`,
 	"age1…":           `age1[0-9a-z]+`,
+	"9f3b27…":         `[0-9a-f]{64}`,
 	deploymentExample: `[0-9a-f]{64}`,
 
 	"pim1.broker.b1:7443.…": `pim1\.broker\.b1:7443\.[a-z2-7]{90}`,

@@ -52,6 +52,8 @@ func TestRunbooks(t *testing.T) {
 		"A compromised broker":   r.compromisedBroker,
 		"A compromised host":     r.compromisedHost,
 		"Upgrade":                r.upgrade,
+
+		forkRunbook: func(*testing.T, func()) {}, // TestHostsRecoverFromAFork follows it
 	})
 	r.followGuide(t, "operate/backup.md", guideChecks{
 		"Back up":                   r.backUp,

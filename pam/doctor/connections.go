@@ -85,8 +85,11 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 	}
 	now := statement.TimeOf(p.Now())
 	if !status.Granting {
-		found = append(found, finding.New(finding.GrantingStopped, "agent", oneLine(status.Why),
-			"journalctl -u pim-hostd -p err"))
+		next := "journalctl -u pim-hostd -p err"
+		if status.Forked {
+			next = storage.ForkHint
+		}
+		found = append(found, finding.New(finding.GrantingStopped, "agent", oneLine(status.Why), next))
 	}
 	if p.Unread == nil && status.Revision < p.Chain.Ref().Revision {
 		// an agent that is ahead got a revision after the spool was read

@@ -50,11 +50,6 @@ func (s *Spool) loadHistory() (chain policy.Chain, needsRepair bool) {
 	return policy.Chain{}, true
 }
 
-// PutFork writes the evidence of a fork.
-func (s *Spool) PutFork(fork *policy.Fork) error {
-	return s.PutJSON(fork.Other, forkDir, PolicyName(fork.Revision))
-}
-
 // loadPolicies adds the revisions that only PolicyDir has to the saved history. It sets aside a revision that does not
 // follow, and all after it: the history ends before the gap.
 func (s *Spool) loadPolicies(chain policy.Chain) (policy.Chain, error) {
@@ -143,23 +138,4 @@ func (s *Spool) HasLostRevisions(chain policy.Chain) bool {
 	data, _ := s.Read(NewestPolicyFile) // CheckNewest reports what is wrong with it
 	var newest statement.PolicyRef
 	return statement.DecodeStrict(data, &newest) == nil && chain.Place(newest) == policy.Ahead
-}
-
-// CheckForks returns an error for each fork whose stored evidence verifies.
-func (s *Spool) CheckForks(chain policy.Chain) error {
-	names, err := s.List(forkDir)
-	if err != nil {
-		return err
-	}
-	var forks []error
-	for _, name := range names {
-		proof, err := s.ReadProof(forkDir, name)
-		if err == nil {
-			_, err = chain.AdvanceOnHost(proof)
-		}
-		if errors.Is(err, policy.ErrFork) {
-			forks = append(forks, err)
-		}
-	}
-	return errors.Join(forks...)
 }

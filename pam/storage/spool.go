@@ -49,10 +49,11 @@ const (
 	DossierDir             = "dossiers"
 	TombstoneDir           = "tombstones"
 	ReportDir              = "reports"
-	forkDir                = "fork"          // evidence that stewards signed two revisions of one number
-	AsideDir               = "aside"         // files that failed verification
-	PrivilegesDir          = "surface"       // what was privileged before grants that are open
-	StandingPrivilegesFile = "standing.json" // the last report about privileges that exist without a grant
+	forkDir                = "fork"             // evidence that stewards signed two revisions of one number
+	keptBranchFile         = "kept-branch.json" // the revision up to which root has confirmed this host's policy history
+	AsideDir               = "aside"            // files that failed verification
+	PrivilegesDir          = "surface"          // what was privileged before grants that are open
+	StandingPrivilegesFile = "standing.json"    // the last report about privileges that exist without a grant
 	// the keys of sshd that the enrolment or a report last sent to brokers
 	HostKeysFile   = "host-keys.json"
 	EntriesFile    = "entries.json"  // which break-glass and console sessions brokers have acknowledged

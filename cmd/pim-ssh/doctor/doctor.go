@@ -71,8 +71,9 @@ func Command(env *cli.Env) *cobra.Command {
 		Example: "  pim-ssh doctor",
 		Args:    cli.NoArgs("pim-ssh doctor"),
 		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, _ []string) error {
-			results := Examine(ctx, c)
-			broken := checkCluster(ctx, c)
+			cluster, err := cli.Read(ctx, c, (*api.Client).Cluster)
+			broken := checkCluster(cluster, err)
+			results := append(findForks(ctx, c, cluster), Examine(ctx, c)...)
 			if env.JSON() {
 				return cmp.Or(term.JSONLines(env.Term, results), broken)
 			}
@@ -83,8 +84,7 @@ func Command(env *cli.Env) *cobra.Command {
 }
 
 // checkCluster returns an error if the brokers are unavailable or a clock is wrong, but not if the user may not ask.
-func checkCluster(ctx context.Context, c *cli.Connection) error {
-	shown, err := cli.Read(ctx, c, (*api.Client).Cluster)
+func checkCluster(shown api.Cluster, err error) error {
 	if broker.KindOf(err) == broker.Unavailable || api.IsClockError(err) {
 		return err
 	}

@@ -12,7 +12,8 @@ import (
 )
 
 // takePolicy verifies and adopts a revision. It logs and ignores one that is not a valid successor of the current
-// policy. Two signed revisions with the same number (a fork) stop all new sessions under grants on this host.
+// policy. Two signed revisions with the same number (a fork) stop all new sessions under grants on this host, until
+// root resolves the fork.
 func (r *Receiver) takePolicy(p statement.Proof) error {
 	l := r.ledger
 	var next policy.Chain
@@ -29,8 +30,12 @@ func (r *Receiver) takePolicy(p statement.Proof) error {
 	case errors.Is(err, policy.ErrGap) && r.announced != nil:
 		return nil // it follows the announced revision, and is requested again after that one
 	case errors.As(err, &fork):
+		if l.spool.IsConfirmed(l.Chain(), fork.Revision) {
+			return nil
+		}
 		if !r.throttle.Recently("fork", clock.LogPause) {
-			l.log.Error("GRANTING HAS STOPPED: two different signed policies have the same revision number", "error", err)
+			l.log.Error("GRANTING HAS STOPPED: two different signed policies have the same revision number", "error", err,
+				"try", storage.ForkHint)
 		}
 		l.saving.Lock()
 		defer l.saving.Unlock()

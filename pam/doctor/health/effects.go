@@ -165,6 +165,8 @@ func findingOf(s ledger.Snapshot, err error, found []finding.Finding) finding.Fi
 		f.Next = "timedatectl"
 	case errors.Is(err, ledger.ErrCopy):
 		f.Next = storage.CloneHint
+	case errors.Is(err, policy.ErrFork):
+		f.Next = storage.ForkHint
 	case s.Stopped != nil:
 	case s.SudoError != nil && errors.Is(err, s.SudoError):
 		f.ID, f.Where, f.Next = finding.VersionSudo, "sudo", "pim-hostd doctor"

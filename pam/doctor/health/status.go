@@ -9,6 +9,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/agent/ledger"
@@ -24,6 +25,7 @@ type Status struct {
 	Granting bool              `json:"granting"`         // whether anything may start here at all
 	Why      string            `json:"why"`              // why not; cut to maxWhy bytes
 	Removed  bool              `json:"removed,omitzero"` // from the deployment: nothing will ever start here
+	Forked   bool              `json:"forked,omitzero"`  // the policy has a fork that root has not resolved
 	CopyAt   string            `json:"copy_at,omitzero"` // the address of a copy of this machine
 }
 
@@ -73,7 +75,7 @@ func (m *Monitor) Status() string {
 	}
 	s := m.c.Agent.Snapshot()
 	status := Status{Revision: s.Chain.Ref().Revision, Heard: s.Contact.Wall, Skew: s.Skew, Granting: s.Stopped == nil,
-		Removed: s.Removed != nil}
+		Removed: s.Removed != nil, Forked: errors.Is(s.Stopped, policy.ErrFork)}
 	for _, found := range m.c.Agent.OwnFindings() {
 		if found.ID == finding.MachineCopied {
 			status.CopyAt = found.Where

@@ -1,0 +1,76 @@
+package storage
+
+import (
+	"errors"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// A host that has seen two signed revisions with one number cannot tell which is the real one: a thief with former
+// stewards' keys may have signed either. So it stops granting. No later revision lifts the stop, because the thief could
+// sign that too. Only root does, by naming the branch to keep.
+
+// ForkHint is the way out of a fork. It has no hash to paste, because this host's own branch may be the thief's.
+const ForkHint = "pim-hostd resolve-fork HASH, with the hash of the current revision from a steward's pim-ssh policy log"
+
+// PutFork writes the evidence of a fork.
+func (s *Spool) PutFork(fork *policy.Fork) error {
+	return s.PutJSON(fork.Other, forkDir, PolicyName(fork.Revision))
+}
+
+// CheckForks returns an error for each unresolved fork whose stored evidence verifies.
+func (s *Spool) CheckForks(chain policy.Chain) error {
+	names, err := s.List(forkDir)
+	if err != nil {
+		return err
+	}
+	var forks []error
+	for _, name := range names {
+		proof, _ := s.ReadProof(forkDir, name) // an unreadable file fails to parse
+		other, err := policy.Parse(proof.Payload)
+		if err != nil || s.IsConfirmed(chain, other.Revision) {
+			continue
+		}
+		// Later revisions are left out, so that they cannot change the verdict.
+		if _, err := chain.Until(other.Revision).AdvanceOnHost(proof); errors.Is(err, policy.ErrFork) {
+			forks = append(forks, err)
+		}
+	}
+	return errors.Join(forks...)
+}
+
+// IsConfirmed reports whether root has chosen this chain's revision of a number. Any other one is then known to be wrong.
+func (s *Spool) IsConfirmed(chain policy.Chain, revision uint64) bool {
+	data, _ := s.Read(keptBranchFile) // without it, nothing is confirmed
+	var kept statement.PolicyRef
+	return statement.DecodeStrict(data, &kept) == nil && revision <= kept.Revision && chain.Place(kept) == policy.Known
+}
+
+// KeepBranch saves that root confirms this host's history up to the revision with a hash, and returns that revision's
+// number. It fails if a fork remains. The agent lifts its stop when it next loads the state directory.
+func (s *Spool) KeepBranch(hash statement.Hash) (uint64, error) {
+	chain, host, err := s.Policy()
+	if err != nil {
+		return 0, err
+	}
+	kept := statement.PolicyRef{Revision: chain.RevisionOf(hash), Hash: hash}
+	if kept.Revision == 0 {
+		return 0, broker.Refusef(broker.Conflict, "check the hash, and that pim-hostd doctor reaches a broker; then have an "+
+			"operator remove this host and add it again, and run: pim-hostd join CODE --replace",
+			"%s has no policy revision with that hash, so it is behind or on the other branch; its newest revision is %d",
+			host.Name, chain.Ref().Revision)
+	}
+
+	if !s.IsConfirmed(chain, kept.Revision) { // an older hash must not undo an earlier choice
+		if err := s.PutJSON(kept, keptBranchFile); err != nil {
+			return 0, err
+		}
+	}
+	if err := s.CheckForks(chain); err != nil {
+		return 0, broker.Refusef(broker.Conflict, ForkHint, "revision %d is older than the fork, so it names no branch: %w",
+			kept.Revision, err)
+	}
+	return kept.Revision, nil
+}
