@@ -21,7 +21,8 @@ const chainFile = "chain"
 // never takes the client back to an older revision.
 var verifiedFiles = []string{"chain.verified", "chain.verified.copy"}
 
-// outdatedFile exists while chainFile lacks revisions, and so cannot replace verifiedFiles.
+// outdatedFile exists while chainFile lacks revisions, and so cannot replace verifiedFiles. It is written after them
+// and read before them, so that a failed or concurrent save does not look like a loss.
 const outdatedFile = "chain.outdated"
 
 // chainStamp returns a line that changes when chainFile does.
@@ -49,9 +50,12 @@ func readSaved(dir string) (saved, error) {
 	if err != nil {
 		return saved{}, err
 	}
+	outdated, errOutdated := os.ReadFile(filepath.Join(dir, outdatedFile))
+	wasSaved := len(outdated) > 0 // 0.5.0 left it empty, even if it could not save verifiedFiles
 	var verified policy.Chain
 	for i, name := range verifiedFiles {
 		data, _ := os.ReadFile(filepath.Join(dir, name)) // what cannot be read does not load
+		wasSaved = wasSaved || len(data) > 0
 		_, history, _ := bytes.Cut(data, []byte("\n"))
 		if verified, err = policy.Load(history); err != nil {
 			continue
@@ -64,20 +68,20 @@ func readSaved(dir string) (saved, error) {
 		break
 	}
 	var inFile policy.Chain
-	data, err := os.ReadFile(filepath.Join(dir, chainFile))
+	path := filepath.Join(dir, chainFile)
+	data, err := os.ReadFile(path)
 	if err == nil {
 		inFile, err = ReadChain(data)
 	}
-	_, errOutdated := os.Stat(filepath.Join(dir, outdatedFile))
 	switch {
-	case errOutdated == nil && verified.Ref().Revision == 0:
+	case errOutdated == nil && wasSaved && verified.Ref().Revision == 0:
 		err = errors.New("its newest revisions are lost")
 	case err == nil && verified.Place(inFile.Ref()) != policy.Known:
 		return saved{chain: inFile, needsRepair: true, hasFile: true}, nil
 	case verified.Ref().Revision > 0:
 		return saved{chain: verified, needsRepair: true, hasFile: err == nil}, nil
 	}
-	return saved{}, broker.Refusef(broker.Invalid, "rm "+filepath.Join(dir, chainFile)+", then "+joinHint,
+	return saved{}, broker.Refusef(broker.Invalid, "mv "+path+" "+path+".old, then "+joinHint,
 		"the policy history saved in %s is damaged: %w", dir, err)
 }
 
@@ -91,21 +95,24 @@ func (c *Client) Pin() error {
 		return nil
 	}
 	keepsFile := c.chain.IsLong() && old.hasFile && c.chain.Place(old.chain.Ref()) == policy.Known
-	if err := c.writeChainFile(keepsFile); err != nil {
-		return err
+	if !keepsFile {
+		if err := c.writeChainFile(); err != nil {
+			return err
+		}
 	}
 	stamp, err := chainStamp(c.config.Dir)
 	if err != nil {
 		return err
 	}
 	data := append(stamp, policy.Save(c.chain)...)
-	return errors.Join(c.write(verifiedFiles[1], data), c.write(verifiedFiles[0], data)) // the copy is never the older one
+	err = errors.Join(c.write(verifiedFiles[1], data), c.write(verifiedFiles[0], data)) // the copy is never the older one
+	if err == nil && keepsFile && c.chain.Ref() != old.chain.Ref() {
+		return c.write(outdatedFile, []byte("outdated\n"))
+	}
+	return err
 }
 
-func (c *Client) writeChainFile(keepsFile bool) error {
-	if keepsFile {
-		return c.write(outdatedFile, nil)
-	}
+func (c *Client) writeChainFile() error {
 	data, err := FormatChainFile(c.chain.Export())
 	if err != nil {
 		return err
