@@ -36,13 +36,10 @@ const announcedFile = "announced"
 
 // firstSeen returns when this account first saw a revision, and notes it when that is now.
 func (c *Client) firstSeen(revision statement.Hash) (statement.Time, error) {
-	unlock, err := c.lock()
-	if err != nil {
-		return 0, err
-	}
+	unlock := c.lock()
 	defer unlock()
 	var noted sighting
-	err = readJSON(filepath.Join(c.config.Dir, announcedFile), &noted)
+	err := readJSON(filepath.Join(c.config.Dir, announcedFile), &noted)
 	if err == nil && noted.Revision == revision && noted.Seen <= c.Clock() {
 		return noted.Seen, nil
 	}

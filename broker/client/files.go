@@ -1,7 +1,6 @@
 package client
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 
@@ -21,17 +20,16 @@ func (c *Client) write(name string, data []byte) error {
 	return atomicfile.WriteNoDirSync(path, data, 0o600)
 }
 
-// lock keeps other programs of the same person from changing Config.Dir until unlock is called.
-func (c *Client) lock() (unlock func(), err error) {
-	dir := c.config.Dir
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, err
-	}
-	file, err := lockedfile.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
+// lock keeps other programs of the same person from changing Config.Dir until unlock is called. It locks nothing where
+// that is not possible, because to save nothing there would be worse.
+func (c *Client) lock() (unlock func()) {
+	_ = os.MkdirAll(c.config.Dir, 0o700) // the caller's write reports it
+	path := filepath.Join(c.config.Dir, "lock")
+	file, err := lockedfile.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("cannot lock %s: %w", dir, err)
+		return func() {}
 	}
-	return func() { file.Close() }, nil
+	return func() { file.Close() }
 }
 
 // writeJSON saves a value as one line of JSON in the client's directory.

@@ -135,10 +135,7 @@ func (c *Client) SignedRevisions() ([]statement.PolicyRef, error) {
 
 // NoteSigned saves that this account signed a revision. Call it before the signature leaves the program.
 func (c *Client) NoteSigned(revision statement.PolicyRef) error {
-	unlock, err := c.lock()
-	if err != nil {
-		return err
-	}
+	unlock := c.lock()
 	defer unlock()
 	signed, err := c.SignedRevisions()
 	if err != nil || slices.Contains(signed, revision) {

@@ -87,9 +87,8 @@ func readSaved(dir string) (saved, error) {
 
 // Pin writes the chain to Config.Dir, unless another program has written a longer one meanwhile.
 func (c *Client) Pin() error {
-	if unlock, err := c.lock(); err == nil { // some homes have no locks, and to save nothing there would be worse
-		defer unlock()
-	}
+	unlock := c.lock()
+	defer unlock()
 	old, _ := readSaved(c.config.Dir) // what cannot be read has no revisions
 	if old.chain.Deployment() == c.chain.Deployment() && c.chain.Place(old.chain.Ref()) == policy.Ahead {
 		return nil

@@ -29,7 +29,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	testscript.Main(cleanup{m}, map[string]func(){"pim-ssh": mainOnLoopback})
+	testscript.Main(cleanup{m}, map[string]func(){"pim-ssh": mainOnLoopback, "panics": func() { panic("on purpose") }})
 }
 
 // cleanup removes the directory that pim-brokerd was built in.
@@ -57,13 +57,22 @@ func brokerd() (string, error) {
 		if brokerdBuild.dir, brokerdBuild.err = os.MkdirTemp("", "pim-brokerd"); brokerdBuild.err != nil {
 			return
 		}
-		cmd := exec.Command("go", "build", "-ldflags=-s -w", "-o", filepath.Join(brokerdBuild.dir, "pim-brokerd"),
-			"pim-ssh/cmd/pim-brokerd")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			brokerdBuild.err = fmt.Errorf("building pim-brokerd: %w\n%s", err, out)
-		}
+		brokerdBuild.err = buildBrokerd(brokerdBuild.dir)
 	})
 	return filepath.Join(brokerdBuild.dir, "pim-brokerd"), brokerdBuild.err
+}
+
+// buildBrokerd adds one file to the program, so that scripts notice its panics.
+func buildBrokerd(dir string) error {
+	overlay := filepath.Join(dir, "overlay.json")
+	if err := os.WriteFile(overlay, []byte(`{"Replace": {"../pim-brokerd/crashlog.go": "crashlog_test.go"}}`), 0o600); err != nil {
+		return err
+	}
+	cmd := exec.Command("go", "build", "-ldflags=-s -w", "-overlay", overlay, "-o", dir, "pim-ssh/cmd/pim-brokerd")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("building pim-brokerd: %w\n%s", err, out)
+	}
+	return nil
 }
 
 func TestScripts(t *testing.T) { runScripts(t, scriptsThatNeed(t, "")) }
@@ -103,12 +112,16 @@ func runScripts(t *testing.T, files []string) {
 	testscript.Run(t, testscript.Params{
 		Files: files,
 		Setup: func(env *testscript.Env) error {
+			if err := failOnPanic(env); err != nil {
+				return err
+			}
 			s := &script{t: t, work: env.WorkDir, users: map[string]*scriptUser{},
 				hosts: map[statement.HostName]*scriptHost{}, keys: filepath.Join(env.WorkDir, "dev", "keys")}
 			env.Values[scriptKey{}] = s
 			env.Defer(s.stop)
-			manual, err := filepath.Abs("../../packaging/doc")
-			env.Setenv("MANUAL", manual)
+			here, err := os.Getwd()
+			env.Setenv("MANUAL", filepath.Join(here, "../../packaging/doc"))
+			env.Setenv("TESTDATA", filepath.Join(here, "testdata"))
 			return err
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
@@ -264,6 +277,7 @@ func (s *script) broker(ts *testscript.TestScript, _ bool, args []string) {
 	os.Remove(filepath.Join(dir, "ready"))
 	var output bytes.Buffer
 	s.dev = exec.Command(program, "dev", "--dir", dir)
+	s.dev.Env = append(os.Environ(), crashLogVariable+"="+ts.Getenv(crashLogVariable))
 	s.dev.Stdout, s.dev.Stderr = &output, &output
 	ts.Check(s.dev.Start())
 	dev := s.dev

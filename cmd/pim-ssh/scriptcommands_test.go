@@ -201,7 +201,8 @@ func (s *script) command(ts *testscript.TestScript, args []string, variables ...
 	ts.Check(err)
 	cmd := exec.Command(program, args[1:]...)
 	cmd.Dir = s.work
-	for _, name := range append(variables, "PATH", "HOME", "SSH_AUTH_SOCK", "XDG_RUNTIME_DIR", "XDG_CONFIG_HOME", "XDG_STATE_HOME") {
+	for _, name := range append(variables, "PATH", "HOME", "SSH_AUTH_SOCK", "XDG_RUNTIME_DIR", "XDG_CONFIG_HOME", "XDG_STATE_HOME",
+		crashLogVariable) {
 		cmd.Env = append(cmd.Env, name+"="+ts.Getenv(name))
 	}
 	return cmd

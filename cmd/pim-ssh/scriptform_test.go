@@ -36,7 +36,7 @@ func (s *script) web(ts *testscript.TestScript, _ bool, _ []string) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	cmd.Env = []string{"BROWSER=sh browser.sh"}
 	for _, name := range []string{"PATH", "HOME", "SSH_AUTH_SOCK", "XDG_RUNTIME_DIR", "XDG_CONFIG_HOME", "XDG_STATE_HOME",
-		"PIM_SSH_PROFILE", "PIM_SSH_PROXY"} {
+		"PIM_SSH_PROFILE", "PIM_SSH_PROXY", crashLogVariable} {
 		cmd.Env = append(cmd.Env, name+"="+ts.Getenv(name))
 	}
 	ts.Check(cmd.Start())

@@ -298,6 +298,9 @@ func (s *Store) write(changes lines) error {
 			return err
 		}
 	}
+	if hasNoLocks {
+		return os.WriteFile(filepath.Join(s.dir, lockFile), []byte("saved\n"), 0o600)
+	}
 	_, err := s.lock.WriteString("saved\n")
 	return err
 }
