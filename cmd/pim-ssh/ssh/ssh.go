@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/statement"
@@ -53,20 +54,22 @@ func login(ctx context.Context, env *cli.Env, destination string, rest []string)
 	account, asked = cmp.Or(account, accountIn(rest)), hostaddr.Canonical(asked)
 	repairShell(ctx, env)
 	entry := hostEntryOf(ctx, asked, rest)
+	var preferred statement.Account
 	if account == "" {
-		account = entry.account(ctx, rest)
+		preferred = statement.Account(entry.account(ctx, rest))
 	}
 	a, err := newAttempt(env, sshProcess{os.Getpid(), append([]string{destination}, rest...)}, true)
 	if err != nil {
 		return err
 	}
 	id, err := a.confirmed(ctx, func() (identity, error) {
-		if id, err := a.offlineIdentity(entry, statement.Account(account)); err == nil && id.grant == nil {
-			return a.ownIdentity(ctx, id.account)
-		} else if err == nil {
-			return id, nil
+		if preferred != "" && a.mayLogIn(entry, preferred) {
+			id, err := a.identityFor(ctx, entry, preferred)
+			if kind := broker.KindOf(err); kind != broker.Missing && kind != broker.Unavailable {
+				return id, err
+			}
 		}
-		return a.onlineIdentity(ctx, entry, statement.Account(account))
+		return a.identityFor(ctx, entry, statement.Account(account))
 	})
 	if err != nil {
 		return err
@@ -94,6 +97,24 @@ func login(ctx context.Context, env *cli.Env, destination string, rest []string)
 func splitLogin(destination string) (account, host string) {
 	at := strings.LastIndex(destination, "@")
 	return destination[:max(at, 0)], destination[at+1:]
+}
+
+// mayLogIn is false for an account that no role gives on a known host, so that the login need not wait for brokers.
+func (a *attempt) mayLogIn(entry hostEntry, account statement.Account) bool {
+	_, err := a.offlineIdentity(entry, account)
+	return err == nil || a.host.Token.Name == "" || a.hasRole(account)
+}
+
+// identityFor tries the certificates that are here, then the brokers. If account is "", the grants decide.
+func (a *attempt) identityFor(ctx context.Context, entry hostEntry, account statement.Account) (identity, error) {
+	id, err := a.offlineIdentity(entry, account)
+	if err != nil {
+		return a.onlineIdentity(ctx, entry, account)
+	}
+	if id.grant == nil {
+		return a.ownIdentity(ctx, id.account)
+	}
+	return id, nil
 }
 
 // offlineIdentity asks no broker, where host, grant and certificate were all verified before. So an open window works
