@@ -21,6 +21,10 @@ const (
 	tempPattern = tempPrefix + "*~"
 )
 
+// Created is called with each temporary file, except those of WriteNoSync, before it is filled. The client also calls it
+// for its lock files. Only pim-ssh sets it, at its start, to give root's files to the user whose home it works in.
+var Created = func(path string) {}
+
 // IsTemporary reports whether a file of this name is one that is being written, or that an interrupted write left
 // behind.
 func IsTemporary(name string) bool { return strings.HasPrefix(name, tempPrefix) }
@@ -77,6 +81,7 @@ func replace(path string, fill func(io.Writer) error, mode fs.FileMode, to *owne
 	if err != nil {
 		return err
 	}
+	Created(f.Name())
 	err = fill(f)
 	if to != nil {
 		err = errors.Join(err, f.Chown(to.uid, to.gid))

@@ -26,6 +26,7 @@ func (c *Client) lock() (unlock func()) {
 	_ = os.MkdirAll(c.config.Dir, 0o700) // the caller's write reports it
 	path := filepath.Join(c.config.Dir, "lock")
 	file, err := lockedfile.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
+	atomicfile.Created(path)
 	if err != nil {
 		return func() {}
 	}

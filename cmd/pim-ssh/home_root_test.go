@@ -10,12 +10,15 @@ import (
 	"testing"
 	"time"
 
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 func TestRootWritesNothingInAnotherUsersHome(t *testing.T) {
+	original := atomicfile.Created
+	defer func() { atomicfile.Created = original }()
 	s := &user{t: t, dir: t.TempDir()}
 	home := t.TempDir()
 	if err := os.Chown(home, 54321, 54321); err != nil {

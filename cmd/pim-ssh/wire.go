@@ -37,6 +37,7 @@ func run(env *cli.Env, args []string) int {
 	ctx, stop := interruptible(context.Background())
 	defer stop()
 	env.OpenTerminal()
+	env.KeepOwner()
 	root := commandsFor(env, args)
 	root.SetArgs(hostFirst(args))
 	patience := cleanupTime

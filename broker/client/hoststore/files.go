@@ -87,7 +87,9 @@ func Open(dir string, unsaved *Unsaved) *Store {
 func Edit(dir string, unsaved *Unsaved) *Store {
 	s := &Store{dir: dir}
 	_ = os.MkdirAll(dir, 0o700) // without it, the lock fails
-	s.lock, s.lockErr = lockedfile.OpenFile(filepath.Join(dir, lockFile), os.O_CREATE|os.O_RDWR, 0o600)
+	path := filepath.Join(dir, lockFile)
+	s.lock, s.lockErr = lockedfile.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
+	atomicfile.Created(path)
 	s.open(unsaved)
 	return s
 }

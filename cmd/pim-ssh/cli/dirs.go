@@ -34,14 +34,15 @@ func (e *Env) xdgDir(variable, underHome string) (string, error) {
 	if dir := e.Getenv(variable); filepath.IsAbs(dir) {
 		return e.profileDir(filepath.Join(dir, programDir)), nil
 	}
-	if err := e.CheckOwnHome(); err != nil {
-		return "", err
-	}
 	home := e.Getenv("HOME")
 	if !filepath.IsAbs(home) {
 		return "", Invalid("export HOME=…", "neither %s nor HOME is set to an absolute path", variable)
 	}
-	return e.profileDir(filepath.Join(home, underHome, programDir)), nil
+	dir := e.profileDir(filepath.Join(home, underHome, programDir))
+	if err := e.checkMayUse(dir); err != nil {
+		return "", err
+	}
+	return dir, nil
 }
 
 // RuntimeDir returns the directory for what must not outlive the login. It makes it if need be, mode 0700, and refuses
@@ -60,7 +61,8 @@ func (e *Env) RuntimeDir() (string, error) {
 }
 
 func (e *Env) runtimePath() string {
-	if dir := e.Getenv("XDG_RUNTIME_DIR"); filepath.IsAbs(dir) {
+	// After sudo -E, the variable names the other user's directory.
+	if dir := e.Getenv("XDG_RUNTIME_DIR"); filepath.IsAbs(dir) && (e.CheckOwnHome() == nil || ownerOf(dir) == 0) {
 		return filepath.Join(dir, programDir)
 	}
 	uid := strconv.Itoa(e.UID)

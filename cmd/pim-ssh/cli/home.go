@@ -3,7 +3,11 @@ package cli
 import (
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
+
+	"pim-ssh/broker/atomicfile"
 )
 
 // CheckOwnHome refuses to work as root in another user's home, as after sudo -E. That user could no longer read the
@@ -15,11 +19,47 @@ func (e *Env) CheckOwnHome() error {
 		return nil
 	}
 	owner := strconv.Itoa(ownerOf(home))
+	if owner == "0" {
+		return nil
+	}
 	account, err := user.LookupId(owner) // may not find the users of a directory service
 	isOwnersHome := owner == e.Getenv("SUDO_UID") || (err == nil && account.HomeDir == home)
-	if owner == "0" || !isOwnersHome {
+	if !isOwnersHome {
 		return nil
 	}
 	return Invalid("run this command as that user, without sudo; to use root's own home: export HOME=~root",
 		"you are root, but HOME is %s, whose owner could not read the files that pim-ssh would write there", home)
+}
+
+// setupCommands write to ~/.ssh, or depend on the user's own runtime directory. Root cannot run them for another user.
+var setupCommands = []string{"init", "join", "login", "logout", "setup", "match", "policy require-mfa"}
+
+// checkMayUse lets root use a directory in another user's home only if it is there already.
+func (e *Env) checkMayUse(dir string) error {
+	refusal := e.CheckOwnHome()
+	if refusal != nil && ownerOf(dir) != 0 && !slices.Contains(setupCommands, strings.TrimPrefix(e.Command, "account ")) {
+		return nil
+	}
+	return refusal
+}
+
+// KeepOwner makes the files that root saves in another user's state and configuration belong to that user. Each file
+// changes owner as it is created, because the user's own commands may need it before this one ends.
+func (e *Env) KeepOwner() {
+	if e.CheckOwnHome() != nil {
+		atomicfile.Created = e.handOver
+	}
+}
+
+// handOver gives a file, and any new directories above it, to the owner of the configuration directory or of the
+// state directory that it is in. That may be another profile's, because reading a profile can repair it.
+func (e *Env) handOver(path string) {
+	config, _ := e.ConfigDir() // nothing is saved in a directory that is refused
+	for dir := filepath.Dir(path); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		isState := strings.HasPrefix(filepath.Base(dir), programDir) && ownerOf(dir+"/chain") != 0
+		if isState || dir == config {
+			inheritOwner(dir, strings.TrimPrefix(path, dir+"/"))
+			return
+		}
+	}
 }

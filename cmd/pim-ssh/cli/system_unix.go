@@ -40,3 +40,17 @@ func ownerOf(path string) int {
 	_ = syscall.Stat(path, &info)
 	return int(info.Uid)
 }
+
+// inheritOwner gives each part of a relative path to the owner of dir. It follows no link out of dir.
+func inheritOwner(dir, name string) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return
+	}
+	defer root.Close()
+	info, err := root.Stat(".")
+	for ; err == nil && name != "."; name = filepath.Dir(name) {
+		owner := info.Sys().(*syscall.Stat_t)
+		err = root.Lchown(name, int(owner.Uid), int(owner.Gid))
+	}
+}

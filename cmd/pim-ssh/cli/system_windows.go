@@ -37,3 +37,6 @@ func tryLock(path string) (lock *os.File, isBusy bool) {
 
 // ownerOf returns 0, because Windows has no UIDs.
 func ownerOf(string) int { return 0 }
+
+// inheritOwner does nothing, because Windows has no root.
+func inheritOwner(string, string) {}

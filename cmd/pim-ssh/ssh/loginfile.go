@@ -13,6 +13,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/lockedfile"
 
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -168,7 +169,9 @@ func (l logins) lockAndSweep() (unlock func(), err error) {
 // lockDir locks nothing where that is not possible, as on some network file systems. At worst, one of several logins that
 // start together then has to be repeated.
 func lockDir(dir string) (unlock func()) {
-	unlock, err := lockedfile.MutexAt(filepath.Join(dir, "lock")).Lock()
+	path := filepath.Join(dir, "lock")
+	unlock, err := lockedfile.MutexAt(path).Lock()
+	atomicfile.Created(path)
 	if err != nil {
 		return func() {}
 	}
@@ -188,7 +191,7 @@ func (l logins) note(name string) error {
 		return err
 	}
 	defer unlock()
-	return os.WriteFile(filepath.Join(l.dir, name), nil, 0o600)
+	return cli.WriteFile(filepath.Join(l.dir, name), nil, 0o600)
 }
 
 // notePrepared records that a process of ssh has been given its options, and the person has been told what is wrong.
