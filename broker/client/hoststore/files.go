@@ -48,10 +48,10 @@ type Store struct {
 	dir         string
 	copies      []replica // the one that was last read successfully is first
 	needsRepair bool
-	unsaved     *io.SectionReader // on top of the files
-	preloaded   lines             // all of the above, after Preload
-	pending     lines             // on top of everything
-	files       []*os.File
+	unsaved     *io.SectionReader        // on top of the files
+	preloaded   lines                    // all of the above, after Preload
+	pending     lines                    // on top of everything
+	files       map[*os.File]os.FileInfo // as they were when they were opened
 	lock        *lockedfile.File
 	lockErr     error
 }
@@ -77,6 +77,9 @@ func Open(dir string, unsaved *Unsaved) *Store {
 		s := Edit(dir, nil)
 		unsaved, _ = s.Save() // the next writer reports it
 		s.Close()
+	}
+	if unsaved == nil {
+		return openShared(dir)
 	}
 	s := &Store{dir: dir}
 	s.open(unsaved)
@@ -115,6 +118,7 @@ func isNew(dir string) bool {
 
 func (s *Store) open(unsaved *Unsaved) {
 	s.pending = lines{}
+	s.files = map[*os.File]os.FileInfo{}
 	s.copies = []replica{{name: File}, {name: copyFile}}
 	if !isNew(s.dir) {
 		s.copies = s.openReplicas()
@@ -165,7 +169,7 @@ func (s *Store) openFile(name string) *io.SectionReader {
 	if err != nil {
 		return inMemory(nil)
 	}
-	s.files = append(s.files, file)
+	s.files[file], _ = file.Stat() // without a result, the file counts as changed
 	size, _ := file.Seek(0, io.SeekEnd)
 	return io.NewSectionReader(file, 0, size)
 }
@@ -183,7 +187,7 @@ func (s *Store) Close() {
 }
 
 func (s *Store) closeFiles() {
-	for _, file := range s.files {
+	for file := range s.files {
 		file.Close()
 	}
 }

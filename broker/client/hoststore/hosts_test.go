@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -247,4 +248,31 @@ func TestASlowReaderMeetsAWriterAtBothCopies(t *testing.T) {
 	if got := <-read; got != 21 {
 		t.Errorf("read %d hosts", got)
 	}
+}
+
+func TestAnOpenReaderHoldsUpNobody(t *testing.T) {
+	dir := t.TempDir()
+	fleetOf(20, 0).mustSave(t, dir)
+	waiting := Open(dir, nil)
+	defer waiting.Close()
+	fleetOf(20, 0).want(t, dir, nil)
+	fleetOf(21, 1).mustSave(t, dir)
+	fleetOf(21, 1).want(t, dir, nil)
+	runtime.GC()
+	if got := len(Hosts.All(waiting)); got != 20 {
+		t.Errorf("the earlier reader has %d hosts: %v", got, waiting.Err)
+	}
+}
+
+func TestARunningProgramSeesFilesThatWereRestoredInPlace(t *testing.T) {
+	dir, backup := t.TempDir(), t.TempDir()
+	fleetOf(1, 0).mustSave(t, dir)
+	fleetOf(1, 0).want(t, dir, nil)
+	fleetOf(3, 1).mustSave(t, backup)
+	for _, name := range []string{File, copyFile} {
+		data, err := os.ReadFile(filepath.Join(backup, name))
+		must(t, err)
+		must(t, os.WriteFile(filepath.Join(dir, name), data, 0o600))
+	}
+	fleetOf(3, 1).want(t, dir, nil)
 }

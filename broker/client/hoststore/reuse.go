@@ -1,0 +1,36 @@
+package hoststore
+
+import (
+	"os"
+	"runtime"
+	"slices"
+	"sync/atomic"
+)
+
+// lastOpened is the intact store that this program last opened for reading. Later readers share its files until one of
+// them changes. It holds no lock, and the garbage collector closes its files when no reader has them any more.
+var lastOpened atomic.Pointer[Store]
+
+// openShared opens the files only if they have changed. Windows does not replace an open file, so it shares none.
+func openShared(dir string) *Store {
+	s := lastOpened.Load()
+	if s == nil || s.dir != dir || s.hasChanged() {
+		s = &Store{dir: dir}
+		s.open(nil)
+		if s.needsRepair || len(s.files) == 0 || runtime.GOOS == "windows" {
+			return s
+		}
+		lastOpened.Store(s)
+	}
+	return &Store{dir: dir, copies: slices.Clone(s.copies), pending: lines{}}
+}
+
+func (s *Store) hasChanged() bool {
+	for file, opened := range s.files {
+		now, _ := os.Stat(file.Name()) // a missing file is not the same
+		if !os.SameFile(opened, now) || now.Size() != opened.Size() {
+			return true
+		}
+	}
+	return false
+}
