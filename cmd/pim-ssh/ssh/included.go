@@ -85,7 +85,7 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	if env.Windows || strings.Contains(path, "'") { // the shell could not run this check
 		return path, nil
 	}
-	unlessIntact := fmt.Sprintf(`exec "cmp -s '%s' '%[1]s%s' 2>/dev/null && exit 1; `, path, copySuffix)
+	unlessIntact := fmt.Sprintf(`!exec "exec cmp -s '%s' '%[1]s%s' 2>/dev/null" exec "`, path, copySuffix)
 	spare := writtenBySetup + matchBlock(strings.Replace(criteria, `exec "`, unlessIntact, 1), options)
 	return path, errors.Join(cli.WriteFile(path+copySuffix, []byte(text), 0o600),
 		cli.WriteFile(path+spareSuffix, []byte(spare), 0o600))
