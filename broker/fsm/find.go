@@ -2,14 +2,14 @@ package fsm
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/text"
 )
 
-var startOfStem = regexp.MustCompile(`^[a-z2-7]{1,26}$`)
+var startOfStem = text.LazyRegexp(`^[a-z2-7]{1,26}$`)
 
 // FindRequest returns the one request whose id starts with what somebody typed: "r-7k2", "g-7k2" or "7k2". It refuses
 // with Missing when there is none, and with Conflict when there are several.
@@ -24,7 +24,7 @@ func (s *State) FindGrant(prefix string) (Request, error) {
 
 func (s *State) findPrefix(what, prefix string, wanted func(*Request) bool) (Request, error) {
 	start := strings.TrimPrefix(strings.TrimPrefix(prefix, "r-"), "g-")
-	if !startOfStem.MatchString(start) {
+	if !startOfStem().MatchString(start) {
 		return Request{}, broker.Refuse(broker.Invalid, "id-unreadable", what, fmt.Sprintf("%.40q", prefix))
 	}
 	if r := s.requests[broker.Stem(start)]; r != nil && wanted(r) {

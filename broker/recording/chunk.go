@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 
 	"filippo.io/age"
 	"github.com/go-json-experiment/json"
@@ -14,6 +13,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 // signedAs is the kind under which a host signs headers, so that none counts as a statement.
@@ -158,7 +158,7 @@ func (h Header) check() error {
 		return fmt.Errorf("invalid chunk header: %w", err)
 	case h.V != 1:
 		return fmt.Errorf("a chunk has version %d, but this program reads version 1", h.V)
-	case !word.MatchString(h.Session) || !word.MatchString(h.Service):
+	case !word().MatchString(h.Session) || !word().MatchString(h.Service):
 		return errors.New("invalid chunk header: the session and the service may contain only a-z, 0-9 and -")
 	case h.Number == 0 || (h.Number == 1) != h.Previous.IsZero():
 		return errors.New("invalid chunk header: it requires a number and, after the first chunk, the hash of the " +
@@ -169,7 +169,7 @@ func (h Header) check() error {
 	return nil
 }
 
-var word = regexp.MustCompile(`^[a-z][a-z0-9-]{0,31}$`)
+var word = text.LazyRegexp(`^[a-z][a-z0-9-]{0,31}$`)
 
 // Events opens the piece. If no identity fits, the error is an *age.NoIdentityMatchError. Verify the piece first:
 // anybody can seal for a recipient.

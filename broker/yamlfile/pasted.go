@@ -6,26 +6,28 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"pim-ssh/broker/text"
 )
 
 const oddSpaceAdvice = "this looks like a space, but it is a no-break or wide space: replace it with a plain space"
 
 // pastedTexts are what users paste from mail, wikis and key files, each with its fix.
 var pastedTexts = []struct {
-	pattern *regexp.Regexp
+	pattern func() *regexp.Regexp
 	advice  string
 }{
-	{regexp.MustCompile(`BEGIN [A-Z ]*PRIVATE KEY`),
+	{text.LazyRegexp(`BEGIN [A-Z ]*PRIVATE KEY`),
 		"this is a private key: remove it, and put the line that `ssh-keygen -y -f FILE` prints here"},
-	{regexp.MustCompile(`PuTTY-User-Key-File`),
+	{text.LazyRegexp(`PuTTY-User-Key-File`),
 		"this is a PuTTY private key: remove it, and put the line that `puttygen -L FILE` prints here"},
-	{regexp.MustCompile(`BEGIN SSH2 PUBLIC KEY`),
+	{text.LazyRegexp(`BEGIN SSH2 PUBLIC KEY`),
 		"this key is in SSH2 format: put the line that `ssh-keygen -i -f FILE` prints here"},
-	{regexp.MustCompile(`BEGIN PUBLIC KEY`),
+	{text.LazyRegexp(`BEGIN PUBLIC KEY`),
 		"this key is in PEM format: put the line that `ssh-keygen -i -m PKCS8 -f FILE` prints here"},
-	{regexp.MustCompile(`[^\P{Zs} ]`), oddSpaceAdvice},
-	{regexp.MustCompile(`[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]`), "this is " + invisibleAdvice},
-	{regexp.MustCompile(`[“”„‘]`), `YAML does not read this typographic quote as a quote: type "`},
+	{text.LazyRegexp(`[^\P{Zs} ]`), oddSpaceAdvice},
+	{text.LazyRegexp(`[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]`), "this is " + invisibleAdvice},
+	{text.LazyRegexp(`[“”„‘]`), `YAML does not read this typographic quote as a quote: type "`},
 }
 
 // pastedCauses returns the probable causes of problems that are near pasted text: the parser reports only what follows
@@ -45,7 +47,7 @@ func (r *Reader) pastedCauses() Errors {
 			continue
 		}
 		for _, pasted := range pastedTexts {
-			if at := pasted.pattern.FindStringIndex(line); at != nil {
+			if at := pasted.pattern().FindStringIndex(line); at != nil {
 				cause := Error{r.Name, i + 1, utf8.RuneCountInString(line[:at[0]]) + 1, pasted.advice}
 				if !slices.ContainsFunc(r.problems, func(e Error) bool { return e.Line == cause.Line && e.Msg == cause.Msg }) {
 					causes = append(causes, cause)

@@ -3,11 +3,11 @@ package hostaddr
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 // Split reads an address of a token: a name or an IP address, alone, as host:port or as [host]:port. The port is
@@ -43,9 +43,9 @@ func Normalize(address string) string {
 
 var (
 	// addressForm is the three forms of SplitAddress, and an IPv6 address.
-	addressForm = regexp.MustCompile(`^([\w.-]+(:\w+)?|\[[\w.:-]+\](:\w+)?|[\w.]*:[\w.]*:[\w.:]*)$`)
+	addressForm = text.LazyRegexp(`^([\w.-]+(:\w+)?|\[[\w.:-]+\](:\w+)?|[\w.]*:[\w.]*:[\w.:]*)$`)
 	// dnsName has a letter in its last label, so that it is no mistyped IPv4 address.
-	dnsName = regexp.MustCompile(`^([a-z0-9][a-z0-9-]*\.)*([0-9][a-z0-9-]*)?[a-z][a-z0-9-]*\.?$`)
+	dnsName = text.LazyRegexp(`^([a-z0-9][a-z0-9-]*\.)*([0-9][a-z0-9-]*)?[a-z][a-z0-9-]*\.?$`)
 )
 
 // Parse returns the canonical form of an address that a person typed, if ssh can dial it. It is stricter than
@@ -53,7 +53,7 @@ var (
 func Parse(typed string) (string, error) {
 	host, port := Split(typed)
 	_, noIP := netip.ParseAddr(host)
-	if !addressForm.MatchString(typed) || noIP != nil && !dnsName.MatchString(host) {
+	if !addressForm().MatchString(typed) || noIP != nil && !dnsName().MatchString(host) {
 		return "", fmt.Errorf("%.80q: expected a lower-case name or an IP address, alone or as host:port or [host]:port",
 			typed)
 	}

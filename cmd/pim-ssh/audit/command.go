@@ -2,7 +2,6 @@ package audit
 
 import (
 	"errors"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -62,14 +61,14 @@ func carryIntoHints(cmd *cobra.Command, flag string, value *string) {
 }
 
 // readsLog matches the commands that hints suggest for reading the audit log.
-var readsLog = regexp.MustCompile(`pim-ssh audit (verify|grants|list|show|archive)\b`)
+var readsLog = text.LazyRegexp(`pim-ssh audit (verify|grants|list|show|archive)\b`)
 
 // WithFlag adds a flag to each command in a hint that reads the audit log, unless the value is empty or the hint has it.
 func WithFlag(hint, flag, value string) string {
 	if value == "" || strings.Contains(hint, " "+flag+" "+value) {
 		return hint
 	}
-	return readsLog.ReplaceAllStringFunc(hint, func(command string) string {
+	return readsLog().ReplaceAllStringFunc(hint, func(command string) string {
 		return command + " " + flag + " " + text.CommandLine([]string{value})
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"pim-ssh/broker/bounded"
+	"pim-ssh/broker/text"
 )
 
 // Format is how results are printed.
@@ -62,7 +62,7 @@ func RedirectFlag(cmd *cobra.Command, env *Env) {
 }
 
 // privateKey matches the private keys of ssh, TLS and age.
-var privateKey = regexp.MustCompile(`(?m)^(-----BEGIN [A-Z ]*PRIVATE KEY-----|AGE-SECRET-KEY-|AGE-PLUGIN-)`)
+var privateKey = text.LazyRegexp(`(?m)^(-----BEGIN [A-Z ]*PRIVATE KEY-----|AGE-SECRET-KEY-|AGE-PLUGIN-)`)
 
 // CheckOut refuses an --out that names a private key. It may be the only copy, and commands that take one also take
 // --out.
@@ -76,7 +76,7 @@ func CheckOut(cmd *cobra.Command) error {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
-	if data, err := bounded.ReadFileUpTo(path, longestKeyFile); err == nil && privateKey.Match(data) {
+	if data, err := bounded.ReadFileUpTo(path, longestKeyFile); err == nil && privateKey().Match(data) {
 		return Usage("choose another name with --out", "%s already exists and contains a private key", path)
 	}
 	return nil
