@@ -120,7 +120,11 @@ func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
 
 // ClusterWithLinks is Cluster with Reaches. Every broker then dials every other, so a broken link costs seconds.
 func (c *Client) ClusterWithLinks(ctx context.Context) (Cluster, error) {
-	return getAs[Cluster](ctx, c, "/v1/cluster?links=true")
+	answer, err := getAs[Cluster](ctx, c, "/v1/cluster?links=true")
+	if broker.KindOf(err) == broker.Invalid { // brokers before 0.5.0 refuse the parameter
+		return c.Cluster(ctx)
+	}
+	return answer, err
 }
 
 // CheckDestinations returns an error of the kind Invalid if a broker has DestinationProblems.
