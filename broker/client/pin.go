@@ -155,6 +155,9 @@ func (c *Client) advance(proofs []statement.Proof, from origin) error {
 
 // refusal explains why the client does not follow a revision.
 func (c *Client) refusal(proof statement.Proof, err error) error {
+	if policy.VersionOf(proof.Payload) > policy.Version {
+		return broker.Refusef(broker.Denied, "upgrade pim-ssh", "this pim-ssh is too old to read the newest policy revision")
+	}
 	newest := c.chain.Ref().Revision
 	if _, unfit := c.chain.Until(newest - 1).Adopt(proof); unfit != nil || !errors.Is(err, policy.ErrForeign) {
 		return foreignPolicy(err)

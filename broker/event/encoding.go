@@ -41,7 +41,7 @@ func Decode(data []byte) (Event, error) {
 	}
 	err = statement.DecodeStrict(data, e)
 	if err == nil {
-		err = cmp.Or(checkRulesIn(e), checkStatementKind(e))
+		err = cmp.Or(CheckRulesIn(e), checkStatementKind(e))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("event %s: %w", head.Kind, err)
@@ -74,8 +74,8 @@ func MayBeKind(leaf []byte, kinds ...broker.EventKind) bool {
 		func(kind broker.EventKind) bool { return bytes.Contains(leaf, []byte(`"kind":"`+string(kind)+`"`)) })
 }
 
-// checkRulesIn checks that this code knows the rules that an event puts in force.
-func checkRulesIn(e Event) error {
+// CheckRulesIn checks that this code knows the rules that an event puts in force.
+func CheckRulesIn(e Event) error {
 	var rules, least int
 	switch e := e.(type) {
 	case *PolicyAdopted:

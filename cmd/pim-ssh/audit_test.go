@@ -161,6 +161,9 @@ type threeBrokers struct {
 	late map[string]*atomic.Int32 // how often a broker answers that it has no checkpoint
 
 	index map[string]http.HandlerFunc // nil: the broker has none
+
+	rules         int               // that the brokers report
+	laterPolicies []statement.Proof // served after the deployment's own revisions
 }
 
 func startThreeBrokers(t *testing.T) *threeBrokers {
@@ -200,11 +203,11 @@ func (three *threeBrokers) routes(name string) http.Handler {
 		path := strings.TrimPrefix(r.URL.Path, "/v1/")
 		switch data, err := tiles.FromFS(os.DirFS(three.dirs[name]))(path); {
 		case path == "policy":
-			answer(w, api.Policies{Policies: three.chain.Proofs()}, 200)
+			answer(w, api.Policies{Policies: slices.Concat(three.chain.Proofs(), three.laterPolicies)}, 200)
 		case three.down[name]:
 			answer(w, api.Problem{Kind: "unavailable"}, 503)
 		case path == "cluster":
-			answer(w, api.Cluster{}, 200)
+			answer(w, api.Cluster{Rules: three.rules}, 200)
 		case three.index[name] != nil && path == "events-for":
 			three.index[name](w, r)
 		case errors.Is(err, fs.ErrNotExist), path == audit.PathCheckpoint && three.late[name].Add(-1) >= 0:

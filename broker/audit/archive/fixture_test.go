@@ -95,8 +95,8 @@ func (m *months) apply(command fsm.Command, err error) {
 	}
 }
 
-// publish signs the leaves. Each end is the first that Ends finds behind the one before.
-func (m *months) publish() {
+// sign makes a record of the leaves.
+func (m *months) sign() {
 	files := fstest.MapFS{}
 	head, grown, err := tiles.Grow(statement.LogHead{}, tiles.FromFS(files), m.leaves)
 	must(m.T, err)
@@ -107,8 +107,14 @@ func (m *months) publish() {
 	must(m.T, err)
 	signed, err := verifylog.OpenCheckpoint(m.Chain, text)
 	must(m.T, err)
-	m.record, m.ends = verifylog.Record{Source: tiles.FromFS(files), Signed: signed, Pinned: m.Chain, Now: m.now}, nil
-	_, err = verifylog.Verify(m.record, func(e verifylog.Event) {
+	m.record = verifylog.Record{Source: tiles.FromFS(files), Signed: signed, Pinned: m.Chain, Now: m.now}
+}
+
+// publish signs the leaves. Each end is the first that Ends finds behind the one before.
+func (m *months) publish() {
+	m.sign()
+	m.ends = nil
+	_, err := verifylog.Verify(m.record, func(e verifylog.Event) {
 		one := NewEnds(0, m.now)
 		one.Add(e)
 		m.ends = append(m.ends, one.Sizes...)

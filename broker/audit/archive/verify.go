@@ -17,7 +17,8 @@ import (
 
 // Verify decides the events of all periods after one again, as verifylog.Verify does, and compares every file with what
 // follows from them. after may be the zero Period; any other the caller has verified. each gets the result of each sound
-// period, and a zero one for a lost period. Behind the first that is not sound, files are only compared with their lists. The error is Damage, or the place's.
+// period, and a zero one for a lost period. Behind the first that is not sound, files are only compared with their lists.
+// The error is Damage, event.ErrUnknownVersion, or the place's.
 func (a *Archive) Verify(ctx context.Context, after Period, now statement.Time, each func(Period, verifylog.Verified)) error {
 	from, err := a.Carryover(ctx, after)
 	if err != nil {
@@ -47,6 +48,9 @@ func (a *Archive) Verify(ctx context.Context, after Period, now statement.Time, 
 			return err
 		}
 		if len(changed) == 0 && failed != nil {
+			if errors.Is(failed, event.ErrUnknownVersion) { // the period is intact, but only a later release can replay it
+				return cmp.Or(damage.orNil(), event.ErrUnknownVersion)
+			}
 			changed = asDamage(p, failed)
 		}
 		damage = append(damage, changed...)

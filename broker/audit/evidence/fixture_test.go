@@ -47,6 +47,7 @@ type story struct {
 	reports         uint64
 	config          Config
 	others          []Record
+	causes          []event.Event
 	hasAllHosts     bool
 	missing         []verdict.Reason
 }
@@ -146,7 +147,7 @@ func (s *story) writeTo(dir string, sign Signer) (Verdict, error) {
 			}
 		}
 	}
-	_, err = w.Add(Gathered{Own: s.Events, Input: verify.Input{ID: string(s.grant.ID), Chain: s.Chain, Events: s.Events, Now: config.Now,
+	_, err = w.Add(Gathered{Own: s.Events, Causes: s.causes, Input: verify.Input{ID: string(s.grant.ID), Chain: s.Chain, Events: s.Events, Now: config.Now,
 		AllHosts: s.hasAllHosts},
 		Stores: func(*verify.Recording) []verify.Store { return []verify.Store{{Name: "b1", Pieces: pieces}} }})
 	w.AddMissing(s.missing...)

@@ -37,6 +37,7 @@ type Folder struct {
 	events      map[uint64]event.Event
 	removals    map[int]statement.Proof
 	doubts      []string // what the folder cannot prove, beyond what no folder can
+	errNewer    error    // only a later release can read the folder
 }
 
 // Open verifies a folder for the deployment with an id. It opens no link. If any file is wrong the error is a *Damage,
@@ -55,6 +56,9 @@ func Open(dir fs.FS, deployment statement.Hash) (*Folder, error) {
 		f.checkWriter()
 	}
 	if len(files.faults) == 0 {
+		if f.errNewer != nil {
+			return nil, verifylog.TooOld("this evidence", f.errNewer)
+		}
 		for _, listed := range f.contents.Accesses {
 			f.Accesses = append(f.Accesses, f.judge(listed))
 		}
@@ -93,7 +97,8 @@ func (f *Folder) readManifest(deployment statement.Hash) bool {
 	if f.signers, err = statement.OpenPayload(Kind, statement.Proof{Payload: payload, Signatures: [][]byte{signature}}); err != nil {
 		f.files.fault(fileManifest, "it or %s was altered: %v", fileSignature, err)
 	} else if json.Unmarshal(payload, &version) == nil && version.Format > thirdFormat {
-		f.files.fault(fileManifest, "it has format %d, but this program reads format %d: upgrade pim-ssh", version.Format, thirdFormat)
+		f.errNewer = fmt.Errorf("it has format %d", version.Format)
+		return false
 	} else if err = statement.DecodeStrict(payload, &f.manifest); err != nil || f.manifest.Format < firstFormat || f.manifest.Kind != Kind {
 		f.files.fault(fileManifest, "it is not an evidence manifest")
 	} else if f.manifest.Deployment != deployment { // its own id is not shown, lest somebody type that
@@ -280,7 +285,7 @@ func (f *Folder) readEvents() {
 	}
 }
 
-// readEvent returns an event that every checkpoint covers; nil after a fault.
+// readEvent returns an event that every checkpoint covers; nil after a fault, or if the event is too new.
 func (f *Folder) readEvent(index uint64) event.Event {
 	name := eventName(index) + ".json"
 	if f.files.used[name] || len(f.files.faults) == maxFaults {
@@ -298,6 +303,10 @@ func (f *Folder) readEvent(index uint64) event.Event {
 		return nil
 	}
 	e, err := event.Decode(leaf)
+	if errors.Is(err, event.ErrUnknownVersion) {
+		f.errNewer = err
+		return nil
+	}
 	if err == nil && e.Head().Index != index {
 		err = fmt.Errorf("it claims to be event %d", e.Head().Index)
 	}

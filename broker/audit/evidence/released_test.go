@@ -1,6 +1,8 @@
 package evidence
 
 import (
+	"errors"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -33,5 +35,16 @@ func TestOnlyAFolderOfAnEarlierFormatMayLackTheCauseOfARevocation(t *testing.T) 
 	v := must(Open(files, s.Chain.Deployment())).Verdict()
 	if !v.Sound || !strings.Contains(textOf(v), "(unverified) that it was revoked") {
 		t.Errorf("an earlier folder:\n%s", textOf(v))
+	}
+}
+
+// A restore names its rules, and is in the evidence of each grant that it revoked.
+func TestAFolderWithNewerRulesIsNotDamaged(t *testing.T) {
+	s := newStory(t)
+	s.Add(&event.EpochBegun{Epoch: 1, Rules: event.Rules + 1, Person: "dave", Proof: s.Chain.Proofs()[0]})
+	s.causes = s.Events[len(s.Events)-1:]
+	_, err := s.writeTo(filepath.Join(t.TempDir(), "newer"), s.signer("frank")) // it verifies what it wrote
+	if !errors.Is(err, event.ErrUnknownVersion) || errors.As(err, new(*Damage)) {
+		t.Errorf("got %v", err)
 	}
 }

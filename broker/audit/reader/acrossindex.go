@@ -101,7 +101,7 @@ func (x *acrossIndex) needsArchive(l summary.Lookup, named []uint64) (bool, erro
 		x.kept = from.Kept()
 	}
 	return slices.ContainsFunc(named, func(index uint64) bool {
-		e, err := event.DecodeUnchecked(x.keptLeaf(index))
+		e, err := decode(x.keptLeaf(index))
 		return err != nil || summary.Of(e).Thread() != "" // of a request or entry the carryover has only a part
 	}), nil
 }

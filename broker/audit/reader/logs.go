@@ -18,6 +18,7 @@ import (
 	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -153,7 +154,7 @@ func (r *Log) awaitCheckpoint(ctx context.Context, chain policy.Chain, name stat
 }
 
 // AwaitNewest reads checkpoints again until one has every event that the cluster has now: a broker signs a checkpoint a
-// moment after the event. If none gets there, the verdict is incomplete.
+// moment after the event. If none gets there, the verdict is incomplete. It fails if the cluster's rules are too new.
 func (l *Logs) AwaitNewest(ctx context.Context) error {
 	if l.client == nil {
 		return nil
@@ -163,6 +164,9 @@ func (l *Logs) AwaitNewest(ctx context.Context) error {
 		return err
 	}
 	cluster, err := brokers.Cluster(ctx)
+	if cluster.Rules > event.Rules { // a search with an index would skip the event that says so
+		return verifylog.TooOld("the audit log", fmt.Errorf("a broker reports rules version %d", cluster.Rules))
+	}
 	if err != nil {
 		l.incomplete(NewestMissing, "", "the newest events may be missing: %s", err)
 	} else if !l.await(ctx, 4*publishTimeout, cluster.Events, 1) {

@@ -2,10 +2,12 @@ package reader
 
 import (
 	"cmp"
+	"errors"
 	"sort"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -73,7 +75,7 @@ func (s *Selection) planFor(l summary.Lookup) (p plan, err error) {
 // read calls take for the events of a plan, in order.
 func (s *Selection) read(p plan, take func(event.Event) error) error {
 	return s.readLeaves(p, func(leaf []byte) error {
-		e, err := event.DecodeUnchecked(leaf)
+		e, err := decode(leaf)
 		if err != nil {
 			return err
 		}
@@ -90,7 +92,7 @@ func (s *Selection) readAhead(p plan, take func(event.Event)) error {
 		errRead = s.readLeaves(p, func(leaf []byte) error { leaves <- leaf; return nil })
 	}()
 	for leaf := range leaves {
-		e, err := event.DecodeUnchecked(leaf)
+		e, err := decode(leaf)
 		if errDecode = cmp.Or(errDecode, err); errDecode == nil {
 			take(e)
 		}
@@ -193,7 +195,16 @@ func (s *Selection) event(index uint64) (event.Event, error) {
 	if err != nil {
 		return nil, err
 	}
-	return event.DecodeUnchecked(leaf)
+	return decode(leaf)
+}
+
+// decode is event.DecodeUnchecked, but asks for an upgrade at an event or rules of a later release.
+func decode(leaf []byte) (event.Event, error) {
+	e, err := event.DecodeUnchecked(leaf)
+	if cause := cmp.Or(err, event.CheckRulesIn(e)); errors.Is(cause, event.ErrUnknownVersion) {
+		return nil, verifylog.TooOld("the audit log", cause)
+	}
+	return e, err
 }
 
 func (s *Selection) leaf(index uint64) ([]byte, error) {

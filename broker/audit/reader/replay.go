@@ -52,6 +52,9 @@ func replayError(r Log, err error) error {
 	if file := new(tiles.Fault); errors.As(err, &file) && file.Where != "" && broker.KindOf(file.Err) == broker.Unavailable {
 		return file.Err // the broker stopped answering, which says nothing about its log
 	}
+	if errors.Is(err, event.ErrUnknownVersion) {
+		return verifylog.TooOld("the audit log of "+r.Name, err)
+	}
 	if err != nil {
 		return failed(verifyHint, "the audit log of %s failed verification: %v", r.Name, err)
 	}

@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -76,6 +77,9 @@ func (l *Logs) Verify(ctx context.Context, withoutArchive bool, take func(Result
 		if err != nil {
 			problems = append(problems, err)
 		}
+		if errors.Is(err, event.ErrUnknownVersion) {
+			continue // there is no verdict on this log
+		}
 		if err := take(result); err != nil {
 			return err
 		}
@@ -105,6 +109,9 @@ func (x *verifier) verify(ctx context.Context, r Log) (Result, error) {
 				Text: fmt.Sprintf("the archived events before event %d were not checked", v.From)}))
 		}
 		return v, nil
+	}
+	if errors.Is(err, event.ErrUnknownVersion) && x.compareBrokers(r) == nil { // logs that differ fail under any rules
+		return v, replayError(r, err)
 	}
 	v.blame(err)
 	v.Verdict = failure(string(r.Signed.Broker), err).And(v.Verdict)

@@ -348,6 +348,8 @@ func printChange(c *cli.Connection, body statement.Cluster, answer api.Answer) e
 	default:
 		c.Term.Result("%d", body.Rules)
 		c.Term.Info("all brokers now use rules version %d", body.Rules)
+		c.Term.Info("upgrade pim-ssh for auditors and the backup job: an older one cannot back up this audit log, " +
+			"and may wrongly report it as FAILED")
 	}
 	return nil
 }

@@ -77,6 +77,9 @@ func (r *restoration) read(ctx context.Context, keys []age.Identity) (err error)
 
 // otherBackupHint says what is left to restore from.
 func otherBackupHint(err error) string {
+	if errors.Is(err, event.ErrUnknownVersion) {
+		return "upgrade pim-ssh, because this one is too old for the backup"
+	}
 	var bad *backup.BadPart
 	if errors.As(err, &bad) && bad.Before != "" && !errors.Is(err, backup.ErrKey) {
 		return "recover that part from a copy, or restore only the parts before it by naming " + bad.Before

@@ -96,6 +96,8 @@ func withFolder(env *cli.Env, dir, id string, use func(*evidence.Folder) error) 
 	switch {
 	case errors.As(err, &damage):
 		return tellDamage(env, dir, damage)
+	case broker.KindOf(err) != "": // it has its own hint
+		return err
 	case err != nil:
 		return cli.Invalid("specify the folder that contains manifest.json; after unpacking, it may be one level down", "%s: %v", dir, err)
 	}
