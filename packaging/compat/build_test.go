@@ -28,6 +28,7 @@ var releases = []release{
 	{"0.2.0", "7668ebb802bc16f22ca6ab3fc571bcca80117cf3", 5},
 	{"0.3.0", "fee0336c89ff20b5e4cf5bb7bdbaca2e5b8acc5b", 6},
 	{"0.4.0", "3b8fb2f8a6eb48abfd3b57e16787ad1001878815", 7},
+	{"0.5.0", "3e2a8fdb37b2710aae51ee7313226c9fa3993026", 8},
 }
 
 // forEach runs a parallel subtest for each of the releases.

@@ -89,7 +89,7 @@ func withoutFinding(list []any, host, grant string) []any {
 // that it knows, and ask for an upgrade for any other. It must never call a folder damaged.
 func (l *usedDeployment) wantReleasedVerdict(old build, e evidence, format int) {
 	l.t.Helper()
-	isReadable := format == 1 || (format == 2 && l.release.rules >= 7)
+	isReadable := format == 1 || (format == 2 && l.release.rules >= 7) || (format == 3 && l.release.rules >= 8)
 	out, talk, code := l.people["frank"].run(old, "evidence", "verify", e.folder, "--deployment", e.deployment)
 	asksForUpgrade := regexp.MustCompile(fmt.Sprintf("it has format %d, .*: (get a newer|upgrade) pim-ssh", format)).MatchString(out + talk)
 	if isReadable && code != 0 || !isReadable && (code != 1 || !asksForUpgrade) {

@@ -56,6 +56,9 @@ func upgradeFrom(t *testing.T, r release) {
 	l.readEverything(today).wantAll(t, before, "under newer rules")
 	l.upgradeHosts(today)
 	l.useReleasedClient(old)
+	if r.rules >= 8 {
+		l.auditWithReleasedClient(old)
+	}
 	if r.rules >= 6 {
 		l.rollBackHost(old, today)
 	}
@@ -72,6 +75,9 @@ func upgradeFrom(t *testing.T, r release) {
 	if r.rules >= 7 {
 		l.continueRules7(today)
 	}
+	if r.rules >= 8 {
+		l.continueRules8(today)
+	}
 	l.wantNoFailedGrant(today, "with upgraded hosts")
 	l.restoreOldBackup(today)
 	l.wantNoFailedGrant(today, "after the restore")
@@ -87,6 +93,23 @@ func (l *usedDeployment) useReleasedClient(old build) {
 	l.people["erin"].mustRun(old, 0, "cert", "g-"+l.stems[what])
 	l.people["erin"].mustRun(old, 0, "return", "g-"+l.stems[what], "--no-wait")
 	l.people["erin"].mustRun(old, 6, "cert", "g-"+l.stems[what])
+}
+
+// auditWithReleasedClient checks what upgrading.md says about 0.5.0 under newer rules. Searches keep working, and each
+// command that replays the audit log names the cause of its failure.
+func (l *usedDeployment) auditWithReleasedClient(old build) {
+	l.t.Helper()
+	frank := l.people["frank"]
+	for _, command := range []string{"list --since 1d", "export --since 1d", "grants --since 1d", "report --out released.html"} {
+		frank.mustRun(old, 0, strings.Fields("audit "+command)...)
+	}
+	backUp := "cluster backup new --to " + read(l.t, l.age+".pub")
+	for _, command := range []string{"audit verify", "audit list", "audit show g-" + l.stems["open"], backUp} {
+		out, talk, code := frank.run(old, strings.Fields(command)...)
+		if code != 1 || !strings.Contains(talk, "written by a newer pim-brokerd") {
+			l.t.Errorf("%s: exit %d\n%s%s", command, code, out, talk)
+		}
+	}
 }
 
 // rollBackHost runs a release on a host that this build has run on, and then upgrades it again.

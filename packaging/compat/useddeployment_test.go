@@ -63,6 +63,9 @@ func newUsedDeployment(t *testing.T, r release, b build) *usedDeployment {
 	if r.rules >= 7 {
 		l.useRules7(b)
 	}
+	if r.rules >= 8 {
+		l.useRules8(b)
+	}
 	l.backup = l.backUp(b, "last")
 	l.awaitHostChecks(b)
 	return l
@@ -199,11 +202,17 @@ func (l *usedDeployment) signRestore(b build, backup string) string {
 // restore restores all brokers from a backup that an operator signed.
 func (l *usedDeployment) restore(b build, backup string) {
 	l.t.Helper()
+	l.restoreWith(b, b, backup)
+}
+
+// restoreWith is restore for an operator whose pim-ssh is of another build than the brokers.
+func (l *usedDeployment) restoreWith(client, b build, backup string) {
+	l.t.Helper()
 	for _, name := range brokerNames {
 		l.brokers[name].stop(l.t)
 		l.brokerd(b, "quarantine", "--dir", l.brokers[name].dir)
 	}
-	signed := l.signRestore(b, backup)
+	signed := l.signRestore(client, backup)
 	for _, name := range brokerNames {
 		l.brokerd(b, "restore", signed, "--dir", l.brokers[name].dir)
 		l.serve(b, name)
@@ -260,6 +269,9 @@ func (l *usedDeployment) revise(b build) {
 	}
 	if l.release.rules >= 7 {
 		text = l.addFieldsOfVersion6(text)
+	}
+	if l.release.rules >= 8 {
+		text = l.addFieldsOfVersion7(text)
 	}
 	write(l.t, dave.file("policy.yaml"), text)
 	dave.mustRun(b, 0, "policy", "sign", "policy.yaml", "-o", "chain2")

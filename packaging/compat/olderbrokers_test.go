@@ -1,0 +1,176 @@
+//go:build root && slow
+
+package compat
+
+import (
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// Laptops are often upgraded before the brokers and hosts.
+func TestThisClientWorksWithReleasedBrokers(t *testing.T) {
+	forEach(t, releases[len(releases)-2:], func(t *testing.T, r release) {
+		old := r.build(t)
+		l := &usedDeployment{deployment: newDeployment(t, old), release: r, stems: map[string]string{}}
+		for _, name := range brokerNames {
+			l.awaitAnswer(old, name)
+		}
+		c := newerClient{l, currentBuild(t)}
+		c.want("dave", "host token db1 --label tier=db --address db1 --out db1.token", "")
+		l.enrolMachine(old, "db1")
+
+		c.requestAndApprove()
+		c.endRequests()
+		c.administer()
+		c.changePolicy()
+		c.audit()
+		c.changeCluster(old)
+	})
+}
+
+var joinCode = regexp.MustCompile(`pim1\.\S+`)
+
+func TestThisClientSetsUpReleasedBrokers(t *testing.T) {
+	forEach(t, releases[len(releases)-2:], func(t *testing.T, r release) {
+		old := r.build(t)
+		d := &deployment{t: t, dir: t.TempDir(), brokers: map[string]*server{}, people: map[string]*person{}}
+		for _, name := range []string{"dave", "judy"} {
+			d.people[name] = newPerson(t, filepath.Join(d.dir, name))
+		}
+		c := newerClient{&usedDeployment{deployment: d}, currentBuild(t)}
+		c.want("dave", "init "+d.setUpBroker(old, "b1")+" --person dave --key key --yes", "host add")
+		c.want("dave", "cluster add --yes "+d.setUpBroker(old, "b2")+" "+d.setUpBroker(old, "b3"), "b3")
+		c.want("dave", "host add db1 --address "+d.brokers["b1"].address, "pim1.") // the command connects to that address
+
+		login := "login --key key --yes " + joinCode.FindString(c.want("dave", "user add judy --no-wait --yes", "pim1."))
+		waiting := d.people["judy"].command(t.Context(), c.today, strings.Fields(login)...)
+		must(t, waiting.Start())
+		d.people["dave"].mustRun(c.today, 0, "user", "add", "judy", "--yes")
+		must(t, waiting.Wait())
+		c.want("judy", "account whoami", "judy")
+	})
+}
+
+// setUpBroker starts a broker that has no policy yet, and returns its join code.
+func (d *deployment) setUpBroker(b build, name string) string {
+	d.t.Helper()
+	one := &server{dir: filepath.Join(d.dir, name), config: filepath.Join(d.dir, name+".yaml"), address: newAddress()}
+	d.brokers[name] = one
+	one.killAfterTest(d.t, name)
+	said := d.brokerd(b, "setup", "--name", name, "--address", one.address, "--dir", one.dir, "--config", one.config, "--no-start")
+	settings := regexp.MustCompile(`(?m)^listen:.*\n`).ReplaceAllString(read(d.t, one.config), "")
+	write(d.t, one.config, settings+"listen: "+one.address+"\n") // the brokers share a port
+	d.serve(b, name)
+	waitFor(d.t, name+" listens", func() bool { return strings.Contains(one.log.String(), "waiting for its first policy") })
+	return joinCode.FindString(said)
+}
+
+// newerClient is this build's pim-ssh in a deployment of a release.
+type newerClient struct {
+	*usedDeployment
+	today build
+}
+
+// misunderstanding matches what a command prints, perhaps only as a warning, if a broker did not understand it.
+var misunderstanding = regexp.MustCompile(`query parameter|no such route|cannot decode|unknown (object )?member|failed verification|FAILED`)
+
+// want runs a command that must succeed and print a text. It returns the standard output.
+func (c newerClient) want(user, command, text string) string {
+	c.t.Helper()
+	out, talk, code := c.people[user].run(c.today, strings.Fields(command)...)
+	if code != 0 || !strings.Contains(out+talk, text) || misunderstanding.MatchString(out+talk) {
+		c.t.Errorf("%s: pim-ssh %s: exit %d, want 0 and %q\n%s%s", user, command, code, text, out, talk)
+	}
+	return out
+}
+
+func (c newerClient) requestAndApprove() {
+	c.want("alice", "account whoami", "alice")
+	c.want("alice", "account setup", "")
+	c.want("alice", "roles", "db-admin")
+	c.want("alice", "explain db-admin@db1", "bob")
+	c.ask(c.today, "open", "alice", "db-admin@db1", "--for", "1h")
+	c.want("bob", "inbox", "alice")
+	c.approve(c.today, "open", "bob")
+	c.awaitOpen("db1", "open")
+
+	grant := "g-" + c.stems["open"]
+	c.want("alice", "match postgres@db1", "")
+	c.want("alice", "known-hosts db1", "ssh-")
+	c.want("alice", "access cert "+grant, "")
+	c.want("alice", "status", "db-admin")
+	c.want("alice", "show "+grant, "bob")
+	c.want("dave", "access list --host db1", "alice")
+	c.want("alice", "extend "+grant+" --for 10m --why longer --no-wait", "r-")
+
+	phone := c.people["alice"].enrolCodes(c.today)
+	c.ask(c.today, "coded", "alice", "coded@db1", "--ticket", "INC-42", "--totp", phone.code())
+	c.want("alice", "account totp status", "")
+}
+
+func (c newerClient) endRequests() {
+	c.want("bob", "deny r-"+c.stems["coded"]+" --why no --yes", "")
+	c.want("dave", "revoke g-"+c.stems["open"]+" --why done --wait 50s", "db1")
+	c.want("frank", "show g-"+c.stems["open"]+" --verify-hosts", "revoked")
+	c.ask(c.today, "scheduled", "erin", "db-admin@db1", "--at", "+2h")
+	c.want("erin", "cancel r-"+c.stems["scheduled"], "")
+	c.ask(c.today, "emergency", "erin", "rescue@db1")
+	c.want("erin", "cancel g-"+c.stems["emergency"]+" --wait 50s", "")
+	c.want("bob", "access review g-"+c.stems["emergency"]+" --why seen", "")
+	c.want("erin", "status --history", "rescue")
+}
+
+func (c newerClient) administer() {
+	c.want("dave", "doctor", "")
+	c.want("dave", "status", "")
+	c.want("dave", "inbox", "")
+	c.want("dave", "host list", "db1")
+	c.want("dave", "host show db1", "tier")
+	c.want("dave", "user list", "alice")
+	c.want("dave", "user show alice", "db-admin")
+	c.want("dave", "account totp reset alice --why lost", "")
+	c.want("dave", "block mallory --why stolen", "")
+	c.want("dave", "block --list", "mallory")
+	c.want("dave", "unblock mallory --why found", "")
+	c.want("frank", "access eligibility list db-admin", "alice")
+	c.want("frank", "alerts --all", "")
+	c.people["dave"].mustRun(c.today, 4, "alerts", "notify", "status") // there are no destinations
+}
+
+func (c newerClient) changePolicy() {
+	c.want("dave", "policy set roles.db-admin.longest=5h --yes", "")
+	c.want("dave", "host label db1 site=ber --yes --allow-unreadable", "") // db1 may not have reported its version yet
+	c.want("dave", "user remove ivan --yes", "")
+	c.want("dave", "policy set stewards.people=[carol,dave] stewards.threshold=2 --yes", "")
+	proposal, _, _ := strings.Cut(c.people["dave"].mustRun(c.today, 0, "policy", "renew", "--yes"), "\n")
+	c.want("carol", "policy approve "+proposal+" --yes", "")
+	c.want("dave", "policy status", "")
+	c.want("dave", "policy log", "carol")
+	c.want("alice", "policy show", "longest: 5h")
+}
+
+func (c newerClient) audit() {
+	c.verifyRecords(c.today)
+	c.want("frank", "audit list --since 1d", "alice")
+	c.want("frank", "audit export --person alice", "alice")
+	c.want("frank", "audit grants --since 1d", "alice")
+	c.want("frank", "audit show g-"+c.stems["open"], "GrantRevoked")
+	c.want("frank", "audit standing", "")
+	c.want("frank", "audit report --out report.html", "")
+	c.wantEvidence(c.today, c.writeEvidence(c.today, "evidence"), "open")
+	c.want("frank", "alerts ack key_block --why expected", "")
+}
+
+func (c newerClient) changeCluster(old build) {
+	c.want("dave", "cluster status", c.release.version)
+	c.want("dave", "cluster rules", strconv.Itoa(c.release.rules))
+	c.people["dave"].mustRun(c.today, 7, "cluster", "rules", strconv.Itoa(c.release.rules+1), "--yes")
+	c.want("dave", "host remove db1 --why retired --yes", "")
+	c.ageKey()
+	c.restoreWith(c.today, old, c.backUp(c.today, "backup"))
+	c.verifyRecords(c.today)
+	c.want("dave", "cluster remove b3 --yes", "removed")
+}
