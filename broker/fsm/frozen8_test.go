@@ -55,3 +55,17 @@ func addRaceOfRevisions(_ *testing.T, dep *deployment) {
 	dep.refuse(broker.Conflict, loser)
 	dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) { r.Longest = 4 * 3600 })))
 }
+
+func TestRaisingTheRulesKeepsTheDeadlineOfAnApprovedRequest(t *testing.T) {
+	dep := newDeploymentUnder(t, 8)
+	scheduled := dep.draftRequest("erin", "db-admin", "db1")
+	scheduled.At = dep.now.Add(60)
+	scheduled.Duration = 60
+	request := dep.sign(scheduled, key("erin"))
+	dep.fileAndApprove(request, "bob")
+
+	dep.accept(dep.signRulesRaise("dave", 9))
+	if got := dep.requestOf(request).Deadline(); got != scheduled.Expires {
+		t.Errorf("the deadline moved from %s to %s", scheduled.Expires, got)
+	}
+}

@@ -78,7 +78,7 @@ const rulesExpiringScheduled = 9
 // approval after that would open the whole window at a time that nobody requested.
 func (s *State) updateScheduledEnd(r *Request) {
 	end := r.Body.At.Add(r.Body.Duration)
-	if s.Rules() >= rulesExpiringScheduled && r.Body.At != 0 && r.Body.Extends == "" && end < r.Body.Expires {
+	if s.Rules() >= rulesExpiringScheduled && r.Grant == nil && r.Body.At != 0 && r.Body.Extends == "" && end < r.Body.Expires {
 		r.ScheduledEnd = end
 	}
 }
