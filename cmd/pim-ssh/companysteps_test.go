@@ -266,8 +266,13 @@ func (c *company) retire(h *companyHost) {
 	c.awaitTally(h)
 	const command = "host remove %s --why retired"
 	if c.endRevision != nil && c.successor != "" {
-		c.as(c.operator).do("alerts") // gets the role
-		if o := c.as(c.operator).try(command, h.name); !strings.Contains(o.stderr, "wait for that revision") {
+		operator := c.as(c.operator)
+		o := operator.try(command, h.name)
+		if strings.Contains(o.stderr, "pim-ssh request operator") {
+			operator.followHint(o, new(1))
+			o = operator.try(command, h.name)
+		}
+		if !strings.Contains(o.stderr, "wait for that revision") {
 			c.fail("an operator who is being replaced can change hosts", o)
 		}
 		c.reach("a host waits for the new operator")
