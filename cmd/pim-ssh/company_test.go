@@ -46,13 +46,19 @@ func TestCompany(t *testing.T) {
 	}
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(*companiesFlag)) // seeded runs that many, and a company mostly waits
 	outcomes := seeded.Run(t, 9, func(c *seeded.Case) error {
-		reached, err := playAndShrink(t, program, randomYear(c.Rand, c.Seed))
+		steps := randomYear(c.Rand, c.Seed)
+		t.Logf("seed %d begins: %s", c.Seed, steps)
+		reached, err := playAndShrink(t, program, steps)
 		c.Count(append(reached, "a year")...)
 		if err != nil {
-			t.Logf("seed %d: %s", c.Seed, failureLine.FindString(err.Error()))
+			t.Errorf("seed %d: %v", c.Seed, err)
 		}
-		return err
+		return nil // so that one run shows every seed that fails
 	})
+	if t.Failed() {
+		return
+	}
+	outcomes.Require(t, 0, "steps run at the same time", "a command is killed")
 	for first := range stepKinds() {
 		outcomes.Require(t, 0, first)
 		for second := range stepKinds() {
@@ -63,46 +69,57 @@ func TestCompany(t *testing.T) {
 	}
 }
 
-// stepFormat is KIND:CHOICES:DAYS. CHOICES seeds all that is random in the step, so that it stays the same when others
-// are left out. DAYS pass before the step. With 0, it begins while the step before it waits for someone.
-// Among the steps, the word "delay" turns on stewards.delay, and "busy" logs enough events to fill the archive.
-const stepFormat = "%s:%d:%d"
-
-// randomKinds returns the kinds of ten steps. Those that leave the most behind are twice as likely. Two pairs are chosen by
-// the seed, so that consecutive seeds go through all pairs.
-func randomKinds(r *rand.Rand, seed uint64) (chosen []string) {
+// randomSteps returns ten steps, two by two. The seed chooses four of them, so that consecutive seeds go through all
+// sequences of two kinds. Two stewards race, two other steps run at the same time, and two steps have kills.
+func randomSteps(r *rand.Rand, seed uint64) []step {
 	kinds := slices.Sorted(maps.Keys(stepKinds()))
-	weighted := append(slices.Clone(kinds), "reinstall", "handover")
-	for range 10 {
-		chosen = append(chosen, weighted[r.IntN(len(weighted))])
+	weighted := append(slices.Clone(kinds), "reinstall", "handover") // they leave the most behind
+	revising := slices.DeleteFunc(slices.Clone(kinds), func(kind string) bool { return !stepKinds()[kind].revises })
+	twos := [][]step{
+		randomPair(r, revising),
+		randomPair(r, weighted),
+		{{kind: weighted[r.IntN(len(weighted))], manner: killed}, {kind: kinds[len(kinds)-1-int(seed-1)%len(kinds)], manner: killed}},
 	}
 	for half := range 2 {
-		pair := int((2*seed + uint64(half)) % uint64(len(kinds)*len(kinds)))
-		at := 5*half + r.IntN(4)
-		chosen[at] = kinds[pair/len(kinds)]
-		chosen[at+1] = kinds[pair%len(kinds)]
+		sequence := (2*int(seed) + half) % (len(kinds) * len(kinds))
+		twos = append(twos, []step{{kind: kinds[sequence/len(kinds)]}, {kind: kinds[sequence%len(kinds)]}})
 	}
-	return chosen
+	r.Shuffle(len(twos), func(i, j int) { twos[i], twos[j] = twos[j], twos[i] })
+	return slices.Concat(twos...)
+}
+
+func randomPair(r *rand.Rand, kinds []string) []step {
+	for {
+		first := kinds[r.IntN(len(kinds))]
+		second := kinds[r.IntN(len(kinds))]
+		if canPair(first, second) {
+			return []step{{kind: first, manner: together}, {kind: second}}
+		}
+	}
 }
 
 // randomYear spreads random steps over a year.
-func randomYear(r *rand.Rand, seed uint64) (steps []string) {
-	kinds := randomKinds(r, seed)
-	days := make([]int, len(kinds))
-	breaks := r.Perm(len(days))[:4]
+func randomYear(r *rand.Rand, seed uint64) (words []string) {
+	steps := randomSteps(r, seed)
+	isSecondOfPair := func(i int) bool { return i > 0 && steps[i-1].manner == together }
+	breaks := slices.DeleteFunc(r.Perm(len(steps)), isSecondOfPair)[:4]
 	for range 15 {
-		days[breaks[r.IntN(len(breaks))]] += 25
+		steps[breaks[r.IntN(len(breaks))]].days += 25
 	}
 	if r.IntN(3) == 0 {
-		steps = append(steps, "delay")
+		words = append(words, "delay")
 	}
-	for i, before := range days {
-		steps = append(steps, fmt.Sprintf(stepFormat, kinds[i], r.IntN(100), before))
+	if seed%2 == 1 {
+		words = append(words, "solo")
+	}
+	for _, s := range steps {
+		s.choices = r.Uint64N(100)
+		words = append(words, s.String())
 	}
 	if r.IntN(4) == 0 {
-		steps = append(steps, "busy")
+		words = append(words, "busy")
 	}
-	return steps
+	return words
 }
 
 var (
@@ -116,7 +133,7 @@ func playAndShrink(t *testing.T, program string, steps []string) (reached []stri
 	play := func(steps []string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.run=^TestCompany$", "-test.timeout=15m",
 			"-steps= "+strings.Join(steps, " "))
-		cmd.Env = append(os.Environ(), "COMPANY_BROKER="+program, "COMPANY_HAS_OWN_NETWORK=y")
+		cmd.Env = append(os.Environ(), "COMPANY_BROKER="+program, "COMPANY_HAS_OWN_NETWORK=y", "GOMAXPROCS=1")
 		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 		output, err := cmd.CombinedOutput()
 		return string(output), err

@@ -102,7 +102,7 @@ func (b *companyBroker) command(line string) *exec.Cmd {
 		"--pdeathsig", "KILL", b.c.program)
 	cmd.Args = append(cmd.Args, strings.Fields(line)...)
 	cmd.Dir = b.dir
-	cmd.Env = []string{"COMPANY_CLOCK=" + b.dir + "/clock", "CREDENTIALS_DIRECTORY=" + b.dir, "GOMAXPROCS=1"}
+	cmd.Env = []string{"COMPANY_CLOCK=" + b.dir + "/clock", "CREDENTIALS_DIRECTORY=" + b.dir, "GOMAXPROCS=1", "GOGC=400"}
 	return cmd
 }
 

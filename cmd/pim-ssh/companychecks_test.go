@@ -84,13 +84,13 @@ type listedHost struct {
 // checkHostList waits until host list shows each running machine as ready, with its key and labels, and no other machine.
 func (c *company) checkHostList() (listed []listedHost) {
 	c.await("host list is wrong", func() error {
-		o := c.as(c.operator).do("host list --json")
+		o := c.operate("host list --json")
 		listed = decodeLines[listedHost](c, o)
 		ready := 0
 		withFinding := ""
 		for _, shown := range listed {
 			h := c.hosts[shown.Name]
-			if h == nil || !slices.Contains(shown.HostKeys, h.key) || shown.Labels["tier"] != h.tier {
+			if h == nil || !slices.Contains(shown.HostKeys, h.key) || shown.Labels["tier"] != h.tier || shown.Labels["rack"] != h.rack {
 				return errors.New(o.String())
 			}
 			if h.isOnline && shown.Fresh && shown.Ready && h.ledger.Host().Labels["tier"] == h.tier && slices.Contains(shown.Addresses, h.address) {
@@ -125,7 +125,8 @@ func (c *company) followDoctor() {
 	operator := c.as(c.operator)
 	c.await("doctor is never content", func() error {
 		for _, r := range decodeLines[doctor.Result](c, operator.do("doctor --json")) {
-			if r.State == "missing" {
+			isIntended := r.Check == "threshold" && c.threshold == 1
+			if r.State == "missing" && !isIntended {
 				c.fix(operator, r)
 				return fmt.Errorf("%+v", r)
 			}

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -29,6 +28,8 @@ type computer struct {
 	c     *company
 	owner string
 	keys  string // as a list in YAML
+
+	checkout string // the working directory, if it is not the shared one
 }
 
 // newComputer replaces someone's computer by one with a new key and a new security key.
@@ -41,7 +42,7 @@ func (c *company) newComputer(owner string) *computer {
 		return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key.PublicKey())))
 	}
 	pc.keys = fmt.Sprintf("[%q, %q]", public(plainKey), public(securityKey))
-	pc.env["SSH_AUTH_SOCK"] = signtest.Agent(c.t, plainKey, securityKey)
+	pc.env["SSH_AUTH_SOCK"] = signtest.Agent(c.t, plainKey, racingKey{securityKey, &c.race})
 	c.must(os.Mkdir(pc.env["HOME"]+"/.ssh", 0o700))
 	c.write(pc.env["HOME"]+"/.ssh/id_ed25519_sk_pin.pub", public(securityKey))
 	c.computers[owner] = pc
@@ -54,9 +55,13 @@ func (c *company) as(name string) *computer { return c.computers[name] }
 type outcome struct {
 	stdout, stderr string
 	code           int
+	command        string
+	earlier        string // the stderr of runs that were interrupted
 }
 
-func (o outcome) String() string { return fmt.Sprintf("exit %d\n%s%s", o.code, o.stdout, o.stderr) }
+func (o outcome) messages() string { return o.earlier + o.stderr }
+
+func (o outcome) String() string { return fmt.Sprintf("exit %d\n%s%s", o.code, o.stdout, o.messages()) }
 
 func (o outcome) err() error {
 	if o.code == 0 {
@@ -69,9 +74,13 @@ func (o outcome) err() error {
 type process struct {
 	pc             *computer
 	name           string
-	stdout, stderr string // paths
+	args           []string
+	stdout, stderr *os.File
 	exited         chan int
+	killed         *process // the run that this one repeats
 }
+
+const commandTimeout = 2 * time.Minute
 
 var (
 	quotedOrPlain = regexp.MustCompile(`"([^"]*)"|'([^']*)'|(\S+)`)
@@ -79,8 +88,27 @@ var (
 	joinCode      = regexp.MustCompile(`pim1\.[^\s"]+`)
 )
 
-// start starts a command of pim-ssh, and answers its questions with yes.
+// start starts a command of pim-ssh. In a step with kills, it first runs the command and kills it.
 func (pc *computer) start(line string) *process {
+	c := pc.c
+	p := pc.newProcess(line)
+	switch {
+	case c.paired != nil:
+		c.paired.commands++
+		p.spawn()
+	case c.kills == nil:
+		p.runInThisProcess()
+	case p.runAndKill():
+		repeated := pc.newProcess(line)
+		repeated.killed = p
+		repeated.spawn()
+		return repeated
+	}
+	return p
+}
+
+// newProcess prepares a command, and answers its questions with yes.
+func (pc *computer) newProcess(line string) *process {
 	pc.c.tell("%s$ pim-ssh %s", pc.owner, joinCode.ReplaceAllString(line, "CODE"))
 	var args []string
 	for _, word := range quotedOrPlain.FindAllStringSubmatch(line, -1) {
@@ -90,21 +118,25 @@ func (pc *computer) start(line string) *process {
 	if cmd.Flag("yes") != nil && (cmd.Name() != "login" || joinCode.MatchString(line)) {
 		args = append(args, "--yes")
 	}
-	env := &cli.Env{Dial: dialLoopback,
-		Stdout: pc.outputFile(), Stderr: pc.outputFile(), Now: pc.c.now, Random: rand.Reader, UID: os.Getuid(),
-		Getenv:     func(name string) string { return pc.env[name] },
-		LookupHost: func(context.Context, string) ([]string, error) { return []string{"127.0.0.1"}, nil }}
-	p := &process{pc: pc, name: cmd.CommandPath(), stdout: env.Stdout.Name(), stderr: env.Stderr.Name(), exited: make(chan int, 1)}
-	go func() {
-		defer env.Stdout.Close()
-		defer env.Stderr.Close()
-		p.exited <- run(env, append(args, "--no-input"))
-	}()
-	return p
+	return &process{pc: pc, name: cmd.CommandPath(), args: append(args, "--no-input"), stdout: pc.outputFile(),
+		stderr: pc.outputFile(), exited: make(chan int, 1)}
+}
+
+// runInThisProcess is cheaper than spawn.
+func (p *process) runInThisProcess() {
+	env := &cli.Env{Dial: dialLoopback, LookupHost: resolveAnyHost, Stdout: p.stdout, Stderr: p.stderr, Now: p.pc.c.now,
+		Random: rand.Reader, UID: os.Getuid(), Getenv: func(name string) string { return p.pc.env[name] }}
+	go func() { p.exit(run(env, p.args)) }()
+}
+
+func (p *process) exit(code int) {
+	p.stdout.Close()
+	p.stderr.Close()
+	p.exited <- code
 }
 
 func (p *process) output() outcome {
-	return outcome{stdout: p.pc.c.read(p.stdout), stderr: p.pc.c.read(p.stderr)}
+	return outcome{command: p.name, stdout: p.pc.c.read(p.stdout.Name()), stderr: p.pc.c.read(p.stderr.Name())}
 }
 
 // printed waits until the command has printed a pattern, and returns the match, or "" if it exits first.
@@ -122,14 +154,19 @@ func (p *process) printed(pattern *regexp.Regexp) (found string) {
 }
 
 // accusation matches what no honest history may print.
-var accusation = regexp.MustCompile(`forged|failed verification|FAILED`)
+var accusation = regexp.MustCompile(`forged|failed verification|FAILED|damaged|panic: `)
 
 func (p *process) wait() outcome {
 	c := p.pc.c
 	var code int
-	select {
-	case code = <-p.exited:
-	case <-time.After(2 * time.Minute):
+	var hasExited bool
+	c.unlocked(func() {
+		select {
+		case code, hasExited = <-p.exited:
+		case <-time.After(commandTimeout):
+		}
+	})
+	if !hasExited {
 		c.fail(p.name+" hangs", p.output())
 	}
 	o := p.output()
@@ -139,6 +176,9 @@ func (p *process) wait() outcome {
 	}
 	if strings.Contains(o.stderr, "ignoring ") && !c.isRestoring {
 		c.fail(p.name+" distrusts what honest brokers list", o)
+	}
+	if p.killed != nil {
+		return o.after(p.killed.output())
 	}
 	return o
 }
@@ -155,7 +195,11 @@ func (p *process) succeed() outcome {
 // try runs a command, again and again while the brokers are electing a leader.
 func (pc *computer) try(format string, args ...any) (o outcome) {
 	pc.c.await("the brokers stay unavailable", func() error {
+		previous := o
 		o = pc.start(fmt.Sprintf(format, args...)).wait()
+		if previous.code != 0 {
+			o = o.after(previous)
+		}
 		if o.code == broker.Unavailable.ExitCode() {
 			pc.learnOfNewBrokers(o)
 			return o.err()
@@ -185,8 +229,42 @@ func (pc *computer) persist(line string, hints *int) outcome {
 		if o.code == 0 {
 			return o
 		}
+		if pc.c.isCausedByOtherStep(o) && *hints > 0 {
+			*hints--
+			pc.c.yieldAfter(o)
+			continue
+		}
 		pc.followHint(o, hints)
 	}
+}
+
+// operate is do for the operator. If the other step of a pair replaces them, their successor repeats the command.
+func (c *company) operate(format string, args ...any) outcome {
+	if c.otherKind() == "handover" {
+		o := c.as(c.operator).try(format, args...)
+		if o.code == 0 {
+			return o
+		}
+		if o.code != broker.Denied.ExitCode() {
+			c.fail("a former operator is not refused cleanly", o)
+		}
+		c.yieldAfter(o)
+	}
+	return c.as(c.operator).do(format, args...)
+}
+
+// inspect lets the test see what a computer learns from the brokers.
+func (pc *computer) inspect(look func(*cli.Connection)) {
+	pc.c.await("the brokers stay unavailable", func() error {
+		connection, err := pc.cliEnv().Connect(pc.t.Context())
+		if err != nil {
+			pc.try("status") // follows the hint, if the brokers have changed
+			return err
+		}
+		defer connection.Close()
+		look(connection)
+		return nil
+	})
 }
 
 var commandHint = regexp.MustCompile(`(?m)^  try: (?:[^\n]*: )?pim-ssh ([^;\n]*)`)
@@ -201,14 +279,18 @@ func (pc *computer) followHint(refused outcome, hints *int) {
 	pc.c.reach("hint: " + strings.Fields(hint[1])[0])
 	switch {
 	case strings.HasPrefix(hint[1], "request "):
-		request, id := pc.request(hint[1])
-		pc.c.otherSteward(pc.owner).do("approve %s", id)
-		request.succeed()
+		pc.getRole(hint[1])
 	case strings.HasPrefix(hint[1], "login"):
 		pc.logIn(hint[1])
 	default:
-		pc.persist(hint[1], hints)
+		pc.persist(strings.TrimSuffix(hint[1], ", then run this command again"), hints)
 	}
+}
+
+func (pc *computer) getRole(line string) {
+	request, id := pc.request(line)
+	pc.c.otherSteward(pc.owner).do("approve %s", id)
+	request.succeed()
 }
 
 var printedID = regexp.MustCompile(`(?m)^r-[a-z2-7]{26}$`)

@@ -49,6 +49,7 @@ type companyHost struct {
 	*hosttest.Machine
 	c          *company
 	name, tier string
+	rack       string // a label that no role uses
 	address    string
 	machineID  string
 	key        statement.Key
@@ -88,7 +89,7 @@ func (c *company) enrol(h *companyHost, code string) error {
 	line, err := invite.Read(code, nil)
 	c.must(err)
 	c.await("the brokers stay unavailable", func() error {
-		err = h.join(line)
+		c.unlocked(func() { err = h.join(line) })
 		if broker.KindOf(err) == broker.Unavailable {
 			return err
 		}
@@ -280,6 +281,9 @@ func (c *company) awaitTallyAt(b *companyBroker, h *companyHost) {
 	operator.env = maps.Clone(operator.env)
 	operator.env["PIM_SSH_BROKER"] = b.address
 	c.await("a host does not confirm that it has sent its reports", func() error {
+		if c.brokers[b.name] != b { // the other step of a pair has removed it
+			return nil
+		}
 		ctx := c.t.Context()
 		connection, err := operator.cliEnv().Connect(ctx)
 		if err != nil {

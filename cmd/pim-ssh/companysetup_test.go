@@ -14,12 +14,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// companyPolicy replaces all between the first user and the custodians. It takes the other users, the delay, the settings
-// of both identity providers, and the archive's directory.
+// companyPolicy replaces all between the first user and the custodians. It takes the other users, the threshold, the delay,
+// the settings of both identity providers, and the archive's directory.
 const companyPolicy = `
     subjects: {corp: id-dave}
 %s
-stewards: {threshold: 2, people: [carol, dave, frank], second_factor: security-key%s}
+stewards: {threshold: %d, people: [carol, dave, frank], second_factor: security-key%s}
 operators: []
 auditors: []
 issuers:
@@ -78,10 +78,11 @@ func (c *company) setUp(hasDelay bool) {
 	if hasDelay {
 		delay = ", delay: 1h"
 	}
-	c.editPolicy(`(?s)\n\n# Stewards.*# Break-glass`, fmt.Sprintf(companyPolicy, people, delay, c.corp.URL, c.corp.KeysURL,
+	c.editPolicy(`(?s)\n\n# Stewards.*# Break-glass`, fmt.Sprintf(companyPolicy, people, c.threshold, delay, c.corp.URL, c.corp.KeysURL,
 		c.corp.CA, c.github.URL, c.github.KeysURL, c.github.CA, c.newDir("archive")))
 	dave.do("policy propose")
 	c.bestInformed = dave
+	c.newestRevision = ""
 	c.hasDelay = hasDelay
 	c.renewedAt = c.now()
 
@@ -118,8 +119,6 @@ func (c *company) fillLog() {
 		for range (statement.ArchiveStep - 30) / len(c.hosts) {
 			h.reporter.Put(statement.Report{What: statement.HostPrivileges, Service: "pim-hostd", At: statement.TimeOf(c.now())})
 		}
-	}
-	for _, h := range c.hosts {
 		c.awaitTally(h)
 	}
 }

@@ -47,6 +47,7 @@ type company struct {
 
 	hasExpired bool // the policy, at some time
 	hasDelay   bool
+	threshold  int // of the stewards
 	setUpAt    time.Time
 	renewedAt  time.Time
 	backedUpAt time.Time
@@ -59,8 +60,11 @@ type company struct {
 	steps       []step // that have not begun
 	lastKind    string
 	choices     *rand.Rand
-	busy        map[string]bool // the people and hosts of steps that are waiting, and the constants below
-	endRevision func()          // completes the revision that is waiting, if any
+	kills       *rand.Rand           // chooses when commands are killed; nil if this step has no kills
+	paired      *pairedStep          // the step of a pair whose turn it is
+	race        atomic.Pointer[race] // the latest; ssh-agents read it
+	busy        map[string]bool      // the people and hosts of steps that are waiting, and the constants below
+	endRevision func()               // completes the revision that is waiting, if any
 	isRestoring bool
 	serial      int
 	story       []string
@@ -73,10 +77,22 @@ const (
 	aStep     = "a step" // is busy while one step happens during another
 )
 
+// step is written as KIND:CHOICES:DAYS[:MANNER]. CHOICES seeds all that is random in the step, so that it stays the same when
+// others are left out. DAYS pass before the step. With 0, it begins while the step before it waits for someone.
 type step struct {
 	kind    string
 	choices uint64
 	days    int
+	manner  string // "", together or killed
+}
+
+const (
+	together = "together" // the step runs at the same time as the next one
+	killed   = "killed"   // its commands are killed at random points, and repeated
+)
+
+func (s step) String() string {
+	return strings.TrimSuffix(fmt.Sprintf("%s:%d:%d:%s", s.kind, s.choices, s.days, s.manner), ":")
 }
 
 func newCompany(t *testing.T, program string) *company {
@@ -90,25 +106,31 @@ func newCompany(t *testing.T, program string) *company {
 		computers: map[string]*computer{}, busy: map[string]bool{}, addresses: map[string]string{}, choices: seeded.NewRand(0)}
 	c.corp.SetClock(c.now)
 	c.github.SetClock(c.now)
+	c.setCommandClock()
 	t.Chdir(c.newDir("checkout"))
 	return c
 }
 
-// play sets the company up, and takes the steps.
+// play sets the company up, and takes the steps. Among them, the word "delay" turns on stewards.delay, "solo" lets one
+// steward change the policy, and "busy" logs enough events to fill the archive.
 func (c *company) play(words []string) {
 	for _, word := range words {
-		if word == "delay" || word == "busy" {
+		if word == "delay" || word == "solo" || word == "busy" {
 			continue
 		}
 		var s step
-		_, err := fmt.Sscan(strings.ReplaceAll(word, ":", " "), &s.kind, &s.choices, &s.days)
-		if err != nil || stepKinds()[s.kind].run == nil {
-			c.t.Fatalf("%q is not KIND:CHOICES:DAYS", word)
+		fields, _ := fmt.Sscan(strings.ReplaceAll(word, ":", " "), &s.kind, &s.choices, &s.days, &s.manner)
+		if fields < 3 || stepKinds()[s.kind].run == nil || !slices.Contains([]string{"", together, killed}, s.manner) {
+			c.t.Fatalf("%q is not KIND:CHOICES:DAYS[:MANNER]", word)
 		}
 		c.steps = append(c.steps, s)
 	}
 	year := c.steps
 	c.steps = nil
+	c.threshold = 2
+	if slices.Contains(words, "solo") {
+		c.threshold = 1
+	}
 	c.setUp(slices.Contains(words, "delay"))
 	if slices.Contains(words, "busy") {
 		c.fillLog()
@@ -131,7 +153,26 @@ func (c *company) takeStep() {
 	if s.days > 0 {
 		c.passDays(s.days)
 	}
-	c.tell("# "+stepFormat, s.kind, s.choices, s.days)
+	switch {
+	case s.manner == together && len(c.steps) > 0 && canPair(s.kind, c.steps[0].kind):
+		next := c.steps[0]
+		c.steps = c.steps[1:]
+		c.alone(func() { c.takeTogether(s, next) })
+	case s.manner == killed:
+		c.kills = seeded.NewRand(s.choices)
+		c.alone(func() { c.runStep(s) })
+		c.kills = nil
+		c.checkPolicy()
+	default:
+		c.runStep(s)
+	}
+	c.choices = outer
+	c.busy = wasBusy
+}
+
+func (c *company) runStep(s step) {
+	c.choices = seeded.NewRand(s.choices)
+	c.tell("# %s", s)
 	c.reach(s.kind)
 	if c.lastKind != "" {
 		c.reach(c.lastKind + ", then " + s.kind)
@@ -139,8 +180,6 @@ func (c *company) takeStep() {
 	c.lastKind = s.kind
 	c.expectAlerts(stepKinds()[s.kind].alerts)
 	stepKinds()[s.kind].run(c)
-	c.choices = outer
-	c.busy = wasBusy
 }
 
 func (c *company) expectAlerts(rules string) {
@@ -149,7 +188,7 @@ func (c *company) expectAlerts(rules string) {
 
 // meanwhile is where a step waits for someone. The next step happens now, if it is due and can overlap this one.
 func (c *company) meanwhile() (happened bool) {
-	if len(c.steps) == 0 || c.steps[0].days > 0 || c.busy[aStep] || c.isRestoring {
+	if len(c.steps) == 0 || c.steps[0].days > 0 || c.steps[0].manner != "" || c.busy[aStep] || c.isRestoring {
 		return false
 	}
 	next := stepKinds()[c.steps[0].kind]
@@ -177,6 +216,7 @@ func (c *company) now() time.Time { return c.clock.Wall().Round(0) }
 
 // pass moves all clocks. Hosts reconnect, because their timers do not notice a jump.
 func (c *company) pass(d time.Duration) {
+	c.pause(stepNeedsQuiet)
 	c.tell("# %s pass", d)
 	online := c.onlineHosts()
 	for _, h := range online {
@@ -184,6 +224,7 @@ func (c *company) pass(d time.Duration) {
 	}
 	c.clock.Pass(d)
 	c.passed += d
+	c.setCommandClock()
 	for _, clock := range c.brokerClocks {
 		clock.Add(int64(d))
 	}
@@ -239,6 +280,9 @@ func (c *company) reach(outcome string) { fmt.Println("reached:", outcome) }
 
 func (c *company) tell(format string, args ...any) {
 	line := fmt.Sprintf(format, args...)
+	if c.paired != nil {
+		line = fmt.Sprintf("[%s:%d] %s", c.paired.kind, c.paired.choices, line)
+	}
 	if testing.Verbose() {
 		fmt.Println(time.Now().Format("04:05.00"), line)
 	}
@@ -284,6 +328,6 @@ func (c *company) await(what string, check func() error) {
 		if time.Now().After(end) {
 			c.fail(what, err)
 		}
-		<-time.After(pause)
+		c.unlocked(func() { <-time.After(pause) })
 	}
 }

@@ -3,15 +3,15 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
+
+	"pim-ssh/broker"
 )
 
 // stepKind is something that happens in a company.
@@ -58,60 +58,24 @@ func (c *company) otherSteward(not string) *computer {
 	return c.as(others[c.choices.IntN(len(others))])
 }
 
-var revisionHash = regexp.MustCompile(`(?m)^  hash +(\w+)`)
-
-// revise runs a command that proposes a revision, and sees that revision through. The next step may happen while it
-// waits for the second signature or for its delay.
-func (c *company) revise(by *computer, format string, args ...any) outcome {
-	c.busy[thePolicy] = true
-	defer delete(c.busy, thePolicy)
-	proposed := by.do(format, args...)
-	if !strings.Contains(proposed.stderr, "pim-ssh policy approve") {
-		return proposed
-	}
-	wasOverlapped := !c.hasDelay && c.meanwhile()
-	c.renewedAt = c.now()
-	second := c.otherSteward(by.owner)
-	c.newestRevision = revisionHash.FindStringSubmatch(proposed.stderr)[1]
-	approved := second.try("policy approve %s", c.newestRevision)
-	if approved.code != 0 && wasOverlapped {
-		c.reach("a revision must be proposed again")
-		second.followHint(approved, new(3))
-		c.alone(func() { proposed = c.revise(by, format, args...) })
-		return proposed
-	}
-	if approved.code != 0 {
-		c.fail("a revision cannot be approved", approved)
-	}
-	c.bestInformed = second
-	if strings.Contains(approved.stderr, "is waiting, and takes effect") {
-		c.reach("a revision waits for its delay")
-		c.expectedAlerts = append(c.expectedAlerts, "policy_change")
-		c.endRevision = sync.OnceFunc(func() {
-			c.pass(time.Hour + time.Minute)
-			c.await("the revision does not take effect", func() error {
-				if o := second.do("policy show"); strings.Contains(o.stderr, "is waiting") {
-					return errors.New(o.stderr)
-				}
-				return nil
-			})
-		})
-		c.meanwhile()
-		c.endRevision()
-		c.endRevision = nil
-	}
-	return proposed
-}
-
 func (c *company) renew() { c.revise(c.otherSteward(""), "policy renew") }
 
 // invite gets the key of someone's new computer into the policy.
 func (c *company) invite(by *computer, name, flags string) {
 	code := joinCode.FindString(by.do("user add %s %s --no-wait", name, flags).stdout)
-	login := c.newComputer(name).start("login " + code)
-	if login.printed(regexp.MustCompile("invited you")) == "" {
-		c.fail("an invitation does not work", login.wait())
-	}
+	pc := c.newComputer(name)
+	var login *process
+	c.await("the broker in a join code stays unavailable", func() error {
+		login = pc.start("login " + code)
+		if login.printed(regexp.MustCompile("invited you")) != "" {
+			return nil
+		}
+		refused := login.wait()
+		if refused.code != broker.Unavailable.ExitCode() {
+			c.fail("an invitation does not work", refused)
+		}
+		return refused.err()
+	})
 	c.revise(by, "user add %s %s", name, flags)
 	login.succeed()
 }
@@ -133,14 +97,20 @@ func (c *company) leaver() {
 	steward := c.otherSteward("")
 	steward.do(`block %s --why "has left"`, name)
 	c.checkEnds(last)
-	c.revise(steward, "user remove %s", name)
+	removed := c.revise(steward, "user remove %s", name)
+	if c.paired != nil && strings.Contains(removed.stderr, "was not updated") { // a removal does not wait for the other step
+		c.reach("a removal leaves policy.yaml to the steward")
+		c.pause(stepNeedsQuiet)
+		steward.try("policy person remove %s", name)
+	}
 	c.leavers = append(c.leavers, name)
 }
 
 func (c *company) handover() {
-	c.successor = c.otherSteward(c.operator).owner
-	c.revise(c.otherSteward(""), "policy set roles.operator.eligible=[%s]", c.successor)
-	c.operator = c.successor
+	successor := c.otherSteward(c.operator).owner
+	c.successor = successor
+	c.revise(c.otherSteward(""), "policy set roles.operator.eligible=[%s]", successor)
+	c.operator = successor
 	c.successor = ""
 }
 
@@ -167,7 +137,7 @@ func (c *company) getIn(pc *computer, command string) access {
 	host := c.hosts[c.pick(covered...)]
 	host.switchOn()
 	scope := host.name
-	if c.choices.IntN(3) == 0 {
+	if c.choices.IntN(3) == 0 && !stepKinds()[c.otherKind()].removesHost {
 		scope = "tier=prod"
 	}
 	reason := c.newName("INC-") + " is open"
@@ -193,7 +163,7 @@ func (c *company) access(pc *computer) {
 	if c.choices.IntN(2) == 0 {
 		pc.do("cancel %s", a.id)
 	} else {
-		c.as(c.operator).do("revoke %s --no-wait", a.id)
+		c.operate("revoke %s --no-wait", a.id)
 	}
 	c.checkEnds(a)
 }
@@ -241,7 +211,10 @@ func (c *company) hostNames() []string { return slices.Sorted(maps.Keys(c.hosts)
 // relabel takes db2 out of production, or puts it back.
 func (c *company) relabel() {
 	if c.busy["db2"] {
-		c.revise(c.otherSteward(""), "host label db2 rack=%s", c.newName("r"))
+		host := c.hosts["db2"]
+		rack := c.newName("r")
+		c.revise(c.otherSteward(""), "host label db2 rack=%s", rack)
+		host.rack = rack
 		return
 	}
 	host := c.hosts[c.pick("db2")]
@@ -254,8 +227,16 @@ func (c *company) relabel() {
 func (c *company) addHost(name, tier string) { c.addMachine(c.newMachine(name, tier)) }
 
 func (c *company) addMachine(h *companyHost) {
-	added := c.as(c.operator).do("host add %s --label tier=%s --address %s", h.name, h.tier, h.address)
-	if err := c.enrol(h, joinCode.FindString(added.stdout)); err != nil {
+	add := func() error {
+		added := c.operate("host add %s --label tier=%s --address %s", h.name, h.tier, h.address)
+		return c.enrol(h, joinCode.FindString(added.stdout))
+	}
+	err := add()
+	if err != nil && c.otherKind() == "handover" && lostRole.MatchString(err.Error()) {
+		c.yieldAfter(outcome{stderr: err.Error()})
+		err = add()
+	}
+	if err != nil {
 		c.fail("a host cannot enrol", err)
 	}
 }
@@ -280,13 +261,17 @@ func (c *company) retire(h *companyHost) {
 		c.operator = c.successor
 		c.awaitTally(h)
 	}
-	c.as(c.operator).do(command, h.name)
+	c.operate(command, h.name)
 	h.stop()
 	delete(c.hosts, h.name)
 }
 
 func (c *company) reinstall() {
-	old := c.hosts[c.pick("db1", "db2")]
+	names := []string{"db1", "db2"}
+	if c.otherKind() == "relabel" { // which needs db2
+		names = names[:1]
+	}
+	old := c.hosts[c.pick(names...)]
 	c.retire(old)
 	c.addHost(old.name, old.tier)
 }
@@ -330,16 +315,17 @@ func (c *company) replaceBroker() {
 	b.start()
 	operator.do("%s", add)
 	c.checkCluster()
+	c.pause(stepYields) // doctor would report what the other step has not finished
 	c.followDoctor()
 }
 
 // reboot restarts every broker in turn, as after a kernel update, and tests the notifications after each.
 func (c *company) reboot() {
 	for _, name := range slices.Sorted(maps.Keys(c.brokers)) {
-		c.brokers[name].stop()
+		c.unlocked(c.brokers[name].stop)
 		c.brokers[name].start()
 		c.checkCluster()
-		c.as(c.operator).do("alerts notify test")
+		c.operate("alerts notify test")
 	}
 }
 
@@ -379,7 +365,7 @@ func (c *company) restoreFrom(arguments string) {
 	if isOnAHost {
 		c.awaitOutput("policy log --json", c.newestRevision)
 	}
-	for _, lost := range regexp.MustCompile(`lacks this block: pim-ssh (.*)`).FindAllStringSubmatch(signed.stderr, -1) {
+	for _, lost := range regexp.MustCompile(`lacks this block: pim-ssh (.*)`).FindAllStringSubmatch(signed.messages(), -1) {
 		c.reach("a restore names a lost block")
 		operator.do("%s", lost[1])
 	}
