@@ -41,3 +41,26 @@ func TestABrokerThatStopsAnsweringHasNotFailedVerification(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestVerifyGivesNoVerdictOnABrokerThatStopsAnswering(t *testing.T) {
+	h := newSignedHistory(t, 1, 1)
+	logs := []Log{h.serve(t, "b1", h.Events)}
+	logs[0].Source = func(string) ([]byte, error) { return nil, broker.Refusef(broker.Unavailable, "", "connection lost") }
+	verify := func() error {
+		return h.logsOf(t, logs).Verify(t.Context(), true, func(r Result) error {
+			if r.Record == logs[0].Name {
+				t.Errorf("got the verdict %+v", r.Verdict)
+			}
+			return nil
+		})
+	}
+	if err := verify(); errors.Is(err, ErrFailed) || broker.KindOf(err) != broker.Unavailable {
+		t.Errorf("got %v", err)
+	}
+
+	logs = append(logs, h.serve(t, "b2", h.Events))
+	logs[1].Source = func(string) ([]byte, error) { return []byte("altered"), nil }
+	if err := verify(); !errors.Is(err, ErrFailed) || broker.KindOf(err) != broker.Invalid {
+		t.Errorf("the outage hides another broker's failure: %v", err)
+	}
+}

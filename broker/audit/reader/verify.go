@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/audit/verdict"
@@ -69,8 +70,13 @@ func (l *Logs) Verify(ctx context.Context, withoutArchive bool, take func(Result
 	if l.config.ArchiveLocation() != "" && !withoutArchive {
 		x.archived, problems = l.verifyArchive(ctx, take)
 	}
+	var outage error
 	for _, r := range l.All {
 		result, err := x.verify(ctx, r)
+		if broker.KindOf(err) == broker.Unavailable {
+			outage = err
+			continue
+		}
 		if err == nil {
 			err = l.Save(r.Signed, result.Epoch)
 		}
@@ -84,7 +90,7 @@ func (l *Logs) Verify(ctx context.Context, withoutArchive bool, take func(Result
 			return err
 		}
 	}
-	return errors.Join(problems...)
+	return errors.Join(append(problems, outage)...) // the first error decides the exit code
 }
 
 // verifier verifies one record after another.
@@ -110,7 +116,8 @@ func (x *verifier) verify(ctx context.Context, r Log) (Result, error) {
 		}
 		return v, nil
 	}
-	if errors.Is(err, event.ErrUnknownVersion) && x.compareBrokers(r) == nil { // logs that differ fail under any rules
+	isUnread := errors.Is(err, event.ErrUnknownVersion) || broker.KindOf(replayError(r, err)) == broker.Unavailable
+	if isUnread && x.compareBrokers(r) == nil { // logs that differ fail without being read
 		return v, replayError(r, err)
 	}
 	v.blame(err)
