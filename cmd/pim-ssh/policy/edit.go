@@ -97,12 +97,22 @@ func editInTurn(ctx context.Context, c *cli.Connection, flags EditFlags, change 
 }
 
 // sourceToEdit returns what a change is made to: policy.yaml or, as FileIsOptional allows, the policy in force.
-func sourceToEdit(c *cli.Connection, flags EditFlags) (source, error) {
+func sourceToEdit(c *cli.Connection, flags EditFlags, change Change) (source, error) {
 	s, err := readSource(sourcePath(c.Env, flags.Path))
-	if flags.FileIsOptional && flags.Path == "" && (err != nil || !s.isInForce(c.Chain())) {
-		return exported(c.Chain())
+	if !flags.FileIsOptional || flags.Path != "" {
+		return s, err
 	}
-	return s, err
+	if err == nil && (s.isInForce(c.Chain()) || s.lacksOnly(change, c.Chain())) {
+		return s, nil
+	}
+	return exported(c.Chain())
+}
+
+// lacksOnly reports whether a change makes the source the policy in force. A command that is interrupted after it has
+// published its revision leaves such a file behind.
+func (s source) lacksOnly(change Change, chain policy.Chain) bool {
+	changed, err := s.with(change)
+	return err == nil && changed.isInForce(chain)
 }
 
 // CheckEditable returns the error with which Edit would refuse the file or the user. Commands call it before they
@@ -135,7 +145,7 @@ func planEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change Ch
 	if err != nil && !errors.Is(err, client.ErrNoProposals) {
 		return p, err
 	}
-	if p.before, err = sourceToEdit(c, flags); err != nil {
+	if p.before, err = sourceToEdit(c, flags, change); err != nil {
 		return p, err
 	}
 	chain := c.Chain()
@@ -171,6 +181,9 @@ func planEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change Ch
 // differsOnlyBy reports whether the source is the policy in force with a change. An interrupted command leaves such a
 // file behind, and so does a revision that was declined.
 func (s source) differsOnlyBy(change Change, chain policy.Chain) bool {
+	if s.isInForce(chain) { // the change is published, and a removal cannot be made twice
+		return true
+	}
 	wanted, err := exported(chain)
 	if err == nil {
 		wanted, err = wanted.with(change)
