@@ -131,20 +131,6 @@ func (t *transition) enrolHost(e statement.Enrolment, p statement.Proof) error {
 	return nil
 }
 
-// isAboutToPin reports whether the waiting revision lists all hosts of a token's signer, so that nobody would trust another.
-func (s *State) isAboutToPin(token statement.Proof) bool {
-	if s.announced == nil {
-		return false
-	}
-	next, err := policy.Parse(s.announced.Proof.Payload)
-	opened, unsigned := statement.Open(token)
-	if err != nil || unsigned != nil {
-		return false
-	}
-	_, hasPins := next.Pins[opened.Signers[0].Key]
-	return hasPins && !next.AcceptsOperator(opened.Signers[0])
-}
-
 // namesECDSAHost reports whether a statement enrols or removes a host whose identity is ECDSA.
 func namesECDSAHost(b statement.Body) bool {
 	enrolment, _ := b.(statement.Enrolment)

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -24,6 +25,9 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 	}
 	if announced := announcedIn(err); announced != nil {
 		if announced.Revision > t.state.cluster.Founding {
+			if err := t.checkPins(announced.Next, hash); err != nil {
+				return Outcome{}, err
+			}
 			return t.announce(announced, p)
 		}
 		next, err = extendChain(t.chain, p) // the deployment was founded on it
@@ -50,7 +54,7 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 	if t.state.index == 0 {
 		adopted.Rules, adopted.Founding = c.Rules, c.Founding
 	}
-	if err := t.state.checkVoterListed(next); err != nil {
+	if err := cmp.Or(t.state.checkVoterListed(next), t.checkPins(next.Current(), hash)); err != nil {
 		return Outcome{}, err
 	}
 	t.adoptRevision(next, adopted)

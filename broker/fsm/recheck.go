@@ -30,7 +30,7 @@ func (t *transition) recheckRequests(by statement.Hash) {
 	t.recheckPools()
 }
 
-// recheckGrant revokes a live grant that the policy no longer allows. A grant whose window the policy shortens lapses
+// recheckGrant revokes a live grant that the policy no longer allows. A grant whose window the policy shortens expires
 // earlier, and a pending extension ends if it would no longer follow without a gap.
 func (t *transition) recheckGrant(r *Request) {
 	g, err := broker.Prove(t.chain, r.Dossier)

@@ -46,6 +46,9 @@ func (t *transition) removeHost(r statement.Removal, p statement.Proof) error {
 	case h.Identity != r.Identity:
 		return broker.Refuse(broker.Conflict, "removal-other-machine", r.Name)
 	}
+	if t.rules >= rulesCheckingPins && t.state.isAboutToPin(p) {
+		return broker.Refuse(broker.Conflict, "removal-operator-leaving", r.Name, t.state.announced.Revision, t.state.announced.From)
+	}
 	removed := &event.HostRemoved{Host: r.Name, Person: r.Person, Proof: p}
 	if t.rules >= 8 {
 		removed.Checks.Tally = t.checks.Tally

@@ -92,15 +92,11 @@ func randomPair(r *rand.Rand, kinds []string) []step {
 	for {
 		first := kinds[r.IntN(len(kinds))]
 		second := kinds[r.IntN(len(kinds))]
-		if canPair(first, second) && !isKnownRace(first, second) && !isKnownRace(second, first) {
+		if canPair(first, second) {
 			return []step{{kind: first, manner: together}, {kind: second}}
 		}
 	}
 }
-
-// isKnownRace names a pair that the product can fail, which only -steps plays. Only the steward's computer checks that a
-// revision pins all of a former operator's hosts, so it misses one that is removed just before the brokers get the revision.
-func isKnownRace(first, second string) bool { return first == "handover" && second == "reinstall" }
 
 // randomYear spreads random steps over a year.
 func randomYear(r *rand.Rand, seed uint64) (words []string) {

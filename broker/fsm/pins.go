@@ -1,0 +1,62 @@
+package fsm
+
+import (
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// A revision that retires an operator's key pins the enrolments and removals that the key has signed, and clients trust no
+// others. So the key must add none once the pins are chosen.
+
+// rulesCheckingPins are the first rules that refuse a revision with outdated pins, and a removal that would outdate them.
+const rulesCheckingPins = 9
+
+// isAboutToPin reports whether the waiting revision lists all hosts of a message's signer, so that nobody would trust another.
+func (s *State) isAboutToPin(signed statement.Proof) bool {
+	if s.announced == nil {
+		return false
+	}
+	next, err := policy.Parse(s.announced.Proof.Payload)
+	if err != nil {
+		return false
+	}
+	_, isRetired := pinsOfSigner(next, signed)
+	return isRetired
+}
+
+// pinsOfSigner returns the pins that a revision has for the signer of a message, if it retires that key.
+func pinsOfSigner(next *policy.Document, signed statement.Proof) (pins []policy.Pin, isRetired bool) {
+	opened, err := statement.Open(signed)
+	if err != nil {
+		return nil, false
+	}
+	pins, hasPins := next.Pins[opened.Signers[0].Key]
+	return pins, hasPins && !next.AcceptsOperator(opened.Signers[0])
+}
+
+// checkPins refuses a new revision whose pins miss what happened in the last minute. The steward's computer has just
+// checked everything older. Brokers must not, because after a restore they accept revisions from later than their hosts.
+func (t *transition) checkPins(next *policy.Document, hash statement.Hash) error {
+	isWaiting := t.state.announced != nil && t.state.announced.Proof.Hash() == hash
+	if t.rules < rulesCheckingPins || len(next.Pins) == 0 || isWaiting {
+		return nil
+	}
+	isLeftOut := func(message, signed statement.Proof) bool {
+		pins, isRetired := pinsOfSigner(next, signed)
+		return isRetired && !slices.Contains(pins, policy.PinOf(message))
+	}
+	for h := range t.state.HostList().All() {
+		if t.now <= h.At.Add(MaxAge) && isLeftOut(h.Enrolment, bodyOf[statement.Enrolment](h.Enrolment).Token) {
+			return broker.Refuse(broker.Conflict, "policy-pins-outdated", h.Name, next.Revision)
+		}
+	}
+	for h := range t.state.RemovedHosts() {
+		if t.now <= h.At.Add(MaxAge) && isLeftOut(h.Removal, h.Removal) {
+			return broker.Refuse(broker.Conflict, "policy-pins-outdated", h.Name, next.Revision)
+		}
+	}
+	return nil
+}
