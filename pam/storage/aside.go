@@ -33,11 +33,16 @@ func (s *Spool) SetAside(why error, parts ...string) {
 		return // nothing is known to be wrong with the file
 	}
 	from := filepath.Join(parts...)
-	to := filepath.Join(AsideDir, fmt.Sprintf("%s.%d", strings.Join(parts, "-"), s.now().UnixNano()))
+	to := s.asidePath(parts...)
 	err := s.move(from, to)
 	if !s.IsSaved(from) {
 		s.Discard(from)
 	}
 	s.log.Error("moved an invalid state file to the aside directory", "file", s.Path(from), "moved_to", s.Path(to), "why", why,
 		"error", err)
+}
+
+// asidePath returns a new name in AsideDir for a file.
+func (s *Spool) asidePath(parts ...string) string {
+	return filepath.Join(AsideDir, fmt.Sprintf("%s.%d", strings.Join(parts, "-"), s.now().UnixNano()))
 }

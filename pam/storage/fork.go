@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"os"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
@@ -72,5 +73,16 @@ func (s *Spool) KeepBranch(hash statement.Hash) (uint64, error) {
 		return 0, broker.Refusef(broker.Conflict, ForkHint, "revision %d is older than the fork, so it names no branch: %w",
 			kept.Revision, err)
 	}
-	return kept.Revision, nil
+	return kept.Revision, s.moveForksAside(kept.Revision)
+}
+
+// moveForksAside keeps the evidence of resolved forks where an older release does not find it after a downgrade.
+func (s *Spool) moveForksAside(until uint64) error {
+	names, err := s.List(forkDir)
+	for _, name := range names {
+		if name <= PolicyName(until) {
+			err = errors.Join(err, os.Rename(s.Path(forkDir, name), s.Path(s.asidePath(forkDir, name))))
+		}
+	}
+	return err
 }

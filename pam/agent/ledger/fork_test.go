@@ -57,6 +57,9 @@ func TestRootResolvesAForkByNamingTheBranch(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.wantForked(t, "after naming this branch, and then an older revision", false)
+	if left, err := m.Spool().List("fork"); err != nil || len(left) > 0 {
+		t.Errorf("0.5.0 would still find the evidence %v: %v", left, err)
+	}
 	show(rival, laterRival)
 	a.wantForked(t, "after a broker showed rivals of the kept revision", false)
 
