@@ -23,7 +23,7 @@ import (
 type savedBlocks struct {
 	Keys     []broker.BlockedKey  `json:"keys"`
 	Subjects []api.BlockedSubject `json:"subjects"`
-	Epoch    uint64               `json:"epoch"`
+	Epoch    *uint64              `json:"epoch"` // nil if 0.5.0 saved the list
 
 	// Lost has the commands for the blocks of earlier epochs that have not been seen since.
 	Lost map[string]string `json:"lost"`
@@ -45,9 +45,9 @@ func save(ctx context.Context, c *cli.Connection) {
 		return
 	}
 	before, path := load(c.Env)
-	now := savedBlocks{keys, subjects, search.Position.Epoch, map[string]string{}}
+	now := savedBlocks{keys, subjects, &search.Position.Epoch, map[string]string{}}
 	maps.Copy(now.Lost, before.Lost)
-	if now.Epoch != before.Epoch {
+	if before.Epoch != nil && *now.Epoch != *before.Epoch {
 		maps.Copy(now.Lost, before.commands())
 	}
 	for blocked := range now.commands() {
