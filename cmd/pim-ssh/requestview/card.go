@@ -121,6 +121,8 @@ func startText(c *cli.Connection, r client.Request, role policy.Role) []string {
 	requested := c.Instant(r.At)
 	end := "if granted now, it ends by " + c.Instant(max(r.At, now).Add(min(r.Duration, role.Longest)))
 	switch isPending := r.State(now) == api.Pending; {
+	case isPending && r.At >= now && r.Extends != "": // its card is the longest, and its summary has the duration
+		return []string{requested + ", if still allowed then"}
 	case isPending && r.At >= now:
 		return []string{requested + ", if still allowed then", end}
 	case isPending:
