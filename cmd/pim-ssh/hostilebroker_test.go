@@ -16,6 +16,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )
@@ -194,6 +195,9 @@ func (o *hostileBroker) dossier() broker.Dossier {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for i := len(o.filed) - 1; i >= 0; i-- {
+		if _, err := policy.Parse(o.filed[i].Payload); err == nil {
+			continue
+		}
 		opened, err := statement.Open(o.filed[i])
 		o.must(err)
 		if _, isRequest := opened.Body.(statement.Request); !isRequest {

@@ -60,7 +60,7 @@ func checkCommand(env *cli.Env) *cobra.Command {
 			return check(cmd.Context(), env, sourcePath(env, strings.Join(args, "")), strict)
 		},
 	}
-	cmd.Flags().BoolVar(&strict, "strict", false, "treat warnings about risky settings as errors")
+	cmd.Flags().BoolVar(&strict, "strict", false, "treat warnings as errors, except those about joined lines")
 	return cmd
 }
 

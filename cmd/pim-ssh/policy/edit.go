@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -59,6 +60,12 @@ func editInTurn(ctx context.Context, c *cli.Connection, flags EditFlags, change 
 	if err != nil {
 		return Outcome{}, err
 	}
+	if p.wasOutdated { // or its owner has undone these changes by hand, and must know before signing
+		current := p.chain.Current()
+		says := p.before.Next(p.chain, current.Expires)
+		c.Term.Warn("%s is an older revision, so it also gets these published changes: %s", p.before.path,
+			summary.Some(policyfile.Difference(&says, current), "; "))
+	}
 	custodians, err := findCustodians(ctx, c, flags.CustodianKeys, &p.after.Document)
 	if err != nil {
 		return Outcome{}, err
@@ -97,22 +104,15 @@ func editInTurn(ctx context.Context, c *cli.Connection, flags EditFlags, change 
 }
 
 // sourceToEdit returns what a change is made to: policy.yaml or, as FileIsOptional allows, the policy in force.
-func sourceToEdit(c *cli.Connection, flags EditFlags, change Change) (source, error) {
+func sourceToEdit(c *cli.Connection, flags EditFlags) (source, error) {
 	s, err := readSource(sourcePath(c.Env, flags.Path))
 	if !flags.FileIsOptional || flags.Path != "" {
 		return s, err
 	}
-	if err == nil && (s.isInForce(c.Chain()) || s.lacksOnly(change, c.Chain())) {
+	if err == nil && s.canCatchUp(c.Chain()) {
 		return s, nil
 	}
 	return exported(c.Chain())
-}
-
-// lacksOnly reports whether a change makes the source the policy in force. A command that is interrupted after it has
-// published its revision leaves such a file behind.
-func (s source) lacksOnly(change Change, chain policy.Chain) bool {
-	changed, err := s.with(change)
-	return err == nil && changed.isInForce(chain)
 }
 
 // CheckEditable returns the error with which Edit would refuse the file or the user. Commands call it before they
@@ -145,7 +145,7 @@ func planEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change Ch
 	if err != nil && !errors.Is(err, client.ErrNoProposals) {
 		return p, err
 	}
-	if p.before, err = sourceToEdit(c, flags, change); err != nil {
+	if p.before, err = sourceToEdit(c, flags); err != nil {
 		return p, err
 	}
 	chain := c.Chain()
@@ -201,9 +201,6 @@ func (p plannedEdit) write(c *cli.Connection) error {
 			"was not updated: %v", p.sent.doc.Revision, p.after.path, err)
 	}
 	c.Term.Info("updated %s", p.after.path)
-	if p.wasOutdated {
-		c.Term.Info("it was outdated, so it also got the changes up to revision %d", p.chain.Ref().Revision)
-	}
 	return nil
 }
 

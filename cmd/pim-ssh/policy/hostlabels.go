@@ -32,7 +32,7 @@ func ProposeLabels(ctx context.Context, c *cli.Connection, flags EditFlags, rela
 	if err != nil && isNamed {
 		return err
 	}
-	editsFile := s.HasHostLabels && (isNamed || s.isInForce(base))
+	editsFile := s.HasHostLabels && (isNamed || s.canCatchUp(base))
 	if !editsFile {
 		file.Lifetime = keptTerm(ctx, c)
 		return propose(ctx, c, base, file, signFlags{SignFlags: flags.SignFlags, isEdit: true})

@@ -142,7 +142,7 @@ func (c *personChange) proposeChange(ctx context.Context, env *cli.Env, edit fun
 	}
 	c.newKeys = to.TakeOwnKey(ctx, c.newKeys)
 	c.flags.FileIsOptional = true
-	before, err := sourceToEdit(to, c.flags, c.change(edit))
+	before, err := sourceToEdit(to, c.flags)
 	if err != nil {
 		return err
 	}

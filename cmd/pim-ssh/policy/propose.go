@@ -32,6 +32,12 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 		Args:    cli.AtMostOneArg("FILE", "pim-ssh policy propose policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := sourcePath(env, strings.Join(args, ""))
+			// Another command must not publish an edit between reading the file and fetching the policy that it follows.
+			lock, err := env.LockFile(cmd.Context(), path)
+			if err != nil {
+				return err
+			}
+			defer lock.Close()
 			data, err := bounded.ReadFile(path)
 			if err != nil {
 				return cli.Invalid(exportHint(path), "%v", err)
@@ -49,6 +55,7 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			_ = lock.Close() // other commands need not wait for the question
 			return propose(cmd.Context(), c, c.Chain(), file, flags)
 		},
 	}

@@ -11,7 +11,7 @@ import (
 // isOvertaken reports whether the brokers have adopted another revision with the same number.
 func isOvertaken(ctx context.Context, c *cli.Connection, r revision) bool {
 	if c.Chain().Place(r.ref()) == policy.Ahead {
-		_ = c.Update(ctx) // without an answer, the caller's own result stands
+		_ = c.Update(ctx) // without an answer, the caller reports its own result
 	}
 	return c.Chain().Place(r.ref()) == policy.Foreign
 }

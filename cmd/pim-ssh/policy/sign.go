@@ -42,7 +42,7 @@ type signFlags struct {
 	file, out, chain, person, custodian string
 	first, pinHosts, upgrade            bool
 
-	isEdit bool // the revision is one change to the policy in force, so it cannot come from an outdated file
+	isEdit bool // the revision is one change to the policy in force, so it cannot undo another revision
 }
 
 // signedJSON is what policy sign prints with -o json.
@@ -171,7 +171,7 @@ func (j joined) inspect(ctx context.Context, env *cli.Env, r *revision, flags si
 		r.summary = &term.Card{Fields: []term.Field{{Label: "summary", Lines: summary}}}
 	}
 	if err := j.checkNumberIsFree(ctx, *r); err != nil {
-		signsToFile := flags.file != ""
+		signsToFile := flags.file != "" // then --chain may name an old revision, which is no race
 		if !signsToFile && isOvertaken(ctx, j.c, *r) {
 			return false, lostRace(j.c, r.before, r.isEdit)
 		}

@@ -58,7 +58,7 @@ func (j joined) checkNumberIsFree(ctx context.Context, r revision) error {
 		if broker.KindOf(err) == broker.Conflict {
 			return broker.Refusef(broker.Conflict,
 				"pim-ssh policy log; add those changes to policy.yaml, and sign it without --chain",
-				"the brokers already have a revision %d: signing a second one would fork the policy", r.doc.Revision)
+				"the brokers already have a revision %d: signing a second one could fork the policy", r.doc.Revision)
 		}
 		if err != nil && broker.KindOf(err) != broker.Unavailable {
 			return err
@@ -98,8 +98,8 @@ func (j joined) warnOfSecondSignature(r revision) (second bool, err error) {
 	for _, other := range signed {
 		if other.Revision == r.doc.Revision && other != r.ref() && (waiting == nil || other.Hash != waiting.Proof.Hash()) {
 			second = true
-			j.c.Term.Warn("you already signed a different revision %d, %s. That signature stays valid: if both "+
-				"revisions get enough signatures, a compromised broker could use them to fork the policy", other.Revision, other.Hash)
+			j.c.Term.Warn("you already signed a different revision %d, %s. That signature stays valid, so sign this "+
+				"one only if the other stewards will not sign that one: two complete revisions can fork the policy", other.Revision, other.Hash)
 		}
 	}
 	return second, err

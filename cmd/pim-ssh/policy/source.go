@@ -126,6 +126,15 @@ func (s source) caughtUp(chain policy.Chain) (source, bool) {
 	return s, false
 }
 
+// canCatchUp reports whether the source is the policy in force, or can be edited to be.
+func (s source) canCatchUp(chain policy.Chain) bool {
+	if s.isInForce(chain) {
+		return true
+	}
+	_, ok := s.caughtUp(chain)
+	return ok
+}
+
 // changesTo returns what signing the source after the chain would change compared with a revision. The expiry date and
 // the pins are left out, because no file has them.
 func (s source) changesTo(chain policy.Chain, doc policy.Document) []string {
