@@ -63,6 +63,11 @@ func (f forkedLab) upgrade(t *testing.T) {
 	f.awaitDoctor(t, "Policy fork: all grants are refused on db1, web1")
 	for _, host := range []string{"db1", "web1"} {
 		f.upgradePackages(t, host, "0.5.0", "pim-ssh-host", "pim-ssh")
+		labtest.WaitFor(t, host+"'s new agent to report its stop", timeout, func() bool {
+			state := f.pim(t, "dave", "host", "list", host).Out
+			return !strings.Contains(state, "0.5.0") && strings.Contains(state, "granting_stopped")
+		})
+		f.AwaitSSHD(t, host)
 		f.ssh(t, "alice", "root@"+host, "true").Refused(t)
 	}
 	wantSaid(t, f.Exec(t, "db1", "pim-hostd", "doctor").Want(t, 1), "pim-hostd resolve-fork HASH")
@@ -74,7 +79,8 @@ func (f forkedLab) resolve(t *testing.T) {
 	f.awaitLoginTo(t, "alice", "root@db1")
 	f.awaitLoginTo(t, "alice", "root@web1")
 	labtest.WaitFor(t, "doctor to name no fork", timeout, func() bool {
-		return !strings.Contains(f.pim(t, "dave", "doctor").Want(t, 0).Out, "fork")
+		doctor := f.pim(t, "dave", "doctor")
+		return doctor.Code == 0 && !strings.Contains(doctor.Out, "fork")
 	})
 
 	f.Reboot(t, "db1")
