@@ -90,7 +90,7 @@ func (c *company) checkHostList() (listed []listedHost) {
 		withFinding := ""
 		for _, shown := range listed {
 			h := c.hosts[shown.Name]
-			if h == nil || !slices.Contains(shown.HostKeys, h.key) || shown.Labels["tier"] != h.tier || shown.Labels["rack"] != h.rack {
+			if h == nil || !slices.Contains(shown.HostKeys, h.key) || shown.Labels["tier"] != h.tier || shown.Labels["rack"] != c.racks[h.name] {
 				return errors.New(o.String())
 			}
 			if h.isOnline && shown.Fresh && shown.Ready && h.ledger.Host().Labels["tier"] == h.tier && slices.Contains(shown.Addresses, h.address) {

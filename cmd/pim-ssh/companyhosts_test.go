@@ -49,7 +49,6 @@ type companyHost struct {
 	*hosttest.Machine
 	c          *company
 	name, tier string
-	rack       string // a label that no role uses
 	address    string
 	machineID  string
 	key        statement.Key

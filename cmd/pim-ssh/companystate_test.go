@@ -35,6 +35,7 @@ type company struct {
 	brokers   map[string]*companyBroker
 	hosts     map[string]*companyHost
 	addresses map[string]string // of hosts, which keep them when they are reinstalled
+	racks     map[string]string // a label that no role uses; the policy keeps it for the name
 
 	computers      map[string]*computer
 	bestInformed   *computer // has the newest revision

@@ -211,10 +211,9 @@ func (c *company) hostNames() []string { return slices.Sorted(maps.Keys(c.hosts)
 // relabel takes db2 out of production, or puts it back.
 func (c *company) relabel() {
 	if c.busy["db2"] {
-		host := c.hosts["db2"]
 		rack := c.newName("r")
 		c.revise(c.otherSteward(""), "host label db2 rack=%s", rack)
-		host.rack = rack
+		c.racks = map[string]string{"db2": rack}
 		return
 	}
 	host := c.hosts[c.pick("db2")]
