@@ -271,7 +271,7 @@ func (r *archiving) checkHost(name statement.BrokerName, was before, head statem
 			hasGrant = hasGrant || broker.StemOf(frame.Dossier.Request.Hash()) == was.grant.Stem()
 		case frame.Blocks != nil:
 			if keys := frame.Blocks.Keys; len(keys) != 1 || keys[0].Key != was.blocked || !hasGrant ||
-				policies != r.deployment.Chain.Ref().Revision {
+				policies != r.deployment.Chain.Ref().Revision-1 { // it had seen the first
 				r.t.Errorf("%s sends %d policies, %d blocks, the grant: %t", name, policies, len(keys), hasGrant)
 			}
 			return

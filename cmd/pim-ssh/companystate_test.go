@@ -104,7 +104,8 @@ func newCompany(t *testing.T, program string) *company {
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	c := &company{t: t, dir: dir, program: program, corp: issuertest.New(t), github: issuertest.NewActions(t),
 		chat: newChatServer(t), brokers: map[string]*companyBroker{}, hosts: map[string]*companyHost{},
-		computers: map[string]*computer{}, busy: map[string]bool{}, addresses: map[string]string{}, choices: seeded.NewRand(0)}
+		computers: map[string]*computer{}, busy: map[string]bool{}, addresses: map[string]string{}, choices: seeded.NewRand(0),
+		threshold: 2}
 	c.corp.SetClock(c.now)
 	c.github.SetClock(c.now)
 	c.setCommandClock()
@@ -128,7 +129,6 @@ func (c *company) play(words []string) {
 	}
 	year := c.steps
 	c.steps = nil
-	c.threshold = 2
 	if slices.Contains(words, "solo") {
 		c.threshold = 1
 	}
