@@ -1,10 +1,6 @@
 package storage
 
-import (
-	"os"
-
-	"golang.org/x/sys/unix"
-)
+import "os"
 
 // Hooks are where test support changes an event log and the reserved disk space, before anything else uses them. The
 // zero value is production.
@@ -22,7 +18,7 @@ func (h Hooks) allocate(file *os.File, offset, length int64) error {
 	if h.Allocate != nil {
 		return h.Allocate(file, offset, length)
 	}
-	return unix.Fallocate(int(file.Fd()), unix.FALLOC_FL_KEEP_SIZE, offset, length)
+	return fallocate(file, offset, length)
 }
 
 // Step is one of the changes to the disk that Compact and Drop make in turn.

@@ -3,8 +3,6 @@ package storage
 import (
 	"os"
 	"path/filepath"
-
-	"golang.org/x/sys/unix"
 )
 
 // WriteBackSnapshot sends what raft has written of an unfinished snapshot to the disk. It makes nothing durable and
@@ -15,5 +13,5 @@ func WriteBackSnapshot(dir, id string) {
 		return
 	}
 	defer file.Close()
-	_ = unix.SyncFileRange(int(file.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) // a call that waits could consume an error
+	startWriteBack(file)
 }

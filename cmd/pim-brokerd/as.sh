@@ -3,7 +3,7 @@
 # your own ~/.ssh/config and any deployment that you have joined are not touched.
 set -eu
 umask 077
-dir=$(dirname "$(readlink -f "$0")")
+dir='@dir@'
 if [ $# -lt 2 ] || [ ! -f "$dir/keys/$1.pub" ]; then
   echo "usage: $0 USER COMMAND…, where USER is one of:" >&2
   for key in "$dir"/keys/*.pub; do basename "$key" .pub >&2; done
@@ -13,9 +13,9 @@ person=$1
 shift
 export HOME="$dir/people/$person"
 export XDG_CONFIG_HOME="$HOME/config" XDG_STATE_HOME="$HOME/state" XDG_RUNTIME_DIR="$HOME/run"
-programs=@programs@ # the directory of pim-brokerd
+programs='@programs@' # the directory of pim-brokerd
 [ ! -x "$programs/pim-ssh" ] || PATH="$programs:$PATH"
-unset SSH_AUTH_SOCK PIM_SSH_CONFIG PIM_SSH_BROKER PIM_SSH_PROXY
+unset SSH_AUTH_SOCK PIM_SSH_CONFIG PIM_SSH_PROFILE PIM_SSH_BROKER PIM_SSH_PROXY
 mkdir -p "$XDG_RUNTIME_DIR"
 [ -d "$XDG_STATE_HOME" ] || pim-ssh -q join "$dir/chain" --person "$person" --key "$dir/keys/$person" >/dev/null
 exec "$@"

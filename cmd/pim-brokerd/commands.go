@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"flag"
 
 	"pim-ssh/cmd/internal/program"
@@ -108,6 +110,29 @@ func commandLine() program.CommandLine {
 			Long: "Check this broker's data. The run command starts this check in a separate process.",
 		}},
 	}
+}
+
+// commandsOn is commandLine for an operating system. Outside Linux, a broker could neither reserve disk space nor notice a
+// lost host in time, so only the trial and the checks work there.
+func commandsOn(system string) program.CommandLine {
+	line := commandLine()
+	if system == "linux" {
+		return line
+	}
+	for i, command := range line.Commands {
+		if command.Name == "dev" || command.Name == "preflight" || command.Name == "check-config" {
+			continue
+		}
+		line.Commands[i].Setup = func(flags *flag.FlagSet) program.Action {
+			command.Setup(flags) // declares the flags
+			return requireLinux
+		}
+	}
+	return line
+}
+
+func requireLinux(context.Context, []string) error {
+	return errors.New("a broker requires Linux; run this command on a Linux server, or start a trial here with: pim-brokerd dev")
 }
 
 func dirFlag(flags *flag.FlagSet) *string {

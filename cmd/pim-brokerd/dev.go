@@ -207,7 +207,8 @@ func (d *deployment) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	as := strings.Replace(asScript, "@programs@", text.CommandLine([]string{filepath.Dir(self)}), 1)
+	escapeQuotes := strings.NewReplacer("'", `'\''`).Replace
+	as := strings.NewReplacer("@dir@", escapeQuotes(d.dir), "@programs@", escapeQuotes(filepath.Dir(self))).Replace(asScript)
 	if err := os.WriteFile(d.path("as"), []byte(as), 0o700); err != nil {
 		return err
 	}

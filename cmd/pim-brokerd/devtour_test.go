@@ -176,21 +176,18 @@ func TestSetupInTheTrialLeavesTheRealSSHConfigAlone(t *testing.T) {
 	}
 }
 
-// The script of make try counts the packages that go build -v names, and passes on errors and the exit code.
-func TestTheTrialsBuildShowsProgress(t *testing.T) {
-	t.Parallel()
-	build := func(script string) (string, error) {
-		cmd := exec.Command("script", "-qec", `packaging/try.sh sh -c "$BUILD"`, "/dev/null")
-		cmd.Dir, cmd.Env = "../..", append(os.Environ(), "TERM=xterm", "BUILD="+script)
-		out, err := cmd.CombinedOutput()
-		return string(out), err
-	}
-	if out, err := build("echo pim-ssh/a; echo pim-ssh/b >&2"); err != nil ||
-		!strings.Contains(out, "Compiling package 2 of at most ") || !strings.Contains(out, "Built in") {
-		t.Errorf("%v\n%s", err, out)
-	}
-	if out, err := build("echo a.go:1: syntax error >&2; exit 1"); err == nil ||
-		!strings.Contains(out, "a.go:1: syntax error") || strings.Contains(out, "Built in") {
-		t.Errorf("%v\n%s", err, out)
+func TestOnlyTheTrialRunsOutsideLinux(t *testing.T) {
+	for command, isRefused := range map[string]bool{
+		"setup --address 127.0.0.1:7443 --no-start --dir /dev/null/b": true,
+		"run --config /dev/null/broker.yaml":                          true,
+		"dev --dir /dev/null/trial":                                   false,
+	} {
+		var failure error
+		line := commandsOn("darwin")
+		line.PrintError = func(err error) { failure = err }
+		line.Main(t.Context(), strings.Fields(command), stdout, t.Output())
+		if failure == nil || strings.Contains(failure.Error(), "requires Linux") != isRefused {
+			t.Errorf("%s: %v", command, failure)
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"os/signal"
+	"runtime"
 	"strings"
 	"syscall"
 
@@ -18,7 +19,7 @@ var stdout = &program.Output{To: os.Stdout}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	code := commandLine().Main(ctx, os.Args[1:], stdout, os.Stderr)
+	code := commandsOn(runtime.GOOS).Main(ctx, os.Args[1:], stdout, os.Stderr)
 	stop()
 	os.Exit(code)
 }
