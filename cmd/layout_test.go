@@ -57,7 +57,7 @@ var dependencies = map[string]string{
 	"github.com/nicholas-fedor/shoutrrr":  "the rarer chats and pagers of released settings; 0.22 and later need Go 1.27",
 	"github.com/prometheus/client_golang": "the formats of Prometheus, by its own authors",
 	"github.com/pquerna/otp":              "RFC 6238's codes, and the URI that apps read; oathtool is its oracle",
-	"github.com/rogpeppe/go-internal":     "file locks on every system, and testscript for the CLI's tests",
+	"github.com/rogpeppe/go-internal":     "file locks and renames on every system, and testscript for the CLI's tests",
 	"github.com/spf13/cobra":              "the CLI's commands and completions",
 	"github.com/spf13/pflag":              "cobra's flags, which the CLI's help and hints read",
 	"github.com/tidwall/btree":            "a copy-on-write sorted map, so that brokers read a large state without blocking decisions",
@@ -98,13 +98,14 @@ var testSupport = []string{"pam/hosttest", "pam/agent/agenttest", "broker/broker
 	"packaging/lab/labtest", "packaging/lab/forger", "broker/idtoken/issuer/issuertest", "packaging/browser/browsertest",
 	"broker/brokertest/seeded", "broker/brokertest/generate", "broker/brokertest/differential",
 	"broker/brokertest/fleet", "broker/brokertest/logtest", "broker/brokertest/proxytest", "broker/brokertest/topictest",
-	"pam/hosttest/mounttest", "broker/brokertest/model",
+	"pam/hosttest/mounttest", "pam/hosttest/enroltest", "broker/brokertest/model",
 	"pam/hosttest/lyingbrokers", "pam/hosttest/ostest", "broker/brokertest/soak", "cmd/internal/hinttest"}
 
 var forbiddenNames = []string{"util", "utils", "common", "helper", "helpers", "types", "models", "manager", "base",
 	"misc"}
 
-var topLevel = []string{".ci", ".cache", ".git", ".gitignore", "CHANGELOG.md", "LICENSE", "Makefile", "README.md",
+var topLevel = []string{".ci", ".cache", ".git", ".gitattributes", ".github", ".gitignore",
+	"CHANGELOG.md", "LICENSE", "Makefile", "README.md",
 	"SECURITY.md", "broker", "build", "certs",
 	"cluster", "cmd", "go.mod", "go.sum", "packaging", "pam"}
 
@@ -165,7 +166,8 @@ func TestTopLevelIsFixed(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
-		if !slices.Contains(topLevel, e.Name()) {
+		isLog := slices.Contains([]string{".out", ".log"}, filepath.Ext(e.Name())) // such as nohup.out
+		if !isLog && !slices.Contains(topLevel, e.Name()) {
 			t.Errorf("%s: the top level is fixed: put it into one of its folders", e.Name())
 		}
 	}

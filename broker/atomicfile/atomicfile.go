@@ -57,7 +57,7 @@ func WriteNoSync(path string, data []byte) error {
 	if err := os.WriteFile(temp, data, 0o600); err != nil {
 		return errors.Join(err, RemoveNoSync(temp))
 	}
-	return os.Rename(temp, path)
+	return rename(temp, path)
 }
 
 // WriteStream is WriteNoDirSync for content that is too large for memory. If fill fails, path stays as it was.
@@ -91,7 +91,7 @@ func replace(path string, fill func(io.Writer) error, mode fs.FileMode, to *owne
 	}
 	err = errors.Join(err, f.Sync(), f.Close())
 	if err == nil {
-		err = os.Rename(f.Name(), path)
+		err = rename(f.Name(), path)
 	}
 	if err != nil {
 		return errors.Join(err, RemoveNoSync(f.Name()))
@@ -109,15 +109,6 @@ func Remove(path string) error {
 
 // RemoveNoSync is Remove without the sync, for /run.
 func RemoveNoSync(path string) error { return ignoreMissing(os.Remove(path)) }
-
-// SyncDir returns once the names in a directory are on the disk as they are now.
-func SyncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
 
 func ignoreMissing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 
 	"filippo.io/age"
@@ -148,7 +147,7 @@ func (d *Directory) load() (err error) {
 // clearUp counts a part that was written in full, and removes one that was not.
 func (d *Directory) clearUp() error {
 	if next, err := readSeries(d.file(nextFile)); err == nil && slices.Contains(d.parts, next.last()) {
-		if err := cmp.Or(os.Rename(d.file(nextFile), d.file(newestFile)), d.sync()); err != nil {
+		if err := cmp.Or(os.Rename(d.file(nextFile), d.file(newestFile)), atomicfile.SyncDir(d.Path)); err != nil {
 			return err
 		}
 	}
@@ -202,22 +201,15 @@ func (d *Directory) Add(s *Series, head Head, keys []age.Recipient, fill func(*W
 		if err != nil {
 			return err
 		}
-		return cmp.Or(atomicfile.WriteNoDirSync(d.file(nextFile), append(text, '\n'), 0o600), d.sync())
+		return cmp.Or(atomicfile.WriteNoDirSync(d.file(nextFile), append(text, '\n'), 0o600), atomicfile.SyncDir(d.Path))
 	})
 	if err != nil {
 		return err
 	}
-	if err := d.sync(); err != nil {
+	if err := atomicfile.SyncDir(d.Path); err != nil {
 		return err
 	}
 	return d.load()
-}
-
-func (d *Directory) sync() error {
-	if runtime.GOOS == "windows" { // which cannot sync a directory
-		return nil
-	}
-	return atomicfile.SyncDir(d.Path)
 }
 
 // Unneeded returns the parts of the series that the newest replaces.

@@ -11,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"runtime"
 	"slices"
 
 	"github.com/go-json-experiment/json"
@@ -384,10 +383,8 @@ func (w *Writer) commit() error {
 			return errors.Join(file.Sync(), file.Close())
 		})
 	}
-	if runtime.GOOS != "windows" { // which cannot sync a directory
-		for _, name := range append([]string{"."}, directories...) {
-			syncs.Go(func() error { return atomicfile.SyncDir(filepath.Join(w.temp, name)) })
-		}
+	for _, name := range append([]string{"."}, directories...) {
+		syncs.Go(func() error { return atomicfile.SyncDir(filepath.Join(w.temp, name)) })
 	}
 	if err := cmp.Or(syncs.Wait(), CheckAbsent(w.dir)); err != nil {
 		return err

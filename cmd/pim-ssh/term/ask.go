@@ -23,7 +23,7 @@ var ErrNoChoice = errors.New("nothing was chosen")
 // Confirm shows the card on /dev/tty, asks the question there and reports whether the answer was y or yes. Anything
 // else, an end of input included, is no. When the context ends first, its cause is returned.
 func (t *Terminal) Confirm(ctx context.Context, c Card, question string) (bool, error) {
-	answer, err := t.ask(ctx, t.promptText(c)+Escape(question)+" [y/N] ", readLine)
+	answer, err := t.ask(ctx, t.promptText(c)+escapeMessage(question)+" [y/N] ", readLine)
 	if err != nil {
 		return false, err
 	}
@@ -36,7 +36,7 @@ func (t *Terminal) Confirm(ctx context.Context, c Card, question string) (bool, 
 
 // Ask asks on /dev/tty for one line and returns it without the blanks around it.
 func (t *Terminal) Ask(ctx context.Context, prompt string) (string, error) {
-	answer, err := t.ask(ctx, Escape(prompt)+": ", readLine)
+	answer, err := t.ask(ctx, escapeMessage(prompt)+": ", readLine)
 	return strings.TrimSpace(answer), err
 }
 
@@ -48,7 +48,7 @@ func (t *Terminal) Choose(ctx context.Context, question string, choices []string
 		fmt.Fprintf(&list, "%3d  %s\n", i+1, Brief(choice, cmp.Or(t.opt.MessageColumns, unknownColumns)-5))
 	}
 	for {
-		answer, err := t.ask(ctx, fmt.Sprintf("%s%s [1-%d] ", &list, Escape(question), len(choices)), readLine)
+		answer, err := t.ask(ctx, fmt.Sprintf("%s%s [1-%d] ", &list, escapeMessage(question), len(choices)), readLine)
 		answer = strings.TrimSpace(answer)
 		if err != nil || answer == "" {
 			return 0, cmp.Or(err, ErrNoChoice)
@@ -62,7 +62,7 @@ func (t *Terminal) Choose(ctx context.Context, question string, choices []string
 
 // Passphrase asks on /dev/tty without echo.
 func (t *Terminal) Passphrase(ctx context.Context, prompt string) ([]byte, error) {
-	answer, err := t.ask(ctx, Escape(prompt)+": ", readHidden)
+	answer, err := t.ask(ctx, escapeMessage(prompt)+": ", readHidden)
 	return []byte(answer), err
 }
 

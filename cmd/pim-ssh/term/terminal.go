@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"runtime"
 	"strings"
 	"sync/atomic"
 
@@ -108,6 +109,15 @@ func (t *Terminal) Bytes(text []byte) {
 	}
 }
 
+// escapeMessage is Escape for messages and questions. On Windows they contain paths, so backslashes stay single there.
+// Cards and tables, which show what other users wrote, always use Escape.
+func escapeMessage(text string) string {
+	if runtime.GOOS == "windows" {
+		return escapeKeepingBackslash(text)
+	}
+	return Escape(text)
+}
+
 func escapeKeepingBackslash(text string) string {
 	parts := strings.Split(text, `\`)
 	for i, part := range parts {
@@ -168,25 +178,25 @@ func (t *Terminal) print(w io.Writer, safe string) {
 func (t *Terminal) clean(arg any, colour bool) any {
 	switch arg := arg.(type) {
 	case Strong:
-		return Bold.paint(Escape(string(arg)), colour)
+		return Bold.paint(escapeMessage(string(arg)), colour)
 	case Bad:
-		return Danger.paint(Escape(string(arg)), colour)
+		return Danger.paint(escapeMessage(string(arg)), colour)
 	case Cell:
-		return arg.Tone.paint(Escape(t.textOf(arg)), colour)
+		return arg.Tone.paint(escapeMessage(t.textOf(arg)), colour)
 	case nil:
 		return ""
 	case error:
-		return Escape(arg.Error())
+		return escapeMessage(arg.Error())
 	case fmt.Stringer:
-		return Escape(arg.String())
+		return escapeMessage(arg.String())
 	}
 	switch v := reflect.ValueOf(arg); v.Kind() {
 	case reflect.Bool, reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64,
 		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64, reflect.Float32, reflect.Float64:
 		return arg
 	case reflect.String:
-		return Escape(v.String())
+		return escapeMessage(v.String())
 	default:
-		return Escape(fmt.Sprint(arg))
+		return escapeMessage(fmt.Sprint(arg))
 	}
 }
