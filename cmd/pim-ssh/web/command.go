@@ -3,15 +3,11 @@ package web
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
-	"html"
 	"net"
 	"net/http"
 	"net/url"
-	"os"
-	"path/filepath"
-	"strings"
+	"runtime"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -84,35 +80,15 @@ func run(ctx context.Context, env *cli.Env, start string, noBrowser bool, identi
 	}
 	env.Term.Info("do not share this URL. Keep this terminal open to confirm anything that you sign. Press Ctrl-C to stop")
 	if !noBrowser {
-		remove, err := openBrowser(env, address)
+		link, remove, err := s.browserLink(runtime.GOOS, address)
+		defer remove()
 		if err != nil {
 			env.Term.Warn("%s; open the URL yourself", err)
-		} else {
-			defer remove()
+		} else if !login.OpenBrowser(env, link) {
+			env.Term.Warn("no browser found; open the URL yourself")
 		}
 	}
 	return s.serve(ctx, listener)
-}
-
-// openBrowser hands the browser a private file that leads to the address. Every account can read a program's arguments.
-func openBrowser(env *cli.Env, address string) (remove func(), err error) {
-	dir, err := env.RuntimeDir()
-	if err != nil {
-		return nil, err
-	}
-	path := filepath.Join(dir, fmt.Sprintf("web-%d.html", os.Getpid()))
-	page := fmt.Sprintf(`<!doctype html><title>pim-ssh</title><meta http-equiv="refresh" content="0;url=%s">`,
-		html.EscapeString(address))
-	if err := cli.WriteFile(path, []byte(page), 0o600); err != nil {
-		return nil, err
-	}
-	remove = func() { os.Remove(path) }
-	file := url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(path), "/")}
-	if !login.OpenBrowser(env, file.String()) {
-		remove()
-		return nil, errors.New("no browser found")
-	}
-	return remove, nil
 }
 
 // serve answers until the context ends.
@@ -121,7 +97,7 @@ func (s *server) serve(ctx context.Context, listener net.Listener) error {
 		IdleTimeout: time.Minute, MaxHeaderBytes: 2 * maxForm}
 	defer context.AfterFunc(ctx, func() { web.Close() })()
 	go s.collect(ctx)
-	err := web.Serve(ownConnections{listener, s.env.UID})
+	err := web.Serve(ownConnections{listener, s.env})
 	if ctx.Err() != nil {
 		return nil
 	}

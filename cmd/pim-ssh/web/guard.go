@@ -4,8 +4,10 @@ import (
 	"crypto/subtle"
 	"net"
 	"net/http"
+	"strconv"
 	"strings"
 
+	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/web/layout"
 )
 
@@ -23,6 +25,8 @@ func (s *server) guard(next http.Handler) http.Handler {
 		switch {
 		case r.Host != s.at.String(): // a foreign name that resolves to 127.0.0.1
 			http.Error(w, "Open the URL that pim-ssh web printed, using 127.0.0.1 as the host.", http.StatusMisdirectedRequest)
+		case s.useTicket(r):
+			http.Redirect(w, r, s.ticket.target, http.StatusSeeOther)
 		case subtle.ConstantTimeCompare([]byte(secret), []byte(s.secret)) != 1 || !under:
 			http.Error(w, "Open the full URL that pim-ssh web printed. It changes every time pim-ssh web starts.", http.StatusForbidden)
 		default:
@@ -31,17 +35,28 @@ func (s *server) guard(next http.Handler) http.Handler {
 	})
 }
 
+// isOwn reports whether a result of peerUID is known to be the user's. Under WSL, the connections of the Windows browser
+// are not listed, or are relayed by root. All Linux accounts there belong to one Windows user.
+func isOwn(env *cli.Env, uid string) bool {
+	isFromWindows := env.Getenv("WSL_DISTRO_NAME") != "" && (uid == "" || uid == "0")
+	return isFromWindows || uid == strconv.Itoa(env.UID)
+}
+
 // ownConnections closes the connections of other accounts before it reads from them.
 type ownConnections struct {
 	net.Listener
-	uid int
+	env *cli.Env
 }
 
 func (l ownConnections) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.Listener.Accept()
-		if err != nil || !fromOtherAccount(conn, l.uid) {
-			return conn, err
+		if err != nil {
+			return nil, err
+		}
+		uid := peerUID(conn.RemoteAddr().(*net.TCPAddr), conn.LocalAddr().(*net.TCPAddr))
+		if uid == "" || isOwn(l.env, uid) {
+			return conn, nil
 		}
 		conn.Close()
 	}

@@ -6,19 +6,17 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"strconv"
 	"strings"
 )
 
-// fromOtherAccount reports whether the kernel lists the other end of a connection under another uid. It lists none for a
-// browser outside a virtual machine, as with WSL; the secret alone then keeps others out.
-func fromOtherAccount(conn net.Conn, uid int) bool {
-	from, to := conn.RemoteAddr().(*net.TCPAddr), conn.LocalAddr().(*net.TCPAddr)
+// peerUID returns the uid under which the kernel lists the other end of a connection, or "". It lists none for a browser
+// outside a virtual machine.
+func peerUID(from, to *net.TCPAddr) string {
 	owner := socketOwner("/proc/net/tcp", procAddress(from.IP.To4(), from.Port), procAddress(to.IP.To4(), to.Port))
 	if owner == "" {
 		owner = socketOwner("/proc/net/tcp6", procAddress(from.IP.To16(), from.Port), procAddress(to.IP.To16(), to.Port))
 	}
-	return owner != "" && owner != strconv.Itoa(uid)
+	return owner
 }
 
 // socketOwner returns the uid of a socket in one of the kernel's tables, or "".

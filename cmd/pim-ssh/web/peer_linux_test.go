@@ -14,7 +14,8 @@ func TestThreatTheLocalPageClosesAnotherAccountsConnection(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		page := &httptest.Server{Listener: ownConnections{listener, uid}, Config: &http.Server{Handler: http.NotFoundHandler()}}
+		page := &httptest.Server{Listener: ownConnections{listener, envOf(uid, nil)},
+			Config: &http.Server{Handler: http.NotFoundHandler()}}
 		page.Start()
 		answer, err := page.Client().Get(page.URL)
 		if err == nil {

@@ -4,5 +4,5 @@ package web
 
 import "net"
 
-// fromOtherAccount cannot tell here: the secret alone keeps other accounts out.
-func fromOtherAccount(net.Conn, int) bool { return false }
+// peerUID cannot tell here, so the secret alone keeps other accounts out.
+func peerUID(_, _ *net.TCPAddr) string { return "" }

@@ -23,6 +23,7 @@ type server struct {
 	env    *cli.Env
 	at     netip.AddrPort
 	secret string
+	ticket ticket
 
 	keyboard *keyboard
 	reader   *connection
