@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"runtime"
 	"strings"
 
 	"golang.org/x/crypto/ssh"
@@ -104,6 +105,9 @@ func (f *File) decrypt() error {
 }
 
 func (f *File) askPassphrase(data []byte) (ssh.Signer, error) {
+	if runtime.GOOS == "darwin" {
+		f.term.Info("if your keychain has the passphrase, avoid this question with: /usr/bin/ssh-add --apple-load-keychain")
+	}
 	passphrase, err := f.term.Passphrase(f.ctx(), "passphrase for "+f.Path)
 	if errors.Is(err, term.ErrNoInput) {
 		return nil, broker.Refusef(broker.Invalid, "ssh-add "+f.Path, "key %s requires a passphrase: %w", f.Path, err)

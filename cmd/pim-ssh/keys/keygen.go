@@ -44,7 +44,8 @@ var noProvider = text.LazyRegexp(`No FIDO SecurityKeyProvider|security key suppo
 func KeygenHint(err error, otherwise string) string {
 	switch {
 	case noProvider().MatchString(err.Error()):
-		return "install an OpenSSH that supports security keys (on macOS: brew install openssh), or set SSH_SK_PROVIDER"
+		return "install an OpenSSH that supports security keys, or set SSH_SK_PROVIDER. On macOS, make " +
+			"\"IgnoreUnknown UseKeychain\" the first line of ~/.ssh/config, and then run: brew install openssh"
 	case lacksSecret(err):
 		return "run the command in a terminal, and enter the correct PIN or passphrase; too many wrong PINs lock a security key"
 	}

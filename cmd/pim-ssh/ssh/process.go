@@ -60,7 +60,7 @@ func askSSH(ctx context.Context, args ...string) (sshSettings, error) {
 	ssh.Env, ssh.Stderr = append(os.Environ(), askingSSH+"=1"), &complaint
 	out, err := ssh.Output()
 	if err != nil {
-		return nil, fmt.Errorf("%w: %.200s", err, bytes.TrimSpace(complaint.Bytes()))
+		return nil, fmt.Errorf("%w: %.400s", err, bytes.TrimSpace(complaint.Bytes()))
 	}
 	settings := sshSettings{}
 	for line := range strings.Lines(string(out)) {

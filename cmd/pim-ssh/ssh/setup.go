@@ -160,7 +160,11 @@ func checkConfig(ctx context.Context, env *cli.Env) (sshSettings, error) {
 	}
 	settings, err := askSSH(ctx, "-F", configPath(env), probeHost)
 	if err != nil {
-		return nil, cli.Invalid("fix the file, and save it as UTF-8", "ssh cannot read %s: %v", configPath(env), err)
+		hint := "fix the file, and save it as UTF-8"
+		if strings.Contains(err.Error(), "usekeychain") {
+			hint = "only Apple's ssh knows UseKeychain, so make this the file's first line: IgnoreUnknown UseKeychain"
+		}
+		return nil, cli.Invalid(hint, "ssh cannot read %s: %v", configPath(env), err)
 	}
 	if settings.first("stricthostkeychecking") == "false" && setupNeedsHostKeyFile(env) {
 		env.Term.Warn("StrictHostKeyChecking no in your ssh_config overrides pim-ssh, so ssh accepts any host key, " +
