@@ -6,24 +6,33 @@ if [ $# != 2 ] || [ "$(id -u)" != 0 ] || ! echo "$2" | grep -Eqx 'age1[0-9a-z]+(
 usage, as root: $0 CODE KEY
   CODE  the join code from: pim-ssh user add pim-ssh-backup
   KEY   the public key (age1...) from: pim-ssh audit keygen ~/backup.key
+PIM_SSH_PROXY and PIM_SSH_BROKER are saved for the job, if they are set.
 USAGE
   exit 2
 fi
 name=pim-ssh-backup
 home=/var/lib/$name
+settings=/etc/pim-ssh/backup.env
 umask 022
 cd /
 
 getent passwd $name >/dev/null || useradd --system --user-group --home-dir $home --shell /usr/sbin/nologin $name
 install -d -o $name -g $name -m 700 $home /var/backups/pim-ssh
 
-echo "waiting for the stewards to add this machine's key to the policy"
-# The empty environment keeps root's ssh-agent and settings away from the job.
-setpriv --reuid $name --regid $name --init-groups env -i HOME=$home PATH=/usr/bin:/bin \
-  pim-ssh --no-input --quiet login "$1" --yes >/dev/null
+# These say how to reach the brokers. A variable that is not set keeps its saved value.
+route=$(for variable in PIM_SSH_PROXY PIM_SSH_BROKER; do
+  env | grep "^$variable=" || grep -s "^$variable=" $settings || true
+done)
 
-mkdir -p /etc/pim-ssh
-echo "BACKUP_TO=$2" >/etc/pim-ssh/backup.env
+echo "waiting for the stewards to add this machine's key to the policy"
+# The empty environment keeps root's ssh-agent and settings away from the job. The proxy's URL may contain a password, so
+# it goes through a pipe, and into a file that only root can read.
+# shellcheck disable=SC2016
+printf '%s\n' "$route" | setpriv --reuid $name --regid $name --init-groups env -i HOME=$home PATH=/usr/bin:/bin sh -c '
+  while read -r setting && [ -n "$setting" ]; do export "$setting"; done
+  exec pim-ssh --no-input --quiet login "$0" --yes' "$1" >/dev/null
+
+printf '%s\n' "BACKUP_TO=$2" "$route" | install -D -m 600 /dev/stdin $settings
 systemctl --quiet enable --now $name.timer
 systemctl start $name.service
 echo "made the first backup in /var/backups/pim-ssh; $name.timer adds to it every day"

@@ -32,6 +32,15 @@ func TestBackupRunsByItsUnit(t *testing.T) {
 	run("desk#", "/usr/share/pim-ssh/setup-backup pim1.user.b1:7443.… age1…") // it is safe to repeat
 	run("desk#", "systemctl is-enabled pim-ssh-backup.timer && systemctl is-active pim-ssh-backup.timer")
 
+	// Without the broker's name, the job needs a proxy. The setting is kept until another replaces it.
+	const setUp = "/usr/share/pim-ssh/setup-backup pim1.user.b1:7443.… age1…"
+	proxy := r.startProxy(t)
+	run("desk#", "cp /etc/hosts /root/hosts && sed -i '/ b1$/d' /etc/hosts && ! getent hosts b1")
+	run("desk#", "PIM_SSH_PROXY="+proxy+" "+setUp)
+	run("desk#", setUp)
+	run("desk#", "stat -c %a /etc/pim-ssh/backup.env", "600")
+	run("desk#", "cp /root/hosts /etc/hosts && PIM_SSH_PROXY= "+setUp+" && ! grep http /etc/pim-ssh/backup.env")
+
 	// Its backup can be restored, and it continues afterwards.
 	run("desk#", "cp -r /var/backups/pim-ssh /home/dave/backups && chown -R dave /home/dave/backups")
 	run("b1#", "systemctl stop pim-brokerd")
@@ -61,6 +70,16 @@ func TestBackupRunsByItsUnit(t *testing.T) {
 
 	run("desk#", "dpkg --purge pim-ssh && ls /var/backups/pim-ssh/*.age")
 	run("desk#", "! find /etc /var/lib -maxdepth 4 -name '*backup*' | grep -v /timers/stamp | grep pim-ssh")
+}
+
+// startProxy runs tinyproxy on b1, and returns its URL.
+func (r *guideReader) startProxy(t *testing.T) string {
+	r.Put(t, "b1", "/usr/local/bin/tinyproxy", 0o755, read(t, "/usr/bin/tinyproxy"))
+	r.Put(t, "b1", "/etc/tinyproxy.conf", 0o600, []byte("Port 3128\nTimeout 600\nBasicAuth pim s3cret\n"))
+	r.Exec(t, "b1", "systemd-run", "/usr/local/bin/tinyproxy", "-d", "-c", "/etc/tinyproxy.conf").Want(t, 0)
+	r.awaitSuccess(t, "desk", "root", "nc -z b1 3128")
+	address := strings.Fields(r.Exec(t, "desk", "getent", "hosts", "b1").Want(t, 0).Out)[0]
+	return "http://pim:s3cret@" + address + ":3128"
 }
 
 func TestPurgingABrokerKeepsTheAuditLogAndNoSecret(t *testing.T) {
