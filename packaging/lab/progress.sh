@@ -5,7 +5,7 @@
 # installed, DEBS the folder with the downloaded packages and their list, BUILT the log of `make package`, which names
 # each Go package that it compiles.
 print_progress() {
-  local fetched unpacked installed compiled debs sources reached all status=$1.part/var/lib/dpkg/status
+  local fetched unpacked installed compiled debs sources reached all line shown=0 status=$1.part/var/lib/dpkg/status
   sources=$(cd "$REPO" && go list -deps ./cmd/pim-ssh ./cmd/pim-brokerd ./cmd/pim-hostd 2>/dev/null | wc -l)
   while sleep 5 && [ -e /proc/$$/exe ]; do # kill -0 would find a zombie too
     debs=$(lines "$2/list")
@@ -17,7 +17,13 @@ print_progress() {
     [ -e "$3.done" ] || compiled=$(grep -cs '^[a-z]' "$3") || true
     [ "$compiled" -le "$sources" ] || compiled=$sources
     reached=$((fetched + ${unpacked:-0} + ${installed:-0} + compiled)) all=$((3 * debs + sources))
-    echo "lab: $((100 * reached / all)) %: Debian: $fetched of $debs packages fetched, ${installed:-0} installed; pim-ssh: $compiled of $sources Go packages compiled" >&2
+    line="lab: $((100 * reached / all)) % done"
+    if [ -t 2 ]; then
+      printf '%s\r' "$line" >&2 # the next line is longer, and overwrites this one
+    elif ((SECONDS - shown >= 30)); then
+      shown=$SECONDS
+      echo "$line" >&2
+    fi
   done
 }
 
