@@ -5,6 +5,7 @@ package cmd
 import (
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -34,6 +35,16 @@ func TestSuiteFailsIfOneCallSelectsNoTest(t *testing.T) {
 	suite := exec.Command(".ci/suite", "-run Passes ./cmd/testdata/outcomes", "-only slow -tags slow ./cmd/testdata/outcomes")
 	suite.Dir = ".."
 	if out, err := suite.CombinedOutput(); err == nil || !strings.Contains(string(out), "no test passed in: -only slow") {
+		t.Errorf("%v:\n%s", err, out)
+	}
+}
+
+func TestSuiteNamesAStuckTest(t *testing.T) {
+	suite := exec.Command("../.ci/suite", "-run Passes|Hangs ./testdata/outcomes")
+	suite.Env = append(os.Environ(), "STUCK_AFTER=10s")
+	out, err := suite.CombinedOutput()
+	isNamed := regexp.MustCompile(`(?s)no progress for 10s.*did not finish: \S+ TestHangs\n1 passed`).Match(out)
+	if err == nil || !isNamed {
 		t.Errorf("%v:\n%s", err, out)
 	}
 }

@@ -2,12 +2,10 @@ package main
 
 import (
 	"encoding/pem"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"filippo.io/age"
@@ -17,33 +15,14 @@ import (
 	"pim-ssh/packaging/testcache"
 )
 
-// cliBuild is where the real pim-ssh is, once a test needs it.
-var cliBuild struct {
-	once sync.Once
-	dir  string
-	err  error
-}
-
-// cli builds the real pim-ssh once.
+// cli returns the path of the real pim-ssh.
 func cli(t testing.TB) string {
 	t.Helper()
-	cliBuild.once.Do(func() {
-		if cliBuild.err = testcache.Module(); cliBuild.err != nil {
-			return
-		}
-		if cliBuild.dir, cliBuild.err = os.MkdirTemp("", "pim-ssh"); cliBuild.err != nil {
-			return
-		}
-		cmd := exec.Command("go", "build", "-ldflags=-s -w", "-o", filepath.Join(cliBuild.dir, "pim-ssh"),
-			"pim-ssh/cmd/pim-ssh")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			cliBuild.err = fmt.Errorf("building pim-ssh: %w\n%s", err, out)
-		}
-	})
-	if cliBuild.err != nil {
-		t.Fatal(cliBuild.err)
+	dir, err := testcache.Programs()
+	if err != nil {
+		t.Fatal(err)
 	}
-	return filepath.Join(cliBuild.dir, "pim-ssh")
+	return filepath.Join(dir, "pim-ssh")
 }
 
 // cliUser is one person's: own directories, a key file, joined with the chain file.

@@ -40,9 +40,7 @@ func TestMain(m *testing.M) {
 		os.Exit(0)
 	}
 	brokertest.RaiseParallelism()
-	code := m.Run()
-	_ = os.RemoveAll(cliBuild.dir)
-	os.Exit(code)
+	m.Run()
 }
 
 // brokerd is pim-brokerd with these words, as its own process.
@@ -266,9 +264,6 @@ func TestSIGTERMStopsTheBroker(t *testing.T) {
 func TestDevFindsTheCLIBesideIt(t *testing.T) {
 	p := newProcess(t)
 	p.build = filepath.Join(filepath.Dir(cli(t)), "pim-brokerd")
-	if out, err := exec.Command("cp", os.Args[0], p.build).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
 	p.start()
 	typed := exec.Command(filepath.Join(p.dir, "as"), "alice", "pim-ssh", "roles")
 	typed.Env = []string{"PATH=/usr/bin:/bin", "HOME=" + t.TempDir()}

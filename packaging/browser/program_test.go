@@ -19,6 +19,7 @@ import (
 
 	"pim-ssh/packaging/browser/browsertest"
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/testcache"
 )
 
 // programs is the directory of pim-ssh and pim-brokerd.
@@ -26,13 +27,8 @@ var programs string
 
 func TestMain(m *testing.M) {
 	var err error
-	if programs, err = os.MkdirTemp("", "pim-programs-"); err != nil {
+	if programs, err = testcache.Programs(); err != nil {
 		panic(err)
-	}
-	defer os.RemoveAll(programs)
-	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", programs, "pim-ssh/cmd/pim-ssh", "pim-ssh/cmd/pim-brokerd")
-	if out, err := build.CombinedOutput(); err != nil {
-		panic(fmt.Sprintf("%v\n%s", err, out))
 	}
 	m.Run()
 }

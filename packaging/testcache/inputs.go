@@ -1,5 +1,5 @@
-// Package testcache makes go test's cache depend on all files of the module. Tests that build programs call it first,
-// because they depend on more than the packages that they import.
+// Package testcache is for tests that run our programs. It builds them once, and makes go test's cache depend on all files
+// of the module, because such tests depend on more than the packages that they import.
 package testcache
 
 import (
@@ -30,7 +30,7 @@ func Top() (string, error) {
 		if _, err := os.Stat(filepath.Join(top, "go.mod")); err == nil {
 			return top, nil
 		}
-		if top == "/" {
+		if top == filepath.Dir(top) {
 			return "", errors.New("go.mod: not above this directory")
 		}
 	}
@@ -55,20 +55,16 @@ func read(top string) error {
 	return nil
 }
 
-// listUncached lists a directory by system calls, which the test cache does not see: the top folder has directories
+// listUncached opens a directory by a system call, which the test cache does not see: the top folder has directories
 // that each build changes.
 func listUncached(dir string) (names []string, err error) {
-	fd, err := syscall.Open(dir, syscall.O_RDONLY|syscall.O_DIRECTORY|syscall.O_CLOEXEC, 0)
+	fd, err := syscall.Open(dir, syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, &fs.PathError{Op: "open", Path: dir, Err: err}
 	}
-	defer syscall.Close(fd)
-	for buffer := make([]byte, 8192); ; {
-		n, err := syscall.ReadDirent(fd, buffer)
-		if err != nil || n <= 0 {
-			slices.Sort(names)
-			return names, err
-		}
-		_, _, names = syscall.ParseDirent(buffer[:n], -1, names)
-	}
+	file := os.NewFile(uintptr(fd), dir)
+	defer file.Close()
+	names, err = file.Readdirnames(0)
+	slices.Sort(names)
+	return names, err
 }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/packaging/testcache"
 )
 
 // trial is the directory of a `pim-brokerd dev`.
@@ -54,8 +55,10 @@ func output(t *testing.T, program string, args ...string) string {
 
 // startTrial starts a broker, and a bot that is an approver of db-admin and root.
 func startTrial(t *testing.T, schedules map[string]schedule) (trial, *os.Process) {
-	programs := t.TempDir()
-	output(t, "go", "build", "-ldflags=-s -w", "-o", programs, "pim-ssh/cmd/pim-ssh", "pim-ssh/cmd/pim-brokerd")
+	programs, err := testcache.Programs()
+	if err != nil {
+		t.Fatal(err)
+	}
 	t.Setenv("PATH", programs+":"+os.Getenv("PATH"))
 	for _, name := range []string{"HOME", "XDG_CONFIG_HOME", "XDG_STATE_HOME", "XDG_RUNTIME_DIR"} {
 		t.Setenv(name, t.TempDir())

@@ -1,0 +1,56 @@
+package testcache
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"sync"
+
+	"github.com/rogpeppe/go-internal/lockedfile"
+)
+
+// Programs returns a directory with pim-ssh and pim-brokerd. The tests of all packages share it, so none may change it.
+func Programs() (string, error) { return programs() }
+
+var programs = sync.OnceValues(func() (string, error) {
+	if err := Module(); err != nil {
+		return "", err
+	}
+	if dir := os.Getenv("PIM_TEST_PROGRAMS"); dir != "" { // make has built them
+		return dir, nil
+	}
+	return buildInCache()
+})
+
+// buildInCache keeps the programs of each checkout in the user's cache, where go build links only those that have changed.
+func buildInCache() (string, error) {
+	top, err := Top()
+	if err != nil {
+		return "", err
+	}
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return "", err
+	}
+	dir := filepath.Join(cache, "pim-ssh-tests", fmt.Sprintf("%.6x", sha256.Sum256([]byte(top))))
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return "", err
+	}
+
+	unlock, err := lockedfile.MutexAt(dir + ".lock").Lock()
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", dir, "pim-ssh/cmd/pim-ssh")
+	if runtime.GOOS != "windows" {
+		build.Args = append(build.Args, "pim-ssh/cmd/pim-brokerd")
+	}
+	if out, err := build.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("go build: %w\n%s", err, out)
+	}
+	return dir, nil
+}
