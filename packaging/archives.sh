@@ -3,7 +3,7 @@
 # commit gives the same bytes. `make archives` calls it, in the top folder, with VERSION.
 set -euo pipefail
 : "${VERSION:?make archives sets it}"
-date=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
+date=$(packaging/commit.sh time)
 stage=build/archives
 umask 022
 

@@ -4,12 +4,12 @@ OUT := build
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 ARCH = $(shell go env GOHOSTARCH)
 CFLAGS := -std=c11 -O2 -g -Wall -Wextra -Werror -Wshadow -Wconversion -Wcast-qual -Wstrict-prototypes -Wvla -fvisibility=hidden \
-  -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fstack-clash-protection -Wl,-z,relro,-z,now,-z,noexecstack -ffile-prefix-map=$(CURDIR)=.
+  -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fstack-clash-protection -Wl,-z,relro,-z,now,-z,noexecstack -ffile-prefix-map="$$PWD"=.
 # Go starts a compiler for each core. On two cores, compilers with one thread each need a seventh less processor time.
 COMPILE := $(if $(filter 2,$(shell nproc 2>/dev/null)),GOMAXPROCS=1 go build -p 2,go build)
 GO_BUILD := env GOGC=400 $(COMPILE) -trimpath -buildvcs=false \
-  -ldflags="-s -w -X main.version=$(VERSION) -X main.commit=$${COMMIT:-$$(git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)}"
-.PHONY: build install pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record man package portable archives release
+  -ldflags="-s -w -X main.version=$(VERSION) -X main.commit=$$(sh packaging/commit.sh hash)"
+.PHONY: build install pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record man package portable archives release publish
 
 PURE_PROGRAMS := pim-ssh pim-brokerd pim-keyfetch
 # These need C for libpam, the name service of libc, and the recorder's launcher.
@@ -27,10 +27,10 @@ $(OUT)/pim-principals: pam/module/pim_principals.c pam/module/client.c pam/modul
 	@mkdir -p $(@D) && $(CC) $(CFLAGS) -fPIE -pie -o $@.$$$$ $(filter %.c,$^) && mv $@.$$$$ $@
 
 man: ## generate the man pages into build/man
-	@go run ./packaging/manpages -version $(VERSION) -date "$${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct)}" packaging/doc/reference $(OUT)/man
+	@CGO_ENABLED=0 go run ./packaging/manpages -version $(VERSION) -date "$$(sh packaging/commit.sh time)" packaging/doc/reference $(OUT)/man
 
 install: pim-ssh man ## install the client, man pages and completions into PREFIX (/usr/local for root, else ~/.local)
-	@packaging/install.sh '$(OUT)' '$(DESTDIR)' '$(PREFIX)'
+	@sh packaging/install.sh '$(OUT)' '$(DESTDIR)' '$(PREFIX)'
 
 package: build man ## build reproducible Debian packages for this machine, into build/
 	@VERSION=$(VERSION) ARCH=$$(go env GOARCH) DIR=build GZIP_LEVEL=1 packaging/stage/pack.sh deb
@@ -46,3 +46,9 @@ archives: man ## build the client for macOS and Windows, into build/
 release: ## build all packages and archives, repository indexes, an SBOM and SHA256SUMS, into build/
 	@.ci/deps $(RELEASE_PACKAGES)
 	VERSION=$(VERSION) packaging/release/release.sh
+
+publish: ## upload what make release built as the GitHub release of TAG, which must be v and the version
+	@[ "$${TAG:-}" = v$(VERSION) ] || { echo "make publish: TAG must be v$(VERSION), or change VERSION in the Makefile" >&2; exit 1; }
+	.ci/deps gh
+	gh release create "$$TAG" --verify-tag --title "pim-ssh $(VERSION)" --notes "See CHANGELOG.md and packaging/doc/install.md." \
+	  build/*.{deb,rpm,tar.gz,zip,cdx.json} build/SHA256SUMS

@@ -21,8 +21,31 @@ put 644 "$build/completion.zsh" share/zsh/site-functions/_pim-ssh
 put 644 "$build/completion.fish" share/fish/vendor_completions.d/pim-ssh.fish
 
 echo "installed $root/bin/pim-ssh"
-echo "for Tab completion, add this to ~/.bashrc: source <(pim-ssh completion bash)"
-case ":$PATH:" in
-  *":$3/bin:"*) ;;
-  *) echo "add it to your PATH: export PATH=\"$3/bin:\$PATH\"" ;;
+
+# The advice is for the user's login shell.
+path_line="export PATH=\"$3/bin:\$PATH\""
+case ${SHELL:-} in
+  */zsh)
+    profile=.zshrc
+    completion_line='autoload -U compinit && compinit && source <(pim-ssh completion zsh)'
+    ;;
+  */fish)
+    profile=.config/fish/config.fish
+    path_line="fish_add_path \"$3/bin\""
+    completion_line='pim-ssh completion fish | source'
+    ;;
+  *)
+    profile=.bashrc
+    [ "$(uname)" != Darwin ] || profile=.bash_profile
+    # shellcheck disable=SC2016 # bash 3.2 cannot source a pipe
+    completion_line='eval "$(pim-ssh completion bash)"'
+    ;;
 esac
+case ":$PATH:" in
+  *":$3/bin:"*) echo "for Tab completion, add this line to ~/$profile and open a new terminal:" ;;
+  *)
+    echo "to add it to your PATH, with Tab completion, add these lines to ~/$profile and open a new terminal:"
+    echo "  $path_line"
+    ;;
+esac
+echo "  $completion_line"

@@ -2,7 +2,7 @@
 # index.sh: writes the files with which build/ serves as an apt and a dnf repository, and SHA256SUMS. It removes the
 # signatures of earlier ones. Run it in the top folder, and again after signing the rpms, which changes their bytes.
 set -euo pipefail
-date=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
+date=$(packaging/commit.sh time)
 export LC_ALL=C
 umask 022
 compgen -G 'build/*.cdx.json' >/dev/null || { echo "index.sh: build/ holds no release; run: make release" >&2 && exit 1; }

@@ -3,7 +3,8 @@
 # it, in the top folder, with VERSION.
 set -euo pipefail
 : "${VERSION:?make release sets it}"
-export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
+SOURCE_DATE_EPOCH=$(packaging/commit.sh time)
+export SOURCE_DATE_EPOCH
 umask 022
 
 if [ -e .git ] && [ -n "$(git status --porcelain)" ]; then

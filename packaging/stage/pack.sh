@@ -3,7 +3,8 @@
 # `make package` and `make portable` call it, in the top folder, with VERSION, ARCH and DIR.
 set -euo pipefail
 : "${VERSION:?make package sets it}" "${ARCH:?}" "${DIR:?}"
-export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
+SOURCE_DATE_EPOCH=$(packaging/commit.sh time)
+export SOURCE_DATE_EPOCH
 shopt -s nullglob
 
 # state: one word for everything that the packages are made of, and for the names of those that are there
