@@ -1,5 +1,6 @@
 # pim-ssh. `make help` lists the targets; what they need comes from Debian (make deps) and the Go module proxy.
-# Only test-more, soak and pictures also fetch an npm package, axe-core.
+# Only the slow tests, soak and pictures also fetch an npm package, axe-core.
+# help, try and install must also work on macOS, with its bash 3.2 and its make 3.81, which ignores .SHELLFLAGS and .ONESHELL.
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .ONESHELL:
@@ -18,20 +19,21 @@ export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
 RACE := -race -gcflags=crypto/internal/fips140/edwards25519/...=-race=0
 # The slowest packages start first, so that no core is idle at the end.
 UNIT := -p 3 -parallel 4 -timeout 30m ./cmd/pim-ssh ./cmd/pim-brokerd ./pam/module/... ./pam/agent
-COMPILE_UNIT := for cgo in 0 1; do .ci/packages $$cgo ./... | GOGC=400 CGO_ENABLED=$$cgo xargs go list -tags root -test -export; done
+COMPILE_UNIT := for cgo in 0 1; do .ci/packages $$cgo ./... | GOGC=400 GOMAXPROCS=1 CGO_ENABLED=$$cgo xargs go list -tags root -test -export; done
 SEED ?= 1
 JOBS ?= $(shell nproc)
 .PHONY: $(shell sed -nE 's/^([a-z0-9-]+):.*/\1/p' Makefile)
 include packaging/build.mk
 
 help: ## show this list
-	@sed -nE 's/^([a-z0-9-]+):.*## (.*)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 18
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-18s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 deps: ## install missing Debian packages, without starting any service
 	@.ci/deps $(PACKAGES)
 need-root:
 	@.ci/need-root $(MAKECMDGOALS)
 try: ## start a trial with one broker and sample users; requires only Go, not root; Ctrl-C stops it
-	@CGO_ENABLED=0 packaging/try.sh $(GO_BUILD) -v -o $(OUT)/ ./cmd/pim-ssh ./cmd/pim-brokerd
+	@echo "Building pim-ssh and pim-brokerd. The first build takes a few minutes, and lists each package." >&2
+	@CGO_ENABLED=0 $(GO_BUILD) -v -o $(OUT)/ ./cmd/pim-ssh ./cmd/pim-brokerd
 	@$(OUT)/pim-brokerd dev --tour
 demo: need-root ## show a request, an approval and an expiry on real hosts in containers
 	@.ci/deps-compiling $(LAB_PACKAGES)
@@ -46,15 +48,21 @@ clean: ## remove build/ and the cached Debian images
 	rm -rf --one-file-system build .cache
 
 # A test's build tags decide which target runs it: see packaging/doc/dev/testing.md.
+test unit: export STUCK_AFTER ?= 5m
+test-slow test-slow-lab: export STUCK_AFTER ?= 20m
+test test-slow: export PIM_TEST_PROGRAMS = $(CURDIR)/build
 test: need-root ## run the main tests, with real hosts (without root: go test ./...)
 	@.ci/deps-compiling $(PACKAGES)
-	.ci/meanwhile 'packaging/lab/lab trees bookworm; $(COMPILE_UNIT)' \
+	.ci/meanwhile 'packaging/lab/lab trees bookworm' make -s package
+	.ci/meanwhile '$(COMPILE_UNIT)' \
 	  .ci/suite "-tags lab -count=1 -parallel 8 -timeout 45m ./packaging/lab/..." "-tags root $(UNIT) ./..."
-test-more: need-root slow-deps ## run the rest of CI: upgrades from old releases, browsers, the race detector, slow tests
+test-more: test-slow test-slow-lab ## run test-slow and test-slow-lab
+test-slow: need-root slow-deps build ## run the rest of CI: upgrades from old releases, browsers, the race detector, slow tests
+	@.ci/suite "-only slow,browser -tags root,slow,browser -count=1 ./packaging/compat $(UNIT) -timeout 60m ./..." \
+	  "-only datarace -tags slow,datarace $(RACE) ./cluster/clustertest -seeds 1"
+test-slow-lab: need-root slow-deps ## run the slow tests on real hosts, for which CI has no time on a slow machine
 	@.ci/meanwhile 'packaging/lab/lab trees bookworm trixie directory cloud' \
-	  .ci/suite "-only slow,browser -tags root,slow,browser -count=1 ./packaging/compat $(UNIT) ./..." \
-	  "-only datarace -tags slow,datarace $(RACE) ./cluster/clustertest -seeds 1" \
-	  "-only slow -tags lab,slow,browser -count=1 -parallel 5 -timeout 60m ./packaging/lab"
+	  .ci/suite "-only slow -tags lab,slow,browser -count=1 -parallel 4 -timeout 90m ./packaging/lab"
 slow-deps: deps
 	@.ci/deps libsasl2-modules sqlite3 $(BROWSER_PACKAGES)
 	.ci/unpack postfix postfix sasl2-bin
