@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -112,7 +113,9 @@ func rentVM(t *testing.T, system, port string) *guideReader {
 	debs := packages(t)
 	r := newGuideReader(t, labtest.Up(t, "--bare", "--brokers", "0", "--hosts", "1", "--system", "db1="+system,
 		"--system", "desk="+system))
-	r.givePackages(t, debs, "db1", "desk")
+	r.givePackages(t, debs, "db1")
+	// As on a Mac, the users have the program and no package.
+	r.Put(t, "desk", "/usr/local/bin/pim-ssh", 0o755, read(t, filepath.Join(top, "build/pim-ssh")))
 	key := r.As(t, "dave", "sh", "-ec", "ssh-keygen -q -t ed25519 -N '' -f .ssh/cloud; cat .ssh/cloud.pub").Want(t, 0).Out
 	r.Exec(t, "db1", "sh", "-ec", cloudImage, "sh", key).Want(t, 0)
 	r.Exec(t, "desk", "sed", "-i", "/db1/d", "/etc/hosts", "/etc/ssh/ssh_known_hosts").Want(t, 0)
