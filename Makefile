@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .ONESHELL:
 .DEFAULT_GOAL := help
 LAB_PACKAGES := mmdebstrap wget systemd-container iproute2 util-linux e2fsprogs gcc libc6-dev libpam0g-dev binutils openssh-client git
-PACKAGES := $(LAB_PACKAGES) strace libssl-dev sudo openssh-server shellcheck oathtool rsync zip unzip \
+PACKAGES := $(LAB_PACKAGES) procps strace libssl-dev sudo openssh-server shellcheck oathtool rsync zip unzip \
   ansible-core python3-paramiko python3-yaml gpg-agent prometheus rsyslog rsyslog-openssl python3-aiosmtpd openssl \
   openssh-tests gnome-keyring dbus-daemon tinyproxy-bin libnss-wrapper
 BROWSER_PACKAGES := chromium fonts-dejavu-core fonts-inter

@@ -1,33 +1,28 @@
-// Command watchdog runs a test binary for `go test -json -exec`, and ends it when no test has started, logged or finished
-// for some time. go test's own -timeout covers a whole package, so it must be far longer than any one test.
+// Command watchdog runs `go test -json`, and ends a package's tests when none of them has started, logged or finished for
+// some time. go test's own -timeout covers a whole package, so it must be far longer than any one test.
 //
-//	watchdog DURATION PROGRAM [ARGUMENT …]
+//	watchdog DURATION go test -json …
 package main
 
 import (
+	"bufio"
 	"fmt"
+	"io"
 	"log"
 	"os"
 	"os/exec"
 	"os/signal"
+	"path"
+	"strconv"
 	"syscall"
 	"time"
+
+	"github.com/go-json-experiment/json"
 )
-
-// output passes on what the tests print, and restarts the timer.
-type output struct {
-	timer *time.Timer
-	limit time.Duration
-}
-
-func (o output) Write(text []byte) (int, error) {
-	o.timer.Reset(o.limit)
-	return os.Stdout.Write(text)
-}
 
 func main() {
 	if len(os.Args) < 3 {
-		log.Fatal("usage: watchdog DURATION PROGRAM [ARGUMENT …]")
+		log.Fatal("usage: watchdog DURATION go test -json …")
 	}
 	limit, err := time.ParseDuration(os.Args[1])
 	if err != nil {
@@ -35,36 +30,62 @@ func main() {
 	}
 
 	// Handling these also keeps the tests from inheriting them as ignored, from nohup or a background job.
-	isDetached := signal.Ignored(syscall.SIGHUP)
+	isUnderNohup := signal.Ignored(syscall.SIGHUP)
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM)
 
-	timer := time.NewTimer(limit)
-	tests := exec.Command(os.Args[2], os.Args[3:]...)
-	tests.Stdout = output{timer, limit}
-	tests.Stderr = tests.Stdout
-	tests.WaitDelay = time.Second                          // for children that keep the output open
-	tests.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // the same with and without a terminal
-	if err := tests.Start(); err != nil {
+	goTest := exec.Command(os.Args[2], os.Args[3:]...)
+	goTest.Stderr = os.Stderr
+	goTest.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // tests then run the same with and without a terminal
+	events, err := goTest.StdoutPipe()
+	if err != nil {
 		log.Fatal(err)
 	}
-	group := -tests.Process.Pid
-
+	if err := goTest.Start(); err != nil {
+		log.Fatal(err)
+	}
+	pid := goTest.Process.Pid
 	go func() {
-		for {
-			select {
-			case received := <-signals:
-				if received != syscall.SIGHUP || !isDetached {
-					_ = syscall.Kill(group, received.(syscall.Signal))
-				}
-			case <-timer.C:
-				fmt.Printf("\nstuck: the tests made no progress for %v\n", limit)
-				_ = tests.Process.Signal(syscall.SIGQUIT) // Go prints all stacks, and exits
+		for received := range signals {
+			if received != syscall.SIGHUP || !isUnderNohup {
+				_ = syscall.Kill(-pid, received.(syscall.Signal))
 			}
 		}
 	}()
 
-	_ = tests.Wait()                         // the exit code says how it ended
-	_ = syscall.Kill(group, syscall.SIGKILL) // whatever a stuck test was waiting for
-	os.Exit(tests.ProcessState.ExitCode())
+	watch(events, limit, func(pkg string) {
+		fmt.Fprintf(os.Stderr, "stuck: the tests of %s made no progress for %v\n", pkg, limit)
+		// At SIGQUIT, a Go program prints all stacks and exits.
+		if err := exec.Command("pkill", "-QUIT", "-P", strconv.Itoa(pid), "-f", "/"+path.Base(pkg)+".test ").Run(); err != nil {
+			log.Print("pkill: ", err)
+		}
+	})
+	_ = goTest.Wait()                       // the exit code says how it ended
+	_ = syscall.Kill(-pid, syscall.SIGKILL) // whatever a stuck test was waiting for
+	os.Exit(goTest.ProcessState.ExitCode())
+}
+
+// watch copies go test's events to stdout, and calls stuck for each running package that has none for the limit.
+func watch(events io.Reader, limit time.Duration, stuck func(pkg string)) {
+	timers := map[string]*time.Timer{}
+	lines := bufio.NewReader(events)
+	for {
+		line, err := lines.ReadBytes('\n')
+		os.Stdout.Write(line)
+		if err != nil {
+			return
+		}
+		var event struct{ Action, Package, Test string }
+		if json.Unmarshal(line, &event) != nil || event.Package == "" {
+			continue // the compiler's output
+		}
+
+		if timer := timers[event.Package]; timer != nil {
+			timer.Stop()
+		}
+		isResult := event.Action == "pass" || event.Action == "fail" || event.Action == "skip"
+		if !isResult || event.Test != "" {
+			timers[event.Package] = time.AfterFunc(limit, func() { stuck(event.Package) })
+		}
+	}
 }
