@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -30,6 +31,7 @@ func (s *server) browserLink(system, address string) (link string, remove func()
 		s.ticket.path = "/" + rand.Text()
 		s.ticket.target = address
 		s.ticket.isValid.Store(true)
+		time.AfterFunc(2*time.Minute, func() { s.ticket.isValid.Store(false) }) // if no browser started
 		return "http://" + s.at.String() + s.ticket.path, func() {}, nil
 	}
 

@@ -35,8 +35,8 @@ func (s *server) guard(next http.Handler) http.Handler {
 	})
 }
 
-// isOwn reports whether a result of peerUID is known to be the user's. Under WSL, the connections of the Windows browser
-// are not listed, or are relayed by root. All Linux accounts there belong to one Windows user.
+// isOwn reports whether a result of peerUID counts as the user's. Under WSL, the connections of the Windows browser are not
+// listed, or are relayed by root. An account that can start Windows programs there can become root with wsl.exe anyway.
 func isOwn(env *cli.Env, uid string) bool {
 	isFromWindows := env.Getenv("WSL_DISTRO_NAME") != "" && (uid == "" || uid == "0")
 	return isFromWindows || uid == strconv.Itoa(env.UID)
