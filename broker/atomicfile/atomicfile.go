@@ -57,7 +57,7 @@ func WriteNoSync(path string, data []byte) error {
 	if err := os.WriteFile(temp, data, 0o600); err != nil {
 		return errors.Join(err, RemoveNoSync(temp))
 	}
-	return rename(temp, path)
+	return Rename(temp, path)
 }
 
 // WriteStream is WriteNoDirSync for content that is too large for memory. If fill fails, path stays as it was.
@@ -91,7 +91,7 @@ func replace(path string, fill func(io.Writer) error, mode fs.FileMode, to *owne
 	}
 	err = errors.Join(err, f.Sync(), f.Close())
 	if err == nil {
-		err = rename(f.Name(), path)
+		err = Rename(f.Name(), path)
 	}
 	if err != nil {
 		return errors.Join(err, RemoveNoSync(f.Name()))

@@ -16,4 +16,5 @@ func SyncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-func rename(from, to string) error { return os.Rename(from, to) }
+// Rename is os.Rename. The client uses it because Windows needs more.
+func Rename(from, to string) error { return os.Rename(from, to) }

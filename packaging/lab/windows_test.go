@@ -43,10 +43,11 @@ func newWindowsPC(t *testing.T, lab *labtest.Lab, user string, client, ssh []byt
 	prefix := "/srv/wine/" + user
 	pc := windowsPC{lab, user, prefix, prefix + "/drive_c/users/" + user}
 	lab.Exec(t, "desk", "install", "-d", "-o", user, prefix).Want(t, 0)
-	lab.ExecAs(t, "desk", user, "env", "WINEPREFIX="+prefix, "sh", "-ec", `cd "$WINEPREFIX"; exec >log 2>&1
+	lab.ExecAs(t, "desk", user, "env", "WINEPREFIX="+prefix, "sh", "-ec", `umask 077; cd "$WINEPREFIX"; exec >log 2>&1
 		wineserver -p
 		WINEDLLOVERRIDES=mscoree,mshtml= wineboot -i
-		mkdir links
+		mkdir links "drive_c/users/$USER/.ssh"
+		cp -p ~/.ssh/id_ed25519* "drive_c/users/$USER/.ssh"
 		ln -s "$PWD/drive_c" links/C:`).Want(t, 0)
 	lab.Put(t, "desk", prefix+"/drive_c/Program Files/pim-ssh/pim-ssh.exe", 0o755, client)
 	lab.Put(t, "desk", prefix+"/drive_c/windows/ssh.exe", 0o755, ssh)
@@ -221,15 +222,16 @@ func (c windowsCompany) administer(t *testing.T) {
 	key := c.dave.pim(t, "audit keygen backup.key")
 	for _, line := range []string{
 		"approve --yes " + id, "revoke --why test " + id,
-		"host list --reset", "host show node150", "host address node150 node150:2222 --allow-unreachable",
+		"host list --reset", "host show node150",
 		"policy show", "policy log", "policy status", "policy renew --yes",
 		"audit verify", "audit list", "audit grants", "audit show " + id, "audit report", "audit standing --host db1",
 		"audit evidence --out evidence " + id,
 		"cluster status", "cluster backup whole.backup --to " + key,
 		`cluster backup backups\ --to ` + key, "alerts",
 		"breakglass keygen c1 --no-passphrase", "breakglass kit --dir kit",
-		"user list", "block alice --why left", "user remove alice --yes",
+		"user list", "policy set roles.root.approvals=none", "block alice --why left", "user remove alice --yes",
 		`cluster backup backups\ --to ` + key,
+		"host address node150 node150:2222 --allow-unreachable --allow-unreadable",
 		"account logout", "doctor",
 	} {
 		c.dave.pim(t, line)

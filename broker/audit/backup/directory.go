@@ -147,7 +147,7 @@ func (d *Directory) load() (err error) {
 // clearUp counts a part that was written in full, and removes one that was not.
 func (d *Directory) clearUp() error {
 	if next, err := readSeries(d.file(nextFile)); err == nil && slices.Contains(d.parts, next.last()) {
-		if err := cmp.Or(os.Rename(d.file(nextFile), d.file(newestFile)), atomicfile.SyncDir(d.Path)); err != nil {
+		if err := cmp.Or(atomicfile.Rename(d.file(nextFile), d.file(newestFile)), atomicfile.SyncDir(d.Path)); err != nil {
 			return err
 		}
 	}

@@ -389,7 +389,7 @@ func (w *Writer) commit() error {
 	if err := cmp.Or(syncs.Wait(), CheckAbsent(w.dir)); err != nil {
 		return err
 	}
-	return os.Rename(w.temp, w.dir)
+	return atomicfile.Rename(w.temp, w.dir)
 }
 
 func (w *Writer) fail(err error) { w.err = cmp.Or(w.err, err) }

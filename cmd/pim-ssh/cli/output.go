@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/text"
 )
@@ -105,7 +106,7 @@ func (e *Env) redirect(path string, run func() error) error {
 	if err := errors.Join(e.Results.Err(), file.Sync(), file.Close()); err != nil {
 		return fmt.Errorf("writing %s: %w", path, err)
 	}
-	return os.Rename(file.Name(), path)
+	return atomicfile.Rename(file.Name(), path)
 }
 
 // OutputFlag is -o: a format for every command, and also a file name for the commands that write a file.

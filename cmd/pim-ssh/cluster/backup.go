@@ -133,7 +133,7 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 		}
 		defer dir.Close()
 		write = series{env, dir, keys, to}.add
-	} else if strings.HasSuffix(path, "/") {
+	} else if strings.HasSuffix(filepath.ToSlash(path), "/") {
 		return cli.Usage("mkdir "+path, "%s is not a directory", path)
 	} else if _, err := os.Lstat(path); err == nil {
 		return cli.Usage("choose another name or remove the file; for repeated backups, give a directory", "%s already exists", path)

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
@@ -62,7 +63,7 @@ func writePolicy(env *cli.Env, path string, text []byte) error {
 		for n := 2; exists(aside); n++ {
 			aside = fmt.Sprintf("%s.old%d", path, n)
 		}
-		if err := os.Rename(path, aside); err != nil {
+		if err := atomicfile.Rename(path, aside); err != nil {
 			return err
 		}
 		env.Term.Warn("%s already existed, and is now %s", path, aside)

@@ -106,7 +106,7 @@ func (f *File) decrypt() error {
 
 func (f *File) askPassphrase(data []byte) (ssh.Signer, error) {
 	if runtime.GOOS == "darwin" {
-		f.term.Info("if your keychain has the passphrase, avoid this question with: /usr/bin/ssh-add --apple-load-keychain")
+		f.term.Info("if your keychain has the passphrase, load the key with: /usr/bin/ssh-add --apple-load-keychain")
 	}
 	passphrase, err := f.term.Passphrase(f.ctx(), "passphrase for "+f.Path)
 	if errors.Is(err, term.ErrNoInput) {
