@@ -59,7 +59,7 @@ func checkTry(t *testing.T, source string) {
 func checkInstall(t *testing.T, source string) {
 	prefix := filepath.Join(t.TempDir(), "a prefix")
 	install := exec.Command("make", "-s", "-C", source, "install", "PREFIX="+prefix)
-	install.Env = append(os.Environ(), "SHELL=/bin/zsh")
+	install.Env = append(os.Environ(), "SHELL=/bin/zsh", "SOURCE_DATE_EPOCH=")
 	out, err := install.CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "~/.zshrc") || !strings.Contains(string(out), "export PATH=") {
 		t.Fatalf("make install: %v\n%s", err, out)
@@ -74,6 +74,7 @@ func checkInstall(t *testing.T, source string) {
 
 func TestAnArchiveKnowsItsCommit(t *testing.T) {
 	runIn(t, "..", "sh", "-exc", `git() { command git -c safe.directory='*' "$@"; }
+		unset COMMIT SOURCE_DATE_EPOCH
 		want=$(git log -1 --abbrev=12 --format='%h %ct')
 		git archive HEAD packaging/commit.sh | tar -xC "$0"
 		cd "$0"

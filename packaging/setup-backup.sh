@@ -21,7 +21,7 @@ install -d -o $name -g $name -m 700 $home /var/backups/pim-ssh
 
 # These say how to reach the brokers. A variable that is not set keeps its saved value.
 route=$(for variable in PIM_SSH_PROXY PIM_SSH_BROKER; do
-  env | grep "^$variable=" || grep -s "^$variable=" $settings || true
+  env | grep "^$variable=" || grep -s "^$variable=" $settings | tr -d '"'
 done)
 
 echo "waiting for the stewards to add this machine's key to the policy"
@@ -33,6 +33,7 @@ printf '%s\n' "$route" | setpriv --reuid $name --regid $name --init-groups env -
   exec pim-ssh --no-input --quiet login "$0" --yes' "$1" >/dev/null
 
 printf '%s\n' "BACKUP_TO=$2" "$route" | install -D -m 600 /dev/stdin $settings
+sed -n "s,^\(PIM_SSH_[A-Z]*\)=..*,the job uses \1 from $settings,p" $settings
 systemctl --quiet enable --now $name.timer
 systemctl start $name.service
 echo "made the first backup in /var/backups/pim-ssh; $name.timer adds to it every day"

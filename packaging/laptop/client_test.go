@@ -17,10 +17,10 @@ func enterNewHome(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", programs+string(filepath.ListSeparator)+os.Getenv("PATH"))
-	home := t.TempDir()
-	t.Chdir(home)
+	t.Chdir(t.TempDir())
+	// Each is a separate directory, so that no path is written with ~, which ssh may take from the real account.
 	for _, name := range []string{"HOME", "XDG_RUNTIME_DIR", "USERPROFILE", "APPDATA", "LOCALAPPDATA"} {
-		t.Setenv(name, home)
+		t.Setenv(name, t.TempDir())
 	}
 	for _, name := range []string{"XDG_CONFIG_HOME", "XDG_STATE_HOME", "SSH_AUTH_SOCK", "PIM_SSH_CONFIG", "PIM_SSH_PROFILE"} {
 		t.Setenv(name, "")
@@ -43,6 +43,7 @@ const smallPolicy = `version: 1
 people: {dave: {keys: ["$dave"]}}
 stewards: {threshold: 1, people: [dave]}
 operators: [dave]
+auditors: [dave]
 brokers: {b1: {address: "127.0.0.1:1", identity: "$identity", ca: "$ca", log: "$log"}}
 roles:
   root: {hosts: any, accounts: [root], eligible: [dave], approvals: none, plain_key: true, longest: 1h}

@@ -1,4 +1,5 @@
-// Package enroltest enrols many hosts with real brokers, for tests that need a large fleet. The hosts never connect.
+// Package enroltest enrols many hosts with real brokers, for tests that need a large fleet. No agent runs for
+// these hosts, so they never connect or report.
 package enroltest
 
 import (
