@@ -219,7 +219,11 @@ func (c windowsCompany) web(t *testing.T) {
 
 func (c windowsCompany) administer(t *testing.T) {
 	id := c.alice.pim(t, "request root@db1 --why again --no-wait")
+	c.dave.run(t, "mkdir", "backups").Want(t, 0)
 	key := c.dave.pim(t, "audit keygen backup.key")
+	if got := c.dave.run(t, "wine", windowsClient, "cluster", "backup", `missing\`, "--to", key); !strings.Contains(got.Err, "mkdir") {
+		t.Errorf("a backup to a missing directory:\n%s", got.Err)
+	}
 	for _, line := range []string{
 		"approve --yes " + id, "revoke --why test " + id,
 		"host list --reset", "host show node150",
@@ -229,9 +233,10 @@ func (c windowsCompany) administer(t *testing.T) {
 		"cluster status", "cluster backup whole.backup --to " + key,
 		`cluster backup backups\ --to ` + key, "alerts",
 		"breakglass keygen c1 --no-passphrase", "breakglass kit --dir kit",
-		"user list", "policy set roles.root.approvals=none", "block alice --why left", "user remove alice --yes",
+		"user list", "policy set --yes roles.root.approvals=none roles.root.plain_key=true",
+		"block alice --why left", "user remove alice --yes",
 		`cluster backup backups\ --to ` + key,
-		"host address node150 node150:2222 --allow-unreachable --allow-unreadable",
+		"host address node150 node150:2222 --allow-unreachable --allow-unreadable --yes",
 		"account logout", "doctor",
 	} {
 		c.dave.pim(t, line)
