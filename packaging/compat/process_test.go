@@ -80,8 +80,8 @@ func (p *process) kill() {
 	}
 }
 
-// timeout is how long anything may take on a busy machine.
-const timeout = time.Minute
+// timeout is how long anything may take on a busy machine. Old releases need much processor time for a long history.
+const timeout = 5 * time.Minute
 
 // waitFor waits for a condition.
 func waitFor(t *testing.T, what string, holds func() bool) {
@@ -89,7 +89,7 @@ func waitFor(t *testing.T, what string, holds func() bool) {
 	pause := 20 * time.Millisecond
 	for end := time.Now().Add(timeout); !holds(); <-time.After(pause) {
 		if time.Now().After(end) {
-			t.Fatalf("not within a minute: %s", what)
+			t.Fatalf("not within %v: %s", timeout, what)
 		}
 		pause = min(2*pause, 500*time.Millisecond) // some conditions start a program each time
 	}
