@@ -42,6 +42,18 @@ func TestABrokerThatStopsAnsweringHasNotFailedVerification(t *testing.T) {
 	}
 }
 
+func TestVerifyFailsABrokerThatReportsItsLogDamaged(t *testing.T) {
+	h := newSignedHistory(t, 1, 1)
+	logs := []Log{h.serve(t, "b1", h.Events)}
+	logs[0].Source = func(string) ([]byte, error) { // as released brokers answer
+		return nil, broker.Refusef(broker.Unavailable, "", "this broker's audit log is being repaired: event 0 was changed")
+	}
+	err := h.logsOf(t, logs).Verify(t.Context(), true, func(Result) error { return nil })
+	if !errors.Is(err, ErrFailed) || broker.KindOf(err) != broker.Invalid {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestVerifyGivesNoVerdictOnABrokerThatStopsAnswering(t *testing.T) {
 	h := newSignedHistory(t, 1, 1)
 	logs := []Log{h.serve(t, "b1", h.Events)}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
@@ -117,7 +118,8 @@ func (x *verifier) verify(ctx context.Context, r Log) (Result, error) {
 		return v, nil
 	}
 	isUnread := errors.Is(err, event.ErrUnknownVersion) || broker.KindOf(replayError(r, err)) == broker.Unavailable
-	if isUnread && x.compareBrokers(r) == nil { // logs that differ fail without being read
+	isDamaged := strings.Contains(err.Error(), tiles.BeingRepaired)
+	if isUnread && !isDamaged && x.compareBrokers(r) == nil { // logs that differ fail without being read
 		return v, replayError(r, err)
 	}
 	v.blame(err)

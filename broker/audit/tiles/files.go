@@ -153,3 +153,7 @@ func lastTiles(size uint64) []tlog.Tile {
 		all = append(all, tlog.Tile{H: audit.TileHeight, L: level, N: int64(n), W: int(count - n*audit.Width)})
 	}
 }
+
+// BeingRepaired begins a broker's refusal to serve a file that it found damaged. Released brokers say so only by this
+// sentence, so it is part of their format.
+const BeingRepaired = "this broker's audit log is being repaired"

@@ -354,8 +354,7 @@ func (r *Publisher) markDamaged(err error) error {
 	if !r.damaged.Swap(true) {
 		r.Log.Warn("the published audit log files are damaged; rebuilding them from the event database", "dir", r.Dir, "error", err)
 	}
-	return broker.Refusef(broker.Unavailable, "try again in a moment", "this broker's audit log is being repaired: %w",
-		err)
+	return broker.Refusef(broker.Unavailable, "try again in a moment", tiles.BeingRepaired+": %w", err)
 }
 
 // write replaces a whole file. It does not sync: after a crash the files are made again from the events, which are
