@@ -39,5 +39,5 @@ func TestTheTrialGrantsAndVerifies(t *testing.T) {
 	if out := run(t, "./as alice pim-ssh cancel "+id); !strings.Contains(out, "confirmed by every host") {
 		t.Errorf("cancel says:\n%s", out)
 	}
-	run(t, "./as frank pim-ssh audit verify")
+	run(t, "./as frank pim-ssh audit verify --require-complete")
 }

@@ -7,6 +7,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -66,6 +68,19 @@ func TestThreatOnlyTheOwnAccountFollowsTheBrowsersLinkAndOnlyOnce(t *testing.T) 
 	if !isOwn(envOf(1000, wsl), "0") || isOwn(envOf(1000, wsl), "1001") || isOwn(envOf(1000, nil), "0") {
 		t.Error("only root, and only under WSL, may relay the user's connections")
 	}
+}
+
+func TestTheBrowsersLinkExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &server{}
+		if _, _, err := s.browserLink("linux", s.address()); err != nil || !s.ticket.isValid.Load() {
+			t.Fatalf("no valid link: %v", err)
+		}
+		<-time.After(2*time.Minute + time.Second) // on synctest's clock
+		if s.ticket.isValid.Load() {
+			t.Error("the link is still valid")
+		}
+	})
 }
 
 func TestOutsideLinuxTheBrowserGetsAPrivateFile(t *testing.T) {
