@@ -1,4 +1,4 @@
-# The tests that need no root, the trial on macOS, and the client on Windows. .ci/run has the rest.
+# The tests that need no root, the trial on macOS, and the client on Windows.
 name: test
 on:
   push:
