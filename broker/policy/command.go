@@ -3,7 +3,10 @@ package policy
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+
+	"pim-ssh/broker/statement"
 )
 
 // Command is a command of a sudo rule: All, or an absolute path and its exact arguments, separated by single spaces. A
@@ -12,6 +15,15 @@ type Command string
 
 // All is every command.
 const All Command = "ALL"
+
+// IsFullRoot reports whether a sudo rule is for all commands as root. Root can become anyone, so hosts let such a rule
+// run commands as any user and group.
+func IsFullRoot(rule SudoRule) bool { return rule.As == "root" && slices.Contains(rule.Commands, All) }
+
+// RunsAs reports whether a sudo rule allows its commands as an account.
+func RunsAs(rule SudoRule, account statement.Account) bool {
+	return rule.As == account || IsFullRoot(rule)
+}
 
 // MaxCommand is the longest command in bytes.
 const MaxCommand = 512

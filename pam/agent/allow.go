@@ -297,9 +297,9 @@ func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *system.Peer) 
 
 	// The command line is the caller's claim, so it only narrows the grants and the accounts in this answer. If the run
 	// continues as any other account, the module asks again in open_session.
-	as := a.runAs(live)
 	cmdline := p.Cmdline()
 	run, known := sudoers.ParseCmdline(cmdline)
+	as := a.runAs(live, run.As)
 	namesGrantedAccount := known && slices.Contains(strings.Fields(as), string(run.As))
 	if namesGrantedAccount {
 		owners := a.ownersOfRun(live, run, p)
@@ -347,8 +347,7 @@ func (a *Agent) openSudo(ctx context.Context, q *wire.Open, p *system.Peer) verd
 	reported := live[0].Stem
 
 	as := statement.Account(q.User)
-	isGrantedAccount := slices.Contains(strings.Fields(a.runAs(live)), q.User)
-	if !isGrantedAccount {
+	if !a.mayRunAs(live, as) {
 		if err := a.Snapshot().Findings.WhyAccountWithheld(as, live[0].Grant); err != nil {
 			return deny(err, "").under(reported)
 		}

@@ -148,7 +148,7 @@ func losesRight(s system.Session, before, now []policy.Role) bool {
 			login := right{as: s.Account}
 			return r == login || r == ownLogin && !login.isCoveredBy(rights(before...))
 		}
-		return r.command != "" && (s.IsPending() || r.as == s.Account)
+		return r.command != "" && (s.IsPending() || r.runsAs(s.Account))
 	})
 }
 

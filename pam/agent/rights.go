@@ -23,9 +23,16 @@ func commands(rules []policy.SudoRule) []right {
 	return all
 }
 
+// runsAs reports whether this is a sudo rule that runs its command as an account.
+func (r right) runsAs(account statement.Account) bool {
+	return r.command != "" && policy.RunsAs(policy.SudoRule{As: r.as, Commands: []policy.Command{r.command}}, account)
+}
+
 // isCoveredBy reports whether some rights include this one.
 func (r right) isCoveredBy(has []right) bool {
-	return slices.Contains(has, r) || r.command != "" && slices.Contains(has, right{r.as, policy.All})
+	return slices.ContainsFunc(has, func(other right) bool {
+		return other == r || r.command != "" && other.command == policy.All && other.runsAs(r.as)
+	})
 }
 
 // missing returns those of the rights in had that has does not cover.

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/sudoers"
@@ -125,26 +125,36 @@ func (a *Agent) liveSudo(s ledger.Snapshot, grants []ledger.Grant, name statemen
 	return live, refusal
 }
 
-// runAs names the accounts that sudo rules of the grants run commands as, except for those that are withheld.
-func (a *Agent) runAs(grants []ledger.Grant) string {
-	var accounts []string
+// mayRunAs reports whether one of the grants runs commands as an account, and no finding blocks that.
+func (a *Agent) mayRunAs(grants []ledger.Grant, account statement.Account) bool {
+	if _, err := statement.ParseAccount(string(account)); err != nil { // no report could name it
+		return false
+	}
 	findings := a.Snapshot().Findings
+	runsAs := func(rule policy.SudoRule) bool { return policy.RunsAs(rule, account) }
+	return slices.ContainsFunc(grants, func(g ledger.Grant) bool {
+		return slices.ContainsFunc(g.Sudo, runsAs) && findings.WhyAccountWithheld(account, g.Grant) == nil
+	})
+}
+
+// runAs lists accounts that the grants may run commands as: those that their rules name, and the one that was typed.
+func (a *Agent) runAs(grants []ledger.Grant, typed statement.Account) string {
+	accounts := []statement.Account{typed}
 	for _, g := range grants {
 		for _, rule := range g.Sudo {
-			if findings.WhyAccountWithheld(rule.As, g.Grant) == nil {
-				accounts = append(accounts, string(rule.As))
-			}
+			accounts = append(accounts, rule.As)
 		}
 	}
 	slices.Sort(accounts)
-	return strings.Join(slices.Compact(accounts), " ")
+	isRefused := func(account statement.Account) bool { return !a.mayRunAs(grants, account) }
+	return text.Join(slices.DeleteFunc(slices.Compact(accounts), isRefused), " ")
 }
 
 // ownersOfRun returns the grants that allow a run. It returns all of live if none does, or if the run would otherwise
 // escape from the grant of its login session.
 func (a *Agent) ownersOfRun(live []ledger.Grant, run sudoers.Run, p *system.Peer) []ledger.Grant {
 	owners := grantsThatAllow(live, run.MayMatch)
-	if len(owners) == 0 || len(owners) == len(live) {
+	if len(owners) == len(live) || !a.mayRunAs(owners, run.As) {
 		return live
 	}
 	if _, err := a.addGroupGrants(slices.Clip(owners), live[0].SudoCaller(), p); err != nil {

@@ -55,7 +55,7 @@ func ParseCmdline(cmdline string) (Run, bool) {
 func (r Run) MayMatch(rules []policy.SudoRule) []policy.Command {
 	var commands []policy.Command
 	for _, rule := range rules {
-		if strings.EqualFold(string(rule.As), string(r.As)) { // as sudo compares them
+		if policy.RunsAs(rule, r.As) || strings.EqualFold(string(rule.As), string(r.As)) { // sudo ignores case
 			commands = append(commands, rule.Commands...)
 		}
 	}

@@ -26,6 +26,13 @@ type Rule struct {
 	Command  policy.Command
 }
 
+func (r Rule) isFullRoot() bool {
+	return policy.IsFullRoot(policy.SudoRule{As: r.As, Commands: []policy.Command{r.Command}})
+}
+
+// anyUserAndGroup is the target of a rule for full root.
+const anyUserAndGroup = "ALL:ALL"
+
 // NotAfter is the last second in which sudo still obeys the rule. The window is half open and sudo compares whole
 // seconds with ≤, so it is the second before until.
 func NotAfter(until statement.Time) string {
@@ -64,7 +71,11 @@ func (t Tools) render(stem broker.Stem, rules []Rule) ([]byte, error) {
 				command += ", !sudoedit"
 			}
 		}
-		fmt.Fprintf(&b, "%s ALL=(%s) %sNOPASSWD: %s\n", r.Account.Sudoers(), r.As.Sudoers(), end, command)
+		as := r.As.Sudoers()
+		if r.isFullRoot() {
+			as = anyUserAndGroup
+		}
+		fmt.Fprintf(&b, "%s ALL=(%s) %sNOPASSWD: %s\n", r.Account.Sudoers(), as, end, command)
 	}
 	return b.Bytes(), nil
 }
@@ -118,7 +129,7 @@ func (s Spec) rule() (r Rule, err error) {
 	if err := errors.Join(errAccount, errHost); err != nil {
 		return r, err
 	}
-	if host != "ALL" || len(s.Commands) != 1 || s.Commands[0].Groups != nil {
+	if host != "ALL" || len(s.Commands) != 1 {
 		return r, fmt.Errorf("unexpected rule %+v", s)
 	}
 	c := s.Commands[0]
@@ -128,6 +139,13 @@ func (s Spec) rule() (r Rule, err error) {
 		return r, err
 	}
 	r = Rule{Account: statement.Account(account), As: statement.Account(as), Command: policy.Command(command)}
+	if c.Groups != nil {
+		r.As = "root"
+		group, _ := single(c.Groups, "usergroup")
+		if as+":"+group != anyUserAndGroup || !r.isFullRoot() {
+			return r, fmt.Errorf("unexpected rule %+v", s)
+		}
+	}
 	if path, bare := strings.CutSuffix(command, ` ""`); bare {
 		r.Command = policy.Command(path)
 	} else if r.Command != policy.All && !strings.Contains(command, " ") {

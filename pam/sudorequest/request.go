@@ -133,6 +133,7 @@ type coverage int
 
 const (
 	notCovered coverage = iota
+	coveredByFullRoot
 	coveredByAll
 	coveredExactly
 )
@@ -140,11 +141,13 @@ const (
 func coverageOf(rules []policy.SudoRule, r request) coverage {
 	best := notCovered
 	for _, rule := range rules {
-		if rule.As != r.As {
+		if !policy.RunsAs(rule, r.As) {
 			continue
 		}
 		for _, command := range rule.Commands {
 			switch {
+			case policy.IsFullRoot(rule):
+				best = max(best, coveredByFullRoot)
 			case command == policy.All:
 				best = max(best, coveredByAll)
 			case string(command) == r.command || resolveDir(command) == r.command:
@@ -201,7 +204,7 @@ func chooseRole(s ledger.Snapshot, r *request) (hint string, err error) {
 	return "", nil
 }
 
-// roleFor finds the role that fits best: one that names the command before one that allows all, then by name. It never
+// roleFor finds the narrowest role that allows the command, and the first by name among equals. It never
 // chooses an emergency role, which opens without approval and raises an alarm.
 func roleFor(s ledger.Snapshot, r request) (found statement.RoleName, fits bool) {
 	doc := s.Chain.Current()

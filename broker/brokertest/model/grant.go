@@ -196,7 +196,8 @@ func (g Grant) Allows(u Use) Reason {
 }
 
 func (u Use) matches(rule SudoRule) bool {
-	return rule.As == u.As &&
+	isFullRoot := rule.As == "root" && slices.Contains(rule.Commands, "ALL")
+	return isFullRoot || rule.As == u.As &&
 		(u.Command == "" || slices.Contains(rule.Commands, "ALL") || slices.Contains(rule.Commands, u.Command))
 }
 

@@ -93,10 +93,7 @@ func (s Snapshot) WhyWithheld(part finding.Part, g broker.Grant) error {
 	return fmt.Errorf("%s is blocked on this host: %w", partNames[part], why)
 }
 
-func allowsAll(g broker.Grant) bool {
-	return slices.ContainsFunc(g.Sudo,
-		func(r policy.SudoRule) bool { return r.As == "root" && slices.Contains(r.Commands, policy.All) })
-}
+func allowsAll(g broker.Grant) bool { return slices.ContainsFunc(g.Sudo, policy.IsFullRoot) }
 
 // FindingError is the reason why a finding withholds something.
 type FindingError struct{ Finding finding.Finding }

@@ -215,9 +215,7 @@ func holders(doc *policy.Document, p privilege) []statement.Person {
 
 // replaces reports whether a role gives what the privilege gives.
 func replaces(role policy.Role, p privilege) bool {
-	all := slices.ContainsFunc(role.Sudo, func(r policy.SudoRule) bool {
-		return r.As == "root" && slices.Contains(r.Commands, policy.All)
-	})
+	all := slices.ContainsFunc(role.Sudo, policy.IsFullRoot)
 	switch p.Kind {
 	case hostprivileges.KindGroup:
 		return all || slices.Contains(role.Groups, policy.UnixGroup(p.read.Group()))

@@ -155,8 +155,8 @@ func (d *Draft) mapSudo(host hostprivileges.Host) {
 		default:
 			d.addRole(host.Host, role{name: account.Name, people: []string{string(h.name)}, active: true,
 				gives: policyfile.RoleLines(policy.Role{Sudo: d.sudoRules(host.Host, allowed)}), source: allowed[0].source()})
-			d.note(host.Host, "%s may run any command, which an exemption cannot allow: the draft gives it a role "+
-				"with \"active\", and each of its jobs must start with pim-ssh request", account.Name)
+			d.note(host.Host, "%s may run any command: the draft gives it a role "+
+				"with \"active\", and each of its jobs must start with pim-ssh request; or use keep_sudoers in host.yaml", account.Name)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(roles)) {
@@ -179,8 +179,8 @@ func (d *Draft) usable(host string, account hostprivileges.Account) []allowance 
 				"use --person %[2]s",
 				a.source(), account.Name)
 		default:
-			if slices.Contains(a.rule.As, "ALL") {
-				d.note(host, "rules with (ALL) only run as root in the draft: add every other account that is used "+
+			if slices.Contains(a.rule.As, "ALL") && a.command != "ALL" {
+				d.note(host, "single commands with (ALL) only run as root in the draft: add every other account that is used "+
 					"with sudo -u or become_user")
 			}
 			return false
@@ -212,14 +212,10 @@ func (d *Draft) personsRoles(host, account string, allowed []allowance) []role {
 	for group, allowed := range byGroup {
 		if rules := d.sudoRules(host, allowed); rules != nil {
 			roles = append(roles, role{name: "sudo-" + cmp.Or(group, account), group: group, source: allowed[0].source(),
-				gives: policyfile.RoleLines(policy.Role{Sudo: rules}), root: givesRoot(rules)})
+				gives: policyfile.RoleLines(policy.Role{Sudo: rules}), root: slices.ContainsFunc(rules, policy.IsFullRoot)})
 		}
 	}
 	return roles
-}
-
-func givesRoot(rules []policy.SudoRule) bool {
-	return slices.ContainsFunc(rules, func(r policy.SudoRule) bool { return r.As == "root" && r.Commands[0] == policy.All })
 }
 
 // sudoRules returns the allowances that a role can name, in an order that equal rules share, and notes the others.
