@@ -4,19 +4,25 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
+
+	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/statement"
 )
 
-// ExemptKey is a program's key that can log in to an account without a grant, to run one command. It is set in
+// ExemptKey is a program's key that can log in to an account without a grant. It is set in
 // host.yaml, not in the signed policy.
 type ExemptKey struct {
 	Account statement.Account
 	Key     statement.Key
-	Command string // sshd has the account's shell run it, whatever the client asks for
+	Command string // sshd has the account's shell run it, whatever the client asks for; or AnyCommand
 	From    string // sshd's patterns of addresses, separated by commas; "": everywhere
 }
+
+// AnyCommand is the Command of a key for which the client chooses the command. No real command has a NUL.
+const AnyCommand = "\x00any"
 
 // maxKeyOption is the longest command, and the longest list of addresses, in bytes.
 const maxKeyOption = 1024
@@ -32,18 +38,16 @@ func ParseExemptKey(account, key, command, from string) (ExemptKey, error) {
 	if err != nil {
 		return ExemptKey{}, err
 	}
-	words := strings.Fields(key)
-	withoutComment := words[:min(2, len(words))]
-	public, err := statement.ParseKey(strings.Join(withoutComment, " "))
+	public, err := parseJobKey(key)
 	switch {
 	case err != nil:
 	case name == BreakglassAccount:
 		err = fmt.Errorf("the account %s is reserved for break-glass custodians: remove it", name)
 	case strings.TrimSpace(command) == "":
-		err = errors.New("the key has no command: specify the one command that it may run")
+		err = errors.New("the key has no command: specify the one command that it may run, or set any_command: true")
 	case len(command) > maxKeyOption || len(from) > maxKeyOption:
 		err = fmt.Errorf("command or from is longer than %d bytes", maxKeyOption)
-	case !printableLine.MatchString(command) || strings.HasSuffix(command, `\`):
+	case command != AnyCommand && !printableLine.MatchString(command) || strings.HasSuffix(command, `\`):
 		err = fmt.Errorf("command %q must be one line of printable ASCII that does not end in a backslash", command)
 	case from != "" && !addressList.MatchString(from):
 		err = fmt.Errorf("invalid from %q: must be addresses or networks separated by commas, such as 10.0.0.5,10.1.0.0/16", from)
@@ -54,9 +58,25 @@ func ParseExemptKey(account, key, command, from string) (ExemptKey, error) {
 	return ExemptKey{name, public, command, from}, nil
 }
 
+// parseJobKey also accepts keys that a policy refuses, such as RSA of 2048 bits. The job already uses its
+// key, and only sshd verifies signatures by it.
+func parseJobKey(line string) (statement.Key, error) {
+	words := strings.Fields(line)
+	key := statement.Key(strings.Join(words[:min(2, len(words))], " "))
+	public := key.Public()
+	isCanonical := public != nil && string(ssh.MarshalAuthorizedKey(public)) == string(key)+"\n"
+	if isCanonical && slices.Contains([]string{ssh.KeyAlgoRSA, ssh.KeyAlgoECDSA384, ssh.KeyAlgoECDSA521}, key.Type()) {
+		return key, nil
+	}
+	return statement.ParseKey(string(key))
+}
+
 // AuthorizedKey returns the key's line for sshd, without a line end. restrict forbids a terminal and all forwarding.
 func (k ExemptKey) AuthorizedKey() string {
 	options := `restrict,command="` + strings.ReplaceAll(k.Command, `"`, `\"`) + `"`
+	if k.Command == AnyCommand {
+		options = "restrict,pty,port-forwarding"
+	}
 	if k.From != "" {
 		options += `,from="` + k.From + `"`
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // checkConfig is `pim-hostd check-config FILE`. It applies the agent's checks, but never falls back to the saved copy,
-// and a missing file is an error. It also checks the addresses, which the agent checks only when it uses them.
+// and a missing file is an error. It also checks what the agent checks only when it uses it.
 func checkConfig(w io.Writer, path string) error {
 	data, err := bounded.ReadFile(path)
 	if err != nil {
@@ -22,6 +22,11 @@ func checkConfig(w io.Writer, path string) error {
 	c, err := parseConfig(path, data)
 	if err != nil {
 		return err
+	}
+	for i, e := range c.Exempt {
+		if err := e.CheckCommands(); err != nil {
+			return fmt.Errorf("%s: exempt %s: %w", yamlfile.Locate(path, data, "exempt", i), e.Account, err)
+		}
 	}
 	if err := program.CheckAddress(c.Broker); err != nil {
 		return fmt.Errorf("%s: %w", yamlfile.Locate(path, data, "broker"), err)

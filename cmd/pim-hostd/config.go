@@ -43,12 +43,16 @@ type configYAML struct {
 		As       string   `yaml:"as"` // default: root
 		Commands []string `yaml:"commands"`
 		Patterns []string `yaml:"patterns"`
+
+		KeepSudoers bool `yaml:"keep_sudoers"`
 	} `yaml:"exempt"`
 	ExemptKeys []struct {
 		Account string `yaml:"account"`
 		Key     string `yaml:"key"`
 		Command string `yaml:"command"`
 		From    string `yaml:"from"`
+
+		AnyCommand bool `yaml:"any_command"`
 	} `yaml:"exempt_keys"`
 	Accept  []string      `yaml:"accept"`
 	Broker  string        `yaml:"broker"`
@@ -65,7 +69,7 @@ type configYAML struct {
 // configKeys are the valid keys.
 var configKeys = []string{"exempt", "account", "as", "commands", "patterns", "exempt_keys", "key", "command", "from",
 	"accept", "broker", "proxy", "metrics", "pool", "name", "chain", "token_command", "address", "key_type",
-	"account_uids", "first", "last"}
+	"account_uids", "first", "last", "keep_sudoers", "any_command"}
 
 // readConfig is strict. Unknown or repeated keys, commands that are not exact, and invalid accounts are errors with
 // file and line.
@@ -121,6 +125,10 @@ func (w configYAML) config(path string, data []byte) (config, error) {
 				"need no exemption: remove this item",
 				at("exempt", i, "account"), i+1, account)
 		}
+		if e.KeepSudoers && len(e.As)+len(e.Commands)+len(e.Patterns) > 0 {
+			return config{}, fmt.Errorf("%s: exempt %s: keep_sudoers cannot be limited by as, commands or patterns: "+
+				"remove one or the other", at("exempt", i, "keep_sudoers"), account)
+		}
 		if e.As == "" {
 			e.As = "root"
 		}
@@ -128,7 +136,7 @@ func (w configYAML) config(path string, data []byte) (config, error) {
 		if err != nil {
 			return config{}, fmt.Errorf("%s: exempt %s: as: %w", at("exempt", i, "as"), account, err)
 		}
-		exempt := configfiles.Exempt{Account: account, As: as}
+		exempt := configfiles.Exempt{Account: account, As: as, KeepsSudoers: e.KeepSudoers}
 		for j, text := range e.Commands {
 			command, err := policy.ParseCommand(text)
 			if _, notPattern := policy.ParsePattern(text); notPattern == nil {
@@ -149,6 +157,12 @@ func (w configYAML) config(path string, data []byte) (config, error) {
 		c.Exempt = append(c.Exempt, exempt)
 	}
 	for i, e := range w.ExemptKeys {
+		if e.AnyCommand && e.Command != "" {
+			return config{}, fmt.Errorf("%s: exempt_keys %d: set either command or any_command", at("exempt_keys", i), i+1)
+		}
+		if e.AnyCommand {
+			e.Command = policy.AnyCommand
+		}
 		key, err := policy.ParseExemptKey(e.Account, e.Key, e.Command, e.From)
 		if err != nil {
 			return config{}, fmt.Errorf("%s: exempt_keys %d: %w", at("exempt_keys", i), i+1, err)

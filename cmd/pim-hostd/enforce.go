@@ -38,6 +38,10 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 		printUserServices(stdout, "stopping", f.plan)
 		host.StopServices = true
 	}
+	var before hostUse
+	if begins { // afterwards, sshd no longer names the files with the jobs' keys
+		before = readHostUse(ctx)
+	}
 	saveOwnWrites := thisMachine().WatchOwnWrites(ctx, ownWritesFile, enforce.Touched)
 	left, err := host.Apply(ctx, doctor.Findings)
 	if err := saveOwnWrites(); err != nil {
@@ -58,7 +62,7 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 	}
 	printExemptions(stdout, os.Stderr, host.Plan)
 	if begins {
-		f.printFirstEnforce(ctx, stdout, os.Stderr)
+		f.printFirstEnforce(ctx, stdout, os.Stderr, before)
 	}
 	if why != nil {
 		warnOfFallback(os.Stderr, why)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"time"
@@ -17,22 +18,24 @@ import (
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/configfiles"
-	"pim-ssh/pam/system"
+	"pim-ssh/pam/privileges"
 )
 
-// maxShown limits the commands and logins that are printed.
+// maxShown limits the logins that are printed.
 const maxShown = 20
 
 // printFirstEnforce prints what changed, what is refused from now on, and how to get back in.
-func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer) {
+func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer, before hostUse) {
 	fmt.Fprintf(w, "changed: %s\n", strings.Join(enforce.Host{Plan: f.plan}.Changes(), ", "))
 	if host, err := (enforce.Host{Plan: f.plan}).WithAccounts(); err == nil {
 		for _, c := range host.Overrides(ctx) {
 			fmt.Fprintf(w, "%s: %s\n", c.Where, c.What)
 		}
 	}
-	f.printRefused(w, "from now on", recentSudoCommands(ctx), recentLogins(ctx))
+	f.printRefused(w, "from now on", before)
 	f.printUnlistedLogins(ctx, w, "from now on")
+	f.printCrontabs(w, "from now on")
+	f.printWaysToRoot(ctx, w)
 	fmt.Fprintln(w, "\nif you are locked out:")
 	if b := f.plan.Breakglass; b != nil {
 		fmt.Fprintf(w, "  break-glass, with %d of the custodian keys (%s): pim-ssh breakglass open %s --key FILE\n", b.Needed,
@@ -64,37 +67,29 @@ func (f hostPlan) lockedOut() string {
 	return fmt.Sprintf("nobody can become root on %s over ssh", f.host)
 }
 
-// printRefused lists what people and service accounts did on this host that needs a grant under enforcement. The
-// journal does not say which had one. For service accounts it prints the lines of host.yaml that would allow it.
-func (f hostPlan) printRefused(w io.Writer, when string, ran map[sudoCommand]int, logins map[statement.Account]int) {
-	var exempt, people []string
-	for _, r := range byCount(ran) {
-		command, err := policy.ParseCommand(r.command)
-		switch {
-		case f.isExempt(r), r.by == policy.BreakglassAccount: // custodians enter with their own keys
-		case err == nil && !f.belongsToPerson(r.by) && !slices.Contains(f.plan.GrantOnly, r.by):
-			exempt = append(exempt, fmt.Sprintf("  - {account: %s, as: %s, commands: [%q]}  # %s", r.by, r.as,
-				command, countText(ran[r])))
-		default:
-			people = append(people, fmt.Sprintf("  %s as %s, %s: %s", r.by, r.as, countText(ran[r]), r.command))
+// printCrontabs tells root how to manage the cron jobs of the accounts that enforce adds to cron.deny.
+func (f hostPlan) printCrontabs(w io.Writer, when string) {
+	accounts := slices.DeleteFunc(slices.Clone(f.plan.GrantOnly), func(a statement.Account) bool { return a == "root" })
+	if _, err := exec.LookPath("crontab"); err == nil && len(accounts) > 0 {
+		fmt.Fprintf(w, "\ncrontab refuses %s %s, even with root's crontab -u; their jobs in /var/spool/cron keep running\n"+
+			"  add new ones to /etc/cron.d (in Ansible: cron_file)\n", text.Join(accounts, ", "), when)
+	}
+}
+
+// printWaysToRoot lists who can still become root without a grant, apart from exemptions. It does not search the disks
+// for setuid programs, which can take minutes.
+func (f hostPlan) printWaysToRoot(ctx context.Context, w io.Writer) {
+	m := thisMachine()
+	m.GrantOnly = text.Strings(f.plan.GrantOnly)
+	found, _ := m.StandingPrivileges(ctx, configurationOf(f.plan.Exempt, f.plan.Accept), privileges.Snapshot{})
+	list := ""
+	for _, p := range found {
+		if removal := m.HowToRemove(p); removal != "" {
+			list += fmt.Sprintf("  %s\n    to remove it: %s\n", p, text.Printable(removal))
 		}
 	}
-	for _, a := range byCount(logins) {
-		if slices.Contains(f.plan.GrantOnly, a) {
-			people = append(people, fmt.Sprintf("  ssh as %s, %s", a, countText(logins[a])))
-		}
-	}
-	if len(people) > 0 {
-		fmt.Fprintf(w, "\n"+
-			"recent activity on this host that requires a grant %s (some of it may have had one):\n"+
-			"%s\n", when,
-			strings.Join(people[:min(len(people), maxShown)], "\n"))
-	}
-	if len(exempt) > 0 {
-		fmt.Fprintf(w, "\n"+
-			"service accounts ran commands that are refused %s; to allow them, add this to %s:\n"+
-			"exempt:\n"+
-			"%s\n", when, configFileHint, strings.Join(exempt[:min(len(exempt), maxShown)], "\n"))
+	if list != "" {
+		fmt.Fprint(w, "\nthese still give root without a grant (for a full scan: pim-hostd standing):\n", list)
 	}
 }
 
@@ -103,23 +98,6 @@ func countText(n int) string {
 		return "once"
 	}
 	return fmt.Sprint(n, " times")
-}
-
-func (f hostPlan) belongsToPerson(account statement.Account) bool {
-	for _, person := range f.doc.People {
-		if person.Account == account {
-			return true
-		}
-	}
-	isInDirectory := f.plan.HasDirectory && !system.IsLocalSystemAccount(string(account))
-	return isInDirectory || string(account) == os.Getenv("SUDO_USER")
-}
-
-func (f hostPlan) isExempt(r sudoCommand) bool {
-	return slices.ContainsFunc(f.plan.Exempt, func(e configfiles.Exempt) bool {
-		return e.Account == r.by && e.As == r.as && (slices.Contains(e.Commands, policy.Command(r.command)) ||
-			slices.ContainsFunc(e.Patterns, func(p policy.Pattern) bool { return patternMatches(p, r.command) }))
-	})
 }
 
 // byCount returns the keys, the most frequent first.
@@ -131,8 +109,9 @@ func byCount[K comparable](seen map[K]int) []K {
 
 // printUserServices names the user services of grant-only accounts that host.yaml does not accept.
 func printUserServices(w io.Writer, verb string, p configfiles.Plan) {
-	for _, line := range (enforce.Host{Plan: p}).ManagersInUse() {
-		fmt.Fprintf(w, "%s: %s\n", verb, line)
+	managers := enforce.Host{Plan: p}.ManagersInUse()
+	for _, account := range slices.Sorted(maps.Keys(managers)) {
+		fmt.Fprintf(w, "%s: %s\n", verb, managers[account])
 	}
 }
 

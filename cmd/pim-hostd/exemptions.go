@@ -15,6 +15,10 @@ import (
 func printExemptions(w, warn io.Writer, p configfiles.Plan) {
 	p, _ = p.WithoutRefusedExemptions() // the refused ones are findings
 	for _, e := range p.Exempt {
+		if e.KeepsSudoers {
+			fmt.Fprintf(w, "exempt by host.yaml: %s keeps its own sudo rules\n", e.Account)
+			continue
+		}
 		fmt.Fprintf(w, "exempt by host.yaml: %s as %s, %d commands\n", e.Account, e.As, len(e.Commands)+len(e.Patterns))
 		for _, pattern := range e.Patterns {
 			if warning := pattern.Warning(); warning != "" {
@@ -23,6 +27,9 @@ func printExemptions(w, warn io.Writer, p configfiles.Plan) {
 		}
 	}
 	for _, k := range p.ExemptKeys {
+		if k.Command == policy.AnyCommand {
+			k.Command = "any command"
+		}
 		if slices.Contains(p.GrantOnly, k.Account) {
 			fmt.Fprintf(w, "exempt by host.yaml: key %s as %s, for %s\n", k.Key.Fingerprint(), k.Account, k.Command)
 		}

@@ -4,34 +4,36 @@ import (
 	"context"
 	"regexp"
 	"strings"
+	"time"
 
 	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/system"
 )
 
-// readJournal returns a program's log of the last 30 days, at most 20 000 lines. It is empty if there is no journal.
-// otherName is a second name under which it may log.
-func readJournal(ctx context.Context, program, otherName string) string {
-	out, _ := system.Run(ctx, nil, "journalctl", "--quiet", "--output=cat", "--since=-30d", "--lines=20000",
-		"--identifier="+program, "--identifier="+otherName)
+// readJournal returns the lines with a pattern that a program logged in the last 30 days, the newest first. It is empty
+// if there is no journal. otherName is a second name under which the program may log.
+func readJournal(ctx context.Context, pattern, program, otherName string) string {
+	out, _ := system.Runner{Timeout: time.Minute}.Run(ctx, "journalctl", "--quiet", "--output=cat", "--since=-30d",
+		"--reverse", "--grep="+pattern, "--identifier="+program, "--identifier="+otherName)
 	return string(out)
 }
 
 // recentSudoCommands counts what the journal has. sudo-rs logs under the name by which it was called.
 func recentSudoCommands(ctx context.Context) map[sudoCommand]int {
-	return countSudoCommands(readJournal(ctx, "sudo", "sudo-rs"))
+	return countSudoCommands(readJournal(ctx, "COMMAND=", "sudo", "sudo-rs"))
 }
 
-// recentLogins counts what the journal has. Since OpenSSH 9.8 sshd-session logs a login.
-func recentLogins(ctx context.Context) map[statement.Account]int {
-	return countLogins(readJournal(ctx, "sshd", "sshd-session"))
+// recentLogins returns sshd's lines about logins. Since OpenSSH 9.8 sshd-session logs them.
+func recentLogins(ctx context.Context) string {
+	return readJournal(ctx, "^Accepted ", "sshd", "sshd-session")
 }
 
 // sudoCommand is a command that somebody ran with sudo.
 type sudoCommand struct {
-	by, as  statement.Account
-	command string
+	by, as    statement.Account
+	command   string
+	hasExtras bool // it set variables or a group, which no list of exempt commands allows
 }
 
 // sudoRan matches the log line of a command that sudo ran. If sudo refused it, the reason comes before the first NAME=.
@@ -47,20 +49,33 @@ func countSudoCommands(journal string) map[sudoCommand]int {
 			continue
 		}
 		seen[sudoCommand{statement.Account(hostprivileges.Escape(m[1])), statement.Account(hostprivileges.Escape(m[2])),
-			hostprivileges.Escape(m[3])}]++
+			hostprivileges.Escape(m[3]), strings.Contains(line, "; ENV=") || strings.Contains(line, "; GROUP=")}]++
 	}
 	return seen
 }
 
-var sshdAccepted = regexp.MustCompile(`^Accepted \S+ for (\S+) from `)
+// sshdAcceptedHow matches the line of a login: the method, the account, and perhaps a key's fingerprint and what follows.
+var sshdAcceptedHow = regexp.MustCompile(`^Accepted (\S+) for (\S+) from \S+ port \d+ \S+(?: \S+ (SHA256:\S+)(.*))?`)
 
-// countLogins counts ssh logins by account.
-func countLogins(journal string) map[statement.Account]int {
-	seen := map[statement.Account]int{}
+// login is a way in which somebody has logged in.
+type login struct {
+	account statement.Account
+	how     string // such as "password" or "publickey SHA256:…"
+}
+
+// countLogins counts ssh logins. Certificates are counted together, because each grant has a new key.
+func countLogins(journal string) map[login]int {
+	seen := map[login]int{}
 	for line := range strings.Lines(journal) {
-		if m := sshdAccepted.FindStringSubmatch(line); m != nil {
-			seen[statement.Account(hostprivileges.Escape(m[1]))]++
+		m := sshdAcceptedHow.FindStringSubmatch(line)
+		if m == nil {
+			continue
 		}
+		how := strings.TrimSpace(m[1] + " " + m[3])
+		if m[4] != "" {
+			how = "certificate"
+		}
+		seen[login{statement.Account(hostprivileges.Escape(m[2])), hostprivileges.Escape(how)}]++
 	}
 	return seen
 }

@@ -132,17 +132,22 @@ func thisMachine() privileges.Machine {
 	return m
 }
 
-func scan(ctx context.Context) (privileges.Scan, error) {
-	config, why := currentConfig(configFile, lastConfig)
-	m := thisMachine()
+func configurationOf(exempt []configfiles.Exempt, accept []string) privileges.Configuration {
 	d := privileges.Configuration{Enforcing: enforce.Enforcing(), BreakGlass: []string{string(policy.BreakglassAccount)},
-		Accept: config.Accept,
+		Accept: accept,
 		EqualsRoot: func(group string) bool {
 			return policy.RootEquivalent(policy.UnixGroup(group)) != ""
 		}}
-	for _, e := range config.Exempt {
+	for _, e := range exempt {
 		d.Exempt = append(d.Exempt, string(e.Account))
 	}
+	return d
+}
+
+func scan(ctx context.Context) (privileges.Scan, error) {
+	config, why := currentConfig(configFile, lastConfig)
+	m := thisMachine()
+	d := configurationOf(config.Exempt, config.Accept)
 	chain, host, err := enrolmentHere()
 	if err != nil {
 		return privileges.Scan{}, err

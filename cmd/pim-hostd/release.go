@@ -25,8 +25,9 @@ func observeHere(ctx context.Context) error {
 		fmt.Fprintln(os.Stderr, "pim-hostd:", why)
 	}
 	if f, err := planHere(config); err == nil { // a host that is not enrolled has no policy yet
-		f.printRefused(stdout, "after enforce", recentSudoCommands(ctx), recentLogins(ctx))
+		f.printRefused(stdout, "after enforce", readHostUse(ctx))
 		f.printUnlistedLogins(ctx, stdout, "after enforce")
+		f.printCrontabs(stdout, "after enforce")
 		printUserServices(stdout, "enforce would refuse", f.plan)
 		fmt.Fprintln(stdout, "to check whether enforce would work on this host, run: pim-hostd doctor")
 	}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"slices"
 	"sync"
 
 	"pim-ssh/broker/atomicfile"
@@ -13,6 +14,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/yamlfile"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/system"
 )
@@ -74,6 +76,7 @@ type exemptions struct {
 	seen       system.FileState
 	accounts   []statement.Account
 	keys       []policy.ExemptKey
+	accepted   []string
 }
 
 func newExemptions(path, last string, log *slog.Logger) *exemptions {
@@ -100,6 +103,13 @@ func (e *exemptions) keysNow() []policy.ExemptKey {
 	return e.keys
 }
 
+// accepts answers from the version of the file that now or keysNow last read.
+func (e *exemptions) accepts(f finding.Finding) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.Contains(e.accepted, f.Name())
+}
+
 // read keeps the last exemptions if the file cannot be read. The caller holds mu, or is the only user.
 func (e *exemptions) read() {
 	first := e.accounts == nil
@@ -113,6 +123,7 @@ func (e *exemptions) read() {
 		c, _ = currentConfig(e.path, e.last)
 	}
 	e.accounts, e.keys = []statement.Account{}, c.ExemptKeys
+	e.accepted = c.Accept
 	for _, exempt := range c.Exempt {
 		e.accounts = append(e.accounts, exempt.Account)
 	}

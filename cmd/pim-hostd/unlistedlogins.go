@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -16,15 +15,6 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
 )
-
-// sshdAcceptedHow matches the line of a login: the method, the account, and perhaps a key's fingerprint and what follows.
-var sshdAcceptedHow = regexp.MustCompile(`^Accepted (\S+) for (\S+) from \S+ port \d+ \S+(?: \S+ (SHA256:\S+)(.*))?`)
-
-// unlistedLogin is a way in which somebody has logged in, and that listed_keys_only refuses.
-type unlistedLogin struct {
-	account statement.Account
-	how     string
-}
 
 // printUnlistedLogins lists the recent logins that listed_keys_only refuses.
 func (f hostPlan) printUnlistedLogins(ctx context.Context, w io.Writer, when string) {
@@ -37,17 +27,17 @@ func (f hostPlan) printUnlistedLogins(ctx context.Context, w io.Writer, when str
 		_, notNoted := os.Lstat(filepath.Join(accounts.Machine.Noted, string(account)))
 		return local && notNoted != nil
 	}
-	seen := countUnlistedLogins(readJournal(ctx, "sshd", "sshd-session"), f.plan, isLocal)
+	seen := countUnlistedLogins(recentLogins(ctx), f.plan, isLocal)
 	fmt.Fprintf(w, "\n"+
 		"users' own accounts accept only keys that the policy lists; recent logins that are refused %s: %d\n", when, len(seen))
-	for _, login := range byCount(seen)[:min(len(seen), maxShown)] {
-		fmt.Fprintf(w, "  ssh as %s by %s, %s\n", login.account, login.how, countText(seen[login]))
+	for _, l := range byCount(seen)[:min(len(seen), maxShown)] {
+		fmt.Fprintf(w, "  ssh as %s by %s, %s\n", l.account, l.how, countText(seen[l]))
 	}
 }
 
 // countUnlistedLogins counts the logins in sshd's journal that the PAM module refuses under a plan with ListedKeys.
-func countUnlistedLogins(journal string, p configfiles.Plan, isLocal func(statement.Account) bool) map[unlistedLogin]int {
-	seen, named, services := map[unlistedLogin]int{}, p.ListedKeyAccounts(), p.ServiceAccounts()
+func countUnlistedLogins(journal string, p configfiles.Plan, isLocal func(statement.Account) bool) map[login]int {
+	seen, named, services := map[login]int{}, p.ListedKeyAccounts(), p.ServiceAccounts()
 	for line := range strings.Lines(journal) {
 		m := sshdAcceptedHow.FindStringSubmatch(line)
 		if m == nil {
@@ -66,7 +56,7 @@ func countUnlistedLogins(journal string, p configfiles.Plan, isLocal func(statem
 		isListed := m[4] == "" && slices.ContainsFunc(keys, func(k statement.Key) bool { return k.Fingerprint() == fingerprint })
 		byGrant := slices.ContainsFunc(p.CAs, func(ca statement.Key) bool { return strings.HasSuffix(m[4], ca.Fingerprint()) })
 		if (isNamed || fromDirectory) && !isListed && !byGrant {
-			seen[unlistedLogin{account, hostprivileges.Escape(strings.TrimSpace(method + " " + fingerprint))}]++
+			seen[login{account, hostprivileges.Escape(strings.TrimSpace(method + " " + fingerprint))}]++
 		}
 	}
 	return seen

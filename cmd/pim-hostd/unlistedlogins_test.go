@@ -24,7 +24,7 @@ func TestUnlistedLoginsAreCounted(t *testing.T) {
 		journal += "Accepted " + login[0] + " for " + login[1] + " from 10.0.0.1 port 4000 ssh2" + login[2] + "\n"
 	}
 	got := countUnlistedLogins(journal, p, func(a statement.Account) bool { return a == "deploy" || a == "leaver" })
-	want := map[unlistedLogin]int{{"alice", "password"}: 1, {"zoe", "password"}: 2, {"leaver", "publickey SHA256:old"}: 1}
+	want := map[login]int{{"alice", "password"}: 1, {"zoe", "password"}: 2, {"leaver", "publickey SHA256:old"}: 1}
 	if !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -232,6 +232,7 @@ func run(ctx context.Context) error {
 		Lookup:           m.users.Lookup,
 		Exempt:           exempt.now,
 		ExemptKeys:       exempt.keysNow,
+		Accepts:          exempt.accepts,
 		ApplyPolicy:      reapply,
 		OwnAccounts:      ownAccounts{accounts.Machine},
 		NameServiceHangs: m.users.NameServiceHangs,

@@ -57,7 +57,7 @@ var hostBoundaries = []claim{{
 	"they write messages and log lines",
 }, {
 	append(in("cmd/pim-hostd/", "queuedlog.go", "enforcereport.go", "exemptions.go", "doctorreport.go", "journal.go",
-		"unlistedlogins.go"), in("cmd/pim-hostd", ".stdout", ".joined.*", ".checkOwnAddress")...),
+		"unlistedlogins.go", "proposal.go"), in("cmd/pim-hostd", ".stdout", ".joined.*", ".checkOwnAddress")...),
 	"they print what a command has done or would do",
 }, {
 	append(in("pam/agent/", "observer.go", "sessionevents.go", "ownfindings.go", "appliedpolicy.go", "shortage/",

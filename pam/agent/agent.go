@@ -80,6 +80,8 @@ type Config struct {
 	Exempt func() []statement.Account
 	// ExemptKeys returns the keys that host.yaml exempts. It may be nil.
 	ExemptKeys func() []policy.ExemptKey
+	// Accepts reports whether host.yaml accepts a finding. It may be nil.
+	Accepts func(finding.Finding) bool
 	// OwnAccounts may be nil: then no account is made.
 	OwnAccounts OwnAccounts
 	// Recorder may be nil: then nothing can be recorded.

@@ -279,7 +279,7 @@ func (a *Agent) openOwnLogin(ctx context.Context, keys []string, session system.
 //
 // The session starts at once, so that the module need not ask again in open_session.
 func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *system.Peer) verdict {
-	c, err := a.sudoCaller(q.User, p)
+	c, err := a.sudoCaller(cmp.Or(q.RUser, q.User), p) // with rootpw or targetpw, User is not the caller
 	if err != nil {
 		return deny(err, "")
 	}

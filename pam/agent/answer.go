@@ -96,10 +96,15 @@ func (a *Agent) isGrantOnly(account statement.Account) bool {
 // isPersonal reports whether an account is a user's own, and no role for this host names it. The account of a user whom
 // the policy does not list is known only while their grant is open.
 func (a *Agent) isPersonal(account statement.Account) bool {
+	return account != "" && (a.belongsToListedUser(account) || len(a.openGrants.forHolder(account)) > 0) && !a.isGrantOnly(account)
+}
+
+// belongsToListedUser reports whether the policy gives the account to a user as their own.
+func (a *Agent) belongsToListedUser(account statement.Account) bool {
 	for _, person := range a.Policy().People {
-		if person.Account == account && account != "" {
-			return !a.isGrantOnly(account)
+		if person.Account == account {
+			return true
 		}
 	}
-	return account != "" && len(a.openGrants.forHolder(account)) > 0 && !a.isGrantOnly(account)
+	return false
 }

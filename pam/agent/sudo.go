@@ -24,7 +24,7 @@ const maxRunAs = 600
 type caller struct {
 	account statement.Account
 	uid     uint32
-	exempt  bool // by host.yaml, for named commands
+	exempt  bool // by host.yaml
 }
 
 // sudoCaller identifies who runs sudo. The name from PAM is unverified, so it must match the kernel's real uid.
@@ -42,10 +42,8 @@ func (a *Agent) sudoCaller(name string, p *system.Peer) (caller, error) {
 	case uid == 0:
 		return caller{}, fmt.Errorf("account %s has uid 0, and grants do not apply to uid 0", account)
 	}
-	// A user's or a role's account is never exempt, even if host.yaml exempted it before the policy named it. Otherwise
-	// its commands under a grant would run outside the grant's unit, and outlive the window.
-	exempt := slices.Contains(a.config.Exempt(), account) && !a.isPersonal(account) && !a.isGrantOnly(account)
-	return caller{account: account, uid: uid, exempt: exempt}, nil
+	exempt, err := a.isExemptCaller(account, p)
+	return caller{account: account, uid: uid, exempt: exempt}, err
 }
 
 // sudoGrants returns the grants under which a process may start a sudo run now, sorted by expiry. If there are none, it

@@ -86,5 +86,5 @@ func checkAdvice(ctx context.Context, p HostState) []Finding {
 	}
 	sudo, _ := enforce.SudoTools(p.Platform.Sudo).Probe(ctx) // checkVersions reports the error
 	all, _ := allSudoers(ctx, sudo)                          // and Findings this one
-	return slices.Concat(verifyDefaults(all), verifySecrets(), p.host().VerifyLinger())
+	return slices.Concat(verifyDefaults(all, p.host().KeepSudoers()...), verifySecrets(), p.host().VerifyLinger())
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/sudoers"
@@ -30,7 +31,8 @@ func ineffectiveRules(rules []sudoers.Spec) []string {
 			continue
 		}
 		for _, before := range rules[:i] {
-			if who := sudoers.FormatItems(before.Users); who != "root" && !before.DeniesAll() {
+			who := sudoers.FormatItems(before.Users)
+			if who != "root" && !slices.Contains(rule.Exceptions(), statement.Account(who)) && !before.DeniesAll() {
 				found = append(found, "a sudo rule for "+who+": "+before.CommandNames())
 			}
 		}

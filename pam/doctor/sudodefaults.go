@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 
+	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/sudoers"
 )
@@ -26,9 +27,13 @@ var wideningDefaults = []struct {
 	{"noexec_file", nil, nil},
 }
 
-func verifyDefaults(all sudoers.File) []Finding {
+// verifyDefaults leaves out the settings for one of the accounts that keep their sudo rules, which hold no grant.
+func verifyDefaults(all sudoers.File, keepSudoers ...statement.Account) []Finding {
 	var found []Finding
 	for _, d := range all.Defaults {
+		if slices.Contains(keepSudoers, statement.Account(sudoers.FormatItems(d.Binding))) {
+			continue
+		}
 		for _, option := range d.Options {
 			found = append(found, verifyOptions(option)...)
 		}

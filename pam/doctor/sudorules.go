@@ -117,8 +117,9 @@ func readBasicSudoers(root string) (sudoers.File, error) {
 // verifyOrder checks that only exemptions and rules with an end follow our rule that denies everything.
 func (p checker) verifyOrder(rules []sudoers.Spec) []Finding {
 	deny := -1
+	mustBeDenied := func(account statement.Account) bool { return !slices.Contains(p.KeepSudoers(), account) }
 	for i, rule := range rules {
-		if rule.DeniesAll() {
+		if rule.DeniesAll() && !slices.ContainsFunc(rule.Exceptions(), mustBeDenied) {
 			deny = i
 		}
 	}

@@ -105,12 +105,12 @@ func (h Host) overrides(own sshd.Config) []Change {
 	return changes
 }
 
-// ManagersInUse says for people what StopServices would stop, one line for each account.
-func (h Host) ManagersInUse() []string {
-	var lines []string
+// ManagersInUse says for people what StopServices would stop, by account.
+func (h Host) ManagersInUse() map[string]string {
+	lines := map[string]string{}
 	for _, f := range h.userServices() {
 		if !f.Accepted {
-			lines = append(lines, describeManager(f.Where, h.managerUnit(f.Where)))
+			lines[f.Where] = describeManager(f.Where, h.managerUnit(f.Where))
 		}
 	}
 	return lines

@@ -61,7 +61,7 @@ func (h Host) Verify() []finding.Finding {
 	}
 	for _, a := range h.ModuleNames() {
 		path := filepath.Join(configfiles.EnforcingDir, string(a))
-		if _, err := os.Lstat(path); err != nil && a != configfiles.ConsoleRefused {
+		if _, err := os.Lstat(path); err != nil && a[0] != '.' {
 			found = append(found, finding.New(finding.AccountNotGoverned, string(a),
 				"the PAM module does not know that "+string(a)+" requires a grant: "+err.Error(), RunEnforce))
 		}

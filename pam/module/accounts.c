@@ -77,3 +77,11 @@ bool pim_is_grant_only(pam_handle_t *pamh, const char *state, const char *name)
 	pw = pam_modutil_getpwuid(pamh, pw->pw_uid);
 	return !pw || is_listed(state, pw->pw_name);
 }
+
+bool pim_keeps_sudoers(const char *state, const char *name)
+{
+	char path[PIM_PATH_SIZE];
+	struct stat st;
+
+	return snprintf(path, sizeof path, "%s/.keeps-sudoers-%s", state, name) < PIM_PATH_SIZE && lstat(path, &st) == 0;
+}

@@ -34,6 +34,9 @@ bool pim_is_grant_only(pam_handle_t *pamh, const char *state, const char *name);
  */
 bool pim_has_grant_group(pam_handle_t *pamh, const char *members, const char *name);
 
+/* Whether host.yaml lets the account keep its own sudo rules. (accounts.c) */
+bool pim_keeps_sudoers(const char *state, const char *name);
+
 /*
  * Whether this process is in a grant's unit or a break-glass unit, in any cgroup hierarchy. With a
  * session ("pim-g-<stem>.service/s-<N>"): whether it is in exactly that session, in every hierarchy

@@ -417,12 +417,16 @@ static bool refuses_our_ca(pam_handle_t *pamh, const struct settings *s)
 
 /*
  * sudo authenticates only a caller whom no grant's rule matches, and no password helps that caller. Refusing
- * before any prompt keeps pam_faillock, or a directory, from counting a wrong password.
+ * before any prompt keeps pam_faillock, or a directory, from counting a wrong password. A service account
+ * that keeps its own sudo rules may have one that needs its password.
  */
 EXPORT int pam_sm_authenticate(pam_handle_t *pamh, int flags, int argc, const char **argv)
 {
+	const char *state = read_settings(argc, argv).state;
+
 	(void)flags;
-	if (kind_of(item(pamh, PAM_SERVICE)) != SERVICE_SUDO || pim_observing(read_settings(argc, argv).state))
+	if (kind_of(item(pamh, PAM_SERVICE)) != SERVICE_SUDO || pim_observing(state) ||
+	    pim_keeps_sudoers(state, item(pamh, PAM_RUSER)))
 		return PAM_IGNORE;
 	(void)pam_error(pamh, "pim-ssh: no grant lets you do this");
 	return PAM_MAXTRIES;

@@ -140,6 +140,9 @@ func (c *collector) addLogins(ctx context.Context, a system.Account, by string) 
 		kind, comment := hostprivileges.KindKey, k.Comment
 		if filepath.Dir(k.File) == configfiles.ExemptKeysDir {
 			kind, comment = hostprivileges.KindExempt, strings.Join(k.Options, ",")
+			if !strings.Contains(comment, "command=") {
+				comment = "any command, " + comment
+			}
 		}
 		c.addKey(kind, a, k, comment, by)
 	}

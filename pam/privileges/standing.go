@@ -125,6 +125,10 @@ func (c *collector) addSudoRules(ctx context.Context) {
 	c.failed = append(c.failed, err)
 	host := hostprivileges.Host{Defaults: read.defaults}
 	host.Accounts, _ = c.inventoryAccounts() // others report the errors
+	for _, account := range read.kept {      // its rules may also come from a group or a directory
+		c.privileged[account] = "sudo"
+		c.add(hostprivileges.Privilege{Kind: hostprivileges.KindExempt, Subject: account, Detail: "keeps its own sudo rules"})
+	}
 	var effective []hostprivileges.SudoRule
 	for _, r := range read.rules {
 		a, found := c.accounts.Find(r.Who)
@@ -142,8 +146,11 @@ func (c *collector) addSudoRules(ctx context.Context) {
 		}
 		i := hostprivileges.SudoPrivilege(r.Who, strings.Join(r.As, ", "), ask+commands, r.File)
 		i.Since = r.since
+		isKept := slices.Contains(read.kept, r.Who) || slices.ContainsFunc(host.Accounts, func(a hostprivileges.Account) bool {
+			return slices.Contains(read.kept, a.Name) && r.Names(a) != hostprivileges.No
+		})
 		switch {
-		case c.Enforcing && r.File == configfiles.SudoersDropIn && slices.Contains(c.Exempt, r.Who):
+		case isKept, c.Enforcing && r.File == configfiles.SudoersDropIn && slices.Contains(c.Exempt, r.Who):
 			i.Kind = hostprivileges.KindExempt
 		case c.Enforcing && r.File == configfiles.SudoersDropIn && slices.Contains(c.BreakGlass, r.Who):
 			// the custodians' rule follows the one that denies everything
@@ -236,6 +243,9 @@ func (m Machine) readLimited(path string) ([]byte, fs.FileInfo, error) {
 
 // addUnpackaged adds setuid files and files with capabilities that belong to no package.
 func (c *collector) addUnpackaged(ctx context.Context, p Snapshot) {
+	if len(p.States) == 0 {
+		return
+	}
 	db, err := c.readPackages(ctx)
 	if err != nil {
 		c.failed = append(c.failed, err)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/text"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/sudoers"
@@ -29,6 +30,7 @@ type sudoRule struct {
 type sudoersRead struct {
 	rules    []sudoRule
 	defaults []hostprivileges.SudoDefaults
+	kept     []string // the accounts that our rule that denies everything leaves out
 }
 
 // maxSkipped is how many skipped lines an error names.
@@ -66,6 +68,9 @@ func (m Machine) readSudoers(ctx context.Context, basic bool) (sudoersRead, erro
 		}
 	}
 	for i, s := range all.Specs {
+		if s.DeniesAll() {
+			read.kept = text.Strings(s.Exceptions())
+		}
 		for _, user := range words(s.Users) {
 			for _, c := range s.Commands {
 				r := ruleOf(s, c, here)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"pim-ssh/broker/statement"
 )
 
 // What pam/doctor and pam/enforce ask about the rules that a host already has.
@@ -32,9 +34,9 @@ func (s Spec) CommandNames() string {
 	return strings.Join(names, ", ")
 }
 
-// DeniesAll recognises `ALL, !#0 ALL=(ALL:ALL) !ALL`, which denies everything to everybody but root.
+// DeniesAll recognises `ALL, !#0 ALL=(ALL:ALL) !ALL`, which denies everything to everybody but root and its Exceptions.
 func (s Spec) DeniesAll() bool {
-	if len(s.Users) != 2 || s.Users[0]["username"] != "ALL" || s.Users[1]["userid"] != float64(0) ||
+	if len(s.Users) != 2+len(s.Exceptions()) || s.Users[0]["username"] != "ALL" || s.Users[1]["userid"] != float64(0) ||
 		s.Users[1]["negated"] != true ||
 		len(s.Commands) != 1 {
 		return false
@@ -43,6 +45,17 @@ func (s Spec) DeniesAll() bool {
 	return len(c.Commands) == 1 && c.Commands[0]["command"] == "ALL" && c.Commands[0]["negated"] == true &&
 		len(c.Users) == 1 &&
 		c.Users[0]["username"] == "ALL"
+}
+
+// Exceptions returns the accounts that a rule leaves out by name, as in !borg.
+func (s Spec) Exceptions() []statement.Account {
+	var accounts []statement.Account
+	for _, user := range s.Users {
+		if name, isName := user["username"].(string); isName && user["negated"] == true {
+			accounts = append(accounts, statement.Account(name))
+		}
+	}
+	return accounts
 }
 
 // Denies reports whether a rule denies a command.

@@ -5,7 +5,6 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/doctor/finding"
 )
 
 // ExemptKeysDir has the files of Plan.ExemptKeyFiles, each named after its account.
@@ -35,16 +34,9 @@ func (p Plan) authorizedKeysFile() string {
 	return ExemptKeysDir + "/%u"
 }
 
-// keysOfNoPerson returns the exempt keys that belong to no person of the policy, and a finding for each other one.
-func (p Plan) keysOfNoPerson() (kept []policy.ExemptKey, refused []finding.Finding) {
-	for _, k := range p.ExemptKeys {
-		if !slices.Contains(p.PeoplesKeys, k.Key) {
-			kept = append(kept, k)
-			continue
-		}
-		refused = append(refused, finding.New(finding.ExemptionRefused, string(k.Account)+" "+k.Key.Fingerprint(),
-			"host.yaml: exempt key "+k.Key.Fingerprint()+" of "+string(k.Account)+" belongs to a user in the policy",
-			"remove it from host.yaml, and give the job a key of its own"))
-	}
-	return kept, refused
+// exemptsAnyCommand reports whether a key without a fixed command opens a grant-only account.
+func (p Plan) exemptsAnyCommand() bool {
+	return slices.ContainsFunc(p.ExemptKeys, func(k policy.ExemptKey) bool {
+		return k.Command == policy.AnyCommand && slices.Contains(p.GrantOnly, k.Account)
+	})
 }

@@ -16,10 +16,12 @@ const (
 	EnforcingDir = "/var/lib/pim-ssh/enforcing"
 	// ConsoleRefused is the name in EnforcingDir that makes the module refuse root at the machine's own console.
 	ConsoleRefused = ".console-refused"
+	// keepsSudoers, followed by an account, is the name in EnforcingDir that lets sudo ask that account for a password.
+	keepsSudoers = ".keeps-sudoers-"
 )
 
 // ModuleNames returns what the PAM module must refuse even while the agent is dead: the grant-only accounts, the
-// break-glass account unless custodians log in with their keys, and ConsoleRefused.
+// break-glass account unless custodians log in with their keys, and the settings whose names begin with a dot.
 func (p Plan) ModuleNames() []statement.Account {
 	names := slices.Clone(p.GrantOnly)
 	if p.Breakglass != nil {
@@ -27,6 +29,9 @@ func (p Plan) ModuleNames() []statement.Account {
 	}
 	if p.Console == policy.ConsoleRefuses {
 		names = append(names, ConsoleRefused)
+	}
+	for _, account := range p.KeepSudoers() {
+		names = append(names, keepsSudoers+account)
 	}
 	return names
 }

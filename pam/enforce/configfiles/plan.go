@@ -14,6 +14,7 @@ type Plan struct {
 	Platform  Platform
 	GrantOnly []statement.Account // accounts that a role logs in as or runs commands as here: sorted, unique
 	Logins    []statement.Account // those of them that a role logs in as
+	SudoFrom  []statement.Account // those of them from which a role's sudo rules work
 	People    []statement.Account // accounts of people, who may hold a grant: sorted, unique
 	CAs       []statement.Key     // the brokers' CA keys: sorted, unique
 	AllCAs    []statement.Key     // those of every revision: sorted, unique
@@ -45,14 +46,6 @@ type Plan struct {
 	UnknownSudoSettings []string // those of SudoSettings that this host's sudo does not have
 }
 
-// Exempt lets a service account run named commands without a grant. No role may give the account.
-type Exempt struct {
-	Account  statement.Account
-	As       statement.Account
-	Commands []policy.Command // exact ones; never ALL
-	Patterns []policy.Pattern
-}
-
 // For returns the plan for a host by its name and its labels, which an operator signed. It has nothing of host.yaml.
 func For(platform Platform, doc *policy.Document, name statement.HostName, labels map[string]string) Plan {
 	p := Plan{Platform: platform, CAs: doc.CAKeys(), GrantKeys: doc.GrantKeyType(), Console: doc.Console,
@@ -61,6 +54,9 @@ func For(platform Platform, doc *policy.Document, name statement.HostName, label
 		if role.Hosts.Selects(name, labels) {
 			p.GrantOnly = append(p.GrantOnly, role.GrantOnlyAccounts()...)
 			p.Logins = append(p.Logins, role.Accounts...)
+			if role.SudoFrom != "" {
+				p.SudoFrom = sortedSet(append(p.SudoFrom, role.SudoFrom))
+			}
 			p.Permit = append(p.Permit, role.Permit...)
 			p.OwnLogins = p.OwnLogins || role.OwnAccount != policy.OwnAccountNone
 			p.RecordsLogins = p.RecordsLogins ||
@@ -104,32 +100,6 @@ func withAliases(accounts []statement.Account, uids map[statement.Account]uint32
 		}
 	}
 	return sortedSet(all)
-}
-
-// WithoutRefusedExemptions removes the exemptions that would bypass grants, and returns a finding for each: those for
-// a person's own account, for a grant-only account, or for every command. The others stay, because a new policy
-// revision may give an account that host.yaml exempts.
-func (p Plan) WithoutRefusedExemptions() (Plan, []finding.Finding) {
-	var kept []Exempt
-	keys, refused := p.keysOfNoPerson()
-	for _, e := range p.Exempt {
-		var why, next string
-		switch {
-		case slices.Contains(p.People, e.Account):
-			why, next = "belongs to a user in the policy", "remove it from host.yaml, and give that user a role that allows the command"
-		case slices.Contains(p.GrantOnly, e.Account):
-			why, next = "is given by a role on this host", "remove it from host.yaml, or from the role's accounts"
-		case len(e.Commands)+len(e.Patterns) == 0 || slices.Contains(e.Commands, policy.All):
-			why, next = "must list exact commands, never ALL", "name each command with its arguments"
-		default:
-			kept = append(kept, e)
-			continue
-		}
-		refused = append(refused, finding.New(finding.ExemptionRefused, string(e.Account),
-			"host.yaml: exempt account "+string(e.Account)+" "+why, next))
-	}
-	p.Exempt, p.ExemptKeys = kept, keys
-	return p, refused
 }
 
 // Accepts reports whether host.yaml accepts a finding, and may.

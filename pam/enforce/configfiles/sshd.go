@@ -79,7 +79,8 @@ func (p Plan) leavesToHost(s Setting) bool {
 	case "MaxAuthTries":
 		return p.OwnMaxAuthTries
 	}
-	return slices.Contains(p.Permit, forbiddenBy[s.Keyword])
+	permission := forbiddenBy[s.Keyword]
+	return slices.Contains(p.Permit, permission) || permission == policy.PortForwarding && p.exemptsAnyCommand()
 }
 
 // GlobalSettings returns our settings for all accounts. At INFO sshd does not log whose certificate it refused, and by

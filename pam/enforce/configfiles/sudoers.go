@@ -20,16 +20,20 @@ const (
 	TerminalLogDir = "/run/pim-ssh/iolog"
 )
 
-// Sudoers returns the sudo drop-in. It first denies everything to everybody but uid 0, whatever earlier files allow.
-// Then come the exemptions and the files of grants. The last matching rule wins in sudoers. It works without the agent.
+// Sudoers returns the sudo drop-in. It first denies everything to everybody but uid 0 and KeepSudoers, whatever
+// earlier files allow. Then come the exempt commands and the files of grants. The last matching rule wins in sudoers. It
+// works without the agent.
 //
 // Classic sudo and sudo-rs read the rules alike, so a host that changes from one to the other stays closed. Only the
 // settings depend on the sudo. They have lines of their own, because a sudo skips a line that it does not understand.
 func (p Plan) Sudoers() string {
 	var b strings.Builder
 	b.WriteString(header)
-	// without an alias, because an earlier file could define one of that name
-	b.WriteString("ALL, !#0 ALL=(ALL:ALL) !ALL\n")
+	denied := []string{"ALL", "!#0"} // without an alias, because an earlier file could define one of that name
+	for _, account := range p.KeepSudoers() {
+		denied = append(denied, "!"+account.Sudoers())
+	}
+	b.WriteString(strings.Join(denied, ", ") + " ALL=(ALL:ALL) !ALL\n")
 	for _, e := range p.Exempt {
 		for _, c := range e.Commands {
 			b.WriteString(e.Account.Sudoers() + " ALL=(" + e.As.Sudoers() + ") NOPASSWD: " + c.Sudoers() + "\n")
@@ -39,9 +43,12 @@ func (p Plan) Sudoers() string {
 		}
 	}
 	b.WriteString(IncludeGrantRules)
-	b.WriteString(p.defaults(":ALL,!#0", noGrantSettings) + p.defaults(":ALL,!#0", callerSettings))
+
+	// These settings change which password sudo asks for, so they would widen the rules that an account keeps.
+	callers := ":" + strings.Join(denied, ",")
+	b.WriteString(p.defaults(callers, noGrantSettings) + p.defaults(callers, callerSettings))
 	for _, account := range p.GrantOnly {
-		if account != "root" {
+		if account != "root" && !slices.Contains(p.KeepSudoers(), account) {
 			b.WriteString(p.defaults(":"+account.Sudoers(), roleAccountSettings))
 		}
 	}

@@ -108,29 +108,13 @@ func (d *Draft) noteNarrowedKey(host string, a hostprivileges.Account, line host
 	}
 }
 
-// coveredByRestrict are the options of a key that restrict has, or takes back.
-var coveredByRestrict = []string{"restrict", "pty", "no-pty", "port-forwarding", "agent-forwarding", "x11-forwarding",
-	"user-rc", "permitopen", "permitlisten", "tunnel", "no-touch-required"}
-
 // exemptKeyOf returns the exemption that allows no more than a line of authorized_keys.
 func (d *Draft) exemptKeyOf(a hostprivileges.Account, line hostprivileges.Key) (policy.ExemptKey, error) {
-	values := map[string]string{}
-	for _, option := range line.Options {
-		name, quoted, _ := strings.Cut(option, "=")
-		name = strings.ToLower(name)
-		_, twice := values[name]
-		switch isQuoted := len(quoted) > 2 && quoted[0] == '"' && quoted[len(quoted)-1] == '"'; {
-		case (name == "command" || name == "from") && isQuoted && !twice:
-			values[name] = strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
-		case !slices.Contains(coveredByRestrict, name) && !isAsForRoles(name):
-			return policy.ExemptKey{}, fmt.Errorf("neither a role nor an exemption can restrict it by %s", option)
-		}
-	}
-	key, err := policy.ParseExemptKey(a.Name, line.Key, values["command"], values["from"])
+	key, err := line.Exemption(a.Name)
 	switch {
 	case len(line.Limits) > 0:
 		err = fmt.Errorf("neither a role nor an exemption can restrict it by %s", strings.Join(line.Limits, "; "))
-	case values["command"] == "":
+	case key.Command == policy.AnyCommand:
 		err = errors.New("it has options or does not belong to any user, and it has no forced command")
 	case err == nil && d.owners[key.Key] != nil && d.inPolicy(d.owners[key.Key].account):
 		err = fmt.Errorf("it belongs to %s, so it cannot be exempt", d.owners[key.Key].name)

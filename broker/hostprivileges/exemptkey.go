@@ -1,0 +1,32 @@
+package hostprivileges
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+)
+
+// coveredByRestrict are the options of a key that restrict includes or overrides, without a leading "no-".
+var coveredByRestrict = []string{"restrict", "pty", "port-forwarding", "agent-forwarding", "x11-forwarding", "user-rc",
+	"permitopen", "permitlisten", "tunnel", "touch-required"}
+
+// Exemption returns the item of exempt_keys that has the same command and addresses as this line.
+func (k Key) Exemption(account string) (policy.ExemptKey, error) {
+	values := map[string]string{}
+	for _, option := range k.Options {
+		name, quoted, _ := strings.Cut(option, "=")
+		name = strings.ToLower(name)
+		_, twice := values[name]
+		isQuoted := len(quoted) > 2 && quoted[0] == '"' && quoted[len(quoted)-1] == '"'
+		switch {
+		case (name == "command" || name == "from") && isQuoted && !twice:
+			values[name] = strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
+		case !slices.Contains(coveredByRestrict, strings.TrimPrefix(name, "no-")):
+			return policy.ExemptKey{}, fmt.Errorf("neither a role nor an exemption can restrict it by %s", option)
+		}
+	}
+	return policy.ParseExemptKey(account, k.Key, cmp.Or(values["command"], policy.AnyCommand), values["from"])
+}

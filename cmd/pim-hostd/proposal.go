@@ -1,0 +1,227 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/enforce/configfiles"
+)
+
+// hostUse is how a host has been used without pim-ssh.
+type hostUse struct {
+	sudo      map[sudoCommand]int
+	logins    map[login]int
+	inventory hostprivileges.Host
+}
+
+func readHostUse(ctx context.Context) hostUse {
+	inventory, _ := thisMachine().Inventory(ctx) // a login whose key cannot be read is listed as needing a grant
+	return hostUse{recentSudoCommands(ctx), countLogins(recentLogins(ctx)), inventory}
+}
+
+// account returns a local account, and an empty one for any other name.
+func (u hostUse) account(name statement.Account) hostprivileges.Account {
+	for _, a := range u.inventory.Accounts {
+		if a.Name == string(name) {
+			return a
+		}
+	}
+	return hostprivileges.Account{}
+}
+
+// proposal sorts a host's use into what will need a grant, and the lines of host.yaml that keep its jobs working.
+type proposal struct {
+	hostUse
+	plan configfiles.Plan
+
+	needsGrant               []string
+	exempt, keys, acceptable []string // items for the lists of host.yaml
+}
+
+// printRefused prints the proposal for this host. The journal does not say which activity had a grant.
+func (f hostPlan) printRefused(w io.Writer, when string, use hostUse) {
+	p := proposal{hostUse: use, plan: f.plan}
+	p.addSudoRuns()
+	p.addUnusedRules()
+	p.addLogins()
+	for account := range (enforce.Host{Plan: f.plan}).ManagersInUse() {
+		p.accept(finding.New(finding.UserServices, account, "a user with a grant could start services that outlive it", ""))
+	}
+
+	if len(p.needsGrant) > 0 {
+		fmt.Fprintf(w, "\nrecent activity on this host that requires a grant %s (some of it may have had one):\n  %s\n",
+			when, strings.Join(p.needsGrant, "\n  "))
+	}
+	lines := yamlList("exempt", p.exempt) + yamlList("exempt_keys", p.keys) + yamlList("accept", p.acceptable)
+	if lines != "" {
+		fmt.Fprintf(w, "\nthese look like jobs, and are refused %s; leave out any account or key that people use,\n"+
+			"and merge the rest into %s:\n%s\n", when, configFileHint, lines)
+	}
+}
+
+func yamlList(key string, items []string) string {
+	if len(items) == 0 {
+		return ""
+	}
+	return key + ":\n  " + strings.Join(slices.Compact(slices.Sorted(slices.Values(items))), "\n  ") + "\n"
+}
+
+// addSudoRuns proposes that each service account keeps its own rules. A list of commands would not do: the log shows
+// neither sudo -E nor tomorrow's arguments.
+func (p *proposal) addSudoRuns() {
+	runs := map[statement.Account]int{}
+	shown := map[statement.Account]int{}
+	for _, r := range byCount(p.sudo) {
+		switch {
+		case r.by == policy.BreakglassAccount: // custodians enter with their own keys
+		case !p.isService(r.by):
+			if shown[r.by] < maxShownPerUser {
+				p.needsGrant = append(p.needsGrant, fmt.Sprintf("%s as %s, %s: %s", r.by, r.as, countText(p.sudo[r]), r.command))
+			}
+			shown[r.by]++
+		case p.isExempt(r):
+			p.acceptIfGiven(r.by)
+		default:
+			runs[r.by] += p.sudo[r]
+		}
+	}
+	for account, n := range runs {
+		p.exempt = append(p.exempt, p.keepSudoersItem(account, countText(n)))
+		p.acceptIfGiven(account)
+	}
+}
+
+// maxShownPerUser keeps one busy user from hiding the others.
+const maxShownPerUser = 5
+
+// addUnusedRules adds a comment for each service account with a rule that it has not used, as for a failover.
+func (p *proposal) addUnusedRules() {
+	isKnown := map[statement.Account]bool{}
+	for r := range p.sudo {
+		isKnown[r.by] = true
+	}
+	for _, e := range p.plan.Exempt {
+		isKnown[e.Account] = true
+	}
+	for _, rule := range p.inventory.Sudo {
+		account := statement.Account(rule.Who)
+		if !isKnown[account] && !rule.Elsewhere && p.account(account).UID != 0 && p.isService(account) {
+			p.exempt = append(p.exempt, "# "+p.keepSudoersItem(account, "not used recently"))
+		}
+	}
+}
+
+// keepSudoersItem ends with a comment that shows what the account would keep.
+func (p *proposal) keepSudoersItem(account statement.Account, used string) string {
+	var commands []string
+	for _, rule := range p.inventory.Sudo {
+		if rule.Who == string(account) || rule.Names(p.account(account)) == hostprivileges.Yes {
+			commands = append(commands, rule.Commands...)
+		}
+	}
+	allows := cmp.Or(strings.Join(commands, ", "), "what sudo -l lists")
+	if slices.Contains(commands, "ALL") {
+		allows = "ALL COMMANDS"
+	}
+	return fmt.Sprintf("- {account: %q, keep_sudoers: true}  # %s; allows %s", account, used, shortComment(allows))
+}
+
+func shortComment(s string) string { return text.Shorten(hostprivileges.Escape(s), 80) }
+
+// addLogins proposes the keys that have logged in to accounts that will need a grant.
+func (p *proposal) addLogins() {
+	for _, l := range byCount(p.logins) {
+		if !slices.Contains(p.plan.GrantOnly, l.account) {
+			continue
+		}
+		if err := p.addKey(l); err != nil {
+			p.needsGrant = append(p.needsGrant, fmt.Sprintf("ssh as %s by %s, %s: %s", l.account, l.how,
+				countText(p.logins[l]), hostprivileges.Escape(err.Error())))
+		}
+	}
+}
+
+// addKey returns an error if the login cannot be exempt.
+func (p *proposal) addKey(l login) error {
+	wasUsed := func(key statement.Key) bool { return l.how == "publickey "+key.Fingerprint() }
+	if slices.ContainsFunc(p.plan.PeoplesKeys, wasUsed) {
+		return errors.New("the key belongs to a user")
+	}
+	if slices.ContainsFunc(p.plan.ExemptKeys, func(k policy.ExemptKey) bool { return k.Account == l.account && wasUsed(k.Key) }) {
+		return nil
+	}
+	lines := p.account(l.account).Keys
+	i := slices.IndexFunc(lines, func(line hostprivileges.Key) bool { return wasUsed(statement.Key(line.Key)) })
+	if i < 0 {
+		return errors.New("this is not a key in its authorized_keys")
+	}
+	key, err := lines[i].Exemption(string(l.account))
+	if err != nil {
+		return err
+	}
+
+	fields := fmt.Sprintf("command: %q", key.Command)
+	if key.Command == policy.AnyCommand {
+		if !p.isService(l.account) {
+			return errors.New("users run sudo from this account, so a job's key needs a fixed command")
+		}
+		fields = "any_command: true"
+		p.acceptIfGiven(l.account)
+	}
+	if key.From != "" {
+		fields += fmt.Sprintf(", from: %q", key.From)
+	}
+	p.keys = append(p.keys, fmt.Sprintf("- {account: %q, %s, key: %q}  # %s; %s", l.account, fields, key.Key,
+		countText(p.logins[l]), shortComment(cmp.Or(lines[i].Comment, key.Key.Fingerprint()))))
+	return nil
+}
+
+// acceptIfGiven adds the line without which an account that a role gives cannot be exempt.
+func (p *proposal) acceptIfGiven(account statement.Account) {
+	if slices.Contains(p.plan.GrantOnly, account) {
+		p.accept(finding.ReachableExemption(account))
+	}
+}
+
+func (p *proposal) accept(f finding.Finding) {
+	if !p.plan.Accepts(f) {
+		p.acceptable = append(p.acceptable, fmt.Sprintf("- %q  # %s", f.Name(), f.What))
+	}
+}
+
+// isService reports whether nothing shows that people use an account, as they share a cloud image's first one.
+func (p *proposal) isService(account statement.Account) bool {
+	_, invalid := statement.ParseAccount(string(account))
+	if invalid != nil || slices.Contains(p.plan.People, account) || slices.Contains(p.plan.SudoFrom, account) {
+		return false
+	}
+	if slices.Contains(p.plan.GrantOnly, account) { // users' keys will no longer open it
+		return true
+	}
+	local := p.account(account)
+	hasUsersKey := slices.ContainsFunc(local.Keys, func(line hostprivileges.Key) bool {
+		return slices.Contains(p.plan.PeoplesKeys, statement.Key(line.Key))
+	})
+	isInDirectory := p.plan.HasDirectory && local.Name == ""
+	return !hasUsersKey && !isInDirectory && string(account) != os.Getenv("SUDO_USER")
+}
+
+func (p *proposal) isExempt(r sudoCommand) bool {
+	matches := func(pattern policy.Pattern) bool { return patternMatches(pattern, r.command) }
+	return slices.ContainsFunc(p.plan.Exempt, func(e configfiles.Exempt) bool {
+		isListed := slices.Contains(e.Commands, policy.Command(r.command)) || slices.ContainsFunc(e.Patterns, matches)
+		return e.Account == r.by && (e.KeepsSudoers || isListed && e.As == r.as && !r.hasExtras)
+	})
+}

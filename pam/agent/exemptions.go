@@ -1,0 +1,67 @@
+package agent
+
+import (
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/system"
+)
+
+// mayBeExempt reports whether an account can be exempt for sudo, or for a key without a fixed command. enforce checks
+// the same, but a new policy applies here before it has reached /etc.
+func (a *Agent) mayBeExempt(account statement.Account) bool {
+	if !a.isGrantOnly(account) {
+		return !a.isPersonal(account)
+	}
+	host := a.ledger.Host()
+	for _, role := range a.Policy().Roles {
+		if role.SudoFrom == account && role.Hosts.Selects(host.Name, host.Labels) {
+			return false // the role's own sudo rules would be exempt too
+		}
+	}
+	return !a.belongsToListedUser(account) && a.config.Accepts != nil && a.config.Accepts(finding.ReachableExemption(account))
+}
+
+// isExemptCaller reports whether a process may use sudo without a grant. The exemption of an account that a role gives
+// is for its services, so it is an error to use it under a grant.
+func (a *Agent) isExemptCaller(account statement.Account, p *system.Peer) (bool, error) {
+	if !slices.Contains(a.config.Exempt(), account) || !a.mayBeExempt(account) {
+		return false, nil
+	}
+	if !a.isGrantOnly(account) {
+		return true, nil
+	}
+	unit, _, err := system.GrantOfProcess(p.PID)
+	if unit != "" {
+		err = fmt.Errorf("the sudo rules of %s are for its services, and do not apply under a grant: "+
+			"use sudo from your own account", account)
+	}
+	return err == nil, err
+}
+
+// exemptKeys returns the keys that host.yaml allows to log in to an account without a grant. A user's key is never
+// exempt, even if host.yaml listed it before the policy did.
+func (a *Agent) exemptKeys(account statement.Account) []statement.Key {
+	if a.config.ExemptKeys == nil {
+		return nil
+	}
+	var keys []statement.Key
+	for _, k := range a.config.ExemptKeys() {
+		_, owned := a.Policy().KeyOwner(k.Key)
+		if k.Account == account && !owned && (k.Command != policy.AnyCommand || a.mayBeExempt(account)) {
+			keys = append(keys, k.Key)
+		}
+	}
+	return keys
+}
+
+// isExemptLogin reports whether sshd's SSH_AUTH_INFO_0 names one exempt key of the account and nothing else. sshd
+// forces the key's command; PAM does not see it.
+func (a *Agent) isExemptLogin(account statement.Account, authInfo string) bool {
+	return slices.ContainsFunc(a.exemptKeys(account), func(key statement.Key) bool {
+		return authInfo == "publickey "+string(key)+"\n"
+	})
+}

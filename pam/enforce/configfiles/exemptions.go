@@ -1,0 +1,90 @@
+package configfiles
+
+import (
+	"errors"
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
+)
+
+// Exempt lets a service account use sudo without a grant.
+type Exempt struct {
+	Account  statement.Account
+	As       statement.Account
+	Commands []policy.Command // exact ones; never ALL
+	Patterns []policy.Pattern
+
+	KeepsSudoers bool // instead of commands: the host's own sudo rules continue to apply to the account
+}
+
+// CheckCommands refuses an exemption for no command or for ALL.
+func (e Exempt) CheckCommands() error {
+	if !e.KeepsSudoers && (len(e.Commands)+len(e.Patterns) == 0 || slices.Contains(e.Commands, policy.All)) {
+		return errors.New("must list exact commands, never ALL, or set keep_sudoers: true")
+	}
+	return nil
+}
+
+// KeepSudoers returns the accounts that keep the host's own sudo rules, sorted.
+func (p Plan) KeepSudoers() []statement.Account {
+	var accounts []statement.Account
+	for _, e := range p.Exempt {
+		if e.KeepsSudoers {
+			accounts = append(accounts, e.Account)
+		}
+	}
+	return sortedSet(accounts)
+}
+
+// WithoutRefusedExemptions removes the exemptions that would bypass grants. It returns a finding for each of them, and
+// for each account whose risk host.yaml accepts. The other exemptions stay, because a new policy revision may give an
+// account that host.yaml exempts.
+func (p Plan) WithoutRefusedExemptions() (Plan, []finding.Finding) {
+	var found []finding.Finding
+	refuses := func(more ...finding.Finding) bool {
+		found = append(found, more...)
+		return len(more) > 0 && !p.Accepts(more[0])
+	}
+	p.ExemptKeys = slices.DeleteFunc(slices.Clone(p.ExemptKeys), func(k policy.ExemptKey) bool {
+		if slices.Contains(p.PeoplesKeys, k.Key) {
+			return refuses(finding.New(finding.ExemptionRefused, string(k.Account)+" "+k.Key.Fingerprint(),
+				"host.yaml: exempt key "+k.Key.Fingerprint()+" of "+string(k.Account)+" belongs to a user in the policy",
+				"remove it from host.yaml, and give the job a key of its own"))
+		}
+		return k.Command == policy.AnyCommand && refuses(p.checkExemptAccount(k.Account)...)
+	})
+	p.Exempt = slices.DeleteFunc(slices.Clone(p.Exempt), func(e Exempt) bool {
+		if err := e.CheckCommands(); err != nil {
+			return refuses(refusedExemption(e.Account, err.Error(), "change it in host.yaml")...)
+		}
+		return refuses(p.checkExemptAccount(e.Account)...)
+	})
+	return p, finding.Distinct(found)
+}
+
+// checkExemptAccount returns a finding if users can act as the account. Like sudo, it ignores case.
+func (p Plan) checkExemptAccount(account statement.Account) []finding.Finding {
+	isSame := func(other statement.Account) bool { return other.Folded() == account.Folded() }
+	risk := finding.ReachableExemption(account)
+	switch {
+	case slices.ContainsFunc(p.People, isSame):
+		return refusedExemption(account, "belongs to a user in the policy",
+			"remove it from host.yaml, and give that user a role that allows the command")
+	case slices.ContainsFunc(p.SudoFrom, isSame):
+		return refusedExemption(account, "is the sudo_from account of a role on this host",
+			"remove it from host.yaml, and give the job an account of its own")
+	case !slices.ContainsFunc(p.GrantOnly, isSame):
+		return nil
+	case !p.Accepts(risk):
+		return refusedExemption(account, "is given by a role on this host, whose holders could reach the exemption",
+			"to accept that, add to host.yaml: accept: ["+risk.Name()+"]")
+	}
+	return []finding.Finding{risk}
+}
+
+func refusedExemption(account statement.Account, why, next string) []finding.Finding {
+	return []finding.Finding{finding.New(finding.ExemptionRefused, string(account),
+		"host.yaml: exempt account "+string(account)+" "+why, next)}
+}

@@ -1,0 +1,42 @@
+package privileges
+
+import (
+	"slices"
+
+	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/text"
+	"pim-ssh/pam/system"
+)
+
+// HowToRemove says how to close a way to root on a host that enforces. It returns "" for a privilege that gives nothing
+// there, that host.yaml intends, or that only opens an account which has another privilege.
+func (m Machine) HowToRemove(p hostprivileges.Privilege) string {
+	accounts, _ := m.readAccounts() // the scan that found p has reported the errors
+	groups, _ := m.readGroups()
+	account, isLocal := system.Passwd(accounts).Find(p.Subject)
+	subject := text.ShellWord(p.Subject)
+
+	switch p.Kind {
+	case hostprivileges.KindGroup:
+		if slices.Contains(sudoGroups, p.Group()) {
+			return ""
+		}
+		if isLocal && slices.ContainsFunc(groups, func(g unixGroup) bool { return g.Name == p.Group() && g.GID == account.GID }) {
+			return "usermod -g users " + subject
+		}
+		return "gpasswd -d " + subject + " " + p.Group()
+	case hostprivileges.KindPolkitRule:
+		return "rm " + subject
+	case hostprivileges.KindCloudAgent:
+		for _, agent := range m.CloudAgents() {
+			if agent.Name == p.Subject {
+				return agent.Finding(nil).Next
+			}
+		}
+	case hostprivileges.KindKey, hostprivileges.KindPassword, hostprivileges.KindCA, hostprivileges.KindLogin:
+		if isLocal && account.UID == 0 && !slices.Contains(m.GrantOnly, "root") {
+			return "give this host a role with accounts: [root]"
+		}
+	}
+	return ""
+}
