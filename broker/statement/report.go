@@ -31,6 +31,12 @@ const (
 	ReportsSummed   ReportWhat = "summed"   // stands for reports past the host's daily budget; from rules 6 on
 )
 
+// The Service of a refusal that concerns a grant as a whole: its holder's own account, or its Unix groups.
+const (
+	ServiceAccounts = "accounts"
+	ServiceGroups   = "groups"
+)
+
 // Mode says whether a host enforces grants or only observes.
 type Mode string
 

@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
+	"pim-ssh/broker/backoff"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/sshd"
 )
@@ -66,14 +69,43 @@ func startAndWait(ctx context.Context, unit string, limit time.Duration, propert
 }
 
 // runScanInUnit is runInUnit for a program that only reads. It ends a run that an earlier agent started, because that
-// has the unit's name.
+// has the unit's name. It repeats a run during which systemd re-executed itself, as it does in an upgrade of libc, because
+// the dropped connections would look like findings.
 func runScanInUnit(ctx context.Context, unit string, limit time.Duration, properties []string,
 	program ...string) ([]byte, error) {
-	if _, err := os.Lstat("/run/systemd/transient/" + unit + ".service"); err == nil {
-		// If this fails, systemd-run reports why.
-		_ = systemctl(ctx, "stop", unit+".service")
+	const mostTries = 5
+	for try := 1; ; try++ {
+		before := system.StateOf(systemdSocket)
+		if _, err := os.Lstat("/run/systemd/transient/" + unit + ".service"); err == nil {
+			// If this fails, systemd-run reports why.
+			_ = systemctl(ctx, "stop", unit+".service")
+		}
+		out, err := runInUnit(ctx, unit, limit, properties, program...)
+		if err != nil {
+			awaitSystemd(ctx)
+		}
+		if system.StateOf(systemdSocket) == before || try == mostTries {
+			return out, err
+		}
 	}
-	return runInUnit(ctx, unit, limit, properties, program...)
+}
+
+// systemdSocket is created anew each time that systemd re-executes itself.
+const systemdSocket = "/run/systemd/private"
+
+// awaitSystemd waits until systemd has finished re-executing itself, if it is doing so.
+func awaitSystemd(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	for {
+		conn, err := net.Dial("unix", systemdSocket)
+		if err == nil {
+			conn.Close()
+		}
+		if !errors.Is(err, syscall.ECONNREFUSED) || !backoff.Sleep(ctx, 100*time.Millisecond) {
+			return
+		}
+	}
 }
 
 // urgent gives a unit priority over everything that runs under grants.

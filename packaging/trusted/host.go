@@ -38,7 +38,7 @@ var hostBoundaries = []claim{{
 		"cmd/pim-hostd/doctortrial.go", "cmd/pim-hostd.checkBeforeJoining"},
 	"they predict what enforce would refuse, and enforce runs its checks again",
 }, {
-	append(in("pam/agent/", "waits.go", "slowtools.go", "listener.go", "shares.go", "cgrouplock.go"),
+	append(in("pam/agent/", "waits.go", "slowtools.go", "listener.go", "shares.go", "cgrouplock.go", "ledger/joining.go"),
 		"pam/clock/event.go", "broker/backoff/", "cmd/pim-hostd.awaitContact"),
 	"they decide when a question is answered or a step is repeated; without an answer the module refuses",
 }, {
@@ -52,7 +52,7 @@ var hostBoundaries = []claim{{
 	"they copy the streams of a session that was allowed, as its own account or after giving up root",
 }, {
 	[]string{"pam/agent/refusals.go", "pam/agent/warning.go", "pam/agent/terminals/", "pam/agent/ledger/journal.go",
-		"pam/storage/enrolerrors.go", "pam/clock/throttle.go", "cmd/internal/program/", "cmd/internal/about/",
+		"pam/agent/daemonnotices.go", "pam/storage/enrolerrors.go", "pam/clock/throttle.go", "cmd/internal/program/", "cmd/internal/about/",
 		"broker/invite.SSHCommand", "broker/refusal/reason.go", "broker/yamlfile/errors.go"},
 	"they write messages and log lines",
 }, {

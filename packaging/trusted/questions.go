@@ -36,6 +36,9 @@ var limitsQuestion = question{
 		[]string{"cmd/pim-hostd.makeAccount"},
 		"it creates a user's own account, and binds it to that user",
 	}, {
+		in("pam/agent.Agent", ".daemonsOf", ".keepCustodiansDHCPClients"),
+		"they let the system's DHCP client outlive a grant",
+	}, {
 		[]string{"cmd/pim-record.main"},
 		"it starts as root in a recorded sudo run",
 	}},

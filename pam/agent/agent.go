@@ -69,6 +69,8 @@ type Config struct {
 	OwnProcs string // the agent's own cgroup.procs; see cgrouplock.go
 	Helper   uint32 // uid of pim-principals
 
+	// BreakglassCgroups is a pattern for the directories of break-glass units. It may be empty.
+	BreakglassCgroups string
 	// RunSpace is the space that is reserved in /run. It may be nil.
 	RunSpace *reserve.Headroom
 
@@ -218,7 +220,7 @@ func (a *Agent) Run(ctx context.Context, s Sockets, tasks ...func(context.Contex
 	for _, task := range append([]func(context.Context){a.applyPolicies, a.ledger.RepairBlockFiles}, tasks...) {
 		slow.Go(func() { task(ctx) })
 	}
-	for _, task := range []func(context.Context){a.runLoop, a.checkClaims, a.keepCgroupLockFast, a.terminals.Run} {
+	for _, task := range []func(context.Context){a.runLoop, a.checkClaims, a.keepCgroupLockFast, a.terminals.Run, a.watchDaemons} {
 		all.Go(func() { task(answering) })
 	}
 	all.Go(func() {

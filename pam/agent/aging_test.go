@@ -196,10 +196,10 @@ type countedEnds struct {
 	all, waiting int
 }
 
-func (c *countedEnds) Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int) {
+func (c *countedEnds) Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int, notes ...string) {
 	if c.all++; c.passOn {
 		c.waiting++
-		c.Reporter.Ended(grant, how, sessions, processes)
+		c.Reporter.Ended(grant, how, sessions, processes, notes...)
 	}
 }
 

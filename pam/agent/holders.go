@@ -100,9 +100,7 @@ func (a *Agent) checkDueClaims(ctx context.Context, before map[broker.Stem]claim
 			}
 		}
 		if account == "" && check.reported != last.reported {
-			why := fmt.Sprintf("%s cannot use the account %s: %v", g.Person, g.Claim.Account, err)
-			a.log.Error("account refused", "grant", g.ID, "why", why)
-			a.observer.Refused("accounts", "", g.Stem, why)
+			a.reportUnusableAccount(*g.Claim, err)
 		}
 		if err == nil && a.mayMakeAccount(*g.Claim) && a.config.OwnAccounts.NeedsRepair(account) {
 			unfinished = append(unfinished, *g.Claim)

@@ -203,9 +203,9 @@ func (c *eventCounter) GrantOpening(g broker.Grant, under *policy.Document) {
 	c.Observer.GrantOpening(g, under)
 }
 
-func (c *eventCounter) Ended(stem broker.Stem, how storage.EndedHow, sessions, processes int) {
+func (c *eventCounter) Ended(stem broker.Stem, how storage.EndedHow, sessions, processes int, notes ...string) {
 	c.ends++
-	c.Observer.Ended(stem, how, sessions, processes)
+	c.Observer.Ended(stem, how, sessions, processes, notes...)
 }
 
 func (c *eventCounter) GrantOpened(g broker.Grant) { c.Observer.GrantOpened(g); c.afterChange() }

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 
 	"pim-ssh/broker"
@@ -41,6 +42,29 @@ func (a *Agent) reportRefusedCertificate(q *wire.Principals, p *system.Peer, gra
 	return RefusalText(err, a.suggestCommand("", account))
 }
 
+// reportUnusableAccount logs and reports why the holder of a grant cannot use their own account.
+func (a *Agent) reportUnusableAccount(g broker.Grant, err error) {
+	why := fmt.Sprintf("%s cannot use the account %s: %v", g.Person, g.Account, err)
+	if errors.Is(err, system.ErrNoAccount) {
+		why += "; " + missingAccountHint
+	}
+	a.log.Error("account refused", "grant", g.ID, "why", why)
+	a.observer.Refused(statement.ServiceAccounts, "", g.Stem, why)
+}
+
+// lookUpCaller returns Config.Lookup for a grant that is being opened. It reports a missing account if the grant is of
+// no use without it, because sshd tells the user only "Permission denied".
+func (a *Agent) lookUpCaller(g broker.Grant) func(statement.Account) (uint32, error) {
+	lookup := a.config.Lookup
+	return func(account statement.Account) (uint32, error) {
+		uid, err := lookup(account)
+		if errors.Is(err, system.ErrNoAccount) && account != "" && len(g.Accounts) == 0 {
+			a.reportUnusableAccount(g, err)
+		}
+		return uid, err
+	}
+}
+
 // reportRefusedGroups logs and reports, once, which of a grant's groups cannot be given here and why.
 func (a *Agent) reportRefusedGroups(w *window, g broker.Grant, err error) {
 	if err == nil || w.refusedGroups == err.Error() {
@@ -50,7 +74,7 @@ func (a *Agent) reportRefusedGroups(w *window, g broker.Grant, err error) {
 	for why := range strings.Lines(err.Error()) {
 		a.log.Error("cannot add an account to a group of its grant", "grant", g.ID, "person", g.Person, "why", strings.TrimSpace(why))
 	}
-	a.observer.Refused("groups", g.Account, g.Stem, strings.ReplaceAll(err.Error(), "\n", "; "))
+	a.observer.Refused(statement.ServiceGroups, g.Account, g.Stem, strings.ReplaceAll(err.Error(), "\n", "; "))
 }
 
 // reportEndOnce reports that a grant ended, once nothing of it is left on this machine.
@@ -66,6 +90,6 @@ func (a *Agent) reportEndOnce(w *window) {
 		return // a broker may have made it up, and takes no reports
 	}
 	if g.Tombstone != nil && (isNew || sessions > 0) {
-		a.observer.Ended(w.stem, g.Tombstone.How, sessions, processes)
+		a.observer.Ended(w.stem, g.Tombstone.How, sessions, processes, a.notesOnEnd(g, w.termination.Daemons)...)
 	}
 }

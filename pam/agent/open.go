@@ -19,6 +19,7 @@ import (
 // open sets up everything that ends the window before the one thing that begins it: first the window file, the unit and
 // its timers (read back) and the sudo rules, and only then what lets sessions start.
 func (a *Agent) open(ctx context.Context, w *window, g broker.Grant) error {
+	defer a.ledger.ResumeLogins(g)
 	end, err := a.deadlineOf(g)
 	if err != nil {
 		return err
@@ -55,7 +56,7 @@ func (a *Agent) open(ctx context.Context, w *window, g broker.Grant) error {
 	w.setOpen(&openWindow{cgroup: cgroup, end: end, sessionsEnd: sessionsEnd, grant: g, rulesHidden: rulesHidden,
 		sudo: sudo, membership: w.membership})
 	w.withheld = false
-	a.openGrants.add(g, a.config.Lookup)
+	a.openGrants.add(g, a.lookUpCaller(g))
 	a.joinGroups(ctx, a.Snapshot(), w, g)
 	a.observer.GrantOpened(g)
 	a.log.Info("grant open", "grant", g.ID, "person", g.Person, "role", g.Role, "until", g.Until,

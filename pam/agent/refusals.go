@@ -29,6 +29,8 @@ func hintFor(why error, hint string) string {
 	return hint
 }
 
+const missingAccountHint = "ask a steward to add own_account: create or sudo_from to the role"
+
 // maxText keeps an answer well below wire.MaxAnswer.
 const maxText = 600
 
@@ -82,6 +84,9 @@ func IsForDirectory(doc *policy.Document, role policy.Role) bool {
 func (a *Agent) whyNotService(service string, account statement.Account) (hint string, why error) {
 	host, doc := a.ledger.Host().Name, a.Policy()
 	switch {
+	case service == "polkit-1" || service == "doas":
+		return "pim-ssh sudo COMMAND", fmt.Errorf("%s gives no privileges on this host: they require a grant, and grants "+
+			"work only with ssh and sudo", service)
 	case a.isPersonal(account):
 		return "ssh " + text.ShellWord(fmt.Sprintf("%s@%s", account, host)),
 			fmt.Errorf("%s cannot be used as %q while a grant adds that account to a Unix group: only ssh "+
@@ -114,6 +119,9 @@ func (a *Agent) wayToSudoCaller(g broker.Grant) string {
 	opens := func(other broker.Grant) bool { return ledger.SameHolder(g, other) && other.OpensOwn(g.Account) }
 	if !listed && g.SudoFrom == "" && len(a.ledger.FindAmong(a.openGrants.forHolder(g.Account), opens)) == 0 {
 		return "pim-ssh roles (none of your grants allows logging in to that account)"
+	}
+	if _, err := a.config.Lookup(g.SudoCaller()); errors.Is(err, system.ErrNoAccount) {
+		return "that account does not exist on this host; " + missingAccountHint
 	}
 	return "ssh " + text.ShellWord(fmt.Sprintf("%s@%s", g.SudoCaller(), a.ledger.Host().Name))
 }

@@ -117,7 +117,10 @@ func (a *Agent) answerQuestion(ctx context.Context, conn *Conn,
 		return verdict{}, errors.Join(err, wire.WriteAnswer(conn, wire.Answer{}))
 	}
 	if _, isClose := q.(*wire.Close); isClose {
-		a.sessionClosedBy(p) // the module closes the connection at once and reads no answer
+		a.sessionClosedBy(p)
+		if !conn.isAbandoned() { // only a sudo whose command has left processes waits for an answer
+			_ = wire.WriteAnswer(conn, wire.Answer{Text: a.noticeAfterSudo(ctx, p)})
+		}
 		return verdict{}, nil
 	}
 	if conn.isAbandoned() { // the module has decided without us, so nothing may be moved or reported

@@ -41,7 +41,10 @@ func (a *Agent) terminateNow(w *window, why string) time.Duration {
 
 // terminate takes the next step of a termination; the first writes line on the terminals.
 func (a *Agent) terminate(sessions map[string]system.Cgroup, t *expiry.Termination, left time.Duration, line string) time.Duration {
-	return t.Step(sessions, left, func(alive []system.Cgroup) { a.terminals.Notify(alive, "pim-ssh: "+line) })
+	return t.Step(sessions, left, func(alive []system.Cgroup) {
+		a.terminals.Notify(alive, "pim-ssh: "+line)
+		t.Daemons = a.daemonsAtEnd(sessions)
+	})
 }
 
 // sessionCgroups returns the cgroups of a grant's sessions by session name: in its own unit, and in those of grants

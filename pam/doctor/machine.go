@@ -18,8 +18,12 @@ import (
 )
 
 // checkGroupLookup checks that Unix groups of a grant would count: nss-systemd must read /run/userdb, and
-// nsswitch.conf must name it.
+// nsswitch.conf must name it. Neither matters unless a role gives groups here.
 func checkGroupLookup(_ context.Context, p HostState) []Finding {
+	role := p.roleWithGroups()
+	if role == "" {
+		return nil
+	}
 	packages := p.Platform.Packages
 	const conf = "/etc/nsswitch.conf"
 	var found []Finding
@@ -27,7 +31,7 @@ func checkGroupLookup(_ context.Context, p HostState) []Finding {
 		found = append(found, finding.New(finding.UserDBMissing, packages.NSSSystemd,
 			packages.NSSSystemd+" is not installed, so grants cannot add users to Unix groups",
 			packages.Install(packages.NSSSystemd)))
-	} else if role := p.roleWithGroups(); role != "" && !slices.ContainsFunc(libraries, readsMemberships) {
+	} else if !slices.ContainsFunc(libraries, readsMemberships) {
 		found = append(found, finding.New(finding.UserDBMissing, packages.NSSSystemd,
 			"this version of "+packages.NSSSystemd+" does not read /run/userdb, so the role "+string(role)+" cannot add users to "+
 				"Unix groups on this host",
@@ -124,7 +128,11 @@ func checkDiskSpace(_ context.Context, p HostState) []Finding {
 			continue // another finding reports a missing directory
 		}
 		free := fs.Bavail * uint64(fs.Bsize)
-		if free >= leastBytes && (fs.Files == 0 || fs.Ffree >= leastFiles) {
+		least := uint64(leastBytes)
+		if dir == p.RunDir { // /run has a tenth of the memory, which on a small VM is less than leastBytes
+			least = min(least, fs.Blocks*uint64(fs.Bsize)/4)
+		}
+		if free >= least && (fs.Files == 0 || fs.Ffree >= leastFiles) {
 			continue
 		}
 		what := fmt.Sprintf("%s has only %d MB and %d inodes free",

@@ -104,6 +104,7 @@ func (h Host) steps(ctx context.Context, first bool) []func() error {
 		func() error { return h.addModuleLines(ctx, true) },
 		h.addInsideLines,
 		addNoPasswordLines,
+		addRunuserLine,
 		h.setUserReadenv,
 		func() error { return h.setCustodianLines(h.Breakglass != nil) },
 		func() error {

@@ -29,6 +29,6 @@ func (h Host) addInsideLines() error { return editStacks(h.ownStacks(), configfi
 func (h Host) removeOurLines() error {
 	return editStacks(h.ownStacks(), func(text string) string {
 		return configfiles.WithoutLines(withUserReadenv(text), configfiles.InsideLine, configfiles.NoPasswordLine, configfiles.CustodianLine("account"),
-			configfiles.CustodianLine("session"))
+			configfiles.CustodianLine("session"), configfiles.RunuserLine)
 	})
 }

@@ -67,7 +67,7 @@ func (h Host) Verify() []finding.Finding {
 		}
 	}
 	return slices.Concat(found, h.exemptKeys().verify(), h.ownKeys().verify(), h.verifyAuthselect(), h.verifyOwnStacks(),
-		h.verifyJumps(), verifyNoPasswordLines(), h.verifyUserReadenv(), h.verifySchedulers())
+		h.verifyJumps(), verifyNoPasswordLines(), verifyRunuserLine(), h.verifyUserReadenv(), h.verifySchedulers())
 }
 
 // verifyOwnStacks checks for our line before each pam_systemd that a service calls itself.

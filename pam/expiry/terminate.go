@@ -26,6 +26,7 @@ const (
 // Termination is the progress of ending some sessions, and what was found in them.
 type Termination struct {
 	KillAt                        time.Duration // boottime; 0 before it has begun, and when the window's timers kill
+	Daemons                       []system.Stat // what ran in the background when it began
 	announced, hungUp, terminated bool
 	sessions                      map[string]bool // those in which processes were found
 	processes                     map[int]bool

@@ -10,8 +10,11 @@
 #include <errno.h>
 #include <security/pam_modutil.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
 
 bool pim_observing(const char *state)
 {
@@ -84,4 +87,18 @@ bool pim_keeps_sudoers(const char *state, const char *name)
 	struct stat st;
 
 	return snprintf(path, sizeof path, "%s/.keeps-sudoers-%s", state, name) < PIM_PATH_SIZE && lstat(path, &st) == 0;
+}
+
+void pim_await_groups(const char *name)
+{
+	enum { LONGEST_S = 10, PAUSE_MS = 20 };
+	char path[PIM_PATH_SIZE];
+	struct stat st;
+
+	for (int waited = 0; waited < LONGEST_S * 1000; waited += PAUSE_MS) {
+		if (!pim_has_file("/run/pim-ssh/joining", name, path) || lstat(path, &st) != 0 ||
+		    labs(time(NULL) - st.st_mtime) >= LONGEST_S)
+			return;
+		(void)usleep(PAUSE_MS * 1000);
+	}
 }

@@ -74,6 +74,24 @@ bool pim_inside(const char *session)
 	return inside || (!session && pim_in_breakglass());
 }
 
+bool pim_has_other_processes(const char *session)
+{
+	static const char *const hierarchies[] = { "/sys/fs/cgroup", "/sys/fs/cgroup/systemd" };
+	char path[PIM_PATH_SIZE], pids[32];
+	ssize_t n;
+	int fd = -1;
+
+	for (size_t i = 0; i < 2 && fd < 0; i++) {
+		(void)snprintf(path, sizeof path, "%s/system.slice/%.100s/cgroup.procs", hierarchies[i], session);
+		fd = open(path, O_RDONLY | O_CLOEXEC);
+	}
+	if (fd < 0)
+		return false;
+	n = read(fd, pids, sizeof pids);
+	close(fd);
+	return n > 0 && memchr(pids, '\n', (size_t)n - 1);
+}
+
 /*
  * Finds this process's service whose name begins with lead, and copies the next size - 1 bytes as a
  * string. Only the first service of a line is trusted: a user manager is a service too, and its

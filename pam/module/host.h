@@ -34,6 +34,9 @@ bool pim_is_grant_only(pam_handle_t *pamh, const char *state, const char *name);
  */
 bool pim_has_grant_group(pam_handle_t *pamh, const char *members, const char *name);
 
+/* Waits briefly while the agent is about to add the account to the Unix groups of a new grant. (accounts.c) */
+void pim_await_groups(const char *name);
+
 /* Whether host.yaml lets the account keep its own sudo rules. (accounts.c) */
 bool pim_keeps_sudoers(const char *state, const char *name);
 
@@ -44,12 +47,18 @@ bool pim_keeps_sudoers(const char *state, const char *name);
  */
 bool pim_inside(const char *session);
 
+/* Whether that session has more than one process. (cgroup.c) */
+bool pim_has_other_processes(const char *session);
+
 /* Copies the stem of the grant in whose unit this process is, as a string; false if there is none. (cgroup.c) */
 #define PIM_STEM_SIZE 27
 bool pim_own_grant(char stem[PIM_STEM_SIZE]);
 
 /* In a grant's unit, points tmux and screen to that grant's directory for PAM_USER. (socketdir.c) */
 void pim_set_socket_dir(pam_handle_t *pamh);
+
+/* Sets XDG_RUNTIME_DIR as pam_systemd would, if PAM_USER has that directory. (socketdir.c) */
+void pim_set_runtime_dir(pam_handle_t *pamh);
 
 /*
  * Whether this login of sshd must be refused for a blocked key: the key itself, a certificate of it, or

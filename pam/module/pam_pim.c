@@ -30,6 +30,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/auxv.h>
 #include <syslog.h>
 #include <unistd.h>
 
@@ -356,9 +357,8 @@ static bool must_ask(pam_handle_t *pamh, const struct settings *s, char kind)
 		return !root && !pim_is_custodian(pamh);
 	case SERVICE_CALLER:
 		return kind == 'A' && !root;
-	case SERVICE_POLKIT: /* pkexec keeps its caller's real uid only if PAM_USER is root */
-		return kind == 'A' || (kind == 'O' && (getuid() != 0 ||
-			(strcmp(item(pamh, PAM_USER), "root") != 0 && needs_grant(pamh, s))));
+	case SERVICE_POLKIT: /* unless PAM_USER is root, pkexec has replaced its caller's real uid; AT_UID still has it */
+		return kind == 'A' || (kind == 'O' && (getuid() != 0 || (getauxval(AT_UID) != 0 && needs_grant(pamh, s))));
 	case SERVICE_RUN0:
 		return kind == 'A' && !is_run0_by_root(pamh) && (pim_observing(s->state) || needs_grant(pamh, s));
 	case SERVICE_TARGET:
@@ -450,6 +450,8 @@ EXPORT int pam_sm_acct_mgmt(pam_handle_t *pamh, int flags, int argc, const char 
 		remember_root_caller(pamh);
 	if (refuses_own_account(pamh, &s, 'A'))
 		return PAM_PERM_DENIED;
+	if (kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SSHD)
+		pim_await_groups(item(pamh, PAM_USER));
 	if (is_expected_login(pamh))
 		return decide(pamh, &s, 'A', true, flags);
 	return must_ask(pamh, &s, 'A') ? decide(pamh, &s, 'A', false, flags) : PAM_SUCCESS;
@@ -487,22 +489,50 @@ EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const ch
 	/* sshd continues after a failed open_session, but not after this. */
 	if (verdict != PAM_SUCCESS && (kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SSHD || is_login_by_grant(pamh)))
 		_exit(1);
-	if (verdict == PAM_SUCCESS && !is_own_login(pamh, &s))
+	if (verdict != PAM_SUCCESS)
+		return verdict;
+	if (!is_own_login(pamh, &s))
 		pim_set_socket_dir(pamh);
-	return verdict;
+	/*
+	 * For systemctl --user. A role's account has a user manager only if root has kept it. A grant's login to a
+	 * user's own account goes without, because newer versions of tmux would move its shells to that manager.
+	 */
+	if ((is_expected_login(pamh) || is_own_login(pamh, &s)) && pim_inside(NULL))
+		pim_set_runtime_dir(pamh);
+	return PAM_SUCCESS;
+}
+
+/* Tells the agent that sudo's command has exited, and prints what it says about processes that are still running. */
+static void close_sudo(const struct settings *s, const struct pim_question *q)
+{
+	struct pim_answer a;
+
+	(void)pim_ask(s->socket, q, (struct pim_wait){ PIM_BRIEF_MS, NULL, NULL }, &a, NULL);
+	pim_make_printable(a.text);
+	if (a.text[0] != 0)
+		(void)dprintf(STDERR_FILENO, "%s\n", a.text);
 }
 
 EXPORT int pam_sm_close_session(pam_handle_t *pamh, int flags, int argc, const char **argv)
 {
 	struct settings s = read_settings(argc, argv);
 	struct pim_question q = question(pamh, 'C');
+	const struct result *result = stored_result(pamh);
 
 	(void)flags;
 	if ((s.inside || s.breakglass) && !s.invalid)
 		return (s.inside ? pim_inside(NULL) : pim_is_custodian(pamh)) ? PAM_SUCCESS : PAM_IGNORE;
 	pim_finish_recorder(pamh);
-	/* With a stored result, the end of its connection tells the agent. */
-	if (!s.invalid && !stored_result(pamh) && must_ask(pamh, &s, 'C'))
-		pim_send(s.socket, &q);
+	if (s.invalid)
+		return PAM_SUCCESS;
+	if (result) { /* the end of its connection tells the agent */
+		if (pim_has_other_processes(result->answer.session))
+			close_sudo(&s, &q);
+	} else if (must_ask(pamh, &s, 'C')) {
+		if (kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SUDO && pim_inside(NULL))
+			close_sudo(&s, &q);
+		else
+			pim_send(s.socket, &q);
+	}
 	return PAM_SUCCESS;
 }

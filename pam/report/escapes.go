@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
+	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/system"
 )
 
@@ -145,6 +146,9 @@ func (w *escapeWatcher) find(stem broker.Stem, b baseline) []string {
 			continue
 		}
 		why := w.reason(stem, b, s)
+		if strings.HasPrefix(group, "/system.slice/"+expiry.DHCPScope) && slices.Contains(b.Uids, 0) {
+			why = "the unit that keeps a restarted DHCP client running"
+		}
 		if why == "" {
 			continue
 		}

@@ -157,9 +157,9 @@ func (r *Reporter) Refused(service string, account statement.Account, grant brok
 
 // Ended reports that a grant is over on this host, and how many sessions and processes ended with it. The brokers then
 // count this host as done, and the person who revoked the grant waits for that.
-func (r *Reporter) Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int) {
+func (r *Reporter) Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int, notes ...string) {
 	r.sudoRuns.putEnd(grant, statement.Report{What: statement.GrantEnded, Grant: string(grant.Grant()), Service: "pim-hostd",
-		At: r.clock.Now(), Why: how.PastTense(), Sessions: sessions, Processes: processes})
+		At: r.clock.Now(), Why: statement.WhyEnded(how.PastTense(), notes), Sessions: sessions, Processes: processes})
 }
 
 // levelAlert is the level of what a person is to look at at once: journald's alert.

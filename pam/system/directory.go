@@ -51,6 +51,9 @@ func newDirectory(ask func(statement.Account) (uint32, error)) *directory {
 
 func askLibc(account statement.Account) (uint32, error) {
 	found, err := user.Lookup(string(account))
+	if errors.As(err, new(user.UnknownUserError)) {
+		return 0, ErrNoAccount
+	}
 	if err != nil {
 		return 0, err
 	}

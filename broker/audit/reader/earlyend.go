@@ -186,6 +186,16 @@ func (g *GrantReports) ReadEndedOn(ctx context.Context) ([]broker.EndedOn, error
 	return g.endedOn(), err
 }
 
+// NotesOnEnd returns what hosts have noted in their verified reports of the end, as "HOST: NOTES".
+func (g *GrantReports) NotesOnEnd() (lines []string) {
+	for _, r := range g.signed {
+		if notes := statement.NotesOnEnd(r); notes != "" {
+			lines = append(lines, string(r.Host)+": "+notes)
+		}
+	}
+	return lines[:min(len(lines), api.MaxListedHosts)]
+}
+
 // endedOn returns the verified reports of the grant's end, by host. A host may report the end twice.
 func (g *GrantReports) endedOn() []broker.EndedOn {
 	ended := map[statement.HostName]broker.EndedOn{}

@@ -238,6 +238,7 @@ func (e *explanation) addOwnGrants(ctx context.Context, c *cli.Connection, role 
 				c.Instant(r.Grant.From), c.Instant(r.Grant.Until), id))
 			continue
 		}
+		e.Problems = append(e.Problems, whyUnusable(ctx, c, r)...)
 		CollectIfReady(ctx, c, r) // so that the ssh commands work
 		lines = append(lines, fmt.Sprintf("already granted to you on %s as %s, until %s", scope, id, c.Until(r.Grant.Until)))
 		next = append(append(next, ssh.LoginCommands(c.Env, *r.Grant, hosts)...), requestview.ExtendCommandLine(r))
@@ -333,7 +334,7 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 	case r.Grant != nil:
 		e.Lines = []string{fmt.Sprintf("%s is %s, from %s to %s", r.GrantID(), r.Grant.Phase(now), c.Instant(r.Grant.From),
 			c.Time(r.Grant.Until))}
-		e.Problems = whyEnded(c, r)
+		e.Problems = append(whyEnded(c, r), whyUnusable(ctx, c, r)...)
 		e.Next = nextForGrant(ctx, c, r, now)
 		if len(r.Labels) == 0 { // by label, only one host was fetched
 			e.addMissingHosts(c.Env, *r.Grant, hosts)

@@ -257,6 +257,7 @@ func submitRequest(ctx context.Context, c *cli.Connection, body statement.Reques
 	if err := printRequest(c, r); err != nil {
 		return err
 	}
+	printOwnAccountNotes(c, r)
 	hosts.PrintUnready(ctx, c, r.ID())
 	if r.Extends == "" && r.Admin == "" && !flags.cleansUp { // the other grants of a pipeline belong to other jobs
 		warnOfRunningGrant(ctx, c, r)

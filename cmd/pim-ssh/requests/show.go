@@ -149,7 +149,11 @@ func Page(ctx context.Context, c *cli.Connection, r client.Request, related Rela
 
 func (d details) card(ctx context.Context, c *cli.Connection) term.Card {
 	card := requestview.CardWithReason(ctx, c, d.Request, d.whyRevoked)
-	return d.confirmation.AddTo(card).With(hosts.ActivityFields(c, d.activity))
+	card = d.confirmation.AddTo(card)
+	if d.reports != nil {
+		card = card.With([]term.Field{{Label: "at end", Lines: d.reports.NotesOnEnd(), Tone: term.Waiting}})
+	}
+	return card.With(hosts.ActivityFields(c, d.activity))
 }
 
 // endedOn returns the hosts that have signed a report that a grant is over there.

@@ -60,6 +60,9 @@ func (l *Ledger) addDossier(d broker.Dossier) (forgotten bool, err error) {
 func (l *Ledger) proveAndSave(d broker.Dossier, isNew bool) error {
 	before, _ := l.Lookup(d.Stem())
 	proved := l.proveWithCopies(d, before.kept) // without mu, so that answers do not wait for the signatures
+	if before.Stem == "" || before.Refused != nil {
+		l.delayLogins(proved)
+	}
 	mustSave := isNew || proved.Refused == nil
 	if mustSave {
 		if err := l.spool.PutDossier(d, proved.kept); err != nil {

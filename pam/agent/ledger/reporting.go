@@ -53,7 +53,7 @@ type Reports interface {
 	// Refused reports that somebody was refused; grant may be empty.
 	Refused(service string, account statement.Account, grant broker.Stem, why string)
 	// Ended reports that a grant is over on this host, and how many sessions and processes ended with it.
-	Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int)
+	Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int, notes ...string)
 	// HasRoom reports whether one more report may wait without another being dropped.
 	HasRoom() bool
 }

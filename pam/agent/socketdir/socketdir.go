@@ -7,10 +7,14 @@
 //
 // A grant and its extensions share one directory, which never moves, because tmux remembers its real path. Each
 // grant's name is a hard link of one symbolic link to it. So the link count says how many grants still use it.
+//
+// The directories of one user have a common parent, in which the module finds their other screen sessions.
 package socketdir
 
 import (
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -20,27 +24,30 @@ import (
 	"pim-ssh/broker"
 )
 
-func linkOf(runDir string, stem broker.Stem) string {
+// Path returns the name by which a grant's sessions know its directory, which has a subdirectory for each uid.
+func Path(runDir string, stem broker.Stem) string {
 	return filepath.Join(runDir, "sockets", string(stem))
 }
 
 // Make gives a grant the directory of the grant that it extends, or else a new one.
 func Make(runDir string, g broker.Grant) error {
-	link := linkOf(runDir, g.Stem)
+	link := Path(runDir, g.Stem)
 	if err := makeSearchableDir(filepath.Dir(link)); err != nil {
 		return err
 	}
-	if g.Extends != "" && os.Link(linkOf(runDir, g.Extends.Stem()), link) == nil {
+	if g.Extends != "" && os.Link(Path(runDir, g.Extends.Stem()), link) == nil {
 		return nil
 	}
-	if err := os.Symlink(string(g.Stem)+".d", link); err != nil && !errors.Is(err, fs.ErrExist) {
+	// The names are short, because the path of a socket has at most 107 bytes.
+	target := fmt.Sprintf("%.6x/g-%.12s", sha256.Sum256([]byte(g.Person)), g.Stem)
+	if err := os.Symlink(target, link); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	dir, err := readSocketLink(link)
 	if err != nil {
 		return err
 	}
-	return makeSearchableDir(dir)
+	return errors.Join(makeSearchableDir(filepath.Dir(dir)), makeSearchableDir(dir))
 }
 
 func makeSearchableDir(path string) error {
@@ -57,11 +64,12 @@ func readSocketLink(link string) (dir string, err error) {
 
 // Remove removes a grant's link, and the directory with its last link.
 func Remove(runDir string, stem broker.Stem) error {
-	link := linkOf(runDir, stem)
+	link := Path(runDir, stem)
 	var st unix.Stat_t
 	dir, err := readSocketLink(link)
 	if err == nil && unix.Lstat(link, &st) == nil && st.Nlink == 1 {
 		err = os.RemoveAll(dir)
+		_ = os.Remove(filepath.Dir(dir)) // unless the user has another grant
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -126,15 +126,17 @@ func (m *Monitor) repeat(ctx context.Context, poll func(context.Context) time.Du
 }
 
 // fingerprint also changes with Checks.Inputs, the brokers, this host's addresses, and each revision that has
-// recordings: it may record more, and change no file.
+// recordings or Unix groups: it may need more checks, and change no file.
 func (m *Monitor) fingerprint() string {
 	m.fingerprintMu.Lock()
 	defer m.fingerprintMu.Unlock()
 	var revision uint64
 	now := m.c.Agent.Snapshot()
 	doc := now.Chain.Current()
-	if doc.Recordings != nil {
-		revision = doc.Revision
+	for _, role := range doc.Roles {
+		if doc.Recordings != nil || len(role.Groups) > 0 {
+			revision = doc.Revision
+		}
 	}
 	return fmt.Sprintln(m.c.Checks.Fingerprint(), revision, m.inputChanges.Load(), doc.Brokers, doc.HostAddresses[now.Host.Name])
 }

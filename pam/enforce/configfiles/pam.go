@@ -58,3 +58,7 @@ const NoPasswordLine = "auth\t[maxtries=die default=ignore]\tpam_pim.so\n"
 func CustodianLine(phase string) string {
 	return phase + "\t[success=done default=ignore]\tpam_pim.so breakglass\n"
 }
+
+// RunuserLine lets the module give tmux and screen the directory of the account that runuser switches to. runuser has
+// no shared stack, and would pass root's directory on.
+const RunuserLine = "-session\toptional\tpam_pim.so\n"

@@ -78,6 +78,16 @@ func WithNoPasswordLine(text string) string {
 	return s.insert(s.startOf("auth"), NoPasswordLine).String()
 }
 
+// WithRunuserLine returns a PAM file whose session phase, if it has one, contains RunuserLine.
+func WithRunuserLine(text string) string {
+	s := parsePAMFile(text)
+	hasPhase := slices.ContainsFunc(s, func(line pamLine) bool { return line.phase() == "session" })
+	if !hasPhase || slices.ContainsFunc(s, func(line pamLine) bool { return line.is(RunuserLine) }) {
+		return text
+	}
+	return s.insert(s.startOf("session"), RunuserLine).String()
+}
+
 // WithoutLines returns a PAM file without these lines of ours, however they are spaced.
 func WithoutLines(text string, ours ...string) string {
 	s := parsePAMFile(text)

@@ -3,11 +3,10 @@ package sealing
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/text"
+	"pim-ssh/pam/agent/daemons"
 	"pim-ssh/pam/system"
 )
 
@@ -185,12 +184,10 @@ func (s *Sealer) countLeftovers(c *chain, left []leftover) {
 	s.note(c)
 }
 
-// namesOf lists the names of processes. Their arguments may hold secrets, and stay out of the audit log.
 func namesOf(left []leftover) string {
-	var names []string
+	var processes []system.Stat
 	for _, l := range left {
-		names = append(names, text.Printable(l.Name))
+		processes = append(processes, l.Stat)
 	}
-	slices.Sort(names)
-	return text.Shorten(strings.Join(slices.Compact(names), ", "), maxWhy)
+	return daemons.Names(processes)
 }

@@ -5,7 +5,7 @@
  *   principals=ACCOUNT           run pim-principals; launch=ARG,ARG runs the launcher of pim-record
  *   local=ACCOUNT                look an account up as pim-record does
  *   service= user= ruser= rhost= tty= keys= sudo_uid=   PAM's items, SSH_AUTH_INFO_0 and SUDO_UID
- *   arg=, arg2=, silent, uid=, terminal                 the module's arguments and flags, and its caller
+ *   arg=, arg2=, silent, uid=, started_by=, terminal    the module's arguments and flags, and its caller
  *   listen=PATH                  start an agent; libc.c has the words that say how it behaves
  *   fail=FUNCTION:N:ERRNO        the Nth call from now fails, or every call if N is 0; trace=FUNCTION notes its calls
  *   hold=FD:PATH[:NAME]          open a file as FD, which /proc shows as NAME; drop=FD closes FD

@@ -144,6 +144,13 @@ uid_t __wrap_getuid(void)
 	return setting("uid") ? atoi(setting("uid")) : 0;
 }
 
+/* The module asks only for AT_UID. */
+unsigned long __wrap_getauxval(unsigned long type)
+{
+	(void)type;
+	return setting("started_by") ? (uid_t)atoi(setting("started_by")) : __wrap_getuid();
+}
+
 struct passwd *__wrap_getpwnam(const char *name)
 {
 	return find_account(name, 0);

@@ -1,0 +1,147 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/agent/daemons"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/agent/socketdir"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/expiry"
+	"pim-ssh/pam/system"
+)
+
+// A daemon that a user starts by hand is killed when the grant ends, perhaps hours after the repair. So it is named on the
+// user's terminal, by sudo when its command exits, and in the report of the end.
+
+const (
+	daemonPause = 2 * time.Second // between two searches; the agent's other loops wake up at the same time
+	daemonAge   = time.Second     // a younger process may be about to exit
+)
+
+func daemonNotice(found []system.Stat, grant broker.Stem) string {
+	return fmt.Sprintf("pim-ssh: %s will be stopped when %s ends; to keep a service running, start it as root with "+
+		"systemctl or systemd-run --scope", daemons.Names(found), grant.Grant())
+}
+
+// noticeAfterSudo returns what sudo prints about the daemons that its command has left; "" if there are none.
+func (a *Agent) noticeAfterSudo(ctx context.Context, p *system.Peer) string {
+	s, err := a.SessionOf(p)
+	unit, exists := a.cgroupOf(s.Stem)
+	if err != nil || !exists || s.Caller == "" {
+		return ""
+	}
+	s.Process.PID = p.PID // with -b, a child of the sudo that started the session
+	found := a.daemonsOf(ctx, s, daemons.Read(unit.Child(s.Name())))
+	if len(found) == 0 {
+		return ""
+	}
+	return daemonNotice(found, s.Stem)
+}
+
+// watchDaemons searches all sessions until ctx ends.
+func (a *Agent) watchDaemons(ctx context.Context) {
+	var told map[toldDaemon]bool
+	for clock.Await(ctx, a.clock.Tick(daemonPause)) {
+		a.keepCustodiansDHCPClients(ctx)
+		told = a.tellOfDaemons(ctx, told)
+	}
+}
+
+// toldDaemon is a daemon that was named on the terminals of a session.
+type toldDaemon struct {
+	session uint64
+	daemon  system.Process
+}
+
+// searchedSession is a session with what runs in it.
+type searchedSession struct {
+	system.Session
+	cgroup  system.Cgroup
+	holder  statement.Person
+	daemons []system.Stat
+}
+
+// tellOfDaemons names each daemon once in its own session, and once in each login of the same user, because the command
+// that started it may have had no terminal. It returns what has been named.
+func (a *Agent) tellOfDaemons(ctx context.Context, before map[toldDaemon]bool) map[toldDaemon]bool {
+	var listeners, withDaemons []searchedSession
+	isYoung := func(p system.Stat) bool { return a.clock.Boot()-p.Started() < daemonAge }
+	for _, s := range a.sessions.list() {
+		unit, _ := a.cgroupOf(s.Stem) // a unit that is gone has no processes
+		g, _ := a.ledger.Lookup(s.Stem)
+		all := daemons.Read(unit.Child(s.Name()))
+		searched := searchedSession{s, unit.Child(s.Name()), g.Person, slices.DeleteFunc(a.daemonsOf(ctx, s, all), isYoung)}
+		if len(searched.daemons) > 0 {
+			withDaemons = append(withDaemons, searched)
+		}
+		if !s.Closed && all.CanShowNotice() {
+			listeners = append(listeners, searched)
+		}
+	}
+
+	told := map[toldDaemon]bool{}
+	for _, to := range listeners {
+		news := map[broker.Stem][]system.Stat{}
+		for _, from := range withDaemons {
+			if from.N != to.N && (to.Caller != "" || from.holder != to.holder) {
+				continue
+			}
+			for _, daemon := range from.daemons {
+				key := toldDaemon{to.N, daemon.Process}
+				told[key] = true
+				if !before[key] {
+					news[from.Stem] = append(news[from.Stem], daemon)
+				}
+			}
+		}
+		for stem, found := range news {
+			line := daemonNotice(found, stem)
+			if stem != to.Stem && slices.ContainsFunc(found, daemons.IsTmuxServer) {
+				line += "; to attach: TMUX_TMPDIR=" + socketdir.Path(a.config.RunDir, stem) + "/$(id -u) tmux attach"
+			}
+			a.terminals.Notify([]system.Cgroup{to.cgroup}, line)
+		}
+	}
+	return told
+}
+
+// daemonsAtEnd searches sessions that are about to be killed. It waits only briefly for systemd to take a DHCP client.
+func (a *Agent) daemonsAtEnd(sessions map[string]system.Cgroup) (found []system.Stat) {
+	ctx, cancel := context.WithTimeout(context.Background(), expiry.TerminateAfter)
+	defer cancel()
+	for name, cgroup := range sessions {
+		if s, known := a.sessions.byName(name); known && ctx.Err() == nil {
+			found = append(found, a.daemonsOf(ctx, s, daemons.Read(cgroup))...)
+		}
+	}
+	return found
+}
+
+// notesOnEnd returns what people should know about the end of a grant: which daemons were stopped, and where a job of its
+// holder could continue.
+func (a *Agent) notesOnEnd(g ledger.Grant, stopped []system.Stat) (notes []string) {
+	if len(stopped) > 0 {
+		notes = append(notes, "stopped background processes: "+daemons.Names(stopped))
+	}
+	if !g.EndedEarly() {
+		return notes
+	}
+	gave := rights(policy.Role{Accounts: g.Accounts, Sudo: g.Sudo})
+	for _, s := range a.sessions.list() {
+		hadShell := right{as: s.Account}.isCoveredBy(gave) || right{s.Account, policy.All}.isCoveredBy(gave)
+		other, _ := a.ledger.Lookup(s.AllowedBy())
+		unit, _ := a.cgroupOf(s.Stem)
+		if hadShell && !s.IsPending() && other.Person != g.Person && len(daemons.Read(unit.Child(s.Name()))) > 0 {
+			return append(notes, fmt.Sprintf("another grant, %s, is open in the account %s: jobs in its tmux or screen "+
+				"keep running", other.ID, s.Account))
+		}
+	}
+	return notes
+}

@@ -1,0 +1,77 @@
+// Package daemons finds the processes that a session has left running in the background, and which will be killed when
+// its grant ends. The agent names them to the user. It also recognises the system's DHCP client, which must survive.
+package daemons
+
+import (
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/text"
+	"pim-ssh/pam/system"
+)
+
+// recorder is the name of the program that records sessions.
+const recorder = "pim-record"
+
+// maxProcesses is the size of the largest session that is searched, so that a fork bomb cannot delay the end of a grant.
+const maxProcesses = 1000
+
+// Processes are those of one session, by pid.
+type Processes map[int]system.Stat
+
+// Read returns the processes of a session, or none if there are too many.
+func Read(session system.Cgroup) Processes {
+	pids, _ := session.PIDs() // a cgroup that is gone has none
+	if len(pids) == 0 || len(pids) > maxProcesses {
+		return nil
+	}
+	return system.ProcessesIn(session)
+}
+
+// Daemons returns the processes whose parent has exited. leaders are the pids of the session's own sshd or sudo.
+func (all Processes) Daemons(leaders ...int) (found []system.Stat) {
+	for _, p := range all {
+		parent, hasParent := all[p.Parent]
+		// A login's recorder adopts orphans. Its oldest child is the command.
+		isAdopted := parent.Name == recorder && all.hasOlderSibling(p)
+		if (!hasParent || isAdopted) && p.Name != recorder && !slices.Contains(leaders, p.PID) {
+			found = append(found, p)
+		}
+	}
+	return found
+}
+
+func (all Processes) hasOlderSibling(p system.Stat) bool {
+	for _, other := range all {
+		if other.Parent == p.Parent && (other.Start < p.Start || other.Start == p.Start && other.PID < p.PID) {
+			return true
+		}
+	}
+	return false
+}
+
+// CanShowNotice reports whether the session has a terminal on which tmux is not drawing.
+func (all Processes) CanShowNotice() bool {
+	hasTerminal := false
+	for _, p := range all {
+		if p.Name == "tmux: client" {
+			return false
+		}
+		hasTerminal = hasTerminal || p.Terminal != 0
+	}
+	return hasTerminal
+}
+
+// IsTmuxServer goes by the name, and so serves only for messages.
+func IsTmuxServer(p system.Stat) bool { return p.Name == "tmux: server" }
+
+// Names lists the names of processes for people. Their arguments may hold secrets, and stay out of the audit log.
+func Names(processes []system.Stat) string {
+	const longest = 200
+	var names []string
+	for _, p := range processes {
+		names = append(names, text.Printable(p.Name))
+	}
+	slices.Sort(names)
+	return text.Shorten(strings.Join(slices.Compact(names), ", "), longest)
+}

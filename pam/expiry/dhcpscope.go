@@ -1,0 +1,33 @@
+package expiry
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	sd "github.com/coreos/go-systemd/v22/dbus"
+	"github.com/godbus/dbus/v5"
+)
+
+// DHCPScope begins the name of the unit of a DHCP client that was handed to the system.
+const DHCPScope = "pim-dhcp-"
+
+// HandOverDHCPClient moves the sorted pids into a scope of their own, which does not end with any grant.
+func HandOverDHCPClient(ctx context.Context, pids []int) error {
+	var members []uint32
+	for _, pid := range pids {
+		members = append(members, uint32(pid))
+	}
+	err := withSystemd(ctx, func(ctx context.Context, c *sd.Conn) error {
+		return start(ctx, c, fmt.Sprint(DHCPScope, pids[0], ".scope"), []sd.Property{
+			property("Description", "DHCP client that was started under a pim-ssh grant"),
+			property("PIDs", members),
+			property("DefaultDependencies", false), // at shutdown, ifdown stops it after the services that need it
+			property("CollectMode", "inactive-or-failed"),
+		}, nil)
+	})
+	if refusal, is := errors.AsType[dbus.Error](err); is && refusal.Name == "org.freedesktop.systemd1.UnitExists" {
+		return nil // another goroutine saw it at the same time
+	}
+	return err
+}
