@@ -75,7 +75,7 @@ lab-test: need-root deps ## run tests on real machines (RUN=Name selects; TAGS=s
 test-platforms: export LAB_SHORTCUTS = no
 test-platforms: need-root deps ## test on other systems: Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows
 	@.ci/deps $(PLATFORM_PACKAGES)
-	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine
+	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine in-use in-use-sudo-rs
 	.ci/suite "-only platforms -tags lab,slow,platforms -count=1 -parallel 4 -timeout 60m ./packaging/lab" \
 	  "-only platforms -tags platforms -count=1 ./cmd/pim-brokerd"
 test-s3: ## test the archive against a real S3 server (WEED=path to the weed program of SeaweedFS, or MINIO=path; needs aws)

@@ -71,7 +71,7 @@ func (f hostPlan) lockedOut() string {
 func (f hostPlan) printCrontabs(w io.Writer, when string) {
 	accounts := slices.DeleteFunc(slices.Clone(f.plan.GrantOnly), func(a statement.Account) bool { return a == "root" })
 	if _, err := exec.LookPath("crontab"); err == nil && len(accounts) > 0 {
-		fmt.Fprintf(w, "\ncrontab refuses %s %s, even with root's crontab -u; their jobs in /var/spool/cron keep running\n"+
+		fmt.Fprintf(w, "crontab refuses %s %s, even with root's crontab -u; their jobs in /var/spool/cron keep running\n"+
 			"  add new ones to /etc/cron.d (in Ansible: cron_file)\n", text.Join(accounts, ", "), when)
 	}
 }

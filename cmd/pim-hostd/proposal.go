@@ -61,12 +61,12 @@ func (f hostPlan) printRefused(w io.Writer, when string, use hostUse) {
 	}
 
 	if len(p.needsGrant) > 0 {
-		fmt.Fprintf(w, "\nrecent activity on this host that requires a grant %s (some of it may have had one):\n  %s\n",
+		fmt.Fprintf(w, "\nrecent activity on this host that requires a grant %s (some of it may have had one):\n  %s\n\n",
 			when, strings.Join(p.needsGrant, "\n  "))
 	}
 	lines := yamlList("exempt", p.exempt) + yamlList("exempt_keys", p.keys) + yamlList("accept", p.acceptable)
 	if lines != "" {
-		fmt.Fprintf(w, "\nthese look like jobs, and are refused %s; leave out any account or key that people use,\n"+
+		fmt.Fprintf(w, "these look like jobs, and are refused %s; leave out any account or key that people use,\n"+
 			"and merge the rest into %s:\n%s\n", when, configFileHint, lines)
 	}
 }

@@ -1,14 +1,16 @@
 # /etc/pim-ssh/host.yaml: see host.yaml(5). Every setting is optional, and the values below are the defaults.
 # After editing this file, check it with: pim-hostd check-config
 
-# Service accounts that may run specific commands with sudo, without a grant. No role may give these accounts.
+# Service accounts that may use sudo without a grant.
 exempt: []          # For example:
+#  - {account: borg, keep_sudoers: true}           # keeps the rules that sudoers has for it
 #  - account: backup
 #    as: root                                      # the default is root
 #    commands: ["/usr/bin/rsync --server"]         # matched exactly; ALL is not allowed
 #    patterns: ["/usr/bin/du -s /srv/[a-z]"]       # arguments may contain sudo's wildcards
 
-# SSH keys of automated jobs. Each may run one command, without a grant, as an account that a role gives. Default: none.
+# SSH keys of automated jobs. Each may run one command, or any with any_command: true, without a grant, as an account
+# that a role gives. Default: none.
 # exempt_keys: [{account: postgres, key: "ssh-ed25519 AAAA…", command: /usr/bin/pg_dumpall, from: 10.0.0.5}]
 
 # Findings that are intended on this host and should not raise an alert. Copy each one from pim-hostd doctor.

@@ -67,7 +67,30 @@ var escapes = []escape{
 		seen: "^ *[0-9]+ root .*sleep 7720"},
 	{name: "sudo that traps TERM and HUP", open: "sudo -n sh -c \"trap '' TERM HUP; sleep 7721; true\"", held: true,
 		tty: true, seen: "^ *[0-9]+ root .*sleep 7721"},
+	{name: "sudo -i as an account that no role names", open: "sudo -n -iu deploy sleep 7724", held: true, tty: true,
+		seen: "^ *[0-9]+ deploy .*sleep 7724"},
+	{name: "sudo with another group", open: "sudo -n -g adm setsid -f sleep 7725" + detached, seen: "sleep 7725"},
+	{name: "an exempt account's sudo -i", open: "sudo -n -u backup sudo -n -i setsid -f sleep 7726" + detached,
+		seen: "^ *[0-9]+ root .*sleep 7726"},
+	{name: "the exemption of the role's account", open: "$S 'sudo -n systemd-run sleep 7727'", refused: true, seen: "sleep 7727"},
+	{name: "the DHCP client's name", open: "sudo -n setsid -f /opt/dhclient -c 'sleep 7728; true'" + detached, seen: "sleep 7728"},
+	{name: "the DHCP client without root", open: "sudo -n -u deploy setsid -f dhclient -c 'sleep 7729; true'" + detached,
+		seen: "sleep 7729"},
+	{name: "another program at the DHCP client's path", seen: "sleep 7730",
+		open: `sudo -n unshare -m sh -c "mount --bind /opt/dhclient /usr/sbin/dhclient; setsid -f dhclient -c 'sleep 7730; true'"` + detached},
 }
+
+const detached = " >/dev/null 2>&1 </dev/null"
+
+// waysOut gives a host two exempt accounts, and a shell in place of a DHCP client.
+const waysOut = `set -e
+cp /bin/sh /usr/sbin/dhclient; cp /bin/sh /opt/dhclient
+echo 'backup,postgres ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/jobs; chmod 440 /etc/sudoers.d/jobs
+cat >>/etc/pim-ssh/host.yaml <<END
+exempt: [{account: backup, keep_sudoers: true}, {account: postgres, keep_sudoers: true}]
+accept: [exemption_reachable postgres]
+END
+pim-hostd enforce; runuser -u postgres -- sudo -n true`
 
 // kind is whether an escape uses ssh or sudo, has a terminal, is held, and is refused.
 func (s escape) kind() string {
@@ -108,6 +131,8 @@ func TestWindowEndsOnADeadSystem(t *testing.T) {
 }
 
 func (s *hostLab) lapse(t *testing.T, host string, logindDead bool, shapes []escape) {
+	s.root(t, host, waysOut).Want(t, 0)
+	s.AwaitSSHD(t, host)
 	if logindDead {
 		s.root(t, host, "systemctl mask --now --runtime systemd-logind.service").Want(t, 0)
 	}

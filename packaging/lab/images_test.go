@@ -77,15 +77,6 @@ func (s *imageHost) check(t *testing.T, code int, words ...string) (v checkResul
 	return v
 }
 
-func wantWords(t *testing.T, output string, words ...string) {
-	t.Helper()
-	for _, want := range words {
-		if !strings.Contains(output, want) {
-			t.Errorf("want %q in\n%s", want, output)
-		}
-	}
-}
-
 // enrolAccepting enrols the host, and does not start the agent.
 func (s *imageHost) enrolAccepting(t *testing.T, findings string) {
 	s.Put(t, "db1", "/etc/pim-ssh/host.yaml", 0o600, []byte(noBrokerConfig+"accept: ["+findings+"]\n"))

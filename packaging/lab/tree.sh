@@ -132,7 +132,8 @@ add_accounts() { # TREE
   done
   # The accounts exist on every host, so that a refusal never comes from a missing account.
   chroot "$1" useradd --create-home --shell /bin/bash --uid 1100 --user-group deploy
-  chroot "$1" useradd --system --create-home --home-dir /var/lib/postgresql --shell /bin/bash --uid 900 --user-group postgres
+  grep -q ^postgres: "$1/etc/passwd" ||
+    chroot "$1" useradd --system --create-home --home-dir /var/lib/postgresql --shell /bin/bash --uid 900 --user-group postgres
 }
 
 # take_shortcuts TREE: make the changes that only save time
@@ -198,7 +199,7 @@ ExecStart=/usr/bin/ssh-agent -a /run/lab-agent/%i/socket
 ExecStartPost=/usr/bin/ssh-add -q /home/%i/.ssh/id_ed25519
 Restart=on-failure
 UNIT
-  cat >"$units/postgresql.service" <<'UNIT'
+  [ -d "$1/etc/postgresql" ] || cat >"$units/postgresql.service" <<'UNIT'
 [Unit]
 Description=Lab: a service for people to restart
 [Service]

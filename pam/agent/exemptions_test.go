@@ -8,6 +8,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
 )
@@ -50,4 +51,31 @@ func TestAnExemptKeyOpensItsAccountAlone(t *testing.T) {
 			t.Errorf("%s: %+v", sentence, got)
 		}
 	}
+}
+
+func TestExemptionOfARolesAccountAppliesOnlyIfAcceptedAndOutsideGrants(t *testing.T) {
+	h := newManualHost(t, variants{"shared": func(r *policy.Role) { r.Accounts, r.SudoFrom = []statement.Account{"zoe"}, "zoe" }})
+	accounts := []statement.Account{"postgres", "zoe", "alice"}
+	key, err := statement.KeyOf(brokertest.Key(t).PublicKey())
+	h.must(err)
+	h.config.Exempt = func() []statement.Account { return accounts }
+	for _, isAccepted := range []bool{false, true} {
+		h.config.Accepts = func(finding.Finding) bool { return isAccepted }
+		for _, account := range accounts {
+			h.config.ExemptKeys = func() []policy.ExemptKey {
+				return []policy.ExemptKey{{Account: account, Key: key, Command: policy.AnyCommand}}
+			}
+			p := h.process(hosttest.Accounts[account], "sudo id")
+			login := &wire.Open{Service: "sshd", User: string(account), AuthInfo: "publickey " + string(key) + "\n"}
+			withRootpw := &wire.Account{Service: "sudo", User: "root", RUser: string(account)}
+			for _, q := range []wire.Question{sudoAccount(string(account)), withRootpw, sudoOpen(string(account), "root"), login} {
+				if got, _ := h.ask(q, p); got.Allow != (isAccepted && account == "postgres") {
+					t.Errorf("accepted %t, %+v: %+v", isAccepted, q, got)
+				}
+			}
+		}
+	}
+	shell := h.shell("postgres", h.grant("alice", "db-admin", 600))
+	h.wantRefusal(sudoAccount("postgres"), shell, "do not apply under a grant")
+	h.wantRefusal(sudoOpen("postgres", "root"), shell, "do not apply under a grant")
 }

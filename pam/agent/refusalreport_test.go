@@ -76,3 +76,8 @@ func TestCertificateOfAnotherGrantIsReportedAsOffered(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusalOfPolkitBlamesNoGrant(t *testing.T) {
+	h := newManualHost(t, nil)
+	h.wantRefusal(&wire.Account{Service: "polkit-1", User: "alice"}, h.process(0, "helper"), "polkit-1 gives no privileges")
+}

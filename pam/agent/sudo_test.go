@@ -68,6 +68,43 @@ func TestSudoRunEndsWithTheGrantsThatMayHaveAllowedIt(t *testing.T) {
 	}
 }
 
+func TestThreatFullRootDoesNotLastAsLongAsANarrowerGrant(t *testing.T) {
+	h := newManualHost(t, variants{"psql": withRule("postgres", "/usr/bin/psql"), "web": withRule("www", policy.All)})
+	root, psql, web := h.grant("alice", "root", 600), h.grant("alice", "psql", 900), h.grant("alice", "web", 1000)
+	for _, c := range []struct {
+		cmdline, as string
+		want        []broker.Dossier
+	}{
+		{"sudo -iu postgres", "postgres", []broker.Dossier{root}},
+		{"sudo -u postgres ./psql", "postgres", []broker.Dossier{root}},
+		{"sudo -u erin id", "erin", []broker.Dossier{root}},
+		{"sudo -u www id", "www", []broker.Dossier{web}},
+		{"sudo -u www -g disk id", "www", []broker.Dossier{root, psql, web}},
+		{"sudo -u WWW id", "WWW", []broker.Dossier{root, psql, web}},
+	} {
+		h.wantSession(sudoAccount("alice"), h.process(hosttest.AliceUID, c.cmdline), c.want...)
+		h.wantSession(sudoOpen("alice", c.as), h.process(hosttest.AliceUID, c.cmdline), c.want...)
+	}
+
+	paused := h.process(hosttest.AliceUID, "sudo -iu postgres")
+	h.pass(601 * time.Second)
+	h.wantRefusal(sudoAccount("alice"), paused, "rules changed after this process started")
+	h.wantRefusal(sudoOpen("alice", "erin"), h.process(hosttest.AliceUID, "sudo -u erin id"), "running commands as")
+}
+
+func TestRevisionThatRemovesFullRootEndsItsRunsAsOtherAccounts(t *testing.T) {
+	role := func(as statement.Account) []policy.Role {
+		return []policy.Role{{Sudo: []policy.SudoRule{{As: as, Commands: []policy.Command{policy.All}}}}}
+	}
+	run := system.Session{Caller: "alice", Account: "postgres"}
+	if !losesRight(run, role("root"), role("www")) {
+		t.Error("a run as postgres outlives full root")
+	}
+	if losesRight(run, role("postgres"), role("root")) {
+		t.Error("a run ends although full root allows it")
+	}
+}
+
 func TestSudoFromASharedAccountIsOnlyForTheHolder(t *testing.T) {
 	h := newManualHost(t, variants{"shared": func(r *policy.Role) { r.SudoFrom = "postgres" }})
 	alices, erins := h.grant("alice", "db-login", 600), h.grant("erin", "db-login", 500)

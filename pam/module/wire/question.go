@@ -40,7 +40,7 @@ type Begun struct {
 	User string // PAM_USER: the account that commands run as
 }
 
-// Close reports the end of a session that Open began. Nobody reads its answer.
+// Close reports the end of a session. Only sudo may wait for the answer, whose text names the daemons that are left.
 type Close struct {
 	Service  string
 	User     string

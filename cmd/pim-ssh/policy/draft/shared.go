@@ -137,6 +137,6 @@ func (d *Draft) addLoginRole(host string, a hostprivileges.Account, allowed []al
 	if gives.Sudo != nil {
 		gives.SudoFrom = account
 	}
-	d.addRole(host, role{name: "login-" + a.Name, root: a.UID == 0 || givesRoot(gives.Sudo), source: a.Keys[0].File,
+	d.addRole(host, role{name: "login-" + a.Name, root: a.UID == 0 || slices.ContainsFunc(gives.Sudo, policy.IsFullRoot), source: a.Keys[0].File,
 		gives: policyfile.RoleLines(gives), people: d.loginPeople[host][a.Name]})
 }
