@@ -1,7 +1,6 @@
 package hostprivileges
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,5 +27,5 @@ func (k Key) Exemption(account string) (policy.ExemptKey, error) {
 			return policy.ExemptKey{}, fmt.Errorf("neither a role nor an exemption can restrict it by %s", option)
 		}
 	}
-	return policy.ParseExemptKey(account, k.Key, cmp.Or(values["command"], policy.AnyCommand), values["from"])
+	return policy.ParseExemptKey(account, k.Key, values["command"], values["from"], values["command"] == "")
 }

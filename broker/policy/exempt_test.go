@@ -66,7 +66,7 @@ func TestParseExemptKeyRefuses(t *testing.T) {
 		"longer":         {"postgres", exemptKey, strings.Repeat("x", 1025)},
 		"addresses":      {"postgres", exemptKey, "id", `*",pty,from="*`},
 	} {
-		if _, err := ParseExemptKey(c[0], c[1], c[2], c[3]); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := ParseExemptKey(c[0], c[1], c[2], c[3], false); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", c, err, want)
 		}
 	}
@@ -76,7 +76,7 @@ func TestParseExemptKeyRefuses(t *testing.T) {
 func FuzzParseExemptKey(f *testing.F) {
 	f.Add(`echo "a\"b",pty`, "10.0.0.0/8,!10.0.0.1")
 	f.Fuzz(func(t *testing.T, command, from string) {
-		k, err := ParseExemptKey("postgres", exemptKey+" comment", command, from)
+		k, err := ParseExemptKey("postgres", exemptKey+" comment", command, from, false)
 		if err != nil {
 			return
 		}
@@ -91,12 +91,12 @@ func FuzzParseExemptKey(f *testing.F) {
 func TestLimitsOfExemptionsAndCommands(t *testing.T) {
 	longest := strings.Repeat("a", maxKeyOption)
 	for from, want := range map[string]bool{"": true, longest: true, longest + "a": false} {
-		k, err := ParseExemptKey("backup", exemptKey, longest, from)
+		k, err := ParseExemptKey("backup", exemptKey, longest, from, false)
 		if (err == nil) != want || want && strings.Contains(k.AuthorizedKey(), "from=") != (from != "") {
 			t.Errorf("from has %d bytes: %.40s, %v", len(from), k.AuthorizedKey(), err)
 		}
 	}
-	if _, err := ParseExemptKey("backup", "none", "", ""); err == nil || !strings.Contains(err.Error(), `key "none"`) {
+	if _, err := ParseExemptKey("backup", "none", "", "", false); err == nil || !strings.Contains(err.Error(), `key "none"`) {
 		t.Errorf("without a key: %v", err)
 	}
 	for _, size := range []int{MaxCommand, MaxCommand + 1} {

@@ -17,12 +17,11 @@ import (
 type ExemptKey struct {
 	Account statement.Account
 	Key     statement.Key
-	Command string // sshd has the account's shell run it, whatever the client asks for; or AnyCommand
+	Command string // sshd has the account's shell run it, whatever the client asks for
 	From    string // sshd's patterns of addresses, separated by commas; "": everywhere
-}
 
-// AnyCommand is the Command of a key for which the client chooses the command. No real command has a NUL.
-const AnyCommand = "\x00any"
+	AnyCommand bool // instead of Command: the client chooses
+}
 
 // maxKeyOption is the longest command, and the longest list of addresses, in bytes.
 const maxKeyOption = 1024
@@ -33,7 +32,7 @@ var (
 )
 
 // ParseExemptKey accepts only what AuthorizedKey can write so that sshd reads the same. The key may have a comment.
-func ParseExemptKey(account, key, command, from string) (ExemptKey, error) {
+func ParseExemptKey(account, key, command, from string, anyCommand bool) (ExemptKey, error) {
 	name, err := statement.ParseAccount(account)
 	if err != nil {
 		return ExemptKey{}, err
@@ -43,11 +42,13 @@ func ParseExemptKey(account, key, command, from string) (ExemptKey, error) {
 	case err != nil:
 	case name == BreakglassAccount:
 		err = fmt.Errorf("the account %s is reserved for break-glass custodians: remove it", name)
-	case strings.TrimSpace(command) == "":
+	case anyCommand && command != "":
+		err = errors.New("set either command or any_command")
+	case !anyCommand && strings.TrimSpace(command) == "":
 		err = errors.New("the key has no command: specify the one command that it may run, or set any_command: true")
 	case len(command) > maxKeyOption || len(from) > maxKeyOption:
 		err = fmt.Errorf("command or from is longer than %d bytes", maxKeyOption)
-	case command != AnyCommand && !printableLine.MatchString(command) || strings.HasSuffix(command, `\`):
+	case !printableLine.MatchString(command) || strings.HasSuffix(command, `\`):
 		err = fmt.Errorf("command %q must be one line of printable ASCII that does not end in a backslash", command)
 	case from != "" && !addressList.MatchString(from):
 		err = fmt.Errorf("invalid from %q: must be addresses or networks separated by commas, such as 10.0.0.5,10.1.0.0/16", from)
@@ -55,7 +56,7 @@ func ParseExemptKey(account, key, command, from string) (ExemptKey, error) {
 	if err != nil {
 		return ExemptKey{}, err
 	}
-	return ExemptKey{name, public, command, from}, nil
+	return ExemptKey{name, public, command, from, anyCommand}, nil
 }
 
 // parseJobKey also accepts keys that a policy refuses, such as RSA of 2048 bits. The job already uses its
@@ -74,7 +75,7 @@ func parseJobKey(line string) (statement.Key, error) {
 // AuthorizedKey returns the key's line for sshd, without a line end. restrict forbids a terminal and all forwarding.
 func (k ExemptKey) AuthorizedKey() string {
 	options := `restrict,command="` + strings.ReplaceAll(k.Command, `"`, `\"`) + `"`
-	if k.Command == AnyCommand {
+	if k.AnyCommand {
 		options = "restrict,pty,port-forwarding"
 	}
 	if k.From != "" {

@@ -2,6 +2,7 @@ package statement
 
 import (
 	"cmp"
+	"slices"
 
 	"fmt"
 
@@ -45,4 +46,25 @@ func (e Extra) check() error {
 		return fmt.Errorf("extra %.40q: expected a JSON object with at least one member, in the form of RFC 8785", e)
 	}
 	return nil
+}
+
+// endExtra is the Extra of the report that a grant has ended.
+type endExtra struct {
+	Notes []string `json:"notes"` // for people
+}
+
+// NotesExtra returns the Extra of an end with these notes.
+func NotesExtra(notes []string) Extra {
+	data, err := json.Marshal(endExtra{notes})
+	if len(notes) == 0 || err != nil || Extra(data).check() != nil { // a note must never hold the report back
+		return ""
+	}
+	return Extra(data)
+}
+
+// NotesIn returns the notes of a report.
+func NotesIn(r Report) []string {
+	var extra endExtra
+	_ = json.Unmarshal([]byte(r.Extra), &extra) // anything else has none
+	return slices.DeleteFunc(extra.Notes, func(note string) bool { return CheckText(note, maxExtra) != nil })
 }

@@ -16,20 +16,6 @@ const (
 	WhyCaughtUp = "no earlier report waits any more"
 )
 
-// WhyEnded returns the Why of an end: how the grant ended, and the host's notes for people.
-func WhyEnded(how string, notes []string) string {
-	return strings.Join(append([]string{how}, notes...), "; ")
-}
-
-// NotesOnEnd returns those notes, to be shown as they are. Other kinds of reports have none.
-func NotesOnEnd(r Report) string {
-	if r.What != GrantEnded {
-		return ""
-	}
-	_, notes, _ := strings.Cut(strings.TrimSuffix(r.Why, WhyAhead), "; ")
-	return notes
-}
-
 func parseOrder(why string) Order {
 	switch {
 	case strings.HasSuffix(why, WhyAhead):

@@ -247,8 +247,9 @@ func reportText(r statement.Report) string {
 		if r.IsCaughtUp() {
 			return "has sent all reports from before the end"
 		}
+		why := append([]string{cmp.Or(r.Why, "over")}, statement.NotesIn(r)...)
 		return fmt.Sprintf("ended %s and %s: %s", count(r.Sessions, "session", "sessions"),
-			count(r.Processes, "process", "processes"), cmp.Or(r.Why, "over"))
+			count(r.Processes, "process", "processes"), strings.Join(why, "; "))
 	case statement.SessionRecorded:
 		return anchorText(r)
 	case statement.ReportsBatched:

@@ -38,7 +38,7 @@ func TestCheckConfigNamesEachMistakeWithItsLine(t *testing.T) {
 		"a relative command":           {exemptBackup + "  - account: a\n    commands: [rsync]\n", ":4:"},
 		"all commands":                 {exemptBackup + "  - {account: a, commands: [ALL]}\n", ":3:5: exempt a: must list exact commands, never ALL, or set keep_sudoers"},
 		"keep_sudoers with a limit":    {"exempt: [{account: a, as: b, keep_sudoers: true}]\n", ":1:30: exempt a: keep_sudoers cannot be limited"},
-		"any_command with a command":   {"exempt_keys: [{command: id, any_command: true}]\n", ":1:15: exempt_keys 1: set either"},
+		"any_command with a command":   {"exempt_keys: [{account: a, command: id, any_command: true, key: " + string(newKeyText(t)) + "}]\n", ":1:15: exempt_keys 1: set either"},
 		"a pool without a key":         {"\npool: {name: app, chain: /etc/chain}\n", ":2:"},
 		"a broker without a port":      {"broker: proxy\n", ":1:1: invalid address"},
 		"public metrics without TLS":   {"metrics:\n  listen: \":9444\"\n", ":2:3: a non-loopback address requires TLS"},

@@ -157,13 +157,7 @@ func (w configYAML) config(path string, data []byte) (config, error) {
 		c.Exempt = append(c.Exempt, exempt)
 	}
 	for i, e := range w.ExemptKeys {
-		if e.AnyCommand && e.Command != "" {
-			return config{}, fmt.Errorf("%s: exempt_keys %d: set either command or any_command", at("exempt_keys", i), i+1)
-		}
-		if e.AnyCommand {
-			e.Command = policy.AnyCommand
-		}
-		key, err := policy.ParseExemptKey(e.Account, e.Key, e.Command, e.From)
+		key, err := policy.ParseExemptKey(e.Account, e.Key, e.Command, e.From, e.AnyCommand)
 		if err != nil {
 			return config{}, fmt.Errorf("%s: exempt_keys %d: %w", at("exempt_keys", i), i+1, err)
 		}

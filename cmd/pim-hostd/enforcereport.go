@@ -81,12 +81,15 @@ func (f hostPlan) printCrontabs(w io.Writer, when string) {
 func (f hostPlan) printWaysToRoot(ctx context.Context, w io.Writer) {
 	m := thisMachine()
 	m.GrantOnly = text.Strings(f.plan.GrantOnly)
-	found, _ := m.StandingPrivileges(ctx, configurationOf(f.plan.Exempt, f.plan.Accept), privileges.Snapshot{})
+	found, err := m.StandingPrivileges(ctx, configurationOf(f.plan.Exempt, f.plan.Accept), privileges.Snapshot{})
 	list := ""
 	for _, p := range found {
 		if removal := m.HowToRemove(p); removal != "" {
 			list += fmt.Sprintf("  %s\n    to remove it: %s\n", p, text.Printable(removal))
 		}
+	}
+	if err != nil {
+		list += "  perhaps more, because the scan failed: " + text.Printable(err.Error()) + "\n"
 	}
 	if list != "" {
 		fmt.Fprint(w, "\nthese still give root without a grant (for a full scan: pim-hostd standing):\n", list)

@@ -27,7 +27,7 @@ func printExemptions(w, warn io.Writer, p configfiles.Plan) {
 		}
 	}
 	for _, k := range p.ExemptKeys {
-		if k.Command == policy.AnyCommand {
+		if k.AnyCommand {
 			k.Command = "any command"
 		}
 		if slices.Contains(p.GrantOnly, k.Account) {

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"os"
 	"regexp"
 	"strings"
 	"time"
@@ -14,8 +16,13 @@ import (
 // readJournal returns the lines with a pattern that a program logged in the last 30 days, the newest first. It is empty
 // if there is no journal. otherName is a second name under which the program may log.
 func readJournal(ctx context.Context, pattern, program, otherName string) string {
-	out, _ := system.Runner{Timeout: time.Minute}.Run(ctx, "journalctl", "--quiet", "--output=cat", "--since=-30d",
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	out, err := system.Runner{Stderr: true}.Run(ctx, "journalctl", "--quiet", "--output=cat", "--since=-30d",
 		"--reverse", "--grep="+pattern, "--identifier="+program, "--identifier="+otherName)
+	if err != nil && (len(out) > 0 || ctx.Err() != nil) { // it fails silently if no line matches
+		fmt.Fprintf(os.Stderr, "pim-hostd: cannot read all of the journal, so jobs may be missing below; check: journalctl -t %s\n", program)
+	}
 	return string(out)
 }
 

@@ -38,9 +38,9 @@ pam_unix(sudo:session): session opened for user root(uid=0) by alice(uid=1001)
 	keys := []hostprivileges.Key{{Key: string(alices)}, {Key: string(job), Comment: "node2\x1b", Options: []string{`from="10.*"`}}}
 	use := hostUse{countSudoCommands(sudo), countLogins(sshd), hostprivileges.Host{
 		Accounts: []hostprivileges.Account{{Name: "root", Keys: keys}, {Name: "ubuntu", UID: 1000, Keys: keys}},
-		Sudo:     []hostprivileges.SudoRule{{Who: "backup", Commands: []string{"ALL"}}},
+		Sudo:     []hostprivileges.SudoRule{{Who: "backup", Commands: []string{"ALL"}}, {Who: "ubuntu", Commands: []string{"ALL"}}},
 	}}
-	f := hostPlan{plan: configfiles.Plan{GrantOnly: []statement.Account{"root"}, People: []statement.Account{"alice"},
+	f := hostPlan{plan: configfiles.Plan{GrantOnly: []statement.Account{"root", "ubuntu"}, People: []statement.Account{"alice"},
 		PeoplesKeys: []statement.Key{alices},
 		Exempt:      []configfiles.Exempt{{Account: "backup", As: "root", Commands: []policy.Command{"/usr/bin/tar"}}}}}
 	var output strings.Builder

@@ -106,7 +106,7 @@ func TestWithoutCustodiansTheFirstEnforceSaysHowToOpenTheConsole(t *testing.T) {
 	}
 	h.write("/etc/shadow", "root:!:20000::::::\n")
 	var printed strings.Builder
-	hostPlan{host: "db1", doc: &policy.Document{}}.printFirstEnforce(t.Context(), &printed, &printed)
+	hostPlan{host: "db1", doc: &policy.Document{}}.printFirstEnforce(t.Context(), &printed, &printed, hostUse{})
 	if !strings.Contains(printed.String(), "try: passwd root") {
 		t.Error(&printed)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -123,14 +124,19 @@ func (p *proposal) addUnusedRules() {
 	}
 }
 
-// keepSudoersItem ends with a comment that shows what the account would keep.
-func (p *proposal) keepSudoersItem(account statement.Account, used string) string {
-	var commands []string
+// commandsOf returns the commands of an account's sudo rules.
+func (p *proposal) commandsOf(account statement.Account) (commands []string) {
 	for _, rule := range p.inventory.Sudo {
 		if rule.Who == string(account) || rule.Names(p.account(account)) == hostprivileges.Yes {
 			commands = append(commands, rule.Commands...)
 		}
 	}
+	return commands
+}
+
+// keepSudoersItem ends with a comment that shows what the account would keep.
+func (p *proposal) keepSudoersItem(account statement.Account, used string) string {
+	commands := p.commandsOf(account)
 	allows := cmp.Or(strings.Join(commands, ", "), "what sudo -l lists")
 	if slices.Contains(commands, "ALL") {
 		allows = "ALL COMMANDS"
@@ -153,6 +159,8 @@ func (p *proposal) addLogins() {
 	}
 }
 
+var tunnelOption = regexp.MustCompile(`(?i)^(permitopen|permitlisten|port-forwarding|tunnel)`)
+
 // addKey returns an error if the login cannot be exempt.
 func (p *proposal) addKey(l login) error {
 	wasUsed := func(key statement.Key) bool { return l.how == "publickey "+key.Fingerprint() }
@@ -171,9 +179,12 @@ func (p *proposal) addKey(l login) error {
 	if err != nil {
 		return err
 	}
+	if slices.ContainsFunc(lines[i].Options, tunnelOption.MatchString) {
+		return errors.New("an exemption cannot limit a tunnel: move the key to an account that no role gives")
+	}
 
 	fields := fmt.Sprintf("command: %q", key.Command)
-	if key.Command == policy.AnyCommand {
+	if key.AnyCommand {
 		if !p.isService(l.account) {
 			return errors.New("users run sudo from this account, so a job's key needs a fixed command")
 		}
@@ -191,7 +202,7 @@ func (p *proposal) addKey(l login) error {
 // acceptIfGiven adds the line without which an account that a role gives cannot be exempt.
 func (p *proposal) acceptIfGiven(account statement.Account) {
 	if slices.Contains(p.plan.GrantOnly, account) {
-		p.accept(finding.ReachableExemption(account))
+		p.accept(configfiles.ReachableExemption(account))
 	}
 }
 
@@ -207,7 +218,8 @@ func (p *proposal) isService(account statement.Account) bool {
 	if invalid != nil || slices.Contains(p.plan.People, account) || slices.Contains(p.plan.SudoFrom, account) {
 		return false
 	}
-	if slices.Contains(p.plan.GrantOnly, account) { // users' keys will no longer open it
+	// Users log in to a role's account, such as postgres, beside its service. If it has all of root, that is for them.
+	if account == "root" || slices.Contains(p.plan.GrantOnly, account) && !slices.Contains(p.commandsOf(account), "ALL") {
 		return true
 	}
 	local := p.account(account)

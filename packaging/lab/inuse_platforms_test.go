@@ -155,7 +155,7 @@ func TestPlatformManualListsTheDifferences(t *testing.T) {
 	_, table, _ := strings.Cut(section, "|---|---|---|\n")
 	table, _, _ = strings.Cut(table, "\n\n")
 
-	// A role with groups is covered by TestHostInUse. Cockpit is not installed in the lab.
+	// A role with groups has its tests in groups_test.go. Cockpit is not installed in the lab.
 	known := []string{daemonsEnd, "`groups`", "Cockpit"}
 	for _, k := range tasks {
 		if k.differs != "" {

@@ -103,7 +103,7 @@ var tasks = []task{
 	{in: "alice", line: `echo '@daily true' | sudo crontab -u www-data - && sudo crontab -u www-data -l`},
 	{in: "alice", line: `echo true | sudo at tomorrow && sudo atq | wc -l`},
 	{in: "alice", line: `sudo crontab -u postgres -l`, differs: "`crontab`"},
-	{in: "alice", line: `sudo grep -v '^#' /var/spool/cron/crontabs/postgres`},
+	{in: "alice", line: `sudo grep touch /var/spool/cron/crontabs/postgres`},
 
 	// screen and tmux
 	{in: "deploy", line: `screen -S game -X title x`},

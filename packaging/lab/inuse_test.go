@@ -41,6 +41,7 @@ func TestHostInUse(t *testing.T) {
 	const role = "eligible: [engineers], approvals: none, plain_key: true, longest: 1h}\n"
 	s.revise(t, "\nroles:\n", "\nroles:\n"+
 		"  one-command: {hosts: {labels: {tier: db}}, sudo: [{as: postgres, commands: [/usr/bin/id]}], "+role+
+		"  network: {hosts: any, sudo: [{as: root, commands: [/usr/bin/setsid -f dhclient 7907]}], "+role+
 		"  logs: {hosts: any, groups: [adm], "+role)
 	t.Run("db1", func(t *testing.T) {
 		t.Parallel()
@@ -80,7 +81,12 @@ func (s fullLab) fullRootRunsAsAnyone(t *testing.T) {
 	labtest.WaitFor(t, "the recording under the short grant", timeout, func() bool {
 		return strings.Contains(s.pim(t, "frank", "audit", "play", short, "--identity", "recordings.key", "--text").Out, "7031")
 	})
-	s.ssh(t, "alice", "alice@db1", "sudo -nu postgres id && ! sudo -niu postgres id && ! sudo -nu postgres -g adm id").Want(t, 0)
+
+	s.grant(t, "alice", "recorded@db1", "15s", "bob")
+	shell = s.Begin(t, "alice", "ssh", "-t", "alice@db1", "until sudo -n true; do sleep 0.2; done; sudo -iu postgres sleep 7901")
+	s.awaitRunning(t, "db1", "sleep 7901")
+	shell.Wait(t, timeout)
+	s.awaitSuccess(t, "db1", "alice", "sudo -nu postgres id && ! sudo -niu postgres id && ! sudo -nu postgres -g adm id")
 	s.end(t, long)
 }
 
@@ -107,6 +113,12 @@ func (s fullLab) daemonsAreNamed(t *testing.T) {
 	wantWords(t, s.end(t, grant), stopped)
 	wantWords(t, s.pim(t, "alice", "show", grant).Out, stopped)
 	s.sh(t, "db1", "grep pim-dhcp- /proc/$(pidof dhclient)/cgroup; ! pidof by-sudo by-login by-command")
+
+	narrow := s.grant(t, "erin", "network@db1", "10m")
+	s.awaitSuccess(t, "db1", "erin", "sudo -n setsid -f dhclient 7907"+detached)
+	s.awaitRunning(t, "db1", "dhclient 7907")
+	wantWords(t, s.end(t, narrow), "stopped background processes: dhclient")
+	s.Exec(t, "db1", "pgrep", "-fx", "dhclient 7907").Want(t, 1)
 
 	s.sh(t, "desk", "cd /root/custodians; ssh -i c1 -i c2 breakglass@db1 sudo "+start+"/usr/sbin/dhclient 7903")
 	s.awaitSuccess(t, "db1", "root", "grep pim-dhcp- /proc/$(pgrep -fx '/usr/sbin/dhclient 7903')/cgroup")
@@ -135,10 +147,12 @@ func (s fullLab) otherServersAreFound(t *testing.T) {
 func (s fullLab) missingAccountIsNamed(t *testing.T) {
 	s.sh(t, "db1", "userdel -f erin")
 	wantWords(t, s.pim(t, "erin", "request", "one-command@db1", "--why", t.Name()).Want(t, 0).Err, "own_account: create or sudo_from")
-	labtest.WaitFor(t, "explain to name the cause", timeout, func() bool {
-		return strings.Contains(s.pim(t, "erin", "explain", "one-command@db1").Out,
-			"no such account on this host; ask a steward to add own_account: create or sudo_from")
+	var said labtest.Result
+	labtest.Poll(timeout, func() bool {
+		said = s.pim(t, "erin", "explain", "one-command@db1")
+		return strings.Contains(said.Out, "db1 reports")
 	})
+	wantWords(t, said.Out+said.Err, "no such account", "own_account")
 }
 
 // The agent's lookup of the group waits until the login has begun, as it might on a busy machine.

@@ -36,7 +36,7 @@ var limitsQuestion = question{
 		[]string{"cmd/pim-hostd.makeAccount"},
 		"it creates a user's own account, and binds it to that user",
 	}, {
-		in("pam/agent.Agent", ".daemonsOf", ".keepCustodiansDHCPClients"),
+		in("pam/agent.Agent", ".keepDHCPClient", ".keepCustodiansDHCPClients"),
 		"they let the system's DHCP client outlive a grant",
 	}, {
 		[]string{"cmd/pim-record.main"},

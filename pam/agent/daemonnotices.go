@@ -38,7 +38,7 @@ func (a *Agent) noticeAfterSudo(ctx context.Context, p *system.Peer) string {
 		return ""
 	}
 	s.Process.PID = p.PID // with -b, a child of the sudo that started the session
-	found := a.daemonsOf(ctx, s, daemons.Read(unit.Child(s.Name())))
+	found := a.keepDHCPClient(ctx, s, daemons.Read(unit.Child(s.Name())))
 	if len(found) == 0 {
 		return ""
 	}
@@ -77,7 +77,8 @@ func (a *Agent) tellOfDaemons(ctx context.Context, before map[toldDaemon]bool) m
 		unit, _ := a.cgroupOf(s.Stem) // a unit that is gone has no processes
 		g, _ := a.ledger.Lookup(s.Stem)
 		all := daemons.Read(unit.Child(s.Name()))
-		searched := searchedSession{s, unit.Child(s.Name()), g.Person, slices.DeleteFunc(a.daemonsOf(ctx, s, all), isYoung)}
+		remaining := a.keepDHCPClient(ctx, s, all)
+		searched := searchedSession{s, unit.Child(s.Name()), g.Person, slices.DeleteFunc(remaining, isYoung)}
 		if len(searched.daemons) > 0 {
 			withDaemons = append(withDaemons, searched)
 		}
@@ -118,7 +119,7 @@ func (a *Agent) daemonsAtEnd(sessions map[string]system.Cgroup) (found []system.
 	defer cancel()
 	for name, cgroup := range sessions {
 		if s, known := a.sessions.byName(name); known && ctx.Err() == nil {
-			found = append(found, a.daemonsOf(ctx, s, daemons.Read(cgroup))...)
+			found = append(found, a.keepDHCPClient(ctx, s, daemons.Read(cgroup))...)
 		}
 	}
 	return found

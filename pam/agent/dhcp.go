@@ -14,14 +14,18 @@ import (
 // This file holds the one way in which a process leaves its grant's unit. If the DHCP client were killed, the host would
 // lose its address when the lease runs out, and not even break-glass could reach it.
 
-// daemonsOf returns the daemons that will end with a session. If its grant gives all of root, whose holder could start a
-// service anyway, a DHCP client is handed to the system instead.
-func (a *Agent) daemonsOf(ctx context.Context, s system.Session, all daemons.Processes) []system.Stat {
+// keepDHCPClient hands a session's DHCP client to the system if its grant gives all of root, whose holder could start a
+// service anyway. It returns the daemons that remain in the session.
+func (a *Agent) keepDHCPClient(ctx context.Context, s system.Session, all daemons.Processes) (remaining []system.Stat) {
 	g, _ := a.ledger.Lookup(s.AllowedBy()) // an unknown grant gives nothing
 	givesRoot := slices.Contains(g.Accounts, "root") || slices.ContainsFunc(g.Sudo, policy.IsFullRoot)
-	return slices.DeleteFunc(all.Daemons(s.Process.PID), func(daemon system.Stat) bool {
-		return givesRoot && a.handOver(ctx, all.DHCPClient(daemon), s.Stem.Unit())
-	})
+	for _, daemon := range all.Daemons(s.Process.PID) {
+		hasLeft := givesRoot && a.handOver(ctx, all.DHCPClient(daemon), string(g.Stem))
+		if !hasLeft {
+			remaining = append(remaining, daemon)
+		}
+	}
+	return remaining
 }
 
 // keepCustodiansDHCPClients does the same for break-glass sessions.
@@ -30,7 +34,7 @@ func (a *Agent) keepCustodiansDHCPClients(ctx context.Context) {
 	for _, unit := range units {
 		all := daemons.Read(system.Cgroup{Dirs: []string{unit}})
 		for _, daemon := range all.Daemons() {
-			a.handOver(ctx, all.DHCPClient(daemon), filepath.Base(unit))
+			a.handOver(ctx, all.DHCPClient(daemon), "breakglass")
 		}
 	}
 }
@@ -40,7 +44,7 @@ func (a *Agent) handOver(ctx context.Context, client []int, from string) bool {
 	if len(client) == 0 {
 		return false
 	}
-	if err := expiry.HandOverDHCPClient(ctx, client); err != nil {
+	if err := expiry.HandOverDHCPClient(ctx, client, from); err != nil {
 		a.log.Error("cannot hand the DHCP client to the system; trying again", "from", from, "error", err)
 		return false
 	}

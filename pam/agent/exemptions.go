@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/system"
@@ -22,7 +21,8 @@ func (a *Agent) mayBeExempt(account statement.Account) bool {
 			return false // the role's own sudo rules would be exempt too
 		}
 	}
-	return !a.belongsToListedUser(account) && a.config.Accepts != nil && a.config.Accepts(finding.ReachableExemption(account))
+	risk := finding.Finding{ID: finding.ExemptionReachable, Where: string(account)}
+	return !a.belongsToListedUser(account) && a.config.Accepts != nil && a.config.Accepts(risk)
 }
 
 // isExemptCaller reports whether a process may use sudo without a grant. The exemption of an account that a role gives
@@ -51,7 +51,7 @@ func (a *Agent) exemptKeys(account statement.Account) []statement.Key {
 	var keys []statement.Key
 	for _, k := range a.config.ExemptKeys() {
 		_, owned := a.Policy().KeyOwner(k.Key)
-		if k.Account == account && !owned && (k.Command != policy.AnyCommand || a.mayBeExempt(account)) {
+		if k.Account == account && !owned && (!k.AnyCommand || a.mayBeExempt(account)) {
 			keys = append(keys, k.Key)
 		}
 	}

@@ -63,7 +63,7 @@ func TestExemptionOfARolesAccountAppliesOnlyIfAcceptedAndOutsideGrants(t *testin
 		h.config.Accepts = func(finding.Finding) bool { return isAccepted }
 		for _, account := range accounts {
 			h.config.ExemptKeys = func() []policy.ExemptKey {
-				return []policy.ExemptKey{{Account: account, Key: key, Command: policy.AnyCommand}}
+				return []policy.ExemptKey{{Account: account, Key: key, AnyCommand: true}}
 			}
 			p := h.process(hosttest.Accounts[account], "sudo id")
 			login := &wire.Open{Service: "sshd", User: string(account), AuthInfo: "publickey " + string(key) + "\n"}

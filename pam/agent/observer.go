@@ -45,7 +45,7 @@ func (a *Agent) reportRefusedCertificate(q *wire.Principals, p *system.Peer, gra
 // reportUnusableAccount logs and reports why the holder of a grant cannot use their own account.
 func (a *Agent) reportUnusableAccount(g broker.Grant, err error) {
 	why := fmt.Sprintf("%s cannot use the account %s: %v", g.Person, g.Account, err)
-	if errors.Is(err, system.ErrNoAccount) {
+	if errors.Is(err, system.ErrNoAccount) && g.OwnAccount != policy.OwnAccountCreate {
 		why += "; " + missingAccountHint
 	}
 	a.log.Error("account refused", "grant", g.ID, "why", why)

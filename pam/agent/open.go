@@ -19,7 +19,11 @@ import (
 // open sets up everything that ends the window before the one thing that begins it: first the window file, the unit and
 // its timers (read back) and the sudo rules, and only then what lets sessions start.
 func (a *Agent) open(ctx context.Context, w *window, g broker.Grant) error {
-	defer a.ledger.ResumeLogins(g)
+	if w.failedOpens == 0 && !w.joined {
+		held, _ := a.ledger.Lookup(g.Stem)
+		resume := a.ledger.DelayLogins(held)
+		defer resume()
+	}
 	end, err := a.deadlineOf(g)
 	if err != nil {
 		return err

@@ -120,7 +120,7 @@ func (a *Agent) wayToSudoCaller(g broker.Grant) string {
 	if !listed && g.SudoFrom == "" && len(a.ledger.FindAmong(a.openGrants.forHolder(g.Account), opens)) == 0 {
 		return "pim-ssh roles (none of your grants allows logging in to that account)"
 	}
-	if _, err := a.config.Lookup(g.SudoCaller()); errors.Is(err, system.ErrNoAccount) {
+	if _, err := a.config.Lookup(g.SudoCaller()); errors.Is(err, system.ErrNoAccount) && g.SudoFrom == "" {
 		return "that account does not exist on this host; " + missingAccountHint
 	}
 	return "ssh " + text.ShellWord(fmt.Sprintf("%s@%s", g.SudoCaller(), a.ledger.Host().Name))

@@ -162,17 +162,20 @@ func (a *Agent) ownersOfRun(live []ledger.Grant, run sudoers.Run, p *system.Peer
 }
 
 // ownerFirst moves to the front the grant under which a run is reported and recorded: one that allows any command as
-// the run's account, or else one that may have allowed this command. The run still ends with each of the grants.
+// the run's account, then full root, then one that may have allowed this command.
+// The run still ends with each of the grants.
 func ownerFirst(grants []ledger.Grant, run sudoers.Run) []ledger.Grant {
 	rank := func(g ledger.Grant) int {
 		commands := run.MayMatch(g.Sudo)
 		switch {
+		case slices.ContainsFunc(g.Sudo, policy.IsFullRoot):
+			return 1
 		case slices.Contains(commands, policy.All):
 			return 0
 		case len(commands) > 0:
-			return 1
+			return 2
 		}
-		return 2
+		return 3
 	}
 	return slices.SortedStableFunc(slices.Values(grants), func(x, y ledger.Grant) int { return rank(x) - rank(y) })
 }

@@ -3,6 +3,7 @@ package doctor
 import (
 	"encoding/json"
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -39,6 +40,8 @@ func TestSudoRulesAfterOurDeny(t *testing.T) {
 			[]string{"sudoers_rule_behind_deny"}},
 		"a group's": {deny + "," + rule(`"usergroup":"sudo"`, ""),
 			[]string{"sudoers_rule_behind_deny"}},
+		"our deny leaves out an account that keeps no rules": {strings.Replace(deny, `}]`, `},{"username":"backup","negated":true}]`, 1),
+			[]string{"sudoers_no_deny"}},
 		"a second deny after the rule": {deny + "," + rule(`"username":"alice"`, "") + "," + deny, nil},
 	} {
 		var all sudoers.File

@@ -9,17 +9,18 @@ import (
 	"github.com/godbus/dbus/v5"
 )
 
-// DHCPScope begins the name of the unit of a DHCP client that was handed to the system.
+// DHCPScope begins the name of the unit of a DHCP client that was handed to the system. Its origin follows.
 const DHCPScope = "pim-dhcp-"
 
-// HandOverDHCPClient moves the sorted pids into a scope of their own, which does not end with any grant.
-func HandOverDHCPClient(ctx context.Context, pids []int) error {
+// HandOverDHCPClient moves the sorted pids into a scope of their own, which does not end with any grant. origin is the
+// stem of their grant, or "breakglass".
+func HandOverDHCPClient(ctx context.Context, pids []int, origin string) error {
 	var members []uint32
 	for _, pid := range pids {
 		members = append(members, uint32(pid))
 	}
 	err := withSystemd(ctx, func(ctx context.Context, c *sd.Conn) error {
-		return start(ctx, c, fmt.Sprint(DHCPScope, pids[0], ".scope"), []sd.Property{
+		return start(ctx, c, fmt.Sprint(DHCPScope, origin, "-", pids[0], ".scope"), []sd.Property{
 			property("Description", "DHCP client that was started under a pim-ssh grant"),
 			property("PIDs", members),
 			property("DefaultDependencies", false), // at shutdown, ifdown stops it after the services that need it

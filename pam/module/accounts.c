@@ -95,9 +95,9 @@ void pim_await_groups(const char *name)
 	char path[PIM_PATH_SIZE];
 	struct stat st;
 
+	(void)snprintf(path, sizeof path, "/run/pim-ssh/joining/%s", name);
 	for (int waited = 0; waited < LONGEST_S * 1000; waited += PAUSE_MS) {
-		if (!pim_has_file("/run/pim-ssh/joining", name, path) || lstat(path, &st) != 0 ||
-		    labs(time(NULL) - st.st_mtime) >= LONGEST_S)
+		if (lstat(path, &st) != 0 || labs(time(NULL) - st.st_mtime) >= LONGEST_S)
 			return;
 		(void)usleep(PAUSE_MS * 1000);
 	}

@@ -494,8 +494,8 @@ EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const ch
 	if (!is_own_login(pamh, &s))
 		pim_set_socket_dir(pamh);
 	/*
-	 * For systemctl --user. A role's account has a user manager only if root has kept it. A grant's login to a
-	 * user's own account goes without, because newer versions of tmux would move its shells to that manager.
+	 * For systemctl --user, in a role's account whose user manager root has kept, and in a login by the user's own
+	 * key. Not for own_account: newer versions of tmux would move its shells to the manager, out of the grant.
 	 */
 	if ((is_expected_login(pamh) || is_own_login(pamh, &s)) && pim_inside(NULL))
 		pim_set_runtime_dir(pamh);

@@ -125,7 +125,7 @@ func (c *collector) addSudoRules(ctx context.Context) {
 	c.failed = append(c.failed, err)
 	host := hostprivileges.Host{Defaults: read.defaults}
 	host.Accounts, _ = c.inventoryAccounts() // others report the errors
-	for _, account := range read.kept {      // its rules may also come from a group or a directory
+	for _, account := range read.kept {      // its rules may also come from a directory
 		c.privileged[account] = "sudo"
 		c.add(hostprivileges.Privilege{Kind: hostprivileges.KindExempt, Subject: account, Detail: "keeps its own sudo rules"})
 	}
@@ -146,11 +146,13 @@ func (c *collector) addSudoRules(ctx context.Context) {
 		}
 		i := hostprivileges.SudoPrivilege(r.Who, strings.Join(r.As, ", "), ask+commands, r.File)
 		i.Since = r.since
-		isKept := slices.Contains(read.kept, r.Who) || slices.ContainsFunc(host.Accounts, func(a hostprivileges.Account) bool {
-			return slices.Contains(read.kept, a.Name) && r.Names(a) != hostprivileges.No
-		})
+		for _, a := range host.Accounts {
+			if slices.Contains(read.kept, a.Name) && r.Names(a) != hostprivileges.No { // also by a group
+				c.add(hostprivileges.Privilege{Kind: hostprivileges.KindExempt, Subject: a.Name, Detail: i.Detail, Since: i.Since})
+			}
+		}
 		switch {
-		case isKept, c.Enforcing && r.File == configfiles.SudoersDropIn && slices.Contains(c.Exempt, r.Who):
+		case slices.Contains(read.kept, r.Who), c.Enforcing && r.File == configfiles.SudoersDropIn && slices.Contains(c.Exempt, r.Who):
 			i.Kind = hostprivileges.KindExempt
 		case c.Enforcing && r.File == configfiles.SudoersDropIn && slices.Contains(c.BreakGlass, r.Who):
 			// the custodians' rule follows the one that denies everything

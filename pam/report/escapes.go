@@ -146,7 +146,7 @@ func (w *escapeWatcher) find(stem broker.Stem, b baseline) []string {
 			continue
 		}
 		why := w.reason(stem, b, s)
-		if strings.HasPrefix(group, "/system.slice/"+expiry.DHCPScope) && slices.Contains(b.Uids, 0) {
+		if strings.HasPrefix(group, "/system.slice/"+expiry.DHCPScope+string(stem)) {
 			why = "the unit that keeps a restarted DHCP client running"
 		}
 		if why == "" {

@@ -159,7 +159,7 @@ func (r *Reporter) Refused(service string, account statement.Account, grant brok
 // count this host as done, and the person who revoked the grant waits for that.
 func (r *Reporter) Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int, notes ...string) {
 	r.sudoRuns.putEnd(grant, statement.Report{What: statement.GrantEnded, Grant: string(grant.Grant()), Service: "pim-hostd",
-		At: r.clock.Now(), Why: statement.WhyEnded(how.PastTense(), notes), Sessions: sessions, Processes: processes})
+		At: r.clock.Now(), Why: how.PastTense(), Sessions: sessions, Processes: processes, Extra: statement.NotesExtra(notes)})
 }
 
 // levelAlert is the level of what a person is to look at at once: journald's alert.

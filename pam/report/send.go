@@ -346,6 +346,7 @@ func (o *outbox) saveSecondEnd(name file) error {
 
 func secondEndOf(end statement.Report) statement.Report {
 	end.Why, end.Sessions, end.Processes = statement.WhyCaughtUp, 0, 0
+	end.Extra = ""
 	return end
 }
 

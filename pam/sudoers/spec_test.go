@@ -17,7 +17,7 @@ func TestWhatARuleOfTheHostDoes(t *testing.T) {
 		want facts
 	}{
 		{"ALL, !#0 ALL=(ALL:ALL) !ALL", facts{deniesAll: true, denies: true}},
-		{"ALL, !#0, !alice ALL=(ALL:ALL) !ALL", partly},
+		{"ALL, !#0, !%admin ALL=(ALL:ALL) !ALL", partly},
 		{"alice, !#0 ALL=(ALL:ALL) !ALL", partly},
 		{"ALL, !#1000 ALL=(ALL:ALL) !ALL", partly},
 		{"ALL, #0 ALL=(ALL:ALL) !ALL", partly},

@@ -186,11 +186,11 @@ func (g *GrantReports) ReadEndedOn(ctx context.Context) ([]broker.EndedOn, error
 	return g.endedOn(), err
 }
 
-// NotesOnEnd returns what hosts have noted in their verified reports of the end, as "HOST: NOTES".
+// NotesOnEnd returns what hosts have noted in their verified reports of the end, as "HOST: NOTE".
 func (g *GrantReports) NotesOnEnd() (lines []string) {
 	for _, r := range g.signed {
-		if notes := statement.NotesOnEnd(r); notes != "" {
-			lines = append(lines, string(r.Host)+": "+notes)
+		for _, note := range statement.NotesIn(r) {
+			lines = append(lines, string(r.Host)+": "+note)
 		}
 	}
 	return lines[:min(len(lines), api.MaxListedHosts)]

@@ -1,6 +1,7 @@
 package daemons
 
 import (
+	"slices"
 	"testing"
 
 	"pim-ssh/broker/statement"
@@ -24,13 +25,12 @@ func TestDaemonsAreTheOrphansOfASession(t *testing.T) {
 // A process chooses its name, and must not be able to spoil the report of its grant's end.
 func FuzzNames(f *testing.F) {
 	f.Add("\x1b[2J\n\xff", " \u202e ")
-	f.Add("; earlier", "reports follow")
+	f.Add(`"<\`, "\u2028")
 	f.Fuzz(func(t *testing.T, first, second string) {
-		const longest = 15 // the kernel's limit
-		names := Names([]system.Stat{{Name: first[:min(len(first), longest)]}, {Name: second[:min(len(second), longest)]}})
-		end := statement.Report{What: statement.GrantEnded, Why: statement.WhyEnded("revoked", []string{names})}
-		if err := statement.CheckText(end.Why, statement.MaxReason); err != nil || end.IsAhead() || statement.NotesOnEnd(end) != names {
-			t.Errorf("%q: %v", end.Why, err)
+		notes := []string{"stopped: " + Names([]system.Stat{{Name: first}, {Name: second}})}
+		if got := statement.NotesIn(statement.Report{Extra: statement.NotesExtra(notes)}); !slices.Equal(got, notes) {
+			t.Errorf("got %q, want %q", got, notes)
 		}
+		statement.NotesIn(statement.Report{Extra: statement.Extra(first)})
 	})
 }

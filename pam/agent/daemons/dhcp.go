@@ -17,24 +17,24 @@ var dhcpClients = []string{"/usr/sbin/dhclient", "/usr/sbin/dhcpcd"}
 // DHCPClient returns the pids of a daemon if it is the system's DHCP client and runs as root, and otherwise nil. dhcpcd
 // consists of several processes, of which only one remains root.
 func (all Processes) DHCPClient(daemon system.Stat) (pids []int) {
-	if !slices.Contains(dhcpClients, executableOf(daemon.PID)) {
+	program := executableOf(daemon.PID)
+	if !slices.Contains(dhcpClients, program) {
 		return nil
 	}
 	for _, p := range all {
-		if p.Session == daemon.Session && slices.Contains(dhcpClients, executableOf(p.PID)) {
+		if p.Session == daemon.Session && executableOf(p.PID) == program && runsRootsFile(p.PID) {
 			pids = append(pids, p.PID)
 		}
 	}
-	if !slices.ContainsFunc(pids, hasRealUIDOfRoot) {
+	if !slices.Contains(pids, daemon.PID) || !slices.ContainsFunc(pids, hasRealUIDOfRoot) {
 		return nil
 	}
 	slices.Sort(pids)
-	return slices.DeleteFunc(pids, func(pid int) bool { return !runsRootsFile(pid) })
+	return pids
 }
 
 func exeLink(pid int) string { return "/proc/" + strconv.Itoa(pid) + "/exe" }
 
-// executableOf does not touch the file, whose file system may hang.
 func executableOf(pid int) string {
 	path, _ := os.Readlink(exeLink(pid)) // a process that has exited has none
 	return path
@@ -48,9 +48,12 @@ func hasRealUIDOfRoot(pid int) bool {
 // runsRootsFile reports whether only root can write a process's executable. It compares the files, because in another
 // mount namespace any program can have that path.
 func runsRootsFile(pid int) bool {
-	var running, installed unix.Stat_t
-	if unix.Stat(exeLink(pid), &running) != nil || unix.Stat(executableOf(pid), &installed) != nil {
+	const cached = unix.AT_STATX_DONT_SYNC // does not wait for a network or FUSE file system
+	var running, installed unix.Statx_t
+	if unix.Statx(unix.AT_FDCWD, exeLink(pid), cached, unix.STATX_BASIC_STATS, &running) != nil ||
+		unix.Statx(unix.AT_FDCWD, executableOf(pid), cached, unix.STATX_BASIC_STATS, &installed) != nil {
 		return false
 	}
-	return running.Dev == installed.Dev && running.Ino == installed.Ino && running.Uid == 0 && running.Mode&0o022 == 0
+	isSame := running.Dev_major == installed.Dev_major && running.Dev_minor == installed.Dev_minor && running.Ino == installed.Ino
+	return isSame && installed.Uid == 0 && installed.Mode&0o022 == 0
 }

@@ -61,7 +61,7 @@ func (l *Ledger) proveAndSave(d broker.Dossier, isNew bool) error {
 	before, _ := l.Lookup(d.Stem())
 	proved := l.proveWithCopies(d, before.kept) // without mu, so that answers do not wait for the signatures
 	if before.Stem == "" || before.Refused != nil {
-		l.delayLogins(proved)
+		l.DelayLogins(proved)
 	}
 	mustSave := isNew || proved.Refused == nil
 	if mustSave {

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"os"
 	"path/filepath"
-
-	"pim-ssh/broker"
 )
 
 // A login gets its Unix groups once, and the PAM module does not ask the agent about an account that has none from a
@@ -13,22 +11,17 @@ import (
 // module ignores a file that is ten seconds old, and no verdict depends on one.
 const joiningDir = "joining"
 
-// delayLogins is called when a grant has just been proved.
-func (l *Ledger) delayLogins(proved Grant) {
+// DelayLogins is called when a grant has just been proved, and when it is first opened. Once its groups are in effect or
+// have failed, the agent calls resume.
+func (l *Ledger) DelayLogins(proved Grant) (resume func()) {
 	g := *cmp.Or(proved.Claim, &proved.Grant)
 	isStarting := g.From <= l.clock.Now()+1 && !proved.IsOver(l.clock.Now())
 	if proved.Refused != nil || len(g.Groups) == 0 || !isStarting {
-		return
+		return func() {}
 	}
-	dir := filepath.Join(l.config.RunDir, joiningDir)
-	if os.MkdirAll(dir, 0o700) == nil {
-		_ = os.WriteFile(filepath.Join(dir, string(g.Account)), nil, 0o600) // at worst, an early login lacks the groups
+	file := filepath.Join(l.config.RunDir, joiningDir, string(g.Account))
+	if os.MkdirAll(filepath.Dir(file), 0o700) == nil {
+		_ = os.WriteFile(file, nil, 0o600) // at worst, an early login lacks the groups
 	}
-}
-
-// ResumeLogins is called when the agent has given a grant's groups, or has failed to.
-func (l *Ledger) ResumeLogins(g broker.Grant) {
-	if len(g.Groups) > 0 {
-		_ = os.Remove(filepath.Join(l.config.RunDir, joiningDir, string(g.Account)))
-	}
+	return func() { _ = os.Remove(file) }
 }

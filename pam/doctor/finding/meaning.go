@@ -1,7 +1,5 @@
 package finding
 
-import "pim-ssh/broker/statement"
-
 // Subject tells the cases of an id apart that mean different things for grants. It is one of these constants, or the
 // name of the PAM service or sudo option concerned.
 type Subject string
@@ -141,11 +139,4 @@ func meaning(id ID, about Subject) (Kind, Part) {
 // CannotRead returns the finding for a file that cannot be read: anything could be in it.
 func CannotRead(path string, err error) []Finding {
 	return []Finding{New(Unreadable, path, err.Error(), "check the file: ls -l "+path)}
-}
-
-// ReachableExemption returns the finding that host.yaml must accept before it can exempt an account that a role gives.
-func ReachableExemption(account statement.Account) Finding {
-	return New(ExemptionReachable, string(account),
-		"a user with a grant for "+string(account)+" could use its exemption through the account's services or keys",
-		"give the job an account that no role names")
 }

@@ -43,31 +43,47 @@ func (p Plan) KeepSudoers() []statement.Account {
 // account that host.yaml exempts.
 func (p Plan) WithoutRefusedExemptions() (Plan, []finding.Finding) {
 	var found []finding.Finding
-	refuses := func(more ...finding.Finding) bool {
-		found = append(found, more...)
-		return len(more) > 0 && !p.Accepts(more[0])
+	kept := p
+	kept.Exempt = nil
+	kept.ExemptKeys = nil
+	for _, k := range p.ExemptKeys {
+		about := p.checkExemptKey(k)
+		found = append(found, about...)
+		if !slices.ContainsFunc(about, isRefusal) {
+			kept.ExemptKeys = append(kept.ExemptKeys, k)
+		}
 	}
-	p.ExemptKeys = slices.DeleteFunc(slices.Clone(p.ExemptKeys), func(k policy.ExemptKey) bool {
-		if slices.Contains(p.PeoplesKeys, k.Key) {
-			return refuses(finding.New(finding.ExemptionRefused, string(k.Account)+" "+k.Key.Fingerprint(),
-				"host.yaml: exempt key "+k.Key.Fingerprint()+" of "+string(k.Account)+" belongs to a user in the policy",
-				"remove it from host.yaml, and give the job a key of its own"))
-		}
-		return k.Command == policy.AnyCommand && refuses(p.checkExemptAccount(k.Account)...)
-	})
-	p.Exempt = slices.DeleteFunc(slices.Clone(p.Exempt), func(e Exempt) bool {
+	for _, e := range p.Exempt {
+		about := p.checkExemptAccount(e.Account)
 		if err := e.CheckCommands(); err != nil {
-			return refuses(refusedExemption(e.Account, err.Error(), "change it in host.yaml")...)
+			about = refusedExemption(e.Account, err.Error(), "change it in host.yaml")
 		}
-		return refuses(p.checkExemptAccount(e.Account)...)
-	})
-	return p, finding.Distinct(found)
+		found = append(found, about...)
+		if !slices.ContainsFunc(about, isRefusal) {
+			kept.Exempt = append(kept.Exempt, e)
+		}
+	}
+	return kept, finding.Distinct(found)
+}
+
+func isRefusal(f finding.Finding) bool { return f.ID == finding.ExemptionRefused }
+
+func (p Plan) checkExemptKey(k policy.ExemptKey) []finding.Finding {
+	if slices.Contains(p.PeoplesKeys, k.Key) {
+		return []finding.Finding{finding.New(finding.ExemptionRefused, string(k.Account)+" "+k.Key.Fingerprint(),
+			"host.yaml: exempt key "+k.Key.Fingerprint()+" of "+string(k.Account)+" belongs to a user in the policy",
+			"remove it from host.yaml, and give the job a key of its own")}
+	}
+	if k.AnyCommand {
+		return p.checkExemptAccount(k.Account)
+	}
+	return nil
 }
 
 // checkExemptAccount returns a finding if users can act as the account. Like sudo, it ignores case.
 func (p Plan) checkExemptAccount(account statement.Account) []finding.Finding {
 	isSame := func(other statement.Account) bool { return other.Folded() == account.Folded() }
-	risk := finding.ReachableExemption(account)
+	risk := ReachableExemption(account)
 	switch {
 	case slices.ContainsFunc(p.People, isSame):
 		return refusedExemption(account, "belongs to a user in the policy",
@@ -87,4 +103,11 @@ func (p Plan) checkExemptAccount(account statement.Account) []finding.Finding {
 func refusedExemption(account statement.Account, why, next string) []finding.Finding {
 	return []finding.Finding{finding.New(finding.ExemptionRefused, string(account),
 		"host.yaml: exempt account "+string(account)+" "+why, next)}
+}
+
+// ReachableExemption returns the finding that host.yaml must accept before it can exempt an account that a role gives.
+func ReachableExemption(account statement.Account) finding.Finding {
+	return finding.New(finding.ExemptionReachable, string(account),
+		"a user with a grant for "+string(account)+" could use its exemption through the account's services or keys",
+		"give the job an account that no role names")
 }

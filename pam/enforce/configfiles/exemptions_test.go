@@ -17,7 +17,7 @@ func TestWhoCanKeepTheirRulesOrAKeyForAnyCommand(t *testing.T) {
 			People:     []statement.Account{"alice"},
 			Accept:     []string{"exemption_reachable postgres", "exemption_reachable deploy", "exemption_reachable alice"},
 			Exempt:     []Exempt{{Account: account, KeepsSudoers: true}},
-			ExemptKeys: []policy.ExemptKey{{Account: account, Command: policy.AnyCommand}},
+			ExemptKeys: []policy.ExemptKey{{Account: account, AnyCommand: true}},
 		}.WithoutRefusedExemptions()
 		keepsRules := strings.Contains(p.Sudoers(), "!"+account.Sudoers()+" ALL=")
 		if keepsRules != applies || (len(p.ExemptKeys) == 1) != applies || (len(found) == 0) != (account == "borg") {

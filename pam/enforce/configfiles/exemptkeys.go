@@ -37,6 +37,6 @@ func (p Plan) authorizedKeysFile() string {
 // exemptsAnyCommand reports whether a key without a fixed command opens a grant-only account.
 func (p Plan) exemptsAnyCommand() bool {
 	return slices.ContainsFunc(p.ExemptKeys, func(k policy.ExemptKey) bool {
-		return k.Command == policy.AnyCommand && slices.Contains(p.GrantOnly, k.Account)
+		return k.AnyCommand && slices.Contains(p.GrantOnly, k.Account)
 	})
 }

@@ -30,7 +30,7 @@ var document = &policy.Document{
 	},
 }
 
-var backup = Exempt{"backup", "root", []policy.Command{"/usr/bin/rsync --server"}, nil}
+var backup = Exempt{"backup", "root", []policy.Command{"/usr/bin/rsync --server"}, nil, false}
 
 func db1(platform Platform, exempt ...Exempt) Plan {
 	p := For(platform, document, "db1", map[string]string{"tier": "db"})
@@ -95,11 +95,11 @@ func TestExemptAccountsAreChecked(t *testing.T) {
 		exempt  Exempt
 		refused bool
 	}{
-		"may run exact commands":            {Exempt{"backup", "root", []policy.Command{"/usr/bin/true"}, nil}, false},
-		"may not run ALL":                   {Exempt{"backup", "root", []policy.Command{policy.All}, nil}, true},
-		"must name at least one command":    {Exempt{"backup", "root", nil, nil}, true},
-		"may not be what a role logs in as": {Exempt{"postgres", "root", []policy.Command{"/usr/bin/true"}, nil}, true},
-		"may not be a person's own":         {Exempt{"alice", "root", []policy.Command{"/usr/bin/true"}, nil}, true},
+		"may run exact commands":            {Exempt{"backup", "root", []policy.Command{"/usr/bin/true"}, nil, false}, false},
+		"may not run ALL":                   {Exempt{"backup", "root", []policy.Command{policy.All}, nil, false}, true},
+		"must name at least one command":    {Exempt{"backup", "root", nil, nil, false}, true},
+		"may not be what a role logs in as": {Exempt{"postgres", "root", []policy.Command{"/usr/bin/true"}, nil, false}, true},
+		"may not be a person's own":         {Exempt{"alice", "root", []policy.Command{"/usr/bin/true"}, nil, false}, true},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			p := db1(Debian(), c.exempt)

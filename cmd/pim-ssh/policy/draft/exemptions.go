@@ -114,7 +114,7 @@ func (d *Draft) exemptKeyOf(a hostprivileges.Account, line hostprivileges.Key) (
 	switch {
 	case len(line.Limits) > 0:
 		err = fmt.Errorf("neither a role nor an exemption can restrict it by %s", strings.Join(line.Limits, "; "))
-	case key.Command == policy.AnyCommand:
+	case key.AnyCommand:
 		err = errors.New("it has options or does not belong to any user, and it has no forced command")
 	case err == nil && d.owners[key.Key] != nil && d.inPolicy(d.owners[key.Key].account):
 		err = fmt.Errorf("it belongs to %s, so it cannot be exempt", d.owners[key.Key].name)
