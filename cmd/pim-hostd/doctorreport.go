@@ -50,6 +50,6 @@ const configFileHint = configFile + " (after mkdir -p /etc/pim-ssh)"
 // printAccept prints the line of host.yaml that accepts a finding, if it can be accepted.
 func printAccept(w io.Writer, f finding.Finding) {
 	if f.IsAcceptable() {
-		fmt.Fprintf(w, "  or, if this is intended, add to %s: accept: [%q]\n", configFileHint, f.Name())
+		fmt.Fprintf(w, "  or, if this is intended, merge into %s: accept: [%q]\n", configFileHint, f.Name())
 	}
 }

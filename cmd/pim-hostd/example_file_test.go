@@ -36,8 +36,8 @@ func TestExampleCommentsAreValid(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(c.Exempt) != 1 || c.Exempt[0].Account != "backup" || c.Exempt[0].As != "root" ||
-		len(c.Exempt[0].Commands) != 1 || len(c.Accept) != 1 {
+	if len(c.Exempt) != 2 || c.Exempt[1].Account != "backup" || c.Exempt[1].As != "root" ||
+		len(c.Exempt[1].Commands) != 1 || len(c.Accept) != 1 {
 		t.Errorf("%+v", c)
 	}
 }

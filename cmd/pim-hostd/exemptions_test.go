@@ -13,7 +13,7 @@ func TestObserveDoesNotListWhatAPatternAllows(t *testing.T) {
 		Patterns: []policy.Pattern{"/bin/df *", "/sbin/smartctl -x /dev/*", "/bin/x sd[a-c]"}}}}}
 	for command, want := range map[string]bool{"/bin/df": true, "/bin/df -h /var": true, "/bin/dfx": false,
 		"/sbin/smartctl -x /dev/disk/1": true, "/sbin/smartctl -a /dev/sda": false, "/bin/x sdb": true, "/bin/x sdd": false} {
-		if got := f.isExempt(sudoCommand{by: "nagios", as: "root", command: command, false}); got != want {
+		if got := f.isExempt(sudoCommand{by: "nagios", as: "root", command: command}); got != want {
 			t.Errorf("%s is exempt: %t", command, got)
 		}
 	}

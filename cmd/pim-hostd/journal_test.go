@@ -35,7 +35,7 @@ pam_unix(sudo:session): session opened for user root(uid=0) by alice(uid=1001)
 	for _, key := range []statement.Key{job, alices} {
 		sshd += "Accepted publickey for root from 192.0.2.7 port 7 ssh2: ED25519 " + key.Fingerprint() + "\n"
 	}
-	keys := []hostprivileges.Key{{Key: string(alices)}, {Key: string(job), Comment: "node2\x1b", Options: []string{`from="10.*"`}}}
+	keys := []hostprivileges.Key{{Key: string(alices)}, {Key: string(job), Comment: "node2\x1b", Options: []string{`from="10.*"`, "no-pty"}}}
 	use := hostUse{countSudoCommands(sudo), countLogins(sshd), hostprivileges.Host{
 		Accounts: []hostprivileges.Account{{Name: "root", Keys: keys}, {Name: "ubuntu", UID: 1000, Keys: keys}},
 		Sudo:     []hostprivileges.SudoRule{{Who: "backup", Commands: []string{"ALL"}}, {Who: "ubuntu", Commands: []string{"ALL"}}},
@@ -57,7 +57,7 @@ and merge the rest into /etc/pim-ssh/host.yaml (after mkdir -p /etc/pim-ssh):
 exempt:
   - {account: "backup", keep_sudoers: true}  # 3 times; allows ALL COMMANDS
 exempt_keys:
-  - {account: "root", any_command: true, from: "10.*", key: "` + string(job) + `"}  # once; node2\x1b
+  - {account: "root", any_command: true, from: "10.*", key: "` + string(job) + `"}  # once; node2\x1b; UNLIKE TODAY, this allows both a terminal and port forwarding
 accept:
   - "exemption_reachable root"  # a user with a grant for root could use its exemption through the account's services or keys
 

@@ -159,7 +159,10 @@ func (p *proposal) addLogins() {
 	}
 }
 
-var tunnelOption = regexp.MustCompile(`(?i)^(permitopen|permitlisten|port-forwarding|tunnel)`)
+var (
+	tunnelOption      = regexp.MustCompile(`(?i)^(permitopen|permitlisten|port-forwarding|tunnel)`)
+	restrictingOption = regexp.MustCompile(`(?i)^(restrict|no-pty|no-port-forwarding)$`)
+)
 
 // addKey returns an error if the login cannot be exempt.
 func (p *proposal) addKey(l login) error {
@@ -184,7 +187,11 @@ func (p *proposal) addKey(l login) error {
 	}
 
 	fields := fmt.Sprintf("command: %q", key.Command)
+	comment := shortComment(cmp.Or(lines[i].Comment, key.Key.Fingerprint()))
 	if key.AnyCommand {
+		if slices.ContainsFunc(lines[i].Options, restrictingOption.MatchString) {
+			comment += "; UNLIKE TODAY, this allows both a terminal and port forwarding"
+		}
 		if !p.isService(l.account) {
 			return errors.New("users run sudo from this account, so a job's key needs a fixed command")
 		}
@@ -195,7 +202,7 @@ func (p *proposal) addKey(l login) error {
 		fields += fmt.Sprintf(", from: %q", key.From)
 	}
 	p.keys = append(p.keys, fmt.Sprintf("- {account: %q, %s, key: %q}  # %s; %s", l.account, fields, key.Key,
-		countText(p.logins[l]), shortComment(cmp.Or(lines[i].Comment, key.Key.Fingerprint()))))
+		countText(p.logins[l]), comment))
 	return nil
 }
 

@@ -50,7 +50,8 @@ var tasks = []task{
 	{in: "alice", line: `sudo -iu erin pwd`},
 	{in: "alice", line: `sudo A=1 printenv A`},
 	{in: "alice", line: `A=1 sudo --preserve-env=A -u deploy printenv A`},
-	{in: "alice", line: `sudo -v && sudo -k && sudo -l /usr/bin/id`},
+	{in: "alice", line: `sudo -v`, differs: onlyWithSudoRS},
+	{in: "alice", line: `sudo -k && sudo -l /usr/bin/id`},
 	{in: "alice", line: `echo line | sudo tee /root/note && sudo sh -c 'exit 7' || echo $?`},
 	{in: "alice", line: `sudo su - postgres -c 'id -un'`},
 	{in: "alice", line: `sudo visudo -c >/dev/null`},
@@ -138,7 +139,7 @@ var tasks = []task{
 	{in: onDesk, line: `ansible all -i $H, -b -m cron -a 'name=x user=postgres special_time=daily job=true' >/dev/null`, differs: "Ansible's `cron`"},
 }
 
-// onlyWithSudoRS is the one difference that classic sudo does not have.
+// onlyWithSudoRS marks the differences that classic sudo does not have.
 const onlyWithSudoRS = "`sudoedit`"
 
 // repair is a task that leaves a daemon.

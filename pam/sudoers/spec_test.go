@@ -47,7 +47,7 @@ func TestWhatARuleOfTheHostDoes(t *testing.T) {
 			t.Errorf("%s: %+v", rules[i].line, got)
 		}
 	}
-	if got := file.Specs[1].UserNames(); got != "ALL,0,alice" {
+	if got := file.Specs[1].UserNames(); got != "ALL,0,admin" {
 		t.Errorf("users: %s", got)
 	}
 }

@@ -95,7 +95,7 @@ func (p Plan) checkExemptAccount(account statement.Account) []finding.Finding {
 		return nil
 	case !p.Accepts(risk):
 		return refusedExemption(account, "is given by a role on this host, whose holders could reach the exemption",
-			"to accept that, add to host.yaml: accept: ["+risk.Name()+"]")
+			"to accept that, merge into host.yaml: accept: ["+risk.Name()+"]")
 	}
 	return []finding.Finding{risk}
 }
