@@ -184,7 +184,8 @@ func compareSudo(account statement.Account, rules []sudoers.Rule, want model.Gra
 	for _, as := range []statement.Account{"root", "postgres", "deploy"} {
 		for _, command := range commands {
 			runs := slices.ContainsFunc(rules, func(r sudoers.Rule) bool {
-				return r.Account == account && r.As == as && (r.Command == command || r.Command == policy.All)
+				isFullRoot := r.As == "root" && r.Command == policy.All // sudoers gets it as (ALL:ALL)
+				return r.Account == account && (r.As == as || isFullRoot) && (r.Command == command || r.Command == policy.All)
 			})
 			use := model.Use{Sudo: true, Account: string(account), As: string(as), Command: string(command)}
 			if runs != (want.Allows(use) == model.OK) {
