@@ -4,9 +4,11 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -31,16 +33,26 @@ var (
 	hasNotifyKey    = regexp.MustCompile(`(?m)^["']?notify["']? *:`)
 )
 
-// addNotify is the command add-notify.
-func addNotify(ctx context.Context, args []string) error {
-	name, url := args[0], args[1]
+func addNotifyCommand(flags *flag.FlagSet) program.Action {
+	mentions := map[string]string{}
+	flags.Func("mention", "mention users in Slack or Mattermost, as a comma-separated list of `USER=ID`", func(list string) error {
+		for pair := range strings.SplitSeq(list, ",") {
+			user, id, _ := strings.Cut(pair, "=") // an empty ID is refused later
+			mentions[user] = id
+		}
+		return nil
+	})
+	return func(ctx context.Context, args []string) error { return addNotify(ctx, args[0], args[1], mentions) }
+}
+
+func addNotify(ctx context.Context, name, url string, mentions map[string]string) error {
 	if !destinationName.MatchString(name) {
 		return program.Usagef("invalid name %.40q: use lower-case letters, digits and hyphens, as in approvers", name)
 	}
 	if url == "-" {
 		url, _ = bufio.NewReader(io.LimitReader(os.Stdin, maxURL)).ReadString('\n') // an empty URL is refused below
 	}
-	if err := writeDestination(configFile, dropInDir, name, strings.TrimSpace(url)); err != nil {
+	if err := writeDestination(configFile, dropInDir, name, strings.TrimSpace(url), mentions); err != nil {
 		return err
 	}
 	for _, command := range [][]string{{"daemon-reload"}, {"try-restart", "pim-brokerd"}} {
@@ -56,18 +68,19 @@ func addNotify(ctx context.Context, args []string) error {
 
 // writeDestination saves a URL as a systemd credential, and lists it in broker.yaml. It writes each file before the one
 // that refers to it, so the broker can start at any point. Repeating it replaces only the URL.
-func writeDestination(settingsFile, dropIns, name, url string) error {
+func writeDestination(settingsFile, dropIns, name, url string, mentions map[string]string) error {
 	credential := "notify-" + name
 	if url == "" {
 		return program.Usagef("the URL is empty")
 	}
-	if checked, _ := notify.Check([]notify.Address{{Endpoint: notify.Endpoint{Name: name, URL: url}}}, nil, ""); checked[0].Err != nil {
+	address := notify.Address{Endpoint: notify.Endpoint{Name: name, URL: url}, Mentions: mentions}
+	if checked, _ := notify.Check([]notify.Address{address}, nil, ""); checked[0].Err != nil {
 		return fmt.Errorf("nothing was changed: %w; for other kinds of destination, see broker.yaml(5)", checked[0].Err)
 	}
 	if target, err := filepath.EvalSymlinks(settingsFile); err == nil {
 		settingsFile = target
 	}
-	settings, err := withDestination(settingsFile, name, credential, notify.IsPager(url))
+	settings, err := withDestination(settingsFile, credential, address)
 	if err != nil {
 		return err
 	}
@@ -90,7 +103,8 @@ func writeDestination(settingsFile, dropIns, name, url string) error {
 }
 
 // withDestination returns the text of broker.yaml with one more destination. Its comments and layout stay.
-func withDestination(path, name, credential string, isPager bool) ([]byte, error) {
+func withDestination(path, credential string, address notify.Address) ([]byte, error) {
+	name := address.Name
 	text, err := bounded.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -101,16 +115,26 @@ func withDestination(path, name, credential string, isPager bool) ([]byte, error
 	}
 	at := slices.IndexFunc(c.Notify, func(a notify.Address) bool { return a.Name == name })
 	if at >= 0 && c.Notify[at].URLCredential == credential {
+		if len(address.Mentions) > 0 && !maps.Equal(address.Mentions, c.Notify[at].Mentions) {
+			return nil, fmt.Errorf("%s already exists: change its mentions in %s, and restart pim-brokerd", name, path)
+		}
 		return text, nil
 	}
 	if at >= 0 || slices.ContainsFunc(c.Feed, func(f notify.Feed) bool { return f.Name == name }) {
 		return nil, fmt.Errorf("%s already has another destination named %s; choose another name", path, name)
 	}
-	filter := ""
-	if isPager {
-		filter = ", events: [alerts], severity: critical"
+	options := ""
+	if notify.IsPager(address.URL) {
+		options = ", events: [alerts], severity: critical"
 	}
-	item := fmt.Sprintf("{name: %s, url_credential: %s%s}", policyfile.Word(name), credential, filter)
+	var pairs []string
+	for _, user := range slices.Sorted(maps.Keys(address.Mentions)) {
+		pairs = append(pairs, policyfile.Word(user)+": "+policyfile.Word(address.Mentions[user]))
+	}
+	if len(pairs) > 0 {
+		options = ", mentions: {" + strings.Join(pairs, ", ") + "}"
+	}
+	item := fmt.Sprintf("{name: %s, url_credential: %s%s}", policyfile.Word(name), credential, options)
 	if hasNotifyKey.Match(text) {
 		editor := policyfile.NewEditor(path, text)
 		editor.Append(item, "notify")

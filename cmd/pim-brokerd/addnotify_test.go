@@ -23,7 +23,7 @@ func TestAddingADestinationKeepsBrokerYAMLAndHidesTheURL(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range 2 {
-			if err := writeDestination(settings, dir, "chat", chatURL); err != nil {
+			if err := writeDestination(settings, dir, "chat", chatURL, nil); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -54,7 +54,7 @@ func TestARefusedDestinationChangesNothing(t *testing.T) {
 		if err := os.WriteFile(settings, []byte(c.settings), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		err := writeDestination(settings, dir, "chat", c.url)
+		err := writeDestination(settings, dir, "chat", c.url, nil)
 		files, _ := os.ReadDir(dir)
 		if after, _ := os.ReadFile(settings); err == nil || strings.Contains(err.Error(), "/secret") || len(files) != 1 ||
 			string(after) != c.settings {
@@ -69,7 +69,7 @@ func TestANewPagerGetsOnlyCriticalAlerts(t *testing.T) {
 	for _, url := range []string{key, "pagerduty://pager.invalid/" + key, "opsgenie://pager.invalid/" + key} {
 		dir := t.TempDir()
 		settings := filepath.Join(dir, "broker.yaml")
-		if err := writeDestination(settings, dir, "pager", url); err != nil {
+		if err := writeDestination(settings, dir, "pager", url, nil); err != nil {
 			t.Fatal(err)
 		}
 		if got, _ := os.ReadFile(settings); !strings.Contains(string(got), "events: [alerts], severity: critical}") {

@@ -45,6 +45,7 @@ func (e Endpoint) usesCredentials() bool {
 // checkWithoutSecrets checks the filter and the schedule, with a valid URL standing in for the real one.
 func (a Address) checkWithoutSecrets() error {
 	a.Endpoint = Endpoint{URL: "generic://stand-in.invalid", CA: a.CA, ServerCert: a.ServerCert}
+	a.Mentions = nil // their syntax depends on the URL
 	_, err := a.route("")
 	return err
 }

@@ -37,6 +37,8 @@ type Address struct {
 	Quiet    string   `yaml:"quiet"`
 	GiveUp   string   `yaml:"give_up"`
 	Issuer   string   `yaml:"issuer"` // of a directory: {person} then stands for its people
+
+	Mentions map[string]string `yaml:"mentions"` // each user's ID at the chat service
 }
 
 // sender delivers messages for one recipient.
@@ -113,6 +115,9 @@ func (a Address) route(dir credentials) (r route, err error) {
 	}
 	r.giveUp += r.longestHold()
 	address, r.batch = withService(address, a.SigningKey != ""), 1
+	if r.mentions, err = mentionsAt(address, a.Mentions); err != nil {
+		return r, err
+	}
 	switch {
 	case isHTTP(address) && a.SigningKey == "":
 		return r, errors.New("this is not the webhook URL of a known service: check https:// and the host, or prefix " +

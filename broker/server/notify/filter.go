@@ -43,6 +43,7 @@ type filter struct {
 	topics    []string
 	severity  policy.Severity
 	roles     []string // none: no row is left out for its role
+	mentions  map[statement.Person]string
 	perPerson bool
 	issuer    string // with perPerson: the address is for the people of this directory, and not for listed ones
 }
@@ -73,6 +74,7 @@ type message struct {
 	deployment string // the start of its id: deployments may share a receiver
 
 	circumstances
+	mentions   string
 	toAsker    bool
 	link       string
 	webCommand string // opens a request that waits for approval
@@ -98,6 +100,7 @@ func (f filter) messages(doc *policy.Document, m message) []message {
 		m.Next = "pim-ssh show " + string(m.Request)
 	}
 	if !f.perPerson {
+		m.mentions = f.mentionsIn(m, mayDecide(doc, m, approvers))
 		return []message{m}
 	}
 	var people []statement.Person

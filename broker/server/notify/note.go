@@ -13,6 +13,7 @@ import (
 // note is a message in words, for no service in particular. Each sender escapes and cuts it as its service needs.
 type note struct {
 	preview  string // who wants what, in one line. It has names, and no text that a person or a host wrote.
+	mentions string // in the service's markup; it comes only from broker.yaml, and is the one part that is not escaped
 	lines    []line
 	link     string // to our page, or ""
 	severity policy.Severity
@@ -61,6 +62,9 @@ func (k markup) write(notes []note, most int) (title, body string) {
 	for _, n := range notes {
 		if len(notes) > 1 {
 			lines = append(lines, "", k.words(printable(n.preview, most)))
+		}
+		if n.mentions != "" {
+			lines = append(lines, n.mentions)
 		}
 		for _, l := range n.lines {
 			if l.text != "" && l.ours {

@@ -28,7 +28,7 @@ func notesOf(batch []message) []note {
 }
 
 func (m message) note() note {
-	n := note{preview: m.title(), link: m.link, severity: m.Severity, id: m.ID, at: m.At}
+	n := note{preview: m.title(), mentions: m.mentions, link: m.link, severity: m.Severity, id: m.ID, at: m.At}
 	if m.Kind != "RequestFiled" && m.Kind != kindFallback {
 		n.lines = append(n.lines, line{text: m.Sentence()})
 	}
