@@ -56,9 +56,16 @@ func (a Alert) Summary() summary.Event {
 	return row
 }
 
-// Involves reports whether the alert is about a person or their action. Then they cannot acknowledge it.
+// Involves reports whether the alert is about a person or their action.
 func (a Alert) Involves(person statement.Person) bool {
 	return a.Person == person || slices.Contains(a.Actors, person)
+}
+
+// NeedsOther reports whether a person must leave the alert to another operator or auditor. An admin who blocks or
+// approves the only other one must leave it to them.
+func (a Alert) NeedsOther(doc *policy.Document, person statement.Person) bool {
+	involved := append([]statement.Person{person}, a.Actors...)
+	return a.Involves(person) && doc.HasOtherAdmin(involved, statement.Operator, statement.Auditor)
 }
 
 // After returns the alerts after an id, the oldest first. The caller must not keep the slice.
@@ -163,8 +170,14 @@ func (d *Detector) duration(rule policy.AlertRule) statement.Seconds {
 func (d *Detector) acknowledge(body statement.Acknowledgement) {
 	for _, id := range body.Alerts {
 		a := d.find(id)
-		if a == nil || a.Involves(body.Person) || a.AcknowledgedBy != "" {
+		if a == nil || a.AcknowledgedBy != "" || a.NeedsOther(d.doc, body.Person) {
 			continue
+		}
+		if a.Involves(body.Person) {
+			if body.Own {
+				a.AcknowledgedBy = body.Person
+			}
+			continue // a thief of the key must not make their own network usual
 		}
 		a.AcknowledgedBy = body.Person
 		switch a.Rule {

@@ -11,10 +11,17 @@ import (
 type term struct {
 	Began   statement.Time `json:",omitzero"`
 	Warned  bool           `json:",omitzero"` // that it will expire
+	Urgent  bool           `json:",omitzero"` // the warning was repeated as critical
 	Expired bool           `json:",omitzero"` // that alert was raised too
 }
 
-// checkExpiry raises one alert before the policy expires, and one when it has.
+// From these rules on, the alerts are critical in the policy's last week, because pagers get only critical ones.
+const (
+	rulesPagingForExpiry = 9
+	urgentNotice         = 7 * statement.Day
+)
+
+// checkExpiry raises an alert before the policy expires, in its last week, and when it has expired.
 func (d *Detector) checkExpiry() {
 	if !d.isQuiet() {
 		return // the hosts' findings raise these alerts
@@ -24,12 +31,19 @@ func (d *Detector) checkExpiry() {
 		notice = length / 2 // or each renewal would raise the alert
 	}
 	about := Alert{Next: "a steward must run: pim-ssh policy renew"}
+	isUrgent := d.Rules >= rulesPagingForExpiry && d.doc.Alerts[policy.PolicyExpiry].Severity == "" &&
+		d.Now.Add(min(notice, urgentNotice)) >= expires
+	if isUrgent {
+		about.Severity = policy.Critical
+	}
 	switch {
-	case d.Now >= expires && !d.Term.Expired:
+	case d.Term.Expired:
+	case d.Now >= expires:
 		d.Term.Warned, d.Term.Expired = true, true
 		d.raise(policy.PolicyExpiry, about, "the policy expired at %s, so hosts refuse all grants", expires)
-	case d.Now.Add(notice) >= expires && !d.Term.Warned:
+	case d.Now.Add(notice) >= expires && !d.Term.Warned, isUrgent && !d.Term.Urgent:
 		d.Term.Warned = true
+		d.Term.Urgent = isUrgent
 		d.raise(policy.PolicyExpiry, about, "the policy expires at %s; after that, hosts refuse all grants", expires)
 	}
 }

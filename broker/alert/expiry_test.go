@@ -66,7 +66,28 @@ func TestExpiryIsAnnouncedAfterAClockWasAhead(t *testing.T) {
 	r.Now -= 365 * day
 	r.Add(&event.EpochBegun{Epoch: 1, Person: "dave", Rules: event.Rules})
 	r.Now += 29 * day
-	if a := r.wantAlerts(t, policy.PolicyExpiry, 3); !a[0].Routine || !a[1].Routine || a[2].Routine {
+	if a := r.wantAlerts(t, policy.PolicyExpiry, 4); !a[0].Routine || !a[1].Routine || a[2].Routine {
 		t.Errorf("%+v", a)
+	}
+}
+
+func TestExpiryIsCriticalInTheLastWeek(t *testing.T) {
+	for configured, want := range map[policy.Severity][]policy.Severity{
+		"":          {policy.Warning, policy.Critical, policy.Critical},
+		policy.Info: {policy.Info, policy.Info},
+	} {
+		r := newRecord(t, func(doc *policy.Document) {
+			currentVersion(doc)
+			doc.Alerts = map[policy.AlertRule]policy.AlertSetting{policy.PolicyExpiry: {Severity: configured, Threshold: 14 * day}}
+		})
+		r.Events[0].(*event.PolicyAdopted).Rules = rulesPagingForExpiry
+		r.Now += 23*day - hour
+		r.wantAlerts(t, policy.PolicyExpiry, 1)
+		r.Now += 8 * day
+		for i, a := range r.wantAlerts(t, policy.PolicyExpiry, len(want)) {
+			if a.Severity != want[i] {
+				t.Errorf("alert %d is %s, want %s", i, a.Severity, want[i])
+			}
+		}
 	}
 }

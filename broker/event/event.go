@@ -235,7 +235,8 @@ type GrantStarted struct {
 type GrantReviewed struct {
 	Header `json:",embed"`
 	Grant  broker.GrantID   `json:"grant"`
-	Person statement.Person `json:"person"` // the reviewer
+	Person statement.Person `json:"person"`       // the reviewer
+	Own    bool             `json:"own,omitzero"` // the reviewer held the grant
 	Proof  statement.Proof  `json:"proof"`
 }
 
@@ -246,6 +247,7 @@ type EntryReviewed struct {
 	Session string             `json:"session"`         // the host's name for it
 	Report  statement.Hash     `json:"report,omitzero"` // of the entry, if the review has a span
 	Person  statement.Person   `json:"person"`          // the reviewer
+	Own     bool               `json:"own,omitzero"`    // the reviewer is one of the custodians
 	Proof   statement.Proof    `json:"proof"`
 }
 

@@ -10,9 +10,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// longestEntry is how long an entry can last. After that it can be reviewed even without a report of its end: a host
+// LongestEntry is how long an entry can last. After that it can be reviewed even without a report of its end: a host
 // that died sends none.
-func longestEntry(doc *policy.Document) statement.Seconds {
+func LongestEntry(doc *policy.Document) statement.Seconds {
 	const atConsole = statement.Day
 	if doc.Breakglass == nil {
 		return atConsole
@@ -55,14 +55,14 @@ func (t *transition) reviewEntry(b statement.Review, p statement.Proof) error {
 	}
 	for _, e := range entries {
 		switch {
-		case !MayReviewEntry(doc, e, b.Person):
+		case !MayReviewEntry(doc, e, b.Person), t.rules < rulesAllowingOwnReviews && e.isBy(b.Person):
 			return cmp.Or(e.CheckNotCustodian(doc, b.Person), error(broker.Refuse(broker.Denied, "review-own")))
-		case e.Left == 0 && t.now < e.At.Add(longestEntry(doc)):
+		case e.Left == 0 && t.now < e.At.Add(LongestEntry(doc)):
 			return broker.Refuse(broker.Conflict, "entry-open", e.Session, e.Host)
 		}
 	}
 	for _, e := range entries {
-		reviewed := &event.EntryReviewed{Host: e.Host, Session: e.Session, Person: b.Person, Proof: p}
+		reviewed := &event.EntryReviewed{Host: e.Host, Session: e.Session, Person: b.Person, Own: e.isBy(b.Person), Proof: p}
 		if b.Span != nil {
 			reviewed.Report = e.Report
 		}
@@ -165,15 +165,24 @@ type Entry struct {
 // MaxEntries is how many entries of one host are kept apart, because each stays until somebody has reviewed it.
 const MaxEntries = 100
 
-// MayReviewEntry reports whether a person may review an entry: operators and auditors may, except for the custodians
-// who entered.
+// MayReviewEntry reports whether a person may review an entry: operators and auditors may, but not a custodian who
+// entered if somebody else could.
 func MayReviewEntry(doc *policy.Document, e Entry, person statement.Person) bool {
-	return (doc.Auditor(person) || doc.Operator(person)) && e.CheckNotCustodian(doc, person) == nil
+	var entered []statement.Person
+	for _, custodian := range e.Custodians {
+		entered = append(entered, statement.Person(custodian))
+	}
+	isOnlyReviewer := e.isBy(person) && !doc.HasOtherAdmin(entered, statement.Operator, statement.Auditor)
+	return (doc.Auditor(person) || doc.Operator(person)) && (isOnlyReviewer || e.CheckNotCustodian(doc, person) == nil)
+}
+
+func (e Entry) isBy(person statement.Person) bool {
+	return slices.Contains(e.Custodians, string(person))
 }
 
 // CheckNotCustodian refuses a reviewer who may be one of the custodians who entered.
 func (e Entry) CheckNotCustodian(doc *policy.Document, reviewer statement.Person) error {
-	if slices.Contains(e.Custodians, string(reviewer)) {
+	if e.isBy(reviewer) {
 		return broker.Refuse(broker.Denied, "review-own")
 	}
 	for _, custodian := range e.Custodians {

@@ -124,6 +124,9 @@ func (t *transition) decideStatement(c Command) (Outcome, error) {
 	if (t.rules < 6 && needsRules6(o.Body)) || (t.rules < 7 && needsRules7(o.Body)) || (t.rules < 8 && needsRules8(o.Body)) {
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
 	}
+	if a, is := o.Body.(statement.Acknowledgement); is && a.Own && t.rules < rulesAllowingOwnReviews {
+		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
+	}
 	if out, err, seen := t.state.outcomeBefore(o); seen {
 		return out, err
 	}

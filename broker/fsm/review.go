@@ -11,6 +11,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
+// rulesAllowingOwnReviews are the first rules under which the only admin may close their own alerts and reviews.
+const rulesAllowingOwnReviews = 9
+
 // review is a grant that waits for a review. It outlasts the request, which knows who held it.
 type review struct {
 	broker.Review `json:",embed"`
@@ -20,6 +23,9 @@ type review struct {
 func (r review) holder() Signer { return Signer{r.Person, r.SignIn} }
 
 func (r review) allows(doc *policy.Document, reviewer Signer) bool {
+	if reviewer.Owns(r.holder()) {
+		return isOnlyReviewer(doc.As(reviewer.SignIn), r.Review, reviewer.Person)
+	}
 	return !reviewer.mayBe(r.holder()) && !r.mayBeHeldBy(doc, reviewer.Person) &&
 		MayReview(doc.As(reviewer.SignIn), r.Review, reviewer.Person)
 }
@@ -94,6 +100,10 @@ func (s *State) openReviews(who Signer, ofAlerts bool) (open int) {
 func (t *transition) reviewGrant(b statement.Review, p statement.Proof) error {
 	r, open := t.state.reviews[broker.GrantID(b.Grant)]
 	if open && t.signer.Owns(r.holder()) {
+		if t.rules >= rulesAllowingOwnReviews && r.allows(t.chain.Current(), t.signer) {
+			t.addEvent(&event.GrantReviewed{Grant: r.Grant, Person: b.Person, Own: true, Proof: p})
+			return nil
+		}
 		return broker.Refuse(broker.Denied, "review-own")
 	}
 	if doc := t.chain.Current(); open && r.mayBeHeldBy(doc, b.Person) && isReviewer(doc, r.Review, b.Person) {
@@ -152,15 +162,29 @@ func (t *transition) reviewEligibility(a statement.Attestation, p statement.Proo
 	return nil
 }
 
-// MayReview reports whether a person may review an emergency grant: auditors and the role's approvers may, except for
-// their own. Only auditors review an alert about the approval. The document is As the person's sign-in.
+// MayReview reports whether a person may review an emergency grant: auditors and the role's approvers may, but not their
+// own if somebody else could. The document is As the person's sign-in.
 func MayReview(doc *policy.Document, r broker.Review, person statement.Person) bool {
-	return isReviewer(doc, r, person) && !doc.MayBeSameUser(person, r.Person)
+	if doc.MayBeSameUser(person, r.Person) {
+		return isOnlyReviewer(doc, r, person)
+	}
+	return isReviewer(doc, r, person)
+}
+
+// isAboutApproval reports whether the review examines the approvers too. Then only auditors may give it.
+func isAboutApproval(r broker.Review) bool {
+	return r.Alert == policy.FastApproval || r.Alert == policy.SamePair
 }
 
 func isReviewer(doc *policy.Document, r broker.Review, person statement.Person) bool {
-	ofApproval := r.Alert == policy.FastApproval || r.Alert == policy.SamePair
-	return doc.Auditor(person) || !ofApproval && doc.Decides(person, r.Role, policy.MaxWindow)
+	return doc.Auditor(person) || !isAboutApproval(r) && doc.Decides(person, r.Role, policy.MaxWindow)
+}
+
+// isOnlyReviewer reports whether the person is an auditor who held the grant, and nobody else could review it.
+func isOnlyReviewer(doc *policy.Document, r broker.Review, person statement.Person) bool {
+	holder := []statement.Person{r.Person}
+	hasOtherApprover := !isAboutApproval(r) && doc.NamesOther(holder, doc.Roles[r.Role].ApproverNames())
+	return person == r.Person && doc.Auditor(person) && !hasOtherApprover && !doc.HasOtherAdmin(holder, statement.Auditor)
 }
 
 // EligibleUntil returns when the last of a person's eligibilities for a role ends; zero when one does not end, or when

@@ -255,9 +255,12 @@ func checkReviewable(state *fsm.State, body statement.Body, signer fsm.Signer, n
 		return nil
 	}
 	r, held := state.Request(broker.GrantID(review.Grant).Stem().Request())
-	if !held || r.Grant == nil || !live(*r.Grant, now) ||
-		!fsm.MayReview(state.ChainFor(signer, now).Current(), broker.Review{Person: r.Body.Person, Role: r.Body.Role},
-			signer.Person) {
+	if !held || r.Grant == nil || !live(*r.Grant, now) {
+		return nil
+	}
+	doc := state.ChainFor(signer, now).Current()
+	usual := broker.Review{Person: r.Body.Person, Role: r.Body.Role}
+	if !fsm.MayReview(doc, usual, signer.Person) && !state.MayReview(doc, r.Grant.ID, signer) {
 		return nil
 	}
 	return broker.Refusef(broker.Conflict, "wait until it ends, or end it now: pim-ssh revoke "+review.Grant,

@@ -39,6 +39,7 @@ const MaxListed = 500
 type Acknowledgement struct {
 	Head   `json:",embed"`
 	Alerts []AlertID `json:"alerts"`
+	Own    bool      `json:"own,omitzero"` // they are about the signer; without this, such alerts stay open
 	Reason string    `json:"reason"`
 }
 

@@ -116,10 +116,10 @@ func describe(ev event.Event, row *Event) (what string) {
 		return "revoked"
 	case *event.GrantReviewed:
 		row.Why = Body[statement.Review](e.Proof).Reason
-		return "reviewed"
+		return "reviewed" + ownNote(e.Own)
 	case *event.EntryReviewed:
 		row.Why = Body[statement.Review](e.Proof).Reason
-		return "reviewed " + EntryID(e.Session, e.Host)
+		return "reviewed " + EntryID(e.Session, e.Host) + ownNote(e.Own)
 	case *event.GrantStarted:
 		return "started"
 	case *event.RenewalAsked:
@@ -143,7 +143,7 @@ func describe(ev event.Event, row *Event) (what string) {
 	case *event.AlertsAcknowledged:
 		a := Body[statement.Acknowledgement](e.Proof)
 		row.Why = a.Reason
-		return "acknowledges " + strings.Trim(fmt.Sprint(a.Alerts), "[]")
+		return "acknowledges" + ownNote(a.Own) + " " + strings.Trim(fmt.Sprint(a.Alerts), "[]")
 	case *event.EligibilityReviewed:
 		a := Body[statement.Attestation](e.Proof)
 		row.Role = a.Role
@@ -355,4 +355,12 @@ func KeysText(keys []statement.Key) string {
 		return "the SSH host key " + all[0]
 	}
 	return "the SSH host keys " + strings.Join(all, ", ")
+}
+
+// ownNote marks a review or an acknowledgement that no second person has given.
+func ownNote(isOwn bool) string {
+	if isOwn {
+		return " (their own)"
+	}
+	return ""
 }

@@ -62,7 +62,7 @@ func (c *Checker) Check(ev event.Event, about Subject) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(asSigned(matches(ev, body)), c.checkOnce([2]statement.Hash{p.Hash(), session}))
+	return cmp.Or(asSigned(matches(ev, body) && !about.hidesOwnReview(ev)), c.checkOnce([2]statement.Hash{p.Hash(), session}))
 }
 
 // open verifies that the user whom a message names signed it, and was allowed to.
@@ -94,14 +94,31 @@ func (s Subject) allows(doc *policy.Document, by fsm.Signer, body statement.Body
 		return isHolder
 	case statement.Review:
 		if b.Entry.IsZero() {
-			return fsm.MayReview(doc, broker.Review{Person: s.Holder.Person, Role: s.Role}, by.Person)
+			// Only a replay knows which alert demanded the review, and that decides whether approvers could have given it.
+			usual := broker.Review{Person: s.Holder.Person, Role: s.Role}
+			forAuditors := broker.Review{Person: s.Holder.Person, Role: s.Role, Alert: policy.FastApproval}
+			return fsm.MayReview(doc, usual, by.Person) || len(doc.Roles[s.Role].OnAlert) > 0 && fsm.MayReview(doc, forAuditors, by.Person)
 		}
-		isReviewer := func(custodian statement.Person) bool { return doc.MayBeSameUser(by.Person, custodian) }
-		return fsm.MayReviewEntry(doc, fsm.Entry{}, by.Person) && !slices.ContainsFunc(s.Custodians, isReviewer)
+		var entry fsm.Entry
+		for _, custodian := range s.Custodians {
+			entry.Custodians = append(entry.Custodians, string(custodian))
+		}
+		return fsm.MayReviewEntry(doc, entry, by.Person)
 	case statement.Attestation:
 		return doc.ReviewsEligibility(by.Person, b.Role)
 	}
 	return true
+}
+
+// hidesOwnReview reports whether a user reviewed their own access in an event that does not say so.
+func (s Subject) hidesOwnReview(ev event.Event) bool {
+	switch e := ev.(type) {
+	case *event.GrantReviewed:
+		return !e.Own && e.Person == s.Holder.Person
+	case *event.EntryReviewed:
+		return !e.Own && slices.Contains(s.Custodians, e.Person)
+	}
+	return false
 }
 
 // matches compares the fields that brokers wrote with the signed message.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
@@ -42,7 +43,7 @@ func Command(env *cli.Env) *cobra.Command {
 	_ = cmd.RegisterFlagCompletionFunc("severity", cobra.FixedCompletions([]string{"info", "warning", "critical"},
 		cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 	ack := &cobra.Command{
-		Use:   "ack ID|RULE…",
+		Use:   "ack ID|RULE|all…",
 		Short: "acknowledge alerts by ID, or all open alerts of a rule",
 		Example: `  pim-ssh alerts ack a-4711.1 --why "she is on call this week"
   # All open alerts of one rule
@@ -135,14 +136,15 @@ func (c connection) acknowledge(ctx context.Context, names []string, why string)
 	if err != nil {
 		return err
 	}
-	ids, own, err := c.alertsNamed(open, names)
+	allowed, own, err := c.alertsNamed(open, names)
 	if err != nil {
 		return err
 	}
-	if len(ids) == 0 {
+	if len(allowed) == 0 {
 		return cli.Denied("ask another operator or auditor", "%s", aboutYou(own))
 	}
-	if err := Acknowledge(ctx, c.Connection, ids, why); err != nil {
+	ids, err := Acknowledge(ctx, c.Connection, allowed, why)
+	if err != nil {
 		return err
 	}
 	if len(own) > 0 {
@@ -151,7 +153,7 @@ func (c connection) acknowledge(ctx context.Context, names []string, why string)
 	if c.JSON() {
 		return c.Term.JSON(map[string]any{"acknowledged": ids})
 	}
-	for _, a := range open { // a notification does not name the hosts that were added to its alert later
+	for _, a := range allowed { // a notification does not name the hosts that were added to its alert later
 		if slices.Contains(ids, a.ID) {
 			c.Term.Info("%s  %s", a.ID, a.Text)
 		}
@@ -160,23 +162,41 @@ func (c connection) acknowledge(ctx context.Context, names []string, why string)
 	return nil
 }
 
-// Acknowledge signs that the person has looked into alerts. It sorts the ids.
-func Acknowledge(ctx context.Context, c *cli.Connection, ids []statement.AlertID, why string) error {
-	slices.SortFunc(ids, statement.AlertID.Compare)
-	for some := range slices.Chunk(ids, statement.MaxListed) {
-		head, err := c.Head(statement.KindAcknowledgement, client.FilingLife)
-		if err != nil {
-			return err
+// Acknowledge signs that the user has looked into alerts, and returns those that the brokers accepted. Alerts about the
+// user get a message of their own, which says so.
+func Acknowledge(ctx context.Context, c *cli.Connection, alerts []alert.Alert, why string) (done []statement.AlertID, _ error) {
+	for _, own := range []bool{false, true} {
+		var ids []statement.AlertID
+		for _, a := range alerts {
+			if a.Involves(c.Person()) == own {
+				ids = append(ids, a.ID)
+			}
 		}
-		if _, err := c.Submit(ctx, statement.Acknowledgement{Head: head, Alerts: some, Reason: why}); err != nil {
-			return err
+		slices.SortFunc(ids, statement.AlertID.Compare)
+		for some := range slices.Chunk(ids, statement.MaxListed) {
+			head, err := c.Head(statement.KindAcknowledgement, client.FilingLife)
+			if err != nil {
+				return nil, err
+			}
+			_, err = c.Submit(ctx, statement.Acknowledgement{Head: head, Alerts: some, Own: own, Reason: why})
+			if own && broker.KindOf(err) == broker.Invalid { // as the brokers answer before rules 9
+				err = cli.Denied("pim-ssh cluster rules", "%s, which needs rules version 9: %v", aboutYou(some), err)
+				if len(done) > 0 {
+					c.Term.Warn("not acknowledged: %s", err)
+					return done, nil
+				}
+			}
+			if err != nil {
+				return nil, err
+			}
+			done = append(done, some...)
 		}
 	}
-	return nil
+	return done, nil
 }
 
-// alertsNamed returns the alerts with one of these ids or rules. Those about the person are own.
-func (c connection) alertsNamed(open []alert.Alert, names []string) (others, own []statement.AlertID, err error) {
+// alertsNamed returns the alerts with one of these ids or rules. own are those that somebody else must acknowledge.
+func (c connection) alertsNamed(open []alert.Alert, names []string) (allowed []alert.Alert, own []statement.AlertID, err error) {
 	for _, name := range names {
 		if !slices.ContainsFunc(open, func(a alert.Alert) bool { return isNamed(a, name) }) {
 			return nil, nil, cli.Missing("pim-ssh alerts", "no open alert has the id or rule %s", name)
@@ -185,18 +205,18 @@ func (c connection) alertsNamed(open []alert.Alert, names []string) (others, own
 	for _, a := range open {
 		switch {
 		case !slices.ContainsFunc(names, func(name string) bool { return isNamed(a, name) }):
-		case a.Involves(c.Person()):
+		case a.NeedsOther(c.Policy(), c.Person()):
 			own = append(own, a.ID)
 		default:
-			others = append(others, a.ID)
+			allowed = append(allowed, a)
 		}
 	}
-	return others, own, nil
+	return allowed, own, nil
 }
 
 func isNamed(a alert.Alert, idOrRule string) bool {
 	id, _, _ := strings.Cut(idOrRule, "@") // messages add the epoch
-	return a.ID.String() == id || string(a.Rule) == idOrRule
+	return a.ID.String() == id || string(a.Rule) == idOrRule || idOrRule == "all"
 }
 
 // aboutYou names alerts that the person cannot acknowledge.

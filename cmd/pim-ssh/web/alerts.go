@@ -51,7 +51,7 @@ func readAlertRows(ctx context.Context, c *cli.Connection) (rows []alertRow, _ e
 	open, err := openAlerts(ctx, c)
 	for _, a := range slices.Backward(open) {
 		rows = append(rows, alertRow{Alert: a, Cause: cmp.Or(alertCauses[a.Rule], string(a.Rule)), Try: alerts.NextStep(c, a),
-			Own: a.Involves(c.Person())})
+			Own: a.NeedsOther(c.Policy(), c.Person())})
 	}
 	rank := func(a alertRow) int {
 		return slices.Index([]policy.Severity{policy.Critical, policy.Warning, policy.Info}, a.Severity)
@@ -117,25 +117,26 @@ func acknowledge(ctx context.Context, c *cli.Connection, fields url.Values, cons
 	if err != nil {
 		return link{}, err
 	}
-	var ids []statement.AlertID
+	var chosen []alert.Alert
 	card := term.Card{Title: "alerts" + cli.Unverified}
 	for _, a := range open {
-		if slices.Contains(fields["alert"], a.ID.String()) && !a.Involves(c.Person()) {
-			ids = append(ids, a.ID)
+		if slices.Contains(fields["alert"], a.ID.String()) && !a.NeedsOther(c.Policy(), c.Person()) {
+			chosen = append(chosen, a)
 			card = card.With([]term.Field{term.NewField(string(a.Severity), fmt.Sprintf("%s, %s, %s", a.ID, a.Rule, a.At)),
 				{Lines: []string{a.Text}, Quoted: true}})
 		}
 	}
-	if len(ids) == 0 {
+	if len(chosen) == 0 {
 		return link{}, cli.Missing("", "nothing to acknowledge: the selected alerts are no longer open, or are about you")
 	}
-	count := cli.Count(len(ids), "alert")
+	count := cli.Count(len(chosen), "alert")
 	if err := withReason(consent, why)(ctx, card, "acknowledge "+count+"?"); err != nil {
 		return link{}, err
 	}
-	if err := alerts.Acknowledge(ctx, c, ids, why); err != nil {
+	done, err := alerts.Acknowledge(ctx, c, chosen, why)
+	if err != nil {
 		return link{}, err
 	}
-	c.Term.Info("acknowledged %s", count)
+	c.Term.Info("acknowledged %s", cli.Count(len(done), "alert"))
 	return link{"Back to Alerts", "alerts"}, nil
 }
