@@ -37,3 +37,6 @@ sed -n "s,^\(PIM_SSH_[A-Z]*\)=..*,the job uses \1 from $settings,p" $settings
 systemctl --quiet enable --now $name.timer
 systemctl start $name.service
 echo "made the first backup in /var/backups/pim-ssh; $name.timer adds to it every day"
+if [ -e /var/lib/pim-ssh/broker ]; then
+  echo "this machine is a broker: copy that folder elsewhere regularly, or you can lose both at once"
+fi

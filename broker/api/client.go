@@ -80,7 +80,7 @@ type Client struct {
 func NewClient(config Config) (*Client, error) {
 	if config.Policy == nil || len(config.Policy.Brokers) == 0 {
 		return nil, &broker.Error{Kind: broker.Invalid, Msg: "no brokers are known",
-			Hint: "join a deployment: pim-ssh account join CHAINFILE"}
+			Hint: "join a deployment: pim-ssh login CHAINFILE"}
 	}
 	pins := make([]statement.Key, 0, len(config.Policy.Brokers))
 	addresses := make([]string, 0, len(config.Policy.Brokers))
@@ -391,7 +391,7 @@ func (c *Client) unreachable(causes []error) error {
 	}
 	if IsWrongBroker(all) {
 		hint += "; if the brokers have new keys, ask a steward for the current signed policy file and run " +
-			"pim-ssh account join CHAINFILE"
+			"pim-ssh login CHAINFILE --no-sso"
 	}
 	return &broker.Error{Kind: broker.Unavailable, Msg: "no broker answered: " + summarize(causes), Hint: hint, Err: all}
 }

@@ -16,7 +16,7 @@ func TestTheHintNamesNewKeysEvenIfAKnownBrokerAnswers(t *testing.T) {
 	if !is {
 		t.Fatal(err)
 	}
-	for _, want := range []string{cutOff.Hint, "pim-ssh account join"} {
+	for _, want := range []string{cutOff.Hint, "pim-ssh login"} {
 		if !strings.Contains(refusal.Hint, want) {
 			t.Errorf("the hint %q lacks %q", refusal.Hint, want)
 		}

@@ -153,6 +153,9 @@ type RequestView struct {
 
 	// at least ten requests of the person were approved by others, and hardly any at this time of day
 	Unusual bool `json:"unusual,omitzero"`
+
+	// too few of those in Needs have a key that is not blocked
+	ApproversBlocked bool `json:"approvers_blocked,omitzero" since:"9"`
 }
 
 // Reviews answers GET /v1/reviews: emergency grants that nobody has reviewed yet, the oldest first.

@@ -95,7 +95,7 @@ func (c *Client) noteAnnounced(proof *statement.Proof, inForce bool, brokersFrom
 	when := fmt.Sprintf("It takes effect on this computer at %s, unless the stewards sign a different one", c.announced.From)
 	if inForce {
 		when = fmt.Sprintf("The brokers already use it. It takes effect on this computer at %s, or when you run "+
-			"pim-ssh account join CHAINFILE with a file from the custodians or a steward", c.announced.From)
+			"pim-ssh login CHAINFILE --no-sso with a file from the custodians or a steward", c.announced.From)
 	}
 	c.config.Warn("POLICY: custodians %s signed revision %d instead of the stewards. %s", commaList(next.By),
 		next.Revision, when)
@@ -111,7 +111,7 @@ func (c *Client) refuseWhileBehind(id string, err error) error {
 		return nil
 	}
 	return broker.Refusef(broker.Denied,
-		fmt.Sprintf("wait until %s, or: pim-ssh account join CHAINFILE, with a file from the custodians or a steward", a.From),
+		fmt.Sprintf("wait until %s, or: pim-ssh login CHAINFILE --no-sso, with a file from the custodians or a steward", a.From),
 		"%s cannot be verified until policy revision %d takes effect on this computer: %v", id, a.Revision, err)
 }
 

@@ -11,8 +11,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-const joinHint = "pim-ssh account join CHAINFILE, with the signed policy file from a steward; " +
-	"if you were invited: pim-ssh login CODE"
+const joinHint = "pim-ssh login CHAINFILE, with the signed policy file; or run the command that your admin's pim-ssh user add " +
+	"printed; to create a deployment: pim-ssh init --help"
 
 // ErrNotJoined says that Config.Dir holds no deployment.
 var ErrNotJoined = broker.Refusef(broker.Invalid, joinHint, "this account has not joined a deployment")
@@ -170,7 +170,7 @@ func (c *Client) refusal(proof statement.Proof, err error) error {
 	}
 	return broker.Refusef(broker.Denied,
 		"ask the stewards and custodians which one is valid; to switch to the other: rm "+
-			filepath.Join(c.config.Dir, chainFile)+", then pim-ssh account join CHAINFILE with their file",
+			filepath.Join(c.config.Dir, chainFile)+", then pim-ssh login CHAINFILE --no-sso with their file",
 		"%s %d: this computer uses %s, and received %s", who, newest,
 		c.chain.Ref().Hash, proof.Hash())
 }
@@ -189,6 +189,6 @@ func (c *Client) pinMoved(before statement.PolicyRef) error {
 }
 
 func foreignPolicy(err error) error {
-	return broker.Refusef(broker.Denied, "pim-ssh account join CHAINFILE, if a steward has given you a newer file",
+	return broker.Refusef(broker.Denied, "pim-ssh login CHAINFILE --no-sso, if a steward has given you a newer file",
 		"a policy revision does not continue this deployment's policy history: %w", err)
 }

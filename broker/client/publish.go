@@ -118,7 +118,7 @@ func taken(before policy.Chain, theirs statement.Proof) error {
 	case err == nil:
 		return Overtaken(revision)
 	case errors.As(err, &early):
-		return broker.Refusef(broker.Denied, "pim-ssh account join CHAINFILE, with the signed policy file from the custodians",
+		return broker.Refusef(broker.Denied, "pim-ssh login CHAINFILE --no-sso, with the signed policy file from the custodians",
 			"custodians %s signed a different revision %d, and the brokers use it", commaList(early.By), revision)
 	default:
 		return broker.Refusef(broker.Denied,

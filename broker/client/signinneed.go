@@ -287,7 +287,7 @@ func (c *Client) CheckListedKey(what string) error {
 	if !s.ProvidersWord() {
 		return c.CheckCanSign()
 	}
-	hint := "ask a steward to add your key to the policy, then: pim-ssh account join CHAINFILE"
+	hint := "ask a steward to add your key to the policy, then: pim-ssh login CHAINFILE --no-sso"
 	if c.joinedAsListed() {
 		hint = "pim-ssh account logout, to sign with your key from the policy again"
 	}

@@ -141,6 +141,7 @@ func (a personRead) requestView(r fsm.Request) api.RequestView {
 	}
 	if view.State == broker.StatePending {
 		view.Needs = a.state.Needs(r.ID, a.now)
+		view.ApproversBlocked = slices.ContainsFunc(view.Needs, a.isBlocked)
 	}
 	if r.Grant != nil {
 		view.Grant = &r.Grant.ID
@@ -183,4 +184,17 @@ func (a personRead) grantView(r fsm.Request) api.GrantView {
 		Phase: g.Phase(a.now), EndedBy: r.EndedBy, Dossier: r.Dossier, Groups: g.Groups, EndedOn: r.EndedOn.All(),
 	}
 	return view
+}
+
+// isBlocked reports whether blocks leave too few approvers for a need.
+func (a personRead) isBlocked(need broker.Need) bool {
+	works := func(key statement.Key) bool { return a.state.CheckNotBlocked(key) == nil }
+	able := 0
+	for _, approver := range need.From {
+		entry := a.doc.People[approver]
+		if able < need.Count && slices.ContainsFunc(slices.Concat(entry.Keys, entry.Passkeys), works) {
+			able++
+		}
+	}
+	return len(need.Groups) == 0 && able < min(need.Count, len(need.From))
 }

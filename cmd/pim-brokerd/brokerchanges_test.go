@@ -57,7 +57,7 @@ func (d *cliUser) followRunbook(heading, user string, oldAndNew ...string) strin
 	_, section, _ := strings.Cut(string(page), "## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n##")
 	script := allMatches(section, "# as "+user+"\n([^`]+)")[0]
-	script = strings.NewReplacer(append(oldAndNew, "pim-ssh", d.cli, "policy set", "policy set --yes",
+	script = strings.NewReplacer(append(oldAndNew, "pim-ssh", d.cli, "policy edit", "policy edit --yes",
 		"policy.yaml", userPolicy)...).Replace(script)
 	out, err := d.command("sh", "-ec", script).CombinedOutput()
 	if err != nil {
@@ -147,7 +147,7 @@ func TestOneOfThreeBrokersMovesAndIsThenReplacedUnderItsName(t *testing.T) {
 	dave, brokers := deploymentOf(t, "b1", "b2", "b3")
 	b3 := brokers[2]
 	b3.renumber()
-	mustSay(t, dave.eventuallySays("leads", "cluster", "status"), "pim-ssh policy set brokers.b3.address=HOST:PORT",
+	mustSay(t, dave.eventuallySays("leads", "cluster", "status"), "pim-ssh policy edit brokers.b3.address=HOST:PORT",
 		"pim-ssh cluster remove b3")
 	stranger, _ := waitingBrokerLine(t, "b9")
 	for _, mistyped := range []string{freeAddress(), stranger.address} {

@@ -31,7 +31,7 @@ to them. Leave this open, and paste the commands into a second terminal.
 
 4. See what it takes to get root. As dave, allow it for up to two hours.
      ./as alice pim-ssh explain root@db1
-     ./as dave pim-ssh policy set roles.root.longest=2h
+     ./as dave pim-ssh policy edit roles.root.longest=2h
 
 To protect a real host next, follow packaging/doc/quickstart.md.
 Press Ctrl-C here to stop the trial. It logs to broker.log in its directory.

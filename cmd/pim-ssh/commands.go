@@ -45,17 +45,25 @@ Everyday commands:
   inbox            see the requests that are waiting for you
   approve, deny    answer a request
   explain, doctor  find out why something was refused, or what the setup lacks
-  login, web       log in by invitation or SSO; do all of this in your browser
+  login, web       connect this computer and set up ssh; use your browser
 
 More commands:
-  init, account    create or join a deployment; set up ssh and MFA
-  access           certificates, CI jobs, eligibility and access reviews
+  init, account    create a deployment; see who you are, and set up MFA
+  access           list who has access now; CI jobs, eligibility and reviews
   revoke, block    end someone's grant, or lock out a key or user (also unblock)
   host, cluster    manage hosts, and the cluster of brokers
   policy, user     edit, check and publish the access policy; manage users
   audit, alerts    search and verify the audit log and recordings; handle alerts
   breakglass       get into a host when nothing else works
 Run "pim-ssh COMMAND --help" for examples and flags. Add --json for JSON output.`
+
+// onlyInReference are the subcommands that help leaves out.
+var onlyInReference = []string{
+	// Another command now does their task.
+	"account join", "account setup", "policy apply", "policy person", "policy set", "policy withdraw",
+	// Scripts, provisioning tools and services run these.
+	"host token", "policy diff", "policy draft", "policy init", "web mobile",
+}
 
 // constructor makes a command. A cobra command has one parent, so one with two spellings is made twice.
 type constructor func(*cli.Env) *cobra.Command
@@ -103,7 +111,7 @@ func commands(env *cli.Env) *cobra.Command {
 
 	// Released versions had all of these at the top level, where they keep working.
 	for noun, members := range map[*cobra.Command][]constructor{
-		accountCommand(): {joinCommand, ssh.SetupCommand, whoamiCommand, login.LogoutCommand, totp.Command, mobile.PasskeyCommand},
+		accountCommand(): {login.JoinCommand, ssh.SetupCommand, whoamiCommand, login.LogoutCommand, totp.Command, mobile.PasskeyCommand},
 		accessCommand(env): {ssh.Command, ssh.CertCommand, requests.PipelineCommand, renewCommand, requests.ReviewCommand,
 			eligibility.Command},
 		audit.Command(env):  {play.Command, evidence.Command, standing.Command, report.Command},
@@ -125,6 +133,10 @@ func commands(env *cli.Env) *cobra.Command {
 		root.AddCommand(hidden(cmd))
 	}
 	root.AddCommand(sshHooks(env)...)
+	for _, words := range onlyInReference {
+		cmd, _, _ := root.Find(strings.Fields(words)) // a test checks the list
+		cmd.Hidden = true
+	}
 	cli.Finish(root, env)
 	return root
 }
@@ -157,14 +169,16 @@ func rootCommand(env *cli.Env) *cobra.Command {
 	flags.BoolVar(&env.Verbose, "verbose", false, "show details, such as the fingerprints of keys")
 	flags.BoolVar(&env.NoInput, "no-input", false, "never prompt")
 	flags.StringVar(&env.SigningKey, "key", "", "the `KEY` to sign with: a file, or SHA256:… in the ssh-agent")
+	flags.BoolP("yes", "y", false, "") // so that the commands that never ask accept it too
+	flags.Lookup("yes").Hidden = true
 	return cli.Group(root)
 }
 
 func accountCommand() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "account",
-		Short: "set up this computer, ssh and MFA",
-		Example: `  pim-ssh account join chain --setup
+		Short: "see who you are, log out, and set up MFA",
+		Example: `  pim-ssh account totp enrol
   pim-ssh account whoami`,
 	})
 }

@@ -99,3 +99,20 @@ func TestEveryCommandHasAnExampleThatItAccepts(t *testing.T) {
 		}
 	})
 }
+
+func TestHelpShowsNoMoreCommands(t *testing.T) {
+	for _, words := range onlyInReference {
+		findCommand(t, words)
+	}
+	shown := 0
+	eachCommand(commands(realEnv()), func(cmd *cobra.Command) {
+		isShown := cmd.IsAvailableCommand() && !cli.IsGroup(cmd)
+		cmd.VisitParents(func(parent *cobra.Command) { isShown = isShown && !parent.Hidden })
+		if isShown {
+			shown++
+		}
+	})
+	if shown != 90 {
+		t.Errorf("help shows %d commands; before you add one, see whether another can take its task", shown)
+	}
+}

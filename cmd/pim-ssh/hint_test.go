@@ -20,15 +20,33 @@ var namesOldSpelling = map[string][]string{
 	"cmd/pim-ssh/block/keys.go":           {"key"},
 	"cmd/pim-ssh/block/subjects.go":       {"subject"},
 	"cmd/pim-ssh/requests/endcommands.go": {"return", "withdraw"},
-	// Brokers send these two, because old clients have no cancel. cli.Hint replaces them.
-	"broker/refusal/codes.go":   {"return", "withdraw"},
-	"cmd/pim-ssh/cli/errors.go": {"return", "withdraw"},
+	"cmd/pim-ssh/login/join.go":           {"account join"},
+	"cmd/pim-ssh/ssh/setup.go":            {"account setup"},
+	"cmd/pim-ssh/policy/apply.go":         {"policy apply"},
+	"cmd/pim-ssh/policy/approve.go":       {"policy withdraw"},
+	"cmd/pim-ssh/policy/diff.go":          {"policy diff"},
+	"cmd/pim-ssh/policy/person.go":        {"policy person"},
+	"cmd/pim-ssh/policy/personpasskey.go": {"policy person"},
+	// messages for those who already use one of the commands for provisioning
+	"broker/statement/enrolment.go":     {"host token"},
+	"cmd/pim-hostd/commands.go":         {"host token", "policy draft"},
+	"cmd/pim-ssh/hosts/pooltoken.go":    {"host token"},
+	"cmd/pim-ssh/hosts/remove.go":       {"host token"},
+	"cmd/pim-ssh/hosts/token.go":        {"host token"},
+	"cmd/pim-ssh/policy/draft.go":       {"policy draft", "policy init"},
+	"cmd/pim-ssh/policy/policy.go":      {"policy init"},
+	"cmd/pim-ssh/web/mobile/command.go": {"web mobile"},
+	// Brokers send these, because old clients have no others. cli.Hint replaces them.
+	"broker/refusal/codes.go":       {"return", "withdraw", "account join"},
+	"broker/server/authenticate.go": {"account join"},
+	"cmd/pim-ssh/cli/errors.go":     {"return", "withdraw", "account join"},
 }
 
 func TestEveryHintIsACommandThatTheHelpTeaches(t *testing.T) {
 	for _, hint := range hinttest.Find(t, "pim-ssh") {
 		file, _, _ := strings.Cut(hint.Place, ":")
-		if slices.Contains(namesOldSpelling[file], hint.Words[0]) {
+		begins := func(old string) bool { return strings.HasPrefix(strings.Join(hint.Words, " ")+" ", old+" ") }
+		if slices.ContainsFunc(namesOldSpelling[file], begins) {
 			continue
 		}
 		if err := checkHint(hint); err != nil {

@@ -110,7 +110,7 @@ func TestManualLeadsFromOlderSpellingsToCurrentOnes(t *testing.T) {
 			t.Errorf("%s is not an older spelling", older)
 		}
 		replacement := findCommand(t, current)
-		if replacement.Hidden {
+		if _, hasEntry := commandEntries(t)[current]; replacement.Hidden && !hasEntry {
 			t.Errorf("%s is not a current spelling", current)
 		}
 		for _, flag := range ownFlags(findCommand(t, older)) {

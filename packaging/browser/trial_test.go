@@ -61,7 +61,7 @@ func TestTheTrialsTourWorksAsPrinted(t *testing.T) {
 	faults := regexp.MustCompile(`warning|incomplete|not confirmed`)
 	for i, command := range commands[2:] {
 		step := paste(command)
-		if strings.Contains(command, "policy set") {
+		if strings.Contains(command, "policy edit") {
 			step.confirm()
 		}
 		finish(step, "")

@@ -14,7 +14,7 @@
 #
 #     pim-ssh policy check policy.yaml      reports errors with their line and column
 #     pim-ssh policy sign  policy.yaml      shows what changes and signs it (add --first for a new deployment)
-#     pim-ssh policy apply policy.chain     sends it to the brokers
+#     pim-ssh policy propose policy.chain     sends it to the brokers
 #
 # An unknown or misspelt key is an error. Nothing is allowed by default: you must write "any" and "none" explicitly.
 # policy.yaml(5) explains every field. Replace all the keys below: nobody has their private keys.

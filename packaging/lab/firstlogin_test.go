@@ -145,6 +145,8 @@ const typedPassphrase = "four words without meaning"
 
 // answers are what a user types when the output ends with a question.
 var answers = map[*regexp.Regexp]string{
+	regexp.MustCompile(`\[Y/n\] $`):                                 "",
+	regexp.MustCompile(`\(yes/no/\[fingerprint\]\)\? $`):            "yes",
 	regexp.MustCompile(`\[y/N\] $`):                                 "y",
 	regexp.MustCompile(`((?i:passphrase)[^\n]*|the same again): $`): typedPassphrase,
 	regexp.MustCompile(`enter a reason.*: $`):                       "trying it out",

@@ -78,7 +78,7 @@ var (
 	travelling = []string{"chain", "chain.partial", "db1.token", "record.tar", "epoch", "new-epoch", "c1", "c2",
 		"c1.pub", "c2.pub", "c3.pub"}
 	// onlyLooks matches commands that a reader repeats until they show what the guide says.
-	onlyLooks = regexp.MustCompile(`^(pim-ssh (cluster status|host list|audit|alerts$|inbox|status)|pim-hostd doctor)`)
+	onlyLooks = regexp.MustCompile(`^(pim-ssh (cluster status|host list|audit|alerts$|inbox|status|doctor$)|pim-hostd doctor)`)
 	// shellPrompt matches the last line of a command that opens a shell.
 	shellPrompt = regexp.MustCompile(`^[a-z]+@[a-z0-9…]+:\S+[#$]$`)
 	// policyLine matches the entry of a broker or custodian. pim-ssh init writes the first broker's on several lines.
@@ -166,8 +166,11 @@ func (r *guideReader) typeCommand(t *testing.T, c guideCommand) {
 			r.carry(t, word, c.prompt)
 		}
 	}
-	if strings.Contains(c.line, "EDITOR") {
-		before, _ := os.ReadFile(filepath.Join(r.home(t, c.prompt), "policy.yaml")) // at first there is none
+	if strings.Contains(c.line, "EDITOR") || c.line == "pim-ssh policy edit" {
+		before, err := os.ReadFile(filepath.Join(r.home(t, c.prompt), "policy.yaml"))
+		if err != nil {
+			before, _ = os.ReadFile(filepath.Join(r.home(t, c.prompt), ".config/pim-ssh/policy.yaml")) // at first there is none
+		}
 		r.Put(t, "desk", "/srv/edited", 0o644, []byte(r.edit(string(before))))
 	}
 	var got labtest.Result

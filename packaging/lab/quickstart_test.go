@@ -7,6 +7,7 @@ import (
 	"net"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -108,11 +109,14 @@ chown -R admin: /home/admin
 `
 
 // rentVM starts a desk, and a VM behind NAT whose name does not resolve. Its sshd is at this port of publicAddress.
-func rentVM(t *testing.T, system, port string) *guideReader {
+func rentVM(t *testing.T, system, port string, labFlags ...string) *guideReader {
 	parallel(t)
 	debs := packages(t)
-	r := newGuideReader(t, labtest.Up(t, "--bare", "--brokers", "0", "--hosts", "1", "--system", "db1="+system,
-		"--system", "desk="+system))
+	r := newGuideReader(t, labtest.Up(t, append([]string{"--bare", "--brokers", "0", "--hosts", "1", "--system", "db1=" + system,
+		"--system", "desk=" + system}, labFlags...)...))
+	if slices.Contains(labFlags, "--idle") {
+		r.Renew(t, "db1", "--bare")
+	}
 	r.givePackages(t, debs, "db1")
 	// As on a Mac, the users have the program and no package.
 	r.Put(t, "desk", "/usr/local/bin/pim-ssh", 0o755, read(t, filepath.Join(top, "build/pim-ssh")))

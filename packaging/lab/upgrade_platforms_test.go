@@ -115,13 +115,6 @@ func (u *productionUpgrade) followAdvice(t *testing.T) {
 	}
 }
 
-// chatServer accepts one HTTP request, and appends its body to /run/chat.
-const chatServer = `#!/bin/sh
-sed -un '/^\r$/q'
-printf 'HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok'
-cat >>/run/chat
-`
-
 // addNotifications gives each broker a destination on its own loopback.
 func (u *productionUpgrade) addNotifications(t *testing.T) {
 	for _, broker := range []string{"b1", "b2", "b3"} {

@@ -234,7 +234,7 @@ func (s *Selection) explainMissing() error {
 		return err
 	}
 	a := found[0]
-	return broker.Refusef(broker.Missing, "omit --host, --person, --role, --since and --until", "the filters exclude %s, which is "+
+	return broker.Refusef(broker.Missing, "omit --host, --user, --role, --since and --until", "the filters exclude %s, which is "+
 		"on %s from %s",
 		s.ID, summary.Some(a.Scope(), ","), a.From)
 }

@@ -56,20 +56,55 @@ func (e *Editor) RemoveKey(person statement.Person, key statement.Key) {
 	})
 }
 
-// Join puts a person into a group of the file.
+// Join puts a person into a group, which it creates if necessary.
 func (e *Editor) Join(person statement.Person, group policy.GroupName) {
-	e.add(e.find("groups", string(group)), Word(person))
+	e.Append(Word(person), "groups", string(group))
 }
 
 // Leave takes a person out of a group.
 func (e *Editor) Leave(person statement.Person, group policy.GroupName) {
 	e.change(e.find("groups", string(group)), names(person))
+	e.removeUnusedEmptyGroups()
+}
+
+// removeUnusedEmptyGroups keeps the file valid after a group has lost its last member.
+func (e *Editor) removeUnusedEmptyGroups() {
+	groups := e.find("groups")
+	var unused []policy.GroupName
+	for _, group := range collectionOf(groups).items {
+		name := policy.GroupName(nameOf(group).GetToken().Value)
+		if len(collectionOf(group.(*ast.MappingValueNode).Value).items) == 0 && e.mentions(name) == 0 {
+			unused = append(unused, name)
+		}
+	}
+	e.change(groups, names(unused...))
 }
 
 // RemovePerson removes a person from everywhere. Accounts, hosts and custodians of the same name stay.
 func (e *Editor) RemovePerson(person statement.Person) {
 	for _, list := range listsOfPeople(e.find()) {
 		e.change(list, names(person))
+	}
+	e.removeUnusedEmptyGroups()
+	for _, role := range collectionOf(e.find("roles")).items {
+		settings := role.(*ast.MappingValueNode).Value
+		for _, key := range []string{"eligible", "active"} { // a role needs only one of them, and neither may be empty
+			if list, is := nodeAt(settings, key).(*ast.SequenceNode); is && len(list.Values) == 0 {
+				e.change(settings, names(key))
+				break
+			}
+		}
+	}
+}
+
+// AddBeside adds a person to every list that has the plain name of another.
+func (e *Editor) AddBeside(person, other statement.Person) {
+	isOther := func(item ast.Node) bool { return item.Type() == ast.StringType && sameText(item, string(other)) }
+	for _, list := range listsOfPeople(e.find()) {
+		items := collectionOf(list).items
+		if slices.ContainsFunc(items, isOther) && !slices.ContainsFunc(items, names(person)) {
+			e.add(list, Word(person))
+		}
 	}
 }
 

@@ -1,10 +1,12 @@
 package policyfile
 
 import (
+	"cmp"
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/pem"
 	"errors"
+	"fmt"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -24,8 +26,9 @@ type PublicKey struct {
 	Comment string
 }
 
-// ReadKeys reads a file of public keys: OpenSSH's lines, one key in SSH2 format, or one in PEM format.
-func ReadKeys(data []byte) ([]PublicKey, error) {
+// ReadKeys reads a file of public keys: OpenSSH's lines, one key in SSH2 format, or one in PEM format. It passes the lines
+// that a policy cannot use to skip, unless no other is left.
+func ReadKeys(data []byte, skip func(error)) ([]PublicKey, error) {
 	text := string(text.Decode(data))
 	if strings.Contains(text, "PRIVATE KEY") || strings.Contains(text, "PuTTY-User-Key-File") {
 		return nil, errors.New("this is a private key and must stay secret: use its public key instead")
@@ -36,18 +39,22 @@ func ReadKeys(data []byte) ([]PublicKey, error) {
 		text = string(ssh.MarshalAuthorizedKey(public))
 	}
 	var keys []PublicKey
-	for line := range strings.Lines(text) {
+	var unusable []error
+	for i, line := range strings.Split(strings.ReplaceAll(text, "\r", "\n"), "\n") {
 		if line = strings.Join(strings.Fields(line), " "); line == "" || line[0] == '#' {
 			continue
 		}
-		key, err := parseKey(line)
-		if err != nil {
-			return nil, err
+		if key, err := parseKey(line); err != nil {
+			unusable = append(unusable, fmt.Errorf("%w (line %d)", err, i+1))
+		} else {
+			keys = append(keys, PublicKey{key, commentOf(line)})
 		}
-		keys = append(keys, PublicKey{key, commentOf(line)})
 	}
 	if len(keys) == 0 {
-		return nil, errors.New("no public key found")
+		return nil, cmp.Or(append(unusable, errors.New("no public key found"))...)
+	}
+	for _, err := range unusable {
+		skip(err)
 	}
 	return keys, nil
 }

@@ -25,7 +25,7 @@ func exportCommand(env *cli.Env, dir *string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export",
 		Short: "export events for a spreadsheet, a script or a SIEM",
-		Example: `  pim-ssh audit export --since 2026-12-01 --person alice --out alice.csv
+		Example: `  pim-ssh audit export --since 2026-12-01 --user alice --out alice.csv
   pim-ssh audit export --since 7d --format ocsf --out events.jsonl`,
 		Args: cli.NoArgs("pim-ssh audit export --out FILE"),
 		RunE: func(cmd *cobra.Command, _ []string) error {

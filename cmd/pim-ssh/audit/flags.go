@@ -31,7 +31,7 @@ func Filters(since, until, person, host, role string) SelectionFlags {
 func (f *SelectionFlags) Add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.since, "since", "", "only from this `TIME` onwards: 2026-12-01, today (both UTC) or 7d")
 	cmd.Flags().StringVar(&f.until, "until", "", "only before this `TIME`")
-	cmd.Flags().StringVar(&f.person, "person", "", "only activity by or about this `USER`")
+	cmd.Flags().StringVar(&f.person, "user", "", "only activity by or about this `USER`")
 	cmd.Flags().StringVar(&f.host, "host", "", "only activity on this `HOST`")
 	cmd.Flags().StringVar(&f.role, "role", "", "only activity involving this `ROLE`")
 	cmd.Flags().BoolVar(&f.noIndex, "no-index", false, "scan the audit log itself instead of trusting the brokers' "+

@@ -29,7 +29,7 @@ func grantsCommand(env *cli.Env, dir *string) *cobra.Command {
 for each break-glass or console session.
 
 --host also finds grants by label that covered the host, and counts only what that host reported.
---person matches the holder of a grant or a break-glass custodian, not an approver.
+--user matches the holder of a grant or a break-glass custodian, not an approver.
 
 The verdict follows on standard error: verified, incomplete (with what is missing) or FAILED.
 With --json --with-verdict, it is also the last line of the output.`,

@@ -26,7 +26,7 @@ func listCommand(env *cli.Env, dir *string) *cobra.Command {
 		Use:   "list",
 		Short: "list events, optionally filtered by time, user, host or role",
 		Example: `  pim-ssh audit list --since today
-  pim-ssh audit list --person alice --since 7d
+  pim-ssh audit list --user alice --since 7d
   pim-ssh audit list --host db1 --since 2026-12-01 --until 2026-12-02`,
 		Args: cli.NoArgs("pim-ssh audit list"),
 		RunE: func(cmd *cobra.Command, _ []string) error {

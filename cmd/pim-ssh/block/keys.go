@@ -128,7 +128,7 @@ func sayHowToUndo(c *cli.Connection, of statement.Person) {
 	switch {
 	case len(others) == 0:
 		c.Term.Warn("warning: %s is the only steward, so nobody can undo this block; %[1]s must sign a revision that "+
-			"lists a new key with pim-ssh policy sign, and another user must publish it with pim-ssh policy apply", of)
+			"lists a new key with pim-ssh policy sign, and another user must publish it with pim-ssh policy propose", of)
 	case !c.JSON():
 		c.Term.Detail("if you blocked the wrong user, a steward (%s) can run: pim-ssh unblock %s --why \"…\"", cli.List(others), of)
 	}
@@ -157,7 +157,8 @@ func printChange(c *cli.Connection, body statement.Block) {
 	if listed < 0 {
 		return
 	}
-	c.Term.Info("next, a steward can replace their keys: %s", ReplaceCommand(body.Of, body.Keys[listed]))
+	c.Term.Info("if %s has left, a steward runs: pim-ssh user remove %[1]s", body.Of)
+	c.Term.Info("otherwise, a steward can replace their keys: %s", ReplaceCommand(body.Of, body.Keys[listed]))
 	WarnOfPoolKeys(c, body.Of)
 	if c.Policy().Steward(body.Of) {
 		c.Term.Warn("%s is a steward: a blocked key can still sign policy revisions until it is removed from the policy", body.Of)
@@ -191,7 +192,7 @@ func printStillOpen(ctx context.Context, c *cli.Connection, body statement.Block
 // ReplaceCommand returns the command that prepares a revision without a key.
 func ReplaceCommand(of statement.Person, key statement.Key) string {
 	if key.IsPasskey() {
-		return "pim-ssh policy person passkey " + string(of) + " --remove " + key.Fingerprint()
+		return "pim-ssh user remove " + string(of) + " --passkey " + key.Fingerprint()
 	}
 	return "pim-ssh user add " + string(of) + " --lost"
 }

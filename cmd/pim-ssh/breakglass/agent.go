@@ -77,7 +77,7 @@ func (a *custodianAgent) socket() string { return filepath.Join(a.dir, "agent") 
 
 func (a *custodianAgent) listen() error {
 	if a.Windows {
-		return cli.Invalid("pim-ssh breakglass kit, then use the ssh command in page.txt",
+		return cli.Invalid("use the ssh command in recovery-key.txt; or pim-ssh breakglass kit, then use the ssh command in page.txt",
 			"this command does not work on Windows: ssh there cannot use the socket that provides the custodians' keys")
 	}
 	listener, err := net.Listen("unix", a.socket())

@@ -11,6 +11,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
+var errNoKnownHosts = cli.Missing("pim-ssh host list; if no broker is reachable, follow the printed instructions of an existing kit",
+	"this computer does not know of any enrolled hosts yet")
+
 // chooseHosts returns the named hosts, or all that last, and the policy whose custodians can log in to them.
 //
 // A named host may have been removed. It then still has the custodians of the time of its removal. One kit has one set
@@ -44,9 +47,7 @@ func chooseHosts(c *cli.Connection, names []string) (chosen []client.Host, doc *
 	case doc.Breakglass == nil:
 		return nil, nil, errNoCustodians
 	case len(known) == 0 && len(chosen) == 0 && (len(names) == 0 || c.CheckNotRemoved(names[0]) == nil):
-		return nil, nil, cli.Missing("pim-ssh host list; if no broker is reachable, follow the printed instructions of "+
-			"an existing kit",
-			"this computer does not know of any enrolled hosts yet")
+		return nil, nil, errNoKnownHosts
 	case missing != nil:
 		return nil, nil, missing
 	case len(chosen) == 0:

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/boombuler/barcode/qr"
 	"github.com/spf13/cobra"
 	"golang.org/x/crypto/ssh"
 
@@ -170,7 +171,7 @@ func makeSecurityKey(ctx context.Context, env *cli.Env, name policy.CustodianNam
 // writeKeyCard writes what is printed and goes into the safe beside the key, and prints the line for the policy.
 func writeKeyCard(env *cli.Env, name policy.CustodianName, file string, key statement.Key) error {
 	line := fmt.Sprintf("%s: %q", name, string(key))
-	picture, err := cli.QRCode(line)
+	picture, err := cli.QRCode(line, qr.M)
 	if err != nil {
 		return err
 	}

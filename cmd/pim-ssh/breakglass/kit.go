@@ -245,8 +245,10 @@ func (k kit) sshConfig() string {
 		k.revision, k.made)
 	for _, host := range k.hosts {
 		address, port := hostaddr.Split(host.addresses[0])
-		fmt.Fprintf(&b, "Host %s\n    HostName %s\n    HostKeyAlias %[1]s\n    StrictHostKeyChecking yes\n",
-			host.name, address)
+		fmt.Fprintf(&b, "Host %s\n    HostName %s\n    HostKeyAlias %[1]s\n", host.name, address)
+		if len(host.keys) > 0 {
+			b.WriteString("    StrictHostKeyChecking yes\n")
+		}
 		if port != "" {
 			fmt.Fprintf(&b, "    Port %s\n", port)
 		}

@@ -3,6 +3,7 @@ package breakglass
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"strings"
@@ -11,7 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/keys"
 )
 
 func openCommand(env *cli.Env) *cobra.Command {
@@ -41,20 +45,7 @@ func openCommand(env *cli.Env) *cobra.Command {
 }
 
 func open(ctx context.Context, env *cli.Env, host, address string, flags entryFlags) error {
-	names := []string{host}
-	if flags.via != "" && !strings.Contains(flags.via, "@") {
-		names = append(names, flags.via)
-	}
-	c, err := env.Offline()
-	if err != nil {
-		return err
-	}
-	if known, _ := c.KnownHosts(host); len(known) == 0 { // it may have just joined
-		limited, cancel := context.WithTimeout(ctx, 15*time.Second)
-		refreshHosts(limited, env)
-		cancel()
-	}
-	k, err := newKit(ctx, env, names)
+	k, err := kitToOpen(ctx, env, host, flags)
 	if err != nil {
 		return err
 	}
@@ -73,9 +64,11 @@ func open(ctx context.Context, env *cli.Env, host, address string, flags entryFl
 		return err
 	}
 	defer a.close()
-	env.Term.Info("using the keys of %s to log in to %s. To become root, run: sudo -i. The session is limited to %s",
-		cli.List(a.chosen()),
-		k.hosts[0].name, cli.Duration(k.Longest))
+	limit := ""
+	if k.Longest > 0 {
+		limit = ". The session is limited to " + cli.Duration(k.Longest)
+	}
+	env.Term.Info("using the keys of %s to log in to %s. To become root, run: sudo -i%s", cli.List(a.chosen()), k.hosts[0].name, limit)
 	cmd := a.ssh(ctx, a.chosen(), k.hosts[0].name)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, env.Stdout, env.Stderr
 	err = cmd.Run()
@@ -88,6 +81,52 @@ func open(ctx context.Context, env *cli.Env, host, address string, flags entryFl
 		return nil // the exit code of the last command in that shell
 	}
 	return err
+}
+
+// kitToOpen returns a kit with the host first, and then its bastion if that needs break-glass too.
+func kitToOpen(ctx context.Context, env *cli.Env, host string, flags entryFlags) (kit, error) {
+	c, err := env.Offline()
+	if err != nil && len(flags.keys) > 0 {
+		env.Term.Warn("%s", err)
+		return kitFromKeys(ctx, env, host, flags.keys)
+	}
+	if err != nil {
+		return kit{}, err
+	}
+	if known, _ := c.KnownHosts(host); len(known) == 0 { // it may have just joined
+		limited, cancel := context.WithTimeout(ctx, 15*time.Second)
+		refreshHosts(limited, env)
+		cancel()
+	}
+	names := []string{host}
+	if flags.via != "" && !strings.Contains(flags.via, "@") {
+		names = append(names, flags.via)
+	}
+	k, err := newKit(ctx, env, names)
+	if errors.Is(err, errNoKnownHosts) && len(flags.keys) > 0 { // a new key cannot list them until it is in the policy
+		return kitFromKeys(ctx, env, host, flags.keys)
+	}
+	return k, err
+}
+
+// kitFromKeys is for a computer that knows no hosts. It takes the key files for those of enough custodians.
+func kitFromKeys(ctx context.Context, env *cli.Env, host string, files []string) (kit, error) {
+	address, err := hostaddr.Parse(host)
+	if err != nil {
+		return kit{}, cli.Usage("pim-ssh breakglass open 203.0.113.5 --key FILE", "%v", err)
+	}
+	k := kit{hosts: []kitHost{{name: statement.HostName(hostaddr.WithoutPort(address)), addresses: []string{address}}}}
+	k.Custodians = map[policy.CustodianName]statement.Key{}
+	for _, path := range files {
+		file, err := keys.OpenFile(ctx, env.Term, path)
+		if err != nil {
+			return kit{}, err
+		}
+		k.Needed++
+		k.Custodians[policy.CustodianName(fmt.Sprint("custodian", k.Needed))] = file.Key
+	}
+	env.Term.Warn("this computer knows no enrolled hosts, so ssh needs the host's address, and asks you to confirm its key")
+	return k, nil
 }
 
 // sshFailed is the exit code of ssh itself. Any other is that of the command on the host.

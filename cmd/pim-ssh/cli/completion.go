@@ -80,6 +80,8 @@ func Roles(_ context.Context, c *Connection, _ string) []string { return RoleNam
 // Users are the users and workload identities that the policy lists.
 func Users(_ context.Context, c *Connection, _ string) []string { return c.userNames() }
 
+func groups(_ context.Context, c *Connection, _ string) []string { return Names(c.Policy().Groups) }
+
 // Hosts are the names of the enrolled hosts.
 func Hosts(ctx context.Context, c *Connection, typed string) []string {
 	names, _ := c.HostWords(ctx, api.HostFilter{Patterns: []string{typed + "*"}}, typed)
@@ -87,7 +89,7 @@ func Hosts(ctx context.Context, c *Connection, typed string) []string {
 }
 
 // flagCandidates complete the flags that many commands have. Without an entry, the shell would offer file names.
-var flagCandidates = map[string]Candidates{"host": Hosts, "person": Users, "role": Roles, "for": nothing, "why": nothing,
+var flagCandidates = map[string]Candidates{"host": Hosts, "user": Users, "group": groups, "role": Roles, "for": nothing, "why": nothing,
 	"ticket": nothing, "timeout": nothing}
 
 func nothing(context.Context, *Connection, string) []string { return nil }
@@ -95,6 +97,9 @@ func nothing(context.Context, *Connection, string) []string { return nil }
 // completeNames makes the flags in flagCandidates complete, unless the command has its own completion.
 func completeNames(cmd *cobra.Command, env *Env) {
 	for name, candidates := range flagCandidates {
+		if cmd.Name() == "sudo" && name == "user" { // an account, as in sudo itself
+			candidates = nothing
+		}
 		if cmd.Flags().Lookup(name) != nil || cmd.PersistentFlags().Lookup(name) != nil {
 			_ = cmd.RegisterFlagCompletionFunc(name, Complete(env, candidates)) // fails if it has one
 		}

@@ -70,6 +70,7 @@ func (e *Env) OpenTerminal() {
 	}
 	e.Term = term.New(&e.Results, e.Stderr, options)
 	e.Term.Rewrite = e.InProfile
+	e.Term.LocalTimes = e.localTimes
 }
 
 // With returns the same environment with another terminal, and text as its format. Another goroutine may use it.
@@ -80,6 +81,11 @@ func (e *Env) With(t *term.Terminal) *Env {
 	return &Env{Stdout: e.Stdout, Stderr: e.Stderr, Getenv: e.Getenv, Now: e.Now, Random: e.Random, UID: e.UID,
 		Windows: e.Windows, OtherHome: e.OtherHome, HostAgent: e.HostAgent, LookupHost: e.LookupHost, SignIn: e.SignIn,
 		Dial: e.Dial, NoInput: e.NoInput, SigningKey: e.SigningKey, Profile: e.Profile, Term: t, Command: e.Command}
+}
+
+// OnlyWarnings returns the environment for a step whose results the caller reports in its own words.
+func (e *Env) OnlyWarnings() *Env {
+	return e.With(term.New(io.Discard, e.Stderr, term.Options{Quiet: true, NoInput: e.NoInput}))
 }
 
 // JSON reports whether results are printed as JSON.

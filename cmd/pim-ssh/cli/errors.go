@@ -184,16 +184,17 @@ func separate(err error) []error {
 	return []error{err}
 }
 
-// cancelSpelling replaces the commands that cancel has taken over. Brokers still send them, because their hints are
-// part of the audit log.
-var cancelSpelling = strings.NewReplacer(
+// currentSpelling replaces the commands that help no longer shows. Brokers still send them, because older clients have no
+// others, and because their hints are part of the audit log.
+var currentSpelling = strings.NewReplacer(
+	"pim-ssh account join ", "pim-ssh login --no-sso ",
 	"pim-ssh withdraw ID, or pim-ssh return ID", "pim-ssh cancel ID",
 	"pim-ssh withdraw ", "pim-ssh cancel ",
 	"pim-ssh return ", "pim-ssh cancel ",
 )
 
 // Hint returns the hint of a refusal, with commands spelt as in the help.
-func Hint(refused *broker.Error) string { return cancelSpelling.Replace(refused.Hint) }
+func Hint(refused *broker.Error) string { return currentSpelling.Replace(refused.Hint) }
 
 func hintOf(err error) string {
 	var (

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"cmp"
+	"os"
 	"slices"
 	"strings"
 
@@ -9,17 +11,41 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// PublicKeys reads an argument that is a file of public keys, or the line of one.
+// PublicKeys reads an argument that is a file of public keys, or the line of one. All must be usable.
 func PublicKeys(argument string) ([]policyfile.PublicKey, error) {
+	var unusable error
+	keys, err := readKeys(argument, func(err error) { unusable = Invalid("remove that line", "%s: %v", argument, err) })
+	return keys, cmp.Or(err, unusable)
+}
+
+// UsableKeys is PublicKeys, but only warns of the keys that a policy cannot use.
+func (e *Env) UsableKeys(argument string) ([]policyfile.PublicKey, error) {
+	if strings.HasPrefix(argument, "https://") {
+		return nil, Usage("download it with curl, and give the file", "%s is not a file", argument)
+	}
+	keys, err := readKeys(argument, func(err error) { e.Term.Warn("skipped a key: %s", err) })
+	for _, key := range keys {
+		if strings.Contains(key.Comment, " AAAA") {
+			e.Term.Warn("skipped a second key on the line of %s", key.Key.Fingerprint())
+		}
+	}
+	return keys, err
+}
+
+func readKeys(argument string, skip func(error)) ([]policyfile.PublicKey, error) {
 	const hint = "give a public key file, such as id_ed25519.pub"
 	data, err := bounded.ReadFile(argument)
+	if argument == "-" {
+		argument = "standard input"
+		data, err = bounded.Read(os.Stdin, bounded.MaxFile)
+	}
 	if err != nil && strings.Contains(argument, "AAAA") { // the base64 of every key begins so
 		data, argument, err = []byte(argument), "the key", nil
 	}
 	if err != nil {
 		return nil, Invalid(hint, "%v", err)
 	}
-	keys, err := policyfile.ReadKeys(data)
+	keys, err := policyfile.ReadKeys(data, skip)
 	if err != nil {
 		return nil, Invalid(hint, "%s: %v", argument, err)
 	}

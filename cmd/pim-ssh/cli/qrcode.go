@@ -7,8 +7,8 @@ import (
 )
 
 // QRCode draws a text as rows of squares: true is dark.
-func QRCode(text string) ([][]bool, error) {
-	code, err := qr.Encode(text, qr.M, qr.Auto)
+func QRCode(text string, level qr.ErrorCorrectionLevel) ([][]bool, error) {
+	code, err := qr.Encode(text, level, qr.Auto)
 	if err != nil {
 		return nil, fmt.Errorf("drawing the QR code: %w", err)
 	}

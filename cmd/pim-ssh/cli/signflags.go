@@ -30,7 +30,7 @@ type EditFlags struct {
 	CustodianKeys []string // files of current custodians' keys, which also sign if the change needs them
 
 	// FileIsOptional is for changes that must not wait for policy.yaml, such as removing a user. If no file is named, and
-	// the default one is missing or is not the policy in force, the change is made without it.
+	// the default one is not the policy in force, the change is made without it.
 	FileIsOptional bool
 }
 

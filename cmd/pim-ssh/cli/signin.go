@@ -15,7 +15,7 @@ import (
 // ConnectToSignIn is Connect for somebody who is about to sign in, and works without brokers. With a chain file it joins
 // that deployment first, which FinishSignIn then pins.
 func (e *Env) ConnectToSignIn(ctx context.Context, chainFile string) (*Connection, error) {
-	c, err := e.offlineOrJoin(chainFile)
+	c, err := e.OfflineOrJoin(chainFile)
 	if err != nil {
 		return nil, err
 	}
@@ -26,7 +26,8 @@ func (e *Env) ConnectToSignIn(ctx context.Context, chainFile string) (*Connectio
 	return c, err
 }
 
-func (e *Env) offlineOrJoin(chainFile string) (*Connection, error) {
+// OfflineOrJoin is Join for a file, and Offline if none is named.
+func (e *Env) OfflineOrJoin(chainFile string) (*Connection, error) {
 	if chainFile == "" {
 		return e.Offline()
 	}
@@ -35,6 +36,11 @@ func (e *Env) offlineOrJoin(chainFile string) (*Connection, error) {
 		return nil, Invalid("ask a steward for the signed policy file", "cannot read the signed policy file: %v", err)
 	}
 	settings, _ := e.ReadSettings() // joining makes them
+	return e.Join(settings, data)
+}
+
+// Join opens the deployment in the text of a signed policy file. It saves nothing until Pin is called.
+func (e *Env) Join(settings Settings, data []byte) (*Connection, error) {
 	config, err := e.ClientConfig(settings)
 	if err != nil {
 		return nil, err

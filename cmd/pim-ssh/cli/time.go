@@ -24,28 +24,32 @@ func ParseDuration(typed string) (statement.Seconds, error) {
 	return d, nil
 }
 
-// ParseTime reads an instant: RFC 3339, "2006-01-02 15:04" in UTC, "+2h" from now, or "15:04" in local time, the
-// next one to come.
+// UTCLayout is the one form of ParseTime that is in UTC without saying so. It is released.
+const UTCLayout = "2006-01-02 15:04"
+
+// ParseTime reads an instant: RFC 3339, UTCLayout, "+2h" from now, or "15:04" or "sat 15:04" in local time, the next one
+// to come.
 func ParseTime(text string, now time.Time) (statement.Time, error) {
 	if after, relative := strings.CutPrefix(text, "+"); relative {
 		d, err := ParseDuration(after)
 		return statement.TimeOf(now).Add(d), err
 	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02 15:04", "2006-01-02 15:04Z07:00"} {
+	for _, layout := range []string{time.RFC3339, UTCLayout, "2006-01-02 15:04Z07:00"} {
 		if t, err := time.Parse(layout, text); err == nil {
 			return statement.TimeOf(t), nil
 		}
 	}
-	clock, err := time.Parse("15:04", text)
-	if err != nil {
-		return 0, Usage("write it like 22:00 (local), '2027-01-02 22:00' (UTC) or +2h", "%q is not a time", text)
+	space := strings.LastIndex(text, " ")
+	weekday := strings.ToLower(text[:max(space, 0)])
+	clock, err := time.Parse("15:04", text[space+1:])
+	for days := 0; days <= 7 && err == nil; days++ {
+		at := time.Date(now.Year(), now.Month(), now.Day()+days, clock.Hour(), clock.Minute(), 0, 0, now.Location())
+		name := strings.ToLower(at.Weekday().String())
+		if at.After(now) && (space < 0 || weekday == name || weekday == name[:3]) {
+			return statement.TimeOf(at), nil
+		}
 	}
-	year, month, day := now.Date()
-	at := time.Date(year, month, day, clock.Hour(), clock.Minute(), 0, 0, now.Location())
-	if !at.After(now) {
-		at = time.Date(year, month, day+1, clock.Hour(), clock.Minute(), 0, 0, now.Location())
-	}
-	return statement.TimeOf(at), nil
+	return 0, Usage("write it like 22:00 or 'sat 22:00' (local), +2h, or 2027-01-02T22:00:00Z", "%q is not a time", text)
 }
 
 // LastContact says when a host last reached a broker.
@@ -111,6 +115,19 @@ func (e *Env) Instant(t statement.Time) string {
 		return local.Format("15:04 MST")
 	}
 	return local.Format("2006-01-02 15:04 MST")
+}
+
+// utcInstant also matches all that follows the start of a path, because a time in a command must stay as it is.
+var utcInstant = text.LazyRegexp(`/.*|\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)
+
+// localTimes applies Instant to a sentence from code that knows no time zone.
+func (e *Env) localTimes(sentence string) string {
+	return utcInstant().ReplaceAllStringFunc(sentence, func(written string) string {
+		if t, err := statement.ParseTime(written); err == nil {
+			return e.Instant(t)
+		}
+		return written
+	})
 }
 
 // TimeCell is an instant in a table: "3m ago" or "in 2h" on a terminal, and inPipe in a pipe.

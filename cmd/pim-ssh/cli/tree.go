@@ -19,8 +19,15 @@ const onlyGroup = "group"
 // maxSuggestions is how many commands an error suggests.
 const maxSuggestions = 4
 
-// flagSynonyms are names that users expect from other programs, and the flags that they mean.
-var flagSynonyms = map[string]string{"reason": "why", "duration": "for"}
+// flagSynonyms are older names, and those that users expect from other programs, with the flags that they mean.
+var flagSynonyms = map[string]string{"reason": "why", "duration": "for", "person": "user", "hosts": "host", "new-line": "new-code"}
+
+// guesses are words that users try, and the commands that they mean.
+var guesses = map[string]string{
+	"search": "audit list", "logs": "audit list", "who": "access list", "active": "access list", "sessions": "access list",
+	"mfa": "account totp enrol", "2fa": "account totp enrol", "invite": "user add NAME", "admin": "user add NAME --admin",
+	"promote": "user add NAME --admin", "group": "user add NAME --group GROUP", "disable": "block NAME",
+}
 
 // Group makes a command that only has subcommands say which ones it has when an unknown one is typed.
 func Group(cmd *cobra.Command) *cobra.Command {
@@ -60,6 +67,9 @@ func Finish(root *cobra.Command, env *Env) {
 }
 
 func unknownCommand(cmd *cobra.Command, typed string) error {
+	if meant, isKnown := guesses[typed]; isKnown {
+		return Usage(cmd.Root().Name()+" "+meant, "unknown command \"%s %s\"", cmd.CommandPath(), typed)
+	}
 	near := suggestions(cmd, typed)
 	if len(near) == 0 {
 		return Usage(cmd.CommandPath()+" --help", "unknown command \"%s %s\"", cmd.CommandPath(), typed)
@@ -113,9 +123,6 @@ func flagError(cmd *cobra.Command, err error) error {
 
 // nearestFlag returns the flag that a name may mean. The name may have been typed with a single dash.
 func nearestFlag(cmd *cobra.Command, typed string) (name string, found bool) {
-	if typed == "user" { // not a synonym, because pim-ssh sudo has a --user of its own
-		typed = "person"
-	}
 	if cmd.Flags().Lookup(typed) != nil {
 		return typed, true
 	}

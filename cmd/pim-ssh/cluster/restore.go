@@ -126,7 +126,7 @@ func runRestore(ctx context.Context, env *cli.Env, flags restoreFlags) error {
 	}
 	if doc := c.Policy(); !doc.MayBe(statement.Operator, c.Person()) { // no broker is there to grant a role
 		return cli.Denied("ask one of: "+cli.List(doc.Admins(statement.Operator))+
-			"; or if a steward has a newer signed policy file: pim-ssh account join CHAINFILE",
+			"; or if a steward has a newer signed policy file: pim-ssh login CHAINFILE --no-sso",
 			"%s is not an operator in policy revision %d, the newest on this computer", c.Person(), doc.Revision)
 	}
 	keys, err := readIdentities(flags.identity)

@@ -70,7 +70,7 @@ func (r *restoration) read(ctx context.Context, keys []age.Identity) (err error)
 	}
 	if waiting, is := state.Announced(); is && len(waiting.Stewards) > 0 {
 		r.Term.Warn("policy revision %d was waiting at the time of the backup, and the restore discards it; if it has taken "+
-			"effect since, first get it from a steward who has it: pim-ssh account join CHAINFILE", waiting.Revision)
+			"effect since, first get it from a steward who has it: pim-ssh login CHAINFILE --no-sso", waiting.Revision)
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ func (r *restoration) checkStewardsDelay(before *policy.Document, announced fsm.
 func (r *restoration) cosignHint() string {
 	dir, _ := r.StateDir()
 	return fmt.Sprintf("have the custodians sign it too, so that it does not wait: pim-ssh policy sign FILE --custodian NAME "+
-		"--key KEY; then rm %s, and run pim-ssh account join FILE", filepath.Join(dir, "chain"))
+		"--key KEY; then rm %s, and run pim-ssh login FILE --no-sso", filepath.Join(dir, "chain"))
 }
 
 // explainRefusal gives the refusal of a revision a hint that works while no broker runs. If the revision leaves no broker
@@ -188,7 +188,7 @@ func (r *restoration) explainRefusal(revision uint64, err error) error {
 	}
 	dir, _ := r.StateDir()
 	return cli.Denied(fmt.Sprintf("sign the revision again with one of these broker names, starting from the "+
-		"previous revision: pim-ssh policy sign FILE --chain CHAINFILE; then rm %s, and run pim-ssh account join "+
+		"previous revision: pim-ssh policy sign FILE --chain CHAINFILE; then rm %s, and run pim-ssh login --no-sso "+
 		"with the new file", filepath.Join(dir, "chain")),
 		"revision %d: %v", revision, err)
 }

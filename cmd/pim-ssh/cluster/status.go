@@ -105,7 +105,7 @@ func notes(b api.BrokerView) []string {
 	if !b.IsMember() {
 		all = append(all, fmt.Sprintf("to add it, "+howToAdd, b.Name))
 	} else if !b.Reachable {
-		all = append(all, fmt.Sprintf("start it; if it has moved, run: pim-ssh policy set brokers.%s.address=HOST:PORT; "+
+		all = append(all, fmt.Sprintf("start it; if it has moved, run: pim-ssh policy edit brokers.%s.address=HOST:PORT; "+
 			"if it is lost, run: pim-ssh cluster remove %[1]s", b.Name))
 	}
 	if b.First > 0 {

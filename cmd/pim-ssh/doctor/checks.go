@@ -25,6 +25,7 @@ var checks = []struct {
 	run       func(context.Context, *cli.Connection) Result
 }{
 	{"expiry", "Policy", checkExpiry},
+	{"recovery", "A way back in", checkRecovery},
 	{"brokers", "Brokers", checkBrokers},
 	{"custodians", "Custodians", checkCustodians},
 	{"mfa", "MFA", checkMFA},
@@ -43,9 +44,26 @@ func Examine(ctx context.Context, c *cli.Connection) (results []Result) {
 	for _, check := range checks {
 		r := check.run(ctx, c)
 		r.Check, r.Title = check.id, check.title
+		r.Essential = isEssential(c.Policy(), r)
 		results = append(results, r)
 	}
 	return results
+}
+
+func isEssential(doc *policy.Document, r Result) bool {
+	switch r.Check {
+	case "expiry", "recovery", "backups", "notifications":
+		return true
+	case "brokers":
+		return len(doc.Brokers) > 1
+	case "custodians", "kit":
+		return r.State == isMissing && doc.Breakglass != nil && doc.Breakglass.Needed > 1
+	case "mfa":
+		return doc.Stewards.SecondFactor != policy.NoFactor && doc.OperatorSecondFactor != policy.NoFactor
+	case "sso":
+		return doc.HasSSO()
+	}
+	return false
 }
 
 const (
@@ -92,12 +110,24 @@ func checkBrokers(ctx context.Context, c *cli.Connection) Result {
 	return present("%d of %d voting brokers answer and reach each other, as reported by %s", len(answering), voters, shown.AnsweredBy)
 }
 
+func checkRecovery(ctx context.Context, c *cli.Connection) Result {
+	b := c.Policy().Breakglass
+	if b == nil {
+		return checkCustodians(ctx, c)
+	}
+	if path := breakglass.RecoveryKeyFile(c.Env, b); path != "" {
+		return missing("the recovery key is still on this computer, so it would be lost or stolen with it").
+			run("mv " + cli.ShellWord(path) + "* USBSTICK")
+	}
+	return present("the policy has %s; only a drill shows that you still have them", cli.Count(len(b.Custodians), "break-glass key"))
+}
+
 func checkCustodians(_ context.Context, c *cli.Connection) Result {
 	var r Result
 	command := "pim-ssh breakglass custodians NAME.pub NAME.pub NAME.pub"
 	switch b := c.Policy().Breakglass; {
 	case b == nil:
-		r = missing("there are none, so only a host's console lets you in during an outage")
+		r = missing("there is no break-glass key, so only a host's console lets you in during an outage")
 	case b.Needed < 2:
 		r = missing("one key alone opens every host")
 		if breakglass.RecoveryKeyFile(c.Env, b) == "" { // it has been moved offline
@@ -171,7 +201,7 @@ func checkKit(_ context.Context, c *cli.Connection) Result {
 func checkBackups(ctx context.Context, c *cli.Connection) Result {
 	doc := c.Policy()
 	if !doc.HasBackupJob() || !doc.Eligible(policy.BackupJob, policy.BackupJob) {
-		return missing("the backup job is not set up, so the brokers cannot tell you if backups stop").
+		return missing("the backup job is not set up, so the brokers cannot tell you if backups stop; move its key offline").
 			run("pim-ssh audit keygen ~/backup.key").
 			run("pim-ssh user add pim-ssh-backup")
 	}
@@ -242,9 +272,9 @@ func checkThreshold(_ context.Context, c *cli.Connection) Result {
 	}
 	r := missing("one steward alone can give anyone any role")
 	if len(s.People) < 3 {
-		return r.runAt("once there are three stewards", "pim-ssh policy set stewards.threshold=2")
+		return r.runAt("once there are three stewards", "pim-ssh policy edit stewards.threshold=2")
 	}
-	return r.run("pim-ssh policy set stewards.threshold=2")
+	return r.run("pim-ssh policy edit stewards.threshold=2")
 }
 
 func checkAdminRoles(_ context.Context, c *cli.Connection) Result {

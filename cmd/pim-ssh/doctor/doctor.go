@@ -24,10 +24,11 @@ const (
 
 // Result is the outcome of one check, and one line of doctor --json.
 type Result struct {
-	Check   string `json:"check"`
-	State   state  `json:"state"`
-	Summary string `json:"summary"`
-	Steps   []step `json:"steps,omitempty"`
+	Check     string `json:"check"`
+	State     state  `json:"state"`
+	Summary   string `json:"summary"`
+	Essential bool   `json:"essential"` // every deployment needs it, or this one already relies on it
+	Steps     []step `json:"steps,omitempty"`
 
 	Title string `json:"-"`
 }
@@ -63,7 +64,7 @@ func (r Result) runAt(where, command string) Result {
 func Command(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "doctor",
-		Short: "list what the deployment lacks for production",
+		Short: "list what the deployment lacks",
 		Long: "Lists what is missing, most important first, with the commands that add it. Replace the words\n" +
 			"in capitals. It changes nothing, and exits with 0 even if something is missing. It fails if the\n" +
 			"brokers are unavailable or a clock is wrong.\n\n" +
@@ -73,11 +74,15 @@ func Command(env *cli.Env) *cobra.Command {
 		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, _ []string) error {
 			cluster, err := cli.Read(ctx, c, (*api.Client).Cluster)
 			broken := checkCluster(cluster, err)
-			results := append(findForks(ctx, c, cluster), Examine(ctx, c)...)
+			results := findForks(ctx, c, cluster)
+			for i := range results {
+				results[i].Essential = true
+			}
+			results = append(results, Examine(ctx, c)...)
 			if env.JSON() {
 				return cmp.Or(term.JSONLines(env.Term, results), broken)
 			}
-			printResults(env, results)
+			printResults(c, results, broken == nil)
 			return broken
 		}),
 	}
@@ -91,26 +96,44 @@ func checkCluster(shown api.Cluster, err error) error {
 	return shown.CheckClocks()
 }
 
-// maxWithSteps is how many items have room for their commands on a screen of 24 rows.
-const maxWithSteps = 4
+// printResults lists what is essential. A terminal gets only the names of the rest.
+func printResults(c *cli.Connection, results []Result, isWorking bool) {
+	t := c.Term
+	essential := cli.Keep(results, func(r Result) bool { return r.Essential && !r.IsInPlace() })
+	optional := cli.Keep(results, func(r Result) bool { return !r.Essential && !r.IsInPlace() })
+	doc := c.Policy().AssumingWindows(c.Person())
+	isAdmin := doc.Steward(c.Person()) || doc.Operator(c.Person()) || doc.Auditor(c.Person())
+	if t.ShortResults() && !isAdmin {
+		t.Result("This checks the deployment for its admins (%s). To check your own access, run:", cli.List(doc.Stewards.People))
+		t.Result("  %s\n  %s", c.InProfile("pim-ssh account whoami"), c.InProfile("pim-ssh explain ROLE@HOST"))
+		return
+	}
 
-func printResults(env *cli.Env, results []Result) {
+	printSection(c.Env, "Still needed, most important first:", essential)
+	if len(essential) == 0 && isWorking {
+		t.Result("%s", term.Strong("The essentials are in place: a way back in, backups and notifications."))
+	}
+	if !t.ShortResults() {
+		printSection(c.Env, "Larger teams also add:", optional)
+		printSection(c.Env, "In place:", cli.Keep(results, Result.IsInPlace))
+	} else if len(optional) > 0 {
+		t.Result("Larger teams add %s; to list them: %s", cli.Count(len(optional), "more safeguard"), c.InProfile("pim-ssh doctor --verbose"))
+	}
+}
+
+func printSection(env *cli.Env, heading string, results []Result) {
 	t := env.Term
-	with := func(s state) []Result {
-		return cli.Keep(results, func(r Result) bool { return r.State == s })
-	}
-	lacking := with(isMissing)
-	if len(lacking) > 0 {
-		t.Result("%s", term.Strong("Missing for production, most important first:"))
-	}
-	for i, r := range lacking {
-		if t.ShortResults() {
-			t.Result("%s", term.Brief(fmt.Sprintf("%d. %s: %s", i+1, r.Title, r.Summary), t.Columns()))
-			if i >= maxWithSteps {
-				continue
-			}
-		} else {
-			t.Result("\n%d. %s: %s", i+1, term.Strong(r.Title), r.Summary)
+	for i, r := range results {
+		if i == 0 {
+			t.Result("%s", term.Strong(heading))
+		}
+		switch r.State {
+		case isPresent:
+			t.Result("   %s: %s", r.Title, r.Summary)
+		case isUnchecked:
+			t.Result("%d. %s: not checked: %s", i+1, term.Strong(r.Title), r.Summary)
+		case isMissing:
+			t.Result("%d. %s: %s", i+1, term.Strong(r.Title), r.Summary)
 		}
 		where := ""
 		for _, s := range r.Steps {
@@ -119,26 +142,6 @@ func printResults(env *cli.Env, results []Result) {
 			}
 			t.Result("%s", "   "+env.InProfile(s.Command))
 			where = s.Where
-		}
-	}
-	if t.ShortResults() && len(lacking) > 0 {
-		t.Result("%d in place, %d not checked; --verbose shows all details and commands", len(with(isPresent)), len(with(isUnchecked)))
-		return
-	}
-	separator := ""
-	if len(lacking) > 0 {
-		separator = "\n"
-	}
-	for _, group := range []struct {
-		heading string
-		results []Result
-	}{{"Not checked:", with(isUnchecked)}, {"In place:", with(isPresent)}} {
-		if len(group.results) > 0 {
-			t.Result(separator+"%s", term.Strong(group.heading))
-			separator = "\n"
-		}
-		for _, r := range group.results {
-			t.Result("   %s: %s", r.Title, r.Summary)
 		}
 	}
 }

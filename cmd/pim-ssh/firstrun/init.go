@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"path/filepath"
 	"strings"
 	"time"
@@ -83,7 +82,7 @@ If it is interrupted, run it again.`,
 			return r.run(cmd.Context(), lines[0])
 		},
 	}
-	cmd.Flags().StringVar(&r.person, "person", "", "your `USER` name in the policy (default: your login name)")
+	cmd.Flags().StringVar(&r.person, "user", "", "your `USER` name in the policy (default: your login name)")
 	cmd.Flags().StringVar(&r.key, "key", "", "sign with `KEY`: a file, or SHA256:… in the ssh-agent (default: your key in ~/.ssh)")
 	cmd.Flags().BoolVarP(&r.yes, "yes", "y", false, "do not ask for confirmation, or for a new key's passphrase")
 	return cmd
@@ -177,7 +176,7 @@ func (r *initRun) create(ctx context.Context, b *api.InvitedBroker) (*statement.
 
 // adminName is never root: a user's own account has their name, and root is the account that the role gives.
 func (r *initRun) adminName() (statement.Person, error) {
-	const hint = "add --person NAME, with a name in lower case such as dave"
+	const hint = "add --user NAME, with a name in lower case such as dave"
 	login := strings.ToLower(cmp.Or(r.Getenv("USER"), r.Getenv("LOGNAME"), r.Getenv("USERNAME"), "root"))
 	if login == "root" {
 		login = "admin"
@@ -214,8 +213,7 @@ func (r *initRun) finish(ctx context.Context, b *api.InvitedBroker) error {
 	if err != nil {
 		return err
 	}
-	onlyWarnings := r.With(term.New(io.Discard, r.Stderr, term.Options{Quiet: true, NoInput: r.NoInput}))
-	if err := ssh.Setup(ctx, onlyWarnings, false); err != nil {
+	if err := ssh.Setup(ctx, r.OnlyWarnings(), false); err != nil {
 		return err
 	}
 	result := initJSON{Deployment: c.Chain().Deployment(), Broker: b.Name, Person: c.Person(), Next: r.InProfile(nextCommand)}
@@ -223,12 +221,15 @@ func (r *initRun) finish(ctx context.Context, b *api.InvitedBroker) error {
 	r.Term.Info("you are logged in as %s, and ssh now uses your grants", result.Person)
 	if exists(r.policyFile) {
 		result.File = r.policyFile
-		r.Term.Info("the policy is in %s; pim-ssh doctor lists what it lacks for production", r.policyFile)
+		r.Term.Info("the policy is in %s; pim-ssh doctor lists what is missing", r.policyFile)
 	}
 	if exists(r.recoveryFile) {
 		result.RecoveryKey = r.recoveryFile
+		if err := writeRecoveryNote(c, r.recoveryFile, b.Entry().Address); err != nil {
+			return err
+		}
 		r.Term.Warn("\n%s %s\nIt has no passphrase, opens every enforcing host, and can replace your own key. Put it on a USB "+
-			"stick in a safe place.", term.Strong("Move the recovery key offline:"), r.recoveryFile)
+			"stick in a safe place, together with recovery-key.txt, which says how to use it.", term.Strong("Move the recovery key offline:"), r.recoveryFile)
 	}
 	if r.JSON() {
 		return r.Term.JSON(result)

@@ -1,8 +1,8 @@
 # The pim-ssh access policy: who may request which role, and who must approve. See policy.yaml(5).
 # Nothing is allowed by default. This file has no secrets, so you can keep it in git. The recovery key is a secret.
 #
-#   Publish a change to this file:         pim-ssh policy propose FILE
-#   See what is missing for production:    pim-ssh doctor
+#   Change and publish this file:    pim-ssh policy edit
+#   See what the deployment lacks:   pim-ssh doctor
 
 version: 1
 # Counted from each signing. Run "pim-ssh policy renew" before then, or new access stops.
@@ -27,11 +27,43 @@ roles:
   root:
     hosts: any
     accounts: [root]
+    sudo: [{as: root, commands: [ALL]}]
+    permit: [port-forwarding, agent-forwarding]
     eligible: [@admin@]
     approvals: none
     plain_key: true
     longest: 4h
     default: 1h
+
+  # Root on some hosts, without approval.
+  # staging:
+  #   hosts: {labels: {env: staging}}
+  #   accounts: [root]
+  #   eligible: [@admin@]
+  #   approvals: none
+  #   plain_key: true
+  #   longest: 8h
+
+  # A few sudo commands, from an account that everybody shares.
+  # restart:
+  #   hosts: any
+  #   accounts: [ubuntu]
+  #   sudo_from: ubuntu
+  #   sudo: [{as: root, commands: [/usr/bin/systemctl restart nginx]}]
+  #   eligible: [@admin@]
+  #   approvals: none
+  #   plain_key: true
+  #   longest: 1h
+
+  # Root at once when no approver is awake. It raises an alert, and is reviewed afterwards.
+  # emergency:
+  #   hosts: any
+  #   accounts: [root]
+  #   eligible: [@admin@]
+  #   emergency: true
+  #   approvals: {count: 1, from: [colleague]}  # who reviews it
+  #   plain_key: true
+  #   longest: 1h
 
 # Break-glass: the custodians' keys open every enforcing host when nothing else works, and can replace lost stewards.
 breakglass:

@@ -2,9 +2,11 @@ package firstrun
 
 import (
 	"context"
+	_ "embed"
 	"encoding/pem"
 	"fmt"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/crypto/ssh"
 
@@ -45,4 +47,13 @@ func recoveryKey(ctx context.Context, env *cli.Env, path string, keyType stateme
 		return "", err
 	}
 	return key, atomicfile.Write(path, pem.EncodeToMemory(block), 0o600)
+}
+
+//go:embed recovery.txt
+var recoveryNote string
+
+// writeRecoveryNote saves beside the recovery key what a new computer needs in order to use it.
+func writeRecoveryNote(c *cli.Connection, keyFile, brokerAddress string) error {
+	values := strings.NewReplacer("@deployment@", c.Chain().Deployment().String()+"@"+brokerAddress, "@admin@", string(c.Person()))
+	return cli.WriteFile(keyFile+".txt", []byte(values.Replace(recoveryNote)), 0o644)
 }

@@ -35,7 +35,7 @@ const addExample = "pim-ssh host add db1 --label tier=db"
 func addCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
 	var flags addFlags
 	cmd := &cobra.Command{
-		Use:   "add NAME | --pool NAME",
+		Use:   "add NAME... | --pool NAME",
 		Short: "print the command that sets up a new host",
 		Long: "Prints a pim-hostd join command, which you run as root on the machine after installing the package\n" +
 			"pim-ssh-host. Its join code contains a secret, works for one machine, and expires. NAME can be\n" +
@@ -49,7 +49,10 @@ func addCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
 			if flags.pool.name != "" {
 				return cli.NoArgs(poolExample)(cmd, args)
 			}
-			return cli.OneArg("NAME", addExample)(cmd, args)
+			if len(args) > 1 && len(flags.addresses) > 0 {
+				return cli.Usage("one command for each host", "--address applies to only one host")
+			}
+			return cli.SomeArgs("NAME", addExample)(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkAddFlags(cmd, flags.pool.name != ""); err != nil {
@@ -58,8 +61,16 @@ func addCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
 			if flags.pool.name != "" {
 				return addPool(cmd.Context(), env, flags, edit)
 			}
-			flags.name = args[0]
-			return addHost(cmd.Context(), env, flags.tokenFlags, flags.pool.Yes)
+			if slices.ContainsFunc(args, func(name string) bool { return strings.Contains(name, "=") }) {
+				return cli.Usage(addExample, "a label needs --label before it")
+			}
+			for _, name := range args {
+				flags.name = name
+				if err := addHost(cmd.Context(), env, flags.tokenFlags, flags.pool.Yes); err != nil {
+					return err
+				}
+			}
+			return nil
 		},
 	}
 	set := cmd.Flags()

@@ -235,7 +235,13 @@ func (e Entry) InboxRow(now statement.Time) []string {
 		cli.Ago(e.view.At, now), credentials}
 }
 
-// MayReview reports whether a person may review the entry: whoever entered may not.
+// IsOpen reports whether somebody may still be logged in.
+func (e Entry) IsOpen(doc *policy.Document, now statement.Time) bool {
+	hasEnded := e.left.At != 0 || e.view.LeftArchived || summary.EntryKind(e.entered) == summary.ByGap
+	return !hasEnded && now < e.view.At.Add(fsm.LongestEntry(doc))
+}
+
+// MayReview reports whether a person may review the entry.
 func (e Entry) MayReview(doc *policy.Document, person statement.Person) bool {
 	return fsm.MayReviewEntry(doc, fsm.Entry{Custodians: e.custodians()}, person)
 }

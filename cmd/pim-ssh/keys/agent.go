@@ -116,8 +116,7 @@ func (e *AgentRefusal) Error() string {
 // Hint is what to type next.
 func (e *AgentRefusal) Hint() string {
 	if isSecurityKey(e.key) {
-		return "plug in the security key and touch it; if it has a PIN, add --key FILE to this command or to pim-ssh " +
-			"account join"
+		return "plug in the security key and touch it; if it has a PIN, add --key FILE to this command or to pim-ssh login"
 	}
 	return "ssh-add -l; if it is locked: ssh-add -X"
 }

@@ -54,7 +54,7 @@ func (f Finder) Signer(ctx context.Context, name string, accepted []statement.Ke
 		signer, err := f.Find(ctx, f.Default, append(plain, accepted...))
 		if errors.Is(err, fs.ErrNotExist) && filepath.IsAbs(f.Default) {
 			return nil, broker.Refusef(broker.KindOf(err),
-				"put that file back, or run: pim-ssh account join CHAINFILE --key FILE", "%w", err)
+				"put that file back, or run: pim-ssh login CHAINFILE --key FILE --no-sso", "%w", err)
 		}
 		if err != nil || !isSecurityKey(signer.PublicKey()) {
 			return signer, err

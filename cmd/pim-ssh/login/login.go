@@ -1,6 +1,7 @@
 package login
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -31,6 +32,10 @@ type options struct {
 	issuer              statement.IssuerName // "": the only one for people
 	file, key           string
 	fresh, check, setup bool
+
+	user                      statement.Person
+	recoveryKeys              []string
+	noSSO, agent, remove, yes bool
 }
 
 // Command is pim-ssh login.
@@ -39,11 +44,13 @@ func Command(env *cli.Env) *cobra.Command {
 	var invited users.AcceptOptions
 	var timeout string
 	cmd := &cobra.Command{
-		Use:   "login [CODE | [ISSUER] [CHAINFILE]]",
-		Short: "accept an invitation, or log in with SSO",
+		Use:   "login [CODE | HASH@ADDRESS | [ISSUER] [CHAINFILE]]",
+		Short: "connect this computer by invitation, key or SSO, and set up ssh",
 		Long: "With a join code from pim-ssh user add (or - to read it from standard input), sends your public\n" +
 			"key to the user who invited you, waits until it is in the policy, and configures ssh. If you have no\n" +
 			"suitable key, it creates one. If you interrupt it, run it again to continue.\n\n" +
+			"If the policy already lists your key, give the HASH@ADDRESS that pim-ssh user add --keys printed, or\n" +
+			"CHAINFILE. If your company also has SSO, add --no-sso to CHAINFILE.\n\n" +
 			"Otherwise, opens your browser at the identity provider (OIDC) that the policy specifies. After you\n" +
 			"log in, the resulting SSO token is bound to one of your SSH keys: a key that the policy lists for\n" +
 			"you, or else one that this command creates. If your browser is on another computer, open the\n" +
@@ -70,6 +77,7 @@ func Command(env *cli.Env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if hasLine(args) {
 				invited.Key = o.key
+				invited.Yes = o.yes
 				return acceptLine(cmd, env, args, timeout, invited)
 			}
 			if invited.SecurityKey {
@@ -78,24 +86,67 @@ func Command(env *cli.Env) *cobra.Command {
 			if err := o.read(env, args, timeout); err != nil {
 				return err
 			}
-			if o.check {
-				return check(cmd.Context(), env, o)
-			}
-			return login(cmd.Context(), env, o)
+			return o.run(cmd.Context(), env)
 		},
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&o.check, "check", false, "test the SSO configuration and report problems, without saving anything")
 	flags.BoolVar(&o.fresh, "fresh", false, "authenticate again, even if your browser is already logged in")
-	flags.StringVar(&o.key, "key", "", "use `KEY`: a file, or the SHA256:… fingerprint of a key in the ssh-agent")
+	o.addJoinFlags(flags)
+	flags.BoolVar(&o.agent, "agent", false, "with --setup, keep adding certificates to the ssh-agent")
+	flags.BoolVar(&o.remove, "remove", false, "only undo --setup")
+	flags.BoolVar(&o.noSSO, "no-sso", false, "use a key that the policy lists, without SSO")
+	flags.StringArrayVar(&o.recoveryKeys, "recovery-key", nil, "replace a steward's lost keys, with the custodian's key in `FILE`; can be repeated")
 	flags.BoolVar(&invited.SecurityKey, "security-key", false, "with CODE, use a security key with a PIN")
-	flags.BoolVarP(&invited.Yes, "yes", "y", false, "with CODE, create a key without asking for a passphrase")
+	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask for confirmation, or for a new key's passphrase")
 	flags.BoolVar(&o.noBrowser, "no-browser", false, "print the URL without opening a browser")
 	flags.IntVar(&o.port, "port", 0, "listen for the browser's redirect on this `PORT` of 127.0.0.1 (default: 7480, "+
 		"7481 or 7482)")
-	flags.BoolVar(&o.setup, "setup", false, "also configure ssh, as pim-ssh account setup does")
 	flags.StringVar(&timeout, "timeout", "", "stop waiting after `DURATION` (default: 5m for the browser, 1h with CODE)")
 	return cmd
+}
+
+// run does all that login does without a join code.
+func (o options) run(ctx context.Context, env *cli.Env) error {
+	_, isAddress := cutAddress(o.file)
+	switch {
+	case o.check:
+		return check(ctx, env, o)
+	case o.remove:
+		return ssh.RemoveSetup(env)
+	case !isAddress && o.needsSSO(ctx, env):
+		return login(ctx, env, o)
+	case o.file != "":
+		return joinByKey(ctx, env, o)
+	case o.setup:
+		return ssh.Setup(ctx, env, o.agent)
+	}
+	return cli.Usage("pim-ssh login --help", "without SSO, login needs HASH@ADDRESS, CHAINFILE or --setup")
+}
+
+// needsSSO is false if the user asks for that, or if an SSO login could only fail.
+func (o options) needsSSO(ctx context.Context, env *cli.Env) bool {
+	if o.noSSO || o.user != "" || len(o.recoveryKeys) > 0 {
+		return false
+	}
+	if o.issuer != "" || o.fresh || o.file == "" && !o.setup {
+		return true
+	}
+	c, err := env.OfflineOrJoin(o.file)
+	if err != nil {
+		return false // the other way reports it too
+	}
+	doc := c.Policy()
+	if !doc.HasSSO() {
+		newer, err := c.NewerChain(ctx)
+		if err != nil {
+			return false
+		}
+		doc = newer.Current()
+	}
+	entry, isListed := doc.People[c.Person()]
+	hasSubject := cmp.Or(slices.Collect(maps.Values(entry.Subjects))...) != ""
+	return doc.HasSSO() && (!isListed || hasSubject || o.key != "")
 }
 
 func hasLine(args []string) bool { return len(args) > 0 && (args[0] == "-" || invite.HasLine(args[0])) }
@@ -105,6 +156,11 @@ func acceptLine(cmd *cobra.Command, env *cli.Env, args []string, timeout string,
 	for _, flag := range []string{"check", "fresh", "no-browser", "port"} {
 		if cmd.Flags().Changed(flag) {
 			return cli.Usage("pim-ssh login CODE", "--%s only applies to SSO", flag)
+		}
+	}
+	for _, flag := range []string{"user", "recovery-key", "agent", "remove"} {
+		if cmd.Flags().Changed(flag) {
+			return cli.Usage("pim-ssh login CODE", "--%s cannot be used with a join code", flag)
 		}
 	}
 	lines, err := cli.ReadLines(args, invite.User)
@@ -145,7 +201,7 @@ func (o *options) read(env *cli.Env, args []string, timeout string) (err error) 
 func namesIssuer(env *cli.Env, word string) bool {
 	likeFile := strings.ContainsAny(word, `/\`) || strings.Contains(word, ".") && !strings.Contains(word, "@")
 	c, notJoined := env.Offline()
-	if likeFile || notJoined != nil {
+	if _, isAddress := cutAddress(word); isAddress || likeFile || notJoined != nil {
 		return false
 	}
 	_, known := c.Policy().Issuers[statement.IssuerName(word)]
@@ -163,6 +219,11 @@ func login(ctx context.Context, env *cli.Env, o options) error {
 	c, err := connect(ctx, env, o.file, "pim-ssh login CHAINFILE")
 	if err != nil {
 		return err
+	}
+	if o.setup && o.file == "" { // a repair must not depend on the identity provider
+		if err := ssh.Setup(ctx, env.OnlyWarnings(), o.agent); err == nil {
+			env.Term.Info("ssh is configured; to do only that next time, add --no-sso")
+		}
 	}
 	s, err := signIn(ctx, c, o, 0)
 	if err != nil {
@@ -183,11 +244,11 @@ func login(ctx context.Context, env *cli.Env, o options) error {
 	case err != nil:
 		return err
 	case o.setup:
-		return ssh.Setup(ctx, env, false)
+		return ssh.Setup(ctx, env, o.agent)
 	case ssh.IsSetUp(env):
 		env.Term.Info("next, list the roles you can request: pim-ssh roles")
 	default:
-		env.Term.Info("next, run pim-ssh account setup for plain ssh, then pim-ssh roles")
+		env.Term.Info("next, run pim-ssh login --setup for plain ssh, then pim-ssh roles")
 	}
 	return nil
 }
@@ -217,7 +278,7 @@ func checkNotBlocked(ctx context.Context, c *cli.Connection, s *policy.SignIn) e
 func connect(ctx context.Context, env *cli.Env, chainFile, command string) (*cli.Connection, error) {
 	c, err := env.ConnectToSignIn(ctx, chainFile)
 	if errors.Is(err, client.ErrNotJoined) {
-		return nil, cli.Invalid(command+", using the signed policy file from a steward", "%w", client.ErrNotJoined)
+		return nil, cli.Invalid(command+", using the signed policy file from a steward; or the command that pim-ssh user add printed for you", "%w", client.ErrNotJoined)
 	}
 	return c, err
 }
@@ -314,7 +375,7 @@ func chooseIssuer(doc *policy.Document, named statement.IssuerName) (statement.I
 	forPeople := cli.Keep(all, func(n statement.IssuerName) bool { return doc.Issuers[n].Client != "" })
 	switch {
 	case len(all) == 0:
-		return "", cli.Missing("if the policy lists your key: pim-ssh account join CHAINFILE", "SSO is not configured: "+
+		return "", cli.Missing("a key that the policy lists needs no login; to check yours: pim-ssh account whoami", "SSO is not configured: "+
 			"the policy has no identity provider")
 	case slices.Contains(all, named):
 		return named, nil

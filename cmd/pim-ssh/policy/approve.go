@@ -134,7 +134,7 @@ func declineCommand(env *cli.Env) *cobra.Command {
 	var why string
 	cmd := &cobra.Command{
 		Use:     "decline [HASH] --why TEXT",
-		Short:   "reject a proposed revision",
+		Short:   "reject a proposed revision, or withdraw your own",
 		Example: "  pim-ssh policy decline --why \"erin has not finished her on-call training\"",
 		Args:    cli.AtMostOneArg("HASH", declineIt),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -50,7 +50,7 @@ func checkSignedAfterBlocks(ctx context.Context, c *cli.Connection, path string,
 	}
 	for _, b := range warnOfUnblocking(ctx, c, c.Policy(), next) {
 		if info.ModTime().Before(b.At.Std()) {
-			return broker.Refusef(broker.Conflict, fmt.Sprintf("to apply it anyway: touch %s; pim-ssh policy apply %[1]s", cli.ShellWord(path)),
+			return broker.Refusef(broker.Conflict, fmt.Sprintf("to apply it anyway: touch %s; pim-ssh policy propose %[1]s", cli.ShellWord(path)),
 				"%s was signed before %s was blocked, so it was not applied", path, b.Of)
 		}
 	}

@@ -27,7 +27,7 @@ func chainCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "chain",
 		Short: "export the signed policy file for a new user or broker",
-		Long: "Writes every revision up to the current one, in the format that `pim-ssh account join` reads. The\n" +
+		Long: "Writes every revision up to the current one, in the format that `pim-ssh login` reads. The\n" +
 			"file is not secret. Send the deployment ID to the new user over a separate channel, so that they\n" +
 			"can compare it.",
 		Example: "  pim-ssh policy chain --out chain",
@@ -85,7 +85,7 @@ func writeChain(ctx context.Context, env *cli.Env, path string, proposed, whole 
 		env.Term.Info("the remaining signers can sign it with: pim-ssh policy sign %s", path)
 		return nil
 	}
-	env.Term.Info("the file contains revisions 1 to %d; the new user runs: pim-ssh account join %s --setup", c.Chain().Ref().Revision, path)
+	env.Term.Info("the file contains revisions 1 to %d; the new user runs: pim-ssh login %s --setup", c.Chain().Ref().Revision, path)
 	env.Term.Info("send them the deployment ID over a separate channel: %s", c.Chain().Deployment())
 	if doc := c.Chain().Current(); len(doc.Pools) > 0 {
 		env.Term.Info("new machines can enrol in a pool with this file until %s; rebuild images that contain it before then", doc.Expires)

@@ -135,8 +135,7 @@ func printBlockers(env *cli.Env, doc *policy.Document) {
 func checkNewlyGrantOnly(ctx context.Context, env *cli.Env, doc *policy.Document) {
 	c, err := env.Offline()
 	if err != nil {
-		env.Term.Info("this computer has no earlier revision to compare with; to see which accounts become " +
-			"grant-only, run: pim-ssh policy diff OLDFILE FILE")
+		env.Term.Info("this computer has no earlier revision to compare with, so it cannot show which accounts become grant-only")
 		return
 	}
 	ctx, stop := context.WithTimeout(ctx, hostsTimeout)

@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -24,6 +25,10 @@ func findCustodians(ctx context.Context, c *cli.Connection, files []string, next
 	if need, err := c.Policy().Signatures(next, nil); err != nil || need.Needed == 0 {
 		return nil, err
 	}
+	return openCustodians(ctx, c, files)
+}
+
+func openCustodians(ctx context.Context, c *cli.Connection, files []string) ([]custodianSigner, error) {
 	var found []custodianSigner
 	for _, path := range files {
 		file, err := keys.OpenFile(ctx, c.Term, path)
@@ -32,7 +37,7 @@ func findCustodians(ctx context.Context, c *cli.Connection, files []string, next
 		}
 		name, isCustodian := c.Policy().Breakglass.Custodian(file.Key)
 		if !isCustodian {
-			return nil, cli.Denied("give the keys of the custodians who are being replaced", "%s is not the key of a current custodian", path)
+			return nil, cli.Denied("give the keys of the custodians whom pim-ssh policy show lists", "%s is not the key of a current custodian", path)
 		}
 		signer, err := c.Keys("").Find(ctx, path, []statement.Key{file.Key})
 		if err != nil {
@@ -72,4 +77,42 @@ func addCustodians(ctx context.Context, c *cli.Connection, r *revision, custodia
 		}
 	}
 	return nil
+}
+
+// EditAsCustodians publishes a change that custodians sign instead of the stewards. It takes effect after their delay.
+// The user needs no listed key, so this cannot read anything else from the brokers.
+func EditAsCustodians(ctx context.Context, c *cli.Connection, flags EditFlags, change Change) error {
+	if a := c.Announced(); a != nil { // hosts have begun to count its delay
+		return broker.Refusef(broker.Conflict, "run this command again after that", "another revision %d takes effect at %s",
+			a.Revision, c.Time(a.From))
+	}
+	custodians, err := openCustodians(ctx, c, flags.CustodianKeys)
+	if err != nil {
+		return err
+	}
+	if needed := c.Policy().Breakglass.Needed; len(custodians) < needed {
+		return cli.Usage("repeat --recovery-key for each", "this needs the keys of %d custodians", needed)
+	}
+	s, err := exported(c.Chain())
+	if err == nil {
+		s, err = s.with(change)
+	}
+	if err != nil {
+		return err
+	}
+	r, err := newRevision(c.Chain(), s.Next(c.Chain(), max(c.Policy().Expires, c.Clock().Add(s.Lifetime))))
+	if err != nil {
+		return err
+	}
+
+	if err := r.confirm(ctx, c.Env, true, flags.Yes, "sign this revision?"); err != nil {
+		return err
+	}
+	for _, custodian := range custodians {
+		if err := (joined{c, true}).addSignature(ctx, &r, custodian.Signer); err != nil {
+			return err
+		}
+	}
+	_, _, err = c.PublishPolicy(ctx, r.proofs())
+	return err
 }

@@ -62,7 +62,7 @@ func draftCommand(env *cli.Env) *cobra.Command {
 	set.StringSliceVar(&flags.stewards, "steward", nil,
 		"a `USER` who signs the policy (default: two users who have root today)")
 	set.StringSliceVar(&flags.Services, "service", nil, "treat this `ACCOUNT` as a shared or service account")
-	set.StringSliceVar(&flags.People, "person", nil, "treat this `ACCOUNT` as a user's own account, regardless of "+
+	set.StringSliceVar(&flags.People, "user", nil, "treat this `ACCOUNT` as a user's own account, regardless of "+
 		"its name or uid")
 	return cmd
 }
@@ -115,14 +115,14 @@ func checkAccounts(hosts []hostprivileges.Host, named []string) error {
 		}
 	}
 	if len(named) > 0 {
-		return cli.Missing("correct --service or --person", "no host has an account %s", named[0])
+		return cli.Missing("correct --service or --user", "no host has an account %s", named[0])
 	}
 	return nil
 }
 
 func chooseStewards(people, named []string) ([]string, error) {
 	if len(people) == 0 {
-		return nil, cli.Invalid("--person ACCOUNT, or: pim-ssh policy init",
+		return nil, cli.Invalid("--user ACCOUNT, or: pim-ssh policy init",
 			"no user account on these hosts has an SSH key")
 	}
 	for _, name := range named {

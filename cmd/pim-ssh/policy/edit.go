@@ -98,13 +98,17 @@ func editInTurn(ctx context.Context, c *cli.Connection, flags EditFlags, change 
 	}
 	if path := sourcePath(c.Env, ""); exists(path) {
 		c.Term.Warn("%s was not updated, because it was not the policy in force; to compare them, run: pim-ssh "+
-			"policy diff %[1]s", path)
+			"policy status %[1]s", path)
 	}
 	return outcome, nil
 }
 
-// sourceToEdit returns what a change is made to: policy.yaml or, as FileIsOptional allows, the policy in force.
+// sourceToEdit returns what a change is made to: policy.yaml, or the policy in force if there is no such file or
+// FileIsOptional allows it.
 func sourceToEdit(c *cli.Connection, flags EditFlags) (source, error) {
+	if hasNoSource(c.Env, flags.Path) {
+		return exported(c.Chain())
+	}
 	s, err := readSource(sourcePath(c.Env, flags.Path))
 	if !flags.FileIsOptional || flags.Path != "" {
 		return s, err

@@ -12,10 +12,14 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// lockoutWarnings names the changes that a later revision could not repair if they contain a mistake.
+// lockoutWarnings names the changes that leave a duty to nobody, or that a later
+// revision could not repair if they contain a mistake.
 func lockoutWarnings(before, next *policy.Document) (lines []string) {
 	if next.Revision == 1 {
 		return nil
+	}
+	if before.HasOtherAdmin(nil, statement.Auditor) && !next.HasOtherAdmin(nil, statement.Auditor) {
+		lines = append(lines, "no user is left who can be an auditor, and the backup job cannot review anything")
 	}
 	withKnownKey := 0
 	for _, steward := range next.Stewards.People {

@@ -20,6 +20,7 @@ type personChange struct {
 	account             string
 	newKeys             []string // --key of person add
 	addKeys, removeKeys []string
+	removePasskeys      []string
 	join, leave         []string
 	subjects            []string
 	propose             bool
@@ -37,9 +38,11 @@ const SubjectUsage = "the user's identity at an identity provider, as `ISSUER=SU
 // RemoveUserCommand is pim-ssh user remove. Its older spelling, policy person remove, does not propose by default.
 func RemoveUserCommand(env *cli.Env, propose bool) *cobra.Command {
 	c := personChange{propose: propose}
-	cmd := c.command(env, c.remove, "remove NAME", "remove a user from the policy or from groups",
+	cmd := c.command(env, c.remove, "remove NAME", "remove a user, or only some of their groups or keys",
 		"  pim-ssh user remove erin\n  pim-ssh user remove erin --group approvers")
 	cmd.Flags().StringSliceVar(&c.leave, "group", nil, "remove the user only from this `GROUP`")
+	cmd.Flags().StringArrayVar(&c.removeKeys, "keys", nil, "remove only this `KEY`: SHA256:…, or a file of public keys")
+	cmd.Flags().StringArrayVar(&c.removePasskeys, "passkey", nil, "remove only this `PASSKEY`: SHA256:…, or all")
 	_ = cmd.RegisterFlagCompletionFunc("group", c.complete(env, groupNames)) // fails only for an unknown flag
 	return cmd
 }
@@ -200,7 +203,7 @@ func (c *personChange) apply(before source, edit func() error) (text []byte, cha
 	}
 	c.after = after.Document
 	if changes = policyfile.Difference(&c.before, &c.after); len(changes) == 0 {
-		return nil, nil, cli.Usage("pim-ssh policy person add --help", "nothing to change in %s", c.path)
+		return nil, nil, cli.Usage("pim-ssh user add --help", "nothing to change in %s", c.path)
 	}
 	return after.text, changes, nil
 }
@@ -209,7 +212,7 @@ func (c *personChange) add() error {
 	_, known := c.before.People[c.person]
 	switch {
 	case known && (len(c.newKeys) > 0 || c.account != ""):
-		return cli.Usage("pim-ssh policy person key "+string(c.person)+" --add FILE, if this is the same user",
+		return cli.Usage("pim-ssh user add "+string(c.person)+" --keys FILE, if this is the same user",
 			"%s is already in %s", c.person, c.path)
 	case !known && len(c.newKeys) == 0:
 		return cli.Usage("the same command with --key FILE", "%s is a new user and requires a public key", c.person)
@@ -220,10 +223,10 @@ func (c *personChange) add() error {
 }
 
 func (c *personChange) remove() error {
-	if len(c.leave) == 0 {
+	if len(c.leave)+len(c.removeKeys)+len(c.removePasskeys) == 0 {
 		c.editor.RemovePerson(c.person)
 	}
-	return cmp.Or(c.checkKnown(), c.changeGroups())
+	return cmp.Or(c.changeKeys(), c.changePasskeys(), c.changeGroups())
 }
 
 func (c *personChange) changeKeys() error {
@@ -233,15 +236,15 @@ func (c *personChange) changeKeys() error {
 	if err := c.addNamedKeys(c.addKeys); err != nil {
 		return err
 	}
-	return c.removeNamed(c.before.People[c.person].Keys, "key", func(key statement.Key) { c.editor.RemoveKey(c.person, key) })
+	return c.removeNamed(c.removeKeys, c.before.People[c.person].Keys, "key", func(key statement.Key) { c.editor.RemoveKey(c.person, key) })
 }
 
-// removeNamed removes those of the person's keys, or passkeys, that --remove names.
-func (c *personChange) removeNamed(held []statement.Key, what string, remove func(statement.Key)) error {
-	if len(held) == 0 && len(c.removeKeys) > 0 {
+// removeNamed removes those of the person's keys, or passkeys, that are named.
+func (c *personChange) removeNamed(names []string, held []statement.Key, what string, remove func(statement.Key)) error {
+	if len(held) == 0 && len(names) > 0 {
 		return cli.Missing("pim-ssh policy show", "%s has no %s", c.person, what)
 	}
-	for _, name := range c.removeKeys {
+	for _, name := range names {
 		matches := cli.KeyNamed(name)
 		gone := slices.DeleteFunc(slices.Clone(held),
 			func(key statement.Key) bool { return name != "all" && !matches(key) })
@@ -289,11 +292,12 @@ func (c *personChange) changeGroups() error {
 	for _, name := range slices.Concat(c.join, c.leave) {
 		group := policy.GroupName(name)
 		members, known := c.before.Groups[group]
+		similar := cli.DidYouMean(name, groupNames(&c.before))
 		switch member := slices.Contains(members, c.person); {
 		case strings.Contains(name, ":"):
 			return cli.Usage("change the membership at the identity provider; the policy does not need to change", "%s is an SSO group", name)
-		case !known:
-			return cli.Missing("pim-ssh policy show", "%s has no group %s%s", c.path, name, cli.DidYouMean(name, groupNames(&c.before)))
+		case !known && (similar != "" || slices.Contains(c.leave, name)):
+			return cli.Missing("pim-ssh policy edit, to see or create groups", "%s has no group %s%s", c.path, name, similar)
 		case slices.Contains(c.leave, name) && !member:
 			return cli.Missing("pim-ssh user list", "%s is not in group %s", c.person, name)
 		case slices.Contains(c.leave, name):

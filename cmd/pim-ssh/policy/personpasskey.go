@@ -15,7 +15,7 @@ func (c *personChange) passkeyCommand(env *cli.Env) *cobra.Command {
 		"  pim-ssh policy person passkey bob --add \"sk-ecdsa-sha2-nistp256@openssh.com AAAA…\" --propose\n"+
 			"  pim-ssh policy person passkey bob --remove all")
 	cmd.Flags().StringArrayVar(&c.addKeys, "add", nil, "the passkey to add: the `LINE` that the user was shown at enrolment")
-	cmd.Flags().StringArrayVar(&c.removeKeys, "remove", nil, "the `PASSKEY` to remove: SHA256:…, or all")
+	cmd.Flags().StringArrayVar(&c.removePasskeys, "remove", nil, "the `PASSKEY` to remove: SHA256:…, or all")
 	return cmd
 }
 
@@ -28,11 +28,11 @@ func (c *personChange) changePasskeys() error {
 		key, err := policyfile.ParsePasskey(line)
 		switch {
 		case err != nil:
-			return cli.Invalid("for an SSH key: pim-ssh policy person key "+string(c.person)+" --add FILE", "%v", err)
+			return cli.Invalid("for an SSH key: pim-ssh user add "+string(c.person)+" --keys FILE", "%v", err)
 		case slices.Contains(held, key.Key):
 			return cli.Usage("pim-ssh policy show", "%s already has the passkey %s", c.person, key.Key.Fingerprint())
 		}
 		c.editor.AddPasskey(c.person, key)
 	}
-	return c.removeNamed(held, "passkey", func(key statement.Key) { c.editor.RemovePasskey(c.person, key) })
+	return c.removeNamed(c.removePasskeys, held, "passkey", func(key statement.Key) { c.editor.RemovePasskey(c.person, key) })
 }

@@ -17,9 +17,8 @@ func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{Use: "policy", Short: "edit, check and publish the access policy",
 		Long: "The policy says who may request which role, and who must approve. You write it as policy.yaml. A\n" +
 			"change takes effect once enough stewards, the users who sign the policy, have signed it.",
-		Example: "  # Check that your file is up to date, edit it, and publish the change\n" +
-			"  pim-ssh policy status\n  $EDITOR policy.yaml\n  pim-ssh policy check\n  pim-ssh policy propose"}
-	cmd.AddCommand(initCommand(env), checkCommand(env), diffCommand(env), testCommand(env), signCommand(env),
+		Example: "  pim-ssh policy edit\n\n  # Publish a file from git\n  pim-ssh policy propose policy.yaml"}
+	cmd.AddCommand(editCommand(env), initCommand(env), checkCommand(env), diffCommand(env), testCommand(env), signCommand(env),
 		proposeCommand(env), renewCommand(env), approveCommand(env), declineCommand(env), withdrawCommand(env),
 		chainCommand(env), applyCommand(env), showCommand(env), logCommand(env), personCommand(env), draftCommand(env), pruneCommand(env),
 		stopCommand(env), statusCommand(env), setCommand(env), requireMFACommand(env), addAdminRolesCommand(env))
@@ -145,8 +144,7 @@ func printNotes(env *cli.Env, notes policyfile.Errors) {
 func readText(path string) ([]byte, error) {
 	text, err := bounded.ReadSigned(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, cli.Invalid("pim-ssh policy init "+path+", to create a new policy; to get the one in force: "+
-			"pim-ssh policy show --out "+path, "no such file: %s", path)
+		return nil, cli.Invalid(exportHint(path), "no such file: %s", path)
 	}
 	if err != nil {
 		return nil, cli.Invalid("", "%v", err)

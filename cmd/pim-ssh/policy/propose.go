@@ -27,7 +27,8 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 			"steward key and sends it to the brokers. Stewards are the users who sign the policy.\n\n" +
 			"If your signature is enough, the revision takes effect immediately. Otherwise it waits in the other\n" +
 			"stewards' inbox for up to 7 days, and they sign it with `pim-ssh policy approve`. If the policy has\n" +
-			"stewards.delay, most revisions then wait for that long, and any steward can stop them.",
+			"stewards.delay, most revisions then wait for that long, and any steward can stop them.\n\n" +
+			"FILE can also be a signed policy file from `pim-ssh policy sign`, which is published as it is.",
 		Example: "  pim-ssh policy status\n  $EDITOR policy.yaml\n  pim-ssh policy propose",
 		Args:    cli.AtMostOneArg("FILE", "pim-ssh policy propose policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -38,13 +39,12 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 				return err
 			}
 			defer lock.Close()
-			data, err := bounded.ReadFile(path)
+			data, err := bounded.ReadSigned(path)
 			if err != nil {
 				return cli.Invalid(exportHint(path), "%v", err)
 			}
 			if isChainFile(data) {
-				return cli.Invalid("pim-ssh policy sign "+path+", or pim-ssh policy apply "+path, "%s is a signed policy "+
-					"file, not a policy.yaml", path)
+				return apply(cmd.Context(), env, path)
 			}
 			file, err := policyfile.Parse(path, data)
 			if err != nil {
@@ -153,7 +153,8 @@ func submit(ctx context.Context, c *cli.Connection, base policy.Chain, file poli
 
 func anotherIsWaiting(c *cli.Connection, waiting *client.Proposal) error {
 	if waiting.By == c.Person() {
-		return broker.Refusef(broker.Conflict, "pim-ssh policy withdraw, then run this command again",
+		return broker.Refusef(broker.Conflict, "ask another steward to run: pim-ssh policy approve; then run this command "+
+			"again. To give that revision up instead: "+declineIt,
 			"your earlier revision %d is still waiting for signatures", waiting.Next.Revision)
 	}
 	return broker.Refusef(broker.Conflict, "pim-ssh policy approve, or pim-ssh policy decline --why \"…\"; then "+

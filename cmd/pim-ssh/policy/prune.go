@@ -26,7 +26,11 @@ func pruneCommand(env *cli.Env) *cobra.Command {
 			"  pim-ssh policy propose policy.yaml",
 		Args: cli.NoArgs("pim-ssh policy prune --policy FILE"),
 		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, _ []string) error {
-			err := change.editFile(ctx, env, func() error { return change.prune(ctx, c) })
+			apply := change.editFile
+			if hasNoSource(env, change.flags.Path) {
+				apply = change.proposeChange
+			}
+			err := apply(ctx, env, func() error { return change.prune(ctx, c) })
 			if errors.Is(err, errNothingToPrune) {
 				env.Term.Info("no review removes any user from %s", change.path)
 				return nil
@@ -34,7 +38,7 @@ func pruneCommand(env *cli.Env) *cobra.Command {
 			return err
 		}),
 	}
-	cmd.Flags().StringVar(&change.flags.Path, "policy", "", cli.PolicyUsage)
+	change.flags.Add(cmd)
 	return cmd
 }
 

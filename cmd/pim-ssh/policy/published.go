@@ -61,9 +61,7 @@ func readAsStranger(ctx context.Context, env *cli.Env, id string, file *policy.D
 	var failures []error
 	for _, name := range slices.Sorted(maps.Keys(file.Brokers)) {
 		address := cmp.Or(env.Getenv("PIM_SSH_BROKER"), file.Brokers[name].Address)
-		chain, err := extend(policy.Chain{}, deployment, func(after uint64) ([]statement.Proof, error) {
-			return api.UnverifiedPoliciesAt(ctx, address, "", after)
-		})
+		chain, err := FetchAll(ctx, address, deployment)
 		var p published
 		if err == nil {
 			p, err = readPublished(ctx, env, chain)
@@ -74,6 +72,14 @@ func readAsStranger(ctx context.Context, env *cli.Env, id string, file *policy.D
 		failures = append(failures, err)
 	}
 	return published{}, errors.Join(failures...)
+}
+
+// FetchAll returns every revision that the server at an address has of a deployment. It verifies their signatures, but not
+// that their delays have passed.
+func FetchAll(ctx context.Context, address string, deployment statement.Hash) (policy.Chain, error) {
+	return extend(policy.Chain{}, deployment, func(after uint64) ([]statement.Proof, error) {
+		return api.UnverifiedPoliciesAt(ctx, address, "", after)
+	})
 }
 
 // extend verifies and adds the revisions that fetch returns, until it returns none. The result has at least one.

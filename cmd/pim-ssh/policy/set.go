@@ -18,34 +18,26 @@ import (
 // a comma can end the value.
 var readsAsTyped = text.LazyRegexp(`^[^#,]*$|^ *["'[{].*["'\]}] *$`)
 
+const setExample = "pim-ssh policy edit stewards.threshold=2"
+
+// setCommand is the older spelling of policy edit with arguments.
 func setCommand(env *cli.Env) *cobra.Command {
-	const example = "pim-ssh policy set stewards.threshold=2"
-	var flags EditFlags
-	cmd := &cobra.Command{
-		Use:   "set KEY=VALUE...",
-		Short: "change settings in policy.yaml, and propose the result",
-		Long: "KEY is a path of YAML keys, separated by dots, and VALUE is one line of YAML. The command keeps the\n" +
-			"file's comments and layout, shows the change, and asks you to confirm.",
-		Example: "  " + example + "\n  pim-ssh policy set roles.root.longest=2h \"roles.root.eligible=[alice, dave]\"",
-		Args:    cli.SomeArgs("KEY=VALUE", example),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 2 && !strings.Contains(args[0]+args[1], "=") { // KEY VALUE, as in git config
-				args = []string{args[0] + "=" + args[1]}
-			}
-			for _, arg := range args {
-				key, value, _ := strings.Cut(arg, "=")
-				if slices.Contains(strings.Split(key, "."), "") || strings.TrimSpace(value) == "" || strings.ContainsAny(arg, "\r\n") {
-					return cli.Usage(example, "%.60q is not KEY=VALUE on one line", arg)
-				}
-			}
-			return set(cmd.Context(), env, flags, args)
-		},
-	}
-	flags.Add(cmd)
+	cmd := editCommand(env)
+	cmd.Use = "set KEY=VALUE..."
+	cmd.Args = cli.SomeArgs("KEY=VALUE", setExample)
 	return cmd
 }
 
 func set(ctx context.Context, env *cli.Env, flags EditFlags, settings []string) error {
+	if len(settings) == 2 && !strings.Contains(settings[0]+settings[1], "=") { // KEY VALUE, as in git config
+		settings = []string{settings[0] + "=" + settings[1]}
+	}
+	for _, setting := range settings {
+		key, value, _ := strings.Cut(setting, "=")
+		if slices.Contains(strings.Split(key, "."), "") || strings.TrimSpace(value) == "" || strings.ContainsAny(setting, "\r\n") {
+			return cli.Usage(setExample+"; to name a file, use --policy", "%.60q is not KEY=VALUE on one line", setting)
+		}
+	}
 	c, err := env.Connect(ctx)
 	if err != nil {
 		return err
@@ -63,7 +55,7 @@ func set(ctx context.Context, env *cli.Env, flags EditFlags, settings []string) 
 		problem := fmt.Sprintf("the policy has no %s.%s: did you mean %s?", section, name, near)
 		mayCreate := field == "" || field == "keys" || len(settings) > 1
 		if !mayCreate {
-			return cli.Invalid("pim-ssh policy set "+cli.ShellWord(strings.Replace(setting, "."+name, "."+near, 1)), "%s", problem)
+			return cli.Invalid("pim-ssh policy edit "+cli.ShellWord(strings.Replace(setting, "."+name, "."+near, 1)), "%s", problem)
 		}
 		env.Term.Warn("warning: %s", problem)
 	}

@@ -65,7 +65,7 @@ func signCommand(env *cli.Env) *cobra.Command {
 		Use:   "sign FILE",
 		Short: "sign a policy.yaml and write the signed policy file",
 		Long: "Checks FILE, shows what changes, signs the policy with your steward key, and writes the signed\n" +
-			"policy file that `pim-ssh policy apply` and `pim-ssh account join` read. Stewards are the users who\n" +
+			"policy file that `pim-ssh policy propose` and `pim-ssh login` read. Stewards are the users who\n" +
 			"sign the policy. Once brokers are running, `pim-ssh policy propose` does the same without a file.\n\n" +
 			"If more stewards must sign, the file name ends in .partial. The next steward runs\n" +
 			"`pim-ssh policy sign FILE.partial`, reviews the same changes and confirms.\n\n" +
@@ -75,10 +75,10 @@ func signCommand(env *cli.Env) *cobra.Command {
 		Example: "  # Start a new deployment\n" +
 			"  pim-ssh policy sign policy.yaml --first --out chain\n\n" +
 			"  # Sign and publish the next revision\n" +
-			"  pim-ssh policy sign policy.yaml --out chain && pim-ssh policy apply chain\n\n" +
+			"  pim-ssh policy sign policy.yaml --out chain && pim-ssh policy propose chain\n\n" +
 			"  # Add a custodian's signature\n" +
 			"  pim-ssh policy sign chain.partial --custodian c1 --key /media/usb/c1",
-		Args: cli.OneArg("FILE", "pim-ssh policy init policy.yaml"),
+		Args: cli.OneArg("FILE", "pim-ssh policy sign policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			flags.file = args[0]
 			return sign(cmd.Context(), env, flags)
@@ -88,7 +88,7 @@ func signCommand(env *cli.Env) *cobra.Command {
 	set.BoolVar(&flags.first, "first", false, "start a new deployment with this file as its first revision")
 	set.StringVar(&flags.chain, "chain", "", "the `CHAINFILE` that the new revision follows (default: that of the "+
 		"deployment you joined)")
-	set.StringVar(&flags.person, "person", "",
+	set.StringVar(&flags.person, "user", "",
 		"sign as this `USER`, who must be a steward (default: the user who joined, or else the steward whose key is "+
 			"in the ssh-agent)")
 	set.StringVar(&flags.custodian, "custodian", "", custodianUsage)
@@ -141,15 +141,11 @@ func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, fil
 		return revision{}, err
 	}
 	j.upgradeSSO(ctx, env, chain, &next, flags.upgrade)
-	payload, err := policy.Draft(next)
+	r, err := newRevision(chain, next)
 	if err != nil {
 		return revision{}, err
 	}
-	doc, err := policy.Parse(payload)
-	if err != nil {
-		return revision{}, err
-	}
-	r := revision{before: chain, doc: doc, proof: statement.Proof{Payload: payload}, isEdit: flags.isEdit}
+	r.isEdit = flags.isEdit
 	if _, err := j.inspect(ctx, env, &r, flags); err != nil {
 		return revision{}, err
 	}
@@ -199,7 +195,7 @@ func chainToFollow(ctx context.Context, env *cli.Env, flags signFlags) (policy.C
 	case flags.chain == "":
 		c, err := env.Offline()
 		if errors.Is(err, client.ErrNotJoined) {
-			err = cli.Invalid("pim-ssh policy sign FILE --first for a new deployment, or pim-ssh account join "+
+			err = cli.Invalid("pim-ssh policy sign FILE --first for a new deployment, or pim-ssh login "+
 				"CHAINFILE with the file from a steward",
 				"%v", err)
 		}
@@ -235,6 +231,16 @@ type revision struct {
 	affected     term.Field         // the grants and requests that it ends or changes
 	summary      *term.Card         // replaces the changes, once a terminal has shown them
 	isConfirmed  bool               // the signer has seen it and agreed
+}
+
+// newRevision returns a revision that nobody has signed yet.
+func newRevision(before policy.Chain, next policy.Document) (revision, error) {
+	payload, err := policy.Draft(next)
+	if err != nil {
+		return revision{}, err
+	}
+	doc, err := policy.Parse(payload)
+	return revision{before: before, doc: doc, proof: statement.Proof{Payload: payload}}, err
 }
 
 // signedBy returns the document whose stewards must sign: the revision before, or the first revision itself.
@@ -442,15 +448,15 @@ func printSigned(env *cli.Env, r revision, path string, complete bool, announced
 			"file before then", text.DurationInOneUnit(announced.Delay))
 		env.Term.Info("to skip the delay, have %s sign it too: pim-ssh policy sign %s --custodian NAME --key FILE",
 			cli.Count(r.before.Current().Breakglass.Needed-len(have.Custodians), "more custodian"), path)
-		env.Term.Info("publish it with: pim-ssh policy apply %s", path)
+		env.Term.Info("publish it with: pim-ssh policy propose %s", path)
 	case announced != nil:
 		env.Term.Info("custodians %s signed it instead of the stewards: it takes effect %s after the brokers receive "+
 			"it, unless the stewards sign another revision",
 			cli.List(announced.By), text.DurationInOneUnit(announced.Delay))
-		env.Term.Info("send it to the brokers with: pim-ssh policy apply %s", path)
-		env.Term.Info("once it is in effect, the new stewards join with: pim-ssh account join %s", path)
+		env.Term.Info("send it to the brokers with: pim-ssh policy propose %s", path)
+		env.Term.Info("once it is in effect, the new stewards join with: pim-ssh login %s --no-sso", path)
 	default:
-		env.Term.Info("publish it with: pim-ssh policy apply %s", path)
+		env.Term.Info("publish it with: pim-ssh policy propose %s", path)
 	}
 	return nil
 }

@@ -44,7 +44,7 @@ func custodianKey(ctx context.Context, env *cli.Env, flags signFlags, r revision
 	have policy.Signatures) (ssh.Signer, error) {
 	if flags.person != "" {
 		return nil, cli.Usage("--custodian "+flags.custodian,
-			"--person and --custodian cannot be used together: if you are both a steward and a custodian, sign twice")
+			"--user and --custodian cannot be used together: if you are both a steward and a custodian, sign twice")
 	}
 	if r.doc.Revision == 1 {
 		return nil, cli.Usage("pim-ssh policy sign FILE --first", "the first revision can only be signed by its stewards")

@@ -78,6 +78,7 @@ func (j joined) checkNumberIsFree(ctx context.Context, r revision) error {
 // warnOfChanges names the changes that may be mistakes: what comes back from an old copy, and keys that leave.
 func (j joined) warnOfChanges(ctx context.Context, env *cli.Env, r revision) {
 	warnOfReturningKeys(env, r.before, r.doc)
+	warnOfReusedNames(env, r.before, r.doc)
 	warnOfRemovedKeys(ctx, env, j.connection(), r.before.Current(), r.doc)
 	warnOfUnblocking(ctx, j.connection(), r.before.Current(), r.doc)
 	tellOfPoolImages(env, r.before.Current(), r.doc)

@@ -34,6 +34,8 @@ func sourcePath(env *cli.Env, named string) string {
 	return sourceName
 }
 
+func hasNoSource(env *cli.Env, named string) bool { return named == "" && !exists(sourcePath(env, "")) }
+
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return !errors.Is(err, fs.ErrNotExist)
@@ -57,8 +59,7 @@ func readSource(path string) (source, error) {
 }
 
 func exportHint(path string) string {
-	return "run this command in the directory that has your policy.yaml; if nobody has that file, export one without " +
-		"comments: pim-ssh policy show --out " + cli.ShellWord(path)
+	return "pim-ssh policy edit, which needs no file; to export one without comments: pim-ssh policy show --out " + cli.ShellWord(path)
 }
 
 func parseSource(path string, text []byte) (source, error) {
@@ -100,7 +101,7 @@ func (s source) with(change Change) (source, error) {
 	}
 	changed, err := parseSource(s.path, text)
 	if mistakes := policyfile.Errors(nil); errors.As(err, &mistakes) {
-		return source{}, cli.Invalid("correct the command, or make this change in an editor",
+		return source{}, cli.Invalid("correct the command, or make this change in an editor: pim-ssh policy edit",
 			"%s was not changed, because the result would be invalid: %s", s.path, mistakes[0].Msg)
 	}
 	return changed, err

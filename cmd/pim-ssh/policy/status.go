@@ -134,13 +134,13 @@ func (p published) compare(env *cli.Env, s source) (state string, matches uint64
 	path := cli.ShellWord(s.path)
 	replace := "pim-ssh policy show --replace --out " + path
 	if base, distance := nearestRevision(p.chain, s.Next(p.chain, 0)); distance == 0 {
-		return "outdated", base.Revision, refuse("get the newer file, for example with git pull; or else replace this one, "+
-			"without its comments: "+replace, "it is the older revision %d", base.Revision)
+		return "outdated", base.Revision, refuse("get the newer file, for example with git pull; or else update this one, "+
+			"keeping its comments: pim-ssh policy edit --policy "+path+"; or replace it: "+replace, "it is the older revision %d", base.Revision)
 	}
 	if !sharesBroker(current, &s.Document) {
 		return "changed", 0, refuse(useOwnFile, "it lists none of this deployment's brokers")
 	}
-	return "changed", 0, refuse(fmt.Sprintf("pim-ssh policy diff %s; to discard those changes and the comments: %s; to "+
+	return "changed", 0, refuse(fmt.Sprintf("pim-ssh policy edit --policy %s; to discard those changes and the comments: %s; to "+
 		"publish them: pim-ssh policy propose %[1]s", path, replace), "it has %s that no steward has published",
 		cli.Count(len(s.changesTo(p.chain, *current)), "change"))
 }

@@ -75,3 +75,17 @@ func warnOfReturningKeys(env *cli.Env, chain policy.Chain, next *policy.Document
 		}
 	}
 }
+
+// warnOfReusedNames points out the new users who have the name of a former one, because brokers keep TOTP secrets by name.
+func warnOfReusedNames(env *cli.Env, chain policy.Chain, next *policy.Document) {
+	if next.Revision == 1 || usersOnlyIn(next, chain.Current()) == 0 {
+		return
+	}
+	for _, user := range slices.Compact(slices.Sorted(maps.Values(chain.LastOwners()))) {
+		_, wasListed := chain.Current().People[user]
+		if _, isListed := next.People[user]; isListed && !wasListed {
+			env.Term.Warn("warning: there was a user %s before, whose TOTP secret, if any, is kept; if this is somebody else, "+
+				"choose another name, or run: pim-ssh account totp reset %[1]s --why \"…\"", user)
+		}
+	}
+}

@@ -5,12 +5,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/client"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // takeID completes a command that takes one ID. The list serves completion, and is offered on a terminal if the ID is
@@ -58,6 +60,14 @@ func choose(ctx context.Context, c *cli.Connection, verb string, offered []clien
 	for _, r := range offered {
 		lines = append(lines, fmt.Sprintf("%s  %s  %s  %s │ %s", currentID(r), r.Person, requestview.StatusOf(r, c.Clock()),
 			cli.RoleAndScope(r.Role, r.Hosts, r.Labels), r.Reason))
+	}
+	if len(offered) == 1 {
+		c.Term.Warn("%s", term.Brief(lines[0], c.Term.Columns()))
+		answer, err := c.Term.Ask(ctx, verb+" this one? [y/N]")
+		if !slices.Contains([]string{"y", "yes", "1"}, strings.ToLower(answer)) {
+			err = cmp.Or(err, term.ErrNoChoice)
+		}
+		return offered[0], err
 	}
 	i, err := c.Term.Choose(ctx, verb+" which one?", lines)
 	return offered[i], err

@@ -77,7 +77,7 @@ func completeScope(ctx context.Context, c *cli.Connection, name statement.RoleNa
 	return scopes
 }
 
-// completeRequestedHosts completes --hosts with the hosts of the request or grant that the first argument names.
+// completeRequestedHosts completes --host with the hosts of the request or grant that the first argument names.
 func completeRequestedHosts(env *cli.Env) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		return cli.Complete(env, func(ctx context.Context, c *cli.Connection, typed string) []string {

@@ -52,11 +52,11 @@ func ApproveCommand(env *cli.Env) *cobra.Command {
 	cmd.Example = `  pim-ssh approve r-7k2mq
 
   # Approve less than was requested
-  pim-ssh approve r-7k2mq --for 30m --hosts db1`
+  pim-ssh approve r-7k2mq --for 30m --host db1`
 	cmd.Flags().StringVar(&flags.Duration, "for", "", "limit the grant to this `DURATION`")
-	cmd.Flags().StringSliceVar(&flags.Hosts, "hosts", nil,
+	cmd.Flags().StringSliceVar(&flags.Hosts, "host", nil,
 		"approve only these `HOSTS` from the request (comma-separated)")
-	_ = cmd.RegisterFlagCompletionFunc("hosts", completeRequestedHosts(env)) // fails only for an unknown flag
+	_ = cmd.RegisterFlagCompletionFunc("host", completeRequestedHosts(env)) // fails only for an unknown flag
 	cmd.Flags().StringVar(&flags.valid, "valid", "",
 		"how long your approval stays valid while others are missing, as a `DURATION` (default: until the request expires)")
 	cmd.Flags().StringVar(&flags.Code, "totp", "",
@@ -239,10 +239,10 @@ func chooseHosts(requested []statement.HostName, named []string) ([]statement.Ho
 	}
 	for name := range left {
 		if len(requested) == 0 {
-			return nil, cli.Usage("leave out --hosts", "host %s is not part of the request: no host has the "+
+			return nil, cli.Usage("leave out --host", "host %s is not part of the request: no host has the "+
 				"requested labels yet", name)
 		}
-		return nil, cli.Usage("--hosts "+cli.List(requested), "host %s is not part of the request", name)
+		return nil, cli.Usage("--host "+cli.List(requested), "host %s is not part of the request", name)
 	}
 	return chosen, nil
 }

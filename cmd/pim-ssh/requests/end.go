@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // endJSON is what cancel, withdraw, return and revoke print with -o json.
@@ -130,7 +131,7 @@ func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out en
 	watcher := endWatcher{id: out.Grant}
 	if !c.JSON() {
 		c.Term.Value(out.Grant)
-		c.Term.Info("%s", endedText(watcher.describe(ctx, c), out.How, out.wasEnded))
+		c.Term.Info("%s", asCancelled(endedText(watcher.describe(ctx, c), out.How, out.wasEnded)))
 	}
 	if out.wasEnded && flags.reason != "" {
 		c.Term.Warn("the reason was not logged, because the grant had already ended")
@@ -206,6 +207,11 @@ func endedText(grant string, how statement.How, already bool) string {
 	return ended + " " + grant
 }
 
+// asCancelled uses the command's own word on a terminal. Scripts look for the released one.
+func asCancelled(sentence string) term.Cell {
+	return term.Cell{Text: sentence, OnTerminal: strings.Replace(sentence, "returned", "cancelled", 1)}
+}
+
 // reportUnconfirmed warns if sessions of a grant may still run. After --wait, that is an error instead.
 func reportUnconfirmed(ctx context.Context, c *cli.Connection, how statement.How, id broker.GrantID, timeout time.Duration,
 	n requestview.Confirmation) error {
@@ -219,7 +225,7 @@ func reportUnconfirmed(ctx context.Context, c *cli.Connection, how statement.How
 	case timeout > 0:
 		return unconfirmedError(how, id, timeout, n)
 	default:
-		c.Term.Warn("%s", n.Warning)
+		c.Term.Warn("%s", asCancelled(n.Warning))
 		if !c.JSON() {
 			c.Term.Info("to check again later: pim-ssh show %s", cli.ShortID(id))
 		}
@@ -237,7 +243,7 @@ func explainFailedEnd(ctx context.Context, c *cli.Connection, how statement.How,
 	if how != statement.Withdraw && broker.KindOf(refusal) == broker.Conflict { // it was ended before
 		watcher := endWatcher{id: stem.Grant()}
 		if n := watcher.await(ctx, c, hostsTimeout, true); n.Warning != "" {
-			c.Term.Warn("%s", n.Warning)
+			c.Term.Warn("%s", asCancelled(n.Warning))
 		}
 	}
 	mayBeGranted := how == statement.Withdraw && broker.KindOf(refusal) == broker.Conflict
@@ -265,9 +271,18 @@ func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id str
 	if stem, err := broker.ParseStem(client.BareID(id)); err == nil {
 		return stem, nil
 	}
+	user := cli.TypedUser(id)
+	_, isListed := c.Policy().People[user]
+	isUser := how == statement.Revoke && (isListed || user.FromDirectory())
 	r, err := c.Find(ctx, id)
 	if u, found := reader.FindUnverified(ctx, c.Client, id, err); found {
 		return u.Stem, nil
+	}
+	if err != nil && isUser {
+		c.Term.Warn("to end all of a user's access at once, run: pim-ssh block %s --why \"…\"", cli.ShellWord(id))
+		if client.CheckID(id) != nil {
+			return "", cli.Usage("pim-ssh access list --user "+cli.ShellWord(id), "revoke takes the ID of a grant, and %s is a user", id)
+		}
 	}
 	if broker.KindOf(err) == broker.Missing && how != statement.Withdraw {
 		hint := listHint(how)

@@ -61,8 +61,8 @@ func ExplainCommand(env *cli.Env) *cobra.Command {
 			"this explains the last refusal that you got on this computer.\n\n" +
 			"The output lists the rules that apply, which of them block you, who can approve, which rules only\n" +
 			"the brokers can check, and what to run next. It is based on the policy as verified on this computer.",
-		Example: "  pim-ssh explain db-admin@db1\n  pim-ssh explain db-admin --person erin\n" +
-			"  pim-ssh explain db-admin --person zoe@corp --group corp:dba\n  pim-ssh explain r-7k2mq",
+		Example: "  pim-ssh explain db-admin@db1\n  pim-ssh explain db-admin --user erin\n" +
+			"  pim-ssh explain db-admin --user zoe@corp --group corp:dba\n  pim-ssh explain r-7k2mq",
 		Args: cli.AtMostOneArg("ROLE, ID or HOST", "pim-ssh explain ROLE"),
 		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, args []string) error {
 			who, err := askerOf(c, person, groups)
@@ -73,13 +73,13 @@ func ExplainCommand(env *cli.Env) *cobra.Command {
 		}),
 		ValidArgsFunction: completeSubject(env, cli.Roles, cli.Hosts),
 	}
-	cmd.Flags().StringVar(&person, "person", "", "explain for this `USER` or workload identity instead of yourself")
+	cmd.Flags().StringVar(&person, "user", "", "explain for this `USER` or workload identity instead of yourself")
 	cmd.Flags().StringArrayVar(&groups, "group", nil, "assume an SSO session with membership of this directory "+
 		"`GROUP`, such as corp:dba")
 	return cmd
 }
 
-// askerOf reads the flags --person and --group.
+// askerOf reads the flags --user and --group.
 func askerOf(c *cli.Connection, person string, groups []string) (asker, error) {
 	who := asker{Person: cmp.Or(cli.TypedUser(person), c.Person())}
 	if who.supposed = who.Person != c.Person() || len(groups) > 0; !who.supposed {

@@ -44,8 +44,8 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 		return submitOrResume(ctx, c, body, flags)
 	})
 	flags.register(cmd)
-	cmd.Flags().StringSliceVar(&hosts, "hosts", nil, "extend only on these `HOSTS` of the grant (comma-separated)")
-	_ = cmd.RegisterFlagCompletionFunc("hosts", completeRequestedHosts(env)) // fails only for an unknown flag
+	cmd.Flags().StringSliceVar(&hosts, "host", nil, "extend only on these `HOSTS` of the grant (comma-separated)")
+	_ = cmd.RegisterFlagCompletionFunc("host", completeRequestedHosts(env)) // fails only for an unknown flag
 	return cmd
 }
 

@@ -55,6 +55,8 @@ type Item struct {
 	at   statement.Time // when it arrived; zero if only Row says so
 	tone term.Tone      // of the role
 
+	isEarly bool // a review of access that has not ended, which cannot be signed yet
+
 	// A terminal shows a request's reason alone in the WHY column, and the notes about it under the table.
 	reason string
 	notes  []string
@@ -237,6 +239,11 @@ func HasInbox(c *cli.Connection) bool {
 	return doc.Steward(c.Person()) || checkInboxSession(c) != nil
 }
 
+// DueReviews counts the reviews that can be signed now.
+func (in Inbox) DueReviews() int {
+	return len(cli.Keep(in.Reviews, func(review Item) bool { return !review.isEarly }))
+}
+
 // ReadInbox fails if it cannot read the requests. Other failures are in Unread.
 func ReadInbox(ctx context.Context, c *cli.Connection) (in Inbox, err error) {
 	in.requests, in.skipped, err = decidable(ctx, c)
@@ -332,7 +339,7 @@ func ReviewItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 	for _, entry := range entries {
 		if entry.MayReview(doc, c.Person()) {
 			items = append(items, Item{Key: entry.Key(), json: entry.JSON(), Row: entry.InboxRow(now),
-				Next: reviewHint})
+				Next: reviewHint, isEarly: entry.IsOpen(doc, now)})
 		}
 	}
 	return items, err
@@ -341,9 +348,11 @@ func ReviewItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 // reviewItem describes an emergency grant by its signed bytes, as long as brokers hold them.
 func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review, held api.RequestView) Item {
 	hosts, reason := "", review.Reason+cli.Unverified
+	isEarly := false
 	if r, err := c.VerifyViewContext(ctx, held); err == nil {
 		review.Person, review.Role, review.Reason = r.Person, r.Role, r.Reason
 		hosts, reason = cli.Scope(r.Hosts, r.Labels), r.Reason
+		isEarly = requestview.IsOpen(r, c.Clock())
 	}
 	if review.Alert != "" {
 		reason = "alert " + string(review.Alert) + "; " + reason
@@ -353,7 +362,7 @@ func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review, he
 			review.Reason},
 		Row: []string{cli.ShortID(review.Grant), string(review.Person), string(review.Role), hosts, "review",
 			cli.Ago(review.At, c.Clock()), reason},
-		Next: reviewHint, at: review.At, tone: requestview.RoleTone(c.Policy().Roles[review.Role]),
+		Next: reviewHint, isEarly: isEarly, at: review.At, tone: requestview.RoleTone(c.Policy().Roles[review.Role]),
 	}
 }
 
@@ -368,7 +377,7 @@ func renewalItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 			at:   r.At,
 			Row: []string{"renewal", string(r.Person), string(r.Role), "", "until " + r.Until.String(),
 				cli.Ago(r.At, c.Clock()), r.Reason + cli.Unverified},
-			Next: "to renew an eligibility, edit policy.yaml, then run pim-ssh policy propose",
+			Next: "to renew an eligibility, run pim-ssh policy edit",
 		})
 	}
 	return items, err

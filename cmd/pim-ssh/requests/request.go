@@ -22,6 +22,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/keys"
 	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/ssh"
+	"pim-ssh/cmd/pim-ssh/term"
 	"pim-ssh/cmd/pim-ssh/totp"
 )
 
@@ -68,7 +69,7 @@ func Command(env *cli.Env) *cobra.Command {
 		},
 	}
 	flags.register(cmd)
-	cmd.Flags().StringVar(&flags.at, "at", "", "start at this `TIME` instead of now: 22:00 (local), '2027-01-02 22:00' (UTC), +2h or RFC 3339")
+	cmd.Flags().StringVar(&flags.at, "at", "", "start at this `TIME` instead of now: 22:00 or 'sat 22:00' (local), +2h or RFC 3339")
 	return cmd
 }
 
@@ -199,6 +200,10 @@ func newRequest(c *cli.Connection, flags requestFlags, role statement.RoleName,
 	if flags.at != "" {
 		body.At, err = cli.ParseTime(flags.at, c.Now())
 	}
+	local := body.At.Std().In(c.Now().Location()).Format(cli.UTCLayout)
+	if _, other := time.Parse(cli.UTCLayout, flags.at); other == nil && local != body.At.Std().Format(cli.UTCLayout) {
+		c.Term.Warn("warning: a date with a time is read as UTC, which is %s here; for local time, write it like 'sat 22:00'", local)
+	}
 	return body, err
 }
 
@@ -324,8 +329,8 @@ func printRequest(c *cli.Connection, r client.Request) error {
 	}
 	if r.At > c.Clock() {
 		c.Term.Info("starts at %s, if it is still allowed then", c.Time(r.At))
-		if _, offset := r.At.Std().In(c.Now().Location()).Zone(); offset != 0 && r.Extends == "" && c.Term.Columns() > 0 {
-			c.Term.Info("that is %s", r.At.Std().UTC().Format("2006-01-02 15:04 MST"))
+		if len(r.Needs) > 0 && r.Expires < r.At {
+			c.Term.Info("it expires unless it is approved by %s", c.Time(r.Expires))
 		}
 	}
 	isPlainSSH := c.Command == "match" // its user may know no command of ours
@@ -345,6 +350,12 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 	if flags.filed != nil {
 		flags.filed(r)
 		return saveKey(c, r, private)
+	}
+	if len(r.Needs) > 0 && term.IsTerminal(c.Stderr) { // a script would only pay for the read
+		if shown, err := c.Find(ctx, string(r.ID())); err == nil && shown.View.ApproversBlocked {
+			c.Term.Warn("warning: too many approvers are blocked to approve this%s; ask a steward (%s)", cli.Unverified,
+				cli.List(c.Policy().Stewards.People))
+		}
 	}
 	if flags.noWait {
 		c.Term.Info("to check on it, run: pim-ssh status %s", cli.ShortID(r.ID()))
@@ -457,9 +468,9 @@ func printGrant(c *cli.Connection, r client.Request, where string) error {
 	switch {
 	case ssh.IsSetUp(c.Env):
 	case where == keys.InAgent:
-		c.Term.Info("if ssh cannot find the host or the certificate, run once: pim-ssh account setup")
+		c.Term.Info("if ssh cannot find the host or the certificate, run once: pim-ssh login --setup")
 	default:
-		c.Term.Warn("no ssh-agent has the key; so that ssh finds it, run once: pim-ssh account setup")
+		c.Term.Warn("no ssh-agent has the key; so that ssh finds it, run once: pim-ssh login --setup")
 	}
 	c.Term.Detail("for more time: %s", requestview.ExtendCommandLine(r))
 	return nil

@@ -106,6 +106,9 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 		if len(verified) == len(views) {
 			c.Term.Info("you have no open requests or grants; for past ones: pim-ssh status --history")
 			c.Term.Info("to request access: pim-ssh request ROLE@HOST --for 1h --why …")
+			if c.Oversees() {
+				c.Term.Info("for everybody's grants: pim-ssh access list")
+			}
 		}
 		return nil
 	}

@@ -18,6 +18,8 @@ func Notes(r client.Request, now statement.Time, span func(statement.Seconds) st
 	}
 	switch {
 	case r.At == 0 || r.State(now) != api.Pending:
+	case r.At > r.Expires:
+		notes = append(notes, "decide within "+span(r.Expires.Sub(now)), "starts in "+span(r.At.Sub(now)))
 	case r.At > now:
 		notes = append(notes, "starts in "+span(r.At.Sub(now)))
 	default:

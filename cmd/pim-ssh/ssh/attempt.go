@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"pim-ssh/broker"
@@ -152,9 +153,17 @@ func (a *attempt) takeNews(ctx context.Context, id identity) (changed bool, err 
 		}
 	}
 	if r := news.Refusal; r.What != "" {
-		a.warn("%s may refuse this login: %s; ask an operator to try this on the host: %s", a.host.Token.Name, r.What, r.Next)
+		a.warn("%s may refuse this login: %s; %s", a.host.Token.Name, r.What, whomToAsk(r.Next))
 	}
 	return false, nil
+}
+
+// whomToAsk turns a host's next step into advice for a user, unless it already names somebody.
+func whomToAsk(next string) string {
+	if strings.HasPrefix(next, "ask ") {
+		return next
+	}
+	return "ask an operator to try this on the host: " + next
 }
 
 // takeEnd removes the certificate of a grant that has ended. Brokers need no proof for that: it only takes access away.

@@ -30,7 +30,7 @@ func CertCommand(env *cli.Env) *cobra.Command {
 		Use:   "cert ID",
 		Short: "fetch a grant's SSH certificate and save it for ssh",
 		Long: "The certificate is verified against the grant, and saved with its key in the runtime directory. If\n" +
-			"you have not run pim-ssh account setup, both are also added to the ssh-agent. The public certificate\n" +
+			"you have not run pim-ssh login --setup, both are also added to the ssh-agent. The public certificate\n" +
 			"is printed.\n\n" +
 			"If the key that was created for the request is lost, this creates a new key and signs a request\n" +
 			"for a new certificate.",

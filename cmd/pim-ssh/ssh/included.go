@@ -206,7 +206,7 @@ func UpdateHostList(env *cli.Env) {
 			continue
 		}
 		if err := replaceHostList(file, names()); err != nil {
-			env.Term.Warn("cannot add new hosts to the ssh configuration: %s; try: pim-ssh account setup", err)
+			env.Term.Warn("cannot add new hosts to the ssh configuration: %s; try: pim-ssh login --setup", err)
 			continue
 		}
 		_ = os.Chtimes(file, time.Time{}, seenAt) // else the next command reads the hosts again
@@ -226,7 +226,7 @@ func WarnIfMoved(env *cli.Env) {
 	before, _ := os.Stat(writtenAt) // a missing file is not the same
 	now, _ := os.Stat(path)
 	if !os.SameFile(before, now) {
-		env.Term.Warn("ssh cannot use your grants, because %s has moved; try: pim-ssh account setup", writtenAt)
+		env.Term.Warn("ssh cannot use your grants, because %s has moved; try: pim-ssh login --setup", writtenAt)
 	}
 }
 

@@ -21,7 +21,7 @@ func KnownHostsCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "known-hosts HOST",
 		Short: "print an enrolled host's SSH keys (used by KnownHostsCommand)",
-		Long: "After pim-ssh account setup, ssh runs this for you. The output is in known_hosts format.\n\n" +
+		Long: "After pim-ssh login --setup, ssh runs this for you. The output is in known_hosts format.\n\n" +
 			"It reads the most recently fetched enrolments, and verifies each one: it must be\n" +
 			"signed by the host, under a token that an operator of this deployment signed. Nothing is printed\n" +
 			"for a host that is not enrolled.",

@@ -32,11 +32,11 @@ func MatchCommand(env *cli.Env, request Requester) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "match ACCOUNT@HOST",
 		Short: "prepare a login to an enrolled host (used by Match exec)",
-		Long: "After pim-ssh account setup, ssh runs this before each connection. For an enrolled host, it writes\n" +
+		Long: "After pim-ssh login --setup, ssh runs this before each connection. For an enrolled host, it writes\n" +
 			"the address and the certificate to a file that ssh reads next. For any other host, it prints\n" +
 			"nothing and exits with status 1.",
 		Example: "  pim-ssh match --port 22 postgres@db1",
-		Args:    cli.OneArg("ACCOUNT@HOST", "pim-ssh account setup"),
+		Args:    cli.OneArg("ACCOUNT@HOST", "pim-ssh login --setup"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			account, host := splitLogin(unquoteLogin(env, args[0]))
 			env.Stdout = nil // on Windows it is that of ssh, which carries the data of scp and git

@@ -75,7 +75,7 @@ func (a *attempt) recoverHost(ctx context.Context, address string) error {
 	if err != nil || len(enrolled) > 0 {
 		return err
 	}
-	return cli.Missing("pim-ssh account setup", "ssh's configuration lists %s as enrolled, but the brokers do not", address)
+	return cli.Missing("pim-ssh login --setup", "ssh's configuration lists %s as enrolled, but the brokers do not", address)
 }
 
 // isAdded reports whether this user has printed a line for the destination, and ssh has not seen that host yet.

@@ -143,7 +143,7 @@ func checkMeant(ctx context.Context, env *cli.Env, d destination) error {
 		return nil
 	case len(chosen) != 1:
 		return cli.Invalid("pim-ssh --profile NAME access ssh "+text.ShellWord(string(d.account)+"@"+d.host)+
-			"; or set PIM_SSH_PROFILE=NAME for ssh, after pim-ssh --profile NAME account setup",
+			"; or set PIM_SSH_PROFILE=NAME for ssh, after pim-ssh --profile NAME login --setup",
 			"%s is a host in several profiles: %s", d.host, strings.Join(candidates, ", "))
 	case chosen[0] != env.ProfileName():
 		return cli.ErrNo

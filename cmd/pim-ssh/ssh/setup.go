@@ -17,24 +17,17 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// SetupCommand is pim-ssh account setup.
+// SetupCommand is pim-ssh account setup, the older spelling of pim-ssh login --setup.
 func SetupCommand(env *cli.Env) *cobra.Command {
 	var remove, agent bool
 	cmd := &cobra.Command{
-		Use:   "setup",
-		Short: "configure ssh, scp, rsync, git and Ansible to use your grants",
-		Long: "Adds one Include to the end of ~/.ssh/config. After that, ssh knows the addresses and keys of\n" +
-			"enrolled hosts, finds your grant's certificate with or without an ssh-agent, and offers to request\n" +
-			"a grant if you have none. This also applies to programs that run ssh, such as scp, rsync, git,\n" +
-			"Ansible and editors. Connections to other hosts are not affected.\n\n" +
-			"Certificates are no longer added to the ssh-agent, because ssh would offer them to every host.",
-		Example: "  pim-ssh account setup\n\n" +
-			"  # Undo it\n" +
-			"  pim-ssh account setup --remove",
-		Args: cli.NoArgs("pim-ssh account setup"),
+		Use:     "setup",
+		Short:   "configure ssh, scp, rsync, git and Ansible to use your grants",
+		Example: "  pim-ssh account setup",
+		Args:    cli.NoArgs("pim-ssh login --setup"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if remove {
-				return removeSetup(env)
+				return RemoveSetup(env)
 			}
 			return Setup(cmd.Context(), env, agent)
 		},
@@ -98,8 +91,8 @@ func setup(ctx context.Context, env *cli.Env, agent, allHosts bool) error {
 	env.Term.Info("%s; for programs that do not read ssh_config, the key is in %s", works,
 		filepath.Join(keys, "ACCOUNT@HOST"))
 	if !agent {
-		env.Term.Info("certificates are not added to the ssh-agent; if you need them there, run: pim-ssh account " +
-			"setup --agent")
+		env.Term.Info("certificates are not added to the ssh-agent; if you need them there, run: pim-ssh login " +
+			"--setup --agent")
 	}
 	return nil
 }
@@ -131,7 +124,7 @@ func addInclude(ctx context.Context, env *cli.Env, included string) error {
 	switch {
 	case err != nil && !isRead:
 		return cli.Invalid("add two lines to the end of your ssh_config yourself: Host *, and Include "+ours+
-			"; then run: pim-ssh account setup", "%v", err)
+			"; then run: pim-ssh login --setup", "%v", err)
 	case changed:
 		return os.RemoveAll(former)
 	}
@@ -179,7 +172,8 @@ type removedJSON struct {
 	Removed bool   `json:"removed"` // false: the Include is still in Config, without any effect
 }
 
-func removeSetup(env *cli.Env) error {
+// RemoveSetup undoes Setup.
+func RemoveSetup(env *cli.Env) error {
 	included, errIncluded := includedPath(env)
 	former, errFormer := formerIncludedPath(env)
 	if err := errors.Join(errIncluded, errFormer, os.RemoveAll(included), os.RemoveAll(former),

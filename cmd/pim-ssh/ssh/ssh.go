@@ -28,7 +28,7 @@ func Command(env *cli.Env) *cobra.Command {
 		Long: "Finds your active grant for ACCOUNT on HOST, makes its certificate available to ssh, and runs ssh.\n" +
 			"The host's key is checked against the key that was signed when the host was enrolled. You can put\n" +
 			"ssh's own options before or after the host.\n\n" +
-			"After pim-ssh account setup, plain ssh does the same.",
+			"After pim-ssh login --setup, plain ssh does the same.",
 		Example: "  pim-ssh access ssh postgres@db1\n\n" +
 			"  # Pass an option to ssh, and run a command\n" +
 			"  pim-ssh access ssh postgres@db1 -v -- psql -l\n\n" +

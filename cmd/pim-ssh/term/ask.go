@@ -34,6 +34,13 @@ func (t *Terminal) Confirm(ctx context.Context, c Card, question string) (bool, 
 	return false, nil
 }
 
+// ConfirmByDefault is Confirm for a question whose safe answer is yes. Only n, no or the end of input declines.
+func (t *Terminal) ConfirmByDefault(ctx context.Context, c Card, question string) (bool, error) {
+	answer, err := t.ask(ctx, t.promptText(c)+escapeMessage(question)+" [Y/n] ", readLine)
+	word := strings.ToLower(strings.TrimSpace(answer))
+	return err == nil && answer != "" && word != "n" && word != "no", err
+}
+
 // Ask asks on /dev/tty for one line and returns it without the blanks around it.
 func (t *Terminal) Ask(ctx context.Context, prompt string) (string, error) {
 	answer, err := t.ask(ctx, escapeMessage(prompt)+": ", readLine)

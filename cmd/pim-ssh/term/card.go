@@ -32,10 +32,11 @@ type Field struct {
 	Weight Weight
 	Join   string // if set, a terminal puts this between the lines instead of a line break
 
+	Verbatim bool // a time in it is part of a command or a name, and is not made local
+
 	// Web pages use these.
 	InSummary  bool // the page of a request shows it in its own way
 	Minor      bool // it is folded away
-	Verbatim   bool // a time in it is part of a command or a name, and is not made local
 	Unverified bool // only the brokers report it
 }
 
@@ -56,7 +57,7 @@ func (t *Terminal) Card(c Card) {
 	if t.ShortResults() {
 		c = c.above(Detail)
 	}
-	t.print(t.out, c.text(t.opt.Columns, t.opt.ColourResults))
+	t.print(t.out, t.local(c).text(t.opt.Columns, t.opt.ColourResults))
 }
 
 // StderrCard writes a card to stderr, also with --quiet: the user decides about it.
@@ -70,7 +71,21 @@ func (t *Terminal) promptText(c Card) string {
 	c.Fields = slices.SortedStableFunc(slices.Values(c.Fields), func(a, b Field) int {
 		return int(max(a.Weight, 0) - max(b.Weight, 0))
 	})
-	return c.text(t.opt.MessageColumns, t.opt.Colour)
+	return t.local(c).text(t.opt.MessageColumns, t.opt.Colour)
+}
+
+func (t *Terminal) local(c Card) Card {
+	local := Card{Title: c.Title}
+	for _, f := range c.Fields {
+		f.Lines = slices.Clone(f.Lines)
+		for i, line := range f.Lines {
+			if !f.Quoted && !f.Verbatim {
+				f.Lines[i] = t.LocalTimes(line)
+			}
+		}
+		local.Fields = append(local.Fields, f)
+	}
+	return local
 }
 
 func (c Card) above(w Weight) Card {

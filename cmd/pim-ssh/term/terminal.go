@@ -29,8 +29,10 @@ type Options struct {
 // Terminal prints what one command has to say, and asks. Every argument of its printing methods is escaped; only the
 // formats, which are constants of this program, may carry line breaks.
 type Terminal struct {
-	// Rewrite is applied to what Info and Warn print. Results and cards stay exactly as they are.
+	// Rewrite is applied to what Info and Warn print. Results stay exactly as they are.
 	Rewrite func(string) string
+	// LocalTimes is applied to the lines of cards, except users' text and commands.
+	LocalTimes func(string) string
 
 	out, messages io.Writer
 	opt           Options
@@ -39,7 +41,7 @@ type Terminal struct {
 
 // New returns a terminal that writes results to out and everything else to messages.
 func New(out, messages io.Writer, opt Options) *Terminal {
-	return &Terminal{Rewrite: strings.Clone, out: out, messages: messages, opt: opt}
+	return &Terminal{Rewrite: strings.Clone, LocalTimes: strings.Clone, out: out, messages: messages, opt: opt}
 }
 
 // Strong is text to be seen first; Bad is text that means no.

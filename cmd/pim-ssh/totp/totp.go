@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/boombuler/barcode/qr"
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/api"
@@ -120,11 +122,15 @@ func showSeed(c *cli.Connection, seed totp.Seed) error {
 	if err != nil {
 		return err
 	}
-	dark, err := cli.QRCode(uri)
+	// Apps assume these values. Without them, the picture fits a screen of 24 rows.
+	short := strings.NewReplacer("algorithm=SHA1&", "", "digits=6&", "", "period=30&", "", "issuer=pim-ssh&", "").Replace(uri)
+	dark, err := cli.QRCode(short, qr.L)
 	if err != nil {
 		return err
 	}
-	err = c.Term.Picture(dark, "scan this with your authenticator app, or enter this secret: "+seed.Text(), uri)
+	if err = c.Term.Picture(nil, uri); err == nil {
+		err = c.Term.Picture(dark, "scan it in your app, or enter this secret: "+seed.Text())
+	}
 	if errors.Is(err, term.ErrNoInput) {
 		return cli.Usage("pim-ssh account totp enrol, in a terminal",
 			"the TOTP secret can only be shown in a terminal (%v)", err)

@@ -3,7 +3,6 @@ package users
 import (
 	"cmp"
 	"context"
-	"io"
 	"maps"
 	"slices"
 	"time"
@@ -18,7 +17,6 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/keys"
 	"pim-ssh/cmd/pim-ssh/ssh"
-	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // AcceptOptions are the flags of pim-ssh login that apply to a line.
@@ -121,7 +119,7 @@ func (a *answer) read(ctx context.Context, own statement.Key) (l letter, isSent 
 		err = cli.Denied("ask "+string(l.From)+" for a new join code", "%s has cancelled this join code", l.From)
 	case mail.Reply != nil && string(mail.Reply) != string(own):
 		err = broker.Refusef(broker.Conflict, "tell "+string(l.From)+" at once if that was not you. For a new join code, they "+
-			"run: pim-ssh user add "+string(l.User)+" --new-line", "this join code was already used")
+			"run: pim-ssh user add "+string(l.User)+" --new-code", "this join code was already used")
 	}
 	return l, mail.Reply != nil, err
 }
@@ -209,7 +207,7 @@ func (a *answer) send(ctx context.Context) error {
 type acceptedJSON struct {
 	Deployment statement.Hash   `json:"deployment"`
 	Person     statement.Person `json:"person"`
-	Key        statement.Key    `json:"key"`
+	Key        statement.Key    `json:"key,omitzero"`
 	Next       string           `json:"next"`
 }
 
@@ -225,8 +223,13 @@ func (a *answer) setUp(ctx context.Context) error {
 	if err := cmp.Or(env.WriteSettings(settings), a.forgetOtherSignIn()); err != nil {
 		return err
 	}
+	return Welcome(ctx, env, a.Key)
+}
+
+// Welcome configures ssh for a user who has just joined, and prints their first command. The key is only for --json.
+func Welcome(ctx context.Context, env *cli.Env, key statement.Key) error {
 	if !ssh.IsSetUp(env) {
-		if err := ssh.Setup(ctx, env.With(term.New(io.Discard, env.Stderr, term.Options{Quiet: true, NoInput: env.NoInput})), false); err != nil {
+		if err := ssh.Setup(ctx, env.OnlyWarnings(), false); err != nil {
 			return err
 		}
 		env.Term.Info("added an Include to ~/.ssh/config, so that ssh uses your grants")
@@ -237,9 +240,9 @@ func (a *answer) setUp(ctx context.Context) error {
 	}
 	next := nextCommand(ctx, c)
 	if env.JSON() {
-		return env.Term.JSON(acceptedJSON{c.Chain().Deployment(), a.User, a.Key, next})
+		return env.Term.JSON(acceptedJSON{c.Chain().Deployment(), c.Person(), key, next})
 	}
-	env.Term.Info("you are logged in as %s; next, run:", a.User)
+	env.Term.Info("you are logged in as %s; next, run:", c.Person())
 	env.Term.Result("%s", next)
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/block"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -22,9 +23,9 @@ type addOptions struct {
 	edit                                  policycmd.EditFlags
 	roles, groups, subjects               []string
 	hasRoles                              bool // --role or --group was given, perhaps empty
-	account                               string
+	account, keys, passkey                string
 	steward, securityKey, newLine, noWait bool
-	lost                                  bool
+	lost, admin, hasKeys                  bool
 }
 
 // Command is pim-ssh user.
@@ -32,36 +33,42 @@ func Command(env *cli.Env) *cobra.Command {
 	var o addOptions
 	add := &cobra.Command{
 		Use:   "add NAME",
-		Short: "invite a user, and add their key to the policy",
+		Short: "add a user or an admin, or give one more roles or keys",
 		Long: "Prints a command for the new user to run, and waits for the key that it sends. It then edits\n" +
 			"policy.yaml, shows the change and asks you to sign it. You must be a steward.\n\n" +
 			"Its join code is a secret: whoever uses it first is added. It expires after 24 hours.\n" +
 			"If you interrupt this command, run it again to continue with the same join code.\n\n" +
 			"For a user who is already in the policy, it only adds the rights that you name, or the key of a\n" +
-			"new computer with --new-line or --lost.",
+			"new computer with --new-computer or --lost. With --keys, no invitation is needed.",
 		Example: "  pim-ssh user add bob\n" +
 			"  pim-ssh user add carol --role db-admin\n" +
 			"  pim-ssh user add hana --group engineers --subject corp=6f1c2a9e\n\n" +
 			"  # Set up the daily backup\n" +
 			"  pim-ssh user add pim-ssh-backup\n\n" +
-			"  # Add a second steward, with a security key\n" +
-			"  pim-ssh user add erin --steward --security-key\n\n" +
+			"  # Add a second admin, by the keys that she has on GitHub\n" +
+			"  curl -fsS https://github.com/erin.keys | pim-ssh user add erin --admin --keys -\n\n" +
 			"  # Replace the keys of a lost laptop\n" +
 			"  pim-ssh user add alice --lost",
-		Args: cli.OneArg("NAME", "pim-ssh user add bob"),
+		Args:              cli.OneArg("NAME", "pim-ssh user add bob"),
+		ValidArgsFunction: cli.CompleteFirst(env, cli.Users),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.hasRoles = cmd.Flags().Changed("role") || cmd.Flags().Changed("group")
+			o.hasKeys = cmd.Flags().Changed("keys")
 			return addUser(cmd.Context(), env, args[0], o)
 		},
 	}
 	flags := add.Flags()
 	flags.StringSliceVar(&o.roles, "role", nil, "make the user eligible for this `ROLE` (default: the policy's role, if it has only one)")
-	flags.StringSliceVar(&o.groups, "group", nil, "add the user to this `GROUP`")
+	flags.StringSliceVar(&o.groups, "group", nil, "add the user to this `GROUP`, which is created unless its name looks like a typo")
+	flags.StringVar(&o.keys, "keys", "", "add the public keys in `FILE`, or with - in standard input, instead of inviting the user")
+	flags.StringVar(&o.passkey, "passkey", "", "add the `PASSKEY` that pim-ssh account passkey add printed")
+	flags.BoolVar(&o.admin, "admin", false, "give the user all your own duties, groups and roles, except those limited to dates or hosts")
 	flags.StringArrayVar(&o.subjects, "subject", nil, policycmd.SubjectUsage)
-	flags.BoolVar(&o.steward, "steward", false, "make the user a steward, and an operator unless that is a role")
+	flags.BoolVar(&o.steward, "steward", false, "make the user only a steward, and an operator unless that is a role")
 	flags.StringVar(&o.account, "account", "", "the user's own `ACCOUNT` on hosts (default: NAME)")
 	flags.BoolVar(&o.securityKey, "security-key", false, "require a security key with a PIN, even if the policy does not")
-	flags.BoolVar(&o.newLine, "new-line", false, "cancel the earlier join code and print a new one; for an existing user, add another computer")
+	flags.BoolVar(&o.newLine, "new-code", false, "cancel the earlier join code and print a new one")
+	flags.BoolVar(&o.newLine, "new-computer", false, "invite an existing user again, to add the key of another computer")
 	flags.BoolVar(&o.lost, "lost", false, "replace all of the user's keys and passkeys with the key of a new computer")
 	flags.BoolVar(&o.noWait, "no-wait", false, "print the join code and exit; run the command again to continue")
 	o.edit.Add(add)
@@ -74,6 +81,7 @@ func Command(env *cli.Env) *cobra.Command {
 type addedJSON struct {
 	User statement.Person `json:"user"`
 	Key  statement.Key    `json:"key,omitzero"`
+	Next string           `json:"next,omitzero"` // the command for a user who was added by --keys
 	policycmd.Outcome
 }
 
@@ -98,8 +106,8 @@ func addUser(ctx context.Context, env *cli.Env, name string, o addOptions) error
 		if err := inv.receiveKey(ctx, o); err != nil || inv.Key == "" {
 			return err
 		}
-		ch.key = inv.Key
-		env.Term.Warn("received the key %s; check that %s sees the same fingerprint", ch.key.Fingerprint(), user)
+		ch.keys = []policyfile.PublicKey{{Key: inv.Key}}
+		env.Term.Warn("received the key %s; check that %s sees the same fingerprint", inv.Key.Fingerprint(), user)
 		if err := c.Update(ctx); err != nil {
 			return err
 		}
@@ -124,7 +132,13 @@ func addUser(ctx context.Context, env *cli.Env, name string, o addOptions) error
 				"identity provider, and run: pim-ssh unblock %[1]s --why \"new computer\"", user)
 		}
 	}
-	return printAdded(c, ch, outcome)
+	added := addedJSON{User: user, Key: inv.Key, Outcome: outcome}
+	if o.hasKeys {
+		if added.Next, err = loginCommand(ctx, c); err != nil {
+			return err
+		}
+	}
+	return printAdded(c, ch, added)
 }
 
 // prepare works out the change, and opens an invitation if the change needs a key and none is open. It checks first that
@@ -133,16 +147,29 @@ func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err
 	c, doc := inv.c, inv.c.Policy()
 	ch = change{user: inv.user, account: statement.Account(o.account), steward: o.steward, purpose: inv.Purpose,
 		groups: o.groups, subjects: o.subjects}
+	if o.admin {
+		ch.like = c.Person()
+	}
+	if err := ch.readKeys(ctx, c, o); err != nil {
+		return ch, err
+	}
 	_, isListed := doc.People[inv.user]
 	switch {
 	case o.lost && !isListed:
 		return ch, cli.Missing("pim-ssh user list", "%s is not in the policy", inv.user)
 	case o.lost:
 		ch.purpose = lostComputer
+	case o.hasKeys && inv.isForLostComputer():
+		return ch, cli.Usage("add --lost, which replaces them", "the keys of %s's lost computer are still in the policy", inv.user)
+	case o.hasKeys:
+		ch.purpose = newRights // not that of an earlier invitation
 	case o.newLine && isListed && !inv.isForLostComputer():
 		ch.purpose = secondComputer
 	}
-	startsAgain := ch.purpose != inv.Purpose || o.newLine
+	if isListed && ch.purpose == newRights && !inv.isOpen() {
+		c.Term.Info("%s is already a user; to invite another computer of theirs, add --new-computer", inv.user)
+	}
+	startsAgain := ch.purpose != inv.Purpose || o.newLine || o.hasKeys
 	if inv.isOpen() && !startsAgain {
 		doc = inv.policyAtStart()
 		_, isListed = doc.People[inv.user]
@@ -173,6 +200,12 @@ func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err
 	if o.securityKey {
 		factor = policy.SecurityKey
 	}
+	if o.hasKeys {
+		if err := ch.checkFactor(doc, factor); err != nil {
+			return ch, err
+		}
+		return ch, inv.cancel(ctx)
+	}
 	needsKey := !isListed || ch.purpose != newRights || (factor != policy.NoFactor && !doc.HasSecurityKey(inv.user))
 	hasSuitableLine := inv.isOpen() && !factor.StrongerThan(inv.Factor)
 	if startsAgain || (needsKey && !hasSuitableLine) {
@@ -182,11 +215,13 @@ func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err
 }
 
 // checkChange tries the change with a made-up key.
-func checkChange(ctx context.Context, c *cli.Connection, flags policycmd.EditFlags, ch change) (err error) {
-	if _, isListed := c.Policy().People[ch.user]; !isListed {
-		if _, ch.key, err = client.NewKey(c.Random); err != nil {
+func checkChange(ctx context.Context, c *cli.Connection, flags policycmd.EditFlags, ch change) error {
+	if _, isListed := c.Policy().People[ch.user]; !isListed && len(ch.keys) == 0 {
+		_, key, err := client.NewKey(c.Random)
+		if err != nil {
 			return err
 		}
+		ch.keys = []policyfile.PublicKey{{Key: key}}
 	}
 	return policycmd.CheckEditable(ctx, c, flags, ch.apply)
 }
@@ -202,18 +237,18 @@ func offerApproval(ctx context.Context, c *cli.Connection, user statement.Person
 		c.Term.StderrCard(card)
 		return true, nil
 	}
-	return c.Term.Confirm(ctx, card, fmt.Sprintf("require approval for %s?", firstRole))
+	return c.Term.ConfirmByDefault(ctx, card, fmt.Sprintf("require approval for %s?", firstRole))
 }
 
-func printAdded(c *cli.Connection, ch change, outcome policycmd.Outcome) error {
+func printAdded(c *cli.Connection, ch change, outcome addedJSON) error {
 	if c.JSON() {
-		return c.Term.JSON(addedJSON{ch.user, ch.key, outcome})
+		return c.Term.JSON(outcome)
 	}
 	doc := c.Policy()
 	switch {
-	case ch.purpose != newRights && outcome.InForce():
+	case ch.purpose != newRights && outcome.Key != "" && outcome.InForce():
 		c.Term.Info("%s can now use the computer with the key %s; for yet another computer, repeat this command",
-			ch.user, ch.key.Fingerprint())
+			ch.user, outcome.Key.Fingerprint())
 	case !outcome.InForce():
 		c.Term.Info("%s gets access when revision %d takes effect", ch.user, outcome.Revision)
 	case len(rolesOf(doc, ch.user)) > 0:
@@ -221,6 +256,10 @@ func printAdded(c *cli.Connection, ch change, outcome policycmd.Outcome) error {
 		c.Term.Detail("to see the requests that wait for your approval, run:\n  pim-ssh inbox")
 	default:
 		c.Term.Info("%s is in the policy, but cannot request any role; to change that, run:\n  pim-ssh user add %[1]s --role ROLE", ch.user)
+	}
+	if outcome.Next != "" {
+		c.Term.Info("send %s this command, which holds no secret:", ch.user)
+		c.Term.Result("%s", outcome.Next)
 	}
 	return nil
 }

@@ -27,7 +27,9 @@ const (
 type change struct {
 	user      statement.Person
 	account   statement.Account
-	key       statement.Key // "": the user's keys stay as they are
+	keys      []policyfile.PublicKey // to add
+	passkey   policyfile.PublicKey
+	like      statement.Person // an admin whose duties, groups and roles the user gets too
 	roles     []statement.RoleName
 	groups    []string
 	subjects  []string // ISSUER=SUBJECT
@@ -45,16 +47,26 @@ func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
 	case ch.account != "" && ch.account != entry.Account:
 		return cli.Usage("the same command without --account", "%s is already in the policy, with the account %s", ch.user, entry.Account)
 	}
-	if ch.key != "" && !slices.Contains(doc.People[ch.user].Keys, ch.key) {
-		e.AddKey(ch.user, policyfile.PublicKey{Key: ch.key})
+	var given []statement.Key
+	for _, key := range ch.keys {
+		if !doc.ListsKey(ch.user, key.Key) && !slices.Contains(given, key.Key) {
+			e.AddKey(ch.user, key)
+		}
+		given = append(given, key.Key)
 	}
-	if ch.key != "" && ch.purpose == lostComputer {
+	if len(given) > 0 && ch.purpose == lostComputer {
 		for _, key := range doc.People[ch.user].Keys {
-			if key != ch.key {
+			if !slices.Contains(given, key) {
 				e.RemoveKey(ch.user, key)
 			}
 		}
 		e.Remove("people", string(ch.user), "passkeys") // browsers copy them between a user's devices
+	}
+	if ch.passkey.Key != "" && !doc.ListsPasskey(ch.user, ch.passkey.Key) {
+		e.AddPasskey(ch.user, ch.passkey)
+	}
+	if ch.like != "" {
+		e.AddBeside(ch.user, ch.like)
 	}
 	if ch.user == policy.BackupJob {
 		addBackupJob(e, doc)
@@ -86,6 +98,9 @@ func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
 // computer, it must also serve for the rights that the user has.
 func (ch change) factor(doc *policy.Document) policy.FactorKind {
 	var needed []policy.FactorKind
+	if ch.like != "" {
+		needed = append(needed, change{user: ch.like, purpose: secondComputer}.factor(doc))
+	}
 	if ch.steward {
 		needed = append(needed, doc.Stewards.SecondFactor, doc.OperatorSecondFactor)
 	}

@@ -124,8 +124,8 @@ func (inv *invitation) open(ctx context.Context, factor policy.FactorKind, purpo
 	inv.Factor = factor
 	inv.Purpose = purpose
 	inv.Approval = approval
-	if purpose == lostComputer && inv.user != inv.c.Person() { // a blocked steward cannot propose the revision
-		inv.c.Term.Warn("this does not block the old keys; if nobody has yet, run this before you sign: pim-ssh block %s --why \"lost computer\"", inv.user)
+	if purpose == lostComputer {
+		remindToBlock(inv.c, inv.user)
 	}
 	return inv.file.write(inv)
 }
@@ -171,7 +171,7 @@ func (inv *invitation) receiveKey(ctx context.Context, o addOptions) error {
 	}
 	c := inv.c
 	if err := inv.putLetter(ctx, false); err != nil {
-		return cli.WithHint(err, "run this command again; if that broker is gone, add --new-line")
+		return cli.WithHint(err, "run this command again; if that broker is gone, add --new-code")
 	}
 	if done, err := inv.readReply(ctx); done || err != nil {
 		return err
@@ -181,7 +181,7 @@ func (inv *invitation) receiveKey(ctx context.Context, o addOptions) error {
 			return err
 		}
 	} else if inv.user == policy.BackupJob {
-		c.Term.Info("run this as root on the backup machine; KEY is the public key for backups (age1…):")
+		c.Term.Info("run this as root on a Linux machine, which may be the broker; KEY is the public key for backups (age1…):")
 		c.Term.Result("/usr/share/pim-ssh/setup-backup %s KEY", inv.Line)
 	} else {
 		c.Term.Info("send this command to %s privately; it works once, until %s:", inv.user, c.Until(inv.line.Expires))
@@ -189,7 +189,7 @@ func (inv *invitation) receiveKey(ctx context.Context, o addOptions) error {
 	}
 	repeat := "repeat this command"
 	if o.newLine {
-		repeat += " without --new-line"
+		repeat += " without --new-code or --new-computer"
 	}
 	if o.noWait {
 		c.Term.Info("when %s has run it, %s", inv.user, repeat)

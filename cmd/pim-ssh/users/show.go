@@ -133,10 +133,11 @@ func listCommand(env *cli.Env) *cobra.Command {
 
 func showCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:     "show NAME",
-		Short:   "show a user's groups, roles and keys in the policy",
-		Example: "  pim-ssh user show alice",
-		Args:    cli.OneArg("NAME", "pim-ssh user list"),
+		Use:               "show NAME",
+		Short:             "show a user's groups, roles and keys in the policy",
+		Example:           "  pim-ssh user show alice",
+		Args:              cli.OneArg("NAME", "pim-ssh user list"),
+		ValidArgsFunction: cli.CompleteFirst(env, cli.Users),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := env.ConnectOrOffline(cmd.Context())
 			if err != nil {

@@ -21,7 +21,7 @@ func approves(c *cli.Connection) bool {
 }
 
 func hasNoInbox(c *cli.Connection) string {
-	if requests.HasInbox(c) {
+	if requests.HasInbox(c) || notReviewer(c) == "" {
 		return ""
 	}
 	return "You are not an approver for any role, so you have no inbox. Your own requests are under My requests."

@@ -79,7 +79,7 @@ func (s *server) readAsk(ctx context.Context, c *cli.Connection, query url.Value
 	if name == "" {
 		s.fleet.peek() // the next page needs it
 		var offers []roleOffer
-		for _, name := range eligibleRoles(c) {
+		for _, name := range inOrderOfUse(c, eligibleRoles(c)) {
 			offers = append(offers, newRoleOffer(c, name))
 		}
 		return content{"Request a role", "offers", layout.NewList("ask", query, offers, roleOffer.searchText)}, nil

@@ -32,7 +32,7 @@ type overviewPage struct {
 	Sees            string
 	MayRequest      bool
 
-	Missing int             // production checks
+	Missing int             // essential checks
 	Awaited map[string]bool // the slow parts that are still being read
 }
 
@@ -92,16 +92,16 @@ func (p *overviewPage) addConcerns(c *cli.Connection, now situation, ready readi
 	concern(len(ready.notReady), "host", " not ready", p.NotReady.Link)
 	concern(len(now.Waiting.Summaries), "request", " to decide", "inbox")
 	concern(p.Policy.Total, "policy task", "", "inbox")
-	concern(len(now.Inbox.Reviews), "review", " to do", "reviews")
+	concern(now.Inbox.DueReviews(), "review", " to do", "reviews")
 	concern(len(now.Alerts)-len(critical), "non-critical alert", "", "alerts")
 	if a := c.Announced(); a != nil && c.Oversees() {
 		p.Concerns = append(p.Concerns, link{fmt.Sprintf("policy revision %d is about to take effect", a.Revision), "revision"})
 	}
 }
 
-// readDoctor counts the production checks that do not pass.
+// readDoctor counts the essential checks that do not pass.
 func readDoctor(ctx context.Context, c *cli.Connection) (int, error) {
-	return len(slices.DeleteFunc(doctor.Examine(ctx, c), doctor.Result.IsInPlace)), nil
+	return len(cli.Keep(doctor.Examine(ctx, c), func(r doctor.Result) bool { return r.Essential && !r.IsInPlace() })), nil
 }
 
 // activeByRisk leaves out the grants that have not started, and puts the riskiest first.

@@ -23,6 +23,14 @@ func rolesWhere(doc *policy.Document, wanted func(statement.RoleName) bool) []st
 	return cli.Keep(slices.Sorted(maps.Keys(doc.Roles)), wanted)
 }
 
+// inOrderOfUse puts the user's everyday roles first, then their emergency roles, and then the rest.
+func inOrderOfUse(c *cli.Connection, names []statement.RoleName) []statement.RoleName {
+	doc := c.Policy()
+	own := cli.Keep(names, func(name statement.RoleName) bool { return doc.Eligible(c.Person(), name) })
+	everyday := cli.Keep(own, func(name statement.RoleName) bool { return !doc.Roles[name].Emergency })
+	return slices.Concat(everyday, cli.Without(own, everyday...), cli.Without(names, own...))
+}
+
 // roleRow is a role of the policy. Every user has the whole policy, so every user may see it.
 type roleRow struct {
 	roleOffer
@@ -69,7 +77,7 @@ func newRoleRow(c *cli.Connection, name statement.RoleName) roleRow {
 func readRoles(_ context.Context, c *cli.Connection, query url.Values) (content, error) {
 	doc := c.Policy()
 	var rows []roleRow
-	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
+	for _, name := range inOrderOfUse(c, slices.Sorted(maps.Keys(doc.Roles))) {
 		rows = append(rows, newRoleRow(c, name))
 	}
 	list := layout.NewList("roles", query, rows, func(r roleRow) string {

@@ -45,8 +45,8 @@ func readSituation(ctx context.Context, c *cli.Connection) (now situation, err e
 
 // tabCounts is by the paths of the views.
 func (now situation) tabCounts() map[string]int {
-	return map[string]int{"inbox": len(now.Waiting.Summaries) + len(now.Inbox.Policy), "access": len(now.Grants.Summaries),
-		"reviews": len(now.Inbox.Reviews), "alerts": len(now.Alerts)}
+	return map[string]int{"inbox": len(now.Waiting.Summaries) + len(now.Inbox.Policy) + now.Inbox.DueReviews(),
+		"access": len(now.Grants.Summaries), "alerts": len(now.Alerts)}
 }
 
 // few is the start of a list, and the link to all of it.

@@ -148,7 +148,7 @@ func (l *Ledger) crowdedEnds() []finding.Finding {
 	most := slices.MaxFunc(slices.Sorted(maps.Keys(byPerson)), func(a, b statement.Person) int { return byPerson[a] - byPerson[b] })
 	f := finding.New(finding.EndsCrowded, "tombstones",
 		fmt.Sprintf("requests that ended early use over half of the %d slots that this host has for them; most are from %s", limit, most),
-		"pim-ssh audit list --person "+string(most))
+		"pim-ssh audit list --user "+string(most))
 	if most == "" {
 		f.What = fmt.Sprintf("requests that ended early use over half of the %d slots that this host has for them; "+
 			"the brokers do not report whose they are", limit)

@@ -92,7 +92,7 @@ func (f *Follower) handInPolicies(ctx context.Context, client *link.Client) erro
 		if _, err := client.Submit(ctx, chain.Proof(revision)); err != nil {
 			err = fmt.Errorf("the brokers do not have policy revision %d, and refuse to accept it from this host: %w", revision, err)
 			f.warnings.set(finding.New(finding.BrokersBehind, "policy", err.Error(),
-				"as an operator: pim-ssh cluster rules; as a steward: pim-ssh policy apply CHAINFILE"))
+				"as an operator: pim-ssh cluster rules; as a steward: pim-ssh policy propose CHAINFILE"))
 			return err
 		}
 		f.log.Warn("submitted a policy revision that the brokers did not have", "revision", revision)

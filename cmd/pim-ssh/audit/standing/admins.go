@@ -47,7 +47,7 @@ func signedWithFactor(factor policy.FactorKind) string {
 
 var adminPowers = map[string]string{
 	"steward":   "change the policy, and so grant any access",
-	"operator":  "enrol and remove hosts, change the cluster, block, revoke, read the audit log",
+	"operator":  "enrol and remove hosts, change the cluster, block, revoke, take backups (which contain the audit log)",
 	"auditor":   "read the audit log and session recordings, review emergency access",
 	"blocker":   "block any user except stewards and custodians",
 	"custodian": "become root on every enforcing host, replace lost stewards",

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"pim-ssh/broker/api"
@@ -148,8 +149,11 @@ func (s reported) print(c *cli.Connection) {
 		}
 		if len(rows) > 0 {
 			c.Term.PrintTable(term.Table{Header: []string{"HOST", part.title, "WHO", "HOW", "SINCE", "USED", "INSTEAD"},
-				Rows: rows, Whole: true})
+				Rows: rows, Whole: true, Optional: optional(c, "INSTEAD", "SINCE", "USED")})
 		}
+	}
+	if slices.ContainsFunc(s.privileges, func(p privilege) bool { return p.Void }) {
+		c.Term.Info("VOID: still configured on the host, but without effect while it enforces")
 	}
 }
 
@@ -220,7 +224,12 @@ func replaces(role policy.Role, p privilege) bool {
 	case hostprivileges.KindGroup:
 		return all || slices.Contains(role.Groups, policy.UnixGroup(p.read.Group()))
 	case hostprivileges.KindSudoRule, hostprivileges.KindExempt:
-		return all || slices.ContainsFunc(role.Sudo, func(r policy.SudoRule) bool { return string(r.As) == p.read.RunAs() })
+		return all || slices.ContainsFunc(role.Sudo, func(r policy.SudoRule) bool {
+			isNamed := func(command policy.Command) bool {
+				return command == policy.All || strings.Contains(p.Detail, string(command))
+			}
+			return string(r.As) == p.read.RunAs() && slices.ContainsFunc(r.Commands, isNamed)
+		})
 	case hostprivileges.KindKey, hostprivileges.KindPassword, hostprivileges.KindCA, hostprivileges.KindLogin:
 		return slices.Contains(role.Accounts, statement.Account(p.Subject)) || all
 	case hostprivileges.KindUID0:

@@ -144,8 +144,16 @@ func printExceptions(c *cli.Connection) error {
 			term.Cell{Text: one.Signed, OnTerminal: signedOnTerminal[one.Signed]}, term.Cell{Text: strings.Join(one.Gives, "; ")})
 	}
 	c.Term.PrintTable(term.Table{Header: []string{"EXCEPTION", "ROLE", "WHO", "HOSTS", "UNTIL", "SIGNED BY", "GIVES"},
-		Rows: rows, Whole: true})
+		Rows: rows, Whole: true, Optional: optional(c, "SIGNED BY", "UNTIL")})
 	return nil
+}
+
+// optional returns the columns that a narrow terminal leaves out, unless --verbose is given.
+func optional(c *cli.Connection, headers ...string) []string {
+	if c.Verbose {
+		return nil
+	}
+	return headers
 }
 
 // exceptions returns those of one role that are not over.

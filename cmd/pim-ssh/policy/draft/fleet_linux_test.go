@@ -59,7 +59,7 @@ func TestDraftOfAFleet(t *testing.T) {
 		"a program with two keys is a service": {[]hostprivileges.Host{shared("db1", "ansible", "awx@old", "awx@new")},
 			"ansible[db1] [] active", ""},
 		"an account with the keys of two others is shared": {
-			[]hostprivileges.Host{shared("db1", "a-team", "alice@laptop", "bob@laptop")}, "login-a-team[db1] [alice bob]", "--person a-team"},
+			[]hostprivileges.Host{shared("db1", "a-team", "alice@laptop", "bob@laptop")}, "login-a-team[db1] [alice bob]", "--user a-team"},
 		"one with unknown keys may be": {[]hostprivileges.Host{shared("db1", "team", "x@pc", "y@pc")},
 			"sudo-team[db1] [team]", "if it is a shared account, use --service team"},
 		"equal rules make one role, however they are written": {[]hostprivileges.Host{

@@ -110,7 +110,7 @@ func (d *Draft) findLogins(host hostprivileges.Host) {
 		}
 		if d.sharedByKeys[a.Name] {
 			d.note(host.Host, "%s has the keys of several accounts, so the draft treats it as shared; if it belongs "+
-				"to one user, use --person %[1]s", a.Name)
+				"to one user, use --user %[1]s", a.Name)
 		}
 		for _, line := range a.Keys {
 			if person := d.personWith(a, line); person != "" {

@@ -176,7 +176,7 @@ func (d *Draft) usable(host string, account hostprivileges.Account) []allowance 
 			d.noteLeftOut(host, a, account.Name, namedTargets)
 		case a.password && d.isService(account) && !d.isPersonal(account.Name):
 			d.note(host, "%s: %s must type its password for this, so it cannot be an automated job; if it is a user, "+
-				"use --person %[2]s",
+				"use --user %[2]s",
 				a.source(), account.Name)
 		default:
 			if slices.Contains(a.rule.As, "ALL") && a.command != "ALL" {

@@ -25,6 +25,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 func coseKey(key *ecdsa.PublicKey) []byte {
@@ -89,7 +90,7 @@ func TestEnrolledPasskeyCountsOnceTheStewardsListIt(t *testing.T) {
 	wantText(t, gwen.get(link), "gwen", `id="enrol"`)
 	wantText(t, gwen.enrol(link).Fingerprint, key.Fingerprint())
 	s.must(<-done)
-	wantText(t, printed(), string(key)+"\n", key.Fingerprint(), "pim-ssh policy person")
+	wantText(t, printed(), string(key)+"\n", key.Fingerprint(), "pim-ssh user add gwen --passkey")
 	wantText(t, s.phone("mallory").enrol(link).Message, errNoInvitation.Error())
 	wantText(t, gwen.get(link), "!gwen")
 
@@ -184,4 +185,14 @@ func FuzzCredential(f *testing.F) {
 			t.Errorf("took %s", key)
 		}
 	})
+}
+
+func TestThePasskeysCommandStaysOnOneLine(t *testing.T) {
+	s := newSite(t, nil)
+	laptop := s.laptop("gwen", s.Keys["gwen"])
+	var screen strings.Builder
+	laptop.Term = term.New(&screen, &screen, term.Options{WrapMessages: 80})
+	key := s.phone("gwen").key.Key()
+	s.must(printPasskey(laptop, key))
+	wantText(t, screen.String(), `pim-ssh user add gwen --passkey "`+string(key)+`"`)
 }

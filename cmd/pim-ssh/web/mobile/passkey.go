@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 
+	"github.com/boombuler/barcode/qr"
 	"github.com/go-json-experiment/json"
 	"github.com/spf13/cobra"
 
@@ -127,7 +128,7 @@ func openInvitation(ctx context.Context, c *cli.Connection, transport http.Round
 }
 
 func showLink(c *cli.Connection, link string) error {
-	dark, err := cli.QRCode(link)
+	dark, err := cli.QRCode(link, qr.L)
 	if err != nil {
 		return err
 	}
@@ -145,6 +146,6 @@ func printPasskey(c *cli.Connection, key statement.Key) error {
 	}
 	c.Term.Result("%s", key)
 	c.Term.Info("check that your phone shows %s; if it does not, someone else used the link and you must discard this key", key.Fingerprint())
-	c.Term.Info("then ask a steward to run: pim-ssh policy person passkey %s --add %q", c.Person(), string(key))
+	c.Term.Info("then ask a steward to run: pim-ssh user add %s --passkey \"%s\"", c.Person(), string(key))
 	return nil
 }

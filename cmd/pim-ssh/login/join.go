@@ -1,24 +1,28 @@
-package main
+package login
 
 import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/keys"
+	policycmd "pim-ssh/cmd/pim-ssh/policy"
 	"pim-ssh/cmd/pim-ssh/ssh"
+	"pim-ssh/cmd/pim-ssh/users"
 )
 
 // joinJSON is what `join -o json` prints.
@@ -28,56 +32,94 @@ type joinJSON struct {
 	Person     statement.Person    `json:"person,omitzero"` // none before the first sign-in
 }
 
-func joinCommand(env *cli.Env) *cobra.Command {
-	var settings cli.Settings
-	var setup bool
+// JoinCommand is pim-ssh account join, the older spelling of pim-ssh login --no-sso.
+func JoinCommand(env *cli.Env) *cobra.Command {
+	var o options
 	cmd := &cobra.Command{
-		Use:   "join CHAINFILE",
-		Short: "connect this computer to your company's pim-ssh",
-		Long: "CHAINFILE is the signed policy file, which you get from a steward (one of the users who sign the\n" +
-			"policy). The command verifies every revision in the file, pins the deployment permanently, and\n" +
-			"identifies you by the keys in your ssh-agent or in ~/.ssh. Check that the deployment ID it prints\n" +
-			"matches the one your steward gave you.\n\n" +
-			"The brokers are only contacted if the file does not list you, to look for newer revisions. You can\n" +
-			"join again with a newer file from the same deployment. If the policy has no key for you and your\n" +
-			"company uses SSO, run pim-ssh login next.",
-		Example: "  # Join, and configure ssh to use your grants\n" +
-			"  pim-ssh account join chain --setup\n\n" +
-			"  # Sign with a key file instead of the ssh-agent\n" +
-			"  pim-ssh account join chain --key ~/.ssh/id_ed25519",
-		Args: cli.OneArg("CHAINFILE", "ask a steward for the signed policy file"),
+		Use:     "join CHAINFILE",
+		Short:   "connect this computer to your company's pim-ssh",
+		Example: "  pim-ssh account join chain --setup",
+		Args:    cli.OneArg("CHAINFILE", "ask a steward for the signed policy file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			person, err := join(cmd.Context(), env, args[0], settings)
-			if err != nil {
-				return err
-			}
-			if person == "" {
-				defer env.Term.Info("next, log in with SSO: pim-ssh login. If the policy should list your key, try: %s", keys.Hint)
-			}
-			if setup {
-				return ssh.Setup(cmd.Context(), env, false)
-			}
-			if person != "" {
-				env.Term.Info("next, run pim-ssh account whoami to check your access, and pim-ssh account setup to " +
-					"use grants with plain ssh")
-			}
-			return nil
+			o.file = args[0]
+			return joinByKey(cmd.Context(), env, o)
 		},
 	}
-	cmd.Flags().StringVar((*string)(&settings.Person), "person", "",
-		"your `USER` name in the policy (default: the owner of the keys in the ssh-agent)")
-	cmd.Flags().StringVar(&settings.Key, "key", "",
-		"sign with `KEY`: a file, or the SHA256:… fingerprint of a key in the ssh-agent (default: any of your keys)")
-	cmd.Flags().BoolVar(&setup, "setup", false, "also configure ssh, as pim-ssh account setup does")
+	o.addJoinFlags(cmd.Flags())
 	return cmd
 }
 
-// join returns who has joined; "" if they have yet to sign in.
-func join(ctx context.Context, env *cli.Env, file string, settings cli.Settings) (statement.Person, error) {
-	data, err := bounded.ReadSigned(file)
-	if err != nil {
-		return "", cli.Invalid("ask a steward for the signed policy file", "cannot read the signed policy file: %v", err)
+func (o *options) addJoinFlags(flags *pflag.FlagSet) {
+	flags.StringVar((*string)(&o.user), "user", "", "your `USER` name in the policy (default: the owner of your keys)")
+	flags.StringVar(&o.key, "key", "", "use `KEY`: a file, or the SHA256:… fingerprint of a key in the ssh-agent")
+	flags.BoolVar(&o.setup, "setup", false, "also configure ssh to use your grants")
+}
+
+// cutAddress reads HASH@ADDRESS, which names a policy revision and a broker that has it.
+func cutAddress(argument string) (line invite.Line, isAddress bool) {
+	hash, address, hasAddress := strings.Cut(argument, "@")
+	pin, err := statement.ParseHash(hash)
+	return invite.Line{Pin: pin, Address: address}, hasAddress && err == nil
+}
+
+// readSignedPolicy returns the signed policy file that the argument names, or fetches it.
+func (o options) readSignedPolicy(ctx context.Context) (_ []byte, err error) {
+	var chain policy.Chain
+	switch line, isAddress := cutAddress(o.file); {
+	case !isAddress:
+		data, err := bounded.ReadSigned(o.file)
+		if err != nil {
+			return nil, cli.Invalid("ask a steward for the signed policy file", "cannot read the signed policy file: %v", err)
+		}
+		return data, nil
+	case len(o.recoveryKeys) > 0: // the hash is that of the first revision, whose brokers may be gone
+		chain, err = policycmd.FetchAll(ctx, line.Address, line.Pin)
+	default:
+		chain, err = api.FetchHistory(ctx, line, func(uint64) {})
 	}
+	if err != nil {
+		return nil, err
+	}
+	return client.FormatChainFile(chain.Export())
+}
+
+// joinByKey joins as the user whose key the policy lists.
+func joinByKey(ctx context.Context, env *cli.Env, o options) error {
+	data, err := o.readSignedPolicy(ctx)
+	if err != nil {
+		return err
+	}
+	typed := cli.Settings{Person: o.user, Key: o.key}
+	if len(o.recoveryKeys) > 0 {
+		return users.Recover(ctx, env, data, typed, cli.EditFlags{SignFlags: cli.SignFlags{Yes: o.yes}, CustodianKeys: o.recoveryKeys})
+	}
+	_, isAddress := cutAddress(o.file)
+	reporter := env
+	if isAddress { // its hash leaves no deployment ID to compare
+		reporter = env.OnlyWarnings()
+	}
+	person, err := join(ctx, reporter, data, typed)
+	if err != nil {
+		return err
+	}
+	if isAddress && person != "" && !o.setup {
+		return users.Welcome(ctx, env, "")
+	}
+
+	if person == "" {
+		defer env.Term.Info("next, log in with SSO: pim-ssh login. If the policy should list your key, try: %s", keys.Hint)
+	}
+	if o.setup {
+		return ssh.Setup(ctx, env, o.agent)
+	}
+	if person != "" {
+		env.Term.Info("next, run pim-ssh account whoami to check your access, and pim-ssh login --setup to use grants with plain ssh")
+	}
+	return nil
+}
+
+// join returns who has joined; "" if they have yet to sign in.
+func join(ctx context.Context, env *cli.Env, data []byte, settings cli.Settings) (statement.Person, error) {
 	config, err := env.ClientConfig(settings)
 	if err != nil {
 		return "", err
@@ -127,8 +169,7 @@ func join(ctx context.Context, env *cli.Env, file string, settings cli.Settings)
 func maySignIn(env *cli.Env, doc *policy.Document, typed cli.Settings) bool {
 	before, _ := env.ReadSettings() // there are none at first
 	_, listed := doc.People[before.Person]
-	forPeople := func(issuer policy.Issuer) bool { return issuer.Client != "" }
-	return !listed && typed == cli.Settings{} && slices.ContainsFunc(slices.Collect(maps.Values(doc.Issuers)), forPeople)
+	return !listed && typed == cli.Settings{} && doc.HasSSO()
 }
 
 // joinNewer joins with the revisions that the brokers have after a chain file which does not list the person. They are
@@ -203,8 +244,8 @@ func findPerson(ctx context.Context, env *cli.Env, doc *policy.Document,
 	if settings.Person != "" {
 		entry, known := doc.People[settings.Person]
 		if settings.Person.FromDirectory() {
-			return "", cli.Usage("pim-ssh account join CHAINFILE, then pim-ssh login", "%s is an SSO user, who is identified "+
-				"by logging in and not by --person",
+			return "", cli.Usage("pim-ssh login CHAINFILE", "%s is an SSO user, who is identified "+
+				"by logging in and not by --user",
 				settings.Person)
 		}
 		if !known {
@@ -224,7 +265,7 @@ func findPerson(ctx context.Context, env *cli.Env, doc *policy.Document,
 	}
 	held, err := finder.InAgent()
 	if err != nil {
-		return "", cli.Invalid("pim-ssh account join CHAINFILE --person YOU --key FILE", "%v", err)
+		return "", cli.Invalid("the same command with --key FILE", "the policy lists none of the usual keys in ~/.ssh, and %v", err)
 	}
 	var found []statement.Person
 	for key := range held {
@@ -239,6 +280,6 @@ func findPerson(ctx context.Context, env *cli.Env, doc *policy.Document,
 	case 0:
 		return "", cli.Denied(unlistedHint, "the policy lists none of the keys in the ssh-agent")
 	}
-	return "", cli.Usage("pim-ssh account join CHAINFILE --person "+string(found[0]),
+	return "", cli.Usage("the same command with --user "+string(found[0]),
 		"the ssh-agent has keys for several users: %s", cli.List(found))
 }

@@ -1,0 +1,171 @@
+package policy
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/bounded"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+func editCommand(env *cli.Env) *cobra.Command {
+	var flags EditFlags
+	cmd := &cobra.Command{
+		Use:   "edit [KEY=VALUE...]",
+		Short: "change the policy in your editor, and publish it",
+		Long: "Opens the policy in $VISUAL or $EDITOR, checks it, shows the changes and asks you to sign them. If\n" +
+			"you have a policy.yaml, it is brought up to date first, and keeps its comments.\n\n" +
+			"With arguments, it changes those settings without an editor. KEY is a path of YAML keys, separated\n" +
+			"by dots, and VALUE is one line of YAML.",
+		Example: "  pim-ssh policy edit\n  pim-ssh policy edit roles.root.longest=2h \"roles.root.eligible=[alice, dave]\"",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return set(cmd.Context(), env, flags, args)
+			}
+			return editByHand(cmd.Context(), env, flags)
+		},
+	}
+	flags.Add(cmd)
+	return cmd
+}
+
+// editByHand works on a copy, so that policy.yaml changes only once the brokers have the revision.
+func editByHand(ctx context.Context, env *cli.Env, flags EditFlags) error {
+	c, err := env.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	p, err := planByHand(ctx, c, flags)
+	if err != nil {
+		return err
+	}
+	start := p.after
+	draft, err := os.CreateTemp("", "policy-*.yaml")
+	if err != nil {
+		return err
+	}
+	_, err = draft.Write(start.text)
+	if err := errors.Join(err, draft.Close()); err != nil {
+		return err
+	}
+
+	if p.after, err = editUntilValid(ctx, env, draft.Name()); err == nil {
+		err = p.publishEdited(ctx, c, flags)
+	}
+	if saved, _ := bounded.ReadFile(draft.Name()); err != nil && !bytes.Equal(saved, start.text) {
+		env.Term.Warn("your changes are saved in %s; to continue, run pim-ssh policy edit, and copy them from there", draft.Name())
+		return err
+	}
+	return cmp.Or(err, os.Remove(draft.Name()))
+}
+
+// planByHand returns a plan whose after is the text that the editor starts with.
+func planByHand(ctx context.Context, c *cli.Connection, flags EditFlags) (p plannedEdit, err error) {
+	if err := checkSteward(c); err != nil {
+		return p, err
+	}
+	if waiting, _ := c.Proposal(ctx); waiting != nil { // submit reports any error
+		return p, anotherIsWaiting(c, waiting)
+	}
+	if p.before, err = sourceToEdit(c, flags); err != nil {
+		return p, err
+	}
+	p.chain = c.Chain()
+	p.after = p.before
+	if p.before.isInForce(p.chain) {
+		return p, nil
+	}
+	if current, ok := p.before.caughtUp(p.chain); ok {
+		p.after = current
+	} else {
+		c.Term.Warn("warning: %s already differs from the policy in force: %s", p.before.path,
+			summary.Some(p.before.changesTo(p.chain, *p.chain.Current()), "; "))
+	}
+	return p, nil
+}
+
+// publishEdited signs unless only comments have changed. A steward without a policy.yaml gets one, to keep those comments.
+func (p plannedEdit) publishEdited(ctx context.Context, c *cli.Connection, flags EditFlags) error {
+	if p.after.isInForce(p.chain) && !p.changesTerm() {
+		c.Term.Info("the policy is unchanged")
+	} else {
+		if err := c.Update(ctx); err == nil && c.Chain().Ref() != p.chain.Ref() {
+			return lostRace(c, p.chain, true)
+		}
+		file := p.after.File
+		if !file.HasLifetime {
+			file.Lifetime = keptTerm(ctx, c)
+		}
+		if err := propose(ctx, c, p.chain, file, signFlags{SignFlags: flags.SignFlags, isEdit: p.before.canCatchUp(p.chain)}); err != nil {
+			return err
+		}
+	}
+	if bytes.Equal(p.after.text, p.before.text) {
+		return nil
+	}
+	if !p.before.isExported {
+		return p.before.replace(p.after.text)
+	}
+	path, err := DefaultPath(c.Env)
+	if err != nil {
+		return err
+	}
+	c.Term.Info("saving your text, with its comments, in %s", path)
+	return cli.WriteFile(path, p.after.text, 0o644)
+}
+
+// editUntilValid opens the editor again at each mistake, for as long as the user wants.
+func editUntilValid(ctx context.Context, env *cli.Env, path string) (source, error) {
+	for line := 0; ; {
+		if err := runEditor(env, path, line); err != nil {
+			return source{}, cli.Invalid("set EDITOR to your editor's command, such as: export EDITOR=nano", "the editor failed: %v", err)
+		}
+		s, err := readSource(path)
+		mistakes, hasMistakes := errors.AsType[policyfile.Errors](err)
+		if !hasMistakes || !env.MayAsk() {
+			printNotes(env, s.Notes)
+			return s, err
+		}
+		printRemarks(env.Term.Warn, "error", mistakes)
+		if again, err := env.Term.ConfirmByDefault(ctx, term.Card{}, "edit it again?"); !again {
+			return source{}, cmp.Or(err, ErrNotSigned)
+		}
+		line = mistakes[0].Line
+	}
+}
+
+// takesLine lists the editors that understand +LINE. Others would open a file of that name.
+var takesLine = []string{"vi", "vim", "nvim", "nano", "emacs", "emacsclient", "micro", "editor"}
+
+func runEditor(env *cli.Env, path string, line int) error {
+	editor := strings.TrimSpace(cmp.Or(env.Getenv("VISUAL"), env.Getenv("EDITOR")))
+	if editor == "" && !env.MayAsk() {
+		return term.ErrNoInput
+	}
+	args := strings.Fields(cmp.Or(editor, "notepad"))
+	if !env.Windows {
+		editor = cmp.Or(editor, "vi")
+		args = []string{"sh", "-c", editor + ` "$@"`, editor}
+		if line > 0 && slices.Contains(takesLine, filepath.Base(strings.Fields(editor)[0])) {
+			args = append(args, fmt.Sprint("+", line))
+		}
+	}
+	cmd := exec.Command(args[0], append(args[1:], path)...) // no context: Ctrl-C must not kill it with unsaved work
+	cmd.Stdin = os.Stdin
+	cmd.Stdout = env.Stderr
+	cmd.Stderr = env.Stderr
+	return cmd.Run()
+}

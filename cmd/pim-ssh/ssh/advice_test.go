@@ -1,0 +1,12 @@
+package ssh
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestAnExpiredPolicySendsTheUserToOnePerson(t *testing.T) {
+	if advice := whomToAsk("ask a steward: pim-ssh policy renew"); strings.Count(advice, "ask ") != 1 {
+		t.Error(advice)
+	}
+}

@@ -1,0 +1,65 @@
+package users
+
+import (
+	"context"
+	"slices"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// readKeys takes the keys and the passkey that were given instead of an invitation.
+func (ch *change) readKeys(ctx context.Context, c *cli.Connection, o addOptions) (err error) {
+	if named := c.SigningKey; named != "" && len(c.TakeOwnKey(ctx, []string{named})) > 0 {
+		c.Term.Warn("warning: --key names the key that you sign with, and %s is not yours; to add it, use --keys", named)
+	}
+	if o.passkey != "" {
+		if ch.passkey, err = policyfile.ParsePasskey(o.passkey); err != nil {
+			return cli.Invalid("for an SSH key, use --keys", "%v", err)
+		}
+	}
+	if !o.hasKeys {
+		return nil
+	}
+	if ch.keys, err = c.UsableKeys(o.keys); err != nil || !o.lost {
+		return err
+	}
+	ch.keys = cli.Keep(ch.keys, func(key policyfile.PublicKey) bool {
+		owner, _ := c.Chain().LastOwner(key.Key)
+		if owner != "" {
+			c.Term.Warn("skipped the key %s: it is not new, so the lost computer may have it", key.Key.Fingerprint())
+		}
+		return owner == ""
+	})
+	if len(ch.keys) == 0 {
+		return cli.Invalid("pim-ssh user show "+string(ch.user), "--lost needs a new key")
+	}
+	remindToBlock(c, ch.user)
+	return nil
+}
+
+func remindToBlock(c *cli.Connection, user statement.Person) {
+	if user != c.Person() { // a blocked steward cannot propose the revision
+		c.Term.Warn("this does not block the old keys; if nobody has yet, run this before you sign: pim-ssh block %s --why \"lost computer\"", user)
+	}
+}
+
+// checkFactor refuses keys with which the user could not use their new rights.
+func (ch change) checkFactor(doc *policy.Document, factor policy.FactorKind) error {
+	keepsOne := ch.purpose != lostComputer && doc.HasSecurityKey(ch.user)
+	getsOne := slices.ContainsFunc(ch.keys, func(key policyfile.PublicKey) bool { return key.Key.SecurityKey() })
+	if factor == policy.NoFactor || keepsOne || getsOne {
+		return nil
+	}
+	return cli.Invalid("the same command without --keys, which has the user create one", "%s needs a security key, and "+
+		"none of these keys is one", ch.user)
+}
+
+// loginCommand returns the command for a user whose keys are in the current revision, or a later one. It holds no secret.
+func loginCommand(ctx context.Context, c *cli.Connection) (string, error) {
+	address, err := cli.Read(ctx, c, (*api.Client).ReadyAddress)
+	return "pim-ssh login " + cli.ShellWord(c.Chain().Ref().Hash.String()+"@"+address), err
+}

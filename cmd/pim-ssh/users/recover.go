@@ -1,0 +1,68 @@
+package users
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/keys"
+	policycmd "pim-ssh/cmd/pim-ssh/policy"
+)
+
+// Recover is pim-ssh login --recovery-key. It joins by a signed policy file, and has custodians replace the user's keys
+// with one of this computer. Repeating it signs nothing more.
+func Recover(ctx context.Context, env *cli.Env, signedPolicy []byte, typed cli.Settings, flags cli.EditFlags) error {
+	c, err := env.Join(typed, signedPolicy)
+	if err != nil {
+		return err
+	}
+	if err := c.Update(ctx); err != nil {
+		return err
+	}
+	doc := c.Policy()
+	if !doc.Steward(typed.Person) {
+		return cli.Usage("add --user with one of: "+cli.List(doc.Stewards.People), "--recovery-key replaces the keys of a steward")
+	}
+
+	saved, _ := env.ReadSettings() // there are none at first
+	if saved.Person != "" && saved.Person != typed.Person {
+		return cli.Invalid("add --profile NAME, or use another account", "this account is logged in as %s", saved.Person)
+	}
+
+	// Any key that the policy has listed may be on the lost computer, except the one that an earlier run chose.
+	ch := change{user: typed.Person, purpose: lostComputer}
+	wanted := keys.Wanted{Name: cmp.Or(typed.Key, saved.Key), Touch: keys.Touches[ch.factor(doc)], NoPassphrase: flags.Yes}
+	if saved.Person == "" {
+		wanted.Taken = func(key statement.Key) bool {
+			owner, _ := c.Chain().LastOwner(key)
+			_, isCustodian := doc.Breakglass.Custodian(key)
+			return owner != "" || isCustodian
+		}
+	}
+	own, err := env.Keys("").Own(ctx, wanted)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(c.Pin(), env.WriteSettings(cli.Settings{Person: ch.user, Key: own.Name})); err != nil {
+		return err
+	}
+
+	if doc.ListsKey(ch.user, own.Key) {
+		env.Term.Warn("the policy lists your key %s; if the lost computer has it too, run: pim-ssh user add %s --lost",
+			own.Key.Fingerprint(), ch.user)
+		return Welcome(ctx, env, own.Key)
+	}
+	if waiting := c.Announced(); waiting == nil || !waiting.Next.ListsKey(ch.user, own.Key) {
+		ch.keys = []policyfile.PublicKey{{Key: own.Key}}
+		if err := policycmd.EditAsCustodians(ctx, c, flags, ch.apply); err != nil {
+			return err
+		}
+	}
+	if waiting := c.Announced(); waiting != nil {
+		env.Term.Info("your new key replaces the old ones at %s; repeat this command then", env.Time(waiting.From))
+	}
+	return nil
+}
