@@ -97,9 +97,12 @@ func (e *Editor) RemovePerson(person statement.Person) {
 	}
 }
 
-// AddBeside adds a person to every list that has the plain name of another.
+// AddBeside adds a person to every list that names another without dates or hosts.
 func (e *Editor) AddBeside(person, other statement.Person) {
-	isOther := func(item ast.Node) bool { return item.Type() == ast.StringType && sameText(item, string(other)) }
+	isOther := func(item ast.Node) bool {
+		isUnlimited := item.Type() == ast.StringType || len(collectionOf(item).items) == 1 // NAME or {who: NAME}
+		return isUnlimited && names(other)(item)
+	}
 	for _, list := range listsOfPeople(e.find()) {
 		items := collectionOf(list).items
 		if slices.ContainsFunc(items, isOther) && !slices.ContainsFunc(items, names(person)) {

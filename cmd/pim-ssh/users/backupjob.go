@@ -13,7 +13,9 @@ func addBackupJob(e *policyfile.Editor, doc *policy.Document) {
 	if _, exists := doc.Roles[policy.BackupJob]; !exists {
 		e.Set("{admin: auditor, active: [], approvals: none, plain_key: true, default: 12h, longest: 12h}", "roles", policy.BackupJob)
 	}
-	e.Append(policy.BackupJob, "roles", policy.BackupJob, "active")
+	if len(doc.ActiveEligibilityOf(policy.BackupJob, policy.BackupJob)) == 0 {
+		e.Append(policy.BackupJob, "roles", policy.BackupJob, "active")
+	}
 	// Naming the rule raises the policy to the version in which brokers know the job.
 	if _, exists := doc.Alerts[policy.BackupOverdue]; !exists {
 		e.Set("{severity: warning}", "alerts", string(policy.BackupOverdue))
