@@ -135,7 +135,15 @@ func (x *gatherer) checkEndedEarly() (found []verdict.Reason, err error) {
 
 func (x *gatherer) checkHosts() (verdict.Verdict, error) {
 	s := x.record
-	if s.ID == "" && s.Role == "" && s.wasCustodian(s.Person) { // any lost report could be of their break-glass session
+	if s.ID != "" {
+		return verdict.Of(), nil
+	}
+	restores, err := s.restoresNear()
+	if err != nil {
+		return verdict.Of(), err
+	}
+	// A lost report could be of any grant that a restore has lost too, or of a custodian's break-glass session.
+	if !isAboutHosts(s.Question) && (len(restores) > 0 || s.Role == "" && s.wasCustodian(s.Person)) {
 		s = s.ask(summary.Question{Since: s.Since, Until: s.Until, Host: s.Host})
 		if _, err := s.Grants(); err != nil {
 			return verdict.Of(), err
@@ -148,7 +156,7 @@ func (x *gatherer) checkHosts() (verdict.Verdict, error) {
 		s.logs.config.Warn("cannot ask the brokers which hosts are connected: %s", s.statuses.err)
 	}
 	found, err := x.checkMachines()
-	return verdict.Of(append(found, s.unknown...)...), err
+	return verdict.Of(nameRestores(append(found, s.unknown...), restores)...), err
 }
 
 func (s *Selection) wasCustodian(person statement.Person) bool {
