@@ -7,6 +7,7 @@ package block
 import (
 	"context"
 	"errors"
+	"os"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -113,6 +114,9 @@ func (typed *change) attach(cmd *cobra.Command, env *cli.Env, run func(context.C
 		}
 		typed.name = args[0]
 		return connected(env, func(ctx context.Context, c *cli.Connection) error {
+			if _, noFile := os.Stat(typed.name); noFile != nil {
+				typed.name = cli.SSOName(c.Policy(), typed.name)
+			}
 			typed.revisions = Revisions(ctx, c)
 			return run(ctx, c)
 		})(cmd, args)

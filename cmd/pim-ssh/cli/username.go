@@ -55,3 +55,20 @@ func TypedUser(typed string) statement.Person {
 	}
 	return statement.Person(statement.EscapeName(name, "") + "@" + string(issuer))
 }
+
+// SSOName turns an email address, or a name that was copied from a chat message, into NAME@ISSUER. It returns anything else
+// unchanged, also an address whose domain several providers have.
+func SSOName(doc *policy.Document, typed string) string {
+	if !strings.Contains(typed, "@") {
+		typed = strings.ReplaceAll(typed, "＠", "@") // notifications write this, to mention nobody
+	}
+	at := strings.LastIndexByte(typed, '@')
+	domain := statement.LowerASCII(typed[at+1:])
+	issuers := Keep(Names(doc.Issuers), func(name string) bool {
+		return name == domain || strings.EqualFold(doc.Issuers[statement.IssuerName(name)].Domain, domain)
+	})
+	if at < 1 || domain == "" || len(issuers) != 1 {
+		return typed
+	}
+	return typed[:at+1] + issuers[0]
+}
