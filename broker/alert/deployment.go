@@ -42,7 +42,10 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 			string(e.Person)}, "a TOTP secret was enrolled with a key of %s", e.Person)
 	case *event.FactorReset:
 		d.occurred(policy.FactorChange, by("pim-ssh account totp enrol"), "%s", row.Sentence())
-	case *event.KeysBlocked, *event.KeysUnblocked, *event.SubjectBlocked, *event.SubjectUnblocked:
+	case *event.KeysBlocked, *event.SubjectBlocked:
+		d.occurred(policy.KeyBlock, by("pim-ssh block --list"), "%s", row.Sentence())
+		d.noteBlock(row.Person)
+	case *event.KeysUnblocked, *event.SubjectUnblocked:
 		d.occurred(policy.KeyBlock, by("pim-ssh block --list"), "%s", row.Sentence())
 	case *event.StatementRefused:
 		d.observeBlockerRefusal(e)
@@ -120,7 +123,7 @@ func (d *Detector) announcePolicy(e *event.PolicyAnnounced) {
 		about.Severity = policy.Warning
 	}
 	d.raise(policy.PolicyChange, about,
-		"policy revision %d is waiting, and takes effect at %s: %s", e.Revision, e.From, summary.Some(d.difference(d.doc, next), "; "))
+		"policy revision %d is waiting, and takes effect at %s: %s", e.Revision, e.From, summary.Some(d.difference(d.doc, next, d.Rules >= rulesWithLessNoise), "; "))
 }
 
 // adoptPolicy raises its alert by the settings from before: a revision cannot hide itself.
@@ -131,7 +134,7 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 	}
 	about := Alert{Next: "pim-ssh policy show"}
 	if e.Index > 0 {
-		changes := d.difference(d.doc, next)
+		changes := d.difference(d.doc, next, d.Rules >= rulesWithLessNoise)
 		signers, _ := statement.OpenPayload(statement.KindPolicy, e.Proof)
 		for _, signer := range signers {
 			if steward, is := d.doc.KeyOwner(signer.Key); is {

@@ -48,8 +48,8 @@ type Detector struct {
 	keyClaims  map[uint64][]statement.HostName // an index of Hosts by HostKeys; nil until claimsOf builds it
 }
 
-// DifferenceFunc is policyfile.Difference. Clients import this package, and must not need that package's YAML parser.
-type DifferenceFunc func(old, new *policy.Document) []string
+// DifferenceFunc is policyfile.DifferenceForAlert. Clients import this package, and must not need that package's YAML parser.
+type DifferenceFunc func(old, new *policy.Document, byDanger bool) []string
 
 // New returns a Detector before the first event.
 func New(difference DifferenceFunc) *Detector {

@@ -5,4 +5,4 @@ import (
 	"pim-ssh/broker/policy/policyfile"
 )
 
-func init() { alert.Difference = policyfile.Difference }
+func init() { alert.Difference = policyfile.DifferenceForAlert }

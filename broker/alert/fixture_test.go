@@ -14,7 +14,7 @@ import (
 
 var monday = statement.TimeOf(time.Date(2026, 11, 16, 9, 0, 0, 0, time.UTC))
 
-// Difference is policyfile.Difference. That package imports this one, so difference_test.go sets it.
+// Difference is policyfile.DifferenceForAlert. That package imports this one, so difference_test.go sets it.
 var Difference DifferenceFunc
 
 const office = "10.1.1.7"

@@ -64,6 +64,7 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 		from += ", a new network"
 		d.raise(policy.NewNetwork, about, "%s: %d earlier activations came from %s; this one came%s", r.Person, usual.Located,
 			summary.Some(usual.Networks, ", "), from)
+		d.foldRepeatedNetwork()
 	}
 	if d.doc.IsBackupJob(r.Person) {
 		return // it has no usual hour, because its timer makes up for a missed run
@@ -77,6 +78,18 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 			d.raiseHourAlert(e.Request, r)
 		}
 	}
+}
+
+// foldRepeatedNetwork makes the alert that was just raised routine, if the same user and network still have an open one.
+// It is raised all the same, so that roles act on it and the network does not become usual.
+func (d *Detector) foldRepeatedNetwork() {
+	last := d.find(d.Position())
+	if last == nil || last.Rule != policy.NewNetwork || d.Rules < rulesWithLessNoise || d.doc.Alerts[last.Rule].Severity != "" {
+		return
+	}
+	last.Routine = slices.ContainsFunc(d.Alerts, func(a Alert) bool {
+		return a.Rule == last.Rule && a.Person == last.Person && a.Network == last.Network && a.ID != last.ID && a.IsOpen()
+	})
 }
 
 func (d *Detector) raiseHourAlert(id broker.RequestID, r *Request) {
@@ -125,6 +138,9 @@ func (d *Detector) observeRequest(ev event.Event, id broker.RequestID, r *Reques
 func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *Request) {
 	if d.isOnCallBot(by) {
 		r.HourAlert = "" // no hour is unusual for a user who is on call
+		if d.Rules >= rulesWithLessNoise {
+			getOrAdd(d.People, r.Person).Denials = 0
+		}
 		return
 	}
 	about := r.alert(id)

@@ -17,6 +17,10 @@ const (
 	joiningTime     = 7 * day // for a new user to enrol in MFA
 )
 
+// rulesWithLessNoise are the first rules under which a leaver's block closes by itself, a network raises one alert, and
+// a revision's alert begins with its most dangerous change.
+const rulesWithLessNoise = 9
+
 // observeRoutine returns the rule whose alert about an event is routine, if there is one. It must see the event before
 // the rules do.
 func (d *Detector) observeRoutine(ev event.Event) policy.AlertRule {
@@ -30,6 +34,7 @@ func (d *Detector) observeRoutine(ev event.Event) policy.AlertRule {
 			return "" // brokers adopt no such policy
 		}
 		d.observeJoinersAndRenewal(next)
+		d.closeLeaversBlocks(next)
 		bringsBackLeaver := d.observeLeavers(next)
 		if !bringsBackLeaver && !d.Contested && e.StoppedBy == "" && !e.Overtakes && d.doc.IsRoutine(next) {
 			return policy.PolicyChange
@@ -72,4 +77,29 @@ func (d *Detector) observeLeavers(next *policy.Document) bool {
 	returns := slices.ContainsFunc(d.Leavers, isListed)
 	d.Leavers = slices.DeleteFunc(slices.Concat(d.Leavers, slices.Sorted(maps.Keys(d.doc.People))), isListed)
 	return returns
+}
+
+// closeLeaversBlocks makes the block of a user routine when the stewards confirm it by removing that user.
+func (d *Detector) closeLeaversBlocks(next *policy.Document) {
+	for name, user := range d.People {
+		_, wasListed := d.doc.People[name]
+		if _, stays := next.People[name]; stays || !wasListed {
+			continue
+		}
+		for _, id := range user.Blocks {
+			if a := d.find(id); a != nil && d.doc.Alerts[policy.KeyBlock].Severity == "" && !d.Contested {
+				a.Routine = true
+			}
+		}
+		user.Blocks = nil
+	}
+}
+
+// noteBlock remembers the alert that a user's block has just raised.
+func (d *Detector) noteBlock(name statement.Person) {
+	_, isListed := d.doc.People[name]
+	if a := d.find(d.Position()); a != nil && a.Rule == policy.KeyBlock && isListed && d.Rules >= rulesWithLessNoise {
+		user := getOrAdd(d.People, name)
+		user.Blocks = append(user.Blocks, a.ID)
+	}
 }

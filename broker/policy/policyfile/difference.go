@@ -40,18 +40,20 @@ func compare(old, new *policy.Document, short bool) *changes {
 		new = &policy.Document{}
 	}
 	c := &changes{old: old, new: new, short: short, roles: map[string][]statement.RoleName{}, memberCache: map[memberKey][]string{},
-		changedCache: map[[2]string][2][]string{}, fields: fieldsInOrder(diffOrder)}
+		changedCache: map[[2]string][2][]string{}, fields: fieldsInOrder(diffOrder), dangers: map[string]danger{}}
 	if new.Stops != "" && new.Revision == old.Revision+1 {
 		c.add("none: it stops the waiting revision %s", new.Stops)
 	}
 	if old.Expires != new.Expires && new.Expires != 0 {
 		c.add("the policy expires %s%s", new.Expires, was(old.Expires.String()))
 		c.summarised++
+		c.rankFrom(len(c.lines)-1, harmless)
 	}
 	c.people()
 	for _, group := range keysOfBoth(old.Groups, new.Groups) {
 		c.group(group)
 	}
+	firstOfAdmins := len(c.lines)
 	c.office("a steward", old.Stewards.People, new.Stewards.People)
 	if old.Stewards.Threshold != new.Stewards.Threshold {
 		c.add("%s must sign a revision%s", count(new.Stewards.Threshold, "steward"),
@@ -71,6 +73,7 @@ func compare(old, new *policy.Document, short bool) *changes {
 	c.console()
 	c.breakglass()
 	c.alerts()
+	c.rankFrom(firstOfAdmins, changesControl)
 	c.listedKeysOnly()
 	c.recordings()
 	c.page()
@@ -82,6 +85,7 @@ func compare(old, new *policy.Document, short bool) *changes {
 	for _, role := range keysOfBoth(old.Roles, new.Roles) {
 		start := len(c.lines)
 		verb := c.role(role)
+		c.rankRole(start, role, changesRoot)
 		if len(c.lines) > start {
 			c.roles[verb] = append(c.roles[verb], role)
 			c.summarised += len(c.lines) - start
@@ -95,6 +99,7 @@ func compare(old, new *policy.Document, short bool) *changes {
 type changes struct {
 	old, new     *policy.Document
 	lines        []string
+	dangers      map[string]danger // of the lines that are not ordinary
 	fields       []roleField
 	memberCache  map[memberKey][]string
 	changedCache map[[2]string][2][]string

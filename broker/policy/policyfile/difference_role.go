@@ -189,6 +189,9 @@ func describeOffline(r policy.Role) string {
 }
 
 func (c roleChange) openingKeys() {
+	if c.after.NeedsNoApproval() {
+		defer c.rankRole(len(c.lines), c.name, opensRoot)
+	}
 	c.texts("is granted without approval for %s", "is no longer granted without approval", describeOpeningKeys(c.old, c.before),
 		describeOpeningKeys(c.new, c.after))
 }

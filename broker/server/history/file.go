@@ -67,7 +67,7 @@ func (h *History) Load(path string) error {
 	if sum, err := h.log.Sum(file.Derived.Detector.Events); err != nil || sum != file.Sum {
 		return fmt.Errorf("%s was built from different events; this is normal after a restore", path)
 	}
-	if err := file.Derived.Detector.Resume(policyfile.Difference); err != nil {
+	if err := file.Derived.Detector.Resume(policyfile.DifferenceForAlert); err != nil {
 		return err
 	}
 	if sum, err := h.log.Sum(file.Blocks.End); err == nil && sum == file.BlocksSum {

@@ -52,7 +52,7 @@ type derived struct {
 }
 
 func newDerived() derived {
-	return derived{Detector: alert.New(policyfile.Difference), ByPerson: map[statement.Person]*indexes{},
+	return derived{Detector: alert.New(policyfile.DifferenceForAlert), ByPerson: map[statement.Person]*indexes{},
 		Index: newIndex(), Retained: map[uint64][]byte{}}
 }
 

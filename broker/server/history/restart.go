@@ -84,11 +84,11 @@ func parseExport(data []byte) (exported, error) {
 			return exported{}, errors.New("it is malformed")
 		}
 	}
-	theirs := exported{Detector: alert.New(policyfile.Difference)}
+	theirs := exported{Detector: alert.New(policyfile.DifferenceForAlert)}
 	if json.Unmarshal(data, &theirs) != nil || theirs.Version != fileVersion {
 		return exported{}, errors.New("it is malformed, or comes from a different version")
 	}
-	return theirs, theirs.Detector.Resume(policyfile.Difference)
+	return theirs, theirs.Detector.Resume(policyfile.DifferenceForAlert)
 }
 
 // restart returns when the history can go on, or ctx has ended.

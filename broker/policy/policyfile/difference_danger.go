@@ -1,0 +1,43 @@
+package policyfile
+
+import (
+	"cmp"
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/lint"
+	"pim-ssh/broker/statement"
+)
+
+// danger orders the lines of a difference for readers who see only the first few.
+type danger int
+
+const (
+	harmless       danger = -1
+	changesRoot    danger = 1 // any change to a role that leads to root
+	changesControl danger = 2 // of admins, brokers, identity providers, break-glass or alerts
+	opensRoot      danger = 3 // root without approval
+)
+
+// DifferenceForAlert is Difference, optionally with the most dangerous changes first.
+func DifferenceForAlert(old, new *policy.Document, byDanger bool) []string {
+	c := compare(old, new, false)
+	if byDanger {
+		slices.SortStableFunc(c.lines, func(a, b string) int { return cmp.Compare(c.dangers[b], c.dangers[a]) })
+	}
+	return c.lines
+}
+
+// rankFrom ranks the lines from an index on, unless they already have a rank.
+func (c *changes) rankFrom(start int, d danger) {
+	for _, line := range c.lines[start:] {
+		c.dangers[line] = cmp.Or(c.dangers[line], d)
+	}
+}
+
+// rankRole is rankFrom for the lines of a role, if that role leads to root.
+func (c *changes) rankRole(start int, name statement.RoleName, d danger) {
+	if start < len(c.lines) && lint.RiskOf(c.new, name).Level == lint.High {
+		c.rankFrom(start, d)
+	}
+}
