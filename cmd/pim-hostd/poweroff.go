@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/uplink/follow"
 )
@@ -13,10 +14,15 @@ import (
 // powerOffLimit leaves the agent time to save its state before systemd kills it, five seconds after SIGTERM.
 const powerOffLimit = 2 * time.Second
 
-// reportPowerOff has a pool's host tell the brokers that it will report nothing more.
-func reportPowerOff(follower *follow.Follower, log *slog.Logger) {
+// sendLastReports tells the brokers that the host has stopped enforcing, or that a pool's host will report nothing more.
+func sendLastReports(follower *follow.Follower, log *slog.Logger) {
 	ctx, cancel := context.WithTimeout(context.Background(), powerOffLimit)
 	defer cancel()
+	if !enforce.Enforcing() {
+		if err := follower.ReportRelease(ctx); err != nil {
+			log.Warn("cannot tell the brokers that this host does not enforce", "error", err)
+		}
+	}
 	if err := follower.ReportPowerOff(ctx, isPoweringOff); err != nil {
 		log.Warn("cannot report the power-off; audits of this host will be incomplete", "error", err)
 	}

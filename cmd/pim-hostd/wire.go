@@ -284,7 +284,7 @@ func run(ctx context.Context) error {
 	var reports sync.WaitGroup
 	reports.Go(func() { reporter.Run(reporting, a) })
 	reports.Go(func() { sealer.Run(reporting, a, reporter) })
-	defer reportPowerOff(follower, log)
+	defer sendLastReports(follower, log)
 	defer reports.Wait()
 	defer stopReporting()
 	return a.Run(ctx, sockets, tasks...)

@@ -66,6 +66,11 @@ func TestSmallTeam(t *testing.T) {
 			s.typeCommand(t, guideCommand{prompt: "dave$", line: `pim-ssh host list --json | grep -c '"version":"[0-9]'`, shows: []string{"2"}})
 		},
 	})
+	runStep(t, "purging a host raises an alert", func(t *testing.T) {
+		s.ssh(t, "alice", "root@web1", "dpkg --purge pim-ssh-host").Want(t, 0)
+		s.typeCommand(t, guideCommand{prompt: "dave$", line: "pim-ssh alerts --verbose", shows: []string{"web1 stopped enforcing grants"}})
+		wantWords(t, s.pim(t, "dave", "host", "list", "web1").Out, "observing")
+	})
 }
 
 func (s team) prepareVM(t *testing.T, machine string) {

@@ -19,6 +19,25 @@ func (f *Follower) ReportPowerOff(ctx context.Context, isPoweringOff func(contex
 	if !f.isInPool() || ready == nil || !f.connection.wasSynced() || !isPoweringOff(ctx) {
 		return nil // without a stream, brokers may have dropped the host, and would refuse its reports for good
 	}
+	return f.sendLast(ctx, statement.Report{Why: statement.WhyPowerOff, Mode: ready.Mode, Version: ready.Version, Items: ready.Items})
+}
+
+// ReportRelease is like ReportPowerOff, for a host that does not enforce. Its package may be about to be removed, and the
+// brokers would then list it as enforcing for good.
+func (f *Follower) ReportRelease(ctx context.Context) error {
+	ready := f.readiness.Load()
+	if ready == nil || !f.connection.wasSynced() {
+		return nil
+	}
+	f.config.Reports.Flush()
+	if ready.Mode != statement.Enforcing && !f.config.Reports.HasWaiting() {
+		return nil
+	}
+	return f.sendLast(ctx, statement.Report{Mode: statement.Observing, Version: ready.Version, Items: ready.Items})
+}
+
+// sendLast sends the waiting reports, and then a readiness report.
+func (f *Follower) sendLast(ctx context.Context, last statement.Report) error {
 	client, err := f.config.Uplink.Open(ctx, f.route(f.ledger.Chain()), f.ledger.Enrolment().Identity)
 	if err != nil {
 		return err
@@ -34,8 +53,10 @@ func (f *Follower) ReportPowerOff(ctx context.Context, isPoweringOff func(contex
 	if err := f.awaitSent(ctx); err != nil { // or the last report could overtake them
 		return err
 	}
-	f.config.Reports.Put(statement.Report{What: statement.HostReady, Service: "pim-hostd", At: f.clock.Now(),
-		Why: statement.WhyPowerOff, Mode: ready.Mode, Version: ready.Version, Items: ready.Items})
+	last.What = statement.HostReady
+	last.Service = "pim-hostd"
+	last.At = f.clock.Now()
+	f.config.Reports.Put(last)
 	return f.awaitSent(ctx)
 }
 

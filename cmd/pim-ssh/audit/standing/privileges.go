@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"pim-ssh/broker/alert"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/hostprivileges"
@@ -35,8 +36,11 @@ type privilege struct {
 	read hostprivileges.Privilege
 }
 
-// maxReportAge is how old a report may be. Hosts send one a day.
-const maxReportAge = 2 * statement.Day
+// maxReportAge is how old a report may be: as for the alert host_silent, within limits, because hosts send one a day.
+func maxReportAge(doc *policy.Document) statement.Seconds {
+	silence := statement.Seconds(alert.Setting(doc, policy.HostSilent).Threshold)
+	return min(max(silence, statement.Day+3600), 2*statement.Day)
+}
 
 // parsePrivilege reads an item of a host's report. It believes that the item is void only where enforce can have made
 // it so: on a host that enforces, and not for a rule in the directory of the grants' rules.
@@ -108,7 +112,7 @@ func (s *reported) add(c *cli.Connection, shown api.HostReport, host client.Host
 	case shown.StandingPrivilege == nil:
 		s.gaps = append(s.gaps, fmt.Sprintf("%s has never reported its standing privileges", shown.Host))
 		return
-	case now > report.At.Add(maxReportAge):
+	case now > report.At.Add(maxReportAge(c.Policy())):
 		s.gaps = append(s.gaps, fmt.Sprintf("%s last reported its standing privileges %s", shown.Host, c.Time(report.At)))
 	}
 	for _, item := range report.Items {
