@@ -105,7 +105,7 @@ func (s directoryLab) setUpOnCallBot(t *testing.T, pagerDuty http.Handler) {
 
 	blocks := fencedBlock.FindAllStringSubmatch(string(read("../doc/integrate/on-call.md")), -1)
 	key := s.Exec(t, "desk", "sh", "-ec", "cd /root\n"+blocks[0][2]).Want(t, 0).Out
-	forSteward := strings.NewReplacer("ssh-ed25519 AAAA...", strings.TrimSpace(key), "policy set", "policy set --yes")
+	forSteward := strings.NewReplacer("ssh-ed25519 AAAA...", strings.TrimSpace(key), "policy edit", "policy edit --yes")
 	s.As(t, "dave", "sh", "-ec", forSteward.Replace(blocks[1][2])).Want(t, 0)
 	config := strings.NewReplacer("https://api.pagerduty.com", "http://"+listener.Addr().String(),
 		"zoe", "olga", `"bob"`, `"nick@corp"`, "bob", "nick").Replace(blocks[2][2])

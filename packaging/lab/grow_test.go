@@ -20,7 +20,7 @@ func (d *newDeployment) growInTwelveCommands(t *testing.T) {
 	session.Expect(t, "logged in as root", time.Minute)
 
 	d.typed = nil
-	doctor := d.start(t, "dave$", "pim-ssh doctor").finish(t)
+	doctor := d.start(t, "dave$", "pim-ssh doctor --verbose").finish(t)
 	advice := func(beginning, word string, values ...string) string {
 		command := doctor.next(t, beginning)
 		for _, value := range values {
@@ -41,7 +41,7 @@ func (d *newDeployment) growInTwelveCommands(t *testing.T) {
 	}
 	d.start(t, "dave$", advice("pim-ssh breakglass custodians", "NAME", custodians...)).finish(t)
 	d.start(t, "dave$", advice("pim-ssh policy require-mfa", "")).finish(t)
-	adding := d.start(t, "dave$", advice("pim-ssh user add", "NAME", "bob"))
+	adding := d.start(t, "dave$", advice("pim-ssh user add NAME", "NAME", "bob"))
 	login := d.start(t, "bob$", adding.next(t, "pim-ssh login "))
 	login.await(t, "waiting for dave")
 	adding.finish(t)
@@ -113,7 +113,7 @@ func (r *runbooks) growToProduction(t *testing.T) {
 	r.typeCommand(t, guideCommand{prompt: "dave$", line: "$EDITOR policy.yaml && pim-ssh policy propose"})
 
 	advice := r.typeAs(t, "dave", "pim-ssh doctor --verbose")
-	for _, command := range []string{"pim-ssh breakglass kit", "pim-ssh policy set stewards.threshold=2", "pim-ssh policy add-admin-roles"} {
+	for _, command := range []string{"pim-ssh breakglass kit", "pim-ssh policy edit stewards.threshold=2", "pim-ssh policy add-admin-roles"} {
 		if !strings.Contains(advice, command) {
 			t.Errorf("doctor does not advise %s", command)
 		}

@@ -76,6 +76,9 @@ func TestThreatDoctorFindsEveryHole(t *testing.T) {
 	parallel(t)
 	const host = "db1"
 	s := &hostLab{Lab: labtest.Up(t, "--hosts", "1")}
+	// The lookup of groups is checked only where a role gives one.
+	fullLab{s.Lab}.revise(t, "    accounts: [postgres]\n", "    accounts: [postgres]\n    groups: [www-data]\n")
+	labtest.WaitFor(t, "the revision", timeout, func() bool { return strings.Contains(s.root(t, host, "pim-hostd doctor").Out, "policy revision 2") })
 	s.awaitNoFindings(t, host)
 	holes := readHoles(t)
 	for name, h := range holes {

@@ -21,7 +21,7 @@ var sudoScripts = map[string]struct{ script, prints, recorded string }{
 	"a loop":             {`seq 3 >list; while read x; do sudo echo $x; done <list`, "1\n2\n3\n", ""},
 	"a part of a pipe":   {`seq -f part%g 3 | { sudo sh -c 'read x'; cat; }`, "part2\npart3\n", "part1"},
 	"sudo -b":            {`mkfifo go; { sudo -b cat go; echo behind >go; } | cat`, "behind\n", "behind"},
-	"a background child": {`mkfifo go; { sudo sh -c 'trap "" HUP; cat go &'; echo orphan >go; } | cat`, "orphan\n", "orphan"},
+	"a background child": {`mkfifo go; { sudo sh -c 'trap "" HUP; cat go &' 2>/dev/null; echo orphan >go; } | cat`, "orphan\n", "orphan"},
 	"sudoedit":           {`sudo sh -c 'echo old >/root/f'; EDITOR='sed -i s/old/new/' sudoedit /root/f; sudo cat /root/f`, "new\n", ""},
 	"a full disk": {`sudo echo lost >/dev/full 2>errors || echo $?; grep -o 'no space left' errors`,
 		"1\nno space left\n", ""},

@@ -76,7 +76,7 @@ func (s fullLab) requestersStory(t *testing.T) {
 		awaitElement(hers, ".status-pending")
 		return browsertest.Eval[string](hers, `new URLSearchParams(location.search).get("id")`)
 	}
-	press(hers, "nav [href=ask]")
+	press(hers, "main [href=ask]")
 	press(hers, "#role-db-admin .lead")
 	hers.WaitText("1 approval from bob, carol, gwen")
 	hers.Type("[name=why]", "the replica is behind")
