@@ -123,6 +123,9 @@ func (g *gathered) view(h *fsm.EnrolledHost) (api.HostStateView, bool) {
 		state = hoststate.State{Mode: h.Readiness.Mode, Version: h.Readiness.Version, More: h.Readiness.Items}
 		why = "it is not connected to any broker"
 	}
+	if h.Readiness != nil && h.Readiness.Mode == statement.Observing { // an agent that stops sends this report, but no state
+		state.Mode = statement.Observing
+	}
 	if len(g.unanswered) > 0 {
 		why += " (no response from " + strings.Join(g.unanswered, ", ") + ")"
 	}

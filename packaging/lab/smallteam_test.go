@@ -67,9 +67,10 @@ func TestSmallTeam(t *testing.T) {
 		},
 	})
 	runStep(t, "purging a host raises an alert", func(t *testing.T) {
+		s.instead = strings.NewReplacer()
 		s.ssh(t, "alice", "root@web1", "dpkg --purge pim-ssh-host").Want(t, 0)
 		s.typeCommand(t, guideCommand{prompt: "dave$", line: "pim-ssh alerts --verbose", shows: []string{"web1 stopped enforcing grants"}})
-		wantWords(t, s.pim(t, "dave", "host", "list", "web1").Out, "observing")
+		s.typeCommand(t, guideCommand{prompt: "dave$", line: "pim-ssh host list web1", shows: []string{"observing"}})
 	})
 }
 
