@@ -133,14 +133,16 @@ func TestRevocationEndsOnlyItsSessions(t *testing.T) {
 	first := s.deployment.Dossier("alice", "db-admin", hostName(host), 600, newKey(t), "bob")
 	other := s.deployment.Dossier("alice", "root", hostName(host), 1200, newKey(t), "bob", "carol")
 	s.awaitGrant(t, host, s.addDossier(t, host, first))
+	s.BeginLab(t, "exec", host, "--as", "alice", "--", "sudo", "-n", "-u", "postgres", "sleep", "7805")
+	s.awaitSleep(t, host, "7805")
 	s.addDossier(t, host, other)
 	labtest.WaitFor(t, "the other grant", timeout, func() bool { // beside an open grant, sudo does not wait for it
 		return strings.Contains(s.Journal(t, host, "pim-hostd"), `grant open" grant=`+string(other.Stem().Grant()))
 	})
 	s.BeginLab(t, "exec", host, "--as", "alice", "--", "sudo", "-n", "--user=postgres", "sleep", "7804")
-	s.BeginLab(t, "exec", host, "--as", "alice", "--", "sudo", "-n", "-u", "postgres", "sleep", "7805")
+	s.BeginLab(t, "exec", host, "--as", "alice", "--", "sudo", "-n", "-u", "postgres", "sleep", "7806")
 	s.awaitSleep(t, host, "7804")
-	s.awaitSleep(t, host, "7805")
+	s.awaitSleep(t, host, "7806") // full root allows it too, and lasts longer
 	if in := s.ExecAs(t, host, "alice", "sudo", "-n", "cat", "/proc/self/cgroup").Want(t, 0).Out; !strings.Contains(in,
 		other.Stem().Unit()) {
 		t.Errorf("a run that only the longer grant allows is in:\n%s", in)
@@ -150,12 +152,12 @@ func TestRevocationEndsOnlyItsSessions(t *testing.T) {
 	s.root(t, host, "systemctl start pim-hostd.socket pim-hostd.service").Want(t, 0)
 	s.awaitSleep(t, host, "7804")
 	s.revoke(t, host, other) // the session lives in the first grant's unit, but it belongs to the other one too
-	s.awaitNoProcess(t, host, " sleep 7804$")
+	s.awaitNoProcess(t, host, " sleep 780[46]$")
 	labtest.WaitFor(t, "the first grant, which the new agent opens again", timeout, func() bool {
 		return s.ExecAs(t, host, "alice", "sudo", "-n", "-u", "postgres", "id").Code == 0
 	})
 	s.ExecAs(t, host, "alice", "sudo", "-n", "id").Refused(t)
-	s.awaitSleep(t, host, "7805") // only the first grant allows it
+	s.awaitSleep(t, host, "7805") // only the first grant allowed it when it started
 }
 
 // revoke tells a host that a grant was revoked.

@@ -29,7 +29,7 @@ func TestEditorKeepsTheRest(t *testing.T) {
 		before, after string
 	}{
 		"first, middle, last, only": {remove, "groups: {a: [al, b], b: [b, 'al', c], c: [b, al], d: [al]}  # é al\n",
-			"groups: {a: [b], b: [b, c], c: [b], d: []}  # é al\n"},
+			"groups: {a: [b], b: [b, c], c: [b]}  # é al\n"},
 		"an entry of several lines": {remove, "people:\n  # ops\n  al:  # left\n    keys:\n    - k\n\n  b: {}\n",
 			"people:\n\n  b: {}\n"},
 		"comments above and below": {remove, "people:\n  # all\n\n  # al 1\n  # al 2\n  al: {}\n    # al 3\n  # b\n  b: {}\n",
