@@ -1,6 +1,9 @@
 package brokertest
 
 import (
+	"fmt"
+	"math/rand/v2"
+
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -16,6 +19,27 @@ func Batch(reports ...statement.Report) statement.Report {
 			Account: r.Account, At: r.At, Why: r.Why, Command: r.Command, Anchor: r.Anchor})
 	}
 	return batch
+}
+
+// SudoRuns returns the reports of runs like Ansible's, which came two a second until a time. Session numbers the first.
+func SudoRuns(grant string, as statement.Account, session, runs int, until statement.Time) (reports []statement.Report) {
+	modules := []string{"command", "stat", "copy", "file", "apt", "systemd", "lineinfile"}
+	began := until - statement.Time(runs/2)
+	for i := range runs {
+		marker := make([]byte, 32)
+		for j := range marker {
+			marker[j] = 'a' + rand.N[byte](26)
+		}
+		r := statement.Report{Grant: grant, Session: fmt.Sprint("s-", session+i), Service: "sudo", Account: as,
+			At: began + statement.Time(i/2)}
+		opened, ran, closed := r, r, r
+		opened.What, ran.What, closed.What = statement.SessionOpened, statement.CommandRan, statement.SessionClosed
+		ran.Command = fmt.Sprintf("/bin/sh -c 'echo BECOME-SUCCESS-%s ; /usr/bin/python3 "+
+			"/home/alice/.ansible/tmp/ansible-tmp-%d.%07d-%d-%d/AnsiballZ_%s.py'",
+			marker, int64(r.At), rand.N(10_000_000), 10_000+rand.N(90_000), rand.N(1<<48), modules[i%len(modules)])
+		reports = append(reports, opened, ran, closed)
+	}
+	return reports
 }
 
 // InBatches returns a log of the same story, in which the routine reports that a host sent of a grant one after the other

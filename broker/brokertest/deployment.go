@@ -1,6 +1,7 @@
 package brokertest
 
 import (
+	"cmp"
 	"crypto/ed25519"
 	"crypto/rand"
 	"testing"
@@ -21,6 +22,7 @@ type Deployment struct {
 	LogKey      ssh.Signer         // signs checkpoints of the record
 	BrokerKey   ed25519.PrivateKey // the identity key of the one broker
 
+	Time     statement.Time    // at which messages are signed; zero: now
 	TokenAge statement.Seconds // how long ago HostToken says that it was signed
 
 	signIns map[statement.Person]statement.SignIn // see SignedIn
@@ -45,6 +47,9 @@ func New(t testing.TB, edit func(*policy.Document)) *Deployment {
 	d.Chain = d.firstPolicy(doc)
 	return d
 }
+
+// Clock returns the time at which messages are signed.
+func (d *Deployment) Clock() statement.Time { return cmp.Or(d.Time, Now()) }
 
 func (d *Deployment) firstPolicy(doc policy.Document) policy.Chain {
 	d.T.Helper()

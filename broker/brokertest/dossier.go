@@ -14,7 +14,7 @@ import (
 func (d *Deployment) Head(kind statement.Kind, p statement.Person) statement.Head {
 	return statement.Head{V: statement.Version, Kind: kind, Deployment: d.Chain.Deployment(), Policy: d.Chain.Ref(),
 		Person: p, SignIn: d.signIns[p],
-		Nonce: Nonce(), Created: Now(), NotAfter: Now() + 3600}
+		Nonce: Nonce(), Created: d.Clock(), NotAfter: d.Clock() + 3600}
 }
 
 // Ask returns a signed request for a role on one host. Edit may change it before it is signed.
@@ -23,7 +23,7 @@ func (d *Deployment) Ask(p statement.Person, role statement.RoleName, host state
 	d.T.Helper()
 	r := statement.Request{Head: d.Head(statement.KindRequest, p), Role: role, Hosts: []statement.HostName{host},
 		Duration: duration,
-		Reason:   "INC-42 replica lag", Expires: Now() + 3600, Keys: []statement.Key{d.keyOf(key)}}
+		Reason:   "INC-42 replica lag", Expires: d.Clock() + 3600, Keys: []statement.Key{d.keyOf(key)}}
 	if edit != nil {
 		edit(&r)
 	}

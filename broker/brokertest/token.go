@@ -35,7 +35,7 @@ func (d *Deployment) HostTokenBy(p statement.Person, signer ssh.Signer, name sta
 	tokenSigner, err := ssh.NewSignerFromSigner(secret)
 	d.must(err)
 	body := statement.HostToken{Head: d.Head(statement.KindHostToken, p), Name: name, Labels: labels,
-		Addresses: []string{string(name)}, Key: d.keyOf(tokenSigner), Expires: Now() + 3600}
+		Addresses: []string{string(name)}, Key: d.keyOf(tokenSigner), Expires: d.Clock() + 3600}
 	if edit != nil {
 		edit(&body)
 	}

@@ -41,7 +41,8 @@ func (h *host) takeRunStep(s step) {
 	case stepRun:
 		runs, _ := strconv.Atoi(words[2]) // Run wrote both
 		perBatch, _ := strconv.Atoi(words[3])
-		for some := range slices.Chunk(reportsOfRuns(broker.GrantID(words[1]), runs), perBatch) {
+		reports := brokertest.SudoRuns(words[1], "root", rand.N(100_000), runs, brokertest.Now())
+		for some := range slices.Chunk(reports, perBatch) {
 			h.sign(some)
 		}
 	case stepSend:
@@ -50,27 +51,6 @@ func (h *host) takeRunStep(s step) {
 		}
 		h.signed = nil
 	}
-}
-
-// reportsOfRuns returns the reports of runs that came two a second and have just ended.
-func reportsOfRuns(grant broker.GrantID, runs int) (reports []statement.Report) {
-	modules := []string{"command", "stat", "copy", "file", "apt", "systemd", "lineinfile"}
-	began, session := brokertest.Now()-statement.Time(runs/2), rand.N(100_000)
-	for i := range runs {
-		marker := make([]byte, 32)
-		for j := range marker {
-			marker[j] = 'a' + rand.N[byte](26)
-		}
-		r := statement.Report{Grant: string(grant), Session: fmt.Sprint("s-", session+i), Service: "sudo", Account: "root",
-			At: began + statement.Time(i/2)}
-		opened, ran, closed := r, r, r
-		opened.What, ran.What, closed.What = statement.SessionOpened, statement.CommandRan, statement.SessionClosed
-		ran.Command = fmt.Sprintf("/bin/sh -c 'echo BECOME-SUCCESS-%s ; /usr/bin/python3 "+
-			"/home/alice/.ansible/tmp/ansible-tmp-%d.%07d-%d-%d/AnsiballZ_%s.py'",
-			marker, int64(r.At), rand.N(10_000_000), 10_000+rand.N(90_000), rand.N(1<<48), modules[i%len(modules)])
-		reports = append(reports, opened, ran, closed)
-	}
-	return reports
 }
 
 // sign signs reports as one statement. Like the agent, it halves a batch that is too large.

@@ -13,6 +13,7 @@ import (
 // Live is a broker's own log, to which tests add events.
 type Live struct {
 	t      testing.TB
+	now    func() statement.Time
 	State  *fsm.State
 	Leaves [][]byte
 	grown  chan struct{}
@@ -20,7 +21,7 @@ type Live struct {
 
 // NewLive returns a log that holds the policy of d.
 func NewLive(t testing.TB, d *brokertest.Deployment) *Live {
-	g := &Live{t: t, State: fsm.NewState(), grown: make(chan struct{})}
+	g := &Live{t: t, now: d.Clock, State: fsm.NewState(), grown: make(chan struct{})}
 	for _, p := range d.Chain.Proofs() {
 		g.File(p)
 	}
@@ -30,10 +31,16 @@ func NewLive(t testing.TB, d *brokertest.Deployment) *Live {
 // File decides a statement and appends its events.
 func (g *Live) File(p statement.Proof) {
 	g.t.Helper()
-	command, err := fsm.CommandFor(p, brokertest.Now())
+	command, err := fsm.CommandFor(p, g.now())
 	if err != nil {
 		g.t.Fatal(err)
 	}
+	g.Decide(command)
+}
+
+// Decide decides a command and appends its events.
+func (g *Live) Decide(command fsm.Command) {
+	g.t.Helper()
 	decided, err := fsm.Decide(g.State, command.WithRulesOf(g.State))
 	if err != nil && len(decided.Events) == 0 {
 		g.t.Fatal(err)
