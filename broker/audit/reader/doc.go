@@ -9,5 +9,5 @@
 // it, and which hosts have confirmed its end.
 //
 // The package trusts only the policy history that it is given. It prints nothing, and writes only saved checkpoints and
-// evidence folders. Read logs.go first, then compare.go and selection.go.
+// evidence folders. Read logs.go first, then compare.go, selection.go and gaps.go.
 package reader

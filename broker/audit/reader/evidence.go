@@ -45,7 +45,11 @@ func (s *Selection) WriteEvidence(ctx context.Context, dir string, allReports bo
 	if err := x.addAll(ctx, accesses); err != nil {
 		return none, err
 	}
-	period, err := x.source.periodVerdict()
+	gaps, err := x.source.gaps()
+	if err != nil {
+		return none, err
+	}
+	period, err := x.source.periodVerdict(gaps)
 	if err != nil {
 		return none, err
 	}

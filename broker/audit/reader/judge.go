@@ -3,12 +3,13 @@ package reader
 import (
 	"cmp"
 	"context"
-	"errors"
+	"fmt"
 	"math"
 	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -23,6 +24,7 @@ type Grant struct {
 // Answer is what a selection found, with the verdict on all of it.
 type Answer struct {
 	Grants  []Grant // oldest first
+	Gaps    Gaps    // these are also in Verdict
 	Verdict verdict.Verdict
 }
 
@@ -45,20 +47,31 @@ func (s *Selection) Answer(ctx context.Context, keep func([]*summary.Access) []*
 	if err == nil {
 		own, err = x.judge(all)
 	}
-	if errors.Is(err, ErrNeedsArchive) { // the list itself did not need it
-		s.logs.incomplete(EventsNotChecked, "", "the hosts' reports were not checked: %v", err)
-	} else if err != nil {
+	if err := s.logs.tolerateArchive(err); err != nil { // the list itself did not need the archive
 		return Answer{}, err
 	}
-	period, err := x.periodVerdict()
-	var a Answer
+
+	gaps, err := x.gaps()
+	if err != nil {
+		return Answer{}, err
+	}
+	period, err := x.periodVerdict(gaps)
+
+	a := Answer{Gaps: gaps}
 	var reasons []verdict.Reason
 	for _, one := range found {
 		v, isJudged := own[one]
 		if !isJudged {
 			v = verdict.Of()
 		}
-		a.Grants, reasons = append(a.Grants, Grant{one, s.logs.Verdict().And(v)}), append(reasons, v.Reasons...)
+		a.Grants = append(a.Grants, Grant{one, s.logs.Verdict().And(v)})
+		reasons = append(reasons, v.Reasons...)
+		delete(own, one)
+	}
+	for _, dropped := range all {
+		if own[dropped].State == verdict.Failed { // it may have been altered so that keep would drop it
+			reasons = append(reasons, own[dropped].Reasons...)
+		}
 	}
 	a.Verdict = Join(period, verdict.Of(reasons...))
 	return a, err
@@ -67,11 +80,17 @@ func (s *Selection) Answer(ctx context.Context, keep func([]*summary.Access) []*
 // Join is Verdict.And for two verdicts that may share reasons, such as a gap in a host's reports that concerns both the
 // period and a grant. The reason that names the grant is kept.
 func Join(period, grants verdict.Verdict) verdict.Verdict {
-	period.Reasons = slices.DeleteFunc(slices.Clone(period.Reasons), func(r verdict.Reason) bool {
-		return slices.ContainsFunc(grants.Reasons, func(other verdict.Reason) bool {
-			return other == r || r.Host != "" && r.Host == other.Host && r.Code == other.Code && r.Until != 0 && r.Until == other.Until
-		})
-	})
+	key := func(r verdict.Reason) verdict.Reason {
+		if r.Host != "" && r.Until != 0 {
+			return verdict.Reason{Host: r.Host, Code: r.Code, Until: r.Until}
+		}
+		return r
+	}
+	isShared := map[verdict.Reason]bool{}
+	for _, r := range grants.Reasons {
+		isShared[key(r)] = true
+	}
+	period.Reasons = slices.DeleteFunc(slices.Clone(period.Reasons), func(r verdict.Reason) bool { return isShared[key(r)] })
 	return period.And(grants)
 }
 
@@ -126,4 +145,28 @@ func openAccess(log *verify.Log, a *summary.Access, listed []verify.Listed) *ver
 
 func isActivity(r statement.Report) bool {
 	return r.What == statement.SessionOpened || r.What == statement.CommandRan
+}
+
+// checkEndedEarly names the grants that were revoked or returned before the period, and the hosts on which they may
+// have been in use during it all the same.
+func (x *gatherer) checkEndedEarly() (found []verdict.Reason, err error) {
+	verdicts, err := x.judge(x.record.endedEarly)
+	for _, a := range x.record.endedEarly {
+		for _, r := range verdicts[a].Reasons {
+			isMissing := r.Host != "" && (r.Code == hostverify.Running || r.Code == hostverify.ReportsMissing)
+			if isMissing && (r.Until == 0 || r.Until >= x.record.Since) {
+				r.Text += fmt.Sprintf("; the grant was %s at %s, but may be usable there until %s", a.State, a.EndedAt, a.Until)
+				found = append(found, r)
+			}
+		}
+	}
+	return found, err
+}
+
+// periodVerdict returns the verdict on everything but the rows: the log itself, its gaps, and the grants that ended early.
+func (x *gatherer) periodVerdict(gaps Gaps) (verdict.Verdict, error) {
+	logs := x.record.logs
+	unconfirmed, err := x.checkEndedEarly()
+	err = logs.tolerateArchive(err)
+	return logs.Verdict().And(Join(verdict.Of(gaps.Reasons...), verdict.Of(unconfirmed...))), err
 }

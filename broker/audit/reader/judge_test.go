@@ -13,7 +13,6 @@ import (
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -209,20 +208,8 @@ func TestAPeriodIsIncompleteWhileAHostIsCutOff(t *testing.T) {
 		s := h.selection(t, Selection{Question: summary.Question{Since: h.began, Until: until}}, h.serveAll(t, h.Events))
 		s.statuses.of = map[statement.HostName]api.HostStateView{"db1": {}, "db2": {Silent: true}}
 		x := must(s.newGatherer(t.Context()))
-		if got, err := x.periodVerdict(); err != nil || reasonsOf(got) != want {
+		if got, err := x.periodVerdict(must(x.gaps())); err != nil || reasonsOf(got) != want {
 			t.Errorf("until %s: %v, %+v", until, err, got)
-		}
-	}
-}
-
-func TestAQuestionAboutACustodianCoversEveryHost(t *testing.T) {
-	h := newSignedHistory(t, 1, 2)
-	h.AdoptPolicy(h.SignPolicy(h.NextPolicy(func(doc *policy.Document) { doc.Breakglass = h.Custodians(hour) }), "dave"))
-	h.report("db2", 2, statement.Report{What: statement.HostPrivileges, Service: "pim-hostd"})
-	for person, want := range map[statement.Person]string{"c1": "reports-missing db2", "alice": ""} {
-		got, err := h.answer(t, Selection{Question: summary.Question{Person: person}}, h.serveAll(t, h.Events))
-		if err != nil || reasonsOf(got.Verdict) != want {
-			t.Errorf("%s: %v, %+v", person, err, got.Verdict)
 		}
 	}
 }

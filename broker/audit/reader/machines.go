@@ -2,6 +2,7 @@ package reader
 
 import (
 	"cmp"
+	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/verdict"
@@ -78,4 +79,51 @@ func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 	for _, one := range r.Each() {
 		m.isClosed = m.isClosed || one.At >= p.end && hostverify.IsInTurn(one)
 	}
+}
+
+// maxSilence is how long a host that works stays silent at most. It reports its standing privileges every day.
+const maxSilence = 2 * statement.Day
+
+// readReports has machines, which are sorted by name, see their reports from a while before the period. With isLast they
+// see all. It does not read the archive only to look back.
+func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool) error {
+	var earliest statement.Time
+	if first := s.log.First(); first > 0 && first < s.record.Head.Size && len(all) > 0 {
+		e, err := s.event(first)
+		if err != nil {
+			return err
+		}
+		earliest = min(s.Since, e.Head().At+1)
+	}
+	var scans []*hostScan
+	for len(all) > 0 {
+		p, n := pass{since: s.Since, end: end, from: s.Since, isLast: isLast}, 0
+		for ; n < len(all) && all[n].name == all[0].name; n++ {
+			all[n].progress = progress{}
+			p.from = min(p.from, all[n].Until)
+		}
+		// Three days include a readiness report of any host that has not been silent for two.
+		if p.from = max(earliest, min(p.from.Add(-maxSilence), s.now.Add(-maxSilence-statement.Day))); isLast {
+			p.from = earliest
+		}
+		scans, all = append(scans, p.scanOf(all[:n])), all[n:]
+	}
+	return s.scanHosts(scans, end.Add(maxSilence))
+}
+
+// scanOf returns the scan for the machines of one name.
+func (p pass) scanOf(machines []*machine) *hostScan {
+	return &hostScan{host: machines[0].name, since: p.from, take: func(e event.Event) bool {
+		reported, isReport := e.(*event.HostReported)
+		if !isReport {
+			return false
+		}
+		signed, _ := statement.Open(reported.Proof) // what does not open leaves a gap
+		for _, m := range machines {
+			m.see(p, reported, signed)
+		}
+		// If the brokers' clocks were ahead, a machine's own report can be dated after its removal.
+		mayReportMore := func(m *machine) bool { return !m.isClosed && max(m.Until, m.heard) >= reported.At }
+		return !slices.ContainsFunc(machines, mayReportMore)
+	}}
 }

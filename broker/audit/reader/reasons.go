@@ -19,6 +19,7 @@ const (
 	HostSilent        verdict.Code = "host-silent"         // a host may still hold reports from the period
 	PeriodNotCovered  verdict.Code = "period-not-covered"  // the period is in the future, or later than a copy of the log
 	GrantMissing      verdict.Code = "grant-missing"       // a host reports sessions of a grant that the log lacks
+	Restored          verdict.Code = "restored"            // a restore may have lost events of the period
 	LogFailed         verdict.Code = "log-failed"          // the log is altered, or contradicts a checkpoint
 )
 
@@ -28,6 +29,15 @@ func (l *Logs) Verdict() verdict.Verdict { return verdict.Of(l.reasons...) }
 // incomplete adds a reason, and warns of it once. The broker's name may be empty.
 func (l *Logs) incomplete(code verdict.Code, name, format string, args ...any) {
 	l.add(verdict.Reason{State: verdict.Incomplete, Code: code, Broker: name, Text: fmt.Sprintf(format, args...)})
+}
+
+// tolerateArchive turns an unreadable archive into a reason for "incomplete", and returns any other error.
+func (l *Logs) tolerateArchive(err error) error {
+	if !errors.Is(err, ErrNeedsArchive) {
+		return err
+	}
+	l.incomplete(EventsNotChecked, "", "the hosts' reports were not checked: %v", err)
+	return nil
 }
 
 func (l *Logs) add(r verdict.Reason) {

@@ -66,7 +66,11 @@ func (s *Recordings) input(ctx context.Context, a *summary.Access) (*gathering, 
 // works for that access. Each skips those that cannot have recordings unless a report is missing. It returns their number,
 // and the verdict on everything that it did not pass to take: the log, the hosts of the period, and what it skipped.
 func (s *Recordings) Each(ctx context.Context, accesses []*summary.Access, take func(*verify.Access) error) (int, verdict.Verdict, error) {
-	skipped, err := s.each(ctx, accesses, take)
+	gaps, err := s.gaps()
+	if err != nil {
+		return 0, verdict.Verdict{}, err
+	}
+	skipped, unlogged, err := s.each(ctx, accesses, gaps, take)
 	if err != nil {
 		return 0, verdict.Verdict{}, err
 	}
@@ -78,11 +82,25 @@ func (s *Recordings) Each(ctx context.Context, accesses []*summary.Access, take 
 	for _, a := range skipped {
 		reasons = append(reasons, verdicts[a].Reasons...)
 	}
-	period, err := s.periodVerdict()
+
+	// A recording of an unknown grant is a forgery, unless the audit log is known to have lost grants.
+	for _, id := range unlogged {
+		explains := func(gap verdict.Reason) bool { return gap.Code == Restored || string(gap.Grant) == id }
+		if slices.ContainsFunc(gaps.Reasons, explains) {
+			reasons = append(reasons, verdict.Reason{State: verdict.Incomplete, Code: GrantMissing,
+				Text: "a broker lists recordings of " + id + ", which cannot be read because the audit log has no such grant"})
+		} else if err := take(verify.Open(verify.Input{ID: id, Chain: s.shared.Chain})); err != nil {
+			return 0, verdict.Verdict{}, err
+		}
+	}
+
+	period, err := s.periodVerdict(gaps)
 	return len(skipped), Join(period, verdict.Of(reasons...)), err
 }
 
-func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, take func(*verify.Access) error) (skipped []*summary.Access, err error) {
+// each also returns the IDs of the grants that have recordings and are not in the audit log.
+func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, gaps Gaps,
+	take func(*verify.Access) error) (skipped []*summary.Access, unlogged []string, err error) {
 	isAsked := map[string]bool{}
 	for _, a := range accesses {
 		isAsked[a.ID] = true
@@ -104,21 +122,26 @@ func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, take 
 		if delete(listed, a.ID); s.record.ID == "" && !isListed && !mayBeRecorded(s.shared.Chain, a) {
 			skipped = append(skipped, a)
 		} else if err := open(a); err != nil {
-			return skipped, err
+			return nil, nil, err
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(listed)) {
+		isFiltered := s.record.Person != "" || s.record.Role != ""
+		if isFiltered && gaps.logged[broker.GrantID(id).Stem()] { // it has another user or role
+			continue
+		}
 		found, err := s.record.ask(summary.Question{ID: id, Host: s.record.Host}).Grants()
-		if err == nil {
+		if err == nil && !isFiltered {
 			err = open(found[0])
 		} else if broker.KindOf(err) == broker.Missing {
-			err = take(verify.Open(verify.Input{ID: id, Chain: s.shared.Chain}))
+			unlogged = append(unlogged, id)
+			continue
 		}
 		if err != nil {
-			return skipped, err
+			return nil, nil, err
 		}
 	}
-	return skipped, nil
+	return skipped, unlogged, nil
 }
 
 // Accesses returns what was asked for, after the grants that it extends: their sessions went on into it.

@@ -41,7 +41,7 @@ type recordingKey struct {
 // is read cannot hide one. Lists have no person or role. The newest grants may not be in that record yet.
 func (s *Recordings) listedGrants(ctx context.Context) map[string]bool {
 	q, grants := s.record.Question, map[string]bool{}
-	if !isAboutHosts(q) {
+	if q.ID != "" {
 		return grants
 	}
 	settled := s.shared.Now.Add(-verify.Slack)

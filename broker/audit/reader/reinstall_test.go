@@ -65,7 +65,7 @@ func TestAMachineOwesNoReportOfAGrantThatBeganAfterItsRemoval(t *testing.T) {
 		h.pass(1)
 		c.happen(h)
 		got, err := h.answer(t, Selection{Question: summary.Question{Since: h.began, Person: "alice"}}, h.serveAll(t, h.Events))
-		if err != nil || len(got.Grants) != 1 || reasonsOf(got.Verdict) != c.want {
+		if err != nil || len(got.Grants) != 1 || reasonsOf(got.Grants[0].Verdict) != c.want {
 			t.Errorf("%s: %v, %+v", name, err, got.Verdict)
 		}
 	}

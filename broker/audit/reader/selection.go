@@ -10,7 +10,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/tiles"
-	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
@@ -39,8 +38,8 @@ type Selection struct {
 	index  indexFunc
 	across *acrossIndex // nil if there is no archive
 
-	statuses hostStatuses     // from before the log was read
-	unknown  []verdict.Reason // the grants that hosts reported on in the period, and that Grants did not find
+	statuses hostStatuses // from before the log was read
+	missing  *grantFinder // from the last call of Grants
 
 	endedEarly []*summary.Access // that Grants left out, though they had not expired when the period began
 }
@@ -201,16 +200,16 @@ func (s *Selection) Grants() ([]*summary.Access, error) {
 		return nil, err
 	}
 	f, sum := summary.NewFollower(s.chain), summary.NewAccesses(s.Question)
-	unknown := newGrantFinder(s.Question)
+	s.missing = newGrantFinder(s.Question)
 	if err := s.readAhead(p, func(e event.Event) {
 		row, _ := f.Row(e)
 		sum.Add(e, row)
-		unknown.add(e, row)
+		s.missing.add(e, row)
 	}); err != nil {
 		return nil, err
 	}
 	found := sum.Answer(f, s.now)
-	s.unknown, s.endedEarly = unknown.found, sum.EndedEarly(f)
+	s.endedEarly = sum.EndedEarly(f)
 	switch {
 	case s.ID != "" && len(found) == 0:
 		return nil, s.explainMissing()

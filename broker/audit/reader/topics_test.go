@@ -22,7 +22,6 @@ func TestTopicsOfASelection(t *testing.T) {
 	addIssuer := brokertest.NewProvider(t, "corp").AddTo
 	addCustodians := topictest.Custodians("c1", "c2", "c3")
 	topictest.Compare(d, func(c policy.Chain) any { return (&Selection{chain: c}).hadIssuer() }, addIssuer)
-	topictest.Compare(d, func(c policy.Chain) any { return (&Selection{chain: c}).wasCustodian("c1") }, addCustodians)
 
 	checkNames := func(user statement.Person) func(policy.Chain) any {
 		return func(c policy.Chain) any {

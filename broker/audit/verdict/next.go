@@ -20,6 +20,7 @@ var nextSteps = map[Code]string{
 	"host-silent":        "check pim-ssh host show HOST, then try again",
 	"reports-missing":    checkHostLogs,
 	"grant-missing":      checkHostLogs,
+	"restored":           "see your SIEM export or notifications, and the hosts' own logs, for that time",
 	"summed":             "see the sshd and sudo logs on HOST for that time, and consider a higher daily_budget",
 	"unconfirmed":        "ask a steward to confirm it",
 	"hosts-unknown":      "run pim-ssh audit grants with access to the archive, to check every host",

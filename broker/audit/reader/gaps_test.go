@@ -4,7 +4,9 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -68,5 +70,75 @@ func TestAPeriodThatTheLogCannotCoverIsIncomplete(t *testing.T) {
 		if got, err := h.answer(t, Selection{Question: c.q}, logs[:1]); err != nil || reasonsOf(got.Verdict) != c.copied {
 			t.Errorf("%s, in a copy: %v, %+v", name, err, got.Verdict)
 		}
+	}
+}
+
+func TestAHostsGapCountsForEveryFilterThatReachesTheHost(t *testing.T) {
+	h := newSignedHistory(t, 1, 2)
+	h.AdoptPolicy(h.SignPolicy(h.NextPolicy(func(doc *policy.Document) {
+		doc.Breakglass = h.Custodians(hour)
+		role := doc.Roles["db-admin"]
+		doc.Roles["former"] = role
+		role.Hosts = policy.Selector{Names: []statement.HostName{"db1"}}
+		doc.Roles["db1-only"] = role
+	}), "dave"))
+	h.report("db2", 2, statement.Report{What: statement.HostPrivileges, Service: "pim-hostd"})
+	h.AdoptPolicy(h.SignPolicy(h.NextPolicy(func(doc *policy.Document) { delete(doc.Roles, "former") }), "dave"))
+
+	const gap = "reports-missing db2"
+	for q, want := range map[summary.Question]string{
+		{}:                                  gap,
+		{Person: "c1"}:                      gap,
+		{Person: "alice"}:                   gap,
+		{Role: "db-admin"}:                  gap,
+		{Role: "former"}:                    gap,
+		{Person: "alice", Host: "db2"}:      gap,
+		{Person: "alice", Host: "db1"}:      "",
+		{Person: "frank"}:                   "",
+		{Role: "db1-only"}:                  "",
+		{Person: "alice", Role: "db1-only"}: "",
+	} {
+		got, err := h.answer(t, Selection{Question: q}, h.serveAll(t, h.Events))
+		if err != nil || reasonsOf(got.Verdict) != want {
+			t.Errorf("%+v: got %q and error %v, want %q", q, reasonsOf(got.Verdict), err, want)
+		}
+	}
+}
+
+func TestARestoreIsAGapFromTheLastEventThatItKept(t *testing.T) {
+	h := newSignedHistory(t, 1, 2)
+	h.pass(1)
+	backup := h.Events[len(h.Events)-1].Head().At
+	h.Now += hour
+	restored := h.Now
+	h.Add(&event.EpochBegun{Epoch: 1, Rules: event.Rules, Person: "dave"})
+	h.pass(1)
+
+	for q, want := range map[summary.Question]string{
+		{}:                                       "restored",
+		{Person: "frank"}:                        "restored",
+		{Host: "db1"}:                            "restored",
+		{Since: backup + 1, Until: restored - 1}: "restored",
+		{Until: backup}:                          "",
+		{Since: restored + 1}:                    "",
+	} {
+		got, err := h.answer(t, Selection{Question: q}, h.serveAll(t, h.Events))
+		if err != nil || reasonsOf(got.Verdict) != want {
+			t.Errorf("%+v: got %q and error %v, want %q", q, reasonsOf(got.Verdict), err, want)
+		}
+	}
+}
+
+func TestAFilterByAccountDoesNotHideAnAlteredGrant(t *testing.T) {
+	h := newSignedHistory(t, 1, 2)
+	h.pass(1)
+	g := h.open("alice", "db1")
+	h.Events[len(h.Events)-1].(*event.GrantOpened).Grant.Accounts = []statement.Account{"nobody"}
+	h.end(g)
+
+	keepNone := func([]*summary.Access) []*summary.Access { return nil }
+	got, err := h.selection(t, Selection{}, h.serveAll(t, h.Events)).Answer(t.Context(), keepNone)
+	if err != nil || got.Verdict.State != verdict.Failed {
+		t.Errorf("got %+v and error %v, want a failed verdict", got.Verdict, err)
 	}
 }

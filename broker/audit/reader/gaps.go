@@ -1,0 +1,198 @@
+package reader
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// This file is the only place that works out what the audit log may lack in a period. findGaps never sees the user or
+// role of a question, so no filter can turn one of its checks off. Only afterwards are the gaps dropped that could not
+// hide a matching row.
+
+// Gaps is what the audit log may lack in a period.
+type Gaps struct {
+	Hosts   int              // how many hosts were checked
+	Reasons []verdict.Reason // one without a host is a gap in the whole log
+
+	logged map[broker.Stem]bool // the grants that the log does have
+}
+
+// gaps returns the gaps that could hide a row of the answer. Call it after Grants.
+func (x *gatherer) gaps() (Gaps, error) {
+	s := x.record
+	if s.ID != "" { // no other row can match, and the verdict on that row covers its hosts' reports
+		uncovered, err := s.checkCovered()
+		return Gaps{Reasons: uncovered}, err
+	}
+
+	found, err := s.ask(summary.Question{Since: s.Since, Until: s.Until, Host: s.Host}).findGaps(x.members)
+	if err != nil {
+		return found, s.logs.tolerateArchive(err)
+	}
+	unreachable := x.outOfReach(found.Reasons)
+	found.Reasons = slices.DeleteFunc(found.Reasons, func(gap verdict.Reason) bool {
+		return unreachable[gap.Host] && gap.Code != GrantMissing // nothing shows that such a grant followed the policy
+	})
+	return found, nil
+}
+
+// findGaps returns every gap in the selection's period.
+func (s *Selection) findGaps(members *membership) (Gaps, error) {
+	if s.missing == nil || s.missing.Question != s.Question {
+		if _, err := s.Grants(); err != nil {
+			return Gaps{}, err
+		}
+	}
+
+	uncovered, errCovered := s.checkCovered()
+	restores, errRestores := s.checkRestores()
+	found, errHosts := s.checkHosts(members)
+	found.Reasons = slices.Concat(uncovered, restores, found.Reasons, s.missing.found)
+	found.logged = s.missing.grants
+	return found, cmp.Or(errCovered, errRestores, errHosts)
+}
+
+// checkCovered finds a period that has not begun, or that began or ended after the last event of a copy. A period that
+// is not over is otherwise taken to end where the log does.
+func (s *Selection) checkCovered() ([]verdict.Reason, error) {
+	uncovered := func(from statement.Time, format string, args ...any) []verdict.Reason {
+		return []verdict.Reason{{State: verdict.Incomplete, Code: PeriodNotCovered, From: from, Until: s.Until, Text: fmt.Sprintf(format, args...)}}
+	}
+	if s.Since > s.now {
+		return uncovered(s.Since, "the period begins in the future, at %s, so the audit log cannot cover it yet", s.Since), nil
+	}
+	needed := s.Since
+	if s.Until != 0 && s.Until <= s.now {
+		needed = s.Until - 1
+	}
+	if isCopy := s.log.index == nil; !isCopy || needed == 0 || s.record.Head.Size == 0 {
+		return nil, nil
+	}
+	last, err := s.event(s.record.Head.Size - 1)
+	if err != nil || last.Head().At >= needed {
+		return nil, err
+	}
+	return uncovered(max(s.Since, last.Head().At), "the copy %s has no events after %s, so it may not cover the period",
+		s.log.Name, last.Head().At), nil
+}
+
+// checkRestores returns the times between a backup and its restore. Hosts notice lost reports, but nothing shows whether
+// requests, unused grants or blocks were lost too, so every restore is a gap.
+func (s *Selection) checkRestores() (found []verdict.Reason, _ error) {
+	first, err := s.firstAt(s.Since, 0)
+	if err != nil {
+		return nil, err
+	}
+	restores, err := s.restoresFrom(first)
+	for _, restore := range restores {
+		if from := s.lastKeptBy(restore); s.Overlaps(from, restore.At) {
+			found = append(found, verdict.Reason{State: verdict.Incomplete, Code: Restored, From: from, Until: restore.At,
+				Text: "the brokers were restored from a backup, so any later events are missing"})
+		}
+	}
+	return found, err
+}
+
+// lastKeptBy returns the time of the last event before a restore, or zero if it cannot be read. It skips events that are
+// dated after the restore, because the brokers' clocks were wrong then.
+func (s *Selection) lastKeptBy(restore event.Header) statement.Time {
+	for index := restore.Index; index > 0; index-- {
+		e, err := s.event(index - 1)
+		if err != nil {
+			break
+		}
+		if e.Head().At <= restore.At {
+			return e.Head().At
+		}
+	}
+	return 0
+}
+
+// checkHosts finds the reports that are missing from each host's numbered series, and the hosts that may still hold
+// reports from the period.
+func (s *Selection) checkHosts(members *membership) (found Gaps, _ error) {
+	end := min(cmp.Or(s.Until, s.now), s.now)
+	if err := members.readAll(); err != nil || s.Since > end {
+		return found, err
+	}
+	if s.statuses.err != nil {
+		s.logs.config.Warn("cannot ask the brokers which hosts are connected: %s", s.statuses.err)
+	}
+
+	var all []*machine
+	for _, host := range slices.Sorted(maps.Keys(members.events)) {
+		if s.Host == "" || host == s.Host {
+			machines := machinesIn(host, members.all.Machines[host], s.Since, end)
+			all = append(all, machines...)
+			found.Hosts += min(1, len(machines))
+		}
+	}
+
+	if err := s.readReports(all, end, false); err != nil {
+		return found, err
+	}
+	unrooted := slices.DeleteFunc(slices.Clone(all), func(m *machine) bool { return !m.isUnrooted })
+	if err := s.readReports(unrooted, end, true); err != nil {
+		return found, err
+	}
+
+	for _, m := range all {
+		m.lastTally = members.tallies[m.Identity]
+		found.Reasons = append(found.Reasons, m.gaps...)
+		found.Reasons = append(found.Reasons, s.checkTail(m, end)...)
+	}
+	return found, nil
+}
+
+// outOfReach returns the hosts of gaps on which no policy revision, from the first gap on, gave access to the user and
+// role of the question.
+func (x *gatherer) outOfReach(gaps []verdict.Reason) map[statement.HostName]bool {
+	s := x.record
+	hosts := map[statement.HostName]bool{}
+	since := s.now
+	for _, gap := range gaps {
+		if gap.Host != "" {
+			hosts[gap.Host] = true
+			since = min(since, gap.From)
+		}
+	}
+
+	oldest := max(1, x.members.all.RevisionAt(since-1))
+	for revision := s.chain.Ref().Revision; revision >= oldest && len(hosts) > 0; revision-- {
+		doc := s.chain.Until(revision).Current()
+		for _, reach := range reachOf(s.Question, doc) {
+			maps.DeleteFunc(hosts, func(host statement.HostName, _ bool) bool {
+				return slices.ContainsFunc(x.members.all.Machines[host], func(t hostverify.Term) bool {
+					return reach.Selects(host, doc.LabelsOf(host, t.Token.Pool, t.Token.Labels))
+				})
+			})
+		}
+	}
+	return hosts
+}
+
+// reachOf returns the hosts on which a revision allows access that matches a question.
+func reachOf(q summary.Question, doc *policy.Document) (reach []policy.Selector) {
+	_, isCustodian := doc.Custodians()[policy.CustodianName(q.Person)]
+	if q.Role == "" && (q.Person == "" || isCustodian) { // break-glass works on every host
+		return []policy.Selector{{Any: true}}
+	}
+
+	mayHaveAnyRole := q.Person == "" || len(doc.Issuers) > 0 // only the identity provider knows a user's SSO groups
+	for name, role := range doc.Roles {
+		if cmp.Or(q.Role, name) == name && (mayHaveAnyRole || doc.Eligible(q.Person, name)) {
+			reach = append(reach, role.Hosts)
+		}
+	}
+	return reach
+}

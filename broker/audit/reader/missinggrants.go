@@ -1,0 +1,59 @@
+package reader
+
+import (
+	"fmt"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// grantFinder collects the grants that hosts report on in a period, and that the log lacks. It must be given every report
+// that was logged in the period, and may be given others.
+type grantFinder struct {
+	summary.Question
+	grants map[broker.Stem]bool    // false once it is requested; true once it is opened
+	named  map[broker.GrantID]bool // in found
+	found  []verdict.Reason
+}
+
+func newGrantFinder(q summary.Question) *grantFinder {
+	return &grantFinder{Question: q, grants: map[broker.Stem]bool{}, named: map[broker.GrantID]bool{}}
+}
+
+func (f *grantFinder) add(ev event.Event, row summary.Event) {
+	switch e := ev.(type) {
+	case *event.RequestFiled:
+		f.grants[e.Request.Stem()] = false
+	case *event.GrantOpened:
+		if _, isFiled := f.grants[e.Grant.Stem]; isFiled {
+			f.grants[e.Grant.Stem] = true
+		}
+	case *event.HostReported:
+		if (f.Host == "" || e.Host == f.Host) && f.Overlaps(e.At, e.At) {
+			for _, one := range row.Report().Each() {
+				f.check(e.Host, one, row.Request != "")
+			}
+		}
+	}
+}
+
+// check takes a report. isCovered says that the log, if it has the grant, has it for this host.
+func (f *grantFinder) check(host statement.HostName, r statement.Report, isCovered bool) {
+	id, what := broker.GrantID(r.Grant), "a session under"
+	if id == "" || f.named[id] {
+		return
+	}
+	switch isOpened, isFiled := f.grants[id.Stem()]; {
+	case isActivity(r) && !(isOpened && isCovered):
+	case r.What == statement.GrantEnded && !isFiled && f.Host == "": // a host also ends grants that no longer select it
+		what = "the end of"
+	default:
+		return
+	}
+	f.named[id] = true
+	f.found = append(f.found, verdict.Reason{State: verdict.Incomplete, Code: GrantMissing, Grant: id, Host: host, From: r.At,
+		Text: fmt.Sprintf("%s reports %s %s at %s, but the audit log has no such grant for that host", host, what, id, r.At)})
+}
