@@ -31,7 +31,11 @@ func applyCommand(env *cli.Env) *cobra.Command {
 			"  pim-ssh policy apply chain",
 		Args: cli.OneArg("CHAINFILE", "pim-ssh policy sign policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return apply(cmd.Context(), env, args[0])
+			data, err := bounded.ReadSigned(args[0])
+			if err != nil {
+				return cli.Invalid("pim-ssh policy sign policy.yaml", "%v", err)
+			}
+			return apply(cmd.Context(), env, args[0], data)
 		},
 	}
 }
@@ -39,11 +43,7 @@ func applyCommand(env *cli.Env) *cobra.Command {
 // isPolicy matches a policy.yaml, and no chain file.
 var isPolicy = regexp.MustCompile(`(?m)^(version|people|roles):`)
 
-func apply(ctx context.Context, env *cli.Env, path string) error {
-	data, err := bounded.ReadSigned(path)
-	if err != nil {
-		return cli.Invalid("pim-ssh policy sign policy.yaml", "%v", err)
-	}
+func apply(ctx context.Context, env *cli.Env, path string, data []byte) error {
 	proofs, err := client.ParseChainFile(data)
 	if err != nil && isPolicy.Match(data) {
 		return cli.Invalid("pim-ssh policy sign "+path, "%s is an unsigned policy, not a signed policy file", path)

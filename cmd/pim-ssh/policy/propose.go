@@ -44,7 +44,7 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 				return cli.Invalid(exportHint(path), "%v", err)
 			}
 			if isChainFile(data) {
-				return apply(cmd.Context(), env, path)
+				return apply(cmd.Context(), env, path, data)
 			}
 			file, err := policyfile.Parse(path, data)
 			if err != nil {
