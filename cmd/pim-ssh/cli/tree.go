@@ -22,11 +22,15 @@ const maxSuggestions = 4
 // flagSynonyms are older names, and those that users expect from other programs, with the flags that they mean.
 var flagSynonyms = map[string]string{"reason": "why", "duration": "for", "person": "user", "hosts": "host", "new-line": "new-code"}
 
-// guesses are words that users try, and the commands that they mean.
-var guesses = map[string]string{
-	"search": "audit list", "logs": "audit list", "who": "access list", "active": "access list", "sessions": "access list",
-	"mfa": "account totp enrol", "2fa": "account totp enrol", "invite": "user add NAME", "admin": "user add NAME --admin",
-	"promote": "user add NAME --admin", "group": "user add NAME --group GROUP", "disable": "block NAME",
+// guesses are words that users try, and the commands that they mean. Each applies at the top level and after its parents.
+var guesses = []struct{ words, parents, meant string }{
+	{"search logs", "audit", "audit list"},
+	{"who active sessions", "access audit host user", "access list"},
+	{"mfa 2fa", "account user", "account totp enrol"},
+	{"invite", "user", "user add NAME"},
+	{"admin promote", "user policy", "user add NAME --admin"},
+	{"group", "user policy", "user add NAME --group GROUP"},
+	{"disable", "account user key subject", "block NAME"},
 }
 
 // Group makes a command that only has subcommands say which ones it has when an unknown one is typed.
@@ -67,8 +71,11 @@ func Finish(root *cobra.Command, env *Env) {
 }
 
 func unknownCommand(cmd *cobra.Command, typed string) error {
-	if meant, isKnown := guesses[typed]; isKnown {
-		return Usage(cmd.Root().Name()+" "+meant, "unknown command \"%s %s\"", cmd.CommandPath(), typed)
+	for _, guess := range guesses {
+		applies := !cmd.HasParent() || slices.Contains(strings.Fields(guess.parents), cmd.Name())
+		if applies && slices.Contains(strings.Fields(guess.words), typed) {
+			return Usage(cmd.Root().Name()+" "+guess.meant, "unknown command \"%s %s\"", cmd.CommandPath(), typed)
+		}
 	}
 	near := suggestions(cmd, typed)
 	if len(near) == 0 {
