@@ -69,6 +69,11 @@ func editByHand(ctx context.Context, env *cli.Env, flags EditFlags) error {
 		env.Term.Warn("your changes are saved in %s; to continue, run pim-ssh policy edit, and copy them from there", draft.Name())
 		return err
 	}
+	if bytes.Equal(p.after.text, start.text) { // an editor that does not wait may still have the draft open
+		env.Term.Info("if your editor is still open, your changes stay in %s; set EDITOR to a command that waits, "+
+			"such as \"code --wait\", run pim-ssh policy edit, and copy them from there", draft.Name())
+		return err
+	}
 	return cmp.Or(err, os.Remove(draft.Name()))
 }
 
