@@ -150,7 +150,9 @@ func (c *personChange) proposeChange(ctx context.Context, env *cli.Env, edit fun
 		return err
 	}
 	c.path = before.path
-	if _, _, err := c.apply(before, edit); err != nil && before.isInForce(to.Chain()) {
+	if _, _, err := c.apply(before, edit); err == nil {
+		c.warnOfKeyFlag(env)
+	} else if before.isInForce(to.Chain()) {
 		return err
 	}
 	return ProposeEdit(ctx, to, c.flags, c.change(edit))
@@ -171,6 +173,7 @@ func (c *personChange) editFile(ctx context.Context, env *cli.Env, edit func() e
 	if err != nil {
 		return err
 	}
+	c.warnOfKeyFlag(env)
 	for _, warning := range newWarnings(&c.before, &c.after, env.Clock()) {
 		env.Term.Warn("warning: %s", warning)
 	}
@@ -185,6 +188,20 @@ func (c *personChange) editFile(ctx context.Context, env *cli.Env, edit func() e
 	}
 	env.Term.Info("updated %s; publish it with: pim-ssh policy propose %s", c.path, c.path)
 	return nil
+}
+
+// warnOfKeyFlag warns if --key names a key of the user who is removed, because --keys was probably meant. It cannot
+// refuse: stewards may sign their own removal.
+func (c *personChange) warnOfKeyFlag(env *cli.Env) {
+	if _, stays := c.after.People[c.person]; stays || env.SigningKey == "" {
+		return
+	}
+	for _, key := range c.before.People[c.person].Keys {
+		if cli.KeyNamed(env.SigningKey)(key) || cli.KeyNamed(env.SigningKey+".pub")(key) {
+			env.Term.Warn("warning: --key chooses the key that signs, so this removes %s entirely; to remove only "+
+				"that key, run: pim-ssh user remove %[1]s --keys %s", c.person, key.Fingerprint())
+		}
+	}
 }
 
 // change returns one of the methods that edit as a Change.
