@@ -6,38 +6,10 @@ import (
 	"errors"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/cmd/pim-ssh/term"
 )
-
-// ConnectToSignIn is Connect for somebody who is about to sign in, and works without brokers. With a chain file it joins
-// that deployment first, which FinishSignIn then pins.
-func (e *Env) ConnectToSignIn(ctx context.Context, chainFile string) (*Connection, error) {
-	c, err := e.OfflineOrJoin(chainFile)
-	if err != nil {
-		return nil, err
-	}
-	if err = c.Update(ctx); broker.KindOf(err) == broker.Unavailable && ctx.Err() == nil {
-		e.Term.Warn("no broker is reachable; using the saved policy revision %d", c.Chain().Ref().Revision)
-		return c, nil
-	}
-	return c, err
-}
-
-// OfflineOrJoin is Join for a file, and Offline if none is named.
-func (e *Env) OfflineOrJoin(chainFile string) (*Connection, error) {
-	if chainFile == "" {
-		return e.Offline()
-	}
-	data, err := bounded.ReadSigned(chainFile)
-	if err != nil {
-		return nil, Invalid("ask a steward for the signed policy file", "cannot read the signed policy file: %v", err)
-	}
-	settings, _ := e.ReadSettings() // joining makes them
-	return e.Join(settings, data)
-}
 
 // Join opens the deployment in the text of a signed policy file. It saves nothing until Pin is called.
 func (e *Env) Join(settings Settings, data []byte) (*Connection, error) {

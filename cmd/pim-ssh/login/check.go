@@ -54,7 +54,7 @@ func check(ctx context.Context, env *cli.Env, o options) error {
 // policyToCheck reads a policy.yaml or a chain file, or without one the policy that this account follows.
 func policyToCheck(ctx context.Context, env *cli.Env, file string) (*policy.Document, error) {
 	if file == "" {
-		c, err := connect(ctx, env, "", checkHint+" CHAINFILE")
+		c, err := connect(ctx, env, nil, checkHint+" CHAINFILE")
 		if err != nil {
 			return nil, err
 		}

@@ -32,7 +32,11 @@ type Job struct {
 // SignIn signs the job in with a key of its own, so that later commands of this account act as its machine. The
 // connection keeps this identity even if another job replaces the saved one.
 func (j Job) SignIn(ctx context.Context, env *cli.Env) (*cli.Connection, error) {
-	c, err := connect(ctx, env, j.ChainFile, "add --chain FILE")
+	signedPolicy, err := readChainFile(j.ChainFile)
+	if err != nil {
+		return nil, err
+	}
+	c, err := connect(ctx, env, signedPolicy, "add --chain FILE")
 	if err != nil {
 		return nil, err
 	}

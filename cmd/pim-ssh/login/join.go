@@ -13,7 +13,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/bounded"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
@@ -42,7 +41,11 @@ func JoinCommand(env *cli.Env) *cobra.Command {
 		Args:    cli.OneArg("CHAINFILE", "ask a steward for the signed policy file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.file = args[0]
-			return joinByKey(cmd.Context(), env, o)
+			data, err := o.readSignedPolicy(cmd.Context())
+			if err != nil {
+				return err
+			}
+			return joinByKey(cmd.Context(), env, o, data)
 		},
 	}
 	o.addJoinFlags(cmd.Flags())
@@ -67,11 +70,7 @@ func (o options) readSignedPolicy(ctx context.Context) (_ []byte, err error) {
 	var chain policy.Chain
 	switch line, isAddress := cutAddress(o.file); {
 	case !isAddress:
-		data, err := bounded.ReadSigned(o.file)
-		if err != nil {
-			return nil, cli.Invalid("ask a steward for the signed policy file", "cannot read the signed policy file: %v", err)
-		}
-		return data, nil
+		return readChainFile(o.file)
 	case len(o.recoveryKeys) > 0: // the hash is that of the first revision, whose brokers may be gone
 		chain, err = policycmd.FetchAll(ctx, line.Address, line.Pin)
 	default:
@@ -84,11 +83,7 @@ func (o options) readSignedPolicy(ctx context.Context) (_ []byte, err error) {
 }
 
 // joinByKey joins as the user whose key the policy lists.
-func joinByKey(ctx context.Context, env *cli.Env, o options) error {
-	data, err := o.readSignedPolicy(ctx)
-	if err != nil {
-		return err
-	}
+func joinByKey(ctx context.Context, env *cli.Env, o options, data []byte) error {
 	typed := cli.Settings{Person: o.user, Key: o.key}
 	if len(o.recoveryKeys) > 0 {
 		return users.Recover(ctx, env, data, typed, cli.EditFlags{SignFlags: cli.SignFlags{Yes: o.yes}, CustodianKeys: o.recoveryKeys})

@@ -108,16 +108,22 @@ func Command(env *cli.Env) *cobra.Command {
 
 // run does all that login does without a join code.
 func (o options) run(ctx context.Context, env *cli.Env) error {
-	_, isAddress := cutAddress(o.file)
 	switch {
 	case o.check:
 		return check(ctx, env, o)
 	case o.remove:
 		return ssh.RemoveSetup(env)
-	case !isAddress && o.needsSSO(ctx, env):
-		return login(ctx, env, o)
+	}
+	signedPolicy, err := o.readSignedPolicy(ctx)
+	if err != nil {
+		return err
+	}
+	_, isAddress := cutAddress(o.file)
+	switch {
+	case !isAddress && o.needsSSO(ctx, env, signedPolicy):
+		return login(ctx, env, o, signedPolicy)
 	case o.file != "":
-		return joinByKey(ctx, env, o)
+		return joinByKey(ctx, env, o, signedPolicy)
 	case o.setup:
 		return ssh.Setup(ctx, env, o.agent)
 	}
@@ -125,14 +131,14 @@ func (o options) run(ctx context.Context, env *cli.Env) error {
 }
 
 // needsSSO is false if the user asks for that, or if an SSO login could only fail.
-func (o options) needsSSO(ctx context.Context, env *cli.Env) bool {
+func (o options) needsSSO(ctx context.Context, env *cli.Env, signedPolicy []byte) bool {
 	if o.noSSO || o.user != "" || len(o.recoveryKeys) > 0 {
 		return false
 	}
 	if o.issuer != "" || o.fresh || o.file == "" && !o.setup {
 		return true
 	}
-	c, err := env.OfflineOrJoin(o.file)
+	c, err := openDeployment(env, signedPolicy)
 	if err != nil {
 		return false // the other way reports it too
 	}
@@ -215,8 +221,8 @@ type resultJSON struct {
 	*policy.SignIn
 }
 
-func login(ctx context.Context, env *cli.Env, o options) error {
-	c, err := connect(ctx, env, o.file, "pim-ssh login CHAINFILE")
+func login(ctx context.Context, env *cli.Env, o options, signedPolicy []byte) error {
+	c, err := connect(ctx, env, signedPolicy, "pim-ssh login CHAINFILE")
 	if err != nil {
 		return err
 	}
@@ -272,15 +278,6 @@ func checkNotBlocked(ctx context.Context, c *cli.Connection, s *policy.SignIn) e
 		return fmt.Errorf("the brokers rejected this SSO session: %w", err)
 	}
 	return nil
-}
-
-// connect joins by a chain file, or opens what was joined. The command is how a newcomer names that file.
-func connect(ctx context.Context, env *cli.Env, chainFile, command string) (*cli.Connection, error) {
-	c, err := env.ConnectToSignIn(ctx, chainFile)
-	if errors.Is(err, client.ErrNotJoined) {
-		return nil, cli.Invalid(command+", using the signed policy file from a steward; or the command that pim-ssh user add printed for you", "%w", client.ErrNotJoined)
-	}
-	return c, err
 }
 
 // OnDemand signs the person in during another command, which needs that. It is cli.Env's SignIn.
