@@ -226,13 +226,17 @@ func login(ctx context.Context, env *cli.Env, o options, signedPolicy []byte) er
 	if err != nil {
 		return err
 	}
-	if o.setup && o.file == "" { // a repair must not depend on the identity provider
-		if err := ssh.Setup(ctx, env.OnlyWarnings(), o.agent); err == nil {
-			env.Term.Info("ssh is configured; to do only that next time, add --no-sso")
-		}
+	isRepair := o.setup && o.file == ""
+	if isRepair {
+		env.Term.Info("to configure ssh without logging in, add --no-sso")
 	}
 	s, err := signIn(ctx, c, o, 0)
 	if err != nil {
+		if isRepair && ctx.Err() == nil { // a repair must not depend on the identity provider
+			if err := ssh.Setup(ctx, env.OnlyWarnings(), o.agent); err == nil {
+				env.Term.Info("ssh is configured, but the login failed")
+			}
+		}
 		return err
 	}
 	if o.file != "" {
