@@ -96,6 +96,8 @@ func (r *report) examine(ctx context.Context, env *cli.Env, doc *policy.Document
 	if t.head.SignIn.Salt, err = newSalt(env.Random); err != nil {
 		return err
 	}
+	settings, _ := env.ReadSettings() // there are none before joining
+	t.user = settings.Person
 	began := env.Clock()
 	flow := codeFlow{provider: p, browsing: b, fresh: true, nonce: statement.Commitment(t.head.Deployment, t.key, t.head.SignIn.Salt)}
 	return flow.run(ctx, env, func(token string) (string, error) {

@@ -1,6 +1,7 @@
 package login
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -60,6 +62,7 @@ type trial struct {
 	key          statement.Key
 	providerKeys []idtoken.Key
 	took         statement.Seconds
+	user         statement.Person // who has joined on this computer, if anyone
 }
 
 // checkToken names everything that is wrong with a token. The hosts' own check has the last word, so that no token
@@ -105,6 +108,27 @@ func (r *report) checkToken(t trial) {
 		r.SignIn = signIn
 		r.checkLimits(t.doc, token.Claims, t.head.Created)
 		r.checkUse(t.doc, token.Claims)
+	}
+	r.checkListedSubject(t)
+}
+
+// checkListedSubject warns if the policy has another subject for a listed user who may be the one that logged in.
+func (r *report) checkListedSubject(t trial) {
+	users := []statement.Person{t.user}
+	if r.SignIn != nil {
+		users = append(users, t.doc.Namesakes(r.SignIn.Person)...)
+	}
+	for _, user := range users {
+		listed, isListed := t.doc.People[user].Subjects[r.Issuer]
+		if !isListed || r.Subject == "" || listed == r.Subject {
+			continue
+		}
+		fix := fmt.Sprintf("have the identity provider's administrator confirm every listed subject; to correct this one: "+
+			"pim-ssh user add %s --subject %s", user, cli.ShellWord(string(r.Issuer)+"="+r.Subject))
+		r.warning("subject", fix, "the policy lists the subject %q for %s, but the token has %q: if this account is "+
+			"theirs, they have two identities and may be able to approve their own requests",
+			cmp.Or(listed, policyfile.NoSubject), user, quoted(r.Subject))
+		return
 	}
 }
 
