@@ -23,15 +23,21 @@ func AddSSOCommand(env *cli.Env) *cobra.Command {
 	var entry policy.Issuer
 	var groups, caFile string
 	cmd := &cobra.Command{
-		Use:   "add-sso NAME --url URL --client ID",
+		Use:   "add-sso NAME --url URL --client ID [KEY=VALUE...]",
 		Short: "add an identity provider to policy.yaml, and propose the result",
 		Long: "First register a public application at the identity provider, with the redirect URIs\n" +
 			"http://127.0.0.1:7480/callback and the same with 7481 and 7482. The command reads the provider's\n" +
 			"OIDC configuration, and adds it to the policy as NAME.\n\n" +
+			"Give the provider's other settings as KEY=VALUE, where VALUE is one line of YAML. An SSO session\n" +
+			"lasts 12 hours unless you set lasts.\n\n" +
 			"SSO users get no access until a role names one of their groups, as in NAME:dba.",
-		Example: "  " + addSSOExample,
-		Args:    cli.OneArg("NAME", addSSOExample),
+		Example: "  " + addSSOExample + " \\\n    subject=oid \"scopes=[profile, groups]\"",
+		Args:    cli.SomeArgs("NAME", addSSOExample),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			settings := args[1:]
+			if err := policycmd.CheckSettings(settings, addSSOExample+" subject=oid"); err != nil {
+				return err
+			}
 			name, err := statement.ParseIssuerName(args[0])
 			switch {
 			case err != nil:
@@ -45,7 +51,7 @@ func AddSSOCommand(env *cli.Env) *cobra.Command {
 				}
 				entry.CA = string(pem)
 			}
-			return addSSO(cmd.Context(), env, flags, name, entry, groups)
+			return addSSO(cmd.Context(), env, flags, name, entry, groups, settings)
 		},
 	}
 	set := cmd.Flags()
@@ -58,7 +64,7 @@ func AddSSOCommand(env *cli.Env) *cobra.Command {
 }
 
 func addSSO(ctx context.Context, env *cli.Env, flags policycmd.EditFlags, name statement.IssuerName, entry policy.Issuer,
-	groups string) error {
+	groups string, settings []string) error {
 	c, err := env.Connect(ctx)
 	if err != nil {
 		return err
@@ -75,17 +81,17 @@ func addSSO(ctx context.Context, env *cli.Env, flags policycmd.EditFlags, name s
 		return err
 	}
 	outcome, err := policycmd.Edit(ctx, c, flags, func(e *policyfile.Editor, doc *policy.Document) error {
-		if old, exists := doc.Issuers[name]; exists && (old.URL != entry.URL || old.Client != entry.Client) {
+		old, exists := doc.Issuers[name]
+		if exists && (old.URL != entry.URL || old.Client != entry.Client) {
 			return cli.Invalid("choose another name, or edit policy.yaml", "the policy already has another identity provider named %s", name)
-		} else if exists {
-			return nil
 		}
 		for _, setting := range [][2]string{{"url", entry.URL}, {"keys", p.says.KeysURL}, {"client", entry.Client},
-			{"groups", groups}, {"ca", entry.CA}} {
-			if setting[1] != "" {
+			{"groups", groups}, {"lasts", "12h"}, {"ca", entry.CA}} {
+			if !exists && setting[1] != "" {
 				e.Set(policyfile.Word(setting[1]), "issuers", string(name), setting[0])
 			}
 		}
+		policycmd.ApplySettings(e, settings, "issuers", string(name))
 		return nil
 	})
 	if err != nil {

@@ -32,11 +32,8 @@ func set(ctx context.Context, env *cli.Env, flags EditFlags, settings []string) 
 	if len(settings) == 2 && !strings.Contains(settings[0]+settings[1], "=") { // KEY VALUE, as in git config
 		settings = []string{settings[0] + "=" + settings[1]}
 	}
-	for _, setting := range settings {
-		key, value, _ := strings.Cut(setting, "=")
-		if slices.Contains(strings.Split(key, "."), "") || strings.TrimSpace(value) == "" || strings.ContainsAny(setting, "\r\n") {
-			return cli.Usage(setExample+"; to name a file, use --policy", "%.60q is not KEY=VALUE on one line", setting)
-		}
+	if err := CheckSettings(settings, setExample+"; to name a file, use --policy"); err != nil {
+		return err
 	}
 	c, err := env.Connect(ctx)
 	if err != nil {
@@ -60,13 +57,29 @@ func set(ctx context.Context, env *cli.Env, flags EditFlags, settings []string) 
 		env.Term.Warn("warning: %s", problem)
 	}
 	return ProposeEdit(ctx, c, flags, func(e *policyfile.Editor, _ *policy.Document) error {
-		for _, setting := range settings {
-			key, value, _ := strings.Cut(setting, "=")
-			if !readsAsTyped().MatchString(value) {
-				value = policyfile.Word(value)
-			}
-			e.Set(value, strings.Split(key, ".")...)
-		}
+		ApplySettings(e, settings)
 		return nil
 	})
+}
+
+// CheckSettings refuses arguments that are not KEY=VALUE.
+func CheckSettings(settings []string, hint string) error {
+	for _, setting := range settings {
+		key, value, _ := strings.Cut(setting, "=")
+		if slices.Contains(strings.Split(key, "."), "") || strings.TrimSpace(value) == "" || strings.ContainsAny(setting, "\r\n") {
+			return cli.Usage(hint, "%.60q is not KEY=VALUE on one line", setting)
+		}
+	}
+	return nil
+}
+
+// ApplySettings writes KEY=VALUE arguments below a path of keys.
+func ApplySettings(e *policyfile.Editor, settings []string, below ...string) {
+	for _, setting := range settings {
+		key, value, _ := strings.Cut(setting, "=")
+		if !readsAsTyped().MatchString(value) {
+			value = policyfile.Word(value)
+		}
+		e.Set(value, slices.Concat(below, strings.Split(key, "."))...)
+	}
 }
