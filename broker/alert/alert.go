@@ -81,10 +81,11 @@ func (d *Detector) find(id statement.AlertID) *Alert {
 	return nil
 }
 
-// raise adds an alert, unless its severity is off. If it has no severity, it gets its rule's.
-func (d *Detector) raise(rule policy.AlertRule, a Alert, format string, args ...any) {
+// raise adds an alert and returns it, unless its severity is off. If it has no severity, it gets its rule's. The
+// pointer is valid until the next alert.
+func (d *Detector) raise(rule policy.AlertRule, a Alert, format string, args ...any) *Alert {
 	if a.Severity = cmp.Or(a.Severity, Setting(d.doc, rule).Severity); a.Severity == policy.Off {
-		return
+		return nil
 	}
 	a.Routine = rule == d.routine && d.doc.Alerts[rule].Severity == ""
 	d.Raised++
@@ -97,6 +98,7 @@ func (d *Detector) raise(rule policy.AlertRule, a Alert, format string, args ...
 			d.addDue(a.Request, rule)
 		}
 	}
+	return d.find(a.ID)
 }
 
 // MaxAlerts is how many alerts are kept.
@@ -149,15 +151,15 @@ const flood = 500
 
 // occurred raises an alert if this has happened to its person or host as often today as the rule's threshold says.
 // A threshold that is a duration is for the caller to check.
-func (d *Detector) occurred(rule policy.AlertRule, a Alert, format string, args ...any) {
+func (d *Detector) occurred(rule policy.AlertRule, a Alert, format string, args ...any) *Alert {
 	if least := d.threshold(rule); least > 1 && !rule.HasDuration() {
 		key := fmt.Sprint(rule, " ", a.Person, " ", a.Host)
 		if d.Today[key]++; d.Today[key] < least {
-			return
+			return nil
 		}
 		format, args = format+"; %d times today", append(args, d.Today[key])
 	}
-	d.raise(rule, a, format, args...)
+	return d.raise(rule, a, format, args...)
 }
 
 func (d *Detector) threshold(rule policy.AlertRule) int { return Setting(d.doc, rule).Threshold }

@@ -34,6 +34,8 @@ func (d *Detector) Restart(s Standing) {
 	d.Events, d.Raised, d.Alerts, d.Due = s.Events, 0, nil, nil
 	d.Now, d.Checked, d.Since, d.Rules = s.At, s.At-s.At%hour, s.At, s.Rules
 	d.Shared, d.Term = nil, term{Began: d.Term.Began}
+	d.Waiting = statement.Hash{}
+	clear(d.Subjects)
 	clear(d.Today)
 	for id, r := range d.Requests {
 		ended, isHeld := s.Ended[id]

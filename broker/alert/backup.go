@@ -12,6 +12,7 @@ import (
 func (d *Detector) observeBackup(e *event.GrantReturned, r *Request) {
 	if d.doc.IsBackupJob(e.Person) && summary.Body[statement.End](e.Proof).Reason == policy.BackupCompleted {
 		d.useOf(r).LastBackup = d.Now
+		d.resolve(policy.BackupOverdue)
 	}
 }
 
@@ -27,6 +28,7 @@ func (d *Detector) findOverdueBackup() {
 		return
 	}
 	job.Overdue = d.Now
-	d.raise(policy.BackupOverdue, Alert{Next: "on the backup machine: journalctl -u pim-ssh-backup"},
+	raised := d.raise(policy.BackupOverdue, Alert{Next: "on the backup machine: journalctl -u pim-ssh-backup"},
 		"the backup job has not completed a run in the last %s", text.Duration(limit))
+	d.replaceReminder(raised)
 }

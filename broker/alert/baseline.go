@@ -18,8 +18,6 @@ type baseline struct {
 	WrongCodes int            `json:",omitzero"`  // in a row
 	Asked      statement.Time `json:",omitzero"`  // last, of somebody from a directory
 	Joined     statement.Time `json:",omitzero"`  // when a revision added the user
-
-	Blocks []statement.AlertID `json:",omitempty"` // see closeLeaversBlocks
 }
 
 const maxNetworks = 64

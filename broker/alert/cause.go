@@ -11,7 +11,7 @@ import (
 )
 
 // One cause is one alert, however many hosts report it. The first host raises the alert, and later hosts are added to
-// it. They are never added to an alert that is not open, because nobody would read it again.
+// it. A host with something new is never added to an alert that is not open, because nobody would read it again.
 
 // cause says which reports of one rule belong together.
 type cause struct {
@@ -39,15 +39,16 @@ type sharedAlert struct {
 	Until  statement.Time
 }
 
-// occurredOnHost is occurred for something that many hosts can report for one reason.
-func (d *Detector) occurredOnHost(rule policy.AlertRule, c cause, a Alert, format string, args ...any) {
+// occurredOnHost is occurred for something that many hosts can report for one reason. It returns the alert that has
+// the host.
+func (d *Detector) occurredOnHost(rule policy.AlertRule, c cause, a Alert, format string, args ...any) *Alert {
 	key := statement.HashOf([]byte(string(rule) + " " + c.what)).String()
 	if d.addToShared(key, c, a.Host) {
-		return
+		return d.find(d.Shared[key].ID)
 	}
-	before := d.Raised
-	if d.occurred(rule, a, format, args...); d.Raised == before || !d.isQuiet() || len(d.Shared) >= maxCauses {
-		return
+	raised := d.occurred(rule, a, format, args...)
+	if raised == nil || !d.isQuiet() || len(d.Shared) >= maxCauses {
+		return raised
 	}
 	until := d.Now.Add(statement.Day)
 	if c.byTime {
@@ -57,6 +58,7 @@ func (d *Detector) occurredOnHost(rule policy.AlertRule, c cause, a Alert, forma
 		d.Shared = map[string]sharedAlert{}
 	}
 	d.Shared[key] = sharedAlert{ID: d.Position(), Until: until}
+	return raised
 }
 
 // addToShared adds a host to the open alert of a cause, and reports whether there is one.
@@ -66,7 +68,11 @@ func (d *Detector) addToShared(key string, c cause, host statement.HostName) boo
 		return false
 	}
 	a := d.find(s.ID)
-	if a == nil || !a.IsOpen() {
+	if a == nil {
+		return false
+	}
+	areBothRepeats := a.Routine && d.routine == policy.Residue
+	if !a.IsOpen() && !areBothRepeats {
 		return false
 	}
 	at, listed := slices.BinarySearch(s.Others, host)

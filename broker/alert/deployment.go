@@ -14,6 +14,9 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	by := func(next string) Alert {
 		return Alert{Person: row.Person, Actors: []statement.Person{statement.Person(row.Actor)}, Next: next}
 	}
+	clusterChanged := func() *Alert {
+		return d.occurred(policy.ClusterChange, by("pim-ssh cluster status"), "%s", row.Sentence())
+	}
 	switch e := ev.(type) {
 	case *event.EpochBegun:
 		d.Rules = e.Rules
@@ -33,29 +36,39 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 		d.occurred(policy.PolicyContested, Alert{Next: "pim-ssh doctor"},
 			"stewards signed two different policies as revision %d: brokers grant nothing until the next revision, and "+
 				"hosts that saw both refuse grants until root resolves the fork", e.Revision)
-	case *event.BrokerAdded, *event.BrokerRemoved, *event.RulesRaised, *event.EpochBegun, *event.RecordArchived:
-		d.occurred(policy.ClusterChange, by("pim-ssh cluster status"), "%s", row.Sentence())
+	case *event.BrokerAdded:
+		d.foldRepeat(clusterChanged(), "added", e.Broker)
+		delete(d.Subjects, subjectOf(policy.ClusterChange, "removed", e.Broker))
+	case *event.BrokerRemoved:
+		d.foldRepeat(clusterChanged(), "removed", e.Broker)
+		delete(d.Subjects, subjectOf(policy.ClusterChange, "added", e.Broker))
+	case *event.RulesRaised, *event.EpochBegun, *event.RecordArchived:
+		clusterChanged()
 	case *event.DiskFilling:
-		d.raise(policy.DiskFilling, Alert{Next: "enlarge the disk, or free space with: pim-ssh audit archive --drop"}, "%s", row.What)
+		raised := d.raise(policy.DiskFilling, Alert{Next: "enlarge the disk, or free space with: pim-ssh audit archive --drop"}, "%s", row.What)
+		d.replaceReminder(raised, e.Broker)
 	case *event.FactorEnrolled:
 		d.occurred(policy.FactorChange, Alert{Person: e.Person, Next: "if the user did not do this: pim-ssh account totp reset " +
 			string(e.Person)}, "a TOTP secret was enrolled with a key of %s", e.Person)
 	case *event.FactorReset:
 		d.occurred(policy.FactorChange, by("pim-ssh account totp enrol"), "%s", row.Sentence())
 	case *event.KeysBlocked, *event.SubjectBlocked:
-		d.occurred(policy.KeyBlock, by("pim-ssh block --list"), "%s", row.Sentence())
-		d.noteBlock(row.Person)
+		raised := d.occurred(policy.KeyBlock, by("pim-ssh block --list"), "%s", row.Sentence())
+		d.foldRepeat(raised, row.Person)
 	case *event.KeysUnblocked, *event.SubjectUnblocked:
+		delete(d.Subjects, subjectOf(policy.KeyBlock, row.Person))
 		d.occurred(policy.KeyBlock, by("pim-ssh block --list"), "%s", row.Sentence())
 	case *event.StatementRefused:
 		d.observeBlockerRefusal(e)
 		if e.ForSubjectBlock() {
-			d.occurred(policy.KeyBlock, Alert{Person: e.Person, Next: "pim-ssh block --list"},
+			raised := d.occurred(policy.KeyBlock, Alert{Person: e.Person, Next: "pim-ssh block --list"},
 				"a blocked SSO identity was used: %s", e.Why)
+			d.foldRepeat(raised, e.Person, e.Why.Args)
 		}
 		if e.Why.Code == "key-blocked" {
-			d.occurred(policy.KeyBlock, Alert{Person: e.Person, Next: "pim-ssh block --list"},
+			raised := d.occurred(policy.KeyBlock, Alert{Person: e.Person, Next: "pim-ssh block --list"},
 				"a blocked key was used: %s", e.Why)
+			d.foldRepeat(raised, e.Person, e.Why.Args)
 		}
 	case *event.BudgetSpent:
 		about := Alert{Person: e.Person, Host: e.Host,
@@ -88,9 +101,9 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	case *event.HostRemoved:
 		d.observeRemoval(e)
 	case *event.GrantReviewed:
-		delete(d.Unreviewed, string(e.Grant))
+		d.observeReview(string(e.Grant))
 	case *event.EntryReviewed:
-		delete(d.Unreviewed, summary.EntryID(e.Session, e.Host))
+		d.observeReview(summary.EntryID(e.Session, e.Host))
 	case *event.DrillAnnounced:
 		d.expectDrill(e)
 	case *event.AlertsAcknowledged:
@@ -122,8 +135,14 @@ func (d *Detector) announcePolicy(e *event.PolicyAnnounced) {
 	if d.Rules >= 8 && Setting(d.doc, policy.PolicyChange).Severity != policy.Critical {
 		about.Severity = policy.Warning
 	}
-	d.raise(policy.PolicyChange, about,
-		"policy revision %d is waiting, and takes effect at %s: %s", e.Revision, e.From, summary.Some(d.difference(d.doc, next, d.Rules >= rulesWithLessNoise), "; "))
+	changes := d.difference(d.doc, next, d.Rules >= rulesWithLessNoise)
+	raised := d.raise(policy.PolicyChange, about,
+		"policy revision %d is waiting, and takes effect at %s: %s", e.Revision, e.From, summary.Some(changes, "; "))
+	if d.Rules >= rulesWithLessNoise {
+		d.Waiting = e.Proof.Hash()
+		d.track(raised, subjectOf(policy.PolicyChange, d.Waiting))
+		d.trackBrokers(raised, next)
+	}
 }
 
 // adoptPolicy raises its alert by the settings from before: a revision cannot hide itself.
@@ -147,8 +166,9 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 			changes = append([]string{"the waiting revision is discarded, and must be proposed again"}, changes...)
 		}
 		if e.StoppedBy != "" || e.Overtakes || !d.isQuiet() || !d.onlyRenews(*next) {
-			d.occurred(policy.PolicyChange, about, "policy revision %d: %s", e.Revision,
+			raised := d.occurred(policy.PolicyChange, about, "policy revision %d: %s", e.Revision,
 				cmp.Or(summary.Some(changes, "; "), "no changes"))
+			d.trackBrokers(raised, next)
 		}
 	}
 	d.observeKeepRecordings(next, about.Actors)

@@ -27,6 +27,7 @@ type Detector struct {
 	Rules       int            `json:",omitzero"` // in force; it may be 0 while they are older than 7
 	Term        term           `json:",omitzero"`
 	Contested   bool           `json:",omitzero"` // custodians or a fork have contested the policy in force
+	Waiting     statement.Hash `json:",omitzero"` // the revision that last waited for its delay, since rules 9
 
 	Alerts []Alert            // sorted by id
 	Due    []event.GrantAlert // on which a role has not acted yet
@@ -36,15 +37,16 @@ type Detector struct {
 	Leavers    []statement.Person `json:",omitempty"` // whom a revision has removed, since rules 8
 	Roles      map[statement.RoleName]*roleUse
 	Hosts      map[statement.HostName]*host
-	Unreviewed map[string]*unreviewed // by the id of the grant or entry
-	Drills     map[uint64]*series     // that go on
-	Logins     map[string]drillLogin  // by the id of the entry
-	Today      map[string]int         // see occurred, observeAnchor, observeRoutine and observeBlockerRefusal
-	Shared     map[string]sharedAlert `json:",omitempty"` // by the hash of rule and cause
+	Unreviewed map[string]*unreviewed        // by the id of the grant or entry
+	Drills     map[uint64]*series            // that go on
+	Logins     map[string]drillLogin         // by the id of the entry
+	Today      map[string]int                // see occurred, observeAnchor, observeRoutine and observeBlockerRefusal
+	Shared     map[string]sharedAlert        `json:",omitempty"` // by the hash of rule and cause
+	Subjects   map[subject]statement.AlertID `json:",omitempty"` // see repeats.go
 
 	doc        *policy.Document
 	difference DifferenceFunc
-	routine    policy.AlertRule                // what observeRoutine returned for the last event
+	routine    policy.AlertRule                // whose alert about the last event is routine
 	keyClaims  map[uint64][]statement.HostName // an index of Hosts by HostKeys; nil until claimsOf builds it
 }
 

@@ -216,8 +216,9 @@ func (d *Detector) remindOfDrill(one *unreviewed) {
 			u.Reminded = d.Now
 		}
 	}
-	d.raise(policy.ReviewOverdue, Alert{Next: "pim-ssh inbox"}, "the drill %s has been waiting for a review for %d hours",
+	raised := d.raise(policy.ReviewOverdue, Alert{Next: "pim-ssh inbox"}, "the drill %s has been waiting for a review for %d hours",
 		summary.DrillID(one.Drill), d.Now.Sub(one.Since)/hour)
+	d.replaceReminder(raised, one.Drill)
 }
 
 // take reports whether an entry is one of the drill, and counts it. An entry from before the announcement is not: a

@@ -142,17 +142,19 @@ func (d *Detector) announceRounds() {
 		for _, e := range d.Eligibilities(name, d.Now) {
 			counts[e.Outcome]++
 		}
+		var raised *Alert
 		if counts[Open] > 0 {
-			d.raise(policy.EligibilityDue, Alert{Role: name, Next: "pim-ssh access eligibility list " + string(name)},
+			raised = d.raise(policy.EligibilityDue, Alert{Role: name, Next: "pim-ssh access eligibility list " + string(name)},
 				"the eligibility review of %s is open until %s; users not yet reviewed: %d; the default answer is %s%s", name, due,
 				counts[Open], review.Silence(), rest)
 		} else if counts[Remove] > 0 {
-			d.raise(policy.EligibilityDue, Alert{Role: name, Next: "ask a steward: pim-ssh policy prune"},
+			raised = d.raise(policy.EligibilityDue, Alert{Role: name, Next: "ask a steward: pim-ssh policy prune"},
 				"the eligibility review of %s is complete; users to remove: %d%s", name, counts[Remove], rest)
 		} else if opens && rest != "" {
-			d.raise(policy.EligibilityDue, Alert{Role: name, Next: "pim-ssh access eligibility list " + string(name)},
+			raised = d.raise(policy.EligibilityDue, Alert{Role: name, Next: "pim-ssh access eligibility list " + string(name)},
 				"the eligibility review of %s is due by %s%s", name, due, rest)
 		}
+		d.replaceReminder(raised, name)
 	}
 }
 

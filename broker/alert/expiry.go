@@ -36,16 +36,18 @@ func (d *Detector) checkExpiry() {
 	if isUrgent {
 		about.Severity = policy.Critical
 	}
+	var raised *Alert
 	switch {
 	case d.Term.Expired:
 	case d.Now >= expires:
 		d.Term.Warned, d.Term.Expired = true, true
-		d.raise(policy.PolicyExpiry, about, "the policy expired at %s, so hosts refuse all grants", expires)
+		raised = d.raise(policy.PolicyExpiry, about, "the policy expired at %s, so hosts refuse all grants", expires)
 	case d.Now.Add(notice) >= expires && !d.Term.Warned, isUrgent && !d.Term.Urgent:
 		d.Term.Warned = true
 		d.Term.Urgent = isUrgent
-		d.raise(policy.PolicyExpiry, about, "the policy expires at %s; after that, hosts refuse all grants", expires)
+		raised = d.raise(policy.PolicyExpiry, about, "the policy expires at %s; after that, hosts refuse all grants", expires)
 	}
+	d.replaceReminder(raised)
 }
 
 // withdrawExpiry undoes the alerts of a clock that was ahead, so that the real expiry is still announced.

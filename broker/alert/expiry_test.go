@@ -66,7 +66,7 @@ func TestExpiryIsAnnouncedAfterAClockWasAhead(t *testing.T) {
 	r.Now -= 365 * day
 	r.Add(&event.EpochBegun{Epoch: 1, Person: "dave", Rules: event.Rules})
 	r.Now += 29 * day
-	if a := r.wantAlerts(t, policy.PolicyExpiry, 4); !a[0].Routine || !a[1].Routine || a[2].Routine {
+	if a := r.wantAlerts(t, policy.PolicyExpiry, 4); !a[0].Routine || !a[1].Routine || a[3].Routine {
 		t.Errorf("%+v", a)
 	}
 }

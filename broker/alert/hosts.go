@@ -7,13 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
-	"pim-ssh/broker/text"
 )
 
 // host is what a host reported last.
@@ -88,7 +86,7 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 	case statement.HostPrivileges:
 		d.comparePrivileges(h, e.Host, report.Items)
 	case statement.ResidueFound:
-		d.observeResidue(about, row, report)
+		d.observeResidue(e, about, row, report)
 	case statement.HostEntered:
 		d.observeEntry(h, about, e.Index, report)
 	case statement.HostLeft:
@@ -134,67 +132,6 @@ func (d *Detector) observeRemoval(e *event.HostRemoved) {
 			summary.Body[statement.Removal](e.Proof).Why)
 	}
 	delete(d.Hosts, e.Host)
-}
-
-// observeResidue names the holder of the grant only if the host says that they may have done it, and no other user may
-// have. Otherwise the alert is about the host. A role that acts on the alert does so despite other users, or an
-// accomplice's grant would protect its holder.
-func (d *Detector) observeResidue(about Alert, row summary.Event, report statement.Report) {
-	residue := report.LeftBehind()
-	if row.Request != "" {
-		about.Next = "pim-ssh show " + report.Grant
-		if residue.Cleared == "" {
-			about.Person, about.Role, about.Request = row.Person, row.Role, row.Request
-		}
-	}
-	role := d.doc.Roles[about.Role]
-	expectsChanges := role.ExpectChanges
-	actsOnAlert := role.OnAlert[policy.Residue] != ""
-	isAmbiguous := false
-	for _, grant := range residue.Beside {
-		if other := d.Requests[broker.GrantID(grant).Stem().Request()]; other != nil {
-			expectsChanges = expectsChanges || (d.doc.Roles[other.Role].ExpectChanges && !actsOnAlert)
-			isAmbiguous = isAmbiguous || other.Person != about.Person
-		}
-	}
-	if expectsChanges && residue.More == 0 {
-		residue.Findings = slices.DeleteFunc(residue.Findings, isOrdinaryChange)
-		if len(residue.Findings) == 0 {
-			return
-		}
-	}
-	if isAmbiguous && d.Rules >= 8 && about.Person != "" && !actsOnAlert {
-		about = Alert{Host: about.Host, Next: about.Next, Actors: []statement.Person{about.Person}}
-	}
-	what := "changes were left behind on %s after a grant"
-	switch {
-	case residue.IsUnknown():
-		what = "%s could not complete its check for changes left behind after a grant"
-	case residue.Cleared != "":
-		what = "a privileged change was made on %s during a grant, but not by that grant's sessions"
-	case residue.BesideText() != "":
-		what = "changes were left behind on %s by this grant or by another that was in use; the host cannot tell which"
-	}
-	details := residue.Summary()
-	if residue.BesideText() != "" {
-		details += "; also in use: " + residue.BesideText()
-	}
-	d.occurredOnHost(policy.Residue, identical(report.Grant, about.Request, report.Items, details), about, what+": %s",
-		about.Host, details)
-}
-
-// concernsAccess matches a file, or the contents of a package, that helps to decide who gets in.
-var concernsAccess = text.LazyRegexp(`pim-|ssh|sudo|PAM|polkit`)
-
-// isOrdinaryChange reports whether a role's expect_changes covers a finding.
-func isOrdinaryChange(f statement.Finding) bool {
-	switch f.Kind {
-	case "account", "password", "group", "group password": // an existing one may be root's, or the group sudo
-		return f.Change != statement.ChangeChanged
-	case "cron", "at", "package", "unit", "shell start", "root's hook", "kernel", "program":
-		return !concernsAccess().MatchString(f.Text)
-	}
-	return false
 }
 
 // checkClock finds a clock that is ahead by the time of a report. An old time may only be a late report, so a clock

@@ -98,6 +98,22 @@ func (d *Detector) awaitReview(id string, about Alert) {
 	}
 }
 
+// observeReview closes the reminder of a review. That of a drill closes with the drill's last session.
+func (d *Detector) observeReview(id string) {
+	reviewed := d.Unreviewed[id]
+	delete(d.Unreviewed, id)
+	d.resolve(policy.ReviewOverdue, id)
+	if reviewed == nil {
+		return
+	}
+	for _, other := range d.Unreviewed {
+		if other.Drill == reviewed.Drill {
+			return
+		}
+	}
+	d.resolve(policy.ReviewOverdue, reviewed.Drill)
+}
+
 func (d *Detector) findOverdueReviews() {
 	for _, id := range sortedKeys(d.Unreviewed) {
 		switch u := d.Unreviewed[id]; {
@@ -107,7 +123,8 @@ func (d *Detector) findOverdueReviews() {
 		default:
 			u.Reminded = d.Now
 			about := Alert{Person: u.Person, Role: u.Role, Host: u.Host, Next: "pim-ssh access review " + id + " --why …"}
-			d.raise(policy.ReviewOverdue, about, "%s has been waiting for a review for %d hours", id, d.Now.Sub(u.Since)/hour)
+			raised := d.raise(policy.ReviewOverdue, about, "%s has been waiting for a review for %d hours", id, d.Now.Sub(u.Since)/hour)
+			d.replaceReminder(raised, id)
 		}
 	}
 }
@@ -127,6 +144,7 @@ func (d *Detector) hasLeft(p statement.Person) bool {
 func (d *Detector) dropOld() {
 	clear(d.Today)
 	d.keyClaims = nil
+	maps.DeleteFunc(d.Subjects, func(s subject, _ statement.AlertID) bool { return d.openAlert(s) == nil })
 	maps.DeleteFunc(d.Hosts, func(_ statement.HostName, h *host) bool {
 		return h.Dropped != 0 && d.Now.Sub(h.Dropped) > statement.MaxPoolToken
 	})

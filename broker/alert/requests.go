@@ -62,9 +62,9 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 	if from != "" && !d.isLearning() && usual.Located >= d.threshold(policy.NewNetwork) &&
 		!slices.Contains(usual.Networks, r.Network) && !d.isRoamingJob(r, usual) {
 		from += ", a new network"
-		d.raise(policy.NewNetwork, about, "%s: %d earlier activations came from %s; this one came%s", r.Person, usual.Located,
+		raised := d.raise(policy.NewNetwork, about, "%s: %d earlier activations came from %s; this one came%s", r.Person, usual.Located,
 			summary.Some(usual.Networks, ", "), from)
-		d.foldRepeatedNetwork()
+		d.foldRepeat(raised, r.Person, r.Network)
 	}
 	if d.doc.IsBackupJob(r.Person) {
 		return // it has no usual hour, because its timer makes up for a missed run
@@ -78,18 +78,6 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 			d.raiseHourAlert(e.Request, r)
 		}
 	}
-}
-
-// foldRepeatedNetwork makes the alert that was just raised routine, if the same user and network still have an open one.
-// It is raised all the same, so that roles act on it and the network does not become usual.
-func (d *Detector) foldRepeatedNetwork() {
-	last := d.find(d.Position())
-	if last == nil || last.Rule != policy.NewNetwork || d.Rules < rulesWithLessNoise || d.doc.Alerts[last.Rule].Severity != "" {
-		return
-	}
-	last.Routine = slices.ContainsFunc(d.Alerts, func(a Alert) bool {
-		return a.Rule == last.Rule && a.Person == last.Person && a.Network == last.Network && a.ID != last.ID && a.IsOpen()
-	})
 }
 
 func (d *Detector) raiseHourAlert(id broker.RequestID, r *Request) {

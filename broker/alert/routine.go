@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/lint"
 	"pim-ssh/broker/statement"
 )
 
@@ -17,8 +18,8 @@ const (
 	joiningTime     = 7 * day // for a new user to enrol in MFA
 )
 
-// rulesWithLessNoise are the first rules under which a leaver's block closes by itself, a network raises one alert, and
-// a revision's alert begins with its most dangerous change.
+// rulesWithLessNoise are the first rules under which more revisions are routine, a subject has one open alert, and a
+// revision's alert begins with its most dangerous change.
 const rulesWithLessNoise = 9
 
 // observeRoutine returns the rule whose alert about an event is routine, if there is one. It must see the event before
@@ -34,10 +35,20 @@ func (d *Detector) observeRoutine(ev event.Event) policy.AlertRule {
 			return "" // brokers adopt no such policy
 		}
 		d.observeJoinersAndRenewal(next)
-		d.closeLeaversBlocks(next)
 		bringsBackLeaver := d.observeLeavers(next)
-		if !bringsBackLeaver && !d.Contested && e.StoppedBy == "" && !e.Overtakes && d.doc.IsRoutine(next) {
+		if d.Contested || e.StoppedBy != "" || e.Overtakes {
+			return ""
+		}
+		if !bringsBackLeaver && d.isHarmless(next) {
+			d.resolve(policy.PolicyChange, e.Proof.Hash())
 			return policy.PolicyChange
+		}
+		if e.Proof.Hash() == d.Waiting { // it raised its alert when it began to wait
+			return policy.PolicyChange
+		}
+	case *event.KeysBlocked:
+		if d.Rules >= rulesWithLessNoise && slices.Contains(d.Leavers, e.Of) {
+			return policy.KeyBlock
 		}
 	case *event.FactorEnrolled:
 		if d.Now < getOrAdd(d.People, e.Person).Joined+joiningTime {
@@ -74,32 +85,36 @@ func (d *Detector) observeLeavers(next *policy.Document) bool {
 		_, is := next.People[name]
 		return is
 	}
+	for name := range d.doc.People {
+		if !isListed(name) && !d.Contested {
+			d.resolve(policy.KeyBlock, name) // the stewards have confirmed the block
+		}
+	}
 	returns := slices.ContainsFunc(d.Leavers, isListed)
 	d.Leavers = slices.DeleteFunc(slices.Concat(d.Leavers, slices.Sorted(maps.Keys(d.doc.People))), isListed)
 	return returns
 }
 
-// closeLeaversBlocks makes the block of a user routine when the stewards confirm it by removing that user.
-func (d *Detector) closeLeaversBlocks(next *policy.Document) {
-	for name, user := range d.People {
-		_, wasListed := d.doc.People[name]
-		if _, stays := next.People[name]; stays || !wasListed {
-			continue
-		}
-		for _, id := range user.Blocks {
-			if a := d.find(id); a != nil && d.doc.Alerts[policy.KeyBlock].Severity == "" && !d.Contested {
-				a.Routine = true
-			}
-		}
-		user.Blocks = nil
+// isHarmless reports whether all changes of a revision are routine.
+func (d *Detector) isHarmless(next *policy.Document) bool {
+	if d.Rules < rulesWithLessNoise {
+		return d.doc.IsRoutine(next)
 	}
+	for name, role := range next.Roles {
+		before := usersWithoutApproval(d.doc, name)
+		isNew := func(user statement.Person) bool { return !slices.Contains(before, user) }
+		if lint.GivesRoot(role) && slices.ContainsFunc(usersWithoutApproval(next, name), isNew) {
+			return false
+		}
+	}
+	return policy.IsRoutineFromRules9(d.doc, next)
 }
 
-// noteBlock remembers the alert that a user's block has just raised.
-func (d *Detector) noteBlock(name statement.Person) {
-	_, isListed := d.doc.People[name]
-	if a := d.find(d.Position()); a != nil && a.Rule == policy.KeyBlock && isListed && d.Rules >= rulesWithLessNoise {
-		user := getOrAdd(d.People, name)
-		user.Blocks = append(user.Blocks, a.ID)
+// usersWithoutApproval returns who can get a role with neither an approval nor the review of an emergency.
+func usersWithoutApproval(doc *policy.Document, name statement.RoleName) []statement.Person {
+	role := doc.Roles[name]
+	if !role.Approvals.None {
+		role = policy.Role{Active: role.Active}
 	}
+	return doc.Members(role.AskerNames())
 }

@@ -10,6 +10,46 @@ import (
 // IsRoutine reports whether the next revision only adds users, changes users' groups and roles, labels hosts or removes
 // access, and keeps all admins and approvers. Only alerts depend on it.
 func (d *Document) IsRoutine(next *Document) bool {
+	for name := range next.Roles {
+		if !slices.Equal(d.Approvers(name), next.Approvers(name)) {
+			return false
+		}
+	}
+	return d.onlyChangesUsers(next)
+}
+
+// IsRoutineFromRules9 is IsRoutine with more harmless changes: an approver leaves the company, a host gets another
+// address, a role gets stricter limits, or a user becomes eligible for a while.
+func IsRoutineFromRules9(old, next *Document) bool {
+	hasLeft := func(user statement.Person) bool { return !next.listsUser(Name(user)) }
+	rest := *next // without those changes
+	rest.HostAddresses = old.HostAddresses
+	rest.Roles = maps.Clone(next.Roles)
+	for name, role := range next.Roles {
+		if !slices.Equal(slices.DeleteFunc(old.Approvers(name), hasLeft), next.Approvers(name)) {
+			return false
+		}
+		before := old.Roles[name]
+		role.Longest = max(role.Longest, before.Longest)
+		role.Default = max(role.Default, before.Default)
+		role.Pending = max(role.Pending, before.Pending)
+		role.ReasonLeast = min(role.ReasonLeast, before.ReasonLeast)
+		role.Approvals.Count = min(role.Approvals.Count, before.Approvals.Count)
+		if role.Admin == "" && !role.NeedsNoApproval() {
+			role.Dated = slices.DeleteFunc(slices.Clone(role.Dated), func(e Eligibility) bool { return next.listsUser(e.Who) })
+		}
+		rest.Roles[name] = role
+	}
+	return old.onlyChangesUsers(&rest)
+}
+
+func (d *Document) listsUser(who Name) bool {
+	_, isUser := d.People[statement.Person(who)]
+	return isUser
+}
+
+// onlyChangesUsers is IsRoutine without the comparison of approvers.
+func (d *Document) onlyChangesUsers(next *Document) bool {
 	rest := *next // without the routine changes
 	rest.Groups = d.Groups
 	rest.HostLabels = d.HostLabels
@@ -21,13 +61,7 @@ func (d *Document) IsRoutine(next *Document) bool {
 	}
 	rest.Roles = maps.Clone(next.Roles)
 	for name, role := range next.Roles {
-		if !slices.Equal(d.Approvers(name), next.Approvers(name)) {
-			return false
-		}
-		role.Eligible = slices.DeleteFunc(slices.Clone(role.Eligible), func(who Name) bool {
-			_, isUser := next.People[statement.Person(who)]
-			return isUser
-		})
+		role.Eligible = slices.DeleteFunc(slices.Clone(role.Eligible), next.listsUser)
 		rest.Roles[name] = role
 	}
 	return d.onlyRemoves(&rest) &&

@@ -136,11 +136,14 @@ func (s fullLab) residue(t *testing.T) {
 	}
 	s.pim(t, "frank", "return", unused).Want(t, 0)
 	var alerts string
-	labtest.WaitFor(t, "an alert that accuses nobody", time.Minute, func() bool {
-		alerts = s.pim(t, "frank", "alerts", "-o", "json").Out
-		return strings.Contains(alerts, "but not by that grant's sessions: planted: /etc/sudoers.d/aa")
+	labtest.WaitFor(t, "an alert about frank's grant", time.Minute, func() bool {
+		alerts = s.pim(t, "frank", "alerts", "--all", "-o", "json").Out
+		return strings.Contains(alerts, "pim-ssh show "+unused)
 	})
-	if !strings.Contains(alerts, "the host cannot tell which: planted: /etc/sudoers.d/aa") {
+	if strings.Contains(alerts, "frank (root)") {
+		t.Errorf("frank, who ran nothing, is a possible author:\n%s", alerts)
+	}
+	if !strings.Contains(alerts, "possible authors: alice (root), erin (db-admin); planted: /etc/sudoers.d/aa") {
 		t.Errorf("alice's alert does not begin with the sudo rule:\n%s", alerts)
 	}
 	t.Logf("\n%s\n%s", s.pim(t, "frank", "alerts").Out, s.pim(t, "frank", "show", unused).Out)

@@ -16,13 +16,13 @@ import (
 // first ("bob can no longer approve db-admin"), then the changed fields. Revision and previous are left out, because
 // they always change. A nil or zero document means "no policy yet".
 func Difference(old, new *policy.Document) []string {
-	return compare(old, new, false).lines
+	return compare(old, new, inFull).lines
 }
 
 // ShortDifference is Difference for a terminal. Users who get the same right to a role share a line, and a new role's
 // default durations are left out. The summary accounts for every line except the expiry date.
 func ShortDifference(old, new *policy.Document) (lines, summary []string) {
-	c := compare(old, new, true)
+	c := compare(old, new, shortened)
 	for _, verb := range slices.Sorted(maps.Keys(c.roles)) {
 		summary = append(summary, fmt.Sprintf("%s %s: %s", verb, count(len(c.roles[verb]), "role"), list(c.roles[verb])))
 	}
@@ -32,15 +32,27 @@ func ShortDifference(old, new *policy.Document) (lines, summary []string) {
 	return c.lines, summary
 }
 
-func compare(old, new *policy.Document, short bool) *changes {
+// layout says how a difference will be shown.
+type layout int
+
+const (
+	inFull layout = iota
+	shortened
+	ranked // in full, the most dangerous change first
+)
+
+func compare(old, new *policy.Document, how layout) *changes {
 	if old == nil {
 		old = &policy.Document{}
 	}
 	if new == nil {
 		new = &policy.Document{}
 	}
-	c := &changes{old: old, new: new, short: short, roles: map[string][]statement.RoleName{}, memberCache: map[memberKey][]string{},
-		changedCache: map[[2]string][2][]string{}, fields: fieldsInOrder(diffOrder), dangers: map[string]danger{}}
+	c := &changes{old: old, new: new, short: how == shortened, roles: map[string][]statement.RoleName{}, memberCache: map[memberKey][]string{},
+		changedCache: map[[2]string][2][]string{}, fields: fieldsInOrder(diffOrder)}
+	if how == ranked {
+		c.dangers = map[string]danger{}
+	}
 	if new.Stops != "" && new.Revision == old.Revision+1 {
 		c.add("none: it stops the waiting revision %s", new.Stops)
 	}
@@ -99,7 +111,7 @@ func compare(old, new *policy.Document, short bool) *changes {
 type changes struct {
 	old, new     *policy.Document
 	lines        []string
-	dangers      map[string]danger // of the lines that are not ordinary
+	dangers      map[string]danger // of the lines that are not ordinary; nil unless they are ranked
 	fields       []roleField
 	memberCache  map[memberKey][]string
 	changedCache map[[2]string][2][]string
@@ -120,6 +132,7 @@ func (c *changes) people() {
 	for _, person := range keysOfBoth(c.old.People, c.new.People) {
 		before, known := c.old.People[person]
 		after, stays := c.new.People[person]
+		start := len(c.lines)
 		switch {
 		case !known && after.Account == "":
 			c.add("%s is new, without an account", person)
@@ -143,6 +156,9 @@ func (c *changes) people() {
 		}
 		c.passkeys(person)
 		c.subjects(person)
+		if known {
+			c.rankUser(start, person)
+		}
 	}
 }
 

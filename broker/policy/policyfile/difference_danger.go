@@ -21,15 +21,19 @@ const (
 
 // DifferenceForAlert is Difference, optionally with the most dangerous changes first.
 func DifferenceForAlert(old, new *policy.Document, byDanger bool) []string {
-	c := compare(old, new, false)
-	if byDanger {
-		slices.SortStableFunc(c.lines, func(a, b string) int { return cmp.Compare(c.dangers[b], c.dangers[a]) })
+	if !byDanger {
+		return Difference(old, new)
 	}
+	c := compare(old, new, ranked)
+	slices.SortStableFunc(c.lines, func(a, b string) int { return cmp.Compare(c.dangers[b], c.dangers[a]) })
 	return c.lines
 }
 
 // rankFrom ranks the lines from an index on, unless they already have a rank.
 func (c *changes) rankFrom(start int, d danger) {
+	if !c.needsRank(start) {
+		return
+	}
 	for _, line := range c.lines[start:] {
 		c.dangers[line] = cmp.Or(c.dangers[line], d)
 	}
@@ -37,7 +41,16 @@ func (c *changes) rankFrom(start int, d danger) {
 
 // rankRole is rankFrom for the lines of a role, if that role leads to root.
 func (c *changes) rankRole(start int, name statement.RoleName, d danger) {
-	if start < len(c.lines) && lint.RiskOf(c.new, name).Level == lint.High {
+	if c.needsRank(start) && lint.RiskOf(c.new, name).Level == lint.High {
 		c.rankFrom(start, d)
 	}
 }
+
+// rankUser ranks the lines of a user who is an admin: whoever holds an admin's new key is that admin.
+func (c *changes) rankUser(start int, user statement.Person) {
+	if c.needsRank(start) && (c.new.Steward(user) || c.new.MayBe(statement.Operator, user) || c.new.MayBe(statement.Auditor, user)) {
+		c.rankFrom(start, changesControl)
+	}
+}
+
+func (c *changes) needsRank(start int) bool { return c.dangers != nil && start < len(c.lines) }

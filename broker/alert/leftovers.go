@@ -1,0 +1,139 @@
+package alert
+
+import (
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/lint"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
+)
+
+// observeResidue names the holder of the grant only if the host says that they may have done it, and no other user may
+// have. Otherwise the alert is about the host. A role that acts on the alert does so despite other users, or an
+// accomplice's grant would protect its holder.
+func (d *Detector) observeResidue(e *event.HostReported, about Alert, row summary.Event, report statement.Report) {
+	residue := report.LeftBehind()
+	if row.Request != "" {
+		about.Next = "pim-ssh show " + report.Grant
+		if residue.Cleared == "" {
+			about.Person, about.Role, about.Request = row.Person, row.Role, row.Request
+		}
+	}
+	authors := d.possibleAuthors(e, about.Request, residue.Beside)
+	role := d.doc.Roles[about.Role]
+	expectsChanges := role.ExpectChanges
+	actsOnAlert := role.OnAlert[policy.Residue] != ""
+	isAmbiguous := false
+	for _, grant := range residue.Beside {
+		if other := d.Requests[broker.GrantID(grant).Stem().Request()]; other != nil {
+			expectsChanges = expectsChanges || (d.doc.Roles[other.Role].ExpectChanges && !actsOnAlert)
+			isAmbiguous = isAmbiguous || other.Person != about.Person
+		}
+	}
+	if expectsChanges && residue.More == 0 {
+		residue.Findings = slices.DeleteFunc(residue.Findings, isOrdinaryChange)
+		if len(residue.Findings) == 0 {
+			return
+		}
+	}
+	if isAmbiguous && d.Rules >= 8 && about.Person != "" && !actsOnAlert {
+		about = Alert{Host: about.Host, Next: about.Next, Actors: []statement.Person{about.Person}}
+	}
+	what := "changes were left behind on %s after a grant"
+	switch {
+	case residue.IsUnknown():
+		what = "%s could not complete its check for changes left behind after a grant"
+	case residue.Cleared != "":
+		what = "a privileged change was made on %s during a grant, but not by that grant's sessions"
+	case residue.BesideText() != "":
+		what = "changes were left behind on %s by this grant or by another that was in use; the host cannot tell which"
+	}
+	details := residue.Summary()
+	var users []statement.Person
+	var names []string
+	for _, author := range authors {
+		users = append(users, author.Person)
+		names = append(names, fmt.Sprintf("%s (%s)", author.Person, author.Role))
+	}
+	about.addActors(users...)
+	if len(names) > 0 && len(residue.Beside) > 0 && !residue.IsUnknown() {
+		what = "changes were left behind on %s; possible authors"
+		details = summary.Some(slices.Compact(names), ", ") + "; " + details
+	}
+	if residue.BesideText() != "" {
+		details += "; also in use: " + residue.BesideText()
+	}
+	changes := d.subjectsOfChanges(e.Host, residue.Findings, authors)
+	isNew := func(change subject) bool { return d.openAlert(change) == nil }
+	if len(changes) > 0 && residue.More == 0 && !slices.ContainsFunc(changes, isNew) {
+		d.routine = policy.Residue
+		for _, change := range changes {
+			d.openAlert(change).addActors(users...)
+		}
+	}
+	raised := d.occurredOnHost(policy.Residue, identical(report.Grant, about.Request, report.Items, details), about, what+": %s",
+		about.Host, details)
+	for _, change := range changes {
+		d.track(raised, change)
+	}
+}
+
+// possibleAuthors returns the grants on a host under which a change may have been made, those that give root first.
+// Before rules 9 it returns none.
+func (d *Detector) possibleAuthors(e *event.HostReported, own broker.RequestID, beside []string) []*Request {
+	ids := []broker.RequestID{own}
+	for _, grant := range beside {
+		ids = append(ids, broker.GrantID(grant).Stem().Request())
+	}
+	slices.Sort(ids)
+	var roots, others []*Request
+	for _, id := range ids {
+		switch r := d.Requests[id]; {
+		case d.Rules < rulesWithLessNoise || !d.CountsFor(e, id):
+		case d.givesRoot(r):
+			roots = append(roots, r)
+		default:
+			others = append(others, r)
+		}
+	}
+	return append(roots, others...)
+}
+
+func (d *Detector) givesRoot(r *Request) bool { return lint.GivesRoot(d.doc.Roles[r.Role]) }
+
+// subjectsOfChanges identifies changes, which a host reports once for each grant that was open. A finding does not show
+// a file's contents, so it is another change if its most likely authors are other grants.
+func (d *Detector) subjectsOfChanges(host statement.HostName, findings []statement.Finding, authors []*Request) (changes []subject) {
+	var likely []uint64
+	for _, author := range authors {
+		if d.givesRoot(author) || !d.givesRoot(authors[0]) {
+			likely = append(likely, author.Index)
+		}
+	}
+	for _, f := range findings {
+		changes = append(changes, subjectOf(policy.Residue, host, likely, firstSeen().ReplaceAllString(f.Text, "")))
+	}
+	return changes
+}
+
+// firstSeen matches the end of a finding that differs from grant to grant.
+var firstSeen = text.LazyRegexp(` \(by \S+, perhaps before the window\)$`)
+
+// concernsAccess matches a file, or the contents of a package, that helps to decide who gets in.
+var concernsAccess = text.LazyRegexp(`pim-|ssh|sudo|PAM|polkit`)
+
+// isOrdinaryChange reports whether a role's expect_changes covers a finding.
+func isOrdinaryChange(f statement.Finding) bool {
+	switch f.Kind {
+	case "account", "password", "group", "group password": // an existing one may be root's, or the group sudo
+		return f.Change != statement.ChangeChanged
+	case "cron", "at", "package", "unit", "shell start", "root's hook", "kernel", "program":
+		return !concernsAccess().MatchString(f.Text)
+	}
+	return false
+}

@@ -1,0 +1,218 @@
+package alert
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
+)
+
+func keyOf(name string) statement.Key { return signtest.Public(signtest.Ed25519(name)) }
+
+func joins(name statement.Person, group policy.GroupName) func(*policy.Document) {
+	return func(doc *policy.Document) {
+		doc.People[name] = policy.PersonEntry{Account: statement.Account(name), Keys: []statement.Key{keyOf(string(name))}}
+		doc.Groups[group] = append(doc.Groups[group], name)
+	}
+}
+
+func leaves(name statement.Person) func(*policy.Document) {
+	return func(doc *policy.Document) {
+		delete(doc.People, name)
+		for group, members := range doc.Groups {
+			doc.Groups[group] = slices.DeleteFunc(members, func(p statement.Person) bool { return p == name })
+		}
+	}
+}
+
+func addsBroker(name string) func(*policy.Document) {
+	return func(doc *policy.Document) {
+		doc.Brokers[statement.BrokerName(name)] = policy.Broker{Address: name + ":7443", Identity: keyOf(name),
+			CA: keyOf(name + " ca"), Log: keyOf(name + " log")}
+	}
+}
+
+func (r *record) block(name statement.Person) {
+	r.Add(&event.KeysBlocked{Person: "dave", Of: name})
+}
+
+// openByRule counts the alerts that wait for an acknowledgement.
+func (r *record) openByRule() map[policy.AlertRule]int {
+	r.alerts("")
+	counts := map[policy.AlertRule]int{}
+	for _, a := range r.detector.Alerts {
+		if a.IsOpen() {
+			counts[a.Rule]++
+		}
+	}
+	return counts
+}
+
+// companyPolicy has an on-call bot, a role for Ansible, and two ways to root that need no approval.
+func companyPolicy(doc *policy.Document) {
+	expectsChanges(doc)
+	joins(onCallBot, "bots")(doc)
+	joins("lead", "approvers")(doc)
+	joins("sre", "sres")(doc)
+	joins("owner", "owners")(doc)
+	changeRole("db-admin", func(role *policy.Role) { role.Approvals.From = []policy.Name{"approvers", onCallBot} })(doc)
+	instant := doc.Roles["root"]
+	instant.Eligible = []policy.Name{"sres"}
+	instant.Approvals = policy.Approvals{None: true}
+	instant.PlainKey = true
+	doc.Roles["instant"] = instant
+	changeRole("root", func(role *policy.Role) {
+		role.Active = []policy.Eligibility{{Who: "owners", Until: monday + 100*day}}
+	})(doc)
+}
+
+// newQuarter returns thirteen working weeks of a company with twenty hosts, in which nobody acknowledges an alert.
+func newQuarter(t *testing.T, rules int) *record {
+	r := newRecord(t, companyPolicy).underRules(rules)
+	for today := range 89 {
+		r.Now = monday + statement.Time(today)*day
+		for n := range 20 {
+			r.ready(weekHost(n))
+		}
+		r.ready("db1")
+		if today%7 == 0 {
+			r.administer(today / 7)
+		}
+		if today == 45 { // three days after the drill
+			for n := range 3 {
+				r.Add(&event.EntryReviewed{Host: weekHost(n), Session: "e-1"}, &event.EntryReviewed{Host: weekHost(n), Session: "e-2"})
+			}
+		}
+		if today%7 < 5 {
+			r.workAndDeploy([]statement.Person{"bob", "carol"}[today%2])
+		}
+		if today/7%4 == 3 { // alice is on call, at home
+			r.Now += 17 * hour
+			r.Open(r.ask("192.0.2.7"), onCallBot)
+		}
+	}
+	return r
+}
+
+func (r *record) workAndDeploy(approver statement.Person) {
+	r.activate(1, approver)
+	r.Open(r.Ask("erin", "web-deploy", "web1", office, "deploy"))
+	ansible := r.Ask("alice", "root", "db1", office, "playbook")
+	r.Now += 60
+	r.Open(ansible, approver, "gwen")
+	r.leavesPlaybookAnd(string(ansible.ID))
+}
+
+// administer adds what admins do in one week. Each revision also renews the policy.
+func (r *record) administer(week int) {
+	revise := func(edits ...func(*policy.Document)) {
+		revises(append(edits, func(doc *policy.Document) { doc.Expires = r.Now + 90*day })...)(r)
+	}
+	revise()
+	revise(joins(weekUser(week), "engineers"))
+	r.Add(&event.FactorEnrolled{Person: weekUser(week)})
+	switch week {
+	case 0, 4, 8, 12: // a contractor gets another month
+		revise(changeRole("db-admin", func(role *policy.Role) {
+			role.Dated = []policy.Eligibility{{Who: "mallory", Until: r.Now + 30*day}}
+		}))
+	case 1, 5, 9:
+		r.block(weekUser(week - 1))
+		revise(leaves(weekUser(week - 1)))
+	case 2:
+		revise(addsBroker("b2"), addsBroker("b3"))
+		r.Add(&event.BrokerAdded{Broker: "b2", Person: "dave"}, &event.BrokerAdded{Broker: "b3", Person: "dave"})
+	case 3:
+		revise(leaves(weekUser(1)))
+		r.block(weekUser(1))
+	case 6:
+		for n := range 3 {
+			r.drill(weekHost(n))
+		}
+	case 7:
+		r.block("lead")
+		revise(leaves("lead"))
+	case 10:
+		revise(func(doc *policy.Document) { doc.HostAddresses = map[statement.HostName][]string{"db1": {"192.0.2.9"}} })
+	case 11:
+		revise(changeRole("web-deploy", func(role *policy.Role) {
+			role.Longest = hour
+			role.Default = 600
+			role.Pending = hour
+			role.ReasonLeast = 5
+		}), changeRole("db-admin", func(role *policy.Role) { role.Approvals.Count = 2 }))
+	}
+}
+
+func TestAnOrdinaryQuarterLeavesThreeAlerts(t *testing.T) {
+	raised := map[int][]string{}
+	for rules, want := range map[int]map[policy.AlertRule]int{
+		8: {policy.PolicyChange: 8, policy.NewNetwork: 21, policy.BreakglassEntry: 1, policy.KeyBlock: 5,
+			policy.ClusterChange: 2, policy.ReviewOverdue: 3},
+		9: {policy.PolicyChange: 1, policy.NewNetwork: 1, policy.BreakglassEntry: 1}, // new brokers, alice's home, the drill
+	} {
+		r := newQuarter(t, rules)
+		if got := r.openByRule(); !maps.Equal(got, want) {
+			t.Errorf("open under rules %d: %v, want %v", rules, got, want)
+		}
+		for _, a := range r.detector.Alerts {
+			raised[rules] = append(raised[rules], fmt.Sprint(a.ID, a.Rule, a.Severity))
+		}
+	}
+	if !slices.Equal(raised[8], raised[9]) {
+		t.Errorf("the notifications differ: %v", raised)
+	}
+}
+
+func addsKey(name statement.Person) func(*policy.Document) {
+	return func(doc *policy.Document) {
+		user := doc.People[name]
+		user.Keys = append(user.Keys, keyOf("stranger"))
+		doc.People[name] = user
+	}
+}
+
+func TestEachDangerousChangeLeavesOneMoreAlert(t *testing.T) {
+	root := func(change func(*policy.Role)) func(*policy.Document) { return changeRole("root", change) }
+	dated := func(who policy.Name) func(*policy.Role) {
+		return func(role *policy.Role) { role.Dated = []policy.Eligibility{{Who: who, Until: monday + 99*day}} }
+	}
+	for name, change := range map[string]func(*policy.Document){
+		"a steward":                   func(doc *policy.Document) { doc.Stewards.People = []statement.Person{"dave", "erin"} },
+		"an operator":                 func(doc *policy.Document) { doc.Operators = []statement.Person{"dave", "erin"} },
+		"another auditor":             func(doc *policy.Document) { doc.Auditors = []statement.Person{"erin"} },
+		"a steward's key":             addsKey("dave"),
+		"a user's key":                addsKey("alice"),
+		"a broker":                    addsBroker("b4"),
+		"an approver":                 joins("yann", "approvers"),
+		"an approver is sidelined":    changeRole("db-admin", func(role *policy.Role) { role.Approvals.From = []policy.Name{"approvers"} }),
+		"a leaver returns":            joins("lead", "engineers"),
+		"an alert is turned off":      setting(policy.Residue, policy.Off, 0),
+		"fewer approvals":             root(func(role *policy.Role) { role.Approvals.Count = 1 }),
+		"longer grants":               root(func(role *policy.Role) { role.Longest *= 2 }),
+		"longer requests":             changeRole("web-deploy", func(role *policy.Role) { role.Pending *= 2 }),
+		"shorter reasons":             changeRole("web-deploy", func(role *policy.Role) { role.ReasonLeast = 0 }),
+		"another account":             root(func(role *policy.Role) { role.Accounts = []statement.Account{"app", "root"} }),
+		"a whole group for a while":   root(dated("engineers")),
+		"a removed role":              func(doc *policy.Document) { delete(doc.Roles, "web-deploy") },
+		"a new role":                  func(doc *policy.Document) { doc.Roles["copy"] = doc.Roles["root"] },
+		"unapproved root by a group":  joins("yann", "sres"),
+		"unapproved root by active":   joins("yann", "owners"),
+		"unapproved root for a while": changeRole("instant", dated("erin")),
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newQuarter(t, 9)
+			want := r.openByRule()
+			want[policy.PolicyChange]++
+			revises(joins("zoe", "engineers"), change, func(doc *policy.Document) { doc.Expires = r.Now + 90*day })(r)
+			if got := r.openByRule(); !maps.Equal(got, want) {
+				t.Errorf("open: %v, want %v", got, want)
+			}
+		})
+	}
+}

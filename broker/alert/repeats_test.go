@@ -1,0 +1,200 @@
+package alert
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// propose adds a revision that waits for its delay, and returns the event with which it takes effect.
+func (r *record) propose(edit func(*policy.Document)) event.Event {
+	proof := r.deployment.SignPolicy(r.deployment.NextPolicy(edit), "dave")
+	r.Add(&event.PolicyAnnounced{Revision: 2, Proof: proof, Stewards: []statement.Person{"dave"}})
+	return &event.PolicyAdopted{Revision: 2, Proof: proof}
+}
+
+func TestOneCauseLeavesOneOpenAlert(t *testing.T) {
+	for name, c := range map[string]struct {
+		rule           policy.AlertRule
+		under8, under9 int
+		step           func(*record)
+	}{
+		"a joiner who waits":    {policy.PolicyChange, 1, 1, func(r *record) { r.propose(addZoe) }},
+		"a joiner who waited":   {policy.PolicyChange, 1, 0, func(r *record) { r.Add(r.propose(addZoe)) }},
+		"a new key that waited": {policy.PolicyChange, 2, 1, func(r *record) { r.Add(r.propose(addsKey("dave"))) }},
+		"another revision than the one that waited": {policy.PolicyChange, 2, 2, func(r *record) {
+			r.propose(addZoe)
+			r.revise(addsKey("dave"))
+		}},
+		"a broker is removed, and then leaves the policy": {policy.ClusterChange, 1, 0, func(r *record) {
+			r.revise(addsBroker("b2"))
+			r.Add(&event.BrokerRemoved{Broker: "b2"})
+			r.revise(func(doc *policy.Document) { delete(doc.Brokers, "b2") })
+		}},
+		"a new broker gets another disk": {policy.ClusterChange, 3, 2, func(r *record) {
+			r.revise(addsBroker("b2"))
+			r.Add(&event.BrokerAdded{Broker: "b2"}, &event.BrokerRemoved{Broker: "b2"}, &event.BrokerAdded{Broker: "b2"})
+		}},
+		"two blocks of one user, and one of another": {policy.KeyBlock, 3, 2, func(r *record) {
+			r.block("erin")
+			r.block("erin")
+			r.block("alice")
+		}},
+		"a block after an unblock": {policy.KeyBlock, 3, 3, func(r *record) {
+			r.block("erin")
+			r.Add(&event.KeysUnblocked{Person: "dave", Of: "erin"})
+			r.block("erin")
+		}},
+		"a configured severity": {policy.KeyBlock, 2, 2, func(r *record) {
+			r.revise(setting(policy.KeyBlock, policy.Warning, 0))
+			r.block("erin")
+			r.block("erin")
+			r.revise(leaves("erin"))
+		}},
+		"a leaver keeps trying": {policy.KeyBlock, 4, 1, func(r *record) {
+			r.block("erin")
+			for range 3 {
+				r.Add(&event.StatementRefused{Person: "erin", Why: broker.Reason{Code: "key-blocked"}})
+			}
+			r.revise(leaves("erin"))
+		}},
+		"reminders of two reviews": {policy.ReviewOverdue, 6, 2, func(r *record) {
+			r.session("db1", statement.HostEntered, "e-1")
+			r.session("db1", statement.HostEntered, "e-2")
+			r.Now += 3 * day
+		}},
+		"a late review": {policy.ReviewOverdue, 3, 0, func(r *record) {
+			r.session("db1", statement.HostEntered, "e-1")
+			r.Now += 3 * day
+			r.Add(&event.EntryReviewed{Host: "db1", Session: "e-1"})
+		}},
+		"a drill of which one session is reviewed": {policy.ReviewOverdue, 2, 1, func(r *record) {
+			r.ready("db1")
+			r.drill("db1")
+			r.Now += 2*day + 2*hour
+			r.Add(&event.EntryReviewed{Host: "db1", Session: "e-1"})
+		}},
+		"two disks that fill": {policy.DiskFilling, 3, 2, func(r *record) {
+			for _, name := range []statement.BrokerName{"b1", "b2", "b1"} {
+				e := new(event.DiskFilling)
+				e.Broker = name
+				r.Add(e)
+			}
+		}},
+		"the policy expires": {policy.PolicyExpiry, 2, 1, func(r *record) { r.Now = r.Policy.Expires + day }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for rules, want := range map[int]int{8: c.under8, 9: c.under9} {
+				r := newRecord(t, currentVersion).underRules(rules)
+				c.step(r)
+				if open := r.open(c.rule); len(open) != want {
+					t.Errorf("under rules %d, %d are open, want %d", rules, len(open), want)
+				}
+			}
+		})
+	}
+}
+
+const cronJob = "planted: /etc/cron.d/app: cron, mode 0644"
+
+func (r *record) leavesOn(host statement.HostName, grant string, items ...string) {
+	r.Report(host, statement.Report{What: statement.ResidueFound, Grant: grant, Items: items})
+}
+
+func TestOneChangeIsOneAlertThatNamesRootFirst(t *testing.T) {
+	for first := range 4 {
+		r := newRecord(t, nil).underRules(9)
+		yann := r.openOnDB1("yann", "db-admin")
+		zoe := r.openOnDB1("zoe", "root")
+		reports := [][]string{
+			{yann, cronJob + " (by 2026-11-16T09:00:00Z, perhaps before the window)", beside(zoe)},
+			{zoe, cronJob, beside(yann)},
+			{r.openOnDB1("erin", "db-admin"), "not by this grant: nothing ran", cronJob, beside(yann + ", " + zoe)},
+			{r.openOnDB1("xavier", "db-admin"), cronJob, beside(zoe)},
+		}
+		for _, report := range slices.Concat(reports[first:], reports[:first]) {
+			r.leavesOn("db1", report[0], report[1:]...)
+		}
+		r.wantAlerts(t, policy.Residue, 4)
+		open := r.open(policy.Residue)
+		if len(open) != 1 || !strings.Contains(open[0].Text, "possible authors: zoe (root), ") {
+			t.Fatalf("%d are open, the first says: %s", len(open), open[0].Text)
+		}
+		if got := slices.Sorted(slices.Values(open[0].Actors)); !slices.Equal(got, []statement.Person{"xavier", "yann", "zoe"}) {
+			t.Errorf("the alert involves %v", got)
+		}
+	}
+}
+
+func TestAnOpenAlertHidesNoOtherChange(t *testing.T) {
+	for name, next := range map[string]func(r *record, zoe, yann string){
+		"one more change":  func(r *record, zoe, yann string) { r.leavesOn("db1", yann, cronJob, secondRoot, beside(zoe)) },
+		"a shortened list": func(r *record, zoe, yann string) { r.leavesOn("db1", yann, cronJob, "and 3 more", beside(zoe)) },
+		"another host":     func(r *record, zoe, yann string) { r.leavesOn("db2", yann, cronJob, beside(zoe)) },
+		"a later grant":    func(r *record, _, _ string) { r.leavesOn("db1", r.openOnDB1("zoe", "root"), cronJob) },
+		"another root":     func(r *record, zoe, _ string) { r.leavesOn("db1", r.openOnDB1("bob", "root"), cronJob, beside(zoe)) },
+	} {
+		r := newRecord(t, nil).underRules(9)
+		zoe := r.openOnDB1("zoe", "root")
+		yann := r.openOnDB1("yann", "db-admin")
+		r.leavesOn("db1", zoe, cronJob, beside(yann))
+		next(r, zoe, yann)
+		open := r.open(policy.Residue)
+		if len(open) != 2 || open[1].Host == "db2" && open[1].Involves("zoe") {
+			t.Errorf("%s: %+v", name, open)
+		}
+	}
+}
+
+func TestOneChangeOnManyHostsNotifiesOnceForEachGrant(t *testing.T) {
+	r := newRecord(t, nil).underRules(9)
+	hosts := []statement.HostName{"db1", "db2", "db3"}
+	grants := []broker.Grant{r.Ask("zoe", "root", "db1", office, "work"), r.ask(office)}
+	for _, g := range grants {
+		g.Hosts = hosts
+		r.Open(g, "bob")
+	}
+	for i, g := range grants {
+		for _, host := range hosts {
+			r.leavesOn(host, string(g.ID), cronJob, beside(string(grants[1-i].ID)))
+		}
+	}
+	r.wantAlerts(t, policy.Residue, 2)
+	if open := r.open(policy.Residue); len(open) != 1 || open[0].AlsoOn != "db2, db3" {
+		t.Errorf("%d are open", len(open))
+	}
+}
+
+func TestARevisionsAlertBeginsWithAnAdminsNewKey(t *testing.T) {
+	for _, admin := range []statement.Person{"dave", "frank"} {
+		r := newRecord(t, nil).underRules(9)
+		revises(joins("adam", "engineers"), eligibleForRoot("adam"), addsKey(admin))(r)
+		if a := r.wantAlerts(t, policy.PolicyChange, 1)[0]; !strings.HasPrefix(a.Text, "policy revision 2: "+string(admin)+" signs with") {
+			t.Error(a.Text)
+		}
+	}
+}
+
+func TestSubjectsSurviveARestartAndEndWithTheirAlerts(t *testing.T) {
+	r := newRecord(t, nil).underRules(9)
+	r.block("erin")
+	r.alerts("")
+	saved, err := json.Marshal(r.detector)
+	r.detector = new(Detector)
+	if err != nil || json.Unmarshal(saved, r.detector) != nil || r.detector.Resume(Difference) != nil {
+		t.Fatalf("%v: %s", err, saved)
+	}
+	r.block("erin")
+	r.acknowledge("frank", r.open(policy.KeyBlock)[0])
+	r.Now += day
+	if open := r.open(policy.KeyBlock); len(open) > 0 || len(r.detector.Subjects) > 0 {
+		t.Errorf("%v are open, and it remembers %v", open, r.detector.Subjects)
+	}
+}
