@@ -108,11 +108,7 @@ func describe(ev event.Event, row *Event) (what string) {
 		row.Why = Body[statement.End](e.Proof).Reason
 		return "ends the grant early"
 	case *event.GrantRevoked:
-		if e.Proof != nil {
-			row.Why = e.Why.String()
-		} else {
-			row.Why = endReason(e.Why)
-		}
+		row.Why = revocationReason(e)
 		return "revoked"
 	case *event.GrantReviewed:
 		row.Why = Body[statement.Review](e.Proof).Reason

@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/text"
 )
 
 // Reason returns the Why of an event's row, except for the kinds whose "why" is empty in the JSON of release 0.1.0.
@@ -27,4 +28,19 @@ func endReason(why broker.Reason) string {
 	worded := why.WordedBy(math.MaxInt, map[broker.Code]broker.Wording{
 		"key-foreign": {Text: "a policy change removed {person} or their key {key}"}})
 	return foreignKey.ReplaceAllString(worded.Text, "a policy change removed $1 or their key $2")
+}
+
+// policyCause matches the refusals that a proven grant can meet only under a later revision: by their code, or by
+// their words under rules 4.
+var policyCause = text.LazyRegexp(`^(approval|not-eligible|role-|admin-role-|labels-|own-account-|reason-|ticket-|touch-|` +
+	`window-empty|\d+ more approvals needed)`)
+
+func revocationReason(e *event.GrantRevoked) string {
+	switch {
+	case e.Proof != nil:
+		return e.Why.String()
+	case e.Person == "" && policyCause().MatchString(string(e.Why.Code)+e.Why.Text):
+		return "the policy changed: " + endReason(e.Why)
+	}
+	return endReason(e.Why)
 }
