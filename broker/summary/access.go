@@ -68,6 +68,8 @@ type Access struct {
 	lastStart statement.Time // the same for the start of a session or command
 	recorded  recorded
 	entered   statement.Hash // of the report that begins an entry
+
+	refused map[statement.HostName]statement.Time // when each agent last refused sudo; see addRefusal
 }
 
 // Command is one run of sudo.
@@ -245,7 +247,7 @@ func (a *Access) addReport(row Event, r statement.Report) {
 	case statement.SessionClosed:
 		a.lastUsed = max(a.lastUsed, row.Happened)
 	case statement.SessionRefused:
-		a.Refusals++
+		a.addRefusal(row.Hosts[0], r)
 	case statement.CommandRan:
 		a.lastUsed, a.SudoRuns = max(a.lastUsed, row.Happened), a.SudoRuns+1
 		a.Commands = append(a.Commands, Command{row.Happened, row.Hosts[0], r.Account, r.Command})
@@ -275,6 +277,23 @@ func (a *Access) addReport(row Event, r statement.Report) {
 				a.recorded.missing++
 			}
 		}
+	}
+}
+
+// addRefusal counts a refusal. A run that the agent refused is often reported again from sudo's own log, with the command.
+func (a *Access) addRefusal(host statement.HostName, r statement.Report) {
+	isFromSudoLog := strings.HasPrefix(r.Why, "sudo: ")
+	if at, wasRefused := a.refused[host]; wasRefused && isFromSudoLog && max(at-r.At, r.At-at) <= 1 {
+		delete(a.refused, host)
+		return
+	}
+
+	a.Refusals++
+	if strings.HasPrefix(r.Service, "sudo") && !isFromSudoLog {
+		if a.refused == nil {
+			a.refused = map[statement.HostName]statement.Time{}
+		}
+		a.refused[host] = r.At
 	}
 }
 
