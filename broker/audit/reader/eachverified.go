@@ -60,5 +60,6 @@ func (s *Selection) readEnrolments(ctx context.Context) (*verify.Log, error) {
 	for _, host := range slices.Sorted(maps.Keys(x.members.events)) {
 		in.Events = append(in.Events, x.members.events[host]...)
 	}
-	return verify.NewLog(in), nil
+	s.fleet = fleet{x.members.all, verify.NewLog(in)}
+	return s.fleet.enrolments, nil
 }

@@ -34,6 +34,7 @@ type Selection struct {
 	indexes *indexes // nil if index is
 	chain   policy.Chain
 	now     statement.Time
+	fleet   fleet // set by EachVerified
 	// index returns the next of the events that a lookup needs, from an index on; nil if there is no index.
 	index  indexFunc
 	across *acrossIndex // nil if there is no archive

@@ -98,6 +98,9 @@ func (q *Quarter) Write() {
 	q.must(os.WriteFile(filepath.Join(q.Dir, audit.PathCheckpoint), text, 0o600))
 }
 
+// Written returns the head of the events that are in Dir so far.
+func (q *Quarter) Written() statement.LogHead { return q.written }
+
 // flush moves the oldest events from memory to Dir.
 func (q *Quarter) flush(events int) {
 	head, files, err := tiles.Grow(q.written, tiles.FromFS(os.DirFS(q.Dir)), q.Leaves[:events])

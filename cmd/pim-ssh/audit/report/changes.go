@@ -1,77 +1,134 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// revision is one change of the policy.
-type revision struct {
-	At       statement.Time
-	Number   uint64
-	SignedBy string
-	Changes  []string
+// change is one change that was left behind on a host. The host reports it at the end of each grant that was open.
+type change struct {
+	At         statement.Time // when it was first reported
+	What       string
+	Hosts      []statement.HostName
+	Root, Rest []string // who may have made it, with and without root
+
+	grants map[string]bool // by id: whether it may have been made under that grant
 }
 
-// maxChanges is how many changes of one revision the page has.
-const maxChanges = 50
-
-// noteOversight notes the month's policy revisions and reviews.
-func (m *months) noteOversight(ev event.Event, row summary.Event) {
-	review := &incident{At: row.At, Who: row.Actor, Where: summary.Some(row.Scope(), ", ")}
-	switch e := ev.(type) {
-	case *event.PolicyAdopted:
-		m.Revisions = append(m.Revisions, m.revisionOf(e))
-	case *event.PolicyAnnounced:
-		m.Revisions = append(m.Revisions, revision{At: row.At, Number: e.Revision, Changes: []string{row.What}})
-	case *event.PolicyForked:
-		m.Revisions = append(m.Revisions, revision{At: row.At, Number: e.Revision, Changes: []string{row.What}})
-	case *event.GrantReviewed:
-		review.What = fmt.Sprintf("%s, %s of %s: %s", e.Grant, row.Role, row.Person, row.Why)
-	case *event.EntryReviewed:
-		review.What = fmt.Sprintf("session %s: %s", row.Entry, row.Why)
-	case *event.EligibilityReviewed:
-		review.What = row.What + ": " + row.Why
+// addChanges makes one row of each change, however many grants and hosts it was reported for.
+func (p *page) addChanges() {
+	grants := map[string]*summary.Access{}
+	for _, row := range p.residue { // the grant may have ended just before the period
+		grants[row.Report().Grant] = &summary.Access{Person: row.Person, Role: row.Role}
 	}
-	if review.What != "" {
-		m.Reviews = append(m.Reviews, review)
+	for _, a := range p.Accesses {
+		grants[a.ID] = a
+	}
+
+	rows := map[string]*change{}
+	for _, c := range p.changesByHost(grants) {
+		p.nameAuthors(c, grants)
+		key := fmt.Sprintf("%d %q %q %q", p.dayOf(c.At), c.What, c.Root, c.Rest)
+		if same := rows[key]; same != nil && !slices.Contains(same.Hosts, c.Hosts[0]) {
+			same.Hosts = append(same.Hosts, c.Hosts[0])
+			continue
+		}
+		rows[key] = c
+		p.Changes = append(p.Changes, c)
 	}
 }
 
-func (m *months) revisionOf(e *event.PolicyAdopted) revision {
-	r := revision{At: e.At, Number: e.Revision}
-	doc, known := m.chain.At(e.Revision)
-	if !known {
-		r.Changes = []string{"this computer has not verified the revision; run pim-ssh policy log while a broker is reachable"}
-		return r
+func (m *months) changesByHost(grants map[string]*summary.Access) (all []*change) {
+	latest := map[[2]string]*change{}
+	for _, row := range m.residue {
+		report := row.Report()
+		found := report.LeftBehind()
+		if slices.ContainsFunc(found.Findings, isUnchecked) {
+			m.Unchecked++
+		}
+		for _, what := range describeChanges(found) {
+			key := [2]string{row.Actor, what}
+			if c := latest[key]; c == nil || grants[report.Grant].From >= c.At { // a later grant saw it happen again
+				latest[key] = &change{At: row.When(), What: what, Hosts: []statement.HostName{report.Host}, grants: map[string]bool{}}
+				all = append(all, latest[key])
+			}
+			latest[key].addReport(report.Grant, found)
+		}
 	}
-	before, _ := m.chain.At(e.Revision - 1)
-	r.SignedBy, r.Changes = signersOf(before, doc, e.Proof), []string{"the first policy"}
-	if before != nil {
-		r.Changes = policyfile.Difference(before, doc)
-	}
-	if more := len(r.Changes) - maxChanges; more > 0 {
-		r.Changes = append(r.Changes[:maxChanges], fmt.Sprintf("and %d more: pim-ssh policy log", more))
-	}
-	return r
+	return all
 }
 
-// signersOf names who signed a revision. The one before it is nil for the first.
-func signersOf(before, doc *policy.Document, proof statement.Proof) string {
-	if before == nil {
-		before = doc
+// addReport notes whom a report suspects. What a grant's own report says about it is the more exact.
+func (c *change) addReport(grant string, found statement.Residue) {
+	c.grants[grant] = found.Cleared == ""
+	for _, other := range found.Beside {
+		if _, isKnown := c.grants[other]; !isKnown {
+			c.grants[other] = true
+		}
 	}
-	signers, _ := statement.OpenPayload(statement.KindPolicy, proof) // nobody is named for a signature that fails
-	signed, _ := before.Signatures(doc, signers)
-	names := text.Join(signed.Stewards, ", ")
-	if len(signed.Custodians) > 0 {
-		names += " (custodians: " + text.Join(signed.Custodians, ", ") + ")"
+	if found.MoreBeside {
+		c.grants["other grants"] = true
 	}
-	return names
+}
+
+func (m *months) nameAuthors(c *change, grants map[string]*summary.Access) {
+	for id, isPossible := range c.grants {
+		switch a := grants[id]; {
+		case !isPossible:
+		case a == nil || a.Role == "":
+			c.Rest = append(c.Rest, "whoever held "+id)
+		case m.role(a.Role).givesRoot:
+			c.Root = appendNew(c.Root, fmt.Sprintf("%s (%s)", a.Person, a.Role))
+		default:
+			c.Rest = appendNew(c.Rest, fmt.Sprintf("%s (%s)", a.Person, a.Role))
+		}
+	}
+	slices.Sort(c.Root)
+	slices.Sort(c.Rest)
+}
+
+func isUnchecked(f statement.Finding) bool {
+	return f.Change == statement.ChangeUnknown || f.Change == statement.ChangeLeftOut
+}
+
+// describeChanges returns a line for each change, such as "account app added (uid 998, …)".
+func describeChanges(found statement.Residue) (lines []string) {
+	for _, f := range found.Findings {
+		if isUnchecked(f) || isPartOfAccount(f, found.Findings) {
+			continue
+		}
+		parts := strings.SplitN(f.Text, ": ", 3) // as in statement.ParseFinding
+		if f.Change == "" || len(parts) < 3 {
+			lines = append(lines, f.Text)
+			continue
+		}
+		subject := strings.Replace(parts[1], "/etc/passwd:", "account ", 1)
+		verb := strings.Replace(parts[0], string(statement.ChangePlanted), "added", 1)
+		detail, _, _ := strings.Cut(parts[2], " (by ") // that note differs from grant to grant
+		lines = append(lines, fmt.Sprintf("%s %s (%s)", subject, verb, strings.TrimPrefix(detail, "account, ")))
+	}
+	if found.More > 0 {
+		lines = append(lines, cli.Count(found.More, "further change")+" that the host did not list")
+	}
+	return lines
+}
+
+// accountPart matches what useradd and userdel change besides /etc/passwd. One of its groups is the account's name.
+var accountPart = text.LazyRegexp(`^(?:planted|removed): (?:/etc/g?shadow:([^:]+): |` +
+	`/etc/group:([^:]+): group, gid \d+, members ?(?:$| \()|/home/([^/]+)/[^/:]+: shell start)`)
+
+func isPartOfAccount(f statement.Finding, all []statement.Finding) bool {
+	match := accountPart().FindStringSubmatch(f.Text)
+	if match == nil {
+		return false
+	}
+	account := fmt.Sprintf("%s: /etc/passwd:%s: ", f.Change, cmp.Or(match[1:]...))
+	return slices.ContainsFunc(all, func(other statement.Finding) bool { return strings.HasPrefix(other.Text, account) })
 }

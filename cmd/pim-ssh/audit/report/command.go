@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -64,21 +65,36 @@ func parseMonths(text string) *months {
 	return newMonths(parsed.Format("Q1 2006"), parsed.AddDate(0, 2*(quarter-1), 0), 3)
 }
 
-func writeReport(ctx context.Context, env *cli.Env, m *months, dir, file string) error {
-	events := reader.Selection{Question: summary.Question{Since: m.since.Add(-leadIn), Until: m.until}}
-	c, err := audit.Open(ctx, env, dir, &events)
-	if err != nil {
-		return err
-	}
-	m.chain = c.Chain()
-	counted, err := events.EachVerified(ctx, m.add)
+func (m *months) selection() reader.Selection {
+	return reader.Selection{Question: summary.Question{Since: m.since.Add(-leadIn), Until: m.until}, Late: true}
+}
+
+// read counts the period's rows, and verifies its grants.
+func (m *months) read(ctx context.Context, env *cli.Env, events *reader.Selection) error {
+	m.Now = env.Clock()
+	progress := env.Term.Progress("reading the audit log", events.Basis().Size)
+	var done uint64
+	counted, err := events.EachVerified(ctx, func(e event.Event, row summary.Event) error {
+		m.add(e, row)
+		if row.Index >= done+progressStep {
+			progress.Add(int(row.Index - done))
+			done = row.Index
+		}
+		return ctx.Err()
+	})
+	progress.Done()
 	if err != nil {
 		return err
 	}
 	if m.Events == 0 {
 		return cli.Missing("choose another --month or --quarter", "the audit log has no events in %s", m.Name)
 	}
+
 	events.Since = m.since
+	events.Late = false
+	if err := events.EachEarlierMode(m.noteFleet(events.Fleet()), m.noteMode); err != nil {
+		return err
+	}
 	m.Span = audit.DescribePeriod(events.Question, time.UTC)
 	audit.TellPeriod(env, events.Question)
 	answer, err := events.Answer(ctx, nil)
@@ -86,10 +102,34 @@ func writeReport(ctx context.Context, env *cli.Env, m *months, dir, file string)
 		return err
 	}
 	for _, g := range answer.Grants {
-		m.Accesses = append(m.Accesses, g.Access)
+		m.addAccess(g.Access)
 	}
 	m.Verdict = reader.Join(counted, answer.Verdict)
-	m.Shown = audit.NewPageVerdict(&events, m.Verdict, maxIncidents)
+	m.noteGaps(answer.Gaps)
+	m.Shown = audit.NewPageVerdict(events, m.Verdict, maxReasons)
+	return nil
+}
+
+const progressStep = 256 // events
+
+func writeReport(ctx context.Context, env *cli.Env, m *months, dir, file string) error {
+	events := m.selection()
+	c, err := audit.Open(ctx, env, dir, &events)
+	if err != nil {
+		return err
+	}
+	m.chain = c.Chain()
+	if err := m.read(ctx, env, &events); err != nil {
+		return err
+	}
+
+	if dir != "" {
+		m.Alerts.Unavailable = "this report was made from a copy of the audit log, and only brokers keep alerts"
+	} else if err := m.fetchAlerts(ctx, c); err != nil {
+		m.Alerts.Unavailable = err.Error()
+		env.Term.Warn("the report lists no alerts: %s", err)
+	}
+
 	var text bytes.Buffer
 	if err := m.render(&text, events.Basis().LogHead); err != nil {
 		return err

@@ -1,5 +1,5 @@
-// Package report is pim-ssh audit report: one month of privileged access as a single HTML page without scripts.
+// Package report is pim-ssh audit report: a month or a quarter of privileged access as one HTML page without scripts.
 //
-// It only counts and lays out what package audit has read and verified. Read month.go (the counting) first, then page.go
-// and report.html.
+// It only counts and lays out what package reader has verified. Read report.html first, then month.go, which passes
+// each row of the audit log to the files that have one section each. Sudo runs are counted as they arrive, and not kept.
 package report

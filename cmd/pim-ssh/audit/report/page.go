@@ -20,18 +20,26 @@ var pageText string
 // page is what report.html shows.
 type page struct {
 	*months
-	Head                    statement.LogHead
-	Deployment              statement.Hash
-	Revision                uint64
-	All                     roleCounts
-	Roles                   []*roleCounts
+	Head       statement.LogHead
+	Deployment statement.Hash
+	Revision   uint64
+	All        roleCounts
+	Roles      []*roleCounts // the most used first
+	Uses       []*use
+	Unreviewed int // of Unapproved
+	Changes    []*change
+	Leavers    []*leaver
+	CutOff     []string
+	UsedLate   []statement.Person
+	Fleet      fleet
+
+	CouldRequest, CouldBeRoot []statement.Person
+
 	LongestWait             statement.Seconds
 	Commands                []bar
 	Standing, WithoutAnswer []bar
 	Unused                  []unused
-	NotCounted              []notCounted
 	Idle, Eligible          int
-	FailedDrills            []*incident
 }
 
 // bar is a value with its share of the largest one beside it.
@@ -49,36 +57,57 @@ type unused struct {
 	People   []statement.Person
 }
 
-// notCounted is the directory groups and machines that are eligible for a role.
-type notCounted struct {
-	Role  statement.RoleName
-	Names string
-}
-
 const (
-	maxCommands  = 15
-	maxIncidents = 100 // lines of one table
-	maxAccesses  = 1000
+	maxCommands = 15
+	maxReasons  = 100
 )
 
 func (m *months) render(to io.Writer, head statement.LogHead) error {
 	m.closeDays(m.dayOf(m.Last) + 1)
+	m.noteEligible(m.policy(), m.end()+1)
+	m.separateDrills()
+
 	p := page{months: m, Head: head, Deployment: m.chain.Deployment(), Revision: m.policy().Revision,
-		Standing: m.dayBars(m.standingByDay), WithoutAnswer: m.dayBars(m.unapprovedByDay), Commands: m.commandBars(),
-		FailedDrills: slices.DeleteFunc(slices.Clone(m.Drills), func(d *incident) bool { return d.What == "" })}
+		Standing: m.dayBars(m.standingByDay), WithoutAnswer: m.dayBars(m.unapprovedByDay), Commands: m.commandBars()}
 	p.addRoles()
+	p.addEligible()
 	p.addUnused()
+	p.addChanges()
+	p.addLeavers()
+	p.addHosts()
+	for _, one := range m.Unapproved {
+		if one.ReviewedBy == "" {
+			p.Unreviewed++
+		}
+	}
+
 	t, err := template.New("").Funcs(template.FuncMap{
 		"span": text.Duration, "text": text.Printable, "share": percent[int], "wait": percent[statement.Seconds],
-		"date":  func(at statement.Time) string { return at.Std().Format("Jan 2, 15:04") },
-		"some":  func(words []string) string { return summary.Some(words, ", ") },
+		"date": date, "count": text.Count, "about": roughly,
+		"some": some[string], "users": some[statement.Person], "hosts": some[statement.HostName],
 		"names": func(people []statement.Person) string { return text.Join(people, ", ") },
-		"first": func(all []*incident) []*incident { return all[:min(len(all), maxIncidents)] },
+		"min":   func(a, b int) int { return min(a, b) },
 	}).Parse(pageText)
 	if err != nil {
 		return err
 	}
 	return t.Execute(to, &p)
+}
+
+func date(at statement.Time) string { return at.Std().Format("Jan 2, 15:04") }
+
+func some[T ~string](names []T) string { return text.Printable(summary.Some(names, ", ")) }
+
+// roughly rounds a duration to minutes, hours or days.
+func roughly(d statement.Seconds) string {
+	hours := d.Std().Hours()
+	switch {
+	case hours >= 48:
+		return text.Count(int(hours/24+0.5), "day")
+	case hours >= 2:
+		return text.Count(int(hours+0.5), "hour")
+	}
+	return text.Count(max(1, int(hours*60+0.5)), "minute")
 }
 
 // percent rounds up, so that one among thousands still shows.
@@ -111,12 +140,50 @@ func (p *page) addRoles() {
 	p.Roles = slices.SortedFunc(maps.Values(p.roles), func(a, b *roleCounts) int {
 		return cmp.Or(b.Grants-a.Grants, cmp.Compare(a.Name, b.Name))
 	})
-	p.All.people = map[statement.Person]bool{}
+	p.All.uses = map[statement.Person]*use{}
 	for _, r := range p.Roles {
-		p.All.Grants, p.All.waits = p.All.Grants+r.Grants, append(p.All.waits, r.waits...)
-		maps.Copy(p.All.people, r.people)
+		p.All.Grants += r.Grants
+		p.All.Approved += r.Approved
+		p.All.Denied += r.Denied
+		p.All.waits = append(p.All.waits, r.waits...)
 		p.LongestWait = max(p.LongestWait, r.Wait(95))
+		for user, u := range r.uses {
+			total := getOrAdd(p.All.uses, user)
+			total.Grants += u.Grants
+			total.Approvers = append(total.Approvers, u.Approvers...)
+			p.Uses = append(p.Uses, u)
+		}
 	}
+	slices.SortStableFunc(p.Uses, func(a, b *use) int { return cmp.Compare(a.User, b.User) })
+}
+
+func (p *page) addEligible() {
+	givesRoot := map[statement.Person]bool{}
+	for _, r := range p.Roles {
+		for name := range r.eligible {
+			givesRoot[name] = givesRoot[name] || r.givesRoot
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(givesRoot)) {
+		if !slices.Contains(p.ByProvider, name) {
+			p.CouldRequest = append(p.CouldRequest, name)
+		}
+		if givesRoot[name] {
+			p.CouldBeRoot = append(p.CouldBeRoot, name)
+		}
+	}
+	slices.Sort(p.ByProvider)
+}
+
+// EligibleFor lists who could request a role at some time in the period.
+func (p *page) EligibleFor(r *roleCounts) (names []statement.Person) {
+	for _, name := range slices.Sorted(maps.Keys(r.eligible)) {
+		if until := r.eligible[name]; until <= p.end() {
+			name += statement.Person(until.Std().Format(" (until Jan 2)"))
+		}
+		names = append(names, name)
+	}
+	return names
 }
 
 func (p *page) addUnused() {
@@ -125,21 +192,13 @@ func (p *page) addUnused() {
 		if doc.Roles[name].Emergency {
 			continue
 		}
-		if names := summary.EligibleByProvider(doc, name, p.Last); len(names) > 0 {
-			p.NotCounted = append(p.NotCounted, notCounted{name, text.Join(names, ", ")})
-		}
 		eligible := doc.EligiblePeople(name, p.Last)
 		u := unused{name, len(eligible),
-			slices.DeleteFunc(eligible, func(person statement.Person) bool { return p.role(name).people[person] })}
+			slices.DeleteFunc(eligible, func(person statement.Person) bool { return p.role(name).uses[person] != nil })}
 		if p.Idle, p.Eligible = p.Idle+len(u.People), p.Eligible+u.Eligible; len(u.People) > 0 {
 			p.Unused = append(p.Unused, u)
 		}
 	}
-}
-
-// FirstAccesses returns the grants and entries that the page has room for.
-func (p *page) FirstAccesses() []*summary.Access {
-	return p.Accesses[:min(len(p.Accesses), maxAccesses)]
 }
 
 // Period returns the flags that select the period.
@@ -147,23 +206,11 @@ func (p *page) Period() string {
 	return p.since.Std().Format("--since 2006-01") + p.until.Std().Format(" --until 2006-01")
 }
 
-// People returns how many the policy lists.
-func (p *page) People() int { return len(p.policy().People) }
+// StandingAtEnd returns the standing privileges that hosts last reported.
+func (p *page) StandingAtEnd() int { return p.standingByDay[len(p.standingByDay)-1] }
 
 // Admins returns the permanent admins.
 func (p *page) Admins() []standing.Admins { return standing.PermanentAdmins(p.policy()) }
-
-// Listed returns how many listed people had a role.
-func (p *page) Listed() int { return p.All.People() - p.Unlisted() }
-
-// Unlisted returns how many machines and people of directories had a role.
-func (p *page) Unlisted() int { return len(p.unlisted) }
-
-// People returns how many had the role.
-func (r *roleCounts) People() int { return len(r.people) }
-
-// Approved returns how many grants waited for approval.
-func (r *roleCounts) Approved() int { return len(r.waits) }
 
 // Busiest returns the grants of the busiest hour.
 func (r *roleCounts) Busiest() int { return slices.Max(r.Hours[:]) }

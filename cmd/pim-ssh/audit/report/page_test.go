@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/broker/summary"
 )
 
@@ -25,14 +26,18 @@ func pageOf(t *testing.T, d *brokertest.Deployment, log *brokertest.Log) (*month
 	m.chain = d.Chain
 	follower, accesses := summary.NewFollower(d.Chain), summary.NewAccesses(summary.Question{Since: m.since})
 	for _, e := range log.Events {
-		if e.Head().At < m.since.Add(-leadIn) {
+		if e.Head().At < m.since.Add(-leadIn) && !event.ChangesEnrolment(e) {
 			continue
 		}
 		row, _ := follower.Row(e)
 		accesses.Add(e, row)
-		_ = m.add(e, row)
+		m.add(e, row)
 	}
-	m.Accesses = accesses.Answer(follower, log.Now)
+	m.Now = log.Now
+	m.noteFleet(follower)
+	for _, a := range accesses.Answer(follower, log.Now) {
+		m.addAccess(a)
+	}
 	var page strings.Builder
 	if err := m.render(&page, statement.LogHead{Size: uint64(len(log.Events))}); err != nil {
 		t.Fatal(err)
@@ -42,9 +47,10 @@ func pageOf(t *testing.T, d *brokertest.Deployment, log *brokertest.Log) (*month
 
 func TestFiguresOfAMonth(t *testing.T) {
 	d := brokertest.New(t, nil)
-	log := d.NewLog(statement.TimeOf(december) - 1)
+	log := d.NewLog(statement.TimeOf(december) - 3601)
 	log.Open(log.Ask("erin", "db-admin", "db1", "", "in November"), "bob")
 	log.Report("db1", statement.Report{What: statement.HostPrivileges, Items: []string{"key: a: x", "key: b: x"}})
+	log.Now += 3600
 	for minutes := range statement.Time(20) {
 		g := log.Ask("alice", "db-admin", "db1", "", "work")
 		log.Now += 60 * (minutes + 1)
@@ -54,8 +60,8 @@ func TestFiguresOfAMonth(t *testing.T) {
 	log.Report("db1", statement.Report{What: statement.HostPrivileges, Items: []string{"key: a: x"}})
 	log.Open(log.Ask("alice", "web-deploy", "web1", "", "work"))
 	m, page := pageOf(t, d, log)
-	for _, want := range []string{"<b>21</b>activations", "<b>10m</b>median time to approve (p95: 19m)", `title="0 h: 10"`,
-		`db-admin<td class="n">1 of 2`, `"names">erin<`} {
+	for _, want := range []string{`id="grants">21<`, "these are 10m and 19m", `title="0 h: 10"`,
+		`id="approved">20</b>, by bob`, `db-admin<td class="n">1 of 2`, `"names">erin<`} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %s", want)
 		}
@@ -96,12 +102,8 @@ func TestTheReportNamesWhatItDoesNotCount(t *testing.T) {
 	log := d.NewLog(statement.TimeOf(december))
 	log.Open(log.Ask("zoe@corp", "db-admin", "db1", "", "work"), "bob")
 	_, page := pageOf(t, d, log)
-	for text, want := range map[string]bool{"db-admin<td>corp:dba, deploy": true, "<b>1</b>activated a role: 0 of ": true,
-		"<b>unknown</b>": true, "All of it was used": false, "0 of 0": false} {
-		if strings.Contains(page, text) != want {
-			t.Errorf("the page has %q: %v", text, !want)
-		}
-	}
+	wantText(t, page, `"names">corp:dba, deploy`, "are not counted: corp:dba, deploy", `id="users">1<`, "<b>0</b> listed users",
+		"!0 of 0")
 }
 
 func TestADroppedHostHasNoStandingPrivilege(t *testing.T) {
@@ -139,4 +141,19 @@ func TestHostileTextStaysText(t *testing.T) {
 	if *keep != "" && os.WriteFile(*keep, []byte(page), 0o600) != nil {
 		t.Error("not kept")
 	}
+}
+
+func addUsers(names ...statement.Person) func(*policy.Document) {
+	return func(doc *policy.Document) {
+		for _, name := range names {
+			key := signtest.Public(signtest.Ed25519(string(name)))
+			doc.People[name] = policy.PersonEntry{Account: statement.Account(name), Keys: []statement.Key{key}}
+		}
+	}
+}
+
+func revise(d *brokertest.Deployment, log *brokertest.Log, edit func(*policy.Document)) {
+	next := d.SignPolicy(d.NextPolicy(edit), "dave")
+	d.AdoptPolicy(next)
+	log.Add(&event.PolicyAdopted{Revision: d.Chain.Current().Revision, Proof: next})
 }

@@ -1,0 +1,56 @@
+package reader
+
+import (
+	"cmp"
+	"errors"
+
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// fleet is every host that was ever enrolled.
+type fleet struct {
+	history    *summary.Follower
+	enrolments *verify.Log
+}
+
+// Fleet returns when each host was enrolled and each revision was adopted. Call it after EachVerified. It is empty if
+// those events are in an archive that is not available.
+func (s *Selection) Fleet() *summary.Follower {
+	return cmp.Or(s.fleet.history, summary.NewFollower(s.chain))
+}
+
+// EachEarlierMode calls take for the verified readiness reports that some hosts of Fleet sent before the period, in
+// order. It does not read the archive.
+func (s *Selection) EachEarlierMode(hosts []statement.HostName, take func(summary.Event)) error {
+	if len(hosts) == 0 || s.log.First() >= s.record.Head.Size {
+		return nil
+	}
+	oldest, err := s.event(s.log.First())
+	if err != nil {
+		return err
+	}
+
+	takeMode := func(e event.Event) (isDone bool) {
+		if e.Head().At >= s.Since {
+			return true
+		}
+		if claimedReport(e).What == statement.HostReady {
+			proof, _ := event.ProofOf(e)
+			if _, err := s.fleet.enrolments.VerifyReport(proof); err == nil {
+				take(summary.Of(e))
+			}
+		}
+		return false
+	}
+	var scans []*hostScan
+	for _, host := range hosts {
+		scans = append(scans, &hostScan{host: host, since: oldest.Head().At + 1, take: takeMode})
+	}
+	if err := s.scanHosts(scans, s.Since); !errors.Is(err, ErrNeedsArchive) {
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,95 @@
+package report
+
+import (
+	"context"
+	"slices"
+
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// alerts is the alerts of the period. Brokers derive them from the audit log, which itself has only the acknowledgements.
+type alerts struct {
+	Acknowledgements []*acknowledgement
+	Unavailable      string // why the rest is empty
+	Total            alertCounts
+	ByRule           map[policy.AlertRule]*alertCounts
+	Listed           []listedAlert // all but the routine ones
+}
+
+type acknowledgement struct {
+	At       statement.Time
+	Who, Why string
+	IDs      []statement.AlertID
+}
+
+type alertCounts struct {
+	Raised, Routine, Closed, Open int
+	ClosedBy                      []statement.Person
+}
+
+type listedAlert struct {
+	alert.Alert
+	Closed *acknowledgement // nil unless it was logged in the period
+}
+
+func (c *alertCounts) add(a alert.Alert) {
+	c.Raised++
+	switch {
+	case a.IsOpen():
+		c.Open++
+	case a.AcknowledgedBy == "":
+		c.Routine++
+	default:
+		c.Closed++
+		c.ClosedBy = appendNew(c.ClosedBy, a.AcknowledgedBy)
+	}
+}
+
+func (m *months) fetchAlerts(ctx context.Context, c *cli.Connection) error {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return err
+	}
+	all, err := brokers.Alerts(ctx, true)
+	m.addAlerts(all)
+	return err
+}
+
+func (m *months) addAlerts(all []alert.Alert) {
+	s := &m.Alerts
+	type key struct {
+		id statement.AlertID
+		by string
+	}
+	closed := map[key]*acknowledgement{}
+	for _, ack := range slices.Backward(s.Acknowledgements) {
+		for _, id := range ack.IDs {
+			closed[key{id, ack.Who}] = ack
+		}
+	}
+
+	s.ByRule = map[policy.AlertRule]*alertCounts{}
+	for _, a := range all {
+		if !m.includes(a.At) {
+			continue
+		}
+		s.Total.add(a)
+		getOrAdd(s.ByRule, a.Rule).add(a)
+		if a.IsOpen() || a.AcknowledgedBy != "" {
+			s.Listed = append(s.Listed, listedAlert{a, closed[key{a.ID, string(a.AcknowledgedBy)}]})
+		}
+	}
+	slices.SortStableFunc(s.Listed, func(a, b listedAlert) int { return b.urgency() - a.urgency() })
+}
+
+// urgency orders alerts by severity, and those of one severity by whether they are open.
+func (a listedAlert) urgency() int {
+	rank := 2 * slices.Index([]policy.Severity{policy.Info, policy.Warning, policy.Critical}, a.Severity)
+	if a.IsOpen() {
+		rank++
+	}
+	return rank
+}

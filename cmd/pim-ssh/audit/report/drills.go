@@ -1,0 +1,153 @@
+package report
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
+)
+
+// These are the limits by which package alert tells a drill from a real break-glass session.
+const (
+	drillLife     statement.Seconds = 10 * 60
+	drillSessions                   = 2
+)
+
+// drill is a test of break-glass on one or more hosts.
+type drill struct {
+	At             statement.Time
+	By, Custodians string // empty if nobody announced it
+	Hosts          []statement.HostName
+	Silent         []statement.HostName // that reported no result
+	Failures       []string
+	Reviewers      []string
+	Unreviewed     int // sessions
+	last           statement.Time
+}
+
+// Passed returns on how many hosts the drill passed.
+func (d *drill) Passed() int { return len(d.Hosts) - len(d.Silent) - len(d.Failures) }
+
+// announcement is one host's part of a drill.
+type announcement struct {
+	drill      *drill
+	at, result statement.Time
+	sessions   int
+}
+
+// session is a break-glass or console session.
+type session struct {
+	index        uint64 // of its first event
+	kind         string
+	began, ended statement.Time // when these were logged
+	announced    *announcement
+}
+
+// isDrill reports whether a session was announced, and ended promptly with a result. Any other is a real one.
+func (s *session) isDrill() bool {
+	if s == nil || s.announced == nil || s.ended == 0 || s.announced.result == 0 {
+		return false
+	}
+	return max(s.ended, s.announced.result) <= s.began.Add(drillLife)
+}
+
+func (m *months) addUnapproved(id string, one *incident) {
+	m.incidents[id] = one
+	m.Unapproved = append(m.Unapproved, one)
+}
+
+func (m *months) noteSession(ev event.Event, row summary.Event) {
+	if e, is := ev.(*event.DrillAnnounced); is {
+		body := summary.Body[statement.Drill](e.Proof)
+		m.announce(body.On, row.At, row.Actor, text.Join(body.Custodians, ", "))
+	}
+	switch report := row.Report(); report.What {
+	case statement.HostEntered:
+		m.beginSession(report, row)
+	case statement.HostLeft:
+		if one := m.incidents[row.Entry]; one != nil {
+			one.session.ended = row.At
+		}
+	case statement.HostDrilled:
+		m.noteResult(report, row.At)
+	}
+}
+
+// announce adds a host to the drill that is under way, or to a new one.
+func (m *months) announce(name statement.HostName, at statement.Time, by, custodians string) {
+	i := slices.IndexFunc(m.Drills, func(d *drill) bool {
+		return d.By == by && d.Custodians == custodians && at <= d.last.Add(drillLife) && !slices.Contains(d.Hosts, name)
+	})
+	if i < 0 {
+		i = len(m.Drills)
+		m.Drills = append(m.Drills, &drill{At: at, By: by, Custodians: custodians})
+	}
+
+	d := m.Drills[i]
+	d.last = at
+	d.Hosts = append(d.Hosts, name)
+	d.Silent = append(d.Silent, name)
+	getOrAdd(m.hosts, name).announced = &announcement{drill: d, at: at}
+}
+
+func (m *months) beginSession(report statement.Report, row summary.Event) {
+	s := &session{index: row.Index, kind: summary.EntryKind(report), began: row.At}
+	custodians := text.Join(slices.Sorted(slices.Values(row.Custodians)), ", ")
+	a := getOrAdd(m.hosts, report.Host).announced
+	isExpected := a != nil && a.sessions < drillSessions && a.drill.Custodians == custodians
+	if isExpected && row.At <= a.at.Add(drillLife) && row.When().Add(event.MaxSkew) >= a.at {
+		a.sessions++
+		s.announced = a
+	}
+
+	what := s.kind + " session "
+	if s.kind == summary.ByGap {
+		what = "gap in the host's log of sessions, "
+	}
+	details := slices.DeleteFunc(slices.Clone(report.Items), func(item string) bool { return strings.HasPrefix(item, statement.ItemCustodian) })
+	m.addUnapproved(row.Entry, &incident{At: row.When(), Who: cmp.Or(custodians, "unknown"), Where: row.Actor,
+		What: summary.Some(append([]string{what + row.Entry}, details...), "; "), session: s})
+}
+
+func (m *months) noteResult(report statement.Report, at statement.Time) {
+	h := getOrAdd(m.hosts, report.Host)
+	if h.announced == nil || report.At > h.announced.at.Add(2*drillLife) {
+		m.announce(report.Host, at, "", "")
+	}
+	d := h.announced.drill
+	h.announced.result = at
+	h.announced = nil
+
+	d.Silent = slices.DeleteFunc(d.Silent, func(name statement.HostName) bool { return name == report.Host })
+	if len(report.Items) > 0 {
+		d.Failures = append(d.Failures, string(report.Host)+": "+summary.Some(report.Items, "; "))
+	}
+}
+
+// separateDrills takes the sessions of drills out of the other lists, and counts the real ones.
+func (m *months) separateDrills() {
+	ofDrill := map[uint64]bool{}
+	for _, one := range m.Unapproved {
+		switch s := one.session; {
+		case s.isDrill():
+			ofDrill[s.index] = true
+			if d := s.announced.drill; one.ReviewedBy == "" {
+				d.Unreviewed++
+			} else {
+				d.Reviewers = appendNew(d.Reviewers, one.ReviewedBy)
+			}
+		case s != nil && s.kind != summary.ByGap:
+			m.Sessions++
+			m.unapprovedByDay[m.dayOf(min(max(one.At, m.since), m.end()))]++
+		}
+	}
+
+	isDrill := func(one *incident) bool { return one.session.isDrill() }
+	m.Unapproved = slices.DeleteFunc(m.Unapproved, isDrill)
+	m.Reviews = slices.DeleteFunc(m.Reviews, isDrill)
+	m.Accesses = slices.DeleteFunc(m.Accesses, func(a *summary.Access) bool { return ofDrill[a.Events[0]] })
+}

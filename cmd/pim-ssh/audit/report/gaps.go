@@ -1,0 +1,97 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// coverage gives the sizes of the gaps that package reader has found.
+type coverage struct {
+	Hosts, Complete int
+	OfLog           *lack   // nil unless a gap concerns every host
+	OfHosts         []*lack // the largest first
+	Further         int     // reasons for the verdict that have nothing to do with these gaps
+}
+
+// lack is the gaps of one host, or of the whole log.
+type lack struct {
+	Host    statement.HostName
+	Reasons []verdict.Reason
+
+	grants    int               // that the host knows, and the log does not
+	size      statement.Seconds // within the period
+	until     statement.Time    // of the gaps so far, which can overlap
+	isUnknown bool              // whether a gap's start or end is unknown
+}
+
+// Size says how much of the period is missing.
+func (l *lack) Size() string {
+	var parts []string
+	if l.isUnknown {
+		parts = append(parts, "up to "+roughly(l.size))
+	} else if l.grants < len(l.Reasons) {
+		parts = append(parts, roughly(l.size))
+	}
+	if l.grants > 0 {
+		parts = append(parts, cli.Count(l.grants, "grant"))
+	}
+	return strings.Join(parts, " and ")
+}
+
+func (m *months) noteGaps(gaps reader.Gaps) {
+	byHost := map[statement.HostName]*lack{}
+	byStart := func(a, b verdict.Reason) int { return cmp.Compare(a.From, b.From) }
+	for _, r := range slices.SortedStableFunc(slices.Values(gaps.Reasons), byStart) {
+		l := getOrAdd(byHost, r.Host)
+		l.Host = r.Host
+		l.Reasons = append(l.Reasons, r)
+		if r.Code == reader.GrantMissing {
+			l.grants++
+			continue
+		}
+		l.isUnknown = l.isUnknown || r.From == 0 || r.Until == 0
+		from := max(r.From, m.since, l.until)
+		l.until = max(from, min(cmp.Or(r.Until, m.end()), m.end()))
+		l.size += l.until.Sub(from)
+	}
+
+	c := &m.Coverage
+	for _, r := range m.Verdict.Reasons {
+		if byHost[r.Host] == nil && r.VerifiedUpTo == 0 {
+			c.Further++
+		}
+	}
+	c.OfLog = byHost[""]
+	delete(byHost, "")
+	c.OfHosts = slices.SortedFunc(maps.Values(byHost), func(a, b *lack) int {
+		return cmp.Or(cmp.Compare(b.size, a.size), cmp.Compare(a.Host, b.Host))
+	})
+	c.Hosts = gaps.Hosts
+	c.Complete = max(0, gaps.Hosts-len(byHost))
+}
+
+// Summary returns a sentence such as "The audit log is complete for 599 of 600 hosts; web7 lacks 2 hours."
+func (c coverage) Summary() string {
+	if c.Hosts == 0 && c.OfLog == nil {
+		return ""
+	}
+	sentence := "The audit log is"
+	if c.OfLog != nil {
+		sentence = "The whole audit log lacks " + c.OfLog.Size() + ". Apart from that, it is"
+	}
+	sentence += fmt.Sprintf(" complete for %d of %s", c.Complete, cli.Count(c.Hosts, "host"))
+
+	var sizes []string
+	for _, l := range c.OfHosts {
+		sizes = append(sizes, fmt.Sprintf("%s lacks %s", l.Host, l.Size()))
+	}
+	return strings.TrimSuffix(sentence+"; "+some(sizes), "; ") + "."
+}

@@ -1,0 +1,149 @@
+package report
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// host is what the machines of one name have reported.
+type host struct {
+	Name     statement.HostName
+	Mode     statement.Mode
+	Reported statement.Time    // of Mode
+	Findings []string          // of that report
+	Observed statement.Seconds // in the period
+	Released statement.Time    // when it last stopped enforcing in the period
+	Left     statement.Time
+	IsSilent bool
+
+	enrolled   statement.Time
+	logged     statement.Time // Reported, by the brokers' clock
+	concern    int            // the table has the highest first
+	privileges int
+	announced  *announcement // until the host reports the drill's result
+}
+
+// fleet is the hosts that were enrolled in the period, by their state at its end.
+type fleet struct {
+	Count                                 int
+	Enforcing, Observing, Silent, Removed []statement.HostName
+	Interrupted                           []statement.HostName // of Enforcing: they stopped for a while
+	Exceptions                            []*host
+	Others                                []statement.HostName
+}
+
+func (m *months) followHosts(ev event.Event, row summary.Event) {
+	switch ev.(type) {
+	case *event.HostRemoved, *event.HostDropped:
+		getOrAdd(m.hosts, row.Hosts[0]).privileges = 0
+	}
+	switch report := row.Report(); report.What {
+	case statement.HostPrivileges:
+		getOrAdd(m.hosts, report.Host).privileges = len(hostprivileges.Effective(report.Items))
+	case statement.HostReady:
+		m.noteMode(row)
+	}
+}
+
+func (m *months) noteMode(row summary.Event) {
+	report := row.Report()
+	h := getOrAdd(m.hosts, report.Host)
+	at := min(row.When(), row.At)
+	m.countObserved(h, at)
+	if h.Mode == statement.Enforcing && report.Mode == statement.Observing && row.At >= m.since {
+		h.Released = at
+	}
+	h.Mode = report.Mode
+	h.Reported = at
+	h.logged = row.At
+	h.Findings = report.Items
+}
+
+// countObserved counts the time since a host's last report, if that said that it only observes.
+func (m *months) countObserved(h *host, until statement.Time) {
+	if h.Mode == statement.Observing {
+		h.Observed += max(0, until.Sub(max(h.Reported, m.since)))
+	}
+}
+
+// noteFleet notes which hosts were enrolled in the period. It returns those whose mode must be looked up before it.
+func (m *months) noteFleet(f *summary.Follower) (unknown []statement.HostName) {
+	m.revision = max(m.revision, f.RevisionAt(m.until-1))
+	for name, terms := range f.Machines {
+		terms = slices.DeleteFunc(slices.Clone(terms), func(t hostverify.Term) bool { return t.From >= m.until || t.Until <= m.since })
+		if len(terms) == 0 {
+			delete(m.hosts, name)
+			continue
+		}
+
+		h := getOrAdd(m.hosts, name)
+		last := terms[len(terms)-1]
+		h.enrolled = last.From
+		if last.Until < m.until {
+			h.Left = last.Until
+		}
+		if h.Mode == "" && last.From < m.since {
+			unknown = append(unknown, name)
+		}
+	}
+	return unknown
+}
+
+func (p *page) addHosts() {
+	for _, r := range p.Verdict.Reasons {
+		if h := p.hosts[r.Host]; h != nil && r.Code == reader.HostSilent && r.Until > h.enrolled {
+			h.IsSilent = true
+		}
+	}
+	maxSilence := statement.Seconds(alert.Setting(p.policy(), policy.HostSilent).Threshold)
+
+	f := &p.Fleet
+	f.Count = len(p.hosts)
+	for _, name := range slices.Sorted(maps.Keys(p.hosts)) {
+		h := p.hosts[name]
+		h.Name = name
+		if h.logged < h.enrolled { // the report is from an earlier machine of this name
+			h.Mode = ""
+		}
+		h.IsSilent = h.IsSilent || h.Mode == "" || p.end().Sub(h.logged) > max(maxSilence, statement.Day)
+		p.countObserved(h, cmp.Or(h.Left, p.end()))
+		f.add(h)
+	}
+	slices.SortStableFunc(f.Exceptions, func(a, b *host) int { return b.concern - a.concern })
+}
+
+func (f *fleet) add(h *host) {
+	switch {
+	case h.Left != 0:
+		f.Removed = append(f.Removed, h.Name)
+		h.concern = 1
+	case h.IsSilent:
+		f.Silent = append(f.Silent, h.Name)
+		h.concern = 3
+	case h.Mode != statement.Enforcing:
+		f.Observing = append(f.Observing, h.Name)
+		h.concern = 4
+	case h.Released != 0:
+		f.Interrupted = append(f.Interrupted, h.Name)
+		h.concern = 2
+		fallthrough
+	default:
+		f.Enforcing = append(f.Enforcing, h.Name)
+	}
+
+	if h.concern > 0 || h.Observed > 0 || len(h.Findings) > 0 {
+		f.Exceptions = append(f.Exceptions, h)
+	} else {
+		f.Others = append(f.Others, h.Name)
+	}
+}

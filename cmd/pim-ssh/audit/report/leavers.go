@@ -1,0 +1,110 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// leaver is a user or workload identity that was blocked or removed in the period.
+type leaver struct {
+	Name     statement.Person
+	CutOff   statement.Time // zero if they could still request access at the end of the period
+	LastUsed statement.Time
+	History  []incident
+
+	blocked   map[string]bool // keys, and the names of identity providers
+	isRemoved bool
+}
+
+// noteBlock notes a block of keys or of an SSO identity, or its removal.
+func (m *months) noteBlock(proof statement.Proof, row summary.Event) {
+	block := summary.Body[statement.SubjectBlock](proof) // a block of keys has the same Of, Lift and Why
+	what := "SSO or workload identity"
+	credentials := []string{string(block.Issuer)}
+	if keys := summary.Body[statement.Block](proof).Keys; len(keys) > 0 {
+		what = cli.Count(len(keys), "key")
+		credentials = cli.Fingerprints(keys)
+	}
+
+	l := m.leaver(block.Of)
+	for _, credential := range credentials {
+		l.blocked[credential] = !block.Lift
+	}
+	verb := "unblocked"
+	if !block.Lift {
+		verb = "blocked"
+		m.Blocks++
+	}
+	l.note(m.policy(), row.At, fmt.Sprintf("%s %s by %s: %s", what, verb, row.Actor, block.Why))
+}
+
+func (m *months) leaver(name statement.Person) *leaver {
+	if m.leavers[name] == nil {
+		m.leavers[name] = &leaver{Name: name, blocked: map[string]bool{}}
+	}
+	return m.leavers[name]
+}
+
+// noteRemovals notes whom a revision removes, and whom it lets in again.
+func (m *months) noteRemovals(before, doc *policy.Document, r revision) {
+	isListed := func(name statement.Person) bool {
+		return len(doc.People[name].Keys) > 0 || doc.Machines[name].Issuer != ""
+	}
+	by := fmt.Sprintf(" by revision %d, signed by %s", r.Number, r.SignedBy)
+	for name, l := range m.leavers {
+		l.isRemoved = l.isRemoved && !isListed(name)
+		if l.CutOff != 0 && isListed(name) && !l.isCutOff(doc) {
+			l.note(doc, r.At, "given access again"+by)
+		}
+	}
+	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(before.People)), maps.Keys(before.Machines)) {
+		if !isListed(name) {
+			l := m.leaver(name)
+			l.isRemoved = true
+			l.note(doc, r.At, "removed from the policy"+by)
+		}
+	}
+}
+
+func (l *leaver) note(doc *policy.Document, at statement.Time, what string) {
+	l.History = append(l.History, incident{At: at, What: what})
+	if l.isCutOff(doc) {
+		l.CutOff = cmp.Or(l.CutOff, at)
+	} else {
+		l.CutOff = 0
+	}
+}
+
+// isCutOff tells a leaver from a user who lost one of their keys.
+func (l *leaver) isCutOff(doc *policy.Document) bool {
+	for _, key := range cli.Fingerprints(doc.People[l.Name].Keys) {
+		if !l.blocked[key] {
+			return false
+		}
+	}
+	return l.isRemoved || slices.Contains(slices.Collect(maps.Values(l.blocked)), true)
+}
+
+// IsUsedLate reports whether a host still let the user in after they were cut off, as a disconnected host can.
+func (l *leaver) IsUsedLate() bool { return l.CutOff != 0 && l.LastUsed > l.CutOff }
+
+func (p *page) addLeavers() {
+	for _, name := range slices.Sorted(maps.Keys(p.leavers)) {
+		l := p.leavers[name]
+		l.LastUsed = p.lastUsed[name]
+		p.Leavers = append(p.Leavers, l)
+		if l.CutOff != 0 {
+			p.CutOff = append(p.CutOff, fmt.Sprintf("%s (%s)", name, date(l.CutOff)))
+		}
+		if l.IsUsedLate() {
+			p.UsedLate = append(p.UsedLate, name)
+		}
+	}
+}

@@ -1,0 +1,116 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// revision is one change of the policy.
+type revision struct {
+	At       statement.Time
+	Number   uint64
+	SignedBy string
+	Changes  []string
+}
+
+// maxChanges is how many changes of one revision the page has.
+const maxChanges = 50
+
+// noteOversight notes the period's policy revisions, blocks, reviews and acknowledgements.
+func (m *months) noteOversight(ev event.Event, row summary.Event) {
+	switch e := ev.(type) {
+	case *event.PolicyAdopted:
+		m.Revisions = append(m.Revisions, m.adopt(e))
+	case *event.PolicyAnnounced:
+		m.Revisions = append(m.Revisions, revision{At: row.At, Number: e.Revision, Changes: []string{row.What}})
+	case *event.PolicyForked:
+		m.Revisions = append(m.Revisions, revision{At: row.At, Number: e.Revision, Changes: []string{row.What}})
+	case *event.KeysBlocked, *event.KeysUnblocked, *event.SubjectBlocked, *event.SubjectUnblocked:
+		proof, _ := event.ProofOf(ev)
+		m.noteBlock(proof, row)
+	case *event.GrantReviewed:
+		m.noteReview(row, string(e.Grant), fmt.Sprintf("%s, %s of %s", cli.ShortID(string(e.Grant)), row.Role, row.Person))
+	case *event.EntryReviewed:
+		m.noteReview(row, row.Entry, "session "+row.Entry)
+	case *event.EligibilityReviewed:
+		m.noteReview(row, "", row.What)
+	case *event.AlertsAcknowledged:
+		ids := summary.Body[statement.Acknowledgement](e.Proof).Alerts
+		m.Alerts.Acknowledgements = append(m.Alerts.Acknowledgements, &acknowledgement{row.At, row.Actor, row.Why, ids})
+	}
+}
+
+// noteReview notes a review of the grant or session with an id, or of eligibility.
+func (m *months) noteReview(row summary.Event, id, subject string) {
+	review := &incident{At: row.At, Who: row.Actor, Where: summary.Some(row.Scope(), ", "), What: subject + ": " + row.Why}
+	if one := m.incidents[id]; one != nil {
+		one.ReviewedBy = describeReviewer(statement.Person(row.Actor), row.About())
+		review.session = one.session
+	}
+	m.Reviews = append(m.Reviews, review)
+}
+
+func describeReviewer(reviewer statement.Person, holders []statement.Person) string {
+	if slices.Contains(holders, reviewer) {
+		return string(reviewer) + " (their own)"
+	}
+	return string(reviewer)
+}
+
+// addAccess adds a grant or session, with the approvals and the review that were logged outside the period.
+func (m *months) addAccess(a *summary.Access) {
+	m.Accesses = append(m.Accesses, a)
+	if a.Kind == summary.ByGrant {
+		u := m.useOf(a.Person, a.Role)
+		u.Approvers = appendNew(u.Approvers, a.Approvers...)
+	}
+	// A host that was installed again reuses the ids of sessions.
+	if one := m.incidents[a.ID]; one != nil && (one.session == nil || one.session.index == a.Events[0]) {
+		one.ReviewedBy = describeReviewer(a.ReviewedBy, a.People())
+	}
+}
+
+// adopt notes what ends with a new revision, and describes it.
+func (m *months) adopt(e *event.PolicyAdopted) revision {
+	m.Adoptions++
+	r := revision{At: e.At, Number: e.Revision}
+	doc, known := m.chain.At(e.Revision)
+	if !known {
+		r.Changes = []string{"this computer has not verified the revision; run pim-ssh policy log while a broker is reachable"}
+		return r
+	}
+	before, _ := m.chain.At(e.Revision - 1)
+	r.SignedBy, r.Changes = signersOf(before, doc, e.Proof), []string{"the first policy"}
+	if before != nil {
+		r.Changes = policyfile.DifferenceForAlert(before, doc, true)
+		m.noteEligible(before, e.At)
+		m.noteRemovals(before, doc, r)
+	}
+	m.adopted = e.At
+	if more := len(r.Changes) - maxChanges; more > 0 {
+		r.Changes = append(r.Changes[:maxChanges], fmt.Sprintf("and %d more: pim-ssh policy log", more))
+	}
+	return r
+}
+
+// signersOf names who signed a revision. The one before it is nil for the first.
+func signersOf(before, doc *policy.Document, proof statement.Proof) string {
+	if before == nil {
+		before = doc
+	}
+	signers, _ := statement.OpenPayload(statement.KindPolicy, proof) // nobody is named for a signature that fails
+	signed, _ := before.Signatures(doc, signers)
+	names := text.Join(signed.Stewards, ", ")
+	if len(signed.Custodians) > 0 {
+		names += " (custodians: " + text.Join(signed.Custodians, ", ") + ")"
+	}
+	return names
+}

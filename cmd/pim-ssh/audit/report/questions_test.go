@@ -1,0 +1,192 @@
+package report
+
+import (
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
+)
+
+const hour = 3600
+
+func TestEveryoneWhoWasEligibleInThePeriodIsListed(t *testing.T) {
+	start := statement.TimeOf(december)
+	setEligible := func(doc *policy.Document, names ...policy.Name) {
+		role := doc.Roles["db-admin"]
+		role.Eligible = names
+		role.Dated = []policy.Eligibility{{Who: "early", Until: start}, {Who: "late", From: start.Add(40 * statement.Day)}}
+		doc.Roles["db-admin"] = role
+	}
+	d := brokertest.New(t, func(doc *policy.Document) {
+		addUsers("early", "late", "yann", "zoe")(doc)
+		setEligible(doc, "alice", "zoe")
+	})
+	log := d.NewLog(start - 1)
+	log.Now = start.Add(statement.Day)
+	revise(d, log, func(doc *policy.Document) { setEligible(doc, "alice", "yann") })
+
+	_, page := pageOf(t, d, log)
+	wantText(t, page, `"names">alice, yann, zoe (until Dec 2)`+"\n", `id="revisions">1<`)
+}
+
+func TestLeaversAreListedWithTheTimeOfTheirCutOff(t *testing.T) {
+	d := brokertest.New(t, func(doc *policy.Document) {
+		addUsers("back", "lost", "yann", "zoe")(doc)
+		lost := doc.People["lost"]
+		lost.Keys = append(lost.Keys, signtest.Public(signtest.Ed25519("spare")))
+		doc.People["lost"] = lost
+	})
+	log := d.NewLog(statement.TimeOf(december))
+	firstKeyOf := func(name statement.Person, lift bool) statement.Proof {
+		return brokertest.Unsigned(statement.Block{Of: name, Keys: log.Policy.People[name].Keys[:1], Lift: lift, Why: "HR-1"})
+	}
+	g := log.Ask("zoe", "db-admin", "db1", "", "work")
+	log.Open(g, "bob")
+	log.Now += 60
+	for _, name := range []statement.Person{"back", "lost", "zoe"} {
+		log.Add(&event.KeysBlocked{Person: "dave", Of: name, Proof: firstKeyOf(name, false)})
+	}
+	log.Add(&event.SubjectBlocked{Person: "dave", Proof: brokertest.Unsigned(statement.SubjectBlock{Of: "xavier@corp", Issuer: "corp", Subject: "7"})})
+	log.Now += 60
+	log.Report("db1", statement.Report{What: statement.CommandRan, Grant: string(g.ID), Command: "id"})
+	log.Add(&event.KeysUnblocked{Person: "dave", Of: "back", Proof: firstKeyOf("back", true)})
+	log.Now += hour
+	revise(d, log, func(doc *policy.Document) {
+		delete(doc.People, "yann")
+		delete(doc.People, "zoe")
+	})
+
+	_, page := pageOf(t, d, log)
+	wantText(t, page, `id="cut-off">3</b> users cut off: xavier@corp (Dec 1, 00:01), yann (Dec 1, 01:02), zoe (Dec 1, 00:01)`,
+		"<td>back <td>no", "<td>lost <td>no", "Used access afterwards: zoe.", "1 key blocked by dave: HR-1", `id="blocks">4<`)
+
+	revise(d, log, addUsers("yann"))
+	_, page = pageOf(t, d, log)
+	wantText(t, page, `id="cut-off">2<`, "<td>yann <td>no", "given access again by revision 3")
+}
+
+func TestEachHostIsListedWithItsMode(t *testing.T) {
+	d := brokertest.New(t, nil)
+	log := d.NewLog(statement.TimeOf(december) - hour)
+	enrol := func(host statement.HostName) statement.Key {
+		key := brokertest.Key(t)
+		log.Add(&event.HostEnrolled{Host: host, Proof: d.Enrolment(host, "db", key)})
+		return signtest.Public(key)
+	}
+	report := func(mode statement.Mode, hosts ...statement.HostName) {
+		for _, host := range hosts {
+			log.Report(host, statement.Report{What: statement.HostReady, Mode: mode})
+		}
+	}
+	identities := map[statement.HostName]statement.Key{}
+	for _, host := range []statement.HostName{"fine", "paused", "released", "quiet", "gone", "earlier", "wiped"} {
+		identities[host] = enrol(host)
+		report(statement.Enforcing, host)
+	}
+	remove := func(host statement.HostName) {
+		log.Add(&event.HostRemoved{Host: host, Proof: brokertest.Unsigned(statement.Removal{Name: host, Identity: identities[host]})})
+	}
+	remove("earlier")
+	log.Now += 49 * hour
+	report(statement.Observing, "paused", "released")
+	report(statement.Enforcing, "wiped")
+	log.Now += 3 * hour
+	report(statement.Enforcing, "fine", "paused")
+	remove("gone")
+	remove("wiped")
+	enrol("wiped")
+
+	_, page := pageOf(t, d, log)
+	wantText(t, page, `id="enforcing">2</b> of <b id="hosts">6<`, `id="observing">1<`, `id="silent">2<`, `id="removed">1<`,
+		"<td>quiet <td>enforcing as last reported on Nov 30, 23:00", "<td>wiped <td>unknown", "!<td>earlier",
+		"<td>paused <td>enforcing\n<td>Stopped enforcing on Dec 3, 00:00. Did not enforce for 3 hours.", `"names">fine<`)
+}
+
+func TestAChangeIsOneRowThatNamesRootFirst(t *testing.T) {
+	d := brokertest.New(t, addUsers("yann", "zoe"))
+	log := d.NewLog(statement.TimeOf(december))
+	open := func(user statement.Person, role statement.RoleName) string {
+		g := log.Ask(user, role, "db1", "", "work")
+		g.Hosts = append(g.Hosts, "db2")
+		log.Open(g, "bob")
+		return string(g.ID)
+	}
+	found := func(host statement.HostName, grant string, r hostprivileges.Residue) {
+		log.Now += 60
+		log.Report(host, statement.Report{What: statement.ResidueFound, Grant: grant, Items: r.Items(100)})
+	}
+	useradd := []string{"planted: /etc/passwd:app: account, uid 998", "planted: /etc/shadow:app: password, none",
+		"planted: /etc/group:app: group, gid 998, members ", "planted: /etc/gshadow:app: group password",
+		"planted: /home/app/.bashrc: shell start, mode 0644"}
+	yann := open("yann", "db-admin")
+	zoe := open("zoe", "root")
+	idle := open("erin", "db-admin")
+	for _, host := range []statement.HostName{"db1", "db2"} {
+		found(host, yann, hostprivileges.Residue{Findings: useradd, Beside: zoe + ", " + idle})
+		found(host, idle, hostprivileges.Residue{Findings: useradd, Beside: zoe, Cleared: "nothing ran"})
+		found(host, zoe, hostprivileges.Residue{Findings: useradd, Beside: yann})
+	}
+
+	_, page := pageOf(t, d, log)
+	wantText(t, page, `id="changes">1<`, "!planted",
+		"<td>db1, db2 <td>account app added (uid 998)\n<td><div>with root: zoe (root)</div><div>with other access: yann (db-admin)</div>")
+
+	more := append(useradd, "planted: /home/app/.ssh/authorized_keys: keys", "changed: /etc/shadow:root: password, set", "unknown: /opt: too large")
+	found("db1", open("alice", "root"), hostprivileges.Residue{Findings: more})
+	_, page = pageOf(t, d, log)
+	wantText(t, page, `id="changes">4<`, "authorized_keys added", "/etc/shadow:root changed", "could not complete 1 check")
+}
+
+func FuzzDescribeChanges(f *testing.F) {
+	f.Add("planted: /etc/passwd:app: account, uid 998", "planted: /etc/shadow:app: password, none")
+	f.Fuzz(func(t *testing.T, first, second string) {
+		found := statement.Residue{Findings: []statement.Finding{statement.ParseFinding(first), statement.ParseFinding(second)}}
+		if lines := describeChanges(found); (len(lines) == 0) != found.IsUnknown() {
+			t.Errorf("got %q", lines)
+		}
+	})
+}
+
+func TestALateReportCountsWhenItHappened(t *testing.T) {
+	d := brokertest.New(t, nil)
+	start := statement.TimeOf(december)
+	log := d.NewLog(start)
+	log.Report("db1", statement.Report{What: statement.CommandRan, At: start - 1, Command: "/bin/november"})
+	log.Now = start.Add(32 * statement.Day)
+	log.Report("db1", statement.Report{What: statement.CommandRan, At: start + 1, Command: "/bin/december"})
+	log.Report("db1", statement.Report{What: statement.HostEntered, At: start + 2, Service: "login", Session: "e-1"})
+	log.Add(&event.EntryReviewed{Host: "db1", Session: "e-1", Person: "frank", Proof: brokertest.Unsigned(statement.Review{})})
+
+	_, page := pageOf(t, d, log)
+	wantText(t, page, "/bin/december", "!/bin/november", `id="sessions">1<`, "reviewed by frank", `id="reviews">0<`)
+}
+
+func TestGapsAreGivenWithTheirSize(t *testing.T) {
+	start := statement.TimeOf(december)
+	gap := func(host statement.HostName, from, until statement.Time) verdict.Reason {
+		return verdict.Reason{Host: host, From: start + from*hour, Until: start + until*hour}
+	}
+	for want, reasons := range map[string][]verdict.Reason{
+		"is complete for 600 of 600 hosts.":                           nil,
+		"is complete for 599 of 600 hosts; web7 lacks 2 hours.":       {gap("web7", -5, 2)},
+		"599 of 600 hosts; web7 lacks 6 hours.":                       {gap("web7", 2, 3), gap("web7", 1, 5), gap("web7", 4, 6), gap("web7", 9, 10)},
+		"598 of 600 hosts; web7 lacks 31 days, db1 lacks 60 minutes.": {gap("db1", 1, 2), gap("web7", 0, 2000)},
+		"web7 lacks up to 3 hours.":                                   {{Host: "web7", Until: start + 3*hour}},
+		"web7 lacks 1 grant.":                                         {{Host: "web7", Code: reader.GrantMissing, From: start}},
+		"The whole audit log lacks 4 hours. Apart from that":          {gap("", 1, 5)},
+	} {
+		m := newMonths("December 2026", december, 1)
+		m.Now = m.until + hour
+		m.noteGaps(reader.Gaps{Hosts: 600, Reasons: reasons})
+		if got := m.Coverage.Summary(); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -1,0 +1,222 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/lint"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requestview"
+)
+
+// roleCounts is who could get a role in the period, and who did.
+type roleCounts struct {
+	Name                     statement.RoleName
+	Grants, Approved, Denied int
+	Hours                    [24]int
+	Rules                    []string // what it gave and who had to approve, each version once
+
+	givesRoot bool
+	eligible  map[statement.Person]statement.Time // until when; also directory groups and workload identities
+	uses      map[statement.Person]*use
+	waits     []statement.Seconds
+}
+
+// use is one user's use of one role.
+type use struct {
+	User                    statement.Person
+	Role                    statement.RoleName
+	Grants, Unapproved, Ran int
+	Approvers               []statement.Person
+}
+
+type request struct {
+	at        statement.Time
+	why       string
+	approvers []statement.Person
+}
+
+func (m *months) role(name statement.RoleName) *roleCounts {
+	if m.roles[name] == nil {
+		m.roles[name] = &roleCounts{Name: name, eligible: map[statement.Person]statement.Time{}, uses: map[statement.Person]*use{}}
+	}
+	return m.roles[name]
+}
+
+func (m *months) useOf(user statement.Person, role statement.RoleName) *use {
+	u := getOrAdd(m.role(role).uses, user)
+	u.User = user
+	u.Role = role
+	return u
+}
+
+// appendNew appends the values that a list does not have yet.
+func appendNew[T comparable](list []T, values ...T) []T {
+	for _, value := range values {
+		if !slices.Contains(list, value) {
+			list = append(list, value)
+		}
+	}
+	return list
+}
+
+// noteEligible notes what a revision allowed from its adoption, or the start of the period, until a time.
+func (m *months) noteEligible(doc *policy.Document, until statement.Time) {
+	for name, role := range doc.Roles {
+		r := m.role(name)
+		r.givesRoot = r.givesRoot || lint.GivesRoot(role)
+		r.Rules = appendNew(r.Rules, describeRole(role))
+
+		all := slices.Concat(role.Dated, role.Active)
+		for _, who := range role.Eligible {
+			all = append(all, policy.Eligibility{Who: who})
+		}
+		for _, e := range all {
+			end := cmp.Or(e.Until, broker.Never)
+			if e.From > until || end <= max(m.since, m.adopted) {
+				continue
+			}
+			users := doc.Members([]policy.Name{e.Who})
+			if doc.IssuerOf(e.Who) != "" {
+				users = []statement.Person{statement.Person(e.Who)}
+				m.ByProvider = appendNew(m.ByProvider, users...)
+			}
+			for _, user := range users {
+				r.eligible[user] = max(r.eligible[user], min(end, until))
+			}
+		}
+	}
+}
+
+func describeRole(role policy.Role) string {
+	var quorum []string
+	for _, part := range role.Quorum() {
+		quorum = append(quorum, fmt.Sprintf("%d of %s", part.Count, summary.Some(part.From, ", ")))
+	}
+	approval := cmp.Or(strings.Join(quorum, " and "), "none")
+	for _, fallback := range role.Fallback {
+		approval += fmt.Sprintf("; after %s also %s", text.Duration(fallback.After), summary.Some(fallback.From, ", "))
+	}
+	if role.Emergency {
+		approval += " (emergency role, reviewed afterwards)"
+	}
+	for _, e := range role.Active {
+		approval += "; approved in advance for " + string(e.Who)
+	}
+
+	hosts := cmp.Or(policyfile.ShortSelector(role.Hosts), summary.AdminScope)
+	return fmt.Sprintf("Gives %s on %s for up to %s. Approval: %s.", requestview.WhatText(role), hosts, text.Duration(role.Longest), approval)
+}
+
+func (m *months) followRequests(ev event.Event, row summary.Event) {
+	switch e := ev.(type) {
+	case *event.PolicyAdopted:
+		m.revision = e.Revision
+	case *event.RequestFiled:
+		m.requests[e.Request] = &request{at: row.At, why: row.Why}
+		m.revision = max(m.revision, summary.Body[statement.Request](e.Proof).Policy.Revision)
+	case *event.DecisionFiled: // after a denial, no grant follows
+		filed := getOrAdd(m.requests, e.Request)
+		filed.approvers = append(filed.approvers, e.Person)
+	}
+}
+
+func (m *months) countDecision(ev event.Event, row summary.Event) {
+	switch e := ev.(type) {
+	case *event.GrantOpened:
+		m.countGrant(e.Grant, row)
+	case *event.RequestDenied:
+		m.role(cmp.Or(row.Role, "unknown")).Denied++
+	}
+}
+
+func (m *months) countGrant(g broker.Grant, row summary.Event) {
+	filed := getOrAdd(m.requests, row.Request)
+	delete(m.requests, row.Request)
+
+	role := m.role(row.Role)
+	role.Grants++
+	role.Hours[g.From.Std().Hour()]++
+	u := m.useOf(row.Person, row.Role)
+	u.Grants++
+	u.Approvers = appendNew(u.Approvers, filed.approvers...)
+	if !g.Alarm {
+		role.Approved++
+		if filed.at != 0 {
+			role.waits = append(role.waits, row.At.Sub(filed.at))
+		}
+		return
+	}
+
+	u.Unapproved++
+	m.unapprovedByDay[m.dayOf(row.At)]++
+	if m.policy().Roles[row.Role].Emergency {
+		m.Emergencies++
+		m.addUnapproved(string(g.ID), &incident{At: row.At, Who: string(row.Person),
+			Where: cli.ShortScope(row.Hosts, row.Labels), What: "emergency grant of " + string(row.Role) + ": " + filed.why})
+	}
+}
+
+// countUse counts sudo runs, and notes when each user last started something.
+func (m *months) countUse(row summary.Event) {
+	runs := 0
+	switch report := row.Report(); report.What {
+	case statement.SessionOpened:
+	case statement.CommandRan:
+		program, _, _ := strings.Cut(report.Command, " ")
+		if strings.HasPrefix(program, "(") { // the host says why it does not know
+			program = report.Command
+		}
+		m.commands[program+" as "+string(report.Account)]++
+		runs = 1
+	case statement.ReportsSummed:
+		runs = cmp.Or(report.Sum, &statement.Sum{}).Runs
+		m.Summed += runs
+	default:
+		return
+	}
+
+	m.Ran += runs
+	if row.Role == "" {
+		return
+	}
+	m.useOf(row.Person, row.Role).Ran += runs
+	if row.Report().What != statement.ReportsSummed { // a sum is dated after its runs
+		m.lastUsed[row.Person] = max(m.lastUsed[row.Person], row.When())
+	}
+}
+
+// Unapproved returns how many grants nobody approved.
+func (r *roleCounts) Unapproved() int { return r.Grants - r.Approved }
+
+// Users returns who was granted the role, those with the most grants first.
+func (r *roleCounts) Users() []statement.Person {
+	users := slices.SortedFunc(maps.Keys(r.uses), func(a, b statement.Person) int {
+		return cmp.Or(r.uses[b].Grants-r.uses[a].Grants, cmp.Compare(a, b))
+	})
+	return slices.DeleteFunc(users, func(user statement.Person) bool { return r.uses[user].Grants == 0 })
+}
+
+// UnapprovedUsers returns those of Users who had a grant without approval.
+func (r *roleCounts) UnapprovedUsers() []statement.Person {
+	return slices.DeleteFunc(r.Users(), func(user statement.Person) bool { return r.uses[user].Unapproved == 0 })
+}
+
+// Approvers returns who approved a grant of the role.
+func (r *roleCounts) Approvers() (all []statement.Person) {
+	for _, u := range r.uses {
+		all = append(all, u.Approvers...)
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
