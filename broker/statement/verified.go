@@ -12,6 +12,7 @@ type verifiedProofs struct {
 	mu           sync.Mutex             // guards the fields below
 	newer, older map[Hash]verifiedProof // by payload; when newer is full, it replaces older
 	batches      []rememberedBatch      // the newest last
+	size         int                    // see GrowCache
 }
 
 // rememberedBatch is the body of a large batch of reports. A broker needs it several times in quick succession, and
@@ -40,6 +41,13 @@ var (
 
 // Verifications returns how many signatures this process has verified.
 func Verifications() uint64 { return verifications.Load() }
+
+// GrowCache makes this process remember at least so many verified proofs.
+func GrowCache(proofs int) {
+	verified.mu.Lock()
+	defer verified.mu.Unlock()
+	verified.size = proofs
+}
 
 func hashOfSignatures(p Proof) Hash {
 	all := make([]byte, 0, 2*len(Hash{})) // stays on the stack
@@ -87,7 +95,7 @@ func (v *verifiedProofs) put(o Opened, p Proof) {
 		v.batches = slices.Delete(v.batches, 0, excess)
 		v.batches = append(v.batches, rememberedBatch{o.Hash, batch})
 	}
-	if v.newer == nil || len(v.newer) >= generationSize {
+	if v.newer == nil || len(v.newer) >= max(generationSize, v.size) {
 		v.older = v.newer
 		v.newer = map[Hash]verifiedProof{}
 	}

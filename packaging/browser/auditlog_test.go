@@ -98,3 +98,28 @@ func TestTheAuditPagesAreAmberOnlyForAPossibleLoss(t *testing.T) {
 	d.ready("db1")
 	check("gap", "notice warn", "an unknown number of its reports")
 }
+
+func TestALongAuditLogIsNotVerifiedAgainForEachPage(t *testing.T) {
+	t.Parallel()
+	d := newDeployment(t, addEmergency)
+	d.enrol("db1", "db")
+	d.setClock(600)
+	d.work(d.ask("erin", "emergency", "the first outage", "db1"), "db1", slices.Repeat([]string{restartPostgres}, 5000)...)
+	d.startBroker()
+	tab := browsertest.Start(t).Tab(t, browsertest.Desktop)
+	address := d.startWeb().address
+	const isFresh = `!!document.querySelector("#log-verdict") && !document.querySelector("#as-of")`
+
+	tab.Open(address + "record")
+	tab.Wait(isFresh)
+	d.ask("alice", "emergency", "the second outage", "db1")
+
+	tab.Open(address + "record")
+	tab.WaitText("This list and its verdict are from")
+	tab.Click("#as-of a")
+	tab.WaitText("the second outage")
+	tab.Wait(isFresh)
+
+	tab.Open(address + "record?person=alice")
+	tab.Wait(isFresh)
+}

@@ -40,6 +40,9 @@ func BenchmarkPages(b *testing.B) {
 		measure("start", tab, web.address)
 		for _, v := range h.localViews() {
 			measure(v.name, tab, web.address+v.path)
+			if v.name == "record" {
+				measure("record-again", tab, web.address+v.path)
+			}
 		}
 		web.kill()
 	}

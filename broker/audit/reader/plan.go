@@ -72,35 +72,24 @@ func (s *Selection) planFor(l summary.Lookup) (p plan, err error) {
 	return p, err
 }
 
-// read calls take for the events of a plan, in order.
-func (s *Selection) read(p plan, take func(event.Event) error) error {
-	return s.readLeaves(p, func(leaf []byte) error {
-		e, err := decode(leaf)
-		if err != nil {
-			return err
-		}
-		return take(e)
-	})
-}
-
-// readAhead is read for a take that does not use the selection. It fetches the next leaves while it decodes.
-func (s *Selection) readAhead(p plan, take func(event.Event)) error {
-	leaves := make(chan []byte, 2*audit.Width)
-	var errRead, errDecode error
+// readAhead is read for a take that does not use the selection. It fetches the next events while take runs.
+func (s *Selection) readAhead(p plan, take func(event.Event)) (err error) {
+	events := make(chan event.Event, 2*audit.Width)
 	go func() {
-		defer close(leaves)
-		errRead = s.readLeaves(p, func(leaf []byte) error { leaves <- leaf; return nil })
+		defer close(events)
+		err = s.read(p, func(e event.Event) error {
+			events <- e
+			return nil
+		})
 	}()
-	for leaf := range leaves {
-		e, err := decode(leaf)
-		if errDecode = cmp.Or(errDecode, err); errDecode == nil {
-			take(e)
-		}
+	for e := range events {
+		take(e)
 	}
-	return cmp.Or(errDecode, errRead)
+	return err
 }
 
-func (s *Selection) readLeaves(p plan, take func([]byte) error) (err error) {
+// read calls take for the events of a plan, in order.
+func (s *Selection) read(p plan, take func(event.Event) error) (err error) {
 	page, more := p.page, len(p.page) > 0
 	for next := p.start; next < p.stop; next++ {
 		if inWhole := p.whole && next >= p.First && next < p.End; p.index != nil && !inWhole {
@@ -124,9 +113,9 @@ func (s *Selection) readLeaves(p plan, take func([]byte) error) (err error) {
 				break
 			}
 		}
-		leaf, err := s.leaf(next)
+		e, err := s.event(next)
 		if err == nil {
-			err = take(leaf)
+			err = take(e)
 		}
 		if err != nil {
 			return err
@@ -191,11 +180,18 @@ func (s *Selection) firstAt(at statement.Time, without uint64, restores ...event
 
 // event returns one event of the record. The index must be below the checkpoint's size.
 func (s *Selection) event(index uint64) (event.Event, error) {
+	if e := s.cache.get(index); e != nil {
+		return e, nil
+	}
 	leaf, err := s.leaf(index)
 	if err != nil {
 		return nil, err
 	}
-	return decode(leaf)
+	e, err := decode(leaf)
+	if err == nil {
+		s.cache.put(index, e, len(leaf))
+	}
+	return e, err
 }
 
 // decode is event.DecodeUnchecked, but asks for an upgrade at an event or rules of a later release.

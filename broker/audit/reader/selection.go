@@ -31,6 +31,7 @@ type Selection struct {
 	logs    *Logs
 	log     Log
 	record  tiles.Reader
+	cache   *eventCache
 	indexes *indexes // nil if index is
 	chain   policy.Chain
 	now     statement.Time

@@ -57,6 +57,8 @@ func isMistyped(err error) bool {
 
 // answer verifies the grants and entries that fit, oldest first.
 func (f grantFilter) answer(ctx context.Context, c *cli.Connection, s *reader.Selection) (reader.Answer, error) {
+	stop := s.UseCache()
+	defer stop()
 	return s.Answer(ctx, audit.KeepAccount(c.Term, statement.Account(f.Account)))
 }
 

@@ -26,22 +26,24 @@ import (
 
 const (
 	// recordTimeout is how long years of the record, or a huge recording, may take.
-	recordTimeout = 15 * time.Minute
-	grantsPerPage = 50
-	longLog       = 5000 // events
-	maxReasons    = 20
-	defaultPeriod = "30d"
+	recordTimeout                   = 15 * time.Minute
+	grantsPerPage                   = 50
+	longLog                         = 5000 // events
+	reuseFor      statement.Seconds = 120  // the verified list of a long log
+	maxReasons                      = 20
+	defaultPeriod                   = "30d"
 )
 
 // auditViews are the views that read the record.
 type auditViews struct {
 	reader, player *connection // so that a long recording holds up no list
 	identities     []age.Identity
+	last           grantList // of a long log; guarded by reader
 }
 
 func (a *auditViews) views() []view {
 	all := []view{
-		{path: "record", tab: "Audit log", read: readRecord, reader: a.reader, scripts: []string{"complete.js"}},
+		{path: "record", tab: "Audit log", read: a.readRecord, reader: a.reader, scripts: []string{"complete.js"}},
 		{path: "record-grant", under: "record", read: readRecordedGrant, reader: a.reader, hasHeading: true},
 		{path: "search", under: "record", read: a.readSearch, reader: a.player, scripts: []string{"complete.js"}},
 		{path: "recordings", under: "record", read: a.readRecordings, reader: a.player, scripts: []string{"playback.js"}},
@@ -79,15 +81,23 @@ func completeLink(path string, query url.Values) string {
 }
 
 type recordPage struct {
-	Filter  grantFilter
+	grantList
 	Problem *layout.Problem
 	Rows    []recordRow
 	Pager   layout.Pager
 	CSV     string
+}
+
+// grantList is all the pages of one answer.
+type grantList struct {
+	Filter  grantFilter
 	Verdict audit.PageVerdict
+	ReadAt  statement.Time
+	grants  []reader.Grant // newest first
 
 	Complete  string // the link to the verified list, if this is a preview
 	IsLastDay bool   // the preview has only that
+	Update    string // the link to a current list, if this one is shown again
 }
 
 // recordRow is a grant or entry in words.
@@ -121,28 +131,53 @@ func (r recordRow) NeedsALook() bool {
 	return r.Refusals+r.Incomplete+r.SummedReports+len(r.Residue) > 0
 }
 
-// find returns a preview of a long log, because verifying a month of a large fleet takes many seconds.
-func (p *recordPage) find(ctx context.Context, c *cli.Connection, s *reader.Selection, query url.Values) (reader.Answer, error) {
-	if s.Basis().Size > longLog {
-		p.Complete = completeLink("record", query)
+// find answers a query. Verifying a month of a large fleet takes many seconds, so for a long log it first returns a
+// preview, and then reuses the verified list for a short time, as when the user turns its pages.
+func (a *auditViews) find(ctx context.Context, c *cli.Connection, query url.Values) (grantList, error) {
+	list := grantList{Filter: grantFilterOf(query), ReadAt: c.Clock()}
+	s, err := list.Filter.open(ctx, c)
+	if err != nil {
+		return list, err
 	}
-	if p.Complete == "" {
-		return p.Filter.answer(ctx, c, s)
+
+	isLong := s.Basis().Size > longLog
+	if isLong {
+		list.Complete = completeLink("record", query)
 	}
-	lastDay := min(cmp.Or(s.Until, c.Clock()), c.Clock()).Add(-statement.Day)
-	if p.IsLastDay = s.Since < lastDay && !s.NamesSomething() && layout.SkipOf(query) == 0; p.IsLastDay {
-		s.Since = lastDay
+	var answer reader.Answer
+	switch {
+	case list.Complete == "":
+		a.last = grantList{} // a failure must not be followed by an earlier verdict
+		answer, err = list.Filter.answer(ctx, c, s)
+	case a.last.canReplace(list):
+		a.last.Update = list.Complete
+		return a.last, nil
+	default:
+		lastDay := min(cmp.Or(s.Until, list.ReadAt), list.ReadAt).Add(-statement.Day)
+		list.IsLastDay = s.Since < lastDay && !s.NamesSomething() && layout.SkipOf(query) == 0
+		if list.IsLastDay {
+			s.Since = lastDay
+		}
+		answer, err = list.Filter.preview(c, s)
 	}
-	return p.Filter.preview(c, s)
+
+	slices.Reverse(answer.Grants)
+	list.grants = answer.Grants
+	list.Verdict = audit.NewPageVerdict(s, answer.Verdict, maxReasons)
+	if err == nil && isLong && list.Complete == "" {
+		a.last = list
+	}
+	return list, err
 }
 
-func readRecord(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
-	p := recordPage{Filter: grantFilterOf(query)}
-	s, err := p.Filter.open(ctx, c)
-	var answer reader.Answer
-	if err == nil {
-		answer, err = p.find(ctx, c, s, query)
-	}
+func (l grantList) canReplace(next grantList) bool {
+	age := next.ReadAt.Sub(l.ReadAt)
+	return age >= 0 && age < reuseFor && l.Filter.query().Encode() == next.Filter.query().Encode()
+}
+
+func (a *auditViews) readRecord(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
+	list, err := a.find(ctx, c, query)
+	p := recordPage{grantList: list}
 	if isMistyped(err) {
 		p.Problem = problemOf(err)
 		return content{"Audit log", "record", p}, nil
@@ -150,14 +185,13 @@ func readRecord(ctx context.Context, c *cli.Connection, query url.Values) (conte
 	if err != nil {
 		return content{}, err
 	}
-	found := answer.Grants
-	slices.Reverse(found)
+	found := list.grants
 	skip := min(layout.SkipOf(query), max(len(found)-1, 0))
-	for _, a := range found[skip:min(skip+grantsPerPage, len(found))] {
-		p.Rows = append(p.Rows, newRecordRow(a))
+	for _, one := range found[skip:min(skip+grantsPerPage, len(found))] {
+		p.Rows = append(p.Rows, newRecordRow(one))
 	}
 	p.Pager = layout.NewPager("record", p.Filter.query(), skip, len(p.Rows), grantsPerPage, len(found))
-	p.CSV, p.Verdict = "record.csv?"+p.Filter.query().Encode(), audit.NewPageVerdict(s, answer.Verdict, maxReasons)
+	p.CSV = "record.csv?" + p.Filter.query().Encode()
 	return content{"Audit log", "record", p}, nil
 }
 

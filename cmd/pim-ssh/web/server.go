@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requests"
 	"pim-ssh/cmd/pim-ssh/web/layout"
@@ -51,6 +52,7 @@ func newServer(ctx context.Context, env *cli.Env, at netip.AddrPort, secret stri
 		return nil, err
 	}
 	defer c.Close()
+	statement.GrowCache(50_000) // the pages of a large fleet verify the same enrolments and reports
 	s := &server{env: env, at: at, secret: secret, keyboard: k}
 	s.fleet = newCache(ctx, s, readFleet, fleet.period) // first, because every other connection uses it
 	s.situation = newCache(ctx, s, readSituation, every[situation](5*time.Second))

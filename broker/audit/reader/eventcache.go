@@ -1,0 +1,56 @@
+package reader
+
+import (
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+)
+
+// The limits of an eventCache. Events beyond them are fetched and decoded each time.
+const (
+	maxCachedEvents = 100_000
+	maxCachedBytes  = 256 << 20
+)
+
+// eventCache holds decoded events, because an answer makes several passes over its period. A nil cache holds none.
+type eventCache struct {
+	events     map[uint64]event.Event
+	bytes      int
+	unverified chan statement.Proof
+}
+
+// UseCache trades memory for speed. It keeps the events that are read, and checks their signatures ahead of time on
+// another processor. Call stop when the selection is no longer needed.
+func (s *Selection) UseCache() (stop func()) {
+	unverified := make(chan statement.Proof, maxCachedEvents)
+	s.cache = &eventCache{events: map[uint64]event.Event{}, unverified: unverified}
+	done := make(chan struct{})
+	go func() {
+		for {
+			select {
+			case proof := <-unverified:
+				_, _ = statement.Open(proof) // it caches a success; the verdict opens the proof again
+			case <-done:
+				return
+			}
+		}
+	}()
+	return func() { close(done) }
+}
+
+func (c *eventCache) get(index uint64) event.Event {
+	if c == nil {
+		return nil
+	}
+	return c.events[index]
+}
+
+func (c *eventCache) put(index uint64, e event.Event, size int) {
+	if c == nil || len(c.events) >= maxCachedEvents || c.bytes >= maxCachedBytes {
+		return
+	}
+	c.events[index] = e
+	c.bytes += size
+	if proof, isSigned := event.ProofOf(e); isSigned && !event.ChangesEnrolment(e) { // an answer needs few enrolments
+		c.unverified <- proof
+	}
+}
