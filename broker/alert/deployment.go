@@ -172,6 +172,7 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 		}
 	}
 	d.observeKeepRecordings(next, about.Actors)
+	d.observeCustodians(next)
 	before := d.doc
 	for name, h := range d.Hosts {
 		h.Former = h.enrolment().FormerAfter(name, before, next, e.Index)

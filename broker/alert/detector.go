@@ -44,6 +44,9 @@ type Detector struct {
 	Shared     map[string]sharedAlert        `json:",omitempty"` // by the hash of rule and cause
 	Subjects   map[subject]statement.AlertID `json:",omitempty"` // see repeats.go
 
+	CustodiansSince statement.Time                        `json:",omitzero"`
+	Drilled         map[statement.HostName]statement.Time `json:",omitempty"` // when each last passed a drill
+
 	doc        *policy.Document
 	difference DifferenceFunc
 	routine    policy.AlertRule                // whose alert about the last event is routine

@@ -38,6 +38,8 @@ func (d *Detector) hasOwnRule(item string) bool {
 	switch id, _, _ := strings.Cut(item, ": "); id {
 	case "policy_expires_soon", "clock_skew", "breakglass_drill_failed":
 		return true
+	case "breakglass_drill": // hosts up to 0.5.0 each have a deadline, which DrillStatus replaces
+		return d.Rules >= rulesWithLessNoise
 	case "policy_expired":
 		return d.Now.Add(coincidence) >= d.doc.Expires // otherwise the host has missed the renewal
 	}

@@ -93,6 +93,7 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 		d.observeLeft(summary.EntryID(report.Session, e.Host))
 	case statement.HostDrilled:
 		d.observeDrilled(h, about, report.Items)
+		d.countDrill(e.Host, report)
 	case statement.SessionRecorded, statement.ReportsBatched:
 		for _, one := range report.Each() {
 			if one.What == statement.SessionRecorded {

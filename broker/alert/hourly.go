@@ -144,6 +144,7 @@ func (d *Detector) hasLeft(p statement.Person) bool {
 func (d *Detector) dropOld() {
 	clear(d.Today)
 	d.keyClaims = nil
+	maps.DeleteFunc(d.Drilled, func(_ statement.HostName, at statement.Time) bool { return d.Now >= at.Add(drillInterval) })
 	maps.DeleteFunc(d.Subjects, func(s subject, _ statement.AlertID) bool { return d.openAlert(s) == nil })
 	maps.DeleteFunc(d.Hosts, func(_ statement.HostName, h *host) bool {
 		return h.Dropped != 0 && d.Now.Sub(h.Dropped) > statement.MaxPoolToken

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/alert"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -227,6 +228,12 @@ func (c *Client) Inbox(ctx context.Context) ([]RequestView, error) {
 func (c *Client) Reviews(ctx context.Context) ([]broker.Review, error) {
 	answer, err := getAs[Reviews](ctx, c, "/v1/reviews")
 	return answer.Reviews, err
+}
+
+// ReadDrills returns what a broker reports of recent drills; nil if it is too old, or is still reading the audit log.
+func ReadDrills(ctx context.Context, c *Client) (*alert.DrillStatus, error) {
+	page, err := getAs[Entries](ctx, c, "/v1/entries")
+	return page.Drills, err
 }
 
 // Entries returns who entered hosts without a grant, and was not reviewed yet: to an operator, an auditor or a steward.

@@ -2,6 +2,7 @@ package api
 
 import (
 	"pim-ssh/broker"
+	"pim-ssh/broker/alert"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -167,6 +168,8 @@ type Reviews struct {
 type Entries struct {
 	Entries []EntryView `json:"entries"`
 	More    bool        `json:"more"` // there are some after the last one
+
+	Drills *alert.DrillStatus `json:"drills,omitzero" since:"9"`
 }
 
 // EntryView is an entry into a host without a grant. The host signed the reports.

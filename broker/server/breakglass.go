@@ -35,8 +35,10 @@ func (s *Server) entries(_ http.ResponseWriter, r *http.Request) (any, error) {
 	}); err != nil {
 		return nil, err
 	}
-	_ = s.updateHistory(r.Context()) // an entry that is not read yet belongs to no drill
 	answer := api.Entries{More: len(open) > entriesOnPage}
+	if err := s.updateHistory(r.Context()); err == nil { // otherwise, an entry that is not read yet belongs to no drill
+		s.history.WithDetector(func(d *alert.Detector) { answer.Drills = new(d.DrillStatus(s.now())) })
+	}
 	for _, e := range open[:min(len(open), entriesOnPage)] {
 		view := api.EntryView{Index: e.Index, Host: e.Host, At: e.At, More: e.More}
 		s.history.WithDetector(func(d *alert.Detector) { view.Drill = d.DrillOf(summary.EntryID(e.Session, e.Host), e.Index) })

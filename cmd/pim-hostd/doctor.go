@@ -132,7 +132,7 @@ func hostState() doctor.HostState {
 	p := doctor.HostState{Platform: platform, Exempt: config.Exempt, ExemptKeys: config.ExemptKeys,
 		Accept: config.Accept, Settings: why,
 		Broker: config.Broker, Uplink: config.uplink(),
-		Entries: entryFiles, Since: enforce.ReadySince, Spool: spoolDir, RunDir: runDir, PAMSocket: pamSocket,
+		Entries: entryFiles, Spool: spoolDir, RunDir: runDir, PAMSocket: pamSocket,
 		Tools:   tools,
 		Version: version, Now: time.Now, Account: accountPhase, TryStack: tryStack,
 		Addresses: storage.ReadAddresses(spoolDir, program.NewLog())}

@@ -61,6 +61,13 @@ func (s *script) reportObserving(ts *testscript.TestScript, _ bool, args []strin
 	}))
 }
 
+// reportenforcing HOST reports that the host enforces, and has no findings.
+func (s *script) reportEnforcing(ts *testscript.TestScript, _ bool, args []string) {
+	ts.Check(s.hosts[statement.HostName(args[0])].report(statement.Report{
+		What: statement.HostReady, Service: "pim-hostd", Mode: statement.Enforcing, Version: "devel",
+	}))
+}
+
 // custodiansshd NAME... starts a real sshd on $PORT with the host key ./hostkey and the account breakglass, as an
 // enforcing host has it: two of the keys NAME.pub open it together. The account is in a passwd file that only this sshd
 // sees.

@@ -39,7 +39,7 @@ func TestSmallTeam(t *testing.T) {
 			follow()
 			wantWords(t, s.As(t, "dave", "sh", "-c", "echo | ssh -W 127.0.0.1:22 root@db1").Out, "SSH-2.0")
 			s.As(t, "dave", "ssh", "-A", "root@db1", `test -S "$SSH_AUTH_SOCK" && sudo -nu nobody true`).Want(t, 0)
-			wantWords(t, s.pim(t, "dave", "doctor").Want(t, 0).Out, "1. A way back in: the recovery key is still on this computer")
+			wantWords(t, s.pim(t, "dave", "doctor").Want(t, 0).Out, "1. Recovery: the recovery key is still on this computer")
 			s.As(t, "dave", "sh", "-ec", "cd .config/pim-ssh; mv recovery-key recovery-key.txt /media/usb; chmod 755 /media/usb/*").Want(t, 0)
 		},
 		"Turn enforcement off": func(*testing.T, func()) {},

@@ -46,7 +46,6 @@ type HostState struct {
 	Pool      Pool
 
 	Entries report.EntryFiles // they include drills
-	Since   string            // a file as old as break-glass on this host
 
 	Spool     string // directories of the agent
 	RunDir    string

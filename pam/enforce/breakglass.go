@@ -11,9 +11,6 @@ import (
 	"pim-ssh/pam/system/units"
 )
 
-// ReadySince is a file as old as break-glass on this host.
-const ReadySince = configfiles.EntriesDir + "/since"
-
 // writeBreakglass writes what custodians need besides our drop-ins, or removes it if the policy has no custodians.
 func (h Host) writeBreakglass(ctx context.Context) error {
 	if h.Breakglass == nil {
@@ -22,9 +19,6 @@ func (h Host) writeBreakglass(ctx context.Context) error {
 	err := h.makeAccount(ctx)
 	for _, dir := range []string{configfiles.EntriesDir, configfiles.RecordingsDir} {
 		err = errors.Join(err, os.MkdirAll(dir, 0o700))
-	}
-	if _, missing := os.Stat(ReadySince); missing != nil {
-		err = errors.Join(err, WriteFile(ReadySince, "", 0o600))
 	}
 	err = errors.Join(err, WriteFile(configfiles.CustodianKeysFile, h.CustodianKeys(), 0o644)) // sshd reads it as the account
 	if have, _ := os.ReadFile(configfiles.BreakglassUnitFile); string(have) == h.BreakglassUnit() {

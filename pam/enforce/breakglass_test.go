@@ -33,11 +33,8 @@ func TestBreakglassIsWrittenAndRemoved(t *testing.T) {
 			h := custodiansHost(o)
 			o.Must(h.writeBreakglass(o.Context()))
 			o.WantCalls("systemctl", "systemctl daemon-reload")
-			o.WantFile(ReadySince, "")
-			o.Write(ReadySince, "old")
 			o.Must(h.writeBreakglass(o.Context()))
 			o.WantCalls("")
-			o.WantFile(ReadySince, "old")
 		},
 		"the shell is repaired": func(o *ostest.OS) {
 			o.Append("/etc/passwd", strings.Replace(custodianPasswd, "bash", "false", 1))
@@ -66,11 +63,9 @@ func TestBreakglassIsWrittenAndRemoved(t *testing.T) {
 			o.Write(configfiles.BreakglassUnitFile, "an older unit")
 			o.Freeze(configfiles.CustodianKeysFile, configfiles.BreakglassUnitFile, configfiles.RecordingsDir,
 				runtimeUnit)
-			o.Must(os.Mkdir(configfiles.EntriesDir, 0o700))
-			o.Freeze(configfiles.EntriesDir)
 			o.FailCalls("userdel", "systemctl daemon-reload")
 			o.WantError(custodiansHost(o).writeBreakglass(o.Context()), configfiles.CustodianKeysFile,
-				configfiles.BreakglassUnitFile, configfiles.RecordingsDir, configfiles.EntriesDir, "daemon-reload")
+				configfiles.BreakglassUnitFile, configfiles.RecordingsDir, "daemon-reload")
 			o.WantError(dbHost(o).writeBreakglass(o.Context()), configfiles.CustodianKeysFile,
 				configfiles.BreakglassUnitFile, runtimeUnit, "userdel", "daemon-reload")
 		},

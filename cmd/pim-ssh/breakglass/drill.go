@@ -40,10 +40,10 @@ func drillCommand(env *cli.Env) *cobra.Command {
 			"restarts pim-hostd. It also checks that a single key is refused. If the drill is interrupted, the\n" +
 			"host restarts pim-hostd by itself after five minutes.\n\n" +
 			"While pim-hostd is stopped, grants cannot start new sessions on that host; running sessions\n" +
-			"continue. The result is saved in the audit log. A host reports a finding if its last drill was\n" +
-			"more than 90 days ago.",
-		Example: "  # Test one host\n" +
-			"  pim-ssh breakglass drill db1 --key /media/usb/c1 --key /media/usb2/c2\n\n" +
+			"continue. The result is saved in the audit log. Test any three hosts every 90 days;\n" +
+			"pim-ssh doctor says when that is due.",
+		Example: "  # Test a sample\n" +
+			"  pim-ssh breakglass drill db1 web1 web2 --key /media/usb/c1 --key /media/usb2/c2\n\n" +
 			"  # Test every host\n" +
 			"  pim-ssh breakglass drill --all --key /media/usb/c1 --key /media/usb2/c2",
 		ValidArgsFunction: cli.Complete(env, savedHosts),

@@ -183,7 +183,7 @@ func writeKeyCard(env *cli.Env, name policy.CustodianName, file string, key stat
 			"  Store its passphrase or PIN somewhere else, where the custodian's deputy can find it.",
 			"  Keep both off any computer that people work on. Never use this key for everyday logins.",
 		}},
-		{"HOW TO TEST IT", []string{"  Every 90 days, run: pim-ssh breakglass drill HOST"}},
+		{"HOW TO TEST IT", []string{"  Every 90 days, on three hosts: pim-ssh breakglass drill HOST..."}},
 	}}
 	path := file + ".html"
 	if err := cli.WriteFile(path, []byte(card.html()), 0o644); err != nil {

@@ -127,7 +127,7 @@ func named(what string, hosts []statement.HostName) []string {
 // checkJSON is what `breakglass kit --check -o json` prints.
 type checkJSON struct {
 	Dir     string   `json:"dir"`
-	Changes []string `json:"changes"` // none: the kit is up to date
+	Changes []string `json:"changes"` // none: the kit is not stale
 
 	Unlisted []statement.HostName `json:"unlisted,omitempty"` // ssh asks for their fingerprints
 }
@@ -140,7 +140,11 @@ func checkKit(env *cli.Env, k kit, dir string, allHosts bool) error {
 	if env.JSON() {
 		err = env.Term.JSON(checkJSON{dir, changes, unlisted})
 	} else if len(changes) == 0 {
-		env.Term.Result("%s: %s", dir, term.Cell{Text: "up to date", Tone: term.Good})
+		state := term.Cell{Text: "up to date", Tone: term.Good}
+		if len(unlisted) > 0 {
+			state = term.Cell{Text: "usable, but lacks " + cli.Count(len(unlisted), "host")}
+		}
+		env.Term.Result("%s: %s", dir, state)
 		for _, hosts := range named("it does not list", unlisted) {
 			env.Term.Info("%s. Custodians can still log in, but need the host's address and fingerprint from an "+
 				"operator or its console. A new kit would include them", hosts)

@@ -1,7 +1,9 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -25,12 +27,13 @@ var checks = []struct {
 	run       func(context.Context, *cli.Connection) Result
 }{
 	{"expiry", "Policy", checkExpiry},
-	{"recovery", "A way back in", checkRecovery},
+	{"recovery", "Recovery", checkRecovery},
 	{"brokers", "Brokers", checkBrokers},
 	{"custodians", "Custodians", checkCustodians},
 	{"mfa", "MFA", checkMFA},
 	{"stewards", "Stewards", checkStewards},
 	{"kit", "Break-glass kit", checkKit},
+	{"drill", "Drill", checkDrill},
 	{"backups", "Backups", checkBackups},
 	{"notifications", "Notifications", checkNotifications},
 	{"sso", "SSO", checkSSO},
@@ -44,7 +47,7 @@ func Examine(ctx context.Context, c *cli.Connection) (results []Result) {
 	for _, check := range checks {
 		r := check.run(ctx, c)
 		r.Check, r.Title = check.id, check.title
-		r.Essential = isEssential(c.Policy(), r)
+		r.Essential = r.Essential || isEssential(c.Policy(), r)
 		results = append(results, r)
 	}
 	return results
@@ -196,6 +199,38 @@ func checkKit(_ context.Context, c *cli.Connection) Result {
 			"if they have none, run: pim-ssh breakglass kit"}
 	}
 	return missing("you have not created one for the current custodians on this computer").run("pim-ssh breakglass kit")
+}
+
+func checkDrill(ctx context.Context, c *cli.Connection) Result {
+	if c.Policy().Breakglass == nil {
+		return missing("there is no break-glass key to test")
+	}
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return unchecked(err)
+	}
+	drills, err := api.ReadDrills(ctx, brokers)
+	if err != nil || drills == nil {
+		return unchecked(cmp.Or(err, errors.New("the broker did not report on drills; it may need an upgrade")))
+	}
+	const summary = "a broker knows of %s on which the current keys passed a drill in the last 90 days"
+	switch passed := cli.Count(drills.Passed, "host"); {
+	case len(drills.Untested) > 0:
+		command := "pim-ssh breakglass drill"
+		for _, host := range drills.Untested {
+			if _, err := statement.ParseHostName(string(host)); err != nil { // the user will paste it into a shell
+				return unchecked(err)
+			}
+			command += " " + string(host)
+		}
+		r := missing(summary, passed).run(command + strings.Repeat(" --key KEY", c.Policy().Breakglass.Needed))
+		r.Essential = drills.Overdue
+		return r
+	case drills.Passed == 0:
+		return missing("no host enforces yet, so break-glass cannot be tested")
+	default:
+		return present(summary, passed)
+	}
 }
 
 func checkBackups(ctx context.Context, c *cli.Connection) Result {

@@ -96,7 +96,7 @@ func checkCluster(shown api.Cluster, err error) error {
 	return shown.CheckClocks()
 }
 
-// printResults lists what is essential. A terminal gets only the names of the rest.
+// printResults lists what is essential. A terminal gets only the number of the rest.
 func printResults(c *cli.Connection, results []Result, isWorking bool) {
 	t := c.Term
 	essential := cli.Keep(results, func(r Result) bool { return r.Essential && !r.IsInPlace() })
@@ -111,7 +111,7 @@ func printResults(c *cli.Connection, results []Result, isWorking bool) {
 
 	printSection(c.Env, "Still needed, most important first:", essential)
 	if len(essential) == 0 && isWorking {
-		t.Result("%s", term.Strong("The essentials are in place: a way back in, backups and notifications."))
+		t.Result("%s", term.Strong("The essentials are in place: backups, notifications, and a break-glass key in the policy."))
 	}
 	if !t.ShortResults() {
 		printSection(c.Env, "Larger teams also add:", optional)

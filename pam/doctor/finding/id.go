@@ -19,7 +19,6 @@ const (
 	BlockedKeysRepaired   ID = "blocked_keys_repaired"
 	BlockedKeysUnwritten  ID = "blocked_keys_unwritten"
 	BreakglassAccount     ID = "breakglass_account"
-	BreakglassDrill       ID = "breakglass_drill"
 	BreakglassDrillFailed ID = "breakglass_drill_failed"
 	BreakglassEntries     ID = "breakglass_entries"
 	BreakglassKeys        ID = "breakglass_keys"

@@ -120,7 +120,7 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		}
 		return Unfit, OneAccount // what a session asks the user manager to start would outlive the window
 	case AccountUnusable, AddressStale, AgentBehind, AgentNotEnabled, BlockForgotten, BlockNotLifted, BlockedKeysLost,
-		BlockedKeysRepaired, BlockedKeysUnwritten, BreakglassDrill, BreakglassDrillFailed, BreakglassProgram,
+		BlockedKeysRepaired, BlockedKeysUnwritten, BreakglassDrillFailed, BreakglassProgram,
 		BreakglassSSHD, BreakglassSudo, ClockSkew, ClockUnsynchronised, ConsoleClosed, DiskFull, DiskHung, DiskUnwritable,
 		EndsCrowded, EnforceRefuses, EnforceUntried, ExemptionRefused, FileAltered, FileMissing, FrameSkipped,
 		GrantNotOpened, GrantingStopped, HostRemoved, Linger, MachineCopied, NotEnrolled, PackageUnknown, PolicyExpired,

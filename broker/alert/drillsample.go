@@ -1,0 +1,61 @@
+package alert
+
+import (
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Hosts check their own break-glass setup. A drill shows that the custodians still have their keys and can use them,
+// so a few hosts are enough, whatever the size of the fleet.
+const (
+	drillSample   = 3
+	drillInterval = 90 * statement.Day
+)
+
+// DrillStatus says whether the current custodians have tested break-glass on enough hosts in the last 90 days.
+type DrillStatus struct {
+	Passed   int                  `json:"passed"`             // hosts
+	Untested []statement.HostName `json:"untested,omitempty"` // any enforcing hosts that would complete the sample
+	Overdue  bool                 `json:"overdue,omitzero"`   // some are untested, and the custodians are not new
+}
+
+// DrillStatus returns the status at a time.
+func (d *Detector) DrillStatus(now statement.Time) (s DrillStatus) {
+	hasPassed := func(name statement.HostName) bool { return now < d.Drilled[name].Add(drillInterval) }
+	for name := range d.Drilled {
+		if hasPassed(name) {
+			s.Passed++
+		}
+	}
+	for name, h := range d.Hosts {
+		if s.Passed+len(s.Untested) < drillSample && h.Enforcing && h.Dropped == 0 && !hasPassed(name) {
+			s.Untested = append(s.Untested, name)
+		}
+	}
+	slices.Sort(s.Untested)
+	s.Overdue = len(s.Untested) > 0 && now >= d.CustodiansSince.Add(drillInterval)
+	return s
+}
+
+// countDrill notes a host's result. It outlasts the host, because hosts of pools come and go.
+func (d *Detector) countDrill(name statement.HostName, result statement.Report) {
+	if d.Drilled == nil {
+		d.Drilled = map[statement.HostName]statement.Time{}
+	}
+	delete(d.Drilled, name)
+	if len(result.Items) == 0 && result.At.Add(event.MaxSkew) >= d.CustodiansSince {
+		d.Drilled[name] = min(result.At, d.Now)
+	}
+}
+
+// observeCustodians forgets the drills when a revision changes the keys that they tested.
+func (d *Detector) observeCustodians(next *policy.Document) {
+	if !maps.Equal(d.doc.Custodians(), next.Custodians()) {
+		d.CustodiansSince = d.Now
+		d.Drilled = nil
+	}
+}

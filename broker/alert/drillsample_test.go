@@ -1,0 +1,57 @@
+package alert
+
+import (
+	"testing"
+
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+func (r *record) passDrill(hosts ...int) {
+	for _, n := range hosts {
+		r.Report(weekHost(n), statement.Report{What: statement.HostDrilled, At: r.Now})
+	}
+}
+
+func TestADrillOnThreeHostsIsEnoughFor90Days(t *testing.T) {
+	for name, c := range map[string]struct {
+		hosts, passed, untested int
+		overdue                 bool
+		step                    func(*record)
+	}{
+		"new custodians":       {600, 0, 3, false, func(*record) {}},
+		"three hosts":          {600, 3, 0, false, func(r *record) { r.passDrill(0, 1, 2); r.Now += 89 * day }},
+		"90 days later":        {600, 0, 3, true, func(r *record) { r.passDrill(0, 1, 2); r.Now += 90 * day }},
+		"one host three times": {600, 1, 2, false, func(r *record) { r.passDrill(0, 0, 0) }},
+		"both of two hosts":    {2, 2, 0, false, func(r *record) { r.Now += 90 * day; r.passDrill(0, 1) }},
+		"a later failure":      {3, 2, 1, false, func(r *record) { r.passDrill(0, 1, 2); r.drill(weekHost(0), "no sudo") }},
+		"a host that observes": {0, 0, 0, false, func(r *record) { r.report(statement.HostReady, statement.Observing) }},
+		"a tested host is removed": {9, 3, 0, false, func(r *record) {
+			r.passDrill(0, 1, 2)
+			r.Add(&event.HostRemoved{Host: weekHost(0)})
+		}},
+		"a late report from before these custodians": {3, 0, 3, false, func(r *record) {
+			r.Report(weekHost(0), statement.Report{What: statement.HostDrilled, At: r.Now - day})
+		}},
+	} {
+		r := newRecord(t, nil)
+		r.revise(func(doc *policy.Document) { doc.Breakglass = r.deployment.Custodians(day) })
+		for n := range c.hosts {
+			r.ready(weekHost(n))
+		}
+		c.step(r)
+		r.alerts("")
+		if got := r.detector.DrillStatus(r.Now); got.Passed != c.passed || len(got.Untested) != c.untested || got.Overdue != c.overdue {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+func TestAnOlderHostsDrillDeadlineRaisesNoAlert(t *testing.T) {
+	for rules, want := range map[int]int{8: 1, 9: 0} {
+		r := newRecord(t, nil).underRules(rules)
+		r.ready("db1", "breakglass_drill: drill: break-glass has never been tested on this host")
+		r.wantAlerts(t, policy.HostFinding, want)
+	}
+}
