@@ -66,6 +66,7 @@ func Open(ctx context.Context, env *cli.Env, dir string, s *reader.Selection) (*
 	if err != nil {
 		return nil, err
 	}
+	s.Person = c.UserNamed(string(s.Person))
 	return c, s.Open(ctx, logs)
 }
 
@@ -75,5 +76,6 @@ func OpenWith(ctx context.Context, c *cli.Connection, s *reader.Selection) error
 	if err != nil {
 		return err
 	}
+	s.Person = c.UserNamed(string(s.Person))
 	return s.Open(ctx, logs)
 }

@@ -219,12 +219,16 @@ func (typed change) findKeys(ctx context.Context, c *cli.Connection) (statement.
 		matches = cli.KeyNamed(name)
 	}
 	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(owners)), func(key statement.Key) bool { return !matches(key) })
+	_, invalidName := statement.ParseAnyPerson(string(typed.user()))
 	switch {
 	case len(keys) == 0 && blocked:
 		return "", nil, cli.Missing("pim-ssh block --list", "%s is not blocked%s", name, c.DidYouMeanUser(name))
 	case len(keys) == 0 && slices.ContainsFunc(broker.Unblockable(c.Policy()), cli.KeyNamed(name)):
 		return "", nil, cli.Denied("replace it in the policy: pim-ssh policy propose",
 			"%s is a break-glass key or a CA key, and cannot be blocked", name)
+	case len(keys) == 0 && strings.Contains(name, "@") && invalidName != nil && !namesKey(name):
+		return "", nil, cli.Missing("pim-ssh access list, which shows SSO users as NAME@ISSUER",
+			"no such user: %s%s", name, c.DidYouMeanUser(name))
 	case len(keys) == 0 && (isMachine || statement.Person(name).FromDirectory()):
 		return "", nil, cli.Missing("pim-ssh block "+name+" --why \"…\"", "the policy lists no key for %s", name)
 	case len(keys) == 0 && len(c.Policy().Issuers) > 0 && namesKey(name):

@@ -34,8 +34,10 @@ func (c *Connection) DidYouMeanUser(typed string) string {
 	known := c.userNames()
 	near, _ := text.Nearest(typed, known)
 	meant := NonEmpty(near)
+	_, suffix := statement.Person(typed).CutIssuer()
+	lacksIssuer := !strings.Contains(typed, "@") || strings.Contains(string(suffix), ".") // an email address can be a name
 	for _, issuer := range slices.Sorted(maps.Keys(doc.Issuers)) {
-		if doc.Issuers[issuer].Client != "" && !strings.ContainsAny(typed, "@:/") {
+		if doc.Issuers[issuer].Client != "" && lacksIssuer && !strings.ContainsAny(typed, ":/") {
 			meant = append(meant, typed+"@"+string(issuer))
 		}
 	}
@@ -71,4 +73,9 @@ func SSOName(doc *policy.Document, typed string) string {
 		return typed
 	}
 	return typed[:at+1] + issuers[0]
+}
+
+// UserNamed is TypedUser, and also accepts the names that SSOName does.
+func (c *Connection) UserNamed(typed string) statement.Person {
+	return TypedUser(SSOName(c.Policy(), typed))
 }

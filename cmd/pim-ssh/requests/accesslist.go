@@ -45,7 +45,7 @@ func AccessListCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return listAccess(cmd.Context(), c, accessFilter{cli.TypedUser(user), statement.RoleName(role), statement.HostName(host)})
+			return listAccess(cmd.Context(), c, accessFilter{c.UserNamed(user), statement.RoleName(role), statement.HostName(host)})
 		},
 	}
 	cmd.Flags().StringVar(&user, "user", "", "only the grants of this `USER`")

@@ -271,7 +271,7 @@ func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id str
 	if stem, err := broker.ParseStem(client.BareID(id)); err == nil {
 		return stem, nil
 	}
-	user := cli.TypedUser(id)
+	user := c.UserNamed(id)
 	_, isListed := c.Policy().People[user]
 	isUser := how == statement.Revoke && (isListed || user.FromDirectory())
 	r, err := c.Find(ctx, id)

@@ -143,7 +143,7 @@ func showCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			user := cli.TypedUser(args[0])
+			user := c.UserNamed(args[0])
 			if err := c.CheckUser(user, nil); err != nil {
 				return err
 			}
