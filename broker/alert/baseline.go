@@ -111,6 +111,7 @@ type use struct {
 	Approver   statement.Person `json:",omitzero"` // who last approved first
 	InARow     int              `json:",omitzero"` // by that approver
 	Unused     bool             `json:",omitzero"` // the alert was raised
+	ByGroup    bool             `json:",omitzero"` // the last grant was given while the policy did not name the user as eligible
 	Answer     *answer          `json:",omitzero"`
 	LastBackup statement.Time   `json:",omitzero"` // when the backup job last completed a run
 	Overdue    statement.Time   `json:",omitzero"` // when backup_overdue was last raised

@@ -39,3 +39,22 @@ func TestEachRoundNamesTheGroupsThatItDoesNotReview(t *testing.T) {
 		t.Errorf("alerts: %+v", all)
 	}
 }
+
+func TestAYearlyReviewListsTheSSOUsersOfTheWholeYear(t *testing.T) {
+	r := newDirectoryRecord(t).underRules(9)
+	r.revise(changeRole("db-admin", func(role *policy.Role) {
+		role.Review = &policy.EligibilityReview{Every: 365 * day, Within: 14 * day, By: role.Review.By}
+	}))
+	r.Open(r.Ask("zoe@corp", "db-admin", "db1", office, "work"), "lena@corp")
+	r.Ask("yann@corp", "db-admin", "db1", office, "never approved")
+	for year, want := range []int{1, 1, 0} {
+		r.alerts(policy.EligibilityDue)
+		if got := r.detector.SSOUsers("db-admin", r.Now); len(got) != want {
+			t.Errorf("after %d years: %+v, want %d users", year, got, want)
+		}
+		r.Now += 370 * day
+	}
+	if got := r.detector.SSOUsers("no-such-role", r.Now); got != nil {
+		t.Errorf("an unknown role has the users %+v", got)
+	}
+}

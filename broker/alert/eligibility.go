@@ -15,15 +15,17 @@ import (
 type Eligibility struct {
 	Role        statement.RoleName `json:"role"`
 	Person      statement.Person   `json:"person"`
-	Since       statement.Time     `json:"since"`
+	Since       statement.Time     `json:"since,omitzero"`
 	Grants      int                `json:"grants"`
 	LastUsed    statement.Time     `json:"last_used,omitzero"`
 	LastBackup  statement.Time     `json:"last_backup,omitzero" since:"8"` // only for the backup job
-	Recommended Outcome            `json:"recommended"`
+	Recommended Outcome            `json:"recommended,omitzero"`
 	Due         statement.Time     `json:"due,omitzero"`     // of the present round, if the person is in it
 	Outcome     Outcome            `json:"outcome,omitzero"` // none without a round
 	By          statement.Person   `json:"by,omitzero"`      // who answered; none for silence
 	Answer      uint64             `json:"answer,omitzero"`  // the index of that event
+
+	SSOGroups []policy.Name `json:"sso_groups,omitzero" since:"9"` // only in the result of SSOUsers
 }
 
 // Outcome is the result of a review for one person.
@@ -100,6 +102,29 @@ func (d *Detector) Eligibilities(name statement.RoleName, now statement.Time) []
 		all = append(all, e)
 	}
 	return all
+}
+
+// SSOUsers returns who has used a role through an SSO group, sorted. Only the identity provider knows whether they are
+// still members, so they have no recommendation or outcome.
+func (d *Detector) SSOUsers(name statement.RoleName, now statement.Time) (all []Eligibility) {
+	users := cmp.Or(d.Roles[name], &roleUse{}).People
+	for _, user := range sortedKeys(users) {
+		use := users[user]
+		byGroup := use.ByGroup || user.FromDirectory() // older releases did not save ByGroup
+		if !byGroup || use.Grants == 0 || use.Eligible != 0 {
+			continue
+		}
+		if groups := summary.EligibleGroups(d.doc, name, user, now); len(groups) > 0 {
+			all = append(all, Eligibility{Role: name, Person: user, Grants: use.Grants, LastUsed: use.Last, SSOGroups: groups})
+		}
+	}
+	return all
+}
+
+// isUnderReview reports whether an SSO user's last grant was in the present round of a role's review, or in the one before.
+func (d *Detector) isUnderReview(name statement.RoleName, use *use) bool {
+	review := d.doc.Roles[name].Review
+	return d.Rules >= 9 && review != nil && use.Last >= d.roundStart(name, d.Now).Add(-review.Every)
 }
 
 // addOutcome sets the result of the round that opened at start. A removal holds until the next answer.

@@ -150,8 +150,10 @@ func (d *Detector) dropOld() {
 		return h.Dropped != 0 && d.Now.Sub(h.Dropped) > statement.MaxPoolToken
 	})
 	maps.DeleteFunc(d.People, func(p statement.Person, _ *baseline) bool { return d.hasLeft(p) })
-	for _, role := range d.Roles {
-		maps.DeleteFunc(role.People, func(p statement.Person, _ *use) bool { return d.hasLeft(p) })
+	for name, role := range d.Roles {
+		maps.DeleteFunc(role.People, func(p statement.Person, u *use) bool {
+			return d.hasLeft(p) && !(p.FromDirectory() && d.isUnderReview(name, u))
+		})
 	}
 	maps.DeleteFunc(d.Requests, func(id broker.RequestID, r *Request) bool {
 		return r.Ended != 0 && d.Now.Sub(r.Ended) > requestLife && d.Unreviewed[string(id.Stem().Grant())] == nil

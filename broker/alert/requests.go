@@ -210,6 +210,7 @@ func (d *Detector) countGrant(id broker.RequestID, r *Request) {
 		use.BusiestDay, use.OnLastDay = max(use.BusiestDay, use.OnLastDay), 0
 	}
 	use.Grants, use.OnLastDay, use.Last, use.Unused = use.Grants+1, use.OnLastDay+1, d.Now, false
+	use.ByGroup = use.Eligible == 0
 	if d.isLearning() {
 		return
 	}

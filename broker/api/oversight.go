@@ -36,6 +36,8 @@ func (c *Client) Alerts(ctx context.Context, all bool) ([]alert.Alert, error) {
 type Eligibilities struct {
 	People  []alert.Eligibility        `json:"people"`
 	Answers map[uint64]statement.Proof `json:"answers"` // the reviewers' statements, by the index of their events
+
+	SSOUsers []alert.Eligibility `json:"sso_users,omitzero" since:"9"` // who has used the role through an SSO group
 }
 
 // Eligibilities returns who is eligible for a role, with use and review.

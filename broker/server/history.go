@@ -103,7 +103,10 @@ func (s *Server) eligibility(_ http.ResponseWriter, r *http.Request) (any, error
 		return nil, err
 	}
 	answer := api.Eligibilities{Answers: map[uint64]statement.Proof{}}
-	s.history.WithDetector(func(d *alert.Detector) { answer.People = d.Eligibilities(role, s.now()) })
+	s.history.WithDetector(func(d *alert.Detector) {
+		answer.People = d.Eligibilities(role, s.now())
+		answer.SSOUsers = d.SSOUsers(role, s.now())
+	})
 	for _, e := range answer.People {
 		if _, read := answer.Answers[e.Answer]; read || e.By == "" {
 			continue

@@ -22,6 +22,15 @@ func EligibleByProvider(doc *policy.Document, name statement.RoleName, now state
 	return slices.DeleteFunc(slices.Compact(names), func(n policy.Name) bool { return doc.IssuerOf(n) == "" })
 }
 
+// EligibleGroups returns a role's eligible SSO groups at the identity providers where a user has an account.
+func EligibleGroups(doc *policy.Document, name statement.RoleName, user statement.Person, now statement.Time) []policy.Name {
+	_, usersIssuer := user.CutIssuer()
+	return slices.DeleteFunc(policy.DirectoryGroups(EligibleByProvider(doc, name, now)), func(group policy.Name) bool {
+		issuer := doc.IssuerOf(group)
+		return issuer != usersIssuer && doc.People[user].Subjects[issuer] == ""
+	})
+}
+
 // NotReviewed names what a review of a role's eligibility leaves out, and where to review it; "" for nothing.
 func NotReviewed(doc *policy.Document, name statement.RoleName, now statement.Time) string {
 	all := EligibleByProvider(doc, name, now)

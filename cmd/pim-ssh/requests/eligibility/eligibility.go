@@ -5,6 +5,7 @@
 package eligibility
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -46,7 +47,8 @@ func Command(env *cli.Env) *cobra.Command {
 	return cli.Group(cmd)
 }
 
-// Of returns who is eligible for a role. An answer counts only if a reviewer of the role signed it.
+// Of returns who is eligible for a role, followed by those who have used it through an SSO group.
+// An answer counts only if a reviewer of the role signed it.
 func Of(ctx context.Context, c *cli.Connection, role statement.RoleName) ([]alert.Eligibility, error) {
 	if _, known := c.Policy().Roles[role]; !known {
 		return nil, cli.Missing("pim-ssh roles", "no such role: %s%s", role,
@@ -57,6 +59,7 @@ func Of(ctx context.Context, c *cli.Connection, role statement.RoleName) ([]aler
 		return nil, err
 	}
 	shown, err := brokers.Eligibilities(ctx, role)
+	shown.People = append(shown.People, shown.SSOUsers...)
 	signed := map[uint64]statement.Attestation{}
 	for index, proof := range shown.Answers {
 		body, opened, err := broker.OpenStatement[statement.Attestation](c.Chain(), proof)
@@ -104,8 +107,8 @@ func list(ctx context.Context, c *cli.Connection, roles []string) error {
 	}
 	var rows [][]term.Cell
 	for _, e := range all {
-		rows = append(rows, append(term.Cells(string(e.Role), string(e.Person), date(e.Since), fmt.Sprint(e.Grants),
-			date(e.LastUsed), string(e.Recommended)), outcomeCell(c, e)))
+		rows = append(rows, append(term.Cells(string(e.Role), string(e.Person), date(e.Since, "-"), fmt.Sprint(e.Grants),
+			date(e.LastUsed, "never"), cmp.Or(string(e.Recommended), "-")), outcomeCell(c, e)))
 	}
 	c.Term.PrintTable(term.Table{Rows: rows, Whole: true,
 		Header: []string{"ROLE", "PERSON", "SINCE", "GRANTS", "LAST USED", "RECOMMENDED", "REVIEW"}})
@@ -124,9 +127,9 @@ func warnOfUnreviewed(c *cli.Connection, role statement.RoleName) bool {
 	return rest != ""
 }
 
-func date(at statement.Time) string {
+func date(at statement.Time, unset string) string {
 	if at == 0 {
-		return "never"
+		return unset
 	}
 	return at.Std().Format(time.DateOnly)
 }
@@ -143,6 +146,8 @@ func outcomeCell(c *cli.Connection, e alert.Eligibility) term.Cell {
 // OutcomeText says how the review of one eligibility stands.
 func OutcomeText(e alert.Eligibility) string {
 	switch {
+	case len(e.SSOGroups) > 0:
+		return "in the identity provider: " + cli.List(e.SSOGroups)
 	case e.Outcome == "":
 		return "none"
 	case e.Outcome == alert.Open:
@@ -183,7 +188,7 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example strin
 		}
 		people := map[alert.Outcome][]statement.Person{}
 		for _, e := range all {
-			if slices.Contains(named, string(e.Person)) {
+			if len(e.SSOGroups) == 0 && slices.Contains(named, string(e.Person)) {
 				people[answer] = append(people[answer], e.Person)
 			} else if answer == alert.Open && e.Outcome != "" && e.By == "" && e.Person != c.Person() {
 				people[e.Recommended] = append(people[e.Recommended], e.Person)
@@ -191,8 +196,7 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example strin
 		}
 		for _, name := range named {
 			if !slices.Contains(people[answer], statement.Person(name)) {
-				return cli.Missing("pim-ssh access eligibility list "+args[0], "%s is not eligible for %s%s", name, role,
-					c.DidYouMeanUser(name))
+				return notReviewable(c, role, name)
 			}
 		}
 		if answer == alert.Open {
@@ -201,6 +205,18 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example strin
 		return attest(ctx, c, role, people, why)
 	}
 	return cmd
+}
+
+// notReviewable explains why a reviewer cannot answer for a user.
+func notReviewable(c *cli.Connection, role statement.RoleName, name string) error {
+	user := c.UserNamed(name)
+	groups := summary.EligibleGroups(c.Policy(), role, user, c.Clock())
+	if len(groups) > 0 && !slices.Contains(c.Policy().EligiblePeople(role, c.Clock()), user) {
+		return cli.Missing("review their membership in the identity provider",
+			"%s can only get %s through an SSO group: %s", user, role, cli.List(groups))
+	}
+	return cli.Missing("pim-ssh access eligibility list "+string(role), "%s is not eligible for %s%s", name, role,
+		c.DidYouMeanUser(name))
 }
 
 func attest(ctx context.Context, c *cli.Connection, role statement.RoleName,
