@@ -1,0 +1,44 @@
+package policyfile
+
+import (
+	"crypto/ed25519"
+	"crypto/x509"
+	"encoding/pem"
+	"strings"
+	"testing"
+	"unicode"
+
+	"golang.org/x/crypto/ssh"
+)
+
+// Each key that is read can be written on one line with its comment, and reads back the same.
+func FuzzReadKeys(f *testing.F) {
+	public := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)).Public()
+	key, err := ssh.NewPublicKey(public)
+	if err != nil {
+		f.Fatal(err)
+	}
+	der, err := x509.MarshalPKIXPublicKey(public)
+	if err != nil {
+		f.Fatal(err)
+	}
+	line := strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))
+	f.Add([]byte(line))
+	f.Add([]byte("# keys\r\nrestrict " + line + "\r\n" + line + " erin@\x1b[2Jlaptop\n"))
+	f.Add([]byte("---- BEGIN SSH2 PUBLIC KEY ----\nComment: a\\\nb\n" + strings.Fields(line)[1] + "\n---- END SSH2 PUBLIC KEY ----\n"))
+	f.Add(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		keys, err := ReadKeys(data, func(error) {})
+		if (err == nil) != (len(keys) > 0) {
+			t.Fatalf("got %v and %v", keys, err)
+		}
+		for _, k := range keys {
+			if again, err := parseKey(string(k.Key) + " " + k.Comment); err != nil || again != k.Key {
+				t.Errorf("%q reads back as %q, %v", k, again, err)
+			}
+			if strings.ContainsFunc(k.Comment, func(c rune) bool { return !unicode.IsPrint(c) }) {
+				t.Errorf("the comment %q is not printable", k.Comment)
+			}
+		}
+	})
+}
