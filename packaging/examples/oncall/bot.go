@@ -8,6 +8,7 @@ import (
 	"log"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 )
@@ -50,6 +51,8 @@ func pimSSH(ctx context.Context, args ...string) *exec.Cmd {
 
 // run checks the inbox whenever it has a new item, and at intervals, until the CLI exits.
 func (b bot) run(ctx context.Context) error {
+	b.checkRoles(ctx)
+	b.logSchedules(ctx)
 	news := make(signalWriter, 1)
 	watch := pimSSH(ctx, "inbox", "--watch")
 	watch.Stdout = news
@@ -63,6 +66,35 @@ func (b bot) run(ctx context.Context) error {
 		case <-time.After(b.retryEvery):
 		}
 		b.checkInbox(ctx)
+	}
+}
+
+// checkRoles logs the roles that the bot cannot approve. That is not fatal, because the policy can change.
+func (b bot) checkRoles(ctx context.Context) {
+	var me struct {
+		Approves []string `json:"approves"`
+	}
+	text, _ := pimSSH(ctx, "account", "whoami").Output() // it prints its own errors
+	if json.Unmarshal(text, &me) != nil {
+		return
+	}
+	for role := range b.schedules {
+		if !slices.Contains(me.Approves, role) {
+			log.Printf("cannot approve %s: the policy makes this bot an approver only of %q", role, me.Approves)
+		}
+	}
+}
+
+const unreadableSchedule = "cannot read the schedule of %s, so its requests wait: %v"
+
+// logSchedules shows mistakes in the configuration before anyone needs an approval.
+func (b bot) logSchedules(ctx context.Context) {
+	for role, schedule := range b.schedules {
+		if shifts, err := schedule.read(ctx); err != nil {
+			log.Printf(unreadableSchedule, role, err)
+		} else {
+			log.Printf("on call for %s: %s", role, describeShifts(shifts))
+		}
 	}
 }
 
@@ -87,7 +119,7 @@ func (b bot) checkInbox(ctx context.Context) {
 		}
 		shifts, err := schedule.read(ctx)
 		if err != nil {
-			log.Printf("cannot read the schedule of %s, so its requests wait: %v", role, err)
+			log.Printf(unreadableSchedule, role, err)
 			continue
 		}
 		// One deadline covers them all, so that a broker cannot stall until the schedule is out of date.

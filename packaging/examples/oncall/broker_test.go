@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -171,5 +173,36 @@ func TestWithARealBroker(t *testing.T) {
 	wasStopped := errors.Is(err, context.DeadlineExceeded) || strings.Contains(fmt.Sprint(err), "killed")
 	if !wasStopped {
 		t.Errorf("got %v, want it to be killed", err)
+	}
+}
+
+func TestMistakesAreLoggedAtStart(t *testing.T) {
+	working, _ := newPagerDuty(t, time.Time{})
+	delete(working.Users, "erin@corp.example")
+	noToken := &pagerDuty{URL: working.URL, TokenFile: filepath.Join(t.TempDir(), "missing")}
+	dead := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+	t.Cleanup(dead.Close)
+	deadURL := &pagerDuty{URL: dead.URL, TokenFile: working.TokenFile}
+	d, _ := startTrial(t, map[string]schedule{
+		"db-admin":   working.schedule("P1", []int{2}),
+		"root":       noToken.schedule("P1", []int{1}),
+		"web-deploy": deadURL.schedule("P1", []int{1}),
+		"rooot":      commandSchedule([]string{"echo", "alice 2027-01-31T09:00:00Z"}),
+		"empty":      commandSchedule([]string{"true"}),
+	})
+	for _, want := range []string{
+		"on call for db-admin: erin@corp.example (not in pagerduty.users)",
+		"on call for rooot: alice until 2027-01-31T09:00:00Z",
+		"on call for empty: nobody",
+		"schedule of root, so its requests wait: PagerDuty: token_file",
+		"schedule of web-deploy, so its requests wait: PagerDuty: Get",
+		"cannot approve rooot:",
+	} {
+		d.await(t, "bot.log", want)
+	}
+	id := d.pim(t, "erin", "request", "db-admin@db1", "--no-wait", "--why", "INC-1")
+	d.await(t, "bot.log", id+": not approved: erin is not on call, or has another name in the schedule: erin@corp.example (not in")
+	if logged := output(t, "cat", d.path("bot.log")); strings.Contains(logged, "cannot approve db-admin") {
+		t.Error(logged)
 	}
 }

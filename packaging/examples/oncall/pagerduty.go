@@ -50,9 +50,13 @@ func (p *pagerDuty) schedule(policy string, levels []int) schedule {
 				return nil, fmt.Errorf("PagerDuty: %w", err)
 			}
 			for _, entry := range page.OnCalls {
-				user, isListed := p.Users[entry.User.Email]
-				if isListed && entry.Policy.ID == policy && slices.Contains(levels, entry.Level) {
+				if entry.Policy.ID != policy || !slices.Contains(levels, entry.Level) {
+					continue
+				}
+				if user, isListed := p.Users[entry.User.Email]; isListed {
 					shifts = append(shifts, shift{user: user, end: entry.End, isOpenEnded: entry.End.IsZero()})
+				} else {
+					shifts = append(shifts, shift{unmappedEmail: entry.User.Email})
 				}
 			}
 			if !page.More {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -11,9 +12,25 @@ import (
 
 // shift says that a pim-ssh user is on call now.
 type shift struct {
-	user        string
-	end         time.Time
-	isOpenEnded bool
+	user          string
+	end           time.Time
+	isOpenEnded   bool
+	unmappedEmail string // set instead of user if pagerduty.users lacks the address
+}
+
+func describeShifts(shifts []shift) string {
+	var parts []string
+	for _, s := range shifts {
+		switch {
+		case s.user == "":
+			parts = append(parts, s.unmappedEmail+" (not in pagerduty.users)")
+		case s.isOpenEnded:
+			parts = append(parts, s.user)
+		default:
+			parts = append(parts, s.user+" until "+s.end.Format(time.RFC3339))
+		}
+	}
+	return cmp.Or(strings.Join(parts, ", "), "nobody")
 }
 
 // schedule returns who is on call now.

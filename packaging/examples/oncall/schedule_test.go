@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -40,6 +41,7 @@ func TestPagerDutySelectsPolicyLevelAndAddress(t *testing.T) {
 	end := time.Now().Add(time.Hour).Truncate(time.Second)
 	p, _ := newPagerDuty(t, end)
 	got, err := p.schedule("P1", []int{1}).read(t.Context())
+	got = slices.DeleteFunc(got, func(s shift) bool { return s == shift{unmappedEmail: s.unmappedEmail} })
 	if len(got) != 1 || got[0].user != "alice" || !got[0].end.Equal(end) || got[0].isOpenEnded {
 		t.Errorf("level 1: %v, %v", got, err)
 	}

@@ -39,7 +39,7 @@ func fitToShift(r request, shifts []shift, now time.Time) (approval, error) {
 	}
 	switch {
 	case !end.After(now):
-		return approval{}, fmt.Errorf("%s is not on call", r.User)
+		return approval{}, fmt.Errorf("%s is not on call, or has another name in the schedule: %s", r.User, describeShifts(shifts))
 	case start.Sub(now) > maxLeadTime:
 		return approval{}, fmt.Errorf("it does not start until %s", start.Format(time.RFC3339))
 	case end.Sub(start) < minDuration:
