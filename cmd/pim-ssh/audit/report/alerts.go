@@ -16,8 +16,11 @@ type alerts struct {
 	Unavailable      string // why the rest is empty
 	Total            alertCounts
 	ByRule           map[policy.AlertRule]*alertCounts
-	Listed           []listedAlert // all but the routine ones
+	Listed           []listedAlert // none of them routine
 }
+
+// maxExamples is how many info alerts of one rule are listed.
+const maxExamples = 3
 
 type acknowledgement struct {
 	At       statement.Time
@@ -77,8 +80,10 @@ func (m *months) addAlerts(all []alert.Alert) {
 			continue
 		}
 		s.Total.add(a)
-		getOrAdd(s.ByRule, a.Rule).add(a)
-		if a.IsOpen() || a.AcknowledgedBy != "" {
+		rule := getOrAdd(s.ByRule, a.Rule)
+		rule.add(a)
+		isRepeat := a.Severity == policy.Info && rule.Open+rule.Closed > maxExamples
+		if !isRepeat && (a.IsOpen() || a.AcknowledgedBy != "") {
 			s.Listed = append(s.Listed, listedAlert{a, closed[key{a.ID, string(a.AcknowledgedBy)}]})
 		}
 	}

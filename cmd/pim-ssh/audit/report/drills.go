@@ -69,7 +69,7 @@ func (m *months) noteSession(ev event.Event, row summary.Event) {
 	case statement.HostEntered:
 		m.beginSession(report, row)
 	case statement.HostLeft:
-		if one := m.incidents[row.Entry]; one != nil {
+		if one := m.incidents[row.Entry]; one != nil && one.session != nil {
 			one.session.ended = row.At
 		}
 	case statement.HostDrilled:

@@ -29,7 +29,7 @@ type host struct {
 	enrolled   statement.Time
 	logged     statement.Time // Reported, by the brokers' clock
 	concern    int            // the table has the highest first
-	privileges int
+	privileges []string
 	announced  *announcement // until the host reports the drill's result
 }
 
@@ -45,11 +45,11 @@ type fleet struct {
 func (m *months) followHosts(ev event.Event, row summary.Event) {
 	switch ev.(type) {
 	case *event.HostRemoved, *event.HostDropped:
-		getOrAdd(m.hosts, row.Hosts[0]).privileges = 0
+		getOrAdd(m.hosts, summary.SubjectOf(ev).Host).privileges = nil
 	}
 	switch report := row.Report(); report.What {
 	case statement.HostPrivileges:
-		getOrAdd(m.hosts, report.Host).privileges = len(hostprivileges.Effective(report.Items))
+		getOrAdd(m.hosts, report.Host).privileges = hostprivileges.Effective(report.Items)
 	case statement.HostReady:
 		m.noteMode(row)
 	}
@@ -107,6 +107,7 @@ func (p *page) addHosts() {
 	}
 	maxSilence := statement.Seconds(alert.Setting(p.policy(), policy.HostSilent).Threshold)
 
+	privileges := map[string]int{}
 	f := &p.Fleet
 	f.Count = len(p.hosts)
 	for _, name := range slices.Sorted(maps.Keys(p.hosts)) {
@@ -118,7 +119,11 @@ func (p *page) addHosts() {
 		h.IsSilent = h.IsSilent || h.Mode == "" || p.end().Sub(h.logged) > max(maxSilence, statement.Day)
 		p.countObserved(h, cmp.Or(h.Left, p.end()))
 		f.add(h)
+		for _, privilege := range h.privileges {
+			privileges[privilege]++
+		}
 	}
+	p.Privileges = mostFrequent(privileges)
 	slices.SortStableFunc(f.Exceptions, func(a, b *host) int { return b.concern - a.concern })
 }
 

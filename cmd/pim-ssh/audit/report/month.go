@@ -36,7 +36,8 @@ type months struct {
 	Last        statement.Time
 
 	ByProvider []statement.Person // the eligible directory groups and workload identities
-	Unapproved []*incident        // emergency grants and sessions
+	WereRoot   []statement.Person
+	Unapproved []*incident // emergency grants and sessions
 	Drills     []*drill
 	Reviews    []*incident
 	Revisions  []revision
@@ -110,7 +111,7 @@ func (m *months) closeDays(day int) {
 	for len(m.standingByDay) < day {
 		sum := 0
 		for _, h := range m.hosts {
-			sum += h.privileges
+			sum += len(h.privileges)
 		}
 		m.standingByDay = append(m.standingByDay, sum)
 	}

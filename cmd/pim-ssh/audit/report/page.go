@@ -24,7 +24,7 @@ type page struct {
 	Deployment statement.Hash
 	Revision   uint64
 	All        roleCounts
-	Roles      []*roleCounts // the most used first
+	Roles      []*roleCounts // those that give root first, then the most used
 	Uses       []*use
 	Unreviewed int // of Unapproved
 	Changes    []*change
@@ -36,7 +36,7 @@ type page struct {
 	CouldRequest, CouldBeRoot []statement.Person
 
 	LongestWait             statement.Seconds
-	Commands                []bar
+	Commands, Privileges    []bar
 	Standing, WithoutAnswer []bar
 	Unused                  []unused
 	Idle, Eligible          int
@@ -58,8 +58,8 @@ type unused struct {
 }
 
 const (
-	maxCommands = 15
-	maxReasons  = 100
+	maxBars    = 15
+	maxReasons = 100
 )
 
 func (m *months) render(to io.Writer, head statement.LogHead) error {
@@ -68,7 +68,7 @@ func (m *months) render(to io.Writer, head statement.LogHead) error {
 	m.separateDrills()
 
 	p := page{months: m, Head: head, Deployment: m.chain.Deployment(), Revision: m.policy().Revision,
-		Standing: m.dayBars(m.standingByDay), WithoutAnswer: m.dayBars(m.unapprovedByDay), Commands: m.commandBars()}
+		Standing: m.dayBars(m.standingByDay), WithoutAnswer: m.dayBars(m.unapprovedByDay), Commands: mostFrequent(m.commands)}
 	p.addRoles()
 	p.addEligible()
 	p.addUnused()
@@ -125,19 +125,25 @@ func (m *months) dayBars(values []int) []bar {
 	return bars
 }
 
-func (m *months) commandBars() []bar {
-	names := slices.SortedFunc(maps.Keys(m.commands), func(a, b string) int {
-		return cmp.Or(m.commands[b]-m.commands[a], cmp.Compare(a, b))
+func mostFrequent(counts map[string]int) []bar {
+	names := slices.SortedFunc(maps.Keys(counts), func(a, b string) int {
+		return cmp.Or(counts[b]-counts[a], cmp.Compare(a, b))
 	})
 	var bars []bar
-	for _, name := range names[:min(len(names), maxCommands)] {
-		bars = append(bars, bar{Label: name, N: m.commands[name], Percent: percent(m.commands[name], m.commands[names[0]])})
+	for _, name := range names[:min(len(names), maxBars)] {
+		bars = append(bars, bar{Label: name, N: counts[name], Percent: percent(counts[name], counts[names[0]])})
 	}
 	return bars
 }
 
 func (p *page) addRoles() {
 	p.Roles = slices.SortedFunc(maps.Values(p.roles), func(a, b *roleCounts) int {
+		switch {
+		case a.givesRoot && !b.givesRoot:
+			return -1
+		case b.givesRoot && !a.givesRoot:
+			return 1
+		}
 		return cmp.Or(b.Grants-a.Grants, cmp.Compare(a.Name, b.Name))
 	})
 	p.All.uses = map[statement.Person]*use{}

@@ -102,7 +102,7 @@ func TestTheReportNamesWhatItDoesNotCount(t *testing.T) {
 	log := d.NewLog(statement.TimeOf(december))
 	log.Open(log.Ask("zoe@corp", "db-admin", "db1", "", "work"), "bob")
 	_, page := pageOf(t, d, log)
-	wantText(t, page, `"names">corp:dba, deploy`, "are not counted: corp:dba, deploy", `id="users">1<`, "<b>0</b> listed users",
+	wantText(t, page, "Eligible:</b> corp:dba, deploy", "are not counted: corp:dba, deploy", `id="users">1<`, "<b>0</b> listed users",
 		"!0 of 0")
 }
 

@@ -25,6 +25,7 @@ type roleCounts struct {
 	Grants, Approved, Denied int
 	Hours                    [24]int
 	Rules                    []string // what it gave and who had to approve, each version once
+	CouldApprove             []statement.Person
 
 	givesRoot bool
 	eligible  map[statement.Person]statement.Time // until when; also directory groups and workload identities
@@ -76,6 +77,7 @@ func (m *months) noteEligible(doc *policy.Document, until statement.Time) {
 		r := m.role(name)
 		r.givesRoot = r.givesRoot || lint.GivesRoot(role)
 		r.Rules = appendNew(r.Rules, describeRole(role))
+		r.CouldApprove = appendNew(r.CouldApprove, doc.Members(role.ApproverNames())...)
 
 		all := slices.Concat(role.Dated, role.Active)
 		for _, who := range role.Eligible {
@@ -150,6 +152,9 @@ func (m *months) countGrant(g broker.Grant, row summary.Event) {
 	u := m.useOf(row.Person, row.Role)
 	u.Grants++
 	u.Approvers = appendNew(u.Approvers, filed.approvers...)
+	if lint.GivesRoot(m.policy().Roles[row.Role]) {
+		m.WereRoot = appendNew(m.WereRoot, row.Person)
+	}
 	if !g.Alarm {
 		role.Approved++
 		if filed.at != 0 {
