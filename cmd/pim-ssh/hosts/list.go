@@ -185,9 +185,13 @@ func printTable(c *cli.Connection, shown []Host) {
 		Optional: []string{"OPERATOR", "ENROLLED", "ADDRESSES", "VERSION"},
 	}
 	for _, h := range shown {
+		readiness := h.readinessCells(c.Clock())
+		if at := h.StaleModeAt(); at != 0 {
+			readiness[1].OnTerminal = string(h.Mode) + " as last reported " + c.TimeCell(at, "").OnTerminal
+		}
 		table.Rows = append(table.Rows, slices.Concat(
 			term.Cells(string(h.Name), cli.Labels(h.Labels), strings.Join(h.Addresses, ","), h.enrolled.SignedBy()),
-			[]term.Cell{c.TimeCell(h.EnrolledAt, h.EnrolledAt.String())}, h.readinessCells(c.Clock())))
+			[]term.Cell{c.TimeCell(h.EnrolledAt, h.EnrolledAt.String())}, readiness))
 	}
 	c.Term.PrintTable(table)
 }
@@ -253,7 +257,7 @@ func noSuchHost(c *cli.Connection, name statement.HostName) error {
 
 // Facts returns what is known of a host, as labels and texts.
 func (h Host) Facts(now statement.Time) (facts []term.Field) {
-	for _, f := range h.facts(now, h.EnrolledAt.String()) {
+	for _, f := range h.facts(now, statement.Time.String) {
 		facts = append(facts, term.Field{Label: f.label, Lines: cli.NonEmpty(f.value.Text)})
 	}
 	return facts
@@ -264,12 +268,15 @@ type fact struct {
 	value term.Cell
 }
 
-func (h Host) facts(now statement.Time, enrolledAt string) []fact {
+func (h Host) facts(now statement.Time, format func(statement.Time) string) []fact {
 	readiness := h.readinessCells(now)
+	if at := h.StaleModeAt(); at != 0 {
+		readiness[1].Text += " as last reported at " + format(at)
+	}
 	return []fact{
 		{"host", term.Cell{Text: string(h.Name)}}, {"labels", term.Cell{Text: cli.Labels(h.Labels)}},
 		{"addresses", term.Cell{Text: strings.Join(h.Addresses, ", ")}},
-		{"enrolled", term.Cell{Text: enrolledAt + ", with a token from " + h.enrolled.SignedBy()}},
+		{"enrolled", term.Cell{Text: format(h.EnrolledAt) + ", with a token from " + h.enrolled.SignedBy()}},
 		{"seen", readiness[0]}, {"mode", readiness[1]}, {"version", readiness[2]}, {"ready", readiness[3]},
 		{"keys", term.Cell{Text: summary.KeysText(h.HostKeys)}},
 	}
@@ -295,7 +302,7 @@ func show(ctx context.Context, c *cli.Connection, name statement.HostName) error
 	if c.JSON() {
 		return c.Term.JSON(host)
 	}
-	for _, f := range host.facts(c.Clock(), c.Instant(host.EnrolledAt)) {
+	for _, f := range host.facts(c.Clock(), c.Instant) {
 		f.value.Text = cmp.Or(f.value.Text, "-")
 		c.Term.Result("%-10s %s", f.label, f.value)
 	}
@@ -326,4 +333,12 @@ func (h Host) Readiness(now statement.Time) []string {
 		seen = "stale: " + cli.RoughDuration(now.Sub(h.LastSeen))
 	}
 	return []string{seen, cmp.Or(string(h.Mode), "-"), cmp.Or(h.Version, "-"), h.readyText()}
+}
+
+// StaleModeAt returns when a silent host last reported its mode. It is zero if the mode is current or unknown.
+func (h Host) StaleModeAt() statement.Time {
+	if h.Fresh || h.Mode == "" {
+		return 0
+	}
+	return cmp.Or(h.ReportedAt, h.LastSeen)
 }

@@ -24,6 +24,7 @@ type hostRow struct {
 	Labels, Seen, Mode, Version, Ready string
 	Fresh, IsReady                     bool
 	Tone                               string // the class of Ready
+	StaleModeAt                        statement.Time
 }
 
 func readFleet(ctx context.Context, c *cli.Connection) (f fleet, err error) {
@@ -53,7 +54,7 @@ func newHostRow(h hosts.Host, now statement.Time) hostRow {
 	case h.Ready == nil && h.CeilingUntil == 0:
 		state[3] = "no report yet"
 	}
-	return hostRow{h.Name, cli.Labels(h.Labels), state[0], state[1], state[2], state[3], h.Fresh, h.IsReady(), toneOf(h)}
+	return hostRow{h.Name, cli.Labels(h.Labels), state[0], state[1], state[2], state[3], h.Fresh, h.IsReady(), toneOf(h), h.StaleModeAt()}
 }
 
 // period is 0 for a fleet that is small enough to verify for every page.

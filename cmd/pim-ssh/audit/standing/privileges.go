@@ -113,7 +113,11 @@ func (s *reported) add(c *cli.Connection, shown api.HostReport, host client.Host
 		s.gaps = append(s.gaps, fmt.Sprintf("%s has never reported its standing privileges", shown.Host))
 		return
 	case now > report.At.Add(maxReportAge(c.Policy())):
-		s.gaps = append(s.gaps, fmt.Sprintf("%s last reported its standing privileges %s", shown.Host, c.Time(report.At)))
+		gap := fmt.Sprintf("%s last reported its standing privileges %s", shown.Host, c.Time(report.At))
+		if readiness.Mode != "" {
+			gap += fmt.Sprintf("; it is %s as last reported at %s", readiness.Mode, c.Instant(readiness.At))
+		}
+		s.gaps = append(s.gaps, gap)
 	}
 	for _, item := range report.Items {
 		p := parsePrivilege(item, readiness.Mode)
