@@ -175,7 +175,7 @@ func readAnswer(response *http.Response, into any) error {
 	if strings.HasPrefix(response.Request.URL.Path, "/v1/tile/entries/") {
 		limit = audit.Width * statement.MaxProof // each event of a bundle may hold a policy
 	}
-	data, err := io.ReadAll(io.LimitReader(response.Body, int64(limit)+1))
+	data, err := readBody(response, int64(limit)+1)
 	if err != nil {
 		return &broker.Error{Kind: broker.Unavailable, Msg: "cannot read the broker's answer: " + err.Error(), Err: err}
 	}
@@ -194,4 +194,14 @@ func readAnswer(response *http.Response, into any) error {
 			Err: err}
 	}
 	return nil
+}
+
+// readBody reads at most limit bytes. It avoids io.ReadAll if it can, which needs twice the memory.
+func readBody(response *http.Response, limit int64) ([]byte, error) {
+	if response.ContentLength <= 0 {
+		return io.ReadAll(io.LimitReader(response.Body, limit))
+	}
+	data := make([]byte, min(response.ContentLength, limit))
+	_, err := io.ReadFull(response.Body, data)
+	return data, err
 }

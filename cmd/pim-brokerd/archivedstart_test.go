@@ -80,14 +80,7 @@ func (r *testCluster) age(dir string, archived uint64) (c *carryover.Carryover) 
 	log, err := storage.OpenEvents(dir)
 	r.must(err)
 	defer log.Close()
-	leaves, err := log.Read(0, statement.ArchiveStep)
-	r.must(err)
-	state := fsm.NewState()
-	for _, leaf := range leaves {
-		e, err := event.Decode(leaf)
-		r.must(err)
-		fsm.Evolve(state, e)
-	}
+	leaves, state := r.readFirstEvents(log)
 	signer, err := ssh.NewSignerFromSigner(r.host)
 	r.must(err)
 	for state.Index() < archived+notArchived {
@@ -108,6 +101,19 @@ func (r *testCluster) age(dir string, archived uint64) (c *carryover.Carryover) 
 	r.must(log.Append(0, leaves))
 	r.must(writeSnapshot(dir, state))
 	return logtest.CarryoverAfter(r.t, nil, leaves[:archived])
+}
+
+// readFirstEvents returns the events of a new deployment, and the state that they lead to.
+func (r *testCluster) readFirstEvents(log *storage.EventLog) ([][]byte, *fsm.State) {
+	leaves, err := log.Read(0, statement.ArchiveStep)
+	r.must(err)
+	state := fsm.NewState()
+	for _, leaf := range leaves {
+		e, err := event.Decode(leaf)
+		r.must(err)
+		fsm.Evolve(state, e)
+	}
+	return leaves, state
 }
 
 // writeSnapshot stores a state as that after raft's last entry, in a cluster of b1, and cuts raft's log.

@@ -36,10 +36,7 @@ func TestTheReportOfAGeneratedQuarterIsVerified(t *testing.T) {
 // BenchmarkQuarter writes the report of a quarter with a million sudo runs, and of one with a tenth of the hosts, grants
 // and runs. The floor is audit verify. Both commands read a copy of the log from disk.
 func BenchmarkQuarter(b *testing.B) {
-	rusage := filepath.Join(b.TempDir(), "rusage")
-	if out, err := exec.Command("go", "build", "-o", rusage, "../../packaging/lab/testdata/rusage").CombinedOutput(); err != nil {
-		b.Fatalf("%v\n%s", err, out)
-	}
+	rusage := buildRusage(b)
 	run := func(name string, hosts, grants int) {
 		b.Run(name, func(b *testing.B) {
 			q := logtest.NewQuarter(b, hosts, grants, nil)
@@ -63,6 +60,14 @@ func keepCopy(b *testing.B, from, to string) {
 	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
 		b.Fatal(err)
 	}
+}
+
+func buildRusage(b *testing.B) string {
+	rusage := filepath.Join(b.TempDir(), "rusage")
+	if out, err := exec.Command("go", "build", "-o", rusage, "../../packaging/lab/testdata/rusage").CombinedOutput(); err != nil {
+		b.Fatalf("%v\n%s", err, out)
+	}
+	return rusage
 }
 
 // reportUsage runs the program rusage, and reports its figures under a name.

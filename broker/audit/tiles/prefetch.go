@@ -5,6 +5,9 @@ import "pim-ssh/broker/audit"
 // prefetchDepth is how many files are fetched at a time. An HTTP client keeps two idle connections to a server.
 const prefetchDepth = 2
 
+// maxPrefetched is the size of a file after which none is fetched ahead. A bundle of large policies has 50 MB or more.
+const maxPrefetched = 8 << 20
+
 // fetching is a file that was requested before it was needed.
 type fetching struct {
 	name string
@@ -28,7 +31,7 @@ func Prefetch(source, remote audit.Source, size uint64) audit.Source {
 				return nil, err
 			}
 		}
-		for len(queue) < prefetchDepth {
+		for len(queue) < prefetchDepth && len(data) <= maxPrefetched {
 			next, exists := laterFile(name, len(queue)+1, size)
 			if !exists {
 				break

@@ -44,3 +44,14 @@ func TestAlteredPrefetchedFilesAreNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestNothingIsPrefetchedAfterALargeBundle(t *testing.T) {
+	large := func(string) ([]byte, error) { return make([]byte, 50<<20), nil }
+	empty := func(string) ([]byte, error) { return nil, nil }
+	source := Prefetch(large, empty, 1100)
+	for _, name := range []string{"tile/entries/000", "tile/entries/001"} {
+		if data, _ := source(name); len(data) == 0 {
+			t.Errorf("%s was prefetched", name)
+		}
+	}
+}

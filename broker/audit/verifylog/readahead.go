@@ -12,6 +12,7 @@ import (
 type readAhead struct {
 	take    func(index uint64, leaf []byte, event event.Event)
 	filling []decoded
+	filled  int // the bytes in filling
 	started []chan []decoded
 }
 
@@ -23,11 +24,15 @@ type decoded struct {
 
 const (
 	batchSize    = 256
+	batchBytes   = 512 << 10 // reached first if events hold policies
 	batchesAhead = 8
 )
 
 func (r *readAhead) add(index uint64, leaf []byte) {
-	if r.filling = append(r.filling, decoded{index: index, leaf: leaf}); len(r.filling) == batchSize {
+	leaf = bytes.Clone(leaf) // or it would keep its whole bundle in memory while the next one is read
+	r.filling = append(r.filling, decoded{index: index, leaf: leaf})
+	r.filled += len(leaf)
+	if len(r.filling) == batchSize || r.filled >= batchBytes {
 		r.advance(batchesAhead)
 	}
 }
@@ -36,6 +41,7 @@ func (r *readAhead) add(index uint64, leaf []byte) {
 func (r *readAhead) advance(keep int) {
 	batch, done := r.filling, make(chan []decoded, 1)
 	r.filling, r.started = nil, append(r.started, done)
+	r.filled = 0
 	go func() { done <- decodeAll(batch) }()
 	for ; len(r.started) > keep; r.started = r.started[1:] {
 		for _, d := range <-r.started[0] {
