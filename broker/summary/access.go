@@ -166,6 +166,8 @@ func (a *Access) Ending() string {
 
 // Accesses sums up rows by grant and entry.
 type Accesses struct {
+	NoCommands bool // leave Access.Commands empty
+
 	q    Question
 	all  []*Access
 	byID map[string]*Access // by Event.Thread
@@ -222,6 +224,9 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 	case *event.HostReported:
 		for _, r := range row.report.Each() {
 			a.addReport(row, r)
+		}
+		if s.NoCommands {
+			a.Commands = nil
 		}
 	}
 }

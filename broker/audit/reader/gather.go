@@ -59,6 +59,7 @@ func (x *gatherer) learnHosts(ctx context.Context) error {
 type gathering struct {
 	*gatherer
 	subjects []*subject
+	known    []*summary.Access // need not be searched for
 	events   map[uint64]event.Event
 }
 
@@ -70,10 +71,10 @@ type subject struct {
 	anchored     map[statement.RecordingID]bool
 }
 
-// begin reads the accesses' own events, and those of their extensions. The accesses include every extension that began
-// before searched.
-func (x *gatherer) begin(accesses []*summary.Access, searched statement.Time) (*gathering, error) {
-	g, owners := &gathering{gatherer: x, events: map[uint64]event.Event{}}, map[uint64]*subject{}
+// begin reads the accesses' own events, and those of their extensions. The known accesses include every extension that
+// began before searched.
+func (x *gatherer) begin(accesses, known []*summary.Access, searched statement.Time) (*gathering, error) {
+	g, owners := &gathering{gatherer: x, known: known, events: map[uint64]event.Event{}}, map[uint64]*subject{}
 	for _, e := range x.shared.Events {
 		g.events[e.Head().Index] = e
 	}
@@ -125,8 +126,8 @@ func (s *subject) add(index uint64, e event.Event) {
 // addExtensions adds the requests and decisions of the grants under which the subjects' sessions continued.
 func (g *gathering) addExtensions(searched statement.Time) error {
 	extensions, q := map[broker.GrantID][]*summary.Access{}, summary.Question{}
-	for _, s := range g.subjects {
-		extensions[s.Extends] = append(extensions[s.Extends], s.Access)
+	for _, a := range g.known {
+		extensions[a.Extends] = append(extensions[a.Extends], a)
 	}
 	if len(g.subjects) == 1 {
 		q.Person, q.Role = g.subjects[0].Person, g.subjects[0].Role

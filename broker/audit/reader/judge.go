@@ -32,6 +32,7 @@ type Answer struct {
 // what hosts reported from their enrolments and signatures. It does not fetch recordings.
 // keep, if not nil, narrows the answer.
 func (s *Selection) Answer(ctx context.Context, keep func([]*summary.Access) []*summary.Access) (Answer, error) {
+	defer s.showProgress("verifying the hosts' reports")()
 	all, err := s.Grants()
 	if err != nil {
 		return Answer{}, err
@@ -40,8 +41,6 @@ func (s *Selection) Answer(ctx context.Context, keep func([]*summary.Access) []*
 	if keep != nil {
 		found = keep(all)
 	}
-	progress := s.logs.config.Progress("verifying the hosts' reports", 0)
-	defer progress.Done()
 	x, err := s.newGatherer(ctx)
 	var own map[*summary.Access]verdict.Verdict
 	if err == nil {
@@ -94,26 +93,15 @@ func Join(period, grants verdict.Verdict) verdict.Verdict {
 	return period.And(grants)
 }
 
-// judge returns the verdict on each of the accesses that the selection found. The grants share one pass over their hosts'
-// reports. Each session has its own, because a host that was installed again uses the same ids again.
+// judge returns the verdict on each of the accesses that the selection found.
 func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdict.Verdict, error) {
-	verdicts, groups := map[*summary.Access]verdict.Verdict{}, [][]*summary.Access{nil}
-	for _, a := range accesses {
-		if a.Kind == summary.ByGrant {
-			groups[0] = append(groups[0], a)
-		} else {
-			groups = append(groups, []*summary.Access{a})
-		}
-	}
-	for _, group := range groups {
-		if len(group) == 0 {
-			continue
-		}
+	verdicts := map[*summary.Access]verdict.Verdict{}
+	for _, group := range groupsOf(accesses, cmp.Or(x.record.groupReports, groupReports)) {
 		searched := cmp.Or(x.record.Until, math.MaxInt64) // an extension is for the same user and role, and later
 		if x.record.ID != "" {
 			searched = group[0].From
 		}
-		g, err := x.begin(group, searched)
+		g, err := x.begin(group, accesses, searched)
 		if err != nil {
 			return verdicts, err
 		}

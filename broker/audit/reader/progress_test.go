@@ -21,3 +21,14 @@ func TestProgressCountsTheEventsOfBundles(t *testing.T) {
 		t.Errorf("it counts %d events", steps)
 	}
 }
+
+func TestAnAnswerAdvancesItsProgress(t *testing.T) {
+	h := newSignedHistory(t, 1, 1)
+	s := h.selection(t, Selection{}, h.serveAll(t, h.Events))
+	var steps countedSteps
+	s.logs.config.Progress = func(string, uint64) Progress { return &steps }
+	must(s.Answer(t.Context(), nil))
+	if steps == 0 {
+		t.Error("the progress never advanced")
+	}
+}

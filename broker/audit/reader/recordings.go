@@ -49,7 +49,8 @@ func (x *gatherer) learnAdoptions() error {
 
 // input gathers what is needed to verify a grant or entry. Stores then works for its recordings.
 func (s *Recordings) input(ctx context.Context, a *summary.Access) (*gathering, verify.Input, error) {
-	g, err := s.begin([]*summary.Access{a}, a.From)
+	alone := []*summary.Access{a}
+	g, err := s.begin(alone, alone, a.From)
 	if err != nil {
 		return nil, verify.Input{}, err
 	}

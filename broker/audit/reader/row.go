@@ -97,9 +97,9 @@ func (g *gathering) eventsOf(a *summary.Access) (own, causes []event.Event, err 
 
 // findRequest returns the request of a grant; nil if the log has no such grant.
 func (g *gathering) findRequest(id broker.GrantID) (event.Event, error) {
-	for _, s := range g.subjects {
-		if s.ID == string(id) {
-			return g.events[s.Events[0]], nil
+	for _, a := range g.known {
+		if a.ID == string(id) {
+			return g.record.event(a.Events[0])
 		}
 	}
 	found, err := g.record.ask(summary.Question{ID: string(id)}).Grants()

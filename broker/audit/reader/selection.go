@@ -28,6 +28,9 @@ type Selection struct {
 	NoIndex bool // read the record itself
 	Late    bool // Each also takes the reports that happened in the period and were recorded after it
 
+	NoCommands   bool // Grants only counts sudo runs, which saves memory
+	groupReports int  // tests lower it; zero: the constant
+
 	logs    *Logs
 	log     Log
 	record  tiles.Reader
@@ -202,6 +205,7 @@ func (s *Selection) Grants() ([]*summary.Access, error) {
 		return nil, err
 	}
 	f, sum := summary.NewFollower(s.chain), summary.NewAccesses(s.Question)
+	sum.NoCommands = s.NoCommands
 	s.missing = newGrantFinder(s.Question)
 	if err := s.readAhead(p, func(e event.Event) {
 		row, _ := f.Row(e)

@@ -66,7 +66,7 @@ func parseMonths(text string) *months {
 }
 
 func (m *months) selection() reader.Selection {
-	return reader.Selection{Question: summary.Question{Since: m.since.Add(-leadIn), Until: m.until}, Late: true}
+	return reader.Selection{Question: summary.Question{Since: m.since.Add(-leadIn), Until: m.until}, Late: true, NoCommands: true}
 }
 
 // read counts the period's rows, and verifies its grants.

@@ -1,0 +1,32 @@
+package reader
+
+import "pim-ssh/broker/summary"
+
+// groupReports is about how many reports are verified together. Each needs some 2 kB of memory meanwhile.
+const groupReports = 50_000
+
+// groupsOf divides accesses into the groups that are verified together, with about limit reports in each. Consecutive
+// grants share one pass over their hosts' reports. Each session is alone, because a host that was installed again uses
+// the same ids again.
+func groupsOf(accesses []*summary.Access, limit int) (groups [][]*summary.Access) {
+	var sessions [][]*summary.Access
+	var grants []*summary.Access
+	reports := 0
+	for _, a := range accesses {
+		if a.Kind != summary.ByGrant {
+			sessions = append(sessions, []*summary.Access{a})
+			continue
+		}
+		grants = append(grants, a)
+		reports += len(a.Events) + 3*(a.SudoRuns-a.SummedRuns) // a batch has three reports for each run
+		if reports >= limit {
+			groups = append(groups, grants)
+			grants = nil
+			reports = 0
+		}
+	}
+	if len(grants) > 0 {
+		groups = append(groups, grants)
+	}
+	return append(groups, sessions...)
+}
