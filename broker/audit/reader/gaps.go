@@ -49,6 +49,7 @@ func (x *gatherer) gaps() (Gaps, error) {
 // findGaps returns every gap in the selection's period.
 func (s *Selection) findGaps(members *membership) (Gaps, error) {
 	if s.missing == nil || s.missing.Question != s.Question {
+		s.NoCommands = true // the grants themselves are not needed
 		if _, err := s.Grants(); err != nil {
 			return Gaps{}, err
 		}

@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
 
@@ -21,7 +22,7 @@ func TestGrantsWithManyRunsAreVerifiedInGroups(t *testing.T) {
 	}
 }
 
-// The brokers hide each report of a history in turn. The history has extensions, which then fall into another group.
+// The brokers hide each report of a history in turn.
 func TestVerdictsDoNotDependOnTheGroups(t *testing.T) {
 	s := newScenario(t, 1)
 	a := auditorOf(t, s)
@@ -59,5 +60,21 @@ func TestSudoRunsAreCountedWithoutTheirCommands(t *testing.T) {
 	g := must(h.answer(t, Selection{NoCommands: true}, h.serveAll(t, h.Events))).Grants[0]
 	if g.SudoRuns != 1 || g.Commands != nil {
 		t.Errorf("%d runs, with the commands %v", g.SudoRuns, g.Commands)
+	}
+}
+
+func TestAGrantIsFollowedIntoAnExtensionInAnotherGroup(t *testing.T) {
+	h := newSignedHistory(t, 1, 1)
+	first := h.open("alice", "db1")
+	h.work("db1", first)
+	extension := h.openAfter(first, "alice", "db1")
+	h.Now = first.Until + hour/2
+	daily := statement.Report{What: statement.HostPrivileges, Service: "pim-hostd"}
+	h.report("db1", 0, daily)
+	h.report("db1", 1, daily) // the lost report may be about a session of the first grant
+	h.end(extension)
+	got := must(h.answer(t, Selection{groupReports: 1}, h.serveAll(t, h.Events))).Grants[0]
+	if got.Verdict.State != verdict.Incomplete {
+		t.Errorf("got %+v", got.Verdict)
 	}
 }
