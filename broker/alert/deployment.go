@@ -54,9 +54,9 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 		d.occurred(policy.FactorChange, by("pim-ssh account totp enrol"), "%s", row.Sentence())
 	case *event.KeysBlocked, *event.SubjectBlocked:
 		raised := d.occurred(policy.KeyBlock, by("pim-ssh block --list"), "%s", row.Sentence())
-		d.foldRepeat(raised, row.Person)
+		d.foldRepeat(raised, d.targetOfBlock(ev, row))
 	case *event.KeysUnblocked, *event.SubjectUnblocked:
-		delete(d.Subjects, subjectOf(policy.KeyBlock, row.Person))
+		delete(d.Subjects, subjectOf(policy.KeyBlock, d.targetOfBlock(ev, row)))
 		d.occurred(policy.KeyBlock, by("pim-ssh block --list"), "%s", row.Sentence())
 	case *event.StatementRefused:
 		d.observeBlockerRefusal(e)
@@ -186,4 +186,15 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 	if e.Index > 0 { // last, so that the alerts above have the same IDs as on brokers of 0.3.0
 		d.observeRetention(before, about.Actors)
 	}
+}
+
+// targetOfBlock identifies whom a block or unblock affects. The name of an SSO identity is only the signer's label.
+func (d *Detector) targetOfBlock(ev event.Event, row summary.Event) string {
+	proof, _ := event.ProofOf(ev)
+	block := summary.Body[statement.SubjectBlock](proof)
+	if block.Subject == "" {
+		return string(row.Person)
+	}
+	owner, _ := d.doc.SubjectOwner(block.Issuer, block.Subject)
+	return cmp.Or(string(owner), string(block.Issuer)+" "+block.Subject)
 }

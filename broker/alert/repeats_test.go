@@ -8,6 +8,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -197,4 +198,31 @@ func TestSubjectsSurviveARestartAndEndWithTheirAlerts(t *testing.T) {
 	if open := r.open(policy.KeyBlock); len(open) > 0 || len(r.detector.Subjects) > 0 {
 		t.Errorf("%v are open, and it remembers %v", open, r.detector.Subjects)
 	}
+}
+
+func TestBlocksOfDifferentSubjectsUnderOneNameStayOpen(t *testing.T) {
+	r := newRecord(t, func(doc *policy.Document) {
+		brokertest.NewProvider(t, "corp").AddTo(doc)
+		erin := doc.People["erin"]
+		erin.Subjects = map[statement.IssuerName]string{"corp": "erins"}
+		doc.People["erin"] = erin
+	}).underRules(9)
+	blockOf := func(subject string) *event.SubjectBlocked {
+		body := statement.SubjectBlock{Of: "erin", Issuer: "corp", Subject: subject}
+		return &event.SubjectBlocked{Person: "dave", Of: body.Of, Proof: brokertest.Unsigned(body)}
+	}
+	wantOpen := func(want int) {
+		t.Helper()
+		if open := r.open(policy.KeyBlock); len(open) != want {
+			t.Errorf("%d are open, want %d", len(open), want)
+		}
+	}
+
+	r.block("erin")
+	r.Add(blockOf("erins"), blockOf("yanns"), blockOf("zoes"), blockOf("zoes"))
+	wantOpen(3)
+	r.revise(leaves("erin"))
+	wantOpen(2)
+	r.Add((*event.SubjectUnblocked)(blockOf("zoes")), blockOf("zoes"))
+	wantOpen(4)
 }
