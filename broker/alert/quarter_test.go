@@ -216,3 +216,27 @@ func TestEachDangerousChangeLeavesOneMoreAlert(t *testing.T) {
 		})
 	}
 }
+
+func TestMoreTimeForRootWithoutApprovalStaysOpen(t *testing.T) {
+	until := func(end statement.Time) func(*policy.Document) {
+		return changeRole("instant", func(role *policy.Role) { role.Dated = []policy.Eligibility{{Who: "erin", Until: end}} })
+	}
+	for name, c := range map[string]struct {
+		open   int
+		change func(*policy.Document)
+	}{
+		"less time":           {0, until(monday + hour)},
+		"more time":           {1, until(monday + 9*day)},
+		"for ever by a group": {1, func(doc *policy.Document) { doc.Groups["sres"] = []statement.Person{"erin", "sre"} }},
+	} {
+		r := newRecord(t, func(doc *policy.Document) {
+			companyPolicy(doc)
+			until(monday + day)(doc)
+		}).underRules(9)
+		r.Now += 2 * day
+		r.revise(c.change)
+		if open := r.open(policy.PolicyChange); len(open) != c.open {
+			t.Errorf("%s: %d are open, want %d", name, len(open), c.open)
+		}
+	}
+}

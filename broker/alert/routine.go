@@ -1,9 +1,11 @@
 package alert
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/lint"
@@ -102,19 +104,29 @@ func (d *Detector) isHarmless(next *policy.Document) bool {
 	}
 	for name, role := range next.Roles {
 		before := usersWithoutApproval(d.doc, name)
-		isNew := func(user statement.Person) bool { return !slices.Contains(before, user) }
-		if lint.GivesRoot(role) && slices.ContainsFunc(usersWithoutApproval(next, name), isNew) {
-			return false
+		for user, until := range usersWithoutApproval(next, name) {
+			if until > before[user] && lint.GivesRoot(role) {
+				return false
+			}
 		}
 	}
 	return policy.IsRoutineFromRules9(d.doc, next)
 }
 
-// usersWithoutApproval returns who can get a role with neither an approval nor the review of an emergency.
-func usersWithoutApproval(doc *policy.Document, name statement.RoleName) []statement.Person {
+// usersWithoutApproval returns who can get a role with neither an approval nor the review of an emergency, and until when.
+func usersWithoutApproval(doc *policy.Document, name statement.RoleName) map[statement.Person]statement.Time {
 	role := doc.Roles[name]
 	if !role.Approvals.None {
 		role = policy.Role{Active: role.Active}
 	}
-	return doc.Members(role.AskerNames())
+	until := map[statement.Person]statement.Time{}
+	for _, user := range doc.Members(role.Eligible) {
+		until[user] = broker.Never
+	}
+	for _, e := range slices.Concat(role.Dated, role.Active) {
+		for _, user := range doc.Members([]policy.Name{e.Who}) {
+			until[user] = max(until[user], cmp.Or(e.Until, broker.Never))
+		}
+	}
+	return until
 }
