@@ -3,6 +3,7 @@ package alert
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
@@ -53,7 +54,7 @@ func (d *Detector) observeResidue(e *event.HostReported, about Alert, row summar
 	case residue.BesideText() != "":
 		what = "changes were left behind on %s by this grant or by another that was in use; the host cannot tell which"
 	}
-	details := residue.Summary()
+	details := describeResidue(residue)
 	var users []statement.Person
 	var names []string
 	for _, author := range authors {
@@ -81,6 +82,17 @@ func (d *Detector) observeResidue(e *event.HostReported, about Alert, row summar
 	for _, change := range changes {
 		d.track(raised, change)
 	}
+}
+
+// describeResidue says "added" where hosts say "planted", because most changes are innocent.
+func describeResidue(residue statement.Residue) string {
+	residue.Findings = slices.Clone(residue.Findings)
+	for i, f := range residue.Findings {
+		if rest, isAdded := strings.CutPrefix(f.Text, string(statement.ChangePlanted)+": "); isAdded {
+			residue.Findings[i].Text = "added: " + rest
+		}
+	}
+	return residue.Summary()
 }
 
 // possibleAuthors returns the grants on a host under which a change may have been made, those that give root first.

@@ -22,15 +22,16 @@ func TestStandingPrivilegeAlertBeginsWithTheWorst(t *testing.T) {
 
 func TestResidueAlertAccusesOnlyWhoMayHaveDoneIt(t *testing.T) {
 	const rule = "planted: /etc/sudoers.d/zz: sudo rules, mode 0440"
+	const shown = "added: /etc/sudoers.d/zz: sudo rules, mode 0440"
 	programs := slices.Repeat([]string{"changed: /bin/ls: program, mode 0755"}, 10)
 	for _, c := range []struct {
 		items   []string
 		accuses bool
 		text    string
 	}{
-		{append(programs, rule), true, "left behind on db1 after a grant: " + rule},
-		{[]string{rule, "beside: g-b: open in the same time"}, true, "cannot tell which: " + rule + "; also in use: g-b"},
-		{[]string{"not by this grant: nothing ran", rule}, false, "change was made on db1 during a grant, but not by that grant's sessions: " + rule},
+		{append(programs, rule), true, "left behind on db1 after a grant: " + shown},
+		{[]string{rule, "beside: g-b: open in the same time"}, true, "cannot tell which: " + shown + "; also in use: g-b"},
+		{[]string{"not by this grant: nothing ran", rule}, false, "change was made on db1 during a grant, but not by that grant's sessions: " + shown},
 		{[]string{"unknown: surface: no memory"}, true, "db1 could not complete its check for changes left behind after a grant: unknown"},
 	} {
 		r := newRecord(t, changeRole("db-admin", func(role *policy.Role) {
@@ -114,7 +115,7 @@ func TestDangerousChangesAreNeverExpected(t *testing.T) {
 		found := r.alerts(policy.Residue)
 		if len(found) != 1 || found[0].Person != "alice" {
 			t.Errorf("%s: %+v", item, found)
-		} else if strings.Contains(item, ": ") && !strings.HasSuffix(found[0].Text, "a grant: "+item) {
+		} else if strings.Contains(item, ": ") && !strings.HasSuffix(found[0].Text, "a grant: "+strings.Replace(item, "planted", "added", 1)) {
 			t.Errorf("want only %q in %q", item, found[0].Text)
 		}
 	}

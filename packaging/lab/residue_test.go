@@ -143,7 +143,7 @@ func (s fullLab) residue(t *testing.T) {
 	if strings.Contains(alerts, "frank (root)") {
 		t.Errorf("frank, who ran nothing, is a possible author:\n%s", alerts)
 	}
-	if !strings.Contains(alerts, "possible authors: alice (root), erin (db-admin); planted: /etc/sudoers.d/aa") {
+	if !strings.Contains(alerts, "possible authors: alice (root), erin (db-admin); added: /etc/sudoers.d/aa") {
 		t.Errorf("alice's alert does not begin with the sudo rule:\n%s", alerts)
 	}
 	t.Logf("\n%s\n%s", s.pim(t, "frank", "alerts").Out, s.pim(t, "frank", "show", unused).Out)
