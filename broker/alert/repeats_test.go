@@ -82,6 +82,16 @@ func TestOneCauseLeavesOneOpenAlert(t *testing.T) {
 			r.Now += 2*day + 2*hour
 			r.Add(&event.EntryReviewed{Host: "db1", Session: "e-1"})
 		}},
+		"backups that keep failing": {policy.BackupOverdue, 2, 1, func(r *record) {
+			r.revise(withBackupJob)
+			r.Now += 5 * day
+			r.runBackupJob("backup-failed")
+		}},
+		"backups that work again": {policy.BackupOverdue, 2, 0, func(r *record) {
+			r.revise(withBackupJob)
+			r.Now += 5 * day
+			r.runBackupJob(policy.BackupCompleted)
+		}},
 		"two disks that fill": {policy.DiskFilling, 3, 2, func(r *record) {
 			for _, name := range []statement.BrokerName{"b1", "b2", "b1"} {
 				e := new(event.DiskFilling)
@@ -225,4 +235,25 @@ func TestBlocksOfDifferentSubjectsUnderOneNameStayOpen(t *testing.T) {
 	wantOpen(2)
 	r.Add((*event.SubjectUnblocked)(blockOf("zoes")), blockOf("zoes"))
 	wantOpen(4)
+}
+
+func TestEachRoleKeepsItsNewestEligibilityReminder(t *testing.T) {
+	reviewed := func(role *policy.Role) {
+		role.Review = &policy.EligibilityReview{Every: 30 * day, Within: 7 * day, By: []policy.Name{"approvers"}}
+	}
+	for _, rules := range []int{8, 9} {
+		r := newRecord(t, currentVersion).underRules(rules)
+		revises(changeRole("db-admin", reviewed), changeRole("root", reviewed))(r)
+		r.Now += 65 * day
+		want := r.alerts(policy.EligibilityDue)
+		if len(want) < 4 {
+			t.Fatalf("only %d reminders were raised", len(want))
+		}
+		if rules == 9 {
+			want = want[len(want)-2:]
+		}
+		if open := r.open(policy.EligibilityDue); !slices.EqualFunc(open, want, func(a, b Alert) bool { return a.ID == b.ID }) {
+			t.Errorf("under rules %d, these are open: %+v", rules, open)
+		}
+	}
 }
