@@ -27,9 +27,10 @@ func (a Alert) IsDrill() bool {
 	return a.Drill || a.Rule == policy.BreakglassEntry && strings.HasPrefix(a.Text, drillPrefix)
 }
 
+// These limits tell a drill from a real break-glass session.
 const (
-	drillEntries                   = 2       // logins of one drill
-	drillLife    statement.Seconds = 10 * 60 // for how long an announcement holds
+	DrillSessions                   = 2       // logins of one drill
+	DrillLife     statement.Seconds = 10 * 60 // for how long an announcement holds
 )
 
 // drill is the newest drill that was announced for a host. The zero value covers no entry.
@@ -40,7 +41,7 @@ type drill struct {
 	Left       int // how many entries may still come
 }
 
-// series is the announcements of one person for the same custodians, each for another host and within drillLife of the
+// series is the announcements of one person for the same custodians, each for another host and within DrillLife of the
 // one before. People call that one drill. It is known by the index of its first announcement.
 type series struct {
 	By         statement.Person
@@ -78,7 +79,7 @@ func (d *Detector) expectDrill(e *event.DrillAnnounced) {
 	}
 	s := getOrAdd(d.Drills, first)
 	s.By, s.Custodians, s.Last, s.Hosts, s.Silent = e.Person, body.Custodians, e.At, s.Hosts+1, append(s.Silent, body.On)
-	h.Drill = drill{Series: first, At: e.At, Custodians: body.Custodians, Left: drillEntries}
+	h.Drill = drill{Series: first, At: e.At, Custodians: body.Custodians, Left: DrillSessions}
 }
 
 // observeEntry raises the alert for an entry, unless it belongs to a drill that has rung.
@@ -149,7 +150,7 @@ func (d *Detector) observeDrilled(h *host, about Alert, failures []string) {
 func (d *Detector) findFalseDrills() {
 	for _, id := range sortedKeys(d.Logins) {
 		l := d.Logins[id]
-		if d.Now <= l.Since.Add(drillLife) {
+		if d.Now <= l.Since.Add(DrillLife) {
 			continue
 		}
 		delete(d.Logins, id)
@@ -159,12 +160,12 @@ func (d *Detector) findFalseDrills() {
 		about := Alert{Host: l.Host, Actors: l.Actors, Next: "pim-ssh show " + id}
 		if l.Ended {
 			d.occurredOnHost(policy.BreakglassEntry, identical(l.Series), about, "a break-glass session on %s was "+
-				"announced as a drill, but the host reported no drill within %d minutes: %s", l.Host, drillLife/60, l.Items)
+				"announced as a drill, but the host reported no drill within %d minutes: %s", l.Host, DrillLife/60, l.Items)
 			continue
 		}
 		d.occurred(policy.BreakglassEntry, about,
 			"a break-glass session on %s began during a drill, and the host did not report its end within %d minutes: %s",
-			l.Host, drillLife/60, l.Items)
+			l.Host, DrillLife/60, l.Items)
 	}
 }
 
@@ -173,7 +174,7 @@ func (d *Detector) findFalseDrills() {
 func (d *Detector) endDrills() {
 	for _, index := range sortedKeys(d.Drills) {
 		s := d.Drills[index]
-		if d.Now <= s.Last.Add(drillLife) {
+		if d.Now <= s.Last.Add(DrillLife) {
 			continue
 		}
 		delete(d.Drills, index)
@@ -229,7 +230,7 @@ func (a *drill) take(entry statement.Report, now statement.Time) bool {
 		entered = append(entered, statement.Person(custodian.Name))
 	}
 	slices.Sort(entered)
-	if a.Left == 0 || now > a.At.Add(drillLife) || entry.At.Add(event.MaxSkew) < a.At ||
+	if a.Left == 0 || now > a.At.Add(DrillLife) || entry.At.Add(event.MaxSkew) < a.At ||
 		!slices.Equal(entered, a.Custodians) {
 		return false
 	}

@@ -5,16 +5,11 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/alert"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
-)
-
-// These are the limits by which package alert tells a drill from a real break-glass session.
-const (
-	drillLife     statement.Seconds = 10 * 60
-	drillSessions                   = 2
 )
 
 // drill is a test of break-glass on one or more hosts.
@@ -52,7 +47,7 @@ func (s *session) isDrill() bool {
 	if s == nil || s.announced == nil || s.ended == 0 || s.announced.result == 0 {
 		return false
 	}
-	return max(s.ended, s.announced.result) <= s.began.Add(drillLife)
+	return max(s.ended, s.announced.result) <= s.began.Add(alert.DrillLife)
 }
 
 func (m *months) addUnapproved(id string, one *incident) {
@@ -80,7 +75,7 @@ func (m *months) noteSession(ev event.Event, row summary.Event) {
 // announce adds a host to the drill that is under way, or to a new one.
 func (m *months) announce(name statement.HostName, at statement.Time, by, custodians string) {
 	i := slices.IndexFunc(m.Drills, func(d *drill) bool {
-		return d.By == by && d.Custodians == custodians && at <= d.last.Add(drillLife) && !slices.Contains(d.Hosts, name)
+		return d.By == by && d.Custodians == custodians && at <= d.last.Add(alert.DrillLife) && !slices.Contains(d.Hosts, name)
 	})
 	if i < 0 {
 		i = len(m.Drills)
@@ -98,8 +93,8 @@ func (m *months) beginSession(report statement.Report, row summary.Event) {
 	s := &session{index: row.Index, kind: summary.EntryKind(report), began: row.At}
 	custodians := text.Join(slices.Sorted(slices.Values(row.Custodians)), ", ")
 	a := getOrAdd(m.hosts, report.Host).announced
-	isExpected := a != nil && a.sessions < drillSessions && a.drill.Custodians == custodians
-	if isExpected && row.At <= a.at.Add(drillLife) && row.When().Add(event.MaxSkew) >= a.at {
+	isExpected := a != nil && a.sessions < alert.DrillSessions && a.drill.Custodians == custodians
+	if isExpected && row.At <= a.at.Add(alert.DrillLife) && row.When().Add(event.MaxSkew) >= a.at {
 		a.sessions++
 		s.announced = a
 	}
@@ -115,7 +110,7 @@ func (m *months) beginSession(report statement.Report, row summary.Event) {
 
 func (m *months) noteResult(report statement.Report, at statement.Time) {
 	h := getOrAdd(m.hosts, report.Host)
-	if h.announced == nil || report.At > h.announced.at.Add(2*drillLife) {
+	if h.announced == nil || report.At > h.announced.at.Add(2*alert.DrillLife) {
 		m.announce(report.Host, at, "", "")
 	}
 	d := h.announced.drill
