@@ -30,6 +30,7 @@ type lack struct {
 	size      statement.Seconds // within the period
 	until     statement.Time    // of the gaps so far, which can overlap
 	isUnknown bool              // whether a gap's start or end is unknown
+	isFormer  bool              // the host left before the period, but a pool's host can return by itself
 }
 
 // Size says how much of the period is missing.
@@ -52,6 +53,7 @@ func (m *months) noteGaps(gaps reader.Gaps) {
 	for _, r := range slices.SortedStableFunc(slices.Values(gaps.Reasons), byStart) {
 		l := getOrAdd(byHost, r.Host)
 		l.Host = r.Host
+		l.isFormer = m.hosts[r.Host] == nil
 		l.Reasons = append(l.Reasons, r)
 		if r.Code == reader.GrantMissing {
 			l.grants++
@@ -74,8 +76,12 @@ func (m *months) noteGaps(gaps reader.Gaps) {
 	c.OfHosts = slices.SortedFunc(maps.Values(byHost), func(a, b *lack) int {
 		return cmp.Or(cmp.Compare(b.size, a.size), cmp.Compare(a.Host, b.Host))
 	})
-	c.Hosts = gaps.Hosts
-	c.Complete = max(0, gaps.Hosts-len(byHost))
+	c.Hosts = len(m.hosts)
+	for name := range m.hosts {
+		if byHost[name] == nil {
+			c.Complete++
+		}
+	}
 }
 
 // Summary returns a sentence such as "The audit log is complete for 599 of 600 hosts; web7 lacks 2 hours."
@@ -91,7 +97,11 @@ func (c coverage) Summary() string {
 
 	var sizes []string
 	for _, l := range c.OfHosts {
-		sizes = append(sizes, fmt.Sprintf("%s lacks %s", l.Host, l.Size()))
+		size := fmt.Sprintf("%s lacks %s", l.Host, l.Size())
+		if l.isFormer {
+			size = "the former host " + size
+		}
+		sizes = append(sizes, size)
 	}
 	return strings.TrimSuffix(sentence+"; "+some(sizes), "; ") + "."
 }

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -184,9 +185,21 @@ func TestGapsAreGivenWithTheirSize(t *testing.T) {
 	} {
 		m := newMonths("December 2026", december, 1)
 		m.Now = m.until + hour
+		m.hosts["db1"] = &host{}
+		for n := range 599 {
+			m.hosts[statement.HostName(fmt.Sprint("web", n))] = &host{}
+		}
 		m.noteGaps(reader.Gaps{Hosts: 600, Reasons: reasons})
 		if got := m.Coverage.Summary(); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
+}
+
+func TestAPoolHostThatWasDroppedEarlierIsNotInTheTotal(t *testing.T) {
+	m := newMonths("December 2026", december, 1)
+	m.Now = m.until
+	m.hosts["db1"] = &host{}
+	m.noteGaps(reader.Gaps{Hosts: 3, Reasons: []verdict.Reason{{Host: "pool1", From: m.since, Until: m.since + 2*hour}}})
+	wantText(t, m.Coverage.Summary(), "complete for 1 of 1 host; the former host pool1 lacks 2 hours.")
 }
