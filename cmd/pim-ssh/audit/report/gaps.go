@@ -19,6 +19,7 @@ type coverage struct {
 	OfLog           *lack   // nil unless a gap concerns every host
 	OfHosts         []*lack // the largest first
 	Further         int     // reasons for the verdict that have nothing to do with these gaps
+	isUnchecked     bool    // archived events were lost or not read
 }
 
 // lack is the gaps of one host, or of the whole log.
@@ -67,6 +68,7 @@ func (m *months) noteGaps(gaps reader.Gaps) {
 
 	c := &m.Coverage
 	for _, r := range m.Verdict.Reasons {
+		c.isUnchecked = c.isUnchecked || r.Code == reader.EventsNotChecked && r.Grant == ""
 		if byHost[r.Host] == nil && r.VerifiedUpTo == 0 {
 			c.Further++
 		}
@@ -86,6 +88,9 @@ func (m *months) noteGaps(gaps reader.Gaps) {
 
 // Summary returns a sentence such as "The audit log is complete for 599 of 600 hosts; web7 lacks 2 hours."
 func (c coverage) Summary() string {
+	if c.isUnchecked {
+		return "Part of the audit log could not be checked, so any host may have gaps."
+	}
 	if c.Hosts == 0 && c.OfLog == nil {
 		return ""
 	}

@@ -203,3 +203,11 @@ func TestAPoolHostThatWasDroppedEarlierIsNotInTheTotal(t *testing.T) {
 	m.noteGaps(reader.Gaps{Hosts: 3, Reasons: []verdict.Reason{{Host: "pool1", From: m.since, Until: m.since + 2*hour}}})
 	wantText(t, m.Coverage.Summary(), "complete for 1 of 1 host; the former host pool1 lacks 2 hours.")
 }
+
+func TestHostsThatWereNotCheckedAreNotCalledComplete(t *testing.T) {
+	m := newMonths("December 2026", december, 1)
+	m.hosts["db1"] = &host{}
+	m.Verdict = verdict.Of(verdict.Reason{State: verdict.Incomplete, Code: reader.EventsNotChecked})
+	m.noteGaps(reader.Gaps{Hosts: 1})
+	wantText(t, m.Coverage.Summary(), "!complete for", "could not be checked")
+}
