@@ -26,14 +26,27 @@ type leaver struct {
 // noteBlock notes a block of keys or of an SSO identity, or its removal.
 func (m *months) noteBlock(proof statement.Proof, row summary.Event) {
 	block := summary.Body[statement.SubjectBlock](proof) // a block of keys has the same Of, Lift and Why
-	what := "SSO or workload identity"
+	what := "workload identity"
 	credentials := []string{string(block.Issuer)}
 	if keys := summary.Body[statement.Block](proof).Keys; len(keys) > 0 {
 		what = cli.Count(len(keys), "key")
 		credentials = cli.Fingerprints(keys)
 	}
 
-	l := m.leaver(block.Of)
+	id := block.Of
+	name := block.Of
+	if block.Subject != "" { // the name is only the signer's label, which several users can share
+		what = fmt.Sprintf("subject %s at %s", block.Subject, block.Issuer)
+		owner, _ := m.policy().SubjectOwner(block.Issuer, block.Subject)
+		name = cmp.Or(owner, name)
+		id = name
+		if name.FromDirectory() {
+			id += statement.Person(" " + what)
+		}
+	}
+
+	l := m.leaver(id)
+	l.Name = name
 	for _, credential := range credentials {
 		l.blocked[credential] = !block.Lift
 	}
@@ -96,15 +109,15 @@ func (l *leaver) isCutOff(doc *policy.Document) bool {
 func (l *leaver) IsUsedLate() bool { return l.CutOff != 0 && l.LastUsed > l.CutOff }
 
 func (p *page) addLeavers() {
-	for _, name := range slices.Sorted(maps.Keys(p.leavers)) {
-		l := p.leavers[name]
-		l.LastUsed = p.lastUsed[name]
+	for _, id := range slices.Sorted(maps.Keys(p.leavers)) {
+		l := p.leavers[id]
+		l.LastUsed = p.lastUsed[l.Name]
 		p.Leavers = append(p.Leavers, l)
 		if l.CutOff != 0 {
-			p.CutOff = append(p.CutOff, fmt.Sprintf("%s (%s)", name, date(l.CutOff)))
+			p.CutOff = append(p.CutOff, fmt.Sprintf("%s (%s)", l.Name, date(l.CutOff)))
 		}
 		if l.IsUsedLate() {
-			p.UsedLate = append(p.UsedLate, name)
+			p.UsedLate = append(p.UsedLate, l.Name)
 		}
 	}
 }

@@ -211,3 +211,23 @@ func TestHostsThatWereNotCheckedAreNotCalledComplete(t *testing.T) {
 	m.noteGaps(reader.Gaps{Hosts: 1})
 	wantText(t, m.Coverage.Summary(), "!complete for", "could not be checked")
 }
+
+func TestLeaversAreToldApartByTheirSubjects(t *testing.T) {
+	d := brokertest.New(t, func(doc *policy.Document) {
+		brokertest.NewProvider(t, "corp").AddTo(doc)
+		erin := doc.People["erin"]
+		erin.Subjects = map[statement.IssuerName]string{"corp": "erins"}
+		doc.People["erin"] = erin
+	})
+	log := d.NewLog(statement.TimeOf(december))
+	proof := func(subject string, lift bool) statement.Proof {
+		return brokertest.Unsigned(statement.SubjectBlock{Of: "unnamed@corp", Issuer: "corp", Subject: subject, Lift: lift})
+	}
+	for _, subject := range []string{"1", "2", "3", "erins"} {
+		log.Add(&event.SubjectBlocked{Person: "dave", Proof: proof(subject, false)})
+	}
+	log.Add(&event.SubjectUnblocked{Person: "dave", Proof: proof("3", true)})
+
+	_, page := pageOf(t, d, log)
+	wantText(t, page, `id="cut-off">2<`, "<td>erin <td>no", "subject 2 at corp blocked by dave")
+}
