@@ -105,6 +105,17 @@ func (l *leaver) isCutOff(doc *policy.Document) bool {
 	return l.isRemoved || slices.Contains(slices.Collect(maps.Values(l.blocked)), true)
 }
 
+// When says when the user was cut off. One who was only removed may have been blocked before the period.
+func (l *leaver) When() string {
+	switch {
+	case l.CutOff == 0:
+		return "no"
+	case len(l.blocked) == 0 && l.LastUsed == 0:
+		return date(l.CutOff) + " or earlier"
+	}
+	return date(l.CutOff)
+}
+
 // IsUsedLate reports whether a host still let the user in after they were cut off, as a disconnected host can.
 func (l *leaver) IsUsedLate() bool { return l.CutOff != 0 && l.LastUsed > l.CutOff }
 
@@ -114,7 +125,7 @@ func (p *page) addLeavers() {
 		l.LastUsed = p.lastUsed[l.Name]
 		p.Leavers = append(p.Leavers, l)
 		if l.CutOff != 0 {
-			p.CutOff = append(p.CutOff, fmt.Sprintf("%s (%s)", l.Name, date(l.CutOff)))
+			p.CutOff = append(p.CutOff, fmt.Sprintf("%s (%s)", l.Name, l.When()))
 		}
 		if l.IsUsedLate() {
 			p.UsedLate = append(p.UsedLate, l.Name)

@@ -65,7 +65,7 @@ func TestLeaversAreListedWithTheTimeOfTheirCutOff(t *testing.T) {
 	})
 
 	_, page := pageOf(t, d, log)
-	wantText(t, page, `id="cut-off">3</b> users cut off: xavier@corp (Dec 1, 00:01), yann (Dec 1, 01:02), zoe (Dec 1, 00:01)`,
+	wantText(t, page, `id="cut-off">3</b> users cut off: xavier@corp (Dec 1, 00:01), yann (Dec 1, 01:02 or earlier), zoe (Dec 1, 00:01)`,
 		"<td>back <td>no", "<td>lost <td>no", "Used access afterwards: zoe.", "1 key blocked by dave: HR-1", `id="blocks">4<`)
 
 	revise(d, log, addUsers("yann"))
@@ -230,4 +230,16 @@ func TestLeaversAreToldApartByTheirSubjects(t *testing.T) {
 
 	_, page := pageOf(t, d, log)
 	wantText(t, page, `id="cut-off">2<`, "<td>erin <td>no", "subject 2 at corp blocked by dave")
+}
+
+func TestARemovalIsOnlyTheLatestTimeOfACutOff(t *testing.T) {
+	d := brokertest.New(t, addUsers("zoe"))
+	log := d.NewLog(statement.TimeOf(december) - 100*hour)
+	block := statement.Block{Of: "zoe", Keys: log.Policy.People["zoe"].Keys}
+	log.Add(&event.KeysBlocked{Person: "dave", Of: "zoe", Proof: brokertest.Unsigned(block)})
+	log.Now += 101 * hour
+	revise(d, log, func(doc *policy.Document) { delete(doc.People, "zoe") })
+
+	_, page := pageOf(t, d, log)
+	wantText(t, page, "zoe (Dec 1, 01:00 or earlier)", "<td>zoe <td>Dec 1, 01:00 or earlier")
 }
