@@ -102,6 +102,11 @@ func (l *leaver) isCutOff(doc *policy.Document) bool {
 			return false
 		}
 	}
+	for issuer, subject := range doc.People[l.Name].Subjects {
+		if subject != "" && !l.blocked[string(issuer)] { // an SSO login works with a new key
+			return false
+		}
+	}
 	return l.isRemoved || slices.Contains(slices.Collect(maps.Values(l.blocked)), true)
 }
 

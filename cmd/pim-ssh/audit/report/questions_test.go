@@ -189,7 +189,7 @@ func TestGapsAreGivenWithTheirSize(t *testing.T) {
 		for n := range 599 {
 			m.hosts[statement.HostName(fmt.Sprint("web", n))] = &host{}
 		}
-		m.noteGaps(reader.Gaps{Hosts: 600, Reasons: reasons})
+		m.noteGaps(reader.Gaps{Reasons: reasons})
 		if got := m.Coverage.Summary(); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
@@ -200,7 +200,7 @@ func TestAPoolHostThatWasDroppedEarlierIsNotInTheTotal(t *testing.T) {
 	m := newMonths("December 2026", december, 1)
 	m.Now = m.until
 	m.hosts["db1"] = &host{}
-	m.noteGaps(reader.Gaps{Hosts: 3, Reasons: []verdict.Reason{{Host: "pool1", From: m.since, Until: m.since + 2*hour}}})
+	m.noteGaps(reader.Gaps{Reasons: []verdict.Reason{{Host: "pool1", From: m.since, Until: m.since + 2*hour}}})
 	wantText(t, m.Coverage.Summary(), "complete for 1 of 1 host; the former host pool1 lacks 2 hours.")
 }
 
@@ -208,17 +208,12 @@ func TestHostsThatWereNotCheckedAreNotCalledComplete(t *testing.T) {
 	m := newMonths("December 2026", december, 1)
 	m.hosts["db1"] = &host{}
 	m.Verdict = verdict.Of(verdict.Reason{State: verdict.Incomplete, Code: reader.EventsNotChecked})
-	m.noteGaps(reader.Gaps{Hosts: 1})
+	m.noteGaps(reader.Gaps{})
 	wantText(t, m.Coverage.Summary(), "!complete for", "could not be checked")
 }
 
 func TestLeaversAreToldApartByTheirSubjects(t *testing.T) {
-	d := brokertest.New(t, func(doc *policy.Document) {
-		brokertest.NewProvider(t, "corp").AddTo(doc)
-		erin := doc.People["erin"]
-		erin.Subjects = map[statement.IssuerName]string{"corp": "erins"}
-		doc.People["erin"] = erin
-	})
+	d := brokertest.New(t, givesErinASubject(t))
 	log := d.NewLog(statement.TimeOf(december))
 	proof := func(subject string, lift bool) statement.Proof {
 		return brokertest.Unsigned(statement.SubjectBlock{Of: "unnamed@corp", Issuer: "corp", Subject: subject, Lift: lift})
@@ -242,4 +237,28 @@ func TestARemovalIsOnlyTheLatestTimeOfACutOff(t *testing.T) {
 
 	_, page := pageOf(t, d, log)
 	wantText(t, page, "zoe (Dec 1, 01:00 or earlier)", "<td>zoe <td>Dec 1, 01:00 or earlier")
+}
+
+func TestAUserWhoCanStillUseSSOIsNotCutOff(t *testing.T) {
+	d := brokertest.New(t, givesErinASubject(t))
+	log := d.NewLog(statement.TimeOf(december))
+	keys := statement.Block{Of: "erin", Keys: log.Policy.People["erin"].Keys}
+	log.Add(&event.KeysBlocked{Person: "dave", Of: "erin", Proof: brokertest.Unsigned(keys)})
+	_, page := pageOf(t, d, log)
+	wantText(t, page, `id="cut-off">0<`)
+
+	log.Now += hour
+	subject := statement.SubjectBlock{Of: "erin", Issuer: "corp", Subject: "erins"}
+	log.Add(&event.SubjectBlocked{Person: "dave", Of: "erin", Proof: brokertest.Unsigned(subject)})
+	_, page = pageOf(t, d, log)
+	wantText(t, page, "cut off: erin (Dec 1, 01:00).")
+}
+
+func givesErinASubject(t *testing.T) func(*policy.Document) {
+	return func(doc *policy.Document) {
+		brokertest.NewProvider(t, "corp").AddTo(doc)
+		erin := doc.People["erin"]
+		erin.Subjects = map[statement.IssuerName]string{"corp": "erins"}
+		doc.People["erin"] = erin
+	}
 }
