@@ -152,6 +152,9 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 		return // brokers adopt no such policy
 	}
 	about := Alert{Next: "pim-ssh policy show"}
+	if d.Rules >= rulesWithLessNoise {
+		about.Next = "pim-ssh policy log" // it has the changes that do not fit into the alert
+	}
 	if e.Index > 0 {
 		changes := d.difference(d.doc, next, d.Rules >= rulesWithLessNoise)
 		signers, _ := statement.OpenPayload(statement.KindPolicy, e.Proof)

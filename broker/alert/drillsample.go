@@ -31,12 +31,12 @@ func (d *Detector) DrillStatus(now statement.Time) (s DrillStatus) {
 			s.Passed++
 		}
 	}
-	for name, h := range d.Hosts {
+	for _, name := range slices.Sorted(maps.Keys(d.Hosts)) {
+		h := d.Hosts[name]
 		if s.Passed+len(s.Untested) < drillSample && h.Enforcing && h.Dropped == 0 && !hasPassed(name) {
 			s.Untested = append(s.Untested, name)
 		}
 	}
-	slices.Sort(s.Untested)
 	s.Overdue = len(s.Untested) > 0 && now >= d.CustodiansSince.Add(drillInterval)
 	return s
 }

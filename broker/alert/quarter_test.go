@@ -240,3 +240,17 @@ func TestMoreTimeForRootWithoutApprovalStaysOpen(t *testing.T) {
 		}
 	}
 }
+
+func TestLabellingAHostIntoRootWithoutApprovalStaysOpen(t *testing.T) {
+	for zone, want := range map[string]int{"sandbox": 1, "other": 0} {
+		r := newQuarter(t, 9)
+		revises(changeRole("instant", func(role *policy.Role) { role.Hosts = policy.Selector{Labels: map[string]string{"zone": "sandbox"}} }))(r)
+		before := r.openByRule()[policy.PolicyChange]
+		revises(func(doc *policy.Document) {
+			doc.HostLabels = []policy.HostLabels{{Hosts: []statement.HostName{"db1"}, Labels: map[string]string{"zone": zone}}}
+		})(r)
+		if got := r.openByRule()[policy.PolicyChange] - before; got != want {
+			t.Errorf("zone=%s leaves %d more alerts open, want %d", zone, got, want)
+		}
+	}
+}

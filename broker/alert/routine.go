@@ -102,15 +102,35 @@ func (d *Detector) isHarmless(next *policy.Document) bool {
 	if d.Rules < rulesWithLessNoise {
 		return d.doc.IsRoutine(next)
 	}
-	for name, role := range next.Roles {
-		before := usersWithoutApproval(d.doc, name)
-		for user, until := range usersWithoutApproval(next, name) {
-			if until > before[user] && lint.GivesRoot(role) {
-				return false
-			}
+	for name := range next.Roles {
+		if d.widensUnapproved(next, name) && lint.RiskOf(next, name).Level == lint.High {
+			return false
 		}
 	}
 	return policy.IsRoutineFromRules9(d.doc, next)
+}
+
+// widensUnapproved reports whether a revision gives a role without approval to more users, for longer or on more hosts.
+func (d *Detector) widensUnapproved(next *policy.Document, role statement.RoleName) bool {
+	before := usersWithoutApproval(d.doc, role)
+	for user, until := range usersWithoutApproval(next, role) {
+		if until > before[user] {
+			return true
+		}
+	}
+
+	if !next.Roles[role].Approvals.None && len(next.Roles[role].Active) == 0 {
+		return false
+	}
+	for name, h := range d.Hosts {
+		isReached := func(doc *policy.Document) bool {
+			return doc.Roles[role].Hosts.Selects(name, h.enrolment().Under(name, doc).Labels)
+		}
+		if isReached(next) && !isReached(d.doc) {
+			return true
+		}
+	}
+	return false
 }
 
 // usersWithoutApproval returns who can get a role with neither an approval nor the review of an emergency, and until when.
