@@ -21,7 +21,6 @@ import (
 
 // Gaps is what the audit log may lack in a period.
 type Gaps struct {
-	Hosts   int              // how many hosts were checked
 	Reasons []verdict.Reason // one without a host is a gap in the whole log
 
 	logged map[broker.Stem]bool // the grants that the log does have
@@ -56,10 +55,9 @@ func (s *Selection) findGaps(members *membership) (Gaps, error) {
 	}
 
 	uncovered, errCovered := s.checkCovered()
-	restores, errRestores := s.checkRestores()
-	found, errHosts := s.checkHosts(members)
-	found.Reasons = slices.Concat(uncovered, restores, found.Reasons, s.missing.found)
-	found.logged = s.missing.grants
+	restores, errRestores := s.Restores()
+	hosts, errHosts := s.checkHosts(members)
+	found := Gaps{Reasons: slices.Concat(uncovered, restores, hosts, s.missing.found), logged: s.missing.grants}
 	return found, cmp.Or(errCovered, errRestores, errHosts)
 }
 
@@ -87,9 +85,9 @@ func (s *Selection) checkCovered() ([]verdict.Reason, error) {
 		s.log.Name, last.Head().At), nil
 }
 
-// checkRestores returns the times between a backup and its restore. Hosts notice lost reports, but nothing shows whether
+// Restores returns the times between a backup and its restore. Hosts notice lost reports, but nothing shows whether
 // requests, unused grants or blocks were lost too, so every restore is a gap.
-func (s *Selection) checkRestores() (found []verdict.Reason, _ error) {
+func (s *Selection) Restores() (found []verdict.Reason, _ error) {
 	first, err := s.firstAt(s.Since, 0)
 	if err != nil {
 		return nil, err
@@ -98,10 +96,26 @@ func (s *Selection) checkRestores() (found []verdict.Reason, _ error) {
 	for _, restore := range restores {
 		if from := s.lastKeptBy(restore); s.Overlaps(from, restore.At) {
 			found = append(found, verdict.Reason{State: verdict.Incomplete, Code: Restored, From: from, Until: restore.At,
-				Text: "the brokers were restored from a backup, so any later events are missing"})
+				Text: "the brokers were restored from a backup, so events may be missing"})
 		}
 	}
 	return found, err
+}
+
+// Covered returns the question with the period that the answer covers. A period that is not over ends now, or with the
+// last event of a copy.
+func (s *Selection) Covered() summary.Question {
+	q := s.Question
+	if q.Since > s.now || (q.Until != 0 && q.Until <= s.now) {
+		return q
+	}
+	q.Until = min(q.Until, s.now)
+	if isCopy := s.log.index == nil; isCopy && s.record.Head.Size > 0 {
+		if last, err := s.event(s.record.Head.Size - 1); err == nil { // otherwise the answer fails too
+			q.Until = max(q.Since, last.Head().At)
+		}
+	}
+	return q
 }
 
 // lastKeptBy returns the time of the last event before a restore, or zero if it cannot be read. It skips events that are
@@ -121,7 +135,7 @@ func (s *Selection) lastKeptBy(restore event.Header) statement.Time {
 
 // checkHosts finds the reports that are missing from each host's numbered series, and the hosts that may still hold
 // reports from the period.
-func (s *Selection) checkHosts(members *membership) (found Gaps, _ error) {
+func (s *Selection) checkHosts(members *membership) (found []verdict.Reason, _ error) {
 	end := min(cmp.Or(s.Until, s.now), s.now)
 	if err := members.readAll(); err != nil || s.Since > end {
 		return found, err
@@ -133,9 +147,7 @@ func (s *Selection) checkHosts(members *membership) (found Gaps, _ error) {
 	var all []*machine
 	for _, host := range slices.Sorted(maps.Keys(members.events)) {
 		if s.Host == "" || host == s.Host {
-			machines := machinesIn(host, members.all.Machines[host], s.Since, end)
-			all = append(all, machines...)
-			found.Hosts += min(1, len(machines))
+			all = append(all, machinesIn(host, members.all.Machines[host], s.Since, end)...)
 		}
 	}
 
@@ -149,8 +161,8 @@ func (s *Selection) checkHosts(members *membership) (found Gaps, _ error) {
 
 	for _, m := range all {
 		m.lastTally = members.tallies[m.Identity]
-		found.Reasons = append(found.Reasons, m.gaps...)
-		found.Reasons = append(found.Reasons, s.checkTail(m, end)...)
+		found = append(found, m.gaps...)
+		found = append(found, s.checkTail(m, end)...)
 	}
 	return found, nil
 }

@@ -36,7 +36,7 @@ func exportCommand(env *cli.Env, dir *string) *cobra.Command {
 			s, err := flags.open(cmd.Context(), env, *dir)
 			if err == nil {
 				err = export(s, format, &env.Results)
-				TellPeriod(env, s.Question)
+				tellCoverage(env, s)
 			}
 			return TellFailure(env, err, nil)
 		},

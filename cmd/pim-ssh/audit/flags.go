@@ -87,6 +87,15 @@ func TellPeriod(env *cli.Env, q summary.Question) {
 	env.Term.Info("period: %s", period)
 }
 
+// tellCoverage follows a list of events, which has no verdict. A filter can hide the event of a restore, so it names those.
+func tellCoverage(env *cli.Env, s *reader.Selection) {
+	TellPeriod(env, s.Covered())
+	restores, _ := s.Restores() // the list made the same lookup, and has reported any error
+	for _, gap := range restores {
+		env.Term.Warn("%s; pim-ssh audit grants also checks the hosts' reports", gap)
+	}
+}
+
 // formatOfOut returns the format that the extension of --out names, if it is one of those given. Otherwise, and if the
 // user chose a format with a flag, it returns chosen.
 func formatOfOut(cmd *cobra.Command, chosen string, formats ...string) string {

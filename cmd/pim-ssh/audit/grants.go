@@ -72,7 +72,7 @@ With --json --with-verdict, it is also the last line of the output.`,
 			if !env.Term.Short() {
 				what += ", from " + DescribeBasis(s.Basis())
 			}
-			TellPeriod(env, s.Question)
+			TellPeriod(env, s.Covered())
 			TellVerdict(env, answer.Verdict, what, allReasons)
 			return VerdictError(answer.Verdict, requireComplete)
 		},

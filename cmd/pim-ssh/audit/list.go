@@ -86,7 +86,7 @@ func (l *listing) printSelected(ctx context.Context, flags SelectionFlags, dir s
 	if err != nil {
 		return err
 	}
-	defer TellPeriod(l.env, s.Question) // below the rows, where it stays in sight
+	defer tellCoverage(l.env, s) // below the rows, where it stays in sight
 	defer l.flush(reader.NoIndex)
 	s.Late = true
 	return s.Each(func(e event.Event, row summary.Event) error {

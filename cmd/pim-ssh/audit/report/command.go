@@ -95,8 +95,8 @@ func (m *months) read(ctx context.Context, env *cli.Env, events *reader.Selectio
 	if err := events.EachEarlierMode(m.noteFleet(events.Fleet()), m.noteMode); err != nil {
 		return err
 	}
-	m.Span = audit.DescribePeriod(events.Question, time.UTC)
-	audit.TellPeriod(env, events.Question)
+	m.Span = audit.DescribePeriod(events.Covered(), time.UTC)
+	audit.TellPeriod(env, events.Covered())
 	answer, err := events.Answer(ctx, nil)
 	if err != nil {
 		return err
