@@ -56,6 +56,9 @@ func (m *months) noteGaps(gaps reader.Gaps) {
 		l.Host = r.Host
 		l.isFormer = m.hosts[r.Host] == nil
 		l.Reasons = append(l.Reasons, r)
+		if r.Code == reader.Restored {
+			m.noteRestore(r)
+		}
 		if r.Code == reader.GrantMissing {
 			l.grants++
 			continue

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -19,8 +20,9 @@ type leaver struct {
 	LastUsed statement.Time
 	History  []incident
 
-	blocked   map[string]bool // keys, and the names of identity providers
-	isRemoved bool
+	blocked    map[string]bool // keys, and the names of identity providers
+	isRemoved  bool
+	isRestored bool // CutOff is the time of a restore
 }
 
 // noteBlock notes a block of keys or of an SSO identity, or its removal.
@@ -86,6 +88,17 @@ func (m *months) noteRemovals(before, doc *policy.Document, r revision) {
 	}
 }
 
+// noteRestore corrects the time of a removal that the backup lacked. A restore logs such revisions again, and gives them
+// the time of the backup's last event.
+func (m *months) noteRestore(gap verdict.Reason) {
+	for _, l := range m.leavers {
+		if l.isRemoved && l.CutOff == gap.From {
+			l.CutOff = gap.Until
+			l.isRestored = true
+		}
+	}
+}
+
 func (l *leaver) note(doc *policy.Document, at statement.Time, what string) {
 	l.History = append(l.History, incident{At: at, What: what})
 	if l.isCutOff(doc) {
@@ -115,7 +128,7 @@ func (l *leaver) When() string {
 	switch {
 	case l.CutOff == 0:
 		return "no"
-	case len(l.blocked) == 0 && l.LastUsed == 0:
+	case l.isRestored, len(l.blocked) == 0 && l.LastUsed == 0:
 		return date(l.CutOff) + " or earlier"
 	}
 	return date(l.CutOff)

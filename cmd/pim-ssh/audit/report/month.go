@@ -35,17 +35,18 @@ type months struct {
 	Unchecked   int // incomplete checks for changes left behind
 	Last        statement.Time
 
-	ByProvider []statement.Person // the eligible directory groups and workload identities
-	WereRoot   []statement.Person
-	Unapproved []*incident // emergency grants and sessions
-	Drills     []*drill
-	Reviews    []*incident
-	Revisions  []revision
-	Accesses   []*summary.Access // that were open in the period
-	Coverage   coverage
-	Alerts     alerts
-	Verdict    verdict.Verdict
-	Shown      audit.PageVerdict
+	ByProvider     []statement.Person // the eligible directory groups and workload identities
+	WereRoot       []statement.Person
+	UnapprovedRoot []statement.Person
+	Unapproved     []*incident // emergency grants and sessions
+	Drills         []*drill
+	Reviews        []*incident
+	Revisions      []revision
+	Accesses       []*summary.Access // that were open in the period
+	Coverage       coverage
+	Alerts         alerts
+	Verdict        verdict.Verdict
+	Shown          audit.PageVerdict
 
 	roles     map[statement.RoleName]*roleCounts
 	requests  map[broker.RequestID]*request // until their grant opens

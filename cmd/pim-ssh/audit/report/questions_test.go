@@ -262,3 +262,31 @@ func givesErinASubject(t *testing.T) func(*policy.Document) {
 		doc.People["erin"] = erin
 	}
 }
+
+func TestARestoreDoesNotBackdateACutOff(t *testing.T) {
+	d := brokertest.New(t, addUsers("zoe"))
+	log := d.NewLog(statement.TimeOf(december))
+	revise(d, log, func(doc *policy.Document) { delete(doc.People, "zoe") })
+
+	m, _ := pageOf(t, d, log)
+	m.noteGaps(reader.Gaps{Reasons: []verdict.Reason{{Code: reader.Restored, From: log.Now, Until: log.Now + 20*hour}}})
+	if got, want := m.leavers["zoe"].When(), "Dec 1, 20:00 or earlier"; got != want {
+		t.Errorf("zoe was cut off on %q, want %q", got, want)
+	}
+}
+
+func TestRootWithoutApprovalIsNamedWithItsStart(t *testing.T) {
+	d := brokertest.New(t, nil)
+	log := d.NewLog(statement.TimeOf(december) - 1)
+	log.Now += 1 + hour
+	revise(d, log, func(doc *policy.Document) {
+		role := doc.Roles["root"]
+		role.Approvals = policy.Approvals{None: true}
+		role.PlainKey = true
+		doc.Roles["root"] = role
+	})
+	log.Open(log.Ask("alice", "root", "db1", "", "work"))
+
+	_, page := pageOf(t, d, log)
+	wantText(t, page, "Full root without approval: alice.", "From Dec 1, 01:00: Gives full root")
+}

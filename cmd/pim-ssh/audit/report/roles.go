@@ -24,10 +24,11 @@ type roleCounts struct {
 	Name                     statement.RoleName
 	Grants, Approved, Denied int
 	Hours                    [24]int
-	Rules                    []string // what it gave and who had to approve, each version once
+	Rules                    []string // what it gave and who had to approve, for each version
 	CouldApprove             []statement.Person
 
 	givesRoot bool
+	lastRule  string
 	eligible  map[statement.Person]statement.Time // until when; also directory groups and workload identities
 	uses      map[statement.Person]*use
 	waits     []statement.Seconds
@@ -76,7 +77,13 @@ func (m *months) noteEligible(doc *policy.Document, until statement.Time) {
 	for name, role := range doc.Roles {
 		r := m.role(name)
 		r.givesRoot = r.givesRoot || lint.GivesRoot(role)
-		r.Rules = appendNew(r.Rules, describeRole(role))
+		if rule := describeRole(role); rule != r.lastRule {
+			r.lastRule = rule
+			if m.adopted != 0 {
+				rule = "From " + date(m.adopted) + ": " + rule
+			}
+			r.Rules = append(r.Rules, rule)
+		}
 		r.CouldApprove = appendNew(r.CouldApprove, doc.Members(role.ApproverNames())...)
 
 		all := slices.Concat(role.Dated, role.Active)
@@ -154,6 +161,9 @@ func (m *months) countGrant(g broker.Grant, row summary.Event) {
 	u.Approvers = appendNew(u.Approvers, filed.approvers...)
 	if lint.GivesRoot(m.policy().Roles[row.Role]) {
 		m.WereRoot = appendNew(m.WereRoot, row.Person)
+		if g.Alarm {
+			m.UnapprovedRoot = appendNew(m.UnapprovedRoot, row.Person)
+		}
 	}
 	if !g.Alarm {
 		role.Approved++
