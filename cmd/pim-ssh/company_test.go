@@ -45,7 +45,7 @@ func TestCompany(t *testing.T) {
 		return
 	}
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(*companiesFlag)) // seeded runs that many, and a company mostly waits
-	outcomes := seeded.Run(t, 9, func(c *seeded.Case) error {
+	outcomes := seeded.Run(t, 8, func(c *seeded.Case) error {
 		steps := randomYear(c.Rand, c.Seed)
 		t.Logf("seed %d begins: %s", c.Seed, steps)
 		reached, err := playAndShrink(t, program, steps)
@@ -59,6 +59,8 @@ func TestCompany(t *testing.T) {
 		return
 	}
 	outcomes.Require(t, 0, "steps run at the same time", "a command is killed")
+	outcomes.Require(t, 0, "audit grants is incomplete", "audit grants is verified", "audit play is verified",
+		"audit evidence is verified", "audit report is verified")
 	for first := range stepKinds() {
 		outcomes.Require(t, 0, first)
 		for second := range stepKinds() {
@@ -69,23 +71,26 @@ func TestCompany(t *testing.T) {
 	}
 }
 
-// randomSteps returns ten steps, two by two. The seed chooses four of them, so that consecutive seeds go through all
-// sequences of two kinds. Two stewards race, two other steps run at the same time, and two steps have kills.
+// randomSteps returns eleven steps. The seed chooses four of them, so that consecutive seeds go through all
+// sequences of two kinds. Two stewards race, two other steps run at the same time, two steps have kills, and one
+// puts the audit log at risk.
 func randomSteps(r *rand.Rand, seed uint64) []step {
 	kinds := slices.Sorted(maps.Keys(stepKinds()))
 	weighted := append(slices.Clone(kinds), "reinstall", "handover") // they leave the most behind
 	revising := slices.DeleteFunc(slices.Clone(kinds), func(kind string) bool { return !stepKinds()[kind].revises })
-	twos := [][]step{
+	losing := []string{"restore", "offline", "rollback", "restore", "offline"}
+	groups := [][]step{
 		randomPair(r, revising),
 		randomPair(r, weighted),
 		{{kind: weighted[r.IntN(len(weighted))], manner: killed}, {kind: kinds[len(kinds)-1-int(seed-1)%len(kinds)], manner: killed}},
+		{{kind: losing[int(seed)%len(losing)]}},
 	}
 	for half := range 2 {
-		sequence := (2*int(seed) + half) % (len(kinds) * len(kinds))
-		twos = append(twos, []step{{kind: kinds[sequence/len(kinds)]}, {kind: kinds[sequence%len(kinds)]}})
+		sequence := (2*int(seed-1) + half) % (len(kinds) * len(kinds))
+		groups = append(groups, []step{{kind: kinds[sequence/len(kinds)]}, {kind: kinds[sequence%len(kinds)]}})
 	}
-	r.Shuffle(len(twos), func(i, j int) { twos[i], twos[j] = twos[j], twos[i] })
-	return slices.Concat(twos...)
+	r.Shuffle(len(groups), func(i, j int) { groups[i], groups[j] = groups[j], groups[i] })
+	return slices.Concat(groups...)
 }
 
 func randomPair(r *rand.Rand, kinds []string) []step {
@@ -133,7 +138,7 @@ func playAndShrink(t *testing.T, program string, steps []string) (reached []stri
 	play := func(steps []string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.run=^TestCompany$", "-test.timeout=15m",
 			"-steps= "+strings.Join(steps, " "))
-		cmd.Env = append(os.Environ(), "COMPANY_BROKER="+program, "COMPANY_HAS_OWN_NETWORK=y", "GOMAXPROCS=1")
+		cmd.Env = append(os.Environ(), "COMPANY_BROKER="+program, "COMPANY_HAS_OWN_NETWORK=y", "GOMAXPROCS=1", "GOGC=400")
 		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 		output, err := cmd.CombinedOutput()
 		return string(output), err
@@ -163,8 +168,8 @@ func TestBrokersAndHostsCatchUpWithRestores(t *testing.T) {
 	t.Parallel()
 	program := brokerWithCompanyClock(t)
 	for name, steps := range map[string]string{
-		"its operator has left": "request:1:1 review:1:1 request:2:1 away:1:1 away:2:0 restore:1:1 handover:1:1 broker:1:1",
-		"there were two":        "restore:1:0 restore:1:1 broker:1:1",
+		"its operator has left": "request:1:1 review:1:1 request:2:1 away:1:1 away:2:0 restore:4:1 handover:1:1 broker:1:1",
+		"there were two":        "restore:4:0 restore:4:1 broker:1:1",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

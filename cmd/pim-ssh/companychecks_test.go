@@ -17,15 +17,14 @@ import (
 	"pim-ssh/cmd/pim-ssh/doctor"
 )
 
-type period struct{ since, until time.Time }
-
-// checkAdmitted demands that ssh would trust the host, and that the host admits the certificate.
+// checkAdmitted demands that ssh would trust the host, and that the host admits the certificate to a session.
 func (c *company) checkAdmitted(pc *computer, a access) {
 	if known := pc.do("known-hosts %s", a.host.name); !strings.Contains(known.stdout, string(a.host.key)) {
 		c.fail("ssh does not get the host's key", known)
 	}
 	c.tell("%s$ ssh root@%s", pc.owner, a.host.name)
 	c.await("a user with a grant does not get in", func() error { return a.host.admits(a.certificate) })
+	c.openSession(a)
 }
 
 func (c *company) checkEnds(a access) {
@@ -37,6 +36,7 @@ func (c *company) checkEnds(a access) {
 		}
 		return nil
 	})
+	c.noteEnded(a.id)
 }
 
 func (c *company) checkChatHas(text string) {
@@ -116,7 +116,7 @@ func (c *company) repeatLostBlock(host string) {
 	operator := c.as(c.operator)
 	if hint := regexp.MustCompile(`block SHA256:\S+ --why …`).FindString(operator.do("host show %s", host).stdout); hint != "" {
 		c.reach("a host names a lost block")
-		operator.do("%s", hint)
+		c.repeatBlock(hint)
 	}
 }
 
@@ -155,28 +155,10 @@ func (c *company) fix(operator *computer, r doctor.Result) {
 	}
 }
 
-// beginPeriod ends the period that a restore has lost. That lasts until each host has sent its next daily report.
-func (c *company) beginPeriod() {
-	c.await("a host sends no daily report", func() error {
-		for _, shown := range c.checkHostList() {
-			if c.now().Sub(shown.ReportedAt) > time.Hour {
-				return errors.New(shown.Name)
-			}
-		}
-		return nil
-	})
-	c.pass(time.Hour)
-	c.openSince = c.now()
-}
-
 // review is what the operator and the auditor do from time to time.
 func (c *company) review() {
-	c.pass(day)
-	if !c.openSince.IsZero() {
-		c.periods = append(c.periods, period{c.openSince, c.now()})
-		c.openSince = c.now()
-	}
-	c.pass(day)
+	c.pass(2 * day)
+	dueAt := c.now()
 	c.await("host list shows a machine as ready that is switched off", func() error {
 		for _, shown := range c.checkHostList() {
 			if shown.Ready && !c.hosts[shown.Name].isOnline {
@@ -188,9 +170,7 @@ func (c *company) review() {
 	for _, h := range c.hosts {
 		h.switchOn()
 	}
-	if c.openSince.IsZero() {
-		c.beginPeriod()
-	}
+	c.awaitDailyReports(dueAt)
 	c.followDoctor()
 	for _, name := range append(slices.Clone(c.leavers), c.operator) {
 		if o := c.as(name).try("request root@db1 --why curious --no-wait"); o.code == 0 {
@@ -209,15 +189,9 @@ func (c *company) review() {
 			return nil
 		})
 	}
-	auditor := c.as("frank")
-	auditor.do("audit verify")
-	for _, p := range c.periods {
-		c.reach("a period is verified")
-		c.await("a closed period is not verified", func() error {
-			return auditor.try("audit grants --since %s --until %s --require-complete", p.since.UTC().Format(time.RFC3339),
-				p.until.UTC().Format(time.RFC3339)).err()
-		})
-	}
+	c.as("frank").do("audit verify")
+	c.askBetweenGaps()
+	c.askQuestions(8, c.setUpAt)
 }
 
 // alertsOfTheSimulation are true of a company whose approvers answer at once, in which nothing runs between steps, and

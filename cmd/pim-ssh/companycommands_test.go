@@ -29,6 +29,7 @@ type computer struct {
 	owner string
 	keys  string // as a list in YAML
 
+	commands int    // that it has started
 	checkout string // the working directory, if it is not the shared one
 }
 
@@ -110,6 +111,7 @@ func (pc *computer) start(line string) *process {
 // newProcess prepares a command, and answers its questions with yes.
 func (pc *computer) newProcess(line string) *process {
 	pc.c.tell("%s$ pim-ssh %s", pc.owner, joinCode.ReplaceAllString(line, "CODE"))
+	pc.commands++
 	var args []string
 	for _, word := range quotedOrPlain.FindAllStringSubmatch(line, -1) {
 		args = append(args, word[1]+word[2]+word[3])
@@ -289,8 +291,7 @@ func (pc *computer) followHint(refused outcome, hints *int) {
 
 func (pc *computer) getRole(line string) {
 	request, id := pc.request(line)
-	pc.c.otherSteward(pc.owner).do("approve %s", id)
-	request.succeed()
+	pc.c.approve(pc.c.otherSteward(pc.owner), request, id, strings.Fields(line)[1])
 }
 
 var printedID = regexp.MustCompile(`(?m)^r-[a-z2-7]{26}$`)

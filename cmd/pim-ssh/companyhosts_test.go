@@ -55,6 +55,8 @@ type companyHost struct {
 	uplink     link.Uplink
 	pool       *pool.Machine // nil outside a pool
 	installed  time.Time
+	removed    time.Time // or forever
+	reported   []period  // when it certainly delivered a report
 	isOnline   bool
 	isClone    bool
 	ledger     *ledger.Ledger
@@ -71,6 +73,7 @@ func (c *company) newMachine(name, tier string) *companyHost {
 			Log: &hosttest.Journal{}, Units: hosttest.NewCgroupUnits(c.t)}}
 	h.address = c.addressOf(name)
 	h.machineID = h.Dir
+	h.removed = forever
 	h.Clock.Set(time.Until(c.now()), c.passed)
 	h.StartKeyFetcher()
 	h.Enforce()
@@ -98,6 +101,7 @@ func (c *company) enrol(h *companyHost, code string) error {
 		return err
 	}
 	c.hosts[h.name] = h
+	c.history.machines = append(c.history.machines, h)
 	h.start()
 	scanned := filepath.Join(h.Dir, "host", storage.StandingPrivilegesFile)
 	hosttest.WaitFor(c.t, "the agent's first scan", func() bool { return exists(scanned) })
@@ -231,6 +235,13 @@ func (h *companyHost) connect() {
 		cancel()
 		following.Wait()
 	}
+}
+
+// goOffline leaves the agent running, without a connection until it is stopped and switched on.
+func (h *companyHost) goOffline() {
+	h.c.tell("# %s is offline", h.name)
+	h.disconnect()
+	h.isOnline = false
 }
 
 // switchOn brings back a host that was away.

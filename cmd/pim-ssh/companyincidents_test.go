@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// The steps in which machines are cloned, go back to a snapshot, or have a wrong clock.
+// The steps in which machines are cloned, work offline, go back to a snapshot, or have a wrong clock.
 
 func oneOf(variants ...func(*company)) func(*company) {
 	return func(c *company) { variants[c.choices.IntN(len(variants))](c) }
@@ -84,7 +84,7 @@ func (c *company) cloneHost() {
 	pc.do("cancel %s", a.id)
 	c.checkEnds(a)
 	if runsAsItIs {
-		c.loseReportsSince(c.now())
+		c.auditLoss(original, clone.installed)
 	}
 }
 
@@ -118,13 +118,49 @@ func (c *company) rollBackHost() {
 	pc.do("cancel %s", a.id)
 	c.checkEnds(a)
 	c.meanwhile()
+	c.useConsoleOffline(h)
 	c.tell("# %s goes back to its snapshot", h.name)
 	h.stop()
 	shell(c.t, h.Dir, "rm -r run "+hostDisk+"; mv snapshot/* .; mv snapshot run")
 	h.BootID = c.newName("boot")
 	h.switchOn()
 	c.checkEnds(a)
-	c.loseReportsSince(takenAt)
+	c.auditLoss(h, takenAt)
+}
+
+// workOffline has sessions on a host that cannot report them, and switches it off. It may be wiped and replaced.
+func (c *company) workOffline() {
+	since := c.now()
+	pc, a := c.openGrant()
+	h := a.host
+	c.awaitTally(h)
+	h.goOffline()
+	pc.do("cancel %s", a.id)
+	c.history.find(grantID(a.id)).hosts = []string{h.name} // it has ended on the others
+	c.pass(10 * time.Minute)
+	c.tell("%s$ ssh root@%s", pc.owner, h.name)
+	c.openSession(a)
+	c.useConsoleOffline(h)
+	h.stop()
+	c.pass(anyOf(c, time.Hour, 3*day))
+	if h.pool != nil || c.choices.IntN(3) == 0 {
+		c.reach("a silent host holds reports")
+		c.askAboutIncident(since)
+		return
+	}
+	c.reach("a host is wiped while offline")
+	c.operate("host remove %s --why wiped", h.name)
+	h.removed = c.now()
+	delete(c.hosts, h.name)
+	c.addHost(h.name, h.tier)
+	c.auditLoss(h, since)
+}
+
+// useConsoleOffline has a console session on a disconnected host, after all grants have expired.
+func (c *company) useConsoleOffline(h *companyHost) {
+	h.goOffline()
+	c.pass(anyOf(c, 10*time.Hour, 20*time.Hour))
+	c.useConsole(h)
 }
 
 // snapshotDisks returns a function that takes the brokers back to this moment.
@@ -161,6 +197,7 @@ func (c *company) rollBackCluster() {
 	c.reach("all brokers go back to a snapshot")
 	c.expectAlerts("record_contradicted")
 	pc, a := c.openGrant()
+	takenAt := c.now()
 	goBack := c.snapshotDisks("b1", "b2", "b3")
 	pc.do("cancel %s", a.id)
 	c.checkEnds(a)
@@ -170,17 +207,17 @@ func (c *company) rollBackCluster() {
 	c.awaitOutput("host show "+a.host.name, `record_not_believed.*\n.*try: pim-ssh audit verify`)
 	c.as(c.operator).do("cluster backup %s --to %s", c.newName("../backup"), c.backupTo)
 	c.checkEnds(a)
-	c.restoreFromDisk(`--despite "went back to a snapshot"`)
+	c.restoreFromDisk(`--despite "went back to a snapshot"`, takenAt)
 }
 
-func (c *company) restoreFromDisk(flags string) {
+func (c *company) restoreFromDisk(flags string, lostSince time.Time) {
 	for _, b := range c.brokers {
 		b.stop()
 	}
 	file := c.newName(c.dir + "/export")
 	c.anyBroker().do("export %s --to %s --config broker.yaml", file, c.backupTo)
 	c.backedUpAt = c.now()
-	c.restoreFrom(file + " " + flags)
+	c.restoreFrom(file+" "+flags, lostSince)
 }
 
 func (c *company) anyJump() time.Duration {
@@ -195,6 +232,7 @@ func (c *company) jumpHostClock() {
 	h := a.host
 	by := c.anyJump()
 	c.tell("# the clock of %s moves by %s", h.name, by)
+	jumpedAt := c.now()
 	h.stop()
 	h.Clock.Set(by, 0)
 	h.start()
@@ -205,7 +243,7 @@ func (c *company) jumpHostClock() {
 	c.pass(time.Minute)
 	c.checkHostList()
 	c.checkEnds(a)
-	c.loseReportsSince(c.now())
+	c.auditLoss(h, jumpedAt)
 }
 
 func (c *company) skewBroker(name string, by time.Duration) {
@@ -245,5 +283,5 @@ func (c *company) jumpClusterClock() {
 		c.skewBroker(name, -by)
 	}
 	c.awaitOutput("cluster status", namesTheRestore)
-	c.restoreFromDisk("")
+	c.restoreFromDisk("", c.now())
 }

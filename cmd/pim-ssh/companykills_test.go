@@ -46,7 +46,7 @@ func (p *process) spawn() *os.Process {
 	c := p.pc.c
 	cmd := exec.CommandContext(c.t.Context(), "/proc/self/exe", p.args...)
 	cmd.Dir = p.pc.checkout
-	cmd.Env = []string{"COMPANY_COMMAND_CLOCK=" + c.dir + "/clock", "PATH=" + os.Getenv("PATH"), "GOMAXPROCS=1"}
+	cmd.Env = []string{"COMPANY_COMMAND_CLOCK=" + c.dir + "/clock", "PATH=" + os.Getenv("PATH"), "GOMAXPROCS=1", "GOGC=400"}
 	for name, value := range p.pc.env {
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}

@@ -95,7 +95,10 @@ func (c *company) setUp(hasDelay bool) {
 		c.as(name).do("account join chain")
 	}
 	c.must(os.Mkdir("backups", 0o700))
-	c.openSince = c.now()
+	c.history.eligible = map[string][]period{}
+	for _, name := range []string{"alice", "dave", "erin", "frank", policy.BackupJob} {
+		c.noteEligible(name)
+	}
 	c.expectedAlerts = strings.Fields(alertsOfTheSimulation)
 	c.setUpAt = c.now()
 	c.pass(time.Minute)

@@ -53,8 +53,7 @@ type company struct {
 	renewedAt  time.Time
 	backedUpAt time.Time
 	backupTo   string
-	periods    []period  // closed, and without a real loss
-	openSince  time.Time // zero during the period that a restore has lost
+	history    history
 
 	expectedAlerts []string // rules
 
@@ -240,6 +239,7 @@ func (c *company) pass(d time.Duration) {
 // passDays lets days pass. Stewards renew the policy when it is about to expire, which can be too late.
 func (c *company) passDays(days int) {
 	c.pass(time.Duration(days) * day)
+	dueAt := c.now()
 	if c.now().Sub(c.renewedAt) > 90*day {
 		c.reach("the policy expires")
 		c.hasExpired = true
@@ -247,7 +247,7 @@ func (c *company) passDays(days int) {
 	if c.now().Sub(c.renewedAt) > 74*day {
 		c.alone(c.renew)
 	}
-	c.checkHostList()
+	c.awaitDailyReports(dueAt)
 }
 
 // alone does something that no step overlaps.

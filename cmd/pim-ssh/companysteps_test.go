@@ -48,7 +48,8 @@ func stepKinds() map[string]stepKind {
 		"rollback": {run: oneOf((*company).rollBackHost, (*company).rollBackBroker, (*company).rollBackCluster), isAlone: true},
 		"clock": {run: oneOf((*company).jumpHostClock, (*company).jumpBrokerClock, (*company).jumpClusterClock),
 			isAlone: true, alerts: "clock_skew host_finding"},
-		"cut": {run: (*company).cutLink, isAlone: true},
+		"offline": {run: (*company).workOffline, isAlone: true},
+		"cut":     {run: (*company).cutLink, isAlone: true},
 	}
 }
 
@@ -84,6 +85,7 @@ func (c *company) joiner() {
 	name := c.newName("user")
 	c.invite(c.otherSteward(""), name, "--role root")
 	c.engineers = append(c.engineers, name)
+	c.noteEligible(name)
 }
 
 func (c *company) leaver() {
@@ -95,7 +97,7 @@ func (c *company) leaver() {
 	var last access
 	c.alone(func() { last = c.getIn(c.as(name), "request") })
 	steward := c.otherSteward("")
-	steward.do(`block %s --why "has left"`, name)
+	c.block(steward, name, "has left")
 	c.checkEnds(last)
 	removed := c.revise(steward, "user remove %s", name)
 	if c.paired != nil && strings.Contains(removed.stderr, "was not updated") { // a removal does not wait for the other step
@@ -104,21 +106,28 @@ func (c *company) leaver() {
 		steward.try("policy person remove %s", name)
 	}
 	c.leavers = append(c.leavers, name)
+	c.noteIneligible(name)
 }
 
 func (c *company) handover() {
 	successor := c.otherSteward(c.operator).owner
 	c.successor = successor
 	c.revise(c.otherSteward(""), "policy set roles.operator.eligible=[%s]", successor)
-	c.operator = successor
+	c.handOverTo(successor)
 	c.successor = ""
+}
+
+func (c *company) handOverTo(successor string) {
+	c.noteIneligible(c.operator)
+	c.noteEligible(successor)
+	c.operator = successor
 }
 
 func (c *company) lostLaptop() {
 	name := c.pick(c.stewards...)
 	colleague := c.otherSteward(name)
 	stolen := c.as(name)
-	colleague.do(`block %s --why "laptop stolen"`, name)
+	c.block(colleague, name, "laptop stolen")
 	c.alone(func() { c.invite(colleague, name, "--lost") })
 	if o := stolen.try("policy renew"); o.code == 0 {
 		c.fail("a stolen laptop still signs", o)
@@ -140,12 +149,20 @@ func (c *company) getIn(pc *computer, command string) access {
 	if c.choices.IntN(3) == 0 && !stepKinds()[c.otherKind()].removesHost {
 		scope = "tier=prod"
 	}
+	requestedAt := c.now()
 	reason := c.newName("INC-") + " is open"
 	request, id := pc.request(fmt.Sprintf("%s root@%s --why %q", command, scope, reason))
 	c.checkChatHas(reason)
 	c.meanwhile()
-	c.otherSteward("").do("approve %s", id)
-	request.succeed()
+	grant := c.approve(c.otherSteward(""), request, id, "root")
+	grant.hosts = []string{host.name}
+	grant.isByLabel = scope != host.name
+	for _, name := range covered {
+		other := c.hosts[name]
+		if grant.isByLabel && !c.busy[name] && other.isOnline && other.tier == "prod" && other.installed.Before(requestedAt) {
+			grant.hosts = append(grant.hosts, name)
+		}
+	}
 	c.busy[allHosts] = scope != host.name
 	a := access{id: id, host: host, certificate: pc.do("access cert %s", id).stdout}
 	c.checkAdmitted(pc, a)
@@ -175,17 +192,26 @@ func (c *company) extension() {
 	c.alone(func() { a = c.getIn(pc, "request") })
 	request, id := pc.request("extend " + a.id + ` --for 2h --why "not done yet"`)
 	c.meanwhile()
-	c.otherSteward("").do("approve %s", id)
-	request.succeed()
+	first := c.history.find(grantID(a.id))
+	second := c.approve(c.otherSteward(""), request, id, "root")
+	second.hosts = []string{a.host.name}
+	second.isByLabel = first.isByLabel
+	second.related = first.id
+	first.related = second.id
 	if c.busy[aStep] { // whoever waits would not wait for hours
 		pc.do("cancel %s", id)
 		c.checkEnds(a)
+		c.noteEnded(id)
+		second.began.until = c.now()
 		return
 	}
 	window := decodeLines[struct{ From, Until time.Time }](c, pc.do("show g-%s --json", id[2:]))[0]
 	c.pass(window.From.Sub(c.now()).Round(time.Second) + time.Minute)
+	first.ended.since = window.From
+	second.began = period{window.From, window.From}
 	a.certificate = pc.do("access cert %s", id).stdout
-	c.checkAdmitted(pc, a)
+	c.checkAdmitted(pc, access{id: id, certificate: a.certificate, host: a.host})
+	second.ended = period{window.Until, window.Until}
 	c.pass(window.Until.Sub(window.From))
 	c.checkEnds(a)
 }
@@ -257,11 +283,12 @@ func (c *company) retire(h *companyHost) {
 		}
 		c.reach("a host waits for the new operator")
 		c.endRevision()
-		c.operator = c.successor
+		c.handOverTo(c.successor)
 		c.awaitTally(h)
 	}
 	c.operate(command, h.name)
 	h.stop()
+	h.removed = c.now()
 	delete(c.hosts, h.name)
 }
 
@@ -331,13 +358,27 @@ func (c *company) reboot() {
 // backUp is a run of pim-ssh-backup.timer.
 func (c *company) backUp() {
 	c.backedUpAt = c.now()
-	c.as("pim-ssh-backup").do("cluster backup backups --job --to %s", c.backupTo)
+	job := c.as("pim-ssh-backup")
+	before := c.now()
+	earlier := job.commands
+	job.do("cluster backup backups --job --to %s", c.backupTo)
+	c.history.addBackup(period{before, c.now()}, job.commands-earlier)
 }
 
-func (c *company) restore() { c.restoreFrom("backups") }
+// restore loses all since the last backup. In half of the cases that is only an hour with two grants.
+func (c *company) restore() {
+	if c.choices.IntN(2) == 0 {
+		c.backUp()
+		c.pass(time.Hour)
+		c.getOperatorRole()
+		c.checkAccessWorks()
+		c.pass(10 * time.Minute)
+	}
+	c.restoreFrom("backups", c.backedUpAt)
+}
 
 // restoreFrom follows the runbook, and repeats what the brokers have forgotten.
-func (c *company) restoreFrom(arguments string) {
+func (c *company) restoreFrom(arguments string, lostSince time.Time) {
 	c.expectAlerts("cluster_change reports_missing host_finding")
 	operator := c.as(c.operator)
 	c.isRestoring = true
@@ -366,7 +407,7 @@ func (c *company) restoreFrom(arguments string) {
 	}
 	for _, lost := range regexp.MustCompile(`lacks this block: pim-ssh (.*)`).FindAllStringSubmatch(signed.messages(), -1) {
 		c.reach("a restore names a lost block")
-		operator.do("%s", lost[1])
+		c.repeatBlock(lost[1])
 	}
 	for _, name := range c.hostNames() {
 		h := c.hosts[name]
@@ -374,20 +415,19 @@ func (c *company) restoreFrom(arguments string) {
 			c.reach("a restore forgets a host")
 			h.stop()
 			c.addHost(name, h.tier)
+			h.removed = c.now()
 		}
 	}
 	c.checkHostList()
 	c.isRestoring = false
-	c.loseReportsSince(c.backedUpAt)
+	c.auditLoss(nil, lostSince)
 	c.backUp()
 }
 
-// loseReportsSince gives up the periods that really are incomplete now.
-func (c *company) loseReportsSince(at time.Time) {
-	c.periods = slices.DeleteFunc(c.periods, func(p period) bool { return p.until.After(at.Add(-2 * day)) })
-	c.openSince = time.Time{}
+// auditLoss notes that a machine, or with nil the brokers, may have lost something. The auditor asks about it a day later.
+func (c *company) auditLoss(machine *companyHost, since time.Time) {
+	c.history.losses = append(c.history.losses, loss{period{since, c.now()}, machine})
 	c.pass(day)
-	if len(c.onlineHosts()) == len(c.hosts) {
-		c.beginPeriod()
-	}
+	c.awaitDailyReports(c.now())
+	c.askAboutIncident(since)
 }

@@ -65,6 +65,7 @@ func (c incident) adminGetsIn() access {
 	granted := dave.do(`request root@db1 --why "%s is open"`, c.newName("INC-"))
 	stem := regexp.MustCompile(`[rg]-([a-z2-7]{26})`).FindStringSubmatch(granted.stdout)[1]
 	a := access{id: "r-" + stem, host: c.hosts["db1"], certificate: dave.do("access cert r-%s", stem).stdout}
+	c.history.accesses = append(c.history.accesses, &realAccess{id: grantID(a.id)})
 	c.checkAdmitted(dave, a)
 	return a
 }
@@ -388,7 +389,7 @@ func TestAnArchivedPeriodIsFoundBehindEventsThatAWrongClockDated(t *testing.T) {
 		shell(t, h.Dir, "rm host/floor") // as the host's finding would say
 	}
 	c.pass(-ahead)
-	c.restoreFromDisk("")
+	c.restoreFromDisk("", c.now())
 	for _, h := range c.hosts {
 		h.switchOn()
 	}
