@@ -22,7 +22,9 @@ type leaver struct {
 
 	blocked    map[string]bool // keys, and the names of identity providers
 	isRemoved  bool
-	isRestored bool // CutOff is the time of a restore
+	isRestored bool     // CutOff is the time of a restore
+	cause      string   // who signed the last block, and why
+	providers  []string // of the last block; "" stands for keys
 }
 
 // noteBlock notes a block of keys or of an SSO identity, or its removal.
@@ -55,7 +57,7 @@ func (m *months) noteBlock(proof statement.Proof, row summary.Event) {
 	verb := "unblocked"
 	if !block.Lift {
 		verb = "blocked"
-		m.Blocks++
+		m.countBlock(l, row.Actor+": "+block.Why, string(block.Issuer))
 	}
 	l.note(m.policy(), row.At, fmt.Sprintf("%s %s by %s: %s", what, verb, row.Actor, block.Why))
 }
@@ -65,6 +67,16 @@ func (m *months) leaver(name statement.Person) *leaver {
 		m.leavers[name] = &leaver{Name: name, blocked: map[string]bool{}}
 	}
 	return m.leavers[name]
+}
+
+// countBlock counts one pim-ssh block once, although it logs an event for the keys and one for each identity provider.
+func (m *months) countBlock(l *leaver, cause, provider string) {
+	if cause != l.cause || slices.Contains(l.providers, provider) {
+		m.Blocks++
+		l.cause = cause
+		l.providers = nil
+	}
+	l.providers = append(l.providers, provider)
 }
 
 // noteRemovals notes whom a revision removes, and whom it lets in again.

@@ -54,6 +54,8 @@ func TestLeaversAreListedWithTheTimeOfTheirCutOff(t *testing.T) {
 	for _, name := range []statement.Person{"back", "lost", "zoe"} {
 		log.Add(&event.KeysBlocked{Person: "dave", Of: name, Proof: firstKeyOf(name, false)})
 	}
+	sameCommand := statement.SubjectBlock{Of: "zoe", Issuer: "corp", Subject: "8", Why: "HR-1"}
+	log.Add(&event.SubjectBlocked{Person: "dave", Proof: brokertest.Unsigned(sameCommand)})
 	log.Add(&event.SubjectBlocked{Person: "dave", Proof: brokertest.Unsigned(statement.SubjectBlock{Of: "xavier@corp", Issuer: "corp", Subject: "7"})})
 	log.Now += 60
 	log.Report("db1", statement.Report{What: statement.CommandRan, Grant: string(g.ID), Command: "id"})
