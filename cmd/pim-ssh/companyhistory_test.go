@@ -52,6 +52,7 @@ type realAccess struct {
 	id, user, role, approver string // a console session has only an id, and the backup job does not print its own
 	granted, began, ended    period
 	hosts                    []string // that it certainly covered
+	delivered                period   // when its host came back, for a console session
 	isByLabel                bool
 	isUncertain              bool     // its command was interrupted
 	logins                   []string // the host of each
@@ -173,7 +174,7 @@ func (c *company) openSession(a access) {
 	})
 }
 
-// useConsole has a host report a login without a grant. If these reports are lost, nothing else in the log hints at it.
+// useConsole has an offline host report a login without a grant. If these reports are lost, nothing else in the log hints at it.
 func (c *company) useConsole(h *companyHost) {
 	c.expectAlerts("breakglass review_overdue")
 	session := c.newName("e-")
@@ -187,8 +188,9 @@ func (c *company) useConsole(h *companyHost) {
 	h.reporter.Put(left)
 	h.reporter.Flush()
 	at := period{now, now}
-	c.history.accesses = append(c.history.accesses, &realAccess{id: session + "@" + h.name, granted: at, began: at, ended: at,
-		hosts: []string{h.name}, logins: []string{h.name}})
+	h.heldSession = &realAccess{id: session + "@" + h.name, granted: at, began: at, ended: at,
+		hosts: []string{h.name}, logins: []string{h.name}}
+	c.history.accesses = append(c.history.accesses, h.heldSession)
 }
 
 // awaitDailyReports waits for the report that each running host owes after a day or more has passed.

@@ -47,23 +47,24 @@ import (
 // companyHost is a machine with the real agent, ledger, reporter and uplink, but without systemd or sshd.
 type companyHost struct {
 	*hosttest.Machine
-	c          *company
-	name, tier string
-	address    string
-	machineID  string
-	key        statement.Key
-	uplink     link.Uplink
-	pool       *pool.Machine // nil outside a pool
-	installed  time.Time
-	removed    time.Time // or forever
-	reported   []period  // when it certainly delivered a report
-	isOnline   bool
-	isClone    bool
-	ledger     *ledger.Ledger
-	reporter   *report.Reporter
-	follower   *hostfollow.Follower
-	disconnect func()
-	stop       func()
+	c           *company
+	name, tier  string
+	address     string
+	machineID   string
+	key         statement.Key
+	uplink      link.Uplink
+	pool        *pool.Machine // nil outside a pool
+	installed   time.Time
+	removed     time.Time   // or forever
+	reported    []period    // when it certainly delivered a report
+	heldSession *realAccess // at its console while it was offline
+	isOnline    bool
+	isClone     bool
+	ledger      *ledger.Ledger
+	reporter    *report.Reporter
+	follower    *hostfollow.Follower
+	disconnect  func()
+	stop        func()
 }
 
 // newMachine returns a host that has not enrolled.
@@ -248,8 +249,14 @@ func (h *companyHost) goOffline() {
 func (h *companyHost) switchOn() {
 	if !h.isOnline {
 		h.c.tell("# %s is switched on", h.name)
+		since := h.c.now()
 		h.start()
 		h.c.checkHostList()
+		if session := h.heldSession; session != nil {
+			h.heldSession = nil
+			h.c.awaitTally(h)
+			session.delivered = period{since, h.c.now()}
+		}
 	}
 }
 
