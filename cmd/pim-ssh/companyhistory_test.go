@@ -5,15 +5,17 @@ package main
 import (
 	"errors"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/report"
+	"pim-ssh/pam/system"
 )
 
 // history is what really happened in the company. Nothing in it comes from the audit log.
@@ -151,7 +153,16 @@ func init() {
 	}
 }
 
-var sessionCgroup = regexp.MustCompile(`(?m)[^/]+/s-\d+$`)
+// logoutCounter counts the ends of sessions that it passes on to a host's reporter.
+type logoutCounter struct {
+	*report.Reporter
+	count *atomic.Int64
+}
+
+func (l logoutCounter) SessionClosed(s system.Session) {
+	l.Reporter.SessionClosed(s)
+	l.count.Add(1)
+}
 
 // openSession starts a session as sshd's PAM module does, and logs out.
 func (c *company) openSession(a access) {
@@ -166,12 +177,13 @@ func (c *company) openSession(a access) {
 	grant.logins = append(grant.logins, a.host.name)
 
 	// The agent must notice the logout before the clocks move.
-	cgroup := a.host.Units.Group + "/" + sessionCgroup.FindString(sshd.Cgroups())
+	earlier := a.host.logouts.Load()
 	sshd.Kill()
-	hosttest.WaitFor(c.t, "the end of "+cgroup, func() bool {
+	hosttest.WaitFor(c.t, "the end of the session", func() bool {
 		a.host.ledger.Changed().Set()
-		return !exists(cgroup)
+		return a.host.logouts.Load() > earlier
 	})
+	a.host.reporter.Flush()
 }
 
 // useConsole has an offline host report a login without a grant. If these reports are lost, nothing else in the log hints at it.
@@ -240,12 +252,12 @@ func (h *history) restores() (lost []period) {
 // betweenReports widens a loss to the daily reports around it, because an auditor cannot date it more exactly.
 func (h *companyHost) betweenReports(lost period) period {
 	gap := period{h.installed, h.removed}
-	for _, report := range h.reported {
-		if report.until.Before(lost.since) {
-			gap.since = report.since
+	for _, daily := range h.reported {
+		if daily.until.Before(lost.since) {
+			gap.since = daily.since
 		}
-		if report.since.After(lost.until) {
-			gap.until = report.until
+		if daily.since.After(lost.until) {
+			gap.until = daily.until
 			break
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/crypto/ssh"
@@ -59,6 +60,7 @@ type companyHost struct {
 	reported    []period    // when it certainly delivered a report
 	heldSession *realAccess // at its console while it was offline
 	isOnline    bool
+	logouts     atomic.Int64
 	isClone     bool
 	ledger      *ledger.Ledger
 	reporter    *report.Reporter
@@ -186,8 +188,9 @@ func (h *companyHost) start() {
 		MachineID: h.id(), HostKeys: h.hostKeys, Clock: h.clocks(), Log: log})
 	ownProcs, err := agent.OwnProcs(h.Units.Trees)
 	c.must(err)
-	a, err := agent.New(c.t.Context(), agent.Config{Ledger: l, Spool: spool, Observer: reporter, Connection: follower,
-		Units: h.Units, Names: h.NameService(), Clock: clocks, Log: log, RunDir: runDir, BootID: h.BootID, OwnProcs: ownProcs,
+	a, err := agent.New(c.t.Context(), agent.Config{Ledger: l, Spool: spool, Connection: follower,
+		Observer: logoutCounter{reporter, &h.logouts},
+		Units:    h.Units, Names: h.NameService(), Clock: clocks, Log: log, RunDir: runDir, BootID: h.BootID, OwnProcs: ownProcs,
 		Tools:  sudoers.Tools{Visudo: "/usr/sbin/visudo", Cvtsudoers: "/usr/bin/cvtsudoers", Sudoers: h.Dir + "/sudoers"},
 		Lookup: hosttest.LookupUID, Exempt: func() []statement.Account { return nil }, StateChanged: follower.Connected()})
 	c.must(err)
