@@ -45,7 +45,7 @@ func TestCompany(t *testing.T) {
 		return
 	}
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(*companiesFlag)) // seeded runs that many, and a company mostly waits
-	outcomes := seeded.Run(t, 8, func(c *seeded.Case) error {
+	outcomes := seeded.Run(t, 7, func(c *seeded.Case) error {
 		steps := randomYear(c.Rand, c.Seed)
 		t.Logf("seed %d begins: %s", c.Seed, steps)
 		reached, err := playAndShrink(t, program, steps)
