@@ -58,13 +58,17 @@ func (r *testCluster) addRevisions(dir string, revisions int) uint64 {
 	return state.Index()
 }
 
-// awaitPublished waits longer than waitFor, because the broker first verifies every revision.
+// awaitPublished waits longer than waitFor, because the broker first verifies and indexes every revision.
 func (r *testCluster) awaitPublished(name statement.BrokerName, events uint64) {
+	auditor := r.at(name, "frank")
 	chain := r.deployment.Chain
 	for end := time.Now().Add(20 * waitTimeout); time.Now().Before(end); pause(r.t.Context(), time.Second) {
 		text, _ := os.ReadFile(filepath.Join(r.brokers[name].dir, recordDir, audit.PathCheckpoint))
 		signed, err := audit.Open(text, chain.Deployment(), chain.Current().LogKeys())
-		if err == nil && signed.Size >= events {
+		if err != nil || signed.Size < events {
+			continue
+		}
+		if _, err := auditor.Alerts(r.t.Context(), false); err == nil { // the index is built
 			return
 		}
 	}
