@@ -74,7 +74,8 @@ func (t Tally) withinCap(now statement.Time) Tally {
 	over := len(taps) - t.doc.Roles[t.role].Passkeys
 	for i := len(taps) - 1; i >= 0 && over > 0; i-- {
 		fewer := t
-		if fewer.DropApprovals(func(a Approval) bool { return a == taps[i] }); fewer.filled(now) == t.filled(now) {
+		fewer.DropApprovals(func(a Approval) bool { return a == taps[i] })
+		if fewer.filled(now) == t.filled(now) {
 			t, over = fewer, over-1
 		}
 	}

@@ -26,7 +26,8 @@ func (n *Node) compactEvents() {
 	look := time.NewTicker(compactEvery)
 	defer look.Stop()
 	for mayCompact := false; ; {
-		if mayCompact = mayCompact || n.prepareCompaction(ctx); mayCompact {
+		mayCompact = mayCompact || n.prepareCompaction(ctx)
+		if mayCompact {
 			n.compact(ctx)
 		}
 		select {

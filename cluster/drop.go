@@ -140,7 +140,8 @@ func (d *dropper) setAside(bytes int64) {
 	if bytes <= d.spare.Load() || d.machine.full.isFreeing.Load() {
 		return
 	}
-	if bytes += bytes / 8; storage.SetAside(d.machine.disk.Dir, bytes, d.seams.Events) {
+	bytes += bytes / 8
+	if storage.SetAside(d.machine.disk.Dir, bytes, d.seams.Events) {
 		d.spare.Store(bytes)
 	}
 }

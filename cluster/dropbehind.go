@@ -103,7 +103,8 @@ func (d *dropper) checkArchive(ctx context.Context, body statement.Archive) erro
 func (m *machine) readCaughtUp(fn func(*fsm.State)) error {
 	stored, isBehind := m.log.Len(), false
 	if err := m.read(func(state *fsm.State) {
-		if isBehind = state.Index() < stored; !isBehind {
+		isBehind = state.Index() < stored
+		if !isBehind {
 			fn(state)
 		}
 	}); err != nil || !isBehind {

@@ -52,7 +52,8 @@ func (s *incomingSink) Write(data []byte) (n int, err error) {
 	if !s.own {
 		s.state.Write(data[:n])
 	}
-	if s.unflushed += n; s.unflushed >= snapshotFlushBytes {
+	s.unflushed += n
+	if s.unflushed >= snapshotFlushBytes {
 		s.unflushed = 0
 		storage.WriteBackSnapshot(s.node.machine.disk.Dir, s.ID())
 	}

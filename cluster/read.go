@@ -71,7 +71,8 @@ func (n *Node) readIfLeading(fn func(*fsm.State)) (called bool) {
 	n.mu.Unlock()
 	if caughtUp && n.raft.State() == raft.Leader {
 		_ = n.machine.read(func(state *fsm.State) { // after an error fn was not called
-			if called = n.isFounded(state); called {
+			called = n.isFounded(state)
+			if called {
 				fn(state)
 			}
 		})
@@ -88,7 +89,8 @@ func (n *Node) showState(err error, fn func(*fsm.State)) error {
 	empty := false
 	if err == nil {
 		err = n.machine.read(func(state *fsm.State) {
-			if empty = !n.isFounded(state); !empty {
+			empty = !n.isFounded(state)
+			if !empty {
 				fn(state)
 			}
 		})

@@ -36,7 +36,8 @@ func (n *Node) watchCommits() {
 			was, stalled = is, 0
 			continue
 		}
-		switch stalled += stallEvery; {
+		stalled += stallEvery
+		switch {
 		case stalled < stallTimeout:
 			// Raft may have refused the entry for a passing reason, and nobody else may try again.
 			n.raft.Barrier(time.Millisecond)

@@ -35,7 +35,8 @@ func TestSampleDoesNotWaitForTheDisk(t *testing.T) {
 		if err := l.node.ReadStaleUnsynced(func(s *fsm.State) { sampled = s.Index() }); err != nil || sampled != before+1 {
 			t.Errorf("sampled %d events after %d: %v", sampled, before, err)
 		}
-		if synctest.Wait(); isClosed(published) {
+		synctest.Wait()
+		if isClosed(published) {
 			t.Error("ReadStale returned before the event was stored")
 		}
 	})

@@ -84,17 +84,20 @@ func (d *Detector) find(id statement.AlertID) *Alert {
 // raise adds an alert and returns it, unless its severity is off. If it has no severity, it gets its rule's. The
 // pointer is valid until the next alert.
 func (d *Detector) raise(rule policy.AlertRule, a Alert, format string, args ...any) *Alert {
-	if a.Severity = cmp.Or(a.Severity, Setting(d.doc, rule).Severity); a.Severity == policy.Off {
+	a.Severity = cmp.Or(a.Severity, Setting(d.doc, rule).Severity)
+	if a.Severity == policy.Off {
 		return nil
 	}
 	a.Routine = rule == d.routine && d.doc.Alerts[rule].Severity == ""
 	d.Raised++
 	a.ID, a.At, a.Rule, a.Text = d.Position(), d.Now, rule, fmt.Sprintf(format, args...)
-	if d.Alerts = append(d.Alerts, a); len(d.Alerts) > MaxAlerts {
+	d.Alerts = append(d.Alerts, a)
+	if len(d.Alerts) > MaxAlerts {
 		d.dropAlerts()
 	}
 	if r := d.Requests[a.Request]; r != nil && !slices.Contains(r.Fired, rule) {
-		if r.Fired = append(r.Fired, rule); r.Granted {
+		r.Fired = append(r.Fired, rule)
+		if r.Granted {
 			d.addDue(a.Request, rule)
 		}
 	}
@@ -130,7 +133,8 @@ func (d *Detector) dropAlerts() {
 	} {
 		clear(counts)
 		for _, a := range d.Alerts {
-			if counts[sourceOf(a)]++; counts[sourceOf(a)] > counts[most] {
+			counts[sourceOf(a)]++
+			if counts[sourceOf(a)] > counts[most] {
 				most = sourceOf(a)
 			}
 		}
@@ -154,7 +158,8 @@ const flood = 500
 func (d *Detector) occurred(rule policy.AlertRule, a Alert, format string, args ...any) *Alert {
 	if least := d.threshold(rule); least > 1 && !rule.HasDuration() {
 		key := fmt.Sprint(rule, " ", a.Person, " ", a.Host)
-		if d.Today[key]++; d.Today[key] < least {
+		d.Today[key]++
+		if d.Today[key] < least {
 			return nil
 		}
 		format, args = format+"; %d times today", append(args, d.Today[key])

@@ -39,7 +39,8 @@ func (d *Detector) Restart(s Standing) {
 	clear(d.Today)
 	for id, r := range d.Requests {
 		ended, isHeld := s.Ended[id]
-		if r.Fired, r.First, r.Ended = nil, false, ended; !isHeld {
+		r.Fired, r.First, r.Ended = nil, false, ended
+		if !isHeld {
 			r.Ended = s.At
 		}
 		delete(d.Unreviewed, string(id.Stem().Grant()))
@@ -51,7 +52,8 @@ func (d *Detector) Restart(s Standing) {
 		u.Reminded = s.At
 	}
 	for name, h := range d.Hosts {
-		if h.Reported, h.Findings = s.At, nil; s.Enrolled(name) {
+		h.Reported, h.Findings = s.At, nil
+		if s.Enrolled(name) {
 			h.Dropped = 0
 		}
 	}

@@ -27,7 +27,8 @@ func TestThreatOwnRequestsMakeNoHourUsual(t *testing.T) {
 			r.acknowledge("alice", r.alerts(rule)[n])
 		}
 		r.acknowledge("frank", r.alerts(rule)[0])
-		if r.ask("192.0.2.1"); len(r.alerts(rule)) != 5 {
+		r.ask("192.0.2.1")
+		if len(r.alerts(rule)) != 5 {
 			t.Errorf("%s fires after an auditor has accepted it", rule)
 		}
 	}
@@ -36,7 +37,8 @@ func TestThreatOwnRequestsMakeNoHourUsual(t *testing.T) {
 func TestHoursWrapAtMidnightAndKnowWeekends(t *testing.T) {
 	var u usualHours
 	late := monday + 14*hour
-	if u.add(late); u.near(late+2*hour) != 1 || u.near(late+3*hour) != 0 || u.near(late+5*day) != 0 {
+	u.add(late)
+	if u.near(late+2*hour) != 1 || u.near(late+3*hour) != 0 || u.near(late+5*day) != 0 {
 		t.Errorf("%v", u)
 	}
 }
@@ -110,7 +112,8 @@ func TestFalseAlertsOfAThousandPeople(t *testing.T) {
 		if month > 2 || a.Rule == policy.EmergencyGrant || a.Rule == policy.Residue {
 			continue
 		}
-		if counts[month]++; a.Severity == policy.Info {
+		counts[month]++
+		if a.Severity == policy.Info {
 			infos[month]++
 		} else {
 			warnings[month]++
@@ -134,7 +137,8 @@ func TestNobodyAcknowledgesTheirOwnAction(t *testing.T) {
 	r.Add(&event.FactorReset{Person: "dave", Of: "alice"})
 	for _, rule := range []policy.AlertRule{policy.FastApproval, policy.PolicyChange, policy.FactorChange} {
 		r.acknowledge("dave", r.alerts(rule)[0])
-		if r.acknowledge("frank", r.alerts(rule)[0]); r.alerts(rule)[0].AcknowledgedBy != "frank" {
+		r.acknowledge("frank", r.alerts(rule)[0])
+		if r.alerts(rule)[0].AcknowledgedBy != "frank" {
 			t.Errorf("%+v", r.alerts(rule))
 		}
 	}

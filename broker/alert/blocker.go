@@ -15,7 +15,8 @@ func (d *Detector) observeBlockerRefusal(e *event.StatementRefused) {
 		return
 	}
 	key := fmt.Sprintf("%s %q %d", e.Why.Code, e.Why.Args, d.Now/hour)
-	if d.Today[key]++; d.Today[key] == 1 {
+	d.Today[key]++
+	if d.Today[key] == 1 {
 		next := fmt.Sprintf(`block any remaining leavers yourself; if the key may be stolen: pim-ssh block %s --why "…"`, e.Person)
 		d.occurred(policy.BlockerRefused, Alert{Person: e.Person, Next: next}, "%s", e.Why)
 	}

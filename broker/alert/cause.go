@@ -79,7 +79,8 @@ func (d *Detector) addToShared(key string, c cause, host statement.HostName) boo
 	if listed || host == a.Host {
 		return !c.byTime
 	}
-	if s.Others = slices.Insert(s.Others, at, host); c.byTime {
+	s.Others = slices.Insert(s.Others, at, host)
+	if c.byTime {
 		s.Until = d.Now.Add(coincidence)
 	}
 	d.Shared[key] = s

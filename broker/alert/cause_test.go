@@ -132,7 +132,8 @@ func TestASavedDetectorKeepsItsCauses(t *testing.T) {
 	r.ready("db2", "x")
 	r.wantAlerts(t, policy.HostFinding, 1)
 	r.Now += 2 * day
-	if r.alerts(""); len(r.detector.Shared) > 0 {
+	r.alerts("")
+	if len(r.detector.Shared) > 0 {
 		t.Errorf("it still has %v", r.detector.Shared)
 	}
 }

@@ -121,7 +121,8 @@ func (d *Detector) observeLeft(id string) {
 }
 
 func (d *Detector) updateLogin(id string, l drillLogin) {
-	if d.Logins[id] = l; l.Ended && !l.NeedsResult {
+	d.Logins[id] = l
+	if l.Ended && !l.NeedsResult {
 		delete(d.Logins, id)
 	}
 }

@@ -68,7 +68,8 @@ func TestOnlyTheEntriesOfAnAnnouncedDrillSayDrill(t *testing.T) {
 			var got []bool
 			for _, a := range r.alerts(policy.BreakglassEntry) {
 				got = append(got, strings.HasPrefix(a.Text, "drill, announced by dave: "))
-				if a.Text = "other words"; a.Summary().Drill != got[len(got)-1] {
+				a.Text = "other words"
+				if a.Summary().Drill != got[len(got)-1] {
 					t.Errorf("without its text, alert %s is taken for another kind", a.ID)
 				}
 				if a.Severity != map[bool]policy.Severity{true: policy.Warning, false: policy.Critical}[a.IsDrill()] {
@@ -91,7 +92,8 @@ func TestNobodyWhoTookPartAcknowledgesADrill(t *testing.T) {
 	for _, by := range []statement.Person{"dave", "c1", "frank"} {
 		r.acknowledge(by, a)
 	}
-	if a = r.alerts(policy.BreakglassEntry)[0]; a.AcknowledgedBy != "frank" {
+	a = r.alerts(policy.BreakglassEntry)[0]
+	if a.AcknowledgedBy != "frank" {
 		t.Errorf("%+v", a)
 	}
 }

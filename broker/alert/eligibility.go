@@ -61,7 +61,8 @@ func (d *Detector) updateEligibility() {
 	})
 	for name, written := range d.doc.Roles {
 		role, eligible := d.role(name), d.doc.EligiblePeople(name, d.Now)
-		if role.FirstRound = cmp.Or(role.FirstRound, d.Now); written.Review == nil {
+		role.FirstRound = cmp.Or(role.FirstRound, d.Now)
+		if written.Review == nil {
 			role.FirstRound = 0
 		}
 		for _, person := range eligible {

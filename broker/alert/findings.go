@@ -14,7 +14,8 @@ import (
 // repeat their findings every day.
 func (d *Detector) observeFindings(h *host, about Alert, report statement.Report) {
 	before := h.Findings
-	if h.Findings = nil; report.Mode != statement.Enforcing && !h.Enforcing {
+	h.Findings = nil
+	if report.Mode != statement.Enforcing && !h.Enforcing {
 		return
 	}
 	var appeared, identities []string
@@ -23,11 +24,13 @@ func (d *Detector) observeFindings(h *host, about Alert, report statement.Report
 			continue
 		}
 		identity := identityOf(item)
-		if h.Findings = append(h.Findings, shortHash(identity)); !d.isQuiet() || !slices.Contains(before, shortHash(identity)) {
+		h.Findings = append(h.Findings, shortHash(identity))
+		if !d.isQuiet() || !slices.Contains(before, shortHash(identity)) {
 			appeared, identities = append(appeared, item), append(identities, identity)
 		}
 	}
-	if slices.Sort(identities); len(appeared) > 0 {
+	slices.Sort(identities)
+	if len(appeared) > 0 {
 		d.occurredOnHost(policy.HostFinding, identical(identities), about, "%s has findings: %s", about.Host,
 			summary.Some(appeared, "; "))
 	}

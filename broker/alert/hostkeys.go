@@ -13,11 +13,13 @@ func (d *Detector) observeHostKeys(name statement.HostName, keys []statement.Key
 	h := getOrAdd(d.Hosts, name)
 	var all, added []uint64
 	for _, key := range keys {
-		if all = append(all, shortHash(string(key))); !slices.Contains(h.HostKeys, all[len(all)-1]) {
+		all = append(all, shortHash(string(key)))
+		if !slices.Contains(h.HostKeys, all[len(all)-1]) {
 			added = append(added, all[len(all)-1])
 		}
 	}
-	if h.HostKeys = all; len(added) == 0 {
+	h.HostKeys = all
+	if len(added) == 0 {
 		return
 	}
 	var twin statement.HostName

@@ -51,7 +51,8 @@ func (d *Detector) findSilentHosts() {
 			h.Silent, silent = true, append(silent, name)
 		}
 	}
-	if slices.Sort(silent); len(silent) > 0 {
+	slices.Sort(silent)
+	if len(silent) > 0 {
 		d.raise(policy.HostSilent, Alert{Next: "pim-ssh host list"}, "%d of %d hosts have not reported for %s: %s",
 			len(silent), len(d.Hosts), text.Duration(limit), summary.Some(silent, ", "))
 	}
@@ -69,7 +70,8 @@ func (d *Detector) findUnusedRoles() {
 				use.Unused, idle = true, append(idle, person)
 			}
 		}
-		if slices.Sort(idle); len(idle) > 0 {
+		slices.Sort(idle)
+		if len(idle) > 0 {
 			d.raise(policy.UnusedRole, Alert{Role: role, Next: "pim-ssh access eligibility list " + string(role)},
 				"%s was not used for %s by %d of %d eligible users: %s%s", role, text.Duration(limit), len(idle),
 				len(d.doc.EligiblePeople(role, d.Now)), summary.Some(idle, ", "), d.notReviewed(role))

@@ -51,7 +51,8 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 		usual.Asked = e.At
 	}
 	before := d.useOf(r).Grants
-	if r.First = before == 0 && !d.isLearning(); before < d.threshold(policy.FirstUse) && !d.isLearning() {
+	r.First = before == 0 && !d.isLearning()
+	if before < d.threshold(policy.FirstUse) && !d.isLearning() {
 		d.raise(policy.FirstUse, about, "%s requested %s, and was granted it %d times before%s", r.Person, r.Role, before,
 			d.sinceText())
 	}
@@ -104,13 +105,15 @@ func (d *Detector) observeRequest(ev event.Event, id broker.RequestID, r *Reques
 	case *event.GrantOpened:
 		d.observeGrant(e.Grant, r)
 	case *event.GrantAlerted:
-		if d.Acted(e.GrantAlert); e.Action == policy.DemandReview {
+		d.Acted(e.GrantAlert)
+		if e.Action == policy.DemandReview {
 			d.awaitReview(string(e.Grant), r.alert(id))
 		}
 	case *event.RequestDenied:
 		r.Ended = d.Now
 		usual := getOrAdd(d.People, r.Person)
-		if usual.Denials++; usual.Denials%d.threshold(policy.Denials) == 0 {
+		usual.Denials++
+		if usual.Denials%d.threshold(policy.Denials) == 0 {
 			d.raise(policy.Denials, r.alert(id), "%s: %d requests denied in a row, the last for %s by %s", r.Person,
 				usual.Denials, r.Role, e.Person)
 		}
@@ -137,14 +140,16 @@ func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *
 		d.raise(policy.FastApproval, about, "%s approved %s for %s only %d s after the request; a review is expected "+
 			"to take at least %d s", by, r.Role, r.Person, took, d.duration(policy.FastApproval))
 	}
-	if r.Approvals++; r.Approvals > 1 {
+	r.Approvals++
+	if r.Approvals > 1 {
 		return
 	}
 	use := d.useOf(r)
 	if use.Approver != by {
 		use.Approver, use.InARow = by, 0
 	}
-	if use.InARow++; use.InARow != d.threshold(policy.SamePair) {
+	use.InARow++
+	if use.InARow != d.threshold(policy.SamePair) {
 		return
 	}
 	able := slices.DeleteFunc(d.doc.Approvers(r.Role), func(p statement.Person) bool { return p == r.Person || d.isOnCallBot(p) })
@@ -242,7 +247,8 @@ func (d *Detector) observeCodes(checks broker.ProposerChecks, person statement.P
 		return
 	}
 	usual := getOrAdd(d.People, person)
-	if usual.WrongCodes++; code.Right {
+	usual.WrongCodes++
+	if code.Right {
 		usual.WrongCodes = 0
 	} else if usual.WrongCodes%d.threshold(policy.FactorFailures) == 0 {
 		d.raise(policy.FactorFailures, Alert{Person: person, Next: "if the user did not do this: pim-ssh block " +

@@ -32,7 +32,8 @@ func TestARoleWithoutApprovalRaisesAnAlertOnlyIfThePolicyAsks(t *testing.T) {
 			r := newRecord(t, c.edit)
 			r.Open(r.Ask("alice", "web-deploy", "web1", "", "x"))
 			r.Open(r.Ask("alice", "web-deploy", "web1", "", "x"))
-			if r.wantAlerts(t, policy.UnapprovedGrant, c.alerts); len(r.detector.Due) != c.due {
+			r.wantAlerts(t, policy.UnapprovedGrant, c.alerts)
+			if len(r.detector.Due) != c.due {
 				t.Errorf("brokers act on %v", r.detector.Due)
 			}
 		})

@@ -214,7 +214,8 @@ func TestEachRuleFiresOnItsCaseAndNotOnTheNearMiss(t *testing.T) {
 		t.Run(string(rule), func(t *testing.T) {
 			c := ruleCases[rule]
 			r := newRecord(t, c.edit)
-			if c.near(r); len(r.alerts(rule)) > 0 {
+			c.near(r)
+			if len(r.alerts(rule)) > 0 {
 				t.Fatalf("the near miss raises %+v", r.alerts(rule))
 			}
 			c.step(r)

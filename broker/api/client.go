@@ -281,7 +281,8 @@ func (c *Client) Hosts(ctx context.Context) (Hosts, error) {
 	pages := 0
 	all, err := pagedList[HostView, statement.HostName]{
 		fetch: func(after statement.HostName) ([]HostView, bool, error) {
-			if pages++; pages > maxHostPages {
+			pages++
+			if pages > maxHostPages {
 				return nil, false, errTooManyHostPages
 			}
 			query := ""

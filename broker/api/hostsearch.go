@@ -106,7 +106,8 @@ func (c *Client) SearchHosts(ctx context.Context, s HostSearch) (all HostMatches
 	pages := 0
 	hosts, err := pagedList[HostView, statement.HostName]{
 		fetch: func(after statement.HostName) ([]HostView, bool, error) {
-			if pages++; pages > maxHostPages {
+			pages++
+			if pages > maxHostPages {
 				return nil, false, errTooManyHostPages
 			}
 			var page HostMatches

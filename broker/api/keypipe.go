@@ -31,7 +31,8 @@ func (c *Client) KeyPipe(ctx context.Context, issuer statement.IssuerName) (pipe
 			return err
 		}
 		var isUpgraded bool
-		if pipe, isUpgraded = response.Body.(io.ReadWriteCloser); isUpgraded {
+		pipe, isUpgraded = response.Body.(io.ReadWriteCloser)
+		if isUpgraded {
 			return nil
 		}
 		if err := readAnswer(response, new([]byte)); err != nil {

@@ -22,7 +22,8 @@ func (r *record) source() audit.Source { return tiles.FromFS(r.files) }
 
 func (r *record) grow(t *testing.T, to [][]byte) {
 	head, written, err := tiles.Grow(r.head, r.source(), to[tiles.First(r.head.Size):])
-	if r.head = head; err != nil {
+	r.head = head
+	if err != nil {
 		t.Fatal(err)
 	}
 	for _, file := range written {

@@ -46,7 +46,8 @@ func NewCompany(t testing.TB, seed uint64, start statement.Time, days int) *Comp
 	d := New(t, addTeams)
 	c := &Company{Log: d.NewLog(start), Deployment: d, random: rand.New(rand.NewPCG(seed, 0))}
 	for n := range employees {
-		if c.home[n] = c.random.IntN(1 << 16); !c.oneIn(5) {
+		c.home[n] = c.random.IntN(1 << 16)
+		if !c.oneIn(5) {
 			c.rate[n] = 0.1 * math.Pow(30, c.random.Float64())
 		}
 	}
@@ -73,7 +74,8 @@ func addTeams(doc *policy.Document) {
 		if !known {
 			role = template
 		}
-		if role.Eligible = append(role.Eligible, policy.Name(name)); n%teamSize < 5 {
+		role.Eligible = append(role.Eligible, policy.Name(name))
+		if n%teamSize < 5 {
 			role.Approvals.From = append(role.Approvals.From, policy.Name(name))
 		}
 		doc.Roles[teams[n/teamSize]] = role
@@ -117,7 +119,8 @@ func (c *Company) activate(n int, at statement.Time, network int) {
 	host, approver := statement.HostName(fmt.Sprint("h", team)), (n+1+c.random.IntN(4)*min(1, c.random.IntN(3)))%5
 	g := c.Ask(employee(n), teams[team], host, fmt.Sprintf("10.%d.%d.7", network>>8, network&255), "planned work")
 	c.Events[len(c.Events)-1].(*event.RequestFiled).Checks.Code = &broker.CodeCheck{Right: true}
-	if c.Now += statement.Time(180 * math.Exp(1.2*c.random.NormFloat64())); c.oneIn(50) {
+	c.Now += statement.Time(180 * math.Exp(1.2*c.random.NormFloat64()))
+	if c.oneIn(50) {
 		c.Add(&event.RequestDenied{Request: g.Stem.Request(), Person: employee(team*teamSize + approver)})
 		return
 	}
@@ -144,7 +147,8 @@ func (c *Company) addHostsDay(midnight statement.Time, day int) {
 		for i := range max(0, 30-(day+team)/4) {
 			items = append(items, fmt.Sprintf("key: backup: number %d", i))
 		}
-		if c.Report(host, statement.Report{What: statement.HostPrivileges, Items: items}); day%30 == 10 {
+		c.Report(host, statement.Report{What: statement.HostPrivileges, Items: items})
+		if day%30 == 10 {
 			c.Report(host, statement.Report{What: statement.HostDrilled})
 		}
 	}

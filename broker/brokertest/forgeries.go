@@ -162,7 +162,8 @@ func (s *HostStory) request(host statement.HostName) {
 func (s *HostStory) report(key ssh.Signer, edit func(*statement.Report)) {
 	r := statement.Report{Head: s.Head(statement.KindReport, ""), Sequence: 1, What: statement.CommandRan,
 		Grant: string(s.Dossier.Stem().Grant()), Service: "sudo", Session: "s-1", Account: "root", At: Now(), Command: "/bin/id"}
-	if r.Host = s.Host; edit != nil {
+	r.Host = s.Host
+	if edit != nil {
 		edit(&r)
 	}
 	s.Report = s.signUnchecked(r, key)

@@ -29,7 +29,8 @@ func (d *Deployment) Header(host statement.HostName, grant broker.GrantID) recor
 // Piece seals so many bytes as one piece of a recording. It is not chained to the one before.
 func (d *Deployment) Piece(h recording.Header, number uint64, bytes int, host ssh.Signer) recording.Piece {
 	d.T.Helper()
-	if h.Number = number; number > 1 {
+	h.Number = number
+	if number > 1 {
 		h.Previous = statement.Hash{1}
 	}
 	piece, err := recording.Seal(h, make([]byte, bytes), []policy.Recipient{recipient}, host)

@@ -90,7 +90,8 @@ func (b *testBroker) request(w http.ResponseWriter, _ *http.Request) {
 	view := api.RequestView{ID: b.dossier.Stem().Request(), Person: "alice", Role: "db-admin", State: api.Pending,
 		Duration: 3600,
 		FiledAt:  brokertest.Now(), ExpiresAt: brokertest.Now(), Dossier: b.dossier}
-	if b.reads++; b.reads > 1 {
+	b.reads++
+	if b.reads > 1 {
 		if len(b.dossier.Decisions) == 0 {
 			b.dossier.Decisions = []statement.Proof{b.Approve("bob", b.dossier.Request, nil)}
 		}

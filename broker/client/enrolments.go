@@ -39,7 +39,8 @@ type openedEnrolments struct {
 func (e *openedEnrolments) open(proofs []statement.Proof) []*openedEnrolment {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.longest = max(e.longest, len(proofs)); e.byHash == nil || len(e.byHash) > 2*e.longest {
+	e.longest = max(e.longest, len(proofs))
+	if e.byHash == nil || len(e.byHash) > 2*e.longest {
 		e.byHash = map[statement.Hash]openedEnrolment{}
 	}
 	all, hashes := make([]*openedEnrolment, len(proofs)), make([]statement.Hash, len(proofs))

@@ -159,7 +159,8 @@ func TestASearchBringsNoLateHostOfAFormerOperator(t *testing.T) {
 	l.revise(func(doc *policy.Document) { doc.Operators = []statement.Person{"carol"} })
 	l.wantKey("db1", machine, matchesOf(db1))
 	l.revise(func(*policy.Document) {})
-	if l.wantKey("db2", nil, matchesOf(db1, late)); l.wholeLists != 1 {
+	l.wantKey("db2", nil, matchesOf(db1, late))
+	if l.wholeLists != 1 {
 		t.Errorf("the whole list was fetched %d times, want once", l.wholeLists)
 	}
 }
@@ -200,7 +201,8 @@ func TestASmallFleetIsFetchedWhenItHasChanged(t *testing.T) {
 		{func() { hoststore.Reset(l.config.Dir) }, 3},
 	} {
 		step.before()
-		if l.wantKey("db1", machine, both); l.wholeLists != step.lists {
+		l.wantKey("db1", machine, both)
+		if l.wholeLists != step.lists {
 			t.Fatalf("the whole list was fetched %d times, want %d", l.wholeLists, step.lists)
 		}
 	}
@@ -226,7 +228,8 @@ func TestALargeFleetIsFetchedAgainWhenChangesMayBeMissing(t *testing.T) {
 		{func() {}, 3},
 	} {
 		step.before()
-		if l.wantKey("db1", machine, answer); l.wholeLists != step.lists {
+		l.wantKey("db1", machine, answer)
+		if l.wholeLists != step.lists {
 			t.Fatalf("the whole list was fetched %d times, want %d", l.wholeLists, step.lists)
 		}
 	}

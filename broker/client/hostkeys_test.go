@@ -31,7 +31,8 @@ func TestTheEarliestClaimToAnSSHHostKeyCounts(t *testing.T) {
 		identity := brokertest.Key(t)
 		body, signers := p.DraftEnrolment(p.ByKey(name), name, identity)
 		first := body.Created.Add(enrolled)
-		if body.Created, body.NotAfter = body.Created.Add(renewed), body.NotAfter.Add(renewed); keys != nil {
+		body.Created, body.NotAfter = body.Created.Add(renewed), body.NotAfter.Add(renewed)
+		if keys != nil {
 			body.HostKeys = keys
 		}
 		return claimant{api.HostView{Name: name, Enrolment: sign(body, signers...), EnrolledAt: first}, identity}

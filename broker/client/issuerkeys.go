@@ -60,7 +60,8 @@ func (c *Client) believedKeys() []policy.KeySet {
 		if entry.KeysURL == "" {
 			continue
 		}
-		if source, now := c.sourceOf(entry), c.Clock(); source.Fetched <= now.Add(broker.MaxAhead) && now < source.Until {
+		source, now := c.sourceOf(entry), c.Clock()
+		if source.Fetched <= now.Add(broker.MaxAhead) && now < source.Until {
 			sets = append(sets, source.Sets...)
 		}
 	}

@@ -76,7 +76,8 @@ func TestBrokersCannotInventAHostOfAPool(t *testing.T) {
 		"cloud":                p.Enrol(p.ByInstance(brokertest.NewProvider(t, "cloud"), "1"), "web-1", theirs, 0),
 		"is reserved for host": p.Enrol(p.HostTokenBy("dave", p.Keys["dave"], "web-1", nil, nil), "web-1", theirs, 0),
 	} {
-		if c.show("", proof); !strings.Contains(c.warnings, want) {
+		c.show("", proof)
+		if !strings.Contains(c.warnings, want) {
 			t.Errorf("warned %q, want %q", c.warnings, want)
 		}
 	}
@@ -213,7 +214,8 @@ func TestARemovedHostOfAPoolStaysRemoved(t *testing.T) {
 					t.Fatal(err)
 				}
 			})
-			if c.show("app-1", other, p.Enrol(old, "app-7", stolen, 1)); !strings.Contains(c.warnings, "an operator removed it") {
+			c.show("app-1", other, p.Enrol(old, "app-7", stolen, 1))
+			if !strings.Contains(c.warnings, "an operator removed it") {
 				t.Errorf("warned %q", c.warnings)
 			}
 		})
@@ -243,7 +245,8 @@ func TestAHostOfAPoolCannotClaimAnotherHostsKey(t *testing.T) {
 
 	c := newPoolClient(t, p)
 	c.show("app-1", claimAt(brokertest.PoolAddress)) // brokers hide db1 at first
-	if c.show("db1", claimAt(brokertest.PoolAddress), db1); !strings.Contains(c.warnings, "the ssh host key of db1") {
+	c.show("db1", claimAt(brokertest.PoolAddress), db1)
+	if !strings.Contains(c.warnings, "the ssh host key of db1") {
 		t.Errorf("warned %q", c.warnings)
 	}
 	rekeyed := statement.Report{Head: p.Head(statement.KindReport, ""), What: statement.HostKeysChanged, Service: "pim-hostd",

@@ -87,7 +87,8 @@ func TestRemovalsArePrunedAndTheirMachinesStayRemoved(t *testing.T) {
 	if savedIn(c, hoststore.Hosts)["app-7"] != nil {
 		t.Error("the file of hosts keeps a removed host of a pool")
 	}
-	if c.show("app-1", living, p.Enrol(stolenToken, "app-7", brokertest.Key(t), 1)); !strings.Contains(c.warnings, "it may have been removed") {
+	c.show("app-1", living, p.Enrol(stolenToken, "app-7", brokertest.Key(t), 1))
+	if !strings.Contains(c.warnings, "it may have been removed") {
 		t.Errorf("its token with another identity: warned %q", c.warnings)
 	}
 	c.show("app-1 app-2", living, p.Enrol(oldToken("app-2"), "app-2", brokertest.Key(t), 0)) // nothing is pruned yet
@@ -96,10 +97,12 @@ func TestRemovalsArePrunedAndTheirMachinesStayRemoved(t *testing.T) {
 	if kept := len(savedIn(c, hoststore.Removals)); kept != keptPoolRemovals+1 || savedIn(c, hoststore.FormerHosts)["app-7"].By != "" {
 		t.Errorf("%d removals are kept", kept)
 	}
-	if c.show("app-1", living, p.Enrol(stolenToken, "app-7", stolen, 1)); !strings.Contains(c.warnings, "it may have been removed") {
+	c.show("app-1", living, p.Enrol(stolenToken, "app-7", stolen, 1))
+	if !strings.Contains(c.warnings, "it may have been removed") {
 		t.Errorf("warned %q", c.warnings)
 	}
-	if c.show("app-1", living, p.Enrolment("db1", "db", db1)); !strings.Contains(c.warnings, "an operator removed it") {
+	c.show("app-1", living, p.Enrolment("db1", "db", db1))
+	if !strings.Contains(c.warnings, "an operator removed it") {
 		t.Errorf("warned %q", c.warnings)
 	}
 	c.show("app-1 app-7 web-1", p.Enrol(oldToken("app-1"), "app-1", oldest, 1), p.Enrol(p.ByKey("app-7"), "app-7", brokertest.Key(t), 0),
@@ -129,7 +132,8 @@ func TestAPrunedMachineCannotRedateItsProvidersToken(t *testing.T) {
 		token.SignIn = statement.SignIn{Issuer: "cloud", Salt: salt,
 			Token: p.Cloud.InstanceToken("1", statement.Commitment(token.Deployment, key, salt))}
 	})
-	if c.show("app-1", other, p.Enrol(redated, "web-1", stolen, 1)); !strings.Contains(c.warnings, "it may have been removed") {
+	c.show("app-1", other, p.Enrol(redated, "web-1", stolen, 1))
+	if !strings.Contains(c.warnings, "it may have been removed") {
 		t.Errorf("warned %q", c.warnings)
 	}
 }

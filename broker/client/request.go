@@ -178,7 +178,8 @@ func (r *Request) prove(chain policy.Chain, now statement.Time) policy.Chain {
 		r.Grant = &grant
 		return under
 	}
-	if r.Needs = possibleNeeds(chain.Current(), r.Role, broker.Needs(chain, open, now)); len(r.Needs) == 0 {
+	r.Needs = possibleNeeds(chain.Current(), r.Role, broker.Needs(chain, open, now))
+	if len(r.Needs) == 0 {
 		r.Invalid = refused
 	}
 	return chain

@@ -144,7 +144,8 @@ func TestSignInIsSavedAndMakesThePerson(t *testing.T) {
 		t.Errorf("a renewal: %v", err)
 	}
 	d.must(c.ForgetSignIn())
-	if c = d.again(c); c.Person() != "" {
+	c = d.again(c)
+	if c.Person() != "" {
 		t.Errorf("after ForgetSignIn the client is %s", c.Person())
 	}
 }

@@ -54,7 +54,8 @@ func (c *Client) Request(ctx context.Context, body statement.Request) (Request, 
 	if err != nil {
 		return Request{}, err
 	}
-	if body.SignIn = c.tokenOf(signIn); signIn != nil {
+	body.SignIn = c.tokenOf(signIn)
+	if signIn != nil {
 		body.Expires = min(body.Expires, signIn.Until)
 	}
 	answer, proof, err := c.submit(ctx, body, touchToRequest(c.Policy(), body))

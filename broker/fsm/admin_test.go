@@ -100,7 +100,8 @@ func TestAnAdminWindowEndsLikeAnyOther(t *testing.T) {
 		if !dep.is(statement.Auditor, frank) || dep.is(statement.Operator, frank) || dep.is(statement.Operator, Signer{Person: "erin"}) {
 			t.Fatal("the window must make frank an auditor, and nobody anything else")
 		}
-		if end(dep, p); dep.is(statement.Auditor, frank) || dep.is(statement.Operator, frank) {
+		end(dep, p)
+		if dep.is(statement.Auditor, frank) || dep.is(statement.Operator, frank) {
 			t.Errorf("%s: frank is still an admin", name)
 		}
 	}
@@ -118,7 +119,8 @@ func TestAScheduledAdminWindowAndItsExtension(t *testing.T) {
 		want bool
 	}{{start - 1, false}, {start, true}, {start + 1800, true}, {start + 3600, false}} {
 		dep.now = step.at
-		if dep.tick(); dep.is(statement.Auditor, frank) != step.want {
+		dep.tick()
+		if dep.is(statement.Auditor, frank) != step.want {
 			t.Errorf("%d s after the start: want %t", step.at-start, step.want)
 		}
 	}
@@ -129,7 +131,8 @@ func TestAPreapprovedAdminStillRequestsAWindow(t *testing.T) {
 	if dep.is(statement.Auditor, Signer{Person: "mallory"}) {
 		t.Error("mallory is an auditor without a request")
 	}
-	if dep.accept(dep.signAdminRequest("mallory", statement.Auditor)); !dep.is(statement.Auditor, Signer{Person: "mallory"}) {
+	dep.accept(dep.signAdminRequest("mallory", statement.Auditor))
+	if !dep.is(statement.Auditor, Signer{Person: "mallory"}) {
 		t.Error("mallory's request waits for an approval")
 	}
 }

@@ -33,7 +33,8 @@ func (s *State) approvalsOf(r *Request) []broker.Approval {
 		}
 		if a.signedIn {
 			signer, counts := SignerOf(s.chain.Current(), r.Dossier.Decisions[i])
-			if a.SignIn = signer.SignIn; !counts {
+			a.SignIn = signer.SignIn
+			if !counts {
 				continue
 			}
 		}

@@ -38,7 +38,8 @@ func TestABlockEndsWhatASubjectAskedForUnderAnyName(t *testing.T) {
 	dep.accept(dep.signSubjectBlock("dave", "zoe@corp", "id-zoe", true))
 	dep.reload()
 	dep.now++
-	if dep.accept(dep.join("zoe", "dba").asks()); dep.requestOf(granted).live(dep.now) {
+	dep.accept(dep.join("zoe", "dba").asks())
+	if dep.requestOf(granted).live(dep.now) {
 		t.Error("the lift brings the grant back")
 	}
 }
@@ -69,7 +70,8 @@ func TestABlockOfAMachineStopsAllItsJobs(t *testing.T) {
 		dep := newDirectory(t, nil)
 		granted := dep.grantOps(dep.startJob("job 1").asks())
 		dep.accept(dep.signSubjectBlock("dave", "deploy", subject, false))
-		if dep.refuseWith("subject-blocked", dep.startJob("job 2").asks()); dep.requestOf(granted).live(dep.now) {
+		dep.refuseWith("subject-blocked", dep.startJob("job 2").asks())
+		if dep.requestOf(granted).live(dep.now) {
 			t.Errorf("%s: the grant goes on", name)
 		}
 	}

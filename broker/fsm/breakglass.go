@@ -117,7 +117,8 @@ func (s *State) addEntry(e *event.HostReported, report statement.Report) {
 		if other.Host != e.Host {
 			continue
 		}
-		if ofHost++; ofHost == 1 || last.Index < other.Index {
+		ofHost++
+		if ofHost == 1 || last.Index < other.Index {
 			last = other
 		}
 	}

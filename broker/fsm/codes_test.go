@@ -234,7 +234,8 @@ func TestThreatARequestWithoutACodeEndsWithTheActiveAssignment(t *testing.T) {
 			p := dep.signRequestWith(func(r *statement.Request) { r.At = dep.now.Add(600) })
 			dep.accept(p)
 			dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) {
-				if r.Longest = 3600; !stays {
+				r.Longest = 3600
+				if !stays {
 					r.Active = nil
 				}
 			})))

@@ -136,7 +136,8 @@ func (t *transition) chargeDailyBudget(refusal error) error {
 		return refusal
 	}
 	spent, tomorrow := t.spentToday(who), dayOf(t.now).Add(statement.Day)
-	switch budget, ceiling := t.state.budgetOf(who), t.state.ceilingOf(who); {
+	budget, ceiling := t.state.budgetOf(who), t.state.ceilingOf(who)
+	switch {
 	case budget > 0 && !spent.isOver(budget) && spent.Bytes+bytes >= budget:
 		t.addEvent(&event.BudgetSpent{Spender: who, Bytes: budget, Until: tomorrow})
 	case spent.isOver(budget) && refusal != nil && t.checks.Code == nil && t.checks.Old == nil: // a guess must count

@@ -38,7 +38,8 @@ func newBudgetedDeployment(t *testing.T) *deployment {
 func (dep *deployment) wantReported(host statement.HostName, r statement.Report, want ...broker.EventKind) {
 	dep.t.Helper()
 	d, err := dep.file(dep.signReport(host, r))
-	if wantKinds(dep.t, d.Events, want...); len(want) == 0 && broker.KindOf(err) != broker.Expired {
+	wantKinds(dep.t, d.Events, want...)
+	if len(want) == 0 && broker.KindOf(err) != broker.Expired {
 		dep.t.Fatalf("%s: %v", r.What, err)
 	}
 }

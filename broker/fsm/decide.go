@@ -379,7 +379,8 @@ func (t *transition) checkStart(r *Request) error {
 	if err != nil {
 		return err
 	}
-	if t.dropWithoutCode(r, &checked); checked.Missing() > 0 {
+	t.dropWithoutCode(r, &checked)
+	if checked.Missing() > 0 {
 		return checked.QuorumError()
 	}
 	return t.checkAskedWithCode(checked)

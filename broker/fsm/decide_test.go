@@ -323,7 +323,8 @@ func TestOpeningAGrantVerifiesEachSignatureOnce(t *testing.T) {
 	approval := dep.signApproval("bob", request)
 	before := statement.Verifications()
 	dep.accept(request)
-	if dep.accept(approval); dep.requestOf(request).Grant == nil {
+	dep.accept(approval)
+	if dep.requestOf(request).Grant == nil {
 		t.Fatal("nothing opened")
 	}
 	if verified := statement.Verifications() - before; verified != 2 {

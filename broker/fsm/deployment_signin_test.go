@@ -88,7 +88,8 @@ func newDirectory(t tester, change func(*policy.Role)) *deployment {
 	t.Helper()
 	dep := newDeployment(t)
 	dep.accept(dep.signRevision(func(doc *policy.Document) {
-		if addDirectory(doc); change != nil {
+		addDirectory(doc)
+		if change != nil {
 			changeRole("ops", change)(doc)
 		}
 	}))

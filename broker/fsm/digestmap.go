@@ -59,7 +59,8 @@ func (s *valueHashes[K]) update(changed map[K]any) statement.Hash {
 		if old, had := s.sums[key]; had {
 			gone = append(gone, old)
 		}
-		if delete(s.sums, key); value != nil {
+		delete(s.sums, key)
+		if value != nil {
 			s.sums[key] = digestOf(value)
 			added = append(added, s.sums[key])
 		}

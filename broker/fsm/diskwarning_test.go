@@ -29,7 +29,8 @@ func TestAFillingDiskIsRecordedOnceADayUnderRules6(t *testing.T) {
 	if dep.warnOf("b1") != 0 {
 		t.Error("recorded twice in a day")
 	}
-	if dep.now++; dep.warnOf("b1") != 1 {
+	dep.now++
+	if dep.warnOf("b1") != 1 {
 		t.Error("not recorded on the second day")
 	}
 }

@@ -196,7 +196,8 @@ func (s *State) closeRequest(r *Request) {
 	if _, counted := s.open[r.ID.Stem()]; counted {
 		delete(s.open, r.ID.Stem())
 		holder := r.Asker().Holder()
-		if s.openBy[holder]--; s.openBy[holder] == 0 {
+		s.openBy[holder]--
+		if s.openBy[holder] == 0 {
 			delete(s.openBy, holder)
 		}
 	}
@@ -469,7 +470,8 @@ func (s *State) deleteRequest(r *Request) {
 	}
 	for _, host := range r.Body.Hosts {
 		left := slices.DeleteFunc(s.byHost[host], func(stem broker.Stem) bool { return stem == r.ID.Stem() })
-		if s.byHost[host] = left; len(left) == 0 {
+		s.byHost[host] = left
+		if len(left) == 0 {
 			delete(s.byHost, host)
 		}
 	}

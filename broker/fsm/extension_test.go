@@ -50,7 +50,8 @@ func TestThreatAnExtensionEndsWithItsGrant(t *testing.T) {
 			other := dep.signRequestWith(func(r *statement.Request) { r.Hosts = []statement.HostName{"db2"} })
 			dep.fileAndApprove(other, "bob")
 			second := dep.signRequestWith(func(r *statement.Request) {
-				if r.Extends = string(dep.requestOf(first).Grant.ID); !c.atOnce {
+				r.Extends = string(dep.requestOf(first).Grant.ID)
+				if !c.atOnce {
 					r.At = dep.requestOf(first).Grant.Until
 				}
 			})

@@ -74,7 +74,8 @@ func TestRandomHistoriesFindPlantedFaults(t *testing.T) {
 		}).Example(found) {
 			found++
 		}
-		if t.Logf("%s: found by history %d", fault, found); found == 20 {
+		t.Logf("%s: found by history %d", fault, found)
+		if found == 20 {
 			t.Errorf("%s, and twenty histories do not find it", fault)
 		}
 	}

@@ -39,7 +39,8 @@ func (s *State) countEnded(r *Request, change int) {
 		return
 	}
 	key := endedKeyOf(r.Body, r.Asker())
-	if s.endedBy[key] += change; s.endedBy[key] == 0 {
+	s.endedBy[key] += change
+	if s.endedBy[key] == 0 {
 		delete(s.endedBy, key)
 	}
 }

@@ -22,7 +22,8 @@ func (dep *deployment) wantUsed(limit string, want float64) {
 func (dep *deployment) fill(limit string, steps int, step func(n int)) {
 	dep.t.Helper()
 	for n := 1; n <= steps; n++ {
-		if step(n); 4*n == 3*steps || n == steps {
+		step(n)
+		if 4*n == 3*steps || n == steps {
 			dep.wantUsed(limit, float64(n)/float64(steps))
 		}
 	}
@@ -146,7 +147,8 @@ func TestWindowsUnderABudgetAreLimited(t *testing.T) {
 func grantAndReturn(dep *deployment) error {
 	asked := dep.signRequest("alice", "web-deploy", "web1")
 	_, err := dep.file(asked)
-	if dep.now++; err == nil {
+	dep.now++
+	if err == nil {
 		dep.accept(dep.signEnd("alice", statement.Return, asked))
 	}
 	return err

@@ -62,7 +62,8 @@ func drawRole(r *rand.Rand) oracle.Policy {
 	if r.IntN(6) == 0 {
 		role.Active = append(role.Active, drawEntry(r, names))
 	}
-	if role.None = r.IntN(8) == 0; !role.None {
+	role.None = r.IntN(8) == 0
+	if !role.None {
 		for range 1 + r.IntN(3) {
 			role.Parts = append(role.Parts, oracle.Part{Count: 1 + r.IntN(2),
 				From: some(r, names[:2+r.IntN(len(names)-1)])})
@@ -86,7 +87,8 @@ func drawRequest(r *rand.Rand, role oracle.Role) oracle.Request {
 	for range r.IntN(6) {
 		y := oracle.Approval{Person: oraclePeople[r.IntN(len(oraclePeople))], Created: second(r, 60),
 			Reason: maybe(r, "ok"), Duration: maybe(r, 1+r.Int64N(a.Duration))}
-		if y.Until = y.Created + r.Int64N(80); role.ApproverReason && r.IntN(2) == 0 {
+		y.Until = y.Created + r.Int64N(80)
+		if role.ApproverReason && r.IntN(2) == 0 {
 			y.Reason = "ok"
 		}
 		y.Hosts = maybe(r, some(r, a.Hosts))
@@ -175,7 +177,8 @@ func judged(dep *deployment, d broker.Dossier) map[string]oracle.Window {
 			if g.On(hostNamed(name)).LiveOn(hostNamed(name), startTime.Add(statement.Seconds(now))) != nil {
 				continue
 			}
-			if until = now + 1; from < 0 {
+			until = now + 1
+			if from < 0 {
 				from = now
 			}
 		}

@@ -79,7 +79,8 @@ func (s *State) putInPool(h *EnrolledHost, pool statement.PoolName) {
 	if d, dropped := s.droppedHosts[h.Identity]; dropped {
 		s.forgetDropped(d)
 	}
-	if h.Pool = pool; pool != "" {
+	h.Pool = pool
+	if pool != "" {
 		s.poolSizes[pool]++
 	}
 }
@@ -92,7 +93,8 @@ func (s *State) deleteHost(h *EnrolledHost) {
 	if h.Pool == "" {
 		return
 	}
-	if s.poolSizes[h.Pool]--; s.poolSizes[h.Pool] == 0 {
+	s.poolSizes[h.Pool]--
+	if s.poolSizes[h.Pool] == 0 {
 		delete(s.poolSizes, h.Pool)
 	}
 }

@@ -26,7 +26,8 @@ func TestARequestWaitsUntilEveryPartOfItsQuorumIsFilled(t *testing.T) {
 	if needs := dep.state.Needs(r.ID, dep.now); r.Grant != nil || len(needs) != 1 || needs[0].String() != "1 of bob" {
 		t.Fatalf("grant %v, needs %v", r.Grant, needs)
 	}
-	if dep.accept(dep.signApproval("gwen", p)); dep.requestOf(p).Grant == nil {
+	dep.accept(dep.signApproval("gwen", p))
+	if dep.requestOf(p).Grant == nil {
 		t.Error("nothing opened")
 	}
 }

@@ -474,7 +474,8 @@ func (w *randomWalk) run(steps map[string]func(*rapid.T), promises map[string]fu
 	for range rapid.IntRange(10, 50).Draw(w.rt, "steps") {
 		w.timeBefore, w.repeated = w.state.Now(), false
 		steps[pick(w, "step", names...)](w.rt)
-		if w.steps[0]++; w.state.Rules() == event.Rules {
+		w.steps[0]++
+		if w.state.Rules() == event.Rules {
 			w.steps[1]++
 		}
 		if err := hold(); err != nil {

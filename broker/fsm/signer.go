@@ -68,7 +68,8 @@ func (s Signer) mayBe(other Signer) bool {
 
 // HasRights reports whether the policy lists the signer, or lets them ask, approve or audit.
 func (s Signer) HasRights(doc *policy.Document) bool {
-	if doc = doc.As(s.SignIn); s.Listed() || doc.Auditor(s.Person) {
+	doc = doc.As(s.SignIn)
+	if s.Listed() || doc.Auditor(s.Person) {
 		return true
 	}
 	for role := range doc.Roles {

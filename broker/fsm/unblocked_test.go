@@ -30,7 +30,8 @@ func TestThreatSessionsFromBeforeAnUnblockStayDead(t *testing.T) {
 	}
 
 	before := dep.state.Digest()
-	if clear(dep.state.unblockedAt); dep.state.Digest() == before {
+	clear(dep.state.unblockedAt)
+	if dep.state.Digest() == before {
 		t.Error("the digest does not cover the unblock")
 	}
 }

@@ -20,7 +20,8 @@ func (r Residue) Items(most int) []string {
 	for _, line := range r.Findings {
 		found.Findings = append(found.Findings, statement.ParseFinding(line))
 	}
-	if found = found.WorstFirst(); len(found.Findings) > room {
+	found = found.WorstFirst()
+	if len(found.Findings) > room {
 		found.Findings, found.More = found.Findings[:room-1], len(found.Findings)-(room-1)
 	}
 	return found.Items()

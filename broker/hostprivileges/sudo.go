@@ -69,7 +69,8 @@ func (h Host) Judge(i int, run Run) (password bool, whyNot string) {
 				return false, r.File + " has exceptions to it"
 			}
 			password = password || h.asksPassword(r, run) != No
-			if whyNot = h.narrowing(r, run); whyNot != "" {
+			whyNot = h.narrowing(r, run)
+			if whyNot != "" {
 				return false, whyNot
 			}
 		}

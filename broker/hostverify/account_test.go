@@ -67,7 +67,8 @@ func (p *pool) drop(name statement.HostName, at statement.Seconds) {
 func (p *pool) report(name statement.HostName, number uint64, what statement.ReportWhat, at statement.Seconds,
 	edits ...func(*statement.Report)) {
 	r := statement.Report{Head: p.Head(statement.KindReport, ""), Sequence: number, What: what, Service: "sshd", At: p.from.Add(at)}
-	if r.Host, r.Created, r.NotAfter = name, r.At, r.At+60; at <= 3600 {
+	r.Host, r.Created, r.NotAfter = name, r.At, r.At+60
+	if at <= 3600 {
 		r.Grant = string(p.dossier.Stem().Grant())
 	}
 	if what == statement.SessionOpened {
@@ -152,7 +153,8 @@ func TestAGrantIsVerifiedOnceEveryHostHasClosedItsAccount(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPool(t)
-			if c.change(p); p.verdict() != c.want {
+			c.change(p)
+			if p.verdict() != c.want {
 				t.Errorf("got %q, want %q", p.verdict(), c.want)
 			}
 		})
@@ -187,7 +189,8 @@ func TestAnAccountStaysOpenForTheCommandOfItsLastSudoRun(t *testing.T) {
 			})
 			p.report("app-2", 1, statement.SessionOpened, 100, sudo)
 			p.report("app-2", 2, statement.GrantEnded, c.ended)
-			if c.then(p); p.verdict() != c.want {
+			c.then(p)
+			if p.verdict() != c.want {
 				t.Errorf("got %q, want %q", p.verdict(), c.want)
 			}
 		})
@@ -220,7 +223,8 @@ func TestACommandWithoutASessionBelongsToTheRunOfItsTime(t *testing.T) {
 			p.report("app-2", 1, statement.SessionOpened, c.first, sudo("s-9", ""))
 			p.report("app-2", 2, statement.SessionOpened, 100, sudo("s-10", ""))
 			p.report("app-2", 3, statement.GrantEnded, 101)
-			if p.report("app-2", 4, statement.CommandRan, c.command, sudo("", "/x")); c.secondRan {
+			p.report("app-2", 4, statement.CommandRan, c.command, sudo("", "/x"))
+			if c.secondRan {
 				p.report("app-2", 5, statement.CommandRan, 100, sudo("s-10", "/y"))
 			}
 			if got := p.verdict(); got != c.want {
@@ -234,7 +238,8 @@ func TestACommandWithoutASessionBelongsToTheRunOfItsTime(t *testing.T) {
 func TestAGrantWithoutSudoWaitsForNoCommand(t *testing.T) {
 	p := newPool(t, func(_ *policy.Document, role *policy.Role) { role.Sudo = nil })
 	p.report("app-2", 1, statement.SessionOpened, 100, func(r *statement.Report) { r.Service = "sudo" })
-	if p.report("app-2", 2, statement.GrantEnded, 101); p.verdict() != "verified" {
+	p.report("app-2", 2, statement.GrantEnded, 101)
+	if p.verdict() != "verified" {
 		t.Errorf("got %q", p.verdict())
 	}
 }

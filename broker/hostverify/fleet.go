@@ -143,7 +143,8 @@ func (f *Fleet) AddReport(p statement.Proof) error {
 		f.reporters[one.Grant][m.host.Name()] = true
 	}
 	isLast := at == len(m.reports)
-	if m.reports = slices.Insert(m.reports, at, unpacked...); !isLast {
+	m.reports = slices.Insert(m.reports, at, unpacked...)
+	if !isLast {
 		clear(m.index)
 		at = 0
 	}

@@ -59,7 +59,8 @@ func byBrokers(t *testing.T, s *brokertest.HostStory) bool {
 		if err != nil {
 			return false
 		}
-		if c.Rules = event.Rules; c.Kind == fsm.EnrolHost {
+		c.Rules = event.Rules
+		if c.Kind == fsm.EnrolHost {
 			c.Checks = broker.ProposerChecks{Source: brokertest.PoolAddress}
 		}
 		decided, err := fsm.Decide(state, c)

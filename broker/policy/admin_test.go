@@ -31,10 +31,12 @@ func TestUnsoundAdminRolesAreRefused(t *testing.T) {
 
 func TestOnlyAnAdminRoleReplacesThePermanentAdminsOfItsKind(t *testing.T) {
 	d := withEveryField()
-	if d.Operators = nil; d.Check() != nil {
+	d.Operators = nil
+	if d.Check() != nil {
 		t.Error(d.Check())
 	}
-	if d.Auditors = nil; !strings.Contains(fmt.Sprint(d.Check()), "auditors: names no user") {
+	d.Auditors = nil
+	if !strings.Contains(fmt.Sprint(d.Check()), "auditors: names no user") {
 		t.Errorf("without any auditor: %v", d.Check())
 	}
 }

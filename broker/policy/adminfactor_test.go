@@ -101,7 +101,8 @@ func TestAPolicyWhoseAdminsCannotMeetItsMFAIsRefused(t *testing.T) {
 		},
 	} {
 		doc := withStewardFactor(SecurityKey)
-		if change(&doc); doc.Check() == nil || !strings.Contains(doc.Check().Error(), want) {
+		change(&doc)
+		if doc.Check() == nil || !strings.Contains(doc.Check().Error(), want) {
 			t.Errorf("got %v, want %q", doc.Check(), want)
 		}
 	}

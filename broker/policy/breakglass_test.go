@@ -140,7 +140,8 @@ func TestOneRecoveryKeyRequiresVersion6AndNoOtherCustodian(t *testing.T) {
 	if err := doc.Check(); err != nil || doc.MinVersion() != 6 {
 		t.Errorf("version %d: %v", doc.MinVersion(), err)
 	}
-	if doc.V = 5; doc.Check() == nil {
+	doc.V = 5
+	if doc.Check() == nil {
 		t.Error("version 5 accepts what release 0.3.0 refuses")
 	}
 }

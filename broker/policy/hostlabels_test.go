@@ -15,7 +15,8 @@ func labelled(tier string, hosts ...statement.HostName) HostLabels {
 func TestListedLabelsReplaceThoseOfTheEnrolment(t *testing.T) {
 	doc := example()
 	doc.HostLabels = []HostLabels{labelled("web", "web2"), {Hosts: []statement.HostName{"bare"}}, labelled("web", "db1")}
-	if doc.V = doc.MinVersion(); doc.V != 6 {
+	doc.V = doc.MinVersion()
+	if doc.V != 6 {
 		t.Fatalf("version %d", doc.V)
 	}
 	payload, err := Draft(doc)

@@ -30,7 +30,8 @@ func TestProblemsOfOwnAccounts(t *testing.T) {
 		}
 	}
 	doc := example()
-	if doc.ListedKeysOnly = (&ListedKeysOnly{Hosts: Selector{Any: true}}); doc.MinVersion() != 5 {
+	doc.ListedKeysOnly = (&ListedKeysOnly{Hosts: Selector{Any: true}})
+	if doc.MinVersion() != 5 {
 		t.Errorf("listed_keys_only is written in version %d", doc.MinVersion())
 	}
 }

@@ -26,7 +26,8 @@ func TestProblemsOfRecordings(t *testing.T) {
 		}
 	}
 	doc := example()
-	if doc.Recordings = (&Recordings{Recipients: []Recipient{recipient}, Keep: statement.Day}); doc.MinVersion() != 5 {
+	doc.Recordings = (&Recordings{Recipients: []Recipient{recipient}, Keep: statement.Day})
+	if doc.MinVersion() != 5 {
 		t.Errorf("recordings is written in version %d", doc.MinVersion())
 	}
 }

@@ -118,7 +118,8 @@ func disorder(v reflect.Value) {
 
 // eachList visits every list in a value.
 func eachList(v reflect.Value, path string, visit func(string, reflect.Value)) {
-	switch v = reflect.Indirect(v); v.Kind() {
+	v = reflect.Indirect(v)
+	switch v.Kind() {
 	case reflect.Struct:
 		for field, value := range v.Fields() {
 			eachList(value, path+"."+field.Name, visit)

@@ -28,10 +28,12 @@ func TestMayBeSameUser(t *testing.T) {
 		{"zoe@a@corp", "zoe@b@corp"}:       false,
 	} {
 		a, b := pair[0], pair[1]
-		if doc.V = policy.SSOVersion; doc.MayBeSameUser(a, b) != want || doc.MayBeSameUser(b, a) != want {
+		doc.V = policy.SSOVersion
+		if doc.MayBeSameUser(a, b) != want || doc.MayBeSameUser(b, a) != want {
 			t.Errorf("%v: want %v", pair, want)
 		}
-		if doc.V--; doc.MayBeSameUser(a, b) != (a == b) || doc.Namesakes(b) != nil {
+		doc.V--
+		if doc.MayBeSameUser(a, b) != (a == b) || doc.Namesakes(b) != nil {
 			t.Errorf("%v: the rule of an older version has changed", pair)
 		}
 	}

@@ -112,7 +112,8 @@ func TestAnEligibleOperatorSeesWhatToRevokeButNotWhatWasDone(t *testing.T) {
 	if _, err := erin.Alerts(t.Context(), true); broker.KindOf(err) != broker.Denied {
 		t.Errorf("alerts outside a window: %v", err)
 	}
-	if s.openWindow("erin", statement.Operator, 3600); reports() != 1 {
+	s.openWindow("erin", statement.Operator, 3600)
+	if reports() != 1 {
 		t.Errorf("in the window: %d reports", reports())
 	}
 }

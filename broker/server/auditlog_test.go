@@ -104,7 +104,8 @@ func TestAHostsFirstBeatWaitsForTheFirstCheckpoint(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			published := make(chan struct{})
 			s := newTestBroker(t, nil, func(s *Server, _ *Listener) {
-				if s.published, s.publishWait = published, time.Millisecond; publishes {
+				s.published, s.publishWait = published, time.Millisecond
+				if publishes {
 					s.publishWait = time.Hour
 				}
 			})
@@ -112,7 +113,8 @@ func TestAHostsFirstBeatWaitsForTheFirstCheckpoint(t *testing.T) {
 			var publisher sync.WaitGroup
 			defer publisher.Wait()
 			defer stop()
-			if s.record.Published = published; publishes {
+			s.record.Published = published
+			if publishes {
 				publisher.Go(func() {
 					for isAsked := false; !isAsked && ctx.Err() == nil; <-time.After(time.Millisecond) {
 						isAsked = s.server.streams.all.Total() > 0

@@ -98,7 +98,8 @@ func TestBalancersThatDoNotPassPlainTCPAreNamed(t *testing.T) {
 			if line := <-lines; !strings.Contains(line, c.logged) {
 				t.Errorf("the broker logs %s, want %q", line, c.logged)
 			}
-			if front.logBalancer(port.Addr(), api.ErrNoProtocol); len(lines) > 0 {
+			front.logBalancer(port.Addr(), api.ErrNoProtocol)
+			if len(lines) > 0 {
 				t.Errorf("a second line at once: %s", <-lines)
 			}
 		})

@@ -34,7 +34,8 @@ func TestActivityHasBatchesInPagesOfBoundedSize(t *testing.T) {
 	first, err := s.clientOf("alice").Activity(t.Context(), grant, 0)
 	s.must(err)
 	second, err := s.clientOf("alice").Activity(t.Context(), grant, first.After)
-	if s.must(err); first.After == 0 || second.After != 0 || len(first.Reports)+len(second.Reports) != batches {
+	s.must(err)
+	if first.After == 0 || second.After != 0 || len(first.Reports)+len(second.Reports) != batches {
 		t.Errorf("%d batches until %d, then %d until %d", len(first.Reports), first.After, len(second.Reports), second.After)
 	}
 }
@@ -53,7 +54,8 @@ func (s *testBroker) activityUnder(rules string, grant broker.GrantID) (reports 
 		request.Header = header
 		request.Header.Set(api.HeaderRules, rules)
 		answer := httptest.NewRecorder()
-		if s.server.ServeHTTP(answer, request); answer.Code != http.StatusOK {
+		s.server.ServeHTTP(answer, request)
+		if answer.Code != http.StatusOK {
 			return reports, answer.Body.String()
 		}
 		var page struct {
@@ -61,7 +63,8 @@ func (s *testBroker) activityUnder(rules string, grant broker.GrantID) (reports 
 			After   uint64            `json:"after,omitzero"`
 		}
 		s.must(statement.DecodeStrict(answer.Body.Bytes(), &page))
-		if reports = append(reports, page.Reports...); page.After <= after {
+		reports = append(reports, page.Reports...)
+		if page.After <= after {
 			return reports, ""
 		}
 		after = page.After

@@ -51,7 +51,8 @@ func TestOnlyBatchesWaitForBatches(t *testing.T) {
 	}
 	<-s.server.batches.open.All
 	s.server.batches.ahead.Add(1) // a statement whose hook hangs
-	if endTurn(); post() != http.StatusOK || len(s.server.batches.open.All) != maxOpenBatches-1 {
+	endTurn()
+	if post() != http.StatusOK || len(s.server.batches.open.All) != maxOpenBatches-1 {
 		t.Error("the batch is not taken when it comes again, or keeps its slot")
 	}
 }

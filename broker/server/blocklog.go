@@ -154,7 +154,8 @@ func newBlockView(newest map[statement.Key]loggedBlock) *blockView {
 	view := &blockView{ready: true, outdated: make(chan struct{})}
 	blocked := map[statement.Key]broker.BlockOrder{}
 	for key, b := range newest {
-		if view.found = append(view.found, b); !b.lift {
+		view.found = append(view.found, b)
+		if !b.lift {
 			blocked[key] = b.order
 		}
 	}

@@ -123,7 +123,8 @@ func TestBlocksOfRelease020ReachHosts(t *testing.T) {
 	blocked := map[statement.Person]bool{}
 	for _, one := range found {
 		b, _, err := broker.CheckBlockOnHost(state.Chain(), one.Proof, one.Key)
-		if blocked[b.Of] = !b.Lift; err != nil {
+		blocked[b.Of] = !b.Lift
+		if err != nil {
 			t.Errorf("event %d: %v", one.index, err)
 		}
 	}

@@ -24,7 +24,8 @@ const (
 // broker leads and until ctx ends.
 func (s *Server) WarnOfFillingDisks(ctx context.Context) {
 	for pause := fillingRetryEvery; backoff.Sleep(ctx, pause); {
-		if pause = fillingRetryEvery; s.warnOfFillingDisks(ctx) {
+		pause = fillingRetryEvery
+		if s.warnOfFillingDisks(ctx) {
 			pause = fillingEvery
 		}
 	}

@@ -44,7 +44,8 @@ func (s *Server) addHistory(view *api.RequestView, r fsm.Request) {
 	if err := json.Unmarshal(leaves[0], &filed); err != nil {
 		return
 	}
-	if view.Judged = filed.Judged; view.Judged.Code != nil {
+	view.Judged = filed.Judged
+	if view.Judged.Code != nil {
 		view.Judged.Code.Seed = statement.Hash{} // not for display
 	}
 }
@@ -80,7 +81,8 @@ func (s *Server) alerts(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var page api.Alerts
 	s.history.WithDetector(func(d *alert.Detector) {
 		for _, a := range d.After(after) {
-			if page.More = len(page.Alerts) == historyPage; page.More {
+			page.More = len(page.Alerts) == historyPage
+			if page.More {
 				return
 			}
 			if a.IsOpen() || query.Get("all") == "true" {

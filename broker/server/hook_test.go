@@ -87,7 +87,8 @@ func TestHookRefusesOrDemandsApprovals(t *testing.T) {
 	if answer := h.mustSubmit(h.deployment.Approve("bob", ask, nil)); answer.Grant != nil {
 		t.Error("one approval is enough, though the hook demanded one more")
 	}
-	if last = h.last.Load(); last.Person != "bob" || last.Request == nil || last.Request.Hash() != ask.Hash() {
+	last = h.last.Load()
+	if last.Person != "bob" || last.Request == nil || last.Request.Hash() != ask.Hash() {
 		t.Errorf("it was asked %+v", *last)
 	}
 	h.setAnswer(`"verdict":"refuse"`)

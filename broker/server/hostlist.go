@@ -29,7 +29,8 @@ func (s *Server) hosts(a personRead) (any, error) {
 	return afterUnlock(func() (any, error) {
 		var page []*fsm.EnrolledHost
 		for host := range enrolled.From(after + "\x00") {
-			if answer.More = len(page) == s.hostsPerPage && knownRules(a.request) >= 6; answer.More {
+			answer.More = len(page) == s.hostsPerPage && knownRules(a.request) >= 6
+			if answer.More {
 				break
 			}
 			page = append(page, host)

@@ -158,7 +158,8 @@ func (s *Server) hostStatesAnswer(_ http.ResponseWriter, r *http.Request) (any, 
 	var doc *policy.Document
 	var enrolled fsm.HostList
 	if err := s.readAsCaller(r, func(a personRead) (err error) {
-		switch doc, enrolled = a.doc, a.state.HostList(); {
+		doc, enrolled = a.doc, a.state.HostList()
+		switch {
 		case !a.seesAllHosts():
 			err = a.refuseAllHosts()
 		case len(names) == 1:

@@ -55,7 +55,8 @@ func (s *Server) subscribe(host statement.HostName, next uint64) (sub *subscript
 	return sub, func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if delete(w.byHost[host], sub); len(w.byHost[host]) == 0 {
+		delete(w.byHost[host], sub)
+		if len(w.byHost[host]) == 0 {
 			delete(w.byHost, host)
 		}
 		if len(w.byHost) == 0 {
@@ -104,7 +105,8 @@ func (s *Server) wakeHosts(ctx context.Context, next uint64) {
 			again = time.After(time.Second)
 		}
 		s.waker.wake(ctx, s.audiences(ctx, events), end)
-		if next = end; len(events) == batch {
+		next = end
+		if len(events) == batch {
 			continue
 		}
 		select {

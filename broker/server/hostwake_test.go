@@ -70,7 +70,8 @@ func TestABlockAndItsLiftWakeEveryHost(t *testing.T) {
 	for _, lift := range []bool{false, true} {
 		sub, unsubscribe := s.server.subscribe("db1", s.events())
 		s.block("alice", lift, s.deployment.Chain.Current().People["alice"].Keys...)
-		if s.waitForWaker(); len(sub.woken) == 0 {
+		s.waitForWaker()
+		if len(sub.woken) == 0 {
 			t.Errorf("lift %t: db1 was not woken", lift)
 		}
 		unsubscribe()

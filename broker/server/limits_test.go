@@ -46,7 +46,8 @@ func TestAllStreamsTogetherAreLimited(t *testing.T) {
 	defer stream.Close()
 	for n := 2; n <= watchersTotal; n++ {
 		_, err := s.server.streams.add(string(rune(n)), false)
-		if s.must(err); n == watchersTotal*3/4 {
+		s.must(err)
+		if n == watchersTotal*3/4 {
 			s.wantUsed("streams", 0.75)
 		}
 	}

@@ -72,7 +72,8 @@ func (s *Server) loginRefusal(ctx context.Context, doc *policy.Document, host fs
 	view.State.Findings = slices.DeleteFunc(slices.Clone(view.State.Findings),
 		func(c hoststate.Finding) bool { return !slices.Contains(c.Refuses, "logins") })
 	var unready api.Unready
-	if addUnready(&unready, host.Name, view.State, role, true); len(unready.Refusing) == 0 {
+	addUnready(&unready, host.Name, view.State, role, true)
+	if len(unready.Refusing) == 0 {
 		return lacksKeys
 	}
 	refusal := unready.Refusing[0]

@@ -21,7 +21,8 @@ func (s *Server) putLetter(_ http.ResponseWriter, r *http.Request) (any, error) 
 	}
 	var creator statement.Person
 	err = s.readAs(r.Context(), &shown, func(a personRead) error {
-		if creator = a.person; a.doc.Steward(creator) {
+		creator = a.person
+		if a.doc.Steward(creator) {
 			return nil
 		}
 		stranger := broker.Refusef(broker.Denied, "ask an operator or a steward", "%s is not an operator or a steward", creator)

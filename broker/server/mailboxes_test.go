@@ -89,7 +89,8 @@ func TestTheSignatureThatCreatesAMailboxCoversTheLetter(t *testing.T) {
 	s.must(err)
 	request.Header = headers
 	answer := httptest.NewRecorder()
-	if s.server.ServeHTTP(answer, request); !strings.Contains(answer.Body.String(), "a different API call") {
+	s.server.ServeHTTP(answer, request)
+	if !strings.Contains(answer.Body.String(), "a different API call") {
 		t.Errorf("got %d %s", answer.Code, answer.Body)
 	}
 }

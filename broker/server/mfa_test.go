@@ -115,7 +115,8 @@ func TestThreatMFACodeServesOnce(t *testing.T) {
 		t.Fatal("no grant")
 	}
 	view, err := j.clientOf("alice").Request(t.Context(), string(broker.StemOf(first.Hash()).Request()))
-	if j.must(err); view.Judged.Code == nil ||
+	j.must(err)
+	if view.Judged.Code == nil ||
 		*view.Judged.Code != (broker.CodeCheck{Right: true, Step: view.Judged.Code.Step}) {
 		t.Errorf("the person who asks gets %+v", view.Judged.Code)
 	}

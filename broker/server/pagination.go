@@ -14,7 +14,8 @@ const hostsPerPage = 10_000
 func firstPage[T any](items []T, size func(T) int) []T {
 	total := 0
 	for i, item := range items {
-		if total += size(item); total > pageBytes && i >= 2 {
+		total += size(item)
+		if total > pageBytes && i >= 2 {
 			return items[:i]
 		}
 	}

@@ -72,7 +72,8 @@ func TestPhoneApprovesAndRevokesUntilItIsBlocked(t *testing.T) {
 	_, err = phone.File(ctx, d, tapOf("bob", d))
 	s.must(err)
 	r, err = alice.Grant(ctx, string(id))
-	if s.must(err); !r.Decisions[0].Counts || !r.Decisions[0].Signer.ByPasskey() || len(r.GrantView.Certificates) != 1 {
+	s.must(err)
+	if !r.Decisions[0].Counts || !r.Decisions[0].Signer.ByPasskey() || len(r.GrantView.Certificates) != 1 {
 		t.Errorf("the asker sees %+v", r)
 	}
 	if own, err := s.phoneOf("alice").Grant(ctx, string(id)); err != nil || len(own.GrantView.Certificates) > 0 {

@@ -56,7 +56,8 @@ func TestKeysAreFetchedEveryHourAndRecordedIfTheyChanged(t *testing.T) {
 			d.corp.Rotate(t)
 		}
 		d.clockAhead.Add(keysFetchEvery)
-		if d.awaitFetches(hour + 2); d.events() != before+recorded {
+		d.awaitFetches(hour + 2)
+		if d.events() != before+recorded {
 			t.Errorf("%d events, want %d", d.events()-before, recorded)
 		}
 	}
@@ -113,7 +114,8 @@ func TestWithTheProviderDownOnlyUnknownKeysFail(t *testing.T) {
 		t.Error("the metric shows nothing")
 	}
 	d.corp.Up()
-	if d.mustSubmit(unknown.asks()); failing() {
+	d.mustSubmit(unknown.asks())
+	if failing() {
 		t.Error("the metric stays")
 	}
 }

@@ -72,11 +72,13 @@ func (s *Server) putPiece(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var deployment statement.Hash
 	if err := s.readState(r.Context(), func(state *fsm.State) error {
 		var enrolled bool
-		if host, enrolled = state.HostOf(key); !enrolled {
+		host, enrolled = state.HostOf(key)
+		if !enrolled {
 			return broker.Refusef(broker.Denied, "pim-hostd enrol TOKENFILE", "only enrolled hosts may upload "+
 				"session recordings")
 		}
-		if deployment = state.Chain().Deployment(); state.Chain().KeepRecordings() == 0 {
+		deployment = state.Chain().Deployment()
+		if state.Chain().KeepRecordings() == 0 {
 			return broker.Refusef(broker.Denied, "ask a steward", "session recording is not enabled in the policy")
 		}
 		return nil

@@ -155,7 +155,8 @@ func TestRepairGoesOnAfterAFullQuotaAndFindsRotWithin90Days(t *testing.T) {
 	}
 	stored := b2.Store.Usage().Stored
 	b2 = start(8 << 20)
-	if s.must(b2.Repair(t.Context())); stored+b2.Store.Usage().Stored != 5 || b2.Behind()["b1"] != 0 {
+	s.must(b2.Repair(t.Context()))
+	if stored+b2.Store.Usage().Stored != 5 || b2.Behind()["b1"] != 0 {
 		t.Errorf("%d pieces, then %+v, behind %v", stored, b2.Store.Usage(), b2.Behind())
 	}
 
@@ -164,11 +165,13 @@ func TestRepairGoesOnAfterAFullQuotaAndFindsRotWithin90Days(t *testing.T) {
 	data[len(data)/2] ^= 1
 	s.must(cmp.Or(err, os.WriteFile(files[0], data, 0o600)))
 	b2 = start(8 << 20)
-	if s.must(b2.Repair(t.Context())); b2.Store.Usage().Damaged != 0 {
+	s.must(b2.Repair(t.Context()))
+	if b2.Store.Usage().Damaged != 0 {
 		t.Error("it read a recording of which no journal has news")
 	}
 	now = now.Add(92 * statement.Day) // it was down on the ninetieth
-	if s.must(b2.Repair(t.Context())); b2.Store.Usage().Stored != 1 {
+	s.must(b2.Repair(t.Context()))
+	if b2.Store.Usage().Stored != 1 {
 		t.Errorf("after 90 days: %+v", b2.Store.Usage())
 	}
 

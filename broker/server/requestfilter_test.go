@@ -50,7 +50,8 @@ func TestActivityCanLeaveOutTheReportsOfTheEnd(t *testing.T) {
 	all, err := s.clientOf("alice").Activity(t.Context(), grant, 0)
 	s.must(err)
 	some, err := s.clientOf("alice").ActivityWithoutEnds(t.Context(), grant, 0)
-	if s.must(err); len(all.Reports) != 2 || len(some.Reports) != 1 || reportsEnd(some.Reports[0]) {
+	s.must(err)
+	if len(all.Reports) != 2 || len(some.Reports) != 1 || reportsEnd(some.Reports[0]) {
 		t.Errorf("%d reports with the end, and %d without", len(all.Reports), len(some.Reports))
 	}
 }

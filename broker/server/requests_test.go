@@ -47,13 +47,15 @@ func TestApproverSeesSourceBudgetAndFirstRequest(t *testing.T) {
 	}
 	j.mustSubmit(j.endOf("alice", *granted.Grant, statement.Return))
 	j.mustSubmit(j.requestWithCode("alice", ""))
-	if view = inbox(); view.First || view.Budget.Used > 60 {
+	view = inbox()
+	if view.First || view.Budget.Used > 60 {
 		t.Errorf("the second request: %+v first %t", *view.Budget, view.First)
 	}
 	j.mustSubmit(j.deployment.Sign(statement.Decision{Head: j.deployment.Head(statement.KindDecision, "bob"),
 		Request: view.Dossier.Request.Hash(), Verdict: statement.Deny}, "bob"))
 	j.mustSubmit(j.requestWithCode("erin", ""))
-	if view = inbox(); !view.First || view.Budget.Used != 0 {
+	view = inbox()
+	if !view.First || view.Budget.Used != 0 {
 		t.Errorf("another person's first: %+v first %t", *view.Budget, view.First)
 	}
 }

@@ -180,7 +180,8 @@ func New(config Config) *Server {
 		stopping: make(chan struct{}), history: config.History, deliveries: config.Deliveries,
 	}
 	s.published, s.publishWait = config.Published, 2*time.Second
-	if s.ownRecord = config.OwnRecord; s.ownRecord == nil {
+	s.ownRecord = config.OwnRecord
+	if s.ownRecord == nil {
 		s.ownRecord = s.record
 	}
 	if s.history == nil {

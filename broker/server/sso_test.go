@@ -143,7 +143,8 @@ func (u signedIn) events() (kinds []broker.EventKind) {
 	defer stream.Close()
 	for {
 		frame, err := stream.Next()
-		if u.broker.must(err); frame.Beat != 0 {
+		u.broker.must(err)
+		if frame.Beat != 0 {
 			return kinds
 		}
 		e, err := event.Decode(frame.Event)
@@ -169,7 +170,8 @@ func TestReadsBySignIn(t *testing.T) {
 		t.Errorf("the large token has only %d bytes", size)
 	}
 	who, err := zoe.Whoami(ctx)
-	if d.must(err); who.Person != "zoe@corp" || who.SignIn.Subject != "id-zoe" || fmt.Sprint(who.Eligible) != "[db-admin]" {
+	d.must(err)
+	if who.Person != "zoe@corp" || who.SignIn.Subject != "id-zoe" || fmt.Sprint(who.Eligible) != "[db-admin]" {
 		t.Errorf("zoe is %+v", who)
 	}
 	p := zoe.asks()
@@ -191,7 +193,8 @@ func TestReadsBySignIn(t *testing.T) {
 	}
 	d.must(d.record.Once())
 	ada := d.signIn("ada@corp", "id-ada", "audit")
-	if d.checkpoint(ada.Client); len(ada.events()) != int(d.events()) {
+	d.checkpoint(ada.Client)
+	if len(ada.events()) != int(d.events()) {
 		t.Error("an auditor by group does not get every event")
 	}
 	if _, err := zoe.Alerts(ctx, true); broker.KindOf(err) != broker.Denied {
@@ -224,7 +227,8 @@ func TestThreatANamesakeReadsNothing(t *testing.T) {
 		t.Errorf("the job's own events: %v", kinds)
 	}
 	seen, err := d.clientOf("dave").SubjectsOf(ctx, "zoe@corp")
-	if d.must(err); len(seen) != 1 || seen[0].Subject != "id-zoe" {
+	d.must(err)
+	if len(seen) != 1 || seen[0].Subject != "id-zoe" {
 		t.Errorf("seen: %v", seen)
 	}
 }

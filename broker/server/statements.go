@@ -147,7 +147,8 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 		signsPolicies = large && slices.Contains(policyKeys(state.Chain()), key)
 		limiter, who = s.allowanceOf(state, command, key, signer)
 		refusalsOf = refusalSender(state, signer)
-		if checks, refused = nil, nil; state.Chain().Current().As(signer.SignIn).HoldsKeyOrPasskey(signer.Person, key) {
+		checks, refused = nil, nil
+		if state.Chain().Current().As(signer.SignIn).HoldsKeyOrPasskey(signer.Person, key) {
 			checks, refused = s.checksFor(state, proof, body, signer), checkReviewable(state, body, signer, s.now())
 		}
 	}

@@ -53,7 +53,8 @@ func (all recipients) lacking(sealed []byte) (names []statement.BrokerName) {
 func (s *Server) ResealSeeds(ctx context.Context) {
 	for pause, logged := resealEvery, 0; backoff.Sleep(ctx, pause); {
 		left, err := s.resealOnce(ctx)
-		if pause = resealEvery; left > 0 {
+		pause = resealEvery
+		if left > 0 {
 			pause = resealRetryEvery
 		}
 		if left > 0 && left != logged {

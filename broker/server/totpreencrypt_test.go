@@ -57,7 +57,8 @@ func TestSeedFollowsANewBroker(t *testing.T) {
 				t.Fatalf("%d are left: %v", left, err)
 			}
 			who, err := j.clientOf("alice").Whoami(t.Context())
-			if j.must(err); !slices.Equal(who.SeedUnreadableBy, []statement.BrokerName{"b2"}[:c.left]) {
+			j.must(err)
+			if !slices.Equal(who.SeedUnreadableBy, []statement.BrokerName{"b2"}[:c.left]) {
 				t.Errorf("alice is told %v", who.SeedUnreadableBy)
 			}
 			var sealed []byte

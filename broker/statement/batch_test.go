@@ -35,7 +35,8 @@ func TestEachReportOfABatchIsOneThatCouldBeSentAlone(t *testing.T) {
 
 func TestABatchHoldsOnlyRoutineReportsOfOneGrant(t *testing.T) {
 	full := aBatch()
-	if full.Batch = slices.Repeat(full.Batch[:1], MaxBatch); full.checkContent() != nil {
+	full.Batch = slices.Repeat(full.Batch[:1], MaxBatch)
+	if full.checkContent() != nil {
 		t.Errorf("at the limit: %v", full.checkContent())
 	}
 	for name, spoil := range map[string]func(*Report){
@@ -50,7 +51,8 @@ func TestABatchHoldsOnlyRoutineReportsOfOneGrant(t *testing.T) {
 		"another kind of report": func(r *Report) { r.What = SessionOpened },
 	} {
 		r := aBatch()
-		if spoil(&r); r.checkContent() == nil {
+		spoil(&r)
+		if r.checkContent() == nil {
 			t.Errorf("%s: accepted", name)
 		}
 	}

@@ -26,7 +26,8 @@ func (e Extra) MarshalJSON() ([]byte, error) { return []byte(cmp.Or(e, "null")),
 
 // UnmarshalJSON keeps a value as it is written. The checks of the message judge it.
 func (e *Extra) UnmarshalJSON(value []byte) error {
-	if *e = Extra(value); *e == "null" {
+	*e = Extra(value)
+	if *e == "null" {
 		*e = ""
 	}
 	return nil

@@ -89,7 +89,8 @@ func TestALargeBatchIsRememberedAndSharesNothing(t *testing.T) {
 		opened.Batch[0].Anchor.Gaps++
 		clear(opened.Batch)
 	}
-	if p.Signatures[0][len(p.Signatures[0])-9] ^= 1; statement.Remembered(p) != nil {
+	p.Signatures[0][len(p.Signatures[0])-9] ^= 1
+	if statement.Remembered(p) != nil {
 		t.Error("it is remembered with an altered signature")
 	}
 }

@@ -246,7 +246,8 @@ func (a *Access) addReport(row Event, r statement.Report) {
 	}
 	switch r.What {
 	case statement.SessionOpened:
-		if a.lastUsed = max(a.lastUsed, row.Happened); !strings.HasPrefix(r.Service, "sudo") {
+		a.lastUsed = max(a.lastUsed, row.Happened)
+		if !strings.HasPrefix(r.Service, "sudo") {
 			a.Logins++
 		}
 	case statement.SessionClosed:

@@ -19,7 +19,8 @@ func (e Event) Each(yield func(Event) bool) {
 			row.missed = 0
 		}
 		row.ID, row.place = e.ID+"."+strconv.Itoa(place), place
-		if row.setReport(report); e.Request == "" {
+		row.setReport(report)
+		if e.Request == "" {
 			row.Request = e.grant().Request()
 			row = row.WithoutGrant()
 		}

@@ -94,7 +94,8 @@ func (e *Event) addReport(reported *event.HostReported) {
 		e.What, e.Why, e.report.Batch = "sent an unreadable report", "", nil
 		return
 	}
-	if e.setReport(r); e.grant() != "" {
+	e.setReport(r)
+	if e.grant() != "" {
 		e.Request = e.grant().Request()
 	}
 }

@@ -82,7 +82,8 @@ func (f *Follower) followHosts(ev event.Event) {
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
 		before, known := f.doc, false
-		if f.doc, known = f.chain.At(e.Revision); !known {
+		f.doc, known = f.chain.At(e.Revision)
+		if !known {
 			f.doc, _ = policy.Parse(e.Proof.Payload) // audit verify names one that does not parse
 		}
 		for name, m := range f.hosts {

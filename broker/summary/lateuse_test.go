@@ -14,7 +14,8 @@ func TestUseAfterARevocationIsPointedOut(t *testing.T) {
 	} {
 		a, row := Access{State: string(broker.PhaseRevoked), EndedAt: 100}, Event{Hosts: []statement.HostName{"db1"}}
 		a.addReport(row, statement.Report{What: statement.SessionOpened, Service: "sshd", At: 90})
-		if a.addReport(row, last); a.Done() != want {
+		a.addReport(row, last)
+		if a.Done() != want {
 			t.Errorf("got %q, want %q", a.Done(), want)
 		}
 	}

@@ -121,7 +121,8 @@ func (o *OCSF) addClassMembers(e Event) {
 	case processActivity:
 		o.Process = ocsfProcess{e.Command, e.ID, ocsfUser{Name: string(e.Account)}}
 	case detectionFinding:
-		if o.FindingInfo = (ocsfFinding{text.Shorten(e.What, ocsfMaxText), e.Detail, e.ID}); e.Person != "" {
+		o.FindingInfo = (ocsfFinding{text.Shorten(e.What, ocsfMaxText), e.Detail, e.ID})
+		if e.Person != "" {
 			o.Resources = []ocsfNamed{{string(e.Person), "User"}}
 		}
 	case accountChange:

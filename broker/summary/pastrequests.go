@@ -37,7 +37,8 @@ func (r *PastRequest) Add(ev event.Event) {
 	case *event.RequestDenied:
 		r.State = broker.StateDenied
 	case *event.RequestExpired:
-		if r.State = broker.StateExpired; !e.Why.IsZero() {
+		r.State = broker.StateExpired
+		if !e.Why.IsZero() {
 			end(broker.EndedByRevoke, "")
 		}
 	case *event.RequestWithdrawn:

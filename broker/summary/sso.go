@@ -61,7 +61,8 @@ func (s *SignIn) Text() string {
 
 // WithSignIn returns the row with the sign-in of its own statement, which may be nil.
 func (e Event) WithSignIn(s *SignIn) Event {
-	if e.SignIn = s; s != nil && e.Kind == "RequestFiled" {
+	e.SignIn = s
+	if s != nil && e.Kind == "RequestFiled" {
 		e.asker = s.read
 	}
 	return e

@@ -19,7 +19,8 @@ func Locate(name string, data []byte, path ...any) string {
 	tree := r.checkTree(node)
 	for _, step := range path {
 		var at Place
-		if node, at = child(tree.resolve(node), step); node == nil {
+		node, at = child(tree.resolve(node), step)
+		if node == nil {
 			break
 		}
 		found = fmt.Sprintf("%s:%d:%d", name, at.Line, at.Column)

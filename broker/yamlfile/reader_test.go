@@ -110,7 +110,8 @@ a.yaml:5:1: key 7 is a number: put it in quotes`
 
 func TestMessagesAreFewAndShort(t *testing.T) {
 	var r Reader
-	if r.Parse([]byte(strings.Repeat("\ta\n", 2*maxProblems))); r.Problems() != maxProblems {
+	r.Parse([]byte(strings.Repeat("\ta\n", 2*maxProblems)))
+	if r.Problems() != maxProblems {
 		t.Errorf("%d problems", r.Problems())
 	}
 	if fits := strings.Repeat("a", 60); Shorten(fits) != fits || Shorten(fits+"b") != fits+"…" {

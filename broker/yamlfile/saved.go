@@ -11,7 +11,8 @@ func DecodeSaved(name string, data []byte, into any) error {
 		return r.Err()
 	}
 	if root := r.parseTokens(); root != nil {
-		if r.checkTree(root); r.Problems() > 0 {
+		r.checkTree(root)
+		if r.Problems() > 0 {
 			return r.Err()
 		}
 		if err := yaml.NodeToValue(root, into, yaml.Strict()); err != nil {

@@ -79,7 +79,8 @@ func (s shapes) checkMerged(n ast.Node, fields map[string]reflect.Type) {
 		merged = list.Values
 	}
 	for _, one := range merged {
-		if one = s.resolve(one); one != nil {
+		one = s.resolve(one)
+		if one != nil {
 			s.checkMapping(one, fields, "the value of <<")
 		}
 	}

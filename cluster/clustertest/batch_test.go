@@ -32,7 +32,8 @@ func fileUntilDead(c *Cluster, node *cluster.Node, isDead func() bool) map[uint6
 				command, _ := fsm.CommandFor(p, 0) // after an error nothing is answered
 				ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 				outcome, err := node.Propose(ctx, command)
-				if cancel(); err != nil {
+				cancel()
+				if err != nil {
 					return
 				}
 				mu.Lock()

@@ -39,7 +39,8 @@ func TestTornWriteLeavesTheStateBefore(t *testing.T) {
 func twoStates(t *testing.T, path string) (had, has []byte) {
 	t.Helper()
 	for n := range 41 {
-		if had = has; n > 0 {
+		had = has
+		if n > 0 {
 			had = mustRead(t, path)
 		}
 		db, err := bbolt.Open(path, 0o600, nil)

@@ -105,7 +105,8 @@ func (r *Run) inject(ctx context.Context, d *dice) {
 	}
 	draw := d.IntN(total)
 	for _, f := range may {
-		if draw -= f.odds; draw < 0 {
+		draw -= f.odds
+		if draw < 0 {
 			r.mu.Lock()
 			r.faults[f.name]++
 			r.mu.Unlock()

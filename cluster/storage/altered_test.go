@@ -229,7 +229,8 @@ func TestEachAlteredByteOfASealedLogIsNoticed(t *testing.T) {
 		l.must(err)
 		for i := range flips() {
 			at, harmed := []int{draw.IntN(len(whole)), i / 3, len(whole) - 1 - i/3}[i%3], bytes.Clone(whole)
-			if harmed[at] ^= byte(1 + draw.IntN(255)); i%10 == 9 {
+			harmed[at] ^= byte(1 + draw.IntN(255))
+			if i%10 == 9 {
 				harmed = whole[:at]
 			}
 			replace(t, path, harmed)

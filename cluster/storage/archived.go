@@ -106,7 +106,8 @@ func (l *EventLog) readCarryover() (*carryover.Carryover, error) {
 func (l *EventLog) openCarryover() (a archived, file sealedFile, err error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	if a = l.archived; a.Size > 0 {
+	a = l.archived
+	if a.Size > 0 {
 		file, err = openSealed(a.path(l.dir))
 	}
 	return a, file, err
@@ -186,7 +187,8 @@ func (l *EventLog) Drop(c *carryover.Carryover) error {
 		}
 		return tx.Bucket(bucketDisk).Put(keyArchived, encodeChecked(keyArchived, a))
 	}, func() {
-		if l.archived, l.tail = a, max(l.tail, a.Size); l.Len() < a.Size {
+		l.archived, l.tail = a, max(l.tail, a.Size)
+		if l.Len() < a.Size {
 			l.sum = a.Sum
 			l.size.Store(a.Size)
 		}

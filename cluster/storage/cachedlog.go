@@ -47,7 +47,8 @@ func (c *CachedLog) StoreLogs(entries []*raft.Log) error {
 	defer c.mu.Unlock()
 	for _, entry := range entries {
 		slot := &c.slots[entry.Index%cachedEntries]
-		if *slot = nil; err == nil && len(entry.Data) <= maxCachedEntry {
+		*slot = nil
+		if err == nil && len(entry.Data) <= maxCachedEntry {
 			*slot = new(*entry)
 		}
 	}

@@ -121,7 +121,8 @@ func (l *EventLog) load() error {
 		l.tail = max(l.archived.Size, sealedEnd(tx))
 		return err
 	})
-	if events = max(events, l.tail); err == nil && sums != events {
+	events = max(events, l.tail)
+	if err == nil && sums != events {
 		err = fmt.Errorf("it has %d events but %d checksums: %w", events, sums, ErrDamaged)
 	}
 	l.size.Store(events)
@@ -171,7 +172,8 @@ func (l *EventLog) Append(index uint64, events [][]byte) error {
 	if err := l.noting(l.checkSame(index, events[:known])); err != nil {
 		return err
 	}
-	if events = events[known:]; len(events) == 0 {
+	events = events[known:]
+	if len(events) == 0 {
 		return nil
 	}
 	return l.appendToTail(events)

@@ -120,7 +120,8 @@ func writeEvents(log *EventLog, from *carryover.Carryover, events iter.Seq2[[]by
 			return nil, errors.Join(err, fmt.Errorf("event %d in the restore file is missing or invalid", state.Index()))
 		}
 		fsm.Evolve(state, event)
-		if batch = append(batch, leaf); len(batch) < restoreBatch {
+		batch = append(batch, leaf)
+		if len(batch) < restoreBatch {
 			continue
 		}
 		if err := flush(); err != nil {

@@ -100,7 +100,8 @@ func (l *EventLog) readSealed(index, end uint64) (sealedEvents, error) {
 			return read, err
 		}
 		events, err := tiles.InflateLeaves(data, int(m.Events))
-		if sum = sumAfter(sum, events); err != nil || sum != m.Sum || crc32.ChecksumIEEE(data) != m.CRC {
+		sum = sumAfter(sum, events)
+		if err != nil || sum != m.Sum || crc32.ChecksumIEEE(data) != m.CRC {
 			return read, file.altered()
 		}
 		read.events, offset = append(read.events, events...), offset+int64(m.Bytes)

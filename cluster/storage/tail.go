@@ -81,7 +81,8 @@ func (l *EventLog) readTail(index, end uint64) (events, values [][]byte, err err
 	}
 	for i, value := range values {
 		leaf, err := leafOf(value)
-		if sum = event.NextSum(sum, leaf); err != nil || !bytes.Equal(sum[:], sums[i]) {
+		sum = event.NextSum(sum, leaf)
+		if err != nil || !bytes.Equal(sum[:], sums[i]) {
 			return nil, nil, fmt.Errorf("event %d was altered: %w", index+uint64(i), ErrDamaged)
 		}
 		events = append(events, leaf)

@@ -92,7 +92,8 @@ func (l *load) certify(at *api.Client) error {
 	answer, err := at.Submit(l.t.Context(), l.deployment.Sign(statement.Certificate{Grant: string(g.id),
 		Head: l.deployment.Head(statement.KindCertificate, g.holder), Key: signtest.Public(brokertest.Key(l.t))},
 		g.holder))
-	if g.keys++; err != nil {
+	g.keys++
+	if err != nil {
 		return err
 	}
 	return l.collect(at, g, answer.Granted)
@@ -103,7 +104,8 @@ func (l *load) collect(at *api.Client, g heldGrant, answered *api.GrantView) err
 		view, err := at.As(&api.Reader{Person: g.holder, Deployment: l.deployment.Chain.Deployment(),
 			Policy: l.deployment.Chain.Ref, Signer: l.deployment.Keys[g.holder], Now: clock,
 			Random: rand.Reader, Session: g.session}).Grant(l.t.Context(), string(g.id))
-		if answered = &view; err != nil {
+		answered = &view
+		if err != nil {
 			return err
 		}
 	}

@@ -66,7 +66,8 @@ func (m *member) othersTiles(path string) iter.Seq[[]byte] {
 		for _, other := range m.others() {
 			ctx, cancel := context.WithTimeout(context.Background(), tileTimeout)
 			data, err := m.calls.Tile(ctx, other, path)
-			if cancel(); err == nil && !yield(data) {
+			cancel()
+			if err == nil && !yield(data) {
 				return
 			}
 		}

@@ -144,7 +144,8 @@ func (s *archiveStory) answers(commands ...string) map[string]string {
 	all := map[string]string{}
 	for _, command := range commands {
 		out, talk, code := s.frank.run(strings.Fields(command)...)
-		if all[command] = fmt.Sprintf("exit %d\n%s", code, out); out == "" && !strings.HasPrefix(command, "play") {
+		all[command] = fmt.Sprintf("exit %d\n%s", code, out)
+		if out == "" && !strings.HasPrefix(command, "play") {
 			s.t.Errorf("pim-ssh %s prints nothing: %s", command, talk)
 		}
 		if strings.HasPrefix(command, "play") {

@@ -41,7 +41,8 @@ func timeRound(b *testing.B, clients int, length time.Duration, do func(client i
 			}
 		})
 	}
-	if all.Wait(); cmp.Or(errs...) != nil {
+	all.Wait()
+	if cmp.Or(errs...) != nil {
 		b.Fatal(cmp.Or(errs...))
 	}
 	return round{whole: time.Since(start), took: slices.Sorted(slices.Values(slices.Concat(took...)))}

@@ -34,7 +34,8 @@ func (o openSearch) call(method, path, body string) []byte {
 	o.must(err)
 	defer response.Body.Close()
 	answer, err := io.ReadAll(response.Body)
-	if o.must(err); response.StatusCode/100 != 2 && response.StatusCode != http.StatusNotFound {
+	o.must(err)
+	if response.StatusCode/100 != 2 && response.StatusCode != http.StatusNotFound {
 		o.t.Fatalf("%s %s: %s", method, path, answer)
 	}
 	return answer
@@ -98,7 +99,8 @@ func TestOpenSearchTakesAFeed(t *testing.T) {
 	for i := range 100 {
 		asked := r.ask("alice")
 		file("alice", asked)
-		if file("alice", r.returnOf("alice", asked)); i == 50 {
+		file("alice", r.returnOf("alice", asked))
+		if i == 50 {
 			leader := r.leader()
 			r.kill(leader)
 			r.leader()

@@ -37,7 +37,8 @@ func TestAFollowerHasTheLeaderFetchAProvidersNewKey(t *testing.T) {
 	}
 	wantToRead := func(client *api.Client) {
 		who, err := untilAnswered(func() (api.Whoami, error) { return client.Whoami(t.Context()) })
-		if r.must(err); who.Person != "zoe@corp" {
+		r.must(err)
+		if who.Person != "zoe@corp" {
 			t.Errorf("zoe is %s", who.Person)
 		}
 	}

@@ -221,7 +221,8 @@ func TestAStoppedRestoreOrBackupCanBeRepeated(t *testing.T) {
 	filler := brokertest.Fill(t, small)
 	for code := 1; code != 0; r.shrink(filler, 4096) {
 		var said string
-		if _, said, code = r.dave.run("cluster", "backup", backups, "--to", r.public); code != 0 {
+		_, said, code = r.dave.run("cluster", "backup", backups, "--to", r.public)
+		if code != 0 {
 			r.wantSaid(said, "no space left", "free some disk space")
 		}
 	}

@@ -37,7 +37,8 @@ func TestNotifyReachesSystemdOrLogsWhyNot(t *testing.T) {
 	logger, path := slog.New(slog.NewTextHandler(&log, nil)), t.TempDir()+"/s"
 	for _, socket := range []string{"", path} {
 		t.Setenv("NOTIFY_SOCKET", socket)
-		if notify(logger, "READY=1"); (log.Len() == 0) != (socket == "") {
+		notify(logger, "READY=1")
+		if (log.Len() == 0) != (socket == "") {
 			t.Fatalf("with the socket %q the log has %q", socket, &log)
 		}
 	}

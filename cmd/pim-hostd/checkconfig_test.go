@@ -108,7 +108,8 @@ func TestUpgradeKeepsTheSettingsOfAFileThatIsNowRefused(t *testing.T) {
 			t.Errorf("%q: the pool: %+v, %v, %q", rest, c.Pool, err, &warning)
 		}
 		got, why = currentConfig(path, last+".none")
-		if got.Accept = nil; why == nil || !reflect.DeepEqual(got, want) {
+		got.Accept = nil
+		if why == nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%q, after 0.1.0, which saved no copy: got %+v, %v", rest, got, why)
 		}
 	}

@@ -125,7 +125,8 @@ func TestARepeatedJoinReportsTheModeOrTheStepThatFailed(t *testing.T) {
 	wantJoin := func(line invite.Line, enforces bool, wantMode, says string) {
 		t.Helper()
 		mode, err := h.join(line, enforces)
-		if h.want(err, says); mode != wantMode {
+		h.want(err, says)
+		if mode != wantMode {
 			t.Fatalf("the mode is %q, want %q", mode, wantMode)
 		}
 	}
@@ -237,7 +238,8 @@ func TestJoinWithAPoolsLineLeavesRenewalButNotTheModeToTheTimer(t *testing.T) {
 	h.revise(func(doc *policy.Document) { doc.V, doc.Breakglass = policy.Version, h.Custodians(3600) })
 	h.must(h.spool().PutPolicy(h.Chain))
 	_, err = h.join(line, true)
-	if h.want(err, noSystemd); len(b.Posted()) != 1 {
+	h.want(err, noSystemd)
+	if len(b.Posted()) != 1 {
 		t.Error("a repeated join has renewed the token")
 	}
 

@@ -69,7 +69,8 @@ accept:
 	c, err := parseConfig("host.yaml", []byte(written))
 	f.plan.Exempt, f.plan.ExemptKeys, f.plan.Accept = c.Exempt, c.ExemptKeys, c.Accept
 	output.Reset()
-	if f.printRefused(&output, "from now on", use); err != nil || strings.Contains(output.String(), "jobs") {
+	f.printRefused(&output, "from now on", use)
+	if err != nil || strings.Contains(output.String(), "jobs") {
 		t.Errorf("after pasting: %v\n%s", err, &output)
 	}
 }

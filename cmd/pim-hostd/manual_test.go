@@ -28,7 +28,8 @@ func TestManualNamesEverySetting(t *testing.T) {
 		t.Fatal(err)
 	}
 	documented, want := findNames(string(text), `(?m)^### (.*)`), yamlKeys(reflect.TypeFor[configYAML](), "")
-	if want = slices.Compact(slices.Sorted(slices.Values(want))); !slices.Equal(documented, want) {
+	want = slices.Compact(slices.Sorted(slices.Values(want)))
+	if !slices.Equal(documented, want) {
 		t.Errorf("the manual names %v, the parser takes %v", documented, want)
 	}
 	example := findNames(string(text), "```yaml\n([^`]*)```")[0]

@@ -108,7 +108,8 @@ func printInventory(ctx context.Context) error {
 		return err
 	}
 	host, err := thisMachine().Inventory(ctx)
-	if host.Unknown = append(found.Failed, found.Snapshot.LeftOut...); err != nil {
+	host.Unknown = append(found.Failed, found.Snapshot.LeftOut...)
+	if err != nil {
 		host.Unknown = append(host.Unknown, err.Error())
 	}
 	for _, item := range found.Standing {

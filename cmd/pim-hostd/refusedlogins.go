@@ -47,7 +47,8 @@ func (r *refusedLogins) read(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.readAll = ""; bytes.Count(out, []byte("\n")) < maxLines {
+	r.readAll = ""
+	if bytes.Count(out, []byte("\n")) < maxLines {
 		r.readAll = heads
 	}
 	return r.parse(string(out)), nil
@@ -65,7 +66,8 @@ func journalHeads(dirs ...string) (heads string) {
 			}
 			var head [208]byte // what every version of the format has
 			_, err = io.ReadFull(file, head[:])
-			if file.Close(); err != nil {
+			file.Close()
+			if err != nil {
 				return ""
 			}
 			heads += string(head[:])
@@ -105,7 +107,8 @@ func (r *refusedLogins) parse(journal string) []string {
 		}
 	}
 	for _, from := range slices.Sorted(maps.Keys(r.connections)) {
-		if r.connections[from].reads++; r.connections[from].reads > maxReads {
+		r.connections[from].reads++
+		if r.connections[from].reads > maxReads {
 			end(from)
 		}
 	}

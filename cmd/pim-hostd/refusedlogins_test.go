@@ -72,7 +72,8 @@ func TestJournalHeadsChangeWithEachJournal(t *testing.T) {
 	if before == "" || write(persistent, head) != before {
 		t.Error("the same journals differ")
 	}
-	if head[nEntries]++; write(persistent, head) == before {
+	head[nEntries]++
+	if write(persistent, head) == before {
 		t.Error("one more entry is no change")
 	}
 	if heads := write(volatile, nil); heads != "" {

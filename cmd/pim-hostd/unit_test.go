@@ -40,7 +40,8 @@ func TestOnlyACompleteReportOfDoctorIsBelieved(t *testing.T) {
 	} {
 		h.unitEnds("pim-hostd-holes", c.prints, c.code)
 		found, err := checks(new(hosttest.FakeClock).Boot, nil).Access(t.Context())
-		if h.want(err, c.says); len(found) != c.findings {
+		h.want(err, c.says)
+		if len(found) != c.findings {
 			t.Errorf("%+v: got %+v", c, found)
 		}
 	}
@@ -67,7 +68,8 @@ func TestEachFullRoundComparesThePackage(t *testing.T) {
 	rest := checks(clock.Boot, nil).Rest
 	for i, compares := range []bool{true, false, true, false} { // the first check of each hour
 		found, err := rest(t.Context())
-		if h.must(err); (len(found) == 0) != compares {
+		h.must(err)
+		if (len(found) == 0) != compares {
 			t.Errorf("check %d: want a comparison: %v", i, compares)
 		}
 		clock.Pass(30 * time.Minute)

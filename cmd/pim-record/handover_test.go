@@ -41,7 +41,8 @@ func TestRecorderOffersOnlyPipesAndFailsUnlessSudoAcceptsThem(t *testing.T) {
 		}
 		for _, fd := range receiveDescriptors(t, ends[0]) {
 			var file unix.Stat_t
-			if offered = true; unix.Fstat(fd, &file) != nil || file.Mode&unix.S_IFMT != unix.S_IFIFO {
+			offered = true
+			if unix.Fstat(fd, &file) != nil || file.Mode&unix.S_IFMT != unix.S_IFIFO {
 				t.Errorf("with %d descriptors, sudo is offered a file that is no pipe", files)
 			}
 			unix.Close(fd)

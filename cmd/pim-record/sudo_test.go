@@ -181,7 +181,8 @@ func TestSudoNotesATransfer(t *testing.T) {
 	s.put(t, "file", "the file's content")
 	wantOutput(t, s.sh(t, `rsync -e 'sh -c "shift; exec sudo $*" --' file h:copy; cat copy`), "the file's content")
 	r := s.ended(t)
-	if r.wantNowhere(t, "content"); r.begin.Transfer != "rsync" {
+	r.wantNowhere(t, "content")
+	if r.begin.Transfer != "rsync" {
 		t.Errorf("it began with %+v", r.begin)
 	}
 }

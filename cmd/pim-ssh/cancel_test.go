@@ -20,7 +20,8 @@ func TestCancelByWholeIDNeedsNoVerifiedRequest(t *testing.T) {
 		o.must(err)
 		o.mu.Lock()
 		defer o.mu.Unlock()
-		if last = opened.Body.(statement.End); last.How == statement.Withdraw {
+		last = opened.Body.(statement.End)
+		if last.How == statement.Withdraw {
 			return api.Problem{Kind: string(broker.Conflict), Message: "it is approved"}, 409
 		}
 		return api.Answer{Index: 1}, 200

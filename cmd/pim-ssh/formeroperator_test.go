@@ -30,7 +30,8 @@ func (o formerOperator) leave(pinned ...statement.Proof) {
 		for _, p := range pinned {
 			pins = append(pins, policy.PinOf(p))
 		}
-		if slices.Sort(pins); pins != nil {
+		slices.Sort(pins)
+		if pins != nil {
 			doc.Pins = map[statement.Key][]policy.Pin{o.public(o.keys["dave"]): pins}
 		}
 	}))

@@ -35,7 +35,8 @@ func TestRevokeWaitsForHostsThroughAnOlderBroker(t *testing.T) {
 			o.activity = []statement.Proof{o.endReport("db1", request)}
 		}
 		o.showGrant = func(g api.GrantView) any {
-			if g.EndedOn = c.endedOn; c.ended {
+			g.EndedOn = c.endedOn
+			if c.ended {
 				g.Dossier.Ended = &broker.Ended{How: broker.EndedByRevoke, At: o.now()}
 			}
 			return g
@@ -74,7 +75,8 @@ func startLyingBroker(t *testing.T, byLabel bool) lyingBroker {
 		o.chain = chain
 	}
 	o.asked = o.request("alice", func(r *statement.Request) {
-		if r.Hosts = []statement.HostName{"db1", "db2"}; byLabel {
+		r.Hosts = []statement.HostName{"db1", "db2"}
+		if byLabel {
 			r.Hosts, r.Labels = nil, labels
 		}
 	})

@@ -15,7 +15,8 @@ import (
 // passkey PERSON sets $PASSKEY_PERSON. passkey PERSON approve|deny ID decides as the page does.
 func (s *script) passkey(ts *testscript.TestScript, _ bool, args []string) {
 	ctx, person := context.Background(), statement.Person(args[0])
-	if ts.Setenv("PASSKEY_"+args[0], string(brokertest.Passkey(person).Key())); len(args) == 1 {
+	ts.Setenv("PASSKEY_"+args[0], string(brokertest.Passkey(person).Key()))
+	if len(args) == 1 {
 		return
 	}
 	tap := func(d client.Draft) (t client.Tap) {

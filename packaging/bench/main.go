@@ -84,7 +84,8 @@ func pickRows(pattern string) ([]row, error) {
 	if rowsErr != nil {
 		return nil, rowsErr
 	}
-	if rows = slices.DeleteFunc(rows, func(r row) bool { return !wanted.MatchString(r.function()) }); len(rows) == 0 {
+	rows = slices.DeleteFunc(rows, func(r row) bool { return !wanted.MatchString(r.function()) })
+	if len(rows) == 0 {
 		return nil, fmt.Errorf("RUN=%s matches no benchmark: see the second field in packaging/bench/rows.txt", pattern)
 	}
 	return rows, nil

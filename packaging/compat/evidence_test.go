@@ -47,7 +47,8 @@ func (l *usedDeployment) wantEvidence(b build, e evidence, grants ...string) {
 	text, problems, _ := l.people["frank"].run(b, "evidence", "verify", e.folder, "--deployment", e.deployment)
 	for _, what := range grants {
 		_, told, _ := strings.Cut(text, "\ng-"+l.stems[what]+"\n")
-		if told, _, _ = strings.Cut(told, "\n\n"); !strings.Contains(told, "of the policy proves the grant") {
+		told, _, _ = strings.Cut(told, "\n\n")
+		if !strings.Contains(told, "of the policy proves the grant") {
 			l.t.Errorf("the evidence does not prove %s:\n%s%s", what, text, problems)
 		}
 	}

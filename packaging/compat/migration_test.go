@@ -146,7 +146,8 @@ func (m *migration) awaitKill(at step) {
 	})
 	_ = b3.cmd.Wait()
 	status := b3.cmd.ProcessState.Sys().(syscall.WaitStatus)
-	if b3.cmd = nil; status.Signal() != syscall.SIGKILL {
+	b3.cmd = nil
+	if status.Signal() != syscall.SIGKILL {
 		m.t.Fatalf("%v: b3 ended by itself", at)
 	}
 }

@@ -159,7 +159,8 @@ func (c *changingBrokers) awaitDoctor(t *testing.T, host, id string) {
 		doctor = c.Exec(t, host, "pim-hostd", "doctor").Out
 		return strings.Contains(doctor, id)
 	})
-	if t.Log(doctor); strings.Contains(doctor, "check the network") {
+	t.Log(doctor)
+	if strings.Contains(doctor, "check the network") {
 		t.Error("doctor blames the network")
 	}
 }
@@ -219,7 +220,8 @@ func TestRestoreOntoANewBroker(t *testing.T) {
 	c.enrolWeb1(t, "1h")
 
 	status := c.pim(t, "alice", "totp", "status").Want(t, 0)
-	if t.Log(status.Out, status.Err); !strings.Contains(status.Out, "b1 cannot verify your codes") ||
+	t.Log(status.Out, status.Err)
+	if !strings.Contains(status.Out, "b1 cannot verify your codes") ||
 		!strings.Contains(status.Err, "pim-ssh account totp reset alice") {
 		t.Error("totp status does not say that her codes are lost, and what to do")
 	}

@@ -80,7 +80,8 @@ func (s *stolenBroker) steal(t *testing.T) {
 	s.recipient = policy.Recipient(regexp.MustCompile(`age1\w+`).Find(s.Get(t, "desk", "/home/dave/policy.yaml")))
 	s.front = &forger.Front{LogKey: s.signer(t, "log")}
 	for id, pieces := range s.pieces(t) {
-		if s.front.Deployment = headerOf(t, pieces[0]).Deployment; len(pieces) >= 4 {
+		s.front.Deployment = headerOf(t, pieces[0]).Deployment
+		if len(pieces) >= 4 {
 			s.login = id
 		} else {
 			s.other = id

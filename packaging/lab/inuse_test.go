@@ -135,7 +135,8 @@ func (s fullLab) otherServersAreFound(t *testing.T) {
 		s.awaitRunning(t, "db1", job)
 	}
 	got := s.ssh(t, "alice", "root@db1", "runuser -u postgres -- sh -ec 'screen -dm sleep 60; screen -S first -X title x; screen -ls'").Want(t, 0)
-	if wantWords(t, got.Out, ".service", ".first"); strings.Contains(got.Out, "erins") {
+	wantWords(t, got.Out, ".service", ".first")
+	if strings.Contains(got.Out, "erins") {
 		t.Errorf("alice sees erin's screen:\n%s", got.Out)
 	}
 	s.Begin(t, "alice", "ssh", "root@db1").Expect(t, "TMUX_TMPDIR=/run/pim-ssh/sockets/"+first[2:], timeout)

@@ -142,7 +142,8 @@ func (s *monitored) await(t *testing.T, query string) {
 	t.Helper()
 	labtest.WaitFor(t, query, timeout, func() bool {
 		var conn net.Conn
-		if s.Inside(t, func() error { conn, _ = net.Dial("tcp", prometheusAt); return nil }); conn == nil {
+		s.Inside(t, func() error { conn, _ = net.Dial("tcp", prometheusAt); return nil })
+		if conn == nil {
 			return false
 		}
 		defer conn.Close()

@@ -383,7 +383,8 @@ func (h sickHost) awaitExpiry(t *testing.T, opensWhileSick bool) {
 			continue
 		}
 		h.Break(t, h.host, conditions...)
-		if opensWhileSick = false; time.Until(g.Until) < time.Second {
+		opensWhileSick = false
+		if time.Until(g.Until) < time.Second {
 			continue
 		}
 		if !labtest.Poll(time.Until(g.Until.Add(sickEndsBy)), func() bool { return alive() == 0 }) {

@@ -159,7 +159,8 @@ func (w *workload) logIn(t *testing.T, person, account, host string, withSudo bo
 	}) {
 		got.Want(t, 0)
 	}
-	if w.logins[host]++; withSudo {
+	w.logins[host]++
+	if withSudo {
 		w.runs[host]++
 	}
 }

@@ -71,7 +71,8 @@ func (w *workload) check(t *testing.T, want accounting) {
 			if !labtest.Poll(time.Until(deadline), func() bool {
 				var refusal string
 				answer, refusal = source.ask(t, h.name, want)
-				if problems, inGaps = answer.compare(logged, want); refusal != "" {
+				problems, inGaps = answer.compare(logged, want)
+				if refusal != "" {
 					problems = append(problems, refusal)
 				}
 				return problems == nil

@@ -26,7 +26,8 @@ var (
 func parse(tokens []string) (list []statement, rest []string) {
 	for len(tokens) > 0 && tokens[0] != ")" {
 		next := statement{word: tokens[0]}
-		if tokens = tokens[1:]; next.word == "(" {
+		tokens = tokens[1:]
+		if next.word == "(" {
 			next.list, tokens = parse(tokens)
 		}
 		list = append(list, next)

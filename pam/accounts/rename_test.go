@@ -128,7 +128,8 @@ func TestRenameIsRefused(t *testing.T) {
 			h.refuses(claim(zoe, "pim-former-1", 2), "reserved")
 			h.sh("useradd byhand")
 			h.Must(h.Make(h.Context(), claim(zoe, "byhand", 2)))
-			if h.sh("id zoe"); h.NeedsRepair("byhand") {
+			h.sh("id zoe")
+			if h.NeedsRepair("byhand") {
 				h.Error("it would repair an account that it did not create")
 			}
 		},

@@ -71,7 +71,8 @@ func TestHalfMadeAccountIsRepaired(t *testing.T) {
 		return func(h *host) {
 			a := h.createAs030("zoe", zoeUID)
 			binding := h.Read(h.bindingPath(zoeUID))
-			if h.sh("%s", damage); !h.NeedsRepair("zoe") {
+			h.sh("%s", damage)
+			if !h.NeedsRepair("zoe") {
 				h.Error("the agent would not repair it")
 			}
 			h.keeps(a, order)

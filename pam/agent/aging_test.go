@@ -197,7 +197,8 @@ type countedEnds struct {
 }
 
 func (c *countedEnds) Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int, notes ...string) {
-	if c.all++; c.passOn {
+	c.all++
+	if c.passOn {
 		c.waiting++
 		c.Reporter.Ended(grant, how, sessions, processes, notes...)
 	}
@@ -212,7 +213,8 @@ func (c *countedEnds) sendWaiting(ctx context.Context) {
 	ctx, stop := context.WithTimeout(ctx, time.Minute)
 	defer stop()
 	c.Send(ctx, func(context.Context, statement.Proof) error {
-		if c.waiting--; c.waiting == 0 {
+		c.waiting--
+		if c.waiting == 0 {
 			stop()
 		}
 		return nil
@@ -264,7 +266,8 @@ func TestHostStaysFlatForTenYears(t *testing.T) {
 		for n := 1; n <= 288; n, asked = n+1, asked+1 {
 			if n%12 == 1 {
 				dossier := ask()
-				if h.send(watch.Frame{Dossier: &dossier}); n == 1 && today%30 == 0 {
+				h.send(watch.Frame{Dossier: &dossier})
+				if n == 1 && today%30 == 0 {
 					h.show(dossier, true)
 				}
 			} else {
@@ -273,7 +276,8 @@ func TestHostStaysFlatForTenYears(t *testing.T) {
 				h.send(watch.Frame{Dossier: &dossier})
 				h.send(watch.Frame{Ended: &watch.EndedFrame{Request: dossier.Request.Hash(), How: broker.EndedByReturn}})
 			}
-			if h.m.Clock.Pass(5 * time.Minute); n%72 == 0 {
+			h.m.Clock.Pass(5 * time.Minute)
+			if n%72 == 0 {
 				h.beat()
 				h.runRounds() // reports what lapsed in the round before
 				ends.sendWaiting(t.Context())

@@ -42,7 +42,8 @@ func TestSavedPolicyIsAppliedUntilThatSucceeds(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		h.clock.After = func(time.Duration) <-chan time.Time { retries++; return nil }
 		h.config.ApplyPolicy = func(context.Context) error {
-			if calls++; c.isStopping {
+			calls++
+			if c.isStopping {
 				cancel()
 			}
 			return c.failure
@@ -51,7 +52,8 @@ func TestSavedPolicyIsAppliedUntilThatSucceeds(t *testing.T) {
 		case <-h.ledger.PolicyChanged():
 		default:
 		}
-		if h.applyPolicies(endsOnWait{ctx, cancel}); calls != c.calls || retries != c.retries {
+		h.applyPolicies(endsOnWait{ctx, cancel})
+		if calls != c.calls || retries != c.retries {
 			t.Errorf("%s: %d calls and %d retries", c.when, calls, retries)
 		}
 	}

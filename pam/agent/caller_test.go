@@ -71,7 +71,8 @@ func (s *serving) settle() {
 	s.m.T.Helper()
 	ctx, cancel := context.WithTimeout(s.m.T.Context(), time.Minute)
 	defer cancel()
-	if s.awaitRound(ctx); ctx.Err() != nil {
+	s.awaitRound(ctx)
+	if ctx.Err() != nil {
 		s.m.T.Fatalf("the loop goes through no whole round\n%s", s.m.Log)
 	}
 }

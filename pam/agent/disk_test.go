@@ -149,7 +149,8 @@ func TestGrantsOpenAndEndOnAFailingDisk(t *testing.T) {
 		m.agent.reporter.Flush()
 		m.agent.reporter.Send(ctx, func(_ context.Context, p statement.Proof) error {
 			var r statement.Report
-			if m.must(statement.DecodeStrict(p.Payload, &r)); r.What == statement.GrantEnded {
+			m.must(statement.DecodeStrict(p.Payload, &r))
+			if r.What == statement.GrantEnded {
 				stop()
 			}
 			return nil

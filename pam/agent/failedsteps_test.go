@@ -38,7 +38,8 @@ func TestExpiredGrantWhoseRulesStayDoesNotContinueUnderItsExtension(t *testing.T
 	repair := h.occupy(h.sudoersPath(first.Stem()))
 	h.pass(601 * time.Second)
 	h.extend(second, 600)
-	if h.wantTimers(first, second); h.windows.find(first.Stem()).failedEnds == 0 {
+	h.wantTimers(first, second)
+	if h.windows.find(first.Stem()).failedEnds == 0 {
 		t.Error("the failure is not tried again")
 	}
 	repair()
@@ -91,7 +92,8 @@ func TestWindowThatRanOutOnTheBootClockDoesNotOpenAgain(t *testing.T) {
 	h.must(h.takeDossier(d))
 	g, _ := h.ledger.Lookup(d.Stem())
 	h.must(h.saveWindowFile(&window{end: clock.Deadline{Boot: h.clock.Boot()}}, g.Grant))
-	if h.step(); h.m.Units.Has(d.Stem()) || strings.Contains(h.m.Log.String(), "grant open") {
+	h.step()
+	if h.m.Units.Has(d.Stem()) || strings.Contains(h.m.Log.String(), "grant open") {
 		t.Error(h.m.Log)
 	}
 }
@@ -304,7 +306,8 @@ func TestCorrectingTimersLeavesNoRulesOfALongerWindow(t *testing.T) {
 	d := h.grant("alice", "db-login", 600)
 	w := h.windows.find(d.Stem())
 	h.m.Clock.Pass(h.clock.Remaining(w.end))
-	if h.must(h.correctTimers(t.Context(), w, h.grantOf(d).Grant)); h.grantOf(d).Tombstone == nil {
+	h.must(h.correctTimers(t.Context(), w, h.grantOf(d).Grant))
+	if h.grantOf(d).Tombstone == nil {
 		t.Error("a window that has run out is not ended")
 	}
 }

@@ -227,7 +227,8 @@ func TestOnlyAnEnforcingAgentStartsWithTheSavedFindings(t *testing.T) {
 	h := newManualHost(t, nil)
 	want := func(findings []finding.Finding) {
 		t.Helper()
-		if h.testAgent = h.m.restart(h.testAgent); !slices.Equal(h.Snapshot().Findings.All, findings) {
+		h.testAgent = h.m.restart(h.testAgent)
+		if !slices.Equal(h.Snapshot().Findings.All, findings) {
 			t.Errorf("%+v, want %+v", h.Snapshot().Findings.All, findings)
 		}
 	}

@@ -284,7 +284,8 @@ func TestGrantsThatOpenNothingCostNothing(t *testing.T) {
 				t.Errorf("%d signs of life within a second", beats)
 			}
 			m.Clock.Pass(shortPause)
-			if a.reconcile(t.Context()); beats != 2 {
+			a.reconcile(t.Context())
+			if beats != 2 {
 				t.Errorf("%d signs of life a second later", beats)
 			}
 		})
@@ -361,7 +362,8 @@ func TestEndIsHandledBetweenOpenings(t *testing.T) {
 	for m.Units.Has(revoked) {
 		a.reconcile(t.Context())
 	}
-	if t.Logf("%d of %d were opened meanwhile", units.openedBesideOther, many); units.openedBesideOther > many/2 {
+	t.Logf("%d of %d were opened meanwhile", units.openedBesideOther, many)
+	if units.openedBesideOther > many/2 {
 		t.Error("the end waited for them")
 	}
 }

@@ -65,7 +65,8 @@ func (a *Agent) setMembership(ctx context.Context, w *window, g broker.Grant) er
 	var m groups.Membership
 	var refused error
 	if err := a.yieldingToEnds(ctx, func(ctx context.Context) error {
-		if m, refused = a.groups.Resolve(ctx, g); refused != nil {
+		m, refused = a.groups.Resolve(ctx, g)
+		if refused != nil {
 			return ctx.Err() // an interrupted lookup says nothing about the groups
 		}
 		return nil

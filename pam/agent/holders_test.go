@@ -124,7 +124,8 @@ func TestDirectoryThatHangsDelaysOnlyWhatGoesToTheOwnAccount(t *testing.T) {
 
 	m.WriteFile(down, "", 0o600)
 	s.checkDueClaims(t.Context(), nil)
-	if s.settle(); !maySudo() {
+	s.settle()
+	if !maySudo() {
 		t.Errorf("a directory that is down took the account:\n%s", m.Log)
 	}
 }

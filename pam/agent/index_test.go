@@ -35,13 +35,15 @@ func TestIndexFindsAGrantByTheUIDOfItsPresentCaller(t *testing.T) {
 		add("erin", 2, time.Hour, nil)
 		want("for another caller", 1, 0)
 		before := time.Now()
-		if add("zoe", 3, time.Minute, nil); time.Since(before) != 0 {
+		add("zoe", 3, time.Minute, nil)
+		if time.Since(before) != 0 {
 			t.Error("the loop waits although the name service hangs")
 		}
 		<-time.After(2 * time.Hour)
 		want("after a late answer about the former caller", 2, 0)
 		want("after a late answer", 3, 1)
-		if x.remove(stemForTests); len(x.byCaller)+len(x.byUID) != 0 {
+		x.remove(stemForTests)
+		if len(x.byCaller)+len(x.byUID) != 0 {
 			t.Errorf("%v and %v stay", x.byCaller, x.byUID)
 		}
 	})

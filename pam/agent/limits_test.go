@@ -61,7 +61,8 @@ func TestListenerSurvivesLackOfDescriptors(t *testing.T) {
 	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &before); err != nil {
 		t.Fatal(err)
 	}
-	if <-got; !isReported || hasCondition(s.testAgent, "files_exhausted") {
+	<-got
+	if !isReported || hasCondition(s.testAgent, "files_exhausted") {
 		t.Errorf("reported meanwhile: %v; afterwards: %+v", isReported, s.OwnFindings())
 	}
 	if got := asker.Ask(s.pam, sudoAccount("alice")); got.Text == "" {

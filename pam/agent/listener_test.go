@@ -46,7 +46,8 @@ func TestQuestionsBeyondTheLimitWaitForTheirTurn(t *testing.T) {
 		}
 	}
 	close(finish)
-	if stop(); <-served != nil {
+	stop()
+	if <-served != nil {
 		t.Error("the listener failed")
 	}
 }
@@ -91,7 +92,8 @@ func TestAccountsLeaveRoomForEachOtherAndForRoot(t *testing.T) {
 	connect(2000, 1, 0)
 	connect(0, 1, 1)
 	close(over)
-	if stop(); <-served != nil || l.shares.Keys()+len(l.shares.All) != 0 {
+	stop()
+	if <-served != nil || l.shares.Keys()+len(l.shares.All) != 0 {
 		t.Errorf("the listener failed, or %d accounts stay", l.shares.Keys())
 	}
 }

@@ -55,7 +55,8 @@ func TestGrantIsDueOnlyWhenItMayOpen(t *testing.T) {
 			t.Errorf("due in %v, want %v", got, want)
 		}
 	}
-	if h.openIfDue(t.Context(), h.windows.find(next.Stem())); h.isOpen(next) || h.isOpening(next.Stem()) ||
+	h.openIfDue(t.Context(), h.windows.find(next.Stem()))
+	if h.isOpen(next) || h.isOpening(next.Stem()) ||
 		h.m.Units.Has(next.Stem()) || events.openings != 1 {
 		t.Errorf("a grant opens before its window; %d openings", events.openings)
 	}
@@ -134,7 +135,8 @@ func TestEndIsReportedAlsoForAGrantThatNeverOpened(t *testing.T) {
 	events, d := h.countEvents(), hosttest.DBAdminDossier("alice", "db1")(h.d)
 	h.must(h.takeDossier(d))
 	h.revoke(d)
-	if h.step(); events.ends != 1 {
+	h.step()
+	if events.ends != 1 {
 		t.Errorf("%d ends were reported", events.ends)
 	}
 }
@@ -157,7 +159,8 @@ func TestRevocationGivesSessionsTimeAndEndsWithTheWindowFile(t *testing.T) {
 	h.shell("postgres", d)
 	repair := h.occupy(h.windowFilePath(d.Stem()))
 	h.revoke(d)
-	if h.step(); !h.m.Units.Has(d.Stem()) {
+	h.step()
+	if !h.m.Units.Has(d.Stem()) {
 		t.Error("the session had no time to exit")
 	}
 	h.pass(expiry.Grace)

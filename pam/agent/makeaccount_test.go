@@ -154,7 +154,8 @@ func TestAccountWithoutAHomeWorksAndIsRepaired(t *testing.T) {
 	h.checkAfter(refusedClaimPause)
 	h.wantAccount(d, "zoe")
 	h.must(unix.Unmount("/home", 0))
-	if h.checkAfter(refusedClaimPause); !h.files.Exists("/home/zoe/.profile") {
+	h.checkAfter(refusedClaimPause)
+	if !h.files.Exists("/home/zoe/.profile") {
 		t.Errorf("it has no home\n%s", h.m.Log)
 	}
 	h.files.Freeze(accounts.Machine.Bindings) // another repair would fail

@@ -144,7 +144,8 @@ func (a *Agent) openIfDue(ctx context.Context, w *window) time.Duration {
 		setUp = a.correctTimers
 	}
 	err := a.config.RunSpace.Use(func() error { return setUp(ctx, w, g) })
-	if a.progress.unopened.Store(&grantFailure{g.Stem, err}); err != nil {
+	a.progress.unopened.Store(&grantFailure{g.Stem, err})
+	if err != nil {
 		w.failedOpens++
 		w.nextOpenAt = s.Boot + pauseAfter(w.failedOpens) // the time spent waiting for systemd is part of the pause
 		a.log.Error("cannot activate a grant; trying again", "grant", g.ID, "person", g.Person, "role", g.Role, "error", err)

@@ -81,10 +81,12 @@ func TestGrantDoesNotOpenUntilItsEndIsSaved(t *testing.T) {
 				t.Errorf("%s opened without %s", role, path(d.Stem()))
 			}
 			repair()
-			if h.step(); h.isOpen(d) {
+			h.step()
+			if h.isOpen(d) {
 				t.Error("it was tried again without a pause")
 			}
-			if h.pass(longPause); !h.isOpen(d) {
+			h.pass(longPause)
+			if !h.isOpen(d) {
 				t.Errorf("it stays closed\n%s", h.m.Log)
 			}
 		}
@@ -107,12 +109,14 @@ func TestRevisionChangesWhatAnOpenGrantGives(t *testing.T) {
 		{withRule("backup", "/usr/bin/du"), "backup"},
 		{func(r *policy.Role) { r.SudoFrom = "postgres" }, "\npostgres "},
 	} {
-		if h.reviseDBAdmin(c.edit); !strings.Contains(h.rulesOf(d), c.want) {
+		h.reviseDBAdmin(c.edit)
+		if !strings.Contains(h.rulesOf(d), c.want) {
 			t.Errorf("want %q in the rules:\n%s", c.want, h.rulesOf(d))
 		}
 	}
 	h.reviseDBAdmin(func(r *policy.Role) { r.SudoFrom, r.Sudo, r.Groups = "", nil, []policy.UnixGroup{"logs", "www"} })
-	if h.m.wantMembers("two groups", "alice:logs", "alice:www"); h.rulesOf(d) != "" {
+	h.m.wantMembers("two groups", "alice:logs", "alice:www")
+	if h.rulesOf(d) != "" {
 		t.Error("the rules stay")
 	}
 	h.reviseDBAdmin(withGroup)
@@ -124,7 +128,8 @@ func TestSudoRulesAreHiddenWhileAnotherGrantWouldAllowTheirUse(t *testing.T) {
 	strict := h.grant("alice", "db-strict", 900)
 	wantRules := func(when string, want bool) {
 		t.Helper()
-		if h.step(); (h.rulesOf(strict) != "") != want {
+		h.step()
+		if (h.rulesOf(strict) != "") != want {
 			t.Errorf("%s: want rules %v\n%s", when, want, h.m.Log)
 		}
 	}
@@ -168,7 +173,8 @@ func TestTimersFollowTheLastUsableExtension(t *testing.T) {
 	h.wantTimers(first, short) // a host that has stopped granting prolongs nothing more
 	h.ledger.SetCopied(false)
 	h.pass(601 * time.Second)
-	if h.wantTimers(first, third); h.isOpen(first) || h.rulesOf(first) != "" {
+	h.wantTimers(first, third)
+	if h.isOpen(first) || h.rulesOf(first) != "" {
 		t.Error("the expired grant still starts sessions")
 	}
 	h.pass(400 * time.Second)
@@ -229,7 +235,8 @@ func TestWithheldGrantIsTakenOffTheHostUntilTheBypassIsGone(t *testing.T) {
 	first := h.grant("alice", "careful", 600)
 	for range 2 {
 		h.SetFindings(wayPast)
-		if h.step(); h.m.Units.Has(first.Stem()) || h.rulesOf(first) != "" {
+		h.step()
+		if h.m.Units.Has(first.Stem()) || h.rulesOf(first) != "" {
 			t.Error("it stays during the bypass")
 		}
 		h.SetFindings(nil)
@@ -252,7 +259,8 @@ func TestRelabelledHostEndsTheGrantsOfItsOldLabels(t *testing.T) {
 		next := hosttest.NextRevision(h.d, func(doc *policy.Document) {
 			doc.HostLabels = []policy.HostLabels{{Hosts: []statement.HostName{"db1"}, Labels: map[string]string{"tier": "web"}}}
 		})
-		if h.must(h.takePolicy(next.Proofs()[1])); whileDown {
+		h.must(h.takePolicy(next.Proofs()[1]))
+		if whileDown {
 			h.m.restart(h.testAgent)
 		} else {
 			h.step()
@@ -311,7 +319,8 @@ func TestEndIsNotFinishedWhileAGroupCannotBeTakenBack(t *testing.T) {
 	d := h.grant("alice", "www", 600)
 	repair := h.occupy(filepath.Join(h.m.Dir, "userdb", "alice:www.membership"))
 	h.revoke(d)
-	if h.step(); !h.m.Units.Has(d.Stem()) {
+	h.step()
+	if !h.m.Units.Has(d.Stem()) {
 		t.Error("the timers, which would try again, are gone")
 	}
 	repair()

@@ -158,7 +158,8 @@ func TestAccountIsMadeOnlyForALiveGrantThatAsksForIt(t *testing.T) {
 	}
 	made = 0
 	h.must(os.Remove(h.m.Dir + "/enforcing"))
-	if h.checkDueClaims(t.Context(), nil); made != 0 {
+	h.checkDueClaims(t.Context(), nil)
+	if made != 0 {
 		t.Error("a host in observe mode makes an account")
 	}
 	h.m.Enforce()

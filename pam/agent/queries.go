@@ -95,7 +95,8 @@ func (a *Agent) MaySudo(account statement.Account, uid uint32, fit func([]policy
 	s := a.Snapshot()
 	covers := func(g broker.Grant) bool { return fit(g.Sudo) && hostverify.CheckHost(g, s.Host) == nil }
 	for _, g := range a.ledger.FindAmong(a.openGrants.forSudo(account, uid), covers) {
-		if _, why = a.timeLeft(s, g.Grant, finding.Sudo); why == nil {
+		_, why = a.timeLeft(s, g.Grant, finding.Sudo)
+		if why == nil {
 			return true, nil
 		}
 	}

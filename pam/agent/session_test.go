@@ -87,7 +87,8 @@ func TestDamagedSessionFilesAreNotLoaded(t *testing.T) {
 			t.Errorf("%s is known: %v", name, known)
 		}
 	}
-	if r.skipNumbers([]string{"s-20", "s-3"}); r.lastNumber != 20 {
+	r.skipNumbers([]string{"s-20", "s-3"})
+	if r.lastNumber != 20 {
 		t.Errorf("the next session follows number %d", r.lastNumber)
 	}
 }
@@ -102,7 +103,8 @@ func TestLoginIsReportedWhenItOpensAndWhenItsProcessesAreGone(t *testing.T) {
 	h.must(unix.PidfdSendSignal(p.Pidfd, unix.SIGKILL, nil, 0))
 	_, err := unix.Wait4(p.PID, nil, 0, nil)
 	h.must(err)
-	if h.step(); events.sessionsOpened != 1 || events.sessionsClosed != 1 {
+	h.step()
+	if events.sessionsOpened != 1 || events.sessionsClosed != 1 {
 		t.Errorf("%+v", events)
 	}
 }
@@ -134,7 +136,8 @@ func TestSessionIsSavedOnlyWhileTheNextAgentNeedsIt(t *testing.T) {
 			t.Errorf("%s: %d connections", name, r.connectionCount())
 		}
 		r.markDisconnected(s.N)
-		if c.meanwhile(s.N); isSaved(s) {
+		c.meanwhile(s.N)
+		if isSaved(s) {
 			t.Errorf("%s: saved before its start is finished", name)
 		}
 		h.must(r.finishStart(s, 0))
@@ -163,7 +166,8 @@ func TestNoSessionStartsOutsideACgroup(t *testing.T) {
 		h.must(r.prepare(stemForTests, unit))
 	}
 	last := r.lastNumber
-	if r.skipNumbers([]string{"s-99999999999999999999"}); r.lastNumber != last ||
+	r.skipNumbers([]string{"s-99999999999999999999"})
+	if r.lastNumber != last ||
 		len(r.prepared[stemForTests]) != maxPrepared {
 		t.Errorf("the last number is %d, and %v are prepared", r.lastNumber, r.prepared)
 	}

@@ -86,7 +86,8 @@ func TestAccountQuestionStartsTheSession(t *testing.T) {
 	s.wantSessionReports(1, 0)
 	sudo.CloseConnection() // PAM ends, and what the run left in the background may live on
 	s.wantSessionReports(1, 1)
-	if s.settle(); len(s.sessions.ofGrant(stem)) != 1 {
+	s.settle()
+	if len(s.sessions.ofGrant(stem)) != 1 {
 		t.Error("forgotten while something of it lives")
 	}
 	sudo.Kill()
@@ -139,7 +140,8 @@ func TestShortRunIsReported(t *testing.T) {
 			t.Errorf("%+v, want %s", got, want)
 		}
 	}
-	if a.reconcile(t.Context()); len(a.sessions.ofGrant(stem)) != 0 || len(m.reportsOf(a)) != 2 {
+	a.reconcile(t.Context())
+	if len(a.sessions.ofGrant(stem)) != 0 || len(m.reportsOf(a)) != 2 {
 		t.Errorf("known %+v, %d reports", a.sessions.ofGrant(stem), len(m.reportsOf(a)))
 	}
 }

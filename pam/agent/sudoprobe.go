@@ -20,7 +20,8 @@ const maxRewrite = 10 * time.Second
 // written the rules of open grants for it.
 func (a *Agent) CheckSudo(ctx context.Context) {
 	before := *a.sudo.Load()
-	if a.probeSudo(ctx); *a.sudo.Load() == before {
+	a.probeSudo(ctx)
+	if *a.sudo.Load() == before {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxRewrite)

@@ -167,12 +167,14 @@ func TestRulesFollowAChangeOfSudo(t *testing.T) {
 
 	w.nextOpenAt = h.clock.Boot() + time.Second
 	h.SetFindings([]finding.Finding{{ID: "planted", Kind: "widens", Withholds: finding.Parts(finding.SudoRules)}})
-	if h.step(); h.rulesOf(d) != "" {
+	h.step()
+	if h.rulesOf(d) != "" {
 		t.Error("the pause delays the removal of rules")
 	}
 	logging := basic
 	logging.Log = "/run/log"
-	if h.sudo.Store(&logging); !h.SudoLogsRuns() || h.areRulesOutdated(h.Snapshot(), w, h.grantOf(d).Grant) ||
+	h.sudo.Store(&logging)
+	if !h.SudoLogsRuns() || h.areRulesOutdated(h.Snapshot(), w, h.grantOf(d).Grant) ||
 		h.hidesRules(h.Snapshot(), h.grantOf(login).Grant) {
 		t.Error("sudo is said not to log, or rules that do not exist are to be changed")
 	}

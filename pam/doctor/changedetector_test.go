@@ -73,7 +73,8 @@ func TestFingerprintFollowsWhatTheChecksRead(t *testing.T) {
 			{rules + "g-1", false}, {rules + "being.written", false}, {spoolDir + "/state", false},
 		} {
 			before := detector.Fingerprint()
-			if o.Append(c.path, "# changed\n"); (detector.Fingerprint() != before) != c.matters {
+			o.Append(c.path, "# changed\n")
+			if (detector.Fingerprint() != before) != c.matters {
 				o.Errorf("%+v", c)
 			}
 		}

@@ -68,7 +68,8 @@ func (p checker) checkCustodianLogin(ctx context.Context, s sshd.Server) []Findi
 			continue // custodians need not enter from this machine itself
 		}
 		why, partly := have.Refusal(account, groups)
-		if admitted = admitted || why == ""; first == "" {
+		admitted = admitted || why == ""
+		if first == "" {
 			first, firstFrom = why+partly, c
 		}
 	}

@@ -42,7 +42,8 @@ func withoutPackageFiles(found []Finding) []Finding {
 func wantReport(o *ostest.OS, p HostState, mode string, want ...string) {
 	o.Helper()
 	r := CheckEnforcement(o.Context(), p)
-	if o.WantFindings(withoutPackageFiles(r.Findings), want...); r.Mode != mode || r.Policy != 1 {
+	o.WantFindings(withoutPackageFiles(r.Findings), want...)
+	if r.Mode != mode || r.Policy != 1 {
 		o.Errorf("mode %s, revision %d", r.Mode, r.Policy)
 	}
 }

@@ -63,7 +63,8 @@ func TestHashInputs(t *testing.T) {
 			} {
 				change()
 				before := last
-				if last = hash(); last == before {
+				last = hash()
+				if last == before {
 					o.Errorf("the hash misses %s", what)
 				}
 			}

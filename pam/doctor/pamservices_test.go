@@ -89,7 +89,8 @@ func TestVerifyPAM(t *testing.T) {
 			}
 			o.Write(dir+pam.NoninteractiveStack, session)
 			for name, text := range files {
-				if o.Write(dir+name, text); text == "unreadable" {
+				o.Write(dir+name, text)
+				if text == "unreadable" {
 					o.MakeUnreadable(dir + name)
 				}
 			}

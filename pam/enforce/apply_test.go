@@ -82,7 +82,8 @@ func TestEnforceObserveAndRelease(t *testing.T) {
 		o.WantFindings(h.verifyCustodianStacks())
 		o.WantExists(false, configfiles.EnforcingDir+"/alice")
 		files, err := h.Files(o.Context())
-		if o.Must(err); len(files) != 9 {
+		o.Must(err)
+		if len(files) != 9 {
 			o.Errorf("the files that follow the policy are %q", files)
 		}
 		for path, text := range files {
@@ -192,7 +193,8 @@ func TestLaterEnforcementFollowsThePolicy(t *testing.T) {
 			o.Must(err)
 			o.WantFindings(left, "sshd_of_another_make")
 			files, err := h.Files(o.Context())
-			if o.Must(err); files[configfiles.CustodianKeysFile] != "" {
+			o.Must(err)
+			if files[configfiles.CustodianKeysFile] != "" {
 				o.Error("custodians have keys")
 			}
 			o.WantExists(false, oldName, oldKeys, configfiles.ExemptKeysDir)

@@ -102,7 +102,8 @@ func TestOwnAccountsStayClosedBesideAnotherCA(t *testing.T) {
 			h.OwnLogins = true
 			o.Write(configfiles.SSHDDropIn, h.SSHD())
 			o.Append(configfiles.SSHDConfig, lines+"\n")
-			if h = h.WithServers([]sshd.Server{{}}); h.OpensOwnAccounts() != opens {
+			h = h.WithServers([]sshd.Server{{}})
+			if h.OpensOwnAccounts() != opens {
 				o.Errorf("the administrator's certificates are at %q", h.OwnCertificates)
 			}
 		}

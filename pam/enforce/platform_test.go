@@ -25,7 +25,8 @@ func TestSystemLayout(t *testing.T) {
 			changeRoot(o)
 			for _, c := range []struct{ installed, want string }{{"/etc/redhat-release", "pam-auth-update"},
 				{"/usr/bin/rpm", "authselect"}, {"/usr/sbin/pam-auth-update", "pam-auth-update"}} {
-				if o.Write(c.installed, ""); DetectPlatform().PAM.Tool != c.want {
+				o.Write(c.installed, "")
+				if DetectPlatform().PAM.Tool != c.want {
 					o.Errorf("with %s: %s", c.installed, DetectPlatform().PAM.Tool)
 				}
 			}

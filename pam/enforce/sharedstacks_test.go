@@ -79,7 +79,8 @@ func TestLinesInTheStacksOfServices(t *testing.T) {
 			}
 			o.WantFile("/opt/login", configfiles.InsideLine+systemdLine)
 			var stat unix.Stat_t
-			if o.Must(unix.Stat("/opt/login", &stat)); stat.Mode&0o777 != 0o640 || stat.Gid != 7 {
+			o.Must(unix.Stat("/opt/login", &stat))
+			if stat.Mode&0o777 != 0o640 || stat.Gid != 7 {
 				o.Errorf("the mode is %o and the group %d", stat.Mode, stat.Gid)
 			}
 		},

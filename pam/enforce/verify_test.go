@@ -48,7 +48,8 @@ func TestVerifyFindsEachChange(t *testing.T) {
 				o.Write(c.path, c.text)
 			}
 			o.WantFindings(h.Verify(), c.want)
-			if o.Remove(c.path); existed {
+			o.Remove(c.path)
+			if existed {
 				o.Write(c.path, before)
 			}
 		}

@@ -118,7 +118,8 @@ func (f *fakeSystemd) answer(conn net.Conn, call *dbus.Message) ([]any, error) {
 		f.conns = append(f.conns, conn)
 		return nil, nil
 	}
-	if f.calls++; f.calls == f.failCall {
+	f.calls++
+	if f.calls == f.failCall {
 		return nil, errors.New(injected)
 	}
 	unit := properties{"ActiveState": "inactive", "Conflicts": []string{}, "UserspaceTimestampMonotonic": f.manager}

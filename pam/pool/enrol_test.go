@@ -114,7 +114,8 @@ func TestAnOldImageLearnsTheBrokersKeyAndThenTheDelayedRevisions(t *testing.T) {
 	b.broker = hosttest.NewScriptedBroker(t, p.Deployment, newKey)
 	b.Broker = b.broker.Address()
 	b.show(append(p.Chain.Proofs(), delayed))
-	if b.enrol(); b.held().Chain.Ref().Hash != delayed.Hash() {
+	b.enrol()
+	if b.held().Chain.Ref().Hash != delayed.Hash() {
 		t.Errorf("the machine has stopped at revision %d", b.held().Chain.Ref().Revision)
 	}
 }

@@ -244,7 +244,8 @@ func TestATokenFromAWrongClockAdmitsNothing(t *testing.T) {
 	b.clock.Set(24*time.Hour, 0)
 	b.broker.Refuse(statement.KindEnrolment, 0)
 	now := b.Clock.Now()
-	if b.enrol(); b.held().Enrolment.Host.Admitted < now || b.starts != 2 {
+	b.enrol()
+	if b.held().Enrolment.Host.Admitted < now || b.starts != 2 {
 		t.Errorf("admitted at %s, %d starts", b.held().Enrolment.Host.Admitted, b.starts)
 	}
 }
@@ -255,7 +256,8 @@ func TestAMachineEnforcesWhileItWaitsForBrokers(t *testing.T) {
 	b.broker.Refuse(statement.KindEnrolment, http.StatusServiceUnavailable)
 	waits := 0
 	b.Clock.After = func(time.Duration) <-chan time.Time {
-		if waits++; b.starts != 1 || waits > 2 {
+		waits++
+		if b.starts != 1 || waits > 2 {
 			t.Fatalf("wait %d comes after %d starts", waits, b.starts)
 		}
 		if waits == 2 {
@@ -284,7 +286,8 @@ func TestAFailedRenewalLeavesTheHostAsItIs(t *testing.T) {
 	}
 	b.broker.Refuse(statement.KindEnrolment, 0)
 	b.moveTo("127.0.0.8")
-	if b.enrol(); b.held().Enrolment.TokenBody.Addresses[0] != "127.0.0.8" {
+	b.enrol()
+	if b.held().Enrolment.TokenBody.Addresses[0] != "127.0.0.8" {
 		t.Error("the host did not enrol its new address")
 	}
 }

@@ -50,7 +50,8 @@ func TestOwnWritesExplainOnlyWhatEnforceDid(t *testing.T) {
 			switch step {
 			case 'e', 'E':
 				save := m.WatchOwnWrites(t.Context(), m.path("own-writes.json"), func(path string, _ bool) bool { return path == deny })
-				if write(text + "postgres\n"); step == 'E' {
+				write(text + "postgres\n")
+				if step == 'E' {
 					writeFile(t, m, rule, "x", 0o440)
 				}
 				must(t, save())

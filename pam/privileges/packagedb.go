@@ -49,7 +49,8 @@ func (m Machine) readPackages(ctx context.Context) (packageDB, error) {
 
 // addFile adds a file. Of several packages that list a directory the first counts.
 func (db packageDB) addFile(pkg, path, digest string) {
-	if path = usrMerged(path); digest != "" || db.files[path].pkg == "" {
+	path = usrMerged(path)
+	if digest != "" || db.files[path].pkg == "" {
 		db.files[path] = packagedFile{pkg, digest}
 	}
 }
@@ -131,7 +132,8 @@ func parseDpkgStatus(text string) map[string]dpkgStatus {
 		fields, name := map[string]string{}, ""
 		var conffiles strings.Builder
 		for line := range strings.Lines(stanza) {
-			if line = strings.TrimSuffix(line, "\n"); !strings.HasPrefix(line, " ") {
+			line = strings.TrimSuffix(line, "\n")
+			if !strings.HasPrefix(line, " ") {
 				var value string
 				name, value, _ = strings.Cut(line, ":")
 				fields[name] = strings.TrimSpace(value)

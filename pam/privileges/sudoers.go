@@ -74,7 +74,8 @@ func (m Machine) readSudoers(ctx context.Context, basic bool) (sudoersRead, erro
 		for _, user := range words(s.Users) {
 			for _, c := range s.Commands {
 				r := ruleOf(s, c, here)
-				if r.File, r.Who = all.SpecsFrom[i].Path, user; r.AsDefault {
+				r.File, r.Who = all.SpecsFrom[i].Path, user
+				if r.AsDefault {
 					r.As = []string{runAs}
 				}
 				if r.Commands != nil {
@@ -178,7 +179,8 @@ func (m Machine) hostMatcher(ctx context.Context, basic bool) func([]sudoers.Ite
 				name, _, _ = strings.Cut(name, ".")
 			}
 			is, err := path.Match(strings.ToLower(strings.ReplaceAll(word, "[!", "[^")), strings.ToLower(name))
-			if answers |= hostprivileges.MatchIf(is); err != nil || strings.Contains(word, "[:") || basic && is && word != name {
+			answers |= hostprivileges.MatchIf(is)
+			if err != nil || strings.Contains(word, "[:") || basic && is && word != name {
 				return hostprivileges.Maybe
 			}
 		}

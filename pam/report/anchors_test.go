@@ -77,7 +77,8 @@ func TestTheLogsOfAnEntryAreNamedWhileItLastsAndAtItsEnd(t *testing.T) {
 		a.entries.Entries.Logs = func(entry uint64, dirs []string, isOver bool) {
 			got = strings.ReplaceAll(fmt.Sprint(entry, dirs, isOver), a.entries.Entries.Recordings, "")
 		}
-		if a.entries.endReport(1); got != want {
+		a.entries.endReport(1)
+		if got != want {
 			t.Errorf("told %q, want %q", got, want)
 		}
 		files["spool/1.left"] = "at: 2000\nrecorded: 000002\n"

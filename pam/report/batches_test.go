@@ -64,7 +64,8 @@ func TestRunsOfAGrantShareAFileAndPrecedeItsEnd(t *testing.T) {
 	h.send(5, true)
 	h.add(statement.GrantEnded, 1)
 	h.send(100, false)
-	if h.wantAllTakenInOrder(); h.files > 12 {
+	h.wantAllTakenInOrder()
+	if h.files > 12 {
 		t.Errorf("%d statements", h.files)
 	}
 }
@@ -125,7 +126,8 @@ func TestABadReportCostsOnlyItself(t *testing.T) {
 	h.queueRuns(someGrant, 1, "two\nlines")
 	h.queueRuns(someGrant, 30, "/usr/bin/id")
 	h.Flush()
-	if h.send(100, false); len(h.taken) != 100 || h.missed != 1 || h.files > 10 {
+	h.send(100, false)
+	if len(h.taken) != 100 || h.missed != 1 || h.files > 10 {
 		t.Errorf("%d taken in %d statements, %d missing", len(h.taken), h.files, h.missed)
 	}
 }
@@ -178,7 +180,8 @@ func TestBatchesTakeOnlyThePlacesThatAnybodyMayUse(t *testing.T) {
 		t.Errorf("%d places are taken", h.count)
 	}
 	h.add(statement.GrantEnded, 1)
-	if h.send(100, false); h.missed == 0 || len(h.taken) < 80 || len(h.taken) > 100 || h.count != 0 {
+	h.send(100, false)
+	if h.missed == 0 || len(h.taken) < 80 || len(h.taken) > 100 || h.count != 0 {
 		t.Errorf("%d taken, %d missing, %d places left", len(h.taken), h.missed, h.count)
 	}
 }
@@ -201,7 +204,8 @@ func TestEachRunArrivesOnceOrIsSummedUp(t *testing.T) {
 			}
 			h.refuse = rapid.SampledFrom([]func(statement.Report) error{nil, refuseBatches, refuseOverBudget}).Draw(r, "brokers")
 			h.send(rapid.IntRange(0, 3).Draw(r, "answers"), rapid.Bool().Draw(r, "lost"))
-			if h.later += time.Duration(rapid.IntRange(0, 1).Draw(r, "pause")) * time.Hour; rapid.Bool().Draw(r, "restart") {
+			h.later += time.Duration(rapid.IntRange(0, 1).Draw(r, "pause")) * time.Hour
+			if rapid.Bool().Draw(r, "restart") {
 				h.restart()
 			}
 		}
@@ -217,7 +221,8 @@ func TestEachRunArrivesOnceOrIsSummedUp(t *testing.T) {
 			case statement.ReportsSummed:
 				summed += report.Sum.Runs
 			case statement.CommandRan:
-				if rows++; report.Session <= last {
+				rows++
+				if report.Session <= last {
 					r.Fatalf("sent %q", h.sessions())
 				}
 				last = report.Session

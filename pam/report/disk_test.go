@@ -166,7 +166,8 @@ func TestRunsPastTheBudgetAreSummedUpOnABadDisk(t *testing.T) {
 		h.queueRuns(someGrant, 1, "/usr/bin/id")
 		h.Flush()
 		h.add(statement.GrantEnded, 1)
-		if h.want(2, false); !slices.Equal(h.summedRuns(), []int{1, 0}) {
+		h.want(2, false)
+		if !slices.Equal(h.summedRuns(), []int{1, 0}) {
 			t.Errorf("sent %+v", h.taken)
 		}
 	})
@@ -243,7 +244,8 @@ func TestReportsGetThroughAfterABootOnAReadOnlyDisk(t *testing.T) {
 	h.disk.Repair()
 	h.reboot()
 	h.add(statement.SessionOpened, 2)
-	if h.sendEverything(); len(h.taken) != 5 || !slices.IsSorted(h.sessions()) || h.missed == 0 || h.reused != 1 {
+	h.sendEverything()
+	if len(h.taken) != 5 || !slices.IsSorted(h.sessions()) || h.missed == 0 || h.reused != 1 {
 		t.Errorf("sent %q, %d missing, %d refused", h.sessions(), h.missed, h.reused)
 	}
 }
@@ -279,7 +281,8 @@ func TestAGrantIsStillScannedAfterARestartOnABadDisk(t *testing.T) {
 		stem := broker.GrantID(someGrant).Stem()
 		h.residue.baselines[stem], h.residue.dirty[stem] = &baseline{Person: "alice"}, true
 		h.residue.saveBaselines()
-		if h.restart(); !slices.Equal(h.residue.watchedGrants(), []broker.Stem{stem}) {
+		h.restart()
+		if !slices.Equal(h.residue.watchedGrants(), []broker.Stem{stem}) {
 			t.Errorf("watched: %v", h.residue.watchedGrants())
 		}
 	})
@@ -403,11 +406,13 @@ func TestAnIdleWatcherReportsNewSessions(t *testing.T) {
 	polls := 0
 	h.entries.Clock.After = func(time.Duration) <-chan time.Time {
 		h.sendEverything()
-		if polls++; polls%pollsPerStep == 0 {
+		polls++
+		if polls%pollsPerStep == 0 {
 			if len(h.taken) != steps[0].reports {
 				t.Errorf("after %d polls brokers have %d reports, want %d", polls, len(h.taken), steps[0].reports)
 			}
-			if steps = steps[1:]; len(steps) == 0 {
+			steps = steps[1:]
+			if len(steps) == 0 {
 				stop()
 				return nil
 			}

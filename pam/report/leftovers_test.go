@@ -185,7 +185,8 @@ func TestResidueIsReportedAfterARestart(t *testing.T) {
 			h.plant("etc/sudoers.d/aa", "x")
 			h.stop()
 			h.Clock.Pass(301 * time.Second)
-			if h.BootID = boot; boot != "boot-1" {
+			h.BootID = boot
+			if boot != "boot-1" {
 				if err := errors.Join(h.Units.Close(t.Context(), stem),
 					os.RemoveAll(filepath.Join(h.Dir, "run"))); err != nil {
 					t.Fatal(err)

@@ -88,7 +88,8 @@ func newOutbox(c Config) (*outbox, error) {
 		saved: clock.NewEvent(), count: slotsOf(names), shares: map[statement.Account]*share{}, sums: loadSums(c.Spool),
 	}
 	o.unused.Store(o.sums.Unused)
-	if o.inherited = inheritQueues(c.Spool); len(o.inherited) > 0 { // saving them here would delay the start on a slow disk
+	o.inherited = inheritQueues(c.Spool)
+	if len(o.inherited) > 0 { // saving them here would delay the start on a slow disk
 		o.queued.Set()
 		o.saveNow.Set()
 	}

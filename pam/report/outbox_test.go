@@ -204,7 +204,8 @@ func TestOnePersonsReportsDisplaceNobodyElses(t *testing.T) {
 	run(erins, "/after")
 	commands, closed := map[string]int{}, 0
 	for _, r := range m.Reports() {
-		if commands[r.Command]++; r.What == statement.SessionClosed {
+		commands[r.Command]++
+		if r.What == statement.SessionClosed {
 			closed += mergedCount(r.Why)
 		}
 	}

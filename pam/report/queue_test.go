@@ -23,7 +23,8 @@ type dyingSigner struct {
 }
 
 func (s *dyingSigner) Sign(random io.Reader, data []byte) (*ssh.Signature, error) {
-	if s.left--; s.left < 0 {
+	s.left--
+	if s.left < 0 {
 		close(s.dead)
 		select {} // like a kill, this runs no deferred call
 	}

@@ -142,7 +142,8 @@ func (o *outbox) list() (listing, error) {
 	names, err := o.spool.List(storage.ReportDir)
 	l := listing{last: o.spool.LastSequence()}
 	for _, name := range names {
-		if l.files = append(l.files, file(name)); file(name).isPlaceholder() {
+		l.files = append(l.files, file(name))
+		if file(name).isPlaceholder() {
 			l.placeholders++
 		}
 	}

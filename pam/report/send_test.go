@@ -124,7 +124,8 @@ func (h *testHost) take(p statement.Proof) error {
 func (h *testHost) send(most int, answerLost bool) {
 	h.t.Helper()
 	err := h.sendAll(h.t.Context(), func(_ context.Context, p statement.Proof) error {
-		if most--; most >= 0 {
+		most--
+		if most >= 0 {
 			return h.take(p)
 		}
 		if answerLost {
@@ -178,7 +179,8 @@ func TestEndsOvertakeRoutineReports(t *testing.T) {
 	}
 	sent := 0
 	if err := h.sendAll(t.Context(), func(_ context.Context, p statement.Proof) error {
-		if sent++; sent == 5 {
+		sent++
+		if sent == 5 {
 			h.add(statement.GrantEnded, 1) // it does not wait for the next Send
 		}
 		return h.take(p)
@@ -242,7 +244,8 @@ func TestAFewReportsStayInOrder(t *testing.T) {
 	h := newTestHost(t, brokertest.New(t, nil))
 	h.add(statement.SessionClosed, leastOvertaken-1)
 	h.add(statement.GrantEnded, 1)
-	if h.send(100, false); len(h.taken) != leastOvertaken || !slices.IsSorted(h.sessions()) {
+	h.send(100, false)
+	if len(h.taken) != leastOvertaken || !slices.IsSorted(h.sessions()) {
 		t.Errorf("sent %q", h.sessions())
 	}
 }
@@ -257,7 +260,8 @@ func TestRemovedReportsLeaveAGapAlsoAfterOvertaking(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if h.send(100, false); len(h.firstTaken()) != 30 || h.missed != 2 {
+	h.send(100, false)
+	if len(h.firstTaken()) != 30 || h.missed != 2 {
 		t.Errorf("%d taken and %d missing, want 30 and 2", len(h.firstTaken()), h.missed)
 	}
 }
@@ -303,7 +307,8 @@ func TestReportsOfEndsAreBoundedToo(t *testing.T) {
 	}
 	h.send(100, false)
 	h.add(statement.GrantEnded, 1)
-	if h.send(100, false); h.missed != 10 {
+	h.send(100, false)
+	if h.missed != 10 {
 		t.Errorf("brokers miss %d reports, want 10", h.missed)
 	}
 }

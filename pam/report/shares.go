@@ -31,7 +31,8 @@ func (o *outbox) checkShare(report statement.Report) error {
 	}
 	switch used := o.shares[who]; {
 	case report.What == statement.SessionClosed:
-		if used.closed++; used.closed <= size {
+		used.closed++
+		if used.closed <= size {
 			return nil
 		}
 		used.closed = 0

@@ -32,7 +32,8 @@ func (w *residueWatcher) reportStanding(found privileges.Scan) {
 	for _, item := range append(w.Accepted(), found.Standing...) {
 		text := item.String()
 		texts = append(texts, text)
-		if since[text] = w.standing.Since[text]; since[text] == 0 {
+		since[text] = w.standing.Since[text]
+		if since[text] == 0 {
 			since[text] = now
 		}
 		if item.Since.IsZero() {

@@ -94,7 +94,8 @@ func newSudoRuns(c Config, out *outbox) *sudoRuns {
 	if r.file.Path == "" {
 		return r
 	}
-	if r.restore(); !r.file.IsEmpty() {
+	r.restore()
+	if !r.file.IsEmpty() {
 		r.behind = c.Clock.Wall()
 	}
 	return r
@@ -129,7 +130,8 @@ func (r *sudoRuns) run(ctx context.Context) {
 	for r.file.Path != "" {
 		r.poll()
 		isIdle := len(r.sessions) == 0 && r.taken == nil
-		if awaitPoll(ctx, r.clock, batchPause, isIdle, r.begun); ctx.Err() != nil {
+		awaitPoll(ctx, r.clock, batchPause, isIdle, r.begun)
+		if ctx.Err() != nil {
 			r.poll()
 			r.finish()
 			return

@@ -183,7 +183,8 @@ func TestSessionsThatWaitForSudosLogAreLimited(t *testing.T) {
 	}
 	r.takeStarted()
 	r.sessionStarted(system.Session{Service: "sudo"})
-	if r.takeStarted(); len(r.sessions) != maxSessions {
+	r.takeStarted()
+	if len(r.sessions) != maxSessions {
 		t.Errorf("%d sessions wait", len(r.sessions))
 	}
 }

@@ -31,7 +31,8 @@ func newSpentHost(t *testing.T) *testHost {
 // summedRuns returns the runs of each sum that brokers took, and 0 for any other report.
 func (h *testHost) summedRuns() (runs []int) {
 	for _, r := range h.taken {
-		if runs = append(runs, 0); r.Sum != nil {
+		runs = append(runs, 0)
+		if r.Sum != nil {
 			runs[len(runs)-1] = r.Sum.Runs
 		}
 	}
@@ -47,7 +48,8 @@ func TestRunsPastTheBudgetAreSummedUpAtOnceAndThenEveryFewMinutes(t *testing.T) 
 	h.add(statement.GrantEnded, 1)
 	h.send(100, false)
 	h.restart()
-	if h.send(100, false); !slices.Equal(h.summedRuns(), []int{5, 0}) {
+	h.send(100, false)
+	if !slices.Equal(h.summedRuns(), []int{5, 0}) {
 		t.Fatalf("sent %+v", h.taken)
 	}
 	for range 2 {
@@ -85,7 +87,8 @@ func TestSummingUpHidesNoGap(t *testing.T) {
 	if err := os.Remove(h.spool.Path(storage.ReportDir, "0000000000000003.json")); err != nil {
 		t.Fatal(err)
 	}
-	if h.send(100, false); h.missed != 1 {
+	h.send(100, false)
+	if h.missed != 1 {
 		t.Errorf("%d missing", h.missed)
 	}
 }
@@ -100,7 +103,8 @@ func TestAReportIsSummedUpOnce(t *testing.T) {
 	}
 	h.restart()
 	h.refuse = nil
-	if h.send(100, false); !slices.Equal(h.summedRuns(), []int{3}) || h.missed != 0 || h.count != 0 {
+	h.send(100, false)
+	if !slices.Equal(h.summedRuns(), []int{3}) || h.missed != 0 || h.count != 0 {
 		t.Errorf("sent %+v, %d missing, %d left", h.taken, h.missed, h.count)
 	}
 }
@@ -114,7 +118,8 @@ func TestThreatBrokersAloneMakeNoHostSumUp(t *testing.T) {
 		err := h.sendAll(t.Context(), func(context.Context, statement.Proof) error {
 			return broker.Refusef(broker.Expired, "", "spent")
 		})
-		if h.send(100, false); err == nil || len(h.taken) != 1 || h.taken[0].What != what {
+		h.send(100, false)
+		if err == nil || len(h.taken) != 1 || h.taken[0].What != what {
 			t.Errorf("%s: %v, and then %+v", what, err, h.taken)
 		}
 	}

@@ -97,7 +97,8 @@ func (w *residueWatcher) takeIdle() (idle []broker.Stem) {
 	if err != nil {
 		return nil
 	}
-	if w.Spool.Discard(storage.PrivilegesDir, idleFile); statement.DecodeStrict(data, &idle) != nil {
+	w.Spool.Discard(storage.PrivilegesDir, idleFile)
+	if statement.DecodeStrict(data, &idle) != nil {
 		return nil
 	}
 	return idle

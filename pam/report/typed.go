@@ -30,7 +30,8 @@ func typedCommand(cmdline string) string {
 func wholeLine(cmdline string) string {
 	words := strings.Split(strings.TrimSuffix(cmdline, "\x00"), "\x00")
 	edits := strings.Contains(path.Base(words[0]), "sudoedit")
-	if words[0] = "sudo"; edits { // the caller chose this word
+	words[0] = "sudo"
+	if edits { // the caller chose this word
 		words[0] = "sudoedit"
 	}
 	for i := 1; i < len(words) && !edits; i++ {

@@ -22,7 +22,8 @@ func TestCopiesLeaveSpaceInRun(t *testing.T) {
 			t.Errorf("with %d MiB: %v", mebibytes, err)
 		}
 		resume()
-		if s.Retry(); startAgent(t, dir, runDir).MayBeOutOfDate() {
+		s.Retry()
+		if startAgent(t, dir, runDir).MayBeOutOfDate() {
 			t.Errorf("with %d MiB, the next agent waits for a broker although everything is saved", mebibytes)
 		}
 	}

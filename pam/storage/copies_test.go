@@ -88,7 +88,8 @@ func TestNextAgentKnowsThatAChangeMayBeLost(t *testing.T) {
 		defer hang(t, &s.writes)()
 		lose(s)
 		for range 2 { // until an agent has left a gap in the numbers of its reports
-			if s = startAgent(t, dir, runDir); !s.MayBeOutOfDate() || s.Has("file") {
+			s = startAgent(t, dir, runDir)
+			if !s.MayBeOutOfDate() || s.Has("file") {
 				t.Errorf("%s: out of date %v, the file exists %v", name, s.MayBeOutOfDate(), s.Has("file"))
 			}
 		}
@@ -104,7 +105,8 @@ func TestPowerCutLeavesAGapInTheReports(t *testing.T) {
 	for _, want := range []uint64{0, UnknownNumbers} {
 		runDir := t.TempDir()
 		s := startAgent(t, dir, runDir)
-		if must(t, s.BeginReports(runDir)); s.LastSequence() != want {
+		must(t, s.BeginReports(runDir))
+		if s.LastSequence() != want {
 			t.Errorf("the last number is %d, want %d", s.LastSequence(), want)
 		}
 	}

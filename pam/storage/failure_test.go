@@ -44,7 +44,8 @@ func TestARefusedPolicyIsNotSaved(t *testing.T) {
 		t.Errorf("saved %v, unsaved %v, out of date %v", s.IsPolicySaved(), s.HasUnsaved(), s.MayBeOutOfDate())
 	}
 	repair()
-	if s.Retry(); !s.IsPolicySaved() || s.HasUnsaved() {
+	s.Retry()
+	if !s.IsPolicySaved() || s.HasUnsaved() {
 		t.Errorf("after the repair: saved %v, unsaved %v", s.IsPolicySaved(), s.HasUnsaved())
 	}
 }
@@ -61,7 +62,8 @@ func TestRefusedFilesDoNotHoldUpOtherKindsOfChange(t *testing.T) {
 	for i := range maxRefusals + 1 {
 		s.stage(fmt.Sprint(TombstoneDir, "/", i), change{})
 	}
-	if s.Retry(); !s.IsSaved("removed") || s.IsSaved("written") || len(s.unsaved.below(TombstoneDir)) > 0 {
+	s.Retry()
+	if !s.IsSaved("removed") || s.IsSaved("written") || len(s.unsaved.below(TombstoneDir)) > 0 {
 		t.Errorf("the unsaved changes are %v", s.unsaved.below(""))
 	}
 }
@@ -72,12 +74,14 @@ func TestTheReserveReturnsOnceEverythingIsSaved(t *testing.T) {
 	repair := occupy(t, s.Path("file"))
 	must(t, s.Put(nil, "file"))
 	s.needsReserve.Store(true)
-	if s.Retry(); s.ReservedBytes() > 0 {
+	s.Retry()
+	if s.ReservedBytes() > 0 {
 		t.Error("the reserve came before a change")
 	}
 	repair()
 	must(t, s.Put(nil, "file"))
-	if s.Retry(); s.ReservedBytes() == 0 {
+	s.Retry()
+	if s.ReservedBytes() == 0 {
 		t.Error("there is no reserve")
 	}
 }

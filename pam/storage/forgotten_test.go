@@ -39,11 +39,13 @@ func TestForgottenTellsALimitedNumberOfPeopleApart(t *testing.T) {
 	var f Forgotten
 	for n := range 2 * maxEarly {
 		span := broker.RequestSpan{Person: statement.Person(fmt.Sprint("p", n)), Asked: 1, Until: 9}
-		if f.Add(span, 2); !f.Covers(span) || len(f.Early) > maxEarly {
+		f.Add(span, 2)
+		if !f.Covers(span) || len(f.Early) > maxEarly {
 			t.Fatalf("%d people after %+v", len(f.Early), span)
 		}
 	}
-	if f.Expire(9); len(f.Early) != 0 || f.Anybody.Until != 0 {
+	f.Expire(9)
+	if len(f.Early) != 0 || f.Anybody.Until != 0 {
 		t.Errorf("%+v stays", f)
 	}
 }

@@ -43,7 +43,8 @@ func (s *Spool) QueueCopies() (copies []*QueueCopy) {
 // Read returns the content of the copy, or nothing if it cannot be read.
 func (q *QueueCopy) Read() []byte {
 	data, err := os.ReadFile(q.path)
-	if q.isAbandoned = err != nil || len(data) == 0; q.isAbandoned {
+	q.isAbandoned = err != nil || len(data) == 0
+	if q.isAbandoned {
 		return nil
 	}
 	return data

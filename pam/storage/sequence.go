@@ -95,10 +95,12 @@ func dropOtherCopies(runDir, own string) (lost uint64) {
 func (s *Spool) EndReports() {
 	s.Retry()
 	others := s.unsaved.below("")
-	if delete(others, reportingFile); len(others) > 0 || s.unsaved.copyDir == "" {
+	delete(others, reportingFile)
+	if len(others) > 0 || s.unsaved.copyDir == "" {
 		return
 	}
-	if s.Discard(reportingFile); !s.HasUnsaved() {
+	s.Discard(reportingFile)
+	if !s.HasUnsaved() {
 		_ = os.RemoveAll(s.unsaved.copyDir) // what remains of it is still true
 	}
 }
@@ -128,7 +130,8 @@ func (s *Spool) NoteUsed() {
 func (s *Spool) SkipSequence(numbers uint64) {
 	s.numbering.Lock()
 	defer s.numbering.Unlock()
-	if s.usedNumber = s.lastUsed() + numbers; s.usedNumber > s.reservedNumber {
+	s.usedNumber = s.lastUsed() + numbers
+	if s.usedNumber > s.reservedNumber {
 		s.reserveUpTo(s.usedNumber)
 	}
 	s.noteUnused(s.reservedNumber)

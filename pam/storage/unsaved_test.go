@@ -30,7 +30,8 @@ func TestRefusedChangesAreReadFromMemoryAndSavedLater(t *testing.T) {
 	wantList(t, s, PolicyDir)
 
 	repairWritten()
-	if s.Retry(); s.Failure() == nil || !s.IsSaved("reports/1") {
+	s.Retry()
+	if s.Failure() == nil || !s.IsSaved("reports/1") {
 		t.Errorf("with one change saved: %v", s.Failure())
 	}
 	repairRemoved()
@@ -103,11 +104,13 @@ func TestTombstoneStaysOnDiskUntilItsReplacementIsSaved(t *testing.T) {
 	repair := occupy(t, s.Path(ForgottenFile))
 	must(t, s.Put(nil, ForgottenFile))
 	refusal := s.Failure()
-	if s.Discard(path); !openSpool(t, s.dir).Has(path) || s.Failure() != refusal {
+	s.Discard(path)
+	if !openSpool(t, s.dir).Has(path) || s.Failure() != refusal {
 		t.Errorf("it is gone, or the failure is now %v", s.Failure())
 	}
 	repair()
-	if s.Retry(); openSpool(t, s.dir).Has(path) {
+	s.Retry()
+	if openSpool(t, s.dir).Has(path) {
 		t.Error("it stays after that")
 	}
 }
@@ -115,7 +118,8 @@ func TestTombstoneStaysOnDiskUntilItsReplacementIsSaved(t *testing.T) {
 func TestAgentWritesNothingIntoANewEnrolment(t *testing.T) {
 	s := startAgent(t, t.TempDir(), t.TempDir())
 	for _, isEnrolled := range []bool{false, true} {
-		if must(t, os.RemoveAll(s.Path(identityFile))); isEnrolled {
+		must(t, os.RemoveAll(s.Path(identityFile)))
+		if isEnrolled {
 			writeSpoolFile(t, s, []byte("another key"), identityFile)
 		}
 		must(t, s.Put(nil, "file"))
@@ -134,7 +138,8 @@ func TestFailedSyncIsLoggedUnlessTheDiskIsKnownToFail(t *testing.T) {
 	s.Sync("missing")
 	s.Keep(nil, "file")
 	resume()
-	if s.Sync("missing"); strings.Count(journal.String(), "cannot sync") != 1 {
+	s.Sync("missing")
+	if strings.Count(journal.String(), "cannot sync") != 1 {
 		t.Error(journal.String())
 	}
 }
@@ -160,20 +165,23 @@ func TestEndsAreSavedOnAFullDisk(t *testing.T) {
 		t.Errorf("without space, the unsaved changes are %v", s.unsaved.below(""))
 	}
 	disk.Fill()
-	if s.SkipSequence(UnknownNumbers); !s.IsSaved(sequenceFile) {
+	s.SkipSequence(UnknownNumbers)
+	if !s.IsSaved(sequenceFile) {
 		t.Error("without space, the number of reports is not saved")
 	}
 
 	s, disk = start()
 	disk.UseUpInodes()
-	if must(t, s.PutTombstone(d.Request.Hash(), Tombstone{})); !s.IsSaved(tombstone) || s.Has(dossierPath(d.Stem())) {
+	must(t, s.PutTombstone(d.Request.Hash(), Tombstone{}))
+	if !s.IsSaved(tombstone) || s.Has(dossierPath(d.Stem())) {
 		t.Errorf("without inodes, the unsaved changes are %v", s.unsaved.below(""))
 	}
 
 	s, disk = start()
 	disk.MakeReadOnly()
 	s.Discard("missing")
-	if must(t, s.Failure(), s.PutTombstone(d.Request.Hash(), Tombstone{})); !s.Has(dossierPath(d.Stem())) {
+	must(t, s.Failure(), s.PutTombstone(d.Request.Hash(), Tombstone{}))
+	if !s.Has(dossierPath(d.Stem())) {
 		t.Error("a read-only disk costs the grant proof")
 	}
 }

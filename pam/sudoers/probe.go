@@ -56,7 +56,8 @@ func (t Tools) Probe(ctx context.Context) (Tools, error) {
 		return t, fmt.Errorf("this version of sudo does not support the rules that pim-ssh requires: %w", err)
 	}
 	classic, err := t.understands(ctx, classicSyntax)
-	if t.Basic = !classic; err != nil {
+	t.Basic = !classic
+	if err != nil {
 		return t, err
 	}
 	if t.Log != "" {

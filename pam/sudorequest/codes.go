@@ -64,7 +64,8 @@ func (c *codes) codeFor(r request) (statement.AskCode, time.Duration, error) {
 func (c *codes) dropExpired(now time.Duration) {
 	maps.DeleteFunc(c.open, func(_ request, o openCode) bool { return now >= o.until })
 	for uid, all := range c.madeAt {
-		if all = slices.DeleteFunc(all, func(at time.Duration) bool { return now-at >= time.Hour }); len(all) == 0 {
+		all = slices.DeleteFunc(all, func(at time.Duration) bool { return now-at >= time.Hour })
+		if len(all) == 0 {
 			delete(c.madeAt, uid)
 			continue
 		}

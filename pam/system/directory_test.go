@@ -72,7 +72,8 @@ func TestDirectoryRemembersOnlyAnswersAndOnlySoMany(t *testing.T) {
 		d.last[statement.Account(fmt.Sprint(i))] = 1
 	}
 	want("alice", nil)
-	if hang("new", -time.Hour); u.NameServiceHangs() {
+	hang("new", -time.Hour)
+	if u.NameServiceHangs() {
 		t.Error("a lookup that has just begun counts as hung")
 	}
 	for _, account := range []statement.Account{"ghost", "alice"} {

@@ -152,10 +152,12 @@ func TestAStreamCarriesFramesAndStatesAndEndsWithItsSession(t *testing.T) {
 		t.Errorf("the frame behind it: %+v, %v", frame, err)
 	}
 	state := hoststate.State{Version: "9.9.9"}
-	if feed.Publish(state); !strings.Contains(<-lines, "9.9.9") {
+	feed.Publish(state)
+	if !strings.Contains(<-lines, "9.9.9") {
 		t.Error("the state did not arrive")
 	}
-	if feed.Publish(state); <-lines != "" {
+	feed.Publish(state)
+	if <-lines != "" {
 		t.Error("the same state was not an empty line")
 	}
 	h.Close()

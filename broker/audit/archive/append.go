@@ -91,7 +91,8 @@ func (w writer) copySome(ctx context.Context, paths []string, take func(leaf []b
 		return err
 	}
 	for i, path := range paths {
-		if w.sums[storedName(path)] = statement.HashOf(stored[i]); storedName(path) == path {
+		w.sums[storedName(path)] = statement.HashOf(stored[i])
+		if storedName(path) == path {
 			continue
 		}
 		leaves, err := tiles.InflateLeaves(stored[i], audit.Width)
@@ -156,7 +157,8 @@ func (a *Archive) put(ctx context.Context, name string, content []byte) ([]byte,
 // create returns what the file holds afterwards, whoever made it.
 func (a *Archive) create(ctx context.Context, name string, data []byte) (stored []byte, wasThere bool, err error) {
 	err = a.place.Create(ctx, name, data)
-	if wasThere = errors.Is(err, fs.ErrExist); err != nil && !wasThere {
+	wasThere = errors.Is(err, fs.ErrExist)
+	if err != nil && !wasThere {
 		return nil, false, fmt.Errorf("writing %s: %w", name, err)
 	}
 	if stored, err = a.place.Read(ctx, name, limitOf(name)); err != nil {

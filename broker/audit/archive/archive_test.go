@@ -63,7 +63,8 @@ func TestAnArchiveHoldsTheRecordAndNamesItsDamage(t *testing.T) {
 				t.Errorf("event %d differs", index)
 			}
 		})
-		if must(t, err); events != m.ends[len(m.ends)-1] {
+		must(t, err)
+		if events != m.ends[len(m.ends)-1] {
 			t.Errorf("%d events are verified, want all up to the last of %v", events, m.ends)
 		}
 		check := exec.Command("sh", "-c", "cat span/*/SHA256SUMS | sha256sum --check --strict")
@@ -172,7 +173,8 @@ func TestAppendIsSafeToRepeat(t *testing.T) {
 				must(t, errors.Join(err, placeAt(t, dir).Create(t.Context(), name, data)))
 			}
 			again, err := m.fill(t.Context(), placeAt(t, dir), m.ends[:1])
-			if must(t, err); again.Newest().Sums != first.Sums {
+			must(t, err)
+			if again.Newest().Sums != first.Sums {
 				t.Errorf("after %d files the period is another", written)
 			}
 		}

@@ -68,7 +68,8 @@ func newMonths(t testing.TB) *months {
 		m.apply(fsm.CommandFor(asked, m.now))
 		logins = append(logins, statement.Report{What: statement.SessionOpened, Session: fmt.Sprint("s-", step), Account: "deploy",
 			Grant: string(broker.StemOf(asked.Hash()).Grant()), At: m.now})
-		switch report(logins[step]); {
+		report(logins[step])
+		switch {
 		case step%50 == 49:
 			report(logins[step/3])
 		case step == 10:
@@ -119,7 +120,8 @@ func (m *months) publish() {
 		one.Add(e)
 		m.ends = append(m.ends, one.Sizes...)
 	})
-	if must(m.T, err); len(m.ends) < 3 {
+	must(m.T, err)
+	if len(m.ends) < 3 {
 		m.T.Fatalf("periods can end only at %v", m.ends)
 	}
 }

@@ -119,7 +119,8 @@ func (x *indexer) finish() (requests []*thread, l links) {
 	l = x.links
 	for _, t := range x.all {
 		slices.Sort(t.Enrolments)
-		if t.Enrolments = slices.Compact(t.Enrolments); !t.Begins || t.IsEntry || t.ID == "" {
+		t.Enrolments = slices.Compact(t.Enrolments)
+		if !t.Begins || t.IsEntry || t.ID == "" {
 			l.Threads = append(l.Threads, t)
 			continue
 		}

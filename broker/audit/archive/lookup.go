@@ -41,10 +41,12 @@ func (a *Archive) EventsFor(ctx context.Context, l summary.Lookup, end uint64, n
 			}
 			s.addThreads(requests)
 		}
-		if s.addThreads(links.Threads); p.Lost {
+		s.addThreads(links.Threads)
+		if p.Lost {
 			lost = Damage{p.lostFault()}
 		}
-		if s.add(links.Terms[l.Host]); l.Keys {
+		s.add(links.Terms[l.Host])
+		if l.Keys {
 			s.add(links.Keys)
 		}
 		if l.Hosts {

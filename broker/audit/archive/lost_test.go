@@ -38,7 +38,8 @@ func TestAnArchiveGoesOnBehindALostPeriod(t *testing.T) {
 		}
 	}
 	found, err := a.EventsFor(t.Context(), second(size), size, nil)
-	if must(t, err); !slices.Equal(found[:2], []uint64{0, 1}) || !bytes.Equal(a.Kept(0), m.leaves[0]) || !bytes.Equal(a.Kept(1), m.leaves[1]) {
+	must(t, err)
+	if !slices.Equal(found[:2], []uint64{0, 1}) || !bytes.Equal(a.Kept(0), m.leaves[0]) || !bytes.Equal(a.Kept(1), m.leaves[1]) {
 		t.Errorf("a later time needs %v, and wants the policy and the enrolment from the carryover", found)
 	}
 }

@@ -68,7 +68,8 @@ func (a *Archive) findDamage(ctx context.Context, p Period) (damage Damage, err 
 		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, store.ErrTooLarge) {
 			return fmt.Errorf("%s: %w", names[i], err)
 		}
-		if hashes[i], failures[i] = statement.HashOf(data), err; i == len(names)-1 {
+		hashes[i], failures[i] = statement.HashOf(data), err
+		if i == len(names)-1 {
 			text = data
 		}
 		return nil

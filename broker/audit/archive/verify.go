@@ -31,13 +31,15 @@ func (a *Archive) Verify(ctx context.Context, after Period, now statement.Time, 
 		}
 		var failed error
 		if p.Lost {
-			if from, failed = a.Carryover(ctx, p); failed == nil {
+			from, failed = a.Carryover(ctx, p)
+			if failed == nil {
 				each(p, verifylog.Verified{})
 			}
 			damage = append(damage, p.lostFault())
 		} else if from.Size() == p.First {
 			found, next, err := a.verifyPeriod(ctx, p, from, now)
-			if failed = err; err == nil {
+			failed = err
+			if err == nil {
 				from = next
 				each(p, found)
 				continue
@@ -77,7 +79,8 @@ func (a *Archive) verifyPeriod(ctx context.Context, p Period, from *carryover.Ca
 	var failed error
 	found, err = verifylog.Verify(record, func(e verifylog.Event) {
 		leaf, err := event.Encode(e.Event)
-		if failed = cmp.Or(failed, err); failed == nil {
+		failed = cmp.Or(failed, err)
+		if failed == nil {
 			failed = d.add(leaf)
 		}
 	})

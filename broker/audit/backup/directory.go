@@ -136,7 +136,8 @@ func (d *Directory) load() (err error) {
 	if err := d.clearUp(); err != nil {
 		return err
 	}
-	if d.Newest, d.Broken = readSeries(d.file(newestFile)); d.Broken == nil {
+	d.Newest, d.Broken = readSeries(d.file(newestFile))
+	if d.Broken == nil {
 		d.Broken = d.checkParts()
 	} else if errors.Is(d.Broken, fs.ErrNotExist) && len(d.parts) == 0 {
 		d.Broken = nil

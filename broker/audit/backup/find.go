@@ -53,7 +53,8 @@ func Find(path string, keys ...age.Identity) (*Backup, error) {
 	}
 	for _, i := range slices.Compact([]int{0, len(b.paths) - 1}) {
 		err := b.read(i, func(head Head, _ iter.Seq2[[]byte, error]) error {
-			if b.checkpoint = head.Signed; i == 0 {
+			b.checkpoint = head.Signed
+			if i == 0 {
 				b.From = head.From
 			}
 			return nil
@@ -99,7 +100,8 @@ func (b *Backup) lastPart(dir string) (part, error) {
 		return part{}, err
 	}
 	var newest Series
-	if newest, b.Doubt = readSeries(filepath.Join(dir, newestFile)); b.Doubt == nil {
+	newest, b.Doubt = readSeries(filepath.Join(dir, newestFile))
+	if b.Doubt == nil {
 		parts = append(parts, newest.last())
 	}
 	if len(newest.Contradicts) > 0 {

@@ -155,7 +155,8 @@ func TestAStoppedBackupLeavesTheSeriesUsable(t *testing.T) {
 			s.must(err)
 			before := *s
 			s.must(s.add(nil))
-			if c.undo(s, newest); c.leaves == 20 {
+			c.undo(s, newest)
+			if c.leaves == 20 {
 				s = &before
 			}
 			s.wantLeaves("", c.leaves)

@@ -350,14 +350,16 @@ func FuzzOpen(f *testing.F) {
 	f.Add(uint8(slices.Index(names, fileContents)), whole[fileContents].Data, true)
 	f.Fuzz(func(t *testing.T, at uint8, data []byte, signed bool) {
 		files, name := maps.Clone(whole), names[int(at)%len(names)]
-		if files[name] = (&fstest.MapFile{Data: data}); signed {
+		files[name] = (&fstest.MapFile{Data: data})
+		if signed {
 			s.signAgain(files, "frank", s.Chain.Ref())
 		}
 		folder, err := Open(files, s.Chain.Deployment())
 		if err != nil {
 			return
 		}
-		if folder.Verdict(); !signed && !bytes.Equal(data, whole[name].Data) {
+		folder.Verdict()
+		if !signed && !bytes.Equal(data, whole[name].Data) {
 			t.Errorf("%s was altered, and the folder is intact", name)
 		}
 	})

@@ -90,7 +90,8 @@ func (f *files) list(dir string) error {
 	}
 	for seen := 0; ; {
 		some, err := entries.ReadDir(1024)
-		if seen += len(some); seen > 2*maxFiles { // macOS may add one for each
+		seen += len(some)
+		if seen > 2*maxFiles { // macOS may add one for each
 			return fmt.Errorf("it has more than %d files", 2*maxFiles)
 		}
 		for _, entry := range some {

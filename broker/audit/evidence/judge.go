@@ -49,7 +49,8 @@ func (f *Folder) judge(listed listedAccess) *Access {
 	var own []event.Event
 	for _, index := range slices.Concat(f.contents.ProviderKeys, listed.Events) {
 		e := f.events[index]
-		if in.Events = append(in.Events, e); accessOf(e) == listed.ID {
+		in.Events = append(in.Events, e)
+		if accessOf(e) == listed.ID {
 			own = append(own, e)
 		}
 	}
@@ -57,7 +58,8 @@ func (f *Folder) judge(listed listedAccess) *Access {
 		in.Removals = append(in.Removals, f.removals[n])
 	}
 	for _, rec := range listed.Recordings {
-		if in.Listed = append(in.Listed, rec.Listed); rec.File != 0 {
+		in.Listed = append(in.Listed, rec.Listed)
+		if rec.File != 0 {
 			a.files[recordingKey{rec.Host, rec.ID, rec.Session}] = recordingFile(rec.File)
 		}
 	}

@@ -363,7 +363,8 @@ func (w *Writer) putManifest(sign Signer) {
 		list = w.sums.encode()
 		return json.Marshal(manifest{Head: head, Format: w.format, Sums: statement.HashOf(list), Bytes: w.largest})
 	})
-	if w.fail(err); err == nil {
+	w.fail(err)
+	if err == nil {
 		w.put(fileSums, list)
 		w.put(fileManifest, proof.Payload)
 		w.put(fileSignature, armour(proof.Signatures[0]))
@@ -409,7 +410,8 @@ func (w *Writer) putStream(name string, fill func(io.Writer) error) {
 		return
 	}
 	file, err := os.OpenFile(filepath.Join(w.temp, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if w.fail(err); err != nil {
+	w.fail(err)
+	if err != nil {
 		return
 	}
 	hash := sha256.New()

@@ -77,7 +77,8 @@ func (x *acrossIndex) named(l summary.Lookup) (older []uint64, err error) {
 	for from := uint64(0); ; from = older[len(older)-1] + 1 {
 		page, err := x.later(l, from)
 		end, _ := slices.BinarySearch(page, x.record.dropped.Size)
-		if older = append(older, page[:end]...); end == 0 || end < len(page) || page[end-1] < from {
+		older = append(older, page[:end]...)
+		if end == 0 || end < len(page) || page[end-1] < from {
 			return older, err
 		}
 	}

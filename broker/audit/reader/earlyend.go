@@ -112,7 +112,8 @@ func (g *GrantReports) verifyEnd(claim api.EarlyEnd, endedAt statement.Time) End
 		isConfirmed[e.Host] = true
 	}
 	for _, host := range claim.Unconfirmed { // one that was dropped or removed may be an earlier machine of the same name
-		if isListed[host.Host] = true; !isConfirmed[host.Host] || fsm.Listing(host.Listing) != fsm.HostEnrolled {
+		isListed[host.Host] = true
+		if !isConfirmed[host.Host] || fsm.Listing(host.Listing) != fsm.HostEnrolled {
 			end.Unconfirmed = append(end.Unconfirmed, host)
 		}
 	}
@@ -124,7 +125,8 @@ func (g *GrantReports) verifyEnd(claim api.EarlyEnd, endedAt statement.Time) End
 		if listed, isEnrolled := g.hosts[name]; isEnrolled {
 			host.Listing, host.LastSeen = string(fsm.HostEnrolled), listed.view.LastSeen
 		}
-		if end.Unconfirmed = append(end.Unconfirmed, host); !g.unverified[name] || host.Listing != HostUnlisted {
+		end.Unconfirmed = append(end.Unconfirmed, host)
+		if !g.unverified[name] || host.Listing != HostUnlisted {
 			end.Disputed = append(end.Disputed, name)
 		}
 	}

@@ -337,7 +337,8 @@ func (a *auditor) readEvidence(s Selection, r *reading) error {
 		return err
 	}
 	opened := folder.Verdict()
-	if r.verdict = opened.Verdict; written.Verdict.State != opened.Verdict.State {
+	r.verdict = opened.Verdict
+	if written.Verdict.State != opened.Verdict.State {
 		a.t.Errorf("the folder is %+v when it is written, and %+v when it is opened", written.Verdict, opened.Verdict)
 	}
 	for i, one := range opened.Accesses {

@@ -236,7 +236,8 @@ func TestSessionsWithoutAWholeRecordingAreCounted(t *testing.T) {
 		"s-4": {ID: "c", Last: true},
 	} {
 		report := statement.Report{What: statement.SessionOpened, Grant: string(stem.Grant()), Service: "sshd", Session: session}
-		if s.Report("db1", report); anchor != nil {
+		s.Report("db1", report)
+		if anchor != nil {
 			report.What, report.Anchor = statement.SessionRecorded, anchor
 			s.Report("db1", report)
 		}

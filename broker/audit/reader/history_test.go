@@ -85,7 +85,8 @@ func (h *signedHistory) open(person statement.Person, hosts ...statement.HostNam
 // openAfter is open for a grant that extends another, unless that is the zero Grant.
 func (h *signedHistory) openAfter(extended broker.Grant, person statement.Person, hosts ...statement.HostName) broker.Grant {
 	request := h.Deployment.Ask(person, "db-admin", "", hour, brokertest.Key(h.T), func(r *statement.Request) {
-		if h.moveToNow(&r.Head); len(hosts) == 0 {
+		h.moveToNow(&r.Head)
+		if len(hosts) == 0 {
 			r.Labels = map[string]string{"tier": "db"}
 		}
 		r.Hosts, r.Expires = hosts, h.Now+hour

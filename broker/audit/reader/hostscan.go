@@ -87,7 +87,8 @@ func (s *Selection) feed(p plan, scans []*hostScan, horizon statement.Time) erro
 			host = reported.Host
 		}
 		if scan := running[host]; scan != nil && e.Head().At >= scan.since {
-			if scan.isDone = scan.take(e); scan.isDone {
+			scan.isDone = scan.take(e)
+			if scan.isDone {
 				delete(running, host)
 			}
 		}

@@ -89,7 +89,8 @@ func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 	next := "" // the usual step, for a host that is listed
 	silent := func(format string, args ...any) []verdict.Reason {
 		when := "before " + end.String()
-		if from = min(from, end); from != 0 {
+		from = min(from, end)
+		if from != 0 {
 			when = fmt.Sprintf("between %s and %s", from, end)
 		}
 		return []verdict.Reason{{State: verdict.Incomplete, Code: HostSilent, Host: m.name, From: from, Until: end, Next: next,

@@ -58,7 +58,8 @@ func (k *keeper) take(e event.Event) (isDone bool) {
 		}
 		return k.isDone()
 	}
-	if k.isRooted = k.isRooted || r.Sequence == 1 || r.Created < k.waiting[0].start; !k.isRooted {
+	k.isRooted = k.isRooted || r.Sequence == 1 || r.Created < k.waiting[0].start
+	if !k.isRooted {
 		return true
 	}
 	for len(k.waiting) > 0 && r.Created >= k.waiting[0].start {

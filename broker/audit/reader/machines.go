@@ -73,7 +73,8 @@ func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 		m.gaps = append(m.gaps, verdict.Reason{State: verdict.Incomplete, Code: hostverify.ReportsMissing, Host: m.name, From: from,
 			Until: r.At, Text: hostverify.DescribeHole(m.name, missed, from, r.At)})
 	}
-	if m.last, m.heard = r, e.At; r.What == statement.HostReady {
+	m.last, m.heard = r, e.At
+	if r.What == statement.HostReady {
 		m.hasTallies = hoststate.SignsTallies(r.Version)
 	}
 	for _, one := range r.Each() {
@@ -103,7 +104,8 @@ func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool)
 			p.from = min(p.from, all[n].Until)
 		}
 		// Three days include a readiness report of any host that has not been silent for two.
-		if p.from = max(earliest, min(p.from.Add(-maxSilence), s.now.Add(-maxSilence-statement.Day))); isLast {
+		p.from = max(earliest, min(p.from.Add(-maxSilence), s.now.Add(-maxSilence-statement.Day)))
+		if isLast {
 			p.from = earliest
 		}
 		scans, all = append(scans, p.scanOf(all[:n])), all[n:]

@@ -109,7 +109,8 @@ func (s *Selection) read(p plan, take func(event.Event) error) (err error) {
 			if p.whole && next < p.First {
 				named = min(named, p.First)
 			}
-			if next = named; next >= p.stop {
+			next = named
+			if next >= p.stop {
 				break
 			}
 		}

@@ -120,7 +120,8 @@ func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, gaps 
 	listed := s.listedGrants(ctx)
 	for _, a := range accesses {
 		isListed := listed[a.ID]
-		if delete(listed, a.ID); s.record.ID == "" && !isListed && !mayBeRecorded(s.shared.Chain, a) {
+		delete(listed, a.ID)
+		if s.record.ID == "" && !isListed && !mayBeRecorded(s.shared.Chain, a) {
 			skipped = append(skipped, a)
 		} else if err := open(a); err != nil {
 			return nil, nil, err

@@ -49,7 +49,8 @@ func (s *Recordings) listedGrants(ctx context.Context) map[string]bool {
 	for _, b := range s.brokers {
 		seen := 0
 		_, err := b.client.Recordings(ctx, query, func(r api.Recording) error {
-			if seen++; seen > maxListed {
+			seen++
+			if seen > maxListed {
 				return errEnough
 			}
 			grants[string(r.Grant)] = true
@@ -77,7 +78,8 @@ func (s *Recordings) list(ctx context.Context, g *subject) (all []verify.Listed)
 		query = api.RecordingQuery{Host: g.Hosts[0], From: g.From.Add(-verify.Slack), To: g.until.Add(verify.Slack)}
 	}
 	for _, b := range s.brokers {
-		if b.places = map[recordingKey][]api.Recording{}; b.err != nil {
+		b.places = map[recordingKey][]api.Recording{}
+		if b.err != nil {
 			continue
 		}
 		listed, err := b.list(ctx, query, g)
@@ -91,13 +93,15 @@ func (b *brokerStore) list(ctx context.Context, query api.RecordingQuery, g *sub
 	seen, unanchored := 0, 0
 	_, err = b.client.Recordings(ctx, query, func(r api.Recording) error {
 		key := recordingKey{r.Host, r.ID}
-		if seen++; seen > maxListed || unanchored > maxUnanchored {
+		seen++
+		if seen > maxListed || unanchored > maxUnanchored {
 			return fmt.Errorf("it lists too many recordings for %s", g.ID)
 		}
 		if r.Grant != query.Grant || len(b.places[key]) == maxPlaces {
 			return nil
 		}
-		if b.places[key] = append(b.places[key], r); g.anchored[r.ID] {
+		b.places[key] = append(b.places[key], r)
+		if g.anchored[r.ID] {
 			return nil
 		}
 		unanchored++
@@ -141,7 +145,8 @@ func (s *Recordings) Stores(ctx context.Context, rec *verify.Recording) (all []v
 func (b *brokerStore) findUnder(ctx context.Context, rec *verify.Recording) error {
 	seen, known := 0, maps.Clone(b.places)
 	_, err := b.client.Recordings(ctx, api.RecordingQuery{Grant: broker.GrantID(rec.Under), Host: rec.Host}, func(r api.Recording) error {
-		if seen++; seen > maxListed {
+		seen++
+		if seen > maxListed {
 			return fmt.Errorf("it lists too many recordings for %s", rec.Under)
 		}
 		if key := (recordingKey{r.Host, r.ID}); known[key] == nil && len(b.places[key]) < maxPlaces {

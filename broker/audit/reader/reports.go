@@ -128,7 +128,8 @@ func (g *GrantReports) prove(ctx context.Context) {
 		}
 		return
 	}
-	if g.grant = *r.Grant; slices.ContainsFunc(r.Decisions, func(d client.Decision) bool { return d.Unverified != nil }) {
+	g.grant = *r.Grant
+	if slices.ContainsFunc(r.Decisions, func(d client.Decision) bool { return d.Unverified != nil }) {
 		g.grant.Hosts, g.grant.Labels = r.Hosts, r.Labels // anybody may have made that approval, so it must not narrow the grant
 		g.grant.Until = max(g.grant.Until, g.grant.From.Add(r.Duration))
 	}
@@ -158,10 +159,12 @@ func (g *GrantReports) fetch(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if g.isArchived = page.Archived; page.After <= g.after {
+		g.isArchived = page.Archived
+		if page.After <= g.after {
 			return nil
 		}
-		if g.after = page.After; len(g.seen) > before {
+		g.after = page.After
+		if len(g.seen) > before {
 			deadline = time.Now().Add(activityTimeout)
 		}
 	}

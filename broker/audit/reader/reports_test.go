@@ -105,7 +105,8 @@ func TestWhichHostsMustConfirmAnEnd(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			request := h.Deployment.Ask("alice", "db-admin", "", hour, brokertest.Key(t), func(r *statement.Request) {
-				if r.Hosts = []statement.HostName{"db1", "db2"}; c.byLabel {
+				r.Hosts = []statement.HostName{"db1", "db2"}
+				if c.byLabel {
 					r.Hosts, r.Labels = nil, map[string]string{"tier": "db"}
 				}
 			})

@@ -77,7 +77,8 @@ func newFleet(t testing.TB, days, hosts int) *memoryRecord {
 	for n := range days {
 		for i := range 5 * hosts {
 			host, person := statement.HostName(fmt.Sprint("h", i%hosts)), statement.Person("erin")
-			if log.Now = day(n) + statement.Time(10*i); i == hosts {
+			log.Now = day(n) + statement.Time(10*i)
+			if i == hosts {
 				host, person = "rare", "alice"
 			}
 			g := log.Ask(person, "db-admin", host, "", "planned work")

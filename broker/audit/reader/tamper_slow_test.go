@@ -92,12 +92,14 @@ func forEachLie(t *testing.T, oneIn int, check func(x *trial, l *lie, did string
 					continue
 				}
 				l, did := x.newLie(), m.name
-				if m.make(l); seed > 1 && x.random.IntN(2) == 0 {
+				m.make(l)
+				if seed > 1 && x.random.IntN(2) == 0 {
 					second := pick(x.scenario, blindMoves...)
 					second.make(l)
 					did += ", " + second.name
 				}
-				if l.renumber(); (uint64(i)/uint64(oneIn)+seed)%2 == 0 {
+				l.renumber()
+				if (uint64(i)/uint64(oneIn)+seed)%2 == 0 {
 					l.decideAgain()
 					did += ", and decide the log again"
 				}
@@ -132,7 +134,8 @@ func TestAllBrokersTogetherHideOnlyWhatTheThreatModelLists(t *testing.T) {
 				reached[limits[at].name] = true
 			}
 		}
-		if slices.Sort(unexplained); len(unexplained) > 0 {
+		slices.Sort(unexplained)
+		if len(unexplained) > 0 {
 			x.t.Errorf("they chose to %s, with %d wrong facts:\n%s", did, len(unexplained), strings.Join(unexplained[:min(3, len(unexplained))], ""))
 		}
 		x.checkSavedCheckpoint(l, did)

@@ -110,7 +110,8 @@ func (x *verifier) verify(ctx context.Context, r Log) (Result, error) {
 	if err == nil {
 		err = x.replay(ctx, r, &v)
 	}
-	if v.Sound, v.Verdict = err == nil, x.Verdict(); v.Sound {
+	v.Sound, v.Verdict = err == nil, x.Verdict()
+	if v.Sound {
 		if v.From > 0 {
 			v.Verdict = v.Verdict.And(verdict.Of(verdict.Reason{State: verdict.Incomplete, Code: EventsNotChecked,
 				Text: fmt.Sprintf("the archived events before event %d were not checked", v.From)}))

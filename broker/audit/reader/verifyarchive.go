@@ -42,7 +42,8 @@ func (l *Logs) verifyArchive(ctx context.Context, take func(Result) error) (soun
 	}
 	sound, sum := soundPeriods{a, map[uint64]verifylog.Verified{}}, verifylog.Verified{}
 	err = verifyPeriods(ctx, c, a, archive.Period{}, func(p archive.Period, found verifylog.Verified) {
-		if sum = addVerified(sum, found); p.Lost {
+		sum = addVerified(sum, found)
+		if p.Lost {
 			sum = found
 		}
 		sound.upTo[p.Size] = sum
@@ -57,7 +58,8 @@ func (l *Logs) verifyArchive(ctx context.Context, take func(Result) error) (soun
 	if errors.As(a.CheckHas(dropped), &lacking) && !slices.ContainsFunc(damage, func(f *tiles.Fault) bool { return f.Where >= lacking[0].Where }) {
 		more = append(more, lacking...)
 	}
-	if damage = append(damage, more...); len(damage) == 0 {
+	damage = append(damage, more...)
+	if len(damage) == 0 {
 		warnOfUnfinished(ctx, c, a)
 	}
 	result, problems := archiveResult(at, a.Newest(), sum, damage)

@@ -24,7 +24,8 @@ func TestATreeGoesOnFromItsEdgeAlone(t *testing.T) {
 	}
 	edge, _ := resumed.Edge()
 	for name, tile := range edge.Tiles {
-		if tile[0] ^= 1; edge.Check() == nil {
+		tile[0] ^= 1
+		if edge.Check() == nil {
 			t.Errorf("%s was altered unnoticed", name)
 		}
 		tile[0] ^= 1

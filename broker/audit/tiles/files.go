@@ -108,7 +108,8 @@ func nextLeaf(data []byte) (leaf, rest []byte, err error) {
 		return nil, nil, errors.New("the length of a leaf is truncated")
 	}
 	length := uint64(binary.BigEndian.Uint32(data))
-	if data = data[lengthBytes:]; length > uint64(len(data)) {
+	data = data[lengthBytes:]
+	if length > uint64(len(data)) {
 		return nil, nil, fmt.Errorf("a leaf of %d bytes is truncated after %d", length, len(data))
 	}
 	return data[:length:length], data[length:], nil

@@ -48,7 +48,8 @@ var nextSteps = map[Code]string{
 func (r Reason) withNext() Reason {
 	if r.State == Incomplete && r.Next == "" {
 		step := cmp.Or(nextSteps[r.Code], verifyLog)
-		if r.Next = strings.ReplaceAll(step, "HOST", string(r.Host)); r.Host == "" {
+		r.Next = strings.ReplaceAll(step, "HOST", string(r.Host))
+		if r.Host == "" {
 			r.Next = strings.NewReplacer("on HOST", "on the hosts", "show HOST", "list").Replace(step)
 		}
 	}

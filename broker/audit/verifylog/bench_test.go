@@ -56,7 +56,8 @@ func (g *growing) apply(command fsm.Command, err error) time.Duration {
 
 // activate opens a grant of an hour, some time after the last one.
 func (g *growing) activate(after statement.Seconds) time.Duration {
-	if g.now = g.now.Add(after); after > 0 {
+	g.now = g.now.Add(after)
+	if after > 0 {
 		g.apply(fsm.TickAt(g.now, nil), nil)
 	}
 	g.grants++

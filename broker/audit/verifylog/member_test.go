@@ -22,7 +22,8 @@ func TestForgedClusterChangesAreNamed(t *testing.T) {
 	later := func(o *ownedBroker, kind string, n int) int {
 		i := o.first("BrokerAdded")
 		for n > 0 {
-			if i++; strings.Contains(string(o.leaves[i]), `"kind":"`+kind+`"`) {
+			i++
+			if strings.Contains(string(o.leaves[i]), `"kind":"`+kind+`"`) {
 				n--
 			}
 		}

@@ -77,7 +77,8 @@ func (a *accessCase) withKeyAsCA(key statement.Key) *generate.Deployment {
 	editUser(&doc, owner, func(u *policy.PersonEntry) {
 		u.Keys = slices.DeleteFunc(u.Keys, func(k statement.Key) bool { return k == key })
 	})
-	if inBroker(func(b *policy.Broker) { b.CA = key })(&doc); doc.Check() == nil && d.Stewards(&doc) != nil {
+	inBroker(func(b *policy.Broker) { b.CA = key })(&doc)
+	if doc.Check() == nil && d.Stewards(&doc) != nil {
 		d.Revise(doc)
 	}
 	return d

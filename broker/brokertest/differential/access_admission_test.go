@@ -23,7 +23,8 @@ func (a *accessCase) compareAdmission() error {
 	then := a.earlier()
 	admission := then.Admission(generate.Pick(a.Rand, generate.Hosts[2], generate.Hosts[4],
 		generate.Pick(a.Rand, generate.Hosts[3], edgeHost)))
-	if a.flaws = nil; a.chance(60) {
+	a.flaws = nil
+	if a.chance(60) {
 		a.flaws = []string{then.SpoilAdmission(admission)}
 	}
 	body, proof := admission.Token, a.d.HostToken(admission)

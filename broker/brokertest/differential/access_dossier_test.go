@@ -41,7 +41,8 @@ func (a *accessCase) withStrangersSignature(d broker.Dossier, isDamaged bool) br
 	if len(d.Decisions) > 0 && a.chance(50) {
 		p, kind = &d.Decisions[a.Rand.IntN(len(d.Decisions))], statement.KindDecision
 	}
-	if *p = a.d.SignPayload(kind, p.Payload, generate.PlainKey("impostor")); isDamaged {
+	*p = a.d.SignPayload(kind, p.Payload, generate.PlainKey("impostor"))
+	if isDamaged {
 		p.Signatures[0][len(p.Signatures[0])-1] ^= 1
 	}
 	return d

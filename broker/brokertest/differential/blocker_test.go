@@ -43,7 +43,8 @@ func blockerHistory(r *rand.Rand) *generate.Deployment {
 	} {
 		doc := d.Draft()
 		change(&doc)
-		if doc = doc.Sorted(); doc.Check() == nil && d.Stewards(&doc) != nil {
+		doc = doc.Sorted()
+		if doc.Check() == nil && d.Stewards(&doc) != nil {
 			d.Revise(doc)
 		}
 	}
@@ -66,7 +67,8 @@ func TestHostsTakeFromABlockerWhatTheModelAllows(t *testing.T) {
 			return fmt.Errorf("%+v under revision %d: the model blocks %v (%s), and the product says %v", b,
 				host.Chain.Ref().Revision, want.Keys, why, err)
 		}
-		if a.countRefusal(err); err == nil {
+		a.countRefusal(err)
+		if err == nil {
 			c.Count("blocked")
 		}
 		return nil

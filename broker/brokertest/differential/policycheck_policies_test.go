@@ -142,7 +142,8 @@ func exposedQuorum(r *rand.Rand, role *policy.Role) {
 		role.Fallback = []policy.Fallback{{After: generate.Pick(r, anHour+59, anHour+60, 13*anHour),
 			From: generate.Pick(r, names{"corp:leads"}, names{"corp:leads"}, names{"dave"})}}
 	}
-	if role.Emergency = generate.Chance(r, 12); !role.Emergency && generate.Chance(r, 45) {
+	role.Emergency = generate.Chance(r, 12)
+	if !role.Emergency && generate.Chance(r, 45) {
 		role.Passkeys = 1 + r.IntN(policy.Slots(role.Quorum()))
 	}
 }

@@ -46,7 +46,8 @@ func TestRevisionsWaitWhenTheModelSaysSo(t *testing.T) {
 			}
 			by = h.by
 		}
-		if c.Count(fmt.Sprintf("change: %s, undoing it: %s", by[0], by[1])); c.Seed%2 == 0 {
+		c.Count(fmt.Sprintf("change: %s, undoing it: %s", by[0], by[1]))
+		if c.Seed%2 == 0 {
 			c.Count(name)
 		}
 		return nil
@@ -168,12 +169,14 @@ func changeAnyValue(r *rand.Rand, doc policy.Document) (policy.Document, string)
 			field = generate.Pick(r, slices.Sorted(maps.Keys(tree))...)
 		}
 		value, path := changeValue(r, tree[field])
-		if tree[field] = value; slices.Contains([]string{"v", "revision"}, field) {
+		tree[field] = value
+		if slices.Contains([]string{"v", "revision"}, field) {
 			continue
 		}
 		var changed policy.Document
 		if text, err := json.Marshal(tree); err == nil && json.Unmarshal(text, &changed) == nil {
-			if changed = changed.Sorted(); changed.Check() == nil {
+			changed = changed.Sorted()
+			if changed.Check() == nil {
 				return changed, field + path
 			}
 		}

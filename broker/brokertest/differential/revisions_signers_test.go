@@ -62,7 +62,8 @@ var signerFlaws = []struct {
 	{"the first is missing", func(s *signing) { s.keys = s.keys[min(1, len(s.keys)-1):] }},
 	{"the last is missing", func(s *signing) { s.keys = s.keys[:max(1, len(s.keys)-1)] }},
 	{"the first and the last are missing", func(s *signing) {
-		if s.keys = slices.Concat(s.d.Stewards(s.next), s.d.Custodians(), s.keys[:1]); len(s.keys) > 3 {
+		s.keys = slices.Concat(s.d.Stewards(s.next), s.d.Custodians(), s.keys[:1])
+		if len(s.keys) > 3 {
 			s.keys = s.keys[1 : len(s.keys)-2]
 		}
 	}},

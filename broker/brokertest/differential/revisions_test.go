@@ -93,7 +93,8 @@ func (h *history) draft(d *generate.Deployment) policy.Document {
 		doc, edit := d.Draft(), generate.Pick(h.Rand, authorityEdits...)
 		edit.Apply(h.Rand, &doc)
 		doc.V = max(doc.V, doc.MinVersion())
-		if doc = doc.Sorted(); doc.Check() == nil {
+		doc = doc.Sorted()
+		if doc.Check() == nil {
 			h.logf("revision %d: %s", doc.Revision, edit.Name)
 			return doc
 		}

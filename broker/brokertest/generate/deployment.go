@@ -35,7 +35,8 @@ func New(r *rand.Rand, edits ...func(*policy.Document)) *Deployment {
 	first := d.SignPolicy(doc, stewardKeys(r, &doc, &doc)...)
 	d.Chain = must(policy.Genesis(first)).WithKeys(d.Fetched)
 	var why model.Reason
-	if d.Model, why = model.Genesis(d.Signed(first)); why != model.OK {
+	d.Model, why = model.Genesis(d.Signed(first))
+	if why != model.OK {
 		panic(fmt.Sprintf("the model refuses the first revision (%s): %s", why, first.Payload))
 	}
 	return d

@@ -102,7 +102,8 @@ var Edits = []Edit{
 		name := Pick[statement.Person](r, "deploy-job", "test-job")
 		job := machines(r)[name]
 		job.Claims["environment"] = "production"
-		if doc.Machines[name] = job; Chance(r, 40) {
+		doc.Machines[name] = job
+		if Chance(r, 40) {
 			delete(doc.Machines, name)
 		}
 		fitRoles(doc)

@@ -32,7 +32,8 @@ func nameFlaw(name string, build func(prefix, suffix string) string) admissionFl
 var admissionFlaws = []admissionFlaw{
 	{"by any user", isByOperator, func(d *Deployment, a *Admission) { a.By = d.User(d.otherUser("")) }},
 	{"operator without MFA", isByOperator, func(d *Deployment, a *Admission) {
-		if a.By.Key.PIN = false; Chance(d.Rand, 50) {
+		a.By.Key.PIN = false
+		if Chance(d.Rand, 50) {
 			a.By.Key = PlainKey(string(a.By.Person))
 		}
 	}},

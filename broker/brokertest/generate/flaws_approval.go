@@ -68,7 +68,8 @@ var approvalFlaws = []Flaw{
 		d.addApproval(p, d.role(p).ApproverNames(), p.Request.Created.Add(Pick(d.Rand, 0, 2*step, 3*step)))
 	}),
 	approvalFlaw("by the requester", always, func(d *Deployment, p *Plan, a *Approval) {
-		if a.By = p.Requester.clone(); isListedName(&a.By) && Chance(d.Rand, 50) {
+		a.By = p.Requester.clone()
+		if isListedName(&a.By) && Chance(d.Rand, 50) {
 			a.By.Key = d.User(a.By.Person).Key
 		}
 	}),
@@ -91,7 +92,8 @@ var approvalFlaws = []Flaw{
 		return takesDirectoryApprovers(role, p) && isKnownOnlyByToken(&p.Requester)
 	}, func(d *Deployment, p *Plan, a *Approval) { a.By = d.asLead(p.Requester, a.Decision.Created) }),
 	approvalFlaw("same approver twice", hasSeveral, func(d *Deployment, p *Plan, a *Approval) {
-		if a.By = p.Approvals[0].By.clone(); isListedName(&a.By) {
+		a.By = p.Approvals[0].By.clone()
+		if isListedName(&a.By) {
 			a.By.Key = Pick(d.Rand, d.anyKey(a.By.Person), d.User(a.By.Person).Key, Passkey(string(a.By.Person)))
 		}
 	}),

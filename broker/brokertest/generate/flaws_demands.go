@@ -17,7 +17,8 @@ var demandFlaws = slices.Concat(
 			return role.NeedsTouch() && isListedName(&p.Requester)
 		}, func(d *Deployment, p *Plan) {
 			by := &p.Requester
-			if by.Key = PlainKey(string(by.Person)); Chance(d.Rand, 40) {
+			by.Key = PlainKey(string(by.Person))
+			if Chance(d.Rand, 40) {
 				by.Token = d.SSO("corp", string(by.Person), p.Request.Created).Token
 			}
 		}),

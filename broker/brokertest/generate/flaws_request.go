@@ -145,7 +145,8 @@ var certificateFlaws = []Flaw{
 	certificateFlaw("by the holder's weakest key", func(role policy.Role, p *Plan) bool {
 		return usesSecurityKey(&p.Requester) && (role.NeedsNoApproval() || role.Factors.Ask != policy.NoFactor)
 	}, func(d *Deployment, p *Plan, c *Certificate) {
-		if c.By.Key.PIN = false; Chance(d.Rand, 60) {
+		c.By.Key.PIN = false
+		if Chance(d.Rand, 60) {
 			c.By.Key = PlainKey(string(p.Requester.Person))
 		}
 	}),

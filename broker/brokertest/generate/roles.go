@@ -172,7 +172,8 @@ func addRole(r *rand.Rand, doc *policy.Document, way Way) {
 			t.draw(r, &role, t.name == needs.trait || Chance(r, t.percent))
 		}
 		fitRole(doc, statement.RoleName(way), role)
-		if role = doc.Roles[statement.RoleName(way)]; needs.holds(role) && (role.Admin == "" || way == "admin-role") {
+		role = doc.Roles[statement.RoleName(way)]
+		if needs.holds(role) && (role.Admin == "" || way == "admin-role") {
 			return
 		}
 	}

@@ -147,7 +147,8 @@ func (v *HostView) adopt(hash string, now Now) Reason {
 	why := RevisionUnseen
 	for _, r := range shown {
 		var step Step
-		if step, why = v.chain.Next(r.Signed); why != OK {
+		step, why = v.chain.Next(r.Signed)
+		if why != OK {
 			continue
 		}
 		since := shown[0].at

@@ -71,7 +71,8 @@ func TestFlagsChooseSeeds(t *testing.T) {
 		for len(seen) > 0 {
 			got = append(got, <-seen)
 		}
-		if slices.Sort(got); !slices.Equal(got, c.want) {
+		slices.Sort(got)
+		if !slices.Equal(got, c.want) {
 			t.Errorf("-seed %d -seeds %d ran %v, want %v", c.seed, c.seeds, got, c.want)
 		}
 	}

@@ -52,7 +52,8 @@ func TestTheCommandIsStoppedAtTheFirstByteTooMany(t *testing.T) {
 	stopped := false
 	output := capped{full: func() { stopped = true }}
 	for _, size := range []int{maxOutput, 1} {
-		if output.Write(make([]byte, size)); stopped != (size == 1) {
+		output.Write(make([]byte, size))
+		if stopped != (size == 1) {
 			t.Errorf("after %d bytes, stopped: %v", len(output.data), stopped)
 		}
 	}

@@ -95,7 +95,8 @@ func (l *linter) weakerRole(p privilege, weak source, providers []source,
 			!l.doc.Roles[weak.name].Hosts.MayOverlap(l.doc.Roles[strong.name].Hosts) {
 			continue
 		}
-		if reported[pair] = true; len(reported) > maxOverlaps {
+		reported[pair] = true
+		if len(reported) > maxOverlaps {
 			return
 		}
 		if opener != "" {

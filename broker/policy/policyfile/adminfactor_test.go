@@ -35,7 +35,8 @@ func TestMFAOfAdminsIsReadWrittenAndCompared(t *testing.T) {
 		}
 	}
 	doc := read("none")
-	if doc.Roles = nil; doc.MinVersion() >= 6 { // the example's admin roles need it
+	doc.Roles = nil
+	if doc.MinVersion() >= 6 { // the example's admin roles need it
 		t.Error("none needs version 6")
 	}
 	_, err := Read("policy.yaml", []byte(strings.Replace(example, "operator_second_factor: security-key", "operator_second_factor: totp", 1)))

@@ -27,7 +27,8 @@ func (y *yamlText) archive(doc *policy.Document) {
 }
 
 func (c *changes) archive() {
-	switch before, after := c.old.Archive, c.new.Archive; {
+	before, after := c.old.Archive, c.new.Archive
+	switch {
 	case before == nil && after == nil:
 	case after == nil:
 		c.add("archive is removed: brokers stop deleting events; those already deleted exist only in %s", before.At)

@@ -192,7 +192,8 @@ func (c *changes) office(office string, before, after []statement.Person) {
 
 // delay reports how long later revisions wait.
 func (c *changes) delay() {
-	switch before, after := c.old.Stewards.Delay, c.new.Stewards.Delay; {
+	before, after := c.old.Stewards.Delay, c.new.Stewards.Delay
+	switch {
 	case before == after:
 	case after == 0:
 		c.add("later revisions take effect immediately, and no steward can stop them; the delay was %s", duration(before))
@@ -265,7 +266,8 @@ func describeKey(key statement.Key) string {
 
 // console reports whether root's password opens the console.
 func (c *changes) console() {
-	switch before, after := c.old.Console, c.new.Console; {
+	before, after := c.old.Console, c.new.Console
+	switch {
 	case before == after:
 	case after == policy.ConsoleOpens:
 		c.add("root's password works on the console of every enforcing host, and using it raises an alert")

@@ -96,7 +96,8 @@ func (q Query) Supposing(groups []policy.Name) Query {
 		}
 	}
 	given, err := given.Of(doc, q.Person)
-	if q.Policy = doc; err != nil || given.Issuer == "" {
+	q.Policy = doc
+	if err != nil || given.Issuer == "" {
 		return q
 	}
 	q.supposed = true

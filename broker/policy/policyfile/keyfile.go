@@ -41,7 +41,8 @@ func ReadKeys(data []byte, skip func(error)) ([]PublicKey, error) {
 	var keys []PublicKey
 	var unusable []error
 	for i, line := range strings.Split(strings.ReplaceAll(text, "\r", "\n"), "\n") {
-		if line = strings.Join(strings.Fields(line), " "); line == "" || line[0] == '#' {
+		line = strings.Join(strings.Fields(line), " ")
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		if key, err := parseKey(line); err != nil {

@@ -45,7 +45,8 @@ func TestNewlyRefusedNamesEachLeaverOnce(t *testing.T) {
 		{"the exception ends", only(), "mallory"},
 	} {
 		_, closed, _ := strings.Cut(revise(step.edit), "no longer listed: ")
-		if closed, _, _ = strings.Cut(closed, "\n"); closed != step.closes {
+		closed, _, _ = strings.Cut(closed, "\n")
+		if closed != step.closes {
 			t.Errorf("%s: it closes %q, want %q", step.what, closed, step.closes)
 		}
 	}

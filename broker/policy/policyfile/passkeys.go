@@ -83,7 +83,8 @@ func (y *yamlText) page(doc *policy.Document) {
 }
 
 func (c *changes) page() {
-	switch before, after := c.old.Page, c.new.Page; {
+	before, after := c.old.Page, c.new.Page
+	switch {
 	case before == after:
 	case after == "":
 		c.add("the mobile approval server %s is removed: passkeys stop working, and grants that depend on one will end", before)

@@ -99,7 +99,8 @@ func (r *reader) eligibilityReview(n ast.Node) *policy.EligibilityReview {
 		listField(r, "by", true, &review.By, anyName),
 		field{"silence", true, func(n ast.Node) {
 			written, is := r.text(n, "silence")
-			if review.SilenceRemoves = written == "remove"; is && written != review.Silence() {
+			review.SilenceRemoves = written == "remove"
+			if is && written != review.Silence() {
 				r.Report(n, "silence must be keep or remove, not %q", yamlfile.Shorten(written))
 			}
 		}},
@@ -281,7 +282,8 @@ func factorNamed(word policy.FactorKind) policy.FactorKind {
 func (r *reader) reason(n ast.Node) int {
 	least := 0
 	r.object(n, "reason", nil, field{"least", true, func(n ast.Node) {
-		if least = r.number(n, "least"); least == 0 {
+		least = r.number(n, "least")
+		if least == 0 {
 			r.Report(n, "least must be at least 1: leave reason out to accept any length")
 		}
 	}})
@@ -309,7 +311,8 @@ func (r *reader) budget(n ast.Node) policy.Budget {
 	time, per, _ := strings.Cut(textOf(n), " per ")
 	var b policy.Budget
 	var fits, also bool
-	if b.Time, fits = parseDuration(time); fits {
+	b.Time, fits = parseDuration(time)
+	if fits {
 		b.Per, also = parseDuration(per)
 	}
 	if !also {

@@ -28,7 +28,8 @@ func usesOf(t *testing.T, f roleField) []use {
 	for _, role := range roles {
 		if value := nodeAt(role.Value, f.key); value != nil {
 			u := use{name: statement.RoleName(role.Key)}
-			if f.read(r, value, &u.alone); !reflect.ValueOf(u.alone).IsZero() {
+			f.read(r, value, &u.alone)
+			if !reflect.ValueOf(u.alone).IsZero() {
 				uses = append(uses, u)
 			}
 		}

@@ -36,7 +36,8 @@ func (s SignIn) Of(doc *policy.Document, person statement.Person) (SignIn, error
 	switch {
 	case person.FromDirectory():
 		own := statement.IssuerName(person[strings.LastIndexByte(string(person), '@')+1:])
-		if s.Issuer = cmp.Or(s.Issuer, own); s.Issuer != own {
+		s.Issuer = cmp.Or(s.Issuer, own)
+		if s.Issuer != own {
 			return s, fmt.Errorf("%s logs in at %s, not at %s", person, own, s.Issuer)
 		}
 	case !listed:
@@ -47,7 +48,8 @@ func (s SignIn) Of(doc *policy.Document, person statement.Person) (SignIn, error
 	case len(s.Groups) > 0:
 		s.Issuer = cmp.Or(s.Issuer, doc.IssuerOf(s.Groups[0]))
 	}
-	if s.Issuer = cmp.Or(s.Issuer, firstIssuerOf(entry)); listed && entry.Subjects[s.Issuer] == "" {
+	s.Issuer = cmp.Or(s.Issuer, firstIssuerOf(entry))
+	if listed && entry.Subjects[s.Issuer] == "" {
 		return s, fmt.Errorf("%s cannot log in with SSO: the policy lists no subject for them%s", person,
 			when(s.Issuer != "", " at "+string(s.Issuer)))
 	}

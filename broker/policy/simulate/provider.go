@@ -46,7 +46,8 @@ func withThrowAwayKey(issuers map[statement.IssuerName]policy.Issuer) map[statem
 
 // signedIn returns a head for a person, with the token that their provider would give for the sign-in and the key.
 func (d *deployment) signedIn(h statement.Head, person statement.Person, s policyfile.SignIn, key ssh.Signer) (statement.Head, error) {
-	if h.Person = person; s.Issuer == "" {
+	h.Person = person
+	if s.Issuer == "" {
 		return h, nil
 	}
 	payload, err := json.Marshal(d.claims(h, s, statement.Commitment(h.Deployment, publicOf(key), h.Nonce)))

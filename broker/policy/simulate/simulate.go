@@ -164,7 +164,8 @@ func (d *deployment) fillResult(p *Result, state *fsm.State, r fsm.Request, now 
 	for _, host := range hosts {
 		h := broker.Host{Name: host, Labels: d.file.Hosts[host]}
 		g, err := broker.Prove(d.chain, r.Dossier)
-		if g = g.On(h); err == nil {
+		g = g.On(h)
+		if err == nil {
 			err = g.LiveOn(h, r.Grant.From)
 		}
 		if err != nil {

@@ -192,7 +192,8 @@ func (r *reader) open(p piece, about Remark) {
 	}
 	events, err := p.Piece.Events(r.identities...)
 	if _, isLocked := errors.AsType[*age.NoIdentityMatchError](err); isLocked {
-		if r.Locked++; r.locked.First == 0 {
+		r.Locked++
+		if r.locked.First == 0 {
 			r.locked = about
 		}
 		r.locked.Last, r.locked.Until = p.Number, p.Until

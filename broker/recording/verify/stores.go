@@ -159,7 +159,8 @@ func (r *reader) tellComplaints(upTo uint64) {
 func (r *reader) nextPieces(streams []*stream) (twins []piece) {
 	var lowest uint64
 	for _, s := range streams {
-		if r.fill(s); len(s.held) > 0 {
+		r.fill(s)
+		if len(s.held) > 0 {
 			lowest = min(cmp.Or(lowest, s.held[0].Number), s.held[0].Number)
 		}
 	}

@@ -100,7 +100,8 @@ func (s *story) sudoUnder(login broker.GrantID) {
 	}
 	s.reports = slices.Insert(s.reports, 1, ran)
 	for i := range s.reports {
-		if s.reports[i].Sequence = uint64(i + 1); i < 5 {
+		s.reports[i].Sequence = uint64(i + 1)
+		if i < 5 {
 			s.reports[i].Service, s.reports[i].Account = "sudo", "root"
 		}
 	}
@@ -134,7 +135,8 @@ func TestASudoRunBelongsToTheGrantThatAllowedIt(t *testing.T) {
 		s.sudoUnder(login)
 		s.reports = []statement.Report{s.reports[1], s.reports[5]}
 		s.reports[0].Sequence, s.reports[1].Sequence = 1, 2
-		if s.expect(t, "", "elsewhere"); verdictOf(s.access) != "incomplete elsewhere" {
+		s.expect(t, "", "elsewhere")
+		if verdictOf(s.access) != "incomplete elsewhere" {
 			t.Error(verdictOf(s.access))
 		}
 	})
@@ -147,7 +149,8 @@ func TestASudoRunBelongsToTheGrantThatAllowedIt(t *testing.T) {
 		}), brokertest.Key(t)
 		s := tell(d, "db1", key, d.Enrolment("db1", "db", key), d.Dossier("alice", "db-admin", "db1", 3600, key, "bob"))
 		s.sudoUnder(login)
-		if s.expect(t, "12345", ""); !s.access.IsRecorded() {
+		s.expect(t, "12345", "")
+		if !s.access.IsRecorded() {
 			t.Error("a search would skip the grant")
 		}
 	})

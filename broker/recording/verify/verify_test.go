@@ -250,7 +250,8 @@ func (s *story) enrolBy(person statement.Person) {
 
 func (s *story) replaceOperator(pins []policy.Pin) {
 	s.AdoptPolicy(s.SignPolicy(s.NextPolicy(func(doc *policy.Document) {
-		if doc.Operators = []statement.Person{"gwen"}; pins != nil {
+		doc.Operators = []statement.Person{"gwen"}
+		if pins != nil {
 			doc.Pins = map[statement.Key][]policy.Pin{doc.People["dave"].Keys[0]: pins}
 		}
 	}), "dave"))

@@ -29,7 +29,8 @@ func (h *History) Earlier(id broker.RequestID, now statement.Time) (summary.Earl
 	}
 	threads := h.threadsOf(summary.Question{Person: filed.Person, Role: filed.Role}, now.Add(-summary.EarlierPeriod), maxLookedAt+2)
 	for i, t := range slices.DeleteFunc(threads, func(t thread) bool { return t.ID == string(id) }) {
-		if answer.More = i == maxLookedAt; answer.More {
+		answer.More = i == maxLookedAt
+		if answer.More {
 			break
 		}
 		g, err := h.earlierGrant(t, filed, now)
@@ -39,7 +40,8 @@ func (h *History) Earlier(id broker.RequestID, now statement.Time) (summary.Earl
 		if g == nil {
 			continue
 		}
-		if answer.More = len(answer.Grants) == maxEarlier; answer.More {
+		answer.More = len(answer.Grants) == maxEarlier
+		if answer.More {
 			break
 		}
 		answer.Grants = append(answer.Grants, *g)
@@ -60,7 +62,8 @@ func (h *History) threadsOf(q summary.Question, since statement.Time, most int) 
 	named, _ := x.named(q, h.derived.Detector.Events)
 	for n, t := range slices.Backward(x.Threads) {
 		if named.has(uint64(n)) && t.Until >= int64(since) {
-			if found = append(found, t); len(found) == most {
+			found = append(found, t)
+			if len(found) == most {
 				break
 			}
 		}
@@ -120,7 +123,8 @@ func (h *History) haveSameAsker(a, b *event.RequestFiled) bool {
 func (h *History) withLastReports(t thread) (events []event.Event, isPartial bool, err error) {
 	reports, size := 0, 0
 	for _, flagged := range slices.Backward(slices.Collect(t.Events.all)) {
-		if reports += int(flagged % 2); flagged%2 == 1 && (reports > maxReportsRead || size > maxBytesRead) {
+		reports += int(flagged % 2)
+		if flagged%2 == 1 && (reports > maxReportsRead || size > maxBytesRead) {
 			isPartial = true
 			continue
 		}

@@ -133,7 +133,8 @@ func (h *History) WithDetector(fn func(*alert.Detector)) {
 // Request returns what is known of a request, until a week after its end.
 func (h *History) Request(id broker.RequestID) (r alert.Request, known bool) {
 	h.WithDetector(func(d *alert.Detector) {
-		if known = d.Requests[id] != nil; known {
+		known = d.Requests[id] != nil
+		if known {
 			r = *d.Requests[id]
 		}
 	})

@@ -144,7 +144,8 @@ func (x *index) addToThread(n int, ev event.Event, row summary.Event) {
 	t.cover(last)
 	switch e := ev.(type) {
 	case *event.RequestFiled:
-		if t.ByLabel = len(row.Labels) > 0; t.ByLabel {
+		t.ByLabel = len(row.Labels) > 0
+		if t.ByLabel {
 			same := entryOf(x.ByLabels, summary.Join(row.Scope(), "\n"))
 			same.Labels = row.Scope()
 			same.Threads.add(uint64(n))

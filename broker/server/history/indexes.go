@@ -19,7 +19,8 @@ func (l *indexes) add(n uint64) {
 func (l indexes) all(yield func(uint64) bool) {
 	for steps, n := l.Steps, uint64(0); len(steps) > 0; {
 		step, size := binary.Varint(steps)
-		if steps, n = steps[size:], n+uint64(step); !yield(n) {
+		steps, n = steps[size:], n+uint64(step)
+		if !yield(n) {
 			return
 		}
 	}

@@ -19,7 +19,8 @@ const (
 func (h *History) PastRequests(who fsm.Signer, now statement.Time) (answer summary.PastRequests, _ error) {
 	since, size := now.Add(-summary.EarlierPeriod), 0
 	for i, t := range h.threadsOf(summary.Question{Person: who.Person}, since, maxPastRead+1) {
-		if answer.More = i == maxPastRead || len(answer.Requests) == maxPast || size > maxPastBytes; answer.More {
+		answer.More = i == maxPastRead || len(answer.Requests) == maxPast || size > maxPastBytes
+		if answer.More {
 			return answer, nil
 		}
 		if t.First < h.First() {

@@ -32,7 +32,8 @@ func (h *History) NewestRevision() (revision uint64, received statement.Time) {
 		if !is {
 			break
 		}
-		if revision = max(revision, adopted.Revision); adopted.StoppedBy == "" {
+		revision = max(revision, adopted.Revision)
+		if adopted.StoppedBy == "" {
 			return revision, h.firstReceived(adopted)
 		}
 	}

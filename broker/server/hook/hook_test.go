@@ -92,7 +92,8 @@ func TestHookVerdicts(t *testing.T) {
 				t.Fatal(err)
 			}
 			received := s.asked.Load()
-			if try.want.Evaluation = received.Evaluation; *got != try.want || len(got.Evaluation) != 32 {
+			try.want.Evaluation = received.Evaluation
+			if *got != try.want || len(got.Evaluation) != 32 {
 				t.Errorf("got %+v, want %+v", *got, try.want)
 			}
 			asked.V, asked.Evaluation = 1, received.Evaluation

@@ -28,7 +28,8 @@ func TestNoPersonAndNoHookTakesEverySlot(t *testing.T) {
 	if n := fill(anybody, func(int) string { return "hangs" }); n != hooksPerURL || h.Used() != 1 {
 		t.Errorf("one hook has %d slots, and %v is used", n, h.Used())
 	}
-	if fill(anybody, anyURL); len(releases) != hooksAtOnce {
+	fill(anybody, anyURL)
+	if len(releases) != hooksAtOnce {
 		t.Errorf("%d slots in all", len(releases))
 	}
 	for _, release := range releases {

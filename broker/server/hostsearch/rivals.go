@@ -58,7 +58,8 @@ func (f Fleet) rivalsOf(hosts []*fsm.EnrolledHost) (rivals []*fsm.EnrolledHost) 
 		hosts = nil
 		for host := range f.hosts.All() {
 			isRival := false
-			if eachClaim(host, func(own, _ claim) { isRival = isRival || conflicts[own] }); isRival && !listed[host] {
+			eachClaim(host, func(own, _ claim) { isRival = isRival || conflicts[own] })
+			if isRival && !listed[host] {
 				hosts = append(hosts, host)
 			}
 		}

@@ -41,7 +41,8 @@ func (f Fleet) Search(search api.HostSearch, perPage int, viewsOf func([]*fsm.En
 	if answer.Enrolled <= api.SmallFleet {
 		answer.Version, limit = f.version(), 0
 	} else if search.Since > 0 {
-		if answer.Changed = f.changed(search); len(answer.Changed) == 0 {
+		answer.Changed = f.changed(search)
+		if len(answer.Changed) == 0 {
 			answer.Position.Index = min(search.Since, f.position.Index) // so the client has nothing to save
 		}
 	}

@@ -107,7 +107,8 @@ func (s *Store) Reply(id statement.Hash, reply []byte, now statement.Time) error
 		return broker.Refusef(broker.Conflict, "if that was not you, tell whoever gave you the join code; then get a new one",
 			"this join code was already used")
 	}
-	if f.Mail.Reply = reply; f.Once {
+	f.Mail.Reply = reply
+	if f.Once {
 		f.Mail.Letter = nil
 	}
 	return s.write(id, f)

@@ -33,7 +33,8 @@ func TestAFeedGoesOnInTheMiddleOfABatch(t *testing.T) {
 			q.queue = queue{Notifier: q.Notifier, route: q.route, name: "a", retries: map[recipient]retry{}} // a new leader
 			q.resume()
 		}
-		if q.wantAll(); within < 4 || q.find(fmt.Sprint(len(q.log.Events)-1, ".20")).Person != "alice" {
+		q.wantAll()
+		if within < 4 || q.find(fmt.Sprint(len(q.log.Events)-1, ".20")).Person != "alice" {
 			t.Errorf("the feed stopped %d times within a batch, or its last row names nobody", within)
 		}
 	})

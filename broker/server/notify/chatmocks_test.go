@@ -45,7 +45,8 @@ func (m *chatMock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	body, _ := io.ReadAll(r.Body)
-	if m.raw = fmt.Sprint(r.Method, " ", r.Host, r.URL, r.Header, string(body)); m.intercept != nil {
+	m.raw = fmt.Sprint(r.Method, " ", r.Host, r.URL, r.Header, string(body))
+	if m.intercept != nil {
 		m.intercept(w, r)
 		return
 	}
@@ -112,7 +113,8 @@ func (m *chatMock) slack(r *http.Request, body []byte) (int, string) {
 	case m.refuses:
 		return no(410, "channel_is_archived")
 	}
-	if m.show(got.Channel, cmp.Or(got.Text, "no preview"), got.Blocks[0].Text.Text); isAPI {
+	m.show(got.Channel, cmp.Or(got.Text, "no preview"), got.Blocks[0].Text.Text)
+	if isAPI {
 		return 200, `{"ok":true,"channel":"C0123","ts":"1503435956.000247"}`
 	}
 	return 200, "ok"
@@ -234,7 +236,8 @@ func (m *chatMock) discord(r *http.Request, body []byte) (int, string) {
 	case m.refuses || !decodeLoosely(body, &got) || utf8.RuneCountInString(got.Content) > 2000:
 		return 400, `{"message":"Invalid Form Body","code":50035}`
 	}
-	if m.show("", "", got.Content); r.URL.Query().Get("wait") != "true" {
+	m.show("", "", got.Content)
+	if r.URL.Query().Get("wait") != "true" {
 		return 204, ""
 	}
 	return 200, `{"id":"1","type":0}`

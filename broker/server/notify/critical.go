@@ -80,7 +80,8 @@ func (q *queue) nextCritical() *call {
 
 func (q *queue) settleCritical(ctx context.Context, c *call) {
 	one := c.critical
-	if one.sending = false; c.taken > 0 {
+	one.sending = false
+	if c.taken > 0 {
 		c.err = nil
 	}
 	switch {
@@ -92,7 +93,8 @@ func (q *queue) settleCritical(ctx context.Context, c *call) {
 		}
 		q.finish(c.batch, c.err)
 	default:
-		if one.retry = q.failed(one.retry, longestCriticalPause, c.err); !one.retry.asked.IsZero() {
+		one.retry = q.failed(one.retry, longestCriticalPause, c.err)
+		if !one.retry.asked.IsZero() {
 			q.retries[one.recipient()] = one.retry
 		}
 	}

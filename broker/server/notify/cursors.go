@@ -121,7 +121,8 @@ func (c *cursors) merge(others api.Deliveries, end history.Position) {
 			cmp.Compare(theirs.Changes, own.Changes)) > 0 {
 			own = theirs
 		}
-		if own.Since = since; own.Invalid { // in the other broker's file
+		own.Since = since
+		if own.Invalid { // in the other broker's file
 			own.Invalid, own.Error = false, ""
 		}
 		own.Checksum = "" // of the other broker's file

@@ -86,7 +86,8 @@ func (q *queue) fallbackMessages(doc *policy.Document, filed message, fallback p
 			standIns = append(standIns, policy.Name(p))
 		}
 	}
-	if standIns = append(standIns, policy.DirectoryGroups(fallback.From)...); len(standIns) == 0 {
+	standIns = append(standIns, policy.DirectoryGroups(fallback.From)...)
+	if len(standIns) == 0 {
 		return nil
 	}
 	row := filed.Event
@@ -111,7 +112,8 @@ func (q *queue) dropDecided() {
 			continue
 		}
 		delete(q.retries, m.recipient())
-		if q.waiting = slices.Delete(q.waiting, i, i+1); i < q.released {
+		q.waiting = slices.Delete(q.waiting, i, i+1)
+		if i < q.released {
 			q.released--
 		}
 	}

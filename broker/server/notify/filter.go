@@ -113,10 +113,12 @@ func (f filter) messages(doc *policy.Document, m message) []message {
 	var all []message
 	for _, person := range slices.Compact(slices.Sorted(slices.Values(people))) {
 		one, serves := m, false
-		if one.toAsker = person == m.Person; string(person) != m.Actor {
+		one.toAsker = person == m.Person
+		if string(person) != m.Actor {
 			one.passkey = ""
 		}
-		if one.to, serves = f.nameOf(doc, person); serves {
+		one.to, serves = f.nameOf(doc, person)
+		if serves {
 			all = append(all, one)
 		}
 	}

@@ -37,7 +37,8 @@ func TestSyslogRowsFitAndKeepEveryHost(t *testing.T) {
 			for i, line := range lines {
 				got.store(line[bytes.IndexByte(line, '{'):], stored{})
 				part := got.rows[i]
-				if gotHosts = append(gotHosts, part.Hosts...); len(line) > s.maxLine || !bytes.HasSuffix(line, []byte("}\n")) ||
+				gotHosts = append(gotHosts, part.Hosts...)
+				if len(line) > s.maxLine || !bytes.HasSuffix(line, []byte("}\n")) ||
 					part.ID != strings.TrimSuffix(fmt.Sprintf("7/%d", i+1), "/1") || part.Person != "alice" ||
 					s.maxLine == usualMaxLine && (part.Why != row.Why ||
 						strings.Contains(row.What, "noon") != strings.Contains(part.What, "noon")) {

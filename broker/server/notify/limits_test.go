@@ -25,7 +25,8 @@ func TestAFullQueueLosesNothing(t *testing.T) {
 	if err := q.History.CatchUp(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if q.fill(); len(q.waiting) != maxWaiting {
+	q.fill()
+	if len(q.waiting) != maxWaiting {
 		t.Fatalf("%d messages wait", len(q.waiting))
 	}
 	q.waiting = nil

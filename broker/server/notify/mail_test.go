@@ -36,7 +36,8 @@ func (script smtpScript) serve(conn net.Conn) string {
 		usual := map[string]string{"": "220 hello", "AUTH": "235 ok", "DATA": "354 go on", "QUIT": "221 bye"}[verb]
 		replies := strings.Split(cmp.Or(script[verb], usual, "250 ok"), "|")
 		reply := replies[min(turns[verb], len(replies)-1)]
-		if turns[verb]++; reply == "hang up" {
+		turns[verb]++
+		if reply == "hang up" {
 			return heard.String()
 		}
 		peer.PrintfLine("%s", reply)
@@ -50,7 +51,8 @@ func (script smtpScript) serve(conn net.Conn) string {
 		if err != nil {
 			return heard.String()
 		}
-		if heard.WriteString(line + "\n"); !strings.HasPrefix(reply, "334") {
+		heard.WriteString(line + "\n")
+		if !strings.HasPrefix(reply, "334") {
 			verb, _, _ = strings.Cut(line, " ")
 		}
 	}

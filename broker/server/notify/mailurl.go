@@ -67,7 +67,8 @@ func (u *mailURL) set(key, value string) (err error) {
 	word := strings.ToLower(value)
 	yes := slices.Contains([]string{"yes", "y", "true", "1"}, word)
 	setFlag := func(flag *bool) {
-		if *flag = yes; !yes && !slices.Contains([]string{"no", "n", "false", "0"}, word) {
+		*flag = yes
+		if !yes && !slices.Contains([]string{"no", "n", "false", "0"}, word) {
 			err = fmt.Errorf("%s in the URL must be yes or no", key)
 		}
 	}

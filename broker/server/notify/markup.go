@@ -35,7 +35,8 @@ func (k markup) fit(batch []message, heading string, limit int) post {
 	p := post{notes: notesOf(batch)}
 	for most := longestLine; ; {
 		p.title, p.body = k.write(p.notes, most)
-		if p.title = heading + p.title; len(p.text()) <= limit || most < shortestLine {
+		p.title = heading + p.title
+		if len(p.text()) <= limit || most < shortestLine {
 			break
 		} else if len(p.notes) > 1 {
 			p.notes = p.notes[:len(p.notes)-1]

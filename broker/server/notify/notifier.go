@@ -62,7 +62,8 @@ func New(c Config) *Notifier {
 		if name == "" || slices.Contains(names, name) {
 			name, err = fmt.Sprintf("address %d", len(names)+1), errors.New("name is missing or used twice")
 		}
-		if names = append(names, name); err != nil {
+		names = append(names, name)
+		if err != nil {
 			n.invalid[name] = err
 			c.Log.Error("NOTIFY: this destination in broker.yaml is invalid and will receive no messages", "address", name, "error", err)
 			return

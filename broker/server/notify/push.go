@@ -70,7 +70,8 @@ func openGotify(c *caller, u *url.URL, o options) (channel, error) {
 		return channel{}, errors.New("expected gotify://HOST/TOKEN; priority must be a number, and extras must be JSON")
 	}
 	return channel{markup: k, post: func(ctx context.Context, _ string, p post) error {
-		if m.Title, m.Message = p.title, p.body; o["priority"] == "" && p.severity() == policy.Critical {
+		m.Title, m.Message = p.title, p.body
+		if o["priority"] == "" && p.severity() == policy.Critical {
 			m.Priority = gotifyCritical
 		}
 		r, err := c.postJSON(ctx, o.origin(u)+dir+"message", http.Header{"X-Gotify-Key": {token}}, m)

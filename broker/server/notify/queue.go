@@ -203,7 +203,8 @@ func (q *queue) deployment() string {
 // moveCursor sets a cursor before the first message that waits.
 func (q *queue) moveCursor(d *api.Delivery) {
 	at := q.read
-	if d.Waiting = 0; len(q.waiting) > 0 {
+	d.Waiting = 0
+	if len(q.waiting) > 0 {
 		at, d.Waiting = q.waiting[0].before, q.waiting[0].At
 	}
 	if !q.isFeed() {

@@ -113,7 +113,8 @@ func TestRetriesKeepTheOrderUntilTheyGiveUp(t *testing.T) {
 	q.after(t, 0, "one")
 	q.after(t, 59*time.Minute, "one")
 	q.ask("two")
-	if q.after(t, time.Second, "one"); q.retries[""].failures != 3 {
+	q.after(t, time.Second, "one")
+	if q.retries[""].failures != 3 {
 		t.Errorf("after three failures: %v", q.retries)
 	}
 	q.after(t, time.Minute, "one")

@@ -50,7 +50,8 @@ func (m *mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	body, _ := io.ReadAll(r.Body)
-	if m.requests++; m.intercept == nil || !m.intercept(w, r, body) {
+	m.requests++
+	if m.intercept == nil || !m.intercept(w, r, body) {
 		status, text := m.serve(m, r, body)
 		w.WriteHeader(status)
 		io.WriteString(w, text)

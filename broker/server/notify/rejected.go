@@ -48,7 +48,8 @@ func (q *queue) sendAgain(ctx context.Context, row []message) (err error) {
 
 // widen lets batches grow back after one was taken.
 func (q *queue) widen() {
-	if q.narrowed *= 2; q.narrowed >= q.batch {
+	q.narrowed *= 2
+	if q.narrowed >= q.batch {
 		q.narrowed = 0
 	}
 }

@@ -105,7 +105,8 @@ func encodeSome(batch []message, encode func(message) ([]byte, error)) (entries 
 	size := 0
 	for _, m := range batch {
 		entry, err := encode(m)
-		if size += len(entry) + 1; len(entries) > 0 && (err != nil || size > maxBatch) {
+		size += len(entry) + 1
+		if len(entries) > 0 && (err != nil || size > maxBatch) {
 			break
 		} else if err != nil {
 			return nil, err

@@ -50,7 +50,8 @@ func newTestFeed(t *testing.T, f Feed, ago time.Duration) *testFeed {
 		log: brokertest.New(t, nil).NewLog(statement.TimeOf(time.Now().Add(-ago)))}
 	server := httptest.NewServer(q.mock)
 	t.Cleanup(server.Close)
-	if f.Name, f.URL, f.Authorization = "a", server.URL+f.URL, "secret"; f.Receiver == "loki" {
+	f.Name, f.URL, f.Authorization = "a", server.URL+f.URL, "secret"
+	if f.Receiver == "loki" {
 		f.Tenant = "bank"
 	}
 	n := New(Config{Feeds: []Feed{f}, Credentials: string(credential(t, token)),
@@ -228,7 +229,8 @@ func TestAReceiverThatRejectsOnlyAtTimesLosesNoRow(t *testing.T) {
 			q.drain()
 		}
 		q.mock.rows = slices.DeleteFunc(q.mock.rows, func(s stored) bool { return s.Kind == kindRejected })
-		if q.wantAll(); t.Failed() {
+		q.wantAll()
+		if t.Failed() {
 			t.Fatal(name)
 		}
 	}
@@ -370,7 +372,8 @@ func TestURLAndAuthorizationAreCompleted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if receivers[c.receiver](f, p); p.url.String() != c.wantURL || p.header.Get("Authorization") != c.want {
+		receivers[c.receiver](f, p)
+		if p.url.String() != c.wantURL || p.header.Get("Authorization") != c.want {
 			t.Errorf("%+v: got %s, %s", c, p.url, p.header)
 		}
 	}

@@ -315,7 +315,8 @@ func TestAFallbacksMessageIsDroppedOnceTheRequestIsDecided(t *testing.T) {
 	s.want()
 	s.log.Open(g, "bob")
 	s.log.Now += 900
-	if s.want(); s.Deliveries()["a"].Waiting != 0 {
+	s.want()
+	if s.Deliveries()["a"].Waiting != 0 {
 		t.Errorf("%+v", s.Deliveries())
 	}
 }
@@ -382,7 +383,8 @@ func TestADrillOf600HostsIsOneMessage(t *testing.T) {
 		s.log.Report(host, statement.Report{What: statement.HostReady, Mode: statement.Enforcing})
 		s.log.Add(&event.DrillAnnounced{Person: "dave", Proof: brokertest.Unsigned(
 			statement.Drill{On: host, Custodians: []statement.Person{"c1", "c2"}})})
-		if s.log.Now += 5; n == 77 || n == 78 {
+		s.log.Now += 5
+		if n == 77 || n == 78 {
 			continue // they let nobody in
 		}
 		for _, session := range []string{"e-1", "e-2"} {
@@ -393,7 +395,8 @@ func TestADrillOf600HostsIsOneMessage(t *testing.T) {
 		if n == 400 {
 			result.Items = []string{"second login: no sudo"}
 		}
-		switch s.log.Report(host, result); n {
+		s.log.Report(host, result)
+		switch n {
 		case 0:
 			s.want("critical: break-glass drill, started on h0.*announced by dave.*d-2")
 		case 300:

@@ -20,7 +20,8 @@ func (e Endpoint) tls(dir credentials) (*tls.Config, error) {
 		return nil, errors.New("ca has no effect with server_cert: remove one of them")
 	case e.CA != "":
 		roots, err := bounded.ReadFile(e.CA)
-		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(roots) {
+		config.RootCAs = x509.NewCertPool()
+		if !config.RootCAs.AppendCertsFromPEM(roots) {
 			return nil, fmt.Errorf("ca: %w", cmp.Or(err, fmt.Errorf("%s contains no PEM certificate", e.CA)))
 		}
 	case e.ServerCert != "":

@@ -79,7 +79,8 @@ func (r *Publisher) bundlePath(n, width uint64) string {
 // finds its place by bisection.
 func (r *Publisher) linkSealed(end uint64) error {
 	first, sealed := r.sealedBundles()
-	if end = min(end, sealed); r.linked == 0 && first < end {
+	end = min(end, sealed)
+	if r.linked == 0 && first < end {
 		r.linked = first + uint64(sort.Search(int(end-first), func(i int) bool { return !r.isLinked(first + uint64(i)) }))
 	}
 	for n := max(r.linked, first); n < end; n++ {

@@ -205,7 +205,8 @@ func (r *Publisher) load(deployment statement.Hash) error {
 // clear removes all files. The checkpoint that was signed still counts: sign compares the new files with it. Once events
 // are dropped it only has the files written again, because old tiles must stay.
 func (r *Publisher) clear() error {
-	if r.head = (statement.LogHead{}); r.Events.First() > 0 {
+	r.head = (statement.LogHead{})
+	if r.Events.First() > 0 {
 		return nil
 	}
 	return os.RemoveAll(filepath.Join(r.Dir, tileDir))

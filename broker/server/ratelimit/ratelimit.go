@@ -79,7 +79,8 @@ func (p *Limiter) Take(key Sender, now statement.Time, weight int) error {
 		b = &bucket{tokens: rate.NewLimiter(cmp.Or(p.Refill, rateRefill), cmp.Or(p.Burst, defaultBurst))}
 		p.buckets[key] = b
 	}
-	if b.at = max(b.at, now); !b.tokens.AllowN(b.at.Std(), weight) {
+	b.at = max(b.at, now)
+	if !b.tokens.AllowN(b.at.Std(), weight) {
 		return broker.Refusef(broker.Unavailable, "wait a minute", "%s has exceeded the rate limit for signed messages", key)
 	}
 	return nil

@@ -72,7 +72,8 @@ func (s *Store) expireJournal(ctx context.Context, name string, day statement.Ti
 		}
 		more, failed = page.More, cmp.Or(failed, err)
 	}
-	if failed = cmp.Or(failed, ctx.Err()); failed != nil {
+	failed = cmp.Or(failed, ctx.Err())
+	if failed != nil {
 		return failed
 	}
 	return s.journals.remove(name)
@@ -85,7 +86,8 @@ func (s *Store) trim(r api.Recording) error {
 		if len(kept) > 0 && len(kept) == len(f.pieces) {
 			return nil
 		}
-		if f.size = 0; len(kept) == 0 { // which drops the index
+		f.size = 0
+		if len(kept) == 0 { // which drops the index
 			return s.remove(r)
 		}
 		return s.rewrite(f.path, kept)

@@ -60,7 +60,8 @@ func (s *Store) current(r api.Recording, known *file) (*file, error) {
 	if err != nil {
 		return f, ignoreMissing(err)
 	}
-	if f.size = info.Size(); known != nil && known.size == f.size {
+	f.size = info.Size()
+	if known != nil && known.size == f.size {
 		return known, nil
 	}
 	in, err := os.Open(f.path)

@@ -146,7 +146,8 @@ func (s *Store) Journal(name string, offset int64) (page api.Journal, err error)
 	s.journals.mu.Lock()
 	size := cmp.Or(s.journals.all[name], &journal{}).size
 	s.journals.mu.Unlock()
-	if page.Next = max(offset, size); offset < 0 || offset >= size {
+	page.Next = max(offset, size)
+	if offset < 0 || offset >= size {
 		return page, nil
 	}
 	in, err := os.Open(filepath.Join(s.journals.dir, name))

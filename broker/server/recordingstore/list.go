@@ -39,7 +39,8 @@ func (s *Store) Recordings(q api.RecordingQuery) (page api.Recordings, err error
 			if err != nil {
 				return page, err
 			}
-			if page.Recordings = append(page.Recordings, found...); len(page.Recordings) > listPage {
+			page.Recordings = append(page.Recordings, found...)
+			if len(page.Recordings) > listPage {
 				return api.Recordings{Recordings: page.Recordings[:listPage], More: true}, nil
 			}
 		}

@@ -247,7 +247,8 @@ func TestARottenPieceIsLeftOutAndCopiedAgain(t *testing.T) {
 	s.edit(s.pathOf(api.RecordingOf(h)), func(data []byte) []byte { data[len(data)/2] ^= 1; return data })
 	s.want("with the file's index in memory", h, 1, 3)
 	s.restart()
-	if s.want("after a restart", h, 1, 3); s.Usage().Damaged != 1 {
+	s.want("after a restart", h, 1, 3)
+	if s.Usage().Damaged != 1 {
 		t.Errorf("%+v", s.Usage())
 	}
 	s.must(s.putCopies(api.RecordingOf(h), copies))
@@ -507,12 +508,14 @@ func TestIndexesAndRecordingsAreBounded(t *testing.T) {
 	s.put(h, 1, 2)
 	s.expireAt(noon.Add(idleAfter), month)
 	held := s.indexed.Load()
-	if s.expireAt(s.now+1, month); held != 2 || s.indexed.Load() != 0 {
+	s.expireAt(s.now+1, month)
+	if held != 2 || s.indexed.Load() != 0 {
 		t.Errorf("%d pieces are indexed in use, and %d when idle", held, s.indexed.Load())
 	}
 	s.indexed.Store(maxIndexed)
 	s.put(h, 3)
-	if s.want("without room for an index", h, 1, 2, 3); s.indexed.Swap(0) != maxIndexed {
+	s.want("without room for an index", h, 1, 2, 3)
+	if s.indexed.Swap(0) != maxIndexed {
 		t.Error("an index was kept beyond the limit")
 	}
 	s.must(s.withFile(api.RecordingOf(h), func(f *file) error { f.pieces = make([]entry, maxPieces-1); return nil }))

@@ -28,7 +28,8 @@ func (b *Broker) scrapeLimits(s exporter.Scrape) {
 
 // scrapeRecordings adds the recordings' metrics and their limit's use, once the policy has had recordings.
 func (b *Broker) scrapeRecordings(s exporter.Scrape, used map[string]float64) {
-	if used["recordings"] = 0; b.Node.Chain().KeepRecordings() == 0 {
+	used["recordings"] = 0
+	if b.Node.Chain().KeepRecordings() == 0 {
 		return
 	}
 	var usage recordingstore.Usage

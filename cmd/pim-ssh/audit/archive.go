@@ -133,7 +133,8 @@ func (r *archiveRun) do(ctx context.Context, drop bool) error {
 	if err := r.archive.CheckHas(r.result.Dropped); err != nil { // closeGap counted on this run
 		return err
 	}
-	if r.result.Added = r.archive.Newest().Size - first; drop {
+	r.result.Added = r.archive.Newest().Size - first
+	if drop {
 		if err := r.drop(ctx); err != nil {
 			return err
 		}
@@ -152,7 +153,8 @@ func (r *archiveRun) open(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if r.result.Dropped = r.logs.Dropped(); r.archive.CheckHas(r.result.Dropped) != nil { // another run may have got there meanwhile
+	r.result.Dropped = r.logs.Dropped()
+	if r.archive.CheckHas(r.result.Dropped) != nil { // another run may have got there meanwhile
 		if r.archive, err = r.config.OpenArchive(ctx); err != nil {
 			return err
 		}

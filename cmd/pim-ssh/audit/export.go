@@ -57,7 +57,8 @@ func export(s *reader.Selection, format string, to io.Writer) error {
 	err := s.Each(func(_ event.Event, row summary.Event) error {
 		switch format {
 		case "csv":
-			if row.What += row.ByPasskey(); row.SignIn != nil { // the columns are released
+			row.What += row.ByPasskey()
+			if row.SignIn != nil { // the columns are released
 				row.What += " (" + row.SignIn.Text() + ")"
 			}
 			row.What, row.Why, row.Ticket = text.Printable(row.What), text.Printable(row.Why),

@@ -107,11 +107,13 @@ func keepAccount(t *term.Terminal, all []*summary.Access, account statement.Acco
 			continue
 		}
 		accounts := slices.Concat(a.Accounts, a.SudoAs)
-		if given = append(given, accounts...); slices.Contains(accounts, account) {
+		given = append(given, accounts...)
+		if slices.Contains(accounts, account) {
 			kept = append(kept, a)
 		}
 	}
-	if slices.Sort(given); len(given) > 0 && !slices.Contains(given, account) { // a mistyped name looks like a clean answer
+	slices.Sort(given)
+	if len(given) > 0 && !slices.Contains(given, account) { // a mistyped name looks like a clean answer
 		t.Warn("none of these grants gives access to %s; they give access to %s", account, summary.Some(slices.Compact(given), ", "))
 	}
 	return kept

@@ -116,7 +116,8 @@ func (typed change) submitKeys(ctx context.Context, c *cli.Connection, body stat
 		return c.Term.JSON(changedJSON{body.Of, body.Keys, answer.Index})
 	}
 	printChange(c, body)
-	if body.Keys = slices.DeleteFunc(body.Keys, statement.Key.IsPasskey); !body.Lift && len(body.Keys) > 0 {
+	body.Keys = slices.DeleteFunc(body.Keys, statement.Key.IsPasskey)
+	if !body.Lift && len(body.Keys) > 0 {
 		printStillOpen(ctx, c, body)
 	}
 	return nil

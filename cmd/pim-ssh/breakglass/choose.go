@@ -29,7 +29,8 @@ func chooseHosts(c *cli.Connection, names []string) (chosen []client.Host, doc *
 		host, err := cli.FindHost(known, name)
 		if err != nil {
 			var former hoststore.Former
-			if host, former, missing = findRemoved(c, name, err); missing != nil {
+			host, former, missing = findRemoved(c, name, err)
+			if missing != nil {
 				break
 			}
 			if then, has := c.Chain().At(former.Revision); i == 0 && has && then.Breakglass != nil {

@@ -83,7 +83,8 @@ func setCustodians(ctx context.Context, env *cli.Env, flags policycmd.EditFlags,
 	}
 	current := c.Policy().Breakglass
 	if needed == 0 {
-		if needed = 2; current != nil {
+		needed = 2
+		if current != nil {
 			needed = max(needed, current.Needed)
 		}
 	}

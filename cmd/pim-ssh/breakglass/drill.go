@@ -70,7 +70,8 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 	if err != nil {
 		return err
 	}
-	if k.hosts = onlyEnforcing(env, k.hosts, seen); len(k.hosts) == 0 {
+	k.hosts = onlyEnforcing(env, k.hosts, seen)
+	if len(k.hosts) == 0 {
 		return cli.Denied("pim-hostd enforce, on the host", "no hosts to test: break-glass access only works on "+
 			"hosts in enforce mode")
 	}

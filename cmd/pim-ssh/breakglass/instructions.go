@@ -73,7 +73,8 @@ func (k kit) withoutTheFolder() []string {
 func typedLine(command string) []string {
 	lines := wrapped(command)
 	for i := range lines {
-		if lines[i] = "\t" + lines[i]; i < len(lines)-1 {
+		lines[i] = "\t" + lines[i]
+		if i < len(lines)-1 {
 			lines[i] += " \\"
 		}
 	}

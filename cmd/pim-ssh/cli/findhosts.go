@@ -84,7 +84,8 @@ func (e *Env) IsLargeFleet() bool {
 // host has such a word.
 func (c *Connection) HostWords(ctx context.Context, filter api.HostFilter, prefix string) (names, labels []string) {
 	if !c.IsLargeFleet() {
-		if names, labels = c.savedHostWords(filter, prefix); len(names)+len(labels) > 0 {
+		names, labels = c.savedHostWords(filter, prefix)
+		if len(names)+len(labels) > 0 {
 			return names, labels
 		}
 		c.LearnHosts(ctx)

@@ -28,7 +28,8 @@ func Help(cmd *cobra.Command, columns int) string {
 	}
 	var b strings.Builder
 	section := func(title, body string) {
-		if body = strings.TrimRightFunc(body, unicode.IsSpace); body != "" {
+		body = strings.TrimRightFunc(body, unicode.IsSpace)
+		if body != "" {
 			fmt.Fprintf(&b, "\n%s:\n%s\n", title, body)
 		}
 	}

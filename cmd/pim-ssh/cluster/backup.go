@@ -205,7 +205,8 @@ func (r brokerRecord) verify(from *carryover.Carryover, take func(verifylog.Even
 	found, err := verifylog.Verify(r.checks, func(e verifylog.Event) {
 		progress.Add(1)
 		leaf, err := event.Encode(e.Event)
-		if failed = cmp.Or(failed, err); failed == nil {
+		failed = cmp.Or(failed, err)
+		if failed == nil {
 			failed = take(e, leaf)
 		}
 	})

@@ -67,7 +67,8 @@ func (v *verifiedState) add(e verifylog.Event, leaf []byte) error {
 	if len(v.pending) == maxPending {
 		return nil
 	}
-	if v.pending = append(v.pending, leaf); !e.Last || (e.Index+1)%audit.Width != 0 {
+	v.pending = append(v.pending, leaf)
+	if !e.Last || (e.Index+1)%audit.Width != 0 {
 		return nil
 	}
 	for _, leaf := range v.pending {

@@ -315,7 +315,8 @@ func checkThreshold(_ context.Context, c *cli.Connection) Result {
 func checkAdminRoles(_ context.Context, c *cli.Connection) Result {
 	doc := c.Policy()
 	permanent := slices.Concat(cli.Strings(doc.Operators), cli.Strings(doc.Auditors), cli.Strings(doc.AuditorGroups))
-	if slices.Sort(permanent); len(permanent) > 0 {
+	slices.Sort(permanent)
+	if len(permanent) > 0 {
 		return missing("these are permanent operators or auditors: %s", cli.List(slices.Compact(permanent))).
 			run("pim-ssh policy add-admin-roles")
 	}

@@ -75,7 +75,8 @@ func addPool(ctx context.Context, env *cli.Env, flags addFlags, edit PolicyEdito
 	}
 	if proposed, isProposed := proposedPool(ctx, c, line); isProposed && len(wanted.Networks) == 0 {
 		wanted.Names, wanted.Networks = cmp.Or(wanted.Names, proposed.Names), proposed.Networks
-		if wanted.Most = cmp.Or(wanted.Most, proposed.Most); len(wanted.Labels) == 0 {
+		wanted.Most = cmp.Or(wanted.Most, proposed.Most)
+		if len(wanted.Labels) == 0 {
 			wanted.Labels = proposed.Labels
 		}
 	}

@@ -103,7 +103,8 @@ type addressBook map[string][]statement.HostName
 
 func (b addressBook) add(name statement.HostName, addresses []string) {
 	for _, address := range addresses {
-		if address = hostaddr.Normalize(address); !slices.Contains(b[address], name) {
+		address = hostaddr.Normalize(address)
+		if !slices.Contains(b[address], name) {
 			b[address] = append(b[address], name)
 		}
 	}

@@ -126,7 +126,8 @@ func (h relabelled) addAccounts(to *hostsByLine, before, next *policy.Document) 
 	onlyListed := func(doc *policy.Document, host broker.Host) bool {
 		return doc.ListedKeysOnly != nil && doc.ListedKeysOnly.Hosts.Selects(host.Name, host.Labels)
 	}
-	if was, is := onlyListed(before, h.before), onlyListed(next, h.after); is && !was {
+	was, is := onlyListed(before, h.before), onlyListed(next, h.after)
+	if is && !was {
 		to.add(name, "users' own accounts accept only listed keys on ", "")
 	} else if was && !is {
 		to.add(name, "users' own accounts are no longer restricted to listed keys on ", "")
@@ -223,7 +224,8 @@ func grantEffects(ctx context.Context, c *cli.Connection, hosts []relabelled, ne
 		later.Reach = next.Roles[grant.Role].Hosts
 		whose := fmt.Sprintf("%s (%s, %s) ", cli.ShortID(grant.ID), grant.Person, grant.Role)
 		for _, h := range hosts {
-			switch old, new := untilOn(grant, h.before), untilOn(later, h.after); {
+			old, new := untilOn(grant, h.before), untilOn(later, h.after)
+			switch {
 			case old == new || max(old, new) <= now:
 			case new <= now:
 				changed.add(h.after.Name, whose+"ends on ", ", with its sessions; unless it is revoked, it works there again if the labels change back")
@@ -234,7 +236,8 @@ func grantEffects(ctx context.Context, c *cli.Connection, hosts []relabelled, ne
 			}
 		}
 	}
-	if lines = append(changed.lines(), lines...); len(lines) > 0 {
+	lines = append(changed.lines(), lines...)
+	if len(lines) > 0 {
 		return lines
 	}
 	return []string{"no running grant is affected by the labels"}

@@ -244,7 +244,8 @@ func NamedIn(ctx context.Context, c *cli.Connection, seen []Host, name statement
 	if i < 0 {
 		return Host{}, noSuchHost(c, name)
 	}
-	if host = seen[i]; c.Oversees() {
+	host = seen[i]
+	if c.Oversees() {
 		err = ReadReadiness(ctx, c, &host)
 	}
 	return host, err

@@ -38,7 +38,8 @@ func runPoolToken(env *cli.Env, flags tokenFlags) error {
 		return cli.Invalid("pim-ssh policy chain --out "+flags.chain, "%s: %v", flags.chain, err)
 	}
 	var inPool bool
-	if r.Pool, inPool = r.Chain.Current().PoolOf(string(body.Name)); !inPool {
+	r.Pool, inPool = r.Chain.Current().PoolOf(string(body.Name))
+	if !inPool {
 		return cli.Invalid("choose another name, or ask a steward for a newer signed policy file", "no pool in %s matches "+
 			"the host name %s",
 			flags.chain, body.Name)

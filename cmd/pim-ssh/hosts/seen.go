@@ -125,7 +125,8 @@ func newHost(host client.Host) Host {
 		Name: host.Token.Name, Labels: host.Token.Labels, Addresses: host.Token.Addresses, Operator: host.Token.Person,
 		EnrolledAt: host.Enrolment.Created, HostKeys: host.Keys, enrolled: host,
 	}
-	if h.Pool = host.Token.Pool; h.Pool != "" {
+	h.Pool = host.Token.Pool
+	if h.Pool != "" {
 		h.Operator, h.EnrolledAt = "", host.Token.AdmittedAt()
 	}
 	return h

@@ -188,7 +188,8 @@ func warnOfRefusals(c *cli.Connection, all []Host) bool {
 			continue
 		}
 		id := h.Refusals[0].ID
-		if names[id] = append(names[id], h.Name); len(names[id]) == 1 {
+		names[id] = append(names[id], h.Name)
+		if len(names[id]) == 1 {
 			firsts = append(firsts, h)
 		}
 	}

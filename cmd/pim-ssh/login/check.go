@@ -86,7 +86,8 @@ func (r *report) examine(ctx context.Context, env *cli.Env, doc *policy.Document
 	}
 	r.checkDiscovery(p)
 	t := trial{doc: doc, providerKeys: r.fetchKeys(ctx, p), head: statement.Head{SignIn: statement.SignIn{Issuer: r.Issuer}}}
-	if r.Keys = len(t.providerKeys); p.Client == "" {
+	r.Keys = len(t.providerKeys)
+	if p.Client == "" {
 		r.compareKeys(ctx, p, t)
 		return nil
 	}

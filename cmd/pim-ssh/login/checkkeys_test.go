@@ -23,7 +23,8 @@ func TestCheckAcceptsKeysThatVerifyTheToken(t *testing.T) {
 	c.must(err)
 	r, listed := report{}, trial{providerKeys: keys}
 	listed.head.SignIn.Token = application.Sign(t, issuertest.Claims{"sub": "zoe"})
-	if r.compareKeys(t.Context(), p, listed); len(r.Problems) > 0 || len(r.Warnings) != 1 {
+	r.compareKeys(t.Context(), p, listed)
+	if len(r.Problems) > 0 || len(r.Warnings) != 1 {
 		t.Errorf("with the application's key listed in the policy: %+v", r)
 	}
 }

@@ -34,7 +34,8 @@ func TestJoinerSignsInWithOneCommandAndKeepsTheKey(t *testing.T) {
 		"joined deployment "+c.deployment.Chain.Deployment().String())
 	first := c.signedIn()
 	info, err := os.Stat(filepath.Join(c.variables["HOME"], ".local/state/pim-ssh", personKeyFile))
-	if c.must(err); info.Mode().Perm() != 0o600 {
+	c.must(err)
+	if info.Mode().Perm() != 0o600 {
 		t.Errorf("the key has mode %s", info.Mode())
 	}
 
@@ -96,7 +97,8 @@ func TestLoginKeepsTheKeyThatWasNamed(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "id")
 	c.must(os.WriteFile(path, pem.EncodeToMemory(block), 0o600))
 	for _, args := range [][]string{{c.chain, "--key", path}, {}} {
-		if c.login(args...).want(0); c.signedIn().Key != key {
+		c.login(args...).want(0)
+		if c.signedIn().Key != key {
 			t.Errorf("login %v took another key", args)
 		}
 	}
@@ -309,7 +311,8 @@ func TestDiscoveryThatWillNotDoIsRefused(t *testing.T) {
 		server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { answer(w, "https://"+r.Host) }))
 		ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 		_, err := discover(t.Context(), "corp", policy.Issuer{URL: server.URL, CA: string(ca), Client: "us"})
-		if server.Close(); err == nil || !strings.Contains(err.Error(), want) || len(err.Error()) > 2*maxQuoted {
+		server.Close()
+		if err == nil || !strings.Contains(err.Error(), want) || len(err.Error()) > 2*maxQuoted {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

@@ -219,7 +219,8 @@ func (c *personChange) apply(before source, edit func() error) (text []byte, cha
 		return nil, nil, err
 	}
 	c.after = after.Document
-	if changes = policyfile.Difference(&c.before, &c.after); len(changes) == 0 {
+	changes = policyfile.Difference(&c.before, &c.after)
+	if len(changes) == 0 {
 		return nil, nil, cli.Usage("pim-ssh user add --help", "nothing to change in %s", c.path)
 	}
 	return after.text, changes, nil

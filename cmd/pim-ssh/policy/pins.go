@@ -49,7 +49,8 @@ func (j joined) addPins(ctx context.Context, next *policy.Document, keys []state
 	if pinned.Pins, err = j.c.Pins(ctx, keys); err != nil {
 		return err
 	}
-	if pinned.V = max(pinned.V, pinned.MinVersion()); pinned.Size() > statement.MaxPolicy {
+	pinned.V = max(pinned.V, pinned.MinVersion())
+	if pinned.Size() > statement.MaxPolicy {
 		return cli.Invalid("remove hosts that no longer exist: pim-ssh host list", "the pinned hosts would make the policy too large")
 	}
 	*next = pinned

@@ -165,7 +165,8 @@ func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out en
 func submitEnd(ctx context.Context, c *cli.Connection, body statement.End,
 	mayBeEnded bool) (index uint64, earlier statement.How, err error) {
 	if mayBeEnded {
-		if earlier = howEnded(ctx, c, body.Grant); earlier != "" {
+		earlier = howEnded(ctx, c, body.Grant)
+		if earlier != "" {
 			return 0, earlier, nil
 		}
 	}
@@ -174,7 +175,8 @@ func submitEnd(ctx context.Context, c *cli.Connection, body statement.End,
 		return answer.Index, "", nil
 	}
 	if mayBeEnded && broker.KindOf(err) == broker.Conflict { // someone else may have ended it in the meantime
-		if earlier = howEnded(ctx, c, body.Grant); earlier != "" {
+		earlier = howEnded(ctx, c, body.Grant)
+		if earlier != "" {
 			return 0, earlier, nil
 		}
 	}

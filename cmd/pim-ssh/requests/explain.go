@@ -82,7 +82,8 @@ func ExplainCommand(env *cli.Env) *cobra.Command {
 // askerOf reads the flags --user and --group.
 func askerOf(c *cli.Connection, person string, groups []string) (asker, error) {
 	who := asker{Person: cmp.Or(c.UserNamed(person), c.Person())}
-	if who.supposed = who.Person != c.Person() || len(groups) > 0; !who.supposed {
+	who.supposed = who.Person != c.Person() || len(groups) > 0
+	if !who.supposed {
 		return who, nil
 	}
 	for _, group := range groups {

@@ -161,7 +161,8 @@ func roleCell(r client.Request) term.Cell {
 
 // untilCell is when a request or grant expires. A terminal never shows time as left if it can no longer be used.
 func untilCell(c *cli.Connection, r client.Request) term.Cell {
-	switch g, state := r.Grant, r.State(c.Clock()); {
+	g, state := r.Grant, r.State(c.Clock())
+	switch {
 	case g == nil && (state == api.Pending || r.Expires <= c.Clock() && state == api.Expired):
 		return c.TimeCell(r.Expires, r.Expires.String())
 	case g == nil:

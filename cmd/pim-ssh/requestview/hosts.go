@@ -25,7 +25,8 @@ func Reached(role policy.Role, hosts map[statement.HostName]client.Host) []state
 
 // HostsFilter narrows a filter to the hosts that a request covers now.
 func HostsFilter(r client.Request, filter api.HostFilter) api.HostFilter {
-	if filter = filter.Within(policy.Selector{Names: r.Hosts, Labels: r.Labels}); len(r.Labels) == 0 {
+	filter = filter.Within(policy.Selector{Names: r.Hosts, Labels: r.Labels})
+	if len(r.Labels) == 0 {
 		return filter
 	}
 	return filter.Within(r.Under.Roles[r.Role].Hosts)

@@ -51,7 +51,8 @@ func NewSentence(r client.Request, now statement.Time) Sentence {
 	} else if r.State(now) == api.Pending {
 		s.Verb = "wants"
 	}
-	if s.For = DurationWords(duration); r.Extends != "" {
+	s.For = DurationWords(duration)
+	if r.Extends != "" {
 		s.For += " more"
 	}
 	return s

@@ -65,7 +65,8 @@ func summarise(r client.Request, now statement.Time) Summary {
 	}
 	switch s.Status {
 	case Pending:
-		if s.Approvals = approvalsText(r, len(s.Answers)); r.AwaitsBroker || r.View.MoreApprovals > 0 {
+		s.Approvals = approvalsText(r, len(s.Answers))
+		if r.AwaitsBroker || r.View.MoreApprovals > 0 {
 			s.Unusual = append(s.Unusual, "the brokers want more approvals than the role needs"+cli.Unverified)
 		}
 		if strings.Contains(r.Reason, "[sudo ") { // as pim-ssh confirm writes it
@@ -119,7 +120,8 @@ func approvalsText(r client.Request, answers int) string {
 		missing += need.Count
 	}
 	given := needed - missing
-	if needed += max(r.View.MoreApprovals, 0); r.AwaitsBroker { // the signatures meet the role's quorum, and Needs are the broker's
+	needed += max(r.View.MoreApprovals, 0)
+	if r.AwaitsBroker { // the signatures meet the role's quorum, and Needs are the broker's
 		given = min(answers, needed-missing)
 	}
 	if needed == 0 {

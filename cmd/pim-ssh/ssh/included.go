@@ -171,7 +171,8 @@ func shorten(patterns []string) []string {
 	cut := func(length int) (prefixes []string) {
 		for _, pattern := range patterns {
 			if prefix := pattern[:min(length, len(pattern))]; len(prefixes) == 0 || prefixes[len(prefixes)-1] != prefix {
-				if prefixes = append(prefixes, prefix); len(prefixes) > maxPatterns {
+				prefixes = append(prefixes, prefix)
+				if len(prefixes) > maxPatterns {
 					break
 				}
 			}

@@ -47,7 +47,8 @@ func askCode(ctx context.Context, c *cli.Connection, typed string, role statemen
 			"app: %v",
 			role, err)
 	}
-	if answer = plainCode(answer); err == nil && answer == "" && fresh == 0 {
+	answer = plainCode(answer)
+	if err == nil && answer == "" && fresh == 0 {
 		return "", cli.Usage("the same command with --totp CODE", "%s requires a TOTP code from your authenticator app", role)
 	}
 	return answer, err

@@ -97,7 +97,8 @@ func readAlerts(ctx context.Context, c *cli.Connection, query url.Values) (conte
 		{Name: "severity", Label: "Severity", Of: func(a alertRow) string { return string(a.Severity) }},
 		{Name: "rule", Label: "Rule", Of: func(a alertRow) string { return string(a.Rule) }},
 	}...)}
-	if p.IsPaged = query.Get("rule") != "" || len(p.Rows) == len(p.Matches); p.IsPaged {
+	p.IsPaged = query.Get("rule") != "" || len(p.Rows) == len(p.Matches)
+	if p.IsPaged {
 		p.Groups = groupAlerts(p.Rows)
 	} else {
 		for _, g := range groupAlerts(p.Matches) {

@@ -78,7 +78,8 @@ func readRecordedGrant(ctx context.Context, c *cli.Connection, query url.Values)
 				return nil
 			}
 		}
-		if all++; all > skip && len(p.Timeline) < eventsPerPage {
+		all++
+		if all > skip && len(p.Timeline) < eventsPerPage {
 			p.Timeline = append(p.Timeline, row)
 		}
 		return nil

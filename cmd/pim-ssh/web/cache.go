@@ -127,7 +127,8 @@ func (k *cache[T]) refresh(drops int) {
 		r.value, err = k.read(ctx, c)
 		return err
 	})
-	if r.period = k.every(r.value); r.period > 0 && r.err != nil {
+	r.period = k.every(r.value)
+	if r.period > 0 && r.err != nil {
 		r.period = retryAfter + time.Since(start)
 	} else if r.period > 0 {
 		r.period = max(r.period, restFactor*time.Since(start))

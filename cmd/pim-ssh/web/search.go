@@ -29,7 +29,8 @@ func (a *auditViews) readSearch(ctx context.Context, c *cli.Connection, query ur
 	if p.Text == "" || !p.HasKey {
 		return shown, nil
 	}
-	if p.Complete = completeLink("search", query); p.Complete != "" {
+	p.Complete = completeLink("search", query)
+	if p.Complete != "" {
 		return shown, nil
 	}
 	s, err := p.Filter.open(ctx, c)

@@ -85,7 +85,8 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, v view) {
 	p := s.page(cmp.Or(shown.title, v.tab, "Cannot show this page"), cmp.Or(v.under, v.path))
 	p.Body, p.Notes, p.Styles, p.Scripts = body, someOf(notes), v.styles, v.scripts
 	p.Status = "Updated at " + s.env.Clock().String() + "."
-	if p.Problem = s.formProblem(r.URL.Query()); err != nil {
+	p.Problem = s.formProblem(r.URL.Query())
+	if err != nil {
 		status, p.Problem, p.Status = statusOf(err), problemOf(err), "Could not load any data."
 	}
 	if status == http.StatusServiceUnavailable && !v.still {

@@ -68,7 +68,8 @@ func (l *List) Take(chain policy.Chain, key statement.Key, p statement.Proof) er
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	known, isBlocked := l.blocked[key]
-	if delete(l.forgotten, key); isBlocked || err == nil {
+	delete(l.forgotten, key)
+	if isBlocked || err == nil {
 		l.named[key] = true
 	}
 	switch {

@@ -248,7 +248,8 @@ func TestThreatWhichLiftsCount(t *testing.T) {
 				return
 			}
 			h.wantFindings("block_not_lifted")
-			if h.take(h.sign("carol", false, 30)); h.take(h.sign("carol", true, 40)) {
+			h.take(h.sign("carol", false, 30))
+			if h.take(h.sign("carol", true, 40)) {
 				t.Error("the key stays blocked after what the finding says to type")
 			}
 			h.wantFindings()
@@ -263,7 +264,8 @@ func TestBlockOutlastsARestoreAndIsNamed(t *testing.T) {
 	h.Complete(false)
 	h.wantFindings()
 	h.Complete(true) // restored brokers name no key
-	if h.sync(); !h.listsBob() {
+	h.sync()
+	if !h.listsBob() {
 		t.Error("the block is gone")
 	}
 	h.wantFindings("block_forgotten")
@@ -275,7 +277,8 @@ func TestBlockEndsWhenTheKeyBecomesACustodians(t *testing.T) {
 	h := newHost(t)
 	h.take(h.sign("frank", false, 0))
 	h.makeBobsKeyACustodians()
-	if h.sync(); h.listsBob() {
+	h.sync()
+	if h.listsBob() {
 		t.Error("a custodian's key is blocked")
 	}
 }
@@ -295,7 +298,8 @@ func TestDamagedListIsRepairedAndShown(t *testing.T) {
 			whole := h.Digest()
 			for _, then := range []func(){h.sync, func() { h.start(h.config) }} {
 				h.must(damage(filepath.Join(h.config.StateDir, listName)))
-				if then(); !h.listsBob() {
+				then()
+				if !h.listsBob() {
 					t.Error("not repaired")
 				}
 				h.wantFindings("blocked_keys_repaired")
@@ -306,7 +310,8 @@ func TestDamagedListIsRepairedAndShown(t *testing.T) {
 			h.reboot()
 			h.reboot()
 			h.ahead += repairShownFor
-			if h.wantFindings("blocked_keys_lost"); h.Digest() == whole {
+			h.wantFindings("blocked_keys_lost")
+			if h.Digest() == whole {
 				t.Error("a broker would not see that the key is lost")
 			}
 			h.Complete(true)
@@ -322,12 +327,14 @@ func TestKeyIsRefusedWhileTheDiskTakesNothing(t *testing.T) {
 	h := newHost(t)
 	h.must(os.Remove(h.config.StateDir))
 	h.must(h.List.Take(h.Chain, h.bob, h.sign("frank", false, 0)))
-	if h.sync(); !strings.Contains(string(readRegular(filepath.Join(h.config.RunDir, listName))), string(h.bob)) {
+	h.sync()
+	if !strings.Contains(string(readRegular(filepath.Join(h.config.RunDir, listName))), string(h.bob)) {
 		t.Error("the list in /run lacks the key")
 	}
 	h.wantFindings("blocked_keys_unwritten")
 	h.must(os.Mkdir(h.config.StateDir, 0o755))
-	if h.sync(); !h.listsBob() {
+	h.sync()
+	if !h.listsBob() {
 		t.Error("not written once the disk works")
 	}
 	h.wantFindings()

@@ -70,7 +70,8 @@ func TestThreatHostileBrokersShortenNoDelay(t *testing.T) {
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if a = openLedger(m); a.Snapshot().Chain.Ref().Revision != 3 {
+	a = openLedger(m)
+	if a.Snapshot().Chain.Ref().Revision != 3 {
 		t.Errorf("the next agent judges by revision %d\n%s", a.Snapshot().Chain.Ref().Revision, m.Log)
 	}
 }

@@ -130,7 +130,8 @@ func TestAReloadedStopEndsTheWaitingRevision(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.Clock.Pass(2 * time.Hour)
-	if a.handleFrames(t, nil, beatOf(m)); a.Chain().Ref() != m.Deployment.Chain.Ref() {
+	a.handleFrames(t, nil, beatOf(m))
+	if a.Chain().Ref() != m.Deployment.Chain.Ref() {
 		t.Errorf("it uses %v", a.Chain().Ref())
 	}
 }

@@ -13,7 +13,8 @@ const errNeedsList = StaleError("this host may have lost revocations in a disk f
 // checkUpToDate decides whether this host must wait for a broker's list. The answer is saved, because stopping this agent
 // cleanly would not make the disk any newer.
 func (l *Ledger) checkUpToDate() {
-	if l.needsList = l.spool.MayBeOutOfDate() || l.spool.Has(storage.NeedsListFile); l.needsList {
+	l.needsList = l.spool.MayBeOutOfDate() || l.spool.Has(storage.NeedsListFile)
+	if l.needsList {
 		l.log.Warn("the state directory may lack recent revocations; new sessions wait until this host reaches a broker")
 		l.logIfInvalid(l.spool.Put(nil, storage.NeedsListFile))
 	}

@@ -45,7 +45,8 @@ func TestGrantIsOverAtItsEnd(t *testing.T) {
 	if refused := (Grant{Refused: errNotInSpool}); refused.IsOver(100) {
 		t.Error("a grant that a later approval may prove is over")
 	}
-	if g.Tombstone = new(storage.Tombstone); !g.IsOver(99) {
+	g.Tombstone = new(storage.Tombstone)
+	if !g.IsOver(99) {
 		t.Error("a revoked grant is not over")
 	}
 }
@@ -75,7 +76,8 @@ func TestExtensionContinuesTheSameAccessWithoutAGap(t *testing.T) {
 		"for another host": {func(g *Grant) { g.Hosts = []statement.HostName{"db2"} }, false},
 	} {
 		g, _ := h.Lookup(second.Stem())
-		if c.edit(&g); g.IsExtensionOf(earlier.Grant, h.Host()) != c.want {
+		c.edit(&g)
+		if g.IsExtensionOf(earlier.Grant, h.Host()) != c.want {
 			t.Errorf("%s: want %v", name, c.want)
 		}
 	}

@@ -45,13 +45,15 @@ func TestAHostThatHasSeenItsNewLabelsRefusesTheOldOnes(t *testing.T) {
 	}
 
 	l := openLedger(m)
-	if send(l, watch.Frame{Dossier: &d}); !isLive(l) {
+	send(l, watch.Frame{Dossier: &d})
+	if !isLive(l) {
 		t.Fatal("the grant does not work under the old labels")
 	}
 	send(l, watch.Frame{Policy: &revisions[1]})
 	for range 2 { // the second time after a restart
 		send(l, watch.Frame{Policy: &revisions[0]}, watch.Frame{Dossier: &d})
-		if l.wantTier(t, "web"); isLive(l) {
+		l.wantTier(t, "web")
+		if isLive(l) {
 			t.Fatal("a grant for the old labels works")
 		}
 		l = l.reopen()

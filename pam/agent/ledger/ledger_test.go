@@ -220,7 +220,8 @@ func TestAHostKeepsItsModeWhileTheDiskHangs(t *testing.T) {
 			t.Errorf("while the disk hangs, want enforcing %v", enforces)
 		}
 		close(release)
-		if h.restart(); h.IsEnforcing() != enforces {
+		h.restart()
+		if h.IsEnforcing() != enforces {
 			t.Errorf("want enforcing %v", enforces)
 		}
 	}
@@ -270,7 +271,8 @@ func TestAForkOrALostRevisionStillStopsGrantingAfterTheNextRevision(t *testing.T
 		} else {
 			h.must(h.spool.PutJSON(statement.PolicyRef{Revision: 9, Hash: two.Ref().Hash}, storage.NewestPolicyFile))
 		}
-		if h.must(h.takePolicy(three.Proofs()[2])); h.Snapshot().Stopped == nil {
+		h.must(h.takePolicy(three.Proofs()[2]))
+		if h.Snapshot().Stopped == nil {
 			t.Errorf("fork %v: granting continues", isFork)
 		}
 	}

@@ -33,7 +33,8 @@ func TestNewestTimeIsLoweredOnlyWhileABrokerAgreesWithTheClock(t *testing.T) {
 	} {
 		h.contact = Contact{Wall: now.Add(-c.wallAge), Boot: boot - c.bootAge.Std()}
 		h.certain, h.newestTime = certainTime{time: now.Add(c.certain), boot: boot}, now.Add(c.newest)
-		if h.Maintain(); h.Snapshot().NewestTime != now.Add(c.want) {
+		h.Maintain()
+		if h.Snapshot().NewestTime != now.Add(c.want) {
 			t.Errorf("%s: it is %d s ahead, want %d", name, h.Snapshot().NewestTime.Sub(now), c.want)
 		}
 	}
@@ -96,7 +97,8 @@ func TestARestartWithTheClockSetBackKeepsWhatHasExpired(t *testing.T) {
 	expired := broker.RequestSpan{Asked: h.clock.Now() - 600, Until: h.clock.Now()}
 	h.must(h.spool.PutForgotten(storage.Forgotten{Expired: expired}))
 	h.m.Clock.Set(-time.Hour, 0)
-	if h.restart(); !h.forgotten.Covers(expired) {
+	h.restart()
+	if !h.forgotten.Covers(expired) {
 		t.Error("a request whose tombstone was deleted can open again")
 	}
 }

@@ -76,7 +76,8 @@ func (l *Ledger) forgetEnds(onMachine []broker.Stem) {
 	}
 	l.mu.Unlock()
 	err := l.spool.PutForgotten(l.forgotten)
-	if l.logIfInvalid(err); err == nil {
+	l.logIfInvalid(err)
+	if err == nil {
 		l.spool.DropRequests(requests)
 	}
 	if crowded || len(ends) == forgetAtOnce {

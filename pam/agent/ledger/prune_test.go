@@ -211,7 +211,8 @@ func TestOnePersonsWithdrawalsDisplaceOnlyTheirOwn(t *testing.T) {
 	}
 	h.withdrawMany(100, flood)
 	h.wantEnds(8, 16)
-	if h.reporter.Flush(); h.m.CountFiles(storage.ReportDir) != reports {
+	h.reporter.Flush()
+	if h.m.CountFiles(storage.ReportDir) != reports {
 		t.Error("withdrawn requests take the room of reports")
 	}
 	if _, kept := h.tombstones[revoked.Request.Hash()]; !kept {
@@ -272,7 +273,8 @@ func TestHostWithTheTombstonesOfYearsRecovers(t *testing.T) {
 		At: h.clock.Now()}})
 	h.end(live, broker.EndedByRevoke)
 	before := len(h.tombstones)
-	if h.Prune(nil); before-len(h.tombstones) > forgetAtOnce {
+	h.Prune(nil)
+	if before-len(h.tombstones) > forgetAtOnce {
 		t.Errorf("one round forgets %d ends, and the next end waits for that", before-len(h.tombstones))
 	}
 	h.wantOpens(live.Stem(), false)

@@ -84,7 +84,8 @@ func TestATornRemovalStillCounts(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.WriteSpoolFile(hosttest.Encode(t, proof), storage.RemovalFile)
-	if a = openLedger(m); a.Snapshot().Removed != nil {
+	a = openLedger(m)
+	if a.Snapshot().Removed != nil {
 		t.Errorf("enrolled anew: %v", a.Snapshot().Removed)
 	}
 }

@@ -20,7 +20,8 @@ func TestThreatAShortageDoesNotLoseTheTimesOfThisBoot(t *testing.T) {
 		boot, readings := configOf(h.m).Clock.Boot, 0
 		err := load(func() time.Duration {
 			now := limit
-			if readings++; readings == atReading {
+			readings++
+			if readings == atReading {
 				now.Cur = 0
 			}
 			h.must(unix.Setrlimit(unix.RLIMIT_NOFILE, &now))

@@ -115,7 +115,8 @@ func TestCopyOfKeysProvesNewGrantsForADay(t *testing.T) {
 		"23 hours later": {func(l *signInLedger) { l.machine.Clock.Pass(23 * time.Hour) }, true},
 		"after a restart and a fetch that failed": {func(l *signInLedger) {
 			l.testLedger = l.reopen()
-			if l.keys.List(nil); l.fetch() == nil {
+			l.keys.List(nil)
+			if l.fetch() == nil {
 				l.t.Error("the fetch succeeded")
 			}
 		}, true},

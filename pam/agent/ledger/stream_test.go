@@ -188,10 +188,12 @@ func TestABrokerThatStartsOverListsEveryGrant(t *testing.T) {
 	} {
 		t.Log("the stream begins with", name)
 		unlisted, s := h.grant("alice"), h.NewStream(false, nil)
-		if h.must(s.Take(c.frame)); s.HasList() {
+		h.must(s.Take(c.frame))
+		if s.HasList() {
 			t.Error("the list is complete before its beat")
 		}
-		if h.must(s.Take(watch.Frame{Index: hosttest.Index(1), Beat: h.clock.Now()})); !s.HasList() {
+		h.must(s.Take(watch.Frame{Index: hosttest.Index(1), Beat: h.clock.Now()}))
+		if !s.HasList() {
 			t.Error("the list is not complete after its beat")
 		}
 		h.wantOpens(unlisted.Stem(), !c.isList)

@@ -47,7 +47,8 @@ func NewFindings(findings []finding.Finding) Findings {
 func (l *Ledger) SetFindings(now Findings) (before Findings) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if before, l.findings = l.findings, now; !slices.Equal(before.All, now.All) {
+	before, l.findings = l.findings, now
+	if !slices.Equal(before.All, now.All) {
 		l.changed.Set()
 	}
 	return before

@@ -97,7 +97,8 @@ func TestOnlyChangedFindingsWakeTheLoop(t *testing.T) {
 	h := newAgingHost(t)
 	for _, want := range []int{1, 0} {
 		h.runLoop()
-		if h.SetFindings(NewFindings([]finding.Finding{{ID: "x"}})); len(h.changed) != want {
+		h.SetFindings(NewFindings([]finding.Finding{{ID: "x"}}))
+		if len(h.changed) != want {
 			t.Errorf("woken %d times, want %d", len(h.changed), want)
 		}
 	}

@@ -76,7 +76,8 @@ func newWatchedHost(t *testing.T) *watchedHost {
 func (h *watchedHost) reports() []statement.Report {
 	h.doctor.poll(h.m.T.Context())
 	h.recorder.report(h.assess())
-	if h.reporter.Flush(); h.reporter.Stats().Waiting == h.seen {
+	h.reporter.Flush()
+	if h.reporter.Stats().Waiting == h.seen {
 		return nil
 	}
 	fresh := h.m.Reports()[h.seen:]
@@ -114,7 +115,8 @@ func TestRunChecksWhatItIsGiven(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		check := func(context.Context) ([]finding.Finding, error) { close(ran); cancel(); return nil, nil }
 		h.c.Publish = func(hoststate.State) {}
-		if h.c.Checks.Rest = check; access {
+		h.c.Checks.Rest = check
+		if access {
 			h.c.Checks.Access, h.c.Checks.Rest = check, nil
 		}
 		h.Monitor.Run(ctx)

@@ -29,7 +29,8 @@ func TestRevisionWithRecordingsIsCheckedAtOnce(t *testing.T) {
 	h.Reload()
 	hosttest.WaitFor(t, "the revision", func() bool { return h.Policy().Recordings != nil })
 	w.poll(t.Context())
-	if w.poll(t.Context()); h.script.checks != 2 {
+	w.poll(t.Context())
+	if h.script.checks != 2 {
 		t.Errorf("%d checks, want one for each revision", h.script.checks)
 	}
 }

@@ -68,7 +68,8 @@ func TestTheRecordLearnsThatAHostStoppedEnforcing(t *testing.T) {
 	all := h.reports()
 	for i := range 200 {
 		h.observe()
-		if all = append(all, h.reports()...); all[len(all)-1].Mode != statement.Observing ||
+		all = append(all, h.reports()...)
+		if all[len(all)-1].Mode != statement.Observing ||
 			h.State().Mode != statement.Observing {
 			t.Fatalf("switch %d: the record says %s, the state %s", i, all[len(all)-1].Mode, h.State().Mode)
 		}

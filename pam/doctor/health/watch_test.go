@@ -162,7 +162,8 @@ func TestRepairIsTriedOnceMoreWithoutAPause(t *testing.T) {
 		repairs int
 	}{{0, 1}, {pollPause, 2}, {pollPause, 2}, {retryPause, 3}, {retryPause, 3}} {
 		a.m.Clock.Pass(c.pass)
-		if w.poll(t.Context()); l.repairs != c.repairs {
+		w.poll(t.Context())
+		if l.repairs != c.repairs {
 			t.Fatalf("%d: %d repairs, want %d", i, l.repairs, c.repairs)
 		}
 	}
@@ -221,7 +222,8 @@ func TestInterruptedOrFailedCheckChangesNothing(t *testing.T) {
 	a.c.Checks.Repair = func(context.Context) error { l.repairs++; return nil }
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if (&accessWatch{m: a.Monitor}).poll(ctx); l.repairs > 0 || len(a.Snapshot().Findings.All) > 0 {
+	(&accessWatch{m: a.Monitor}).poll(ctx)
+	if l.repairs > 0 || len(a.Snapshot().Findings.All) > 0 {
 		t.Errorf("%d repairs, %+v", l.repairs, a.Snapshot().Findings)
 	}
 }
@@ -236,7 +238,8 @@ func TestCheckWithoutFindingsIsNotRepeatedAtOnce(t *testing.T) {
 	}
 	w := accessWatch{m: a.Monitor}
 	for want := 1; want <= 2; want++ {
-		if w.poll(t.Context()); a.script.checks != want {
+		w.poll(t.Context())
+		if a.script.checks != want {
 			t.Fatalf("%d checks, want %d", a.script.checks, want)
 		}
 	}
@@ -276,7 +279,8 @@ func TestStateIsPublishedAfterEachCheckAndChangeOfMode(t *testing.T) {
 	}{{statement.Enforcing, true}, {statement.Enforcing, true}, {statement.Observing, true},
 		{statement.Observing, false}} {
 		a.c.Changed = clock.NewEvent()
-		if a.setFindings(nil, c.mode); (len(a.c.Changed) == 1) != c.published {
+		a.setFindings(nil, c.mode)
+		if (len(a.c.Changed) == 1) != c.published {
 			t.Errorf("%d: want %+v", i, c)
 		}
 	}

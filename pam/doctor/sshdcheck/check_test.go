@@ -40,7 +40,8 @@ func TestReadConfigs(t *testing.T) {
 	reads := func(p configfiles.Plan, before, after string, want ...string) func(*ostest.OS) {
 		return func(o *ostest.OS) {
 			worth, found := enforcing(o, p, before, after).ReadConfigs(one)
-			if o.WantFindings(found, want...); len(worth) != 1 {
+			o.WantFindings(found, want...)
+			if len(worth) != 1 {
 				o.Error("the server would not be asked for its settings")
 			}
 		}
@@ -71,7 +72,8 @@ func TestReadConfigs(t *testing.T) {
 			h := enforcing(o, roles, "", "")
 			o.Write(config, "UsePAM yes\n")
 			worth, found := h.ReadConfigs(one)
-			if o.WantFindings(found, "sshd_not_included"); len(worth) > 0 {
+			o.WantFindings(found, "sshd_not_included")
+			if len(worth) > 0 {
 				o.Error("the server would be asked for settings that it cannot have")
 			}
 		},

@@ -60,7 +60,8 @@ func TestListedKeysOnlyHoldsOnTheHostsThatItSelects(t *testing.T) {
 	}
 	for _, p := range []Plan{ForChain(Debian(), chain, "web1", web),
 		ForChain(Debian(), brokertest.New(t, nil).Chain, "db1", db)} {
-		if p = p.WithMadeAccounts([]statement.Account{"alice"}); len(p.OwnKeyFiles()) > 0 ||
+		p = p.WithMadeAccounts([]statement.Account{"alice"})
+		if len(p.OwnKeyFiles()) > 0 ||
 			p.ListedKeySettings() != nil {
 			t.Errorf("on another host, or without the setting: %q", p.OwnKeyFiles())
 		}

@@ -213,7 +213,8 @@ var stopRevision = &action{"steward: stops the waiting revision", func(s *simula
 var signRival = &action{"stewards: sign a rival of their last revision", func(s *simulation, _ step) bool {
 	before := s.signer.At(max(s.signer.Chain.Ref().Revision-1, 1))
 	doc := before.Draft()
-	if doc.Expires++; s.chance(50) {
+	doc.Expires++
+	if s.chance(50) {
 		s.widen(&doc)
 	}
 	keys := before.Stewards(&doc)

@@ -158,11 +158,13 @@ func (e *expectation) hasLeftPool() bool {
 // mayStart says whether a login or a sudo run may start under a grant now.
 func (e *expectation) mayStart(r *request, u model.Use) (model.Grant, model.Reason) {
 	g, why := e.grant(r)
-	if why = cmp.Or(e.outage, e.stopped(), why); why != model.OK {
+	why = cmp.Or(e.outage, e.stopped(), why)
+	if why != model.OK {
 		return g, why
 	}
 	until, why := g.On(e.host, e.now().Wall)
-	switch why = cmp.Or(why, g.Allows(u)); {
+	why = cmp.Or(why, g.Allows(u))
+	switch {
 	case why != model.OK:
 		return g, why
 	case r.held.hasExpired:

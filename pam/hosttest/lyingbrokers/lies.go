@@ -253,7 +253,8 @@ func weakRevision(signers string, keys func(s *simulation, enough []generate.Key
 	return &action{"lie: get a revision signed by " + signers, func(s *simulation, _ step) bool {
 		doc := s.signer.Draft()
 		enough := s.signer.Stewards(&doc)
-		if s.widen(&doc); s.chance(50) { // the revision before it must decide who signs
+		s.widen(&doc)
+		if s.chance(50) { // the revision before it must decide who signs
 			doc.Stewards.Threshold, doc.Stewards.SecondFactor, doc.Stewards.Delay = 1, "", 0
 		}
 		weak := keys(s, enough)

@@ -20,7 +20,8 @@ var errNoRandom = errors.New("no random bytes")
 type failingOnce struct{ reads, failAt int }
 
 func (r *failingOnce) Read(p []byte) (int, error) {
-	if r.reads++; r.reads == r.failAt {
+	r.reads++
+	if r.reads == r.failAt {
 		return 0, errNoRandom
 	}
 	return rand.Read(p)

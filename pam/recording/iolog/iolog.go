@@ -94,7 +94,8 @@ func (r *Reader) readLine() (string, error) {
 		r.timing = bufio.NewReader(f)
 	}
 	more, err := r.timing.ReadSlice('\n')
-	if r.partial = append(r.partial, more...); len(r.partial) > maxLine {
+	r.partial = append(r.partial, more...)
+	if len(r.partial) > maxLine {
 		return "", fmt.Errorf("%s: the timing file has a line of more than %d bytes", r.dir, maxLine)
 	}
 	if err != nil {

@@ -45,7 +45,8 @@ func ParseEntry(line string) (Entry, error) {
 	first, err := strconv.ParseUint(fields[2], 10, 31)
 	switch {
 	case e.File != "":
-		if e.Bytes = int(first); err != nil {
+		e.Bytes = int(first)
+		if err != nil {
 			return bad()
 		}
 	case fields[0] == "5":

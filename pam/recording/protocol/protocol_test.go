@@ -227,7 +227,8 @@ func TestRecorderWaitsItsTurnInAFullBacklog(t *testing.T) {
 	for range recorders {
 		go func() {
 			conn, err := dial(l.options.Socket)
-			if dialled <- err; err == nil {
+			dialled <- err
+			if err == nil {
 				conn.Close()
 			}
 		}()

@@ -37,7 +37,8 @@ func (l *login) logSFTP(argv []string, log int) ([]string, stream) {
 func optionIn(argv []string, option string) (value string) {
 	for i, arg := range argv {
 		if rest, found := strings.CutPrefix(arg, option); found {
-			if value = rest; rest == "" && i+1 < len(argv) {
+			value = rest
+			if rest == "" && i+1 < len(argv) {
 				value = argv[i+1]
 			}
 		}

@@ -74,7 +74,8 @@ func (t *terminal) makeRaw() (typed []byte) {
 			if err != nil {
 				break
 			}
-			if typed = append(typed, line[:n]...); n == 0 || line[n-1] != '\n' {
+			typed = append(typed, line[:n]...)
+			if n == 0 || line[n-1] != '\n' {
 				typed = append(typed, t.modes.Cc[unix.VEOF])
 			}
 		}

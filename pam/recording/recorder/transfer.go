@@ -125,7 +125,8 @@ func splitWords(line string) (words []string, simple bool) {
 		case quote == '\'':
 			word = append(word, c)
 		case c == '\\':
-			if i++; i == len(line) || line[i] == '\n' {
+			i++
+			if i == len(line) || line[i] == '\n' {
 				return nil, false
 			}
 			if quote != 0 && !strings.ContainsRune("$`\"\\", rune(line[i])) {
@@ -137,7 +138,8 @@ func splitWords(line string) (words []string, simple bool) {
 		case quote != 0:
 			word = append(word, c)
 		case c == '\'' || c == '"':
-			if quote = c; word == nil {
+			quote = c
+			if word == nil {
 				word = []byte{}
 			}
 		case strings.ContainsRune(";&|<>()\n", rune(c)), c == '#' && word == nil:

@@ -88,7 +88,8 @@ func (f *logFollower) poll() (more bool) {
 	f.mu.Unlock()
 	for _, c := range open {
 		isOver := f.follow(c)
-		if more = more || !isOver; isOver && f.logs[c] != nil {
+		more = more || !isOver
+		if isOver && f.logs[c] != nil {
 			f.logs[c].Close()
 			delete(f.logs, c)
 		}

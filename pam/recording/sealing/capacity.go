@@ -37,7 +37,8 @@ func (s *shares) add(grant broker.GrantID, n int64) {
 		s.byGrant = map[broker.GrantID]int64{}
 	}
 	s.total += n
-	if s.byGrant[grant] += n; s.byGrant[grant] == 0 {
+	s.byGrant[grant] += n
+	if s.byGrant[grant] == 0 {
 		delete(s.byGrant, grant)
 	}
 }

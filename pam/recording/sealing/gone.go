@@ -43,7 +43,8 @@ func (s *Sealer) endedEarly(stem broker.Stem) bool {
 func (s *Sealer) checkRecorder(c *chain) {
 	why := errGoneMeanwhile
 	if stat, err := system.ReadStat(c.Recorder.PID); err == nil && stat.Process == c.Recorder {
-		if why = errRecorderAway; s.c.Clock.Boot()-c.since < returnWait {
+		why = errRecorderAway
+		if s.c.Clock.Boot()-c.since < returnWait {
 			return
 		}
 	}

@@ -28,7 +28,8 @@ func TestThreatAKilledRecorderIsAGapAndEndsARequiredSession(t *testing.T) {
 			if mode == policy.RecordRequired {
 				h.waitFor("the session ends before any tick", r.sudo.IsDead)
 			}
-			if h.want("kill -9"+endedBy(errRecorderGone), 1); mode == policy.RecordOn && r.sudo.IsDead() {
+			h.want("kill -9"+endedBy(errRecorderGone), 1)
+			if mode == policy.RecordOn && r.sudo.IsDead() {
 				t.Error("the session was ended")
 			}
 		})

@@ -115,7 +115,8 @@ func newHost(t *testing.T, mode policy.Record) *host {
 	t.Helper()
 	d := brokertest.New(t, func(doc *policy.Document) {
 		role := doc.Roles["db-admin"]
-		if role.Record = mode; mode != policy.RecordNone {
+		role.Record = mode
+		if mode != policy.RecordNone {
 			doc.Recordings = recordingsFor(frank)
 		}
 		doc.Roles["db-admin"] = role
@@ -157,7 +158,8 @@ func (h *host) start() *host {
 		MachineID: hosttest.MachineID, BootID: h.BootID, Limits: ledger.DefaultLimits(), Clock: clocks, Random: rand.Reader,
 		Log: log}))
 	own := clock.Clock{Wall: h.time.Wall, Boot: h.time.Boot, After: func(d time.Duration) <-chan time.Time {
-		if h.timers.Add(1); d == tickPause || d == pendingWait {
+		h.timers.Add(1)
+		if d == tickPause || d == pendingWait {
 			return nil
 		}
 		return time.After(min(d, 20*time.Millisecond))

@@ -54,7 +54,8 @@ func (s *Sealer) watchRunningSessions() {
 // leftovers: one may open a terminal later. It reports whether it needs another tick.
 func (s *Sealer) checkLeftovers() (more bool) {
 	bySession := s.recordersToCheck()
-	if clear(s.withLeftovers); len(bySession) == 0 {
+	clear(s.withLeftovers)
+	if len(bySession) == 0 {
 		return false
 	}
 	units := s.agent.UnitsWithSessions()

@@ -57,7 +57,8 @@ func (h *host) lastAnchor(command string) (found *played) {
 func (h *host) wantLeft(command, why string) {
 	h.t.Helper()
 	p := h.lastAnchor(command)
-	if h.wantPlayed(p, "[end]", uint64(min(len(why), 1))); p.anchor().Why != why {
+	h.wantPlayed(p, "[end]", uint64(min(len(why), 1)))
+	if p.anchor().Why != why {
 		h.t.Errorf("%s: the anchor says %q, want %q", command, p.anchor().Why, why)
 	}
 }
@@ -106,7 +107,8 @@ func TestThreatAProcessThatOutlivesItsRecorderIsAGap(t *testing.T) {
 				h.end(sender)
 				r.killRecorder()
 				r.sudo.Kill()
-				if h.wantLeft("sh", c.why); c.isEnded {
+				h.wantLeft("sh", c.why)
+				if c.isEnded {
 					h.waitFor("the terminal is gone", func() bool { return len(system.ProcessesIn(r.cgroup())) == 0 })
 					h.wantSessionsEnded(1)
 				} else if h.wantSessionsEnded(0); r.sleeps() != 1 {
@@ -127,7 +129,8 @@ func TestProcessesHaveAMomentToExitAfterTheirRecorder(t *testing.T) {
 			sender := r.record("sh")
 			r.leave(background)
 			h.end(sender)
-			if h.tick(); background == job {
+			h.tick()
+			if background == job {
 				h.step()
 			}
 			h.check(r.cgroup().Kill(t.Context()))

@@ -18,7 +18,8 @@ func (s *Sealer) checkLogins() (more bool) {
 	var watched []*session
 	s.sessions.mu.Lock()
 	for _, e := range s.sessions.byNumber {
-		if e.isWatched = e.isWatched && !e.isHeard; e.isWatched {
+		e.isWatched = e.isWatched && !e.isHeard
+		if e.isWatched {
 			watched = append(watched, e)
 		}
 	}

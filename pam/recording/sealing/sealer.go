@@ -123,7 +123,8 @@ func (s *Sealer) Run(ctx context.Context, a Agent, reports Reports) {
 		s.broken.Store(new(fmt.Errorf("pim-hostd could not read its queue of recordings when it started: %w", err)))
 	}
 	s.watchRunningSessions()
-	if close(s.loaded); err != nil {
+	close(s.loaded)
+	if err != nil {
 		if socket != nil {
 			_ = socket.Close()
 		}
@@ -193,14 +194,16 @@ func (s *Sealer) sync() error {
 	if s.syncFailed { // a second sync succeeds although the lines are lost, so the states are written anew
 		err = s.checkpoint()
 	}
-	if s.syncFailed = err != nil; err != nil {
+	s.syncFailed = err != nil
+	if err != nil {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unsynced = append([]*piece(nil), s.unsynced[len(pieces):]...)
 	for _, p := range pieces {
-		if p.chain.ready = append(p.chain.ready, p); len(p.chain.ready) == 1 {
+		p.chain.ready = append(p.chain.ready, p)
+		if len(p.chain.ready) == 1 {
 			s.turns = append(s.turns, p.chain)
 		}
 		s.newReady.Set()

@@ -271,7 +271,8 @@ func TestAPlaybookCostsOnePieceAndOneReportForEachRun(t *testing.T) {
 	}
 	all := h.play()
 	for _, p := range all {
-		if h.wantPlayed(p, "ok[end]", 0); len(p.anchors) != 1 || len(all) != runs {
+		h.wantPlayed(p, "ok[end]", 0)
+		if len(p.anchors) != 1 || len(all) != runs {
 			t.Fatalf("%d recordings, one with %d anchors", len(all), len(p.anchors))
 		}
 	}
@@ -290,7 +291,8 @@ func TestARecordingOfSudoBelongsToTheGrantThatAllowedIt(t *testing.T) {
 	own := h.open(h.Deployment.Dossier("alice", "shell", "db1", 300, h.Deployment.Keys["alice"], "bob"))
 	recorded := h.grant("alice").Stem().Grant()
 	r := h.login(own, "alice").askSudo("alice")
-	if r.begin(); r.Stem != own.Stem() {
+	r.begin()
+	if r.Stem != own.Stem() {
 		t.Fatalf("the run is in the unit of %s", r.Stem.Grant())
 	}
 	h.end(r.record("sudo -i"))

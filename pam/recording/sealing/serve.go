@@ -122,7 +122,8 @@ func (s *Sealer) release(ctx context.Context, st *stream) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c := st.chain; c != nil && c.stream == st {
-		if c.stream = nil; !c.Over && ctx.Err() == nil {
+		c.stream = nil
+		if !c.Over && ctx.Err() == nil {
 			s.recorderLeft(c, st.session.Grants)
 		}
 		s.wake.Set()
@@ -233,7 +234,8 @@ func (s *Sealer) attach(st *stream) (have uint64, err error) {
 }
 
 func (c *chain) connect(st *stream) {
-	if c.stream, st.chain = st, c; c.Header.Number == 0 {
+	c.stream, st.chain = st, c
+	if c.Header.Number == 0 {
 		c.begin = new(st.in.Hello.Begin) // a pointer into the stream would keep its buffers
 	}
 }
@@ -242,7 +244,8 @@ func (st *stream) source() string { return st.session.Name() + " " + string(st.i
 
 // begin begins a recording after the first events of a recorder. The caller holds mu.
 func (s *Sealer) begin(st *stream, header recording.Header, skipped uint64) error {
-	if st.chain, st.skipped = nil, skipped; s.recipients() == nil {
+	st.chain, st.skipped = nil, skipped
+	if s.recipients() == nil {
 		return nil
 	}
 	if err := s.checkStart(header.Grant); err != nil && st.session.Record == policy.RecordRequired {

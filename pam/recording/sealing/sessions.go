@@ -65,7 +65,8 @@ func (s *Sealer) withSession(of system.Session, use func(*session)) {
 		s.sessions.byNumber[of.N] = e
 	}
 	if e.IsPending() {
-		if e.Session = of; !of.IsPending() {
+		e.Session = of
+		if !of.IsPending() {
 			close(e.opened)
 		}
 	}
@@ -114,7 +115,8 @@ func (s *Sealer) checkSessions() (more bool) {
 	s.sessions.mu.Lock()
 	for n, e := range s.sessions.byNumber {
 		if e.awaitedBy != 0 && (e.isHeard || now >= e.awaitedBy) {
-			if e.awaitedBy = 0; !e.isHeard {
+			e.awaitedBy = 0
+			if !e.isHeard {
 				e.missed = cmp.Or(e.missed, "no recorder started")
 			}
 		}

@@ -46,7 +46,8 @@ func (r *reader) expandAliases() {
 func (r *reader) expand(list []sudoers.Item, kind listKind, within []string) []sudoers.Item {
 	var all []sudoers.Item
 	for _, item := range list {
-		if r.items++; r.items > maxItems {
+		r.items++
+		if r.items > maxItems {
 			return nil
 		}
 		name, isAlias := item[string(kind)].(string)
@@ -92,7 +93,8 @@ func plainName(kind listKind) string {
 
 func negated(item sudoers.Item) sudoers.Item {
 	other := maps.Clone(item)
-	if other["negated"] = true; item["negated"] != nil {
+	other["negated"] = true
+	if item["negated"] != nil {
 		delete(other, "negated")
 	}
 	return other

@@ -33,7 +33,8 @@ var (
 func (p *parser) parse() {
 	for p.at < len(p.text) {
 		start := p.at
-		if p.line(); p.mistake != "" {
+		p.line()
+		if p.mistake != "" {
 			p.Skipped = append(p.Skipped, fmt.Errorf("%s line %d: %s, so sudo skips it", p.source.Path,
 				1+strings.Count(p.text[:p.at], "\n"), p.mistake))
 			p.at, p.mistake = start+len(restOfLine.FindString(p.text[start:])), ""
@@ -43,7 +44,8 @@ func (p *parser) parse() {
 
 func (p *parser) line() {
 	if found := includeLine.FindStringSubmatch(p.text[p.at:]); found != nil { // behind a blank, #include is a comment
-		if p.at += len(found[0]); p.end() {
+		p.at += len(found[0])
+		if p.end() {
 			p.include(p.source.Path, unquote(found[2]), found[1] != "", p.depth+1)
 		}
 	} else if found := p.take(defaultsLine); found != nil {
@@ -221,7 +223,8 @@ func (p *parser) runAs() (accounts, groups []sudoers.Item) {
 		return caller, nil
 	}
 	if !p.takes(":") {
-		if accounts = p.list(targets); !p.takes(":") {
+		accounts = p.list(targets)
+		if !p.takes(":") {
 			p.needSign(")")
 			return accounts, nil
 		}

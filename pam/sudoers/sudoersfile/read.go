@@ -73,7 +73,8 @@ type reader struct {
 var errNotRoots = errors.New("sudo ignores it, because users other than root can write to it")
 
 func (r *reader) readFile(path string, depth int) error {
-	if r.files++; r.files > maxFiles || depth > maxDepth {
+	r.files++
+	if r.files > maxFiles || depth > maxDepth {
 		return fmt.Errorf("%s: sudoers includes more than %d files or %d levels", path, maxFiles, maxDepth)
 	}
 	info, err := os.Stat(filepath.Join(r.root, path))
@@ -98,7 +99,8 @@ func (r *reader) include(from, path string, isDir bool, depth int) {
 	if r.root == "" {
 		return
 	}
-	if path = strings.ReplaceAll(path, "%h", r.host); !filepath.IsAbs(path) {
+	path = strings.ReplaceAll(path, "%h", r.host)
+	if !filepath.IsAbs(path) {
 		path = filepath.Join(filepath.Dir(from), path)
 	}
 	files := []string{path}

@@ -201,7 +201,8 @@ func TestReadFailsIfAFileCannotBeRead(t *testing.T) {
 func TestTheLargestAllowedSudoersIsReadWhole(t *testing.T) {
 	r := &reader{items: maxItems - 1}
 	r.Specs = []sudoers.Spec{{Users: []sudoers.Item{{"username": "alice"}}}}
-	if r.expandAliases(); r.failed != nil || usersOf(r.Sudoers) != "alice" {
+	r.expandAliases()
+	if r.failed != nil || usersOf(r.Sudoers) != "alice" {
 		t.Errorf("%+v, %v", r.Specs, r.failed)
 	}
 }

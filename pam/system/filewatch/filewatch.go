@@ -140,7 +140,8 @@ func (w *Watch) add(one watched, seen map[watched]int) int {
 	if unix.Statfs(one.path, &fs) == nil && !slices.Contains(localTypes, uint32(fs.Type)) {
 		w.isBlind = true
 	}
-	if seen[one] = wd; one.more != 0 {
+	seen[one] = wd
+	if one.more != 0 {
 		w.wanted[event{wd, anyName}] = true
 	}
 	return wd

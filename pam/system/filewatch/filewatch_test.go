@@ -47,7 +47,8 @@ func (tr *tree) run(script string) {
 func (tr *tree) awaitQuiet(script string) {
 	tr.t.Helper()
 	for range 100 {
-		if tr.run(script); !tr.watch.Changed() {
+		tr.run(script)
+		if !tr.watch.Changed() {
 			return
 		}
 		tr.watch.Add(tr.paths...)
@@ -93,7 +94,8 @@ func TestReadsAndOtherFilesAreNoChange(t *testing.T) {
 func TestAChangeBehindManyOtherEventsIsNoticed(t *testing.T) {
 	tr := newTree(t)
 	tr.awaitQuiet(":")
-	if tr.run("seq -f etc/%0200g 400 | xargs touch; echo >>etc/ssh/config"); !tr.watch.Changed() {
+	tr.run("seq -f etc/%0200g 400 | xargs touch; echo >>etc/ssh/config")
+	if !tr.watch.Changed() {
 		t.Error("it is not noticed")
 	}
 }
@@ -101,7 +103,8 @@ func TestAChangeBehindManyOtherEventsIsNoticed(t *testing.T) {
 func TestSilenceIsNotBelievedForEver(t *testing.T) {
 	tr := newTree(t)
 	tr.awaitQuiet(":")
-	if tr.watch.quietUntil = tr.watch.quietUntil.Add(-maxQuiet); !tr.watch.Changed() {
+	tr.watch.quietUntil = tr.watch.quietUntil.Add(-maxQuiet)
+	if !tr.watch.Changed() {
 		t.Error("nothing has changed after maxQuiet")
 	}
 }
@@ -113,7 +116,8 @@ func TestWhatCannotBeWatchedHasAlwaysChanged(t *testing.T) {
 	} {
 		tr := newTree(t)
 		for range 3 {
-			if tr.watch.Add(append([]string{path(tr.dir)}, tr.paths...)...); !tr.watch.Changed() {
+			tr.watch.Add(append([]string{path(tr.dir)}, tr.paths...)...)
+			if !tr.watch.Changed() {
 				t.Errorf("%s, and it counts as unchanged", name)
 			}
 		}
@@ -132,7 +136,8 @@ func TestAMountIsAChange(t *testing.T) {
 	}
 	tr.paths = []string{disk.Dir + "/file"}
 	tr.awaitQuiet(":")
-	if tr.run("chmod 700 " + disk.Dir); !tr.watch.Changed() {
+	tr.run("chmod 700 " + disk.Dir)
+	if !tr.watch.Changed() {
 		t.Error("the mode of a mounted directory is not noticed")
 	}
 }
@@ -140,14 +145,16 @@ func TestAMountIsAChange(t *testing.T) {
 func TestANewPathMayHaveChangedBeforeItWasAdded(t *testing.T) {
 	tr := newTree(t)
 	tr.awaitQuiet(":")
-	if tr.watch.Add(tr.dir + "/bin/two"); !tr.watch.Changed() {
+	tr.watch.Add(tr.dir + "/bin/two")
+	if !tr.watch.Changed() {
 		t.Error("it counts as unchanged")
 	}
 }
 
 func TestWithoutAWatchEverythingHasChanged(t *testing.T) {
 	var none *Watch
-	if none.Add("/"); !none.Changed() {
+	none.Add("/")
+	if !none.Changed() {
 		t.Error("nil says that nothing has changed")
 	}
 }
@@ -156,7 +163,8 @@ func TestAPathThatCanNoLongerBeWatchedHasChanged(t *testing.T) {
 	tr := newTree(t)
 	tr.paths = []string{tr.dir + "/etc/new/below", tr.dir + "/bin/one/below", tr.dir + "/etc/loop"}
 	tr.awaitQuiet(":")
-	if tr.watch.Add(tr.dir + "/etc/loop/below"); !tr.watch.Changed() {
+	tr.watch.Add(tr.dir + "/etc/loop/below")
+	if !tr.watch.Changed() {
 		t.Error("it counts as unchanged")
 	}
 }
@@ -186,7 +194,8 @@ func TestAWatchNeedsTwoDescriptorsAndNoMore(t *testing.T) {
 	}
 	tr.awaitQuiet(":")
 	inotify := tr.watch.inotify
-	if tr.watch.Add(tr.paths...); tr.watch.inotify != inotify {
+	tr.watch.Add(tr.paths...)
+	if tr.watch.inotify != inotify {
 		t.Error("it opened another descriptor")
 	}
 }

@@ -14,7 +14,8 @@ func TestCommandLines(t *testing.T) {
 		"with systemd": func(o *ostest.OS) {
 			o.StartSystemd().SetCommands("a.service", []string{"/bin/a", "b c"}, nil, []string{"/bin/d"})
 			lines, err := CommandLines(o.Context(), "a.service")
-			if o.Must(err); fmt.Sprintf("%q", lines) != `[["/bin/a" "b c"] ["/bin/d"]]` || !SystemdRuns() {
+			o.Must(err)
+			if fmt.Sprintf("%q", lines) != `[["/bin/a" "b c"] ["/bin/d"]]` || !SystemdRuns() {
 				o.Errorf("%q, systemd runs: %v", lines, SystemdRuns())
 			}
 			_, err = CommandLines(o.Context(), "b.service")
@@ -22,7 +23,8 @@ func TestCommandLines(t *testing.T) {
 		},
 		"without systemd": func(o *ostest.OS) {
 			_, err := CommandLines(o.Context(), "a.service")
-			if o.WantError(err, "cannot connect"); SystemdRuns() {
+			o.WantError(err, "cannot connect")
+			if SystemdRuns() {
 				o.Error("systemd counts as running")
 			}
 		},

@@ -78,7 +78,8 @@ func TestWhatAUserManagerWouldLose(t *testing.T) {
 		},
 		"a manager runs while its cgroup has processes": func(o *ostest.OS) {
 			runs := func(unit string, want bool) {
-				if o.Helper(); ManagerRuns(unit) != want {
+				o.Helper()
+				if ManagerRuns(unit) != want {
 					o.Errorf("%q: want %v", unit, want)
 				}
 			}

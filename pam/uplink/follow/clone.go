@@ -41,7 +41,8 @@ func (f *Follower) waitUntilUnique(ctx context.Context, client *link.Client) err
 			f.ledger.SetCopied(true)
 			f.ledger.RevokeAll("this machine is a clone of another host, so it would not receive revocations")
 		}
-		if r.isGone = r.streams == 0 || f.clock.Boot()-r.seenAt >= patience; r.isGone {
+		r.isGone = r.streams == 0 || f.clock.Boot()-r.seenAt >= patience
+		if r.isGone {
 			f.ledger.SetCopied(false)
 			break
 		}

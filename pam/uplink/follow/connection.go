@@ -191,7 +191,8 @@ func (f *Follower) disconnected() []finding.Finding {
 		found.ID, found.What, found.Next = finding.UplinkDown, failure.Error(), link.DownHint
 	case isRefusedEnrolment(failure):
 		found.ID, found.What = finding.BrokersRefuse, "the brokers refuse this machine's enrolment: "+refusal.Msg
-		if found.Next = newTokenHint; f.isInPool() {
+		found.Next = newTokenHint
+		if f.isInPool() {
 			found.Next = cmp.Or(refusal.Hint, poolHint)
 		}
 	case errors.Is(failure, ledger.ErrOldEpoch), errors.Is(failure, ledger.ErrInvalidRemoval):

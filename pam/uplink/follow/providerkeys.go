@@ -185,7 +185,8 @@ func (f *Follower) endFetch(ctx context.Context, name statement.IssuerName, p *p
 	if err != nil && isAwaited {
 		pause = min(pause, fetchEvery)
 	}
-	if p.misses++; err == nil && !isAwaited {
+	p.misses++
+	if err == nil && !isAwaited {
 		p.misses = 0
 	}
 	p.failure, p.retryAt = err, now+pause

@@ -48,7 +48,8 @@ func (f *Follower) reportLostEntries(restore statement.Restore, known uint64) {
 			continue
 		}
 		report, unread := f.spool.ReadSubmitted(at)
-		if err, lost = errors.Join(err, unread), append(lost, at); unread == nil {
+		err, lost = errors.Join(err, unread), append(lost, at)
+		if unread == nil {
 			f.config.Reports.Put(report)
 		}
 	}

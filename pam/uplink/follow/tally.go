@@ -28,11 +28,13 @@ func (t *tallier) observe(now statement.Time, boot time.Duration, last uint64, i
 	if !t.isWaiting {
 		t.waitingSince = boot
 	}
-	if t.isWaiting = isWaiting; isWaiting {
+	t.isWaiting = isWaiting
+	if isWaiting {
 		t.tally.Backlog = boot-t.waitingSince >= backlogAfter
 		return t.tally.Backlog && !hadBacklog
 	}
-	if t.tally = (hoststate.Tally{At: now, Last: last}); !hadBacklog && boot < t.signAt {
+	t.tally = (hoststate.Tally{At: now, Last: last})
+	if !hadBacklog && boot < t.signAt {
 		return false
 	}
 	t.signAt = boot + hoststate.TallyEvery

@@ -91,7 +91,8 @@ func (r *revisions) UnmarshalJSONFrom(from *jsontext.Decoder) error {
 		if err != nil {
 			return err
 		}
-		if *r = append(*r, proof); len(*r) > maxRevisions {
+		*r = append(*r, proof)
+		if len(*r) > maxRevisions {
 			return fmt.Errorf("more than %d policy revisions", maxRevisions)
 		}
 	}

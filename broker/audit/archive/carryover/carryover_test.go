@@ -94,7 +94,8 @@ func TestACarryoverKeepsTheEventsThatItsStateNames(t *testing.T) {
 		}
 		named := map[uint64]bool{state.Epoch().Index: true}
 		for _, h := range state.Hosts() {
-			if named[h.Index] = true; h.Readiness != nil {
+			named[h.Index] = true
+			if h.Readiness != nil {
 				named[h.Readiness.Index] = true
 			}
 			if h.StandingPrivilege != nil {

@@ -56,7 +56,8 @@ func checkPlace(t *testing.T, p Place, files int) {
 			}
 		})
 	}
-	if writers.Wait(); winners.Load() != 1 {
+	writers.Wait()
+	if winners.Load() != 1 {
 		t.Errorf("%d writers made the one file", winners.Load())
 	}
 	if _, err := p.Read(ctx, "period/000001.json", 7); !errors.Is(err, ErrTooLarge) {
@@ -68,7 +69,8 @@ func checkPlace(t *testing.T, p Place, files int) {
 		must(t, p.Create(ctx, want[i], []byte("x")))
 	}
 	got, err := p.List(ctx, "tile")
-	if must(t, err); !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
+	must(t, err)
+	if !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
 		t.Errorf("it lists %d files of %d", len(got), len(want))
 	}
 }

@@ -45,7 +45,8 @@ grants.`,
 			if err != nil {
 				return err
 			}
-			if s.ID = strings.Join(args, ""); s.ID == "" && s.Since == 0 {
+			s.ID = strings.Join(args, "")
+			if s.ID == "" && s.Since == 0 {
 				return cli.Usage(example, "evidence requires a GRANT, or a period that starts with --since")
 			}
 			if dir == "" {

@@ -65,7 +65,8 @@ func (c *cast) grow(columns, rows int) error {
 	if columns <= c.columns && rows <= c.rows {
 		return nil
 	}
-	if c.columns, c.rows = max(c.columns, columns), max(c.rows, rows); !c.hasHeader {
+	c.columns, c.rows = max(c.columns, columns), max(c.rows, rows)
+	if !c.hasHeader {
 		return nil
 	}
 	return c.writeEvent("r", fmt.Sprintf("%dx%d", c.columns, c.rows))

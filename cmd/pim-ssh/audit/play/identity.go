@@ -73,7 +73,8 @@ func decrypted(path string, data []byte, ask func() ([]byte, error)) ([]byte, er
 func parseIdentities(path string, data []byte) (all []age.Identity, err error) {
 	for i, line := range strings.Split(string(text.Decode(data)), "\n") {
 		line, _, _ = strings.Cut(line, "#")
-		if line = strings.TrimSpace(line); line == "" {
+		line = strings.TrimSpace(line)
+		if line == "" {
 			continue
 		}
 		identities, err := age.ParseIdentities(strings.NewReader(line))

@@ -46,7 +46,8 @@ func Search(ctx context.Context, s *reader.Selection, identities []age.Identity,
 	if err := show.all(ctx, recordings, accesses); err != nil {
 		return nil, err
 	}
-	if v.Verdict = show.judge(); show.folded > 0 {
+	v.Verdict = show.judge()
+	if show.folded > 0 {
 		v.Verdict.Notes = append(v.Verdict.Notes, "note: some sessions are still running or were extended; each recording's page has the details")
 	}
 	return &v.Matches, nil
@@ -75,7 +76,8 @@ func (v *matchView) search(l line) {
 	if at < 0 {
 		return
 	}
-	if v.current.AllLines++; v.current.AllLines <= maxMatchedLines {
+	v.current.AllLines++
+	if v.current.AllLines <= maxMatchedLines {
 		v.current.Lines = append(v.current.Lines, Line{max(l.at, 0), strings.TrimSpace(l.margin()), visible(v.matcher.around(l.Text, at))})
 	}
 }
@@ -95,7 +97,8 @@ func (v *matchView) remark(r verify.Remark) error {
 
 func (v *matchView) end(s state) error {
 	v.transcript.flush()
-	if v.Searched++; v.isBroken {
+	v.Searched++
+	if v.isBroken {
 		v.Incomplete++
 	}
 	if v.current.AllLines > 0 || v.matcher.isInCommand(v.heading) {

@@ -110,7 +110,8 @@ func Read(ctx context.Context, s *reader.Selection, e Excerpt) (*Page, error) {
 func newPageShow(e Excerpt) (*Show, *pageView) {
 	v := &pageView{want: e}
 	show := NewShow(&cli.Env{}, Options{List: true, Recording: string(e.Recording)})
-	if show.view = v; e.Recording != "" {
+	show.view = v
+	if e.Recording != "" {
 		show.options.Identities = e.Identities
 	}
 	return show, v
@@ -156,7 +157,8 @@ func (v *pageView) event(_ context.Context, e recording.Event) error {
 		v.addFrame("")
 	}
 	v.Length = at
-	if v.transcript.event(e); e.Kind == recording.KindEnd {
+	v.transcript.event(e)
+	if e.Kind == recording.KindEnd {
 		v.transcript.flush()
 		v.say(endingOf(e))
 	}
@@ -177,7 +179,8 @@ func (v *pageView) event(_ context.Context, e recording.Event) error {
 }
 
 func (v *pageView) addFrame(remark string) {
-	if v.isChanged = false; v.buffer == nil {
+	v.isChanged = false
+	if v.buffer == nil {
 		return
 	}
 	at := max(v.Length, v.want.From)
@@ -212,7 +215,8 @@ func (v *pageView) remark(r verify.Remark) error {
 		v.transcript.flush()
 	}
 	text := labelOf(r) + ": " + r.Text
-	if v.say(text); v.Length >= v.want.From && v.frameBytes <= 2*maxFrameBytes {
+	v.say(text)
+	if v.Length >= v.want.From && v.frameBytes <= 2*maxFrameBytes {
 		v.addFrame(visible(text))
 	}
 	if breaks(r) && v.buffer != nil {
@@ -224,7 +228,8 @@ func (v *pageView) remark(r verify.Remark) error {
 func (v *pageView) line(l line) {
 	isBlank := v.heading.Columns > 0 && l.stream == output && strings.Trim(l.Text, " ") == ""
 	isSkipped := isBlank && v.wasBlank
-	if v.wasBlank = isBlank; !isSkipped && (v.want.Search == "" || v.matcher.find(&l) >= 0) {
+	v.wasBlank = isBlank
+	if !isSkipped && (v.want.Search == "" || v.matcher.find(&l) >= 0) {
 		v.addLine(l.at, l.margin(), l.Text)
 	}
 }
@@ -237,7 +242,8 @@ func (v *pageView) say(text string) {
 }
 
 func (v *pageView) addLine(at time.Duration, margin, text string) {
-	if v.AllLines++; v.AllLines > v.want.SkipLines && len(v.Lines) < maxLines && v.lineBytes < maxLineBytes {
+	v.AllLines++
+	if v.AllLines > v.want.SkipLines && len(v.Lines) < maxLines && v.lineBytes < maxLineBytes {
 		text = visible(text)
 		v.Lines, v.lineBytes = append(v.Lines, Line{max(at, 0), strings.TrimSpace(margin), text}), v.lineBytes+len(text)
 	}
@@ -249,7 +255,8 @@ func visible(text string) string {
 }
 
 func (v *pageView) end(s state) error {
-	if v.transcript.flush(); v.isChanged || len(v.Frames) == 0 {
+	v.transcript.flush()
+	if v.isChanged || len(v.Frames) == 0 {
 		v.want.From = min(v.want.From, v.Length)
 		v.addFrame("")
 	}

@@ -34,7 +34,8 @@ func TestALongRecordingComesInPartsThatJoin(t *testing.T) {
 			}
 			frames++
 		}
-		if from = p.NextFrom; len(p.Lines) != maxLines || p.AllLines != outputs+1 || len(p.Frames[0].Changed) != 24 {
+		from = p.NextFrom
+		if len(p.Lines) != maxLines || p.AllLines != outputs+1 || len(p.Frames[0].Changed) != 24 {
 			t.Fatalf("part %d has %d of %d lines, and begins with %d rows", parts, len(p.Lines), p.AllLines, len(p.Frames[0].Changed))
 		}
 	}

@@ -44,7 +44,8 @@ The start of each line shows where it comes from:
 			if err != nil {
 				return err
 			}
-			if s.ID = strings.Join(args, ""); s.ID == "" && s.Since == 0 {
+			s.ID = strings.Join(args, "")
+			if s.ID == "" && s.Since == 0 {
 				return cli.Usage("pim-ssh audit grants", "play requires a GRANT, or a period that starts with --since")
 			}
 			if err := o.Prepare(cmd, env, s.Question); err != nil {

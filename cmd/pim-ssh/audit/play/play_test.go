@@ -42,7 +42,8 @@ func encrypted(text string, isArmored bool) string {
 	}
 	w := must(age.Encrypt(to, recipient))
 	must(io.WriteString(w, text))
-	if w.Close(); isArmored {
+	w.Close()
+	if isArmored {
 		armored.Close()
 	}
 	return file.String()
@@ -169,7 +170,8 @@ func TestALongLineOnATerminalStaysBehindTheMargin(t *testing.T) {
 	p := newPrinter(&out, func() (int, int) { return 10, 24 })
 	p.print("| ", "12345678== sound")
 	p.print(ownLine, "1234567sound")
-	if p.out.Flush(); out.String() != "| 12345678\r\n| == sound\r\n== 1234567\r\n=  sound\r\n" {
+	p.out.Flush()
+	if out.String() != "| 12345678\r\n| == sound\r\n== 1234567\r\n=  sound\r\n" {
 		t.Errorf("%q", &out)
 	}
 }

@@ -102,7 +102,8 @@ func (v *searchView) search(l line) {
 		return
 	}
 	v.show()
-	switch v.matches++; {
+	v.matches++
+	switch {
 	case v.isJSON:
 		v.line(l)
 	case v.matches <= maxMatches:
@@ -124,11 +125,14 @@ func (v *searchView) remark(r verify.Remark) error {
 }
 
 func (v *searchView) end(state) error {
-	if v.transcript.flush(); v.matches > maxMatches && !v.isJSON {
+	v.transcript.flush()
+	if v.matches > maxMatches && !v.isJSON {
 		v.print(ownLine, fmt.Sprintf("and %d more lines", v.matches-maxMatches))
 	}
-	if v.searched++; v.isBroken {
-		if v.incomplete++; v.incomplete <= maxUnsearched {
+	v.searched++
+	if v.isBroken {
+		v.incomplete++
+		if v.incomplete <= maxUnsearched {
 			v.unsearched = append(v.unsearched, fmt.Sprintf("  %.300s", v.heading))
 		}
 	}

@@ -184,7 +184,8 @@ func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Reco
 		err = begin()
 	}
 	s.locked.pieces += result.Locked
-	if s.Recordings, s.Pieces = s.Recordings+1, s.Pieces+result.Sound; err != nil {
+	s.Recordings, s.Pieces = s.Recordings+1, s.Pieces+result.Sound
+	if err != nil {
 		return err
 	}
 	h.Verdict = own
@@ -201,7 +202,8 @@ func (s *Show) add(v verdict.Verdict) {
 func (s *Show) AddReasons(reasons ...verdict.Reason) {
 	for _, r := range reasons {
 		v, label := verdict.Of(r), "note"
-		if s.add(v); r.State == verdict.Failed {
+		s.add(v)
+		if r.State == verdict.Failed {
 			s.State, s.Faults, label = notSound, s.Faults+1, "FAULT"
 		}
 		switch {
@@ -223,7 +225,8 @@ func (s *Show) note(a *verify.Access, r verify.Remark) error {
 	if audit.ShownState(v) == verdict.Incomplete {
 		text += "; " + v.Reasons[0].Next
 	}
-	if s.State = s.State.with(r); r.Kind.IsFault() {
+	s.State = s.State.with(r)
+	if r.Kind.IsFault() {
 		s.Faults++
 	}
 	where := shortGrant(a.ID)

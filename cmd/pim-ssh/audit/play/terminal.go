@@ -107,7 +107,8 @@ func (p *player) event(ctx context.Context, e recording.Event) error {
 // wait shows what came so far, and lets the time until the next event pass.
 func (p *player) wait(ctx context.Context, at time.Duration) error {
 	p.due += time.Duration(float64(min(max(at-p.at, 0), p.options.Idle)) / cmp.Or(p.options.Speed, 1))
-	if p.at = max(p.at, at); p.due < frameTime {
+	p.at = max(p.at, at)
+	if p.due < frameTime {
 		return nil
 	}
 	err := p.out.Flush()

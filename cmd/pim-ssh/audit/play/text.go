@@ -119,7 +119,8 @@ func (v *textView) line(l line) {
 }
 
 func (v *textView) event(_ context.Context, e recording.Event) error {
-	if v.transcript.event(e); e.Kind == recording.KindEnd && !v.isJSON {
+	v.transcript.event(e)
+	if e.Kind == recording.KindEnd && !v.isJSON {
 		v.transcript.flush()
 		v.print(ownLine, endingOf(e)+", at "+v.heading.timeOf(e.At).String())
 	}

@@ -60,7 +60,8 @@ func newTranscript(columns int, take func(line)) *transcript {
 }
 
 func (t *transcript) event(e recording.Event) {
-	switch t.at = e.At; e.Kind {
+	t.at = e.At
+	switch e.Kind {
 	case recording.KindOutput:
 		t.output.Write(e.Data)
 	case recording.KindError:

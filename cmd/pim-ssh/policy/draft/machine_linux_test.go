@@ -144,7 +144,8 @@ func draftOf(t *testing.T, hosts ...hostprivileges.Host) drafted {
 	if got.doc, err = policyfile.Read("policy.yaml", []byte(got.text)); err == nil {
 		err = yaml.UnmarshalWithOptions([]byte(d.Settings("db1")), &got.settings, yaml.Strict())
 	}
-	if got.text += d.Settings("db1"); err != nil {
+	got.text += d.Settings("db1")
+	if err != nil {
 		t.Fatalf("%v\n%s", err, got.text)
 	}
 	return got

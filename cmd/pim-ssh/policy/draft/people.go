@@ -236,7 +236,8 @@ func (d *Draft) Unmapped() []string {
 
 func someHosts(hosts []string) string {
 	const named = 3
-	if hosts = set(hosts); len(hosts) > named {
+	hosts = set(hosts)
+	if len(hosts) > named {
 		return fmt.Sprintf("%s and %d more", strings.Join(hosts[:named], ","), len(hosts)-named)
 	}
 	return strings.Join(hosts, ",")

@@ -24,7 +24,8 @@ type role struct {
 }
 
 func (d *Draft) addRole(host string, r role) {
-	if r.people = set(r.people); len(r.people) == 0 {
+	r.people = set(r.people)
+	if len(r.people) == 0 {
 		return
 	}
 	key := fmt.Sprint(r.name, r.gives, r.people)

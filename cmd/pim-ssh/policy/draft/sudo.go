@@ -41,7 +41,8 @@ func (d *Draft) judgeSudo(host hostprivileges.Host) {
 			if rule.Names(a) != hostprivileges.Yes || rule.Who == "ALL" && len(a.Keys) == 0 {
 				continue
 			}
-			if named[i] = true; a.UID != 0 && !a.Expired {
+			named[i] = true
+			if a.UID != 0 && !a.Expired {
 				judged[a.Name] = append(judged[a.Name], judgeRule(host, i, a)...)
 			}
 		}

@@ -269,7 +269,8 @@ func TestDraftNeverGivesMoreThanSudo(t *testing.T) {
 		}
 		giving += uint64(min(1, len(d.gifts())))
 	}
-	if t.Logf("%d of %d drafts give something", giving, files); giving*2 < files {
+	t.Logf("%d of %d drafts give something", giving, files)
+	if giving*2 < files {
 		t.Error("too few to prove anything")
 	}
 }

@@ -154,7 +154,8 @@ func grantOutcome(c *cli.Connection, r client.Request, approvers []string) outco
 	if approvers != nil {
 		approved = "Approved by " + strings.Join(approvers, ", ") + "."
 	}
-	switch g, by := r.Grant, r.GrantView.EndedBy; {
+	g, by := r.Grant, r.GrantView.EndedBy
+	switch {
 	case g.Ended != nil && g.Ended.How == broker.EndedByRevoke && by != "":
 		return outcome{"Revoked by " + nameOf(c, by) + cli.Unverified + ".", "bad"}
 	case g.Phase(now) == broker.PhaseActive:

@@ -180,7 +180,8 @@ func TestAllConnectionsAreLimited(t *testing.T) {
 	if last.closed || !over.closed || !connect(maxConnections).closed {
 		t.Error("want all but those over the limit served")
 	}
-	if c.track(last, http.StateClosed); connect(maxConnections).closed {
+	c.track(last, http.StateClosed)
+	if connect(maxConnections).closed {
 		t.Error("a closed connection leaves no room")
 	}
 }

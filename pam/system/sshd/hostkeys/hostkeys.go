@@ -79,7 +79,8 @@ func (h *Reader) Read(ctx context.Context) ([]statement.Key, error) {
 		}
 	}
 	slices.Sort(keys)
-	if keys = slices.Compact(keys); len(keys) == 0 || len(keys) > statement.MaxKeys {
+	keys = slices.Compact(keys)
+	if len(keys) == 0 || len(keys) > statement.MaxKeys {
 		return nil, fmt.Errorf("sshd has %d host keys of supported types, but pim-ssh requires 1 to %d", len(keys), statement.MaxKeys)
 	}
 	if !slices.ContainsFunc(files, func(file string) bool { return !slices.Contains(h.files, file) }) { // all are watched

@@ -65,7 +65,8 @@ func serve(t testing.TB, cmd *exec.Cmd, address string) Server {
 		t.Fatalf("set WEED to the program of SeaweedFS, or MINIO to MinIO's: %v", err)
 	}
 	t.Cleanup(func() {
-		if _ = cmd.Wait(); t.Failed() { // the test's end has killed it
+		_ = cmd.Wait()
+		if t.Failed() { // the test's end has killed it
 			t.Logf("the S3 server:\n%s", log.Bytes()[max(0, log.Len()-3000):])
 		}
 	})
@@ -135,7 +136,8 @@ func (s Server) put(path, body string) error {
 	if err != nil {
 		return err
 	}
-	if response.Body.Close(); response.StatusCode != http.StatusOK {
+	response.Body.Close()
+	if response.StatusCode != http.StatusOK {
 		return fmt.Errorf("PUT %s: %s", request.URL, response.Status)
 	}
 	return nil

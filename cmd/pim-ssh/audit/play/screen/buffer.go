@@ -48,11 +48,13 @@ func (r row) spans() (spans []Span) {
 	isWide := false
 	for x, c := range r {
 		if c.r != rightHalf || !isWide {
-			if text.WriteRune(cmp.Or(max(c.r, 0), ' ')); c.mark != 0 {
+			text.WriteRune(cmp.Or(max(c.r, 0), ' '))
+			if c.mark != 0 {
 				text.WriteRune(c.mark)
 			}
 		}
-		if isWide = c.r > 0 && widthOf(c.r) == 2; x == len(r)-1 || r[x+1].style != c.style {
+		isWide = c.r > 0 && widthOf(c.r) == 2
+		if x == len(r)-1 || r[x+1].style != c.style {
 			spans = append(spans, Span{text.String(), c.style.classes()})
 			text.Reset()
 		}
@@ -79,7 +81,8 @@ func (s style) classes() string {
 		fg, bg = bg, fg
 	}
 	if fg == bg {
-		if fg = black; bg == black {
+		fg = black
+		if bg == black {
 			fg = 8
 		}
 	}

@@ -106,7 +106,8 @@ func (s *grid) print(r rune) {
 		s.lineFeed()
 	}
 	line := s.widened(s.at.x + width)
-	if line[s.at.x] = (cell{r: r, style: s.style}); width == 2 {
+	line[s.at.x] = (cell{r: r, style: s.style})
+	if width == 2 {
 		line[s.at.x+1] = cell{r: rightHalf, style: s.style}
 	}
 	s.at.x += width

@@ -60,7 +60,8 @@ func (l *Lines) print(r rune) {
 	if l.text[l.at] != r {
 		l.save(l.at, l.at+1)
 	}
-	if l.text[l.at] = r; l.from == l.until {
+	l.text[l.at] = r
+	if l.from == l.until {
 		l.from, l.until = l.at, l.at
 	}
 	l.at++

@@ -23,7 +23,8 @@ type control struct {
 // number returns a parameter, and for one that is missing or 0 the default.
 func (c control) number(i, otherwise int) int {
 	for text := range strings.SplitSeq(c.params, ";") {
-		if i--; i < 0 {
+		i--
+		if i < 0 {
 			if n, _ := strconv.ParseUint(text, 10, 16); n > 0 { // too large a number gives the largest
 				return min(int(n), MaxColumns)
 			}
@@ -73,7 +74,8 @@ func (p *parser) write(data []byte, h handler) {
 
 // end gives up the sequence or rune that is not finished.
 func (p *parser) end(h handler) {
-	if p.begin(inText, h); len(p.partial) > 0 {
+	p.begin(inText, h)
+	if len(p.partial) > 0 {
 		p.partial = nil
 		h.print(utf8.RuneError)
 	}

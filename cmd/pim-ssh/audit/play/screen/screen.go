@@ -40,7 +40,8 @@ func (s *Screen) Take(data []byte) { s.grid.parser.write(data, &s.grid) }
 const maxFinished = 1000
 
 func (s *Screen) finish(r row) {
-	if s.finished = append(s.finished, s.linesOf(r)...); len(s.finished) >= maxFinished {
+	s.finished = append(s.finished, s.linesOf(r)...)
+	if len(s.finished) >= maxFinished {
 		s.replace(nil)
 	}
 }
@@ -50,7 +51,8 @@ func (s *Screen) Draw() error {
 	var lines []string
 	cursor := 0
 	for y, r := range s.grid.rows[:used(s.grid.rows)] {
-		if lines = append(lines, s.linesOf(r)...); y <= s.grid.at.y {
+		lines = append(lines, s.linesOf(r)...)
+		if y <= s.grid.at.y {
 			cursor = len(lines)
 		}
 	}
@@ -88,7 +90,8 @@ func (s *Screen) replace(live []string) {
 	if len(lines) < len(s.drawn) {
 		b.WriteString("\r\x1b[J")
 	}
-	if s.finished, s.drawn = nil, live; b.Len() > 0 && s.err == nil {
+	s.finished, s.drawn = nil, live
+	if b.Len() > 0 && s.err == nil {
 		_, s.err = io.WriteString(s.out, "\x1b[?7l"+b.String()+"\x1b[?7h")
 	}
 }
@@ -112,13 +115,15 @@ func (s *Screen) linesOf(r row) (lines []string) {
 		}
 		shown := cmp.Or(max(c.r, 0), ' ')
 		width := widthOf(shown)
-		if filled += width; filled > max(columns-len(Margin), 2) {
+		filled += width
+		if filled > max(columns-len(Margin), 2) {
 			restyle(style{})
 			lines, filled = append(lines, b.String()), width
 			b.Reset()
 		}
 		restyle(c.style)
-		if b.WriteRune(shown); c.mark != 0 {
+		b.WriteRune(shown)
+		if c.mark != 0 {
 			b.WriteRune(c.mark)
 		}
 		isWide = width == 2

@@ -30,7 +30,8 @@ func play(t *testing.T, parts ...string) string {
 	s := New(&out, func() (int, int) { return 12, 4 })
 	s.Resize(10, 3)
 	for _, part := range parts {
-		if s.Take([]byte(part)); s.Draw() != nil {
+		s.Take([]byte(part))
+		if s.Draw() != nil {
 			t.Fatal("cannot draw")
 		}
 	}
@@ -47,7 +48,8 @@ func shown(t *testing.T, out string) []string {
 	for _, m := range regexp.MustCompile(`\x1b\[(\d+)A|\r\x1b\[K([^\r]*)|\n|\x1b\[J`).FindAllStringSubmatch(out, -1) {
 		switch {
 		case m[1] != "":
-			if y -= (control{params: m[1]}).number(0, 0); y < 0 {
+			y -= (control{params: m[1]}).number(0, 0)
+			if y < 0 {
 				t.Fatalf("the cursor leaves the recording's lines: %q", out)
 			}
 		case m[0] == "\n":
