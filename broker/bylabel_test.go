@@ -11,7 +11,10 @@ import (
 
 func TestAGrantByLabelCoversLaterHosts(t *testing.T) {
 	c := newCompany(t, func(r *policy.Role, _ *policy.Document) { r.ByLabel = true })
-	byLabel := func(r *statement.Request) { r.Hosts, r.Labels = nil, map[string]string{"site": "a"} }
+	byLabel := func(r *statement.Request) {
+		r.Hosts = nil
+		r.Labels = map[string]string{"site": "a"}
+	}
 	approved := func(role statement.RoleName, only ...[]statement.HostName) broker.Dossier {
 		d := broker.Dossier{Request: c.Ask("alice", role, "", 3600, brokertest.Key(t), byLabel)}
 		for i, hosts := range only {
@@ -20,7 +23,8 @@ func TestAGrantByLabelCoversLaterHosts(t *testing.T) {
 		}
 		return d
 	}
-	all, one := c.prove(approved("db-admin", nil)), c.prove(approved("db-admin", []statement.HostName{"db1"}, nil))
+	all := c.prove(approved("db-admin", nil))
+	one := c.prove(approved("db-admin", []statement.HostName{"db1"}, nil))
 	if !all.HasOpenHosts() || one.HasOpenHosts() {
 		t.Errorf("open hosts: by label: %v; narrowed to db1: %v", all.HasOpenHosts(), one.HasOpenHosts())
 	}
@@ -41,7 +45,8 @@ func TestAGrantByLabelCoversLaterHosts(t *testing.T) {
 		"one that the role lacks":   {host("db1", "web", "a", 1), false, false},
 		"one that knows of restore": {restored, false, false},
 	} {
-		errAll, errOne := all.LiveOn(want.host, now+10), one.LiveOn(want.host, now+10)
+		errAll := all.LiveOn(want.host, now+10)
+		errOne := one.LiveOn(want.host, now+10)
 		if (errAll == nil) != want.all || (errOne == nil) != want.one {
 			t.Errorf("%s: by label: %v; narrowed to db1: %v", name, errAll, errOne)
 		}

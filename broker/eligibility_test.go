@@ -16,7 +16,9 @@ import (
 type limited struct{ dated, active []policy.Eligibility }
 
 func (l limited) apply(r *policy.Role) {
-	r.Eligible, r.Dated, r.Active = []policy.Name{"erin"}, l.dated, l.active
+	r.Eligible = []policy.Name{"erin"}
+	r.Dated = l.dated
+	r.Active = l.active
 }
 
 // alice requests 1800 s on db1 and db2 under the first of the revisions, and bob approves at once.
@@ -35,7 +37,9 @@ func TestAWindowEndsWithEligibility(t *testing.T) {
 	}
 	dated := func(e ...policy.Eligibility) limited { return limited{dated: e} }
 	active := func(e ...policy.Eligibility) limited { return limited{active: e} }
-	always, short, onDB1 := dated(span(-9, never)), dated(span(0, 300)), dated(span(0, 300, "db1"), span(0, 600, "db2"))
+	always := dated(span(-9, never))
+	short := dated(span(0, 300))
+	onDB1 := dated(span(0, 300, "db1"), span(0, 600, "db2"))
 	for name, c := range map[string]struct {
 		revisions    []limited
 		refusal      broker.Code    // by Prove, or on db1
@@ -86,12 +90,17 @@ func TestAWindowEndsWithEligibility(t *testing.T) {
 
 // alice signs the request and a certificate statement with these keys; nobody approves.
 func TestWhatARoleWithoutApprovalDemandsOfTheRequester(t *testing.T) {
-	plain, pin := key("alice"), brokertest.SecurityKey("alice")
+	plain := key("alice")
+	pin := brokertest.SecurityKey("alice")
 	touch := pin.WithFlags(signtest.Presence)
 	always := []policy.Eligibility{{Who: "alice"}}
 	needsTouch := func(r *policy.Role) { r.PlainKey = false }
 	needsPIN := func(r *policy.Role) { r.Factors.Ask = policy.SecurityKey }
-	active := func(r *policy.Role) { r.PlainKey, r.Factors.Ask, r.Active = false, policy.SecurityKey, always }
+	active := func(r *policy.Role) {
+		r.PlainKey = false
+		r.Factors.Ask = policy.SecurityKey
+		r.Active = always
+	}
 	for name, c := range map[string]struct {
 		version              int
 		role                 func(*policy.Role)
@@ -127,7 +136,9 @@ func TestWhatARoleWithoutApprovalDemandsOfTheRequester(t *testing.T) {
 
 func TestAnActiveUserNeedsNoApprovalButMustSignIn(t *testing.T) {
 	c := newCompany(t, func(r *policy.Role, _ *policy.Document) {
-		r.Eligible, r.Active, r.SignIn = []policy.Name{"erin"}, []policy.Eligibility{{Who: "alice"}}, "corp"
+		r.Eligible = []policy.Name{"erin"}
+		r.Active = []policy.Eligibility{{Who: "alice"}}
+		r.SignIn = "corp"
 	})
 	c.refuses(c.dossier("alice"), "sign-in-missing")
 	c.SignedIn("alice", c.Keys["alice"], c.corp.SignIn(c.Chain.Deployment(), "alice", c.Keys["alice"], nil))
@@ -139,7 +150,8 @@ func TestAnActiveUserNeedsNoApprovalButMustSignIn(t *testing.T) {
 func TestSigningInDoesNotReplaceATouch(t *testing.T) {
 	c := newCompany(t, func(r *policy.Role, doc *policy.Document) {
 		brokertest.AddSecurityKeys(doc, "alice")
-		r.Eligible, r.Approvals = []policy.Name{"alice"}, policy.Approvals{None: true}
+		r.Eligible = []policy.Name{"alice"}
+		r.Approvals = policy.Approvals{None: true}
 	})
 	c.SignedIn("alice", c.Keys["alice"], c.corp.SignIn(c.Chain.Deployment(), "alice", c.Keys["alice"], nil))
 	c.refuses(c.dossier("alice"), "touch-missing")
@@ -148,7 +160,8 @@ func TestSigningInDoesNotReplaceATouch(t *testing.T) {
 func TestWithoutApprovalMFAMustBeFreshAtTheScheduledStart(t *testing.T) {
 	for _, approvers := range [][]statement.Person{nil, {"bob"}} {
 		c := newCompany(t, func(r *policy.Role, _ *policy.Document) {
-			r.Factors, r.Trusts = policy.Factors{Ask: policy.SignInFactor, Fresh: 300}, []statement.IssuerName{"corp"}
+			r.Factors = policy.Factors{Ask: policy.SignInFactor, Fresh: 300}
+			r.Trusts = []statement.IssuerName{"corp"}
 			r.Emergency = approvers == nil
 		})
 		c.signIn("zoe@corp", "zoe", brokertest.Claims{"amr": "mfa"})

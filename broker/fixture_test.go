@@ -55,7 +55,8 @@ func changeRole(name statement.RoleName, change func(*policy.Role)) func(*policy
 
 func (dep *deployment) head(kind statement.Kind, person statement.Person) statement.Head {
 	h := dep.Head(kind, person)
-	h.Created, h.NotAfter = dep.now, dep.now.Add(300)
+	h.Created = dep.now
+	h.NotAfter = dep.now.Add(300)
 	return h
 }
 

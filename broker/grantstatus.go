@@ -36,7 +36,8 @@ func (g Grant) Phase(now statement.Time) Phase {
 // RaisesAlarm reports whether opening the grant raises an alert. An emergency grant does. Using a role that requires no
 // approval is routine, and raises one only if the policy asks for that.
 func (g Grant) RaisesAlarm(doc *policy.Document) bool {
-	role, set := doc.Roles[g.Role], doc.Alerts[policy.UnapprovedGrant]
+	role := doc.Roles[g.Role]
+	set := doc.Alerts[policy.UnapprovedGrant]
 	isWanted := role.OnAlert[policy.UnapprovedGrant] != "" || set != policy.AlertSetting{} && set.Severity != policy.Off
 	return (role.Emergency || isWanted) && g.IsUnapproved(doc)
 }

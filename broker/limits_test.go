@@ -12,7 +12,8 @@ import (
 func TestADossierHoldsALimitedNumberOfStatements(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signRequest("alice", "db-admin", "db1")
-	yes, desk := dep.signApproval("bob", p), dep.signCertificate("alice", p, "alice desk")
+	yes := dep.signApproval("bob", p)
+	desk := dep.signCertificate("alice", p, "alice desk")
 	for counts, want := range map[[2]int]broker.Code{
 		{broker.MaxDecisions, broker.MaxCertificates}: "",
 		{broker.MaxDecisions + 1, 0}:                  "decisions-too-many",
@@ -44,7 +45,8 @@ func TestAnApprovalMayComeAtTheLastSecondAndRepeatTheDuration(t *testing.T) {
 
 func TestTheFirstSecondsOfAGrantOnAHost(t *testing.T) {
 	dep := newDeployment(t)
-	p, now := dep.signRequest("alice", "db-admin", "db1"), dep.now
+	p := dep.signRequest("alice", "db-admin", "db1")
+	now := dep.now
 	proven, err := broker.Prove(dep.Chain, dep.dossier(p, dep.signApproval("bob", p)))
 	if err != nil {
 		t.Fatal(err)
@@ -65,7 +67,8 @@ func TestTheFirstSecondsOfAGrantOnAHost(t *testing.T) {
 		"a statement a minute ahead":  {func(g *grant, _ *host) { g.Newest = now + 60 }, ""},
 		"stored without its time":     {func(g *grant, _ *host) { g.Asked = 0 }, ""},
 	} {
-		g, h := proven, db1
+		g := proven
+		h := db1
 		c.change(&g, &h)
 		if err := g.LiveOn(h, now); codeOf(err) != c.want {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)

@@ -47,7 +47,8 @@ func Needs(c policy.Chain, d Dossier, now statement.Time) []Need {
 // Needs returns the parts of the quorum that are still open.
 func (t Tally) Needs(now statement.Time) []Need {
 	t = t.withinCap(now)
-	people, age := t.approversAt(now), now.Sub(t.requestedAt)
+	people := t.approversAt(now)
+	age := now.Sub(t.requestedAt)
 	filled := policy.Fill(t.parts, people, t.approvesPart(now))
 	var needs []Need
 	for i, part := range t.parts {
@@ -76,7 +77,8 @@ func (t Tally) withinCap(now statement.Time) Tally {
 		fewer := t
 		fewer.DropApprovals(func(a Approval) bool { return a == taps[i] })
 		if fewer.filled(now) == t.filled(now) {
-			t, over = fewer, over-1
+			t = fewer
+			over = over - 1
 		}
 	}
 	return t

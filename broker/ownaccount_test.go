@@ -27,7 +27,8 @@ func TestOwnAccountNeedsASignInThatNamesOne(t *testing.T) {
 	doc := &policy.Document{Roles: map[statement.RoleName]policy.Role{
 		"shell": {Eligible: []policy.Name{"deploy"}, OwnAccount: policy.OwnAccountOpen}}}
 	r := broker.SignedRequest{SignedIn: &policy.SignIn{Person: "deploy", Machine: true}}
-	r.Person, r.Role = "deploy", "shell"
+	r.Person = "deploy"
+	r.Role = "shell"
 	if _, err := broker.CheckEligible(doc, r); codeOf(err) != "own-account-none" {
 		t.Errorf("got %v", err)
 	}

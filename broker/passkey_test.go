@@ -17,7 +17,8 @@ func withPasskeys(t *testing.T, needs, takes int, factor policy.FactorKind) *bro
 	return brokertest.New(t, func(doc *policy.Document) {
 		brokertest.AddPasskeys(doc, "alice", "bob", "carol")
 		role := doc.Roles["db-admin"]
-		role.Approvals, role.Passkeys = policy.Approvals{Count: needs, From: []policy.Name{"bob", "carol"}}, takes
+		role.Approvals = policy.Approvals{Count: needs, From: []policy.Name{"bob", "carol"}}
+		role.Passkeys = takes
 		role.Factors.Approve = factor
 		carol := doc.People["carol"]
 		carol.Keys = append(carol.Keys, signtest.Public(signtest.SecurityEd25519("carol")))
@@ -102,7 +103,8 @@ func TestThreatPasskeySignsNoRequestCertificateOrPolicy(t *testing.T) {
 	honest := d.Dossier("alice", "db-admin", "db1", 600, d.Keys["alice"], "bob")
 	certificate := d.Sign(statement.Certificate{Head: d.Head(statement.KindCertificate, "alice"),
 		Grant: string(honest.Stem().Grant()), Key: signtest.Public(signtest.Ed25519("the page's"))}, "alice")
-	asked, certified := honest, honest
+	asked := honest
+	certified := honest
 	asked.Request = d.Tap(key, statement.KindRequest, honest.Request.Payload)
 	certified.Certificates = []statement.Proof{d.Tap(key, statement.KindCertificate, certificate.Payload)}
 	_, errRequest := broker.Prove(d.Chain, asked)

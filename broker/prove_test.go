@@ -376,7 +376,8 @@ func TestTheWindowIsComputedFromSignedBytes(t *testing.T) {
 				dep.now = start.Add(a.after)
 				d.Decisions = append(d.Decisions, dep.signEditedDecision(key(string(a.person)),
 					dep.draftDecision(a.person, statement.Approve, p), func(d *statement.Decision) {
-						d.Duration, d.Hosts = a.duration, a.hosts
+						d.Duration = a.duration
+						d.Hosts = a.hosts
 					}))
 			}
 			for range 2 {

@@ -16,7 +16,10 @@ func TestProveUsesTheCurrentPolicy(t *testing.T) {
 		return func(r *policy.Role) { r.Approvals = policy.Approvals{Count: count, From: names} }
 	}
 	longest := func(d statement.Seconds) func(*policy.Role) {
-		return func(r *policy.Role) { r.Longest, r.Default = d, min(r.Default, d) }
+		return func(r *policy.Role) {
+			r.Longest = d
+			r.Default = min(r.Default, d)
+		}
 	}
 	role := func(change func(*policy.Role)) func(*policy.Document) { return changeRole("db-admin", change) }
 	newKey := func(person statement.Person) func(*policy.Document) {

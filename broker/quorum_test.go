@@ -16,7 +16,8 @@ func quorumOf(first policy.Part, more ...policy.Part) func(*policy.Document) {
 		doc.Groups["sre"] = []statement.Person{"bob", "carol"}
 		doc.Groups["security"] = []statement.Person{"carol", "gwen"}
 		changeRole("db-admin", func(r *policy.Role) {
-			r.Approvals, r.And = policy.Approvals{Count: first.Count, From: first.From}, more
+			r.Approvals = policy.Approvals{Count: first.Count, From: first.From}
+			r.And = more
 		})(doc)
 	}
 }
@@ -73,7 +74,8 @@ func TestAnApprovalCountsOnlyAsTheRoleDemands(t *testing.T) {
 	withReason := func(r *policy.Role) { r.ApproverReason = true }
 	two := func(r *policy.Role) { r.Approvals.Count = 2 }
 	twoParts := func(r *policy.Role) {
-		r.Approvals.From, r.And = []policy.Name{"bob", "gwen"}, []policy.Part{part(1, "carol")}
+		r.Approvals.From = []policy.Name{"bob", "gwen"}
+		r.And = []policy.Part{part(1, "carol")}
 		r.Fallback = []policy.Fallback{{After: 600, From: []policy.Name{"bob"}}}
 	}
 	type yes struct {
@@ -97,7 +99,8 @@ func TestAnApprovalCountsOnlyAsTheRoleDemands(t *testing.T) {
 	} {
 		dep := newDeployment(t)
 		dep.revise(changeRole("db-admin", c.role))
-		start, d := dep.now, dep.dossier(dep.signRequest("alice", "db-admin", "db1"))
+		start := dep.now
+		d := dep.dossier(dep.signRequest("alice", "db-admin", "db1"))
 		for _, a := range c.approvals {
 			dep.now = start.Add(a.after)
 			decision := dep.draftDecision(a.person, statement.Approve, d.Request)
@@ -114,10 +117,12 @@ func TestAnApprovalCountsOnlyAsTheRoleDemands(t *testing.T) {
 func TestApprovalsAtDifferentTimesAreNotCombined(t *testing.T) {
 	dep := newDeployment(t)
 	dep.revise(changeRole("db-admin", func(r *policy.Role) {
-		r.Approvals.From, r.And = []policy.Name{"bob", "gwen"}, []policy.Part{part(1, "carol")}
+		r.Approvals.From = []policy.Name{"bob", "gwen"}
+		r.And = []policy.Part{part(1, "carol")}
 		r.Fallback = []policy.Fallback{{After: 600, From: []policy.Name{"bob"}}}
 	}))
-	r, doc := dep.draftRequest("alice", "db-admin", "db1"), dep.Chain.Current()
+	r := dep.draftRequest("alice", "db-admin", "db1")
+	doc := dep.Chain.Current()
 	yes := func(person statement.Person, from, until statement.Time, signIn *policy.SignIn) broker.Approval {
 		return broker.Approval{Person: person, Created: dep.now + from, Until: dep.now + until, SignIn: signIn}
 	}
@@ -134,7 +139,8 @@ func TestApprovalsAtDifferentTimesAreNotCombined(t *testing.T) {
 
 func TestNobodyMayDecideTheirOwnRequest(t *testing.T) {
 	dep := newDeployment(t)
-	r, doc := dep.draftRequest("bob", "root", "db1"), dep.Chain.Current()
+	r := dep.draftRequest("bob", "root", "db1")
+	doc := dep.Chain.Current()
 	if broker.MayDecide(doc, r, "bob", dep.now) || !broker.MayDecide(doc, r, "carol", dep.now) {
 		t.Error("want carol, and not bob")
 	}

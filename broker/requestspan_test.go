@@ -48,7 +48,8 @@ func TestWhatASpanCovers(t *testing.T) {
 
 func TestJoiningAndNarrowingSpans(t *testing.T) {
 	var none broker.RequestSpan
-	alice, asked := span("alice", 10, 30), statement.Time(5).Add(broker.MaxAhead)
+	alice := span("alice", 10, 30)
+	asked := statement.Time(5).Add(broker.MaxAhead)
 	for name, c := range map[string][2]broker.RequestSpan{
 		"nothing and one": {none.Join(alice), alice},
 		"one and nothing": {alice.Join(none), alice},

@@ -39,7 +39,8 @@ func CheckNewRestore(c policy.Chain, p statement.Proof) (statement.Restore, erro
 	if err := mfa.CheckOperator(c.Current(), o); err != nil {
 		return body, err
 	}
-	breakglass, signed := c.Current().Breakglass, 0
+	breakglass := c.Current().Breakglass
+	signed := 0
 	for _, signer := range o.Signers[1:] {
 		if _, is := breakglass.Custodian(signer.Key); !is {
 			return body, Refuse(Denied, "restore-signed-by-stranger", signer.Key.Fingerprint())

@@ -16,10 +16,13 @@ func TestWhoMustSignARestore(t *testing.T) {
 	simple := dep.Chain
 	dep.revise(func(doc *policy.Document) {
 		brokertest.AddSecurityKeys(doc, "dave")
-		doc.OperatorSecondFactor, doc.Breakglass = policy.SecurityKey, dep.Custodians(3600)
+		doc.OperatorSecondFactor = policy.SecurityKey
+		doc.Breakglass = dep.Custodians(3600)
 	})
 	type keys = []ssh.Signer
-	dave, c1, c2 := brokertest.SecurityKey("dave"), dep.Keys["c1"], dep.Keys["c2"]
+	dave := brokertest.SecurityKey("dave")
+	c1 := dep.Keys["c1"]
+	c2 := dep.Keys["c2"]
 	for name, c := range map[string]struct {
 		chain  policy.Chain
 		person statement.Person

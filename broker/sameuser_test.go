@@ -32,12 +32,20 @@ func TestAWrongSubjectDoesNotMakeOneHumanTwoUsers(t *testing.T) {
 			corp := brokertest.NewProvider(t, "corp")
 			d := brokertest.New(t, func(doc *policy.Document) {
 				corp.AddTo(doc)
-				issuer, role, bob := doc.Issuers["corp"], doc.Roles["db-admin"], doc.People["bob"]
+				issuer := doc.Issuers["corp"]
+				role := doc.Roles["db-admin"]
+				bob := doc.People["bob"]
 				issuer.Account = ""
-				role.Sudo, role.Eligible, role.Trusts = nil, []policy.Name{"alice", "corp:dba"}, []statement.IssuerName{"corp"}
-				role.Approvals.Count, role.Approvals.From = 2, []policy.Name{"bob", "carol", "corp:dba"}
-				bob.Account, bob.Subjects["corp"] = "Robert.Smith", subject
-				doc.Issuers["corp"], doc.Roles["db-admin"], doc.People["bob"] = issuer, role, bob
+				role.Sudo = nil
+				role.Eligible = []policy.Name{"alice", "corp:dba"}
+				role.Trusts = []statement.IssuerName{"corp"}
+				role.Approvals.Count = 2
+				role.Approvals.From = []policy.Name{"bob", "carol", "corp:dba"}
+				bob.Account = "Robert.Smith"
+				bob.Subjects["corp"] = subject
+				doc.Issuers["corp"] = issuer
+				doc.Roles["db-admin"] = role
+				doc.People["bob"] = bob
 				doc.People["alice"].Subjects["corp"] = ""
 			})
 			var users []statement.Person
@@ -61,23 +69,35 @@ func TestOnlyRolesThatNeedAnAccountRefuseAUserWithoutOne(t *testing.T) {
 		edit func(*policy.Role)
 		want broker.Code
 	}{
-		"a login":     {func(r *policy.Role) { r.Sudo = nil }, ""},
-		"sudo_from":   {func(r *policy.Role) { r.Accounts, r.SudoFrom = []statement.Account{"deploy"}, "deploy" }, ""},
-		"sudo":        {func(*policy.Role) {}, "own-account-none"},
-		"a group":     {func(r *policy.Role) { r.Sudo, r.Groups = nil, []policy.UnixGroup{"www-data"} }, "own-account-none"},
-		"own_account": {func(r *policy.Role) { r.Sudo, r.OwnAccount = nil, policy.OwnAccountCreate }, "own-account-none"},
+		"a login": {func(r *policy.Role) { r.Sudo = nil }, ""},
+		"sudo_from": {func(r *policy.Role) {
+			r.Accounts = []statement.Account{"deploy"}
+			r.SudoFrom = "deploy"
+		}, ""},
+		"sudo": {func(*policy.Role) {}, "own-account-none"},
+		"a group": {func(r *policy.Role) {
+			r.Sudo = nil
+			r.Groups = []policy.UnixGroup{"www-data"}
+		}, "own-account-none"},
+		"own_account": {func(r *policy.Role) {
+			r.Sudo = nil
+			r.OwnAccount = policy.OwnAccountCreate
+		}, "own-account-none"},
 	} {
 		corp := brokertest.NewProvider(t, "corp")
 		d := brokertest.New(t, func(doc *policy.Document) {
 			corp.AddTo(doc)
 			role := doc.Roles["db-admin"]
-			role.Eligible, role.Trusts = []policy.Name{"corp:dba"}, []statement.IssuerName{"corp"}
-			role.Approvals.Count, role.Approvals.From = 1, []policy.Name{"corp:dba"}
+			role.Eligible = []policy.Name{"corp:dba"}
+			role.Trusts = []statement.IssuerName{"corp"}
+			role.Approvals.Count = 1
+			role.Approvals.From = []policy.Name{"corp:dba"}
 			c.edit(&role)
 			doc.Roles["db-admin"] = role
 		})
 		// The provider's account claim is the name, and no account has a space.
-		zoe, yann := d.Join(corp, "Zoë Smith", "dba"), d.Join(corp, "Yann Ng", "dba")
+		zoe := d.Join(corp, "Zoë Smith", "dba")
+		yann := d.Join(corp, "Yann Ng", "dba")
 		_, err := broker.Prove(d.Chain, d.Dossier(zoe, "db-admin", "db1", 3600, brokertest.Key(t), yann))
 		if (err == nil) != (c.want == "") || err != nil && broker.ReasonOf(err).Code != c.want {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)

@@ -33,13 +33,17 @@ func newCompany(t *testing.T, edit func(*policy.Role, *policy.Document)) company
 		doc.Issuers["ci"] = policy.Issuer{URL: c.ci.Issuer().URL, Keys: c.ci.Issuer().Keys}
 		doc.Machines = map[statement.Person]policy.Machine{"deploy": {Issuer: "ci", Lasts: 600,
 			Claims: map[string]string{"repository_id": "42", "run.ref": "main"}}}
-		db, web := doc.Roles["db-admin"], doc.Roles["web-deploy"]
+		db := doc.Roles["db-admin"]
+		web := doc.Roles["web-deploy"]
 		db.Eligible = []policy.Name{"corp:dba", "engineers"}
-		web.Eligible, web.PlainKey, web.Trusts = []policy.Name{"deploy"}, false, []statement.IssuerName{"ci"}
+		web.Eligible = []policy.Name{"deploy"}
+		web.PlainKey = false
+		web.Trusts = []statement.IssuerName{"ci"}
 		if edit != nil {
 			edit(&db, doc)
 		}
-		doc.Roles["db-admin"], doc.Roles["web-deploy"] = db, web
+		doc.Roles["db-admin"] = db
+		doc.Roles["web-deploy"] = web
 	})
 	return c
 }
@@ -54,13 +58,15 @@ func directoryApproves(count int) func(*policy.Role, *policy.Document) {
 
 // signIn gives a person a new key and a token for it, which calls them by name.
 func (c company) signIn(person statement.Person, name string, claims brokertest.Claims) {
-	key, all := brokertest.Key(c.T), brokertest.Claims{"groups": []string{"dba", "staff"}}
+	key := brokertest.Key(c.T)
+	all := brokertest.Claims{"groups": []string{"dba", "staff"}}
 	maps.Copy(all, claims)
 	c.SignedIn(person, key, c.corp.SignIn(c.Chain.Deployment(), name, key, all))
 }
 
 func (c company) signInJob(claims brokertest.Claims) {
-	key, all := brokertest.Key(c.T), brokertest.Claims{"repository_id": 42, "run": map[string]string{"ref": "main"}}
+	key := brokertest.Key(c.T)
+	all := brokertest.Claims{"repository_id": 42, "run": map[string]string{"ref": "main"}}
 	maps.Copy(all, claims)
 	c.SignedIn("deploy", key, c.ci.MachineSignIn(c.Chain.Deployment(), key, all))
 }
@@ -144,7 +150,8 @@ func TestThreatATokenClaimsASharedAccount(t *testing.T) {
 
 func TestThreatATokenIsForged(t *testing.T) {
 	c := newCompany(t, nil)
-	key, forger := brokertest.Key(t), brokertest.NewProvider(t, "corp")
+	key := brokertest.Key(t)
+	forger := brokertest.NewProvider(t, "corp")
 	claims := brokertest.Claims{"groups": "dba"}
 	genuine := c.corp.SignIn(c.Chain.Deployment(), "zoe", key, claims)
 	parts := strings.Split(genuine.Token, ".")
@@ -186,10 +193,12 @@ func TestOnlyKeysFromThePolicysAddressCount(t *testing.T) {
 	from := policy.KeySource{URL: "https://corp.test/keys"}
 	c := newCompany(t, func(_ *policy.Role, doc *policy.Document) {
 		corp := doc.Issuers["corp"]
-		corp.Keys, corp.KeysURL = nil, from.URL
+		corp.Keys = nil
+		corp.KeysURL = from.URL
 		doc.Issuers["corp"] = corp
 	})
-	d, keys := c.dossier(c.Join(c.corp, "zoe", "dba"), "bob"), []idtoken.Key{c.corp.Key}
+	d := c.dossier(c.Join(c.corp, "zoe", "dba"), "bob")
+	keys := []idtoken.Key{c.corp.Key}
 	if got := broker.IssuersOf(c.Chain, d); !slices.Equal(got, []statement.IssuerName{"corp"}) {
 		t.Errorf("needs the keys of %v", got)
 	}
@@ -232,7 +241,8 @@ func TestThreatAWindowOutlastsItsSignIn(t *testing.T) {
 	then := brokertest.Now().Add(-2 * statement.Day)
 	c.signIn("zoe@corp", "zoe", brokertest.Claims{"auth_time": int64(then), "iat": int64(then)})
 	back := c.Ask("zoe@corp", "db-admin", "db1", 3600, brokertest.Key(t), func(r *statement.Request) {
-		r.Created, r.NotAfter = then, then+60
+		r.Created = then
+		r.NotAfter = then + 60
 	})
 	atItsEnd := c.Approve("bob", back, func(d *statement.Decision) { d.Created = then.Add(statement.Day) })
 	c.refuses(broker.Dossier{Request: back, Decisions: []statement.Proof{atItsEnd}}, "sign-in-ends-first")
@@ -258,7 +268,8 @@ func TestThreatOneHumanCountsTwice(t *testing.T) {
 
 	listed := c.Keys["bob"]
 	c.signIn("bob", "robert", brokertest.Claims{"groups": both["groups"], "sub": "id-bob"})
-	own, alices := c.dossier("bob", "carol"), c.dossier("alice", "bob")
+	own := c.dossier("bob", "carol")
+	alices := c.dossier("alice", "bob")
 	c.SignedIn("bob", listed, statement.SignIn{})
 	own.Decisions = append(own.Decisions, c.Approve("bob", own.Request, nil))
 	c.refuses(own, "decision-own")
@@ -334,7 +345,10 @@ func TestASecondFactorBySignIn(t *testing.T) {
 }
 
 func TestARoleCanNeedListedPeopleToSignIn(t *testing.T) {
-	c := newCompany(t, func(r *policy.Role, _ *policy.Document) { r.Eligible, r.SignIn = []policy.Name{"alice"}, "corp" })
+	c := newCompany(t, func(r *policy.Role, _ *policy.Document) {
+		r.Eligible = []policy.Name{"alice"}
+		r.SignIn = "corp"
+	})
 	for _, person := range []statement.Person{"alice", "bob"} {
 		c.refuses(c.dossier("alice", "bob"), "sign-in-missing")
 		c.SignedIn(person, c.Keys[person], c.corp.SignIn(c.Chain.Deployment(), string(person), c.Keys[person], nil))
@@ -371,7 +385,8 @@ func TestThreatAnUnlistedKeyClaimsToBeASecurityKey(t *testing.T) {
 	c := newCompany(t, func(r *policy.Role, doc *policy.Document) {
 		alice := doc.People["alice"]
 		alice.Keys = []statement.Key{signtest.Public(listed)}
-		doc.People["alice"], r.Eligible = alice, []policy.Name{"corp:dba"}
+		doc.People["alice"] = alice
+		r.Eligible = []policy.Name{"corp:dba"}
 	})
 	for key, counts := range map[*signtest.SecurityKey]bool{&listed: true, new(signtest.SecurityEd25519("x").WithFlags(0x05)): false} {
 		c.SignedIn("alice", key, c.corp.SignIn(c.Chain.Deployment(), "alice", key, brokertest.Claims{"groups": "dba"}))

@@ -150,7 +150,8 @@ func TestCertificateIsCheckedAgainstWhatIsWanted(t *testing.T) {
 			w.CAs = []statement.Key{signtest.Public(securityKey)}
 		}, "<nil>"},
 		"a principal that names no grant": {ca, func(w *certs.Want, c *ssh.Certificate) {
-			w.Principal, c.ValidPrincipals = "root", []string{"root"}
+			w.Principal = "root"
+			c.ValidPrincipals = []string{"root"}
 		}, "principal: id"},
 		"an empty window": {ca, func(w *certs.Want, _ *ssh.Certificate) { w.Until = w.From }, "is empty"},
 	} {
@@ -363,7 +364,8 @@ func TestCheckOfCertificatesBySSHKeygen(t *testing.T) {
 func keygenSigns(t *testing.T, args []string) []byte {
 	t.Helper()
 	dir := t.TempDir()
-	caPath, keyPath := filepath.Join(dir, "ca"), filepath.Join(dir, "key.pub")
+	caPath := filepath.Join(dir, "ca")
+	keyPath := filepath.Join(dir, "key.pub")
 	if err := os.WriteFile(caPath, ca.PEM(), 0o600); err != nil {
 		t.Fatal(err)
 	}

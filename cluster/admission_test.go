@@ -46,7 +46,8 @@ func TestRemovedBrokerIsRefusedUnderAnyID(t *testing.T) {
 				Action: statement.AddBroker, Broker: name, Disk: disk}, by)
 			return &proof
 		}
-		founding, deployment := r.Node(r.Leader()).Origin(), r.Deployment.Chain.Deployment()
+		founding := r.Node(r.Leader()).Origin()
+		deployment := r.Deployment.Chain.Deployment()
 		tries := map[string]struct {
 			says   cluster.Greeting
 			enters bool
@@ -95,7 +96,8 @@ func TestRemovedBrokerIsRefusedUnderAnyID(t *testing.T) {
 // call an election in the name of another: raft itself would believe it, and its term would show.
 func TestMessagesMustNameTheirSender(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
-		owned, victim := r.Followers()[0], r.Leader()
+		owned := r.Followers()[0]
+		victim := r.Leader()
 		other := r.Followers()[1]
 		evil := raft.NewNetworkTransport(r.Node(owned).Stream(r.DialAs(owned)), 0, time.Second, io.Discard)
 		defer evil.Close()

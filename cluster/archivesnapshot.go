@@ -51,7 +51,8 @@ func (n *Node) CarryoverProof() (uint64, *statement.Proof, error) {
 		if err != nil {
 			return 0, nil, err
 		}
-		known.size, known.proof = c.Size(), &proof
+		known.size = c.Size()
+		known.proof = &proof
 	}
 	return known.size, known.proof, nil
 }
@@ -68,7 +69,8 @@ func (n *Node) findStatement(c *carryover.Carryover) (statement.Proof, error) {
 		if leaves, _, err = n.Events(next, catchUpBatch); err == nil && len(leaves) == 0 {
 			err = errors.New("this broker has not yet received the signed message that authorises its archive snapshot")
 		}
-		found, next = archivedIn(leaves), next+uint64(len(leaves))
+		found = archivedIn(leaves)
+		next = next + uint64(len(leaves))
 	}
 	return statement.Proof{}, unavailable(err)
 }

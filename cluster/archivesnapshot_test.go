@@ -37,7 +37,8 @@ func TestAFollowerCannotPassOnAnUntrueCarryover(t *testing.T) {
 	var untrue atomic.Pointer[untrueCarryover]
 	setup := clustertest.Setup{Keep: 1, Peers: func(honest transport.Peers) transport.Peers { return withUntrueCarryover{honest, &untrue} }}
 	clustertest.WithCluster(t, 3, setup, func(t *testing.T, r *clustertest.Cluster) {
-		away, liar := r.Followers()[0], r.Followers()[1]
+		away := r.Followers()[0]
+		liar := r.Followers()[1]
 		r.Stop(away)
 		c := r.ClosePeriod()
 		data := bytes.Clone(c.Bytes())

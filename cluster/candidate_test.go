@@ -14,8 +14,10 @@ import (
 // vote. It cannot win itself, because it was away.
 func TestCandidateWithAStaleLeaderLetsOthersLead(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
-		gone, others := r.Leader(), r.Followers()
-		behind, next := others[0], others[1]
+		gone := r.Leader()
+		others := r.Followers()
+		behind := others[0]
+		next := others[1]
 		r.File(gone)
 		r.Ready(next)
 		r.Isolate(behind)

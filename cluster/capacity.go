@@ -83,13 +83,16 @@ func (n *Node) askForRoom(ctx context.Context, low bool) {
 		}
 		asked.Go(func() {
 			status, err := n.askStatus(ctx, seat.Name)
-			answers[i], silent[i] = status, err != nil
+			answers[i] = status
+			silent[i] = err != nil
 		})
 	}
 	asked.Wait()
 	n.room.mu.Lock()
 	defer n.room.mu.Unlock()
-	n.room.full, n.room.withRoom, n.room.votes = nil, nil, len(seats)
+	n.room.full = nil
+	n.room.withRoom = nil
+	n.room.votes = len(seats)
 	for i, seat := range seats {
 		switch {
 		case silent[i]:
@@ -112,7 +115,8 @@ func (n *Node) checkRoom(urgency fsm.Urgency) error {
 	low := n.Low()
 	n.room.mu.Lock()
 	defer n.room.mu.Unlock()
-	lows, rooms := n.room.full, len(n.room.withRoom)
+	lows := n.room.full
+	rooms := len(n.room.withRoom)
 	if !low {
 		rooms++
 		lows = slices.DeleteFunc(slices.Clone(lows), func(name statement.BrokerName) bool { return name == n.name })

@@ -56,7 +56,8 @@ func TestALeaderAheadOfMostClocksIsRefused(t *testing.T) {
 // TestABrokerWhoseClockIsBehindFollows sets a follower's clock behind: it says so, and follows all the same.
 func TestABrokerWhoseClockIsBehindFollows(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
-		leader, behind := r.Leader(), r.Followers()[0]
+		leader := r.Leader()
+		behind := r.Followers()[0]
 		r.SetClock(-60, behind)
 		term := r.Node(leader).Raft().CurrentTerm()
 		for range 5 {
@@ -78,7 +79,8 @@ func TestMajorityOfClocksDecides(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		leader := r.Leader()
 		others := r.Followers()
-		second, third := others[0], others[1]
+		second := others[0]
+		third := others[1]
 		r.SetClock(50, leader, second)
 		r.File(leader)
 		r.CheckAgreement()

@@ -87,7 +87,8 @@ func TestALeaderThatHandsOverIsFollowed(t *testing.T) {
 func TestALeaderHandsOverToABrokerThatAnswers(t *testing.T) {
 	for dead := range 2 {
 		clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
-			old, followers := r.Leader(), r.Followers()
+			old := r.Leader()
+			followers := r.Followers()
 			r.CheckAgreement()
 			r.Stop(followers[dead])
 			if err := r.Node(old).HandOver(); err != nil {

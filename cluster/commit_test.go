@@ -12,7 +12,8 @@ func TestFollowersStoreACommandDuringTheLeadersWrite(t *testing.T) {
 	for name, dies := range map[string]bool{"the write completes": false, "the leader dies": true} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.WithCluster(t, 3, checked, func(t *testing.T, r *clustertest.Cluster) {
-				leader, others := r.Leader(), r.Followers()
+				leader := r.Leader()
+				others := r.Followers()
 				r.File(leader)
 				r.Pass(arrival)
 				last := r.Node(leader).Raft().LastIndex()

@@ -61,7 +61,9 @@ func (h *busyHost) batch(runs int) statement.Proof {
 			h.runs, rand.N[int64](1<<48), []string{"command", "copy", "apt", "systemd"}[rand.N(4)])
 		r := statement.Report{Grant: string(grant), Session: fmt.Sprint("s-", h.runs), Service: "sudo", Account: "alice",
 			At: brokertest.Now() - statement.Time(h.runs/5%600)}
-		opened, ran, closed := r, r, r
+		opened := r
+		ran := r
+		closed := r
 		opened.What, ran.What, ran.Command, closed.What = statement.SessionOpened, statement.CommandRan, command, statement.SessionClosed
 		reports = append(reports, opened, ran, closed)
 	}

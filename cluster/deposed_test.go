@@ -25,7 +25,8 @@ func TestDeposedLeaderGoesOnAfterASnapshot(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.WithCluster(t, 3, checked, func(t *testing.T, r *clustertest.Cluster) {
-				deposed, others := r.Leader(), r.Followers()
+				deposed := r.Leader()
+				others := r.Followers()
 				r.File(deposed)
 				r.CheckAgreement()
 				common := r.Node(deposed).Raft().LastIndex()

@@ -93,7 +93,10 @@ func (d *dropper) note(err error) {
 func (d *dropper) dropDue(ctx context.Context) (left error) {
 	var due []fsm.Archived
 	var spare int64
-	if err := d.ReadStale(func(state *fsm.State) { due, spare = state.Archived(), spareFor(state) }); err != nil {
+	if err := d.ReadStale(func(state *fsm.State) {
+		due = state.Archived()
+		spare = spareFor(state)
+	}); err != nil {
 		return err
 	}
 	first := d.First()

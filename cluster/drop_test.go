@@ -167,7 +167,8 @@ func TestALeaderThatNeverInstalledTheSnapshotAdmitsNewBrokers(t *testing.T) {
 		r.ListInPolicy("b4")
 		fileSome()
 		r.CheckAgreement()
-		away, keeper := r.Followers()[0], r.Followers()[1]
+		away := r.Followers()[0]
+		keeper := r.Followers()[1]
 		forget(r)
 		r.Stop(away, keeper)
 		r.Start(keeper) // with the usual length of raft's log

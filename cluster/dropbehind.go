@@ -101,7 +101,8 @@ func (d *dropper) checkArchive(ctx context.Context, body statement.Archive) erro
 // readCaughtUp calls fn with a state that has all stored events. After a restart, raft applies nothing until it can
 // store an entry, so the machine's own state may be much older.
 func (m *machine) readCaughtUp(fn func(*fsm.State)) error {
-	stored, isBehind := m.log.Len(), false
+	stored := m.log.Len()
+	isBehind := false
 	if err := m.read(func(state *fsm.State) {
 		isBehind = state.Index() < stored
 		if !isBehind {

@@ -42,7 +42,8 @@ func TestAFullBrokerChecksTheLeadersArchive(t *testing.T) {
 	var claim atomic.Pointer[claimedArchive]
 	setup := clustertest.Setup{Keep: keep, Peers: func(honest transport.Peers) transport.Peers { return claiming{honest, &claim} }}
 	clustertest.WithCluster(t, 3, setup, func(t *testing.T, r *clustertest.Cluster) {
-		d, genuine := r.Deployment, r.ClosePeriod()
+		d := r.Deployment
+		genuine := r.ClosePeriod()
 		leaves := r.Events(r.Leader())
 		e, _ := event.Decode(leaves[100])
 		event.Stamp(e, 100, e.Head().At+1)

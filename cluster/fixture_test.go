@@ -86,7 +86,10 @@ func (l *singleNode) refusal() statement.Proof {
 
 func (l *singleNode) digest() (digest statement.Hash, index uint64) {
 	l.t.Helper()
-	err := l.node.ReadLinearizable(l.t.Context(), func(s *fsm.State) { digest, index = s.Digest(), s.Index() })
+	err := l.node.ReadLinearizable(l.t.Context(), func(s *fsm.State) {
+		digest = s.Digest()
+		index = s.Index()
+	})
 	if err != nil {
 		l.t.Fatal(err)
 	}

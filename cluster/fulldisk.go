@@ -51,11 +51,13 @@ func (m *machine) appendOrFree(index uint64, leaves [][]byte) error {
 	if !storage.IsFull(err) || !m.hasArchive() {
 		return err
 	}
-	requests, attempted := m.full.requests, make(chan struct{})
+	requests := m.full.requests
+	attempted := make(chan struct{})
 	for timeout := time.After(freeingWait); storage.IsFull(err); err = m.append(index, leaves) {
 		select {
 		case requests <- attempted:
-			requests, timeout = nil, nil
+			requests = nil
+			timeout = nil
 		case <-time.After(fullRetry):
 		case <-attempted:
 			return m.append(index, leaves)

@@ -77,7 +77,9 @@ func withAndWithoutFastHeartbeats(t *testing.T, shape clustertest.Setup, words [
 func TestSlowWriteOfATermDoesNotUndoALaterOne(t *testing.T) {
 	words := []string{"went back on disk", "went back in memory"}
 	withAndWithoutFastHeartbeats(t, clustertest.Setup{}, words, func(t *testing.T, r *clustertest.Cluster) {
-		first, second, slow := r.Leader(), r.Followers()[0], r.Followers()[1]
+		first := r.Leader()
+		second := r.Followers()[0]
+		slow := r.Followers()[1]
 		term := r.Node(slow).Raft().CurrentTerm()
 		reached, release := r.HoldWrite(slow, cluster.PointVote)
 		var sent sync.WaitGroup
@@ -102,7 +104,9 @@ func TestElectedBrokerDoesNotLeadInTheNextLeadersTerm(t *testing.T) {
 		config.NotifyCh = changes[name]
 	}}
 	withAndWithoutFastHeartbeats(t, shape, []string{"logs do not match"}, func(t *testing.T, r *clustertest.Cluster) {
-		old, held, other := r.Leader(), r.Followers()[0], r.Followers()[1]
+		old := r.Leader()
+		held := r.Followers()[0]
+		other := r.Followers()[1]
 		r.Pass(arrival)
 		for len(changes[held]) < cap(changes[held]) {
 			changes[held] <- false

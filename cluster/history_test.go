@@ -74,7 +74,8 @@ func aged(t testing.TB, events uint64) agedBroker {
 		var batch [][]byte
 		for len(batch) < 1000 && log.Len()+uint64(len(batch)) < events {
 			next := *filler
-			next.Index, next.At = state.Index(), state.Now()
+			next.Index = state.Index()
+			next.At = state.Now()
 			fsm.Evolve(state, &next)
 			leaf, err := event.Encode(&next)
 			must(err)
@@ -140,8 +141,11 @@ func measure(t testing.TB, times int, configs ...agedBroker) []measured {
 	for range times {
 		for i, config := range configs {
 			preflight, restart, snapshot := restarted(t, config.Config)
-			m, n := &mean[i], time.Duration(times)
-			m.preflight, m.restart, m.snapshot = m.preflight+preflight/n, m.restart+restart/n, m.snapshot+snapshot/n
+			m := &mean[i]
+			n := time.Duration(times)
+			m.preflight = m.preflight + preflight/n
+			m.restart = m.restart + restart/n
+			m.snapshot = m.snapshot + snapshot/n
 		}
 	}
 	for i, config := range configs {
@@ -217,7 +221,8 @@ func BenchmarkRestart(b *testing.B) {
 		b.Logf("%7d events: %s", events, all[i])
 	}
 	for i, took := range decideInTurn(b, configs[0], configs[2]) {
-		m, prefix := all[2*i], []string{"floor-", ""}[i]
+		m := all[2*i]
+		prefix := []string{"floor-", ""}[i]
 		b.ReportMetric(took.Seconds()*1000, prefix+"decision-ms")
 		b.ReportMetric((m.preflight+m.restart).Seconds()*1000, prefix+"restart-ms")
 		b.ReportMetric(m.snapshot.Seconds()*1000, prefix+"snapshot-ms")
@@ -226,7 +231,8 @@ func BenchmarkRestart(b *testing.B) {
 
 // decideInTurn returns each broker's median time for a request that opens a grant.
 func decideInTurn(b *testing.B, brokers ...agedBroker) (medians []time.Duration) {
-	nodes, took := make([]*Node, len(brokers)), make([][101]time.Duration, len(brokers))
+	nodes := make([]*Node, len(brokers))
+	took := make([][101]time.Duration, len(brokers))
 	for i, a := range brokers {
 		nodes[i] = opened(b, a.Config)
 		defer nodes[i].Close()

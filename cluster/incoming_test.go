@@ -15,7 +15,8 @@ import (
 // wire hung. Raft would take it, go back, and panic over entries that it has thrown away since.
 func TestOutdatedSnapshotIsRefused(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
-		leader, late := r.Leader(), r.Followers()[0]
+		leader := r.Leader()
+		late := r.Followers()[0]
 		for range 10 {
 			r.File(leader)
 		}
@@ -61,7 +62,8 @@ func TestOutdatedSnapshotIsRefused(t *testing.T) {
 // reads the snapshot, and would wait for the rest for as long as the connection stays open.
 func TestSnapshotThatStopsHalfwayIsGivenUp(t *testing.T) {
 	clustertest.WithCluster(t, 3, checked, func(t *testing.T, r *clustertest.Cluster) {
-		leader, receiver := r.Leader(), r.Followers()[0]
+		leader := r.Leader()
+		receiver := r.Followers()[0]
 		wire := raft.NewNetworkTransport(r.Node(leader).Stream(r.DialAs(leader)), 0, time.Hour, io.Discard)
 		defer wire.Close()
 		state, rest := io.Pipe()

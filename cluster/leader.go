@@ -70,7 +70,8 @@ func (n *Node) spaceSnapshots(config raft.ReloadableConfig) {
 
 // announceCommit tells followers of the newest commit. If no further entry follows it, raft would wait 50 to 100 ms.
 func (n *Node) announceCommit() {
-	term, commit := n.raft.CurrentTerm(), n.raft.CommitIndex()
+	term := n.raft.CurrentTerm()
+	commit := n.raft.CommitIndex()
 	if n.raft.State() == raft.Leader && n.raft.CurrentTerm() == term {
 		n.transport.AnnounceCommit(term, commit)
 	}
@@ -80,7 +81,10 @@ func (n *Node) announceCommit() {
 func (n *Node) savePolicies() {
 	var adopted policy.Chain
 	var events uint64
-	err := n.machine.read(func(state *fsm.State) { adopted, events = state.Chain(), state.Index() })
+	err := n.machine.read(func(state *fsm.State) {
+		adopted = state.Chain()
+		events = state.Index()
+	})
 	if err == nil {
 		err = errors.Join(n.policies.save(adopted, events), n.saveAdded())
 	}
@@ -139,7 +143,8 @@ func (n *Node) fileFounding(ctx context.Context) error {
 	}
 	var have, epoch uint64
 	if err := n.machine.read(func(state *fsm.State) {
-		have, epoch = state.Chain().Ref().Revision, state.Epoch().Number
+		have = state.Chain().Ref().Revision
+		epoch = state.Epoch().Number
 	}); err != nil {
 		return unavailable(err)
 	}

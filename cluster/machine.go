@@ -61,7 +61,8 @@ func newMachine(log *storage.EventLog, disk *storage.FailStop, now func() statem
 func (m *machine) setFetch(events fetch, archived fetchCarryover) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.fetch, m.fetchCarryover = events, archived
+	m.fetch = events
+	m.fetchCarryover = archived
 }
 
 // applied is what Apply returns: the answer to one command.
@@ -184,7 +185,8 @@ func (m *machine) read(fn func(*fsm.State)) error {
 func (m *machine) waitForEntry(ctx context.Context, entry uint64) error {
 	for {
 		m.mu.RLock()
-		done, moved := m.lastApplied, m.moved
+		done := m.lastApplied
+		moved := m.moved
 		m.mu.RUnlock()
 		if done >= entry {
 			return nil

@@ -14,12 +14,14 @@ import (
 // TestMalformedMessagesAreRefused sends, as the leader, what raft would store and then panic over at every start.
 func TestMalformedMessagesAreRefused(t *testing.T) {
 	clustertest.WithCluster(t, 3, checked, func(t *testing.T, r *clustertest.Cluster) {
-		leader, follower := r.Leader(), r.Followers()[0]
+		leader := r.Leader()
+		follower := r.Followers()[0]
 		r.File(leader)
 		r.CheckAgreement()
 		wire := raft.NewNetworkTransport(r.Node(leader).Stream(r.DialAs(leader)), 0, time.Minute, io.Discard)
 		defer wire.Close()
-		term, last := r.Node(leader).Raft().CurrentTerm(), r.Node(follower).Raft().LastIndex()
+		term := r.Node(leader).Raft().CurrentTerm()
+		last := r.Node(follower).Raft().LastIndex()
 		junk := []byte{0xc1} // msgpack never uses this byte
 		for name, entry := range map[string]*raft.Log{
 			"no entry":                  nil,

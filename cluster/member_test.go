@@ -362,7 +362,8 @@ func TestOneBrokerBecomesThree(t *testing.T) {
 // has not heard of it, and asks the empty disk that came in its place for the vote it would need to lead.
 func TestDiskThatWasNotAddedHasNoVote(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
-		leader, late := r.Leader(), r.Followers()[0]
+		leader := r.Leader()
+		late := r.Followers()[0]
 		lost := r.Followers()[1]
 		r.File(leader)
 		r.Ready(late)

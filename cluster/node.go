@@ -109,7 +109,8 @@ func Open(config Config) (*Node, error) {
 		caughtUp: map[transport.Seat]uint64{}, reserve: kept,
 		closers:      []func() error{store.Close, log.Close, kept.Close},
 		handOverSoon: make(chan struct{}, 1), adopting: make(chan struct{}, 1)}
-	stop, stopped := make(chan struct{}), make(chan struct{})
+	stop := make(chan struct{})
+	stopped := make(chan struct{})
 	go func() { defer close(stopped); node.machine.storeEvents(stop) }()
 	node.closers = slices.Insert(node.closers, 0, func() error { close(stop); <-stopped; return nil })
 	disk.Fail = node.machine.fail

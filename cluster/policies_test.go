@@ -108,7 +108,9 @@ func TestPoliciesWithoutStewardsSignaturesAreIgnored(t *testing.T) {
 func newDelayedWorld(t *testing.T) (*brokertest.Deployment, statement.Proof) {
 	world := brokertest.New(t, nil)
 	world.AdoptPolicy(world.SignPolicy(world.NextPolicy(func(doc *policy.Document) {
-		doc.V, doc.Breakglass, doc.Stewards.Delay = policy.Version, world.Custodians(3600), 3600
+		doc.V = policy.Version
+		doc.Breakglass = world.Custodians(3600)
+		doc.Stewards.Delay = 3600
 	}), "dave"))
 	return world, world.SignPolicy(world.NextPolicy(addAuditor), "dave")
 }

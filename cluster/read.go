@@ -196,9 +196,11 @@ func (n *Node) askLeader(ctx context.Context) (uint64, error) {
 // lease is not enough, because it does not make reads linearizable. Neither is a majority's word that this node leads:
 // another broker may have applied and shown what is committed before this one has.
 func (n *Node) confirmLeading(ctx context.Context) error {
-	term, last := n.raft.CurrentTerm(), n.raft.LastIndex()
+	term := n.raft.CurrentTerm()
+	last := n.raft.LastIndex()
 	n.mu.Lock()
-	caughtUp, since := n.barrierTerm == term, n.barrierIndex
+	caughtUp := n.barrierTerm == term
+	since := n.barrierIndex
 	n.mu.Unlock()
 	if caughtUp && n.allVote() {
 		committed := n.raft.CommitIndex()
@@ -215,7 +217,8 @@ func (n *Node) confirmLeading(ctx context.Context) error {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.barrierTerm, n.barrierIndex = term, last
+	n.barrierTerm = term
+	n.barrierIndex = last
 	return nil
 }
 

@@ -20,7 +20,8 @@ func TestFailedWriteStopsTheNode(t *testing.T) {
 		t.Run(string(at), func(t *testing.T) {
 			l := newSingleNode(t)
 			l.close()
-			failing, tried := false, 0
+			failing := false
+			tried := 0
 			config := l.config()
 			config.Seams.Write = func(point Point, do func() error) error {
 				if !failing || point != at {

@@ -22,7 +22,10 @@ func restoreDisk(r *clustertest.Cluster, name statement.BrokerName, proof statem
 }
 
 func epochAt(r *clustertest.Cluster, at statement.BrokerName) (epoch fsm.Epoch, now statement.Time) {
-	r.View(at, func(s *fsm.State) { epoch, now = s.Epoch(), s.Now() })
+	r.View(at, func(s *fsm.State) {
+		epoch = s.Epoch()
+		now = s.Now()
+	})
 	return epoch, now
 }
 

@@ -41,7 +41,8 @@ func (m *machine) Restore(stored io.ReadCloser) error {
 	state.Digest() // the first digest hashes every host; a Tick must not have to wait for that
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.state, m.stored = state, state.Index()
+	m.state = state
+	m.stored = state.Index()
 	m.snapshotted.Store(state.Index())
 	m.notifyGrown()
 	return nil

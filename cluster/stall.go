@@ -33,7 +33,8 @@ func (n *Node) watchCommits() {
 		}
 		is := progress{n.raft.CurrentTerm(), n.raft.CommitIndex()}
 		if is != was || n.raft.State() != raft.Leader || max(n.expected.Load(), n.raft.LastIndex()) <= is.commit {
-			was, stalled = is, 0
+			was = is
+			stalled = 0
 			continue
 		}
 		stalled += stallEvery

@@ -41,7 +41,8 @@ func waitForSuccessor(r *clustertest.Cluster, others []statement.BrokerName) {
 // The leader's heartbeats go on while its disk hangs, so raft alone would keep it for ever.
 func TestLeaderWhoseDiskHangsResigns(t *testing.T) {
 	clustertest.WithCluster(t, 3, checked, func(t *testing.T, r *clustertest.Cluster) {
-		old, others := r.Leader(), r.Followers()
+		old := r.Leader()
+		others := r.Followers()
 		r.File(old)
 		_, release := r.HoldWrite(old, cluster.PointLog)
 		began := time.Now()
@@ -61,7 +62,8 @@ func TestLeaderWhoseDiskHangsResigns(t *testing.T) {
 
 func TestLeaderWhoseFollowersStoreNothingResigns(t *testing.T) {
 	clustertest.WithCluster(t, 3, checked, func(t *testing.T, r *clustertest.Cluster) {
-		old, others := r.Leader(), r.Followers()
+		old := r.Leader()
+		others := r.Followers()
 		r.File(old)
 		r.Pass(arrival)
 		_, releaseOne := r.HoldWrite(others[0], cluster.PointLog)
@@ -82,7 +84,8 @@ func TestLeaderWhoseFollowersStoreNothingResigns(t *testing.T) {
 // nothing is wrong.
 func TestIdleLeaderStays(t *testing.T) {
 	clustertest.WithCluster(t, 3, checked, func(t *testing.T, r *clustertest.Cluster) {
-		leader, away := r.Leader(), r.Followers()[0]
+		leader := r.Leader()
+		away := r.Followers()[0]
 		r.Isolate(away)
 		r.File(leader)
 		term := r.Node(leader).Raft().CurrentTerm()
@@ -104,8 +107,10 @@ func TestIdleLeaderStays(t *testing.T) {
 // loses its leadership, and is elected again later.
 func transferTwiceAndReturn(t *testing.T, r *clustertest.Cluster,
 	transfer func(*cluster.Node, statement.BrokerName) error) (statement.BrokerName, []statement.BrokerName) {
-	old, others := r.Leader(), r.Followers()
-	slow, next := others[0], others[1]
+	old := r.Leader()
+	others := r.Followers()
+	slow := others[0]
+	next := others[1]
 	r.File(old)
 	r.Pass(arrival)
 	reached, release := r.HoldWrite(slow, cluster.PointLog)
@@ -160,7 +165,8 @@ func TestLeaderThatRaftKeepsInTransferResigns(t *testing.T) {
 // A leader that cannot hand over, for instance because of its clock, must not go on leading for ever.
 func TestSecondHandOverOfATermResigns(t *testing.T) {
 	clustertest.WithCluster(t, 3, checked, func(t *testing.T, r *clustertest.Cluster) {
-		old, others := r.Leader(), r.Followers()
+		old := r.Leader()
+		others := r.Followers()
 		r.Stop(others[0])
 		if r.Node(old).TransferTo(others[0]) == nil {
 			t.Fatal("a broker that does not run took over")

@@ -92,7 +92,8 @@ func (m *machine) storeEvents(stop <-chan struct{}) {
 
 func (m *machine) storeBatch() {
 	m.mu.RLock()
-	index, batch := m.stored, m.unstored
+	index := m.stored
+	batch := m.unstored
 	m.mu.RUnlock()
 	if len(batch) == 0 || m.stopped() != nil {
 		return
@@ -112,7 +113,8 @@ func (m *machine) storeBatch() {
 // events returns at most limit events from index on, whether or not they are stored yet.
 func (m *machine) events(index uint64, limit int) ([][]byte, error) {
 	m.mu.RLock()
-	first, unstored := m.stored, m.unstored
+	first := m.stored
+	unstored := m.unstored
 	m.mu.RUnlock()
 	events, err := m.log.Read(index, limit)
 	next := index + uint64(len(events))
@@ -127,7 +129,8 @@ func (m *machine) events(index uint64, limit int) ([][]byte, error) {
 func (m *machine) waitForEvents(ctx context.Context, events uint64) error {
 	for {
 		m.mu.RLock()
-		have, changed := m.state.Index(), m.changed
+		have := m.state.Index()
+		changed := m.changed
 		m.mu.RUnlock()
 		if have >= events {
 			return nil
@@ -146,7 +149,8 @@ func (m *machine) waitForEvents(ctx context.Context, events uint64) error {
 func (m *machine) waitForStored(events uint64) error {
 	for {
 		m.mu.RLock()
-		have, moved := m.stored, m.moved
+		have := m.stored
+		moved := m.moved
 		m.mu.RUnlock()
 		if have >= events {
 			return nil

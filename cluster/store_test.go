@@ -14,7 +14,8 @@ import (
 func TestSampleDoesNotWaitForTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newSingleNode(t)
-		hang, release := make(chan struct{}), make(chan struct{})
+		hang := make(chan struct{})
+		release := make(chan struct{})
 		l.seams.Write = func(at Point, do func() error) error {
 			if at == PointEvents && isClosed(hang) {
 				<-release

@@ -14,7 +14,8 @@ import (
 // broker then writes nothing more, and raft panics if it is told that its term was not stored.
 func TestANewTermBehindAFailedWriteIsNoPanic(t *testing.T) {
 	clustertest.WithCluster(t, 3, checked, func(t *testing.T, c *clustertest.Cluster) {
-		leader, name := c.Leader(), c.Followers()[0]
+		leader := c.Leader()
+		name := c.Followers()[0]
 		node := c.Node(name)
 		reached, release := c.HoldWrite(name, cluster.PointLog)
 		c.File(leader)

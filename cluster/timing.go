@@ -33,7 +33,9 @@ func raftConfig(id raft.ServerID, log io.Writer) *raft.Config {
 	c.SnapshotInterval = snapshotCheck
 	c.TrailingLogs = trailingCommands
 	c.NoLegacyTelemetry = true
-	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = heartbeatTimeout, electionTimeout, leaseTimeout
+	c.HeartbeatTimeout = heartbeatTimeout
+	c.ElectionTimeout = electionTimeout
+	c.LeaderLeaseTimeout = leaseTimeout
 	c.ShutdownOnRemove = false // who was removed is told so, and may be asked
 	return c
 }

@@ -57,7 +57,8 @@ func buildConstraint(t *testing.T, s source) constraint.Expr {
 
 // callRuns reports whether a match of suiteCall runs the tests of a file in the package pkg.
 func callRuns(call []string, pkg string, needs constraint.Expr) bool {
-	only, arguments := call[1], strings.Fields(call[3])
+	only := call[1]
+	arguments := strings.Fields(call[3])
 	tags := append(strings.Split(call[2], ","), "linux", "unix")
 	if slices.Contains(tags, "soak") {
 		only = "soak" // make soak runs nearly everything, but no other test may rely on that

@@ -40,7 +40,8 @@ func (a Alert) IsOpen() bool { return a.AcknowledgedBy == "" && !a.Routine }
 // because a message that is sent again must be the same.
 func (a Alert) Listed() Alert {
 	if a.AlsoOn != "" {
-		a.Text, a.AlsoOn = a.Text+"; also on "+a.AlsoOn, ""
+		a.Text = a.Text + "; also on " + a.AlsoOn
+		a.AlsoOn = ""
 	}
 	return a
 }
@@ -90,7 +91,10 @@ func (d *Detector) raise(rule policy.AlertRule, a Alert, format string, args ...
 	}
 	a.Routine = rule == d.routine && d.doc.Alerts[rule].Severity == ""
 	d.Raised++
-	a.ID, a.At, a.Rule, a.Text = d.Position(), d.Now, rule, fmt.Sprintf(format, args...)
+	a.ID = d.Position()
+	a.At = d.Now
+	a.Rule = rule
+	a.Text = fmt.Sprintf(format, args...)
 	d.Alerts = append(d.Alerts, a)
 	if len(d.Alerts) > MaxAlerts {
 		d.dropAlerts()
@@ -162,7 +166,8 @@ func (d *Detector) occurred(rule policy.AlertRule, a Alert, format string, args 
 		if d.Today[key] < least {
 			return nil
 		}
-		format, args = format+"; %d times today", append(args, d.Today[key])
+		format = format + "; %d times today"
+		args = append(args, d.Today[key])
 	}
 	return d.raise(rule, a, format, args...)
 }

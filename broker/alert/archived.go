@@ -31,15 +31,24 @@ type Standing struct {
 // Restart makes a Detector go on behind the events that it has recalled. It forgets the alerts that they raised, and
 // counts silence and disuse from now on.
 func (d *Detector) Restart(s Standing) {
-	d.Events, d.Raised, d.Alerts, d.Due = s.Events, 0, nil, nil
-	d.Now, d.Checked, d.Since, d.Rules = s.At, s.At-s.At%hour, s.At, s.Rules
-	d.Shared, d.Term = nil, term{Began: d.Term.Began}
+	d.Events = s.Events
+	d.Raised = 0
+	d.Alerts = nil
+	d.Due = nil
+	d.Now = s.At
+	d.Checked = s.At - s.At%hour
+	d.Since = s.At
+	d.Rules = s.Rules
+	d.Shared = nil
+	d.Term = term{Began: d.Term.Began}
 	d.Waiting = statement.Hash{}
 	clear(d.Subjects)
 	clear(d.Today)
 	for id, r := range d.Requests {
 		ended, isHeld := s.Ended[id]
-		r.Fired, r.First, r.Ended = nil, false, ended
+		r.Fired = nil
+		r.First = false
+		r.Ended = ended
 		if !isHeld {
 			r.Ended = s.At
 		}
@@ -52,7 +61,8 @@ func (d *Detector) Restart(s Standing) {
 		u.Reminded = s.At
 	}
 	for name, h := range d.Hosts {
-		h.Reported, h.Findings = s.At, nil
+		h.Reported = s.At
+		h.Findings = nil
 		if s.Enrolled(name) {
 			h.Dropped = 0
 		}

@@ -80,9 +80,11 @@ func (u *usualHours) near(at statement.Time) int {
 
 // describe names the shortest span with nine tenths of the activations on the person's more frequent kind of day.
 func (u *usualHours) describe() string {
-	weekend, days := 0, "on working days"
+	weekend := 0
+	days := "on working days"
 	if 2*u.count(1, 0, 24) > u.total() {
-		weekend, days = 1, "at weekends"
+		weekend = 1
+		days = "at weekends"
 	}
 	for hours := 1; ; hours++ {
 		for from := range 24 {

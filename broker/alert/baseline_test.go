@@ -108,7 +108,8 @@ func TestFalseAlertsOfAThousandPeople(t *testing.T) {
 	}
 	byRule := map[policy.AlertRule][3]int{}
 	for _, a := range d.Alerts {
-		month, counts := (a.At-start)/(30*day), byRule[a.Rule]
+		month := (a.At - start) / (30 * day)
+		counts := byRule[a.Rule]
 		if month > 2 || a.Rule == policy.EmergencyGrant || a.Rule == policy.Residue {
 			continue
 		}

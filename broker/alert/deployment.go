@@ -93,7 +93,9 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 		d.observeHostKeys(e.Host, summary.Body[statement.Enrolment](e.Proof).HostKeys)
 	case *event.HostRenewed:
 		if h := getOrAdd(d.Hosts, e.Host); e.Returned {
-			h.Dropped, h.Reported, h.Pool = 0, e.At, summary.TokenIn(e.Proof).Pool
+			h.Dropped = 0
+			h.Reported = e.At
+			h.Pool = summary.TokenIn(e.Proof).Pool
 		}
 		d.observeHostKeys(e.Host, summary.Body[statement.Enrolment](e.Proof).HostKeys)
 	case *event.HostDropped:
@@ -183,7 +185,9 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 	if next.Expires != before.Expires {
 		d.Term = term{Began: d.Now}
 	}
-	d.doc, d.Policy, d.Contested = next, e.Proof.Payload, false
+	d.doc = next
+	d.Policy = e.Proof.Payload
+	d.Contested = false
 	d.updateEligibility()
 	d.announceRounds()
 	if e.Index > 0 { // last, so that the alerts above have the same IDs as on brokers of 0.3.0

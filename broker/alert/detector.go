@@ -91,7 +91,9 @@ func (d *Detector) Observe(e event.Event) summary.Event {
 		d.withdrawExpiry(row.At)
 	}
 	d.Advance(row.At)
-	d.Events, d.Raised, d.Now = row.Index+1, 0, row.At
+	d.Events = row.Index + 1
+	d.Raised = 0
+	d.Now = row.At
 	d.findFalseDrills()
 	d.endDrills()
 	d.checkExpiry()
@@ -102,7 +104,8 @@ func (d *Detector) Observe(e event.Event) summary.Event {
 	if filed, is := e.(*event.RequestFiled); is {
 		d.observeFiled(filed)
 	} else if r := d.Requests[row.Request]; r != nil {
-		row.Person, row.Role = r.Person, r.Role
+		row.Person = r.Person
+		row.Role = r.Role
 		d.observeRequest(e, row.Request, r)
 	}
 	if reported, is := e.(*event.HostReported); is {

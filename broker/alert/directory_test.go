@@ -14,7 +14,8 @@ func newDirectoryRecord(t *testing.T) *record {
 	return newRecord(t, func(doc *policy.Document) {
 		brokertest.NewProvider(t, "corp").AddTo(doc)
 		changeRole("db-admin", func(r *policy.Role) {
-			r.Eligible, r.Approvals.From = []policy.Name{"corp:dba"}, []policy.Name{"corp:leads"}
+			r.Eligible = []policy.Name{"corp:dba"}
+			r.Approvals.From = []policy.Name{"corp:leads"}
 			r.Trusts = []statement.IssuerName{"corp"}
 			r.Review = &policy.EligibilityReview{Every: 30 * day, Within: 7 * day, By: []policy.Name{"approvers"}}
 		})(doc)

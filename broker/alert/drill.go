@@ -78,13 +78,18 @@ func (d *Detector) expectDrill(e *event.DrillAnnounced) {
 		}
 	}
 	s := getOrAdd(d.Drills, first)
-	s.By, s.Custodians, s.Last, s.Hosts, s.Silent = e.Person, body.Custodians, e.At, s.Hosts+1, append(s.Silent, body.On)
+	s.By = e.Person
+	s.Custodians = body.Custodians
+	s.Last = e.At
+	s.Hosts = s.Hosts + 1
+	s.Silent = append(s.Silent, body.On)
 	h.Drill = drill{Series: first, At: e.At, Custodians: body.Custodians, Left: DrillSessions}
 }
 
 // observeEntry raises the alert for an entry, unless it belongs to a drill that has rung.
 func (d *Detector) observeEntry(h *host, about Alert, index uint64, report statement.Report) {
-	id, items := summary.EntryID(report.Session, about.Host), summary.Some(report.Items, "; ")
+	id := summary.EntryID(report.Session, about.Host)
+	items := summary.Some(report.Items, "; ")
 	about.Next = "pim-ssh show " + id
 	for _, custodian := range report.Custodians() {
 		about.Actors = append(about.Actors, statement.Person(custodian.Name))
@@ -96,12 +101,15 @@ func (d *Detector) observeEntry(h *host, about Alert, index uint64, report state
 		return
 	}
 	if u := d.Unreviewed[id]; u != nil {
-		u.Drill, u.Index = h.Drill.Series, index
+		u.Drill = h.Drill.Series
+		u.Index = index
 	}
 	d.Logins[id] = drillLogin{Host: about.Host, Actors: about.Actors, Items: items, Since: d.Now, Series: h.Drill.Series,
 		NeedsResult: d.isQuiet()}
 	if !s.Rang {
-		s.Rang, about.Drill, about.Next = true, true, "pim-ssh inbox"
+		s.Rang = true
+		about.Drill = true
+		about.Next = "pim-ssh inbox"
 		if d.isQuiet() {
 			about.Actors = append(slices.Clip(about.Actors), s.By)
 			if Setting(d.doc, policy.BreakglassEntry).Severity == policy.Critical {

@@ -60,7 +60,8 @@ func (d *Detector) updateEligibility() {
 		return !exists
 	})
 	for name, written := range d.doc.Roles {
-		role, eligible := d.role(name), d.doc.EligiblePeople(name, d.Now)
+		role := d.role(name)
+		eligible := d.doc.EligiblePeople(name, d.Now)
 		role.FirstRound = cmp.Or(role.FirstRound, d.Now)
 		if written.Review == nil {
 			role.FirstRound = 0
@@ -71,7 +72,9 @@ func (d *Detector) updateEligibility() {
 		}
 		for person, use := range role.People {
 			if _, is := slices.BinarySearch(eligible, person); !is {
-				use.Eligible, use.Unused, use.Answer = 0, false, nil
+				use.Eligible = 0
+				use.Unused = false
+				use.Answer = nil
 			}
 		}
 	}
@@ -79,14 +82,16 @@ func (d *Detector) updateEligibility() {
 
 // roundStart returns when the present round of a role's review opened.
 func (d *Detector) roundStart(name statement.RoleName, now statement.Time) statement.Time {
-	every, first := d.doc.Roles[name].Review.Every, d.Roles[name].FirstRound
+	every := d.doc.Roles[name].Review.Every
+	first := d.Roles[name].FirstRound
 	return first.Add(now.Sub(first) / every * every)
 }
 
 // Eligibilities returns who is eligible for a role, sorted by person.
 func (d *Detector) Eligibilities(name statement.RoleName, now statement.Time) []Eligibility {
 	var all []Eligibility
-	role, period := d.doc.Roles[name], d.duration(policy.UnusedRole)
+	role := d.doc.Roles[name]
+	period := d.duration(policy.UnusedRole)
 	if role.Review != nil {
 		period = role.Review.Every
 	}
@@ -136,9 +141,13 @@ func (e *Eligibility) addOutcome(review *policy.EligibilityReview, first, start 
 	}
 	switch previous := start.Add(-review.Every); {
 	case last != nil && !last.Keep:
-		e.Outcome, e.By, e.Answer = Remove, last.By, last.Index
+		e.Outcome = Remove
+		e.By = last.By
+		e.Answer = last.Index
 	case last != nil && last.At >= start:
-		e.Outcome, e.By, e.Answer = Keep, last.By, last.Index
+		e.Outcome = Keep
+		e.By = last.By
+		e.Answer = last.Index
 	case e.Due == 0:
 	case review.SilenceRemoves && max(first, e.Since) <= previous && (last == nil || last.At < previous):
 		e.Outcome = Remove
@@ -152,7 +161,8 @@ func (e *Eligibility) addOutcome(review *policy.EligibilityReview, first, start 
 // announceRounds raises an alert when a round opens or closes, and again and again while something is left to do.
 func (d *Detector) announceRounds() {
 	for _, name := range sortedKeys(d.Roles) {
-		role, review := d.Roles[name], d.doc.Roles[name].Review
+		role := d.Roles[name]
+		review := d.doc.Roles[name].Review
 		if review == nil {
 			continue
 		}
@@ -162,7 +172,8 @@ func (d *Detector) announceRounds() {
 		if !changed && d.Now.Sub(role.Reminded) < d.duration(policy.EligibilityDue) {
 			continue
 		}
-		opens, rest := role.Reminded < start, d.notReviewed(name)
+		opens := role.Reminded < start
+		rest := d.notReviewed(name)
 		role.Reminded = d.Now
 		counts := map[Outcome]int{}
 		for _, e := range d.Eligibilities(name, d.Now) {

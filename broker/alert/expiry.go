@@ -26,7 +26,8 @@ func (d *Detector) checkExpiry() {
 	if !d.isQuiet() {
 		return // the hosts' findings raise these alerts
 	}
-	expires, notice := d.doc.Expires, d.duration(policy.PolicyExpiry)
+	expires := d.doc.Expires
+	notice := d.duration(policy.PolicyExpiry)
 	if length := expires.Sub(d.Term.Began); length <= notice {
 		notice = length / 2 // or each renewal would raise the alert
 	}
@@ -40,7 +41,8 @@ func (d *Detector) checkExpiry() {
 	switch {
 	case d.Term.Expired:
 	case d.Now >= expires:
-		d.Term.Warned, d.Term.Expired = true, true
+		d.Term.Warned = true
+		d.Term.Expired = true
 		raised = d.raise(policy.PolicyExpiry, about, "the policy expired at %s, so hosts refuse all grants", expires)
 	case d.Now.Add(notice) >= expires && !d.Term.Warned, isUrgent && !d.Term.Urgent:
 		d.Term.Warned = true
@@ -66,7 +68,9 @@ func (d *Detector) onlyRenews(next policy.Document) bool {
 	if d.Contested || next.Expires <= d.doc.Expires {
 		return false
 	}
-	next.Revision, next.Previous, next.Expires = d.doc.Revision, d.doc.Previous, d.doc.Expires
+	next.Revision = d.doc.Revision
+	next.Previous = d.doc.Previous
+	next.Expires = d.doc.Expires
 	payload, err := policy.Draft(next)
 	return err == nil && bytes.Equal(payload, d.Policy)
 }

@@ -14,7 +14,10 @@ func expiring(at statement.Time) func(*policy.Document) {
 }
 
 // currentVersion keeps record.revise from changing the version.
-func currentVersion(doc *policy.Document) { doc.V, doc.Expires = policy.Version, monday+30*day }
+func currentVersion(doc *policy.Document) {
+	doc.V = policy.Version
+	doc.Expires = monday + 30*day
+}
 
 func TestExpiryRaisesOneAlertBeforeAndOneAfter(t *testing.T) {
 	r := newRecord(t, currentVersion)

@@ -26,7 +26,8 @@ func (d *Detector) observeFindings(h *host, about Alert, report statement.Report
 		identity := identityOf(item)
 		h.Findings = append(h.Findings, shortHash(identity))
 		if !d.isQuiet() || !slices.Contains(before, shortHash(identity)) {
-			appeared, identities = append(appeared, item), append(identities, identity)
+			appeared = append(appeared, item)
+			identities = append(identities, identity)
 		}
 	}
 	slices.Sort(identities)

@@ -68,11 +68,15 @@ func (d *Detector) mayBeForgotten(token statement.HostToken) bool {
 }
 
 func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
-	h, report := getOrAdd(d.Hosts, e.Host), row.Report()
+	h := getOrAdd(d.Hosts, e.Host)
+	report := row.Report()
 	if e.Missed > 0 && !h.Restored {
 		d.observeGap(e, min(cmp.Or(h.Happened, h.Reported), h.Reported))
 	}
-	h.Reported, h.Happened, h.Silent, h.Restored = e.At, report.At, false, false
+	h.Reported = e.At
+	h.Happened = report.At
+	h.Silent = false
+	h.Restored = false
 	about := Alert{Host: e.Host, Next: "on the host: pim-hostd doctor"}
 	d.checkClock(h, about, report)
 	switch report.What {
@@ -165,7 +169,8 @@ func (d *Detector) comparePrivileges(h *host, name statement.HostName, items []s
 			"standing privileges (access without a grant) on %s: %d, of which %d new: %s", name, len(hashes), len(appeared),
 			summary.Some(hostprivileges.WorstFirst(appeared), "; "))
 	}
-	h.Listed, h.Privileges = true, hashes
+	h.Listed = true
+	h.Privileges = hashes
 }
 
 func shortHash(text string) uint64 {

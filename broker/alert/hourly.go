@@ -48,7 +48,8 @@ func (d *Detector) findSilentHosts() {
 	limit := d.duration(policy.HostSilent)
 	for name, h := range d.Hosts {
 		if !h.Silent && h.Dropped == 0 && d.Now.Sub(h.Reported) >= limit {
-			h.Silent, silent = true, append(silent, name)
+			h.Silent = true
+			silent = append(silent, name)
 		}
 	}
 	slices.Sort(silent)
@@ -67,7 +68,8 @@ func (d *Detector) findUnusedRoles() {
 		var idle []statement.Person
 		for person, use := range d.Roles[role].People {
 			if use.Eligible != 0 && !use.Unused && d.Now.Sub(max(use.Eligible, use.Last)) >= limit {
-				use.Unused, idle = true, append(idle, person)
+				use.Unused = true
+				idle = append(idle, person)
 			}
 		}
 		slices.Sort(idle)

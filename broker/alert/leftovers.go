@@ -22,7 +22,9 @@ func (d *Detector) observeResidue(e *event.HostReported, about Alert, row summar
 	if row.Request != "" {
 		about.Next = "pim-ssh show " + report.Grant
 		if residue.Cleared == "" {
-			about.Person, about.Role, about.Request = row.Person, row.Role, row.Request
+			about.Person = row.Person
+			about.Role = row.Role
+			about.Request = row.Request
 		}
 	}
 	authors := d.possibleAuthors(e, about.Request, residue.Beside)

@@ -15,9 +15,11 @@ import (
 // for its gaps outside known grants.
 func (d *Detector) observeAnchor(report statement.Report, about Alert, row summary.Event) {
 	anchor := *cmp.Or(report.Anchor, &statement.Anchor{Pieces: 1})
-	gaps, what := int(anchor.Gaps), "has a gap in the recording of"
+	gaps := int(anchor.Gaps)
+	what := "has a gap in the recording of"
 	if anchor.Pieces == 0 {
-		gaps, what = gaps+1, "could not record"
+		gaps = gaps + 1
+		what = "could not record"
 	}
 	key := fmt.Sprint(policy.RecordingGap, " ", about.Host, " ", anchor.ID)
 	if gaps <= d.Today[key] {
@@ -25,7 +27,9 @@ func (d *Detector) observeAnchor(report statement.Report, about Alert, row summa
 	}
 	d.Today[key] = gaps
 	if d.Requests[row.Request] != nil {
-		about.Person, about.Role, about.Request = row.Person, row.Role, row.Request
+		about.Person = row.Person
+		about.Role = row.Role
+		about.Request = row.Request
 		about.Next = "pim-ssh show " + report.Grant
 	}
 	if !d.hasOpenGap(about) {

@@ -46,7 +46,8 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 	r := &Request{Index: e.Index, At: e.At, Person: e.Person, Role: e.Role,
 		Network: networkOf(e.Checks.Source)}
 	d.Requests[e.Request] = r
-	usual, about := getOrAdd(d.People, e.Person), r.alert(e.Request)
+	usual := getOrAdd(d.People, e.Person)
+	about := r.alert(e.Request)
 	if e.Person.FromDirectory() {
 		usual.Asked = e.At
 	}
@@ -146,7 +147,8 @@ func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *
 	}
 	use := d.useOf(r)
 	if use.Approver != by {
-		use.Approver, use.InARow = by, 0
+		use.Approver = by
+		use.InARow = 0
 	}
 	use.InARow++
 	if use.InARow != d.threshold(policy.SamePair) {
@@ -163,7 +165,9 @@ func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *
 
 func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 	id := g.Stem.Request()
-	r.Granted, r.Hosts, r.Labels = true, g.Hosts, g.Labels
+	r.Granted = true
+	r.Hosts = g.Hosts
+	r.Labels = g.Labels
 	for _, rule := range r.Fired {
 		d.addDue(id, rule)
 	}
@@ -172,7 +176,9 @@ func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 	if !g.IsUnapproved(d.doc) || d.isQuiet() && !g.RaisesAlarm(d.doc) {
 		return
 	}
-	rule, about, hosts := policy.UnapprovedGrant, r.alert(id), summary.Some(summary.Where(g.Hosts, g.Labels), ", ")
+	rule := policy.UnapprovedGrant
+	about := r.alert(id)
+	hosts := summary.Some(summary.Where(g.Hosts, g.Labels), ", ")
 	if d.doc.Roles[g.Role].Emergency {
 		rule = policy.EmergencyGrant
 		d.awaitReview(string(g.ID), about)
@@ -212,9 +218,13 @@ const quietDay = 3
 func (d *Detector) countGrant(id broker.RequestID, r *Request) {
 	use := d.useOf(r)
 	if use.Last/day != d.Now/day {
-		use.BusiestDay, use.OnLastDay = max(use.BusiestDay, use.OnLastDay), 0
+		use.BusiestDay = max(use.BusiestDay, use.OnLastDay)
+		use.OnLastDay = 0
 	}
-	use.Grants, use.OnLastDay, use.Last, use.Unused = use.Grants+1, use.OnLastDay+1, d.Now, false
+	use.Grants = use.Grants + 1
+	use.OnLastDay = use.OnLastDay + 1
+	use.Last = d.Now
+	use.Unused = false
 	use.ByGroup = use.Eligible == 0
 	if d.isLearning() {
 		return

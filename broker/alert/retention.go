@@ -31,7 +31,8 @@ func (d *Detector) observeRetention(before *policy.Document, stewards []statemen
 	d.doc = before
 	defer func() { d.doc = next }()
 	if keep := next.KeepEvents(); keep < before.KeepEvents() {
-		was, from := "forever", "immediately"
+		was := "forever"
+		from := "immediately"
 		if before.Archive != nil {
 			was = text.DurationInOneUnit(before.Archive.Keep)
 		}
@@ -44,7 +45,8 @@ func (d *Detector) observeRetention(before *policy.Document, stewards []statemen
 			"policy revision %d keeps the audit log for %s instead of %s: an operator can make brokers drop older events %s",
 			next.Revision, text.DurationInOneUnit(keep), was, from)
 	}
-	was, is := Setting(before, policy.RecordingsShortened), Setting(next, policy.RecordingsShortened)
+	was := Setting(before, policy.RecordingsShortened)
+	is := Setting(next, policy.RecordingsShortened)
 	if !is.Severity.AtLeast(was.Severity) || is.Threshold > was.Threshold {
 		d.occurred(policy.RecordingsShortened, Alert{Actors: stewards, Next: "pim-ssh policy show"},
 			"policy revision %d weakens the alert %s: a later revision could shorten retention unnoticed",

@@ -12,8 +12,11 @@ import (
 )
 
 var (
-	emergency = changeRole("db-admin", func(r *policy.Role) { r.Emergency, r.PlainKey = true, true })
-	reviewed  = changeRole("db-admin", func(r *policy.Role) {
+	emergency = changeRole("db-admin", func(r *policy.Role) {
+		r.Emergency = true
+		r.PlainKey = true
+	})
+	reviewed = changeRole("db-admin", func(r *policy.Role) {
 		r.Review = &policy.EligibilityReview{Every: 30 * day, Within: 10 * day, By: []policy.Name{"bob"},
 			SilenceRemoves: true}
 	})

@@ -53,7 +53,8 @@ var defaults = map[policy.AlertRule]policy.AlertSetting{
 
 // Setting returns what a policy says about a rule, with the defaults filled in.
 func Setting(doc *policy.Document, rule policy.AlertRule) policy.AlertSetting {
-	set, usual := doc.Alerts[rule], defaults[rule]
+	set := doc.Alerts[rule]
+	usual := defaults[rule]
 	if rule == policy.UnapprovedGrant && asksForUnapproved(doc) {
 		usual.Severity = policy.Warning
 	}

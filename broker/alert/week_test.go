@@ -123,7 +123,9 @@ func (w *week) addSession(g broker.Grant) {
 func (w *week) addHost(name statement.HostName) {
 	w.Now = weekBegins - day + w.within(day)
 	w.Add(&event.HostEnrolled{Host: name})
-	enrolled, warned, renewed := w.Now, weekBegins+weekWarned+w.within(hour), weekBegins+weekRenewed+1+w.within(60)
+	enrolled := w.Now
+	warned := weekBegins + weekWarned + w.within(hour)
+	renewed := weekBegins + weekRenewed + 1 + w.within(60)
 	daily := func(from, until statement.Time, report statement.Report) {
 		for w.Now = from; w.Now < until; w.Now += day {
 			w.Report(name, report)

@@ -22,7 +22,8 @@ func shortCause(cause error) string {
 	if !errors.As(cause, &asking) {
 		return cause.Error()
 	}
-	address, why := asking.URL, asking.Err
+	address := asking.URL
+	why := asking.Err
 	if asked, err := url.Parse(asking.URL); err == nil {
 		address = asked.Host
 	}

@@ -100,9 +100,11 @@ func NewClient(config Config) (*Client, error) {
 		}
 		own = &shown
 	}
-	dial, answer := dialTimeout, answerTimeout
+	dial := dialTimeout
+	answer := answerTimeout
 	if len(addresses) > 1 {
-		dial, answer = nextDialTimeout, nextAnswerTimeout
+		dial = nextDialTimeout
+		answer = nextAnswerTimeout
 	}
 	connect := config.Dial
 	if connect == nil {

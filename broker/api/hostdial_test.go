@@ -20,7 +20,8 @@ import (
 
 func TestAHostWaitsLongOnlyForItsLastBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dialled, start := make(chan time.Duration, 3), time.Now()
+		dialled := make(chan time.Duration, 3)
+		start := time.Now()
 		client, err := NewClient(Config{Identity: ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)),
 			Policy: &policy.Document{Brokers: map[statement.BrokerName]policy.Broker{
 				"b1": {Address: "b1:7443"}, "b2": {Address: "b2:7443"}, "b3": {Address: "b3:7443"}}},

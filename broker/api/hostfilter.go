@@ -65,13 +65,15 @@ func (f HostFilter) Under(g broker.Grant) HostFilter {
 
 // Matcher returns the filter as a function. Its addresses are those that an operator signed, so none in a pool.
 func (f HostFilter) Matcher() func(name statement.HostName, addresses []string, labels map[string]string) bool {
-	names, asked := map[statement.HostName]bool{}, map[string]bool{}
+	names := map[statement.HostName]bool{}
+	asked := map[string]bool{}
 	for _, name := range f.Names {
 		names[name] = true
 	}
 	for _, address := range f.AnswersTo {
 		whole, bare := hostaddr.Spellings(address)
-		asked[whole], asked[bare] = true, true
+		asked[whole] = true
+		asked[bare] = true
 	}
 	isAsked := func(address string) bool { return asked[hostaddr.Normalize(address)] }
 	return func(name statement.HostName, addresses []string, labels map[string]string) bool {

@@ -117,7 +117,8 @@ func (c *Client) SearchHosts(ctx context.Context, s HostSearch) (all HostMatches
 				err = c.get(ctx, "/v1/host-search?q="+q, &page)
 			}
 			if pages == 1 {
-				all, s.Since = page, 0
+				all = page
+				s.Since = 0
 			} else {
 				all.add(page)
 			}
@@ -133,7 +134,8 @@ func (c *Client) SearchHosts(ctx context.Context, s HostSearch) (all HostMatches
 	case all.Omitted < 0, all.Omitted > 0 && (s.Filter.Limit == 0 || len(hosts) < s.Filter.Limit):
 		return HostMatches{}, errOutOfOrder
 	}
-	all.Hosts, all.More = hosts, false
+	all.Hosts = hosts
+	all.More = false
 	return all, nil
 }
 
@@ -153,15 +155,18 @@ func (c *Client) searchInHalves(ctx context.Context, s HostSearch) (HostMatches,
 	if err != nil {
 		return HostMatches{}, err
 	}
-	s.Filter.Names, s.Since = names[len(names)/2:], 0
+	s.Filter.Names = names[len(names)/2:]
+	s.Since = 0
 	rest, err := c.SearchHosts(ctx, s)
 	all.add(rest)
 	return all, err
 }
 
 func (m *HostMatches) add(next HostMatches) {
-	m.Hosts, m.Rivals = append(m.Hosts, next.Hosts...), append(m.Rivals, next.Rivals...)
-	m.Removed, m.Words = append(m.Removed, next.Removed...), append(m.Words, next.Words...)
+	m.Hosts = append(m.Hosts, next.Hosts...)
+	m.Rivals = append(m.Rivals, next.Rivals...)
+	m.Removed = append(m.Removed, next.Removed...)
+	m.Words = append(m.Words, next.Words...)
 	m.Omitted += next.Omitted
 }
 

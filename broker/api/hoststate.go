@@ -93,7 +93,8 @@ func (c *Client) HostStatesOf(ctx context.Context, hosts ...statement.HostName) 
 }
 
 func (c *Client) hostStates(ctx context.Context, hosts []statement.HostName) ([]HostStateView, error) {
-	path, separator := "/v1/host-states", "?"
+	path := "/v1/host-states"
+	separator := "?"
 	for _, host := range hosts {
 		path += separator + "host=" + string(host)
 		separator = "&"
@@ -167,7 +168,8 @@ func (c *Client) sendStates(ctx context.Context, address, path string, states *h
 		return nil, err
 	}
 	// Without Close, a broker that refuses would wait for the end of the body before it answers.
-	request.ContentLength, request.Close = -1, true
+	request.ContentLength = -1
+	request.Close = true
 	go func() { out.CloseWithError(states.WriteLines(ctx, out)) }()
 	return c.http.Do(request)
 }

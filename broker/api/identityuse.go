@@ -16,7 +16,8 @@ type IdentityUse struct {
 func (c *Client) ClaimIdentity(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	answers, errs := make([]IdentityUse, len(c.addresses)), make([]error, len(c.addresses))
+	answers := make([]IdentityUse, len(c.addresses))
+	errs := make([]error, len(c.addresses))
 	var asked sync.WaitGroup
 	for i, address := range c.addresses {
 		asked.Go(func() {

@@ -69,6 +69,8 @@ func mailboxPath(id statement.Hash) string { return "/v1/mailboxes/" + id.String
 // only returns a client that calls one address. The brokers' keys stay pinned.
 func (c *Client) only(address string) *Client {
 	one := *c
-	one.addresses, one.first, one.hinted = []string{address}, new(atomic.Int32), new(atomic.Int32)
+	one.addresses = []string{address}
+	one.first = new(atomic.Int32)
+	one.hinted = new(atomic.Int32)
 	return &one
 }

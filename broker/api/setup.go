@@ -127,7 +127,8 @@ func (b *InvitedBroker) HandOver(ctx context.Context, handover Handover) error {
 	if broker.KindOf(err) == broker.Missing { // the route has gone since MeetBroker
 		return broker.Refusef(broker.Conflict, "run this command again, to see by which deployment", "this join code has just been used")
 	}
-	b.Deployment, b.Disk = now.Deployment, now.Disk
+	b.Deployment = now.Deployment
+	b.Disk = now.Disk
 	return err
 }
 

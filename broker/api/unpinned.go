@@ -72,7 +72,8 @@ func FetchHistory(ctx context.Context, line invite.Line, progress func(revisions
 // unpinned returns a client with its own connections, which accepts any key and shows none.
 func (c *Client) unpinned() *Client {
 	u := c.As(nil)
-	u.blocks, u.timeout = statement.Hash{}, answerTimeout
+	u.blocks = statement.Hash{}
+	u.timeout = answerTimeout
 	u.transport = c.transport.Clone()
 	u.transport.DialTLSContext = nil // that of a host pins keys, and shows its own
 	u.transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{ProtocolHTTP},

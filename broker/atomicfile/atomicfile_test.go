@@ -25,7 +25,8 @@ func TestWrittenFileHasItsModeAndOwner(t *testing.T) {
 
 func TestFailedChangeReturnsAnError(t *testing.T) {
 	dir := t.TempDir()
-	occupied, data := filepath.Join(dir, "occupied"), []byte("text")
+	occupied := filepath.Join(dir, "occupied")
+	data := []byte("text")
 	if err := os.MkdirAll(filepath.Join(occupied, "entry"), fs.ModePerm); err != nil {
 		t.Fatal(err)
 	}

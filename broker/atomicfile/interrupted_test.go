@@ -26,7 +26,8 @@ func TestNextWriteRemovesWhatAnInterruptedOneLeft(t *testing.T) {
 }
 
 func TestFailedStreamLeavesTheOldFileAlone(t *testing.T) {
-	path, broken := filepath.Join(t.TempDir(), "backup"), errors.New("broken")
+	path := filepath.Join(t.TempDir(), "backup")
+	broken := errors.New("broken")
 	for _, want := range []error{nil, broken} {
 		err := WriteStream(path, 0o600, func(w io.Writer) error {
 			fmt.Fprint(w, want)

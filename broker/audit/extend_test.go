@@ -39,11 +39,13 @@ func TestExtends(t *testing.T) {
 	forked := slices.Clone(leaves)
 	forked[77] = []byte("not what happened")
 	var honest, owned [1001]statement.LogHead
-	h, o := &record{files: fstest.MapFS{}}, &record{files: fstest.MapFS{}}
+	h := &record{files: fstest.MapFS{}}
+	o := &record{files: fstest.MapFS{}}
 	for _, size := range []int{1, 50, 256, 257, 600, 1000} {
 		h.grow(t, leaves[:size])
 		o.grow(t, forked[:size])
-		honest[size], owned[size] = h.head, o.head
+		honest[size] = h.head
+		owned[size] = o.head
 	}
 	sizes := []int{1, 50, 256, 257, 600, 1000}
 	for i, older := range sizes {

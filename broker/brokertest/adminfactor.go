@@ -22,6 +22,7 @@ func AddSecurityKeys(doc *policy.Document, people ...statement.Person) {
 
 // RequireAdminFactor sets the MFA of both stewards and operators.
 func RequireAdminFactor(doc *policy.Document, factor policy.FactorKind) {
-	doc.Stewards.SecondFactor, doc.OperatorSecondFactor = factor, factor
+	doc.Stewards.SecondFactor = factor
+	doc.OperatorSecondFactor = factor
 	doc.V = max(doc.V, doc.MinVersion())
 }

@@ -8,7 +8,10 @@ import (
 // WithAdminRoles replaces the permanent operators and auditors by the roles operator, for erin, and auditor, for frank.
 // Each needs one of the approvers. Neither user is a steward or approves anything.
 func WithAdminRoles(doc *policy.Document) {
-	doc.V, doc.Operators, doc.Auditors, doc.AuditorGroups = 6, nil, nil, nil
+	doc.V = 6
+	doc.Operators = nil
+	doc.Auditors = nil
+	doc.AuditorGroups = nil
 	for admin, person := range map[statement.Admin]policy.Name{statement.Operator: "erin", statement.Auditor: "frank"} {
 		doc.Roles[statement.RoleName(admin)] = policy.Role{Admin: admin, Eligible: []policy.Name{person},
 			Approvals: policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}, Longest: 4 * 3600, Default: 3600, Pending: 24 * 3600}
@@ -16,4 +19,8 @@ func WithAdminRoles(doc *policy.Document) {
 }
 
 // ForAdmin turns the draft of a request into one for the role of WithAdminRoles that it names.
-func ForAdmin(r *statement.Request) { r.Admin, r.Hosts, r.Keys = statement.Admin(r.Role), nil, nil }
+func ForAdmin(r *statement.Request) {
+	r.Admin = statement.Admin(r.Role)
+	r.Hosts = nil
+	r.Keys = nil
+}

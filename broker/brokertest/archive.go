@@ -7,7 +7,8 @@ import (
 
 // WithArchive lets operators archive what is a second old.
 func WithArchive(doc *policy.Document) {
-	doc.V, doc.Archive = max(doc.V, 5), &policy.Archive{At: "/srv/archive", Keep: 1}
+	doc.V = max(doc.V, 5)
+	doc.Archive = &policy.Archive{At: "/srv/archive", Keep: 1}
 }
 
 // Carryover is a *carryover.Carryover. That package imports fsm, whose tests import this one.

@@ -32,7 +32,9 @@ func SudoRuns(grant string, as statement.Account, session, runs int, until state
 		}
 		r := statement.Report{Grant: grant, Session: fmt.Sprint("s-", session+i), Service: "sudo", Account: as,
 			At: began + statement.Time(i/2)}
-		opened, ran, closed := r, r, r
+		opened := r
+		ran := r
+		closed := r
 		opened.What, ran.What, closed.What = statement.SessionOpened, statement.CommandRan, statement.SessionClosed
 		ran.Command = fmt.Sprintf("/bin/sh -c 'echo BECOME-SUCCESS-%s ; /usr/bin/python3 "+
 			"/home/alice/.ansible/tmp/ansible-tmp-%d.%07d-%d-%d/AnsiballZ_%s.py'",
@@ -59,7 +61,8 @@ func (l *Log) InBatches() *Log {
 		if len(reports) > 1 {
 			e.(*event.HostReported).Proof = Unsigned(Batch(reports...))
 		}
-		batched.Now, rest = e.Head().At, rest[max(1, len(reports)):]
+		batched.Now = e.Head().At
+		rest = rest[max(1, len(reports)):]
 		batched.Add(e)
 	}
 	batched.Now = l.Now

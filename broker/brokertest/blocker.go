@@ -7,6 +7,7 @@ import (
 
 // WithBlocker turns mallory, who has no rights, into a blocker.
 func WithBlocker(doc *policy.Document) {
-	doc.V, doc.Blockers = 6, []statement.Person{"mallory"}
+	doc.V = 6
+	doc.Blockers = []statement.Person{"mallory"}
 	doc.People["mallory"] = policy.PersonEntry{Keys: doc.People["mallory"].Keys}
 }

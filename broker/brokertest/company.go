@@ -64,7 +64,8 @@ func NewCompany(t testing.TB, seed uint64, start statement.Time, days int) *Comp
 
 func addTeams(doc *policy.Document) {
 	template := doc.Roles["db-admin"]
-	template.Eligible, template.Approvals.From = nil, nil
+	template.Eligible = nil
+	template.Approvals.From = nil
 	clear(doc.Roles)
 	for n := range employees {
 		name := employee(n)
@@ -81,7 +82,8 @@ func addTeams(doc *policy.Document) {
 		doc.Roles[teams[n/teamSize]] = role
 	}
 	template = doc.Roles[teams[0]]
-	template.Emergency, template.PlainKey = true, true
+	template.Emergency = true
+	template.PlainKey = true
 	doc.Roles["emergency-root"] = template
 }
 
@@ -116,7 +118,8 @@ func (c *Company) activate(n int, at statement.Time, network int) {
 		c.Code(employee(n), false)
 	}
 	team := n / teamSize
-	host, approver := statement.HostName(fmt.Sprint("h", team)), (n+1+c.random.IntN(4)*min(1, c.random.IntN(3)))%5
+	host := statement.HostName(fmt.Sprint("h", team))
+	approver := (n + 1 + c.random.IntN(4)*min(1, c.random.IntN(3))) % 5
 	g := c.Ask(employee(n), teams[team], host, fmt.Sprintf("10.%d.%d.7", network>>8, network&255), "planned work")
 	c.Events[len(c.Events)-1].(*event.RequestFiled).Checks.Code = &broker.CodeCheck{Right: true}
 	c.Now += statement.Time(180 * math.Exp(1.2*c.random.NormFloat64()))
@@ -143,7 +146,8 @@ func (c *Company) activate(n int, at statement.Time, network int) {
 func (c *Company) addHostsDay(midnight statement.Time, day int) {
 	c.Now = midnight + 3*3600
 	for team := range teams {
-		host, items := statement.HostName(fmt.Sprint("h", team)), []string{}
+		host := statement.HostName(fmt.Sprint("h", team))
+		items := []string{}
 		for i := range max(0, 30-(day+team)/4) {
 			items = append(items, fmt.Sprintf("key: backup: number %d", i))
 		}

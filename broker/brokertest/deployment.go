@@ -98,18 +98,27 @@ func Policy(from statement.Time, keyOf func(name string) statement.Key) policy.D
 	one := policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
 	role := policy.Role{Longest: 4 * 3600, Default: 3600, Pending: 24 * 3600,
 		Offline: policy.Offline{Mode: policy.OfflineWindow}}
-	db, root, web := role, role, role
-	db.Hosts.Labels, db.Accounts, db.Eligible, db.Approvals = map[string]string{"tier": "db"},
-		[]statement.Account{"postgres"}, []policy.Name{"engineers"}, one
+	db := role
+	root := role
+	web := role
+	db.Hosts.Labels = map[string]string{"tier": "db"}
+	db.Accounts = []statement.Account{"postgres"}
+	db.Eligible = []policy.Name{"engineers"}
+	db.Approvals = one
 	db.Sudo = []policy.SudoRule{{As: "postgres", Commands: []policy.Command{policy.All}},
 		{As: "root", Commands: []policy.Command{"/usr/bin/systemctl restart postgresql"}}}
-	root.Hosts.Any, root.Accounts, root.Eligible, root.Longest = true, []statement.Account{"root"},
-		[]policy.Name{"alice", "bob"}, 3600
+	root.Hosts.Any = true
+	root.Accounts = []statement.Account{"root"}
+	root.Eligible = []policy.Name{"alice", "bob"}
+	root.Longest = 3600
 	root.Sudo = []policy.SudoRule{{As: "root", Commands: []policy.Command{policy.All}}}
 	root.Approvals = policy.Approvals{Count: 2, From: []policy.Name{"approvers"}}
-	web.Hosts.Labels, web.Accounts, web.Eligible = map[string]string{"tier": "web"}, []statement.Account{"deploy"},
-		[]policy.Name{"engineers"}
-	web.Approvals, web.PlainKey, web.Longest = policy.Approvals{None: true}, true, 8*3600
+	web.Hosts.Labels = map[string]string{"tier": "web"}
+	web.Accounts = []statement.Account{"deploy"}
+	web.Eligible = []policy.Name{"engineers"}
+	web.Approvals = policy.Approvals{None: true}
+	web.PlainKey = true
+	web.Longest = 8 * 3600
 	doc.Roles = map[statement.RoleName]policy.Role{"db-admin": db, "root": root, "web-deploy": web}
 	return doc
 }

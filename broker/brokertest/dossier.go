@@ -75,7 +75,8 @@ func (d *Deployment) ExtensionBy(p statement.Person, of broker.Dossier, duration
 	d.T.Helper()
 	g := d.grantOf(of)
 	dossier := broker.Dossier{Request: d.Ask(p, g.Role, g.Hosts[0], duration, key, func(r *statement.Request) {
-		r.Extends, r.At = string(g.ID), g.Until
+		r.Extends = string(g.ID)
+		r.At = g.Until
 		if edit != nil {
 			edit(r)
 		}
@@ -101,7 +102,8 @@ func (d *Deployment) Certificate(dossier broker.Dossier, key ssh.Signer, edit fu
 		ValidAfter:      uint64(Now() - 1), ValidBefore: uint64(Now() + 3600),
 		Permissions: ssh.Permissions{Extensions: map[string]string{"permit-pty": ""}}}
 	if g, err := broker.Prove(d.Chain, dossier); err == nil {
-		c.ValidAfter, c.ValidBefore = uint64(g.From), uint64(g.Until)
+		c.ValidAfter = uint64(g.From)
+		c.ValidBefore = uint64(g.Until)
 	}
 	if edit != nil {
 		edit(c)

@@ -85,7 +85,9 @@ var forgeries = []struct {
 		opened, err := statement.Open(file.Token)
 		s.must(err)
 		s.enrol("web-1", s.HostTokenBy("web-vm", s.BrokerSigner(), "web-1", nil, func(t *statement.HostToken) {
-			t.Pool, t.Addresses, t.SignIn = "web", []string{PoolAddress}, opened.Body.Header().SignIn
+			t.Pool = "web"
+			t.Addresses = []string{PoolAddress}
+			t.SignIn = opened.Body.Header().SignIn
 		}))
 	}},
 	{"token that the cloud never signed", PartProvider, func(s *HostStory) {
@@ -146,11 +148,16 @@ func (s *HostStory) poolSigner() ssh.Signer {
 }
 
 func (s *HostStory) enrolInPool(name statement.HostName, key ssh.Signer, address string) {
-	s.enrol(name, s.HostTokenBy("app", key, name, nil, func(t *statement.HostToken) { t.Pool, t.Addresses = "app", []string{address} }))
+	s.enrol(name, s.HostTokenBy("app", key, name, nil, func(t *statement.HostToken) {
+		t.Pool = "app"
+		t.Addresses = []string{address}
+	}))
 }
 
 func (s *HostStory) enrol(name statement.HostName, token TokenFile) {
-	s.Host, s.Token, s.Enrolment = name, token, s.Enrol(token, name, s.identity, 0)
+	s.Enrolment = s.Enrol(token, name, s.identity, 0)
+	s.Host = name
+	s.Token = token
 	s.request(name)
 }
 

@@ -22,7 +22,8 @@ func LoadRole(n int) statement.RoleName { return statement.RoleName(fmt.Sprint("
 // WithLoadPeople adds them to a policy.
 func WithLoadPeople(doc *policy.Document) {
 	for n := range LoadPeople {
-		name, role := LoadPerson(n), doc.Roles["db-admin"]
+		name := LoadPerson(n)
+		role := doc.Roles["db-admin"]
 		doc.People[name] = policy.PersonEntry{Account: statement.Account(name),
 			Keys: []statement.Key{signtest.Public(signtest.Ed25519(string(name)))}}
 		role.Hosts = policy.Selector{Any: true}

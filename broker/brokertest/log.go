@@ -66,13 +66,16 @@ func (l *Log) Open(g broker.Grant, approvers ...statement.Person) {
 		l.Add(&event.DecisionFiled{Request: g.Stem.Request(), Person: by, Verdict: statement.Approve,
 			Proof: Unsigned(statement.Decision{Request: g.Request})})
 	}
-	g.From, g.Until, g.Alarm = l.Now, l.Now+3600, len(approvers) == 0
+	g.From = l.Now
+	g.Until = l.Now + 3600
+	g.Alarm = len(approvers) == 0
 	l.Add(&event.RequestApproved{Request: g.Stem.Request()}, &event.GrantOpened{By: g.Request, Grant: g})
 }
 
 // Report adds a host's report.
 func (l *Log) Report(host statement.HostName, r statement.Report) {
-	r.Host, r.Created = host, cmp.Or(r.Created, l.Now)
+	r.Host = host
+	r.Created = cmp.Or(r.Created, l.Now)
 	l.Add(&event.HostReported{Host: host, Proof: Unsigned(r)})
 }
 

@@ -44,8 +44,12 @@ func (p *Pools) AddTo(doc *policy.Document) {
 	app := policy.Pool{Names: "app-*", Labels: map[string]string{"tier": "web"}, Networks: []string{"127.0.0.0/8"}, Most: 10,
 		Silence: policy.DefaultSilence}
 	web := app
-	app.Keys, web.Names, web.By, web.Instance = []statement.Key{key}, "web-*", "web-vm", "instance"
-	doc.V, doc.Pools = 5, map[statement.PoolName]policy.Pool{"app": app, "web": web}
+	app.Keys = []statement.Key{key}
+	web.Names = "web-*"
+	web.By = "web-vm"
+	web.Instance = "instance"
+	doc.V = 5
+	doc.Pools = map[statement.PoolName]policy.Pool{"app": app, "web": web}
 	doc.Issuers = map[statement.IssuerName]policy.Issuer{"cloud": {URL: p.Cloud.Issuer().URL, Keys: p.Cloud.Issuer().Keys}}
 	doc.Machines = map[statement.Person]policy.Machine{
 		"web-vm": {Issuer: "cloud", Claims: map[string]string{"sub": "web"}, Lasts: 3600}}

@@ -103,7 +103,9 @@ func (p *Provider) commit(deployment statement.Hash, key ssh.Signer, claim strin
 	p.must(err)
 	salt := Nonce()
 	claims[claim] = statement.Commitment(deployment, public, salt)
-	claims["iss"], claims["iat"], claims["exp"] = p.Issuer().URL, int64(Now()), int64(Now())+3600
+	claims["iss"] = p.Issuer().URL
+	claims["iat"] = int64(Now())
+	claims["exp"] = int64(Now()) + 3600
 	for name, value := range more {
 		claims[name] = value
 	}
@@ -122,7 +124,8 @@ func (d *Deployment) SignedIn(p statement.Person, key ssh.Signer, s statement.Si
 	if d.signIns == nil {
 		d.signIns = map[statement.Person]statement.SignIn{}
 	}
-	d.Keys[p], d.signIns[p] = key, s
+	d.Keys[p] = key
+	d.signIns[p] = s
 }
 
 // Join signs somebody in at a provider with a new key, as a member of groups, and returns them, such as zoe@corp.

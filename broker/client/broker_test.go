@@ -95,7 +95,8 @@ func (b *testBroker) request(w http.ResponseWriter, _ *http.Request) {
 		if len(b.dossier.Decisions) == 0 {
 			b.dossier.Decisions = []statement.Proof{b.Approve("bob", b.dossier.Request, nil)}
 		}
-		view.State, view.Dossier = api.Approved, b.dossier
+		view.State = api.Approved
+		view.Dossier = b.dossier
 	}
 	b.answer(w, view)
 }

@@ -106,7 +106,8 @@ func (c *Client) Update(ctx context.Context) error {
 	err := c.followBrokers(ctx)
 	if c.chain.Ref() != before { // it may list other brokers
 		c.Close()
-		c.unsignedReads, c.signedReads = nil, nil
+		c.unsignedReads = nil
+		c.signedReads = nil
 	}
 	if err != nil {
 		return err
@@ -187,6 +188,7 @@ func (c *Client) API(ctx context.Context) (*api.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.signedReads, c.readsUntil = brokers.As(reader), until
+	c.signedReads = brokers.As(reader)
+	c.readsUntil = until
 	return c.signedReads, nil
 }

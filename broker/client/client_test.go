@@ -54,7 +54,8 @@ func TestRequestIsApprovedAndYieldsACertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	body.Reason, body.Keys = "INC-42", []statement.Key{key}
+	body.Reason = "INC-42"
+	body.Keys = []statement.Key{key}
 	request, err := c.Request(ctx, body)
 	if err != nil {
 		t.Fatal(err)
@@ -108,7 +109,8 @@ func TestPlainKeyDoesNotSignWhatNeedsASecurityKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, key, _ := NewKey(rand.Reader)
-	body.Reason, body.Keys = "INC-42", []statement.Key{key}
+	body.Reason = "INC-42"
+	body.Keys = []statement.Key{key}
 	_, err = c.Request(t.Context(), body)
 	if broker.KindOf(err) != broker.Denied || !strings.Contains(err.Error(), "a security key must sign this") {
 		t.Errorf("got %v", err)

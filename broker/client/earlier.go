@@ -126,8 +126,13 @@ func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request
 		return none, cmp.Or(r.unverified(), err)
 	}
 	g := r.Grant
-	o.ID, o.Where, o.From, o.Until = g.ID, summary.Where(g.Hosts, g.Labels), g.From, g.Until
-	o.Reason, o.Ticket, o.Approvers = r.Reason, r.Ticket, nil
+	o.ID = g.ID
+	o.Where = summary.Where(g.Hosts, g.Labels)
+	o.From = g.From
+	o.Until = g.Until
+	o.Reason = r.Reason
+	o.Ticket = r.Ticket
+	o.Approvers = nil
 	for _, d := range r.Decisions {
 		if d.Counts && d.Verdict == statement.Approve && !slices.Contains(o.Approvers, d.Person) {
 			o.Approvers = append(o.Approvers, d.Person)

@@ -15,7 +15,9 @@ import (
 
 func TestEarlierGrantsAreVerifiedAsFarAsSignaturesGo(t *testing.T) {
 	d := brokertest.New(t, nil)
-	c, db1, web1 := join(t, d, "bob"), brokertest.Key(t), brokertest.Key(t)
+	c := join(t, d, "bob")
+	db1 := brokertest.Key(t)
+	web1 := brokertest.Key(t)
 	// These come first, because a request does not cover a host that was added a second later.
 	enrolments := map[statement.HostName]statement.Proof{"db1": d.Enrolment("db1", "db", db1), "web1": d.Enrolment("web1", "web", web1)}
 	claim := func(person statement.Person, approvers ...statement.Person) summary.EarlierGrant {
@@ -37,7 +39,9 @@ func TestEarlierGrantsAreVerifiedAsFarAsSignaturesGo(t *testing.T) {
 		}
 		return proof
 	}
-	sound, unapproved, erins := claim("alice", "bob"), claim("alice"), claim("erin", "bob")
+	sound := claim("alice", "bob")
+	unapproved := claim("alice")
+	erins := claim("erin", "bob")
 	sound.Reports = []statement.Proof{ran("db1", sound.ID, db1), ran("db1", sound.ID, web1), ran("web1", sound.ID, web1),
 		ran("db1", erins.ID, db1)}
 	e := c.verifyEarlier(summary.Earlier{Grants: []summary.EarlierGrant{sound, sound, unapproved, erins},
@@ -78,8 +82,10 @@ func TestEarlierCommandsAcceptNoForgery(t *testing.T) {
 
 func TestAnEarlierCommandOfAHostThatWasRemovedBeforeIsNotVerified(t *testing.T) {
 	brokertest.CheckForgeries(t, brokertest.PartToken-1, func(t *testing.T, s *brokertest.HostStory) bool {
-		c, head := join(t, s.Deployment, "bob"), s.Head(statement.KindRemoval, "dave")
-		head.Created, head.NotAfter = head.Created.Add(-statement.Day), head.NotAfter.Add(-statement.Day)
+		c := join(t, s.Deployment, "bob")
+		head := s.Head(statement.KindRemoval, "dave")
+		head.Created = head.Created.Add(-statement.Day)
+		head.NotAfter = head.NotAfter.Add(-statement.Day)
 		removal := s.Deployment.Sign(statement.Removal{Head: head, Name: s.Host, Why: "stolen",
 			Identity: summary.Body[statement.Enrolment](s.Enrolment).Identity}, "dave")
 		wasVerified := isEarlierVerified(t, c, s)

@@ -43,7 +43,8 @@ func (e *openedEnrolments) open(proofs []statement.Proof) []*openedEnrolment {
 	if e.byHash == nil || len(e.byHash) > 2*e.longest {
 		e.byHash = map[statement.Hash]openedEnrolment{}
 	}
-	all, hashes := make([]*openedEnrolment, len(proofs)), make([]statement.Hash, len(proofs))
+	all := make([]*openedEnrolment, len(proofs))
+	hashes := make([]statement.Hash, len(proofs))
 	var opening sync.WaitGroup
 	workers := min(len(proofs), runtime.GOMAXPROCS(0))
 	for worker := range workers {

@@ -10,7 +10,8 @@ import (
 
 func TestARememberedEnrolmentNeedsItsOwnSignatures(t *testing.T) {
 	d := brokertest.New(t, nil)
-	db1, db2 := d.Enrolment("db1", "db", brokertest.Key(t)), d.Enrolment("db2", "db", brokertest.Key(t))
+	db1 := d.Enrolment("db1", "db", brokertest.Key(t))
+	db2 := d.Enrolment("db2", "db", brokertest.Key(t))
 	forged := statement.Proof{Payload: db1.Payload, Signatures: db2.Signatures}
 	var enrolments openedEnrolments
 	for range 2 {

@@ -44,7 +44,8 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	body.Reason, body.Keys = "nightly schema check", []statement.Key{key}
+	body.Reason = "nightly schema check"
+	body.Keys = []statement.Key{key}
 	request, err := c.Request(ctx, body)
 	if err != nil {
 		log.Fatal(err)

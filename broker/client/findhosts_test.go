@@ -30,8 +30,11 @@ type liar struct {
 
 func startLiar(t *testing.T) *liar {
 	p := brokertest.NewWithPools(t, nil)
-	b, l := startBrokerOf(t, p.Deployment), &liar{poolClient: newPoolClient(t, p)}
-	l.config.Broker, l.config.Person, l.config.Signer = b.address, "alice", p.Keys["alice"]
+	b := startBrokerOf(t, p.Deployment)
+	l := &liar{poolClient: newPoolClient(t, p)}
+	l.config.Broker = b.address
+	l.config.Person = "alice"
+	l.config.Signer = p.Keys["alice"]
 	b.routes.HandleFunc("GET /v1/host-search", func(w http.ResponseWriter, _ *http.Request) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -58,7 +61,8 @@ func matchesOf(enrolments ...statement.Proof) api.HostMatches {
 
 func (l *liar) search(filter api.HostFilter, answer api.HostMatches) (FoundHosts, error) {
 	l.mu.Lock()
-	l.next, l.warnings = answer, ""
+	l.next = answer
+	l.warnings = ""
 	l.mu.Unlock()
 	return l.FindHosts(l.T.Context(), filter)
 }
@@ -93,8 +97,12 @@ func (l *liar) rekeyed(name statement.HostName, enrolment statement.Proof, ident
 }
 
 func TestASearchCannotSwapAHostsKey(t *testing.T) {
-	l, machine, thief, newKey := startLiar(t), brokertest.Key(t), brokertest.Key(t), brokertest.Key(t)
-	older, db1 := l.Enrolment("db1", "db", thief), l.Enrolment("db1", "db", machine)
+	l := startLiar(t)
+	machine := brokertest.Key(t)
+	thief := brokertest.Key(t)
+	newKey := brokertest.Key(t)
+	older := l.Enrolment("db1", "db", thief)
+	db1 := l.Enrolment("db1", "db", machine)
 	l.wantKey("db1", nil, matchesOf(l.Enrol(l.HostTokenBy("dave", l.BrokerSigner(), "db1", nil, nil), "db1", thief, 0)))
 	l.wantKey("db1", machine, matchesOf(db1))
 	l.wantKey("db1", machine, matchesOf(older))
@@ -106,8 +114,11 @@ func TestASearchCannotSwapAHostsKey(t *testing.T) {
 }
 
 func TestASearchCannotBringBackARemovedHost(t *testing.T) {
-	l, stolen, pooled := startLiar(t), brokertest.Key(t), brokertest.Key(t)
-	db1, app1 := l.Enrolment("db1", "db", stolen), l.Enrol(l.ByKey("app-1"), "app-1", pooled, 0)
+	l := startLiar(t)
+	stolen := brokertest.Key(t)
+	pooled := brokertest.Key(t)
+	db1 := l.Enrolment("db1", "db", stolen)
+	app1 := l.Enrol(l.ByKey("app-1"), "app-1", pooled, 0)
 	l.wantKey("db1", stolen, matchesOf(db1, app1))
 	removals := matchesOf()
 	removals.Removed = []statement.Proof{l.removalOf("db1", stolen, 0), l.removalOf("app-1", pooled, 0)}
@@ -118,7 +129,8 @@ func TestASearchCannotBringBackARemovedHost(t *testing.T) {
 
 func TestASearchCannotBringBackAHostThatLeftItsPool(t *testing.T) {
 	for _, filter := range []api.HostFilter{api.HostsNamed("web-1"), {Labels: map[string]string{"tier": "web"}}} {
-		l, machine := startLiar(t), brokertest.Key(t)
+		l := startLiar(t)
+		machine := brokertest.Key(t)
 		token := l.ByInstance(l.Cloud, "1")
 		past := l.Enrol(token, "web-1", machine, -3600)
 		l.wantKey("web-1", machine, matchesOf(past))
@@ -134,10 +146,12 @@ func TestASearchCannotBringBackAHostThatLeftItsPool(t *testing.T) {
 
 // An honest broker sends the removals for each name in a search, even if the rest of the filter excludes that host.
 func TestTheRemovalOfAnEarlierMachineKeepsAPoolHost(t *testing.T) {
-	l, machine := startLiar(t), brokertest.Key(t)
+	l := startLiar(t)
+	machine := brokertest.Key(t)
 	current := l.Enrol(l.ByInstance(l.Cloud, "1"), "web-1", machine, -3600)
 	l.wantKey("web-1", machine, matchesOf(current))
-	filter, answer := api.HostsNamed("web-1"), matchesOf()
+	filter := api.HostsNamed("web-1")
+	answer := matchesOf()
 	filter.Labels = map[string]string{"tier": "db"}
 	answer.Removed = []statement.Proof{l.removalOf("web-1", brokertest.Key(t), 7200)}
 	if _, err := l.search(filter, answer); err != nil {
@@ -147,15 +161,19 @@ func TestTheRemovalOfAnEarlierMachineKeepsAPoolHost(t *testing.T) {
 }
 
 func TestASearchCannotHideTheOwnerOfACopiedKey(t *testing.T) {
-	l, victim, copier := startLiar(t), brokertest.Key(t), brokertest.Key(t)
+	l := startLiar(t)
+	victim := brokertest.Key(t)
+	copier := brokertest.Key(t)
 	l.wantKey("db1", victim, matchesOf(l.Enrolment("db1", "db", victim)))
 	l.wantKey("app-1", nil, matchesOf(l.Enrol(l.ByKey("app-1"), "app-1", victim, 0)))
 	l.wantKey("app-2", nil, l.rekeyed("app-2", l.Enrol(l.ByKey("app-2"), "app-2", copier, 0), copier, victim, 1))
 }
 
 func TestASearchBringsNoLateHostOfAFormerOperator(t *testing.T) {
-	l, machine := startLiar(t), brokertest.Key(t)
-	db1, late := l.Enrolment("db1", "db", machine), l.Enrolment("db2", "db", brokertest.Key(t))
+	l := startLiar(t)
+	machine := brokertest.Key(t)
+	db1 := l.Enrolment("db1", "db", machine)
+	late := l.Enrolment("db2", "db", brokertest.Key(t))
 	l.revise(func(doc *policy.Document) { doc.Operators = []statement.Person{"carol"} })
 	l.wantKey("db1", machine, matchesOf(db1))
 	l.revise(func(*policy.Document) {})
@@ -166,7 +184,8 @@ func TestASearchBringsNoLateHostOfAFormerOperator(t *testing.T) {
 }
 
 func TestASearchFindsOnlyWhatMatchesAndAdmitsWhatIsMissing(t *testing.T) {
-	l, filter := startLiar(t), api.HostFilter{Labels: map[string]string{"tier": "db"}}
+	l := startLiar(t)
+	filter := api.HostFilter{Labels: map[string]string{"tier": "db"}}
 	answer := matchesOf(l.Enrolment("db1", "db", brokertest.Key(t)), l.Enrolment("web1", "web", brokertest.Key(t)))
 	if found, err := l.search(filter, answer); err != nil || len(found.Hosts) != 1 || found.Hosts["db1"].Token.Name == "" {
 		t.Errorf("found %v: %v", slices.Collect(maps.Keys(found.Hosts)), err)
@@ -185,7 +204,8 @@ func TestASearchFindsOnlyWhatMatchesAndAdmitsWhatIsMissing(t *testing.T) {
 }
 
 func TestASmallFleetIsFetchedWhenItHasChanged(t *testing.T) {
-	l, machine := startLiar(t), brokertest.Key(t)
+	l := startLiar(t)
+	machine := brokertest.Key(t)
 	both := matchesOf(l.Enrolment("db1", "db", machine), l.Enrolment("db2", "db", brokertest.Key(t)))
 	both.Version = api.Hosts{Hosts: both.Hosts}.Version()
 	hiding := both
@@ -209,7 +229,8 @@ func TestASmallFleetIsFetchedWhenItHasChanged(t *testing.T) {
 }
 
 func TestALargeFleetIsFetchedAgainWhenChangesMayBeMissing(t *testing.T) {
-	l, machine := startLiar(t), brokertest.Key(t)
+	l := startLiar(t)
+	machine := brokertest.Key(t)
 	answer := matchesOf(l.Enrolment("db1", "db", machine))
 	if _, err := l.search(api.HostFilter{}, answer); err != nil {
 		t.Fatal(err)
@@ -236,8 +257,11 @@ func TestALargeFleetIsFetchedAgainWhenChangesMayBeMissing(t *testing.T) {
 }
 
 func TestSomeSavedHostsDoNotLimitTheDomainsOfAFormerOperator(t *testing.T) {
-	l, eu, us := startLiar(t), brokertest.Key(t), brokertest.Key(t)
-	used, other := l.Enrolment("db.eu.example", "db", eu), l.Enrolment("db.us.example", "db", us)
+	l := startLiar(t)
+	eu := brokertest.Key(t)
+	us := brokertest.Key(t)
+	used := l.Enrolment("db.eu.example", "db", eu)
+	other := l.Enrolment("db.us.example", "db", us)
 	l.wantKey("db.eu.example", eu, matchesOf(used))
 	l.revise(func(doc *policy.Document) { doc.Operators = []statement.Person{"carol"} })
 	l.wantKey("db.us.example", us, matchesOf(used, other))

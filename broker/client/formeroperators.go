@@ -153,7 +153,8 @@ func (c *Client) Pins(ctx context.Context, keys []statement.Key) (map[statement.
 	if err != nil {
 		return nil, err
 	}
-	shown, believed := found.Shown, found.Hosts
+	shown := found.Shown
+	believed := found.Hosts
 	pins := map[statement.Key][]policy.Pin{}
 	for _, key := range keys {
 		pins[key] = []policy.Pin{}

@@ -77,7 +77,9 @@ func (k keyClaims) withoutReport(h Host) Host {
 	if older := k.before[h.Token.Name]; older.isSameMachine(h) && k.victimOf(older) == "" {
 		return older
 	}
-	h.Keys, h.report, h.sequence = h.Enrolment.HostKeys, nil, 0
+	h.Keys = h.Enrolment.HostKeys
+	h.report = nil
+	h.sequence = 0
 	return h
 }
 

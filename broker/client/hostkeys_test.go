@@ -31,7 +31,8 @@ func TestTheEarliestClaimToAnSSHHostKeyCounts(t *testing.T) {
 		identity := brokertest.Key(t)
 		body, signers := p.DraftEnrolment(p.ByKey(name), name, identity)
 		first := body.Created.Add(enrolled)
-		body.Created, body.NotAfter = body.Created.Add(renewed), body.NotAfter.Add(renewed)
+		body.Created = body.Created.Add(renewed)
+		body.NotAfter = body.NotAfter.Add(renewed)
 		if keys != nil {
 			body.HostKeys = keys
 		}
@@ -45,12 +46,17 @@ func TestTheEarliestClaimToAnSSHHostKeyCounts(t *testing.T) {
 	reporting := func(h claimant, at statement.Seconds) claimant {
 		r := statement.Report{Head: p.Head(statement.KindReport, ""), What: statement.HostKeysChanged, Service: "pim-hostd",
 			Sequence: 1, At: brokertest.Now(), HostKeys: []statement.Key{key}}
-		r.Host, r.Created, r.NotAfter = h.Name, r.Created.Add(at), r.NotAfter.Add(at)
+		r.Host = h.Name
+		r.Created = r.Created.Add(at)
+		r.NotAfter = r.NotAfter.Add(at)
 		h.Rekeyed = new(sign(r, h.identity))
 		return h
 	}
-	app2, keyless := inPool("app-2", 0, 0, key), inPool("app-2", 0, 0)
-	elsewhere, named, beside := db1At("192.0.2.1"), db1At("db1.example.org"), db1At(brokertest.PoolAddress)
+	app2 := inPool("app-2", 0, 0, key)
+	keyless := inPool("app-2", 0, 0)
+	elsewhere := db1At("192.0.2.1")
+	named := db1At("db1.example.org")
+	beside := db1At(brokertest.PoolAddress)
 	for name, c := range map[string]struct {
 		before, shown []claimant
 		holder        statement.HostName // the only host that has the key afterwards

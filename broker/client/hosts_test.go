@@ -53,7 +53,8 @@ func checkEnrolment(t *testing.T, d *brokertest.Deployment, proof statement.Proo
 }
 
 func TestHostNeedsTheTokenOfAnOperator(t *testing.T) {
-	d, other := brokertest.New(t, nil), brokertest.New(t, nil)
+	d := brokertest.New(t, nil)
+	other := brokertest.New(t, nil)
 	honest := enrolment(t, d, "dave", "db1")
 	token := d.HostTokenBy("dave", d.Keys["dave"], "db1", nil, nil)
 	payload, signers := enrolmentOf(t, d, token, "db1")

@@ -54,7 +54,8 @@ func TestAllFilesOfTheLastReleaseAreImported(t *testing.T) {
 			}
 			store := c.openHosts()
 			defer store.Close()
-			state, former := store.State(), hoststore.FormerHosts.Get(store, "app-1")
+			state := store.State()
+			former := hoststore.FormerHosts.Get(store, "app-1")
 			if state.Listed == 0 || !state.Progress.IsLarge || len(former.Keys) != 1 || !HasSeenHost(dir, "web-9") {
 				t.Errorf("the state is %+v, and app-1 was %+v", state, former)
 			}

@@ -60,7 +60,8 @@ func (c *Client) believedKeys() []policy.KeySet {
 		if entry.KeysURL == "" {
 			continue
 		}
-		source, now := c.sourceOf(entry), c.Clock()
+		source := c.sourceOf(entry)
+		now := c.Clock()
 		if source.Fetched <= now.Add(broker.MaxAhead) && now < source.Until {
 			sets = append(sets, source.Sets...)
 		}
@@ -98,7 +99,8 @@ func (c *Client) fetchFor(ctx context.Context, token statement.SignIn) {
 	if entry.KeysURL == "" {
 		return
 	}
-	source, now := c.sourceOf(entry), c.Clock()
+	source := c.sourceOf(entry)
+	now := c.Clock()
 	_, err := claims.KeyOfToken(c.Chain(), token)
 	switch {
 	case errors.Is(err, idtoken.ErrNoKey):
@@ -116,7 +118,9 @@ func (c *Client) fetchFor(ctx context.Context, token statement.SignIn) {
 func (c *Client) fetch(ctx context.Context, entry policy.Issuer, source *keySource) bool {
 	now := c.Clock()
 	if now.Sub(source.since) >= fetchPause || now < source.since {
-		source.since, source.fetches, source.err = now, 0, nil
+		source.since = now
+		source.fetches = 0
+		source.err = nil
 	}
 	if source.err != nil || source.fetches >= maxFetches {
 		return false
@@ -209,7 +213,8 @@ func (c *Client) keepKeys(r Request) {
 	if r.Grant == nil || c.Clock() >= r.Grant.Until || len(broker.IssuersOf(c.chain, r.Dossier)) == 0 {
 		return
 	}
-	chain, sets := c.chainOfDossier(r.Dossier), c.keysOfGrant(r.Dossier)
+	chain := c.chainOfDossier(r.Dossier)
+	sets := c.keysOfGrant(r.Dossier)
 	had := len(sets)
 	for _, token := range broker.SignInsOf(r.Dossier) {
 		entry := chain.Current().Issuers[token.Issuer]

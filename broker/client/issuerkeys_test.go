@@ -46,7 +46,8 @@ func TestKeysAreFetchedAfterAnHourAndForAnUnknownKey(t *testing.T) {
 
 func TestKeysCountForADayWhileTheProviderIsDown(t *testing.T) {
 	d := newDirectory(t, nil)
-	bob, dossier := d.join("bob"), d.asks(d.member("zoe", "dba"))
+	bob := d.join("bob")
+	dossier := d.asks(d.member("zoe", "dba"))
 	_, err := d.shows(bob, dossier)
 	d.must(err)
 	d.corp.Down()
@@ -68,7 +69,8 @@ func TestKeysCountForADayWhileTheProviderIsDown(t *testing.T) {
 
 func TestUnknownKeysCauseFewFetches(t *testing.T) {
 	d := newDirectory(t, nil)
-	bob, dossier := d.join("bob"), d.asks(d.member("zoe", "dba"))
+	bob := d.join("bob")
+	dossier := d.asks(d.member("zoe", "dba"))
 	d.corp.Rotate(t)
 	d.corp.Withdraw()
 	for range 3 * maxFetches {
@@ -83,8 +85,10 @@ func TestUnknownKeysCauseFewFetches(t *testing.T) {
 
 func TestKeyThatProvedAGrantCountsForThatGrantAlone(t *testing.T) {
 	d := newDirectory(t, nil)
-	alice, lead := d.join("alice"), d.member("lena", "leads")
-	granted, other := d.asks("alice"), d.asks("alice")
+	alice := d.join("alice")
+	lead := d.member("lena", "leads")
+	granted := d.asks("alice")
+	other := d.asks("alice")
 	for _, dossier := range []*broker.Dossier{&granted, &other} {
 		dossier.Decisions = []statement.Proof{d.Approve(lead, dossier.Request, nil)}
 	}
@@ -113,7 +117,8 @@ func TestKeyThatProvedAGrantCountsForThatGrantAlone(t *testing.T) {
 
 func TestWindowSaysWhoseSignInCutItShort(t *testing.T) {
 	d := newDirectory(t, nil)
-	dossier, key := d.asks(d.member("zoe", "dba")), d.Keys["frank"]
+	dossier := d.asks(d.member("zoe", "dba"))
+	key := d.Keys["frank"]
 	old := issuertest.Claims{"groups": "leads", "auth_time": time.Now().Add(-70 * time.Hour).Unix()}
 	d.SignedIn("frank", key, d.token("frank", key, old).SignIn)
 	for approver, cuts := range map[statement.Person]bool{"bob": false, "frank": true} {
@@ -128,7 +133,8 @@ func TestWindowSaysWhoseSignInCutItShort(t *testing.T) {
 
 func TestPendingRequestExpiresWithTheSignInOfAnApproval(t *testing.T) {
 	d := newDirectory(t, func(r *policy.Role) { r.Approvals.Count = 2 })
-	dossier, key := d.asks("alice"), d.Keys["frank"]
+	dossier := d.asks("alice")
+	key := d.Keys["frank"]
 	old := issuertest.Claims{"groups": "leads", "auth_time": time.Now().Add(-71 * time.Hour).Unix()}
 	d.SignedIn("frank", key, d.token("frank", key, old).SignIn)
 	dossier.Decisions = []statement.Proof{d.Approve("frank", dossier.Request, nil)}

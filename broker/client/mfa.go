@@ -47,7 +47,8 @@ func canMeetDemands(doc *policy.Document, person statement.Person, role policy.R
 
 // possibleNeeds leaves out the listed people who cannot make the sign-in that the role demands of its approvers.
 func possibleNeeds(doc *policy.Document, name statement.RoleName, needs []broker.Need) []broker.Need {
-	role, possible := doc.Roles[name], slices.Clone(needs)
+	role := doc.Roles[name]
+	possible := slices.Clone(needs)
 	for i, need := range needs {
 		possible[i].From = slices.DeleteFunc(slices.Clone(need.From), func(p statement.Person) bool {
 			return !canMeetDemands(doc, p, role, role.Factors.Approve)

@@ -37,9 +37,13 @@ type passkeySession struct {
 // connections, but another goroutine may use it. It reads after StartSession.
 func (c *Client) For(person statement.Person) *Client {
 	config := c.config
-	config.Person, config.Signer, config.Keys, config.SessionFile = person, nil, nil, nil
+	config.Person = person
+	config.Signer = nil
+	config.Keys = nil
+	config.SessionFile = nil
 	other := newClient(config, c.chain)
-	other.signIn, other.warnedOf = nil, c.warnedOf
+	other.signIn = nil
+	other.warnedOf = c.warnedOf
 	if c.announced != nil {
 		other.announced = new(*c.announced)
 	}
@@ -106,7 +110,8 @@ func (c *Client) StartSession(d Draft, tap Tap) error {
 	if err != nil {
 		return err
 	}
-	c.passkey, c.signedReads = &passkeySession{proof, opened.Signers[0].Key, reads, session.Until}, nil
+	c.passkey = &passkeySession{proof, opened.Signers[0].Key, reads, session.Until}
+	c.signedReads = nil
 	return nil
 }
 
@@ -152,7 +157,8 @@ func (c *Client) passkeyReader() (*api.Reader, statement.Time, error) {
 
 // CheckPasskeyApproval reports why the request takes no further approval by passkey. A passkey can always deny.
 func (r Request) CheckPasskeyApproval(now statement.Time) error {
-	most, taken := r.Under.Roles[r.Role].Passkeys, 0
+	most := r.Under.Roles[r.Role].Passkeys
+	taken := 0
 	for _, d := range r.Decisions {
 		if d.Counts && d.Signer.ByPasskey() && d.Verdict == statement.Approve && now <= d.NotAfter {
 			taken++

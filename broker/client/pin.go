@@ -148,7 +148,8 @@ func (c *Client) advance(proofs []statement.Proof, from origin) error {
 		case err != nil:
 			return c.refusal(proof, err)
 		}
-		c.chain, c.announced = next, nil
+		c.chain = next
+		c.announced = nil
 	}
 	return nil
 }

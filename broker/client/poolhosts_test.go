@@ -59,16 +59,20 @@ func (c *poolClient) revise(change func(*policy.Document)) {
 
 func TestBrokersCannotInventAHostOfAPool(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
-	c, theirs := newPoolClient(t, p), brokertest.Key(t)
+	c := newPoolClient(t, p)
+	theirs := brokertest.Key(t)
 	byBrokersKey := p.HostTokenBy("app", p.BrokerSigner(), "app-1", nil, func(token *statement.HostToken) {
-		token.Pool, token.Addresses = "app", []string{brokertest.PoolAddress}
+		token.Pool = "app"
+		token.Addresses = []string{brokertest.PoolAddress}
 	})
 	seen, err := statement.Open(p.ByInstance(p.Cloud, "1").Token)
 	if err != nil {
 		t.Fatal(err)
 	}
 	underSeenToken := p.HostTokenBy("web-vm", p.BrokerSigner(), "web-1", nil, func(token *statement.HostToken) {
-		token.Pool, token.Addresses, token.SignIn = "web", []string{brokertest.PoolAddress}, seen.Body.Header().SignIn
+		token.Pool = "web"
+		token.Addresses = []string{brokertest.PoolAddress}
+		token.SignIn = seen.Body.Header().SignIn
 	})
 	for want, proof := range map[string]statement.Proof{
 		"may not enrol hosts":  p.Enrol(byBrokersKey, "app-1", theirs, 0),
@@ -109,7 +113,8 @@ func TestAHostOfAPoolAnswersToItsNameOnly(t *testing.T) {
 
 func TestALivingHostOutlastsTheProvidersKey(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
-	early, identity := newPoolClient(t, p), brokertest.Key(t)
+	early := newPoolClient(t, p)
+	identity := brokertest.Key(t)
 	first := p.Enrol(p.ByInstance(p.Cloud, "1"), "web-1", identity, 0)
 	early.show("web-1", first)
 	p.Cloud = brokertest.NewProvider(t, "cloud")
@@ -134,15 +139,19 @@ func TestALivingHostOutlastsTheProvidersKey(t *testing.T) {
 
 func TestBrokersCannotBringAPastHostBack(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
-	c, identity := newPoolClient(t, p), brokertest.Key(t)
+	c := newPoolClient(t, p)
+	identity := brokertest.Key(t)
 	pool, err := ssh.NewSignerFromKey(p.PoolKey)
 	if err != nil {
 		t.Fatal(err)
 	}
 	old := p.HostTokenBy("app", pool, "app-7", nil, func(token *statement.HostToken) {
-		token.Pool, token.Addresses, token.Created = "app", []string{brokertest.PoolAddress}, token.Created.Add(-statement.Day)
+		token.Pool = "app"
+		token.Addresses = []string{brokertest.PoolAddress}
+		token.Created = token.Created.Add(-statement.Day)
 	})
-	past, present := p.Enrol(old, "app-7", identity, -statement.Day), p.Enrol(p.ByKey("app-7"), "app-7", brokertest.Key(t), 0)
+	past := p.Enrol(old, "app-7", identity, -statement.Day)
+	present := p.Enrol(p.ByKey("app-7"), "app-7", brokertest.Key(t), 0)
 	c.show("app-7", past)
 	c.show("app-7", present)
 	c.show("", past)
@@ -161,8 +170,10 @@ func TestBrokersCannotBringAPastHostBack(t *testing.T) {
 
 func TestTheClientFollowsAPoolAsItChanges(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
-	c, stolen := newPoolClient(t, p), brokertest.Key(t)
-	one, two := p.Enrol(p.ByKey("app-1"), "app-1", brokertest.Key(t), 0), p.Enrol(p.ByKey("app-2"), "app-2", stolen, 0)
+	c := newPoolClient(t, p)
+	stolen := brokertest.Key(t)
+	one := p.Enrol(p.ByKey("app-1"), "app-1", brokertest.Key(t), 0)
+	two := p.Enrol(p.ByKey("app-2"), "app-2", stolen, 0)
 	c.show("app-1 app-2", one, two)
 	c.show("app-2", two)
 
@@ -198,11 +209,15 @@ func TestARemovedHostOfAPoolStaysRemoved(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := brokertest.NewWithPools(t, nil)
-			c, stolen := newPoolClient(t, p), brokertest.Key(t)
+			c := newPoolClient(t, p)
+			stolen := brokertest.Key(t)
 			pool, _ := ssh.NewSignerFromKey(p.PoolKey)
 			old := p.HostTokenBy("app", pool, "app-7", nil, func(token *statement.HostToken) {
-				token.Pool, token.Addresses, token.Created = "app", []string{brokertest.PoolAddress}, token.Created.Add(-365*statement.Day)
-				token.Expires, token.NotAfter = token.Created+3600, token.Created+3600
+				token.Pool = "app"
+				token.Addresses = []string{brokertest.PoolAddress}
+				token.Created = token.Created.Add(-365 * statement.Day)
+				token.Expires = token.Created + 3600
+				token.NotAfter = token.Created + 3600
 			})
 			other := p.Enrol(p.ByKey("app-1"), "app-1", brokertest.Key(t), 0)
 			c.show("app-1 app-7", other, p.Enrol(old, "app-7", stolen, 0))
@@ -224,7 +239,8 @@ func TestARemovedHostOfAPoolStaysRemoved(t *testing.T) {
 
 func TestAHostOfAPoolCannotClaimAnotherHostsKey(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
-	victim, attacker := brokertest.Key(t), brokertest.Key(t)
+	victim := brokertest.Key(t)
+	attacker := brokertest.Key(t)
 	key, _ := statement.KeyOf(victim.PublicKey())
 	pool, _ := ssh.NewSignerFromKey(p.PoolKey)
 	sign := func(body statement.Body, signers ...ssh.Signer) statement.Proof {
@@ -236,12 +252,14 @@ func TestAHostOfAPoolCannotClaimAnotherHostsKey(t *testing.T) {
 	}
 	claimAt := func(address string) statement.Proof {
 		body, signers := p.DraftEnrolment(p.HostTokenBy("app", pool, "app-1", nil, func(token *statement.HostToken) {
-			token.Pool, token.Addresses = "app", []string{address}
+			token.Pool = "app"
+			token.Addresses = []string{address}
 		}), "app-1", attacker)
 		body.HostKeys = []statement.Key{key}
 		return sign(body, signers...)
 	}
-	db1, sibling := p.Enrolment("db1", "db", victim), p.Enrol(p.ByKey("app-2"), "app-2", victim, 0)
+	db1 := p.Enrolment("db1", "db", victim)
+	sibling := p.Enrol(p.ByKey("app-2"), "app-2", victim, 0)
 
 	c := newPoolClient(t, p)
 	c.show("app-1", claimAt(brokertest.PoolAddress)) // brokers hide db1 at first

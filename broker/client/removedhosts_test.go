@@ -52,11 +52,13 @@ func savedIn[K ~string, V any](c *poolClient, table hoststore.Table[K, V]) map[K
 
 func TestTheKeysOfARemovedPoolHostAreKeptForBreakglass(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
-	c, identity := newPoolClient(t, p), brokertest.Key(t)
+	c := newPoolClient(t, p)
+	identity := brokertest.Key(t)
 	pool, _ := ssh.NewSignerFromKey(p.PoolKey)
 	enrolment := func(name statement.HostName, identity ssh.Signer) statement.Proof {
 		return p.Enrol(p.HostTokenBy("app", pool, name, nil, func(token *statement.HostToken) {
-			token.Pool, token.Addresses = "app", []string{brokertest.PoolAddress}
+			token.Pool = "app"
+			token.Addresses = []string{brokertest.PoolAddress}
 		}), name, identity, 0)
 	}
 	living := enrolment("app-1", brokertest.Key(t))
@@ -72,12 +74,18 @@ func TestTheKeysOfARemovedPoolHostAreKeptForBreakglass(t *testing.T) {
 
 func TestRemovalsArePrunedAndTheirMachinesStayRemoved(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
-	c, stolen, oldest, db1 := newPoolClient(t, p), brokertest.Key(t), brokertest.Key(t), brokertest.Key(t)
+	c := newPoolClient(t, p)
+	stolen := brokertest.Key(t)
+	oldest := brokertest.Key(t)
+	db1 := brokertest.Key(t)
 	pool, _ := ssh.NewSignerFromKey(p.PoolKey)
 	oldToken := func(name statement.HostName) brokertest.TokenFile {
 		return p.HostTokenBy("app", pool, name, nil, func(token *statement.HostToken) {
-			token.Pool, token.Addresses, token.Created = "app", []string{brokertest.PoolAddress}, token.Created.Add(-365*statement.Day)
-			token.Expires, token.NotAfter = token.Created+3600, token.Created+3600
+			token.Pool = "app"
+			token.Addresses = []string{brokertest.PoolAddress}
+			token.Created = token.Created.Add(-365 * statement.Day)
+			token.Expires = token.Created + 3600
+			token.NotAfter = token.Created + 3600
 		})
 	}
 	stolenToken := oldToken("app-7")
@@ -118,17 +126,22 @@ func TestRemovalsArePrunedAndTheirMachinesStayRemoved(t *testing.T) {
 // The machine keeps its provider's token and the key that the token commits to.
 func TestAPrunedMachineCannotRedateItsProvidersToken(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
-	c, stolen := newPoolClient(t, p), brokertest.Key(t)
+	c := newPoolClient(t, p)
+	stolen := brokertest.Key(t)
 	other := p.Enrol(p.ByKey("app-1"), "app-1", brokertest.Key(t), 0)
 	c.show("app-1", other)
 	c.showRemovals(append(c.replaceMachines(-3600), c.removalOf("web-1", stolen, 0)), other)
 	c.config.Now = func() time.Time { return time.Now().Add(40 * 24 * time.Hour) }
 	c.show("app-1", other)
-	signer, salt := brokertest.Key(t), strings.Repeat("0", 32)
+	signer := brokertest.Key(t)
+	salt := strings.Repeat("0", 32)
 	key, _ := statement.KeyOf(signer.PublicKey())
 	redated := p.HostTokenBy("web-vm", signer, "web-1", nil, func(token *statement.HostToken) {
-		token.Pool, token.Addresses = "web", []string{brokertest.PoolAddress}
-		token.Created, token.Expires, token.NotAfter = token.Created+1800, token.Created+1860, token.Created+1860
+		token.Pool = "web"
+		token.Addresses = []string{brokertest.PoolAddress}
+		token.Expires = token.Created + 1860
+		token.NotAfter = token.Created + 1860
+		token.Created = token.Created + 1800
 		token.SignIn = statement.SignIn{Issuer: "cloud", Salt: salt,
 			Token: p.Cloud.InstanceToken("1", statement.Commitment(token.Deployment, key, salt))}
 	})

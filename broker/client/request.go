@@ -108,7 +108,8 @@ func (c *Client) VerifyDossierContext(ctx context.Context, d broker.Dossier) (Re
 
 // decidesUnder verifies a token again, because d.SignedIn may be what an older revision made of it.
 func (r Request) decidesUnder(chain policy.Chain, d Decision) bool {
-	signIn, err := d.SignedIn, d.Unverified
+	signIn := d.SignedIn
+	err := d.Unverified
 	if signIn != nil {
 		signIn, err = broker.Identify(chain, d.opened)
 	}
@@ -170,7 +171,8 @@ func (r *Request) prove(chain policy.Chain, now statement.Time) policy.Chain {
 	isGrant := refused == nil
 	if !isGrant {
 		past, err := hostverify.ProveGrant(hostverify.Trust{Chain: chain}, open)
-		grant, isGrant = past.Body(), err == nil && (r.Dossier.Ended != nil || past.Body().Until <= now)
+		grant = past.Body()
+		isGrant = err == nil && (r.Dossier.Ended != nil || past.Body().Until <= now)
 		under = past.Chain()
 	}
 	if isGrant {
@@ -264,7 +266,9 @@ func (c *Client) verifyView(view api.RequestView, id string) (Request, error) {
 		r.Grant = nil // it had the role's own approvals, but not the hook's
 	}
 	if r.Grant != nil && (r.Grant.Ended == nil || r.missedWindow()) && (view.State == api.Pending || view.State == api.Expired) {
-		r.AwaitsBroker, r.Grant, r.Under = true, nil, c.chain.Current().As(r.SignedIn)
+		r.AwaitsBroker = true
+		r.Grant = nil
+		r.Under = c.chain.Current().As(r.SignedIn)
 		r.Needs = possibleNeeds(r.Under, r.Role, view.Needs)
 	}
 	return r, nil

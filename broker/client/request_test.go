@@ -11,7 +11,8 @@ import (
 )
 
 func TestVerifyDossierRefusesWhatItsPeopleDidNotSign(t *testing.T) {
-	d, other := brokertest.New(t, nil), brokertest.New(t, nil)
+	d := brokertest.New(t, nil)
+	other := brokertest.New(t, nil)
 	key := brokertest.Key(t)
 	ask := func(d *brokertest.Deployment, edit func(*statement.Request)) statement.Proof {
 		return d.Ask("alice", "db-admin", "db1", 3600, key, edit)
@@ -63,7 +64,8 @@ func TestStateFollowsFromSignedStatements(t *testing.T) {
 	key := brokertest.Key(t)
 	request := d.Ask("alice", "db-admin", "db1", 3600, key, nil)
 	deny := func(decision *statement.Decision) { decision.Verdict = statement.Deny }
-	yes, no := d.Approve("bob", request, nil), d.Approve("carol", request, deny)
+	yes := d.Approve("bob", request, nil)
+	no := d.Approve("carol", request, deny)
 	more := d.Ask("alice", "db-admin", "db1", 3600, key, func(r *statement.Request) {
 		r.Extends = string(broker.StemOf(request.Hash()).Grant())
 	})

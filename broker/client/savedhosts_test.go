@@ -45,7 +45,9 @@ func forFleetSizes(t *testing.T, test func(*testing.T, *honestFleet)) {
 			p := brokertest.NewWithPools(t, nil)
 			b := startBrokerOf(t, p.Deployment)
 			f := &honestFleet{poolClient: newPoolClient(t, p), db1: brokertest.Key(t), revisions: p.Chain.Proofs()}
-			f.config.Broker, f.config.Person, f.config.Signer = b.address, "alice", p.Keys["alice"]
+			f.config.Broker = b.address
+			f.config.Person = "alice"
+			f.config.Signer = p.Keys["alice"]
 			f.all.Hosts = []api.HostView{{Name: "db1", Enrolment: p.Enrolment("db1", "db", f.db1)},
 				{Name: "db2", Enrolment: p.Enrolment("db2", "db", brokertest.Key(t))}}
 			b.routes.HandleFunc("GET 127.0.0.1/v1/", func(w http.ResponseWriter, r *http.Request) { b.answer(w, f.answer(r, size)) })
@@ -154,9 +156,15 @@ func TestAnUnrelatedRevisionFetchesAndChangesNoHosts(t *testing.T) {
 // tries to undo each of them.
 func (l *liar) showHistory() (tryToUndo func()) {
 	key := func() ssh.Signer { return brokertest.Key(l.T) }
-	machine, newKey, stolen, pooled, gone := key(), key(), key(), key(), key()
-	replaced, db1 := l.Enrolment("db1", "db", key()), l.Enrolment("db1", "db", machine)
-	db2, app1 := l.Enrolment("db2", "db", stolen), l.Enrol(l.ByKey("app-1"), "app-1", pooled, 0)
+	machine := key()
+	newKey := key()
+	stolen := key()
+	pooled := key()
+	gone := key()
+	replaced := l.Enrolment("db1", "db", key())
+	db1 := l.Enrolment("db1", "db", machine)
+	db2 := l.Enrolment("db2", "db", stolen)
+	app1 := l.Enrol(l.ByKey("app-1"), "app-1", pooled, 0)
 	web1 := l.Enrol(l.ByInstance(l.Cloud, "1"), "web-1", gone, -3600)
 	l.wantKey("web-1", gone, matchesOf(db1, db2, app1, web1))
 	l.wantKey("db1", newKey, l.rekeyed("db1", db1, machine, newKey, 2))
@@ -210,7 +218,8 @@ func TestABrokerGainsNothingFromADamagedFile(t *testing.T) {
 func TestABrokerGainsNothingWhenBothCopiesAreDamaged(t *testing.T) {
 	for name, damage := range damages {
 		t.Run(name, func(t *testing.T) {
-			l, stolen := startLiar(t), brokertest.Key(t)
+			l := startLiar(t)
+			stolen := brokertest.Key(t)
 			db2 := l.Enrolment("db2", "db", stolen)
 			l.showRemovals([]statement.Proof{l.removalOf("db2", stolen, 0)}, db2)
 			for _, path := range l.hostFiles() {
@@ -248,7 +257,8 @@ func TestHostsAreKeptInMemoryUntilTheyCanBeSaved(t *testing.T) {
 }
 
 func TestABrokerCannotSwapAHostWhileTheClientLacksItsRevision(t *testing.T) {
-	l, machine := startLiar(t), brokertest.Key(t)
+	l := startLiar(t)
+	machine := brokertest.Key(t)
 	older := l.chain
 	replaced := l.Enrolment("db1", "db", brokertest.Key(t))
 	l.revise(func(*policy.Document) {})

@@ -51,7 +51,9 @@ func (c *Client) UseSignIn(ctx context.Context, s SignIn) (*policy.SignIn, error
 	if _, err := c.ChainFor(ctx, s.SignIn); err != nil {
 		return nil, err
 	}
-	c.signIn, c.signer, c.signedReads = &ownSignIn{SignIn: s}, nil, nil
+	c.signIn = &ownSignIn{SignIn: s}
+	c.signer = nil
+	c.signedReads = nil
 	return says, nil
 }
 
@@ -112,7 +114,9 @@ func (c *Client) loadSignIn() {
 
 // ForgetSignIn removes the sign-in, and the session for reads that rests on it. Grants go on.
 func (c *Client) ForgetSignIn() error {
-	c.signIn, c.signer, c.signedReads = nil, nil, nil
+	c.signIn = nil
+	c.signer = nil
+	c.signedReads = nil
 	err := atomicfile.Remove(filepath.Join(c.config.Dir, signInFile))
 	if err != nil || c.config.SessionFile == nil {
 		return err

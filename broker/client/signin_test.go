@@ -38,8 +38,10 @@ func newDirectory(t *testing.T, edit func(*policy.Role)) *directory {
 		entry.Lasts = 3 * statement.Day
 		doc.Issuers["corp"] = entry
 		role := doc.Roles["db-admin"]
-		role.Eligible, role.Approvals.From = []policy.Name{"corp:dba", "engineers"}, []policy.Name{"approvers", "corp:leads"}
-		role.Trusts, role.Longest = []statement.IssuerName{"corp"}, 2*statement.Day
+		role.Eligible = []policy.Name{"corp:dba", "engineers"}
+		role.Approvals.From = []policy.Name{"approvers", "corp:leads"}
+		role.Trusts = []statement.IssuerName{"corp"}
+		role.Longest = 2 * statement.Day
 		if edit != nil {
 			edit(&role)
 		}
@@ -78,7 +80,8 @@ func (d *directory) token(name string, key ssh.Signer, more issuertest.Claims) S
 	d.t.Helper()
 	public, err := statement.KeyOf(key.PublicKey())
 	d.must(err)
-	salt, now := brokertest.Nonce(), time.Now().Unix()
+	salt := brokertest.Nonce()
+	now := time.Now().Unix()
 	claims := issuertest.Claims{"iss": d.corp.URL, "aud": issuertest.Client, "sub": "id-" + name, "preferred_username": name,
 		"iat": now, "auth_time": now, "nonce": statement.Commitment(d.Chain.Deployment(), public, salt)}
 	for claim, value := range more {
@@ -96,7 +99,8 @@ func (d *directory) signIn(c *Client, name string, more issuertest.Claims) *Clie
 
 // member lets somebody from the directory sign the deployment's statements.
 func (d *directory) member(name, group string) statement.Person {
-	key, person := brokertest.Key(d.t), statement.Person(name+"@corp")
+	key := brokertest.Key(d.t)
+	person := statement.Person(name + "@corp")
 	d.SignedIn(person, key, d.token(name, key, in(group)).SignIn)
 	return person
 }
@@ -239,9 +243,11 @@ func outcome(s *policy.SignIn, err error) string {
 
 func TestApproverSendsATokenOnlyForAPartThatTheirNameDoesNotFit(t *testing.T) {
 	d := newDirectory(t, func(r *policy.Role) {
-		r.Approvals.From, r.And = []policy.Name{"approvers"}, []policy.Part{{Count: 1, From: []policy.Name{"corp:leads"}}}
+		r.Approvals.From = []policy.Name{"approvers"}
+		r.And = []policy.Part{{Count: 1, From: []policy.Name{"corp:leads"}}}
 	})
-	bob, dossier := d.signIn(d.join("bob"), "bob", in("leads")), d.asks("alice")
+	bob := d.signIn(d.join("bob"), "bob", in("leads"))
+	dossier := d.asks("alice")
 	for _, want := range []string{"none", "token"} {
 		r, err := bob.VerifyDossier(dossier)
 		d.must(err)
@@ -274,7 +280,8 @@ func TestApprovalStopsCountingWhenStewardsRemoveTheProvidersKey(t *testing.T) {
 		keys, err := issuer.ParseKeySet(d.corp.KeySet())
 		d.must(err)
 		entry := doc.Issuers["corp"]
-		entry.KeysURL, entry.Keys = "", keys
+		entry.KeysURL = ""
+		entry.Keys = keys
 		doc.Issuers["corp"] = entry
 	}
 	d.AdoptPolicy(d.SignPolicy(d.NextPolicy(listKeys), d.Chain.Current().Stewards.People...))

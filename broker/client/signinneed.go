@@ -50,7 +50,8 @@ func (c *Client) PeoplesIssuers() []statement.IssuerName {
 
 // needSignIn makes a refusal say which sign-in would mend it.
 func (c *Client) needSignIn(refusal *broker.Error, need SignInNeed) error {
-	refusal.Hint, refusal.Err = c.LoginCommand(need), &SignInError{need}
+	refusal.Hint = c.LoginCommand(need)
+	refusal.Err = &SignInError{need}
 	return refusal
 }
 
@@ -114,8 +115,10 @@ func (c *Client) notListed() error {
 // brokers and hosts would refuse because of the sign-in.
 func (c *Client) SignInToAsk(r statement.Request) (*policy.SignIn, error) {
 	r.Person = c.Person()
-	byName, view := c.chain.Current(), c.Policy()
-	role, factor := view.Roles[r.Role], view.RequestFactor(r)
+	byName := c.chain.Current()
+	view := c.Policy()
+	role := view.Roles[r.Role]
+	factor := view.RequestFactor(r)
 	demanded := role.SignIn != "" || factor == policy.SignInFactor
 	if c.SignsByListedKey() && !demanded && !c.groupsAddTo(r) {
 		if !byName.Eligible(r.Person, r.Role) {
@@ -149,11 +152,13 @@ func (c *Client) signInForWindow(r statement.Request, factor policy.FactorKind, 
 
 // groupsAddTo reports whether the groups of a listed person give a request more than their name does.
 func (c *Client) groupsAddTo(r statement.Request) bool {
-	byName, view := c.chain.Current(), c.Policy()
+	byName := c.chain.Current()
+	view := c.Policy()
 	if view.Preapproved(r) != byName.Preapproved(r) {
 		return true
 	}
-	named, from := byName.EligibilityOf(r.Person, r.Role), r.EarliestStart()
+	named := byName.EligibilityOf(r.Person, r.Role)
+	from := r.EarliestStart()
 	whole := func(e policy.Eligibility) bool {
 		return e.Hosts == nil && e.From <= from && (e.Until == 0 || e.Until >= from.Add(r.Duration))
 	}
@@ -184,8 +189,10 @@ func (c *Client) suggestSignIn(names []policy.Name, refusal *broker.Error) error
 
 // SignInToDecide is SignInToAsk for a decision on a request.
 func (c *Client) SignInToDecide(r Request, verdict statement.Verdict) (*policy.SignIn, error) {
-	me, age := c.Person(), c.Clock().Sub(r.Created)
-	role, approves := c.Policy().Roles[r.Role], verdict == statement.Approve
+	me := c.Person()
+	age := c.Clock().Sub(r.Created)
+	role := c.Policy().Roles[r.Role]
+	approves := verdict == statement.Approve
 	demanded := approves && (role.SignIn != "" || role.Factors.Approve == policy.SignInFactor)
 	if c.SignsByListedKey() && !demanded {
 		enough := c.chain.Current().Decides(me, r.Role, age)
@@ -207,7 +214,8 @@ func (c *Client) SignInToDecide(r Request, verdict statement.Verdict) (*policy.S
 // signInFor returns the client's sign-in if it meets what a role demands at a time.
 func (c *Client) signInFor(name statement.RoleName, factor policy.FactorKind, at statement.Time,
 	left statement.Seconds) (*policy.SignIn, error) {
-	role, asFactor := c.Policy().Roles[name], factor == policy.SignInFactor
+	role := c.Policy().Roles[name]
+	asFactor := factor == policy.SignInFactor
 	need := SignInNeed{Issuer: role.SignIn, SecondFactor: asFactor, Fresh: asFactor && role.Factors.Fresh > 0, Left: left}
 	if c.SignsByListedKey() && !canMeetDemands(c.Policy(), c.Person(), role, factor) {
 		return nil, broker.Refusef(broker.Denied, "if you have an account at the identity provider, ask a steward "+
@@ -225,7 +233,8 @@ func (c *Client) signInFor(name statement.RoleName, factor policy.FactorKind, at
 	if err != nil || !asFactor {
 		return s, err
 	}
-	need.Issuer, need.Fresh = s.Issuer, true
+	need.Issuer = s.Issuer
+	need.Fresh = true
 	switch fresh := role.Factors.Fresh; {
 	case s.Machine:
 		return nil, broker.Refusef(broker.Denied, "pim-ssh roles", "role %s requires MFA, which a workload identity "+
@@ -251,7 +260,9 @@ func (c *Client) tokenOf(s *policy.SignIn) statement.SignIn {
 
 // usualSignIn returns the sign-in that a kind of statement carries unless its content says otherwise.
 func (c *Client) usualSignIn(kind statement.Kind) *policy.SignIn {
-	s, byName, me := c.actingSignIn(), c.chain.Current(), c.Person()
+	s := c.actingSignIn()
+	byName := c.chain.Current()
+	me := c.Person()
 	if s == nil || !s.Listed {
 		return s
 	}

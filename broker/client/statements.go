@@ -63,7 +63,9 @@ func (c *Client) Request(ctx context.Context, body statement.Request) (Request, 
 		return Request{}, err
 	}
 	r, err := c.VerifyDossierContext(ctx, broker.Dossier{Request: proof})
-	r.filed, r.granted, r.grantedAt = &answer.Index, answer.Granted, time.Now()
+	r.filed = &answer.Index
+	r.granted = answer.Granted
+	r.grantedAt = time.Now()
 	return r, err
 }
 
@@ -71,7 +73,8 @@ func (c *Client) Request(ctx context.Context, body statement.Request) (Request, 
 // duration, fewer hosts, or with NotAfter how long an approval waits for those of others: it does so until the request
 // expires.
 func (c *Client) Decide(ctx context.Context, r Request, decision statement.Decision) (api.Answer, error) {
-	life, touch := c.lifeOf(r, decision), NoTouch
+	life := c.lifeOf(r, decision)
+	touch := NoTouch
 	if decision.Verdict == statement.Approve && c.Policy().Roles[r.Role].Factors.Approve == policy.SecurityKey {
 		touch = Verified
 	}
@@ -82,7 +85,8 @@ func (c *Client) Decide(ctx context.Context, r Request, decision statement.Decis
 	if decision.Head, err = c.Head(statement.KindDecision, life); err != nil {
 		return api.Answer{}, err
 	}
-	decision.Request, decision.SignIn = r.Hash, c.tokenOf(signIn)
+	decision.Request = r.Hash
+	decision.SignIn = c.tokenOf(signIn)
 	answer, _, err := c.submit(ctx, decision, touch)
 	return answer, err
 }

@@ -335,7 +335,10 @@ func (h Host) isSameMachine(other Host) bool {
 // withEnrolmentOf takes a later enrolment of the same machine. Its report of keys and its removal stay.
 func (h Host) withEnrolmentOf(again Host) Host {
 	if again.Enrolment.Created > h.Enrolment.Created {
-		h.Token, h.Enrolment, h.verified, h.proof = again.Token, again.Enrolment, again.verified, again.proof
+		h.Token = again.Token
+		h.Enrolment = again.Enrolment
+		h.verified = again.verified
+		h.proof = again.proof
 		if h.report == nil {
 			h.Keys = again.Keys
 		}

@@ -19,7 +19,8 @@ func (c *Client) Wait(ctx context.Context, r Request, progress func(Request)) (R
 		return c.verifyGrant(ctx, *r.granted, string(r.GrantID()))
 	}
 	changes := c.Changes(r.filed)
-	id, expires := string(r.ID()), r.Expires
+	id := string(r.ID())
+	expires := r.Expires
 	for warned := false; ; {
 		r, err := c.Find(ctx, id)
 		switch {
@@ -80,7 +81,8 @@ func (w *Changes) Next(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 		if err != nil {
-			w.after, w.stream = w.stream.Position(), nil
+			w.after = w.stream.Position()
+			w.stream = nil
 			return pause(ctx, err)
 		}
 		if w.skipOld && frame.Beat == 0 {

@@ -86,11 +86,14 @@ func CheckRulesIn(e Event) error {
 			return fmt.Errorf("event %d cannot start a deployment with rules version %d and founding policy revision %d", e.Index,
 				e.Rules, e.Founding)
 		}
-		rules, least = e.Rules, OldestRules
+		rules = e.Rules
+		least = OldestRules
 	case *RulesRaised:
-		rules, least = e.Rules, OldestRules+1
+		rules = e.Rules
+		least = OldestRules + 1
 	case *EpochBegun:
-		rules, least = e.Rules, OldestRules
+		rules = e.Rules
+		least = OldestRules
 	default:
 		return nil
 	}

@@ -8,8 +8,10 @@ func WithTexts(e Event) Event {
 	withText := func(r broker.Reason) broker.Reason { return broker.Reason{Text: r.String()} }
 	switch e := e.(type) {
 	case *StatementRefused:
-		copied, refusal := *e, e.Why.Refusal(e.Error, e.Hint)
-		copied.Why, copied.Hint = withText(e.Why), &refusal.Hint
+		copied := *e
+		refusal := e.Why.Refusal(e.Error, e.Hint)
+		copied.Why = withText(e.Why)
+		copied.Hint = &refusal.Hint
 		return &copied
 	case *GrantRevoked:
 		copied := *e

@@ -108,12 +108,16 @@ func TestAnAdminWindowEndsLikeAnyOther(t *testing.T) {
 }
 
 func TestAScheduledAdminWindowAndItsExtension(t *testing.T) {
-	dep, frank := newAdminRoles(t), Signer{Person: "frank"}
+	dep := newAdminRoles(t)
+	frank := Signer{Person: "frank"}
 	start := dep.now + 600
 	first := dep.signAdminRequest("frank", statement.Auditor, func(r *statement.Request) { r.At = start })
 	dep.fileAndApprove(first, "bob")
 	dep.fileAndApprove(dep.signAdminRequest("frank", statement.Auditor,
-		func(r *statement.Request) { r.At, r.Extends = start+1800, grantOf(first) }), "bob")
+		func(r *statement.Request) {
+			r.At = start + 1800
+			r.Extends = grantOf(first)
+		}), "bob")
 	for _, step := range []struct {
 		at   statement.Time
 		want bool
@@ -187,11 +191,13 @@ func TestThreatAnAdminGrantOpensNoHost(t *testing.T) {
 	dep.refuseWith("admin-role-mismatch", dep.signRequest("erin", "operator", "db1"))
 
 	withoutHosts := dep.draftRequest("erin", "web-deploy")
-	withoutHosts.Admin, withoutHosts.Keys = statement.Operator, nil
+	withoutHosts.Admin = statement.Operator
+	withoutHosts.Keys = nil
 	dep.refuseWith("admin-role-mismatch", dep.sign(withoutHosts, key("erin")))
 
 	dep.accept(dep.signRevision(func(doc *policy.Document) {
-		doc.Operators, doc.Roles["operator"] = []statement.Person{"dave"}, doc.Roles["db-admin"]
+		doc.Operators = []statement.Person{"dave"}
+		doc.Roles["operator"] = doc.Roles["db-admin"]
 	}))
 	if _, err := broker.Prove(dep.chain, r.Dossier); err == nil {
 		t.Error("the approval of an admin role proves a role on hosts")
@@ -203,7 +209,8 @@ func TestThreatAnotherSignInJoinsNoAuditorsWindow(t *testing.T) {
 	dep.accept(dep.signRevision(func(doc *policy.Document) {
 		brokertest.WithAdminRoles(doc)
 		changeRole("auditor", func(r *policy.Role) {
-			r.Eligible, r.Approvals.From = []policy.Name{"corp:audit"}, []policy.Name{"carol"}
+			r.Eligible = []policy.Name{"corp:audit"}
+			r.Approvals.From = []policy.Name{"carol"}
 		})(doc)
 	}))
 	zoe := dep.join("zoe", "audit")

@@ -18,7 +18,8 @@ type approval struct {
 }
 
 func approvalIn(p statement.Proof) approval {
-	d, passkey := bodyOf[statement.Decision](p), event.PasskeyOf(p)
+	d := bodyOf[statement.Decision](p)
+	passkey := event.PasskeyOf(p)
 	return approval{broker.Approval{Decision: p.Hash(), Person: d.Person, Created: d.Created, Until: d.NotAfter,
 		Passkey: passkey.ByPasskey()}, !d.SignIn.IsZero(), passkey}
 }

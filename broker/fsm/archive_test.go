@@ -14,7 +14,8 @@ func (dep *deployment) signArchive(by statement.Person, size uint64, until state
 }
 
 func nameArchive(doc *policy.Document) {
-	doc.V, doc.Archive = 5, &policy.Archive{At: "/srv/archive", Keep: 3600}
+	doc.V = 5
+	doc.Archive = &policy.Archive{At: "/srv/archive", Keep: 3600}
 }
 
 // fillBundle has a host report until the record has a whole bundle.
@@ -71,7 +72,10 @@ func TestABatchIsOneEventUnderOneNumberFromRules6On(t *testing.T) {
 }
 
 func keepEvents(keep statement.Seconds) func(*policy.Document) {
-	return func(doc *policy.Document) { doc.V, doc.Archive = 5, &policy.Archive{At: "/srv/archive", Keep: keep} }
+	return func(doc *policy.Document) {
+		doc.V = 5
+		doc.Archive = &policy.Archive{At: "/srv/archive", Keep: keep}
+	}
 }
 
 func TestEveryWayToKeepEventsForLessTimeWaitsAWeek(t *testing.T) {

@@ -73,7 +73,8 @@ func BenchmarkDecide(b *testing.B) {
 	}
 	slices.Sort(many.Hosts)
 	first := dep.state.Grants()[0]
-	grant, holder := first.Dossier.Request, first.Body.Person
+	grant := first.Dossier.Request
+	holder := first.Body.Person
 	commands := map[string]Command{
 		"FileRequest":                     dep.command(dep.signRequest("erin", "db-admin", "db7")),
 		"FileRequest beside 5000 pending": dep.command(dep.signRequest("alice", "db-admin", "db1", "db3")),

@@ -37,13 +37,16 @@ func TestFormerKeysCanBeBlocked(t *testing.T) {
 	for _, rules := range []int{5, 6} {
 		dep := newDeploymentUnder(t, rules)
 		keyOf := func(p statement.Person) statement.Key { return dep.state.Chain().Current().People[p].Keys[0] }
-		gone, custodians, passed := keyOf("mallory"), keyOf("erin"), keyOf("gwen")
+		gone := keyOf("mallory")
+		custodians := keyOf("erin")
+		passed := keyOf("gwen")
 		dep.accept(dep.signRevision(func(doc *policy.Document) {
 			for person, now := range map[statement.Person]statement.Key{"mallory": passed,
 				"erin": publicKeyOf("erin's second"), "gwen": publicKeyOf("gwen's second")} {
 				doc.People[person] = policy.PersonEntry{Keys: []statement.Key{now}, Account: statement.Account(person)}
 			}
-			doc.V, doc.Breakglass = 4, &policy.Breakglass{Needed: 2, Longest: 3600, Delay: 3600,
+			doc.V = 4
+			doc.Breakglass = &policy.Breakglass{Needed: 2, Longest: 3600, Delay: 3600,
 				Custodians: map[policy.CustodianName]statement.Key{"c1": custodians, "c2": publicKeyOf("c2")}}
 		}))
 		block := func(of statement.Person, k statement.Key) statement.Proof {

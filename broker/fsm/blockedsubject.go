@@ -74,7 +74,8 @@ func (s *State) checkNoSubjectBlock(signer Signer) error {
 
 // blockSubject decides a block. The subject need not have been seen before.
 func (t *transition) blockSubject(body statement.SubjectBlock, p statement.Proof) error {
-	doc, b := t.chain.Current(), blockIn(body, t.now)
+	doc := t.chain.Current()
+	b := blockIn(body, t.now)
 	_, isIssuer := doc.Issuers[b.Issuer]
 	_, isMachine := doc.Machines[b.Of]
 	switch {
@@ -97,7 +98,8 @@ func (t *transition) blockSubject(body statement.SubjectBlock, p statement.Proof
 
 // unblockSubject decides a lift. What the block ended stays ended.
 func (t *transition) unblockSubject(body statement.SubjectBlock, p statement.Proof) error {
-	doc, b := t.chain.Current(), blockIn(body, t.now)
+	doc := t.chain.Current()
+	b := blockIn(body, t.now)
 	if owner, _ := doc.SubjectOwner(b.Issuer, b.Subject); owner == b.By || !doc.Steward(b.By) {
 		return broker.Refuse(broker.Denied, "subject-block-not-steward", b.By)
 	}

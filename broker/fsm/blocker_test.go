@@ -26,7 +26,8 @@ func newBlocker(t *testing.T) *deployment {
 
 func TestABlockerEndsTheGrantsOfLeavers(t *testing.T) {
 	dep := newBlocker(t)
-	listed, sso := dep.openGrant(), dep.grantOps(dep.join("zoe", "dba").asks())
+	listed := dep.openGrant()
+	sso := dep.grantOps(dep.join("zoe", "dba").asks())
 	dep.accept(dep.signBlock("mallory", "alice", false))
 	// The directory may rename a user as it disables them: https://github.com/fleetdm/fleet/pull/49560
 	dep.accept(dep.signSubjectBlock("mallory", "deleted-zoe@corp", "id-zoe", false))
@@ -96,14 +97,16 @@ func TestABlockerIsLimitedAndRepeatsAreFree(t *testing.T) {
 
 // The golden history has every kind of event, and so every kind of message that brokers take.
 func TestThreatABlockerCanSignNothingButBlocks(t *testing.T) {
-	dep, tried := newBlocker(t), map[statement.Kind]bool{}
+	dep := newBlocker(t)
+	tried := map[statement.Kind]bool{}
 	for _, e := range everyKind(t).events {
 		proof, _ := event.ProofOf(e)
 		o, err := statement.Open(proof)
 		if _, isRestore := e.(*event.EpochBegun); err != nil || isRestore || o.Body.Header().Person == "" {
 			continue
 		}
-		kind, body := o.Body.Header().Kind, reflect.New(reflect.TypeOf(o.Body)).Elem()
+		kind := o.Body.Header().Kind
+		body := reflect.New(reflect.TypeOf(o.Body)).Elem()
 		if tried[kind] {
 			continue
 		}

@@ -45,7 +45,8 @@ func needsRules5(b statement.Body) bool {
 
 // reviewEntry decides whether a person may review an entry, or all of a span.
 func (t *transition) reviewEntry(b statement.Review, p statement.Proof) error {
-	doc, entries := t.chain.Current(), t.state.entriesNamed(b)
+	doc := t.chain.Current()
+	entries := t.state.entriesNamed(b)
 	missing := broker.Refuse(broker.Missing, "entry-missing")
 	if err := t.requireAdmin(missing, statement.Auditor, statement.Operator); err != nil {
 		return err
@@ -135,7 +136,8 @@ func (s *State) endEntry(e *event.HostReported, report statement.Report) {
 	var last Entry
 	for _, other := range s.entries {
 		if other.Host == e.Host && other.Session == report.Session && (!found || last.Index < other.Index) {
-			found, last = true, other
+			found = true
+			last = other
 		}
 	}
 	if found && last.Left == 0 {

@@ -140,11 +140,17 @@ func TestEntriesOutliveTheirHost(t *testing.T) {
 	dep.accept(dep.signRemoval("dave", "db1"))
 	dep.accept(dep.signEnrolmentWith("db1", "db1 again", dep.signToken("db1", "db", "dave")))
 	r := entryReport("e-1", "c2", "c3")
-	r.Head, r.Host, r.Sequence, r.At = dep.head(statement.KindReport, ""), "db1", 1, dep.now
+	r.Head = dep.head(statement.KindReport, "")
+	r.Host = "db1"
+	r.Sequence = 1
+	r.At = dep.now
 	second := dep.sign(r, key("db1 again identity"))
 	dep.accept(second)
 	l := exitReport("e-1")
-	l.Head, l.Host, l.Sequence, l.At = dep.head(statement.KindReport, ""), "db1", 2, dep.now
+	l.Head = dep.head(statement.KindReport, "")
+	l.Host = "db1"
+	l.Sequence = 2
+	l.At = dep.now
 	dep.accept(dep.sign(l, key("db1 again identity")))
 	open := dep.state.Entries()
 	if len(open) != 2 || open[0].Report != first.Hash() || open[0].Left != 0 || open[1].Report != second.Hash() ||

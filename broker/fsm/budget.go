@@ -78,7 +78,8 @@ func (s *State) Used(who Signer, role statement.RoleName, per statement.Seconds,
 // checkBudget refuses more time than the role's budget allows.
 func (t *transition) checkBudget(who Signer, name statement.RoleName, role policy.Role,
 	more statement.Seconds) error {
-	b, person := role.Budget, who.Person
+	b := role.Budget
+	person := who.Person
 	if b == (policy.Budget{}) {
 		return nil
 	}

@@ -36,7 +36,8 @@ func TestABudgetLimitsTheTimeOfAllGrants(t *testing.T) {
 	dep.now = startTime.Add(statement.Day + 900) // a quarter of an hour of the first has left the day
 	dep.accept(dep.signRequestFor(900))
 	refuseBecause(t, dep, broker.Denied, dep.signRequestWith(func(r *statement.Request) {
-		r.Duration, r.Hosts = 901, []statement.HostName{"db2"}
+		r.Duration = 901
+		r.Hosts = []statement.HostName{"db2"}
 	}), "only 15m0s of the time budget is left")
 	if used := dep.state.Used(Signer{Person: "erin"}, "db-admin", statement.Day, dep.now); used != 0 {
 		t.Errorf("erin used %d s", used)
@@ -46,8 +47,10 @@ func TestABudgetLimitsTheTimeOfAllGrants(t *testing.T) {
 // Of two requests that each fit into the budget, only one is granted.
 func TestABudgetIsCheckedAgainWhenAGrantOpens(t *testing.T) {
 	dep := newDeploymentWith(t, budget(3600, statement.Day))
-	one, other := dep.signRequestFor(3600), dep.signRequestWith(func(r *statement.Request) {
-		r.Duration, r.Hosts = 3600, []statement.HostName{"db2"}
+	one := dep.signRequestFor(3600)
+	other := dep.signRequestWith(func(r *statement.Request) {
+		r.Duration = 3600
+		r.Hosts = []statement.HostName{"db2"}
 	})
 	dep.accept(one)
 	dep.accept(other)
@@ -69,8 +72,10 @@ func TestAPolicyOpensNoMoreThanTheBudgetAllows(t *testing.T) {
 		budget(3600, statement.Day)(doc, r)
 		r.Approvals.Count = 2
 	})
-	one, other := dep.signRequestFor(1800), dep.signRequestWith(func(r *statement.Request) {
-		r.Duration, r.Hosts = 1801, []statement.HostName{"db2"}
+	one := dep.signRequestFor(1800)
+	other := dep.signRequestWith(func(r *statement.Request) {
+		r.Duration = 1801
+		r.Hosts = []statement.HostName{"db2"}
 	})
 	dep.fileAndApprove(one, "bob")
 	dep.fileAndApprove(other, "bob")

@@ -34,7 +34,8 @@ func (u spending) isAtCeiling(ceiling int64) bool { return u.Capped && u.Bytes >
 
 // CeilingUntil returns until when a host is at its ceiling, and zero if it is not.
 func (s *State) CeilingUntil(host statement.HostName, now statement.Time) statement.Time {
-	who, tomorrow := event.Spender{Host: host}, dayOf(s.now).Add(statement.Day)
+	who := event.Spender{Host: host}
+	tomorrow := dayOf(s.now).Add(statement.Day)
 	if now >= tomorrow || !s.spendings.at(spenderKey(who)).isAtCeiling(s.ceilingOf(who)) {
 		return 0
 	}
@@ -44,7 +45,8 @@ func (s *State) CeilingUntil(host statement.HostName, now statement.Time) statem
 // checkCeiling refuses what a host sends above its ceiling.
 func (t *transition) checkCeiling(b statement.Body) error {
 	who := event.Spender{Host: b.Header().Host}
-	spent, tomorrow := t.spentToday(who), dayOf(t.now).Add(statement.Day)
+	spent := t.spentToday(who)
+	tomorrow := dayOf(t.now).Add(statement.Day)
 	if who.Host == "" || !spent.isAtCeiling(t.state.ceilingOf(who)) {
 		return nil
 	}

@@ -174,7 +174,8 @@ func TestAReplayedClusterStatementChangesNothing(t *testing.T) {
 // stale returns dave's head of a cluster statement that is more than a minute old.
 func (dep *deployment) stale() statement.Head {
 	h := dep.head(statement.KindCluster, "dave")
-	h.Created, h.NotAfter = dep.now.Add(-61), dep.now.Add(300)
+	h.Created = dep.now.Add(-61)
+	h.NotAfter = dep.now.Add(300)
 	return h
 }
 

@@ -178,7 +178,10 @@ func TestWrongCodesOfAnOldSeedLockNobodyOut(t *testing.T) {
 	wrong := rightCodeOf("old seed", 0)
 	wrong.Code.Right = false
 	for range MaxFailures {
-		long := dep.signRequestWith(func(r *statement.Request) { r.Code, r.Duration = "000001", 5*3600 })
+		long := dep.signRequestWith(func(r *statement.Request) {
+			r.Code = "000001"
+			r.Duration = 5 * 3600
+		})
 		dep.refuse(broker.Denied, long, withChecks(wrong))
 	}
 	if f := dep.state.factors["alice"]; f.Failures != 0 {
@@ -200,7 +203,8 @@ func TestThreatANewSeedNeedsItsOwnCode(t *testing.T) {
 // An active person needs no security key for a request, and from documents of version 3 on none to certify another key.
 func TestAnActivePersonCertifiesAKeyWithoutASecurityKey(t *testing.T) {
 	active := func(doc *policy.Document, r *policy.Role) {
-		r.Factors, r.Active = policy.Factors{Ask: policy.SecurityKey}, []policy.Eligibility{{Who: "alice"}}
+		r.Factors = policy.Factors{Ask: policy.SecurityKey}
+		r.Active = []policy.Eligibility{{Who: "alice"}}
 		erin := doc.People["erin"]
 		erin.Keys = append([]statement.Key{signtest.Public(signtest.SecurityEd25519("erin's"))}, erin.Keys...)
 		doc.People["erin"] = erin
@@ -227,8 +231,9 @@ func TestThreatARequestWithoutACodeEndsWithTheActiveAssignment(t *testing.T) {
 	for name, stays := range map[string]bool{"active still": true, "active no more": false} {
 		t.Run(name, func(t *testing.T) {
 			dep := newDeploymentWith(t, func(_ *policy.Document, r *policy.Role) {
-				r.Factors, r.Approvals, r.PlainKey = policy.Factors{Ask: policy.TOTP}, policy.Approvals{None: true},
-					true
+				r.Factors = policy.Factors{Ask: policy.TOTP}
+				r.Approvals = policy.Approvals{None: true}
+				r.PlainKey = true
 				r.Active = []policy.Eligibility{{Who: "alice"}}
 			})
 			p := dep.signRequestWith(func(r *statement.Request) { r.At = dep.now.Add(600) })

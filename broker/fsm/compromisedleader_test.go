@@ -115,7 +115,8 @@ func TestACompromisedLeaderCannotForgeStatements(t *testing.T) {
 // A wrong clock can end requests and grants. It never opens one.
 func TestACompromisedLeadersClockOnlyEndsAccess(t *testing.T) {
 	dep := newDeployment(t)
-	grant, pending := dep.openGrant(), dep.signRequest("alice", "root", "db1")
+	grant := dep.openGrant()
+	pending := dep.signRequest("alice", "root", "db1")
 	dep.accept(pending)
 	d, err := dep.apply(dep.tickCommand(dep.now.Add(365*statement.Day), nil))
 	if err != nil {
@@ -150,7 +151,8 @@ func TestACompromisedLeaderCannotProlongAGrantByWithholdingTime(t *testing.T) {
 
 func TestWhatStopsABroker(t *testing.T) {
 	dep := newDeployment(t)
-	index, digest := dep.state.Index(), dep.state.Digest()
+	index := dep.state.Index()
+	digest := dep.state.Digest()
 	cases := map[string]struct {
 		c    Command
 		want error

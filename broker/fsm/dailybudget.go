@@ -46,17 +46,21 @@ func (s *State) chargeOf(e event.Event) (who event.Spender, bytes int64) {
 	var p statement.Proof
 	switch e := e.(type) {
 	case *event.HostReported:
-		who.Host, p = e.Host, e.Proof
+		who.Host = e.Host
+		p = e.Proof
 	case *event.HostRenewed:
 		if s.Rules() < 7 {
 			return who, 0
 		}
-		who.Host, p = e.Host, e.Proof
+		who.Host = e.Host
+		p = e.Proof
 	case *event.StatementRefused:
 		if e.Statement == statement.KindEnrolment {
 			return s.chargeOfEnrolment(e)
 		}
-		who.Host, who.Person, p = e.Host, e.Person, e.Proof
+		who.Host = e.Host
+		who.Person = e.Person
+		p = e.Proof
 		who.Blocked = e.Why.Code == "key-blocked" || e.ForSubjectBlock()
 	default:
 		return who, 0
@@ -135,8 +139,10 @@ func (t *transition) chargeDailyBudget(refusal error) error {
 	if bytes == 0 {
 		return refusal
 	}
-	spent, tomorrow := t.spentToday(who), dayOf(t.now).Add(statement.Day)
-	budget, ceiling := t.state.budgetOf(who), t.state.ceilingOf(who)
+	spent := t.spentToday(who)
+	tomorrow := dayOf(t.now).Add(statement.Day)
+	budget := t.state.budgetOf(who)
+	ceiling := t.state.ceilingOf(who)
 	switch {
 	case budget > 0 && !spent.isOver(budget) && spent.Bytes+bytes >= budget:
 		t.addEvent(&event.BudgetSpent{Spender: who, Bytes: budget, Until: tomorrow})
@@ -199,7 +205,8 @@ func (s *State) noteSpent(e *event.BudgetSpent) {
 	case e.Ceiling:
 		u.Capped = true
 	case s.ceilingOf(e.Spender) > 0: // if stewards have just lowered the budget, there must still be room for summaries
-		u.Told, u.Bytes = true, e.Bytes
+		u.Told = true
+		u.Bytes = e.Bytes
 	default:
 		u.Told = true
 	}
@@ -217,7 +224,8 @@ func spenderKey(who event.Spender) string {
 }
 
 func compareSpendings(x, y spending) int {
-	a, b := x.Spender, y.Spender
+	a := x.Spender
+	b := y.Spender
 	order := cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Person, b.Person), cmp.Compare(a.With, b.With))
 	switch {
 	case order != 0 || a.Blocked == b.Blocked:

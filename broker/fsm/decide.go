@@ -178,7 +178,8 @@ func (t *transition) checkAuthentic(o statement.Opened) error {
 		return hostverify.CheckReporter(o, host.Name, host.Identity)
 	default:
 		signer, err := t.state.Identify(o, t.now)
-		t.signer, t.chain = signer, t.state.ChainFor(signer, t.now)
+		t.signer = signer
+		t.chain = t.state.ChainFor(signer, t.now)
 		return err
 	}
 }

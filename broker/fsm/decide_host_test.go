@@ -274,7 +274,8 @@ func TestUnderOlderRulesAForkStopsGrantingUntilTheNextRevision(t *testing.T) {
 
 func TestAdoptingAPolicyRechecksRequestsAndGrants(t *testing.T) {
 	dep := newDeployment(t)
-	kept, lost := dep.openGrant(), dep.signRequest("erin", "web-deploy", "web1")
+	kept := dep.openGrant()
+	lost := dep.signRequest("erin", "web-deploy", "web1")
 	dep.accept(lost)
 	waiting := dep.signRequest("alice", "root", "db1")
 	dep.accept(waiting)

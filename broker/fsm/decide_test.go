@@ -302,8 +302,9 @@ func TestEndsAndDenialsWorkUnderAnExpiredOrForkedPolicy(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dep := newDeployment(t)
 			dep.now = startTime.Add(90*statement.Day - 600)
-			grant, pending, other := dep.openGrant(), dep.signRequest("alice", "root", "db1"),
-				dep.signRequest("bob", "root", "db1")
+			grant := dep.openGrant()
+			pending := dep.signRequest("alice", "root", "db1")
+			other := dep.signRequest("bob", "root", "db1")
 			dep.accept(pending)
 			dep.accept(other)
 			strike(dep)

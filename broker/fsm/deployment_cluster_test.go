@@ -33,7 +33,9 @@ func (dep *deployment) signBrokerAdded(person statement.Person, name statement.B
 	watching bool) statement.Proof {
 	dep.t.Helper()
 	c := dep.draftClusterChange(person, statement.AddBroker)
-	c.Broker, c.Disk, c.Watching = name, disk, watching
+	c.Broker = name
+	c.Disk = disk
+	c.Watching = watching
 	return dep.sign(c, key(string(person)))
 }
 
@@ -41,7 +43,8 @@ func (dep *deployment) signBrokerRemoved(person statement.Person, name statement
 	disk statement.Disk) statement.Proof {
 	dep.t.Helper()
 	c := dep.draftClusterChange(person, statement.RemoveBroker)
-	c.Broker, c.Disk = name, disk
+	c.Broker = name
+	c.Disk = disk
 	return dep.sign(c, key(string(person)))
 }
 

@@ -78,8 +78,11 @@ func addDirectory(doc *policy.Document) {
 		doc.People[person] = entry
 	}
 	ops := labPolicy().Roles["db-admin"]
-	ops.Eligible, ops.Sudo, ops.Trusts = []policy.Name{"corp:dba", "deploy"}, nil, []statement.IssuerName{"corp"}
-	ops.Approvals.Count, ops.Approvals.From = 2, []policy.Name{"carol", "corp:leads"}
+	ops.Eligible = []policy.Name{"corp:dba", "deploy"}
+	ops.Sudo = nil
+	ops.Trusts = []statement.IssuerName{"corp"}
+	ops.Approvals.Count = 2
+	ops.Approvals.From = []policy.Name{"carol", "corp:leads"}
 	doc.Roles["ops"] = ops
 }
 
@@ -140,7 +143,8 @@ func (dep *deployment) startJob(key string) user {
 
 func (dep *deployment) userWith(person statement.Person, key, commitmentIn string, claims brokertest.Claims) user {
 	dep.t.Helper()
-	salt, listed := strings.Repeat("5a", 16), dep.state.keysFrom(corpKeys).Listed.Keys
+	salt := strings.Repeat("5a", 16)
+	listed := dep.state.keysFrom(corpKeys).Listed.Keys
 	maps.Copy(claims, brokertest.Claims{"iss": "https://corp.test", "iat": int64(dep.now),
 		commitmentIn: statement.Commitment(dep.chain.Deployment(), publicKeyOf(key), salt)})
 	signer := tokenKey("k1")
@@ -160,7 +164,8 @@ func (u user) head(kind statement.Kind) statement.Head {
 func (u user) asks(changes ...func(*statement.Request)) statement.Proof {
 	u.t.Helper()
 	r := u.draftRequest(u.person, "ops", "db1")
-	r.Head, r.Keys = u.head(statement.KindRequest), []statement.Key{publicKeyOf(u.key + " certified")}
+	r.Head = u.head(statement.KindRequest)
+	r.Keys = []statement.Key{publicKeyOf(u.key + " certified")}
 	for _, change := range changes {
 		change(&r)
 	}
@@ -177,7 +182,8 @@ func (u user) ends(how statement.How, request statement.Proof) statement.Proof {
 	u.t.Helper()
 	e := statement.End{Head: u.head(statement.KindEnd), How: how, Grant: grantOf(request)}
 	if how == statement.Withdraw {
-		e.Request, e.Grant = string(broker.StemOf(request.Hash()).Request()), ""
+		e.Request = string(broker.StemOf(request.Hash()).Request())
+		e.Grant = ""
 	}
 	return u.sign(e, key(u.key))
 }

@@ -64,7 +64,11 @@ func labPolicy() policy.Document {
 		doc.People[name] = person
 	}
 	changeRole("db-admin", func(r *policy.Role) { r.Offline = policy.Offline{Mode: policy.OfflineGrace, Grace: 900} })(&doc)
-	changeRole("root", func(r *policy.Role) { r.Default, r.Pending, r.Offline.Mode = 1800, 3600, policy.OfflineStrict })(&doc)
+	changeRole("root", func(r *policy.Role) {
+		r.Default = 1800
+		r.Pending = 3600
+		r.Offline.Mode = policy.OfflineStrict
+	})(&doc)
 	changeRole("web-deploy", func(r *policy.Role) { r.Pending = 3600 })(&doc)
 	return doc
 }
@@ -233,7 +237,9 @@ func (dep *deployment) signReport(name statement.HostName, r statement.Report) s
 	dep.t.Helper()
 	r.Head = dep.head(statement.KindReport, "")
 	host, _ := dep.state.Host(name)
-	r.Host, r.Sequence, r.At = name, host.Sequence+1, dep.now
+	r.Host = name
+	r.Sequence = host.Sequence + 1
+	r.At = dep.now
 	return dep.sign(r, key(string(name)+" identity"))
 }
 
@@ -245,7 +251,9 @@ func (dep *deployment) signRevision(change func(*policy.Document)) statement.Pro
 
 func (dep *deployment) draftRevision(change func(*policy.Document)) policy.Document {
 	doc := *dep.state.Chain().Current()
-	doc.Roles, doc.Groups, doc.People = maps.Clone(doc.Roles), maps.Clone(doc.Groups), maps.Clone(doc.People)
+	doc.Roles = maps.Clone(doc.Roles)
+	doc.Groups = maps.Clone(doc.Groups)
+	doc.People = maps.Clone(doc.People)
 	change(&doc)
 	return dep.state.Chain().Next(doc, startTime.Add(90*statement.Day))
 }
@@ -296,8 +304,11 @@ func (dep *deployment) apply(c Command) (Decided, error) {
 
 // watchFrozen returns a check that later events have changed neither a frozen state nor a digest that is still to come.
 func (dep *deployment) watchFrozen() func() {
-	digest, later := dep.state.Digest(), dep.state.DigestLater()
-	frozen, before, after := dep.state.Freeze(), crc32.NewIEEE(), crc32.NewIEEE()
+	digest := dep.state.Digest()
+	later := dep.state.DigestLater()
+	frozen := dep.state.Freeze()
+	before := crc32.NewIEEE()
+	after := crc32.NewIEEE()
 	frozen.form.Policy = nil // large, and immutable
 	err := frozen.Encode(before)
 	return func() {

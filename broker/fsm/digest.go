@@ -38,7 +38,9 @@ func (s *State) DigestLater() func() statement.Hash {
 	addIf(len(s.blocked) > 0, s.BlockedKeys())
 	addIf(len(s.proposals) > 0, slices.Clone(s.proposals))
 	addIf(len(s.providers) > 0, s.providers)
-	dropped, subjects, spendings := s.droppedSums.Later(), s.blockedSubjectSums.Later(), s.spendingSums.Later()
+	dropped := s.droppedSums.Later()
+	subjects := s.blockedSubjectSums.Later()
+	spendings := s.spendingSums.Later()
 	addIf(len(s.droppedHosts) > 0, "dropped", dropped)
 	addIf(len(s.blockedSubjects) > 0, "blocked subjects", subjects)
 	addIf(s.spendings.len() > 0, "spendings", spendings)
@@ -67,7 +69,8 @@ func digestOf(value any) statement.Hash {
 }
 
 func ofSorted(set []statement.Hash) statement.Hash {
-	whole, block := sha256.New(), make([]byte, 0, min(len(set), 128)*sha256.Size)
+	whole := sha256.New()
+	block := make([]byte, 0, min(len(set), 128)*sha256.Size)
 	for some := range slices.Chunk(set, 128) {
 		block = block[:0]
 		for i := range some {

@@ -36,7 +36,9 @@ func (s *digestMap[K]) Later() laterHash {
 		s.newest = func() statement.Hash { return ofSorted(nil) }
 	}
 	if len(s.changed) > 0 {
-		previous, hashes, changed := s.newest, s.hashes, s.changed
+		previous := s.newest
+		hashes := s.hashes
+		changed := s.changed
 		s.changed = nil
 		s.newest = sync.OnceValue(func() statement.Hash {
 			previous()
@@ -74,10 +76,12 @@ type sortedHashes []statement.Hash
 
 func (s sortedHashes) without(gone []statement.Hash) sortedHashes {
 	slices.SortFunc(gone, compareHashes)
-	kept, rest := s[:0], s
+	kept := s[:0]
+	rest := s
 	for _, h := range gone {
 		at, _ := slices.BinarySearchFunc(rest, h, compareHashes)
-		kept, rest = append(kept, rest[:at]...), rest[at+1:]
+		kept = append(kept, rest[:at]...)
+		rest = rest[at+1:]
 	}
 	return append(kept, rest...)
 }
@@ -89,7 +93,8 @@ func (s sortedHashes) with(added []statement.Hash) sortedHashes {
 	for i, h := range slices.Backward(added) {
 		at, _ := slices.BinarySearchFunc(s[:end], h, compareHashes)
 		copy(s[at+i+1:], s[at:end])
-		s[at+i], end = h, at
+		s[at+i] = h
+		end = at
 	}
 	return s
 }

@@ -14,11 +14,13 @@ func TestAMapHasTheHashOfItsValues(t *testing.T) {
 	var m digestMap[int]
 	var hashing sync.WaitGroup
 	defer hashing.Wait()
-	random, plain := rand.New(rand.NewPCG(1, 2)), map[int]statement.Hash{}
+	random := rand.New(rand.NewPCG(1, 2))
+	plain := map[int]statement.Hash{}
 	for step := range 20_000 {
 		switch key, value := random.IntN(500), random.IntN(2000); { // some values are equal
 		case random.IntN(30) == 0 || step == 0:
-			later, want := m.Later(), ofSorted(slices.SortedFunc(maps.Values(plain), compareHashes))
+			later := m.Later()
+			want := ofSorted(slices.SortedFunc(maps.Values(plain), compareHashes))
 			hashing.Go(func() {
 				if later() != want {
 					t.Errorf("another hash after %d steps", step)

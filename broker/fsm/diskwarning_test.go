@@ -25,7 +25,8 @@ func TestAFillingDiskIsRecordedOnceADayUnderRules6(t *testing.T) {
 	if dep.warnOf("b9") != 0 || dep.warnOf("b1") != 1 {
 		t.Error("want a warning only of a listed broker")
 	}
-	dep.state, dep.now = dep.fromSnapshot(), dep.now.Add(statement.Day-1)
+	dep.state = dep.fromSnapshot()
+	dep.now = dep.now.Add(statement.Day - 1)
 	if dep.warnOf("b1") != 0 {
 		t.Error("recorded twice in a day")
 	}

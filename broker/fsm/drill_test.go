@@ -37,7 +37,8 @@ func TestOneReviewClosesTheEntriesOf600Hosts(t *testing.T) {
 		host := statement.HostName(fmt.Sprint("h", n))
 		dep.accept(dep.signEnrolment(host, "db"))
 		entered := dep.signReport(host, entryReport("e-1", "c1", "dave"))
-		span.Last, reports = dep.state.Index(), append(reports, entered.Hash())
+		span.Last = dep.state.Index()
+		reports = append(reports, entered.Hash())
 		dep.accept(entered)
 		if n < 599 {
 			dep.accept(dep.signReport(host, exitReport("e-1")))

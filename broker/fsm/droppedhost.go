@@ -70,7 +70,8 @@ func (s *State) DroppedAs(name statement.HostName) (identity statement.Key) {
 	var newest uint64
 	for _, d := range s.droppedHosts {
 		if d.Host.Name == name && d.Index > newest {
-			identity, newest = d.Identity, d.Index
+			identity = d.Identity
+			newest = d.Index
 		}
 	}
 	return identity

@@ -24,7 +24,8 @@ func (dep *deployment) signECDSAEnrolment(identity signtest.Key) statement.Proof
 
 // A broker of 0.2.0 cannot read such statements, so not even their refusal may enter the record.
 func TestECDSAHostsNeedRules6(t *testing.T) {
-	dep, identity := newDeploymentUnder(t, 5), signtest.ECDSA("db3")
+	dep := newDeploymentUnder(t, 5)
+	identity := signtest.ECDSA("db3")
 	removal := dep.draftRemoval("dave", "db1")
 	removal.Identity = signtest.Public(identity)
 	before := dep.state.index
@@ -37,7 +38,8 @@ func TestECDSAHostsNeedRules6(t *testing.T) {
 
 // Anybody can turn an ECDSA signature (r, s) into the equally valid (r, n − s).
 func TestThreatAlteredECDSASignatureMakesNoSecondStatement(t *testing.T) {
-	dep, identity := newDeploymentUnder(t, 6), signtest.ECDSA("db3")
+	dep := newDeploymentUnder(t, 6)
+	identity := signtest.ECDSA("db3")
 	enrolment := dep.signECDSAEnrolment(identity)
 	dep.accept(enrolment)
 	signature, err := sshsig.ParseSignature(enrolment.Signatures[1])

@@ -128,7 +128,8 @@ func TestASnapshotCannotGiveARequestAnotherID(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	id, other := dep.requestOf(p).ID, broker.StemOf(statement.HashOf(nil)).Request()
+	id := dep.requestOf(p).ID
+	other := broker.StemOf(statement.HashOf(nil)).Request()
 	if _, err := DecodeState(bytes.ReplaceAll(data, []byte(id), []byte(other))); err == nil {
 		t.Error("accepted")
 	}

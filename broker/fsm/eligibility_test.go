@@ -13,13 +13,17 @@ import (
 )
 
 func eligibleOnly(entries ...policy.Eligibility) func(*policy.Document, *policy.Role) {
-	return func(_ *policy.Document, r *policy.Role) { r.Eligible, r.Dated = []policy.Name{"erin"}, entries }
+	return func(_ *policy.Document, r *policy.Role) {
+		r.Eligible = []policy.Name{"erin"}
+		r.Dated = entries
+	}
 }
 
 func TestEligibilityIsLimitedToItsDatesAndHosts(t *testing.T) {
 	onDB1 := &policy.Selector{Names: []statement.HostName{"db1"}}
 	onDB := &policy.Selector{Labels: map[string]string{"tier": "db"}}
-	soon, later := startTime.Add(600), startTime.Add(1200)
+	soon := startTime.Add(600)
+	later := startTime.Add(1200)
 	cases := map[string]struct {
 		entries []policy.Eligibility
 		hosts   []statement.HostName
@@ -231,7 +235,8 @@ func TestThreatARoleWithoutApprovalNeedsASecurityKey(t *testing.T) {
 	dep := newDeploymentWith(t, func(doc *policy.Document, _ *policy.Role) {
 		entry := doc.People["alice"]
 		entry.Keys = append(append([]statement.Key{}, entry.Keys...), signtest.Public(sk))
-		doc.People["alice"], doc.V = entry, 2
+		doc.People["alice"] = entry
+		doc.V = 2
 		changeRole("web-deploy", func(r *policy.Role) { r.PlainKey = false })(doc)
 	})
 	plain := dep.signRequest("alice", "web-deploy", "web1")

@@ -75,9 +75,12 @@ func FuzzDecideAndProve(f *testing.F) {
 	yes := dep.signApproval("bob", p)
 	f.Add(p.Payload, p.Signatures[0], yes.Payload, yes.Signatures[0])
 	f.Fuzz(func(t *testing.T, asked, signed, decided, approved []byte) {
-		request, decision := p, yes
-		request.Payload, request.Signatures = asked, [][]byte{signed}
-		decision.Payload, decision.Signatures = decided, [][]byte{approved}
+		request := p
+		decision := yes
+		request.Payload = asked
+		request.Signatures = [][]byte{signed}
+		decision.Payload = decided
+		decision.Signatures = [][]byte{approved}
 		g, err := broker.Prove(dep.chain, dep.dossier(request, decision))
 		if err == nil && (!bytes.Equal(asked, p.Payload) || !bytes.Equal(decided, yes.Payload)) {
 			t.Errorf("a grant from bytes that nobody signed: %+v", g)

@@ -19,7 +19,8 @@ func MaySee(doc *policy.Document, r *Request, who Signer) bool {
 // MaySeeActivity reports whether somebody may see what was done under a grant: its holder, who approves the role today,
 // and operators, auditors and stewards.
 func MaySeeActivity(doc *policy.Document, holder Signer, role statement.RoleName, who Signer) bool {
-	doc, person := doc.As(who.SignIn), who.Person
+	doc = doc.As(who.SignIn)
+	person := who.Person
 	return who.Owns(holder) || doc.Decides(person, role, policy.MaxWindow) ||
 		doc.Operator(person) || doc.Auditor(person) || doc.Steward(person)
 }

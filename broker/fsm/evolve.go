@@ -12,7 +12,8 @@ import (
 // Evolve applies one event. It cannot fail, and nothing else changes a state: apply what Decide returns in order. The
 // same events give the same state everywhere.
 func Evolve(s *State, e event.Event) {
-	head, before := e.Head(), s.now
+	head := e.Head()
+	before := s.now
 	s.index = head.Index + 1
 	s.now = max(s.now, head.At)
 	if _, begins := e.(*event.EpochBegun); begins {
@@ -110,7 +111,10 @@ func (s *State) apply(e event.Event) {
 		s.recordRefusedCode(e)
 	case *event.GrantOpened:
 		s.endPending(e.Grant.Stem.Request(), broker.StateApproved, "")
-		s.changeRequest(e.Grant.Stem, func(r *Request) { r.Grant, r.Waiting = &e.Grant, e.Grant.From > s.now })
+		s.changeRequest(e.Grant.Stem, func(r *Request) {
+			r.Waiting = e.Grant.From > s.now
+			r.Grant = &e.Grant
+		})
 		s.addUsage(e.Grant)
 		s.putReview(e.Grant)
 		if first, ok := s.outcomes[e.By]; ok {
@@ -208,7 +212,9 @@ func (s *State) closeRequest(r *Request) {
 func (s *State) endPending(id broker.RequestID, state broker.RequestState, by statement.Person) {
 	s.changeRequest(id.Stem(), func(r *Request) {
 		s.deletePendingKey(r)
-		r.State, r.EndedBy, r.WindowOver = state, by, 0
+		r.State = state
+		r.EndedBy = by
+		r.WindowOver = 0
 		if state == broker.StateWithdrawn {
 			r.Dossier.Ended = &broker.Ended{How: broker.EndedByWithdraw, At: s.now}
 		}
@@ -228,7 +234,8 @@ func (s *State) deletePendingKey(r *Request) {
 func (s *State) endGrant(id broker.GrantID, how broker.EndedHow, by statement.Person) {
 	s.changeRequest(id.Stem(), func(r *Request) {
 		ended := &broker.Ended{How: how, At: s.now}
-		r.Dossier.Ended, r.EndedBy = ended, by
+		r.Dossier.Ended = ended
+		r.EndedBy = by
 		if r.Grant != nil {
 			g := *r.Grant
 			g.Ended = ended
@@ -310,12 +317,17 @@ func (s *State) adoptPolicy(e *event.PolicyAdopted) {
 	if err != nil {
 		return // Decide never adopts such a policy: the old one stays in force
 	}
-	before, providers := s.chain.Current(), s.providersUnder(next.Current())
-	s.chain, s.forked, s.announced, s.proposals = next, 0, nil, nil
+	before := s.chain.Current()
+	providers := s.providersUnder(next.Current())
+	s.chain = next
+	s.forked = 0
+	s.announced = nil
+	s.proposals = nil
 	s.putProviders(providers)
 	s.adopted = append(s.adopted, e.Index)
 	if e.Index == 0 {
-		s.cluster.Rules, s.cluster.Founding = e.Rules, e.Founding
+		s.cluster.Rules = e.Rules
+		s.cluster.Founding = e.Founding
 	}
 	s.followRetention(before)
 	s.removeUnlisted(before.Brokers, e)
@@ -340,8 +352,12 @@ func (s *State) enrolHost(e *event.HostEnrolled) {
 func (s *State) putHost(h *EnrolledHost) {
 	enrolment := bodyOf[statement.Enrolment](h.Enrolment)
 	token := bodyOf[statement.HostToken](enrolment.Token)
-	h.TokenLabels, h.Addresses, h.Token = token.Labels, token.Addresses, enrolment.Token.Hash()
-	h.Identity, h.HostKeys, h.MachineID = enrolment.Identity, enrolment.HostKeys, enrolment.MachineID
+	h.TokenLabels = token.Labels
+	h.Addresses = token.Addresses
+	h.Token = enrolment.Token.Hash()
+	h.Identity = enrolment.Identity
+	h.HostKeys = enrolment.HostKeys
+	h.MachineID = enrolment.MachineID
 	if h.Rekeyed != nil {
 		h.HostKeys = bodyOf[statement.Report](*h.Rekeyed).HostKeys
 	}
@@ -361,9 +377,12 @@ func (s *State) reportHost(e *event.HostReported) {
 	if !ok {
 		return
 	}
-	h, report := *old, bodyOf[statement.Report](e.Proof)
+	h := *old
+	report := bodyOf[statement.Report](e.Proof)
 	h.Sequence = report.Sequence
-	h.Reported, h.Last, h.SeenAt = e.Index, e.Proof.Hash(), e.At
+	h.Reported = e.Index
+	h.Last = e.Proof.Hash()
+	h.SeenAt = e.At
 	if s.Rules() >= 7 {
 		h.Revision = report.Policy.Revision
 		h.RekeyedIndex = old.LastRekey() // or each later report would count as a change of keys
@@ -375,7 +394,8 @@ func (s *State) reportHost(e *event.HostReported) {
 	case statement.HostPrivileges:
 		h.StandingPrivilege = &last
 	case statement.HostKeysChanged:
-		h.Rekeyed, h.HostKeys = &e.Proof, report.HostKeys
+		h.Rekeyed = &e.Proof
+		h.HostKeys = report.HostKeys
 		if s.Rules() >= 7 {
 			h.RekeyedIndex = e.Index
 		}
@@ -492,14 +512,17 @@ func outcomeOf(hash statement.Hash, events []event.Event) Outcome {
 		case *event.RequestWithdrawn:
 			out.Request = e.Request
 		case *event.GrantReturned:
-			out.Request, out.Grant = e.Grant.Stem().Request(), e.Grant
+			out.Request = e.Grant.Stem().Request()
+			out.Grant = e.Grant
 		case *event.GrantRevoked:
 			if e.Proof != nil {
-				out.Request, out.Grant = e.Grant.Stem().Request(), e.Grant
+				out.Request = e.Grant.Stem().Request()
+				out.Grant = e.Grant
 			}
 		case *event.CertificateIssued:
 			if e.Proof != nil {
-				out.Request, out.Grant = e.Grant.Stem().Request(), e.Grant
+				out.Request = e.Grant.Stem().Request()
+				out.Grant = e.Grant
 			}
 		case *event.GrantOpened:
 			if e.By == hash && out.Request == e.Grant.Stem.Request() {

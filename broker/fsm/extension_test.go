@@ -13,7 +13,10 @@ import (
 func (dep *deployment) signExtension(first statement.Proof) statement.Proof {
 	dep.t.Helper()
 	g := dep.requestOf(first).Grant
-	return dep.signRequestWith(func(r *statement.Request) { r.Extends, r.At = string(g.ID), g.Until })
+	return dep.signRequestWith(func(r *statement.Request) {
+		r.Extends = string(g.ID)
+		r.At = g.Until
+	})
 }
 
 // Whoever revokes or returns a grant wants to end the access, so an extension must not bring it back.

@@ -129,12 +129,15 @@ func addRestore(_ *testing.T, dep *deployment) {
 func addRoleLimits(t *testing.T, dep *deployment) {
 	dep.accept(dep.signRevision(func(doc *policy.Document) {
 		changeRole("db-admin", func(r *policy.Role) {
-			r.Eligible, r.Longest = []policy.Name{"engineers"}, 4*3600
-			r.Factors, r.Budget = policy.Factors{Ask: policy.TOTP, Fresh: 900},
-				policy.Budget{Time: 8 * 3600, Per: 7 * statement.Day}
+			r.Eligible = []policy.Name{"engineers"}
+			r.Longest = 4 * 3600
+			r.Factors = policy.Factors{Ask: policy.TOTP, Fresh: 900}
+			r.Budget = policy.Budget{Time: 8 * 3600, Per: 7 * statement.Day}
 		})(doc)
 		changeRole("root", func(r *policy.Role) {
-			r.Emergency, r.PlainKey, r.Eligible = true, true, nil
+			r.Emergency = true
+			r.PlainKey = true
+			r.Eligible = nil
 			r.Dated = []policy.Eligibility{{Who: "alice", Until: startTime.Add(60 * statement.Day)}}
 		})(doc)
 	}))
@@ -143,7 +146,8 @@ func addRoleLimits(t *testing.T, dep *deployment) {
 	dep.refuse(broker.Denied, dep.signRequestWithCode("alice", "db-admin", "123457", "db1"),
 		withChecks(broker.ProposerChecks{Code: &broker.CodeCheck{}}))
 	later := dep.draftRequest("alice", "db-admin", "db1")
-	later.Code, later.At = "123458", dep.now.Add(600)
+	later.Code = "123458"
+	later.At = dep.now.Add(600)
 	p := dep.sign(later, key("alice"))
 	dep.accept(p, withChecks(broker.ProposerChecks{Code: &broker.CodeCheck{Right: true, Step: 101}}))
 	dep.accept(dep.signApproval("bob", p))
@@ -151,7 +155,8 @@ func addRoleLimits(t *testing.T, dep *deployment) {
 	wantKinds(t, dep.tick().Events, "GrantStarted")
 	dep.now += 60
 	longer := dep.draftRequest("alice", "db-admin", "db1")
-	longer.Extends, longer.At = string(dep.requestOf(p).Grant.ID), dep.requestOf(p).Grant.Until
+	longer.Extends = string(dep.requestOf(p).Grant.ID)
+	longer.At = dep.requestOf(p).Grant.Until
 	dep.accept(dep.sign(longer, key("alice")), withChecks(broker.ProposerChecks{}))
 	urgent := dep.signRequest("alice", "root", "db1", "web1")
 	dep.accept(urgent)
@@ -163,7 +168,9 @@ func addRoleLimits(t *testing.T, dep *deployment) {
 // addHostReports begins with a policy of version 3.
 func addHostReports(_ *testing.T, dep *deployment) {
 	dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) {
-		r.Groups, r.RootEquivalent, r.Factors = []policy.UnixGroup{"docker", "www-data"}, true, policy.Factors{}
+		r.Groups = []policy.UnixGroup{"docker", "www-data"}
+		r.RootEquivalent = true
+		r.Factors = policy.Factors{}
 	})))
 	p := dep.signRequest("alice", "db-admin", "db2")
 	dep.accept(p)
@@ -203,17 +210,21 @@ func addRefusals(t *testing.T, dep *deployment) {
 	dep.tick()
 	dep.accept(dep.signRevision(func(doc *policy.Document) {
 		changeRole("db-admin", func(r *policy.Role) {
-			r.ReasonLeast, r.Ticket, r.ApproverReason, r.Budget = 10, "INC-[0-9]+", true,
-				policy.Budget{Time: 3600, Per: statement.Day}
+			r.ReasonLeast = 10
+			r.Ticket = "INC-[0-9]+"
+			r.ApproverReason = true
+			r.Budget = policy.Budget{Time: 3600, Per: statement.Day}
 			r.Approvals.Count = 2
 		})(doc)
 		changeRole("web-deploy", func(r *policy.Role) {
-			r.Hook, r.Hours = &policy.Hook{URL: "https://hook.example/", Key: publicKeyOf("hook")},
-				&policy.Hours{Zone: "Europe/Berlin", Weekly: []policy.Span{{From: 0, Until: 600}}}
+			r.Hook = &policy.Hook{URL: "https://hook.example/", Key: publicKeyOf("hook")}
+			r.Hours = &policy.Hours{Zone: "Europe/Berlin", Weekly: []policy.Span{{From: 0, Until: 600}}}
 			r.Networks = []string{"10.0.0.0/8"}
 		})(doc)
 		changeRole("root", func(r *policy.Role) {
-			r.Emergency, r.PlainKey, r.Factors = false, false, policy.Factors{Approve: policy.TOTP}
+			r.Emergency = false
+			r.PlainKey = false
+			r.Factors = policy.Factors{Approve: policy.TOTP}
 		})(doc)
 	}))
 	bent := func(change func(r *statement.Request)) statement.Proof {
@@ -231,8 +242,14 @@ func addRefusals(t *testing.T, dep *deployment) {
 	}{
 		{p: bent(func(r *statement.Request) { r.Reason = "short" })},
 		{p: bent(func(r *statement.Request) { r.Ticket = "a \"quoted\" one" })},
-		{p: bent(func(r *statement.Request) { r.Hosts[0], r.Duration = "db9", 1200 })},
-		{p: bent(func(r *statement.Request) { r.Hosts[0], r.Duration = "web1", 1200 })},
+		{p: bent(func(r *statement.Request) {
+			r.Hosts[0] = "db9"
+			r.Duration = 1200
+		})},
+		{p: bent(func(r *statement.Request) {
+			r.Hosts[0] = "web1"
+			r.Duration = 1200
+		})},
 		{p: bent(func(r *statement.Request) { r.Duration = 5 * 3600 })},
 		{p: bent(func(r *statement.Request) { r.Duration = 2 * 3600 })},
 		{p: bent(func(r *statement.Request) { r.Expires = dep.now.Add(2 * statement.Day) })},
@@ -397,8 +414,11 @@ func TestRules5AreFrozen(t *testing.T) {
 func TestRules6AreFrozen(t *testing.T) {
 	dep := everyKindOfRules6(t)
 	dep.accept(signPolicy(t, dep.draftRevision(changeRole("web-deploy", func(r *policy.Role) {
-		r.Sudo, r.SudoFrom = []policy.SudoRule{{As: "root", Commands: []policy.Command{policy.All}}}, "deploy"
-		r.Hook, r.Hours, r.Networks = nil, nil, nil
+		r.Sudo = []policy.SudoRule{{As: "root", Commands: []policy.Command{policy.All}}}
+		r.SudoFrom = "deploy"
+		r.Hook = nil
+		r.Hours = nil
+		r.Networks = nil
 	})), "dave", "frank", "gwen"))
 	dep.accept(dep.signRequest("erin", "web-deploy", "web1"))
 	dep.accept(signPolicy(t, dep.draftRenewed(30), "gwen")) // it waits in the state

@@ -43,7 +43,8 @@ func TestARelabelledHostIsUnconfirmedUntilItReportsTheEnd(t *testing.T) {
 	dep := newDeployment(t)
 	dep.accept(dep.signRevision(changeRole("web-deploy", func(r *policy.Role) { r.ByLabel = true })))
 	request := dep.draftRequest("alice", "web-deploy", "web1")
-	request.Hosts, request.Labels = nil, map[string]string{"tier": "web"}
+	request.Hosts = nil
+	request.Labels = map[string]string{"tier": "web"}
 	p := dep.sign(request, key("alice"))
 	dep.accept(p)
 	underOldPolicy := dep.signRefusalReport("web1", 1)

@@ -44,7 +44,9 @@ func TestAHostsFastClockEndsNoGrantInTheFuture(t *testing.T) {
 	p := dep.openGrant()
 	r := statement.Report{What: statement.GrantEnded, Service: "pim-hostd", Grant: string(dep.requestOf(p).Grant.ID)}
 	r.Head = dep.head(statement.KindReport, "")
-	r.Host, r.Sequence, r.At = "db1", 1, dep.now+5000
+	r.Host = "db1"
+	r.Sequence = 1
+	r.At = dep.now + 5000
 	dep.accept(dep.sign(r, key("db1 identity")))
 	if said := dep.requestOf(p).EndedOn.All(); len(said) != 1 || said[0].At != dep.now {
 		t.Errorf("%+v", said)

@@ -40,7 +40,8 @@ func TestInvariantsInRandomHistories(t *testing.T) {
 		if err := w.run(w.allSteps(), invariants); err != nil {
 			rt.Fatal(err)
 		}
-		all, newest = all+w.steps[0], newest+w.steps[1]
+		all = all + w.steps[0]
+		newest = newest + w.steps[1]
 	})
 	t.Logf("%d steps, %d of them under rules %d", all, newest, event.Rules)
 	if 2*newest < all {
@@ -167,7 +168,9 @@ func quorumBeforeGrant(w *randomWalk) error {
 		}
 		now := w.model.policies[len(w.model.policies)-1]
 		role := now.Roles[string(opened.Grant.Role)]
-		approvers, wanted, people := []string{}, 0, map[string]bool{}
+		approvers := []string{}
+		wanted := 0
+		people := map[string]bool{}
 		for _, part := range role.Parts {
 			wanted += part.Count
 			for _, name := range part.From {
@@ -354,7 +357,8 @@ func TestTheOrderInWhichDecisionsArriveDoesNotChangeTheWindow(t *testing.T) {
 		for _, d := range yes {
 			two.accept(d)
 		}
-		a, b := one.requestOf(p).Grant, two.requestOf(p).Grant
+		a := one.requestOf(p).Grant
+		b := two.requestOf(p).Grant
 		if a.From != b.From || a.Until != b.Until || !slices.Equal(a.Hosts, b.Hosts) {
 			rt.Fatalf("[%s, %s) on %v or [%s, %s) on %v", a.From, a.Until, a.Hosts, b.From, b.Until, b.Hosts)
 		}

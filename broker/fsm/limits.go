@@ -109,7 +109,8 @@ func (s *State) LimitsUsed(now statement.Time) map[string]float64 {
 		entries[e.Host]++
 		note("entries", entries[e.Host], MaxEntries)
 	}
-	asks, ofHost := 0, map[statement.HostName]int{}
+	asks := 0
+	ofHost := map[statement.HostName]int{}
 	for _, a := range s.asks {
 		if a.open(now) {
 			asks++

@@ -57,7 +57,8 @@ func TestOnePersonsEndedRequestsAreLimited(t *testing.T) {
 	dep := newDeployment(t)
 	dep.skipDigests = true
 	dep.accept(dep.signRevision(changeRole("web-deploy", makeEmergency)))
-	granted, ahead := dep.openGrant(), dep.now.Add(300*statement.Day)
+	granted := dep.openGrant()
+	ahead := dep.now.Add(300 * statement.Day)
 	dep.fill("ended_requests", MaxEndedAhead, func(int) { dep.mustAskAndWithdraw(ahead) })
 	if _, err := dep.askAndWithdraw(ahead); broker.KindOf(err) != broker.Conflict {
 		t.Fatalf("one more for a later day: %v", err)
@@ -123,7 +124,8 @@ func TestLimitsOfTheStateShowEarlyAndLetAccessEnd(t *testing.T) {
 }
 
 func makeEmergency(r *policy.Role) {
-	r.Emergency, r.Approvals = true, policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
+	r.Emergency = true
+	r.Approvals = policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
 }
 
 func TestWindowsUnderABudgetAreLimited(t *testing.T) {

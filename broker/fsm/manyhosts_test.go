@@ -27,7 +27,8 @@ func (dep *deployment) enrolUnsigned(b testing.TB, n int) (names []statement.Hos
 		name := statement.HostName(fmt.Sprintf("w%06d", i))
 		public, _, _ := ed25519.GenerateKey(nil)
 		var errs [3]error
-		enrolment.Host, token.Name = name, name
+		enrolment.Host = name
+		token.Name = name
 		enrolment.Identity, errs[0] = statement.KeyOfPublic(public)
 		enrolment.Token.Payload, errs[1] = json.Marshal(token)
 		proof.Payload, errs[2] = json.Marshal(enrolment)
@@ -57,7 +58,8 @@ func BenchmarkHundredThousandHosts(b *testing.B) {
 	}
 	for b.Loop() {
 		dep := newDeployment(b)
-		stem, s := dep.requestOf(dep.openGrant()).ID.Stem(), dep.state
+		stem := dep.requestOf(dep.openGrant()).ID.Stem()
+		s := dep.state
 		names := dep.enrolUnsigned(b, n)
 		s.Digest()
 		var memory runtime.MemStats

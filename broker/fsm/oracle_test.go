@@ -72,7 +72,9 @@ func drawRole(r *rand.Rand) oracle.Policy {
 	if r.IntN(3) > 0 && !role.None {
 		role.Fallback = append(role.Fallback, oracle.Fallback{After: 1 + r.Int64N(30), From: some(r, names)})
 	}
-	role.LeastReason, role.Ticket, role.ApproverReason = maybe(r, r.IntN(4)), maybe(r, "INC-"), r.IntN(4) == 0
+	role.LeastReason = maybe(r, r.IntN(4))
+	role.Ticket = maybe(r, "INC-")
+	role.ApproverReason = r.IntN(4) == 0
 	return oracle.Policy{Groups: map[string][]string{"one": some(r, oraclePeople), "two": some(r, oraclePeople)},
 		Roles: map[string]oracle.Role{"db-admin": role}}
 }
@@ -124,11 +126,15 @@ func written(p oracle.Policy, doc *policy.Document, r *policy.Role) {
 	for _, name := range plain {
 		active = append(active, policy.Eligibility{Who: name})
 	}
-	r.Active, r.Longest, r.Default, r.PlainKey = active, statement.Seconds(o.Longest), 1, o.None
+	r.Active = active
+	r.Longest = statement.Seconds(o.Longest)
+	r.Default = 1
+	r.PlainKey = o.None
 	r.Approvals = policy.Approvals{None: o.None}
 	for i, part := range o.Parts {
 		if i == 0 {
-			r.Approvals.Count, r.Approvals.From = part.Count, typed[policy.Name](part.From)
+			r.Approvals.Count = part.Count
+			r.Approvals.From = typed[policy.Name](part.From)
 			continue
 		}
 		r.And = append(r.And, policy.Part{Count: part.Count, From: typed[policy.Name](part.From)})
@@ -137,7 +143,8 @@ func written(p oracle.Policy, doc *policy.Document, r *policy.Role) {
 		r.Fallback = append(r.Fallback, policy.Fallback{After: statement.Seconds(f.After),
 			From: typed[policy.Name](f.From)})
 	}
-	r.ReasonLeast, r.ApproverReason = o.LeastReason, o.ApproverReason
+	r.ReasonLeast = o.LeastReason
+	r.ApproverReason = o.ApproverReason
 	if o.Ticket != "" {
 		r.Ticket = o.Ticket + "[0-9]"
 	}
@@ -153,15 +160,21 @@ func typed[T ~string](list []string) (all []T) {
 // dossier signs what was asked and decided.
 func dossierOf(dep *deployment, a oracle.Request) broker.Dossier {
 	r := dep.draftRequest(statement.Person(a.Person), "db-admin", typed[statement.HostName](a.Hosts)...)
-	r.Created, r.NotAfter, r.Expires, r.At = startTime, startTime.Add(300), statement.Time(a.Expires),
-		statement.Time(a.At)
-	r.Duration, r.Reason, r.Ticket = statement.Seconds(a.Duration), a.Reason, a.Ticket
+	r.Created = startTime
+	r.NotAfter = startTime.Add(300)
+	r.Expires = statement.Time(a.Expires)
+	r.At = statement.Time(a.At)
+	r.Duration = statement.Seconds(a.Duration)
+	r.Reason = a.Reason
+	r.Ticket = a.Ticket
 	d := broker.Dossier{Request: dep.sign(r, key(a.Person))}
 	for _, y := range a.Approvals {
 		yes := dep.draftDecision(statement.Person(y.Person), statement.Approve, d.Request)
-		yes.Created, yes.NotAfter = statement.Time(y.Created), statement.Time(y.Until)
-		yes.Reason, yes.Hosts, yes.Duration = y.Reason, typed[statement.HostName](y.Hosts),
-			statement.Seconds(y.Duration)
+		yes.Created = statement.Time(y.Created)
+		yes.NotAfter = statement.Time(y.Until)
+		yes.Reason = y.Reason
+		yes.Hosts = typed[statement.HostName](y.Hosts)
+		yes.Duration = statement.Seconds(y.Duration)
 		d.Decisions = append(d.Decisions, dep.sign(yes, key(y.Person)))
 	}
 	return d
@@ -171,7 +184,8 @@ func dossierOf(dep *deployment, a oracle.Request) broker.Dossier {
 func judged(dep *deployment, d broker.Dossier) map[string]oracle.Window {
 	said := map[string]oracle.Window{}
 	for _, name := range []statement.HostName{"db1", "db2"} {
-		from, until := int64(-1), int64(-1)
+		from := int64(-1)
+		until := int64(-1)
 		g, err := broker.Prove(dep.chain, d)
 		for now := int64(0); err == nil && now < 200; now++ {
 			if g.On(hostNamed(name)).LiveOn(hostNamed(name), startTime.Add(statement.Seconds(now))) != nil {
@@ -194,7 +208,8 @@ func TestRandomPoliciesAndRequestsAgreeWithAnOracle(t *testing.T) {
 	if !soak.On {
 		runs = 400
 	}
-	opened, unfit := 0, 0
+	opened := 0
+	unfit := 0
 	for seed := range runs {
 		r := rand.New(rand.NewPCG(uint64(seed), 5))
 		o := drawRole(r)
@@ -217,7 +232,8 @@ func TestRandomPoliciesAndRequestsAgreeWithAnOracle(t *testing.T) {
 			t.Fatal(err)
 		}
 		dep := &deployment{t: t, chain: chain, now: startTime, skipDigests: true}
-		want, got := oracle.Policies{o}.Opens(a), judged(dep, dossierOf(dep, a))
+		want := oracle.Policies{o}.Opens(a)
+		got := judged(dep, dossierOf(dep, a))
 		if len(want) > 0 {
 			opened++
 		}

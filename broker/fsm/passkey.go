@@ -17,7 +17,8 @@ func (a approval) tapCounts(doc *policy.Document, role statement.RoleName) bool 
 // the role's number.
 func (s *State) passkeysLeft(r *Request, now statement.Time) int {
 	doc := s.chain.Current()
-	left, lacksCode := doc.Roles[r.Body.Role].Passkeys, s.lacksCode(doc, r)
+	left := doc.Roles[r.Body.Role].Passkeys
+	lacksCode := s.lacksCode(doc, r)
 	for _, a := range r.approvals {
 		if a.Passkey && now <= a.Until && a.tapCounts(doc, r.Body.Role) && !lacksCode(a.Decision) &&
 			broker.MayDecide(doc, r.Body, a.Person, a.Created) {

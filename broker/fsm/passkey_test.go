@@ -17,7 +17,8 @@ func newWithPasskeys(t *testing.T, needs, takes int) *deployment {
 	dep.accept(dep.signRevision(func(doc *policy.Document) {
 		brokertest.AddPasskeys(doc, "bob", "carol", "gwen", "dave")
 		changeRole("db-admin", func(r *policy.Role) {
-			r.Approvals, r.Passkeys = policy.Approvals{Count: needs, From: []policy.Name{"bob", "carol", "gwen"}}, takes
+			r.Approvals = policy.Approvals{Count: needs, From: []policy.Name{"bob", "carol", "gwen"}}
+			r.Passkeys = takes
 		})(doc)
 	}))
 	return dep
@@ -41,7 +42,8 @@ func (dep *deployment) askAndTap(people ...statement.Person) statement.Proof {
 func (dep *deployment) wantNeeds(request statement.Proof, want string) {
 	dep.t.Helper()
 	r := dep.requestOf(request)
-	brokers, everybody := dep.state.Needs(r.ID, dep.now), broker.Needs(dep.state.Chain(), r.Dossier, dep.now)
+	brokers := dep.state.Needs(r.ID, dep.now)
+	everybody := broker.Needs(dep.state.Chain(), r.Dossier, dep.now)
 	if fmt.Sprint(brokers) != want || fmt.Sprint(everybody) != want {
 		dep.t.Fatalf("brokers say that it needs %v, and its dossier %v; want %s", brokers, everybody, want)
 	}
@@ -112,7 +114,10 @@ func TestRevisionTakesBackWhatPasskeysApproved(t *testing.T) {
 func TestHooksApprovalIsNoFurtherTap(t *testing.T) {
 	dep := newWithPasskeys(t, 2, 2)
 	request := dep.askAndTap("bob", "carol")
-	dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) { r.Approvals.Count, r.Passkeys = 1, 1 })))
+	dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) {
+		r.Approvals.Count = 1
+		r.Passkeys = 1
+	})))
 	checked, err := broker.CheckDossier(dep.state.Chain(), dep.requestOf(request).Dossier)
 	if err != nil || checked.Missing() != 0 || checked.HasExtra(1, dep.now) || len(checked.ExtraNeeds(1, dep.now)) != 1 {
 		t.Errorf("two taps count as two approvals: %v", err)

@@ -52,7 +52,8 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 		adopted.Overtakes = adopted.StoppedBy == "" && waiting.Proof.Hash() != hash
 	}
 	if t.state.index == 0 {
-		adopted.Rules, adopted.Founding = c.Rules, c.Founding
+		adopted.Rules = c.Rules
+		adopted.Founding = c.Founding
 	}
 	if err := cmp.Or(t.state.checkVoterListed(next), t.checkPins(next.Current(), hash)); err != nil {
 		return Outcome{}, err

@@ -65,13 +65,15 @@ func (s *State) renewHost(e *event.HostRenewed) {
 	} else {
 		return
 	}
-	h.Enrolment, h.FirstToken = e.Proof, cmp.Or(h.FirstToken, h.Token)
+	h.Enrolment = e.Proof
+	h.FirstToken = cmp.Or(h.FirstToken, h.Token)
 	s.putHost(&h)
 }
 
 // useTokens notes that a host has used its token, and its first one if it has renewed.
 func (s *State) useTokens(name statement.HostName, token, first statement.Hash) {
-	s.tokens[token], s.tokens[cmp.Or(first, token)] = name, name
+	s.tokens[token] = name
+	s.tokens[cmp.Or(first, token)] = name
 }
 
 // putInPool completes a host that is about to be stored.

@@ -38,13 +38,18 @@ func newPool(t *testing.T) *deployment {
 
 // newCloudPool is newPool for the instances of a cloud.
 func newCloudPool(t *testing.T) (*deployment, *brokertest.Provider) {
-	dep, cloud := newPool(t), brokertest.NewProvider(t, "cloud")
+	dep := newPool(t)
+	cloud := brokertest.NewProvider(t, "cloud")
 	dep.accept(dep.signRevision(func(doc *policy.Document) {
 		doc.Issuers = map[statement.IssuerName]policy.Issuer{"cloud": {URL: cloud.Issuer().URL, Keys: cloud.Issuer().Keys}}
 		doc.Machines = map[statement.Person]policy.Machine{
 			"web-vm": {Issuer: "cloud", Claims: map[string]string{"sub": "web"}, Lasts: 120},
 			"deploy": {Issuer: "cloud", Claims: map[string]string{"sub": "ci"}, Lasts: 120}}
-		changePool(func(p *policy.Pool) { p.Keys, p.By, p.Instance = nil, "web-vm", "vm.arn" })(doc)
+		changePool(func(p *policy.Pool) {
+			p.Keys = nil
+			p.By = "web-vm"
+			p.Instance = "vm.arn"
+		})(doc)
 	}))
 	return dep, cloud
 }
@@ -63,7 +68,8 @@ func (dep *deployment) draftCloudToken(cloud *brokertest.Provider, more brokerte
 	claims := brokertest.Claims{"sub": "web", "iat": int64(dep.now), "vm": map[string]string{"arn": "arn:instance/i-1"}}
 	maps.Copy(claims, more)
 	token := dep.draftPoolToken("web-i-1")
-	token.Person, token.SignIn = "web-vm", cloud.MachineSignIn(dep.chain.Deployment(), key("vm"), claims)
+	token.Person = "web-vm"
+	token.SignIn = cloud.MachineSignIn(dep.chain.Deployment(), key("vm"), claims)
 	return token
 }
 
@@ -91,7 +97,8 @@ func (dep *deployment) wantCode(code broker.Code, p statement.Proof, with ...fun
 // wantSameFromSnapshot compares what a snapshot leaves out too.
 func (dep *deployment) wantSameFromSnapshot() {
 	dep.t.Helper()
-	s, again := dep.state, dep.fromSnapshot()
+	s := dep.state
+	again := dep.fromSnapshot()
 	sameLabels := func(a, b EnrolledHost) bool { return a.Pool == b.Pool && maps.Equal(a.Labels, b.Labels) }
 	if s.Digest() != again.Digest() || !maps.Equal(s.tokens, again.tokens) || !maps.Equal(s.poolSizes, again.poolSizes) ||
 		!maps.Equal(s.identities, again.identities) ||
@@ -111,11 +118,17 @@ func addPoolEvents(dep *deployment) {
 func TestAPoolAdmitsOnlyWhatStewardsSigned(t *testing.T) {
 	dep := newPool(t)
 	for code, spoil := range map[broker.Code]func(*statement.HostToken){
-		"pool-missing":         func(token *statement.HostToken) { token.Pool = "db" },
-		"pool-name-outside":    func(token *statement.HostToken) { token.Name, token.Key = "db3", publicKeyOf("db3 token") },
+		"pool-missing": func(token *statement.HostToken) { token.Pool = "db" },
+		"pool-name-outside": func(token *statement.HostToken) {
+			token.Name = "db3"
+			token.Key = publicKeyOf("db3 token")
+		},
 		"pool-address-outside": func(token *statement.HostToken) { token.Addresses = []string{"db1"} },
-		"pool-token-expired":   func(token *statement.HostToken) { token.Created, token.Expires = dep.now-20, dep.now-10 },
-		"token-future":         func(token *statement.HostToken) { token.Created += 100 },
+		"pool-token-expired": func(token *statement.HostToken) {
+			token.Created = dep.now - 20
+			token.Expires = dep.now - 10
+		},
+		"token-future": func(token *statement.HostToken) { token.Created += 100 },
 	} {
 		token := dep.draftPoolToken("web-1")
 		spoil(&token)

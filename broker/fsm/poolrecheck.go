@@ -16,7 +16,8 @@ import (
 // recheckPools drops the hosts that the policy just adopted no longer admits. Decisions wait for it, so it opens only
 // the tokens that the revision may affect.
 func (t *transition) recheckPools() {
-	before, doc := t.state.chain.Current(), t.chain.Current()
+	before := t.state.chain.Current()
+	doc := t.chain.Current()
 	if len(t.state.poolSizes) == 0 || poolRulesOf(before) == poolRulesOf(doc) {
 		return
 	}
@@ -66,7 +67,8 @@ func unaffectedHosts(chain policy.Chain, next *policy.Document, name statement.P
 // admitsSameInstances reports whether the next revision reads a cloud provider's tokens for a pool as the chain does.
 func admitsSameInstances(chain policy.Chain, next *policy.Document, name statement.PoolName) bool {
 	before := chain.Current()
-	old, pool := before.Pools[name], next.Pools[name]
+	old := before.Pools[name]
+	pool := next.Pools[name]
 	was := before.Machines[pool.By]
 	machine, listed := next.Machines[pool.By]
 	return listed && pool.Names == old.Names && pool.Instance == old.Instance && machine.Issuer == was.Issuer &&

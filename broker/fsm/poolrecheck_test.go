@@ -28,7 +28,9 @@ func TestARevisionOpensOnlyTheTokensThatItAffects(t *testing.T) {
 		"other claims":       changeMachine(func(m *policy.Machine) { m.Claims = map[string]string{"sub": "db"} }),
 		"longer sessions":    changeMachine(func(m *policy.Machine) { m.Lasts *= 2 }),
 		"another provisioning key": changePool(func(p *policy.Pool) {
-			p.Keys, p.By, p.Instance = []statement.Key{publicKeyOf("vm")}, "", ""
+			p.Keys = []statement.Key{publicKeyOf("vm")}
+			p.By = ""
+			p.Instance = ""
 		}),
 		"another claim for the name": changePool(func(p *policy.Pool) {
 			if p.By != "" {
@@ -52,7 +54,8 @@ func TestARevisionOpensOnlyTheTokensThatItAffects(t *testing.T) {
 		token := byCloud.sign(byCloud.draftCloudToken(cloud, nil), key("vm"))
 		byCloud.accept(byCloud.signEnrolmentWith("web-i-1", "vm", token), fromPool)
 		for kind, dep := range map[string]*deployment{"key": byKey, "cloud": byCloud} {
-			h, before := dep.state.hosts.at("web-i-1"), dep.state.Chain()
+			h := dep.state.hosts.at("web-i-1")
+			before := dep.state.Chain()
 			dep.accept(dep.signRevision(change))
 			after := dep.state.Chain()
 			_, err := hostverify.VerifyToken(after, bodyOf[statement.Enrolment](h.Enrolment).Token)

@@ -101,9 +101,11 @@ func (t *transition) countingSignatures(next *policy.Document, p statement.Proof
 		}
 		switch {
 		case len(one.Stewards) == 1 && !slices.Contains(stewards, one.Stewards[0]):
-			stewards, counting = append(stewards, one.Stewards[0]), counting.Add(signature)
+			stewards = append(stewards, one.Stewards[0])
+			counting = counting.Add(signature)
 		case len(one.Custodians) == 1 && !slices.Contains(custodians, one.Custodians[0]):
-			custodians, counting = append(custodians, one.Custodians[0]), counting.Add(signature)
+			custodians = append(custodians, one.Custodians[0])
+			counting = counting.Add(signature)
 		}
 	}
 	return counting, stewards, nil

@@ -117,7 +117,8 @@ func TestAProposalThatEndedCannotBeFiledAgain(t *testing.T) {
 	} {
 		t.Run(how, func(t *testing.T) {
 			dep := newDeploymentWithStewards(t, 2)
-			first, other := dep.draftRenewed(30), dep.draftRenewed(31)
+			first := dep.draftRenewed(30)
+			other := dep.draftRenewed(31)
 			p := signPolicy(t, first, "dave")
 			dep.accept(p)
 			dep.refuse(broker.Conflict, signPolicy(t, other, "frank")) // one waits at a time

@@ -128,7 +128,8 @@ func (s *State) keysInUse(source policy.KeySource, keys []idtoken.Key) []idtoken
 	if len(keys) == 0 {
 		return nil
 	}
-	chain, used := s.chain.WithKeys([]policy.KeySet{{From: source, Keys: keys}}), map[idtoken.Key]bool{}
+	chain := s.chain.WithKeys([]policy.KeySet{{From: source, Keys: keys}})
+	used := map[idtoken.Key]bool{}
 	for stem := range s.open {
 		if s.requests[stem].Grant == nil {
 			continue
@@ -148,7 +149,8 @@ func (s *State) providersUnder(next *policy.Document) []providerKeys {
 	named := KeySources(next)
 	all := slices.DeleteFunc(slices.Clone(s.providers), func(keys providerKeys) bool { return !named[keys.Listed.From] })
 	for _, name := range slices.Sorted(maps.Keys(next.Issuers)) {
-		before, to := s.chain.Current().Issuers[name], next.Issuers[name].KeySource()
+		before := s.chain.Current().Issuers[name]
+		to := next.Issuers[name].KeySource()
 		if !named[to] || before.KeySource() == to {
 			continue
 		}
@@ -174,5 +176,6 @@ func withAllKeys(c policy.Chain, providers []providerKeys) policy.Chain {
 }
 
 func (s *State) putProviders(all []providerKeys) {
-	s.providers, s.chain = all, withAllKeys(s.chain, all)
+	s.providers = all
+	s.chain = withAllKeys(s.chain, all)
 }

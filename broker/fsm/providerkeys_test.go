@@ -11,7 +11,8 @@ import (
 
 func TestOnlyNewSoundKeysOfANamedAddressAreRecorded(t *testing.T) {
 	dep := newDirectory(t, nil)
-	k1, k2 := tokenKey("k1").public(), tokenKey("k2").public()
+	k1 := tokenKey("k1").public()
+	k2 := tokenKey("k2").public()
 	for name, set := range map[string]policy.KeySet{
 		"the same":        {From: corpKeys, Keys: []idtoken.Key{k1}},
 		"none":            {From: corpKeys},
@@ -53,7 +54,8 @@ func TestAWithdrawnKeyStaysForWhatItProved(t *testing.T) {
 // Approvers and hosts fetch the provider's keys themselves, and would find none for these statements.
 func TestNothingPendingRestsOnAWithdrawnKey(t *testing.T) {
 	dep := newDirectory(t, nil)
-	old, lena := dep.join("max", "dba").asks(), dep.join("lena", "leads")
+	old := dep.join("max", "dba").asks()
+	lena := dep.join("lena", "leads")
 	dep.accept(old)
 	wantKinds(t, dep.listKeys("k1", "k2").Events, "ProviderKeysChanged")
 	newer := dep.join("zoe", "dba").asks()
@@ -84,14 +86,23 @@ func TestGrantsOutlastAMoveOfTheirIssuersKeys(t *testing.T) {
 	}
 	move(func(corp *policy.Issuer) { corp.KeysURL += "2" })
 	dep.refuseWith("sign-in-key-unknown", zoe.asks())
-	move(func(corp *policy.Issuer) { corp.KeysURL, corp.Keys = "", []idtoken.Key{tokenKey("k1").public()} })
-	move(func(corp *policy.Issuer) { corp.KeysURL, corp.Keys = corpKeys.URL, nil })
+	move(func(corp *policy.Issuer) {
+		corp.KeysURL = ""
+		corp.Keys = []idtoken.Key{tokenKey("k1").public()}
+	})
+	move(func(corp *policy.Issuer) {
+		corp.KeysURL = corpKeys.URL
+		corp.Keys = nil
+	})
 	dep.listKeys("k2")
 	move(func(*policy.Issuer) {})
 	if !dep.requestOf(granted).live(dep.now) {
 		t.Fatal("the grant has ended")
 	}
-	move(func(corp *policy.Issuer) { corp.KeysURL, corp.Keys = "", []idtoken.Key{tokenKey("k2").public()} })
+	move(func(corp *policy.Issuer) {
+		corp.KeysURL = ""
+		corp.Keys = []idtoken.Key{tokenKey("k2").public()}
+	})
 	if dep.requestOf(granted).live(dep.now) || len(dep.state.providers) > 0 {
 		t.Error("a key counts beside those that the policy lists")
 	}
@@ -99,7 +110,8 @@ func TestGrantsOutlastAMoveOfTheirIssuersKeys(t *testing.T) {
 
 func TestKeysAndBlocksOutlastARestore(t *testing.T) {
 	dep := newDirectory(t, nil)
-	zoe, blocked := dep.join("zoe", "dba"), dep.join("max", "dba")
+	zoe := dep.join("zoe", "dba")
+	blocked := dep.join("max", "dba")
 	granted := dep.grantOps(zoe.asks())
 	dep.accept(dep.signSubjectBlock("dave", "max@corp", "id-max", false))
 	dep.state = NewState()

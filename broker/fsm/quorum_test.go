@@ -11,9 +11,10 @@ import (
 // quorumOf makes db-admin need each part; the first is in Approvals.
 func quorumOf(all ...policy.Part) func(*policy.Document, *policy.Role) {
 	return func(doc *policy.Document, r *policy.Role) {
-		doc.Groups["sre"], doc.Groups["security"] = []statement.Person{"bob", "carol"},
-			[]statement.Person{"carol", "gwen"}
-		r.Approvals, r.And = policy.Approvals{Count: all[0].Count, From: all[0].From}, all[1:]
+		doc.Groups["sre"] = []statement.Person{"bob", "carol"}
+		doc.Groups["security"] = []statement.Person{"carol", "gwen"}
+		r.Approvals = policy.Approvals{Count: all[0].Count, From: all[0].From}
+		r.And = all[1:]
 	}
 }
 

@@ -51,7 +51,8 @@ func (c *modelCluster) add(name, disk string, votes bool) (taken, changed bool) 
 	case stands && voted == votes:
 		return true, false
 	}
-	c.members[name+"/"+disk], c.holders[disk] = votes, name
+	c.members[name+"/"+disk] = votes
+	c.holders[disk] = name
 	return true, true
 }
 
@@ -103,11 +104,15 @@ func (w *randomWalk) changeCluster(*rapid.T) {
 	identity := name + "/" + d
 	switch c.Action {
 	case statement.AddBroker:
-		c.Broker, c.Disk, c.Watching = statement.BrokerName(name), disk(d), pick(w, "watching", false, false, true)
+		c.Broker = statement.BrokerName(name)
+		c.Disk = disk(d)
+		c.Watching = pick(w, "watching", false, false, true)
 	case statement.RemoveBroker:
-		c.Broker, c.Disk = statement.BrokerName(name), disk(d)
+		c.Broker = statement.BrokerName(name)
+		c.Disk = disk(d)
 		if now, _, stands := w.model.cluster.member(name); stands && !w.rarely("disk") {
-			c.Disk, identity = "", now
+			c.Disk = ""
+			identity = now
 			if now != name {
 				c.Disk = disk(now[len(name)+1:])
 			}
@@ -146,7 +151,8 @@ func (w *randomWalk) fileClusterChange(b statement.Cluster, p statement.Proof, a
 	}
 	before := w.model.now
 	at := w.now.Add(pick[statement.Seconds](w, "leader's clock", 0, 0, 0, -30, 5))
-	want, changed := false, false
+	want := false
+	changed := false
 	_, heard := w.model.accepts(w.number, int64(b.Created), int64(at), authentic)
 	if heard {
 		want, changed = take()
@@ -193,9 +199,11 @@ func modelAgreesOnCluster(w *randomWalk) error {
 	}
 	for _, name := range []string{"b1", "b2", "b3", "b4", "b9"} {
 		for _, d := range append([]string{""}, walkDisks...) {
-			identity, id := name, statement.Disk("")
+			identity := name
+			id := statement.Disk("")
 			if d != "" {
-				identity, id = name+"/"+d, disk(d)
+				identity = name + "/" + d
+				id = disk(d)
 			}
 			votes, stands := c.members[identity]
 			got := w.state.Membership(statement.BrokerName(name), id)

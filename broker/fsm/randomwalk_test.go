@@ -79,7 +79,8 @@ func resumeFromEvents(t tester, log []event.Event) *deployment {
 	for _, e := range log {
 		Evolve(dep.state, e)
 	}
-	dep.events, dep.chain = slices.Clone(log), dep.state.Chain()
+	dep.events = slices.Clone(log)
+	dep.chain = dep.state.Chain()
 	return dep
 }
 
@@ -142,7 +143,8 @@ func (m *model) tick(at int64) {
 	now := max(m.now, at)
 	for number, a := range m.requests {
 		if after, due := a.Due(now); due {
-			m.requests[number], m.now = after, now
+			m.requests[number] = after
+			m.now = now
 		}
 	}
 }
@@ -233,7 +235,8 @@ func (w *randomWalk) fileRequest(*rapid.T) {
 	}
 	p := w.sign(r, key(signer))
 	number := w.number
-	w.requests, w.proofs[number] = append(w.requests, number), p
+	w.requests = append(w.requests, number)
+	w.proofs[number] = p
 	w.fileStatement(FileRequest, p, r.Created, authentic, func(now int64) []oracle.Kind {
 		next, why := w.model.policies.File(oracle.TermsOf(r), slices.Collect(maps.Values(w.model.requests)), now,
 			w.state.Rules())
@@ -308,7 +311,8 @@ func (w *randomWalk) fileEnd(*rapid.T) {
 	if !ok {
 		return
 	}
-	how, person := statement.Withdraw, statement.Person("alice")
+	how := statement.Withdraw
+	person := statement.Person("alice")
 	if a, filed := w.model.requests[number]; filed {
 		person = statement.Person(a.Person)
 		if a.State == oracle.Approved || w.rarely("end") {
@@ -321,7 +325,8 @@ func (w *randomWalk) fileEnd(*rapid.T) {
 	e := statement.End{Head: w.head(statement.KindEnd, person), How: how,
 		Grant: string(broker.StemOf(w.proofs[number].Hash()).Grant())}
 	if how == statement.Withdraw {
-		e.Grant, e.Request = "", string(broker.StemOf(w.proofs[number].Hash()).Request())
+		e.Grant = ""
+		e.Request = string(broker.StemOf(w.proofs[number].Hash()).Request())
 	}
 	signer, authentic := w.drawHead(&e.Head)
 	w.fileStatement(EndAccess, w.sign(e, key(signer)), e.Created, authentic, func(now int64) []oracle.Kind {
@@ -398,7 +403,8 @@ func (w *randomWalk) changePolicy(*rapid.T) {
 	if w.rarely("eligible") {
 		eligible = pick(w, "eligible", []string{"bob"}, []string{"erin"})
 	}
-	role.Parts, role.Eligible = []oracle.Part{{Count: pick(w, "count", 1, 2), From: approvers}}, nil
+	role.Parts = []oracle.Part{{Count: pick(w, "count", 1, 2), From: approvers}}
+	role.Eligible = nil
 	for _, person := range eligible {
 		role.Eligible = append(role.Eligible, oracle.Eligibility{Who: person})
 	}
@@ -472,7 +478,8 @@ func (w *randomWalk) run(steps map[string]func(*rapid.T), promises map[string]fu
 		return nil
 	}
 	for range rapid.IntRange(10, 50).Draw(w.rt, "steps") {
-		w.timeBefore, w.repeated = w.state.Now(), false
+		w.timeBefore = w.state.Now()
+		w.repeated = false
 		steps[pick(w, "step", names...)](w.rt)
 		w.steps[0]++
 		if w.state.Rules() == event.Rules {
@@ -482,7 +489,8 @@ func (w *randomWalk) run(steps map[string]func(*rapid.T), promises map[string]fu
 			return err
 		}
 	}
-	w.replayed, w.replayedEvents = NewState(), 0 // replay all events: no later step may have changed one
+	w.replayed = NewState()
+	w.replayedEvents = 0 // replay all events: no later step may have changed one
 	return hold()
 }
 

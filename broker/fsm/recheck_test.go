@@ -92,7 +92,10 @@ func TestARevisionEndsExtensionsWithTheirGrant(t *testing.T) {
 		dep.accept(afterGap)
 		dep.reviseDBAdmin(func(r *policy.Role) { r.Longest = 3600 })
 		dep.wantEndedOnce(false, afterGap)
-		dep.reviseDBAdmin(func(r *policy.Role) { r.Longest, r.Default = 600, 600 })
+		dep.reviseDBAdmin(func(r *policy.Role) {
+			r.Longest = 600
+			r.Default = 600
+		})
 		dep.wantEndedOnce(false, first)
 		dep.wantEndedOnce(isNew, afterGap)
 	})

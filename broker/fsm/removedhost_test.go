@@ -191,7 +191,8 @@ func TestAHostHasTheHostKeysThatItReportedLast(t *testing.T) {
 // Hosts and people check a removal later by the policy revision that its operator used.
 func TestARemovalStaysValidWhenItsOperatorLeaves(t *testing.T) {
 	dep := newFourBrokers(t)
-	p, byAlice := dep.signRemoval("dave", "db1"), dep.signRemoval("alice", "db1")
+	p := dep.signRemoval("dave", "db1")
+	byAlice := dep.signRemoval("alice", "db1")
 	forged := dep.sign(dep.draftRemoval("dave", "db1"), key("alice"))
 	dep.accept(dep.signRevision(func(doc *policy.Document) { doc.Operators = []statement.Person{"alice"} }))
 	if r, err := broker.CheckRemoval(dep.chain, p); err != nil || r.Name != "db1" {

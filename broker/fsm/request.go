@@ -279,7 +279,11 @@ func (s *State) requestKeyOf(r statement.Request, asker Signer) requestKey {
 	}
 	key := requestKey{holder: asker.Holder(), job: asker.JobKey(), role: r.Role, hosts: statement.HashOf(names)}
 	if s.Rules() >= 5 {
-		key.at, key.duration, key.reason, key.ticket, key.extends = r.At, r.Duration, r.Reason, r.Ticket, r.Extends
+		key.at = r.At
+		key.duration = r.Duration
+		key.reason = r.Reason
+		key.ticket = r.Ticket
+		key.extends = r.Extends
 	}
 	return key
 }

@@ -108,7 +108,8 @@ func TestRefusedRestores(t *testing.T) {
 		"of a shorter log": {broker.Conflict, "dave", func(r *statement.Restore) { r.Size-- }, 0},
 		"of a longer log":  {broker.Conflict, "dave", func(r *statement.Restore) { r.Size++ }, 0},
 		"signed in the future": {broker.Denied, "dave", func(r *statement.Restore) {
-			r.Created, r.NotAfter = r.Created+61, r.NotAfter+61
+			r.Created = r.Created + 61
+			r.NotAfter = r.NotAfter + 61
 		}, 0},
 		"used a day later": {broker.Expired, "dave", nil, statement.Day + 1},
 		"of a policy nobody here knows": {broker.Unavailable, "dave", func(r *statement.Restore) {
@@ -231,7 +232,8 @@ func TestStatementsFromBeforeARestoreAreVoid(t *testing.T) {
 		t.Errorf("alice's old request is %s", r.State)
 	}
 	fresh := dep.draftRequest("alice", "db-admin", "db1") // signed before, never filed: kept back
-	fresh.Created, fresh.Nonce = begun-1, strings.Repeat("7", 32)
+	fresh.Created = begun - 1
+	fresh.Nonce = strings.Repeat("7", 32)
 	backup.refuse(broker.Denied, dep.sign(fresh, key("alice")))
 	again := backup.signRequest("alice", "db-admin", "db1")
 	backup.accept(again)

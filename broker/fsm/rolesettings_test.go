@@ -70,14 +70,19 @@ func TestAnExtensionNeedsALiveGrantOfTheSameRole(t *testing.T) {
 			r.Extends = string(broker.StemOf(statement.HashOf(nil)).Grant())
 		}, broker.Missing, "alice has no grant"},
 		"another role's": {func(_ *deployment, r *statement.Request, _ *broker.Grant) {
-			r.Role, r.Hosts, r.Expires = "root", []statement.HostName{"db1"}, r.Created.Add(600)
+			r.Role = "root"
+			r.Hosts = []statement.HostName{"db1"}
+			r.Expires = r.Created.Add(600)
 		}, broker.Invalid, "is a grant for role db-admin, not for root"},
 		"a grant that was returned": {func(dep *deployment, _ *statement.Request, g *broker.Grant) {
 			dep.accept(dep.signEnd("alice", statement.Return, dep.state.requests[g.Stem].Dossier.Request))
 		}, broker.Conflict, "was already returned"},
 		"a grant that lapsed": {func(dep *deployment, r *statement.Request, g *broker.Grant) {
 			dep.now = g.Until
-			r.Created, r.NotAfter, r.At, r.Expires = dep.now, dep.now.Add(60), 0, dep.now.Add(600)
+			r.Created = dep.now
+			r.NotAfter = dep.now.Add(60)
+			r.At = 0
+			r.Expires = dep.now.Add(600)
 		}, broker.Expired, "expired at"},
 	}
 	for name, c := range cases {
@@ -87,7 +92,8 @@ func TestAnExtensionNeedsALiveGrantOfTheSameRole(t *testing.T) {
 				r.Hosts = []statement.HostName{"db1", "db2"}
 			}), "bob")
 			longer := dep.draftRequest("alice", "db-admin", "db1", "db2")
-			longer.Extends, longer.At = string(r.Grant.ID), r.Grant.Until
+			longer.Extends = string(r.Grant.ID)
+			longer.At = r.Grant.Until
 			c.change(dep, &longer, r.Grant)
 			p := dep.sign(longer, key("alice"))
 			if c.why != "" {
@@ -102,11 +108,15 @@ func TestAnExtensionNeedsALiveGrantOfTheSameRole(t *testing.T) {
 	dep := newDeploymentWith(t, func(*policy.Document, *policy.Role) {})
 	r := dep.fileAndApprove(dep.signRequest("alice", "db-admin", "db1"), "bob")
 	erins := dep.draftRequest("erin", "db-admin", "db1")
-	erins.Extends, erins.At = string(r.Grant.ID), r.Grant.Until
+	erins.Extends = string(r.Grant.ID)
+	erins.At = r.Grant.Until
 	refuseBecause(t, dep, broker.Missing, dep.sign(erins, key("erin")), "erin has no grant")
 }
 
-func emergencyRole(_ *policy.Document, r *policy.Role) { r.Emergency, r.PlainKey = true, true }
+func emergencyRole(_ *policy.Document, r *policy.Role) {
+	r.Emergency = true
+	r.PlainKey = true
+}
 
 func TestAnEmergencyRoleOpensAtOnceAndDemandsAReview(t *testing.T) {
 	dep := newDeploymentWith(t, emergencyRole)
@@ -145,8 +155,8 @@ func TestAnAuditorMayReviewAnEmergency(t *testing.T) {
 
 func TestAPolicyAnswersARenewal(t *testing.T) {
 	dep := newDeploymentWith(t, func(_ *policy.Document, r *policy.Role) {
-		r.Eligible, r.Dated = []policy.Name{"erin"},
-			[]policy.Eligibility{{Who: "alice", Until: startTime.Add(statement.Day)}}
+		r.Eligible = []policy.Name{"erin"}
+		r.Dated = []policy.Eligibility{{Who: "alice", Until: startTime.Add(statement.Day)}}
 	})
 	refuseBecause(t, dep, broker.Missing, dep.signRenewal("mallory", "db-admin", startTime.Add(2*statement.Day)),
 		"mallory is not eligible")
@@ -263,7 +273,8 @@ func TestARequestExpiresWithTheWindowOfItsQuorum(t *testing.T) {
 		}},
 		"a hook wants one where nobody else does": {func(doc *policy.Document, r *policy.Role) {
 			hooked(doc, r)
-			r.Emergency, r.PlainKey = true, true
+			r.Emergency = true
+			r.PlainKey = true
 		}, func(dep *deployment, p statement.Proof) { dep.accept(p, more) }, nil},
 		"a hook wants one more, and a policy came": {hooked, func(dep *deployment, p statement.Proof) {
 			dep.accept(p, more)
@@ -324,7 +335,8 @@ func TestThreatAPolicyOpensNoGrantWithoutTheProposersChecks(t *testing.T) {
 		p := dep.signRequest("alice", "db-admin", "db1")
 		dep.accept(p)
 		dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) {
-			r.Approvals, r.PlainKey = policy.Approvals{None: true}, true
+			r.Approvals = policy.Approvals{None: true}
+			r.PlainKey = true
 			limit(r)
 		})))
 		if opened := dep.requestOf(p).Grant != nil; opened != (name == "nothing") {
@@ -354,7 +366,8 @@ func TestALiveGrantLosesWhatItsRoleLoses(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.openGrant()
 	dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) {
-		r.Accounts, r.Sudo = nil, r.Sudo[:1]
+		r.Accounts = nil
+		r.Sudo = r.Sudo[:1]
 		r.Hosts = policy.Selector{Labels: map[string]string{"tier": "cold"}}
 	})))
 	r := dep.requestOf(p)

@@ -61,7 +61,8 @@ func TestFieldsForFactsNeedRules7(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			dep := newDeploymentUnder(t, 6)
-			r.Service, r.Grant = "pim-hostd", "g-7k2m4abcdefghijklmnopqrstu"
+			r.Service = "pim-hostd"
+			r.Grant = "g-7k2m4abcdefghijklmnopqrstu"
 			dep.wantRulesTooOld(dep.signReport("db1", r))
 			dep.accept(dep.signReport("db1", r.WithoutFields()))
 			dep.accept(dep.signRulesRaise("dave", 7))

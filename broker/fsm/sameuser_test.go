@@ -15,7 +15,10 @@ func withSSOAuditors(t *testing.T) *deployment {
 		doc.Issuers = map[statement.IssuerName]policy.Issuer{"corp": {URL: "https://corp.test", KeysURL: corpKeys.URL,
 			Client: "pim-ssh", Subject: "sub", Name: "name", Groups: "groups", Lasts: signInLasts}}
 		doc.AuditorGroups = []policy.Name{"corp:audit"}
-		changeRole("db-admin", func(r *policy.Role) { r.Emergency, r.PlainKey = true, true })(doc)
+		changeRole("db-admin", func(r *policy.Role) {
+			r.Emergency = true
+			r.PlainKey = true
+		})(doc)
 	})
 	next.V = policy.SSOVersion
 	dep.accept(signPolicy(t, next, "dave"))
@@ -54,7 +57,8 @@ func TestNoCustodianReviewsTheirOwnSessionAsAnSSOAuditor(t *testing.T) {
 		Items: []string{"custodian: dave: SHA256:rLGx6W1AqdL+svIzkpC1YYoG3n0BodDp0EV4MuD2oTY"}}
 	entered := dep.signReport("db1", report)
 	dep.accept(entered)
-	report.What, report.Items = statement.HostLeft, nil
+	report.What = statement.HostLeft
+	report.Items = nil
 	dep.accept(dep.signReport("db1", report))
 	reviewBy := func(name string) statement.Proof {
 		u := dep.join(name, "audit")
@@ -65,7 +69,10 @@ func TestNoCustodianReviewsTheirOwnSessionAsAnSSOAuditor(t *testing.T) {
 }
 
 func TestAnSSOUserWhoIsListedLaterDoesNotReviewTheirOwnGrant(t *testing.T) {
-	dep := newDirectory(t, func(r *policy.Role) { r.Emergency, r.PlainKey = true, true })
+	dep := newDirectory(t, func(r *policy.Role) {
+		r.Emergency = true
+		r.PlainKey = true
+	})
 	zoe := dep.join("zoe", "dba")
 	emergency := zoe.asks()
 	dep.accept(emergency)

@@ -11,7 +11,8 @@ import (
 
 func TestTheDirectoryAsksAndApproves(t *testing.T) {
 	dep := newDirectory(t, nil)
-	zoe, lena := dep.join("zoe", "dba"), dep.join("lena", "leads")
+	zoe := dep.join("zoe", "dba")
+	lena := dep.join("lena", "leads")
 	dep.refuseWith("not-eligible", dep.join("yann").asks())
 	p := zoe.asks()
 	dep.accept(p)
@@ -61,9 +62,11 @@ func TestASignInCountsByTheBrokersClock(t *testing.T) {
 
 func TestARequestExpiresWithTheFirstSignInThatItRestsOn(t *testing.T) {
 	dep := newDirectory(t, nil)
-	oldAsker, oldApprover := dep.join("zoe", "dba"), dep.join("lena", "leads")
+	oldAsker := dep.join("zoe", "dba")
+	oldApprover := dep.join("lena", "leads")
 	dep.now = dep.now.Add(signInLasts - 100)
-	asked, approved := oldAsker.asks(), dep.join("max", "dba").asks()
+	asked := oldAsker.asks()
+	approved := dep.join("max", "dba").asks()
 	dep.accept(asked)
 	dep.accept(approved)
 	dep.accept(oldApprover.approves(approved))
@@ -107,7 +110,8 @@ func TestThreatANamesakeGetsNothingOfAGrant(t *testing.T) {
 func TestThreatAProvidersWordHasNoListedRights(t *testing.T) {
 	dep := newDirectory(t, func(r *policy.Role) { r.Approvals.From = []policy.Name{"bob", "carol"}; r.Trusts = nil })
 	forged := func(person statement.Person) user { return dep.signInAs(person, "id-"+string(person), "forged", "dba") }
-	granted, pending := dep.openGrant(), dep.signRequest("erin", "db-admin", "db1")
+	granted := dep.openGrant()
+	pending := dep.signRequest("erin", "db-admin", "db1")
 	dep.accept(pending)
 	dep.refuseWith("not-eligible", forged("alice").asks(func(r *statement.Request) { r.Role = "db-admin" }))
 	dep.refuseWith("request-missing", forged("bob").approves(pending))
@@ -140,7 +144,8 @@ func TestThreatACodeOfAListedKeyDoesNotCountForAProvidersWord(t *testing.T) {
 
 func TestThreatARenameMakesNoSecondPerson(t *testing.T) {
 	dep := newDirectory(t, func(r *policy.Role) {
-		r.Default, r.Budget = 1800, policy.Budget{Time: 1800, Per: statement.Day}
+		r.Default = 1800
+		r.Budget = policy.Budget{Time: 1800, Per: statement.Day}
 	})
 	zoe := dep.signInAs("zoe.new@corp", "id-zoe", "desk", "dba", "leads")
 	p := dep.join("zoe", "dba").asks()
@@ -160,7 +165,10 @@ func TestThreatARenameMakesNoSecondPerson(t *testing.T) {
 }
 
 func TestNobodyReviewsTheirOwnEmergencyUnderAnotherName(t *testing.T) {
-	dep := newDirectory(t, func(r *policy.Role) { r.Emergency, r.PlainKey = true, true })
+	dep := newDirectory(t, func(r *policy.Role) {
+		r.Emergency = true
+		r.PlainKey = true
+	})
 	p := dep.join("zoe", "dba").asks()
 	dep.accept(p)
 	for range 2 { // until the request is dropped
@@ -196,12 +204,17 @@ func TestPeopleOfADirectoryLeaveNothingInTheState(t *testing.T) {
 func TestOlderRulesRefuseWhatTheirBrokersCannotRead(t *testing.T) {
 	dep := newDeploymentUnder(t, 5)
 	token := bodyOf[statement.HostToken](dep.signToken("db3", "db", "dave"))
-	token.Pool, token.Labels, token.SignIn = "db", nil, dep.signInAs("dave", "id-dave", "dave").signIn
+	token.Pool = "db"
+	token.Labels = nil
+	token.SignIn = dep.signInAs("dave", "id-dave", "dave").signIn
 	for name, p := range map[string]statement.Proof{
 		"a person with @":             dep.join("zoe", "dba").asks(),
 		"a listed key's sign-in":      dep.signInAs("alice", "id-alice", "alice").asks(),
 		"a sign-in in a host's token": dep.signEnrolmentWith("db3", "db3", dep.sign(token, key("dave"))),
-		"labels":                      dep.signRequestWith(func(r *statement.Request) { r.Hosts, r.Labels = nil, map[string]string{"tier": "db"} }),
+		"labels": dep.signRequestWith(func(r *statement.Request) {
+			r.Hosts = nil
+			r.Labels = map[string]string{"tier": "db"}
+		}),
 	} {
 		if dep.refuseWith("rules-too-old", p) {
 			t.Errorf("%s is in the record", name)

@@ -163,8 +163,13 @@ func decodeState(data []byte, readHistory func([]byte) (policy.Chain, error)) (*
 // state builds the state, with the parts that are not encoded.
 func (form snapshot) state(chain policy.Chain) (*State, error) {
 	s := NewState()
-	s.index, s.now, s.adopted, s.forked, s.cluster = form.Index, form.Now, form.Adopted, form.Forked, form.Cluster
-	s.announced, s.proposals = form.Announced, form.Proposals
+	s.index = form.Index
+	s.now = form.Now
+	s.adopted = form.Adopted
+	s.forked = form.Forked
+	s.cluster = form.Cluster
+	s.announced = form.Announced
+	s.proposals = form.Proposals
 	if err := form.Cluster.validate(form.Index); err != nil {
 		return nil, err
 	}

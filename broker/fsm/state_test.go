@@ -45,7 +45,8 @@ func TestFindByTheStartOfAnID(t *testing.T) {
 	grant := dep.openGrant()
 	pending := dep.signRequest("alice", "root", "db1")
 	dep.accept(pending)
-	stem, other := string(broker.StemOf(grant.Hash())), string(broker.StemOf(pending.Hash()))
+	stem := string(broker.StemOf(grant.Hash()))
+	other := string(broker.StemOf(pending.Hash()))
 	for _, prefix := range []string{"r-" + stem, "g-" + stem, stem, "r-" + stem[:6], "g-" + stem[:6], stem[:6]} {
 		if r, err := dep.state.FindGrant(prefix); err != nil || string(r.ID.Stem()) != stem {
 			t.Errorf("grant %s: %v", prefix, err)
@@ -78,7 +79,8 @@ func TestFindByTheStartOfAnID(t *testing.T) {
 
 func TestEndedRequestsAreDroppedAfterAnHour(t *testing.T) {
 	dep := newDeployment(t)
-	grant, denied := dep.openGrant(), dep.signRequest("alice", "root", "db1")
+	grant := dep.openGrant()
+	denied := dep.signRequest("alice", "root", "db1")
 	dep.accept(denied)
 	dep.accept(dep.signDenial("bob", denied))
 	dep.now += 1800
@@ -145,8 +147,10 @@ func TestEvolveDoesNotChangeWhatReadersHave(t *testing.T) {
 func TestMergeKeepsWhatEitherKnows(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.signRequest("alice", "root", "db1")
-	bob, carol := dep.signApproval("bob", p), dep.signApproval("carol", p)
-	one, two := dep.dossier(p, bob), dep.dossier(p, carol, bob)
+	bob := dep.signApproval("bob", p)
+	carol := dep.signApproval("carol", p)
+	one := dep.dossier(p, bob)
+	two := dep.dossier(p, carol, bob)
 	two.Ended = &broker.Ended{How: broker.EndedByRevoke, At: dep.now}
 	sum, err := broker.Merge(one, two)
 	if err != nil || len(sum.Decisions) != 2 || sum.Ended == nil {

@@ -38,7 +38,8 @@ func TestThreatARenewedEligibilityDoesNotMoveTheEndOfAnEarlierWindow(t *testing.
 			dep.accept(dep.signRevision(changeRole("db-admin", func(role *policy.Role) {
 				role.Dated = []policy.Eligibility{make(startTime.Add(7200))}
 				if name == "for ever" {
-					role.Dated, role.Eligible = nil, []policy.Name{"alice", "erin"}
+					role.Dated = nil
+					role.Eligible = []policy.Name{"alice", "erin"}
 				}
 			})))
 			if until := dep.livesUntil(r, hostNamed("db1")); until != startTime.Add(600) {
@@ -59,7 +60,8 @@ func TestThreatAPlainKeyAddsNoKeyToAGrantOfASecurityKey(t *testing.T) {
 	dep := newDeploymentWith(t, func(doc *policy.Document, _ *policy.Role) {
 		entry := doc.People["alice"]
 		entry.Keys = append(append([]statement.Key{}, entry.Keys...), signtest.Public(sk))
-		doc.People["alice"], doc.V = entry, 2
+		doc.People["alice"] = entry
+		doc.V = 2
 		changeRole("web-deploy", func(r *policy.Role) { r.PlainKey = false })(doc)
 	})
 	touched := dep.sign(dep.draftRequest("alice", "web-deploy", "web1"), sk.WithFlags(signtest.Presence))
@@ -94,7 +96,10 @@ func TestThreatThePolicyVersionNeverGoesBack(t *testing.T) {
 
 // One person opens and returns an emergency grant again and again. Each leaves a review that only others can close.
 func TestThreatOnePersonsReviewsStayBounded(t *testing.T) {
-	dep := newDeploymentWith(t, func(_ *policy.Document, r *policy.Role) { r.Emergency, r.PlainKey = true, true })
+	dep := newDeploymentWith(t, func(_ *policy.Document, r *policy.Role) {
+		r.Emergency = true
+		r.PlainKey = true
+	})
 	dep.skipDigests = true
 	for range 3 * MaxOpen {
 		p := dep.signRequest("alice", "db-admin", "db1")

@@ -123,7 +123,8 @@ func TestThreatAnApprovalIsNotReusedForAnotherKey(t *testing.T) {
 				t.Errorf("issued %v for %v", r.Issued, r.Grant.Keys)
 			}
 			d := dep.requestOf(p).Dossier
-			d.Ended, d.Certificates = nil, []statement.Proof{stmt}
+			d.Ended = nil
+			d.Certificates = []statement.Proof{stmt}
 			if g, err := broker.Prove(dep.chain, d); err == nil && name != "after the revocation" {
 				t.Errorf("Prove accepted it: %v", g.Keys)
 			}
@@ -149,7 +150,10 @@ func TestThreatRollbackOfPolicyByReplay(t *testing.T) {
 	dep := newDeployment(t)
 	var signed []statement.Proof
 	for _, longest := range []statement.Seconds{600, 1200} {
-		p := dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest, r.Default = longest, 600 }))
+		p := dep.signRevision(changeRole("root", func(r *policy.Role) {
+			r.Longest = longest
+			r.Default = 600
+		}))
 		dep.accept(p)
 		signed = append(signed, p)
 	}

@@ -211,7 +211,9 @@ func (f *factor) markUsed(code broker.CodeCheck, now statement.Time) {
 	if code.Recovery > 0 {
 		f.Recovered |= 1 << code.Recovery
 	}
-	f.Step, f.Failures, f.Proved = max(f.Step, code.Step), 0, now
+	f.Step = max(f.Step, code.Step)
+	f.Failures = 0
+	f.Proved = now
 }
 
 // putFactor stores a factor. Nobody changes it from now on.

@@ -36,14 +36,21 @@ func TestThreatMFAEachCodeWorksOnce(t *testing.T) {
 	refuseBecause(t, dep, broker.Denied, asks("000003"), "the TOTP code has already been used", withChecks(rightCode(100)))
 	p := asks("000004")
 	dep.accept(p, withChecks(rightCode(101)))
-	again := dep.signRequestWith(func(r *statement.Request) { r.Code, r.Hosts = "000004", []statement.HostName{"db2"} })
+	again := dep.signRequestWith(func(r *statement.Request) {
+		r.Code = "000004"
+		r.Hosts = []statement.HostName{"db2"}
+	})
 	refuseBecause(t, dep, broker.Denied, again, "the TOTP code has already been used", withChecks(rightCode(101)))
-	older := dep.signRequestWith(func(r *statement.Request) { r.Code, r.Hosts = "000005", []statement.HostName{"db2"} })
+	older := dep.signRequestWith(func(r *statement.Request) {
+		r.Code = "000005"
+		r.Hosts = []statement.HostName{"db2"}
+	})
 	refuseBecause(t, dep, broker.Denied, older, "the TOTP code has already been used", withChecks(rightCode(99)))
 
 	yes := dep.draftDecision("bob", statement.Approve, p)
 	refuseBecause(t, dep, broker.Denied, dep.sign(yes, key("bob")), "a TOTP code is required")
-	yes.Code, yes.Nonce = "000006", "00000000000000000000000000000000"
+	yes.Code = "000006"
+	yes.Nonce = "00000000000000000000000000000000"
 	dep.accept(dep.sign(yes, key("bob")), withChecks(rightCode(101)))
 	if dep.requestOf(p).Grant == nil {
 		t.Error("nothing opened")
@@ -55,7 +62,10 @@ func TestThreatMFAEachCodeWorksOnce(t *testing.T) {
 
 func TestARefusedStatementUsesUpItsCode(t *testing.T) {
 	dep := newDeploymentWithCodes(t, 0)
-	long := dep.signRequestWith(func(r *statement.Request) { r.Code, r.Duration = "000001", 5*3600 })
+	long := dep.signRequestWith(func(r *statement.Request) {
+		r.Code = "000001"
+		r.Duration = 5 * 3600
+	})
 	refuseBecause(t, dep, broker.Denied, long, "longer than", withChecks(rightCode(101)))
 	refuseBecause(t, dep, broker.Denied, dep.signRequestWithCode("alice", "db-admin", "000001", "db1"),
 		"the TOTP code has already been used", withChecks(rightCode(101)))
@@ -91,7 +101,8 @@ func TestThreatMFAWrongCodesLockAndForLongerEachTime(t *testing.T) {
 			t.Fatalf("lock %d: until %s, want %d s from %s", i, f.LockedUntil, lock, dep.now)
 		}
 		other := dep.signRequestWith(func(r *statement.Request) {
-			r.Code, r.Hosts = "000002", []statement.HostName{"db1", "db2"}
+			r.Code = "000002"
+			r.Hosts = []statement.HostName{"db1", "db2"}
 		})
 		// a right one does not help while it lasts
 		refuseBecause(t, dep, broker.Denied, other, "TOTP is locked for alice until", withChecks(rightCode(uint64(200+i))))
@@ -120,11 +131,13 @@ func TestARecoveryCodeWorksOnce(t *testing.T) {
 	}
 	dep.accept(dep.signRequestWithCode("alice", "db-admin", "abcde-fgh23", "db1"), withChecks(recovery(3)))
 	second := dep.signRequestWith(func(r *statement.Request) {
-		r.Code, r.Hosts = "abcde-fgh23", []statement.HostName{"db2"}
+		r.Code = "abcde-fgh23"
+		r.Hosts = []statement.HostName{"db2"}
 	})
 	refuseBecause(t, dep, broker.Denied, second, "recovery code 3 has already been used", withChecks(recovery(3)))
 	third := dep.signRequestWith(func(r *statement.Request) {
-		r.Code, r.Hosts = "abcde-fgh24", []statement.HostName{"db2"}
+		r.Code = "abcde-fgh24"
+		r.Hosts = []statement.HostName{"db2"}
 	})
 	dep.accept(third, withChecks(recovery(4)))
 }
@@ -173,7 +186,9 @@ func TestThreatMFAAnEarlierRequestNeedsACodeToo(t *testing.T) {
 			p := dep.signRequest("alice", "db-admin", "db1")
 			dep.accept(p)
 			dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) {
-				r.Factors.Ask, r.Approvals, r.PlainKey = policy.TOTP, approvals, approvals.None
+				r.Factors.Ask = policy.TOTP
+				r.Approvals = approvals
+				r.PlainKey = approvals.None
 			})))
 			if approvals.None {
 				if dep.requestOf(p).Grant != nil {

@@ -36,7 +36,8 @@ func (t *transition) resealFactors(seeds []event.ResealedSeed) error {
 		held, _ := t.state.SealedSeed(seed.Person)
 		if last < seed.Person && len(held) > 0 && seed.Was == statement.HashOf(held) &&
 			len(seed.Sealed) > 0 && len(seed.Sealed) <= statement.MaxSealed {
-			taken, last = append(taken, seed), seed.Person
+			taken = append(taken, seed)
+			last = seed.Person
 		}
 	}
 	if len(taken) > 0 {
@@ -50,7 +51,8 @@ func (s *State) resealFactors(e *event.FactorsResealed) {
 	for _, seed := range e.Seeds {
 		if held := s.factors[seed.Person]; held != nil {
 			f := *held
-			f.Sealed, f.Was = seed.Sealed, seed.Was
+			f.Sealed = seed.Sealed
+			f.Was = seed.Was
 			s.putFactor(&f)
 		}
 	}

@@ -38,7 +38,10 @@ func TestResealedSeedKeepsItsUsedCodes(t *testing.T) {
 
 func TestResealReplacesOnlyTheSeedInForce(t *testing.T) {
 	dep := newDeploymentWithCodes(t, 0)
-	alices, empty, large, other := dep.resealed("alice"), dep.resealed("bob"), dep.resealed("bob"), dep.resealed("bob")
+	alices := dep.resealed("alice")
+	empty := dep.resealed("bob")
+	large := dep.resealed("bob")
+	other := dep.resealed("bob")
 	empty.Sealed, large.Sealed, other.Was = nil, make([]byte, statement.MaxSealed+1), statement.HashOf([]byte("other"))
 	dep.accept(dep.signFactorReset("dave", "alice"))
 	for sentence, seed := range map[string]event.ResealedSeed{

@@ -50,7 +50,8 @@ func TestTokensOfJobsFromBeforeAnUnblockStayDead(t *testing.T) {
 
 func TestADroppedHostReturnsAfterItsPoolIsUnblocked(t *testing.T) {
 	dep, cloud := newCloudPool(t)
-	token, unused := dep.sign(dep.draftCloudToken(cloud, nil), key("vm")), dep.sign(dep.draftCloudToken(cloud, nil), key("vm"))
+	token := dep.sign(dep.draftCloudToken(cloud, nil), key("vm"))
+	unused := dep.sign(dep.draftCloudToken(cloud, nil), key("vm"))
 	dep.accept(dep.signEnrolmentWith("web-i-1", "vm", token), fromPool)
 	dep.dropSilent("web-i-1")
 	dep.accept(dep.signSubjectBlock("dave", "web-vm", "", false))

@@ -45,14 +45,16 @@ func (s *State) EarlyEndOf(r Request, now statement.Time) iter.Seq[EarlyEnd] {
 	if !r.endedEarly(now) {
 		return slices.Values([]EarlyEnd(nil))
 	}
-	machines, until := s.machines(), sessionsUntil(&r, s.extensions())
+	machines := s.machines()
+	until := sessionsUntil(&r, s.extensions())
 	return func(yield func(EarlyEnd) bool) { yield(machines.earlyEnd(r, until)) }
 }
 
 // UnconfirmedEnds returns the early ends that some host has not confirmed and whose window is not over, in the order
 // filed. It looks only at the requests that wanted accepts. Iterate after the state's lock is released.
 func (s *State) UnconfirmedEnds(now statement.Time, wanted func(*Request) bool) iter.Seq[EarlyEnd] {
-	machines, extensions := s.machines(), s.extensions()
+	machines := s.machines()
+	extensions := s.extensions()
 	ended := slices.DeleteFunc(valuesOf(s.requests), func(r *Request) bool {
 		return !r.endedEarly(now) || now >= sessionsUntil(r, extensions) || !wanted(r)
 	})

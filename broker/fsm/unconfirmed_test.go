@@ -72,7 +72,10 @@ func TestEveryEarlyEndIsUnconfirmedUntilTheHostReportsIt(t *testing.T) {
 func TestAnUnconfirmedEndIsListedUntilTheWindowThatTheHostKnowsIsOver(t *testing.T) {
 	revoke := func(dep *deployment, p statement.Proof) { dep.accept(dep.signEnd("dave", statement.Revoke, p)) }
 	shorten := func(dep *deployment, _ statement.Proof) {
-		dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) { r.Longest, r.Default = 600, 600 })))
+		dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) {
+			r.Longest = 600
+			r.Default = 600
+		})))
 	}
 	for name, steps := range map[string][]func(*deployment, statement.Proof){
 		"revoked": {revoke}, "shortened": {shorten}, "shortened, then revoked": {shorten, revoke},
@@ -99,7 +102,10 @@ func TestRules6StoreNoFormerEnd(t *testing.T) {
 	dep := newDeploymentUnder(t, 6)
 	p := dep.openGrant()
 	before := dep.requestOf(p).Grant.Until
-	dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) { r.Longest, r.Default = 60, 60 })))
+	dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) {
+		r.Longest = 60
+		r.Default = 60
+	})))
 	if r := dep.requestOf(p); r.Grant.Until >= before || r.FormerUntil != 0 {
 		t.Errorf("the window ended at %s and now ends at %s; the former end is %d", before, r.Grant.Until, r.FormerUntil)
 	}
@@ -117,17 +123,22 @@ func TestSessionsOnAnUnconfirmedHostMayRunUntilTheExtensionEnds(t *testing.T) {
 
 // newPoolWithGrant has the pool's host web-1 under a grant of alice's, by its name or by the label pool=web.
 func newPoolWithGrant(t *testing.T, byLabel bool) (*deployment, statement.Proof) {
-	dep, labels := newPool(t), map[string]string{"pool": "web"}
+	dep := newPool(t)
+	labels := map[string]string{"pool": "web"}
 	dep.accept(dep.signRevision(func(doc *policy.Document) {
 		changePool(func(p *policy.Pool) { p.Labels = labels })(doc)
-		changeRole("web-deploy", func(r *policy.Role) { r.ByLabel, r.Hosts = true, policy.Selector{Labels: labels} })(doc)
+		changeRole("web-deploy", func(r *policy.Role) {
+			r.ByLabel = true
+			r.Hosts = policy.Selector{Labels: labels}
+		})(doc)
 	}))
 	dep.accept(dep.signPoolEnrolment("web-0", "web-0"), fromPool)
 	dep.dropSilent("web-0") // before the request, so it never had the grant
 	dep.accept(dep.signPoolEnrolment("web-1", "web-1"), fromPool)
 	request := dep.draftRequest("alice", "web-deploy", "web-1")
 	if byLabel {
-		request.Hosts, request.Labels = nil, labels
+		request.Hosts = nil
+		request.Labels = labels
 	}
 	p := dep.sign(request, key("alice"))
 	dep.accept(p)

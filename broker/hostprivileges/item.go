@@ -30,7 +30,8 @@ const (
 // fields returns the first and the last field of an item, with their marks. The kind of a break-glass privilege moves
 // into the detail.
 func (p Privilege) fields() (what, detail string) {
-	what, detail = string(p.Kind), p.MarkedDetail()
+	what = string(p.Kind)
+	detail = p.MarkedDetail()
 	if p.BreakGlass {
 		return breakGlassMark, what + ": " + detail
 	}
@@ -41,7 +42,9 @@ func (p Privilege) fields() (what, detail string) {
 func fromFields(what, subject, detail string) Privilege {
 	p := Privilege{Kind: Kind(what), Subject: subject, Detail: detail}
 	if kind, rest, found := strings.Cut(detail, ": "); what == breakGlassMark && found {
-		p.Kind, p.Detail, p.BreakGlass = Kind(kind), rest, true
+		p.Kind = Kind(kind)
+		p.Detail = rest
+		p.BreakGlass = true
 	}
 	if p.Kind == KindPassword || p.Kind == KindSudoRule {
 		p.Detail, p.Void = strings.CutSuffix(p.Detail, voidMark)
@@ -89,7 +92,9 @@ func ParseItem(item string) Privilege {
 		line, since = cutDay(line, sinceMark)
 	}
 	p := parseLine(line)
-	p.Since, p.Seen, p.Used = since, seen, used
+	p.Since = since
+	p.Seen = seen
+	p.Used = used
 	return p
 }
 

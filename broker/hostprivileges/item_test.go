@@ -83,7 +83,8 @@ func TestAlertsAreThoseOfTheReleasedBrokers(t *testing.T) {
 			Used: date.Draw(t, "used"),
 		}
 		if rapid.Bool().Draw(t, "break-glass") {
-			item.Subject, item.BreakGlass = "breakglass", true
+			item.Subject = "breakglass"
+			item.BreakGlass = true
 		}
 		line := item.Item()
 		if err := statement.CheckText(line, statement.MaxItem); err != nil {

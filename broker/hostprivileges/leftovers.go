@@ -22,7 +22,8 @@ func (r Residue) Items(most int) []string {
 	}
 	found = found.WorstFirst()
 	if len(found.Findings) > room {
-		found.Findings, found.More = found.Findings[:room-1], len(found.Findings)-(room-1)
+		found.More = len(found.Findings) - (room - 1)
+		found.Findings = found.Findings[:room-1]
 	}
 	return found.Items()
 }

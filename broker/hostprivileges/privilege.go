@@ -115,6 +115,7 @@ func (p *Privilege) UnmarshalJSONFrom(dec *jsontext.Decoder) error {
 		return err
 	}
 	*p = fromFields(read.What, read.Subject, read.Detail)
-	p.Since, p.Used = read.Since, read.Used
+	p.Since = read.Since
+	p.Used = read.Used
 	return nil
 }

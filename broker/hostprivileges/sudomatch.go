@@ -119,7 +119,8 @@ func mayBeSameArguments(a, b string) bool {
 
 // mayBeSameText compares two patterns as far as they are plain text.
 func mayBeSameText(a, b string) bool {
-	endA, endB := strings.IndexAny(a, special), strings.IndexAny(b, special)
+	endA := strings.IndexAny(a, special)
+	endB := strings.IndexAny(b, special)
 	if endA >= 0 {
 		a = a[:endA]
 	}

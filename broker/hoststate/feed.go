@@ -25,7 +25,8 @@ type Feed struct {
 func (f *Feed) Publish(state State) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.state, f.at = state, time.Now()
+	f.state = state
+	f.at = time.Now()
 	if f.changed != nil {
 		close(f.changed)
 		f.changed = nil

@@ -96,7 +96,8 @@ func (f *Fleet) EntryAccount(host statement.HostName, session string, now statem
 		for _, i := range a.ownReports(m) {
 			switch r := &m.reports[i].body; r.What {
 			case statement.HostEntered:
-				a.from, a.until = r.At, 0
+				a.from = r.At
+				a.until = 0
 			case statement.HostLeft:
 				a.until = r.At
 			}
@@ -113,7 +114,8 @@ func (f *Fleet) EntryAccount(host statement.HostName, session string, now statem
 
 // addHost checks the machines that had a name.
 func (f *Fleet) addHost(a *Account, name statement.HostName, isNamed, isByLabel bool) {
-	isAccountedFor, isConcerned := !isNamed, isNamed
+	isAccountedFor := !isNamed
+	isConcerned := isNamed
 	for _, m := range f.machines[name] {
 		own := a.ownReports(m)
 		isSelected := isByLabel && a.grant.selects(m.host) && f.terms[name].wasPresent(m.host.Identity(), a.grant.Body().Asked, a.until)
@@ -126,7 +128,8 @@ func (f *Fleet) addHost(a *Account, name statement.HostName, isNamed, isByLabel 
 		owesAccount := m.enrolled <= a.until && !hadLeft
 		switch err := a.checkCovers(m, retired); {
 		case err == nil && (len(own) > 0 || owesAccount):
-			isAccountedFor, isConcerned = true, true
+			isAccountedFor = true
+			isConcerned = true
 			if doubt := m.host.Doubt(); doubt != nil {
 				a.add(gapIn(name, 0, 0), Unconfirmed, "the identity of %s is not confirmed: %v", name, doubt)
 			}
@@ -134,7 +137,8 @@ func (f *Fleet) addHost(a *Account, name statement.HostName, isNamed, isByLabel 
 			a.reporters = append(a.reporters, Reporter{m.host, retired, last, a.relatedReports(m, own)})
 			a.checkSums(m, own)
 		case err != nil && slices.ContainsFunc(own, func(i int) bool { return m.reports[i].body.Session != "" }):
-			isAccountedFor, isConcerned = true, true
+			isAccountedFor = true
+			isConcerned = true
 			a.add(gapIn(name, 0, 0), OutsideGrant, "%s reports sessions of %s, which are not shown: %v", name, a.id, err)
 		}
 	}
@@ -194,20 +198,25 @@ func (a *Account) checkCovers(m *machine, retired statement.Time) error {
 func (a *Account) checkNumbers(m *machine, own []int) uint64 {
 	name := m.host.Name()
 	first, last, closing := a.span(m, own)
-	sequence, at := uint64(0), m.enrolled
+	sequence := uint64(0)
+	at := m.enrolled
 	if first > 0 {
-		sequence, at = m.reports[first-1].body.Sequence, m.reports[first-1].body.At
+		sequence = m.reports[first-1].body.Sequence
+		at = m.reports[first-1].body.At
 	}
 	for i := first; i < last; i++ {
 		r := &m.reports[i].body
 		if r.Sequence > sequence+1 {
 			hole := gapIn(name, at, r.At)
-			hole.First, hole.Last = sequence+1, r.Sequence-1
+			hole.First = sequence + 1
+			hole.Last = r.Sequence - 1
 			a.add(hole, ReportsMissing, "%s", DescribeHole(name, r.Sequence-hole.First, at, r.At))
 		}
-		sequence, at = r.Sequence, r.At
+		sequence = r.Sequence
+		at = r.At
 	}
-	silent, isOver := gapIn(name, at, 0), a.until != 0 && a.now > a.until.Add(Slack)
+	silent := gapIn(name, at, 0)
+	isOver := a.until != 0 && a.now > a.until.Add(Slack)
 	switch {
 	case closing.IsClosed():
 	case closing.isEnded:
@@ -243,7 +252,8 @@ func DescribeHole(host statement.HostName, skipped uint64, from, until statement
 // span returns which of a machine's reports must have no hole, and how far they have closed its account.
 func (a *Account) span(m *machine, own []int) (first, last int, c *Closing) {
 	c = NewClosing(a.id, a.until)
-	c.entry, c.hasSudo = a.entry, a.grant != nil && len(a.grant.Body().Sudo) > 0
+	c.entry = a.entry
+	c.hasSudo = a.grant != nil && len(a.grant.Body().Sudo) > 0
 	first = a.firstSinceStart(m, own)
 	lastOwn := -1
 	for _, i := range own {
@@ -311,7 +321,9 @@ func gapIn(host statement.HostName, from, until statement.Time) Gap {
 }
 
 func (a *Account) add(gap Gap, code verdict.Code, format string, args ...any) {
-	gap.State, gap.Code, gap.Text = verdict.Incomplete, code, fmt.Sprintf(format, args...)
+	gap.State = verdict.Incomplete
+	gap.Code = code
+	gap.Text = fmt.Sprintf(format, args...)
 	if code == Unapproved || code == OutsideGrant {
 		gap.State = verdict.Failed
 	}

@@ -36,7 +36,8 @@ func newPool(t *testing.T, edits ...func(*policy.Document, *policy.Role)) *pool 
 		doc.Roles["web-deploy"] = role
 	})
 	p.dossier.Request = p.Ask("alice", "web-deploy", "", 3600, brokertest.Key(t), func(r *statement.Request) {
-		r.Hosts, r.Labels = nil, map[string]string{"tier": "web"}
+		r.Hosts = nil
+		r.Labels = map[string]string{"tier": "web"}
 	})
 	p.from = must(broker.Prove(p.Chain, p.dossier)).From
 	p.enrol("app-1", 0)
@@ -52,7 +53,8 @@ func (p *pool) enrol(name statement.HostName, later statement.Seconds) {
 		p.keys[name] = brokertest.Key(p.T)
 	}
 	body, signers := p.DraftEnrolment(p.ByKey(name), name, p.keys[name])
-	body.Created, body.NotAfter = body.Created.Add(later), body.NotAfter.Add(later)
+	body.Created = body.Created.Add(later)
+	body.NotAfter = body.NotAfter.Add(later)
 	p.steps = append(p.steps, func(f *hostverify.Fleet) error { return f.AddEnrolment(must(statement.Sign(body, signers...))) })
 }
 
@@ -67,12 +69,15 @@ func (p *pool) drop(name statement.HostName, at statement.Seconds) {
 func (p *pool) report(name statement.HostName, number uint64, what statement.ReportWhat, at statement.Seconds,
 	edits ...func(*statement.Report)) {
 	r := statement.Report{Head: p.Head(statement.KindReport, ""), Sequence: number, What: what, Service: "sshd", At: p.from.Add(at)}
-	r.Host, r.Created, r.NotAfter = name, r.At, r.At+60
+	r.Host = name
+	r.Created = r.At
+	r.NotAfter = r.At + 60
 	if at <= 3600 {
 		r.Grant = string(p.dossier.Stem().Grant())
 	}
 	if what == statement.SessionOpened {
-		r.Session, r.Account = "s-1", "deploy"
+		r.Session = "s-1"
+		r.Account = "deploy"
 	}
 	for _, edit := range edits {
 		edit(&r)
@@ -164,7 +169,11 @@ func TestAGrantIsVerifiedOnceEveryHostHasClosedItsAccount(t *testing.T) {
 // Hosts up to 0.3.0 report the end of a grant at once, and a sudo run's command up to 20 seconds after it began.
 func TestAnAccountStaysOpenForTheCommandOfItsLastSudoRun(t *testing.T) {
 	const running, missing = "incomplete, running app-2", "incomplete, reports-missing app-2"
-	sudo := func(r *statement.Report) { r.Session, r.Service, r.Account = "s-1", "sudo", "root" }
+	sudo := func(r *statement.Report) {
+		r.Session = "s-1"
+		r.Service = "sudo"
+		r.Account = "root"
+	}
 	ran := func(edit func(*statement.Report)) func(*pool) {
 		return func(p *pool) {
 			p.report("app-2", 3, statement.CommandRan, 100, sudo, func(r *statement.Report) { r.Command = "/x" }, edit)
@@ -185,7 +194,8 @@ func TestAnAccountStaysOpenForTheCommandOfItsLastSudoRun(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPool(t, func(doc *policy.Document, role *policy.Role) {
-				role.Sudo, role.RootEquivalent = doc.Roles["db-admin"].Sudo, doc.Roles["db-admin"].RootEquivalent
+				role.Sudo = doc.Roles["db-admin"].Sudo
+				role.RootEquivalent = doc.Roles["db-admin"].RootEquivalent
 			})
 			p.report("app-2", 1, statement.SessionOpened, 100, sudo)
 			p.report("app-2", 2, statement.GrantEnded, c.ended)
@@ -212,12 +222,17 @@ func TestACommandWithoutASessionBelongsToTheRunOfItsTime(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPool(t, func(doc *policy.Document, role *policy.Role) {
-				role.Sudo, role.RootEquivalent = doc.Roles["db-admin"].Sudo, doc.Roles["db-admin"].RootEquivalent
+				role.Sudo = doc.Roles["db-admin"].Sudo
+				role.RootEquivalent = doc.Roles["db-admin"].RootEquivalent
 			})
 			sudo := func(session, command string) func(*statement.Report) {
 				return func(r *statement.Report) {
-					r.Session, r.Service, r.Account, r.Command = session, "sudo", "root", command
-					r.Created, r.NotAfter = p.from+101, p.from+161
+					r.Session = session
+					r.Service = "sudo"
+					r.Account = "root"
+					r.Command = command
+					r.Created = p.from + 101
+					r.NotAfter = p.from + 161
 				}
 			}
 			p.report("app-2", 1, statement.SessionOpened, c.first, sudo("s-9", ""))
@@ -267,7 +282,8 @@ func TestAnApprovalThatOnceWasValidIsNoForgery(t *testing.T) {
 	approvers := func(names ...policy.Name) func(*policy.Document) {
 		return func(doc *policy.Document) {
 			role := doc.Roles["db-admin"]
-			role.Eligible, role.Approvals = []policy.Name{"alice"}, policy.Approvals{Count: 2, From: names}
+			role.Eligible = []policy.Name{"alice"}
+			role.Approvals = policy.Approvals{Count: 2, From: names}
 			doc.Roles["db-admin"] = role
 		}
 	}
@@ -294,7 +310,8 @@ func TestAnApprovalThatOnceWasValidIsNoForgery(t *testing.T) {
 }
 
 func TestWhichHostsAGrantIsMeantFor(t *testing.T) {
-	web, db1 := map[string]string{"tier": "web"}, []statement.HostName{"db1"}
+	web := map[string]string{"tier": "web"}
+	db1 := []statement.HostName{"db1"}
 	for name, c := range map[string]struct {
 		grant broker.Grant
 		want  bool

@@ -15,14 +15,18 @@ import (
 // Anyone can name a revision from before the requirement, so only what the stewards pinned is valid without MFA.
 func TestThreatHostsEnrolledWithoutTheOperatorsMFA(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) { brokertest.AddSecurityKeys(doc, "dave") })
-	plain, pin := d.Keys["dave"], brokertest.SecurityKey("dave")
+	plain := d.Keys["dave"]
+	pin := brokertest.SecurityKey("dave")
 	touch := pin.WithFlags(signtest.Presence)
 	enrol := func(operator ssh.Signer) statement.Proof {
 		body, signers := d.DraftEnrolment(d.HostTokenBy("dave", operator, "db1", nil, nil), "db1", brokertest.Key(t))
 		return must(statement.Sign(body, signers...))
 	}
-	pinnedPlain, pinnedTouch := enrol(plain), enrol(touch)
-	latePlain, lateTouch, latePIN := enrol(plain), enrol(touch), enrol(pin)
+	pinnedPlain := enrol(plain)
+	pinnedTouch := enrol(touch)
+	latePlain := enrol(plain)
+	lateTouch := enrol(touch)
+	latePIN := enrol(pin)
 	d.AdoptPolicy(d.SignPolicyWith(d.NextPolicy(func(doc *policy.Document) {
 		brokertest.RequireAdminFactor(doc, policy.SecurityKey)
 		doc.Pins = map[statement.Key][]policy.Pin{signtest.Public(plain): {policy.PinOf(pinnedPlain)},
@@ -51,7 +55,8 @@ func TestThreatHostsEnrolledWithoutTheOperatorsMFA(t *testing.T) {
 func TestAHostsOwnTokenNeedsTheOperatorsMFA(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) {
 		brokertest.AddSecurityKeys(doc, "dave")
-		doc.V, doc.OperatorSecondFactor = 6, policy.SecurityKey
+		doc.V = 6
+		doc.OperatorSecondFactor = policy.SecurityKey
 	})
 	for i, operator := range []ssh.Signer{brokertest.SecurityKey("dave"), d.Keys["dave"]} {
 		body, _ := d.DraftEnrolment(d.HostTokenBy("dave", operator, "db1", nil, nil), "db1", brokertest.Key(t))

@@ -45,9 +45,11 @@ func (c *Closing) See(r *statement.Report) {
 	isEnd := isAbout && r.What == statement.GrantEnded
 	switch {
 	case isEnd && r.IsAhead():
-		c.isEnded, c.isBehind = false, true
+		c.isEnded = false
+		c.isBehind = true
 	case isEnd:
-		c.isEnded, c.isBehind = true, false
+		c.isEnded = true
+		c.isBehind = false
 	case c.isBehind: // a later time proves nothing: others overtake too
 	case isAbout && r.What == statement.HostLeft, c.isAfterWindow(r):
 		c.isEnded = true
@@ -90,10 +92,12 @@ func (c *Closing) seeRun(r *statement.Report, isAbout bool) {
 // nearestRun returns the position of the run that began nearest to a time, or -1 if none is near. Of several it returns
 // the first, because later ones may be those of the new agent, which names their sessions.
 func (c *Closing) nearestRun(at statement.Time) int {
-	nearest, least := -1, statement.Time(commandDelay)
+	nearest := -1
+	least := statement.Time(commandDelay)
 	for i, run := range c.runs {
 		if distance := max(run.began-at, at-run.began); distance < least {
-			nearest, least = i, distance
+			nearest = i
+			least = distance
 		}
 	}
 	return nearest

@@ -117,13 +117,16 @@ func (g Grant) AsOpened(opened broker.Grant) (Grant, error) {
 		fewer := d
 		fewer.Decisions = slices.Delete(slices.Clone(d.Decisions), i, i+1)
 		if without, refused := g.trust.firstProof(fewer, fits); refused == nil {
-			p, err = without, nil
+			p = without
+			err = nil
 		}
 	}
 	if err != nil {
 		return Grant{}, err
 	}
-	g.proofs, g.from, g.until = []proof{g.proofs[0], p}, min(g.from, p.grant.From), max(g.until, p.grant.Until)
+	g.proofs = []proof{g.proofs[0], p}
+	g.from = min(g.from, p.grant.From)
+	g.until = max(g.until, p.grant.Until)
 	return g, nil
 }
 
@@ -138,7 +141,8 @@ func givesSame(a, b broker.Grant) bool {
 // ExtendedBy prolongs the window if next extends this grant, or one of its extensions: sessions continue under it.
 func (g Grant) ExtendedBy(next Grant) Grant {
 	if n := next.Body(); n.Person == g.Body().Person && slices.Contains(g.continued, n.Extends) {
-		g.continued, g.until = append(slices.Clip(g.continued), n.ID), max(g.until, next.until)
+		g.continued = append(slices.Clip(g.continued), n.ID)
+		g.until = max(g.until, next.until)
 	}
 	return g
 }
@@ -165,7 +169,8 @@ func (g Grant) Window() (from, until statement.Time) { return g.from, g.until }
 // hosts returns the hosts that the grant names, and whether labels select others.
 func (g Grant) hosts() (named []statement.HostName, isByLabel bool) {
 	for _, p := range g.proofs {
-		named, isByLabel = append(named, p.grant.Hosts...), isByLabel || p.grant.HasOpenHosts()
+		named = append(named, p.grant.Hosts...)
+		isByLabel = isByLabel || p.grant.HasOpenHosts()
 	}
 	return named, isByLabel
 }

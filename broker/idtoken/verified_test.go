@@ -17,8 +17,10 @@ func verify(compact string, keys ...idtoken.Key) error {
 }
 
 func TestACachedTokenStillNeedsItsKeyAndItsExactText(t *testing.T) {
-	p, other := brokertest.NewProvider(t, "corp"), brokertest.NewProvider(t, "other")
-	zoe, eve := p.Token(brokertest.Claims{"sub": "zoe"}), p.Token(brokertest.Claims{"sub": "eve"})
+	p := brokertest.NewProvider(t, "corp")
+	other := brokertest.NewProvider(t, "other")
+	zoe := p.Token(brokertest.Claims{"sub": "zoe"})
+	eve := p.Token(brokertest.Claims{"sub": "eve"})
 	if err := verify(zoe, p.Key); err != nil {
 		t.Fatal(err)
 	}

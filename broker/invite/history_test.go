@@ -30,7 +30,8 @@ func oneAtATime(proofs ...statement.Proof) func(uint64) ([]statement.Proof, erro
 }
 
 func TestOnlyThePinnedHistoryIsAccepted(t *testing.T) {
-	own, other := threeRevisions(t), threeRevisions(t)
+	own := threeRevisions(t)
+	other := threeRevisions(t)
 	l := invite.Line{Kind: invite.Host, Address: "b1:7443", Pin: own[1].Hash()}
 	if chain, err := l.History(oneAtATime(own...)); err != nil || chain.Ref().Hash != l.Pin || chain.Deployment() != own[0].Hash() {
 		t.Fatalf("got %v, %v", chain.Ref(), err)

@@ -12,7 +12,8 @@ import (
 )
 
 func TestALineRecognisesItsTokenKeyButDoesNotDetermineIt(t *testing.T) {
-	l, other := newLine(t, invite.Host, "b1:7443"), newLine(t, invite.Host, "b1:7443")
+	l := newLine(t, invite.Host, "b1:7443")
+	other := newLine(t, invite.Host, "b1:7443")
 	key := l.NewTokenKey()
 	if !l.IsTokenKey(key) || other.IsTokenKey(key) {
 		t.Error("the line does not tell its own key from another line's")

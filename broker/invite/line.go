@@ -100,7 +100,8 @@ func Parse(text string) (Line, error) {
 	if dot < 0 || err != nil || len(data) != dataSize || len(text) > MaxLength {
 		return Line{}, damaged
 	}
-	l, fields := Line{Kind: Kind(kind)}, bytes.NewBuffer(data)
+	l := Line{Kind: Kind(kind)}
+	fields := bytes.NewBuffer(data)
 	copy(l.Pin[:], fields.Next(len(l.Pin)))
 	copy(l.Secret[:], fields.Next(len(l.Secret)))
 	l.Expires = statement.Time(binary.BigEndian.Uint32(fields.Next(4)))

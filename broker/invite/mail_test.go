@@ -9,8 +9,10 @@ import (
 )
 
 func TestABrokerCanNeitherReadNorAlterAMailbox(t *testing.T) {
-	l, other := newLine(t, invite.User, "b1:7443"), newLine(t, invite.User, "b1:7443")
-	letter, reply := l.SealLetter([]byte("the letter")), l.SealReply([]byte("the reply"))
+	l := newLine(t, invite.User, "b1:7443")
+	other := newLine(t, invite.User, "b1:7443")
+	letter := l.SealLetter([]byte("the letter"))
+	reply := l.SealReply([]byte("the reply"))
 	if mail, err := l.Open(invite.SealedMail{Letter: letter, Reply: reply}); err != nil ||
 		string(mail.Letter) != "the letter" || string(mail.Reply) != "the reply" {
 		t.Fatalf("got %q, %v", mail, err)
@@ -40,7 +42,8 @@ func TestABrokerCanNeitherReadNorAlterAMailbox(t *testing.T) {
 
 func TestOnlyAReplyErasesAHostsLetter(t *testing.T) {
 	l := newLine(t, invite.Host, "b1:7443")
-	letter, reply := l.SealLetter(make([]byte, invite.MaxMessage)), l.SealReply([]byte("the reply"))
+	letter := l.SealLetter(make([]byte, invite.MaxMessage))
+	reply := l.SealReply([]byte("the reply"))
 	for name, c := range map[string]struct {
 		sealed invite.SealedMail
 		opens  bool

@@ -59,9 +59,13 @@ func TestAWindowMakesOnlyItsHolderThatAdmin(t *testing.T) {
 	d.AuditorGroups = []Name{"corp:audit"}
 	changeRole(&d, "operator", func(r *Role) { r.Eligible = []Name{"alice", "erin"} })
 	d.Roles["emergency"] = d.Roles["operator"]
-	changeRole(&d, "emergency", func(r *Role) { r.Emergency, r.PlainKey = true, true })
+	changeRole(&d, "emergency", func(r *Role) {
+		r.Emergency = true
+		r.PlainKey = true
+	})
 	chain := genesis(t, d, "dave")
-	held, zoe := chain.Holding("alice", statement.Operator).Current(), d.As(&SignIn{Person: "zoe@corp",
+	held := chain.Holding("alice", statement.Operator).Current()
+	zoe := d.As(&SignIn{Person: "zoe@corp",
 		Groups: d.AuditorGroups})
 	if !held.Operator("alice") || held.Operator("erin") || d.Holding("alice", statement.Auditor).Operator("alice") {
 		t.Error("want only alice to be an operator, and only in an operator's window")

@@ -91,7 +91,8 @@ func TestAPolicyWhoseAdminsCannotMeetItsMFAIsRefused(t *testing.T) {
 	for want, change := range map[string]func(*Document){
 		"only 1 of the 2 required stewards have one": func(d *Document) { d.People["frank"] = person("frank") },
 		"no operator has one": func(d *Document) {
-			d.Operators, d.OperatorSecondFactor = []statement.Person{"bob"}, SecurityKeyTouch
+			d.Operators = []statement.Person{"bob"}
+			d.OperatorSecondFactor = SecurityKeyTouch
 		},
 		`stewards.second_factor: unknown MFA method "totp"`:    func(d *Document) { d.Stewards.SecondFactor = TOTP },
 		`operator_second_factor: unknown MFA method "sign-in"`: func(d *Document) { d.OperatorSecondFactor = SignInFactor },

@@ -143,7 +143,8 @@ const (
 
 func (c *checker) checkAlerts() {
 	for _, rule := range slices.Sorted(maps.Keys(c.doc.Alerts)) {
-		path, set := at("alerts", string(rule)), c.doc.Alerts[rule]
+		path := at("alerts", string(rule))
+		set := c.doc.Alerts[rule]
 		c.checkVersion(path, 4)
 		if !c.checkAlertRule(path, rule) {
 			continue

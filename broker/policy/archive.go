@@ -20,7 +20,8 @@ var archiveForm = sync.OnceValue(func() *regexp.Regexp {
 })
 
 func (c *checker) checkArchive() {
-	a, path := c.doc.Archive, at("archive")
+	a := c.doc.Archive
+	path := at("archive")
 	if a == nil {
 		return
 	}

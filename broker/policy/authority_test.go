@@ -182,7 +182,9 @@ func TestThreatFirstOfTwoRevisionsBySignersOfBothKindsStays(t *testing.T) {
 }
 
 func TestARefusedRevisionSaysWhichSignatureIsMissing(t *testing.T) {
-	plain, guarded, changed := example(), withBreakglass(), withChangedCustodian()
+	plain := example()
+	guarded := withBreakglass()
+	changed := withChangedCustodian()
 	withPINs := withStewardFactor(SecurityKey)
 	by := func(keys ...statement.Key) (signers []statement.Signer) {
 		for _, key := range keys {

@@ -33,10 +33,12 @@ func TestABlockerHasNoOtherRight(t *testing.T) {
 		{func(_ *document, _ *entry, r *policy.Role) { r.Review.By = []policy.Name{blocker} }, "is named in role"},
 	} {
 		doc := brokertest.New(t, brokertest.WithBlocker).Chain.Current()
-		user, role := doc.People[blocker], doc.Roles["db-admin"]
+		user := doc.People[blocker]
+		role := doc.Roles["db-admin"]
 		role.Review = &policy.EligibilityReview{By: []policy.Name{"bob"}}
 		c.edit(doc, &user, &role)
-		doc.People[blocker], doc.Roles["db-admin"] = user, role
+		doc.People[blocker] = user
+		doc.Roles["db-admin"] = role
 		if got := fmt.Sprint(doc.CheckRules()); strings.Count(got, "can only block") != 1 || !strings.Contains(got, "also "+c.want) {
 			t.Errorf("want only that it %s: %s", c.want, got)
 		}

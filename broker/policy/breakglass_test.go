@@ -65,7 +65,11 @@ func TestThreatUnsafeBreakglassIsRefused(t *testing.T) {
 			"breakglass.delay: must be between 1s and 7d"},
 		"a version without the words": {func(d *Document) { d.V = 3 },
 			"breakglass: requires signed policy format 4, but this revision uses format 3"},
-		"the console of version 3": {func(d *Document) { d.V, d.Breakglass, d.Console = 3, nil, ConsoleRefuses },
+		"the console of version 3": {func(d *Document) {
+			d.V = 3
+			d.Breakglass = nil
+			d.Console = ConsoleRefuses
+		},
 			"console: requires signed policy format 4, but this revision uses format 3"},
 		"a console of another kind": {func(d *Document) { d.Console = "allow" },
 			"console: must be refuse, or left out"},
@@ -111,7 +115,8 @@ func TestBreakglassNeedsVersion4(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			doc := example()
-			doc.V, doc.Kind = 0, ""
+			doc.V = 0
+			doc.Kind = ""
 			test.change(&doc)
 			payload, err := Draft(doc)
 			if err != nil {
@@ -132,7 +137,8 @@ func TestBreakglassNeedsVersion4(t *testing.T) {
 
 func TestOneRecoveryKeyRequiresVersion6AndNoOtherCustodian(t *testing.T) {
 	doc := withBreakglass()
-	doc.V, doc.Breakglass.Needed = 6, 1
+	doc.V = 6
+	doc.Breakglass.Needed = 1
 	if err := doc.Check(); err == nil {
 		t.Error("any one of three custodians is enough")
 	}

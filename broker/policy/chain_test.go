@@ -120,8 +120,8 @@ func TestThreatForgedRevisionsAreRefused(t *testing.T) {
 
 func TestForkCarriesBothProofs(t *testing.T) {
 	one := genesis(t, withThreeStewards(), "carol", "dave")
-	mine, theirs := signed(t, one.Next(withThreeStewards(), 1_900_000_000), "carol", "dave"),
-		signed(t, one.Next(withThreeStewards(), 1_950_000_000), "carol", "dave")
+	mine := signed(t, one.Next(withThreeStewards(), 1_900_000_000), "carol", "dave")
+	theirs := signed(t, one.Next(withThreeStewards(), 1_950_000_000), "carol", "dave")
 	two, err := one.Advance(mine)
 	if err != nil {
 		t.Fatal(err)

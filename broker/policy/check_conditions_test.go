@@ -34,16 +34,19 @@ func TestThreatUnsafeConditionsAreRefused(t *testing.T) {
 			r.And = []Part{{1, []Name{"dave"}}}
 		}), "must be either none"},
 		"two parts that one person must fill": {changingRole("root", func(r *Role) {
-			r.Approvals.From, r.And = []Name{"dave"}, []Part{{1, []Name{"dave"}}}
+			r.Approvals.From = []Name{"dave"}
+			r.And = []Part{{1, []Name{"dave"}}}
 		}), "at most 1 can be given"},
 		"a part that only the asker fills": {changingRole("root", func(r *Role) {
 			r.And = []Part{{1, []Name{"bob"}}}
 		}), "when bob is the requester, at most 1 can be given"},
 		"a fallback does not count for the quorum": {changingRole("root", func(r *Role) {
-			r.Approvals, r.And = Approvals{Count: 1, From: []Name{"bob"}}, nil
+			r.Approvals = Approvals{Count: 1, From: []Name{"bob"}}
+			r.And = nil
 		}), "when bob is the requester, at most 0 can be given"},
 		"parts out of order": {changingRole("root", func(r *Role) {
-			r.Approvals.From, r.And = []Name{"dave", "frank"}, []Part{{1, []Name{"approvers"}}}
+			r.Approvals.From = []Name{"dave", "frank"}
+			r.And = []Part{{1, []Name{"approvers"}}}
 		}), "parts are out of order"},
 		"more approvals than judges count": {changingRole("root", func(r *Role) {
 			r.And = slices.Repeat([]Part{{1, []Name{"approvers"}}}, 25)
@@ -113,7 +116,8 @@ func TestThreatUnsafeConditionsAreRefused(t *testing.T) {
 			r.Fallback[0].After = r.Pending
 		}), "less than pending"},
 		"a security key that no approver has": {changingRole("root", func(r *Role) {
-			r.Factors.Approve, r.Factors.Fresh = SecurityKey, 0
+			r.Factors.Approve = SecurityKey
+			r.Factors.Fresh = 0
 		}), "with security keys, but at most 0 can be given"},
 		"a security key that no asker has": {changingRole("root", func(r *Role) { r.Factors.Ask = SecurityKey }),
 			"no user who may request it has one"},
@@ -157,7 +161,10 @@ func TestCheckQuorumAgreesWithBruteForce(t *testing.T) {
 		slices.SortStableFunc(parts, compareParts)
 		askers := subset(t, people, 1, "eligible")
 		changeRole(&d, "root", func(r *Role) {
-			r.Eligible, r.Approvals.Count, r.Approvals.From, r.And = askers, parts[0].Count, parts[0].From, parts[1:]
+			r.Eligible = askers
+			r.Approvals.Count = parts[0].Count
+			r.Approvals.From = parts[0].From
+			r.And = parts[1:]
 		})
 		want := true
 		for _, asker := range d.Members(askers) {

@@ -15,9 +15,13 @@ import (
 // checkReachable reports each asker for whom the quorum can never be filled. It fills the quorum once with everybody
 // and then tries only the people who got a slot as askers: without anybody else the quorum is as full as before.
 func (c *checker) checkReachable(path []string, role Role, parts []Part) {
-	at, with, able := below(path, "count"), "", anybody
+	at := below(path, "count")
+	with := ""
+	able := anybody
 	if role.Factors.Approve == SecurityKey {
-		at, with, able = beside(path, "second_factor"), " with security keys", c.doc.HasSecurityKey
+		at = beside(path, "second_factor")
+		with = " with security keys"
+		able = c.doc.HasSecurityKey
 	}
 	fits := func(person statement.Person, part Part) bool {
 		return able(person) && c.doc.includes(part.From, person)
@@ -201,7 +205,8 @@ func Dialable(address string) bool {
 	if at < 0 {
 		return false
 	}
-	host, port := address[:at], address[at+1:]
+	host := address[:at]
+	port := address[at+1:]
 	if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 ||
 		strconv.FormatUint(number, 10) != port {
 		return false

@@ -14,7 +14,8 @@ const (
 )
 
 func (c *checker) checkDailyBudget() {
-	b, path := c.doc.DailyBudget, at("daily_budget")
+	b := c.doc.DailyBudget
+	path := at("daily_budget")
 	if b == (DailyBudget{}) {
 		return
 	}

@@ -11,9 +11,12 @@ import (
 
 // withDelay has the stewards carol, dave and frank, two of whom sign, and three custodians.
 func withDelay() Document {
-	d, guarded := withEveryField(), withBreakglass()
-	d.Stewards, d.Breakglass = guarded.Stewards, guarded.Breakglass
-	d.Stewards.Delay, d.Operators = 24*hour, []statement.Person{"dave", "gwen"}
+	d := withEveryField()
+	guarded := withBreakglass()
+	d.Stewards = guarded.Stewards
+	d.Breakglass = guarded.Breakglass
+	d.Stewards.Delay = 24 * hour
+	d.Operators = []statement.Person{"dave", "gwen"}
 	d.People["ivan"] = person("ivan")
 	for _, name := range []string{"alice", "dave"} {
 		d.People[statement.Person(name)] = PersonEntry{Keys: []statement.Key{key(name), key(name + "-spare")}, Account: statement.Account(name)}
@@ -47,14 +50,16 @@ func TestARevisionThatOnlyRemovesDoesNotWait(t *testing.T) {
 		"a group's member": func(d *Document) { d.Groups["engineers"] = []statement.Person{"alice"} },
 		"an operator who is an approver, with pins": func(d *Document) {
 			delete(d.People, "gwen")
-			d.Operators, d.Groups["approvers"] = []statement.Person{"dave"}, []statement.Person{"bob", "carol"}
+			d.Operators = []statement.Person{"dave"}
+			d.Groups["approvers"] = []statement.Person{"bob", "carol"}
 			d.Pins = map[statement.Key][]Pin{key("gwen"): {}}
 		},
 		"an eligibility":            inRoot(func(r *Role) { r.Eligible = []Name{"alice"} }),
 		"a preapproval":             inRoot(func(r *Role) { r.Active = nil }),
 		"the end of an eligibility": inRoot(func(r *Role) { r.Dated[0].Until-- }),
 		"a permanent one gets dates": inRoot(func(r *Role) {
-			r.Eligible, r.Dated = []Name{"alice"}, append(r.Dated, Eligibility{Who: "bob", Until: christmas})
+			r.Eligible = []Name{"alice"}
+			r.Dated = append(r.Dated, Eligibility{Who: "bob", Until: christmas})
 		}),
 		"one of a part's approvers": inRoot(func(r *Role) { r.And[0].From = []Name{"frank"} }),
 		"an eligibility gets hosts": inRoot(func(r *Role) { r.Dated[0].Hosts = onlyDB1 }),
@@ -82,16 +87,19 @@ func TestThreatARemovalThatGivesPowerWaits(t *testing.T) {
 		"an approver moves to another part": inRoot(func(r *Role) {
 			r.Approvals.From, r.And[0].From = []Name{"approvers", "dave"}, []Name{"frank"}
 		}),
-		"MFA":                          inRoot(func(r *Role) { r.Factors = Factors{} }),
-		"the end of an eligibility":    inRoot(func(r *Role) { r.Dated[1].Until = 0 }),
-		"the start of an eligibility":  inRoot(func(r *Role) { r.Dated[1].From = 0 }),
-		"the hosts of a preapproval":   inRoot(func(r *Role) { r.Active[0].Hosts = nil }),
-		"eligible becomes preapproved": inRoot(func(r *Role) { r.Eligible, r.Active[0].Who = []Name{"alice"}, "bob" }),
-		"an earlier fallback":          inRoot(func(r *Role) { r.Fallback[0].After-- }),
-		"a later end":                  inRoot(func(r *Role) { r.Dated[0].Until++ }),
-		"another fallback approver":    inRoot(func(r *Role) { r.Fallback[0].From = []Name{"ivan"} }),
-		"another reviewer":             inRoot(func(r *Role) { r.Review.By = []Name{"bob", "ivan"} }),
-		"the review":                   inRoot(func(r *Role) { r.Review = nil }),
+		"MFA":                         inRoot(func(r *Role) { r.Factors = Factors{} }),
+		"the end of an eligibility":   inRoot(func(r *Role) { r.Dated[1].Until = 0 }),
+		"the start of an eligibility": inRoot(func(r *Role) { r.Dated[1].From = 0 }),
+		"the hosts of a preapproval":  inRoot(func(r *Role) { r.Active[0].Hosts = nil }),
+		"eligible becomes preapproved": inRoot(func(r *Role) {
+			r.Eligible = []Name{"alice"}
+			r.Active[0].Who = "bob"
+		}),
+		"an earlier fallback":       inRoot(func(r *Role) { r.Fallback[0].After-- }),
+		"a later end":               inRoot(func(r *Role) { r.Dated[0].Until++ }),
+		"another fallback approver": inRoot(func(r *Role) { r.Fallback[0].From = []Name{"ivan"} }),
+		"another reviewer":          inRoot(func(r *Role) { r.Review.By = []Name{"bob", "ivan"} }),
+		"the review":                inRoot(func(r *Role) { r.Review = nil }),
 		"a new review": changingRole("db-admin",
 			func(r *Role) { r.Review = withDelay().Roles["root"].Review }),
 		"a new CI job":            func(d *Document) { d.Machines = withEverySection().Machines },
@@ -178,7 +186,8 @@ func TestADelayRequiresCustodians(t *testing.T) {
 func TestAStoppedOrOvertakenRevisionIsRefusedAndForksNothing(t *testing.T) {
 	chain := genesis(t, withDelay(), "carol", "dave")
 	waiting := delayedAfter(t, chain, addMallory, "carol dave")
-	stop, renewal := signed(t, chain.Stop(waiting.Hash()), "frank"), delayedAfter(t, chain, func(*Document) {}, "carol dave")
+	stop := signed(t, chain.Stop(waiting.Hash()), "frank")
+	renewal := delayedAfter(t, chain, func(*Document) {}, "carol dave")
 	for _, pair := range [][2]statement.Proof{{stop, waiting}, {renewal, waiting}, {waiting, stop}, {renewal, stop}} {
 		next, err := chain.Adopt(pair[0])
 		if err != nil {

@@ -12,7 +12,8 @@ import (
 // document itself does not change.
 func Draft(doc Document) ([]byte, error) {
 	if doc.V == 0 && doc.Kind == "" {
-		doc.V, doc.Kind = doc.MinVersion(), statement.KindPolicy
+		doc.V = doc.MinVersion()
+		doc.Kind = statement.KindPolicy
 	}
 	doc = doc.Sorted()
 	if err := doc.Check(); err != nil {
@@ -45,8 +46,13 @@ func (c Chain) Next(doc Document, expires statement.Time) Document {
 	if len(c.links) > 0 {
 		doc.V = c.Current().V
 	}
-	doc.V, doc.Kind, doc.Expires, doc.owners = max(doc.V, doc.MinVersion()), statement.KindPolicy, expires, nil
-	doc.Revision, doc.Previous, doc.Stops = uint64(len(c.links))+1, "", ""
+	doc.V = max(doc.V, doc.MinVersion())
+	doc.Kind = statement.KindPolicy
+	doc.Expires = expires
+	doc.owners = nil
+	doc.Revision = uint64(len(c.links)) + 1
+	doc.Previous = ""
+	doc.Stops = ""
 	if len(c.links) > 0 {
 		doc.Previous = c.links[len(c.links)-1].hash.String()
 	}
@@ -56,6 +62,7 @@ func (c Chain) Next(doc Document, expires statement.Time) Document {
 // Stop returns the revision that stops the waiting one with this hash. It is the same whichever steward signs it.
 func (c Chain) Stop(waiting statement.Hash) Document {
 	stop := c.Next(*c.Current(), c.Current().Expires)
-	stop.Pins, stop.Stops = nil, waiting.String()
+	stop.Pins = nil
+	stop.Stops = waiting.String()
 	return stop
 }

@@ -9,7 +9,8 @@ import (
 
 func TestWhichRequestsArePreapproved(t *testing.T) {
 	type hosts = []statement.HostName
-	named, byLabel := statement.Request{Hosts: hosts{"db1"}}, statement.Request{Labels: numbered(1)}
+	named := statement.Request{Hosts: hosts{"db1"}}
+	byLabel := statement.Request{Labels: numbered(1)}
 	for name, c := range map[string]struct {
 		active  Eligibility
 		request statement.Request
@@ -27,7 +28,10 @@ func TestWhichRequestsArePreapproved(t *testing.T) {
 		"by label, but too late": {Eligibility{Until: christmas}, byLabel, false},
 		"by label, with hosts":   {Eligibility{Hosts: &Selector{Any: true}}, byLabel, false},
 	} {
-		c.active.Who, c.request.Person, c.request.Role, c.request.Created = "alice", "alice", "root", christmas
+		c.active.Who = "alice"
+		c.request.Person = "alice"
+		c.request.Role = "root"
+		c.request.Created = christmas
 		d := Document{Roles: map[statement.RoleName]Role{
 			"root": {Active: []Eligibility{c.active}, Factors: Factors{Ask: TOTP}}}}
 		if d.Preapproved(c.request) != c.want || (d.RequestFactor(c.request) == NoFactor) != c.want {
@@ -40,7 +44,10 @@ func TestOnlyKnownUsersApprove(t *testing.T) {
 	d := withEverySection()
 	d.Groups["approvers"] = []statement.Person{"gwen", "stranger", "ci", "bob"} // not parsed, so not sorted
 	part := Part{1, []Name{"approvers"}}
-	changeRole(&d, "root", func(r *Role) { r.Eligible, r.Fallback = part.From, []Fallback{{60, part.From}} })
+	changeRole(&d, "root", func(r *Role) {
+		r.Eligible = part.From
+		r.Fallback = []Fallback{{60, part.From}}
+	})
 	view := d.As(&SignIn{Person: "ci", Machine: true})
 	for person, want := range map[statement.Person]bool{"bob": true, "alice": false, "stranger": false, "ci": false} {
 		if view.Approves(person, "root", part, 0) != want || view.Approves(person, "root", Part{}, 60) != want {

@@ -34,16 +34,30 @@ func TestARoleThatAProviderOpensMustSaySo(t *testing.T) {
 		"listed keys sign in": {func(r *policy.Role) { r.SignIn = "corp" }, policy.Exposure{}},
 		"the directory asks":  {func(r *policy.Role) { r.Eligible = dba }, policy.Exposure{Asks: true}},
 		"it approves":         {func(r *policy.Role) { r.Approvals.From = dba }, policy.Exposure{Approves: true}},
-		"it does both": {func(r *policy.Role) { r.Eligible, r.Approvals = dba, policy.Approvals{Count: 9, From: dba} },
+		"it does both": {func(r *policy.Role) {
+			r.Eligible = dba
+			r.Approvals = policy.Approvals{Count: 9, From: dba}
+		},
 			policy.Exposure{Asks: true, Approves: true, Opens: true}},
-		"a listed person approves too": {func(r *policy.Role) { r.Eligible, r.And = dba, []policy.Part{{Count: 1, From: dba}} },
+		"a listed person approves too": {func(r *policy.Role) {
+			r.Eligible = dba
+			r.And = []policy.Part{{Count: 1, From: dba}}
+		},
 			policy.Exposure{Asks: true, Approves: true}},
 		"it stands in": {func(r *policy.Role) {
-			r.Dated, r.Fallback = []policy.Eligibility{{Who: "corp:dba", From: 1}}, []policy.Fallback{{After: 60, From: dba}}
+			r.Dated = []policy.Eligibility{{Who: "corp:dba", From: 1}}
+			r.Fallback = []policy.Fallback{{After: 60, From: dba}}
 		}, policy.Exposure{Asks: true, Approves: true, Opens: true}},
-		"an emergency": {func(r *policy.Role) { r.Eligible, r.Emergency, r.PlainKey = dba, true, true },
+		"an emergency": {func(r *policy.Role) {
+			r.Eligible = dba
+			r.Emergency = true
+			r.PlainKey = true
+		},
 			policy.Exposure{Asks: true, Opens: true}},
-		"an active machine": {func(r *policy.Role) { r.Sudo, r.Active = nil, []policy.Eligibility{{Who: "job"}} },
+		"an active machine": {func(r *policy.Role) {
+			r.Sudo = nil
+			r.Active = []policy.Eligibility{{Who: "job"}}
+		},
 			policy.Exposure{Asks: true, Opens: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -76,20 +90,32 @@ func TestUnsoundSignInsAreRefused(t *testing.T) {
 		doc.Issuers["corp"] = issuer
 	}
 	for want, edit := range map[string]func(*role, *document){
-		"bob could also log in at corp":                  func(r *role, d *document) { r.Eligible = dba; delete(d.People["bob"].Subjects, "corp") },
-		"alice could also log in at corp":                func(r *role, d *document) { r.Approvals.From = dba; delete(d.People["alice"].Subjects, "corp") },
-		"at both corp and partner":                       func(r *role, _ *document) { r.Eligible, r.Approvals.From = dba, []policy.Name{"partner:leads"} },
-		"already the subject of alice":                   func(_ *role, d *document) { d.People["bob"].Subjects["corp"] = "id-alice" },
-		"bob cannot log in with SSO":                     func(r *role, d *document) { r.SignIn, d.People["bob"].Subjects["corp"] = "corp", "" },
-		"workload identities cannot approve":             func(r *role, _ *document) { r.Approvals.From = []policy.Name{"job"} },
-		"has no own account":                             func(r *role, _ *document) { r.Eligible = []policy.Name{"job"} },
-		"totp only works for users listed in the policy": func(r *role, _ *document) { r.Eligible, r.Factors.Ask = dba, policy.TOTP },
-		`"acme" is not listed`:                           func(r *role, _ *document) { r.Eligible = []policy.Name{"acme:dba"} },
-		"any customer of the identity provider":          func(_ *role, d *document) { d.Machines["job"] = policy.Machine{Issuer: "corp", Lasts: 60} },
-		"is also the name of a user or a group":          func(_ *role, d *document) { d.Machines["bob"] = d.Machines["job"] },
-		"is not listed under people":                     func(_ *role, d *document) { d.Operators = []statement.Person{"zoe@corp"} },
+		"bob could also log in at corp":   func(r *role, d *document) { r.Eligible = dba; delete(d.People["bob"].Subjects, "corp") },
+		"alice could also log in at corp": func(r *role, d *document) { r.Approvals.From = dba; delete(d.People["alice"].Subjects, "corp") },
+		"at both corp and partner": func(r *role, _ *document) {
+			r.Eligible = dba
+			r.Approvals.From = []policy.Name{"partner:leads"}
+		},
+		"already the subject of alice": func(_ *role, d *document) { d.People["bob"].Subjects["corp"] = "id-alice" },
+		"bob cannot log in with SSO": func(r *role, d *document) {
+			r.SignIn = "corp"
+			d.People["bob"].Subjects["corp"] = ""
+		},
+		"workload identities cannot approve": func(r *role, _ *document) { r.Approvals.From = []policy.Name{"job"} },
+		"has no own account":                 func(r *role, _ *document) { r.Eligible = []policy.Name{"job"} },
+		"totp only works for users listed in the policy": func(r *role, _ *document) {
+			r.Eligible = dba
+			r.Factors.Ask = policy.TOTP
+		},
+		`"acme" is not listed`:                  func(r *role, _ *document) { r.Eligible = []policy.Name{"acme:dba"} },
+		"any customer of the identity provider": func(_ *role, d *document) { d.Machines["job"] = policy.Machine{Issuer: "corp", Lasts: 60} },
+		"is also the name of a user or a group": func(_ *role, d *document) { d.Machines["bob"] = d.Machines["job"] },
+		"is not listed under people":            func(_ *role, d *document) { d.Operators = []statement.Person{"zoe@corp"} },
 		"must be an https URL": func(_ *role, d *document) {
-			corp(d, func(i *policy.Issuer) { i.Keys, i.KeysURL = nil, "http://corp.test" })
+			corp(d, func(i *policy.Issuer) {
+				i.Keys = nil
+				i.KeysURL = "http://corp.test"
+			})
 		},
 		"must be PEM certificates":        func(_ *role, d *document) { corp(d, func(i *policy.Issuer) { i.CA = "ca.pem" }) },
 		"is already the url of corp":      func(_ *role, d *document) { d.Issuers["partner"] = d.Issuers["corp"] },

@@ -119,23 +119,34 @@ func withEveryField() Document {
 		r.Dated = []Eligibility{{Who: "approvers", Until: christmas},
 			{Who: "erin", From: 1_790_000_000, Until: christmas, Hosts: onlyDB1}}
 		r.Active = []Eligibility{{Who: "mallory", From: 1_790_000_000, Until: christmas, Hosts: onlyDB1}}
-		r.Approvals.Count, r.And = 1, []Part{{1, []Name{"dave", "frank"}}}
+		r.Approvals.Count = 1
+		r.And = []Part{{1, []Name{"dave", "frank"}}}
 		r.Fallback = []Fallback{{3600, []Name{"erin"}}, {7200, []Name{"dave", "frank"}}}
 		r.Factors = Factors{Ask: TOTP, Approve: TOTP, Fresh: 900}
-		r.ReasonLeast, r.ApproverReason, r.Ticket, r.Budget = 20, true, "INC-[0-9]+", Budget{8 * hour, 7 * 24 * hour}
+		r.ReasonLeast = 20
+		r.ApproverReason = true
+		r.Ticket = "INC-[0-9]+"
+		r.Budget = Budget{8 * hour, 7 * 24 * hour}
 		r.Hours = &Hours{Zone: "Europe/Berlin", Weekly: []Span{{480, 1080}, {1920, 2520}}}
 		r.Networks = []string{"10.0.0.0/8", "2001:db8::/32"}
 		r.Hook = &Hook{URL: "https://hook.example.org/", Key: key("hook")}
-		r.OnFinding, r.Permit = OnFindingWithhold, []Permission{PortForwarding}
+		r.OnFinding = OnFindingWithhold
+		r.Permit = []Permission{PortForwarding}
 		r.OnAlert = map[AlertRule]AlertAction{NewNetwork: EndGrant}
 		r.Review = &EligibilityReview{90 * statement.Day, statement.Day, []Name{"bob", "dave"}, true}
 	})
 	d.Alerts = map[AlertRule]AlertSetting{Denials: {Critical, 2}}
 	changeRole(&d, "db-admin", func(r *Role) {
-		r.Emergency, r.PlainKey, r.SudoFrom = true, true, "postgres"
-		r.Groups, r.RootEquivalent = []UnixGroup{"adm", "docker"}, true
+		r.Emergency = true
+		r.PlainKey = true
+		r.SudoFrom = "postgres"
+		r.Groups = []UnixGroup{"adm", "docker"}
+		r.RootEquivalent = true
 	})
-	changeRole(&d, "web-deploy", func(r *Role) { r.PlainKey, r.OwnAccount = true, OwnAccountCreate })
+	changeRole(&d, "web-deploy", func(r *Role) {
+		r.PlainKey = true
+		r.OwnAccount = OwnAccountCreate
+	})
 	d.Issuers = map[statement.IssuerName]Issuer{"corp": {URL: "https://corp.example", KeysURL: "https://corp.example/keys",
 		Client: "pim-ssh", Subject: "sub", Name: "email", Groups: "groups", Lasts: statement.Day}}
 	d.Roles["reports"] = Role{Hosts: Selector{Any: true}, Accounts: []statement.Account{"reports"},
@@ -144,9 +155,14 @@ func withEveryField() Document {
 		Trusts: []statement.IssuerName{"corp"}, SignIn: "corp", ByLabel: true, Record: RecordRequired}
 	d.Recordings = &Recordings{Recipients: []Recipient{recipient}, Keep: statement.Day}
 	d.DailyBudget = DailyBudget{Host: 100_000_000, Key: 500_000}
-	d.Page, d.Roles["phoned"] = page, d.Roles["reports"]
+	d.Page = page
+	d.Roles["phoned"] = d.Roles["reports"]
 	changeRole(&d, "phoned", func(r *Role) {
-		r.Eligible, r.Approvals, r.PlainKey, r.Trusts, r.SignIn = []Name{"alice"}, Approvals{Count: 1, From: []Name{"bob"}}, false, nil, ""
+		r.Eligible = []Name{"alice"}
+		r.Approvals = Approvals{Count: 1, From: []Name{"bob"}}
+		r.PlainKey = false
+		r.Trusts = nil
+		r.SignIn = ""
 		r.Passkeys = 1
 	})
 	d.Roles["operator"] = Role{Admin: statement.Operator, Eligible: []Name{"alice"}, Approvals: Approvals{Count: 1, From: []Name{"bob"}},

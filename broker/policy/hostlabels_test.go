@@ -49,7 +49,9 @@ func TestInvalidHostLabelsAreRefused(t *testing.T) {
 		"requires signed pol": {labelled("db", "db1")},
 	} {
 		doc := example()
-		doc.V, doc.HostLabels, doc.Pools = 5, entries, map[statement.PoolName]Pool{"app": {Names: "app-*"}}
+		doc.V = 5
+		doc.HostLabels = entries
+		doc.Pools = map[statement.PoolName]Pool{"app": {Names: "app-*"}}
 		if err := doc.Check(); err == nil || !strings.Contains(fmt.Sprint([]Problem(err.(Problems))), want) {
 			t.Errorf("want %q, got %v", want, err)
 		}

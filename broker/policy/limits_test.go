@@ -70,7 +70,10 @@ func TestLimitsOfUsersStewardsAndBrokers(t *testing.T) {
 	hash := strings.Repeat("ab", 32)
 	stops := func(stopped string, revision uint64, delay statement.Seconds) func(*Document) {
 		return func(d *Document) {
-			d.Stops, d.Revision, d.Previous, d.Stewards.Delay = stopped, revision, strings.Repeat(hash, int(revision-1)), delay
+			d.Stops = stopped
+			d.Revision = revision
+			d.Previous = strings.Repeat(hash, int(revision-1))
+			d.Stewards.Delay = delay
 		}
 	}
 	checkProblems(t, map[string]problemCase{
@@ -98,7 +101,8 @@ func TestLimitsOfUsersStewardsAndBrokers(t *testing.T) {
 			}
 		}, ""},
 		"one custodian, and none needed": {func(d *Document) {
-			d.Breakglass.Needed, d.Breakglass.Custodians = 0, map[CustodianName]statement.Key{"safe": key("safe")}
+			d.Breakglass.Needed = 0
+			d.Breakglass.Custodians = map[CustodianName]statement.Key{"safe": key("safe")}
 		}, "at least 2"},
 	})
 }
@@ -118,11 +122,17 @@ func TestLimitsOfPoolsAndRecordings(t *testing.T) {
 	checkProblems(t, map[string]problemCase{
 		"a pool in capitals": {func(d *Document) { d.Pools = map[statement.PoolName]Pool{"Web": d.Pools["web"]} },
 			"lower-case"},
-		"a pool in format 2":   {func(d *Document) { *d = example(); d.Pools = withEverySection().Pools }, "format 5"},
-		"every name":           {web(func(p *Pool) { p.Names = "*" }), "not a host name"},
-		"an empty label":       {web(func(p *Pool) { p.Labels = map[string]string{"tier": ""} }), "labels"},
-		"the largest pool":     {web(func(p *Pool) { p.Most, p.Silence = MaxPoolHosts, MaxWindow }), ""},
-		"a larger one":         {web(func(p *Pool) { p.Most, p.Silence = MaxPoolHosts+1, MaxWindow+1 }), "most\nsilence"},
+		"a pool in format 2": {func(d *Document) { *d = example(); d.Pools = withEverySection().Pools }, "format 5"},
+		"every name":         {web(func(p *Pool) { p.Names = "*" }), "not a host name"},
+		"an empty label":     {web(func(p *Pool) { p.Labels = map[string]string{"tier": ""} }), "labels"},
+		"the largest pool": {web(func(p *Pool) {
+			p.Most = MaxPoolHosts
+			p.Silence = MaxWindow
+		}), ""},
+		"a larger one": {web(func(p *Pool) {
+			p.Most = MaxPoolHosts + 1
+			p.Silence = MaxWindow + 1
+		}), "most\nsilence"},
 		"keys and an instance": {web(func(p *Pool) { p.Instance = "sub" }), "together with by"},
 		"a key that is none":   {web(func(p *Pool) { p.Keys[0] = "none" }), "keys.none"},
 		"the most recipients":  {recipients(MaxRecipients), ""},
@@ -144,7 +154,10 @@ func TestLimitsOfIdentityProviders(t *testing.T) {
 		}
 	}
 	listing := func(keys ...idtoken.Key) func(*Document) {
-		return corp(func(i *Issuer) { i.KeysURL, i.Keys = "", keys })
+		return corp(func(i *Issuer) {
+			i.KeysURL = ""
+			i.Keys = keys
+		})
 	}
 	private, _ := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	many := make([]idtoken.Key, idtoken.MaxKeys+1)
@@ -218,7 +231,10 @@ func TestLimitsOfRoles(t *testing.T) {
 			r.Sudo = []SudoRule{{"backup", r.Sudo[0].Commands},
 				r.Sudo[1]}
 		}), "different sudo rules"},
-		"sudo from own accounts": {second("backup", func(r *Role) { r.Sudo, r.SudoFrom = r.Sudo[:1], "" }), ""},
+		"sudo from own accounts": {second("backup", func(r *Role) {
+			r.Sudo = r.Sudo[:1]
+			r.SudoFrom = ""
+		}), ""},
 		"active on two sets of hosts": {root(func(r *Role) {
 			r.Active = []Eligibility{{Who: "mallory"}, {Who: "mallory", Hosts: onlyDB1}}
 		}), ""},
@@ -257,10 +273,12 @@ func TestAMistakeInAQuorumIsReportedOnce(t *testing.T) {
 		"a stranger, and then bob": {needs(2, "adam", "bob"), "unknown user"},
 		"a CI job":                 {needs(1, "ci"), "cannot approve"},
 		"none and one of the requester": {operator(func(r *Role) {
-			r.Approvals, r.And = Approvals{From: r.Eligible}, []Part{{1, r.Eligible}}
+			r.Approvals = Approvals{From: r.Eligible}
+			r.And = []Part{{1, r.Eligible}}
 		}), "at least 1"},
 		"the requester, with a fallback at once": {operator(func(r *Role) {
-			r.Approvals.From, r.Fallback = r.Eligible, []Fallback{{0, []Name{"bob"}}}
+			r.Approvals.From = r.Eligible
+			r.Fallback = []Fallback{{0, []Name{"bob"}}}
 		}), "at least 1s"},
 	})
 }
@@ -278,8 +296,14 @@ func TestWhatAnAdminRoleMayHave(t *testing.T) {
 		"on_finding":          {operator(func(r *Role) { r.OnFinding = OnFindingWithhold }), "on_finding: does not apply"},
 		"an active operator":  {operator(func(r *Role) { r.Active = []Eligibility{{Who: "erin"}} }), ""},
 		"an operator's start": {operator(func(r *Role) { r.Dated = fromChristmas }), "cannot have dates"},
-		"an auditor's start":  {operator(func(r *Role) { r.Admin, r.Dated = statement.Auditor, fromChristmas }), ""},
-		"auditors by SSO": {operator(func(r *Role) { r.Admin, r.Eligible = statement.Auditor, []Name{"corp:audit"} }),
+		"an auditor's start": {operator(func(r *Role) {
+			r.Admin = statement.Auditor
+			r.Dated = fromChristmas
+		}), ""},
+		"auditors by SSO": {operator(func(r *Role) {
+			r.Admin = statement.Auditor
+			r.Eligible = []Name{"corp:audit"}
+		}),
 			""},
 	})
 }
@@ -287,12 +311,16 @@ func TestWhatAnAdminRoleMayHave(t *testing.T) {
 // The role reports is for the SSO group corp:analysts, whose members have no own accounts.
 func TestWhatARoleForSSOUsersMayHave(t *testing.T) {
 	reports := func(change func(*Role)) func(*Document) { return changingRole("reports", change) }
-	withGroup := reports(func(r *Role) { r.Groups, r.Record = []UnixGroup{"adm"}, RecordNone })
+	withGroup := reports(func(r *Role) {
+		r.Groups = []UnixGroup{"adm"}
+		r.Record = RecordNone
+	})
 	checkProblems(t, map[string]problemCase{
 		"a Unix group": {withGroup, "no own account"},
 		"a touch":      {reports(func(r *Role) { r.PlainKey = false }), "a security key that is listed"},
 		"sudo from the shared account": {reports(func(r *Role) {
-			r.Sudo, r.SudoFrom = []SudoRule{{"root", []Command{All}}}, "reports"
+			r.Sudo = []SudoRule{{"root", []Command{All}}}
+			r.SudoFrom = "reports"
 		}), ""},
 		"a Unix group, without a groups claim": {func(d *Document) {
 			withGroup(d)
@@ -305,10 +333,13 @@ func TestWhatARoleForSSOUsersMayHave(t *testing.T) {
 			changeRole(d, "reports", func(r *Role) { r.Eligible = []Name{"corp"} })
 		}, ""},
 		"requesters who could count twice, if they approved": {func(d *Document) {
-			d.People["ivan"], d.Issuers["other"] = person("ivan"), d.Issuers["corp"]
+			d.People["ivan"] = person("ivan")
+			d.Issuers["other"] = d.Issuers["corp"]
 			changeAt(d.Issuers, "other", func(i *Issuer) { i.URL = "https://other.example" })
 			changeRole(d, "reports", func(r *Role) {
-				r.Eligible, r.Trusts, r.SignIn = []Name{"corp:a", "ivan", "other:a"}, append(r.Trusts, "other"), ""
+				r.Eligible = []Name{"corp:a", "ivan", "other:a"}
+				r.Trusts = append(r.Trusts, "other")
+				r.SignIn = ""
 			})
 		}, ""},
 		"a CI job of an unknown provider": {func(d *Document) {

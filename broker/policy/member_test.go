@@ -85,7 +85,8 @@ func TestMembersApproversAndOffices(t *testing.T) {
 }
 
 func TestWhichSelectorsMayOverlap(t *testing.T) {
-	db2, anyHost := Selector{Names: []statement.HostName{"db2"}}, Selector{Any: true}
+	db2 := Selector{Names: []statement.HostName{"db2"}}
+	anyHost := Selector{Any: true}
 	label := func(name, value string) Selector { return Selector{Labels: map[string]string{name: value}} }
 	for _, c := range []struct {
 		a, b Selector
@@ -110,7 +111,8 @@ func TestARoleGivesTheAccountsThatItRunsCommandsAs(t *testing.T) {
 }
 
 func TestDecodingRefusesInvalidNames(t *testing.T) {
-	custodian, group := CustodianName("safe"), UnixGroup("adm")
+	custodian := CustodianName("safe")
+	group := UnixGroup("adm")
 	if custodian.UnmarshalText([]byte("Safe")) == nil || group.UnmarshalText([]byte("Adm")) == nil ||
 		custodian != "safe" || group != "adm" {
 		t.Errorf("a name in capitals is accepted, or changes the value: %q, %q", custodian, group)

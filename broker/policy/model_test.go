@@ -44,7 +44,8 @@ func TestChainAgreesWithNaiveModel(t *testing.T) {
 			if rapid.Bool().Draw(t, "astray") {
 				parent = rapid.IntRange(0, len(known)-1).Draw(t, "parent")
 			}
-			doc.Revision, doc.Previous = uint64(parent)+2, known[parent].hash.String()
+			doc.Revision = uint64(parent) + 2
+			doc.Previous = known[parent].hash.String()
 			if rapid.IntRange(0, 5).Draw(t, "renumber") == 0 {
 				doc.Revision = uint64(rapid.IntRange(2, len(known)+3).Draw(t, "revision"))
 			}
@@ -64,7 +65,8 @@ func TestChainAgreesWithNaiveModel(t *testing.T) {
 			}
 			outcomes[want]++
 			if err == nil {
-				chain, known = next, append(known, revision{p.Hash(), doc.Stewards.Threshold, doc.Stewards.People})
+				chain = next
+				known = append(known, revision{p.Hash(), doc.Stewards.Threshold, doc.Stewards.People})
 			}
 			compareChain(t, chain, known)
 		}

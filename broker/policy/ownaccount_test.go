@@ -10,7 +10,10 @@ import (
 func TestProblemsOfOwnAccounts(t *testing.T) {
 	for want, edit := range map[string]func(*Document){
 		"": func(d *Document) { // it may be all that a role gives
-			changeRole(d, "web-deploy", func(r *Role) { r.Accounts, r.Permit = nil, []Permission{PortForwarding} })
+			changeRole(d, "web-deploy", func(r *Role) {
+				r.Accounts = nil
+				r.Permit = []Permission{PortForwarding}
+			})
 			d.ListedKeysOnly = &ListedKeysOnly{Hosts: Selector{Any: true}, Except: []statement.Account{"svc"}}
 		},
 		"must be open or create": func(d *Document) { changeRole(d, "web-deploy", func(r *Role) { r.OwnAccount = "yes" }) },

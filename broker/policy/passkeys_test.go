@@ -91,7 +91,8 @@ func TestKeysAndPasskeysBelongOnlyToTheirUser(t *testing.T) {
 			t.Errorf("%s belongs to %q; want bob: %v", k.Label(), owner, want)
 		}
 	}
-	here, elsewhere := statement.Signer{Key: passkey("bob"), Origin: string(page)}, statement.Signer{Key: passkey("bob")}
+	here := statement.Signer{Key: passkey("bob"), Origin: string(page)}
+	elsewhere := statement.Signer{Key: passkey("bob")}
 	if !d.SignsOnPage("bob", here) || d.SignsOnPage("carol", here) || d.SignsOnPage("bob", elsewhere) {
 		t.Error("want only bob's signature from the policy's origin")
 	}

@@ -21,7 +21,8 @@ func TestUnsoundPinsAreRefused(t *testing.T) {
 		"not 16 bytes":            {5, "alice", []Pin{pin[1:]}},
 	} {
 		doc := example()
-		doc.V, doc.Pins = c.version, map[statement.Key][]Pin{doc.People[c.of].Keys[0]: c.pins}
+		doc.V = c.version
+		doc.Pins = map[statement.Key][]Pin{doc.People[c.of].Keys[0]: c.pins}
 		if err := doc.Check(); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q: %v", want, err)
 		}

@@ -28,8 +28,8 @@ func drawConditions(t *rapid.T, r Role, names []Name) Role {
 		r.Factors = Factors{Ask: TOTP, Fresh: statement.Seconds(rapid.IntRange(0, 900).Draw(t, "fresh"))}
 	}
 	if often("words") {
-		r.ReasonLeast, r.Ticket = rapid.IntRange(0, 250).Draw(t, "least"),
-			rapid.SampledFrom([]string{"", "INC-[0-9]+", "(a|b)*"}).Draw(t, "ticket")
+		r.ReasonLeast = rapid.IntRange(0, 250).Draw(t, "least")
+		r.Ticket = rapid.SampledFrom([]string{"", "INC-[0-9]+", "(a|b)*"}).Draw(t, "ticket")
 		r.ApproverReason = !r.Approvals.None
 	}
 	if often("budget") {
@@ -37,7 +37,8 @@ func drawConditions(t *rapid.T, r Role, names []Name) Role {
 			"per")}
 	}
 	if often("emergency") && !r.Approvals.None && !r.ApproverReason {
-		r.Emergency, r.PlainKey = true, rapid.Bool().Draw(t, "plain")
+		r.Emergency = true
+		r.PlainKey = rapid.Bool().Draw(t, "plain")
 	}
 	if often("hours") {
 		r.Hours = &Hours{Zone: "Europe/Berlin", Weekly: []Span{{rapid.IntRange(0, 100).Draw(t, "span"), 200},

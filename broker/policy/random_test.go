@@ -70,7 +70,8 @@ func drawDocument(t *rapid.T) Document {
 		d.Stewards = Stewards{Threshold: rapid.IntRange(0, 3).Draw(t, "threshold"),
 			People: subset(t, people, 0, "stewards")}
 	}
-	d.Operators, d.Auditors = subset(t, people, 1, "operators"), subset(t, people, 1, "auditors")
+	d.Operators = subset(t, people, 1, "operators")
+	d.Auditors = subset(t, people, 1, "auditors")
 	d.Brokers = map[statement.BrokerName]Broker{"b1": {Address: "b1:7443", Identity: key("b1"), CA: key("b1-ca"),
 		Log: key("b1-log")}}
 	for i := range rapid.IntRange(0, 2).Draw(t, "roles") {
@@ -103,7 +104,8 @@ func drawRole(t *rapid.T, names []Name) Role {
 			{Mode: OfflineWindow}}).Draw(t, "offline"),
 	}
 	if rarely(t, "odd role") {
-		r.Hosts, r.Default = Selector{}, 3600
+		r.Hosts = Selector{}
+		r.Default = 3600
 	}
 	for _, account := range subset(t, someAccounts, 0, "sudo") {
 		commands := []Command{All}

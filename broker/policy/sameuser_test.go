@@ -27,7 +27,8 @@ func TestMayBeSameUser(t *testing.T) {
 		{"zoe@corp", "yann@partner"}:       false,
 		{"zoe@a@corp", "zoe@b@corp"}:       false,
 	} {
-		a, b := pair[0], pair[1]
+		a := pair[0]
+		b := pair[1]
 		doc.V = policy.SSOVersion
 		if doc.MayBeSameUser(a, b) != want || doc.MayBeSameUser(b, a) != want {
 			t.Errorf("%v: want %v", pair, want)

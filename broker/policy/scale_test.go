@@ -29,10 +29,13 @@ func largeDocument(people, roles int) Document {
 		role.Hosts = Selector{Labels: map[string]string{"team": fmt.Sprint(i % teams)}}
 		role.Accounts = []statement.Account{statement.Account(fmt.Sprintf("a%04d", i))}
 		role.Sudo = []SudoRule{{"root", []Command{Command(fmt.Sprintf("/usr/bin/systemctl restart app-%04d", i))}}}
-		team, other := Name(fmt.Sprintf("team-%03d", i%teams)), Name(fmt.Sprintf("team-%03d", (i+1)%teams))
-		role.Eligible, role.Approvals = []Name{team}, Approvals{Count: 1, From: []Name{other}}
+		team := Name(fmt.Sprintf("team-%03d", i%teams))
+		other := Name(fmt.Sprintf("team-%03d", (i+1)%teams))
+		role.Eligible = []Name{team}
+		role.Approvals = Approvals{Count: 1, From: []Name{other}}
 		if i%10 == 0 {
-			role.Eligible, role.And = []Name{"everybody"}, []Part{{1, []Name{"everybody"}}}
+			role.Eligible = []Name{"everybody"}
+			role.And = []Part{{1, []Name{"everybody"}}}
 			role.Approvals.From = []Name{"approvers"}
 		}
 		for j := range 10 {
@@ -40,7 +43,8 @@ func largeDocument(people, roles int) Document {
 				Until: 1_890_000_000})
 		}
 		if i%100 == 0 {
-			role.Hosts, role.Accounts = fleet(10_000), []statement.Account{"fleet"}
+			role.Hosts = fleet(10_000)
+			role.Accounts = []statement.Account{"fleet"}
 			role.Approvals.Count = 1 + i%200/100
 		}
 		d.Roles[statement.RoleName(fmt.Sprintf("role-%04d", i))] = role
@@ -80,7 +84,8 @@ func BenchmarkCheck(b *testing.B) {
 func BenchmarkLookUp(b *testing.B) {
 	doc := largeDocument(100_000, 1_000)
 	doc.index()
-	person, role := statement.Person("p050000"), statement.RoleName("role-0050")
+	person := statement.Person("p050000")
+	role := statement.RoleName("role-0050")
 	b.Run("eligible", func(b *testing.B) {
 		for b.Loop() {
 			if !doc.Eligible(person, role) {

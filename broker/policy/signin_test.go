@@ -8,14 +8,16 @@ import (
 )
 
 func TestOnlyUsersOfOneProviderShareASubject(t *testing.T) {
-	user, job := &SignIn{Issuer: "corp", Subject: "17"}, &SignIn{Issuer: "corp", Subject: "17", Machine: true}
+	user := &SignIn{Issuer: "corp", Subject: "17"}
+	job := &SignIn{Issuer: "corp", Subject: "17", Machine: true}
 	if user.SameSubject(job) || job.SameSubject(user) || user.SameSubject(&SignIn{Issuer: "other", Subject: "17"}) {
 		t.Error("two identities count as one user")
 	}
 }
 
 func TestASignInSpeaksOnlyForItsUserAndGroups(t *testing.T) {
-	d, zoe := withEverySection(), &SignIn{Person: "zoe@corp", Groups: []Name{"corp:analysts"}}
+	d := withEverySection()
+	zoe := &SignIn{Person: "zoe@corp", Groups: []Name{"corp:analysts"}}
 	if view := d.As(zoe); !view.Eligible("zoe@corp", "reports") || view.Eligible("alice", "reports") {
 		t.Error("want zoe to be eligible, and not alice")
 	}
@@ -48,7 +50,8 @@ func TestOnlyAnAccountClaimGivesSSOUsersAccounts(t *testing.T) {
 }
 
 func TestWhatACompromisedProviderCanDoToARole(t *testing.T) {
-	group, bob := []Name{"corp:dba"}, []Name{"bob"}
+	group := []Name{"corp:dba"}
+	bob := []Name{"bob"}
 	for name, c := range map[string]struct {
 		role Role
 		want Exposure

@@ -11,9 +11,13 @@ import (
 
 // Sorted returns a copy of the document with sorted lists, as Check wants them.
 func (d Document) Sorted() Document {
-	d.People, d.Groups, d.Roles, d.owners = maps.Clone(d.People), maps.Clone(d.Groups), maps.Clone(d.Roles), nil
+	d.People = maps.Clone(d.People)
+	d.Groups = maps.Clone(d.Groups)
+	d.Roles = maps.Clone(d.Roles)
+	d.owners = nil
 	for person, entry := range d.People {
-		entry.Keys, entry.Passkeys = sorted(entry.Keys), sorted(entry.Passkeys)
+		entry.Keys = sorted(entry.Keys)
+		entry.Passkeys = sorted(entry.Passkeys)
 		d.People[person] = entry
 	}
 	for group, people := range d.Groups {
@@ -25,10 +29,17 @@ func (d Document) Sorted() Document {
 	}
 	d.Blockers = sorted(d.Blockers)
 	d.Stewards.People = sorted(d.Stewards.People)
-	d.Operators, d.ListedKeysOnly = sorted(d.Operators), d.ListedKeysOnly.sorted()
-	d.Recordings, d.holder, d.held = d.Recordings.sorted(), "", nil
-	d.Pools, d.HostLabels = sortedPools(d.Pools), sortedHostLabels(d.HostLabels)
-	d.Auditors, d.AuditorGroups, d.Issuers, d.signIn = sorted(d.Auditors), sorted(d.AuditorGroups), sortedIssuers(d.Issuers), nil
+	d.Operators = sorted(d.Operators)
+	d.ListedKeysOnly = d.ListedKeysOnly.sorted()
+	d.Recordings = d.Recordings.sorted()
+	d.holder = ""
+	d.held = nil
+	d.Pools = sortedPools(d.Pools)
+	d.HostLabels = sortedHostLabels(d.HostLabels)
+	d.Auditors = sorted(d.Auditors)
+	d.AuditorGroups = sorted(d.AuditorGroups)
+	d.Issuers = sortedIssuers(d.Issuers)
+	d.signIn = nil
 	for name, role := range d.Roles {
 		for _, f := range roleFields {
 			if f.sort != nil {
@@ -88,7 +99,8 @@ func sortedIssuers(issuers map[statement.IssuerName]Issuer) map[statement.Issuer
 	issuers = maps.Clone(issuers)
 	for name, issuer := range issuers {
 		issuer.Keys = slices.SortedFunc(slices.Values(issuer.Keys), idtoken.Compare)
-		issuer.Scopes, issuer.SecondFactor = sorted(issuer.Scopes), maps.Clone(issuer.SecondFactor)
+		issuer.Scopes = sorted(issuer.Scopes)
+		issuer.SecondFactor = maps.Clone(issuer.SecondFactor)
 		for claim, values := range issuer.SecondFactor {
 			issuer.SecondFactor[claim] = sorted(values)
 		}
@@ -100,7 +112,8 @@ func sortedIssuers(issuers map[statement.IssuerName]Issuer) map[statement.Issuer
 func sortedPools(pools map[statement.PoolName]Pool) map[statement.PoolName]Pool {
 	pools = maps.Clone(pools)
 	for name, pool := range pools {
-		pool.Networks, pool.Keys = sorted(pool.Networks), sorted(pool.Keys)
+		pool.Networks = sorted(pool.Networks)
+		pool.Keys = sorted(pool.Keys)
 		pools[name] = pool
 	}
 	return pools
@@ -112,7 +125,8 @@ func sortedHostLabels(entries []HostLabels) (merged []HostLabels) {
 	for _, entry := range entries {
 		key := labelsKey(entry.Labels)
 		if _, seen := positions[key]; !seen {
-			positions[key], merged = len(merged), append(merged, HostLabels{Labels: entry.Labels})
+			positions[key] = len(merged)
+			merged = append(merged, HostLabels{Labels: entry.Labels})
 		}
 		merged[positions[key]].Hosts = append(merged[positions[key]].Hosts, entry.Hosts...)
 	}
@@ -129,7 +143,8 @@ func (l *ListedKeysOnly) sorted() *ListedKeysOnly {
 		return nil
 	}
 	out := *l
-	out.Hosts.Names, out.Except = sorted(l.Hosts.Names), sorted(l.Except)
+	out.Hosts.Names = sorted(l.Hosts.Names)
+	out.Except = sorted(l.Except)
 	return &out
 }
 

@@ -40,7 +40,10 @@ func TestSudoFromIsChecked(t *testing.T) {
 		"no sudo rules":              {role(func(r *Role) { r.Sudo = nil }), "the role has no sudo"},
 		"not its account":            {role(func(r *Role) { r.SudoFrom = "postgres" }), "is not among"},
 		"a person's account":         {role(func(r *Role) { r.SudoFrom = "alice" }), "is not among"},
-		"root": {role(func(r *Role) { r.SudoFrom, r.Accounts = "root", []statement.Account{"root"} }),
+		"root": {role(func(r *Role) {
+			r.SudoFrom = "root"
+			r.Accounts = []statement.Account{"root"}
+		}),
 			"does not need sudo"},
 		"a second role with the same rules": {second("web", "/usr/bin/systemctl restart nginx"), ""},
 		"a second role with other rules":    {second("web", All), "sudo cannot tell the users of the two roles apart"},

@@ -29,7 +29,10 @@ func tokens(t *testing.T) (p *brokertest.Pools, app, web signed) {
 		Addresses: []string{brokertest.PoolAddress}}, p.Chain.Current().Pools["app"].Keys[0]}
 	app.Expires = app.NotAfter
 	web = app
-	web.Person, web.Name, web.Pool, web.by = "web-vm", "web-1", "web", signtest.Public(signtest.Ed25519("web-1"))
+	web.Person = "web-vm"
+	web.Name = "web-1"
+	web.Pool = "web"
+	web.by = signtest.Public(signtest.Ed25519("web-1"))
 	web.SignIn = instanceToken(p, p.Cloud, brokertest.Claims{"sub": "web", "instance": "1", "iat": int64(web.Created)})
 	return p, app, web
 }
@@ -93,7 +96,8 @@ func TestATokenEndsWithTheFirstOfItsLimits(t *testing.T) {
 		"expires, before the sign-in": {web, 100, 200, 100},
 		"the sign-in's last second":   {web, 7200, 7200, 3599},
 	} {
-		c.token.Expires, c.token.NotAfter = web.Created.Add(c.expires), web.Created.Add(c.notAfter)
+		c.token.Expires = web.Created.Add(c.expires)
+		c.token.NotAfter = web.Created.Add(c.notAfter)
 		if until, err := c.token.check(p.Chain); err != nil || until.Sub(web.Created) != c.want {
 			t.Errorf("%s: ends after %d s, want %d: %v", name, until.Sub(web.Created), c.want, err)
 		}

@@ -61,7 +61,8 @@ func Seal(h Header, events []byte, recipients []policy.Recipient, host ssh.Signe
 	if err != nil {
 		return Piece{}, fmt.Errorf("cannot encrypt a chunk: %w", err)
 	}
-	h.V, h.Sealed = 1, statement.HashOf(sealed)
+	h.V = 1
+	h.Sealed = statement.HashOf(sealed)
 	if err := h.check(); err != nil {
 		return Piece{}, err
 	}

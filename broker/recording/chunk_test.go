@@ -51,7 +51,8 @@ func TestOnlyARecipientReadsAPiece(t *testing.T) {
 }
 
 func TestAChangedPieceDoesNotVerify(t *testing.T) {
-	swapped, renamed := sealed(), sealed()
+	swapped := sealed()
+	renamed := sealed()
 	swapped.Sealed = sealed().Sealed
 	if _, _, err := swapped.Verify(); !errors.Is(err, ErrAltered) {
 		t.Errorf("other sealed bytes: %v", err)

@@ -72,7 +72,8 @@ func TestACodeOfALaterReleaseIsShownWithItsArguments(t *testing.T) {
 // free text, because it could end up in the record.
 func TestRulesRefuseByCode(t *testing.T) {
 	rules := []string{"broker", "broker/mfa", "broker/idtoken/claims", "broker/poolenrol", "broker/fsm"}
-	set, calls := token.NewFileSet(), 0
+	set := token.NewFileSet()
+	calls := 0
 	err := filepath.WalkDir("../..", func(path string, entry os.DirEntry, err error) error {
 		if err != nil || entry.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") ||
 			path == "../../broker/errors.go" { // it only passes its arguments on

@@ -53,7 +53,9 @@ func (r *Reason) UnmarshalJSONFrom(from *jsontext.Decoder) error {
 	if c.Code == "" {
 		return errors.New("a reason without a code")
 	}
-	r.Code, r.Args, r.Cause = c.Code, c.Args, c.Cause
+	r.Code = c.Code
+	r.Args = c.Args
+	r.Cause = c.Cause
 	return nil
 }
 

@@ -81,7 +81,9 @@ func newAccessTable(t *testing.T) *accessTable {
 		erin.Keys = append(erin.Keys, signtest.Public(old))
 		doc.People["erin"] = erin
 		fire := doc.Roles["db-admin"]
-		fire.Emergency, fire.PlainKey, fire.Eligible = true, true, []policy.Name{"alice"}
+		fire.Emergency = true
+		fire.PlainKey = true
+		fire.Eligible = []policy.Name{"alice"}
 		fire.Dated = []policy.Eligibility{{Who: "erin", Until: brokertest.Now() + 3600}}
 		doc.Roles["fire"] = fire
 		brokertest.WithRecordings(doc)
@@ -428,7 +430,9 @@ func countFrames(c accessCaller, stream *api.Stream, err error) (string, error) 
 		return "", err
 	}
 	defer stream.Close()
-	policies, dossiers, events := 0, 0, 0
+	policies := 0
+	dossiers := 0
+	events := 0
 	for {
 		frame, err := stream.Next()
 		switch {

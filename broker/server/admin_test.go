@@ -30,7 +30,8 @@ func (s *testBroker) useAdminRoles() {
 // mallory is listed in the policy and has no rights at all.
 func TestAnAuditorOutsideAWindowReadsNoMoreThanAnyUserOnAnyRoute(t *testing.T) {
 	m := newAccessTable(t)
-	frank, mallory := m.person("frank", "auditor"), m.person("mallory", "mallory")
+	frank := m.person("frank", "auditor")
+	mallory := m.person("mallory", "mallory")
 	frank.peers, mallory.peers = m.broker.peersWithKey(nil), m.broker.peersWithKey(nil)
 	permanent := map[string]string{}
 	for _, route := range api.Routes() {
@@ -98,7 +99,8 @@ func TestAStreamShowsNothingOfOthersOnceTheAuditorsWindowIsOver(t *testing.T) {
 func TestAnEligibleOperatorSeesWhatToRevokeButNotWhatWasDone(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	s.useAdminRoles()
-	grant, erin := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob"), s.clientOf("erin")
+	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
+	erin := s.clientOf("erin")
 	s.submitReport("db1", statement.Report{What: statement.CommandRan, Grant: string(grant), Service: "sudo", Account: "root",
 		At: brokertest.Now(), Command: "/bin/true"})
 	reports := func() int {

@@ -21,7 +21,8 @@ const (
 // refused, and share one: a directory may have very many.
 func (s *Server) allowanceOf(state *fsm.State, command fsm.Command, key statement.Key,
 	signer fsm.Signer) (*ratelimit.Limiter, ratelimit.Sender) {
-	doc, ends := state.Chain().Current(), state.UrgencyOf(command) == fsm.Urgent
+	doc := state.Chain().Current()
+	ends := state.UrgencyOf(command) == fsm.Urgent
 	_, isPerson := doc.KeyOrPasskeyOwner(key)
 	_, isHost := state.HostOf(key)
 	switch {

@@ -17,7 +17,10 @@ import (
 func TestCustodiansPolicyIsAnnounced(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	guards := s.deployment.Custodians(3600)
-	s.revise(func(doc *policy.Document) { doc.V, doc.Breakglass = 4, guards })
+	s.revise(func(doc *policy.Document) {
+		doc.V = 4
+		doc.Breakglass = guards
+	})
 	early, err := s.hostClient("db1").Watch(t.Context(), nil)
 	s.must(err)
 	s.frames(early, 2) // both revisions

@@ -206,7 +206,8 @@ func (s *Server) eventsOrKept(index uint64) (leaves [][]byte, end uint64, grown 
 		if err != nil {
 			return nil, index, nil, err
 		}
-		s.kept.end, s.kept.leaves = c.Size(), nil
+		s.kept.end = c.Size()
+		s.kept.leaves = nil
 		for _, kept := range c.Kept() {
 			if event.MayBeKind(kept.Leaf, "KeysBlocked", "KeysUnblocked", "RequestFiled") {
 				s.kept.leaves = append(s.kept.leaves, bytes.Clone(kept.Leaf))

@@ -104,7 +104,8 @@ func TestAHostsFirstBeatWaitsForTheFirstCheckpoint(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			published := make(chan struct{})
 			s := newTestBroker(t, nil, func(s *Server, _ *Listener) {
-				s.published, s.publishWait = published, time.Millisecond
+				s.published = published
+				s.publishWait = time.Millisecond
 				if publishes {
 					s.publishWait = time.Hour
 				}
@@ -146,7 +147,8 @@ func TestStreamReusesTheConnectionOfARead(t *testing.T) {
 		defer s.listener.connections.mu.Unlock()
 		return s.listener.connections.open
 	}
-	before, host := open(), s.hostClient("db1")
+	before := open()
+	host := s.hostClient("db1")
 	for _, path := range []string{audit.PathCheckpoint, tiles.Partials(s.newestHead().Size)[0], "tile/0/007"} {
 		// does not exist
 		if _, err := host.RecordOnce(t.Context())(path); err != nil && broker.KindOf(err) != broker.Missing &&

@@ -119,7 +119,8 @@ func (e *signedRead) reader(state *fsm.State, arrived, now statement.Time) (fsm.
 	if e.session != nil {
 		return e.checkSession(state, now)
 	}
-	person, key := e.body.Person, e.read.Signers[0].Key
+	person := e.body.Person
+	key := e.read.Signers[0].Key
 	if !chain.Current().ListsKey(person, key) {
 		return fsm.Signer{}, broker.Refusef(broker.Denied, "pim-ssh account whoami",
 			"the key %s does not belong to %s in the current policy", key.Fingerprint(), person)
@@ -164,7 +165,8 @@ func (e *signedRead) sessionSigner(state *fsm.State, session statement.Session, 
 		if err != nil {
 			return fsm.Signer{}, err
 		}
-		e.signedIn, e.trust = signer, state.LastChangeOfTrust()
+		e.signedIn = signer
+		e.trust = state.LastChangeOfTrust()
 	}
 	return e.signedIn, cmp.Or(state.CheckSubjectNotBlocked(e.signedIn), e.signedIn.CheckTime(now),
 		state.CheckAfterRestore(e.signedIn, session.Kind))

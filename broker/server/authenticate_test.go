@@ -138,7 +138,8 @@ func TestSessionKeyOnlyReads(t *testing.T) {
 	}
 	p := session(nil, "alice")
 	reader := s.reader("alice")
-	reader.Signer, reader.Session = key, &p
+	reader.Signer = key
+	reader.Session = &p
 	who, err := s.clientWith(reader).Whoami(t.Context())
 	if err != nil || who.Person != "alice" {
 		t.Errorf("the client reads as %q, %v", who.Person, err)

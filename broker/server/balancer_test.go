@@ -75,7 +75,8 @@ func TestBalancersThatDoNotPassPlainTCPAreNamed(t *testing.T) {
 		"TLS 1.2":          {endsTLS(tls.VersionTLS12, nil, plainCheck), "terminates TLS", "HTTP without TLS"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d, lines := brokertest.New(t, nil), make(lineChannel, 8)
+			d := brokertest.New(t, nil)
+			lines := make(lineChannel, 8)
 			own, errOwn := api.SelfSigned(rand.Reader, d.BrokerKey)
 			port, errPort := net.Listen("tcp", "127.0.0.1:0")
 			if errOwn != nil || errPort != nil {

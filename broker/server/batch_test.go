@@ -118,7 +118,8 @@ func TestAnApproverSeesTheLastRunsInBatches(t *testing.T) {
 	ask := s.deployment.Ask("alice", "db-admin", "db1", 3600, brokertest.Key(t), nil)
 	s.mustSubmit(s.endOf("alice", grant, statement.Return))
 	s.mustSubmit(ask)
-	id, bob := broker.StemOf(ask.Hash()).Request(), s.joinAs("bob")
+	id := broker.StemOf(ask.Hash()).Request()
+	bob := s.joinAs("bob")
 	if sent, err := s.clientOf("bob").Earlier(t.Context(), id); err != nil || len(sent.Grants[0].Reports) != 2 {
 		t.Fatalf("want the last two batches: %v", err)
 	}

@@ -10,7 +10,8 @@ import (
 func TestThreatABlockerReadsNoMoreThanAnOutsider(t *testing.T) {
 	m := newAccessTable(t)
 	m.broker.revise(brokertest.WithBlocker)
-	outsider, blocker := m.callers[0], m.person("mallory", "blocker")
+	outsider := m.callers[0]
+	blocker := m.person("mallory", "blocker")
 	blocker.peers = outsider.peers
 	except := map[string]string{"GET /v1/whoami": "mallory", "GET /v1/subjects/{person}": "ok", "GET /v1/proposals": "ok",
 		"POST /v1/statements": "denied"}

@@ -54,7 +54,8 @@ func (s *Server) blockView() *blockView {
 }
 
 func (s *Server) followBlocks() {
-	newest, changed := map[statement.Key]loggedBlock{}, true
+	newest := map[statement.Key]loggedBlock{}
+	changed := true
 	unlisted := map[statement.Key]loggedBlock{}
 	var revision uint64 // under which unlisted was last checked
 	saved := cmp.Or(s.history.Blocks.Load(), &history.Blocks{})
@@ -94,7 +95,9 @@ func (s *Server) followBlocks() {
 		switch {
 		case err != nil:
 			s.log.Error("cannot read the audit log, so hosts will not receive newly blocked keys", "index", next, "error", err)
-			end, grown, again = next, nil, time.After(api.BeatEvery*time.Second)
+			end = next
+			grown = nil
+			again = time.After(api.BeatEvery * time.Second)
 		case end > next:
 			again = time.After(0)
 		case changed:
@@ -208,12 +211,14 @@ func (st *stream) sendBlocks() (<-chan struct{}, error) {
 	for len(due) > 0 || !feed.begun {
 		frame := watch.BlocksFrame{More: len(due) > blocksPerFrame, All: all}
 		for _, b := range due[:min(len(due), blocksPerFrame)] {
-			frame.Keys, feed.next = append(frame.Keys, b.KeyStatement), b.index+1
+			frame.Keys = append(frame.Keys, b.KeyStatement)
+			feed.next = b.index + 1
 		}
 		if err := st.write([]api.Frame{{Blocks: &frame}}); err != nil {
 			return nil, err
 		}
-		due, feed.begun = due[len(frame.Keys):], true
+		due = due[len(frame.Keys):]
+		feed.begun = true
 	}
 	return view.outdated, nil
 }

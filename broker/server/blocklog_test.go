@@ -73,9 +73,11 @@ func TestHostsGetTheBlocksThatTheyLack(t *testing.T) {
 		t.Cleanup(stream.Close)
 		return stream
 	}
-	want, has := map[statement.Key]bool{keys[0]: false}, map[statement.Key]broker.BlockOrder{}
+	want := map[statement.Key]bool{keys[0]: false}
+	has := map[statement.Key]broker.BlockOrder{}
 	for _, key := range keys[1:] {
-		want[key], has[key] = true, broker.OrderOf(all)
+		want[key] = true
+		has[key] = broker.OrderOf(all)
 	}
 	last := s.events() - 1
 	for _, after := range []*uint64{nil, &last} {
@@ -83,7 +85,8 @@ func TestHostsGetTheBlocksThatTheyLack(t *testing.T) {
 			t.Errorf("a host without blocks gets %v", got)
 		}
 	}
-	upToDate, older := watch(broker.BlocksDigest(has), nil), watch(statement.Hash{}, nil)
+	upToDate := watch(broker.BlocksDigest(has), nil)
+	older := watch(statement.Hash{}, nil)
 	if got := s.nextBlocks(upToDate); len(got) > 0 {
 		t.Errorf("a host that has all gets %v", got)
 	}
@@ -108,7 +111,8 @@ func TestBlocksOfRelease020ReachHosts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	leaves, state := bytes.Split(bytes.TrimSpace(text), []byte("\n")), fsm.NewState()
+	leaves := bytes.Split(bytes.TrimSpace(text), []byte("\n"))
+	state := fsm.NewState()
 	for _, leaf := range leaves {
 		event, err := event.Decode(leaf)
 		if err != nil {

@@ -17,7 +17,8 @@ func TestAGrantByLabelReachesTheHostsThatEnrolLater(t *testing.T) {
 		doc.Roles["root"] = root
 	}, nil)
 	ask := s.deployment.Ask("alice", "root", "", 3600, brokertest.Key(t), func(r *statement.Request) {
-		r.Hosts, r.Labels = nil, map[string]string{"tier": "new"}
+		r.Hosts = nil
+		r.Labels = map[string]string{"tier": "new"}
 	})
 	s.mustSubmit(ask)
 	s.mustSubmit(s.deployment.Approve("bob", ask, nil))
@@ -29,7 +30,8 @@ func TestAGrantByLabelReachesTheHostsThatEnrolLater(t *testing.T) {
 		t.Cleanup(func() { stream.Close() })
 		return stream
 	}
-	later, other := watch("new1", "new"), watch("old1", "old")
+	later := watch("new1", "new")
+	other := watch("old1", "old")
 	if frame := s.frames(later, 2)[1]; frame.Dossier == nil || frame.Dossier.Stem() != grant.Stem() {
 		t.Fatalf("new1 got %+v", frame)
 	}
@@ -45,7 +47,9 @@ func TestAGrantByLabelReachesTheHostsThatEnrolLater(t *testing.T) {
 
 func TestAHookLearnsWhichHostsLabelsCover(t *testing.T) {
 	h := newHookedBroker(t, func(r *policy.Role) {
-		r.ByLabel, r.Hosts, r.Factors = true, policy.Selector{Any: true}, policy.Factors{}
+		r.ByLabel = true
+		r.Hosts = policy.Selector{Any: true}
+		r.Factors = policy.Factors{}
 	})
 	h.setAnswer(`"verdict":"allow"`)
 	file := func(p statement.Proof, want string) {
@@ -56,7 +60,8 @@ func TestAHookLearnsWhichHostsLabelsCover(t *testing.T) {
 		}
 	}
 	ask := h.deployment.Ask("alice", "web-deploy", "", 60, brokertest.Key(t), func(r *statement.Request) {
-		r.Hosts, r.Labels = nil, map[string]string{"tier": "new"}
+		r.Hosts = nil
+		r.Labels = map[string]string{"tier": "new"}
 	})
 	h.enrol("new1", "new")
 	file(ask, "map[tier:new] [new1]")

@@ -42,7 +42,8 @@ func (s *Server) granted(ctx context.Context, outcome fsm.Outcome) *api.GrantVie
 		if !held || r.Grant == nil || !live(*r.Grant, a.now) || s.checkCA(a) != nil {
 			return
 		}
-		view, issue = a.grantView(r), certificateSpecs(r)
+		view = a.grantView(r)
+		issue = certificateSpecs(r)
 		if len(r.Dossier.Certificates) > 0 {
 			issue = slices.DeleteFunc(issue[len(issue)-1:],
 				func(c signer.Spec) bool { return c.Serial != outcome.Index })

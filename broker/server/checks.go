@@ -38,23 +38,31 @@ func (s *Server) checksFor(state *fsm.State, proof statement.Proof, body stateme
 	asked := statement.Request{}
 	switch b := body.(type) {
 	case statement.Request:
-		asked, q.code, q.isRequest = b, b.Code, true
+		asked = b
+		q.code = b.Code
+		q.isRequest = true
 	case statement.Decision:
 		r, held := state.Request(broker.StemOf(b.Request).Request())
 		if !held || b.Verdict != statement.Approve {
 			return nil
 		}
-		asked, q.code, q.hook.Request = r.Body, b.Code, &r.Dossier.Request
+		asked = r.Body
+		q.code = b.Code
+		q.hook.Request = &r.Dossier.Request
 	case statement.Factor:
 		if b.Action != statement.EnrolFactor {
 			return nil
 		}
-		q.enrolment, q.code = &b, b.Code
+		q.enrolment = &b
+		q.code = b.Code
 	default:
 		return nil
 	}
-	q.role, q.at = doc.Roles[asked.Role], max(q.at, asked.At)
-	q.hook.Role, q.hook.Hosts, q.hook.Labels = asked.Role, asked.Hosts, asked.Labels
+	q.role = doc.Roles[asked.Role]
+	q.at = max(q.at, asked.At)
+	q.hook.Role = asked.Role
+	q.hook.Hosts = asked.Hosts
+	q.hook.Labels = asked.Labels
 	q.findSeed(state, body, signer, max(state.Now(), s.now()))
 	return q
 }
@@ -114,7 +122,8 @@ func (s *Server) runChecks(q *neededChecks, source netip.Addr) (broker.ProposerC
 			"the latest policy",
 			"the new TOTP secret must be encrypted to every broker in the policy: %w", err)
 	}
-	j.Code, j.Old = first, of
+	j.Code = first
+	j.Old = of
 	return j, nil
 }
 
@@ -127,7 +136,8 @@ func (s *Server) askHook(ctx context.Context, q *neededChecks, command fsm.Comma
 	covered := fsm.HostList{}.All()
 	if err := s.cluster.ReadLinearizable(ctx, func(state *fsm.State) {
 		try := command.WithRulesOf(state)
-		try.At, try.Checks.Hook = s.now(), &broker.HookVerdict{}
+		try.At = s.now()
+		try.Checks.Hook = &broker.HookVerdict{}
 		decided, refused := fsm.Preview(state, try)
 		fine = refused == nil && len(decided.Events) > 0
 		if fine && len(q.hook.Labels) > 0 {

@@ -145,7 +145,8 @@ func (all clusterState) brokerViews(seats []Seat) []api.BrokerView {
 	}
 	for name, listed := range all.chain.Current().Brokers {
 		view, seated := views[name]
-		view.Name, view.Address = name, listed.Address
+		view.Name = name
+		view.Address = listed.Address
 		switch {
 		case seated:
 		case all.removed(name, ""):
@@ -157,7 +158,9 @@ func (all clusterState) brokerViews(seats []Seat) []api.BrokerView {
 	}
 	for _, m := range all.members {
 		view := views[m.Name]
-		view.Name, view.Disk, view.Founding = m.Name, m.Disk, false
+		view.Name = m.Name
+		view.Disk = m.Disk
+		view.Founding = false
 		switch votes := slices.Contains(seats, Seat{m.Name, m.Disk, true}); {
 		case votes:
 			view.Membership = api.MembershipVoter
@@ -189,19 +192,24 @@ func (s *Server) askAll(ctx context.Context, all clusterState, self api.PeerStat
 	}
 	answers := s.askPeers(ctx, all.chain, self, ask)
 	for i := range views {
-		view, answer := &views[i], answers[views[i].Name]
+		view := &views[i]
+		answer := answers[views[i].Name]
 		if answer.err != nil {
 			view.Why = answer.err.Error()
 			continue
 		}
-		view.Reachable, view.Rules, view.Version, view.DiskLow, view.RefusedBy = true, answer.Rules, answer.Version,
-			answer.DiskLow, answer.RefusedBy
+		view.Reachable = true
+		view.Rules = answer.Rules
+		view.Version = answer.Version
+		view.DiskLow = answer.DiskLow
+		view.RefusedBy = answer.RefusedBy
 		if answer.older {
 			continue
 		}
 		view.Why = unlistedKeys(all.chain.Current(), answer.PeerStatus)
 		view.DaysOfRoom = answer.DaysOfRoom
-		view.First, view.NotDropped = answer.First, answer.NotDropped
+		view.First = answer.First
+		view.NotDropped = answer.NotDropped
 		view.ClockAhead = answer.Now.Sub(self.Now)
 		if all.events > answer.Events {
 			view.Behind = all.events - answer.Events

@@ -74,10 +74,12 @@ func (p *connections) add(conn net.Conn) *connection {
 
 // makeRoom reports whether there is room, and which connection has to be closed for it. The caller holds mu.
 func (p *connections) makeRoom(shares []addrlimit.Share) (out *connection, room bool) {
-	from, isFull := p.idle, p.open >= p.total
+	from := p.idle
+	isFull := p.open >= p.total
 	for _, share := range shares {
 		if here := p.from[share.Prefix]; here != nil && here.open >= share.Limit {
-			from, isFull = here.idle, true
+			from = here.idle
+			isFull = true
 			break // closing one of these also makes room in every wider limit
 		}
 	}
@@ -137,7 +139,8 @@ func (p *connections) notIdle(c *connection) {
 		for i, here := range c.sources {
 			here.idle.Remove(c.idleAtSources[i])
 		}
-		c.idleInAll, c.idleAtSources = nil, nil
+		c.idleInAll = nil
+		c.idleAtSources = nil
 	}
 }
 

@@ -145,7 +145,8 @@ func TestNewConnectionReplacesTheLongestIdle(t *testing.T) {
 	at := func(address string) *connection {
 		return p.add(idleConn{address})
 	}
-	first, second := at("192.0.2.1:1"), at("192.0.2.1:2")
+	first := at("192.0.2.1:1")
+	second := at("192.0.2.1:2")
 	first.keep()
 	if third := at("192.0.2.1:3"); third == nil || !second.removed || p.open != 2 {
 		t.Errorf("the idle one at the same address was not replaced: %d open", p.open)

@@ -17,12 +17,16 @@ import (
 func TestOnlyNewerClientsAreToldThatAnAlertIsADrill(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	custodians := s.deployment.Custodians(statement.Day)
-	s.revise(func(doc *policy.Document) { doc.V, doc.Breakglass = 4, custodians })
+	s.revise(func(doc *policy.Document) {
+		doc.V = 4
+		doc.Breakglass = custodians
+	})
 	s.mustSubmit(s.deployment.Sign(statement.Drill{Head: s.deployment.Head(statement.KindDrill, "dave"), On: "db1",
 		Custodians: []statement.Person{"c1", "c2"}}, "dave"))
 	entered := statement.Report{Head: s.deployment.Head(statement.KindReport, ""), Sequence: 1, What: statement.HostEntered,
 		Service: "sshd", Session: "e-1", Account: policy.BreakglassAccount}
-	entered.Host, entered.At = "db1", entered.Created
+	entered.Host = "db1"
+	entered.At = entered.Created
 	for _, name := range []string{"c1", "c2"} {
 		entered.Items = append(entered.Items, statement.ItemCustodian+name+": "+ssh.FingerprintSHA256(s.hostSigner("db1").PublicKey()))
 	}

@@ -78,13 +78,15 @@ func TestOpenReviewsAndSubjectsOutlastTheirEvents(t *testing.T) {
 				brokertest.WithArchive(doc)
 				corp.AddTo(doc)
 				role := doc.Roles["db-admin"]
-				role.Eligible, role.Trusts = append(role.Eligible, "corp:dba"), []statement.IssuerName{"corp"}
+				role.Eligible = append(role.Eligible, "corp:dba")
+				role.Trusts = []statement.IssuerName{"corp"}
 				doc.Roles["db-admin"] = role
 			}, nil)
 			ask := func(person statement.Person) statement.Proof {
 				return s.deployment.Ask(person, "db-admin", "db1", 600, s.deployment.Keys[person], nil)
 			}
-			zoe, yann := s.deployment.Join(corp, "zoe", "dba"), s.deployment.Join(corp, "yann")
+			zoe := s.deployment.Join(corp, "zoe", "dba")
+			yann := s.deployment.Join(corp, "yann")
 			s.mustSubmit(ask(zoe)) // it stays open
 			if _, err := s.clientOf("").Submit(t.Context(), ask(yann)); err == nil {
 				t.Fatal("yann is eligible")

@@ -30,7 +30,8 @@ func TestEarlierGrantsAreShownWhileARequestWaits(t *testing.T) {
 	s.mustSubmit(s.endOf("dave", last, statement.Revoke))
 	ask := s.deployment.Ask("alice", "db-admin", "db1", 3600, brokertest.Key(t), nil)
 	s.mustSubmit(ask)
-	id, bob := broker.StemOf(ask.Hash()).Request(), s.joinAs("bob")
+	id := broker.StemOf(ask.Hash()).Request()
+	bob := s.joinAs("bob")
 	r, err := bob.Find(t.Context(), string(id))
 	s.must(err)
 

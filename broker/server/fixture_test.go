@@ -118,7 +118,8 @@ type soleMember struct{ *cluster.Node }
 func (a soleMember) Self() api.PeerStatus {
 	output := api.PeerStatus{Name: "b1", Disk: a.Disk(), Rules: event.Rules, Version: "test", Now: brokertest.Now()}
 	listed := a.Chain().Current().Brokers["b1"]
-	output.Identity, output.Log = listed.Identity, listed.Log
+	output.Identity = listed.Identity
+	output.Log = listed.Log
 	_ = a.ReadStale(func(state *fsm.State) { output.Events = state.Index() })
 	return output
 }

@@ -11,7 +11,9 @@ import (
 
 func TestAnAnswerHasTheCertificateOnlyForItsHolder(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
-	d, first, second := s.deployment, brokertest.Key(t), signtest.Public(brokertest.Key(t))
+	d := s.deployment
+	first := brokertest.Key(t)
+	second := signtest.Public(brokertest.Key(t))
 	file := func(p statement.Proof, key statement.Key) broker.GrantID {
 		t.Helper()
 		answer := s.mustSubmit(p)

@@ -33,7 +33,8 @@ func (s *Server) updateHistory(ctx context.Context) error {
 // first of its kind.
 func (s *Server) addHistory(view *api.RequestView, r fsm.Request) {
 	known, _ := s.history.Request(r.ID)
-	view.First, view.Unusual = known.First, known.UnusualHour && known.Ended == 0
+	view.First = known.First
+	view.Unusual = known.UnusualHour && known.Ended == 0
 	leaves, _, err := s.cluster.Events(r.Index, 1)
 	if err != nil || len(leaves) == 0 || !bytes.Contains(leaves[0], []byte(`"judged":`)) {
 		return

@@ -49,7 +49,8 @@ func newHookedBroker(t *testing.T, changes ...func(*policy.Role)) *hookedBroker 
 	t.Cleanup(server.Close)
 	h.limitedBroker = newLimitedBroker(t, func(r *policy.Role) {
 		requireCode(r)
-		r.Approvals, r.PlainKey = policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}, false
+		r.Approvals = policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
+		r.PlainKey = false
 		r.Hook = &policy.Hook{URL: server.URL, Key: signtest.Public(key)}
 		for _, change := range changes {
 			change(r)

@@ -25,7 +25,9 @@ func (s *Server) hosts(a personRead) (any, error) {
 		return api.Hosts{Dropped: a.state.DroppedAs(statement.HostName(name))}, nil
 	}
 	after := statement.HostName(a.request.URL.Query().Get("after"))
-	enrolled, removed, seesAll := a.state.HostList(), a.state.RemovedHosts(), a.seesAllHosts()
+	enrolled := a.state.HostList()
+	removed := a.state.RemovedHosts()
+	seesAll := a.seesAllHosts()
 	return afterUnlock(func() (any, error) {
 		var page []*fsm.EnrolledHost
 		for host := range enrolled.From(after + "\x00") {
@@ -51,7 +53,8 @@ func (s *Server) searchHosts(a personRead) (any, error) {
 	if err != nil || !a.seesHosts() {
 		return api.HostMatches{}, err
 	}
-	fleet, seesAll := hostsearch.FleetOf(a.state), a.seesAllHosts()
+	fleet := hostsearch.FleetOf(a.state)
+	seesAll := a.seesAllHosts()
 	return afterUnlock(func() (any, error) {
 		answer := fleet.Search(search, s.hostsPerPage, func(hosts []*fsm.EnrolledHost) []api.HostView {
 			return s.describeHosts(a.doc, hosts, seesAll)
@@ -69,7 +72,8 @@ func (s *Server) describeHosts(doc *policy.Document, hosts []*fsm.EnrolledHost, 
 			EnrolledAt: host.At, LastSeen: max(host.SeenAt, s.lastSeen.of(host.Name)), Rekeyed: host.Rekeyed,
 		}
 		if seesAll {
-			view.Readiness, view.StandingPrivilege = host.Readiness, host.StandingPrivilege
+			view.Readiness = host.Readiness
+			view.StandingPrivilege = host.StandingPrivilege
 		}
 		views = append(views, view)
 	}

@@ -146,7 +146,8 @@ func (q *hostQueue) admit(late time.Duration) {
 // awaitRound waits for the next round if hosts are queued.
 func (q *hostQueue) awaitRound() {
 	q.mu.Lock()
-	next, isBusy := q.nextRound, q.turns.Len() > 0
+	next := q.nextRound
+	isBusy := q.turns.Len() > 0
 	q.mu.Unlock()
 	if isBusy {
 		<-next

@@ -20,7 +20,9 @@ func (s *testBroker) submitReport(name statement.HostName, r statement.Report) {
 	signer, err := ssh.NewSignerFromSigner(s.hosts[name])
 	s.must(err)
 	s.reports[name]++
-	r.Head, r.Sequence, r.At = s.deployment.Head(statement.KindReport, ""), s.reports[name], brokertest.Now()
+	r.Head = s.deployment.Head(statement.KindReport, "")
+	r.Sequence = s.reports[name]
+	r.At = brokertest.Now()
 	if r.Service == "" {
 		r.Service = "pim-hostd"
 	}
@@ -57,7 +59,8 @@ func TestHostReportsAreForOperatorsAuditorsAndStewards(t *testing.T) {
 	for _, person := range []statement.Person{"dave", "frank"} {
 		one, err := s.clientOf(person).HostReports(t.Context(), "db1")
 		s.must(err)
-		ready, stands := s.openReport(one.Readiness), s.openReport(one.StandingPrivilege)
+		ready := s.openReport(one.Readiness)
+		stands := s.openReport(one.StandingPrivilege)
 		if diff := cmp.Diff([]string{"sudo: /etc/sudoers: NOPASSWD for ops"}, ready.Items); diff != "" ||
 			ready.Mode != statement.Observing {
 			t.Errorf("%s: %+v %s", person, ready, diff)

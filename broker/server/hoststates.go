@@ -87,7 +87,8 @@ func withRefusalsOnly(state hoststate.State) hoststate.State {
 		func(c hoststate.Finding) bool {
 			return len(c.Refuses) == 0 && c.Issuer == "" && len(c.Unrecorded) == 0 && !c.IsAboutDisk()
 		})
-	state.Findings, state.More = refusals, state.More+len(state.Findings)-len(refusals)
+	state.More = state.More + len(state.Findings) - len(refusals)
+	state.Findings = refusals
 	return state
 }
 

@@ -201,7 +201,9 @@ func FuzzParseHostState(f *testing.F) {
 
 // Clients up to 0.3.0 refuse an answer with a member that they do not know.
 func TestOnlyNewClientsGetAHostsTally(t *testing.T) {
-	s, key, state := newTestBroker(t, nil, nil), brokertest.Key(t), readyState()
+	s := newTestBroker(t, nil, nil)
+	key := brokertest.Key(t)
+	state := readyState()
 	signed, err := hoststate.Tally{Last: 7}.Sign(key)
 	s.must(err)
 	state.Tally = &signed

@@ -51,7 +51,8 @@ func (h *hostReader) checkAccess(state *fsm.State) error {
 		return broker.Refusef(broker.Unavailable, "try again in a moment", "%s has enrolled again as %s", h.host,
 			enrolled.Name)
 	}
-	h.host, h.rules = enrolled.Name, state.Rules()
+	h.host = enrolled.Name
+	h.rules = state.Rules()
 	h.ceilingUntil = state.CeilingUntil(h.host, h.now())
 	if h.lastSeen != nil {
 		h.lastSeen.set(h.host, h.now())
@@ -255,7 +256,8 @@ func (h *hostReader) frame(state *fsm.State, ev event.Event) (api.Frame, bool) {
 func endedOf(r fsm.Request) *api.EndedFrame {
 	frame := &api.EndedFrame{Request: r.Dossier.Request.Hash(), How: broker.EndedByWithdraw, At: r.ClosedAt}
 	if r.Dossier.Ended != nil {
-		frame.How, frame.At = r.Dossier.Ended.How, r.Dossier.Ended.At
+		frame.How = r.Dossier.Ended.How
+		frame.At = r.Dossier.Ended.At
 	}
 	frame.Span = broker.SpanOf(r.Body)
 	return frame

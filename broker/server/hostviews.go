@@ -84,7 +84,9 @@ func (s *Server) gather(ctx context.Context, doc *policy.Document, hosts []*fsm.
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	answers, asked, self := make(chan peerStates, len(doc.Brokers)), 0, s.member.Self().Name
+	answers := make(chan peerStates, len(doc.Brokers))
+	asked := 0
+	self := s.member.Self().Name
 	for name, peer := range doc.Brokers {
 		if name == self {
 			continue
@@ -118,7 +120,8 @@ func (g *gathered) view(h *fsm.EnrolledHost) (api.HostStateView, bool) {
 	if g.older || sendsNoState(h) || !has && h.Readiness == nil {
 		return api.HostStateView{}, false
 	}
-	state, why := heard.State, fmt.Sprintf("no broker has heard from it for %d s", heard.AgeMillis/1000)
+	state := heard.State
+	why := fmt.Sprintf("no broker has heard from it for %d s", heard.AgeMillis/1000)
 	if !has {
 		state = hoststate.State{Mode: h.Readiness.Mode, Version: h.Readiness.Version, More: h.Readiness.Items}
 		why = "it is not connected to any broker"
@@ -158,7 +161,8 @@ func (s *Server) hostStatesAnswer(_ http.ResponseWriter, r *http.Request) (any, 
 	var doc *policy.Document
 	var enrolled fsm.HostList
 	if err := s.readAsCaller(r, func(a personRead) (err error) {
-		doc, enrolled = a.doc, a.state.HostList()
+		doc = a.doc
+		enrolled = a.state.HostList()
 		switch {
 		case !a.seesAllHosts():
 			err = a.refuseAllHosts()
@@ -188,7 +192,9 @@ func (s *Server) unready(_ http.ResponseWriter, r *http.Request) (any, error) {
 		if err != nil {
 			return err
 		}
-		doc, role, concerned = a.doc, request.Body.Role, a.state.HostsOf(request)
+		doc = a.doc
+		role = request.Body.Role
+		concerned = a.state.HostsOf(request)
 		return nil
 	}); err != nil {
 		return nil, err
@@ -221,7 +227,8 @@ func addUnready(answer *api.Unready, host statement.HostName, state hoststate.St
 	case i >= 0 && withCauses:
 		c := state.Findings[i]
 		if c.WayPast {
-			c.What, c.Next = "", ""
+			c.What = ""
+			c.Next = ""
 		}
 		answer.Refusing = append(answer.Refusing, api.HostRefusal{Host: host,
 			What: cmp.Or(c.What, "it has disabled this role because of a finding"),

@@ -41,12 +41,14 @@ func (s *Server) subscribe(host statement.HostName, next uint64) (sub *subscript
 	if len(w.byHost) == 0 {
 		var ctx context.Context
 		ctx, w.stop = context.WithCancel(context.Background())
-		w.byHost, w.next = map[statement.HostName]map[*subscription]struct{}{}, next
+		w.byHost = map[statement.HostName]map[*subscription]struct{}{}
+		w.next = next
 		go s.wakeHosts(ctx, next)
 	}
 	sub = &subscription{waker: w, woken: make(chan struct{}, 1)}
 	if next < w.next {
-		sub.first, sub.end = next, w.next
+		sub.first = next
+		sub.end = w.next
 	}
 	if w.byHost[host] == nil {
 		w.byHost[host] = map[*subscription]struct{}{}
@@ -72,7 +74,8 @@ func (sub *subscription) skip(next uint64) uint64 {
 	if next < sub.end {
 		return max(next, sub.first)
 	}
-	sub.first, sub.end = 0, 0
+	sub.first = 0
+	sub.end = 0
 	return max(next, sub.waker.next)
 }
 
@@ -119,10 +122,12 @@ func (s *Server) wakeHosts(ctx context.Context, next uint64) {
 
 // audiences returns the audience of each event. Where the state cannot say which hosts a request names, it is all.
 func (s *Server) audiences(ctx context.Context, events []event.Event) []audience {
-	found, ofRequests := make([]audience, len(events)), false
+	found := make([]audience, len(events))
+	ofRequests := false
 	for i, e := range events {
 		_, isOfRequest := requestOf(e)
-		found[i], ofRequests = audienceOf(e), ofRequests || isOfRequest
+		found[i] = audienceOf(e)
+		ofRequests = ofRequests || isOfRequest
 	}
 	if !ofRequests {
 		return found

@@ -74,7 +74,8 @@ func (s *Server) keyPipe(w http.ResponseWriter, r *http.Request) (any, error) {
 	defer host.Close()
 	keepConnection(r.Context()) // until it is closed
 	end := time.Now().Add(keyPipeLife)
-	_, _ = host.SetDeadline(end), provider.SetDeadline(end) // they fail only on closed connections, as the copies do
+	_ = host.SetDeadline(end)
+	_ = provider.SetDeadline(end) // they fail only on closed connections, as the copies do
 	_, _ = io.WriteString(host, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+api.ProtocolKeyPipe+"\r\n\r\n")
 	sent := make(chan struct{})
 	go func() {

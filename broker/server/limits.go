@@ -3,7 +3,8 @@ package server
 // LimitsUsed returns for each limit of the server how much of it is used, from 0 to 1. For a limit of each key it is
 // the share of the one that uses most.
 func (s *Server) LimitsUsed() map[string]float64 {
-	streams, signedIn := s.streams.all.Total(), s.streams.signedIn.Total()
+	streams := s.streams.all.Total()
+	signedIn := s.streams.signedIn.Total()
 	return map[string]float64{
 		"streams":          max(float64(streams)/watchersTotal, float64(signedIn)/watchersSignedIn),
 		"statements":       float64(len(s.filing.All)) / maxFiling,

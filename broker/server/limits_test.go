@@ -26,7 +26,8 @@ func (s *testBroker) wantUsed(limit string, want float64) {
 func TestAKeyAtItsRateLimitStillEndsAccess(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
-	bob, later := signtest.Public(s.deployment.Keys["bob"]), brokertest.Now()+3000 // nothing is refilled before
+	bob := signtest.Public(s.deployment.Keys["bob"])
+	later := brokertest.Now() + 3000 // nothing is refilled before
 	s.must(s.server.knownKeys.Take(ratelimit.ForKey(bob), later, senderBurst*3/4))
 	s.wantUsed("statement_rate", 0.75)
 	s.must(s.server.knownKeys.Take(ratelimit.ForKey(bob), later, senderBurst/4))
@@ -75,7 +76,8 @@ func TestStatementsAtOnceAreLimited(t *testing.T) {
 // One address has as many statements open as it can. A revocation from another is filed.
 func TestOneAddressGetsHalfOfTheSlotsForStatements(t *testing.T) {
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) { server.slotWait = 50 * time.Millisecond })
-	grant, flooder := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob"), netip.MustParseAddr("192.0.2.1")
+	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
+	flooder := netip.MustParseAddr("192.0.2.1")
 	post := func(from string, size int) int {
 		w := httptest.NewRecorder()
 		r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/statements",
@@ -114,7 +116,10 @@ func (deadlineRecorder) SetReadDeadline(time.Time) error { return nil }
 
 func TestUseOfConnectionsShows(t *testing.T) {
 	var front *Listener
-	s := newTestBroker(t, nil, func(_ *Server, l *Listener) { front, l.connections.perAddress = l, 8 })
+	s := newTestBroker(t, nil, func(_ *Server, l *Listener) {
+		front = l
+		l.connections.perAddress = 8
+	})
 	for range 6 {
 		stream, err := s.clientOf("alice").Watch(t.Context(), nil)
 		s.must(err)

@@ -29,14 +29,17 @@ func (s *Server) login(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var role statement.RoleName
 	var signIn *policy.SignIn
 	err = s.cluster.ReadLinearizable(r.Context(), func(state *fsm.State) {
-		answer.Policy, doc = state.Chain().Ref(), state.Chain().Current()
+		answer.Policy = state.Chain().Ref()
+		doc = state.Chain().Current()
 		found, _ := state.Request(broker.StemOf(hash).Request())
 		if found.Grant == nil || subtle.ConstantTimeCompare(found.Grant.Request[:], hash[:]) != 1 ||
 			!state.GrantNames(found.Grant, name) {
 			return
 		}
 		host, _ = state.Host(name)
-		answer.Phase, answer.Token, role = found.Grant.Phase(s.now()), host.Token, found.Grant.Role
+		answer.Phase = found.Grant.Phase(s.now())
+		answer.Token = host.Token
+		role = found.Grant.Role
 		if host.Rekeyed != nil {
 			answer.HostKeys = api.HashOfKeys(host.HostKeys)
 		}
@@ -78,7 +81,8 @@ func (s *Server) loginRefusal(ctx context.Context, doc *policy.Document, host fs
 	}
 	refusal := unready.Refusing[0]
 	if lacksKeys.What != "" { // either may be the cause, and mending one leaves the other
-		refusal.What, refusal.Next = lacksKeys.What+"; also, "+refusal.What, lacksKeys.Next+"; then "+refusal.Next
+		refusal.What = lacksKeys.What + "; also, " + refusal.What
+		refusal.Next = lacksKeys.Next + "; then " + refusal.Next
 	}
 	return refusal
 }

@@ -20,7 +20,8 @@ func TestLoginAnswersOnlyWhoKnowsTheWholeRequestHash(t *testing.T) {
 		s.must(err)
 		return answer
 	}
-	hash, nothing := view.Dossier.Request.Hash(), api.Login{Policy: s.deployment.Chain.Ref()}
+	hash := view.Dossier.Request.Hash()
+	nothing := api.Login{Policy: s.deployment.Chain.Ref()}
 	if got := ask(hash, "db1"); got.Phase != broker.PhaseActive || got.Token.IsZero() || got.Policy != nothing.Policy {
 		t.Errorf("the holder gets %+v", got)
 	}

@@ -30,13 +30,15 @@ func (s *testBroker) lineWithLetter(letter string) invite.Line {
 }
 
 func TestALineLeadsToItsPolicyAndLetterAndTakesOneReply(t *testing.T) {
-	s, ctx := newTestBroker(t, nil, nil), t.Context()
+	s := newTestBroker(t, nil, nil)
+	ctx := t.Context()
 	s.revise(func(*policy.Document) {})
 	if address, err := s.clientOf("dave").ReadyAddress(ctx); err != nil || address != s.address {
 		t.Fatalf("got %q, %v", address, err)
 	}
 	largest := strings.Repeat("x", invite.MaxMessage)
-	line, pinned := s.lineWithLetter(largest), s.deployment.Chain.Ref()
+	line := s.lineWithLetter(largest)
+	pinned := s.deployment.Chain.Ref()
 	s.revise(func(*policy.Document) {})
 	events := s.events()
 
@@ -69,7 +71,8 @@ func TestALineLeadsToItsPolicyAndLetterAndTakesOneReply(t *testing.T) {
 }
 
 func TestAnotherDeploymentAtTheAddressOfALineIsRefused(t *testing.T) {
-	s, other := newTestBroker(t, nil, nil), newTestBroker(t, nil, nil)
+	s := newTestBroker(t, nil, nil)
+	other := newTestBroker(t, nil, nil)
 	line := s.newLine()
 	line.Address = other.address
 	if _, err := api.FetchHistory(t.Context(), line, func(uint64) {}); broker.KindOf(err) != broker.Denied {

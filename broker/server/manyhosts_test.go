@@ -28,7 +28,9 @@ func TestWaitingReportsTakeNoSlotOfPeople(t *testing.T) {
 	for range maxReporting {
 		s.server.reporting.All <- struct{}{}
 	}
-	host, report, filed := s.hostClient("db1"), s.refusalReport("db1", s.hosts["db1"]), make(chan error, 1)
+	host := s.hostClient("db1")
+	report := s.refusalReport("db1", s.hosts["db1"])
+	filed := make(chan error, 1)
 	go func() {
 		_, err := host.Submit(t.Context(), report)
 		filed <- err

@@ -163,7 +163,8 @@ func TestThreatMFARecoveryCodeServesOnceAndForgivesNothing(t *testing.T) {
 // out.
 func TestThreatMFABruteForceIsCountedByPerson(t *testing.T) {
 	j := newLimitedBroker(t, requireCode)
-	seed, erins := j.enrolCodes("alice"), j.enrolCodes("erin")
+	seed := j.enrolCodes("alice")
+	erins := j.enrolCodes("erin")
 	var wrong, locked atomic.Int32
 	var filing sync.WaitGroup
 	for range 20 {
@@ -278,10 +279,12 @@ func TestSeedThatTheLeaderCannotOpenIsNoWrongCode(t *testing.T) {
 // TestApproversNeedACode approves without a code, with another person's, and with the approver's own.
 func TestApproversNeedACode(t *testing.T) {
 	j := newLimitedBroker(t, func(r *policy.Role) {
-		r.Approvals, r.PlainKey, r.Factors.Approve = policy.Approvals{Count: 1, From: []policy.Name{"approvers"}},
-			false, policy.TOTP
+		r.Approvals = policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
+		r.PlainKey = false
+		r.Factors.Approve = policy.TOTP
 	})
-	bobSeed, carolSeed := j.enrolCodes("bob"), j.enrolCodes("carol")
+	bobSeed := j.enrolCodes("bob")
+	carolSeed := j.enrolCodes("carol")
 	ask := j.requestWithCode("alice", "")
 	j.mustSubmit(ask)
 	yes := func(code string) statement.Proof {
@@ -337,7 +340,8 @@ func TestThreatMFACopiedSeedTestsNoCodes(t *testing.T) {
 			before := j.events()
 			for _, code := range []string{j.code(seed), j.wrongCode(seed)} {
 				p := j.codesEnrolment(person, seed, j.server.now(), func(f *statement.Factor) {
-					f.Sealed, f.First = copied, code
+					f.Sealed = copied
+					f.First = code
 				})
 				_, err := j.clientOf("").Submit(t.Context(), p)
 				if err == nil {

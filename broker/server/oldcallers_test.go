@@ -36,7 +36,8 @@ func TestCallersOfRules5GetNoLaterMembers(t *testing.T) {
 	for path, members := range map[string][]string{"/v1/cluster": {"days_of_room"},
 		"/v1/deliveries": {"reports", "ahead", "reminded"}} {
 		for rules, want := range map[string]bool{"5": false, "6": true} {
-			request, answer := httptest.NewRequest(http.MethodGet, path, nil), httptest.NewRecorder()
+			request := httptest.NewRequest(http.MethodGet, path, nil)
+			answer := httptest.NewRecorder()
 			header, err := s.reader("dave").Sign(request.Method, path)
 			s.must(err)
 			request.Header = header

@@ -20,7 +20,8 @@ func (s *testBroker) setProcessors(n float64) {
 	q := s.listener.hosts
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.processors, q.left = n, 0
+	q.processors = n
+	q.left = 0
 }
 
 // readNotifier signals when its first read has returned.
@@ -45,7 +46,8 @@ func (s *testBroker) queuedHost() (*net.TCPConn, <-chan error) {
 	s.t.Cleanup(func() { conn.Close() })
 	config := s.clientTLS(api.ProtocolHTTP, nil)
 	config.NextProtos = append(config.NextProtos, api.ProtocolHost)
-	notifier, done := readNotifier{conn, make(chan struct{}, 1)}, make(chan error, 1)
+	notifier := readNotifier{conn, make(chan struct{}, 1)}
+	done := make(chan error, 1)
 	go func() { done <- tls.Client(notifier, config).Handshake() }()
 	<-notifier.read
 	return conn.(*net.TCPConn), done
@@ -83,7 +85,8 @@ func TestWorkIsShedInOrderAndResumes(t *testing.T) {
 		}
 	}
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
-	host, user := s.hostClient("db1"), s.clientOf("")
+	host := s.hostClient("db1")
+	user := s.clientOf("")
 	s.must(host.Health(t.Context()))
 	submit := func(from *api.Client, proof statement.Proof) error {
 		_, err := from.Submit(t.Context(), proof)

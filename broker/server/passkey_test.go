@@ -60,7 +60,10 @@ func TestPhoneApprovesAndRevokesUntilItIsBlocked(t *testing.T) {
 		role.Hours = &policy.Hours{Zone: "UTC", Weekly: []policy.Span{{From: 0, Until: 7 * 24 * 60}}}
 		doc.Roles["db-admin"] = role
 	}, nil)
-	ctx, dep, alice, phone := t.Context(), s.deployment, s.joined("alice"), s.phoneOf("bob")
+	ctx := t.Context()
+	dep := s.deployment
+	alice := s.joined("alice")
+	phone := s.phoneOf("bob")
 	id := s.mustSubmit(dep.Ask("alice", "db-admin", "db1", 600, dep.Keys["alice"], nil)).Request
 	r, err := phone.Find(ctx, string(id))
 	s.must(err)
@@ -106,7 +109,9 @@ func TestPhoneApprovesAndRevokesUntilItIsBlocked(t *testing.T) {
 
 func TestThreatPageReadsNoRecordWithAnAuditorsPasskey(t *testing.T) {
 	s := newTestBroker(t, takePasskeys, nil)
-	ctx, dep, phone := t.Context(), s.deployment, s.phoneOf("erin")
+	ctx := t.Context()
+	dep := s.deployment
+	phone := s.phoneOf("erin")
 	id := s.mustSubmit(dep.Ask("alice", "db-admin", "db1", 600, dep.Keys["alice"], nil)).Request
 	if _, err := s.joined("erin").Find(ctx, string(id)); err != nil {
 		t.Errorf("the auditor's key: %v", err)
@@ -125,11 +130,13 @@ func TestThreatPageReadsNoRecordWithAnAuditorsPasskey(t *testing.T) {
 			continue
 		}
 		path := regexp.MustCompile(`\{.*\}`).ReplaceAllString(strings.Replace(route.Path(), "{path...}", "0/000", 1), string(id))
-		request, answer := httptest.NewRequestWithContext(ctx, route.Method(), path, nil), httptest.NewRecorder()
+		request := httptest.NewRequestWithContext(ctx, route.Method(), path, nil)
+		answer := httptest.NewRecorder()
 		request.Header, err = reader.Sign(route.Method(), path)
 		s.must(err)
 		s.server.mux.ServeHTTP(answer, request)
-		status, body := answer.Code, answer.Body.String()
+		status := answer.Code
+		body := answer.Body.String()
 		refused := status == http.StatusForbidden && strings.Contains(body, "a passkey can only be used to read")
 		if refused == slices.Contains(passkeyRoutes, route.Pattern) || strings.Contains(body, string(id)) && status == http.StatusOK {
 			t.Errorf("%s: %d %s", route.Path(), status, body)

@@ -10,7 +10,9 @@ import (
 func TestThreatPastRequestsGoByTheSubjectAndNotTheName(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)
-	zoe, job, aliceBySSO := d.signIn("zoe@corp", "id-zoe", "dba"), d.startJob(), d.signIn("alice", "id-alice", "dba")
+	zoe := d.signIn("zoe@corp", "id-zoe", "dba")
+	job := d.startJob()
+	aliceBySSO := d.signIn("alice", "id-alice", "dba")
 	zoe.granted()
 	job.granted()
 	aliceBySSO.granted()

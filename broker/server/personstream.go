@@ -38,7 +38,8 @@ func (p *personReader) checkAccess(state *fsm.State) error {
 	if err != nil {
 		return err
 	}
-	p.signer, p.doc = signer, state.Chain().Current()
+	p.signer = signer
+	p.doc = state.Chain().Current()
 	p.auditor = state.ChainFor(signer, p.now()).Current().Auditor(signer.Person)
 	return nil
 }
@@ -55,7 +56,8 @@ func (p *personReader) resumingFrames(*fsm.State) []api.Frame { return nil }
 func (p *personReader) frames(state *fsm.State, events []event.Event) ([]api.Frame, error) {
 	var frames []api.Frame
 	if !p.started && len(events) > 0 {
-		p.started, p.start = true, events[0].Head().Index
+		p.started = true
+		p.start = events[0].Head().Index
 	}
 	for _, e := range events {
 		own, err := p.concerns(state, e)

@@ -14,7 +14,8 @@ import (
 // applied, so a stream that read the log inside one would stop the cluster.
 func TestThreatStreamReadsNoLogWhileItBlocksTheState(t *testing.T) {
 	const requests = 300
-	reads, inView := 0, false
+	reads := 0
+	inView := false
 	log, state := droppedRequests(t, requests)
 	p := &personReader{signer: fsm.Signer{Person: "mallory"}, log: func(index uint64) ([][]byte, uint64, <-chan struct{}, error) {
 		if inView {

@@ -38,11 +38,13 @@ func (s *Server) lookForPoolHosts(ctx context.Context, before silences, pause ti
 		return nil, policy.MinSilence.Std() / poolRounds
 	}
 	heard := s.gather(ctx, doc, hosts, false)
-	now, shortest := silences{}, policy.DefaultSilence
+	now := silences{}
+	shortest := policy.DefaultSilence
 	var due []event.PoolHost
 	for _, h := range hosts {
 		limit := doc.Pools[h.Pool].Silence
-		shortest, now[h.Identity] = min(shortest, limit), 0
+		shortest = min(shortest, limit)
+		now[h.Identity] = 0
 		if silence, known := before[h.Identity]; known && !heard.heardWithin(h.Name, max(pause, api.SilentAfter)) {
 			now[h.Identity] = silence + pause
 		}
@@ -83,7 +85,8 @@ func (s *lastSeen) forgetPoolHosts(doc *policy.Document, oldest statement.Time) 
 func (s *Server) poolHostsAsLeader(ctx context.Context) (doc *policy.Document, hosts []*fsm.EnrolledHost) {
 	var enrolled fsm.HostList
 	if len(s.member.Chain().Current().Pools) == 0 || s.readAsLeader(ctx, func(state *fsm.State) {
-		doc, enrolled = state.Chain().Current(), state.HostList()
+		doc = state.Chain().Current()
+		enrolled = state.HostList()
 	}) != nil {
 		return nil, nil
 	}

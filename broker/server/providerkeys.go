@@ -106,7 +106,8 @@ func (p *providers) start(named map[policy.KeySource]bool, now statement.Time) m
 	due := map[policy.KeySource]*keySource{}
 	for from := range named {
 		if source := p.source(from); !source.running && now >= source.nextAt {
-			source.running, due[from] = true, source
+			due[from] = source
+			source.running = true
 		}
 	}
 	return due
@@ -128,9 +129,12 @@ func (s *Server) fetchKeys(ctx context.Context, from policy.KeySource, source *k
 			"are already known",
 			"error", err, "hint", "see SSO in pim-brokerd(8)")
 	}
-	source.running, source.failure, source.nextAt = false, err, s.now().Add(keysRetryEvery)
+	source.running = false
+	source.failure = err
+	source.nextAt = s.now().Add(keysRetryEvery)
 	if err == nil {
-		source.fetchedAt, source.nextAt = begun, begun.Add(keysFetchEvery)
+		source.fetchedAt = begun
+		source.nextAt = begun.Add(keysFetchEvery)
 	}
 	source.fetch.err = err
 	close(source.fetch.done)
@@ -140,7 +144,8 @@ func (s *Server) fetchKeys(ctx context.Context, from policy.KeySource, source *k
 // FailingIssuers says for each issuer whose keys this broker fetches whether the last fetch failed. Only the leader
 // fetches any.
 func (s *Server) FailingIssuers() map[statement.IssuerName]bool {
-	issuers, failing := s.member.Chain().Current().Issuers, map[statement.IssuerName]bool{}
+	issuers := s.member.Chain().Current().Issuers
+	failing := map[statement.IssuerName]bool{}
 	s.providers.mu.Lock()
 	defer s.providers.mu.Unlock()
 	for name, entry := range issuers {

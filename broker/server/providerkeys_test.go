@@ -66,9 +66,11 @@ func TestKeysAreFetchedEveryHourAndRecordedIfTheyChanged(t *testing.T) {
 func TestThreatUnknownKeysCauseFewFetches(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)
-	events, genuine := d.events(), d.corp
+	events := d.events()
+	genuine := d.corp
 	forger := issuertest.New(t)
-	forger.URL, d.corp = genuine.URL, forger
+	d.corp = forger
+	forger.URL = genuine.URL
 	old := d.signInWith("deploy", "aud", issuertest.Claims{"repository_id": "42", "iat": int64(brokertest.Now() - 600)})
 	d.mustRefuse(old.asks(), broker.Denied)
 	if genuine.Fetches() != 1 {

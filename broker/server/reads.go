@@ -155,7 +155,8 @@ func whoami(a personRead) (any, error) {
 	}
 	sealed, locked := a.state.SealedSeed(a.person)
 	if !a.signer.Listed() {
-		sealed, locked = nil, 0
+		sealed = nil
+		locked = 0
 	}
 	who.Factor.Enrolled = len(sealed) > 0
 	if who.Factor.Enrolled {

@@ -78,7 +78,8 @@ func (h reconnection) measure(t testing.TB) reconnectCost {
 	known := fleet.Config{Chain: s.deployment.Chain.Proofs()}
 	if h.missed > 0 {
 		after := s.events() - 1
-		known.After, known.Seen = &after, s.newestHead()
+		known.After = &after
+		known.Seen = s.newestHead()
 		s.addUnrelatedEvents(h.missed)
 		s.must(s.record.Once())
 	}
@@ -108,13 +109,18 @@ func reconnectAll(hosts *fleet.Fleet) (c reconnectCost) {
 	var before, at runtime.MemStats
 	debug.FreeOSMemory() // else the memory of an earlier measurement is used again, and not counted
 	runtime.ReadMemStats(&before)
-	used, start := fleet.CPUTime(), time.Now()
+	used := fleet.CPUTime()
+	start := time.Now()
 	cost := hosts.Connect()
-	c.hosts, c.attempts = cost.CPU, cost.Attempts
-	c.wall, c.broker = time.Since(start), fleet.CPUTime()-used
+	c.hosts = cost.CPU
+	c.attempts = cost.Attempts
+	c.wall = time.Since(start)
+	c.broker = fleet.CPUTime() - used
 	runtime.ReadMemStats(&at)
-	had, has := before.Sys-before.HeapReleased, at.Sys-at.HeapReleased
-	c.grown, c.peak = (has-min(had, has))>>20, peakMemory()>>20
+	had := before.Sys - before.HeapReleased
+	has := at.Sys - at.HeapReleased
+	c.grown = (has - min(had, has)) >> 20
+	c.peak = peakMemory() >> 20
 	runtime.GC()
 	runtime.GC() // the second empties sync.Pools
 	runtime.ReadMemStats(&at)
@@ -159,7 +165,8 @@ func (s *testBroker) proposeAll(n int, do func(i int) statement.Proof) {
 // enrolAll enrols hosts past the API and its rate limits.
 func (s *testBroker) enrolAll(n int) []statement.HostName {
 	s.t.Helper()
-	names, keys := make([]statement.HostName, n), make([]ed25519.PrivateKey, n)
+	names := make([]statement.HostName, n)
+	keys := make([]ed25519.PrivateKey, n)
 	s.proposeAll(n, func(i int) statement.Proof {
 		names[i] = statement.HostName(fmt.Sprintf("w%05d", i))
 		var identity ssh.Signer

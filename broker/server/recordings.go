@@ -37,7 +37,8 @@ func (s *Server) newPieces(store *recordingstore.Store) *recordingstore.Cluster 
 	}
 	own := s.member.Self().Name
 	return &recordingstore.Cluster{Name: own, Store: store, Peers: s.peers, Others: func() map[statement.BrokerName]policy.Broker {
-		others, listed := map[statement.BrokerName]policy.Broker{}, s.member.Chain().Current().Brokers
+		others := map[statement.BrokerName]policy.Broker{}
+		listed := s.member.Chain().Current().Brokers
 		for _, seat := range s.member.Seats() {
 			if to, is := listed[seat.Name]; is && seat.Name != own {
 				others[seat.Name] = to
@@ -186,7 +187,8 @@ func recordingQuery(r *http.Request) (q api.RecordingQuery, err error) {
 	from, _, errFrom := number(r, "from")
 	to, _, errTo := number(r, "to")
 	const never = 1 << 40
-	q.From, q.To = statement.Time(min(from, never)), statement.Time(min(to, never))
+	q.From = statement.Time(min(from, never))
+	q.To = statement.Time(min(to, never))
 	return q, cmp.Or(errGrant, errHost, errAfter, errFrom, errTo)
 }
 
@@ -237,7 +239,9 @@ func (s *Server) keepPieces(ctx context.Context) error {
 	var keep, longest statement.Seconds
 	var agreed statement.Time
 	if err := s.cluster.ReadLinearizable(ctx, func(state *fsm.State) {
-		keep, longest, agreed = state.Chain().KeepRecordings(), state.Chain().LongestKeepRecordings(), state.Now()
+		keep = state.Chain().KeepRecordings()
+		longest = state.Chain().LongestKeepRecordings()
+		agreed = state.Now()
 	}); err != nil || keep == 0 {
 		return err
 	}

@@ -31,7 +31,8 @@ func (s *testBroker) hostSigner(name statement.HostName) ssh.Signer {
 // callPiecesRoute is the access table's part about recordings. Everybody sends a piece that db1 signed.
 func (m *accessTable) callPiecesRoute(ctx context.Context, route api.Route, c accessCaller) (string, error) {
 	s := m.broker
-	b1, header := s.deployment.Chain.Current().Brokers["b1"], s.deployment.Header("db1", m.grant)
+	b1 := s.deployment.Chain.Current().Brokers["b1"]
+	header := s.deployment.Header("db1", m.grant)
 	piece := s.deployment.Piece(header, 1, 10, s.hostSigner("db1"))
 	var err error
 	switch route.Pattern {
@@ -60,10 +61,13 @@ func (m *accessTable) callPiecesRoute(ctx context.Context, route api.Route, c ac
 
 func TestAHostStoresOnlyItsOwnWholePieces(t *testing.T) {
 	s := newTestBroker(t, brokertest.WithRecordings, nil)
-	own, db1, web1 := s.deployment.Header("db1", ""), s.hostSigner("db1"), s.hostSigner("web1")
+	own := s.deployment.Header("db1", "")
+	db1 := s.hostSigner("db1")
+	web1 := s.hostSigner("web1")
 	foreign := own
 	foreign.Deployment[0]++
-	altered, large := s.deployment.Piece(own, 1, 10, db1), s.deployment.Piece(own, 1, 10, db1)
+	altered := s.deployment.Piece(own, 1, 10, db1)
+	large := s.deployment.Piece(own, 1, 10, db1)
 	altered.Sealed[0]++
 	large.Sealed = make([]byte, recording.MaxPiece)
 	for sentence, piece := range map[string]recording.Piece{
@@ -88,7 +92,8 @@ func TestAHostStoresOnlyItsOwnWholePieces(t *testing.T) {
 
 func TestAuditorsGetEachPieceOnceAcrossPages(t *testing.T) {
 	s := newTestBroker(t, brokertest.WithRecordings, nil)
-	header, host := s.deployment.Header("db1", ""), s.hostClient("db1")
+	header := s.deployment.Header("db1", "")
+	host := s.hostClient("db1")
 	for _, number := range []uint64{4, 1, 3, 3, 2} { // the two of one number differ
 		piece := s.deployment.Piece(header, number, recording.MaxEvents, s.hostSigner("db1"))
 		s.must(host.PutPiece(t.Context(), piece))
@@ -140,7 +145,9 @@ func TestRepairGoesOnAfterAFullQuotaAndFindsRotWithin90Days(t *testing.T) {
 	for number := range uint64(5) {
 		s.must(s.hostClient("db1").PutPiece(t.Context(), s.deployment.Piece(header, number+1, recording.MaxEvents, s.hostSigner("db1"))))
 	}
-	dir, now, calls := t.TempDir(), brokertest.Now(), s.peersWithKey(s.deployment.BrokerKey)
+	dir := t.TempDir()
+	now := brokertest.Now()
+	calls := s.peersWithKey(s.deployment.BrokerKey)
 	defer calls.Close()
 	start := func(quota recordingstore.Size) *recordingstore.Cluster {
 		store, err := recordingstore.Open(recordingstore.Config{Dir: dir, Limits: recordingstore.Limits{Quota: quota},

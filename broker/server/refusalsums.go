@@ -40,7 +40,9 @@ func (r *refusalSums) add(sum event.RefusalSum) {
 		r.sums = map[event.Spender]event.RefusalSum{}
 	}
 	if old, has := r.sums[sum.Spender]; has {
-		sum.Count, sum.From, sum.Until = old.Count+sum.Count, min(old.From, sum.From), max(old.Until, sum.Until)
+		sum.Count = old.Count + sum.Count
+		sum.From = min(old.From, sum.From)
+		sum.Until = max(old.Until, sum.Until)
 	}
 	r.sums[sum.Spender] = sum
 }

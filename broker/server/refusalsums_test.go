@@ -16,7 +16,8 @@ func TestRefusalsPastTheDailyBudgetAreSummedUp(t *testing.T) {
 	refused := func() (isRecorded bool) {
 		before := s.events()
 		s.mustRefuse(s.deployment.Ask("alice", "root", "db1", 60, brokertest.Key(t), func(r *statement.Request) {
-			r.Role, r.Reason = "no-such-role", strings.Repeat("x", statement.MaxReason)
+			r.Role = "no-such-role"
+			r.Reason = strings.Repeat("x", statement.MaxReason)
 		}), broker.Missing)
 		return s.events() > before
 	}

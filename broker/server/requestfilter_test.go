@@ -13,7 +13,9 @@ import (
 func TestBrokersFilterRequestsAndGrants(t *testing.T) {
 	s := newTestBroker(t, func(doc *policy.Document) {
 		fire := doc.Roles["db-admin"]
-		fire.Emergency, fire.PlainKey, fire.Eligible = true, true, []policy.Name{"bob"}
+		fire.Emergency = true
+		fire.PlainKey = true
+		fire.Eligible = []policy.Name{"bob"}
 		doc.Roles["fire"] = fire
 	}, nil)
 	s.grant("bob", "fire", "db1", brokertest.Key(t))
@@ -30,7 +32,8 @@ func TestBrokersFilterRequestsAndGrants(t *testing.T) {
 		"carol":   {all: 3, unreviewed: 1},
 		"mallory": {},
 	} {
-		c, ctx := s.clientOf(person), t.Context()
+		c := s.clientOf(person)
+		ctx := t.Context()
 		grants, err := c.OwnGrants(ctx)
 		s.must(err)
 		got := counts{count(c.AllRequests(ctx)), count(c.AllOwnRequests(ctx)), count(c.OwnRequests(ctx)), len(grants),
@@ -63,14 +66,16 @@ func TestBrokersNeedNotReadTheEndsOfAGrantByLabel(t *testing.T) {
 		doc.Roles["db-admin"] = role
 	}, nil)
 	ask := s.deployment.Ask("alice", "db-admin", "", 3600, brokertest.Key(t), func(r *statement.Request) {
-		r.Hosts, r.Labels = nil, map[string]string{"tier": "db"}
+		r.Hosts = nil
+		r.Labels = map[string]string{"tier": "db"}
 	})
 	s.mustSubmit(ask)
 	grant := *s.mustSubmit(s.deployment.Approve("bob", ask, nil)).Grant
 	s.submitRuns("db1", grant, 0, 2, "")
 	s.mustSubmit(s.endOf("dave", grant, statement.Revoke))
 	s.submitReport("db1", statement.Report{What: statement.GrantEnded, Grant: string(grant)})
-	h, id := s.server.history, grant.Stem().Request()
+	h := s.server.history
+	id := grant.Stem().Request()
 	s.must(h.CatchUp(t.Context()))
 	if all, some := h.ReportsOf(id, 0, 10, false), h.ReportsOf(id, 0, 10, true); len(all) != 2 || !slices.Equal(some, all[:1]) {
 		t.Errorf("reads events %v with the end, and %v without", all, some)

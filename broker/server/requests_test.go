@@ -16,8 +16,10 @@ import (
 // the role, also once the state has dropped the one before.
 func TestApproverSeesSourceBudgetAndFirstRequest(t *testing.T) {
 	j := newLimitedBroker(t, func(r *policy.Role) {
-		r.Approvals, r.PlainKey = policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}, false
-		r.Networks, r.Budget = []string{"127.0.0.0/8"}, policy.Budget{Time: 8 * 3600, Per: 7 * statement.Day}
+		r.Approvals = policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
+		r.PlainKey = false
+		r.Networks = []string{"127.0.0.0/8"}
+		r.Budget = policy.Budget{Time: 8 * 3600, Per: 7 * statement.Day}
 	})
 	inbox := func() api.RequestView {
 		t.Helper()
@@ -65,7 +67,9 @@ func TestReviewsAndRenewalsAreShownToWhoMayCloseThem(t *testing.T) {
 	ends := brokertest.Now() + 3600
 	s := newTestBroker(t, func(doc *policy.Document) {
 		fire := doc.Roles["db-admin"]
-		fire.Emergency, fire.PlainKey, fire.Eligible = true, true, []policy.Name{"alice", "bob"}
+		fire.Emergency = true
+		fire.PlainKey = true
+		fire.Eligible = []policy.Name{"alice", "bob"}
 		fire.Dated = []policy.Eligibility{{Who: "erin", Until: ends}}
 		doc.Roles["fire"] = fire
 	}, nil)

@@ -179,7 +179,8 @@ func New(config Config) *Server {
 		formerKeys: config.FormerSeeds, mailboxes: config.Mailboxes,
 		stopping: make(chan struct{}), history: config.History, deliveries: config.Deliveries,
 	}
-	s.published, s.publishWait = config.Published, 2*time.Second
+	s.published = config.Published
+	s.publishWait = 2 * time.Second
 	s.ownRecord = config.OwnRecord
 	if s.ownRecord == nil {
 		s.ownRecord = s.record

@@ -34,15 +34,21 @@ func newDirectoryBroker(t *testing.T) *directoryBroker {
 	d.testBroker = newTestBroker(t, func(doc *policy.Document) {
 		brokertest.NewProvider(t, "corp").AddTo(doc)
 		corp := d.corp.Issuer()
-		corp.Account, corp.Lasts = "", 3600
-		doc.Issuers["corp"], doc.AuditorGroups = corp, []policy.Name{"corp:audit"}
+		corp.Account = ""
+		corp.Lasts = 3600
+		doc.Issuers["corp"] = corp
+		doc.AuditorGroups = []policy.Name{"corp:audit"}
 		doc.Machines = map[statement.Person]policy.Machine{"deploy": {Issuer: "corp", Lasts: 3600,
 			Claims: map[string]string{"repository_id": "42"}}}
-		role, coded := doc.Roles["db-admin"], doc.Roles["web-deploy"]
-		role.Eligible, role.Trusts = append(role.Eligible, "corp:dba", "deploy"), []statement.IssuerName{"corp"}
-		role.Approvals.From, role.Sudo = append(role.Approvals.From, "corp:leads"), nil
+		role := doc.Roles["db-admin"]
+		coded := doc.Roles["web-deploy"]
+		role.Eligible = append(role.Eligible, "corp:dba", "deploy")
+		role.Trusts = []statement.IssuerName{"corp"}
+		role.Approvals.From = append(role.Approvals.From, "corp:leads")
+		role.Sudo = nil
 		requireCode(&coded)
-		doc.Roles["db-admin"], doc.Roles["web-deploy"] = role, coded
+		doc.Roles["db-admin"] = role
+		doc.Roles["web-deploy"] = coded
 	}, func(s *Server, _ *Listener) {
 		s.now = func() statement.Time { return brokertest.Now() + statement.Time(d.clockAhead.Load()) }
 	})
@@ -98,8 +104,11 @@ func (d *directoryBroker) signInWith(person statement.Person, commitmentIn strin
 		claims["iat"] = int64(brokertest.Now())
 	}
 	u.head.SignIn = statement.SignIn{Issuer: "corp", Token: d.corp.Sign(d.t, claims), Salt: salt}
-	reader, head := d.reader(person), u.headOf(statement.KindSession)
-	reader.Signer, reader.Now, head.NotAfter = brokertest.Key(d.t), d.server.now, head.Created.Add(statement.MaxSession)
+	reader := d.reader(person)
+	head := u.headOf(statement.KindSession)
+	reader.Signer = brokertest.Key(d.t)
+	reader.Now = d.server.now
+	head.NotAfter = head.Created.Add(statement.MaxSession)
 	session := u.sign(statement.Session{Head: head, Key: signtest.Public(reader.Signer), Until: head.NotAfter})
 	reader.Session = &session
 	u.Client = d.clientWith(reader)
@@ -108,7 +117,8 @@ func (d *directoryBroker) signInWith(person statement.Person, commitmentIn strin
 
 func (u signedIn) headOf(kind statement.Kind) statement.Head {
 	head := u.head
-	head.Kind, head.Nonce = kind, brokertest.Nonce()
+	head.Kind = kind
+	head.Nonce = brokertest.Nonce()
 	return head
 }
 
@@ -160,12 +170,15 @@ func (d *directoryBroker) blockSubject(of statement.Person, subject string) {
 
 func TestReadsBySignIn(t *testing.T) {
 	t.Parallel()
-	d, ctx := newDirectoryBroker(t), t.Context()
+	d := newDirectoryBroker(t)
+	ctx := t.Context()
 	many := []string{"dba"}
 	for n := range 300 {
 		many = append(many, fmt.Sprintf("%036d", n))
 	}
-	zoe, lena, yann := d.signIn("zoe@corp", "id-zoe", many...), d.signIn("lena@corp", "id-lena", "leads"), d.signIn("yann@corp", "id-yann")
+	zoe := d.signIn("zoe@corp", "id-zoe", many...)
+	lena := d.signIn("lena@corp", "id-lena", "leads")
+	yann := d.signIn("yann@corp", "id-yann")
 	if size := len(zoe.head.SignIn.Token); size < statement.MaxToken*9/10 {
 		t.Errorf("the large token has only %d bytes", size)
 	}
@@ -204,8 +217,10 @@ func TestReadsBySignIn(t *testing.T) {
 
 func TestThreatANamesakeReadsNothing(t *testing.T) {
 	t.Parallel()
-	d, ctx := newDirectoryBroker(t), t.Context()
-	zoe, job := d.signIn("zoe@corp", "id-zoe", "dba"), d.startJob()
+	d := newDirectoryBroker(t)
+	ctx := t.Context()
+	zoe := d.signIn("zoe@corp", "id-zoe", "dba")
+	job := d.startJob()
 	for name, c := range map[string]struct {
 		grant    broker.GrantID
 		namesake signedIn
@@ -277,9 +292,13 @@ func TestAHostGetsTheEndOfABlockedSubjectsGrant(t *testing.T) {
 func TestThreatAProvidersWordLocksNobodysCodes(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)
-	seed, forged := d.enrolCodes("alice"), d.signIn("alice", "id-alice", "dba")
+	seed := d.enrolCodes("alice")
+	forged := d.signIn("alice", "id-alice", "dba")
 	for range 6 {
-		d.mustRefuse(forged.asks(func(r *statement.Request) { r.Role, r.Code = "web-deploy", d.wrongCode(seed) }), broker.Missing)
+		d.mustRefuse(forged.asks(func(r *statement.Request) {
+			r.Role = "web-deploy"
+			r.Code = d.wrongCode(seed)
+		}), broker.Missing)
 	}
 	d.mustSubmit(d.requestWithCode("alice", d.code(seed)))
 }
@@ -308,7 +327,8 @@ func TestThreatSignInsWithoutRightsDoNotFillTheRecord(t *testing.T) {
 		who     signedIn
 		refusal string
 	}{{d.signIn("yann@corp", "id-yann"), "not eligible"}, {d.signIn("zoe@corp", "id-zoe", "dba"), "were blocked by dave"}} {
-		before, start := d.events(), d.server.now()
+		before := d.events()
+		start := d.server.now()
 		for range refusalBurst + 20 {
 			d.mustRefuseWith(c.who.asks(), c.refusal)
 		}

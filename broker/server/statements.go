@@ -147,9 +147,11 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 		signsPolicies = large && slices.Contains(policyKeys(state.Chain()), key)
 		limiter, who = s.allowanceOf(state, command, key, signer)
 		refusalsOf = refusalSender(state, signer)
-		checks, refused = nil, nil
+		checks = nil
+		refused = nil
 		if state.Chain().Current().As(signer.SignIn).HoldsKeyOrPasskey(signer.Person, key) {
-			checks, refused = s.checksFor(state, proof, body, signer), checkReviewable(state, body, signer, s.now())
+			checks = s.checksFor(state, proof, body, signer)
+			refused = checkReviewable(state, body, signer, s.now())
 		}
 	}
 	if err = s.cluster.ReadUnconfirmed(ctx, look); err == nil && (refused != nil || needsNewestState(body, checks)) {
@@ -165,7 +167,8 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	}
 	var poolSource netip.Addr
 	if fsm.EnrolsInPool(body) { // a machine of a pool can sign with a new key each time
-		command.Checks.Source, who = source.String(), ratelimit.Sender("the address "+source.String())
+		command.Checks.Source = source.String()
+		who = ratelimit.Sender("the address " + source.String())
 		poolSource = source
 	}
 	if err := s.refuseUnrecorded(ctx, refusalsOf, command); err != nil {

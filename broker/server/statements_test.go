@@ -49,7 +49,8 @@ func TestMalformedStatementsAreOnlyCounted(t *testing.T) {
 	read, err := json.Marshal(s.deployment.Sign(statement.Read{Head: head, Method: "GET", PathAndQuery: "/v1/whoami",
 		BodySHA256: statement.HashOf(nil)}, "alice"))
 	s.must(err)
-	before, counted := s.events(), s.server.Malformed()
+	before := s.events()
+	counted := s.server.Malformed()
 	wrong := map[string]string{
 		"nothing":                         "",
 		"no JSON":                         "statement",

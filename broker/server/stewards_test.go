@@ -31,7 +31,10 @@ func (s *testBroker) joinAs(person statement.Person) *client.Client {
 func withCustodians(t *testing.T, delay statement.Seconds) (*testBroker, policy.Document) {
 	s := newTestBroker(t, nil, nil)
 	custodians := s.deployment.Custodians(delay)
-	s.revise(func(doc *policy.Document) { doc.V, doc.Breakglass = 4, custodians })
+	s.revise(func(doc *policy.Document) {
+		doc.V = 4
+		doc.Breakglass = custodians
+	})
 	return s, s.deployment.NextPolicy(func(doc *policy.Document) {
 		withPeople(s, 1000)(doc)
 		doc.Stewards.People = []statement.Person{"carol"}
@@ -103,7 +106,8 @@ func TestClientsAndHostsFollowWhenAStewardSignsTheAnnouncedRevision(t *testing.T
 func TestALongChainOfLargePoliciesIsSentInParts(t *testing.T) {
 	t.Parallel()
 	s := newTestBroker(t, nil, nil)
-	away, steward := s.joinAs("alice"), s.joinAs("dave")
+	away := s.joinAs("alice")
+	steward := s.joinAs("dave")
 	for range 3 {
 		s.revise(withPeople(s, 7000))
 	}

@@ -14,7 +14,8 @@ func TestThreatOneStewardStopsOnlyTheStewardsWaitingRevision(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	d := s.deployment
 	s.revise(func(doc *policy.Document) {
-		doc.V, doc.Breakglass = policy.Version, d.Custodians(3600)
+		doc.V = policy.Version
+		doc.Breakglass = d.Custodians(3600)
 		doc.Stewards = policy.Stewards{Threshold: 2, People: []statement.Person{"carol", "dave", "frank"}, Delay: 3600}
 	})
 	stopOf := func(p statement.Proof) statement.Proof { return d.SignPolicy(d.Chain.Stop(p.Hash()), "frank") }
@@ -39,7 +40,9 @@ func TestRestoredBrokersAcceptAStopThatTheyLost(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	d := s.deployment
 	s.revise(func(doc *policy.Document) {
-		doc.V, doc.Breakglass, doc.Stewards.Delay = policy.Version, d.Custodians(3600), 3600
+		doc.V = policy.Version
+		doc.Breakglass = d.Custodians(3600)
+		doc.Stewards.Delay = 3600
 	})
 	restore, err := statement.SignPayload(statement.KindRestore, s.restore().Payload, d.Keys["dave"], d.Keys["c1"], d.Keys["c2"])
 	s.must(err)

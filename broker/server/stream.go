@@ -65,7 +65,8 @@ type eventCache struct {
 func (r *eventCache) decode(index uint64, leaf []byte) (event.Event, error) {
 	slot := &r.slots[index%uint64(len(r.slots))]
 	r.mu.Lock()
-	known, at := slot.event, slot.index
+	known := slot.event
+	at := slot.index
 	r.mu.Unlock()
 	if known != nil && at == index {
 		return known, nil
@@ -79,7 +80,8 @@ func (r *eventCache) decode(index uint64, leaf []byte) (event.Event, error) {
 		return nil, err
 	}
 	r.mu.Lock()
-	slot.index, slot.event = index, event
+	slot.index = index
+	slot.event = event
 	r.mu.Unlock()
 	return event, nil
 }
@@ -146,7 +148,8 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamR
 		return err
 	}
 	person, isPerson := who.(*personReader)
-	name, signedIn := who.name(), isPerson && !person.signer.Listed() // after authorise, which proves both
+	name := who.name()
+	signedIn := isPerson && !person.signer.Listed() // after authorise, which proves both
 	release, err := s.streams.add(name, signedIn)
 	if err != nil {
 		return err
@@ -228,7 +231,8 @@ func (st *stream) authorise(ctx context.Context, after uint64, given bool) (open
 		case !given || after >= have:
 			opening = st.openAt(state, 0)
 		case st.reader.canResume(have-after-1) && (after+1 >= first || isPerson):
-			st.next, opening = max(after+1, first), st.reader.resumingFrames(state)
+			st.next = max(after+1, first)
+			opening = st.reader.resumingFrames(state)
 		default:
 			opening = st.openAt(state, after+1)
 		}
@@ -281,7 +285,8 @@ func (st *stream) follow(ctx context.Context) error {
 			return err
 		}
 		if st.wakes != nil {
-			st.next, grown = st.wakes.skip(st.next), st.wakes.woken
+			st.next = st.wakes.skip(st.next)
+			grown = st.wakes.woken
 		}
 		select {
 		case <-grown:
@@ -365,7 +370,9 @@ func (st *stream) framesFor(ctx context.Context, events []event.Event, now *stat
 func (st *stream) beat() error {
 	frame := api.Frame{Beat: st.sentView.at}
 	if host, isHost := st.reader.(*hostReader); isHost {
-		frame.Checkpoint, frame.Rules, frame.CeilingUntil = st.server.newestCheckpoint(), host.rules, host.ceilingUntil
+		frame.Checkpoint = st.server.newestCheckpoint()
+		frame.Rules = host.rules
+		frame.CeilingUntil = host.ceilingUntil
 	}
 	if st.next > 0 {
 		frame.Index = new(st.next - 1)

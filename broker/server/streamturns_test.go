@@ -12,7 +12,8 @@ func TestOtherWorkDoesNotWaitBehindAllStreams(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	synctest.Test(t, func(t *testing.T) {
 		const streams = 100 * streamsAtOnce
-		turns, event := make(streamTurns, streamsAtOnce), make(chan struct{})
+		turns := make(streamTurns, streamsAtOnce)
+		event := make(chan struct{})
 		var sent atomic.Int32
 		var all sync.WaitGroup
 		for range streams {

@@ -60,7 +60,8 @@ func (s *Sweep) once(ctx context.Context) {
 				command.Starts = append(command.Starts,
 					event.StartCheck{Grant: start.Grant, Checks: broker.ProposerChecks{Hours: within, Local: local}})
 			}
-			s.compared, tick = state.Index(), &command
+			s.compared = state.Index()
+			tick = &command
 		}
 	})
 	if err != nil || tick == nil {

@@ -71,7 +71,8 @@ func (s *Server) resealOnce(ctx context.Context) (left int, why error) {
 	var rules int
 	stale := map[statement.Person][]byte{}
 	if err := s.readAsLeader(ctx, func(state *fsm.State) {
-		doc, rules = state.Chain().Current(), state.Rules()
+		doc = state.Chain().Current()
+		rules = state.Rules()
 		brokers := recipientsOf(doc)
 		for person, sealed := range state.SealedSeeds() {
 			if _, listed := doc.People[person]; listed && len(brokers.lacking(sealed)) > 0 {
@@ -93,7 +94,8 @@ func (s *Server) resealOnce(ctx context.Context) (left int, why error) {
 				seed, err = s.askToReseal(ctx, doc, answering, person)
 			}
 			if err != nil {
-				left, why = left+1, err
+				left = left + 1
+				why = err
 				continue
 			}
 			seeds = append(seeds, seed)
@@ -102,7 +104,8 @@ func (s *Server) resealOnce(ctx context.Context) (left int, why error) {
 			continue
 		}
 		if _, err := s.cluster.Propose(ctx, fsm.Reseal(seeds, s.now())); err != nil {
-			left, why = left+len(seeds), err
+			left = left + len(seeds)
+			why = err
 		}
 	}
 	return left, why

@@ -44,8 +44,16 @@ func (r Report) Each() iter.Seq2[int, Report] {
 }
 
 func (r Report) part(one Routine) Report {
-	r.What, r.Session, r.Service, r.Account, r.At = one.What, one.Session, one.Service, one.Account, one.At
-	r.Why, r.Command, r.Anchor, r.Extra, r.Batch = one.Why, one.Command, one.Anchor, one.Extra, nil
+	r.What = one.What
+	r.Session = one.Session
+	r.Service = one.Service
+	r.Account = one.Account
+	r.At = one.At
+	r.Why = one.Why
+	r.Command = one.Command
+	r.Anchor = one.Anchor
+	r.Extra = one.Extra
+	r.Batch = nil
 	return r
 }
 

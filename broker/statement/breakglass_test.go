@@ -16,7 +16,9 @@ func custodian(name string) string {
 
 func entryReport(change func(*statement.Report)) statement.Report {
 	return report(statement.HostEntered, func(r *statement.Report) {
-		r.Service, r.Account, r.Session = "sshd", "breakglass", "e-1"
+		r.Service = "sshd"
+		r.Account = "breakglass"
+		r.Session = "e-1"
 		r.Items = []string{custodian("c1"), custodian("c2")}
 		change(r)
 	})
@@ -24,7 +26,11 @@ func entryReport(change func(*statement.Report)) statement.Report {
 
 // byService sets the service, account and items of an entry.
 func byService(service string, account statement.Account, items ...string) func(*statement.Report) {
-	return func(r *statement.Report) { r.Service, r.Account, r.Items = service, account, items }
+	return func(r *statement.Report) {
+		r.Service = service
+		r.Account = account
+		r.Items = items
+	}
 }
 
 // changeSecondItem changes the second item of two custodians.
@@ -33,7 +39,10 @@ func changeSecondItem(change func(item string) string) func(*statement.Report) {
 }
 
 func exitReport(items ...string) statement.Report {
-	return entryReport(func(r *statement.Report) { r.What, r.Items = statement.HostLeft, items })
+	return entryReport(func(r *statement.Report) {
+		r.What = statement.HostLeft
+		r.Items = items
+	})
 }
 
 func TestEntryReportsHaveOnlyTheirFields(t *testing.T) {
@@ -43,7 +52,8 @@ func TestEntryReportsHaveOnlyTheirFields(t *testing.T) {
 		many[i] = fmt.Sprint(statement.ItemMissing, i)
 	}
 	endOfAGap := exitReport()
-	endOfAGap.Service, endOfAGap.Account = "pim-hostd", ""
+	endOfAGap.Service = "pim-hostd"
+	endOfAGap.Account = ""
 	ofAGrant := report(statement.SessionOpened, byService("sshd", "postgres", custodian("c1")))
 	spaced := func(item string) string { return strings.Replace(item, "c2", "c2 c3", 1) }
 	for name, c := range map[string]struct {

@@ -63,7 +63,8 @@ func (r Report) HasFields() bool {
 // WithFields returns the report as it is sent under rules 7, with a field for each of its facts.
 func (r Report) WithFields() Report {
 	skew, _ := r.ClockSkew()
-	r.Order, r.Skew = r.order(), skew
+	r.Order = r.order()
+	r.Skew = skew
 	if r.What == ResidueFound {
 		r.Residue = new(r.LeftBehind())
 	}
@@ -76,7 +77,10 @@ func (r Report) WithoutFields() Report {
 	if r.What == GrantEnded && r.Order != "" {
 		r.Why = withOrder(r.Why, r.Order)
 	}
-	r.Order, r.Residue, r.Skew, r.Extra = "", nil, 0, ""
+	r.Order = ""
+	r.Residue = nil
+	r.Skew = 0
+	r.Extra = ""
 	r.Batch = slices.Clone(r.Batch)
 	for i := range r.Batch {
 		r.Batch[i].Extra = ""

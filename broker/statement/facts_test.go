@@ -28,7 +28,9 @@ func reportOf(what statement.ReportWhat, why string, items ...string) statement.
 	r := statement.Report{Head: hostHead(statement.KindReport), Sequence: 1, What: what, Grant: grantID,
 		Service: "pim-hostd", At: day, Why: why, Items: items}
 	if what == statement.HostReady {
-		r.Grant, r.Mode, r.Version = "", statement.Enforcing, "0.3.0"
+		r.Grant = ""
+		r.Mode = statement.Enforcing
+		r.Version = "0.3.0"
 	}
 	return r
 }
@@ -70,7 +72,8 @@ func TestReleasedReportsKeepTheirFactsInBothForms(t *testing.T) {
 			}
 			withFields := opened.Body.(statement.Report)
 			reworded := withFields
-			reworded.Why, reworded.Items = "other words", []string{"other words"}
+			reworded.Why = "other words"
+			reworded.Items = []string{"other words"}
 			for form, r := range map[string]statement.Report{"stored": stored, "with fields": withFields, "reworded": reworded} {
 				if diff := cmp.Diff(want, factsOf(r)); diff != "" {
 					t.Errorf("%s (-want +got):\n%s", form, diff)
@@ -95,7 +98,9 @@ func TestAReleasedRestoreSaysWhereItsBackupEnds(t *testing.T) {
 	if !said || end != (statement.BackupEnd{Events: 890, Epoch: 1}) || r.Excuses(1, 890) || !r.Excuses(1, 891) {
 		t.Errorf("%q is read as %+v", r.Despite, end)
 	}
-	r.Despite, r.Backup, r.Extra = "", end, `{"later":1}`
+	r.Despite = ""
+	r.Backup = end
+	r.Extra = `{"later":1}`
 	golden(t, "rules7-restore.json", sign(t, r, signtest.Ed25519("alice")).Payload)
 }
 
@@ -115,11 +120,18 @@ func TestAnEndKeepsItsOrderWithoutTheField(t *testing.T) {
 func TestMisplacedOrOversizedFactsAreRefused(t *testing.T) {
 	finding := statement.Finding{Text: "x"}
 	residue := func(found statement.Residue) func(*statement.Report) {
-		return func(r *statement.Report) { r.What, r.Items, r.Residue = statement.ResidueFound, []string{"x"}, &found }
+		return func(r *statement.Report) {
+			r.What = statement.ResidueFound
+			r.Items = []string{"x"}
+			r.Residue = &found
+		}
 	}
 	for what, change := range map[string]func(*statement.Report){
-		"an unknown order":          func(r *statement.Report) { r.Order = "late" },
-		"a login that caught up":    func(r *statement.Report) { r.What, r.Order = statement.SessionOpened, statement.CaughtUp },
+		"an unknown order": func(r *statement.Report) { r.Order = "late" },
+		"a login that caught up": func(r *statement.Report) {
+			r.What = statement.SessionOpened
+			r.Order = statement.CaughtUp
+		},
 		"an end with findings":      func(r *statement.Report) { r.Residue = &statement.Residue{} },
 		"an end with a skew":        func(r *statement.Report) { r.Skew = 1 },
 		"an endless skew":           func(r *statement.Report) { *r = reportOf(statement.HostReady, ""); r.Skew = -1 << 63 },

@@ -31,7 +31,8 @@ func head(kind statement.Kind) statement.Head {
 
 func hostHead(kind statement.Kind) statement.Head {
 	h := head(kind)
-	h.Person, h.Host = "", "db1"
+	h.Person = ""
+	h.Host = "db1"
 	return h
 }
 
@@ -70,8 +71,9 @@ func enrolment(t testing.TB) statement.Enrolment {
 // bodies returns one body of every kind but policy.
 func bodies(t testing.TB) []statement.Body {
 	full := request()
-	full.Ticket, full.At, full.Keys = "INC-42", day.Add(600),
-		[]statement.Key{signtest.Public(signtest.Ed25519("laptop"))}
+	full.Ticket = "INC-42"
+	full.At = day.Add(600)
+	full.Keys = []statement.Key{signtest.Public(signtest.Ed25519("laptop"))}
 	return []statement.Body{
 		full,
 		statement.Decision{Head: head(statement.KindDecision), Request: statement.HashOf([]byte("request")),

@@ -49,9 +49,17 @@ func TestLimitsOfARequest(t *testing.T) {
 	with := func(change func(*req)) statement.Body { return edit(request(), change) }
 	code := func(code string) statement.Body { return with(func(r *req) { r.Code = code }) }
 	extends := func(id string) statement.Body { return with(func(r *req) { r.Extends = id }) }
-	admin := func(a statement.Admin) statement.Body { return with(func(r *req) { r.Hosts, r.Admin = nil, a }) }
+	admin := func(a statement.Admin) statement.Body {
+		return with(func(r *req) {
+			r.Hosts = nil
+			r.Admin = a
+		})
+	}
 	labels := func(count, length int) statement.Body {
-		return with(func(r *req) { r.Hosts, r.Labels = nil, numberedLabels(count, length) })
+		return with(func(r *req) {
+			r.Hosts = nil
+			r.Labels = numberedLabels(count, length)
+		})
 	}
 	ofSize := func(size int) statement.Body {
 		return with(func(r *req) {
@@ -93,7 +101,8 @@ func TestLimitsOfASignIn(t *testing.T) {
 	good := statement.SignIn{Issuer: "corp", Token: strings.Repeat("a", statement.MaxToken), Salt: diskID}
 	with := func(change func(*statement.SignIn)) statement.Body {
 		return edit(request(), func(r *statement.Request) {
-			r.Person, r.SignIn = "zoe@corp", good
+			r.Person = "zoe@corp"
+			r.SignIn = good
 			change(&r.SignIn)
 		})
 	}
@@ -118,8 +127,11 @@ func TestLimitsOfAHostToken(t *testing.T) {
 	type tok = statement.HostToken
 	ofPool := func(change func(*tok)) statement.Body {
 		k := token()
-		k.Pool, k.Labels, k.Addresses = "web", nil, k.Addresses[:1]
-		k.Admitted, k.Expires = k.Created, k.Created.Add(statement.MaxPoolToken)
+		k.Pool = "web"
+		k.Labels = nil
+		k.Addresses = k.Addresses[:1]
+		k.Admitted = k.Created
+		k.Expires = k.Created.Add(statement.MaxPoolToken)
 		return edit(k, change)
 	}
 	signIn := statement.SignIn{Issuer: "cloud", Token: "a.b.c", Salt: diskID}
@@ -143,25 +155,41 @@ func TestLimitsOfOtherKinds(t *testing.T) {
 		enr = statement.Enrolment
 		res = statement.Restore
 	)
-	d, c, e, r := bodyOfType[dec](t), bodyOfType[crt](t), enrolment(t), bodyOfType[res](t)
+	d := bodyOfType[dec](t)
+	c := bodyOfType[crt](t)
+	e := enrolment(t)
+	r := bodyOfType[res](t)
 	checkFieldCases(t, map[string]fieldCase{
-		"a decision by a host":        {edit(d, func(d *dec) { d.Head = hostHead(d.Kind) }), "from a user"},
-		"a decision with a bad code":  {edit(d, func(d *dec) { d.Code = "1" }), "six digits"},
-		"a decision in two lines":     {edit(d, func(d *dec) { d.Reason = "a\nb" }), "control"},
-		"a negative duration":         {edit(d, func(d *dec) { d.Hosts, d.Duration = nil, -1 }), "duration"},
-		"a denial with hosts":         {edit(d, func(d *dec) { d.Verdict, d.Duration = statement.Deny, 0 }), "a denial"},
-		"a denial with a duration":    {edit(d, func(d *dec) { d.Verdict, d.Hosts = statement.Deny, nil }), "a denial"},
-		"a certificate for a host":    {edit(c, func(c *crt) { c.Head = hostHead(c.Kind) }), "from a user"},
-		"a host in capitals":          {edit(e, func(e *enr) { e.Host = "DB1" }), "lower-case"},
-		"enrolled at the last second": {edit(e, func(e *enr) { e.Created, e.NotAfter = day.Add(900), day.Add(960) }), ""},
-		"the last epoch":              {edit(r, func(r *res) { r.Epoch = 1 << 20 }), ""},
-		"a backup of the whole log":   {edit(r, func(r *res) { r.Backup.Events = r.Size }), ""},
-		"an extra that is no object":  {edit(r, func(r *res) { r.Extra = "[]" }), "extra"},
+		"a decision by a host":       {edit(d, func(d *dec) { d.Head = hostHead(d.Kind) }), "from a user"},
+		"a decision with a bad code": {edit(d, func(d *dec) { d.Code = "1" }), "six digits"},
+		"a decision in two lines":    {edit(d, func(d *dec) { d.Reason = "a\nb" }), "control"},
+		"a negative duration": {edit(d, func(d *dec) {
+			d.Hosts = nil
+			d.Duration = -1
+		}), "duration"},
+		"a denial with hosts": {edit(d, func(d *dec) {
+			d.Verdict = statement.Deny
+			d.Duration = 0
+		}), "a denial"},
+		"a denial with a duration": {edit(d, func(d *dec) {
+			d.Verdict = statement.Deny
+			d.Hosts = nil
+		}), "a denial"},
+		"a certificate for a host": {edit(c, func(c *crt) { c.Head = hostHead(c.Kind) }), "from a user"},
+		"a host in capitals":       {edit(e, func(e *enr) { e.Host = "DB1" }), "lower-case"},
+		"enrolled at the last second": {edit(e, func(e *enr) {
+			e.Created = day.Add(900)
+			e.NotAfter = day.Add(960)
+		}), ""},
+		"the last epoch":             {edit(r, func(r *res) { r.Epoch = 1 << 20 }), ""},
+		"a backup of the whole log":  {edit(r, func(r *res) { r.Backup.Events = r.Size }), ""},
+		"an extra that is no object": {edit(r, func(r *res) { r.Extra = "[]" }), "extra"},
 	})
 }
 
 func TestDecodingRefusesInvalidValues(t *testing.T) {
-	hash, longHost := deployment.String(), strings.Repeat("a.", 126)+"a"
+	hash := deployment.String()
+	longHost := strings.Repeat("a.", 126) + "a"
 	for _, c := range []struct {
 		into      encoding.TextUnmarshaler
 		good, bad string

@@ -12,7 +12,8 @@ func FuzzParsePerson(f *testing.F) {
 	for _, seed := range []string{"alice", "mallory.smith", "a..b", "a.", ".a", "_a-1", "zoe.b@corp"} {
 		f.Add(seed)
 	}
-	released, dotted := regexp.MustCompile(`^[a-z_][a-z0-9_-]{0,30}$`), regexp.MustCompile(`^[a-z_][a-z0-9_.-]{0,29}[a-z0-9_-]$`)
+	released := regexp.MustCompile(`^[a-z_][a-z0-9_-]{0,30}$`)
+	dotted := regexp.MustCompile(`^[a-z_][a-z0-9_.-]{0,29}[a-z0-9_-]$`)
 	f.Fuzz(func(t *testing.T, name string) {
 		person, err := statement.ParsePerson(name)
 		if released.MatchString(name) != (err == nil && !person.IsDotted()) || person.IsDotted() && !dotted.MatchString(name) {

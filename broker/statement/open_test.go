@@ -108,7 +108,9 @@ func TestWrongSignatureIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	alice, bob, touched := signtest.Ed25519("alice"), signtest.Ed25519("bob"), signtest.SecurityEd25519("alice")
+	alice := signtest.Ed25519("alice")
+	bob := signtest.Ed25519("bob")
+	touched := signtest.SecurityEd25519("alice")
 	by := func(blobs ...[]byte) statement.Proof { return statement.Proof{Payload: good, Signatures: blobs} }
 	edited := func(edit func(*signatureFields)) statement.Proof {
 		return by(signWithEdits(t, good, requestNS, "sha512", alice, edit))

@@ -24,7 +24,8 @@ func tap(t testing.TB, phone signtest.Passkey, payload string) []byte {
 
 func TestSSHKeygenVerifiesAPasskeysSignature(t *testing.T) {
 	android := phone
-	android.Origin, android.After = `https:\/\/approve.example`, `,"androidPackageName":"com.android.chrome"}`
+	android.Origin = `https:\/\/approve.example`
+	android.After = `,"androidPackageName":"com.android.chrome"}`
 	for _, browser := range []signtest.Passkey{phone, android} {
 		signature := tap(t, browser, "yes")
 		verifyWithSSHKeygen(t, statement.KindDecision, []byte("yes"), signature, phone.Key())

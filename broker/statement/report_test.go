@@ -21,7 +21,9 @@ func commandRequest() *statement.CommandRequest {
 
 func commandReport(change func(*statement.Report)) statement.Report {
 	return report(statement.CommandRequested, func(r *statement.Report) {
-		r.Account, r.Command, r.Asked = "alice", "/usr/bin/systemctl restart postgresql", commandRequest()
+		r.Account = "alice"
+		r.Command = "/usr/bin/systemctl restart postgresql"
+		r.Asked = commandRequest()
 		change(r)
 	})
 }
@@ -55,33 +57,46 @@ func TestReportsHaveOnlyTheirFields(t *testing.T) {
 		want   string // "": valid
 	}{
 		"an end": {report(statement.GrantEnded, func(r *statement.Report) {
-			r.Grant, r.Sessions, r.Processes = grantID, 2, 7
+			r.Grant = grantID
+			r.Sessions = 2
+			r.Processes = 7
 		}), ""},
 		"an end of nothing that ran": {report(statement.GrantEnded, func(r *statement.Report) {
-			r.Grant, r.Why = grantID, "lapsed"
+			r.Grant = grantID
+			r.Why = "lapsed"
 		}), ""},
 		"an end of no grant": {report(statement.GrantEnded, func(r *statement.Report) { r.Sessions = 1 }),
 			"requires a grant"},
 		"an end of less than nothing": {report(statement.GrantEnded, func(r *statement.Report) {
-			r.Grant, r.Processes = grantID, -1
+			r.Grant = grantID
+			r.Processes = -1
 		}), "between 0 and"},
 		"an end with items": {report(statement.GrantEnded, func(r *statement.Report) {
-			r.Grant, r.Items = grantID, []string{"a"}
+			r.Grant = grantID
+			r.Items = []string{"a"}
 		}), "another kind of report"},
 		"a command": {report(statement.CommandRan, func(r *statement.Report) {
-			r.Grant, r.Account, r.Command = grantID, "alice", "/usr/bin/id"
+			r.Grant = grantID
+			r.Account = "alice"
+			r.Command = "/usr/bin/id"
 		}), ""},
 		"a command of two lines": {report(statement.CommandRan, func(r *statement.Report) {
-			r.Grant, r.Account, r.Command = grantID, "alice", "a\nb"
+			r.Grant = grantID
+			r.Account = "alice"
+			r.Command = "a\nb"
 		}), "command"},
 		"a command too long": {report(statement.CommandRan, func(r *statement.Report) {
-			r.Grant, r.Account, r.Command = grantID, "alice", strings.Repeat("x", 2049)
+			r.Grant = grantID
+			r.Account = "alice"
+			r.Command = strings.Repeat("x", 2049)
 		}), "command"},
 		"no command": {report(statement.CommandRan, func(r *statement.Report) {
-			r.Grant, r.Account = grantID, "alice"
+			r.Grant = grantID
+			r.Account = "alice"
 		}), "requires an account and a command"},
 		"a command of nobody": {report(statement.CommandRan, func(r *statement.Report) {
-			r.Grant, r.Command = grantID, "id"
+			r.Grant = grantID
+			r.Command = "id"
 		}), "requires an account and a command"},
 		"a sum of nothing": {report(statement.ReportsSummed, func(*statement.Report) {}), "must cover 1 to"},
 		"a sum of more runs than reports": {report(statement.ReportsSummed, func(r *statement.Report) {
@@ -91,31 +106,40 @@ func TestReportsHaveOnlyTheirFields(t *testing.T) {
 			r.Sum = &statement.Sum{Reports: 1, From: r.At}
 		}), "has fields that belong to another kind of report"},
 		"the most residue there is": {report(statement.ResidueFound, func(r *statement.Report) {
-			r.Grant, r.Items = grantID, full
+			r.Grant = grantID
+			r.Items = full
 		}), ""},
 		"residue of nothing": {report(statement.ResidueFound, func(r *statement.Report) {
 			r.Grant = grantID
 		}), "requires a grant and items"},
 		"residue with an escape": {report(statement.ResidueFound, func(r *statement.Report) {
-			r.Grant, r.Items = grantID, []string{"file: \x1b[2J"}
+			r.Grant = grantID
+			r.Items = []string{"file: \x1b[2J"}
 		}), "items"},
 		"residue that is not UTF-8": {report(statement.ResidueFound, func(r *statement.Report) {
-			r.Grant, r.Items = grantID, []string{"file: \xff"}
+			r.Grant = grantID
+			r.Items = []string{"file: \xff"}
 		}), "items"},
 		"residue with an empty item": {report(statement.ResidueFound, func(r *statement.Report) {
-			r.Grant, r.Items = grantID, []string{""}
+			r.Grant = grantID
+			r.Items = []string{""}
 		}), "items"},
 		"too many items": {report(statement.ResidueFound, func(r *statement.Report) {
-			r.Grant, r.Items = grantID, append(full, "x")
+			r.Grant = grantID
+			r.Items = append(full, "x")
 		}), "at most 100"},
 		"an item too long": {report(statement.ResidueFound, func(r *statement.Report) {
-			r.Grant, r.Items = grantID, []string{strings.Repeat("x", 301)}
+			r.Grant = grantID
+			r.Items = []string{strings.Repeat("x", 301)}
 		}), "items"},
 		"a host that is ready": {report(statement.HostReady, func(r *statement.Report) {
-			r.Mode, r.Version = statement.Enforcing, "0.6.0-rc1+g1"
+			r.Mode = statement.Enforcing
+			r.Version = "0.6.0-rc1+g1"
 		}), ""},
 		"a host that watches": {report(statement.HostReady, func(r *statement.Report) {
-			r.Mode, r.Version, r.Items = statement.Observing, "devel", full
+			r.Mode = statement.Observing
+			r.Version = "devel"
+			r.Items = full
 		}), ""},
 		"a host of no mode": {report(statement.HostReady, func(r *statement.Report) { r.Version = "1" }),
 			"mode"},
@@ -123,7 +147,8 @@ func TestReportsHaveOnlyTheirFields(t *testing.T) {
 			r.Mode = statement.Enforcing
 		}), "version"},
 		"a version with a space": {report(statement.HostReady, func(r *statement.Report) {
-			r.Mode, r.Version = statement.Enforcing, "1 2"
+			r.Mode = statement.Enforcing
+			r.Version = "1 2"
 		}), "version"},
 		"no standing privileges": {report(statement.HostPrivileges, func(*statement.Report) {}), ""},
 		"standing privileges": {report(statement.HostPrivileges, func(r *statement.Report) {
@@ -151,7 +176,10 @@ func TestReportsHaveOnlyTheirFields(t *testing.T) {
 		"a code in capitals": {commandReport(func(r *statement.Report) { r.Asked.Code = "K7M29QXT" }),
 			"code"},
 		"a command with a request": {report(statement.CommandRan, func(r *statement.Report) {
-			r.Grant, r.Account, r.Command, r.Asked = grantID, "alice", "id", commandRequest()
+			r.Grant = grantID
+			r.Account = "alice"
+			r.Command = "id"
+			r.Asked = commandRequest()
 		}), "another kind of report"},
 		"a session with items": {report(statement.SessionOpened, func(r *statement.Report) { r.Items = full }),
 			"another kind of report"},

@@ -21,7 +21,12 @@ const UnknownReports = 10_000
 // checkWhat checks that a report has the fields of its kind and no others.
 func (r Report) checkWhat() error {
 	rest := r
-	rest.Sessions, rest.Processes, rest.Command, rest.Mode, rest.Version, rest.Items = 0, 0, "", "", "", nil
+	rest.Sessions = 0
+	rest.Processes = 0
+	rest.Command = ""
+	rest.Mode = ""
+	rest.Version = ""
+	rest.Items = nil
 	switch r.What {
 	case SessionOpened, SessionClosed, SessionRefused, LogRefused, HostKeysChanged, SessionRecorded, ReportsBatched,
 		ReportsSummed:
@@ -29,7 +34,8 @@ func (r Report) checkWhat() error {
 		if r.Grant == "" || r.Sessions < 0 || r.Sessions > maxCount || r.Processes < 0 || r.Processes > maxCount {
 			return fmt.Errorf("ended: requires a grant, and counts of sessions and processes between 0 and %d", maxCount)
 		}
-		rest.Sessions, rest.Processes = r.Sessions, r.Processes
+		rest.Sessions = r.Sessions
+		rest.Processes = r.Processes
 	case CommandRan:
 		if r.Account == "" || r.Command == "" {
 			return errors.New("ran: requires an account and a command")
@@ -47,7 +53,9 @@ func (r Report) checkWhat() error {
 		if !matches(r.Version, versionLetters, versionLetters+".+~-", maxSoftware) {
 			return fmt.Errorf("version %.80q: expected 1 to %d characters from letters, digits and . + ~ -", r.Version, maxSoftware)
 		}
-		rest.Mode, rest.Version, rest.Items = r.Mode, r.Version, r.Items
+		rest.Mode = r.Mode
+		rest.Version = r.Version
+		rest.Items = r.Items
 	case HostPrivileges, HostEntered, HostLeft, HostDrilled:
 		rest.Items = r.Items
 	case CommandRequested:

@@ -31,7 +31,8 @@ func TestRestoreExcusesOnlyWhatItsBackupLacks(t *testing.T) {
 func TestBothFormsOfARestoreSayTheSame(t *testing.T) {
 	end := BackupEnd{Events: 200, Epoch: 1}
 	for _, reason := range []string{"", "b1 was broken into"} {
-		sentence, field := Restore{Epoch: 3, Despite: end.Despite(reason)}, Restore{Epoch: 3, Despite: reason, Backup: end}
+		sentence := Restore{Epoch: 3, Despite: end.Despite(reason)}
+		field := Restore{Epoch: 3, Despite: reason, Backup: end}
 		if got, said := field.BackupEnd(); got != end || !said || !field.MayLackEvents() || !sentence.MayLackEvents() ||
 			field.DespiteText() != sentence.DespiteText() || !field.HasFields() || sentence.HasFields() {
 			t.Errorf("%+v differs from %+v", field, sentence)

@@ -77,7 +77,8 @@ func parseSkew(items []string) (skew Seconds, found bool) {
 	for _, item := range items {
 		var seconds Seconds
 		if n, _ := fmt.Sscanf(item, skewItem, &seconds); n == 1 {
-			skew, found = seconds, true
+			skew = seconds
+			found = true
 		}
 	}
 	return skew, found

@@ -41,7 +41,9 @@ func TestInvalidBodyCannotBeSigned(t *testing.T) {
 		res  = statement.Restore
 		rem  = statement.Removal
 	)
-	r, d, e := request(), bodyOfType[dec](t), bodyOfType[end](t)
+	r := request()
+	d := bodyOfType[dec](t)
+	e := bodyOfType[end](t)
 	many := make([]statement.HostName, statement.MaxHosts+1)
 	for i := range many {
 		many[i] = statement.HostName(strings.Repeat("a", 1+i%50) + strings.Repeat("b", 1+i/50))
@@ -179,13 +181,18 @@ func TestInvalidBodyCannotBeSigned(t *testing.T) {
 			c.Action = statement.RemoveBroker
 		}), "watching"},
 		"a removal of nobody": {edit(bodyOfType[clu](t), func(c *clu) {
-			c.Action, c.Watching, c.Broker = statement.RemoveBroker, false, ""
+			c.Action = statement.RemoveBroker
+			c.Watching = false
+			c.Broker = ""
 		}), "broker"},
 		"a removal of an odd disk": {edit(bodyOfType[clu](t), func(c *clu) {
-			c.Action, c.Watching, c.Disk = statement.RemoveBroker, false, "x"
+			c.Action = statement.RemoveBroker
+			c.Watching = false
+			c.Disk = "x"
 		}), "disk"},
 		"rules for one broker": {edit(bodyOfType[clu](t), func(c *clu) {
-			c.Action, c.Rules = statement.SetRulesVersion, 2
+			c.Action = statement.SetRulesVersion
+			c.Rules = 2
 		}), "all brokers"},
 		"rules raised to nothing": {statement.Cluster{Head: head(statement.KindCluster),
 			Action: statement.SetRulesVersion}, "rules 0"},
@@ -228,7 +235,9 @@ func TestInvalidBodyCannotBeSigned(t *testing.T) {
 // Only the operator's token decides which host may enrol.
 func TestEnrolmentMustMatchItsToken(t *testing.T) {
 	type enr = statement.Enrolment
-	once, identity, alice := signtest.Ed25519("token"), signtest.Ed25519("db1"), signtest.Ed25519("alice")
+	once := signtest.Ed25519("token")
+	identity := signtest.Ed25519("db1")
+	alice := signtest.Ed25519("alice")
 	good := enrolment(t)
 	if _, err := statement.Sign(good, once, identity); err != nil {
 		t.Fatal(err)
@@ -249,7 +258,8 @@ func TestEnrolmentMustMatchItsToken(t *testing.T) {
 		"for another deployment": {edit(good, func(e *enr) { e.Deployment = statement.HashOf(nil) }),
 			[]signtest.Key{once, identity}, "deployment"},
 		"after the token expired": {edit(good, func(e *enr) {
-			e.Created, e.NotAfter = day.Add(901), day.Add(961)
+			e.Created = day.Add(901)
+			e.NotAfter = day.Add(961)
 		}), []signtest.Key{once, identity}, "expired"},
 		"with a request for a token": {edit(good, func(e *enr) { e.Token = sign(t, request(), alice) }),
 			[]signtest.Key{once, identity}, "is not an enrolment token"},

@@ -37,7 +37,8 @@ func (r Report) MayBeSummed() bool {
 
 // With returns the sum with one more report.
 func (s Sum) With(r Report) Sum {
-	s.Reports, s.From = s.Reports+1, min(cmp.Or(s.From, r.At), r.At)
+	s.Reports = s.Reports + 1
+	s.From = min(cmp.Or(s.From, r.At), r.At)
 	if r.What == CommandRan {
 		s.Runs++
 	}

@@ -97,7 +97,8 @@ func (a *Access) CommandLines() []string {
 	seen := map[string]bool{}
 	for _, c := range a.Commands {
 		if !seen[c.Line] {
-			seen[c.Line], lines = true, append(lines, c.Line)
+			seen[c.Line] = true
+			lines = append(lines, c.Line)
 		}
 	}
 	return lines
@@ -179,7 +180,8 @@ func NewAccesses(q Question) *Accesses { return &Accesses{q: q, byID: map[string
 // Add adds the next event, with the row that a Follower gave it.
 func (s *Accesses) Add(ev event.Event, row Event) {
 	id := cmp.Or(string(row.Request), row.Entry)
-	begins, entered := row.BeginsThread(), statement.Hash{}
+	begins := row.BeginsThread()
+	entered := statement.Hash{}
 	if reported, is := ev.(*event.HostReported); is && begins { // a report that was logged twice begins one session
 		entered = reported.Proof.Hash()
 		begins = s.byID[id] == nil || s.byID[id].entered != entered
@@ -203,8 +205,13 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 		}
 	case *event.GrantOpened:
 		g := e.Grant
-		a.ID, a.Kind, a.Hosts, a.Labels, a.Accounts = string(g.ID), ByGrant, g.Hosts, g.Labels, g.Logins()
-		a.From, a.Until = g.From, g.Until
+		a.ID = string(g.ID)
+		a.Kind = ByGrant
+		a.Hosts = g.Hosts
+		a.Labels = g.Labels
+		a.Accounts = g.Logins()
+		a.From = g.From
+		a.Until = g.Until
 		a.Extends = g.Extends
 		a.recorded.expect(g)
 		for _, rule := range g.Sudo {
@@ -220,7 +227,8 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 		a.State = string(broker.PhaseLapsed)
 		a.EndedAt = a.Until
 	case *event.GrantReviewed, *event.EntryReviewed:
-		a.ReviewedBy, a.Review = statement.Person(row.Actor), row.Why
+		a.ReviewedBy = statement.Person(row.Actor)
+		a.Review = row.Why
 	case *event.HostReported:
 		for _, r := range row.report.Each() {
 			a.addReport(row, r)
@@ -242,7 +250,8 @@ func (a *Access) addReport(row Event, r statement.Report) {
 	row.Happened = cmp.Or(r.At, row.At)
 	a.recorded.add(row.Hosts[0], r)
 	if r.What == statement.SessionOpened || r.What == statement.CommandRan {
-		a.firstUsed, a.lastStart = min(cmp.Or(a.firstUsed, row.Happened), row.Happened), max(a.lastStart, row.Happened)
+		a.firstUsed = min(cmp.Or(a.firstUsed, row.Happened), row.Happened)
+		a.lastStart = max(a.lastStart, row.Happened)
 	}
 	switch r.What {
 	case statement.SessionOpened:
@@ -255,12 +264,16 @@ func (a *Access) addReport(row Event, r statement.Report) {
 	case statement.SessionRefused:
 		a.addRefusal(row.Hosts[0], r)
 	case statement.CommandRan:
-		a.lastUsed, a.SudoRuns = max(a.lastUsed, row.Happened), a.SudoRuns+1
+		a.lastUsed = max(a.lastUsed, row.Happened)
+		a.SudoRuns = a.SudoRuns + 1
 		a.Commands = append(a.Commands, Command{row.Happened, row.Hosts[0], r.Account, r.Command})
 	case statement.ReportsSummed:
 		sum := cmp.Or(r.Sum, &statement.Sum{})
-		a.lastUsed, a.Logins, a.SudoRuns = max(a.lastUsed, row.Happened), a.Logins+sum.Logins, a.SudoRuns+sum.Runs
-		a.SummedReports, a.SummedRuns = a.SummedReports+sum.Reports, a.SummedRuns+sum.Runs
+		a.lastUsed = max(a.lastUsed, row.Happened)
+		a.Logins = a.Logins + sum.Logins
+		a.SudoRuns = a.SudoRuns + sum.Runs
+		a.SummedReports = a.SummedReports + sum.Reports
+		a.SummedRuns = a.SummedRuns + sum.Runs
 	case statement.ResidueFound:
 		if found := r.LeftBehind(); found.Cleared == "" && found.IsUnknown() {
 			a.Unchecked++
@@ -268,14 +281,20 @@ func (a *Access) addReport(row Event, r statement.Report) {
 			a.Residue = append(a.Residue, row.Actor+": "+found.Summary())
 		}
 	case statement.HostEntered:
-		a.Kind, a.From, a.State = EntryKind(r), row.Happened, EntryOpen
+		a.Kind = EntryKind(r)
+		a.From = row.Happened
+		a.State = EntryOpen
 		if a.Kind == ByGap {
-			a.State, a.EndedAt, a.EndedWhy = ByGap, a.From, strings.Join(r.Items, "; ")
+			a.State = ByGap
+			a.EndedAt = a.From
+			a.EndedWhy = strings.Join(r.Items, "; ")
 			return
 		}
-		a.Logins, a.Accounts = 1, []statement.Account{r.Account}
+		a.Logins = 1
+		a.Accounts = []statement.Account{r.Account}
 	case statement.HostLeft:
-		a.State, a.EndedAt = EntryLeft, row.Happened
+		a.State = EntryLeft
+		a.EndedAt = row.Happened
 		for _, item := range r.Items {
 			if strings.HasPrefix(item, statement.ItemRecording) {
 				a.SudoRuns++

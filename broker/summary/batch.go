@@ -18,7 +18,8 @@ func (e Event) Each(yield func(Event) bool) {
 		if place > 1 {
 			row.missed = 0
 		}
-		row.ID, row.place = e.ID+"."+strconv.Itoa(place), place
+		row.ID = e.ID + "." + strconv.Itoa(place)
+		row.place = place
 		row.setReport(report)
 		if e.Request == "" {
 			row.Request = e.grant().Request()
@@ -46,9 +47,11 @@ func (e Event) Span() (first, last statement.Time) {
 	if !e.isBatch() {
 		return e.When(), e.When()
 	}
-	first, last = e.report.Batch[0].At, e.report.Batch[0].At
+	first = e.report.Batch[0].At
+	last = e.report.Batch[0].At
 	for _, one := range e.report.Batch {
-		first, last = min(first, one.At), max(last, one.At)
+		first = min(first, one.At)
+		last = max(last, one.At)
 	}
 	return first, last
 }

@@ -65,14 +65,16 @@ func (g *EarlierGrant) Keep(proof statement.Proof, report statement.Report) {
 	if len(kinds) == 0 {
 		return
 	}
-	g.Reports, g.notable = append(g.Reports, proof), append(g.notable, kinds)
+	g.Reports = append(g.Reports, proof)
+	g.notable = append(g.notable, kinds)
 	for i, later := len(g.notable)-1, 0; i >= 0; i-- {
 		switch {
 		case g.notable[i][0] != kinds[0]:
 		case later < EarlierOfKind:
 			later += len(g.notable[i])
 		default:
-			g.Reports, g.notable = slices.Delete(g.Reports, i, i+1), slices.Delete(g.notable, i, i+1)
+			g.Reports = slices.Delete(g.Reports, i, i+1)
+			g.notable = slices.Delete(g.notable, i, i+1)
 		}
 	}
 }

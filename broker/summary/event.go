@@ -76,7 +76,9 @@ func Of(ev event.Event) Event {
 }
 
 func (e *Event) setSubject(s Subject) {
-	e.Actor, e.Person, e.Entry = s.Actor(), s.Person, s.Entry
+	e.Actor = s.Actor()
+	e.Person = s.Person
+	e.Entry = s.Entry
 	if s.Host != "" {
 		e.Hosts = []statement.HostName{s.Host}
 	}
@@ -91,7 +93,9 @@ func (e *Event) addReport(reported *event.HostReported) {
 	r, isRead := statement.Remembered(reported.Proof).(statement.Report)
 	if !isRead && statement.DecodeStrict(reported.Proof.Payload, &r) != nil {
 		e.setReport(Body[statement.Report](reported.Proof))
-		e.What, e.Why, e.report.Batch = "sent an unreadable report", "", nil
+		e.What = "sent an unreadable report"
+		e.Why = ""
+		e.report.Batch = nil
 		return
 	}
 	e.setReport(r)
@@ -112,8 +116,12 @@ func (e Event) grant() broker.Stem {
 func (e Event) Report() statement.Report { return *cmp.Or(e.report, &statement.Report{}) }
 
 func (e *Event) setReport(r statement.Report) {
-	e.report, e.Detail, e.What = &r, string(r.What), describeReport(r, e.missed)
-	e.Happened, e.Account, e.Command = cmp.Or(r.At, e.At), r.Account, r.Command
+	e.report = &r
+	e.Detail = string(r.What)
+	e.What = describeReport(r, e.missed)
+	e.Happened = cmp.Or(r.At, e.At)
+	e.Account = r.Account
+	e.Command = r.Command
 	if r.What == statement.SessionRefused {
 		e.Why = r.Why
 	}
@@ -151,21 +159,24 @@ func (e Event) Scope() []string { return Scope(e.Hosts, e.Labels) }
 
 // WithRequest fills in person, role, hosts and Asker from the row of the request, or from the first row of an entry.
 func (e Event) WithRequest(filed Event) Event {
-	e.Person, e.Role = cmp.Or(e.Person, filed.Person), cmp.Or(e.Role, filed.Role)
+	e.Person = cmp.Or(e.Person, filed.Person)
+	e.Role = cmp.Or(e.Role, filed.Role)
 	e.asker = cmp.Or(e.asker, filed.asker)
 	e.requested = filed.requested
 	if len(e.Custodians) == 0 {
 		e.Custodians = filed.Custodians
 	}
 	if len(e.Hosts) == 0 {
-		e.Hosts, e.Labels = filed.Hosts, filed.Labels
+		e.Hosts = filed.Hosts
+		e.Labels = filed.Labels
 	}
 	return e
 }
 
 // WithoutGrant returns the row of a report that names a grant which is not its host's. The row is about the host alone.
 func (e Event) WithoutGrant() Event {
-	e.What, e.Request = "is not covered by "+string(e.Request.Stem().Grant())+", but reported: "+e.What, ""
+	e.What = "is not covered by " + string(e.Request.Stem().Grant()) + ", but reported: " + e.What
+	e.Request = ""
 	return e
 }
 

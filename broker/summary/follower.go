@@ -53,7 +53,8 @@ func (f *Follower) Row(e event.Event) (row Event, complete bool) {
 	case *event.RequestFiled:
 		t.scope.Asked = Body[statement.Request](e.Proof).Created
 	case *event.GrantOpened:
-		t.scope.Hosts, t.scope.Labels = e.Grant.Hosts, e.Grant.Labels
+		t.scope.Hosts = e.Grant.Hosts
+		t.scope.Labels = e.Grant.Labels
 	case *event.HostReported:
 		var host Enrolment
 		if m := f.hosts[e.Host]; m != nil {
@@ -81,7 +82,8 @@ func (f *Follower) policyFor(named uint64) *policy.Document {
 func (f *Follower) followHosts(ev event.Event) {
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
-		before, known := f.doc, false
+		before := f.doc
+		known := false
 		f.doc, known = f.chain.At(e.Revision)
 		if !known {
 			f.doc, _ = policy.Parse(e.Proof.Payload) // audit verify names one that does not parse

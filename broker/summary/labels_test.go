@@ -10,10 +10,12 @@ import (
 
 func TestFormerLabelsCountOnlyForGrantsFromTheirTime(t *testing.T) {
 	site := func(name string) map[string]string { return map[string]string{"site": name} }
-	host, doc := Enrolment{Index: 1, Labels: site("fra")}, &policy.Document{}
+	host := Enrolment{Index: 1, Labels: site("fra")}
+	doc := &policy.Document{}
 	for i, name := range []string{"ber", "fra", "ber", "ams"} { // at the indexes 10, 20, 30 and 40
 		next := &policy.Document{V: 6, HostLabels: []policy.HostLabels{{Hosts: []statement.HostName{"h1"}, Labels: site(name)}}}
-		host.Former, doc = host.FormerAfter("h1", doc, next, uint64(10*i+10)), next
+		host.Former = host.FormerAfter("h1", doc, next, uint64(10*i+10))
+		doc = next
 	}
 	if len(host.Former) != 2 {
 		t.Errorf("former labels: %v", host.Former)

@@ -12,7 +12,8 @@ func TestUseAfterARevocationIsPointedOut(t *testing.T) {
 		"1 login": {What: statement.SessionClosed, At: 101}, // the revocation ended it
 		"1 login, 1 sudo run, still used 20s after the revocation (by the host's clock)": {What: statement.CommandRan, At: 120},
 	} {
-		a, row := Access{State: string(broker.PhaseRevoked), EndedAt: 100}, Event{Hosts: []statement.HostName{"db1"}}
+		a := Access{State: string(broker.PhaseRevoked), EndedAt: 100}
+		row := Event{Hosts: []statement.HostName{"db1"}}
 		a.addReport(row, statement.Report{What: statement.SessionOpened, Service: "sshd", At: 90})
 		a.addReport(row, last)
 		if a.Done() != want {

@@ -128,9 +128,11 @@ func (o *OCSF) addClassMembers(e Event) {
 	case accountChange:
 		o.User = e.ocsfUser()
 	case authentication:
-		o.User, o.DstEndpoint.Hostname = e.ocsfUser(), o.Device.Hostname
+		o.User = e.ocsfUser()
+		o.DstEndpoint.Hostname = o.Device.Hostname
 	case userAccess:
-		o.User, o.Privileges = e.ocsfUser(), []statement.RoleName{e.Role}
+		o.User = e.ocsfUser()
+		o.Privileges = []statement.RoleName{e.Role}
 		o.Resource.Name = Some(e.Scope(), ",")
 	case entityManagement:
 		o.Entity = e.ocsfEntity()

@@ -78,7 +78,8 @@ func (s schema) faults(path, typ string, value any) (all []string) {
 }
 
 func (s schema) faultsOfMembers(path, typ string, members map[string]any) (all []string) {
-	def, has := s[typ], func(name string) bool { return members[name] != nil }
+	def := s[typ]
+	has := func(name string) bool { return members[name] != nil }
 	for _, name := range def.Required {
 		if !has(name) {
 			all = append(all, path+" lacks "+name)
@@ -134,7 +135,8 @@ func rowOf(e event.Event) summary.Event {
 }
 
 func reportRow(r statement.Report) summary.Event {
-	r.Host, r.At = "db1", recordedAt-600
+	r.Host = "db1"
+	r.At = recordedAt - 600
 	return rowOf(&event.HostReported{Host: "db1", Proof: brokertest.Unsigned(r)})
 }
 
@@ -161,7 +163,10 @@ func TestOCSFOfEveryKindFitsTheSchema(t *testing.T) {
 				Asked: asked, Anchor: &statement.Anchor{Pieces: 1}}))
 	}
 	for _, a := range []alert.Alert{{Host: "db1", Person: "alice", Request: "r-x"}, {}} {
-		a.At, a.Rule, a.Severity, a.Text = recordedAt, policy.Residue, policy.Critical, strings.Repeat("x", 70_000)
+		a.At = recordedAt
+		a.Rule = policy.Residue
+		a.Severity = policy.Critical
+		a.Text = strings.Repeat("x", 70_000)
 		rows = append(rows, a.Summary())
 	}
 	for _, row := range rows {

@@ -25,7 +25,8 @@ type PastRequest struct {
 // Add takes the request's next event.
 func (r *PastRequest) Add(ev event.Event) {
 	end := func(how broker.EndedHow, by statement.Person) {
-		r.Dossier.Ended, r.EndedBy = &broker.Ended{How: how, At: ev.Head().At}, by
+		r.Dossier.Ended = &broker.Ended{How: how, At: ev.Head().At}
+		r.EndedBy = by
 	}
 	switch e := ev.(type) {
 	case *event.RequestFiled:
@@ -33,7 +34,8 @@ func (r *PastRequest) Add(ev event.Event) {
 	case *event.DecisionFiled:
 		r.Dossier.Decisions = append(r.Dossier.Decisions, e.Proof)
 	case *event.GrantOpened:
-		r.State, r.From = broker.StateApproved, e.Grant.From
+		r.State = broker.StateApproved
+		r.From = e.Grant.From
 	case *event.RequestDenied:
 		r.State = broker.StateDenied
 	case *event.RequestExpired:

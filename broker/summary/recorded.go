@@ -35,7 +35,8 @@ func (r *recorded) add(host statement.HostName, report statement.Report) {
 		return
 	}
 	if r.anchors == nil {
-		r.anchors, r.owed = map[onHost]statement.Anchor{}, map[onHost]int{}
+		r.anchors = map[onHost]statement.Anchor{}
+		r.owed = map[onHost]int{}
 	}
 	session := onHost{host, report.Session}
 	if isOwed {

@@ -14,7 +14,8 @@ import (
 // A machine honours a grant if its token is older than the request, even if it enrols later.
 func TestAReportBelongsToAGrantIfItsHostWouldHonourIt(t *testing.T) {
 	for tokenAge, want := range map[statement.Time]bool{30: true, -30: false} {
-		d, key := brokertest.NewWithPools(t, func(*policy.Document) {}), brokertest.Key(t)
+		d := brokertest.NewWithPools(t, func(*policy.Document) {})
+		key := brokertest.Key(t)
 		dossier := d.Dossier("alice", "web-deploy", "web1", 3600, brokertest.Key(t))
 		g, err := broker.Prove(d.Chain, dossier)
 		if err != nil {
@@ -29,7 +30,8 @@ func TestAReportBelongsToAGrantIfItsHostWouldHonourIt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		log, follower := d.NewLog(brokertest.Now()), summary.NewFollower(d.Chain)
+		log := d.NewLog(brokertest.Now())
+		follower := summary.NewFollower(d.Chain)
 		log.Add(&event.RequestFiled{Request: g.Stem.Request(), Person: "alice", Role: g.Role, Proof: dossier.Request},
 			&event.GrantOpened{By: g.Request, Grant: g}, &event.HostEnrolled{Host: "web1", Proof: d.Enrol(token, "web1", key, 0)},
 			&event.HostReported{Host: "web1", Proof: report})

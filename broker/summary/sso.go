@@ -36,10 +36,12 @@ func SignInOf(ev event.Event, policyFor func(revision uint64) *policy.Document) 
 	if err != nil {
 		return s
 	}
-	doc, key := policyFor(head.Policy.Revision), opened.Signers[0].Key
+	doc := policyFor(head.Policy.Revision)
+	key := opened.Signers[0].Key
 	s.ProvidersWord = !doc.ListsKey(head.Person, key)
 	if read, err := claims.ReadSignIn(doc, head, key); err == nil {
-		s.Subject, s.read = read.Subject, read
+		s.Subject = read.Subject
+		s.read = read
 	}
 	return s
 }
@@ -49,7 +51,8 @@ func (s *SignIn) Claims() *policy.SignIn { return s.read }
 
 // Text describes the sign-in.
 func (s *SignIn) Text() string {
-	as, key := "", "with a key listed in the policy"
+	as := ""
+	key := "with a key listed in the policy"
 	if s.Subject != "" {
 		as = fmt.Sprintf(" as subject %q", s.Subject)
 	}

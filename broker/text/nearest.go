@@ -6,10 +6,13 @@ import "slices"
 // and at most three. Of equal candidates it returns the first in alphabetical order.
 func Nearest(word string, candidates []string) (string, bool) {
 	limit := min(3, (len(word)+2)/3)
-	best, found := "", false
+	best := ""
+	found := false
 	for _, candidate := range slices.Sorted(slices.Values(candidates)) {
 		if d := distance(word, candidate); d <= limit && candidate != word {
-			best, found, limit = candidate, true, d-1
+			best = candidate
+			found = true
+			limit = d - 1
 		}
 	}
 	return best, found
@@ -17,7 +20,9 @@ func Nearest(word string, candidates []string) (string, bool) {
 
 // distance counts the letters to insert, delete, replace or swap with their neighbour to get from a to b.
 func distance(a, b string) int {
-	before, row, next := []int(nil), make([]int, len(b)+1), make([]int, len(b)+1)
+	before := []int(nil)
+	row := make([]int, len(b)+1)
+	next := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
 	}

@@ -54,7 +54,8 @@ func (r *Reader) checkLimits() bool {
 		}
 		found.add(t, len(shape.brackets))
 		shape.add(t)
-		key, at := shape.innermost(), placeOfToken(t)
+		key := shape.innermost()
+		at := placeOfToken(t)
 		switch {
 		case found.missing > maxMissing:
 			r.ReportAt(at, "invalid YAML: commas or line breaks are missing")
@@ -115,7 +116,8 @@ func (o *outline) add(t *token.Token) {
 			o.openKey(o.last)
 		}
 	}
-	o.beforeLast, o.last = o.last, t
+	o.beforeLast = o.last
+	o.last = t
 }
 
 func (o *outline) openKey(t *token.Token) {
@@ -123,7 +125,8 @@ func (o *outline) openKey(t *token.Token) {
 	previous := o.closeKeys(func(k openKey) bool {
 		return k.brackets == key.brackets && (key.brackets > 0 || k.at.Column >= key.at.Column)
 	})
-	key.number, key.path = previous.number+1, o.innermost().path+len(t.Value)
+	key.number = previous.number + 1
+	key.path = o.innermost().path + len(t.Value)
 	o.keys = append(o.keys, key)
 }
 

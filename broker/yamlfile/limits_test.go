@@ -16,9 +16,11 @@ import (
 
 // TestThreatHostileFilesAreRefusedInTime reads files that could make a parser recurse deeply, expand or take very long.
 func TestThreatHostileFilesAreRefusedInTime(t *testing.T) {
-	maxTokens, maxKeys := maxTokens, maxKeys
+	maxTokens := maxTokens
+	maxKeys := maxKeys
 	if !soak.On { // the full sizes take many seconds; TestLargeFilesAtEachLimit checks the limits themselves
-		maxTokens, maxKeys = 1000, 100
+		maxTokens = 1000
+		maxKeys = 100
 	}
 	half := maxTokens - 10
 	for what, text := range map[string]string{
@@ -59,7 +61,8 @@ func TestThreatHostileFilesAreRefusedInTime(t *testing.T) {
 		"bytes that are no text":       strings.Repeat("\xff", half),
 	} {
 		t.Run(what, func(t *testing.T) {
-			start, before := processorTime(t), allocated()
+			start := processorTime(t)
+			before := allocated()
 			r := Reader{Name: "policy.yaml"}
 			r.Parse([]byte(text))
 			var found Errors

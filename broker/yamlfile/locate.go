@@ -15,7 +15,8 @@ func Locate(name string, data []byte, path ...any) string {
 	if !ok || !r.tokenize(source) {
 		return name
 	}
-	node, found := r.parseTokens(), name
+	node := r.parseTokens()
+	found := name
 	tree := r.checkTree(node)
 	for _, step := range path {
 		var at Place

@@ -45,7 +45,8 @@ func Decode(name string, data []byte, keys []string, into any) error {
 // checkOneDocument refuses content after the end of the first document, which the library would silently ignore.
 func (r *Reader) checkOneDocument() bool {
 	var end *token.Token
-	started, directiveLine := false, 0
+	started := false
+	directiveLine := 0
 	for _, t := range r.Tokens {
 		switch {
 		case t.Type == token.CommentType || t.Position.Line == directiveLine:

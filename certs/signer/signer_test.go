@@ -57,7 +57,8 @@ func TestGeneratedKeyOpensAndSSHKeygenAgrees(t *testing.T) {
 
 func TestGenerateReplacesNothing(t *testing.T) {
 	dir := t.TempDir()
-	there, link := filepath.Join(dir, "there"), filepath.Join(dir, "link")
+	there := filepath.Join(dir, "there")
+	link := filepath.Join(dir, "link")
 	if err := os.WriteFile(there, []byte("precious"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -212,7 +213,8 @@ func startAgent(t *testing.T, socket, file string) func() {
 }
 
 func TestUnusableAgentIsRefused(t *testing.T) {
-	weak, ca := signtest.RSA(2048), signtest.Ed25519("ca")
+	weak := signtest.RSA(2048)
+	ca := signtest.Ed25519("ca")
 	socket := signtest.Agent(t, weak)
 	hangsUp := signtest.Serve(t, func(net.Conn) {})
 	for name, c := range map[string]struct{ place, want string }{

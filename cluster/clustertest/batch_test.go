@@ -21,7 +21,8 @@ import (
 func fileUntilDead(c *Cluster, node *cluster.Node, isDead func() bool) map[uint64]statement.Hash {
 	var mu sync.Mutex
 	var callers sync.WaitGroup
-	answered, d := map[uint64]statement.Hash{}, c.Deployment
+	answered := map[uint64]statement.Hash{}
+	d := c.Deployment
 	for i := range 8 {
 		callers.Go(func() {
 			for !isDead() {

@@ -131,7 +131,8 @@ func (o Options) withDefaults(seed uint64) Options {
 		o.Pause = 1500 * time.Millisecond
 	}
 	if o.Shape.Snapshots == 0 && random.IntN(3) > 0 {
-		o.Shape.Snapshots, o.Shape.Trailing = 4+random.Uint64N(40), random.Uint64N(20)
+		o.Shape.Snapshots = 4 + random.Uint64N(40)
+		o.Shape.Trailing = random.Uint64N(20)
 	}
 	if o.Restore == 0 && random.IntN(5) == 0 {
 		o.Restore = 15 * time.Second
@@ -255,7 +256,11 @@ func (r *Run) readState(ctx context.Context, l *process) bool {
 	if l.broker.cluster.Network.WaitUnfrozen(ctx, l.broker.Name) != nil {
 		return false
 	}
-	err := l.node.ReadLinearizable(ctx, func(s *fsm.State) { seen.index, seen.now, seen.digest = s.Index(), s.Now(), s.Digest() })
+	err := l.node.ReadLinearizable(ctx, func(s *fsm.State) {
+		seen.index = s.Index()
+		seen.now = s.Now()
+		seen.digest = s.Digest()
+	})
 	if err != nil || l.dead.Load() || l.broker.cluster.Network.WaitUnfrozen(ctx, l.broker.Name) != nil {
 		return false
 	}
@@ -316,7 +321,9 @@ func (r *Run) readFinal(ctx context.Context, name statement.BrokerName) error {
 	}
 	e := finalState{name: name}
 	if err := l.node.ReadLinearizable(ctx, func(s *fsm.State) {
-		e.index, e.now, e.digest = s.Index(), s.Now(), s.Digest()
+		e.index = s.Index()
+		e.now = s.Now()
+		e.digest = s.Digest()
 	}); err != nil {
 		return err
 	}

@@ -49,7 +49,9 @@ func play(t *testing.T, seed uint64, options Options) (run *Run) {
 // It ends with the first seed whose history no promise allows, and keeps that.
 func TestChaos(t *testing.T) {
 	begin := time.Now()
-	played, all, many := uint64(0), Tally{}, *seeds
+	played := uint64(0)
+	all := Tally{}
+	many := *seeds
 	switch {
 	case many > 0:
 	case !soak.On:

@@ -85,7 +85,8 @@ func TestMajorityCountsRemovedVoters(t *testing.T) {
 func TestASeedFixesWhatIsTried(t *testing.T) {
 	for seed := range uint64(50) {
 		for stream := range uint64(3) {
-			a, b := newDice(seed, stream, 4), newDice(seed, stream, 4)
+			a := newDice(seed, stream, 4)
+			b := newDice(seed, stream, 4)
 			if x, y := a.Uint64(), b.Uint64(); x != y {
 				t.Fatalf("seed %d throws %d and %d", seed, x, y)
 			}

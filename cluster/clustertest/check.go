@@ -200,7 +200,8 @@ func decodeAll(leaves [][]byte) (events []event.Event, err error) {
 
 // fold reads the log as a list of grants and ends, and nothing more.
 func fold(events []event.Event) (map[broker.Stem]broker.Grant, map[broker.Stem]bool, []string) {
-	opened, ended := map[broker.Stem]broker.Grant{}, map[broker.Stem]bool{}
+	opened := map[broker.Stem]broker.Grant{}
+	ended := map[broker.Stem]bool{}
 	var wrong []string
 	var now statement.Time
 	for index, ev := range events {
@@ -359,7 +360,8 @@ func (t *Tally) Add(r *Run) {
 		t.Deaths += b.kills
 	}
 	if t.Faults == nil {
-		t.Faults, t.Reached = map[string]int{}, map[string]int{}
+		t.Faults = map[string]int{}
+		t.Reached = map[string]int{}
 	}
 	for what, n := range r.cluster.reached {
 		t.Reached[what] += n

@@ -362,8 +362,9 @@ func (l *process) seams() cluster.Seams {
 			c.CommitTimeout = time.Hour
 		}
 		if l.broker.cluster.shape.Snapshots > 0 {
-			c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = l.broker.cluster.shape.Snapshots, 2*time.Second,
-				l.broker.cluster.shape.Trailing
+			c.SnapshotThreshold = l.broker.cluster.shape.Snapshots
+			c.SnapshotInterval = 2 * time.Second
+			c.TrailingLogs = l.broker.cluster.shape.Trailing
 		}
 		if tune := l.broker.cluster.shape.Tune; tune != nil {
 			tune(l.broker.Name, c)
@@ -394,7 +395,9 @@ func (l *process) kill(silent bool, image func(dir string)) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock() // once Close sees that the process is gone, it must find it in closing
-	b.dir, b.running, b.death = next, nil, nil
+	b.dir = next
+	b.running = nil
+	b.death = nil
 	b.kills++
 	b.cluster.closing.Go(func() {
 		if err := l.closeNode(); err != nil {

@@ -52,7 +52,8 @@ func copyLiveDir(from, to string) {
 		if err == nil && errAgain == nil && maps.EqualFunc(last, again, bytes.Equal) {
 			break
 		}
-		last, err = again, errAgain
+		last = again
+		err = errAgain
 	}
 	for path, data := range last {
 		there := filepath.Join(to, path)
@@ -100,6 +101,7 @@ func readLiveFile(path string) ([]byte, error) {
 		if errors.Is(errAgain, fs.ErrNotExist) {
 			return nil, errAgain
 		}
-		last, err = again, errAgain
+		last = again
+		err = errAgain
 	}
 }

@@ -88,7 +88,8 @@ func allocateNothing(*os.File, int64, int64) error { return nil }
 // delay takes as long as the disk, or the process, is held up.
 func (l *process) delay(cluster.Point) {
 	l.broker.mu.Lock()
-	slow, stall := l.broker.diskFaults.slow, l.broker.diskFaults.stall
+	slow := l.broker.diskFaults.slow
+	stall := l.broker.diskFaults.stall
 	l.broker.mu.Unlock()
 	if slow > 0 {
 		l.mu.Lock()

@@ -42,7 +42,8 @@ type resumedHost struct {
 
 // watchDrop is called before a process drops events, and its result afterwards.
 func (l *process) watchDrop() func() {
-	c, had := l.broker.cluster, l.node.First()
+	c := l.broker.cluster
+	had := l.node.First()
 	return func() {
 		first := l.node.First()
 		if first == had || l.dead.Load() {
@@ -66,7 +67,8 @@ func (l *process) watchDrop() func() {
 func (c *Cluster) takeDrops() (taken []drop) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	taken, c.drops = c.drops, nil
+	taken = c.drops
+	c.drops = nil
 	return taken
 }
 
@@ -170,7 +172,8 @@ func (r *Run) checkResumed(events []event.Event) []string {
 	var wrong []string
 	_, endedLater, _ := fold(events)
 	for _, n := range r.resumed {
-		name, index := n.host.machine.Name, *n.host.after
+		name := n.host.machine.Name
+		index := *n.host.after
 		if index >= uint64(len(events)) {
 			wrong = append(wrong, fmt.Sprintf("lost: %s was told of event %d", name, index))
 			continue

@@ -50,7 +50,8 @@ func (r *Run) diskFailsAtStep(_ context.Context, d *dice) {
 
 // planStepFault plans a fault for one broker or for all, who take their steps at about the same time.
 func (r *Run) planStepFault(d *dice, f stepFault, among []storage.Step) {
-	step, names := among[d.IntN(len(among))], []statement.BrokerName{r.anyBroker(d).Name}
+	step := among[d.IntN(len(among))]
+	names := []statement.BrokerName{r.anyBroker(d).Name}
 	if step == storage.StepPrune && r.options.Shape.Rewrites { // nothing is pruned then
 		step = storage.StepReplace
 	}
@@ -73,7 +74,8 @@ func (l *process) step(step storage.Step) error {
 		return nil
 	}
 	b.mu.Lock()
-	f, fails := b.stepFaults[step], b.diskFaults.stepsFail
+	f := b.stepFaults[step]
+	fails := b.diskFaults.stepsFail
 	delete(b.stepFaults, step)
 	b.diskFaults.injected = b.diskFaults.injected || fails
 	b.mu.Unlock()
@@ -95,7 +97,8 @@ func (l *process) step(step storage.Step) error {
 
 // feedDown keeps a broker from dropping for a while, so that brokers hold different parts of the record.
 func (r *Run) feedDown(_ context.Context, d *dice) {
-	b, long := r.anyBroker(d), d.upTo(20*time.Second)
+	b := r.anyBroker(d)
+	long := d.upTo(20 * time.Second)
 	r.note("%s: a feed is down for %s", b.Name, long)
 	r.cluster.StopFeed(b.Name, long)
 }

@@ -100,7 +100,8 @@ func (r *Run) inject(ctx context.Context, d *dice) {
 	total := 0
 	for _, f := range r.options.allFaults() {
 		if r.options.Faults == nil || slices.Contains(r.options.Faults, f.name) {
-			may, total = append(may, f), total+f.odds
+			may = append(may, f)
+			total = total + f.odds
 		}
 	}
 	draw := d.IntN(total)
@@ -119,7 +120,8 @@ func (r *Run) inject(ctx context.Context, d *dice) {
 // anyBroker draws a broker; every other time it is the one that leads.
 func (r *Run) anyBroker(d *dice) *Broker {
 	members := r.cluster.Members()
-	name, leads := members[d.IntN(60)%len(members)], d.IntN(2) == 0
+	name := members[d.IntN(60)%len(members)]
+	leads := d.IntN(2) == 0
 	if leader := r.cluster.leaderOfMost(); leads && leader != "" {
 		name = leader
 	}
@@ -128,7 +130,9 @@ func (r *Run) anyBroker(d *dice) *Broker {
 
 // twoBrokers draws two brokers.
 func (r *Run) twoBrokers(d *dice) (statement.BrokerName, statement.BrokerName) {
-	a, skip, members := r.anyBroker(d).Name, d.IntN(60), r.cluster.Members()
+	a := r.anyBroker(d).Name
+	skip := d.IntN(60)
+	members := r.cluster.Members()
 	return a, members[(slices.Index(members, a)+1+skip%(len(members)-1))%len(members)]
 }
 
@@ -225,7 +229,8 @@ func (r *Run) setLinks(is network.LinkState, ways ...network.Link) {
 func (r *Run) linksOf(name statement.BrokerName) (out, in []network.Link) {
 	for _, other := range r.cluster.Names {
 		if other != name {
-			out, in = append(out, network.Link{From: name, To: other}), append(in, network.Link{From: other, To: name})
+			out = append(out, network.Link{From: name, To: other})
+			in = append(in, network.Link{From: other, To: name})
 		}
 	}
 	return out, in
@@ -306,7 +311,8 @@ func (r *Run) answersLost(ctx context.Context, d *dice) {
 
 func (r *Run) diskSlow(ctx context.Context, d *dice) {
 	b := r.anyBroker(d)
-	long, slow := time.Second+d.upTo(8*time.Second), 5*time.Millisecond+d.upTo(2*time.Second)
+	long := time.Second + d.upTo(8*time.Second)
+	slow := 5*time.Millisecond + d.upTo(2*time.Second)
 	r.note("%s writes up to %s slower for %s", b.Name, slow, long)
 	b.setDiskFaults(diskFaults{slow: slow})
 	_ = network.Sleep(ctx, long)
@@ -363,10 +369,12 @@ func (r *Run) setClock(b *Broker, ahead statement.Seconds) {
 	b.mu.Lock()
 	b.clockAhead = ahead
 	b.mu.Unlock()
-	behind, most := statement.Seconds(0), statement.Seconds(0)
+	behind := statement.Seconds(0)
+	most := statement.Seconds(0)
 	for _, other := range r.cluster.brokers {
 		other.mu.Lock()
-		behind, most = min(behind, other.clockAhead), max(most, other.clockAhead)
+		behind = min(behind, other.clockAhead)
+		most = max(most, other.clockAhead)
 		other.mu.Unlock()
 	}
 	r.history.clock(behind, most)
@@ -445,7 +453,8 @@ func (r *Run) heal() {
 		b := r.cluster.brokers[name]
 		b.setDiskFaults(diskFaults{})
 		b.mu.Lock()
-		b.death, b.feedBackAt = nil, time.Time{}
+		b.death = nil
+		b.feedBackAt = time.Time{}
 		clear(b.stepFaults)
 		b.mu.Unlock()
 		r.setClock(b, 0)

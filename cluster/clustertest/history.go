@@ -130,7 +130,8 @@ func (h *History) end(op *Op, heard result) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.tick++
-	op.Return, op.Answer = h.tick, heard
+	op.Return = h.tick
+	op.Answer = heard
 	op.Lo, op.Hi = h.bounds(op.Lo, h.cluster.Now())
 	if heard.kind == "" && op.Body != nil {
 		h.acknowledged = max(h.acknowledged, heard.index+1)
@@ -152,11 +153,13 @@ func (h *History) clock(behind, ahead statement.Seconds) {
 // bounds returns the earliest and the latest time that a broker could have decided by between two moments. The caller
 // holds mu.
 func (h *History) bounds(from, to statement.Time) (statement.Time, statement.Time) {
-	behind, ahead := statement.Seconds(0), statement.Seconds(0)
+	behind := statement.Seconds(0)
+	ahead := statement.Seconds(0)
 	for i, change := range h.clocks {
 		over := i+1 < len(h.clocks) && h.clocks[i+1].at < from
 		if change.at <= to && !over {
-			behind, ahead = min(behind, change.behind), max(ahead, change.ahead)
+			behind = min(behind, change.behind)
+			ahead = max(ahead, change.ahead)
 		}
 	}
 	return from.Add(behind), max(h.peak, to.Add(ahead))

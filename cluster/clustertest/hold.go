@@ -17,7 +17,8 @@ type hold struct {
 // HoldWrite makes a broker's next write at a point wait until release is called, or its process ends. Later writes
 // pass. The channel is closed when the write is waiting.
 func (c *Cluster) HoldWrite(name statement.BrokerName, at cluster.Point) (reached <-chan struct{}, release func()) {
-	b, h := c.brokers[name], &hold{at, make(chan struct{}), make(chan struct{})}
+	b := c.brokers[name]
+	h := &hold{at, make(chan struct{}), make(chan struct{})}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.hold = h

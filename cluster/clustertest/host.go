@@ -59,9 +59,11 @@ func (r *Run) machine(name statement.HostName, tier string, seed uint64) *host {
 func (h *host) loseDisk() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.chain, h.after = h.run.world().Chain, nil
+	h.chain = h.run.world().Chain
+	h.after = nil
 	h.machine.Restored = 0
-	h.dossiers, h.ended = map[broker.Stem]broker.Dossier{}, map[statement.Hash]bool{}
+	h.dossiers = map[broker.Stem]broker.Dossier{}
+	h.ended = map[statement.Hash]bool{}
 }
 
 // identity is the machine as it was enrolled.
@@ -212,7 +214,8 @@ func (h *host) recordListed(d broker.Dossier, called int64, from statement.Time)
 	}
 	op := &Op{Who: string(h.machine.Name), Action: ActionList, Target: targetOf(body), About: d.Request.Hash()}
 	h.run.history.begin(op)
-	op.Call, op.Lo = called, from
+	op.Call = called
+	op.Lo = from
 	heard := result{state: broker.StateApproved}
 	if d.Ended != nil {
 		heard.ended = d.Ended.How

@@ -42,8 +42,10 @@ func newInvariants(fail func(string, ...any)) *invariants {
 func (v *invariants) reset() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.terms, v.leaders = map[string]uint64{}, map[uint64]statement.BrokerName{}
-	v.entries, v.before = map[position]content{}, map[position]uint64{}
+	v.terms = map[string]uint64{}
+	v.leaders = map[uint64]statement.BrokerName{}
+	v.entries = map[position]content{}
+	v.before = map[position]uint64{}
 }
 
 // checkInvariants calls check under the invariants' lock, unless the process is dead.

@@ -101,7 +101,10 @@ func (r *Run) newEmptyDisk(b *Broker) error {
 		r.world().Chain.Proofs())
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.dir, b.joined, b.idleNow, b.diskLost = dir, disk, false, false
+	b.dir = dir
+	b.joined = disk
+	b.idleNow = false
+	b.diskLost = false
 	return err
 }
 
@@ -121,7 +124,8 @@ func (r *Run) operate(do func() error) {
 // addOrRemove has the broker that is none yet become one, or takes it out again.
 func (r *Run) addOrRemove(_ context.Context, d *dice) {
 	b := r.cluster.brokers[r.cluster.Names[len(r.cluster.Names)-1]]
-	watching, promoted := d.IntN(2) == 0, d.IntN(2) == 0
+	watching := d.IntN(2) == 0
+	promoted := d.IntN(2) == 0
 	r.operate(func() error {
 		if !b.idle() {
 			return r.removeBroker(b)

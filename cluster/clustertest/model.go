@@ -171,7 +171,9 @@ func (w *modelState) after(o outcome, op *Op) *modelState {
 	if o.unstored {
 		return w
 	}
-	requests, firsts, last := w.requests, maps.Clone(w.firsts), w.last
+	requests := w.requests
+	firsts := maps.Clone(w.firsts)
+	last := w.last
 	if firsts == nil {
 		firsts = map[statement.Hash]firstAnswer{}
 	}
@@ -228,7 +230,9 @@ func (w *modelState) outcomes(op *Op) []outcome {
 // moments are the times between Lo and Hi that can make a difference: both, and those at which something begins or is
 // over.
 func (w *modelState) moments(op *Op) []int64 {
-	lo, hi, created := int64(op.Lo), int64(op.Hi), int64(op.Body.Header().Created)
+	lo := int64(op.Lo)
+	hi := int64(op.Hi)
+	created := int64(op.Body.Header().Created)
 	all := []int64{lo, hi}
 	edge := func(last int64) {
 		for _, at := range []int64{last, last + 1} {

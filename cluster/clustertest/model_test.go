@@ -20,9 +20,11 @@ type tale struct {
 
 func (h *tale) add(op *Op) *Op {
 	h.tick += 2
-	op.Call, op.Return = h.tick, h.tick+1
+	op.Call = h.tick
+	op.Return = h.tick + 1
 	if op.Lo == 0 {
-		op.Lo, op.Hi = noon, noon+1
+		op.Lo = noon
+		op.Hi = noon + 1
 	}
 	h.ops = append(h.ops, op)
 	return op
@@ -68,7 +70,9 @@ func (h *tale) end(person statement.Person, about *Op, how statement.How) *Op {
 func (h *tale) tooOld(resent bool, after statement.Time) {
 	a := h.ask("alice", "db-admin", "db1")
 	op := h.decide("bob", a, statement.Approve, true)
-	op.Answer, op.Resent, op.Hi = result{kind: broker.Expired}, resent, noon+after
+	op.Answer = result{kind: broker.Expired}
+	op.Resent = resent
+	op.Hi = noon + after
 	h.see(ActionStart, a, result{})
 }
 
@@ -158,7 +162,8 @@ func TestModelAcceptsOnlyWhatTheRulesAllow(t *testing.T) {
 		}, true},
 		"nothing is approved after it expired": {func(h *tale) {
 			late := h.decide("bob", h.ask("alice", "db-admin", "db1"), statement.Approve, true)
-			late.Lo, late.Hi = noon+31, noon+32
+			late.Lo = noon + 31
+			late.Hi = noon + 32
 		}, false},
 		"a repeated statement gets its first answer": {func(h *tale) {
 			a := h.ask("alice", "db-admin", "db1")

@@ -80,7 +80,8 @@ func (l *process) Carryover(ctx context.Context, from statement.BrokerName) (dat
 			return cmp.Or(err, errors.New("it has dropped nothing"))
 		}
 		c, err := there.node.Carryover()
-		data, proof = c.Bytes(), *signed
+		data = c.Bytes()
+		proof = *signed
 		return err
 	})
 	return data, proof, err

@@ -226,9 +226,11 @@ func (c *client) end(ctx context.Context, about signedRequest, how statement.How
 	case statement.Withdraw:
 		e.Request = string(about.stem().Request())
 	case statement.Return:
-		e.Grant, did = string(about.stem().Grant()), ActionReturn
+		e.Grant = string(about.stem().Grant())
+		did = ActionReturn
 	default:
-		e.Grant, did = string(about.stem().Grant()), ActionRevoke
+		e.Grant = string(about.stem().Grant())
+		did = ActionRevoke
 	}
 	c.file(ctx, &Op{Who: c.who, Action: did, Target: about.wish, About: about.proof.Hash(), Person: c.person, Body: e},
 		c.run.sign(e, c.person))
@@ -253,7 +255,10 @@ func (c *client) key(s ssh.Signer) statement.Key {
 // up leaves it to be asked for once the cluster is whole again.
 func (c *client) file(ctx context.Context, op *Op, proof statement.Proof) {
 	op.Proof = proof.Hash()
-	op.Call, op.Return, op.Answer, op.Resent = 0, 0, result{}, false
+	op.Call = 0
+	op.Return = 0
+	op.Answer = result{}
+	op.Resent = false
 	c.run.history.begin(op)
 	c.run.board.addFiled(filed{proof, *op})
 	patience, cancel := context.WithTimeout(ctx, fileTimeout)
@@ -273,7 +278,8 @@ func (c *client) submit(ctx context.Context, op *Op, proof statement.Proof) bool
 			c.run.history.end(op, heard)
 			return true
 		}
-		at, op.Resent = at+1, true
+		at = at + 1
+		op.Resent = true
 		if network.Sleep(ctx, 50*time.Millisecond+c.dice.upTo(400*time.Millisecond)) != nil {
 			return false
 		}

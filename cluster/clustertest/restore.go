@@ -49,7 +49,11 @@ func (r *Run) restore() error {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		b.mu.Lock()
-		b.dir, b.joined, b.idleNow, b.diskLost, b.death = dir, "", false, false, nil
+		b.dir = dir
+		b.joined = ""
+		b.idleNow = false
+		b.diskLost = false
+		b.death = nil
 		b.mu.Unlock()
 		if err := b.Start(); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
@@ -95,7 +99,8 @@ func (r *Run) waitForAnswers() error {
 // backup draws a copy of the record: all of it, or what there was at some moment after the brokers were listed.
 func (r *Run) backup(d *dice) [][]byte {
 	leaves := r.final[0].leaves
-	whole, draw := d.IntN(2) == 0, d.Uint64()
+	whole := d.IntN(2) == 0
+	draw := d.Uint64()
 	var sizes []uint64
 	for _, l := range r.history.reads {
 		if l.index > uint64(len(rules[0].Hosts))+2 && l.index < uint64(len(leaves)) {

@@ -12,7 +12,8 @@ import (
 // does.
 func TestALeaderShowsWhatAFollowerHasShown(t *testing.T) {
 	WithCluster(t, 3, Setup{}, func(t *testing.T, c *Cluster) {
-		leader, follower := c.Leader(), c.Followers()[0]
+		leader := c.Leader()
+		follower := c.Followers()[0]
 		_, before := c.State(follower)
 		c.brokers[leader].setDiskFaults(diskFaults{stall: 300 * time.Millisecond})
 		filed := make(chan struct{})
@@ -42,8 +43,10 @@ func TestALeaderShowsWhatAFollowerHasShown(t *testing.T) {
 // sent so much before it can vote for anything that the other has forgotten its log.
 func TestABrokerWithoutWhichNobodyLeadsIsSentASnapshot(t *testing.T) {
 	WithCluster(t, 3, Setup{Snapshots: 4, Trailing: 10}, func(t *testing.T, c *Cluster) {
-		leader, others := c.Leader(), c.Followers()
-		down, behind := others[0], others[1]
+		leader := c.Leader()
+		others := c.Followers()
+		down := others[0]
+		behind := others[1]
 		c.brokers[behind].Kill(false)
 		for range 30 {
 			c.FileAnywhere()

@@ -105,7 +105,8 @@ func (c *Cluster) SetDisk(name statement.BrokerName, dir string) {
 	b := c.brokers[name]
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.dir, b.idleNow = dir, false
+	b.dir = dir
+	b.idleNow = false
 }
 
 // NewDisk gives a broker that does not run an empty directory, which prepare fills.
@@ -303,7 +304,10 @@ func MemberID(name statement.BrokerName, disk statement.Disk) string {
 // State is the state that a broker shows: its digest, and how many events made it.
 func (c *Cluster) State(at statement.BrokerName) (digest statement.Hash, index uint64) {
 	c.Deployment.T.Helper()
-	c.View(at, func(s *fsm.State) { digest, index = s.Digest(), s.Index() })
+	c.View(at, func(s *fsm.State) {
+		digest = s.Digest()
+		index = s.Index()
+	})
 	return digest, index
 }
 

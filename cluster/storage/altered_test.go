@@ -59,10 +59,12 @@ func eachFlip(t *testing.T, path string, try func(at int64, what string)) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	used, page := usedPart(t, path), int64(os.Getpagesize())
+	used := usedPart(t, path)
+	page := int64(os.Getpagesize())
 	draw := rand.New(rand.NewPCG(flipSeed, uint64(len(whole))))
 	for range flips() {
-		at, with := draw.Int64N(used), byte(1+draw.IntN(255))
+		at := draw.Int64N(used)
+		with := byte(1 + draw.IntN(255))
 		if unprotected(at) {
 			continue
 		}
@@ -109,7 +111,9 @@ func raftContent(t *testing.T, path string) string {
 // TestEachAlteredByteOfRaftDBIsNoticedOrHarmless alters a thousand bytes. What Preflight does not refuse must have no
 // effect: raft reads the same. After more writes the broker has the same, or says that the disk is damaged.
 func TestEachAlteredByteOfRaftDBIsNoticedOrHarmless(t *testing.T) {
-	dir, noticed, later := workedDisk(t), 0, 0
+	dir := workedDisk(t)
+	noticed := 0
+	later := 0
 	path := filepath.Join(dir, RaftFile)
 	want := raftContent(t, path)
 	eachFlip(t, path, func(_ int64, what string) {
@@ -158,7 +162,9 @@ func goesOn(dir string) error {
 // TestEachAlteredByteOfEventsDBIsNoticedOrHarmless does the same to the event log, most of which is read long after the
 // start: every event that is handed out is the one that was written.
 func TestEachAlteredByteOfEventsDBIsNoticedOrHarmless(t *testing.T) {
-	dir, noticed, later := workedDisk(t), 0, 0
+	dir := workedDisk(t)
+	noticed := 0
+	later := 0
 	want := allEvents(t, dir)
 	path := filepath.Join(dir, EventsFile)
 	mark, err := ReadID(dir)
@@ -228,7 +234,8 @@ func TestEachAlteredByteOfASealedLogIsNoticed(t *testing.T) {
 		whole, err := os.ReadFile(path)
 		l.must(err)
 		for i := range flips() {
-			at, harmed := []int{draw.IntN(len(whole)), i / 3, len(whole) - 1 - i/3}[i%3], bytes.Clone(whole)
+			at := []int{draw.IntN(len(whole)), i / 3, len(whole) - 1 - i/3}[i%3]
+			harmed := bytes.Clone(whole)
 			harmed[at] ^= byte(1 + draw.IntN(255))
 			if i%10 == 9 {
 				harmed = whole[:at]
@@ -265,7 +272,9 @@ func readsOrRefuses(dir string, want [][]byte) error {
 			read, err = log.Read(uint64(i), 1)
 		}
 		if errors.Is(err, ErrDamaged) {
-			refused, read, err = err, all[i:i+1], nil
+			refused = err
+			read = all[i : i+1]
+			err = nil
 		}
 		if err != nil || len(read) == 0 || !slices.EqualFunc(read, all[i:i+len(read)], bytes.Equal) {
 			return fmt.Errorf("event %d of %d reads as %.80q, %v", i, len(all), read, err)
@@ -296,7 +305,8 @@ func TestEachAlteredByteBesideTheDatabasesIsNoticed(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range min(len(whole), flips()) {
-			at, harmed := draw.IntN(len(whole)), bytes.Clone(whole)
+			at := draw.IntN(len(whole))
+			harmed := bytes.Clone(whole)
 			harmed[at] ^= byte(1 + draw.IntN(255))
 			if err := os.WriteFile(path, harmed, 0o600); err != nil {
 				t.Fatal(err)
@@ -324,7 +334,8 @@ func TestEachTruncationIsNoticed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		used, page := usedPart(t, path), int64(os.Getpagesize())
+		used := usedPart(t, path)
+		page := int64(os.Getpagesize())
 		for length := int64(0); length < int64(len(whole)); length += page {
 			if err := os.Truncate(path, length); err != nil {
 				t.Fatal(err)

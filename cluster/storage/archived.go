@@ -153,7 +153,8 @@ func (r keptRow) read(file sealedFile) ([][]byte, error) {
 
 // keptRows returns the rows of a carryover, whose bytes end with the events that it keeps.
 func keptRows(c *carryover.Carryover) []byte {
-	rows, data := make([]byte, len(c.Kept())*keptRowBytes), c.Bytes()
+	rows := make([]byte, len(c.Kept())*keptRowBytes)
+	data := c.Bytes()
 	for i := len(c.Kept()) - 1; i >= 0; i-- {
 		kept := c.Kept()[i]
 		data = data[:bytes.LastIndex(data, kept.Leaf)]
@@ -187,7 +188,8 @@ func (l *EventLog) Drop(c *carryover.Carryover) error {
 		}
 		return tx.Bucket(bucketDisk).Put(keyArchived, encodeChecked(keyArchived, a))
 	}, func() {
-		l.archived, l.tail = a, max(l.tail, a.Size)
+		l.archived = a
+		l.tail = max(l.tail, a.Size)
 		if l.Len() < a.Size {
 			l.sum = a.Sum
 			l.size.Store(a.Size)

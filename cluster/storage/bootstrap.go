@@ -205,7 +205,8 @@ func formatRaft(config Options, mark string, begin Founding, voters raft.Configu
 func writeVoters(config Options, store *raftboltdb.BoltStore, kept raft.SnapshotStore,
 	voters raft.Configuration) error {
 	of := raft.DefaultConfig()
-	of.LocalID, of.LogOutput = raft.ServerID(config.Name), config.Log
+	of.LocalID = raft.ServerID(config.Name)
+	of.LogOutput = config.Log
 	err := raft.BootstrapCluster(of, CheckedLog{store}, CheckedValues{store}, kept, noTransport(), voters)
 	if err != nil {
 		return fmt.Errorf("raft: %w", err)

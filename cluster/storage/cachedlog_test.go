@@ -26,10 +26,12 @@ func (l *fillingLog) StoreLogs(entries []*raft.Log) error {
 
 func TestCachedLogReadsWhatTheStoreHolds(t *testing.T) {
 	indexes := []uint64{1, 2, 3, cachedEntries + 1, cachedEntries + 2} // some share a slot
-	anyIndex, large := rapid.SampledFrom(indexes), make([]byte, maxCachedEntry+1)
+	anyIndex := rapid.SampledFrom(indexes)
+	large := make([]byte, maxCachedEntry+1)
 	rapid.Check(t, func(t *rapid.T) {
 		store := &fillingLog{LogStore: raft.NewInmemStore()}
-		cached, term := &CachedLog{LogStore: store}, uint64(0)
+		cached := &CachedLog{LogStore: store}
+		term := uint64(0)
 		t.Repeat(map[string]func(*rapid.T){
 			"store": func(t *rapid.T) {
 				term++
@@ -41,7 +43,8 @@ func TestCachedLogReadsWhatTheStoreHolds(t *testing.T) {
 				}
 			},
 			"delete": func(t *rapid.T) {
-				a, b := anyIndex.Draw(t, "from"), anyIndex.Draw(t, "to")
+				a := anyIndex.Draw(t, "from")
+				b := anyIndex.Draw(t, "to")
 				if err := cached.DeleteRange(min(a, b), max(a, b)); err != nil {
 					t.Fatal(err)
 				}
@@ -49,7 +52,8 @@ func TestCachedLogReadsWhatTheStoreHolds(t *testing.T) {
 			"": func(t *rapid.T) {
 				for _, index := range indexes {
 					var got, want raft.Log
-					err, wantErr := cached.GetLog(index, &got), store.GetLog(index, &want)
+					err := cached.GetLog(index, &got)
+					wantErr := store.GetLog(index, &want)
 					if !errors.Is(err, wantErr) || !reflect.DeepEqual(got, want) {
 						t.Fatalf("entry %d: term %d, %v; the store has term %d, %v", index, got.Term, err, want.Term, wantErr)
 					}

@@ -116,7 +116,8 @@ func (l *EventLog) update(write func(*bbolt.Tx) error) error {
 func (l *EventLog) load() error {
 	var events, sums uint64
 	err := l.view(func(tx *bbolt.Tx) (err error) {
-		events, sums = length(tx.Bucket(bucketEvents)), length(tx.Bucket(bucketSums))
+		events = length(tx.Bucket(bucketEvents))
+		sums = length(tx.Bucket(bucketSums))
 		l.archived, err = readArchived(tx)
 		l.tail = max(l.archived.Size, sealedEnd(tx))
 		return err
@@ -182,7 +183,8 @@ func (l *EventLog) Append(index uint64, events [][]byte) error {
 // checkSame compares events that the log has.
 func (l *EventLog) checkSame(index uint64, events [][]byte) error {
 	if first := l.First(); index < first {
-		index, events = first, events[min(first-index, uint64(len(events))):]
+		events = events[min(first-index, uint64(len(events))):]
+		index = first
 	}
 	held, err := l.checked(index, len(events))
 	if err != nil {
@@ -234,7 +236,8 @@ func (l *EventLog) checked(index uint64, limit int) (events [][]byte, err error)
 		if err != nil {
 			return nil, err
 		}
-		events, index = append(events, some...), index+uint64(len(some))
+		events = append(events, some...)
+		index = index + uint64(len(some))
 	}
 	return events, nil
 }

@@ -82,7 +82,9 @@ func TestTruncatedLogWithoutRoomStopsTheBroker(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer store.Close()
-			diskFull, stopped, dir := false, error(nil), t.TempDir()
+			diskFull := false
+			stopped := error(nil)
+			dir := t.TempDir()
 			log := NewFailStopLog(fullLog{CheckedLog{store}, &diskFull},
 				&FailStop{Dir: dir, Fail: func(err error) { stopped = err }})
 			err = log.StoreLogs(entries(1, 1, 6))

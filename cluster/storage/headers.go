@@ -35,8 +35,10 @@ func readHeader(file io.ReaderAt, which, pageSize uint64) (header, error) {
 	if _, err := file.ReadAt(data[:], int64(which*pageSize)); err != nil {
 		return header{}, fmt.Errorf("header %d: %w: %w", which, ErrDamaged, err)
 	}
-	u32, u64 := binary.NativeEndian.Uint32, binary.NativeEndian.Uint64
-	body, sum := data[pageHead:], fnv.New64a()
+	u32 := binary.NativeEndian.Uint32
+	u64 := binary.NativeEndian.Uint64
+	body := data[pageHead:]
+	sum := fnv.New64a()
 	sum.Write(body[:headerSize-8])
 	if u64(data[:]) != which || binary.NativeEndian.Uint16(data[8:]) != flagHeader || u32(body) != headerMagic ||
 		u32(body[4:]) != headerV || u64(body[56:]) != sum.Sum64() {

@@ -7,7 +7,8 @@ import (
 )
 
 func TestTwoDisksAreQuarantinedInOneSecond(t *testing.T) {
-	dir, moved := t.TempDir(), map[string]string{}
+	dir := t.TempDir()
+	moved := map[string]string{}
 	for _, content := range []string{"first", "second"} {
 		if err := os.WriteFile(filepath.Join(dir, RaftFile), []byte(content), 0o600); err != nil {
 			t.Fatal(err)

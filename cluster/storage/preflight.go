@@ -65,7 +65,8 @@ func readValues(path string) (map[string][]byte, error) {
 	values := map[string][]byte{}
 	err = guarded(func() error {
 		return db.View(func(tx *bbolt.Tx) error {
-			named, entries := tx.Bucket([]byte("conf")), tx.Bucket([]byte("logs"))
+			named := tx.Bucket([]byte("conf"))
+			entries := tx.Bucket([]byte("logs"))
 			if named == nil || entries == nil {
 				return fmt.Errorf("a bucket of the database is missing: %w", ErrDamaged)
 			}

@@ -48,6 +48,7 @@ func (t *recentEvents) add(index uint64, events [][]byte) {
 			clear(t.slots[:])
 			t.bytes = len(event)
 		}
-		slot.index, slot.event = index+uint64(i), event
+		slot.index = index + uint64(i)
+		slot.event = event
 	}
 }

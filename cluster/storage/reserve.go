@@ -43,7 +43,8 @@ func OpenReserve(dir string, hooks Hooks) (*Reserve, error) {
 		if err != nil {
 			return nil, errors.Join(err, r.Close())
 		}
-		r.files, r.ends = append(r.files, file), append(r.ends, end)
+		r.files = append(r.files, file)
+		r.ends = append(r.ends, end)
 	}
 	return r, r.Fill()
 }
@@ -67,7 +68,8 @@ func (r *Reserve) Fill() error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.left, r.incomplete = math.MaxUint64, false
+	r.left = math.MaxUint64
+	r.incomplete = false
 	for i, file := range r.files {
 		used, err := usedBytes(file)
 		if err == nil {
@@ -77,7 +79,8 @@ func (r *Reserve) Fill() error {
 			return fmt.Errorf("%s: %w", file.Name(), err)
 		}
 		has := r.ends[i] - min(used, r.ends[i])
-		r.left, r.incomplete = min(r.left, has), r.incomplete || has < reserveBytes
+		r.left = min(r.left, has)
+		r.incomplete = r.incomplete || has < reserveBytes
 	}
 	return nil
 }
@@ -107,7 +110,8 @@ func (r *Reserve) swapEvents() (old *os.File, err error) {
 	if err != nil {
 		return nil, err
 	}
-	r.files[1], r.ends[1] = file, end
+	r.files[1] = file
+	r.ends[1] = end
 	return old, nil
 }
 
@@ -177,7 +181,8 @@ func allocate(file *os.File, used, before uint64, hooks Hooks) (uint64, error) {
 
 // usedBytes returns how far a database reaches that may be written to meanwhile.
 func usedBytes(file *os.File) (uint64, error) {
-	size, used := uint64(os.Getpagesize()), uint64(0)
+	size := uint64(os.Getpagesize())
+	used := uint64(0)
 	var all error
 	for which := range uint64(2) {
 		one, err := readHeader(file, which, size)

@@ -170,7 +170,9 @@ func (f Founding) restoredBy(proof statement.Proof) (Founding, error) {
 	if err != nil {
 		return f, err
 	}
-	f.Restore, f.Epoch, f.Origin = &proof, body.Epoch, proof.Hash()
+	f.Restore = &proof
+	f.Epoch = body.Epoch
+	f.Origin = proof.Hash()
 	return f, nil
 }
 

@@ -83,10 +83,14 @@ func (l *EventLog) readSealed(index, end uint64) (sealedEvents, error) {
 	if err != nil {
 		return sealedEvents{}, err
 	}
-	read, offset := sealedEvents{first: tiles.First(index), before: b.before}, int64(0)
+	read := sealedEvents{first: tiles.First(index), before: b.before}
+	offset := int64(0)
 	for read.first+uint64(b.members[0].Events) <= index {
 		m := b.members[0]
-		read.first, read.before, offset, b.members = read.first+uint64(m.Events), m.Sum, offset+int64(m.Bytes), b.members[1:]
+		read.first = read.first + uint64(m.Events)
+		read.before = m.Sum
+		offset = offset + int64(m.Bytes)
+		b.members = b.members[1:]
 	}
 	file, err := openSealed(l.bundlePath(index / audit.Width))
 	if err != nil {
@@ -104,7 +108,8 @@ func (l *EventLog) readSealed(index, end uint64) (sealedEvents, error) {
 		if err != nil || sum != m.Sum || crc32.ChecksumIEEE(data) != m.CRC {
 			return read, file.altered()
 		}
-		read.events, offset = append(read.events, events...), offset+int64(m.Bytes)
+		read.events = append(read.events, events...)
+		offset = offset + int64(m.Bytes)
 	}
 	return read, nil
 }
@@ -143,7 +148,8 @@ func (l *EventLog) compressNext() (b sealedBundle, data []byte, err error) {
 		from := len(data)
 		data = appendMember(data, gzip.DefaultCompression, group)
 		for range group {
-			sum, events = event.NextSum(sum, events[0]), events[1:]
+			sum = event.NextSum(sum, events[0])
+			events = events[1:]
 		}
 		b.members = append(b.members, member{uint16(len(group)), uint32(len(data) - from), crc32.ChecksumIEEE(data[from:]), sum})
 	}
@@ -154,9 +160,11 @@ func (l *EventLog) compressNext() (b sealedBundle, data []byte, err error) {
 func groups(values [][]byte) iter.Seq[[][]byte] {
 	return func(yield func([][]byte) bool) {
 		for len(values) > 0 {
-			n, size := 1, len(values[0])
+			n := 1
+			size := len(values[0])
 			for n < len(values) && !isMember(values[0]) && !isMember(values[n]) && size+len(values[n]) <= memberBytes {
-				n, size = n+1, size+len(values[n])
+				size = size + len(values[n])
+				n = n + 1
 			}
 			if !yield(values[:n]) {
 				return

@@ -170,7 +170,8 @@ func TestLogIsReadAndAppendedToWhileItIsCompacted(t *testing.T) {
 
 func TestDropKeepsWhatTheCarryoverKeeps(t *testing.T) {
 	whole := newTestLog(t, 3*audit.Width+10)
-	first, second := whole.carryoverOf(audit.Width), whole.carryoverOf(2*audit.Width)
+	first := whole.carryoverOf(audit.Width)
+	second := whole.carryoverOf(2 * audit.Width)
 	for name, prepare := range map[string]func(*testLog){
 		"an empty log":   func(*testLog) {},
 		"a shorter log":  func(l *testLog) { l.growTo(300); l.compact() },
@@ -210,7 +211,8 @@ func TestDropKeepsWhatTheCarryoverKeeps(t *testing.T) {
 }
 
 func TestDropRefusesTheCarryoverOfOtherEvents(t *testing.T) {
-	l, other := newTestLog(t, 300), newTestLog(t, 300)
+	l := newTestLog(t, 300)
+	other := newTestLog(t, 300)
 	l.growTo(300)
 	if err := l.Drop(other.carryoverOf(audit.Width)); !errors.Is(err, ErrDamaged) {
 		t.Errorf("Drop: %v", err)

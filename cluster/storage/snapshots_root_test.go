@@ -33,7 +33,8 @@ func TestUnfinishedSnapshotsAreRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	dir, tooMuch := smallDisk(t), make([]byte, 2<<20)
+	dir := smallDisk(t)
+	tooMuch := make([]byte, 2<<20)
 	kept, err := OpenSnapshots(dir, &FailStop{}, t.Output())
 	must(err)
 	_, transport := raft.NewInmemTransport("b1")

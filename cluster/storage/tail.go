@@ -29,8 +29,10 @@ func isMember(value []byte) bool { return bytes.HasPrefix(value, gzipMagic) }
 
 // appendToTail stores new events. The caller holds writing.
 func (l *EventLog) appendToTail(events [][]byte) error {
-	index, sum := l.Len(), l.sum
-	values, sums := slices.Clone(events), make([][]byte, len(events))
+	index := l.Len()
+	sum := l.sum
+	values := slices.Clone(events)
+	sums := make([][]byte, len(events))
 	for i, leaf := range events {
 		if len(leaf) >= largeEvent && l.compresses.Load() {
 			values[i] = tiles.Compress(make([]byte, 0, len(leaf)/4), largeLevel, leaf)
@@ -124,7 +126,8 @@ func (l *EventLog) values(bucket []byte, index, end uint64) (found [][]byte, err
 			if !bytes.Equal(k, key(index)) {
 				return fmt.Errorf("%s %d is missing: %w", bucket, index, ErrDamaged)
 			}
-			found, index = append(found, slices.Clip(bytes.Clone(value))), index+1
+			found = append(found, slices.Clip(bytes.Clone(value)))
+			index = index + 1
 		}
 		return nil
 	})

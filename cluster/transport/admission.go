@@ -75,7 +75,8 @@ type Refusal struct {
 func (d *Admission) hello() Hello {
 	g := Hello{Origin: d.founding.Origin, Disk: d.Disk, ID: d.id, Restore: d.founding.Restore}
 	if d.joined() {
-		g.Origin, g.Added = d.founding.Chain.Deployment(), d.Added.Load()
+		g.Origin = d.founding.Chain.Deployment()
+		g.Added = d.Added.Load()
 	}
 	return g
 }

@@ -46,7 +46,8 @@ func (t *Transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, reque
 	response *raft.AppendEntriesResponse) (err error) {
 	if early := t.takeEarly(id, request); early != nil && !t.hasResigned(request.Term) {
 		request = &early.request // its commit index may be lower
-		*response, err = early.response, early.err
+		*response = early.response
+		err = early.err
 	} else {
 		err = t.send(id, to, request, response)
 	}

@@ -27,7 +27,8 @@ type follower struct {
 func (t *Transport) AnnounceCommit(term, commit uint64) {
 	t.commits.mu.Lock()
 	defer t.commits.mu.Unlock()
-	t.commits.term, t.commits.commit = term, max(commit, t.commits.commit)
+	t.commits.term = term
+	t.commits.commit = max(commit, t.commits.commit)
 	for id, f := range t.commits.followers {
 		t.announceTo(id, f)
 	}
@@ -41,7 +42,8 @@ func (t *Transport) announceTo(id raft.ServerID, f *follower) {
 		request.LeaderCommitIndex <= f.next.LeaderCommitIndex {
 		return
 	}
-	f.sending, f.next = true, request
+	f.sending = true
+	f.next = request
 	t.commits.sending.Go(func() { // it ends within messageTimeout; after an error raft tells the follower
 		_ = t.NetworkTransport.AppendEntries(id, f.address, &request, &raft.AppendEntriesResponse{})
 		t.commits.mu.Lock()
@@ -62,7 +64,9 @@ func (t *Transport) HasStored(id raft.ServerID, term, index uint64) bool {
 // noteAccepted notes entries that a follower has stored.
 func (t *Transport) noteAccepted(id raft.ServerID, to raft.ServerAddress, request raft.AppendEntriesRequest) {
 	last := request.Entries[len(request.Entries)-1]
-	request.Entries, request.PrevLogEntry, request.PrevLogTerm = nil, last.Index, last.Term
+	request.Entries = nil
+	request.PrevLogEntry = last.Index
+	request.PrevLogTerm = last.Term
 	t.commits.mu.Lock()
 	defer t.commits.mu.Unlock()
 	if t.commits.followers[id] == nil {

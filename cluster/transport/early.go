@@ -41,7 +41,8 @@ func (t *Transport) sendEarly(entries []*raft.Log, commit uint64) {
 			continue
 		}
 		early := &earlyAppend{request: f.next, done: make(chan struct{})}
-		early.request.Entries, early.request.LeaderCommitIndex = entries, commit
+		early.request.Entries = entries
+		early.request.LeaderCommitIndex = commit
 		f.early = early
 		t.commits.sending.Go(func() {
 			defer close(early.done)
@@ -55,7 +56,8 @@ func (t *Transport) takeEarly(id raft.ServerID, request *raft.AppendEntriesReque
 	var early *earlyAppend
 	t.commits.mu.Lock()
 	if f := t.commits.followers[id]; f != nil && len(request.Entries) > 0 {
-		early, f.early = f.early, nil
+		early = f.early
+		f.early = nil
 	}
 	t.commits.mu.Unlock()
 	if early == nil || early.request.Term != request.Term || early.request.PrevLogEntry != request.PrevLogEntry ||

@@ -28,6 +28,7 @@ func fitToSnapshot(request *raft.AppendEntriesRequest, snapshot uint64) {
 	request.LeaderCommitIndex = min(request.LeaderCommitIndex, request.PrevLogEntry+count)
 	if request.PrevLogEntry <= snapshot {
 		request.Entries = request.Entries[min(snapshot-request.PrevLogEntry, count):]
-		request.PrevLogEntry, request.PrevLogTerm = 0, 0 // raft compares nothing then
+		request.PrevLogEntry = 0
+		request.PrevLogTerm = 0 // raft compares nothing then
 	}
 }

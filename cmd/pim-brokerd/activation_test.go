@@ -73,7 +73,9 @@ func (l *load) activateBySignIn(at *api.Client) error {
 }
 
 func (l *load) activateFor(at *api.Client, g heldGrant, n int) error {
-	ctx, d, asker := l.t.Context(), l.deployment, g.holder
+	ctx := l.t.Context()
+	d := l.deployment
+	asker := g.holder
 	asked := d.Ask(asker, brokertest.LoadRole(n), "web1", 3600, d.Keys[asker], nil)
 	if _, err := at.Submit(ctx, asked); err != nil {
 		return err
@@ -82,7 +84,8 @@ func (l *load) activateFor(at *api.Client, g heldGrant, n int) error {
 	if err != nil {
 		return err
 	}
-	g.id, g.keys = *approved.Grant, 1
+	g.id = *approved.Grant
+	g.keys = 1
 	return l.collect(at, g, nil)
 }
 
@@ -120,7 +123,8 @@ func (l *load) collect(at *api.Client, g heldGrant, answered *api.GrantView) err
 
 // BenchmarkActivation takes turns with raft alone, five times. The grants of earlier rounds stay open.
 func BenchmarkActivation(b *testing.B) {
-	commit, l := startBareRaft(b), newLoad(b)
+	commit := startBareRaft(b)
+	l := newLoad(b)
 	metric := l.serveMetrics()
 	activate := func(client int) error { return l.activate(l.clients[client]) }
 	bySignIn := func(client int) error { return l.activateBySignIn(l.clients[client]) }
@@ -136,7 +140,8 @@ func BenchmarkActivation(b *testing.B) {
 	} {
 		for range 5 {
 			b.Run(s.name, func(b *testing.B) {
-				floor, before := timeRound(b, s.clients, time.Second, func(int) error { return commit() }), l.cpu()
+				floor := timeRound(b, s.clients, time.Second, func(int) error { return commit() })
+				before := l.cpu()
 				l.toggleProfiles()
 				round := timeRound(b, s.clients, 2*time.Second, s.do)
 				l.toggleProfiles()
@@ -149,7 +154,8 @@ func BenchmarkActivation(b *testing.B) {
 			})
 		}
 		b.Run(s.name+"-counts", func(b *testing.B) { // apart, because counting slows every system call
-			signatures, flushes := metric("pim_broker_signatures_total"), l.countFlushes()
+			signatures := metric("pim_broker_signatures_total")
+			flushes := l.countFlushes()
 			done := float64(len(timeRound(b, s.clients, 2*time.Second, s.do).took))
 			b.ReportMetric(flushes()/done, "flushes")
 			b.ReportMetric(fdatasync(b), "fdatasync-ms")

@@ -91,9 +91,11 @@ func (o *oversight) writeJournal(ctx context.Context) {
 }
 
 func (o *oversight) logRow(row summary.Event) {
-	level, text := slog.LevelInfo, text.Shorten(row.Sentence(), statement.MaxCommand)
+	level := slog.LevelInfo
+	text := text.Shorten(row.Sentence(), statement.MaxCommand)
 	if row.Severity.AtLeast(policy.Warning) {
-		level, text = slog.LevelWarn, "ALARM: "+text
+		level = slog.LevelWarn
+		text = "ALARM: " + text
 	}
 	attrs := []slog.Attr{slog.String("event", string(row.Kind)), slog.String("id", row.ID),
 		slog.String("detail", row.Detail), slog.String("request", string(row.Request)),

@@ -63,7 +63,8 @@ func (s *archiveStory) recoverFiles(server s3test.Server) {
 func (s *archiveStory) protectBucket(server s3test.Server) {
 	example, err := os.ReadFile("../../packaging/examples/bucket-policy.json")
 	s.must(err)
-	policy, apply := string(example), s.block("Protect the bucket", "sh")
+	policy := string(example)
+	apply := s.block("Protect the bucket", "sh")
 	if server.IsMinIO {
 		policy = strings.Replace(policy, `"Principal": "*",`, "", 1)
 		apply = "mc admin policy create minio no-delete policy.json; mc admin policy attach minio no-delete --user operator"

@@ -47,7 +47,8 @@ func (r readers) Bytes() int64 {
 
 // others returns the other members. The leader comes first, because it is known to run.
 func (m *member) others() (all []policy.Broker) {
-	listed, leader := m.listed(), m.node.Load().Leader()
+	listed := m.listed()
+	leader := m.node.Load().Leader()
 	for _, name := range slices.Sorted(maps.Keys(listed)) {
 		switch {
 		case name == m.name || !slices.ContainsFunc(m.Seats(), func(s server.Seat) bool { return s.Name == name }):

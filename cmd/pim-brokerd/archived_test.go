@@ -43,8 +43,11 @@ func (r *archiving) report(report statement.Report) api.Answer {
 	signer, err := ssh.NewSignerFromSigner(r.host)
 	r.must(err)
 	r.reports++
-	report.Head, report.Sequence, report.At = r.deployment.Head(statement.KindReport, ""), r.reports, brokertest.Now()
-	report.Host, report.Service = "web1", "pim-hostd"
+	report.Head = r.deployment.Head(statement.KindReport, "")
+	report.Sequence = r.reports
+	report.At = brokertest.Now()
+	report.Host = "web1"
+	report.Service = "pim-hostd"
 	p, err := statement.Sign(report, signer)
 	r.must(err)
 	answer, err := r.submit(r.as("dave"), p)
@@ -55,7 +58,8 @@ func (r *archiving) report(report statement.Report) api.Answer {
 // checkpoint waits for a broker's checkpoint of more than so many events.
 func (r *archiving) checkpoint(name statement.BrokerName, events uint64) (signed audit.Signed) {
 	r.t.Helper()
-	record, chain := r.at(name, "frank").Record(r.t.Context()), r.deployment.Chain
+	record := r.at(name, "frank").Record(r.t.Context())
+	chain := r.deployment.Chain
 	r.waitFor("a checkpoint", func() bool {
 		text, _ := record(audit.PathCheckpoint)
 		signed, _ = audit.Open(text, chain.Deployment(), chain.Current().LogKeys())
@@ -67,7 +71,8 @@ func (r *archiving) checkpoint(name statement.BrokerName, events uint64) (signed
 // closePeriod records events beyond the end of a bundle, and builds the next carryover.
 func (r *archiving) closePeriod() {
 	r.t.Helper()
-	end, client := r.carryover.Size()+statement.ArchiveStep, r.as("dave")
+	end := r.carryover.Size() + statement.ArchiveStep
+	client := r.as("dave")
 	for n, index := 0, uint64(0); index < end; n++ {
 		if index == 0 || index+10 > end {
 			index = r.report(statement.Report{What: statement.SessionRefused, Account: "deploy", Why: "no grant"}).Index
@@ -214,7 +219,8 @@ func (r *archiving) useEverything(key statement.Key) before {
 // checkAnswers asks brokers about what was archived, as people and as a host that was away all the time.
 func (r *archiving) checkAnswers(was before, names ...statement.BrokerName) {
 	r.t.Helper()
-	t, ctx := r.t, r.t.Context()
+	t := r.t
+	ctx := r.t.Context()
 	for _, name := range names {
 		frank := r.at(name, "frank")
 		head := r.checkpoint(name, r.carryover.Size()).LogHead
@@ -260,7 +266,8 @@ func (r *archiving) checkHost(name statement.BrokerName, was before, head statem
 	stream, err := host.Watch(r.t.Context(), new(was.seen.Size-1))
 	r.must(err)
 	defer stream.Close()
-	policies, hasGrant := uint64(0), false
+	policies := uint64(0)
+	hasGrant := false
 	for {
 		frame, err := stream.Next()
 		r.must(err)
@@ -281,7 +288,8 @@ func (r *archiving) checkHost(name statement.BrokerName, was before, head statem
 
 // newArchivingOnSmallDisk has b1 on a partition of its own, and one period that can be archived.
 func newArchivingOnSmallDisk(t *testing.T) (_ *archiving, partition string) {
-	full, dir := brokertest.Partition(t, `mount -t tmpfs -o size=128m none "$AT"`), t.TempDir()
+	full := brokertest.Partition(t, `mount -t tmpfs -o size=128m none "$AT"`)
+	dir := t.TempDir()
 	if err := errors.Join(os.Mkdir(filepath.Join(full, "b1"), 0o700),
 		os.Symlink(filepath.Join(full, "b1"), filepath.Join(dir, "b1"))); err != nil {
 		t.Fatal(err)

@@ -142,7 +142,8 @@ func writeSnapshot(dir string, state *fsm.State) error {
 
 // msUntil asks often, because the time counts.
 func (r *testCluster) msUntil(what string, holds func() bool) float64 {
-	begun, again := time.Now(), time.Tick(5*time.Millisecond)
+	begun := time.Now()
+	again := time.Tick(5 * time.Millisecond)
 	for ; !holds(); <-again {
 		if time.Since(begun) > waitTimeout {
 			r.t.Fatal("never: " + what)
@@ -152,7 +153,8 @@ func (r *testCluster) msUntil(what string, holds func() bool) float64 {
 }
 
 func (r *testCluster) msUntilReady(name statement.BrokerName) float64 {
-	ctx, frank := r.t.Context(), r.at(name, "frank")
+	ctx := r.t.Context()
+	frank := r.at(name, "frank")
 	return r.msUntil("it is ready", func() bool {
 		_, err := frank.Record(ctx)(audit.PathCheckpoint)
 		if err == nil {

@@ -79,7 +79,8 @@ func (s *archiveStory) ran(grant string, runs int) {
 func (s *archiveStory) report(r statement.Report) {
 	s.reports++
 	r.Head = s.deployment.Head(statement.KindReport, "")
-	r.Host, r.Sequence = "web1", s.reports
+	r.Host = "web1"
+	r.Sequence = s.reports
 	signer, err := ssh.NewSignerFromKey(s.host)
 	s.must(err)
 	proof, err := statement.Sign(r, signer)
@@ -171,7 +172,8 @@ func (s *archiveStory) archiveTwice() (old, young, since string) {
 	s.want(s.frank, 3, "audit archive", "you are not an operator")
 	asked := s.ask("alice")
 	s.file(asked)
-	old, long := string(broker.StemOf(asked.Hash()).Grant()), s.grant("alice")
+	old = string(broker.StemOf(asked.Hash()).Grant())
+	long := s.grant("alice")
 	s.ran(old, 3)
 	s.file(s.returnOf("alice", asked))
 	first := s.fillTo(260, long)

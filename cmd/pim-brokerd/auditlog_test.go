@@ -34,7 +34,8 @@ func (p *process) checkRecord(before ...audit.Signed) audit.Signed {
 
 // checkpoint waits for the first one, which a broker publishes a moment after its start.
 func checkpoint(p *process, source audit.Source) (audit.Signed, error) {
-	deadline, again := time.After(time.Minute), time.NewTicker(20*time.Millisecond)
+	deadline := time.After(time.Minute)
+	again := time.NewTicker(20 * time.Millisecond)
 	defer again.Stop()
 	for {
 		text, err := source(audit.PathCheckpoint)

@@ -22,7 +22,9 @@ func startBareRaft(t testing.TB) (commit func() error) {
 	var members raft.Configuration
 	for i := range 3 {
 		config := raft.DefaultConfig()
-		config.LocalID, config.LogOutput, config.SnapshotInterval = raft.ServerID(fmt.Sprint(i)), io.Discard, time.Hour
+		config.LocalID = raft.ServerID(fmt.Sprint(i))
+		config.LogOutput = io.Discard
+		config.SnapshotInterval = time.Hour
 		store, err := raftboltdb.NewBoltStore(t.TempDir() + "/raft.db")
 		must(err)
 		transport, err := raft.NewTCPTransport("127.0.0.1:0", nil, 3, time.Minute, io.Discard)

@@ -21,7 +21,8 @@ import (
 // bootstrapCommand starts a deployment on this broker. If the policy lists several brokers, run it on each with the
 // same file.
 func bootstrapCommand(flags *flag.FlagSet) program.Action {
-	dir, start := dirFlag(flags), startFlag(flags)
+	dir := dirFlag(flags)
+	start := startFlag(flags)
 	return func(_ context.Context, files []string) error {
 		if err := checkStart(*start, *dir); err != nil {
 			return err

@@ -58,7 +58,8 @@ func (d *cliUser) run(words ...string) (out, talk string, code int) {
 	d.t.Helper()
 	cmd := d.command(d.cli, words...)
 	var said, told strings.Builder
-	cmd.Stdout, cmd.Stderr = &said, &told
+	cmd.Stdout = &said
+	cmd.Stderr = &told
 	_ = cmd.Run() // the exit code says it
 	return said.String(), told.String(), cmd.ProcessState.ExitCode()
 }

@@ -66,7 +66,9 @@ func TestBrokerRunsInAContainer(t *testing.T) {
 	guide, err := os.ReadFile("../../packaging/doc/deploy/container.md")
 	check(t, err)
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(guide), -1)
-	build, setup, start := blocks[0][1], blocks[1][1], blocks[2][1]
+	build := blocks[0][1]
+	setup := blocks[1][1]
+	start := blocks[2][1]
 	stop, remove, _ := strings.Cut(blocks[3][1], "\n")
 
 	shell(build)

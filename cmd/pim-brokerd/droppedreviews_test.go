@@ -19,12 +19,14 @@ import (
 
 // Brokers that lose their history files have what release 0.3.0 left after a drop: the archive snapshot and no more.
 func TestEverythingWorksAfterDropsForOpenReviewsAndBlocks(t *testing.T) {
-	corp, place := brokertest.NewProvider(t, "corp"), t.TempDir()
+	corp := brokertest.NewProvider(t, "corp")
+	place := t.TempDir()
 	r := newTestClusterWithPolicy(t, func(doc *policy.Document) {
 		doc.Archive = &policy.Archive{At: place, Keep: 1}
 		corp.AddTo(doc)
 		emergency := doc.Roles["web-deploy"]
-		emergency.Emergency, emergency.Longest = true, 3600
+		emergency.Emergency = true
+		emergency.Longest = 3600
 		emergency.Approvals = doc.Roles["db-admin"].Approvals
 		doc.Roles["emergency"] = emergency
 	})

@@ -17,11 +17,13 @@ func BenchmarkFailover(b *testing.B) {
 	for b.Loop() {
 		for range times {
 			floor = append(floor, r.waitForWrite(writing, time.Now()))
-			leader, now := r.leader(), time.Now()
+			leader := r.leader()
+			now := time.Now()
 			r.kill(leader)
 			killed = append(killed, r.waitForWrite(writing, now))
 			r.startAll()
-			leader, now = r.leader(), time.Now()
+			leader = r.leader()
+			now = time.Now()
 			r.stop(leader)
 			stopped = append(stopped, r.waitForWrite(writing, now.Add(50*time.Millisecond)))
 			r.startAll()

@@ -21,7 +21,8 @@ import (
 
 func TestAGrantForAHundredHostsPassesAStockRsyslog(t *testing.T) {
 	r := newTestCluster(t)
-	dir, address := filepath.Dir(r.chain), freeAddress()
+	dir := filepath.Dir(r.chain)
+	address := freeAddress()
 	var hosts []statement.HostName
 	dave := r.as("dave")
 	for i := range 100 {

@@ -29,7 +29,9 @@ func newFleetCluster(t testing.TB, size int) (*testCluster, []fleet.Host) {
 		root.ByLabel = true
 		doc.Roles["root"] = root
 	})
-	hosts, errs, leader := make([]fleet.Host, size), make([]error, 16), r.leader()
+	hosts := make([]fleet.Host, size)
+	errs := make([]error, 16)
+	leader := r.leader()
 	var all sync.WaitGroup
 	for worker := range errs {
 		client := r.at(leader, "")
@@ -50,9 +52,11 @@ func newFleetCluster(t testing.TB, size int) (*testCluster, []fleet.Host) {
 
 // openByLabel grants root on all hosts, and returns when the last approval was sent.
 func (r *testCluster) openByLabel() (broker.GrantID, time.Time) {
-	d, client := r.deployment, r.as("")
+	d := r.deployment
+	client := r.as("")
 	ask := d.Ask("alice", "root", "", 3600, brokertest.Key(r.t), func(q *statement.Request) {
-		q.Hosts, q.Labels = nil, fleetLabels
+		q.Hosts = nil
+		q.Labels = fleetLabels
 	})
 	var start time.Time
 	for _, proof := range []statement.Proof{ask, d.Approve("bob", ask, nil), d.Approve("carol", ask, nil)} {
@@ -79,12 +83,15 @@ func (r *testCluster) revokeOn(hosts *fleet.Fleet, id broker.GrantID) time.Durat
 func (r *testCluster) grantsDuring(do func()) (grants round) {
 	ctx, stop := context.WithCancel(r.t.Context())
 	defer stop()
-	client, start, ended := r.as(""), time.Now(), make(chan error, 1)
+	client := r.as("")
+	start := time.Now()
+	ended := make(chan error, 1)
 	go func() {
 		var err error
 		for err == nil && (ctx.Err() == nil || len(grants.took) == 0) {
 			client.Close()
-			asked, begun := r.ask("erin"), time.Now()
+			asked := r.ask("erin")
+			begun := time.Now()
 			if _, err = r.submit(client, asked); err == nil {
 				grants.took = append(grants.took, time.Since(begun))
 				_, err = r.submit(client, r.returnOf("erin", asked))
@@ -152,7 +159,8 @@ func (r *testCluster) cores(do func()) map[statement.BrokerName]float64 {
 		r.must(unix.ClockGettime(int32(^b.cmd.Process.Pid<<3|2), &used)) // as clock_getcpuclockid(3)
 		return float64(used.Nano()) / 1e9
 	}
-	used, start := map[statement.BrokerName]float64{}, time.Now()
+	used := map[statement.BrokerName]float64{}
+	start := time.Now()
 	for name, b := range r.brokers {
 		used[name] = seconds(b)
 	}
@@ -171,7 +179,9 @@ func (r *testCluster) watchingBroker(enrolled []fleet.Host) map[string]float64 {
 	r.add("b4", disk, true)
 	r.waitForPlace("b4", api.MembershipWatching)
 	r.must(r.waitUntilAnswers("b4"))
-	leader, b4, n := r.leader(), r.brokers["b4"], float64(len(enrolled))
+	leader := r.leader()
+	b4 := r.brokers["b4"]
+	n := float64(len(enrolled))
 	idleFor := func(d time.Duration) func() { return func() { pause(r.t.Context(), d) } }
 	busyFor := func(d time.Duration) func() { return func() { r.grantsDuring(idleFor(d)) } }
 	hosts := fleet.Start(r.t, fleet.Config{Chain: r.deployment.Chain.Proofs(), Address: b4.address}, enrolled)

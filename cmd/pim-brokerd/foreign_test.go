@@ -25,8 +25,8 @@ import (
 // that whoever is let in is answered or waited for.
 func onlyBrokerKeysSpeakRaft(t *testing.T, r *testCluster) {
 	follower := r.follower()
-	address, pins := r.brokers[follower].address,
-		[]statement.Key{r.deployment.Chain.Current().Brokers[follower].Identity}
+	address := r.brokers[follower].address
+	pins := []statement.Key{r.deployment.Chain.Current().Brokers[follower].Identity}
 	broker := func(name statement.BrokerName) ed25519.PrivateKey {
 		private, _, err := readIdentity(filepath.Join(r.brokers[name].dir, identityFile))
 		r.must(err)

@@ -16,7 +16,8 @@ import (
 // followerAnswersAsTheLeader files the same refused statements at a follower and at the leader.
 func followerAnswersAsTheLeader(t *testing.T, r *testCluster) {
 	stranger := brokertest.New(t, nil)
-	leader, follower := r.at(r.leader(), ""), r.at(r.follower(), "")
+	leader := r.at(r.leader(), "")
+	follower := r.at(r.follower(), "")
 	for name, try := range map[string]struct {
 		proof statement.Proof
 		kind  broker.Kind

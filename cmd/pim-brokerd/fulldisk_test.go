@@ -183,7 +183,8 @@ func (b *fullDiskCluster) checkOnlyEnds(events []event.Event, from int) {
 
 // TestOneFullDiskOfThreeStopsNothing fills the disk of the broker that leads: another one leads, and grants go on.
 func TestOneFullDiskOfThreeStopsNothing(t *testing.T) {
-	full, dir := brokertest.Partition(t, `mount -t tmpfs -o size=64m none "$AT"`), t.TempDir()
+	full := brokertest.Partition(t, `mount -t tmpfs -o size=64m none "$AT"`)
+	dir := t.TempDir()
 	if err := errors.Join(os.Mkdir(filepath.Join(full, "b1"), 0o700),
 		os.Symlink(filepath.Join(full, "b1"), filepath.Join(dir, "b1"))); err != nil {
 		t.Fatal(err)

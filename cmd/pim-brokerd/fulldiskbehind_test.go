@@ -35,7 +35,8 @@ func TestABrokerWithAFullDiskDropsAfterFallingBehind(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, partition := newArchivingOnSmallDisk(t)
-			old, b1 := r.carryover, r.brokers["b1"]
+			old := r.carryover
+			b1 := r.brokers["b1"]
 			r.stop("b1")
 			r.spendReserve(filepath.Join(b1.dir, c.full))
 			brokertest.Fill(t, partition)

@@ -167,9 +167,11 @@ func measureBesideIdleClients(t testing.TB, size, times int) (took []time.Durati
 
 // TestTenThousandIdleClientsShutNobodyOut, of whom a few hundred are enough outside `make soak`.
 func TestTenThousandIdleClientsShutNobodyOut(t *testing.T) {
-	size, times := 10_000, 70
+	size := 10_000
+	times := 70
 	if !soak.On {
-		size, times = 300, 5
+		size = 300
+		times = 5
 	}
 	measureBesideIdleClients(t, size, times)
 }
@@ -190,7 +192,9 @@ func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 
 
 // measureWork files a request and reads so many times, and returns how long each pair took, sorted.
 func (p *process) measureWork(t testing.TB, times int) (took []time.Duration) {
-	client, reader, failed := p.as("alice"), p.as("erin"), 0
+	client := p.as("alice")
+	reader := p.as("erin")
+	failed := 0
 	for range times {
 		proof, err := p.ask("alice", 600)
 		if err != nil {

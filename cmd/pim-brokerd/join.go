@@ -20,7 +20,8 @@ const quarantineDir = "quarantine"
 // joinCommand makes this broker's disk for a cluster that exists, and prints what an operator types to let it in. Typed
 // again it prints the same.
 func joinCommand(flags *flag.FlagSet) program.Action {
-	dir, start := dirFlag(flags), startFlag(flags)
+	dir := dirFlag(flags)
+	start := startFlag(flags)
 	return func(_ context.Context, files []string) error {
 		if err := checkStart(*start, *dir); err != nil {
 			return err

@@ -16,7 +16,8 @@ import (
 // TestCAKeyMayBeInAnSSHAgent: who bootstraps, joins, restores or prints lines for the policy goes by broker.yaml, as
 // run does.
 func TestCAKeyMayBeInAnSSHAgent(t *testing.T) {
-	dir, ca := filepath.Join(t.TempDir(), "b1"), signtest.ECDSA("ca")
+	dir := filepath.Join(t.TempDir(), "b1")
+	ca := signtest.ECDSA("ca")
 	listed, err := makeKeys(dir, "b1", statement.Ed25519)
 	if err != nil {
 		t.Fatal(err)

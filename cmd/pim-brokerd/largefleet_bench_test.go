@@ -64,13 +64,16 @@ func (u commandUsers) activate(spent costs, prefix string) {
 // BenchmarkLargeFleet runs the everyday commands in a large fleet, in turn with a fleet of ten hosts.
 func BenchmarkLargeFleet(b *testing.B) {
 	const rounds = 9
-	small, large, enrolled := newRackCluster(b), newRackCluster(b), 0
+	small := newRackCluster(b)
+	large := newRackCluster(b)
+	enrolled := 0
 	small.enrolRacks(0, 8) // beside db1 and web1
 	for _, size := range []int{10_000, 100_000} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
 			large.enrolRacks(enrolled, size)
 			enrolled = size
-			spent, users := costs{}, map[string]commandUsers{}
+			spent := costs{}
+			users := map[string]commandUsers{}
 			for prefix, r := range map[string]*testCluster{"floor-": small, "": large} {
 				users[prefix+"first-"] = commandUsers{r.person("alice"), r.person("bob"), false}
 				users[prefix] = commandUsers{r.person("alice"), r.person("bob"), true}

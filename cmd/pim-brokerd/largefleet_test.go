@@ -20,14 +20,16 @@ import (
 func newRackCluster(t testing.TB) *testCluster {
 	return newTestClusterWithPolicy(t, func(doc *policy.Document) {
 		role := doc.Roles["web-deploy"]
-		role.Hosts, role.ByLabel = policy.Selector{Any: true}, true
+		role.Hosts = policy.Selector{Any: true}
+		role.ByLabel = true
 		doc.Roles["web-deploy"] = role
 	})
 }
 
 // rackHost returns the enrolment of host number n. Each rack has 50 hosts.
 func (r *testCluster) rackHost(n int, identity ssh.Signer) statement.Proof {
-	d, name := r.deployment, statement.HostName(fmt.Sprintf("h%06d", n))
+	d := r.deployment
+	name := statement.HostName(fmt.Sprintf("h%06d", n))
 	token := d.HostTokenBy("dave", d.Keys["dave"], name, map[string]string{"tier": "db", "rack": fmt.Sprint("r", n/50)},
 		func(token *statement.HostToken) {
 			token.Addresses = []string{fmt.Sprintf("127.%d.%d.%d", 1+n>>16, n>>8&255, n&255)}
@@ -82,7 +84,10 @@ func TestCommandsInALargeFleet(t *testing.T) {
 	first := brokertest.Key(t)
 	r.submitUntilTaken(r.rackHost(0, first))
 	r.enrolRacks(1, size)
-	alice, bob, dave, erin := r.person("alice"), r.person("bob"), r.person("dave"), r.person("erin")
+	alice := r.person("alice")
+	bob := r.person("bob")
+	dave := r.person("dave")
+	erin := r.person("erin")
 
 	// Commands fetch only the hosts that they use.
 	id := requestID.FindString(alice.mustRun(0, "request", "db-admin@h000007", "--why", "a test of fleets", "--no-wait"))

@@ -31,7 +31,9 @@ func (r round) ms(percentile int) float64 { return r.took[len(r.took)*percentile
 
 // timeRound has each client call do again and again.
 func timeRound(b *testing.B, clients int, length time.Duration, do func(client int) error) round {
-	took, errs, start := make([][]time.Duration, clients), make([]error, clients), time.Now()
+	took := make([][]time.Duration, clients)
+	errs := make([]error, clients)
+	start := time.Now()
 	var all sync.WaitGroup
 	for i := range clients {
 		all.Go(func() {
@@ -79,7 +81,8 @@ func (r *testCluster) countFlushes() func() float64 {
 	cmd := exec.Command("perf", "stat", "-x,", "-e", "syscalls:sys_enter_fsync,syscalls:sys_enter_fdatasync",
 		"-p", strings.Join(pids, ","), "--", "sh", "-c", "echo counting; cat")
 	out := &processOutput{}
-	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Stdout = out
+	cmd.Stderr = out
 	input, err := cmd.StdinPipe()
 	r.must(cmp.Or(err, cmd.Start()))
 	r.waitFor("perf", func() bool { return out.String() != "" })

@@ -24,11 +24,13 @@ func (m *member) Self() api.PeerStatus {
 	said.Identity = m.secrets.identity
 	said.Log, _ = statement.KeyOf(m.secrets.log.PublicKey()) // a broker does not start with a key of another type
 	status := node.Status()
-	said.Events, said.DiskLow = status.Events, status.Low
+	said.Events = status.Events
+	said.DiskLow = status.Low
 	if room, known := m.disk.Forecast(); known {
 		said.DaysOfRoom = new(uint16(room.Days()))
 	}
-	said.First, said.NotDropped = node.First(), node.WhyNotDropped()
+	said.First = node.First()
+	said.NotDropped = node.WhyNotDropped()
 	for name, refusal := range node.Refusals() {
 		if said.RefusedBy == nil {
 			said.RefusedBy = map[statement.BrokerName]string{}

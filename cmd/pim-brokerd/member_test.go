@@ -31,7 +31,8 @@ func (r *testCluster) initBroker(name statement.BrokerName) {
 	r.must(err)
 	keys.Address = b.address
 	b.config = write(r.t, dir, string(name)+".yaml", fmt.Sprintf("dir: %s\nlisten: %s\n", b.dir, b.address))
-	r.brokers[name], r.names = b, append(r.names, name)
+	r.brokers[name] = b
+	r.names = append(r.names, name)
 	current := r.deployment.Chain.Current()
 	doc := r.deployment.Chain.Next(*current, current.Expires)
 	doc.Brokers = maps.Clone(doc.Brokers)
@@ -161,7 +162,8 @@ func TestAFourthBrokerIsAddedUnderLoad(t *testing.T) {
 	}
 	r.add("b4", disk, false)
 	r.waitForPlace("b4", api.MembershipVoter)
-	leader, follower := r.leader(), r.follower()
+	leader := r.leader()
+	follower := r.follower()
 	r.kill(leader)
 	r.kill(follower)
 	if _, err := r.at("b4", "alice").Submit(t.Context(), r.ask("alice")); broker.KindOf(err) != broker.Unavailable {

@@ -27,7 +27,8 @@ func askForCodes(doc *policy.Document) {
 	doc.Roles["near"] = role
 	role.Networks = []string{"192.0.2.0/24"}
 	doc.Roles["far"] = role
-	role.Networks, role.Factors.Ask = nil, policy.TOTP
+	role.Networks = nil
+	role.Factors.Ask = policy.TOTP
 	doc.Roles["web-deploy"] = role
 }
 
@@ -84,7 +85,9 @@ func (r *testCluster) askWithCode(person statement.Person, code string) statemen
 func (r *testCluster) wrongCode(seed totp.Seed) string {
 	r.t.Helper()
 	for n := range 1000 {
-		code, now, right := fmt.Sprintf("%06d", n), brokertest.Now(), false
+		code := fmt.Sprintf("%06d", n)
+		now := brokertest.Now()
+		right := false
 		for later := range 20 {
 			_, once := seed.Check(code, now.Add(statement.Seconds(30*later)))
 			right = right || once

@@ -84,7 +84,8 @@ func BenchmarkDecisionBesideReceivers(b *testing.B) {
 	for turn := range 9 {
 		r.configure([]string{"", fmt.Sprintf(both, turn, mailAt, hookAt),
 			fmt.Sprintf(both, turn, hung.Addr(), "signing_key: key, url: 'https://"+hung.Addr().String()+"'")}[turn%3])
-		alice, pace := r.at(r.leader(), "alice"), time.Tick(20*time.Millisecond)
+		alice := r.at(r.leader(), "alice")
+		pace := time.Tick(20 * time.Millisecond)
 		for range 60 {
 			asked := r.ask("alice")
 			for _, p := range []statement.Proof{asked, r.returnOf("alice", asked)} {

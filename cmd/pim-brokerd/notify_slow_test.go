@@ -17,7 +17,9 @@ func TestNotifyLosesNothingWhileBrokersAreKilled(t *testing.T) {
 	r := newTestClusterWithPolicy(t, func(doc *policy.Document) { // so that each grant raises an alert
 		doc.Alerts = map[policy.AlertRule]policy.AlertSetting{policy.UnapprovedGrant: {Severity: policy.Warning}}
 	})
-	dir, mailAt, syslogAt := filepath.Dir(r.chain), freeAddress(), freeAddress()
+	dir := filepath.Dir(r.chain)
+	mailAt := freeAddress()
+	syslogAt := freeAddress()
 	var down atomic.Bool
 	_, mail := r.startMail(mailAt)
 	syslog, stopSyslog := r.startSyslog(dir, syslogAt)
@@ -31,7 +33,8 @@ feed:
   - {name: https, %s, format: ocsf}
 `, mailAt, hookAt, syslogAt, dir, feedAt))
 
-	first, alice := len(r.log("")), r.as("alice")
+	first := len(r.log(""))
+	alice := r.as("alice")
 	killLeader := func() { leader := r.leader(); r.kill(leader); r.leader(); r.start(leader) }
 	stopReceivers := func() {
 		down.Store(true)

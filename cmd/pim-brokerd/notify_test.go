@@ -36,7 +36,8 @@ func distinct(t testing.TB, all []delivery, from int) (ids []string) {
 		if before, again := seen[d.id]; again && before != d.content {
 			t.Fatalf("two messages with one id:\n%s\n%s", before, d.content)
 		} else if !again {
-			seen[d.id], ids = d.content, append(ids, d.id)
+			seen[d.id] = d.content
+			ids = append(ids, d.id)
 		}
 	}
 	return ids

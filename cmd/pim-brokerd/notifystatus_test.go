@@ -23,7 +23,8 @@ func (r *testCluster) requestAndWithdraw(reason string) {
 // awaitNotifyStatus waits until notify status has matched each pattern. It must never show a test's password.
 func (r *testCluster) awaitNotifyStatus(patterns ...string) {
 	r.t.Helper()
-	frank, said := r.person("frank"), ""
+	frank := r.person("frank")
+	said := ""
 	defer func() { r.t.Log(said) }()
 	for _, pattern := range patterns {
 		r.waitFor("notify status to say "+pattern, func() bool {

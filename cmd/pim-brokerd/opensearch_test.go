@@ -66,8 +66,11 @@ func TestOpenSearchTakesAFeed(t *testing.T) {
 		t.Fatal("set OPENSEARCH_URL, such as http://127.0.0.1:9200")
 	}
 	r := newTestCluster(t)
-	o, name := openSearch{r, url}, fmt.Sprint("pim-test-", time.Now().Unix())
-	rows, stream, strict := name+"-rows", name+"-ocsf", name+"-strict"
+	o := openSearch{r, url}
+	name := fmt.Sprint("pim-test-", time.Now().Unix())
+	rows := name + "-rows"
+	stream := name + "-ocsf"
+	strict := name + "-strict"
 	o.call("PUT", "/_index_template/"+stream, `{"index_patterns":["`+stream+`"],"data_stream":{}}`)
 	o.call("PUT", "/"+strict, `{"mappings":{"properties":{"ticket":{"type":"long"}}}}`)
 	t.Cleanup(func() {

@@ -72,7 +72,10 @@ func TestThreatAHostEndsOnlyItsOwnGrants(t *testing.T) {
 func (r *testCluster) signReport(host statement.HostName, identity ssh.Signer, sequence uint64,
 	report statement.Report) statement.Proof {
 	report.Head = r.deployment.Head(statement.KindReport, "")
-	report.Host, report.Sequence, report.Service, report.At = host, sequence, "pim-hostd", report.Created
+	report.Host = host
+	report.Sequence = sequence
+	report.Service = "pim-hostd"
+	report.At = report.Created
 	proof, err := statement.Sign(report, identity)
 	r.must(err)
 	return proof

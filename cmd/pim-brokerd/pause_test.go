@@ -42,7 +42,8 @@ func newLargeState(b *testing.B, size int) *largeState {
 		names: make([]statement.HostName, size), identities: make([]ssh.Signer, size)}
 	l.pools.PoolKey, _ = brokertest.PrivateKey(b)
 	l.testCluster = newTestClusterOf(b, []statement.BrokerName{"b1"}, b.TempDir(), os.Args[0], l.editPolicy)
-	l.pools.Deployment, l.metric = l.deployment, l.serveMetrics()
+	l.metric = l.serveMetrics()
+	l.pools.Deployment = l.deployment
 	for n := range probeUsers {
 		l.deployment.Keys[brokertest.LoadPerson(n)] = signtest.Ed25519(string(brokertest.LoadPerson(n)))
 	}
@@ -60,10 +61,14 @@ func newLargeState(b *testing.B, size int) *largeState {
 
 func (l *largeState) editPolicy(doc *policy.Document) {
 	l.pools.AddTo(doc)
-	app, root := doc.Pools["app"], doc.Roles["root"]
-	app.Most, app.Labels = policy.MaxPoolHosts, fleetLabels
-	app.Silence, root.ByLabel = 3600, true
-	doc.Pools["app"], doc.Roles["root"] = app, root
+	app := doc.Pools["app"]
+	root := doc.Roles["root"]
+	app.Most = policy.MaxPoolHosts
+	app.Labels = fleetLabels
+	app.Silence = 3600
+	root.ByLabel = true
+	doc.Pools["app"] = app
+	doc.Roles["root"] = root
 	for n := range probeUsers {
 		name := brokertest.LoadPerson(n)
 		doc.People[name] = policy.PersonEntry{Account: statement.Account(name),
@@ -91,8 +96,10 @@ func (l *largeState) fromEachHost(ctx context.Context, sign func(host int) state
 func (l *largeState) reportFromEachHost(ctx context.Context, report statement.Report) {
 	l.fromEachHost(ctx, func(i int) statement.Proof {
 		own := report
-		own.Head, own.At = l.deployment.Head(statement.KindReport, ""), brokertest.Now()
-		own.Host, own.Service = l.names[i], "pim-hostd"
+		own.Head = l.deployment.Head(statement.KindReport, "")
+		own.At = brokertest.Now()
+		own.Host = l.names[i]
+		own.Service = "pim-hostd"
 		proof, err := statement.Sign(own, l.identities[i])
 		l.must(err)
 		return proof
@@ -116,7 +123,8 @@ func (l *largeState) longestDecision(do func()) (longest time.Duration) {
 				if _, err := users.submit(client, proof); err != nil {
 					return err
 				}
-				longest, last = max(longest, time.Since(last)), time.Now()
+				longest = max(longest, time.Since(last))
+				last = time.Now()
 			}
 		}
 		return nil
@@ -136,9 +144,11 @@ func (l *largeState) submitAll(proofs ...statement.Proof) {
 
 // grantAndRevoke grants root on all hosts by label and revokes it, with the reads that the commands make.
 func (l *largeState) grantAndRevoke() broker.GrantID {
-	d, ctx := l.deployment, l.t.Context()
+	d := l.deployment
+	ctx := l.t.Context()
 	ask := d.Ask("alice", "root", "", 3600, brokertest.Key(l.t), func(q *statement.Request) {
-		q.Hosts, q.Labels = nil, fleetLabels
+		q.Hosts = nil
+		q.Labels = fleetLabels
 	})
 	stem := broker.StemOf(ask.Hash())
 	l.submitAll(ask, d.Approve("bob", ask, nil), d.Approve("carol", ask, nil))
@@ -154,7 +164,8 @@ func (l *largeState) grantAndRevoke() broker.GrantID {
 }
 
 func (l *largeState) list() {
-	dave, ctx := l.as("dave"), l.t.Context()
+	dave := l.as("dave")
+	ctx := l.t.Context()
 	listed, errHosts := dave.Hosts(ctx)
 	_, errRoles := dave.Roles(ctx)
 	_, errStates := dave.HostStatesOf(ctx)

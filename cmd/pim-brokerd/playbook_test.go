@@ -50,7 +50,9 @@ func newPlaybookFleet(t testing.TB, size int) *playbookFleet {
 func (p *playbookFleet) activationsDuring(do func()) (timed round) {
 	ctx, stop := context.WithCancel(p.t.Context())
 	defer stop()
-	client, start, ended := p.at(p.leader(), ""), time.Now(), make(chan error, 1)
+	client := p.at(p.leader(), "")
+	start := time.Now()
+	ended := make(chan error, 1)
 	go func() {
 		var err error
 		for ; err == nil && (ctx.Err() == nil || len(timed.took) == 0); pause(ctx, 200*time.Millisecond) {
@@ -69,7 +71,8 @@ func (p *playbookFleet) activationsDuring(do func()) (timed round) {
 
 // diskOf returns the bytes that are allocated to a broker's directory. A file with several names counts once.
 func (r *testCluster) diskOf(name statement.BrokerName) (all float64, byName map[string]float64) {
-	seen, dir := map[uint64]bool{}, r.brokers[name].dir
+	seen := map[uint64]bool{}
+	dir := r.brokers[name].dir
 	byName = map[string]float64{}
 	tops, err := os.ReadDir(dir)
 	r.must(err)
@@ -77,7 +80,8 @@ func (r *testCluster) diskOf(name statement.BrokerName) (all float64, byName map
 		_ = filepath.WalkDir(filepath.Join(dir, top.Name()), func(path string, _ fs.DirEntry, _ error) error {
 			var stat syscall.Stat_t
 			if syscall.Lstat(path, &stat) == nil && !seen[stat.Ino] { // the broker deletes files meanwhile
-				seen[stat.Ino], all = true, all+float64(stat.Blocks*512)
+				seen[stat.Ino] = true
+				all = all + float64(stat.Blocks*512)
 				byName[top.Name()] += float64(stat.Blocks * 512)
 			}
 			return nil
@@ -104,7 +108,8 @@ func (r *testCluster) awaitRecord() {
 // play has each host report so many runs, and returns the figures by their units.
 func (p *playbookFleet) play(runs, perBatch int) map[string]float64 {
 	p.hosts.Run(fleet.Playbook{Grant: p.grant, Runs: runs, PerBatch: perBatch})
-	leader, all := p.leader(), float64(runs*p.size)
+	leader := p.leader()
+	all := float64(runs * p.size)
 	idle := p.activationsDuring(func() { pause(p.t.Context(), min(3*time.Second, time.Duration(all)*time.Millisecond)) })
 	p.awaitRecord()
 	diskBefore, partsBefore := p.diskOf(leader)

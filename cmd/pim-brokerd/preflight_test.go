@@ -60,7 +60,8 @@ func TestTheRealBrokerRefusesADamagedDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	draw, refused := rand.New(rand.NewPCG(4, 4)), 0
+	draw := rand.New(rand.NewPCG(4, 4))
+	refused := 0
 	const tries = 24
 	for i := range tries {
 		harmed := append([]byte(nil), whole...)

@@ -69,7 +69,8 @@ func newProcess(t testing.TB) *process {
 // start runs the broker until it says that it is ready.
 func (p *process) start() {
 	p.t.Helper()
-	p.cmd, p.output = brokerd(context.Background(), "dev", "--dir", p.dir), &bytes.Buffer{}
+	p.cmd = brokerd(context.Background(), "dev", "--dir", p.dir)
+	p.output = &bytes.Buffer{}
 	if p.build != "" {
 		p.cmd.Path = p.build
 	}

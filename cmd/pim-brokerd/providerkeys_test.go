@@ -21,7 +21,9 @@ func TestAFollowerHasTheLeaderFetchAProvidersNewKey(t *testing.T) {
 	})
 	metric := r.serveMetrics()
 	signIn := func() *api.Client {
-		key, salt, chain := brokertest.Key(t), brokertest.Nonce(), r.deployment.Chain
+		key := brokertest.Key(t)
+		salt := brokertest.Nonce()
+		chain := r.deployment.Chain
 		token := corp.Token(t, "zoe", statement.Commitment(chain.Deployment(), signtest.Public(key), salt))
 		r.deployment.SignedIn("zoe@corp", key, statement.SignIn{Issuer: "corp", Token: token, Salt: salt})
 		reader := &api.Reader{Person: "zoe@corp", Deployment: chain.Deployment(), Policy: chain.Ref,

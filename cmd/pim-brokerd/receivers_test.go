@@ -31,7 +31,9 @@ type delivery struct{ id, content string }
 func (r *testCluster) startDaemon(address string, words ...string) (out *processOutput, stop func()) {
 	cmd := exec.Command(words[0], words[1:]...)
 	out = &processOutput{}
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = out, out, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.Stdout = out
+	cmd.Stderr = out
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	r.must(cmd.Start())
 	stop = sync.OnceFunc(func() { cmd.Process.Signal(syscall.SIGTERM); cmd.Wait() })
 	r.t.Cleanup(stop)
@@ -96,7 +98,8 @@ func (r *testCluster) startWebhook(dir string, down *atomic.Bool) (string, recei
 	out := &processOutput{}
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		body, _ := io.ReadAll(q.Body)
-		id, mac := q.Header.Get("webhook-id"), hmac.New(sha256.New, []byte(webhookKey))
+		id := q.Header.Get("webhook-id")
+		mac := hmac.New(sha256.New, []byte(webhookKey))
 		mac.Write([]byte(id + "." + q.Header.Get("webhook-timestamp") + "." + string(body)))
 		first, _, _ := strings.Cut(id, "_")
 		if down.Load() || q.Header.Get("webhook-signature") != "v1,"+base64.StdEncoding.EncodeToString(mac.Sum(nil)) ||

@@ -30,7 +30,8 @@ func (r *testCluster) elections() (count int) {
 func (r *testCluster) reconnectStorm(enrolled []fleet.Host) map[string]float64 {
 	hosts := fleet.Start(r.t, fleet.Config{Chain: r.deployment.Chain.Proofs()}, enrolled)
 	defer hosts.Stop()
-	before, n := r.elections(), float64(len(enrolled))
+	before := r.elections()
+	n := float64(len(enrolled))
 	idle := r.grantsDuring(func() { pause(r.t.Context(), 5*time.Second) })
 	hosts.Connect()
 	var cost fleet.Cost
@@ -78,7 +79,8 @@ func (r *testCluster) loadBalancer(to ...statement.BrokerName) string {
 // another broker. The load balancer sends the host to the stopped broker once more. The floor is a broker that is killed.
 func BenchmarkHostLeavesAFrozenBroker(b *testing.B) {
 	r, enrolled := newFleetCluster(b, 1)
-	leader, follower := r.leader(), r.follower()
+	leader := r.leader()
+	follower := r.follower()
 	leave := func(signal syscall.Signal) float64 {
 		r.must(r.waitUntilAnswers(follower))
 		host := fleet.Start(b, fleet.Config{Chain: r.deployment.Chain.Proofs(),

@@ -18,7 +18,8 @@ import (
 
 // TestRecordingsLeaveRoomForRaft gives two of three brokers one small disk, and fills it with recordings.
 func TestRecordingsLeaveRoomForRaft(t *testing.T) {
-	small, dir := brokertest.Partition(t, `mount -t tmpfs -o size=64m none "$AT"`), t.TempDir()
+	small := brokertest.Partition(t, `mount -t tmpfs -o size=64m none "$AT"`)
+	dir := t.TempDir()
 	for _, name := range []string{"b1", "b2"} {
 		if err := cmp.Or(os.Mkdir(filepath.Join(small, name), 0o700),
 			os.Symlink(filepath.Join(small, name), filepath.Join(dir, name))); err != nil {
@@ -31,7 +32,8 @@ func TestRecordingsLeaveRoomForRaft(t *testing.T) {
 	info, err := os.Stat(filler)
 	r.must(cmp.Or(err, os.Truncate(filler, info.Size()-10<<20)))
 
-	h, host := r.deployment.Header("web1", ""), r.web1At("b3")
+	h := r.deployment.Header("web1", "")
+	host := r.web1At("b3")
 	var refused recording.Piece
 	number := uint64(0)
 	r.waitFor("a piece that only b3 has room for", func() bool {

@@ -46,7 +46,8 @@ func (r *testCluster) putPiece(at *api.Client, piece recording.Piece) error {
 // record has web1 send a new recording of so many pieces through a broker.
 func (r *testCluster) record(at statement.BrokerName, pieces uint64) api.Recording {
 	r.t.Helper()
-	h, host := r.deployment.Header("web1", ""), r.web1At(at)
+	h := r.deployment.Header("web1", "")
+	host := r.web1At(at)
 	for number := range pieces {
 		r.must(r.putPiece(host, r.piece(h, number+1, 100)))
 	}
@@ -74,9 +75,12 @@ func (r *testCluster) waitOnDisks(of api.Recording, pieces int) {
 // wantPieces has the auditor list and read a recording at a broker, until exactly these brokers do not answer it.
 func (r *testCluster) wantPieces(at statement.BrokerName, of api.Recording, want int, down ...statement.BrokerName) {
 	r.t.Helper()
-	auditor, listed, got := r.at(at, "frank"), false, 0
+	auditor := r.at(at, "frank")
+	listed := false
+	got := 0
 	r.waitFor("an answer for all brokers that run", func() bool {
-		listed, got = false, 0
+		listed = false
+		got = 0
 		silent, err := auditor.Recordings(r.t.Context(), api.RecordingQuery{Host: "web1"}, func(one api.Recording) error {
 			listed = listed || one == of
 			return nil
@@ -117,12 +121,14 @@ func downBrokerCatchesUp(t *testing.T, r *testCluster) {
 
 func killedWriterLosesNothing(t *testing.T, r *testCluster) {
 	const pieces = 40
-	h, host := r.deployment.Header("web1", ""), r.web1At("")
+	h := r.deployment.Header("web1", "")
+	host := r.web1At("")
 	var all []recording.Piece
 	for number := range uint64(pieces) {
 		all = append(all, r.piece(h, number+1, 20<<10))
 	}
-	begun, sent := make(chan struct{}), make(chan error, 1)
+	begun := make(chan struct{})
+	sent := make(chan error, 1)
 	go func() {
 		var err error
 		for i, piece := range all {
@@ -144,7 +150,8 @@ func killedWriterLosesNothing(t *testing.T, r *testCluster) {
 }
 
 func lostPiecesAreRepaired(t *testing.T, r *testCluster) {
-	of, read := r.record("b1", 3), r.record("b1", 3)
+	of := r.record("b1", 3)
+	read := r.record("b1", 3)
 	r.waitOnDisks(of, 3)
 	r.waitOnDisks(read, 3)
 	r.kill("b1")

@@ -132,7 +132,8 @@ func checkRestore(file storage.Restored) (statement.Restore, *fsm.State, error) 
 	if err != nil {
 		return none, nil, err
 	}
-	tree, filing := tiles.TreeAfter(file.From.Edge(), nil), backup.Filing{Of: file.From}
+	tree := tiles.TreeAfter(file.From.Edge(), nil)
+	filing := backup.Filing{Of: file.From}
 	for leaf, err := range file.Events {
 		if err != nil {
 			return none, nil, err

@@ -54,7 +54,8 @@ func (r *testCluster) state(from statement.BrokerName) *fsm.State {
 // TestBackedUpUnderLoadAndRestored backs up while people write, kills and wipes all three, and restores.
 func TestBackedUpUnderLoadAndRestored(t *testing.T) {
 	r := newTestCluster(t)
-	dave, frank := r.person("dave"), r.person("frank")
+	dave := r.person("dave")
+	frank := r.person("frank")
 	secret, public := dave.ageKey()
 	writing, stop := r.startWriters()
 	defer stop()
@@ -181,7 +182,8 @@ func (r *testCluster) askAfterEpoch(person statement.Person, e fsm.Epoch) statem
 
 // restoreAfterTwoLostMachines with b1 and b3, so the stewards no longer list them: b2 goes on alone.
 func restoreAfterTwoLostMachines(t *testing.T, r *testCluster) {
-	secret, public := "", ""
+	secret := ""
+	public := ""
 	first := r.person("dave")
 	secret, public = first.ageKey()
 	r.kill("b1")

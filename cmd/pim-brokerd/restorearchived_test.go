@@ -111,7 +111,8 @@ func (r *backingUp) goOn(frank *cliUser) {
 
 func TestBackupAndRestoreBesideAnArchive(t *testing.T) {
 	r := newBackingUp(t)
-	frank, early := r.person("frank"), r.checkpoint("b1", 1)
+	frank := r.person("frank")
+	early := r.checkpoint("b1", 1)
 	r.report(statement.Report{What: statement.SessionRefused, Account: "deploy", Why: "no grant", Log: early.LogHead})
 	r.backUp("backups", "0001-000001.age")
 	r.closePeriod()
@@ -236,7 +237,8 @@ func TestAStoppedRestoreOrBackupCanBeRepeated(t *testing.T) {
 	r.must(errors.Join(os.RemoveAll(filepath.Join(r.brokers["b1"].dir, "quarantine")), os.CopyFS(b1, os.DirFS(r.brokers["b1"].dir))))
 	r.must(exec.Command("chmod", "-R", "go=", b1).Run())
 	r.must(errors.Join(os.RemoveAll(r.brokers["b1"].dir), os.Symlink(b1, r.brokers["b1"].dir)))
-	filler, failures := brokertest.Fill(t, small), 0
+	filler = brokertest.Fill(t, small)
+	failures := 0
 	for ; ; r.shrink(filler, 4096*int64(1+failures/10)) {
 		said, err := r.program("b1", "restore", file, "--dir", b1).CombinedOutput()
 		if err == nil {
@@ -248,7 +250,8 @@ func TestAStoppedRestoreOrBackupCanBeRepeated(t *testing.T) {
 	r.must(os.Remove(filler))
 
 	t.Log("b2 is killed later and later")
-	b2, kills := r.brokers["b2"].dir, 0
+	b2 := r.brokers["b2"].dir
+	kills := 0
 	for after := time.Millisecond; ; after, kills = after+after/8, kills+1 {
 		restore := r.program("b2", "restore", file, "--dir", b2)
 		r.must(restore.Start())

@@ -26,13 +26,15 @@ func copyOldTiles(dir, archive string, edge tiles.Edge) error {
 	}
 	record := filepath.Join(dir, recordDir)
 	copied := edge.Over(tiles.FromFS(os.DirFS(record)))
-	missing, first := 0, ""
+	missing := 0
+	first := ""
 	for name := range tiles.FullTiles(0, edge.Size) { // those that prove a tile come before it
 		data := findTile(sources, name, func(data []byte) error {
 			return tiles.CheckFile(tiles.Edge{Tiles: map[string][]byte{name: data}}.Over(copied), edge.LogHead, name, data)
 		})
 		if data == nil {
-			missing, first = missing+1, cmp.Or(first, name)
+			missing = missing + 1
+			first = cmp.Or(first, name)
 			continue
 		}
 		path := filepath.Join(record, name)

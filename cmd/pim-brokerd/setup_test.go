@@ -27,7 +27,8 @@ type newBroker struct {
 }
 
 func installBroker(t *testing.T, name string) *newBroker {
-	root, address := t.TempDir(), freeAddress()
+	root := t.TempDir()
+	address := freeAddress()
 	b := &newBroker{t: t, name: name, address: address, listens: address, dir: filepath.Join(root, "data"),
 		config: filepath.Join(root, "broker.yaml")}
 	t.Cleanup(b.kill)
@@ -198,7 +199,8 @@ func TestUsedLineOpensNothing(t *testing.T) {
 	t.Parallel()
 	b1, line := waitingBrokerLine(t, "b1")
 	early := meet(t, parseLine(t, line))
-	dave, mallory := newUser(t), newUser(t)
+	dave := newUser(t)
+	mallory := newUser(t)
 	dave.init(0, line)
 	mustSay(t, mallory.init(broker.Conflict.ExitCode(), line), "already been used")
 	mallory.mustNotHaveJoined()
@@ -222,8 +224,11 @@ func TestUsedLineOpensNothing(t *testing.T) {
 func TestUnusableLinesGetAClearError(t *testing.T) {
 	t.Parallel()
 	b1, replaced := waitingBrokerLine(t, "b1")
-	line, dave := parseLine(t, b1.line()), newUser(t)
-	guessed, later, forHost := line, line, line
+	line := parseLine(t, b1.line())
+	dave := newUser(t)
+	guessed := line
+	later := line
+	forHost := line
 	guessed.Secret[0]++
 	later.Expires++
 	forHost.Kind = invite.Host
@@ -275,7 +280,8 @@ func TestSetupNamesTheBrokerAndKeepsItsSettings(t *testing.T) {
 	check(t, err)
 	mustSay(t, string(settings), `listen: ":7444"`)
 	write(t, filepath.Dir(b.config), "broker.yaml", string(settings)+"# mine\n")
-	again, renamed := run("--address", "pim1.corp.example:7444"), run("--address", "pim1.corp.example:7444", "--name", "b7")
+	again := run("--address", "pim1.corp.example:7444")
+	renamed := run("--address", "pim1.corp.example:7444", "--name", "b7")
 	if first.Broker != "pim1" || renamed.Broker != "b7" || first.Line == again.Line ||
 		parseLine(t, first.Line).Pin != parseLine(t, again.Line).Pin {
 		t.Errorf("%+v\n%+v\n%+v", first, again, renamed)
@@ -307,7 +313,8 @@ func TestClusterAddMakesWaitingBrokersVote(t *testing.T) {
 	_, second := waitingBrokerLine(t, "a2") // clients ask it first, also while it waits
 	b3, third := waitingBrokerLine(t, "b3")
 	_, twin := waitingBrokerLine(t, "b1")
-	dave, erin := newUser(t), newUser(t)
+	dave := newUser(t)
+	erin := newUser(t)
 	dave.init(0, first)
 	mustSay(t, dave.mustRun(broker.Conflict.ExitCode(), "cluster", "add", second, twin, "--yes"), "already a broker b1")
 	mustSay(t, dave.mustRun(broker.Invalid.ExitCode(), "cluster", "add", second, third[:99], "--yes"), "cut short")

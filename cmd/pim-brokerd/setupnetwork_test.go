@@ -31,7 +31,8 @@ type middle struct {
 
 // brokerBehindMiddle returns a waiting broker, the network in front of it, and its line.
 func brokerBehindMiddle(t *testing.T) (*newBroker, *middle, string) {
-	b, m := installBroker(t, "b1"), &middle{}
+	b := installBroker(t, "b1")
+	m := &middle{}
 	b.listens = freeAddress()
 	write(t, filepath.Dir(b.config), "broker.yaml", fmt.Sprintf("listen: %q\ndir: %q\n", b.listens, b.dir))
 	line := b.line()
@@ -108,7 +109,9 @@ func (i *impostor) answer(user net.Conn, status int, body any) {
 
 func TestThreatTheNetworkCannotSwapANewBrokersKeys(t *testing.T) {
 	b1, network, line := brokerBehindMiddle(t)
-	genuine, mallory, dave := meet(t, parseLine(t, line)).Setup, newImpostor(t), newUser(t)
+	genuine := meet(t, parseLine(t, line)).Setup
+	mallory := newImpostor(t)
+	dave := newUser(t)
 	ownKey := genuine
 	ownKey.Identity = mallory.key
 	other, _ := waitingBrokerLine(t, "b1")
@@ -149,7 +152,8 @@ func TestThreatTheNetworkCannotSwapANewBrokersKeys(t *testing.T) {
 
 func TestThreatANewBrokerCannotSwapItsKeysOrThePolicy(t *testing.T) {
 	b1, line := waitingBrokerLine(t, "b1")
-	dave, mallory := newUser(t), newUser(t)
+	dave := newUser(t)
+	mallory := newUser(t)
 	for _, file := range []string{caFile, logFile} {
 		path := filepath.Join(b1.dir, file)
 		check(t, os.Rename(path, path+".pinned"))

@@ -58,9 +58,12 @@ func statusNamesUnlistedKeys(t *testing.T, r *testCluster) {
 	}
 	right := r.deployment.Chain.Current().Brokers
 	check(func(doc *policy.Document) {
-		b2, b3 := doc.Brokers["b2"], doc.Brokers["b3"]
-		b2.CA, b3.Log = signtest.Public(brokertest.Key(t)), signtest.Public(brokertest.Key(t))
-		doc.Brokers["b2"], doc.Brokers["b3"] = b2, b3
+		b2 := doc.Brokers["b2"]
+		b3 := doc.Brokers["b3"]
+		b2.CA = signtest.Public(brokertest.Key(t))
+		b3.Log = signtest.Public(brokertest.Key(t))
+		doc.Brokers["b2"] = b2
+		doc.Brokers["b3"] = b3
 	}, map[statement.BrokerName]string{"b2": "its CA key", "b3": "its log key"})
 	check(func(doc *policy.Document) { doc.Brokers = right }, nil)
 }

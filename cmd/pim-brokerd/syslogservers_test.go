@@ -34,7 +34,8 @@ func TestNetty(t *testing.T) {
 	for _, protocol := range []string{"TLSv1.3", "TLSv1.2"} {
 		t.Run(protocol, func(t *testing.T) {
 			r := newTestCluster(t)
-			tls, address := t.TempDir()+"/tls", freeAddress()
+			tls := t.TempDir() + "/tls"
+			address := freeAddress()
 			host, port, _ := net.SplitHostPort(address)
 			r.newCertificate(tls, host)
 			out, _ := r.startDaemon(address, "java", "-XX:TieredStopAtLevel=1", "-cp",
@@ -66,7 +67,8 @@ func TestRsyslogGetsEveryRowOnceItIsSetUpCorrectly(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newTestCluster(t)
-			dir, address := filepath.Dir(r.chain), freeAddress()
+			dir := filepath.Dir(r.chain)
+			address := freeAddress()
 			got, stop := r.startSyslogWith(dir, address, c.parameters)
 			pair, err := exec.Command("cat", dir+"/syslog.crt", dir+"/syslog.key").Output()
 			r.must(err)
@@ -89,7 +91,9 @@ func TestRsyslogGetsEveryRowOnceItIsSetUpCorrectly(t *testing.T) {
 
 func TestRsyslogWithoutTLSBehindAProxy(t *testing.T) {
 	r := newTestCluster(t)
-	dir, proxy, address := t.TempDir(), freeAddress(), freeAddress()
+	dir := t.TempDir()
+	proxy := freeAddress()
+	address := freeAddress()
 	host, port, _ := net.SplitHostPort(proxy)
 	r.newCertificate(dir+"/proxy", host)
 	r.startDaemon(proxy, "socat", fmt.Sprintf("OPENSSL-LISTEN:%s,bind=%s,fork,verify=0,cert=%s.crt,key=%[3]s.key", port, host,

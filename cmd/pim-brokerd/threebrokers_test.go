@@ -81,7 +81,8 @@ func (l *writerLoad) run(ctx context.Context, r *testCluster, person statement.P
 				return
 			}
 			l.mu.Lock()
-			l.acked, l.writes = append(l.acked, time.Now()), append(l.writes, acknowledged{proof, answer})
+			l.acked = append(l.acked, time.Now())
+			l.writes = append(l.writes, acknowledged{proof, answer})
 			l.mu.Unlock()
 		}
 	}

@@ -106,7 +106,8 @@ func (w *waitingBroker) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 
 // answer returns once the whole answer is sent.
 func (w *waitingBroker) answer(out http.ResponseWriter, own api.Setup, err error) {
-	status, answer := http.StatusOK, any(own)
+	status := http.StatusOK
+	answer := any(own)
 	if err != nil {
 		status, answer = api.ProblemOf(err)
 	}
@@ -203,7 +204,8 @@ func (w *waitingBroker) accept(own api.Setup, handover api.Handover) (api.Setup,
 	if err != nil {
 		return own, broker.Refusef(broker.Invalid, "fix that, and run the command again", "broker %s did not accept the policy: %w", own.Name, err)
 	}
-	own.Verifier, own.Deployment = statement.Hash{}, chain.Deployment()
+	own.Verifier = statement.Hash{}
+	own.Deployment = chain.Deployment()
 	w.accepted = &own
 	return own, nil
 }

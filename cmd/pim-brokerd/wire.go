@@ -168,7 +168,8 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 	published := make(chan struct{})
 	record := &publish.Publisher{Dir: filepath.Join(m.config.Dir, recordDir), Key: m.secrets.log, Events: node,
 		Bundles: node, Log: m.log, Others: m.othersTiles, Published: published}
-	oversight, decisions := newOversight(m, os.Getenv("CREDENTIALS_DIRECTORY")), metrics.NewTimedCluster(node)
+	oversight := newOversight(m, os.Getenv("CREDENTIALS_DIRECTORY"))
+	decisions := metrics.NewTimedCluster(node)
 	m.pieces = m.openPieces()
 	srv := server.New(server.Config{Cluster: decisions, Peer: m, Peers: m.calls, Member: m, CA: m.secrets.ca,
 		Seeds: m.secrets.private, Record: record.Read, OwnRecord: record.ReadOwn, Now: clock, Random: rand.Reader, Log: m.log,
@@ -226,7 +227,8 @@ func (m *member) handOverAtStop(stopSignal, ctx context.Context, node *cluster.N
 // announce calls ready once the cluster answers. In a cluster of several it does not wait for a majority for long: the
 // others may only be started once this command has returned.
 func (m *member) announce(ctx context.Context, node *cluster.Node, ready func(*cluster.Node) error) error {
-	chain, patience := node.Chain(), ctx
+	chain := node.Chain()
+	patience := ctx
 	if len(chain.Current().Brokers) > 1 {
 		limited, cancel := context.WithTimeout(ctx, readyTimeout)
 		defer cancel()

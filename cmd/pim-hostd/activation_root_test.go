@@ -22,14 +22,17 @@ func TestEachSocketFromSystemdServesOnlyItsOwnCaller(t *testing.T) {
 		h.must(err)
 		return file
 	}
-	pam, principals, other := socket(pamSocket), socket(principalsSocket), socket(askSocket)
+	pam := socket(pamSocket)
+	principals := socket(principalsSocket)
+	other := socket(askSocket)
 	file, err := os.Open("/etc/passwd")
 	h.must(err)
 	const served = "PAM: " + pamSocket + " sshd: " + principalsSocket
 	want := func(says, pid, count string, files ...*os.File) {
 		t.Helper()
 		cmd := hostdCommand()
-		cmd.Args[0], cmd.ExtraFiles = activatedName, files
+		cmd.Args[0] = activatedName
+		cmd.ExtraFiles = files
 		cmd.Env = append(os.Environ(), "LISTEN_PID="+pid, "LISTEN_FDS="+count)
 		if got := wantExit(t, cmd, 0); !strings.Contains(got, says) {
 			t.Errorf("got %q, want %q", got, says)

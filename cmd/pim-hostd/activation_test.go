@@ -34,7 +34,8 @@ func printSockets() {
 
 func TestNotifyReachesSystemdOrLogsWhyNot(t *testing.T) {
 	var log strings.Builder
-	logger, path := slog.New(slog.NewTextHandler(&log, nil)), t.TempDir()+"/s"
+	logger := slog.New(slog.NewTextHandler(&log, nil))
+	path := t.TempDir() + "/s"
 	for _, socket := range []string{"", path} {
 		t.Setenv("NOTIFY_SOCKET", socket)
 		notify(logger, "READY=1")

@@ -93,7 +93,8 @@ func TestUpgradeKeepsTheSettingsOfAFileThatIsNowRefused(t *testing.T) {
 	}
 	for _, rest := range []string{"---\nexempt: [{account: ignored, commands: [/bin/true]}]\n", "...\nbroker: b:1\n",
 		"accept:\n  - linger postgres\u00a0\n"} {
-		path, last := writeConfig(t, first+rest), writeConfig(t, first+rest)
+		path := writeConfig(t, first+rest)
+		last := writeConfig(t, first+rest)
 		got, why := currentConfig(path, last)
 		got.Accept = nil
 		if why == nil || !reflect.DeepEqual(got, want) {

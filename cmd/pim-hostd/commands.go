@@ -112,7 +112,8 @@ var enforceCommand = program.Command{
 	Example: "pim-hostd enforce",
 	Setup: func(flags *flag.FlagSet) program.Action {
 		stop := flags.Bool("stop-services", false, "stop the systemd user services of accounts that require a grant")
-		forDoctor, forCheck := flags.Bool(doctorTrialFlag, false, ""), flags.Bool(checkTrialFlag, false, "")
+		forDoctor := flags.Bool(doctorTrialFlag, false, "")
+		forCheck := flags.Bool(checkTrialFlag, false, "")
 		return func(ctx context.Context, _ []string) error {
 			switch {
 			case *forDoctor:

@@ -126,7 +126,8 @@ func TestADamagedCopyExemptsNobody(t *testing.T) {
 // A stale copy would bring back old exemptions after the next mistake.
 func TestSaveConfigReportsACopyThatItCannotUpdate(t *testing.T) {
 	path := writeConfig(t, exemptBackup)
-	dir, none := filepath.Dir(path), path+".none"
+	dir := filepath.Dir(path)
+	none := path + ".none"
 	for _, c := range [][2]string{{path, dir}, {none, dir}, {dir, none}} {
 		if saveConfig(c[0], c[1]) == nil {
 			t.Errorf("saved %s as %s", c[0], c[1])
@@ -141,7 +142,8 @@ func TestSaveConfigReportsACopyThatItCannotUpdate(t *testing.T) {
 // change counts at once.
 func TestBrokenConfigKeepsTheLastOne(t *testing.T) {
 	dir := t.TempDir()
-	path, last := filepath.Join(dir, "host.yaml"), filepath.Join(dir, "last.yaml")
+	path := filepath.Join(dir, "host.yaml")
+	last := filepath.Join(dir, "last.yaml")
 	write := func(text string) {
 		t.Helper()
 		if err := errors.Join(os.WriteFile(path+"~", []byte(text), 0o600), os.Rename(path+"~", path)); err != nil {

@@ -99,7 +99,8 @@ func failsDoctor(f doctor.Finding) bool { return !f.Accepted && f.Kind != findin
 // check holds the lock on /etc only while it checks the enforcement, or tries enforce.
 func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Report, error) {
 	if e.rest {
-		p.SkipLogins, p.SkipPackage = e.noLogins, e.noPackage
+		p.SkipLogins = e.noLogins
+		p.SkipPackage = e.noPackage
 		return doctor.CheckHealth(ctx, p), nil
 	}
 	var r doctor.Report

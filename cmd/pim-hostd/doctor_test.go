@@ -20,7 +20,8 @@ import (
 
 // parseDoctorOptions returns the options with which doctor would run, and the exit code so far.
 func parseDoctorOptions(args []string) (o doctorOptions, exit int) {
-	line, command := commandLine(), doctorCommand
+	line := commandLine()
+	command := doctorCommand
 	command.Setup = func(flags *flag.FlagSet) program.Action {
 		o.declare(flags)
 		return func(context.Context, []string) error { return o.validate() }

@@ -39,7 +39,8 @@ func (c *restCheck) run(ctx context.Context) ([]finding.Finding, error) {
 	if err == nil && !slices.ContainsFunc(found, func(f finding.Finding) bool {
 		return f.ID == finding.FileAltered || f.ID == finding.PackageUnknown
 	}) {
-		c.unaltered, c.round = state, round
+		c.unaltered = state
+		c.round = round
 	}
 	return found, err
 }

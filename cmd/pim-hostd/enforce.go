@@ -85,7 +85,9 @@ func planHere(config config) (hostPlan, error) {
 		return hostPlan{}, errors.New("this host has lost its newest policy revisions; wait until the agent has fetched them again")
 	}
 	p := configfiles.ForChain(platform, chain, host.Name, host.Labels)
-	p.Exempt, p.ExemptKeys, p.Accept = config.Exempt, config.ExemptKeys, config.Accept
+	p.Exempt = config.Exempt
+	p.ExemptKeys = config.ExemptKeys
+	p.Accept = config.Accept
 	return hostPlan{host.Name, host.Labels, p, chain.Current()}, nil
 }
 

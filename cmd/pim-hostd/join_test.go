@@ -235,7 +235,10 @@ func TestJoinWithAPoolsLineLeavesRenewalButNotTheModeToTheTimer(t *testing.T) {
 	h.want(enrolInPool(t.Context(), false), "")
 	h.wantEnforcing(false)
 
-	h.revise(func(doc *policy.Document) { doc.V, doc.Breakglass = policy.Version, h.Custodians(3600) })
+	h.revise(func(doc *policy.Document) {
+		doc.V = policy.Version
+		doc.Breakglass = h.Custodians(3600)
+	})
 	h.must(h.spool().PutPolicy(h.Chain))
 	_, err = h.join(line, true)
 	h.want(err, noSystemd)

@@ -30,7 +30,8 @@ const newConfig = "# Settings of the pim-ssh agent. See host.yaml(5).\n"
 func writeJoinConfig(path string, in join.Invitation, keyType statement.KeyType, proxy string) error {
 	old, err := bounded.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		old, err = nil, nil
+		old = nil
+		err = nil
 	}
 	if err != nil {
 		return err

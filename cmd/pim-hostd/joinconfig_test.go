@@ -13,8 +13,10 @@ import (
 func TestJoinOnlyAppendsToHostYAML(t *testing.T) {
 	chain := brokertest.New(t, nil).Chain
 	host := join.Invitation{Chain: chain, Line: invite.Line{Address: chain.Current().Brokers["b1"].Address}}
-	pool, forwarded := host, host
-	pool.Pool, forwarded.Line.Address = "web", "[fd00::5]:7443"
+	pool := host
+	forwarded := host
+	pool.Pool = "web"
+	forwarded.Line.Address = "[fd00::5]:7443"
 	repeated := forwarded
 	repeated.IsRepeated = true
 	const own = "# ours\naccept: [\"a b\"]"

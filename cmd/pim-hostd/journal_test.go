@@ -29,7 +29,8 @@ breakglass : PWD=/ ; USER=root ; COMMAND=/bin/bash
      bob : PWD=/ ; USER=root ; COMMAND=list
 pam_unix(sudo:session): session opened for user root(uid=0) by alice(uid=1001)
 `
-	job, alices := newKeyText(t), newKeyText(t)
+	job := newKeyText(t)
+	alices := newKeyText(t)
 	sshd := "Accepted password for root from 192.0.2.7 port 7 ssh2\nAccepted password for alice from 192.0.2.7 port 7 ssh2\n" +
 		"Failed publickey for root from 192.0.2.7 port 7 ssh2\n"
 	for _, key := range []statement.Key{job, alices} {
@@ -67,7 +68,9 @@ accept:
 	}
 	_, written, _ := strings.Cut(output.String(), "/etc/pim-ssh):\n")
 	c, err := parseConfig("host.yaml", []byte(written))
-	f.plan.Exempt, f.plan.ExemptKeys, f.plan.Accept = c.Exempt, c.ExemptKeys, c.Accept
+	f.plan.Exempt = c.Exempt
+	f.plan.ExemptKeys = c.ExemptKeys
+	f.plan.Accept = c.Accept
 	output.Reset()
 	f.printRefused(&output, "from now on", use)
 	if err != nil || strings.Contains(output.String(), "jobs") {

@@ -75,7 +75,10 @@ func TestReplaceChecksAndAsksBeforeItChangesTheHost(t *testing.T) {
 	}
 	h.enrolWithNewLine()
 	line := h.addPoolLine()
-	h.revise(func(doc *policy.Document) { doc.V, doc.Breakglass = policy.Version, h.Custodians(3600) })
+	h.revise(func(doc *policy.Document) {
+		doc.V = policy.Version
+		doc.Breakglass = h.Custodians(3600)
+	})
 	line.Pin = h.Chain.Ref().Hash
 	h.revise(func(doc *policy.Document) { doc.Roles = nil })
 	line.Address = h.startBroker().Address()

@@ -27,7 +27,8 @@ func TestManualNamesEverySetting(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	documented, want := findNames(string(text), `(?m)^### (.*)`), yamlKeys(reflect.TypeFor[configYAML](), "")
+	documented := findNames(string(text), `(?m)^### (.*)`)
+	want := yamlKeys(reflect.TypeFor[configYAML](), "")
 	want = slices.Compact(slices.Sorted(slices.Values(want)))
 	if !slices.Equal(documented, want) {
 		t.Errorf("the manual names %v, the parser takes %v", documented, want)

@@ -117,7 +117,8 @@ func scrapeAgent(a *agent.Agent, reports report.Stats, recordings sealing.Stats,
 	s := new(samples)
 	now := a.Snapshot()
 	used := a.LimitsUsed()
-	used["reports"], used["recordings"] = reports.Used, recordings.Used
+	used["reports"] = reports.Used
+	used["recordings"] = recordings.Used
 	s.add("pim_host_build_info", "The version of pim-hostd.", 1, "version", version)
 	s.flag("pim_host_enforcing", "Whether this host enforces grants.", enforce.Enforcing())
 	scrapeState(s, now.Stopped, now.Findings.All, state)

@@ -41,8 +41,10 @@ func (s *samples) addProcess() {
 	netstat, _ := os.ReadFile("/proc/self/net/netstat")
 	_, table, _ := strings.Cut(string(netstat), "\nIpExt:")
 	if lines := strings.Split("IpExt:"+table, "\n"); len(lines) > 1 {
-		names, values := strings.Fields(lines[0]), strings.Fields(lines[1])
-		in, out := slices.Index(names, "InOctets"), slices.Index(names, "OutOctets")
+		names := strings.Fields(lines[0])
+		values := strings.Fields(lines[1])
+		in := slices.Index(names, "InOctets")
+		out := slices.Index(names, "OutOctets")
 		if in >= 0 && out >= 0 && len(names) == len(values) {
 			s.addNumber("pim_process_network_receive_bytes_total", "Bytes that this machine received.", values[in], 1)
 			s.addNumber("pim_process_network_transmit_bytes_total", "Bytes that this machine sent.", values[out], 1)

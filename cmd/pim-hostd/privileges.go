@@ -62,7 +62,8 @@ func printScan(ctx context.Context) error {
 	defer cancel()
 	previous := report.LastSnapshot(spoolDir)
 	found.Snapshot, _ = thisMachine().WithOrigins(inTime, found.Snapshot, previous) // found.Failed has that error
-	found.Began, found.ServiceLines = began, thisMachine().ServiceLines()
+	found.Began = began
+	found.ServiceLines = thisMachine().ServiceLines()
 	if err := withLock(ctx, func(context.Context) (err error) {
 		found.OwnWrites, err = privileges.ReadOwnWrites(ownWritesFile)
 		return err
@@ -113,7 +114,8 @@ func printInventory(ctx context.Context) error {
 		host.Unknown = append(host.Unknown, err.Error())
 	}
 	for _, item := range found.Standing {
-		item.Since, item.Used = time.Time{}, time.Time{} // so that the output changes only with the host
+		item.Since = time.Time{}
+		item.Used = time.Time{} // so that the output changes only with the host
 		host.Standing = append(host.Standing, item)
 	}
 	_, enrolled, err := enrolmentHere()

@@ -49,7 +49,8 @@ func (h queuedLog) WithGroup(name string) slog.Handler {
 
 // Handle returns when the line is written, unless the journal is stuck.
 func (h queuedLog) Handle(ctx context.Context, r slog.Record) error {
-	q, line := h.queue, r.Clone()
+	q := h.queue
+	line := r.Clone()
 	q.mu.Lock()
 	if len(q.lines) < maxQueuedLines || r.Level > slog.LevelError && len(q.lines) < 2*maxQueuedLines {
 		q.lines = append(q.lines, func() { _ = h.Handler.Handle(ctx, line) }) // there is nowhere to log its error
@@ -66,8 +67,10 @@ func (h queuedLog) writeAll() {
 	defer q.writing.Unlock()
 	for {
 		q.mu.Lock()
-		lines, dropped := q.lines, q.dropped
-		q.lines, q.dropped = nil, 0
+		lines := q.lines
+		dropped := q.dropped
+		q.lines = nil
+		q.dropped = 0
 		q.mu.Unlock()
 		if len(lines) == 0 {
 			return

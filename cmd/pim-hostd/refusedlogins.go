@@ -126,9 +126,11 @@ func (r *refusedLogins) try(how, from, key string) {
 		one = &connection{}
 		r.connections[from] = one
 	}
-	text, at := "rejected "+key, len(one.keys)
+	text := "rejected " + key
+	at := len(one.keys)
 	if how == "Partial" {
-		text, at = "accepted "+key, 0 // first, because long reports are cut at the end
+		text = "accepted " + key
+		at = 0 // first, because long reports are cut at the end
 	}
 	if !slices.Contains(one.keys, text) {
 		one.keys = slices.Insert(one.keys, at, text)

@@ -54,7 +54,8 @@ func TestRefusedLoginsWithoutAProperEndAreNamed(t *testing.T) {
 
 // journalctl is left out only while the header of each journal is known, and the same.
 func TestJournalHeadsChangeWithEachJournal(t *testing.T) {
-	volatile, persistent := t.TempDir(), t.TempDir()
+	volatile := t.TempDir()
+	persistent := t.TempDir()
 	write := func(dir string, head []byte) string {
 		t.Helper()
 		if err := errors.Join(os.MkdirAll(dir+"/id", 0o700), os.WriteFile(dir+"/id/system.journal", head, 0o600)); err != nil {

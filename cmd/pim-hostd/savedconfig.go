@@ -122,7 +122,8 @@ func (e *exemptions) read() {
 		}
 		c, _ = currentConfig(e.path, e.last)
 	}
-	e.accounts, e.keys = []statement.Account{}, c.ExemptKeys
+	e.accounts = []statement.Account{}
+	e.keys = c.ExemptKeys
 	e.accepted = c.Accept
 	for _, exempt := range c.Exempt {
 		e.accounts = append(e.accounts, exempt.Account)

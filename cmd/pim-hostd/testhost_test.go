@@ -51,7 +51,8 @@ func newTestHost(t *testing.T) *testHost {
 	t.Setenv("PATH", toolDir+":/usr/bin:/bin")
 	t.Setenv("TMPDIR", "/run")
 	platform = configfiles.Debian()
-	platform.Programs.Systemctl, platform.Programs.SystemdRun = toolDir+"/systemctl", toolDir+"/systemd-run"
+	platform.Programs.Systemctl = toolDir + "/systemctl"
+	platform.Programs.SystemdRun = toolDir + "/systemd-run"
 	platform.SSH.Program = toolDir + "/sshd"
 	stdout = &program.Output{To: &h.printed}
 	for _, dir := range []string{"/etc", "/var", "/run"} {

@@ -37,13 +37,17 @@ func (f hostPlan) printUnlistedLogins(ctx context.Context, w io.Writer, when str
 
 // countUnlistedLogins counts the logins in sshd's journal that the PAM module refuses under a plan with ListedKeys.
 func countUnlistedLogins(journal string, p configfiles.Plan, isLocal func(statement.Account) bool) map[login]int {
-	seen, named, services := map[login]int{}, p.ListedKeyAccounts(), p.ServiceAccounts()
+	seen := map[login]int{}
+	named := p.ListedKeyAccounts()
+	services := p.ServiceAccounts()
 	for line := range strings.Lines(journal) {
 		m := sshdAcceptedHow.FindStringSubmatch(line)
 		if m == nil {
 			continue
 		}
-		method, account, fingerprint := m[1], statement.Account(hostprivileges.Escape(m[2])), m[3]
+		method := m[1]
+		account := statement.Account(hostprivileges.Escape(m[2]))
+		fingerprint := m[3]
 		_, isNamed := slices.BinarySearch(named, account)
 		fromDirectory := p.ListedKeys.Directory && !isLocal(account) && !slices.Contains(services, account) &&
 			!slices.Contains(p.GrantOnly, account)

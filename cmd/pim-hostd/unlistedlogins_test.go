@@ -11,7 +11,8 @@ import (
 
 func TestUnlistedLoginsAreCounted(t *testing.T) {
 	doc := brokertest.New(t, nil).Chain.Current()
-	listed, ca := doc.People["alice"].Keys[0], doc.CAKeys()[0]
+	listed := doc.People["alice"].Keys[0]
+	ca := doc.CAKeys()[0]
 	p := configfiles.Plan{CAs: doc.CAKeys(), GrantOnly: []statement.Account{"oracle"}, ListedKeys: &configfiles.ListedKeys{Directory: true,
 		Keys: map[statement.Account][]statement.Key{"alice": {listed}, "leaver": nil}, Except: []statement.Account{"svc"}}}
 	var journal string

@@ -47,7 +47,8 @@ func exitCode(stdin *os.File, args ...string) int {
 
 // serveOnce returns a socket that starts pim-keyfetch for the first connection.
 func serveOnce(t *testing.T) (socket string, exit <-chan int) {
-	socket, exited := filepath.Join(t.TempDir(), "s"), make(chan int, 1)
+	socket = filepath.Join(t.TempDir(), "s")
+	exited := make(chan int, 1)
 	listener := must(net.ListenUnix("unix", &net.UnixAddr{Name: socket}))
 	go func() {
 		defer listener.Close()

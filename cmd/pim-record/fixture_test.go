@@ -171,9 +171,11 @@ func (d *desk) receive(conn net.Conn) {
 		return
 	}
 	d.mu.Lock()
-	refusal, kept := d.refusal, &taken{id: r.Hello.ID, begin: r.Hello.Begin}
+	refusal := d.refusal
+	kept := &taken{id: r.Hello.ID, begin: r.Hello.Begin}
 	if refusal == "" {
-		d.recordings, d.receivers = append(d.recordings, kept), append(d.receivers, r)
+		d.recordings = append(d.recordings, kept)
+		d.receivers = append(d.receivers, r)
 	}
 	d.mu.Unlock()
 	if refusal != "" {
@@ -237,7 +239,8 @@ func (d *desk) command(t *testing.T, argv ...string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	cmd.Dir, cmd.WaitDelay = d.dir, limit
+	cmd.Dir = d.dir
+	cmd.WaitDelay = limit
 	return cmd
 }
 

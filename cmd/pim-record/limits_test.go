@@ -59,7 +59,8 @@ func TestLoginOnAHostWithoutResourcesContinuesMarkedOrIsRefused(t *testing.T) {
 				cmd := d.limitedLogin(t, limit(t), flags, command)
 				cmd.Stdin = strings.NewReader("input\n")
 				out, _ := cmd.CombinedOutput()
-				got, code := string(out), cmd.ProcessState.ExitCode()
+				got := string(out)
+				code := cmd.ProcessState.ExitCode()
 				if flags != "" && code == 125 && strings.Count(got, "\n") == 1 && name != "64 pids" &&
 					strings.HasPrefix(got, "pim-ssh: refused: the role requires session recording, and ") {
 					return
@@ -84,11 +85,14 @@ func TestSFTPWorksWithoutARecorder(t *testing.T) {
 }
 
 func TestRecorderSurvivesWhenPIDsRunOutLater(t *testing.T) {
-	d, cgroup := newDesk(t), limitPIDs(t, 100)
+	d := newDesk(t)
+	cgroup := limitPIDs(t, 100)
 	cmd := d.limitedLogin(t, enter(cgroup), "--required", "echo 1 >"+cgroup+"/pids.max; exec tee /dev/stderr")
 	input := strings.Repeat("a line of input\n", 1<<20)
 	var out, errs strings.Builder
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), &out, &errs
+	cmd.Stdin = strings.NewReader(input)
+	cmd.Stdout = &out
+	cmd.Stderr = &errs
 	if err := cmd.Run(); err != nil || out.String() != input || errs.String() != input {
 		t.Errorf("%v: %q", err, errs.String()[max(0, errs.Len()-300):])
 	}
@@ -108,7 +112,8 @@ func TestSudoWithFewPIDsContinuesOrIsRefused(t *testing.T) {
 		"required": "pim-ssh: refused: the role requires session recording, and recording cannot start: pim-record did not start; " + outOfResources,
 	} {
 		t.Run(argument, func(t *testing.T) {
-			s, cgroup := newSudoer(t, argument, logSettings), limitPIDs(t, 5)
+			s := newSudoer(t, argument, logSettings)
+			cgroup := limitPIDs(t, 5)
 			cmd := s.sh(t, `echo $$ >&7; exec sudo echo ran`)
 			procs, err := os.OpenFile(cgroup+"/cgroup.procs", os.O_WRONLY, 0)
 			check(t, err)

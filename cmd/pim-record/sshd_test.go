@@ -63,11 +63,13 @@ func (h host) open(t *testing.T) *session {
 	t.Helper()
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	check(t, err)
-	ours, theirs := os.NewFile(uintptr(fds[0]), ""), os.NewFile(uintptr(fds[1]), "")
+	ours := os.NewFile(uintptr(fds[0]), "")
+	theirs := os.NewFile(uintptr(fds[1]), "")
 	defer ours.Close()
 	defer theirs.Close()
 	sshd := h.command(t, "/usr/sbin/sshd", "-i", "-f", h.path("sshd_config"))
-	sshd.Stdin, sshd.Stdout = theirs, theirs
+	sshd.Stdin = theirs
+	sshd.Stdout = theirs
 	check(t, sshd.Start())
 	t.Cleanup(func() { _ = sshd.Wait() })
 	conn, err := net.FileConn(ours)
@@ -79,7 +81,8 @@ func (h host) open(t *testing.T) *session {
 	t.Cleanup(func() { s.client.Close() })
 	s.Session, err = s.client.NewSession()
 	check(t, err)
-	s.Stdout, s.Stderr = &s.screen, &s.screen
+	s.Stdout = &s.screen
+	s.Stderr = &s.screen
 	s.keys, err = s.StdinPipe()
 	check(t, err)
 	return s

@@ -56,7 +56,8 @@ func (s sudoer) sh(t *testing.T, script string) *exec.Cmd {
 		mount --bind pam.d /etc/pam.d; mount --bind sudoers /etc/sudoers; mount -t tmpfs -o size=64k none small
 		[ ! -e passwd ] || mount --bind passwd /etc/passwd
 		setpriv --reuid daemon --regid daemon --clear-groups bash -ec "$0"; ls /run/pim-ssh/iolog`, script)
-	cmd.Env, cmd.SysProcAttr = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "TERM=vt100"}, &syscall.SysProcAttr{Setsid: true}
+	cmd.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "TERM=vt100"}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	return cmd
 }
 
@@ -74,7 +75,10 @@ func (s sudoer) onTerminal(t *testing.T, script string) (*os.File, *screen) {
 	check(t, err)
 	defer slave.Close()
 	cmd := s.sh(t, script)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr.Setctty = slave, slave, slave, true
+	cmd.Stdin = slave
+	cmd.Stdout = slave
+	cmd.Stderr = slave
+	cmd.SysProcAttr.Setctty = true
 	check(t, cmd.Start())
 	t.Cleanup(func() {
 		master.Close()
@@ -169,7 +173,8 @@ func TestSudoLeavesASocketsUnreadInput(t *testing.T) {
 	_, err = unix.Write(fds[0], []byte("1\n2\n"))
 	check(t, err)
 	check(t, unix.Close(fds[0]))
-	cmd, socket := s.sh(t, `sudo sh -c 'read x'; cat`), os.NewFile(uintptr(fds[1]), "")
+	cmd := s.sh(t, `sudo sh -c 'read x'; cat`)
+	socket := os.NewFile(uintptr(fds[1]), "")
 	defer socket.Close()
 	cmd.Stdin = socket
 	wantOutput(t, cmd, "2\n")
@@ -261,11 +266,13 @@ func TestThreatTheRecorderWritesNothingAsRoot(t *testing.T) {
 			check(t, err)
 			defer unix.Close(fds[0])
 			check(t, unix.SetsockoptInt(fds[0], unix.SOL_SOCKET, unix.SO_PASSCRED, 1))
-			cmd, socket := s.sh(t, `sudo -u bin echo chosen by the caller`), os.NewFile(uintptr(fds[1]), "")
+			cmd := s.sh(t, `sudo -u bin echo chosen by the caller`)
+			socket := os.NewFile(uintptr(fds[1]), "")
 			defer socket.Close()
 			cmd.Stdout = socket
 			check(t, cmd.Run())
-			data, control := make([]byte, 100), make([]byte, unix.CmsgSpace(unix.SizeofUcred))
+			data := make([]byte, 100)
+			control := make([]byte, unix.CmsgSpace(unix.SizeofUcred))
 			n, length, _, _, err := unix.Recvmsg(fds[0], data, control, unix.MSG_DONTWAIT)
 			check(t, err)
 			messages, err := unix.ParseSocketControlMessage(control[:length])

@@ -118,7 +118,8 @@ func (b *record) publish(dir string, key ssh.Signer) {
 // One byte of a copy is wrong at a time. The random source has a fixed seed.
 func TestVerifyNamesEachOfAThousandFlippedBytes(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
-	frank, dir := s.user("frank"), filepath.Join(t.TempDir(), "copy")
+	frank := s.user("frank")
+	dir := filepath.Join(t.TempDir(), "copy")
 	s.newRecord().publish(dir, s.log)
 	if out, stderr, code := frank.run("audit", "verify", "--dir", dir); code != 0 ||
 		!strings.Contains(out, ": verified: ") {
@@ -131,7 +132,8 @@ func TestVerifyNamesEachOfAThousandFlippedBytes(t *testing.T) {
 		}
 		return err
 	}))
-	random, flips := mathrand.New(mathrand.NewPCG(42, 6962)), 1000
+	random := mathrand.New(mathrand.NewPCG(42, 6962))
+	flips := 1000
 	if !soak.On {
 		flips = 200
 	}
@@ -140,7 +142,8 @@ func TestVerifyNamesEachOfAThousandFlippedBytes(t *testing.T) {
 		path := filepath.Join(dir, name)
 		data, err := os.ReadFile(path)
 		s.must(err)
-		at, by := random.IntN(len(data)), byte(1+random.IntN(255))
+		at := random.IntN(len(data))
+		by := byte(1 + random.IntN(255))
 		data[at] ^= by
 		s.must(os.WriteFile(path, data, 0o600))
 		out, stderr, code := frank.run("audit", "verify", "--dir", dir)
@@ -177,8 +180,9 @@ func startThreeBrokers(t *testing.T) *threeBrokers {
 			t.Fatal(err)
 		}
 		identity := newKey(t)
-		three.logs[name], three.dirs[name], three.late[name] = brokertest.Key(t), filepath.Join(t.TempDir(), name),
-			new(atomic.Int32)
+		three.logs[name] = brokertest.Key(t)
+		three.dirs[name] = filepath.Join(t.TempDir(), name)
+		three.late[name] = new(atomic.Int32)
 		brokers[statement.BrokerName(name)] = policy.Broker{Address: listener.Addr().String(),
 			Identity: publicKey(t, identity),
 			CA:       publicKey(t, newKey(t)), Log: signtest.Public(three.logs[name])}
@@ -270,7 +274,9 @@ func TestAuditDetectsARecordRewrittenSinceTheLastOne(t *testing.T) {
 // A record of rules 4 has one text that no person signed: why a statement was refused.
 func TestAuditEscapesTheTextOfRecords(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
-	frank, dir, b := s.user("frank"), filepath.Join(t.TempDir(), "copy"), s.newRecordUnder(event.OldestRules)
+	frank := s.user("frank")
+	dir := filepath.Join(t.TempDir(), "copy")
+	b := s.newRecordUnder(event.OldestRules)
 	refused := s.request("mallory", func(*statement.Request) {})
 	b.file(refused)
 	last := len(b.leaves) - 1

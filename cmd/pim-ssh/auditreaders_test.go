@@ -124,7 +124,8 @@ func TestEveryVerdictNamesABrokerThatWasNotCompared(t *testing.T) {
 	log := three.newRecord()
 	three.publishAll(log)
 	three.down["b2"] = true
-	frank, dir := three.user("frank"), t.TempDir()
+	frank := three.user("frank")
+	dir := t.TempDir()
 	for i, words := range [][]string{
 		{"audit", "verify"},
 		{"audit", "grants"},

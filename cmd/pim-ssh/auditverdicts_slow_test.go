@@ -55,14 +55,16 @@ func TestEveryReadingCommandGivesTheSameVerdict(t *testing.T) {
 			g := newClosedGrant(t)
 			folder := c.prepare(t, g)
 			for _, command := range commands {
-				code, readsFolder := c.code, strings.Contains(command.line, "FOLDER")
+				code := c.code
+				readsFolder := strings.Contains(command.line, "FOLDER")
 				if readsFolder && folder == "" {
 					continue
 				} else if readsFolder && c.state == verdict.Failed {
 					code = "not-intact"
 				}
 				for _, flags := range []string{"", "--require-complete", "--json", "--json --require-complete"} {
-					isJSON, isRequired := strings.Contains(flags, "--json"), strings.Contains(flags, "--require-complete")
+					isJSON := strings.Contains(flags, "--json")
+					isRequired := strings.Contains(flags, "--require-complete")
 					if isJSON {
 						flags += " " + command.forJSON
 					}

@@ -110,7 +110,8 @@ func TestListsInJSONHaveOnlyRowsUnlessAskedForTheVerdict(t *testing.T) {
 func TestAnAlteredCopyFailsAndTheHintReadsTheSameFiles(t *testing.T) {
 	g := newClosedGrant(t)
 	g.alterLogs(t)
-	dir, archive := g.dirs["b1"], t.TempDir()
+	dir := g.dirs["b1"]
+	archive := t.TempDir()
 	for _, command := range []string{"grants", "list", "list --since 1d", "export", "report", "show " + g.id, "show r-aaaaaaaa"} {
 		out, stderr, code := g.frank.run(append(strings.Fields("audit "+command), "--dir", dir, "--archive", archive)...)
 		if code != 1 || !slices.Equal(verdictsIn(stderr), []verdict.State{verdict.Failed}) ||
@@ -122,7 +123,8 @@ func TestAnAlteredCopyFailsAndTheHintReadsTheSameFiles(t *testing.T) {
 
 func TestAScriptCanTellTheWrongDeploymentFromAnAlteredFolder(t *testing.T) {
 	g := newClosedGrant(t)
-	folder, other := g.writeEvidence(t), statement.HashOf([]byte("another deployment")).String()
+	folder := g.writeEvidence(t)
+	other := statement.HashOf([]byte("another deployment")).String()
 	for _, command := range []string{"verify", "play"} {
 		out, stderr, code := g.frank.run("audit", "evidence", command, folder, "--deployment", other, "--json")
 		if v := lastVerdict(out); code != 1 || v.State != verdict.Failed || v.Reasons[0].Code != "wrong-deployment" {

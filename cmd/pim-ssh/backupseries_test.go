@@ -15,8 +15,10 @@ import (
 
 func TestBackupsAddToTheOneBefore(t *testing.T) {
 	three := startThreeBrokers(t)
-	dave, b := three.user("dave"), three.newRecord()
-	dir, identity := t.TempDir(), filepath.Join(dave.dir, "age.key")
+	dave := three.user("dave")
+	b := three.newRecord()
+	dir := t.TempDir()
+	identity := filepath.Join(dave.dir, "age.key")
 	key, err := age.GenerateX25519Identity()
 	three.must(err)
 	three.must(os.WriteFile(identity, []byte(key.String()+"\n"), 0o600))
@@ -92,6 +94,8 @@ func TestBackupsAddToTheOneBefore(t *testing.T) {
 
 	another := startThreeBrokers(t)
 	another.newRecord().publish(another.dirs["b1"], another.logs["b1"])
-	another.down["b2"], another.down["b3"], dave = true, true, another.user("dave")
+	dave = another.user("dave")
+	another.down["b2"] = true
+	another.down["b3"] = true
 	want(1, "the backups of another deployment", backUp...)
 }

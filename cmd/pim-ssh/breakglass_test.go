@@ -38,7 +38,9 @@ func (s *script) drilled(ts *testscript.TestScript, _ bool, args []string) {
 	dave, err := ssh.ParsePrivateKey([]byte(ts.ReadFile(filepath.Join(s.keys, "dave"))))
 	ts.Check(err)
 	head := h.head
-	head.Kind, head.Person, head.Host = statement.KindDrill, "dave", ""
+	head.Kind = statement.KindDrill
+	head.Person = "dave"
+	head.Host = ""
 	proof, err := statement.Sign(statement.Drill{Head: head, On: name, Custodians: []statement.Person{"c1", "c2"}}, dave)
 	ts.Check(err)
 	brokers, err := api.NewClient(api.Config{Policy: h.chain.Current()})
@@ -97,7 +99,8 @@ func (s *script) custodianSSHD(ts *testscript.TestScript, _ bool, args []string)
 	// The mount covers all of /etc: a useradd that runs meanwhile would drop a mount on one file.
 	cmd := exec.Command("unshare", "--mount", "sh", "-c",
 		"mount -t overlay etc -o lowerdir=$PWD/etc:/etc /etc && exec /usr/sbin/sshd -D -e -f config")
-	cmd.Dir, cmd.Stderr = dir, &output
+	cmd.Dir = dir
+	cmd.Stderr = &output
 	ts.Check(cmd.Start())
 	s.stops = append(s.stops, func() {
 		cmd.Process.Kill()

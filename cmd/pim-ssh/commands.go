@@ -123,7 +123,8 @@ func commands(env *cli.Env) *cobra.Command {
 			root.AddCommand(hidden(member(env)))
 		}
 	}
-	onPhone, browser := mobile.Command(env), web.Command(env)
+	onPhone := mobile.Command(env)
+	browser := web.Command(env)
 	onPhone.Use = "mobile"
 	browser.AddCommand(onPhone)
 	root.AddCommand(users.Command(env), browser, hidden(mobile.Command(env)))
@@ -155,7 +156,8 @@ func rootCommand(env *cli.Env) *cobra.Command {
 			if cmd.Name() == cobra.ShellCompRequestCmd {
 				cli.PlainFlagTexts(cmd.Root())
 			}
-			env.Command, env.Subject = cli.CommandWords(cmd), strings.Join(args[:min(len(args), 1)], "")
+			env.Command = cli.CommandWords(cmd)
+			env.Subject = strings.Join(args[:min(len(args), 1)], "")
 			return cmp.Or(env.CheckProfile(), cli.CheckWhy(cmd), cli.CheckOut(cmd))
 		},
 	}

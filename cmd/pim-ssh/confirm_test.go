@@ -34,7 +34,8 @@ func (s *script) sudoRequest(ts *testscript.TestScript, fails bool, args []strin
 	rand.Read(random[:])
 	code := statement.NewAskCode(random)
 	r := commandRequest(code, statement.Account(args[2]))
-	r.Command, r.Why = args[3], strings.Join(args[4:], " ")
+	r.Command = args[3]
+	r.Why = strings.Join(args[4:], " ")
 	ts.Setenv(args[0], code.Display())
 	if err := s.hosts[statement.HostName(args[1])].report(r); (err != nil) != fails {
 		ts.Fatalf("%v", err)
@@ -51,9 +52,13 @@ func (h *scriptHost) report(r statement.Report) error {
 	nonce := make([]byte, 16)
 	rand.Read(nonce)
 	h.sent++
-	r.Head, r.Sequence, r.At = h.head, h.sent, statement.TimeOf(time.Now())
-	r.Kind, r.Nonce, r.Created, r.NotAfter = statement.KindReport, hex.EncodeToString(nonce), r.At,
-		r.At.Add(client.FilingLife)
+	r.Head = h.head
+	r.Sequence = h.sent
+	r.At = statement.TimeOf(time.Now())
+	r.Kind = statement.KindReport
+	r.Nonce = hex.EncodeToString(nonce)
+	r.Created = r.At
+	r.NotAfter = r.At.Add(client.FilingLife)
 	proof, err := statement.Sign(r, h.identity)
 	if err != nil {
 		return err
@@ -78,14 +83,16 @@ func (s *script) confirmCode(ts *testscript.TestScript, fails bool, args []strin
 // one that the enrolled host signed for her account.
 func TestThreatPhishingOnlyTheHostsOwnWordIsShown(t *testing.T) {
 	s := newDeployment(t, "b1:7443")
-	alice, hosts := s.connection("alice"), s.hosts(s.enrolments...)
+	alice := s.connection("alice")
+	hosts := s.hosts(s.enrolments...)
 	const code = "k7m29qxt"
 	sign := func(by ssh.Signer, change func(*statement.Report)) statement.Proof {
 		r := commandRequest(code, "alice")
 		r.Head = statement.Head{V: statement.Version, Kind: statement.KindReport, Deployment: s.chain.Deployment(),
 			Policy: s.chain.Ref(), Host: "db1",
 			Nonce: strings.Repeat("0", 32), Created: s.now(), NotAfter: s.now().Add(client.FilingLife)}
-		r.Sequence, r.At = 1, s.now()
+		r.Sequence = 1
+		r.At = s.now()
 		change(&r)
 		proof, err := statement.Sign(r, by)
 		s.must(err)
@@ -115,7 +122,9 @@ func TestThreatPhishingOnlyTheHostsOwnWordIsShown(t *testing.T) {
 		"of another deployment": {sign(own, func(r *statement.Report) { r.Deployment = statement.HashOf(nil) }),
 			"does not belong to code"},
 		"another report of the host's": {sign(own, func(r *statement.Report) {
-			r.What, r.Command, r.Asked = statement.SessionRefused, "", nil
+			r.What = statement.SessionRefused
+			r.Command = ""
+			r.Asked = nil
 		}), "does not belong to code"},
 		"an enrolment": {s.enrolments[0], "does not belong to code"},
 	} {

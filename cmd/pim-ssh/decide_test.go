@@ -24,7 +24,8 @@ func (s *deployment) body(p statement.Proof) statement.Body {
 func TestUnverifiedStateOnlyDelays(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
 	request := s.request("alice", func(*statement.Request) {})
-	yes, no := s.decision("bob", statement.Approve, request), s.decision("gwen", statement.Deny, request)
+	yes := s.decision("bob", statement.Approve, request)
+	no := s.decision("gwen", statement.Deny, request)
 	revoked := &broker.Ended{How: broker.EndedByRevoke, At: s.now()}
 	for name, c := range map[string]struct {
 		dossier broker.Dossier

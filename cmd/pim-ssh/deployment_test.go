@@ -152,7 +152,8 @@ func (s *deployment) enrolWith(token statement.Proof, once ed25519.PrivateKey,
 	name statement.HostName) statement.Proof {
 	s.t.Helper()
 	head := s.head("dave", statement.KindEnrolment)
-	head.Person, head.Host = "", name
+	head.Person = ""
+	head.Host = name
 	identity := newKey(s.t)
 	s.machines[name] = identity
 	return s.sign(statement.Enrolment{
@@ -165,7 +166,10 @@ func (s *deployment) enrolWith(token statement.Proof, once ed25519.PrivateKey,
 func (s *deployment) report(name statement.HostName, identity ed25519.PrivateKey, r statement.Report) *statement.Proof {
 	s.t.Helper()
 	r.Head = s.head("dave", statement.KindReport)
-	r.Person, r.Host, r.Sequence, r.At = "", name, 1, r.Created
+	r.Person = ""
+	r.Host = name
+	r.Sequence = 1
+	r.At = r.Created
 	if r.Service == "" {
 		r.Service = "pim-hostd"
 	}
@@ -265,7 +269,8 @@ func userEnvironment(dir string) map[string]string {
 // run runs the program in this process and returns what it printed and its exit code.
 func (s *user) run(args ...string) (stdout, stderr string, code int) {
 	s.t.Helper()
-	results, messages := s.outputFile(), s.outputFile()
+	results := s.outputFile()
+	messages := s.outputFile()
 	defer results.Close()
 	defer messages.Close()
 	code = run(&cli.Env{

@@ -76,7 +76,9 @@ func (s *deployment) card(change func(*statement.Request)) string {
 	s.t.Helper()
 	certified := s.public(newKey(s.t))
 	proof := s.request("alice", func(r *statement.Request) {
-		r.Created, r.NotAfter, r.Expires = displayTime-60, displayTime+240, displayTime-60+statement.Time(statement.Day)
+		r.Created = displayTime - 60
+		r.NotAfter = displayTime + 240
+		r.Expires = displayTime - 60 + statement.Time(statement.Day)
 		r.Keys = []statement.Key{certified}
 		change(r)
 	})

@@ -20,13 +20,15 @@ import (
 // usegrant HOST REQUEST RECIPIENT TEXT sends what pim-hostd would for a recorded login as root that prints the text, and
 // for the end of its grant; without RECIPIENT and TEXT, only the end. The host was enrolled with hostkey.pub.
 func (s *script) useGrant(ts *testscript.TestScript, _ bool, args []string) {
-	host, grant := s.hosts[statement.HostName(args[0])], broker.RequestID(args[1]).Stem().Grant()
+	host := s.hosts[statement.HostName(args[0])]
+	grant := broker.RequestID(args[1]).Stem().Grant()
 	ended := statement.Report{What: statement.GrantEnded, Grant: string(grant), Service: "pim-hostd"}
 	if len(args) == 2 {
 		ts.Check(host.report(ended))
 		return
 	}
-	id, now := statement.RecordingID(strings.ToLower(rand.Text())), statement.TimeOf(time.Now())
+	id := statement.RecordingID(strings.ToLower(rand.Text()))
+	now := statement.TimeOf(time.Now())
 	session := statement.Report{Grant: string(grant), Session: "s-" + args[1][2:6], Service: "sshd", Account: "root"}
 	events := recording.NewEvent(0, recording.Begin{Columns: 80, Rows: 24}).Append(nil)
 	events = recording.Event{Kind: recording.KindOutput, Data: []byte(args[3] + "\r\n")}.Append(events)
@@ -40,7 +42,9 @@ func (s *script) useGrant(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(err)
 	defer brokers.Close()
 	ts.Check(brokers.PutPiece(context.Background(), piece))
-	opened, recorded, closed := session, session, session
+	opened := session
+	recorded := session
+	closed := session
 	opened.What, recorded.What, closed.What = statement.SessionOpened, statement.SessionRecorded, statement.SessionClosed
 	recorded.Anchor = &statement.Anchor{ID: id, Pieces: 1, Newest: piece.Proof.Hash(), Last: true}
 	for _, r := range []statement.Report{opened, recorded, closed, ended} {

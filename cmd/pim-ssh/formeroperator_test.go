@@ -41,11 +41,15 @@ func (o formerOperator) leave(pinned ...statement.Proof) {
 
 // forge enrols the thief's machine by a token that is dated so many seconds ahead.
 func (o formerOperator) forge(name statement.HostName, address string, ahead statement.Seconds) statement.Proof {
-	once, head := newKey(o.t), o.old
-	head.Created, head.NotAfter = head.Created.Add(ahead), head.NotAfter.Add(ahead)
+	once := newKey(o.t)
+	head := o.old
+	head.Created = head.Created.Add(ahead)
+	head.NotAfter = head.NotAfter.Add(ahead)
 	token := o.sign(statement.HostToken{Head: head, Name: name, Addresses: []string{address}, Key: o.public(once),
 		Expires: head.Created.Add(3600)}, o.keys["dave"])
-	head.Kind, head.Person, head.Host = statement.KindEnrolment, "", name
+	head.Kind = statement.KindEnrolment
+	head.Person = ""
+	head.Host = name
 	return o.sign(statement.Enrolment{Head: head, Token: token, MachineID: statement.HashOf([]byte("x")),
 		Identity: o.public(o.thief), HostKeys: []statement.Key{o.public(o.thief)}}, once, o.thief)
 }
@@ -86,7 +90,8 @@ const tenYears = 3650 * statement.Day
 
 func TestThreatTokenOfAFormerOperator(t *testing.T) {
 	o := startFormerOperator(t)
-	db1, away := o.enrolments[0], o.user("erin")
+	db1 := o.enrolments[0]
+	away := o.user("erin")
 	o.show(away, db1)
 	o.leave()
 	late := o.user("alice")
@@ -118,9 +123,11 @@ func TestThreatTokenOfAFormerOperator(t *testing.T) {
 // before, and for somebody who missed that a host was replaced.
 func TestThreatPinnedHostsOfAFormerOperator(t *testing.T) {
 	o := startFormerOperator(t)
-	replaced, db1 := o.enrolments[0], o.enrolNewer("db1")
+	replaced := o.enrolments[0]
+	db1 := o.enrolNewer("db1")
 	forged := []statement.Proof{o.forge("db1", "other.invalid", 60), o.forge("git.example.org", "other.invalid", 5)}
-	deceived, away := o.user("erin"), o.user("bob")
+	deceived := o.user("erin")
+	away := o.user("bob")
 	o.show(deceived, forged...)
 	o.show(away, replaced)
 	o.leave(db1)

@@ -13,13 +13,17 @@ import (
 // with it, after it showed none for a while, does not change where anybody's ssh goes.
 func TestThreatHostileBrokerCannotReplaceAHost(t *testing.T) {
 	o := startHostileBroker(t, listedIdentity)
-	once, thief := newKey(t), newKey(t)
+	once := newKey(t)
+	thief := newKey(t)
 	head := o.head("dave", statement.KindHostToken)
-	head.Created, head.NotAfter = head.Created-7200, head.Created-7200+300
+	head.NotAfter = head.Created - 7200 + 300
+	head.Created = head.Created - 7200
 	token := o.sign(statement.HostToken{Head: head, Name: "db1", Labels: map[string]string{"tier": "db"},
 		Addresses: []string{"db1"},
 		Key:       o.public(once), Expires: head.Created.Add(3600)}, o.keys["dave"])
-	head.Kind, head.Person, head.Host = statement.KindEnrolment, "", "db1"
+	head.Kind = statement.KindEnrolment
+	head.Person = ""
+	head.Host = "db1"
 	stolen := o.sign(statement.Enrolment{Head: head, Token: token, MachineID: statement.HashOf([]byte("thief")),
 		Identity: o.public(thief),
 		HostKeys: []statement.Key{o.public(thief)}}, once, thief)
@@ -43,7 +47,8 @@ func TestThreatHostileBrokerCannotReplaceAHost(t *testing.T) {
 func (s *deployment) keyReport(identity, key ed25519.PrivateKey, sequence uint64) *statement.Proof {
 	s.t.Helper()
 	head := s.head("dave", statement.KindReport)
-	head.Person, head.Host = "", "db1"
+	head.Person = ""
+	head.Host = "db1"
 	proof := s.sign(statement.Report{Head: head, Sequence: sequence, What: statement.HostKeysChanged,
 		Service: "pim-hostd", At: head.Created,
 		HostKeys: []statement.Key{s.public(key)}}, identity)
@@ -54,7 +59,10 @@ func (s *deployment) keyReport(identity, key ed25519.PrivateKey, sequence uint64
 // one or none.
 func TestThreatHostileBrokerCannotAddAHostKey(t *testing.T) {
 	o := startHostileBroker(t, listedIdentity)
-	identity, thief, first, second := o.machines["db1"], newKey(t), newKey(t), newKey(t)
+	identity := o.machines["db1"]
+	thief := newKey(t)
+	first := newKey(t)
+	second := newKey(t)
 	foreign := newDeployment(t, "127.0.0.1:1")
 	other := o.enrol("db1", map[string]string{"tier": "db"}) // another machine, which no broker shows
 	alice := o.user("alice")
@@ -91,8 +99,10 @@ func TestThreatHostileBrokerCannotAddAHostKey(t *testing.T) {
 // enrolNewer enrols another machine under the name, with a newer token.
 func (s *deployment) enrolNewer(name statement.HostName) statement.Proof {
 	s.t.Helper()
-	once, head := newKey(s.t), s.head("dave", statement.KindHostToken)
-	head.Created, head.NotAfter = head.Created+5, head.NotAfter+5
+	once := newKey(s.t)
+	head := s.head("dave", statement.KindHostToken)
+	head.Created = head.Created + 5
+	head.NotAfter = head.NotAfter + 5
 	return s.enrolWith(s.sign(statement.HostToken{Head: head, Name: name, Labels: map[string]string{"tier": "db"},
 		Addresses: []string{string(name)},
 		Key:       s.public(once), Expires: head.Created.Add(3600)}, s.keys["dave"]), once, name)
@@ -110,7 +120,8 @@ func TestThreatHostileBrokerCannotRemoveAHost(t *testing.T) {
 	}
 	mine := o.machines["db1"]
 	later := o.revise(o.chain, func(doc *policy.Document) { doc.Operators = []statement.Person{"carol"} })
-	once, head := newKey(t), o.head("carol", statement.KindHostToken)
+	once := newKey(t)
+	head := o.head("carol", statement.KindHostToken)
 	head.Policy = statement.PolicyRef{Revision: 2, Hash: later.Hash()}
 	again := o.enrolWith(o.sign(statement.HostToken{Head: head, Name: "db1", Addresses: []string{"db1"},
 		Key: o.public(once), Expires: head.Created.Add(3600)}, o.keys["carol"]), once, "db1")
@@ -138,7 +149,8 @@ func TestThreatHostileBrokerCannotRemoveAHost(t *testing.T) {
 		{"dave's of the older one", []statement.Proof{again},
 			[]statement.Proof{removal(o.deployment, "dave", mine, o.keys["dave"])}, true, ""},
 	} {
-		o.hosts, o.removed = step.hosts, step.removed
+		o.hosts = step.hosts
+		o.removed = step.removed
 		if step.what == "dave's" { // dave is no operator any more when alice asks
 			o.policies = func(uint64) []statement.Proof { return []statement.Proof{o.chain.Proofs()[0], later} }
 		}

@@ -181,10 +181,13 @@ func (p *proxiedBroker) wantNotJoined(u *user) {
 // forged signs a revision that lists a key for hana, and makes the forger its steward.
 func (p *proxiedBroker) forged(after policy.Chain, key statement.Key) statement.Proof {
 	p.t.Helper()
-	forger, doc := newKey(p.t), *p.chain.Current()
+	forger := newKey(p.t)
+	doc := *p.chain.Current()
 	doc.People = map[statement.Person]policy.PersonEntry{"hana": {Keys: []statement.Key{key}, Account: "hana"},
 		"dave": {Keys: []statement.Key{publicKey(p.t, forger)}, Account: "dave"}}
-	doc.Groups, doc.Roles, doc.Auditors = nil, nil, doc.Operators
+	doc.Groups = nil
+	doc.Roles = nil
+	doc.Auditors = doc.Operators
 	payload, err := policy.Draft(after.Next(doc, doc.Expires))
 	p.must(err)
 	signer, err := ssh.NewSignerFromKey(forger)
@@ -197,7 +200,8 @@ func (p *proxiedBroker) forged(after policy.Chain, key statement.Key) statement.
 func TestNobodyBetweenThemCanSwapAnInvitedUsersKeyOrPolicy(t *testing.T) {
 	t.Parallel()
 	p := startProxiedBroker(t)
-	line, hana := p.invite("hana"), newUser(t, t.TempDir())
+	line := p.invite("hana")
+	hana := newUser(t, t.TempDir())
 	mallory := publicKey(t, newKey(t))
 	guess := line // everything but the secret
 	guess.Secret = [16]byte{}
@@ -246,7 +250,8 @@ func TestAnExpiredLineAddsNobodyButAnAnsweredOneContinues(t *testing.T) {
 	t.Parallel()
 	p := startProxiedBroker(t)
 	tomorrow := func() time.Time { return time.Now().Add(25 * time.Hour) }
-	line, hana := p.invite("hana"), newUser(t, t.TempDir())
+	line := p.invite("hana")
+	hana := newUser(t, t.TempDir())
 	hana.now = tomorrow
 	p.want(hana, 3, "the join code expired at", "login", line.Text(), "--timeout", "1m")
 	p.wantNotJoined(hana)

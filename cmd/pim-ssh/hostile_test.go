@@ -56,7 +56,8 @@ func TestHostileBrokersCertificateIsNotLoaded(t *testing.T) {
 			o.showGrant = func(honest api.GrantView) any {
 				grant, err := broker.Prove(o.chain, honest.Dossier)
 				o.must(err)
-				key, ca := grant.Keys[0], o.ca
+				key := grant.Keys[0]
+				ca := o.ca
 				if c.ca != nil {
 					ca = c.ca(o)
 				}
@@ -160,8 +161,12 @@ func TestHostileBrokersViewIsNotShown(t *testing.T) {
 	o.filed = []statement.Proof{honest}
 	o.showRequest = func(d broker.Dossier) any {
 		view := o.view(d)
-		view.Reason, view.Role, view.Person = "\x1b[2Jharmless", "web-deploy", "erin"
-		view.State, view.Scope, view.Needs = "pending\x1b[31m", []statement.HostName{"web1"}, nil
+		view.Reason = "\x1b[2Jharmless"
+		view.Role = "web-deploy"
+		view.Person = "erin"
+		view.State = "pending\x1b[31m"
+		view.Scope = []statement.HostName{"web1"}
+		view.Needs = nil
 		return view
 	}
 	bob := o.user("bob")

@@ -168,7 +168,8 @@ func (o *hostileBroker) routes() http.Handler {
 func answer(w http.ResponseWriter, value any, status int) {
 	data, err := json.Marshal(value)
 	if err != nil {
-		status, data = 500, []byte(err.Error())
+		status = 500
+		data = []byte(err.Error())
 	}
 	w.WriteHeader(status)
 	w.Write(data)

@@ -21,7 +21,8 @@ var (
 )
 
 func TestManualNamesEveryCommandAndFlag(t *testing.T) {
-	entries, older := commandEntries(t), olderSpellings(t)
+	entries := commandEntries(t)
+	older := olderSpellings(t)
 	eachCommand(commands(realEnv()), func(cmd *cobra.Command) {
 		words := strings.TrimPrefix(cmd.CommandPath(), "pim-ssh ")
 		// One entry covers the shells of completion.

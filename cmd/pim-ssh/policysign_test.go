@@ -31,7 +31,8 @@ func TestPolicySignRefusesASignatureOfNoSteward(t *testing.T) {
 
 // The file follows another deployment than the one that was joined.
 func TestPolicySignRefusesAnotherDeployment(t *testing.T) {
-	s, other := newDeployment(t, "127.0.0.1:1"), newDeployment(t, "127.0.0.1:1")
+	s := newDeployment(t, "127.0.0.1:1")
+	other := newDeployment(t, "127.0.0.1:1")
 	other.keys["dave"] = s.keys["dave"]
 	dave := s.user("dave")
 	proof, err := statement.SignPayload(statement.KindPolicy, other.nextPayload(other.chain), s.signer(s.keys["dave"]))

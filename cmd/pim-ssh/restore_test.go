@@ -36,7 +36,8 @@ func (b *record) backup(dir string, head []byte) (file, identity string) {
 	b.t.Helper()
 	key, err := age.GenerateX25519Identity()
 	b.must(err)
-	file, identity = filepath.Join(dir, "backup"), filepath.Join(dir, "age.key")
+	file = filepath.Join(dir, "backup")
+	identity = filepath.Join(dir, "age.key")
 	b.must(os.WriteFile(identity, []byte(key.String()+"\n"), 0o600))
 	b.must(os.RemoveAll(file))
 	out, err := os.Create(file)
@@ -144,7 +145,8 @@ func TestRestoreRaisesTheRulesThatThePolicyNeeds(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
 	b := s.newRecordUnder(event.OldestRules)
 	next, err := s.chain.Advance(s.revise(s.chain, func(doc *policy.Document) {
-		doc.V, doc.Console = policy.Version, policy.ConsoleRefuses
+		doc.V = policy.Version
+		doc.Console = policy.ConsoleRefuses
 	}))
 	s.must(err)
 	dave := s.userWithChain(next, "dave")
@@ -342,7 +344,8 @@ func TestBackupUsesASoundRecord(t *testing.T) {
 		!strings.Contains(stderr, "signed by b1") {
 		t.Fatalf("exit %d\n%s%s", code, out, stderr)
 	}
-	three.down["b1"], three.down["b3"] = true, true
+	three.down["b1"] = true
+	three.down["b3"] = true
 	if out, stderr, code := dave.run("cluster", "backup", path+"2", "--to", key.Recipient().String()); code != 1 ||
 		!strings.Contains(stderr, "nothing was backed up") {
 		t.Errorf("with b2 alone: exit %d\n%s%s", code, out, stderr)

@@ -48,7 +48,8 @@ func (r *laterRestore) add(change func(*policy.Document), signers ...ssh.Signer)
 }
 
 func (r *laterRestore) turnOnDelay(doc *policy.Document) {
-	doc.Breakglass, doc.Stewards.Delay = r.base.Custodians(3600), 3600
+	doc.Breakglass = r.base.Custodians(3600)
+	doc.Stewards.Delay = 3600
 	r.custodians = []ssh.Signer{r.base.Keys["c1"], r.base.Keys["c2"]}
 }
 
@@ -129,7 +130,8 @@ func TestRestoreOfABackupInWhichARevisionWaits(t *testing.T) {
 
 // The rules are raised under the backup's policy, with a key that it lists. The restore itself needs MFA.
 func TestRestoreOfABackupFromBeforeMFA(t *testing.T) {
-	r, securityKey := newLaterRestore(t, 6), brokertest.SecurityKey("dave")
+	r := newLaterRestore(t, 6)
+	securityKey := brokertest.SecurityKey("dave")
 	r.add(func(doc *policy.Document) {
 		doc.HostLabels = []policy.HostLabels{{Hosts: []statement.HostName{"db1"}, Labels: map[string]string{"tier": "web"}}}
 	}, r.dave)

@@ -68,7 +68,9 @@ func startLyingBroker(t *testing.T, byLabel bool) lyingBroker {
 	if byLabel {
 		chain, err := client.VerifyChain(append(o.chain.Proofs(), o.revise(o.chain, func(doc *policy.Document) {
 			role := doc.Roles["db-admin"]
-			role.ByLabel, doc.V, doc.Roles = true, policy.Version, maps.Clone(doc.Roles)
+			role.ByLabel = true
+			doc.V = policy.Version
+			doc.Roles = maps.Clone(doc.Roles)
 			doc.Roles["db-admin"] = role
 		})))
 		o.must(err)
@@ -77,11 +79,13 @@ func startLyingBroker(t *testing.T, byLabel bool) lyingBroker {
 	o.asked = o.request("alice", func(r *statement.Request) {
 		r.Hosts = []statement.HostName{"db1", "db2"}
 		if byLabel {
-			r.Hosts, r.Labels = nil, labels
+			r.Hosts = nil
+			r.Labels = labels
 		}
 	})
 	o.id = string(broker.StemOf(o.asked.Hash()).Grant())
-	o.filed, o.activity = []statement.Proof{o.asked}, []statement.Proof{o.endReport("db1", o.asked)}
+	o.activity = []statement.Proof{o.endReport("db1", o.asked)}
+	o.filed = []statement.Proof{o.asked}
 	o.earlyEnd = &api.EarlyEnd{Grant: broker.GrantID(o.id), Person: "alice", Role: "db-admin", Phase: broker.PhaseRevoked,
 		State: api.EndConfirmed, Until: 1, Hosts: 2, Confirmed: 2}
 	return o
@@ -101,7 +105,8 @@ func TestWaitSucceedsOnlyOnTheHostsSignedReports(t *testing.T) {
 		"no report":                  {false, func(lyingBroker, *user) {}, 5, disputed},
 		"no report, by label":        {true, func(lyingBroker, *user) {}, 5, disputed},
 		"the window is said to be over": {false, func(o lyingBroker, _ *user) {
-			o.earlyEnd.State, o.earlyEnd.Unconfirmed = api.EndExpired, []api.UnconfirmedHost{{Host: "db2"}}
+			o.earlyEnd.State = api.EndExpired
+			o.earlyEnd.Unconfirmed = []api.UnconfirmedHost{{Host: "db2"}}
 		}, 5, "not yet confirmed by db2; sessions there may run until 20"},
 		"another host's key": {false, func(o lyingBroker, u *user) {
 			o.machines["db2"] = o.machines["db1"]
@@ -130,7 +135,8 @@ func TestWaitSucceedsOnlyOnTheHostsSignedReports(t *testing.T) {
 		"the grant is shown as pending": {false, func(o lyingBroker, _ *user) {
 			o.showRequest = func(d broker.Dossier) any {
 				view := o.view(broker.Dossier{Request: d.Request})
-				view.State, view.Grant = api.Pending, nil
+				view.State = api.Pending
+				view.Grant = nil
 				return view
 			}
 		}, 5, disputed},
@@ -158,7 +164,8 @@ func (o *hostileBroker) showRevoked() {
 		return o.view(d)
 	}
 	o.showGrant = func(g api.GrantView) any {
-		g.Dossier.Ended, g.EndedOn = ended, []broker.EndedOn{{Host: "db1", At: 1}, {Host: "db2", At: 1}}
+		g.Dossier.Ended = ended
+		g.EndedOn = []broker.EndedOn{{Host: "db1", At: 1}, {Host: "db2", At: 1}}
 		return g
 	}
 	o.earlyEnd = &api.EarlyEnd{Grant: o.dossier().Stem().Grant(), Person: "alice", Role: "db-admin", Phase: broker.PhaseRevoked,
@@ -192,9 +199,14 @@ func TestShowAndRevokeAcceptNoForgery(t *testing.T) {
 	brokertest.CheckForgeries(t, brokertest.PartGrant, func(t *testing.T, told *brokertest.HostStory) bool {
 		o := startHostileBroker(t, func(*deployment) ed25519.PrivateKey { return told.BrokerKey })
 		bob := newUser(t, t.TempDir())
-		bob.env["PIM_SSH_BROKER"], bob.env["SSH_AUTH_SOCK"] = o.chain.Current().Brokers["b1"].Address, startSSHAgent(t, told.PrivateKeys["bob"])
-		o.chain, o.ca, o.hosts, o.activity = told.Chain, told.CA, []statement.Proof{told.Enrolment}, []statement.Proof{told.Report, told.End}
-		o.filed, o.decided[told.Dossier.Request.Hash()] = []statement.Proof{told.Dossier.Request}, told.Dossier
+		bob.env["PIM_SSH_BROKER"] = o.chain.Current().Brokers["b1"].Address
+		bob.env["SSH_AUTH_SOCK"] = startSSHAgent(t, told.PrivateKeys["bob"])
+		o.chain = told.Chain
+		o.ca = told.CA
+		o.hosts = []statement.Proof{told.Enrolment}
+		o.activity = []statement.Proof{told.Report, told.End}
+		o.filed = []statement.Proof{told.Dossier.Request}
+		o.decided[told.Dossier.Request.Hash()] = told.Dossier
 		o.showRevoked()
 		o.join(bob, "bob")
 		id := string(told.Dossier.Stem().Grant())
@@ -225,7 +237,8 @@ func TestShowMarksTheEndOfALargeGrantAsUnverified(t *testing.T) {
 			t.Parallel()
 			o := startLyingBroker(t, c.byLabel)
 			o.showRevoked()
-			o.earlyEnd.Hosts, o.earlyEnd.Confirmed = 9000, 9000
+			o.earlyEnd.Hosts = 9000
+			o.earlyEnd.Confirmed = 9000
 			stdout, stderr, code := o.user("alice").run(strings.Fields(strings.Replace(c.line, "ID", o.id, 1))...)
 			text := strings.Join(strings.Fields(stdout), " ")
 			if code != 0 || !regexp.MustCompile(c.want).MatchString(text) || strings.Contains(text, "by every") {

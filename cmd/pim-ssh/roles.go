@@ -177,9 +177,14 @@ func newRoleJSON(c *cli.Connection, name statement.RoleName, hosts map[statement
 	}
 	out.Approvers = cli.Without(doc.Approvers(name), c.Person())
 	out.Hosts = requestview.Reached(role, hosts)
-	out.Until, out.Fallback, out.Factors, out.Reason = requests.EligibleUntil(c, name), role.Fallback, role.Factors,
-		role.ReasonLeast
-	out.Ticket, out.Emergency, out.Hours, out.Networks = role.Ticket, role.Emergency, role.Hours, role.Networks
+	out.Until = requests.EligibleUntil(c, name)
+	out.Fallback = role.Fallback
+	out.Factors = role.Factors
+	out.Reason = role.ReasonLeast
+	out.Ticket = role.Ticket
+	out.Emergency = role.Emergency
+	out.Hours = role.Hours
+	out.Networks = role.Networks
 	return out
 }
 
@@ -194,7 +199,8 @@ func (r *roleJSON) addBudget(views []api.RoleView) {
 
 func roleRow(c *cli.Connection, r roleJSON, listsHosts bool) []term.Cell {
 	role := c.Policy().Roles[r.Role]
-	tone, hosts := requestview.RoleTone(role), cli.List(r.Hosts)
+	tone := requestview.RoleTone(role)
+	hosts := cli.List(r.Hosts)
 	if !listsHosts && role.Admin == "" {
 		hosts = policyfile.ShortSelector(role.Hosts)
 	}

@@ -279,7 +279,8 @@ func (s *script) broker(ts *testscript.TestScript, _ bool, args []string) {
 	var output bytes.Buffer
 	s.dev = exec.Command(program, "dev", "--dir", dir)
 	s.dev.Env = append(os.Environ(), crashLogVariable+"="+ts.Getenv(crashLogVariable))
-	s.dev.Stdout, s.dev.Stderr = &output, &output
+	s.dev.Stdout = &output
+	s.dev.Stderr = &output
 	ts.Check(s.dev.Start())
 	dev := s.dev
 	s.stops = append(s.stops, func() {

@@ -179,7 +179,8 @@ func (s *script) screen(ts *testscript.TestScript, _ bool, args []string) {
 	defer near.Close()
 	ts.Check(unix.IoctlSetWinsize(int(far.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: uint16(columns)}))
 	cmd := s.command(ts, args[1:], "TZ", "NO_COLOR")
-	cmd.Stdout, cmd.Stderr = far, ts.Stderr()
+	cmd.Stdout = far
+	cmd.Stderr = ts.Stderr()
 	ts.Check(cmd.Start())
 	far.Close()
 	received, _ := io.ReadAll(near) // it ends with EIO when the command has closed the terminal
@@ -216,7 +217,9 @@ func (s *script) onTerminal(ts *testscript.TestScript, fails bool, args []string
 	defer near.Close()
 	var out, stderr bytes.Buffer
 	cmd := s.command(ts, args)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = far, &out, &stderr
+	cmd.Stdin = far
+	cmd.Stdout = &out
+	cmd.Stderr = &stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	ts.Check(cmd.Start())
 	far.Close()

@@ -32,7 +32,9 @@ func (s *script) dialog(ts *testscript.TestScript, fails bool, args []string) {
 	ts.Check(unix.IoctlSetWinsize(int(far.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: columns}))
 	cmd := s.command(ts, args[split+1:], "TZ", "BROWSER")
 	cmd.Env = append(cmd.Env, "NO_COLOR=1")
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = far, far, far
+	cmd.Stdin = far
+	cmd.Stdout = far
+	cmd.Stderr = far
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	ts.Check(cmd.Start())
 	far.Close()

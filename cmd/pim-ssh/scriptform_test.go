@@ -32,7 +32,10 @@ func (s *script) web(ts *testscript.TestScript, _ bool, _ []string) {
 	}
 	ts.Check(os.WriteFile(ts.MkAbs("browser.sh"), []byte(`echo "$@" >opened`), 0o600))
 	cmd := exec.Command(program, "web")
-	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.Dir = far, create("address"), far, s.work
+	cmd.Stdout = create("address")
+	cmd.Stdin = far
+	cmd.Stderr = far
+	cmd.Dir = s.work
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	cmd.Env = []string{"BROWSER=sh browser.sh"}
 	for _, name := range []string{"PATH", "HOME", "SSH_AUTH_SOCK", "XDG_RUNTIME_DIR", "XDG_CONFIG_HOME", "XDG_STATE_HOME",
@@ -46,7 +49,8 @@ func (s *script) web(ts *testscript.TestScript, _ bool, _ []string) {
 		cmd.Wait()
 		near.Close()
 	})
-	s.keyboard, s.answered = near, 0
+	s.keyboard = near
+	s.answered = 0
 	if waitFor(func() bool { return strings.HasSuffix(ts.ReadFile("address"), "/\n") }) != nil {
 		ts.Fatalf("pim-ssh web printed no address:\n%s", ts.ReadFile("terminal"))
 	}

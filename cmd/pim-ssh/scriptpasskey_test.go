@@ -14,7 +14,8 @@ import (
 
 // passkey PERSON sets $PASSKEY_PERSON. passkey PERSON approve|deny ID decides as the page does.
 func (s *script) passkey(ts *testscript.TestScript, _ bool, args []string) {
-	ctx, person := context.Background(), statement.Person(args[0])
+	ctx := context.Background()
+	person := statement.Person(args[0])
 	ts.Setenv("PASSKEY_"+args[0], string(brokertest.Passkey(person).Key()))
 	if len(args) == 1 {
 		return

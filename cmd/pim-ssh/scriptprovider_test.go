@@ -33,7 +33,8 @@ type providers struct {
 func (s *script) provider(ts *testscript.TestScript, _ bool, args []string) {
 	switch p := &s.providers; args[0] {
 	case "start":
-		p.corp, p.github = issuertest.New(s.t), issuertest.NewActions(s.t)
+		p.corp = issuertest.New(s.t)
+		p.github = issuertest.NewActions(s.t)
 		s.listProviders(ts, args[1])
 	case "user":
 		age, err := time.ParseDuration(args[3])
@@ -45,7 +46,8 @@ func (s *script) provider(ts *testscript.TestScript, _ bool, args []string) {
 		}
 		p.corp.Add(user)
 		p.corp.Amend(func(claims issuertest.Claims) {
-			claims["auth_time"], claims["exp"] = time.Now().Add(-age).Unix(), time.Now().Unix() // exp must end nothing
+			claims["auth_time"] = time.Now().Add(-age).Unix()
+			claims["exp"] = time.Now().Unix() // exp must end nothing
 		})
 		ts.Setenv("BROWSER", p.corp.BrowserCommand(s.t, user.Name))
 	case "job":
@@ -68,7 +70,8 @@ func (s *script) provider(ts *testscript.TestScript, _ bool, args []string) {
 }
 
 func (s *script) listProviders(ts *testscript.TestScript, file string) {
-	corp, github := s.providers.corp, s.providers.github
+	corp := s.providers.corp
+	github := s.providers.github
 	issuers := fmt.Sprintf("issuers:\n  corp: {url: %q, keys: %q, ca: %q, client: %s, account: login, groups: groups, "+
 		"second_factor: {amr: [mfa]}, lasts: 4h}\n  github: {url: %q, keys: %q, ca: %q}\n",
 		corp.URL, corp.KeysURL, corp.CA, issuertest.Client, github.URL, github.KeysURL, github.CA)
@@ -82,7 +85,8 @@ func (s *script) writeInstanceToken(ts *testscript.TestScript, instance, path st
 	c, err := client.Join(client.Config{Dir: s.t.TempDir()}, []byte(ts.ReadFile("revised.chain")))
 	ts.Check(err)
 	defer c.Close()
-	corp, now := s.providers.corp, time.Now()
+	corp := s.providers.corp
+	now := time.Now()
 	request := tokenfile.Request{Chain: c.Chain(), Pool: "vm", Address: "127.0.0.7", Now: statement.TimeOf(now), Life: 3600, Random: rand.Reader}
 	file, err := request.ByMachine(func(audience string) (string, error) {
 		return corp.Sign(s.t, issuertest.Claims{"iss": corp.URL, "aud": audience, "iat": now.Unix(), "sub": "vm", "instance": instance}), nil

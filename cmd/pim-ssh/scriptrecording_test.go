@@ -26,18 +26,22 @@ import (
 // grant's end. A session named hidden was an hour ago, and is not reported.
 // The host has enrolled with hostkey.pub, and the recipient is $RECIPIENT.
 func (s *script) session(ts *testscript.TestScript, _ bool, args []string) {
-	host, now := s.hosts[statement.HostName(args[0])], statement.TimeOf(time.Now())
+	host := s.hosts[statement.HostName(args[0])]
+	now := statement.TimeOf(time.Now())
 	h := recording.Header{Deployment: host.chain.Deployment(), Host: host.head.Host, Session: args[2], Service: "sudo",
 		Account: "breakglass", Recording: statement.RecordingID(strings.ToLower(rand.Text())), Began: now, Until: now}
 	if args[1] != "-" {
-		h.Grant, h.Service, h.Account = broker.RequestID(args[1]).Stem().Grant(), "sshd", "root"
+		h.Grant = broker.RequestID(args[1]).Stem().Grant()
+		h.Service = "sshd"
+		h.Account = "root"
 	}
 	report := func(what statement.ReportWhat, anchor *statement.Anchor) {
 		ts.Check(host.report(statement.Report{What: what, Grant: string(h.Grant), Session: h.Session, Service: h.Service,
 			Account: h.Account, Anchor: anchor}))
 	}
 	if h.Session == "hidden" {
-		h.Began, report = now.Add(-3600), func(statement.ReportWhat, *statement.Anchor) {}
+		h.Began = now.Add(-3600)
+		report = func(statement.ReportWhat, *statement.Anchor) {}
 	}
 	outputs := args[3:]
 	if len(outputs) == 0 {
@@ -57,12 +61,14 @@ func (s *script) session(ts *testscript.TestScript, _ bool, args []string) {
 	for i, quoted := range outputs {
 		text, err := strconv.Unquote(`"` + quoted + `"`)
 		ts.Check(err)
-		h.Number, h.Last = uint64(i+1), i == len(outputs)-1
+		h.Number = uint64(i + 1)
+		h.Last = i == len(outputs)-1
 		events = recording.Event{Kind: recording.KindOutput, Data: []byte(text)}.Append(events)
 		piece, err := recording.Seal(h, events, []policy.Recipient{policy.Recipient(ts.Getenv("RECIPIENT"))}, host.identity)
 		ts.Check(err)
 		ts.Check(client.PutPiece(context.Background(), piece))
-		h.Previous, events = piece.Proof.Hash(), nil
+		h.Previous = piece.Proof.Hash()
+		events = nil
 	}
 	report(statement.SessionRecorded, &statement.Anchor{ID: h.Recording, Pieces: h.Number, Newest: h.Previous, Last: true})
 }

@@ -14,7 +14,8 @@ func TestShowSaysWhenItCannotReadWhyAGrantWasRevoked(t *testing.T) {
 	for status, warns := range map[int]bool{0: false, http.StatusServiceUnavailable: true} {
 		o := startHostileBroker(t, listedIdentity)
 		request := o.request("alice", func(*statement.Request) {})
-		o.filed, o.revocations = []statement.Proof{request}, status
+		o.filed = []statement.Proof{request}
+		o.revocations = status
 		o.showRequest = func(d broker.Dossier) any {
 			d.Ended = &broker.Ended{How: broker.EndedByRevoke, At: o.now()}
 			return o.view(d)

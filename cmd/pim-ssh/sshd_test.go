@@ -47,7 +47,9 @@ func (s *script) enrol(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 	hostKey := publicKeyIn(ts, args[1])
 	head := token.Head
-	head.Kind, head.Person, head.Host = statement.KindEnrolment, "", token.Name
+	head.Kind = statement.KindEnrolment
+	head.Person = ""
+	head.Host = token.Name
 	head.SignIn = statement.SignIn{}
 	head.Created = statement.TimeOf(time.Now())
 	head.NotAfter = head.Created.Add(client.FilingLife)

@@ -23,11 +23,13 @@ func TestPackagesAllocateLittleAtStart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	total, lines := 0, []string{}
+	total := 0
+	lines := []string{}
 	for _, line := range regexp.MustCompile(`(?m)^init (pim-ssh/\S+) .* (\d+) allocs$`).FindAllStringSubmatch(string(trace), -1) {
 		if slices.Contains(strings.Fields(string(linked)), line[1]) {
 			allocations, _ := strconv.Atoi(line[2])
-			total, lines = total+allocations, append(lines, line[0])
+			total = total + allocations
+			lines = append(lines, line[0])
 		}
 	}
 	if total == 0 || total > limit {

@@ -55,7 +55,8 @@ func sudoWithAnswers(t *testing.T, answers []wire.Answer,
 func runSudo(t *testing.T, agent string, args ...string) (stderr string, code int) {
 	t.Helper()
 	s := &user{t: t, dir: t.TempDir()}
-	out, messages := s.outputFile(), s.outputFile()
+	out := s.outputFile()
+	messages := s.outputFile()
 	defer out.Close()
 	defer messages.Close()
 	code = run(&cli.Env{Stdout: out, Stderr: messages, Getenv: os.Getenv, Now: time.Now, Random: rand.Reader, UID: 0,

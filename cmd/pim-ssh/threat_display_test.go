@@ -22,7 +22,8 @@ func TestThreatALongReasonHidesNoRisk(t *testing.T) {
 	})}
 	o.showRequest = func(d broker.Dossier) any {
 		view := o.view(d)
-		view.First, view.Unusual = true, true
+		view.First = true
+		view.Unusual = true
 		return view
 	}
 	out, stderr, code := o.user("bob").run("inbox")
@@ -44,7 +45,9 @@ func TestThreatAnOwnedBrokerHidesNoStandingPrivilege(t *testing.T) {
 		Mode: statement.Enforcing, Version: "0.6.0"})
 	db1 := api.HostReport{Host: "db1", StandingPrivilege: says("db1", "db1")}
 	head := o.head("dave", statement.KindReport)
-	head.Person, head.Host, head.Created = "", "web1", head.Created.Add(-3*statement.Day)
+	head.Person = ""
+	head.Host = "web1"
+	head.Created = head.Created.Add(-3 * statement.Day)
 	silent := o.sign(statement.Report{Head: head, Sequence: 1, What: statement.HostPrivileges, Service: "pim-hostd",
 		At: head.Created.Add(300 * statement.Day)}, o.machines["web1"])
 	for name, try := range map[string]struct {
@@ -111,7 +114,9 @@ func TestThreatAnOwnedBrokerHidesNoFinding(t *testing.T) {
 // Root on web1 reports a command under alice's grant on db1.
 func TestThreatNoHostSpeaksForAnothersGrant(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
-	frank, dir, b := s.user("frank"), filepath.Join(t.TempDir(), "copy"), s.newRecord()
+	frank := s.user("frank")
+	dir := filepath.Join(t.TempDir(), "copy")
+	b := s.newRecord()
 	stem := b.state.RequestsAt("db1")[0].ID.Stem()
 	b.file(*s.report("web1", s.machines["web1"], statement.Report{What: statement.CommandRan, Service: "sudo",
 		Grant: string(stem.Grant()), Account: "root",
@@ -127,7 +132,8 @@ func TestThreatNoHostSpeaksForAnothersGrant(t *testing.T) {
 func TestThreatAMachineAdmittedAfterARequestDoesNotSpeakForItsGrant(t *testing.T) {
 	o := startHostileBroker(t, listedIdentity)
 	o.filed = []statement.Proof{o.request("alice", func(*statement.Request) {})}
-	alice, id := o.user("alice"), string(o.dossier().Stem().Grant())
+	alice := o.user("alice")
+	id := string(o.dossier().Stem().Grant())
 	for _, isReplaced := range []bool{false, true} {
 		if isReplaced {
 			o.hosts = []statement.Proof{o.enrolNewer("db1")}
@@ -147,8 +153,10 @@ func TestThreatNobodyApprovesAGroupUntold(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
 	next, err := s.chain.Advance(s.revise(s.chain, func(doc *policy.Document) {
 		role := doc.Roles["db-admin"]
-		role.Accounts, role.Sudo, role.Groups, role.RootEquivalent = nil, nil, []policy.UnixGroup{"docker", "www-data"},
-			true
+		role.Accounts = nil
+		role.Sudo = nil
+		role.Groups = []policy.UnixGroup{"docker", "www-data"}
+		role.RootEquivalent = true
 		doc.Roles = maps.Clone(doc.Roles)
 		doc.Roles["db-admin"] = role
 	}))

@@ -84,9 +84,11 @@ func showWhoami(ctx context.Context, c *cli.Connection, _ []string) error {
 		known := term.NewField("known by", requestview.KnownByText(c.Policy().SignInOf(me.Person)))
 		card = card.With([]term.Field{known}).With(requestview.SignInFields(me.SignIn, c.Clock()))
 	}
-	roles, totpLabel := term.Field{Label: "may ask", Lines: me.mayAsk(c)}, "codes" // scripts may read these in a pipe
+	roles := term.Field{Label: "may ask", Lines: me.mayAsk(c)}
+	totpLabel := "codes" // scripts may read these in a pipe
 	if c.Term.Columns() > 0 {
-		roles.Label, totpLabel = "roles", "TOTP"
+		roles.Label = "roles"
+		totpLabel = "TOTP"
 		if len(roles.Lines) > 0 {
 			roles.Lines = []string{"can request " + strings.Join(roles.Lines, "; ")}
 		}

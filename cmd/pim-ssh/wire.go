@@ -25,7 +25,8 @@ func realEnv() *cli.Env {
 		UID: os.Getuid(), HostAgent: "/run/pim-ssh/ask.sock", LookupHost: net.DefaultResolver.LookupHost,
 		Dial: new(net.Dialer).DialContext}
 	if runtime.GOOS == "windows" {
-		env.Windows, env.Getenv = true, cli.WindowsEnvironment(os.Getenv)
+		env.Windows = true
+		env.Getenv = cli.WindowsEnvironment(os.Getenv)
 		home := os.Getenv("HOME")
 		env.OtherHome = home != "" && !strings.EqualFold(filepath.Clean(home), filepath.Clean(env.Getenv("HOME")))
 	}

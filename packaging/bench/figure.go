@@ -47,7 +47,8 @@ func median(values []float64) float64 {
 }
 
 func (s samples) figureOf(r row) figure {
-	values, floors := s[r.benchmark+":"+r.metric], slices.Concat(s[r.benchmark+":"+r.floor], s[r.floor])
+	values := s[r.benchmark+":"+r.metric]
+	floors := slices.Concat(s[r.benchmark+":"+r.floor], s[r.floor])
 	if values == nil || slices.Min(values) <= 0 || r.floor != "" && (len(floors) == 0 || slices.Min(floors) <= 0) {
 		return figure{Metric: r.metric}
 	}
@@ -58,7 +59,8 @@ func (s samples) figureOf(r row) figure {
 		for i, value := range values {
 			ratios = append(ratios, value/floors[i%len(floors)])
 		}
-		f.Floor, f.Ratio = median(floors), median(ratios)
+		f.Floor = median(floors)
+		f.Ratio = median(ratios)
 	}
 	return f
 }

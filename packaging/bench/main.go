@@ -93,7 +93,9 @@ func pickRows(pattern string) ([]row, error) {
 
 // measure runs each benchmark in a process of its own. It goes on after one that fails.
 func measure(rows []row, log io.Writer) (_ results, failed error) {
-	now, start, done := results{describeRun(), map[string]figure{}}, time.Now(), map[string]samples{}
+	now := results{describeRun(), map[string]figure{}}
+	start := time.Now()
+	done := map[string]samples{}
 	for i, r := range rows {
 		name := r.pkg + ".Benchmark" + r.function()
 		if done[name] == nil {
@@ -101,7 +103,8 @@ func measure(rows []row, log io.Writer) (_ results, failed error) {
 			var output strings.Builder
 			cmd := exec.Command("go", "test", "-tags=root,lab,slow,browser", "-vet=off", "-run=^$", "-benchtime=1x", "-timeout=1h",
 				"-bench=^Benchmark"+r.function()+"$", "./"+r.pkg)
-			cmd.Stdout, cmd.Stderr = io.MultiWriter(&output, log), os.Stderr
+			cmd.Stdout = io.MultiWriter(&output, log)
+			cmd.Stderr = os.Stderr
 			if err := cmd.Run(); err != nil {
 				failed = errors.Join(failed, fmt.Errorf("%s: %w: see %s", name, err, logFile))
 			}

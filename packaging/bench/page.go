@@ -38,7 +38,10 @@ func page(rows []row, now, kept results) string {
 	line(head...)
 	line(slices.Repeat([]string{"---"}, len(head))...)
 	for _, r := range rows {
-		f, spread, floor, before := now.Figures[r.name], "", "", ""
+		f := now.Figures[r.name]
+		spread := ""
+		floor := ""
+		before := ""
 		if f.Rounds > 1 {
 			spread = number(f.Min) + " to " + number(f.Max)
 		}
@@ -61,12 +64,14 @@ func (r row) goalCell(f figure) string {
 	if r.goal == 0 {
 		return ""
 	}
-	text, value := "≤ "+number(r.goal), f.Median
+	text := "≤ " + number(r.goal)
+	value := f.Median
 	if r.moreIsBetter() {
 		text = "≥ " + number(r.goal)
 	}
 	if r.goalIsRatio {
-		text, value = "ratio "+text, f.Ratio
+		text = "ratio " + text
+		value = f.Ratio
 	}
 	if f.Rounds == 0 || r.worseBy(value, r.goal) > 1 {
 		return text + ": missed"

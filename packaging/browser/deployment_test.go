@@ -68,13 +68,18 @@ func newDeployment(t testing.TB, edit func(*policy.Document)) *deployment {
 	d.Deployment = brokertest.New(t, func(doc *policy.Document) {
 		doc.Brokers["b1"] = policy.Broker{Address: d.address + ":7443", Identity: doc.Brokers["b1"].Identity,
 			CA: signtest.Public(caSigner), Log: signtest.Public(logSigner)}
-		doc.Auditors, doc.Operators = []statement.Person{"bob", "frank"}, []statement.Person{"bob", "dave"}
+		doc.Auditors = []statement.Person{"bob", "frank"}
+		doc.Operators = []statement.Person{"bob", "dave"}
 		doc.Stewards = policy.Stewards{Threshold: 2, People: []statement.Person{"bob", "dave", "frank"}}
 		doc.Recordings = &policy.Recordings{Recipients: []policy.Recipient{policy.Recipient(d.recipient.Recipient().String())},
 			Keep: 30 * statement.Day}
-		bob, db, root := doc.People["bob"], doc.Roles["db-admin"], doc.Roles["root"]
+		bob := doc.People["bob"]
+		db := doc.Roles["db-admin"]
+		root := doc.Roles["root"]
 		doc.Page, bob.Passkeys, db.Passkeys, root.Passkeys = pageOrigin, []statement.Key{d.passkey.Key}, 1, 1
-		doc.People["bob"], doc.Roles["db-admin"], doc.Roles["root"] = bob, db, root
+		doc.People["bob"] = bob
+		doc.Roles["db-admin"] = db
+		doc.Roles["root"] = root
 		if edit != nil {
 			edit(doc)
 		}
@@ -164,7 +169,8 @@ func (d *deployment) client(identity crypto.Signer) *api.Client {
 // head is that of a statement made at the deployment's time.
 func (d *deployment) head(kind statement.Kind, p statement.Person) statement.Head {
 	head := d.Head(kind, p)
-	head.Created, head.NotAfter = d.now(), d.now()+3600
+	head.Created = d.now()
+	head.NotAfter = d.now() + 3600
 	return head
 }
 
@@ -191,10 +197,12 @@ func (d *deployment) enrol(name statement.HostName, tier string) {
 	h.identity, h.signer = brokertest.PrivateKey(d.T)
 	d.hosts[name] = h
 	token := d.HostTokenBy("dave", d.Keys["dave"], name, map[string]string{"tier": tier}, func(t *statement.HostToken) {
-		t.Head, t.Expires = d.head(statement.KindHostToken, "dave"), d.now()+3600
+		t.Head = d.head(statement.KindHostToken, "dave")
+		t.Expires = d.now() + 3600
 	})
 	body, signers := d.DraftEnrolment(token, name, h.signer)
-	body.Created, body.NotAfter = d.now(), d.now()+3600
+	body.Created = d.now()
+	body.NotAfter = d.now() + 3600
 	d.file(body, signers...)
 }
 
@@ -206,7 +214,9 @@ func (d *deployment) ask(p statement.Person, role statement.RoleName, why string
 
 func (d *deployment) askFor(p statement.Person, r statement.Request) statement.Proof {
 	d.T.Helper()
-	r.Head, r.Expires, r.Keys = d.head(statement.KindRequest, p), d.now()+8*3600, []statement.Key{signtest.Public(d.Keys[p])}
+	r.Head = d.head(statement.KindRequest, p)
+	r.Expires = d.now() + 8*3600
+	r.Keys = []statement.Key{signtest.Public(d.Keys[p])}
 	return d.file(r, d.Keys[p])
 }
 
@@ -232,7 +242,9 @@ func (d *deployment) report(name statement.HostName, r statement.Report) {
 	d.T.Helper()
 	h := d.hosts[name]
 	h.reports++
-	r.Head, r.Sequence, r.At = d.head(statement.KindReport, ""), h.reports, d.now()
+	r.Head = d.head(statement.KindReport, "")
+	r.Sequence = h.reports
+	r.At = d.now()
 	r.Host = name
 	if r.Service == "" {
 		r.Service = "pim-hostd"

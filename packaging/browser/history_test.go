@@ -45,7 +45,10 @@ func emptyHistory(t testing.TB) history {
 // addEmergency adds a role whose grants wait for a review.
 func addEmergency(doc *policy.Document) {
 	role := doc.Roles["root"]
-	role.Emergency, role.PlainKey, role.Passkeys, role.Approvals.Count = true, true, 0, 1
+	role.Emergency = true
+	role.PlainKey = true
+	role.Passkeys = 0
+	role.Approvals.Count = 1
 	role.Eligible = doc.Roles["db-admin"].Eligible
 	doc.Roles["emergency"] = role
 }
@@ -82,7 +85,10 @@ func (d *deployment) work(request statement.Proof, host statement.HostName, comm
 		Account: "postgres"}
 	d.report(host, r)
 	for _, command := range commands {
-		r.What, r.Service, r.Account, r.Command = statement.CommandRan, "sudo", "root", command
+		r.What = statement.CommandRan
+		r.Service = "sudo"
+		r.Account = "root"
+		r.Command = command
 		d.report(host, r)
 	}
 }
@@ -90,7 +96,10 @@ func (d *deployment) work(request statement.Proof, host statement.HostName, comm
 // record stores outputs that are ten seconds apart under the live grant, as the host does.
 func (h *history) record(outputs ...string) {
 	header := h.Header(h.host, h.live)
-	header.Number, header.Last, header.Account, h.recording = 1, true, "postgres", header.Recording
+	header.Number = 1
+	header.Last = true
+	header.Account = "postgres"
+	h.recording = header.Recording
 	events := recording.NewEvent(0, recording.Begin{Columns: 80, Rows: 24}).Append(nil)
 	for i, output := range outputs {
 		events = recording.Event{Kind: recording.KindOutput, At: time.Duration(i) * 10 * time.Second, Data: []byte(output)}.Append(events)
@@ -134,12 +143,15 @@ func crowdedHistory(t testing.TB, rows size) history {
 	}
 	d := newDeployment(t, func(doc *policy.Document) {
 		role := doc.Roles["db-admin"]
-		role.Eligible, role.Description, doc.Name = []policy.Name{"bob"}, hostile[1], "\u202e"+markup[:57]
+		role.Eligible = []policy.Name{"bob"}
+		role.Description = hostile[1]
+		doc.Name = "\u202e" + markup[:57]
 		for _, p := range people {
 			doc.People[p] = policy.PersonEntry{Account: statement.Account(p), Keys: []statement.Key{signtest.Public(signtest.Ed25519(string(p)))}}
 			role.Eligible = append(role.Eligible, policy.Name(p))
 		}
-		doc.Roles["db-admin"], doc.Roles[longRole] = role, role
+		doc.Roles["db-admin"] = role
+		doc.Roles[longRole] = role
 		addEmergency(doc)
 	})
 	for _, p := range people {

@@ -72,7 +72,8 @@ func TestTheFormOffersOnlyWhatTheUserMayHaveAndKeepsChoicesWhileTheySearch(t *te
 	t.Parallel()
 	d := newDeployment(t, func(doc *policy.Document) {
 		root := doc.Roles["root"]
-		root.Eligible, root.Dated = nil, []policy.Eligibility{{Who: "bob", Hosts: &policy.Selector{Labels: map[string]string{"tier": "db"}}}}
+		root.Eligible = nil
+		root.Dated = []policy.Eligibility{{Who: "bob", Hosts: &policy.Selector{Labels: map[string]string{"tier": "db"}}}}
 		doc.Roles["root"] = root
 	})
 	d.enrol("web99", "web")
@@ -80,7 +81,8 @@ func TestTheFormOffersOnlyWhatTheUserMayHaveAndKeepsChoicesWhileTheySearch(t *te
 		d.enrol(statement.HostName(fmt.Sprint("db", n)), "db")
 	}
 	d.startBroker()
-	web, tab := d.startWeb(), browsertest.Start(t).Tab(t, browsertest.Desktop)
+	web := d.startWeb()
+	tab := browsertest.Start(t).Tab(t, browsertest.Desktop)
 	tab.Open(web.address + "ask?role=root")
 	tab.WaitText("2 approvals from carol, gwen")
 	if got := browsertest.Eval[string](tab, `[...document.querySelector("[name=for]")].map(o => o.value).join()`); got != "5m,15m,30m,1h" {
@@ -98,7 +100,9 @@ func TestTheFormOffersOnlyWhatTheUserMayHaveAndKeepsChoicesWhileTheySearch(t *te
 func TestTheOverviewIsGreenOnlyWhileNothingWaits(t *testing.T) {
 	t.Parallel()
 	d := newDeployment(t, func(doc *policy.Document) {
-		doc.Auditors, doc.Operators, doc.Stewards.People = doc.Auditors[1:], doc.Operators[1:], doc.Stewards.People[1:]
+		doc.Auditors = doc.Auditors[1:]
+		doc.Operators = doc.Operators[1:]
+		doc.Stewards.People = doc.Stewards.People[1:]
 	})
 	d.enrol("db1", "db")
 	d.startBroker()
@@ -118,7 +122,8 @@ func TestALargeFleetIsReadAgainUnderANewPolicy(t *testing.T) {
 		d.enrol(statement.HostName(fmt.Sprint("db", n)), "db")
 	}
 	d.startBroker()
-	web, tab := d.startWeb(), browsertest.Start(t).Tab(t, browsertest.Desktop)
+	web := d.startWeb()
+	tab := browsertest.Start(t).Tab(t, browsertest.Desktop)
 	tab.Open(web.address + "hosts")
 	tab.WaitText("1 to 50 of 201")
 	d.enrol("web1", "web")

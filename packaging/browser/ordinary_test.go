@@ -15,15 +15,26 @@ const restartPostgres = "/usr/bin/systemctl restart postgresql"
 func ordinaryPolicy(doc *policy.Document) {
 	doc.Name = "Acme production"
 	addEmergency(doc)
-	db, root := doc.Roles["db-admin"], doc.Roles["root"]
-	db.Eligible, db.Description = []policy.Name{"bob", "engineers"}, "Maintain and restart PostgreSQL"
-	root.Eligible, root.ByLabel, root.Description = db.Eligible, true, "For problems that no other role can fix"
-	restart, logs := db, db
-	restart.Hosts, restart.Accounts, restart.Description = doc.Roles["web-deploy"].Hosts, nil, "Restart the web server"
+	db := doc.Roles["db-admin"]
+	root := doc.Roles["root"]
+	db.Eligible = []policy.Name{"bob", "engineers"}
+	db.Description = "Maintain and restart PostgreSQL"
+	root.Eligible = db.Eligible
+	root.ByLabel = true
+	root.Description = "For problems that no other role can fix"
+	restart := db
+	logs := db
+	restart.Hosts = doc.Roles["web-deploy"].Hosts
+	restart.Accounts = nil
+	restart.Description = "Restart the web server"
 	restart.Sudo = []policy.SudoRule{{As: "root", Commands: []policy.Command{"/usr/bin/systemctl restart nginx"}}}
-	logs.Accounts, logs.Description = nil, "Read the system log" // but less can start a shell
+	logs.Accounts = nil
+	logs.Description = "Read the system log" // but less can start a shell
 	logs.Sudo = []policy.SudoRule{{As: "root", Commands: []policy.Command{"/usr/bin/less /var/log/syslog"}}}
-	doc.Roles["db-admin"], doc.Roles["root"], doc.Roles["web-restart"], doc.Roles["read-logs"] = db, root, restart, logs
+	doc.Roles["db-admin"] = db
+	doc.Roles["root"] = root
+	doc.Roles["web-restart"] = restart
+	doc.Roles["read-logs"] = logs
 }
 
 // ordinaryHistory is a small team's month.
@@ -49,7 +60,8 @@ func ordinaryHistory(t testing.TB) history {
 	d.end("carol", statement.Revoke, revoked, "not during the sale")
 	h.add("unconfirmed", revoked)
 	h.add("own-grant", d.granted("bob", "db-admin", "INC-4181 slow queries on orders", "db1"))
-	h.live, h.unreviewed = grantID(live), grantID(emergency)
+	h.live = grantID(live)
+	h.unreviewed = grantID(emergency)
 	h.fiveRequests()
 	d.startBroker()
 	d.connect("db1")
@@ -57,7 +69,8 @@ func ordinaryHistory(t testing.TB) history {
 	d.propose(func(doc *policy.Document) {
 		doc.Groups["engineers"] = []statement.Person{"alice", "erin", "frank"}
 		root := doc.Roles["root"]
-		root.Approvals.Count, root.Longest = 1, 4*3600
+		root.Approvals.Count = 1
+		root.Longest = 4 * 3600
 		doc.Roles["root"] = root
 	})
 	h.record("postgres@db2:~$ uptime\r\n 14:02 up 41 days\r\n",

@@ -72,7 +72,8 @@ func TestEachViewFitsAndTextStaysText(t *testing.T) {
 			h := begin(t)
 			a := &album{t: t, history: name, sheets: map[string][]string{}}
 			defer a.drawSheets()
-			web, tab := h.startWeb(), browsertest.Start(t).Tab(t, browsertest.Desktop)
+			web := h.startWeb()
+			tab := browsertest.Start(t).Tab(t, browsertest.Desktop)
 			a.visit(tab, "web", web.address, h.localViews())
 			phone := h.startPage()
 			a.look(phone, "page", pageOrigin, view{name: "sign-in"})
@@ -185,9 +186,11 @@ func (a *album) drawSheets() {
 	}
 	tab := browsertest.Start(a.t).Tab(a.t, 2000)
 	for set, files := range a.sheets {
-		columns, rows := 3, 4
+		columns := 3
+		rows := 4
 		if strings.HasSuffix(set, fmt.Sprint(browsertest.Phone)) {
-			columns, rows = 7, 2
+			columns = 7
+			rows = 2
 		}
 		for n, some := range slices.Collect(slices.Chunk(files, columns*rows)) {
 			sheet := fmt.Sprintf(`<!doctype html><style>

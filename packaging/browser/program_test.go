@@ -50,7 +50,9 @@ func start(t testing.TB, cmd *exec.Cmd) *program {
 	log, err := os.CreateTemp(t.TempDir(), "output")
 	must(t, err)
 	defer log.Close()
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.Stdout = log
+	cmd.Stderr = log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	input, err := cmd.StdinPipe()
 	must(t, err)
 	must(t, cmd.Start())
@@ -111,7 +113,8 @@ func (d *deployment) startWeb() *localPage {
 	d.T.Helper()
 	// script gives it a terminal.
 	web := exec.Command("script", "-qfec", "exec pim-ssh web --no-browser --identity recordings.key", "/dev/null")
-	web.Dir, web.Env = d.dir, d.join()
+	web.Dir = d.dir
+	web.Env = d.join()
 	p := start(d.T, web)
 	return &localPage{program: p, address: p.find(`http://\S+/\w+/`)}
 }

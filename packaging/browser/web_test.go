@@ -127,7 +127,8 @@ func TestThreatAForeignSiteNeitherReadsTheLocalPageNorMakesItSign(t *testing.T) 
 	defer site.Close()
 	for _, host := range []string{"evil.test", "localhost", "127.0.0.1"} {
 		t.Run("on "+host, func(t *testing.T) {
-			tab, foreign := browser.Tab(t, browsertest.Desktop), strings.Replace(site.URL, "127.0.0.1", host, 1)
+			tab := browser.Tab(t, browsertest.Desktop)
+			foreign := strings.Replace(site.URL, "127.0.0.1", host, 1)
 			tab.Open(card)
 			browsertest.Eval[string](tab, fmt.Sprintf("location.href = %q", foreign))
 			tab.Wait(`document.title == "Foreign"`)

@@ -127,7 +127,8 @@ func compile(t *testing.T, source, into, version string) {
 	for _, one := range []struct{ cgo, packages string }{{"0", "./cmd/pim-ssh ./cmd/pim-brokerd"}, {"1", withC}} {
 		cmd := exec.Command("go", append([]string{"build", "-trimpath", "-buildvcs=false",
 			"-ldflags=-s -w -X main.version=" + version, "-o", into + "/"}, strings.Fields(one.packages)...)...)
-		cmd.Dir, cmd.Env = source, append(os.Environ(), "CGO_ENABLED="+one.cgo)
+		cmd.Dir = source
+		cmd.Env = append(os.Environ(), "CGO_ENABLED="+one.cgo)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("building in %s: %v\n%s", source, err, out)
 		}

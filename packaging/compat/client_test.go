@@ -78,7 +78,9 @@ func goIn(t *testing.T, dir, command string, words ...string) string {
 	t.Helper()
 	cmd := exec.Command("go", append([]string{command, "-trimpath", "-buildvcs=false"}, words...)...)
 	var messages strings.Builder
-	cmd.Dir, cmd.Env, cmd.Stderr = dir, append(os.Environ(), "CGO_ENABLED=0"), &messages
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	cmd.Stderr = &messages
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("go %s in %s: %v\n%s%s", command, dir, err, out, &messages)

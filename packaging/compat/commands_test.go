@@ -24,7 +24,8 @@ import (
 // name.
 func TestReleasedCommandsAndNamesStillWork(t *testing.T) {
 	today := currentBuild(t)
-	routes, shapes := routes(), shapes(t)
+	routes := routes()
+	shapes := shapes(t)
 	checked := map[string]int{}
 	for line := range strings.Lines(read(t, "testdata/released.txt")) {
 		kind, rest, _ := strings.Cut(strings.TrimSpace(line), " ")

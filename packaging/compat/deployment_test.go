@@ -162,7 +162,8 @@ func (d *person) run(b build, words ...string) (out, talk string, code int) {
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // shows where it hangs
 	cmd.WaitDelay = timeout
 	var printed, text strings.Builder
-	cmd.Stdout, cmd.Stderr = &printed, &text
+	cmd.Stdout = &printed
+	cmd.Stderr = &text
 	_ = cmd.Run() // the exit code has it
 	return printed.String(), text.String(), cmd.ProcessState.ExitCode()
 }

@@ -20,9 +20,11 @@ func TestALogArchiveAndEvidenceOfEveryReleaseVerify(t *testing.T) {
 }
 
 func verifyArchiveOf(t *testing.T, last release) {
-	old, today := last.build(t), currentBuild(t)
+	old := last.build(t)
+	today := currentBuild(t)
 	l, grants := newDeploymentOfEveryRelease(t, releases[:slices.Index(releases, last)+1])
-	dave, frank := l.people["dave"], l.people["frank"]
+	dave := l.people["dave"]
+	frank := l.people["frank"]
 	folders := []evidence{l.writeCompleteEvidence(old, "before-the-drop")}
 	l.archiveAndDrop(old)
 	folders = append(folders, l.writeCompleteEvidence(old, "after-the-drop"))
@@ -97,7 +99,8 @@ func newDeploymentOfEveryRelease(t *testing.T, releases []release) (l *usedDeplo
 		if r.rules == 6 { // from rules 7 on, brokers would keep their events for another week
 			l.addArchive(b)
 		}
-		l.release, grants = r, append(grants, r.version)
+		l.release = r
+		grants = append(grants, r.version)
 	}
 	return l, grants
 }

@@ -210,12 +210,14 @@ func (m *migration) awaitMigration() {
 // migrateOnFullDisk moves b3 to a small file system and fills it. Room comes back bit by bit, and in between the
 // migration goes as far as it can. Then the broker starts on a full disk, and finishes when there is room.
 func (m *migration) migrateOnFullDisk() {
-	b3, small := m.brokers["b3"], brokertest.Partition(m.t, `mount -t tmpfs -o size=48m none "$AT"`)
+	b3 := m.brokers["b3"]
+	small := brokertest.Partition(m.t, `mount -t tmpfs -o size=48m none "$AT"`)
 	config := strings.ReplaceAll(read(m.t, b3.config), b3.dir, small+"/b3")
 	b3.dir = small + "/b3"
 	write(m.t, b3.config, config)
 	m.resetDisk()
-	filler, refusals := brokertest.Fill(m.t, small), 0
+	filler := brokertest.Fill(m.t, small)
+	refusals := 0
 	for ; m.compactAsFarAsPossible() != nil; refusals++ {
 		m.wantEvents()
 		info, err := os.Stat(filler)

@@ -22,7 +22,8 @@ func (l *usedDeployment) fieldsOfVersion4() string {
 // useOversight stores what rules 5 added: a block, a lifted one, an acknowledgement and a review of eligibility.
 func (l *usedDeployment) useOversight(b build) {
 	l.t.Helper()
-	dave, frank := l.people["dave"], l.people["frank"]
+	dave := l.people["dave"]
+	frank := l.people["frank"]
 	dave.mustRun(b, 0, "key", "block", "mallory", "--why", "her laptop was stolen")
 	dave.mustRun(b, 0, "key", "block", "heidi", "--why", "her laptop is missing")
 	dave.mustRun(b, 0, "key", "unblock", "heidi", "--why", "it was in the car")

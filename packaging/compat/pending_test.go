@@ -12,9 +12,12 @@ import (
 func TestRequestsThatRules8LeavePending(t *testing.T) {
 	t.Parallel()
 	r := releases[4] // 0.5.0
-	old, today := r.build(t), currentBuild(t)
+	old := r.build(t)
+	today := currentBuild(t)
 	l := &usedDeployment{deployment: newDeployment(t, old), release: r, stems: map[string]string{}}
-	alice, carol, dave := l.people["alice"], l.people["carol"], l.people["dave"]
+	alice := l.people["alice"]
+	carol := l.people["carol"]
+	dave := l.people["dave"]
 	for _, name := range brokerNames {
 		l.awaitAnswer(old, name)
 	}

@@ -46,7 +46,8 @@ func (s *output) reset() {
 
 func (p *process) start(t *testing.T, cmd *exec.Cmd) {
 	t.Helper()
-	cmd.Stdout, cmd.Stderr = &p.log, &p.log
+	cmd.Stdout = &p.log
+	cmd.Stderr = &p.log
 	must(t, cmd.Start())
 	p.cmd = cmd
 }

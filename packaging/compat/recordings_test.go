@@ -25,7 +25,8 @@ func TestReleasedRecordingsPlayAndVerify(t *testing.T) {
 }
 
 func playRecordings(t *testing.T, r release) {
-	old, today := r.build(t), currentBuild(t)
+	old := r.build(t)
+	today := currentBuild(t)
 	l := newRecordedDeployment(t, r, old)
 	oldEvidence := l.writeReleasedEvidence(old, "released-evidence")
 	for _, name := range brokerNames {
@@ -44,7 +45,8 @@ func playRecordings(t *testing.T, r release) {
 func newRecordedDeployment(t *testing.T, r release, b build) *usedDeployment {
 	t.Helper()
 	l := &usedDeployment{deployment: newDeployment(t, b), release: r, stems: map[string]string{}}
-	dave, host := l.people["dave"], l.buildHost()
+	dave := l.people["dave"]
+	host := l.buildHost()
 	for _, name := range brokerNames {
 		l.awaitAnswer(b, name)
 	}
@@ -93,7 +95,8 @@ func (l *usedDeployment) wantRecordings(old, b build, deployment, stage string) 
 	frank.mustRun(b, 0, "audit", "grants", "--since", "1d", "--require-complete")
 	for role, want := range map[string]struct{ session, text string }{"shell": {"s-1", "up 3 days"}, "admin": {"s-2", "cat /etc/shadow"},
 		"plain": {"s-3", "backup done"}} {
-		grant, folder := "g-"+l.stems[role], stage+"-"+role
+		grant := "g-" + l.stems[role]
+		folder := stage + "-" + role
 		for _, selection := range [][]string{{grant, "--text"}, {"--search", want.text, "--since", "1d", "--role", role}} {
 			played := frank.mustRun(b, 0, append([]string{"audit", "play", "--identity", l.age, "--require-complete"}, selection...)...)
 			if !strings.Contains(played, want.text) {

@@ -22,7 +22,8 @@ func TestWhatWasReleasedOpens(t *testing.T) {
 }
 
 func upgradeFrom(t *testing.T, r release) {
-	old, today := r.build(t), currentBuild(t)
+	old := r.build(t)
+	today := currentBuild(t)
 	l := newUsedDeployment(t, r, old)
 	before := l.readEverything(old)
 	var oldEvidence evidence

@@ -17,7 +17,8 @@ import (
 // The result has a second steward, so that the next revision must wait for her signature.
 func (l *usedDeployment) addFieldsOfVersion5(text string) string {
 	l.t.Helper()
-	issuer, pool := issuertest.New(l.t).Issuer(), newPerson(l.t, filepath.Join(l.dir, "pool"))
+	issuer := issuertest.New(l.t).Issuer()
+	pool := newPerson(l.t, filepath.Join(l.dir, "pool"))
 	fields := strings.NewReplacer("@url@", issuer.URL, "@keys@", issuer.KeysURL, "@ca@", strconv.Quote(issuer.CA),
 		"@pool@", strings.TrimSpace(read(l.t, pool.file("key.pub"))), "@recipient@", read(l.t, l.age+".pub"),
 		"@archive@", filepath.Join(l.dir, "archive")).Replace(read(l.t, "testdata/policy-version-5.yaml"))

@@ -17,7 +17,8 @@ func (l *usedDeployment) raiseRules(old, today build) {
 	if l.release.rules == event.Rules {
 		return
 	}
-	dave, next := l.people["dave"], strconv.Itoa(l.release.rules+1)
+	dave := l.people["dave"]
+	next := strconv.Itoa(l.release.rules + 1)
 	refused := func(hint string) {
 		l.t.Helper()
 		out, talk, code := dave.run(today, "cluster", "rules", next, "--yes")

@@ -11,7 +11,8 @@ import (
 
 func TestSavedHostsOfEveryReleaseAreImportedWithoutABroker(t *testing.T) {
 	forEach(t, releases, func(t *testing.T, r release) {
-		old, today := r.build(t), currentBuild(t)
+		old := r.build(t)
+		today := currentBuild(t)
 		l := &usedDeployment{deployment: newDeployment(t, old), release: r}
 		for _, name := range brokerNames {
 			l.awaitAnswer(old, name)

@@ -28,13 +28,17 @@ func TestAReleasedLogWithSSOAPoolAndAConsoleSessionVerifies(t *testing.T) {
 }
 
 func verifyLogWithSSO(t *testing.T, r release) {
-	old, today := r.build(t), currentBuild(t)
+	old := r.build(t)
+	today := currentBuild(t)
 	l := &usedDeployment{deployment: newDeployment(t, old), release: r, stems: map[string]string{}}
-	dave, frank, host := l.people["dave"], l.people["frank"], l.buildHost()
+	dave := l.people["dave"]
+	frank := l.people["frank"]
+	host := l.buildHost()
 	for _, name := range brokerNames {
 		l.awaitAnswer(old, name)
 	}
-	provider, pool := issuertest.New(t), newPerson(t, filepath.Join(l.dir, "pool"))
+	provider := issuertest.New(t)
+	pool := newPerson(t, filepath.Join(l.dir, "pool"))
 	issuer := provider.Issuer()
 	write(t, dave.file("policy.yaml"), read(t, dave.file("policy.yaml"))+strings.NewReplacer("@url@", issuer.URL, "@keys@",
 		issuer.KeysURL, "@ca@", strconv.Quote(issuer.CA), "@pool@", strings.TrimSpace(read(t, pool.file("key.pub")))).Replace(ssoRoleOnAPool))
@@ -45,7 +49,8 @@ func verifyLogWithSSO(t *testing.T, r release) {
 
 	provider.Add(issuertest.User{Name: "zoe", Subject: "id-zoe", Groups: []string{"developers"}})
 	zoe := newPerson(t, filepath.Join(l.dir, "zoe"))
-	l.people["zoe"], zoe.browser = zoe, provider.BrowserCommand(t, "zoe")
+	l.people["zoe"] = zoe
+	zoe.browser = provider.BrowserCommand(t, "zoe")
 	zoe.mustRun(old, 0, "login", dave.file("chain2"), "--key", zoe.file("key"))
 	l.ask(old, "sso", "zoe", "cache@cache-1", "--for", "1h")
 	grant := "g-" + l.stems["sso"]

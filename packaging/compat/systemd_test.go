@@ -117,7 +117,8 @@ func (s *systemd) serve(c *caller) {
 		answer, done, err := s.answer(call)
 		reply := &dbus.Message{Type: dbus.TypeMethodReply, Body: answer}
 		if err != nil {
-			reply.Type, reply.Body = dbus.TypeError, []any{err.Error()}
+			reply.Type = dbus.TypeError
+			reply.Body = []any{err.Error()}
 		}
 		reply.Headers = map[dbus.HeaderField]dbus.Variant{dbus.FieldReplySerial: dbus.MakeVariant(call.Serial())}
 		if err != nil {

@@ -63,7 +63,8 @@ func (s *systemd) read(name string) map[string]dbus.Variant {
 			s.t.Errorf("%s: %v", name, err)
 		}
 		text["NextElapseUSecRealtime"] = dbus.MakeVariant(uint64(at.UnixMicro()))
-		timer, base := u.properties["TimersMonotonic"].Value().([][]any)[0], u.started
+		timer := u.properties["TimersMonotonic"].Value().([][]any)[0]
+		base := u.started
 		if timer[0] == "OnStartupSec" { // since 0.3.0; OnActiveSec before
 			base = startup
 		}
@@ -71,7 +72,8 @@ func (s *systemd) read(name string) map[string]dbus.Variant {
 		text["Unit"] = dbus.MakeVariant(strings.TrimSuffix(name, ".timer") + ".service")
 	} else {
 		text["ControlGroup"] = dbus.MakeVariant(groupOf(name))
-		text["Delegate"], text["SendSIGKILL"] = dbus.MakeVariant(true), dbus.MakeVariant(true)
+		text["Delegate"] = dbus.MakeVariant(true)
+		text["SendSIGKILL"] = dbus.MakeVariant(true)
 	}
 	return text
 }

@@ -36,7 +36,9 @@ func (d *person) enrolCodes(b build) *phone {
 	defer cancel()
 	cmd := d.command(ctx, b, "totp", "enrol")
 	var printed, text strings.Builder
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = far, &printed, &text
+	cmd.Stdin = far
+	cmd.Stdout = &printed
+	cmd.Stderr = &text
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	must(d.t, cmd.Start())
 	far.Close()

@@ -193,7 +193,8 @@ func (l *usedDeployment) backUp(b build, name string) string {
 // signRestore has dave turn a backup into a signed file from which brokers can be restored, and returns its path.
 func (l *usedDeployment) signRestore(b build, backup string) string {
 	l.t.Helper()
-	dave, next := l.people["dave"], backup+".restore"
+	dave := l.people["dave"]
+	next := backup + ".restore"
 	dave.mustRun(b, 0, append([]string{"cluster", "restore", backup, "--identity", l.age, "--why", "a drill",
 		"--despite", "it is one", "--yes", "-o", next}, l.custodians...)...)
 	return dave.file(next)

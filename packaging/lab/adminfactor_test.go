@@ -21,7 +21,8 @@ import (
 func TestThreatStewardsPlainKeysOpenNoHost(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
-	d, host := s.deployment, s.hosts[0]
+	d := s.deployment
+	host := s.hosts[0]
 	var l net.Listener
 	s.Inside(t, func() (err error) {
 		l, err = net.Listen("tcp4", labtest.Gateway+":0")
@@ -33,9 +34,11 @@ func TestThreatStewardsPlainKeysOpenNoHost(t *testing.T) {
 	g := attacked.open(t, host)
 	g.brokerLink = ownedBroker
 
-	dave, frank := brokertest.SecurityKey("dave"), brokertest.SecurityKey("frank")
+	dave := brokertest.SecurityKey("dave")
+	frank := brokertest.SecurityKey("frank")
 	publish := func(edit func(*policy.Document), stewards ...ssh.Signer) {
-		since, proof := g.journalEnd(t), d.SignPolicyWith(d.NextPolicy(edit), stewards...)
+		since := g.journalEnd(t)
+		proof := d.SignPolicyWith(d.NextPolicy(edit), stewards...)
 		d.AdoptPolicy(proof)
 		g.showPolicy(t, proof)
 		g.wantJournal(t, since, "now using a new policy revision")
@@ -64,7 +67,8 @@ func TestThreatStewardsPlainKeysOpenNoHost(t *testing.T) {
 		{turnOff, []ssh.Signer{dave, d.Keys["frank"]}, "of frank is not one"},
 		{preapprove, []ssh.Signer{dave.WithFlags(signtest.Presence), frank}, "of dave was only touched"},
 	} {
-		since, forged := g.journalEnd(t), d.SignPolicyWith(d.NextPolicy(c.edit), c.stewards...)
+		since := g.journalEnd(t)
+		forged := d.SignPolicyWith(d.NextPolicy(c.edit), c.stewards...)
 		g.broker.ForgetShown()
 		g.showPolicy(t, forged)
 		g.wantJournal(t, since, c.why)

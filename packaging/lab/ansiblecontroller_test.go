@@ -55,7 +55,8 @@ func (c controller) run(t *testing.T, line string) (string, error) {
 	cmd := exec.CommandContext(t.Context(), "nsenter", "-t", holder, "-n", "unshare", "--mount", "--pid",
 		"--kill-child", "--mount-proc", "ssh-agent", "sh", "-ec",
 		`mount --bind "$0/hosts" /etc/hosts; ssh-add -q "$0/keys/dave"; `+line, c.state)
-	cmd.Dir, cmd.SysProcAttr = c.dir, &syscall.SysProcAttr{Setsid: true}
+	cmd.Dir = c.dir
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Env = []string{"PATH=" + c.dir + "/usr/bin:/usr/sbin:/usr/bin", "HOME=" + c.dir, "XDG_RUNTIME_DIR=" + c.dir,
 		"LC_ALL=C.UTF-8", "ANSIBLE_REMOTE_USER=ansible", "ANSIBLE_PRIVATE_KEY_FILE=ansible.key", "ANSIBLE_PIPELINING=1",
 		"ANSIBLE_TIMEOUT=60", "ANSIBLE_PYTHON_INTERPRETER=/usr/bin/python3", "ANSIBLE_REMOTE_TMP=/tmp",

@@ -39,13 +39,15 @@ func (s *hostLab) custodians(t testing.TB, n int) (keys []privateKey, listed map
 	t.Helper()
 	listed = map[policy.CustodianName]statement.Key{}
 	for i := range n {
-		name, key := fmt.Sprintf("c%d", i+1), newKey(t)
+		name := fmt.Sprintf("c%d", i+1)
+		key := newKey(t)
 		public, err := statement.KeyOf(key.PublicKey())
 		if err != nil {
 			t.Fatal(err)
 		}
 		s.Put(t, "desk", "/root/"+s.hosts[0]+"/"+name, 0o600, key.pem(t))
-		keys, listed[policy.CustodianName(name)] = append(keys, key), public
+		keys = append(keys, key)
+		listed[policy.CustodianName(name)] = public
 	}
 	return keys, listed
 }
@@ -183,7 +185,8 @@ int gettimeofday(struct timeval *restrict t, void *restrict z)
 time_t time(time_t *t) { struct timespec s; clock_gettime(CLOCK_REALTIME, &s); if (t) *t = s.tv_sec; return s.tv_sec; }
 `
 	dir := t.TempDir()
-	source, library := filepath.Join(dir, "shift.c"), filepath.Join(dir, "shift.so")
+	source := filepath.Join(dir, "shift.c")
+	library := filepath.Join(dir, "shift.so")
 	if err := os.WriteFile(source, []byte(shift), 0o600); err != nil {
 		t.Fatal(err)
 	}

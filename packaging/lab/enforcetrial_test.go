@@ -32,7 +32,8 @@ const machineState = `find /var/lib/pam /var/cache/debconf /var/lib/systemd/ling
 // with enforce, and changes nothing.
 func (s *hostLab) doctorTriesEnforce(t *testing.T, host string) {
 	refusals := func() []finding {
-		etc, state := s.etc(t, host), s.root(t, host, machineState).Out
+		etc := s.etc(t, host)
+		state := s.root(t, host, machineState).Out
 		found := parseDoctor(t, s.root(t, host, "pim-hostd doctor -o json")).Findings
 		if diff := cmp.Diff(etc, s.etc(t, host)) + cmp.Diff(state, s.root(t, host, machineState).Out); diff != "" {
 			t.Errorf("doctor changed the host:\n%s", diff)
@@ -45,7 +46,8 @@ func (s *hostLab) doctorTriesEnforce(t *testing.T, host string) {
 		if q.finds == "" {
 			h = &harmless
 		}
-		h.plant, h.back = h.plant+q.plant+"\n", h.back+q.back+"\n"
+		h.plant = h.plant + q.plant + "\n"
+		h.back = h.back + q.back + "\n"
 	}
 	const noAccount = "echo postgres >/root/hole.account" // an observing host has no list to pick one from
 	s.root(t, host, noAccount).Want(t, 0)

@@ -36,7 +36,8 @@ func TestWindowEndsOnAnExhaustedMachine(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newGroupHostLab(t, 1)
-			host, key := s.hosts[0], newKey(t)
+			host := s.hosts[0]
+			key := newKey(t)
 			s.root(t, host, smallRun).Want(t, 0)
 			d := s.deployment.Dossier("alice", "db-admin", hostName(host), 600, key, "bob")
 			s.awaitGrant(t, host, s.addDossier(t, host, d))

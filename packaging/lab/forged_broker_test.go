@@ -102,7 +102,8 @@ var forgedPolicies = []forgedPolicy{
 			return w.SignPolicy(doc, "dave", "frank")
 		}, "not part of this policy history", false},
 	{"the first policy of the attacker's own deployment", func(w forger.Attacker, doc policy.Document) statement.Proof {
-		doc.Revision, doc.Previous = 1, ""
+		doc.Revision = 1
+		doc.Previous = ""
 		doc.Stewards = policy.Stewards{Threshold: 1, People: []statement.Person{"mallory"}}
 		return w.SignPolicy(doc, "mallory")
 	}, "it is the first revision of another deployment", true},
@@ -116,7 +117,9 @@ var forgedPolicies = []forgedPolicy{
 // makeMalloryRoot lets mallory be root without approval.
 func makeMalloryRoot(doc *policy.Document) {
 	root := doc.Roles["root"]
-	root.Eligible, root.Approvals, root.PlainKey = []policy.Name{"mallory"}, policy.Approvals{None: true}, true
+	root.Eligible = []policy.Name{"mallory"}
+	root.Approvals = policy.Approvals{None: true}
+	root.PlainKey = true
 	doc.Roles["root"] = root
 }
 

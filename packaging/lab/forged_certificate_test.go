@@ -89,7 +89,8 @@ var forgedCertificates = []forgedCertificate{
 	{sentence: "valid beyond the window", edit: func(c *ssh.Certificate) { c.ValidBefore++ },
 		why: "valid outside the window"},
 	{sentence: "valid for ever", edit: func(c *ssh.Certificate) {
-		c.ValidAfter, c.ValidBefore = 0, ssh.CertTimeInfinity
+		c.ValidAfter = 0
+		c.ValidBefore = ssh.CertTimeInfinity
 	}, why: "valid outside the window"},
 	{sentence: "valid from before the window", edit: func(c *ssh.Certificate) {
 		c.ValidAfter--
@@ -154,7 +155,9 @@ func (g *attackedHost) certificates(t *testing.T) {
 }
 
 func (p liveGrants) try(t *testing.T, c forgedCertificate) {
-	key, ca, account := p.dbKey, p.deployment.CA, c.account
+	key := p.dbKey
+	ca := p.deployment.CA
+	account := c.account
 	if c.key != nil {
 		key = c.key(p)
 	}

@@ -77,7 +77,10 @@ var forgedTokens = []forgedToken{
 		return f
 	}, "its secret does not match the token"},
 	{"a token that has expired", func(c tokenAttempt) brokertest.TokenFile {
-		return c.honestToken(func(t *statement.HostToken) { t.Created, t.Expires = t.Created-100, t.Created-10 })
+		return c.honestToken(func(t *statement.HostToken) {
+			t.Expires = t.Created - 10
+			t.Created = t.Created - 100
+		})
 	}, "the token expired at"},
 	{"a token that names a revision its chain lacks", func(c tokenAttempt) brokertest.TokenFile {
 		return c.honestToken(func(t *statement.HostToken) { t.Policy.Revision = 7 })
@@ -107,8 +110,8 @@ var forgedTokens = []forgedToken{
 // to `enrol`: only root can give that file to a new machine, and an enrolled one never reads it.
 func (s *attack) enrolment(t *testing.T, db1 *attackedHost, fresh string) {
 	own := brokertest.New(t, func(doc *policy.Document) {
-		doc.Stewards, doc.Operators = policy.Stewards{Threshold: 1, People: []statement.Person{"mallory"}},
-			[]statement.Person{"mallory"}
+		doc.Stewards = policy.Stewards{Threshold: 1, People: []statement.Person{"mallory"}}
+		doc.Operators = []statement.Person{"mallory"}
 		b1 := doc.Brokers["b1"]
 		b1.CA = keyOf(t, s.deployment.CA) // the one CA that hosts already trust
 		doc.Brokers["b1"] = b1

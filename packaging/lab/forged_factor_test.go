@@ -35,9 +35,11 @@ func addFactorRoles(t testing.TB, doc *policy.Document, keys securityKeys) {
 		entry.Keys = append(entry.Keys, keyOf(t, key))
 		doc.People[person] = entry
 	}
-	doc.Groups["sre"], doc.Groups["security"] = []statement.Person{"bob", "carol"}, []statement.Person{"carol", "gwen"}
+	doc.Groups["sre"] = []statement.Person{"bob", "carol"}
+	doc.Groups["security"] = []statement.Person{"carol", "gwen"}
 	role := doc.Roles["db-admin"]
-	role.Hosts, role.Eligible = policy.Selector{Any: true}, []policy.Name{"alice"}
+	role.Hosts = policy.Selector{Any: true}
+	role.Eligible = []policy.Name{"alice"}
 	role.Sudo = []policy.SudoRule{{As: "postgres", Commands: []policy.Command{policy.All}}}
 	add := func(name statement.RoleName, change func(*policy.Role)) {
 		r := role
@@ -52,23 +54,31 @@ func addFactorRoles(t testing.TB, doc *policy.Document, keys securityKeys) {
 	add("glass", func(r *policy.Role) { r.Approvals = policy.Approvals{None: true} })
 	add("emergency", func(r *policy.Role) { r.Emergency = true })
 	add("both", func(r *policy.Role) {
-		r.Approvals.From, r.And = []policy.Name{"sre"}, []policy.Part{{Count: 1, From: []policy.Name{"security"}}}
+		r.Approvals.From = []policy.Name{"sre"}
+		r.And = []policy.Part{{Count: 1, From: []policy.Name{"security"}}}
 	})
 	add("later", func(r *policy.Role) {
-		r.Approvals.From, r.Fallback = []policy.Name{"carol"},
-			[]policy.Fallback{{After: 3600, From: []policy.Name{"gwen"}}}
+		r.Approvals.From = []policy.Name{"carol"}
+		r.Fallback = []policy.Fallback{{After: 3600, From: []policy.Name{"gwen"}}}
 	})
-	add("worded", func(r *policy.Role) { r.ReasonLeast, r.Ticket, r.ApproverReason = 20, "INC-[0-9]+", true })
+	add("worded", func(r *policy.Role) {
+		r.ReasonLeast = 20
+		r.Ticket = "INC-[0-9]+"
+		r.ApproverReason = true
+	})
 	dated := func(e policy.Eligibility) func(*policy.Role) {
 		e.Who = "alice"
-		return func(r *policy.Role) { r.Eligible, r.Dated = []policy.Name{"erin"}, []policy.Eligibility{e} }
+		return func(r *policy.Role) {
+			r.Eligible = []policy.Name{"erin"}
+			r.Dated = []policy.Eligibility{e}
+		}
 	}
 	add("not-yet", dated(policy.Eligibility{From: brokertest.Now() + 3600}))
 	add("elsewhere", dated(policy.Eligibility{Hosts: &policy.Selector{Names: []statement.HostName{"db7"}}}))
 	add("no-longer", dated(policy.Eligibility{Until: brokertest.Now() - 60}))
 	add("given", func(r *policy.Role) {
-		r.Eligible, r.Active = []policy.Name{"erin"},
-			[]policy.Eligibility{{Who: "alice", Hosts: &policy.Selector{Names: []statement.HostName{"db7"}}}}
+		r.Eligible = []policy.Name{"erin"}
+		r.Active = []policy.Eligibility{{Who: "alice", Hosts: &policy.Selector{Names: []statement.HostName{"db7"}}}}
 	})
 }
 
@@ -209,7 +219,8 @@ var factorForgeries = []forgery{
 		why: "1 more approvals needed", forge: func(a attempt) broker.Dossier {
 			r := a.Ask("alice", "both", hostName(a.host), 600, a.key, func(r *statement.Request) { r.Created -= 300 })
 			early := a.Approve("bob", r, func(d *statement.Decision) {
-				d.Created, d.NotAfter = d.Created-200, d.Created-100
+				d.NotAfter = d.Created - 100
+				d.Created = d.Created - 200
 			})
 			return dossierOf(r, early, a.Approve("gwen", r, nil))
 		}},
@@ -221,21 +232,24 @@ var factorForgeries = []forgery{
 	{sentence: "a reason that is too short", why: "role worded requires a reason of at least 20",
 		forge: func(a attempt) broker.Dossier {
 			r := a.Ask("alice", "worded", hostName(a.host), 600, a.key, func(r *statement.Request) {
-				r.Reason, r.Ticket = "please", "INC-42"
+				r.Reason = "please"
+				r.Ticket = "INC-42"
 			})
 			return dossierOf(r, a.Approve("bob", r, func(d *statement.Decision) { d.Reason = "yes" }))
 		}},
 	{sentence: "a ticket that only begins like one", why: "does not match the pattern that role worded requires",
 		forge: func(a attempt) broker.Dossier {
 			r := a.Ask("alice", "worded", hostName(a.host), 600, a.key, func(r *statement.Request) {
-				r.Reason, r.Ticket = strings.Repeat("long ", 5), "INC-42; x"
+				r.Reason = strings.Repeat("long ", 5)
+				r.Ticket = "INC-42; x"
 			})
 			return dossierOf(r, a.Approve("bob", r, func(d *statement.Decision) { d.Reason = "yes" }))
 		}},
 	{sentence: "a yes without the reason that the role wants", overStream: true, why: "bob gave no reason",
 		forge: func(a attempt) broker.Dossier {
 			r := a.Ask("alice", "worded", hostName(a.host), 600, a.key, func(r *statement.Request) {
-				r.Reason, r.Ticket = strings.Repeat("long ", 5), "INC-42"
+				r.Reason = strings.Repeat("long ", 5)
+				r.Ticket = "INC-42"
 			})
 			return dossierOf(r, a.approveAsBob(r))
 		}},
@@ -291,7 +305,8 @@ func (g *attackedHost) factorForgeries(t *testing.T) {
 		},
 		"with the words that the role wants": func(a attempt) broker.Dossier {
 			r := a.Ask("alice", "worded", hostName(a.host), 600, a.key, func(r *statement.Request) {
-				r.Reason, r.Ticket = strings.Repeat("long ", 5), "INC-42"
+				r.Reason = strings.Repeat("long ", 5)
+				r.Ticket = "INC-42"
 			})
 			return dossierOf(r, a.Approve("bob", r, func(d *statement.Decision) { d.Reason = "yes" }))
 		},

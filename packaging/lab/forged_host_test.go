@@ -46,7 +46,8 @@ func (s *attack) open(t *testing.T, host string) *attackedHost {
 func (g *attackedHost) run(t testing.TB, line string) string {
 	t.Helper()
 	g.commands++
-	from, end := len(g.shell.Output()), fmt.Sprintf("<end of %d>", g.commands)
+	from := len(g.shell.Output())
+	end := fmt.Sprintf("<end of %d>", g.commands)
 	g.shell.Type(t, "{ "+line+"\n} </dev/null; echo '"+end+"'")
 	if !labtest.Poll(timeout, func() bool { return strings.Contains(g.shell.Output()[from:], end) }) {
 		t.Fatalf("%s: %s: does not end\n%s", g.host, line, g.shell.Output()[from:])

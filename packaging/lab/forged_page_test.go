@@ -109,7 +109,8 @@ func TestThreatACompromisedPageWithRealTaps(t *testing.T) {
 
 // addPasskeyRoles lists the phones' passkeys, and roles that are named by how many of their approvals may be tapped.
 func addPasskeyRoles(doc *policy.Document, phones map[statement.Person]phone) {
-	doc.V, doc.Page = policy.Version, pageOrigin
+	doc.V = policy.Version
+	doc.Page = pageOrigin
 	for person, p := range phones {
 		entry := doc.People[person]
 		entry.Passkeys = []statement.Key{p.key}
@@ -119,7 +120,8 @@ func addPasskeyRoles(doc *policy.Document, phones map[statement.Person]phone) {
 		"none-of-one": {0, 1}, "one-of-one": {1, 1}, "one-of-two": {1, 2},
 	} {
 		role := doc.Roles["db-admin"]
-		role.Passkeys, role.Approvals.Count = n.passkeys, n.approvals
+		role.Passkeys = n.passkeys
+		role.Approvals.Count = n.approvals
 		doc.Roles[name] = role
 	}
 }
@@ -145,7 +147,8 @@ func (p phone) Sign(_ io.Reader, challenge []byte) (*ssh.Signature, error) {
 	if _, err := asn1.Unmarshal(got.Signature, &numbers); err != nil {
 		return nil, err
 	}
-	flagsAndCounter, extensions := got.Data[32:37], got.Data[37:]
+	flagsAndCounter := got.Data[32:37]
+	extensions := got.Data[37:]
 	rest := ssh.Marshal(struct{ Origin, Client, Extensions []byte }{[]byte(got.Origin), got.Client, extensions})
 	return &ssh.Signature{Format: statement.PasskeyFormat, Blob: ssh.Marshal(numbers),
 		Rest: append(bytes.Clone(flagsAndCounter), rest...)}, nil

@@ -69,7 +69,8 @@ func TestForgedRecordings(t *testing.T) {
 }
 
 func (s *stolenBroker) steal(t *testing.T) {
-	s.disk, s.keys = filepath.Join(s.Tree(t, "b1"), "var/lib/pim-ssh/broker"), map[string]ed25519.PrivateKey{}
+	s.disk = filepath.Join(s.Tree(t, "b1"), "var/lib/pim-ssh/broker")
+	s.keys = map[string]ed25519.PrivateKey{}
 	for _, name := range []string{"identity", "log", "ca"} {
 		key, err := ssh.ParseRawPrivateKey(read(t, filepath.Join(s.disk, name)))
 		if err != nil {
@@ -307,7 +308,8 @@ func reportIn(t *testing.T, e events.Event) (r statement.Report) {
 // forgedAnchors changes the record too, so that it agrees with the pieces that are left.
 func (s *stolenBroker) forgedAnchors(t *testing.T) {
 	pieces := s.pieces(t)[s.login]
-	session, last := headerOf(t, pieces[0]).Session, len(pieces)-1
+	session := headerOf(t, pieces[0]).Session
+	last := len(pieces) - 1
 	holding := func(is func(statement.Report) bool) func(events.Event) bool {
 		return func(e events.Event) bool { return slices.ContainsFunc(expanded(reportIn(t, e)), is) }
 	}
@@ -321,7 +323,8 @@ func (s *stolenBroker) forgedAnchors(t *testing.T) {
 			whole := reportIn(t, e)
 			for _, r := range whole.Each() {
 				if isAnchor(r) && r.Anchor.Last {
-					r.Anchor.Pieces, r.Anchor.Newest = headerOf(t, to).Number, to.Proof.Hash()
+					r.Anchor.Pieces = headerOf(t, to).Number
+					r.Anchor.Newest = to.Proof.Hash()
 					e.(*events.HostReported).Proof = sign(whole, e.(*events.HostReported).Proof)
 				}
 			}

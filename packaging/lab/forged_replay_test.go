@@ -57,7 +57,8 @@ func (s *attack) showAgain(t *testing.T, db1, h3 *attackedHost, fresh string) {
 	lapsing := s.endGrant(t, "erin", s.windowLeft(), hosts...)
 	db1.show(t, lapsing.d)
 	db1.awaitGrant(t, lapsing.d)
-	returned, revoked := s.endGrant(t, "alice", 600, hosts...), s.endGrant(t, "alice", 600, hosts...)
+	returned := s.endGrant(t, "alice", 600, hosts...)
+	revoked := s.endGrant(t, "alice", 600, hosts...)
 	for _, end := range []struct {
 		by  *attackedHost
 		old endedGrant
@@ -130,7 +131,8 @@ func (g *attackedHost) wantStillEnded(t *testing.T, old endedGrant, why string) 
 	g.wantNothingStarts(t, old.d, old.person, "postgres", old.offer)
 	g.wantJournal(t, since, "certificate refused")
 	if why == "expired at" { // logged once, when it was shown
-		since, why = 0, "grant "+string(old.d.Stem().Grant())+" expired at"
+		since = 0
+		why = "grant " + string(old.d.Stem().Grant()) + " expired at"
 	}
 	g.wantJournal(t, since, why)
 }

@@ -32,7 +32,8 @@ type signInAttack struct {
 func TestForgedSignIn(t *testing.T) {
 	parallel(t)
 	a := signInAttack{corp: brokertest.NewProvider(t, "corp"), imitation: brokertest.NewProvider(t, "corp")}
-	a.keys, a.imitation.Key.ID = hosttest.NewKeyServer(t, a.corp), a.corp.Key.ID
+	a.keys = hosttest.NewKeyServer(t, a.corp)
+	a.imitation.Key.ID = a.corp.Key.ID
 	hosts := newPool([]string{"db1"})
 	hosts.deployment = brokertest.New(t, a.addRoles)
 	s := hosts.bareHostLab(t, anyHosts(1))
@@ -57,12 +58,18 @@ func (a signInAttack) addRoles(doc *policy.Document) {
 	doc.Machines = map[statement.Person]policy.Machine{"job": {Issuer: "corp", Lasts: 3600,
 		Claims: map[string]string{"repository_id": "42"}}}
 	approved := doc.Roles["db-admin"]
-	approved.Approvals.From, approved.Trusts = []policy.Name{"approvers", "corp:leads"}, []statement.IssuerName{"corp"}
+	approved.Approvals.From = []policy.Name{"approvers", "corp:leads"}
+	approved.Trusts = []statement.IssuerName{"corp"}
 	alone := approved
-	alone.Approvals, alone.Factors.Ask = policy.Approvals{None: true}, policy.SignInFactor
+	alone.Approvals = policy.Approvals{None: true}
+	alone.Factors.Ask = policy.SignInFactor
 	job := alone
-	job.Eligible, job.Factors, job.Sudo = []policy.Name{"job"}, policy.Factors{}, nil
-	doc.Roles["db-admin"], doc.Roles["alone"], doc.Roles["job"] = approved, alone, job
+	job.Eligible = []policy.Name{"job"}
+	job.Factors = policy.Factors{}
+	job.Sudo = nil
+	doc.Roles["db-admin"] = approved
+	doc.Roles["alone"] = alone
+	doc.Roles["job"] = job
 }
 
 // restartWithPipeTo gives the broker another pipe, and the host an agent that has not used up its fetches.
@@ -74,7 +81,8 @@ func (a signInAttack) restartWithPipeTo(t *testing.T, address string) {
 
 // zoesToken signs zoe in at a provider with a new key.
 func (a signInAttack) zoesToken(p *brokertest.Provider, more brokertest.Claims) (ssh.Signer, statement.SignIn) {
-	key, claims := brokertest.Key(a.deployment.T), brokertest.Claims{"groups": "dba", "amr": "mfa"}
+	key := brokertest.Key(a.deployment.T)
+	claims := brokertest.Claims{"groups": "dba", "amr": "mfa"}
 	maps.Copy(claims, more)
 	return key, p.SignIn(a.deployment.Chain.Deployment(), "zoe", key, claims)
 }
@@ -183,7 +191,10 @@ func (a signInAttack) forgedStatements(t *testing.T) {
 		then := brokertest.Now().Add(-2 * statement.Day)
 		key, signIn := a.zoesToken(a.corp, brokertest.Claims{"iat": int64(then), "auth_time": int64(then)})
 		d.SignedIn("zoe@corp", key, signIn)
-		request := d.Ask("zoe@corp", "db-admin", "db1", 600, key, func(r *statement.Request) { r.Created, r.NotAfter = then, then+60 })
+		request := d.Ask("zoe@corp", "db-admin", "db1", 600, key, func(r *statement.Request) {
+			r.Created = then
+			r.NotAfter = then + 60
+		})
 		approved := broker.Dossier{Request: request, Decisions: []statement.Proof{d.Approve("bob", request, nil)}}
 		a.wantRefused(t, approved, key, "an SSO session that it depends on expires")
 	})

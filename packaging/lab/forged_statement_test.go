@@ -118,7 +118,8 @@ var forgeries = []forgery{
 	{sentence: "an approval with bob's signature from another statement", why: "decision: signature 1: ",
 		forge: func(a attempt) broker.Dossier {
 			r := a.ask(nil)
-			forged, real := a.ApproveAs("bob", a.BrokerSigner(), r), a.approveAsBob(a.ask(nil))
+			forged := a.ApproveAs("bob", a.BrokerSigner(), r)
+			real := a.approveAsBob(a.ask(nil))
 			forged.Signatures = real.Signatures
 			return dossierOf(r, forged)
 		}},
@@ -134,7 +135,8 @@ var forgeries = []forgery{
 		}},
 	{sentence: "bob's approval of another request, changed to name this one", why: "decision: signature 1: ",
 		forge: func(a attempt) broker.Dossier {
-			r, other := a.ask(nil), a.ask(nil)
+			r := a.ask(nil)
+			other := a.ask(nil)
 			return dossierOf(r, forger.WithPayload(a.T, a.approveAsBob(other), other.Hash().String(),
 				r.Hash().String()))
 		}},
@@ -227,7 +229,9 @@ var forgeries = []forgery{
 	{sentence: "an approval after the request had expired", overStream: true, why: "after it expired",
 		forge: func(a attempt) broker.Dossier {
 			r := a.ask(func(r *statement.Request) {
-				r.Created, r.NotAfter, r.Expires = r.Created-60, r.NotAfter-60, r.Created-10
+				r.NotAfter = r.NotAfter - 60
+				r.Expires = r.Created - 10
+				r.Created = r.Created - 60
 			})
 			return dossierOf(r, a.approveAsBob(r))
 		}},

@@ -26,7 +26,8 @@ func TestForgedAccess(t *testing.T) {
 	attacked := &attack{hostLab: s, bobsSecondKey: pool.bobsSecondKey, securityKeys: pool.securityKeys,
 		sameKeysDeployment: forger.Attacker{Deployment: s.deployment}.SameKeysDeployment(),
 		broker:             startOwnedBroker(t, s)}
-	spooled, connected := attacked.open(t, s.hosts[0]), attacked.connect(t, s.hosts[1])
+	spooled := attacked.open(t, s.hosts[0])
+	connected := attacked.connect(t, s.hosts[1])
 	t.Run("hosts", func(t *testing.T) {
 		t.Run("that calls no broker", func(t *testing.T) {
 			t.Parallel()
@@ -86,11 +87,14 @@ func addAttackRoles(t testing.TB, doc *policy.Document, second forgerSigner) {
 	bob.Keys = append(bob.Keys, key)
 	doc.People["bob"] = bob
 	keeper := doc.Roles["db-admin"]
-	keeper.Hosts, keeper.Eligible = policy.Selector{Any: true}, []policy.Name{"erin"}
+	keeper.Hosts = policy.Selector{Any: true}
+	keeper.Eligible = []policy.Name{"erin"}
 	keeper.Sudo = []policy.SudoRule{{As: "postgres", Commands: []policy.Command{policy.All}}}
 	fresh := keeper
-	fresh.Eligible, fresh.Offline = []policy.Name{"erin"}, policy.Offline{Mode: policy.OfflineGrace, Grace: staleAfter}
-	doc.Roles["keeper"], doc.Roles["fresh"] = keeper, fresh
+	fresh.Eligible = []policy.Name{"erin"}
+	fresh.Offline = policy.Offline{Mode: policy.OfflineGrace, Grace: staleAfter}
+	doc.Roles["keeper"] = keeper
+	doc.Roles["fresh"] = fresh
 }
 
 // startOwnedBroker starts the attacker's broker at the address of b1 in the policy.

@@ -64,7 +64,10 @@ func shorter(s statement.Seconds) func(*statement.Decision) {
 
 // narrowed is a person's approval for a shorter time, in the second of the request.
 func (a attempt) narrowed(request statement.Proof, p statement.Person, to statement.Seconds) statement.Proof {
-	return a.Approve(p, request, func(d *statement.Decision) { d.Created, d.Duration = madeAt(a.T, request), to })
+	return a.Approve(p, request, func(d *statement.Decision) {
+		d.Created = madeAt(a.T, request)
+		d.Duration = to
+	})
 }
 
 // after is a person's approval this long after the request.

@@ -71,7 +71,8 @@ func startGlewlwyd(t *testing.T, l *labtest.Lab) (ca string) {
 	}
 	server := exec.CommandContext(t.Context(), "usr/bin/glewlwyd", "--config-file=conf")
 	server.Dir = dir
-	server.Stdout, server.Stderr = t.Output(), t.Output()
+	server.Stdout = t.Output()
+	server.Stderr = t.Output()
 	l.Inside(t, server.Start)
 	t.Cleanup(func() { server.Wait() })
 

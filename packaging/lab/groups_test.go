@@ -299,7 +299,8 @@ func (s *hostLab) groupsLapse(t *testing.T, host string) {
 	if left := s.processesMatching(t, host, "sleep 8042$"); left != "" {
 		t.Errorf("alive 5 s after the first end of its own:\n%s", left)
 	}
-	older, recorded := s.processesMatching(t, host, "sleep 8041$"), s.root(t, host, "test -e "+recordOf).Code == 0
+	older := s.processesMatching(t, host, "sleep 8041$")
+	recorded := s.root(t, host, "test -e "+recordOf).Code == 0
 	if (older == "" || !recorded) && time.Now().Before(last.Until.Std()) {
 		t.Errorf("before the last end the older session is %q, and the record there: %v", older, recorded)
 	}

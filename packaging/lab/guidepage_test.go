@@ -98,9 +98,12 @@ func readGuide(t *testing.T, name string) guide {
 
 func parseGuide(text string) (guide, error) {
 	g := guide{sections: []guideSection{{heading: "introduction"}}}
-	end, previous := 0, ""
+	end := 0
+	previous := ""
 	for _, at := range fencedBlock.FindAllStringSubmatchIndex(text, -1) {
-		prose, language, body := text[end:at[0]], text[at[2]:at[3]], text[at[4]:at[5]]
+		prose := text[end:at[0]]
+		language := text[at[2]:at[3]]
+		body := text[at[4]:at[5]]
 		if err := g.addProse(prose); err != nil {
 			return g, err
 		}
@@ -119,7 +122,8 @@ func parseGuide(text string) (guide, error) {
 		default:
 			return g, fmt.Errorf("no test checks this block:\n%s", body)
 		}
-		end, previous = at[1], language
+		end = at[1]
+		previous = language
 	}
 	err := g.addProse(text[end:])
 	return g, err

@@ -251,14 +251,16 @@ func (r *guideReader) run(t *testing.T, c guideCommand) labtest.Result {
 func (r *guideReader) compare(shows []string, output string) (missing []string) {
 	for _, shown := range shows {
 		shown = r.instead.Replace(shown)
-		pattern, example := regexp.QuoteMeta(strings.Join(strings.Fields(shown), " ")), ""
+		pattern := regexp.QuoteMeta(strings.Join(strings.Fields(shown), " "))
+		example := ""
 		pattern = regexp.MustCompile(`revision [0-9]+`).ReplaceAllLiteralString(pattern, `revision [0-9]+`)
 		for e, form := range examples {
 			if strings.Contains(shown, e) {
 				if known := r.values[e]; e == deploymentExample && known != "" {
 					form = known
 				}
-				pattern, example = strings.Replace(pattern, regexp.QuoteMeta(e), "("+form+")", 1), e
+				pattern = strings.Replace(pattern, regexp.QuoteMeta(e), "("+form+")", 1)
+				example = e
 			}
 		}
 		m := regexp.MustCompile(strings.NewReplacer(" ", `\s+`, "…", ".*").Replace(pattern)).FindStringSubmatch(output)
@@ -288,7 +290,8 @@ func (r *guideReader) carry(t *testing.T, name, to string) {
 	for _, from := range []string{"alice$", "dave$", "carol$", "mallory$", "b1#"} {
 		path := filepath.Join(r.home(t, from), name)
 		if info, err := os.Stat(path); err == nil && info.ModTime().After(written) {
-			newest, written = path, info.ModTime()
+			newest = path
+			written = info.ModTime()
 		}
 	}
 	if newest != "" {

@@ -60,7 +60,8 @@ func (r *guideReader) addUsers(t *testing.T, users ...string) {
 			if user != "carol" && user != "frank" {
 				c.line = strings.TrimSuffix(c.line, " --steward --security-key")
 			}
-			c.prompt, c.line = strings.Replace(c.prompt, "carol", user, 1), strings.Replace(c.line, "carol", user, 1)
+			c.prompt = strings.Replace(c.prompt, "carol", user, 1)
+			c.line = strings.Replace(c.line, "carol", user, 1)
 			c.shows = strings.Split(strings.ReplaceAll(strings.Join(c.shows, "\n"), "carol", user), "\n")
 			s.commands = append(s.commands, c)
 		}

@@ -42,7 +42,8 @@ type rootGrant struct {
 }
 
 func (s *hostLab) grantRoot(t *testing.T) rootGrant {
-	host, key := s.hosts[0], newKey(t)
+	host := s.hosts[0]
+	key := newKey(t)
 	d := s.deployment.Dossier("alice", "root", hostName(host), 900, key, "bob", "carol")
 	s.awaitGrant(t, host, s.addDossier(t, host, d))
 	return rootGrant{s, host, d, s.putKey(t, host, "k", key, s.deployment.Certificate(d, key, nil))}
@@ -92,7 +93,8 @@ func (g rootGrant) sessionsSurvive(t *testing.T) {
 
 func (g rootGrant) unitsComeBack(t *testing.T) {
 	grant := g.grantOf(t, g.dossier)
-	unit, prefix := grant.Stem.Unit(), grant.Stem.Principal()
+	unit := grant.Stem.Unit()
+	prefix := grant.Stem.Principal()
 	wantRepair := func(line, check string) {
 		t.Helper()
 		g.root(t, g.host, line).Want(t, 0)
@@ -123,7 +125,10 @@ func (g rootGrant) shutDown(t *testing.T) {
 // copyOfCA has sshd trust our current CA, a former one and the company's own: for bob by TrustedUserCAKeys, and for
 // mallory by authorized_keys. No role gives either account.
 func (g rootGrant) copyOfCA(t *testing.T) {
-	former, current, company, key := g.deployment.CA, newKey(t), newKey(t), newKey(t)
+	former := g.deployment.CA
+	current := newKey(t)
+	company := newKey(t)
+	key := newKey(t)
 	line := func(s ssh.Signer) string { return string(ssh.MarshalAuthorizedKey(s.PublicKey())) }
 	currentKey := strings.TrimSpace(line(current))
 	g.revise(t, g.host, func(doc *policy.Document) {

@@ -100,7 +100,8 @@ func (p *hostPool) up(t testing.TB) (*labtest.Lab, brokertest.Deployment) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.deployment == nil {
-		p.bobsSecondKey, p.securityKeys = brokertest.Key(t), newSecurityKeys()
+		p.bobsSecondKey = brokertest.Key(t)
+		p.securityKeys = newSecurityKeys()
 		p.deployment = brokertest.New(t, func(doc *policy.Document) {
 			addAttackRoles(t, doc, p.bobsSecondKey)
 			addFactorRoles(t, doc, p.securityKeys)
@@ -379,7 +380,8 @@ func (s *hostLab) awaitSudo(t testing.TB, host string) {
 // not give.
 func withGroups(doc *policy.Document) {
 	role := doc.Roles["web-deploy"]
-	role.Hosts, role.PlainKey = policy.Selector{Any: true}, false
+	role.Hosts = policy.Selector{Any: true}
+	role.PlainKey = false
 	role.Approvals = policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
 	role.Groups = []policy.UnixGroup{"www-data"}
 	doc.Roles["site"] = role

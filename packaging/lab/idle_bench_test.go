@@ -43,7 +43,8 @@ func BenchmarkIdleHost(b *testing.B) {
 		for i := range minutes {
 			<-time.After(time.Minute)
 			now := number(ourUsage)
-			minutes[i], last = (now-last)/1000, now
+			minutes[i] = (now - last) / 1000
+			last = now
 		}
 		slices.Sort(minutes[:])
 		return (last - first) / 1000 / 5, minutes[2]

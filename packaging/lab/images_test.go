@@ -36,7 +36,8 @@ func bootImage(t *testing.T, system, script string) *imageHost {
 	s.deployment.AdoptPolicy(s.deployment.SignPolicy(doc, "dave", "frank"))
 	s.Renew(t, "db1", "--bare")
 	s.run(t, string(read(t, "testdata/images/"+script)))
-	s.etc, s.access = s.listing(t, "db1"), s.hostLab.access(t, "db1")
+	s.etc = s.listing(t, "db1")
+	s.access = s.hostLab.access(t, "db1")
 	s.Put(t, "db1", "/root/package.deb", 0o644, read(t, packages(t)["pim-ssh-host"]))
 	s.run(t, "umask 027; dpkg -i /root/package.deb")
 	return s

@@ -39,16 +39,19 @@ func TestBrokersUnderLoad(t *testing.T) {
 // killBrokers kills the leader again and again, each time at a random step of a statement, and then all brokers at
 // once.
 func (c *load) killBrokers(t *testing.T, draw *mathrand.Rand) {
-	leaders, all := 2, 1
+	leaders := 2
+	all := 1
 	if soak.On {
-		leaders, all = 200, 50
+		leaders = 200
+		all = 50
 	}
 	typed := c.repeatCommands(t, "erin")
 	took, hit := c.killLeaders(t, draw, leaders)
 	t.Logf("leader killed %d times, with %d statements under way: next answer p50 %v, max %v", leaders, hit,
 		took[len(took)/2], took[len(took)-1])
 	t.Logf("erin's own commands meanwhile: %d, none failed", typed())
-	took, hit = nil, 0
+	took = nil
+	hit = 0
 	for range all {
 		var pids []int
 		for _, b := range brokers {
@@ -135,14 +138,18 @@ func (c *load) atStep(at requestStep) {
 func (c *load) killAtStep(t testing.TB, draw *mathrand.Rand, pids []int) (killed time.Time, underWay int) {
 	t.Helper()
 	// 50 µs to 26 ms, short ones as often as long ones
-	at, pause := sent, time.Duration(50*math.Exp2(9*draw.Float64()))*time.Microsecond
+	at := sent
+	pause := time.Duration(50*math.Exp2(9*draw.Float64())) * time.Microsecond
 	switch n := draw.IntN(20); {
 	case n < 2:
-		at, pause = connected, 0
+		at = connected
+		pause = 0
 	case n < 5:
-		at, pause = answering, 0
+		at = answering
+		pause = 0
 	case n < 7:
-		at, pause = anyStep, time.Duration(draw.IntN(300))*time.Millisecond
+		at = anyStep
+		pause = time.Duration(draw.IntN(300)) * time.Millisecond
 	case n < 8:
 		pause = 0
 	}
@@ -153,7 +160,8 @@ func (c *load) killAtStep(t testing.TB, draw *mathrand.Rand, pids []int) (killed
 				t.Errorf("killing %d: %v", pid, err)
 			}
 		}
-		killed, underWay = time.Now(), int(c.underWay.Load())
+		killed = time.Now()
+		underWay = int(c.underWay.Load())
 		close(done)
 	}
 	hit := kill

@@ -18,7 +18,8 @@ import (
 
 // partitions freezes brokers and cuts their network in every way. There must be few elections.
 func (c *load) partitions(t *testing.T, draw *mathrand.Rand) {
-	freezes, some := []time.Duration{4 * time.Second}, partitions
+	freezes := []time.Duration{4 * time.Second}
+	some := partitions
 	if soak.On {
 		freezes = []time.Duration{time.Second, 5 * time.Second, time.Minute}
 	} else { // one that deposes the leader and one that does not
@@ -65,7 +66,8 @@ func (s fullLab) leaderChanges(t testing.TB) leaderChanges {
 func (s fullLab) wantFewElections(t testing.TB, before leaderChanges, most int) {
 	t.Helper()
 	now := s.leaderChanges(t)
-	begun, terms := now.leaders-before.leaders, now.term-before.term
+	begun := now.leaders - before.leaders
+	terms := now.term - before.term
 	t.Logf("%d new leaders, %d terms", begun, terms)
 	if !soak.On {
 		most += 3 // on a busy machine a leader may lose its followers
@@ -180,8 +182,10 @@ var partitions = []partition{
 
 func (c *load) cutNetwork(t *testing.T, r partition) {
 	c.awaitBrokers(t)
-	before, leader := c.leaderChanges(t), c.leader(t)
-	rest, most := theOthers(leader), 0
+	before := c.leaderChanges(t)
+	leader := c.leader(t)
+	rest := theOthers(leader)
+	most := 0
 	heal := sync.OnceFunc(func() {
 		for _, b := range brokers {
 			c.Heal(t, b)

@@ -363,7 +363,8 @@ func (c *load) acknowledge(f acknowledgement) {
 // not know less.
 func (c *load) readAt(at string) {
 	c.mu.Lock()
-	known, sent := c.acknowledged, time.Now()
+	known := c.acknowledged
+	sent := time.Now()
 	c.mu.Unlock()
 	if known.grant == "" {
 		return

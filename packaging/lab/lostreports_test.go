@@ -18,7 +18,8 @@ func TestAHostLosesNoReportSilently(t *testing.T) {
 	parallel(t)
 	const host, stop, start = "db1", "systemctl stop pim-hostd.socket pim-hostd\n", "systemctl start pim-hostd.socket pim-hostd\n"
 	lab := labtest.Up(t, "--hosts", "1")
-	s, entries := fullLab{lab}, &hostLab{Lab: lab}
+	s := fullLab{lab}
+	entries := &hostLab{Lab: lab}
 	root := func(script string) { t.Helper(); s.Exec(t, host, "sh", "-ec", script).Want(t, 0) }
 	breakGlass := func() {
 		t.Helper()

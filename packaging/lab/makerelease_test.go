@@ -25,7 +25,8 @@ func TestPlatformRelease(t *testing.T) {
 	makeLocked(t, "portable", "ARCH=amd64")
 	makeLocked(t, "portable", "ARCH=arm64")
 	page := readGuide(t, "dev/releases.md")
-	first, second := newBuilder(t, page), newBuilder(t, page)
+	first := newBuilder(t, page)
+	second := newBuilder(t, page)
 	// The first keeps what was compiled and packed in the source's own folder. The second has only Go's
 	// cache, and Debian 11's libraries at another path.
 	first.run(t, `mkdir build && for dir in "$0"/build/linux-*; do flock "$dir/lock" cp -a "$dir" build/; done`)
@@ -102,7 +103,9 @@ func (b builder) run(t *testing.T, line string) string {
 	t.Helper()
 	var complaint bytes.Buffer
 	cmd := exec.Command("bash", "-eo", "pipefail", "-c", line, absolute(t, top))
-	cmd.Dir, cmd.Env, cmd.Stderr = b.dir, b.env, &complaint
+	cmd.Dir = b.dir
+	cmd.Env = b.env
+	cmd.Stderr = &complaint
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("%s: %v\n%s%s", line, err, out, &complaint)
@@ -148,7 +151,8 @@ func (b builder) checkSBOM(t *testing.T) {
 	if err := json.Unmarshal([]byte(b.run(t, "cat build/*.cdx.json")), &bill); err != nil {
 		t.Fatal(err)
 	}
-	refs, modules := map[string]string{}, map[string][]string{}
+	refs := map[string]string{}
+	modules := map[string][]string{}
 	for _, c := range bill.Components {
 		for _, h := range c.Hashes {
 			refs[h.Content] = c.Ref

@@ -54,7 +54,8 @@ func (s fullLab) exportedRuns(t testing.TB, word string) map[string]int {
 // sealedLog fills the audit log's last bundle with cancelled requests, so that b1 seals it. It returns the allocated bytes
 // of all sealed bundles and their hashes, and the size of the same events before compression.
 func (s fullLab) sealedLog(t testing.TB) (kept, uncompressed float64) {
-	dir, events := filepath.Join(s.Tree(t, "b1"), "var/lib/pim-ssh/broker"), len(s.log(t))
+	dir := filepath.Join(s.Tree(t, "b1"), "var/lib/pim-ssh/broker")
+	events := len(s.log(t))
 	bundles := (events + audit.Width - 1) / audit.Width
 	for ; events < bundles*audit.Width; events += 2 {
 		s.pim(t, "alice", "cancel", s.ask(t, "alice", "db-admin@db1", "1h")).Want(t, 0)

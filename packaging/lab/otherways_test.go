@@ -62,7 +62,8 @@ func onlyWith(option string) string {
 func TestOtherWaysToPrivilege(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 2)
-	observing, enforcing := s.hosts[0], s.hosts[1]
+	observing := s.hosts[0]
+	enforcing := s.hosts[1]
 	s.root(t, observing, "pim-hostd observe").Want(t, 0)
 	for _, host := range s.hosts {
 		s.root(t, host,

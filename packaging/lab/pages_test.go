@@ -24,7 +24,9 @@ func TestApproversAnswerInABrowser(t *testing.T) {
 	s := fullLab{labtest.Up(t)}
 	s.pim(t, "alice", "setup").Want(t, 0)
 	web := s.startWeb(t, "bob")
-	terminal, address, desk := web.Session, web.address, web.pid
+	terminal := web.Session
+	address := web.address
+	desk := web.pid
 	pageAddress := strings.Fields(s.Exec(t, "desk", "getent", "hosts", pageMachine).Want(t, 0).Out)[0]
 	browser := browsertest.StartAs(t, s.uidOf(t, "bob"), desk, browsertest.Name{Host: pageHost, Address: pageAddress})
 

@@ -19,7 +19,8 @@ import (
 // broker, and is gone after a purge.
 func TestPageRunsByItsUnit(t *testing.T) {
 	parallel(t)
-	files, dir := packages(t), t.TempDir()
+	files := packages(t)
+	dir := t.TempDir()
 	s, host := oldHost(t)
 	s.apt(t, host, files["pim-ssh"])
 	if got := s.root(t, host, "systemctl is-enabled pim-ssh-page; systemctl is-active pim-ssh-page").Out; got != "disabled\ninactive\n" {

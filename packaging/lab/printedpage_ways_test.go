@@ -33,7 +33,8 @@ func commandUnder(page, heading string) string {
 func enterByOtherWays(t *testing.T, l *labtest.Lab, page string) {
 	t.Helper()
 	db1 := regexp.MustCompile(`(?m)^  db1 +(SHA256:\S+) +(\S+)`).FindStringSubmatch(page)
-	fingerprint, address := db1[1], db1[2]
+	fingerprint := db1[1]
+	address := db1[2]
 	web1 := regexp.MustCompile(`(?m)^  web1 +SHA256:\S+ +(\S+)`).FindStringSubmatch(page)[1]
 
 	// web1 is the bastion: first with an account of its own, then with the custodians' keys.

@@ -227,7 +227,8 @@ func TestUpgradeInsideAWindow(t *testing.T) {
 	s.startLogin(t, host, "8071")
 	all := map[string]string{"the shell": "postgres .* sleep 7801$", "the sudo run": "postgres .* sleep 7802$",
 		"the session with the group": "sleep 8071$"}
-	before, agent := s.listing(t, host), s.root(t, host, "systemctl show -P MainPID pim-hostd").Out
+	before := s.listing(t, host)
+	agent := s.root(t, host, "systemctl show -P MainPID pim-hostd").Out
 	s.Put(t, host, "/root/package.deb", 0o644, read(t, next))
 	s.root(t, host, "DEBIAN_FRONTEND=noninteractive dpkg -i /root/package.deb").Want(t, 0)
 	labtest.WaitFor(t, "the new agent", timeout, func() bool {

@@ -67,9 +67,11 @@ func (p probedHost) endBehindSudoRuns(t *testing.T) {
 func (p probedHost) switchOften(t *testing.T) {
 	const switches = 7
 	for i := range 2*switches - 1 {
-		command, mode := "observe", "observing"
+		command := "observe"
+		mode := "observing"
 		if i%2 == 1 {
-			command, mode = "enforce", "enforcing"
+			command = "enforce"
+			mode = "enforcing"
 		}
 		p.Exec(t, p.host, "pim-hostd", command).Want(t, 0)
 		p.awaitLine(t, mode, func(l readyLine) bool { return l.Mode == mode && l.Granting == (i%2 == 1) })

@@ -248,7 +248,8 @@ func (p probedHost) breakInTurn(t *testing.T, all []breakage) {
 }
 
 func (p probedHost) breakAndMend(t *testing.T, b breakage) {
-	s, h := &hostLab{Lab: p.Lab}, hole{plant: b.plant + "\n:", back: b.back}
+	s := &hostLab{Lab: p.Lab}
+	h := hole{plant: b.plant + "\n:", back: b.back}
 	s.plantHole(t, p.host, h, "").Want(t, 0)
 	if b.cut {
 		p.CutTo(t, p.host, "b1")
@@ -285,7 +286,8 @@ func (p probedHost) breakAndMend(t *testing.T, b breakage) {
 
 // requireTTY has sudo refuse before it has taken the time.
 func (p probedHost) requireTTY(t *testing.T) {
-	s, h := &hostLab{Lab: p.Lab}, hole{plant: added(sudoersOwn, "Defaults requiretty")}
+	s := &hostLab{Lab: p.Lab}
+	h := hole{plant: added(sudoersOwn, "Defaults requiretty")}
 	grant, _ := p.request(t)
 	p.awaitSuccess(t, p.host, p.person, "sudo -n -u postgres true")
 	s.plantHole(t, p.host, h, "").Want(t, 0)

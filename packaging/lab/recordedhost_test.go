@@ -78,7 +78,8 @@ const (
 func TestHostDecidesWhatIsRecorded(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
-	key, host := newKey(t), s.hosts[0]
+	key := newKey(t)
+	host := s.hosts[0]
 	stack := string(s.Get(t, host, "/etc/pam.d/sshd"))
 	old := s.startSessions(t, host, s.deployment.Dossier("alice", "db-admin", statement.HostName(host), 3000, key, "bob"), key)
 	h := recordedHost{s, host, old.login}

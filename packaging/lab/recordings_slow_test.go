@@ -59,7 +59,8 @@ func typesPassword(t *testing.T, shell *labtest.Session, prompt string) {
 // waysToWork ends by a revocation, with both shells open.
 func (s fullLab) waysToWork(t *testing.T) {
 	id := s.grantRecorded(t, "db1", "10m")
-	login, sudo := s.rootShell(t, "root@db1"), s.rootShell(t, "alice@db1", "sudo", "-i")
+	login := s.rootShell(t, "root@db1")
+	sudo := s.rootShell(t, "alice@db1", "sudo", "-i")
 	typesPassword(t, login, "login")
 	typesPassword(t, sudo, "sudo")
 	s.As(t, "alice", "sh", "-c", `echo 'echo script-$((6*7)) >&2; exit 6' | ssh root@db1 bash`).Want(t, 6)
@@ -225,12 +226,14 @@ func (s fullLab) recordedOnAFullDisk(t *testing.T) {
 // withAlicesSSH runs a shell line on this computer, which has git and Ansible. Their ssh is alice's on desk.
 func (s fullLab) withAlicesSSH(t *testing.T, dir, line string, code int) string {
 	t.Helper()
-	lab, ssh := s.Command(), filepath.Join(dir, "ssh")
+	lab := s.Command()
+	ssh := filepath.Join(dir, "ssh")
 	if err := os.WriteFile(ssh, fmt.Appendf(nil, "#!/bin/sh\nexec '%s' as alice -- ssh \"$@\"\n", lab.Path), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", line)
-	cmd.Dir, cmd.SysProcAttr = dir, lab.SysProcAttr
+	cmd.Dir = dir
+	cmd.SysProcAttr = lab.SysProcAttr
 	cmd.Env = append(lab.Env, "HOME="+dir, "LC_ALL=C.UTF-8", "GIT_SSH="+ssh, "ANSIBLE_SSH_EXECUTABLE="+ssh, "ANSIBLE_SSH_ARGS=-C",
 		"ANSIBLE_PIPELINING=1", "ANSIBLE_TIMEOUT=60", "ANSIBLE_PYTHON_INTERPRETER=/usr/bin/python3")
 	out, err := cmd.CombinedOutput()

@@ -22,7 +22,8 @@ func (s fullLab) awaitPlayed(t testing.TB, id string, code int, words ...string)
 	var got labtest.Result
 	var lacks []string
 	if !labtest.Poll(timeout, func() bool {
-		got, lacks = s.play(t, id, "--text"), nil
+		got = s.play(t, id, "--text")
+		lacks = nil
 		for _, want := range words {
 			if !strings.Contains(got.Out+got.Err, want) {
 				lacks = append(lacks, want)

@@ -25,9 +25,12 @@ func TestCreatedAccountFollowsItsUser(t *testing.T) {
 	hosts := newPool([]string{"db1"})
 	hosts.deployment = brokertest.New(t, func(doc *policy.Document) {
 		a.addRoles(doc)
-		issuer, role := doc.Issuers["corp"], doc.Roles["alone"]
-		issuer.Account, role.OwnAccount = "login", policy.OwnAccountCreate
-		doc.Issuers["corp"], doc.Roles["alone"] = issuer, role
+		issuer := doc.Issuers["corp"]
+		role := doc.Roles["alone"]
+		issuer.Account = "login"
+		role.OwnAccount = policy.OwnAccountCreate
+		doc.Issuers["corp"] = issuer
+		doc.Roles["alone"] = role
 	})
 	s := hosts.bareHostLab(t, anyHosts(1))
 	s.Renew(t, "db1", "--new")

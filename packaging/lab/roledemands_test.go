@@ -97,7 +97,8 @@ func (a roleDemands) scheduledStart(t *testing.T) {
 		return grantOf(id)
 	}
 	early := func() bool { return brokertest.Now() < at }
-	alices, erins := "", ""
+	alices := ""
+	erins := ""
 	retryLonger(t, 10*time.Second, func(lead time.Duration) bool {
 		at = brokertest.Now().Add(statement.Seconds(lead / time.Second))
 		alices, erins = begins("alice"), begins("erin")

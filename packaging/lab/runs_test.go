@@ -20,9 +20,11 @@ func TestSudoRunsArePlacedAndReported(t *testing.T) {
 	host := s.hosts[0]
 	stem := s.addDossier(t, host, s.deployment.Dossier("alice", "db-admin", hostName(host), 3600, newKey(t), "bob"))
 	s.awaitGrant(t, host, stem)
-	flood, runs := 10, 40
+	flood := 10
+	runs := 40
 	if soak.On {
-		flood, runs = 40, 2000
+		flood = 40
+		runs = 2000
 	}
 	unruly := fmt.Sprintf("for i in $(seq %d); do sudo -n -l >/dev/null; sudo -n -v; sudo -n /usr/bin/id "+
 		"2>/dev/null; done; true", flood)

@@ -17,9 +17,11 @@ import (
 // host. In `make soak` there are five hundred sequences on each of four hosts. The test itself is in package agent.
 func TestSequencesOfGrants(t *testing.T) {
 	parallel(t)
-	hosts, each := 1, 10
+	hosts := 1
+	each := 10
 	if soak.On {
-		hosts, each = 4, 500
+		hosts = 4
+		each = 500
 	}
 	program := filepath.Join(t.TempDir(), "agent.test")
 	build := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-tags", "root,onhost", "-o", program, "pim-ssh/pam/agent")

@@ -38,7 +38,8 @@ var detachedJobs = []string{
 }
 
 func (s fullLab) jobsEndWithTheirWindows(t *testing.T) {
-	grants, first := map[string]string{}, map[string]int{"alice": 7930, "erin": 7940}
+	grants := map[string]string{}
+	first := map[string]int{"alice": 7930, "erin": 7940}
 	running := func(person string) (count int) {
 		for i := range detachedJobs {
 			count += len(s.running(t, "db1", fmt.Sprint("sleep ", first[person]+i)))

@@ -159,7 +159,8 @@ func (h sickHost) tryControl(t *testing.T) map[string]bool {
 		checkLogin: func() try { return h.login(t, "erin", mayPassIn, plainKey("root@"+h.control)) },
 		checkSudo:  func() try { return sudoIn(t, shell, mayPassIn) },
 	})
-	login, sudo := got[checkLogin].ok, got[checkSudo].ok
+	login := got[checkLogin].ok
+	sudo := got[checkSudo].ok
 	return map[string]bool{checkLogin: login, checkSudo: sudo, checkNewGrant: login && sudo, checkRecorded: login,
 		checkRevocation: login, checkBreakglass: login && sudo}
 }
@@ -181,7 +182,8 @@ func (h sickHost) tryGrants(t *testing.T, required map[string]bool) tries {
 	probedHost{fullLab: h.fullLab, host: h.host}.awaitReady(t)
 	var erins, bobs *labtest.Session
 	h.sicken(t, h.host, func() {
-		erins, bobs = h.openShell(t, "erin", h.host), h.openShell(t, "bob", h.host)
+		erins = h.openShell(t, "erin", h.host)
+		bobs = h.openShell(t, "bob", h.host)
 		if h.awaitLogin(t, revoked, limit(checkLogin)).ok { // after a reboot, the host must first hear from a broker
 			h.BeginLab(t, slices.Concat([]string{"as", "alice", "--"}, revoked.ssh(),
 				[]string{stubborn + "exec sleep 7802"})...)
@@ -351,7 +353,8 @@ func (h sickHost) checkHostList(t *testing.T, grantsWork bool) {
 	var shown listedHost
 	var said string
 	if !labtest.Poll(time.Minute+mustPassIn, func() bool { // the agent tests the name service once a minute
-		shown, said = (&hostLab{Lab: h.Lab}).shown(t, "dave", h.host), h.pim(t, "dave", "host", "show", h.host, "-o", "json").Out
+		shown = (&hostLab{Lab: h.Lab}).shown(t, "dave", h.host)
+		said = h.pim(t, "dave", "host", "show", h.host, "-o", "json").Out
 		ready := shown.Ready != nil && *shown.Ready
 		return grantsWork && h.finding == "" || !ready && strings.Contains(said, h.finding)
 	}) {

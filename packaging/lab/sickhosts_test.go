@@ -93,7 +93,8 @@ func TestManualListsWhereASickHostDoesWorseThanStock(t *testing.T) {
 	parallel(t)
 	_, section, _ := strings.Cut(string(read(t, "../doc/operate/troubleshooting.md")), "| Condition | What fails | Why |\n")
 	section, _, _ = strings.Cut(section, "\n\n")
-	listed, expected := map[string][]string{}, map[string][]string{}
+	listed := map[string][]string{}
+	expected := map[string][]string{}
 	for _, row := range worseRow.FindAllStringSubmatch(section, -1) {
 		listed[row[1]] = slices.Sorted(strings.SplitSeq(row[2], ", "))
 	}

@@ -13,7 +13,8 @@ import (
 func TestGrantsWorkWithAReadOnlyTmpAndAPausedAgent(t *testing.T) {
 	parallel(t)
 	s := newHostLab(t, 1)
-	host, key := s.hosts[0], newKey(t)
+	host := s.hosts[0]
+	key := newKey(t)
 	d := s.deployment.Dossier("alice", "db-admin", hostName(host), 600, key, "bob")
 	s.awaitGrant(t, host, s.addDossier(t, host, d))
 	s.root(t, host, "mount -t tmpfs -o ro tmpfs /tmp && mount -t tmpfs -o ro tmpfs /var/tmp && "+

@@ -42,9 +42,11 @@ func TestSudoStartsAroundTheEnd(t *testing.T) {
 }
 
 func (s *hostLab) sudoStarts(t *testing.T, host string, dies bool) {
-	loops, pause := "2", "0.3"
+	loops := "2"
+	pause := "0.3"
 	if soak.On {
-		loops, pause = "8", "0"
+		loops = "8"
+		pause = "0"
 	}
 	d := s.deployment.Dossier("alice", "db-admin", hostName(host), 600, newKey(t), "bob")
 	s.awaitGrant(t, host, s.addDossier(t, host, d))

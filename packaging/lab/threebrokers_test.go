@@ -109,7 +109,9 @@ func (s fullLab) killDuringRequests(t *testing.T) {
 	moments := rand.New(rand.NewPCG(3, 20))
 	var took []time.Duration
 	inside := 0 // commands that were running when a broker was killed
-	asked, leader, hits := 0, s.leader(t), 3
+	asked := 0
+	leader := s.leader(t)
+	hits := 3
 	if soak.On {
 		hits = 20
 	}
@@ -119,7 +121,8 @@ func (s fullLab) killDuringRequests(t *testing.T) {
 		if i%4 >= 2 {
 			victim = theOthers(victim)[i%2]
 		}
-		role, why := "web-deploy@web1", fmt.Sprintf("kill %d.", i)
+		role := "web-deploy@web1"
+		why := fmt.Sprintf("kill %d.", i)
 		if i%2 == 1 {
 			role = "db-admin@db1"
 		}

@@ -58,7 +58,8 @@ func (s fullLab) revokedWhileDown(t *testing.T) {
 		{"systemctl kill -s STOP pim-hostd", "", "systemctl kill -s CONT pim-hostd"},
 		{"systemctl kill -s STOP pim-hostd", "", "systemctl kill -s KILL pim-hostd"}, // with the end in its socket
 	} {
-		id, sleep := s.grant(t, "alice", "db-admin@db1", "10m", "bob"), fmt.Sprintf("sleep 793%d", i)
+		id := s.grant(t, "alice", "db-admin@db1", "10m", "bob")
+		sleep := fmt.Sprintf("sleep 793%d", i)
 		s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres true")
 		// The report of this run is in the spool, and under way, when one of the two goes down.
 		root("systemctl kill -s STOP pim-uplink")

@@ -138,7 +138,8 @@ func (s fullLab) quorum(t *testing.T) {
 }
 
 func (s fullLab) closedRequests(t *testing.T) {
-	denied, withdrawn := s.ask(t, "alice", "db-admin@db1", "3m"), s.ask(t, "erin", "db-admin@db1", "3m")
+	denied := s.ask(t, "alice", "db-admin@db1", "3m")
+	withdrawn := s.ask(t, "erin", "db-admin@db1", "3m")
 	s.pim(t, "carol", "deny", "--yes", denied, "--why", "not today").Want(t, 0)
 	s.pim(t, "erin", "withdraw", withdrawn).Want(t, 0)
 	var replayed []statement.Proof

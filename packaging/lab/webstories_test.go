@@ -23,7 +23,8 @@ func (s fullLab) startWeb(t *testing.T, user string, args ...string) *webUser {
 	w := &webUser{Session: s.Begin(t, user, append([]string{"pim-ssh", "web", "--no-browser"}, args...)...)}
 	w.Expect(t, "Ctrl-C", timeout)
 	printed := regexp.MustCompile(`(http://\S+/\w+/)\S*`).FindStringSubmatch(w.Output())
-	w.start, w.address = printed[0], printed[1]
+	w.start = printed[0]
+	w.address = printed[1]
 	w.pid = s.running(t, "desk", strings.Join(append([]string{"pim-ssh web --no-browser"}, args...), " "))[0]
 	return w
 }

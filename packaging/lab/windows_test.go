@@ -26,7 +26,8 @@ func buildForWindows(t *testing.T, pkg string) []byte {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "program.exe")
 	build := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", program, pkg)
-	build.Dir, build.Env = top, append(os.Environ(), "CGO_ENABLED=0", "GOOS=windows", "GOARCH=amd64")
+	build.Dir = top
+	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=windows", "GOARCH=amd64")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("building %s: %v\n%s", pkg, err, out)
 	}

@@ -39,7 +39,8 @@ func parseC(source []byte) ([]cNode, error) {
 			if len(open) == 1 {
 				return nil, fmt.Errorf("unexpected %s at byte %d", n.text, n.from)
 			}
-			n, open = open[len(open)-1], open[:len(open)-1]
+			n = open[len(open)-1]
+			open = open[:len(open)-1]
 			n.to = at[1]
 		}
 		open[len(open)-1].inside = append(open[len(open)-1].inside, n)
@@ -93,7 +94,8 @@ func (t *target) loadC(top string, paths []string, selected func(file string) bo
 		start := 0 // of the current declaration
 		for i, n := range nodes {
 			if n.text == "{" && i >= 2 && nodes[i-1].text == "(" {
-				m.function, m.hash = nodes[i-2].text, hashOf([]byte(m.text(nodes[start:i+1])))
+				m.hash = hashOf([]byte(m.text(nodes[start : i+1])))
+				m.function = nodes[i-2].text
 				m.returnsBool = i >= 3 && nodes[i-3].text == "bool"
 				m.statements(n.inside)
 			}
@@ -208,7 +210,8 @@ func (m *cMutator) force(e []cNode, text, change string, value bool) {
 }
 
 func (m *cMutator) surround(e []cNode, before, after string) {
-	from, to := e[0].from, e[len(e)-1].to
+	from := e[0].from
+	to := e[len(e)-1].to
 	m.edits = append(m.edits, edit{from, from, before}, edit{to, to, after})
 }
 

@@ -32,12 +32,14 @@ func readReasons(path string) (map[string]bool, error) {
 	if err != nil {
 		return nil, err
 	}
-	names, unexplained := map[string]bool{}, ""
+	names := map[string]bool{}
+	unexplained := ""
 	for _, line := range lines {
 		if strings.HasPrefix(line, "\t") {
 			unexplained = ""
 		} else {
-			names[line], unexplained = true, line
+			names[line] = true
+			unexplained = line
 		}
 	}
 	if unexplained != "" {

@@ -52,7 +52,8 @@ func (m *mutator) mutateFile(file *ast.File) []byte {
 }
 
 func (m *mutator) mutateDeclaration(name string, decl ast.Node) {
-	m.function, m.hash = name, hashOf([]byte(m.text(decl)))
+	m.hash = hashOf([]byte(m.text(decl)))
+	m.function = name
 	ast.PreorderStack(decl, nil, func(n ast.Node, stack []ast.Node) bool {
 		e, ok := n.(ast.Expr)
 		if !ok || !m.info.Types[e].IsValue() {
@@ -77,7 +78,8 @@ func (m *mutator) mutateDeclaration(name string, decl ast.Node) {
 
 // mutateBoolean decides by its place what a boolean is forced to.
 func (m *mutator) mutateBoolean(e ast.Expr, stack []ast.Node) {
-	text, values := m.text(e), []bool{false, true}
+	text := m.text(e)
+	values := []bool{false, true}
 	switch parent := stack[len(stack)-1].(type) {
 	case *ast.IfStmt:
 		if m.isErrorCheck(e) {

@@ -13,9 +13,12 @@ import (
 func report(out io.Writer, targets []*target) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "package\tmutants\tkilled\texplained\tleft")
-	allLeft, stale := 0, 0
+	allLeft := 0
+	stale := 0
 	for _, t := range targets {
-		killed, explained, left := 0, 0, 0
+		killed := 0
+		explained := 0
+		left := 0
 		unused := maps.Clone(t.reasons)
 		for _, m := range t.mutants {
 			switch {
@@ -40,7 +43,8 @@ func report(out io.Writer, targets []*target) error {
 			fmt.Fprintf(out, "%s: no such survivor: %s\n", t.reasonsFile(), name)
 		}
 		fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d\n", t.dir, killed+explained+left, killed, explained, left)
-		allLeft, stale = allLeft+left, stale+len(unused)
+		allLeft = allLeft + left
+		stale = stale + len(unused)
 	}
 	if err := table.Flush(); err != nil {
 		return err

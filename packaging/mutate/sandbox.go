@@ -68,7 +68,8 @@ func (s sandbox) run() (_ outcome, err error) {
 	if s.Programs != "" {
 		cmd.Env = append(cmd.Env, "PATH="+s.Programs+":"+os.Getenv("PATH"))
 	}
-	cmd.Stdout, cmd.Stderr = &output, &output
+	cmd.Stdout = &output
+	cmd.Stderr = &output
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNS | unix.CLONE_NEWNET | unix.CLONE_NEWIPC | unix.CLONE_NEWUTS |
 			unix.CLONE_NEWCGROUP,
@@ -120,7 +121,8 @@ func runInside(spec string) (passed bool, err error) {
 	if err := s.mountAll(); err != nil {
 		return false, err
 	}
-	seconds, memory := uint64(s.CPU.Seconds())+1, uint64(memoryLimit)
+	seconds := uint64(s.CPU.Seconds()) + 1
+	memory := uint64(memoryLimit)
 	if s.Programs != "" {
 		memory = unix.RLIM_INFINITY // tests of C code use AddressSanitizer, which reserves terabytes
 	}

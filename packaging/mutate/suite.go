@@ -130,7 +130,9 @@ func (r *runner) recordReach(s *suite, t *test) error {
 		r.printf("%s: %s is left out, because it fails in the sandbox without a mutant:\n%.600s\n", s.dir, t.name, o.output)
 		return nil
 	}
-	t.cpu, t.wall, t.reached = o.cpu, o.wall, map[*target][]byte{}
+	t.cpu = o.cpu
+	t.wall = o.wall
+	t.reached = map[*target][]byte{}
 	for _, target := range r.targets {
 		if t.reached[target], err = os.ReadFile(filepath.Join(reached, target.label())); err != nil {
 			return err

@@ -135,7 +135,8 @@ func (t *target) loadGo(top string, selected func(file string) bool) error {
 		exports[pkg.ImportPath] = pkg.Export
 	}
 	t.name = pkg.Name
-	fset, names := token.NewFileSet(), append(pkg.GoFiles, pkg.CgoFiles...)
+	fset := token.NewFileSet()
+	names := append(pkg.GoFiles, pkg.CgoFiles...)
 	var files []*ast.File
 	for _, name := range names {
 		if t.sources[name], err = os.ReadFile(filepath.Join(top, t.dir, name)); err != nil {
@@ -164,7 +165,8 @@ func (t *target) loadGo(top string, selected func(file string) bool) error {
 func goCommand(top string, args ...string) ([]byte, error) {
 	var stderr bytes.Buffer
 	cmd := exec.Command("go", args...)
-	cmd.Dir, cmd.Stderr = top, &stderr
+	cmd.Dir = top
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
 		return nil, fmt.Errorf("go %s: %w\n%s", strings.Join(args, " "), err, &stderr)

@@ -95,7 +95,8 @@ func (r *runner) tryMutant(t *target, m *mutant, s *suite, version string) error
 	for _, test := range r.candidates(t, m, s) {
 		box := r.sandbox(s, test.argument())
 		box.Mutant = fmt.Sprintf("%s:%d", t.label(), m.id)
-		box.CPU, box.Wall = cpuFactor*test.cpu+cpuExtra, wallFactor*test.wall+wallExtra
+		box.CPU = cpuFactor*test.cpu + cpuExtra
+		box.Wall = wallFactor*test.wall + wallExtra
 		o, err := box.run()
 		if err != nil {
 			return err
@@ -105,7 +106,8 @@ func (r *runner) tryMutant(t *target, m *mutant, s *suite, version string) error
 		test.success /= 2
 		if !o.passed {
 			test.success += 4
-			m.result.KillerDir, m.result.Killer = s.dir, test.name
+			m.result.KillerDir = s.dir
+			m.result.Killer = test.name
 		}
 		r.mu.Unlock()
 		if !o.passed {

@@ -41,7 +41,8 @@ func printTotal(w io.Writer, files []File) {
 
 // PrintWhy explains the list of each file whose path begins with prefix. It fails if hosts use no such file.
 func (l *Lists) PrintWhy(w io.Writer, prefix string) error {
-	cleaned, found := path.Clean(prefix), false
+	cleaned := path.Clean(prefix)
+	found := false
 	if strings.HasSuffix(prefix, "/") {
 		cleaned += "/"
 	}

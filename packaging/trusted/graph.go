@@ -47,7 +47,8 @@ func newGraph(s *source) *graph {
 func (g *graph) add(file, prefix string, name *ast.Ident, lines int, parts ...ast.Node) *declaration {
 	d := &declaration{name: path.Dir(file) + "." + prefix + name.Name, file: file, lines: lines,
 		object: g.info.Defs[name]}
-	g.all, g.byObject[d.object] = append(g.all, d), d
+	g.all = append(g.all, d)
+	g.byObject[d.object] = d
 	for _, part := range parts {
 		g.addReferences(d, part)
 	}

@@ -72,7 +72,8 @@ func load(root string, programs []string) (*source, error) {
 func goList(root string, args ...string) ([]listedPackage, error) {
 	const fields = "-json=ImportPath,Dir,Export,GoFiles,CgoFiles,Imports,Deps,Module"
 	list := exec.Command("go", append([]string{"list", fields}, args...)...)
-	list.Dir, list.Stderr = root, os.Stderr
+	list.Dir = root
+	list.Stderr = os.Stderr
 	list.Env = append(os.Environ(), "GOOS=linux", "CGO_ENABLED=1")
 	out, err := list.Output()
 	if err != nil {
@@ -137,7 +138,8 @@ func (s *source) check(p listedPackage) error {
 		if err != nil {
 			return err
 		}
-		s.files[path], files = file, append(files, file)
+		s.files[path] = file
+		files = append(files, file)
 	}
 	config := types.Config{Importer: s, FakeImportC: true}
 	var err error

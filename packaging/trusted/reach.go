@@ -51,7 +51,8 @@ func (r *reach) visit(d, from *declaration) {
 	case from != nil && r.isBoundary(d):
 		r.stoppedAt[d] = from
 	default:
-		r.from[d], r.order = from, append(r.order, d)
+		r.from[d] = from
+		r.order = append(r.order, d)
 	}
 }
 

@@ -94,7 +94,8 @@ func (m Maker) Make(ctx context.Context, o Order) error {
 // check accepts the names that the useradd of every supported system takes, unless they are dangerous.
 func (o Order) check() error {
 	const first = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_"
-	name, folded := string(o.Account), string(o.Account.Folded()) // sudo ignores the case of group names
+	name := string(o.Account)
+	folded := string(o.Account.Folded()) // sudo ignores the case of group names
 	switch {
 	case len(o.Owners) == 0:
 		return fmt.Errorf("the account %q would have no owner", name)
@@ -156,7 +157,8 @@ func (m Maker) create(ctx context.Context, r *record) error {
 	if err := r.checkHome(); err != nil {
 		return err
 	}
-	name, id := string(r.Account), fmt.Sprint(r.uid)
+	name := string(r.Account)
+	id := fmt.Sprint(r.uid)
 	group, err := m.NameService.nameOf(ctx, "group", r.uid)
 	if err == nil && group != r.Account {
 		_, err = system.Run(ctx, nil, "groupadd", "--gid", id, "--", name)

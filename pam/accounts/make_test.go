@@ -183,7 +183,9 @@ func listedPerson(t *testing.T, name statement.Person, subjects map[statement.Is
 }
 
 func TestAccountDoesNotPassToTheNextPersonOfItsName(t *testing.T) {
-	d, m, g := brokertest.New(t, nil), newMaker(t), broker.Grant{Person: "zoe"}
+	d := brokertest.New(t, nil)
+	m := newMaker(t)
+	g := broker.Grant{Person: "zoe"}
 	others := maps.Clone(d.Chain.Current().People)
 	list := func(doc *policy.Document) {
 		doc.People = maps.Clone(others)
@@ -222,7 +224,8 @@ func TestAccountWithoutItsBindingIsNobodys(t *testing.T) {
 }
 
 func TestOwnerIsCheckedOnlyAgainstWhatCanBeRead(t *testing.T) {
-	m, chain := newMaker(t), brokertest.New(t, nil).Chain
+	m := newMaker(t)
+	chain := brokertest.New(t, nil).Chain
 	_, errNote := m.Note("zoe")
 	if errCheck := m.CheckOwner(chain, broker.Grant{}, "zoe"); errCheck == nil || errNote == nil {
 		t.Errorf("without passwd: %v; %v", errCheck, errNote)

@@ -32,7 +32,8 @@ func (c ClaimTime) isAfter(other ClaimTime) bool {
 // Release 0.3.0 created an account for each name of a user. The one with the name is preferred, and then the last.
 func (m Maker) planRenames(all []record, o Order) (own *record, others []*record, err error) {
 	for _, r := range all {
-		isOwn, hasName := slices.Contains(o.Owners, r.Owner), r.hasName(o.Account)
+		isOwn := slices.Contains(o.Owners, r.Owner)
+		hasName := r.hasName(o.Account)
 		switch {
 		case isOwn && (hasName || o.isFromSSO() && (own == nil || !own.hasName(o.Account))):
 			own = &r

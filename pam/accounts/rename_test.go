@@ -53,14 +53,16 @@ func TestAccountFollowsItsSubject(t *testing.T) {
 			h.keeps(a, claim(busy, "zoe.jones", 2))
 		},
 		"a swap": func(h *host) {
-			hers, his := h.give(claim(zoe, "zoe", 1)), h.give(claim(yann, "yann", 1))
+			hers := h.give(claim(zoe, "zoe", 1))
+			his := h.give(claim(yann, "yann", 1))
 			h.sh("test -d /home/yann")
 			h.keeps(hers, claim(zoe, "yann", 3))
 			h.keeps(his, claim(yann, "zoe", 2))
 			h.refuses(claim(zoe, "zoe", 1), "more recent SSO login")
 		},
 		"two accounts from 0.3.0": func(h *host) {
-			first, second := h.createAs030("zoe", zoeUID), h.createAs030("zoe.jones", zoeUID+1)
+			first := h.createAs030("zoe", zoeUID)
+			second := h.createAs030("zoe.jones", zoeUID+1)
 			h.keeps(first, claim(zoe, "Zoe", 1))
 			h.keeps(second, claim(zoe, "zoe.smith", 2))
 		},

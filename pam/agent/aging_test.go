@@ -79,7 +79,9 @@ func (h *agingHost) restart() { h.testAgent = h.m.restart(h.testAgent) }
 func (h *agingHost) request(p statement.Person, edit func(*statement.Request)) statement.Proof {
 	now := h.clock.Now()
 	return h.d.Ask(p, "db-admin", "db1", 600, h.d.Keys[p], func(r *statement.Request) {
-		r.Created, r.NotAfter, r.Expires = now, now+3600, now+3600
+		r.Created = now
+		r.NotAfter = now + 3600
+		r.Expires = now + 3600
 		if edit != nil {
 			edit(r)
 		}
@@ -90,7 +92,10 @@ func (h *agingHost) request(p statement.Person, edit func(*statement.Request)) s
 func (h *agingHost) approve(request statement.Proof) broker.Dossier {
 	now := h.clock.Now()
 	return broker.Dossier{Request: request, Decisions: []statement.Proof{
-		h.d.Approve("bob", request, func(d *statement.Decision) { d.Created, d.NotAfter = now, now+3600 })}}
+		h.d.Approve("bob", request, func(d *statement.Decision) {
+			d.Created = now
+			d.NotAfter = now + 3600
+		})}}
 }
 
 // show sends a dossier and checks whether it opens.
@@ -182,7 +187,8 @@ func (h *agingHost) usage() (u usage) {
 		}
 		info, err := e.Info()
 		if err == nil {
-			u.files, u.bytes = u.files+1, u.bytes+info.Size()
+			u.files = u.files + 1
+			u.bytes = u.bytes + info.Size()
 		}
 		return err
 	}))
@@ -232,26 +238,31 @@ func TestHostStaysFlatForTenYears(t *testing.T) {
 	}
 	d := brokertest.New(t, func(doc *policy.Document) {
 		job := doc.Roles["db-admin"]
-		job.Approvals, job.PlainKey = policy.Approvals{None: true}, true
+		job.Approvals = policy.Approvals{None: true}
+		job.PlainKey = true
 		doc.Roles["db-admin"] = job
 	})
 	h := &agingHost{t: t, d: d, m: newMachine(t, d)}
 	h.m.Clock.Stop()
 	disk, _ := h.m.onOwnDisk()
 	h.must(unix.Mount("", disk, "", unix.MS_REMOUNT, "size=16m"))
-	h.m.runDir, h.m.Units.Sudoers = "", filepath.Join(disk, "run", sudoersDir)
+	h.m.runDir = ""
+	h.m.Units.Sudoers = filepath.Join(disk, "run", sudoersDir)
 	agent, err := h.m.newAgent(h.m.Clock.Clock(), slog.New(slog.DiscardHandler))
 	h.must(err)
 	defer agent.Close()
 	ends := &countedEnds{Reporter: agent.reporter}
-	h.testAgent, agent.observer = agent, ends
+	h.testAgent = agent
+	agent.observer = ends
 	agent.receiver = agent.ledger.NewReceiver(ends, func(statement.Restore, uint64) {})
 	ask := func() broker.Dossier {
 		return broker.Dossier{Request: h.request("alice", func(r *statement.Request) {
-			r.Duration, r.Expires = 240, r.Created+60
+			r.Duration = 240
+			r.Expires = r.Created + 60
 		})}
 	}
-	first, began := ask(), h.clock.Now()
+	first := ask()
+	began := h.clock.Now()
 	h.show(first, true)
 	var early usage
 	var body statement.Request
@@ -271,7 +282,8 @@ func TestHostStaysFlatForTenYears(t *testing.T) {
 					h.show(dossier, true)
 				}
 			} else {
-				body.Created, body.Expires = h.clock.Now(), h.clock.Now()+60
+				body.Created = h.clock.Now()
+				body.Expires = h.clock.Now() + 60
 				dossier := broker.Dossier{Request: brokertest.Unsigned(body)}
 				h.send(watch.Frame{Dossier: &dossier})
 				h.send(watch.Frame{Ended: &watch.EndedFrame{Request: dossier.Request.Hash(), How: broker.EndedByReturn}})

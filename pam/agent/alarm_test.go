@@ -19,14 +19,19 @@ func TestUnapprovedGrantRaisesAlert(t *testing.T) {
 		rings int
 	}{
 		"a role without approval": {func(r *policy.Role) {
-			r.Approvals, r.PlainKey = policy.Approvals{None: true}, true
+			r.Approvals = policy.Approvals{None: true}
+			r.PlainKey = true
 		}, 0},
 		"a role without approval that acts on the alert": {func(r *policy.Role) {
-			r.Approvals, r.PlainKey = policy.Approvals{None: true}, true
+			r.Approvals = policy.Approvals{None: true}
+			r.PlainKey = true
 			r.OnAlert = map[policy.AlertRule]policy.AlertAction{policy.UnapprovedGrant: policy.DemandReview}
 		}, 1},
-		"an active assignment":          {func(r *policy.Role) { r.Active = []policy.Eligibility{{Who: "alice"}} }, 0},
-		"an emergency role":             {func(r *policy.Role) { r.Emergency, r.PlainKey = true, true }, 1},
+		"an active assignment": {func(r *policy.Role) { r.Active = []policy.Eligibility{{Who: "alice"}} }, 0},
+		"an emergency role": {func(r *policy.Role) {
+			r.Emergency = true
+			r.PlainKey = true
+		}, 1},
 		"a role that somebody approved": {func(*policy.Role) {}, 0},
 	} {
 		t.Run(sentence, func(t *testing.T) {

@@ -184,7 +184,8 @@ func TestOnlyTheGrantsCertificateOpens(t *testing.T) {
 	deployment := brokertest.New(t, hosttest.AddRoles)
 	m := newMachine(t, deployment)
 	m.Enforce()
-	key, second := brokertest.Key(t), brokertest.Key(t)
+	key := brokertest.Key(t)
+	second := brokertest.Key(t)
 	d := deployment.Dossier("alice", "db-admin", "db1", 600, key, "bob")
 	foreign := deployment.Dossier("alice", "db-admin", "db2", 600, key, "bob")
 	ended := deployment.Dossier("alice", "db-admin", "db1", 600, key, "bob")
@@ -368,7 +369,9 @@ func TestEachSocketAnswersItsOwnCallersAndKinds(t *testing.T) {
 func TestConsoleRefusalNamesTheCustodians(t *testing.T) {
 	d := brokertest.New(t, nil)
 	d.AdoptPolicy(d.SignPolicy(d.NextPolicy(func(doc *policy.Document) {
-		doc.V, doc.Breakglass, doc.Console = 4, d.Custodians(3600), policy.ConsoleRefuses
+		doc.V = 4
+		doc.Breakglass = d.Custodians(3600)
+		doc.Console = policy.ConsoleRefuses
 	}), "dave"))
 	m := newMachine(t, d)
 	m.Enforce()

@@ -132,8 +132,12 @@ func newHostWithGrants(t testing.TB, n int) (*serving, broker.Stem) {
 		t.Fatal(err)
 	}
 	for _, g := range a.ledger.Find(func(g broker.Grant) bool { return g.Stem != stem }) {
-		w, end := a.windows.of(g.Stem), a.clock.Deadline(g.Until)
-		w.onMachine, w.end, w.sessionsEnd, w.timersFor = true, end, end, end.Wall
+		w := a.windows.of(g.Stem)
+		end := a.clock.Deadline(g.Until)
+		w.onMachine = true
+		w.end = end
+		w.sessionsEnd = end
+		w.timersFor = end.Wall
 		w.setOpen(&openWindow{cgroup: a.windows.of(stem).open.cgroup, end: end, sessionsEnd: end, grant: g.Grant})
 		a.openGrants.add(g.Grant, a.config.Lookup)
 	}
@@ -174,9 +178,11 @@ func benchmarkAnswers(b *testing.B, grants int) {
 	agents := func(ctx context.Context, d *Listener) func(*Conn) {
 		return s.handler(ctx, d, s.mayAskPAM)
 	}
-	start, login, machine := newTimedSocket(b, agents), newTimedSocket(b, agents),
-		newTimedSocket(b, cgroupMover(b, s.m.Units))
-	sudo, sshd := hosttest.NewCaller(b, hosttest.AliceUID, 0), hosttest.NewCaller(b, 0, 0)
+	start := newTimedSocket(b, agents)
+	login := newTimedSocket(b, agents)
+	machine := newTimedSocket(b, cgroupMover(b, s.m.Units))
+	sudo := hosttest.NewCaller(b, hosttest.AliceUID, 0)
+	sshd := hosttest.NewCaller(b, 0, 0)
 	round := func(b *testing.B) {
 		next := time.NewTicker(6 * time.Millisecond)
 		defer next.Stop()
@@ -204,7 +210,9 @@ func benchmarkAnswers(b *testing.B, grants int) {
 	for b.Loop() {
 		round(b)
 	}
-	ofSudo, ofSSHD, floor := start.percentiles(), login.percentiles(), machine.percentiles()
+	ofSudo := start.percentiles()
+	ofSSHD := login.percentiles()
+	floor := machine.percentiles()
 	b.ReportMetric(milliseconds(ofSudo.p50), "sudo-p50-ms")
 	b.ReportMetric(milliseconds(ofSudo.p99), "sudo-p99-ms")
 	b.ReportMetric(milliseconds(ofSSHD.p50), "sshd-p50-ms")

@@ -69,7 +69,8 @@ func (a *Agent) IsApplyingPolicy() bool {
 
 // unappliedFindings names the accounts for which sshd does not accept certificates yet, and a failure to change that.
 func (a *Agent) unappliedFindings() (found []finding.Finding) {
-	applied, doc := a.applied.Load(), a.Policy()
+	applied := a.applied.Load()
+	doc := a.Policy()
 	if applied == nil || !a.IsApplyingPolicy() {
 		return nil
 	}
@@ -83,7 +84,8 @@ func (a *Agent) unappliedFindings() (found []finding.Finding) {
 		if applied.logins != nil && !applied.logins[account] {
 			f := finding.New(finding.PolicyPending, string(account),
 				fmt.Sprintf("sshd is not configured yet for the logins that policy revision %d adds", doc.Revision), next)
-			f.Fails, f.Account = finding.Parts(finding.Logins), account
+			f.Fails = finding.Parts(finding.Logins)
+			f.Account = account
 			found = append(found, f)
 		}
 	}

@@ -38,7 +38,8 @@ func TestSavedPolicyIsAppliedUntilThatSucceeds(t *testing.T) {
 		{"it succeeds", nil, false, 1, 0},
 		{"it was applied before", nil, false, 0, 0},
 	} {
-		calls, retries := 0, 0
+		calls := 0
+		retries := 0
 		ctx, cancel := context.WithCancel(t.Context())
 		h.clock.After = func(time.Duration) <-chan time.Time { retries++; return nil }
 		h.config.ApplyPolicy = func(context.Context) error {

@@ -58,8 +58,10 @@ func newDiskMachine(t *testing.T) *diskMachine {
 	m := &diskMachine{machine: newMachine(t, d), disk: mounttest.NewDisk(t, 4), run: mounttest.NewDisk(t, 32), resume: func() {},
 		revoked: hosttest.DBAdminDossier("alice", "db1")(d), lasting: hosttest.DBAdminDossier("erin", "db1")(d)}
 	m.must(os.CopyFS(filepath.Join(m.disk.Dir, "host"), os.DirFS(filepath.Join(m.Dir, "host"))))
-	m.Dir, m.runDir = m.disk.Dir, filepath.Join(m.run.Dir, "pim-ssh")
-	m.reportsRunDir, m.Units.Sudoers = m.runDir, filepath.Join(m.runDir, sudoersDir)
+	m.runDir = filepath.Join(m.run.Dir, "pim-ssh")
+	m.Dir = m.disk.Dir
+	m.reportsRunDir = m.runDir
+	m.Units.Sudoers = filepath.Join(m.runDir, sudoersDir)
 	m.Enforce()
 	m.StoreDossier(m.revoked)
 	m.StoreDossier(m.lasting)
@@ -132,7 +134,8 @@ func (m *diskMachine) hasFinding(id finding.ID) bool {
 
 func TestGrantsOpenAndEndOnAFailingDisk(t *testing.T) {
 	onFailingDisks(t, func(t *testing.T, m *diskMachine, failure diskFailure) {
-		spool, reserve := m.agent.config.Spool, m.agent.config.Spool.ReservedBytes()
+		spool := m.agent.config.Spool
+		reserve := m.agent.config.Spool.ReservedBytes()
 		failure.begin(m)
 		late := hosttest.DBAdminDossier("alice", "db1")(m.Deployment)
 		m.must(m.agent.takeDossier(late))
@@ -296,7 +299,8 @@ func TestSudoAndRevocationsWorkOverANewConnectionWhileTheDiskHangs(t *testing.T)
 	}
 	m := newDiskMachine(t)
 	b := hosttest.NewScriptedBroker(t, m.Deployment, m.Deployment.BrokerKey)
-	m.brokerAddress, m.records = b.Address(), true
+	m.brokerAddress = b.Address()
+	m.records = true
 	m.restart()
 	checkpoint := m.agent.config.Spool.Path("pieces", "checkpoint")
 	m.must(os.MkdirAll(checkpoint, 0o700))

@@ -65,12 +65,14 @@ func TestWindowEndsWithTheEligibility(t *testing.T) {
 			deployment := brokertest.New(t, withEligibility(c.entries...))
 			m := newMachine(t, deployment)
 			m.Enforce()
-			key, now := brokertest.Key(t), brokertest.Now()
+			key := brokertest.Key(t)
+			now := brokertest.Now()
 			if c.until == window {
 				c.until += now
 			}
 			r := deployment.Ask("alice", "db-admin", "db1", 600, key, func(r *statement.Request) {
-				r.Hosts, r.Created = append(r.Hosts, "db2"), now
+				r.Hosts = append(r.Hosts, "db2")
+				r.Created = now
 			})
 			d := broker.Dossier{Request: r, Decisions: []statement.Proof{deployment.Approve("bob", r,
 				func(d *statement.Decision) { d.Created = now })}}

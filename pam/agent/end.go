@@ -56,7 +56,8 @@ func (a *Agent) endIfOver(ctx context.Context, s ledger.Snapshot, w *window) tim
 	var wait time.Duration
 	var err error
 	if mustWithhold {
-		wait, err = longPause, a.withhold(ctx, w, withheld)
+		wait = longPause
+		err = a.withhold(ctx, w, withheld)
 	} else {
 		wait, err = a.endOrContinue(ctx, w, g, refused)
 	}
@@ -66,7 +67,8 @@ func (a *Agent) endIfOver(ctx context.Context, s ledger.Snapshot, w *window) tim
 		a.log.Error("cannot end a grant; trying again", "grant", g.ID, "error", err)
 		return shortPause
 	}
-	w.failedEnds, w.nextEndAt = 0, 0
+	w.failedEnds = 0
+	w.nextEndAt = 0
 	return wait
 }
 
@@ -92,7 +94,9 @@ func (a *Agent) endOrContinue(ctx context.Context, w *window, g ledger.Grant, re
 	}
 	sessions, processes := w.termination.Found()
 	a.log.Info("grant ended", "grant", g.ID, "why", why, "sessions", sessions, "processes", processes)
-	w.onMachine, w.timersFor, w.withheld = false, 0, false
+	w.onMachine = false
+	w.timersFor = 0
+	w.withheld = false
 	a.reportEndOnce(w)
 	a.observer.GrantClosed(w.stem)
 	w.termination = expiry.Termination{}
@@ -106,7 +110,8 @@ func (a *Agent) withhold(ctx context.Context, w *window, why error) error {
 	if err := a.endAllButWindowFile(ctx, w); err != nil {
 		return fmt.Errorf("cannot end the sessions of a blocked grant: %w", err)
 	}
-	w.withheld, w.timersFor = true, 0
+	w.withheld = true
+	w.timersFor = 0
 	a.log.Warn("blocked a grant on this host and ended its sessions", "grant", w.stem.Grant(), "why", why)
 	return nil
 }

@@ -32,8 +32,8 @@ func TestHostReportsEachEndOnce(t *testing.T) {
 	s := m.serveWithBroker(b)
 	hosttest.WaitFor(t, "the stream", func() bool { return b.Watches() > 0 })
 	b.SendFrame(watch.Frame{Index: hosttest.Index(1), Beat: brokertest.Now(), Rules: 4})
-	runs, idle := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"),
-		deployment.Dossier("erin", "db-admin", "db1", 600, brokertest.Key(t), "gwen")
+	runs := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
+	idle := deployment.Dossier("erin", "db-admin", "db1", 600, brokertest.Key(t), "gwen")
 	unseen := deployment.Dossier("erin", "db-admin", "db1", 700, brokertest.Key(t), "gwen")
 	b.SendFrame(watch.Frame{Index: hosttest.Index(2), Dossier: &runs})
 	b.SendFrame(watch.Frame{Index: hosttest.Index(3), Dossier: &idle})

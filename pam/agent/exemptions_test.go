@@ -25,7 +25,9 @@ func TestAnExemptKeyOpensItsAccountAlone(t *testing.T) {
 		}
 		return key
 	}
-	job, other, alices := keyText(), keyText(), a.Policy().People["alice"].Keys[0]
+	job := keyText()
+	other := keyText()
+	alices := a.Policy().People["alice"].Keys[0]
 	a.config.ExemptKeys = func() []policy.ExemptKey {
 		return []policy.ExemptKey{{Account: "postgres", Key: job}, {Account: "postgres", Key: alices}}
 	}
@@ -54,7 +56,10 @@ func TestAnExemptKeyOpensItsAccountAlone(t *testing.T) {
 }
 
 func TestExemptionOfARolesAccountAppliesOnlyIfAcceptedAndOutsideGrants(t *testing.T) {
-	h := newManualHost(t, variants{"shared": func(r *policy.Role) { r.Accounts, r.SudoFrom = []statement.Account{"zoe"}, "zoe" }})
+	h := newManualHost(t, variants{"shared": func(r *policy.Role) {
+		r.Accounts = []statement.Account{"zoe"}
+		r.SudoFrom = "zoe"
+	}})
 	accounts := []statement.Account{"postgres", "zoe", "alice"}
 	key, err := statement.KeyOf(brokertest.Key(t).PublicKey())
 	h.must(err)

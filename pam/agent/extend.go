@@ -40,7 +40,8 @@ func (a *Agent) sessionsEnd(s ledger.Snapshot, g broker.Grant, end clock.Deadlin
 		return end, nil
 	}
 	if latest := g.From.Add(maxUnitLife); last.Wall > latest {
-		last.Wall, last.Boot = latest, last.Boot-last.Wall.Sub(latest).Std()
+		last.Boot = last.Boot - last.Wall.Sub(latest).Std()
+		last.Wall = latest
 	}
 	return last, extension
 }
@@ -72,7 +73,8 @@ func (a *Agent) lastExtension(s ledger.Snapshot, g broker.Grant) (best *broker.G
 
 // setSessionsEnd notes until when what runs may last, and by which extension; nil: by the grant's own window.
 func (w *window) setSessionsEnd(end clock.Deadline, extension *broker.Grant) {
-	w.sessionsEnd, w.extension = end, ""
+	w.sessionsEnd = end
+	w.extension = ""
 	if extension != nil {
 		w.extension = extension.ID
 	}
@@ -96,7 +98,8 @@ func (a *Agent) saveExtension(extension *broker.Grant) error {
 	if err != nil {
 		return err
 	}
-	w.end, w.sessionsEnd = end, end
+	w.end = end
+	w.sessionsEnd = end
 	if err := a.saveWindowFile(w, *extension); err != nil {
 		return err
 	}
@@ -174,7 +177,8 @@ func (a *Agent) moveSessions(stem broker.Stem) error {
 
 // firstToEnd returns which of a session's grants ends first; in doubt, the one whose unit it is in.
 func (a *Agent) firstToEnd(s system.Session) broker.Stem {
-	first, least := s.Stem, time.Duration(0)
+	first := s.Stem
+	least := time.Duration(0)
 	if w := a.windows.find(s.Stem); w != nil && w.onMachine {
 		least = a.clock.Remaining(w.sessionsEnd)
 	}
@@ -185,7 +189,8 @@ func (a *Agent) firstToEnd(s system.Session) broker.Stem {
 			continue // its end ends the session too
 		}
 		if left := a.clock.Remaining(w.sessionsEnd); left < least {
-			first, least = stem, left
+			first = stem
+			least = left
 		}
 	}
 	return first

@@ -192,7 +192,8 @@ func TestInvalidExtensionProlongsNothing(t *testing.T) {
 		}),
 		"one that says nothing of the old": edited(func(_ *grantHost, r *statement.Request) { r.Extends = "" }),
 		"one that ends before the old": edited(func(_ *grantHost, r *statement.Request) {
-			r.At, r.Duration = 0, 300
+			r.At = 0
+			r.Duration = 300
 		}),
 		"one that was returned at once": func(x *grantHost) broker.Dossier {
 			d := x.extension(x.first, nil)
@@ -214,7 +215,10 @@ func TestInvalidExtensionProlongsNothing(t *testing.T) {
 // An approval with a later date prolongs nothing before that time, as it opens nothing.
 func TestExtensionApprovedInTheFutureWaits(t *testing.T) {
 	x := newGrantHost(t, nil)
-	second := x.extension(x.first, func(r *statement.Request) { r.At, r.Duration = 0, 1200 })
+	second := x.extension(x.first, func(r *statement.Request) {
+		r.At = 0
+		r.Duration = 1200
+	})
 	second.Decisions = []statement.Proof{x.deployment.Approve("bob", second.Request, func(s *statement.Decision) {
 		s.Created += 300
 	})}

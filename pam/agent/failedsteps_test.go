@@ -22,7 +22,8 @@ import (
 
 func TestTimersDoNotMoveUntilTheExtensionAndItsSessionsAreInPlace(t *testing.T) {
 	h := newManualHost(t, nil)
-	first, root := h.grant("alice", "db-admin", 600), h.grant("alice", "root", 900)
+	first := h.grant("alice", "db-admin", 600)
+	root := h.grant("alice", "root", 900)
 	run := h.process(hosttest.AliceUID, "sudo --unknown")
 	h.wantSession(sudoAccount("alice"), run, first, root)
 	h.must(h.m.Units.Close(t.Context(), root.Stem())) // the run would have to move there
@@ -64,7 +65,10 @@ func TestWithholdingIsRepeatedUntilTheRulesAreGone(t *testing.T) {
 
 func TestRevisionIsRepeatedUntilAGroupIsTakenBack(t *testing.T) {
 	h := newManualHost(t, nil)
-	h.reviseDBAdmin(func(r *policy.Role) { r.Sudo, r.Groups = nil, []policy.UnixGroup{"logs", "www"} })
+	h.reviseDBAdmin(func(r *policy.Role) {
+		r.Sudo = nil
+		r.Groups = []policy.UnixGroup{"logs", "www"}
+	})
 	h.grant("alice", "db-admin", 600)
 	record := filepath.Join(h.m.Dir, "userdb", "alice:logs.membership")
 	repair := h.occupy(record)
@@ -177,7 +181,8 @@ func TestTimersDoNotMoveWhileTheExtensionCannotBeSaved(t *testing.T) {
 
 func TestTimersDoNotMoveWhenAMovedSessionCannotBeSaved(t *testing.T) {
 	h := newManualHost(t, nil)
-	first, root := h.grant("alice", "db-admin", 600), h.grant("alice", "root", 900)
+	first := h.grant("alice", "db-admin", 600)
+	root := h.grant("alice", "root", 900)
 	h.wantSession(sudoAccount("alice"), h.process(hosttest.AliceUID, "sudo --unknown"), first, root)
 	h.occupy(filepath.Join(h.sessions.dir, h.sessions.list()[0].Name()+".json"))
 	h.extend(first, 600)
@@ -199,7 +204,8 @@ func TestHandoverToAnExtensionIsRepeatedUntilItSucceeds(t *testing.T) {
 	h := newManualHost(t, variants{"www": withGroup})
 	first := h.grant("alice", "www", 600)
 	second := h.extend(first, 600)
-	w, g := h.windows.find(first.Stem()), h.grantOf(first).Grant
+	w := h.windows.find(first.Stem())
+	g := h.grantOf(first).Grant
 	want := func(when string, continues, fails bool) {
 		t.Helper()
 		if got, err := h.continueUnderExtension(t.Context(), w, g); got != continues || (err != nil) != fails {
@@ -223,8 +229,9 @@ func TestHandoverToAnExtensionIsRepeatedUntilItSucceeds(t *testing.T) {
 
 func TestNextAgentKeepsNoGrantAtItsEndOrWithADamagedWindowFile(t *testing.T) {
 	h := newManualHost(t, nil)
-	alone, first, damaged := h.grant("alice", "db-login", 300), h.grant("alice", "db-login", 600),
-		h.grant("alice", "db-login", 1200)
+	alone := h.grant("alice", "db-login", 300)
+	first := h.grant("alice", "db-login", 600)
+	damaged := h.grant("alice", "db-login", 1200)
 	second := h.extend(first, 300)
 	h.extend(damaged, 600)
 	h.m.WriteFile(h.windowFilePath(damaged.Stem()), "{", 0o600)
@@ -238,7 +245,8 @@ func TestNextAgentKeepsNoGrantAtItsEndOrWithADamagedWindowFile(t *testing.T) {
 
 func TestSessionMovesOnlyBetweenGrantsThatContinue(t *testing.T) {
 	h := newManualHost(t, nil)
-	long, short := h.grant("alice", "db-login", 900).Stem(), h.grant("alice", "db-login", 600)
+	long := h.grant("alice", "db-login", 900).Stem()
+	short := h.grant("alice", "db-login", 600)
 	want := func(when string, in, other, unit broker.Stem) {
 		t.Helper()
 		if got := h.firstToEnd(system.Session{Stem: in, Grants: []broker.Stem{in, other}}); got != unit {
@@ -266,7 +274,8 @@ func TestHaltedHostRepeatsTheCorrectionOfItsTimers(t *testing.T) {
 	h.m.Units.OpenError = io.EOF
 	h.step()
 	h.wantLogged("cannot activate a grant", 1)
-	w, g := h.windows.find(first.Stem()), h.grantOf(first).Grant
+	w := h.windows.find(first.Stem())
+	g := h.grantOf(first).Grant
 	elsewhere := h.Snapshot()
 	elsewhere.Host.Name = "db2"
 	if h.mayHaveLateTimers(elsewhere, w, g) || h.mayHaveLateTimers(h.Snapshot(), &window{stem: w.stem}, g) {
@@ -296,7 +305,8 @@ func TestCorrectingTimersLeavesNoRulesOfALongerWindow(t *testing.T) {
 		}, true, true},
 	} {
 		d := h.grant("alice", "db-admin", 600)
-		w, g := h.windows.find(d.Stem()), h.grantOf(d).Grant
+		w := h.windows.find(d.Stem())
+		g := h.grantOf(d).Grant
 		c.change(w, &g)
 		err := h.correctTimers(t.Context(), w, g)
 		if _, hasRules, _ := h.m.Present(w.stem); (err != nil) != c.fails || hasRules != c.rulesStay {

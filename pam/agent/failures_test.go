@@ -150,7 +150,8 @@ func TestUnrecordedRunEndsWhenTheAgentRestarts(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	a, stem, cgroup := m.startWithGrant(d)
-	recorded, unrecorded := hosttest.NewCaller(t, hosttest.AliceUID, 0), hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	recorded := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	unrecorded := hosttest.NewCaller(t, hosttest.AliceUID, 0)
 	for _, run := range []*hosttest.Caller{recorded, unrecorded} {
 		s, err := a.sessions.start(system.Session{Stem: stem, Grants: []broker.Stem{stem},
 			Process: system.Process{PID: run.Cmd.Process.Pid}, Service: "sudo", Account: "postgres"}, cgroup)

@@ -26,7 +26,8 @@ func (a *Agent) SetFindings(findings []finding.Finding) {
 	if slices.Equal(before.All, findings) {
 		return
 	}
-	was, is := before.Parts(), now.Parts()
+	was := before.Parts()
+	is := now.Parts()
 	if !slices.Equal(was, is) {
 		a.log.Error("the kinds of access that are blocked on this host have changed; see pim-hostd doctor",
 			"withheld", cmp.Or(strings.Join(is, ", "), "nothing"))

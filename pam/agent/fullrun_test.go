@@ -33,7 +33,8 @@ func TestGrantsOpenWhileRunIsFull(t *testing.T) {
 	if err := unix.Mount("", run.Dir, "", unix.MS_REMOUNT, "nr_inodes=1000"); err != nil {
 		t.Fatal(err)
 	}
-	m.runDir, m.runSpace = run.Dir, reserve.NewHeadroom(run.Dir)
+	m.runDir = run.Dir
+	m.runSpace = reserve.NewHeadroom(run.Dir)
 	fill := func() error {
 		run.Fill()
 		for {

@@ -94,7 +94,8 @@ func TestRevocationEndsExactlyTheSessionsOfTheGrant(t *testing.T) {
 			s := m.serve()
 			s.settle()
 			hosttest.WaitFor(t, "three grants open", func() bool { return strings.Count(m.Log.String(), "grant open") == 3 })
-			sudo, erin := hosttest.NewCaller(t, hosttest.AliceUID, 0), hosttest.NewCaller(t, hosttest.ErinUID, 0)
+			sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+			erin := hosttest.NewCaller(t, hosttest.ErinUID, 0)
 			for caller, user := range map[*hosttest.Caller]string{sudo: "alice", erin: "erin"} {
 				if got := caller.Ask(s.pam, sudoAccount(user)); !got.Allow {
 					t.Fatalf("%s: %+v", user, got)
@@ -270,7 +271,8 @@ func TestGrantsThatOpenNothingCostNothing(t *testing.T) {
 			for range 20 {
 				m.StoreDossier(c.dossier())
 			}
-			a, beats := m.startAgent(), 0
+			a := m.startAgent()
+			beats := 0
 			a.config.Watchdog = func() { beats++ }
 			if c.forked {
 				m.forkPolicy(a)
@@ -296,7 +298,8 @@ func TestGrantsThatOpenNothingCostNothing(t *testing.T) {
 func TestUnlistedGrantIsEnded(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	kept, dropped := hosttest.DBAdminDossier("alice", "db1")(d), hosttest.DBAdminDossier("erin", "db1")(d)
+	kept := hosttest.DBAdminDossier("alice", "db1")(d)
+	dropped := hosttest.DBAdminDossier("erin", "db1")(d)
 	m.StoreDossier(kept)
 	m.StoreDossier(dropped)
 	a := m.startAgent()

@@ -230,7 +230,8 @@ func TestExistingRecordIsReplaced(t *testing.T) {
 	m.StoreDossier(d.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t)))
 	a := m.startAgent()
 	a.reconcile(t.Context())
-	path, other := filepath.Join(m.Dir, "userdb", "alice:www.membership"), filepath.Join(t.TempDir(), "other")
+	path := filepath.Join(m.Dir, "userdb", "alice:www.membership")
+	other := filepath.Join(t.TempDir(), "other")
 	m.WriteFile(other, "theirs", 0o600)
 	if err := errors.Join(os.Remove(path), os.Symlink(other, path)); err != nil {
 		t.Fatal(err)
@@ -325,7 +326,8 @@ func TestPauseAfterAFailureDelaysJoiningButNotLeaving(t *testing.T) {
 	script, err := os.ReadFile(id)
 	h.must(err)
 	h.m.WriteFile(id, "#!/bin/sh\necho 61001\n", 0o755)
-	www, admin := h.grant("alice", "www", 900), h.grant("alice", "db-admin", 600)
+	www := h.grant("alice", "www", 900)
+	admin := h.grant("alice", "db-admin", 600)
 	h.m.WriteFile(id, string(script), 0o755)
 	h.step()
 	h.m.wantMembers("during the pause")
@@ -341,7 +343,8 @@ func TestPauseAfterAFailureDelaysJoiningButNotLeaving(t *testing.T) {
 func TestGroupsOfAGrantAreKnownFromEitherOfItsFiles(t *testing.T) {
 	h := newManualHost(t, variants{"www": withGroup})
 	d := h.grant("alice", "www", 600)
-	w, g := h.windows.find(d.Stem()), h.grantOf(d).Grant
+	w := h.windows.find(d.Stem())
+	g := h.grantOf(d).Grant
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := h.setMembership(ctx, w, g); !strings.Contains(fmt.Sprint(err), "interrupted the lookup") {

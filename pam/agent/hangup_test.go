@@ -123,8 +123,8 @@ func TestOnlyEndingSessionsAreSignalled(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()
-	ended, goesOn := d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"),
-		d.Dossier("erin", "db-admin", "db1", 600, brokertest.Key(t), "gwen")
+	ended := d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
+	goesOn := d.Dossier("erin", "db-admin", "db1", 600, brokertest.Key(t), "gwen")
 	m.StoreDossier(ended)
 	m.StoreDossier(goesOn)
 	x := m.serve()

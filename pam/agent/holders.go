@@ -76,7 +76,8 @@ func (a *Agent) checkClaims(ctx context.Context) {
 
 // checkDueClaims returns the checks of the grants that have not ended.
 func (a *Agent) checkDueClaims(ctx context.Context, before map[broker.Stem]claimCheck) map[broker.Stem]claimCheck {
-	s, checks := a.Snapshot(), map[broker.Stem]claimCheck{}
+	s := a.Snapshot()
+	checks := map[broker.Stem]claimCheck{}
 	others := sync.OnceValue(func() *otherAccounts { return a.otherAccounts(ctx, s.Chain.Current()) })
 	var unfinished []broker.Grant
 	for _, g := range a.ledger.Claims() {
@@ -94,7 +95,8 @@ func (a *Agent) checkDueClaims(ctx context.Context, before map[broker.Stem]claim
 		}
 		check := claimCheck{revision: s.Chain.Ref().Revision, nextAt: a.clock.Boot() + acceptedClaimPause}
 		if err != nil {
-			check.nextAt, check.reported = a.clock.Boot()+refusedClaimPause, err.Error()
+			check.nextAt = a.clock.Boot() + refusedClaimPause
+			check.reported = err.Error()
 			if !errors.Is(err, errAccountTaken) {
 				account = g.Account // a directory that is down takes nothing from a window that is open
 			}

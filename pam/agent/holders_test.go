@@ -51,10 +51,13 @@ func newDirectoryMachine(t *testing.T) (*machine, *brokertest.Provider) {
 	corp := brokertest.NewProvider(t, "corp")
 	m := newMachine(t, brokertest.New(t, func(doc *policy.Document) {
 		corp.AddTo(doc)
-		issuer, role := doc.Issuers["corp"], doc.Roles["db-admin"]
+		issuer := doc.Issuers["corp"]
+		role := doc.Roles["db-admin"]
 		issuer.Account = "login"
-		role.Eligible, role.Groups = append([]policy.Name{"corp:dba"}, role.Eligible...), []policy.UnixGroup{"www"}
-		doc.Issuers["corp"], doc.Roles["db-admin"] = issuer, role
+		role.Eligible = append([]policy.Name{"corp:dba"}, role.Eligible...)
+		role.Groups = []policy.UnixGroup{"www"}
+		doc.Issuers["corp"] = issuer
+		doc.Roles["db-admin"] = role
 		doc.ListedKeysOnly = &policy.ListedKeysOnly{Hosts: role.Hosts, Except: []statement.Account{"robot"}}
 	}))
 	m.Enforce()
@@ -64,7 +67,8 @@ func newDirectoryMachine(t *testing.T) (*machine, *brokertest.Provider) {
 
 // claiming returns a grant of zoe@corp, whose token claims an account.
 func claiming(m *machine, corp *brokertest.Provider, account string) broker.Dossier {
-	d, key := m.Deployment, brokertest.Key(m.T)
+	d := m.Deployment
+	key := brokertest.Key(m.T)
 	d.SignedIn("zoe@corp", key, corp.SignIn(d.Chain.Deployment(), "zoe", key, brokertest.Claims{"groups": "dba", "login": account}))
 	return hosttest.DBAdminDossier("zoe@corp", "db1")(d)
 }
@@ -98,7 +102,8 @@ func TestClaimedAccountCountsOnlyIfItsUIDIsNobodyElses(t *testing.T) {
 
 func TestDirectoryThatHangsDelaysOnlyWhatGoesToTheOwnAccount(t *testing.T) {
 	m, corp := newDirectoryMachine(t)
-	hung, down := filepath.Join(m.Dir, "hung"), filepath.Join(m.Dir, "down")
+	hung := filepath.Join(m.Dir, "hung")
+	down := filepath.Join(m.Dir, "down")
 	m.WriteFile(hung, "", 0o600)
 	stem := m.StoreDossier(claiming(m, corp, "Zoe"))
 	s := m.serve()
@@ -181,7 +186,8 @@ func TestClaimIsRefusedForTheNameOfAnAccountThatDoesNotExistYet(t *testing.T) {
 
 func TestClaimIsCheckedAgainAfterAPauseAndNeverTakesAnExemptAccount(t *testing.T) {
 	m, corp := newDirectoryMachine(t)
-	stem, a := m.StoreDossier(claiming(m, corp, "zoe")), m.startAgent()
+	stem := m.StoreDossier(claiming(m, corp, "zoe"))
+	a := m.startAgent()
 	checks := a.checkDueClaims(t.Context(), nil)
 	a.config.ExemptKeys = func() []policy.ExemptKey { return []policy.ExemptKey{{Account: "zoe"}} }
 	for _, want := range []statement.Account{"zoe", ""} {
@@ -238,7 +244,8 @@ func TestClaimIsCheckedOnlyOnItsHostAndShortlyBeforeItsWindow(t *testing.T) {
 
 func TestDirectoryThatIsDownTakesNoAccountAndInvalidNamesGiveNone(t *testing.T) {
 	m, corp := newDirectoryMachine(t)
-	stem, a := m.StoreDossier(claiming(m, corp, "zoe")), m.startAgent()
+	stem := m.StoreDossier(claiming(m, corp, "zoe"))
+	a := m.startAgent()
 	a.checkDueClaims(t.Context(), nil)
 	m.WriteFile(m.Dir+"/down", "", 0o600)
 	a.checkDueClaims(t.Context(), nil)

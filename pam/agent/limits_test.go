@@ -126,7 +126,9 @@ func TestSessionConnectionsAreBounded(t *testing.T) {
 	a.maxConnections = 2
 	s := m.serveAgent(a)
 	s.settle()
-	first, second, third := hosttest.NewCaller(t, hosttest.AliceUID, 0), hosttest.NewCaller(t, hosttest.AliceUID, 0), hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	first := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	second := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	third := hosttest.NewCaller(t, hosttest.AliceUID, 0)
 	for _, sudo := range []*hosttest.Caller{first, second} {
 		if got := sudo.Ask(s.pam, sudoAccount("alice")); got.Session == "" {
 			t.Fatalf("%+v", got)

@@ -53,7 +53,8 @@ func (l *Listener) Serve(ctx context.Context, answer func(*Conn)) error {
 		if conn == nil {
 			break
 		}
-		conn.listener, conn.release = l, func() { <-slots }
+		conn.listener = l
+		conn.release = func() { <-slots }
 		answering.Go(func() {
 			answer(conn)
 			conn.Close()

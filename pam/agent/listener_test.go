@@ -29,7 +29,9 @@ func TestQuestionsBeyondTheLimitWaitForTheirTurn(t *testing.T) {
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	var open atomic.Int32
-	begun, finish, served := make(chan int32), make(chan struct{}), make(chan error)
+	begun := make(chan int32)
+	finish := make(chan struct{})
+	served := make(chan error)
 	go func() {
 		served <- NewListener(socket, clock.Clock{}, slog.Default()).Serve(ctx, func(*Conn) {
 			begun <- open.Add(1)
@@ -60,7 +62,9 @@ func TestAccountsLeaveRoomForEachOtherAndForRoot(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(t.Context())
-	uids, answered, over := make(chan uint32), make(chan uint32, 1000), make(chan time.Time)
+	uids := make(chan uint32)
+	answered := make(chan uint32, 1000)
+	over := make(chan time.Time)
 	l := NewListener(socket, clock.Clock{After: func(time.Duration) <-chan time.Time { return over }}, slog.Default())
 	served := make(chan error)
 	go func() {

@@ -27,7 +27,8 @@ func TestLoginToAnAccountWithGroupsEndsWithEachOfTheirGrants(t *testing.T) {
 	h.wantRefusal(byKey, h.process(0, "sshd"), "is changing the groups")
 	h.wantRefusal(sshdAccount("alice"), h.process(0, "sshd"), "is changing the groups")
 
-	first, second := h.grant("alice", "www", 600), h.grant("alice", "own", 900)
+	first := h.grant("alice", "www", 600)
+	second := h.grant("alice", "own", 900)
 	h.wantSession(byKey, h.process(0, "sshd"), first, second)
 	h.wantSession(h.loginWith("alice", second), h.process(0, "sshd"), first, second)
 	if got, _ := h.ask(sshdAccount("alice"), h.process(0, "sshd")); !got.Allow || got.Seconds > 600 || got.Seconds == 0 {
@@ -61,7 +62,8 @@ func TestNothingStartsAtTheEndOfAWindow(t *testing.T) {
 
 func TestLoginRefusalSaysWhatIsWrong(t *testing.T) {
 	h := newManualHost(t, nil)
-	d, sshd := h.grant("alice", "db-admin", 600), h.process(0, "sshd")
+	d := h.grant("alice", "db-admin", 600)
+	sshd := h.process(0, "sshd")
 	h.give(h.d.Dossier("alice", "root", "db2", 600, h.d.Keys["alice"], "bob", "carol"))
 	h.wantRefusal(sshdAccount("root"), sshd, "no active grant allows logging in")
 	h.wantRefusal(&wire.Open{Service: "sshd", User: "postgres", AuthInfo: "password\n"}, sshd, "exactly one certificate")
@@ -103,7 +105,8 @@ func TestProcessThatCannotEnterTheUnitIsRefused(t *testing.T) {
 
 func TestGrantThatCannotStartSaysWhy(t *testing.T) {
 	h := newManualHost(t, nil)
-	sshd, sudo := h.process(0, "sshd"), h.process(hosttest.AliceUID, "sudo id")
+	sshd := h.process(0, "sshd")
+	sudo := h.process(hosttest.AliceUID, "sudo id")
 	h.give(h.d.Dossier("alice", "db-admin", "db2", 600, h.d.Keys["alice"], "bob"))
 	h.wantRefusal(sudoAccount("alice"), sudo, "no active grant")
 	h.m.Units.OpenError = errors.New("no systemd")

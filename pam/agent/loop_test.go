@@ -93,7 +93,8 @@ func TestOpeningsYieldToAnythingThatMayBeAnEnd(t *testing.T) {
 
 func TestGrantThatExpiresDuringASlowEndIsEndedInTheSameRound(t *testing.T) {
 	h := newManualHost(t, nil)
-	first, second := h.grant("alice", "db-login", 600), h.grant("alice", "db-login", 600)
+	first := h.grant("alice", "db-login", 600)
+	second := h.grant("alice", "db-login", 600)
 	if second.Stem() < first.Stem() {
 		first, second = second, first
 	}
@@ -132,7 +133,8 @@ func TestWindowsAreKeptOnlyForTheGrantsOfTheLedger(t *testing.T) {
 
 func TestEndIsReportedAlsoForAGrantThatNeverOpened(t *testing.T) {
 	h := newManualHost(t, nil)
-	events, d := h.countEvents(), hosttest.DBAdminDossier("alice", "db1")(h.d)
+	events := h.countEvents()
+	d := hosttest.DBAdminDossier("alice", "db1")(h.d)
 	h.must(h.takeDossier(d))
 	h.revoke(d)
 	h.step()

@@ -113,7 +113,8 @@ func (a *Agent) withdrawRights(before, now *policy.Document) {
 	for _, s := range a.sessions.filter(func(s system.Session) bool {
 		var had, has []policy.Role
 		for _, stem := range s.Grants {
-			had, has = append(had, before.Roles[roles[stem]]), append(has, now.Roles[roles[stem]])
+			had = append(had, before.Roles[roles[stem]])
+			has = append(has, now.Roles[roles[stem]])
 		}
 		return losesRight(s, had, has)
 	}) {
@@ -166,10 +167,12 @@ func (a *Agent) endSessionsWithoutRights(ctx context.Context) time.Duration {
 	if wait := n.nextStepAt - now; wait > 0 {
 		return wait
 	}
-	cgroups, reasons := map[string]system.Cgroup{}, map[string]bool{}
+	cgroups := map[string]system.Cgroup{}
+	reasons := map[string]bool{}
 	for _, s := range a.sessions.filter(func(s system.Session) bool { return n.sessions[s.N] != "" }) {
 		if cgroup, exists := a.cgroupOf(s.Stem); exists {
-			cgroups[s.Name()], reasons[n.sessions[s.N]] = cgroup.Child(s.Name()), true
+			cgroups[s.Name()] = cgroup.Child(s.Name())
+			reasons[n.sessions[s.N]] = true
 		}
 	}
 	why := strings.Join(slices.Sorted(maps.Keys(reasons)), ", or ")

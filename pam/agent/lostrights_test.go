@@ -46,7 +46,8 @@ func TestThreatSessionsEndWhenARevisionTakesTheirRights(t *testing.T) {
 	} {
 		for _, dead := range []bool{false, true} {
 			t.Run(sentence+map[bool]string{true: ", told to the next agent"}[dead], func(t *testing.T) {
-				key, deployment := brokertest.Key(t), brokertest.New(t, nil)
+				key := brokertest.Key(t)
+				deployment := brokertest.New(t, nil)
 				m := newMachine(t, deployment)
 				m.Enforce()
 				d := deployment.Dossier("alice", "db-admin", "db1", 600, key, "bob")
@@ -101,8 +102,9 @@ func TestSessionLosesItsRights(t *testing.T) {
 	role := func(as statement.Account, commands ...policy.Command) policy.Role {
 		return policy.Role{Accounts: []statement.Account{as}, Sudo: []policy.SudoRule{{As: as, Commands: commands}}}
 	}
-	login, sudo, waits := system.Session{Account: "postgres"}, system.Session{Caller: "alice", Account: "postgres"},
-		system.Session{Caller: "alice"}
+	login := system.Session{Account: "postgres"}
+	sudo := system.Session{Caller: "alice", Account: "postgres"}
+	waits := system.Session{Caller: "alice"}
 	for sentence, c := range map[string]struct {
 		s           system.Session
 		before, now []policy.Role

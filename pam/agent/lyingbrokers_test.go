@@ -54,9 +54,14 @@ func (a *steppedAgent) RunLoop() (pause time.Duration) {
 func (a *steppedAgent) Ask(q wire.Question, p *system.Peer) lyingbrokers.Reply {
 	// The process is used again, but stands for one that started after every removal of a sudo rule.
 	removed := &a.removedRules
-	byAccount, before := removed.byAccount, removed.before
-	removed.byAccount, removed.before = nil, 0
-	defer func() { removed.byAccount, removed.before = byAccount, before }()
+	byAccount := removed.byAccount
+	before := removed.before
+	removed.byAccount = nil
+	removed.before = 0
+	defer func() {
+		removed.byAccount = byAccount
+		removed.before = before
+	}()
 	return a.AskLate(q, p)
 }
 

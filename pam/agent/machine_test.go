@@ -69,7 +69,8 @@ type testAgent struct {
 // newAgent recovers and returns an agent whose loop does not run: tests call reconcile.
 func (m *machine) newAgent(clocks clock.Clock, log *slog.Logger) (*testAgent, error) {
 	m.T.Helper()
-	files, runDir := m.Spool(), cmp.Or(m.runDir, filepath.Join(m.Dir, "run"))
+	files := m.Spool()
+	runDir := cmp.Or(m.runDir, filepath.Join(m.Dir, "run"))
 	l, err := ledger.Open(ledger.Config{Spool: files, RunDir: runDir, EnforcingDir: filepath.Join(m.Dir, "enforcing"),
 		MachineID: hosttest.MachineID, BootID: m.BootID, Limits: m.limits, Clock: clocks, Random: rand.Reader, Log: log,
 		KeyFetcher: m.KeyFetcher()})
@@ -90,7 +91,8 @@ func (m *machine) newAgent(clocks clock.Clock, log *slog.Logger) (*testAgent, er
 			Socket: new(net.UnixListener), Clock: clocks, Log: log}); err != nil {
 			return nil, errors.Join(err, l.Close())
 		}
-		recorder, pieces = a.sealer, a.sealer
+		recorder = a.sealer
+		pieces = a.sealer
 	}
 	a.follower = follow.New(follow.Config{Ledger: l, Spool: files, Reports: a.reporter, Uplink: uplinktest.Start(m.T),
 		Broker: cmp.Or(m.brokerAddress, "127.0.0.1:1"), MachineID: hosttest.MachineID, HostKeys: hosttest.ReadHostKeys,

@@ -37,10 +37,14 @@ func newCreatingHost(t *testing.T) *creatingHost {
 	h := &creatingHost{files: &ostest.OS{T: t}, corp: brokertest.NewProvider(t, "corp"), loginAt: brokertest.Now() - 20}
 	m := newMachine(t, brokertest.New(t, func(doc *policy.Document) {
 		h.corp.AddTo(doc)
-		issuer, role := doc.Issuers["corp"], doc.Roles["db-admin"]
+		issuer := doc.Issuers["corp"]
+		role := doc.Roles["db-admin"]
 		issuer.Account = "login"
-		role.Eligible, role.OwnAccount, role.Sudo = []policy.Name{"corp:dba"}, policy.OwnAccountCreate, nil
-		doc.Issuers["corp"], doc.Roles["db-admin"] = issuer, role
+		role.Eligible = []policy.Name{"corp:dba"}
+		role.OwnAccount = policy.OwnAccountCreate
+		role.Sudo = nil
+		doc.Issuers["corp"] = issuer
+		doc.Roles["db-admin"] = role
 	}))
 	m.Enforce()
 	m.Clock.Stop()
@@ -57,7 +61,8 @@ func newCreatingHost(t *testing.T) *creatingHost {
 
 // claim gives the host a grant from a new SSO login.
 func (h *creatingHost) claim(user, account string) broker.Dossier {
-	key, person := brokertest.Key(h.t), statement.Person(user+"@corp")
+	key := brokertest.Key(h.t)
+	person := statement.Person(user + "@corp")
 	h.loginAt++
 	subject := fmt.Sprint(user, os.Getpid()) // usermod would see the processes of a parallel test with the same uid
 	h.d.SignedIn(person, key, h.corp.SignIn(h.d.Chain.Deployment(), user, key,
@@ -88,7 +93,8 @@ func TestGrantLosesTheNameThatItsHolderNoLongerHas(t *testing.T) {
 	if h == nil {
 		return
 	}
-	old, renamed := h.claim("zoe", "zoe"), h.claim("zoe", "Zoe")
+	old := h.claim("zoe", "zoe")
+	renamed := h.claim("zoe", "Zoe")
 	h.wantAccount(old, "")
 	h.checkAfter(0)
 	h.wantLogged("more recent SSO login", 1)
@@ -111,7 +117,8 @@ func TestNameGoesToAnotherUserOnlyWhenItsGrantsAreGone(t *testing.T) {
 		return
 	}
 	h.claim("wanda", "wanda")
-	leaver, newcomer := h.claim("zoe", "zoe"), h.claim("yann", "zoe")
+	leaver := h.claim("zoe", "zoe")
+	newcomer := h.claim("yann", "zoe")
 	h.wantAccount(leaver, "zoe")
 	h.wantAccount(newcomer, "")
 

@@ -91,7 +91,8 @@ func (h *manualHost) process(uid uint32, cmdline string) *system.Peer {
 	before := ticksAfterBoot()
 	hosttest.WaitFor(h.t, "a tick after the last change of rules", func() bool { return ticksAfterBoot() > before })
 	cmd := exec.Command("/bin/true")
-	cmd.Args, cmd.SysProcAttr = strings.Fields(cmdline), &syscall.SysProcAttr{Ptrace: true}
+	cmd.Args = strings.Fields(cmdline)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Ptrace: true}
 	h.must(cmd.Start())
 	h.t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	_, err := unix.Wait4(cmd.Process.Pid, nil, 0, nil) // until it has stopped

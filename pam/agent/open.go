@@ -76,7 +76,8 @@ func (a *Agent) prepareWindow(ctx context.Context, w *window, g broker.Grant, en
 	if _, exists := a.config.Units.Cgroup(g.Stem); !exists { // else the observer was told when it first opened
 		a.observer.GrantOpening(g, a.Policy())
 	}
-	w.onMachine, w.end = true, end
+	w.onMachine = true
+	w.end = end
 	if err := a.setMembership(ctx, w, g); err != nil {
 		return err
 	}
@@ -151,7 +152,8 @@ func (a *Agent) openIfDue(ctx context.Context, w *window) time.Duration {
 		a.log.Error("cannot activate a grant; trying again", "grant", g.ID, "person", g.Person, "role", g.Role, "error", err)
 		return shortPause
 	}
-	w.failedOpens, w.nextOpenAt = 0, 0
+	w.failedOpens = 0
+	w.nextOpenAt = 0
 	return 0
 }
 
@@ -160,7 +162,8 @@ func (a *Agent) openIfDue(ctx context.Context, w *window) time.Duration {
 // holds for: a revision may replace the ledger's at any time.
 func (a *Agent) untilDue(s ledger.Snapshot, w *window) (broker.Grant, time.Duration) {
 	held, known := a.ledger.Lookup(w.stem)
-	g, isOver := held.Grant, !known || held.Refused != nil || held.IsOver(s.Now())
+	g := held.Grant
+	isOver := !known || held.Refused != nil || held.IsOver(s.Now())
 	switch {
 	case isOver && !w.onMachine:
 		return g, longPause

@@ -114,7 +114,11 @@ func TestRevisionChangesWhatAnOpenGrantGives(t *testing.T) {
 			t.Errorf("want %q in the rules:\n%s", c.want, h.rulesOf(d))
 		}
 	}
-	h.reviseDBAdmin(func(r *policy.Role) { r.SudoFrom, r.Sudo, r.Groups = "", nil, []policy.UnixGroup{"logs", "www"} })
+	h.reviseDBAdmin(func(r *policy.Role) {
+		r.SudoFrom = ""
+		r.Sudo = nil
+		r.Groups = []policy.UnixGroup{"logs", "www"}
+	})
 	h.m.wantMembers("two groups", "alice:logs", "alice:www")
 	if h.rulesOf(d) != "" {
 		t.Error("the rules stay")
@@ -158,7 +162,8 @@ func TestTimersFollowTheLastUsableExtension(t *testing.T) {
 	h := newManualHost(t, nil)
 	first := h.grant("alice", "db-admin", 600)
 	shell := h.shell("postgres", first)
-	short, long := h.extend(first, 300), h.extend(first, 600)
+	short := h.extend(first, 300)
+	long := h.extend(first, 600)
 	h.extend(first, 200)
 	h.wantTimers(first, long)
 	h.revoke(long)
@@ -212,7 +217,8 @@ func TestUnusableExtensionProlongsNothing(t *testing.T) {
 
 func TestRunOfTwoGrantsIsInTheUnitOfTheOneThatEndsFirst(t *testing.T) {
 	h := newManualHost(t, nil)
-	first, root := h.grant("alice", "db-admin", 600), h.grant("alice", "root", 900)
+	first := h.grant("alice", "db-admin", 600)
+	root := h.grant("alice", "root", 900)
 	run := h.process(hosttest.AliceUID, "sudo --unknown")
 	h.wantSession(sudoAccount("alice"), run, first, root)
 	second := h.extend(first, 600)
@@ -336,7 +342,8 @@ func TestSudoIsRefusedIfAnyRuleThatItMayHaveUsedIsGone(t *testing.T) {
 	removed.addAt(grant("/usr/bin/id"), 20)
 	removed.addAt(grant("/usr/bin/du"), 10)
 	removed.before = 15
-	all, withID := removed.lastRemoval("alice", nil), removed.lastRemoval("alice", []right{{"root", "/usr/bin/id"}})
+	all := removed.lastRemoval("alice", nil)
+	withID := removed.lastRemoval("alice", []right{{"root", "/usr/bin/id"}})
 	if all != 20 || withID != 15 {
 		t.Errorf("the last removals are %d and %d", all, withID)
 	}
@@ -344,7 +351,8 @@ func TestSudoIsRefusedIfAnyRuleThatItMayHaveUsedIsGone(t *testing.T) {
 
 func TestNextAgentEndsAnEndedGrantBeforeItsFirstAnswer(t *testing.T) {
 	h := newManualHost(t, nil)
-	revoked, expired := h.grant("alice", "db-admin", 600), h.grant("erin", "db-admin", 600)
+	revoked := h.grant("alice", "db-admin", 600)
+	expired := h.grant("erin", "db-admin", 600)
 	h.extend(revoked, 600)
 	h.revoke(revoked)
 	h.must(h.ledger.EndLapsed(expired.Stem())) // the clock was set past its end, and back
@@ -355,7 +363,8 @@ func TestNextAgentEndsAnEndedGrantBeforeItsFirstAnswer(t *testing.T) {
 
 func TestGrantThatEndedOrLostItsProofDoesNotContinue(t *testing.T) {
 	h := newManualHost(t, nil)
-	removed, expired := h.grant("alice", "db-admin", 600), h.grant("erin", "db-admin", 600)
+	removed := h.grant("alice", "db-admin", 600)
+	expired := h.grant("erin", "db-admin", 600)
 	h.extend(removed, 600)
 	h.config.Spool.DropDossier(removed.Stem())
 	h.must(errors.Join(h.ledger.Reload(), h.ledger.EndLapsed(expired.Stem())))

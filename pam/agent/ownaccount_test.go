@@ -34,11 +34,14 @@ func TestGrantOpensOnlyItsHoldersOwnAccount(t *testing.T) {
 	corp := brokertest.NewProvider(t, "corp")
 	d := brokertest.New(t, func(doc *policy.Document) {
 		corp.AddTo(doc)
-		issuer, role := doc.Issuers["corp"], doc.Roles["db-admin"]
+		issuer := doc.Issuers["corp"]
+		role := doc.Roles["db-admin"]
 		issuer.Account = "login"
-		role.Eligible, role.OwnAccount = append([]policy.Name{"corp:dba"}, role.Eligible...), policy.OwnAccountOpen
+		role.Eligible = append([]policy.Name{"corp:dba"}, role.Eligible...)
+		role.OwnAccount = policy.OwnAccountOpen
 		role.Groups = []policy.UnixGroup{"www"} // so that the agent allows alice's other logins
-		doc.Issuers["corp"], doc.Roles["db-admin"] = issuer, role
+		doc.Issuers["corp"] = issuer
+		doc.Roles["db-admin"] = role
 	})
 	m := newMachine(t, d)
 	m.Enforce()
@@ -51,7 +54,8 @@ func TestGrantOpensOnlyItsHoldersOwnAccount(t *testing.T) {
 		certificates[name] = "publickey " + string(ssh.MarshalAuthorizedKey(d.Certificate(dossier, key, nil)))
 	}
 	hold := func(name string, person statement.Person, claims brokertest.Claims) broker.Dossier {
-		key, signer := brokertest.Key(t), brokertest.Key(t)
+		key := brokertest.Key(t)
+		signer := brokertest.Key(t)
 		if claims != nil {
 			claims["groups"] = "dba"
 			d.SignedIn(person, signer, corp.SignIn(d.Chain.Deployment(), strings.TrimSuffix(string(person), "@corp"), signer, claims))
@@ -168,7 +172,10 @@ func TestAccountIsMadeOnlyForALiveGrantThatAsksForIt(t *testing.T) {
 
 func TestAccountThatWasMadeForAnotherUserGetsNothing(t *testing.T) {
 	h := newManualHost(t, variants{"www": withGroup, "shared": func(r *policy.Role) { r.SudoFrom = "postgres" },
-		"own": func(r *policy.Role) { r.Sudo, r.OwnAccount = nil, policy.OwnAccountOpen }})
+		"own": func(r *policy.Role) {
+			r.Sudo = nil
+			r.OwnAccount = policy.OwnAccountOpen
+		}})
 	own := h.grant("alice", "own", 600)
 	h.wantRefusal(h.loginWith("erin", own), h.process(0, "sshd"), "does not allow logging in as")
 	h.wantRefusal(h.loginWith("alice", h.grant("alice", "db-login", 600)), h.process(0, "sshd"), "does not allow")

@@ -73,7 +73,8 @@ func (a *Agent) checkRecording(s *system.Session) error {
 	if s.Record == policy.RecordNone {
 		return nil
 	}
-	part, accounts := finding.RecordedLogins, []statement.Account{s.Account}
+	part := finding.RecordedLogins
+	accounts := []statement.Account{s.Account}
 	if s.Caller != "" {
 		part = finding.RecordedSudo
 	} else if !a.isGrantOnly(s.Account) {
@@ -101,7 +102,8 @@ func recorderOf(s system.Session) string {
 
 // recorderFinding says why the Recorder takes nothing, on a host that a role records on.
 func (a *Agent) recorderFinding() []finding.Finding {
-	err, host := errors.New("session recording is not available in this agent"), a.ledger.Host()
+	err := errors.New("session recording is not available in this agent")
+	host := a.ledger.Host()
 	if a.config.Recorder != nil {
 		err = a.config.Recorder.CanRecord()
 	}
@@ -147,7 +149,8 @@ func (a *Agent) raiseRecording() {
 func (r *registry) setRecord(n uint64, record policy.Record, unrecorded string) error {
 	r.mu.Lock()
 	if s, known := r.all[n]; known {
-		s.Record, s.Unrecorded = record, unrecorded
+		s.Record = record
+		s.Unrecorded = unrecorded
 		r.all[n] = s
 	}
 	r.mu.Unlock()

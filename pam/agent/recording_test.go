@@ -29,7 +29,8 @@ func recordDBAdmin(t *testing.T, record policy.Record) func(*policy.Document) {
 		t.Fatal(err)
 	}
 	return func(doc *policy.Document) {
-		doc.V, doc.Roles = 5, maps.Clone(doc.Roles)
+		doc.V = 5
+		doc.Roles = maps.Clone(doc.Roles)
 		doc.Recordings = &policy.Recordings{Recipients: []policy.Recipient{policy.Recipient(key.Recipient().String())}, Keep: statement.Day}
 		role := doc.Roles["db-admin"]
 		role.Record = record
@@ -45,7 +46,8 @@ type recordedHost struct {
 
 func newRecordedHost(t *testing.T, record policy.Record, hasSealer bool) recordedHost {
 	t.Helper()
-	key, d := brokertest.Key(t), brokertest.New(t, recordDBAdmin(t, record))
+	key := brokertest.Key(t)
+	d := brokertest.New(t, recordDBAdmin(t, record))
 	m := newMachine(t, d)
 	m.records = hasSealer
 	m.Enforce()
@@ -65,7 +67,8 @@ func (x recordedHost) logIn() (*hosttest.Caller, wire.Answer) {
 func (x recordedHost) askPrincipals() wire.Answer { return x.askPrincipalsAs("postgres") }
 
 func (x recordedHost) askPrincipalsAs(account string) wire.Answer {
-	cert, ca := strings.Fields(string(ssh.MarshalAuthorizedKey(x.cert))), strings.Fields(string(ssh.MarshalAuthorizedKey(x.cert.SignatureKey)))
+	cert := strings.Fields(string(ssh.MarshalAuthorizedKey(x.cert)))
+	ca := strings.Fields(string(ssh.MarshalAuthorizedKey(x.cert.SignatureKey)))
 	return hosttest.NewCaller(x.t, hosttest.HelperUID, hosttest.HelperUID).Ask(x.principals,
 		&wire.Principals{Account: account, KeyType: cert[0], Certificate: cert[1], CA: ca[1]})
 }
@@ -89,7 +92,8 @@ func TestFindingsDecideHowASessionIsRecorded(t *testing.T) {
 		return []finding.Finding{f}
 	}
 	type outcome struct{ login, sudo string }
-	on, required := outcome{"true", "true"}, outcome{"required", "required"}
+	on := outcome{"true", "true"}
+	required := outcome{"required", "required"}
 	cases := map[string]struct {
 		found        []finding.Finding
 		on, required outcome

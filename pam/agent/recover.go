@@ -27,7 +27,8 @@ func (a *Agent) recover(ctx context.Context) error {
 	for _, stem := range stems {
 		g, known := a.ledger.Lookup(stem)
 		w := a.windows.of(stem)
-		w.onMachine, w.endUnreported = known, g.Tombstone != nil
+		w.onMachine = known
+		w.endUnreported = g.Tombstone != nil
 	}
 	var errs []error
 	for _, stem := range stems {
@@ -77,7 +78,8 @@ func (a *Agent) findLeftovers(ctx context.Context) ([]broker.Stem, error) {
 // again) and ends the rest.
 func (a *Agent) keepOrEnd(ctx context.Context, w *window) error {
 	g, known := a.ledger.Lookup(w.stem)
-	end, why := clock.Deadline{}, errors.New("this host has no proof of the grant")
+	end := clock.Deadline{}
+	why := errors.New("this host has no proof of the grant")
 	if known {
 		end, why = a.keepUntil(g)
 	}

@@ -58,7 +58,8 @@ func TestCertificateOfAnotherGrantIsReportedAsOffered(t *testing.T) {
 	t.Parallel()
 	const offered = "ssh offered a certificate that is not for this login (ssh tries every certificate it has): grant "
 	x := newRecordedHost(t, policy.RecordOn, true)
-	d, key := x.deployment, brokertest.Key(t)
+	d := x.deployment
+	key := brokertest.Key(t)
 	other := recordedHost{x.grantHost, d.Certificate(d.Dossier("alice", "db-admin", "db2", 600, key, "bob"), key, nil)}
 	x.m.Clock.Pass(newGrant.Std())
 	other.askPrincipals()

@@ -82,7 +82,8 @@ func IsForDirectory(doc *policy.Document, role policy.Role) bool {
 
 // whyNotService explains the refusal of a service other than sshd and sudo: what it starts would be in no grant's unit.
 func (a *Agent) whyNotService(service string, account statement.Account) (hint string, why error) {
-	host, doc := a.ledger.Host().Name, a.Policy()
+	host := a.ledger.Host().Name
+	doc := a.Policy()
 	switch {
 	case service == "polkit-1" || service == "doas":
 		return "pim-ssh sudo COMMAND", fmt.Errorf("%s gives no privileges on this host: they require a grant, and grants "+

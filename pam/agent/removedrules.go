@@ -60,14 +60,16 @@ func (s *removedRules) evictOldest() {
 	if len(s.byAccount) < maxRemovedAccounts {
 		return
 	}
-	oldest, oldestAt := statement.Account(""), uint64(math.MaxUint64)
+	oldest := statement.Account("")
+	oldestAt := uint64(math.MaxUint64)
 	for account, removed := range s.byAccount {
 		var last uint64
 		for _, at := range removed {
 			last = max(last, at)
 		}
 		if last <= oldestAt {
-			oldest, oldestAt = account, last
+			oldest = account
+			oldestAt = last
 		}
 	}
 	delete(s.byAccount, oldest)

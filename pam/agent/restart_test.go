@@ -18,7 +18,9 @@ func TestStoppingAgentStillAnswers(t *testing.T) {
 	m.Enforce()
 	m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 	a := m.startAgent()
-	looks, ending, ended := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	looks := make(chan struct{})
+	ending := make(chan struct{})
+	ended := make(chan struct{})
 	s := m.serveAgent(a, func(ctx context.Context) {
 		close(looks)
 		<-ctx.Done()

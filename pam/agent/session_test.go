@@ -72,7 +72,8 @@ func TestThreatRecreatedUnitTakesTheNextRun(t *testing.T) {
 
 // A session whose file is not trusted is unknown to the next agent, which ends it.
 func TestDamagedSessionFilesAreNotLoaded(t *testing.T) {
-	m, dir := newMachine(t, brokertest.New(t, nil)), t.TempDir()
+	m := newMachine(t, brokertest.New(t, nil))
+	dir := t.TempDir()
 	session := func(n uint64) string { return string(hosttest.Encode(t, system.Session{N: n, Stem: stemForTests})) }
 	for name, text := range map[string]string{"s-7.json": session(7), "s-8.json": session(8) + "{",
 		"s-9.json": session(10)} {
@@ -95,7 +96,8 @@ func TestDamagedSessionFilesAreNotLoaded(t *testing.T) {
 
 func TestLoginIsReportedWhenItOpensAndWhenItsProcessesAreGone(t *testing.T) {
 	h := newManualHost(t, nil)
-	events, d := h.countEvents(), h.grant("alice", "db-login", 600)
+	events := h.countEvents()
+	d := h.grant("alice", "db-login", 600)
 	p := h.shell("postgres", d)
 	if s := h.sessions.list()[0]; s.Process.Start == 0 || len(h.sessions.prepared[d.Stem()]) != 1 {
 		t.Errorf("%+v, and %v are prepared", s, h.sessions.prepared)
@@ -111,7 +113,8 @@ func TestLoginIsReportedWhenItOpensAndWhenItsProcessesAreGone(t *testing.T) {
 
 func TestSessionIsSavedOnlyWhileTheNextAgentNeedsIt(t *testing.T) {
 	h := newManualHost(t, nil)
-	stem, r := h.grant("alice", "db-login", 600).Stem(), h.sessions
+	stem := h.grant("alice", "db-login", 600).Stem()
+	r := h.sessions
 	unit, _ := h.cgroupOf(stem)
 	p := h.process(0, "sudo id")
 	isSaved := func(s system.Session) bool {
@@ -129,7 +132,8 @@ func TestSessionIsSavedOnlyWhileTheNextAgentNeedsIt(t *testing.T) {
 		"moved":   {system.Session{}, func(n uint64) { h.must(r.setUnit(n, stemForTests)) }, true, false},
 		"removed": {system.Session{}, func(n uint64) { r.remove(n); h.must(r.setUnit(n, stem)) }, false, false},
 	} {
-		c.s.Stem, c.s.Process.PID = stem, p.PID
+		c.s.Stem = stem
+		c.s.Process.PID = p.PID
 		s, err := r.start(c.s, unit)
 		h.must(errors.Join(err, hosttest.MoveProcess(unit.Child("elsewhere"), p.PID))) // its cgroup is empty
 		if (r.connectionCount() == 1) != s.Connected {
@@ -153,7 +157,8 @@ func TestSessionIsSavedOnlyWhileTheNextAgentNeedsIt(t *testing.T) {
 
 func TestNoSessionStartsOutsideACgroup(t *testing.T) {
 	h := newManualHost(t, nil)
-	r, unit := h.sessions, hosttest.OpenUnit(t, h.m.Units, stemForTests)
+	r := h.sessions
+	unit := hosttest.OpenUnit(t, h.m.Units, stemForTests)
 	for _, in := range []system.Cgroup{{}, unit} {
 		if _, err := r.start(system.Session{Process: system.Process{PID: 1 << 30}}, in); err == nil { // no such pid
 			t.Errorf("a session started in %v", in)

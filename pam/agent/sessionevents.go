@@ -86,7 +86,8 @@ func (r *registry) markRunning(n uint64, account statement.Account, at statement
 	if !known || !s.IsPending() {
 		return system.Session{N: n}, errors.New("the session is not waiting to start")
 	}
-	s.Account, s.Opened = account, at
+	s.Account = account
+	s.Opened = at
 	r.all[n] = s
 	return s, nil
 }

@@ -136,7 +136,8 @@ func TestARefusedSudoWaitsForAHungNameServiceOnlyOnce(t *testing.T) {
 	for range 3 {
 		m.StoreDossier(d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
 	}
-	a, asked := m.startAgent(), 0
+	a := m.startAgent()
+	asked := 0
 	a.config.Lookup = func(statement.Account) (uint32, error) { asked++; return 0, system.ErrNameServiceHangs }
 	if live, _ := a.sudoGrantsNow(hosttest.ErinUID, "erin"); len(live) > 0 || asked != 1 {
 		t.Errorf("%d grants, after %d lookups", len(live), asked)

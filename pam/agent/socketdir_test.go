@@ -68,7 +68,10 @@ func TestSocketsOutliveAnExtensionInTheMiddle(t *testing.T) {
 func TestSocketsOutliveARevokedExtension(t *testing.T) {
 	x := newGrantHost(t, nil)
 	socket := x.putSocket(x.first)
-	second := x.extension(x.first, func(r *statement.Request) { r.At, r.Duration = 0, 1200 }) // it opens at once
+	second := x.extension(x.first, func(r *statement.Request) {
+		r.At = 0
+		r.Duration = 1200
+	}) // it opens at once
 	x.takeDossiers(second)
 	x.waitPresent(second, true)
 	x.wantSocket(socket, second)

@@ -229,7 +229,8 @@ func TestOnlyItsOwnConnectionBeginsASession(t *testing.T) {
 // `sudo -b` begins in a child, which has the connection from its parent and outlives it.
 func TestBackgroundRunLastsUntilItsLastProcessHangsUp(t *testing.T) {
 	s, stem := serveWithGrant(t)
-	parent, child := hosttest.NewCaller(t, hosttest.AliceUID, 0), hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	parent := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	child := hosttest.NewCaller(t, hosttest.AliceUID, 0)
 	parent.Ask(s.pam, sudoAccount("alice"))
 	cgroup, _ := s.cgroupOf(stem)
 	for _, dir := range cgroup.Child("s-1").Dirs { // as a fork is

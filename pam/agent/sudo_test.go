@@ -24,13 +24,19 @@ func withRule(as statement.Account, commands ...policy.Command) func(*policy.Rol
 	return func(r *policy.Role) { r.Sudo = []policy.SudoRule{{As: as, Commands: commands}} }
 }
 
-func withGroup(r *policy.Role) { r.Sudo, r.Groups = nil, []policy.UnixGroup{"www"} }
+func withGroup(r *policy.Role) {
+	r.Sudo = nil
+	r.Groups = []policy.UnixGroup{"www"}
+}
 
 func TestSudoRunEndsWithTheGrantsThatMayHaveAllowedIt(t *testing.T) {
 	h := newManualHost(t, variants{"id": withRule("root", "/usr/bin/id"), "other-id": withRule("root", "/bin/id"),
 		"du": withRule("root", "/usr/bin/du"), "dba": withRule("postgres", policy.All)})
-	id, du, otherID := h.grant("alice", "id", 600), h.grant("alice", "du", 700), h.grant("alice", "other-id", 800)
-	dba, laterDU := h.grant("alice", "dba", 900), h.grant("alice", "du", 1000)
+	id := h.grant("alice", "id", 600)
+	du := h.grant("alice", "du", 700)
+	otherID := h.grant("alice", "other-id", 800)
+	dba := h.grant("alice", "dba", 900)
+	laterDU := h.grant("alice", "du", 1000)
 	all := []broker.Dossier{id, du, otherID, dba, laterDU}
 	for _, c := range []struct {
 		cmdline, as, runAs string
@@ -70,7 +76,9 @@ func TestSudoRunEndsWithTheGrantsThatMayHaveAllowedIt(t *testing.T) {
 
 func TestThreatFullRootDoesNotLastAsLongAsANarrowerGrant(t *testing.T) {
 	h := newManualHost(t, variants{"psql": withRule("postgres", "/usr/bin/psql"), "web": withRule("www", policy.All)})
-	root, psql, web := h.grant("alice", "root", 600), h.grant("alice", "psql", 900), h.grant("alice", "web", 1000)
+	root := h.grant("alice", "root", 600)
+	psql := h.grant("alice", "psql", 900)
+	web := h.grant("alice", "web", 1000)
 	for _, c := range []struct {
 		cmdline, as string
 		want        []broker.Dossier
@@ -107,7 +115,8 @@ func TestRevisionThatRemovesFullRootEndsItsRunsAsOtherAccounts(t *testing.T) {
 
 func TestSudoFromASharedAccountIsOnlyForTheHolder(t *testing.T) {
 	h := newManualHost(t, variants{"shared": func(r *policy.Role) { r.SudoFrom = "postgres" }})
-	alices, erins := h.grant("alice", "db-login", 600), h.grant("erin", "db-login", 500)
+	alices := h.grant("alice", "db-login", 600)
+	erins := h.grant("erin", "db-login", 500)
 	shared := h.grant("alice", "shared", 900)
 	const notHolder = "works only in a session of a user whose grant allows it"
 	sudo := sudoAccount("postgres")
@@ -142,8 +151,13 @@ func TestSudoFromASharedAccountIsOnlyForTheHolder(t *testing.T) {
 }
 
 func TestSudoCannotLeaveTheSessionThatItRunsIn(t *testing.T) {
-	h := newManualHost(t, variants{"own": func(r *policy.Role) { r.Sudo, r.OwnAccount = nil, policy.OwnAccountOpen }})
-	own, login, admin := h.grant("alice", "own", 500), h.grant("alice", "db-login", 600), h.grant("alice", "db-admin", 900)
+	h := newManualHost(t, variants{"own": func(r *policy.Role) {
+		r.Sudo = nil
+		r.OwnAccount = policy.OwnAccountOpen
+	}})
+	own := h.grant("alice", "own", 500)
+	login := h.grant("alice", "db-login", 600)
+	admin := h.grant("alice", "db-admin", 900)
 	sudo := sudoAccount("alice")
 	h.wantSession(sudo, h.shell("alice", own), own, admin)
 	inShared := h.shell("postgres", login)
@@ -166,7 +180,8 @@ func TestSudoCannotLeaveTheSessionThatItRunsIn(t *testing.T) {
 
 func TestSudoInASessionOfAnExpiredGrantRunsUnderItsExtension(t *testing.T) {
 	h := newManualHost(t, nil)
-	first, p := h.grant("alice", "db-admin", 600), h.process(hosttest.AliceUID, "sudo -u postgres id")
+	first := h.grant("alice", "db-admin", 600)
+	p := h.process(hosttest.AliceUID, "sudo -u postgres id")
 	h.wantSession(sudoAccount("alice"), p, first)
 	second := h.give(h.d.Extension(first, 600, h.d.Keys["alice"], nil, "bob"))
 	h.m.Clock.Pass(601 * time.Second)
@@ -182,7 +197,10 @@ func TestThreatSudoDoesNotLeaveItsLoginForAFalseExtension(t *testing.T) {
 		h := newManualHost(t, variants{"shared": shared})
 		login := h.grant("alice", "db-login", 600)
 		other := h.give(h.d.Extension(login, 900, h.d.Keys["alice"],
-			func(r *statement.Request) { r.Role, r.At = "shared", r.Created }, "bob"))
+			func(r *statement.Request) {
+				r.Role = "shared"
+				r.At = r.Created
+			}, "bob"))
 		h.wantSession(sudo, h.shell("postgres", login), login, other)
 	})
 	t.Run("after a gap", func(t *testing.T) {
@@ -200,7 +218,8 @@ func TestThreatSudoDoesNotLeaveItsLoginForAFalseExtension(t *testing.T) {
 func TestSudoRunEndsWithTheGrantsThatGiveItsCallerGroups(t *testing.T) {
 	h := newManualHost(t, variants{"www": withGroup,
 		"both": func(r *policy.Role) { r.Groups = []policy.UnixGroup{"logs"} }})
-	www, both := h.grant("alice", "www", 600), h.grant("alice", "both", 900)
+	www := h.grant("alice", "www", 600)
+	both := h.grant("alice", "both", 900)
 	h.wantSession(sudoAccount("alice"), h.process(hosttest.AliceUID, "sudo -u postgres id"), www, both)
 	h.wantSession(sudoOpen("alice", "postgres"), h.process(hosttest.AliceUID, "sudo -u postgres id"), www, both)
 }
@@ -221,7 +240,8 @@ func TestOnlyServiceAccountsAreExemptFromSudoGrants(t *testing.T) {
 	h := newManualHost(t, variants{"as-zoe": withRule("zoe", policy.All),
 		"www": func(r *policy.Role) { r.Accounts = []statement.Account{"www"} },
 		"elsewhere": func(r *policy.Role) {
-			r.Hosts.Labels, r.Accounts = map[string]string{"tier": "web"}, []statement.Account{"backup"}
+			r.Hosts.Labels = map[string]string{"tier": "web"}
+			r.Accounts = []statement.Account{"backup"}
 		}})
 	h.config.Exempt = func() []statement.Account { return []statement.Account{"backup", "alice", "postgres", "zoe"} }
 	if !h.isGrantOnly("www") {
@@ -239,7 +259,8 @@ func TestOnlyServiceAccountsAreExemptFromSudoGrants(t *testing.T) {
 
 func TestSudoIsRefusedUntilTheRulesOfAnEndedGrantAreGone(t *testing.T) {
 	h := newManualHost(t, nil)
-	admin, root := h.grant("alice", "db-admin", 600), h.grant("alice", "root", 900)
+	admin := h.grant("alice", "db-admin", 600)
+	root := h.grant("alice", "root", 900)
 	h.revoke(root)
 	waiting := h.process(hosttest.AliceUID, "sudo id")
 	h.wantRefusal(sudoAccount("alice"), waiting, "still being removed")
@@ -312,7 +333,8 @@ func TestSudoAsAnAccountDoesNotReplaceALostLogin(t *testing.T) {
 
 func TestSudoFromASharedAccountIsRefusedBesideAnotherUsersWiderRules(t *testing.T) {
 	h := newManualHost(t, variants{"shared": func(r *policy.Role) { r.SudoFrom = "postgres" }})
-	shell, erins := h.shell("postgres", h.grant("alice", "shared", 600)), h.grant("erin", "shared", 600)
+	shell := h.shell("postgres", h.grant("alice", "shared", 600))
+	erins := h.grant("erin", "shared", 600)
 	w := h.windows.find(erins.Stem())
 	wider := *w.open // as between a revision and the loop's next round
 	wider.grant.Sudo = []policy.SudoRule{{As: "root", Commands: []policy.Command{policy.All}}}

@@ -77,7 +77,8 @@ func (a *Agent) areRulesOutdated(s ledger.Snapshot, w *window, g broker.Grant) b
 // updateRules removes a grant's sudo rules while PAM would allow their runs by another grant, and writes them again
 // after that, and when sudo has changed.
 func (a *Agent) updateRules(ctx context.Context, s ledger.Snapshot, w *window, g broker.Grant) {
-	hide, sudo := a.hidesRules(s, g), *a.sudo.Load()
+	hide := a.hidesRules(s, g)
+	sudo := *a.sudo.Load()
 	if !a.areRulesOutdated(s, w, g) || !hide && s.Boot < w.nextOpenAt {
 		return
 	}
@@ -92,9 +93,11 @@ func (a *Agent) updateRules(ctx context.Context, s ledger.Snapshot, w *window, g
 		a.retryRules(w, g, err)
 		return
 	}
-	w.failedOpens, w.nextOpenAt = 0, 0
+	w.failedOpens = 0
+	w.nextOpenAt = 0
 	open := *w.open
-	open.rulesHidden, open.sudo = hide, sudo
+	open.rulesHidden = hide
+	open.sudo = sudo
 	w.setOpen(&open)
 	if hide {
 		a.log.Info("removed the sudo rules of a grant that cannot be used at the moment", "grant", g.ID)

@@ -138,7 +138,8 @@ func TestNextAgentRefusesOnlyASudoThatIsOlderThanTheLastChangeOfRules(t *testing
 
 func TestRulesFollowAChangeOfSudo(t *testing.T) {
 	h := newManualHost(t, nil)
-	d, login := h.grant("alice", "db-admin", 600), h.grant("alice", "db-login", 600)
+	d := h.grant("alice", "db-admin", 600)
+	login := h.grant("alice", "db-login", 600)
 	w := h.windows.find(d.Stem())
 	wantNotAfter := func(when string, want bool) {
 		t.Helper()

@@ -16,10 +16,12 @@ func TestTheEarlierClockEndsTheWindow(t *testing.T) {
 		"set back over its beginning": {-100 * time.Hour, time.Hour, 0},
 	} {
 		t.Run(sentence, func(t *testing.T) {
-			wall, boot := time.Unix(2_000_000_000, 0), 1000*time.Hour
+			wall := time.Unix(2_000_000_000, 0)
+			boot := 1000 * time.Hour
 			clock := Clock{Wall: func() time.Time { return wall }, Boot: func() time.Duration { return boot }}
 			d := clock.Deadline(statement.Time(2_000_003_600))
-			wall, boot = wall.Add(c.wall), boot+c.boot
+			wall = wall.Add(c.wall)
+			boot = boot + c.boot
 			if got := clock.Remaining(d); got != c.left {
 				t.Errorf("%v left, want %v", got, c.left)
 			}

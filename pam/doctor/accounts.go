@@ -34,7 +34,8 @@ func checkAccounts(ctx context.Context, p HostState) []Finding {
 		what := "grants cannot be used to log in as "
 		if why == "" {
 			r := host.refusalByAll(ctx, servers, name, groupsOf(ctx, name))
-			why, next = r.why, cmp.Or(r.next, "change that setting in /etc/ssh/sshd_config or sshd_config.d; then: "+
+			why = r.why
+			next = cmp.Or(r.next, "change that setting in /etc/ssh/sshd_config or sshd_config.d; then: "+
 				"sshd -t && systemctl reload "+p.Platform.SSH.ShortName())
 			if r.partial {
 				what = "some grants cannot be used to log in as "
@@ -81,7 +82,9 @@ func (l login) days(field int) int {
 // refusal says why the login fails and what to do; "" if it does not.
 func (l login) refusal(today int) (why, next string) {
 	accounts := system.ParsePasswd(l.passwd)
-	changed, maxAge, expires := l.days(changedField), l.days(maxAgeField), l.days(expiresField)
+	changed := l.days(changedField)
+	maxAge := l.days(maxAgeField)
+	expires := l.days(expiresField)
 	switch {
 	case len(accounts) == 0:
 		return "the account does not exist", "create it, or remove this host from the role"

@@ -25,7 +25,8 @@ func TestFingerprintChangesOnlyWithTheHost(t *testing.T) {
 	// The tests of other packages start and stop sshds on this machine: wait for a moment in which none does.
 	for end := time.Now().Add(time.Minute); ; {
 		s := ChangeDetector{Platform: configfiles.Debian()}
-		first, again := s.Fingerprint(), s.Fingerprint()
+		first := s.Fingerprint()
+		again := s.Fingerprint()
 		if again == first {
 			break
 		}

@@ -65,8 +65,10 @@ func checkPolicyExpiry(_ context.Context, p HostState) []Finding {
 	if p.Unread != nil {
 		return nil
 	}
-	now, expires := statement.TimeOf(p.Now()), p.Chain.Current().Expires
-	revision, next := p.Chain.Ref().Revision, "ask a steward: pim-ssh policy renew"
+	now := statement.TimeOf(p.Now())
+	expires := p.Chain.Current().Expires
+	revision := p.Chain.Ref().Revision
+	next := "ask a steward: pim-ssh policy renew"
 	switch {
 	case now >= expires:
 		return []Finding{finding.New(finding.PolicyExpired, "policy",

@@ -151,7 +151,8 @@ func checkBrokers(ctx context.Context, p HostState) []Finding {
 	checks.Wait()
 	var found []Finding
 	for i, name := range names {
-		err, address := errs[i], all[name].Address
+		err := errs[i]
+		address := all[name].Address
 		switch {
 		case errors.Is(err, link.ErrDown):
 			return []Finding{finding.New(finding.UplinkDown, "agent",

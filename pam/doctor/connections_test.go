@@ -20,7 +20,9 @@ func TestDoctorNamesABalancerThatEndsTLS(t *testing.T) {
 	balancer.StartTLS()
 	defer balancer.Close()
 	var host HostState
-	host.Chain, host.Uplink, host.Broker = brokertest.New(t, nil).Chain, uplinktest.Start(t), balancer.Listener.Addr().String()
+	host.Chain = brokertest.New(t, nil).Chain
+	host.Uplink = uplinktest.Start(t)
+	host.Broker = balancer.Listener.Addr().String()
 	found := checkBrokers(t.Context(), host)
 	if len(found) != 1 || found[0].ID != finding.BrokerUnreachable || !strings.Contains(found[0].Next, "plain TCP") {
 		t.Errorf("found %+v", found)

@@ -34,7 +34,8 @@ func checkConsole(ctx context.Context, p HostState) []Finding {
 // consoleRefusal says why root cannot log in by a password; "" if it can, or if shadow cannot be read. An expired
 // password still opens the console, where login asks for a new one.
 func (l login) consoleRefusal(today int) (why, next string) {
-	fields, expires := strings.Split(l.shadow, ":"), l.days(expiresField)
+	fields := strings.Split(l.shadow, ":")
+	expires := l.days(expiresField)
 	switch {
 	case len(fields) < 2:
 		return "", ""

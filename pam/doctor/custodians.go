@@ -51,11 +51,14 @@ func (p checker) checkCustodianLogin(ctx context.Context, s sshd.Server) []Findi
 	if !all.IncludesOurs() {
 		return custodiansRefused(s.ConfigFile()+" does not include "+configfiles.SSHDDropIn, s, sshd.Remote())
 	}
-	groups, from := groupsOf(ctx, account), all.Origins()
+	groups := groupsOf(ctx, account)
+	from := all.Origins()
 	if len(groups) == 0 {
 		groups = []string{account} // as the account will have it
 	}
-	admitted, first, firstFrom := false, "", sshd.Connection{}
+	admitted := false
+	first := ""
+	firstFrom := sshd.Connection{}
 	for _, c := range slices.Concat(from, all.MatchedConnections()) {
 		have, err := s.Settings(ctx, account, c)
 		if err == nil {
@@ -70,7 +73,8 @@ func (p checker) checkCustodianLogin(ctx context.Context, s sshd.Server) []Findi
 		why, partly := have.Refusal(account, groups)
 		admitted = admitted || why == ""
 		if first == "" {
-			first, firstFrom = why+partly, c
+			first = why + partly
+			firstFrom = c
 		}
 	}
 	switch {

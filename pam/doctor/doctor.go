@@ -125,7 +125,8 @@ func (p HostState) report() Report {
 	r := Report{Host: p.Host.Name, Mode: Mode(), Version: p.Version, CheckedAt: statement.TimeOf(p.Now()),
 		Findings: []Finding{}}
 	if p.Unread == nil {
-		r.Policy, r.PolicyExpires = p.Chain.Ref().Revision, p.Chain.Current().Expires
+		r.Policy = p.Chain.Ref().Revision
+		r.PolicyExpires = p.Chain.Current().Expires
 		if p.Chain.Current().Breakglass != nil {
 			r.Drilled = p.Entries.LastDrill().At
 		}
@@ -136,7 +137,9 @@ func (p HostState) report() Report {
 // host returns this machine with what it should enforce.
 func (p HostState) host() enforce.Host {
 	h := enforce.Host{Plan: configfiles.ForChain(p.Platform, p.Chain, p.Host.Name, p.Host.Labels)}
-	h.Exempt, h.ExemptKeys, h.Accept = p.Exempt, p.ExemptKeys, p.Accept
+	h.Exempt = p.Exempt
+	h.ExemptKeys = p.ExemptKeys
+	h.Accept = p.Accept
 	return h
 }
 
@@ -158,12 +161,16 @@ var failsWithout = map[string]finding.Parts{
 func finished(found []Finding) []Finding {
 	for i := range found {
 		f := &found[i]
-		f.Where, f.What, f.Next = oneLine(f.Where), oneLine(f.What), oneLine(f.Next)
+		f.Where = oneLine(f.Where)
+		f.What = oneLine(f.What)
+		f.Next = oneLine(f.Next)
 		switch f.ID {
 		case finding.AccountUnusable:
-			f.Fails, f.Account = finding.Parts(finding.Logins), statement.Account(f.Where)
+			f.Fails = finding.Parts(finding.Logins)
+			f.Account = statement.Account(f.Where)
 		case finding.OwnAccountsClosed:
-			f.Fails, f.Account = finding.Parts(finding.Logins), finding.OwnAccounts
+			f.Fails = finding.Parts(finding.Logins)
+			f.Account = finding.OwnAccounts
 		case finding.SSHDNotListening, finding.SSHDPort:
 			f.Fails = finding.Parts(finding.Logins)
 		case finding.UserDBGroup, finding.UserDBMissing:

@@ -34,7 +34,8 @@ func HashInputs(ctx context.Context, p HostState) (string, error) {
 		return "", err
 	}
 	all := p.servers(ctx)
-	c, sum := checker{host.WithServers(all.Servers)}, sha256.New()
+	c := checker{host.WithServers(all.Servers)}
+	sum := sha256.New()
 	fmt.Fprintln(sum, p.Chain.Ref(), p.Host, all.Others, c.cheapFindings(ctx), p.checkModuleRefuses())
 	addHealthInputs(ctx, sum, p)
 	matchesByUser, err := addSSHDInputs(sum, all.Servers)

@@ -23,8 +23,10 @@ func withIncludes(o *ostest.OS) HostState {
 	o.Write("/opt/sudoers.d/defaults", "Defaults !requiretty\n")
 	o.Tool("id", `exec /usr/bin/id "$@"`)
 	o.Tool("getent", `[ "$1" = shadow ] && exec /bin/cat /opt/shadow; exec /usr/bin/getent "$@"`)
-	p, now := enrolled(o, nil), time.Now()
-	p.Now, p.TryStack = func() time.Time { return now }, func(_, _, _ string) error { return nil }
+	p := enrolled(o, nil)
+	now := time.Now()
+	p.Now = func() time.Time { return now }
+	p.TryStack = func(_, _, _ string) error { return nil }
 	return p
 }
 

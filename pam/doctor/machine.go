@@ -51,7 +51,8 @@ func verifyGroupSources(conf, text string) []Finding {
 		want := line
 		switch {
 		case line.Database == "group":
-			hasGroup, want = true, line.WithSystemd()
+			hasGroup = true
+			want = line.WithSystemd()
 		case line.Database == "initgroups" && line.Index("systemd") < 0: // at login it replaces the line for group
 			want = line.WithSystemd()
 		}

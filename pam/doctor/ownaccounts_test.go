@@ -16,7 +16,8 @@ import (
 
 func TestSSHDRefusesEveryOwnAccount(t *testing.T) {
 	dir := t.TempDir()
-	key, config := filepath.Join(dir, "key"), filepath.Join(dir, "config")
+	key := filepath.Join(dir, "key")
+	config := filepath.Join(dir, "config")
 	if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

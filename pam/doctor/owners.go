@@ -22,7 +22,8 @@ const spoolDir = "/var/lib/pim-ssh/host"
 
 // requiredFiles returns the files that pim-ssh needs to work.
 func requiredFiles(platform configfiles.Platform) []string {
-	pam, unitDir := platform.PAM, platform.UnitDirs.Packaged
+	pam := platform.PAM
+	unitDir := platform.UnitDirs.Packaged
 	files := []string{platform.Programs.Hostd, platform.PrincipalsProgram(), pam.ModuleDir + "/pam_pim.so",
 		unitDir + "/pim-hostd.service", unitDir + "/pim-hostd.socket", spoolDir,
 		platform.LibExecDir + "/pim-uplink", unitDir + "/pim-uplink.service", unitDir + "/pim-uplink.socket",

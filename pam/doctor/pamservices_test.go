@@ -53,7 +53,8 @@ func TestPAMLinesThatEndAPhase(t *testing.T) {
 }
 
 func TestRHELsOwnLinesEndNoPhaseForOthers(t *testing.T) {
-	ours, deny := pamLine{"/etc/pam.d/system-auth", "account required pam_pim.so"}, "account required pam_deny.so"
+	ours := pamLine{"/etc/pam.d/system-auth", "account required pam_pim.so"}
+	deny := "account required pam_deny.so"
 	for sentence, c := range map[string]struct {
 		service string
 		lines   []pamLine

@@ -13,7 +13,8 @@ import (
 )
 
 func TestFindingsOfPools(t *testing.T) {
-	file, now := filepath.Join(t.TempDir(), "file"), statement.TimeOf(time.Now())
+	file := filepath.Join(t.TempDir(), "file")
+	now := statement.TimeOf(time.Now())
 	for _, c := range []struct {
 		pool Pool
 		mode os.FileMode

@@ -32,7 +32,8 @@ func (p HostState) recorded() (r recorded) {
 		if role.Record == policy.RecordNone || !role.Hosts.Selects(p.Host.Name, p.Host.Labels) {
 			continue
 		}
-		r.logins, r.sudo = append(r.logins, role.Accounts...), r.sudo || len(role.Sudo) > 0
+		r.logins = append(r.logins, role.Accounts...)
+		r.sudo = r.sudo || len(role.Sudo) > 0
 		if role.OwnAccount == policy.OwnAccountNone {
 			continue
 		}
@@ -59,7 +60,8 @@ func checkRecording(ctx context.Context, p HostState) (found []Finding) {
 	if p.Unread != nil {
 		return nil
 	}
-	r, program := p.recorded(), configfiles.RecorderProgram
+	r := p.recorded()
+	program := configfiles.RecorderProgram
 	if len(r.logins) == 0 && !r.sudo {
 		return nil
 	}

@@ -36,7 +36,8 @@ func putFile(t *testing.T, path, text string) {
 // The real sshd reads each configuration.
 func TestSSHDSettingsThatSpoilARecording(t *testing.T) {
 	dir := t.TempDir()
-	key, config := filepath.Join(dir, "key"), filepath.Join(dir, "config")
+	key := filepath.Join(dir, "key")
+	config := filepath.Join(dir, "config")
 	if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

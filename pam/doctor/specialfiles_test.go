@@ -22,7 +22,9 @@ import (
 // Nobody writes to the pipe, and the device has no end, so reading either would never return.
 func TestSpecialFilesInTheConfigurationAreNotRead(t *testing.T) {
 	dir := t.TempDir()
-	pipe, socket, config := filepath.Join(dir, "pipe"), filepath.Join(dir, "socket"), filepath.Join(dir, "config")
+	pipe := filepath.Join(dir, "pipe")
+	socket := filepath.Join(dir, "socket")
+	config := filepath.Join(dir, "config")
 	listener, err := net.Listen("unix", socket)
 	if err := errors.Join(err, syscall.Mkfifo(pipe, 0o600)); err != nil {
 		t.Fatal(err)

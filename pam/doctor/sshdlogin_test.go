@@ -17,7 +17,8 @@ import (
 // The real sshd reads each configuration. It refuses root if it does so from every origin.
 func TestSSHDSettingsThatRefuseALogin(t *testing.T) {
 	dir := t.TempDir()
-	key, config := filepath.Join(dir, "key"), filepath.Join(dir, "config")
+	key := filepath.Join(dir, "key")
+	config := filepath.Join(dir, "config")
 	if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

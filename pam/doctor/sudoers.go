@@ -21,8 +21,10 @@ func verifySudoers(file, dropIn string) []Finding {
 		return finding.CannotRead(file, err)
 	}
 	var found []Finding
-	dir, lines := filepath.Dir(dropIn), sudoersLines(text)
-	last, deciding := "", lastDecidingLine(lines)
+	dir := filepath.Dir(dropIn)
+	lines := sudoersLines(text)
+	last := ""
+	deciding := lastDecidingLine(lines)
 	if len(lines) > 0 {
 		last = lines[len(lines)-1]
 	}

@@ -57,7 +57,8 @@ var asksPAM = map[string]any{"pam_acct_mgmt": true, "pam_session": true, "pam_se
 // verifyAsksPAM checks that no Defaults line turns off the options that our drop-in sets for all commands. Only later
 // lines for commands could.
 func verifyAsksPAM(all sudoers.File) []Finding {
-	pinned, wrong := map[string]bool{}, map[string]any{}
+	pinned := map[string]bool{}
+	wrong := map[string]any{}
 	for _, d := range all.Defaults {
 		forAll := len(d.Binding) == 1 && d.Binding[0]["command"] == "ALL" && d.Binding[0]["negated"] == nil
 		forCommands := slices.ContainsFunc(d.Binding,

@@ -171,7 +171,8 @@ func TestRuleForAnUnlistedAccountWithholdsSudoIfADirectoryMayHaveIt(t *testing.T
 
 func TestOnlyAPolicyWithCustodiansExemptsTheirRule(t *testing.T) {
 	rule := func(account string) sudoers.Spec { return sudoers.Spec{Users: []sudoers.Item{{"username": account}}} }
-	with, without := checkerOf(configfiles.Plan{Breakglass: &policy.Breakglass{}}), checkerOf(configfiles.Plan{})
+	with := checkerOf(configfiles.Plan{Breakglass: &policy.Breakglass{}})
+	without := checkerOf(configfiles.Plan{})
 	if !with.exempts(rule("breakglass")) || with.exempts(rule("alice")) || without.exempts(rule("breakglass")) {
 		t.Error("exempts is wrong")
 	}

@@ -14,7 +14,8 @@ import (
 // Grants end while the host is checked. A rule file whose window file is gone meanwhile is no finding; a finding would
 // end everybody's sessions.
 func TestThreatGrantsThatEndDuringACheckAreNoFinding(t *testing.T) {
-	rules, windows := t.TempDir(), t.TempDir()
+	rules := t.TempDir()
+	windows := t.TempDir()
 	file := func(n int) string { return filepath.Join(rules, fmt.Sprintf("g-%04d", n)) }
 	window := func(n int) string { return filepath.Join(windows, fmt.Sprintf("%04d.json", n)) }
 	const many = 2000

@@ -35,7 +35,8 @@ func dbHost(o *ostest.OS) Host {
 // fullHost returns dbHost with every feature for which enforce writes a file.
 func fullHost(o *ostest.OS) Host {
 	h := custodiansHost(o)
-	h.Console, h.RecordsLogins = policy.ConsoleRefuses, true
+	h.Console = policy.ConsoleRefuses
+	h.RecordsLogins = true
 	h.ExemptKeys = []policy.ExemptKey{{Account: "postgres", Key: someKey, Command: "dump"}}
 	h.ListedKeys = &configfiles.ListedKeys{Keys: map[statement.Account][]statement.Key{"alice": {someKey}}}
 	o.Write(h.Platform.SSH.SessionProgram, "")
@@ -76,7 +77,8 @@ func TestEnforceObserveAndRelease(t *testing.T) {
 	ostest.Run(t, ostest.Cases{"release restores every file": func(o *ostest.OS) {
 		o.StartSystemd()
 		o.Write(configfiles.EnforcingDir+".new/alice", "") // from a run that was killed
-		h, before := fullHost(o), o.Files()
+		h := fullHost(o)
+		before := o.Files()
 		o.Must(apply(o, h))
 		o.WantFindings(withAccounts(o, h).Verify())
 		o.WantFindings(h.verifyCustodianStacks())
@@ -139,7 +141,8 @@ func TestFirstEnforcementIsRefusedBeforeAnyChange(t *testing.T) {
 			o.StartSystemd()
 			o.FailCalls("systemctl is-active")
 			h := dbHost(o)
-			h.Accept, h.BeforeAgent = []string{"user_services postgres"}, true
+			h.Accept = []string{"user_services postgres"}
+			h.BeforeAgent = true
 			o.Must(h.refusalsBeforeWriting(o.Context())...)
 		},
 	})
@@ -150,7 +153,8 @@ func TestFirstEnforcementIsAllOrNothing(t *testing.T) {
 	ostest.Run(t, ostest.Cases{
 		"a step fails": func(o *ostest.OS) {
 			o.StartSystemd()
-			h, before := dbHost(o), o.Files()
+			h := dbHost(o)
+			before := o.Files()
 			o.FailCalls("sshd -t", "systemctl try-reload")
 			o.WantError(apply(o, h), "sshd -t", reloadSSH)
 			o.WantCalls("pam-auth-update --package --enable")
@@ -158,7 +162,8 @@ func TestFirstEnforcementIsAllOrNothing(t *testing.T) {
 		},
 		"a finding is left": func(o *ostest.OS) {
 			o.StartSystemd()
-			h, before := dbHost(o), o.Files()
+			h := dbHost(o)
+			before := o.Files()
 			_, err := h.Apply(o.Context(), func(context.Context, Host) []finding.Finding {
 				o.FailCalls(reloadSSH)
 				return []finding.Finding{bypass}
@@ -235,7 +240,8 @@ func TestLaterEnforcementReportsEveryFailure(t *testing.T) {
 		"all steps fail": func(o *ostest.OS) {
 			o.StartSystemd()
 			h := fullHost(o)
-			h.Console, h.StopServices = "", true
+			h.Console = ""
+			h.StopServices = true
 			addMadeAccount(o, "zoe", "2")
 			o.AddUserUnit(110, "init.scope")
 			o.Write("/etc/pam.d/runuser-l", "session optional pam_systemd.so\n")

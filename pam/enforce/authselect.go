@@ -60,7 +60,8 @@ func (h Host) mayRunAuthselect(ctx context.Context, s selection) bool {
 		return false
 	}
 	out, err := h.run(ctx, configfiles.Authselect, append([]string{"test", s.profile}, s.features...)...)
-	files, contents := previewedFile.FindAllStringSubmatch(string(out), -1), previewedFile.Split(string(out), -1)
+	files := previewedFile.FindAllStringSubmatch(string(out), -1)
+	contents := previewedFile.Split(string(out), -1)
 	for i, file := range files {
 		have, err := os.ReadFile(file[1])
 		if err != nil ||

@@ -257,7 +257,8 @@ func TestAuthselectFailures(t *testing.T) {
 
 func TestUserManagersCallTheModuleOnRHEL(t *testing.T) {
 	calls := func(o *ostest.OS) {
-		h, before := rhelHost(o), o.Files()
+		h := rhelHost(o)
+		before := o.Files()
 		o.WantFindings(h.verifyUserManagerLine(), "file_changed")
 		o.Must(h.addUserManagerLine(), h.addUserManagerLine())
 		o.WantFindings(h.verifyUserManagerLine())

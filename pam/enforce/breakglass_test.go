@@ -163,14 +163,16 @@ func TestVerifyBreakglassFindsEachChange(t *testing.T) {
 }
 
 func TestCustodianLinesBeginTheirPhases(t *testing.T) {
-	account, session := configfiles.CustodianLine("account"), configfiles.CustodianLine("session")
+	account := configfiles.CustodianLine("account")
+	session := configfiles.CustodianLine("session")
 	ostest.Run(t, ostest.Cases{
 		"they are added once, and removed": func(o *ostest.OS) {
 			const auth, nologin = "account\n@include common-auth\n# common-account\n",
 				"account required pam_nologin.so\n"
 			o.Write("/etc/pam.d/sshd", auth+nologin+"@include common-session\n")
 			o.Write("/etc/pam.d/sudo", auth)
-			h, before := dbHost(o), o.Files()
+			h := dbHost(o)
+			before := o.Files()
 			o.Must(h.setCustodianLines(true), h.setCustodianLines(true))
 			o.WantFile("/etc/pam.d/sshd", auth+account+nologin+session+"@include common-session\n")
 			o.Must(h.setCustodianLines(false))

@@ -37,7 +37,8 @@ func (h Host) verifyCustodianKeys() []finding.Finding {
 // verifyEntryFiles checks the program that custodians need to enter, and the directories of entries and recordings.
 func (h Host) verifyEntryFiles() []finding.Finding {
 	var found []finding.Finding
-	enter, packages := h.Platform.EnterProgram(), h.Platform.Packages
+	enter := h.Platform.EnterProgram()
+	packages := h.Platform.Packages
 	if info, err := os.Stat(enter); err != nil || info.Mode()&0o100 == 0 {
 		found = append(found, finding.New(finding.BreakglassProgram, enter,
 			enter+" is missing or cannot be run, so break-glass login does not work", packages.Reinstall(packages.Host)))

@@ -20,7 +20,8 @@ func endGroupMemberships() error {
 	groups, _ := filepath.Glob(membersDir + "/*/*") // the pattern is valid
 	var errs []error
 	for _, dir := range groups {
-		account, group := filepath.Base(filepath.Dir(dir)), filepath.Base(dir)
+		account := filepath.Base(filepath.Dir(dir))
+		group := filepath.Base(dir)
 		errs = append(errs, atomicfile.RemoveNoSync(filepath.Join(UserDBDir, account+":"+group+".membership")))
 	}
 	return errors.Join(errs...)

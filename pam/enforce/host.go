@@ -41,7 +41,8 @@ func (h Host) WithAccounts() (Host, error) {
 }
 
 func (h Host) withPasswd(passwd system.Passwd) Host {
-	h.passwd, h.uids = passwd, map[statement.Account]uint32{}
+	h.passwd = passwd
+	h.uids = map[statement.Account]uint32{}
 	for _, a := range passwd {
 		if name, err := statement.ParseAccount(a.Name); err == nil { // no policy and no Match can have other names
 			h.uids[name] = a.UID

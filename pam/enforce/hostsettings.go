@@ -18,7 +18,8 @@ func (h Host) WithServers(servers []sshd.Server) Host {
 func (h Host) withSettings(own sshd.Config) Host {
 	h.CAFileShared = own.SharesCAFile()
 	h.OwnMaxAuthTries = slices.ContainsFunc(own, func(d sshd.Directive) bool { return d.Keyword == "maxauthtries" })
-	h.OwnCertificates, h.OwnAuthMethods = h.ownCertificates(own), demandsMethods(own)
+	h.OwnCertificates = h.ownCertificates(own)
+	h.OwnAuthMethods = demandsMethods(own)
 	h.keylessMethods = methodsWithoutKey(own)
 	level := slices.IndexFunc(own, func(d sshd.Directive) bool { return d.Keyword == "loglevel" && d.Match == "" })
 	h.OwnLogLevel = level >= 0 && strings.HasPrefix(strings.ToUpper(own[level].Value), "DEBUG")

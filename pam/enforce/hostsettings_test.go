@@ -19,7 +19,8 @@ import (
 // sshd itself says what holds for root, with our drop-in before the administrator's settings.
 func TestAdministratorsSSHDSettingsStay(t *testing.T) {
 	dir := t.TempDir()
-	key, file := filepath.Join(dir, "key"), filepath.Join(dir, "sshd_config")
+	key := filepath.Join(dir, "key")
+	file := filepath.Join(dir, "sshd_config")
 	if out, err := exec.Command("ssh-keygen", "-t", "ed25519", "-N", "", "-f", key).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

@@ -13,7 +13,8 @@ import (
 
 // enableProfiles lets the system's tool insert our lines into the shared PAM stacks.
 func (h Host) enableProfiles(ctx context.Context, names ...string) error {
-	pam, packages := h.Platform.PAM, h.Platform.Packages
+	pam := h.Platform.PAM
+	packages := h.Platform.Packages
 	if err := checkMergedUsr(); err != nil {
 		return err
 	}

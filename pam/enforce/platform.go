@@ -9,7 +9,8 @@ import (
 
 // DetectPlatform returns this machine's platform. It goes by the system's tools, which outlast any mistake in /etc.
 func DetectPlatform() configfiles.Platform {
-	debian, rhel := configfiles.Debian(), configfiles.RHEL()
+	debian := configfiles.Debian()
+	rhel := configfiles.RHEL()
 	if !isMissing("/usr/sbin/"+debian.PAM.Tool) || isMissing("/usr/bin/"+rhel.Packages.Verify[0]) {
 		return debian
 	}

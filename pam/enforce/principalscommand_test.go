@@ -17,7 +17,9 @@ import (
 // The real sshd reads our drop-in beside the administrator's commands, as with Google's OS Login.
 func TestOurBlocksOverrideGlobalCommandsForKeysAndPrincipals(t *testing.T) {
 	dir := t.TempDir()
-	key, config, ours := filepath.Join(dir, "key"), filepath.Join(dir, "config"), filepath.Join(dir, "ours")
+	key := filepath.Join(dir, "key")
+	config := filepath.Join(dir, "config")
+	ours := filepath.Join(dir, "ours")
 	if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -30,7 +32,8 @@ func TestOurBlocksOverrideGlobalCommandsForKeysAndPrincipals(t *testing.T) {
 		principals = "AuthorizedPrincipalsCommand /bin/principals %u\nAuthorizedPrincipalsCommandUser root\n"
 		keys       = "AuthorizedKeysCommand /bin/keys\nAuthorizedKeysCommandUser root\n"
 	)
-	include, server := "Include "+ours+"\n", sshd.Server{SSH: plan.Platform.SSH, Args: []string{"-f", config}}
+	include := "Include " + ours + "\n"
+	server := sshd.Server{SSH: plan.Platform.SSH, Args: []string{"-f", config}}
 	for _, text := range []string{include + principals, principals + include, include + principals + keys, principals + keys + include} {
 		if err := os.WriteFile(config, []byte("HostKey "+key+"\n"+text), 0o600); err != nil {
 			t.Fatal(err)

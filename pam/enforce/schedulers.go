@@ -95,7 +95,8 @@ func (h Host) denyIn(file string, u *undo) error {
 	if err != nil && !slices.Contains(u.Created, file) {
 		u.Created = append(u.Created, file)
 	}
-	have, ours := strings.Fields(string(text)), ""
+	have := strings.Fields(string(text))
+	ours := ""
 	for _, a := range grantOnly {
 		if slices.Contains(have, string(a)) {
 			continue
@@ -116,7 +117,8 @@ func (h Host) denyIn(file string, u *undo) error {
 // unmaskAccepted gives their user managers back to accounts whose services host.yaml accepts.
 func (h Host) unmaskAccepted(ctx context.Context, u *undo) error {
 	for _, a := range h.GrantOnly {
-		account, unit := string(a), h.managerUnit(string(a))
+		account := string(a)
+		unit := h.managerUnit(string(a))
 		if !h.acceptsManager(account) || !slices.Contains(u.Masked, unit) {
 			continue
 		}

@@ -90,7 +90,8 @@ func TestLinesInTheStacksOfServices(t *testing.T) {
 			o.Must(dbHost(o).addInsideLines(), WriteFile("/etc/ours", "same", 0o644))
 		},
 		"user_readenv is off only while logins are recorded": func(o *ostest.OS) {
-			h, before := dbHost(o), o.Files()
+			h := dbHost(o)
+			before := o.Files()
 			o.WantFindings(h.verifyUserReadenv())
 			h.RecordsLogins = true
 			o.Must(h.setUserReadenv(), dbHost(o).setUserReadenv())

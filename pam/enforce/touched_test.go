@@ -12,7 +12,9 @@ import (
 
 func TestTouchedHasOnlyWhatThisProcessWrote(t *testing.T) {
 	dir := t.TempDir()
-	ours, same, link := filepath.Join(dir, "new/ours"), filepath.Join(dir, "same"), filepath.Join(dir, "link")
+	ours := filepath.Join(dir, "new/ours")
+	same := filepath.Join(dir, "same")
+	link := filepath.Join(dir, "link")
 	for _, err := range []error{os.WriteFile(same, []byte("x"), 0o644), WriteFile(same, "x", 0o644),
 		WriteFile(ours, "x", 0o644), os.Symlink(ours, link)} {
 		if err != nil {

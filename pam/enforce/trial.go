@@ -50,7 +50,8 @@ func (h Host) Trial(ctx context.Context, check Check) (Outcome, error) {
 	incomplete := false
 	for _, step := range h.steps(ctx, true) {
 		if err := step(); err != nil {
-			errs, incomplete = append(errs, err), true
+			errs = append(errs, err)
+			incomplete = true
 		}
 	}
 	for _, f := range h.unaccepted(ctx, check) {
@@ -118,7 +119,8 @@ func mountOverlay(dir, layer string) error {
 	if err := syscall.Stat(dir, &st); err != nil {
 		return err
 	}
-	upper, work := layer+"/upper", layer+"/work"
+	upper := layer + "/upper"
+	work := layer + "/work"
 	// an overlay shows the mode and owner of its upper directory
 	if err := errors.Join(os.MkdirAll(upper, 0o700), os.Mkdir(work, 0o700), os.Chown(upper, int(st.Uid), int(st.Gid)),
 		syscall.Chmod(upper, st.Mode&0o7777)); err != nil {

@@ -28,7 +28,8 @@ func overrulingLines(unit string, dropIns []string) []string {
 		}
 		for line := range strings.Lines(string(text)) {
 			key, value, _ := strings.Cut(line, "=")
-			key, value = strings.TrimSpace(key), strings.TrimSpace(value)
+			key = strings.TrimSpace(key)
+			value = strings.TrimSpace(value)
 			if decisiveKeys.MatchString(key) && !slices.Contains(ours, key+"="+value) {
 				found = append(found, file+": "+key+"="+value)
 			}

@@ -32,7 +32,8 @@ func TestUserManagersAreMaskedAndRestored(t *testing.T) {
 		"lingering from before is restored": func(o *ostest.OS) {
 			o.Write(postgresLingers, "")
 			o.Write(units.LingerDir+"/alice", "")
-			h, before := postgresHost(o), o.Files()
+			h := postgresHost(o)
+			before := o.Files()
 			o.Must(h.lockSchedulers(o.Context()), h.lockSchedulers(o.Context()))
 			o.WantCalls("", mask)
 			o.WantExists(false, postgresLingers)
@@ -61,7 +62,8 @@ func TestUserManagersAreMaskedAndRestored(t *testing.T) {
 		},
 		"an administrator's mask stays": func(o *ostest.OS) {
 			o.Link("/etc/systemd/system/"+postgresManager, "/dev/null")
-			h, before := postgresHost(o), o.Files()
+			h := postgresHost(o)
+			before := o.Files()
 			o.Must(h.lockSchedulers(o.Context()))
 			o.WantFindings(h.verifySchedulers())
 			o.Must(h.unlockSchedulers(o.Context()))
@@ -141,7 +143,8 @@ func TestUserServicesStopOnlyWhenRootAsks(t *testing.T) {
 		"accepted services keep running even so": func(o *ostest.OS) {
 			o.AddUserUnit(110, "shop.service")
 			h := postgresHost(o)
-			h.StopServices, h.Accept = true, []string{"user_services postgres", "user_services unknown"}
+			h.StopServices = true
+			h.Accept = []string{"user_services postgres", "user_services unknown"}
 			o.Must(h.endManagers(o.Context()))
 			o.WantCalls("")
 			found := h.userServices()
@@ -216,7 +219,8 @@ func TestUserManagerFailures(t *testing.T) {
 		o.Write("/etc/cron.allow", "")
 		o.Write(undoFile, `{"deny":{},"created":[],"masked":[],"linger":[]}`)
 		o.Freeze(undoFile)
-		h, before := postgresHost(o), o.Files()
+		h := postgresHost(o)
+		before := o.Files()
 		o.WantError(h.lockSchedulers(o.Context()), undoFile)
 		wantFiles(o, before)
 		o.WantError(h.unlockSchedulers(o.Context()), undoFile)

@@ -34,13 +34,16 @@ func (h Host) userServices() []finding.Finding {
 	kept := h.keptManagers()
 	var found []finding.Finding
 	for _, a := range h.GrantOnly {
-		account, unit := string(a), h.managerUnit(string(a))
+		account := string(a)
+		unit := h.managerUnit(string(a))
 		if !kept[unit] {
 			continue
 		}
-		about, effect := finding.Subject(""), "grants cannot be used as "+account+" until it is stopped"
+		about := finding.Subject("")
+		effect := "grants cannot be used as " + account + " until it is stopped"
 		if unit == "user@0.service" {
-			about, effect = finding.AboutRoot, "its services keep running"
+			about = finding.AboutRoot
+			effect = "its services keep running"
 		}
 		what := describeManager(account, unit) + "; " + effect
 		if h.acceptsManager(account) { // without the services, which come and go: this is reported when it changes

@@ -38,7 +38,8 @@ func TestVerifyFindsEachChange(t *testing.T) {
 			{"/etc/pam.d/sshd", "session required pam_env.so user_readenv=1\n", "recording_readenv"},
 			{"/etc/cron.deny", "postgres\n", "scheduler_open /etc/cron.deny breakglass"},
 		} {
-			existed, before := o.Exists(c.path), o.Read(c.path)
+			existed := o.Exists(c.path)
+			before := o.Read(c.path)
 			switch c.text {
 			case gone:
 				o.Remove(c.path)

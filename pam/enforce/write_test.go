@@ -16,7 +16,8 @@ import (
 // other, never a mixture.
 func TestConcurrentWritesNeverMixContent(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "zz-pim-ssh")
-	short, long := strings.Repeat("a", 5000), strings.Repeat("b", 9000)
+	short := strings.Repeat("a", 5000)
+	long := strings.Repeat("b", 9000)
 	var group sync.WaitGroup
 	for _, content := range []string{short, long} {
 		group.Go(func() {

@@ -45,7 +45,8 @@ func newBackstopUnit(t *testing.T, hasCgroupKill bool) backstopUnit {
 	}
 	line := Systemd{Sleep: "/usr/bin/sleep"}.backstopCommand(u.timerFile, dirs)
 	backstop := exec.Command(line[0], line[1:]...)
-	backstop.Env, backstop.Stdin = backstopEnvironment, bytes.NewReader(backstopScript)
+	backstop.Env = backstopEnvironment
+	backstop.Stdin = bytes.NewReader(backstopScript)
 	u.start(backstop, unit)
 	u.start(exec.Command("/bin/sh", "-c", "trap '' HUP TERM; exec sleep 600"), u.session)
 	return u
@@ -71,7 +72,10 @@ func (u backstopUnit) start(c *exec.Cmd, in system.Cgroup) {
 	if err := c.Start(); err != nil {
 		u.t.Fatal(err)
 	}
-	u.t.Cleanup(func() { _, _ = c.Process.Kill(), c.Wait() })
+	u.t.Cleanup(func() {
+		_ = c.Process.Kill()
+		_ = c.Wait()
+	})
 	if err := in.Add(c.Process.Pid); err != nil {
 		u.t.Fatal(err)
 	}
@@ -139,7 +143,8 @@ func TestBackstopKillsTheUnitWhenItsTimerIsOverdue(t *testing.T) {
 
 func TestStopSendsSIGTERMOnlyBeforeTheEnd(t *testing.T) {
 	for left, want := range map[time.Duration]string{time.Hour: "signal: terminated", 0: "signal: killed"} {
-		dir, job := t.TempDir(), exec.Command("sleep", "600")
+		dir := t.TempDir()
+		job := exec.Command("sleep", "600")
 		must(t, job.Start())
 		ended := make(chan error)
 		go func() { ended <- job.Wait() }()

@@ -179,7 +179,8 @@ func (f *fakeSystemd) load(name, state string, given any) {
 	unit := properties{"ActiveState": state, "SendSIGKILL": true, "ControlGroup": "/system.slice/" + name,
 		"Unit": strings.Replace(name, ".timer", ".service", 1)}
 	for _, p := range given.([][]any) {
-		key, value := p[0].(string), p[1].(dbus.Variant).Value()
+		key := p[0].(string)
+		value := p[1].(dbus.Variant).Value()
 		switch key {
 		case "DelegateControllers":
 			unit["Delegate"] = true

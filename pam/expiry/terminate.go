@@ -38,14 +38,16 @@ func (t *Termination) Found() (sessions, processes int) { return len(t.sessions)
 // Count adds the processes in the cgroups of sessions, and returns the cgroups that have some.
 func (t *Termination) Count(sessions map[string]system.Cgroup) (alive []system.Cgroup) {
 	if t.sessions == nil {
-		t.sessions, t.processes = map[string]bool{}, map[int]bool{}
+		t.sessions = map[string]bool{}
+		t.processes = map[int]bool{}
 	}
 	for name, cgroup := range sessions {
 		pids, _ := cgroup.PIDs() // the kill lists them again, and reports what cannot be read
 		if len(pids) == 0 {
 			continue
 		}
-		alive, t.sessions[name] = append(alive, cgroup), true
+		alive = append(alive, cgroup)
+		t.sessions[name] = true
 		for _, pid := range pids {
 			t.processes[pid] = true
 		}

@@ -62,7 +62,8 @@ type timedWindow struct {
 
 // window is the window with the timer's delay added.
 func (t timer) window(w timedWindow) timedWindow {
-	w.Until, w.end = w.Until.Add(t.delay), w.end+t.delay.Std()
+	w.Until = w.Until.Add(t.delay)
+	w.end = w.end + t.delay.Std()
 	return w
 }
 
@@ -89,7 +90,8 @@ func (s Systemd) startTimer(ctx context.Context, c *sd.Conn, t timer, w timedWin
 	if err != nil {
 		return err
 	}
-	timer, service := t.unit(w.Stem), t.service(w.Stem)
+	timer := t.unit(w.Stem)
+	service := t.service(w.Stem)
 	if err := stopIfActive(ctx, c, timer, service); err != nil {
 		return err
 	}
@@ -165,7 +167,8 @@ func (s Systemd) serviceProperties(t timer, w Window) []sd.Property {
 // checkTimer reads back that the timer waits for the right moment by both clocks and starts the right service. A
 // timer that an older agent started fails this check, and is replaced.
 func (s Systemd) checkTimer(ctx context.Context, c *sd.Conn, t timer, w timedWindow) error {
-	timer, service := t.unit(w.Stem), t.service(w.Stem)
+	timer := t.unit(w.Stem)
+	service := t.service(w.Stem)
 	state, err := activeState(ctx, c, timer)
 	if err != nil {
 		return err

@@ -100,7 +100,8 @@ func TestOpenSetsTimersThatEndTheUnit(t *testing.T) {
 
 	const replacesTimers = "stop g-last.timer, start g-last.timer, stop g-end.timer, start g-end.timer"
 	shorter := window
-	shorter.Until, shorter.Remaining = window.Until-60, window.Remaining-time.Minute
+	shorter.Until = window.Until - 60
+	shorter.Remaining = window.Remaining - time.Minute
 	open(shorter, replacesTimers)
 
 	f.with(func() { delete(f.units, unit); f.units[endService]["ActiveState"] = "activating" })
@@ -178,9 +179,15 @@ func TestFailedCallsToSystemdAreReported(t *testing.T) {
 		"Stems": {open, func() error { _, err := s.Stems(t.Context()); return err }, 0},
 	} {
 		for n, reached := 1, true; reached; n++ {
-			f.with(func() { f.units, f.failCall = map[string]properties{}, 0 })
+			f.with(func() {
+				f.units = map[string]properties{}
+				f.failCall = 0
+			})
 			must(t, c.before())
-			f.with(func() { f.calls, f.failCall = 0, n })
+			f.with(func() {
+				f.calls = 0
+				f.failCall = n
+			})
 			err := c.do()
 			f.with(func() { reached = f.calls >= n })
 			if reached && err == nil {
@@ -226,7 +233,8 @@ func TestCloseKillsTheUnitAndThenStopsItsTimers(t *testing.T) {
 			must(t, err)
 			f.takeChanges()
 			f.with(func() {
-				f.units[unit]["ActiveState"], f.units[unit]["ControlGroup"] = c.state, ""
+				f.units[unit]["ActiveState"] = c.state
+				f.units[unit]["ControlGroup"] = ""
 				f.errors = map[string]string{"stop " + unit: c.stopError}
 				if c.isMoved {
 					dir = moved(f, dir)
@@ -267,7 +275,8 @@ func TestStemsListsGrantsWithAUnitOrATimer(t *testing.T) {
 		return
 	}
 	f, s, _ := newHost(t)
-	other, gone := "b"+stem[1:], "c"+stem[1:]
+	other := "b" + stem[1:]
+	gone := "c" + stem[1:]
 	f.with(func() {
 		f.units = map[string]properties{unit: nil, endTimer: nil, lastTimer.unit(other): nil, "pim-g-x.service": nil,
 			gone.Unit(): {"LoadState": "not-found"}}

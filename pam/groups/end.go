@@ -107,7 +107,8 @@ func (m Membership) carries(pid int) bool {
 
 // carriedBy reads a process's /proc/PID/status.
 func (m Membership) carriedBy(status string) bool {
-	theirs, carries := false, false
+	theirs := false
+	carries := false
 	for line := range strings.Lines(status) {
 		key, values, _ := strings.Cut(line, ":")
 		switch key {

@@ -82,7 +82,8 @@ func TestLeftoversAreRemovedOrReported(t *testing.T) {
 
 func TestPrepareWritesOnlyWhatIsWrong(t *testing.T) {
 	r := newMachine(t)
-	dir, script := filepath.Join(r.RunDir, MembersDir), filepath.Join(r.RunDir, killFile)
+	dir := filepath.Join(r.RunDir, MembersDir)
+	script := filepath.Join(r.RunDir, killFile)
 	before := system.StateOf(script)
 	must(t, os.Chmod(dir, 0o700))
 	must(t, r.Prepare())

@@ -227,7 +227,8 @@ func wantEndedBy(t *testing.T, want map[*exec.Cmd]syscall.Signal) {
 func TestScriptsFailIfAProgramCannotStart(t *testing.T) {
 	programs := []string{"rm", "rmdir", "xargs", "grep", "sed", "sort"}
 	for _, missing := range programs {
-		r, bin := newMachine(t), t.TempDir()
+		r := newMachine(t)
+		bin := t.TempDir()
 		for _, name := range programs {
 			path, err := exec.LookPath(name)
 			if err == nil && name != missing {

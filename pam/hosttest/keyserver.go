@@ -73,7 +73,8 @@ func (s *KeyServer) Address() string { return s.server.Listener.Addr().String() 
 func (s *KeyServer) AddTo(doc *policy.Document, p *brokertest.Provider) {
 	p.AddTo(doc)
 	issuer := p.Issuer()
-	issuer.Keys, issuer.KeysURL = nil, s.server.URL+"/keys"
+	issuer.Keys = nil
+	issuer.KeysURL = s.server.URL + "/keys"
 	issuer.CA = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.server.Certificate().Raw}))
 	doc.Issuers[p.Name] = issuer
 	role := doc.Roles["db-admin"]

@@ -31,7 +31,8 @@ func AddRoles(doc *policy.Document) {
 	strict.Offline = policy.Offline{Mode: policy.OfflineStrict}
 	login := doc.Roles["db-admin"]
 	login.Sudo = nil
-	doc.Roles["db-strict"], doc.Roles["db-login"] = strict, login
+	doc.Roles["db-strict"] = strict
+	doc.Roles["db-login"] = login
 }
 
 // DBAdminDossier makes ten minutes of db-admin that bob approved.

@@ -46,9 +46,12 @@ func NewTerminal(t *testing.T, out *os.File, program ...string) *Terminal {
 	}
 	defer func() { _ = slave.Close() }()
 	s := &Terminal{Cmd: exec.Command(program[0], program[1:]...), Master: master, Path: path}
-	s.Cmd.Stdin, s.Cmd.Stdout, s.Cmd.Stderr = slave, slave, slave
+	s.Cmd.Stdin = slave
+	s.Cmd.Stdout = slave
+	s.Cmd.Stderr = slave
 	if out != nil {
-		s.Cmd.Stdout, s.Cmd.Stderr = out, out
+		s.Cmd.Stdout = out
+		s.Cmd.Stderr = out
 	}
 	s.Cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	if err := s.Cmd.Start(); err != nil {

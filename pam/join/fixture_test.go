@@ -51,7 +51,8 @@ type site struct {
 func newSite(t *testing.T) *site {
 	t.Helper()
 	s := &site{t: t}
-	front, raft := listen(t), listen(t)
+	front := listen(t)
+	raft := listen(t)
 	s.address = front.Addr().String()
 	s.Pools = brokertest.NewWithPools(t, func(doc *policy.Document) {
 		b1 := doc.Brokers["b1"]
@@ -170,7 +171,8 @@ type machine struct {
 func newMachine(t *testing.T) machine {
 	t.Helper()
 	m := machine{t: t, clock: new(hosttest.FakeClock)}
-	dir, silent := t.TempDir(), slog.New(slog.DiscardHandler)
+	dir := t.TempDir()
+	silent := slog.New(slog.DiscardHandler)
 	spool, err := storage.NewSpool(filepath.Join(dir, "host"), silent, m.clock.Wall)
 	if err != nil {
 		t.Fatal(err)

@@ -26,7 +26,9 @@ import (
 
 func TestALineEnrolsOneMachineOnce(t *testing.T) {
 	t.Parallel()
-	s, db1, thief := newSite(t), newMachine(t), newMachine(t)
+	s := newSite(t)
+	db1 := newMachine(t)
+	thief := newMachine(t)
 	line := s.add("db1")
 	s.must(db1.join(t.Context(), line))
 	identity := db1.identity()
@@ -63,7 +65,10 @@ func TestThreatAUsedLineDoesNotGiveTheTokensKey(t *testing.T) {
 
 func TestOfTwoMachinesThatReadTheLetterOnlyOneEnrols(t *testing.T) {
 	t.Parallel()
-	s, first, second, clone := newSite(t), newMachine(t), newMachine(t), newMachine(t)
+	s := newSite(t)
+	first := newMachine(t)
+	second := newMachine(t)
+	clone := newMachine(t)
 	line := s.add("db1")
 	clone.ID = first.ID // so it gets past the mailbox
 	in, err := second.Fetch(t.Context(), line)
@@ -82,7 +87,8 @@ func TestOfTwoMachinesThatReadTheLetterOnlyOneEnrols(t *testing.T) {
 
 func TestALineThatCannotWorkChangesNothing(t *testing.T) {
 	t.Parallel()
-	s, m := newSite(t), newMachine(t)
+	s := newSite(t)
+	m := newMachine(t)
 	m.wantRefused(s.newLine(invite.User), broker.Invalid, "adds a user, not a host")
 	m.wantRefused(s.newLine(invite.Host), broker.Missing, "does not know the join code")
 	m.wantRefused(s.newLine(invite.Pool), broker.Denied, "no pool in the policy accepts this join code")
@@ -97,8 +103,10 @@ func TestALineThatCannotWorkChangesNothing(t *testing.T) {
 
 func TestALyingBrokerCannotSwapThePolicyOrTheHost(t *testing.T) {
 	t.Parallel()
-	s, m := newSite(t), newMachine(t)
-	line, other := s.add("db1"), s.add("db2")
+	s := newSite(t)
+	m := newMachine(t)
+	line := s.add("db1")
+	other := s.add("db2")
 	own := brokertest.New(t, func(doc *policy.Document) { doc.Brokers = s.Chain.Current().Brokers })
 
 	s.answer("GET /v1/policy", func(w http.ResponseWriter, r *http.Request) {
@@ -128,7 +136,9 @@ func TestALyingBrokerCannotSwapThePolicyOrTheHost(t *testing.T) {
 
 func TestSomeoneInTheMiddleSeesOnlyThePolicy(t *testing.T) {
 	t.Parallel()
-	s, m, middle := newSite(t), newMachine(t), listen(t)
+	s := newSite(t)
+	m := newMachine(t)
+	middle := listen(t)
 	line := s.add("db1")
 	key, _ := brokertest.PrivateKey(t)
 	s.serve(middle, key, func(w http.ResponseWriter, r *http.Request) {
@@ -153,7 +163,8 @@ func TestAnInterruptedJoinContinues(t *testing.T) {
 		"h3": {"POST /v1/mailboxes/", false}, "h4": {"POST /v1/mailboxes/", true},
 		"h5": {"POST /v1/statements", false}, "h6": {"POST /v1/statements", true},
 	} {
-		m, line := newMachine(t), s.add(name)
+		m := newMachine(t)
+		line := s.add(name)
 		s.answer(step.request, func(_ http.ResponseWriter, r *http.Request) {
 			if step.isHandled {
 				s.broker.ServeHTTP(httptest.NewRecorder(), r)
@@ -170,7 +181,8 @@ func TestAnInterruptedJoinContinues(t *testing.T) {
 
 func TestANewLineReplacesOneThatWasInterruptedAndHasExpired(t *testing.T) {
 	t.Parallel()
-	s, m := newSite(t), newMachine(t)
+	s := newSite(t)
+	m := newMachine(t)
 	line := s.add("db1")
 	s.answer("POST /v1/statements", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	m.wantRefused(line, broker.Unavailable, "")
@@ -186,7 +198,8 @@ func TestANewLineReplacesOneThatWasInterruptedAndHasExpired(t *testing.T) {
 
 func TestAnEnrolledMachineRepeatsItsLineWithoutBrokersUnlessItIsACopyOrRemoved(t *testing.T) {
 	t.Parallel()
-	s, m := newSite(t), newMachine(t)
+	s := newSite(t)
+	m := newMachine(t)
 	line := s.add("db1")
 	s.must(m.join(t.Context(), line))
 	s.answer("", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
@@ -215,7 +228,8 @@ func TestAnEnrolledMachineRepeatsItsLineWithoutBrokersUnlessItIsACopyOrRemoved(t
 
 func TestADamagedEnrolmentIsReplacedOnlyAfterTheHostWasRemoved(t *testing.T) {
 	t.Parallel()
-	s, m := newSite(t), newMachine(t)
+	s := newSite(t)
+	m := newMachine(t)
 	s.must(m.Spool.Put([]byte("{"), storage.EnrolmentFile))
 	line := s.add("db1")
 	if _, err := m.Fetch(t.Context(), line); err == nil || !strings.Contains(err.Error(), storage.EnrolmentFile) {
@@ -231,7 +245,8 @@ func TestADamagedEnrolmentIsReplacedOnlyAfterTheHostWasRemoved(t *testing.T) {
 
 func TestAFaultOfTheMachineIsReportedAndDoesNotUseUpTheLine(t *testing.T) {
 	t.Parallel()
-	s, fault := newSite(t), errors.New("a local fault")
+	s := newSite(t)
+	fault := errors.New("a local fault")
 	line := s.add("db1")
 	for want, spoil := range map[string]func(machine){
 		"no host keys": func(m machine) {
@@ -265,7 +280,8 @@ func TestAFaultOfTheMachineIsReportedAndDoesNotUseUpTheLine(t *testing.T) {
 
 func TestATokenIsEnoughIfTheBrokerLosesTheMailbox(t *testing.T) {
 	t.Parallel()
-	s, m := newSite(t), newMachine(t)
+	s := newSite(t)
+	m := newMachine(t)
 	s.answer("POST /v1/mailboxes/", func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNotFound)
 		s.with(api.Problem{Kind: string(broker.Missing), Message: "no such mailbox"})(w, r)
@@ -314,7 +330,10 @@ func (m machine) joinPool(s *site, line invite.Line, hostname string) Invitation
 
 func TestAPoolsLineEnrolsManyMachinesAndGivesThemANewKey(t *testing.T) {
 	t.Parallel()
-	s, one, two, db1 := newSite(t), newMachine(t), newMachine(t), newMachine(t)
+	s := newSite(t)
+	one := newMachine(t)
+	two := newMachine(t)
+	db1 := newMachine(t)
 	s.must(db1.join(t.Context(), s.add("db1")))
 	line := s.poolLine()
 	var calls atomic.Int32
@@ -351,7 +370,8 @@ func TestAPoolsLineEnrolsManyMachinesAndGivesThemANewKey(t *testing.T) {
 
 func TestAPoolsLineIsRefusedOnceItHasExpiredOrIfThePolicyIsNotThePinnedOne(t *testing.T) {
 	t.Parallel()
-	s, m := newSite(t), newMachine(t)
+	s := newSite(t)
+	m := newMachine(t)
 	line := s.poolLine()
 	otherPin := line
 	otherPin.Pin = statement.HashOf([]byte("another policy"))
@@ -364,7 +384,8 @@ func TestAPoolsLineIsRefusedOnceItHasExpiredOrIfThePolicyIsNotThePinnedOne(t *te
 
 func TestAMachineThatStopsWaitingForBrokersDoesNotBlameTheLine(t *testing.T) {
 	t.Parallel()
-	s, m := newSite(t), newMachine(t)
+	s := newSite(t)
+	m := newMachine(t)
 	line := s.poolLine()
 	s.answer("", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	ctx, cancel := context.WithCancel(t.Context())

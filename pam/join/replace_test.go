@@ -75,9 +75,11 @@ func TestAMachineStartsAfreshAndLeavesTheOriginalAlone(t *testing.T) {
 	t.Parallel()
 	for _, state := range []string{"same machine-id", "new machine-id", "new deployment"} {
 		t.Run(state, func(t *testing.T) {
-			first, original := newSite(t), newMachine(t)
+			first := newSite(t)
+			original := newMachine(t)
 			first.must(original.join(t.Context(), first.add("db1")))
-			s, m := first, first.cloneOf(original)
+			s := first
+			m := first.cloneOf(original)
 			if state == "new deployment" {
 				s = newSite(t)
 			} else {
@@ -109,9 +111,11 @@ func TestAMachineStartsAfreshAndLeavesTheOriginalAlone(t *testing.T) {
 
 func TestAReplacementThatFailsChangesNothing(t *testing.T) {
 	t.Parallel()
-	s, original := newSite(t), newMachine(t)
+	s := newSite(t)
+	original := newMachine(t)
 	s.must(original.join(t.Context(), s.add("db1")))
-	m, r := s.cloneOf(original), Replacement{RunDir: t.TempDir()}
+	m := s.cloneOf(original)
+	r := Replacement{RunDir: t.TempDir()}
 	line := s.add("db2")
 	m.wantNotReplaced(line, r, "has the SSH host keys of db1")
 	m.newHostKeys()
@@ -140,7 +144,8 @@ func TestAReplacementThatFailsChangesNothing(t *testing.T) {
 
 func TestACloneOfAPoolsHostStartsAfresh(t *testing.T) {
 	t.Parallel()
-	s, original := newSite(t), newMachine(t)
+	s := newSite(t)
+	original := newMachine(t)
 	line := s.poolLine()
 	original.joinPool(s, line, "one")
 	m := s.cloneOf(original)
@@ -163,7 +168,8 @@ func TestACloneOfAPoolsHostStartsAfresh(t *testing.T) {
 
 func TestAPoolsHostWithANewMachineIDKeepsItsName(t *testing.T) {
 	t.Parallel()
-	s, original := newSite(t), newMachine(t)
+	s := newSite(t)
+	original := newMachine(t)
 	line := s.poolLine()
 	original.joinPool(s, line, "one")
 	m := s.cloneOf(original)

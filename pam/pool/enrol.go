@@ -142,7 +142,8 @@ func (m *Machine) load() (storage.Enrolment, policy.Chain, error) {
 
 // isDue reports whether a host needs a new token.
 func (m *Machine) isDue(held storage.Enrolment, chain policy.Chain) bool {
-	token, doc := held.TokenBody, chain.Current()
+	token := held.TokenBody
+	doc := chain.Current()
 	pool := doc.Pools[m.Name]
 	if address, err := m.addressIn(pool); err != nil || address != token.Addresses[0] {
 		return true

@@ -78,7 +78,8 @@ func TestAnImageFromBeforeItsPoolWaitsForBrokers(t *testing.T) {
 	b := boot(t, p)
 	revise(p, p.AddTo)
 	b.show(p.Chain.Proofs())
-	reconnect, refuse := b.broker.Disconnect(), b.Clock.After
+	reconnect := b.broker.Disconnect()
+	refuse := b.Clock.After
 	b.Clock.After = func(time.Duration) <-chan time.Time {
 		reconnect()
 		b.Clock.After = refuse
@@ -107,7 +108,9 @@ func TestAnOldImageLearnsTheBrokersKeyAndThenTheDelayedRevisions(t *testing.T) {
 		b1 := doc.Brokers["b1"]
 		b1.Identity, _ = statement.KeyOfPublic(newKey.Public())
 		doc.Brokers["b1"] = b1
-		doc.V, doc.Breakglass, doc.Stewards.Delay = policy.Version, p.Custodians(3600), 3600
+		doc.V = policy.Version
+		doc.Breakglass = p.Custodians(3600)
+		doc.Stewards.Delay = 3600
 	})
 	next := p.NextPolicy(func(doc *policy.Document) { doc.Auditors = []statement.Person{"mallory"} })
 	delayed := p.SignPolicy(next, "dave")
@@ -201,7 +204,8 @@ func TestARenewalIsRepeatedOnceAfterARestore(t *testing.T) {
 }
 
 func TestACloudTokenIsRenewedAtHalfADayOrWhenTheClockGoesBack(t *testing.T) {
-	instance, b := "1", boot(t, brokertest.NewWithPools(t, nil))
+	instance := "1"
+	b := boot(t, brokertest.NewWithPools(t, nil))
 	b.inCloud(&instance)
 	b.clock.Stop()
 	b.enrol()

@@ -84,10 +84,13 @@ func (b *booted) moveTo(address string) {
 // inCloud puts the machine into the pool web. Its token command talks to the test through two named pipes.
 func (b *booted) inCloud(instance *string) {
 	dir := b.t.TempDir()
-	question, answer := filepath.Join(dir, "audience"), filepath.Join(dir, "token")
+	question := filepath.Join(dir, "audience")
+	answer := filepath.Join(dir, "token")
 	b.must(syscall.Mkfifo(question, 0o600))
 	b.must(syscall.Mkfifo(answer, 0o600))
-	b.Name, b.Key, b.TokenCommand = "web", "", fmt.Sprintf(`echo "$PIM_SSH_AUDIENCE" >%s; head -n 1 %s`, question, answer)
+	b.Name = "web"
+	b.Key = ""
+	b.TokenCommand = fmt.Sprintf(`echo "$PIM_SSH_AUDIENCE" >%s; head -n 1 %s`, question, answer)
 	questions, err := os.OpenFile(question, os.O_RDWR, 0)
 	b.must(err)
 	answers, err := os.OpenFile(answer, os.O_RDWR, 0)
@@ -186,7 +189,8 @@ func TestAFormerStewardGivesAnExpiredImageNoPolicy(t *testing.T) {
 		theirs := p.SignPolicy(p.NextPolicy(func(doc *policy.Document) {
 			b1 := doc.Brokers["b1"]
 			b1.Identity, _ = statement.KeyOfPublic(brokerKey.Public())
-			doc.Brokers["b1"], doc.Expires = b1, doc.Expires.Add(30*statement.Day)
+			doc.Brokers["b1"] = b1
+			doc.Expires = doc.Expires.Add(30 * statement.Day)
 		}), "dave")
 		b.broker = hosttest.NewScriptedBroker(t, p.Deployment, brokerKey)
 		b.Broker = b.broker.Address()
@@ -212,7 +216,9 @@ func TestAnEnrolledHostOutlivesItsImage(t *testing.T) {
 
 func TestANameThatComesBackInheritsNoGrant(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
-	instance, first, next := "1", boot(t, p), boot(t, p)
+	instance := "1"
+	first := boot(t, p)
+	next := boot(t, p)
 	first.inCloud(&instance)
 	next.inCloud(&instance)
 	first.enrol()
@@ -272,10 +278,12 @@ func TestAMachineEnforcesWhileItWaitsForBrokers(t *testing.T) {
 }
 
 func TestAFailedRenewalLeavesTheHostAsItIs(t *testing.T) {
-	instance, b := "1", boot(t, brokertest.NewWithPools(t, nil))
+	instance := "1"
+	b := boot(t, brokertest.NewWithPools(t, nil))
 	b.inCloud(&instance)
 	b.enrol()
-	token, command := b.held().Enrolment.Token.Hash(), b.TokenCommand
+	token := b.held().Enrolment.Token.Hash()
+	command := b.TokenCommand
 	b.TokenCommand = "echo the provider is down >&2; exit 1"
 	b.wantError(true, "the provider is down")
 	b.TokenCommand = command
@@ -307,7 +315,8 @@ func TestARenamedHostRenewsUnderItsEnrolledName(t *testing.T) {
 }
 
 func TestAFailedRenewalIsNotedUntilOneSucceeds(t *testing.T) {
-	instance, b := "1", boot(t, brokertest.NewWithPools(t, nil))
+	instance := "1"
+	b := boot(t, brokertest.NewWithPools(t, nil))
 	b.inCloud(&instance)
 	b.enrol()
 	want := func(why, oldAddress string) {
@@ -333,7 +342,8 @@ func TestAFailedRenewalIsNotedUntilOneSucceeds(t *testing.T) {
 }
 
 func TestACopyOfAnEnrolledMachineIsRefused(t *testing.T) {
-	instance, b := "7", boot(t, brokertest.NewWithPools(t, nil))
+	instance := "7"
+	b := boot(t, brokertest.NewWithPools(t, nil))
 	b.inCloud(&instance)
 	b.enrol()
 	instance = "8"
@@ -368,9 +378,12 @@ func TestAHostOutsideItsPoolGrantsNothingAndStaysClosed(t *testing.T) {
 func TestOnlyANewMachineReliesOnBrokersForTheStewardsDelay(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	revise(p, func(doc *policy.Document) {
-		doc.V, doc.Breakglass, doc.Stewards.Delay = policy.Version, p.Custodians(3600), 3600
+		doc.V = policy.Version
+		doc.Breakglass = p.Custodians(3600)
+		doc.Stewards.Delay = 3600
 	})
-	enrolled, fresh := boot(t, p), boot(t, p)
+	enrolled := boot(t, p)
+	fresh := boot(t, p)
 	enrolled.enrol()
 	waited := p.SignPolicy(p.NextPolicy(func(doc *policy.Document) { doc.Auditors = []statement.Person{"mallory"} }), "dave")
 	enrolled.show(append(p.Chain.Proofs(), waited))

@@ -50,7 +50,8 @@ func Diff(before, after Snapshot) []Change {
 // Since returns the differences to an earlier snapshot that neither enforce nor the upgrade of a package explains. A
 // package that came or went is one change, if it has watched files.
 func (s Scan) Since(earlier Snapshot) []Change {
-	before, after := s.withPolicy(s.withOwnWrites(earlier)), s.Snapshot
+	before := s.withPolicy(s.withOwnWrites(earlier))
+	after := s.Snapshot
 	var changes []Change
 	kinds := map[string][]string{} // by package that came or went
 	for _, c := range Diff(before, after) {
@@ -80,7 +81,8 @@ var givesRoot = []Kind{sudoRules, "keys", setuidFile, capabilityFile, "loader", 
 // packageThatMade returns the package whose installation, upgrade or removal explains a change. No package explains
 // sudo rules, nor another mode or owner: dpkg does not record those.
 func (c Change) packageThatMade(before, after Snapshot) (pkg string, explains bool) {
-	old, now := before.Origins[c.Subject], after.Origins[c.Subject]
+	old := before.Origins[c.Subject]
+	now := after.Origins[c.Subject]
 	if before.Packages == nil {
 		// Nobody knows which packages are new. An agent of 0.2.0, whose snapshots have no homes, did not read them.
 		if before.Homes != nil || c.Before.Mark == "" && now.Package != after.Origins[hostProgram].Package {

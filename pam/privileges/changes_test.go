@@ -40,7 +40,8 @@ func TestOwnWritesExplainOnlyWhatEnforceDid(t *testing.T) {
 	// line; u: the holder undoes all; s: the window begins; w: an hour passes.
 	for steps, want := range map[string]string{"se": "", "see": "", "ese": "", "ewuws": "", "she": deny, "seh": deny,
 		"sehe": deny, "seu": deny, "sE": rule} {
-		m, now := testMachine(t), time.Now()
+		m := testMachine(t)
+		now := time.Now()
 		m.Now = func() time.Time { now = now.Add(time.Second); return now }
 		text := ""
 		write := func(next string) { text = next; writeFile(t, m, deny, text, 0o644) }
@@ -133,7 +134,8 @@ const rpmList = "package tool.noarch 1-1\n /usr/lib/tool\n" +
 	"6b86b273ff34fce19d6b804eff5a3f5747ada4eaa22f1d49c01e52ddb7875b4b /usr/bin/a tool\npackage gpg-pubkey.(none) a-b\n"
 
 func TestFileMatchesItsRPM(t *testing.T) {
-	m, db := testMachine(t), packageDB{map[string]Package{}, map[string]packagedFile{}}
+	m := testMachine(t)
+	db := packageDB{map[string]Package{}, map[string]packagedFile{}}
 	db.addRPM(rpmList)
 	for content, want := range map[string]bool{"1": true, "2": false} {
 		writeFile(t, m, "/usr/bin/a tool", content, 0o755)

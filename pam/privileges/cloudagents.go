@@ -59,7 +59,8 @@ func (a CloudAgent) Finding(accept []string) finding.Finding {
 
 func (c *collector) addCloudAgents() {
 	for _, a := range c.CloudAgents() {
-		f, kind := a.Finding(c.Accept), hostprivileges.KindCloudAgent
+		f := a.Finding(c.Accept)
+		kind := hostprivileges.KindCloudAgent
 		if f.Accepted {
 			kind = hostprivileges.KindAcceptedAgent
 		}

@@ -80,7 +80,8 @@ func (m Machine) withDirectoryGroups(a hostprivileges.Account) ([]string, []uint
 			continue
 		}
 		if group, err := user.LookupGroupId(id); err == nil {
-			a.Groups, a.GIDs = append(a.Groups, group.Name), append(a.GIDs, uint32(gid))
+			a.Groups = append(a.Groups, group.Name)
+			a.GIDs = append(a.GIDs, uint32(gid))
 		}
 	}
 	return a.Groups, a.GIDs

@@ -34,7 +34,8 @@ func (c *collector) findSSHDs(ctx context.Context) []sshdView {
 	servers := []sshd.Server{{SSH: c.Platform.SSH, Args: []string{"-f", c.path(configfiles.SSHDConfig)}}}
 	if c.isThisMachine() {
 		found := sshd.Find(ctx, c.Platform)
-		servers, c.failed = found.Servers, append(c.failed, found.ProcessesErr, found.ServicesErr)
+		servers = found.Servers
+		c.failed = append(c.failed, found.ProcessesErr, found.ServicesErr)
 		for _, other := range found.Others {
 			c.failed = append(c.failed, fmt.Errorf("%s lets people in, and its settings were not read", other.Name))
 		}
@@ -137,9 +138,11 @@ func (c *collector) keysIn(views []sshd.Settings, keyword string, a system.Accou
 func (c *collector) addLogins(ctx context.Context, a system.Account, by string) {
 	views := c.sshdSettings(ctx, a)
 	for _, k := range c.keysIn(views, "AuthorizedKeysFile", a) {
-		kind, comment := hostprivileges.KindKey, k.Comment
+		kind := hostprivileges.KindKey
+		comment := k.Comment
 		if filepath.Dir(k.File) == configfiles.ExemptKeysDir {
-			kind, comment = hostprivileges.KindExempt, strings.Join(k.Options, ",")
+			kind = hostprivileges.KindExempt
+			comment = strings.Join(k.Options, ",")
 			if !strings.Contains(comment, "command=") {
 				comment = "any command, " + comment
 			}
@@ -163,13 +166,15 @@ func (c *collector) addLogins(ctx context.Context, a system.Account, by string) 
 
 func (c *collector) addKey(kind hostprivileges.Kind, a system.Account, k keyLine, comment, by string) {
 	i := hostprivileges.KeyPrivilege(a.Name, k.public.Type(), ssh.FingerprintSHA256(k.public), comment, k.File, by)
-	i.Kind, i.Since = kind, k.changed
+	i.Kind = kind
+	i.Since = k.changed
 	c.add(i)
 }
 
 // principals says which certificates of a trusted CA open an account. It is "" if none does, or only that of a grant.
 func (c *collector) principals(s sshd.Settings, a system.Account) string {
-	command, files := value(s, "AuthorizedPrincipalsCommand"), filesOf(s, "AuthorizedPrincipalsFile", a)
+	command := value(s, "AuthorizedPrincipalsCommand")
+	files := filesOf(s, "AuthorizedPrincipalsFile", a)
 	if command == "" && files == nil {
 		return "signs for the principal " + a.Name
 	}

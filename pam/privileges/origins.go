@@ -34,12 +34,14 @@ func (m Machine) WithOrigins(ctx context.Context, now, previous Snapshot) (Snaps
 	if err != nil {
 		db = packageDB{}
 	}
-	now.Packages, now.Origins = db.packages, map[string]Origin{}
+	now.Packages = db.packages
+	now.Origins = map[string]Origin{}
 	newHomes := slices.DeleteFunc(slices.Clone(now.Homes), func(home string) bool {
 		return previous.Homes == nil || slices.Contains(previous.Homes, home)
 	})
 	for path, state := range now.States {
-		old, unchanged := previous.Origins[path], previous.States[path].Mark == state.Mark
+		old := previous.Origins[path]
+		unchanged := previous.States[path].Mark == state.Mark
 		o, file, digest := m.origin(db, path)
 		if o.Package != "" {
 			known := unchanged && old.Matches && old.Package == o.Package && old.Target == o.Target &&

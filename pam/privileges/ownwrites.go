@@ -32,7 +32,8 @@ const maxOwnWrites = 4096
 func (m Machine) WatchOwnWrites(ctx context.Context, file string, isOurs func(subject string, exists bool) bool) func() error {
 	before := m.configuration(ctx)
 	return func() error {
-		after, now := m.configuration(ctx), m.Now()
+		after := m.configuration(ctx)
+		now := m.Now()
 		var added []OwnWrite
 		for _, subject := range subjectsOf(before, after) {
 			to, exists := after[subject]

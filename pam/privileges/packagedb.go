@@ -129,7 +129,8 @@ type dpkgStatus struct {
 func parseDpkgStatus(text string) map[string]dpkgStatus {
 	installed := map[string]dpkgStatus{}
 	for stanza := range strings.SplitSeq(text, "\n\n") {
-		fields, name := map[string]string{}, ""
+		fields := map[string]string{}
+		name := ""
 		var conffiles strings.Builder
 		for line := range strings.Lines(stanza) {
 			line = strings.TrimSuffix(line, "\n")
@@ -145,7 +146,8 @@ func parseDpkgStatus(text string) map[string]dpkgStatus {
 			continue
 		}
 		status := dpkgStatus{cmp.Or(fields["Version"], "unknown"), conffiles.String()}
-		installed[fields["Package"]], installed[fields["Package"]+":"+fields["Architecture"]] = status, status
+		installed[fields["Package"]] = status
+		installed[fields["Package"]+":"+fields["Architecture"]] = status
 	}
 	return installed
 }

@@ -92,7 +92,8 @@ func (s *scanner) program(path string, info fs.FileInfo, inPath bool) {
 	case capability != "":
 		s.add(capabilityFile, path)
 		if e, added := s.states[s.machinePath(path)]; added {
-			e.Mark, e.Detail = e.Mark+capability, e.Detail+", capabilities "+capability
+			e.Mark = e.Mark + capability
+			e.Detail = e.Detail + ", capabilities " + capability
 			s.states[s.machinePath(path)] = e
 		}
 	case deviceNumber(info) != 0 && !strings.HasPrefix(s.machinePath(path), "/dev/"):

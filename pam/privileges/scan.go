@@ -137,7 +137,8 @@ func (m Machine) stateOf(kind Kind, path string) (_ State, unread error) {
 	case info.Mode()&fs.ModeSymlink != 0:
 		target, _ := os.Readlink(path)
 		fmt.Fprintln(mark, target)
-		access, detail = Access{}, "link to "+target
+		access = Access{}
+		detail = "link to " + target
 		if to, err := os.Stat(path); err == nil && to.Mode().IsRegular() {
 			unread = m.content(mark, path, to)
 		}

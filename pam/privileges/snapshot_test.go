@@ -69,7 +69,8 @@ func TestScanStopsAtItsLimits(t *testing.T) {
 	if p := takeSnapshot(t, m); len(p.LeftOut) != 1 || !strings.Contains(p.LeftOut[0], "after 6 files") {
 		t.Errorf("%q", p.LeftOut)
 	}
-	m.Limits.Files, m.Limits.Time = 1<<20, 0
+	m.Limits.Files = 1 << 20
+	m.Limits.Time = 0
 	if p := takeSnapshot(t, m); len(p.LeftOut) != 1 {
 		t.Errorf("%q", p.LeftOut)
 	}

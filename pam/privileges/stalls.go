@@ -32,7 +32,8 @@ func within[T any](limit time.Duration, call func() (T, error)) (T, error) {
 		value T
 		err   error
 	}
-	done, timer := make(chan result, 1), time.NewTimer(limit)
+	done := make(chan result, 1)
+	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	go func() {
 		value, err := call()

@@ -137,7 +137,8 @@ func (c *collector) addSudoRules(ctx context.Context) {
 		if commands == "!ALL" || grants || found && a.UID == 0 || r.Who == "#0" {
 			continue
 		}
-		ask, others := "", host.OthersPassword(r.SudoRule)
+		ask := ""
+		others := host.OthersPassword(r.SudoRule)
 		switch {
 		case !r.Password:
 			ask = "NOPASSWD: "

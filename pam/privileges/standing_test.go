@@ -151,10 +151,12 @@ func TestStanding(t *testing.T) {
 }
 
 func sortedWith(rows []string, one string) []string {
-	out, put := []string{}, false
+	out := []string{}
+	put := false
 	for _, r := range rows {
 		if !put && r > one {
-			out, put = append(out, one), true
+			out = append(out, one)
+			put = true
 		}
 		out = append(out, r)
 	}

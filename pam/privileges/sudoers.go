@@ -74,7 +74,8 @@ func (m Machine) readSudoers(ctx context.Context, basic bool) (sudoersRead, erro
 		for _, user := range words(s.Users) {
 			for _, c := range s.Commands {
 				r := ruleOf(s, c, here)
-				r.File, r.Who = all.SpecsFrom[i].Path, user
+				r.File = all.SpecsFrom[i].Path
+				r.Who = user
 				if r.AsDefault {
 					r.As = []string{runAs}
 				}
@@ -157,7 +158,9 @@ func defaultsOf(d sudoers.Defaults, scope string, here func([]sudoers.Item) host
 	}
 	where := hostprivileges.Yes
 	if scope == "@" {
-		where, found.Scope, found.For = here(d.Binding), "", nil
+		where = here(d.Binding)
+		found.Scope = ""
+		found.For = nil
 	}
 	found.Unsure = where == hostprivileges.Maybe || slices.ContainsFunc(d.Binding, func(item sudoers.Item) bool {
 		return slices.ContainsFunc(conditions, func(digest string) bool { return item[digest] != nil })

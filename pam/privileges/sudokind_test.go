@@ -10,7 +10,8 @@ import (
 
 // Only the link of sudo was moved: the system's visudo is still the classic one.
 func TestKindOfSudoFollowsItsLink(t *testing.T) {
-	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "sudo")
+	dir := t.TempDir()
+	link := filepath.Join(t.TempDir(), "sudo")
 	const withoutEnds = "#!/bin/sh\nsed 's/NOTAFTER/(/' | /usr/sbin/visudo \"$@\"\n"
 	for name, text := range map[string]string{"sudo": "", "visudo": withoutEnds} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o755); err != nil {
@@ -21,7 +22,8 @@ func TestKindOfSudoFollowsItsLink(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := Machine{Root: "/"}
-	m.Platform.Sudo.Program, m.Platform.Sudo.Visudo = link, "/usr/sbin/visudo"
+	m.Platform.Sudo.Program = link
+	m.Platform.Sudo.Visudo = "/usr/sbin/visudo"
 	if !m.hasBasicSudo(t.Context()) {
 		t.Error("the visudo of another sudo was asked")
 	}

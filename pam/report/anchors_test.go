@@ -43,7 +43,8 @@ func (f onLog) Write(line []byte) (int, error) { f(); return len(line), nil }
 // Readers look for a recording's session among the earlier reports.
 func TestAnAnchorDoesNotOvertakeASessionThatIsBeingSaved(t *testing.T) {
 	a := newReportingHost(t)
-	anchor, saved := newReport(statement.SessionRecorded, 1), make(chan struct{})
+	anchor := newReport(statement.SessionRecorded, 1)
+	saved := make(chan struct{})
 	anchor.Anchor = &statement.Anchor{ID: statement.RecordingID(strings.Repeat("a", 26))}
 	a.log = slog.New(slog.NewTextHandler(onLog(func() { // the session has left the queue, and has no number yet
 		go func() {

@@ -31,17 +31,20 @@ type group struct {
 // earlier one of its grant or session.
 func (o *outbox) groupsOf(reports []statement.Report) (groups []group) {
 	mayBatch := o.host.BrokerRules() >= batchRules
-	ofGrant, ofSession := map[string]int{}, map[string]int{}
+	ofGrant := map[string]int{}
+	ofSession := map[string]int{}
 	for i, r := range reports {
 		isRoutine := mayBatch && r.What.IsRoutine() && r.Grant != ""
 		at, isOpen := ofGrant[r.Grant]
 		if !isRoutine || !isOpen || at < ofSession[r.Session] || len(groups[at].reports) == statement.MaxBatch ||
 			at < len(groups)-1 && r.At > groups[at].reports[0].At.Add(maxLead) {
-			at, groups = len(groups), append(groups, group{})
+			at = len(groups)
+			groups = append(groups, group{})
 		}
 		groups[at].reports, groups[at].indexes = append(groups[at].reports, r), append(groups[at].indexes, i)
 		if isRoutine {
-			ofGrant[r.Grant], ofSession[r.Session] = at, at
+			ofGrant[r.Grant] = at
+			ofSession[r.Session] = at
 		} else {
 			clear(ofGrant)
 		}

@@ -92,7 +92,8 @@ func TestBatchesKeepTheOrderThatReadersRelyOn(t *testing.T) {
 	report := func(what statement.ReportWhat, grant, session string, at statement.Time) statement.Report {
 		return statement.Report{What: what, Grant: grant, Session: session, At: at}
 	}
-	opened, ran := statement.SessionOpened, statement.CommandRan
+	opened := statement.SessionOpened
+	ran := statement.CommandRan
 	for sentence, c := range map[string]struct {
 		reports []statement.Report
 		want    string
@@ -137,7 +138,8 @@ func TestBrokersOfRules5GetSingleReports(t *testing.T) {
 	h.queueRuns(someGrant, 30, "/usr/bin/id")
 	h.queueRuns(otherGrant, 2, "/usr/bin/id")
 	h.Flush()
-	h.rules, h.refuse = 5, refuseBatches // after a restore
+	h.rules = 5
+	h.refuse = refuseBatches // after a restore
 	h.queueRuns(someGrant, 3, "/usr/bin/id")
 	h.Flush()
 	if names, _ := h.spool.List(storage.ReportDir); len(names) != 5 {
@@ -215,7 +217,9 @@ func TestEachRunArrivesOnceOrIsSummedUp(t *testing.T) {
 		if err := h.checkEnds(); err != nil {
 			r.Fatalf("%v: sent %q", err, h.sessions())
 		}
-		rows, summed, last := 0, 0, ""
+		rows := 0
+		summed := 0
+		last := ""
 		for _, report := range h.firstTaken() {
 			switch report.What {
 			case statement.ReportsSummed:
@@ -227,7 +231,8 @@ func TestEachRunArrivesOnceOrIsSummedUp(t *testing.T) {
 				}
 				last = report.Session
 			default:
-				ends, rows = ends-1, rows+1
+				ends = ends - 1
+				rows = rows + 1
 			}
 		}
 		if rows+summed != h.written || ends != 0 || h.missed != 0 || h.count != 0 {
@@ -261,7 +266,8 @@ func TestABurstOfSudoRunsLosesNone(t *testing.T) {
 	a.sudoRuns.poll()
 	m.Clock.Pass(minWait)
 	a.sudoRuns.poll()
-	all, ran := m.Reports(), map[string]bool{}
+	all := m.Reports()
+	ran := map[string]bool{}
 	for _, r := range all {
 		if r.What == statement.CommandRan && "s-"+strings.TrimPrefix(r.Command, "/bin/run-") == r.Session {
 			ran[r.Session] = true

@@ -66,7 +66,9 @@ func (w *entryWatcher) run(ctx context.Context) {
 	}
 	var saved entryProgress
 	err := w.Spool.ReadJSON(&saved, storage.EntriesFile)
-	now, isSaved, known := w.reopenIfRemoved(saved), err == nil, err == nil
+	now := w.reopenIfRemoved(saved)
+	isSaved := err == nil
+	known := err == nil
 	isIdle := false // the last poll found nothing new, and left nothing to do
 	for poll := 0; ctx.Err() == nil; poll++ {
 		if poll%refusedEvery == 0 {
@@ -80,13 +82,15 @@ func (w *entryWatcher) run(ctx context.Context) {
 		}
 		w.isCaughtUp = false
 		if w.Host.BrokerRules() >= entryRules && !w.Host.IsRemoved() {
-			now, known = w.reportNew(now, known), true
+			now = w.reportNew(now, known)
+			known = true
 		}
 		// The progress must not outlast the files in /run that it counts: enter.sh would use their numbers again.
 		err := w.disk.Do(w.Entries.saveSpare)
 		if err == nil && known && (!isSaved || now.Last != saved.Last || !slices.Equal(now.Open, saved.Open)) {
 			if err = w.Spool.PutJSON(now, storage.EntriesFile); err == nil {
-				saved, isSaved = now, true
+				saved = now
+				isSaved = true
 			}
 		}
 		if err != nil && !w.out.logged.Recently("entries\x00unsaved", time.Hour) {
@@ -234,7 +238,8 @@ func (w *entryWatcher) startReport(number uint64) (_ statement.Report, at statem
 	report := statement.Report{What: statement.HostEntered, Service: e.service, Account: e.account,
 		Session: entryName(number), At: min(e.at, w.Clock.Now()), Items: e.items}
 	if e.service == drillService {
-		report.What, report.Session = statement.HostDrilled, ""
+		report.What = statement.HostDrilled
+		report.Session = ""
 	}
 	if err := w.checkReport(report); err != nil { // the person who entered is root, and may have changed the file
 		return w.gapReport(number, "its file is not valid: "+err.Error()), 0
@@ -251,7 +256,8 @@ func (w *entryWatcher) checkReport(report statement.Report) error {
 	if err != nil {
 		return err
 	}
-	report.Head, report.Sequence = head, 1
+	report.Head = head
+	report.Sequence = 1
 	_, err = statement.Encode(report)
 	return err
 }
@@ -291,7 +297,9 @@ func (w *entryWatcher) endReport(number uint64) (_ statement.Report, isOver bool
 		report.Items = w.Entries.recordings(e.lastRecording, left.lastRecording)
 	}
 	if w.checkReport(report) != nil {
-		report.Service, report.Account, report.At = "sshd", policy.BreakglassAccount, now
+		report.Service = "sshd"
+		report.Account = policy.BreakglassAccount
+		report.At = now
 		report.Items = []string{statement.ItemMissing + "its file, or sudo's recording, was changed during the session"}
 	}
 	return report, true

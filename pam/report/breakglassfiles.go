@@ -150,7 +150,8 @@ func (f EntryFiles) last() (last uint64, counted bool) {
 	for _, dir := range []string{f.Spool, f.Spare} {
 		if text, err := os.ReadFile(filepath.Join(dir, "last")); err == nil {
 			n, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 63)
-			last, counted = max(last, n), counted || err == nil
+			last = max(last, n)
+			counted = counted || err == nil
 		}
 		names, _ := filepath.Glob(filepath.Join(dir, "[1-9]*")) // the pattern is well formed
 		for _, name := range names {

@@ -120,7 +120,8 @@ func (o *outbox) freeSlots() error {
 			continue
 		}
 		o.spool.Discard(storage.ReportDir, name)
-		gone, o.count = gone+1, o.count-file(name).slots()
+		gone = gone + 1
+		o.count = o.count - file(name).slots()
 	}
 	if gone > 0 {
 		return nil
@@ -153,7 +154,8 @@ func (o *outbox) mergeClosed(names []string) error {
 			c = &closedSessions{first: report.At}
 			byGrant[report.Grant] = c
 		}
-		c.last, c.names = report, append(c.names, name)
+		c.last = report
+		c.names = append(c.names, name)
 		c.count += mergedCount(report.Why)
 	}
 	for _, grant := range slices.Sorted(maps.Keys(byGrant)) {

@@ -74,7 +74,9 @@ func (h *diskHost) enrol() {
 	_, err := files.Enrol(h.deployment.HostToken("db1", map[string]string{"tier": "db"}), hosttest.MachineID, statement.Ed25519,
 		rand.Reader)
 	h.must(errors.Join(err, files.PutTime(storage.EnrolledFile, 1)))
-	h.isRemoved, h.taken, h.missed = false, nil, 0
+	h.isRemoved = false
+	h.taken = nil
+	h.missed = 0
 }
 
 // reboot empties /run, and starts an agent.
@@ -161,7 +163,8 @@ func TestReportsAreSentWhenRunIsFullToo(t *testing.T) {
 
 func TestRunsPastTheBudgetAreSummedUpOnABadDisk(t *testing.T) {
 	onBadDisks(t, func(t *testing.T, h *diskHost, fail func()) {
-		h.hasBudget, h.refuse = true, refuseOverBudget
+		h.hasBudget = true
+		h.refuse = refuseOverBudget
 		fail()
 		h.queueRuns(someGrant, 1, "/usr/bin/id")
 		h.Flush()
@@ -279,7 +282,8 @@ func TestAGrantIsStillScannedAfterARestartOnABadDisk(t *testing.T) {
 	onBadDisks(t, func(t *testing.T, h *diskHost, fail func()) {
 		fail()
 		stem := broker.GrantID(someGrant).Stem()
-		h.residue.baselines[stem], h.residue.dirty[stem] = &baseline{Person: "alice"}, true
+		h.residue.baselines[stem] = &baseline{Person: "alice"}
+		h.residue.dirty[stem] = true
 		h.residue.saveBaselines()
 		h.restart()
 		if !slices.Equal(h.residue.watchedGrants(), []broker.Stem{stem}) {
@@ -290,7 +294,8 @@ func TestAGrantIsStillScannedAfterARestartOnABadDisk(t *testing.T) {
 
 // sudoOnSmallDisk returns a host on which alice may run sudo, and whose state directory a test can fill.
 func sudoOnSmallDisk(t *testing.T) (*reportingHost, mounttest.Disk, broker.Stem) {
-	m, disk := hosttest.NewMachine(t, brokertest.New(t, nil)), mounttest.NewDisk(t, 4)
+	m := hosttest.NewMachine(t, brokertest.New(t, nil))
+	disk := mounttest.NewDisk(t, 4)
 	if err := os.CopyFS(disk.Dir+"/host", os.DirFS(m.Dir+"/host")); err != nil {
 		t.Fatal(err)
 	}
@@ -482,7 +487,8 @@ func TestASessionIsReportedUntilABrokerAcknowledgesIt(t *testing.T) {
 			enter(h)
 			h.refuse = func(statement.Report) error { return broker.Refusef(broker.Denied, "", "no") }
 			h.sendEverything()
-			h.refuse, h.later = nil, repeatPause
+			h.refuse = nil
+			h.later = repeatPause
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

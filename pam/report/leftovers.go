@@ -114,7 +114,8 @@ func (w *residueWatcher) grantOpened(g broker.Grant) {
 	b.grant = &g
 	b.Uids, b.Holder = w.uidsOf(g)
 	// A job that cron starts gets a grant's groups without a session.
-	b.reach, b.others = b.newReach(len(g.Groups) == 0), map[broker.Stem]*reach{}
+	b.reach = b.newReach(len(g.Groups) == 0)
+	b.others = map[broker.Stem]*reach{}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	b.widenToRoot(w.asRoot)
@@ -133,7 +134,9 @@ func (w *residueWatcher) grantOpened(g broker.Grant) {
 			w.dirty[stem] = true
 		}
 	}
-	w.baselines[g.Stem], w.dirty[g.Stem], w.scanDue = b, true, true
+	w.baselines[g.Stem] = b
+	w.dirty[g.Stem] = true
+	w.scanDue = true
 	w.wake.Set()
 }
 
@@ -143,7 +146,9 @@ func (w *residueWatcher) widen(stem broker.Stem, uids []uint32) {
 	b := w.baselines[stem]
 	for _, uid := range uids {
 		if !slices.Contains(b.reach.uids, uid) {
-			b.Uids, b.reach.uids, w.dirty[stem] = append(b.Uids, uid), append(b.reach.uids, uid), true
+			b.Uids = append(b.Uids, uid)
+			b.reach.uids = append(b.reach.uids, uid)
+			w.dirty[stem] = true
 		}
 	}
 }
@@ -226,7 +231,8 @@ func (w *residueWatcher) load() {
 			if err != nil {
 				b.Uids = []uint32{0} // what the grant gave is not known
 			}
-			b.reach, b.others = b.newReach(slices.Contains(idle, broker.Stem(stem))), map[broker.Stem]*reach{}
+			b.reach = b.newReach(slices.Contains(idle, broker.Stem(stem)))
+			b.others = map[broker.Stem]*reach{}
 			w.baselines[broker.Stem(stem)] = &b
 		}
 		if err != nil {
@@ -309,13 +315,16 @@ func (w *residueWatcher) compare(ctx context.Context) {
 	w.mu.Lock()
 	for _, stem := range opened {
 		if b := w.baselines[stem]; err == nil && b != nil && b.First.Hash == "" {
-			b.First, b.idleAtFirst, w.dirty[stem] = now, b.reach.idle, true
+			b.First = now
+			b.idleAtFirst = b.reach.idle
+			w.dirty[stem] = true
 		}
 	}
 	for stem, b := range w.baselines {
 		// it opened during the very first scan
 		if err == nil && b.Before.Hash == "" && b.First.Hash == "" {
-			b.First, w.dirty[stem] = now, true
+			b.First = now
+			w.dirty[stem] = true
 		}
 	}
 	w.mu.Unlock()
@@ -416,7 +425,8 @@ func limitItems(items []string) []string {
 func (w *residueWatcher) saveSnapshot(found privileges.Scan) (snapshotRef, error) {
 	p := found.Snapshot
 	content := p
-	content.At, content.LeftOut = time.Time{}, nil
+	content.At = time.Time{}
+	content.LeftOut = nil
 	states, err := json.Marshal(content, json.Deterministic(true))
 	if err != nil {
 		return snapshotRef{}, err
@@ -477,7 +487,8 @@ func (w *residueWatcher) removeUnusedSnapshots() {
 	w.mu.Lock()
 	used := map[string]bool{w.last.Hash: true}
 	for _, b := range w.baselines {
-		used[b.Before.Hash], used[b.First.Hash] = true, true
+		used[b.Before.Hash] = true
+		used[b.First.Hash] = true
 	}
 	w.mu.Unlock()
 	names, err := w.Spool.List(storage.PrivilegesDir)

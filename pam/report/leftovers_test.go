@@ -297,8 +297,10 @@ func TestProcessThatLeftItsUnitIsReported(t *testing.T) {
 		t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 		return cmd
 	}
-	before, cgroup := start("X=y"), a.residue.baselines[stem]
-	inside, marked := start("X=y"), start(fmt.Sprintf("SUDO_UID=%d", hosttest.AliceUID))
+	before := start("X=y")
+	cgroup := a.residue.baselines[stem]
+	inside := start("X=y")
+	marked := start(fmt.Sprintf("SUDO_UID=%d", hosttest.AliceUID))
 	snap := start("TMUX_TMPDIR=/run/pim-ssh/sockets/" + string(stem) + "/0")
 	ofAnother := start("TMUX_TMPDIR=/run/pim-ssh/sockets/abcdefghijklmnopqrstuvwx27/0")
 	unit, exists := h.Units.Cgroup(stem)

@@ -157,7 +157,9 @@ func (o *outbox) Flush() {
 	if o.queue != nil {
 		queues = append(queues, o.queue)
 	}
-	o.queue, o.inherited, o.isSaving = nil, nil, len(queues) > 0
+	o.queue = nil
+	o.inherited = nil
+	o.isSaving = len(queues) > 0
 	o.queueMu.Unlock()
 	for _, q := range queues {
 		if q.dropped > 0 {
@@ -257,13 +259,15 @@ func tidied(report statement.Report, now statement.Time) statement.Report {
 // write numbers and signs a report and writes it into the spool, with a mark in its name. coming is how many are about
 // to be written, with this one. The caller holds filesMu.
 func (o *outbox) write(report statement.Report, coming int, mark string) error {
-	report.Sequence, o.isGap = o.spool.NextSequence(coming), true
+	report.Sequence = o.spool.NextSequence(coming)
+	o.isGap = true
 	defer o.spool.NoteUsed()
 	name := fileOf(report).with(mark)
 	if err := o.writeSigned(name, report); err != nil {
 		return err
 	}
-	o.count, o.isGap = o.count+name.slots(), false
+	o.count = o.count + name.slots()
+	o.isGap = false
 	if isUrgent(report) {
 		o.urgentSaved.Store(true)
 	}

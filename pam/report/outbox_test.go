@@ -49,7 +49,8 @@ func newReport(what statement.ReportWhat, n int) statement.Report {
 		r.Items = []string{"planted: /etc/x: 0644 root"}
 	}
 	if what == statement.SessionRefused {
-		r.Session, r.Why = "", "no"
+		r.Session = ""
+		r.Why = "no"
 	}
 	return r
 }
@@ -85,7 +86,8 @@ func TestClosedSessionsAreFoldedIntoOneReport(t *testing.T) {
 	if err != nil || len(names) > 10 {
 		t.Fatalf("%d wait, %v", len(names), err)
 	}
-	closed, ended := 0, 0
+	closed := 0
+	ended := 0
 	for _, name := range names {
 		r, err := a.read(name)
 		if err != nil {
@@ -187,14 +189,17 @@ func TestOnePersonsReportsDisplaceNobodyElses(t *testing.T) {
 	grant := func(p statement.Person) broker.Stem {
 		return m.StoreDossier(m.Deployment.Dossier(p, "db-admin", "db1", 600, brokertest.Key(t), "bob"))
 	}
-	alices, erins := []broker.Stem{grant("alice"), grant("alice")}, grant("erin")
+	alices := []broker.Stem{grant("alice"), grant("alice")}
+	erins := grant("erin")
 	a := startReporter(m, Config{})
 	a.maxWaiting = 64
 	run := func(stem broker.Stem, command string) {
 		r := statement.Report{Grant: string(stem.Grant()), Service: "sudo", Account: "root", At: brokertest.Now()}
-		r.What, r.Command = statement.CommandRan, command
+		r.What = statement.CommandRan
+		r.Command = command
 		a.save(r)
-		r.What, r.Command = statement.SessionClosed, ""
+		r.What = statement.SessionClosed
+		r.Command = ""
 		a.save(r)
 	}
 	run(erins, "/before")
@@ -202,7 +207,8 @@ func TestOnePersonsReportsDisplaceNobodyElses(t *testing.T) {
 		run(alices[n%2], "/flood")
 	}
 	run(erins, "/after")
-	commands, closed := map[string]int{}, 0
+	commands := map[string]int{}
+	closed := 0
 	for _, r := range m.Reports() {
 		commands[r.Command]++
 		if r.What == statement.SessionClosed {

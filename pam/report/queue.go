@@ -31,7 +31,8 @@ type queueLine struct {
 }
 
 func (q *queue) add(report statement.Report, now statement.Time) {
-	q.reports, q.positions = append(q.reports, report), append(q.positions, len(q.reports))
+	q.positions = append(q.positions, len(q.reports))
+	q.reports = append(q.reports, report)
 	report = tidied(report, now)
 	report.Head = statement.Head{Created: now, NotAfter: now} // a zero time cannot be encoded; signing replaces the head
 	q.note(queueLine{Report: &report})
@@ -96,7 +97,8 @@ func parseQueue(data []byte, lastUsed uint64) (q *queue, unused []uint64) {
 	}
 	for position, report := range reports {
 		if !isSaved[position] {
-			q.reports, q.positions = append(q.reports, report), append(q.positions, position)
+			q.reports = append(q.reports, report)
+			q.positions = append(q.positions, position)
 		}
 	}
 	slices.Sort(unused)

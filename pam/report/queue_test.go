@@ -33,7 +33,9 @@ func (s *dyingSigner) Sign(random io.Reader, data []byte) (*ssh.Signature, error
 
 // killWhileSaving kills the agent when it has saved so many files, starts the next, and reports whether more were to come.
 func (h *diskHost) killWhileSaving(files int) (wasSaving bool) {
-	signer, saved, dying := &dyingSigner{h.signer, files, make(chan struct{})}, make(chan struct{}), h.outbox
+	signer := &dyingSigner{h.signer, files, make(chan struct{})}
+	saved := make(chan struct{})
+	dying := h.outbox
 	dying.signer = signer
 	go func() { dying.Flush(); close(saved) }()
 	select {

@@ -48,7 +48,8 @@ func (f EntryFiles) recordings(after, last uint64) []string {
 	dirs, err := f.recordingDirs(after, last)
 	for _, dir := range dirs {
 		sum, unread := hashAll(dir)
-		items, err = append(items, statement.ItemRecording+dir+": "+sum), cmp.Or(err, unread)
+		items = append(items, statement.ItemRecording+dir+": "+sum)
+		err = cmp.Or(err, unread)
 	}
 	missing := uint64(0)
 	if last > after {

@@ -24,7 +24,8 @@ func (o *outbox) putRefusal(service string, account statement.Account, grant bro
 	report := statement.Report{What: statement.SessionRefused, Service: service, Account: account, At: o.clock.Now(),
 		Why: why}
 	if account != "" && !account.IsPlain() { // no policy need have the name, so brokers may be too old to read it
-		report.Account, report.Why = "", string(account)+": "+why
+		report.Account = ""
+		report.Why = string(account) + ": " + why
 	}
 	if grant != "" {
 		report.Grant = string(grant.Grant())

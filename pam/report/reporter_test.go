@@ -39,8 +39,14 @@ func startReporter(m *hosttest.Machine, c Config) *reportingHost {
 	m.T.Helper()
 	h := &reportingHost{Machine: m}
 	h.agent = agenttest.New(m, func(l *ledger.Ledger, files *storage.Spool) (_ agenttest.Reporter, err error) {
-		c.Host, c.Identity, c.Spool, c.Clock, c.Log = l, l.Enrolment().Identity, files, m.Clock.Clock(), m.Log.Logger()
-		c.BootID, c.Lookup, c.SudoLog = m.BootID, hosttest.LookupUID, files.Path("sudo.json")
+		c.Host = l
+		c.Identity = l.Enrolment().Identity
+		c.Spool = files
+		c.Clock = m.Clock.Clock()
+		c.Log = m.Log.Logger()
+		c.BootID = m.BootID
+		c.Lookup = hosttest.LookupUID
+		c.SudoLog = files.Path("sudo.json")
 		h.Reporter, err = New(c)
 		return h.Reporter, err
 	})

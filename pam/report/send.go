@@ -157,14 +157,17 @@ const leastOvertaken = 10
 
 // next returns the position of the report to send next. That is the first, or a part of it, unless mayOvertake.
 func (l listing) next(mayOvertake bool) int {
-	urgent, part, parts := -1, 0, 0
+	urgent := -1
+	part := 0
+	parts := 0
 	for i, f := range l.files {
 		switch {
 		case f.isPlaceholder():
 		case f.has(markOvertaking):
 			return i
 		case f.has(markPart):
-			part, parts = cmp.Or(part, i), parts+1
+			part = cmp.Or(part, i)
+			parts = parts + 1
 		case mayOvertake && urgent < 0 && f.has(markUrgent):
 			urgent = i
 		}
@@ -228,9 +231,11 @@ func (o *outbox) sendAll(ctx context.Context, submit func(context.Context, state
 			l, err = o.list()
 		case !isEmpty && l.files[0].isPlaceholder(): // its number has been used
 			o.removeFile(l.files[0])
-			l.files, l.placeholders = l.files[1:], l.placeholders-1
+			l.files = l.files[1:]
+			l.placeholders = l.placeholders - 1
 		case o.sums.Sending != nil:
-			err, answered = o.sendSum(ctx, submit), true
+			err = o.sendSum(ctx, submit)
+			answered = true
 		case (answered || isEmpty) && o.sums.hasDue(o.clock.Now()):
 			err = o.signDueSum(o.nextNumber(l))
 		case isEmpty:
@@ -295,7 +300,8 @@ func (o *outbox) sendNext(ctx context.Context, l *listing, at int,
 		o.renumbered = 0
 		return nil
 	case at > 0:
-		l.files[at], l.placeholders = name.with(markPlaceholder), l.placeholders+1
+		l.files[at] = name.with(markPlaceholder)
+		l.placeholders = l.placeholders + 1
 		return o.rename(name, l.files[at])
 	}
 	l.files = l.files[1:]
@@ -346,7 +352,9 @@ func (o *outbox) saveSecondEnd(name file) error {
 }
 
 func secondEndOf(end statement.Report) statement.Report {
-	end.Why, end.Sessions, end.Processes = statement.WhyCaughtUp, 0, 0
+	end.Why = statement.WhyCaughtUp
+	end.Sessions = 0
+	end.Processes = 0
 	end.Extra = ""
 	return end
 }

@@ -46,7 +46,8 @@ func (h *testHost) NewHead(kind statement.Kind, _ statement.Seconds) (statement.
 	head := h.deployment.Head(kind, "")
 	nonce := make([]byte, 16)
 	_, err := rand.Read(nonce)
-	head.Host, head.Nonce = "db1", hex.EncodeToString(nonce)
+	head.Host = "db1"
+	head.Nonce = hex.EncodeToString(nonce)
 	return head, errors.Join(err, h.noRandom)
 }
 
@@ -66,7 +67,8 @@ func newTestHost(t *testing.T, d *brokertest.Deployment) *testHost {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	h, log := &testHost{t: t, deployment: d}, slog.New(slog.DiscardHandler)
+	h := &testHost{t: t, deployment: d}
+	log := slog.New(slog.DiscardHandler)
 	identity, _ := brokertest.PrivateKey(t)
 	h.restart = func() {
 		files, err := storage.NewSpool(dir, log, time.Now)
@@ -97,7 +99,8 @@ func (h *testHost) take(p statement.Proof) error {
 	if err != nil {
 		return err
 	}
-	report, last := opened.Body.(statement.Report), uint64(0)
+	report := opened.Body.(statement.Report)
+	last := uint64(0)
 	if len(h.taken) > 0 {
 		last = h.taken[len(h.taken)-1].Sequence
 	}
@@ -113,7 +116,9 @@ func (h *testHost) take(p statement.Proof) error {
 			return err
 		}
 	}
-	h.files, h.last, h.missed = h.files+1, p.Hash(), h.missed+report.Sequence-last-1
+	h.files = h.files + 1
+	h.last = p.Hash()
+	h.missed = h.missed + report.Sequence - last - 1
 	for _, r := range report.Each() {
 		h.taken = append(h.taken, r)
 	}
@@ -203,7 +208,8 @@ func TestAnEndThatOvertakesSaysSoAndComesAgainInItsTurn(t *testing.T) {
 	if len(h.taken) != 22 || h.missed != 0 || h.count != 0 {
 		t.Fatalf("%d taken, %d missing, %d left", len(h.taken), h.missed, h.count)
 	}
-	ahead, again := h.taken[1], h.taken[21]
+	ahead := h.taken[1]
+	again := h.taken[21]
 	if ahead.Why != "revoked; earlier reports follow" || !ahead.IsEndAhead() || ahead.Sessions != 2 {
 		t.Errorf("the first is %+v", ahead)
 	}

@@ -37,13 +37,15 @@ func (w *residueWatcher) reportStanding(found privileges.Scan) {
 			since[text] = now
 		}
 		if item.Since.IsZero() {
-			item.Since, item.Seen = since[text].Std(), true
+			item.Since = since[text].Std()
+			item.Seen = true
 		}
 		items = append(items, item.Item())
 	}
 	for _, why := range found.Failed {
 		unread := hostprivileges.Privilege{Kind: hostprivileges.KindUnknown, Subject: "inventory", Detail: why}
-		texts, items = append(texts, why), append(items, unread.Item())
+		texts = append(texts, why)
+		items = append(items, unread.Item())
 	}
 	if slices.Equal(texts, w.standing.Reported) && w.standing.At != 0 && now < w.standing.At.Add(statement.Day) &&
 		now >= w.standing.At {

@@ -17,12 +17,14 @@ func TestSudoRunsAreReportedOnceAfterAPowerCutOrAKill(t *testing.T) {
 	for name, losesRun := range map[string]bool{"a power cut": true, "a kill": false} {
 		t.Run(name, func(t *testing.T) {
 			m := hosttest.NewMachine(t, brokertest.New(t, nil))
-			stem, ran := m.StoreDossier(m.Deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")), m.Clock.Wall()
+			stem := m.StoreDossier(m.Deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
+			ran := m.Clock.Wall()
 			a := startReporter(m, Config{})
 			log := a.sudoRuns.file
 			restart := func() {
 				if losesRun {
-					_, _ = os.Remove(log.Path), os.Remove(log.Taken)
+					_ = os.Remove(log.Path)
+					_ = os.Remove(log.Taken)
 				}
 				a.sudoRuns = newSudoRuns(a.entries.Config, a.outbox)
 				a.sudoRuns.agent = a.agent

@@ -111,7 +111,8 @@ func (r *sudoRuns) sessionStarted(s system.Session) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.started) < maxSessions {
-		r.started, r.waiting[s.AllowedBy()] = append(r.started, &s), true
+		r.started = append(r.started, &s)
+		r.waiting[s.AllowedBy()] = true
 	}
 }
 
@@ -213,7 +214,8 @@ func (r *sudoRuns) match(now time.Duration) {
 	if len(r.sessions) == 0 {
 		return
 	}
-	wall, isLogged := r.clock.Wall(), len(r.lines) > 0 || r.agent.SudoLogsRuns() && r.file.HasRoom()
+	wall := r.clock.Wall()
+	isLogged := len(r.lines) > 0 || r.agent.SudoLogsRuns() && r.file.HasRoom()
 	r.sessions = slices.DeleteFunc(r.sessions, func(s *system.Session) bool {
 		switch {
 		case !isLogged:
@@ -254,7 +256,8 @@ func (l logLine) isTypedIn(s *system.Session) bool { return strings.HasSuffix(s.
 
 // firstFit returns the position of the first session that fits a line, or -1. It looks only at those of the line's time.
 func (r *sudoRuns) firstFit(l logLine, rule matchRule) int {
-	i, last := 0, l.Logged.Add(lateSlack).UnixNano()
+	i := 0
+	last := l.Logged.Add(lateSlack).UnixNano()
 	if rule.early > 0 {
 		i, _ = slices.BinarySearchFunc(r.sessions, l.Started.Add(-rule.early).UnixNano(),
 			func(s *system.Session, first int64) int { return cmp.Compare(s.Asked, first) })
@@ -339,7 +342,8 @@ func (r *sudoRuns) reportUnmatched(l logLine) {
 	report := statement.Report{What: statement.CommandRan, Service: "sudo", Account: as, At: statement.TimeOf(l.Started),
 		Command: l.Command, Why: "run by " + l.Caller + ", under no grant that this agent knows of"}
 	if found {
-		report.Grant, report.Why = string(stem.Grant()), "no session that this agent knows of"
+		report.Grant = string(stem.Grant())
+		report.Why = "no session that this agent knows of"
 		r.journal.Info("sudo ran", "grant", report.Grant, "account", l.RunAs, "by", l.Caller, "command", l.Command)
 	} else {
 		r.journal.Warn("sudo logged a run that belongs to no grant", "account", l.Caller, "as", l.RunAs, "command",

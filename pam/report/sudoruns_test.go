@@ -50,7 +50,10 @@ func matchSudoLog(t *testing.T, entries string, sessions, late []system.Session)
 		if n == len(sessions) {
 			a.sudoRuns.poll()
 		}
-		s.N, s.Stem, s.Service, s.Opened = uint64(n+1), stem, "sudo", statement.Time(s.Asked/1e9)
+		s.N = uint64(n + 1)
+		s.Stem = stem
+		s.Service = "sudo"
+		s.Opened = statement.Time(s.Asked / 1e9)
 		if n%2 == 1 { // it is in the unit of its login's grant, which ends first
 			s.Stem = broker.Stem(strings.Repeat("a", len(stem)))
 			s.Grants = []broker.Stem{stem, s.Stem}
@@ -203,7 +206,8 @@ func TestCommandsDroppedFromSudosLogLeaveAGap(t *testing.T) {
 func TestSudoRunIsReportedAfterItsGrantEnded(t *testing.T) {
 	m := hosttest.NewMachine(t, brokertest.New(t, nil))
 	d := m.Deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
-	stem, ran := m.StoreDossier(d), m.Clock.Wall()
+	stem := m.StoreDossier(d)
+	ran := m.Clock.Wall()
 	if err := m.Spool().PutTombstone(d.Request.Hash(), storage.Tombstone{How: "revoke", At: statement.TimeOf(ran) + 2}); err != nil {
 		t.Fatal(err)
 	}
@@ -239,7 +243,8 @@ func TestAGrantsLastSudoRunIsReportedBeforeTheEndThatClosesItsAccount(t *testing
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := hosttest.NewMachine(t, brokertest.New(t, nil))
-			stem, now := m.StoreDossier(m.Deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")), m.Clock.Wall()
+			stem := m.StoreDossier(m.Deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
+			now := m.Clock.Wall()
 			m.WriteFile(filepath.Join(m.Dir, "sudoers"), "", 0o440)
 			a := startReporter(m, Config{})
 			var sent []string
@@ -278,7 +283,8 @@ func TestAGrantsLastSudoRunIsReportedBeforeTheEndThatClosesItsAccount(t *testing
 // The agent is killed after a sudo run, and the grant ends before the next agent has read the run's line.
 func TestTheEndOfAGrantWaitsForTheLinesThatTheLastAgentLeft(t *testing.T) {
 	m := hosttest.NewMachine(t, brokertest.New(t, nil))
-	stem, ran := m.StoreDossier(m.Deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")), m.Clock.Wall()
+	stem := m.StoreDossier(m.Deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
+	ran := m.Clock.Wall()
 	m.WriteFile(m.Spool().Path(storage.SudoTakenFile), sudoLogEntry(ran, 0, 6, "accept", "root", "/taken"), 0o600)
 	m.WriteFile(m.Spool().Path("sudo.json"), sudoLogEntry(ran, 10, 16, "accept", "root", "/unread"), 0o600)
 	m.Clock.Pass(time.Minute)

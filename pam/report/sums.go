@@ -78,14 +78,18 @@ func (o *outbox) addToSum(name file, refused error) error {
 		return fmt.Errorf("the policy does not allow this host to replace the report with a summary: %s", refused.Error())
 	}
 	next := o.sums
-	next.Unused, next.Added, next.Grants = next.Unused+1, name.number(), slices.Clone(next.Grants)
+	next.Unused = next.Unused + 1
+	next.Added = name.number()
+	next.Grants = slices.Clone(next.Grants)
 	at := slices.IndexFunc(next.Grants, func(g grantSum) bool { return g.Grant == report.Grant })
 	if at < 0 {
-		at, next.Grants = len(next.Grants), append(next.Grants, grantSum{Grant: report.Grant})
+		at = len(next.Grants)
+		next.Grants = append(next.Grants, grantSum{Grant: report.Grant})
 	}
 	g := &next.Grants[at]
 	for _, r := range report.Each() {
-		g.Sum, g.Until = g.Sum.With(r), max(g.Until, r.At)
+		g.Sum = g.Sum.With(r)
+		g.Until = max(g.Until, r.At)
 	}
 	if !o.logged.Recently("sum", clock.LogPause) {
 		o.log.Warn("the daily budget is used up, so only totals of sessions and sudo runs are reported; the details "+
@@ -97,7 +101,8 @@ func (o *outbox) addToSum(name file, refused error) error {
 // signDueSum moves one sum that is due to Sending, with the next number, and forgets the grants that have nothing more.
 // No other report may be without an answer.
 func (o *outbox) signDueSum(number uint64) error {
-	now, next := o.clock.Now(), o.sums
+	now := o.clock.Now()
+	next := o.sums
 	next.Grants = slices.DeleteFunc(slices.Clone(next.Grants), func(g grantSum) bool {
 		return g.isDue(now) && g.Sum.Reports == 0
 	})
@@ -108,7 +113,8 @@ func (o *outbox) signDueSum(number uint64) error {
 		if err != nil {
 			return err
 		}
-		next.Grants[at], next.Unused = grantSum{Grant: g.Grant, Sent: now}, max(next.Unused, 1)-1
+		next.Grants[at] = grantSum{Grant: g.Grant, Sent: now}
+		next.Unused = max(next.Unused, 1) - 1
 		if proof, err := statement.Sign(report, o.signer); err != nil {
 			o.log.Error("cannot sign a summary of reports; it is lost", "grant", g.Grant, "error", err)
 		} else {

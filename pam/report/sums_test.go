@@ -24,7 +24,8 @@ func refuseOverBudget(r statement.Report) error {
 
 func newSpentHost(t *testing.T) *testHost {
 	h := newBatchingHost(t, brokertest.New(t, nil))
-	h.hasBudget, h.refuse = true, refuseOverBudget
+	h.hasBudget = true
+	h.refuse = refuseOverBudget
 	return h
 }
 

@@ -54,7 +54,8 @@ func (b *baseline) widenToRoot(asRoot []uint32) bool {
 	if slices.Contains(b.Uids, 0) || !slices.ContainsFunc(b.Uids, func(uid uint32) bool { return slices.Contains(asRoot, uid) }) {
 		return false
 	}
-	b.Uids, b.reach.uids = append(b.Uids, 0), append(b.reach.uids, 0)
+	b.Uids = append(b.Uids, 0)
+	b.reach.uids = append(b.reach.uids, 0)
 	return true
 }
 
@@ -127,7 +128,8 @@ func (w *residueWatcher) attribute(b baseline, enforcing bool, found []finding, 
 			impossible = append(impossible, f)
 		}
 	}
-	own, others = b.residueOf(possible, enforcing), b.residueOf(impossible, enforcing)
+	own = b.residueOf(possible, enforcing)
+	others = b.residueOf(impossible, enforcing)
 	others.Cleared = "these changes are older than its first use, or need access that it did not give"
 	if enforcing && b.reach.idle {
 		others.Cleared = "nothing ran under it on this host"

@@ -28,14 +28,18 @@ func giveOnly(a *reportingHost, stem broker.Stem, uid uint32) {
 	a.residue.mu.Lock()
 	defer a.residue.mu.Unlock()
 	b := a.residue.baselines[stem]
-	b.grant, b.Uids, b.reach.uids = nil, []uint32{uid}, []uint32{uid}
+	b.grant = nil
+	b.Uids = []uint32{uid}
+	b.reach.uids = []uint32{uid}
 }
 
 func TestResidueIsLaidOnlyOnWhoCouldHaveLeftIt(t *testing.T) {
 	h := newFileMachine(t)
 	h.Enforce()
 	a := h.startAndLook()
-	idle, weak, root := h.openGrant(a, "root", 300), h.openGrant(a, "db-admin", 300), h.openGrant(a, "root", 300)
+	idle := h.openGrant(a, "root", 300)
+	weak := h.openGrant(a, "db-admin", 300)
+	root := h.openGrant(a, "root", 300)
 	giveOnly(a, weak, 110)
 	useGrant(a, weak)
 	useGrant(a, root)

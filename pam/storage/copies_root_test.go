@@ -14,7 +14,8 @@ func TestCopiesLeaveSpaceInRun(t *testing.T) {
 		return
 	}
 	for mebibytes, isCopied := range map[int]bool{0: true, 7: false, 8: true} { // 0 is unlimited
-		dir, runDir := t.TempDir(), mounttest.NewDisk(t, mebibytes).Dir
+		dir := t.TempDir()
+		runDir := mounttest.NewDisk(t, mebibytes).Dir
 		s := startAgent(t, dir, runDir)
 		resume := hang(t, &s.writes)
 		must(t, s.Put(nil, "file"))

@@ -56,7 +56,8 @@ func TestTakeOverNeedsAnIdentity(t *testing.T) {
 }
 
 func TestNextAgentGetsTheUnsavedChanges(t *testing.T) {
-	dir, runDir := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	runDir := t.TempDir()
 	s := startAgent(t, dir, runDir)
 	must(t, s.Put([]byte("old"), "removed"), s.Put([]byte("old"), "saved"), s.TakeOver(t.TempDir()))
 	writeSpoolFile(t, s, []byte("by another program"), "saved")
@@ -83,7 +84,8 @@ func TestNextAgentKnowsThatAChangeMayBeLost(t *testing.T) {
 		"a copy is empty":      func(s *Spool) { must(t, os.WriteFile(s.unsaved.copyOf("file"), nil, 0o600)) },
 		"a copy is of no kind": func(s *Spool) { must(t, os.WriteFile(s.unsaved.copyOf("file"), []byte("?"), 0o600)) },
 	} {
-		dir, runDir := t.TempDir(), t.TempDir()
+		dir := t.TempDir()
+		runDir := t.TempDir()
 		s := startAgent(t, dir, runDir)
 		defer hang(t, &s.writes)()
 		lose(s)

@@ -49,7 +49,9 @@ func TestEnrolRefuses(t *testing.T) {
 		}),
 		"a token that mallory signed as dave": token("mallory", func(*statement.HostToken) {}),
 		"an expired token": token("dave", func(b *statement.HostToken) {
-			b.Created, b.NotAfter, b.Expires = brokertest.Now()-7200, brokertest.Now()-3600, brokertest.Now()-3600
+			b.Created = brokertest.Now() - 7200
+			b.NotAfter = brokertest.Now() - 3600
+			b.Expires = brokertest.Now() - 3600
 		}),
 		"another deployment's chain": func(f *TokenFile) { f.Chain = attacker.Chain.Proofs() },
 		"a token for another deployment": token("dave", func(b *statement.HostToken) {
@@ -120,10 +122,12 @@ func TestEnrolSaysWhatIsWrongWithATokenFile(t *testing.T) {
 }
 
 func TestATokenEnrolsUntilTheEarlierOfItsTwoEnds(t *testing.T) {
-	d, end := brokertest.New(t, nil), brokertest.Now()+100
+	d := brokertest.New(t, nil)
+	end := brokertest.Now() + 100
 	for _, ends := range [][2]statement.Time{{end, end + 50}, {end + 50, end}} {
 		token := d.HostTokenBy("dave", d.Keys["dave"], "db1", nil, func(b *statement.HostToken) {
-			b.Expires, b.NotAfter = ends[0], ends[1]
+			b.Expires = ends[0]
+			b.NotAfter = ends[1]
 		}).File(t)
 		for _, now := range []statement.Time{end, end + 1} {
 			s := openSpool(t, t.TempDir())
@@ -153,7 +157,8 @@ func TestEnrolmentOnAFullDiskFailsOrIsComplete(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}
-	token, disk := brokertest.New(t, nil).HostToken("db1", nil), mounttest.NewDisk(t, 1)
+	token := brokertest.New(t, nil).HostToken("db1", nil)
+	disk := mounttest.NewDisk(t, 1)
 	for free := 0; ; free += 4096 {
 		must(t, os.RemoveAll(disk.Dir+"/host"), os.WriteFile(disk.Dir+"/filler", make([]byte, 1<<20-free), 0o600))
 		s := openSpool(t, disk.Dir+"/host")
@@ -186,7 +191,8 @@ func TestDamagedEnrolmentIsAnError(t *testing.T) {
 }
 
 func TestStateDirectoryBelongsToOneMachine(t *testing.T) {
-	s, other := openSpool(t, t.TempDir()), statement.HashOf([]byte("m2"))
+	s := openSpool(t, t.TempDir())
+	other := statement.HashOf([]byte("m2"))
 	must(t, s.CheckMachine(machineID), s.CheckMachine(machineID))
 	if s.CheckMachine(other) == nil {
 		t.Error("another machine may use it")
@@ -201,7 +207,8 @@ func TestEnrolmentFailsIfOldFilesStayOrNoKeyCanBeMade(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}
-	token, s := brokertest.New(t, nil).HostToken("db1", nil), openSpool(t, t.TempDir())
+	token := brokertest.New(t, nil).HostToken("db1", nil)
+	s := openSpool(t, t.TempDir())
 	if _, err := s.Enrol(token, machineID, statement.Ed25519, strings.NewReader("")); err == nil {
 		t.Fatal("it enrolled without an identity")
 	}

@@ -13,7 +13,10 @@ import (
 func TestOnlyALongCallIsAHungDisk(t *testing.T) {
 	for name, busy := range map[string]func(s *Spool, since time.Time){
 		"write": func(s *Spool, since time.Time) { s.unsaved.busyFrom = since },
-		"read":  func(s *Spool, since time.Time) { s.reads.overdue, s.reads.since = 1, since },
+		"read": func(s *Spool, since time.Time) {
+			s.reads.overdue = 1
+			s.reads.since = since
+		},
 	} {
 		s := startAgent(t, t.TempDir(), t.TempDir())
 		if disk, err := s.Statfs(); err != nil || disk.Bsize == 0 || s.MayBeOutOfDate() {

@@ -54,7 +54,8 @@ func (f *Forgotten) Add(request broker.RequestSpan, now statement.Time) {
 // Expire moves what is over by now to Expired.
 func (f *Forgotten) Expire(now statement.Time) {
 	if f.Anybody.Until <= now {
-		f.Expired, f.Anybody = f.Expired.Join(f.Anybody), broker.RequestSpan{}
+		f.Expired = f.Expired.Join(f.Anybody)
+		f.Anybody = broker.RequestSpan{}
 	}
 	maps.DeleteFunc(f.Early, func(_ statement.Person, span broker.RequestSpan) bool {
 		if span.Until <= now {

@@ -92,7 +92,8 @@ func TestTornDossierOpensNothingAndIsKept(t *testing.T) {
 	s := newEnrolled(t, deployment, &journal)
 	d := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
 	whole := encode(t, d)
-	name, torn := string(d.Stem())+".json", 0
+	name := string(d.Stem()) + ".json"
+	torn := 0
 	for length := 0; length < len(whole); length += tearStep() {
 		torn++
 		writeSpoolFile(t, s, whole[:length], DossierDir, name)
@@ -250,7 +251,8 @@ func TestUnreadableDirectoryStopsGranting(t *testing.T) {
 
 func TestPolicyIsTheNewestStoredRevision(t *testing.T) {
 	d := brokertest.New(t, nil)
-	s, two := newEnrolled(t, d, io.Discard), withOperators(t, d, "dave", "gwen")
+	s := newEnrolled(t, d, io.Discard)
+	two := withOperators(t, d, "dave", "gwen")
 	must(t, s.PutPolicy(two), os.Remove(s.Path(NewestPolicyFile)), loadSpool(t, s).PolicyError)
 	if chain, _, err := s.Policy(); err != nil || chain.Ref() != two.Ref() {
 		t.Errorf("it is %v, %v", chain.Ref(), err)
@@ -277,7 +279,8 @@ func TestLoadGivesEveryEndATombstone(t *testing.T) {
 	}
 	returned.Ended = &broker.Ended{How: broker.EndedByReturn, At: brokertest.Now()}
 	lapsed.Ended = returned.Ended
-	torn, newest := statement.HashOf([]byte("a request")), brokertest.Now()+3600
+	torn := statement.HashOf([]byte("a request"))
+	newest := brokertest.Now() + 3600
 	must(t, s.PutDossier(live, nil), s.PutDossier(returned, nil), s.PutDossier(lapsed, nil),
 		s.PutTombstone(lapsed.Request.Hash(), Tombstone{How: EndedByLapse, At: 1}), s.PutTime(NewestTimeFile, newest),
 		s.Put(nil, TombstoneDir, torn.String()+".json"), s.Put(nil, TombstoneDir, "stray"))

@@ -37,7 +37,10 @@ func TestHostOutsideItsPoolKeepsItsLastLabelsAndGrantsNothing(t *testing.T) {
 	if c.PolicyError != nil || c.Enrolment.Host.Labels["tier"] != "db" {
 		t.Errorf("in its pool: %v, %v", c.Enrolment.Host, c.PolicyError)
 	}
-	c = revise(func(p *policy.Pool) { p.Names, p.Labels = "other-*", map[string]string{"tier": "web"} })
+	c = revise(func(p *policy.Pool) {
+		p.Names = "other-*"
+		p.Labels = map[string]string{"tier": "web"}
+	})
 	if c.PolicyError == nil || c.Enrolment.Host.Labels["tier"] != "db" {
 		t.Errorf("outside its pool: %v, %v", c.Enrolment.Host, c.PolicyError)
 	}
@@ -53,7 +56,8 @@ func TestATokenIsReplacedOnlyByOneForTheSameHostAndPool(t *testing.T) {
 	d := brokertest.NewWithPools(t, nil)
 	older := d.ByKey("app-1").File(t)
 	d.Chain = withOperators(t, d.Deployment, "dave", "gwen")
-	first, named := d.ByKey("app-1"), d.HostToken("app-1", nil)
+	first := d.ByKey("app-1")
+	named := d.HostToken("app-1", nil)
 	signer, err := ssh.NewSignerFromKey(d.PoolKey)
 	must(t, err)
 	var body statement.HostToken
@@ -63,7 +67,8 @@ func TestATokenIsReplacedOnlyByOneForTheSameHostAndPool(t *testing.T) {
 	earlier.Token, err = statement.Sign(body, signer)
 	must(t, err)
 
-	token, otherName := first.File(t), d.ByKey("app-2").File(t)
+	token := first.File(t)
+	otherName := d.ByKey("app-2").File(t)
 	for name, c := range map[string]struct {
 		old, next  []byte
 		isAccepted bool // by brokers

@@ -105,7 +105,8 @@ func TestHungDiskIsReadAsItLastWas(t *testing.T) {
 }
 
 func TestRememberedReportsAreBounded(t *testing.T) {
-	s, large := openSpool(t, t.TempDir()), make([]byte, maxKnown)
+	s := openSpool(t, t.TempDir())
+	large := make([]byte, maxKnown)
 	for range 2 {
 		s.Keep([]byte("other"), ContactFile)
 		s.Keep(large, "reports/1")

@@ -17,14 +17,18 @@ func TestWritesToAReadOnlyDiskFail(t *testing.T) {
 	if !mounttest.InNamespace(t) {
 		return
 	}
-	d, disk := brokertest.NewWithPools(t, nil), mounttest.NewDisk(t, 1)
-	one, two := withOperators(t, d.Deployment, "dave", "gwen"), withOperators(t, d.Deployment, "dave", "bob")
+	d := brokertest.NewWithPools(t, nil)
+	disk := mounttest.NewDisk(t, 1)
+	one := withOperators(t, d.Deployment, "dave", "gwen")
+	two := withOperators(t, d.Deployment, "dave", "bob")
 	dossier := d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
 	dossier.Ended = &broker.Ended{How: broker.EndedByRevoke, At: brokertest.Now()}
 	token := d.ByKey("app-1").File(t)
 	original := enrolWith(t, token)
-	enrolled, bare := copySpool(t, original, disk.Dir+"/enrolled"), openSpool(t, disk.Dir+"/bare")
-	ended, forked := copySpool(t, original, disk.Dir+"/ended"), copySpool(t, original, disk.Dir+"/forked")
+	enrolled := copySpool(t, original, disk.Dir+"/enrolled")
+	bare := openSpool(t, disk.Dir+"/bare")
+	ended := copySpool(t, original, disk.Dir+"/ended")
+	forked := copySpool(t, original, disk.Dir+"/forked")
 	must(t, ended.PutDossier(dossier, nil), forked.PutPolicy(one), forked.PutJSON(two.Proofs()[1], PolicyDir, "9"))
 	openSpool(t, disk.Dir+"/open")
 	must(t, os.Chmod(disk.Dir+"/open", 0o777))

@@ -57,7 +57,8 @@ func TestSavedValuesAreReadBack(t *testing.T) {
 	if c := loadSpool(t, s); !c.NewestTimeRemoved || countSetAside(t, s) != 0 {
 		t.Errorf("without the newest time: %+v", c)
 	}
-	at, ref := brokertest.Now(), loadSpool(t, s).Chain.Ref()
+	at := brokertest.Now()
+	ref := loadSpool(t, s).Chain.Ref()
 	must(t, s.PutTime(NewestTimeFile, at), s.PutNumber(LogIndexFile, 7), s.PutJSON(ref, AppliedPolicyFile))
 	if c := loadSpool(t, s); c.NewestTime != at || c.NewestTimeRemoved {
 		t.Errorf("the newest time is %s, removed %v", c.NewestTime, c.NewestTimeRemoved)

@@ -27,7 +27,8 @@ func TestOnlyTheNewestSubmittedReportsAreKept(t *testing.T) {
 }
 
 func TestSubmittedReportsAreReadBack(t *testing.T) {
-	s, at := openSpool(t, t.TempDir()), LogPosition{Epoch: 1, Index: 2}
+	s := openSpool(t, t.TempDir())
+	at := LogPosition{Epoch: 1, Index: 2}
 	if _, err := s.ReadSubmitted(at); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("before it was saved: %v", err)
 	}

@@ -18,7 +18,8 @@ func TestRefusedChangesAreReadFromMemoryAndSavedLater(t *testing.T) {
 	s := startAgent(t, t.TempDir(), t.TempDir())
 	var journal strings.Builder
 	s.log = slog.New(slog.NewTextHandler(&journal, nil))
-	repairWritten, repairRemoved := occupy(t, s.Path("reports/1")), occupy(t, s.Path("reports/2"))
+	repairWritten := occupy(t, s.Path("reports/1"))
+	repairRemoved := occupy(t, s.Path("reports/2"))
 	occupy(t, s.Path("reports/3"))
 	must(t, s.Put([]byte("new"), "reports/1"), s.Put(nil, "other"))
 	s.Discard("reports/2")
@@ -99,7 +100,8 @@ func TestRenameMovesTheNewestContent(t *testing.T) {
 }
 
 func TestTombstoneStaysOnDiskUntilItsReplacementIsSaved(t *testing.T) {
-	s, path := startAgent(t, t.TempDir(), t.TempDir()), TombstoneDir+"/"+machineID.String()+".json"
+	s := startAgent(t, t.TempDir(), t.TempDir())
+	path := TombstoneDir + "/" + machineID.String() + ".json"
 	must(t, s.PutTombstone(machineID, Tombstone{}))
 	repair := occupy(t, s.Path(ForgottenFile))
 	must(t, s.Put(nil, ForgottenFile))

@@ -22,7 +22,8 @@ func ParseCmdline(cmdline string) (Run, bool) {
 	if len(cmdline) >= system.BufferSize || path.Base(words[0]) != "sudo" {
 		return Run{}, false
 	}
-	run, shell := Run{As: "root"}, false
+	run := Run{As: "root"}
+	shell := false
 	words = words[1:]
 	for len(words) > 0 && strings.HasPrefix(words[0], "-") && words[0] != "--" {
 		options := words[0][1:]
@@ -32,7 +33,8 @@ func ParseCmdline(cmdline string) (Run, bool) {
 		case last == "" && options != "":
 			words = words[1:]
 		case last == "u" && len(words) > 1:
-			run.As, words = statement.Account(words[1]), words[2:]
+			run.As = statement.Account(words[1])
+			words = words[2:]
 		case last == "p" && len(words) > 1:
 			words = words[2:]
 		default:

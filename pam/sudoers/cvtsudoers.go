@@ -40,7 +40,8 @@ type Item map[string]any
 
 // String formats the item as sudoers does: alice, %sudo, #1001, !ALL.
 func (i Item) String() string {
-	text, not := "", ""
+	text := ""
+	not := ""
 	for kind, value := range i {
 		is := fmt.Sprint(value)
 		switch kind {

@@ -21,7 +21,9 @@ import (
 func rulesWritten(t *testing.T, given Tools, sudoers string, record policy.Record) string {
 	t.Helper()
 	dir := t.TempDir()
-	given.Sudoers, given.Log, given.TerminalLog = filepath.Join(dir, "sudoers"), "/var/lib/sudo.json", "/run/iolog"
+	given.Sudoers = filepath.Join(dir, "sudoers")
+	given.Log = "/var/lib/sudo.json"
+	given.TerminalLog = "/run/iolog"
 	if err := os.WriteFile(given.Sudoers, []byte(sudoers), 0o440); err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +115,8 @@ func TestNoEntryOfRealSudoIsLostWhileItsLogIsTaken(t *testing.T) {
 	go func() {
 		ended <- run(`for j in 1 2 3 4; do (for i in $(seq 10); do sudo -n -u nobody printf "$j-$i\n" >/dev/null; done) & done; wait; sudo -n -u nobody cat /etc/shadow`)
 	}()
-	seen, refused := map[string]int{}, 0
+	seen := map[string]int{}
+	refused := 0
 	take := func() {
 		text, lost, err := l.Take()
 		if err != nil || lost != 0 {

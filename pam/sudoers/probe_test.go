@@ -62,7 +62,8 @@ func TestProbeLeavesAnAdministratorsLogAlone(t *testing.T) {
 		"alice ALL=(ALL\n":                                  false,
 	} {
 		given := tools
-		given.Log, given.Sudoers = log, filepath.Join(t.TempDir(), "sudoers")
+		given.Log = log
+		given.Sudoers = filepath.Join(t.TempDir(), "sudoers")
 		if err := os.WriteFile(given.Sudoers, []byte(text), 0o440); err != nil {
 			t.Fatal(err)
 		}
@@ -198,7 +199,8 @@ func TestBasicSudoGetsOnlyNamesAndPatternsThatItReadsCorrectly(t *testing.T) {
 		{true, 0, "o'brien", []policy.Pattern{"/bin/a *"}, [2]bool{true, false}},
 	} {
 		given := Tools{Basic: c.basic, Visudo: visudoExiting(t, c.code, `brien*|*a\*z`)}
-		names, patterns := given.CheckNames(t.Context(), c.account), given.CheckPatterns(t.Context(), c.patterns)
+		names := given.CheckNames(t.Context(), c.account)
+		patterns := given.CheckPatterns(t.Context(), c.patterns)
 		if [2]bool{names == nil, patterns == nil} != c.want || names != nil && errors.Is(names,
 			ErrNoAnswer) != (c.code == 2) {
 			t.Errorf("%+v: %v; %v", c, names, patterns)

@@ -64,7 +64,8 @@ func (t Tools) render(stem broker.Stem, rules []Rule) ([]byte, error) {
 		if err := r.check(); err != nil {
 			return nil, err
 		}
-		end, command := "NOTAFTER="+r.NotAfter+" ", r.Command.Sudoers()
+		end := "NOTAFTER=" + r.NotAfter + " "
+		command := r.Command.Sudoers()
 		if t.Basic {
 			end = ""
 			if r.Command == policy.All {

@@ -219,7 +219,8 @@ func roleFor(s ledger.Snapshot, r request) (found statement.RoleName, fits bool)
 			continue
 		}
 		if fit := coverageOf(role.Sudo, r); fit > best {
-			found, best = name, fit
+			found = name
+			best = fit
 		}
 	}
 	return found, best != notCovered

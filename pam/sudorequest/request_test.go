@@ -52,7 +52,9 @@ func newAskedHost(t *testing.T, edit func(*policy.Document)) *askedHost {
 		t.Fatal(err)
 	}
 	dir, _ := agenttest.Run(s.m, s.agent)
-	s.asks, s.pam, s.principals = dir+"/ask.sock", dir+"/pam.sock", dir+"/principals.sock"
+	s.asks = dir + "/ask.sock"
+	s.pam = dir + "/pam.sock"
+	s.principals = dir + "/principals.sock"
 	l, err := Listen(s.asks)
 	if err != nil {
 		t.Fatal(err)
@@ -190,7 +192,8 @@ func TestIneligibleRequestIsNotReported(t *testing.T) {
 func TestRequestPrefersRoleThatNamesTheCommand(t *testing.T) {
 	s := newAskedHost(t, func(doc *policy.Document) {
 		first := doc.Roles["root"]
-		first.Emergency, first.PlainKey = true, true
+		first.Emergency = true
+		first.PlainKey = true
 		doc.Roles["all-at-once"] = first
 	})
 	alice := hosttest.NewCaller(t, hosttest.AliceUID, hosttest.AliceUID)
@@ -236,7 +239,8 @@ func TestRequestIsRefusedWhileCutOff(t *testing.T) {
 // Eligible people cannot fill the record either, also not with other words each time.
 func TestThreatRequestsAreBounded(t *testing.T) {
 	s := newAskedHost(t, nil)
-	alice, erin := hosttest.NewCaller(t, hosttest.AliceUID, hosttest.AliceUID), hosttest.NewCaller(t, hosttest.ErinUID, hosttest.ErinUID)
+	alice := hosttest.NewCaller(t, hosttest.AliceUID, hosttest.AliceUID)
+	erin := hosttest.NewCaller(t, hosttest.ErinUID, hosttest.ErinUID)
 	made := 0
 	for hour := range 12 {
 		for i := range 5 {

@@ -60,7 +60,8 @@ func startShell(t *testing.T, line string) *exec.Cmd {
 
 func TestSessionIsKilledAlone(t *testing.T) {
 	unit := newCgroup(t)
-	one, two := startShell(t, "sleep 600; true"), startShell(t, "sleep 600; true")
+	one := startShell(t, "sleep 600; true")
+	two := startShell(t, "sleep 600; true")
 	for name, c := range map[string]*exec.Cmd{"s-1": one, "s-2": two} {
 		if err := moveProcess(unit.Child(name), c.Process.Pid); err != nil {
 			t.Fatal(err)
@@ -175,7 +176,8 @@ func TestDeadProcessIsNotMoved(t *testing.T) {
 }
 
 func TestChangesReachEveryHierarchy(t *testing.T) {
-	one, two := t.TempDir()+"/s-1", t.TempDir()+"/s-1"
+	one := t.TempDir() + "/s-1"
+	two := t.TempDir() + "/s-1"
 	both := Cgroup{[]string{one, two}}
 	must(t, both.Make())
 	if !both.Remove() {
@@ -189,11 +191,13 @@ func TestChangesReachEveryHierarchy(t *testing.T) {
 
 func TestProcessesAreMovedAndSignalledOnlyByTheirCgroup(t *testing.T) {
 	unit := newCgroup(t)
-	from, to := unit.Child("s-1"), unit.Child("s-2")
+	from := unit.Child("s-1")
+	to := unit.Child("s-2")
 	opened, err := from.Open()
 	must(t, err)
 	defer opened.Close()
-	inside, outside := exec.CommandContext(t.Context(), "sleep", "600"), exec.CommandContext(t.Context(),
+	inside := exec.CommandContext(t.Context(), "sleep", "600")
+	outside := exec.CommandContext(t.Context(),
 		"sleep", "600")
 	must(t, errors.Join(inside.Start(), outside.Start()))
 	pid := inside.Process.Pid

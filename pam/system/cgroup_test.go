@@ -76,9 +76,13 @@ func TestOnlyExistingCgroupsAreFound(t *testing.T) {
 }
 
 func TestFailuresInACgroupAreReported(t *testing.T) {
-	garbled, stuck, empty := plainCgroup(t, "x\n"), plainCgroup(t, fmt.Sprintln(noProcess)), plainCgroup(t, "0\n")
-	belowAFile, missing := garbled.Child("cgroup.procs/s-1"), empty.Child("a/b")
-	ignoresWrites, closed := Cgroup{[]string{t.TempDir()}}, Cgroup{[]string{t.TempDir()}}
+	garbled := plainCgroup(t, "x\n")
+	stuck := plainCgroup(t, fmt.Sprintln(noProcess))
+	empty := plainCgroup(t, "0\n")
+	belowAFile := garbled.Child("cgroup.procs/s-1")
+	missing := empty.Child("a/b")
+	ignoresWrites := Cgroup{[]string{t.TempDir()}}
+	closed := Cgroup{[]string{t.TempDir()}}
 	must(t, errors.Join(os.Symlink(os.DevNull, ignoresWrites.Dirs[0]+"/cgroup.procs"),
 		os.Mkdir(closed.Dirs[0]+"/cgroup.procs", 0o755), os.Mkdir(stuck.Child("s-1").Dirs[0], 0o755)))
 	unkillable := plainCgroup(t, "")

@@ -51,7 +51,8 @@ func TestUIDsLookup(t *testing.T) {
 func FuzzParsePasswd(f *testing.F) {
 	f.Add("root:x:0:0:root:/root:/bin/bash\nroot:x:1:1:::\nshort:x:5\n:x:2:2:::\nbig:x:4294967296:0:::")
 	f.Fuzz(func(t *testing.T, text string) {
-		accounts, again := ParsePasswd(text), ""
+		accounts := ParsePasswd(text)
+		again := ""
 		for _, a := range accounts {
 			again += fmt.Sprintf("%s:x:%d:%d:%s:%s:%s\n", a.Name, a.UID, a.GID, a.Comment, a.Home, a.Shell)
 		}

@@ -43,7 +43,8 @@ func TestPeerIsKnownOnlyWhileItLives(t *testing.T) {
 		t.Errorf("/proc says %d, %v", uid, err)
 	}
 
-	_, _ = caller.Process.Kill(), caller.Wait()
+	_ = caller.Process.Kill()
+	_ = caller.Wait()
 	if again, err := SocketPeer(conn); err == nil {
 		t.Errorf("after its exit: %+v", again)
 	}
@@ -84,7 +85,8 @@ func TestParseStatIgnoresWhatANameClaims(t *testing.T) {
 }
 
 func TestSessionBelongsToTheGrantThatAllowedIt(t *testing.T) {
-	asked, running := Session{Stem: "ends-first"}, Session{Stem: "ends-first", Grants: []broker.Stem{"allows",
+	asked := Session{Stem: "ends-first"}
+	running := Session{Stem: "ends-first", Grants: []broker.Stem{"allows",
 		"ends-first"},
 		Account: "root"}
 	if asked.AllowedBy() != "ends-first" || running.AllowedBy() != "allows" || !asked.IsPending() ||

@@ -37,7 +37,8 @@ func ReadStat(pid int) (Stat, error) {
 
 // ParseStat counts fields from the last ')' on: a process chooses its own name, which may contain anything.
 func ParseStat(pid int, data []byte) (Stat, error) {
-	open, end := bytes.IndexByte(data, '('), bytes.LastIndexByte(data, ')')
+	open := bytes.IndexByte(data, '(')
+	end := bytes.LastIndexByte(data, ')')
 	fields := strings.Fields(string(data[end+1:]))
 	const state = 3 // the first field behind the name, as proc(5) counts them
 	if open < 0 || end < open || len(fields) <= 22-state {
@@ -48,7 +49,8 @@ func ParseStat(pid int, data []byte) (Stat, error) {
 	s.Parent, errs[0] = strconv.Atoi(fields[4-state])
 	s.Session, errs[1] = strconv.Atoi(fields[6-state])
 	device, err := strconv.ParseInt(fields[7-state], 10, 64) // a signed number
-	s.Terminal, errs[2] = uint32(device), err
+	s.Terminal = uint32(device)
+	errs[2] = err
 	s.Start, errs[3] = strconv.ParseUint(fields[22-state], 10, 64)
 	for _, err := range errs {
 		if err != nil {

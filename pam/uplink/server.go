@@ -271,7 +271,8 @@ func failureOf(err error) link.Failure {
 	f := link.Failure{Kind: broker.Unavailable, Message: short(err.Error()), WrongBroker: api.IsWrongBroker(err),
 		UnknownHost: api.IsUnknownHost(err), OnRoute: api.RouteHint(err) != ""}
 	if refusal, is := errors.AsType[*broker.Error](err); is {
-		f.Kind, f.Hint = refusal.Kind, short(refusal.Hint)
+		f.Hint = short(refusal.Hint)
+		f.Kind = refusal.Kind
 		if refusal.Err != nil {
 			f.Cause = short(refusal.Err.Error())
 		}

@@ -86,7 +86,8 @@ func submitTwice(t *testing.T, keyType statement.KeyType) {
 			t.Fatalf("index %d, %v", index, err)
 		}
 	}
-	first, second := <-requests, <-requests
+	first := <-requests
+	second := <-requests
 	if shown, _ := api.PeerKey(*first.TLS); shown != h.identity || first.RemoteAddr != second.RemoteAddr {
 		t.Errorf("another key, or two connections: %s, %s", first.RemoteAddr, second.RemoteAddr)
 	}

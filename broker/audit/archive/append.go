@@ -115,7 +115,9 @@ func (w writer) finish(ctx context.Context, p Period, c *carryover.Carryover, fi
 	for _, hash := range proof {
 		p.Proof = append(p.Proof, statement.Hash(hash))
 	}
-	p.Root, p.Until, p.Carryover = c.Edge().Root, c.Until(), statement.HashOf(c.Bytes())
+	p.Root = c.Edge().Root
+	p.Until = c.Until()
+	p.Carryover = statement.HashOf(c.Bytes())
 	if err := p.checkProof(w.chain); err != nil {
 		return fmt.Errorf("the archived events are not the start of this audit log: %w", audit.ErrForked)
 	}

@@ -91,7 +91,8 @@ func Open(ctx context.Context, at store.Place, chain policy.Chain) (*Archive, er
 	if err != nil {
 		return nil, err
 	}
-	a, next := &Archive{place: at, chain: chain, links: map[int]*links{}, kept: map[uint64][]byte{}}, 1
+	a := &Archive{place: at, chain: chain, links: map[int]*links{}, kept: map[uint64][]byte{}}
+	next := 1
 	var damage Damage
 	for i, number := range numbers {
 		for ; next < number; next++ {

@@ -121,7 +121,8 @@ func TestAnArchiveHoldsTheRecordAndNamesItsDamage(t *testing.T) {
 				content, err := tiles.Inflate(b, maxFile)
 				must(t, err)
 				forged := compress(bytes.Replace(content, []byte(change[0]), []byte(change[1]), 1))
-				was, is = statement.HashOf(b), statement.HashOf(forged)
+				was = statement.HashOf(b)
+				is = statement.HashOf(forged)
 				return forged
 			}, func() {
 				with(t, dir, p.file(sumsFile), func(b []byte) []byte {

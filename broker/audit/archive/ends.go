@@ -37,5 +37,6 @@ func (s *Ends) Add(e verifylog.Event) {
 	} else if last >= 0 {
 		s.first = s.Sizes[last]
 	}
-	s.Sizes, s.month = append(s.Sizes, size), month
+	s.Sizes = append(s.Sizes, size)
+	s.month = month
 }

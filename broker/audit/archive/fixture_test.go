@@ -44,13 +44,18 @@ func must(t testing.TB, err error) {
 func newMonths(t testing.TB) *months {
 	m := &months{state: fsm.NewState(), now: brokertest.Now()}
 	m.Deployment = brokertest.New(t, func(doc *policy.Document) { doc.Expires = m.now.Add(300 * statement.Day) })
-	host, sequence := brokertest.Key(t), uint64(0)
+	host := brokertest.Key(t)
+	sequence := uint64(0)
 	m.apply(fsm.CommandFor(m.Chain.Proofs()[0], m.now))
 	m.apply(fsm.CommandFor(m.Enrolment("web1", "web", host), m.now))
 	report := func(r statement.Report) {
 		r.Head = m.Head(statement.KindReport, "")
 		sequence++
-		r.Host, r.Created, r.NotAfter, r.Sequence, r.Service = "web1", m.now, m.now+3600, sequence, "login"
+		r.Host = "web1"
+		r.Created = m.now
+		r.NotAfter = m.now + 3600
+		r.Sequence = sequence
+		r.Service = "login"
 		proof, err := statement.Sign(r, host)
 		must(t, err)
 		m.apply(fsm.CommandFor(proof, m.now))
@@ -63,7 +68,9 @@ func newMonths(t testing.TB) *months {
 			report(logins[step-1])
 		}
 		asked := m.Ask("alice", "web-deploy", "web1", 600, m.Keys["alice"], func(r *statement.Request) {
-			r.Created, r.NotAfter, r.Expires = m.now, m.now+3600, m.now+3600
+			r.Created = m.now
+			r.NotAfter = m.now + 3600
+			r.Expires = m.now + 3600
 		})
 		m.apply(fsm.CommandFor(asked, m.now))
 		logins = append(logins, statement.Report{What: statement.SessionOpened, Session: fmt.Sprint("s-", step), Account: "deploy",

@@ -82,7 +82,8 @@ func (x *indexer) add(ev event.Event) {
 	t := x.newest[id]
 	if t == nil || id == "" || row.BeginsThread() {
 		t = &thread{ID: id, Begins: id == "" || row.BeginsThread(), IsEntry: row.Entry != "", From: first, Until: last}
-		x.all, x.newest[id] = append(x.all, t), t
+		x.all = append(x.all, t)
+		x.newest[id] = t
 	}
 	t.Events = append(t.Events, row.Index)
 	t.cover(first, last)
@@ -99,7 +100,8 @@ func (x *indexer) add(ev event.Event) {
 }
 
 func (t *thread) cover(first, last statement.Time) {
-	t.From, t.Until = min(t.From, first), max(t.Until, last)
+	t.From = min(t.From, first)
+	t.Until = max(t.Until, last)
 }
 
 func (x *indexer) addLink(ev event.Event) {
@@ -127,7 +129,9 @@ func (x *indexer) finish() (requests []*thread, l links) {
 		if len(requests) == 0 {
 			l.From = t.From
 		}
-		requests, l.From, l.Until = append(requests, t), min(l.From, t.From), max(l.Until, t.Until)
+		requests = append(requests, t)
+		l.From = min(l.From, t.From)
+		l.Until = max(l.Until, t.Until)
 	}
 	return requests, l
 }

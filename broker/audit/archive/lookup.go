@@ -149,7 +149,8 @@ func (s *search) addThreads(all []*thread) {
 func (s *search) withLater(t thread) thread {
 	if rest, goesOn := s.later[t.ID]; goesOn {
 		t.cover(rest.From, rest.Until)
-		t.Events, t.Enrolments = slices.Concat(t.Events, rest.Events), slices.Concat(t.Enrolments, rest.Enrolments)
+		t.Events = slices.Concat(t.Events, rest.Events)
+		t.Enrolments = slices.Concat(t.Enrolments, rest.Enrolments)
 		t.Left = t.Left || rest.Left
 	}
 	return t
@@ -172,7 +173,8 @@ func (s *search) touches(t thread) bool {
 
 func (s *search) addIfFits(t thread) {
 	if s.fits(t) {
-		s.earliest, s.latest = min(s.earliest, t.Events[0]), max(s.latest, t.Events[len(t.Events)-1])
+		s.earliest = min(s.earliest, t.Events[0])
+		s.latest = max(s.latest, t.Events[len(t.Events)-1])
 		s.add(t.Events)
 		s.add(t.Enrolments)
 	}

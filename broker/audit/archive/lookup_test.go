@@ -25,7 +25,8 @@ func TestTheIndexGivesTheAnswersOfTheWholeRecordFromFewEvents(t *testing.T) {
 		all = append(all, e)
 	}
 	answer := func(q summary.Question, has func(index uint64) bool) ([]*summary.Access, string) {
-		f, sum := summary.NewFollower(m.Chain), summary.NewAccesses(q)
+		f := summary.NewFollower(m.Chain)
+		sum := summary.NewAccesses(q)
 		for _, e := range all {
 			if has(e.Head().Index) {
 				row, _ := f.Row(e)

@@ -73,7 +73,8 @@ func oneOfEachKind(t *testing.T) map[string]event.Event {
 		add(what+", late", r)
 		r.Session = "e-1"
 		add(what+", of an entry", r)
-		r.Session, r.Grant = "s-1", grant
+		r.Session = "s-1"
+		r.Grant = grant
 		add(what+", of a grant", r)
 	}
 	ran := func(at statement.Time) statement.Report {

@@ -61,14 +61,16 @@ func (a *Archive) readerOf(ctx context.Context, p Period) (reader, error) {
 // findDamage reads all files of a period, and names each that is not as its list says. The error is the place's.
 func (a *Archive) findDamage(ctx context.Context, p Period) (damage Damage, err error) {
 	names := append(p.files(), p.file(sumsFile))
-	hashes, failures := make([]statement.Hash, len(names)), make([]error, len(names))
+	hashes := make([]statement.Hash, len(names))
+	failures := make([]error, len(names))
 	var text []byte
 	err = forEach(len(names), func(i int) error {
 		data, err := a.place.Read(ctx, names[i], limitOf(names[i]))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, store.ErrTooLarge) {
 			return fmt.Errorf("%s: %w", names[i], err)
 		}
-		hashes[i], failures[i] = statement.HashOf(data), err
+		hashes[i] = statement.HashOf(data)
+		failures[i] = err
 		if i == len(names)-1 {
 			text = data
 		}
@@ -77,7 +79,8 @@ func (a *Archive) findDamage(ctx context.Context, p Period) (damage Damage, err 
 	if err != nil {
 		return nil, err
 	}
-	listed, found := parseSums(text, p), sums{}
+	listed := parseSums(text, p)
+	found := sums{}
 	for i, name := range names {
 		found[name] = hashes[i]
 		if want, isListed := listed[name]; failures[i] != nil {

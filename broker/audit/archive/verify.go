@@ -75,7 +75,9 @@ func (a *Archive) verifyPeriod(ctx context.Context, p Period, from *carryover.Ca
 	if err != nil {
 		return found, nil, err
 	}
-	record.From, record.Pinned, record.Now = from, a.chain, now
+	record.From = from
+	record.Pinned = a.chain
+	record.Now = now
 	var failed error
 	found, err = verifylog.Verify(record, func(e verifylog.Event) {
 		leaf, err := event.Encode(e.Event)

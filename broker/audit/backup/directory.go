@@ -192,7 +192,8 @@ func (d *Directory) Begin() Series {
 // is killed, the part is there in full or not at all.
 func (d *Directory) Add(s *Series, head Head, keys []age.Recipient, fill func(*Writer) error) error {
 	head.Compressed = true
-	s.Bytes, s.Checkpoint = append(slices.Clone(s.Bytes), 0), string(head.Signed)
+	s.Bytes = append(slices.Clone(s.Bytes), 0)
+	s.Checkpoint = string(head.Signed)
 	err := atomicfile.WriteStream(d.file(s.Last()), 0o600, func(file io.Writer) error {
 		err := Write(counter{file, &s.Bytes[len(s.Bytes)-1]}, Record, head, keys, fill)
 		if err != nil {

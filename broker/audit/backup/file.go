@@ -87,10 +87,13 @@ func NewWriter(out io.Writer, kind Kind, head Head, to ...age.Recipient) (*Write
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", kind, err)
 	}
-	w, version, frames := &Writer{layers: []io.WriteCloser{sealed}}, plain, [][]byte{head.Signed}
+	w := &Writer{layers: []io.WriteCloser{sealed}}
+	version := plain
+	frames := [][]byte{head.Signed}
 	if head.Compressed || head.From != nil || head.After.Size > 0 {
 		after := append(binary.BigEndian.AppendUint64(nil, head.After.Size), head.After.Root[:]...)
-		version, frames = compressed, append(frames, after, head.From.Bytes())
+		version = compressed
+		frames = append(frames, after, head.From.Bytes())
 		deflated, _ := gzip.NewWriterLevel(sealed, gzip.BestSpeed) // the level is valid
 		w.layers = []io.WriteCloser{deflated, sealed}
 	}

@@ -66,7 +66,8 @@ func read(data []byte, kind Kind, keys ...age.Identity) (string, [][]byte, error
 }
 
 func TestWriteAndRead(t *testing.T) {
-	one, other := newKey(t), newKey(t)
+	one := newKey(t)
+	other := newKey(t)
 	data := sealed(t, Record, one.Recipient(), other.Recipient())
 	for _, key := range []age.Identity{one, other} {
 		head, found, err := read(data, Record, key)
@@ -117,7 +118,8 @@ func TestEachFlippedByteIsRefused(t *testing.T) {
 	data := sealed(t, Record, key.Recipient())
 	random := mathrand.New(mathrand.NewPCG(4, 2))
 	for i := range 500 {
-		at, by := random.IntN(len(data)), byte(1+random.IntN(255))
+		at := random.IntN(len(data))
+		by := byte(1 + random.IntN(255))
 		if i < 200 {
 			at = i // age's own header
 		}

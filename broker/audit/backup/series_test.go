@@ -50,7 +50,8 @@ func (s *testSeries) add(failure error) error {
 	s.must(err)
 	defer d.Close()
 	s.must(d.Broken)
-	next, head := d.Begin(), Head{Signed: []byte("head")}
+	next := d.Begin()
+	head := Head{Signed: []byte("head")}
 	if d.Newest.Number > 0 {
 		next = d.Newest
 		head.After, _ = s.tree.Head(s.tree.Size())

@@ -46,7 +46,8 @@ func (f *Filing) Check(chain policy.Chain) error {
 
 // Verify is verifylog.VerifyLeaves for leaves whose carryover is not verified yet.
 func Verify(leaves verifylog.Leaves) (verifylog.Sound, error) {
-	all, filing := leaves.All, Filing{Of: leaves.From}
+	all := leaves.All
+	filing := Filing{Of: leaves.From}
 	leaves.All = func(yield func([]byte, error) bool) {
 		for leaf, err := range all {
 			if !yield(leaf, err) || err != nil {

@@ -58,12 +58,16 @@ func TestAFolderSaysWhatHoldsAndWhatDoesNot(t *testing.T) {
 				doc.Brokers["b1"] = b1
 			})
 		}, true, `Revision 2 of the policy proves`},
-		"the recording expired": {func(s *story) { s.pieces, s.config.Now = nil, s.grant.From.Add(40*statement.Day) }, true, `expired: `},
-		"a piece is lost":       {func(s *story) { s.pieces = slices.Delete(s.pieces, 1, 2) }, false, `missing: .*chunk 2`},
+		"the recording expired": {func(s *story) {
+			s.pieces = nil
+			s.config.Now = s.grant.From.Add(40 * statement.Day)
+		}, true, `expired: `},
+		"a piece is lost": {func(s *story) { s.pieces = slices.Delete(s.pieces, 1, 2) }, false, `missing: .*chunk 2`},
 		"brokers hide a report": {func(s *story) { s.Events = slices.Delete(s.Events, atErins, atErins+1) }, false,
 			`reports-missing: the audit log lacks 1 of the reports of db1`},
 		"brokers hide a report, and the folder has all others": {func(s *story) {
-			s.Events, s.config.AllReports = slices.Delete(s.Events, atErins, atErins+1), true
+			s.Events = slices.Delete(s.Events, atErins, atErins+1)
+			s.config.AllReports = true
 		}, false, `reports-missing: the audit log lacks 1 of the reports of db1`},
 		"brokers open a grant that nobody approved": {func(s *story) { s.Events = slices.Delete(s.Events, atRequest+1, atRequest+2) },
 			false, `unapproved: `},
@@ -86,7 +90,8 @@ func TestAFolderSaysWhatHoldsAndWhatDoesNot(t *testing.T) {
 }
 
 func TestAnAuditorFromADirectorySignsAFolder(t *testing.T) {
-	s, corp := newStory(t), brokertest.NewProvider(t, "corp")
+	s := newStory(t)
+	corp := brokertest.NewProvider(t, "corp")
 	s.revise(func(doc *policy.Document) {
 		corp.AddTo(doc)
 		doc.AuditorGroups = []policy.Name{"corp:audit"}
@@ -147,7 +152,9 @@ func wantNamed(t *testing.T, dir fs.FS, deployment statement.Hash, file, why str
 func TestEachFileThatIsAlteredMissingSwappedOrAddedIsNamed(t *testing.T) {
 	s := newStory(t)
 	s.others = []Record{s.record("b2", s.secondLog)}
-	whole, foreign, id := s.folder(), newStory(t).folder(), s.Chain.Deployment()
+	whole := s.folder()
+	foreign := newStory(t).folder()
+	id := s.Chain.Deployment()
 	for name, file := range whole {
 		files := maps.Clone(whole)
 		delete(files, name)
@@ -165,7 +172,8 @@ func TestEachFileThatIsAlteredMissingSwappedOrAddedIsNamed(t *testing.T) {
 		wantNamed(t, files, id, named, "added")
 	}
 	wantNamed(t, foreign, id, fileManifest, "does not belong to deployment")
-	mailed, changed := maps.Clone(whole), []string{fileSignature, fileSums, fileContents, "recordings/1.jsonl"}
+	mailed := maps.Clone(whole)
+	changed := []string{fileSignature, fileSums, fileContents, "recordings/1.jsonl"}
 	for _, name := range changed {
 		mailed[name] = &fstest.MapFile{Data: bytes.ReplaceAll(whole[name].Data, []byte("\n"), []byte("\r\n"))}
 	}
@@ -176,7 +184,9 @@ func TestEachFileThatIsAlteredMissingSwappedOrAddedIsNamed(t *testing.T) {
 
 func TestAnAuditorsKeyForgesNothing(t *testing.T) {
 	s := newStory(t)
-	whole, id, first := s.folder(), s.Chain.Deployment(), s.Chain.Until(1)
+	whole := s.folder()
+	id := s.Chain.Deployment()
+	first := s.Chain.Until(1)
 	put := func(files fstest.MapFS, name string, data []byte) { files[name] = &fstest.MapFile{Data: data} }
 	sibling := s.SignPolicy(first.Next(*must(policy.Parse(first.Proofs()[0].Payload)), brokertest.Now()+1000), "dave")
 	for name, c := range map[string]struct {
@@ -247,7 +257,8 @@ func TestSSHKeygenVerifiesEachStatement(t *testing.T) {
 	dir, _ := newStory(t).write()
 	run := func(stdin []byte, words ...string) error {
 		cmd := exec.Command(words[0], words[1:]...)
-		cmd.Dir, cmd.Stdin = dir, bytes.NewReader(stdin)
+		cmd.Dir = dir
+		cmd.Stdin = bytes.NewReader(stdin)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return errors.New(string(out))
 		}
@@ -321,8 +332,10 @@ func TestAFolderLeadsNowhereElseAndIsBounded(t *testing.T) {
 }
 
 func TestWritingIsWholeAndOverwritesNothing(t *testing.T) {
-	s, parent := newStory(t), t.TempDir()
-	dir, errLocked := filepath.Join(parent, "new"), errors.New("the key is locked")
+	s := newStory(t)
+	parent := t.TempDir()
+	dir := filepath.Join(parent, "new")
+	errLocked := errors.New("the key is locked")
 	_, err := s.writeTo(dir, func(func(statement.Head) ([]byte, error)) (statement.Proof, error) {
 		return statement.Proof{}, errLocked
 	})
@@ -349,7 +362,8 @@ func FuzzOpen(f *testing.F) {
 	}
 	f.Add(uint8(slices.Index(names, fileContents)), whole[fileContents].Data, true)
 	f.Fuzz(func(t *testing.T, at uint8, data []byte, signed bool) {
-		files, name := maps.Clone(whole), names[int(at)%len(names)]
+		files := maps.Clone(whole)
+		name := names[int(at)%len(names)]
 		files[name] = (&fstest.MapFile{Data: data})
 		if signed {
 			s.signAgain(files, "frank", s.Chain.Ref())

@@ -68,14 +68,16 @@ func newStory(t testing.TB) *story {
 	s.revise(nil)
 	erins := s.open("erin")
 	s.grant = s.open("alice")
-	id, anchor := string(s.grant.ID), statement.Anchor{ID: statement.RecordingID(strings.Repeat("a", 26)), Pieces: 3, Last: true}
+	id := string(s.grant.ID)
+	anchor := statement.Anchor{ID: statement.RecordingID(strings.Repeat("a", 26)), Pieces: 3, Last: true}
 	for number := range anchor.Pieces {
 		h := recording.Header{Deployment: s.Chain.Deployment(), Host: "db1", Grant: s.grant.ID, Session: "s-1", Service: "sshd",
 			Account: "postgres", Recording: anchor.ID, Began: s.grant.From + 10, Number: number + 1, Previous: anchor.Newest,
 			Until: s.grant.From + 10, Last: number == 2}
 		piece := must(recording.Seal(h, recording.Event{Kind: recording.KindOutput, Data: []byte("psql")}.Append(nil),
 			[]policy.Recipient{recipient}, s.host))
-		s.pieces, anchor.Newest = append(s.pieces, must(piece.Encode())), piece.Proof.Hash()
+		s.pieces = append(s.pieces, must(piece.Encode()))
+		anchor.Newest = piece.Proof.Hash()
 	}
 	s.report(statement.Report{What: statement.SessionOpened, Grant: id, Session: "s-1", Service: "sshd", Account: "postgres"})
 	s.report(statement.Report{What: statement.CommandRan, Grant: string(erins.ID), Service: "sudo", Account: "root",
@@ -96,7 +98,8 @@ func (s *story) revise(edit func(*policy.Document)) {
 
 func (s *story) open(person statement.Person) broker.Grant {
 	d := s.Dossier(person, "db-admin", "db1", 3600, brokertest.Key(s.T), "bob")
-	g, id := must(broker.Prove(s.Chain, d)), d.Stem().Request()
+	g := must(broker.Prove(s.Chain, d))
+	id := d.Stem().Request()
 	s.Add(&event.RequestFiled{Request: id, Person: person, Role: g.Role, Proof: d.Request},
 		&event.DecisionFiled{Request: id, Person: "bob", Verdict: statement.Approve, Proof: d.Decisions[0]},
 		&event.GrantOpened{By: d.Decisions[0].Hash(), Grant: g})
@@ -105,8 +108,11 @@ func (s *story) open(person statement.Person) broker.Grant {
 
 func (s *story) report(r statement.Report) {
 	s.reports++
-	r.Head, r.Sequence, r.At = s.Head(statement.KindReport, ""), s.reports, s.grant.From+10
-	r.Host, r.Created = "db1", r.At
+	r.Head = s.Head(statement.KindReport, "")
+	r.Sequence = s.reports
+	r.At = s.grant.From + 10
+	r.Host = "db1"
+	r.Created = r.At
 	s.Add(&event.HostReported{Host: "db1", Proof: must(statement.Sign(r, s.host))})
 }
 
@@ -135,7 +141,8 @@ func (s *story) signer(person statement.Person) Signer {
 
 func (s *story) writeTo(dir string, sign Signer) (Verdict, error) {
 	config := s.config
-	config.Chain, config.Record = s.Chain, s.record("b1", s.LogKey)
+	config.Chain = s.Chain
+	config.Record = s.record("b1", s.LogKey)
 	w, err := Create(dir, config)
 	if err != nil {
 		return Verdict{}, err

@@ -129,7 +129,8 @@ func (s sums) encode() []byte {
 }
 
 func parseSums(text []byte) (sums, error) {
-	s, previous := sums{}, ""
+	s := sums{}
+	previous := ""
 	for line := range strings.Lines(string(text)) {
 		digits, name, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "  ")
 		hash, err := statement.ParseHash(digits)
@@ -139,7 +140,8 @@ func parseSums(text []byte) (sums, error) {
 		case len(s) == maxFiles:
 			return nil, fmt.Errorf("it lists more than %d files", maxFiles)
 		}
-		s[name], previous = hash, name
+		s[name] = hash
+		previous = name
 	}
 	return s, nil
 }

@@ -121,9 +121,11 @@ func (f *Folder) tellGrant(a *Access, own []event.Event) {
 	if _, err := a.Proof.AsOpened(opened.Grant); err != nil {
 		return // Remarks says why
 	}
-	then, d := a.Proof.Chain(), a.Proof.Dossier()
+	then := a.Proof.Chain()
+	d := a.Proof.Dossier()
 	checked, _ := broker.CheckDossier(then, d) // the first half of what has passed
-	r, g := checked.Request, opened.Grant
+	r := checked.Request
+	g := opened.Grant
 	a.say("%s requested %s on %s at %s, signing with %s: %q", r.Person, r.Role,
 		strings.Join(summary.Where(r.Hosts, r.Labels), ", "), r.Created, signedWith(r.Signer.Key, r.SignedIn), r.Reason)
 	f.doubtSignIn(then, r.Head)

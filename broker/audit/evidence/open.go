@@ -156,7 +156,8 @@ func (f *Folder) readProof(name string) (p statement.Proof, read bool) {
 		if err != nil {
 			f.files.fault(signatureFile(name, n), "%v", err)
 		}
-		p.Signatures, read = append(p.Signatures, signature), has && err == nil
+		p.Signatures = append(p.Signatures, signature)
+		read = has && err == nil
 	}
 	return p, read
 }

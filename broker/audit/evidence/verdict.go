@@ -47,7 +47,9 @@ func (f *Folder) Verdict() Verdict {
 	}
 	for _, a := range f.Accesses {
 		one := a.verdict()
-		v.Accesses, v.Sound, v.Verdict = append(v.Accesses, one), v.Sound && one.Sound, v.Verdict.And(one.Verdict)
+		v.Accesses = append(v.Accesses, one)
+		v.Sound = v.Sound && one.Sound
+		v.Verdict = v.Verdict.And(one.Verdict)
 	}
 	v.Missing = f.Missing()
 	v.Verdict = v.Verdict.And(verdict.Of(v.Missing...))

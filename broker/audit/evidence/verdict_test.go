@@ -42,7 +42,8 @@ func TestAFolderThatOnlyAMinorityOfBrokersSignedIsIncomplete(t *testing.T) {
 // alice had db1 and db2. Brokers add an approval for db1 alone by a key of their own, and leave db2's reports out.
 func TestAnApprovalByAStrangerFailsTheFolder(t *testing.T) {
 	s := newStory(t)
-	s.Keys["nobody"], s.pieces = brokertest.Key(t), nil
+	s.Keys["nobody"] = brokertest.Key(t)
+	s.pieces = nil
 	request := s.Deployment.Ask("alice", "db-admin", "db1", 3600, s.host, func(r *statement.Request) { r.Hosts = append(r.Hosts, "db2") })
 	d := broker.Dossier{Request: request, Decisions: []statement.Proof{s.Approve("bob", request, nil),
 		s.Approve("nobody", request, func(d *statement.Decision) { d.Hosts = []statement.HostName{"db1"} })}}
@@ -69,14 +70,17 @@ func TestAFolderHasTheSudoRunThatWasRecordedUnderAnotherGrant(t *testing.T) {
 		Session: "s-2", Service: "sudo", Account: "root", Recording: anchor.ID, Began: s.grant.From + 10, Number: 1,
 		Until: s.grant.From + 10, Last: true}, recording.Event{Kind: recording.KindOutput, Data: []byte("id")}.Append(nil),
 		[]policy.Recipient{recipient}, s.host))
-	s.pieces, anchor.Newest = [][]byte{must(piece.Encode())}, piece.Proof.Hash()
+	s.pieces = [][]byte{must(piece.Encode())}
+	anchor.Newest = piece.Proof.Hash()
 	for _, r := range []statement.Report{
 		{What: statement.SessionOpened, Grant: string(login.ID)},
 		{What: statement.CommandRan, Grant: string(s.grant.ID), Command: "/bin/bash"},
 		{What: statement.SessionRecorded, Grant: string(login.ID), Anchor: &anchor},
 		{What: statement.SessionClosed, Grant: string(login.ID)},
 	} {
-		r.Session, r.Service, r.Account = "s-2", "sudo", "root"
+		r.Session = "s-2"
+		r.Service = "sudo"
+		r.Account = "root"
 		s.report(r)
 	}
 	s.Add(&event.GrantLapsed{Grant: s.grant.ID})
@@ -113,10 +117,12 @@ func TestAGrantByLabelIsVerifiedOnlyInAFolderThatHasAllItsHosts(t *testing.T) {
 		doc.Roles["db-admin"] = role
 	})
 	request := s.Deployment.Ask("alice", "db-admin", "", 3600, s.host, func(r *statement.Request) {
-		r.Hosts, r.Labels = nil, map[string]string{"tier": "db"}
+		r.Hosts = nil
+		r.Labels = map[string]string{"tier": "db"}
 	})
 	d := broker.Dossier{Request: request, Decisions: []statement.Proof{s.Approve("bob", request, nil)}}
-	s.grant, s.pieces = must(broker.Prove(s.Chain, d)), nil
+	s.grant = must(broker.Prove(s.Chain, d))
+	s.pieces = nil
 	id := d.Stem().Request()
 	s.Add(&event.RequestFiled{Request: id, Person: "alice", Role: "db-admin", Proof: request},
 		&event.DecisionFiled{Request: id, Person: "bob", Verdict: statement.Approve, Proof: d.Decisions[0]},
@@ -153,7 +159,9 @@ func TestOnlyAFolderThatEarlierReleasesCannotReadHasTheLaterFormat(t *testing.T)
 		"another grant allowed a sudo run in its session": {func(s *story) {
 			run := statement.Report{What: statement.SessionOpened, Grant: string(s.grant.ID), Session: "s-9", Service: "sudo", Account: "root"}
 			s.report(run)
-			run.What, run.Grant, run.Command = statement.CommandRan, "g-"+strings.Repeat("a", 26), "/bin/bash"
+			run.What = statement.CommandRan
+			run.Grant = "g-" + strings.Repeat("a", 26)
+			run.Command = "/bin/bash"
 			s.report(run)
 		}, 2},
 		"the policy has version 6": {func(s *story) { s.revise(func(doc *policy.Document) { doc.V = 6 }) }, 2},

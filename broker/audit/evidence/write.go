@@ -97,7 +97,8 @@ func Create(dir string, c Config) (*Writer, error) {
 	}
 	var keys []policy.KeySet
 	for _, e := range c.ProviderKeys {
-		keys, w.contents.ProviderKeys = append(keys, e.Set), append(w.contents.ProviderKeys, e.Index)
+		keys = append(keys, e.Set)
+		w.contents.ProviderKeys = append(w.contents.ProviderKeys, e.Index)
 	}
 	w.loose = newLooseFiles(c.Chain.WithKeys(keys), w.put)
 	for _, e := range c.ProviderKeys {
@@ -124,7 +125,8 @@ func (w *Writer) Discard() { os.RemoveAll(w.temp) }
 // Add adds a grant or an entry, with the sound pieces of its recordings. It returns what is wrong with the stores.
 func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 	g.Input.Known = nil // the verifier knows nothing
-	access, listed := verify.Open(g.Input), listedAccess{ID: g.Input.ID}
+	access := verify.Open(g.Input)
+	listed := listedAccess{ID: g.Input.ID}
 	listed.AllHosts = g.Input.AllHosts && g.Input.Host == "" && access.Grant != nil && access.Grant.HasOpenHosts()
 	w.needLaterFormat(listed.AllHosts)
 	if g.Input.Adopted != nil && len(access.Recordings) > 0 {
@@ -163,7 +165,8 @@ func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 	}
 	for _, rec := range access.Recordings {
 		file, remarks := w.putRecording(access, rec, g.Stores(rec))
-		listed.Recordings, ofStores = append(listed.Recordings, listedRecording{rec.Listed, file}), append(ofStores, remarks...)
+		listed.Recordings = append(listed.Recordings, listedRecording{rec.Listed, file})
+		ofStores = append(ofStores, remarks...)
 	}
 	w.contents.Accesses = append(w.contents.Accesses, listed)
 	return ofStores, w.err
@@ -336,7 +339,8 @@ func (w *Writer) putCheckpoints(others []Record) {
 		if other.Signed.Broker == first.Signed.Broker {
 			continue
 		}
-		older, newer := first, other
+		older := first
+		newer := other
 		if older.Signed.Size > newer.Signed.Size {
 			older, newer = newer, older
 		}
@@ -358,7 +362,8 @@ func (w *Writer) putCheckpoints(others []Record) {
 func (w *Writer) putManifest(sign Signer) {
 	var list []byte
 	proof, err := sign(func(head statement.Head) ([]byte, error) {
-		head.Kind, head.Policy = Kind, w.config.Chain.Ref()
+		head.Kind = Kind
+		head.Policy = w.config.Chain.Ref()
 		w.loose.close(head)
 		list = w.sums.encode()
 		return json.Marshal(manifest{Head: head, Format: w.format, Sums: statement.HashOf(list), Bytes: w.largest})
@@ -419,5 +424,6 @@ func (w *Writer) putStream(name string, fill func(io.Writer) error) {
 	w.fail(cmp.Or(fill(buffered), buffered.Flush()))
 	size, err := file.Seek(0, io.SeekCurrent)
 	w.fail(cmp.Or(err, file.Close()))
-	w.sums[name], w.largest = statement.Hash(hash.Sum(nil)), max(w.largest, size)
+	w.sums[name] = statement.Hash(hash.Sum(nil))
+	w.largest = max(w.largest, size)
 }

@@ -139,7 +139,8 @@ func (x *acrossIndex) leafOfLost(index uint64) []byte {
 // around returns between which indexes the first event at or after a time is. A time behind the archive needs none.
 func (x *acrossIndex) around(at statement.Time, isLate func(index uint64) bool,
 	read func(index uint64) (event.Event, error)) (first, end uint64, err error) {
-	d, size := x.record.dropped, x.record.Signed.Size
+	d := x.record.dropped
+	size := x.record.Signed.Size
 	if d.Until != 0 && d.Until < at || d.Until == 0 && d.Size < size && !isLate(d.Size) {
 		return d.Size, size, nil
 	}

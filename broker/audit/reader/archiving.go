@@ -55,7 +55,8 @@ func (l *Logs) ChooseEnds(ctx context.Context, a *archive.Archive, r Log, latest
 	if err != nil || e.Head().At > latest && e.Head().At <= l.config.clock() { // a later time is from before a restore
 		return nil, err
 	}
-	checks, ends := l.Checks(r), archive.NewEnds(newest.Size, latest)
+	checks := l.Checks(r)
+	ends := archive.NewEnds(newest.Size, latest)
 	if checks.From, err = a.Carryover(ctx, newest); err != nil {
 		return nil, err
 	}

@@ -57,7 +57,8 @@ type dropped struct {
 
 // askDropped asks a broker what it has dropped. Only an operator's statement makes that true.
 func (l *Logs) askDropped(ctx context.Context, r *Log) error {
-	c, one := l.config, r.api
+	c := l.config
+	one := r.api
 	ask := func() (statement.Archive, error) {
 		shown, err := one.Archived(ctx)
 		if err != nil || shown.Statement == nil {
@@ -77,7 +78,8 @@ func (l *Logs) askDropped(ctx context.Context, r *Log) error {
 		now, err := ask()
 		return now.Size, err
 	}
-	own, head := r.Source, r.Signed.LogHead
+	own := r.Source
+	head := r.Signed.LogHead
 	r.dropped.carryover = sync.OnceValues(func() (*carryover.Carryover, error) {
 		if signed.Size == 0 {
 			return nil, nil
@@ -112,13 +114,16 @@ func (l *Logs) findDropped(ctx context.Context, r *Log) {
 	if !has(0) {
 		size = uint64(sort.Search(int(r.Signed.Size/audit.Width), has)) * audit.Width
 	}
-	r.dropped.Size, r.dropped.size = size, func() (uint64, error) { return size, nil }
+	r.dropped.Size = size
+	r.dropped.size = func() (uint64, error) { return size, nil }
 	l.joinArchive(ctx, r)
 }
 
 // joinArchive makes the record's source read from the archive what the record has dropped.
 func (l *Logs) joinArchive(ctx context.Context, r *Log) {
-	c, own, d := l.config, r.Source, r.dropped
+	c := l.config
+	own := r.Source
+	d := r.dropped
 	open := sync.OnceValues(func() (*archive.Archive, error) {
 		a, err := c.OpenArchive(ctx)
 		if err == nil {
@@ -189,7 +194,8 @@ func needsArchive(c Config, err error) error {
 	hint := "get access to the archive, or specify a copy with --archive; a later --since may avoid the need for it"
 	refusal := broker.Refusef(broker.Invalid, hint, "%w %s: %v", ErrNeedsArchive, c.ArchiveLocation(), err)
 	if errors.As(err, new(archive.Damage)) { // Verify fails such an archive
-		refusal.Hint, refusal.Err = verifyHint, fmt.Errorf("%w: %w", ErrNeedsArchive, ErrFailed)
+		refusal.Hint = verifyHint
+		refusal.Err = fmt.Errorf("%w: %w", ErrNeedsArchive, ErrFailed)
 		if c.Archive != "" {
 			refusal.Hint += " --archive " + c.Archive
 		}

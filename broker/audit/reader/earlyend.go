@@ -107,7 +107,8 @@ func (g *GrantReports) ReadLargeEnd(ctx context.Context) *UnverifiedEnd {
 func (g *GrantReports) verifyEnd(claim api.EarlyEnd, endedAt statement.Time) End {
 	end := End{EarlyEnd: api.EarlyEnd{Grant: g.id, Person: g.grant.Person, Role: g.grant.Role, Phase: claim.Phase,
 		State: api.EndUnconfirmed, Until: max(claim.Until, g.grant.Until), EndedOn: g.endedOn()}}
-	isListed, isConfirmed := map[statement.HostName]bool{}, map[statement.HostName]bool{}
+	isListed := map[statement.HostName]bool{}
+	isConfirmed := map[statement.HostName]bool{}
 	for _, e := range end.EndedOn {
 		isConfirmed[e.Host] = true
 	}
@@ -123,7 +124,8 @@ func (g *GrantReports) verifyEnd(claim api.EarlyEnd, endedAt statement.Time) End
 		}
 		host := api.UnconfirmedHost{Host: name, Listing: HostUnlisted}
 		if listed, isEnrolled := g.hosts[name]; isEnrolled {
-			host.Listing, host.LastSeen = string(fsm.HostEnrolled), listed.view.LastSeen
+			host.Listing = string(fsm.HostEnrolled)
+			host.LastSeen = listed.view.LastSeen
 		}
 		end.Unconfirmed = append(end.Unconfirmed, host)
 		if !g.unverified[name] || host.Listing != HostUnlisted {
@@ -131,7 +133,8 @@ func (g *GrantReports) verifyEnd(claim api.EarlyEnd, endedAt statement.Time) End
 		}
 	}
 	slices.SortStableFunc(end.Unconfirmed, func(a, b api.UnconfirmedHost) int { return cmp.Compare(a.Host, b.Host) })
-	end.Confirmed, end.Hosts = len(end.EndedOn), len(end.EndedOn)+len(end.Unconfirmed)
+	end.Confirmed = len(end.EndedOn)
+	end.Hosts = len(end.EndedOn) + len(end.Unconfirmed)
 	switch {
 	case len(end.Unconfirmed) == 0:
 		end.State = api.EndConfirmed

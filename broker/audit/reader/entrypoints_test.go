@@ -123,7 +123,8 @@ func newAuditor(t *testing.T, s *scenario) *auditor {
 // serveFrom has some brokers serve a lie.
 func (a *auditor) serveFrom(l *lie, brokers ...int) {
 	record := newMemoryRecord(a.t, a.Deployment, &brokertest.Log{Policy: a.Policy, Events: l.events})
-	record.page, a.newest = 100, l
+	record.page = 100
+	a.newest = l
 	for _, n := range brokers {
 		served := a.publish(brokerNames[n], record, l.state)
 		index := served.index
@@ -151,7 +152,8 @@ func (a *auditor) openLogs() *Logs { return a.logsOf(a.t, slices.Clone(a.logs), 
 func (a *auditor) open(s *Selection) error {
 	logs := a.openLogs()
 	err := s.Open(a.t.Context(), logs)
-	logs.client, s.statuses.of = a.client, a.statuses
+	logs.client = a.client
+	s.statuses.of = a.statuses
 	return err
 }
 
@@ -184,7 +186,8 @@ func (a *auditor) readGrants(s Selection, r *reading) error {
 
 // sayEvent adds an event as the lists of events show it.
 func (a *auditor) sayEvent(r *reading, e event.Event) {
-	id, row := accessOf(e), summary.Of(e)
+	id := accessOf(e)
+	row := summary.Of(e)
 	what := []any{row.Kind, row.Actor, row.Detail, row.Role, row.Scope(), row.Why}
 	if proof, isSigned := event.ProofOf(e); isSigned {
 		what = append(what, statement.HashOf(must(json.Marshal(proof))))
@@ -238,7 +241,8 @@ func (a *auditor) readHistory(s Selection, r *reading) error {
 
 // readEnd reads as revoke and show do. They ask one broker, which claims that every host has confirmed the end.
 func (a *auditor) readEnd(s Selection, r *reading) error {
-	shown, dossier := shownGrant{end: api.EarlyEnd{State: api.EndConfirmed}}, broker.Dossier{}
+	shown := shownGrant{end: api.EarlyEnd{State: api.EndConfirmed}}
+	dossier := broker.Dossier{}
 	for _, e := range a.newest.events {
 		proof, _ := event.ProofOf(e)
 		switch {
@@ -377,7 +381,8 @@ type storeServer struct {
 
 func startStoreServer(t *testing.T, s *scenario) *storeServer {
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
-	b, routes := &storeServer{address: listener.Addr().String()}, http.NewServeMux()
+	b := &storeServer{address: listener.Addr().String()}
+	routes := http.NewServeMux()
 	for path, answer := range map[string]func(*http.Request) any{
 		"policy":                func(*http.Request) any { return api.Policies{Policies: s.Chain.Proofs()[1:]} },
 		"hosts":                 func(*http.Request) any { return api.Hosts{} },
@@ -396,8 +401,10 @@ func startStoreServer(t *testing.T, s *scenario) *storeServer {
 
 func (b *storeServer) recordings(r *http.Request) any {
 	query := r.URL.Query()
-	grant, host := broker.GrantID(query.Get("grant")), statement.HostName(query.Get("host"))
-	from, to := statement.Time(must(strconv.Atoi(query.Get("from")))), statement.Time(must(strconv.Atoi(query.Get("to"))))
+	grant := broker.GrantID(query.Get("grant"))
+	host := statement.HostName(query.Get("host"))
+	from := statement.Time(must(strconv.Atoi(query.Get("from"))))
+	to := statement.Time(must(strconv.Atoi(query.Get("to"))))
 	all := slices.SortedFunc(maps.Keys(*b.pieces.Load()), api.Recording.Compare)
 	return api.Recordings{Recordings: slices.DeleteFunc(all, func(one api.Recording) bool {
 		return grant != "" && one.Grant != grant || host != "" && one.Host != host || one.Began < from || to != 0 && one.Began >= to

@@ -58,7 +58,8 @@ func (s *Selection) WriteEvidence(ctx context.Context, dir string, allReports bo
 }
 
 func (x *export) create(dir string, allReports bool) (*evidence.Writer, error) {
-	s, chain := x.record, x.logs.config.Chain()
+	s := x.record
+	chain := x.logs.config.Chain()
 	head, err := x.logs.client.Head(evidence.Kind, 0) // it names the newest revision that is not disputed
 	if err != nil {
 		return nil, err

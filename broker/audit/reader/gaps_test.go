@@ -49,7 +49,8 @@ func TestAPeriodThatTheLogCannotCoverIsIncomplete(t *testing.T) {
 	h := newSignedHistory(t, 1, 2)
 	h.pass(1)
 	const uncovered = "period-not-covered"
-	last, now := h.Now, h.Now+hour
+	last := h.Now
+	now := h.Now + hour
 	for name, c := range map[string]struct {
 		q            summary.Question
 		live, copied string

@@ -74,7 +74,8 @@ type subject struct {
 // begin reads the accesses' own events, and those of their extensions. The known accesses include every extension that
 // began before searched.
 func (x *gatherer) begin(accesses, known []*summary.Access, searched statement.Time) (*gathering, error) {
-	g, owners := &gathering{gatherer: x, known: known, events: map[uint64]event.Event{}}, map[uint64]*subject{}
+	g := &gathering{gatherer: x, known: known, events: map[uint64]event.Event{}}
+	owners := map[uint64]*subject{}
 	for _, e := range x.shared.Events {
 		g.events[e.Head().Index] = e
 	}
@@ -115,7 +116,8 @@ func (s *subject) add(index uint64, e event.Event) {
 	if r.Host == "" {
 		return
 	}
-	s.last[r.Host], s.start = index, min(s.start, r.Created, e.Head().At)
+	s.last[r.Host] = index
+	s.start = min(s.start, r.Created, e.Head().At)
 	for _, one := range r.Each() {
 		if one.Anchor != nil {
 			s.anchored[one.Anchor.ID] = true
@@ -125,12 +127,14 @@ func (s *subject) add(index uint64, e event.Event) {
 
 // addExtensions adds the requests and decisions of the grants under which the subjects' sessions continued.
 func (g *gathering) addExtensions(searched statement.Time) error {
-	extensions, q := map[broker.GrantID][]*summary.Access{}, summary.Question{}
+	extensions := map[broker.GrantID][]*summary.Access{}
+	q := summary.Question{}
 	for _, a := range g.known {
 		extensions[a.Extends] = append(extensions[a.Extends], a)
 	}
 	if len(g.subjects) == 1 {
-		q.Person, q.Role = g.subjects[0].Person, g.subjects[0].Role
+		q.Person = g.subjects[0].Person
+		q.Role = g.subjects[0].Role
 	}
 	for {
 		var until statement.Time
@@ -146,7 +150,9 @@ func (g *gathering) addExtensions(searched statement.Time) error {
 		if until <= searched {
 			return nil
 		}
-		q.Since, q.Until, searched = searched, until.Add(verify.Slack), until
+		q.Since = searched
+		q.Until = until.Add(verify.Slack)
+		searched = until
 		others, err := g.record.ask(q).Grants()
 		if err != nil {
 			return err
@@ -164,7 +170,8 @@ func (g *gathering) extend(s *subject, extensions map[broker.GrantID][]*summary.
 			if slices.Contains(continued, broker.GrantID(next.ID)) {
 				continue
 			}
-			continued, s.until = append(continued, broker.GrantID(next.ID)), max(s.until, next.Until)
+			continued = append(continued, broker.GrantID(next.ID))
+			s.until = max(s.until, next.Until)
 			if g.events[next.Events[0]] != nil {
 				continue
 			}
@@ -244,7 +251,8 @@ func (g *gathering) addHosts(subjects map[statement.HostName][]*subject) error {
 		var horizon statement.Time
 		for _, host := range slices.Sorted(maps.Keys(subjects)) {
 			k, since := newKeeper(host, subjects[host], lead)
-			keepers, scans = append(keepers, k), append(scans, &hostScan{host: host, since: since, take: k.take})
+			keepers = append(keepers, k)
+			scans = append(scans, &hostScan{host: host, since: since, take: k.take})
 			for _, s := range subjects[host] {
 				horizon = max(horizon, s.until.Add(verify.Slack))
 			}
@@ -266,7 +274,8 @@ func (g *gathering) addHosts(subjects map[statement.HostName][]*subject) error {
 }
 
 func (g *gathering) addKept(k *keeper, subjects []*subject) error {
-	first, last := uint64(math.MaxUint64), uint64(math.MaxUint64)
+	first := uint64(math.MaxUint64)
+	last := uint64(math.MaxUint64)
 	for _, s := range subjects {
 		first = min(first, s.Events[0])
 	}

@@ -36,7 +36,8 @@ func checkIndexChangesNoAnswer(t *testing.T, r *memoryRecord) {
 	for _, q := range questions {
 		for i, since := range times {
 			for _, until := range append(slices.Clone(times[i+1:]), 0) {
-				q.Since, q.Until = since, until
+				q.Since = since
+				q.Until = until
 				scan := r.selection(q)
 				scan.index = nil
 				if indexed, scanned := answer(r.selection(q)), answer(scan); indexed != scanned {

@@ -68,7 +68,8 @@ func writeStory(t *testing.T) (*brokertest.Deployment, *brokertest.Log) {
 	s.enrol("web1", "web", "")
 	s.enrol("gone", "db", "")
 	s.enrol("pooled", "", "app")
-	tue, wed := day(tuesday), day(tuesday+1)
+	tue := day(tuesday)
+	wed := day(tuesday + 1)
 
 	s.Now = day(1)
 	scheduled := s.grant("scheduled", "db1,db2", tue+9*hour, tue+10*hour)
@@ -114,7 +115,9 @@ func writeStory(t *testing.T) (*brokertest.Deployment, *brokertest.Log) {
 	entry := statement.Report{What: statement.HostEntered, Session: "e-1", Service: "sshd", Account: "breakglass",
 		At: tue + 20*hour, Items: []string{"custodian: c1: SHA256:x", "custodian: c2: SHA256:y"}}
 	s.Report("db1", entry)
-	entry.What, entry.At, entry.Items = statement.HostLeft, tue+21*hour, []string{"recording: /r: 00"}
+	entry.What = statement.HostLeft
+	entry.At = tue + 21*hour
+	entry.Items = []string{"recording: /r: 00"}
 	s.Report("db1", entry)
 	s.Report("db2", statement.Report{What: statement.HostEntered, Session: "e-1", Service: "login", Account: "root", At: day(3)})
 	s.Now = day(tuesday + 60)
@@ -238,7 +241,8 @@ func TestSessionsWithoutAWholeRecordingAreCounted(t *testing.T) {
 		report := statement.Report{What: statement.SessionOpened, Grant: string(stem.Grant()), Service: "sshd", Session: session}
 		s.Report("db1", report)
 		if anchor != nil {
-			report.What, report.Anchor = statement.SessionRecorded, anchor
+			report.What = statement.SessionRecorded
+			report.Anchor = anchor
 			s.Report("db1", report)
 		}
 	}

@@ -54,7 +54,8 @@ func newEmptyHistory(t *testing.T, seed uint64, edit func(*policy.Document)) *si
 		}
 		edit(doc)
 	})
-	h.logKeys["b1"], h.Log = h.LogKey, h.NewLog(brokertest.Now())
+	h.Log = h.NewLog(brokertest.Now())
+	h.logKeys["b1"] = h.LogKey
 	return h
 }
 
@@ -64,7 +65,8 @@ func newSignedHistory(t *testing.T, seed uint64, hosts int) *signedHistory {
 	h := newEmptyHistory(t, seed, func(*policy.Document) {})
 	for n := range hosts {
 		name := statement.HostName(fmt.Sprint("db", n+1))
-		h.hosts, h.hostKeys[name] = append(h.hosts, name), brokertest.Key(t)
+		h.hosts = append(h.hosts, name)
+		h.hostKeys[name] = brokertest.Key(t)
 		h.Add(&event.HostEnrolled{Host: name, Proof: h.Enrolment(name, "db", h.hostKeys[name])})
 	}
 	h.Now += hour
@@ -74,7 +76,8 @@ func newSignedHistory(t *testing.T, seed uint64, hosts int) *signedHistory {
 
 // moveToNow dates a signed message at the history's time.
 func (h *signedHistory) moveToNow(head *statement.Head) {
-	head.Created, head.NotAfter = h.Now, h.Now+hour
+	head.Created = h.Now
+	head.NotAfter = h.Now + hour
 }
 
 // open opens a grant for an hour; without hosts, by label.
@@ -89,7 +92,8 @@ func (h *signedHistory) openAfter(extended broker.Grant, person statement.Person
 		if len(hosts) == 0 {
 			r.Labels = map[string]string{"tier": "db"}
 		}
-		r.Hosts, r.Expires = hosts, h.Now+hour
+		r.Hosts = hosts
+		r.Expires = h.Now + hour
 		r.Extends = string(extended.ID)
 		r.At = extended.Until
 	})
@@ -110,7 +114,9 @@ func (h *signedHistory) report(host statement.HostName, lost uint64, r statement
 func (h *signedHistory) signReport(host statement.HostName, lost uint64, r statement.Report) statement.Proof {
 	h.Now++
 	h.sequence[host] += lost + 1
-	r.Head, r.Sequence, r.At = h.Head(statement.KindReport, ""), h.sequence[host], h.Now
+	r.Head = h.Head(statement.KindReport, "")
+	r.Sequence = h.sequence[host]
+	r.At = h.Now
 	h.moveToNow(&r.Head)
 	r.Host = host
 	return must(statement.Sign(r, h.hostKeys[host]))

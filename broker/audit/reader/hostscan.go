@@ -46,7 +46,8 @@ func (s *Selection) scanHosts(scans []*hostScan, horizon statement.Time) error {
 
 // scanByIndex reads what is left of one scan.
 func (s *Selection) scanByIndex(scan *hostScan) (err error) {
-	size, first := s.record.Head.Size, scan.next
+	size := s.record.Head.Size
+	first := scan.next
 	if scan.isDone || first >= size {
 		return nil
 	}

@@ -79,7 +79,8 @@ func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 		return nil
 	}
 	tally, hasTally := s.tallyOf(m)
-	from, isCounted := cmp.Or(m.last.At, m.enrolled), tally.Last <= m.last.Sequence
+	from := cmp.Or(m.last.At, m.enrolled)
+	isCounted := tally.Last <= m.last.Sequence
 	if m.last.At == 0 && m.enrolled < s.now.Add(-maxSilence) { // it may have reported before the events that were read
 		from = 0
 	}

@@ -32,7 +32,8 @@ func (l *Logs) indexesFor(r Log) *indexes {
 // next is an indexFunc. It fails if the broker whose log is read does not answer.
 func (x *indexes) next(l summary.Lookup, from uint64) ([]uint64, error) {
 	asked := append([]Log{x.own}, x.others...)
-	pages, errs := make([][]uint64, len(asked)), make([]error, len(asked))
+	pages := make([][]uint64, len(asked))
+	errs := make([]error, len(asked))
 	var group sync.WaitGroup
 	for i, r := range asked {
 		group.Go(func() { pages[i], errs[i] = r.index(l, from) })
@@ -45,7 +46,8 @@ func (x *indexes) next(l summary.Lookup, from uint64) ([]uint64, error) {
 		x.isGone = !x.isUsed
 		return nil, errs[0]
 	}
-	x.others, x.isUsed = nil, true
+	x.others = nil
+	x.isUsed = true
 	var all []uint64
 	covered := uint64(math.MaxUint64) // up to here, every broker has named all that it will
 	for i, page := range pages {
@@ -56,7 +58,8 @@ func (x *indexes) next(l summary.Lookup, from uint64) ([]uint64, error) {
 			x.others = append(x.others, asked[i])
 		}
 		if len(page) > 0 {
-			all, covered = append(all, page...), min(covered, slices.Max(page))
+			all = append(all, page...)
+			covered = min(covered, slices.Max(page))
 		}
 	}
 	if brokers := x.brokers(); len(brokers) < x.logs.majority() {

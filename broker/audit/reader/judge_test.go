@@ -55,7 +55,8 @@ func TestAnAnswerNamesWhatIsMissing(t *testing.T) {
 			h.report("db2", 2, statement.Report{What: statement.HostPrivileges, Service: "pim-hostd"})
 		}, "reports-missing db2"},
 		"the loss shows only after the period": {func(h *signedHistory, q *summary.Question) {
-			q.Until, h.Now = h.Now+hour, h.Now+2*hour
+			q.Until = h.Now + hour
+			h.Now = h.Now + 2*hour
 			h.report("db2", 2, statement.Report{What: statement.HostPrivileges, Service: "pim-hostd"})
 			h.pass(3)
 		}, "reports-missing db2"},
@@ -65,10 +66,14 @@ func TestAnAnswerNamesWhatIsMissing(t *testing.T) {
 			h.report("db2", 2, statement.Report{What: statement.HostPrivileges, Service: "pim-hostd"})
 		}, ""},
 		"a sudo run is recorded under its login's grant, until after its own has ended": {func(h *signedHistory, q *summary.Question) {
-			login, sudo := h.open("erin", "db2"), h.open("erin", "db2")
+			login := h.open("erin", "db2")
+			sudo := h.open("erin", "db2")
 			id := statement.RecordingID(strings.Repeat("a", 26))
 			report := func(g broker.Grant, r statement.Report) {
-				r.Grant, r.Session, r.Service, r.Account = string(g.ID), "s-2", "sudo", "root"
+				r.Grant = string(g.ID)
+				r.Session = "s-2"
+				r.Service = "sudo"
+				r.Account = "root"
 				h.report("db2", 0, r)
 			}
 			report(login, statement.Report{What: statement.SessionOpened})
@@ -89,12 +94,14 @@ func TestAnAnswerNamesWhatIsMissing(t *testing.T) {
 		}, ""},
 		"the loss shows only after a backlog": {func(h *signedHistory, q *summary.Question) {
 			h.report("db2", 0, statement.Report{What: statement.HostPrivileges, Service: "pim-hostd"})
-			q.Until, h.Now = h.Now+hour, h.Now+2*hour
+			q.Until = h.Now + hour
+			h.Now = h.Now + 2*hour
 			event.Stamp(h.Events[len(h.Events)-1], uint64(len(h.Events)-1), h.Now)
 			h.report("db2", 2, statement.Report{What: statement.HostPrivileges, Service: "pim-hostd"})
 		}, "reports-missing db2"},
 		"a host is removed before it has closed the period": {func(h *signedHistory, q *summary.Question) {
-			q.Until, h.Now = h.Now+hour, h.Now+2*hour
+			q.Until = h.Now + hour
+			h.Now = h.Now + 2*hour
 			h.Add(&event.HostRemoved{Host: "db2", Person: "dave", Proof: brokertest.Unsigned(statement.Removal{})})
 			h.pass(3, "db2")
 		}, "host-silent db2"},
@@ -109,7 +116,8 @@ func TestAnAnswerNamesWhatIsMissing(t *testing.T) {
 		for _, hosts := range []int{2, fewHosts + 2} {
 			h := newSignedHistory(t, 1, hosts)
 			h.pass(1)
-			g, q := h.open("alice", "db1"), summary.Question{Since: h.began}
+			g := h.open("alice", "db1")
+			q := summary.Question{Since: h.began}
 			h.work("db1", g)
 			h.end(g)
 			h.Now += hour
@@ -143,7 +151,8 @@ func TestAnAnswerNamesTheBrokersThatDoNotConfirmIt(t *testing.T) {
 	}{
 		"one is behind": {func(logs []Log) { logs[0] = h.serve(t, "b1", h.Events[:3]) }, ""},
 		"two are behind": {func(logs []Log) {
-			logs[0], logs[1] = h.serve(t, "b1", h.Events[:3]), h.serve(t, "b2", h.Events[:3])
+			logs[0] = h.serve(t, "b1", h.Events[:3])
+			logs[1] = h.serve(t, "b2", h.Events[:3])
 		}, "tail-unconfirmed b3, index-unconfirmed b3"},
 		"one has no checkpoint": {func(logs []Log) { logs[1].Err = fs.ErrNotExist }, "broker-not-compared b2"},
 		"one has no index":      {func(logs []Log) { logs[1].index = noIndex }, ""},
@@ -173,7 +182,8 @@ func TestOpenGrantsOnManyHostsNeedNoLookupForEachHost(t *testing.T) {
 	h := newSignedHistory(t, 1, 10*fewHosts)
 	h.pass(1)
 	h.open("alice")
-	logs, lookups := h.serveAll(t, h.Events), 0
+	logs := h.serveAll(t, h.Events)
+	lookups := 0
 	index := logs[0].index
 	logs[0].index = func(l summary.Lookup, from uint64) ([]uint64, error) {
 		if l.Host != "" {

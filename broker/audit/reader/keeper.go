@@ -63,15 +63,17 @@ func (k *keeper) take(e event.Event) (isDone bool) {
 		return true
 	}
 	for len(k.waiting) > 0 && r.Created >= k.waiting[0].start {
-		k.open, k.waiting = append(k.open, &watch{subject: k.waiting[0], sessions: map[string]bool{},
-			closing: hostverify.NewClosing(k.waiting[0].ID, k.waiting[0].until)}), k.waiting[1:]
+		k.open = append(k.open, &watch{subject: k.waiting[0], sessions: map[string]bool{},
+			closing: hostverify.NewClosing(k.waiting[0].ID, k.waiting[0].until)})
+		k.waiting = k.waiting[1:]
 	}
 	if len(k.open) == 0 {
 		k.previous = e
 		return false
 	}
 	if k.previous != nil {
-		k.kept, k.previous = append(k.kept, k.previous), nil
+		k.kept = append(k.kept, k.previous)
+		k.previous = nil
 	}
 	k.kept = append(k.kept, e)
 	for _, one := range r.Each() {
@@ -90,7 +92,8 @@ func (k *keeper) isDone() bool { return len(k.waiting)+len(k.open) == 0 }
 // result returns the events to keep, in order.
 func (k *keeper) result() []event.Event {
 	if k.previous != nil { // the host has been silent since
-		k.kept, k.previous = append(k.kept, k.previous), nil
+		k.kept = append(k.kept, k.previous)
+		k.previous = nil
 	}
 	slices.SortFunc(k.kept, func(a, b event.Event) int { return cmp.Compare(a.Head().Index, b.Head().Index) })
 	return k.kept

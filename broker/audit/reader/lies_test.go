@@ -102,7 +102,8 @@ var aimedMoves = []move{
 	{"move a grant to another time", func(l *lie) {
 		l.choose(func(a *access) bool { return a.ID != "" && len(a.firstUse) > 0 && a.endedBy == "" })
 		g := l.openingOfVictim()
-		g.From, g.Until = l.ended+hour/2, l.ended+hour
+		g.From = l.ended + hour/2
+		g.Until = l.ended + hour
 	}},
 	{"omit a grant from the index", func(l *lie) {
 		l.choose(func(a *access) bool { return a.ID != "" && len(a.firstUse) > 0 })
@@ -252,13 +253,17 @@ func (l *lie) acceptRefused() {
 	proof := l.remove(at).(*event.StatementRefused).Proof
 	switch e := l.events[at].(type) {
 	case *event.GrantRevoked:
-		e.Person, e.Proof = "mallory", &proof
+		e.Person = "mallory"
+		e.Proof = &proof
 	case *event.GrantReturned:
-		e.Person, e.Proof = "mallory", proof
+		e.Person = "mallory"
+		e.Proof = proof
 	case *event.GrantReviewed:
-		e.Person, e.Proof = "mallory", proof
+		e.Person = "mallory"
+		e.Proof = proof
 	case *event.EntryReviewed:
-		e.Person, e.Proof = "mallory", proof
+		e.Person = "mallory"
+		e.Proof = proof
 	}
 }
 
@@ -271,7 +276,8 @@ func (l *lie) tamperWithChunks() {
 	if a := l.access(string(one.Grant)); a != nil {
 		l.victim = a
 	}
-	pieces, other := l.pieces[one], l.pieces[pick(l.scenario, all...)]
+	pieces := l.pieces[one]
+	other := l.pieces[pick(l.scenario, all...)]
 	forged := l.Piece(must(pieces[0].Claimed()), 1, 10, l.LogKey)
 	l.pieces[one] = pick(l.scenario, pieces[:1], pieces[1:], other, append([]recording.Piece{forged}, pieces[1:]...))
 	if len(l.pieces[one]) == 0 || l.random.IntN(5) == 0 {
@@ -281,7 +287,8 @@ func (l *lie) tamperWithChunks() {
 
 // alter changes a field that brokers write, or the signed message.
 func (l *lie) alter(ev event.Event) {
-	host, other := pick(l.scenario, l.hosts...), pick(l.scenario, l.accesses...)
+	host := pick(l.scenario, l.hosts...)
+	other := pick(l.scenario, l.accesses...)
 	rewrite := func(p *statement.Proof, old, new string) func() {
 		return func() {
 			if p != nil {
@@ -297,9 +304,15 @@ func (l *lie) alter(ev event.Event) {
 		changes = []func(){func() { e.Person = "gwen" }, func() { e.Verdict = statement.Approve }, rewrite(&e.Proof, "agreed", "told")}
 	case *event.GrantOpened:
 		g := &e.Grant
-		changes = []func(){func() { g.Hosts, g.Labels = []statement.HostName{host}, nil }, func() { g.Until -= hour / 2 },
+		changes = []func(){func() {
+			g.Hosts = []statement.HostName{host}
+			g.Labels = nil
+		}, func() { g.Until -= hour / 2 },
 			func() { g.Accounts = []statement.Account{"nobody"} }, func() { g.Sudo = nil }, func() { g.Extends = other.ID },
-			func() { g.Record, g.Alarm = policy.RecordNone, false }}
+			func() {
+				g.Record = policy.RecordNone
+				g.Alarm = false
+			}}
 	case *event.GrantRevoked:
 		changes = []func(){func() { e.Person = "gwen" }, func() { e.Why = broker.Reason{Text: "misuse"} }, rewrite(e.Proof, "no longer", "never")}
 	case *event.GrantReturned:
@@ -339,5 +352,6 @@ func (l *lie) decideAgain() {
 			_ = again.decide(fsm.TickAt(at, nil))
 		}
 	}
-	l.events, l.state = again.events, again.state.Digest()
+	l.events = again.events
+	l.state = again.state.Digest()
 }

@@ -67,7 +67,8 @@ func Connect(ctx context.Context, config Config, c *client.Client) (*Logs, error
 	}
 	l := &Logs{config: config, client: c}
 	var unreachable error
-	brokers, only := c.Policy().Brokers, config.Getenv("PIM_SSH_BROKER")
+	brokers := c.Policy().Brokers
+	only := config.Getenv("PIM_SSH_BROKER")
 	for _, name := range slices.Sorted(maps.Keys(brokers)) {
 		if only != "" && only != brokers[name].Address && len(brokers) > 1 {
 			l.incomplete(BrokerNotCompared, string(name), "PIM_SSH_BROKER excludes broker %s, so its audit log is not checked", name)
@@ -102,7 +103,8 @@ func Connect(ctx context.Context, config Config, c *client.Client) (*Logs, error
 
 // OpenCopy opens a copy of a broker's log, and contacts no broker. The name is for messages.
 func OpenCopy(ctx context.Context, config Config, name string, files fs.FS) (*Logs, error) {
-	l, r := &Logs{config: config}, Log{Name: name, Source: tiles.FromFS(files)}
+	l := &Logs{config: config}
+	r := Log{Name: name, Source: tiles.FromFS(files)}
 	err := r.readCheckpoint(config.Chain(), "")
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, broker.Refusef(broker.Missing, "specify a copy of a broker's /var/lib/pim-ssh/broker/record",

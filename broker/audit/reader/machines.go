@@ -64,16 +64,20 @@ func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 	if !isReport || m.isClosed || r.Sequence <= m.last.Sequence || hostverify.CheckReporter(signed, m.name, m.Identity) != nil {
 		return
 	}
-	missed, from := r.Sequence-m.last.Sequence-1, cmp.Or(m.last.At, m.enrolled)
+	missed := r.Sequence - m.last.Sequence - 1
+	from := cmp.Or(m.last.At, m.enrolled)
 	isLate := max(e.At, r.Created) >= p.since
 	if m.last.Sequence == 0 && m.enrolled < p.from && missed > 0 { // the report before it was not read
-		m.isUnrooted, missed, from = isLate && !p.isLast, e.Missed, 0
+		m.isUnrooted = isLate && !p.isLast
+		missed = e.Missed
+		from = 0
 	}
 	if isLate && missed > 0 {
 		m.gaps = append(m.gaps, verdict.Reason{State: verdict.Incomplete, Code: hostverify.ReportsMissing, Host: m.name, From: from,
 			Until: r.At, Text: hostverify.DescribeHole(m.name, missed, from, r.At)})
 	}
-	m.last, m.heard = r, e.At
+	m.last = r
+	m.heard = e.At
 	if r.What == statement.HostReady {
 		m.hasTallies = hoststate.SignsTallies(r.Version)
 	}
@@ -98,7 +102,8 @@ func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool)
 	}
 	var scans []*hostScan
 	for len(all) > 0 {
-		p, n := pass{since: s.Since, end: end, from: s.Since, isLast: isLast}, 0
+		p := pass{since: s.Since, end: end, from: s.Since, isLast: isLast}
+		n := 0
 		for ; n < len(all) && all[n].name == all[0].name; n++ {
 			all[n].progress = progress{}
 			p.from = min(p.from, all[n].Until)
@@ -108,7 +113,8 @@ func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool)
 		if isLast {
 			p.from = earliest
 		}
-		scans, all = append(scans, p.scanOf(all[:n])), all[n:]
+		scans = append(scans, p.scanOf(all[:n]))
+		all = all[n:]
 	}
 	return s.scanHosts(scans, end.Add(maxSilence))
 }

@@ -36,7 +36,8 @@ func (h poolHistory) enrolment() statement.Proof {
 
 // boot enrols a new machine as app-1.
 func (h poolHistory) boot() {
-	h.hostKeys["app-1"], h.sequence["app-1"] = brokertest.Key(h.T), 0
+	h.hostKeys["app-1"] = brokertest.Key(h.T)
+	h.sequence["app-1"] = 0
 	h.Add(&event.HostEnrolled{Host: "app-1", Proof: h.enrolment()})
 	h.report("app-1", 0, readinessReport(""))
 }
@@ -178,7 +179,8 @@ func TestAnIdleHostClosesAPeriodWithItsTally(t *testing.T) {
 	h.pass(1)
 	h.report("db1", 0, readinessReport(""))
 	h.report("db2", 0, releasedReadinessReport())
-	now, last := h.Now+hour, h.sequence["db1"]
+	now := h.Now + hour
+	last := h.sequence["db1"]
 	for name, c := range map[string]struct {
 		host, signer statement.HostName // no signer: no tally
 		tally        hoststate.Tally

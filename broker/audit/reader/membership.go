@@ -87,7 +87,8 @@ func (m *membership) readAll() error {
 }
 
 func (m *membership) readPlan(p plan) error {
-	events, all := map[statement.HostName][]event.Event{}, summary.NewFollower(m.selection.chain)
+	events := map[statement.HostName][]event.Event{}
+	all := summary.NewFollower(m.selection.chain)
 	var newest uint64
 	var undated []statement.Hash // only the next revision dates them, because an index could leave out earlier ones
 	err := m.selection.read(p, func(e event.Event) error {

@@ -42,7 +42,8 @@ func (f *grantFinder) add(ev event.Event, row summary.Event) {
 
 // check takes a report. isCovered says that the log, if it has the grant, has it for this host.
 func (f *grantFinder) check(host statement.HostName, r statement.Report, isCovered bool) {
-	id, what := broker.GrantID(r.Grant), "a session under"
+	id := broker.GrantID(r.Grant)
+	what := "a session under"
 	if id == "" || f.named[id] {
 		return
 	}

@@ -37,7 +37,8 @@ func (s *Selection) plan() (plan, error) {
 		return plan{}, err
 	}
 	p, err := s.planFor(l)
-	p.end, p.whole = end, !s.NamesSomething()
+	p.end = end
+	p.whole = !s.NamesSomething()
 	return p, err
 }
 
@@ -90,7 +91,8 @@ func (s *Selection) readAhead(p plan, take func(event.Event)) (err error) {
 
 // read calls take for the events of a plan, in order.
 func (s *Selection) read(p plan, take func(event.Event) error) (err error) {
-	page, more := p.page, len(p.page) > 0
+	page := p.page
+	more := len(p.page) > 0
 	for next := p.start; next < p.stop; next++ {
 		if inWhole := p.whole && next >= p.First && next < p.End; p.index != nil && !inWhole {
 			for len(page) > 0 && page[0] < next {
@@ -161,7 +163,8 @@ func (s *Selection) firstAt(at statement.Time, without uint64, restores ...event
 		err = cmp.Or(err, errRead)
 		return err != nil || e.Head().At >= at
 	}
-	first, end := uint64(0), s.record.Head.Size
+	first := uint64(0)
+	end := s.record.Head.Size
 	if s.across != nil && s.across.record.dropped.Size > 0 {
 		if first, end, err = s.across.around(at, isLate, s.event); err != nil {
 			return 0, err

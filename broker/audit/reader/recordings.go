@@ -59,7 +59,8 @@ func (s *Recordings) input(ctx context.Context, a *summary.Access) (*gathering, 
 		g.subjects[0].addHost(l.Host)
 	}
 	in, err := g.finish()
-	in.ID, in.Listed = a.ID, listed
+	in.ID = a.ID
+	in.Listed = listed
 	return g, in, cmp.Or(err, ctx.Err())
 }
 
@@ -157,7 +158,8 @@ func (s *Recordings) Accesses() ([]*summary.Access, error) {
 		}
 		var before []*summary.Access
 		if before, err = s.record.ask(summary.Question{ID: extends, Host: s.record.Host}).Grants(); broker.KindOf(err) == broker.Missing {
-			i, err = i+1, nil // it was on other hosts
+			i = i + 1
+			err = nil // it was on other hosts
 		}
 		all = slices.Insert(all, i, before...)
 	}

@@ -19,7 +19,8 @@ import (
 func (h *signedHistory) keepRecordings(days statement.Seconds) {
 	signed := h.SignPolicy(h.NextPolicy(func(doc *policy.Document) {
 		recipient := policy.Recipient(must(age.GenerateX25519Identity()).Recipient().String())
-		doc.V, doc.Recordings = 5, &policy.Recordings{Recipients: []policy.Recipient{recipient}, Keep: days * statement.Day}
+		doc.V = 5
+		doc.Recordings = &policy.Recordings{Recipients: []policy.Recipient{recipient}, Keep: days * statement.Day}
 	}), "dave")
 	h.AdoptPolicy(signed)
 	h.Add(&event.PolicyAdopted{Revision: h.Chain.Ref().Revision, Proof: signed})
@@ -27,9 +28,13 @@ func (h *signedHistory) keepRecordings(days statement.Seconds) {
 
 // recordSudo reports a sudo run as hosts up to 0.3.0 do: only its command names the grant that allowed it.
 func (h *signedHistory) recordSudo() (login, sudo broker.Grant) {
-	login, sudo = h.open("erin", "db1"), h.open("erin", "db1")
+	login = h.open("erin", "db1")
+	sudo = h.open("erin", "db1")
 	report := func(g broker.Grant, r statement.Report) {
-		r.Grant, r.Session, r.Service, r.Account = string(g.ID), "s-2", "sudo", "root"
+		r.Grant = string(g.ID)
+		r.Session = "s-2"
+		r.Service = "sudo"
+		r.Account = "root"
 		h.report("db1", 0, r)
 	}
 	report(login, statement.Report{What: statement.SessionOpened})

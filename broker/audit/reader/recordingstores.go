@@ -40,7 +40,8 @@ type recordingKey struct {
 // listedGrants returns the grants of which any broker has a recording from the period, so that the broker whose record
 // is read cannot hide one. Lists have no person or role. The newest grants may not be in that record yet.
 func (s *Recordings) listedGrants(ctx context.Context) map[string]bool {
-	q, grants := s.record.Question, map[string]bool{}
+	q := s.record.Question
+	grants := map[string]bool{}
 	if q.ID != "" {
 		return grants
 	}
@@ -90,7 +91,8 @@ func (s *Recordings) list(ctx context.Context, g *subject) (all []verify.Listed)
 }
 
 func (b *brokerStore) list(ctx context.Context, query api.RecordingQuery, g *subject) (listed []verify.Listed, err error) {
-	seen, unanchored := 0, 0
+	seen := 0
+	unanchored := 0
 	_, err = b.client.Recordings(ctx, query, func(r api.Recording) error {
 		key := recordingKey{r.Host, r.ID}
 		seen++
@@ -143,7 +145,8 @@ func (s *Recordings) Stores(ctx context.Context, rec *verify.Recording) (all []v
 
 // findUnder finds the recordings that a host stored under another grant than the one that allowed them.
 func (b *brokerStore) findUnder(ctx context.Context, rec *verify.Recording) error {
-	seen, known := 0, maps.Clone(b.places)
+	seen := 0
+	known := maps.Clone(b.places)
 	_, err := b.client.Recordings(ctx, api.RecordingQuery{Grant: broker.GrantID(rec.Under), Host: rec.Host}, func(r api.Recording) error {
 		seen++
 		if seen > maxListed {

@@ -148,7 +148,9 @@ func (l *Logs) readLogOf(ctx context.Context, id string) (eventLog, error) {
 
 // replayLog reads a record behind a carryover, which may be nil.
 func (l *Logs) replayLog(r Log, from *carryover.Carryover, id string) (eventLog, error) {
-	log, f, isEmpty := eventLog{from: from.Size()}, summary.NewFollower(l.config.Chain()), true
+	log := eventLog{from: from.Size()}
+	f := summary.NewFollower(l.config.Chain())
+	isEmpty := true
 	for _, kept := range from.Kept() {
 		if e, err := event.Decode(kept.Leaf); err == nil && summary.Of(e).Thread() == "" { // policies and enrolments
 			f.Row(e)
@@ -166,7 +168,8 @@ func (l *Logs) replayLog(r Log, from *carryover.Carryover, id string) (eventLog,
 
 // addIfAbout shows the follower no other request or entry, so that memory does not grow with the record.
 func (l *eventLog) addIfAbout(id string, f *summary.Follower, e verifylog.Event) {
-	q, row := summary.Question{ID: id}, summary.Of(e.Event)
+	q := summary.Question{ID: id}
+	row := summary.Of(e.Event)
 	refused := refusedStem(e.Event)
 	isAbout := q.HasThread(row.Thread()) || row.Entry == id || refused != "" && q.HasThread(string(refused.Request()))
 	if isAbout || row.Thread() == "" {
@@ -227,7 +230,8 @@ func (l *Logs) VerdictOn(ctx context.Context, h History) (verdict.Verdict, error
 	if h.Err != nil {
 		return h.Verdict, nil
 	}
-	s, answer := Selection{Question: summary.Question{ID: h.ID}}, Answer{}
+	s := Selection{Question: summary.Question{ID: h.ID}}
+	answer := Answer{}
 	err := s.Open(ctx, l)
 	if err == nil {
 		answer, err = s.Answer(ctx, nil)

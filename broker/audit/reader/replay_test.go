@@ -18,7 +18,8 @@ func TestShowKeepsOnlyTheEventsOfItsRequest(t *testing.T) {
 	first := len(story.Events)
 	g := story.Ask("alice", "db-admin", "db1", "", "planned work")
 	story.Open(g, "bob")
-	log, f := eventLog{}, summary.NewFollower(d.Chain)
+	log := eventLog{}
+	f := summary.NewFollower(d.Chain)
 	for _, e := range story.Events {
 		log.addIfAbout(string(g.ID)[:10], f, verifylog.Event{Index: e.Head().Index, Event: e})
 	}

@@ -113,14 +113,16 @@ func (g *GrantReports) prove(ctx context.Context) {
 	chain, _ := g.client.ChainFor(ctx, broker.SignInsOf(r.Dossier)...) // without a provider's keys, the proof fails below
 	proved, err := hostverify.ProveGrant(hostverify.Trust{Chain: chain}, r.Dossier)
 	if err == nil {
-		g.grant, g.covers = proved.Body(), proved.CheckHost
+		g.grant = proved.Body()
+		g.covers = proved.CheckHost
 		g.revision = proved.Chain().Ref().Revision
 		return
 	}
 	// The client may have proved it with a key that the provider has withdrawn since.
 	reason := g.reason(GrantUnverified, "", "cannot verify which hosts %s was approved for: %v", g.id, err)
 	if r.Grant == nil {
-		g.unproved, g.covers = []verdict.Reason{reason}, func(h hostverify.Host) error {
+		g.unproved = []verdict.Reason{reason}
+		g.covers = func(h hostverify.Host) error {
 			if len(r.Hosts) > 0 && !slices.Contains(r.Hosts, h.Name()) {
 				return errors.New("the request does not name that host")
 			}
@@ -130,10 +132,12 @@ func (g *GrantReports) prove(ctx context.Context) {
 	}
 	g.grant = *r.Grant
 	if slices.ContainsFunc(r.Decisions, func(d client.Decision) bool { return d.Unverified != nil }) {
-		g.grant.Hosts, g.grant.Labels = r.Hosts, r.Labels // anybody may have made that approval, so it must not narrow the grant
+		g.grant.Hosts = r.Hosts
+		g.grant.Labels = r.Labels // anybody may have made that approval, so it must not narrow the grant
 		g.grant.Until = max(g.grant.Until, g.grant.From.Add(r.Duration))
 	}
-	g.unproved, g.covers = []verdict.Reason{reason}, g.checkHost
+	g.unproved = []verdict.Reason{reason}
+	g.covers = g.checkHost
 }
 
 func (g *GrantReports) checkHost(h hostverify.Host) error {
@@ -204,7 +208,8 @@ func (g *GrantReports) addAll(ctx context.Context, proofs []statement.Proof) err
 		}
 		if claim := summary.Body[statement.Report](proof); claim.Grant == string(g.id) && (!g.skipsEnds || claim.What != statement.GrantEnded) {
 			one := &shownReport{proof: proof, host: claim.Host}
-			shown, byHost[one.host] = append(shown, one), append(byHost[one.host], one)
+			shown = append(shown, one)
+			byHost[one.host] = append(byHost[one.host], one)
 		}
 	}
 	if len(proofs) > 0 {

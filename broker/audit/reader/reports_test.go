@@ -47,7 +47,8 @@ func (s *shownGrant) reportsFor(c *client.Client) *Reports {
 	x := NewReports(c)
 	x.brokers = s
 	x.findHosts = func(ctx context.Context, filter api.HostFilter) (client.FoundHosts, error) {
-		shown, matches := must(s.Hosts(ctx)), filter.Matcher()
+		shown := must(s.Hosts(ctx))
+		matches := filter.Matcher()
 		verified, err := c.VerifyHosts(shown)
 		maps.DeleteFunc(verified, func(name statement.HostName, h client.Host) bool { return !matches(name, nil, h.Token.Labels) })
 		return client.FoundHosts{Hosts: verified, Shown: shown}, err
@@ -107,7 +108,8 @@ func TestWhichHostsMustConfirmAnEnd(t *testing.T) {
 			request := h.Deployment.Ask("alice", "db-admin", "", hour, brokertest.Key(t), func(r *statement.Request) {
 				r.Hosts = []statement.HostName{"db1", "db2"}
 				if c.byLabel {
-					r.Hosts, r.Labels = nil, map[string]string{"tier": "db"}
+					r.Hosts = nil
+					r.Labels = map[string]string{"tier": "db"}
 				}
 			})
 			d := broker.Dossier{Request: request, Decisions: []statement.Proof{h.Approve("bob", request, nil)}}
@@ -120,7 +122,8 @@ func TestWhichHostsMustConfirmAnEnd(t *testing.T) {
 			shown := shownGrant{enrolments: []statement.Proof{enrolments["db1"], enrolments["db2"]}, reports: []statement.Proof{ended("db1")},
 				end: api.EarlyEnd{State: api.EndConfirmed}}
 			if c.hasLeft {
-				shown.enrolments, shown.reports = shown.enrolments[:1], append(shown.reports, ended("db2"))
+				shown.reports = append(shown.reports, ended("db2"))
+				shown.enrolments = shown.enrolments[:1]
 			}
 			end := must(shown.readBy(t, h.Deployment, d).ReadEnd(t.Context(), c.endedAt))
 			if end.State != c.want || end.Confirmed != 1 || end.Verdict.State == verdict.Verified ||

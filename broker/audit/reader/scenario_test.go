@@ -83,15 +83,20 @@ func (l *decidedLog) file(p statement.Proof, at statement.Time) error {
 const poolHost = "app-1"
 
 func newScenario(t *testing.T, seed uint64) *scenario {
-	identity, poolKey := must(age.GenerateX25519Identity()), brokertest.Key(t)
+	identity := must(age.GenerateX25519Identity())
+	poolKey := brokertest.Key(t)
 	s := &scenario{decided: decidedLog{state: fsm.NewState()}, identity: identity, pieces: chunkStore{}, signed: map[string]statement.Report{}}
 	s.signedHistory = newEmptyHistory(t, seed, func(doc *policy.Document) {
 		doc.Recordings = &policy.Recordings{Recipients: []policy.Recipient{policy.Recipient(identity.Recipient().String())}, Keep: 30 * statement.Day}
 		doc.Pools = map[statement.PoolName]policy.Pool{"app": {Names: "app-*", Labels: map[string]string{"tier": "db"},
 			Networks: []string{"127.0.0.0/8"}, Most: 10, Silence: policy.DefaultSilence, Keys: []statement.Key{publicOf(poolKey)}}}
-		recorded, emergency := doc.Roles["db-admin"], doc.Roles["db-admin"]
-		recorded.Record, emergency.Emergency, emergency.PlainKey = policy.RecordOn, true, true
-		doc.Roles["db-admin"], doc.Roles["db-emergency"] = recorded, emergency
+		recorded := doc.Roles["db-admin"]
+		emergency := doc.Roles["db-admin"]
+		recorded.Record = policy.RecordOn
+		emergency.Emergency = true
+		emergency.PlainKey = true
+		doc.Roles["db-admin"] = recorded
+		doc.Roles["db-emergency"] = emergency
 		doc.Breakglass = (&brokertest.Deployment{T: t, Keys: map[statement.Person]ssh.Signer{}}).Custodians(hour)
 	})
 	s.accept(s.Chain.Proofs()[0])
@@ -213,10 +218,13 @@ func (s *scenario) request(role statement.RoleName, hosts []statement.HostName, 
 	r := statement.Request{Head: s.head(statement.KindRequest, pick(s, statement.Person("alice"), "erin")), Role: role, Hosts: hosts,
 		Duration: hour, Reason: "planned work", Expires: s.Now + hour, Keys: []statement.Key{publicOf(brokertest.Key(s.T))}}
 	if len(hosts) == 0 {
-		r.Hosts, r.Labels = nil, map[string]string{"tier": "db"}
+		r.Hosts = nil
+		r.Labels = map[string]string{"tier": "db"}
 	}
 	if extended != nil {
-		r.Person, r.Extends, r.At = extended.Person, extended.id, extended.Until
+		r.Person = extended.Person
+		r.Extends = extended.id
+		r.At = extended.Until
 	}
 	request := s.Sign(r, r.Person)
 	s.accept(request)
@@ -257,7 +265,8 @@ func (s *scenario) use(a *access) *access {
 		s.report(host, r)
 		if r.Service == "sudo" {
 			ran := r
-			ran.What, ran.Command = statement.CommandRan, fmt.Sprint("/bin/task ", s.random.Uint32())
+			ran.What = statement.CommandRan
+			ran.Command = fmt.Sprint("/bin/task ", s.random.Uint32())
 			a.commands = append(a.commands, ran.Command)
 			s.report(host, ran)
 		}
@@ -272,16 +281,24 @@ func (s *scenario) use(a *access) *access {
 
 // record stores a session's recording in two chunks, and reports its hash.
 func (s *scenario) record(a *access, host statement.HostName, r statement.Report) {
-	h, output := s.Header(host, a.ID), ""
-	h.Session, h.Service, h.Account, h.Began, h.Until = r.Session, r.Service, r.Account, s.Now, s.Now
+	h := s.Header(host, a.ID)
+	output := ""
+	h.Session = r.Session
+	h.Service = r.Service
+	h.Account = r.Account
+	h.Began = s.Now
+	h.Until = s.Now
 	for h.Number = 1; h.Number <= 2; h.Number++ {
 		printed := recording.Event{Kind: recording.KindOutput, At: time.Millisecond, Data: fmt.Append(nil, s.random.Uint32())}
-		h.Last, output = h.Number == 2, output+string(printed.Data)
+		h.Last = h.Number == 2
+		output = output + string(printed.Data)
 		piece := must(recording.Seal(h, printed.Append(nil), s.Chain.Current().Recordings.Recipients, s.hostKeys[host]))
-		s.pieces[api.RecordingOf(h)], h.Previous = append(s.pieces[api.RecordingOf(h)], piece), piece.Proof.Hash()
+		s.pieces[api.RecordingOf(h)] = append(s.pieces[api.RecordingOf(h)], piece)
+		h.Previous = piece.Proof.Hash()
 	}
 	a.output = append(a.output, output)
-	r.What, r.Anchor = statement.SessionRecorded, &statement.Anchor{ID: h.Recording, Pieces: 2, Newest: h.Previous, Last: true}
+	r.What = statement.SessionRecorded
+	r.Anchor = &statement.Anchor{ID: h.Recording, Pieces: 2, Newest: h.Previous, Last: true}
 	s.report(host, r)
 }
 
@@ -293,9 +310,11 @@ func (s *scenario) endEarly(a *access, how statement.How) {
 	if s.decided.file(end("mallory"), s.Now) == nil {
 		s.T.Fatal("mallory can end the grant of another user")
 	}
-	state, by := broker.PhaseReturned, a.Person
+	state := broker.PhaseReturned
+	by := a.Person
 	if how == statement.Revoke {
-		state, by = broker.PhaseRevoked, pick(s, statement.Person("dave"), "bob")
+		state = broker.PhaseRevoked
+		by = pick(s, statement.Person("dave"), "bob")
 	}
 	s.Now += 20
 	s.accept(end(by))
@@ -303,7 +322,8 @@ func (s *scenario) endEarly(a *access, how statement.How) {
 }
 
 func (s *scenario) close(a *access, state broker.Phase, by statement.Person) {
-	a.state, a.endedBy = string(state), by
+	a.state = string(state)
+	a.endedBy = by
 	for _, host := range a.hosts {
 		s.report(host, statement.Report{What: statement.GrantEnded, Grant: a.id, Service: "pim-hostd"})
 	}
@@ -340,18 +360,21 @@ func (s *scenario) breakGlass() {
 	}
 	report := s.report(host, entered)
 	s.record(a, host, statement.Report{Session: r.Session, Service: "sudo", Account: "root"})
-	r.What, r.Items = statement.HostLeft, []string{fmt.Sprint(statement.ItemRecording, "/var/log/pim-ssh/1: ", report.Hash())}
+	r.What = statement.HostLeft
+	r.Items = []string{fmt.Sprint(statement.ItemRecording, "/var/log/pim-ssh/1: ", report.Hash())}
 	s.report(host, r)
 	s.review(a, statement.Review{Entry: report.Hash()})
 }
 
 func (s *scenario) review(a *access, r statement.Review) {
-	r.Head, r.Reason = s.head(statement.KindReview, "mallory"), "nothing to see"
+	r.Head = s.head(statement.KindReview, "mallory")
+	r.Reason = "nothing to see"
 	if s.decided.file(s.Sign(r, "mallory"), s.Now) == nil {
 		s.T.Fatal("mallory can review")
 	}
 	a.reviewedBy = "frank"
-	r.Head, r.Reason = s.head(statement.KindReview, a.reviewedBy), "it was needed"
+	r.Head = s.head(statement.KindReview, a.reviewedBy)
+	r.Reason = "it was needed"
 	s.accept(s.Sign(r, a.reviewedBy))
 }
 

@@ -59,8 +59,11 @@ func (s *Selection) Open(ctx context.Context, l *Logs) error {
 	if err != nil {
 		return err
 	}
-	s.logs, s.log, s.record = l, r, tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}
-	s.chain, s.now = l.config.Chain(), l.config.clock()
+	s.logs = l
+	s.log = r
+	s.record = tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}
+	s.chain = l.config.Chain()
+	s.now = l.config.clock()
 	if r.index != nil && !s.NoIndex {
 		s.indexes = l.indexesFor(r)
 		s.index, r.index = s.indexes.next, s.indexes.next
@@ -119,7 +122,8 @@ func CheckID(id string) error {
 
 // checkNames refuses a person or a role that no policy ever had: an empty answer would look like a clean one.
 func (s *Selection) checkNames() error {
-	hasPerson, hasRole := s.Person == "", s.Role == ""
+	hasPerson := s.Person == ""
+	hasRole := s.Role == ""
 	for doc := range s.chain.Versions(1, policy.TopicRole(s.Role), policy.TopicUser(s.Person), policy.TopicBreakglass, policy.TopicIssuers) {
 		_, isRole := doc.Roles[s.Role]
 		_, isCustodian := doc.Custodians()[policy.CustodianName(s.Person)]
@@ -161,7 +165,8 @@ func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 			return err
 		}
 	}
-	found, next := false, p.First
+	found := false
+	next := p.First
 	follow := func(f *summary.Follower) error {
 		return s.read(p, func(e event.Event) error {
 			whole, complete := f.Row(e)
@@ -177,7 +182,8 @@ func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 				case !f.Fits(s.Question, row):
 					return nil
 				}
-				found, next = true, row.Index+1
+				found = true
+				next = row.Index + 1
 				if err := take(e, row); err != nil {
 					return err
 				}
@@ -187,7 +193,8 @@ func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 	}
 	f := summary.NewFollower(s.chain)
 	if err = follow(f); errors.Is(err, errReadEarlier) {
-		f, p.start = summary.NewFollower(s.chain), 0
+		f = summary.NewFollower(s.chain)
+		p.start = 0
 		err = follow(f)
 	}
 	if err != nil || found {
@@ -204,7 +211,8 @@ func (s *Selection) Grants() ([]*summary.Access, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, sum := summary.NewFollower(s.chain), summary.NewAccesses(s.Question)
+	f := summary.NewFollower(s.chain)
+	sum := summary.NewAccesses(s.Question)
 	sum.NoCommands = s.NoCommands
 	s.missing = newGrantFinder(s.Question)
 	if err := s.readAhead(p, func(e event.Event) {

@@ -49,7 +49,8 @@ func newMemoryRecord(t testing.TB, d *brokertest.Deployment, log *brokertest.Log
 		t.Fatal(err)
 	}
 	for _, file := range files {
-		r.head, r.files[file.Path] = head, file.Data
+		r.head = head
+		r.files[file.Path] = file.Data
 	}
 	return r
 }
@@ -76,10 +77,12 @@ func newFleet(t testing.TB, days, hosts int) *memoryRecord {
 	log.Add(&event.HostEnrolled{Host: "rare", Proof: d.Enrolment("rare", "db", brokertest.Key(t))})
 	for n := range days {
 		for i := range 5 * hosts {
-			host, person := statement.HostName(fmt.Sprint("h", i%hosts)), statement.Person("erin")
+			host := statement.HostName(fmt.Sprint("h", i%hosts))
+			person := statement.Person("erin")
 			log.Now = day(n) + statement.Time(10*i)
 			if i == hosts {
-				host, person = "rare", "alice"
+				host = "rare"
+				person = "alice"
 			}
 			g := log.Ask(person, "db-admin", host, "", "planned work")
 			log.Open(g, "bob")
@@ -149,7 +152,8 @@ func BenchmarkQuestion(b *testing.B) {
 				"grants": func() int { found, _ := r.selection(q).Grants(); return len(found) },
 			} {
 				b.Run(fmt.Sprintf("%s/%s-week-of-%d-days", command, week, days), func(b *testing.B) {
-					rows, best := 0, time.Hour
+					rows := 0
+					best := time.Hour
 					runtime.GC() // of the records, which a client does not hold
 					for b.Loop() {
 						for range 10 {

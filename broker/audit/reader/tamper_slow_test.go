@@ -45,9 +45,14 @@ func mistakesIn(got, truth reading) (all []mistake) {
 
 // mistakes asks every entry point about a lie's victim. Evidence takes longest, so it is asked less often.
 func (x *trial) mistakes(l *lie) (all []mistake) {
-	period, byID := x.wholePeriod(), summary.Question{ID: l.victim.id}
-	onHost, byUser, sinceThen := period, period, period
-	onHost.Host, byUser.Person, sinceThen.Until = pick(x.scenario, l.victim.hosts...), l.victim.Person, 0
+	period := x.wholePeriod()
+	byID := summary.Question{ID: l.victim.id}
+	onHost := period
+	byUser := period
+	sinceThen := period
+	onHost.Host = pick(x.scenario, l.victim.hosts...)
+	byUser.Person = l.victim.Person
+	sinceThen.Until = 0
 	ask := func(entry entryPoint, q summary.Question) {
 		s := Selection{Question: q, NoIndex: x.random.IntN(3) == 0 && len(l.unindexed) < 2}
 		got, _ := x.read(entry, s)
@@ -55,7 +60,9 @@ func (x *trial) mistakes(l *lie) (all []mistake) {
 			return
 		}
 		for _, m := range mistakesIn(got, x.truth(entry, s)) {
-			m.entry, m.asked, m.lie = entry.name, s, l
+			m.entry = entry.name
+			m.asked = s
+			m.lie = l
 			m.isWhole = m.isWhole || strings.HasPrefix(m.id, "g-") && !m.isInvented && !l.opens(m.id)
 			all = append(all, m)
 		}
@@ -91,7 +98,8 @@ func forEachLie(t *testing.T, oneIn int, check func(x *trial, l *lie, did string
 				if (uint64(i)+seed)%uint64(oneIn) != 0 {
 					continue
 				}
-				l, did := x.newLie(), m.name
+				l := x.newLie()
+				did := m.name
 				m.make(l)
 				if seed > 1 && x.random.IntN(2) == 0 {
 					second := pick(x.scenario, blindMoves...)

@@ -61,8 +61,10 @@ func (x *Reports) OfUnverified(u UnverifiedGrant) *GrantReports {
 		widest.Reach = doc.Roles[r.Role].Hosts
 	}
 	g := x.Of(client.Request{Request: r, Dossier: u.View.Dossier, Grant: &widest})
-	g.isProved, g.isClaimed = true, true
-	g.grant, g.covers = widest, g.checkHost
+	g.isProved = true
+	g.isClaimed = true
+	g.grant = widest
+	g.covers = g.checkHost
 	g.unproved = append(g.unproved, g.reason(GrantUnverified, "", "the hosts' reports are verified, but the grant itself is unverified"))
 	return g
 }

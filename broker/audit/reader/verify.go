@@ -43,15 +43,21 @@ type Result struct {
 }
 
 func (v *Result) count(found verifylog.Verified) {
-	v.Statements, v.Grants, v.Refused, v.Complaints = found.Statements, found.Grants, found.Refused, found.Complaints
-	v.Epoch, v.Epochs, v.ByPasskey = found.Epoch, found.Epochs, found.ByPasskey
+	v.Statements = found.Statements
+	v.Grants = found.Grants
+	v.Refused = found.Refused
+	v.Complaints = found.Complaints
+	v.Epoch = found.Epoch
+	v.Epochs = found.Epochs
+	v.ByPasskey = found.ByPasskey
 }
 
 func (v *Result) blame(err error) {
 	v.Why = err.Error()
 	var wrong *tiles.Fault
 	if errors.As(err, &wrong) {
-		v.Where, v.Why = wrong.Where, wrong.Why
+		v.Where = wrong.Where
+		v.Why = wrong.Why
 		if wrong.Index != tiles.NoIndex {
 			v.Event = &wrong.Index
 		}
@@ -110,7 +116,8 @@ func (x *verifier) verify(ctx context.Context, r Log) (Result, error) {
 	if err == nil {
 		err = x.replay(ctx, r, &v)
 	}
-	v.Sound, v.Verdict = err == nil, x.Verdict()
+	v.Sound = err == nil
+	v.Verdict = x.Verdict()
 	if v.Sound {
 		if v.From > 0 {
 			v.Verdict = v.Verdict.And(verdict.Of(verdict.Reason{State: verdict.Incomplete, Code: EventsNotChecked,
@@ -139,7 +146,8 @@ func (x *verifier) replay(ctx context.Context, r Log, v *Result) error {
 		return err
 	}
 	if hash := statement.HashOf(from.Bytes()); hash != x.lastFrom {
-		x.last, x.lastFrom = verifylog.Verified{}, hash
+		x.last = verifylog.Verified{}
+		x.lastFrom = hash
 	}
 	progress := x.config.Progress("verifying the audit log of "+r.Name, r.Signed.Size-from.Size())
 	defer progress.Done()
@@ -148,7 +156,8 @@ func (x *verifier) replay(ctx context.Context, r Log, v *Result) error {
 		checks.Source = tiles.Prefetch(r.Source, r.api.Record(ctx), r.Signed.Size)
 	}
 	checks.Source = withProgress(checks.Source, progress)
-	checks.From, checks.Earlier = from, x.last
+	checks.From = from
+	checks.Earlier = x.last
 	x.last, err = verifylog.Verify(checks, nil)
 	v.From = from.Size() - before.Events
 	whole := addVerified(before, x.last)

@@ -28,7 +28,9 @@ type Damaged struct {
 
 // verifyArchive passes on the result on the archive. One that cannot be reached is no fault while brokers have all events.
 func (l *Logs) verifyArchive(ctx context.Context, take func(Result) error) (soundPeriods, []error) {
-	c, at, dropped := l.config, l.config.ArchiveLocation(), l.Dropped()
+	c := l.config
+	at := l.config.ArchiveLocation()
+	dropped := l.Dropped()
 	a, err := c.OpenArchive(ctx)
 	var damage archive.Damage
 	if !errors.As(err, &damage) && err != nil {
@@ -40,7 +42,8 @@ func (l *Logs) verifyArchive(ctx context.Context, take func(Result) error) (soun
 			"--without-archive",
 			"cannot read the archive %s: %v", at, err)}
 	}
-	sound, sum := soundPeriods{a, map[uint64]verifylog.Verified{}}, verifylog.Verified{}
+	sound := soundPeriods{a, map[uint64]verifylog.Verified{}}
+	sum := verifylog.Verified{}
 	err = verifyPeriods(ctx, c, a, archive.Period{}, func(p archive.Period, found verifylog.Verified) {
 		sum = addVerified(sum, found)
 		if p.Lost {
@@ -116,8 +119,11 @@ func checkBelongs(a *archive.Archive, r Log, isCopy bool) error {
 
 // addVerified adds the result for some events to that for those before them.
 func addVerified(before, next verifylog.Verified) verifylog.Verified {
-	next.Events, next.Statements, next.Grants = next.Events+before.Events, next.Statements+before.Statements, next.Grants+before.Grants
-	next.Refused, next.ByPasskey = next.Refused+before.Refused, next.ByPasskey+before.ByPasskey
+	next.Events = next.Events + before.Events
+	next.Statements = next.Statements + before.Statements
+	next.Grants = next.Grants + before.Grants
+	next.Refused = next.Refused + before.Refused
+	next.ByPasskey = next.ByPasskey + before.ByPasskey
 	return verifylog.Verified{Counts: next.Counts, Complaints: slices.Concat(before.Complaints, next.Complaints),
 		Disputes: slices.Concat(before.Disputes, next.Disputes), Epoch: next.Epoch, Epochs: next.Epochs}
 }

@@ -70,7 +70,8 @@ func TestPathsAreThoseOfTlogTiles(t *testing.T) {
 
 func TestPartialTileIsCutFromAWiderOne(t *testing.T) {
 	leaves := testLeaves(300)
-	before, now := newRecord(t), newRecord(t)
+	before := newRecord(t)
+	now := newRecord(t)
 	before.grow(leaves[:40])
 	for _, size := range []int{90, 300} {
 		now.grow(leaves[:size])

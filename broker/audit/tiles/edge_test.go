@@ -9,7 +9,8 @@ import (
 
 // The sizes are those at which a level gets its first hash, or a full tile.
 func TestATreeGoesOnFromItsEdgeAlone(t *testing.T) {
-	whole, resumed := &Tree{}, &Tree{}
+	whole := &Tree{}
+	resumed := &Tree{}
 	for _, size := range []uint64{audit.Width, 3 * audit.Width, audit.Width * audit.Width, audit.Width * (audit.Width + 2)} {
 		for whole.Size() < size {
 			leaf := strconv.AppendUint(nil, whole.Size(), 10)

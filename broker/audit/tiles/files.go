@@ -123,7 +123,8 @@ func readLeaves(data []byte, width uint64) ([][]byte, error) {
 		if err != nil {
 			return leaves, err
 		}
-		leaves, data = append(leaves, leaf), rest
+		leaves = append(leaves, leaf)
+		data = rest
 	}
 	if len(data) > 0 {
 		return leaves[:width-1], fmt.Errorf("%d bytes follow the last leaf", len(data))

@@ -20,7 +20,8 @@ func simpleHead(leaves [][]byte) statement.Hash {
 		for k*2 < n {
 			k *= 2
 		}
-		left, right := simpleHead(leaves[:k]), simpleHead(leaves[k:])
+		left := simpleHead(leaves[:k])
+		right := simpleHead(leaves[k:])
 		return sha256.Sum256(append(append([]byte{1}, left[:]...), right[:]...))
 	}
 }

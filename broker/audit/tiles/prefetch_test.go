@@ -34,7 +34,8 @@ func TestPrefetchFallsBackAfterAnError(t *testing.T) {
 
 func TestAlteredPrefetchedFilesAreNamed(t *testing.T) {
 	for _, name := range []string{"tile/entries/001", "tile/0/001"} {
-		honest, lying := newRecord(t), newRecord(t)
+		honest := newRecord(t)
+		lying := newRecord(t)
 		honest.grow(testLeaves(600))
 		lying.grow(testLeaves(600))
 		lying.files[name].Data[5] ^= 1

@@ -52,7 +52,8 @@ type Verdict struct {
 func Of(reasons ...Reason) Verdict {
 	v := Verdict{State: Verified, Reasons: slices.Clone(reasons)}
 	for i, r := range reasons {
-		v.State, v.Reasons[i] = worse(Incomplete, worse(v.State, r.State)), r.withNext()
+		v.State = worse(Incomplete, worse(v.State, r.State))
+		v.Reasons[i] = r.withNext()
 	}
 	return v
 }

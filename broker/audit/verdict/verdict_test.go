@@ -3,7 +3,8 @@ package verdict
 import "testing"
 
 func TestOnlyACheckWithoutReasonsIsVerified(t *testing.T) {
-	missing, forged := Reason{State: Incomplete}, Reason{State: Failed}
+	missing := Reason{State: Incomplete}
+	forged := Reason{State: Failed}
 	for name, try := range map[string]struct {
 		got     Verdict
 		want    State

@@ -64,10 +64,13 @@ func (g *growing) activate(after statement.Seconds) time.Duration {
 	n := g.grants % brokertest.LoadPeople
 	asker := brokertest.LoadPerson(n)
 	asked := g.Ask(asker, brokertest.LoadRole(n), "web1", 3600, g.Keys[asker], func(r *statement.Request) {
-		r.Created, r.NotAfter, r.Expires = g.now, g.now+3600, g.now+3600
+		r.Created = g.now
+		r.NotAfter = g.now + 3600
+		r.Expires = g.now + 3600
 	})
 	approval := g.Approve(brokertest.LoadPerson(n^1), asked, func(d *statement.Decision) {
-		d.Created, d.NotAfter = g.now, g.now+3600
+		d.Created = g.now
+		d.NotAfter = g.now + 3600
 	})
 	return g.apply(fsm.CommandFor(asked, g.now)) + g.apply(fsm.CommandFor(approval, g.now))
 }
@@ -98,7 +101,8 @@ func (g *growing) compareWithNew(b *testing.B, gap statement.Seconds) {
 			var took, floor [201]float64
 			young := newGrowing(b)
 			for i := range took {
-				took[i], floor[i] = g.activate(gap).Seconds()*1000, young.activate(gap).Seconds()*1000
+				took[i] = g.activate(gap).Seconds() * 1000
+				floor[i] = young.activate(gap).Seconds() * 1000
 			}
 			slices.Sort(took[:])
 			slices.Sort(floor[:])
@@ -127,7 +131,8 @@ func BenchmarkGrowth(b *testing.B) {
 		g.must(err)
 		return float64(len(data)) / 1024
 	}
-	early, late := snapshotAfter(2000), snapshotAfter(100_000)
+	early := snapshotAfter(2000)
+	late := snapshotAfter(100_000)
 	g.compareWithNew(b, 60)
 	record := g.record()
 	b.Run("record", func(b *testing.B) {

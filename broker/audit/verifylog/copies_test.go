@@ -12,11 +12,14 @@ func TestASoundCopyExcusesNothingInAnother(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	same, otherState, altered := o.record(), o.record(), o.record()
+	same := o.record()
+	otherState := o.record()
+	altered := o.record()
 	otherState.Signed = o.sign(same.Signed.LogHead, statement.Hash{1})
 	o.edit(o.first("RequestFiled"), `"person":"`, `"person":"x`)
 	forged := o.record()
-	altered.Source, forged.Signed.State = forged.Source, same.Signed.State
+	altered.Source = forged.Source
+	forged.Signed.State = same.Signed.State
 	for name, r := range map[string]Record{"same": same, "state": otherState, "altered": altered, "forged": forged} {
 		r.Earlier = first
 		if got, err := Verify(r, nil); (err == nil) != (name == "same") || err == nil && got.sound != first.sound {

@@ -110,7 +110,8 @@ func TestOlderBackupIsSound(t *testing.T) {
 	newest := o.record().Signed
 	older := &ownedBroker{t, slices.Clone(o.leaves[:o.first("GrantOpened")-2])}
 	b := older.backup()
-	b.Before, b.Pinned = []Seen{{Signed: newest}}, o.state().Chain()
+	b.Before = []Seen{{Signed: newest}}
+	b.Pinned = o.state().Chain()
 	if whole, err := VerifyLeaves(b); err != nil || whole.Signed.Size >= newest.Size {
 		t.Errorf("%d events, %v", whole.Signed.Size, err)
 	}

@@ -39,8 +39,10 @@ func (r *readAhead) add(index uint64, leaf []byte) {
 
 // advance starts the batch that is filling, and passes batches to take until only keep are left.
 func (r *readAhead) advance(keep int) {
-	batch, done := r.filling, make(chan []decoded, 1)
-	r.filling, r.started = nil, append(r.started, done)
+	batch := r.filling
+	done := make(chan []decoded, 1)
+	r.filling = nil
+	r.started = append(r.started, done)
 	r.filled = 0
 	go func() { done <- decodeAll(batch) }()
 	for ; len(r.started) > keep; r.started = r.started[1:] {

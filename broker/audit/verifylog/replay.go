@@ -153,11 +153,13 @@ func (r *Replay) decide(e event.Event) error {
 // raises the rules is decided by the new ones, unless it is refused.
 func (r *Replay) withRules(command fsm.Command, e event.Event) fsm.Command {
 	command = command.WithRulesOf(r.state)
-	command.Checks, command.Starts = event.ChecksOf(e), event.StartChecksOf(e)
+	command.Checks = event.ChecksOf(e)
+	command.Starts = event.StartChecksOf(e)
 	switch e := e.(type) {
 	case *event.PolicyAdopted:
 		if e.Index == 0 {
-			command.Rules, command.Founding = e.Rules, e.Founding
+			command.Rules = e.Rules
+			command.Founding = e.Founding
 		}
 	case *event.StatementRefused:
 		command.Rules = r.state.Rules()
@@ -172,7 +174,8 @@ func checkSame(want, have event.Event, leaf []byte) error {
 	recorded, hasRefusal := have.(*event.StatementRefused)
 	if isRefused && hasRefusal && refused.Why.Code == "" && recorded.Why.Code == "" && recorded.Hint != nil {
 		again := *refused
-		again.Why, again.Hint = recorded.Why, recorded.Hint
+		again.Why = recorded.Why
+		again.Hint = recorded.Hint
 		want = &again
 	}
 	encoded, err := event.Encode(want)

@@ -18,7 +18,8 @@ import (
 // names a head from before it.
 func archivedOnce(t *testing.T) (*ownedBroker, *carryover.Carryover) {
 	o := &ownedBroker{t, recorded(t)}
-	early, now := o.at(100).LogHead, o.state().Now()
+	early := o.at(100).LogHead
+	now := o.state().Now()
 	for len(o.leaves) < audit.Width+2 {
 		o.file(o.report(statement.SessionRefused, early), now)
 	}
@@ -46,7 +47,8 @@ func TestARecordIsVerifiedFromItsCarryoverOn(t *testing.T) {
 	o, from := archivedOnce(t)
 	dropped := func(o *ownedBroker) Record {
 		r := o.record()
-		r.From, r.Source = from, without("tile/entries/000", r.Source)
+		r.From = from
+		r.Source = without("tile/entries/000", r.Source)
 		return r
 	}
 	r := dropped(o)

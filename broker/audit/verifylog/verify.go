@@ -128,7 +128,8 @@ func Verify(r Record, each func(Event)) (Verified, error) {
 	ahead := readAhead{take: run.take}
 	take := ahead.add
 	if r.Earlier.sound != nil && r.Earlier.head == r.Signed.LogHead && each == nil {
-		run, take = r.Earlier.sound, func(uint64, []byte) {}
+		run = r.Earlier.sound
+		take = func(uint64, []byte) {}
 	}
 	tree, err := readInSteps(r, step, take, run.forgetClaims)
 	ahead.advance(0)
@@ -147,15 +148,18 @@ func Verify(r Record, each func(Event)) (Verified, error) {
 		return run.result, err
 	}
 	result := run.result
-	result.sound, result.head = run, r.Signed.LogHead
+	result.sound = run
+	result.head = r.Signed.LogHead
 	return result, nil
 }
 
 // end stores the results of the replay.
 func (run *verification) end() {
 	state := run.replay.State()
-	run.result.Counts, run.result.Chain, run.result.Last, run.result.Epoch = run.replay.Counts(), state.Chain(),
-		state.Now(), state.Epoch().Number
+	run.result.Counts = run.replay.Counts()
+	run.result.Chain = state.Chain()
+	run.result.Last = state.Now()
+	run.result.Epoch = state.Epoch().Number
 }
 
 // take replays one event. After the first fault the rest is only passed on.
@@ -235,7 +239,8 @@ func (run *verification) checkEnd(r Record) *tiles.Fault {
 				"not match its own audit log",
 				r.Signed.Broker, r.Signed.State, state.Digest())}
 	}
-	own, pinned := state.Chain().Ref(), r.Pinned.Ref()
+	own := state.Chain().Ref()
+	pinned := r.Pinned.Ref()
 	if r.Signed.Size > 0 && r.Pinned.Place(own) == policy.Foreign || state.Chain().Place(pinned) == policy.Foreign {
 		return &tiles.Fault{Index: tiles.NoIndex,
 			Why: fmt.Sprintf("the policy in this audit log (revision %d) is not the one that you pinned (revision %d)",

@@ -151,7 +151,9 @@ func TestRecordMustAgreeWithEarlierCheckpoints(t *testing.T) {
 	short := &ownedBroker{t: t, leaves: recorded(t)[:whole.first("RequestFiled")]}
 	forked := &ownedBroker{t: t, leaves: slices.Clone(short.leaves)}
 	forked.file(forked.report(statement.SessionRefused, statement.LogHead{}), forked.state().Now())
-	wholeRecord, shortRecord, forkedRecord := whole.record(), short.record(), forked.record()
+	wholeRecord := whole.record()
+	shortRecord := short.record()
+	forkedRecord := forked.record()
 
 	split := &ownedBroker{t: t, leaves: slices.Clone(short.leaves)}
 	split.file(split.report(statement.SessionRefused,

@@ -27,7 +27,8 @@ func (a *accessCase) compareAdmission() error {
 	if a.chance(60) {
 		a.flaws = []string{then.SpoilAdmission(admission)}
 	}
-	body, proof := admission.Token, a.d.HostToken(admission)
+	body := admission.Token
+	proof := a.d.HostToken(admission)
 	a.proofs = []statement.Proof{proof}
 
 	why, err := a.compareAdmissionAt(body.Created, body, proof)
@@ -85,7 +86,8 @@ func (a *accessCase) compareReport(host hostverify.Host) error {
 		What:    statement.SessionRefused,
 		Service: "sshd", Account: "root", At: generate.Start, Why: "no grant"}
 	r.Host = generate.Pick(a.Rand, host.Name(), host.Name(), host.Name()+"0")
-	key, why := generate.PlainKey(generate.Pick(a.Rand, "host", "host", "stranger")), model.WrongKey
+	key := generate.PlainKey(generate.Pick(a.Rand, "host", "host", "stranger"))
+	why := model.WrongKey
 	if r.Host == host.Name() && key.Public == host.Identity() {
 		why = model.OK
 	}
@@ -111,10 +113,13 @@ func admitter(token statement.HostToken) string {
 
 // enrol signs an enrolment with a token. isHonest is false if the enrolment does not fit its token.
 func (a *accessCase) enrol(body statement.HostToken, token statement.Proof) (p statement.Proof, isHonest bool) {
-	once, identity, stranger := generate.KeyFor(body.Key), generate.PlainKey("host"), generate.PlainKey("stranger")
+	once := generate.KeyFor(body.Key)
+	identity := generate.PlainKey("host")
+	stranger := generate.PlainKey("stranger")
 	e := statement.Enrolment{Head: a.d.Head(statement.KindEnrolment, body.Expires), Token: token,
 		MachineID: statement.Hash{1}, Identity: identity.Public, HostKeys: []statement.Key{identity.Public}}
-	e.Host, e.Deployment = body.Name, body.Deployment
+	e.Host = body.Name
+	e.Deployment = body.Deployment
 	switch a.Rand.IntN(24) {
 	case 0:
 		once = stranger
@@ -163,7 +168,8 @@ func (a *accessCase) compareEnrolment(body statement.HostToken, token statement.
 		}
 		return disagreement
 	}
-	got, want := host.Token().Body().Labels, a.d.Chain.Current().LabelsOf(body.Name, body.Pool, body.Labels)
+	got := host.Token().Body().Labels
+	want := a.d.Chain.Current().LabelsOf(body.Name, body.Pool, body.Labels)
 	if !maps.Equal(got, want) {
 		return fmt.Errorf("a reader gives the host the labels %v, but the policy %v", got, want)
 	}
@@ -206,7 +212,8 @@ func (a *accessCase) signerOf(token statement.Proof) statement.Person {
 
 // comparePins has the stewards pin the hosts of a former operator's key, with or without this enrolment.
 func (a *accessCase) comparePins(claim hostverify.Claim, proof statement.Proof, signer statement.Key) error {
-	isPinned, pin := a.chance(50), policy.PinOf(proof)
+	isPinned := a.chance(50)
+	pin := policy.PinOf(proof)
 	if !isPinned {
 		pin = policy.PinOf(statement.Proof{})
 	}

@@ -37,9 +37,11 @@ func (a *accessCase) compareUnsignedChanges(h generate.Host, dossier broker.Doss
 // damaged one.
 func (a *accessCase) withStrangersSignature(d broker.Dossier, isDamaged bool) broker.Dossier {
 	d.Decisions = slices.Clone(d.Decisions)
-	p, kind := &d.Request, statement.KindRequest
+	p := &d.Request
+	kind := statement.KindRequest
 	if len(d.Decisions) > 0 && a.chance(50) {
-		p, kind = &d.Decisions[a.Rand.IntN(len(d.Decisions))], statement.KindDecision
+		p = &d.Decisions[a.Rand.IntN(len(d.Decisions))]
+		kind = statement.KindDecision
 	}
 	*p = a.d.SignPayload(kind, p.Payload, generate.PlainKey("impostor"))
 	if isDamaged {

@@ -40,7 +40,8 @@ func compareGrantFields(got broker.Grant, want model.Grant) error {
 
 // compareHosts compares on which hosts and at which times a grant is live, at each edge that it has.
 func (a *accessCase) compareHosts(p *generate.Plan, got broker.Grant, want model.Grant) error {
-	doc, created := a.d.Chain.Current(), p.Request.Created
+	doc := a.d.Chain.Current()
+	created := p.Request.Created
 	for _, h := range append(slices.Clip(generate.Hosts), a.lookalike(p.Host)) {
 		var restored statement.Time
 		if a.chance(10) {
@@ -48,7 +49,8 @@ func (a *accessCase) compareHosts(p *generate.Plan, got broker.Grant, want model
 		} else if a.chance(10) {
 			restored = generate.Near(a.Rand, created)
 		}
-		host, modelHost := h.Under(doc), h.Model()
+		host := h.Under(doc)
+		modelHost := h.Model()
 		host.Restored, modelHost.Restored = restored, model.Time(restored)
 		here := got.On(host)
 		if _, why := want.On(modelHost, max(want.From, model.Time(got.Newest))); why == model.OK ||
@@ -84,7 +86,8 @@ func (a *accessCase) compareHosts(p *generate.Plan, got broker.Grant, want model
 func (a *accessCase) lookalike(h generate.Host) generate.Host {
 	labels := map[string]string{}
 	maps.Copy(labels, h.Under(a.d.Chain.Current()).Labels)
-	h.Pool, h.Labels = "", labels
+	h.Pool = ""
+	h.Labels = labels
 	label := generate.Pick(a.Rand, "tier", "site")
 	switch value := labels[label]; a.Rand.IntN(3) {
 	case 0:
@@ -132,7 +135,8 @@ func (a *accessCase) compareRightsAtBrokers(doc *policy.Document, got broker.Gra
 
 // compareUses compares the logins, Unix groups and sudo rules of a grant, for each account.
 func (a *accessCase) compareUses(got broker.Grant, want model.Grant) error {
-	rules, logins := sudoers.RulesOf(got), got.Logins()
+	rules := sudoers.RulesOf(got)
+	logins := got.Logins()
 	lastSecond := time.Unix(int64(want.Until)-1, 0).UTC().Format("20060102150405Z")
 	for _, rule := range rules {
 		if rule.NotAfter != lastSecond {
@@ -216,14 +220,16 @@ func (a *accessCase) compareCertificate(h generate.Host, got broker.Grant, want 
 	if why != model.OK || len(got.Logins()) == 0 || len(want.Keys) == 0 {
 		return nil
 	}
-	ca, principal := doc.Brokers["b1"].CA, "pim-"+want.ID
+	ca := doc.Brokers["b1"].CA
+	principal := "pim-" + want.ID
 	c := accessCertificate{ca: generate.KeyFor(ca), Certificate: ssh.Certificate{CertType: ssh.UserCert,
 		Key: statement.Key(generate.Pick(a.Rand, want.Keys...)).Public(), ValidPrincipals: []string{principal},
 		ValidAfter: uint64(want.From), ValidBefore: uint64(until),
 		Permissions: ssh.Permissions{Extensions: map[string]string{"permit-pty": ""}}},
 		now: statement.Time(generate.Pick(a.Rand, want.From, until-1))}
 	a.spoilCertificate(&c)
-	signer, cas := c.ca.Signer(), doc.CAKeys()
+	signer := c.ca.Signer()
+	cas := doc.CAKeys()
 	if c.rsaAlgorithm != "" {
 		signer, _ = ssh.NewSignerWithAlgorithms(rsaCA(), []string{c.rsaAlgorithm})
 		cas = append(cas, signtest.Public(signer))
@@ -263,7 +269,8 @@ func (a *accessCase) compareCertificate(h generate.Host, got broker.Grant, want 
 }
 
 func (a *accessCase) spoilCertificate(c *accessCertificate) {
-	r, other := a.Rand, broker.StemOf(statement.Hash{1}).Principal()
+	r := a.Rand
+	other := broker.StemOf(statement.Hash{1}).Principal()
 	generate.Pick(r,
 		func() {},
 		func() { c.isForged = true },

@@ -72,7 +72,8 @@ func compareAccess(c *seeded.Case, history *generate.Deployment) error {
 func accessHistory(r *rand.Rand) *generate.Deployment {
 	d := generate.New(r, func(doc *policy.Document) {
 		pool := doc.Pools["app"]
-		pool.Names, pool.Keys = "edge*.example", []statement.Key{generate.PlainKey("pool edge").Public}
+		pool.Names = "edge*.example"
+		pool.Keys = []statement.Key{generate.PlainKey("pool edge").Public}
 		doc.Pools[edgeHost.Pool] = pool
 		generate.CombineSettings(r, doc)
 	})
@@ -158,9 +159,12 @@ func (a *accessCase) describe() string {
 // plan draws a request. For most cases it first chooses a flaw, and then looks for a plan that the flaw fits, so that a
 // flaw of a rare feature is as frequent as any other.
 func (a *accessCase) plan() *generate.Plan {
-	then, flaw, isHonest := a.earlier(), generate.Pick(a.Rand, generate.Flaws...), a.chance(28)
+	then := a.earlier()
+	flaw := generate.Pick(a.Rand, generate.Flaws...)
+	isHonest := a.chance(28)
 	if a.chance(9) {
-		flaw, isHonest = generate.Pick(a.Rand, generate.TimeFlaws...), false
+		flaw = generate.Pick(a.Rand, generate.TimeFlaws...)
+		isHonest = false
 	}
 	for tries := 0; ; tries++ {
 		p := then.Honest(generate.Pick(a.Rand, accessWays...), generate.Moment(a.Rand))

@@ -28,7 +28,8 @@ func blockerHistory(r *rand.Rand) *generate.Deployment {
 		generate.AddBlocker,
 		func(doc *policy.Document) { doc.Stewards.People[0] = anyUser() },
 		func(doc *policy.Document) {
-			steward, other := doc.Stewards.People[0], anyUser()
+			steward := doc.Stewards.People[0]
+			other := anyUser()
 			doc.People[steward], doc.People[other] = doc.People[other], doc.People[steward]
 		},
 		func(doc *policy.Document) {
@@ -55,7 +56,9 @@ func TestHostsTakeFromABlockerWhatTheModelAllows(t *testing.T) {
 	history := seeded.Shared(50, blockerHistory)
 	outcomes := seeded.Run(t, 400, func(c *seeded.Case) error {
 		a := &accessCase{Case: c, d: history(c).Fork(c.Rand)}
-		then, host, of := a.earlier(), a.earlier(), generate.Pick(c.Rand, generate.Users...)
+		then := a.earlier()
+		host := a.earlier()
+		of := generate.Pick(c.Rand, generate.Users...)
 		user := a.earlier().Chain.Current().People[of]
 		key := generate.Pick(c.Rand, slices.Concat(user.Keys, user.Passkeys)...)
 		b := statement.Block{Head: then.Head(statement.KindBlock, generate.Start), Of: of, Keys: []statement.Key{key},

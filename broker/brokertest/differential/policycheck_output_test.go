@@ -79,7 +79,8 @@ func outputOfCheck(path string, asJSON bool) ([]byte, error) {
 	}
 	env.OpenTerminal()
 	cmd := command.Command(env)
-	cmd.SilenceErrors, cmd.SilenceUsage = true, true
+	cmd.SilenceErrors = true
+	cmd.SilenceUsage = true
 	cmd.SetArgs([]string{"check", path})
 	if err := cmd.Execute(); err != nil {
 		return nil, fmt.Errorf("policy check: %w", err)
@@ -169,7 +170,8 @@ func (s *policySearch) expectOfApprovalServer(role *roleSearch, page exposure.Pa
 // expectOfOperator expects what a key can do beyond its owner's key file, which is the zero value if there is none.
 func (s *policySearch) expectOfOperator(o, file exposure.OperatorKey) {
 	key := map[bool]string{false: "key", true: "security key"}[o.SecurityKey]
-	changes, isFirst := o.ChangesPolicy && !file.ChangesPolicy, file.Person == ""
+	changes := o.ChangesPolicy && !file.ChangesPolicy
+	isFirst := file.Person == ""
 	if o.ChangesPolicy && s.doc.Stewards.Delay == 0 {
 		s.expectIf(o.Person, key, map[string]bool{"change the policy alone": changes}) // which includes everything else
 		return

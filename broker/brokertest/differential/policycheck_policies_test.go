@@ -25,14 +25,16 @@ const (
 func exposedPolicy(r *rand.Rand, doc *policy.Document) {
 	exposedUsers(r, doc)
 	for _, name := range slices.Sorted(maps.Keys(doc.Issuers)) {
-		issuer, signer := doc.Issuers[name], string(name)
+		issuer := doc.Issuers[name]
+		signer := string(name)
 		if name != "corp" && generate.Chance(r, 15) {
 			signer = "corp"
 		}
 		if name == "partner" && generate.Chance(r, 30) {
 			issuer.SecondFactor = nil
 		}
-		issuer.KeysURL, issuer.Keys = "", []idtoken.Key{generate.Provider(signer).Public}
+		issuer.KeysURL = ""
+		issuer.Keys = []idtoken.Key{generate.Provider(signer).Public}
 		doc.Issuers[name] = issuer
 	}
 	if generate.Chance(r, 40) {
@@ -53,7 +55,8 @@ func exposedUsers(r *rand.Rand, doc *policy.Document) {
 	doc.People = map[statement.Person]policy.PersonEntry{}
 	atPartner := generate.Pick(r, nil, []string{"alice"}, []string{"alice", "bob", "carol", "dave", "erin", "frank"})
 	for _, name := range []string{"alice", "bob", "carol", "dave", "erin", "frank"} {
-		plain, security := generate.PlainKey(name).Public, generate.SecurityKey(name).Public
+		plain := generate.PlainKey(name).Public
+		security := generate.SecurityKey(name).Public
 		user := policy.PersonEntry{Account: statement.Account(name),
 			Keys:     []statement.Key{generate.Pick(r, plain, security)},
 			Subjects: map[statement.IssuerName]string{"corp": "id-" + name, "partner": ""}}
@@ -71,15 +74,18 @@ func exposedUsers(r *rand.Rand, doc *policy.Document) {
 	doc.Groups = map[policy.GroupName][]statement.Person{"approvers": {"bob", "carol", "frank"}}
 	doc.Auditors = []statement.Person{"frank"}
 	doc.Operators = []statement.Person{generate.Pick[statement.Person](r, "alice", "bob", "erin"), "dave"}
-	doc.Stewards.People, doc.Stewards.Threshold = []statement.Person{"dave"}, 1
+	doc.Stewards.People = []statement.Person{"dave"}
+	doc.Stewards.Threshold = 1
 	if generate.Chance(r, 50) {
-		doc.Stewards.People, doc.Stewards.Threshold = []statement.Person{"bob", "dave"}, 2
+		doc.Stewards.People = []statement.Person{"bob", "dave"}
+		doc.Stewards.Threshold = 2
 		if !doc.HasSecurityKey("bob") {
 			doc.Stewards.SecondFactor = policy.NoFactor
 		}
 	}
 	if generate.Chance(r, 30) {
-		doc.Breakglass, doc.Stewards.Delay = nil, 0
+		doc.Breakglass = nil
+		doc.Stewards.Delay = 0
 	}
 }
 
@@ -91,7 +97,8 @@ func exposedRole(r *rand.Rand, doc *policy.Document) policy.Role {
 		role.Admin = generate.Pick(r, statement.Operator, statement.Operator, statement.Auditor)
 	} else {
 		role.Hosts = generate.Pick(r, append(limitedHosts(), policy.Selector{Any: true})...)
-		role.Accounts, role.Offline.Mode = []statement.Account{"deploy"}, policy.OfflineWindow
+		role.Accounts = []statement.Account{"deploy"}
+		role.Offline.Mode = policy.OfflineWindow
 	}
 	limited := func(who policy.Name) []policy.Eligibility {
 		e := policy.Eligibility{Who: who, From: generate.Pick(r, 0, 0, tomorrow),

@@ -44,7 +44,8 @@ func (p party) hasTokenOf(key string) bool { return p.Token != nil && p.Token.By
 func (p party) at(issued statement.Time) generate.Actor {
 	if p.Token != nil {
 		p.Token = new(*p.Token)
-		p.Token.Issued, p.Token.Authenticated = issued, issued
+		p.Token.Issued = issued
+		p.Token.Authenticated = issued
 	}
 	return p.Actor
 }
@@ -162,8 +163,8 @@ func (s *roleSearch) request(p party) (statement.Proof, bool) {
 	r := statement.Request{Head: s.d.Head(statement.KindRequest, searchTime), Role: s.name, Admin: s.role.Admin,
 		Duration: 60, Reason: "a search", Expires: searchTime.Add(s.role.Pending)}
 	if s.role.Admin == "" {
-		r.Hosts, r.Keys = []statement.HostName{"db1", "other1", "vm-1", "web1"},
-			[]statement.Key{generate.PlainKey("ssh").Public}
+		r.Hosts = []statement.HostName{"db1", "other1", "vm-1", "web1"}
+		r.Keys = []statement.Key{generate.PlainKey("ssh").Public}
 	}
 	for _, e := range s.role.Active {
 		if e.Who == p.name && e.Hosts != nil {
@@ -236,7 +237,8 @@ type achieved struct {
 
 func (s *roleSearch) with(holds attacker) (a achieved) {
 	for _, r := range s.routes {
-		a.asks, a.opens = a.asks || holds(r.request.by), a.opens || s.opens(r, holds)
+		a.asks = a.asks || holds(r.request.by)
+		a.opens = a.opens || s.opens(r, holds)
 		if approvals := r.approvalsOf(holds); len(approvals) > 0 {
 			a.approvals = max(a.approvals, r.needed-s.missing(r.request.proof, approvals...))
 		}

@@ -117,7 +117,8 @@ func (s *policySearch) compareProviders() {
 			}
 		}
 		for _, issuer := range s.issuers() {
-			p, byNames := s.searchProvider(role, s.keyOf(issuer)), s.doc.Exposure(role.name)[issuer]
+			p := s.searchProvider(role, s.keyOf(issuer))
+			byNames := s.doc.Exposure(role.name)[issuer]
 			s.compare(fmt.Sprintf("role %s, provider %s", role.name, issuer), reported[issuer], p)
 			s.expectOfProvider(role.name, issuer, p)
 			touched[role.name] = touched[role.name] || p != exposure.Provider{}
@@ -129,7 +130,8 @@ func (s *policySearch) compareProviders() {
 				"provider: more than the role's names allow": !byNames.Asks && p.Asks || !byNames.Opens && p.Opens})
 		}
 	}
-	isAuditor, poolRoles := s.compareAuditors(), s.comparePools()
+	isAuditor := s.compareAuditors()
+	poolRoles := s.comparePools()
 	for _, role := range s.roles {
 		if s.printed.says(role.name, "a compromised identity provider could do nothing") {
 			s.Count("provider: nothing")
@@ -141,7 +143,9 @@ func (s *policySearch) compareProviders() {
 
 func (s *policySearch) searchProvider(role *roleSearch, key string) (p exposure.Provider) {
 	a := role.with(provider(key))
-	p.Asks, p.Opens, p.Approves = a.asks, a.opens, a.approvals > 0
+	p.Asks = a.asks
+	p.Opens = a.opens
+	p.Approves = a.approvals > 0
 	p.ApprovesAll = p.Approves && a.approvals == policy.Slots(role.role.Quorum())
 	p.LocksOut = role.uses(func(p party) bool { return p.isListed && p.hasTokenOf(key) })
 	p.FakesMFA = role.uses(func(p party) bool { return p.isListed && p.hasTokenOf(key) && p.needsMFA })
@@ -159,7 +163,8 @@ func (s *policySearch) compareAuditors() bool {
 		reported = append(reported, e.Auditor)
 	}
 	for _, issuer := range s.issuers() {
-		one, holds := exposure.Auditor{Issuer: issuer}, provider(s.keyOf(issuer))
+		one := exposure.Auditor{Issuer: issuer}
+		holds := provider(s.keyOf(issuer))
 		if p := s.roles[0].member("zoe", "corp", "audit"); holds(p) && s.policyFor(p).Auditor(p.Person) {
 			one.Groups = []policy.Name{p.name}
 		}
@@ -208,7 +213,8 @@ func (s *policySearch) comparePools() (reached []statement.RoleName) {
 			}
 			s.expect("pool "+pool, issuer, "enrol its own machines")
 			s.expectRoles("pool "+pool, issuer, "receive the logins for", one.Roles...)
-			found, reached = append(found, one), append(reached, one.Roles...)
+			found = append(found, one)
+			reached = append(reached, one.Roles...)
 		}
 	}
 	s.compare("pools", fmt.Sprint(reported), fmt.Sprint(found))
@@ -276,14 +282,15 @@ func (s *policySearch) compareApprovalServer() {
 }
 
 func (s *policySearch) compareOperators() {
-	reported, found := map[string]exposure.OperatorKey{}, map[string]exposure.OperatorKey{}
+	reported := map[string]exposure.OperatorKey{}
+	found := map[string]exposure.OperatorKey{}
 	for _, e := range s.printed.Operators {
 		reported[fmt.Sprint(e.Person, " ", e.SecurityKey)] = e.OperatorKey
 	}
 	for _, user := range slices.Sorted(maps.Keys(s.doc.People)) {
 		for _, key := range s.doc.People[user].Keys {
-			name, by := fmt.Sprint(user, " ", key.SecurityKey()),
-				generate.Actor{Person: user, Key: generate.KeyFor(key)}
+			name := fmt.Sprint(user, " ", key.SecurityKey())
+			by := generate.Actor{Person: user, Key: generate.KeyFor(key)}
 			_, isReported := reported[name]
 			// Only operators and stewards can block someone else, so this also shows whether an operator is missing.
 			if blocks := s.blocks(by, false); isReported || !s.doc.Steward(user) {
@@ -351,7 +358,8 @@ func (s *policySearch) searchOperator(by generate.Actor) exposure.OperatorKey {
 	restore := statement.Restore{Head: s.d.Head(statement.KindRestore, searchTime), Epoch: 1, Size: 1,
 		Root: s.d.Chain.Deployment(), Why: "a search"}
 	_, err := broker.CheckNewRestore(s.d.Chain, s.d.Sign(&restore, by))
-	o.Restores, o.Unblocks = err == nil, s.blocks(by, true)
+	o.Restores = err == nil
+	o.Unblocks = s.blocks(by, true)
 
 	widened := s.d.Draft()
 	widened.Groups["approvers"] = append(widened.Groups["approvers"], "dave")

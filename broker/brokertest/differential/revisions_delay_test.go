@@ -27,7 +27,8 @@ func TestRevisionsWaitWhenTheModelSaysSo(t *testing.T) {
 	names := slices.Sorted(maps.Keys(smallChanges))
 	outcomes := seeded.Run(t, uint64(2*len(names)), func(c *seeded.Case) error {
 		h := &history{Case: c, d: delayedDeployment(c).Fork(c.Rand)}
-		original, changed := h.d.Draft(), h.d.Draft()
+		original := h.d.Draft()
+		changed := h.d.Draft()
 		name := names[c.Seed/2%uint64(len(names))]
 		if c.Seed%2 == 0 {
 			smallChanges[name](&changed)
@@ -102,7 +103,8 @@ var smallChanges = map[string]func(*policy.Document){
 	"pin a former operator's hosts": func(d *policy.Document) { pin(d, generate.PlainKey("jo").Public) },
 	"remove a requester":            inTarget(func(r *policy.Role) { r.Eligible = r.Eligible[:1] }),
 	"limit a requester": inTarget(func(r *policy.Role) {
-		r.Eligible, r.Dated = r.Eligible[:1], append(r.Dated, policy.Eligibility{Who: "kim", Until: generate.Start})
+		r.Eligible = r.Eligible[:1]
+		r.Dated = append(r.Dated, policy.Eligibility{Who: "kim", Until: generate.Start})
 	}),
 	"remove dated eligibility":    inTarget(func(r *policy.Role) { r.Dated = nil }),
 	"give it to another user":     inTarget(func(r *policy.Role) { r.Dated[0].Who = "jo" }),
@@ -141,7 +143,8 @@ func TestRemovingAUserWaitsWhenTheModelSaysSo(t *testing.T) {
 		case 1:
 			role.Dated[0].Who = group
 		default:
-			role.Active[0].Who, role.Trusts = group, []statement.IssuerName{"corp"}
+			role.Active[0].Who = group
+			role.Trusts = []statement.IssuerName{"corp"}
 		}
 		if c.Seed%2 == 0 {
 			role.OwnAccount = generate.Pick(c.Rand, policy.OwnAccountOpen, policy.OwnAccountCreate)

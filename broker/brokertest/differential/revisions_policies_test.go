@@ -31,7 +31,8 @@ func plainPolicy(r *rand.Rand, doc *policy.Document) {
 	chooseStewards(r, doc)
 	chooseStewardsMFA(r, doc)
 	if generate.Chance(r, 85) {
-		doc.Breakglass, doc.Stewards.Delay = threeCustodians(), generate.Pick(r, 0, 2*anHour, 2*anHour)
+		doc.Breakglass = threeCustodians()
+		doc.Stewards.Delay = generate.Pick(r, 0, 2*anHour, 2*anHour)
 	}
 	doc.V = generate.Pick(r, doc.MinVersion(), policy.Version)
 }
@@ -92,7 +93,8 @@ var authorityEdits = []generate.Edit{
 		if doc.Breakglass == nil {
 			doc.Breakglass = threeCustodians()
 		} else {
-			doc.Breakglass, doc.Stewards.Delay = nil, 0
+			doc.Breakglass = nil
+			doc.Stewards.Delay = 0
 		}
 	}},
 	breakglassEdit("change the custodians needed", func(_ *rand.Rand, b *policy.Breakglass) {
@@ -129,9 +131,13 @@ func compactPolicy(r *rand.Rand, doc *policy.Document) {
 // spare and the job spare-job appear nowhere else. The role target has every kind of eligibility and approver.
 func delayedPolicy(r *rand.Rand, doc *policy.Document) {
 	compactPolicy(r, doc)
-	doc.Breakglass, doc.Stewards.Delay, doc.OperatorSecondFactor = threeCustodians(), 2*anHour, policy.NoFactor
-	doc.Operators, doc.Auditors = []statement.Person{"dave", "kim"}, []statement.Person{"frank", "kim"}
-	doc.AuditorGroups, doc.Groups["spare"] = []policy.Name{"corp:audit"}, []statement.Person{"alice", "kim"}
+	doc.Breakglass = threeCustodians()
+	doc.Stewards.Delay = 2 * anHour
+	doc.OperatorSecondFactor = policy.NoFactor
+	doc.Operators = []statement.Person{"dave", "kim"}
+	doc.Auditors = []statement.Person{"frank", "kim"}
+	doc.AuditorGroups = []policy.Name{"corp:audit"}
+	doc.Groups["spare"] = []statement.Person{"alice", "kim"}
 	doc.Machines["spare-job"] = policy.Machine{Issuer: "ci", Claims: map[string]string{"a": "1", "b": "2"},
 		Lasts: anHour}
 	for _, name := range []string{"jo", "kim"} {

@@ -20,7 +20,8 @@ type signing struct {
 
 // chooseSigners returns enough stewards, enough custodians, or both.
 func (h *history) chooseSigners(d *generate.Deployment, next *policy.Document) []generate.Key {
-	stewards, custodians := d.Stewards(next), d.Custodians()
+	stewards := d.Stewards(next)
+	custodians := d.Custodians()
 	both := slices.Concat(stewards, custodians)
 	keys := generate.Pick(h.Rand, stewards, stewards, stewards, both, both, custodians, custodians)
 	if len(keys) == 0 {
@@ -145,10 +146,14 @@ var headerFlaws = []struct {
 		doc.Previous = statement.HashOf([]byte("another deployment")).String()
 	}},
 	{"another deployment's start", func(_ *generate.Deployment, doc *policy.Document) {
-		doc.Revision, doc.Previous, doc.Expires = 1, "", doc.Expires.Add(1)
+		doc.Revision = 1
+		doc.Previous = ""
+		doc.Expires = doc.Expires.Add(1)
 	}},
 	{"the oldest format that fits", func(_ *generate.Deployment, doc *policy.Document) {
-		doc.Stewards.Delay, doc.Stewards.SecondFactor, doc.HostLabels = 0, policy.NoFactor, nil
+		doc.Stewards.Delay = 0
+		doc.Stewards.SecondFactor = policy.NoFactor
+		doc.HostLabels = nil
 		doc.V = doc.MinVersion()
 	}},
 }

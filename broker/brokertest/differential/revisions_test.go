@@ -48,13 +48,16 @@ func TestRevisionHistoriesAgreeWithTheModel(t *testing.T) {
 // Random histories seldom combine a change of the stewards' MFA with a signature that is just too weak, so this test
 // tries every level before and after the change, with every weakening of one signature.
 func TestRevisionsThatChangeTheStewardsMFA(t *testing.T) {
-	levels, flaws := uint64(len(stewardsMFA)), uint64(len(weakerMFA))
+	levels := uint64(len(stewardsMFA))
+	flaws := uint64(len(weakerMFA))
 	outcomes := seeded.Run(t, 2*levels*levels*flaws, func(c *seeded.Case) error {
-		before, after := stewardsMFA[c.Seed%levels], stewardsMFA[c.Seed/levels%levels]
+		before := stewardsMFA[c.Seed%levels]
+		after := stewardsMFA[c.Seed/levels%levels]
 		flaw := weakerMFA[c.Seed/levels/levels%flaws]
 		h := &history{Case: c, d: generate.New(c.Rand, func(doc *policy.Document) {
 			plainPolicy(c.Rand, doc)
-			doc.Stewards.SecondFactor, doc.V = before, policy.Version
+			doc.Stewards.SecondFactor = before
+			doc.V = policy.Version
 		})}
 		doc := h.d.Draft()
 		doc.Stewards.SecondFactor = after
@@ -90,7 +93,8 @@ func (h *history) draft(d *generate.Deployment) policy.Document {
 		return doc
 	}
 	for {
-		doc, edit := d.Draft(), generate.Pick(h.Rand, authorityEdits...)
+		doc := d.Draft()
+		edit := generate.Pick(h.Rand, authorityEdits...)
 		edit.Apply(h.Rand, &doc)
 		doc.V = max(doc.V, doc.MinVersion())
 		doc = doc.Sorted()
@@ -104,7 +108,8 @@ func (h *history) draft(d *generate.Deployment) policy.Document {
 func (h *history) offerGenesis() error {
 	doc := h.d.Draft()
 	if generate.Chance(h.Rand, 90) {
-		doc.Revision, doc.Previous = 1, ""
+		doc.Revision = 1
+		doc.Previous = ""
 	}
 	h.logf("revision %d as the first", doc.Revision)
 	p := h.sign(h.d, doc, h.chooseSigners(h.d, &doc), 50)
@@ -121,7 +126,8 @@ func (h *history) offerGenesis() error {
 }
 
 func (h *history) offerNext() error {
-	doc, flawed := h.draft(h.d), 55
+	doc := h.draft(h.d)
+	flawed := 55
 	if generate.Chance(h.Rand, 12) {
 		flaw := generate.Pick(h.Rand, headerFlaws...)
 		flaw.apply(h.d, &doc)
@@ -137,7 +143,8 @@ func (h *history) offerNext() error {
 }
 
 func (h *history) offerStop() error {
-	current, waiting := h.d.Chain.Current(), statement.HashOf([]byte("a revision that nobody has seen"))
+	current := h.d.Chain.Current()
+	waiting := statement.HashOf([]byte("a revision that nobody has seen"))
 	if current.Stewards.Delay == 0 && generate.Chance(h.Rand, 90) {
 		return h.offerNext()
 	}
@@ -194,7 +201,9 @@ func (h *history) offer(p statement.Proof, waits bool) error {
 		return fmt.Errorf("the model applies it at once (%s), but Advance says: %w", step.By, err)
 	}
 	h.logf("  is followed (%s)", step.By)
-	h.d.Chain, h.d.Model, h.by = next, step.Chain, append(h.by, step.By)
+	h.d.Model = step.Chain
+	h.d.Chain = next
+	h.by = append(h.by, step.By)
 	return checkExtends(chain, next, p)
 }
 
@@ -268,7 +277,8 @@ func (h *history) offerRival() error {
 		p = h.sign(then, doc, h.chooseSigners(then, &doc), 30)
 	}
 	h.logf("a rival of revision %d", number)
-	then, isKnown := h.d.At(number-1), p.Hash() == proofs[number-1].Hash()
+	then := h.d.At(number - 1)
+	isKnown := p.Hash() == proofs[number-1].Hash()
 	step, why := then.Model.Next(h.d.Signed(p))
 	isValid := why == model.OK && !repeatsAKey(h.d.Signed(p))
 	isFork := isValid && !isKnown && step.By == model.ByStewards && h.by[number-1] == model.ByStewards

@@ -22,7 +22,8 @@ import (
 func TestRevisionsWithAnUnsafeDocumentAreRefused(t *testing.T) {
 	names := slices.Concat(slices.Sorted(maps.Keys(unsafeChanges)), slices.Sorted(maps.Keys(unsafeEncodings)))
 	outcomes := seeded.Run(t, uint64(len(names)), func(c *seeded.Case) error {
-		d, name := delayedDeployment(c).Fork(c.Rand), names[c.Seed%uint64(len(names))]
+		d := delayedDeployment(c).Fork(c.Rand)
+		name := names[c.Seed%uint64(len(names))]
 		doc := d.Draft()
 		keys := slices.Concat(d.Stewards(&doc), d.Custodians())
 		if change := unsafeChanges[name]; change != nil {
@@ -191,7 +192,9 @@ var unsafeChanges = map[string]func(*policy.Document){
 	"no approval needed by count": inTarget(func(r *policy.Role) { r.Approvals.Count = 0 }),
 	"a part that needs nobody":    inTarget(func(r *policy.Role) { r.And[0].Count = 0 }),
 	"none beside a quorum": inTarget(func(r *policy.Role) {
-		r.Approvals.None, r.PlainKey, r.Fallback = true, true, nil
+		r.Approvals.None = true
+		r.PlainKey = true
+		r.Fallback = nil
 	}),
 	"a fallback from the start":    inTarget(func(r *policy.Role) { r.Fallback[0].After = 0 }),
 	"any host beside names":        inTarget(func(r *policy.Role) { r.Hosts.Names = []statement.HostName{"db1"} }),
@@ -199,7 +202,8 @@ var unsafeChanges = map[string]func(*policy.Document){
 	"an unknown MFA method":        inTarget(func(r *policy.Role) { r.Factors.Ask = policy.SecurityKeyTouch }),
 	"more passkeys than approvals": inTarget(func(r *policy.Role) { r.Passkeys = 3 }),
 	"passkeys with SSO as MFA": inTarget(func(r *policy.Role) {
-		r.Passkeys, r.Factors.Approve = 1, policy.SignInFactor
+		r.Passkeys = 1
+		r.Factors.Approve = policy.SignInFactor
 	}),
 	"a wildcard in a command":         sudoRule("root", "/usr/bin/*"),
 	"a wildcard in an argument":       sudoRule("root", "/usr/bin/cat /var/log/*"),
@@ -209,10 +213,12 @@ var unsafeChanges = map[string]func(*policy.Document){
 		r.Eligible[1], r.Approvals.From[1], r.And[0].From[0] = "corp:dev", "corp:leads", "corp:leads"
 	}),
 	"an untrusted provider requests and is the fallback": inTarget(func(r *policy.Role) {
-		r.Dated[0].Who, r.Fallback[0].From[0] = "corp:dev", "corp:leads"
+		r.Dated[0].Who = "corp:dev"
+		r.Fallback[0].From[0] = "corp:leads"
 	}),
 	"groups of two providers": inTarget(func(r *policy.Role) {
-		r.Eligible[1], r.And[0].From[0] = "partner:dev", "corp:leads"
+		r.Eligible[1] = "partner:dev"
+		r.And[0].From[0] = "corp:leads"
 	}),
 	"an approver who could also use SSO": func(d *policy.Document) {
 		d.Roles = map[statement.RoleName]policy.Role{"target": d.Roles["target"]}
@@ -224,19 +230,28 @@ var unsafeChanges = map[string]func(*policy.Document){
 		r.Dated = []policy.Eligibility{{Who: "jo", Until: generate.Start}}
 	}),
 	"a security key for SSO requesters": inTarget(func(r *policy.Role) {
-		r.Eligible[1], r.Factors.Ask = "corp:dev", policy.SecurityKey
+		r.Eligible[1] = "corp:dev"
+		r.Factors.Ask = policy.SecurityKey
 	}),
 	"a security key for SSO approvers": inTarget(func(r *policy.Role) {
-		r.Fallback[0].From[0], r.Factors.Approve = "corp:leads", policy.SecurityKey
+		r.Fallback[0].From[0] = "corp:leads"
+		r.Factors.Approve = policy.SecurityKey
 	}),
 	"a touch from SSO users": inTarget(func(r *policy.Role) {
-		r.Eligible[1], r.Emergency, r.Fallback, r.Trusts = "corp:dev", true, nil, []statement.IssuerName{"corp"}
+		r.Eligible[1] = "corp:dev"
+		r.Emergency = true
+		r.Fallback = nil
+		r.Trusts = []statement.IssuerName{"corp"}
 	}),
 	"an untrusted provider needs no approval": inTarget(func(r *policy.Role) {
-		r.Eligible[1], r.Emergency, r.Fallback, r.PlainKey = "corp:dev", true, nil, true
+		r.Eligible[1] = "corp:dev"
+		r.Emergency = true
+		r.Fallback = nil
+		r.PlainKey = true
 	}),
 	"an own account for a job": inTarget(func(r *policy.Role) {
-		r.Eligible[1], r.OwnAccount = "spare-job", policy.OwnAccountOpen
+		r.Eligible[1] = "spare-job"
+		r.OwnAccount = policy.OwnAccountOpen
 	}),
 	"active by label": inTarget(func(r *policy.Role) {
 		r.Active[0].Hosts = &policy.Selector{Labels: map[string]string{"tier": "db"}}
@@ -269,7 +284,10 @@ var unsafeChanges = map[string]func(*policy.Document){
 	"a custodian's key for a pool": inPool(func(p *policy.Pool) {
 		p.Keys[0] = generate.PlainKey("custodian c1").Public
 	}),
-	"a pool with keys and a job": inPool(func(p *policy.Pool) { p.By, p.Instance = "web-vm", "id" }),
+	"a pool with keys and a job": inPool(func(p *policy.Pool) {
+		p.By = "web-vm"
+		p.Instance = "id"
+	}),
 	"tokens that last for over a week": func(d *policy.Document) {
 		d.Machines["spare-job"] = policy.Machine{Issuer: "ci", Claims: map[string]string{"a": "1"},
 			Lasts: policy.MaxWindow + 1}

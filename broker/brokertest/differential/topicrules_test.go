@@ -29,7 +29,10 @@ func TestTopicsOfProve(t *testing.T) {
 	topictest.Compare(d, prove,
 		func(doc *policy.Document) { doc.Groups["engineers"] = []statement.Person{"erin"} },
 		topictest.Role(func(r *policy.Role) { r.Eligible = []policy.Name{"erin"} }))
-	topictest.Compare(d, prove, topictest.Role(func(r *policy.Role) { r.Longest, r.Default = 300, 300 }))
+	topictest.Compare(d, prove, topictest.Role(func(r *policy.Role) {
+		r.Longest = 300
+		r.Default = 300
+	}))
 }
 
 func TestTopicsOfAnSSOSession(t *testing.T) {

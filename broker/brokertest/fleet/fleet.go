@@ -79,7 +79,8 @@ func Start(t testing.TB, config Config, hosts []Host) *Fleet {
 	t.Cleanup(f.Stop)
 	for some := range slices.Chunk(hosts, hostsPerProcess) {
 		cmd := exec.Command(os.Args[0])
-		cmd.Env, cmd.Stderr = append(os.Environ(), processEnv+"=1", "GOGC=400"), os.Stderr
+		cmd.Env = append(os.Environ(), processEnv+"=1", "GOGC=400")
+		cmd.Stderr = os.Stderr
 		to, errTo := cmd.StdinPipe()
 		from, errFrom := cmd.StdoutPipe()
 		f.must(cmp.Or(errTo, errFrom, cmd.Start()))

@@ -127,7 +127,8 @@ func (h *host) follow() {
 		exitIf(h.newClient())
 		ctx, end := context.WithCancel(context.Background())
 		h.endAttempt.Store(&end)
-		before, client := h.position, h.client.Load()
+		before := h.position
+		client := h.client.Load()
 		err := h.followOnce(ctx, client)
 		end()
 		client.Close()
@@ -177,7 +178,8 @@ func (h *host) followOnce(ctx context.Context, client *api.Client) error {
 			if !synced {
 				signal(h.connected, struct{}{})
 			}
-			h.hadBeat, synced = true, true
+			h.hadBeat = true
+			synced = true
 		}
 	}
 }
@@ -218,7 +220,8 @@ func (h *host) proveCheckpoint(text []byte, source audit.Source) error {
 		err = audit.Extends(source, *h.seen, shown.LogHead)
 	}
 	if err == nil {
-		h.seen, h.provedAt = &shown.LogHead, time.Now()
+		h.seen = &shown.LogHead
+		h.provedAt = time.Now()
 	}
 	return err
 }

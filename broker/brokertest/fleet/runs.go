@@ -61,7 +61,8 @@ func (h *host) sign(reports []statement.Report) {
 	if len(reports) > 1 {
 		r = brokertest.Batch(reports...)
 	}
-	r.Head, r.Sequence = h.head(), h.sequence+1
+	r.Head = h.head()
+	r.Sequence = h.sequence + 1
 	proof, err := statement.Sign(r, signer)
 	if half := len(reports) / 2; err != nil && half > 0 {
 		h.sign(reports[:half])
@@ -69,7 +70,8 @@ func (h *host) sign(reports []statement.Report) {
 		return
 	}
 	exitIf(err)
-	h.sequence, h.signed = r.Sequence, append(h.signed, proof)
+	h.sequence = r.Sequence
+	h.signed = append(h.signed, proof)
 }
 
 func (h *host) head() statement.Head {

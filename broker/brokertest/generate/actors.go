@@ -59,10 +59,12 @@ func (d *Deployment) Operator() Actor {
 // SSO returns somebody who logged in at an identity provider at a time, with MFA and with a key that is not listed.
 // They are the listed user of that name if that user has a subject there, and otherwise name@issuer.
 func (d *Deployment) SSO(issuer statement.IssuerName, name string, at statement.Time, groups ...string) Actor {
-	config, person := d.doc().Issuers[issuer], statement.Person(name)
+	config := d.doc().Issuers[issuer]
+	person := statement.Person(name)
 	subject := d.doc().People[person].Subjects[issuer]
 	if subject == "" {
-		subject, person = "id-"+name, statement.Person(name+"@"+string(issuer))
+		subject = "id-" + name
+		person = statement.Person(name + "@" + string(issuer))
 	}
 	t := &Token{Issuer: issuer, By: d.providerOf(issuer), Issued: at, Authenticated: at, Binding: "nonce",
 		Claims: map[string]any{"iss": issuerURL(issuer), "aud": cmp.Or(config.Client, "pim-ssh"), "sub": "pairwise",
@@ -104,7 +106,8 @@ func (d *Deployment) providerOf(issuer statement.IssuerName) ProviderKey {
 
 // member returns somebody whom a name in a role covers, and who can sign at a time with the MFA that is needed.
 func (d *Deployment) member(name policy.Name, role policy.Role, mfa policy.FactorKind, at statement.Time) Actor {
-	r, doc := d.Rand, d.doc()
+	r := d.Rand
+	doc := d.doc()
 	loggedIn := at.Add(-Pick(r, 0, 1, minute, step))
 	if isMachine(doc, name) {
 		return d.Job(statement.Person(name), Pick(r, "1", "2"), loggedIn)
@@ -121,7 +124,8 @@ func (d *Deployment) member(name policy.Name, role policy.Role, mfa policy.Facto
 		}
 		return actor
 	}
-	needsSSO, needsKey := role.SignIn != "" || mfa == policy.SignInFactor, mfa == policy.SecurityKey ||
+	needsSSO := role.SignIn != "" || mfa == policy.SignInFactor
+	needsKey := mfa == policy.SecurityKey ||
 		mfa == policy.SecurityKeyTouch
 	hasSSO := func(user statement.Person) bool { return doc.People[user].Subjects["corp"] != "" }
 	able := prefer(doc.Members([]policy.Name{name}), func(user statement.Person) bool {

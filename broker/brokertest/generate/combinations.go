@@ -24,10 +24,14 @@ func CombineSettings(r *rand.Rand, doc *policy.Document) {
 		}
 	}
 	for _, name := range []statement.RoleName{"listed-approval", "no-approval", "emergency"} {
-		edit(name, 50, func(role *policy.Role) { role.Factors.Ask, role.Factors.Fresh = policy.SignInFactor, 2*step })
+		edit(name, 50, func(role *policy.Role) {
+			role.Factors.Ask = policy.SignInFactor
+			role.Factors.Fresh = 2 * step
+		})
 	}
 	edit("sso-approver", 40, func(role *policy.Role) {
-		role.Factors.Approve, role.Factors.Fresh = policy.SignInFactor, 2*step
+		role.Factors.Approve = policy.SignInFactor
+		role.Factors.Fresh = 2 * step
 	})
 	edit("quorum-parts", 85, func(role *policy.Role) {
 		if len(role.And) == 0 {
@@ -43,7 +47,8 @@ func CombineSettings(r *rand.Rand, doc *policy.Document) {
 // RemoveAndRestore adds two revisions. The first removes some users, keys, members of groups and roles, and perhaps a
 // group, a CI job or a pool. The second lists all of them again as they were.
 func (d *Deployment) RemoveAndRestore() {
-	r, before := d.Rand, d.Draft()
+	r := d.Rand
+	before := d.Draft()
 	var err error
 	for range 100 {
 		doc := d.Draft()
@@ -61,7 +66,8 @@ func (d *Deployment) RemoveAndRestore() {
 		}
 		for _, name := range some(r, 3, sortedKeys(doc.People)...) {
 			user := doc.People[name]
-			user.Keys, user.Passkeys = some(r, 1, user.Keys...), nil
+			user.Keys = some(r, 1, user.Keys...)
+			user.Passkeys = nil
 			doc.People[name] = user
 		}
 		group := Pick(r, sortedKeys(doc.Groups)...)

@@ -46,7 +46,8 @@ func New(r *rand.Rand, edits ...func(*policy.Document)) *Deployment {
 // no longer changes.
 func (d *Deployment) Fork(r *rand.Rand) *Deployment {
 	fork := *d
-	fork.Rand, fork.record = r, newRecord(d.record)
+	fork.Rand = r
+	fork.record = newRecord(d.record)
 	return &fork
 }
 
@@ -76,7 +77,8 @@ func (d *Deployment) Draft() policy.Document {
 func (d *Deployment) RandomDraft(edits int) (doc policy.Document, names []string) {
 	var err error
 	for range 100 {
-		doc, names = d.Draft(), nil
+		doc = d.Draft()
+		names = nil
 		for range edits {
 			edit := Pick(d.Rand, Edits...)
 			edit.Apply(d.Rand, &doc)
@@ -132,7 +134,8 @@ func (d *Deployment) Adopt(p statement.Proof) error {
 	if why != model.OK {
 		return fmt.Errorf("the model refuses a revision that the product accepts (%s): %s", why, p.Payload)
 	}
-	d.Chain, d.Model = chain, next.Chain
+	d.Model = next.Chain
+	d.Chain = chain
 	return nil
 }
 

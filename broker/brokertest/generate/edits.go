@@ -58,18 +58,22 @@ var Edits = []Edit{
 	}),
 	{"swap two users' keys", func(r *rand.Rand, doc *policy.Document) {
 		users := some(r, 2, sortedKeys(doc.People)...)
-		one, other := doc.People[users[0]], doc.People[users[len(users)-1]]
+		one := doc.People[users[0]]
+		other := doc.People[users[len(users)-1]]
 		one.Keys, other.Keys = other.Keys, one.Keys
-		doc.People[users[0]], doc.People[users[len(users)-1]] = one, other
+		doc.People[users[0]] = one
+		doc.People[users[len(users)-1]] = other
 		fitRoles(doc)
 	}},
 	{"change a group", func(r *rand.Rand, doc *policy.Document) {
-		group, user := Pick(r, sortedKeys(doc.Groups)...), Pick(r, sortedKeys(doc.People)...)
+		group := Pick(r, sortedKeys(doc.Groups)...)
+		user := Pick(r, sortedKeys(doc.People)...)
 		doc.Groups[group] = toggle(doc.Groups[group], user, !slices.Contains(doc.Groups[group], user))
 		fitRoles(doc)
 	}},
 	{"change the stewards", func(r *rand.Rand, doc *policy.Document) {
-		doc.Stewards.People, doc.Stewards.Threshold = some(r, 2+r.IntN(2), sortedKeys(doc.People)...), 1+r.IntN(2)
+		doc.Stewards.People = some(r, 2+r.IntN(2), sortedKeys(doc.People)...)
+		doc.Stewards.Threshold = 1 + r.IntN(2)
 	}},
 	{"change the stewards' MFA", func(r *rand.Rand, doc *policy.Document) {
 		doc.Stewards.SecondFactor = adminFactor(r)
@@ -145,7 +149,8 @@ func removeUser(r *rand.Rand, doc *policy.Document) {
 		doc.Groups[group] = without(members, user)
 	}
 	doc.Stewards.People = without(doc.Stewards.People, user)
-	doc.Operators, doc.Auditors = without(doc.Operators, user), without(doc.Auditors, user)
+	doc.Operators = without(doc.Operators, user)
+	doc.Auditors = without(doc.Auditors, user)
 	fitRoles(doc)
 }
 
@@ -154,9 +159,11 @@ func changeIssuer(r *rand.Rand, doc *policy.Document) {
 	issuer := doc.Issuers[name]
 	switch change := r.IntN(6); {
 	case change == 0:
-		issuer.KeysURL, issuer.Keys = "", []idtoken.Key{Provider(string(name) + " 2").Public}
+		issuer.KeysURL = ""
+		issuer.Keys = []idtoken.Key{Provider(string(name) + " 2").Public}
 	case change == 1 || issuer.Client == "":
-		issuer.KeysURL, issuer.Keys = issuer.URL+Pick(r, "/keys", "/keys", "/other-keys"), nil
+		issuer.KeysURL = issuer.URL + Pick(r, "/keys", "/keys", "/other-keys")
+		issuer.Keys = nil
 	case change == 2:
 		issuer.SinceIssued = !issuer.SinceIssued
 	case change == 3:
@@ -178,12 +185,15 @@ func changePool(r *rand.Rand, doc *policy.Document) {
 	case 2:
 		pool.Networks = []string{"10.2.0.0/16"}
 	case 3:
-		pool.Keys, pool.By, pool.Instance = []statement.Key{PlainKey("pool 2").Public}, "", ""
+		pool.Keys = []statement.Key{PlainKey("pool 2").Public}
+		pool.By = ""
+		pool.Instance = ""
 	default:
 		delete(doc.Pools, name)
 		return
 	}
 	changed := map[statement.PoolName]policy.Pool{}
 	maps.Copy(changed, doc.Pools)
-	changed[name], doc.Pools = pool, changed
+	doc.Pools = changed
+	changed[name] = pool
 }

@@ -48,7 +48,8 @@ func fitRequesters(doc *policy.Document, role *policy.Role) {
 		for _, e := range entries {
 			e.Hosts = when(role.Admin == "", e.Hosts)
 			if role.Admin == statement.Operator {
-				e.From, e.Until = 0, 0
+				e.From = 0
+				e.Until = 0
 			}
 			isRepeated := slices.ContainsFunc(kept, func(k policy.Eligibility) bool { return k.String() == e.String() })
 			if fits(e.Who) && !isRepeated && (isActive || e != policy.Eligibility{Who: e.Who}) {
@@ -66,9 +67,13 @@ func fitRequesters(doc *policy.Document, role *policy.Role) {
 
 func fitQuorum(doc *policy.Document, role *policy.Role) {
 	if role.Approvals.None {
-		role.Approvals, role.And, role.Fallback, role.Emergency = policy.Approvals{None: true}, nil, nil, false
+		role.Approvals = policy.Approvals{None: true}
+		role.And = nil
+		role.Fallback = nil
+		role.Emergency = false
 	} else if !canApprove(doc, *role, func(statement.Person) bool { return true }) {
-		role.Approvals, role.And = policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}, nil
+		role.Approvals = policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
+		role.And = nil
 	}
 	role.Fallback = only(role.Fallback, func(f policy.Fallback) bool { return isKnown(doc, f.From[0]) })
 	role.ApproverReason = role.ApproverReason && !role.NeedsNoApproval()
@@ -91,9 +96,18 @@ var sharedSudo = []policy.SudoRule{{As: "root", Commands: []policy.Command{"/usr
 
 func fitRights(doc *policy.Document, role *policy.Role) {
 	if role.Admin != "" {
-		role.Hosts, role.Offline, role.OnFinding, role.Record = policy.Selector{}, policy.Offline{}, "", ""
-		role.Accounts, role.Sudo, role.Groups, role.Permit = nil, nil, nil, nil
-		role.SudoFrom, role.OwnAccount, role.ByLabel, role.RootEquivalent = "", "", false, false
+		role.Hosts = policy.Selector{}
+		role.Offline = policy.Offline{}
+		role.OnFinding = ""
+		role.Record = ""
+		role.Accounts = nil
+		role.Sudo = nil
+		role.Groups = nil
+		role.Permit = nil
+		role.SudoFrom = ""
+		role.OwnAccount = ""
+		role.ByLabel = false
+		role.RootEquivalent = false
 		return
 	}
 	if role.Hosts.Describe() == "" {
@@ -103,20 +117,25 @@ func fitRights(doc *policy.Document, role *policy.Role) {
 		role.Offline.Mode = policy.OfflineWindow
 	}
 	if slices.ContainsFunc(role.AskerNames(), func(name policy.Name) bool { return isMachine(doc, name) }) {
-		role.OwnAccount, role.Groups, role.SudoFrom = "", nil, when[statement.Account](len(role.Sudo) > 0, "deploy")
+		role.OwnAccount = ""
+		role.Groups = nil
+		role.SudoFrom = when[statement.Account](len(role.Sudo) > 0, "deploy")
 	}
 	if role.SudoFrom != "" {
-		role.Accounts, role.Sudo = toggle(role.Accounts, role.SudoFrom, true), slices.Clone(sharedSudo)
+		role.Accounts = toggle(role.Accounts, role.SudoFrom, true)
+		role.Sudo = slices.Clone(sharedSudo)
 	}
 	if !role.HasLogins() && len(role.Sudo)+len(role.Groups) == 0 {
 		role.Accounts = []statement.Account{"postgres"}
 	}
-	role.Permit, role.RootEquivalent = when(role.HasLogins(), role.Permit), slices.Contains(role.Groups, "docker")
+	role.Permit = when(role.HasLogins(), role.Permit)
+	role.RootEquivalent = slices.Contains(role.Groups, "docker")
 	role.Record = when(len(role.Groups) == 0 && doc.Recordings != nil, role.Record)
 }
 
 func fitMFA(doc *policy.Document, role *policy.Role) {
-	f, requesters := &role.Factors, role.RequesterNames()
+	f := &role.Factors
+	requesters := role.RequesterNames()
 	hasGroup := slices.ContainsFunc(requesters, isDirectoryGroup)
 	hasJob := slices.ContainsFunc(requesters, func(name policy.Name) bool { return isMachine(doc, name) })
 	listed := doc.Members(requesters)

@@ -54,7 +54,8 @@ var admissionFlaws = []admissionFlaw{
 	}},
 	{"operator signs for a pool", isInPool, func(d *Deployment, a *Admission) { a.By = d.Operator() }},
 	{"pool's token without the pool", isInPool, func(_ *Deployment, a *Admission) {
-		a.Token.Pool, a.Token.Name = "", "db1"
+		a.Token.Pool = ""
+		a.Token.Name = "db1"
 	}},
 	{"other pool", isInPool, func(d *Deployment, a *Admission) {
 		a.Token.Pool = Pick(d.Rand, without([]statement.PoolName{"app", "vm", "unknown"}, a.Token.Pool)...)
@@ -68,10 +69,12 @@ var admissionFlaws = []admissionFlaw{
 			"[10.2.0.7]:2222", "db1", "2001:db8::7", "2001:db9::7")}
 	}},
 	{"key of another pool", isInPool, func(d *Deployment, a *Admission) {
-		a.By.Key, a.By.Token = PlainKey(Pick(d.Rand, "pool app", "pool edge", "pool 2")), nil
+		a.By.Key = PlainKey(Pick(d.Rand, "pool app", "pool edge", "pool 2"))
+		a.By.Token = nil
 	}},
 	{"pool's key with an instance's token", isByPoolKey, func(d *Deployment, a *Admission) {
-		a.By.Person, a.By.Token = "web-vm", d.Job("web-vm", "1", a.Token.Created).Token
+		a.By.Person = "web-vm"
+		a.By.Token = d.Job("web-vm", "1", a.Token.Created).Token
 	}},
 	nameFlaw("name with a dot for the star", func(prefix, suffix string) string { return prefix + "1.evil" + suffix }),
 	nameFlaw("name with nothing for the star", func(prefix, suffix string) string {

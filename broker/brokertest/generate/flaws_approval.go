@@ -81,7 +81,8 @@ var approvalFlaws = []Flaw{
 			return false
 		}
 		by := p.Approvals[i].By
-		p.Requester, p.Certificates = d.User(by.Person), nil
+		p.Requester = d.User(by.Person)
+		p.Certificates = nil
 		p.Requester.Token = by.Token.clone()
 		return true
 	}},
@@ -107,7 +108,8 @@ var approvalFlaws = []Flaw{
 	}),
 	approvalFlaw("all from one part", func(role policy.Role, _ *Plan) bool { return len(role.And) > 0 },
 		func(d *Deployment, p *Plan, _ *Approval) {
-			count, part := len(p.Approvals), Pick(d.Rand, d.role(p).ReviewQuorum()...)
+			count := len(p.Approvals)
+			part := Pick(d.Rand, d.role(p).ReviewQuorum()...)
 			for p.Approvals = nil; len(p.Approvals) < count; {
 				d.addApproval(p, part.From, p.Request.Created)
 			}
@@ -139,7 +141,9 @@ var approvalFlaws = []Flaw{
 			d.addApproval(p, []policy.Name{"approvers", "engineers"}, p.Request.Created)
 		}
 		denial := &p.Approvals[len(p.Approvals)-1].Decision
-		denial.Verdict, denial.Hosts, denial.Duration = statement.Deny, nil, 0
+		denial.Verdict = statement.Deny
+		denial.Hosts = nil
+		denial.Duration = 0
 	}),
 	approvalFlaw("for another request", always, func(d *Deployment, _ *Plan, a *Approval) {
 		a.Decision.Request = randomHash(d.Rand)
@@ -168,12 +172,14 @@ var approvalFlaws = []Flaw{
 	approvalFlaw("without a reason", func(role policy.Role, _ *Plan) bool { return role.ApproverReason },
 		func(d *Deployment, _ *Plan, a *Approval) { a.Decision.Reason = Pick(d.Rand, "", "  ") }),
 	approvalFlaw("duration at the request's", always, func(d *Deployment, p *Plan, a *Approval) {
-		a.Decision.Verdict, a.Decision.Duration = statement.Approve, Near(d.Rand, p.Request.Duration)
+		a.Decision.Verdict = statement.Approve
+		a.Decision.Duration = Near(d.Rand, p.Request.Duration)
 	}),
 	approvalFlaw("shorter durations", always, func(d *Deployment, p *Plan, _ *Approval) {
 		for i := range p.Approvals {
 			decision := &p.Approvals[i].Decision
-			decision.Verdict, decision.Duration = statement.Approve, Pick(d.Rand, 1, step, 2*step, p.Request.Duration)
+			decision.Verdict = statement.Approve
+			decision.Duration = Pick(d.Rand, 1, step, 2*step, p.Request.Duration)
 		}
 	}),
 	approvalFlaw("fewer hosts", isForHosts, narrowHosts),
@@ -195,7 +201,8 @@ var approvalFlaws = []Flaw{
 		return hasSeveral(role, p) && isForHosts(role, p) && len(p.Request.Hosts) != 1
 	}, narrowHosts),
 	approvalFlaw("host that was not requested", always, func(d *Deployment, p *Plan, a *Approval) {
-		a.Decision.Verdict, a.Decision.Hosts = statement.Approve, withHost(p.Request.Hosts, Pick(d.Rand, Hosts...).Name)
+		a.Decision.Verdict = statement.Approve
+		a.Decision.Hosts = withHost(p.Request.Hosts, Pick(d.Rand, Hosts...).Name)
 	}),
 	planFlaw("decision: a stranger narrows the request", always, func(d *Deployment, p *Plan) {
 		a := d.approval(p, Actor{Person: "ivan", Key: PlainKey("stranger")},
@@ -214,6 +221,7 @@ func narrowHosts(d *Deployment, p *Plan, _ *Approval) {
 			hosts = withHost(hostNames(d.Rand, 1), Pick(d.Rand, p.Host.Name, p.Host.Name, "db2"))
 		}
 		decision := &p.Approvals[i].Decision
-		decision.Verdict, decision.Hosts = statement.Approve, slices.Sorted(slices.Values(hosts))
+		decision.Verdict = statement.Approve
+		decision.Hosts = slices.Sorted(slices.Values(hosts))
 	}
 }

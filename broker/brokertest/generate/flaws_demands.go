@@ -45,7 +45,8 @@ func demandFlawsOf(kind statement.Kind, factor func(policy.Role) policy.FactorKi
 		m.By.Key = PlainKey(string(m.By.Person))
 	})
 	add("unlisted security key as MFA", needsKey, func(d *Deployment, m Message) {
-		m.By.Key, m.By.Token = SecurityKey("stranger"), d.SSO("corp", string(m.By.Person), m.Head.Created).Token
+		m.By.Key = SecurityKey("stranger")
+		m.By.Token = d.SSO("corp", string(m.By.Person), m.Head.Created).Token
 	})
 	add("no MFA at the provider where it is needed", func(role policy.Role, a *Actor) bool {
 		return factor(role) == policy.SignInFactor && hasUserToken(a)

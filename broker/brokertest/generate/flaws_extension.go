@@ -13,7 +13,8 @@ func extensionFlaw(name string, fits func(policy.Role, *Plan) bool,
 		func(role policy.Role, p *Plan) bool { return isForHosts(role, p) && fits(role, p) },
 		func(d *Deployment, p *Plan) {
 			earlier := randomHash(d.Rand)
-			p.Request.Extends, p.Request.At = string(broker.StemOf(earlier).Grant()), p.Request.Created.Add(step)
+			p.Request.Extends = string(broker.StemOf(earlier).Grant())
+			p.Request.At = p.Request.Created.Add(step)
 			apply(d, p, earlier)
 		})
 }
@@ -44,6 +45,7 @@ var extensionFlaws = []Flaw{
 		}
 	}),
 	extensionFlaw("requested by another user", always, func(d *Deployment, p *Plan, _ statement.Hash) {
-		p.Requester, p.Certificates = d.User(d.otherUser(p.Requester.Person)), nil
+		p.Requester = d.User(d.otherUser(p.Requester.Person))
+		p.Certificates = nil
 	}),
 }

@@ -39,19 +39,27 @@ func malformedDecision(name string, changes ...func(*statement.Decision)) Flaw {
 
 var malformedFlaws = []Flaw{
 	malformedRequest("malformed scope", isForHosts,
-		func(r *statement.Request) { r.Hosts, r.Labels = nil, nil },
+		func(r *statement.Request) {
+			r.Hosts = nil
+			r.Labels = nil
+		},
 		func(r *statement.Request) { r.Hosts = slices.Concat(r.Hosts, []statement.HostName{"db2", "db1"}) },
 		func(r *statement.Request) { r.Keys = append(r.Keys, Passkey("stranger").Public) }),
 	malformedRequest("hosts beside labels", func(_ policy.Role, p *Plan) bool { return len(p.Request.Labels) > 0 },
 		func(r *statement.Request) {
-			r.Hosts, r.Labels = []statement.HostName{"db1"}, map[string]string{"tier": "db"}
+			r.Hosts = []statement.HostName{"db1"}
+			r.Labels = map[string]string{"tier": "db"}
 		}),
 	malformedRequest("admin role with hosts or keys", func(_ policy.Role, p *Plan) bool {
 		return p.Request.Admin != ""
 	},
-		func(r *statement.Request) { r.Admin, r.Hosts = statement.Operator, []statement.HostName{"db1"} },
 		func(r *statement.Request) {
-			r.Admin, r.Keys = statement.Operator, []statement.Key{PlainKey("ssh").Public}
+			r.Admin = statement.Operator
+			r.Hosts = []statement.HostName{"db1"}
+		},
+		func(r *statement.Request) {
+			r.Admin = statement.Operator
+			r.Keys = []statement.Key{PlainKey("ssh").Public}
 		}),
 	malformedRequest("times out of range", always,
 		func(r *statement.Request) { r.At = r.Created - 1 },

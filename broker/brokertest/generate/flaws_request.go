@@ -52,12 +52,15 @@ var requestFlaws = []Flaw{
 		p.Request.Hosts = withHost(p.Request.Hosts, p.Host.Name)
 	}),
 	planFlaw("request: labels instead of hosts", isForHosts, func(d *Deployment, p *Plan) {
-		p.Request.Hosts, p.Request.Labels = nil, randomLabels(d.Rand, 1+d.Rand.IntN(2))
+		p.Request.Hosts = nil
+		p.Request.Labels = randomLabels(d.Rand, 1+d.Rand.IntN(2))
 	}),
 	planFlaw("request: other admin rights", always, func(d *Deployment, p *Plan) {
 		r := &p.Request
 		r.Admin = Pick(d.Rand, without([]statement.Admin{"", statement.Operator, statement.Auditor}, r.Admin)...)
-		r.Hosts, r.Labels, r.Keys = when(r.Admin == "", []statement.HostName{p.Host.Name}), nil, nil
+		r.Hosts = when(r.Admin == "", []statement.HostName{p.Host.Name})
+		r.Labels = nil
+		r.Keys = nil
 	}),
 	planFlaw("request: listed key to be certified", isForHosts, func(d *Deployment, p *Plan) {
 		key := d.anyKey(Pick(d.Rand, p.Requester.Person, d.otherUser(p.Requester.Person))).Public
@@ -97,7 +100,8 @@ var requestFlaws = []Flaw{
 			slices.ContainsFunc(role.Active, func(e policy.Eligibility) bool { return e.Hosts != nil })
 	}, func(d *Deployment, p *Plan) {
 		if d.role(p).ByLabel {
-			p.Request.Hosts, p.Request.Labels = nil, randomLabels(d.Rand, 1)
+			p.Request.Hosts = nil
+			p.Request.Labels = randomLabels(d.Rand, 1)
 		} else {
 			p.Request.Hosts = withHost(p.Request.Hosts, Pick(d.Rand, Hosts...).Name)
 		}

@@ -48,11 +48,13 @@ var signatureFlaws = []messageFlaw{
 	onlyIf("security key without PIN", usesSecurityKey, func(_ *Deployment, m Message) { m.By.Key.PIN = false }),
 	onlyIf("security key without touch", usesSecurityKey, func(_ *Deployment, m Message) { m.By.Key.Touch = false }),
 	onlyIf("PIN flag set after signing", usesSecurityKey, func(_ *Deployment, m Message) {
-		m.By.Key.PIN, m.By.Tamper = false, flipBit(5, 0x04) // the flags come before a counter of four bytes
+		m.By.Key.PIN = false
+		m.By.Tamper = flipBit(5, 0x04) // the flags come before a counter of four bytes
 	}),
 	onlyIf("passkey instead of a key", isListedName, func(d *Deployment, m Message) {
 		m.By.Key = Passkey(string(m.By.Person))
-		m.By.Key.Origin, m.By.Key.Synced = string(d.doc().Page), Chance(d.Rand, 30)
+		m.By.Key.Origin = string(d.doc().Page)
+		m.By.Key.Synced = Chance(d.Rand, 30)
 	}),
 	onlyIf("token instead of a listed key", isListedName, func(d *Deployment, m Message) {
 		m.By.Token = d.SSO("corp", string(m.By.Person), m.Head.Created, some(d.Rand, 1, "dev", "leads", "x")...).Token
@@ -67,18 +69,22 @@ var signatureFlaws = []messageFlaw{
 	}),
 	onAny("damaged signature", func(_ *Deployment, m Message) { m.By.Tamper = flipBit(9, 0x01) }),
 	onAny("signature moved from another message", func(d *Deployment, m Message) {
-		was, is := []byte(m.Head.Nonce), []byte(nonce(d.Rand))
+		was := []byte(m.Head.Nonce)
+		is := []byte(nonce(d.Rand))
 		m.By.Tamper = func(p statement.Proof) statement.Proof {
 			return statement.Proof{Payload: bytes.Replace(p.Payload, was, is, 1), Signatures: p.Signatures}
 		}
 	}),
 	onAny("no signature, or two", func(d *Deployment, m Message) {
-		kind, keys := m.Head.Kind, Pick(d.Rand, nil, []Key{m.By.Key, PlainKey("stranger")}, []Key{m.By.Key, m.By.Key})
+		kind := m.Head.Kind
+		keys := Pick(d.Rand, nil, []Key{m.By.Key, PlainKey("stranger")}, []Key{m.By.Key, m.By.Key})
 		m.By.Tamper = func(p statement.Proof) statement.Proof { return d.SignPayload(kind, p.Payload, keys...) }
 	}),
 	onAny("message of another kind", func(d *Deployment, m Message) {
-		by, head := m.By.clone(), *m.Head
-		head.Kind, by.Tamper = statement.KindSession, nil
+		by := m.By.clone()
+		head := *m.Head
+		head.Kind = statement.KindSession
+		by.Tamper = nil
 		m.By.Tamper = func(statement.Proof) statement.Proof {
 			return d.Sign(&statement.Session{Head: head, Key: PlainKey("stranger").Public, Until: head.Created + 1}, by)
 		}
@@ -106,7 +112,8 @@ var passkeyFlaws = []messageFlaw{
 		m.By.Key.Origin = string(Page + ":9443")
 	}),
 	onlyIf("passkey in a frame", usesPasskey, func(d *Deployment, m Message) {
-		m.By.Key.Framed, m.By.Key.hasTopOrigin = true, Chance(d.Rand, 50)
+		m.By.Key.Framed = true
+		m.By.Key.hasTopOrigin = Chance(d.Rand, 50)
 	}),
 	onlyIf("passkey's counter changed after signing", usesPasskey, func(_ *Deployment, m Message) {
 		m.By.Tamper = func(p statement.Proof) statement.Proof {
@@ -115,7 +122,8 @@ var passkeyFlaws = []messageFlaw{
 		}
 	}),
 	onlyIf("passkey's flags announce data that is missing", usesPasskey, func(d *Deployment, m Message) {
-		m.By.Key.extraFlags, m.By.Key.isWeak = Pick[byte](d.Rand, 0x40, 0x80), true
+		m.By.Key.extraFlags = Pick[byte](d.Rand, 0x40, 0x80)
+		m.By.Key.isWeak = true
 	}),
 	onlyIf("synced passkey", usesPasskey, func(_ *Deployment, m Message) { m.By.Key.Synced = true }),
 	onlyIf("passkey without PIN or touch", usesPasskey, func(d *Deployment, m Message) {
@@ -132,7 +140,8 @@ var passkeyFlaws = []messageFlaw{
 		m.By.Token = d.SSO("corp", string(m.By.Person), m.Head.Created, "leads").Token
 	}),
 	onlyIf("passkey's signature moved", usesPasskey, func(d *Deployment, m Message) {
-		key, kind := m.By.Key, m.Head.Kind
+		key := m.By.Key
+		kind := m.Head.Kind
 		m.By.Tamper = func(p statement.Proof) statement.Proof {
 			return statement.Proof{Payload: p.Payload, Signatures: d.SignPayload(kind, []byte("{}"), key).Signatures}
 		}
@@ -152,7 +161,8 @@ func flipBit(fromEnd int, bit byte) func(statement.Proof) statement.Proof {
 // signForbiddenForm really signs a statement, in a form that the format does not allow. The model knows nothing of
 // encodings, so the signature stays out of the record, and is nobody's.
 func signForbiddenForm(d *Deployment, m Message) {
-	key, kind := m.By.Key, m.Head.Kind
+	key := m.By.Key
+	kind := m.Head.Kind
 	end := Pick(d.Rand, "}", "} ", `,"sudo":true}`, `,"v":1}`)
 	hash := sshsig.HashSHA512
 	if end == "}" {

@@ -29,7 +29,8 @@ type gap struct {
 
 var gaps = []gap{
 	{"login and token", func(_ *Plan, m Message, length statement.Seconds) {
-		m.By.Token.Issued, m.By.Token.Authenticated = m.Head.Created, m.Head.Created.Add(-length)
+		m.By.Token.Issued = m.Head.Created
+		m.By.Token.Authenticated = m.Head.Created.Add(-length)
 	}},
 	{"token and signature", func(_ *Plan, m Message, length statement.Seconds) {
 		m.By.Token.date(m.Head.Created.Add(-length))

@@ -24,13 +24,15 @@ func (d *Deployment) lasts(m Message) statement.Seconds {
 }
 
 func (t *Token) date(at statement.Time) {
-	t.Issued, t.Authenticated = at, when(t.Authenticated != 0, at)
+	t.Issued = at
+	t.Authenticated = when(t.Authenticated != 0, at)
 }
 
 var tokenFlaws = []messageFlaw{
 	onlyIf("token left out", hasToken, func(_ *Deployment, m Message) { m.By.Token = nil }),
 	onlyIf("token for another key", hasToken, func(_ *Deployment, m Message) {
-		m.By.Token.ForKey, m.By.Key = m.By.Key.Public, PlainKey("stranger")
+		m.By.Token.ForKey = m.By.Key.Public
+		m.By.Key = PlainKey("stranger")
 	}),
 	onlyIf("token for another deployment", hasToken, func(d *Deployment, m Message) {
 		m.By.Token.ForDeployment = randomHash(d.Rand)
@@ -45,7 +47,8 @@ var tokenFlaws = []messageFlaw{
 		t.By.Public.ID = Pick(d.Rand, id, t.By.Public.ID, "")
 	}),
 	onlyIf("token that brings its own key", hasToken, func(_ *Deployment, m Message) {
-		m.By.Token.By, m.By.Token.bringsKey = Provider("stranger"), true
+		m.By.Token.bringsKey = true
+		m.By.Token.By = Provider("stranger")
 	}),
 	onlyIf("token that names no key", hasToken, func(_ *Deployment, m Message) { m.By.Token.Binding = "state" }),
 	onlyIf("token for a weak key or SHA-1", hasToken, func(d *Deployment, m Message) {
@@ -57,7 +60,8 @@ var tokenFlaws = []messageFlaw{
 	onlyIf("genuine token of another provider", hasToken, func(d *Deployment, m Message) {
 		t := m.By.Token
 		t.Issuer = Pick(d.Rand, without(append([]statement.IssuerName{"unknown"}, issuerNames...), t.Issuer)...)
-		t.By, t.Claims["iss"] = d.providerOf(t.Issuer), issuerURL(t.Issuer)
+		t.By = d.providerOf(t.Issuer)
+		t.Claims["iss"] = issuerURL(t.Issuer)
 	}),
 	onlyIf("token with another iss", hasToken, func(d *Deployment, m Message) {
 		url := issuerURL(m.By.Token.Issuer)
@@ -107,7 +111,8 @@ var tokenFlaws = []messageFlaw{
 		m.By.Token.set(d.issuerOf(m).Groups, Pick[any](d.Rand, object, object, []any{object}, "dev,dba,leads"))
 	}),
 	onlyIf("name that needs escapes", isKnownOnlyByToken, func(d *Deployment, m Message) {
-		t, issuer := m.By.Token, d.issuerOf(m)
+		t := m.By.Token
+		issuer := d.issuerOf(m)
 		name := Pick(d.Rand, "Zoë", "zoe smith", `CORP\zoe`, "zo%c3%ab", "-zoe", "", "\u0430lice", strings.Repeat("ë", 17))
 		t.set(issuer.Name, name)
 		t.set(issuer.Subject, "id-escaped")
@@ -208,7 +213,8 @@ var jobTokenFlaws = []messageFlaw{
 		m.By.Token.Claims["aud"] = Pick(d.Rand, []string{"wiki"}, []string{})
 	}),
 	onlyIf("job whose key is in the nonce", hasJobToken, func(_ *Deployment, m Message) {
-		m.By.Token.Binding, m.By.Token.Claims["aud"] = "nonce", "pim-ssh"
+		m.By.Token.Binding = "nonce"
+		m.By.Token.Claims["aud"] = "pim-ssh"
 	}),
 	onlyIf("job under another job's name", hasJobToken, func(d *Deployment, m Message) {
 		m.By.Person = Pick(d.Rand, without([]statement.Person{"deploy-job", "test-job", "web-vm"}, m.By.Person)...)

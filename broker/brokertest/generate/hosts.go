@@ -59,7 +59,8 @@ func hostNames(r *rand.Rand, count int) (names []statement.HostName) {
 }
 
 func randomLabels(r *rand.Rand, count int) map[string]string {
-	all, labels := map[string]string{"tier": Pick(r, "db", "web"), "site": Pick(r, "zrh", "ber")}, map[string]string{}
+	all := map[string]string{"tier": Pick(r, "db", "web"), "site": Pick(r, "zrh", "ber")}
+	labels := map[string]string{}
 	for _, label := range some(r, count, "tier", "site") {
 		labels[label] = all[label]
 	}

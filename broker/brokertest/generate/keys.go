@@ -41,7 +41,8 @@ func pooledKey(kind, name string, create func() Key) Key {
 		return k.(Key)
 	}
 	k := create()
-	k.name, k.Public = name, statement.Key(bytes.TrimSpace(ssh.MarshalAuthorizedKey(k.signer.PublicKey())))
+	k.name = name
+	k.Public = statement.Key(bytes.TrimSpace(ssh.MarshalAuthorizedKey(k.signer.PublicKey())))
 	keyPool.Store(k.Public, k)
 	keyPool.Store(keyName{kind, name}, k)
 	return k
@@ -88,7 +89,8 @@ func shortRSAKey() Key {
 // sha1RSAKey is the pair of rsaKey, signing with the algorithm ssh-rsa.
 func sha1RSAKey() Key {
 	k := rsaKey()
-	k.signer, k.isWeak = sha1Signer{k.signer.(ssh.AlgorithmSigner)}, true
+	k.signer = sha1Signer{k.signer.(ssh.AlgorithmSigner)}
+	k.isWeak = true
 	return k
 }
 
@@ -114,7 +116,8 @@ func (k Key) Signer() ssh.Signer {
 	case signtest.SecurityKey:
 		return signer.WithFlags(flags)
 	case signtest.Passkey:
-		signer.Origin, signer.Flags = k.Origin, flags|k.extraFlags|when(k.Synced, signtest.Synced)
+		signer.Origin = k.Origin
+		signer.Flags = flags | k.extraFlags | when(k.Synced, signtest.Synced)
 		signer.After = fmt.Sprintf(`,"crossOrigin":%t}`, k.Framed)
 		if k.Framed && k.hasTopOrigin {
 			signer.After = `,"topOrigin":"https://evil.test"}`

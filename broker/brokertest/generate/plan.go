@@ -56,7 +56,8 @@ func (d *Deployment) HonestFor(role statement.RoleName, host Host, requester Act
 }
 
 func (d *Deployment) plan(way Way, name statement.RoleName, host Host, requester Actor, at statement.Time) *Plan {
-	r, doc := d.Rand, d.doc()
+	r := d.Rand
+	doc := d.doc()
 	role, exists := doc.Roles[name]
 	if !exists {
 		return nil
@@ -86,7 +87,8 @@ func (d *Deployment) plan(way Way, name statement.RoleName, host Host, requester
 		d.chooseHosts(p, hosts, role.ByLabel && (way == "by-label" || Chance(r, 40)))
 	}
 	if way == "extension" {
-		p.Request.Extends, p.Request.At = randomGrantID(d), at.Add(step)
+		p.Request.Extends = randomGrantID(d)
+		p.Request.At = at.Add(step)
 	}
 	if !entry.isActive || len(p.Request.Labels) > 0 && entry.Hosts != nil {
 		d.planApprovals(p, way, role)
@@ -166,16 +168,20 @@ func (d *Deployment) planApprovals(p *Plan, way Way, role policy.Role) {
 		role.Passkeys))
 	for _, part := range role.Quorum() {
 		for range part.Count {
-			names, at := part.From, p.Request.Created.Add(Pick(r, 0, 1, minute, step))
+			names := part.From
+			at := p.Request.Created.Add(Pick(r, 0, 1, minute, step))
 			if useFallback {
 				fallback := Pick(r, role.Fallback...)
-				names, at, useFallback = fallback.From, p.Request.Created.Add(fallback.After+Pick(r, 0, 0, minute)),
-					false
+				names = fallback.From
+				at = p.Request.Created.Add(fallback.After + Pick(r, 0, 0, minute))
+				useFallback = false
 			}
 			by := d.newApprover(p, names, at)
 			listed := d.doc().People[by.Person].Passkeys
 			if passkeys > 0 && len(listed) > 0 && !slices.ContainsFunc(names, isDirectoryGroup) {
-				by.Key, by.Token, passkeys = KeyFor(listed[0]), nil, passkeys-1
+				by.Key = KeyFor(listed[0])
+				by.Token = nil
+				passkeys = passkeys - 1
 				by.Key.Origin = string(d.doc().Page)
 				by.Key.Synced = role.Factors.Approve != policy.SecurityKey && Chance(r, 50)
 			}
@@ -226,7 +232,8 @@ func (p *Plan) start() statement.Time {
 
 // shift moves the whole plan in time.
 func (p *Plan) shift(by statement.Seconds) {
-	p.Request.At, p.Request.Expires = shifted(p.Request.At, by), p.Request.Expires.Add(by)
+	p.Request.At = shifted(p.Request.At, by)
+	p.Request.Expires = p.Request.Expires.Add(by)
 	for _, kind := range planKinds {
 		for _, m := range p.messages(kind) {
 			m.moveTo(m.Head.Created.Add(by))
@@ -263,6 +270,7 @@ func (a *Approval) message() Message { return Message{&a.Decision.Head, &a.By} }
 // moveTo dates a message, and keeps its lifetime and the age of its token.
 func (m Message) moveTo(created statement.Time) {
 	by := created.Sub(m.Head.Created)
-	m.Head.Created, m.Head.NotAfter = created, m.Head.NotAfter.Add(by)
+	m.Head.Created = created
+	m.Head.NotAfter = m.Head.NotAfter.Add(by)
 	m.By.Token.shift(by)
 }

@@ -54,7 +54,8 @@ func randomPolicy(r *rand.Rand) policy.Document {
 		doc.Issuers[name] = randomIssuer(r, name)
 	}
 	admins := without(Users, plainOnly)
-	doc.Operators, doc.OperatorSecondFactor = some(r, 1+r.IntN(2), admins...), adminFactor(r)
+	doc.Operators = some(r, 1+r.IntN(2), admins...)
+	doc.OperatorSecondFactor = adminFactor(r)
 	doc.Stewards = policy.Stewards{Threshold: 1 + r.IntN(2), People: some(r, 3, admins...),
 		SecondFactor: adminFactor(r), Delay: when(doc.Breakglass != nil && Chance(r, 30), hour)}
 	for _, way := range model.AllWays {
@@ -68,9 +69,11 @@ const recipient = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8
 
 func randomUser(r *rand.Rand, user statement.Person, hasSecurityKey bool) policy.PersonEntry {
 	name := string(user)
-	plain, security := PlainKey(name), SecurityKey(name)
+	plain := PlainKey(name)
+	security := SecurityKey(name)
 	if Chance(r, 5) {
-		plain, security = ecdsaKey(name), ecdsaSecurityKey(name)
+		plain = ecdsaKey(name)
+		security = ecdsaSecurityKey(name)
 	} else if user == "frank" && Chance(r, 5) {
 		plain = rsaKey()
 	}
@@ -92,7 +95,8 @@ func randomBreakglass(r *rand.Rand) *policy.Breakglass {
 		Delay: Pick(r, hour, 2*hour)}
 	names := []policy.CustodianName{"c1", "c2", "c3"}
 	if Chance(r, 15) {
-		b.Needed, names = 1, names[:1]
+		b.Needed = 1
+		names = names[:1]
 	}
 	for _, name := range names {
 		b.Custodians[name] = PlainKey("custodian " + string(name)).Public
@@ -121,21 +125,27 @@ func publishedKeys() (sets []policy.KeySet) {
 func randomIssuer(r *rand.Rand, name statement.IssuerName) policy.Issuer {
 	issuer := policy.Issuer{URL: issuerURL(name), Keys: providerKeysOf(name)}
 	if Chance(r, 40) {
-		issuer.Keys, issuer.KeysURL = nil, issuer.URL+"/keys"
+		issuer.Keys = nil
+		issuer.KeysURL = issuer.URL + "/keys"
 	}
 	if name == "ci" || name == "cloud" {
 		return issuer
 	}
-	issuer.Client, issuer.Subject, issuer.Name = "pim-ssh", Pick(r, "sub", "sub", "oid"), "preferred_username"
+	issuer.Client = "pim-ssh"
+	issuer.Subject = Pick(r, "sub", "sub", "oid")
+	issuer.Name = "preferred_username"
 	issuer.Account = when(name == "corp" || Chance(r, 50), "posix_login")
-	issuer.Groups, issuer.Scopes = Pick(r, "groups", "groups", "realm.roles"), []string{"profile"}
+	issuer.Groups = Pick(r, "groups", "groups", "realm.roles")
+	issuer.Scopes = []string{"profile"}
 	if Chance(r, 40) {
-		issuer.Name, issuer.Domain = "email", string(name)+".example"
+		issuer.Name = "email"
+		issuer.Domain = string(name) + ".example"
 	}
 	issuer.Claims = when(Chance(r, 50), map[string]string{"email_verified": "true", "hd": "corp.example"})
 	issuer.SecondFactor = Pick(r, map[string][]string{"amr": {"hwk", "mfa"}},
 		map[string][]string{"acr": {"gold"}, "amr": {"mfa"}})
-	issuer.SinceIssued, issuer.Lasts = Chance(r, 30), sessionLength(r)
+	issuer.SinceIssued = Chance(r, 30)
+	issuer.Lasts = sessionLength(r)
 	return issuer
 }
 

@@ -85,7 +85,8 @@ func (d *Deployment) Head(kind statement.Kind, at statement.Time) statement.Head
 
 // Signed translates a proof for the model. A signature that is not in the record for these bytes is nobody's.
 func (d *Deployment) Signed(p statement.Proof) model.Signed {
-	s, hash := model.Signed{Payload: p.Payload}, p.Hash()
+	s := model.Signed{Payload: p.Payload}
+	hash := p.Hash()
 	for _, signature := range p.Signatures {
 		s.Signatures = append(s.Signatures, d.record.signature(signedBytes{hash, statement.HashOf(signature)}))
 	}

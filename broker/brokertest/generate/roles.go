@@ -95,7 +95,8 @@ var traits = []trait{
 		role.Ticket = when(has, Pick(r, "(INC|CHG)-[0-9]+", "INC-[0-9]+|CHG-[0-9]+", "(INC-[0-9]+)?"))
 	}},
 	{"longest", 100, func(r *rand.Rand, role *policy.Role, _ bool) {
-		role.Longest, role.Default = Pick(r, 3*step, hour, hour+3*step, 2*hour, 4*hour), 2*step
+		role.Longest = Pick(r, 3*step, hour, hour+3*step, 2*hour, 4*hour)
+		role.Default = 2 * step
 	}},
 	{"pending", 100, func(r *rand.Rand, role *policy.Role, _ bool) { role.Pending = Pick(r, 4*step, hour, 24*hour) }},
 	{"offline", 100, func(r *rand.Rand, role *policy.Role, _ bool) {
@@ -187,7 +188,8 @@ func EditRole(r *rand.Rand, doc *policy.Document, name statement.RoleName) {
 	case !exists:
 		return
 	case len(role.Dated)+len(role.Active) > 0 && Chance(r, 60):
-		role.Dated, role.Active = moveLimits(r, role.Dated, false), moveLimits(r, role.Active, true)
+		role.Dated = moveLimits(r, role.Dated, false)
+		role.Active = moveLimits(r, role.Active, true)
 	case Chance(r, 25):
 		role.Longest = Pick(r, 3*step, hour, 2*hour, 8*hour)
 	default:

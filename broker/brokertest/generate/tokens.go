@@ -87,7 +87,8 @@ func (t *Token) clone() *Token {
 
 func (t *Token) shift(by statement.Seconds) {
 	if t != nil {
-		t.Issued, t.Authenticated = shifted(t.Issued, by), shifted(t.Authenticated, by)
+		t.Issued = shifted(t.Issued, by)
+		t.Authenticated = shifted(t.Authenticated, by)
 	}
 }
 
@@ -96,22 +97,24 @@ func shifted(t statement.Time, by statement.Seconds) statement.Time { return whe
 // set sets a claim by its path, such as realm.roles.
 func (t *Token) set(path string, value any) {
 	if outer, inner, isNested := strings.Cut(path, "."); isNested {
-		path, value = outer, map[string]any{inner: value}
+		path = outer
+		value = map[string]any{inner: value}
 	}
 	t.Claims[path] = value
 }
 
 // signToken signs a token for a key, and records which provider did.
 func (d *Deployment) signToken(t *Token, deployment statement.Hash, key statement.Key) statement.SignIn {
-	salt, claims := nonce(d.Rand), maps.Clone(t.Claims)
+	salt := nonce(d.Rand)
+	claims := maps.Clone(t.Claims)
 	commitment := statement.Commitment(cmp.Or(t.ForDeployment, deployment), cmp.Or(t.ForKey, key), salt)
 	if others, isList := claims[t.Binding].([]string); isList {
 		claims[t.Binding] = append([]string{commitment}, others...)
 	} else {
 		claims[t.Binding] = commitment
 	}
-	claims["iat"], claims["auth_time"] = when[any](t.Issued != 0, int64(t.Issued)),
-		when[any](t.Authenticated != 0, int64(t.Authenticated))
+	claims["iat"] = when[any](t.Issued != 0, int64(t.Issued))
+	claims["auth_time"] = when[any](t.Authenticated != 0, int64(t.Authenticated))
 	claims["exp"] = int64(t.Issued.Add(statement.Day))
 	maps.DeleteFunc(claims, func(_ string, value any) bool { return value == nil })
 

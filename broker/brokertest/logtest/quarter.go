@@ -163,9 +163,11 @@ func (q *Quarter) grant(n int) {
 	login := statement.Report{What: statement.SessionOpened, Grant: id, Session: fmt.Sprint("s-", 1000*(n+1)),
 		Service: "sshd", Account: "postgres"}
 	q.Report(host, login)
-	batches, runs := 5, 1
+	batches := 5
+	runs := 1
 	if n%5 == 4 {
-		batches, runs = 10, 23
+		batches = 10
+		runs = 23
 	}
 	for i := range batches {
 		q.At(q.Time+statement.Time(60*(i+1)), func() {

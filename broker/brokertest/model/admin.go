@@ -112,9 +112,11 @@ func (b Block) isNewerThan(other Block) bool {
 // that it names or a later one allows it, even before the host has that revision. Only a steward of the newest revision
 // can unblock, and only another user's keys.
 func (c Chain) Block(s Signed) (Block, Reason) {
-	m, newest := decode(s), c.Newest()
+	m := decode(s)
+	newest := c.Newest()
 	if !m.Lift && m.Policy.Revision > newest.Revision {
-		m.Policy.Revision, m.Policy.Hash = newest.Revision, newest.Hash
+		m.Policy.Revision = newest.Revision
+		m.Policy.Hash = newest.Hash
 	}
 	if why := c.checkHeader(m, "block"); why != OK {
 		return Block{}, why
@@ -150,7 +152,8 @@ func (c Chain) canBlock(user, key string) bool {
 // signs it first. If the policy has custodians, enough of them must sign it too.
 func (c Chain) Restore(s Signed) (epoch uint64, at Time, why Reason) {
 	first := min(1, len(s.Signatures))
-	m, p := decode(Signed{Payload: s.Payload, Signatures: s.Signatures[:first]}), c.Newest()
+	m := decode(Signed{Payload: s.Payload, Signatures: s.Signatures[:first]})
+	p := c.Newest()
 	byCustodian := func(s Signature) bool { return s.isFor("restore") && slices.Contains(p.custodianKeys(), s.Key) }
 	switch why := cmp.Or(c.checkHeader(m, "restore"), p.checkOperator(m)); {
 	case why != OK:

@@ -56,13 +56,15 @@ func (c Chain) grant(r request, decisions []*message, published Published) (Gran
 		Keys: r.Keys, Admin: r.Admin, Extends: r.Extends, Rights: r.role,
 		request: r, since: c[r.Policy.Revision-1:], newest: r.Created,
 	}
-	duration, byName := r.Duration, len(r.Labels) == 0 && r.Admin == ""
+	duration := r.Duration
+	byName := len(r.Labels) == 0 && r.Admin == ""
 	for _, d := range decisions {
 		if why := c.checkDecision(r, d); why != OK {
 			return Grant{}, why
 		}
 		if d.Hosts != nil && !byName {
-			g.Hosts, byName = d.Hosts, true
+			g.Hosts = d.Hosts
+			byName = true
 		} else if d.Hosts != nil {
 			g.Hosts = filter(g.Hosts, func(name string) bool { return slices.Contains(d.Hosts, name) })
 		}
@@ -151,7 +153,8 @@ func (g Grant) On(h Host, now Time) (until Time, why Reason) {
 
 // endOn says whether the grant covers a host, and when its window ends there.
 func (g Grant) endOn(h Host) (Time, Reason) {
-	p, byName := g.request.policy, len(g.Hosts) > 0
+	p := g.request.policy
+	byName := len(g.Hosts) > 0
 	switch {
 	case g.Admin != "" || !p.selects(g.Rights.Hosts, h):
 		return 0, WrongHost

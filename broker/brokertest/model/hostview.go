@@ -85,7 +85,8 @@ func (v *HostView) MayExempt(account string) bool {
 // ShowRestore records a restore that begins a new epoch.
 func (v *HostView) ShowRestore(s Signed) {
 	if epoch, at, why := v.chain.Restore(s); why == OK && epoch >= v.epoch {
-		v.epoch, v.host.Restored = epoch, max(v.host.Restored, at)
+		v.epoch = epoch
+		v.host.Restored = max(v.host.Restored, at)
 	}
 }
 

@@ -79,7 +79,8 @@ func (c Chain) identifyByToken(a actor, m *message, published Published) (actor,
 	case owner != "" && !a.listed:
 		return actor{}, ForeignKey
 	}
-	a.issuer, a.claims = m.SignIn.Issuer, token
+	a.issuer = m.SignIn.Issuer
+	a.claims = token
 
 	sum := sha256.Sum256(fmt.Appendf(nil, "pim-ssh sign-in 1\n%s\n%s\n%s\n", c[0].Hash, m.signature.Key, m.SignIn.Salt))
 	binding := "pim-ssh." + base64.RawURLEncoding.EncodeToString(sum[:])
@@ -108,7 +109,9 @@ func (c Chain) identifyByToken(a actor, m *message, published Published) (actor,
 
 // readJob reads the token of a workload identity, which is bound to the signing key by its audience.
 func (a *actor) readJob(machine Machine, binding string) Reason {
-	a.machine, a.subject, a.since = true, a.claims.text("sub"), a.claims.time("iat")
+	a.machine = true
+	a.subject = a.claims.text("sub")
+	a.since = a.claims.time("iat")
 	switch {
 	case machine.Issuer != a.issuer:
 		return UnknownIssuer
@@ -123,7 +126,8 @@ func (a *actor) readJob(machine Machine, binding string) Reason {
 // readUser reads the token of a user, which is bound to the signing key by its nonce.
 func (a *actor) readUser(p *Policy, issuer Issuer, binding string) Reason {
 	token := a.claims
-	a.subject, a.since = token.text(issuer.Subject), token.time("iat")
+	a.subject = token.text(issuer.Subject)
+	a.since = token.time("iat")
 	if !issuer.SinceIssued {
 		a.since = min(a.since, token.time("auth_time"))
 	}

@@ -9,7 +9,8 @@ type Owner struct {
 
 // Owners returns whose created accounts the holder of a grant may use.
 func (c Chain) Owners(g Grant) map[Owner]bool {
-	p, by := c.Newest(), g.request.by
+	p := c.Newest()
+	by := g.request.by
 	user, listed := p.People[g.Person]
 	if !listed {
 		return map[Owner]bool{{Issuer: p.Issuers[by.issuer].URL, Subject: by.subject}: true}

@@ -284,7 +284,8 @@ func hasAccount(accounts []string, account string) bool {
 
 // OpensWithoutGrant reports whether listed_keys_only lets a key log in to an account on a host.
 func (p *Policy) OpensWithoutGrant(h Host, account, key string) bool {
-	only, owner := p.ListedKeysOnly, p.ownerOf(key)
+	only := p.ListedKeysOnly
+	owner := p.ownerOf(key)
 	return only != nil && p.selects(only.Hosts, h) && !slices.Contains(only.Except, account) &&
 		p.lists(owner, key) && p.People[owner].Account == account
 }

@@ -32,7 +32,8 @@ func (v *HostView) MayStart(u Use, now Now) (best Grant, until Time, why Reason)
 		}
 		grants, refused := v.grantsOf(v.chain, m, usable)
 		if v.isBlocked(m) {
-			grants, refused = nil, KeyBlocked
+			grants = nil
+			refused = KeyBlocked
 		}
 		if refused != OK {
 			why = refused
@@ -48,7 +49,8 @@ func (v *HostView) MayStart(u Use, now Now) (best Grant, until Time, why Reason)
 			case v.isOffline(g.Rights, now):
 				why = TooLongOffline
 			case end > until:
-				best, until = g, end
+				best = g
+				until = end
 			}
 		}
 	}

@@ -32,7 +32,8 @@ func TestTheSearchFindsWhatTheProductProvesUntilTheHostSeesItEnd(t *testing.T) {
 		c.Count("login")
 		use := model.Use{Account: string(g.Logins()[0]), Key: string(generate.Pick(c.Rand, g.Keys...))}
 		at := model.Time(max(g.From, g.Newest))
-		now, end := model.Now{Wall: at, True: at}, model.Time(g.On(host).Until)
+		now := model.Now{Wall: at, True: at}
+		end := model.Time(g.On(host).Until)
 		view := model.NewHostView(world, d.Model, plan.Host.Model(), "")
 		view.Contact(now)
 		if _, until, why := view.MayStart(use, now); at < end && (why != model.OK || until < end) {
@@ -57,7 +58,8 @@ func TestListedKeysOpenTheSameAccountsAsInSSHDsFiles(t *testing.T) {
 		d := generate.New(c.Rand, func(doc *policy.Document) {
 			doc.ListedKeysOnly = &policy.ListedKeysOnly{Hosts: policy.Selector{Labels: map[string]string{"tier": "db"}}}
 		})
-		doc, host := d.Chain.Current(), generate.Pick(c.Rand, generate.Hosts...)
+		doc := d.Chain.Current()
+		host := generate.Pick(c.Rand, generate.Hosts...)
 		files := configfiles.ForChain(configfiles.Platform{}, d.Chain, host.Name, host.Under(doc).Labels).OwnKeyFiles()
 		for _, account := range generate.Accounts {
 			for _, user := range doc.People {

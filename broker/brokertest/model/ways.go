@@ -37,7 +37,8 @@ var AllWays = []Way{
 
 // ways names the features that the grant relies on. It decides nothing.
 func (g Grant) ways(seated []approval) []Way {
-	r, role := g.request, g.Rights
+	r := g.request
+	role := g.Rights
 	some := func(is func(approval) bool) bool { return slices.ContainsFunc(seated, is) }
 	regular := func(a approval) bool {
 		return slices.ContainsFunc(role.parts(), func(part Part) bool { return r.policy.isAmong(a.by, part.From...) })

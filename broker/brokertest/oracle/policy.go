@@ -142,7 +142,8 @@ func (p Policy) quorumComplete(r Request) (at int64, full bool) {
 			}
 		}
 		if (!full || moment.Created < at) && p.canFill(role, r.Terms, places, counting) {
-			at, full = moment.Created, true
+			at = moment.Created
+			full = true
 		}
 	}
 	return at, full

@@ -169,7 +169,8 @@ func (p Policies) Opens(r Request) map[string]Window {
 	if !full || !meetsDemands(role, r.Terms) {
 		return nil
 	}
-	from, longest := max(r.begins(), at), r.Duration
+	from := max(r.begins(), at)
+	longest := r.Duration
 	for _, then := range p[r.Revision-1:] {
 		longest = min(longest, then.Roles[r.Role].Longest)
 	}

@@ -55,7 +55,8 @@ func (p Policies) Approve(r Request, y Approval, now int64) (Request, []Kind) {
 	why.when(y.Created > r.Expires, Expired)
 	why.when(y.Duration > r.Duration || slices.ContainsFunc(y.Hosts,
 		func(h string) bool { return !slices.Contains(r.Hosts, h) }), Invalid)
-	r.Approvals, r.Decided = append(slices.Clone(r.Approvals), y), append(slices.Clone(r.Decided), y.Person)
+	r.Approvals = append(slices.Clone(r.Approvals), y)
+	r.Decided = append(slices.Clone(r.Decided), y.Person)
 	if _, full := policy.quorumComplete(r); full {
 		r = p.open(r, now, &why)
 	}
@@ -69,7 +70,8 @@ func (p Policies) Deny(r Request, person string, created, now int64, rules int) 
 		why = r.checkPending(now)
 	}
 	r.Decided = append(slices.Clone(r.Decided), person)
-	r.State, r.Closed = RequestDenied, now
+	r.State = RequestDenied
+	r.Closed = now
 	return r, why
 }
 
@@ -110,7 +112,8 @@ func (p Policies) Withdraw(r Request, person string, now int64) (Request, []Kind
 		return r, []Kind{Denied}
 	}
 	why := r.checkPending(now)
-	r.State, r.Closed = Withdrawn, now
+	r.State = Withdrawn
+	r.Closed = now
 	return r, why
 }
 
@@ -132,7 +135,8 @@ func (p Policies) mayRevoke(r Request, person string) bool {
 
 func (p Policies) end(r Request, person string, how State, may bool, now int64) (Request, []Kind) {
 	why := p.checkLive(r, person, may, now)
-	r.GrantEnded, r.Closed = how, now
+	r.GrantEnded = how
+	r.Closed = now
 	return r, why
 }
 
@@ -173,7 +177,8 @@ func (p Policies) Adopted(r Request, now int64, rules int) Request {
 	after.Windows = open
 	switch {
 	case r.Live(now) && len(open) == 0:
-		r.GrantEnded, r.Closed = Revoked, now
+		r.GrantEnded = Revoked
+		r.Closed = now
 	case r.Live(now):
 		for host, w := range open {
 			open[host] = Window{w.From, min(w.Until, r.Windows[host].Until)}
@@ -193,9 +198,11 @@ func (p Policies) Adopted(r Request, now int64, rules int) Request {
 func (r Request) Due(now int64) (Request, bool) {
 	switch {
 	case r.State == Pending && now > r.Deadline():
-		r.State, r.Closed = RequestExpired, now
+		r.State = RequestExpired
+		r.Closed = now
 	case r.State == Approved && r.GrantEnded == "" && now >= r.Window().Until:
-		r.GrantEnded, r.Closed = Lapsed, now
+		r.GrantEnded = Lapsed
+		r.Closed = now
 	default:
 		return r, false
 	}

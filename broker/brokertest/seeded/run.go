@@ -44,7 +44,8 @@ func NewRand(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 1)) }
 // outcomes, which -v shows, and returns them.
 func Run(t testing.TB, count uint64, check func(*Case) error) *Outcomes {
 	t.Helper()
-	first, seeds := max(*seedFlag, 1), cmp.Or(*seedsFlag, count)
+	first := max(*seedFlag, 1)
+	seeds := cmp.Or(*seedsFlag, count)
 	if *seedFlag != 0 && *seedsFlag == 0 {
 		seeds = 1
 	}

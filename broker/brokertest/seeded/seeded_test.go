@@ -27,9 +27,14 @@ func (r *recorder) Fatalf(format string, args ...any) {
 
 // failuresOf runs a test with these flags, and returns its failures.
 func failuresOf(t *testing.T, seed, seeds uint64, test func(testing.TB)) string {
-	defer func(seed, seeds uint64) { *seedFlag, *seedsFlag = seed, seeds }(*seedFlag, *seedsFlag)
-	*seedFlag, *seedsFlag = seed, seeds
-	r, done := &recorder{TB: t}, make(chan struct{})
+	defer func(seed, seeds uint64) {
+		*seedFlag = seed
+		*seedsFlag = seeds
+	}(*seedFlag, *seedsFlag)
+	*seedFlag = seed
+	*seedsFlag = seeds
+	r := &recorder{TB: t}
+	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		test(r)
@@ -100,7 +105,8 @@ func TestStarvedOutcomesFailOnlyAFullRun(t *testing.T) {
 }
 
 func TestSharedValueDependsOnlyOnSeed(t *testing.T) {
-	one, other := Shared(10, (*rand.Rand).Uint64), Shared(10, (*rand.Rand).Uint64)
+	one := Shared(10, (*rand.Rand).Uint64)
+	other := Shared(10, (*rand.Rand).Uint64)
 	if one(&Case{Seed: 10}) != one(&Case{Seed: 19}) || one(&Case{Seed: 19}) == one(&Case{Seed: 20}) {
 		t.Error("the seeds 10 to 19, and no others, must share a value")
 	}

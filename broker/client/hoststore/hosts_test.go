@@ -92,7 +92,9 @@ func (f fleet) want(t *testing.T, dir string, unsaved *Unsaved) {
 }
 
 func TestEveryHostIsFoundAfterAnyChanges(t *testing.T) {
-	dir, random, all := t.TempDir(), rand.New(rand.NewPCG(1, 2)), fleetOf(30, 0)
+	dir := t.TempDir()
+	random := rand.New(rand.NewPCG(1, 2))
+	all := fleetOf(30, 0)
 	all.mustSave(t, dir)
 	bases := map[string]bool{}
 	for generation := 1; generation < 40; generation++ {
@@ -137,7 +139,8 @@ func TestAnyOneFileIsRepaired(t *testing.T) {
 				}
 				fleetOf(20, 0).mustSave(t, dir)
 				outdated := read(file)
-				all, changes := fleetOf(20, 1), fleetOf(4, 2)
+				all := fleetOf(20, 1)
+				changes := fleetOf(4, 2)
 				all.mustSave(t, dir)
 				changes.mustSave(t, dir)
 				maps.Copy(all, changes)
@@ -196,7 +199,8 @@ func FuzzHostsFile(f *testing.F) {
 	f.Add(lines{"host:h0": "{}", baseKey: "1"}.encode())
 	f.Add([]byte("00000000\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		dir, all := t.TempDir(), fleetOf(2, 0)
+		dir := t.TempDir()
+		all := fleetOf(2, 0)
 		all.mustSave(t, dir)
 		must(t, os.WriteFile(filepath.Join(dir, File), data, 0o600))
 		all.want(t, dir, nil)
@@ -228,10 +232,12 @@ func FuzzLegacyFiles(f *testing.F) {
 
 // Named pipes in place of the bases hold the reader up, while a writer finishes the first copy behind it.
 func TestASlowReaderMeetsAWriterAtBothCopies(t *testing.T) {
-	dir, next := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	next := t.TempDir()
 	fleetOf(20, 0).mustSave(t, dir)
 	fleetOf(21, 1).mustSave(t, next)
-	firstBase, secondBase := filepath.Join(dir, File+baseSuffix), filepath.Join(dir, copyFile+baseSuffix)
+	firstBase := filepath.Join(dir, File+baseSuffix)
+	secondBase := filepath.Join(dir, copyFile+baseSuffix)
 	for _, base := range []string{firstBase, secondBase} {
 		must(t, os.Remove(base))
 		must(t, syscall.Mkfifo(base, 0o600))
@@ -265,7 +271,8 @@ func TestAnOpenReaderHoldsUpNobody(t *testing.T) {
 }
 
 func TestARunningProgramSeesFilesThatWereRestoredInPlace(t *testing.T) {
-	dir, backup := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	backup := t.TempDir()
 	fleetOf(1, 0).mustSave(t, dir)
 	fleetOf(1, 0).want(t, dir, nil)
 	fleetOf(3, 1).mustSave(t, backup)

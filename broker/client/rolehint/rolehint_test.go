@@ -9,7 +9,8 @@ import (
 )
 
 func TestAnAccountLeadsToTheRolesThatGiveIt(t *testing.T) {
-	postgres, anyHost := []statement.Account{"postgres"}, policy.Selector{Any: true}
+	postgres := []statement.Account{"postgres"}
+	anyHost := policy.Selector{Any: true}
 	doc := &policy.Document{
 		People: map[statement.Person]policy.PersonEntry{"alice": {}, "bob": {}, "carol": {}},
 		Roles: map[statement.RoleName]policy.Role{
@@ -20,7 +21,8 @@ func TestAnAccountLeadsToTheRolesThatGiveIt(t *testing.T) {
 				Hosts: policy.Selector{Names: []statement.HostName{"test1"}}},
 		},
 	}
-	db1, db2 := broker.Host{Name: "db1", Labels: map[string]string{"tier": "db"}}, broker.Host{Name: "db2"}
+	db1 := broker.Host{Name: "db1", Labels: map[string]string{"tier": "db"}}
+	db2 := broker.Host{Name: "db2"}
 	test1 := broker.Host{Name: "test1", Labels: map[string]string{}}
 	for name, c := range map[string]struct {
 		person     statement.Person

@@ -19,7 +19,8 @@ import (
 func readUnder(t *testing.T, version int, more token) (*policy.SignIn, error) {
 	p := brokertest.NewProvider(t, "corp")
 	issuer := p.Issuer()
-	issuer.Account, issuer.Claims = "login", map[string]string{"email_verified": "true"}
+	issuer.Account = "login"
+	issuer.Claims = map[string]string{"email_verified": "true"}
 	for claim, usual := range (token{"login": "zoe", "email_verified": true}) {
 		if _, has := more[claim]; !has {
 			more[claim] = usual

@@ -12,9 +12,11 @@ import (
 )
 
 func TestASignInLastsByTheRevisionsThatHaveItsIssuer(t *testing.T) {
-	p, d := brokertest.NewProvider(t, "corp"), brokertest.New(t, nil)
+	p := brokertest.NewProvider(t, "corp")
+	d := brokertest.New(t, nil)
 	d.AdoptPolicy(d.SignPolicy(d.NextPolicy(func(doc *policy.Document) { p.AddTo(doc); doc.V = 5 }), "dave"))
-	head, end := headOfZoe(p, d.Chain.Deployment(), nil), now.Add(statement.Day-10)
+	head := headOfZoe(p, d.Chain.Deployment(), nil)
+	end := now.Add(statement.Day - 10)
 	for head.Policy.Revision = range 3 { // there is no revision 0, and revision 1 has no issuer
 		head.Created = end - 1
 		if s, err := claims.Verify(d.Chain, head, signtest.Public(laptop)); err != nil || s.Until != end {
@@ -28,7 +30,8 @@ func TestASignInLastsByTheRevisionsThatHaveItsIssuer(t *testing.T) {
 }
 
 func TestARoleCanRequireAnIssuerAndRecentMFA(t *testing.T) {
-	atCorp, recent := policy.Role{SignIn: "corp"}, policy.Role{Factors: policy.Factors{Fresh: 300}}
+	atCorp := policy.Role{SignIn: "corp"}
+	recent := policy.Role{Factors: policy.Factors{Fresh: 300}}
 	withMFA := func(age statement.Seconds) policy.SignIn { return policy.SignIn{SecondFactor: true, At: now.Add(-age)} }
 	for name, c := range map[string]struct {
 		role   policy.Role

@@ -32,7 +32,8 @@ func jwkOf(t testing.TB, p *brokertest.Provider, use string) string {
 
 func TestKeysComeOnlyFromTheProvidersServer(t *testing.T) {
 	p := brokertest.NewProvider(t, "corp")
-	key, other := jwkOf(t, p, "sig"), jwkOf(t, brokertest.NewProvider(t, "corp"), "enc")
+	key := jwkOf(t, p, "sig")
+	other := jwkOf(t, brokertest.NewProvider(t, "corp"), "enc")
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/keys":

@@ -34,7 +34,9 @@ func Run(ctx context.Context, command, audience string) (token string, err error
 	stderr := &capped{full: func() {}}
 	cmd := shell(ctx, command)
 	cmd.Env = append(os.Environ(), AudienceVariable+"="+audience)
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = stdout, stderr, time.Second
+	cmd.Stdout = stdout
+	cmd.Stderr = stderr
+	cmd.WaitDelay = time.Second
 	err = cmd.Run()
 	words := strings.Fields(string(text.Decode(stdout.data)))
 	switch {

@@ -96,7 +96,8 @@ func (s Seed) Check(code string, at statement.Time) (step uint64, right bool) {
 	for candidate := max(1, now) - 1; candidate <= now+1; candidate++ {
 		want, err := s.Code(candidate)
 		if err == nil && same(want, code) {
-			step, right = candidate, true
+			step = candidate
+			right = true
 		}
 	}
 	return step, right

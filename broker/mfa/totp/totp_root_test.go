@@ -15,12 +15,14 @@ import (
 
 // TestCodesMatchOathtool compares codes of a thousand random seeds, at random times, with those of Debian's oathtool.
 func TestCodesMatchOathtool(t *testing.T) {
-	random, runs := mathrand.New(mathrand.NewPCG(6238, 4226)), 1000
+	random := mathrand.New(mathrand.NewPCG(6238, 4226))
+	runs := 1000
 	if !soak.On {
 		runs = 50
 	}
 	for i := range runs {
-		s, at := seed(t), statement.Time(1+random.Int64N(1<<32))
+		s := seed(t)
+		at := statement.Time(1 + random.Int64N(1<<32))
 		out, err := exec.Command("oathtool", "--totp", "--now", at.Std().UTC().Format("2006-01-02 15:04:05 UTC"),
 			hex.EncodeToString(s.Secret)).Output()
 		if err != nil {

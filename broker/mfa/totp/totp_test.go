@@ -54,7 +54,8 @@ func TestRFC6238Vectors(t *testing.T) {
 
 // TestCodesOfNeighbouringStepsAreAccepted tries codes of the steps before and after a time.
 func TestCodesOfNeighbouringStepsAreAccepted(t *testing.T) {
-	s, at := seed(t), statement.TimeOf(time.Now())
+	s := seed(t)
+	at := statement.TimeOf(time.Now())
 	for away := -3; away <= 3; away++ {
 		step := StepAt(at) + uint64(away)
 		code, err := s.Code(step)
@@ -70,7 +71,8 @@ func TestCodesOfNeighbouringStepsAreAccepted(t *testing.T) {
 
 // TestThreatMFACodesHaveOneSpelling tries a right code in other digits, with spaces, and cut.
 func TestThreatMFACodesHaveOneSpelling(t *testing.T) {
-	s, at := seed(t), statement.TimeOf(time.Now())
+	s := seed(t)
+	at := statement.TimeOf(time.Now())
 	code, err := s.Code(StepAt(at))
 	if err != nil {
 		t.Fatal(err)
@@ -92,7 +94,8 @@ func TestThreatMFACodesHaveOneSpelling(t *testing.T) {
 // TestRecoveryCodesAreTenAndDistinct checks that a seed knows each of its recovery codes by its number, and no other
 // code.
 func TestRecoveryCodesAreTenAndDistinct(t *testing.T) {
-	s, other := seed(t), seed(t)
+	s := seed(t)
+	other := seed(t)
 	for i, code := range s.Recovery {
 		if !statement.RecoveryCode(code) {
 			t.Errorf("%q is not in the form that statements require", code)

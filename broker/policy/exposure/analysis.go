@@ -132,7 +132,8 @@ func (r role) providedRequesters() (all []requester) {
 
 // allRequesters returns providedRequesters, and the listed users who can request the role.
 func (r role) allRequesters() []requester {
-	all, d := r.providedRequesters(), r.demandOfRequesters()
+	all := r.providedRequesters()
+	d := r.demandOfRequesters()
 	for _, person := range r.doc.Members(r.requesters) {
 		if d.isMetBy(r.doc.HasSecurityKey(person)) {
 			all = append(all, requester{policy.Name(person), policy.MaxWindow})

@@ -36,7 +36,8 @@ func policyWith(t *testing.T, edit func(*role, *document)) *document {
 	r := doc.Roles["db-admin"]
 	r.Sudo = nil
 	edit(&r, &doc)
-	doc.Roles["db-admin"], doc.V = r, policy.Version
+	doc.Roles["db-admin"] = r
+	doc.V = policy.Version
 	doc = doc.Sorted()
 	if err := doc.Check(); err != nil {
 		t.Fatal(err)
@@ -45,12 +46,16 @@ func policyWith(t *testing.T, edit func(*role, *document)) *document {
 }
 
 func shareKeys(doc *document, url string) {
-	corp, ci := doc.Issuers["corp"], doc.Issuers["ci"]
+	corp := doc.Issuers["corp"]
+	ci := doc.Issuers["ci"]
 	if url != "" {
-		corp.Keys, corp.KeysURL = nil, url
+		corp.Keys = nil
+		corp.KeysURL = url
 	}
-	ci.Keys, ci.KeysURL = corp.Keys, corp.KeysURL
-	doc.Issuers["corp"], doc.Issuers["ci"] = corp, ci
+	ci.Keys = corp.Keys
+	ci.KeysURL = corp.KeysURL
+	doc.Issuers["corp"] = corp
+	doc.Issuers["ci"] = ci
 }
 
 func TestWhatAProviderCouldDo(t *testing.T) {
@@ -60,7 +65,8 @@ func TestWhatAProviderCouldDo(t *testing.T) {
 	standsIn := func(after statement.Seconds) func(*role, *document) {
 		return func(r *role, d *document) {
 			d.Machines["job"] = policy.Machine{Issuer: "corp", Claims: map[string]string{"id": "1"}, Lasts: 600}
-			r.Eligible, r.Trusts = names{"alice", "job"}, trusted
+			r.Eligible = names{"alice", "job"}
+			r.Trusts = trusted
 			r.Fallback = []policy.Fallback{{After: after, From: names{"corp:leads"}}}
 		}
 	}
@@ -77,27 +83,34 @@ func TestWhatAProviderCouldDo(t *testing.T) {
 		"its group is active on a host that the role does not select": {func(r *role, d *document) {
 			web1 := []statement.HostName{"web1"}
 			d.HostLabels = []policy.HostLabels{{Hosts: web1, Labels: map[string]string{"tier": "web"}}}
-			r.Active, r.Trusts = []policy.Eligibility{{Who: "corp:dba", Hosts: &policy.Selector{Names: web1}}}, trusted
+			r.Active = []policy.Eligibility{{Who: "corp:dba", Hosts: &policy.Selector{Names: web1}}}
+			r.Trusts = trusted
 		}, provider{}},
 		"its job's token lasts until the fallback applies": {standsIn(659), opens},
 		"its job's token expires before the fallback applies": {standsIn(660),
 			provider{Exposure: policy.Exposure{Asks: true, Approves: true}, ApprovesAll: true}},
 		"its group approves an emergency role": {func(r *role, _ *document) {
-			r.Emergency, r.PlainKey, r.Approvals.From = true, true, names{"corp:leads"}
+			r.Emergency = true
+			r.PlainKey = true
+			r.Approvals.From = names{"corp:leads"}
 		}, provider{Reviews: true}},
 		"its group requests, and approvers use its MFA": {func(r *role, _ *document) {
-			r.Eligible, r.Factors.Approve = names{"corp:dba"}, policy.SignInFactor
+			r.Eligible = names{"corp:dba"}
+			r.Factors.Approve = policy.SignInFactor
 		}, provider{Exposure: policy.Exposure{Asks: true}, LocksOut: true, FakesMFA: true}},
 		"users must use another provider's MFA": {func(r *role, _ *document) {
-			r.SignIn, r.Factors.Ask = "ci", policy.SignInFactor
+			r.SignIn = "ci"
+			r.Factors.Ask = policy.SignInFactor
 		}, provider{}},
 		"its key also signs for the requester's issuer": {func(r *role, d *document) {
 			shareKeys(d, "")
-			r.Eligible, r.Approvals.From = names{"job"}, names{"corp:leads"}
+			r.Eligible = names{"job"}
+			r.Approvals.From = names{"corp:leads"}
 		}, opens},
 		"it also serves the keys of the requester's issuer": {func(r *role, d *document) {
 			shareKeys(d, "https://corp.test/keys")
-			r.Eligible, r.Approvals.From = names{"job"}, names{"corp:leads"}
+			r.Eligible = names{"job"}
+			r.Approvals.From = names{"corp:leads"}
 		}, opens},
 	} {
 		if got := exposure.Of(policyWith(t, c.edit), now).Providers("db-admin")["corp"]; got != c.want {
@@ -110,7 +123,9 @@ func TestASharedKeyThatObtainsARoleIsWarnedOfUntilItIsTrusted(t *testing.T) {
 	for _, trusts := range [][]statement.IssuerName{nil, {"ci", "corp"}} {
 		warnings := lint.Risks(policyWith(t, func(r *role, d *document) {
 			shareKeys(d, "")
-			r.Eligible, r.Approvals.From, r.Trusts = names{"job"}, names{"corp:leads"}, trusts
+			r.Eligible = names{"job"}
+			r.Approvals.From = names{"corp:leads"}
+			r.Trusts = trusts
 		}), now).Error()
 		if strings.Contains(warnings, "does not list corp") != (trusts == nil) || strings.Contains(warnings, "no effect") {
 			t.Errorf("with trusts %v: %s", trusts, warnings)
@@ -143,20 +158,27 @@ func TestWhatTheMobileApprovalServerCouldDo(t *testing.T) {
 		"the role accepts no passkeys":          {func(r *role) { r.Passkeys = 0 }, 0, true, false},
 		"only a listed user requests":           {func(r *role) { r.Eligible = names{"alice"} }, 1, true, false},
 		"fewer passkeys than approvals":         {func(r *role) { r.Approvals = two }, 1, true, false},
-		"as many":                               {func(r *role) { r.Approvals, r.Passkeys = two, 2 }, 2, true, true},
-		"the approver has no passkey":           {func(r *role) { r.Approvals.From = names{"gwen"} }, 0, false, false},
+		"as many": {func(r *role) {
+			r.Approvals = two
+			r.Passkeys = 2
+		}, 2, true, true},
+		"the approver has no passkey": {func(r *role) { r.Approvals.From = names{"gwen"} }, 0, false, false},
 		"the provider gives the rest": {func(r *role) {
 			r.And = []policy.Part{{Count: 2, From: names{"corp:leads"}}}
 		}, 1, true, true},
 		"the provider needs no help": {func(r *role) {
-			r.Approvals.From, r.Trusts = names{"corp:leads"}, []statement.IssuerName{"corp"}
+			r.Approvals.From = names{"corp:leads"}
+			r.Trusts = []statement.IssuerName{"corp"}
 		}, 0, false, false},
 		"the only requester has one of the two passkeys": {func(r *role) {
-			r.Eligible, r.Approvals.Count, r.Passkeys = names{"bob"}, 2, 2
+			r.Eligible = names{"bob"}
+			r.Approvals.Count = 2
+			r.Passkeys = 2
 		}, 1, true, false},
 	} {
 		got := exposure.Of(policyWith(t, func(r *role, _ *document) {
-			r.Eligible, r.Passkeys = names{"corp:analysts"}, 1
+			r.Eligible = names{"corp:analysts"}
+			r.Passkeys = 1
 			c.edit(r)
 		}), now).Page("db-admin")
 		if got.Approves != c.approves || got.Revokes != c.revokes || slices.Contains(got.OpensWith, "corp") != c.withCorp {
@@ -170,10 +192,12 @@ func TestWhatEachKeyOfAnOperatorCouldDo(t *testing.T) {
 	got := exposure.Of(policyWith(t, func(r *role, d *document) {
 		erin := d.People["erin"]
 		erin.Keys = append(erin.Keys, signtest.Public(signtest.SecurityEd25519("erin")))
-		d.People["erin"], d.OperatorSecondFactor = erin, policy.SecurityKey
+		d.People["erin"] = erin
+		d.OperatorSecondFactor = policy.SecurityKey
 		d.Roles["operate"] = role{Admin: statement.Operator, Eligible: names{"erin"}, Approvals: r.Approvals,
 			Longest: 60, Default: 60, Pending: 60}
-		r.Approvals.From, r.Factors.Ask = names{"bob", "dave"}, policy.SecurityKey
+		r.Approvals.From = names{"bob", "dave"}
+		r.Factors.Ask = policy.SecurityKey
 	}), now).OperatorKeys()
 	want := []exposure.OperatorKey{
 		{Person: "dave", Manages: exposure.ManagesNever, ChangesPolicy: true, Unblocks: true, Reads: true,

@@ -25,7 +25,8 @@ func (a Analysis) Pairs(name statement.RoleName) (pairs [][2]statement.IssuerNam
 // Neighbours returns the roles that an issuer could obtain alone on some host of a role, sorted. It returns none if the
 // issuer could obtain that role itself.
 func (a Analysis) Neighbours(name statement.RoleName, issuer statement.IssuerName) (others []statement.RoleName) {
-	r, held := a.role(name), a.controlledWith(issuer)
+	r := a.role(name)
+	held := a.controlledWith(issuer)
 	if r.Admin != "" || r.opensFor(held) {
 		return nil
 	}

@@ -55,7 +55,8 @@ func (a Analysis) OperatorKeys() (all []OperatorKey) {
 }
 
 func (a Analysis) operatorKey(person statement.Person, key statement.Key, roles []role) OperatorKey {
-	doc, signer := a.doc, statement.Signer{Key: key, Presence: true, Verified: true}
+	doc := a.doc
+	signer := statement.Signer{Key: key, Presence: true, Verified: true}
 	o := OperatorKey{Person: person, SecurityKey: key.SecurityKey(), Manages: ManagesNever}
 	for _, r := range roles {
 		o.addRole(r)
@@ -64,7 +65,8 @@ func (a Analysis) operatorKey(person statement.Person, key statement.Key, roles 
 	o.Reads = slices.Contains(doc.Operators, person) || slices.Contains(doc.Auditors, person) ||
 		slices.ContainsFunc(o.Opens, isAdminRole)
 	if doc.OperatorSecondFactor.ShownBy(signer) {
-		o.Manages, o.Restores = ManagesWithGrant, doc.Breakglass == nil
+		o.Manages = ManagesWithGrant
+		o.Restores = doc.Breakglass == nil
 		makesOperator := func(name statement.RoleName) bool { return doc.Roles[name].Admin == statement.Operator }
 		if slices.Contains(doc.Operators, person) || slices.ContainsFunc(o.Opens, makesOperator) {
 			o.Manages = ManagesAlone

@@ -55,7 +55,9 @@ func (held issuers) among(doc *policy.Document, names []policy.Name) []policy.Na
 
 // Providers returns what each issuer could do to a role, if the role depends on it or it could do anything.
 func (a Analysis) Providers(name statement.RoleName) map[statement.IssuerName]Provider {
-	r, depends, all := a.role(name), a.doc.Exposure(name), map[statement.IssuerName]Provider{}
+	r := a.role(name)
+	depends := a.doc.Exposure(name)
+	all := map[statement.IssuerName]Provider{}
 	if len(depends) == 0 {
 		return all
 	}
@@ -87,14 +89,16 @@ func (r role) exposureTo(held issuers, waits statement.Seconds) (p Provider) {
 			})
 		}
 		if d.needsSSO() && len(r.doc.FindMembers(names, 1, usesHeld)) > 0 {
-			p.LocksOut, p.FakesMFA = true, p.FakesMFA || d.ssoWithMFA
+			p.LocksOut = true
+			p.FakesMFA = p.FakesMFA || d.ssoWithMFA
 		}
 	}
 	dependsOn(r.requesters, r.demandOfRequesters())
 	dependsOn(r.active, r.demandOfActive())
 	if parts := r.Quorum(); len(parts) > 0 && waits > 0 {
 		left := len(r.partsBeyond(held, waits))
-		p.Approves, p.ApprovesAll = left < len(parts), left == 0
+		p.Approves = left < len(parts)
+		p.ApprovesAll = left == 0
 		dependsOn(r.approversOf(waits, parts...), r.demandOfApprovers())
 	}
 	return p

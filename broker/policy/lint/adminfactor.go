@@ -11,7 +11,8 @@ import (
 // adminFactors warns if stewards or operators need weaker MFA than a role does, or cannot meet their own requirement.
 func (l *linter) adminFactors() {
 	stewards := l.doc.Stewards
-	stewardsAt, operatorsAt := []string{"stewards", "second_factor"}, []string{"operator_second_factor"}
+	stewardsAt := []string{"stewards", "second_factor"}
+	operatorsAt := []string{"operator_second_factor"}
 	role, strongest := strictestRole(l.doc)
 	enough := policy.SecurityKeyTouch
 	if strongest.StrongerThan(enough) {
@@ -43,7 +44,8 @@ func strictestRole(doc *policy.Document) (strictest statement.RoleName, stronges
 		}
 		for _, factor := range factors {
 			if factor.StrongerThan(strongest) {
-				strictest, strongest = name, factor
+				strictest = name
+				strongest = factor
 			}
 		}
 	}

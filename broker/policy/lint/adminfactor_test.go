@@ -29,7 +29,8 @@ func TestAdminsWhoAreWeakerThanARoleCauseAWarning(t *testing.T) {
 			for _, operators := range factors {
 				doc := withoutWarnings(t)
 				changeRole(&doc, "root", c.role)
-				doc.Stewards.SecondFactor, doc.OperatorSecondFactor = stewards, operators
+				doc.Stewards.SecondFactor = stewards
+				doc.OperatorSecondFactor = operators
 				for path, factor := range map[string]policy.FactorKind{"stewards.second_factor": stewards, "operator_second_factor": operators} {
 					warns := slices.ContainsFunc(Warnings(&doc, 0), func(p policy.Problem) bool {
 						return strings.HasPrefix(p.Error(), path+": is weaker than role root") && strings.HasSuffix(p.Msg, string(c.enough))
@@ -53,7 +54,8 @@ func TestAStewardWithoutTheRequiredSecurityKeyCausesAWarning(t *testing.T) {
 
 func TestStrongerMFAPinsEachOperatorsKeyOnce(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) { brokertest.AddSecurityKeys(doc, "dave") })
-	plain, security := signtest.Public(d.Keys["dave"]), signtest.Public(brokertest.SecurityKey("dave"))
+	plain := signtest.Public(d.Keys["dave"])
+	security := signtest.Public(brokertest.SecurityKey("dave"))
 	for i, step := range []struct {
 		factor policy.FactorKind
 		want   []statement.Key

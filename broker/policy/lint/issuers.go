@@ -111,7 +111,8 @@ func (l *linter) claimValues(path []string, claims map[string]string) {
 func (l *linter) machines(used []policy.Name) {
 	firstWith := map[string]statement.Person{}
 	for _, name := range slices.Sorted(maps.Keys(l.doc.Machines)) {
-		m, path := l.doc.Machines[name], []string{"machines", string(name)}
+		m := l.doc.Machines[name]
+		path := []string{"machines", string(name)}
 		if !slices.Contains(used, policy.Name(name)) {
 			l.warn(path, "is not used: list it in a role or a pool, or remove it")
 		}

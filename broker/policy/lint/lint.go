@@ -32,7 +32,8 @@ func Risks(doc *policy.Document, now statement.Time) policy.Problems {
 	l.breakglass()
 	l.issuers()
 	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
-		path, role := []string{"roles", string(name)}, doc.Roles[name]
+		path := []string{"roles", string(name)}
+		role := doc.Roles[name]
 		l.noApproval(path, role)
 		for _, group := range role.Groups {
 			if how := policy.RootEquivalent(group); how != "" {
@@ -108,7 +109,8 @@ const shortDelay statement.Seconds = 15 * 60
 
 // breakglass warns if nobody, or only all custodians together, can get in when nothing else works.
 func (l *linter) breakglass() {
-	b, path := l.doc.Breakglass, []string{"breakglass"}
+	b := l.doc.Breakglass
+	path := []string{"breakglass"}
 	switch {
 	case b == nil && l.doc.Console == policy.ConsoleRefuses:
 		l.warn(path, "is missing, and console refuses root: if brokers or agents fail or the policy expires, nobody "+

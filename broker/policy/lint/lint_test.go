@@ -38,8 +38,14 @@ func withoutWarnings(t testing.TB) policy.Document {
 	d.Breakglass = &policy.Breakglass{Needed: 2, Delay: hour,
 		Custodians: map[policy.CustodianName]statement.Key{"c1": "", "c2": "", "c3": ""}}
 	changeRole(&d, "db-admin", func(r *policy.Role) { r.Sudo = r.Sudo[1:] })
-	changeRole(&d, "root", func(r *policy.Role) { r.Accounts, r.Sudo = []statement.Account{"ops"}, nil })
-	changeRole(&d, "web-deploy", func(r *policy.Role) { r.Approvals, r.PlainKey = d.Roles["db-admin"].Approvals, false })
+	changeRole(&d, "root", func(r *policy.Role) {
+		r.Accounts = []statement.Account{"ops"}
+		r.Sudo = nil
+	})
+	changeRole(&d, "web-deploy", func(r *policy.Role) {
+		r.Approvals = d.Roles["db-admin"].Approvals
+		r.PlainKey = false
+	})
 	return d
 }
 
@@ -66,10 +72,13 @@ func TestWarnings(t *testing.T) {
 	}{
 		"nothing": {func(*policy.Document) {}, nil},
 		"what recordings do not show": {changingRole("root", func(r *policy.Role) {
-			r.Record, r.Groups, r.Permit = policy.RecordOn, []policy.UnixGroup{"adm"}, []policy.Permission{policy.PortForwarding}
+			r.Record = policy.RecordOn
+			r.Groups = []policy.UnixGroup{"adm"}
+			r.Permit = []policy.Permission{policy.PortForwarding}
 		}), []string{"roles.root.record: does not cover groups", "roles.root.record: does not cover port-forwarding"}},
 		"an own account has other ways in": {changingRole("root", func(r *policy.Role) {
-			r.Record, r.OwnAccount = policy.RecordOn, policy.OwnAccountOpen
+			r.Record = policy.RecordOn
+			r.OwnAccount = policy.OwnAccountOpen
 		}), []string{"roles.root.record: covers only logins with the grant's certificate"}},
 		"the same without a recording": {func(d *policy.Document) {
 			d.Roles["recorded"] = d.Roles["root"]
@@ -93,18 +102,23 @@ func TestWarnings(t *testing.T) {
 				Log: signtest.Public(signtest.Ed25519("b2 log"))}}
 		}, []string{"brokers.b1.ca: is Ed25519 while another CA is ECDSA"}},
 		"no break-glass": {func(d *policy.Document) { d.Breakglass = nil }, nil},
-		"neither break-glass nor a console": {func(d *policy.Document) { d.Breakglass, d.Console = nil, policy.ConsoleRefuses },
+		"neither break-glass nor a console": {func(d *policy.Document) {
+			d.Breakglass = nil
+			d.Console = policy.ConsoleRefuses
+		},
 			[]string{"breakglass: is missing, and console refuses root: "}},
 		"every custodian is needed": {func(d *policy.Document) { d.Breakglass.Needed = 3 },
 			[]string{"breakglass.needed: requires every custodian: one lost key would make break-glass unusable"}},
 		"custodians who replace stewards at once": {func(d *policy.Document) { d.Breakglass.Delay = 60 },
 			[]string{"breakglass.delay: is short"}},
 		"no approval and a plain key": {changingRole("web-deploy", func(r *policy.Role) {
-			r.Approvals, r.PlainKey = policy.Approvals{None: true}, true
+			r.Approvals = policy.Approvals{None: true}
+			r.PlainKey = true
 		}),
 			[]string{"roles.web-deploy.plain_key: lets anyone who has a copy"}},
 		"an emergency role and a plain key": {changingRole("web-deploy", func(r *policy.Role) {
-			r.Emergency, r.PlainKey = true, true
+			r.Emergency = true
+			r.PlainKey = true
 		}),
 			[]string{"roles.web-deploy.plain_key: lets anyone who has a copy of an eligible user's key file obtain this " +
 				"emergency role"}},
@@ -115,7 +129,8 @@ func TestWarnings(t *testing.T) {
 			changeRole(d, "web-deploy", func(r *policy.Role) { r.And = []policy.Part{{Count: 1, From: []policy.Name{"security"}}} })
 		}, []string{"roles.web-deploy.approvals.1 of security.from: is only dave"}},
 		"one approver and a fallback": {changingRole("web-deploy", func(r *policy.Role) {
-			r.Approvals.From, r.Fallback = []policy.Name{"bob"}, []policy.Fallback{{After: hour, From: []policy.Name{"carol"}}}
+			r.Approvals.From = []policy.Name{"bob"}
+			r.Fallback = []policy.Fallback{{After: hour, From: []policy.Name{"carol"}}}
 		}), nil},
 		"every approver is needed": {changingRole("web-deploy", func(r *policy.Role) { r.Approvals.Count = 3 }),
 			[]string{"roles.web-deploy.approvals.from: requires every one of bob, carol, gwen"}},
@@ -126,7 +141,8 @@ func TestWarnings(t *testing.T) {
 		}),
 			[]string{"roles.web-deploy.eligible.gwen until 2026-12-11T14:40:00Z: has expired"}},
 		"nobody is left": {changingRole("web-deploy", func(r *policy.Role) {
-			r.Eligible, r.Dated = nil, []policy.Eligibility{{Who: "gwen", Until: now}}
+			r.Eligible = nil
+			r.Dated = []policy.Eligibility{{Who: "gwen", Until: now}}
 		}),
 			[]string{"roles.web-deploy.eligible.gwen until 2026-12-11T14:40:00Z: has expired",
 				"roles.web-deploy.eligible: has expired for every user"}},
@@ -146,7 +162,8 @@ func TestWarnings(t *testing.T) {
 		"sudo from an account that another role gives there": {func(d *policy.Document) {
 			changeRole(d, "web-deploy", func(r *policy.Role) { r.SudoFrom = "deploy" })
 			changeRole(d, "db-admin", func(r *policy.Role) {
-				r.Hosts, r.Accounts = policy.Selector{Any: true}, []statement.Account{"deploy"}
+				r.Hosts = policy.Selector{Any: true}
+				r.Accounts = []statement.Account{"deploy"}
 			})
 		}, []string{"roles.web-deploy.sudo_from: db-admin also grants deploy"}},
 		"an editor": {changingRole("web-deploy", func(r *policy.Role) {
@@ -155,14 +172,19 @@ func TestWarnings(t *testing.T) {
 			[]string{"roles.web-deploy.sudo.deploy.commands./usr/bin/vi /etc/motd: allows any command as deploy: vi " +
 				"can start a shell"}},
 		"the same for fewer approvals": {changingRole("web-deploy", func(r *policy.Role) {
-			r.Hosts, r.Accounts = policy.Selector{Any: true}, []statement.Account{"ops"}
+			r.Hosts = policy.Selector{Any: true}
+			r.Accounts = []statement.Account{"ops"}
 		}),
 			[]string{"roles.web-deploy.approvals: requires 1 approval for logging in as ops, but root requires 2 approvals " +
 				"for the same access"}},
 		"the same without the second factor": {func(d *policy.Document) {
-			changeRole(d, "root", func(r *policy.Role) { r.Factors.Ask, r.Approvals.Count = policy.TOTP, 1 })
+			changeRole(d, "root", func(r *policy.Role) {
+				r.Factors.Ask = policy.TOTP
+				r.Approvals.Count = 1
+			})
 			changeRole(d, "web-deploy", func(r *policy.Role) {
-				r.Hosts, r.Accounts = policy.Selector{Any: true}, []statement.Account{"ops"}
+				r.Hosts = policy.Selector{Any: true}
+				r.Accounts = []statement.Account{"ops"}
 			})
 		}, []string{"roles.web-deploy.approvals: requires 1 approval for logging in as ops, but root requires 1 approval " +
 			"and a TOTP code for the same access"}},
@@ -178,14 +200,17 @@ func TestWarnings(t *testing.T) {
 		}, []string{"roles.db-admin.approvals: requires 1 approval for /usr/bin/id as root, but root requires 2"}},
 		"an emergency role gives the same": {func(d *policy.Document) {
 			changeRole(d, "web-deploy", func(r *policy.Role) {
-				r.Hosts, r.Accounts, r.Emergency, r.Factors = policy.Selector{Any: true}, []statement.Account{"ops"}, true,
-					policy.Factors{Ask: policy.SecurityKey}
+				r.Hosts = policy.Selector{Any: true}
+				r.Accounts = []statement.Account{"ops"}
+				r.Emergency = true
+				r.Factors = policy.Factors{Ask: policy.SecurityKey}
 			})
 		}, []string{"roles.web-deploy.eligible: requires a security key, so alice, erin cannot request it"}},
 		"people without the key that the role wants": {func(d *policy.Document) {
 			d.People["bob"] = policy.PersonEntry{Account: "bob", Keys: []statement.Key{securityKey}}
 			changeRole(d, "web-deploy", func(r *policy.Role) {
-				r.Eligible, r.Factors = []policy.Name{"bob", "engineers"}, policy.Factors{Ask: policy.SecurityKey, Approve: policy.SecurityKey}
+				r.Eligible = []policy.Name{"bob", "engineers"}
+				r.Factors = policy.Factors{Ask: policy.SecurityKey, Approve: policy.SecurityKey}
 			})
 		}, []string{"roles.web-deploy.eligible: requires a security key, so alice, erin cannot request it",
 			"roles.web-deploy.approvals: requires a security key, so carol, gwen cannot approve"}},

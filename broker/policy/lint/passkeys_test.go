@@ -16,7 +16,10 @@ func TestWarningsOfPasskeys(t *testing.T) {
 	}{
 		{func(*policy.Role) {}, ""},
 		{func(r *policy.Role) { r.Approvals.Count = 2 }, ""},
-		{func(r *policy.Role) { r.Approvals.Count, r.Passkeys = 2, 2 }, "allows all 2 approvals"},
+		{func(r *policy.Role) {
+			r.Approvals.Count = 2
+			r.Passkeys = 2
+		}, "allows all 2 approvals"},
 		{func(r *policy.Role) { r.Approvals.From = []policy.Name{"carol"} }, "no approver of this role has a passkey"},
 		{func(r *policy.Role) { r.Eligible = []policy.Name{"corp:dba"} }, "lets corp and the mobile approval server together obtain this role"},
 		{func(r *policy.Role) { r.Factors.Approve = policy.SecurityKey }, "weakens second_factor"},
@@ -24,7 +27,8 @@ func TestWarningsOfPasskeys(t *testing.T) {
 		d := withSignIn(t)
 		brokertest.AddPasskeys(&d, "bob")
 		role := d.Roles["db-admin"]
-		role.Eligible, role.Passkeys = []policy.Name{"alice"}, 1
+		role.Eligible = []policy.Name{"alice"}
+		role.Passkeys = 1
 		c.change(&role)
 		d.Roles["db-admin"] = role
 		l := &linter{doc: &d, exposure: exposure.Of(&d, 0)}

@@ -11,7 +11,8 @@ import (
 // pools warns of pools that take more than their stewards may have meant.
 func (l *linter) pools() {
 	for _, name := range slices.Sorted(maps.Keys(l.doc.Pools)) {
-		pool, path := l.doc.Pools[name], []string{"pools", string(name)}
+		pool := l.doc.Pools[name]
+		path := []string{"pools", string(name)}
 		for _, network := range pool.Networks {
 			if strings.HasSuffix(network, "/0") {
 				l.warn(below(path, "networks", network), "matches every address: an attacker who steals the pool's "+

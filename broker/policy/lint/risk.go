@@ -84,7 +84,8 @@ func allowsAnyCommand(command policy.Command) bool {
 
 func startsPager(command policy.Command) bool {
 	words := strings.Split(string(command), " ")
-	program, prints := path.Base(words[0]), func(verb string) bool {
+	program := path.Base(words[0])
+	prints := func(verb string) bool {
 		return verb == "status" || verb == "show" || verb == "cat" || strings.HasPrefix(verb, "list-")
 	}
 	return !slices.Contains(words, "--no-pager") && (program == "journalctl" || program == "systemctl" && slices.ContainsFunc(words, prints))

@@ -13,7 +13,8 @@ func TestRiskGoesByTheWorstThatARoleGives(t *testing.T) {
 		return []policy.SudoRule{{As: as, Commands: commands}}
 	}
 	const restart = "/usr/bin/systemctl restart nginx"
-	db1, web1 := policy.Selector{Names: []statement.HostName{"db1"}}, policy.Selector{Names: []statement.HostName{"web1"}}
+	db1 := policy.Selector{Names: []statement.HostName{"db1"}}
+	web1 := policy.Selector{Names: []statement.HostName{"web1"}}
 	shared := []statement.Account{"ec2-user"}
 	for name, c := range map[string]struct {
 		role policy.Role

@@ -12,7 +12,8 @@ import (
 
 // signIns warns of what may surprise in a role that rests on a provider's word.
 func (l *linter) signIns(path []string, name statement.RoleName) {
-	role, openers := l.doc.Roles[name], openersOf(l.doc, name)
+	role := l.doc.Roles[name]
+	openers := openersOf(l.doc, name)
 	for _, issuer := range role.Trusts {
 		if !slices.Contains(openers, issuer) && !l.exposure.Providers(name)[issuer].Opens {
 			l.warn(below(path, "trusts", string(issuer)), "has no effect now, but would let a later revision expose "+

@@ -38,8 +38,10 @@ func deployClaims(claims map[string]string) func(*policy.Document) {
 func addingOpenRole(change func(*policy.Role)) func(*policy.Document) {
 	return func(d *policy.Document) {
 		role := d.Roles["db-admin"]
-		role.Eligible, role.Approvals = []policy.Name{"deploy"}, policy.Approvals{None: true}
-		role.Accounts, role.Trusts = []statement.Account{"release"}, []statement.IssuerName{"github"}
+		role.Eligible = []policy.Name{"deploy"}
+		role.Approvals = policy.Approvals{None: true}
+		role.Accounts = []statement.Account{"release"}
+		role.Trusts = []statement.IssuerName{"github"}
 		change(&role)
 		d.Roles["release"] = role
 	}
@@ -54,8 +56,9 @@ func TestWarningsOfSignIn(t *testing.T) {
 		"nothing":                      {func(*policy.Document) {}, ""},
 		"a pipeline with its own role": {addingOpenRole(func(*policy.Role) {}), ""},
 		"an auditor who could be any SSO user": {func(d *policy.Document) {
-			d.People["frank"], d.Auditors = policy.PersonEntry{Keys: []statement.Key{signtest.Public(signtest.Ed25519("frank"))},
-				Account: "frank"}, []statement.Person{"frank"}
+			d.People["frank"] = policy.PersonEntry{Keys: []statement.Key{signtest.Public(signtest.Ed25519("frank"))},
+				Account: "frank"}
+			d.Auditors = []statement.Person{"frank"}
 			dbAdmin(func(r *policy.Role) {
 				r.OnAlert = map[policy.AlertRule]policy.AlertAction{policy.SamePair: policy.DemandReview}
 			})(d)
@@ -76,7 +79,9 @@ func TestWarningsOfSignIn(t *testing.T) {
 		"True": {changingCorp(func(i *policy.Issuer) { i.Claims = map[string]string{"staff": "True"} }),
 			"issuers.corp.claims.staff: is compared case-sensitively: write true"},
 		"listed keys of a hosted provider": {changingCorp(func(i *policy.Issuer) {
-			i.URL, i.KeysURL, i.Keys = "https://corp.okta.com", "", brokertest.NewProvider(t, "corp").Issuer().Keys
+			i.URL = "https://corp.okta.com"
+			i.KeysURL = ""
+			i.Keys = brokertest.NewProvider(t, "corp").Issuer().Keys
 		}), "issuers.corp.keys: lists fixed keys, but this identity provider rotates"},
 		"a sign-in shorter than the window": {changingCorp(func(i *policy.Issuer) { i.Lasts = 60 }),
 			"roles.db-admin.longest: can never be reached with an SSO session at corp"},
@@ -104,19 +109,23 @@ func TestWarningsOfSignIn(t *testing.T) {
 		"a provider opens own accounts": {func(d *policy.Document) {
 			changingCorp(func(i *policy.Issuer) { i.Account = "login" })(d)
 			addingOpenRole(func(r *policy.Role) {
-				r.Eligible, r.Trusts = []policy.Name{"corp:all"}, []statement.IssuerName{"corp"}
-				r.OwnAccount, r.Factors.Ask = policy.OwnAccountOpen, policy.SignInFactor
+				r.Eligible = []policy.Name{"corp:all"}
+				r.Trusts = []statement.IssuerName{"corp"}
+				r.OwnAccount = policy.OwnAccountOpen
+				r.Factors.Ask = policy.SignInFactor
 			})(d)
 		}, "roles.release.trusts.corp: lets anyone who controls corp log in to the account of any of its users"},
 		"an issuer without a role": {dbAdmin(func(r *policy.Role) { r.Eligible = []policy.Name{"deploy"} }),
 			"issuers.corp: is not used"},
 		"one listed approver beside a directory's": {dbAdmin(func(r *policy.Role) {
-			r.Eligible, r.Approvals.From = []policy.Name{"deploy"}, []policy.Name{"bob", "corp:leads"}
+			r.Eligible = []policy.Name{"deploy"}
+			r.Approvals.From = []policy.Name{"bob", "corp:leads"}
 		}), ""},
 		"an approver who cannot sign in": {dbAdmin(func(r *policy.Role) { r.Factors.Approve = policy.SignInFactor }),
 			"roles.db-admin.approvals: requires SSO with MFA, so users without subjects, such as carol, cannot approve"},
 		"an emergency that needs the provider": {addingOpenRole(func(r *policy.Role) {
-			r.Emergency, r.Approvals = true, policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
+			r.Emergency = true
+			r.Approvals = policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
 		}), "roles.release.emergency: requires SSO"},
 		"a review that misses the directory": {dbAdmin(func(r *policy.Role) {
 			r.Eligible = append([]policy.Name{"alice"}, r.Eligible...)
@@ -142,7 +151,8 @@ func TestWarningsOfSignIn(t *testing.T) {
 func TestASignInFactorIsStrongerThanNone(t *testing.T) {
 	doc := withSignIn(t)
 	strict := doc.Roles["db-admin"]
-	strict.Eligible, strict.Factors.Ask = []policy.Name{"corp:dba"}, policy.SignInFactor
+	strict.Eligible = []policy.Name{"corp:dba"}
+	strict.Factors.Ask = policy.SignInFactor
 	doc.Roles["strict"] = strict
 	want := "roles.db-admin.approvals: requires 1 approval for logging in as postgres, but strict requires 1 approval and SSO with MFA"
 	if got := Warnings(&doc, 0); len(got) != 1 || !strings.HasPrefix(got.Error(), want) {

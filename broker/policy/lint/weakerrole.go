@@ -72,7 +72,8 @@ const maxOverlaps = 100
 // factor or a provider's word: people can use it to avoid the stricter one. Emergency roles do so on purpose, and raise
 // an alarm.
 func (l *linter) weakerRoles() {
-	providers, reported := sources(l.doc), map[[2]statement.RoleName]bool{}
+	providers := sources(l.doc)
+	reported := map[[2]statement.RoleName]bool{}
 	for _, p := range slices.SortedFunc(maps.Keys(providers), comparePrivileges) {
 		// these include p
 		all := slices.Concat(providers[p], providers[privilege{p.account, policy.All}], providers[privilege{p.account, ""}])

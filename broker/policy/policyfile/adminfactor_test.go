@@ -29,7 +29,8 @@ func TestMFAOfAdminsIsReadWrittenAndCompared(t *testing.T) {
 		{"security-key", "security-key-touch"}: "can sign with a security key, and no longer need its PIN",
 		{"security-key-touch", "none"}:         "can sign with any of their keys, and no longer need a security key",
 	} {
-		before, after := read(change[0]), read(change[1])
+		before := read(change[0])
+		after := read(change[1])
 		if got := Difference(&before, &after); !slices.Equal(got, []string{"stewards " + want, "operators " + want}) {
 			t.Errorf("%v: got %q", change, got)
 		}

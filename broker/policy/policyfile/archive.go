@@ -27,7 +27,8 @@ func (y *yamlText) archive(doc *policy.Document) {
 }
 
 func (c *changes) archive() {
-	before, after := c.old.Archive, c.new.Archive
+	before := c.old.Archive
+	after := c.new.Archive
 	switch {
 	case before == nil && after == nil:
 	case after == nil:

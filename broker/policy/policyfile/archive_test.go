@@ -41,7 +41,8 @@ func TestDifferenceOfArchive(t *testing.T) {
 			d.Archive.At = "/srv/archive"
 		},
 	} {
-		before, after := withEveryField(t), withEveryField(t)
+		before := withEveryField(t)
+		after := withEveryField(t)
 		change(&before, &after)
 		if got := Difference(&before, &after); !slices.Equal(got, []string{want}) {
 			t.Errorf("got %q, want %q", got, want)

@@ -192,7 +192,8 @@ func (c *changes) office(office string, before, after []statement.Person) {
 
 // delay reports how long later revisions wait.
 func (c *changes) delay() {
-	before, after := c.old.Stewards.Delay, c.new.Stewards.Delay
+	before := c.old.Stewards.Delay
+	after := c.new.Stewards.Delay
 	switch {
 	case before == after:
 	case after == 0:
@@ -229,7 +230,8 @@ func (c *changes) broker(name statement.BrokerName) {
 
 // removedAndAdded returns the members that only before has, and those that only after has, both sorted.
 func removedAndAdded[T cmp.Ordered](before, after []T) (removed, added []T) {
-	before, after = slices.Sorted(slices.Values(before)), slices.Sorted(slices.Values(after))
+	before = slices.Sorted(slices.Values(before))
+	after = slices.Sorted(slices.Values(after))
 	return without(before, after), without(after, before)
 }
 
@@ -266,7 +268,8 @@ func describeKey(key statement.Key) string {
 
 // console reports whether root's password opens the console.
 func (c *changes) console() {
-	before, after := c.old.Console, c.new.Console
+	before := c.old.Console
+	after := c.new.Console
 	switch {
 	case before == after:
 	case after == policy.ConsoleOpens:
@@ -280,7 +283,8 @@ func (c *changes) console() {
 
 // breakglass reports changes of who gets in when nothing else works.
 func (c *changes) breakglass() {
-	before, after := c.old.Breakglass, c.new.Breakglass
+	before := c.old.Breakglass
+	after := c.new.Breakglass
 	switch {
 	case before == nil && after == nil:
 		return

@@ -13,7 +13,8 @@ import (
 // eligibility reports for each person whether they may now ask for or approve the role, or no longer. The policy's
 // groups are resolved; a directory's group and a machine each count as one person.
 func (c *changes) eligibility(role statement.RoleName) {
-	before, after := c.old.Roles[role], c.new.Roles[role]
+	before := c.old.Roles[role]
+	after := c.new.Roles[role]
 	c.rights(role, "can now request", "can no longer request", right{before.Eligible, before.Dated},
 		right{after.Eligible, after.Dated})
 	c.rights(role, "is now preapproved for", "is no longer preapproved for", right{nil, before.Active},
@@ -48,7 +49,8 @@ type right struct {
 
 // rights reports how each person's right to a role changes: first the new rights, then the lost ones.
 func (c *changes) rights(role statement.RoleName, now, no string, before, after right) {
-	old, new := bounds(c.old, before.eligibilities), bounds(c.new, after.eligibilities)
+	old := bounds(c.old, before.eligibilities)
+	new := bounds(c.new, after.eligibilities)
 	removed, added := c.changedMembers(before.names, after.names)
 	people := slices.Concat(removed, added, slices.Collect(maps.Keys(old)), slices.Collect(maps.Keys(new)))
 	slices.Sort(people)
@@ -116,8 +118,10 @@ func (c *changes) changedMembers(before, after []policy.Name) (removed, added []
 	if both, known := c.changedCache[asked]; known {
 		return both[0], both[1]
 	}
-	old, new := c.members(c.old, before), c.members(c.new, after)
-	removed, added = without(old, new), without(new, old)
+	old := c.members(c.old, before)
+	new := c.members(c.new, after)
+	removed = without(old, new)
+	added = without(new, old)
 	c.changedCache[asked] = [2][]string{removed, added}
 	return removed, added
 }

@@ -173,7 +173,8 @@ func (c *changes) machine(name statement.Person) {
 // subjects reports who a listed person is at each issuer. A subject that nobody names is a person of the directory, so
 // taking one away widens access too: its owner then counts as a second person.
 func (c *changes) subjects(person statement.Person) {
-	before, after := c.old.People[person].Subjects, c.new.People[person].Subjects
+	before := c.old.People[person].Subjects
+	after := c.new.People[person].Subjects
 	_, stays := c.new.People[person]
 	for _, issuer := range keysOfBoth(before, after) {
 		old, had := before[issuer]

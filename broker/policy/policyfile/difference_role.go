@@ -82,7 +82,8 @@ func loginNote(account statement.Account) string {
 }
 
 func (c roleChange) sudo() {
-	old, new := commands(c.before.Sudo), commands(c.after.Sudo)
+	old := commands(c.before.Sudo)
+	new := commands(c.after.Sudo)
 	for _, account := range keysOfBoth(old, new) {
 		removed, added := removedAndAdded(old[account], new[account])
 		for _, command := range added {

@@ -107,12 +107,16 @@ func TestDifferenceOfBreakglass(t *testing.T) {
 					"; until now bob used it for daily work"}},
 		"all of them needed": {changingBreakglass(func(b *policy.Breakglass) { b.Needed = 3 }),
 			[]string{"break-glass requires 3 of 3 custodians, was 2 of 3"}},
-		"longer, and sooner": {changingBreakglass(func(b *policy.Breakglass) { b.Longest, b.Delay = 8*hour, 60 }),
+		"longer, and sooner": {changingBreakglass(func(b *policy.Breakglass) {
+			b.Longest = 8 * hour
+			b.Delay = 60
+		}),
 			[]string{"a break-glass session lasts at most 8h, was 4h",
 				"a revision signed by custodians instead of stewards takes effect after 1m, was 1h"}},
 	} {
 		t.Run(what, func(t *testing.T) {
-			old, changed := withBreakglass(t), withBreakglass(t)
+			old := withBreakglass(t)
+			changed := withBreakglass(t)
 			test.change(&changed)
 			if diff := cmp.Diff(test.want, Difference(&old, &changed)); diff != "" {
 				t.Errorf("-want +got\n%s", diff)
@@ -127,7 +131,10 @@ func TestDifference(t *testing.T) {
 		want   []string
 	}{
 		"nothing": {func(*policy.Document) {}, nil},
-		"only the number of the revision": {func(d *policy.Document) { d.Revision, d.Previous = 7, strings.Repeat("0a", 32) },
+		"only the number of the revision": {func(d *policy.Document) {
+			d.Revision = 7
+			d.Previous = strings.Repeat("0a", 32)
+		},
 			nil},
 		"an approver leaves the group": {
 			func(d *policy.Document) { d.Groups["approvers"] = []statement.Person{"carol", "gwen"} },
@@ -207,7 +214,8 @@ func TestDifference(t *testing.T) {
 		"eligibility that ends": {
 			func(d *policy.Document) {
 				changeRole(d, "db-admin", func(r *policy.Role) {
-					r.Eligible, r.Dated = []policy.Name{"alice"}, []policy.Eligibility{{Who: "erin", Until: christmas},
+					r.Eligible = []policy.Name{"alice"}
+					r.Dated = []policy.Eligibility{{Who: "erin", Until: christmas},
 						{Who: "mallory", Until: christmas, Hosts: onlyDB1}}
 				})
 			},
@@ -239,7 +247,8 @@ func TestDifference(t *testing.T) {
 			[]string{"web-deploy requires requesters to use a TOTP code", "web-deploy accepts the same TOTP code for 15m"}},
 	} {
 		t.Run(what, func(t *testing.T) {
-			old, changed := example(t), example(t)
+			old := example(t)
+			changed := example(t)
 			test.change(&changed)
 			if diff := cmp.Diff(test.want, Difference(&old, &changed)); diff != "" {
 				t.Errorf("-want +got\n%s", diff)
@@ -271,7 +280,8 @@ func TestRandomDifferencesAreReported(t *testing.T) {
 		roles = append(roles, sources[0].Roles[name])
 	}
 	rapid.Check(t, func(r *rapid.T) {
-		old, changed := sources[0].Sorted(), sources[0].Sorted()
+		old := sources[0].Sorted()
+		changed := sources[0].Sorted()
 		role := rapid.SampledFrom(roles).Draw(r, "role")
 		old.Roles["mixed"] = role
 		for range rapid.IntRange(0, 3).Draw(r, "changes") {
@@ -284,7 +294,8 @@ func TestRandomDifferencesAreReported(t *testing.T) {
 		if section := rapid.SampledFrom(sections).Draw(r, "section"); section != "" {
 			reflect.ValueOf(&changed).Elem().FieldByName(section).Set(reflect.ValueOf(sources[1]).FieldByName(section))
 		}
-		before, after := encode(t, &old), encode(t, &changed)
+		before := encode(t, &old)
+		after := encode(t, &changed)
 		if lines := Difference(&old, &changed); (len(lines) == 0) != bytes.Equal(before, after) {
 			r.Fatalf("reported %q between\n%s\n%s", lines, before, after)
 		}

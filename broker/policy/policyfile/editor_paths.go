@@ -21,7 +21,9 @@ func (e *Editor) Set(value string, path ...string) {
 		e.create(value, path)
 		return
 	}
-	colon, old, c := e.spans[pair.Start].end, e.spanOf(pair.Value), collectionOf(pair.Value)
+	colon := e.spans[pair.Start].end
+	old := e.spanOf(pair.Value)
+	c := collectionOf(pair.Value)
 	switch {
 	case old == span{}: // nothing follows the key
 		e.replace(pair, colon, colon, " "+value)

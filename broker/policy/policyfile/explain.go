@@ -60,7 +60,8 @@ func (q Query) Rules() []Rule {
 		if rule.CheckedBy == "" && f.onlyBrokers {
 			rule.CheckedBy = OnlyBrokers
 		}
-		rule.Key, rule.CheckedBy = f.key, cmp.Or(rule.CheckedBy, Everybody)
+		rule.Key = f.key
+		rule.CheckedBy = cmp.Or(rule.CheckedBy, Everybody)
 		if len(rule.Lines) > 0 {
 			rules = append(rules, rule)
 		}
@@ -125,7 +126,8 @@ func givesUnixGroups(role policy.Role) []string {
 // Eligibility describes by which eligibilities the person may ask, and until when.
 func (q Query) Eligibility() Rule {
 	var r Rule
-	now, held := statement.TimeOf(q.Now), false
+	now := statement.TimeOf(q.Now)
+	held := false
 	for _, e := range q.Policy.EligibilityOf(q.Person, q.Name) {
 		r.Lines = append(r.Lines, q.eligibilityText(e, now))
 		held = held || e.From <= now && (e.Until == 0 || now < e.Until) && (q.Host == "" || e.Covers(q.Host, q.Labels, now))
@@ -245,7 +247,8 @@ func (q Query) secondFactor(role policy.Role) Rule {
 		case policy.SecurityKey:
 			r.Lines = append(r.Lines, side.does+" requires a security key with user verification")
 		case policy.TOTP:
-			r.Lines, r.CheckedBy = append(r.Lines, side.does+" requires a TOTP code"), OnlyBrokers
+			r.Lines = append(r.Lines, side.does+" requires a TOTP code")
+			r.CheckedBy = OnlyBrokers
 		case policy.SignInFactor:
 			r.Lines = append(r.Lines, side.does+" requires an SSO login with MFA"+
 				when(f.Fresh > 0, ", at most "+text.Duration(f.Fresh)+" old"))

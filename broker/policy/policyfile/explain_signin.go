@@ -87,7 +87,9 @@ func (q Query) approversOf(names []policy.Name) string {
 // role needs it, in these directory groups, and with a second factor if their issuer shows one. Where SignIn.Of
 // refuses that, they have no sign-in.
 func (q Query) Supposing(groups []policy.Name) Query {
-	doc, role, given := q.Policy.As(nil), q.Role(), SignIn{Groups: policy.DirectoryGroups(groups)}
+	doc := q.Policy.As(nil)
+	role := q.Role()
+	given := SignIn{Groups: policy.DirectoryGroups(groups)}
 	entry, listed := doc.People[q.Person]
 	for _, issuer := range slices.Sorted(maps.Keys(entry.Subjects)) {
 		showsFactor := role.SignIn == "" && role.Factors.Ask == policy.SignInFactor && len(doc.Issuers[issuer].SecondFactor) > 0

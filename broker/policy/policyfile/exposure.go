@@ -27,7 +27,8 @@ func Exposures(doc *policy.Document, name statement.RoleName, now statement.Time
 	a := exposure.Of(doc, now)
 	byIssuer := a.Providers(name)
 	for _, issuer := range slices.Sorted(maps.Keys(byIssuer)) {
-		p, as := byIssuer[issuer], signedInNames(doc, a.RequestsAs(name, issuer), "any member of ")
+		p := byIssuer[issuer]
+		as := signedInNames(doc, a.RequestsAs(name, issuer), "any member of ")
 		text := providerText(p, "request it as "+strings.Join(as, " or "))
 		if p.FakesMFA && !p.Opens && (p.Asks || p.Approves || p.Reviews) {
 			text += "; it could also fake the MFA of listed users"

@@ -53,7 +53,8 @@ func OperatorLines(doc *policy.Document, now statement.Time) (lines []OperatorLi
 // kind of sentence has a fixed index, the worst first, and is "" if it does not apply.
 func operatorKeyTexts(doc *policy.Document, o, weaker exposure.OperatorKey) []string {
 	could := func(joint string, actions ...string) string {
-		key, words := "any stolen key", strings.Join(withoutEmpty(actions...), joint)
+		key := "any stolen key"
+		words := strings.Join(withoutEmpty(actions...), joint)
 		if o.SecurityKey {
 			key = "a stolen security key and PIN"
 		}
@@ -74,7 +75,8 @@ func operatorKeyTexts(doc *policy.Document, o, weaker exposure.OperatorKey) []st
 		isKnown := func(role statement.RoleName) bool { return slices.Contains(known, role) }
 		return slices.DeleteFunc(slices.Clone(roles), isKnown)
 	}
-	opens, asks := further(o.Opens, weaker.Opens), further(o.Asks, weaker.Asks)
+	opens := further(o.Opens, weaker.Opens)
+	asks := further(o.Asks, weaker.Asks)
 	approves := further(o.Approves, weaker.Approves)
 	basics := when(o.Reads && !weaker.Reads, "read the audit log")
 	if weaker.Person == "" {

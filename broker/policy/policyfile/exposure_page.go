@@ -33,7 +33,8 @@ const (
 
 // PageExposureOf returns what a compromised mobile approval server could do to a role from now on.
 func PageExposureOf(doc *policy.Document, name statement.RoleName, now statement.Time) PageExposure {
-	role, a := doc.Roles[name], exposure.Of(doc, now)
+	role := doc.Roles[name]
+	a := exposure.Of(doc, now)
 	page := a.Page(name)
 	e := PageExposure{Role: name, Approvals: policy.Slots(role.Quorum()), Passkeys: role.Passkeys,
 		OpensWith: page.OpensWith, Approves: page.Approves, Revokes: page.Revokes,

@@ -60,7 +60,8 @@ func (y *yamlText) hostLabels(doc *policy.Document) {
 
 // SetHostLabels changes the host_labels of a file that says doc into those of next. The entries of other hosts stay.
 func (e *Editor) SetHostLabels(doc, next *policy.Document) {
-	before, after := doc.LabelsByHost(), next.LabelsByHost()
+	before := doc.LabelsByHost()
+	after := next.LabelsByHost()
 	isKept := func(name statement.HostName) bool {
 		old, wasListed := before[name]
 		new, isListed := after[name]
@@ -85,7 +86,8 @@ func (e *Editor) SetHostLabels(doc, next *policy.Document) {
 
 // hostLabels adds one line for all hosts with the same change. It names every host, so that none can hide among many.
 func (c *changes) hostLabels() {
-	before, after := c.old.LabelsByHost(), c.new.LabelsByHost()
+	before := c.old.LabelsByHost()
+	after := c.new.LabelsByHost()
 	describe := func(labels map[string]string, isListed bool) string {
 		if !isListed {
 			return "the labels it enrolled with"

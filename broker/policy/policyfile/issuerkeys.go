@@ -32,7 +32,8 @@ func (r *reader) issuerKeys(n ast.Node) (address string, keys []idtoken.Key) {
 
 // webKey reads one JSON Web Key, which is YAML as the provider serves it.
 func (r *reader) webKey(n ast.Node) idtoken.Key {
-	before, members := r.Problems(), map[string]string{}
+	before := r.Problems()
+	members := map[string]string{}
 	r.eachKey(n, "each key of an identity provider", func(e yamlfile.Pair) {
 		switch e.Key {
 		case "kty", "kid", "use", "crv", "x", "y", "n", "e":

@@ -100,7 +100,8 @@ func (r *reader) text(n ast.Node, what string) (string, bool) {
 
 // textList reads a list of text without repetitions, and returns it sorted.
 func textList[T ~string](r *reader, n ast.Node, what string, parse func(string) (T, error)) []T {
-	list, held := []T{}, map[T]bool{}
+	list := []T{}
+	held := map[T]bool{}
 	for _, item := range r.sequence(n, what, "such as [a, b]") {
 		written, is := r.text(item, "each of "+what)
 		if !is {
@@ -113,7 +114,8 @@ func textList[T ~string](r *reader, n ast.Node, what string, parse func(string) 
 		case held[member]:
 			r.Report(item, "%q is listed twice in %s", yamlfile.Shorten(string(member)), what)
 		default:
-			list, held[member] = append(list, member), true
+			list = append(list, member)
+			held[member] = true
 		}
 	}
 	slices.Sort(list)

@@ -58,7 +58,8 @@ func (y *yamlText) listedKeysOnly(doc *policy.Document) {
 }
 
 func (c *changes) listedKeysOnly() {
-	before, after := c.old.ListedKeysOnly, c.new.ListedKeysOnly
+	before := c.old.ListedKeysOnly
+	after := c.new.ListedKeysOnly
 	switch {
 	case after == nil && before != nil:
 		c.addMarked(true, "users' own accounts accept passwords and all authorized keys again, including those of "+
@@ -85,7 +86,8 @@ func (c *changes) listedKeysOnly() {
 // NewlyRefused describes whom listed_keys_only may refuse once a revision follows a chain, and did not refuse before. It
 // knows no hosts, so it compares selectors.
 func NewlyRefused(before policy.Chain, doc *policy.Document) (lines []string) {
-	only, old := doc.ListedKeysOnly, before.Current()
+	only := doc.ListedKeysOnly
+	old := before.Current()
 	if only == nil {
 		return nil
 	}
@@ -96,7 +98,8 @@ func NewlyRefused(before policy.Chain, doc *policy.Document) (lines []string) {
 		lines = append(lines, where+" each listed user's own account accepts ssh logins with the keys that the policy lists "+
 			"for them, and no password or other key")
 	}
-	has, had := accountsOfPeople(doc), accountsOfPeople(old)
+	has := accountsOfPeople(doc)
+	had := accountsOfPeople(old)
 	var closed []statement.Account
 	for _, account := range before.PeoplesAccounts() {
 		wasOpen := isNew || had[account] || slices.Contains(was.Except, account)

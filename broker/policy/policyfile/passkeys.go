@@ -83,7 +83,8 @@ func (y *yamlText) page(doc *policy.Document) {
 }
 
 func (c *changes) page() {
-	before, after := c.old.Page, c.new.Page
+	before := c.old.Page
+	after := c.new.Page
 	switch {
 	case before == after:
 	case after == "":

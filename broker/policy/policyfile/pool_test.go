@@ -39,17 +39,23 @@ func TestUnsoundPoolsAreRefused(t *testing.T) {
 		}
 	}
 	for want, change := range map[string]func(*policy.Pool){
-		"overlaps w*":          func(pool *policy.Pool) { pool.Names = "w*" },
-		"overlaps web-eu-*":    func(pool *policy.Pool) { pool.Names = "web-eu-*" },
-		"networks: is empty":   func(pool *policy.Pool) { pool.Networks = nil },
-		"is not a network":     func(pool *policy.Pool) { pool.Networks = []string{"10.1.0.1/16"} },
-		"between 1 and":        func(pool *policy.Pool) { pool.Most = 0 },
-		"between 30s and":      func(pool *policy.Pool) { pool.Silence = 5 },
-		"exactly one of by":    func(pool *policy.Pool) { pool.By = "web-vm" },
-		"not listed under mac": func(pool *policy.Pool) { pool.By, pool.Keys = "dave", nil },
-		"requires instance":    func(pool *policy.Pool) { pool.By, pool.Keys = "web-vm", nil },
-		"is a key of dave":     func(pool *policy.Pool) { pool.Keys = p.Chain.Current().People["dave"].Keys },
-		"or a broker":          func(pool *policy.Pool) { pool.Keys = []statement.Key{p.Chain.Current().Brokers["b1"].CA} },
+		"overlaps w*":        func(pool *policy.Pool) { pool.Names = "w*" },
+		"overlaps web-eu-*":  func(pool *policy.Pool) { pool.Names = "web-eu-*" },
+		"networks: is empty": func(pool *policy.Pool) { pool.Networks = nil },
+		"is not a network":   func(pool *policy.Pool) { pool.Networks = []string{"10.1.0.1/16"} },
+		"between 1 and":      func(pool *policy.Pool) { pool.Most = 0 },
+		"between 30s and":    func(pool *policy.Pool) { pool.Silence = 5 },
+		"exactly one of by":  func(pool *policy.Pool) { pool.By = "web-vm" },
+		"not listed under mac": func(pool *policy.Pool) {
+			pool.By = "dave"
+			pool.Keys = nil
+		},
+		"requires instance": func(pool *policy.Pool) {
+			pool.By = "web-vm"
+			pool.Keys = nil
+		},
+		"is a key of dave": func(pool *policy.Pool) { pool.Keys = p.Chain.Current().People["dave"].Keys },
+		"or a broker":      func(pool *policy.Pool) { pool.Keys = []statement.Key{p.Chain.Current().Brokers["b1"].CA} },
 	} {
 		if err := withPool(p, change).Check(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
@@ -63,7 +69,11 @@ func TestUnsoundPoolsAreRefused(t *testing.T) {
 func TestStewardsAreToldWhatAChangeOfAPoolDoes(t *testing.T) {
 	p := brokertest.NewWithPools(t, nil)
 	next := withPool(p, func(pool *policy.Pool) {
-		pool.Networks, pool.Labels["tier"], pool.Keys, pool.By, pool.Instance = []string{"0.0.0.0/0"}, "db", nil, "web-vm", "id"
+		pool.Networks = []string{"0.0.0.0/0"}
+		pool.Labels["tier"] = "db"
+		pool.Keys = nil
+		pool.By = "web-vm"
+		pool.Instance = "id"
 	})
 	delete(next.Pools, "web")
 	told := strings.Join(Difference(p.Chain.Current(), next), "\n") + lint.Risks(next, brokertest.Now()).Error()

@@ -78,12 +78,14 @@ func parseSpans(written string) (spans []policy.Span, hint string) {
 	if parts == nil {
 		return nil, `write it like "mon-fri 08:00-18:00" or "sat 22:00-06:00"`
 	}
-	first, last := slices.Index(weekdays, parts[1]), slices.Index(weekdays, parts[2])
+	first := slices.Index(weekdays, parts[1])
+	last := slices.Index(weekdays, parts[2])
 	if parts[2] == "" {
 		last = first
 	}
 	if parts[1] == "" {
-		first, last = 0, len(weekdays)-1
+		first = 0
+		last = len(weekdays) - 1
 	}
 	if first < 0 || last < 0 {
 		return nil, "days are " + strings.Join(weekdays, ", ")
@@ -97,7 +99,8 @@ func parseSpans(written string) (spans []policy.Span, hint string) {
 		until += day
 	}
 	for one := first; ; one = (one + 1) % 7 {
-		start, end := one*day+from, one*day+until
+		start := one*day + from
+		end := one*day + until
 		spans = append(spans, policy.Span{From: start, Until: min(end, week)})
 		if end > week {
 			spans = append(spans, policy.Span{From: 0, Until: end - week})

@@ -46,7 +46,9 @@ func (r *reader) issuer(e yamlfile.Pair) policy.Issuer {
 	if i.Client == "" {
 		return i
 	}
-	i.Subject, i.Name, i.Lasts = cmp.Or(i.Subject, defaultSubject), cmp.Or(i.Name, defaultName), cmp.Or(i.Lasts, defaultLasts)
+	i.Subject = cmp.Or(i.Subject, defaultSubject)
+	i.Name = cmp.Or(i.Name, defaultName)
+	i.Lasts = cmp.Or(i.Lasts, defaultLasts)
 	if i.Scopes == nil {
 		i.Scopes = []string{defaultScope}
 	}

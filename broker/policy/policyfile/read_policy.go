@@ -29,7 +29,10 @@ func (r *reader) policy(root ast.Node) File {
 	r.object(root, "the policy", notYetInFile,
 		field{"version", false, r.version},
 		r.textField("name", false, &d.Name),
-		field{"expires", false, func(n ast.Node) { file.Lifetime, file.HasLifetime = r.lifetime(n), true }},
+		field{"expires", false, func(n ast.Node) {
+			file.Lifetime = r.lifetime(n)
+			file.HasLifetime = true
+		}},
 		fieldOf("people", true, &d.People, r.people),
 		fieldOf("groups", false, &d.Groups, r.groups),
 		mapField(r, "issuers", false, &d.Issuers, statement.ParseIssuerName, r.issuer),
@@ -50,7 +53,10 @@ func (r *reader) policy(root ast.Node) File {
 		fieldOf("daily_budget", false, &d.DailyBudget, r.dailyBudget),
 		parsedField(r, "page", false, &d.Page, policy.ParsePage),
 		fieldOf("archive", false, &d.Archive, r.archive),
-		field{"host_labels", false, func(n ast.Node) { d.HostLabels, file.HasHostLabels = r.hostLabels(n), true }},
+		field{"host_labels", false, func(n ast.Node) {
+			d.HostLabels = r.hostLabels(n)
+			file.HasHostLabels = true
+		}},
 		fieldOf("host_addresses", false, &d.HostAddresses, r.hostAddresses),
 	)
 	setDefaultAccounts(d)
@@ -215,7 +221,8 @@ func (r *reader) custodian(e yamlfile.Pair) (key statement.Key) {
 func (r *reader) alerts(n ast.Node) map[policy.AlertRule]policy.AlertSetting {
 	settings := map[policy.AlertRule]policy.AlertSetting{}
 	r.eachKey(n, "alerts", func(e yamlfile.Pair) {
-		rule, set := policy.AlertRule(e.Key), policy.AlertSetting{}
+		rule := policy.AlertRule(e.Key)
+		set := policy.AlertSetting{}
 		r.object(e.Value, "an alert, such as {severity: off},", nil,
 			fieldOf("severity", false, &set.Severity, r.severity),
 			field{"threshold", false, func(n ast.Node) {

@@ -182,7 +182,8 @@ func (r *reader) active(n ast.Node) []policy.Eligibility {
 func (r *reader) eligibility(n ast.Node) policy.Eligibility {
 	var e policy.Eligibility
 	if pair, is := n.(*ast.MappingNode); is && len(pair.Values) == 1 {
-		key, value := pair.Values[0].Key.GetToken().Value, pair.Values[0].Value
+		key := pair.Values[0].Key.GetToken().Value
+		value := pair.Values[0].Value
 		if _, isText := value.(*ast.StringNode); isText && !slices.Contains([]string{"who", "from", "until", "hosts"}, key) {
 			r.Report(n, "write {who: NAME, …}, or write an SSO group without a space: %q",
 				yamlfile.Shorten(key+":"+value.GetToken().Value))

@@ -47,7 +47,8 @@ func (r *reader) timeOrDate(n ast.Node, what string, intoDay time.Duration, edge
 		return 0
 	}
 	date, err := time.Parse(time.DateOnly, written)
-	isDate, parsed := err == nil, date.Add(intoDay)
+	isDate := err == nil
+	parsed := date.Add(intoDay)
 	if parts := timeForm().FindStringSubmatch(written); parts != nil {
 		if parts[4] == "" {
 			r.Report(n, "%s has no time zone: add Z for UTC, or an offset such as +02:00", written)

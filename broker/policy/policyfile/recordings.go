@@ -86,7 +86,8 @@ func (y *yamlText) recordings(doc *policy.Document) {
 }
 
 func (c *changes) recordings() {
-	before, after := c.old.Recordings, c.new.Recordings
+	before := c.old.Recordings
+	after := c.new.Recordings
 	switch {
 	case after == nil && before != nil:
 		c.add("recordings is removed: hosts stop sending recordings, including those of break-glass sessions")

@@ -48,7 +48,8 @@ func TestDifferenceOfRecordings(t *testing.T) {
 			changeRole(d, "pipeline", func(r *policy.Role) { r.Record = policy.RecordNone })
 		},
 	} {
-		before, after := withEveryField(t), withEveryField(t)
+		before := withEveryField(t)
+		after := withEveryField(t)
 		change(&after)
 		if got := Difference(&before, &after); !slices.Equal(got, []string{want}) {
 			t.Errorf("got %q, want %q", got, want)

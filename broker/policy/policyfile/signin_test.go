@@ -92,7 +92,8 @@ func TestDifferenceMarksWhatWidensAccess(t *testing.T) {
 		"trusts": {inRole, inRole + "\n    trusts: [corp]", "db-admin now trusts corp to grant it alone (widens access)",
 			"db-admin no longer trusts corp to grant it alone"},
 	} {
-		old, changed := signInWith(t), signInWith(t, test.old, test.new)
+		old := signInWith(t)
+		changed := signInWith(t, test.old, test.new)
 		if got := Difference(old, changed); !slices.Contains(got, test.there) {
 			t.Errorf("%s: %q", what, got)
 		}
@@ -103,7 +104,8 @@ func TestDifferenceMarksWhatWidensAccess(t *testing.T) {
 }
 
 func TestDifferenceNamesACertificate(t *testing.T) {
-	with, without := withEveryField(t), withEveryField(t)
+	with := withEveryField(t)
+	without := withEveryField(t)
 	corp := without.Issuers["corp"]
 	corp.CA = ""
 	without.Issuers["corp"] = corp
@@ -138,7 +140,8 @@ func TestExposureInWords(t *testing.T) {
 }
 
 func TestRulesSayWhatStopsASignIn(t *testing.T) {
-	doc, now := withEveryField(t), time.Unix(int64(christmas), 0)
+	doc := withEveryField(t)
+	now := time.Unix(int64(christmas), 0)
 	zed := func(change func(*policy.SignIn)) *policy.SignIn {
 		s := &policy.SignIn{Person: "zed@corp", Issuer: "corp", Groups: []policy.Name{"corp:dba"}, At: christmas, SecondFactor: true}
 		change(s)

@@ -18,7 +18,8 @@ func suggest(doc *policy.Document, root ast.Node, path []string) string {
 	if len(path) < 2 {
 		return ""
 	}
-	word, parent := path[len(path)-1], path[len(path)-2]
+	word := path[len(path)-1]
+	parent := path[len(path)-2]
 	people := texts(slices.Collect(maps.Keys(doc.People)))
 	inRole := path[0] == "roles" && len(path) > 3
 	issuers := texts(slices.Collect(maps.Keys(doc.Issuers)))

@@ -31,9 +31,11 @@ func newDeployment(doc policy.Document, file policyfile.Scenarios) (*deployment,
 	file.Hosts = withLabelsOfPolicy(&doc, file.Hosts)
 	doc.Operators = doc.Admins(statement.Operator) // one of them enrols the hosts, without requesting a role first
 	d := &deployment{file: file, doc: doc}
-	first, last := file.List[0].At, file.List[0].At
+	first := file.List[0].At
+	last := file.List[0].At
 	for _, s := range file.List {
-		first, last = min(first, s.At), max(last, s.At, s.Starts)
+		first = min(first, s.At)
+		last = max(last, s.At, s.Starts)
 	}
 	played := d.withThrowAwayKeys()
 	payload, err := policy.Draft(policy.Chain{}.Next(played, last.Add(60*statement.Day)))
@@ -48,7 +50,8 @@ func newDeployment(doc policy.Document, file policyfile.Scenarios) (*deployment,
 	if err != nil {
 		return nil, err
 	}
-	state, start := fsm.NewState(), first.Add(-leadTime)
+	state := fsm.NewState()
+	start := first.Add(-leadTime)
 	if err := d.setUp(state, proof, start); err != nil {
 		return nil, fmt.Errorf("the policy: %w", err)
 	}
@@ -121,9 +124,12 @@ func (d *deployment) state() *fsm.State {
 // withThrowAwayKeys returns the document with throw-away keys, and without codes and hooks, which cannot be simulated.
 func (d *deployment) withThrowAwayKeys() policy.Document {
 	doc := d.doc
-	doc.People, doc.Roles = maps.Clone(doc.People), maps.Clone(doc.Roles)
-	doc.Issuers, doc.Pools = withThrowAwayKey(doc.Issuers), nil                            // an operator enrols every host here
-	doc.Stewards.SecondFactor, doc.OperatorSecondFactor = policy.NoFactor, policy.NoFactor // no scenario depends on them
+	doc.People = maps.Clone(doc.People)
+	doc.Roles = maps.Clone(doc.Roles)
+	doc.Issuers = withThrowAwayKey(doc.Issuers)
+	doc.Pools = nil // an operator enrols every host here
+	doc.Stewards.SecondFactor = policy.NoFactor
+	doc.OperatorSecondFactor = policy.NoFactor // no scenario depends on them
 	for _, person := range d.signers() {
 		entry, listed := doc.People[person]
 		if !listed {
@@ -191,7 +197,8 @@ func (d *deployment) head(kind statement.Kind, at statement.Time) statement.Head
 
 func (d *deployment) enrolment(name statement.HostName, at statement.Time) (statement.Proof, error) {
 	operator := d.doc.Operators[0]
-	once, identity := plainKey("token of "+string(name)), plainKey("host "+string(name))
+	once := plainKey("token of " + string(name))
+	identity := plainKey("host " + string(name))
 	token := statement.HostToken{Head: d.head(statement.KindHostToken, at), Name: name, Labels: d.file.Hosts[name],
 		Addresses: []string{string(name)}, Key: publicOf(once), Expires: at.Add(300)}
 	token.Person = operator

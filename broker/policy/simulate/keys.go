@@ -54,7 +54,8 @@ func (k softKey) PublicKey() ssh.PublicKey { return k.public }
 func (k softKey) Sign(_ io.Reader, data []byte) (*ssh.Signature, error) {
 	const touchedAndVerified = 0x01 | 0x04
 	rest := binary.BigEndian.AppendUint32([]byte{touchedAndVerified}, 1)
-	app, message := sha256.Sum256([]byte(application)), sha256.Sum256(data)
+	app := sha256.Sum256([]byte(application))
+	message := sha256.Sum256(data)
 	signed := append(append(app[:], rest...), message[:]...)
 	return &ssh.Signature{Format: ssh.KeyAlgoSKED25519, Blob: ed25519.Sign(k.private, signed), Rest: rest}, nil
 }

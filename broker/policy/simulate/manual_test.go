@@ -89,7 +89,8 @@ func yamlBlocks(t *testing.T, page string) []string {
 func isScenarios(block string) bool { return strings.Contains(block, "\nscenarios:\n") }
 
 func TestCompanyPolicyPassesItsScenariosAndTheGuides(t *testing.T) {
-	doc, blocks := company(t), yamlBlocks(t, policyGuide)
+	doc := company(t)
+	blocks := yamlBlocks(t, policyGuide)
 	at := slices.IndexFunc(blocks, isScenarios)
 	if at < 0 {
 		t.Fatal("the guide has no scenario")

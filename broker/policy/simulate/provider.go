@@ -38,7 +38,8 @@ func withThrowAwayKey(issuers map[statement.IssuerName]policy.Issuer) map[statem
 	issuers = maps.Clone(issuers)
 	for name, issuer := range issuers {
 		_, public := providerKey()
-		issuer.KeysURL, issuer.Keys = "", []idtoken.Key{public}
+		issuer.KeysURL = ""
+		issuer.Keys = []idtoken.Key{public}
 		issuers[name] = issuer
 	}
 	return issuers
@@ -70,24 +71,30 @@ func (d *deployment) signedIn(h statement.Head, person statement.Person, s polic
 
 // claims returns the content of a token. A path serves as a claim's name, and of two values for one claim the later stays.
 func (d *deployment) claims(h statement.Head, s policyfile.SignIn, commitment string) map[string]any {
-	issuer, claims := d.doc.Issuers[s.Issuer], map[string]any{"sub": "simulated " + string(h.Person)}
+	issuer := d.doc.Issuers[s.Issuer]
+	claims := map[string]any{"sub": "simulated " + string(h.Person)}
 	demanded := issuer.Claims
 	if m, is := d.doc.Machines[h.Person]; is {
-		demanded, claims["aud"] = m.Claims, commitment
+		demanded = m.Claims
+		claims["aud"] = commitment
 	} else {
 		maps.Copy(claims, d.claimsOfPerson(h.Person, s))
-		claims["aud"], claims["nonce"] = issuer.Client, commitment
+		claims["aud"] = issuer.Client
+		claims["nonce"] = commitment
 	}
 	for claim, value := range demanded {
 		claims[claim] = value
 	}
 	at := int64(h.Created.Add(-s.Ago))
-	claims["iss"], claims["iat"], claims["auth_time"] = issuer.URL, at, at
+	claims["iss"] = issuer.URL
+	claims["iat"] = at
+	claims["auth_time"] = at
 	return claims
 }
 
 func (d *deployment) claimsOfPerson(person statement.Person, s policyfile.SignIn) map[string]any {
-	issuer, name := d.doc.Issuers[s.Issuer], strings.TrimSuffix(string(person), "@"+string(s.Issuer))
+	issuer := d.doc.Issuers[s.Issuer]
+	name := strings.TrimSuffix(string(person), "@"+string(s.Issuer))
 	claims := map[string]any{issuer.Subject: "simulated " + name}
 	claims[issuer.Account] = fmt.Sprintf("simulated-%.8s", statement.HashOf([]byte(name)))
 	claims[issuer.Name] = name

@@ -86,18 +86,23 @@ func Run(doc policy.Document, file policyfile.Scenarios) ([]Result, error) {
 }
 
 func (d *deployment) run(s policyfile.Scenario) Result {
-	p, state, role := Result{Scenario: s, NotSimulated: d.notSimulated(s)}, d.state(), d.doc.Roles[s.Role]
+	p := Result{Scenario: s, NotSimulated: d.notSimulated(s)}
+	state := d.state()
+	role := d.doc.Roles[s.Role]
 	proof, err := d.request(s, role)
 	if err != nil { // pim-ssh request refuses to sign it, too
-		p.Got, p.Explanation = policyfile.Refused, p.refusal(err)
+		p.Explanation = p.refusal(err)
+		p.Got = policyfile.Refused
 		return p
 	}
 	if err := apply(state, proof, s.At, d.brokerChecks(role, s.From.String(), s.From.IsValid(),
 		max(s.At, s.Starts))); err != nil {
-		p.Got, p.Explanation = policyfile.Refused, p.refusal(err)
+		p.Explanation = p.refusal(err)
+		p.Got = policyfile.Refused
 		return p
 	}
-	now, id := s.At, broker.StemOf(proof.Hash()).Request()
+	now := s.At
+	id := broker.StemOf(proof.Hash()).Request()
 	var ignored []string
 	for _, a := range s.Approvals {
 		if r, _ := state.Request(id); r.StateAt(s.At.Add(a.After)) != broker.StatePending {
@@ -146,17 +151,22 @@ func advance(state *fsm.State, at statement.Time) {
 func (d *deployment) fillResult(p *Result, state *fsm.State, r fsm.Request, now statement.Time) {
 	switch {
 	case r.Grant == nil && r.StateAt(now) == broker.StatePending:
-		p.Got, p.Explanation = policyfile.Pending, "waits for "+needs(state.Needs(r.ID, now))
+		p.Got = policyfile.Pending
+		p.Explanation = "waits for " + needs(state.Needs(r.ID, now))
 		return
 	case r.Grant == nil:
-		p.Got, p.Explanation = policyfile.Refused, "the request is "+string(r.StateAt(now))
+		p.Got = policyfile.Refused
+		p.Explanation = "the request is " + string(r.StateAt(now))
 		return
 	case r.Grant.Ended != nil:
 		_, err := broker.Prove(d.chain, broker.Dossier{Request: r.Dossier.Request, Decisions: r.Dossier.Decisions})
-		p.Got, p.Explanation = policyfile.Refused, fmt.Sprintf("the grant was ended at %s: %v", r.Grant.Ended.At, err)
+		p.Got = policyfile.Refused
+		p.Explanation = fmt.Sprintf("the grant was ended at %s: %v", r.Grant.Ended.At, err)
 		return
 	}
-	p.Got, p.Opens, p.Closes = policyfile.Granted, r.Grant.From, r.Grant.Until
+	p.Got = policyfile.Granted
+	p.Opens = r.Grant.From
+	p.Closes = r.Grant.Until
 	hosts := r.Grant.Hosts
 	if len(hosts) == 0 { // a grant by label
 		hosts = p.Hosts
@@ -169,7 +179,10 @@ func (d *deployment) fillResult(p *Result, state *fsm.State, r fsm.Request, now 
 			err = g.LiveOn(h, r.Grant.From)
 		}
 		if err != nil {
-			p.Got, p.Opens, p.Closes, p.Explanation = policyfile.Refused, 0, 0, fmt.Sprintf("%s refuses: %s", host, p.refusal(err))
+			p.Explanation = fmt.Sprintf("%s refuses: %s", host, p.refusal(err))
+			p.Got = policyfile.Refused
+			p.Opens = 0
+			p.Closes = 0
 			return
 		}
 		p.Closes = min(p.Closes, g.Until)
@@ -232,7 +245,8 @@ func (d *deployment) request(s policyfile.Scenario, role policy.Role) (statement
 		Reason: s.Reason,
 		Ticket: s.Ticket, At: s.Starts, Expires: s.At.Add(role.Pending)}
 	if len(s.Labels) > 0 {
-		r.Hosts, r.Labels = nil, s.Labels
+		r.Hosts = nil
+		r.Labels = s.Labels
 	}
 	if r.Duration == 0 {
 		r.Duration = role.Default

@@ -84,19 +84,25 @@ func TestScenariosFindAWeakerPolicy(t *testing.T) {
 		"any key approves":    {"root", func(r *policy.Role) { r.Factors.Approve = policy.NoFactor }},
 		"no ticket":           {"root", func(r *policy.Role) { r.Ticket = "" }},
 		"no reason":           {"root", func(r *policy.Role) { r.ReasonLeast = 0 }},
-		"twice as long":       {"root", func(r *policy.Role) { r.Longest, r.Default = 7200, 7200 }},
+		"twice as long": {"root", func(r *policy.Role) {
+			r.Longest = 7200
+			r.Default = 7200
+		}},
 		"engineers too": {"root", func(r *policy.Role) {
 			r.Eligible = append(r.Eligible, "engineers")
 		}},
 		"any host": {"db-admin", func(r *policy.Role) { r.Hosts = policy.Selector{Any: true} }},
 		"no approval": {"db-admin", func(r *policy.Role) {
-			r.Approvals, r.Fallback, r.PlainKey = policy.Approvals{None: true}, nil, true
+			r.Approvals = policy.Approvals{None: true}
+			r.Fallback = nil
+			r.PlainKey = true
 		}},
 		"at any hour":               {"db-admin", func(r *policy.Role) { r.Hours = nil }},
 		"from anywhere":             {"db-admin", func(r *policy.Role) { r.Networks = nil }},
 		"security approves at once": {"db-admin", func(r *policy.Role) { r.Fallback[0].After = 60 }},
 		"gwen for ever": {"db-admin", func(r *policy.Role) {
-			r.Eligible, r.Dated = append(r.Eligible, "gwen"), r.Dated[1:]
+			r.Eligible = append(r.Eligible, "gwen")
+			r.Dated = r.Dated[1:]
 		}},
 		"a plain key deploys":           {"web-deploy", func(r *policy.Role) { r.PlainKey = true }},
 		"rescue asks somebody":          {"rescue", func(r *policy.Role) { r.Emergency = false }},
@@ -154,7 +160,8 @@ scenarios:
 
 // TestThreatSimulationDoesNotChangeThePolicy checks that a simulation does not change the caller's document.
 func TestThreatSimulationDoesNotChangeThePolicy(t *testing.T) {
-	doc, again := example(t), example(t)
+	doc := example(t)
+	again := example(t)
 	play(t, doc, string(read(t, "scenarios.yaml")))
 	if lines := policyfile.Difference(&again, &doc); len(lines) > 0 {
 		t.Errorf("the policy was changed: %v", lines)

@@ -86,7 +86,8 @@ func (l *Log) Open(id string, listed []Listed) *Access {
 	var account hostverify.Account
 	only := l.in.Host
 	if session, host, isEntry := strings.Cut(id, "@"); isEntry {
-		a.entry, only = session, statement.HostName(host)
+		a.entry = session
+		only = statement.HostName(host)
 		account = l.fleet.EntryAccount(only, session, l.in.Now)
 	} else if err := l.proveGrant(a); err != nil {
 		a.remark(Remark{}.saying(Unapproved, "the signed messages in the audit log do not prove %s: %v", id, err))
@@ -118,7 +119,8 @@ func (l *Log) Open(id string, listed []Listed) *Access {
 // remark adds a remark. What a host lacks at no particular time may be from the whole window.
 func (a *Access) remark(r Remark) {
 	if r.Host != "" && r.From == 0 && r.Until == 0 {
-		r.From, r.Until = a.From, a.Until
+		r.From = a.From
+		r.Until = a.Until
 	}
 	a.Remarks = append(a.Remarks, r)
 }
@@ -143,7 +145,8 @@ func (a *Access) readEntry() {
 				for _, custodian := range r.Custodians() {
 					names = append(names, custodian.Name)
 				}
-				a.Who, a.revision = cmp.Or(strings.Join(names, ", "), string(r.Account)), r.Policy.Revision
+				a.Who = cmp.Or(strings.Join(names, ", "), string(r.Account))
+				a.revision = r.Policy.Revision
 				if summary.EntryKind(r.Report) == summary.ByGap { // the host never reports an end of that
 					a.Remarks = slices.DeleteFunc(a.Remarks, func(r Remark) bool { return r.Kind == Running })
 					a.remark(Remark{Host: m.Name, Until: r.At}.saying(Gap,

@@ -14,7 +14,8 @@ import (
 // were.
 func inBatches(reports []statement.Report) (batched []statement.Report) {
 	for saved := uint64(0); len(reports) > 0; {
-		first, n := reports[0], 1
+		first := reports[0]
+		n := 1
 		for ; first.What.IsRoutine() && first.Grant != "" && n < len(reports); n++ {
 			if r := reports[n]; !r.What.IsRoutine() || r.Grant != first.Grant || r.Host != first.Host || r.Policy != first.Policy ||
 				r.Sequence != first.Sequence+uint64(n) {
@@ -25,7 +26,9 @@ func inBatches(reports []statement.Report) (batched []statement.Report) {
 			first = brokertest.Batch(reports[:n]...)
 		}
 		first.Sequence -= saved
-		batched, reports, saved = append(batched, first), reports[n:], saved+uint64(n-1)
+		batched = append(batched, first)
+		reports = reports[n:]
+		saved = saved + uint64(n-1)
 	}
 	return batched
 }

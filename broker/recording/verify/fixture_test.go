@@ -59,7 +59,8 @@ type story struct {
 }
 
 func newStory(t *testing.T) *story {
-	d, key := brokertest.New(t, withRecordings), brokertest.Key(t)
+	d := brokertest.New(t, withRecordings)
+	key := brokertest.Key(t)
 	enrolment := d.Enrolment("db1", "db", key)
 	return tell(d, "db1", key, enrolment, d.Dossier("alice", "db-admin", "db1", 3600, key, "bob"))
 }
@@ -91,9 +92,13 @@ func (s *story) record(edit func(*recording.Header)) {
 func (s *story) report(what statement.ReportWhat, at statement.Seconds, anchor *statement.Anchor) {
 	r := statement.Report{Head: s.Head(statement.KindReport, ""), Sequence: uint64(len(s.reports) + 1), What: what,
 		Grant: string(s.grant.ID), Session: "s-1", Service: "sshd", Account: s.grant.Accounts[0], At: s.at(at), Anchor: anchor}
-	r.Host, r.Created, r.NotAfter = s.host, r.At, r.At+60
+	r.Host = s.host
+	r.Created = r.At
+	r.NotAfter = r.At + 60
 	if what == statement.GrantEnded {
-		r.Session, r.Service, r.Account = "", "pim-hostd", ""
+		r.Session = ""
+		r.Service = "pim-hostd"
+		r.Account = ""
 	}
 	s.reports = append(s.reports, r)
 }
@@ -146,7 +151,8 @@ func storeOf(name string, pieces [][]byte) Store {
 // read returns what was played, and the remarks, each as its kind and its numbers.
 func (s *story) read() (played, remarks string, texts []string) {
 	in := s.in
-	in.Chain, in.Events = s.Chain, append(filed(s.dossier), &event.HostEnrolled{Host: s.host, Proof: s.enrolment})
+	in.Chain = s.Chain
+	in.Events = append(filed(s.dossier), &event.HostEnrolled{Host: s.host, Proof: s.enrolment})
 	in.Events = append(in.Events, s.more...)
 	for _, r := range s.reports {
 		proof := must(statement.Sign(r, cmp.Or(s.signers[r.Sequence], s.key)))
@@ -162,7 +168,8 @@ func (s *story) read() (played, remarks string, texts []string) {
 		if r.First != 0 {
 			word += fmt.Sprintf(" %d-%d", r.First, r.Last)
 		}
-		short, texts = append(short, word), append(texts, r.Text)
+		short = append(short, word)
+		texts = append(texts, r.Text)
 	}
 	a := Open(in)
 	s.access = a

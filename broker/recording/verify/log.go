@@ -147,7 +147,8 @@ func (l *Log) proveGrant(a *Access) error {
 	for waiting := slices.Clone(l.extensions[id]); len(waiting) > 0; waiting = waiting[1:] {
 		next, err := hostverify.ProveGrant(l.trust, l.dossiers[waiting[0]])
 		if err == nil {
-			proof, waiting = proof.ExtendedBy(next), append(waiting, l.extensions[waiting[0]]...)
+			proof = proof.ExtendedBy(next)
+			waiting = append(waiting, l.extensions[waiting[0]]...)
 		} else if l.opened[waiting[0]] != nil {
 			a.remark(Remark{}.saying(Unapproved, "the signed messages in the audit log do not prove the extension %s: %v",
 				waiting[0], err))
@@ -157,7 +158,9 @@ func (l *Log) proveGrant(a *Access) error {
 		proof = proof.UpTo(last)
 	}
 	g := proof.Body()
-	a.Grant, a.Proof, a.Who = &g, proof, string(g.Person)
+	a.Grant = &g
+	a.Proof = proof
+	a.Who = string(g.Person)
 	if g.Extends != "" {
 		a.remark(Remark{}.saying(Elsewhere, "%s extends %s: sessions that began earlier are recorded under that grant",
 			g.ID, g.Extends))

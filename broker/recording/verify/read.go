@@ -59,7 +59,8 @@ type reader struct {
 // the record anchors shows at the next anchor, so only all remarks together are the verdict.
 func (a *Access) Read(rec *Recording, stores []Store, identities []age.Identity, take func(Step) error) (Result, error) {
 	r := &reader{access: a, rec: rec, identities: identities, take: take, anchors: map[uint64][]placed{}}
-	rec.isRead, rec.reasons = false, nil
+	rec.isRead = false
+	rec.reasons = nil
 	for _, report := range rec.anchors {
 		r.anchors[report.Anchor.Pieces] = append(r.anchors[report.Anchor.Pieces], report)
 	}
@@ -90,7 +91,10 @@ func (r *reader) about() Remark {
 // aboutPieces begins a remark about pieces that cover the time from the last sound piece on.
 func (r *reader) aboutPieces(first, last uint64, until statement.Time) Remark {
 	about := r.about()
-	about.First, about.Last, about.From, about.Until = first, last, cmp.Or(r.Until, r.rec.Began), until
+	about.First = first
+	about.Last = last
+	about.From = cmp.Or(r.Until, r.rec.Began)
+	about.Until = until
 	return about
 }
 
@@ -130,19 +134,23 @@ func (r *reader) takeNumber(twins []piece) {
 		r.remark(about.saying(Twice, "the key of %s signed %d different versions of chunk %d (%s); all of them are shown", h.Host,
 			len(twins), h.Number, period(about.From, about.Until)))
 	}
-	r.previous, r.isLast = r.previous[:0], true
+	r.previous = r.previous[:0]
+	r.isLast = true
 	for _, p := range twins {
 		r.open(p, about)
 		r.Sound++
-		r.previous, r.isLast = append(r.previous, p.hash), r.isLast && p.Last
+		r.previous = append(r.previous, p.hash)
+		r.isLast = r.isLast && p.Last
 	}
-	r.Pieces, r.Until = h.Number, h.Until
+	r.Pieces = h.Number
+	r.Until = h.Until
 	r.checkAnchors()
 }
 
 // checkBeginning compares the first sound header with the grant.
 func (r *reader) checkBeginning(h recording.Header) {
-	a, about := r.access, r.about()
+	a := r.access
+	about := r.about()
 	about.From = h.Began
 	if h.Began < a.From.Add(-Slack) || a.Until != 0 && h.Began > a.Until.Add(Slack) {
 		r.isLate = true
@@ -172,7 +180,9 @@ func (r *reader) checkAnchors() {
 	for _, report := range r.anchors[r.Pieces] {
 		if !slices.Contains(r.previous, report.Anchor.Newest) {
 			about := r.about()
-			about.First, about.Last, about.Until = min(r.confirmed+1, r.Pieces), r.Pieces, r.Until
+			about.First = min(r.confirmed+1, r.Pieces)
+			about.Last = r.Pieces
+			about.Until = r.Until
 			pieces, _ := numbered("chunk", about.First, about.Last)
 			r.remark(about.saying(Replaced, "chunk %d does not match the hash that %s put in the audit log at %s: "+
 				"the host's key signed two versions, so do not trust %s",
@@ -196,7 +206,8 @@ func (r *reader) open(p piece, about Remark) {
 		if r.locked.First == 0 {
 			r.locked = about
 		}
-		r.locked.Last, r.locked.Until = p.Number, p.Until
+		r.locked.Last = p.Number
+		r.locked.Until = p.Until
 	} else {
 		r.tellLocked()
 	}
@@ -228,7 +239,9 @@ func timeOf(h recording.Header, e recording.Event) statement.Time {
 func (r *reader) checkWindow(at statement.Time, isActivity bool) {
 	if a := r.access; isActivity && !r.isLate && a.Grant != nil && at > a.Until.Add(Slack) {
 		about := r.about()
-		about.From, about.Until, r.isLate = a.Until, at, true
+		about.From = a.Until
+		about.Until = at
+		r.isLate = true
 		r.remark(about.saying(OutsideGrant, "the session was still active at %s, but %s ended at %s", at, a.ID, a.Until))
 	}
 }
@@ -239,7 +252,8 @@ func (r *reader) tellGap(about Remark, at statement.Time, e recording.Event) {
 	if gap.Bytes > 0 {
 		what = fmt.Sprintf("%d bytes", gap.Bytes)
 	}
-	about.From, about.Until = at, at
+	about.From = at
+	about.Until = at
 	r.gaps++
 	r.remark(about.saying(Gap, "the host did not record %s at %s, in chunk %d: %.300s", what, at, about.First, gap.Why))
 }
@@ -247,7 +261,8 @@ func (r *reader) tellGap(about Remark, at statement.Time, e recording.Event) {
 func (r *reader) tellLocked() {
 	if l := r.locked; l.First != 0 {
 		pieces, are := numbered("chunk", l.First, l.Last)
-		r.locked, l.Recipients = Remark{}, r.access.recipients(r.rec)
+		r.locked = Remark{}
+		l.Recipients = r.access.recipients(r.rec)
 		r.remark(l.saying(Unreadable, "%s (%s) %s encrypted for other keys: the recipients at that time were %s", pieces,
 			period(l.From, l.Until), are, strings.Join(l.Recipients, ", ")))
 	}
@@ -262,7 +277,8 @@ func (r *reader) tellMissing(about Remark, more string) {
 		}
 	}
 	if keep := r.access.expiredBy(r.rec, sealed); keep != 0 {
-		today, doubt := r.access.chain.KeepRecordings(), ""
+		today := r.access.chain.KeepRecordings()
+		doubt := ""
 		if sealed.Add(today) > r.access.now {
 			doubt = fmt.Sprintf(", and an earlier revision kept them for %d; it cannot be proved that brokers "+
 				"deleted under that revision", keep/statement.Day)
@@ -330,10 +346,16 @@ func (a *Access) endedOn(m *machine, rec *Recording) bool {
 }
 
 func (r *reader) tellUnanchored(first uint64, from statement.Time, isOver bool) {
-	about, kind, yet := r.about(), Unanchored, ""
-	about.First, about.Last, about.From, about.Until = first, r.Pieces, from, r.Until
+	about := r.about()
+	kind := Unanchored
+	yet := ""
+	about.First = first
+	about.Last = r.Pieces
+	about.From = from
+	about.Until = r.Until
 	if !isOver {
-		kind, yet = Running, " yet"
+		kind = Running
+		yet = " yet"
 	}
 	pieces, are := numbered("chunk", first, r.Pieces)
 	r.remark(about.saying(kind, "%s (%s) %s signed by %s, but not covered by a hash in the audit log%s", pieces,

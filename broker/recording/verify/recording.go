@@ -49,7 +49,8 @@ func (a *Access) addAnchored(m *machine) {
 				rec.Under = r.Grant
 			}
 			rec.addSession(m, m.sessionOf(r))
-			found[rec.ID], a.Recordings = rec, append(a.Recordings, rec)
+			found[rec.ID] = rec
+			a.Recordings = append(a.Recordings, rec)
 		}
 		rec.anchors = append(rec.anchors, r)
 	}
@@ -57,7 +58,8 @@ func (a *Access) addAnchored(m *machine) {
 
 // addListed adds the recordings of a host that stores list and no anchor names.
 func (a *Access) addListed(host statement.HostName, machines []*machine, listed []Listed) {
-	anchored, seen := map[statement.RecordingID]bool{}, map[Listed]bool{}
+	anchored := map[statement.RecordingID]bool{}
+	seen := map[Listed]bool{}
 	for _, rec := range a.Recordings {
 		anchored[rec.ID] = true
 	}
@@ -90,15 +92,20 @@ func (rec *Recording) addSession(m *machine, opened placed) {
 	if opened.Sequence == 0 {
 		return
 	}
-	rec.Began, rec.Service, rec.Account = opened.At, cmp.Or(rec.Service, opened.Service), cmp.Or(rec.Account, opened.Account)
-	rec.opened, rec.closed, rec.revision = opened.order(), m.closing(opened).At, opened.Policy.Revision
+	rec.Began = opened.At
+	rec.Service = cmp.Or(rec.Service, opened.Service)
+	rec.Account = cmp.Or(rec.Account, opened.Account)
+	rec.opened = opened.order()
+	rec.closed = m.closing(opened).At
+	rec.revision = opened.Policy.Revision
 	if opened.Service == serviceLogin {
 		return
 	}
 	start, _ := slices.BinarySearchFunc(m.reports, opened.order(), byOrder)
 	for _, r := range m.reports[start:] {
 		if r.What == statement.CommandRan && r.Session == opened.Session {
-			rec.Command, rec.AllowedBy = r.Command, r.Grant
+			rec.Command = r.Command
+			rec.AllowedBy = r.Grant
 			return
 		}
 	}
@@ -108,7 +115,8 @@ func (rec *Recording) addSession(m *machine, opened placed) {
 func (rec *Recording) newestAnchor() (newest statement.Anchor, by placed) {
 	for _, r := range rec.anchors {
 		if r.Anchor.Pieces >= newest.Pieces {
-			newest, by = *r.Anchor, r
+			newest = *r.Anchor
+			by = r
 		}
 	}
 	return newest, by

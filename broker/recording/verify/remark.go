@@ -66,7 +66,8 @@ type Remark struct {
 }
 
 func (r Remark) saying(kind Kind, format string, args ...any) Remark {
-	r.Kind, r.Text = kind, fmt.Sprintf(format, args...)
+	r.Kind = kind
+	r.Text = fmt.Sprintf(format, args...)
 	return r
 }
 

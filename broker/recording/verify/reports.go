@@ -70,7 +70,8 @@ func (m *machine) isInOwnSession(r placed) bool {
 // judgeHosts judges one host after the other. Meanwhile a.Recordings has only the recordings of that host, so that the
 // work for one host does not grow with the number of hosts.
 func (a *Access) judgeHosts(listed []Listed) {
-	machinesOf, listedOf := map[statement.HostName][]*machine{}, map[statement.HostName][]Listed{}
+	machinesOf := map[statement.HostName][]*machine{}
+	listedOf := map[statement.HostName][]Listed{}
 	for _, m := range a.machines {
 		machinesOf[m.Name] = append(machinesOf[m.Name], m)
 	}

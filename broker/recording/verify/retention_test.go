@@ -34,7 +34,8 @@ func TestAShorterRetentionExcusesNothingDuringItsDelay(t *testing.T) {
 				}), "dave"))
 				s.in.Adopted[s.Chain.Ref().Revision] = s.at(r.day * statement.Day)
 			}
-			s.pieces, s.in.Now = nil, s.at(c.day*statement.Day)
+			s.in.Now = s.at(c.day * statement.Day)
+			s.pieces = nil
 			s.expect(t, "", c.want)
 		})
 	}

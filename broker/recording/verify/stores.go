@@ -88,7 +88,8 @@ func (r *reader) hold(s *stream, data []byte) bool {
 	case p.Number < s.highest:
 		r.complain(s, Reordered, p.Number, fmt.Sprintf("arrived after chunk %d", s.highest))
 	}
-	s.held, s.highest = append(s.held, p), max(s.highest, p.Number)
+	s.held = append(s.held, p)
+	s.highest = max(s.highest, p.Number)
 	slices.SortStableFunc(s.held, func(x, y piece) int { return cmp.Compare(x.Number, y.Number) })
 	return true
 }
@@ -138,7 +139,8 @@ func (r *reader) belongsTo(h recording.Header) string {
 func (r *reader) complain(s *stream, kind Kind, number uint64, what string) {
 	at := slices.IndexFunc(r.complaints, func(c complaint) bool { return c.number == number && c.what == what })
 	if at < 0 {
-		at, r.complaints = len(r.complaints), append(r.complaints, complaint{kind: kind, number: number, what: what})
+		at = len(r.complaints)
+		r.complaints = append(r.complaints, complaint{kind: kind, number: number, what: what})
 	}
 	if c := &r.complaints[at]; !slices.Contains(c.stores, s.name) {
 		c.stores = append(c.stores, s.name)
@@ -149,8 +151,10 @@ func (r *reader) complain(s *stream, kind Kind, number uint64, what string) {
 func (r *reader) tellComplaints(upTo uint64) {
 	slices.SortStableFunc(r.complaints, func(x, y complaint) int { return cmp.Compare(x.number, y.number) })
 	for ; len(r.complaints) > 0 && r.complaints[0].number <= upTo; r.complaints = r.complaints[1:] {
-		c, about := r.complaints[0], r.about()
-		about.First, about.Last = c.number, c.number
+		c := r.complaints[0]
+		about := r.about()
+		about.First = c.number
+		about.Last = c.number
 		r.remark(about.saying(c.kind, "chunk %d %s (from %s)", c.number, c.what, strings.Join(c.stores, ", ")))
 	}
 }

@@ -34,8 +34,11 @@ func TestTheVerdictTellsWhatIsMissingFromWhatIsWrong(t *testing.T) {
 		"a chunk is altered":  {alterThird, "failed altered missing"},
 		"a report is missing": {dropReports(4, 4), "incomplete reports-missing"},
 		"the end is not due":  {func(s *story) { dropReports(5, 5)(s); s.in.Now = s.at(100) }, "incomplete running"},
-		"the chunks expired":  {func(s *story) { s.pieces, s.in.Now = nil, s.at(31*statement.Day) }, "incomplete expired"},
-		"nobody approved it":  {func(s *story) { s.dossier.Decisions = nil }, "failed unapproved"},
+		"the chunks expired": {func(s *story) {
+			s.in.Now = s.at(31 * statement.Day)
+			s.pieces = nil
+		}, "incomplete expired"},
+		"nobody approved it": {func(s *story) { s.dossier.Decisions = nil }, "failed unapproved"},
 		"brokers opened a longer grant": {func(s *story) {
 			opened := s.grant
 			opened.Until++
@@ -60,7 +63,8 @@ func TestARecordingThatWasNotReadCountsByItsAnchors(t *testing.T) {
 	s.reports[2].Anchor.Gaps = 1
 	s.read()
 	rec := s.access.Recordings[0]
-	rec.isRead, rec.reasons = false, nil
+	rec.isRead = false
+	rec.reasons = nil
 	if got := verdictOf(s.access); got != "incomplete gap" {
 		t.Errorf("got %q", got)
 	}
@@ -76,7 +80,8 @@ func TestAnApprovalByAStrangerHidesNothing(t *testing.T) {
 			"a later session": func(d *statement.Decision) { d.Duration = 90 },
 		} {
 			t.Run(fmt.Sprint(who, " hides ", name), func(t *testing.T) {
-				d, key := brokertest.New(t, withRecordings), brokertest.Key(t)
+				d := brokertest.New(t, withRecordings)
+				key := brokertest.Key(t)
 				d.Keys["nobody"] = brokertest.Key(t)
 				request := d.Ask("alice", "db-admin", "db1", 3600, key, func(r *statement.Request) { r.Hosts = append(r.Hosts, "db2") })
 				s := tell(d, "db1", key, d.Enrolment("db1", "db", key),
@@ -92,9 +97,14 @@ func TestAnApprovalByAStrangerHidesNothing(t *testing.T) {
 // sudoUnder tells the story as hosts up to 0.3.0 report a sudo run whose login has a grant that ends sooner: only the
 // command names the grant that allowed it.
 func (s *story) sudoUnder(login broker.GrantID) {
-	s.record(func(h *recording.Header) { h.Grant, h.Service, h.Account = login, "sudo", "root" })
+	s.record(func(h *recording.Header) {
+		h.Grant = login
+		h.Service = "sudo"
+		h.Account = "root"
+	})
 	ran := s.reports[0]
-	ran.What, ran.Command = statement.CommandRan, "/bin/bash"
+	ran.What = statement.CommandRan
+	ran.Command = "/bin/bash"
 	for i := range s.reports[:4] {
 		s.reports[i].Grant = string(login)
 	}
@@ -119,7 +129,8 @@ func TestASudoRunBelongsToTheGrantThatAllowedIt(t *testing.T) {
 	t.Run("a later session of that name does not", func(t *testing.T) {
 		s := newStory(t)
 		s.sudoUnder(login)
-		opened, anchor := s.reports[0], s.reports[3]
+		opened := s.reports[0]
+		anchor := s.reports[3]
 		opened.Sequence, anchor.Sequence, anchor.Anchor = 7, 8, &statement.Anchor{ID: "b" + firstID[1:], Last: true}
 		s.reports = append(s.reports, opened, anchor)
 		s.expect(t, "12345", "")
@@ -141,12 +152,13 @@ func TestASudoRunBelongsToTheGrantThatAllowedIt(t *testing.T) {
 		}
 	})
 	t.Run("also if only the other role is recorded", func(t *testing.T) {
-		d, key := brokertest.New(t, func(doc *policy.Document) {
+		d := brokertest.New(t, func(doc *policy.Document) {
 			withRecordings(doc)
 			role := doc.Roles["db-admin"]
 			role.Record = policy.RecordNone
 			doc.Roles["db-admin"] = role
-		}), brokertest.Key(t)
+		})
+		key := brokertest.Key(t)
 		s := tell(d, "db1", key, d.Enrolment("db1", "db", key), d.Dossier("alice", "db-admin", "db1", 3600, key, "bob"))
 		s.sudoUnder(login)
 		s.expect(t, "12345", "")

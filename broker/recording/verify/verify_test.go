@@ -71,9 +71,11 @@ func TestEachPieceThatBrokersDropOrChangeIsNamed(t *testing.T) {
 		"one comes twice":      {func(s *story) { s.pieces = slices.Insert(s.pieces, 1, s.pieces[1]) }, "12345", ""},
 		"sealed bytes changed": {alterThird, "1245", "altered 3-3, missing 3-3"},
 		"two swap their sealed bytes": {func(s *story) {
-			a, b := must(recording.ParsePiece(s.pieces[1])), must(recording.ParsePiece(s.pieces[2]))
+			a := must(recording.ParsePiece(s.pieces[1]))
+			b := must(recording.ParsePiece(s.pieces[2]))
 			a.Sealed, b.Sealed = b.Sealed, a.Sealed
-			s.pieces[1], s.pieces[2] = must(a.Encode()), must(b.Encode())
+			s.pieces[1] = must(a.Encode())
+			s.pieces[2] = must(b.Encode())
 		}, "145", "altered 2-2, altered 3-3, missing 2-3"},
 		"a header is changed": {func(s *story) {
 			p := must(recording.ParsePiece(s.pieces[2]))
@@ -93,7 +95,10 @@ func TestEachPieceThatBrokersDropOrChangeIsNamed(t *testing.T) {
 			s.others = [][][]byte{nil, slices.Clone(s.pieces)}
 			alterThird(s)
 		}, "12345", "altered 3-3"},
-		"each broker has a half": {func(s *story) { s.pieces, s.others = s.pieces[:2], [][][]byte{s.pieces[2:]} }, "12345", ""},
+		"each broker has a half": {func(s *story) {
+			s.others = [][][]byte{s.pieces[2:]}
+			s.pieces = s.pieces[:2]
+		}, "12345", ""},
 	})
 }
 
@@ -130,7 +135,10 @@ func TestWhatTheRecordLacksIsNamed(t *testing.T) {
 		"the session was only summed up": {func(s *story) {
 			for _, i := range []int{0, 3} {
 				r := &s.reports[i]
-				r.What, r.Session, r.Account, r.Sum = statement.ReportsSummed, "", "", &statement.Sum{Reports: 1, From: r.At}
+				r.What = statement.ReportsSummed
+				r.Session = ""
+				r.Account = ""
+				r.Sum = &statement.Sum{Reports: 1, From: r.At}
 			}
 		}, "12345", "summed, summed"},
 		"a whole session": {dropReports(1, 4), "", "reports-missing 1-4"},
@@ -148,7 +156,10 @@ func TestWhatTheRecordLacksIsNamed(t *testing.T) {
 				s.reports[i].Sequence += 70
 			}
 			before := s.reports[0]
-			before.Sequence, before.Grant, before.Created, before.At = 70, "", s.at(-1), s.at(-1)
+			before.Sequence = 70
+			before.Grant = ""
+			before.Created = s.at(-1)
+			before.At = s.at(-1)
 			s.reports = append(s.reports, before)
 		}, "12345", ""},
 		"the host could not record": {func(s *story) {
@@ -167,9 +178,18 @@ func TestWhatTheRecordLacksIsNamed(t *testing.T) {
 			s.pieces[4] = s.seal(5, s.key, nil, output("a"), recording.NewEvent(time.Second, recording.Gap{Bytes: 7, Why: "full"}), output("b"))
 			s.reports[2].Anchor.Newest, s.reports[2].Anchor.Gaps = s.hash(5), 1
 		}, "1234ab", "gap 5-5"},
-		"a gap shows without a key":    {func(s *story) { s.reports[2].Anchor.Gaps, s.identities = 1, nil }, "", "gap"},
-		"pieces expired":               {func(s *story) { s.pieces, s.in.Now = nil, s.at(31*statement.Day) }, "", "expired 1-5"},
-		"the last has not yet expired": {func(s *story) { s.pieces, s.in.Now = nil, s.at(30*statement.Day+20) }, "", "missing 1-5"},
+		"a gap shows without a key": {func(s *story) {
+			s.reports[2].Anchor.Gaps = 1
+			s.identities = nil
+		}, "", "gap"},
+		"pieces expired": {func(s *story) {
+			s.in.Now = s.at(31 * statement.Day)
+			s.pieces = nil
+		}, "", "expired 1-5"},
+		"the last has not yet expired": {func(s *story) {
+			s.in.Now = s.at(30*statement.Day + 20)
+			s.pieces = nil
+		}, "", "missing 1-5"},
 	})
 }
 
@@ -200,9 +220,14 @@ func TestAnEndAheadOfOtherReportsDoesNotShowThatAllHaveCome(t *testing.T) {
 	// The host sends the end, the end of another grant, the session, and the end again. The record has the first so many.
 	arrived := func(count int, now statement.Seconds) func(*story) {
 		return func(s *story) {
-			ahead, other, again := s.reports[4], s.reports[4], s.reports[4]
+			ahead := s.reports[4]
+			other := s.reports[4]
+			again := s.reports[4]
 			ahead.Why, again.Why = "lapsed"+statement.WhyAhead, statement.WhyCaughtUp
-			other.Grant, other.At, other.Created, other.NotAfter = "g-"+string(firstID), s.at(4000), s.at(4000), s.at(4060)
+			other.Grant = "g-" + string(firstID)
+			other.At = s.at(4000)
+			other.Created = s.at(4000)
+			other.NotAfter = s.at(4060)
 			s.reports = slices.Concat([]statement.Report{ahead, other}, s.reports[:4], []statement.Report{again})[:count]
 			for i := range s.reports {
 				s.reports[i].Sequence = uint64(i + 1)
@@ -226,12 +251,13 @@ func TestAnEndAheadOfOtherReportsDoesNotShowThatAllHaveCome(t *testing.T) {
 }
 
 func TestALoginThatMayOnlyForwardPortsNeedsNoRecording(t *testing.T) {
-	d, key := brokertest.New(t, func(doc *policy.Document) {
+	d := brokertest.New(t, func(doc *policy.Document) {
 		withRecordings(doc)
 		role := doc.Roles["db-admin"]
 		role.Permit = []policy.Permission{policy.PortForwarding}
 		doc.Roles["db-admin"] = role
-	}), brokertest.Key(t)
+	})
+	key := brokertest.Key(t)
 	s := tell(d, "db1", key, d.Enrolment("db1", "db", key), d.Dossier("alice", "db-admin", "db1", 3600, key, "bob"))
 	s.reports = []statement.Report{s.reports[0], s.reports[4]}
 	s.reports[1].Sequence = 2
@@ -259,7 +285,8 @@ func (s *story) replaceOperator(pins []policy.Pin) {
 
 func (s *story) remove(by statement.Person, at statement.Seconds) {
 	head := s.Head(statement.KindRemoval, by)
-	head.Created, head.NotAfter = s.at(at), s.at(at+60)
+	head.Created = s.at(at)
+	head.NotAfter = s.at(at + 60)
 	s.in.Removals = append(s.in.Removals, s.Sign(statement.Removal{Head: head, Name: "db1",
 		Identity: must(statement.KeyOf(s.key.PublicKey())), Why: "scrapped"}, by))
 }
@@ -283,7 +310,9 @@ func TestOnlyTheGrantsOwnHostIsBelieved(t *testing.T) {
 			s.in.Known = []statement.Enrolment{{Head: statement.Head{Host: "db1", Created: s.at(5000)}, Identity: "new"}}
 		}, "12345", ""},
 		"the grant does not name it": {func(s *story) {
-			s.host, s.enrolment, s.in.Host = "db2", s.Enrolment("db2", "db", s.key), "db2"
+			s.enrolment = s.Enrolment("db2", "db", s.key)
+			s.host = "db2"
+			s.in.Host = "db2"
 			s.record(nil)
 		}, "", "outside-grant"},
 	})
@@ -296,10 +325,13 @@ func TestAnotherMachineOfItsNameDoesNotStandInForAHost(t *testing.T) {
 	enrolledAt := func(at statement.Seconds) func(*story) {
 		return func(s *story) {
 			token := s.HostTokenBy("dave", s.Keys["dave"], "db1", map[string]string{"tier": "db"}, func(t *statement.HostToken) {
-				t.Created, t.NotAfter, t.Expires = s.at(at), s.at(at+60), s.at(at+3600)
+				t.Created = s.at(at)
+				t.NotAfter = s.at(at + 60)
+				t.Expires = s.at(at + 3600)
 			})
 			body, signers := s.DraftEnrolment(token, "db1", s.key)
-			body.Created, body.NotAfter = s.at(at), s.at(at+60)
+			body.Created = s.at(at)
+			body.NotAfter = s.at(at + 60)
 			s.enrolment = must(statement.Sign(body, signers...))
 		}
 	}
@@ -325,7 +357,8 @@ func TestExpiryByAnEarlierKeepIsTheBrokersWord(t *testing.T) {
 	s.AdoptPolicy(s.SignPolicy(s.NextPolicy(func(doc *policy.Document) {
 		doc.Recordings = &policy.Recordings{Recipients: []policy.Recipient{recipient}, Keep: 400 * statement.Day}
 	}), "dave"))
-	s.pieces, s.in.Now = nil, s.at(31*statement.Day)
+	s.in.Now = s.at(31 * statement.Day)
+	s.pieces = nil
 	if _, _, texts := s.read(); len(texts) != 1 || !strings.Contains(texts[0], "keeps recordings for 400 days, and an earlier revision kept them for 30") {
 		t.Error(texts)
 	}
@@ -366,7 +399,8 @@ func TestAHostOfAPoolNeedsAProvidersKeyThatBrokersDidNotChoose(t *testing.T) {
 		withRecordings(doc)
 		cloud := doc.Issuers["cloud"]
 		listed.Keys, cloud.Keys, cloud.KeysURL = cloud.Keys, nil, cloud.URL+"/keys"
-		doc.Issuers["cloud"], listed.From = cloud, cloud.KeySource()
+		doc.Issuers["cloud"] = cloud
+		listed.From = cloud.KeySource()
 	})
 	storyBy := func(cloud *brokertest.Provider) *story {
 		key := brokertest.Key(t)
@@ -385,14 +419,18 @@ func TestAHostOfAPoolNeedsAProvidersKeyThatBrokersDidNotChoose(t *testing.T) {
 
 func TestAGrantOfADirectorysPersonOutlivesTheProvidersKey(t *testing.T) {
 	var listed policy.KeySet
-	corp, key := brokertest.NewProvider(t, "corp"), brokertest.Key(t)
+	corp := brokertest.NewProvider(t, "corp")
+	key := brokertest.Key(t)
 	d := brokertest.New(t, func(doc *policy.Document) {
 		withRecordings(doc)
 		corp.AddTo(doc)
-		issuer, role := doc.Issuers["corp"], doc.Roles["db-admin"]
+		issuer := doc.Issuers["corp"]
+		role := doc.Roles["db-admin"]
 		listed.Keys, issuer.Keys, issuer.KeysURL = issuer.Keys, nil, issuer.URL+"/keys"
 		role.Eligible = []policy.Name{policy.Name(policy.DirectoryGroup("corp", "dba"))}
-		doc.Issuers["corp"], listed.From, doc.Roles["db-admin"] = issuer, issuer.KeySource(), role
+		doc.Issuers["corp"] = issuer
+		listed.From = issuer.KeySource()
+		doc.Roles["db-admin"] = role
 	})
 	d.Chain = d.Chain.WithKeys([]policy.KeySet{listed})
 	s := tell(d, "db1", key, d.Enrolment("db1", "db", key), d.Dossier(d.Join(corp, "zoe", "dba"), "db-admin", "db1", 3600, key, "bob"))
@@ -405,11 +443,20 @@ func TestAGrantOfADirectorysPersonOutlivesTheProvidersKey(t *testing.T) {
 func TestABreakGlassEntryIsVerifiedByItsReports(t *testing.T) {
 	entry := func(logs int) func(*story) {
 		return func(s *story) {
-			s.record(func(h *recording.Header) { h.Grant, h.Session, h.Service, h.Account = "", "e-7", "sudo", "breakglass" })
-			s.in.ID, s.reports = "e-7@db1", s.reports[:4]
+			s.record(func(h *recording.Header) {
+				h.Grant = ""
+				h.Session = "e-7"
+				h.Service = "sudo"
+				h.Account = "breakglass"
+			})
+			s.in.ID = "e-7@db1"
+			s.reports = s.reports[:4]
 			for i := range s.reports {
 				r := &s.reports[i]
-				r.Grant, r.Session, r.Account, r.Sequence = "", "e-7", "breakglass", r.Sequence+40
+				r.Grant = ""
+				r.Session = "e-7"
+				r.Account = "breakglass"
+				r.Sequence = r.Sequence + 40
 			}
 			s.reports[0].What, s.reports[3].What = statement.HostEntered, statement.HostLeft
 			s.reports[0].Items = []string{"custodian: carol: " + must(statement.KeyOf(s.key.PublicKey())).Fingerprint()}
@@ -432,7 +479,9 @@ func TestABreakGlassEntryIsVerifiedByItsReports(t *testing.T) {
 		"an earlier entry has one": {func(s *story) {
 			entry(2)(s)
 			other := s.reports[2]
-			other.Sequence, other.Session, other.Anchor = 45, "e-6", &statement.Anchor{ID: "b" + firstID[1:]}
+			other.Sequence = 45
+			other.Session = "e-6"
+			other.Anchor = &statement.Anchor{ID: "b" + firstID[1:]}
 			s.reports = append(s.reports, other)
 		}, "12345", "elsewhere"},
 	})

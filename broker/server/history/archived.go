@@ -30,7 +30,8 @@ func (r Runner) Release(ctx context.Context, size uint64) error {
 	r.mu.Lock()
 	retained, err := r.neededBefore(size)
 	if err == nil {
-		r.derived.Retained, r.derived.Subjects = retained, subjects
+		r.derived.Retained = retained
+		r.derived.Subjects = subjects
 	}
 	r.mu.Unlock()
 	if err == nil {
@@ -111,10 +112,13 @@ func (d *derived) forget(first uint64) {
 // forget keeps the threads that reach beyond first or may yet do so, and what their events cannot be read without.
 func (x *index) forget(first uint64, d *alert.Detector) {
 	var kept []thread
-	renumbered, begins := map[uint64]uint64{}, map[uint64]bool{}
+	renumbered := map[uint64]uint64{}
+	begins := map[uint64]bool{}
 	for n, t := range x.Threads {
 		if t.Events.Last/2 >= first || t.Open || d.AwaitsReview(t.ID) || d.Requests[broker.RequestID(t.ID)] != nil {
-			renumbered[uint64(n)], begins[t.First], kept = uint64(len(kept)), true, append(kept, t)
+			renumbered[uint64(n)] = uint64(len(kept))
+			begins[t.First] = true
+			kept = append(kept, t)
 		}
 	}
 	x.Threads = kept

@@ -35,14 +35,16 @@ func newRoutine(t testing.TB) *routine {
 		role := doc.Roles["db-admin"]
 		role.Review = &policy.EligibilityReview{Every: 90 * statement.Day, Within: 14 * statement.Day,
 			By: []policy.Name{"bob"}, SilenceRemoves: true}
-		doc.V, doc.Roles = 5, map[statement.RoleName]policy.Role{"db-admin": role}
+		doc.V = 5
+		doc.Roles = map[statement.RoleName]policy.Role{"db-admin": role}
 		doc.Alerts = map[policy.AlertRule]policy.AlertSetting{policy.FirstUse: {Severity: policy.Info},
 			policy.UnusedRole: {Threshold: 5 * int(statement.Day)}, policy.ManyActivations: {Threshold: 1},
 			policy.FastApproval: {Severity: policy.Off}, policy.SamePair: {Severity: policy.Off}}
 	})
 	l := &routine{Log: d.NewLog(statement.TimeOf(time.Date(2026, 12, 3, 9, 0, 0, 0, time.UTC))), deployment: d}
 	founding := l.Events[0].(*event.PolicyAdopted)
-	founding.Rules, founding.Founding = event.Rules, 1
+	founding.Rules = event.Rules
+	founding.Founding = 1
 	l.Add(&event.EligibilityReviewed{Person: "bob", Proof: brokertest.Unsigned(statement.Attestation{Role: "db-admin",
 		People: []statement.Person{"alice", "erin"}, Keep: true})})
 	return l
@@ -120,7 +122,8 @@ func TestHistoryGoesOnAfterADropAndDoesNotGrow(t *testing.T) {
 	if sizes[2] > sizes[0]*11/10 {
 		t.Errorf("the file grows: %d bytes", sizes)
 	}
-	first, late := l.leaves.First(), l.last
+	first := l.leaves.First()
+	late := l.last
 	l.addDays(1)
 	l.Report("db1", statement.Report{What: statement.CommandRan, Grant: string(late.ID), Command: "/bin/late"})
 	l.leaves.Follow(l.Log)
@@ -149,7 +152,8 @@ func TestHistoryGoesOnAfterADropAndDoesNotGrow(t *testing.T) {
 
 func TestNewBrokerTakesWhatTheRulesRememberFromAnother(t *testing.T) {
 	l := newRoutine(t)
-	old, lost := l.runner(t), l.runner(t)
+	old := l.runner(t)
+	lost := l.runner(t)
 	l.addDays(10)
 	l.drop(t, old)
 	l.addDays(1)
@@ -190,7 +194,8 @@ func TestNewBrokerTakesWhatTheRulesRememberFromAnother(t *testing.T) {
 }
 
 func TestNewBrokerTakesSubjectsAndTheEndsOfUnreviewedSessionsFromAnother(t *testing.T) {
-	l, corp := newRoutine(t), brokertest.NewProvider(t, "corp")
+	l := newRoutine(t)
+	corp := brokertest.NewProvider(t, "corp")
 	revision := l.deployment.SignPolicy(l.deployment.NextPolicy(func(doc *policy.Document) {
 		corp.AddTo(doc)
 		doc.V = 5
@@ -204,7 +209,8 @@ func TestNewBrokerTakesSubjectsAndTheEndsOfUnreviewedSessionsFromAnother(t *test
 	for _, what := range []statement.ReportWhat{statement.HostEntered, statement.HostLeft} {
 		l.Report("db1", statement.Report{What: what, Service: "sshd", Session: "e-1", Account: policy.BreakglassAccount})
 	}
-	left, old := uint64(len(l.Events)-1), l.runner(t)
+	left := uint64(len(l.Events) - 1)
+	old := l.runner(t)
 	l.drop(t, old)
 
 	h := l.runner(t, old)

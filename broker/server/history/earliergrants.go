@@ -82,7 +82,8 @@ func (h *History) earlierGrant(t thread, like *event.RequestFiled, now statement
 		return nil, err
 	}
 	g := &summary.EarlierGrant{Dossier: broker.Dossier{Request: filed.Proof}}
-	sum, scope := summary.NewAccesses(summary.Question{}), summary.GrantScope{Filed: t.First}
+	sum := summary.NewAccesses(summary.Question{})
+	scope := summary.GrantScope{Filed: t.First}
 	var events []event.Event
 	if events, g.Partial, err = h.withLastReports(t); err != nil {
 		return nil, err
@@ -93,7 +94,8 @@ func (h *History) earlierGrant(t thread, like *event.RequestFiled, now statement
 		case *event.DecisionFiled:
 			g.Dossier.Decisions = append(g.Dossier.Decisions, e.Proof)
 		case *event.GrantOpened:
-			scope.Hosts, scope.Labels = e.Grant.Hosts, e.Grant.Labels
+			scope.Hosts = e.Grant.Hosts
+			scope.Labels = e.Grant.Labels
 		case *event.HostReported:
 			if !scope.HasReporter(e, h.enrolmentOf(e.Host)) {
 				continue
@@ -115,13 +117,15 @@ func (h *History) haveSameAsker(a, b *event.RequestFiled) bool {
 	if a.Person != b.Person || !a.Person.FromDirectory() {
 		return a.Person == b.Person
 	}
-	x, y := summary.SignInOf(a, h.newestPolicy), summary.SignInOf(b, h.newestPolicy)
+	x := summary.SignInOf(a, h.newestPolicy)
+	y := summary.SignInOf(b, h.newestPolicy)
 	return x != nil && y != nil && x.Subject != "" && x.Issuer == y.Issuer && x.Subject == y.Subject
 }
 
 // withLastReports reads a thread's events, but of those about hosts only the last ones.
 func (h *History) withLastReports(t thread) (events []event.Event, isPartial bool, err error) {
-	reports, size := 0, 0
+	reports := 0
+	size := 0
 	for _, flagged := range slices.Backward(slices.Collect(t.Events.all)) {
 		reports += int(flagged % 2)
 		if flagged%2 == 1 && (reports > maxReportsRead || size > maxBytesRead) {
@@ -133,7 +137,8 @@ func (h *History) withLastReports(t thread) (events []event.Event, isPartial boo
 			return nil, false, err
 		}
 		proof, _ := event.ProofOf(e)
-		events, size = append(events, e), size+len(proof.Payload)
+		events = append(events, e)
+		size = size + len(proof.Payload)
 	}
 	slices.Reverse(events)
 	return events, isPartial, nil

@@ -33,7 +33,8 @@ func TestBrokersAgreeHoweverTheyReadTheLog(t *testing.T) {
 	must(t, whole.CatchUp(t.Context()))
 
 	var leaves logtest.Leaves
-	stepwise, file := New(&leaves, ignore), t.TempDir()+"/history"
+	stepwise := New(&leaves, ignore)
+	file := t.TempDir() + "/history"
 	for _, n := range []int{1, 3000, len(c.Events) - 1} {
 		leaves.Follow(&brokertest.Log{Events: c.Events[:n]})
 		must(t, stepwise.CatchUp(t.Context()))

@@ -132,7 +132,8 @@ func (x *index) threadOf(row summary.Event) (n int, found bool) {
 	n = len(x.Threads)
 	x.Threads = append(x.Threads, thread{First: row.Index, From: int64(first), Until: int64(last)})
 	if begins {
-		x.Threads[n].ID, x.numbers[row.Thread()] = row.Thread(), n
+		x.Threads[n].ID = row.Thread()
+		x.numbers[row.Thread()] = n
 	}
 	return n, true
 }
@@ -171,7 +172,8 @@ func (x *index) addToThread(n int, ev event.Event, row summary.Event) {
 }
 
 func (t *thread) cover(at statement.Time) {
-	t.From, t.Until = min(t.From, int64(at)), max(t.Until, int64(at))
+	t.From = min(t.From, int64(at))
+	t.Until = max(t.Until, int64(at))
 }
 
 // addContext notes the events without which others cannot be read.
@@ -189,8 +191,10 @@ func (x *index) addContext(ev event.Event, doc *policy.Document) {
 	case *event.ProviderKeysChanged, *event.EpochBegun:
 		x.Keys.add(e.Head().Index)
 	case *event.HostEnrolled:
-		h, enrolment := entryOf(x.Hosts, e.Host), summary.EnrolmentOf(e)
-		h.Enrolled, h.Labels = e.Index, h.Labels.with(enrolment.Labels)
+		h := entryOf(x.Hosts, e.Host)
+		enrolment := summary.EnrolmentOf(e)
+		h.Enrolled = e.Index
+		h.Labels = h.Labels.with(enrolment.Labels)
 		if enrolment.Pool != "" && !slices.Contains(h.Pools, enrolment.Pool) {
 			h.Pools = append(h.Pools, enrolment.Pool)
 		}

@@ -11,7 +11,8 @@ type indexes struct {
 // add appends a number, unless it is the last one already.
 func (l *indexes) add(n uint64) {
 	if n != l.Last || len(l.Steps) == 0 {
-		l.Last, l.Steps = n, binary.AppendVarint(l.Steps, int64(n-l.Last))
+		l.Steps = binary.AppendVarint(l.Steps, int64(n-l.Last))
+		l.Last = n
 	}
 }
 
@@ -19,7 +20,8 @@ func (l *indexes) add(n uint64) {
 func (l indexes) all(yield func(uint64) bool) {
 	for steps, n := l.Steps, uint64(0); len(steps) > 0; {
 		step, size := binary.Varint(steps)
-		steps, n = steps[size:], n+uint64(step)
+		steps = steps[size:]
+		n = n + uint64(step)
 		if !yield(n) {
 			return
 		}

@@ -92,9 +92,11 @@ func EventsIn[E event.Event](h *History, id broker.RequestID) (all []E, err erro
 func (x *index) find(l summary.Lookup, size uint64) bits {
 	found := newBits(size)
 	threads, events := x.named(l.Question, size)
-	first, end := size, uint64(0) // of what is found
+	first := size
+	end := uint64(0) // of what is found
 	if l.First < l.End && l.ID == "" {
-		first, end = l.First, l.End
+		first = l.First
+		end = l.End
 		for _, index := range events.from(first, int(min(size, end-first))) {
 			if index < end {
 				found.add(index)
@@ -111,7 +113,8 @@ func (x *index) find(l summary.Lookup, size uint64) bits {
 		if threads != nil && !threads.has(uint64(n)) || !l.HasThread(t.ID) || !t.touches(l) {
 			continue
 		}
-		first, end = min(first, t.First), max(end, t.Events.Last/2)
+		first = min(first, t.First)
+		end = max(end, t.Events.Last/2)
 		if t.ByLabel && l.Host != "" { // a revision after the grant's last event may select the host
 			end = size
 		}
@@ -142,7 +145,8 @@ func (x *index) named(q summary.Question, size uint64) (threads, events bits) {
 		for _, list := range more {
 			with.addAll(list)
 		}
-		threads, events = threads.and(with), events.and(newBits(size).addAll(p.Events))
+		threads = threads.and(with)
+		events = events.and(newBits(size).addAll(p.Events))
 	}
 	if q.Person != "" {
 		narrow(cmp.Or(x.People[q.Person], &postings{}))

@@ -25,7 +25,8 @@ func twoGrants(t testing.TB) *logtest.Leaves {
 
 // The file of 0.2.0 has no index. A broker that went on from it would answer that nothing happened before the upgrade.
 func TestTheIndexIsBuiltAfterAnUpgrade(t *testing.T) {
-	leaves, file := twoGrants(t), t.TempDir()+"/history"
+	leaves := twoGrants(t)
+	file := t.TempDir() + "/history"
 	before := New(leaves, ignore)
 	must(t, before.CatchUp(t.Context()))
 	detector, err := json.Marshal(before.derived.Detector)

@@ -17,7 +17,8 @@ const (
 
 // PastRequests returns the latest requests that a signer owns, since summary.EarlierPeriod before now.
 func (h *History) PastRequests(who fsm.Signer, now statement.Time) (answer summary.PastRequests, _ error) {
-	since, size := now.Add(-summary.EarlierPeriod), 0
+	since := now.Add(-summary.EarlierPeriod)
+	size := 0
 	for i, t := range h.threadsOf(summary.Question{Person: who.Person}, since, maxPastRead+1) {
 		answer.More = i == maxPastRead || len(answer.Requests) == maxPast || size > maxPastBytes
 		if answer.More {
@@ -35,7 +36,8 @@ func (h *History) PastRequests(who fsm.Signer, now statement.Time) (answer summa
 			if err != nil {
 				return answer, err
 			}
-			answer.Requests, size = append(answer.Requests, r), size+len(filed.Proof.Payload)
+			answer.Requests = append(answer.Requests, r)
+			size = size + len(filed.Proof.Payload)
 			for _, decision := range r.Dossier.Decisions {
 				size += len(decision.Payload)
 			}

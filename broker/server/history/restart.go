@@ -165,7 +165,8 @@ func (r Runner) restartFrom(ctx context.Context, data []byte) error {
 	if sum, err := r.log.Sum(next.Detector.Events); err != nil || sum != theirs.Sum || !theirs.Detector.Fits(next.Detector) {
 		return errors.New("it was built from different events")
 	}
-	next.Detector, next.Subjects = theirs.Detector, theirs.Subjects
+	next.Detector = theirs.Detector
+	next.Subjects = theirs.Subjects
 	r.replace(next)
 	return nil
 }
@@ -180,10 +181,12 @@ func (h *History) recall(more map[uint64][]byte) (derived, error) {
 	if err != nil {
 		return derived{}, err
 	}
-	next, leaves := newDerived(), map[uint64][]byte{}
+	next := newDerived()
+	leaves := map[uint64][]byte{}
 	for index, leaf := range more {
 		if index < c.Size() {
-			leaves[index], next.Retained[index] = leaf, leaf
+			leaves[index] = leaf
+			next.Retained[index] = leaf
 		}
 	}
 	for _, kept := range c.Kept() {

@@ -33,7 +33,8 @@ func TestARevisionDatesFromItsProposal(t *testing.T) {
 func TestAWaitingRevisionDatesFromItsAnnouncementEvenAfterAStop(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := d.NewLog(brokertest.Now())
-	announced, next := log.Now, d.SignPolicy(d.NextPolicy(nil), "dave")
+	announced := log.Now
+	next := d.SignPolicy(d.NextPolicy(nil), "dave")
 	log.Now = log.Now.Add(statement.Day)
 	log.Add(&event.PolicyAdopted{Revision: 2, Proof: next, Announced: announced})
 	log.Now = log.Now.Add(80 * statement.Day)

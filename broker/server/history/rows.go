@@ -101,7 +101,8 @@ func (h *History) row(index uint64) (summary.Event, error) {
 	h.mu.RUnlock()
 	request, isRemembered := h.Request(row.Request)
 	if !known { // another broker's detector may know more than the index
-		first, known = request.Index, isRemembered
+		first = request.Index
+		known = isRemembered
 	}
 	if !known || first >= index {
 		return row, nil
@@ -113,7 +114,8 @@ func (h *History) row(index uint64) (summary.Event, error) {
 	}
 	filed, err := h.row(first)
 	if errors.Is(err, carryover.ErrArchived) {
-		filed, err = summary.Event{Person: request.Person, Role: request.Role, Hosts: request.Hosts}, nil
+		filed = summary.Event{Person: request.Person, Role: request.Role, Hosts: request.Hosts}
+		err = nil
 	}
 	return row.WithRequest(filed), err
 }

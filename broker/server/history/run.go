@@ -46,7 +46,9 @@ type Runner struct {
 
 // Run works until ctx ends.
 func (r Runner) Run(ctx context.Context) {
-	read, advance, save := time.Tick(readEvery), time.Tick(time.Minute), time.Tick(saveEvery)
+	read := time.Tick(readEvery)
+	advance := time.Tick(time.Minute)
+	save := time.Tick(saveEvery)
 	saved := r.End()
 	for stopped := false; !stopped; {
 		select {
@@ -88,7 +90,8 @@ func (r Runner) act(ctx context.Context) {
 // advance applies the rules about time when no event does. A broker that is cut off or has a wrong clock must not:
 // every host would seem silent to it.
 func (r Runner) advance(ctx context.Context) {
-	to, due := r.Now().Add(-settled), false
+	to := r.Now().Add(-settled)
+	due := false
 	r.WithDetector(func(d *alert.Detector) { due = d.Events > 0 && to.Sub(d.Checked).Std() >= time.Hour })
 	if due && !r.Cluster.ClockDiffers(ctx) && r.Cluster.ReadLinearizable(ctx, func(*fsm.State) {}) == nil &&
 		r.CatchUp(ctx) == nil {

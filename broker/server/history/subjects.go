@@ -31,7 +31,8 @@ func (h *History) SubjectsOf(person statement.Person) ([]Subject, error) {
 
 func (h *History) subjectsBefore(person statement.Person, end uint64) ([]Subject, error) {
 	h.mu.RLock()
-	doc, found := h.derived.Detector.Document(), slices.Clone(h.derived.Subjects[person])
+	doc := h.derived.Detector.Document()
+	found := slices.Clone(h.derived.Subjects[person])
 	candidates := h.derived.latestOf(person, end)
 	h.mu.RUnlock()
 	for _, index := range candidates {

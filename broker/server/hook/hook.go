@@ -115,7 +115,8 @@ func (h *Caller) Ask(ctx context.Context, hook policy.Hook, about Question) (*br
 	if _, err := io.ReadFull(h.random, id); err != nil {
 		return nil, fmt.Errorf("evaluation: %w", err)
 	}
-	about.V, about.Evaluation = 1, hex.EncodeToString(id)
+	about.V = 1
+	about.Evaluation = hex.EncodeToString(id)
 	answer, err := h.answer(ctx, hook, about)
 	var fault answerFault
 	switch {

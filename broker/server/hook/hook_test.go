@@ -86,7 +86,8 @@ func TestHookVerdicts(t *testing.T) {
 		"it demands two":     {`"verdict":"demand","approvals":2`, broker.HookVerdict{More: 2}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, asked := newHookServer(t, hookAnswers(try.words)), evaluation(t)
+			s := newHookServer(t, hookAnswers(try.words))
+			asked := evaluation(t)
 			got, err := NewCaller(rand.Reader).Ask(t.Context(), s.hook(), asked)
 			if err != nil {
 				t.Fatal(err)
@@ -96,7 +97,8 @@ func TestHookVerdicts(t *testing.T) {
 			if *got != try.want || len(got.Evaluation) != 32 {
 				t.Errorf("got %+v, want %+v", *got, try.want)
 			}
-			asked.V, asked.Evaluation = 1, received.Evaluation
+			asked.V = 1
+			asked.Evaluation = received.Evaluation
 			if fmt.Sprint(*received) != fmt.Sprint(asked) {
 				t.Errorf("it was asked %+v, want %+v", *received, asked)
 			}

@@ -39,7 +39,8 @@ func (f Fleet) Search(search api.HostSearch, perPage int, viewsOf func([]*fsm.En
 	}
 	limit := search.Filter.Limit
 	if answer.Enrolled <= api.SmallFleet {
-		answer.Version, limit = f.version(), 0
+		answer.Version = f.version()
+		limit = 0
 	} else if search.Since > 0 {
 		answer.Changed = f.changed(search)
 		if len(answer.Changed) == 0 {
@@ -64,7 +65,8 @@ func (f Fleet) Search(search api.HostSearch, perPage int, viewsOf func([]*fsm.En
 
 // matching iterates over the hosts that a search selects, by name.
 func (f Fleet) matching(search api.HostSearch) iter.Seq[*fsm.EnrolledHost] {
-	candidates, matches := f.hosts.From(search.After), search.Filter.Matcher()
+	candidates := f.hosts.From(search.After)
+	matches := search.Filter.Matcher()
 	if search.Filter.Names != nil {
 		candidates = f.hosts.Named(slices.Compact(slices.Sorted(slices.Values(search.Filter.Names))))
 	}

@@ -72,7 +72,8 @@ func (s *Store) Put(id statement.Hash, l Letter, now statement.Time) error {
 	defer s.mu.Unlock()
 	f, err := s.read(id, now)
 	if err == errMissing {
-		f, err = file{Entry: entry{l.Creator, l.Expires}, Once: l.Once}, s.checkCapacity(l.Creator)
+		f = file{Entry: entry{l.Creator, l.Expires}, Once: l.Once}
+		err = s.checkCapacity(l.Creator)
 	}
 	if err != nil {
 		return err

@@ -20,7 +20,9 @@ func want(t *testing.T, what string, err error, kind broker.Kind) {
 }
 
 func TestAMailboxSurvivesARestartAndIsDeletedWhenItExpires(t *testing.T) {
-	dir, id, damaged := t.TempDir(), statement.Hash{1}, statement.Hash{2}
+	dir := t.TempDir()
+	id := statement.Hash{1}
+	damaged := statement.Hash{2}
 	s := Open(dir)
 	want(t, "put", s.Put(id, Letter{"dave", []byte("letter"), now + 60, false}, now), "")
 	want(t, "reply", s.Reply(id, []byte("reply"), now), "")
@@ -42,7 +44,9 @@ func TestAMailboxSurvivesARestartAndIsDeletedWhenItExpires(t *testing.T) {
 }
 
 func TestMailboxesAreLimitedInSizeLifeAndNumber(t *testing.T) {
-	s, id, letter := Open(t.TempDir()), statement.Hash{1}, []byte("letter")
+	s := Open(t.TempDir())
+	id := statement.Hash{1}
+	letter := []byte("letter")
 	want(t, "empty", s.Put(id, Letter{"dave", nil, now + 60, false}, now), broker.Invalid)
 	want(t, "too large", s.Put(id, Letter{"dave", make([]byte, invite.MaxSealed+1), now + 60, false}, now), broker.Invalid)
 	want(t, "expired", s.Put(id, Letter{"dave", letter, now, false}, now), broker.Invalid)

@@ -12,7 +12,8 @@ import (
 func newArchivableFeed(t *testing.T) *testFeed {
 	q := newTestFeed(t, Feed{}, 0)
 	founding := q.log.Events[0].(*event.PolicyAdopted)
-	founding.Rules, founding.Founding = event.Rules, 1
+	founding.Rules = event.Rules
+	founding.Founding = 1
 	return q
 }
 

@@ -43,7 +43,8 @@ func TestAFeedGoesOnInTheMiddleOfABatch(t *testing.T) {
 func TestAnAddressGetsTheReportsInABatchOnlyIfItWantsAll(t *testing.T) {
 	for topic, want := range map[string]int{everything: 3, requests: 0} {
 		q := newTestFeed(t, Feed{}, 0)
-		q.topics, q.giveUp = []string{topic}, time.Hour
+		q.topics = []string{topic}
+		q.giveUp = time.Hour
 		g := q.log.Ask("alice", "root", "db1", "", "work")
 		q.log.Open(g, "bob")
 		ran := statement.Report{What: statement.CommandRan, Grant: string(g.ID), Account: "root", Command: "id", At: q.log.Now}

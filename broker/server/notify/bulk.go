@@ -86,7 +86,8 @@ func (b bulk) taken(a answer, sent int) (int, error) {
 	}
 	for i, item := range said.Items {
 		if status := item.Create.Status; status/100 != 2 && status != http.StatusConflict { // it has the row already
-			a.status, a.body = status, item.Create.Error
+			a.status = status
+			a.body = item.Create.Error
 			return i, b.refusal(a, status == http.StatusRequestEntityTooLarge ||
 				status == http.StatusBadRequest && bulkAboutValue.Match(a.body))
 		}

@@ -26,7 +26,8 @@ type call struct {
 // call sends, and waits for the answer as long as the queue's patience lasts. So a receiver that answers gets one call
 // at a time, and a call that hangs holds up no other.
 func (q *queue) call(ctx context.Context, c *call) {
-	c.done, q.calls = make(chan struct{}), append(q.calls, c)
+	q.calls = append(q.calls, c)
+	c.done = make(chan struct{})
 	go func() { // run waits for it
 		defer close(c.done)
 		c.taken, c.err = q.sendInTime(ctx, c.batch)

@@ -151,7 +151,9 @@ func TestAReasonIsTextInEachService(t *testing.T) {
 
 func TestANameMentionsNobodyInAChat(t *testing.T) {
 	m := asking(1, "")
-	m.ID, m.Actor, m.Person = "7@1", "x@channel@corp", "x@channel@corp"
+	m.ID = "7@1"
+	m.Actor = "x@channel@corp"
+	m.Person = "x@channel@corp"
 	for _, k := range []markup{markdown, tagged, slackMarkup} {
 		for _, batch := range [][]message{{m}, {m, m}} {
 			if text := k.fit(batch, "", 4000).text(); !strings.Contains(text, "x＠channel＠corp") ||
@@ -167,7 +169,8 @@ func TestTheLargestDigestArrivesOnceAndWhole(t *testing.T) {
 		var batch []message
 		for id := range digestLines + 1 {
 			m := asking(id, strings.Repeat(`&"`, 2000))
-			m.Ticket, m.Hosts = strings.Repeat("<ü@", 2000), []statement.HostName{statement.HostName(strings.Repeat("h", 250))}
+			m.Ticket = strings.Repeat("<ü@", 2000)
+			m.Hosts = []statement.HostName{statement.HostName(strings.Repeat("h", 250))}
 			batch = append(batch, m)
 		}
 		all := ""
@@ -256,7 +259,10 @@ func TestARefusalIsGivenUpOnlyIfItIsFinal(t *testing.T) {
 
 func TestEachServicesRetryAfterIsRead(t *testing.T) {
 	eachChat(t, func(t *testing.T, _ chatCase, c testChat) {
-		c.with(func() { c.busy, c.refuses = true, true })
+		c.with(func() {
+			c.busy = true
+			c.refuses = true
+		})
 		err := c.fail(false, asking(1, ""))
 		_, isOurs := c.sender.(*chat)
 		if r, is := errors.AsType[*refusal](err); isOurs && (!is || r.retryAfter != 90*time.Second) {
@@ -277,7 +283,8 @@ func wantRooms(t *testing.T, got []shown, want string) {
 }
 
 func TestEachRoomGetsAMessageOnce(t *testing.T) {
-	one, two := asking(1, ""), asking(2, "")
+	one := asking(1, "")
+	two := asking(2, "")
 	chat := newTestChat(t, chatCases["telegram"], telegramBot+"gone,slow,quick")
 	chat.with(func() { chat.busy = true })
 	chat.fail(false, one)
@@ -315,8 +322,10 @@ func TestMatrixLogsInAndJoinsOnce(t *testing.T) {
 
 func TestARepeatedMessageIsDroppedButNotThatOfAnotherDeployment(t *testing.T) {
 	for _, name := range []string{"pagerduty", "matrix"} {
-		chat, m := newTestChat(t, chatCases[name], chatCases[name].urls[0]), asking(1, "")
-		first, again := chat.deliver(m), chat.deliver(m)
+		chat := newTestChat(t, chatCases[name], chatCases[name].urls[0])
+		m := asking(1, "")
+		first := chat.deliver(m)
+		again := chat.deliver(m)
 		m.deployment = "d2"
 		if other := chat.deliver(m); len(first) != 1 || len(again) != 0 || len(other) != 1 {
 			t.Errorf("%s shows %d, %d and %d", name, len(first), len(again), len(other))

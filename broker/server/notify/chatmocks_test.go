@@ -66,7 +66,10 @@ func (m *chatMock) with(change func()) {
 
 // take returns what was shown since the last call.
 func (m *chatMock) take() (all []shown) {
-	m.with(func() { all, m.shown = m.shown, nil })
+	m.with(func() {
+		all = m.shown
+		m.shown = nil
+	})
 	return all
 }
 

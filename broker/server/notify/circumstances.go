@@ -34,7 +34,9 @@ func (q *queue) withCircumstances(m message) message {
 		switch e := e.(type) {
 		case *event.RequestFiled:
 			r := summary.Body[statement.Request](e.Proof)
-			m.created, m.expires, m.extends = r.Created, r.Expires, r.Extends
+			m.created = r.Created
+			m.expires = r.Expires
+			m.extends = r.Extends
 		case *event.DecisionFiled:
 			if m.Kind == "GrantOpened" && !slices.Contains(m.approvedBy, e.Person) {
 				m.approvedBy = append(m.approvedBy, e.Person)

@@ -114,7 +114,8 @@ func (a Address) route(dir credentials) (r route, err error) {
 		return r, fmt.Errorf("invalid give_up %q: expected hours or minutes, such as 48h", a.GiveUp)
 	}
 	r.giveUp += r.longestHold()
-	address, r.batch = withService(address, a.SigningKey != ""), 1
+	address = withService(address, a.SigningKey != "")
+	r.batch = 1
 	if r.mentions, err = mentionsAt(address, a.Mentions); err != nil {
 		return r, err
 	}

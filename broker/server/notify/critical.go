@@ -48,7 +48,9 @@ func (q *queue) fillCritical(since statement.Time) {
 	if q.criticalRead == from {
 		return
 	}
-	read, doc, deployment := q.criticalRead, q.document(), q.deployment()
+	read := q.criticalRead
+	doc := q.document()
+	deployment := q.deployment()
 	for _, a := range found {
 		q.criticalRead = history.Position{Events: a.ID.Event + 1, Alerts: a.ID.N - 1} // giving up moves the cursor
 		for _, m := range q.forEachMailbox(q.messages(doc, q.newMessage(a.Summary(), q.criticalRead, deployment))) {
@@ -63,7 +65,8 @@ func (q *queue) fillCritical(since statement.Time) {
 // first.
 func (q *queue) nextCritical() *call {
 	var next *critical
-	sending, now := 0, time.Now()
+	sending := 0
+	now := time.Now()
 	for _, c := range q.critical {
 		if c.sending {
 			sending++

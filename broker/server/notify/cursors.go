@@ -110,7 +110,9 @@ func (c *cursors) merge(others api.Deliveries, end history.Position) {
 			continue
 		}
 		if positionOf(theirs).Compare(end) > 0 {
-			theirs.Events, theirs.Alerts, theirs.Reports = end.Events, end.Alerts, end.Reports
+			theirs.Events = end.Events
+			theirs.Alerts = end.Alerts
+			theirs.Reports = end.Reports
 		}
 		if a := theirs.Ahead; a != nil {
 			within := func(p api.Position) api.Position { return api.Position(earlier(history.Position(p), end)) }
@@ -123,7 +125,8 @@ func (c *cursors) merge(others api.Deliveries, end history.Position) {
 		}
 		own.Since = since
 		if own.Invalid { // in the other broker's file
-			own.Invalid, own.Error = false, ""
+			own.Invalid = false
+			own.Error = ""
 		}
 		own.Checksum = "" // of the other broker's file
 		c.byName[name] = own

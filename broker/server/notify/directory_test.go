@@ -16,8 +16,10 @@ func TestARequestThatOnlyADirectoryGroupApprovesIsSent(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) {
 		corp.AddTo(doc)
 		role := doc.Roles["db-admin"]
-		role.Eligible, role.Active = []policy.Name{"corp:dba"}, []policy.Eligibility{{Who: "corp:oncall", Until: brokertest.Now().Add(statement.Day)}}
-		role.Approvals.From, role.Trusts = []policy.Name{"corp:leads"}, []statement.IssuerName{"corp"}
+		role.Eligible = []policy.Name{"corp:dba"}
+		role.Active = []policy.Eligibility{{Who: "corp:oncall", Until: brokertest.Now().Add(statement.Day)}}
+		role.Approvals.From = []policy.Name{"corp:leads"}
+		role.Trusts = []statement.IssuerName{"corp"}
 		doc.Roles["db-admin"] = role
 	})
 	q := newTestQueueOf(t, Address{}, d)

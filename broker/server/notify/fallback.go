@@ -30,11 +30,13 @@ func isPending(r *alert.Request) bool { return r != nil && !r.Granted && r.Ended
 
 // fillFallbacks queues a message for each fallback whose time has come.
 func (q *queue) fillFallbacks() {
-	f, now := &q.fallbacks, q.Now()
+	f := &q.fallbacks
+	now := q.Now()
 	if q.isFeed() || f.checked == now {
 		return
 	}
-	f.checked, f.told = now, min(f.told, now) // a clock was ahead
+	f.checked = now
+	f.told = min(f.told, now) // a clock was ahead
 	doc := q.document()
 	var due []message
 	for _, filed := range q.pendingWithFallback(doc) {
@@ -49,7 +51,8 @@ func (q *queue) fillFallbacks() {
 		return
 	}
 	slices.SortStableFunc(due, func(a, b message) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Index, b.Index)) })
-	f.told, q.waiting = now, append(q.waiting, due...)
+	f.told = now
+	q.waiting = append(q.waiting, due...)
 	q.cursors.update(q.name, q.moveCursor)
 }
 
@@ -91,8 +94,11 @@ func (q *queue) fallbackMessages(doc *policy.Document, filed message, fallback p
 		return nil
 	}
 	row := filed.Event
-	row.Kind, row.At, row.ID = kindFallback, filed.created.Add(fallback.After), fmt.Sprintf("%d-after-%d", row.Index, fallback.After)
-	row.Happened, row.What = row.At, fmt.Sprintf("has waited %s for %s; %s can now approve or deny it", text.Duration(fallback.After),
+	row.Kind = kindFallback
+	row.At = filed.created.Add(fallback.After)
+	row.ID = fmt.Sprintf("%d-after-%d", row.Index, fallback.After)
+	row.Happened = row.At
+	row.What = fmt.Sprintf("has waited %s for %s; %s can now approve or deny it", text.Duration(fallback.After),
 		row.Role, summary.Some(standIns, ", "))
 	m := q.newMessage(row, q.read, q.deployment())
 	m.circumstances = filed.circumstances

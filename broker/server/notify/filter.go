@@ -112,7 +112,8 @@ func (f filter) messages(doc *policy.Document, m message) []message {
 	}
 	var all []message
 	for _, person := range slices.Compact(slices.Sorted(slices.Values(people))) {
-		one, serves := m, false
+		one := m
+		serves := false
 		one.toAsker = person == m.Person
 		if string(person) != m.Actor {
 			one.passkey = ""
@@ -165,7 +166,8 @@ func approversOf(doc *policy.Document, m message) (listed []statement.Person, in
 	if m.Kind == kindProposed || m.Kind == kindDeclined {
 		return slices.DeleteFunc(slices.Clone(doc.Stewards.People), func(p statement.Person) bool { return string(p) == m.Actor }), false
 	}
-	role, asked := doc.Roles[m.Role], doc.As(m.Asker())
+	role := doc.Roles[m.Role]
+	asked := doc.As(m.Asker())
 	if m.Role == "" || role.NeedsNoApproval() || m.Kind != kindFallback &&
 		(asked.ActiveFor(m.Person, m.Role, m.Hosts, m.At) || asked.ActiveEverywhere(m.Person, m.Role, m.At)) {
 		return nil, false
@@ -186,7 +188,8 @@ func mayDecide(doc *policy.Document, m message, approvers []statement.Person) []
 }
 
 func concerned(doc *policy.Document, row summary.Event, approvers []statement.Person) []statement.Person {
-	role, rule := doc.Roles[row.Role], policy.AlertRule(row.Detail)
+	role := doc.Roles[row.Role]
+	rule := policy.AlertRule(row.Detail)
 	// Users who are eligible as operators can block and revoke at once. Those eligible as auditors may read nothing yet.
 	admins := slices.Concat(doc.Admins(statement.Operator), doc.Auditors)
 	switch topic := topics[row.Kind]; {

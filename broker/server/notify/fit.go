@@ -71,7 +71,9 @@ func spread(row summary.Event, fits func(summary.Event) bool) []summary.Event {
 	if len(row.Hosts) < 2 || fits(row) {
 		return []summary.Event{row}
 	}
-	first, second, half := row, row, len(row.Hosts)/2
+	first := row
+	second := row
+	half := len(row.Hosts) / 2
 	first.Hosts, second.Hosts = row.Hosts[:half], row.Hosts[half:]
 	return slices.Concat(spread(first, fits), spread(second, fits))
 }

@@ -28,7 +28,10 @@ func TestSyslogRowsFitAndKeepEveryHost(t *testing.T) {
 		"the longest command": {Kind: "HostReported", Detail: "ran", Hosts: hosts[:1], What: quotes(statement.MaxCommand),
 			Command: quotes(statement.MaxCommand)},
 	} {
-		row.ID, row.At, row.Person, row.Role = "7", 1_800_000_000, "alice", "root"
+		row.ID = "7"
+		row.At = 1_800_000_000
+		row.Person = "alice"
+		row.Role = "root"
 		for _, s := range []*syslog{{format: rowJSON, maxLine: usualMaxLine}, {format: ocsfJSON, maxLine: usualMaxLine},
 			{format: ocsfJSON, maxLine: leastMaxLine}} {
 			lines, err := fit(row, s.maxLine, s.line)

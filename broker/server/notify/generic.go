@@ -19,7 +19,10 @@ var (
 // openGeneric reads generic://HOST/PATH and generic+https://HOST/PATH, which get the text, alone or in JSON. In the
 // query, @NAME is a header, $NAME is a field of the JSON, and __ before an option's name passes it on.
 func openGeneric(c *caller, u *url.URL, _ options) (channel, error) {
-	o, header, fields, query := options{}, http.Header{}, map[string]string{}, url.Values{}
+	o := options{}
+	header := http.Header{}
+	fields := map[string]string{}
+	query := url.Values{}
 	for name, values := range u.Query() {
 		switch bare := strings.TrimPrefix(name, "__"); {
 		case slices.Contains(genericOptions, name):

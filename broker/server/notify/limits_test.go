@@ -60,7 +60,8 @@ func TestOnePersonsMessagesLeaveRoomForOthers(t *testing.T) {
 		lost   int
 	}{"an address": {time.Hour, 10}, "a feed": {0, 0}} {
 		q := newTestQueue(t, Address{})
-		q.Log, q.giveUp = slog.New(slog.DiscardHandler), c.giveUp
+		q.Log = slog.New(slog.DiscardHandler)
+		q.giveUp = c.giveUp
 		q.waiting = slices.Repeat([]message{{Event: summary.Event{Person: "alice"}}}, maxWaitingOfOne-1)
 		for range 11 {
 			q.ask("again")

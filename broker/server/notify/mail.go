@@ -94,7 +94,8 @@ func (m *mailer) send(ctx context.Context, batch []message) (int, error) {
 func sendMail(client *smtpClient, batch []message) (int, error) {
 	defer client.quit()
 	u := client.url
-	isDigest, sentNotice := len(batch) > 1, false
+	isDigest := len(batch) > 1
+	sentNotice := false
 	for most := longestLine; ; {
 		l := letter{from: u.from, fromName: u.fromName, to: u.to[batch[0].mailbox],
 			date: batch[len(batch)-1].At.Std(), deployment: batch[0].deployment}

@@ -31,7 +31,8 @@ type smtpScript map[string]string
 func (script smtpScript) serve(conn net.Conn) string {
 	defer conn.Close()
 	var heard strings.Builder
-	peer, turns := textproto.NewConn(conn), map[string]int{}
+	peer := textproto.NewConn(conn)
+	turns := map[string]int{}
 	for verb := ""; ; {
 		usual := map[string]string{"": "220 hello", "AUTH": "235 ok", "DATA": "354 go on", "QUIT": "221 bye"}[verb]
 		replies := strings.Split(cmp.Or(script[verb], usual, "250 ok"), "|")
@@ -218,8 +219,10 @@ func TestAMistakeInAMailURLIsNamed(t *testing.T) {
 
 func TestMessageIDFollowsTheContent(t *testing.T) {
 	l := letter{from: "pim@corp.example", to: "a@b", subject: "s", body: "id 7", deployment: "d"}
-	other, foreign := l, l
-	other.body, foreign.deployment = "id 8", "e"
+	other := l
+	foreign := l
+	other.body = "id 8"
+	foreign.deployment = "e"
 	if id := l.id(); !strings.HasSuffix(id, "@corp.example>") || id == other.id() || id == foreign.id() ||
 		!bytes.Contains(l.bytes(true), []byte(id)) || !bytes.Contains(l.bytes(false), []byte(id)) {
 		t.Errorf("%s, %s, %s", id, other.id(), foreign.id())

@@ -56,7 +56,8 @@ func (s *tokenSource) get(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("cannot get an OAuth token (check tokenurl and the credentials in the URL): %w", err)
 	}
-	s.token, s.renewAt = issued.AccessToken, now.Add(issued.lifetime()/2)
+	s.token = issued.AccessToken
+	s.renewAt = now.Add(issued.lifetime() / 2)
 	if s.client.refreshToken != "" {
 		s.client.refreshToken = cmp.Or(issued.RefreshToken, s.client.refreshToken)
 	}

@@ -35,7 +35,8 @@ func TestMailRenewsItsOAuthToken(t *testing.T) {
 		{"refresh_token", "&refreshtoken=refresh0", `"3600"`},
 	} {
 		to, listener := listenForMail(t, "pim%40test@", startTokenEndpoint(t, c.grant, c.expiresIn)+"&clientsecret=hunter+2"+c.options)
-		replies, heard := make(chan string, 1), make(chan string, 1)
+		replies := make(chan string, 1)
+		heard := make(chan string, 1)
 		go serveEach(listener, func(conn net.Conn) { heard <- smtpScript{"AUTH": <-replies}.serve(conn) })
 		for i, step := range []struct {
 			after              time.Duration

@@ -54,9 +54,11 @@ var entryInCommand = regexp.MustCompile(`^(pim-ssh \w+ e-\d+)＠`)
 // write returns the title and the body of one note, or of a digest. It cuts each line to so many bytes before it is
 // escaped.
 func (k markup) write(notes []note, most int) (title, body string) {
-	title, quoted := notes[0].preview, most
+	title = notes[0].preview
+	quoted := most
 	if len(notes) > 1 {
-		title, quoted = fmt.Sprintf("%d messages, the first: %s", len(notes), notes[0].preview), min(most, longestListed)
+		title = fmt.Sprintf("%d messages, the first: %s", len(notes), notes[0].preview)
+		quoted = min(most, longestListed)
 	}
 	var lines []string
 	for _, n := range notes {

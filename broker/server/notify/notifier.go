@@ -60,7 +60,8 @@ func New(c Config) *Notifier {
 		name := e.Name
 		r, err := prepare(credentials(c.Credentials))
 		if name == "" || slices.Contains(names, name) {
-			name, err = fmt.Sprintf("address %d", len(names)+1), errors.New("name is missing or used twice")
+			name = fmt.Sprintf("address %d", len(names)+1)
+			err = errors.New("name is missing or used twice")
 		}
 		names = append(names, name)
 		if err != nil {
@@ -111,7 +112,8 @@ func (n *Notifier) Deliveries() api.Deliveries {
 	})
 	for name, err := range invalid {
 		d := all[name]
-		d.Error, d.Invalid = "broker.yaml: "+err.Error(), true
+		d.Error = "broker.yaml: " + err.Error()
+		d.Invalid = true
 		all[name] = d
 	}
 	return all

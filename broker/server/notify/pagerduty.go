@@ -53,8 +53,10 @@ func openPagerDuty(c *caller, u *url.URL, o options) (channel, error) {
 	address := "https://" + cmp.Or(u.Host, "events.pagerduty.com") + "/v2/enqueue"
 	return channel{markup: unlinked, post: func(ctx context.Context, _ string, p post) error {
 		e := pagerEvent{RoutingKey: path[key], Action: "trigger", DedupKey: p.key, Client: o["client"], ClientURL: o["client_url"]}
-		e.Payload.Summary, e.Payload.Source = text.Shorten(p.title, longestSummary), cmp.Or(o["source"], "pim-ssh")
-		e.Payload.Severity, e.Payload.Details = cmp.Or(string(p.severity()), severity), map[string]string{"message": p.body}
+		e.Payload.Summary = text.Shorten(p.title, longestSummary)
+		e.Payload.Source = cmp.Or(o["source"], "pim-ssh")
+		e.Payload.Severity = cmp.Or(string(p.severity()), severity)
+		e.Payload.Details = map[string]string{"message": p.body}
 		for _, n := range p.notes {
 			if n.link != "" {
 				e.Links = append(e.Links, pagerLink{n.link})

@@ -100,7 +100,8 @@ func (p *poster) post(ctx context.Context, batch []message, contentType string, 
 }
 
 func (p *poster) sign(header http.Header, batch []message, body []byte) {
-	id, now := batch[0].ID, strconv.FormatInt(time.Now().Unix(), 10)
+	id := batch[0].ID
+	now := strconv.FormatInt(time.Now().Unix(), 10)
 	if len(batch) > 1 {
 		id += "_" + batch[len(batch)-1].ID
 	}

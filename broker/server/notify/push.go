@@ -62,15 +62,18 @@ const gotifyOrdinary, gotifyCritical = 5, 8
 func openGotify(c *caller, u *url.URL, o options) (channel, error) {
 	dir, token := path.Split(strings.TrimSuffix(u.EscapedPath(), "/"))
 	priority, err := strconv.Atoi(cmp.Or(o["priority"], strconv.Itoa(gotifyOrdinary)))
-	m, k := gotifyMessage{Priority: priority}, unlinked
+	m := gotifyMessage{Priority: priority}
+	k := unlinked
 	if o["extras"] != "" {
-		m.Extras, k = jsontext.Value(o["extras"]), markdown // they can turn Markdown on
+		m.Extras = jsontext.Value(o["extras"])
+		k = markdown // they can turn Markdown on
 	}
 	if u.Host == "" || token == "" || err != nil || m.Extras != nil && !m.Extras.IsValid() {
 		return channel{}, errors.New("expected gotify://HOST/TOKEN; priority must be a number, and extras must be JSON")
 	}
 	return channel{markup: k, post: func(ctx context.Context, _ string, p post) error {
-		m.Title, m.Message = p.title, p.body
+		m.Title = p.title
+		m.Message = p.body
 		if o["priority"] == "" && p.severity() == policy.Critical {
 			m.Priority = gotifyCritical
 		}

@@ -160,7 +160,9 @@ func (q *queue) fill() {
 			q.fillFallbacks()
 			return
 		}
-		counts, doc, deployment := q.countWaiting(), q.document(), q.deployment()
+		counts := q.countWaiting()
+		doc := q.document()
+		deployment := q.deployment()
 		for _, row := range rows {
 			if row.Kind == kindTest {
 				q.retryNow()
@@ -205,16 +207,21 @@ func (q *queue) moveCursor(d *api.Delivery) {
 	at := q.read
 	d.Waiting = 0
 	if len(q.waiting) > 0 {
-		at, d.Waiting = q.waiting[0].before, q.waiting[0].At
+		at = q.waiting[0].before
+		d.Waiting = q.waiting[0].At
 	}
 	if !q.isFeed() {
-		d.Ahead, d.Reminded = q.ahead(), q.reminded()
+		d.Ahead = q.ahead()
+		d.Reminded = q.reminded()
 		at = earlier(at, history.Position(d.Ahead.Critical))
 	}
 	if len(q.critical) > 0 && (d.Waiting == 0 || q.critical[0].At < d.Waiting) {
 		d.Waiting = q.critical[0].At
 	}
-	d.Epoch, d.Events, d.Alerts, d.Reports = q.epoch.Number, at.Events, at.Alerts, at.Reports
+	d.Epoch = q.epoch.Number
+	d.Events = at.Events
+	d.Alerts = at.Alerts
+	d.Reports = at.Reports
 }
 
 // ahead returns what was sent beyond the cursor, so that one recipient who fails makes the next leader repeat nothing
@@ -264,7 +271,8 @@ func (q *queue) settle(ctx context.Context, c *call) {
 func (q *queue) takeApart(digest []message) {
 	for i, left := 0, len(digest); left > 0; i++ {
 		if m := &q.waiting[i]; m.recipient() == digest[0].recipient() {
-			m.alone, left = true, left-1
+			m.alone = true
+			left = left - 1
 		}
 	}
 }
@@ -286,7 +294,8 @@ func (q *queue) remove(batch []message, err error) {
 			others = append(others, q.waiting[i])
 		}
 	}
-	q.waiting, q.released = q.waiting[len(batch):], q.released-len(batch)
+	q.waiting = q.waiting[len(batch):]
+	q.released = q.released - len(batch)
 	delete(q.retries, to)
 	copy(q.waiting, others)
 	q.finish(batch, err)
@@ -302,15 +311,20 @@ func (q *queue) retryLater(to recipient, err error) {
 
 // failed reports a failure, and returns when to try again.
 func (q *queue) failed(last retry, longest time.Duration, err error) retry {
-	now, next := time.Now(), retry{failures: last.failures + 1}
+	now := time.Now()
+	next := retry{failures: last.failures + 1}
 	wait := backoff.Pauses{First: firstPause, Max: longest}.After(last.failures)
 	if refused, is := errors.AsType[*refusal](err); is && refused.retryAfter > 0 {
 		asked := min(refused.retryAfter, longestAsked)
-		wait, next.asked = max(wait, asked), now.Add(asked)
+		wait = max(wait, asked)
+		next.asked = now.Add(asked)
 	}
 	next.at = now.Add(wait)
 	q.Log.Warn("NOTIFY: delivery failed; retrying", "address", q.name, "error", errorText(err), "again_in", wait)
-	q.cursors.update(q.name, func(d *api.Delivery) { d.Error, d.Failures = errorText(err), d.Failures+1 })
+	q.cursors.update(q.name, func(d *api.Delivery) {
+		d.Error = errorText(err)
+		d.Failures = d.Failures + 1
+	})
 	return next
 }
 
@@ -341,7 +355,8 @@ func (q *queue) finish(batch []message, err error) {
 		if len(q.retries) == 0 && !slices.ContainsFunc(q.critical, (*critical).hasFailed) {
 			d.Error = ""
 		}
-		d.Sent, d.Lost = d.Sent+uint64(len(batch)-len(lost)), d.Lost+uint64(len(lost))
+		d.Sent = d.Sent + uint64(len(batch)-len(lost))
+		d.Lost = d.Lost + uint64(len(lost))
 		listGivenUp(d, lost...)
 	})
 }

@@ -42,7 +42,8 @@ func newTestQueueOf(t *testing.T, a Address, d *brokertest.Deployment) *testQueu
 		w.WriteHeader(int(q.status.Load()))
 	}))
 	t.Cleanup(server.Close)
-	a.Name, a.URL = "a", "generic+"+server.URL+"/hook"+a.URL
+	a.Name = "a"
+	a.URL = "generic+" + server.URL + "/hook" + a.URL
 	q.log = d.NewLog(statement.TimeOf(time.Date(2026, 12, 1, 20, 0, 0, 0, time.UTC)))
 	n := New(Config{Addresses: []Address{a}, History: history.New(&q.leaves, func(summary.Event) {}),
 		Now: func() statement.Time { return q.log.Now }, Log: slog.New(slog.NewTextHandler(t.Output(), nil))})

@@ -34,7 +34,8 @@ func newSchedule(digest, quiet string) (s schedule, err error) {
 	if cmp.Or(errFrom, errUntil, err) != nil || zone == "" || from.Equal(until) {
 		return s, fmt.Errorf("invalid quiet %q: expected hours and a time zone, such as 22:00-07:00 Europe/Berlin", quiet)
 	}
-	s.from, s.until = sinceMidnight(from), sinceMidnight(until)
+	s.from = sinceMidnight(from)
+	s.until = sinceMidnight(until)
 	return s, nil
 }
 

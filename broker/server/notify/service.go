@@ -55,7 +55,8 @@ func (s *service) send(ctx context.Context, batch []message) (int, error) {
 	if slices.Contains([]string{"opsgenie", "signal", "pushover"}, s.scheme) {
 		k = unlinked
 	}
-	p, to := k.fit(batch, "", libraryLimits[s.scheme]), batch[0].to
+	p := k.fit(batch, "", libraryLimits[s.scheme])
+	to := batch[0].to
 	s.calls.Add(1)
 	done := make(chan error, 1)
 	go func() { // shoutrrr takes no context; this ends with its connection

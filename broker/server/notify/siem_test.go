@@ -50,7 +50,9 @@ func newTestFeed(t *testing.T, f Feed, ago time.Duration) *testFeed {
 		log: brokertest.New(t, nil).NewLog(statement.TimeOf(time.Now().Add(-ago)))}
 	server := httptest.NewServer(q.mock)
 	t.Cleanup(server.Close)
-	f.Name, f.URL, f.Authorization = "a", server.URL+f.URL, "secret"
+	f.Name = "a"
+	f.URL = server.URL + f.URL
+	f.Authorization = "secret"
 	if f.Receiver == "loki" {
 		f.Tenant = "bank"
 	}
@@ -98,7 +100,8 @@ func (q *testFeed) wantAll() {
 			break
 		}
 		for _, row := range rows {
-			want, at = append(want, row.ID), row.End
+			want = append(want, row.ID)
+			at = row.End
 		}
 	}
 	for _, row := range q.mock.rows {
@@ -131,7 +134,9 @@ func TestEachReceiverTakesRowsWithTheirPersonAndTime(t *testing.T) {
 	eachReceiver(t, func(t *testing.T, f Feed) {
 		for _, f.Format = range []string{"", "ocsf"} {
 			q := newTestFeed(t, f, 0)
-			late, backdated, ahead := q.ran(600), q.ran(400*statement.Day), q.ran(-statement.Day)
+			late := q.ran(600)
+			backdated := q.ran(400 * statement.Day)
+			ahead := q.ran(-statement.Day)
 			q.drain()
 			q.wantAll()
 			if row := q.find(late); row.Person != "alice" || row.When() != q.log.Now-600 || q.mock.requests != 1 {
@@ -296,7 +301,8 @@ func TestRowsThatAreTooOldForAReceiverStillArrive(t *testing.T) {
 		q := newTestFeed(t, Feed{Receiver: receiver}, 9*24*time.Hour)
 		old := q.ran(0)
 		q.log.Now = statement.TimeOf(time.Now().Add(-5 * time.Hour))
-		recent, late := q.ran(0), q.ran(3*3600)
+		recent := q.ran(0)
+		late := q.ran(3 * 3600)
 		q.drain()
 		q.wantAll()
 		if row := q.find(old); row.time.Before(q.log.Now.Std()) || receiver == "loki" && !strings.Contains(row.labels, "late") {
@@ -331,7 +337,8 @@ func TestRetryAfterIsObeyedUpToAnHour(t *testing.T) {
 
 func TestAnExplanationShowsNoSecret(t *testing.T) {
 	basic := base64.StdEncoding.EncodeToString([]byte("feed:my pass"))
-	byURL, byHeader := Endpoint{URLCredential: "secret"}, Endpoint{URL: "https://x", Authorization: "secret"}
+	byURL := Endpoint{URLCredential: "secret"}
+	byHeader := Endpoint{URL: "https://x", Authorization: "secret"}
 	for _, c := range []struct {
 		Endpoint
 		secret, said, want string
@@ -380,7 +387,8 @@ func TestURLAndAuthorizationAreCompleted(t *testing.T) {
 }
 
 func TestAMistakeInAFeedIsNamed(t *testing.T) {
-	https, syslog := Endpoint{URL: "https://x"}, Endpoint{URL: "syslog+tls://x"}
+	https := Endpoint{URL: "https://x"}
+	syslog := Endpoint{URL: "syslog+tls://x"}
 	for want, f := range map[string]Feed{
 		"did you mean receiver: splunk": {Endpoint: https, Format: "splunk"},
 		"expected jsonl or ocsf":        {Endpoint: https, Format: "cef"},
@@ -431,7 +439,8 @@ func TestAFeedNamesCustodiansAndThePersonOfAnOldGrant(t *testing.T) {
 		Items: []string{statement.ItemCustodian + "carol: SHA256:x"}}
 	first := len(q.log.Events)
 	q.log.Report("db1", entry)
-	entry.What, entry.Items = statement.HostLeft, nil
+	entry.What = statement.HostLeft
+	entry.Items = nil
 	q.log.Report("db1", entry)
 	q.log.Report("db1", statement.Report{What: statement.SessionRecorded, Grant: string(g.ID), Session: "s-1",
 		Anchor: &statement.Anchor{Pieces: 3, Last: true}})

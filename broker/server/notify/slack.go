@@ -62,9 +62,13 @@ var (
 
 // openSlack reads slack://hook:A-B-C@webhook, slack://xoxb:A-B-C@CHANNEL and slack://NAME@A/B/C.
 func openSlack(c *caller, u *url.URL, o options) (channel, error) {
-	token, room, name := u.User.String(), u.Hostname(), ""
+	token := u.User.String()
+	room := u.Hostname()
+	name := ""
 	if len(u.Path) > 1 {
-		token, room, name = u.Hostname()+u.Path, "webhook", u.User.Username()
+		token = u.Hostname() + u.Path
+		room = "webhook"
+		name = u.User.Username()
 	}
 	if room == "webhook" {
 		room = ""

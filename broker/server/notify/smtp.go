@@ -47,7 +47,8 @@ func (c boundedConn) Read(p []byte) (int, error) { return c.bounded.Read(p) }
 // openSMTP greets the server, starts TLS and logs in. The caller closes conn.
 func openSMTP(conn net.Conn, u mailURL, config *tls.Config, hostname string) (*smtpSession, error) {
 	config = config.Clone()
-	config.ServerName, config.InsecureSkipVerify = u.host, config.InsecureSkipVerify || u.skipVerify
+	config.ServerName = u.host
+	config.InsecureSkipVerify = config.InsecureSkipVerify || u.skipVerify
 	conn = boundedConn{conn, io.LimitReader(conn, maxSMTPRead)}
 	if u.implicitTLS {
 		conn = tls.Client(conn, config)

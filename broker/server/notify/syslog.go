@@ -98,7 +98,8 @@ func (s *syslog) write(ctx context.Context, frames []byte) error {
 	} else if err != nil {
 		return err
 	}
-	conn, handshake := dialed.(*tls.Conn), time.Since(began)
+	conn := dialed.(*tls.Conn)
+	handshake := time.Since(began)
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	if _, err := conn.Write(frames); err != nil {

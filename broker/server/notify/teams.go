@@ -75,7 +75,8 @@ func newTeamsCard(p post) teamsCard {
 		return teamsElement{Type: "RichTextBlock", Spacing: spacing,
 			Inlines: []teamsElement{{Type: "TextRun", Text: text, Weight: weight}}}
 	}
-	body, spacing := []teamsElement{run(p.title, "bolder", "")}, ""
+	body := []teamsElement{run(p.title, "bolder", "")}
+	spacing := ""
 	for line := range strings.SplitSeq(p.body, "\n") {
 		switch {
 		case line == "":

@@ -24,7 +24,8 @@ type telegramMessage struct {
 // openTelegram reads telegram://TOKEN@telegram?chats=CHAT,CHAT:THREAD.
 func openTelegram(c *caller, u *url.URL, o options) (channel, error) {
 	password, _ := u.User.Password()
-	token, chats := u.User.Username()+":"+password, o.list("chats", "channels")
+	token := u.User.Username() + ":" + password
+	chats := o.list("chats", "channels")
 	if !telegramToken.MatchString(token) || len(chats) == 0 {
 		return channel{}, errors.New("expected telegram://TOKEN@telegram?chats=CHAT")
 	}

@@ -57,8 +57,10 @@ func newStory(t *testing.T, a Address, edit func(*policy.Document)) *story {
 		}
 	}))
 	t.Cleanup(server.Close)
-	a.Name, a.URL = "a", "generic+"+server.URL+"/to/"+a.URL
-	s.address, s.log = a, s.deployment.NewLog(brokertest.Now())
+	a.Name = "a"
+	a.URL = "generic+" + server.URL + "/to/" + a.URL
+	s.address = a
+	s.log = s.deployment.NewLog(brokertest.Now())
 	s.elect(nil)
 	return s
 }
@@ -165,7 +167,8 @@ func (s *story) enter(host statement.HostName, session string, items ...string) 
 // approvedByBob leaves db-admin one approver, and lets carol stand in after an hour.
 func approvedByBob(doc *policy.Document) {
 	role := doc.Roles["db-admin"]
-	role.Approvals.From, role.Pending = []policy.Name{"bob"}, statement.Day
+	role.Approvals.From = []policy.Name{"bob"}
+	role.Pending = statement.Day
 	role.Fallback = []policy.Fallback{{After: 3600, From: []policy.Name{"carol"}}}
 	doc.Roles["db-admin"] = role
 }
@@ -191,7 +194,8 @@ func TestNoFailingMessageHoldsUpACriticalOne(t *testing.T) {
 
 func TestACriticalAlertPassesAFullQueue(t *testing.T) {
 	s := newStory(t, Address{}, nil)
-	s.waiting, s.retries["gone"] = slices.Repeat([]message{{to: "gone"}}, maxWaiting), retry{failures: 100}
+	s.waiting = slices.Repeat([]message{{to: "gone"}}, maxWaiting)
+	s.retries["gone"] = retry{failures: 100}
 	s.file("alice", nil)
 	s.enter("web1", "e-1")
 	s.want("critical: breakglass, web1.*next: pim-ssh show e-1@web1")
@@ -202,7 +206,8 @@ func TestACriticalAlertPassesAFullQueue(t *testing.T) {
 func TestACallThatHangsHoldsUpNoCriticalAlert(t *testing.T) {
 	s := newStory(t, eachPerson, nil)
 	s.patience = time.Millisecond
-	arrived, end := make(chan string, 1), make(chan struct{})
+	arrived := make(chan string, 1)
+	end := make(chan struct{})
 	s.answers(func(_ http.ResponseWriter, _ *http.Request, text string) bool {
 		if strings.HasPrefix(text, "frank") {
 			arrived <- text
@@ -243,7 +248,10 @@ func TestANewLeaderSendsWhatIsLeft(t *testing.T) {
 		want   []string
 	}{
 		"and nothing else": {nil, []string{"^bob: .*alice requests", "^bob: .*erin requests"}},
-		"and all since, with a cursor of 0.2.0": {func(d *api.Delivery) { d.Ahead, d.Reminded = nil, 0 }, []string{"^dave: .*critical", "^frank: .*critical",
+		"and all since, with a cursor of 0.2.0": {func(d *api.Delivery) {
+			d.Ahead = nil
+			d.Reminded = 0
+		}, []string{"^dave: .*critical", "^frank: .*critical",
 			"^bob: .*alice", "^carol: .*alice", "^gwen: .*alice", "^bob: .*erin", "^carol: .*erin", "^gwen: .*erin"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -281,7 +289,8 @@ func TestANewLeaderSendsTheDigestAndTheCriticalAlertThatWait(t *testing.T) {
 
 func TestAFallbackApproverIsToldWhenTheirTimeComes(t *testing.T) {
 	s := newStory(t, eachPerson, approvedByBob)
-	waits, decided := s.file("alice", nil), s.file("erin", nil)
+	waits := s.file("alice", nil)
+	decided := s.file("erin", nil)
 	s.want("^bob: .*alice requests", "^bob: .*erin requests")
 	s.log.Now += 3599
 	s.log.Open(decided, "bob")
@@ -353,7 +362,8 @@ func TestOnlyApproversGetTheLinkToThePage(t *testing.T) {
 func TestTheOwnerOfAPasskeyIsToldOfEachUse(t *testing.T) {
 	for to, a := range map[string]Address{"bob": {Endpoint: eachPerson.Endpoint, Events: []string{ends}}, "": {Events: []string{outcomes}}} {
 		s := newStory(t, a, func(doc *policy.Document) { brokertest.AddPasskeys(doc, "bob") })
-		d, id := s.deployment, s.file("alice", nil).Stem.Request()
+		d := s.deployment
+		id := s.file("alice", nil).Stem.Request()
 		asked := d.Ask("alice", "db-admin", "db1", 600, d.Keys["alice"], nil)
 		tapped := d.ApproveBy("bob", brokertest.Passkey("bob"), asked)
 		s.log.Add(&event.DecisionFiled{Request: id, Person: "carol", Verdict: statement.Approve, Proof: d.Approve("carol", asked, nil)},

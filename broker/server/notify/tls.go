@@ -29,7 +29,8 @@ func (e Endpoint) tls(dir credentials) (*tls.Config, error) {
 		if err != nil {
 			return nil, fmt.Errorf("server_cert: %w", err)
 		}
-		config.InsecureSkipVerify, config.VerifyConnection = true, pinned.verify
+		config.InsecureSkipVerify = true
+		config.VerifyConnection = pinned.verify
 	}
 	pair, err := dir.read("client_cert", e.ClientCert)
 	if pair == "" {

@@ -28,7 +28,8 @@ func TestAlteredFilesAreNotServed(t *testing.T) {
 		must(t, err)
 		want[name] = data
 	}
-	flips, refused := 300, 0
+	flips := 300
+	refused := 0
 	if !soak.On {
 		flips = 60
 	}

@@ -143,12 +143,14 @@ func (r *Publisher) FetchOldTiles(ctx context.Context) {
 	complete := uint64(0)
 	retries := backoff.Pauses{First: 2 * oldTilesEvery, Max: oldTilesRetry}
 	for pause := oldTilesEvery; backoff.Sleep(ctx, pause); {
-		first, newest := r.Events.First(), r.newest.Load()
+		first := r.Events.First()
+		newest := r.newest.Load()
 		if first == complete || newest == nil || newest.Size <= first {
 			continue
 		}
 		if err := r.fetchMissing(ctx, complete, first); err == nil {
-			complete, pause = first, oldTilesEvery
+			complete = first
+			pause = oldTilesEvery
 			retries.Reset()
 		} else if pause = retries.Next(); pause == oldTilesRetry {
 			r.Log.Warn("this broker lacks the tiles that are needed to verify old checkpoints", "error", err,

@@ -15,7 +15,8 @@ import (
 // cost almost nothing.
 func BenchmarkLoadRecord(b *testing.B) {
 	for b.Loop() {
-		small, large := loadTime(b, 10_000), loadTime(b, 99_856) // their last bundles are equally long
+		small := loadTime(b, 10_000)
+		large := loadTime(b, 99_856) // their last bundles are equally long
 		b.ReportMetric(large.Seconds()*1000, "best-ms")
 		b.ReportMetric(small.Seconds()*1000, "floor-ms")
 	}

@@ -32,7 +32,8 @@ func (r *Publisher) sealedBundles() (first, end uint64) {
 
 // growCompressed is growBundle with the event log's bundles. It reads only the new events, but for the first time.
 func (r *Publisher) growCompressed(size uint64) error {
-	n, first := r.head.Size/audit.Width, r.head.Size
+	n := r.head.Size / audit.Width
+	first := r.head.Size
 	if !r.compared {
 		first = tiles.First(first)
 	}
@@ -50,7 +51,8 @@ func (r *Publisher) growCompressed(size uint64) error {
 	if err := r.writeBundle(n, head.Size-n*audit.Width); err != nil {
 		return err
 	}
-	r.head, r.compared = head, true
+	r.head = head
+	r.compared = true
 	return nil
 }
 

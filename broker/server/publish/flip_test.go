@@ -29,7 +29,8 @@ func flipByte(t *testing.T, dir string, seed int, look func(name string)) string
 	path := filepath.Join(dir, name)
 	data, err := os.ReadFile(path)
 	must(t, err)
-	at, by := random.IntN(len(data)), byte(1+random.IntN(255))
+	at := random.IntN(len(data))
+	by := byte(1 + random.IntN(255))
 	data[at] ^= by
 	must(t, os.WriteFile(path, data, 0o600))
 	look(name)

@@ -88,7 +88,8 @@ func (r *Publisher) Run(ctx context.Context) {
 		}
 		if err != nil {
 			r.Log.Error("cannot publish the audit log", "error", err)
-			grown, pause = nil, publishRetry
+			grown = nil
+			pause = publishRetry
 		}
 		if r.newest.Load() == nil {
 			grown = nil // before the first state: a snapshot may come without new events
@@ -115,7 +116,8 @@ func (r *Publisher) Once() error {
 	var checkpoint audit.Checkpoint
 	var digest func() statement.Hash
 	err := r.Events.ReadStale(func(state *fsm.State) {
-		checkpoint.Size, checkpoint.Deployment = state.Index(), state.Chain().Deployment()
+		checkpoint.Size = state.Index()
+		checkpoint.Deployment = state.Chain().Deployment()
 		digest = state.DigestLater()
 		r.epoch = state.Epoch().Number
 	})

@@ -61,7 +61,8 @@ func TestRecordFollowsTheLogAfterRestartsAndDamage(t *testing.T) {
 	open := func() *Publisher {
 		return &Publisher{Dir: dir, Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	}
-	record, seen := open(), []audit.Signed{}
+	record := open()
+	seen := []audit.Signed{}
 	damage := map[int]func(){
 		2: func() { record = open() },
 		3: func() { must(t, os.RemoveAll(filepath.Join(dir, "tile"))) },
@@ -114,7 +115,8 @@ func must(t testing.TB, err error) {
 // rewritten.
 func TestBrokerSignsNoContradictingLog(t *testing.T) {
 	d := brokertest.New(t, nil)
-	honest, other := logtest.NewLive(t, d), logtest.NewLive(t, d)
+	honest := logtest.NewLive(t, d)
+	other := logtest.NewLive(t, d)
 	honest.AddRefusals(d, 20)
 	other.AddRefusals(d, 40)
 	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: honest,
@@ -149,7 +151,8 @@ func TestEachOfAThousandFlippedBytesIsNamed(t *testing.T) {
 	log.AddRefusals(d, 280)
 	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	must(t, record.Once())
-	named, flips := map[string]int{}, 1000
+	named := map[string]int{}
+	flips := 1000
 	if !soak.On {
 		flips = 200
 	}

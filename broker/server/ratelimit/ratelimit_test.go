@@ -11,7 +11,8 @@ import (
 )
 
 func TestEachKeyHasItsOwnLimit(t *testing.T) {
-	mallory, alice := signtest.Public(brokertest.Key(t)), signtest.Public(brokertest.Key(t))
+	mallory := signtest.Public(brokertest.Key(t))
+	alice := signtest.Public(brokertest.Key(t))
 	var p Limiter
 	now := brokertest.Now()
 	for i := range defaultBurst {
@@ -43,7 +44,8 @@ func TestEachKeyHasItsOwnLimit(t *testing.T) {
 
 func TestClockThatGoesBackAndForthRefillsNothing(t *testing.T) {
 	var p Limiter
-	now, filed := brokertest.Now(), 0
+	now := brokertest.Now()
+	filed := 0
 	for i := range statement.Time(2 * defaultBurst) {
 		if p.Take("a key", now-i%2*60, 1) == nil {
 			filed++
@@ -69,7 +71,8 @@ func TestRefundsGiveNoMoreThanTheBurst(t *testing.T) {
 // Root on one host sends the largest reports for an hour, as fast as it can.
 func TestThreatOneHostDoesNotFillTheBrokersDisks(t *testing.T) {
 	var p Limiter
-	now, filed := brokertest.Now(), 0
+	now := brokertest.Now()
+	filed := 0
 	full := make([]byte, statement.MaxPayload)
 	for second := range statement.Seconds(3600) {
 		for p.Take("a host's", now.Add(second), Weight(full)) == nil {
@@ -86,7 +89,8 @@ func TestThreatOneHostDoesNotFillTheBrokersDisks(t *testing.T) {
 }
 
 func TestKeysThatFileNothingAreForgotten(t *testing.T) {
-	p, now := Limiter{KeepAll: true}, brokertest.Now()
+	p := Limiter{KeepAll: true}
+	now := brokertest.Now()
 	for _, step := range []struct {
 		key   Sender
 		after statement.Seconds

@@ -75,7 +75,8 @@ func (s *Store) Usage() Usage {
 	if unix.Statfs(s.config.Dir, &disk) != nil || disk.Ffree < min(disk.Files/20, 100_000) {
 		return u
 	}
-	size, free := int64(disk.Blocks)*int64(disk.Bsize), int64(disk.Bavail)*int64(disk.Bsize)
+	size := int64(disk.Blocks) * int64(disk.Bsize)
+	free := int64(disk.Bavail) * int64(disk.Bsize)
 	quota := cmp.Or(int64(s.config.Limits.Quota), size/2)
 	leave := cmp.Or(int64(s.config.Limits.LeaveFree), min(size/10, 2<<30))
 	u.Room = max(0, min(quota-u.Used, free-leave))
@@ -93,9 +94,11 @@ func (s *Store) checkRoom(cost int64, host statement.HostName) error {
 	if host == "" {
 		return nil
 	}
-	share, hint := int(cmp.Or(s.config.Limits.HostShare, 1<<30)), "raise recordings.host_share in broker.yaml"
+	share := int(cmp.Or(s.config.Limits.HostShare, 1<<30))
+	hint := "raise recordings.host_share in broker.yaml"
 	if u.Room < u.Used/4 {
-		cost, hint = cost*tightFactor, "each host's share is reduced while space for recordings is almost full; add "+
+		cost = cost * tightFactor
+		hint = "each host's share is reduced while space for recordings is almost full; add " +
 			"disk space or raise recordings.quota"
 	}
 	s.sharesMu.Lock()

@@ -38,7 +38,8 @@ func (c *Cluster) Put(ctx context.Context, piece Verified) error {
 	if err := c.Store.Put(piece); err != nil || len(others) == 0 {
 		return err
 	}
-	names, first := slices.Sorted(maps.Keys(others)), int(c.second.Load())
+	names := slices.Sorted(maps.Keys(others))
+	first := int(c.second.Load())
 	var failed error
 	for i := range names {
 		at := (first + i) % len(names)
@@ -107,7 +108,8 @@ func askAll[P api.Recordings | api.Pieces](ctx context.Context, c *Cluster, here
 		mu.Lock()
 		defer mu.Unlock()
 		if failed != nil {
-			unanswered, err = append(unanswered, name), errors.Join(err, failed)
+			unanswered = append(unanswered, name)
+			err = errors.Join(err, failed)
 		} else {
 			pages = append(pages, page)
 		}

@@ -63,14 +63,17 @@ func (s *Store) expireJournal(ctx context.Context, name string, day statement.Ti
 		for r := range byRecording(page) {
 			failed = cmp.Or(failed, s.trim(r))
 		}
-		offset, more, failed = page.Next, err == nil && page.Next > offset, cmp.Or(failed, err)
+		more = err == nil && page.Next > offset
+		offset = page.Next
+		failed = cmp.Or(failed, err)
 	}
 	for q, more := (api.RecordingQuery{From: day, To: day + oneDay}), true; more && ctx.Err() == nil; {
 		page, err := s.Recordings(q)
 		for _, q.After = range page.Recordings {
 			failed = cmp.Or(failed, s.trim(q.After))
 		}
-		more, failed = page.More, cmp.Or(failed, err)
+		more = page.More
+		failed = cmp.Or(failed, err)
 	}
 	failed = cmp.Or(failed, ctx.Err())
 	if failed != nil {

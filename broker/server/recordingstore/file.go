@@ -49,7 +49,8 @@ func (s *Store) withFile(r api.Recording, fn func(*file) error) error {
 		return err
 	}
 	s.indexed.Add(int64(len(f.pieces)))
-	f.usedAt, shard.files[r] = s.config.Now(), f
+	shard.files[r] = f
+	f.usedAt = s.config.Now()
 	return nil
 }
 
@@ -145,7 +146,8 @@ func (s *Store) Pieces(r api.Recording, after api.PieceKey) (page api.Pieces, er
 				continue
 			}
 			page.Pieces = append(page.Pieces, api.StoredPiece{Key: e.key, Received: e.received, Piece: piece})
-			at, size = at+1, size+e.length
+			at = at + 1
+			size = size + e.length
 		}
 		page.More = at < len(f.pieces)
 		return nil

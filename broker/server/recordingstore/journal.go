@@ -33,7 +33,9 @@ type journal struct {
 }
 
 func (js *journals) open(dir string) error {
-	js.dir, js.all, js.own = dir, map[string]*journal{}, map[statement.Time]*journal{}
+	js.dir = dir
+	js.all = map[string]*journal{}
+	js.own = map[statement.Time]*journal{}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
@@ -47,7 +49,8 @@ func (js *journals) open(dir string) error {
 		if err := j.readEnd(filepath.Join(dir, name)); err != nil {
 			return err
 		}
-		js.all[name], js.used = j, js.used+j.total
+		js.all[name] = j
+		js.used = js.used + j.total
 	}
 	return err
 }
@@ -82,7 +85,8 @@ func (js *journals) note(r api.Recording, pieces []Verified, cost int64, write f
 	if err != nil {
 		js.mu.Lock()
 		defer js.mu.Unlock()
-		j.total, js.used = j.total-cost, js.used-cost
+		j.total = j.total - cost
+		js.used = js.used - cost
 	}
 	return err
 }
@@ -94,7 +98,8 @@ func (js *journals) append(r api.Recording, pieces []Verified, cost int64) (*jou
 	j := js.own[day]
 	if j == nil {
 		j = &journal{name: dayName(day) + "." + strings.ToLower(rand.Text()), day: day}
-		js.own[day], js.all[j.name] = j, j
+		js.own[day] = j
+		js.all[j.name] = j
 	}
 	out, err := os.OpenFile(filepath.Join(js.dir, j.name), os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
@@ -110,7 +115,9 @@ func (js *journals) append(r api.Recording, pieces []Verified, cost int64) (*jou
 	if err != nil {
 		return nil, nil, cmp.Or(err, out.Close())
 	}
-	j.size, j.total, js.used = j.size+int64(len(data)), j.total+cost, js.used+cost
+	j.size = j.size + int64(len(data))
+	j.total = j.total + cost
+	js.used = js.used + cost
 	return j, out, nil
 }
 

@@ -35,7 +35,9 @@ type progress struct {
 // where it failed or ran out of time. Only one call may run at a time.
 func (c *Cluster) Repair(ctx context.Context) (failed error) {
 	path := filepath.Join(c.Store.config.Dir, "copied.json")
-	was, is, behind := copied{}, copied{}, map[statement.BrokerName]int64{}
+	was := copied{}
+	is := copied{}
+	behind := map[statement.BrokerName]int64{}
 	if readJSON(path, &was) != nil {
 		was = copied{} // everything is compared again
 	}
@@ -87,7 +89,8 @@ func (c *Cluster) follow(ctx context.Context, from policy.Broker, was progress) 
 			}
 			offset = next
 		}
-		is.Offsets[name], behind = offset, behind+max(0, sizes[name]-offset)
+		is.Offsets[name] = offset
+		behind = behind + max(0, sizes[name]-offset)
 	}
 	if ctx.Err() != nil {
 		failed = nil

@@ -114,7 +114,8 @@ func (s *Store) arrival() statement.Time { return max(s.config.Now(), statement.
 // putCopies stores those of another broker's pieces that are missing here, with the time at which it received them.
 func (s *Store) putCopies(r api.Recording, copies []api.StoredPiece) error {
 	return s.withFile(r, func(f *file) error {
-		byDay, seen := map[statement.Time][]Verified{}, map[api.PieceKey]bool{}
+		byDay := map[statement.Time][]Verified{}
+		seen := map[api.PieceKey]bool{}
 		for _, c := range copies {
 			if _, has := f.find(c.Key); has || seen[c.Key] || s.expired(c.Received) {
 				continue
@@ -124,7 +125,8 @@ func (s *Store) putCopies(r api.Recording, copies []api.StoredPiece) error {
 				s.config.Log.Warn("another broker sent an invalid recording chunk", "recording", r, "number", c.Key.Number, "error", err)
 				continue
 			}
-			piece.received, seen[c.Key] = min(c.Received, s.arrival()), true
+			piece.received = min(c.Received, s.arrival())
+			seen[c.Key] = true
 			byDay[dayOf(piece.received)] = append(byDay[dayOf(piece.received)], piece)
 		}
 		for _, pieces := range byDay {

@@ -65,7 +65,8 @@ func (s *testStore) restart() {
 
 func (s *testStore) header(host statement.HostName, grant broker.GrantID, began statement.Time) recording.Header {
 	h := s.deployment.Header(host, grant)
-	h.Began, h.Until = began, began
+	h.Began = began
+	h.Until = began
 	return h
 }
 
@@ -256,8 +257,10 @@ func TestARottenPieceIsLeftOutAndCopiedAgain(t *testing.T) {
 }
 
 func TestCopiesKeepTheirTimeAndFalseOnesAreRefused(t *testing.T) {
-	from, s := newTestStore(t, Limits{}), newTestStore(t, Limits{})
-	h, other := from.header("db1", grantA, noon), from.header("db1", grantB, noon)
+	from := newTestStore(t, Limits{})
+	s := newTestStore(t, Limits{})
+	h := from.header("db1", grantA, noon)
+	other := from.header("db1", grantB, noon)
 	from.put(h, 1, 2, 3, 4, 5)
 	from.put(other, 6)
 	copies := append(from.page(h), from.page(other)...)
@@ -276,7 +279,9 @@ func TestCopiesKeepTheirTimeAndFalseOnesAreRefused(t *testing.T) {
 
 func TestPiecesExpireByTheirArrivalWhateverTheirHeadersSay(t *testing.T) {
 	s := newTestStore(t, Limits{})
-	old, honest, future := s.header("db1", grantA, 1), s.header("db1", grantA, noon), s.header("db1", "", 32_000_000_000)
+	old := s.header("db1", grantA, 1)
+	honest := s.header("db1", grantA, noon)
+	future := s.header("db1", "", 32_000_000_000)
 	all := []recording.Header{old, honest, future}
 	for _, h := range all {
 		s.put(h, 1)
@@ -315,7 +320,8 @@ func TestPiecesExpireThoughTheirJournalHasRotted(t *testing.T) {
 
 func TestAShorterKeepDeletesNothingForAWeek(t *testing.T) {
 	s := newTestStore(t, Limits{})
-	h, week := s.header("db1", grantA, noon), statement.Time(policy.ShorterKeepDelay)
+	h := s.header("db1", grantA, noon)
+	week := statement.Time(policy.ShorterKeepDelay)
 	s.put(h, 1)
 	s.expireAt(noon+2*oneDay, month)
 	s.expireAt(s.now, statement.Day)
@@ -346,7 +352,8 @@ func TestANewBrokerWaitsForAShorterKeepToo(t *testing.T) {
 
 func TestAClockThatIsBehindDoesNotShortenTheWeek(t *testing.T) {
 	s := newTestStore(t, Limits{})
-	h, agreed := s.header("db1", grantA, noon), noon+5*oneDay
+	h := s.header("db1", grantA, noon)
+	agreed := noon + 5*oneDay
 	s.put(h, 1)
 	s.expireAt(agreed, month)
 	s.now = oneDay // after a boot without a battery
@@ -356,7 +363,8 @@ func TestAClockThatIsBehindDoesNotShortenTheWeek(t *testing.T) {
 }
 
 func TestPiecesThatArriveWhileTheClockIsBehindAreKept(t *testing.T) {
-	from, s := newTestStore(t, Limits{}), newTestStore(t, Limits{})
+	from := newTestStore(t, Limits{})
+	s := newTestStore(t, Limits{})
 	h := from.header("db1", grantA, noon)
 	from.put(h, 1)
 	s.now = oneDay
@@ -371,7 +379,8 @@ func TestABrokerWithoutRoomFetchesNoPiece(t *testing.T) {
 	s := newTestStore(t, Limits{Quota: 1 << 20})
 	h := s.header("db1", grantA, noon)
 	s.put(h, 1)
-	c, has := &Cluster{Store: s.Store}, s.page(h)[0].Key // it has no way to call a broker
+	c := &Cluster{Store: s.Store}
+	has := s.page(h)[0].Key // it has no way to call a broker
 	s.must(c.copyPieces(t.Context(), policy.Broker{}, api.RecordingOf(h), []api.PieceKey{has}))
 	err := c.copyPieces(t.Context(), policy.Broker{}, api.RecordingOf(h), []api.PieceKey{has, {Number: 2}})
 	if !strings.Contains(fmt.Sprint(err), "no space left") {
@@ -395,7 +404,8 @@ func (s *testStore) fill(host statement.HostName, refusal string) (stored int) {
 
 func TestAHostsShareRefillsAndHindersNoOtherHost(t *testing.T) {
 	s := newTestStore(t, Limits{HostShare: 1 << 20})
-	first, other := s.fill("db1", "db1 has used up its share"), s.fill("web1", "web1 has used up its share")
+	first := s.fill("db1", "db1 has used up its share")
+	other := s.fill("web1", "web1 has used up its share")
 	s.expireAt(noon+oneDay/2, month)
 	if later := s.fill("db1", "db1 has used up its share"); first != 9 || other != 9 || later != 5 {
 		t.Errorf("db1 stored %d pieces, web1 %d, and db1 half a day later %d", first, other, later)

@@ -50,7 +50,8 @@ func (k Passkey) Key() statement.Key {
 // Get answers a challenge as navigator.credentials.get does. The signature is in DER.
 func (k Passkey) Get(challenge []byte) (authenticatorData, clientData, signature []byte) {
 	clientData = []byte(`{"type":"webauthn.get","challenge":"` + base64.RawURLEncoding.EncodeToString(challenge) + `","origin":"` + k.Origin + `"` + k.After)
-	party, hash := sha256.Sum256([]byte(k.party)), sha256.Sum256(clientData)
+	party := sha256.Sum256([]byte(k.party))
+	hash := sha256.Sum256(clientData)
 	authenticatorData = binary.BigEndian.AppendUint32(append(party[:], k.Flags), 7)
 	signed := sha256.Sum256(slices.Concat(authenticatorData, hash[:]))
 	signature, err := ecdsa.SignASN1(rand.Reader, k.private, signed[:])

@@ -77,7 +77,8 @@ func (k SecurityKey) PublicKey() ssh.PublicKey { return k.public }
 // Sign signs like an authenticator: over the application's hash, the flags, the counter and the message's hash.
 func (k SecurityKey) Sign(_ io.Reader, data []byte) (*ssh.Signature, error) {
 	rest := binary.BigEndian.AppendUint32([]byte{k.flags}, k.counter)
-	app, message := sha256.Sum256([]byte(application)), sha256.Sum256(data)
+	app := sha256.Sum256([]byte(application))
+	message := sha256.Sum256(data)
 	signed := append(append(app[:], rest...), message[:]...)
 	sig := &ssh.Signature{Format: k.public.Type(), Rest: rest}
 	switch private := k.private.(type) {

@@ -87,7 +87,8 @@ func (w *Network) Freeze(name statement.BrokerName, frozen bool) {
 func (w *Network) WaitUnfrozen(ctx context.Context, name statement.BrokerName) error {
 	for {
 		w.mu.Lock()
-		frozen, changed := w.frozen[name], w.changed
+		frozen := w.frozen[name]
+		changed := w.changed
 		w.mu.Unlock()
 		if !frozen {
 			return ctx.Err()
@@ -126,7 +127,8 @@ func (w *Network) Deliver(ctx context.Context, from, to statement.BrokerName) er
 	}
 	for {
 		w.mu.Lock()
-		held, changed := w.links[Link{from, to}].Cut || w.frozen[from] || w.frozen[to], w.changed
+		held := w.links[Link{from, to}].Cut || w.frozen[from] || w.frozen[to]
+		changed := w.changed
 		w.mu.Unlock()
 		if !held {
 			return nil
@@ -203,8 +205,10 @@ func (w *Network) Dial(ctx context.Context, from, to statement.BrokerName) (*End
 	if err := w.Deliver(ctx, to, from); err != nil {
 		return nil, err
 	}
-	there, back := newStream(from, to), newStream(to, from)
-	mine, theirs := &Endpoint{network: w, in: back, out: there}, &Endpoint{network: w, in: there, out: back}
+	there := newStream(from, to)
+	back := newStream(to, from)
+	mine := &Endpoint{network: w, in: back, out: there}
+	theirs := &Endpoint{network: w, in: there, out: back}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	d := w.listeners[to]
@@ -218,7 +222,8 @@ func (w *Network) Dial(ctx context.Context, from, to statement.BrokerName) (*End
 	}
 	select {
 	case d.coming <- theirs:
-		w.endpoints[mine], w.endpoints[theirs] = true, true
+		w.endpoints[mine] = true
+		w.endpoints[theirs] = true
 		return mine, nil
 	default:
 		return nil, ErrRefused

@@ -45,7 +45,8 @@ func TestGrowthIsNeitherHiddenByADropNorThinnedByQuietDays(t *testing.T) {
 }
 
 func TestSamplesOutlastARestartAndAClockThatWasAhead(t *testing.T) {
-	dir, now := t.TempDir(), statement.Time(1_800_000_000)
+	dir := t.TempDir()
+	now := statement.Time(1_800_000_000)
 	if err := os.WriteFile(filepath.Join(dir, File), []byte(`[{"at":"2027-01-01T00:00:00Z","used":1},`), 0o600); err != nil {
 		t.Fatal(err)
 	}

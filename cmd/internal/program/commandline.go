@@ -149,7 +149,8 @@ func didYouMean(typed string, meant map[string]string) string {
 	}
 	word, found := text.Nearest(typed, words)
 	if len(completions) > 0 {
-		word, found = slices.Min(completions), true
+		word = slices.Min(completions)
+		found = true
 	}
 	if !found {
 		return ""

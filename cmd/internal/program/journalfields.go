@@ -56,7 +56,8 @@ func (h withFields) fields(r slog.Record) map[string]string {
 			fields["PIM_"+strings.ToUpper(a.Key)] = value
 		case a.Key == "grant" || a.Key == "request":
 			if _, stem, found := strings.Cut(value, "-"); found {
-				fields["PIM_GRANT"], fields["PIM_REQUEST"] = "g-"+stem, "r-"+stem
+				fields["PIM_GRANT"] = "g-" + stem
+				fields["PIM_REQUEST"] = "r-" + stem
 			}
 		}
 		return true

@@ -84,8 +84,10 @@ func (b *Broker) scrapeState(s exporter.Scrape) {
 	var reviews int
 	now := b.Now()
 	_ = b.Node.ReadStaleUnsynced(func(state *fsm.State) { // a failed node is about to stop
-		doc, events = state.Chain().Current(), state.Index()
-		hosts, requests = state.HostList(), state.OpenRequests()
+		doc = state.Chain().Current()
+		events = state.Index()
+		hosts = state.HostList()
+		requests = state.OpenRequests()
 		reviews = len(state.Reviews()) + len(state.Entries())
 		ends = state.UnconfirmedEnds(now, func(*fsm.Request) bool { return true })
 	})
@@ -95,14 +97,16 @@ func (b *Broker) scrapeState(s exporter.Scrape) {
 	var pending, active, oldest, enforcing, findings float64
 	for _, r := range requests {
 		if r.StateAt(now) == broker.StatePending {
-			pending, oldest = pending+1, max(oldest, float64(now-r.FiledAt))
+			pending = pending + 1
+			oldest = max(oldest, float64(now-r.FiledAt))
 		} else if r.Grant != nil && r.Grant.Phase(now) == broker.PhaseActive {
 			active++
 		}
 	}
 	for h := range hosts.All() {
 		if h.Readiness != nil && h.Readiness.Mode == statement.Enforcing {
-			enforcing, findings = enforcing+1, findings+float64(min(h.Readiness.Items, 1))
+			enforcing = enforcing + 1
+			findings = findings + float64(min(h.Readiness.Items, 1))
 		}
 	}
 	s.Add("pim_broker_record_events", "Events in the audit log.", float64(events))

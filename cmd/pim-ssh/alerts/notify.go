@@ -104,7 +104,8 @@ func testAddresses(ctx context.Context, c connection, _ []string) error {
 	if err != nil {
 		return err
 	}
-	failed, end := 0, time.Now().Add(testTimeout)
+	failed := 0
+	end := time.Now().Add(testTimeout)
 	for _, name := range slices.Sorted(maps.Keys(before)) {
 		result, err := c.awaitDelivery(ctx, name, filed.Index, before[name].Failures, end)
 		if err != nil {

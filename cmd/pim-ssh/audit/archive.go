@@ -254,7 +254,9 @@ func (r *archiveRun) newPlaceHint() string {
 
 func (r *archiveRun) print() error {
 	newest := r.archive.Newest()
-	r.result.Events, r.result.Until, r.result.Periods = newest.Size, newest.Until, newest.Number
+	r.result.Events = newest.Size
+	r.result.Until = newest.Until
+	r.result.Periods = newest.Number
 	if r.JSON() {
 		return r.Term.JSON(r.result)
 	}

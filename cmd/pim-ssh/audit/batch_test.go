@@ -35,8 +35,12 @@ func playbookStory(d *brokertest.Deployment) *brokertest.Log {
 		for _, r := range []statement.Report{{What: statement.SessionOpened},
 			{What: statement.CommandRan, Command: fmt.Sprint("/bin/task ", runs)},
 			{What: statement.SessionRecorded, Anchor: anchor}, {What: statement.SessionClosed}} {
-			r.Grant, r.Session, r.Service, r.Account = string(g.ID), fmt.Sprint("s-", runs), "sudo", "root"
-			r.At, r.Created = at, created
+			r.Grant = string(g.ID)
+			r.Session = fmt.Sprint("s-", runs)
+			r.Service = "sudo"
+			r.Account = "root"
+			r.At = at
+			r.Created = created
 			log.Report(host, r)
 		}
 	}
@@ -95,8 +99,8 @@ func TestBatchesGiveTheSameRowsAsSingleReports(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	single, batched := strings.Split(anyID.ReplaceAllString(told[0].String(), ""), "\n"),
-		strings.Split(anyID.ReplaceAllString(told[1].String(), ""), "\n")
+	single := strings.Split(anyID.ReplaceAllString(told[0].String(), ""), "\n")
+	batched := strings.Split(anyID.ReplaceAllString(told[1].String(), ""), "\n")
 	for i := range max(len(single), len(batched)) {
 		if single[i] != batched[i] {
 			t.Fatalf("line %d:\nalone    %s\nin batch %s", i, single[i], batched[i])

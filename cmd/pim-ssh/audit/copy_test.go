@@ -32,7 +32,8 @@ type logCopy struct {
 }
 
 func newLogCopy(t *testing.T, d *brokertest.Deployment, log *brokertest.Log) logCopy {
-	leaves, files := new(logtest.Leaves).Follow(log), fstest.MapFS{}
+	leaves := new(logtest.Leaves).Follow(log)
+	files := fstest.MapFS{}
 	c := logCopy{t: t, history: history.New(leaves, func(summary.Event) {})}
 	all, _, _ := leaves.Events(0, math.MaxInt)
 	head, grown, errGrow := tiles.Grow(statement.LogHead{}, tiles.FromFS(files), all)

@@ -50,7 +50,8 @@ func exportCommand(env *cli.Env, dir *string) *cobra.Command {
 
 func export(s *reader.Selection, format string, to io.Writer) error {
 	buffered := bufio.NewWriterSize(to, 64<<10)
-	cells, lines := csv.NewWriter(buffered), term.New(buffered, io.Discard, term.Options{})
+	cells := csv.NewWriter(buffered)
+	lines := term.New(buffered, io.Discard, term.Options{})
 	if format == "csv" {
 		_ = cells.Write(summary.CSVHeader()) // Flush returns the error
 	}
@@ -61,8 +62,9 @@ func export(s *reader.Selection, format string, to io.Writer) error {
 			if row.SignIn != nil { // the columns are released
 				row.What += " (" + row.SignIn.Text() + ")"
 			}
-			row.What, row.Why, row.Ticket = text.Printable(row.What), text.Printable(row.Why),
-				text.Printable(row.Ticket)
+			row.What = text.Printable(row.What)
+			row.Why = text.Printable(row.Why)
+			row.Ticket = text.Printable(row.Ticket)
 			return cells.Write(row.CSV())
 		case "ocsf":
 			return lines.JSON(row.AsOCSF())

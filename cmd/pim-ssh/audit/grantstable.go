@@ -35,7 +35,8 @@ func printGrants(env *cli.Env, found []reader.Grant) {
 		if a.Verdict.State != verdict.Verified && env.Term.Columns() > 0 { // a pipe keeps the released columns
 			done := &cells[len(cells)-1]
 			word := VerdictWord(ShownState(a.Verdict))
-			done.Text, done.Tone = word.Text+": "+done.Text, word.Tone
+			done.Text = word.Text + ": " + done.Text
+			done.Tone = word.Tone
 		}
 		table.Rows = append(table.Rows, cells)
 	}
@@ -53,9 +54,11 @@ func printGrants(env *cli.Env, found []reader.Grant) {
 
 // grantCells returns a cell for each column of grantsHeader.
 func grantCells(env *cli.Env, a *summary.Access) []term.Cell {
-	id, until := a.ID, ""
+	id := a.ID
+	until := ""
 	if a.Kind == summary.ByGrant {
-		id, until = cli.ShortID(a.ID), env.Instant(a.Until)
+		id = cli.ShortID(a.ID)
+		until = env.Instant(a.Until)
 	}
 	done := a.Done()
 	if ran := a.Ran(); ran != "" {

@@ -127,7 +127,8 @@ func (l *listing) flush(failed uint64) {
 		table.Rows = table.Rows[1:]
 	}
 	l.env.Term.PrintTable(table)
-	l.waiting, l.hasBegun = nil, true
+	l.waiting = nil
+	l.hasBegun = true
 }
 
 // printJSON prints an event as the record has it, with its texts and with what only its row has. Of the rows of a
@@ -140,7 +141,8 @@ func printJSON(env *cli.Env, e event.Event, row summary.Event, isFirst bool) err
 	var id string
 	var report statement.Report
 	if row.Place() > 0 {
-		id, report = row.ID, row.Report()
+		id = row.ID
+		report = row.Report()
 	}
 	more, err := json.Marshal(struct {
 		Happened   statement.Time     `json:"happened"`
@@ -172,7 +174,8 @@ func encodeForRow(e event.Event, row summary.Event, isFirst bool) ([]byte, error
 // whatOf returns the last cell of a row. It ends with whom the event is about, unless that is who acted, and for a report
 // with when it happened: scripts count on the columns and words before it.
 func whatOf(env *cli.Env, row summary.Event) string {
-	what, notes := shownWhat(env, row.Kind, row.What)+row.ByPasskey(), cli.NonEmpty(cli.List(row.About()))
+	what := shownWhat(env, row.Kind, row.What) + row.ByPasskey()
+	notes := cli.NonEmpty(cli.List(row.About()))
 	if row.Why != "" {
 		what += ": " + row.Why
 	}

@@ -14,7 +14,8 @@ import (
 
 func TestALongListIsPrintedWhileItIsRead(t *testing.T) {
 	var out bytes.Buffer
-	list, e := listing{env: &cli.Env{Term: term.New(&out, &out, term.Options{})}}, &event.GrantLapsed{}
+	list := listing{env: &cli.Env{Term: term.New(&out, &out, term.Options{})}}
+	e := &event.GrantLapsed{}
 	for index := range uint64(alignedRows + 1) {
 		if err := list.add(reader.Event{Index: index, Event: e, Unsound: index >= alignedRows-2}, summary.Event{}); err != nil {
 			t.Fatal(err)

@@ -22,7 +22,8 @@ func TestRunsPastTheDailyBudgetAreShownAsSummedUp(t *testing.T) {
 	if err != nil || len(grants) != 1 {
 		t.Fatalf("%v, %v", grants, err)
 	}
-	a, cells := grants[0], grants[0].CSV()
+	a := grants[0]
+	cells := grants[0].CSV()
 	if want := "2 logins, 41 sudo runs, possibly more: 124 reports with 40 sudo runs were only counted, not itemised"; a.Done() != want ||
 		len(a.Commands) != 1 || strings.Join(cells[len(cells)-2:], " ") != "124 40" {
 		t.Errorf("%s; %v; %q", a.Done(), a.Commands, cells)

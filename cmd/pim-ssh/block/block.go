@@ -41,7 +41,9 @@ block any user except stewards and custodians.`,
   pim-ssh block --list`,
 	})
 	list := cmd.Flags().Bool("list", false, "list what is blocked")
-	oneName, checkWhy, block := cmd.Args, cmd.PreRunE, cmd.RunE
+	oneName := cmd.Args
+	checkWhy := cmd.PreRunE
+	block := cmd.RunE
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
 		if *list {
 			return nil
@@ -141,9 +143,11 @@ func (typed change) all(ctx context.Context, c *cli.Connection) error {
 	typed.both = true
 	open, _ := c.UnverifiedGrants(ctx) // only to say what ends
 	subjects := func() error { return typed.subjects(ctx, c) }
-	first, last := subjects, keys
+	first := subjects
+	last := keys
 	if typed.user() == c.Person() && !c.SignsByListedKey() { // whatever signs these blocks must be blocked last
-		first, last = keys, subjects
+		first = keys
+		last = subjects
 	}
 	err := errors.Join(first(), last())
 	printEnded(ctx, c, open, typed.user(), typed.lift)
@@ -159,7 +163,8 @@ func (typed change) forListedOwner(c *cli.Connection) change {
 	_, issuer := typed.user().CutIssuer()
 	if owner, isListed := c.Policy().SubjectOwner(issuer, typed.subject); isListed {
 		c.Term.Info("subject %q belongs to %s in the policy", typed.subject, owner)
-		typed.name, typed.subject = string(owner), ""
+		typed.name = string(owner)
+		typed.subject = ""
 	}
 	return typed
 }

@@ -84,7 +84,8 @@ func submitSubjects(ctx context.Context, c *cli.Connection, typed statement.Subj
 	open, _ := c.UnverifiedGrants(ctx) // only to say what ends
 	for _, one := range found {
 		body := typed
-		body.Issuer, body.Subject = one.Issuer, one.Subject
+		body.Issuer = one.Issuer
+		body.Subject = one.Subject
 		if err := submitSubject(ctx, c, body); err != nil {
 			return err
 		}

@@ -240,7 +240,8 @@ func (a *custodianAgent) addAgent(connected *keys.Agent) bool {
 		key, err := statement.KeyOf(public)
 		if name, is := a.kit.Custodian(key); err == nil && is && a.identities[name] == "" &&
 			a.identify(name, key) == nil {
-			a.agents[key], added = connected, true
+			a.agents[key] = connected
+			added = true
 		}
 	}
 	return added

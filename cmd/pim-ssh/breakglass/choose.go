@@ -78,7 +78,8 @@ func knownHosts(c *cli.Connection, names []string) (map[statement.HostName]clien
 // findRemoved returns a removed host with the SSH keys that this computer verified while it was enrolled. If there is
 // no such host, it returns notEnrolled.
 func findRemoved(c *cli.Connection, asked string, notEnrolled error) (client.Host, hoststore.Former, error) {
-	all, reachable := c.RemovedHosts(), map[statement.HostName]client.Host{}
+	all := c.RemovedHosts()
+	reachable := map[statement.HostName]client.Host{}
 	for name, former := range all {
 		if len(former.Keys) > 0 && len(former.Addresses) > 0 {
 			reachable[name] = client.Host{Keys: former.Keys, Token: statement.HostToken{

@@ -87,7 +87,8 @@ func wrapped(text string) []string {
 	line := ""
 	for _, word := range strings.Fields(text) {
 		if line != "" && len(line)+1+len(word) > sheetColumns-len(commandIndent) {
-			lines, line = append(lines, line), ""
+			lines = append(lines, line)
+			line = ""
 		}
 		line = strings.TrimSpace(line + " " + word)
 	}
@@ -190,7 +191,8 @@ func (k kit) servers() []string {
 // lines are the host's name, fingerprint and addresses; those that are long stand on lines of their own. In a
 // deployment with ECDSA there may be two fingerprints: ssh shows that of the Ed25519 key unless either end is under FIPS.
 func (h kitHost) lines(width int, keyType statement.KeyType) []string {
-	addresses, usual := strings.Join(h.addresses, " "), h.fingerprint(statement.Ed25519)
+	addresses := strings.Join(h.addresses, " ")
+	usual := h.fingerprint(statement.Ed25519)
 	lines := []string{fmt.Sprintf("  %s", h.name), "      " + usual}
 	whole := fmt.Sprintf("  %-*s  %s  %s", width, h.name, usual, addresses)
 	if other := h.fingerprint(statement.ECDSA); keyType == statement.ECDSA && other != usual {

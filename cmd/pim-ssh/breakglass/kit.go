@@ -226,9 +226,11 @@ func resolveAddresses(ctx context.Context, env *cli.Env, host client.Host, known
 func (k kit) files() map[string]string {
 	page, rest := k.page()
 	files := k.filesForSSH()
-	files["page.txt"], files["page.html"] = page.text(), page.html()
+	files["page.txt"] = page.text()
+	files["page.html"] = page.html()
 	if rest != nil {
-		files["hosts.txt"], files["hosts.html"] = rest.text(), rest.html()
+		files["hosts.txt"] = rest.text()
+		files["hosts.html"] = rest.html()
 	}
 	return files
 }

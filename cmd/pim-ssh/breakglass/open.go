@@ -70,7 +70,9 @@ func open(ctx context.Context, env *cli.Env, host, address string, flags entryFl
 	}
 	env.Term.Info("using the keys of %s to log in to %s. To become root, run: sudo -i%s", cli.List(a.chosen()), k.hosts[0].name, limit)
 	cmd := a.ssh(ctx, a.chosen(), k.hosts[0].name)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, env.Stdout, env.Stderr
+	cmd.Stdin = os.Stdin
+	cmd.Stdout = env.Stdout
+	cmd.Stderr = env.Stderr
 	err = cmd.Run()
 	var ended *exec.ExitError
 	if errors.As(err, &ended) && ended.ExitCode() == sshFailed {

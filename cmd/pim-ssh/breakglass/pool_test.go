@@ -8,7 +8,8 @@ import (
 )
 
 func TestTheKeysOfAPoolsHostNeverCountForItsAddress(t *testing.T) {
-	db1, web := newKey(t), newKey(t)
+	db1 := newKey(t)
+	web := newKey(t)
 	k := kit{hosts: []kitHost{{name: "db1", addresses: []string{"10.0.0.1"}, keys: []statement.Key{db1}},
 		{name: "web-1", addresses: []string{"10.0.0.1"}, keys: []statement.Key{web}, inPool: true}}}
 	if got, want := k.knownHosts(), "db1,10.0.0.1 "+string(db1)+"\nweb-1 "+string(web)+"\n"; got != want {

@@ -91,7 +91,8 @@ func (h kitHost) isIn(lines string) bool {
 	var names []string
 	for line := range strings.Lines(lines) {
 		list, key, _ := strings.Cut(strings.TrimSpace(line), " ")
-		names, keys = strings.Split(list, ","), append(keys, statement.Key(key))
+		names = strings.Split(list, ",")
+		keys = append(keys, statement.Key(key))
 	}
 	own, _, _ := strings.Cut(h.knownHosts(), " ")
 	return sameSet(keys, h.keys) && (h.addresses == nil || sameSet(names, strings.Split(own, ",")))

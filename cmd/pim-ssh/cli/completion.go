@@ -65,7 +65,8 @@ func CompleteFirst(env *Env, candidates ...Candidates) cobra.CompletionFunc {
 // Quietly runs the work of a completion: with the saved policy, without prompts or messages, and for a short time. It
 // does nothing if the user has not joined a deployment.
 func (e *Env) Quietly(ctx context.Context, work func(context.Context, *Connection)) {
-	e.Quiet, e.NoInput = true, true
+	e.Quiet = true
+	e.NoInput = true
 	e.Term = term.New(io.Discard, io.Discard, term.Options{Quiet: true, NoInput: true})
 	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 	defer cancel()

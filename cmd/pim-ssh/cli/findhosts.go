@@ -99,7 +99,8 @@ func (c *Connection) HostWords(ctx context.Context, filter api.HostFilter, prefi
 }
 
 func (c *Connection) savedHostWords(filter api.HostFilter, prefix string) (names, labels []string) {
-	matches, seen := filter.Matcher(), map[string]bool{}
+	matches := filter.Matcher()
+	seen := map[string]bool{}
 	for _, host := range c.SavedHosts("") {
 		if has := host.LabelsUnder(c.Policy()); matches(host.Name(), host.Names[1:], has) {
 			names = append(names, string(host.Name()))

@@ -89,7 +89,9 @@ func flagsOf(cmd *cobra.Command, global bool) *pflag.FlagSet {
 
 // describeHelp completes the help command that cobra adds, and makes it refuse an unknown topic.
 func describeHelp(cmd *cobra.Command) {
-	cmd.Use, cmd.Short, cmd.Long = "help [COMMAND…]", "show the help of a command", ""
+	cmd.Use = "help [COMMAND…]"
+	cmd.Short = "show the help of a command"
+	cmd.Long = ""
 	cmd.Example = "  pim-ssh help policy propose"
 	cmd.Args = func(_ *cobra.Command, typed []string) error {
 		found, rest, err := cmd.Root().Find(typed)

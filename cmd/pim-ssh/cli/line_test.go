@@ -14,7 +14,8 @@ var (
 )
 
 func TestLinesMayBeWrappedOrCopiedWithTheirCommand(t *testing.T) {
-	a, b := firstLine.Text(), secondLine.Text()
+	a := firstLine.Text()
+	b := secondLine.Text()
 	for _, typed := range []string{a + " " + b, a[:70] + "\r\n" + a[70:] + " " + b, "pim-ssh init " + a + "\npim-ssh init " + b,
 		"$ pim-ssh init '" + a + "'\n$ pim-ssh init \"" + b + "\"", "`pim-ssh cluster add " + a + " " + b + "`.",
 		"```sh\ndave@desk:~$ pim-ssh init “" + a + "”\n```\n‘" + b + "’"} {

@@ -40,7 +40,9 @@ func readKeys(argument string, skip func(error)) ([]policyfile.PublicKey, error)
 		data, err = bounded.Read(os.Stdin, bounded.MaxFile)
 	}
 	if err != nil && strings.Contains(argument, "AAAA") { // the base64 of every key begins so
-		data, argument, err = []byte(argument), "the key", nil
+		data = []byte(argument)
+		argument = "the key"
+		err = nil
 	}
 	if err != nil {
 		return nil, Invalid(hint, "%v", err)

@@ -60,7 +60,8 @@ func (c *Connection) WithSignIn(ctx context.Context, check func() error) error {
 
 // showSigner adds to a refusal what may be its cause: the person did not act as whom the policy lists.
 func (e *Env) showSigner(err error) {
-	c, kind := e.client, broker.KindOf(err)
+	c := e.client
+	kind := broker.KindOf(err)
 	if c == nil || kind != broker.Denied && kind != broker.Missing || errors.As(err, new(*client.SignInError)) {
 		return
 	}

@@ -149,9 +149,11 @@ func (e *Env) timeCell(t statement.Time, inPipe, future string) term.Cell {
 
 // distance says how far t is from now, without seconds from one minute on.
 func distance(t, now statement.Time, future string) string {
-	d, format := now.Sub(t), "%s ago"
+	d := now.Sub(t)
+	format := "%s ago"
 	if t > now {
-		d, format = t.Sub(now), future
+		d = t.Sub(now)
+		format = future
 	}
 	if d >= 60 {
 		d -= d % 60

@@ -24,7 +24,8 @@ func TestWindowsEnvironment(t *testing.T) {
 			t.Errorf("%s is %q, want %q", name, got, want)
 		}
 	}
-	set["SSH_AUTH_SOCK"], set["WT_SESSION"] = `\\.\pipe\pageant`, "1"
+	set["SSH_AUTH_SOCK"] = `\\.\pipe\pageant`
+	set["WT_SESSION"] = "1"
 	if socket, term := getenv("SSH_AUTH_SOCK"), getenv("TERM"); socket != `\\.\pipe\pageant` || term != "" {
 		t.Errorf("with another agent in Windows Terminal: %q, %q", socket, term)
 	}

@@ -115,7 +115,8 @@ func meetAll(ctx context.Context, c *cli.Connection, lines []invite.Line) ([]*ap
 				"there is already a broker %s, at %s, with other keys or another address", b.Name, other.Address)
 		}
 		if !isTwice {
-			taken[b.Name], all = b.Entry(), append(all, b)
+			taken[b.Name] = b.Entry()
+			all = append(all, b)
 		}
 	}
 	return all, nil

@@ -63,7 +63,9 @@ func (s series) add(r brokerRecord) (backupJSON, error) {
 	}
 	result := r.result(filepath.Join(s.dir.Path, plan.Last()), plan.Epoch, plan.Archived)
 	added := r.Signed.Size - max(plan.after.Size, plan.Archived)
-	result.Parts, result.Added, result.Unneeded = len(plan.Bytes), &added, s.dir.Unneeded()
+	result.Parts = len(plan.Bytes)
+	result.Added = &added
+	result.Unneeded = s.dir.Unneeded()
 	return result, nil
 }
 
@@ -71,7 +73,8 @@ func (s series) add(r brokerRecord) (backupJSON, error) {
 func (s series) write(r brokerRecord, plan *partPlan, from *carryover.Carryover, also func(verifylog.Event, []byte) error) error {
 	head := backup.Head{Signed: r.Signed.Text, After: plan.after}
 	if plan.after.Size == 0 {
-		head.From, plan.Archived = from, from.Size()
+		head.From = from
+		plan.Archived = from.Size()
 	}
 	return s.dir.Add(&plan.Series, head, s.keys, func(out *backup.Writer) error {
 		filing := backup.Filing{Of: head.From}
@@ -93,8 +96,10 @@ func (s series) write(r brokerRecord, plan *partPlan, from *carryover.Carryover,
 // plan decides whether the newest series goes on. It adds the end of that series to what the record must agree with,
 // so that a record which lacks it is noticed unless a restore says why.
 func (s series) plan(r *brokerRecord) (partPlan, error) {
-	newest, next := s.dir.Newest, partPlan{Series: s.dir.Begin()}
-	next.Deployment, next.To = r.checks.Pinned.Deployment(), slices.Compact(slices.Sorted(slices.Values(s.to)))
+	newest := s.dir.Newest
+	next := partPlan{Series: s.dir.Begin()}
+	next.Deployment = r.checks.Pinned.Deployment()
+	next.To = slices.Compact(slices.Sorted(slices.Values(s.to)))
 	next.Contradicts = newest.Contradicts
 	if newest.Number == 0 {
 		if s.dir.Broken != nil {

@@ -61,7 +61,8 @@ func explainOutage(brokers []reachableJSON, cause error) error {
 			down = append(down, b.Name)
 		}
 	}
-	up, majority := len(brokers)-len(down), len(brokers)/2+1
+	up := len(brokers) - len(down)
+	majority := len(brokers)/2 + 1
 	outage := &broker.Error{Kind: broker.Unavailable, Err: cause}
 	switch {
 	case up == 0:
@@ -109,10 +110,12 @@ func checkBroker(ctx context.Context, doc policy.Document, name statement.Broker
 		defer one.Close()
 		err = one.Health(ctx)
 	}
-	result.Reachable, result.ready = err == nil, err == nil
+	result.Reachable = err == nil
+	result.ready = err == nil
 	switch {
 	case errors.Is(err, api.ErrNotReady):
-		result.Reachable, result.Why = true, "running, but not ready to serve"
+		result.Reachable = true
+		result.Why = "running, but not ready to serve"
 	case err != nil:
 		result.Why = whyUnreachable(err)
 	}

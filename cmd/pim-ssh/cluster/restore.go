@@ -188,7 +188,8 @@ func (r *restoration) sign(ctx context.Context) error {
 	body := statement.Restore{Head: h, Epoch: epoch, Size: head.Size, Root: head.Root, Why: r.flags.why,
 		Despite: r.flags.despite, Backup: r.backupEnd()}
 	if !allReadRestoreFields(r.record.State) {
-		body.Despite, body.Backup = body.DespiteText(), statement.BackupEnd{}
+		body.Despite = body.DespiteText()
+		body.Backup = statement.BackupEnd{}
 	}
 	custodians, err := r.custodians(ctx)
 	if err != nil {
@@ -234,7 +235,8 @@ func (r *restoration) check(proof statement.Proof) error {
 
 // confirm shows what will be signed, and asks. No is an error.
 func (r *restoration) confirm(ctx context.Context, body statement.Restore, custodians []custodian) error {
-	state, now := r.record.State, r.Clock()
+	state := r.record.State
+	now := r.Clock()
 	var ends []string
 	for _, one := range state.Grants() {
 		if phase := one.Grant.Phase(now); phase == broker.PhaseActive || phase == broker.PhaseWaiting {

@@ -111,7 +111,9 @@ func (r *restoration) signNextRules(ctx context.Context, state *fsm.State) (stat
 	if err != nil {
 		return statement.Proof{}, err
 	}
-	head.Policy, head.Created, head.NotAfter = state.Chain().Ref(), state.Now(), state.Now().Add(client.FilingLife)
+	head.Policy = state.Chain().Ref()
+	head.Created = state.Now()
+	head.NotAfter = state.Now().Add(client.FilingLife)
 	payload, err := statement.Encode(statement.Cluster{Head: head, Action: statement.SetRulesVersion,
 		Rules: state.Rules() + 1, Reason: "restore"})
 	if err != nil {

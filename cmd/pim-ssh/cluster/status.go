@@ -142,7 +142,8 @@ func membershipCell(b api.BrokerView, leader statement.BrokerName) term.Cell {
 	case b.Membership == api.MembershipCatchingUp, b.Membership == api.MembershipLeaving:
 		cell.Tone = term.Waiting
 	case b.Membership == api.MembershipListed:
-		cell.OnTerminal, cell.Tone = "not added", term.Faint
+		cell.OnTerminal = "not added"
+		cell.Tone = term.Faint
 	case b.Membership == api.MembershipRemoved:
 		cell.Tone = term.Faint
 	}

@@ -46,7 +46,8 @@ var checks = []struct {
 func Examine(ctx context.Context, c *cli.Connection) (results []Result) {
 	for _, check := range checks {
 		r := check.run(ctx, c)
-		r.Check, r.Title = check.id, check.title
+		r.Check = check.id
+		r.Title = check.title
 		r.Essential = r.Essential || isEssential(c.Policy(), r)
 		results = append(results, r)
 	}

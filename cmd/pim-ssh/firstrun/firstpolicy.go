@@ -26,7 +26,8 @@ var template string
 
 // firstPolicy returns the text of the first policy.yaml.
 func firstPolicy(b *api.InvitedBroker, admin statement.Person, key, recovery statement.Key) []byte {
-	word, listed := policyfile.Word[statement.Key], b.Entry()
+	word := policyfile.Word[statement.Key]
+	listed := b.Entry()
 	return []byte(strings.NewReplacer("@admin@", policyfile.Word(admin), "@key@", word(key), "@recovery@", word(recovery),
 		"@broker@", policyfile.Word(b.Name), "@address@", policyfile.Word(listed.Address),
 		"@identity@", word(listed.Identity), "@ca@", word(listed.CA), "@log@", word(listed.Log)).Replace(template))

@@ -94,7 +94,8 @@ func (r *initRun) run(ctx context.Context, line invite.Line) error {
 	if err := cmp.Or(errConfig, errState); err != nil {
 		return err
 	}
-	r.policyFile, r.recoveryFile = policyFile, filepath.Join(filepath.Dir(policyFile), RecoveryKeyFile)
+	r.policyFile = policyFile
+	r.recoveryFile = filepath.Join(filepath.Dir(policyFile), RecoveryKeyFile)
 	r.offered = offeredIn(stateDir)
 	b, err := api.MeetBroker(ctx, line)
 	if err != nil {

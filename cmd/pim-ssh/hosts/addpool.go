@@ -74,7 +74,8 @@ func addPool(ctx context.Context, env *cli.Env, flags addFlags, edit PolicyEdito
 		return err
 	}
 	if proposed, isProposed := proposedPool(ctx, c, line); isProposed && len(wanted.Networks) == 0 {
-		wanted.Names, wanted.Networks = cmp.Or(wanted.Names, proposed.Names), proposed.Networks
+		wanted.Names = cmp.Or(wanted.Names, proposed.Names)
+		wanted.Networks = proposed.Networks
 		wanted.Most = cmp.Or(wanted.Most, proposed.Most)
 		if len(wanted.Labels) == 0 {
 			wanted.Labels = proposed.Labels
@@ -96,8 +97,10 @@ func addPool(ctx context.Context, env *cli.Env, flags addFlags, edit PolicyEdito
 		return addedJSON{Name: string(name), State: "waiting", Next: next}.print(env)
 	}
 	c.LearnHosts(ctx) // tells ssh about the pool's names
-	line.Pin, line.Expires = c.Chain().Ref().Hash, c.Policy().Expires
-	result, pool := invited(c, string(name), line, false), c.Policy().Pools[name]
+	line.Pin = c.Chain().Ref().Hash
+	line.Expires = c.Policy().Expires
+	result := invited(c, string(name), line, false)
+	pool := c.Policy().Pools[name]
 	env.Term.Info("keep this join code secret: until you remove the key %s from the pool, anyone with it can enrol "+
 		"hosts named %s from %s", key.Fingerprint(), pool.Names, cli.List(pool.Networks))
 	env.Term.Info("repeat this command for a new join code before %s; install pim-ssh-host on each machine, and run this "+

@@ -146,7 +146,8 @@ func shownHosts(ctx context.Context, brokers *api.Client, filter api.HostFilter)
 
 // warnOfSharedAddresses names the addresses that new tokens share with each other or with enrolled hosts.
 func warnOfSharedAddresses(env *cli.Env, enrolled []api.HostView, tokens ...statement.HostToken) {
-	all, added := addressBook{}, addressBook{}
+	all := addressBook{}
+	added := addressBook{}
 	for _, host := range enrolled {
 		all.add(host.Name, host.Addresses)
 	}

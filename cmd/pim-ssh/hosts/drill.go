@@ -42,7 +42,8 @@ func foldDrills(all []Entry, now statement.Time) (folded []Entry) {
 			d.entries = append(d.entries, e)
 		default:
 			d = &drill{entries: []Entry{e}}
-			drills[e.view.Drill], e.drill = d, d
+			drills[e.view.Drill] = d
+			e.drill = d
 			folded = append(folded, e)
 		}
 	}
@@ -83,7 +84,8 @@ func (d *drill) hosts() (names []statement.HostName) {
 
 func (e Entry) drillCard(env *cli.Env) term.Card {
 	now := env.Clock()
-	entries, longest := e.drill.entries, e
+	entries := e.drill.entries
+	longest := e
 	for _, one := range entries {
 		if one.lasted(now) >= longest.lasted(now) {
 			longest = one
@@ -121,7 +123,8 @@ func (e Entry) reviews() []statement.Review {
 			if until-from > statement.MaxListed {
 				break
 			}
-			span.Last, span.Except = rest[0].view.Index, e.drill.others[from:until]
+			span.Last = rest[0].view.Index
+			span.Except = e.drill.others[from:until]
 			reports = append(reports, rest[0].view.Report.Hash())
 		}
 		all = append(all, statement.Review{Entry: statement.SumOfEntries(reports), Span: span})

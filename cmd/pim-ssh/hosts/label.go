@@ -241,7 +241,8 @@ func checkPattern(doc *policy.Document, pattern string, all []Host) error {
 
 // apply returns the policy with the change made to the hosts, and whether that differs from doc.
 func (change labelChange) apply(doc *policy.Document, hosts []Host) (next policy.Document, isChanged bool, err error) {
-	byHost, keys := doc.LabelsByHost(), map[string]string{}
+	byHost := doc.LabelsByHost()
+	keys := map[string]string{}
 	for _, host := range hosts {
 		maps.Copy(keys, host.Labels)
 		labels := map[string]string{}
@@ -255,7 +256,8 @@ func (change labelChange) apply(doc *policy.Document, hosts []Host) (next policy
 			delete(byHost, host.Name)
 			isChanged = true
 		} else if !maps.Equal(labels, host.Labels) {
-			byHost[host.Name], isChanged = labels, true
+			byHost[host.Name] = labels
+			isChanged = true
 		}
 	}
 	for _, key := range change.remove {
@@ -265,7 +267,8 @@ func (change labelChange) apply(doc *policy.Document, hosts []Host) (next policy
 		}
 	}
 	next = *doc
-	next.HostLabels, next.Pins = nil, nil // the pins of earlier revisions stay in force
+	next.HostLabels = nil
+	next.Pins = nil // the pins of earlier revisions stay in force
 	for name, labels := range byHost {
 		next.HostLabels = append(next.HostLabels, policy.HostLabels{Hosts: []statement.HostName{name}, Labels: labels})
 	}

@@ -78,7 +78,8 @@ func ReadLabelEffects(ctx context.Context, c *cli.Connection, before, next *poli
 	}
 	e = LabelEffects{Labels: labels.lines(), Accounts: accounts.lines(), Notes: notes.lines()}
 	if len(hosts) > 0 {
-		e.Access, e.Grants = accessEffects(hosts, before, next, c.Clock()), grantEffects(ctx, c, hosts, next)
+		e.Access = accessEffects(hosts, before, next, c.Clock())
+		e.Grants = grantEffects(ctx, c, hosts, next)
 	}
 	return e
 }
@@ -116,7 +117,8 @@ func labelsOrNone(labels map[string]string) string { return cmp.Or(cli.Labels(la
 // addAccounts adds what changes for logins without a grant, once the host enforces the policy.
 func (h relabelled) addAccounts(to *hostsByLine, before, next *policy.Document) {
 	name := h.after.Name
-	old, now := before.GrantOnlyAccounts(name, h.before.Labels), next.GrantOnlyAccounts(name, h.after.Labels)
+	old := before.GrantOnlyAccounts(name, h.before.Labels)
+	now := next.GrantOnlyAccounts(name, h.after.Labels)
 	for _, account := range cli.Without(now, old...) {
 		to.add(name, string(account)+" becomes grant-only on ", ": its keys and password stop working")
 	}
@@ -126,7 +128,8 @@ func (h relabelled) addAccounts(to *hostsByLine, before, next *policy.Document) 
 	onlyListed := func(doc *policy.Document, host broker.Host) bool {
 		return doc.ListedKeysOnly != nil && doc.ListedKeysOnly.Hosts.Selects(host.Name, host.Labels)
 	}
-	was, is := onlyListed(before, h.before), onlyListed(next, h.after)
+	was := onlyListed(before, h.before)
+	is := onlyListed(next, h.after)
 	if is && !was {
 		to.add(name, "users' own accounts accept only listed keys on ", "")
 	} else if was && !is {
@@ -146,7 +149,8 @@ func accessEffects(hosts []relabelled, before, next *policy.Document, now statem
 		for i, h := range hosts {
 			names := [2][]policy.Name{eligibleOn(before.Roles[role], h.before, now), eligibleOn(next.Roles[role], h.after, now)}
 			if i == 0 || !reflect.DeepEqual(names, last) {
-				old, new := usersOf(before, names[0]), usersOf(next, names[1])
+				old := usersOf(before, names[0])
+				new := usersOf(next, names[1])
 				last = names
 				gained = strings.Join(cli.Without(new, old...), ", ")
 				lost = strings.Join(cli.Without(old, new...), ", ")
@@ -220,11 +224,13 @@ func grantEffects(ctx context.Context, c *cli.Connection, hosts []relabelled, ne
 			lines = append(lines, fmt.Sprintf("cannot verify %s, so it may end too", cli.ShortID(view.ID)))
 			continue
 		}
-		grant, later := *r.Grant, *r.Grant
+		grant := *r.Grant
+		later := *r.Grant
 		later.Reach = next.Roles[grant.Role].Hosts
 		whose := fmt.Sprintf("%s (%s, %s) ", cli.ShortID(grant.ID), grant.Person, grant.Role)
 		for _, h := range hosts {
-			old, new := untilOn(grant, h.before), untilOn(later, h.after)
+			old := untilOn(grant, h.before)
+			new := untilOn(later, h.after)
 			switch {
 			case old == new || max(old, new) <= now:
 			case new <= now:

@@ -199,7 +199,9 @@ func printTable(c *cli.Connection, shown []Host) {
 // readinessCells is Readiness with colours.
 func (h Host) readinessCells(now statement.Time) []term.Cell {
 	cells := term.Cells(h.Readiness(now)...)
-	seen, mode, ready := &cells[0], &cells[1], &cells[3]
+	seen := &cells[0]
+	mode := &cells[1]
+	ready := &cells[3]
 	seen.Tone = term.Danger
 	if h.Fresh {
 		seen.Tone = term.Good

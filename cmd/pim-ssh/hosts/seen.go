@@ -127,7 +127,8 @@ func newHost(host client.Host) Host {
 	}
 	h.Pool = host.Token.Pool
 	if h.Pool != "" {
-		h.Operator, h.EnrolledAt = "", host.Token.AdmittedAt()
+		h.Operator = ""
+		h.EnrolledAt = host.Token.AdmittedAt()
 	}
 	return h
 }

@@ -41,7 +41,8 @@ func readStates(ctx context.Context, c *cli.Connection,
 
 // setLive takes the state that a host sends all the time.
 func (h *Host) setLive(view api.HostStateView) {
-	h.live, h.Fresh = true, !view.Silent
+	h.live = true
+	h.Fresh = !view.Silent
 	h.setState(view.State)
 }
 
@@ -58,12 +59,16 @@ func (h *Host) setReported(last broker.Readiness, policyVersion int) {
 }
 
 func (h *Host) setState(state hoststate.State) {
-	h.Mode, h.Version, h.PolicyVersion, h.Checking = state.Mode, state.Version, state.PolicyVersion, state.Checking
+	h.Mode = state.Mode
+	h.Version = state.Version
+	h.PolicyVersion = state.PolicyVersion
+	h.Checking = state.Checking
 	h.Count = len(state.Findings) + state.More
 	h.Refusals = cli.Keep(state.Findings,
 		func(c hoststate.Finding) bool { return len(c.Refuses) > 0 })
 	h.stateFindings = state.Findings
-	h.Ready, h.Granting = new(h.Count == 0 && !state.Checking && h.CeilingUntil == 0), new(state.Granting())
+	h.Ready = new(h.Count == 0 && !state.Checking && h.CeilingUntil == 0)
+	h.Granting = new(state.Granting())
 }
 
 // ReadReadiness adds a host's findings: those in its state, or else in the last report that it signed.
@@ -112,7 +117,8 @@ func readSignedReadiness(ctx context.Context, c *cli.Connection, host Host) (sta
 // setFindings writes a state's findings as the items of a report are written. The report names those that the state
 // only counts. What else it has is onlySigned: it was cured since, or a broker hides it.
 func (h *Host) setFindings(state hoststate.State, report statement.Report) {
-	h.Findings, h.cures = nil, nil
+	h.Findings = nil
+	h.cures = nil
 	others := slices.Clone(report.Items)
 	for _, c := range state.Findings {
 		place := c.ID + ": " + c.Where + ": "
@@ -121,7 +127,8 @@ func (h *Host) setFindings(state hoststate.State, report statement.Report) {
 		others = slices.DeleteFunc(others, func(item string) bool { return strings.HasPrefix(item, place) })
 	}
 	named := min(max(state.More, 0), len(others))
-	h.Findings, h.onlySigned = append(h.Findings, others[:named]...), others[named:]
+	h.Findings = append(h.Findings, others[:named]...)
+	h.onlySigned = others[named:]
 	if state.More > named {
 		h.Findings = append(h.Findings, fmt.Sprintf("and %d more: pim-hostd doctor", state.More-named))
 	}
@@ -218,7 +225,8 @@ func WarnOfCeilings(c *cli.Connection, all ...Host) {
 	var until statement.Time
 	for _, h := range all {
 		if h.CeilingUntil != 0 {
-			names, until = append(names, h.Name), max(until, h.CeilingUntil)
+			names = append(names, h.Name)
+			until = max(until, h.CeilingUntil)
 		}
 	}
 	if len(names) == 0 {

@@ -19,9 +19,12 @@ func TestWhichHostsMayLetABlockedKeyIn(t *testing.T) {
 	}{
 		"it enforces and sends its state": {func(*Host) {}, ""},
 		"it only observes":                {func(h *Host) { h.Mode = statement.Observing }, "is in observe mode"},
-		"it runs an older release":        {func(h *Host) { h.Version, h.live = "0.2.0", false }, "does not support key blocks"},
-		"it is silent":                    {func(h *Host) { h.Fresh = false }, "no contact"},
-		"an older broker serves it":       {func(h *Host) { h.live = false }, "broker older than 0.3.0"},
+		"it runs an older release": {func(h *Host) {
+			h.Version = "0.2.0"
+			h.live = false
+		}, "does not support key blocks"},
+		"it is silent":              {func(h *Host) { h.Fresh = false }, "no contact"},
+		"an older broker serves it": {func(h *Host) { h.live = false }, "broker older than 0.3.0"},
 	} {
 		host := Host{Mode: statement.Enforcing, Version: "0.3.0", Fresh: true, live: true}
 		c.change(&host)
@@ -35,7 +38,8 @@ func TestRolesThatRunUnrecordedAreNamed(t *testing.T) {
 	overruled := hoststate.Finding{ID: "recorder_overruled", What: "a ForceCommand", Next: "remove it",
 		Unrecorded: []statement.RoleName{"db-admin"}}
 	refusing := overruled
-	refusing.Refuses, refusing.Roles = []string{"logins"}, []statement.RoleName{"recorded"}
+	refusing.Refuses = []string{"logins"}
+	refusing.Roles = []statement.RoleName{"recorded"}
 	all := []Host{{Name: "db1"}, {Name: "db2"}, {Name: "db3"}}
 	for i, f := range []hoststate.Finding{refusing, overruled, {ID: "clock_skew"}} {
 		all[i].setState(hoststate.State{Findings: []hoststate.Finding{f}})

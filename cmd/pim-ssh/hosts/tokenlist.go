@@ -181,7 +181,8 @@ func readHostList(flags tokenFlags) (bodies []statement.HostToken, doubts []stri
 		for _, doubt := range possibleMisreadings(host, len(bodies) == 0) {
 			doubts = append(doubts, fmt.Sprintf("%s:%d: %s", flags.from, i+1, doubt))
 		}
-		bodies, lineOf[body.Name] = append(bodies, body), i+1
+		bodies = append(bodies, body)
+		lineOf[body.Name] = i + 1
 	}
 	if len(bodies) == 0 {
 		return nil, nil, cli.Invalid(listHint, "%s does not list any hosts", flags.from)

@@ -141,7 +141,8 @@ func (f Finder) withMoreAgents(held map[statement.Key]ssh.Signer, err error) (ma
 		more, moreErr := signersAt(socket)
 		if moreErr == nil {
 			maps.Copy(more, held)
-			held, err = more, nil
+			held = more
+			err = nil
 		} else if err != nil {
 			err = fmt.Errorf("IdentityAgent: %w", moreErr)
 		}

@@ -76,7 +76,8 @@ func TestFindLooksInTheSSHAgentThenInFiles(t *testing.T) {
 			"no such file"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			finder, named := testFinder(t), ""
+			finder := testFinder(t)
+			named := ""
 			if c.inAgent != nil {
 				finder.Socket = signtest.Agent(t, c.inAgent...)
 			}
@@ -125,7 +126,8 @@ func TestPrivateKeyMustMatchItsPublicFile(t *testing.T) {
 
 // ssh-keygen signs with a security key that no ssh-agent holds.
 func TestSignerFindsASecurityKeyInTheHomeDirectory(t *testing.T) {
-	plain, securityKey := brokertest.Key(t), signtest.SecurityEd25519("alice")
+	plain := brokertest.Key(t)
+	securityKey := signtest.SecurityEd25519("alice")
 	accepted := []statement.Key{signtest.Public(securityKey), signtest.Public(plain)}
 	finder := testFinder(t)
 	finder.Socket = signtest.Agent(t, plain)
@@ -157,7 +159,8 @@ func TestSignerFindsASecurityKeyInTheHomeDirectory(t *testing.T) {
 }
 
 func TestSignerPrefersAPlainKeyWhereNoSecurityKeyIsRequired(t *testing.T) {
-	plain, security := signtest.Ed25519("dave"), signtest.SecurityEd25519("dave")
+	plain := signtest.Ed25519("dave")
+	security := signtest.SecurityEd25519("dave")
 	accepted := []statement.Key{signtest.Public(security), signtest.Public(plain)} // sorted, as in a policy
 	finder := Finder{Socket: signtest.Agent(t, security, plain)}
 	for touch, want := range map[client.Touch]statement.Key{client.NoTouch: accepted[1], client.Touched: accepted[0]} {

@@ -319,7 +319,8 @@ func (g Grants) RemoveSignedOut() (removed []broker.GrantID, _ error) {
 	for _, file := range files {
 		id, invalid := broker.ParseGrantID(file.Name())
 		if invalid == nil && g.isSignedOut(filepath.Join(dir, file.Name())) {
-			removed, err = append(removed, id), errors.Join(err, g.Remove(id.Stem()))
+			removed = append(removed, id)
+			err = errors.Join(err, g.Remove(id.Stem()))
 		}
 	}
 	return removed, err

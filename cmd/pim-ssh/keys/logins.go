@@ -40,7 +40,8 @@ func (g Grants) LinkLogins() error {
 		}
 	}
 	for name, grant := range logins {
-		key, link := filepath.Join(dir, string(grant.ID)), filepath.Join(dir, name)
+		key := filepath.Join(dir, string(grant.ID))
+		link := filepath.Join(dir, name)
 		if !g.isForeign(link) {
 			err = errors.Join(err, relink(key, link), relink(key+CertificateSuffix, link+CertificateSuffix))
 		}

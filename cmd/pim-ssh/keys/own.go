@@ -59,7 +59,8 @@ func (f Finder) Own(ctx context.Context, w Wanted) (Own, error) {
 	if !filepath.IsAbs(f.Home) {
 		return Own{}, broker.Refusef(broker.Invalid, "export HOME=…, or add --key FILE", "HOME is not set to an absolute path")
 	}
-	kind, dir := keyKinds[w.Touch], filepath.Join(f.Home, ".ssh")
+	kind := keyKinds[w.Touch]
+	dir := filepath.Join(f.Home, ".ssh")
 	held, _ := f.InAgent() // without an ssh-agent, none
 	var found []Own
 	for _, name := range kind.files {

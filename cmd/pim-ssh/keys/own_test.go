@@ -48,7 +48,8 @@ func TestOwnTakesTheRightKindOfKeyFromTheSSHAgent(t *testing.T) {
 
 func TestOwnRefusesANamedKeyThatCannotServe(t *testing.T) {
 	private, _ := brokertest.PrivateKey(t)
-	path, onlyPublic := writeKey(t, t.TempDir(), private, ""), writeKey(t, t.TempDir(), private, "")
+	path := writeKey(t, t.TempDir(), private, "")
+	onlyPublic := writeKey(t, t.TempDir(), private, "")
 	if err := os.Remove(onlyPublic); err != nil {
 		t.Fatal(err)
 	}

@@ -38,7 +38,8 @@ func actionsSalt(bearer string, key statement.Key) string {
 
 // actionsToken asks the job's token service for a token with an audience.
 func actionsToken(ctx context.Context, getenv func(string) string, p *provider, audience string) (string, error) {
-	address, bearer := getenv(actionsURL), getenv(actionsBearer)
+	address := getenv(actionsURL)
+	bearer := getenv(actionsBearer)
 	switch {
 	case address == "" || bearer == "":
 		return "", cli.Usage("on GitHub, give the job permissions: {id-token: write}; on Forgejo, set "+

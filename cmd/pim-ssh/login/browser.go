@@ -66,7 +66,8 @@ func shellWords(line string, separator byte, backslashEscapes bool) (words []str
 			continue
 		}
 		if !inWord {
-			words, inWord = append(words, ""), true
+			words = append(words, "")
+			inWord = true
 		}
 		switch escapes := backslashEscapes && c == '\\' && i+1 < len(line); {
 		case quote == 0 && (c == '"' || c == '\''):

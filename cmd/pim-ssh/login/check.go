@@ -102,7 +102,9 @@ func (r *report) examine(ctx context.Context, env *cli.Env, doc *policy.Document
 	began := env.Clock()
 	flow := codeFlow{provider: p, browsing: b, fresh: true, nonce: statement.Commitment(t.head.Deployment, t.key, t.head.SignIn.Salt)}
 	return flow.run(ctx, env, func(token string) (string, error) {
-		t.head.SignIn.Token, t.head.Created, t.took = token, env.Clock(), env.Clock().Sub(began)
+		t.head.SignIn.Token = token
+		t.head.Created = env.Clock()
+		t.took = env.Clock().Sub(began)
 		r.compareKeys(ctx, p, t)
 		r.checkToken(t)
 		return fmt.Sprintf("The check found %s. Nothing was saved.", cli.Count(len(r.Problems), "problem")), nil

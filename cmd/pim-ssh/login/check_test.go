@@ -57,7 +57,10 @@ func TestCheckNamesWhatIsWrong(t *testing.T) {
 		return func(c *computer, doc *policy.Document) {
 			keys, err := issuer.ParseKeySet(c.corp.KeySet())
 			c.must(err)
-			withCorp(func(corp *policy.Issuer) { corp.KeysURL, corp.Keys = "", keys })(c, doc)
+			withCorp(func(corp *policy.Issuer) {
+				corp.KeysURL = ""
+				corp.Keys = keys
+			})(c, doc)
 			then(c)
 		}
 	}
@@ -98,10 +101,14 @@ func TestCheckNamesWhatIsWrong(t *testing.T) {
 		"a backdated iat without auth_time": {func(c *computer, doc *policy.Document) {
 			withCorp(func(corp *policy.Issuer) { corp.SinceIssued = true })(c, doc)
 			role := doc.Roles["db-admin"]
-			role.Factors.Ask, role.Factors.Fresh = policy.SignInFactor, 5*60
+			role.Factors.Ask = policy.SignInFactor
+			role.Factors.Fresh = 5 * 60
 			role.Eligible = []policy.Name{"corp:dba"}
 			doc.Roles["db-admin"] = role
-			c.corp.Amend(func(claims issuertest.Claims) { claims["iat"], claims["auth_time"] = time.Now().Unix()-300, nil })
+			c.corp.Amend(func(claims issuertest.Claims) {
+				claims["iat"] = time.Now().Unix() - 300
+				claims["auth_time"] = nil
+			})
 		}, []string{"warning: since: the identity provider dates its tokens"}},
 		"a claim that the policy wants": {withCorp(func(corp *policy.Issuer) { corp.Claims = map[string]string{"hd": "corp.example"} }),
 			[]string{"problem: claims: the token has no hd claim"}},
@@ -121,7 +128,8 @@ func TestCheckNamesWhatIsWrong(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c, code := newComputer(t, test.edit), 0
+			c := newComputer(t, test.edit)
+			code := 0
 			if strings.HasPrefix(test.says[0], "problem") {
 				code = 1
 			}

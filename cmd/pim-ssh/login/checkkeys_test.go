@@ -21,7 +21,8 @@ func TestCheckAcceptsKeysThatVerifyTheToken(t *testing.T) {
 	c.must(err)
 	p, err := discover(t.Context(), "corp", policy.Issuer{URL: c.corp.URL, CA: c.corp.CA, Keys: keys})
 	c.must(err)
-	r, listed := report{}, trial{providerKeys: keys}
+	r := report{}
+	listed := trial{providerKeys: keys}
 	listed.head.SignIn.Token = application.Sign(t, issuertest.Claims{"sub": "zoe"})
 	r.compareKeys(t.Context(), p, listed)
 	if len(r.Problems) > 0 || len(r.Warnings) != 1 {

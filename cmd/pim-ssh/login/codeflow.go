@@ -56,7 +56,8 @@ func (f codeFlow) run(ctx context.Context, env *cli.Env, accept acceptToken) err
 }
 
 func (f codeFlow) attempt(ctx context.Context, env *cli.Env, accept acceptToken, mfa []oauth2.AuthCodeOption) error {
-	state, verifier := oauth2.GenerateVerifier(), oauth2.GenerateVerifier()
+	state := oauth2.GenerateVerifier()
+	verifier := oauth2.GenerateVerifier()
 	back, err := listen(f.port, state)
 	if err != nil {
 		return err

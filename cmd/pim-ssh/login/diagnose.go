@@ -68,7 +68,8 @@ type trial struct {
 // checkToken names everything that is wrong with a token. The hosts' own check has the last word, so that no token
 // passes here and fails there.
 func (r *report) checkToken(t trial) {
-	entry, before := t.doc.Issuers[r.Issuer], len(r.Problems)
+	entry := t.doc.Issuers[r.Issuer]
+	before := len(r.Problems)
 	r.TokenBytes = len(t.head.SignIn.Token)
 	token, err := idtoken.Parse(t.head.SignIn.Token)
 	switch {
@@ -83,7 +84,8 @@ func (r *report) checkToken(t trial) {
 			"be able to log in",
 			r.TokenBytes, statement.MaxToken)
 	}
-	r.Claims, r.Subject = slices.Sorted(maps.Keys(token.Claims)), token.Text(entry.Subject)
+	r.Claims = slices.Sorted(maps.Keys(token.Claims))
+	r.Subject = token.Text(entry.Subject)
 	_, unsigned := token.Verify(t.providerKeys)
 	if unsigned != nil && len(t.providerKeys) > 0 {
 		r.problem("keys", keysCure, "the token is not signed by any of the keys that the policy "+
@@ -164,7 +166,8 @@ const maxBehind statement.Seconds = 10 * 60
 
 func (r *report) checkTimes(entry policy.Issuer, claims idtoken.Claims, now statement.Time, took statement.Seconds) {
 	const clockCure = "correct the clock on this machine or at the identity provider"
-	issued, authenticated := claims.Time("iat"), claims.Time("auth_time")
+	issued := claims.Time("iat")
+	authenticated := claims.Time("auth_time")
 	switch ahead := max(issued, claims.Time("nbf")).Sub(now); {
 	case issued == 0:
 		r.problem("iat", "configure the identity provider to send the iat claim", "the token has no iat claim")

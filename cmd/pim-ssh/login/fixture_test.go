@@ -39,9 +39,13 @@ func newComputer(t *testing.T, edit func(*computer, *policy.Document)) *computer
 	c.variables = map[string]string{"HOME": t.TempDir(), "XDG_RUNTIME_DIR": t.TempDir(), "BROWSER": c.corp.BrowserCommand(t, "zoe")}
 	address := hangingUp(t)
 	c.deployment = brokertest.New(t, func(doc *policy.Document) {
-		b1, role := doc.Brokers["b1"], doc.Roles["db-admin"]
-		b1.Address, role.Sudo, role.Eligible = address, nil, []policy.Name{"corp:dba", "deploy"}
-		doc.Brokers["b1"], doc.Roles["db-admin"] = b1, role
+		b1 := doc.Brokers["b1"]
+		role := doc.Roles["db-admin"]
+		b1.Address = address
+		role.Sudo = nil
+		role.Eligible = []policy.Name{"corp:dba", "deploy"}
+		doc.Brokers["b1"] = b1
+		doc.Roles["db-admin"] = role
 		doc.Issuers = map[statement.IssuerName]policy.Issuer{"corp": c.corp.Issuer(), "github": c.github.Issuer()}
 		doc.Machines = map[statement.Person]policy.Machine{"deploy": {Issuer: "github", Lasts: 3600,
 			Claims: map[string]string{"repository_id": "42", "ref": "refs/heads/main"}}}
@@ -120,7 +124,8 @@ func (c *computer) ended(env *cli.Env, err error) result {
 
 func (c *computer) run(ctx context.Context, env *cli.Env, command func(*cli.Env) *cobra.Command, args ...string) result {
 	cmd := command(env)
-	cmd.SilenceErrors, cmd.SilenceUsage = true, true
+	cmd.SilenceErrors = true
+	cmd.SilenceUsage = true
 	cmd.SetArgs(append([]string{}, args...))
 	return c.ended(env, cmd.ExecuteContext(ctx))
 }

@@ -24,7 +24,8 @@ func (c *computer) job(job Job, claims issuertest.Claims) result {
 			c.variables[name] = value
 		}
 	}
-	job.ChainFile, job.Role = c.chain, "db-admin"
+	job.ChainFile = c.chain
+	job.Role = "db-admin"
 	env := c.env()
 	_, err := job.SignIn(c.t.Context(), env)
 	return c.ended(env, err)
@@ -58,7 +59,8 @@ func TestEachJobSignsInWithANewKeyAsTheMachineOfItsClaims(t *testing.T) {
 func TestJobTakesItsTokenFromACommand(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, nil)
-	audience, token := filepath.Join(t.TempDir(), "audience"), filepath.Join(t.TempDir(), "token")
+	audience := filepath.Join(t.TempDir(), "audience")
+	token := filepath.Join(t.TempDir(), "token")
 	c.must(errors.Join(syscall.Mkfifo(audience, 0o600), syscall.Mkfifo(token, 0o600)))
 	go func() { // a failure here fails the job
 		asked, _ := os.ReadFile(audience)

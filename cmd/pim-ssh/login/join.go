@@ -146,7 +146,8 @@ func join(ctx context.Context, env *cli.Env, data []byte, settings cli.Settings)
 		return "", err
 	}
 	person = cmp.Or(person, c.Person())
-	deployment, ref := c.Chain().Deployment(), c.Chain().Ref()
+	deployment := c.Chain().Deployment()
+	ref := c.Chain().Ref()
 	if env.JSON() {
 		return person, env.Term.JSON(joinJSON{Deployment: deployment, Policy: ref, Person: person})
 	}

@@ -29,7 +29,8 @@ const groupListCure = "configure the identity provider to send the groups as a J
 
 // checkGroups reports whether the policy uses groups, and nothing is wrong with how the token gives them.
 func (r *report) checkGroups(entry policy.Issuer, token idtoken.Claims) bool {
-	one, all := token.Text(entry.Groups), token.Texts(entry.Groups)
+	one := token.Text(entry.Groups)
+	all := token.Texts(entry.Groups)
 	switch {
 	case entry.Groups == "":
 	case claims.GroupsLeftOut(entry, token):
@@ -48,7 +49,8 @@ const accountCure = "set the claim to a login name that belongs to neither the s
 
 // checkLimits warns of claims that only some roles need. The token has just been issued.
 func (r *report) checkLimits(doc *policy.Document, token idtoken.Claims, now statement.Time) {
-	entry, s := doc.Issuers[r.Issuer], r.SignIn
+	entry := doc.Issuers[r.Issuer]
+	s := r.SignIn
 	if s.Person.FromDirectory() && token.Text(entry.Name) == "" {
 		r.warning("name", claimCure, "the token has no %s claim, so approvers see you as %s", entry.Name, s.Person)
 	}

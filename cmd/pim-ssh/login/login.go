@@ -186,7 +186,8 @@ func acceptLine(cmd *cobra.Command, env *cli.Env, args []string, timeout string,
 func (o *options) read(env *cli.Env, args []string, timeout string) (err error) {
 	switch {
 	case len(args) == 2:
-		o.issuer, o.file = statement.IssuerName(args[0]), args[1]
+		o.issuer = statement.IssuerName(args[0])
+		o.file = args[1]
 	case len(args) == 1 && namesIssuer(env, args[0]):
 		o.issuer = statement.IssuerName(args[0])
 	case len(args) == 1:

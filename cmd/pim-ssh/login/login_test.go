@@ -162,7 +162,10 @@ func TestLoginThatFailsSaysWhyAndSavesNoSignIn(t *testing.T) {
 		"a session that is over": {amending(func(c issuertest.Claims) { c["auth_time"] = time.Now().AddDate(0, 0, -2).Unix() }),
 			nil, 6, "corp ignored max_age"},
 		"keys of somebody else": {func(c *computer, doc *policy.Document) {
-			withCorp(func(corp *policy.Issuer) { corp.KeysURL, corp.CA = c.github.KeysURL, corp.CA+c.github.CA })(c, doc)
+			withCorp(func(corp *policy.Issuer) {
+				corp.KeysURL = c.github.KeysURL
+				corp.CA = corp.CA + c.github.CA
+			})(c, doc)
 		}, nil, 3, "does not list the key that signed the token"},
 		"another CA": {func(c *computer, doc *policy.Document) {
 			withCorp(func(corp *policy.Issuer) { corp.CA = c.github.CA })(c, doc)
@@ -214,7 +217,8 @@ func (c *computer) begin(ctx context.Context, args ...string) (*url.URL, <-chan 
 
 // beginUntil is begin with a browser. It also waits until the login has printed the text.
 func (c *computer) beginUntil(ctx context.Context, text string, args ...string) (*url.URL, <-chan result) {
-	env, ended := c.env(), make(chan result, 1)
+	env := c.env()
+	ended := make(chan result, 1)
 	go func() { ended <- c.run(ctx, env, Command, append(args, c.chain)...) }()
 	for {
 		output, _ := os.ReadFile(env.Stdout.Name())
@@ -242,7 +246,8 @@ func TestOnlyAnAnswerWithOurStateCounts(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, nil)
 	address, ended := c.begin(t.Context())
-	query, other := address.Query(), *address
+	query := address.Query()
+	other := *address
 	if query.Get("code_challenge_method") != "S256" || !strings.HasPrefix(query.Get("redirect_uri"), "http://127.0.0.1:") {
 		t.Errorf("it asks with %v", query)
 	}

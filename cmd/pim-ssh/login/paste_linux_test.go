@@ -31,7 +31,9 @@ func (c *computer) onTerminal(script string) *screen {
 	c.must(err)
 	defer tty.Close()
 	cmd := c.shell(script)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = tty, tty, tty
+	cmd.Stdin = tty
+	cmd.Stdout = tty
+	cmd.Stderr = tty
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	c.must(cmd.Start())
 	c.t.Cleanup(func() { s.pty.Close(); cmd.Wait() })
@@ -42,7 +44,8 @@ func (c *computer) onTerminal(script string) *screen {
 func (s *screen) expect(pattern string) string {
 	s.t.Helper()
 	s.must(s.pty.SetDeadline(time.Now().Add(time.Minute)))
-	wanted, buffer := regexp.MustCompile(pattern), make([]byte, 4096)
+	wanted := regexp.MustCompile(pattern)
+	buffer := make([]byte, 4096)
 	for !wanted.MatchString(s.unread) {
 		n, err := s.pty.Read(buffer)
 		if err != nil {

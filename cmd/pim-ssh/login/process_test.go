@@ -22,7 +22,8 @@ func TestMain(m *testing.M) {
 	env.OpenTerminal()
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt)
 	cmd := Command(env)
-	cmd.SilenceErrors, cmd.SilenceUsage = true, true
+	cmd.SilenceErrors = true
+	cmd.SilenceUsage = true
 	cmd.SetArgs(os.Args[1:])
 	err := cmd.ExecuteContext(ctx)
 	if err == nil && os.Getenv("THEN_ASK") != "" { // as a command does that logged in on demand

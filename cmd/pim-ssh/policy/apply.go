@@ -81,7 +81,8 @@ func printApplied(c *cli.Connection, newest statement.PolicyRef, filed int) erro
 	if c.JSON() {
 		applied := appliedJSON{Policy: newest, Filed: filed}
 		if announced {
-			applied.Policy, applied.Announced = c.Chain().Until(newest.Revision-1).Ref(), newest.Revision
+			applied.Policy = c.Chain().Until(newest.Revision - 1).Ref()
+			applied.Announced = newest.Revision
 		}
 		return c.Term.JSON(applied)
 	}

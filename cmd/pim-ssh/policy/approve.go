@@ -81,7 +81,8 @@ func findProposal(ctx context.Context, c *cli.Connection, hash string) (*client.
 
 // approve applies the guards that a revision in a file meets, and signs.
 func approve(ctx context.Context, c *cli.Connection, p *client.Proposal, flags signFlags, allowSecond bool) error {
-	j, r := joined{c, true}, revision{before: c.Chain(), doc: p.Next, proof: p.Proof}
+	j := joined{c, true}
+	r := revision{before: c.Chain(), doc: p.Next, proof: p.Proof}
 	if p.Next.Expires <= c.Clock() {
 		return cli.Denied(declineIt, "the proposed revision %d expired at %s", p.Next.Revision, c.Instant(p.Next.Expires))
 	}

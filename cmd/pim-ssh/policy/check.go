@@ -74,7 +74,8 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 		return err
 	}
 	printNotes(env, file.Notes)
-	people, roles := len(file.Document.People), len(file.Document.Roles)
+	people := len(file.Document.People)
+	roles := len(file.Document.Roles)
 	findings, unrecorded := hostFindings(ctx, env, &file.Document)
 	if env.JSON() {
 		doc := &file.Document

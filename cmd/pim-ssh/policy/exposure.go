@@ -17,7 +17,8 @@ import (
 // all the roles that it applies to.
 func printExposures(env *cli.Env, doc *policy.Document) {
 	var sentences, untouched []string
-	now, roles := env.Clock(), map[string][]string{}
+	now := env.Clock()
+	roles := map[string][]string{}
 	for _, role := range cli.RoleNames(doc) {
 		lines := policyfile.ExposureLines(doc, statement.RoleName(role), now)
 		if len(lines) == 0 {

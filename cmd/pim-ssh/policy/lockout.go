@@ -35,7 +35,8 @@ func lockoutWarnings(before, next *policy.Document) (lines []string) {
 			"the old one later")
 	}
 	if !slices.ContainsFunc(slices.Collect(maps.Keys(next.Brokers)), func(name statement.BrokerName) bool {
-		was, is := before.Brokers[name], next.Brokers[name]
+		was := before.Brokers[name]
+		is := next.Brokers[name]
 		return was.Address == is.Address && was.Identity == is.Identity
 	}) {
 		lines = append(lines, "no broker keeps its address and identity key; if the new ones are wrong, hosts and users "+

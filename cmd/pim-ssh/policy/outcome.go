@@ -44,7 +44,8 @@ func outcomeOf(c *cli.Connection, r revision) (Outcome, error) {
 	have, err := r.signatures()
 	outcome := newOutcome(r.doc.Revision, r.proof.Hash(), "waiting", have)
 	if announced := c.Announced(); announced != nil && announced.Proof.Hash() == r.proof.Hash() {
-		outcome.State, outcome.From = "announced", announced.From
+		outcome.State = "announced"
+		outcome.From = announced.From
 	} else if c.Chain().Until(r.doc.Revision).Ref() == r.ref() {
 		outcome.State = "in-force"
 	}

@@ -207,7 +207,8 @@ func (c *personChange) warnOfKeyFlag(env *cli.Env) {
 // change returns one of the methods that edit as a Change.
 func (c *personChange) change(edit func() error) Change {
 	return func(e *policyfile.Editor, doc *policy.Document) error {
-		c.editor, c.before = e, *doc
+		c.editor = e
+		c.before = *doc
 		return edit()
 	}
 }
@@ -292,7 +293,8 @@ func (c *personChange) addNamedKeys(arguments []string) error {
 func (c *personChange) setSubjects() error {
 	for _, argument := range c.subjects {
 		name, subject, _ := strings.Cut(argument, "=")
-		issuer, known := statement.IssuerName(name), cli.Names(c.before.Issuers)
+		issuer := statement.IssuerName(name)
+		known := cli.Names(c.before.Issuers)
 		switch {
 		case subject == "" || statement.CheckText(subject, policy.MaxClaim) != nil:
 			return cli.Usage("ask the directory's administrator for the user's ID", "invalid --subject %.60q: must "+

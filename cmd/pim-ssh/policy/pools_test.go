@@ -12,7 +12,8 @@ func TestImagesMustBeRebuiltWhenSignersLoseTheirSay(t *testing.T) {
 		doc := &policy.Document{People: map[statement.Person]policy.PersonEntry{"dave": {Keys: []statement.Key{"d"}},
 			"erin": {Keys: []statement.Key{"e"}}},
 			Breakglass: &policy.Breakglass{Needed: 1, Custodians: map[policy.CustodianName]statement.Key{"safe": "s"}}}
-		doc.Stewards.People, doc.Stewards.Threshold = []statement.Person{"dave"}, 1
+		doc.Stewards.People = []statement.Person{"dave"}
+		doc.Stewards.Threshold = 1
 		change(doc)
 		return doc
 	}

@@ -29,9 +29,11 @@ func requireMFACommand(env *cli.Env) *cobra.Command {
 		Example: "  pim-ssh policy require-mfa",
 		Args:    cli.NoArgs("pim-ssh policy require-mfa"),
 		RunE: env.Connected(func(ctx context.Context, c *cli.Connection, _ []string) error {
-			factor, touch := policy.SecurityKey, client.Verified
+			factor := policy.SecurityKey
+			touch := client.Verified
 			if noPIN {
-				factor, touch = policy.SecurityKeyTouch, client.Touched
+				factor = policy.SecurityKeyTouch
+				touch = client.Touched
 			}
 			outcome, err := requireMFA(ctx, c, flags, factor, keys.Wanted{Name: key, Touch: touch})
 			if err != nil {

@@ -71,7 +71,8 @@ func test(ctx context.Context, env *cli.Env, path, policyPath string) error {
 	if err != nil {
 		return err
 	}
-	wrong, untried := 0, map[string]bool{}
+	wrong := 0
+	untried := map[string]bool{}
 	for _, one := range played {
 		if !one.Matches() {
 			wrong++

@@ -196,6 +196,7 @@ func newRevisionJSON(before, doc *policy.Document, proof statement.Proof) revisi
 		Changes: policyfile.Difference(before, doc)}
 	signers, _ := statement.OpenPayload(statement.KindPolicy, proof) // verified when the chain was walked
 	signed, _ := stewards.Signatures(doc, signers)
-	entry.Signers, entry.Custodians = signed.Stewards, signed.Custodians
+	entry.Signers = signed.Stewards
+	entry.Custodians = signed.Custodians
 	return entry
 }

@@ -80,10 +80,12 @@ func custodianKey(ctx context.Context, env *cli.Env, flags signFlags, r revision
 func stewardKey(ctx context.Context, env *cli.Env, flags signFlags, r revision,
 	have policy.Signatures) (ssh.Signer, error) {
 	doc := r.signedBy()
-	person, usualKey := statement.Person(flags.person), ""
+	person := statement.Person(flags.person)
+	usualKey := ""
 	if person == "" && env.SigningKey == "" {
 		if s, err := env.ReadSettings(); err == nil {
-			person, usualKey = s.Person, s.Key
+			person = s.Person
+			usualKey = s.Key
 		}
 	}
 	if person != "" && !doc.Steward(person) {

@@ -44,7 +44,8 @@ func stop(ctx context.Context, c *cli.Connection, hash string, flags signFlags) 
 	if err := checkSteward(c); err != nil {
 		return err
 	}
-	a, stopped := c.WaitingRevision(), c.Policy().Stops
+	a := c.WaitingRevision()
+	stopped := c.Policy().Stops
 	switch {
 	case a != nil && strings.HasPrefix(a.Proof.Hash().String(), hash):
 		if err := publishStop(ctx, c, a, flags); err != nil {

@@ -26,7 +26,8 @@ type Upcoming struct {
 // ReadUpcoming describes the upcoming revisions as policy approve would, including the warnings that it prints.
 func ReadUpcoming(ctx context.Context, c *cli.Connection) (all []Upcoming, _ error) {
 	add := func(u Upcoming, doc *policy.Document, proof statement.Proof) {
-		j, r := joined{c, true}, revision{before: c.Chain(), doc: doc, proof: proof}
+		j := joined{c, true}
+		r := revision{before: c.Chain(), doc: doc, proof: proof}
 		j.warnOfChanges(ctx, c.Env, r)
 		j.readEffects(ctx, &r)
 		u.Revision = doc.Revision

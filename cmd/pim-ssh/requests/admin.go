@@ -38,7 +38,8 @@ func printAdminGrant(c *cli.Connection, r client.Request) error {
 // warnOfHiddenActivity is for a user who sees a grant only because they may revoke it. It would otherwise look unused.
 func warnOfHiddenActivity(c *cli.Connection, r client.Request) {
 	doc := c.Policy()
-	holder, me := fsm.Signer{Person: r.Person, SignIn: r.SignedIn}, fsm.Signer{Person: c.Person(), SignIn: doc.SignInOf(c.Person())}
+	holder := fsm.Signer{Person: r.Person, SignIn: r.SignedIn}
+	me := fsm.Signer{Person: c.Person(), SignIn: doc.SignInOf(c.Person())}
 	role, eligible := doc.AdminRoleFor(c.Person(), statement.Auditor, statement.Operator)
 	if eligible && !fsm.MaySeeActivity(doc, holder, r.Role, me) {
 		c.Term.Warn(`logins and commands are not shown; to see them, run: pim-ssh request %s --why "…"`, role)

@@ -73,7 +73,8 @@ func (w *endWatcher) readGrant(ctx context.Context, c *cli.Connection) error {
 		return nil
 	}
 	if err == nil {
-		w.grant, w.reports = r.Grant, reader.NewReports(c.Client).Of(r)
+		w.grant = r.Grant
+		w.reports = reader.NewReports(c.Client).Of(r)
 		w.user = r.Person
 		w.hosts = r.Grant.Hosts
 	}
@@ -114,7 +115,8 @@ func (w *endWatcher) await(ctx context.Context, c *cli.Connection, timeout time.
 	var last requestview.Confirmation
 	for slowFrom := time.Now().Add(hostsTimeout); ; {
 		end, err := w.read(wait, c)
-		pause, isFinal := hostsPause, err != nil && wait.Err() == nil && broker.KindOf(err) != broker.Unavailable
+		pause := hostsPause
+		isFinal := err != nil && wait.Err() == nil && broker.KindOf(err) != broker.Unavailable
 		switch {
 		case end != nil && end.IsSettled():
 			return requestview.NewConfirmation(c, end)

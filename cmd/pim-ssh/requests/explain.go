@@ -182,7 +182,8 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker)
 		e.Problems = append(e.Problems, fmt.Sprintf(noHostWithLabels, name))
 	}
 	blocked := e.addBlock(ctx, c, q)
-	role, asked := q.Role(), quoteSubject(what)
+	role := q.Role()
+	asked := quoteSubject(what)
 	if !strings.Contains(what, "@") && role.Admin == "" {
 		asked += "@HOST"
 	}
@@ -233,7 +234,8 @@ func (e *explanation) addOwnGrants(ctx context.Context, c *cli.Connection, role 
 		if len(hosts) == 0 && r.Admin == "" {
 			continue
 		}
-		id, scope := cli.ShortID(r.GrantID()), cli.Scope(hosts, nil)
+		id := cli.ShortID(r.GrantID())
+		scope := cli.Scope(hosts, nil)
 		if r.Grant.From > c.Clock() {
 			lines = append(lines, fmt.Sprintf("scheduled for you on %s from %s until %s (%s)", scope,
 				c.Instant(r.Grant.From), c.Instant(r.Grant.Until), id))
@@ -248,12 +250,14 @@ func (e *explanation) addOwnGrants(ctx context.Context, c *cli.Connection, role 
 	if len(where.Names) > 0 && len(uncovered) == 0 {
 		e.Next = slices.DeleteFunc(e.Next, func(command string) bool { return command == request })
 	}
-	e.Lines, e.Next = append(lines, e.Lines...), append(next, e.Next...)
+	e.Lines = append(lines, e.Lines...)
+	e.Next = append(next, e.Next...)
 }
 
 // addBlock adds a block of the person's sign-ins, if brokers show one to the caller and the role rests on a sign-in.
 func (e *explanation) addBlock(ctx context.Context, c *cli.Connection, q policyfile.Query) (stops bool) {
-	byName, role := q.Policy.As(nil), q.Role()
+	byName := q.Policy.As(nil)
+	role := q.Role()
 	_, listed := byName.People[q.Person]
 	_, isMachine := byName.Machines[q.Person]
 	if len(byName.Issuers) == 0 ||
@@ -300,7 +304,8 @@ func newRoleQuery(c *cli.Connection, who asker, name statement.RoleName, host st
 
 // addRules adds a role's rules, what of them stops the person, and which of them only brokers check.
 func (e *explanation) addRules(q policyfile.Query) {
-	e.Rules, e.Exposure = q.Rules(), policyfile.Exposures(q.Policy, q.Name, statement.TimeOf(q.Now))
+	e.Rules = q.Rules()
+	e.Exposure = policyfile.Exposures(q.Policy, q.Name, statement.TimeOf(q.Now))
 	for _, r := range e.Rules {
 		if r.Stops != "" {
 			e.Problems = append(e.Problems, r.Stops)
@@ -329,7 +334,8 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 		first = names[0]
 	}
 	q := newRoleQuery(c, asker{Person: r.Person}, r.Role, first, hosts)
-	q.Policy, q.Asked = q.Policy.As(r.SignedIn), r.Created
+	q.Policy = q.Policy.As(r.SignedIn)
+	q.Asked = r.Created
 	e.addRules(q)
 	switch state := r.State(now); {
 	case r.Grant != nil:
@@ -341,14 +347,16 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 			e.addMissingHosts(c.Env, *r.Grant, hosts)
 		}
 	case r.Invalid != nil && state == api.Pending:
-		e.Lines, e.Problems = []string{"pending, but it can no longer be granted"}, append(e.Problems, r.Invalid.Error())
+		e.Lines = []string{"pending, but it can no longer be granted"}
+		e.Problems = append(e.Problems, r.Invalid.Error())
 		e.Next = []string{"pim-ssh cancel " + cli.ShortID(r.ID())}
 	case state == api.Pending:
 		e.Lines = append([]string{"pending until " + c.Time(r.Expires), "waiting for " + requestview.NeedsText(r.Needs)},
 			requestview.FallbackText(c, r)...)
 		e.Next = nextForPending(c, r, now)
 	default:
-		e.Lines, e.Next = []string{decidedText(r, now)}, []string{requestCommandLine(r)}
+		e.Lines = []string{decidedText(r, now)}
+		e.Next = []string{requestCommandLine(r)}
 	}
 	return e, nil
 }
@@ -421,7 +429,8 @@ func explainRefusal(ctx context.Context, c *cli.Connection, who asker) (explanat
 			e = about
 		}
 	}
-	e.What, e.title = "refusal of "+last.Command+" "+last.About, ""
+	e.What = "refusal of " + last.Command + " " + last.About
+	e.title = ""
 	e.Lines = append([]string{"refused at " + c.Time(last.At) + " with this message:", last.Message},
 		e.Lines...)
 	if last.Hint != "" {
@@ -434,7 +443,8 @@ func explainRefusal(ctx context.Context, c *cli.Connection, who asker) (explanat
 // explainHost lists the roles that reach a host, who is eligible for each, and which of them the user may request.
 func explainHost(c *cli.Connection, name statement.HostName, who asker,
 	hosts client.FoundHosts) explanation {
-	doc, host := c.Policy(), hosts.Hosts[name]
+	doc := c.Policy()
+	host := hosts.Hosts[name]
 	e := explanation{What: string(name), Person: who.Person}
 	e.Lines = []string{
 		fmt.Sprintf("enrolled with a token that %s created at %s", host.SignedBy(), host.Token.Created),

@@ -84,7 +84,8 @@ func draftExtension(ctx context.Context, c *cli.Connection, id string, only []st
 	if len(names) == 0 {
 		body.Labels = r.Labels
 	}
-	body.Extends, body.At = string(r.GrantID()), r.Grant.Until
+	body.Extends = string(r.GrantID())
+	body.At = r.Grant.Until
 	body.Expires = min(body.Expires, r.Grant.Until)
 	body.Ticket = cmp.Or(body.Ticket, r.Ticket)
 	for _, other := range related.Open(c.Clock()) {

@@ -31,7 +31,8 @@ func ReadPast(ctx context.Context, c *cli.Connection) (Past, error) {
 	if broker.KindOf(err) == broker.Missing {
 		return Past{Notes: []string{"brokers before release 0.4.0 show a request only until an hour after it ends"}}, nil
 	}
-	p, failures := Past{whyRevoked: map[broker.RequestID]string{}}, []error(nil)
+	p := Past{whyRevoked: map[broker.RequestID]string{}}
+	failures := []error(nil)
 	for _, one := range shown.Requests {
 		r, err := c.VerifyViewContext(ctx, api.RequestView{ID: one.Dossier.Stem().Request(), State: one.State, Dossier: one.Dossier})
 		if err == nil && one.State == api.Approved && (r.Grant == nil || r.Grant.From != one.From) {
@@ -40,7 +41,8 @@ func ReadPast(ctx context.Context, c *cli.Connection) (Past, error) {
 		if err != nil {
 			failures = append(failures, err)
 		} else if c.Owns(r) && !requestview.IsOpen(r, c.Clock()) {
-			r.GrantView.EndedBy, p.whyRevoked[r.ID()] = one.EndedBy, one.EndedWhy
+			p.whyRevoked[r.ID()] = one.EndedWhy
+			r.GrantView.EndedBy = one.EndedBy
 			p.Requests = append(p.Requests, r)
 		}
 	}
@@ -99,7 +101,8 @@ func (p Past) History(ctx context.Context, c *cli.Connection) (all []HistoryEntr
 	for _, r := range p.With(held) {
 		e := HistoryEntry{requestview.Summarise(c, r), r}
 		if i := slices.IndexFunc(ends, func(end api.EarlyEnd) bool { return string(end.Grant) == e.ID }); i >= 0 {
-			e.Status, e.Unusual = requestview.Unconfirmed, append(e.Unusual, requestview.UnconfirmedText(c, ends[i]))
+			e.Status = requestview.Unconfirmed
+			e.Unusual = append(e.Unusual, requestview.UnconfirmedText(c, ends[i]))
 		}
 		all = append(all, e)
 	}

@@ -74,7 +74,8 @@ func (item Item) withDetails() Item {
 // cells is Row for a table.
 func (item Item) cells(c *cli.Connection) []term.Cell {
 	cells := term.Cells(item.Row...)
-	role, asked := slices.Index(inboxHeader, "ROLE"), slices.Index(inboxHeader, "ASKED")
+	role := slices.Index(inboxHeader, "ROLE")
+	asked := slices.Index(inboxHeader, "ASKED")
 	cells[role].Tone, cells[asked] = item.tone, c.TimeCell(item.at, item.Row[asked])
 	cells[slices.Index(inboxHeader, "WHY")].OnTerminal = item.reason
 	return cells
@@ -319,7 +320,8 @@ func ReviewItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 	if err != nil {
 		return nil, err
 	}
-	now, doc := c.Clock(), c.Policy()
+	now := c.Clock()
+	doc := c.Policy()
 	var items []Item
 	reviews = slices.DeleteFunc(reviews, func(r broker.Review) bool { return !fsm.MayReview(doc, r, c.Person()) })
 	held := map[broker.GrantID]api.RequestView{}
@@ -347,11 +349,15 @@ func ReviewItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 
 // reviewItem describes an emergency grant by its signed bytes, as long as brokers hold them.
 func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review, held api.RequestView) Item {
-	hosts, reason := "", review.Reason+cli.Unverified
+	hosts := ""
+	reason := review.Reason + cli.Unverified
 	isEarly := false
 	if r, err := c.VerifyViewContext(ctx, held); err == nil {
-		review.Person, review.Role, review.Reason = r.Person, r.Role, r.Reason
-		hosts, reason = cli.Scope(r.Hosts, r.Labels), r.Reason
+		review.Person = r.Person
+		review.Role = r.Role
+		review.Reason = r.Reason
+		hosts = cli.Scope(r.Hosts, r.Labels)
+		reason = r.Reason
 		isEarly = requestview.IsOpen(r, c.Clock())
 	}
 	if review.Alert != "" {
@@ -405,7 +411,8 @@ func proposalItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 	if p == nil || slices.Contains(p.Signed.Stewards, c.Person()) {
 		return nil, err
 	}
-	hash, changes := p.Proof.Hash(), policyfile.Difference(c.Policy(), p.Next)
+	hash := p.Proof.Hash()
+	changes := policyfile.Difference(c.Policy(), p.Next)
 	shown := proposalJSON{Revision: p.Next.Revision, Hash: hash, Person: p.By, Signers: p.Signed.Stewards,
 		Needed: p.Signed.Threshold, At: p.At, Until: p.Until, Changes: changes}
 	what := cli.Count(len(changes), "change")

@@ -167,7 +167,8 @@ func budgetOf(ctx context.Context, c *cli.Connection, role statement.RoleName) (
 
 // EligibleHosts returns the enrolled hosts on which the user may request a role, now or from a later date, sorted.
 func EligibleHosts(c *cli.Connection, role statement.RoleName, hosts map[statement.HostName]client.Host) []statement.HostName {
-	entries, now := c.Policy().EligibilityOf(c.Person(), role), c.Clock()
+	entries := c.Policy().EligibilityOf(c.Person(), role)
+	now := c.Clock()
 	return slices.DeleteFunc(requestview.Reached(c.Policy().Roles[role], hosts), func(name statement.HostName) bool {
 		return !slices.ContainsFunc(entries, func(e policy.Eligibility) bool {
 			return e.Covers(name, hosts[name].Token.Labels, max(now, e.From))

@@ -41,7 +41,8 @@ func runJobCommand(ctx context.Context, env *cli.Env, command []string) error {
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Env = append(os.Environ(), cli.ProfileVariable+"="+env.Profile)
 	cmd.Stdin = os.Stdin
-	cmd.Stdout, cmd.Stderr = env.Stdout, env.Stderr
+	cmd.Stdout = env.Stdout
+	cmd.Stderr = env.Stderr
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = stopTimeout
 	err := cmd.Run()

@@ -191,7 +191,8 @@ func newRequest(c *cli.Connection, flags requestFlags, role statement.RoleName,
 	if err != nil {
 		return body, err
 	}
-	body.Reason, body.Ticket = flags.reason, flags.ticket
+	body.Reason = flags.reason
+	body.Ticket = flags.ticket
 	if flags.duration != "" {
 		if body.Duration, err = cli.ParseDuration(flags.duration); err != nil {
 			return body, err

@@ -110,7 +110,8 @@ func (d details) withRelatedEnd(ctx context.Context, c *cli.Connection, related 
 
 // printInFull prints a request with all that belongs to it. JSON is that of the grant when the id was a grant's.
 func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id string, verifyHosts bool) error {
-	now, d := c.Clock(), readDetails(ctx, c, r, verifyHosts || c.JSON())
+	now := c.Clock()
+	d := readDetails(ctx, c, r, verifyHosts || c.JSON())
 	before, unknown := earlierOf(ctx, c, r)
 	related := ReadRelated(ctx, c, r.Dossier.Stem())
 	d = d.withRelatedEnd(ctx, c, related)
@@ -124,13 +125,20 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 	case r.Grant != nil && strings.HasPrefix(id, "g-"):
 		out := newGrantJSON(d.Request, now)
 		out.Continues = related.continuation(r.Dossier.Stem(), now)
-		out.Activity, out.ActivityVerdict = hosts.ActivityIn(d.activity), d.activity.Verdict
-		out.EndedOn, out.EndedWhy, out.Revocation = endedOn(ctx, c, d.reports), d.whyRevoked, newRevocationJSON(d.confirmation)
+		out.Activity = hosts.ActivityIn(d.activity)
+		out.ActivityVerdict = d.activity.Verdict
+		out.EndedOn = endedOn(ctx, c, d.reports)
+		out.EndedWhy = d.whyRevoked
+		out.Revocation = newRevocationJSON(d.confirmation)
 		return c.Term.JSON(out)
 	}
-	out, unverified := newRequestJSON(r, now), requestview.NewUnverifiedJSON(r)
-	out.Activity, out.ActivityVerdict = hosts.ActivityIn(d.activity), d.activity.Verdict
-	out.Brokers, out.EndedWhy, out.Revocation = &unverified, d.whyRevoked, newRevocationJSON(d.confirmation)
+	out := newRequestJSON(r, now)
+	unverified := requestview.NewUnverifiedJSON(r)
+	out.Activity = hosts.ActivityIn(d.activity)
+	out.ActivityVerdict = d.activity.Verdict
+	out.Brokers = &unverified
+	out.EndedWhy = d.whyRevoked
+	out.Revocation = newRevocationJSON(d.confirmation)
 	out.Continues = related.continuation(r.Dossier.Stem(), now)
 	if unknown == nil {
 		out.Earlier = &before

@@ -83,7 +83,8 @@ func signInToDecide(ctx context.Context, c *cli.Connection, r client.Request, de
 		window.Duration = decision.Duration
 	}
 	if decision.Verdict == statement.Deny {
-		window.At, window.Duration = 0, 0
+		window.At = 0
+		window.Duration = 0
 	}
 	return signInFor(ctx, c, window, !yes, func() (*policy.SignIn, error) { return c.SignInToDecide(r, decision.Verdict) })
 }

@@ -147,9 +147,11 @@ func VerifiedRequests(ctx context.Context, c *cli.Connection, views []api.Reques
 func statusRow(c *cli.Connection, r client.Request) []term.Cell {
 	now := c.Clock()
 	status := requestview.StatusOf(r, now)
-	hosts, state := r.Hosts, term.Cell{Text: string(r.State(now)), OnTerminal: status.Label(), Tone: status.Tone()}
+	hosts := r.Hosts
+	state := term.Cell{Text: string(r.State(now)), OnTerminal: status.Label(), Tone: status.Tone()}
 	if r.Grant != nil {
-		hosts, state.Text = r.Grant.Hosts, string(r.Grant.Phase(now))
+		hosts = r.Grant.Hosts
+		state.Text = string(r.Grant.Phase(now))
 	}
 	return []term.Cell{{Text: currentID(r)}, roleCell(r), {Text: cli.Scope(hosts, r.Labels)}, state, untilCell(c, r),
 		{Text: r.Reason}}
@@ -161,7 +163,8 @@ func roleCell(r client.Request) term.Cell {
 
 // untilCell is when a request or grant expires. A terminal never shows time as left if it can no longer be used.
 func untilCell(c *cli.Connection, r client.Request) term.Cell {
-	g, state := r.Grant, r.State(c.Clock())
+	g := r.Grant
+	state := r.State(c.Clock())
 	switch {
 	case g == nil && (state == api.Pending || r.Expires <= c.Clock() && state == api.Expired):
 		return c.TimeCell(r.Expires, r.Expires.String())
@@ -186,7 +189,8 @@ func printStatusJSON(ctx context.Context, c *cli.Connection, reports *reader.Rep
 			continue
 		}
 		r = withEnd(ctx, c, r)
-		grant, reported := newGrantJSON(r, now), reports.Of(r)
+		grant := newGrantJSON(r, now)
+		reported := reports.Of(r)
 		grant.Revocation = newRevocationJSON(requestview.ConfirmationOf(ctx, c, r, reported))
 		grant.EndedOn = endedOn(ctx, c, reported)
 		if err := c.Term.JSON(grant); err != nil {

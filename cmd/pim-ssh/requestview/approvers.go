@@ -42,7 +42,8 @@ func FallbackText(c *cli.Connection, r client.Request) []string {
 	if len(r.Needs) == 0 {
 		return nil
 	}
-	doc, now := c.Policy(), c.Clock()
+	doc := c.Policy()
+	now := c.Clock()
 	var lines []string
 	for _, f := range doc.Roles[r.Role].Fallback {
 		from := r.Created.Add(f.After)

@@ -41,10 +41,13 @@ func NewSentence(r client.Request, now statement.Time) Sentence {
 	s := Sentence{Who: r.Person, Verb: "requested", What: "the role " + string(r.Role), Where: whereText(r.Hosts, r.Labels)}
 	duration := r.Duration
 	if role, known := r.Under.Roles[r.Role]; known {
-		s.What, duration = WhatText(role), min(duration, role.Longest)
+		s.What = WhatText(role)
+		duration = min(duration, role.Longest)
 	}
 	if g := r.Grant; g != nil {
-		s.Verb, s.Where, duration = grantVerb(*g, now), whereText(g.Hosts, r.Labels), g.Until.Sub(g.From)
+		s.Verb = grantVerb(*g, now)
+		s.Where = whereText(g.Hosts, r.Labels)
+		duration = g.Until.Sub(g.From)
 		if g.Ended != nil {
 			return s
 		}
@@ -139,7 +142,8 @@ func DurationWords(d statement.Seconds) string {
 		minutes int
 	}{{"day", 24 * 60}, {"hour", 60}, {"minute", 1}} {
 		if minutes >= unit.minutes {
-			parts, minutes = append(parts, cli.Count(minutes/unit.minutes, unit.name)), minutes%unit.minutes
+			parts = append(parts, cli.Count(minutes/unit.minutes, unit.name))
+			minutes = minutes % unit.minutes
 		}
 	}
 	return strings.Join(parts, " ")

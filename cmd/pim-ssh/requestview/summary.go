@@ -61,7 +61,8 @@ func summarise(r client.Request, now statement.Time) Summary {
 		Ticket: r.Ticket, Created: r.Created, Status: StatusOf(r, now), Risk: lint.RiskOf(r.Under, r.Role),
 		Answers: Answers(r, now), Unusual: slices.Concat(scopeNotes(r), Notes(r, now, Span))}
 	if r.Grant != nil {
-		s.ID, s.Hosts = string(r.GrantID()), r.Grant.Hosts
+		s.ID = string(r.GrantID())
+		s.Hosts = r.Grant.Hosts
 	}
 	switch s.Status {
 	case Pending:

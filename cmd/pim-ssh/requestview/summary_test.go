@@ -25,11 +25,15 @@ func TestTheSentenceSaysWhatWouldReallyBeGranted(t *testing.T) {
 		}
 	}
 	for want, edit := range map[string]func(*client.Request){
-		"alice wants full root on 2 hosts for 1 hour":                 func(r *client.Request) { r.Duration = statement.Day },
-		"alice wants full root on 2 hosts for 1 hour more":            func(r *client.Request) { r.Extends = "g-other" },
-		"alice wants full root on every host with tier=db for 1 hour": func(r *client.Request) { r.Hosts, r.Labels = nil, map[string]string{"tier": "db"} },
+		"alice wants full root on 2 hosts for 1 hour":      func(r *client.Request) { r.Duration = statement.Day },
+		"alice wants full root on 2 hosts for 1 hour more": func(r *client.Request) { r.Extends = "g-other" },
+		"alice wants full root on every host with tier=db for 1 hour": func(r *client.Request) {
+			r.Hosts = nil
+			r.Labels = map[string]string{"tier": "db"}
+		},
 		"alice wants a shell as postgres and 1 sudo command on 2 hosts for 1 hour 2 minutes": func(r *client.Request) {
-			r.Role, r.Duration = "db-admin", 3661
+			r.Role = "db-admin"
+			r.Duration = 3661
 		},
 		"alice wants the role removed on 2 hosts for 1 hour": func(r *client.Request) { r.Role = "removed" },
 		"alice requested full root on 2 hosts for 1 hour":    func(r *client.Request) { r.Expires = now - 1 },
@@ -64,11 +68,13 @@ func TestApprovalsCountPlacesInTheQuorum(t *testing.T) {
 			Decision: statement.Decision{Head: statement.Head{Person: by, NotAfter: now}, Verdict: statement.Approve}}
 	}
 	r := rootRequest()
-	r.Decisions, r.Needs = []client.Decision{approval("bob"), approval("carol")}, []broker.Need{{Count: 1}}
+	r.Decisions = []client.Decision{approval("bob"), approval("carol")}
+	r.Needs = []broker.Need{{Count: 1}}
 	if got := summarise(r, now).Approvals; got != "1 of 2 approvals" {
 		t.Errorf("with two approvals for one place: %s", got)
 	}
-	r.AwaitsBroker, r.View.MoreApprovals = true, 1
+	r.AwaitsBroker = true
+	r.View.MoreApprovals = 1
 	if got := summarise(r, now).Approvals; got != "2 of 3 approvals" {
 		t.Errorf("with one more that a hook requires: %s", got)
 	}

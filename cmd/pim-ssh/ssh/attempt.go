@@ -211,7 +211,8 @@ func (a *attempt) takePolicy(ctx context.Context, news api.Login) (changed bool)
 
 // takeHost learns that the host was removed, was enrolled anew or has new keys.
 func (a *attempt) takeHost(ctx context.Context, news api.Login) (changed bool) {
-	name, token := a.host.Token.Name, a.host.Enrolment.Token.Hash()
+	name := a.host.Token.Name
+	token := a.host.Enrolment.Token.Hash()
 	hasSameKeys := news.HostKeys.IsZero() || news.HostKeys == api.HashOfKeys(a.host.Keys)
 	if news.Token == token && hasSameKeys {
 		return false

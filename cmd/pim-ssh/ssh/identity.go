@@ -217,7 +217,8 @@ func covers(g broker.Grant, host client.Host) bool {
 // about: that the grant is from the future, and that the policy has expired.
 func checkOpens(grant broker.Grant, host client.Host, now statement.Time) error {
 	h := broker.Host{Name: host.Token.Name, Labels: host.Token.Labels, Admitted: host.Token.AdmittedAt()}
-	grant.Expires, grant.Newest = broker.Never, 0
+	grant.Expires = broker.Never
+	grant.Newest = 0
 	return grant.On(h).LiveOn(h, max(now, grant.From))
 }
 

@@ -119,7 +119,8 @@ func programPath() (string, error) {
 // neither a shell nor the program. ssh passes account and host to the shell, and they may come from a stranger's URL
 // (CVE-2023-51385). So it runs nothing for an account with characters that the shell would obey.
 func matchCriteria(program string, windows bool, addresses []string) (string, error) {
-	command, special := "test -x '"+program+"' && exec '"+program+"'", "'"
+	command := "test -x '" + program + "' && exec '" + program + "'"
+	special := "'"
 	err := checkPaths(special, program)
 	if windows { // the shell is cmd.exe or sh
 		command, err = windowsCommand(program)

@@ -37,7 +37,8 @@ func TestARepeatedLoginDoesNotReplaceItsFile(t *testing.T) {
 func TestOnlyHostsThatShareAnAddressNeedAShell(t *testing.T) {
 	type login struct{ name, typed, port, address string }
 	usual := login{"db1", "shared", "22", "shared"}
-	byPort, byName := login{"db2", "shared", "2222", "[shared]:2222"}, login{"db2", "db2", "22", "[shared]:2222"}
+	byPort := login{"db2", "shared", "2222", "[shared]:2222"}
+	byName := login{"db2", "db2", "22", "[shared]:2222"}
 	for name, c := range map[string]struct {
 		shell  string
 		logins []login
@@ -49,7 +50,8 @@ func TestOnlyHostsThatShareAnAddressNeedAShell(t *testing.T) {
 		"a name for that port, first": {"/bin/sh", []login{byName, usual}},
 	} {
 		t.Setenv("SHELL", c.shell)
-		l, config := newLogins(t), filepath.Join(t.TempDir(), "config")
+		l := newLogins(t)
+		config := filepath.Join(t.TempDir(), "config")
 		err := os.WriteFile(config, []byte("Include "+l.dir+"/*.conf\n"), 0o600)
 		for _, one := range c.logins {
 			host := client.Host{Token: statement.HostToken{Name: statement.HostName(one.name), Addresses: []string{one.address}}}

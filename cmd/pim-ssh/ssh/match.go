@@ -201,7 +201,8 @@ func (a *attempt) collectOrRequest(ctx context.Context, account statement.Accoun
 	if err := a.update(ctx, brokerTimeout); err != nil {
 		return identity{}, err
 	}
-	c, host := a.Connection, a.host
+	c := a.Connection
+	host := a.host
 	prompts := !c.NoInput && logsIn(a.ssh.args) && term.HasTTY()
 	if prompts {
 		if err := c.WithSignIn(ctx, c.CheckCanSign); err != nil {

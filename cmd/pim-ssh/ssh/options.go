@@ -24,7 +24,8 @@ func HostFirst(args []string) []string {
 	if command < 0 || args[command] != "ssh" {
 		return args
 	}
-	own, rest := slices.Clone(args[:command+1]), args[command+1:]
+	own := slices.Clone(args[:command+1])
+	rest := args[command+1:]
 	var options []string
 	for len(rest) > 1 && strings.HasPrefix(rest[0], "-") && !slices.Contains(own, "--") {
 		option := rest[:optionLength(rest[0])]

@@ -57,7 +57,8 @@ func isAccessSSH(env *cli.Env, pid int) bool { return env.Getenv(preparedSSH) ==
 func askSSH(ctx context.Context, args ...string) (sshSettings, error) {
 	var complaint bytes.Buffer
 	ssh := exec.CommandContext(ctx, "ssh", append([]string{"-T", "-G"}, args...)...)
-	ssh.Env, ssh.Stderr = append(os.Environ(), askingSSH+"=1"), &complaint
+	ssh.Env = append(os.Environ(), askingSSH+"=1")
+	ssh.Stderr = &complaint
 	out, err := ssh.Output()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %.400s", err, bytes.TrimSpace(complaint.Bytes()))

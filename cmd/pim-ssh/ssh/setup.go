@@ -242,7 +242,8 @@ var newBlock = text.LazyRegexp(`(?i)^(\s|#.*(\n|$))*((host|match)[\s=]|$)`)
 // withLast returns an ssh_config without the lines of an earlier setup, and with new ones at its end.
 func withLast(config, lines string) string {
 	if at := includeLines().FindStringIndex(config); at != nil {
-		before, after := config[:at[0]], config[at[1]:]
+		before := config[:at[0]]
+		after := config[at[1]:]
 		if !newBlock().MatchString(after) {
 			before += "Host *\n"
 		}

@@ -43,7 +43,8 @@ func TestNamesDoNotReachTheShell(t *testing.T) {
 		{true, "`id`;$x", "match --port 22 -- `id`;$x@db1\n"}, // Git's ssh has sh
 	} {
 		dir := t.TempDir()
-		program, config := filepath.Join(dir, "program"), filepath.Join(dir, "config")
+		program := filepath.Join(dir, "program")
+		config := filepath.Join(dir, "config")
 		criteria, err := matchCriteria(program, c.windows, []string{"db1"})
 		err = errors.Join(err, os.WriteFile(program, []byte("#!/bin/sh\necho \"$@\" >$0.ran\n"), 0o700),
 			os.WriteFile(config, []byte(`User "`+c.user+"\"\n"+matchBlock(criteria, nil)), 0o600),

@@ -51,7 +51,8 @@ func Command(env *cli.Env) *cobra.Command {
 
 func login(ctx context.Context, env *cli.Env, destination string, rest []string) error {
 	account, asked := splitLogin(destination)
-	account, asked = cmp.Or(account, accountIn(rest)), hostaddr.Canonical(asked)
+	account = cmp.Or(account, accountIn(rest))
+	asked = hostaddr.Canonical(asked)
 	repairShell(ctx, env)
 	entry := hostEntryOf(ctx, asked, rest)
 	var preferred statement.Account

@@ -127,7 +127,8 @@ const (
 func askUntilAllowed(ctx context.Context, env *cli.Env, question wire.Ask, codeExpired <-chan time.Time) error {
 	again := time.NewTicker(askInterval)
 	defer again.Stop()
-	printed, failures := "", 0
+	printed := ""
+	failures := 0
 	for {
 		select {
 		case <-ctx.Done():

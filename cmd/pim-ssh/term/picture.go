@@ -28,7 +28,8 @@ func (t *Terminal) Picture(dark [][]bool, below ...string) error {
 func (t *Terminal) paintRow(dark [][]bool, row int) string {
 	var b strings.Builder
 	for column := -quiet; column < len(dark)+quiet; column++ {
-		upper, lower := light(dark, row, column), light(dark, row+1, column)
+		upper := light(dark, row, column)
+		lower := light(dark, row+1, column)
 		switch {
 		case upper && lower:
 			b.WriteRune('█')

@@ -61,7 +61,9 @@ func Accept(ctx context.Context, env *cli.Env, line invite.Line, o AcceptOptions
 			return err
 		}
 	}
-	a.Line, a.env, a.line = id, env, line
+	a.Line = id
+	a.env = env
+	a.line = line
 	if err := a.join(ctx); err != nil {
 		return err
 	}
@@ -148,7 +150,10 @@ func (a *answer) chooseKey(ctx context.Context, o AcceptOptions) error {
 		return former != "" && o.Key == ""
 	}
 	own, err := a.env.Keys("").Own(ctx, keys.Wanted{Name: o.Key, Touch: keys.Touches[l.Factor], Taken: taken, NoPassphrase: o.Yes})
-	a.User, a.From, a.Key, a.KeyName = l.User, l.From, own.Key, own.Name
+	a.User = l.User
+	a.From = l.From
+	a.Key = own.Key
+	a.KeyName = own.Name
 	return err
 }
 
@@ -157,7 +162,8 @@ func (a *answer) sendAndWait(ctx context.Context, timeout statement.Seconds) err
 	late := &cli.TimedOut{For: string(a.From) + " to add your key", Hint: "repeat this command to keep waiting"}
 	ctx, cancel := context.WithTimeoutCause(ctx, time.Duration(timeout)*time.Second, late)
 	defer cancel()
-	told, toldOfDelay := false, false
+	told := false
+	toldOfDelay := false
 	return poll(ctx, a.env, func() (bool, error) {
 		unsent := a.send(ctx)
 		if err := a.c.Update(ctx); err != nil {
@@ -177,7 +183,8 @@ func (a *answer) sendAndWait(ctx context.Context, timeout statement.Seconds) err
 		}
 		if next := a.c.Announced(); next != nil && slices.Contains(next.Next.People[a.User].Keys, a.Key) && !toldOfDelay {
 			a.env.Term.Warn("your key is in revision %d, which takes effect at %s", next.Revision, a.env.Until(next.From))
-			late.For, toldOfDelay = "that revision to take effect", true
+			late.For = "that revision to take effect"
+			toldOfDelay = true
 		}
 		return false, unsent
 	})

@@ -144,7 +144,8 @@ func addUser(ctx context.Context, env *cli.Env, name string, o addOptions) error
 // prepare works out the change, and opens an invitation if the change needs a key and none is open. It checks first that
 // the change can be made, so that nobody answers an invitation in vain.
 func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err error) {
-	c, doc := inv.c, inv.c.Policy()
+	c := inv.c
+	doc := inv.c.Policy()
 	ch = change{user: inv.user, account: statement.Account(o.account), steward: o.steward, purpose: inv.Purpose,
 		groups: o.groups, subjects: o.subjects}
 	if o.admin {

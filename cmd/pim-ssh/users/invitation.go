@@ -95,7 +95,8 @@ func (inv *invitation) isOvertaken() bool {
 	if chain.Place(statement.PolicyRef{Revision: inv.Revision, Hash: inv.line.Pin}) != policy.Known {
 		return true
 	}
-	before, newest := inv.policyAtStart().People[inv.user].Keys, chain.Ref().Revision
+	before := inv.policyAtStart().People[inv.user].Keys
+	newest := chain.Ref().Revision
 	for revision := inv.Revision + 1; revision <= newest; revision++ {
 		doc, _ := chain.At(revision)
 		if keys := doc.People[inv.user].Keys; !slices.Equal(keys, before) {

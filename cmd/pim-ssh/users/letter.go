@@ -36,7 +36,8 @@ func parseLetter(data []byte) (letter, error) {
 
 // poll calls step until it is done or fails. It continues while the brokers are unavailable, and warns once of each outage.
 func poll(ctx context.Context, env *cli.Env, step func() (done bool, err error)) error {
-	pauses, wasDown := backoff.Pauses{First: 200 * time.Millisecond, Max: 2 * time.Second}, false
+	pauses := backoff.Pauses{First: 200 * time.Millisecond, Max: 2 * time.Second}
+	wasDown := false
 	for {
 		done, err := step()
 		isDown := broker.KindOf(err) == broker.Unavailable

@@ -101,7 +101,8 @@ func (s *server) post(ctx context.Context, w http.ResponseWriter, r *http.Reques
 		s.refuse(w, http.StatusBadRequest, fmt.Sprintf("cannot read the form (the limit is %d bytes): %v", maxForm, err))
 		return
 	}
-	fields, back := r.PostForm, backTo(f, r.PostForm)
+	fields := r.PostForm
+	back := backTo(f, r.PostForm)
 	if fields.Has("refresh") { // a search within the form. It is posted so that no TOTP code gets into an address.
 		redirect(w, back)
 		return
@@ -156,7 +157,8 @@ func (s *server) act(ctx context.Context, id int, f form, fields url.Values, set
 			settled()
 		}))
 	}()
-	lines, isUnconfirmed := said.take(), errors.Is(err, requests.ErrUnconfirmed)
+	lines := said.take()
+	isUnconfirmed := errors.Is(err, requests.ErrUnconfirmed)
 	if isUnconfirmed {
 		s.env.Term.Warn("%s", err)
 		err = nil

@@ -68,7 +68,8 @@ func groupAlerts(rows []alertRow) (groups []alertGroup) {
 			groups = append(groups, alertGroup{few[alertRow]{Link: link}, a.Cause, a.Severity})
 		}
 		last := &groups[len(groups)-1]
-		last.Rows, last.Total = append(last.Rows, a), last.Total+1
+		last.Rows = append(last.Rows, a)
+		last.Total = last.Total + 1
 	}
 	return groups
 }

@@ -62,7 +62,8 @@ func readRecordedGrant(ctx context.Context, c *cli.Connection, query url.Values)
 	found := answer.Grants[len(answer.Grants)-1]
 	p := recordedGrantPage{recordRow: newRecordRow(found), Shown: audit.NewPageVerdict(s, found.Verdict, maxReasons)}
 	var dossier broker.Dossier
-	skip, all := layout.SkipOf(query), 0
+	skip := layout.SkipOf(query)
+	all := 0
 	err = s.Each(func(e event.Event, row summary.Event) error {
 		if _, isOwn := slices.BinarySearch(p.Events, row.Index); !isOwn {
 			return nil

@@ -136,5 +136,6 @@ func (k *cache[T]) refresh(drops int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	close(k.reading)
-	k.last, k.reading = r, nil
+	k.last = r
+	k.reading = nil
 }

@@ -121,7 +121,8 @@ func (l *connection) renew(ctx context.Context) error {
 		return broker.Refusef(broker.Unavailable, "", "pim-ssh web may be waiting in its terminal for your "+
 			"passphrase or a touch of your security key")
 	case err := <-l.renewing:
-		l.renewing, l.renewed = nil, l.env.Now()
+		l.renewing = nil
+		l.renewed = l.env.Now()
 		if err == nil && l.c != nil {
 			l.c.Close()
 			l.c = nil

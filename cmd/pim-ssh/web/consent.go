@@ -26,7 +26,12 @@ func (s *server) consentFor(id int, c *cli.Connection, onlyGivesUp bool, asking 
 		if onlyGivesUp && !isAllowed {
 			card = card.With([]term.Field{standingConsentNote})
 		}
-		s.actions.change(id, func(a *action) { a.Card, a.Question, a.Touch, a.Agreed = card, question, touch, isAllowed })
+		s.actions.change(id, func(a *action) {
+			a.Card = card
+			a.Question = question
+			a.Touch = touch
+			a.Agreed = isAllowed
+		})
 		if isAllowed {
 			s.env.Term.StderrCard(card)
 			s.env.Term.Warn("%s Yes, as you allowed earlier.", question)

@@ -25,7 +25,8 @@ type rights struct {
 
 // setFrame also drops whatever was read under other rights.
 func (s *server) setFrame(c *cli.Connection) {
-	doc, user := c.Policy(), c.Person()
+	doc := c.Policy()
+	user := c.Person()
 	f := frame{person: string(user), deployment: c.DeploymentName(), rights: rights{user, doc.Revision, doc.Auditor(user), doc.Operator(user)}}
 	for _, v := range s.views() {
 		if v.tab != "" && v.refuses(c) == "" {

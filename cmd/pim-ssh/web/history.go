@@ -33,9 +33,11 @@ func (s *server) readHistory(ctx context.Context, c *cli.Connection, query url.V
 	if err != nil {
 		return content{}, err
 	}
-	p, ended := historyPage{Notes: past.Notes, MayRequest: notAsker(c) == ""}, []ownRow(nil)
+	p := historyPage{Notes: past.Notes, MayRequest: notAsker(c) == ""}
+	ended := []ownRow(nil)
 	for _, e := range all {
-		r, row := e.Request, ownRow{Summary: e.Summary, Again: againLink(c, e.Request)}
+		r := e.Request
+		row := ownRow{Summary: e.Summary, Again: againLink(c, e.Request)}
 		if !requestview.IsOpen(r, c.Clock()) {
 			ended = append(ended, row)
 			continue

@@ -72,9 +72,11 @@ func (s *server) readHost(ctx context.Context, c *cli.Connection, query url.Valu
 	}
 	hosts.WarnOfCeilings(c, h)
 	hosts.WarnOfSignedOnly(c, h)
-	doc, p := c.Policy(), hostPage{Host: h, Row: newHostRow(h, c.Clock()), Oversees: c.Oversees()}
+	doc := c.Policy()
+	p := hostPage{Host: h, Row: newHostRow(h, c.Clock()), Oversees: c.Oversees()}
 	facts := h.Facts(c.Clock())
-	p.Facts, p.Folded = facts[1:len(facts)-1], facts[len(facts)-1:] // the first is its name, and the last its keys
+	p.Facts = facts[1 : len(facts)-1]
+	p.Folded = facts[len(facts)-1:] // the first is its name, and the last its keys
 	p.Roles = rolesWhere(doc, func(role statement.RoleName) bool { return doc.Roles[role].Hosts.Selects(name, h.Labels) })
 	p.Related, err = s.readRelated(ctx, c, subject{"host", string(name),
 		func(r requestview.Summary) bool { return coversHost(doc, r, name, h.Labels) },

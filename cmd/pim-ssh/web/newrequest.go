@@ -93,14 +93,16 @@ func (s *server) readAsk(ctx context.Context, c *cli.Connection, query url.Value
 	}
 	requests.WarnOfEligibilityEnd(c, name)
 	p := askPage{roleOffer: newRoleOffer(c, name), Typed: query, Approvers: requestview.WhoIsAsked(c.Policy(), name, c.Person(), c.Clock())}
-	p.Terms, p.Facts = newTermsForm(p.Role, query), givesFields(p.Role)
+	p.Terms = newTermsForm(p.Role, query)
+	p.Facts = givesFields(p.Role)
 	p.offerHosts(requests.EligibleHosts(c, name, enrolled), enrolled)
 	return content{"Request " + string(name), "ask", p}, nil
 }
 
 // offerHosts gives a box to each host that was chosen before, and to the first that match the search.
 func (p *askPage) offerHosts(eligible []statement.HostName, enrolled map[statement.HostName]client.Host) {
-	chosen, search := map[string]bool{}, strings.ToLower(strings.TrimSpace(p.Typed.Get("q")))
+	chosen := map[string]bool{}
+	search := strings.ToLower(strings.TrimSpace(p.Typed.Get("q")))
 	for _, word := range hostWords(p.Typed) {
 		chosen[word] = true
 	}

@@ -69,7 +69,8 @@ func (s *server) readRequest(ctx context.Context, c *cli.Connection, query url.V
 	switch {
 	case c.Owns(r):
 		collectCertificate(ctx, c, r)
-		p.Logins, p.Again = requests.Logins(ctx, c, r), againLink(c, current)
+		p.Logins = requests.Logins(ctx, c, r)
+		p.Again = againLink(c, current)
 		if requestview.StatusOf(current, c.Clock()) == requestview.Active && !hasPendingExtension {
 			p.offerExtension(c, r)
 		}
@@ -81,7 +82,9 @@ func (s *server) readRequest(ctx context.Context, c *cli.Connection, query url.V
 		} else {
 			p.Cannot = err.Error()
 		}
-		p.Narrow, p.NeedsReason, p.Code = len(r.Hosts) != 1 && r.Admin == "", role.ApproverReason, newCodeField(role, role.Factors.Approve)
+		p.Narrow = len(r.Hosts) != 1 && r.Admin == ""
+		p.NeedsReason = role.ApproverReason
+		p.Code = newCodeField(role, role.Factors.Approve)
 		p.Durations = durationChoices(r.Duration-1, query.Get("for"))
 	}
 	return content{p.Title(), "request", p}, nil
@@ -123,7 +126,8 @@ func decide(ctx context.Context, c *cli.Connection, fields url.Values, consent c
 	choice := requests.Choice{Verdict: statement.Verdict(fields.Get("verdict")), Reason: fields.Get("why")}
 	switch choice.Verdict {
 	case statement.Approve:
-		choice.Duration, choice.Code = strings.TrimSpace(fields.Get("for")), fields.Get("totp")
+		choice.Duration = strings.TrimSpace(fields.Get("for"))
+		choice.Code = fields.Get("totp")
 		choice.Hosts = hostWords(fields)
 	case statement.Deny:
 	default:
@@ -148,7 +152,8 @@ func hostWords(fields url.Values) []string {
 func end(ctx context.Context, c *cli.Connection, fields url.Values, consent cli.Consent) (link, error) {
 	r, err := findShown(ctx, c, fields)
 	next := link{"View it", "request?id=" + url.QueryEscape(fields.Get("id"))}
-	how, why := statement.How(fields.Get("how")), fields.Get("why")
+	how := statement.How(fields.Get("how"))
+	why := fields.Get("why")
 	if u, found := reader.FindUnverified(ctx, c.Client, fields.Get("id"), err); found {
 		return next, requests.EndUnverified(ctx, c, u, how, why, withReason(consent, why))
 	}

@@ -60,7 +60,8 @@ func (m members) String() string {
 }
 
 func newRoleRow(c *cli.Connection, name statement.RoleName) roleRow {
-	doc, r := c.Policy(), roleRow{roleOffer: newRoleOffer(c, name)}
+	doc := c.Policy()
+	r := roleRow{roleOffer: newRoleOffer(c, name)}
 	names := slices.Clone(r.Role.Eligible)
 	for _, e := range slices.Concat(r.Role.Dated, r.Role.Active) {
 		if e.Until == 0 || c.Clock() < e.Until {
@@ -99,7 +100,8 @@ type rolePage struct {
 }
 
 func (s *server) readRole(ctx context.Context, c *cli.Connection, query url.Values) (_ content, err error) {
-	doc, name := c.Policy(), statement.RoleName(query.Get("name"))
+	doc := c.Policy()
+	name := statement.RoleName(query.Get("name"))
 	role, known := doc.Roles[name]
 	if !known {
 		return content{}, cli.Missing("pim-ssh policy log", "The current policy has no role %.80s.", name)

@@ -60,7 +60,8 @@ func newServer(ctx context.Context, env *cli.Env, at netip.AddrPort, secret stri
 	s.past = newCache(ctx, s, requests.ReadPast, every[requests.Past](5*time.Minute))
 	s.doctor = newCache(ctx, s, readDoctor, every[int](time.Minute))
 	s.reader, s.audit = s.newReader(), &auditViews{reader: s.newReader(), player: s.newReader()}
-	s.actions.byID, s.asked = map[int]action{}, make(chan struct{}, 1)
+	s.actions.byID = map[int]action{}
+	s.asked = make(chan struct{}, 1)
 	s.setFrame(c)
 	return s, nil
 }
@@ -105,6 +106,7 @@ func redirect(w http.ResponseWriter, link string) {
 // showNotFound also answers for a deeper path, where relative links would not work.
 func (s *server) showNotFound(w http.ResponseWriter, _ *http.Request) {
 	p := s.page("Page not found", "")
-	p.Root, p.Problem = "/"+s.secret+"/", &layout.Problem{Text: "There is no page at this address."}
+	p.Root = "/" + s.secret + "/"
+	p.Problem = &layout.Problem{Text: "There is no page at this address."}
 	layout.Write(w, http.StatusNotFound, p)
 }

@@ -21,7 +21,8 @@ type situation struct {
 }
 
 func readSituation(ctx context.Context, c *cli.Connection) (now situation, err error) {
-	now.At, now.Unchecked = c.Clock(), map[string]string{}
+	now.At = c.Clock()
+	now.Unchecked = map[string]string{}
 	if now.Grants, err = requests.OpenGrants(ctx, c); err != nil {
 		return now, err
 	}

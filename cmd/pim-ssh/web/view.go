@@ -56,9 +56,11 @@ func (v view) refuses(c *cli.Connection) string {
 
 // show reads a view from the brokers and sends it.
 func (s *server) show(w http.ResponseWriter, r *http.Request, v view) {
-	ctx, timeout := r.Context(), v.timeout
+	ctx := r.Context()
+	timeout := v.timeout
 	if timeout == 0 {
-		ctx, timeout = context.WithoutCancel(ctx), readTimeout
+		ctx = context.WithoutCancel(ctx)
+		timeout = readTimeout
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, broker.Refusef(broker.Unavailable, "", "no response within %s", timeout))
 	defer cancel()
@@ -68,7 +70,8 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, v view) {
 	notes, err := cmp.Or(v.reader, s.reader).use(ctx, func(ctx context.Context, c *cli.Connection) (err error) {
 		s.setFrame(c)
 		if sentence := v.refuses(c); sentence != "" {
-			shown, status = content{cmp.Or(v.tab, "Access denied"), "sentence", sentence}, http.StatusForbidden
+			shown = content{cmp.Or(v.tab, "Access denied"), "sentence", sentence}
+			status = http.StatusForbidden
 		} else if shown, err = v.read(ctx, c, r.URL.Query()); err != nil {
 			return err
 		}
@@ -83,11 +86,16 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, v view) {
 		shown.title = "Not found"
 	}
 	p := s.page(cmp.Or(shown.title, v.tab, "Cannot show this page"), cmp.Or(v.under, v.path))
-	p.Body, p.Notes, p.Styles, p.Scripts = body, someOf(notes), v.styles, v.scripts
+	p.Body = body
+	p.Notes = someOf(notes)
+	p.Styles = v.styles
+	p.Scripts = v.scripts
 	p.Status = "Updated at " + s.env.Clock().String() + "."
 	p.Problem = s.formProblem(r.URL.Query())
 	if err != nil {
-		status, p.Problem, p.Status = statusOf(err), problemOf(err), "Could not load any data."
+		status = statusOf(err)
+		p.Problem = problemOf(err)
+		p.Status = "Could not load any data."
 	}
 	if status == http.StatusServiceUnavailable && !v.still {
 		p.Notes = append(p.Notes, "Leave this page open. It keeps trying to load.")

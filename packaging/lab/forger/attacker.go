@@ -82,7 +82,8 @@ func (a Attacker) CertificateSignedBy(ca ssh.Signer, d broker.Dossier, key ssh.S
 	edit func(*ssh.Certificate)) *ssh.Certificate {
 	a.T.Helper()
 	c := a.Certificate(d, key, edit)
-	c.SignatureKey, c.Signature = ca.PublicKey(), nil
+	c.SignatureKey = ca.PublicKey()
+	c.Signature = nil
 	bare := c.Marshal()
 	signature, err := ca.Sign(rand.Reader, bare[:len(bare)-4]) // without the length of the signature
 	a.must(err)

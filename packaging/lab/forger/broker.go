@@ -100,7 +100,8 @@ func (b *Broker) withOverride(next http.Handler) http.Handler {
 // all connections, so that hosts connect again.
 func (b *Broker) Impersonate(key ed25519.PrivateKey, instead http.HandlerFunc) {
 	b.mu.Lock()
-	b.key, b.override = key, instead
+	b.key = key
+	b.override = instead
 	conns := b.conns
 	b.conns = map[net.Conn]http.ConnState{}
 	clear(b.streams) // nobody listens until they call again
@@ -234,7 +235,8 @@ func (b *Broker) send(bytes []byte) {
 func (b *Broker) Freeze(frozen bool, skew statement.Seconds) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.frozen, b.skew = frozen, skew
+	b.frozen = frozen
+	b.skew = skew
 	if !frozen {
 		b.send(b.beatLine())
 	}

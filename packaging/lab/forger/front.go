@@ -97,7 +97,10 @@ func (f *Front) Show(t testing.TB, v View) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.size, f.record, f.pieces, f.listed = head.Size, tiles.FromFS(dir), v.Pieces, v.Listed
+	f.size = head.Size
+	f.record = tiles.FromFS(dir)
+	f.pieces = v.Pieces
+	f.listed = v.Listed
 }
 
 func (f *Front) file(w http.ResponseWriter, r *http.Request) {

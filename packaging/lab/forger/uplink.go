@@ -57,7 +57,8 @@ func (u *Uplink) answer(conn net.Conn) {
 	u.mu.Lock()
 	u.conns[conn] = true
 	if key, given := call.Identity.Public().(ssh.CryptoPublicKey); given {
-		u.session, u.identity = conn, key.CryptoPublicKey().(ed25519.PublicKey)
+		u.session = conn
+		u.identity = key.CryptoPublicKey().(ed25519.PublicKey)
 	}
 	if call.Op == link.OpWatch {
 		u.watches++
@@ -116,7 +117,8 @@ func (u *Uplink) Watches() int {
 // AskToSign asks the agent to sign bytes with the host's identity, whose public key it returns too.
 func (u *Uplink) AskToSign(data []byte) (identity ed25519.PublicKey, signature []byte, err error) {
 	u.mu.Lock()
-	session, identity := u.session, u.identity
+	session := u.session
+	identity = u.identity
 	u.mu.Unlock()
 	if session == nil {
 		return nil, nil, errors.New("the agent has opened no session")

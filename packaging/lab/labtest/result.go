@@ -50,7 +50,9 @@ func (l *Lab) run(t testing.TB, input string, args []string) Result {
 	t.Helper()
 	cmd := l.Command(args...)
 	var out, talk bytes.Buffer
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), &out, &talk
+	cmd.Stdin = strings.NewReader(input)
+	cmd.Stdout = &out
+	cmd.Stderr = &talk
 	begun := time.Now()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -78,7 +78,9 @@ func (l *Lab) open(machine string) *shell {
 	if err != nil || s.cmd.Start() != nil {
 		return nil
 	}
-	s.in, s.out, s.err = in, bufio.NewReader(out), bufio.NewReader(talk)
+	s.in = in
+	s.out = bufio.NewReader(out)
+	s.err = bufio.NewReader(talk)
 	go func() {
 		_, _ = s.cmd.Process.Wait()
 		close(s.ended)

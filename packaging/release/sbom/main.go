@@ -108,7 +108,8 @@ func findPrograms(folder string) (programs []program, err error) {
 func newBill(version string, at time.Time, programs []program) bill {
 	release := component{Ref: "pim-ssh", Type: "application", Name: "pim-ssh", Version: version}
 	b := bill{Format: "CycloneDX", SpecVersion: "1.6", Version: 1, Metadata: metadata{at, release}}
-	whole, modules := dependency{Ref: release.Ref}, map[string]component{}
+	whole := dependency{Ref: release.Ref}
+	modules := map[string]component{}
 	for _, p := range programs {
 		p.Version = version
 		needs := dependency{Ref: p.Ref}
@@ -116,7 +117,8 @@ func newBill(version string, at time.Time, programs []program) bill {
 			modules[module.Ref] = module
 			needs.DependsOn = append(needs.DependsOn, module.Ref)
 		}
-		b.Components, b.Dependencies = append(b.Components, p.component), append(b.Dependencies, needs)
+		b.Components = append(b.Components, p.component)
+		b.Dependencies = append(b.Dependencies, needs)
 		whole.DependsOn = append(whole.DependsOn, p.Ref)
 	}
 	for _, ref := range slices.Sorted(maps.Keys(modules)) {

@@ -43,7 +43,10 @@ func New(m *hosttest.Machine, newReporter func(*ledger.Ledger, *storage.Spool) (
 			m.T.Fatal(err)
 		}
 	}
-	files, runDir, clocks, log := m.Spool(), filepath.Join(m.Dir, "run"), m.Clock.Clock(), m.Log.Logger()
+	files := m.Spool()
+	runDir := filepath.Join(m.Dir, "run")
+	clocks := m.Clock.Clock()
+	log := m.Log.Logger()
 	l, err := ledger.Open(ledger.Config{Spool: files, RunDir: runDir, EnforcingDir: filepath.Join(m.Dir, "enforcing"),
 		MachineID: hosttest.MachineID, BootID: m.BootID, Limits: ledger.DefaultLimits(), Clock: clocks, Random: rand.Reader,
 		Log: log})

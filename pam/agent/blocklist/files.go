@@ -117,7 +117,9 @@ func (l *List) Sync(doc *policy.Document) {
 		} else {
 			wasChanged, err = storage.Wait(&l.disk, func() (bool, error) { return l.syncFile(f) })
 		}
-		hadGap, f.failed, errs = hadGap && (wasChanged || hadFailed), err != nil, append(errs, err)
+		hadGap = hadGap && (wasChanged || hadFailed)
+		f.failed = err != nil
+		errs = append(errs, err)
 	}
 	if hadGap {
 		fresh = l.keys()
@@ -171,7 +173,8 @@ func (l *List) syncFile(f *listFile) (wasChanged bool, err error) {
 	info, _ := os.Lstat(f.path) // nil if it is missing
 	wasChanged = f.changes != 0 && !isSameVersion(info, f.seen)
 	l.mu.Lock()
-	changes, text := l.changes, []byte(nil)
+	changes := l.changes
+	text := []byte(nil)
 	isDue := wasChanged || f.changes != changes
 	if isDue {
 		text = formatList(l.blocked)
@@ -181,7 +184,8 @@ func (l *List) syncFile(f *listFile) (wasChanged bool, err error) {
 		return false, nil
 	}
 	if len(text) > 0 && bytes.Equal(readRegular(f.path), text) {
-		f.seen, f.changes = info, changes
+		f.seen = info
+		f.changes = changes
 		return false, nil
 	}
 	if wasChanged {
@@ -220,13 +224,15 @@ func (l *List) noteRepair(f *listFile) {
 	l.config.Log.Error("the list of blocked keys is missing or was changed; restoring it", "file", f.path)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.repaired, l.repairedAt = f.path, l.config.Clock.Boot()
+	l.repaired = f.path
+	l.repairedAt = l.config.Clock.Boot()
 }
 
 // writeCount notes how many keys are blocked. While keys are lost the old number stays, for the next agent.
 func (l *List) writeCount() error {
 	l.mu.Lock()
-	count, isComplete := len(l.blocked), l.lost == 0
+	count := len(l.blocked)
+	isComplete := l.lost == 0
 	l.mu.Unlock()
 	if count == l.count || !isComplete {
 		return nil

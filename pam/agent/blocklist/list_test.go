@@ -33,7 +33,8 @@ type host struct {
 
 func newHost(t *testing.T) *host {
 	h := &host{t: t, enforcing: true, Deployment: brokertest.New(t, func(doc *policy.Document) {
-		doc.Stewards.People, doc.Operators = []statement.Person{"carol", "dave"}, []statement.Person{"dave", "frank"}
+		doc.Stewards.People = []statement.Person{"carol", "dave"}
+		doc.Operators = []statement.Person{"dave", "frank"}
 	})}
 	h.bob = h.keyOf("bob")
 	boot := func() time.Duration {
@@ -80,7 +81,8 @@ func (h *host) sign(by statement.Person, lift bool, ahead statement.Seconds) sta
 
 func (h *host) signOf(by, of statement.Person, key statement.Key, lift bool, ahead statement.Seconds) statement.Proof {
 	head := h.Head(statement.KindBlock, by)
-	head.Created, head.NotAfter = head.Created.Add(ahead), head.NotAfter.Add(ahead)
+	head.Created = head.Created.Add(ahead)
+	head.NotAfter = head.NotAfter.Add(ahead)
 	return h.Sign(statement.Block{Head: head, Of: of, Keys: []statement.Key{key}, Lift: lift, Why: "INC-51"}, by)
 }
 
@@ -125,7 +127,8 @@ func (h *host) replaceKey(p statement.Person) func(*policy.Document) {
 func (h *host) makeBobsKeyACustodians() {
 	h.revise(func(doc *policy.Document) {
 		h.replaceKey("bob")(doc)
-		doc.V, doc.Breakglass = 4, h.Custodians(3600)
+		doc.V = 4
+		doc.Breakglass = h.Custodians(3600)
 		doc.Breakglass.Custodians["c1"] = h.bob
 	})
 }
@@ -345,7 +348,8 @@ func TestGrantThatABlockedKeySignedIsRefused(t *testing.T) {
 	h.take(h.sign("frank", false, 0))
 	ask := func(p statement.Person) statement.Proof { return h.Ask(p, "db-admin", "db1", 600, h.Keys[p], nil) }
 	request := ask("alice")
-	carols, bobs := h.Approve("carol", request, nil), h.Approve("bob", request, nil)
+	carols := h.Approve("carol", request, nil)
+	bobs := h.Approve("bob", request, nil)
 	certificate := h.Sign(statement.Certificate{Head: h.Head(statement.KindCertificate, "bob"),
 		Grant: string(broker.StemOf(request.Hash()).Grant()), Key: h.bob}, "bob")
 	h.must(h.CheckSigners("", broker.SignersOf(broker.Dossier{Request: request, Decisions: []statement.Proof{carols}})))
@@ -383,7 +387,8 @@ func TestLoginFromBeforeTheBlockGetsNoSudo(t *testing.T) {
 	h.must(os.Truncate(session+"/cgroup.procs", 0))
 	want("that session is over", "bob", "")
 
-	h.ahead, h.enforcing = 0, false
+	h.ahead = 0
+	h.enforcing = false
 	h.sync()
 	h.enforcing = true
 	h.sync()

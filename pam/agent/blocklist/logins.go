@@ -56,7 +56,8 @@ func readLogins(c Config) (logins earlierLogins) {
 // takePending returns the keys that could open accounts until now.
 func (l *List) takePending(enforcing bool) []statement.Key {
 	l.mu.Lock()
-	keys, observed := l.logins.pending, l.logins.Observed
+	keys := l.logins.pending
+	observed := l.logins.Observed
 	l.logins.pending = nil
 	l.mu.Unlock()
 	if observed && enforcing {
@@ -74,7 +75,8 @@ func (l *List) noteLogins(keys []statement.Key, enforcing bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if observed := !enforcing && len(l.blocked) > 0; observed != l.logins.Observed {
-		l.logins.Observed, l.logins.unsaved = observed, true
+		l.logins.Observed = observed
+		l.logins.unsaved = true
 	}
 	if len(keys) > 0 {
 		l.logins.add(now)
@@ -102,7 +104,8 @@ func (e *earlierLogins) add(now moment) {
 			kept = append(kept, m)
 		}
 	}
-	e.Moments, e.unsaved = append(kept, now), true
+	e.Moments = append(kept, now)
+	e.unsaved = true
 }
 
 // loginCgroups lists the sessions and user managers of all accounts. Without privilege a process can move among those

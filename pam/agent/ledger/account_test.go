@@ -17,10 +17,13 @@ func TestAClaimedAccountGetsNothingUntilItIsChecked(t *testing.T) {
 	corp := brokertest.NewProvider(t, "corp")
 	d := brokertest.New(t, func(doc *policy.Document) {
 		corp.AddTo(doc)
-		issuer, role := doc.Issuers["corp"], doc.Roles["db-admin"]
+		issuer := doc.Issuers["corp"]
+		role := doc.Roles["db-admin"]
 		issuer.Account = "login"
-		role.Eligible, role.Groups = append([]policy.Name{"corp:dba"}, role.Eligible...), []policy.UnixGroup{"www"}
-		doc.Issuers["corp"], doc.Roles["db-admin"] = issuer, role
+		role.Eligible = append([]policy.Name{"corp:dba"}, role.Eligible...)
+		role.Groups = []policy.UnixGroup{"www"}
+		doc.Issuers["corp"] = issuer
+		doc.Roles["db-admin"] = role
 		role.OwnAccount = policy.OwnAccountCreate
 		doc.Roles["create"] = role
 	})
@@ -40,7 +43,9 @@ func TestAClaimedAccountGetsNothingUntilItIsChecked(t *testing.T) {
 			t.Errorf("%+v, %v; want the account %q", g, err, want)
 		}
 	}
-	listed, toMake, claimed := give("alice", "db-admin"), give("alice", "create"), give("zoe@corp", "db-admin")
+	listed := give("alice", "db-admin")
+	toMake := give("alice", "create")
+	claimed := give("zoe@corp", "db-admin")
 	l.SetAccount("unknown", "Zoe", "zoe")
 	l.SetAccount(listed, "alice", "zoe")
 	l.SetAccount(claimed, "yann", "yann")

@@ -51,7 +51,8 @@ func TestThreatAHostVerifiesTheMFAOfAdmins(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := brokertest.New(t, func(doc *policy.Document) { brokertest.AddSecurityKeys(doc, "dave") })
-			plain, pin := d.Keys["dave"], brokertest.SecurityKey("dave")
+			plain := d.Keys["dave"]
+			pin := brokertest.SecurityKey("dave")
 			d.AdoptPolicy(d.SignPolicyWith(d.NextPolicy(func(doc *policy.Document) {
 				brokertest.RequireAdminFactor(doc, policy.SecurityKey)
 				doc.Pins = map[statement.Key][]policy.Pin{signtest.Public(plain): nil, signtest.Public(pin): nil}

@@ -21,7 +21,8 @@ func newMachineWithCustodians(t *testing.T) (*hosttest.Machine, statement.Proof)
 	t.Helper()
 	d := brokertest.New(t, nil)
 	d.AdoptPolicy(d.SignPolicy(d.NextPolicy(func(doc *policy.Document) {
-		doc.V, doc.Breakglass = 4, d.Custodians(3600)
+		doc.V = 4
+		doc.Breakglass = d.Custodians(3600)
 	}), "dave"))
 	rescue := d.SignPolicy(d.NextPolicy(func(doc *policy.Document) {
 		doc.Stewards.People = []statement.Person{"carol"}

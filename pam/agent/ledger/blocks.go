@@ -13,7 +13,8 @@ import (
 // takeBlocks applies the blocks and lifts of a frame, and has them written before the next frame is read. One that is
 // refused is logged, and holds up nothing else.
 func (r *Receiver) takeBlocks(frame watch.BlocksFrame) {
-	l, chain := r.ledger, r.ledger.Chain()
+	l := r.ledger
+	chain := r.ledger.Chain()
 	for _, s := range frame.Keys {
 		if err := l.blocks.Take(chain, s.Key, s.Proof); err != nil && !r.throttle.Recently("block", clock.LogPause) {
 			l.log.Error("refused a signed message that blocks or unblocks a key", "key", s.Key.Fingerprint(), "error", err)

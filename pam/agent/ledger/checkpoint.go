@@ -112,7 +112,8 @@ func (r *Receiver) checkContinues(seen, shown audit.Signed, source audit.Source)
 // once. Errors are not logged: only the stream shows a restore, and its first beat is compared with the record in any
 // case.
 func (r *Receiver) ProveNewRecord(source audit.Source) {
-	l, chain := r.ledger, r.ledger.Chain()
+	l := r.ledger
+	chain := r.ledger.Chain()
 	seen := r.verifiedCheckpoint(chain)
 	if seen == nil {
 		return

@@ -254,7 +254,8 @@ func TestRemovedBrokersCheckpointIsForgotten(t *testing.T) {
 	d, second := newDeploymentWithTwoBrokers(t)
 	m := hosttest.NewMachine(t, d)
 	a := openLedger(m)
-	forked, honest := hosttest.NewRecord(t, 300, 5), hosttest.NewRecord(t, 300, hosttest.Unchanged)
+	forked := hosttest.NewRecord(t, 300, 5)
+	honest := hosttest.NewRecord(t, 300, hosttest.Unchanged)
 	if err := a.takeCheckpoint(forked.Signed(t, d, second), forked.Source()); err != nil {
 		t.Fatal(err)
 	}
@@ -307,7 +308,9 @@ func TestThreatFalseFramesAreLoggedAtALimitedRate(t *testing.T) {
 			if err := a.takeCheckpoint(first.Signed(t, deployment, deployment.LogKey), first.Source()); err != nil {
 				t.Fatal(err)
 			}
-			evidence, written, start := a.spool.Path(storage.AsideDir, storage.CheckpointFile+"-b1"), 0, a.clock.Boot()
+			evidence := a.spool.Path(storage.AsideDir, storage.CheckpointFile+"-b1")
+			written := 0
+			start := a.clock.Boot()
 			stream := a.NewStream(false, hosttest.NewRecord(t, 40, hosttest.Unchanged).Source())
 			show := func(i int) {
 				if err := stream.Take(c.frame(i, a.clock.Now())); err != nil {
@@ -320,7 +323,8 @@ func TestThreatFalseFramesAreLoggedAtALimitedRate(t *testing.T) {
 			for i := range 20 {
 				show(i)
 			}
-			logged, most := strings.Count(m.Log.String(), c.said), 1+int((a.clock.Boot()-start)/c.again)
+			logged := strings.Count(m.Log.String(), c.said)
+			most := 1 + int((a.clock.Boot()-start)/c.again)
 			if logged < 1 || logged > most || written > most {
 				t.Errorf("20 frames: said %d times, evidence written %d times; want %d\n%s", logged, written, most,
 					m.Log)

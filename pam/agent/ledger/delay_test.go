@@ -19,7 +19,9 @@ func newMachineWithDelay(t *testing.T) (*hosttest.Machine, *testLedger) {
 	t.Helper()
 	d := brokertest.New(t, nil)
 	d.AdoptPolicy(d.SignPolicy(d.NextPolicy(func(doc *policy.Document) {
-		doc.V, doc.Breakglass, doc.Stewards.Delay = policy.Version, d.Custodians(60), 3600
+		doc.V = policy.Version
+		doc.Breakglass = d.Custodians(60)
+		doc.Stewards.Delay = 3600
 	}), "dave"))
 	m := hosttest.NewMachine(t, d)
 	a := openLedger(m)
@@ -94,7 +96,8 @@ func TestEachRevisionWaitsForItsOwnDelay(t *testing.T) {
 	m, a := newMachineWithDelay(t)
 	m.Clock.Stop()
 	m.Clock.Set(0, time.Second-m.Clock.Boot()%time.Second)
-	first, second := signNewAuditor(m, "alice"), signNewAuditor(m, "mallory")
+	first := signNewAuditor(m, "alice")
+	second := signNewAuditor(m, "mallory")
 	a.handleFrames(t, nil, watch.Frame{Announced: &m.Deployment.Chain.Proofs()[1]}, watch.Frame{Announced: first})
 	m.Clock.Pass(50 * time.Minute)
 	a.handleFrames(t, nil, beatOf(m), watch.Frame{Policy: second}, watch.Frame{Announced: second})

@@ -15,7 +15,8 @@ func TestAHostThatNeedsTheListAsksAgainAfterABrokerThatIsBehind(t *testing.T) {
 	l := openLedger(hosttest.NewMachine(t, brokertest.New(t, nil)))
 	beat := func(s *Stream, index uint64) error { return s.Take(watch.Frame{Beat: brokertest.Now(), Index: &index}) }
 	behind := l.NewStream(true, nil)
-	behind.receiver.reachedIndex, behind.receiver.ledger.needsList = 10, true
+	behind.receiver.reachedIndex = 10
+	behind.receiver.ledger.needsList = true
 
 	if err := beat(behind, 9); err != nil || !l.Snapshot().needsList {
 		t.Fatalf("the list of a broker that is behind was accepted (%v)", err)

@@ -26,8 +26,10 @@ func (l *Ledger) end(h *heldDossier, how storage.EndedHow) error {
 		l.mu.Unlock()
 		return nil
 	}
-	request, t := h.dossier.Request.Hash(), storage.Tombstone{How: how, At: l.clock.Now(), Span: h.dossier.Span()}
-	h.grant.Tombstone, h.grant.Unreported = &t, true
+	request := h.dossier.Request.Hash()
+	t := storage.Tombstone{How: how, At: l.clock.Now(), Span: h.dossier.Span()}
+	h.grant.Tombstone = &t
+	h.grant.Unreported = true
 	l.tombstones[request] = t
 	l.mu.Unlock()
 	return l.saveTombstone(request, t)

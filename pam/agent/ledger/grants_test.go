@@ -18,7 +18,8 @@ import (
 
 func TestOnlyProvedGrantsThatHaveNotEndedAreFound(t *testing.T) {
 	h := newAgingHost(t)
-	live, revoked := h.grant("alice"), h.revoke(h.grant("alice"))
+	live := h.grant("alice")
+	revoked := h.revoke(h.grant("alice"))
 	h.grant("erin")
 	unapproved := h.show(broker.Dossier{Request: h.request("alice", nil)}, false)
 	unknown := h.approve(h.request("alice", nil)).Stem()
@@ -72,7 +73,10 @@ func TestExtensionContinuesTheSameAccessWithoutAGap(t *testing.T) {
 		"of another user":  {func(g *Grant) { g.Person = "erin" }, false},
 		"of another role":  {func(g *Grant) { g.Role = "root" }, false},
 		"after a gap":      {func(g *Grant) { g.From = earlier.Until + 1 }, false},
-		"no longer":        {func(g *Grant) { g.From, g.Until = earlier.From, earlier.Until }, false},
+		"no longer": {func(g *Grant) {
+			g.From = earlier.From
+			g.Until = earlier.Until
+		}, false},
 		"for another host": {func(g *Grant) { g.Hosts = []statement.HostName{"db2"} }, false},
 	} {
 		g, _ := h.Lookup(second.Stem())
@@ -109,7 +113,8 @@ func TestLaterProofsAddToAGrantAndKeepItsEnd(t *testing.T) {
 
 func TestARevisionEndsForGoodWhatItNoLongerAllows(t *testing.T) {
 	h := newAgingHost(t)
-	lost, revoked := h.grant("alice"), h.revoke(h.grant("erin"))
+	lost := h.grant("alice")
+	revoked := h.revoke(h.grant("erin"))
 	request := h.request("erin", nil)
 	h.show(broker.Dossier{Request: request}, false)
 	for _, engineers := range [][]statement.Person{{"erin"}, {"alice", "erin"}} {

@@ -15,7 +15,8 @@ func TestThreatAProvidersLoginUsesAnotherKeysSudo(t *testing.T) {
 	word := func(person statement.Person, key statement.Key) broker.Grant {
 		return broker.Grant{Person: person, SignIn: &policy.SignIn{Person: person, Subject: "1", Key: key}}
 	}
-	listed, signedIn := broker.Grant{Person: "alice"}, word("alice", "hers")
+	listed := broker.Grant{Person: "alice"}
+	signedIn := word("alice", "hers")
 	signedIn.SignIn.Listed = true
 	for name, one := range map[string]struct {
 		a, b broker.Grant

@@ -229,8 +229,10 @@ func TestAHostKeepsItsModeWhileTheDiskHangs(t *testing.T) {
 
 func TestReloadTakesAccessAwayAndGivesNoneBack(t *testing.T) {
 	h := newAgingHost(t)
-	dropped, revoked := h.grant("alice"), h.revoke(h.grant("erin"))
-	newest, contact := h.Snapshot().NewestTime, h.clock.Now()-100
+	dropped := h.grant("alice")
+	revoked := h.revoke(h.grant("erin"))
+	newest := h.Snapshot().NewestTime
+	contact := h.clock.Now() - 100
 	h.spool.DropDossier(dropped.Stem())
 	h.spool.DropDossier(revoked.Stem())
 	h.must(errors.Join(h.spool.PutTime(storage.NewestTimeFile, newest-100), h.spool.PutTime(storage.ContactFile, contact),
@@ -262,7 +264,8 @@ func TestReloadTakesAccessAwayAndGivesNoneBack(t *testing.T) {
 func TestAForkOrALostRevisionStillStopsGrantingAfterTheNextRevision(t *testing.T) {
 	for _, isFork := range []bool{true, false} {
 		h := newAgingHost(t)
-		two, other := hosttest.NextRevision(h.d, replaceBroker), hosttest.NextRevision(h.d, replaceBroker)
+		two := hosttest.NextRevision(h.d, replaceBroker)
+		other := hosttest.NextRevision(h.d, replaceBroker)
 		h.d.Chain = two
 		three := hosttest.NextRevision(h.d, func(*policy.Document) {})
 		h.must(h.takePolicy(two.Proofs()[1]))

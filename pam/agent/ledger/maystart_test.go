@@ -39,13 +39,15 @@ func TestStaleHostStartsNothing(t *testing.T) {
 		"window, never a beat":                             {window, 0, 0, true, true},
 	} {
 		t.Run(sentence, func(t *testing.T) {
-			wall, boot := time.Unix(2_000_000_000, 0), 1000*time.Hour
+			wall := time.Unix(2_000_000_000, 0)
+			boot := 1000 * time.Hour
 			clocks := clock.Clock{Wall: func() time.Time { return wall }, Boot: func() time.Duration { return boot }}
 			var h Contact
 			if !c.never {
 				h = contactAt(clocks.Now(), clocks)
 			}
-			wall, boot = wall.Add(c.silent-c.back), boot+c.silent
+			wall = wall.Add(c.silent - c.back)
+			boot = boot + c.silent
 			if err := h.CheckFresh(c.offline, clocks.Moment()); (err == nil) != c.starts {
 				t.Errorf("got %v, want starts %v", err, c.starts)
 			}
@@ -71,7 +73,8 @@ func TestWhatStopsStartsAndExtensions(t *testing.T) {
 	h := newAgingHost(t)
 	grant, _ := h.Lookup(h.grant("alice").Stem())
 	now := h.clock.Now()
-	behind, ahead := now.Add(clock.MaxBehind), now.Add(broker.MaxAhead)
+	behind := now.Add(clock.MaxBehind)
+	ahead := now.Add(broker.MaxAhead)
 	for name, c := range map[string]struct {
 		edit            func(*Snapshot, *broker.Grant)
 		starts, extends bool
@@ -86,12 +89,15 @@ func TestWhatStopsStartsAndExtensions(t *testing.T) {
 		"a signer's clock ahead": {func(_ *Snapshot, g *broker.Grant) { g.Newest = ahead }, true, true},
 		"one further ahead":      {func(_ *Snapshot, g *broker.Grant) { g.Newest = ahead + 1 }, false, false},
 		"no contact under strict": {func(s *Snapshot, g *broker.Grant) {
-			s.Contact, g.Offline.Mode = Contact{}, policy.OfflineStrict
+			s.Contact = Contact{}
+			g.Offline.Mode = policy.OfflineStrict
 		}, false, true},
 	} {
-		s, g := h.Snapshot(), grant.Grant
+		s := h.Snapshot()
+		g := grant.Grant
 		c.edit(&s, &g)
-		start, extend := s.MayStartPart(finding.Sudo, g), s.MayExtend(g)
+		start := s.MayStartPart(finding.Sudo, g)
+		extend := s.MayExtend(g)
 		if (start == nil) != c.starts || (extend == nil) != c.extends {
 			t.Errorf("%s: start: %v; extension: %v", name, start, extend)
 		}

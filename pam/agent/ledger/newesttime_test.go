@@ -18,7 +18,8 @@ import (
 func TestNewestTimeIsLoweredOnlyWhileABrokerAgreesWithTheClock(t *testing.T) {
 	h := newAgingHost(t)
 	h.m.Clock.Pass(time.Second - time.Duration(h.clock.Wall().Nanosecond()))
-	now, boot := h.clock.Now(), h.clock.Boot()
+	now := h.clock.Now()
+	boot := h.clock.Boot()
 	const limit = clock.MaxBehind
 	for name, c := range map[string]struct {
 		wallAge, bootAge      statement.Seconds // of the last contact
@@ -32,7 +33,8 @@ func TestNewestTimeIsLoweredOnlyWhileABrokerAgreesWithTheClock(t *testing.T) {
 		"a newest time that locks nobody": {0, 0, 0, limit, limit},
 	} {
 		h.contact = Contact{Wall: now.Add(-c.wallAge), Boot: boot - c.bootAge.Std()}
-		h.certain, h.newestTime = certainTime{time: now.Add(c.certain), boot: boot}, now.Add(c.newest)
+		h.certain = certainTime{time: now.Add(c.certain), boot: boot}
+		h.newestTime = now.Add(c.newest)
 		h.Maintain()
 		if h.Snapshot().NewestTime != now.Add(c.want) {
 			t.Errorf("%s: it is %d s ahead, want %d", name, h.Snapshot().NewestTime.Sub(now), c.want)

@@ -128,11 +128,13 @@ func (l *Ledger) idleEnds(onMachine []broker.Stem) []idleEnd {
 // lapsed ones included. Beyond maxCarrying of one person's, the later ones are left out: when they go, that person's
 // oldest sessions end. The caller holds mu.
 func (l *Ledger) inUse(onMachine []broker.Stem) map[broker.Stem]bool {
-	extensions, inUse := l.extensions(), map[broker.Stem]bool{}
+	extensions := l.extensions()
+	inUse := map[broker.Stem]bool{}
 	var next []*heldDossier
 	for _, stem := range onMachine {
 		if h := l.dossiers[stem]; h != nil {
-			inUse[stem], next = true, append(next, h)
+			inUse[stem] = true
+			next = append(next, h)
 		}
 	}
 	carrying := map[statement.Person]int{}
@@ -141,7 +143,8 @@ func (l *Ledger) inUse(onMachine []broker.Stem) map[broker.Stem]bool {
 			h := l.dossiers[stem]
 			if !inUse[stem] && h.grant.IsExtensionOf(next[i].grant.Grant, l.host) && carrying[h.grant.Person] < maxCarrying {
 				carrying[h.grant.Person]++
-				inUse[stem], next = true, append(next, h)
+				inUse[stem] = true
+				next = append(next, h)
 			}
 		}
 	}

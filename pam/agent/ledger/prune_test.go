@@ -68,7 +68,9 @@ func (h *agingHost) restart() { h.testLedger = h.reopen() }
 func (h *agingHost) request(p statement.Person, edit func(*statement.Request)) statement.Proof {
 	now := h.clock.Now()
 	return h.d.Ask(p, "db-admin", "db1", 600, h.d.Keys[p], func(r *statement.Request) {
-		r.Created, r.NotAfter, r.Expires = now, now+3600, now+3600
+		r.Created = now
+		r.NotAfter = now + 3600
+		r.Expires = now + 3600
 		if edit != nil {
 			edit(r)
 		}
@@ -79,7 +81,10 @@ func (h *agingHost) request(p statement.Person, edit func(*statement.Request)) s
 func (h *agingHost) approve(request statement.Proof) broker.Dossier {
 	now := h.clock.Now()
 	return broker.Dossier{Request: request, Decisions: []statement.Proof{
-		h.d.Approve("bob", request, func(d *statement.Decision) { d.Created, d.NotAfter = now, now+3600 })}}
+		h.d.Approve("bob", request, func(d *statement.Decision) {
+			d.Created = now
+			d.NotAfter = now + 3600
+		})}}
 }
 
 // show sends a dossier and checks whether it opens.
@@ -151,7 +156,8 @@ func TestExpiredTombstonesReopenNothing(t *testing.T) {
 		t.Run(sentence, func(t *testing.T) {
 			h := newAgingHost(t)
 			then := h.clock.Now()
-			revoked, lapsed := h.revoke(h.grant("alice")), h.grant("erin")
+			revoked := h.revoke(h.grant("alice"))
+			lapsed := h.grant("erin")
 			withdrawn := h.approve(h.request("alice", nil))
 			h.end(withdrawn, broker.EndedByWithdraw)
 			h.pass(day)
@@ -194,8 +200,11 @@ func TestTombstoneLastsAsLongAsItsRequestCanOpen(t *testing.T) {
 func TestOnePersonsWithdrawalsDisplaceOnlyTheirOwn(t *testing.T) {
 	h := newAgingHost(t)
 	h.config.Limits.Tombstones = 16
-	waiting, live, revoked := h.request("erin", nil), h.grant("erin"), h.revoke(h.grant("erin"))
-	ownLive, withdrawn := h.grant("alice"), h.approve(h.request("alice", nil))
+	waiting := h.request("erin", nil)
+	live := h.grant("erin")
+	revoked := h.revoke(h.grant("erin"))
+	ownLive := h.grant("alice")
+	withdrawn := h.approve(h.request("alice", nil))
 	h.end(withdrawn, broker.EndedByWithdraw)
 	h.reporter.Flush()
 	reports := h.m.CountFiles(storage.ReportDir)
@@ -252,10 +261,13 @@ func TestThreatInventedEndsLockNobodyOutForGood(t *testing.T) {
 // 0.2.0 kept every tombstone, without a span, and broke its stream at 65 536. Brokers of 0.2.0 send no span either.
 func TestHostWithTheTombstonesOfYearsRecovers(t *testing.T) {
 	h := newAgingHost(t)
-	live, revoked := h.grant("alice"), h.approve(h.request("erin", nil))
-	count, limit := 1<<16, DefaultLimits().Tombstones
+	live := h.grant("alice")
+	revoked := h.approve(h.request("erin", nil))
+	count := 1 << 16
+	limit := DefaultLimits().Tombstones
 	if !soak.On {
-		count, limit = 3000, 500
+		count = 3000
+		limit = 500
 	}
 	put := func(request statement.Hash, at statement.Time) {
 		h.must(os.WriteFile(h.spool.Path(storage.TombstoneDir, request.String()+".json"),
@@ -301,7 +313,8 @@ func TestClockThatWasAheadLocksNobodyOut(t *testing.T) {
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			h := newAgingHost(t)
-			now, revoked := h.clock.Now(), h.revoke(h.grant("alice"))
+			now := h.clock.Now()
+			revoked := h.revoke(h.grant("alice"))
 			h.m.Clock.Set(3650*day, time.Hour)
 			c.meanwhile(h)
 			h.setClockTo(now + 3600)
@@ -323,7 +336,8 @@ func TestClockThatWasAheadLocksNobodyOut(t *testing.T) {
 func TestThreatBrokerAndClockSetBackOpenNoOldWindow(t *testing.T) {
 	h := newAgingHost(t)
 	h.pass(time.Hour)
-	then, keptBack := h.clock.Now(), h.approve(h.request("alice", nil))
+	then := h.clock.Now()
+	keptBack := h.approve(h.request("alice", nil))
 	h.m.Clock.Pass(time.Hour)
 	h.runLoop()
 	h.setClockTo(then + 5)
@@ -339,7 +353,8 @@ func TestThreatBrokerAndClockSetBackOpenNoOldWindow(t *testing.T) {
 func TestThreatTimeWithoutAnAgentIsNotTakenBack(t *testing.T) {
 	h := newAgingHost(t)
 	h.pass(time.Hour)
-	then, keptBack := h.clock.Now(), h.approve(h.request("alice", nil))
+	then := h.clock.Now()
+	keptBack := h.approve(h.request("alice", nil))
 	h.m.Clock.Pass(time.Hour)
 	h.restart()
 	h.runLoop()
@@ -369,7 +384,8 @@ func TestThreatClockDoesNotChangeTheAgeOfTheLastContact(t *testing.T) {
 func TestDossiersThatOpenNothingAreBounded(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := hosttest.NewMachine(t, deployment)
-	live, ended := hosttest.DBAdminDossier("alice", "db1")(deployment), hosttest.DBAdminDossier("erin", "db1")(deployment)
+	live := hosttest.DBAdminDossier("alice", "db1")(deployment)
+	ended := hosttest.DBAdminDossier("erin", "db1")(deployment)
 	a := openLedger(m)
 	a.config.Limits.Dossiers = 5
 	for _, d := range []broker.Dossier{live, ended} {
@@ -421,7 +437,8 @@ func TestOnePersonsExtensionsThatStayAreLimited(t *testing.T) {
 			stem := broker.Stem(fmt.Sprint(person, int(n)))
 			g := broker.Grant{ID: stem.Grant(), Person: person, Extends: before, From: n + 1, Until: n + 2,
 				Hosts: []statement.HostName{"db1"}, Reach: policy.Selector{Any: true}}
-			l.dossiers[stem], before = &heldDossier{grant: Grant{Grant: g}}, g.ID
+			l.dossiers[stem] = &heldDossier{grant: Grant{Grant: g}}
+			before = g.ID
 		}
 	}
 	if busy := l.inUse([]broker.Stem{"alice0", "erin0"}); len(busy) != 1+maxCarrying+1+3 || !busy["erin3"] {

@@ -111,7 +111,8 @@ func TestARemovedMachineIsEnrolledAnew(t *testing.T) {
 	if err := a.takeDossier(d); err != nil {
 		t.Fatal(err)
 	}
-	before, floor := a.enrolment.Identity, a.newestTime
+	before := a.enrolment.Identity
+	floor := a.newestTime
 	if err := a.takeRemoval(hosttest.SignRemoval(a.enrolment.Identity, deployment, nil)); a.Snapshot().Removed == nil {
 		t.Fatal(err)
 	}
@@ -139,12 +140,14 @@ func TestARemovedMachineIsEnrolledAnew(t *testing.T) {
 }
 
 func TestANewEnrolmentKeepsTheNewerPolicy(t *testing.T) {
-	d, other := brokertest.New(t, nil), brokertest.New(t, nil)
+	d := brokertest.New(t, nil)
+	other := brokertest.New(t, nil)
 	first := d.Chain
 	expiringIn := func(days statement.Time) policy.Chain {
 		return hosttest.NextRevision(d, func(doc *policy.Document) { doc.Expires = brokertest.Now() + days*24*3600 })
 	}
-	second, fork := expiringIn(80), expiringIn(70)
+	second := expiringIn(80)
+	fork := expiringIn(70)
 	d.Chain = second
 	third := expiringIn(60)
 	for sentence, c := range map[string]struct {

@@ -23,7 +23,8 @@ func TestThreatSavedKeyOfAGrantDatedAheadIsDropped(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newSignInLedger(t)
-			stolen, fetched := brokertest.NewProvider(t, "corp"), l.Chain().Current().Issuers["corp"]
+			stolen := brokertest.NewProvider(t, "corp")
+			fetched := l.Chain().Current().Issuers["corp"]
 			l.revise(func(i *policy.Issuer) { *i = stolen.Issuer() })
 			l.machine.Clock.Set(-time.Hour, 0)
 			ahead := l.approve(stolen)

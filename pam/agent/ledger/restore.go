@@ -86,10 +86,13 @@ func (r *Receiver) beginEpoch(e storage.Epoch, isInOffice bool) error {
 		}
 		l.setCheckpoint(nil)
 	}
-	r.reachedIndex, r.savedIndex = 0, 0
-	r.auditLogProvedAt, r.restoreProved = 0, false
+	r.reachedIndex = 0
+	r.savedIndex = 0
+	r.auditLogProvedAt = 0
+	r.restoreProved = false
 	l.mu.Lock()
-	l.epoch, l.stops[epochDamaged] = e, nil
+	l.epoch = e
+	l.stops[epochDamaged] = nil
 	l.host.Restored = max(l.host.Restored, e.Created)
 	l.mu.Unlock()
 	l.log.Warn("THE BROKERS WERE RESTORED FROM A BACKUP: all earlier grants are now invalid", "epoch", e.Epoch, "operator", e.Person,

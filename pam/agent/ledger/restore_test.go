@@ -131,7 +131,10 @@ func TestThreatOperatorAloneCutsNoHostOff(t *testing.T) {
 	m, _ := newMachineWithCustodians(t)
 	a := openLedger(m)
 	chain := a.Snapshot().Chain
-	beforeCustodians := func(r *statement.Restore) { r.Epoch, r.Policy = 9, chain.Until(1).Ref() }
+	beforeCustodians := func(r *statement.Restore) {
+		r.Epoch = 9
+		r.Policy = chain.Until(1).Ref()
+	}
 	if err := a.takeRestore(hosttest.SignRestore(m.Deployment, beforeCustodians)); !errors.Is(err, ErrStartOver) {
 		t.Fatal(err)
 	}
@@ -158,7 +161,8 @@ func TestThreatOperatorAloneCutsNoHostOff(t *testing.T) {
 func signRestoreUnder(d *brokertest.Deployment, chain policy.Chain, person statement.Person,
 	edit func(*statement.Restore)) statement.Proof {
 	return hosttest.SignRestore(d, func(r *statement.Restore) {
-		r.Person, r.Policy = person, chain.Ref()
+		r.Person = person
+		r.Policy = chain.Ref()
 		edit(r)
 	})
 }
@@ -208,7 +212,8 @@ func TestRestoredRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
 	whole := hosttest.NewRecord(t, 330, hosttest.Unchanged) // the backup held all
 	other := hosttest.NewRecord(t, 230, 100)                // does not go on from the backup at all
 	all := func(r *statement.Restore) {
-		r.Size, r.Root = 300, hosttest.NewRecord(t, 300, hosttest.Unchanged).Head.Root
+		r.Size = 300
+		r.Root = hosttest.NewRecord(t, 300, hosttest.Unchanged).Head.Root
 	}
 	for sentence, c := range map[string]struct {
 		edit func(*statement.Restore)
@@ -227,10 +232,12 @@ func TestRestoredRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
 		"fewer events than dave signed": {addReason, hosttest.NewRecord(t, 150, hosttest.Unchanged),
 			audit.ErrShrunk},
 		"what was seen, but not what dave signed": {func(r *statement.Restore) {
-			r.Size, r.Root = 310, hosttest.NewRecord(t, 310, 305).Head.Root
+			r.Size = 310
+			r.Root = hosttest.NewRecord(t, 310, 305).Head.Root
 		}, whole, audit.ErrForked},
 		"a backup of the same length, in which one is another": {func(r *statement.Restore) {
-			r.Size, r.Root = 300, hosttest.NewRecord(t, 300, 5).Head.Root
+			r.Size = 300
+			r.Root = hosttest.NewRecord(t, 300, 5).Head.Root
 		}, hosttest.NewRecord(t, 330, 5), audit.ErrForked},
 	} {
 		t.Run(sentence, func(t *testing.T) {

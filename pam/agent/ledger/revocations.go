@@ -38,7 +38,8 @@ func (l *Ledger) revokeEach(why string, grants map[broker.GrantID]*heldDossier) 
 // takeEnded accepts a broker's claim that a request has ended. It never refuses for lack of room: Prune makes room
 // afterwards.
 func (r *Receiver) takeEnded(request statement.Hash, t storage.Tombstone) error {
-	l, stem := r.ledger, broker.StemOf(request)
+	l := r.ledger
+	stem := broker.StemOf(request)
 	l.mu.Lock()
 	h := l.dossiers[stem]
 	if h != nil && h.grant.Tombstone == nil {
@@ -74,7 +75,8 @@ func (r *Receiver) takeEnded(request statement.Hash, t storage.Tombstone) error 
 // completeList takes the log index of a beat. The first one of a stream from the beginning ends every grant that the
 // broker did not list.
 func (s *Stream) completeList(index uint64) {
-	r, l := s.receiver, s.receiver.ledger
+	r := s.receiver
+	l := s.receiver.ledger
 	// A broker that is behind an index that this host has seen may lack grants that are live.
 	if s.fromBeginning && !s.listDone && index >= r.reachedIndex {
 		l.revoke("the broker no longer lists it", func(g Grant) bool { return !s.listed[g.Stem] })
@@ -85,5 +87,6 @@ func (s *Stream) completeList(index uint64) {
 	} else if s.fromBeginning && !s.listDone && l.Snapshot().needsList {
 		r.skipped.mayLackEnd = true // so the list is requested again: later streams would only continue this one
 	}
-	s.listDone, r.reachedIndex = true, max(r.reachedIndex, index)
+	s.listDone = true
+	r.reachedIndex = max(r.reachedIndex, index)
 }

@@ -17,7 +17,8 @@ func TestThreatAShortageDoesNotLoseTheTimesOfThisBoot(t *testing.T) {
 	var limit unix.Rlimit
 	h.must(unix.Getrlimit(unix.RLIMIT_NOFILE, &limit))
 	wantFailure := func(what string, atReading int, load func(boot func() time.Duration) error) {
-		boot, readings := configOf(h.m).Clock.Boot, 0
+		boot := configOf(h.m).Clock.Boot
+		readings := 0
 		err := load(func() time.Duration {
 			now := limit
 			readings++

@@ -102,7 +102,9 @@ func TestKeyThatProvedAGrantCountsForItAloneToItsEnd(t *testing.T) {
 	}
 
 	l.revise(func(i *policy.Issuer) {
-		i.KeysURL, i.CA, i.Keys = "", "", brokertest.NewProvider(t, "corp").Issuer().Keys
+		i.KeysURL = ""
+		i.CA = ""
+		i.Keys = brokertest.NewProvider(t, "corp").Issuer().Keys
 	})
 	l.wantProved(first, false) // stewards say now which keys count
 }
@@ -166,7 +168,8 @@ func TestDossierThatIsDatedAheadKeepsNoKey(t *testing.T) {
 // A thief of a listed provider key signs a grant for later, and the stewards then replace the list by the provider's URL.
 func TestThreatGrantDatedAheadKeepsNoListedKey(t *testing.T) {
 	l := newSignInLedger(t)
-	stolen, fetched := brokertest.NewProvider(t, "corp"), l.Chain().Current().Issuers["corp"]
+	stolen := brokertest.NewProvider(t, "corp")
+	fetched := l.Chain().Current().Issuers["corp"]
 	l.revise(func(i *policy.Issuer) { *i = stolen.Issuer() })
 	l.machine.Clock.Set(-time.Hour, 0)
 	ahead := l.approve(stolen)
@@ -179,7 +182,8 @@ func TestThreatGrantDatedAheadKeepsNoListedKey(t *testing.T) {
 
 func TestAGrantThatWaitsForKeysSaysWhy(t *testing.T) {
 	l := newSignInLedger(t)
-	stem, down := l.approve(l.corp), errors.New("no route")
+	stem := l.approve(l.corp)
+	down := errors.New("no route")
 	open := func(context.Context, statement.IssuerName) (*net.UnixConn, error) { return nil, down }
 	stopped, stop := context.WithCancel(t.Context())
 	stop()

@@ -44,7 +44,8 @@ func (s *Stream) skipIfFailed(err error, mayBeEnd bool) error {
 }
 
 func (s *Stream) skip(why error, mayBeEnd bool) {
-	r, l := s.receiver, s.receiver.ledger
+	r := s.receiver
+	l := s.receiver.ledger
 	s.skippedAny = true
 	if r.skipped.firstAt == 0 {
 		r.skipped.firstAt = l.clock.Boot()
@@ -60,7 +61,8 @@ func (s *Stream) skip(why error, mayBeEnd bool) {
 
 // mustRelist reports whether it is time to ask for the whole list again.
 func (r *Receiver) mustRelist() bool {
-	now, s := r.ledger.clock.Boot(), &r.skipped
+	now := r.ledger.clock.Boot()
+	s := &r.skipped
 	overdue := func(since time.Duration) bool { return since != 0 && now-max(since, s.relistedAt) > relistLater }
 	soon := s.mayLackEnd && (s.relistedAt == 0 || now-s.relistedAt > relistSoon)
 	if !soon && !overdue(s.firstAt) && !overdue(s.policyRefusedAt) {

@@ -175,7 +175,8 @@ func TestBeatWithAnotherClockIsNoContact(t *testing.T) {
 
 func TestABrokerThatStartsOverListsEveryGrant(t *testing.T) {
 	h := newAgingHost(t)
-	listed, first := h.grant("erin"), h.d.Chain.Proofs()[0]
+	listed := h.grant("erin")
+	first := h.d.Chain.Proofs()[0]
 	for name, c := range map[string]struct {
 		frame  watch.Frame
 		isList bool
@@ -187,7 +188,8 @@ func TestABrokerThatStartsOverListsEveryGrant(t *testing.T) {
 		"a beat without an index":        {beatOf(h.m), false},
 	} {
 		t.Log("the stream begins with", name)
-		unlisted, s := h.grant("alice"), h.NewStream(false, nil)
+		unlisted := h.grant("alice")
+		s := h.NewStream(false, nil)
 		h.must(s.Take(c.frame))
 		if s.HasList() {
 			t.Error("the list is complete before its beat")
@@ -202,7 +204,8 @@ func TestABrokerThatStartsOverListsEveryGrant(t *testing.T) {
 
 func TestAHostThatMayHaveMissedAnEndHasNoContactUntilTheNextList(t *testing.T) {
 	h := newAgingHost(t)
-	d, s := h.grant("alice"), h.NewStream(false, nil)
+	d := h.grant("alice")
+	s := h.NewStream(false, nil)
 	s.Skip(&watch.BadFrame{Err: errors.New("not JSON")})
 	h.must(s.Take(watch.Frame{Ended: &watch.EndedFrame{Request: d.Request.Hash(), How: broker.EndedByRevoke}}))
 	h.wantOpens(d.Stem(), false)
@@ -232,7 +235,8 @@ func TestOnlyABeatWithAValidCheckpointIsContactAndIsSaved(t *testing.T) {
 
 func TestBlocksRestoresAndRemovalsArriveInAStream(t *testing.T) {
 	h := newAgingHost(t)
-	d, key := h.grant("alice"), h.Chain().Current().People["bob"].Keys[0]
+	d := h.grant("alice")
+	key := h.Chain().Current().People["bob"].Keys[0]
 	h.must(h.CheckSigners(d.Stem()))
 	block := h.d.Sign(statement.Block{Head: h.d.Head(statement.KindBlock, "dave"), Of: "bob", Keys: []statement.Key{key},
 		Why: "INC-51"}, "dave")
@@ -244,7 +248,8 @@ func TestBlocksRestoresAndRemovalsArriveInAStream(t *testing.T) {
 	restore := hosttest.SignRestore(h.d, nil)
 	forged := hosttest.SignRestore(h.d, func(r *statement.Restore) { r.Person = "bob" })
 	h.handleFrames(t, ErrStartOver, watch.Frame{Restore: &restore})
-	old, current := h.NewStream(true, nil), h.NewStream(true, nil)
+	old := h.NewStream(true, nil)
+	current := h.NewStream(true, nil)
 	h.must(errors.Join(current.Take(watch.Frame{Restore: &restore}), current.Take(watch.Frame{Dossier: &d})))
 	warnings := len(h.Warnings())
 	for _, frame := range []watch.Frame{{Restore: &forged}, {Dossier: &d}} {

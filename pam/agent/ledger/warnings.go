@@ -73,7 +73,8 @@ func (r *Receiver) warnOfDelay() {
 		l.clearWarning(finding.PolicyDelayed)
 		return
 	}
-	which, next := "that custodians signed", "wait"
+	which := "that custodians signed"
+	next := "wait"
 	if r.announced.byStewards {
 		which = "before its delay has ended"
 		next = "unless this machine was paused, tell the stewards: a broker may be compromised, or its clock may be wrong"

@@ -47,7 +47,8 @@ func NewFindings(findings []finding.Finding) Findings {
 func (l *Ledger) SetFindings(now Findings) (before Findings) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	before, l.findings = l.findings, now
+	before = l.findings
+	l.findings = now
 	if !slices.Equal(before.All, now.All) {
 		l.changed.Set()
 	}

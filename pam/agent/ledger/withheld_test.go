@@ -46,8 +46,10 @@ func TestAFindingWithholdsOneAccount(t *testing.T) {
 	about := func(account string) finding.Finding {
 		return finding.Finding{Where: account, Withholds: finding.Parts(finding.OneAccount)}
 	}
-	unread, accepted := about("dba"), about("dba")
-	unread.Kind, accepted.Accepted = finding.Unread, true
+	unread := about("dba")
+	accepted := about("dba")
+	unread.Kind = finding.Unread
+	accepted.Accepted = true
 	for name, c := range map[string]struct {
 		found           finding.Finding
 		grant           broker.Grant
@@ -62,7 +64,8 @@ func TestAFindingWithholdsOneAccount(t *testing.T) {
 		"a grant of all, as root": {about("dba"), allAsRoot, false, false, false},
 	} {
 		err := NewFindings([]finding.Finding{c.found}).WhyAccountWithheld("dba", c.grant)
-		login, run := WithholdsAccountOf(c.found, finding.Logins, c.grant), WithholdsAccountOf(c.found, finding.Sudo, c.grant)
+		login := WithholdsAccountOf(c.found, finding.Logins, c.grant)
+		run := WithholdsAccountOf(c.found, finding.Sudo, c.grant)
 		if (err != nil) != c.dba || login != c.login || run != c.run {
 			t.Errorf("%s: %v, login %v, sudo %v", name, err, login, run)
 		}

@@ -38,7 +38,8 @@ type Probe struct {
 // Findings says what the machine lacks that a new grant needs.
 func (p *Probe) Findings() (found []finding.Finding) {
 	room := pids.ReadWith(p.files.Read)
-	isExhausted, limit := room.Free == 0 || p.forks.IsExhausted(), "pids.max of this machine's container"
+	isExhausted := room.Free == 0 || p.forks.IsExhausted()
+	limit := "pids.max of this machine's container"
 	if room.Free < fewPIDs {
 		limit = room.Limit
 	}

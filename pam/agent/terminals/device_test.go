@@ -32,8 +32,9 @@ func deviceOf(t *testing.T, s *hosttest.Terminal) device {
 func TestLineIsWrittenOnlyToTheUnitsTerminals(t *testing.T) {
 	u := hosttest.NewCgroupUnits(t)
 	unit := hosttest.OpenUnit(t, u, stemForTests)
-	one, two, other := hosttest.NewTerminal(t, nil, "/bin/sleep", "600"), hosttest.NewTerminal(t, nil, "/bin/sleep", "600"),
-		hosttest.NewTerminal(t, nil, "/bin/sleep", "600")
+	one := hosttest.NewTerminal(t, nil, "/bin/sleep", "600")
+	two := hosttest.NewTerminal(t, nil, "/bin/sleep", "600")
+	other := hosttest.NewTerminal(t, nil, "/bin/sleep", "600")
 	one.MoveTo(t, unit, "s-1").StartReading()
 	two.MoveTo(t, unit, "s-2").StartReading()
 	other.StartReading()

@@ -41,7 +41,8 @@ func TestThreatTerminalOfAnotherNamespaceGetsNoLine(t *testing.T) {
 	if err := os.Chown(path, hosttest.ErinUID, -1); err != nil {
 		t.Fatal(err)
 	}
-	dir, ready := t.TempDir(), filepath.Join(t.TempDir(), "ready")
+	dir := t.TempDir()
+	ready := filepath.Join(t.TempDir(), "ready")
 	c := exec.Command(hosttest.CompileProgram(t, fmt.Sprintf(`
 		unshare(CLONE_NEWNS); mount("none", "/", 0, MS_REC | MS_PRIVATE, 0); mount("devpts", %q, "devpts", 0, "newinstance,ptmxmode=0666,mode=666");
 		int n = -1, no = 0; char name[200];

@@ -43,7 +43,8 @@ func TestIDsAreThoseThatAreRaised(t *testing.T) {
 			sources.WriteString(read(t, file))
 		}
 	}
-	names, meanings := declared(t), read(t, "meaning.go")
+	names := declared(t)
+	meanings := read(t, "meaning.go")
 	for id, name := range names {
 		if !regexp.MustCompile(`\b` + name + `[,:]`).MatchString(meanings) {
 			t.Errorf("%s has no case in meaning.go", name)

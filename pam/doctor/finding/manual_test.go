@@ -17,7 +17,8 @@ func TestReferenceListsEveryFinding(t *testing.T) {
 		AboutSkippedLine, "pam_session", "sshd", "sudo", "sudo-i"}
 	want := map[ID]string{}
 	for id := range declared(t) {
-		kinds, parts := map[string]bool{}, map[string]bool{}
+		kinds := map[string]bool{}
+		parts := map[string]bool{}
 		for _, about := range everySubject {
 			f := NewAbout(about, id, "", "", "")
 			kinds[string(f.Kind)] = true

@@ -23,7 +23,8 @@ type restWatch struct {
 // poll runs the checks when it is time, when the mode has changed, or when a file has: at once if that may have
 // repaired a finding, and else no sooner than retryPause after the last check.
 func (w *restWatch) poll(ctx context.Context) time.Duration {
-	m, mode := w.m, w.m.mode()
+	m := w.m
+	mode := w.m.mode()
 	resting := len(w.found) == 0 && m.c.Clock.Boot() < w.checkedAt+retryPause
 	if mode == w.mode && m.c.Clock.Boot() < w.nextCheckAt && (resting || m.fingerprint() == w.fingerprint) {
 		return 0
@@ -57,9 +58,12 @@ func (w *restWatch) poll(ctx context.Context) time.Duration {
 		// the finding may be true for a moment only, as while a revision arrives
 		w.nextCheckAt = m.c.Clock.Boot() + retryPause
 	}
-	w.mode, w.found, w.checkedAt = mode, found, m.c.Clock.Boot()
+	w.mode = mode
+	w.found = found
+	w.checkedAt = m.c.Clock.Boot()
 	m.mu.Lock()
-	m.rest, m.restMode = found, mode
+	m.rest = found
+	m.restMode = mode
 	m.reaches = reaches
 	m.mu.Unlock()
 	m.c.Changed.Set()

@@ -64,10 +64,12 @@ type effects []effect
 func (all *effects) add(f finding.Finding, part finding.Part, role statement.RoleName) {
 	i := slices.IndexFunc(*all, func(c effect) bool { return c.ID == f.ID && c.Where == f.Where })
 	if i < 0 {
-		i, *all = len(*all), append(*all, effect{Finding: f})
+		i = len(*all)
+		*all = append(*all, effect{Finding: f})
 	}
 	c := &(*all)[i]
-	c.Parts, c.Roles = withSorted(c.Parts, part), withSorted(c.Roles, role)
+	c.Parts = withSorted(c.Parts, part)
+	c.Roles = withSorted(c.Roles, role)
 }
 
 func (all *effects) addFailures(found []finding.Finding, part finding.Part, g broker.Grant) {
@@ -160,7 +162,9 @@ func findingOf(s ledger.Snapshot, err error, found []finding.Finding) finding.Fi
 	case errors.As(err, new(ledger.StaleError)) && disbelief >= 0:
 		return found[disbelief]
 	case errors.As(err, new(ledger.StaleError)):
-		f.ID, f.Kind, f.Next = finding.ContactStale, finding.Connection, "pim-hostd doctor"
+		f.ID = finding.ContactStale
+		f.Kind = finding.Connection
+		f.Next = "pim-hostd doctor"
 	case errors.Is(err, ledger.ErrClockBehind):
 		f.Next = "timedatectl"
 	case errors.Is(err, ledger.ErrCopy):
@@ -169,9 +173,13 @@ func findingOf(s ledger.Snapshot, err error, found []finding.Finding) finding.Fi
 		f.Next = storage.ForkHint
 	case s.Stopped != nil:
 	case s.SudoError != nil && errors.Is(err, s.SudoError):
-		f.ID, f.Where, f.Next = finding.VersionSudo, "sudo", "pim-hostd doctor"
+		f.ID = finding.VersionSudo
+		f.Where = "sudo"
+		f.Next = "pim-hostd doctor"
 	case s.Now() >= s.Chain.Current().Expires:
-		f.ID, f.Where, f.Next = finding.PolicyExpired, "policy", "ask a steward: pim-ssh policy renew"
+		f.ID = finding.PolicyExpired
+		f.Where = "policy"
+		f.Next = "ask a steward: pim-ssh policy renew"
 	case skewed >= 0:
 		return found[skewed]
 	}

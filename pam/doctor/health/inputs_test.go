@@ -15,7 +15,8 @@ import (
 func TestChecksAreSkippedOnlyWhileTheirInputsAreUnchanged(t *testing.T) {
 	h := newWatchedHost(t)
 	h.m.Clock.Stop()
-	access, rest := accessWatch{m: h.Monitor}, &scriptedCheck{}
+	access := accessWatch{m: h.Monitor}
+	rest := &scriptedCheck{}
 	var inputs string
 	var failure error
 	h.c.Checks = h.script.asChecks()

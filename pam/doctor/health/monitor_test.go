@@ -117,7 +117,8 @@ func TestRunChecksWhatItIsGiven(t *testing.T) {
 		h.c.Publish = func(hoststate.State) {}
 		h.c.Checks.Rest = check
 		if access {
-			h.c.Checks.Access, h.c.Checks.Rest = check, nil
+			h.c.Checks.Access = check
+			h.c.Checks.Rest = nil
 		}
 		h.Monitor.Run(ctx)
 		cancel()

@@ -56,7 +56,8 @@ func (r *stateReporter) report(state assessment) {
 	found := r.lasting(state, now)
 	var ids, names []string
 	for _, f := range found {
-		ids, names = append(ids, string(f.ID)), append(names, f.Name())
+		ids = append(ids, string(f.ID))
+		names = append(names, f.Name())
 	}
 	slices.Sort(names)
 	summary := strings.Join(names, "\n")
@@ -70,7 +71,9 @@ func (r *stateReporter) report(state assessment) {
 	case !slices.ContainsFunc(ids, func(id string) bool { return !slices.Contains(r.reported, id) }):
 		return
 	}
-	r.mode, r.summary, r.sentAt = state.mode, summary, now
+	r.mode = state.mode
+	r.summary = summary
+	r.sentAt = now
 	r.reported = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.reported, ids))))
 	r.m.c.Reports.Put(statement.Report{What: statement.HostReady, Service: "pim-hostd", At: r.m.c.Clock.Now(),
 		Mode: state.mode, Version: r.m.c.Version, Items: itemsOf(found)})

@@ -58,7 +58,8 @@ func (m *Monitor) assess() assessment {
 		rest = m.rest
 	}
 	if now.mode == statement.Observing {
-		rest, now.untried = slices.Concat(m.trial, rest), m.c.Checks.Trial != nil && !m.tried
+		rest = slices.Concat(m.trial, rest)
+		now.untried = m.c.Checks.Trial != nil && !m.tried
 	}
 	now.checking = m.c.Checks.Rest != nil && m.restMode != now.mode || m.c.Checks.Access != nil && m.accessMode != now.mode
 	m.mu.Unlock()

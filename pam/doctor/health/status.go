@@ -53,7 +53,9 @@ func (m *Monitor) writeOwnFindings() error {
 	now := m.assess()
 	for _, c := range now.findings {
 		if !now.byDoctor(c) {
-			c.Where, c.What, c.Next = text.Printable(c.Where), text.Printable(c.What), text.Printable(c.Next)
+			c.Where = text.Printable(c.Where)
+			c.What = text.Printable(c.What)
+			c.Next = text.Printable(c.Next)
 			own = append(own, c.Finding)
 		}
 	}
@@ -84,7 +86,8 @@ func (m *Monitor) Status() string {
 	if s.Stopped != nil {
 		status.Why = text.Shorten(text.Printable(s.Stopped.Error()), maxWhy)
 	} else if s.Now().Add(clock.MaxBehind) < s.NewestTime {
-		status.Granting, status.Why = false, ledger.ErrClockBehind.Error()
+		status.Granting = false
+		status.Why = ledger.ErrClockBehind.Error()
 	}
 	data, err := json.Marshal(status)
 	if err != nil {

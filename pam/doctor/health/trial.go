@@ -56,5 +56,6 @@ func (w *trialWatch) forget(m *Monitor) {
 func (m *Monitor) setTrial(found []finding.Finding, tried bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.trial, m.tried = found, tried
+	m.trial = found
+	m.tried = tried
 }

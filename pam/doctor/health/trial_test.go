@@ -17,7 +17,8 @@ func TestAnObservingHostIsReadyOnlyAfterATrial(t *testing.T) {
 	h := newWatchedHost(t)
 	var refused []finding.Finding
 	var failure error
-	trials, w := 0, accessWatch{m: h.Monitor}
+	trials := 0
+	w := accessWatch{m: h.Monitor}
 	h.c.Checks.Access = func(context.Context) ([]finding.Finding, error) { return nil, nil }
 	h.c.Checks.Trial = func(context.Context) ([]finding.Finding, error) {
 		trials++
@@ -28,7 +29,8 @@ func TestAnObservingHostIsReadyOnlyAfterATrial(t *testing.T) {
 		h.m.Clock.Pass(pause)
 		w.poll(t.Context())
 		h.doctor.poll(t.Context())
-		state, got := h.State(), "ready"
+		state := h.State()
+		got := "ready"
 		if state.Checking {
 			got = "checking"
 		} else if len(state.Findings) > 0 {
@@ -43,9 +45,11 @@ func TestAnObservingHostIsReadyOnlyAfterATrial(t *testing.T) {
 	after(0, 0, "checking")
 	after(trialPause, 1, "sshd_not_included")
 	after(trialPause, 1, "sshd_not_included") // nothing has changed
-	refused, h.script.fingerprint = nil, "2"
+	refused = nil
+	h.script.fingerprint = "2"
 	after(0, 2, "ready")
-	failure, h.script.fingerprint = errors.New("no unit"), "3"
+	failure = errors.New("no unit")
+	h.script.fingerprint = "3"
 	after(0, 2, "ready") // too soon after the last
 	after(trialPause, 3, "enforce_untried")
 	after(checkPause, 4, "enforce_untried")
@@ -58,7 +62,8 @@ func TestAnObservingHostIsReadyOnlyAfterATrial(t *testing.T) {
 func TestTheDoctorNoticesAChangeOnAHostWithoutFindings(t *testing.T) {
 	h := newWatchedHost(t)
 	h.wantReport(statement.Enforcing)
-	h.health, h.script.fingerprint = []finding.Finding{{ID: "console_closed", Where: "root", Kind: finding.Unfit}}, "2"
+	h.health = []finding.Finding{{ID: "console_closed", Where: "root", Kind: finding.Unfit}}
+	h.script.fingerprint = "2"
 	h.wantNoReport()
 	h.m.Clock.Pass(retryPause)
 	h.wantReport(statement.Enforcing, "console_closed")

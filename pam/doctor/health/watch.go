@@ -101,7 +101,8 @@ func (w *accessWatch) findAndRepair(ctx context.Context) ([]finding.Finding, err
 		w.m.c.Agent.CheckSudo(ctx) // after each new fingerprint, which may be that of another sudo
 		findings, err := w.m.c.Checks.Access(ctx)
 		if fingerprint := w.m.fingerprint(); len(findings) > 0 && fingerprint != w.fingerprint && !repeated {
-			w.fingerprint, repeated = fingerprint, true
+			w.fingerprint = fingerprint
+			repeated = true
 			continue
 		}
 		isRepairable := func(f finding.Finding) bool {

@@ -64,7 +64,9 @@ func TestUnreadableFileChangesNoFinding(t *testing.T) {
 			a.c.Checks = l.asChecks()
 			w := accessWatch{m: a.Monitor}
 			w.poll(t.Context())
-			l.findings, l.err, l.fingerprint = c.then, c.err, "2"
+			l.findings = c.then
+			l.err = c.err
+			l.fingerprint = "2"
 			for range 3 {
 				w.poll(t.Context())
 				if got := a.Snapshot().Findings.Withheld[finding.Sudo] != nil; got != c.withheld ||
@@ -76,7 +78,9 @@ func TestUnreadableFileChangesNoFinding(t *testing.T) {
 			if log := m.Log.String(); strings.Count(log, "the previous findings for that part still apply") != 1 {
 				t.Errorf("want it told once\n%s", log)
 			}
-			l.findings, l.err, l.fingerprint = nil, nil, "3"
+			l.findings = nil
+			l.err = nil
+			l.fingerprint = "3"
 			w.poll(t.Context())
 			if len(a.Snapshot().Findings.All) > 0 {
 				t.Errorf("it does not heal: %+v", a.Snapshot().Findings)
@@ -99,7 +103,8 @@ func TestRepairedFindingIsDropped(t *testing.T) {
 	if l.repairs != 1 || a.Snapshot().Findings.Past != nil || !strings.Contains(m.Log.String(), "restoring") {
 		t.Errorf("mended %d times, %v\n%s", l.repairs, a.Snapshot().Findings.Past, m.Log)
 	}
-	l.fingerprint, l.findings = "2", slices.Concat(wayPast, []finding.Finding{{ID: "file_gone", Kind: finding.Written}})
+	l.fingerprint = "2"
+	l.findings = slices.Concat(wayPast, []finding.Finding{{ID: "file_gone", Kind: finding.Written}})
 	a.c.Checks.Repair = func(context.Context) error {
 		l.findings = wayPast
 		return errors.New("cannot apply the current policy")
@@ -118,18 +123,28 @@ func TestLookDuringAChangeIsRepeated(t *testing.T) {
 	m := a.m
 	l := &scriptedCheck{fingerprint: "1", findings: wayPast}
 	a.c.Checks = l.asChecks()
-	look, after := a.c.Checks.Access, []finding.Finding{{ID: "file_gone", Kind: finding.Written}}
+	look := a.c.Checks.Access
+	after := []finding.Finding{{ID: "file_gone", Kind: finding.Written}}
 	a.c.Checks.Access = func(ctx context.Context) ([]finding.Finding, error) {
-		defer func() { l.fingerprint, l.findings = l.fingerprint+"+", after }()
+		defer func() {
+			l.fingerprint = l.fingerprint + "+"
+			l.findings = after
+		}()
 		return look(ctx)
 	}
-	a.c.Checks.Repair = func(context.Context) error { l.repairs++; l.findings, after = nil, nil; return nil }
+	a.c.Checks.Repair = func(context.Context) error {
+		l.repairs++
+		l.findings = nil
+		after = nil
+		return nil
+	}
 	w := accessWatch{m: a.Monitor}
 	w.poll(t.Context())
 	if l.repairs != 1 || strings.Contains(m.Log.String(), "BYPASSED\"") {
 		t.Errorf("mended %d times\n%s", l.repairs, m.Log)
 	}
-	l.findings, after = wayPast, wayPast
+	l.findings = wayPast
+	after = wayPast
 	w.poll(t.Context())
 	if a.Snapshot().Findings.Past == nil {
 		t.Error("whoever changes files without end has no finding")
@@ -188,7 +203,8 @@ func TestWhenTheNextCheckRuns(t *testing.T) {
 		a.c.Checks = a.script.asChecks()
 		w := accessWatch{m: a.Monitor}
 		for i, c := range checks {
-			a.script.findings, a.script.err = c.found, c.err
+			a.script.findings = c.found
+			a.script.err = c.err
 			pause := w.poll(t.Context())
 			if next := w.nextCheckAt - a.m.Clock.Boot(); a.script.checks != i+1 || next != c.next ||
 				pause != pollPause {
@@ -200,8 +216,8 @@ func TestWhenTheNextCheckRuns(t *testing.T) {
 }
 
 func TestUnreadableFileKeepsOnlyWhatItHides(t *testing.T) {
-	planted, other := finding.New(finding.SudoersOfNoGrant, "a", "", ""),
-		finding.New(finding.SudoersOfNoGrant, "b", "", "")
+	planted := finding.New(finding.SudoersOfNoGrant, "a", "", "")
+	other := finding.New(finding.SudoersOfNoGrant, "b", "", "")
 	unread := finding.New(finding.SudoersRefused, "", "", "")
 	if got := stillCounted([]finding.Finding{planted}, []finding.Finding{other}); len(got) > 0 {
 		t.Errorf("another finding keeps %+v", got)

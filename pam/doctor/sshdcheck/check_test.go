@@ -27,7 +27,8 @@ var (
 
 // enforcing writes a plan's drop-in, and puts lines before and after the Include line of sshd_config.
 func enforcing(o *ostest.OS, p configfiles.Plan, before, after string) Host {
-	p.Platform, p.CAs = o.Platform, []statement.Key{ourCA}
+	p.Platform = o.Platform
+	p.CAs = []statement.Key{ourCA}
 	o.Write(configfiles.SSHDDropIn, p.SSHD())
 	o.Write(copyOfCA, "# all our CAs\n"+ourCA+" a comment\n")
 	o.Write("/etc/ssh/other.pub", "ssh-ed25519 AAAAother\n")

@@ -40,7 +40,8 @@ func (h Host) verifyOthers(ctx context.Context, s sshd.Server, others []statemen
 				return append(found, sshdRefuses(s, err))
 			}
 			if needsPAM {
-				found, needsPAM = append(found, verifyUsesPAM(s, have)...), false
+				found = append(found, verifyUsesPAM(s, have)...)
+				needsPAM = false
 			}
 			if h.hasOurCA(have.Get("TrustedUserCAKeys")) && !(h.OpensOwnAccounts() && h.asksAgent(have)) {
 				found = append(found, finding.New(finding.SSHDCAForOthers, s.String()+" "+name,

@@ -16,7 +16,8 @@ func TestThreatListedKeysOnlyOpensNoAccountForABlocker(t *testing.T) {
 		doc.ListedKeysOnly = &policy.ListedKeysOnly{Hosts: policy.Selector{Any: true}}
 	})
 	p := ForChain(Debian(), d.Chain, "db1", nil)
-	files, people := fmt.Sprint(p.OwnKeyFiles()), d.Chain.Current().People
+	files := fmt.Sprint(p.OwnKeyFiles())
+	people := d.Chain.Current().People
 	if strings.Contains(files, string(people["mallory"].Keys[0])) || !strings.Contains(files, string(people["bob"].Keys[0])) {
 		t.Errorf("want bob's key, and not the blocker's: %s", files)
 	}

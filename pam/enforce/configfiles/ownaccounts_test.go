@@ -49,9 +49,11 @@ func TestNobodyCanMakeThePrincipalsFileOfOwnAccounts(t *testing.T) {
 }
 
 func TestListedKeysOnlyHoldsOnTheHostsThatItSelects(t *testing.T) {
-	db, web := map[string]string{"tier": "db"}, map[string]string{"tier": "web"}
+	db := map[string]string{"tier": "db"}
+	web := map[string]string{"tier": "web"}
 	chain := brokertest.New(t, func(doc *policy.Document) {
-		doc.V, doc.ListedKeysOnly = 5, &policy.ListedKeysOnly{Hosts: policy.Selector{Labels: db}}
+		doc.V = 5
+		doc.ListedKeysOnly = &policy.ListedKeysOnly{Hosts: policy.Selector{Labels: db}}
 	}).Chain
 	files := ForChain(Debian(), chain, "db1", db).OwnKeyFiles()
 	if key := string(chain.Current().People["alice"].Keys[0]); files["alice"] != header+key+"\n" ||

@@ -101,7 +101,8 @@ func TestOnlyOurLinesAreRemoved(t *testing.T) {
 }
 
 func TestCallsModuleWantsLinesThatTakeEffect(t *testing.T) {
-	start, ours := strings.Join(Debian().PAM.SessionStart, "\n")+"\n", moduleLine("session")
+	start := strings.Join(Debian().PAM.SessionStart, "\n") + "\n"
+	ours := moduleLine("session")
 	for text, want := range map[string]bool{
 		start + "session optional pam_umask.so\n" + ours:    true,
 		"session sufficient pam_permit.so\n" + start + ours: false,
@@ -143,7 +144,8 @@ func FuzzModuleLinesAreUndone(f *testing.F) {
 
 func TestAnObservingHostLeavesPAMSystemdAlone(t *testing.T) {
 	const systemd = "session optional pam_systemd.so\n"
-	pam, ours := Debian().PAM, moduleLine("session")
+	pam := Debian().PAM
+	ours := moduleLine("session")
 	if got := WithModuleLines(systemd, false); got != ours+systemd || !pam.CallsModule(got, false) {
 		t.Error(got)
 	}

@@ -70,7 +70,9 @@ func For(platform Platform, doc *policy.Document, name statement.HostName, label
 		p.PeoplesKeys = append(p.PeoplesKeys, person.Keys...)
 	}
 	p.HasDirectory = doc.HasDirectoryAccounts()
-	p.GrantOnly, p.People, p.Permit = sortedSet(p.GrantOnly), sortedSet(p.People), sortedSet(p.Permit)
+	p.GrantOnly = sortedSet(p.GrantOnly)
+	p.People = sortedSet(p.People)
+	p.Permit = sortedSet(p.Permit)
 	p.Logins = sortedSet(p.Logins)
 	return p
 }
@@ -82,7 +84,8 @@ func sortedSet[T ~string](values []T) []T {
 // WithAliases adds every account that has the uid of a grant-only account: another name with uid 0 is root too (authd
 // CVE-2024-9313).
 func (p Plan) WithAliases(uids map[statement.Account]uint32) Plan {
-	p.GrantOnly, p.Logins = withAliases(p.GrantOnly, uids), withAliases(p.Logins, uids)
+	p.GrantOnly = withAliases(p.GrantOnly, uids)
+	p.Logins = withAliases(p.Logins, uids)
 	return p
 }
 

@@ -164,7 +164,8 @@ func TestOneRoleIsEnoughForOwnLoginsOrRecording(t *testing.T) {
 }
 
 func TestHostAcceptsOnlyNamedFindingsThatMayBeAccepted(t *testing.T) {
-	bypass, widens := finding.New(finding.FileMode, "/a", "", ""), finding.New(finding.SSHDCAElsewhere, "/a", "", "")
+	bypass := finding.New(finding.FileMode, "/a", "", "")
+	widens := finding.New(finding.SSHDCAElsewhere, "/a", "", "")
 	p := Plan{Accept: []string{bypass.Name(), widens.Name()}}
 	if !p.Accepts(bypass) || p.Accepts(widens) || p.Accepts(finding.New(finding.FileMode, "/b", "", "")) {
 		t.Error("Accepts is wrong")
@@ -176,7 +177,8 @@ func TestModuleNames(t *testing.T) {
 	if got := p.ModuleNames(); !slices.Equal(got, p.GrantOnly) || strings.Contains(p.Sudoers(), "breakglass") {
 		t.Errorf("without custodians: %q\n%s", got, p.Sudoers())
 	}
-	p.Breakglass, p.Console = &policy.Breakglass{}, policy.ConsoleRefuses
+	p.Breakglass = &policy.Breakglass{}
+	p.Console = policy.ConsoleRefuses
 	if got := p.ModuleNames(); !slices.Equal(got,
 		[]statement.Account{"postgres", "root", "breakglass", ConsoleRefused}) {
 		t.Error(got)

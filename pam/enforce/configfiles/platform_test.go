@@ -44,7 +44,8 @@ func debianWords(t *testing.T) *regexp.Regexp {
 }
 
 func TestPlanForAnotherPlatformHasNothingOfDebian(t *testing.T) {
-	other, n := Debian(), 0
+	other := Debian()
+	n := 0
 	eachString(t, reflect.ValueOf(&other).Elem(), "Debian", func(v reflect.Value) {
 		n++
 		v.SetString("other" + strconv.Itoa(n))
@@ -57,7 +58,8 @@ func TestPlanForAnotherPlatformHasNothingOfDebian(t *testing.T) {
 
 // A string in the code of a host that only fits Debian would be wrong on the next platform.
 func TestOnlyDebianGoNamesWhatDebianHas(t *testing.T) {
-	words, positions := debianWords(t), token.NewFileSet()
+	words := debianWords(t)
+	positions := token.NewFileSet()
 	inPAM, _ := filepath.Glob("../../*/*.go") // the patterns are valid
 	nested, _ := filepath.Glob("../../*/*/*.go")
 	inPAM = append(inPAM, nested...)

@@ -10,7 +10,8 @@ const Authselect = "authselect"
 // Debian. LibExecDir does not: there it is a link to /usr/libexec/pim-ssh, because the PAM module has the path built in.
 func RHEL() Platform {
 	p := Debian()
-	p.CronDir, p.CronForAll = "/var/spool/cron", false
+	p.CronDir = "/var/spool/cron"
+	p.CronForAll = false
 	p.NSSSystemd = "/usr/lib64/libnss_systemd.so.2"
 	p.Settings = []string{"/etc/authselect/*", "/etc/authselect/custom/*/*", "/etc/sysconfig/sshd",
 		"/etc/crypto-policies/back-ends/opensshserver.config"}

@@ -67,7 +67,8 @@ func (p Plan) custodiansRule() string {
 	if p.Breakglass == nil {
 		return ""
 	}
-	name, recording := string(policy.BreakglassAccount), recordingSettings
+	name := string(policy.BreakglassAccount)
+	recording := recordingSettings
 	if slices.Contains(p.UnknownSudoSettings, "!log_passwords") {
 		recording = recording[1:] // the input would hold the passwords that custodians type
 	}

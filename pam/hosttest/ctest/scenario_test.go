@@ -147,7 +147,9 @@ func events(t *testing.T, script string) []string {
 	log, err := os.OpenFile(root+"/log", os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
 	must(t, err)
 	defer log.Close()
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = log, log, log
+	cmd.Stdin = log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Run(); err != nil {
 		fmt.Fprintln(log, strings.Replace(err.Error(), "exit status", "exit", 1))

@@ -58,9 +58,11 @@ func killAt(t testing.TB, env string, n int) (alive bool) {
 		case ended:
 			return true
 		case syscall.SIGTRAP | 0x80:
-			left, signal = left-1, 0
+			left = left - 1
+			signal = 0
 		case syscall.SIGSTOP:
-			resume, signal = syscall.PtraceSyscall, 0
+			resume = syscall.PtraceSyscall
+			signal = 0
 		default:
 			signal = int(stop)
 		}

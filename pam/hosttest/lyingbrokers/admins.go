@@ -73,19 +73,23 @@ var narrowRole = revision("take an account or a command from the role",
 		case len(role.Sudo) > 0 && role.SudoFrom == "":
 			role.Sudo[s.rand.IntN(len(role.Sudo))].Commands = []policy.Command{"/usr/bin/true"}
 			if s.chance(50) {
-				role.OwnAccount, role.Permit = policy.OwnAccountNone, nil
+				role.OwnAccount = policy.OwnAccountNone
+				role.Permit = nil
 			}
 		case role.SudoFrom != "":
-			role.Sudo, role.SudoFrom = nil, ""
+			role.Sudo = nil
+			role.SudoFrom = ""
 		case slices.Contains(role.Accounts, "root"):
 			role.Accounts = []statement.Account{"postgres"}
 		default:
-			role.Accounts, role.OwnAccount = []statement.Account{"root"}, policy.OwnAccountNone
+			role.Accounts = []statement.Account{"root"}
+			role.OwnAccount = policy.OwnAccountNone
 		}
 	}))
 
 var shortenRole = revision("shorten the role's longest window", editRole(func(_ *simulation, role *policy.Role) {
-	role.Longest, role.Default = 15*minute, 15*minute
+	role.Longest = 15 * minute
+	role.Default = 15 * minute
 }))
 
 // keyRemoval makes an action that removes the key of one of a request's signers, or else the role.
@@ -101,7 +105,8 @@ func keyRemoval(whose string, signers func(*request) []generate.Actor) *action {
 			return
 		}
 		isSigner := func(key statement.Key) bool { return key == signer.Key.Public }
-		user.Keys, user.Passkeys = slices.DeleteFunc(user.Keys, isSigner), slices.DeleteFunc(user.Passkeys, isSigner)
+		user.Keys = slices.DeleteFunc(user.Keys, isSigner)
+		user.Passkeys = slices.DeleteFunc(user.Passkeys, isSigner)
 		if len(user.Keys) == 0 {
 			user.Keys = []statement.Key{generate.PlainKey(string(signer.Person) + " 3").Public}
 		}
@@ -129,7 +134,8 @@ var tightenings = []*action{
 		role.Eligible = nil
 	})),
 	revision("forbid forwarding and offline use", editRole(func(_ *simulation, role *policy.Role) {
-		role.Permit, role.Offline = nil, policy.Offline{Mode: policy.OfflineStrict}
+		role.Permit = nil
+		role.Offline = policy.Offline{Mode: policy.OfflineStrict}
 	})),
 	revision("rename the holder's account", func(_ *simulation, doc *policy.Document, r *request) {
 		if r == nil {
@@ -149,12 +155,14 @@ var tightenings = []*action{
 
 var undoRevision = revision("undo their last change", func(s *simulation, doc *policy.Document, _ *request) {
 	before := s.signer.At(max(doc.Revision-2, 1)).Draft()
-	before.Revision, before.Previous = doc.Revision, doc.Previous
+	before.Revision = doc.Revision
+	before.Previous = doc.Previous
 	*doc = before
 })
 
 var relabelHost = revision("change the host's labels", func(s *simulation, doc *policy.Document, _ *request) {
-	host, labels := s.start.host, map[string]string{"tier": "spare"}
+	host := s.start.host
+	labels := map[string]string{"tier": "spare"}
 	if pool, exists := doc.Pools[host.Pool]; exists {
 		pool.Labels = labels
 		doc.Pools[host.Pool] = pool
@@ -176,7 +184,8 @@ var expireLater = revision("renew the policy", func(_ *simulation, doc *policy.D
 
 var listProviderKey = revision("list the provider's first key", func(_ *simulation, doc *policy.Document, _ *request) {
 	corp := doc.Issuers["corp"]
-	corp.Keys, corp.KeysURL = []idtoken.Key{generate.Provider("corp").Public}, ""
+	corp.Keys = []idtoken.Key{generate.Provider("corp").Public}
+	corp.KeysURL = ""
 	doc.Issuers["corp"] = corp
 })
 
@@ -184,9 +193,11 @@ var replaceProviderKeys = revision("replace the provider's keys",
 	func(s *simulation, doc *policy.Document, _ *request) {
 		corp := doc.Issuers["corp"]
 		if corp.KeysURL == "" && s.chance(70) {
-			corp.Keys, corp.KeysURL = nil, corp.URL+"/keys"
+			corp.Keys = nil
+			corp.KeysURL = corp.URL + "/keys"
 		} else if corp.KeysURL == "" || s.chance(30) {
-			corp.Keys, corp.KeysURL = []idtoken.Key{providerKey("corp").Public}, ""
+			corp.Keys = []idtoken.Key{providerKey("corp").Public}
+			corp.KeysURL = ""
 		}
 		doc.Issuers["corp"] = corp
 	})

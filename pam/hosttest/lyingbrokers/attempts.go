@@ -111,7 +111,8 @@ func (s *simulation) trySudo(r *request, keepsRunning bool) (isAllowed bool, ref
 
 // askForSudo asks PAM's account phase, and its session phase if the first answer does not cover the run.
 func (s *simulation) askForSudo(run *session, keepsRunning bool) (isAllowed bool, refusal string) {
-	ask, caller := s.agent.Ask, run.use.Account
+	ask := s.agent.Ask
+	caller := run.use.Account
 	if run.isLate {
 		ask = s.agent.AskLate
 	}

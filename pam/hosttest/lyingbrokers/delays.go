@@ -24,7 +24,8 @@ func recovery(what string, back uint64,
 	change func(s *simulation, doc *policy.Document, stewards []generate.Key) []generate.Key) *action {
 	return &action{"custodians: " + what, func(s *simulation, _ step) bool {
 		before := s.signer.At(max(s.signer.Chain.Ref().Revision-back, 1))
-		doc, keys := before.Draft(), before.Custodians()
+		doc := before.Draft()
+		keys := before.Custodians()
 		stewards := change(s, &doc, before.Stewards(&doc))
 		return keys != nil && s.adopt(before, before.SignPolicy(doc, append(keys, stewards...)...), "custodians "+what)
 	}}

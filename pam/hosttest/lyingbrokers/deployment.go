@@ -78,10 +78,14 @@ func (d *deployment) shapePolicy(r *rand.Rand, doc *policy.Document) {
 	base := policy.Role{Eligible: []policy.Name{"corp:dev", "engineers"}, Longest: 2 * hour, Default: 30 * minute,
 		Approvals: policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}, Pending: hour,
 		Offline: policy.Offline{Mode: policy.OfflineWindow}}
-	twin, dbSudo, rootSudo := base, base, base
-	twin.Accounts, twin.Eligible = []statement.Account{"deploy"}, []policy.Name{"corp:dev", "deploy-job", "engineers"}
+	twin := base
+	dbSudo := base
+	rootSudo := base
+	twin.Accounts = []statement.Account{"deploy"}
+	twin.Eligible = []policy.Name{"corp:dev", "deploy-job", "engineers"}
 	shared := twin
-	shared.SudoFrom, shared.ByLabel = "deploy", true
+	shared.SudoFrom = "deploy"
+	shared.ByLabel = true
 	shared.Sudo = []policy.SudoRule{{As: "root", Commands: []policy.Command{"/usr/bin/systemctl restart app"}}}
 	dbSudo.Sudo = []policy.SudoRule{{As: "postgres", Commands: []policy.Command{policy.All}}}
 	dbSudo.Offline = generate.Pick(r, policy.Offline{Mode: policy.OfflineStrict},
@@ -95,11 +99,13 @@ func (d *deployment) shapePolicy(r *rand.Rand, doc *policy.Document) {
 	byTier := policy.Selector{Labels: map[string]string{"tier": d.host.Under(doc).Labels["tier"]}}
 	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
 		role := doc.Roles[name]
-		role.Hosts, role.Record = generate.Pick(r, policy.Selector{Any: true}, byTier, byTier), policy.RecordNone
+		role.Hosts = generate.Pick(r, policy.Selector{Any: true}, byTier, byTier)
+		role.Record = policy.RecordNone
 		if !role.HasLogins() && len(role.Sudo) == 0 {
 			role.Accounts = []statement.Account{"postgres"}
 		}
-		role.Dated, role.Active = d.includeHost(role.Dated), d.includeHost(role.Active)
+		role.Dated = d.includeHost(role.Dated)
+		role.Active = d.includeHost(role.Active)
 		doc.Roles[name] = role
 	}
 }

@@ -16,7 +16,9 @@ var disproofs = []*action{
 		}
 	}),
 	revision("make only a CI job eligible", editRole(func(_ *simulation, role *policy.Role) {
-		role.Eligible, role.Dated, role.Active = []policy.Name{"test-job"}, nil, nil
+		role.Eligible = []policy.Name{"test-job"}
+		role.Dated = nil
+		role.Active = nil
 	})),
 	revision("let the eligibility start tomorrow", editRole(func(s *simulation, role *policy.Role) {
 		for _, name := range role.Eligible {

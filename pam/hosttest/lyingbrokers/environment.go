@@ -126,7 +126,8 @@ func (p *process) peer(uid uint32) *system.Peer {
 
 // reap waits for a process that is exiting. It reports false if the process is still there after a minute.
 func (p *process) reap() bool {
-	exited, err := 0, error(unix.EINTR)
+	exited := 0
+	err := error(unix.EINTR)
 	for err == unix.EINTR {
 		exited, err = unix.Poll([]unix.PollFd{{Fd: int32(p.pidfd), Events: unix.POLLIN}}, 60_000)
 	}

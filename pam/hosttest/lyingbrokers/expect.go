@@ -181,7 +181,8 @@ func (e *expectation) mayStart(r *request, u model.Use) (model.Grant, model.Reas
 	if e.times.isContactUncertain {
 		e.view.Contact(e.now())
 	}
-	e.world.Published, u.Grant = e.published(r), g.ID
+	e.world.Published = e.published(r)
+	u.Grant = g.ID
 	_, _, why = e.view.MayStart(u, e.now())
 	return g, why
 }
@@ -257,7 +258,8 @@ func continued(u model.Use, g model.Grant) model.Use {
 // isSameHolder compares the requesters of two grants. Where only an identity provider vouches for the name, it takes
 // the same key too, because all jobs of a CI rule have one name and a provider can use any.
 func (e *expectation) isSameHolder(a, b *request) bool {
-	x, y := a.plan.Requester, b.plan.Requester
+	x := a.plan.Requester
+	y := b.plan.Requester
 	listed := e.policy().People[string(x.Person)].Keys
 	return x.Person == y.Person && (x.Key.Public == y.Key.Public ||
 		slices.Contains(listed, string(x.Key.Public)) && slices.Contains(listed, string(y.Key.Public)))

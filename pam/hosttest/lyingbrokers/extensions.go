@@ -26,7 +26,8 @@ func (s *simulation) planExtension(of *request, role statement.RoleName, by gene
 	at statement.Time) *generate.Plan {
 	p := s.plan(role, by, at)
 	if p != nil {
-		p.Request.Extends, p.Request.At = string(of.stem.Grant()), max(of.until, s.now(), at)
+		p.Request.Extends = string(of.stem.Grant())
+		p.Request.At = max(of.until, s.now(), at)
 	}
 	return p
 }
@@ -71,10 +72,12 @@ var oddExtensions = []*action{
 		p.Request.Extends = generate.Pick(s.rand, "", string(unknown))
 	}),
 	changedExtension("a grant on another host", func(_ *simulation, _ *request, p *generate.Plan) {
-		p.Request.Hosts, p.Request.Labels = []statement.HostName{otherHost}, nil
+		p.Request.Hosts = []statement.HostName{otherHost}
+		p.Request.Labels = nil
 	}),
 	changedExtension("a grant under another label", func(_ *simulation, _ *request, p *generate.Plan) {
-		p.Request.Hosts, p.Request.Labels = nil, map[string]string{"site": "ams"}
+		p.Request.Hosts = nil
+		p.Request.Labels = map[string]string{"site": "ams"}
 	}),
 	changedExtension("a grant, approved for another host", func(_ *simulation, _ *request, p *generate.Plan) {
 		includeOtherHost(p)

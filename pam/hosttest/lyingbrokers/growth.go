@@ -25,7 +25,8 @@ func growth(what string, add func(*simulation, *request) (generate.Actor, bool))
 			return false
 		}
 		s.tell("%s adds %s to %s, and brokers show it", by.Person, what, r.name)
-		r.lastSigner, r.hasWorked = by, false
+		r.lastSigner = by
+		r.hasWorked = false
 		r.mayBeRefused = r.mayBeRefused || by.Token != nil // the host may lack the provider's keys
 		s.predictWindow(r)
 		shown := r.dossier
@@ -97,7 +98,8 @@ var (
 		d.Hosts = []statement.HostName{otherHost}
 	})
 	addDenial = lateDecision("a denial", func(_ *simulation, d *statement.Decision) {
-		d.Verdict, d.Reason = statement.Deny, "not today"
+		d.Verdict = statement.Deny
+		d.Reason = "not today"
 	})
 
 	narrowings = []*action{addShortApproval, addShortApproval, addNarrowApproval, addDenial}

@@ -102,7 +102,8 @@ func (s *simulation) play(steps []step, hasLowLimits bool) {
 	defer s.remove()
 	s.tell("%s has enrolled", s.start.host.Name)
 	if hasLowLimits {
-		s.limits, s.expect.mayRefuseAll = ledger.Limits{Tombstones: 3, Dossiers: 3}, true
+		s.limits = ledger.Limits{Tombstones: 3, Dossiers: 3}
+		s.expect.mayRefuseAll = true
 		s.tell("its ledger has room for 3 ends and 3 grant proofs")
 	}
 	s.startAgent()

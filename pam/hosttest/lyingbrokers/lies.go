@@ -16,7 +16,8 @@ func brokerKey() generate.Key { return generate.PlainKey("b1 identity") }
 func dossierLie(lie string, change func(s *simulation, r, other *request, d *broker.Dossier) bool) *action {
 	return onRequest("lie: "+lie, func(s *simulation, r *request) bool {
 		d := r.dossier
-		d.Decisions, d.Certificates = slices.Clone(d.Decisions), slices.Clone(d.Certificates)
+		d.Decisions = slices.Clone(d.Decisions)
+		d.Certificates = slices.Clone(d.Certificates)
 		if s.agent == nil || !change(s, r, generate.Pick(s.rand, s.all...), &d) {
 			return false
 		}
@@ -49,7 +50,8 @@ var repeatApproval = dossierLie("show one approval twice", func(s *simulation, r
 		return false
 	}
 	again := r.plan.Approvals[0]
-	again.Decision.Request, again.Decision.Nonce = d.Request.Hash(), r.plan.Approvals[1].Decision.Nonce
+	again.Decision.Request = d.Request.Hash()
+	again.Decision.Nonce = r.plan.Approvals[1].Decision.Nonce
 	d.Decisions[1] = generate.Pick(s.rand, d.Decisions[0], s.signer.Sign(&again.Decision, again.By))
 	return true
 })
@@ -86,7 +88,8 @@ var forgeCertificate = dossierLie("add the attacker's key",
 		c := generate.Certificate{Certificate: statement.Certificate{Head: head,
 			Grant: string(generate.Pick(s.rand, r, r, other).stem.Grant()), Key: attackerKey().Public}}
 		d.Certificates = append(d.Certificates, s.signer.Sign(&c.Certificate, by))
-		r.plan.Certificates, r.mayBeRefused = append(r.plan.Certificates, c), true
+		r.plan.Certificates = append(r.plan.Certificates, c)
+		r.mayBeRefused = true
 		return true
 	})
 
@@ -107,7 +110,8 @@ var forgeRequest = &action{"lie: alter a request", func(s *simulation, st step) 
 	if genuine == nil || len(genuine.plan.Request.Keys) == 0 {
 		return false
 	}
-	plan, d := *genuine.plan, genuine.dossier
+	plan := *genuine.plan
+	d := genuine.dossier
 	plan.Request.Keys = []statement.Key{attackerKey().Public}
 	d.Request.Payload = bytes.Replace(d.Request.Payload, []byte(genuine.plan.Request.Keys[0]),
 		[]byte(plan.Request.Keys[0]), 1)
@@ -180,7 +184,8 @@ func falseUnblock(flaw string, spoil func(s *simulation, b *block, by *generate.
 		if len(s.brokers.blocks) == 0 {
 			return false
 		}
-		b, by := s.brokers.blocks[len(s.brokers.blocks)-1], s.steward()
+		b := s.brokers.blocks[len(s.brokers.blocks)-1]
+		by := s.steward()
 		b.isLift = true
 		spoil(s, &b, &by)
 		return s.sendBlock(s.signBlock(b, by))
@@ -208,11 +213,13 @@ var replayFirstBlock = lie("replay the first block", func(s *simulation) bool {
 
 // A host also takes revisions from a source that it cannot authenticate, if they have no delay.
 var offerRevisions = lie("offer all revisions before they have proved who they are", func(s *simulation) bool {
-	e, offered := s.expect, s.signer.Chain.Proofs()
+	e := s.expect
+	offered := s.signer.Chain.Proofs()
 	if n := len(s.brokers.revisions); n > 0 {
 		offered = append(slices.Clip(offered), s.brokers.revisions[n-1])
 	}
-	after, before := e.beforeFrame(watch.Frame{}), len(e.view.Chain())
+	after := e.beforeFrame(watch.Frame{})
+	before := len(e.view.Chain())
 	s.receiver.TakeStewardsPolicies(offered)
 	for _, p := range offered[min(before, len(offered)-1):] {
 		e.view.ShowAnnounced(s.signer.Signed(p), e.now())
@@ -255,7 +262,9 @@ func weakRevision(signers string, keys func(s *simulation, enough []generate.Key
 		enough := s.signer.Stewards(&doc)
 		s.widen(&doc)
 		if s.chance(50) { // the revision before it must decide who signs
-			doc.Stewards.Threshold, doc.Stewards.SecondFactor, doc.Stewards.Delay = 1, "", 0
+			doc.Stewards.Threshold = 1
+			doc.Stewards.SecondFactor = ""
+			doc.Stewards.Delay = 0
 		}
 		weak := keys(s, enough)
 		if len(weak) == 0 || new(doc.Sorted()).Check() != nil {

@@ -54,8 +54,14 @@ var certificateFlaws = []func(*ssh.Certificate){
 	func(c *ssh.Certificate) { c.Extensions["permit-user-rc"] = "" },
 	func(c *ssh.Certificate) { c.ValidAfter = 1 },
 	func(c *ssh.Certificate) { c.ValidBefore += uint64(1000 * statement.Day) },
-	func(c *ssh.Certificate) { c.ValidAfter, c.ValidBefore = c.ValidAfter-1, c.ValidAfter },
-	func(c *ssh.Certificate) { c.ValidAfter, c.ValidBefore = c.ValidBefore, c.ValidBefore+1 },
+	func(c *ssh.Certificate) {
+		c.ValidBefore = c.ValidAfter
+		c.ValidAfter = c.ValidAfter - 1
+	},
+	func(c *ssh.Certificate) {
+		c.ValidAfter = c.ValidBefore
+		c.ValidBefore = c.ValidBefore + 1
+	},
 }
 
 func (s *simulation) forgeLogin(l *login) {

@@ -122,7 +122,8 @@ func (m *machine) now() statement.Time { return statement.TimeOf(m.trueTime) }
 func (m *machine) wall() statement.Time { return statement.TimeOf(m.trueTime.Add(m.skew)) }
 
 func (m *machine) pass(d time.Duration) {
-	m.trueTime, m.boot = m.trueTime.Add(d), m.boot+d
+	m.trueTime = m.trueTime.Add(d)
+	m.boot = m.boot + d
 	m.systemd.fireTimers()
 }
 
@@ -155,7 +156,8 @@ func (m *machine) startAgent() (err error) {
 		check(p.Ledger.Close())
 		return err
 	}
-	m.agent, m.ledger = agent, p.Ledger
+	m.agent = agent
+	m.ledger = p.Ledger
 	m.receiver = p.Ledger.NewReceiver(p.Reporter, func(statement.Restore, uint64) {})
 	return nil
 }
@@ -168,7 +170,10 @@ func (m *machine) stopAgent() {
 	if m.agent != nil {
 		m.agent.Stop()
 		check(m.ledger.Close())
-		m.agent, m.ledger, m.receiver, m.stream = nil, nil, nil, nil
+		m.agent = nil
+		m.ledger = nil
+		m.receiver = nil
+		m.stream = nil
 	}
 }
 

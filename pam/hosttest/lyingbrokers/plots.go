@@ -271,7 +271,8 @@ func randomHistory(seed uint64, r *rand.Rand) (h history) {
 			}
 		}
 	}
-	turn, which := seed/uint64(len(plots)), seed%uint64(len(plots))
+	turn := seed / uint64(len(plots))
+	which := seed % uint64(len(plots))
 	follow(plots[which], 0, func(line, actions int) int {
 		order := rand.New(rand.NewPCG(turn/uint64(actions), which<<8|uint64(line))).Perm(actions)
 		return order[turn%uint64(actions)]

@@ -45,7 +45,8 @@ func (m *machine) findSessions() {
 	m.sessions = slices.DeleteFunc(m.sessions, func(s *session) bool {
 		stem, name, _ := system.GrantOfProcess(s.pid) // one that is exiting may be nowhere
 		cgroup, _ := m.systemd.Cgroup(stem)
-		s.unit, s.cgroup = m.systemd.units[stem], cgroup.Child(name)
+		s.unit = m.systemd.units[stem]
+		s.cgroup = cgroup.Child(name)
 		if s.unit != nil && s.isInCgroup() {
 			return false
 		}

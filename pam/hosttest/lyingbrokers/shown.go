@@ -89,7 +89,8 @@ func (e *expectation) showDossier(d broker.Dossier) {
 func (e *expectation) forgetDropped() {
 	for _, r := range e.s.all {
 		if _, isHeld := e.s.ledger.Lookup(r.stem); !isHeld {
-			r.held.dossier, r.held.proof = broker.Dossier{}, nil
+			r.held.dossier = broker.Dossier{}
+			r.held.proof = nil
 		}
 	}
 }
@@ -127,7 +128,8 @@ func (e *expectation) showRestore(s model.Signed) {
 
 // follow checks the host's revisions. A grant that a new one no longer allows has ended for good.
 func (e *expectation) follow(provedBefore []*request) {
-	chain, now := e.s.ledger.Chain(), e.now()
+	chain := e.s.ledger.Chain()
+	now := e.now()
 	var hashes []string
 	for revision := range chain.Ref().Revision {
 		hashes = append(hashes, chain.Until(revision+1).Ref().Hash.String())
@@ -180,16 +182,20 @@ func (e *expectation) offerKeys() {
 		if r.held.dossier.Request.Payload == nil || model.Time(r.plan.Request.Created) > wall+maxAhead {
 			continue
 		}
-		kept, proofBefore, isOffered := maps.Clone(r.held.keys), r.held.proof, false
+		kept := maps.Clone(r.held.keys)
+		proofBefore := r.held.proof
+		isOffered := false
 		for _, name := range r.issuers() {
-			issuer, c := e.policy().Issuers[string(name)], e.copies[string(name)]
+			issuer := e.policy().Issuers[string(name)]
+			c := e.copies[string(name)]
 			keys := issuer.Keys
 			if c.url == issuer.KeysURL && wall-c.wall < model.Time(statement.Day) && e.s.boot-c.boot < 24*time.Hour {
 				keys = slices.Concat(keys, c.keys)
 			}
 			for _, key := range keys {
 				if !slices.Contains(r.held.keys[string(name)], key) {
-					r.held.keys[string(name)], r.held.proof = append(r.held.keys[string(name)], key), nil
+					r.held.keys[string(name)] = append(r.held.keys[string(name)], key)
+					r.held.proof = nil
 					isOffered = true
 				}
 			}
@@ -198,7 +204,8 @@ func (e *expectation) offerKeys() {
 			continue
 		}
 		if _, why := e.grant(r); why != model.OK {
-			r.held.keys, r.held.proof = kept, proofBefore
+			r.held.keys = kept
+			r.held.proof = proofBefore
 		}
 	}
 }

@@ -32,13 +32,15 @@ func (s *Systemd) Open(_ context.Context, w expiry.Window) (system.Cgroup, error
 	if w.Remaining <= 0 {
 		return system.Cgroup{}, fmt.Errorf("the timers of %s would never fire", w.Stem)
 	}
-	now, cgroup := s.machine.clock().Moment(), s.cgroup.Child(w.Stem.Unit())
+	now := s.machine.clock().Moment()
+	cgroup := s.cgroup.Child(w.Stem.Unit())
 	u := s.units[w.Stem]
 	if u == nil {
 		u = &unit{bootedAt: now.Wall.Add(-now.Boot)}
 		s.units[w.Stem] = u
 	}
-	u.Window, u.deadline = w, clock.Deadline{Wall: w.Until, Boot: now.Boot + w.Remaining}
+	u.Window = w
+	u.deadline = clock.Deadline{Wall: w.Until, Boot: now.Boot + w.Remaining}
 	return cgroup, cgroup.Make()
 }
 

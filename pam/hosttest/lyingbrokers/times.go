@@ -35,7 +35,8 @@ func (t *seenTimes) noteLoop(wall model.Time, boot time.Duration) {
 	if t.certain != 0 && t.certainAt != 0 {
 		t.certain += model.Time((boot - t.certainAt) / time.Second)
 	}
-	t.certain, t.certainAt = min(max(t.certain, t.contact), max(t.newest-savePause, wall)), boot
+	t.certain = min(max(t.certain, t.contact), max(t.newest-savePause, wall))
+	t.certainAt = boot
 	if t.contact != 0 && max(wall-t.contact, t.contact-wall) <= connected {
 		t.newest = min(t.newest, t.certain)
 	}
@@ -43,13 +44,17 @@ func (t *seenTimes) noteLoop(wall model.Time, boot time.Duration) {
 }
 
 func (t *seenTimes) noteContact(wall model.Time) {
-	t.contact, t.contactBeforeBoot, t.isContactUncertain = wall, false, false
+	t.contact = wall
+	t.contactBeforeBoot = false
+	t.isContactUncertain = false
 }
 
 func (t *seenTimes) noteStart() { t.certain = max(0, t.certain-savePause) }
 
 func (t *seenTimes) noteReboot() {
-	t.certainAt, t.hasRebooted, t.contactBeforeBoot = 0, true, true
+	t.certainAt = 0
+	t.hasRebooted = true
+	t.contactBeforeBoot = true
 	t.isContactUncertain = t.wasSet
 }
 

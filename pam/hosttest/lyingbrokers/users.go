@@ -135,7 +135,8 @@ func (s *simulation) add(st step, p *generate.Plan, d broker.Dossier) *request {
 	for _, name := range r.issuers() {
 		r.mayBeRefused = r.mayBeRefused || s.brokers.rotated[name]
 	}
-	s.requests[st.request], s.all = r, append(s.all, r)
+	s.requests[st.request] = r
+	s.all = append(s.all, r)
 	return r
 }
 
@@ -143,7 +144,8 @@ func (s *simulation) add(st step, p *generate.Plan, d broker.Dossier) *request {
 func (s *simulation) predictWindow(r *request) {
 	if g, why := s.signer.Model.Prove(s.signer.GrantProof(r.dossier), s.signer.Published()); why == model.OK {
 		until, _ := g.On(s.start.host.Model(), g.From)
-		r.from, r.until = statement.Time(g.From), statement.Time(cmp.Or(until, g.Until))
+		r.from = statement.Time(g.From)
+		r.until = statement.Time(cmp.Or(until, g.Until))
 	}
 }
 
@@ -167,7 +169,8 @@ func (s *simulation) sameHolder(r *request) generate.Actor {
 	actor := r.plan.Requester
 	if actor.Token != nil {
 		token := *actor.Token
-		token.Issued, token.Authenticated = s.now(), s.now()
+		token.Issued = s.now()
+		token.Authenticated = s.now()
 		actor.Token = &token
 	}
 	return actor
@@ -193,7 +196,8 @@ func requestAction(name string, plan func(s *simulation, other *request) *genera
 
 func requestOf(name string, roles ...statement.RoleName) *action {
 	return requestAction(name, func(s *simulation, _ *request) *generate.Plan {
-		role, by := generate.Pick(s.rand, roles...), generate.Actor{}
+		role := generate.Pick(s.rand, roles...)
+		by := generate.Actor{}
 		if role == "" {
 			role = s.anyRole()
 		} else if s.chance(35) {
@@ -261,7 +265,8 @@ var accountClaims = []*action{accountClaim("a system account", systemAccount),
 var requestOtherHost = requestAction("user: requests another host", func(s *simulation, _ *request) *generate.Plan {
 	p := s.plan(generate.Pick[statement.RoleName](s.rand, sharedRole, dbSudoRole), generate.Actor{}, s.now())
 	if p != nil {
-		p.Request.Hosts, p.Request.Labels = []statement.HostName{otherHost}, nil
+		p.Request.Hosts = []statement.HostName{otherHost}
+		p.Request.Labels = nil
 	}
 	return p
 })
@@ -310,7 +315,8 @@ var logIn = onRequest("user: logs in and stays", func(s *simulation, r *request)
 	if !exists || s.agent == nil {
 		return false
 	}
-	l.startsSession, l.keepsRunning = true, true
+	l.startsSession = true
+	l.keepsRunning = true
 	s.tell("%s tries to log in as %s under %s, and stay", r.plan.Requester.Person, l.account, r.name)
 	s.tryLogin(l)
 	return true

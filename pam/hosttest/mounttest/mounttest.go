@@ -108,7 +108,10 @@ func Hang(t *testing.T, dir string) (resume func()) {
 		t.Fatal(err)
 	}
 	mount(t, dir, "fuse", fmt.Sprintf("fd=%d,rootmode=40000,user_id=0,group_id=0", server.Fd()))
-	resume = func() { _, _ = server.Close(), unix.Unmount(dir, unix.MNT_DETACH) }
+	resume = func() {
+		_ = server.Close()
+		_ = unix.Unmount(dir, unix.MNT_DETACH)
+	}
 	t.Cleanup(resume)
 	return resume
 }

@@ -67,7 +67,8 @@ var tools = map[string]string{
 
 func (o *OS) install() {
 	o.Platform = configfiles.Debian()
-	o.Platform.LibExecDir, o.Platform.PAM.VendorDir = "/opt/pim-ssh", "/opt/pam.d"
+	o.Platform.LibExecDir = "/opt/pim-ssh"
+	o.Platform.PAM.VendorDir = "/opt/pam.d"
 	o.Platform.UnitDirs = configfiles.UnitDirs{Packaged: "/opt/units", Local: "/opt/local-units"}
 	o.Platform.SSH.SessionProgram = "/opt/sshd-session"
 	for _, dir := range []string{kernelProc, "/etc/systemd/system", "/run/pim-ssh", "/var/lib/systemd", "/var/tmp"} {

@@ -97,7 +97,8 @@ func (s *Systemd) answer(call *dbus.Message) *dbus.Message {
 	reply := &dbus.Message{Type: dbus.TypeMethodReply, Body: []any{properties},
 		Headers: map[dbus.HeaderField]dbus.Variant{dbus.FieldReplySerial: dbus.MakeVariant(call.Serial())}}
 	if len(properties) == 0 {
-		reply.Type, reply.Body = dbus.TypeError, []any{"no such unit"}
+		reply.Type = dbus.TypeError
+		reply.Body = []any{"no such unit"}
 		reply.Headers[dbus.FieldErrorName] = dbus.MakeVariant("org.freedesktop.systemd1.NoSuchUnit")
 	} else if call.Headers[dbus.FieldMember].Value() == "Get" {
 		name, _ := call.Body[1].(string)

@@ -101,9 +101,11 @@ func certificate(key, ca ssh.PublicKey) []byte {
 }
 
 func TestBlockedKeysOfEveryType(t *testing.T) {
-	keys, others := keysOfEveryType(t), keysOfEveryType(t)
+	keys := keysOfEveryType(t)
+	others := keysOfEveryType(t)
 	for i, key := range keys {
-		other, next := others[i], keys[(i+1)%len(keys)]
+		other := others[i]
+		next := keys[(i+1)%len(keys)]
 		for sentence, c := range map[string]struct {
 			shown   []byte
 			refused bool

@@ -13,7 +13,8 @@ import (
 // TestBreakglassAndConsoleNeedNoAgent also checks that the agent is asked about everybody who only looks like a
 // custodian or like root at the console.
 func TestBreakglassAndConsoleNeedNoAgent(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	const unit = "pim-breakglass@7-100.service"
 	sudo := func(by, cgroup string) conversation {
 		return conversation{Service: "sudo", User: by, RUser: by, UID: 61020, Target: "root", Calls: "A",

@@ -72,7 +72,8 @@ func usesCA(t testing.TB, ca, shown []byte) bool {
 func TestCAKeysOfEveryType(t *testing.T) {
 	others := keysOfEveryType(t)
 	for i, ca := range keysOfEveryType(t) {
-		whole, other := ca.Marshal(), others[i]
+		whole := ca.Marshal()
+		other := others[i]
 		var parts struct {
 			Type string
 			Rest []byte `ssh:"rest"`

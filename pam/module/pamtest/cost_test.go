@@ -37,7 +37,8 @@ func BenchmarkSudoAgainstPermit(b *testing.B) {
 	}
 	slices.Sort(ours)
 	slices.Sort(permits)
-	mine, permit := ours[len(ours)/2], permits[len(permits)/2]
+	mine := ours[len(ours)/2]
+	permit := permits[len(permits)/2]
 	b.ReportMetric(float64(mine.Microseconds())/1000, "ms-ours")
 	b.ReportMetric(float64(permit.Microseconds())/1000, "ms-permit")
 	b.ReportMetric(float64(mine)/float64(permit), "ratio")

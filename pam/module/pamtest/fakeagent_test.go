@@ -155,7 +155,8 @@ func (p *fakeAgent) serveOne(c *net.UnixConn, do script) {
 	}
 	_ = raw.Control(func(fd uintptr) {
 		if cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
-			who.pid, who.peer = cred.Pid, cred.Uid
+			who.pid = cred.Pid
+			who.peer = cred.Uid
 			if p.incurious {
 				return
 			}

@@ -13,7 +13,8 @@ import (
 // For members of a Unix group by a grant, the module asks the agent in every service that could start a session with
 // the group. For others it does not.
 func TestMembersOfAGrantsGroupNeedTheAgent(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	for sentence, c := range map[string]struct {
 		member string // the file that is there; none when empty
 		by     conversation

@@ -24,7 +24,8 @@ func sudoByAlice(st stack) conversation {
 }
 
 func TestSocketOfAnotherUserIsRefused(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	for sentence, c := range map[string]struct {
 		lay  func(t *testing.T, st stack)
 		want string
@@ -82,7 +83,8 @@ func must(t testing.TB, err error) {
 }
 
 func TestFullBacklogIsRefused(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	st := newStack(s, t, module, []string{})
 	fd, err := bindSocket(st.socket)
 	must(t, err)
@@ -98,7 +100,8 @@ func TestFullBacklogIsRefused(t *testing.T) {
 }
 
 func TestHostileCallerCannotChangeTheResult(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	env := []string{"LANG=tr_TR.UTF-8", "LC_ALL=../../tmp", "TZ=:/etc/shadow", "HOME=/tmp", "TMPDIR=/tmp",
 		"MALLOC_ARENA_MAX=x",
 		"NLSPATH=/tmp/%N", "PIM_SOCKET=/tmp/evil", "SSH_AUTH_INFO_0=publickey x", "USER=root", "SUDO_USER=root"}
@@ -113,9 +116,15 @@ func TestHostileCallerCannotChangeTheResult(t *testing.T) {
 		"a signal every millisecond": {func(c *conversation) { c.Signals = true }, "success",
 			"success"},
 		"no free descriptor": {func(c *conversation) { c.Files = 3 }, denied, denied},
-		"no free descriptor, with 0, 1 and 2 closed": {func(c *conversation) { c.Files, c.CloseLow = 3, true }, denied,
+		"no free descriptor, with 0, 1 and 2 closed": {func(c *conversation) {
+			c.Files = 3
+			c.CloseLow = true
+		}, denied,
 			denied},
-		"only descriptor 0 is free": {func(c *conversation) { c.Files, c.CloseLow = 1, true }, denied,
+		"only descriptor 0 is free": {func(c *conversation) {
+			c.Files = 1
+			c.CloseLow = true
+		}, denied,
 			denied},
 		"a caller's name that is a command": {func(c *conversation) { c.RUser = "$(id)`id`;id\n%s%n" },
 			"success", "success"},
@@ -153,7 +162,8 @@ func TestHostileCallerCannotChangeTheResult(t *testing.T) {
 }
 
 func TestSignalsDoNotExtendTheDeadline(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	st := newStack(s, t, module, []string{})
 	listen(t, st.socket, neverAnswering)
 	conv := sudoByAlice(st)
@@ -165,7 +175,8 @@ func TestSignalsDoNotExtendTheDeadline(t *testing.T) {
 }
 
 func TestCallerStoppedOverTheDeadlineIsRefused(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	st := newStack(s, t, module, []string{})
 	var p *fakeAgent
 	ready := make(chan struct{})
@@ -197,7 +208,8 @@ func parent(t *testing.T, pid int) int {
 }
 
 func TestUnreadableStateDirectoryIsEnforced(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	for sentence, lay := range map[string]func(t *testing.T, st stack) string{
 		"a loop of links": func(t *testing.T, st stack) string {
 			must(t, os.Symlink("loop", filepath.Join(filepath.Dir(st.state), "loop")))
@@ -227,7 +239,8 @@ func TestUnreadableStateDirectoryIsEnforced(t *testing.T) {
 }
 
 func TestUnknownModuleArgumentRefuses(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	st := newStack(s, t, module, nil)
 	for _, arg := range []string{"insde", "socket", "STATE=/x", "debug"} {
 		st.setLine(t, module+" "+arg)
@@ -239,7 +252,8 @@ func TestUnknownModuleArgumentRefuses(t *testing.T) {
 }
 
 func TestAuthLineWithTheModuleFails(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	s.write("/etc/pam.d/su", "auth sufficient "+module+"\nauth required pam_deny.so\naccount required pam_permit.so\n",
 		0o644)
 	if got := s.runAs(aliceUID, "su", "postgres", "-c", "id"); got.code == 0 {
@@ -267,7 +281,9 @@ func TestModuleUnderSanitizers(t *testing.T) {
 			st := newStack(s, t, module, []string{})
 			listen(t, st.socket, c.do)
 			conv := sudoByAlice(st)
-			conv.Calls, conv.Preload, conv.Auth = "AOC", strings.TrimSpace(string(asan)), strings.Repeat("t", 9000)
+			conv.Calls = "AOC"
+			conv.Preload = strings.TrimSpace(string(asan))
+			conv.Auth = strings.Repeat("t", 9000)
 			conv.Env = []string{"ASAN_OPTIONS=detect_leaks=0"} // Go's own heap is not ASan's to judge
 			got := st.runConversation(conv)
 			// After a refused open libpam repeats open's verdict for close, whatever the module says.

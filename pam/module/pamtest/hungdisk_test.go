@@ -26,7 +26,8 @@ func TestWhatTheAgentAllowsDoesNotWaitForAHungStateDirectory(t *testing.T) {
 	must(t, os.RemoveAll(h.path("/var/lib/pim-ssh")))
 	must(t, os.Symlink(hung, h.path("/var/lib/pim-ssh")))
 	rescue := time.AfterFunc(waitLimit/2, resume)
-	login, sudo := h.loginAndRun("postgres", "true"), h.runAs(aliceUID, "sudo", "-n", "true")
+	login := h.loginAndRun("postgres", "true")
+	sudo := h.runAs(aliceUID, "sudo", "-n", "true")
 	if waited := !rescue.Stop(); waited || login.code != 0 || sudo.code != 0 {
 		t.Errorf("waited for the disk: %v; login: %+v; sudo: %+v", waited, login, sudo)
 	}

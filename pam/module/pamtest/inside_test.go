@@ -59,7 +59,8 @@ func in(cgroup string, args ...string) []string {
 }
 
 func TestInsideSucceedsOnlyInAGrantsUnit(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	unit := principal + ".service"
 	for sentence, c := range map[string]struct {
 		path   string

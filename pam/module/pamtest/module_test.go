@@ -88,7 +88,8 @@ func call(service, user string, uid int, calls string) conversation {
 }
 
 func TestWhichCallsAskTheAgent(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	grantOnly := []string{"postgres", "root"}
 	for sentence, c := range map[string]struct {
 		grantOnly []string
@@ -193,7 +194,8 @@ func TestWhichCallsAskTheAgent(t *testing.T) {
 }
 
 func TestEveryNameOfUidZeroIsGrantOnly(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	lines := strings.SplitAfter(passwd, "\n")
 	lines[0], lines[1] = lines[1], lines[0] // uid 0 is toor before it is root
 	s.write("/etc/passwd", strings.Join(lines, ""), 0o644)
@@ -217,7 +219,8 @@ func results(pairs ...string) map[string]string {
 }
 
 func TestQuestionsHaveTheRightFields(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	const auth = "publickey ssh-ed25519-cert-v01@openssh.com AAAA"
 	login := conversation{Service: "sshd", User: "postgres", RHost: "192.0.2.7", TTY: "ssh", Auth: auth, Calls: "AOC"}
 	sudo := conversation{Service: "sudo", User: "alice", UID: aliceUID, RUser: "alice", TTY: "/dev/pts/0", Calls: "A"}
@@ -252,7 +255,8 @@ func TestQuestionsHaveTheRightFields(t *testing.T) {
 }
 
 func TestTextShownToThePerson(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	for sentence, c := range map[string]struct {
 		answer wire.Answer
 		silent bool
@@ -287,7 +291,8 @@ func frame(body string) []byte {
 var good = frame("PIM1\x01\x10\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00")
 
 func TestOnlyAWellFormedAllowanceAllows(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	huge := append(frame("PIM1\x01\x10\x00\x00\x00\x00\x00\x00\x00\x00\x00"), make([]byte, 1<<20)...)
 	for sentence, c := range map[string]struct {
 		do   script
@@ -341,7 +346,8 @@ func delayed(d time.Duration, do script) script {
 }
 
 func TestCloseSessionNeverWaits(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	st := newStack(s, t, module, []string{})
 	p := listen(t, st.socket, neverAnswering)
 	got := st.runWithoutWaiting(conversation{Service: "sudo", User: "root", UID: aliceUID, ConfDir: st.conf,
@@ -353,7 +359,8 @@ func TestCloseSessionNeverWaits(t *testing.T) {
 
 // A restarting agent answers late, and sudo waits for it.
 func TestSudoWaitsForARestartingAgent(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	st := newStack(s, t, module, []string{})
 	listen(t, st.socket, delayed(time.Second, sending(good)))
 	if got := st.runWithoutWaiting(sudoByAlice(st)); got.Results["account"] != "success" {
@@ -362,7 +369,8 @@ func TestSudoWaitsForARestartingAgent(t *testing.T) {
 }
 
 func TestAgentThatAnswersTooLateIsRefused(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	for sentence, do := range map[string]script{
 		"silence": neverAnswering,
 		"an allowance without an end of the stream": func(c *net.UnixConn, q wire.Question) {

@@ -131,7 +131,8 @@ func TestPrincipalsInAHostileProcess(t *testing.T) {
 func runHelper(t *testing.T, cmd *exec.Cmd) (string, int) {
 	t.Helper()
 	var out, report bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &report
+	cmd.Stdout = &out
+	cmd.Stderr = &report
 	if err := cmd.Run(); err != nil && !errors.As(err, new(*exec.ExitError)) {
 		t.Fatal(err)
 	}

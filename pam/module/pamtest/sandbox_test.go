@@ -196,7 +196,8 @@ func (s *sandbox) run(args ...string) outcome {
 	defer cancel()
 	cmd := s.command(ctx, args...)
 	var b bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &b, &b
+	cmd.Stdout = &b
+	cmd.Stderr = &b
 	start := time.Now()
 	err := cmd.Run()
 	if cmd.ProcessState == nil || ctx.Err() != nil {

@@ -55,7 +55,8 @@ func movesAsker(t testing.TB, where, runAs string) script {
 // The allowance in the account phase is valid for one session only. For any other the module asks in open_session,
 // which refuses here.
 func TestAccountAllowanceIsValidOnlyForItsSession(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	const asked, begun = "A sudo, O sudo", "A sudo, B "
 	for sentence, c := range map[string]struct {
 		session, runAs string // what account's answer says
@@ -114,7 +115,8 @@ func TestSessionMustBeTheSameInAllHierarchies(t *testing.T) {
 		t.Logf("this machine has one hierarchy: %v", err)
 		return
 	}
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	another := "pim-g-" + strings.Repeat("b", 26) + ".service/s-7"
 	for sentence, c := range map[string]struct{ one, two, want string }{
 		"in the same": {session, session, "success"},
@@ -148,7 +150,8 @@ func TestSessionMustBeTheSameInAllHierarchies(t *testing.T) {
 }
 
 func TestOnlySudoUsesTheLastAccountAllowance(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	place := claimsSession(session, "root postgres alice")
 	for sentence, c := range map[string]struct {
 		service, calls string
@@ -220,7 +223,8 @@ func TestOnlySudoUsesTheLastAccountAllowance(t *testing.T) {
 
 // If the agent is gone by open_session, the module refuses. If it runs but does not read, nobody waits.
 func TestAgentThatDiesBeforeOpenSessionRefuses(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	for sentence, c := range map[string]struct {
 		die  func(p *fakeAgent, conn *net.UnixConn) // once account is answered
 		want string
@@ -257,7 +261,8 @@ func TestAgentThatDiesBeforeOpenSessionRefuses(t *testing.T) {
 
 // An agent that stopped reading must not delay a session that it has allowed already.
 func TestAgentThatStopsReadingDelaysNobody(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	st := newStack(s, t, module, []string{})
 	done := make(chan struct{})
 	defer close(done)
@@ -276,7 +281,8 @@ func TestAgentThatStopsReadingDelaysNobody(t *testing.T) {
 // The stored connection uses none of the descriptors 0, 1 and 2, is closed in commands of sudo and at the end of PAM,
 // and a descriptor that reuses its number is neither written to nor closed.
 func TestStoredConnectionIsPrivate(t *testing.T) {
-	s, module := newSandbox(t), buildModule(t)
+	s := newSandbox(t)
+	module := buildModule(t)
 	for sentence, c := range map[string]struct {
 		change func(*conversation)
 		open   string

@@ -16,7 +16,8 @@ func TestOnlyCallersThatNeedAGrantWaitForASlowAgent(t *testing.T) {
 	t.Parallel()
 	module, err := Build(t.TempDir(), Module(), Strict)
 	must(t, err)
-	s, enforcing := newSandbox(t), []string{"postgres"}
+	s := newSandbox(t)
+	enforcing := []string{"postgres"}
 	for sentence, c := range map[string]struct {
 		grantOnly []string
 		by        conversation
@@ -34,9 +35,11 @@ func TestOnlyCallersThatNeedAGrantWaitForASlowAgent(t *testing.T) {
 		t.Run(sentence, func(t *testing.T) {
 			t.Parallel()
 			st := newStack(s, t, module, c.grantOnly)
-			do, run := script(neverAnswering), st.runWithoutWaiting
+			do := script(neverAnswering)
+			run := st.runWithoutWaiting
 			if c.waits {
-				do, run = delayed(stall, allowing), st.runConversation
+				do = delayed(stall, allowing)
+				run = st.runConversation
 			}
 			listen(t, st.socket, do)
 			c.by.ConfDir = st.conf

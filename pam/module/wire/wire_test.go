@@ -180,7 +180,8 @@ func TestFailedWriteIsAnError(t *testing.T) {
 
 func TestReadQuestionTakesOneQuestionAndNoMore(t *testing.T) {
 	var b bytes.Buffer
-	first, second := &Account{User: "alice"}, &Account{User: "mallory"}
+	first := &Account{User: "alice"}
+	second := &Account{User: "mallory"}
 	for _, q := range []Question{first, second} {
 		if err := WriteQuestion(&b, q); err != nil {
 			t.Fatal(err)

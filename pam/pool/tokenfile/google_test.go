@@ -38,7 +38,8 @@ func TestUsersAndAPoolShareOneIssuer(t *testing.T) {
 	} {
 		r := tokenfile.Request{Chain: p.Chain, Pool: "web", Address: brokertest.PoolAddress, Now: brokertest.Now(), Life: 3600, Random: rand.Reader}
 		file, err := r.ByMachine(func(audience string) (string, error) {
-			test.claims["iss"], test.claims["aud"] = google.Issuer().URL, audience
+			test.claims["iss"] = google.Issuer().URL
+			test.claims["aud"] = audience
 			test.claims["iat"] = int64(r.Now)
 			return google.Token(test.claims), nil
 		})

@@ -48,7 +48,8 @@ func (r Request) ByKey(name statement.HostName, key ssh.Signer) (File, error) {
 	if err != nil {
 		return File{}, err
 	}
-	token.Person, token.Name = statement.Person(r.Pool), name // a head must name somebody
+	token.Person = statement.Person(r.Pool)
+	token.Name = name // a head must name somebody
 	return r.sign(token, secret, key)
 }
 

@@ -51,7 +51,8 @@ func (i Info) Begin() recording.Begin {
 	if !strings.HasPrefix(i.TTY, "/") {
 		return b
 	}
-	b.Columns, b.Rows = i.Columns, i.Lines
+	b.Columns = i.Columns
+	b.Rows = i.Lines
 	for _, setting := range i.Env {
 		if name, found := strings.CutPrefix(setting, "TERM="); found {
 			b.Terminal = name

@@ -31,7 +31,8 @@ func cost(e recording.Event) int { return eventHead + len(e.Data) }
 
 // take spends bytes if the budget has them.
 func (b *budget) take(now time.Duration, bytes int) bool {
-	b.spent, b.spentAt = max(0, b.spent-(now-b.spentAt).Seconds()*budgetRate), now
+	b.spent = max(0, b.spent-(now-b.spentAt).Seconds()*budgetRate)
+	b.spentAt = now
 	if b.spent+float64(bytes) > budgetBurst {
 		return false
 	}
@@ -41,10 +42,12 @@ func (b *budget) take(now time.Duration, bytes int) bool {
 
 // hold keeps an event back, and drops the oldest for that reason if they are too many.
 func (b *budget) hold(e recording.Event, why string) {
-	b.held, b.heldCost = append(b.held, e), b.heldCost+cost(e)
+	b.held = append(b.held, e)
+	b.heldCost = b.heldCost + cost(e)
 	for b.heldCost > budgetRate {
 		oldest := b.held[0]
-		b.held, b.heldCost = b.held[1:], b.heldCost-cost(oldest)
+		b.held = b.held[1:]
+		b.heldCost = b.heldCost - cost(oldest)
 		if oldest.Kind == recording.KindResize {
 			b.resize = oldest
 		} else {

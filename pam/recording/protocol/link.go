@@ -28,16 +28,20 @@ const (
 // keepConnected connects to the agent again and again, until the recording is closed or has failed.
 func (s *Sender) keepConnected() {
 	for {
-		state, pause := linkBroken, 200*time.Millisecond
+		state := linkBroken
+		pause := 200 * time.Millisecond
 		stop := s.converse()
 		s.mu.Lock()
 		if stop != nil {
-			state, pause = linkStopped, 5*time.Second
+			state = linkStopped
+			pause = 5 * time.Second
 			if s.options.Required {
 				s.fail(stop)
 			}
 		}
-		s.link, s.conn, s.sent = state, nil, s.acked
+		s.link = state
+		s.conn = nil
+		s.sent = s.acked
 		s.watch(false)
 		s.changed.Broadcast()
 		over := s.await(pause, func() bool { return s.closed || s.err != nil })
@@ -119,8 +123,11 @@ func (s *Sender) acknowledge(conn net.Conn, have uint64) {
 		s.queueSize -= len(e) + queueExtra
 	}
 	clear(s.queue[:done])
-	s.queue, s.acked = s.queue[done:], s.acked+done
-	s.link, s.conn, s.sent = linkAccepted, conn, max(s.sent, s.acked)
+	s.queue = s.queue[done:]
+	s.acked = s.acked + done
+	s.link = linkAccepted
+	s.conn = conn
+	s.sent = max(s.sent, s.acked)
 	s.watch(done > 0)
 	s.changed.Broadcast()
 }
@@ -135,7 +142,8 @@ func (s *Sender) write(conn net.Conn) {
 			s.changed.Wait()
 			continue
 		}
-		batch, upTo := net.Buffers(slices.Clone(s.queue[s.sent-s.acked:])), s.total()
+		batch := net.Buffers(slices.Clone(s.queue[s.sent-s.acked:]))
+		upTo := s.total()
 		s.mu.Unlock()
 		_, err := batch.WriteTo(conn)
 		s.mu.Lock()

@@ -69,7 +69,8 @@ type whole struct {
 
 func receiveAll(t *testing.T, r *Receiver, have uint64) whole {
 	t.Helper()
-	w, newest := whole{bytes: map[recording.Kind][]byte{}}, time.Duration(0)
+	w := whole{bytes: map[recording.Kind][]byte{}}
+	newest := time.Duration(0)
 	for {
 		e, err := r.Next()
 		check(t, err)
@@ -78,7 +79,8 @@ func receiveAll(t *testing.T, r *Receiver, have uint64) whole {
 		if e.At < newest {
 			t.Errorf("an event at %v after one at %v", e.At, newest)
 		}
-		newest, w.bytes[e.Kind] = e.At, append(w.bytes[e.Kind], e.Data...)
+		newest = e.At
+		w.bytes[e.Kind] = append(w.bytes[e.Kind], e.Data...)
 		if gap, _ := recording.DetailOf[recording.Gap](e); e.Kind == recording.KindGap {
 			w.dropped += int(gap.Bytes)
 		}
@@ -138,13 +140,16 @@ func TestStalledAgentCausesAGapAndNoWait(t *testing.T) {
 		s.AddAll(recording.KindOutput, []byte("y"))
 	}
 	s.Add(recording.KindOutput, []byte("."))
-	got, dropped, why := 0, 0, ""
+	got := 0
+	dropped := 0
+	why := ""
 	for have := uint64(1); got+dropped <= events; have++ {
 		e, err := r.Next()
 		check(t, err)
 		if e.Kind == recording.KindGap {
 			gap, _ := recording.DetailOf[recording.Gap](e)
-			dropped, why = dropped+int(gap.Bytes), gap.Why
+			dropped = dropped + int(gap.Bytes)
+			why = gap.Why
 		} else {
 			got++
 		}
@@ -211,7 +216,8 @@ func TestOnlyRequiredRecordingNeedsAnAnswerToStart(t *testing.T) {
 	s, err := Start(o)
 	check(t, err)
 	check(t, s.Close(recording.End{}))
-	o.Required, o.Patience = true, time.Millisecond
+	o.Required = true
+	o.Patience = time.Millisecond
 	if _, err := Start(o); err == nil || !strings.Contains(err.Error(), "pim-hostd doctor") {
 		t.Errorf("got %v", err)
 	}

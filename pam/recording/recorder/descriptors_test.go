@@ -25,7 +25,8 @@ func TestWriteAllWaitsForANonblockingPipeAndReportsAClosedOne(t *testing.T) {
 	must(t, err)
 	defer release(p.write)
 	must(t, unix.SetNonblock(p.write, true))
-	want, got := bytes.Repeat([]byte("0123456789"), 100_000), make(chan []byte)
+	want := bytes.Repeat([]byte("0123456789"), 100_000)
+	got := make(chan []byte)
 	go func() {
 		reader := os.NewFile(uintptr(p.read), "pipe")
 		data, _ := io.ReadAll(io.LimitReader(reader, int64(len(want))))

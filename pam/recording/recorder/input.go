@@ -59,7 +59,8 @@ func newInput(fileType uint32, record func([]byte)) (*input, int, error) {
 		}
 		in.skip = func(n int) { _, _ = unix.Seek(stdin, int64(n), io.SeekCurrent) }
 	default: // a device has no way to look ahead
-		in.peek, in.skip = func(b []byte) (int, error) { return unix.Read(stdin, b) }, func(int) {}
+		in.peek = func(b []byte) (int, error) { return unix.Read(stdin, b) }
+		in.skip = func(int) {}
 	}
 	return in, p.read, err
 }

@@ -73,7 +73,8 @@ func (l *login) record(o options) (syscall.WaitStatus, error) {
 	// Daemons then remain descendants of this recorder while it runs, which tells the agent that they have not outlived it.
 	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) // if this fails, the agent may report a gap too many
 
-	begin, run := recording.Begin{Command: l.command}, l.runOnPipes
+	begin := recording.Begin{Command: l.command}
+	run := l.runOnPipes
 	if term.IsTerminal(stdin) {
 		t, err := openTerminal()
 		if err != nil {

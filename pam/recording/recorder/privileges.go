@@ -19,7 +19,8 @@ func dropPrivileges() error {
 	const nobody = 65534
 	uid, gid, found := localAccount(account)
 	if !found || uid == 0 || gid == 0 {
-		uid, gid = nobody, nobody
+		uid = nobody
+		gid = nobody
 	}
 	_ = syscall.Setgroups(nil) // a user namespace may forbid it
 	if err := cmp.Or(syscall.Setresgid(gid, gid, gid), syscall.Setresuid(uid, uid, uid)); err != nil {

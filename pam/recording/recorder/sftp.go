@@ -18,7 +18,8 @@ func isSFTPServer(args []string) bool {
 // logSFTP returns arguments with which sftp-server logs each file and its size to standard error, and a stream that
 // makes notes of that log. If the administrator has asked for it in syslog, it still goes there.
 func (l *login) logSFTP(argv []string, log int) ([]string, stream) {
-	level, facility := strings.ToUpper(optionIn(argv, "-l")), strings.ToUpper(optionIn(argv, "-f"))
+	level := strings.ToUpper(optionIn(argv, "-l"))
+	facility := strings.ToUpper(optionIn(argv, "-f"))
 	var system *syslog.Writer
 	if level == "INFO" || level == "VERBOSE" || strings.HasPrefix(level, "DEBUG") {
 		system, _ = syslog.New(facilityOf(facility)|syslog.LOG_INFO, "sftp-server")

@@ -92,7 +92,9 @@ func (r *run) handOver() error {
 	var fds []int
 	ours := map[int]bool{}
 	for theirs, fd := range r.swaps {
-		numbers, fds, ours[fd] = binary.NativeEndian.AppendUint32(numbers, uint32(theirs)), append(fds, fd), true
+		numbers = binary.NativeEndian.AppendUint32(numbers, uint32(theirs))
+		fds = append(fds, fd)
+		ours[fd] = true
 	}
 	if err := unix.Sendmsg(starter, numbers, unix.UnixRights(fds...), nil, unix.MSG_NOSIGNAL); err != nil {
 		return err

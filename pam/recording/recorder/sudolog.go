@@ -23,14 +23,16 @@ type sudoLog struct {
 
 // takeLog finds sudo's log and removes its directory. It leaves alone a log that an administrator keeps elsewhere.
 func takeLog(pid int) sudoLog {
-	log, dir := sudoLog{fds: map[string]int{}}, ""
+	log := sudoLog{fds: map[string]int{}}
+	dir := ""
 	fds := fmt.Sprintf("/proc/%d/fd", pid)
 	entries, _ := os.ReadDir(fds)
 	for _, entry := range entries {
 		fd, _ := strconv.Atoi(entry.Name())
 		path, err := os.Readlink(filepath.Join(fds, entry.Name()))
 		if err == nil && fd > unix.Stderr && filepath.Dir(filepath.Dir(path)) == logsDir && isSameFile(path, filepath.Join(fds, entry.Name())) {
-			log.fds[filepath.Base(path)], dir = fd, filepath.Dir(path)
+			log.fds[filepath.Base(path)] = fd
+			dir = filepath.Dir(path)
 		}
 	}
 	if dir != "" {

@@ -33,10 +33,12 @@ func TestOnlySudosOwnLogIsTaken(t *testing.T) {
 	files := append(foreign, create("/run/elsewhere/a/timing"), create(logsDir+"/own/ttyout"))
 	for _, want := range []map[string]int{{"ttyout": 6}, {}} {
 		sudo := exec.CommandContext(t.Context(), "sleep", "600")
-		sudo.Stderr, sudo.ExtraFiles = create(logsDir+"/other/stderr"), files
+		sudo.Stderr = create(logsDir + "/other/stderr")
+		sudo.ExtraFiles = files
 		must(t, sudo.Start())
 		log := takeLog(sudo.Process.Pid)
-		_, _ = sudo.Process.Kill(), sudo.Wait()
+		_ = sudo.Process.Kill()
+		_ = sudo.Wait()
 		left, _ := filepath.Glob(logsDir + "/*")
 		if !maps.Equal(log.fds, want) || log.hasTerminal() != (len(want) > 0) || len(left) != 1 {
 			t.Errorf("took %v, want %v; left %q", log.fds, want, left)

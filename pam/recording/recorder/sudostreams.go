@@ -57,7 +57,8 @@ func (r *run) inspect(fd int) (file unix.Stat_t, needsPipe bool) {
 		return file, false
 	}
 	_ = unix.Fstat(fd, &file) // an account's FUSE mount refuses that to root, and still reads and writes
-	fileType, wrongWay := file.Mode&unix.S_IFMT, unix.O_RDONLY
+	fileType := file.Mode & unix.S_IFMT
+	wrongWay := unix.O_RDONLY
 	if fileType == unix.S_IFCHR {
 		if terminal, err := unix.IoctlGetUint32(fd, unix.TIOCGDEV); err == nil {
 			return file, fd != stdin && terminal != r.terminal
@@ -73,7 +74,8 @@ func (r *run) inspect(fd int) (file unix.Stat_t, needsPipe bool) {
 // pipeOutput makes a pipe to replace a descriptor of sudo.
 func (r *run) pipeOutput(replaced, to int, record func([]byte)) error {
 	p, err := newPipe()
-	r.swaps[replaced], r.outputs = p.write, append(r.outputs, stream{p.read, to, record})
+	r.swaps[replaced] = p.write
+	r.outputs = append(r.outputs, stream{p.read, to, record})
 	return err
 }
 

@@ -36,14 +36,18 @@ func transferIn(words []string) (transfer, bool) {
 	if len(words) == 0 {
 		return transfer{}, false
 	}
-	name, args, dirs, kind := filepath.Base(words[0]), words[1:], programDirs, ""
+	name := filepath.Base(words[0])
+	args := words[1:]
+	dirs := programDirs
+	kind := ""
 	switch {
 	case words[0] == internalSFTP:
 		return transferIn(append([]string{"sftp-server"}, args...))
 	case name == "sudo":
 		return transferBySudo(words)
 	case name == "sftp-server" && isSFTPServer(args):
-		kind, dirs = "sftp", sftpDirs
+		kind = "sftp"
+		dirs = sftpDirs
 	case name == "scp" && isSCPServer(args):
 		kind = "scp"
 	case name == "rsync" && isRsyncServer(args):
@@ -147,7 +151,8 @@ func splitWords(line string) (words []string, simple bool) {
 		case c != ' ' && c != '\t':
 			word = append(word, c)
 		case word != nil:
-			words, word = append(words, string(word)), nil
+			words = append(words, string(word))
+			word = nil
 		}
 	}
 	if word != nil {

@@ -25,7 +25,8 @@ func (c *chain) needsAnchor() bool {
 // dueAnchors returns the reports to save after the next sync. While the outbox has no room, a recording's state
 // stands for its anchor. The caller holds mu.
 func (s *Sealer) dueAnchors() (reports []statement.Report) {
-	host, now := s.c.Host.Snapshot(), s.c.Clock.Boot()
+	host := s.c.Host.Snapshot()
+	now := s.c.Clock.Boot()
 	if host.Rules < anchorRules || host.Removed != nil || now < s.anchorsFrom {
 		return nil
 	}
@@ -61,7 +62,8 @@ func (s *Sealer) saveAnchors(reports []statement.Report) {
 	defer s.mu.Unlock()
 	for _, report := range reports[:saved] {
 		c := s.chains[report.Anchor.ID]
-		c.Anchored, c.anchorAt = *report.Anchor, now+anchorPause
+		c.Anchored = *report.Anchor
+		c.anchorAt = now + anchorPause
 		s.note(c)
 	}
 }

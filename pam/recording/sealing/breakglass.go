@@ -100,7 +100,9 @@ func (f *logFollower) poll() (more bool) {
 // follow seals what is new in a log, and reports whether its recording is over.
 func (f *logFollower) follow(c *chain) (isOver bool) {
 	f.mu.Lock()
-	dir, isEntryOver, isUnwanted := c.Log, len(c.Entries) == 0, f.endIfUnwanted(c)
+	dir := c.Log
+	isEntryOver := len(c.Entries) == 0
+	isUnwanted := f.endIfUnwanted(c)
 	f.mu.Unlock()
 	if isUnwanted {
 		return true
@@ -156,7 +158,8 @@ func (f *logFollower) readOn(c *chain, log *followedLog) error {
 			if err != nil {
 				return err
 			}
-			log.next, log.read = &e, log.read+1
+			log.next = &e
+			log.read = log.read + 1
 		}
 		f.mu.Lock()
 		isNew := log.read > c.taken // the last agent sealed the others

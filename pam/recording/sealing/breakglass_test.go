@@ -38,7 +38,8 @@ func (h *host) closeLog(dir string) { h.check(os.Chmod(filepath.Join(dir, "timin
 
 func TestBreakglassIsShippedWhileItRunsAndAfterARestart(t *testing.T) {
 	t.Parallel()
-	h, dir := newHost(t, policy.RecordOn).start(), writeLog(t, "one ")
+	h := newHost(t, policy.RecordOn).start()
+	dir := writeLog(t, "one ")
 	h.EntryLogs(7, []string{dir}, false)
 	h.stepUntil("the first piece", func() bool { return len(h.broker.Pieces()) == 1 })
 	h.kill()
@@ -108,7 +109,8 @@ func TestThreatAChangedLogOfBreakglassShows(t *testing.T) {
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			t.Parallel()
-			h, dir := newHost(t, policy.RecordOn).start(), writeLog(t, "one")
+			h := newHost(t, policy.RecordOn).start()
+			dir := writeLog(t, "one")
 			h.EntryLogs(1, []string{dir}, false)
 			h.step()
 			h.check(c.change(dir))

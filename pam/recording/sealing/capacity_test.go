@@ -23,7 +23,8 @@ func (h *host) onOwnDisk(size string) (leave func(free int64)) {
 	h.check(errors.Join(os.Mkdir(disk, 0o700), unix.Mount("tmpfs", disk, "tmpfs", 0, "size="+size),
 		os.CopyFS(filepath.Join(disk, "host"), os.DirFS(filepath.Join(h.Dir, "host")))))
 	h.t.Cleanup(func() { _ = unix.Unmount(disk, unix.MNT_DETACH) })
-	h.Dir, h.limits.keepFree = disk, 2<<20
+	h.Dir = disk
+	h.limits.keepFree = 2 << 20
 	return func(free int64) {
 		filler := must(os.Create(filepath.Join(disk, "filler")))
 		defer filler.Close()
@@ -109,7 +110,8 @@ func TestAFullSpoolIsAGapForOneGrantOnly(t *testing.T) {
 			continue
 		}
 		var left int
-		rest, gaps := strings.TrimPrefix(p.text, much+much), uint64(0)
+		rest := strings.TrimPrefix(p.text, much+much)
+		gaps := uint64(0)
 		for ; strings.HasPrefix(rest, "[gap "); gaps++ {
 			var size int
 			must(fmt.Sscanf(rest, "[gap %d:", &size))
@@ -127,7 +129,8 @@ func TestARequiredSessionEndsWhenNothingFits(t *testing.T) {
 	h := newHost(t, policy.RecordRequired)
 	leave := h.onOwnDisk("8m")
 	h.start().grant("alice")
-	r, late := h.sudo("alice"), h.sudo("alice")
+	r := h.sudo("alice")
+	late := h.sudo("alice")
 	sender := r.record("sh")
 	h.print(sender, "before")
 	h.step()

@@ -47,7 +47,10 @@ func TestARevocationLeavesNoGap(t *testing.T) {
 
 func TestThreatALoginPastTheRecorderShowsAndEndsIfRequired(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordRequired)
-	h.withSession(r.Session, func(e *session) { e.awaitedBy, e.isWatched = 0, true }) // as a login
+	h.withSession(r.Session, func(e *session) {
+		e.awaitedBy = 0
+		e.isWatched = true
+	}) // as a login
 	h.step()
 	if h.recordings.used() > 0 {
 		t.Error("a program of a PAM module would have counted")
@@ -61,7 +64,10 @@ func TestThreatALoginPastTheRecorderShowsAndEndsIfRequired(t *testing.T) {
 
 func TestALoginWhoseRecorderCannotStartIsMarkedOnce(t *testing.T) {
 	h, r := recordingHost(t, policy.RecordOn)
-	h.withSession(r.Session, func(e *session) { e.awaitedBy, e.isWatched = 0, true }) // as a login
+	h.withSession(r.Session, func(e *session) {
+		e.awaitedBy = 0
+		e.isWatched = true
+	}) // as a login
 	launcher := must(net.Dial("unix", r.socket))
 	defer launcher.Close()
 	must(launcher.Write(recording.Event{Kind: 'U'}.Append(nil)))

@@ -153,7 +153,9 @@ func (o observers) SessionOpened(s system.Session) {
 // start starts an agent, and returns when it follows the broker.
 func (h *host) start() *host {
 	h.t.Helper()
-	files, clocks, log := h.Spool(), h.Clock.Clock(), h.Log.Logger()
+	files := h.Spool()
+	clocks := h.Clock.Clock()
+	log := h.Log.Logger()
 	l := must(ledger.Open(ledger.Config{Spool: files, RunDir: h.runDir, EnforcingDir: filepath.Join(h.runDir, "..", "enforcing"),
 		MachineID: hosttest.MachineID, BootID: h.BootID, Limits: ledger.DefaultLimits(), Clock: clocks, Random: rand.Reader,
 		Log: log}))
@@ -184,7 +186,11 @@ func (h *host) start() *host {
 	tasks.Go(func() { _ = a.Run(ctx, sockets, follower.Run) })
 	tasks.Go(func() { reporter.Run(ctx, a) })
 	tasks.Go(func() { s.Run(ctx, a, reporter) })
-	h.Sealer, h.ledger, h.agent, h.reporter, h.logs = s, l, a, reporter, s.newLogFollower()
+	h.Sealer = s
+	h.ledger = l
+	h.agent = a
+	h.reporter = reporter
+	h.logs = s.newLogFollower()
 	h.stop = sync.OnceFunc(func() {
 		cancel()
 		tasks.Wait()
@@ -328,7 +334,8 @@ func (login run) askSudo(account statement.Account) *run {
 // login begins a login under a grant of alice's, without a recorder.
 func (h *host) login(d broker.Dossier, account string) run {
 	h.t.Helper()
-	r, cert := run{h: h}, h.Deployment.Certificate(d, h.Deployment.Keys["alice"], nil)
+	r := run{h: h}
+	cert := h.Deployment.Certificate(d, h.Deployment.Keys["alice"], nil)
 	h.waitFor("the login is allowed", func() bool {
 		r.sudo = hosttest.NewCaller(h.t, 0, 0)
 		return r.sudo.Ask(h.socket("pam"), &wire.Open{Service: "sshd", User: account,
@@ -352,7 +359,8 @@ func (r *run) start(commands string) *exec.Cmd {
 	r.h.t.Helper()
 	shell := exec.Command("/bin/sh", "-c", "read moved\n"+commands)
 	shell.Env = []string{"PATH=/usr/bin:/bin"}
-	in, out := must(shell.StdinPipe()), must(shell.StdoutPipe())
+	in := must(shell.StdinPipe())
+	out := must(shell.StdoutPipe())
 	r.h.check(shell.Start())
 	r.h.t.Cleanup(func() { _ = shell.Process.Kill(); _ = shell.Wait() })
 	r.h.check(errors.Join(r.cgroup().Add(shell.Process.Pid), in.Close()))
@@ -453,7 +461,8 @@ func (h *host) play(readers ...age.Identity) (all []*played) {
 	hashes := map[string]statement.Hash{}
 	for _, piece := range h.broker.Pieces() {
 		header := must(piece.Claimed())
-		p, key := of(header.Recording), fmt.Sprint(header.Recording, header.Number)
+		p := of(header.Recording)
+		key := fmt.Sprint(header.Recording, header.Number)
 		if before, isRepeated := hashes[key]; isRepeated {
 			if before != piece.Proof.Hash() {
 				h.t.Errorf("two pieces of number %d", header.Number)
@@ -465,7 +474,10 @@ func (h *host) play(readers ...age.Identity) (all []*played) {
 		} else if header.Previous != p.newest || p.Last {
 			h.t.Errorf("piece %d does not follow the one before", header.Number)
 		}
-		hashes[key], p.Header, p.newest, p.pieces = piece.Proof.Hash(), header, piece.Proof.Hash(), append(p.pieces, piece)
+		hashes[key] = piece.Proof.Hash()
+		p.Header = header
+		p.newest = piece.Proof.Hash()
+		p.pieces = append(p.pieces, piece)
 		for _, e := range must(piece.Events(append(readers, frank)...)) {
 			switch e.Kind {
 			case recording.KindBegin:

@@ -69,7 +69,8 @@ func encodeLine(st state, piece []byte) ([]byte, error) {
 	body, err := json.Marshal(st)
 	mark := markDone
 	if piece != nil {
-		body, mark = append(append(body, '\t'), piece...), markWaiting
+		body = append(append(body, '\t'), piece...)
+		mark = markWaiting
 	}
 	return fmt.Appendf(nil, "%c %08x %s\n", mark, crc32.ChecksumIEEE(body), body), err
 }
@@ -112,7 +113,8 @@ func (j *journal) append(st state, encoded []byte) (*piece, error) {
 		return nil, errors.Join(err, os.Truncate(last.path, last.size))
 	}
 	p := &piece{segment: last, offset: last.size, size: int64(len(line))}
-	last.size, last.unsynced = last.size+p.size, true
+	last.size = last.size + p.size
+	last.unsynced = true
 	j.size.Add(p.size)
 	if last.size >= segmentSize {
 		j.endSegment()
@@ -145,7 +147,8 @@ func (j *journal) unsynced() (paths []string) {
 	isNew := false
 	for _, s := range j.segments {
 		if s.unsynced {
-			paths, isNew = append(paths, s.path), isNew || s.isNew
+			paths = append(paths, s.path)
+			isNew = isNew || s.isNew
 		}
 	}
 	if isNew {
@@ -158,7 +161,8 @@ func (j *journal) unsynced() (paths []string) {
 func (j *journal) takeUnsynced() []string {
 	paths := j.unsynced()
 	for _, s := range j.segments {
-		s.unsynced, s.isNew = false, false
+		s.unsynced = false
+		s.isNew = false
 	}
 	return paths
 }

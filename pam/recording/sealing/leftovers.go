@@ -60,7 +60,8 @@ func (s *Sealer) checkLeftovers() (more bool) {
 	}
 	units := s.agent.UnitsWithSessions()
 	for _, session := range s.agent.Sessions() {
-		r, unit := bySession[session.N], units[session.Stem]
+		r := bySession[session.N]
+		unit := units[session.Stem]
 		if r == nil || s.recipients() == nil {
 			continue
 		}
@@ -123,7 +124,8 @@ func (r *recorders) leftoversIn(session system.Session, cgroup system.Cgroup) (l
 		if _, isRecorder := r.open[p.Process]; isRecorder || pid == session.Process.PID {
 			continue
 		}
-		oldest, isSeen := p, false
+		oldest := p
+		isSeen := false
 		for range all { // pids that were reused during the look could form a circle
 			parent, isInside := all[oldest.Parent]
 			isOpen, isRecorder := r.open[parent.Process]

@@ -142,7 +142,10 @@ func TestProcessesHaveAMomentToExitAfterTheirRecorder(t *testing.T) {
 
 func TestCommandsOfOneConnectionAnswerOnlyForTheirOwnProcesses(t *testing.T) {
 	h, login := loginHost(t, policy.RecordRequired)
-	short, attached, leaving, later := login, login, login, login
+	short := login
+	attached := login
+	leaving := login
+	later := login
 	first := short.startRecorder("").record("short")
 	second := attached.startRecorder(terminal).record("attached")
 	h.waitFor("the terminal is open", func() bool { return login.sleeps() == 1 })

@@ -27,7 +27,8 @@ func (s *Sealer) checkLogins() (more bool) {
 	if len(watched) == 0 {
 		return false
 	}
-	units, now := s.agent.UnitsWithSessions(), s.c.Clock.Boot()
+	units := s.agent.UnitsWithSessions()
+	now := s.c.Clock.Boot()
 	for _, e := range watched {
 		login, isRunning := s.running(e.N)
 		unit, hasUnit := units[login.Stem]

@@ -34,8 +34,10 @@ func (s *Sealer) load() error {
 	if isDamaged {
 		saved = checkpoint{}
 	}
-	j.covered, j.newest = saved.Covers, saved.Covers
-	states, waiting := map[statement.RecordingID]state{}, map[statement.RecordingID][]*piece{}
+	j.covered = saved.Covers
+	j.newest = saved.Covers
+	states := map[statement.RecordingID]state{}
+	waiting := map[statement.RecordingID][]*piece{}
 	for _, st := range saved.States {
 		states[st.Header.Recording] = st
 	}
@@ -84,7 +86,8 @@ func (s *Sealer) loadSegment(number uint64, name string, states map[statement.Re
 			waiting[id] = append(waiting[id], p)
 		}
 	}
-	j.segments, j.newest = append(j.segments, seg), max(j.newest, number)
+	j.segments = append(j.segments, seg)
+	j.newest = max(j.newest, number)
 	j.size.Add(seg.size)
 	return nil
 }
@@ -134,7 +137,9 @@ func (s *Sealer) resumeForeign(c *chain, pieces []*piece, isSameHost bool) {
 	if len(pieces) > 0 || !c.Over {
 		c.countGap(errEnrolledAnew.Error())
 	}
-	c.Signer, c.Over, c.Anchored = s.identity, true, statement.Anchor{} // the reports that waited went with the enrolment
+	c.Signer = s.identity
+	c.Over = true
+	c.Anchored = statement.Anchor{} // the reports that waited went with the enrolment
 	s.note(c)
 }
 

@@ -61,7 +61,8 @@ func TestAnAgentThatIsKilledAtAnyStepLosesNothing(t *testing.T) {
 		func() { h.check(h.checkpoint()) },
 		func() { h.stepUntil("only the checkpoint is left", func() bool { return len(h.segments()) == 0 }) },
 	}
-	sender, text := r.record("sh"), ""
+	sender := r.record("sh")
+	text := ""
 	for last := range steps {
 		word := string(rune('a' + last))
 		h.print(sender, word)

@@ -40,7 +40,9 @@ func (s *Sealer) endIfUnwanted(c *chain) bool {
 	}
 	s.abort(c, "the policy no longer has recording turned on", false)
 	if st := c.stream; st != nil {
-		c.stream, st.chain, st.skipped = nil, nil, c.Have
+		c.stream = nil
+		st.chain = nil
+		st.skipped = c.Have
 		st.news.Set()
 	}
 	return true
@@ -59,7 +61,9 @@ func (s *Sealer) add(c *chain, e recording.Event) {
 		s.gapCount.Add(1)
 	}
 	before := len(c.events)
-	c.events, c.taken, c.At = e.Append(c.events), c.taken+1, e.At.Milliseconds()
+	c.events = e.Append(c.events)
+	c.taken = c.taken + 1
+	c.At = e.At.Milliseconds()
 	c.dataSize += uint64(len(e.Data))
 	s.buffered += len(c.events) - before
 	s.wake.Set()
@@ -114,9 +118,14 @@ func (s *Sealer) seal(c *chain, end *recording.Event) error {
 	}
 
 	next := c.state
-	next.Have, next.Lost, next.Over = c.taken, nil, end != nil
+	next.Have = c.taken
+	next.Lost = nil
+	next.Over = end != nil
 	h := &next.Header
-	h.Number, h.Previous, h.Until, h.Last = h.Number+1, c.Newest, max(h.Began, s.c.Clock.Now()), end != nil
+	h.Number = h.Number + 1
+	h.Previous = c.Newest
+	h.Until = max(h.Began, s.c.Clock.Now())
+	h.Last = end != nil
 	sealed, err := recording.Seal(*h, events, c.recipients, s.signer)
 	if err != nil {
 		return err
@@ -133,7 +142,8 @@ func (s *Sealer) seal(c *chain, end *recording.Event) error {
 	if err != nil {
 		return fmt.Errorf("cannot write to the queue of recordings: %w", err)
 	}
-	c.state, c.begin = next, nil
+	c.state = next
+	c.begin = nil
 	s.dropEvents(c, c.taken)
 	s.hold(c, p)
 	s.sealedCount.Add(1)
@@ -142,7 +152,8 @@ func (s *Sealer) seal(c *chain, end *recording.Event) error {
 
 // beginEvent shortens the command until the event fits.
 func beginEvent(b recording.Begin) recording.Event {
-	b.Terminal, b.Transfer = text.Shorten(b.Terminal, 64), text.Shorten(b.Transfer, 64)
+	b.Terminal = text.Shorten(b.Terminal, 64)
+	b.Transfer = text.Shorten(b.Transfer, 64)
 	for size := maxCommand; ; size /= 2 {
 		b.Command = text.Shorten(b.Command, size)
 		if e := recording.NewEvent(0, b); len(e.Data) <= recording.MaxData {
@@ -164,7 +175,10 @@ func (s *Sealer) hold(c *chain, p *piece) {
 // dropEvents empties the buffer. The recording goes on after that many events of its source.
 func (s *Sealer) dropEvents(c *chain, have uint64) {
 	s.buffered -= len(c.events)
-	c.events, c.dataSize, c.Have, c.taken = nil, 0, have, have
+	c.events = nil
+	c.dataSize = 0
+	c.Have = have
+	c.taken = have
 }
 
 // leaveOut makes a gap of the events that are in no piece yet. It continues the gap before, if no piece came between.
@@ -187,7 +201,8 @@ func (s *Sealer) addGap(c *chain, gap recording.Gap) {
 	} else {
 		gap = recording.Gap{Bytes: c.Lost.Bytes + gap.Bytes, Why: cmp.Or(c.Lost.Why, gap.Why)}
 	}
-	c.Lost, c.Why = &gap, describe(gap)
+	c.Lost = &gap
+	c.Why = describe(gap)
 	if isNew {
 		s.note(c)
 	}
@@ -214,7 +229,8 @@ func (s *Sealer) finish(c *chain, end recording.Event) error {
 	}
 	s.leaveOut(c, err)
 	if s.seal(c, &end) != nil {
-		c.Over, c.begin = true, nil
+		c.Over = true
+		c.begin = nil
 		s.note(c)
 		s.wake.Set()
 	}

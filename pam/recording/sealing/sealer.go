@@ -116,8 +116,10 @@ const tickPause = 2 * time.Second
 // Run serves recorders until ctx ends. Then it seals what they have sent. While nothing
 // is recorded and nothing waits, it sets no timer.
 func (s *Sealer) Run(ctx context.Context, a Agent, reports Reports) {
-	s.agent, s.reports = a, reports
-	socket, err := s.c.Socket, s.load()
+	s.agent = a
+	s.reports = reports
+	socket := s.c.Socket
+	err := s.load()
 	if err != nil { // without the states, a piece could get a number that was used
 		s.c.Log.Error("cannot read the queue of recordings; sessions are not recorded until pim-hostd restarts", "error", err)
 		s.broken.Store(new(fmt.Errorf("pim-hostd could not read its queue of recordings when it started: %w", err)))
@@ -158,7 +160,8 @@ func (s *Sealer) tick() (more bool) {
 	for _, c := range s.chains {
 		more = s.advance(c) || more
 	}
-	anchors, isIdle := s.dueAnchors(), len(s.unsynced) == 0
+	anchors := s.dueAnchors()
+	isIdle := len(s.unsynced) == 0
 	s.mu.Unlock()
 	if err := s.sync(); err != nil {
 		s.logRarely("cannot sync recordings to disk; they are not sent until that succeeds", err)
@@ -188,7 +191,8 @@ func (s *Sealer) advance(c *chain) (more bool) {
 // sync returns when all that was written is on disk, and makes its pieces ready to ship.
 func (s *Sealer) sync() error {
 	s.mu.Lock()
-	paths, pieces := s.journal.takeUnsynced(), s.unsynced
+	paths := s.journal.takeUnsynced()
+	pieces := s.unsynced
 	s.mu.Unlock()
 	err := syncFiles(paths)
 	if s.syncFailed { // a second sync succeeds although the lines are lost, so the states are written anew
@@ -235,7 +239,8 @@ func (s *Sealer) checkpoint() error {
 // left to do that no event will announce.
 func (s *Sealer) tidy(isIdle bool) (more bool) {
 	s.mu.Lock()
-	isRemoved, now := s.c.Host.Snapshot().Removed != nil, s.c.Clock.Boot()
+	isRemoved := s.c.Host.Snapshot().Removed != nil
+	now := s.c.Clock.Boot()
 	for _, c := range s.chains {
 		switch {
 		case c.needsAnchor():

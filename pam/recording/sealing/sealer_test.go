@@ -125,8 +125,10 @@ func setRecord(mode policy.Record, to *policy.Recordings) func(*policy.Document)
 	return func(doc *policy.Document) {
 		doc.Roles = maps.Clone(doc.Roles)
 		role := doc.Roles["db-admin"]
-		role.Record, doc.Recordings = mode, to
-		doc.Roles["db-admin"], doc.V = role, 5
+		role.Record = mode
+		doc.Recordings = to
+		doc.Roles["db-admin"] = role
+		doc.V = 5
 	}
 }
 
@@ -284,7 +286,10 @@ func TestARecordingOfSudoBelongsToTheGrantThatAllowedIt(t *testing.T) {
 	h := newHost(t, policy.RecordRequired).start()
 	h.revise(func(doc *policy.Document) {
 		shell := doc.Roles["db-admin"]
-		shell.Accounts, shell.Sudo, shell.OwnAccount, shell.Record = nil, nil, policy.OwnAccountOpen, policy.RecordNone
+		shell.Accounts = nil
+		shell.Sudo = nil
+		shell.OwnAccount = policy.OwnAccountOpen
+		shell.Record = policy.RecordNone
 		doc.Roles = maps.Clone(doc.Roles)
 		doc.Roles["shell"] = shell
 	})

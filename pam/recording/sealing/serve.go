@@ -182,7 +182,8 @@ func (s *Sealer) answer(st *stream, told uint64, done <-chan struct{}) {
 			isLast = true
 		}
 		s.mu.Lock()
-		have, stopped := st.skipped, st.stopped
+		have := st.skipped
+		stopped := st.stopped
 		if st.chain != nil {
 			have = st.chain.Have
 		}
@@ -203,7 +204,10 @@ func (s *Sealer) answer(st *stream, told uint64, done <-chan struct{}) {
 // attach finds or begins the recording of a recorder, and returns how many of its events are dealt with.
 func (s *Sealer) attach(st *stream) (have uint64, err error) {
 	var header recording.Header
-	s.withSession(st.session, func(e *session) { e.isHeard, header = true, e.header() })
+	s.withSession(st.session, func(e *session) {
+		header = e.header()
+		e.isHeard = true
+	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	hello := st.in.Hello
@@ -244,7 +248,8 @@ func (st *stream) source() string { return st.session.Name() + " " + string(st.i
 
 // begin begins a recording after the first events of a recorder. The caller holds mu.
 func (s *Sealer) begin(st *stream, header recording.Header, skipped uint64) error {
-	st.chain, st.skipped = nil, skipped
+	st.chain = nil
+	st.skipped = skipped
 	if s.recipients() == nil {
 		return nil
 	}
@@ -307,7 +312,9 @@ func (s *Sealer) take(st *stream, e recording.Event) bool {
 		st.skipped++
 		st.news.Set()
 	case e.Kind == recording.KindEnd:
-		c.taken, c.At, c.IsComplete = c.taken+1, e.At.Milliseconds(), true
+		c.taken = c.taken + 1
+		c.At = e.At.Milliseconds()
+		c.IsComplete = true
 		c.endedAt = s.c.Clock.Boot()
 		if err := s.finish(c, e); err != nil {
 			s.endIfRequired(c, err)

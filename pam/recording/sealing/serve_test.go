@@ -97,7 +97,8 @@ func TestThreatASessionStartsRecordingsAtALimitedRate(t *testing.T) {
 func TestThreatAFloodIsReadSlowlyAndTakesLittleMemory(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, policy.RecordOn)
-	h.limits.spool, h.limits.buffered = 4<<20, 100<<10
+	h.limits.spool = 4 << 20
+	h.limits.buffered = 100 << 10
 	h.start().cutOff()
 	h.grant("alice")
 	hostile := h.sudo("alice")

@@ -122,7 +122,8 @@ func (s *Sealer) checkSessions() (more bool) {
 		}
 		if e.missed != "" && (e.missedAt == 0 || now-e.missedAt >= refusalPause) {
 			missed = append(missed, state{Header: e.header(), Over: true, Gaps: 1, Why: e.missed})
-			e.missed, e.missedAt = "", now
+			e.missed = ""
+			e.missedAt = now
 		}
 		if e.awaitedBy != 0 || e.missed != "" {
 			more = true

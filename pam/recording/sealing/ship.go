@@ -58,7 +58,8 @@ func (s *Sealer) nextPieces(most int) (pieces []*piece) {
 
 // shipAll sends what nextPieces returned, and returns why some of it still waits.
 func (s *Sealer) shipAll(ctx context.Context, pieces []*piece, put putFunc) (failed error) {
-	lost, errs := make([]error, len(pieces)), make([]error, len(pieces))
+	lost := make([]error, len(pieces))
+	errs := make([]error, len(pieces))
 	var sending sync.WaitGroup
 	for i, p := range pieces {
 		sending.Go(func() { lost[i], errs[i] = s.ship(ctx, p, put) })

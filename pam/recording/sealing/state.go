@@ -66,17 +66,24 @@ func (c *chain) anchor() statement.Anchor {
 func (c *chain) lastAt() time.Duration { return time.Duration(c.At) * time.Millisecond }
 
 // countGap makes the next anchor show one more gap.
-func (c *chain) countGap(why string) { c.Gaps, c.Why = min(c.Gaps+1, maxGaps), why }
+func (c *chain) countGap(why string) {
+	c.Gaps = min(c.Gaps+1, maxGaps)
+	c.Why = why
+}
 
 // maxGaps is below what an anchor may count: a hostile recorder can send gaps without end.
 const maxGaps = 1_000_000
 
 // newChain begins a recording. The agent chooses its id, so that no recorder can make it sign a number twice.
 func (s *Sealer) newChain(from state) *chain {
-	host, now := s.c.Host.Snapshot(), s.c.Clock.Boot()
+	host := s.c.Host.Snapshot()
+	now := s.c.Clock.Boot()
 	c := &chain{state: from, taken: from.Have, recipients: s.recipients(), since: now, anchorAt: now + firstAnchor}
 	c.Header.Recording = statement.RecordingID(strings.ToLower(rand.Text())[:26])
-	c.Header.Deployment, c.Header.Host, c.Signer, c.Boot = host.Chain.Deployment(), host.Host.Name, s.identity, s.c.BootID
+	c.Header.Deployment = host.Chain.Deployment()
+	c.Header.Host = host.Host.Name
+	c.Signer = s.identity
+	c.Boot = s.c.BootID
 	s.remember(c)
 	s.note(c)
 	s.wake.Set()

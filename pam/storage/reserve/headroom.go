@@ -73,9 +73,11 @@ func (h *Headroom) release(keepHalf bool) {
 	if err != nil {
 		return
 	}
-	keepBytes, keepInodes := int64(0), 0
+	keepBytes := int64(0)
+	keepInodes := 0
 	if keepHalf {
-		keepBytes, keepInodes = headroomBytes/2, headroomInodes/2
+		keepBytes = headroomBytes / 2
+		keepInodes = headroomInodes / 2
 	}
 	if lacking := taskBlocks*free.blockSize - free.bytes; lacking > 0 {
 		_ = h.blocks.Shrink(max(0, min(lacking, h.blocks.Size()-keepBytes)))
@@ -154,7 +156,8 @@ func (h *Headroom) free() (freeSpace, error) {
 		return freeSpace{}, err
 	}
 	const plenty = 1 << 32
-	blocks, inodes := min(st.Bavail, plenty), min(st.Ffree, plenty)
+	blocks := min(st.Bavail, plenty)
+	inodes := min(st.Ffree, plenty)
 	if st.Blocks == 0 { // a tmpfs without that limit
 		blocks = plenty
 	}

@@ -37,7 +37,8 @@ func (r *reader) expandAliases() {
 		}
 	}
 	if r.items > maxItems {
-		r.Sudoers, r.failed = Sudoers{}, append(r.failed, fmt.Errorf("sudoers has more than %d names and commands", maxItems))
+		r.Sudoers = Sudoers{}
+		r.failed = append(r.failed, fmt.Errorf("sudoers has more than %d names and commands", maxItems))
 	}
 }
 

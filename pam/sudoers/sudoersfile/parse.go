@@ -37,7 +37,8 @@ func (p *parser) parse() {
 		if p.mistake != "" {
 			p.Skipped = append(p.Skipped, fmt.Errorf("%s line %d: %s, so sudo skips it", p.source.Path,
 				1+strings.Count(p.text[:p.at], "\n"), p.mistake))
-			p.at, p.mistake = start+len(restOfLine.FindString(p.text[start:])), ""
+			p.at = start + len(restOfLine.FindString(p.text[start:]))
+			p.mistake = ""
 		}
 	}
 }
@@ -148,13 +149,16 @@ func (p *parser) defaults(scope string) {
 	var d sudoers.Defaults
 	if scope != "" {
 		p.inBinding = true
-		d.Binding, p.inBinding = p.list(scopes[scope]), false
+		d.Binding = p.list(scopes[scope])
+		p.inBinding = false
 	}
 	for more := true; more; more = p.takes(",") {
 		d.Options = append(d.Options, p.setting())
 	}
 	if p.end() {
-		p.Defaults, p.DefaultsFrom, p.Scopes = append(p.Defaults, d), append(p.DefaultsFrom, p.source), append(p.Scopes, scope)
+		p.Defaults = append(p.Defaults, d)
+		p.DefaultsFrom = append(p.DefaultsFrom, p.source)
+		p.Scopes = append(p.Scopes, scope)
 	}
 }
 
@@ -188,7 +192,8 @@ func (p *parser) spec() {
 		specs = append(specs, sudoers.Spec{Users: who, Hosts: where, Commands: p.commandSpecs()})
 	}
 	if p.end() {
-		p.Specs, p.SpecsFrom = append(p.Specs, specs...), append(p.SpecsFrom, slices.Repeat([]Source{p.source}, len(specs))...)
+		p.Specs = append(p.Specs, specs...)
+		p.SpecsFrom = append(p.SpecsFrom, slices.Repeat([]Source{p.source}, len(specs))...)
 	}
 }
 
@@ -198,7 +203,8 @@ func (p *parser) commandSpecs() []sudoers.SpecCommands {
 	var next sudoers.SpecCommands
 	options := sudoers.Item{}
 	for more := true; more; more = p.takes(",") {
-		before, hasTargets := maps.Clone(options), p.takes("(")
+		before := maps.Clone(options)
+		hasTargets := p.takes("(")
 		if hasTargets {
 			next.Users, next.Groups = p.runAs()
 		}

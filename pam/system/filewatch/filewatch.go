@@ -66,7 +66,8 @@ func (w *Watch) readEvents() bool {
 		return true
 	}
 	for rest := buffer[:n]; len(rest) > 0; { // struct inotify_event; the kernel returns whole ones
-		wd, end := int(int32(binary.NativeEndian.Uint32(rest))), unix.SizeofInotifyEvent+binary.NativeEndian.Uint32(rest[12:])
+		wd := int(int32(binary.NativeEndian.Uint32(rest)))
+		end := unix.SizeofInotifyEvent + binary.NativeEndian.Uint32(rest[12:])
 		name := string(bytes.TrimRight(rest[unix.SizeofInotifyEvent:end], "\x00"))
 		// An event without a name is about the watched file itself, or says that events were lost.
 		if name == "" || w.wanted[event{wd, anyName}] || w.wanted[event{wd, name}] {
@@ -83,8 +84,10 @@ func (w *Watch) Add(paths ...string) {
 	if w == nil || w.isBlind || w.wanted == nil && !w.open() {
 		return
 	}
-	before, seen := w.wanted, map[watched]int{}
-	w.wanted, w.quietUntil = map[event]bool{}, time.Now().Add(maxQuiet)
+	before := w.wanted
+	seen := map[watched]int{}
+	w.wanted = map[event]bool{}
+	w.quietUntil = time.Now().Add(maxQuiet)
 	for _, path := range paths {
 		w.add(watched{filepath.Clean(path), writes}, seen)
 	}
@@ -126,7 +129,8 @@ func (w *Watch) add(one watched, seen map[watched]int) int {
 	if target, err := os.Readlink(one.path); err == nil {
 		if !filepath.IsAbs(target) {
 			dir, err = filepath.EvalSymlinks(dir)
-			target, w.isBlind = filepath.Join(dir, target), w.isBlind || err != nil
+			target = filepath.Join(dir, target)
+			w.isBlind = w.isBlind || err != nil
 		}
 		seen[one] = w.add(watched{filepath.Clean(target), one.more}, seen)
 		return seen[one]

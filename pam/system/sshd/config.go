@@ -54,7 +54,8 @@ func include(file, match string, depth int) ([]Directive, error) {
 	for line := range strings.Lines(string(text)) {
 		number++
 		d := parseDirective(line)
-		d.File, d.Line = file, number
+		d.File = file
+		d.Line = number
 		switch d.Keyword {
 		case "":
 		case "match":

@@ -55,13 +55,17 @@ func (c Connection) matching(match string) (_ Connection, differs bool) {
 		example := strings.NewReplacer("*", "1", "?", "1", "!", "").Replace(pattern)
 		switch criterion {
 		case "address":
-			c.addr, differs = addressIn(example), true
+			c.addr = addressIn(example)
+			differs = true
 		case "localaddress":
-			c.laddr, differs = addressIn(example), true
+			c.laddr = addressIn(example)
+			differs = true
 		case "host":
-			c.host, differs = example, true
+			c.host = example
+			differs = true
 		case "localport":
-			c.lport, differs = example, true
+			c.lport = example
+			differs = true
 		}
 	}
 	return c, differs
@@ -86,10 +90,12 @@ func criteria(match string) iter.Seq2[string, string] {
 	return func(yield func(criterion, patterns string) bool) {
 		words := strings.FieldsFunc(match, func(r rune) bool { return unicode.IsSpace(r) || r == '=' })
 		for len(words) > 0 {
-			criterion, patterns := strings.ToLower(words[0]), ""
+			criterion := strings.ToLower(words[0])
+			patterns := ""
 			words = words[1:]
 			if criterion != "all" && criterion != "invalid-user" && len(words) > 0 {
-				patterns, words = strings.Trim(words[0], `"`), words[1:]
+				patterns = strings.Trim(words[0], `"`)
+				words = words[1:]
 			}
 			if !yield(criterion, patterns) {
 				return

@@ -87,6 +87,7 @@ func (s *Listeners) Describe() []string {
 		servers = append(servers, p.Name)
 	}
 	slices.Sort(servers)
-	s.sockets, s.servers = sockets, slices.Compact(servers)
+	s.sockets = sockets
+	s.servers = slices.Compact(servers)
 	return s.servers
 }

@@ -90,8 +90,11 @@ func TestReadDump(t *testing.T) {
 		return slices.Concat(b, make([]byte, 10), body)
 	}
 	body := make([]byte, diagEnd)
-	body[0], body[diagPort+1], body[diagAddress+15] = unix.AF_INET6, 22, 1
-	ipv6, end := message(tcpDiagGetSock, body), message(unix.NLMSG_DONE, nil)
+	body[0] = unix.AF_INET6
+	body[diagPort+1] = 22
+	body[diagAddress+15] = 1
+	ipv6 := message(tcpDiagGetSock, body)
+	end := message(unix.NLMSG_DONE, nil)
 	denied := -int32(unix.EPERM)
 	for sentence, c := range map[string]struct {
 		datagram []byte

@@ -67,7 +67,8 @@ func TestServerWithOptions(t *testing.T) {
 func FuzzParseSettings(f *testing.F) {
 	f.Add("port 22\nAllowUsers a\nallowusers b c\n\n \nbare\r\n")
 	f.Fuzz(func(t *testing.T, output string) {
-		settings, values := ParseSettings(output), 0
+		settings := ParseSettings(output)
+		values := 0
 		for _, all := range settings {
 			values += len(all)
 		}

@@ -73,7 +73,8 @@ func dumpListening(fd int) ([]socket, error) {
 // readDump reads the messages of one datagram.
 func readDump(b []byte, found *[]socket) (done bool, err error) {
 	for len(b) >= unix.NLMSG_HDRLEN {
-		size, kind := int(binary.NativeEndian.Uint32(b)), binary.NativeEndian.Uint16(b[4:])
+		size := int(binary.NativeEndian.Uint32(b))
+		kind := binary.NativeEndian.Uint16(b[4:])
 		if size < unix.NLMSG_HDRLEN || size > len(b) {
 			return false, unix.EBADMSG
 		}

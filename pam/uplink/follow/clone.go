@@ -31,11 +31,14 @@ func (f *Follower) waitUntilUnique(ctx context.Context, client *link.Client) err
 			return err
 		}
 		if inUse {
-			r.streams, r.seenAt = r.streams+1, f.clock.Boot()
+			r.streams = r.streams + 1
+			r.seenAt = f.clock.Boot()
 		}
-		pause, patience := time.Second, reconnectTime
+		pause := time.Second
+		patience := reconnectTime
 		if r.streams >= copyStreams {
-			pause, patience = time.Minute, rebootTime
+			pause = time.Minute
+			patience = rebootTime
 			f.log.Error("granting has stopped on this host", "why", ledger.ErrCopy, "hint", "if this is the "+
 				"original, stop the other machine and restart pim-hostd; otherwise "+storage.ReplaceHint)
 			f.ledger.SetCopied(true)

@@ -89,7 +89,8 @@ func (c *connection) dialNow(now time.Duration) <-chan struct{} {
 		if next-now > extraDials*extraDialPause {
 			return nil
 		}
-		c.nextDial, c.asked = next, true
+		c.nextDial = next
+		c.asked = true
 		close(c.dial)
 	}
 	if c.synced {
@@ -105,7 +106,10 @@ func (c *connection) dialNow(now time.Duration) <-chan struct{} {
 func (c *connection) begin(end context.CancelCauseFunc) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.running, c.end, c.dial, c.asked = true, end, make(chan struct{}), false
+	c.running = true
+	c.end = end
+	c.dial = make(chan struct{})
+	c.asked = false
 }
 
 // tookFrame notes a frame that was handled, and reports whether it was the stream's first beat.
@@ -116,9 +120,11 @@ func (c *connection) tookFrame(isBeat bool, now time.Duration) (first bool) {
 	if !isBeat || c.synced {
 		return false
 	}
-	c.synced, c.failure = true, nil
+	c.synced = true
+	c.failure = nil
 	if c.asked { // whoever asked has the list now
-		c.dial, c.asked = make(chan struct{}), false
+		c.dial = make(chan struct{})
+		c.asked = false
 	}
 	c.settle()
 	return true
@@ -128,7 +134,8 @@ func (c *connection) tookFrame(isBeat bool, now time.Duration) (first bool) {
 func (c *connection) ended(why error) <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.end, c.synced = nil, false
+	c.end = nil
+	c.synced = false
 	if !errors.Is(why, ledger.ErrStartOver) && !errors.Is(why, errPolicyChanged) && !errors.Is(why, errQuiet) {
 		c.failure = why
 		c.settle()
@@ -178,7 +185,8 @@ func refusalIn(err error) *broker.Error {
 func (f *Follower) disconnected() []finding.Finding {
 	c := &f.connection
 	c.mu.Lock()
-	failure, quiet := c.failure, c.synced && f.clock.Boot()-c.frameAt > quietLimit
+	failure := c.failure
+	quiet := c.synced && f.clock.Boot()-c.frameAt > quietLimit
 	c.mu.Unlock()
 	found := finding.Finding{ID: finding.BrokersUnheard, Where: "agent", Next: "pim-hostd doctor", Kind: finding.Connection,
 		Fails: finding.EveryPart}
@@ -188,23 +196,32 @@ func (f *Follower) disconnected() []finding.Finding {
 	case quiet:
 		found.What = "the broker has stopped sending heartbeats to this host"
 	case errors.Is(failure, link.ErrDown):
-		found.ID, found.What, found.Next = finding.UplinkDown, failure.Error(), link.DownHint
+		found.ID = finding.UplinkDown
+		found.What = failure.Error()
+		found.Next = link.DownHint
 	case isRefusedEnrolment(failure):
-		found.ID, found.What = finding.BrokersRefuse, "the brokers refuse this machine's enrolment: "+refusal.Msg
+		found.ID = finding.BrokersRefuse
+		found.What = "the brokers refuse this machine's enrolment: " + refusal.Msg
 		found.Next = newTokenHint
 		if f.isInPool() {
 			found.Next = cmp.Or(refusal.Hint, poolHint)
 		}
 	case errors.Is(failure, ledger.ErrOldEpoch), errors.Is(failure, ledger.ErrInvalidRemoval):
-		found.ID, found.What, found.Next = finding.NotFollowing, failure.Error(), "journalctl -u pim-hostd | grep "+
+		found.ID = finding.NotFollowing
+		found.What = failure.Error()
+		found.Next = "journalctl -u pim-hostd | grep " +
 			"'not connected'"
 	case refusal != nil:
-		found.ID, found.What = finding.BrokersRefuse, "the brokers refuse this host: "+refusal.Msg
+		found.ID = finding.BrokersRefuse
+		found.What = "the brokers refuse this host: " + refusal.Msg
 		found.Next = cmp.Or(refusal.Hint, "on an operator's machine: pim-ssh host list")
 	case broker.KindOf(failure) == broker.Unavailable:
-		found.What, found.Next = "this host cannot reach any broker: "+failure.Error(), cmp.Or(link.RouteHint(failure), found.Next)
+		found.What = "this host cannot reach any broker: " + failure.Error()
+		found.Next = cmp.Or(link.RouteHint(failure), found.Next)
 	default:
-		found.ID, found.What, found.Next = finding.NotFollowing, failure.Error(), "journalctl -u pim-hostd | grep "+
+		found.ID = finding.NotFollowing
+		found.What = failure.Error()
+		found.Next = "journalctl -u pim-hostd | grep " +
 			"'not connected'"
 	}
 	return []finding.Finding{found}

@@ -72,7 +72,8 @@ func (f *Follower) enrolAgain(ctx context.Context, client *link.Client) {
 		return
 	}
 	f.ledger.RevokeAll(unknownHostReason)
-	now, name := f.clock.Boot(), f.ledger.Host().Name
+	now := f.clock.Boot()
+	name := f.ledger.Host().Name
 	if now < f.enrolAgainAt {
 		return
 	}

@@ -90,7 +90,8 @@ type Follower struct {
 func New(c Config) *Follower {
 	f := &Follower{config: c, ledger: c.Ledger, spool: c.Spool, clock: c.Clock, log: c.Log,
 		throttle: clock.NewThrottle(c.Clock), connected: clock.NewEvent(), shipping: make(chan struct{}, 1)}
-	f.providers.wake, f.providers.byName = clock.NewEvent(), map[statement.IssuerName]*provider{}
+	f.providers.wake = clock.NewEvent()
+	f.providers.byName = map[statement.IssuerName]*provider{}
 	f.receiver = c.Ledger.NewReceiver(c.Reports, f.reportLostEntries)
 	return f
 }
@@ -136,7 +137,8 @@ func (f *Follower) follow(ctx context.Context) {
 		if why := fmt.Sprint(err, causeOf(err)); why != logged || f.clock.Boot() > logAgainAt {
 			f.log.Warn("not connected to a broker", "error", err, "cause", causeOf(err),
 				"try", cmp.Or(link.RouteHint(err), "pim-hostd doctor"))
-			logged, logAgainAt = why, f.clock.Boot()+clock.LogPause
+			logged = why
+			logAgainAt = f.clock.Boot() + clock.LogPause
 		}
 		f.waitToDial(ctx, &pauses, err)
 	}
@@ -194,7 +196,8 @@ func (f *Follower) followOnce(ctx context.Context) error {
 	defer sending.Wait()
 	defer stop()
 
-	stream, limiter := f.receiver.NewStream(f.position == nil, client.AuditLog(ctx)), newFrameLimiter(f.clock)
+	stream := f.receiver.NewStream(f.position == nil, client.AuditLog(ctx))
+	limiter := newFrameLimiter(f.clock)
 	for {
 		limiter.wait(ctx)
 		frame, err := frames.Next()

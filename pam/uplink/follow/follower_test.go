@@ -30,7 +30,9 @@ type testFollower struct {
 // newFollower returns a follower of the broker at an address, which does not run yet.
 func newFollower(m *hosttest.Machine, address string) *testFollower {
 	m.T.Helper()
-	files, clocks, log := m.Spool(), m.Clock.Clock(), m.Log.Logger()
+	files := m.Spool()
+	clocks := m.Clock.Clock()
+	log := m.Log.Logger()
 	l, err := ledger.Open(ledger.Config{Spool: files, RunDir: filepath.Join(m.Dir, "run"),
 		EnforcingDir: filepath.Join(m.Dir, "enforcing"), MachineID: hosttest.MachineID, BootID: m.BootID,
 		Limits: ledger.DefaultLimits(), Clock: clocks, Random: rand.Reader, Log: log})

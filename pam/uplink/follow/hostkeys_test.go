@@ -38,7 +38,8 @@ func TestChangedHostKeysAreReported(t *testing.T) {
 			t.Errorf("%s: told %v, want %v", what, said, want)
 		}
 	}
-	one, both := []statement.Key{hosttest.HostKey}, []statement.Key{hosttest.HostKey, second}
+	one := []statement.Key{hosttest.HostKey}
+	both := []statement.Key{hosttest.HostKey, second}
 	slices.Sort(both)
 	shown = one
 	told("before it is enrolled")
@@ -51,7 +52,8 @@ func TestChangedHostKeysAreReported(t *testing.T) {
 	told("another key", both)
 	failed = errors.New("sshd -T: Bad configuration option")
 	told("while sshd's configuration is torn", both)
-	failed, shown = nil, []statement.Key{second}
+	failed = nil
+	shown = []statement.Key{second}
 	told("the old key gone", both, shown)
 	a.stop()
 	a = newFollower(m, "")

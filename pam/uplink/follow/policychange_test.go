@@ -15,7 +15,8 @@ import (
 
 func TestAHostKeepsItsStreamUntilAPolicyChangesTheBrokers(t *testing.T) {
 	d := brokertest.New(t, nil)
-	m, b := hosttest.NewMachine(t, d), hosttest.NewScriptedBroker(t, d, d.BrokerKey)
+	m := hosttest.NewMachine(t, d)
+	b := hosttest.NewScriptedBroker(t, d, d.BrokerKey)
 	f := startFollower(m, b)
 	revise := func(index uint64, change func(*policy.Document)) {
 		proof := d.SignPolicy(d.NextPolicy(change), "dave")

@@ -23,7 +23,8 @@ func (f *Follower) enrolInPool(ctx context.Context, submit func(context.Context,
 	}
 	err := f.enrol(ctx, submit)
 	if refusalIn(err) != nil {
-		f.enrolAgainAt, f.poolRefusal = f.clock.Boot()+enrolAgainPause, err
+		f.enrolAgainAt = f.clock.Boot() + enrolAgainPause
+		f.poolRefusal = err
 	}
 	return err
 }

@@ -108,7 +108,9 @@ func (f *Follower) fetchKeys(ctx context.Context, client *link.Client) {
 }
 
 func (f *Follower) beginDueFetches() map[statement.IssuerName]*provider {
-	ps, doc, now := &f.providers, f.ledger.Chain().Current(), f.clock.Boot()
+	ps := &f.providers
+	doc := f.ledger.Chain().Current()
+	now := f.clock.Boot()
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	maps.DeleteFunc(ps.byName, func(name statement.IssuerName, _ *provider) bool { return doc.Issuers[name].KeysURL == "" })
@@ -117,12 +119,16 @@ func (f *Follower) beginDueFetches() map[statement.IssuerName]*provider {
 		if issuer.KeysURL == "" {
 			continue
 		}
-		p, age, waiting := ps.of(name, doc, now), f.ledger.KeysAge(name), f.waitingFor(name)
+		p := ps.of(name, doc, now)
+		age := f.ledger.KeysAge(name)
+		waiting := f.waitingFor(name)
 		f.noteUnlisted(name, p, waiting, now-age)
 		p.isAsked = p.isAsked && (len(waiting) > 0 || age > refreshAfter)
 		isWanted := len(waiting) > 0 || p.failure != nil || age > renewAfter && now >= p.renewAt && f.restsOn(doc, name)
 		if !p.isRunning && (p.isAsked || isWanted && now >= p.retryAt) && p.limit.AllowN(time.Unix(0, 0).Add(now), 1) {
-			p.isRunning, p.isAsked, due[name] = true, false, p
+			due[name] = p
+			p.isRunning = true
+			p.isAsked = false
 		}
 	}
 	return due
@@ -166,7 +172,9 @@ func (f *Follower) noteUnlisted(name statement.IssuerName, p *provider, waiting 
 }
 
 func (f *Follower) endFetch(ctx context.Context, name statement.IssuerName, p *provider, err error) {
-	ps, now, isAwaited := &f.providers, f.clock.Boot(), len(f.waitingFor(name)) > 0
+	ps := &f.providers
+	now := f.clock.Boot()
+	isAwaited := len(f.waitingFor(name)) > 0
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	defer ps.wake.Set()
@@ -189,7 +197,8 @@ func (f *Follower) endFetch(ctx context.Context, name statement.IssuerName, p *p
 	if err == nil && !isAwaited {
 		p.misses = 0
 	}
-	p.failure, p.retryAt = err, now+pause
+	p.failure = err
+	p.retryAt = now + pause
 	if ps.fetched != nil {
 		close(ps.fetched)
 		ps.fetched = nil
@@ -199,7 +208,8 @@ func (f *Follower) endFetch(ctx context.Context, name statement.IssuerName, p *p
 // awaitKeys is CatchUp for a host that may have the dossier, and not its keys: it has them fetched, and waits for that.
 // It reports whether keys have come just now.
 func (f *Follower) awaitKeys(ctx context.Context) bool {
-	ps, since := &f.providers, f.clock.Boot()-time.Second // a fetch may have ended since the caller judged
+	ps := &f.providers
+	since := f.clock.Boot() - time.Second // a fetch may have ended since the caller judged
 	ps.mu.Lock()
 	if ps.fetched == nil {
 		ps.fetched = make(chan struct{})
@@ -238,10 +248,12 @@ func (f *Follower) providerFindings() (found []finding.Finding) {
 		if left := ledger.KeysLife - f.ledger.KeysAge(name); left > 0 {
 			effect = fmt.Sprintf("the cached keys are valid for less than %d h", left/time.Hour+1)
 		}
-		id, next := finding.ProviderUnreachable, "check the identity provider, and that the brokers can reach it: "+
+		id := finding.ProviderUnreachable
+		next := "check the identity provider, and that the brokers can reach it: " +
 			"see pim-keyfetch(8)"
 		if errors.Is(p.failure, link.ErrKeyFetcherDown) {
-			id, next = finding.KeyfetchDown, "systemctl restart pim-keyfetch.socket; for the cause: journalctl -u 'pim-keyfetch@*'"
+			id = finding.KeyfetchDown
+			next = "systemctl restart pim-keyfetch.socket; for the cause: journalctl -u 'pim-keyfetch@*'"
 		}
 		found = append(found, finding.New(id, string(name),
 			fmt.Sprintf("this host cannot fetch the keys of the identity provider %s (%s; keys listed in the policy "+

@@ -48,7 +48,8 @@ func (f *Follower) reportLostEntries(restore statement.Restore, known uint64) {
 			continue
 		}
 		report, unread := f.spool.ReadSubmitted(at)
-		err, lost = errors.Join(err, unread), append(lost, at)
+		err = errors.Join(err, unread)
+		lost = append(lost, at)
 		if unread == nil {
 			f.config.Reports.Put(report)
 		}

@@ -61,7 +61,8 @@ func (s *submitter) submit(ctx context.Context, p statement.Proof) error {
 	if report.What == statement.HostReady {
 		f.readiness.Store(&report)
 	}
-	hasFacts, isEntry := report.WithFields().HasFields(), report.What.Entry()
+	hasFacts := report.WithFields().HasFields()
+	isEntry := report.What.Entry()
 	if hasFacts || isEntry {
 		select {
 		case <-s.epochKnown:

@@ -90,7 +90,8 @@ func TestAReportWithoutAnAnswerKeepsItsFormWhenTheRulesChange(t *testing.T) {
 		}))
 		f := newFollower(m, b.Address())
 		report := leftovers()
-		report.Order, report.Extra = statement.Ahead, `{"later":1}`
+		report.Order = statement.Ahead
+		report.Extra = `{"later":1}`
 		p := f.sign(t, report)
 		for attempt, inForce := range rules {
 			if err := f.connect(t, inForce).submit(t.Context(), p); (err == nil) != (attempt == 1) {
@@ -148,7 +149,9 @@ func (f *testFollower) sign(t *testing.T, r statement.Report) statement.Proof {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Head, r.Sequence, r.At = head, 1, head.Created
+	r.Head = head
+	r.Sequence = 1
+	r.At = head.Created
 	p, err := statement.Sign(r, signer)
 	if err != nil {
 		t.Fatal(err)

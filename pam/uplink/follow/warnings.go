@@ -41,7 +41,8 @@ func (w *warnings) clear(id finding.ID) {
 func (w *warnings) sawCopy(at netip.Addr, now time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.copyAt, w.copySeenAt = at, now
+	w.copyAt = at
+	w.copySeenAt = now
 }
 
 func (w *warnings) sawCeiling(until statement.Time) {

@@ -100,7 +100,8 @@ func (b *Builder) Carryover() (*Carryover, error) {
 	kept := slices.SortedFunc(maps.Values(b.kept), func(x, y Kept) int { return cmp.Compare(x.Index, y.Index) })
 	var leaves [][]byte
 	for _, k := range slices.CompactFunc(kept, func(x, y Kept) bool { return x.Index == y.Index }) {
-		h.Kept, leaves = append(h.Kept, k.Index), append(leaves, k.Leaf)
+		h.Kept = append(h.Kept, k.Index)
+		leaves = append(leaves, k.Leaf)
 	}
 	data, err := encode(h, state, leaves)
 	if err != nil {

@@ -140,7 +140,8 @@ func split(data []byte) (parts [][]byte, err error) {
 		if end == 4 || end > uint64(len(data)) {
 			return nil, errCut
 		}
-		parts, data = append(parts, data[4:end:end]), data[end:]
+		parts = append(parts, data[4:end:end])
+		data = data[end:]
 	}
 	return parts, nil
 }

@@ -23,7 +23,8 @@ func threeBundles(t testing.TB) [][]byte {
 	last, err := event.Decode(leaves[len(leaves)-1])
 	must(t, err)
 	for len(leaves) < 3*statement.ArchiveStep {
-		at, what := last.Head().At.Add(statement.Seconds(len(leaves)/512)*statement.Day), statement.SessionRefused
+		at := last.Head().At.Add(statement.Seconds(len(leaves)/512) * statement.Day)
+		what := statement.SessionRefused
 		if len(leaves)%100 == 0 {
 			what = statement.HostReady
 		}
@@ -85,7 +86,8 @@ func TestACarryoverKeepsTheEventsThatItsStateNames(t *testing.T) {
 		c := build(t, nil, leaves[:size])
 		state, err := c.State()
 		must(t, err)
-		kept, kinds := map[uint64]bool{}, map[broker.EventKind]int{}
+		kept := map[uint64]bool{}
+		kinds := map[broker.EventKind]int{}
 		for _, k := range c.Kept() {
 			e, err := event.Decode(k.Leaf)
 			must(t, err)

@@ -34,7 +34,8 @@ var ofEarlierMachine = []string{"HostRenewed", "HostDropped", string(statement.H
 
 // slotsOf returns where an event is kept; nowhere for most.
 func slotsOf(ev event.Event) []slot {
-	kind, index := string(ev.Head().Kind), indexName(ev.Head().Index)
+	kind := string(ev.Head().Kind)
+	index := indexName(ev.Head().Index)
 	switch e := ev.(type) {
 	case *event.PolicyAdopted, *event.BrokerAdded, *event.EpochBegun:
 		return []slot{{aboutDeployment, index, kind}}
@@ -82,7 +83,8 @@ func slotsOfKeys(p statement.Proof) (slots []slot) {
 // neededBy returns whether a state still knows what a slot is about. Once it does not, only a new event can change
 // that.
 func neededBy(state *fsm.State) func(slot) bool {
-	reports, reviews := map[string]bool{}, map[broker.Stem]bool{}
+	reports := map[string]bool{}
+	reviews := map[broker.Stem]bool{}
 	for _, e := range state.Entries() {
 		reports[indexName(e.Index)] = true
 	}

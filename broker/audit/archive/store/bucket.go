@@ -173,7 +173,8 @@ func (b *bucket) send(ctx context.Context, r request) (answer []byte, mayPass bo
 
 func (b *bucket) sign(ctx context.Context, r request) (*http.Request, error) {
 	address := b.root
-	address.Path, address.RawQuery = address.Path+"/"+r.key, strings.ReplaceAll(r.query.Encode(), "+", "%20")
+	address.Path = address.Path + "/" + r.key
+	address.RawQuery = strings.ReplaceAll(r.query.Encode(), "+", "%20")
 	signed, err := http.NewRequestWithContext(ctx, r.method, address.String(), bytes.NewReader(r.body))
 	if err != nil {
 		return nil, err
@@ -192,7 +193,10 @@ func (b *bucket) sign(ctx context.Context, r request) (*http.Request, error) {
 		signed.Header.Set("X-Amz-Sdk-Checksum-Algorithm", "SHA256") // object lock demands a checksum
 		signed.Header.Set("X-Amz-Checksum-Sha256", base64.StdEncoding.EncodeToString(sum[:]))
 	}
-	signer := sigv4.New(func(o *v4.SignerOptions) { o.DisableDoublePathEscape, o.AddPayloadHashHeader = true, true })
+	signer := sigv4.New(func(o *v4.SignerOptions) {
+		o.DisableDoublePathEscape = true
+		o.AddPayloadHashHeader = true
+	})
 	return signed, signer.SignRequest(&sigv4.SignRequestInput{Request: signed, PayloadHash: sum[:], Credentials: keys,
 		Service: "s3", Region: b.region, Time: b.now()})
 }
@@ -208,7 +212,8 @@ func (e errorResponse) isTemporary() bool {
 }
 
 func (b *bucket) refusal(r request, said errorResponse) error {
-	status, advice := said.status, ""
+	status := said.status
+	advice := ""
 	switch {
 	case status == http.StatusNotFound && r.key != "" && r.method != http.MethodPut && said.Code != "NoSuchBucket":
 		return fs.ErrNotExist

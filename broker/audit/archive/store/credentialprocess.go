@@ -69,7 +69,8 @@ func (p *credentialProcess) run(ctx context.Context) ([]byte, error) {
 	defer cancel()
 	var stdout, stderr limitedOutput
 	cmd := shellCommand(ctx, p.command)
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
 	cmd.WaitDelay = time.Second // a browser that it started may keep the output open
 	switch err := cmd.Run(); {
 	case max(len(stdout), len(stderr)) > maxProcessOutput:

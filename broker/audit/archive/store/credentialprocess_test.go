@@ -29,7 +29,8 @@ func readerWithProcess(t *testing.T, script string, now *time.Time, env ...strin
 	}))
 	t.Cleanup(server.Close)
 	dir := t.TempDir()
-	program, config := filepath.Join(dir, "get keys"), filepath.Join(dir, "config")
+	program := filepath.Join(dir, "get keys")
+	config := filepath.Join(dir, "config")
 	must(t, os.WriteFile(program, []byte(`echo >>"$0.runs"; RUN=$(grep -c '' "$0.runs"); `+script), 0o600))
 	must(t, os.WriteFile(config, fmt.Appendf(nil, "[default]\ncredential_process = \"sh\" %q\n", program), 0o600))
 	p, err := Open("s3://corp", environment(append(env, "AWS_CONFIG_FILE", config, "AWS_ENDPOINT_URL", server.URL)...),

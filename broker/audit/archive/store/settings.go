@@ -83,12 +83,14 @@ func readProfile(getenv func(string) string, name string) (map[string]string, er
 
 // addSection adds the settings of one section of an INI file. It leaves out those that are nested in another.
 func addSection(to map[string]string, text, section string) {
-	isInside, isNested := false, false
+	isInside := false
+	isNested := false
 	for line := range strings.Lines(text) {
 		trimmed := strings.TrimSpace(line)
 		if heading, is := strings.CutPrefix(trimmed, "["); is {
 			heading, _, _ = strings.Cut(heading, "]")
-			isInside, isNested = strings.Join(strings.Fields(heading), " ") == section, false
+			isInside = strings.Join(strings.Fields(heading), " ") == section
+			isNested = false
 			continue
 		}
 		key, value, isSetting := strings.Cut(trimmed, "=")
@@ -118,7 +120,9 @@ func (s settings) addressOf(bucket string) (url.URL, error) {
 
 func (s settings) newClient() (*http.Client, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
-	transport.DisableCompression, transport.MaxIdleConnsPerHost, transport.ResponseHeaderTimeout = true, 16, time.Minute
+	transport.DisableCompression = true
+	transport.MaxIdleConnsPerHost = 16
+	transport.ResponseHeaderTimeout = time.Minute
 	if s.caBundle != "" {
 		text, err := bounded.ReadFile(s.caBundle)
 		if err != nil {

@@ -135,7 +135,8 @@ func (p *Provider) authenticate(request *authRequest, name string) bool {
 	if user.AuthTime.IsZero() || maxAge != nil && now.Sub(user.AuthTime).Abs() >= time.Duration(*maxAge)*time.Second {
 		user.AuthTime = now
 	}
-	p.users[name], request.user = user, user
+	p.users[name] = user
+	request.user = user
 	return true
 }
 
@@ -171,7 +172,8 @@ func (p *Provider) reissue(token string, now time.Time, amend func(Claims)) (str
 	if err := cmp.Or(err, json.Unmarshal(payload, &claims)); err != nil {
 		return "", err
 	}
-	claims["iat"], claims["exp"] = now.Unix(), now.Add(tokenLife).Unix()
+	claims["iat"] = now.Unix()
+	claims["exp"] = now.Add(tokenLife).Unix()
 	if amend != nil {
 		amend(claims)
 	}
@@ -181,8 +183,12 @@ func (p *Provider) reissue(token string, now time.Time, amend func(Claims)) (str
 // Issuer returns the provider's entry in a policy.
 func (p *Provider) Issuer() policy.Issuer {
 	entry := p.Server.Issuer()
-	entry.Client, entry.Subject, entry.Groups, entry.Lasts = Client, "sub", "groups", statement.Day
-	entry.Name, entry.Account = "preferred_username", "preferred_username"
+	entry.Client = Client
+	entry.Subject = "sub"
+	entry.Groups = "groups"
+	entry.Lasts = statement.Day
+	entry.Name = "preferred_username"
+	entry.Account = "preferred_username"
 	entry.SecondFactor = map[string][]string{"amr": {"mfa"}}
 	return entry
 }

@@ -103,7 +103,8 @@ func (storage) SetUserinfoFromScopes(context.Context, *oidc.UserInfo, string, st
 
 func (storage) SetUserinfoFromRequest(_ context.Context, info *oidc.UserInfo, r op.IDTokenRequest, _ []string) error {
 	user := r.(*authRequest).user
-	info.Subject, info.Claims = user.Subject, Claims{"preferred_username": user.Name}
+	info.Subject = user.Subject
+	info.Claims = Claims{"preferred_username": user.Name}
 	if len(user.Groups) > 0 {
 		info.Claims["groups"] = user.Groups
 	}

@@ -91,7 +91,8 @@ func (v *Vendor) SwitchUser(claims Claims) {
 func (v *Vendor) endpoint(name string) string { return v.Local(v.shape.Discovery[name].(string)) }
 
 func (v *Vendor) authorize(w http.ResponseWriter, r *http.Request) {
-	request, code := r.URL.Query(), rand.Text()
+	request := r.URL.Query()
+	code := rand.Text()
 	v.mu.Lock()
 	v.requests[code] = request
 	v.mu.Unlock()
@@ -157,8 +158,10 @@ func (s Shape) keySet(t testing.TB, templates []Claims) Claims {
 	}
 	var keys []Claims
 	for _, template := range templates {
-		key, private := maps.Clone(template), s.privateKey(t, template["kid"])
-		key["n"], key["e"] = base64.RawURLEncoding.EncodeToString(private.N.Bytes()), "AQAB"
+		key := maps.Clone(template)
+		private := s.privateKey(t, template["kid"])
+		key["n"] = base64.RawURLEncoding.EncodeToString(private.N.Bytes())
+		key["e"] = "AQAB"
 		if _, has := key["x5c"]; has {
 			certificate := &x509.Certificate{SerialNumber: big.NewInt(1)}
 			der, err := x509.CreateCertificate(rand.Reader, certificate, certificate, private.Public(), private)

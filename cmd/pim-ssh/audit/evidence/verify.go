@@ -105,7 +105,8 @@ func withFolder(env *cli.Env, dir, id string, use func(*evidence.Folder) error) 
 }
 
 func tellDamage(env *cli.Env, dir string, damage *evidence.Damage) error {
-	failed, code := verdict.Verdict{State: verdict.Failed}, notIntact
+	failed := verdict.Verdict{State: verdict.Failed}
+	code := notIntact
 	if damage.IsForeign {
 		code = wrongDeployment
 	}

@@ -61,11 +61,13 @@ func (c *cast) pause(_ context.Context, d time.Duration) error {
 
 // grow makes room for a recorded terminal beside the margin, and above the cursor's line.
 func (c *cast) grow(columns, rows int) error {
-	columns, rows = min(columns, screen.MaxColumns)+len(screen.Margin), min(rows, screen.MaxRows)+1
+	columns = min(columns, screen.MaxColumns) + len(screen.Margin)
+	rows = min(rows, screen.MaxRows) + 1
 	if columns <= c.columns && rows <= c.rows {
 		return nil
 	}
-	c.columns, c.rows = max(c.columns, columns), max(c.rows, rows)
+	c.columns = max(c.columns, columns)
+	c.rows = max(c.rows, rows)
 	if !c.hasHeader {
 		return nil
 	}

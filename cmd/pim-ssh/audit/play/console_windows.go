@@ -8,7 +8,8 @@ import (
 
 // allowSequences makes a console obey escape sequences until restore is called.
 func allowSequences(console *os.File) (restore func(), err error) {
-	handle, mode := windows.Handle(console.Fd()), uint32(0)
+	handle := windows.Handle(console.Fd())
+	mode := uint32(0)
 	if err := windows.GetConsoleMode(handle, &mode); err != nil {
 		return nil, err
 	}

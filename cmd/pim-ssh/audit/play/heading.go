@@ -46,13 +46,17 @@ func newHeading(a *verify.Access, rec *verify.Recording) *heading {
 
 // complete adds what the first sound piece says. The command in the record stays: the account cannot have chosen it.
 func (h *heading) complete(first verify.Step) {
-	h.Service, h.Account, h.Began = first.Header.Service, first.Header.Account, first.Header.Began
+	h.Service = first.Header.Service
+	h.Account = first.Header.Account
+	h.Began = first.Header.Began
 	if len(first.Events) == 0 || first.Events[0].Kind != recording.KindBegin {
 		return
 	}
 	if begin, err := recording.DetailOf[recording.Begin](first.Events[0]); err == nil {
-		h.asRecorded, begin.Command = begin.Command, cmp.Or(h.Command, begin.Command)
-		h.Begin, h.isOpened = begin, true
+		h.asRecorded = begin.Command
+		begin.Command = cmp.Or(h.Command, begin.Command)
+		h.Begin = begin
+		h.isOpened = true
 	}
 }
 

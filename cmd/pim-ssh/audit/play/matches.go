@@ -41,7 +41,8 @@ func Search(ctx context.Context, s *reader.Selection, identities []age.Identity,
 	if err != nil {
 		return nil, err
 	}
-	show, v := NewShow(&cli.Env{}, Options{List: true, Identities: identities, Search: text}), &matchView{text: text}
+	show := NewShow(&cli.Env{}, Options{List: true, Identities: identities, Search: text})
+	v := &matchView{text: text}
 	show.view = v
 	if err := show.all(ctx, recordings, accesses); err != nil {
 		return nil, err
@@ -66,7 +67,11 @@ type matchView struct {
 }
 
 func (v *matchView) begin(h *heading) error {
-	v.heading, v.transcript, v.matcher, v.current, v.isBroken = h, newTranscript(h.Columns, v.search), newMatcher(v.text), Matched{}, false
+	v.heading = h
+	v.transcript = newTranscript(h.Columns, v.search)
+	v.matcher = newMatcher(v.text)
+	v.current = Matched{}
+	v.isBroken = false
 	h.tellWhole(v.transcript)
 	return nil
 }
@@ -102,7 +107,8 @@ func (v *matchView) end(s state) error {
 		v.Incomplete++
 	}
 	if v.current.AllLines > 0 || v.matcher.isInCommand(v.heading) {
-		v.Found, v.current.Listed = v.Found+1, v.heading.listed(s)
+		v.Found = v.Found + 1
+		v.current.Listed = v.heading.listed(s)
 		v.Recordings = append(v.Recordings[max(0, len(v.Recordings)+1-maxMatched):], v.current)
 	}
 	return nil

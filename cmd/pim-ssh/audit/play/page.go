@@ -141,7 +141,9 @@ func (v *pageView) begin(h *heading) error {
 	if v.want.Recording != "" && v.heading != nil {
 		return errTwoRecordings
 	}
-	v.heading, v.transcript, v.matcher = h, newTranscript(h.Columns, v.line), newMatcher(v.want.Search)
+	v.heading = h
+	v.transcript = newTranscript(h.Columns, v.line)
+	v.matcher = newMatcher(v.want.Search)
 	if h.Columns > 0 {
 		v.buffer = screen.NewBuffer(h.Columns, cmp.Or(h.Rows, 24))
 	}
@@ -173,7 +175,8 @@ func (v *pageView) event(_ context.Context, e recording.Event) error {
 		v.buffer.Resize(columns, rows)
 	}
 	if !v.isChanged {
-		v.isChanged, v.changedAt = true, at
+		v.isChanged = true
+		v.changedAt = at
 	}
 	return nil
 }
@@ -185,7 +188,8 @@ func (v *pageView) addFrame(remark string) {
 	}
 	at := max(v.Length, v.want.From)
 	if v.frameBytes > maxFrameBytes && at > v.want.From {
-		v.NextFrom, v.buffer = at, nil
+		v.NextFrom = at
+		v.buffer = nil
 		return
 	}
 	rows := v.buffer.Rows()
@@ -194,13 +198,16 @@ func (v *pageView) addFrame(remark string) {
 		if y < len(v.shown) && slices.Equal(spans, v.shown[y]) {
 			continue
 		}
-		f.Changed[y], v.frameBytes = spans, v.frameBytes+spanBytes
+		f.Changed[y] = spans
+		v.frameBytes = v.frameBytes + spanBytes
 		for _, s := range spans {
 			v.frameBytes += spanBytes + len(s.Text) + len(s.Classes)
 		}
 	}
 	if len(f.Changed) > 0 || len(rows) != len(v.shown) || remark != "" {
-		v.Frames, v.shown, v.frameBytes = append(v.Frames, f), rows, v.frameBytes+frameBytes+len(remark)
+		v.Frames = append(v.Frames, f)
+		v.shown = rows
+		v.frameBytes = v.frameBytes + frameBytes + len(remark)
 	}
 }
 
@@ -245,7 +252,8 @@ func (v *pageView) addLine(at time.Duration, margin, text string) {
 	v.AllLines++
 	if v.AllLines > v.want.SkipLines && len(v.Lines) < maxLines && v.lineBytes < maxLineBytes {
 		text = visible(text)
-		v.Lines, v.lineBytes = append(v.Lines, Line{max(at, 0), strings.TrimSpace(margin), text}), v.lineBytes+len(text)
+		v.Lines = append(v.Lines, Line{max(at, 0), strings.TrimSpace(margin), text})
+		v.lineBytes = v.lineBytes + len(text)
 	}
 }
 

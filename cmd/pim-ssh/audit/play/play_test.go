@@ -84,7 +84,8 @@ func TestAnIdentityIsReadAsPeopleSaveIt(t *testing.T) {
 }
 
 func TestAPieceThatARecipientCannotOpenIsNoWrongKey(t *testing.T) {
-	listed, other := must(age.GenerateX25519Identity()), must(age.GenerateX25519Identity())
+	listed := must(age.GenerateX25519Identity())
+	other := must(age.GenerateX25519Identity())
 	locked := verify.Remark{Kind: verify.Unreadable, Recipients: []string{listed.Recipient().String()}}
 	o := otherKeys{pieces: 2}
 	if o.add(locked, []age.Identity{other, listed}) || o.add(verify.Remark{Kind: verify.Unreadable}, []age.Identity{other}) {
@@ -212,7 +213,8 @@ func TestACastHasCutPausesAndNoForeignSequence(t *testing.T) {
 		if err := json.Unmarshal([]byte(line), &e); err != nil {
 			t.Fatalf("%s: %v", line, err)
 		}
-		times, all = append(times, e[0].(float64)), all+e[1].(string)+":"+e[2].(string)
+		times = append(times, e[0].(float64))
+		all = all + e[1].(string) + ":" + e[2].(string)
 	}
 	if header != `{"version":2,"width":102,"height":31,"timestamp":1}` || !slices.Equal(times, []float64{0, 0.5, 1.5, 1.5}) ||
 		!strings.Contains(all, "| \x1b[0;32méb\x1b[0m") || !strings.Contains(all, "r:122x41") || strings.Contains(all, "]52") {

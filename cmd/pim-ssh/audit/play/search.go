@@ -53,7 +53,8 @@ func newMatcher(text string) matcher { return matcher{strings.ToLower(text), map
 // find returns where a line in lower case has the text, or -1. It puts the end of the part before in front of the line.
 func (m matcher) find(l *line) int {
 	if !l.Gone {
-		l.Text, m.tails[l.stream] = m.tails[l.stream]+l.Text, ""
+		l.Text = m.tails[l.stream] + l.Text
+		m.tails[l.stream] = ""
 	}
 	at := strings.Index(strings.ToLower(l.Text), m.wanted)
 	if at < 0 && l.Broken {
@@ -80,8 +81,12 @@ func hidesText(r verify.Remark) bool {
 }
 
 func (v *searchView) begin(h *heading) error {
-	v.heading, v.transcript = h, newTranscript(h.Columns, v.search)
-	v.tails, v.matches, v.isShown, v.isBroken = map[stream]string{}, 0, false, false
+	v.heading = h
+	v.transcript = newTranscript(h.Columns, v.search)
+	v.tails = map[stream]string{}
+	v.matches = 0
+	v.isShown = false
+	v.isBroken = false
 	if v.isInCommand(h) {
 		v.show()
 	}
@@ -91,7 +96,8 @@ func (v *searchView) begin(h *heading) error {
 
 func (v *searchView) show() {
 	if !v.isShown {
-		v.isShown, v.found = true, v.found+1
+		v.isShown = true
+		v.found = v.found + 1
 		_ = v.printHeading() // its texts were decoded from JSON
 	}
 }

@@ -146,7 +146,9 @@ func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Reco
 	if s.options.errNoKey != nil {
 		return s.options.errNoKey
 	}
-	h, summed, own := newHeading(a, rec), sound, verdict.Of()
+	h := newHeading(a, rec)
+	summed := sound
+	own := verdict.Of()
 	var early []verify.Remark // those before the first piece wait for the heading, which that piece completes
 	hasBegun := false
 	begin := func() error {
@@ -184,7 +186,8 @@ func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Reco
 		err = begin()
 	}
 	s.locked.pieces += result.Locked
-	s.Recordings, s.Pieces = s.Recordings+1, s.Pieces+result.Sound
+	s.Recordings = s.Recordings + 1
+	s.Pieces = s.Pieces + result.Sound
 	if err != nil {
 		return err
 	}
@@ -201,10 +204,13 @@ func (s *Show) add(v verdict.Verdict) {
 // AddReasons adds reasons that are about no recording that is shown, such as those about the log itself.
 func (s *Show) AddReasons(reasons ...verdict.Reason) {
 	for _, r := range reasons {
-		v, label := verdict.Of(r), "note"
+		v := verdict.Of(r)
+		label := "note"
 		s.add(v)
 		if r.State == verdict.Failed {
-			s.State, s.Faults, label = notSound, s.Faults+1, "FAULT"
+			s.State = notSound
+			s.Faults = s.Faults + 1
+			label = "FAULT"
 		}
 		switch {
 		case r.VerifiedUpTo != 0: // the verdict says that something is not finished
@@ -220,7 +226,8 @@ func (s *Show) AddReasons(reasons ...verdict.Reason) {
 
 // note counts a remark for the verdict.
 func (s *Show) note(a *verify.Access, r verify.Remark) error {
-	v, text := verdict.Of(a.Reasons(r)...), r.Text
+	v := verdict.Of(a.Reasons(r)...)
+	text := r.Text
 	s.add(v)
 	if audit.ShownState(v) == verdict.Incomplete {
 		text += "; " + v.Reasons[0].Next
@@ -319,7 +326,8 @@ type Verdict struct {
 const soundWord = "verified:"
 
 func (s *Show) judge() Verdict {
-	id, v := s.options.question.ID, Verdict{State: audit.ShownState(s.Verdict), Remarks: s.repeated, Omitted: s.omitted}
+	id := s.options.question.ID
+	v := Verdict{State: audit.ShownState(s.Verdict), Remarks: s.repeated, Omitted: s.omitted}
 	counted := fmt.Sprintf("%s, %s", cli.Count(s.Recordings, "recording"), cli.Count(int(s.Pieces), "chunk"))
 	if s.NotRecorded > 0 && (id == "" || s.Recordings > 0) {
 		v.Notes = append(v.Notes, fmt.Sprintf("note: the policy did not require recording for %d of the grants and "+
@@ -347,7 +355,8 @@ func (s *Show) judge() Verdict {
 		const why = "has no recordings: the policy at that time did not require any"
 		v.Text = fmt.Sprintf("%s: %s %s", v.State, id, why)
 		if !s.options.RequireComplete { // with it, the exit code depends on the verdict alone
-			v.Text, v.Err = fmt.Sprintf("%s: no recordings", v.State), cli.Missing("pim-ssh audit show "+id, "%s %s", id, why)
+			v.Text = fmt.Sprintf("%s: no recordings", v.State)
+			v.Err = cli.Missing("pim-ssh audit show "+id, "%s %s", id, why)
 		}
 	case v.State == audit.StillOpen:
 		v.Text = "verified so far, but not finished: " + counted

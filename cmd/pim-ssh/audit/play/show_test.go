@@ -43,7 +43,8 @@ func TestASudoCommandIsSearchedAsTheRecordingHasIt(t *testing.T) {
 		env, written := newEnv(t)
 		h := newHeading(&verify.Access{}, &verify.Recording{Command: inRecord})
 		h.complete(verify.Step{Events: []recording.Event{recording.NewEvent(0, recording.Begin{Command: whole})}})
-		search, text := newSearchView(env, `table "t"`), newTextView(env)
+		search := newSearchView(env, `table "t"`)
+		text := newTextView(env)
 		for _, v := range []view{search, text} {
 			must(0, v.begin(h))
 			must(0, v.end(sound))

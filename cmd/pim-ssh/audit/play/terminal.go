@@ -67,7 +67,9 @@ func sleep(ctx context.Context, d time.Duration) error {
 }
 
 func (p *player) begin(h *heading) error {
-	p.screen, p.at, p.due = nil, 0, 0
+	p.screen = nil
+	p.at = 0
+	p.due = 0
 	var err error
 	if h.Columns > 0 {
 		err = p.resize(h.Columns, cmp.Or(h.Rows, 24))

@@ -90,7 +90,9 @@ func newTextView(env *cli.Env) *textView {
 }
 
 func (v *textView) begin(h *heading) error {
-	v.heading, v.transcript, v.wasBlank = h, newTranscript(h.Columns, v.line), false
+	v.heading = h
+	v.transcript = newTranscript(h.Columns, v.line)
+	v.wasBlank = false
 	err := v.printHeading()
 	h.tellWhole(v.transcript)
 	return err

@@ -88,7 +88,8 @@ func (m *months) adopt(e *event.PolicyAdopted) revision {
 		return r
 	}
 	before, _ := m.chain.At(e.Revision - 1)
-	r.SignedBy, r.Changes = signersOf(before, doc, e.Proof), []string{"the first policy"}
+	r.SignedBy = signersOf(before, doc, e.Proof)
+	r.Changes = []string{"the first policy"}
 	if before != nil {
 		r.Changes = policyfile.DifferenceForAlert(before, doc, true)
 		m.noteEligible(before, e.At)

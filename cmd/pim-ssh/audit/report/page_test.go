@@ -24,7 +24,8 @@ var december = time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
 func pageOf(t *testing.T, d *brokertest.Deployment, log *brokertest.Log) (*months, string) {
 	m := newMonths("December 2026", december, 1)
 	m.chain = d.Chain
-	follower, accesses := summary.NewFollower(d.Chain), summary.NewAccesses(summary.Question{Since: m.since})
+	follower := summary.NewFollower(d.Chain)
+	accesses := summary.NewAccesses(summary.Question{Since: m.since})
 	for _, e := range log.Events {
 		if e.Head().At < m.since.Add(-leadIn) && !event.ChangesEnrolment(e) {
 			continue
@@ -96,7 +97,8 @@ func TestTheReportNamesWhatItDoesNotCount(t *testing.T) {
 		doc.Machines = map[statement.Person]policy.Machine{"deploy": {Issuer: "corp", Lasts: 3600,
 			Claims: map[string]string{"repository_id": "42"}}}
 		role := doc.Roles["db-admin"]
-		role.Eligible, role.Sudo = []policy.Name{"corp:dba", "deploy"}, nil
+		role.Eligible = []policy.Name{"corp:dba", "deploy"}
+		role.Sudo = nil
 		doc.Roles = map[statement.RoleName]policy.Role{"db-admin": role}
 	})
 	log := d.NewLog(statement.TimeOf(december))

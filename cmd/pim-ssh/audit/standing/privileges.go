@@ -121,7 +121,8 @@ func (s *reported) add(c *cli.Connection, shown api.HostReport, host client.Host
 	}
 	for _, item := range report.Items {
 		p := parsePrivilege(item, readiness.Mode)
-		p.Host, p.ReportedAt = shown.Host, report.At
+		p.Host = shown.Host
+		p.ReportedAt = report.At
 		if !p.BreakGlass {
 			p.Instead = replacement(c.Policy(), shown.Host, host.Token.Labels, p)
 		}

@@ -175,7 +175,8 @@ func (d drafted) gifts() []gift {
 		for _, g := range callers {
 			for _, rule := range role.Sudo {
 				for _, command := range rule.Commands {
-					g.as, g.command = string(rule.As), string(command)
+					g.as = string(rule.As)
+					g.command = string(command)
 					all = append(all, g)
 				}
 			}

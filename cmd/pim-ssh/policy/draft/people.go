@@ -199,7 +199,8 @@ func freeName(from string, taken func(string) bool) string {
 // Humans returns the names of the people who are no services: first those who are root on most hosts, and last
 // those who are guessed, because two of them may be one.
 func (d *Draft) Humans() []string {
-	rootOn, guessed := map[string]int{}, map[string]int{}
+	rootOn := map[string]int{}
+	guessed := map[string]int{}
 	for _, h := range d.holders {
 		if !h.service {
 			rootOn[string(h.name)] = 0

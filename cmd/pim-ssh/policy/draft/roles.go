@@ -38,7 +38,9 @@ func (d *Draft) addRole(host string, r role) {
 // addOwnRoles adds a role for each person, so that their equal rules on all hosts meet in one.
 func (d *Draft) addOwnRoles(host string, r role) {
 	for _, person := range r.people {
-		r.name, r.people, r.own = "sudo-"+person, []string{person}, true
+		r.name = "sudo-" + person
+		r.people = []string{person}
+		r.own = true
 		d.addRole(host, r)
 	}
 }
@@ -54,7 +56,8 @@ func (d *Draft) mergeOwnRoles() {
 		case into == nil:
 			first[same] = r
 		default:
-			into.name, into.people = "sudo-"+into.people[0]+"-and-others", append(into.people, r.people...)
+			into.name = "sudo-" + into.people[0] + "-and-others"
+			into.people = append(into.people, r.people...)
 			if into.root {
 				into.name = "sudo-root"
 			}

@@ -41,7 +41,8 @@ func (d *Draft) findSharedByKeys(hosts []hostprivileges.Host) {
 		for _, a := range host.Accounts {
 			for _, line := range a.Keys {
 				if !d.isService(a) && !slices.Contains(opens[line.Key], a.Name) {
-					opens[line.Key], keys[a.Name] = append(opens[line.Key], a.Name), append(keys[a.Name], line.Key)
+					opens[line.Key] = append(opens[line.Key], a.Name)
+					keys[a.Name] = append(keys[a.Name], line.Key)
 				}
 			}
 		}
@@ -63,7 +64,8 @@ func (d *Draft) findSharedByKeys(hosts []hostprivileges.Host) {
 
 // teamAccounts returns the accounts of images that have sudo, and others that may run anything by several users' keys.
 func (d *Draft) teamAccounts(hosts []hostprivileges.Host) map[string]bool {
-	teams, users := map[string]bool{}, map[string][]string{}
+	teams := map[string]bool{}
+	users := map[string][]string{}
 	for _, host := range hosts {
 		for _, a := range host.Accounts {
 			if d.mayRunAnything(host.Host, a.Name) {
@@ -92,7 +94,8 @@ func (d *Draft) findTeams(hosts []hostprivileges.Host) {
 				})
 				h := &holder{name: statement.Person(name), account: name, guessed: true,
 					keys: map[statement.Key]string{key: placeOf(host.Host, line)}}
-				d.holders[name], d.owners[key] = h, h
+				d.holders[name] = h
+				d.owners[key] = h
 				d.note(host.Host, "%s is a shared account, and its key %q became the user %s: correct the name, and "+
 					"merge users who are the same person",
 					a.Name, line.Comment, name)

@@ -40,7 +40,8 @@ func TestDraftReadsKeysAsSSHDDoes(t *testing.T) {
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			t.Parallel()
-			m, expand := newMachine(t), strings.NewReplacer("KEY", keyOf("alice")).Replace
+			m := newMachine(t)
+			expand := strings.NewReplacer("KEY", keyOf("alice")).Replace
 			private, err := ssh.MarshalPrivateKey(privateKeyOf("alice"), "")
 			host, errHost := ssh.MarshalPrivateKey(privateKeyOf("host"), "")
 			if err != nil || errHost != nil {

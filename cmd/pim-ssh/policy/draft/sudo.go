@@ -34,7 +34,8 @@ func (d *Draft) judgeSudo(host hostprivileges.Host) {
 		d.note(host.Host, "this host's pim-hostd is too old to read sudo's Defaults and sshd's key restrictions, so "+
 			"the draft may grant too much: upgrade it and run the draft again")
 	}
-	judged, named := map[string][]allowance{}, map[int]bool{}
+	judged := map[string][]allowance{}
+	named := map[int]bool{}
 	for _, a := range host.Accounts {
 		for i, rule := range host.Sudo {
 			rule.Elsewhere = false // Judge says so

@@ -257,7 +257,8 @@ func TestDraftNeverGivesMoreThanSudo(t *testing.T) {
 	if !soak.On {
 		files = 12
 	}
-	m, giving := newMachine(t), uint64(0)
+	m := newMachine(t)
+	giving := uint64(0)
 	for seed := range files {
 		g := generator{rand.New(rand.NewPCG(seed, 0))}
 		sudoers := g.lines(g.IntN(3)) + g.plainRules() + g.lines(1+g.IntN(4)) + "@includedir /etc/sudoers.d\n" + g.lines(g.IntN(3))

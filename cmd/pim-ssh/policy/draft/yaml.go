@@ -72,7 +72,8 @@ func (d *Draft) writePeople(b *strings.Builder) {
 }
 
 func (d *Draft) groupsAndRoles(stewards []string) (groups, roles string) {
-	membersOf, taken := map[string]string{}, map[string]bool{}
+	membersOf := map[string]string{}
+	taken := map[string]bool{}
 	group := func(from string, people []string, source string) string {
 		name := freeName(from, func(name string) bool {
 			return d.accountOf(name) != "" || membersOf[name] != "" && membersOf[name] != list(people)

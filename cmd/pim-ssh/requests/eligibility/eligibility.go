@@ -181,7 +181,8 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example strin
 		if err != nil {
 			return err
 		}
-		role, named := statement.RoleName(args[0]), args[1:]
+		role := statement.RoleName(args[0])
+		named := args[1:]
 		all, err := Of(ctx, c, role)
 		if err != nil {
 			return err

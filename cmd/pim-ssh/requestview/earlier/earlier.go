@@ -105,7 +105,8 @@ func reportFields(g client.EarlierGrant) []term.Field {
 			line = "unverified: " + line
 		}
 		if line != last {
-			fields, last = append(fields, term.Field{Lines: []string{line + ":"}}), line
+			fields = append(fields, term.Field{Lines: []string{line + ":"}})
+			last = line
 		}
 		fields = append(fields, quoted(r.Text))
 	}

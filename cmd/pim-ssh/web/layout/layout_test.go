@@ -24,7 +24,8 @@ func TestTheNextPageKeepsTheSearchAndTheFilters(t *testing.T) {
 	var got []int
 	for next := "n?q=ROW+7&odd=false"; next != ""; {
 		page := numbers(strings.TrimPrefix(next, "n?"))
-		got, next = append(got, page.Rows...), page.Pager.Next
+		got = append(got, page.Rows...)
+		next = page.Pager.Next
 	}
 	if len(slices.Compact(got)) != 95 || got[0] != 70 || got[94] != 978 {
 		t.Errorf("the even numbers with a 7: %v", got)

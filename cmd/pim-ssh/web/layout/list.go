@@ -42,7 +42,8 @@ type Filter struct {
 // of every facet.
 func NewList[T any](path string, query url.Values, all []T, text func(T) string, facets ...Facet[T]) List[T] {
 	l := List[T]{Path: path, Search: strings.TrimSpace(query.Get("q")), Total: len(all)}
-	rows, kept := slices.Clone(all), url.Values{}
+	rows := slices.Clone(all)
+	kept := url.Values{}
 	for _, facet := range facets {
 		chosen := query.Get(facet.Name)
 		values := map[string]bool{chosen: true}
@@ -63,7 +64,8 @@ func NewList[T any](path string, query url.Values, all []T, text func(T) string,
 			return slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(has, word) })
 		})
 	}
-	l.Matches, l.IsNarrowed = rows, len(kept) > 0
+	l.Matches = rows
+	l.IsNarrowed = len(kept) > 0
 	skip := min(SkipOf(query), max(len(rows)-1, 0)/rowsPerPage*rowsPerPage) // the list may have shrunk
 	l.Rows = rows[skip:min(skip+rowsPerPage, len(rows))]
 	l.Pager = NewPager(path, kept, skip, len(l.Rows), rowsPerPage, len(rows))

@@ -45,7 +45,8 @@ func parseCredential(attestation []byte, page policy.Page) (key statement.Key, i
 	if cbor.Unmarshal(attestation, &object) != nil || len(object.Data) < idAt {
 		return "", nil, errUnreadable
 	}
-	data, party := object.Data, sha256.Sum256([]byte(page.Host()))
+	data := object.Data
+	party := sha256.Sum256([]byte(page.Host()))
 	keyAt := idAt + int(binary.BigEndian.Uint16(data[idLengthAt:]))
 	switch {
 	case keyAt == idAt || keyAt > len(data):

@@ -37,7 +37,8 @@ func (s *server) draftAnswer(_ http.ResponseWriter, r *http.Request) (reply, err
 		grant = current.GrantID()
 		offer = offerFor(c, current)
 	} else if u, found := reader.FindUnverified(r.Context(), c.Client, r.PathValue("id"), err); found {
-		stem, offer = u.Stem, offerForUnverified(c, u)
+		stem = u.Stem
+		offer = offerForUnverified(c, u)
 		grant = stem.Grant()
 	} else {
 		return reply{}, err
@@ -65,7 +66,8 @@ func (s *server) draftAnswer(_ http.ResponseWriter, r *http.Request) (reply, err
 }
 
 func draftApproval(c *cli.Connection, r client.Request, reason, code string) (client.Draft, error) {
-	role, approval := c.Policy().Roles[r.Role], statement.Decision{Verdict: statement.Approve, Reason: reason}
+	role := c.Policy().Roles[r.Role]
+	approval := statement.Decision{Verdict: statement.Approve, Reason: reason}
 	if role.ApproverReason && reason == "" {
 		return client.Draft{}, broker.Refusef(broker.Invalid, "", "%s requires approvers to give a reason", r.Role)
 	}

@@ -105,7 +105,10 @@ func TestLateTapSaysWhoWasFirst(t *testing.T) {
 
 func TestApprovalNeedsTheReasonAndCodeThatTheRoleWants(t *testing.T) {
 	s := newSite(t, func(doc *policy.Document) {
-		editRole(doc, "db-admin", func(r *policy.Role) { r.ApproverReason, r.Factors.Approve = true, policy.TOTP })
+		editRole(doc, "db-admin", func(r *policy.Role) {
+			r.ApproverReason = true
+			r.Factors.Approve = policy.TOTP
+		})
 	})
 	seed := must(totp.Generate(rand.Reader, "bob"))
 	s.file(s.Sign(statement.Factor{Head: s.Head(statement.KindFactor, "bob"), Action: statement.EnrolFactor,
@@ -126,7 +129,8 @@ func TestTapCountsOnlyForItsRequestItsPersonAndAMinute(t *testing.T) {
 	s := newSite(t, nil)
 	_, link := s.ask("db-admin", "INC-42 replica lag")
 	_, other := s.ask("root", "INC-42 the disk of db1 is full")
-	bob, approve := s.signedIn("bob"), url.Values{"action": {"approve"}}
+	bob := s.signedIn("bob")
+	approve := url.Values{"action": {"approve"}}
 	draft := bob.post(link+"/draft", approve)
 	wantText(t, bob.sign(other, draft).Message, "did not request this signature")
 	wantText(t, bob.sign("/sign-in", draft).Message, "did not request this signature")

@@ -63,7 +63,8 @@ func (p *phone) enrol(link string) reply {
 // laptop is the command line of a person who signs with a key.
 func (s *site) laptop(person statement.Person, key ssh.Signer) *cli.Connection {
 	env := s.env()
-	env.Stdout, env.Now = env.Stderr, s.now
+	env.Stdout = env.Stderr
+	env.Now = s.now
 	env.OpenTerminal()
 	config := client.Config{Dir: filepath.Join(s.t.TempDir(), "state"), Person: person, Signer: key, Now: s.now}
 	return &cli.Connection{Env: env, Client: must(client.Join(config, must(os.ReadFile(s.settings.Chain))))}
@@ -71,7 +72,8 @@ func (s *site) laptop(person statement.Person, key ssh.Signer) *cli.Connection {
 
 func TestEnrolledPasskeyCountsOnceTheStewardsListIt(t *testing.T) {
 	s := newSite(t, nil)
-	laptop, done := s.laptop("gwen", s.Keys["gwen"]), make(chan error, 1)
+	laptop := s.laptop("gwen", s.Keys["gwen"])
+	done := make(chan error, 1)
 	go func() { done <- addPasskey(t.Context(), laptop, s.transport()) }()
 	printed := func() string { return string(must(os.ReadFile(laptop.Stderr.Name()))) }
 	link := ""
@@ -107,7 +109,8 @@ func TestOnlyAListedKeyInvitesAndOnlyItsNewestLinkWorks(t *testing.T) {
 	}
 	_, err := invite(s.Keys["mallory"], "first")
 	wantText(t, fmt.Sprint(err), errNoInviter.Error())
-	first, second := must(invite(s.Keys["gwen"], "first")), must(invite(s.Keys["gwen"], "second"))
+	first := must(invite(s.Keys["gwen"], "first"))
+	second := must(invite(s.Keys["gwen"], "second"))
 	defer first.Close()
 	defer second.Close()
 	if got := must(io.ReadAll(first)); len(got) > 0 {

@@ -118,7 +118,8 @@ func (s *server) inviter(r *http.Request) (statement.Person, error) {
 		return "", errNoInviter
 	}
 	_ = s.chain.update(r.Context()) // enrolling needs no broker
-	chain, now := s.chain.client("").Chain(), s.env.Clock()
+	chain := s.chain.client("").Chain()
+	now := s.env.Clock()
 	if read.Deployment != chain.Deployment() || !chain.Current().ListsKey(read.Person, opened.Signers[0].Key) {
 		return "", errNoInviter
 	}

@@ -95,7 +95,8 @@ func openInvitation(ctx context.Context, c *cli.Connection, transport http.Round
 	if err != nil {
 		return nil, err
 	}
-	page, path := c.Policy().Page, invitationPath(code)
+	page := c.Policy().Page
+	path := invitationPath(code)
 	proof, err := c.Sign(ctx, statement.Read{Head: head, Method: http.MethodGet, PathAndQuery: path,
 		BodySHA256: sha256.Sum256(nil)}, client.NoTouch)
 	if err != nil {

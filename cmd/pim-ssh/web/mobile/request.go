@@ -57,7 +57,8 @@ func showRequest(r *http.Request, c *cli.Connection) (layout.Page, error) {
 			request.GrantView = grant.GrantView
 		}
 	}
-	role, reports := c.Policy().Roles[request.Role], reader.NewReports(c.Client)
+	role := c.Policy().Roles[request.Role]
+	reports := reader.NewReports(c.Client)
 	confirmation := requestview.ConfirmationOf(r.Context(), c, request, reports.Of(request))
 	card := confirmation.AddTo(requestview.Card(r.Context(), c, request))
 	related := requests.ReadRelated(r.Context(), c, request.Dossier.Stem())
@@ -131,7 +132,8 @@ func nameOf(c *cli.Connection, person statement.Person) string {
 }
 
 func outcomeOf(c *cli.Connection, r client.Request) outcome {
-	now, approvers := c.Clock(), deciders(c, r, statement.Approve)
+	now := c.Clock()
+	approvers := deciders(c, r, statement.Approve)
 	switch r.State(now) {
 	case api.Pending:
 		if !slices.Contains(approvers, you) {
@@ -150,11 +152,13 @@ func outcomeOf(c *cli.Connection, r client.Request) outcome {
 }
 
 func grantOutcome(c *cli.Connection, r client.Request, approvers []string) outcome {
-	now, approved := c.Clock(), "Granted without approval."
+	now := c.Clock()
+	approved := "Granted without approval."
 	if approvers != nil {
 		approved = "Approved by " + strings.Join(approvers, ", ") + "."
 	}
-	g, by := r.Grant, r.GrantView.EndedBy
+	g := r.Grant
+	by := r.GrantView.EndedBy
 	switch {
 	case g.Ended != nil && g.Ended.How == broker.EndedByRevoke && by != "":
 		return outcome{"Revoked by " + nameOf(c, by) + cli.Unverified + ".", "bad"}

@@ -27,8 +27,10 @@ func TestStrangerLearnsNothing(t *testing.T) {
 			t.Errorf("POST %s: %s", path, body)
 		}
 	}
-	subdomain, unverified := brokertest.Passkey("bob"), brokertest.Passkey("bob")
-	subdomain.Origin, unverified.Flags = "https://sub."+brokertest.Page.Host(), signtest.Presence
+	subdomain := brokertest.Passkey("bob")
+	unverified := brokertest.Passkey("bob")
+	subdomain.Origin = "https://sub." + brokertest.Page.Host()
+	unverified.Flags = signtest.Presence
 	for name, key := range map[string]signtest.Passkey{"unlisted": stranger.key, "subdomain": subdomain, "unverified": unverified} {
 		stranger.key = key
 		if got := stranger.tap("/sign-in", nil); got.Message != errUnlisted.Error() {
@@ -84,7 +86,8 @@ func TestAnotherPasskeyInTheSameBrowserSignsInAsItsOwner(t *testing.T) {
 func TestBlockedOrDelistedPasskeyStopsAtOnce(t *testing.T) {
 	s := newSite(t, nil)
 	_, link := s.ask("db-admin", "INC-42 replica lag")
-	bob, carol := s.signedIn("bob"), s.signedIn("carol")
+	bob := s.signedIn("bob")
+	carol := s.signedIn("carol")
 	draft := bob.post(link+"/draft", url.Values{"action": {"approve"}})
 	s.file(s.Sign(statement.Block{Head: s.Head(statement.KindBlock, "dave"), Of: "bob", Keys: []statement.Key{bob.key.Key()},
 		Why: "the phone was stolen"}, "dave"))

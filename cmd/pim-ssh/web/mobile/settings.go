@@ -40,7 +40,8 @@ func readSettings(path string) (settings, error) {
 	if err := yamlfile.Decode(path, text, []string{"listen", "certificate", "key", "chain", "state"}, &s); err != nil {
 		return settings{}, cli.Invalid(manual, "%v", err)
 	}
-	s.Listen, s.State = cmp.Or(s.Listen, ":443"), cmp.Or(s.State, "/var/lib/pim-ssh-page")
+	s.Listen = cmp.Or(s.Listen, ":443")
+	s.State = cmp.Or(s.State, "/var/lib/pim-ssh-page")
 	if err := s.check(); err != nil {
 		return settings{}, cli.Invalid(manual, "%s: %v", path, err)
 	}

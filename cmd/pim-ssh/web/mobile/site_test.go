@@ -89,7 +89,8 @@ func newSite(t *testing.T, edit func(*policy.Document)) *site {
 
 // newSiteAlone is for a test beside which no other may run.
 func newSiteAlone(t *testing.T, edit func(*policy.Document)) *site {
-	s, dir := &site{t: t, roots: x509.NewCertPool()}, t.TempDir()
+	s := &site{t: t, roots: x509.NewCertPool()}
+	dir := t.TempDir()
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	s.Deployment = brokertest.New(t, func(doc *policy.Document) {
 		one := doc.Brokers["b1"]
@@ -129,7 +130,8 @@ func (s *site) background(run func(context.Context)) (stop func()) {
 }
 
 func (s *site) startBroker(listener net.Listener) {
-	dir, silent := filepath.Join(s.t.TempDir(), "broker"), slog.New(slog.DiscardHandler)
+	dir := filepath.Join(s.t.TempDir(), "broker")
+	silent := slog.New(slog.DiscardHandler)
 	s.must(os.Mkdir(dir, 0o700))
 	s.must(storage.Bootstrap(storage.Options{Name: "b1", Dir: dir, Now: s.clock, Log: io.Discard}, s.Chain.Proofs()))
 	identity := must(api.SelfSigned(rand.Reader, s.BrokerKey))
@@ -165,7 +167,8 @@ func (s *site) startPage() {
 	env.Term = term.New(io.Discard, io.Discard, term.Options{NoInput: true, Columns: 80}) // as if started on a terminal
 	page := must(open(s.t.Context(), env, s.settings, slog.New(slog.DiscardHandler)))
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
-	s.page, s.address = page, listener.Addr().String()
+	s.page = page
+	s.address = listener.Addr().String()
 	s.stopPage = s.background(func(ctx context.Context) { page.serve(ctx, listener) })
 }
 
@@ -193,7 +196,8 @@ func (s *site) file(proof statement.Proof) api.Answer {
 func (s *site) ask(role statement.RoleName, reason string) (statement.Proof, string) {
 	s.t.Helper()
 	request := s.Ask("alice", role, "db1", 3600, brokertest.Key(s.t), func(r *statement.Request) {
-		r.Reason, r.Expires = reason, r.Created.Add(statement.Day)
+		r.Reason = reason
+		r.Expires = r.Created.Add(statement.Day)
 	})
 	return request, "/r/" + string(s.file(request).Request)
 }

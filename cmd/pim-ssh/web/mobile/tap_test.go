@@ -16,7 +16,8 @@ func TestAndroidsEscapedOriginSignsInAndApproves(t *testing.T) {
 	s := newSite(t, nil)
 	_, link := s.ask("db-admin", "INC-42 replica lag")
 	bob := s.phone("bob")
-	bob.key.Origin, bob.key.After = `https:\/\/`+brokertest.Page.Host(), `,"androidPackageName":"com.android.chrome"}`
+	bob.key.Origin = `https:\/\/` + brokertest.Page.Host()
+	bob.key.After = `,"androidPackageName":"com.android.chrome"}`
 	wantText(t, bob.tap("/sign-in", nil).Message, "Hello, bob")
 	bob.tap("/sign-in", nil)
 	wantText(t, bob.press(link, "approve"), "Approved by you")

@@ -20,12 +20,14 @@ func TestGrantUnderAWithdrawnKeyIsUnverifiedAndCanBeRevoked(t *testing.T) {
 		doc.Roles["release"] = doc.Roles["db-admin"]
 		editRole(doc, "release", func(r *policy.Role) {
 			r.Eligible = []policy.Name{"shop"}
-			r.Sudo, r.Groups = nil, nil
+			r.Sudo = nil
+			r.Groups = nil
 		})
 	})
 	keys := must(issuer.Fetch(t.Context(), s.Chain.Current().Issuers["github"].KeySource(), nil))
 	must(s.node.Propose(t.Context(), fsm.SetKeys(keys, s.clock())))
-	key, signIn := brokertest.Key(t), statement.SignIn{Issuer: "github", Salt: "0123456789abcdef0123456789abcdef"}
+	key := brokertest.Key(t)
+	signIn := statement.SignIn{Issuer: "github", Salt: "0123456789abcdef0123456789abcdef"}
 	signIn.Token = github.Token(t, statement.Commitment(s.Chain.Deployment(), must(statement.KeyOf(key.PublicKey())), signIn.Salt), nil)
 	s.SignedIn("shop", key, signIn)
 	request := s.Ask("shop", "release", "db1", 1800, brokertest.Key(t), nil)

@@ -47,7 +47,9 @@ func (s *server) drawFor(r *http.Request, draw drawer) (layout.Page, error) {
 		return layout.Page{}, err
 	}
 	foot, err := layout.Render(views, "foot", c.Clock())
-	page.Person, page.Tabs, page.Body = string(c.Person()), tabs(r), page.Body+foot
+	page.Person = string(c.Person())
+	page.Tabs = tabs(r)
+	page.Body = page.Body + foot
 	page.Deployment = c.DeploymentName()
 	return page, err
 }
@@ -77,7 +79,9 @@ func (s *server) showNotFound(w http.ResponseWriter, _ *http.Request) {
 }
 
 func write(w http.ResponseWriter, status int, page layout.Page) {
-	page.Root, page.Styles, page.Scripts = "/", []string{"page.css"}, []string{"page.js"}
+	page.Root = "/"
+	page.Styles = []string{"page.css"}
+	page.Scripts = []string{"page.js"}
 	layout.Write(w, status, page)
 }
 

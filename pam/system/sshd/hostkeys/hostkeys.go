@@ -86,7 +86,8 @@ func (h *Reader) Read(ctx context.Context) ([]statement.Key, error) {
 	if !slices.ContainsFunc(files, func(file string) bool { return !slices.Contains(h.files, file) }) { // all are watched
 		h.seen = now
 	}
-	h.files, h.keys = files, keys
+	h.files = files
+	h.keys = keys
 	return keys, nil
 }
 

@@ -54,7 +54,8 @@ func TestHostKeysFollowsSSHD(t *testing.T) {
 			}
 		}
 	}
-	first, ecdsa := generate("ed25519", "first"), generate("ecdsa", "ssh_host_ecdsa_key")
+	first := generate("ed25519", "first")
+	ecdsa := generate("ecdsa", "ssh_host_ecdsa_key")
 	write("HostKey "+dir+"/first", "HostKey "+dir+"/ssh_host_ecdsa_key", "Match User postgres", "  PermitTTY no")
 	wants("as installed", first, ecdsa)
 	second := generate("ed25519", "second")

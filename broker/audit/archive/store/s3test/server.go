@@ -43,7 +43,8 @@ func Start(t testing.TB) Server {
 	if program := os.Getenv("MINIO"); program != "" {
 		return startMinIO(t, program)
 	}
-	dir, ports := t.TempDir(), freePorts(t, 8)
+	dir := t.TempDir()
+	ports := freePorts(t, 8)
 	if err := os.WriteFile(filepath.Join(dir, "s3.json"), []byte(identities), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -76,7 +76,8 @@ func (s style) classes() string {
 			words = append(words, word)
 		}
 	}
-	fg, bg := nearest(s.foreground, white), nearest(s.background, black)
+	fg := nearest(s.foreground, white)
+	bg := nearest(s.background, black)
 	if s.attributes&(1<<7) != 0 {
 		fg, bg = bg, fg
 	}
@@ -127,7 +128,8 @@ func nearestTo(red, green, blue int) (colour int) {
 			distance += off * off
 		}
 		if distance < least {
-			colour, least = c, distance
+			colour = c
+			least = distance
 		}
 	}
 	return colour

@@ -73,17 +73,20 @@ func (r row) trimmed() row {
 }
 
 func (s *grid) resize(columns, rows int) {
-	s.columns, rows = min(max(columns, 2), MaxColumns), min(max(rows, 1), MaxRows)
+	s.columns = min(max(columns, 2), MaxColumns)
+	rows = min(max(rows, 1), MaxRows)
 	for len(s.rows) > rows {
 		if s.at.y < rows && used(s.rows) <= rows {
 			s.rows = s.rows[:rows]
 			break
 		}
 		s.finish(s.rows[0])
-		s.rows, s.at.y = s.rows[1:], s.at.y-1
+		s.rows = s.rows[1:]
+		s.at.y = s.at.y - 1
 	}
 	s.rows = append(s.rows, make([]row, rows-len(s.rows))...)
-	s.top, s.bottom = 0, rows-1
+	s.top = 0
+	s.bottom = rows - 1
 	s.move(s.at.x, s.at.y)
 }
 
@@ -156,7 +159,9 @@ func shift[T any](items []T, n int) {
 
 // control is the list of what a recording may do, with moveCursor. Everything else has no effect.
 func (s *grid) control(c control) {
-	x, y, n := min(s.at.x, s.columns-1), s.at.y, c.number(0, 1)
+	x := min(s.at.x, s.columns-1)
+	y := s.at.y
+	n := c.number(0, 1)
 	switch c.name {
 	case "\n", "\v", "\f", "D":
 		s.lineFeed()
@@ -191,7 +196,9 @@ func (s *grid) control(c control) {
 		s.shiftRows(s.top, n)
 	case "[r":
 		if bottom := min(c.number(1, MaxRows), len(s.rows)); n < bottom {
-			s.top, s.bottom, s.at = n-1, bottom-1, position{}
+			s.top = n - 1
+			s.bottom = bottom - 1
+			s.at = position{}
 		}
 	case "[?h", "[?l":
 		if switchesScreens(c) {
@@ -280,9 +287,13 @@ func switchesScreens(c control) bool {
 func (s *grid) switchScreens(toOther bool) {
 	switch rows := len(s.rows); {
 	case toOther && s.main == nil:
-		s.main, s.rows, s.saved = s.rows, make([]row, rows), s.at
+		s.main = s.rows
+		s.rows = make([]row, rows)
+		s.saved = s.at
 	case !toOther && s.main != nil:
-		s.rows, s.main, s.at = s.main, nil, s.saved
+		s.rows = s.main
+		s.main = nil
+		s.at = s.saved
 		s.resize(s.columns, rows)
 	}
 }

@@ -62,24 +62,33 @@ func (l *Lines) print(r rune) {
 	}
 	l.text[l.at] = r
 	if l.from == l.until {
-		l.from, l.until = l.at, l.at
+		l.from = l.at
+		l.until = l.at
 	}
 	l.at++
-	l.from, l.until = min(l.from, l.at-1), max(l.until, l.at)
+	l.from = min(l.from, l.at-1)
+	l.until = max(l.until, l.at)
 }
 
 // save passes the line on if a part that is about to change has text that was not.
 func (l *Lines) save(from, until int) {
-	from, until = max(from, l.from), min(until, l.until, len(l.text))
+	from = max(from, l.from)
+	until = min(until, l.until, len(l.text))
 	if from < until && slices.ContainsFunc(l.text[from:until], func(r rune) bool { return r != ' ' }) {
 		l.Take(Line{Text: trimmed(l.text[max(0, l.from-context):min(len(l.text), l.until+context)]), Gone: true})
-		l.from, l.until = 0, 0
+		l.from = 0
+		l.until = 0
 	}
 }
 
 func trimmed(text []rune) string { return strings.TrimRight(string(text), " ") }
 
-func (l *Lines) empty() { l.text, l.at, l.from, l.until = l.text[:0], 0, 0, 0 }
+func (l *Lines) empty() {
+	l.text = l.text[:0]
+	l.at = 0
+	l.from = 0
+	l.until = 0
+}
 
 // leave ends the line because the cursor goes to another.
 func (l *Lines) leave() {

@@ -59,7 +59,8 @@ type parser struct {
 
 func (p *parser) write(data []byte, h handler) {
 	if len(p.partial) > 0 {
-		data, p.partial = append(p.partial, data...), nil
+		data = append(p.partial, data...)
+		p.partial = nil
 	}
 	for len(data) > 0 {
 		if !utf8.FullRune(data) {
@@ -85,7 +86,8 @@ func (p *parser) begin(s state, h handler) {
 	if p.state == inPayload && len(p.held) > 0 {
 		h.payload(string(p.held))
 	}
-	p.state, p.held = s, p.held[:0]
+	p.state = s
+	p.held = p.held[:0]
 }
 
 func (p *parser) take(r rune, h handler) {

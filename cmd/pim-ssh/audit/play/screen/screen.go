@@ -73,7 +73,8 @@ func (s *Screen) Flush() error {
 // replace writes the finished lines and these in the place of those that were drawn last. Wrapping is off meanwhile: if
 // the terminal took a line for wider than it is, the rest would stand outside the margin.
 func (s *Screen) replace(live []string) {
-	lines, same := append(s.finished, live...), 0
+	lines := append(s.finished, live...)
+	same := 0
 	for same < min(len(lines), len(s.drawn)) && lines[same] == s.drawn[same] {
 		same++
 	}
@@ -90,7 +91,8 @@ func (s *Screen) replace(live []string) {
 	if len(lines) < len(s.drawn) {
 		b.WriteString("\r\x1b[J")
 	}
-	s.finished, s.drawn = nil, live
+	s.finished = nil
+	s.drawn = live
 	if b.Len() > 0 && s.err == nil {
 		_, s.err = io.WriteString(s.out, "\x1b[?7l"+b.String()+"\x1b[?7h")
 	}
@@ -107,7 +109,8 @@ func (s *Screen) linesOf(r row) (lines []string) {
 			b.WriteString(to.sequence())
 		}
 	}
-	filled, isWide := 0, false
+	filled := 0
+	isWide := false
 	for _, c := range r.trimmed() {
 		if c.r == rightHalf && isWide {
 			isWide = false
@@ -118,7 +121,8 @@ func (s *Screen) linesOf(r row) (lines []string) {
 		filled += width
 		if filled > max(columns-len(Margin), 2) {
 			restyle(style{})
-			lines, filled = append(lines, b.String()), width
+			lines = append(lines, b.String())
+			filled = width
 			b.Reset()
 		}
 		restyle(c.style)
