@@ -38,7 +38,7 @@ func (g Grant) Phase(now statement.Time) Phase {
 func (g Grant) RaisesAlarm(doc *policy.Document) bool {
 	role := doc.Roles[g.Role]
 	set := doc.Alerts[policy.UnapprovedGrant]
-	isWanted := role.OnAlert[policy.UnapprovedGrant] != "" || set != policy.AlertSetting{} && set.Severity != policy.Off
+	isWanted := role.OnAlert[policy.UnapprovedGrant] != "" || (set != policy.AlertSetting{} && set.Severity != policy.Off)
 	return (role.Emergency || isWanted) && g.IsUnapproved(doc)
 }
 

@@ -22,7 +22,7 @@ func TestADossierHoldsALimitedNumberOfStatements(t *testing.T) {
 		g, err := broker.Prove(dep.Chain, broker.Dossier{Request: p,
 			Decisions:    slices.Repeat([]statement.Proof{yes}, counts[0]),
 			Certificates: slices.Repeat([]statement.Proof{desk}, counts[1])})
-		if codeOf(err) != want || err == nil && len(g.Keys) != 2 {
+		if codeOf(err) != want || (err == nil && len(g.Keys) != 2) {
 			t.Errorf("%v: %d keys, %v; want %q", counts, len(g.Keys), err, want)
 		}
 	}

@@ -296,7 +296,7 @@ func TestAGrantIsNotLiveOnOtherHostsOrAtOtherTimes(t *testing.T) {
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			err := g.On(c.host).LiveOn(c.host, dep.now.Add(c.at))
-			if broker.KindOf(err) != c.kind || err != nil && !strings.Contains(err.Error(), c.why) {
+			if broker.KindOf(err) != c.kind || (err != nil && !strings.Contains(err.Error(), c.why)) {
 				t.Errorf("got %v (%s), want %q: %s", err, broker.KindOf(err), c.kind, c.why)
 			}
 		})

@@ -63,7 +63,7 @@ func TestProveUsesTheCurrentPolicy(t *testing.T) {
 				dep.revise(change)
 			}
 			g, err := broker.Prove(dep.Chain, d)
-			if (err == nil) != (c.why == "") || err != nil && !strings.Contains(err.Error(), c.why) {
+			if (err == nil) != (c.why == "") || (err != nil && !strings.Contains(err.Error(), c.why)) {
 				t.Fatalf("got %v, want %q", err, c.why)
 			}
 			if err == nil && g.Until.Sub(g.From) != c.window {

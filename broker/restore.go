@@ -56,5 +56,5 @@ func CheckNewRestore(c policy.Chain, p statement.Proof) (statement.Restore, erro
 // RestoreFollows reports whether a restore comes after another, by epoch and, when two operators chose the same number,
 // by time. An old restore that is shown again never does.
 func RestoreFollows(r, before statement.Restore) bool {
-	return r.Epoch > before.Epoch || r.Epoch == before.Epoch && r.Created > before.Created
+	return r.Epoch > before.Epoch || (r.Epoch == before.Epoch && r.Created > before.Created)
 }

@@ -57,7 +57,7 @@ func TestAWrongSubjectDoesNotMakeOneHumanTwoUsers(t *testing.T) {
 				users = append(users, user)
 			}
 			_, err := broker.Prove(d.Chain, d.Dossier(users[0], "db-admin", "db1", 3600, brokertest.Key(t), users[1:]...))
-			if c.granted && err != nil || !c.granted && !strings.Contains(fmt.Sprint(err), "may be the same human") {
+			if (c.granted && err != nil) || (!c.granted && !strings.Contains(fmt.Sprint(err), "may be the same human")) {
 				t.Errorf("%s, with the subject %q: %v", name, subject, err)
 			}
 		}
@@ -99,7 +99,7 @@ func TestOnlyRolesThatNeedAnAccountRefuseAUserWithoutOne(t *testing.T) {
 		zoe := d.Join(corp, "Zoë Smith", "dba")
 		yann := d.Join(corp, "Yann Ng", "dba")
 		_, err := broker.Prove(d.Chain, d.Dossier(zoe, "db-admin", "db1", 3600, brokertest.Key(t), yann))
-		if (err == nil) != (c.want == "") || err != nil && broker.ReasonOf(err).Code != c.want {
+		if (err == nil) != (c.want == "") || (err != nil && broker.ReasonOf(err).Code != c.want) {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)
 		}
 	}

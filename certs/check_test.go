@@ -347,7 +347,7 @@ func TestCheckOfCertificatesBySSHKeygen(t *testing.T) {
 				t.Fatal(err)
 			}
 			err = certs.Check(cert, want(), from+1800)
-			if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
+			if (c.want == "" && err != nil) || (c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want))) {
 				t.Errorf("got %v, want %q", err, c.want)
 			}
 		})

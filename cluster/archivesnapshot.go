@@ -137,5 +137,5 @@ func (n *Node) carryoverFrom(ctx context.Context, leader statement.BrokerName,
 // brokers stay at an old one.
 func wasFiled(c *carryover.Carryover, body statement.Archive, newest []fsm.Archived) bool {
 	return slices.ContainsFunc(newest, func(a fsm.Archived) bool { return c.IsNamedBy(a.Body()) }) ||
-		len(newest) == fsm.MaxArchived && body.Created < newest[0].Body().Created
+		(len(newest) == fsm.MaxArchived && body.Created < newest[0].Body().Created)
 }

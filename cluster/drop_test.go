@@ -156,7 +156,7 @@ func TestALeaderThatNeverInstalledTheSnapshotAdmitsNewBrokers(t *testing.T) {
 	clustertest.WithCluster(t, 3, setup, func(t *testing.T, r *clustertest.Cluster) {
 		lead := func(name statement.BrokerName) {
 			r.WaitFor(string(name)+" leads", func() bool {
-				return r.Leader() == name || r.Node(r.Leader()).TransferTo(name) == nil && r.Leader() == name
+				return r.Leader() == name || (r.Node(r.Leader()).TransferTo(name) == nil && r.Leader() == name)
 			})
 		}
 		fileSome := func() { // so that the first events that it asks for reach into those that brokers are silent about

@@ -147,7 +147,7 @@ func (m *machine) notifyGrown() {
 // checkClock logs, at most once a minute, that a leader stamps times well ahead of this broker's clock.
 func (m *machine) checkClock(at statement.Time) {
 	now := m.now()
-	if at <= now.Add(event.MaxSkew) || now < m.clockLogged.Add(60) && now >= m.clockLogged {
+	if at <= now.Add(event.MaxSkew) || (now < m.clockLogged.Add(60) && now >= m.clockLogged) {
 		return
 	}
 	m.clockLogged = now

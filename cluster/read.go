@@ -182,7 +182,7 @@ func (n *Node) readIndex(ctx context.Context) (uint64, error) {
 func (n *Node) askLeader(ctx context.Context) (uint64, error) {
 	leader := n.Leader()
 	switch {
-	case leader == "" || leader != n.name && n.peers == nil:
+	case leader == "" || (leader != n.name && n.peers == nil):
 		return 0, errNoLeader
 	case leader == n.name:
 		return 0, n.confirmLeading(ctx)

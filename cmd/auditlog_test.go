@@ -36,7 +36,7 @@ func TestCommandsReadTheAuditLogOnlyThroughTheReader(t *testing.T) {
 			case *ast.CallExpr:
 				called, is := n.Fun.(*ast.SelectorExpr)
 				isRaw = is && (slices.Contains(methods, called.Sel.Name) ||
-					slices.Contains(aboutAGrant, called.Sel.Name) && s.path != "broker/client/earlier.go")
+					(slices.Contains(aboutAGrant, called.Sel.Name) && s.path != "broker/client/earlier.go"))
 			case *ast.SelectorExpr:
 				x, is := n.X.(*ast.Ident)
 				isRaw = is && hasTrees && x.Name == "audit" && slices.Contains(functions, n.Sel.Name)

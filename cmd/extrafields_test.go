@@ -17,9 +17,9 @@ var decidesAccess = []string{"broker/fsm", "broker/event", "broker/policy", "bro
 func TestNothingThatDecidesAccessReadsExtraFields(t *testing.T) {
 	all, fset := sources(t)
 	for _, s := range all {
-		if s.test || s.pkg != "broker" && !slices.ContainsFunc(decidesAccess, func(dir string) bool {
+		if s.test || (s.pkg != "broker" && !slices.ContainsFunc(decidesAccess, func(dir string) bool {
 			return strings.HasPrefix(s.pkg+"/", dir+"/")
-		}) {
+		})) {
 			continue
 		}
 		ast.Inspect(s.file, func(n ast.Node) bool {

@@ -270,8 +270,8 @@ func TestNothingIsSkippedAsleepOrLeftUndone(t *testing.T) {
 				return true
 			}
 			x, _ := sel.X.(*ast.Ident)
-			if x != nil && (x.Name == "time" && sel.Sel.Name == "Sleep" || strings.HasPrefix(sel.Sel.Name, "Skip") &&
-				(x.Name == "t" || x.Name == "b")) {
+			if x != nil && ((x.Name == "time" && sel.Sel.Name == "Sleep") || (strings.HasPrefix(sel.Sel.Name, "Skip") &&
+				(x.Name == "t" || x.Name == "b"))) {
 				t.Errorf("%s: %s.%s in a test", fset.Position(n.Pos()), x.Name, sel.Sel.Name)
 			}
 			return true

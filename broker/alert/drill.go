@@ -24,7 +24,7 @@ const drillPrefix = "drill, announced by "
 // IsDrill reports whether the alert is for the first session of an announced drill. Release 0.3.0 saved such alerts
 // without the field, and marked them only by the start of their text.
 func (a Alert) IsDrill() bool {
-	return a.Drill || a.Rule == policy.BreakglassEntry && strings.HasPrefix(a.Text, drillPrefix)
+	return a.Drill || (a.Rule == policy.BreakglassEntry && strings.HasPrefix(a.Text, drillPrefix))
 }
 
 // These limits tell a drill from a real break-glass session.

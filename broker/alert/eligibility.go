@@ -168,7 +168,7 @@ func (d *Detector) announceRounds() {
 		}
 		start := d.roundStart(name, d.Now)
 		due := start.Add(review.Within)
-		changed := role.Reminded < start || role.Reminded < due && d.Now >= due
+		changed := role.Reminded < start || (role.Reminded < due && d.Now >= due)
 		if !changed && d.Now.Sub(role.Reminded) < d.duration(policy.EligibilityDue) {
 			continue
 		}

@@ -64,7 +64,7 @@ func (d *Detector) observeRestore(at statement.Time) {
 // mayBeForgotten reports whether a machine that enrols may have reported before, to brokers that no longer know it: it
 // is older than the last restore, or has been away from its pool for longer than brokers remember it.
 func (d *Detector) mayBeForgotten(token statement.HostToken) bool {
-	return token.AdmittedAt() < d.LastRestore || token.Pool != "" && d.Now.Sub(token.AdmittedAt()) > statement.MaxPoolToken
+	return token.AdmittedAt() < d.LastRestore || (token.Pool != "" && d.Now.Sub(token.AdmittedAt()) > statement.MaxPoolToken)
 }
 
 func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
@@ -152,7 +152,7 @@ func (d *Detector) checkClock(h *host, about Alert, report statement.Report) {
 		d.occurredOnHost(policy.ClockSkew, coinciding(skew > 0), about,
 			"the clock of %s differs from the brokers' clock by %+d s", about.Host, skew)
 	}
-	h.Skewed = skewed || h.Skewed && report.What != statement.HostReady
+	h.Skewed = skewed || (h.Skewed && report.What != statement.HostReady)
 }
 
 func (d *Detector) comparePrivileges(h *host, name statement.HostName, items []string) {

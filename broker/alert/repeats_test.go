@@ -158,7 +158,7 @@ func TestAnOpenAlertHidesNoOtherChange(t *testing.T) {
 		r.leavesOn("db1", zoe, cronJob, beside(yann))
 		next(r, zoe, yann)
 		open := r.open(policy.Residue)
-		if len(open) != 2 || open[1].Host == "db2" && open[1].Involves("zoe") {
+		if len(open) != 2 || (open[1].Host == "db2" && open[1].Involves("zoe")) {
 			t.Errorf("%s: %+v", name, open)
 		}
 	}

@@ -173,7 +173,7 @@ func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 	}
 	d.learn(r)
 	d.countGrant(id, r)
-	if !g.IsUnapproved(d.doc) || d.isQuiet() && !g.RaisesAlarm(d.doc) {
+	if !g.IsUnapproved(d.doc) || (d.isQuiet() && !g.RaisesAlarm(d.doc)) {
 		return
 	}
 	rule := policy.UnapprovedGrant
@@ -231,7 +231,7 @@ func (d *Detector) countGrant(id broker.RequestID, r *Request) {
 	}
 	beyond := use.OnLastDay - d.threshold(policy.ManyActivations)*max(use.BusiestDay, quietDay)
 	action := d.doc.Roles[r.Role].OnAlert[policy.ManyActivations]
-	if beyond == 1 || beyond > 1 && action != "" {
+	if beyond == 1 || (beyond > 1 && action != "") {
 		d.raise(policy.ManyActivations, r.alert(id), "%s: %d activations of %s today; the previous daily maximum was %d",
 			r.Person, use.OnLastDay, r.Role, use.BusiestDay)
 	}

@@ -105,7 +105,7 @@ func (c *Client) eachBroker(try func(address string) error) error {
 			wrongClock = err
 			continue
 		}
-		if err == nil || broker.KindOf(err) != "" && !unavailable(err) {
+		if err == nil || (broker.KindOf(err) != "" && !unavailable(err)) {
 			c.first.Store(int32(at))
 			return err
 		}

@@ -42,7 +42,7 @@ type hostDialer struct {
 // patience returns how long the first connection to an address may stay silent.
 func (d *hostDialer) patience(address string) time.Duration {
 	answered := d.answered.Load()
-	if !d.redials && (address == d.last || answered != nil && address == *answered) {
+	if !d.redials && (address == d.last || (answered != nil && address == *answered)) {
 		return d.long
 	}
 	return nextDialTimeout

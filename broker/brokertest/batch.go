@@ -74,7 +74,7 @@ func leadingRoutine(events []event.Event) (reports []statement.Report) {
 	for _, e := range events[:min(len(events), statement.MaxBatch)] {
 		r := summary.Of(e).Report()
 		if !r.What.IsRoutine() || r.Grant == "" || e.Head().At != events[0].Head().At ||
-			reports != nil && (r.Host != reports[0].Host || r.Grant != reports[0].Grant) {
+			(reports != nil && (r.Host != reports[0].Host || r.Grant != reports[0].Grant)) {
 			break
 		}
 		reports = append(reports, r)

@@ -116,7 +116,7 @@ func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request
 	switch {
 	case err != nil:
 		return none, err
-	case r.Person != like.Person || r.Role != like.Role || r.Person.FromDirectory() && !r.SignedIn.SameSubject(like.SignedIn):
+	case r.Person != like.Person || r.Role != like.Role || (r.Person.FromDirectory() && !r.SignedIn.SameSubject(like.SignedIn)):
 		return none, fmt.Errorf("it belongs to another user or role: %s, %s", r.Person, r.Role)
 	case r.Grant == nil:
 		return none, cmp.Or(r.unverified(), errors.New("its signed messages do not prove a grant"))

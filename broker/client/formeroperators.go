@@ -89,7 +89,7 @@ func (c *Client) stillCounts(h Host) bool {
 		return true // verify goes by the current policy
 	}
 	backing := h.signed().backing(c.chain)
-	return backing == policy.Backed || backing == policy.Unpinned && h.Token.Created <= c.Clock().Add(maxTokenAhead)
+	return backing == policy.Backed || (backing == policy.Unpinned && h.Token.Created <= c.Clock().Add(maxTokenAhead))
 }
 
 // checkNewHost refuses a host that this client has not seen before, by the date and the signer of its token.

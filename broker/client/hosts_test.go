@@ -79,7 +79,7 @@ func TestHostNeedsTheTokenOfAnOperator(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := checkEnrolment(t, d, c.proof)
-			if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 				t.Errorf("got %v, want %q", err, c.want)
 			}
 		})

@@ -125,7 +125,7 @@ func TestWindowSaysWhoseSignInCutItShort(t *testing.T) {
 		dossier.Decisions = []statement.Proof{d.Approve(approver, dossier.Request, nil)}
 		r, err := d.join("carol").VerifyDossierContext(t.Context(), dossier)
 		d.must(err)
-		if s := r.CutShortBy(); r.Grant == nil || (s != nil) != cuts || cuts && s.Person != approver {
+		if s := r.CutShortBy(); r.Grant == nil || (s != nil) != cuts || (cuts && s.Person != approver) {
 			t.Errorf("approved by %s: %v is cut short by %+v", approver, r.Grant, s)
 		}
 	}

@@ -92,7 +92,7 @@ func (c *Client) VerifyDossier(d broker.Dossier) (Request, error) {
 	r.Under = under.Current().As(r.SignedIn)
 	for i, d := range r.Decisions { // a denial stays one after its key is replaced
 		r.Decisions[i].Counts = r.decidesUnder(under, d) ||
-			d.Verdict == statement.Deny && r.decidesUnder(chain.Until(d.Policy.Revision), d)
+			(d.Verdict == statement.Deny && r.decidesUnder(chain.Until(d.Policy.Revision), d))
 	}
 	if c.Owns(r) {
 		c.keepKeys(r)
@@ -324,7 +324,7 @@ func (r Request) State(now statement.Time) api.State {
 	switch ended := r.Dossier.Ended; {
 	case ended != nil && ended.How == broker.EndedByWithdraw:
 		return api.Withdrawn
-	case ended != nil && (ended.How == broker.EndedByRestore || ended.How == broker.EndedByRevoke && r.Grant == nil):
+	case ended != nil && (ended.How == broker.EndedByRestore || (ended.How == broker.EndedByRevoke && r.Grant == nil)):
 		return api.Expired
 	case r.denied() != nil:
 		return api.Denied

@@ -52,7 +52,7 @@ func TestVerifyDossierRefusesWhatItsPeopleDidNotSign(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := join(t, d, "bob").VerifyDossier(c.dossier)
-			if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 				t.Errorf("got %v, want %q", err, c.want)
 			}
 		})

@@ -190,5 +190,5 @@ func (c *Client) CanCertify(r Request) bool {
 // MayOwn reports whether a request that brokers list under a name can be the person's own. Leaving out the others
 // before they are verified saves asking their providers.
 func (c *Client) MayOwn(person statement.Person) bool {
-	return person == c.Person() || person.FromDirectory() && c.SignedIn() != nil
+	return person == c.Person() || (person.FromDirectory() && c.SignedIn() != nil)
 }

@@ -223,7 +223,7 @@ func (c *Client) signInFor(name statement.RoleName, factor policy.FactorKind, at
 			"role %s requires an SSO login, but the policy does not link %s to a suitable account at the identity provider", name, c.Person())
 	}
 	s := c.SignedIn()
-	if role.SignIn != "" && (s == nil || !s.Machine && s.Issuer != role.SignIn) {
+	if role.SignIn != "" && (s == nil || (!s.Machine && s.Issuer != role.SignIn)) {
 		return nil, c.needSignIn(broker.Refuse(broker.Denied, "sign-in-missing", name, role.SignIn), need)
 	}
 	if asFactor && s == nil {
@@ -273,14 +273,14 @@ func (c *Client) usualSignIn(kind statement.Kind) *policy.SignIn {
 			approvers = append(approvers, role.ApproverNames()...)
 		}
 	}
-	audits := !byName.Auditor(me) && c.isAmong(byName.AuditorGroups) ||
-		!byName.MayBe(statement.Auditor, me) && c.Policy().MayBe(statement.Auditor, me)
+	audits := (!byName.Auditor(me) && c.isAmong(byName.AuditorGroups)) ||
+		(!byName.MayBe(statement.Auditor, me) && c.Policy().MayBe(statement.Auditor, me))
 	needed := false
 	switch kind {
 	case statement.KindSession:
 		needed = audits || c.isAmong(approvers) || c.isAmong(askers)
 	case statement.KindReview:
-		needed = audits || !byName.Auditor(me) && c.isAmong(approvers)
+		needed = audits || (!byName.Auditor(me) && c.isAmong(approvers))
 	case statement.KindEnd:
 		needed = !byName.MayBe(statement.Operator, me) && c.isAmong(approvers)
 	case statement.KindAcknowledgement:

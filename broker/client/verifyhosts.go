@@ -329,7 +329,7 @@ func (h Host) isNewerThan(other Host) bool {
 // restored brokers have forgotten it. A host of a pool also changes its token.
 func (h Host) isSameMachine(other Host) bool {
 	return h.Enrolment.Identity == other.Enrolment.Identity &&
-		(h.Enrolment.Token.Hash() == other.Enrolment.Token.Hash() || h.Token.Pool != "" && other.Token.Pool != "")
+		(h.Enrolment.Token.Hash() == other.Enrolment.Token.Hash() || (h.Token.Pool != "" && other.Token.Pool != ""))
 }
 
 // withEnrolmentOf takes a later enrolment of the same machine. Its report of keys and its removal stay.

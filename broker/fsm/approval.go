@@ -98,7 +98,7 @@ func (s *State) hasDecided(r *Request, approver Signer, now statement.Time) bool
 // listed key from deciding, which may count for more.
 func (s *State) decisionsOf(r *Request, approver Signer) []broker.Approval {
 	return slices.DeleteFunc(s.approvalsOf(r), func(d broker.Approval) bool {
-		return !approver.mayBe(approverOf(d)) || approver.Listed() && !approverOf(d).Listed()
+		return !approver.mayBe(approverOf(d)) || (approver.Listed() && !approverOf(d).Listed())
 	})
 }
 

@@ -88,7 +88,7 @@ func (t *transition) blockSubject(body statement.SubjectBlock, p statement.Proof
 	}
 	t.addEvent(&event.SubjectBlocked{Person: b.By, Of: b.Of, Proof: p})
 	t.endBlocked(b.By, func(r *Request) error {
-		if b.covers(r.SignIn) || r.Grant != nil && slices.ContainsFunc(t.state.approvalsOf(r), b.coversApproval) {
+		if b.covers(r.SignIn) || (r.Grant != nil && slices.ContainsFunc(t.state.approvalsOf(r), b.coversApproval)) {
 			return broker.Refuse(broker.Denied, "subject-blocked", b.Of, b.By)
 		}
 		return nil

@@ -33,7 +33,7 @@ func needsRules5(b statement.Body) bool {
 	switch b := b.(type) {
 	case statement.Report:
 		unknown := func(a statement.Account) bool { return a != "" && !a.IsPlain() }
-		return b.What.Entry() || unknown(b.Account) || b.Asked != nil && unknown(b.Asked.As)
+		return b.What.Entry() || unknown(b.Account) || (b.Asked != nil && unknown(b.Asked.As))
 	case statement.Review:
 		return !b.Entry.IsZero()
 	case statement.Block, statement.Acknowledgement, statement.Attestation, statement.NotifyTest:

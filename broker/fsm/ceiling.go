@@ -75,7 +75,7 @@ func passesCeiling(r statement.Report, spent spending) bool {
 	case statement.GrantEnded, statement.ResidueFound, statement.HostKeysChanged:
 		return true
 	}
-	return r.What.Entry() || hasFinalHash(r) && spent.Reserve < ceilingReserve/2
+	return r.What.Entry() || (hasFinalHash(r) && spent.Reserve < ceilingReserve/2)
 }
 
 // hasFinalHash reports whether a report holds only hashes of recordings, and at least one recording is over.

@@ -299,7 +299,7 @@ func (s *State) voters(c policy.Chain) []statement.BrokerName {
 	var names []statement.BrokerName
 	for _, name := range slices.Sorted(maps.Keys(c.Current().Brokers)) {
 		m, member := s.member(name)
-		if member && !m.Watching || !member && s.isFounder(name) {
+		if (member && !m.Watching) || (!member && s.isFounder(name)) {
 			names = append(names, name)
 		}
 	}
@@ -353,7 +353,7 @@ func (c cluster) validate(index uint64) error {
 	ordered := isSorted(c.Members, func(a, b Member) int { return compareMember(a, b.Name) }) &&
 		isSorted(c.Removed, compareRemovals)
 	begun := c.Rules >= event.OldestRules && c.Founding > 0
-	if begun != (index > 0) || !begun && !reflect.ValueOf(c).IsZero() || !ordered || !c.Epoch.matchesProof() {
+	if begun != (index > 0) || (!begun && !reflect.ValueOf(c).IsZero()) || !ordered || !c.Epoch.matchesProof() {
 		return errors.New("state: the cluster is not in canonical form")
 	}
 	return nil

@@ -313,7 +313,7 @@ func (t *transition) recordRefusal(o statement.Opened, p statement.Proof, err er
 // tick records what time alone has ended, and compares this state with the leader's.
 func (t *transition) tick(leader *StateAt) (Outcome, error) {
 	if leader != nil && (leader.Index > t.state.index ||
-		leader.Index == t.state.index && leader.Digest != t.state.Digest()) {
+		(leader.Index == t.state.index && leader.Digest != t.state.Digest())) {
 		return Outcome{}, fmt.Errorf("at index %d: %w", leader.Index, ErrDiverged)
 	}
 	if t.state.announcedIsDue(t.now) { // only this: another Tick records what time has ended under the new policy

@@ -165,7 +165,7 @@ func TestThreatARequestFromBeforeTheHostsTokenIsVoidThere(t *testing.T) {
 		600: true} {
 		host.Admitted = let
 		if _, err := checkOnHost(dep.chain, d, host, dep.now+900); (broker.KindOf(err) == broker.Denied) != void ||
-			!void && err != nil {
+			(!void && err != nil) {
 			t.Errorf("let in %d s after it was asked: %v", let-dep.now, err)
 		}
 	}

@@ -31,7 +31,7 @@ func TestAnAskCodeLastsTenMinutes(t *testing.T) {
 		"after that":             {"k7m29qxt", statement.AskCodeLife, false},
 		"another was never made": {"k7m29qxv", 0, false},
 	} {
-		if got, open := dep.state.Ask(c.code, dep.now.Add(c.after)); open != c.open || open && got != want {
+		if got, open := dep.state.Ask(c.code, dep.now.Add(c.after)); open != c.open || (open && got != want) {
 			t.Errorf("%s: %+v %v", sentence, got, open)
 		}
 	}

@@ -46,7 +46,7 @@ func poolRulesOf(doc *policy.Document) statement.Hash {
 func unaffectedHosts(chain policy.Chain, next *policy.Document, name statement.PoolName) func(*EnrolledHost) bool {
 	old := chain.Current().Pools[name]
 	pool, listed := next.Pools[name]
-	if !listed || pool.By != old.By || pool.By != "" && !admitsSameInstances(chain, next, name) {
+	if !listed || pool.By != old.By || (pool.By != "" && !admitsSameInstances(chain, next, name)) {
 		return func(*EnrolledHost) bool { return false }
 	}
 	isRenamed := pool.Names != old.Names

@@ -102,7 +102,7 @@ func areSound(keys []idtoken.Key) bool {
 		return false
 	}
 	for i, key := range keys {
-		if _, err := key.Parse(); err != nil || i > 0 && idtoken.Compare(keys[i-1], key) >= 0 {
+		if _, err := key.Parse(); err != nil || (i > 0 && idtoken.Compare(keys[i-1], key) >= 0) {
 			return false
 		}
 	}

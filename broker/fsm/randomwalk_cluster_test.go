@@ -23,7 +23,7 @@ type modelCluster struct {
 
 func (c *modelCluster) member(name string) (identity string, votes, stands bool) {
 	for identity, votes := range c.members {
-		if identity == name || len(identity) > len(name) && identity[:len(name)+1] == name+"/" {
+		if identity == name || (len(identity) > len(name) && identity[:len(name)+1] == name+"/") {
 			return identity, votes, true
 		}
 	}
@@ -58,7 +58,7 @@ func (c *modelCluster) add(name, disk string, votes bool) (taken, changed bool) 
 
 func (c *modelCluster) remove(identity, name string) bool {
 	now, _, stands := c.member(name)
-	if !stands || now != identity || c.members[identity] && c.voters(identity, c.listed) == 0 {
+	if !stands || now != identity || (c.members[identity] && c.voters(identity, c.listed) == 0) {
 		return false
 	}
 	delete(c.members, identity)
@@ -157,13 +157,13 @@ func (w *randomWalk) fileClusterChange(b statement.Cluster, p statement.Proof, a
 	if heard {
 		want, changed = take()
 	}
-	if heard && want && !changed || heard && raise && !want {
+	if (heard && want && !changed) || (heard && raise && !want) {
 		w.model.now = before
 		delete(w.model.decided, w.number)
 	}
 	w.sent = append(w.sent, sent{w.number, p})
 	d, err := w.apply(Command{V: CommandVersion, At: at, Kind: kind, Proof: p}.WithRulesOf(w.state))
-	if (err == nil) != want || want && changed != (len(d.Events) == 1) {
+	if (err == nil) != want || (want && changed != (len(d.Events) == 1)) {
 		w.disagree("the model says %v, the core %v and %v", want, err, kinds(d.Events))
 	}
 	w.noteGrants(d)

@@ -186,8 +186,8 @@ func (w *randomWalk) fileStatement(kind CommandKind, p statement.Proof, created 
 		why = take(now)
 	}
 	d, err := w.apply(c)
-	if (err == nil) != (heard && len(why) == 0) || heard && err != nil &&
-		!slices.Contains(why, oracle.Kind(broker.KindOf(err))) {
+	if (err == nil) != (heard && len(why) == 0) || (heard && err != nil &&
+		!slices.Contains(why, oracle.Kind(broker.KindOf(err)))) {
 		w.disagree("decided: %t; the oracle refuses it as %v, the state machine says %v", heard, why, err)
 	}
 	w.noteGrants(d)

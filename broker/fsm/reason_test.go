@@ -41,7 +41,7 @@ func TestRules4WriteTheTextsOfTheirRelease(t *testing.T) {
 func TestOnlyFrozenTextsThatDifferAreListed(t *testing.T) {
 	for code, frozen := range rules4Wordings {
 		today := broker.Reason{Code: code}.WordedBy(4, nil)
-		if frozen.Text != "" && frozen.Text == today.Text || frozen.Hint != "" && frozen.Hint == today.Hint {
+		if (frozen.Text != "" && frozen.Text == today.Text) || (frozen.Hint != "" && frozen.Hint == today.Hint) {
 			t.Errorf("%s: %q is today's wording", code, frozen)
 		}
 	}

@@ -347,7 +347,7 @@ func (t *transition) checkPending(r *Request) error {
 // code.
 func (t *transition) checkAskedWithCode(checked broker.CheckedDossier) error {
 	if r := t.state.requests[checked.Request.Stem()]; r == nil || r.AskedWithCode ||
-		checked.Role.Factors.Ask != policy.TOTP || checked.NeedsNoApproval() && !checked.Role.NeedsNoApproval() {
+		checked.Role.Factors.Ask != policy.TOTP || (checked.NeedsNoApproval() && !checked.Role.NeedsNoApproval()) {
 		return nil
 	}
 	if t.chain.Current().As(checked.Request.SignedIn).Preapproved(checked.Request.Request) {

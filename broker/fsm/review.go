@@ -177,7 +177,7 @@ func isAboutApproval(r broker.Review) bool {
 }
 
 func isReviewer(doc *policy.Document, r broker.Review, person statement.Person) bool {
-	return doc.Auditor(person) || !isAboutApproval(r) && doc.Decides(person, r.Role, policy.MaxWindow)
+	return doc.Auditor(person) || (!isAboutApproval(r) && doc.Decides(person, r.Role, policy.MaxWindow))
 }
 
 // isOnlyReviewer reports whether the person is an auditor who held the grant, and nobody else could review it.

@@ -35,12 +35,12 @@ func TestACommandUnderOtherRulesIsNotDecided(t *testing.T) {
 			command.Rules = c.rules
 			before := dep.state.Digest()
 			d, err := dep.apply(command)
-			if MustStop(err) != c.stops || c.stops != errors.Is(err, event.ErrUnknownVersion) || !c.stops &&
-				broker.KindOf(err) != c.kind {
+			if MustStop(err) != c.stops || c.stops != errors.Is(err, event.ErrUnknownVersion) || (!c.stops &&
+				broker.KindOf(err) != c.kind) {
 				t.Errorf("got %v", err)
 			}
-			if recorded := err == nil || c.kind == broker.Conflict; recorded != (len(d.Events) > 0) || !recorded &&
-				dep.state.Digest() != before {
+			if recorded := err == nil || c.kind == broker.Conflict; recorded != (len(d.Events) > 0) || (!recorded &&
+				dep.state.Digest() != before) {
 				t.Errorf("events %v: %v", kinds(d.Events), err)
 			}
 		})

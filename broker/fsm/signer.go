@@ -58,7 +58,7 @@ func (s Signer) is(other Signer) bool {
 // Owns reports whether what another signer signed is this one's to see and end. A listed key also owns what was signed
 // in its person's name on a provider's word, but not the other way round.
 func (s Signer) Owns(other Signer) bool {
-	return s.is(other) || s.Listed() && s.Person == other.Person && !other.isMachine()
+	return s.is(other) || (s.Listed() && s.Person == other.Person && !other.isMachine())
 }
 
 // mayBe reports whether two signers may be one human. It is for rules that need another person.
@@ -113,7 +113,7 @@ func SignerOf(doc *policy.Document, p statement.Proof) (Signer, bool) {
 	}
 	h := o.Body.Header()
 	signIn, err := claims.ReadSignIn(doc, h, o.Signers[0].Key)
-	if err != nil || signIn != nil && signIn.Person != h.Person {
+	if err != nil || (signIn != nil && signIn.Person != h.Person) {
 		return Signer{}, false
 	}
 	return Signer{h.Person, signIn}, true
@@ -141,7 +141,7 @@ func needsRules6(b statement.Body) bool {
 		}
 	case statement.Report:
 		if b.What == statement.SessionRecorded || b.What == statement.ReportsBatched ||
-			b.What == statement.ReportsSummed || b.What == statement.CommandRan && b.Grant == "" {
+			b.What == statement.ReportsSummed || (b.What == statement.CommandRan && b.Grant == "") {
 			return true
 		}
 	case statement.Review:

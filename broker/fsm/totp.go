@@ -182,7 +182,7 @@ func (s *State) resetFactor(e *event.FactorReset) { s.putFactor(&factor{Person: 
 // whoever saw it can send it again.
 func (s *State) recordCodeAttempt(person statement.Person, code *broker.CodeCheck) {
 	before := s.factors[person]
-	if before == nil || code == nil || code.Right && before.used(*code) {
+	if before == nil || code == nil || (code.Right && before.used(*code)) {
 		return
 	}
 	if code.Seed != (statement.Hash{}) && code.Seed != statement.HashOf(before.Sealed) && code.Seed != before.Was {

@@ -81,7 +81,7 @@ func (s *State) machines() *machines {
 }
 
 func (r *Request) endedEarly(now statement.Time) bool {
-	return r.Grant != nil && (r.Grant.Ended != nil || r.FormerUntil != 0 && now >= r.Grant.Until)
+	return r.Grant != nil && (r.Grant.Ended != nil || (r.FormerUntil != 0 && now >= r.Grant.Until))
 }
 
 // extensions returns the granted extensions of each grant.

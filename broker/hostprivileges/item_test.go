@@ -102,7 +102,7 @@ func FuzzParseItem(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, item string) {
 		p := ParseItem(item)
-		if p.Void && p.Kind != KindPassword && p.Kind != KindSudoRule || !strings.Contains(item, p.MarkedDetail()) {
+		if (p.Void && p.Kind != KindPassword && p.Kind != KindSudoRule) || !strings.Contains(item, p.MarkedDetail()) {
 			t.Errorf("%q is read as %+v", item, p)
 		}
 	})

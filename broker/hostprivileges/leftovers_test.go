@@ -32,7 +32,7 @@ func FuzzResidueItems(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		read := statement.Report{What: statement.ResidueFound, Items: strings.Split(text, "\n")}.LeftBehind()
 		r := Residue{Cleared: read.Cleared, Beside: read.BesideText(), Findings: statement.Residue{Findings: read.Findings}.Items()}
-		if items := r.Items(4); len(items) > 4 || len(r.Findings) > 0 && !slices.Contains(items, r.Findings[0]) {
+		if items := r.Items(4); len(items) > 4 || (len(r.Findings) > 0 && !slices.Contains(items, r.Findings[0])) {
 			t.Errorf("%+v gives %q", r, items)
 		}
 	})

@@ -151,7 +151,7 @@ func (h Host) values(option, unset string, run Run) []string {
 		for pass, scopes := range passes {
 			for _, d := range h.Defaults {
 				value, set := d.Set[option]
-				if !set || d.Scope == "" && pass > 0 || !strings.Contains(scopes, d.Scope) {
+				if !set || (d.Scope == "" && pass > 0) || !strings.Contains(scopes, d.Scope) {
 					continue
 				}
 				switch h.applies(d, run) {

@@ -127,5 +127,5 @@ func mayBeSameText(a, b string) bool {
 	if endB >= 0 {
 		b = b[:endB]
 	}
-	return a == b || endA >= 0 && strings.HasPrefix(b, a) || endB >= 0 && strings.HasPrefix(a, b)
+	return a == b || (endA >= 0 && strings.HasPrefix(b, a)) || (endB >= 0 && strings.HasPrefix(a, b))
 }

@@ -180,7 +180,7 @@ func (a *Account) relatedReports(m *machine, own []int) (related []Report) {
 // machine of its name honoured the grant then: a grant names no host that was admitted after its request.
 func (a *Account) changedWhileWaiting(m *machine, retired statement.Time) bool {
 	asked := a.grant.Body().Asked
-	return retired >= asked && retired < a.from || m.host.claim.token.body.AdmittedAt() > asked && m.enrolled <= a.from
+	return (retired >= asked && retired < a.from) || (m.host.claim.token.body.AdmittedAt() > asked && m.enrolled <= a.from)
 }
 
 func (a *Account) checkCovers(m *machine, retired statement.Time) error {

@@ -46,7 +46,7 @@ func TestThreatHostsEnrolledWithoutTheOperatorsMFA(t *testing.T) {
 		"the newest revision, without the PIN": {enrol(touch), false},
 	} {
 		host, err := must(hostverify.OpenEnrolment(c.enrolment)).Verify(hostverify.Trust{Chain: d.Chain}, false)
-		if (err == nil) != c.isGenuine || c.isGenuine && host.Doubt() != nil {
+		if (err == nil) != c.isGenuine || (c.isGenuine && host.Doubt() != nil) {
 			t.Errorf("%s: %v, with the doubt %v", name, err, host.Doubt())
 		}
 	}

@@ -54,7 +54,7 @@ func (c *Closing) See(r *statement.Report) {
 	case isAbout && r.What == statement.HostLeft, c.isAfterWindow(r):
 		c.isEnded = true
 	}
-	c.hasSessions = c.hasSessions || isAbout && r.Session != ""
+	c.hasSessions = c.hasSessions || (isAbout && r.Session != "")
 	if c.hasSudo {
 		c.seeRun(r, isAbout)
 	}

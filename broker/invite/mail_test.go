@@ -64,7 +64,7 @@ func FuzzOpenMail(f *testing.F) {
 	f.Add(l.SealLetter([]byte("letter")), l.SealReply([]byte("reply")))
 	f.Fuzz(func(t *testing.T, letter, reply []byte) {
 		mail, err := l.Open(invite.SealedMail{Letter: letter, Reply: reply})
-		if err == nil && (string(mail.Letter) != "letter" || mail.Reply != nil && string(mail.Reply) != "reply") {
+		if err == nil && (string(mail.Letter) != "letter" || (mail.Reply != nil && string(mail.Reply) != "reply")) {
 			t.Errorf("accepted %q", mail)
 		}
 	})

@@ -58,7 +58,7 @@ func TestThreatARevisionNeedsTheStrongerOfTheOldAndTheNewMFA(t *testing.T) {
 			}
 			for after, next := range factors {
 				_, err := chain.Advance(signedWith(t, chain.Next(withStewardFactor(next), christmas), withPIN("dave"), sign("frank")))
-				if enough := shown >= max(before, after); enough && err != nil || !enough && !errors.Is(err, ErrUnsigned) {
+				if enough := shown >= max(before, after); (enough && err != nil) || (!enough && !errors.Is(err, ErrUnsigned)) {
 					t.Errorf("from %q to %q, signed with %q: %v", old, next, factors[shown], err)
 				}
 			}

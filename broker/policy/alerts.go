@@ -187,7 +187,7 @@ func (c *checker) checkOnAlert(path []string, role Role) {
 			c.report(path, "a role cannot act on this rule, because its alerts are not about a single grant: remove it")
 		case action == EndGrant && (role.Emergency || rule == UnapprovedGrant || rule == FirstUse):
 			c.report(path, "end would lock users out of this role: use review instead")
-		case severity == Off || severity == "" && alertRules[rule].offByDefault:
+		case severity == Off || (severity == "" && alertRules[rule].offByDefault):
 			c.report(path, "this alert rule is off: set its severity under alerts")
 		}
 	}

@@ -87,7 +87,7 @@ func TestThreatBreakglassChangesNeedStewardsAndCustodians(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			_, err := before.Advance(signed(t, before.Next(test.doc, 1_900_000_000), strings.Fields(test.signers)...))
-			if !errors.Is(err, test.want) || err != nil && !strings.Contains(err.Error(), test.says) {
+			if !errors.Is(err, test.want) || (err != nil && !strings.Contains(err.Error(), test.says)) {
 				t.Errorf("got %v, want %v (%s)", err, test.want, test.says)
 			}
 		})

@@ -71,7 +71,7 @@ func (c *checker) checkHook(path []string, role Role) {
 		return
 	}
 	u, err := url.Parse(hook.URL)
-	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || u.Fragment != "" ||
+	if err != nil || (u.Scheme != "https" && u.Scheme != "http") || u.Host == "" || u.User != nil || u.Fragment != "" ||
 		len(hook.URL) > 500 {
 		c.report(below(path, "url"), "must be an http or https URL")
 	}

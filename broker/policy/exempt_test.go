@@ -30,7 +30,7 @@ func TestParsePattern(t *testing.T) {
 		"/bin/x " + strings.Repeat("*", 512): {refusal: "longer"},
 	} {
 		p, err := ParsePattern(text)
-		if (err != nil) != (want.refusal != "") || err != nil && !strings.Contains(err.Error(), want.refusal) {
+		if (err != nil) != (want.refusal != "") || (err != nil && !strings.Contains(err.Error(), want.refusal)) {
 			t.Errorf("%q: %v, want %q", text, err, want.refusal)
 		}
 		if got := p.Warning(); (got == "") != (want.warning == "") || !strings.Contains(got, want.warning) ||
@@ -92,7 +92,7 @@ func TestLimitsOfExemptionsAndCommands(t *testing.T) {
 	longest := strings.Repeat("a", maxKeyOption)
 	for from, want := range map[string]bool{"": true, longest: true, longest + "a": false} {
 		k, err := ParseExemptKey("backup", exemptKey, longest, from, false)
-		if (err == nil) != want || want && strings.Contains(k.AuthorizedKey(), "from=") != (from != "") {
+		if (err == nil) != want || (want && strings.Contains(k.AuthorizedKey(), "from=") != (from != "")) {
 			t.Errorf("from has %d bytes: %.40s, %v", len(from), k.AuthorizedKey(), err)
 		}
 	}

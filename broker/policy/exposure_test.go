@@ -66,7 +66,7 @@ func TestARoleThatAProviderOpensMustSaySo(t *testing.T) {
 			if got, rests := all["corp"]; !rests || got != one.want || len(all) != 1 || len(doc.Exposure("root")) != 0 {
 				t.Errorf("%+v, want %+v", all, one.want)
 			}
-			if err := doc.Check(); (err != nil) != one.want.Opens || err != nil && !strings.Contains(err.Error(), "trusts: [corp]") {
+			if err := doc.Check(); (err != nil) != one.want.Opens || (err != nil && !strings.Contains(err.Error(), "trusts: [corp]")) {
 				t.Errorf("without trusts: %v", err)
 			}
 			trusting := withDirectory(t, func(r *policy.Role, _ *policy.Document) {

@@ -28,7 +28,7 @@ func TestProblemsOfOwnAccounts(t *testing.T) {
 	} {
 		doc := withEveryField()
 		edit(&doc)
-		if err := doc.Check(); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := doc.Check(); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

@@ -23,7 +23,7 @@ func TestUnsoundPinsAreRefused(t *testing.T) {
 		doc := example()
 		doc.V = c.version
 		doc.Pins = map[statement.Key][]Pin{doc.People[c.of].Keys[0]: c.pins}
-		if err := doc.Check(); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := doc.Check(); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("want %q: %v", want, err)
 		}
 	}

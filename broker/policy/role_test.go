@@ -49,7 +49,7 @@ func TestEachLaterFieldNeedsItsVersion(t *testing.T) {
 			reflect.ValueOf(&alone).Elem().FieldByName(field.Name).Set(value)
 			doc := Document{Roles: map[statement.RoleName]Role{"r": alone}}
 			version := doc.MinVersion()
-			if want, is := released[field.Name]; is && version != want || !is && version < 5 {
+			if want, is := released[field.Name]; (is && version != want) || (!is && version < 5) {
 				t.Errorf("Role.%s needs version %d: give it the right row in roleFields", field.Name, version)
 			}
 			doc.V = version - 1

@@ -126,8 +126,8 @@ func checkArguments(t *testing.T, set *token.FileSet, call *ast.CallExpr) {
 	}
 	entry, known := codes[Code(code)]
 	names := entry.args
-	if given := len(call.Args) - 2; !known || given != len(strings.Fields(names)) &&
-		given != len(strings.Fields(names))+1 {
+	if given := len(call.Args) - 2; !known || (given != len(strings.Fields(names)) &&
+		given != len(strings.Fields(names))+1) {
 		t.Errorf("%s: %s takes %q, and is given %d", set.Position(call.Pos()), code, names, given)
 	}
 }

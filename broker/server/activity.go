@@ -65,14 +65,14 @@ func (s *Server) activityForOlderClient(rules int, id broker.GrantID, after, fir
 	}
 	page, err := s.readActivity(id, max(after&^afterOmission+1, first)-1, false)
 	page.Archived = isArchived
-	isPartial := isArchived && rules < 6 || after&afterOmission != 0
+	isPartial := (isArchived && rules < 6) || after&afterOmission != 0
 	page.Reports = slices.DeleteFunc(page.Reports, func(p statement.Proof) bool {
 		r := summary.Body[statement.Report](p)
-		isUnreadable := r.HasFields() || rules < 6 &&
-			(r.What == statement.ReportsSummed || r.What == statement.ReportsBatched || r.What == statement.SessionRecorded)
+		isUnreadable := r.HasFields() || (rules < 6 &&
+			(r.What == statement.ReportsSummed || r.What == statement.ReportsBatched || r.What == statement.SessionRecorded))
 		isActivity := r.What != statement.GrantEnded && r.What != statement.SessionRecorded &&
 			(r.What != statement.ReportsBatched || r.MayBeSummed())
-		isPartial = isPartial || isUnreadable && isActivity
+		isPartial = isPartial || (isUnreadable && isActivity)
 		return isUnreadable
 	})
 	switch {
@@ -88,12 +88,12 @@ func (s *Server) activityForOlderClient(rules int, id broker.GrantID, after, fir
 // the mobile approval server, and to an operator by role outside a window.
 func (a personRead) seesOnlyEnds(id broker.GrantID) bool {
 	r, held := a.state.Request(id.Stem().Request())
-	return a.byPasskey || held && !fsm.MaySeeActivity(a.doc, r.Asker(), r.Body.Role, a.signer)
+	return a.byPasskey || (held && !fsm.MaySeeActivity(a.doc, r.Asker(), r.Body.Role, a.signer))
 }
 
 // checkSeesActivity refuses a grant that the person may not see. An open review outlasts its grant.
 func (a personRead) checkSeesActivity(id broker.GrantID) error {
-	if r, held := a.state.Request(id.Stem().Request()); held && a.concerns(r) || !a.byPasskey && a.state.MayReview(a.doc, id, a.signer) {
+	if r, held := a.state.Request(id.Stem().Request()); (held && a.concerns(r)) || (!a.byPasskey && a.state.MayReview(a.doc, id, a.signer)) {
 		return nil
 	}
 	return broker.Refusef(broker.Missing, "pim-ssh status", "no such grant: %.30s", id)

@@ -81,7 +81,7 @@ func (s *Server) refuseUnrecorded(ctx context.Context, who ratelimit.Sender, com
 	}
 	return s.readState(ctx, func(state *fsm.State) error {
 		decided, refusal := fsm.Preview(state, command.WithRulesOf(state))
-		if refusal == nil || len(decided.Events) > 0 && s.refusals.Take(who, s.now(), ratelimit.Weight(command.Proof.Payload)) == nil {
+		if refusal == nil || (len(decided.Events) > 0 && s.refusals.Take(who, s.now(), ratelimit.Weight(command.Proof.Payload)) == nil) {
 			return nil
 		}
 		return refusal

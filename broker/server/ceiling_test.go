@@ -23,7 +23,7 @@ func TestOperatorsAndTheHostLearnThatItIsAtItsCeiling(t *testing.T) {
 		shown, err := s.clientOf(person).Hosts(t.Context())
 		s.must(err)
 		for _, host := range shown.Hosts {
-			if host.Name == "db1" && host.CeilingUntil != want || host.Name != "db1" && host.CeilingUntil != 0 {
+			if (host.Name == "db1" && host.CeilingUntil != want) || (host.Name != "db1" && host.CeilingUntil != 0) {
 				t.Errorf("%s sees %s at its ceiling until %d", person, host.Name, host.CeilingUntil)
 			}
 		}

@@ -83,8 +83,8 @@ func needsNewestState(body statement.Body, q *neededChecks) bool {
 // checked on a provider's word: it could lock the codes of a listed person.
 func (q *neededChecks) findSeed(state *fsm.State, body statement.Body, signer fsm.Signer, now statement.Time) {
 	sealed, locked := state.SealedSeed(q.person)
-	idle := q.enrolment == nil && state.RequiredFactor(body, signer) != policy.TOTP || now < locked
-	if len(sealed) == 0 || !signer.Listed() || idle && !statement.RecoveryCode(q.code) {
+	idle := (q.enrolment == nil && state.RequiredFactor(body, signer) != policy.TOTP) || now < locked
+	if len(sealed) == 0 || !signer.Listed() || (idle && !statement.RecoveryCode(q.code)) {
 		q.code = ""
 	}
 	q.sealed = sealed

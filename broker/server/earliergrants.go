@@ -18,8 +18,8 @@ func (s *Server) earlier(_ http.ResponseWriter, r *http.Request) (any, error) {
 
 func (a personRead) checkSeesEarlier(id broker.RequestID) error {
 	r, held := a.state.Request(id)
-	if held && (operatorOrAuditor(a) == nil && !a.byPasskey ||
-		r.StateAt(a.now) == broker.StatePending && broker.MayDecide(a.doc, r.Body, a.person, a.now)) {
+	if held && ((operatorOrAuditor(a) == nil && !a.byPasskey) ||
+		(r.StateAt(a.now) == broker.StatePending && broker.MayDecide(a.doc, r.Body, a.person, a.now))) {
 		return nil
 	}
 	return broker.Refusef(broker.Missing, "pim-ssh inbox", "request %.30s was not found among those that you can "+

@@ -52,7 +52,7 @@ func TestEarlierGrantsAreShownWhileARequestWaits(t *testing.T) {
 
 	wantSeen := func(when string, seen map[statement.Person]bool) {
 		for person, want := range seen {
-			if _, err := s.clientOf(person).Earlier(t.Context(), id); want && err != nil || !want && broker.KindOf(err) != broker.Missing {
+			if _, err := s.clientOf(person).Earlier(t.Context(), id); (want && err != nil) || (!want && broker.KindOf(err) != broker.Missing) {
 				t.Errorf("%s, %s sees it: want %t, got %v", when, person, want, err)
 			}
 		}

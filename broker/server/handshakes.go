@@ -43,7 +43,7 @@ func (l *Listener) limitHandshakes(hello *tls.ClientHelloInfo) (*tls.Config, err
 
 // admitHost waits for a host's turn.
 func (l *Listener) admitHost(conn *connection) error {
-	if !l.hosts.tryAdmit() && !l.waitInQueue(conn) || hungUp(conn.Conn) {
+	if (!l.hosts.tryAdmit() && !l.waitInQueue(conn)) || hungUp(conn.Conn) {
 		l.hostsShed.Add(1)
 		conn.Close() // an alert cannot follow the byte that was sent ahead
 		return errTooManyHandshakes
@@ -105,7 +105,7 @@ func hungUp(conn net.Conn) (gone bool) {
 	}
 	err = raw.Control(func(fd uintptr) {
 		n, _, err := unix.Recvfrom(int(fd), make([]byte, 1), unix.MSG_PEEK|unix.MSG_DONTWAIT)
-		gone = n == 0 && err == nil || errors.Is(err, unix.ECONNRESET)
+		gone = (n == 0 && err == nil) || errors.Is(err, unix.ECONNRESET)
 	})
 	return gone || err != nil
 }

@@ -30,7 +30,7 @@ func (a personRead) refuseAllHosts() error {
 // seesBlocks reports whether the caller may see what is blocked, and whom they could block. A block never waits for the
 // grant of an operator role.
 func (a personRead) seesBlocks() bool {
-	return a.seesAllHosts() || !a.byPasskey && a.doc.MayBe(statement.Operator, a.person)
+	return a.seesAllHosts() || (!a.byPasskey && a.doc.MayBe(statement.Operator, a.person))
 }
 
 // hostReports answers GET /v1/standing: the newest reports of hosts. The state has only their indexes in the log. The

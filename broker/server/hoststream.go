@@ -171,7 +171,7 @@ func (h *hostReader) frames(state *fsm.State, events []event.Event) ([]api.Frame
 	var frames []api.Frame
 	for _, event := range events {
 		frame, ours := h.frame(state, event)
-		if !ours || h.removal != nil && frame.Policy == nil && frame.Removal == nil {
+		if !ours || (h.removal != nil && frame.Policy == nil && frame.Removal == nil) {
 			continue
 		}
 		frame.Index = new(event.Head().Index)

@@ -117,7 +117,7 @@ func (g *gathered) view(h *fsm.EnrolledHost) (api.HostStateView, bool) {
 	if g.heardWithin(h.Name, api.SilentAfter) {
 		return api.HostStateView{Host: h.Name, State: heard.State}, true
 	}
-	if g.older || sendsNoState(h) || !has && h.Readiness == nil {
+	if g.older || sendsNoState(h) || (!has && h.Readiness == nil) {
 		return api.HostStateView{}, false
 	}
 	state := heard.State

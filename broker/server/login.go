@@ -63,12 +63,12 @@ func (s *Server) loginRefusal(ctx context.Context, doc *policy.Document, host fs
 	defer cancel()
 	heard := s.gather(ctx, doc, []*fsm.EnrolledHost{&host}, true)
 	view, known := heard.view(&host)
-	if !known || view.Silent && len(heard.unanswered) > 0 {
+	if !known || (view.Silent && len(heard.unanswered) > 0) {
 		return api.HostRefusal{}
 	}
 	var lacksKeys api.HostRefusal
 	for _, f := range view.State.Findings {
-		if signIn != nil && signIn.Issuer == f.Issuer || doc.Exposure(role)[f.Issuer].Approves {
+		if (signIn != nil && signIn.Issuer == f.Issuer) || doc.Exposure(role)[f.Issuer].Approves {
 			lacksKeys = api.HostRefusal{Host: host.Name, What: f.What, Next: f.Next}
 		}
 	}

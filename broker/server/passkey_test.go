@@ -138,7 +138,7 @@ func TestThreatPageReadsNoRecordWithAnAuditorsPasskey(t *testing.T) {
 		status := answer.Code
 		body := answer.Body.String()
 		refused := status == http.StatusForbidden && strings.Contains(body, "a passkey can only be used to read")
-		if refused == slices.Contains(passkeyRoutes, route.Pattern) || strings.Contains(body, string(id)) && status == http.StatusOK {
+		if refused == slices.Contains(passkeyRoutes, route.Pattern) || (strings.Contains(body, string(id)) && status == http.StatusOK) {
 			t.Errorf("%s: %d %s", route.Path(), status, body)
 		}
 	}

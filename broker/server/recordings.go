@@ -56,7 +56,7 @@ func (s *Server) withPieces(handle handler) handler {
 		if err = errNoStore; s.pieces != nil {
 			answer, err = handle(w, r)
 		}
-		if kind := broker.KindOf(err); err == nil || kind != "" && kind != broker.Unavailable {
+		if kind := broker.KindOf(err); err == nil || (kind != "" && kind != broker.Unavailable) {
 			return answer, err
 		}
 		logging.Do(func() { s.logFailure(r, err) })

@@ -44,7 +44,7 @@ func (g checkedRoute) check(r *http.Request) error {
 	if g.handle == nil || g.route.Who == api.Nobody || r.Method != g.route.Method() {
 		return errNoRoute
 	}
-	if r.ContentLength > g.route.MaxBody || g.route.MaxBody == 0 && r.ContentLength != 0 {
+	if r.ContentLength > g.route.MaxBody || (g.route.MaxBody == 0 && r.ContentLength != 0) {
 		return broker.Refusef(broker.Invalid, "", "the body of %s is larger than %d bytes", g.route.Pattern, g.route.MaxBody)
 	}
 	return g.checkQuery(r.URL.RawQuery)

@@ -9,7 +9,7 @@ import (
 
 // sameAccount compares the caller's account with one that a host names. A directory's claim may differ from it in case.
 func sameAccount(caller fsm.Signer, own, named statement.Account) bool {
-	return own == named || caller.Person.FromDirectory() && own.Folded() == named.Folded()
+	return own == named || (caller.Person.FromDirectory() && own.Folded() == named.Folded())
 }
 
 // askByCode answers with the report of what somebody asked for on a host, and only to them: for anybody else a code

@@ -44,7 +44,7 @@ func TestWhichBodiesAreRemembered(t *testing.T) {
 		{batch(2), maxRemembered + 1, true, true},
 	} {
 		o, known := v.get(remember(&v, c.body, n, c.size))
-		if known != c.proof || (o.Body != nil) != c.kept || c.kept && fmt.Sprint(o.Body) != fmt.Sprint(c.body) {
+		if known != c.proof || (o.Body != nil) != c.kept || (c.kept && fmt.Sprint(o.Body) != fmt.Sprint(c.body)) {
 			t.Errorf("%T of %d bytes: known: %v, as %v", c.body, c.size, known, o.Body)
 		}
 	}

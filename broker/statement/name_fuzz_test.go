@@ -16,7 +16,7 @@ func FuzzParsePerson(f *testing.F) {
 	dotted := regexp.MustCompile(`^[a-z_][a-z0-9_.-]{0,29}[a-z0-9_-]$`)
 	f.Fuzz(func(t *testing.T, name string) {
 		person, err := statement.ParsePerson(name)
-		if released.MatchString(name) != (err == nil && !person.IsDotted()) || person.IsDotted() && !dotted.MatchString(name) {
+		if released.MatchString(name) != (err == nil && !person.IsDotted()) || (person.IsDotted() && !dotted.MatchString(name)) {
 			t.Errorf("%q is read as %q: %v", name, person, err)
 		}
 	})

@@ -31,7 +31,7 @@ func TestSSHKeygenVerifiesAPasskeysSignature(t *testing.T) {
 		verifyWithSSHKeygen(t, statement.KindDecision, []byte("yes"), signature, phone.Key())
 		for payload, want := range map[string]bool{"yes": true, "no": false} {
 			signers, err := statement.OpenPayload(statement.KindDecision, statement.Proof{Payload: []byte(payload), Signatures: [][]byte{signature}})
-			if (err == nil) != want || want && signers[0].Origin != phone.Origin {
+			if (err == nil) != want || (want && signers[0].Origin != phone.Origin) {
 				t.Errorf("%s on %s: %+v, %v", payload, browser.Origin, signers, err)
 			}
 		}

@@ -34,7 +34,7 @@ type BackupEnd struct {
 
 // Lacks reports whether the backup ends before the first so many events of an epoch are complete.
 func (b BackupEnd) Lacks(epoch, events uint64) bool {
-	return epoch > b.Epoch || epoch == b.Epoch && events > b.Events
+	return epoch > b.Epoch || (epoch == b.Epoch && events > b.Events)
 }
 
 // HasFields reports whether the restore has a field that brokers accept only from rules 7.
@@ -65,7 +65,7 @@ func (r Restore) MayLackEvents() bool {
 // the backup excuses only what came after it. An operator's own reason excuses everything.
 func (r Restore) Excuses(epoch, size uint64) bool {
 	end, said, hasReason := r.losses()
-	return epoch < r.Epoch && (hasReason || said && end.Lacks(epoch, size))
+	return epoch < r.Epoch && (hasReason || (said && end.Lacks(epoch, size)))
 }
 
 // DespiteText returns, for people, the operator's reason and where the backup ends.

@@ -194,7 +194,7 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 		delete(s.byID, id) // a host that was installed anew numbers its entries from 1 again
 	}
 	a := s.byID[id]
-	if a == nil || row.report != nil && s.q.Host != "" && row.Hosts[0] != s.q.Host {
+	if a == nil || (row.report != nil && s.q.Host != "" && row.Hosts[0] != s.q.Host) {
 		return
 	}
 	a.Events = append(a.Events, row.Index)

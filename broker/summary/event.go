@@ -151,7 +151,7 @@ func (e Event) Thread() string {
 
 // BeginsThread reports whether the event is the first of a request or an entry.
 func (e Event) BeginsThread() bool {
-	return e.Kind == "RequestFiled" || e.report != nil && e.report.What == statement.HostEntered
+	return e.Kind == "RequestFiled" || (e.report != nil && e.report.What == statement.HostEntered)
 }
 
 // Scope returns the hosts of the row, or its labels.
@@ -200,7 +200,7 @@ func (e Event) About() []statement.Person {
 // ByHost reports whether Actor is a host.
 func (e Event) ByHost() bool {
 	return e.Kind == "HostReported" || e.Kind == "HostEnrolled" || e.Kind == "HostRenewed" ||
-		(e.Kind == "StatementRefused" || e.Kind == "BudgetSpent" || e.Kind == "RefusalsSummed") && e.Person == ""
+		((e.Kind == "StatementRefused" || e.Kind == "BudgetSpent" || e.Kind == "RefusalsSummed") && e.Person == "")
 }
 
 // Sentence says who did what.

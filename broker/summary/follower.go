@@ -61,7 +61,7 @@ func (f *Follower) Row(e event.Event) (row Event, complete bool) {
 			host = m.Under(e.Host, f.doc)
 		}
 		needsPolicy := host.Pool != "" || f.chain.Current().CanLabelHosts()
-		complete = len(t.scope.Labels) == 0 || f.hosts[e.Host] != nil && (!needsPolicy || f.doc != nil)
+		complete = len(t.scope.Labels) == 0 || (f.hosts[e.Host] != nil && (!needsPolicy || f.doc != nil))
 		if row.Request != "" && !t.scope.HasReporter(e, host) {
 			return row.WithoutGrant(), complete
 		}
@@ -142,5 +142,5 @@ func (f *Follower) Fits(q Question, row Event) bool {
 		onHost = selects(q.Host)
 	}
 	isForeign := row.Request == "" && row.Entry == ""
-	return onHost && q.hasRoleAndOneOf(row.Role, row.People()) && (q.ID == "" || !isForeign && q.HasThread(row.Thread()))
+	return onHost && q.hasRoleAndOneOf(row.Role, row.People()) && (q.ID == "" || (!isForeign && q.HasThread(row.Thread())))
 }

@@ -56,12 +56,12 @@ func (s schema) faults(path, typ string, value any) (all []string) {
 			all = append(all, s.faults(path+"[]", item, each)...)
 		}
 	case string:
-		if typ != "string_t" && def.Type != "string_t" || v == "" || def.MaxLen > 0 && len(v) > def.MaxLen ||
+		if (typ != "string_t" && def.Type != "string_t") || v == "" || (def.MaxLen > 0 && len(v) > def.MaxLen) ||
 			!regexp.MustCompile(def.Regex).MatchString(v) {
 			return wrong
 		}
 	case float64:
-		if typ != "integer_t" && typ != "long_t" && def.Type != "long_t" || v != float64(int64(v)) {
+		if (typ != "integer_t" && typ != "long_t" && def.Type != "long_t") || v != float64(int64(v)) {
 			return wrong
 		}
 	case map[string]any:

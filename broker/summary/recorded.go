@@ -30,7 +30,7 @@ func (r *recorded) expect(g broker.Grant) {
 }
 
 func (r *recorded) add(host statement.HostName, report statement.Report) {
-	isOwed := report.What == statement.SessionOpened && (r.logins || r.sudo && report.Service != "sshd")
+	isOwed := report.What == statement.SessionOpened && (r.logins || (r.sudo && report.Service != "sshd"))
 	if !isOwed && report.Anchor == nil {
 		return
 	}
@@ -57,7 +57,7 @@ func (r *recorded) count(isOver bool) (recordings, incomplete int) {
 		if anchor.Pieces > 0 {
 			recordings++
 		}
-		if anchor.Pieces == 0 || anchor.Gaps > 0 || isOver && !anchor.Last {
+		if anchor.Pieces == 0 || anchor.Gaps > 0 || (isOver && !anchor.Last) {
 			incomplete++
 		}
 	}

@@ -126,5 +126,5 @@ func (f Frame) valid() bool {
 			set++
 		}
 	}
-	return set == 1 && (f.Checkpoint == "" && f.Rules == 0 && f.CeilingUntil == 0 || f.Beat != 0)
+	return set == 1 && ((f.Checkpoint == "" && f.Rules == 0 && f.CeilingUntil == 0) || f.Beat != 0)
 }

@@ -149,7 +149,7 @@ func (o *outline) followsEmptyValue(t *token.Token) bool {
 	switch o.last.Type {
 	case token.MappingValueType:
 		indent := t.Position.Column - o.innermost().at.Column
-		return endsItem || onLaterLine && (indent < 0 || indent == 0 && t.Type != token.SequenceEntryType)
+		return endsItem || (onLaterLine && (indent < 0 || (indent == 0 && t.Type != token.SequenceEntryType)))
 	case token.SequenceEntryType:
 		return onLaterLine && t.Position.Column <= o.last.Position.Column
 	}

@@ -67,7 +67,7 @@ func TestThreatHostileFilesAreRefusedInTime(t *testing.T) {
 			r.Parse([]byte(text))
 			var found Errors
 			err := Decode("broker.yaml", []byte(text), nil, new(settings))
-			if err != nil && !errors.As(err, &found) || len(found) > 2*maxProblems || r.Problems() > maxProblems {
+			if (err != nil && !errors.As(err, &found)) || len(found) > 2*maxProblems || r.Problems() > maxProblems {
 				t.Errorf("%d problems reported: %.80v", len(found), err)
 			}
 			if err == nil && strings.Trim(text, "#-\n") != "" {

@@ -111,10 +111,10 @@ func (c *Cluster) FillRaftLog(name statement.BrokerName) {
 func (b *Broker) writeError(at cluster.Point) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.diskFaults.fails == 0 || b.diskFaults.onlyLog && at != cluster.PointLog {
+	if b.diskFaults.fails == 0 || (b.diskFaults.onlyLog && at != cluster.PointLog) {
 		return nil
 	}
-	if b.diskFaults.fails != syscall.ENOSPC || at != cluster.PointSeal && at != cluster.PointDrop { // these only wait for room
+	if b.diskFaults.fails != syscall.ENOSPC || (at != cluster.PointSeal && at != cluster.PointDrop) { // these only wait for room
 		b.diskFaults.injected = true
 	}
 	return b.diskFaults.fails

@@ -149,7 +149,7 @@ func (v *invariants) checkEntry(name statement.BrokerName, previous, entry *raft
 	if previous == nil {
 		return
 	}
-	if had, known := v.before[at]; known && had != previous.Term || previous.Term > at.term {
+	if had, known := v.before[at]; (known && had != previous.Term) || previous.Term > at.term {
 		v.fail("raft: logs do not match: %s stores entry %d of term %d behind one of term %d", name, at.index, at.term,
 			previous.Term)
 	}

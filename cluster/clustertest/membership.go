@@ -62,7 +62,7 @@ func (r *Run) changeMember(what statement.ClusterChange, b *Broker, disk stateme
 			Watching: watching}, operator)
 		err := r.propose(ctx, proof)
 		r.note("cluster %s %s %.6s watching=%t: %v", what, b.Name, disk, watching, err)
-		if kind := broker.KindOf(err); kind != broker.Expired && kind != broker.Denied ||
+		if kind := broker.KindOf(err); (kind != broker.Expired && kind != broker.Denied) ||
 			network.Sleep(ctx, time.Second) != nil {
 			return err // else it was too old, or from the future for a broker whose clock is behind
 		}
@@ -84,7 +84,7 @@ func (r *Run) propose(ctx context.Context, proof statement.Proof) error {
 			limited, cancel := context.WithTimeout(ctx, callTimeout)
 			_, err = l.node.Propose(limited, command)
 			cancel()
-			if told := broker.KindOf(err); !l.dead.Load() && (err == nil || told != "" && told != broker.Unavailable) {
+			if told := broker.KindOf(err); !l.dead.Load() && (err == nil || (told != "" && told != broker.Unavailable)) {
 				return err
 			}
 		}

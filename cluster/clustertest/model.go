@@ -307,7 +307,7 @@ func ended(r oracle.Request) broker.EndedHow {
 // shown as revoked from the next Tick on, and the model has no Ticks.
 func mayShowEnd(r oracle.Request, op *Op) bool {
 	missedWindow := r.State == oracle.Pending && r.Deadline() < min(r.Expires, int64(op.Hi))
-	return op.Answer.ended == ended(r) || missedWindow && op.Answer.ended == broker.EndedByRevoke
+	return op.Answer.ended == ended(r) || (missedWindow && op.Answer.ended == broker.EndedByRevoke)
 }
 
 // shows reports whether what somebody saw is what there is.
@@ -318,7 +318,7 @@ func (w *modelState) shows(op *Op) bool {
 		if !filed || !rules.MaySee(r.Terms, string(op.Person)) {
 			return op.Answer.kind == broker.Missing
 		}
-		return op.Answer.kind == broker.Missing && op.Hi > forgotten(r) || op.Answer.kind == "" && reads(r, op)
+		return (op.Answer.kind == broker.Missing && op.Hi > forgotten(r)) || (op.Answer.kind == "" && reads(r, op))
 	case ActionList:
 		return filed && r.State == oracle.Approved && ended(r) == op.Answer.ended
 	case ActionHear:
@@ -337,8 +337,8 @@ func (w *modelState) shows(op *Op) bool {
 func reads(r oracle.Request, op *Op) bool {
 	state := string(op.Answer.state) == string(r.State)
 	if r.State == oracle.Pending {
-		state = op.Answer.state == broker.StatePending && int64(op.Lo) <= r.Deadline() ||
-			op.Answer.state == broker.StateExpired && int64(op.Hi) > r.Deadline()
+		state = (op.Answer.state == broker.StatePending && int64(op.Lo) <= r.Deadline()) ||
+			(op.Answer.state == broker.StateExpired && int64(op.Hi) > r.Deadline())
 	}
 	same := slices.EqualFunc(op.Answer.decisions, r.Decided, func(x statement.Person, y string) bool {
 		return string(x) == y

@@ -232,8 +232,8 @@ func (c *Cluster) File(at statement.BrokerName) {
 	c.Deployment.T.Helper()
 	c.WaitFor("an event at "+string(at), func() bool {
 		err := c.Propose(at)
-		if kind := broker.KindOf(err); errors.Is(err, fsm.ErrNotLeader) || kind != broker.Missing &&
-			kind != broker.Unavailable {
+		if kind := broker.KindOf(err); errors.Is(err, fsm.ErrNotLeader) || (kind != broker.Missing &&
+			kind != broker.Unavailable) {
 			c.Deployment.T.Fatalf("at %s: %v", at, err)
 		}
 		return broker.KindOf(err) == broker.Missing

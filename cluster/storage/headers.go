@@ -74,7 +74,7 @@ func checkHeaders(path string) error {
 		newest = odd
 	}
 	switch {
-	case even.write%2 != 0 || odd.write%2 != 1 || even.write+1 != odd.write && odd.write+1 != even.write:
+	case even.write%2 != 0 || odd.write%2 != 1 || (even.write+1 != odd.write && odd.write+1 != even.write):
 		return fmt.Errorf("the two headers have transaction ids %d and %d, which are not consecutive: %w", even.write, odd.write, ErrDamaged)
 	case uint64(info.Size()) < newest.pages*size:
 		return fmt.Errorf("the file is truncated to %d of %d bytes: %w", info.Size(), newest.pages*size, ErrDamaged)

@@ -195,7 +195,7 @@ func TestDropKeepsWhatTheCarryoverKeeps(t *testing.T) {
 		for index := range second.Size() {
 			isKept := slices.ContainsFunc(second.Kept(), func(k carryover.Kept) bool { return k.Index == index })
 			read, err := l.Read(index, 1)
-			if isKept && (err != nil || !bytes.Equal(read[0], l.leaves[index])) || !isKept && !errors.Is(err, carryover.ErrArchived) {
+			if (isKept && (err != nil || !bytes.Equal(read[0], l.leaves[index]))) || (!isKept && !errors.Is(err, carryover.ErrArchived)) {
 				t.Errorf("event %d, kept %t: %v", index, isKept, err)
 			}
 		}

@@ -25,7 +25,7 @@ func SetAside(dir string, bytes int64, hooks Hooks) bool {
 		return false
 	}
 	lacks := bytes - at.Blocks*statBlock
-	return lacks <= 0 || freeBytes(dir) > 2*uint64(lacks)+floorBytes && hooks.allocate(file, 0, bytes) == nil
+	return lacks <= 0 || (freeBytes(dir) > 2*uint64(lacks)+floorBytes && hooks.allocate(file, 0, bytes) == nil)
 }
 
 // FreeSpare frees what was set aside.

@@ -101,7 +101,7 @@ func (d *Admission) joined() bool { return SeatOf(d.id).Disk != "" }
 func (d *Admission) check(name statement.BrokerName, g Hello) error {
 	seat := SeatOf(g.ID)
 	switch {
-	case seat.Name != name || seat.Disk != "" && seat.Disk != g.Disk:
+	case seat.Name != name || (seat.Disk != "" && seat.Disk != g.Disk):
 		return errOtherName
 	case g.Disk == d.Disk:
 		return errCopied

@@ -210,8 +210,8 @@ func (t *Transport) admit(id raft.ServerID, rpc raft.RPC, from net.Conn) bool {
 		return true
 	}
 	rpc.Respond(nil, err)
-	if _, more := rpc.Command.(*raft.InstallSnapshotRequest); more || !errors.Is(err, errAhead) &&
-		!errors.Is(err, errNoVote) {
+	if _, more := rpc.Command.(*raft.InstallSnapshotRequest); more || (!errors.Is(err, errAhead) &&
+		!errors.Is(err, errNoVote)) {
 		from.Close()
 	}
 	return false

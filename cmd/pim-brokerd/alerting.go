@@ -66,7 +66,7 @@ func (o *oversight) tell(row summary.Event) {
 	if row.At >= o.started {
 		o.counts.Count(row)
 	}
-	if row.At < o.started.Add(-loggedFor) || row.Kind == "HostReported" && row.Request == "" {
+	if row.At < o.started.Add(-loggedFor) || (row.Kind == "HostReported" && row.Request == "") {
 		return
 	}
 	select {
@@ -115,7 +115,7 @@ func (m *member) OthersDeliveries(ctx context.Context) []api.Deliveries {
 	var all []api.Deliveries
 	leader := m.node.Load().Leader()
 	for name, listed := range m.listed() {
-		if name == m.name || name != leader && leader != m.name {
+		if name == m.name || (name != leader && leader != m.name) {
 			continue
 		}
 		if theirs, err := m.calls.Deliveries(ctx, listed); err == nil {

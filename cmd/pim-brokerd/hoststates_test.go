@@ -40,7 +40,7 @@ func everyBrokerKnowsAHostsState(t *testing.T, r *testCluster) {
 	wantEverywhere("at the leader")
 	r.kill(first)
 	views, err := untilAnswered(func() ([]api.HostStateView, error) { return r.as("dave").HostStates(t.Context(), "") })
-	if err != nil || len(views) > 0 && !views[0].Silent {
+	if err != nil || (len(views) > 0 && !views[0].Silent) {
 		t.Errorf("without its broker: %+v, %v", views, err)
 	}
 	r.start(first)

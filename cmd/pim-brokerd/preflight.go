@@ -46,7 +46,7 @@ func checkReader(ctx context.Context, patience time.Duration, name string, args 
 		return false, ctx.Err()
 	case limited.Err() != nil:
 		return false, fmt.Errorf("the disk check did not finish within %s: %w", patience, storage.ErrDamaged)
-	case err == nil || errors.As(err, &ended) && ended.ExitCode() == 1:
+	case err == nil || (errors.As(err, &ended) && ended.ExitCode() == 1):
 		return err == nil, nil
 	case ended != nil:
 		return false, fmt.Errorf("the disk check crashed (%s): %w", ended, storage.ErrDamaged)

@@ -100,7 +100,7 @@ func TestBackedUpUnderLoadAndRestored(t *testing.T) {
 	}
 	for _, kept := range writing.writes {
 		if one, ok := after.Request(kept.answer.Request); ok &&
-			(one.State == broker.StatePending || one.Grant != nil && one.Grant.Ended == nil) {
+			(one.State == broker.StatePending || (one.Grant != nil && one.Grant.Ended == nil)) {
 			t.Errorf("%s is open in the new epoch", one.ID)
 		}
 	}

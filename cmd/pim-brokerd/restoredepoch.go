@@ -23,7 +23,7 @@ func checkEpochIsNew(dir string, proof statement.Proof, epoch uint64) error {
 	newest := newestEpoch(dir)
 	last, err := os.ReadFile(filepath.Join(dir, restoredFile))
 	another := err == nil && strings.TrimSpace(string(last)) != proof.Hash().String()
-	if epoch > newest || epoch == newest && !another {
+	if epoch > newest || (epoch == newest && !another) {
 		return nil
 	}
 	return fmt.Errorf("this restore starts epoch %d, but this broker has already been in epoch %d; sign it again: "+

@@ -48,7 +48,7 @@ func statusNamesUnlistedKeys(t *testing.T, r *testCluster) {
 					if b.Reaches != nil {
 						t.Fatalf("%s dialled the other brokers, although nobody asked for links", b.Name)
 					}
-					if !b.Reachable || !strings.Contains(b.Why, want[b.Name]) || want[b.Name] == "" && b.Why != "" {
+					if !b.Reachable || !strings.Contains(b.Why, want[b.Name]) || (want[b.Name] == "" && b.Why != "") {
 						return false
 					}
 				}

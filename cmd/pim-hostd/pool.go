@@ -93,7 +93,7 @@ func enrolInPool(ctx context.Context, renew bool) error {
 		return err
 	}
 	_, unchecked := os.Lstat(poolBootFile)
-	if err := m.Enrol(ctx, renew || unchecked != nil && m.TokenCommand != ""); err != nil {
+	if err := m.Enrol(ctx, renew || (unchecked != nil && m.TokenCommand != "")); err != nil {
 		return err
 	}
 	return errors.Join(os.WriteFile(poolBootFile, nil, 0o600), enforceOnce(ctx))

@@ -226,7 +226,7 @@ func (p *proposal) isService(account statement.Account) bool {
 		return false
 	}
 	// Users log in to a role's account, such as postgres, beside its service. If it has all of root, that is for them.
-	if account == "root" || slices.Contains(p.plan.GrantOnly, account) && !slices.Contains(p.commandsOf(account), "ALL") {
+	if account == "root" || (slices.Contains(p.plan.GrantOnly, account) && !slices.Contains(p.commandsOf(account), "ALL")) {
 		return true
 	}
 	local := p.account(account)
@@ -241,6 +241,6 @@ func (p *proposal) isExempt(r sudoCommand) bool {
 	matches := func(pattern policy.Pattern) bool { return patternMatches(pattern, r.command) }
 	return slices.ContainsFunc(p.plan.Exempt, func(e configfiles.Exempt) bool {
 		isListed := slices.Contains(e.Commands, policy.Command(r.command)) || slices.ContainsFunc(e.Patterns, matches)
-		return e.Account == r.by && (e.KeepsSudoers || isListed && e.As == r.as && !r.hasExtras)
+		return e.Account == r.by && (e.KeepsSudoers || (isListed && e.As == r.as && !r.hasExtras))
 	})
 }

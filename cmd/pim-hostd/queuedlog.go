@@ -52,7 +52,7 @@ func (h queuedLog) Handle(ctx context.Context, r slog.Record) error {
 	q := h.queue
 	line := r.Clone()
 	q.mu.Lock()
-	if len(q.lines) < maxQueuedLines || r.Level > slog.LevelError && len(q.lines) < 2*maxQueuedLines {
+	if len(q.lines) < maxQueuedLines || (r.Level > slog.LevelError && len(q.lines) < 2*maxQueuedLines) {
 		q.lines = append(q.lines, func() { _ = h.Handler.Handle(ctx, line) }) // there is nowhere to log its error
 	} else {
 		q.dropped++

@@ -86,7 +86,7 @@ func (h *testHost) must(err error) {
 // want checks that an error contains a text, or with "" that there is no error.
 func (h *testHost) want(err error, says string) {
 	h.t.Helper()
-	if (err == nil) != (says == "") || err != nil && !strings.Contains(err.Error(), says) {
+	if (err == nil) != (says == "") || (err != nil && !strings.Contains(err.Error(), says)) {
 		h.t.Fatalf("got %v, want %q", err, says)
 	}
 }

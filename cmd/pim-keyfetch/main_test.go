@@ -70,8 +70,8 @@ func TestOnlyTheProvidersOwnAnswerGivesKeys(t *testing.T) {
 		pipe := must(server.Dial())
 		keys, err := link.KeyFetcher{Socket: socket}.Fetch(t.Context(), from, pipe)
 		pipe.Close()
-		if says == "" && (err != nil || len(keys) != 1 || keys[0].ID != provider.Key.ID) ||
-			says != "" && (err == nil || keys != nil || !strings.Contains(err.Error(), says)) {
+		if (says == "" && (err != nil || len(keys) != 1 || keys[0].ID != provider.Key.ID)) ||
+			(says != "" && (err == nil || keys != nil || !strings.Contains(err.Error(), says))) {
 			t.Fatalf("got %v and %v, want %q", keys, err, says)
 		}
 		if code := <-exit; code != 0 {

@@ -69,7 +69,7 @@ func TestLoginOnAHostWithoutResourcesContinuesMarkedOrIsRefused(t *testing.T) {
 					t.Fatalf("exit code %d: %.500q", code, got)
 				}
 				waitFor(t, "a recording, or the report that there is none", func() bool {
-					return d.newest().text(recording.KindOutput) == ran || flags == "" && name != "64 pids" && d.unrecorded.Load()
+					return d.newest().text(recording.KindOutput) == ran || (flags == "" && name != "64 pids" && d.unrecorded.Load())
 				})
 			})
 		}

@@ -69,7 +69,7 @@ func TestEveryReadingCommandGivesTheSameVerdict(t *testing.T) {
 						flags += " " + command.forJSON
 					}
 					want := command.released
-					if c.state == verdict.Failed || isRequired && c.state == verdict.Incomplete {
+					if c.state == verdict.Failed || (isRequired && c.state == verdict.Incomplete) {
 						want = 1
 					} else if isRequired {
 						want = 0

@@ -125,7 +125,7 @@ func (c *company) followDoctor() {
 	operator := c.as(c.operator)
 	c.await("doctor is never content", func() error {
 		for _, r := range decodeLines[doctor.Result](c, operator.do("doctor --json")) {
-			isIntended := r.Check == "threshold" && c.threshold == 1 || r.Check == "drill" // a drill needs sshd
+			isIntended := (r.Check == "threshold" && c.threshold == 1) || r.Check == "drill" // a drill needs sshd
 			if r.State == "missing" && !isIntended {
 				c.fix(operator, r)
 				return fmt.Errorf("%+v", r)

@@ -46,7 +46,7 @@ func TestTopHelpFitsOneScreenAndNamesEveryVisibleCommand(t *testing.T) {
 func TestNoHelpLineIsOver100Columns(t *testing.T) {
 	check := func(cmd *cobra.Command) {
 		for line := range strings.SplitSeq(cli.Help(cmd, 0), "\n") {
-			if columns := utf8.RuneCountInString(line); columns > 100 || columns > 80 && !cmd.HasParent() {
+			if columns := utf8.RuneCountInString(line); columns > 100 || (columns > 80 && !cmd.HasParent()) {
 				t.Errorf("%s: %s", cmd.CommandPath(), line)
 			}
 		}

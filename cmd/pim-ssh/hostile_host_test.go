@@ -155,8 +155,8 @@ func TestThreatHostileBrokerCannotRemoveAHost(t *testing.T) {
 			o.policies = func(uint64) []statement.Proof { return []statement.Proof{o.chain.Proofs()[0], later} }
 		}
 		_, stderr, code := alice.run("host", "list")
-		if code != 0 || !strings.Contains(stderr, step.says) || step.says == "" &&
-			strings.Contains(stderr, "ignoring a removal") {
+		if code != 0 || !strings.Contains(stderr, step.says) || (step.says == "" &&
+			strings.Contains(stderr, "ignoring a removal")) {
 			t.Errorf("%s: exit %d\n%s", step.what, code, stderr)
 		}
 		if out, _, _ := alice.run("known-hosts", "db1"); (out != "") != step.known {

@@ -26,7 +26,7 @@ func TestManualNamesEveryCommandAndFlag(t *testing.T) {
 	eachCommand(commands(realEnv()), func(cmd *cobra.Command) {
 		words := strings.TrimPrefix(cmd.CommandPath(), "pim-ssh ")
 		// One entry covers the shells of completion.
-		if cli.IsGroup(cmd) && words != "completion" || cmd.Parent().Name() == "completion" {
+		if (cli.IsGroup(cmd) && words != "completion") || cmd.Parent().Name() == "completion" {
 			return
 		}
 		for at := cmd; at.HasParent(); at = at.Parent() {

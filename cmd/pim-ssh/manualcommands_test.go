@@ -67,7 +67,7 @@ func checkCall(call string) error {
 		return err
 	}
 	args := found.Flags().Args()
-	onlyAsks := found.Flags().Changed("help") || found == root && found.Flags().Changed("version")
+	onlyAsks := found.Flags().Changed("help") || (found == root && found.Flags().Changed("version"))
 	switch {
 	case onlyAsks && len(args) == 0:
 	case cli.IsGroup(found):

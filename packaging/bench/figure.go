@@ -49,7 +49,7 @@ func median(values []float64) float64 {
 func (s samples) figureOf(r row) figure {
 	values := s[r.benchmark+":"+r.metric]
 	floors := slices.Concat(s[r.benchmark+":"+r.floor], s[r.floor])
-	if values == nil || slices.Min(values) <= 0 || r.floor != "" && (len(floors) == 0 || slices.Min(floors) <= 0) {
+	if values == nil || slices.Min(values) <= 0 || (r.floor != "" && (len(floors) == 0 || slices.Min(floors) <= 0)) {
 		return figure{Metric: r.metric}
 	}
 	f := figure{Metric: r.metric, Rounds: len(values), Median: median(values), Min: slices.Min(values),

@@ -60,7 +60,7 @@ func TestEnrolmentWorksOrSaysWhatToDo(t *testing.T) {
 			for _, want := range c.shows {
 				browsertest.Eval[bool](phone, `document.querySelector("#enrol").click(); true`)
 				phone.Wait(`!document.querySelector("[aria-busy]")`)
-				if got := phone.Text(); !strings.Contains(got, want) || want != enrolled && strings.Contains(got, enrolled) {
+				if got := phone.Text(); !strings.Contains(got, want) || (want != enrolled && strings.Contains(got, enrolled)) {
 					t.Fatalf("want %q, but the page shows %q", want, got)
 				}
 			}

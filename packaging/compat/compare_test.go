@@ -145,7 +145,7 @@ func missing(where string, before, now any) []string {
 
 // isText reports whether a field of an object is meant for people.
 func isText(object map[string]any, field string) bool {
-	return slices.Contains(textFields, field) || object["kind"] == "StatementRefused" && slices.Contains(refusalFields, field)
+	return slices.Contains(textFields, field) || (object["kind"] == "StatementRefused" && slices.Contains(refusalFields, field))
 }
 
 // sentence reports whether a value is text for people, and not a name such as approve.
@@ -158,7 +158,7 @@ func sentence(value any) bool {
 }
 
 func wantText(where string, now any) []string {
-	if list, is := now.([]any); now == nil || now == "" || is && len(list) == 0 {
+	if list, is := now.([]any); now == nil || now == "" || (is && len(list) == 0) {
 		return []string{where + " says nothing any more"}
 	}
 	return nil

@@ -93,7 +93,7 @@ func (l *usedDeployment) wantReleasedVerdict(old build, e evidence, format int) 
 	isReadable := format == 1 || (format == 2 && l.release.rules >= 7) || (format == 3 && l.release.rules >= 8)
 	out, talk, code := l.people["frank"].run(old, "evidence", "verify", e.folder, "--deployment", e.deployment)
 	asksForUpgrade := regexp.MustCompile(fmt.Sprintf("it has format %d, .*: (get a newer|upgrade) pim-ssh", format)).MatchString(out + talk)
-	if isReadable && code != 0 || !isReadable && (code != 1 || !asksForUpgrade) {
+	if (isReadable && code != 0) || (!isReadable && (code != 1 || !asksForUpgrade)) {
 		l.t.Errorf("the released version on %s: exit %d\n%s%s", e.folder, code, out, talk)
 	}
 }

@@ -202,7 +202,7 @@ func foreign(path string) bool {
 	inside, is := strings.CutPrefix(path, "/sys/fs/cgroup/")
 	inside = strings.TrimPrefix(strings.TrimPrefix(inside, "unified/"), "systemd/")
 	top, _, _ := strings.Cut(inside, "/")
-	return otherTests.MatchString(path) || is && top != "pim-lab" && !strings.Contains(top, ".")
+	return otherTests.MatchString(path) || (is && top != "pim-lab" && !strings.Contains(top, "."))
 }
 
 // listTree lists the tree under dir, without other labs.

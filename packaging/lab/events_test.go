@@ -73,7 +73,7 @@ func (s fullLab) commandLines(t *testing.T, grant string) {
 	}
 	for _, row := range rows {
 		got := s.awaitReport(t, "db1", row.sentence, time.Minute, statement.CommandRan, func(r statement.Report) bool {
-			return r.Command == row.want || row.want == "" && len(r.Command) > 2000 && strings.HasSuffix(r.Command, "…")
+			return r.Command == row.want || (row.want == "" && len(r.Command) > 2000 && strings.HasSuffix(r.Command, "…"))
 		})
 		if got.Grant != grant || got.Account != "postgres" || got.Session == "" {
 			t.Errorf("%s: joined to %s %s %s", row.sentence, got.Grant, got.Account, got.Session)

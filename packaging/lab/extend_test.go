@@ -74,7 +74,7 @@ func (s *hostLab) extend(t *testing.T, host string, of *runningSessions, duratio
 func (s *hostLab) wantRunning(t *testing.T, host string, r runningSessions, both bool, when string) {
 	t.Helper()
 	left := s.processesMatching(t, host, r.sleep)
-	if both && strings.Count(left, "\n") != 1 || !both && left != "" {
+	if (both && strings.Count(left, "\n") != 1) || (!both && left != "") {
 		t.Errorf("%s: %s: want both alive %v:\n%s\n%s", host, when, both, left, s.Journal(t, host, "pim-hostd"))
 	}
 }

@@ -187,7 +187,7 @@ func (r *guideReader) typeCommand(t *testing.T, c guideCommand) {
 		if strings.HasPrefix(c.line, "ssh ") && strings.Contains(got.Out, "port 22: Connection refused") {
 			return false // a new policy makes the host reload sshd
 		}
-		return !onlyLooks.MatchString(c.line) || got.Code == 0 && len(missing) == 0
+		return !onlyLooks.MatchString(c.line) || (got.Code == 0 && len(missing) == 0)
 	})
 	t.Logf("%s %s\n%s", c.prompt, c.line, got.Out)
 	r.output = got.Out

@@ -196,7 +196,7 @@ func (s *hostLab) makeMistake(t *testing.T, host string, m mistake, login []stri
 	got := parseDoctor(t, s.plantHole(t, host, h, "pim-hostd doctor -o json")).Findings
 	got = slices.DeleteFunc(got, func(f finding) bool { return slices.Contains(withoutBrokers, f.ID) })
 	output := func(f finding) bool { return strings.Contains(f.What, m.says) }
-	if m.says == "" && len(got) > 0 || m.says != "" && !slices.ContainsFunc(got, output) {
+	if (m.says == "" && len(got) > 0) || (m.says != "" && !slices.ContainsFunc(got, output)) {
 		t.Errorf("want %q, found %+v", m.says, got)
 	}
 	if !m.unseen {

@@ -54,9 +54,9 @@ func (s *hostLab) refusedLogins(t *testing.T, host string, ssh []string) {
 		t.Run(o.sentence, func(t *testing.T) {
 			h := hole{plant: o.plant}
 			found := parseDoctor(t, s.plantHole(t, host, h, "pim-hostd doctor --holes --logins -o json")).Findings
-			if o.finds == "" && len(found) > 0 || o.finds != "" && !slices.ContainsFunc(found, func(f finding) bool {
+			if (o.finds == "" && len(found) > 0) || (o.finds != "" && !slices.ContainsFunc(found, func(f finding) bool {
 				return f.ID == o.finds && strings.Contains(f.What, o.says)
-			}) {
+			})) {
 				t.Errorf("want %q with %q, found %+v", o.finds, o.says, found)
 			}
 			login := s.ExecAs(t, "desk", "alice", append(ssh, "postgres@"+host, "true")...)

@@ -356,7 +356,7 @@ func (h sickHost) checkHostList(t *testing.T, grantsWork bool) {
 		shown = (&hostLab{Lab: h.Lab}).shown(t, "dave", h.host)
 		said = h.pim(t, "dave", "host", "show", h.host, "-o", "json").Out
 		ready := shown.Ready != nil && *shown.Ready
-		return grantsWork && h.finding == "" || !ready && strings.Contains(said, h.finding)
+		return (grantsWork && h.finding == "") || (!ready && strings.Contains(said, h.finding))
 	}) {
 		t.Errorf("host list: want not ready %s", h.finding)
 	}

@@ -234,7 +234,7 @@ func (s fullLab) withoutBroker(t *testing.T, id string) {
 	key := strings.Fields(string(s.Get(t, "db1", "/etc/ssh/ssh_host_ed25519_key.pub")))[1]
 	for asked, known := range map[string]bool{"10.77.0.21": true, "elsewhere": false} {
 		if got := s.pim(t, "alice", "known-hosts", asked).Want(t, 0).Out; strings.Contains(got, key) != known ||
-			!known && got != "" {
+			(!known && got != "") {
 			t.Errorf("known-hosts %s: %q", asked, got)
 		}
 	}

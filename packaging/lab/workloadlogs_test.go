@@ -99,7 +99,7 @@ func (a auditAnswer) compare(logged []timedActivity, want accounting) (problems 
 		// to those that no gap excuses.
 		found := -1
 		for i, l := range missing {
-			if l.activity == listed.activity && (l.at <= listed.at.Add(1) || listed.at == 0 && (found < 0 || !a.namesGapAround(l))) {
+			if l.activity == listed.activity && (l.at <= listed.at.Add(1) || (listed.at == 0 && (found < 0 || !a.namesGapAround(l)))) {
 				found = i
 			}
 		}

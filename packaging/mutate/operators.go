@@ -102,7 +102,7 @@ func (m *mutator) mutateBoolean(e ast.Expr, stack []ast.Node) {
 		text = "return " + text
 	case *ast.BinaryExpr:
 		inner, _ := e.(*ast.BinaryExpr)
-		if parent.Op != token.LAND && parent.Op != token.LOR || inner != nil && inner.Op == parent.Op {
+		if (parent.Op != token.LAND && parent.Op != token.LOR) || (inner != nil && inner.Op == parent.Op) {
 			return
 		}
 		m.wrap(e, "_mutantForce", text, "dropped", parent.Op == token.LAND)

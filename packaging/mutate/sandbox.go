@@ -80,7 +80,7 @@ func (s sandbox) run() (_ outcome, err error) {
 	start := time.Now()
 	err = cmd.Run()
 	state := cmd.ProcessState
-	if state == nil || err != nil && state.ExitCode() != exitTestFailed && ctx.Err() == nil {
+	if state == nil || (err != nil && state.ExitCode() != exitTestFailed && ctx.Err() == nil) {
 		return outcome{}, fmt.Errorf("the sandbox failed (it requires root): %w\n%s", err, output.kept.Bytes())
 	}
 	return outcome{state.Success(), output.kept.Bytes(), state.UserTime() + state.SystemTime(), time.Since(start)}, nil

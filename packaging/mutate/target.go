@@ -98,7 +98,7 @@ func loadTargets(o options) ([]*target, error) {
 		t := &target{dir: dir, whole: named[dir], sources: map[string][]byte{}}
 		selected := func(file string) bool {
 			path := filepath.Join(dir, file)
-			return named[path] || t.whole && slices.Contains(o.trusted, path)
+			return named[path] || (t.whole && slices.Contains(o.trusted, path))
 		}
 		cFiles, _ := filepath.Glob(filepath.Join(o.top, dir, "*.[ch]"))
 		goFiles, _ := filepath.Glob(filepath.Join(o.top, dir, "*.go"))

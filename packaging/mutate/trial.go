@@ -53,7 +53,7 @@ func (r *runner) tryTarget(t *target, testDirs []string) error {
 		m.result = result{Key: t.dir + " " + m.function + " " + m.name, Passed: map[string]string{}}
 		known, found := r.results.byKey[m.result.Key]
 		killerExists := bytes.Contains(sources[known.KillerDir], []byte("func "+known.Killer+"("))
-		if found && !r.force && (known.Killer == "" || killerExists && !r.isSlow(known.KillerDir, known.Killer)) {
+		if found && !r.force && (known.Killer == "" || (killerExists && !r.isSlow(known.KillerDir, known.Killer))) {
 			m.result = known
 		}
 	}

@@ -96,7 +96,7 @@ func (s *source) importOthers(root string) error {
 	for _, p := range s.packages {
 		importsIt := func(q listedPackage) bool { return q.isOurs() && slices.Contains(q.Imports, p.ImportPath) }
 		isImplicit := p.ImportPath == "encoding" // decoders call its interfaces, which our code need not name
-		if isImplicit || !p.isOurs() && slices.ContainsFunc(s.packages, importsIt) {
+		if isImplicit || (!p.isOurs() && slices.ContainsFunc(s.packages, importsIt)) {
 			paths = append(paths, p.ImportPath)
 		}
 	}

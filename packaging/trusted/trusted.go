@@ -22,7 +22,7 @@ type claim struct {
 func covers(name string, d *declaration) bool {
 	owner, isType := strings.CutSuffix(name, ".*")
 	return name == d.name || name == d.file || name == path.Dir(d.file)+"/" ||
-		isType && (d.name == owner || strings.HasPrefix(d.name, owner+"."))
+		(isType && (d.name == owner || strings.HasPrefix(d.name, owner+".")))
 }
 
 // A question is what an auditor asks. Its list has the files that the answer needs beyond those of earlier lists.

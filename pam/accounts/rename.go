@@ -35,7 +35,7 @@ func (m Maker) planRenames(all []record, o Order) (own *record, others []*record
 		isOwn := slices.Contains(o.Owners, r.Owner)
 		hasName := r.hasName(o.Account)
 		switch {
-		case isOwn && (hasName || o.isFromSSO() && (own == nil || !own.hasName(o.Account))):
+		case isOwn && (hasName || (o.isFromSSO() && (own == nil || !own.hasName(o.Account)))):
 			own = &r
 		case !hasName:
 		case o.isFromSSO() && r.Owner.Issuer == o.Owners[0].Issuer: // a provider can reassign only its own names

@@ -24,7 +24,7 @@ func interrupting(calls map[string]string, prepare func(*host) Order, check func
 					h.tool(tool, fmt.Sprintf(`exec strace -Ao /run/trace -e 'trace=/^%s' -e 'inject=/^%[1]s:signal=KILL:when=%d' /usr/sbin/%s "$@"`, call, n, tool))
 					err := h.Make(h.Context(), order)
 					isKilled := strings.Contains(h.Read("/run/trace"), "killed by SIGKILL")
-					if isKilled != (err != nil) || !isKilled && n == 1 {
+					if isKilled != (err != nil) || (!isKilled && n == 1) {
 						h.Fatalf("call %d: %v\n%s", n, err, h.Read("/run/trace"))
 					}
 					if !isKilled {

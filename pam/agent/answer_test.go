@@ -129,7 +129,7 @@ func TestSudoNeedsALiveGrant(t *testing.T) {
 			if got.Allow {
 				got = sudo.Ask(s.pam, sudoOpen(c.user, c.as))
 			}
-			if got.Allow != (c.why == "") || got.Allow && inside() == c.unsaid {
+			if got.Allow != (c.why == "") || (got.Allow && inside() == c.unsaid) {
 				t.Errorf("allowed %v, in the unit %v, text %q\n%s", got.Allow, inside(), got.Text, m.Log)
 			}
 			if !strings.Contains(got.Text, c.why) || !strings.Contains(m.Log.String(), c.why) {

@@ -66,7 +66,7 @@ func OwnProcs(trees []system.Hierarchy) (string, error) {
 	}
 	for line := range bytes.Lines(data) {
 		fields := strings.SplitN(strings.TrimSpace(string(line)), ":", 3)
-		if len(fields) != 3 || fields[0] != "0" && fields[1] != "name=systemd" {
+		if len(fields) != 3 || (fields[0] != "0" && fields[1] != "name=systemd") {
 			continue
 		}
 		for _, t := range trees {

@@ -24,7 +24,7 @@ func (a *Agent) endIfOver(ctx context.Context, s ledger.Snapshot, w *window) tim
 	if refused == nil {
 		refused = hostverify.CheckHost(g.Grant, s.Host)
 	}
-	isOver := g.IsOver(s.Now()) || w.onMachine && s.Remaining(w.end) <= 0
+	isOver := g.IsOver(s.Now()) || (w.onMachine && s.Remaining(w.end) <= 0)
 	if isOver && g.Tombstone == nil && refused == nil {
 		if err := a.ledger.EndLapsed(w.stem); err != nil {
 			a.log.Error("cannot save the end of a grant; trying again", "grant", g.ID, "error", err)

@@ -67,8 +67,8 @@ func TestGrantsOpenWhileRunIsFull(t *testing.T) {
 	wantFinding := func(when, what, next string) {
 		t.Helper()
 		found := slices.DeleteFunc(a.OwnFindings(), func(f finding.Finding) bool { return f.ID != finding.GrantNotOpened })
-		if what == "" && len(found) > 0 || what != "" && (len(found) != 1 || found[0].Fails != finding.EveryPart ||
-			!strings.Contains(found[0].What, what) || !strings.Contains(found[0].Next, next)) {
+		if (what == "" && len(found) > 0) || (what != "" && (len(found) != 1 || found[0].Fails != finding.EveryPart ||
+			!strings.Contains(found[0].What, what) || !strings.Contains(found[0].Next, next))) {
 			t.Errorf("%s: %+v", when, found)
 		}
 	}

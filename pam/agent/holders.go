@@ -43,7 +43,7 @@ type claimCheck struct {
 
 // needsAccount reports whether a grant gives something to its holder's own account.
 func needsAccount(g broker.Grant) bool {
-	return len(g.Sudo) > 0 && g.SudoFrom == "" || len(g.Groups) > 0 || g.OwnAccount != policy.OwnAccountNone
+	return (len(g.Sudo) > 0 && g.SudoFrom == "") || len(g.Groups) > 0 || g.OwnAccount != policy.OwnAccountNone
 }
 
 // untilClaimIsChecked returns how long the loop still leaves a grant as it is, because its claim is being checked. After

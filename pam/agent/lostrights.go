@@ -147,7 +147,7 @@ func losesRight(s system.Session, before, now []policy.Role) bool {
 	return slices.ContainsFunc(missing(rights(before...), rights(now...)), func(r right) bool {
 		if s.Caller == "" {
 			login := right{as: s.Account}
-			return r == login || r == ownLogin && !login.isCoveredBy(rights(before...))
+			return r == login || (r == ownLogin && !login.isCoveredBy(rights(before...)))
 		}
 		return r.command != "" && (s.IsPending() || r.runsAs(s.Account))
 	})

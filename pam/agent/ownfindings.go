@@ -96,7 +96,7 @@ func (a *Agent) signalAlive(now time.Duration) {
 	if a.progress.busySince.Load() != 0 {
 		a.progress.busySince.Store(int64(now))
 	}
-	if a.config.Watchdog == nil || a.loop.watchdogAt != 0 && now-a.loop.watchdogAt < shortPause {
+	if a.config.Watchdog == nil || (a.loop.watchdogAt != 0 && now-a.loop.watchdogAt < shortPause) {
 		return
 	}
 	a.loop.watchdogAt = now

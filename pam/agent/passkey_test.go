@@ -43,7 +43,7 @@ func TestGrantByPasskeyWorksUntilThatIsBlocked(t *testing.T) {
 			return strings.Contains(string(list), string(key))
 		})
 		got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice"))
-		if got.Allow != (of == "alice") || !got.Allow && !strings.Contains(got.Text, "of bob, which is blocked") {
+		if got.Allow != (of == "alice") || (!got.Allow && !strings.Contains(got.Text, "of bob, which is blocked")) {
 			t.Errorf("after the block of the passkey of %s: %+v\n%s", of, got, m.Log)
 		}
 	}

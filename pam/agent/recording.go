@@ -123,7 +123,7 @@ func (a *Agent) raiseRecording() {
 		before := s.Record
 		for i, stem := range s.Grants {
 			g, _ := a.ledger.Lookup(stem)
-			if s.Caller != "" || i == 0 && slices.Contains(g.Logins(), s.Account) { // else it gave only groups
+			if s.Caller != "" || (i == 0 && slices.Contains(g.Logins(), s.Account)) { // else it gave only groups
 				s.Record = stricter(s.Record, a.Policy().Roles[g.Role].Record)
 			}
 		}

@@ -37,7 +37,7 @@ func (a *Agent) recover(ctx context.Context) error {
 	errs = append(errs, a.groups.RemoveLeftovers(ctx))
 	a.observer.Recovered(func(stem broker.Stem) bool {
 		g, known := a.ledger.Lookup(stem)
-		return !known || !a.windows.of(stem).onMachine && (g.Refused != nil || g.IsOver(a.clock.Now()))
+		return !known || (!a.windows.of(stem).onMachine && (g.Refused != nil || g.IsOver(a.clock.Now())))
 	})
 	return errors.Join(errs...)
 }

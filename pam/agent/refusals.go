@@ -59,11 +59,11 @@ func (a *Agent) suggestCommand(login, account statement.Account) string {
 	mayBeInDirectory := len(doc.Issuers) > 0 && !doc.AccountIsTaken(login)
 	var fitting []string
 	for name, role := range doc.Roles {
-		if !role.Hosts.Selects(s.Host.Name, s.Host.Labels) || account != "" && !slices.Contains(role.Accounts, account) {
+		if !role.Hosts.Selects(s.Host.Name, s.Host.Labels) || (account != "" && !slices.Contains(role.Accounts, account)) {
 			continue
 		}
-		if login == "" || role.SudoFrom == login || role.SudoFrom == "" && len(role.Sudo) > 0 &&
-			(slices.ContainsFunc(doc.Members(role.Eligible), ownsLogin) || mayBeInDirectory && IsForDirectory(doc, role)) {
+		if login == "" || role.SudoFrom == login || (role.SudoFrom == "" && len(role.Sudo) > 0 &&
+			(slices.ContainsFunc(doc.Members(role.Eligible), ownsLogin) || (mayBeInDirectory && IsForDirectory(doc, role)))) {
 			fitting = append(fitting, "pim-ssh request "+string(name)+"@"+string(s.Host.Name))
 		}
 	}

@@ -31,7 +31,7 @@ func (r right) runsAs(account statement.Account) bool {
 // isCoveredBy reports whether some rights include this one.
 func (r right) isCoveredBy(has []right) bool {
 	return slices.ContainsFunc(has, func(other right) bool {
-		return other == r || r.command != "" && other.command == policy.All && other.runsAs(r.as)
+		return other == r || (r.command != "" && other.command == policy.All && other.runsAs(r.as))
 	})
 }
 

@@ -119,7 +119,7 @@ func (r *real) start() {
 func (r *real) step() string {
 	stems := slices.Sorted(maps.Keys(r.live))
 	switch n := r.rand.IntN(12); {
-	case len(stems) == 0 || n < 4 && len(stems) < 8:
+	case len(stems) == 0 || (n < 4 && len(stems) < 8):
 		return r.open(false)
 	case n < 8:
 		r.end(stems[r.rand.IntN(len(stems))])
@@ -285,7 +285,7 @@ func (r *real) found() machineState {
 		r.t.Fatal(err)
 	}
 	for _, u := range units {
-		if !strings.HasSuffix(u.Name, "-end.service") && !strings.HasSuffix(u.Name, "-last.service") ||
+		if (!strings.HasSuffix(u.Name, "-end.service") && !strings.HasSuffix(u.Name, "-last.service")) ||
 			u.ActiveState != "inactive" {
 			f[u.Name] = u.ActiveState
 		}

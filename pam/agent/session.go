@@ -29,7 +29,7 @@ func (a *Agent) finishStart(w *window, s system.Session, p *system.Peer) {
 func (a *Agent) removeEndedSessions() {
 	for _, s := range a.sessions.list() {
 		cgroup, exists := a.cgroupOf(s.Stem)
-		if exists && !cgroup.Child(s.Name()).Remove() || s.Connected {
+		if (exists && !cgroup.Child(s.Name()).Remove()) || s.Connected {
 			continue
 		}
 		if last, unreported := a.sessions.remove(s.N); unreported {

@@ -30,7 +30,7 @@ func (a *Agent) watchSession(ctx context.Context, line io.ReadCloser, s system.S
 	if ctx.Err() != nil {
 		return // the next agent has no such connection, and looks at the processes
 	}
-	if _, isBegun := q.(*wire.Begun); more > 0 || !isBegun && !errors.Is(err, io.EOF) {
+	if _, isBegun := q.(*wire.Begun); more > 0 || (!isBegun && !errors.Is(err, io.EOF)) {
 		a.log.Warn("unexpected message from a session", "session", s.Name(), "grant", s.Stem.Grant(), "question",
 			fmt.Sprintf("%T", q), "more", more, "error", err)
 	}

@@ -37,5 +37,5 @@ func (a *Agent) yieldingToEnds(ctx context.Context, run func(context.Context) er
 func (a *Agent) isEndDue(stem broker.Stem) bool {
 	w := a.windows.find(stem)
 	g, _ := a.ledger.Lookup(stem)
-	return w.failedEnds == 0 && (g.Refused != nil || g.EndedEarly() || w.timersFor != 0 && a.clock.Remaining(w.sessionsEnd) <= 0)
+	return w.failedEnds == 0 && (g.Refused != nil || g.EndedEarly() || (w.timersFor != 0 && a.clock.Remaining(w.sessionsEnd) <= 0))
 }

@@ -75,7 +75,7 @@ func TestTheStateAgreesWithTheAnswers(t *testing.T) {
 				}
 			}
 			first, _ := state.Refusal()
-			if err := state.Check(); err != nil || first.ID != c.id || c.id != "" && first.Next == "" ||
+			if err := state.Check(); err != nil || first.ID != c.id || (c.id != "" && first.Next == "") ||
 				state.Granting() != (c.id == "") {
 				t.Errorf("%+v, %v: want the cause %q with a cure", state, err, c.id)
 			}

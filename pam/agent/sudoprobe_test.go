@@ -38,7 +38,7 @@ func TestUnfitSudoStartsNothing(t *testing.T) {
 	refused := func(want bool) {
 		t.Helper()
 		got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice"))
-		if got.Allow == want || want && !strings.Contains(got.Text, "does not support") {
+		if got.Allow == want || (want && !strings.Contains(got.Text, "does not support")) {
 			t.Errorf("%+v, want refused %v\n%s", got, want, m.Log)
 		}
 		if got := hosttest.NewCaller(t, 0, 0).Ask(s.pam, &wire.Account{Service: "sshd", User: "postgres"}); !got.Allow {

@@ -64,14 +64,14 @@ func (a *Agent) writeRules(ctx context.Context, sudo sudoers.Tools, g broker.Gra
 func (a *Agent) hidesRules(s ledger.Snapshot, g broker.Grant) bool {
 	return len(g.Sudo) > 0 &&
 		(s.Findings.Withheld[finding.SudoRules] != nil ||
-			a.loop.maySudo[g.SudoCaller()] && a.mayStart(s, finding.Sudo, g) != nil)
+			(a.loop.maySudo[g.SudoCaller()] && a.mayStart(s, finding.Sudo, g) != nil))
 }
 
 // areRulesOutdated reports whether an open grant's sudo rules must be removed, written again, or written for another
 // sudo.
 func (a *Agent) areRulesOutdated(s ledger.Snapshot, w *window, g broker.Grant) bool {
 	hide := a.hidesRules(s, g)
-	return hide != w.open.rulesHidden || !hide && len(g.Sudo) > 0 && w.open.sudo != *a.sudo.Load()
+	return hide != w.open.rulesHidden || (!hide && len(g.Sudo) > 0 && w.open.sudo != *a.sudo.Load())
 }
 
 // updateRules removes a grant's sudo rules while PAM would allow their runs by another grant, and writes them again
@@ -79,7 +79,7 @@ func (a *Agent) areRulesOutdated(s ledger.Snapshot, w *window, g broker.Grant) b
 func (a *Agent) updateRules(ctx context.Context, s ledger.Snapshot, w *window, g broker.Grant) {
 	hide := a.hidesRules(s, g)
 	sudo := *a.sudo.Load()
-	if !a.areRulesOutdated(s, w, g) || !hide && s.Boot < w.nextOpenAt {
+	if !a.areRulesOutdated(s, w, g) || (!hide && s.Boot < w.nextOpenAt) {
 		return
 	}
 	var err error

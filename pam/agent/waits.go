@@ -113,7 +113,7 @@ func (a *Agent) heardTooLate(ctx context.Context, uid uint32, name statement.Acc
 func (a *Agent) shouldAskAgain(q *wire.Principals, grant broker.Stem, why error, isCatchingUp bool) bool {
 	isClosed := errors.Is(why, errNotOpen)
 	mayBeUnderWay := errors.Is(why, ledger.ErrUnknownGrant) && a.isYounger(q, dossierDelay)
-	return mayBeUnderWay || (isCatchingUp || isClosed) && a.isYounger(q, newGrant) || isClosed && a.isOpening(grant)
+	return mayBeUnderWay || ((isCatchingUp || isClosed) && a.isYounger(q, newGrant)) || (isClosed && a.isOpening(grant))
 }
 
 // newGrant is how long after its start a grant may still be on its way to being open here: a script logs in at once, and

@@ -96,7 +96,7 @@ func (l login) refusal(today int) (why, next string) {
 		return "its shell " + accounts[0].Shell + " is missing or cannot be run", "usermod --shell /bin/bash " + l.name
 	case expires >= 0 && today >= expires:
 		return "the account has expired", "chage -E -1 " + l.name
-	case changed == 0 || changed > 0 && maxAge >= 0 && today > changed+maxAge:
+	case changed == 0 || (changed > 0 && maxAge >= 0 && today > changed+maxAge):
 		return "its password has expired", "chage -d -1 -M -1 " + l.name
 	}
 	return "", ""

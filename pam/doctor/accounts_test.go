@@ -34,7 +34,7 @@ func TestConsoleNeedsRootsPassword(t *testing.T) {
 		"root:*:1::::::": "no password", "root:!$y$x:1::::::": "no password", "root::1::::::": "no password",
 		"root:$y$x:1:::::100:": "expired"} {
 		why, _ := login{shadow: shadow}.consoleRefusal(100)
-		if !strings.Contains(why, want) || want == "" && why != "" {
+		if !strings.Contains(why, want) || (want == "" && why != "") {
 			t.Errorf("%q: %q", shadow, why)
 		}
 	}

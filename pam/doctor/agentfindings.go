@@ -30,7 +30,7 @@ func withAgentFindings(p HostState, found []Finding) []Finding {
 	// a stale contact is the effect of another finding about the connection
 	explained := slices.ContainsFunc(slices.Concat(found, own), explains)
 	for _, f := range own {
-		if slices.Contains(checkedByDoctor, f.ID) || f.ID == finding.ContactStale && explained {
+		if slices.Contains(checkedByDoctor, f.ID) || (f.ID == finding.ContactStale && explained) {
 			continue
 		}
 		// The agent tells brokers of it. As another kind it would come back to the agent, and outlast its cause.

@@ -25,7 +25,7 @@ const seeFIPS = "allow that algorithm in sshd's configuration; if FIPS mode forb
 // accepts reports whether one of sshd's lists of algorithms has one for a key. Those of RSA have other names than the key.
 func accepts(have sshd.Settings, keyword string, key statement.Key) bool {
 	return slices.ContainsFunc(strings.Split(have.Get(keyword), ","), func(algorithm string) bool {
-		return algorithm == key.Type() || key.Type() == "ssh-rsa" && (algorithm == "rsa-sha2-256" || algorithm == "rsa-sha2-512")
+		return algorithm == key.Type() || (key.Type() == "ssh-rsa" && (algorithm == "rsa-sha2-256" || algorithm == "rsa-sha2-512"))
 	})
 }
 
@@ -74,7 +74,7 @@ func (p checker) checkCustodianAlgorithms(have sshd.Settings, fips bool) error {
 	for _, name := range slices.Sorted(maps.Keys(p.Breakglass.Custodians)) {
 		key := p.Breakglass.Custodians[name]
 		if !accepts(have, "PubkeyAcceptedAlgorithms", key) ||
-			fips && key.IsEd25519() && !accepts(have, "CASignatureAlgorithms", key) {
+			(fips && key.IsEd25519() && !accepts(have, "CASignatureAlgorithms", key)) {
 			refused = append(refused, string(name)+" ("+key.Type()+")")
 		}
 	}

@@ -78,7 +78,7 @@ func TestCustodiansKeysThatSSHDRefuses(t *testing.T) {
 	} {
 		have := sshd.ParseSettings("pubkeyacceptedalgorithms " + c.keys + "\ncasignaturealgorithms " + c.cas + "\n")
 		err := p.checkCustodianAlgorithms(have, c.fips)
-		if (err != nil) != c.refused || err != nil && !strings.Contains(err.Error(), "keys of c2 (ssh-ed25519);") {
+		if (err != nil) != c.refused || (err != nil && !strings.Contains(err.Error(), "keys of c2 (ssh-ed25519);")) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -18,7 +18,7 @@ func TestPolicyThatExpiresSoonIsFound(t *testing.T) {
 		got := checkPolicyExpiry(t.Context(), HostState{Chain: chain, Now: func() time.Time {
 			return expires.Add(-before)
 		}})
-		if want == "" && len(got) == 0 || len(got) == 1 && string(got[0].ID) == want {
+		if (want == "" && len(got) == 0) || (len(got) == 1 && string(got[0].ID) == want) {
 			continue
 		}
 		t.Errorf("%v before: %+v, want %q", before, got, want)

@@ -41,7 +41,7 @@ func TestSSHDRefusesEveryOwnAccount(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := p.ownRefusals(t.Context(), []sshd.Server{{SSH: configfiles.Debian().SSH, Args: []string{"-f", config}}}, c.holders, nil)
-		if len(got) != min(len(c.where), 1) || len(got) > 0 && got[0].Where != c.where {
+		if len(got) != min(len(c.where), 1) || (len(got) > 0 && got[0].Where != c.where) {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}

@@ -38,7 +38,7 @@ func TestFindingsOfPools(t *testing.T) {
 		}
 		found := checkPool(t.Context(), HostState{Pool: c.pool, Now: time.Now})
 		if got := slices.ContainsFunc(found, func(f Finding) bool {
-			return f.Where == "pool" && f.ID == c.id || f.Where == file && (f.ID == c.id || f.ID == finding.FileOwner && c.want)
+			return (f.Where == "pool" && f.ID == c.id) || (f.Where == file && (f.ID == c.id || (f.ID == finding.FileOwner && c.want)))
 		}); got != c.want {
 			t.Errorf("%+v: %v", c, found)
 		}

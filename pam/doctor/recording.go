@@ -242,7 +242,7 @@ var (
 // to files of an account.
 func leadsHome(line string) bool {
 	m := assignment.FindStringSubmatch(line)
-	return m != nil && (m[1] == "HOME" || slices.Contains(startVariables, m[1]) && inHome.MatchString(m[2]))
+	return m != nil && (m[1] == "HOME" || (slices.Contains(startVariables, m[1]) && inHome.MatchString(m[2])))
 }
 
 // checkPAMEnv finds the calls of pam_env by which an account decides one of startVariables.

@@ -78,7 +78,7 @@ func TestPAMEnvThatSpoilsARecording(t *testing.T) {
 	} {
 		putFile(t, conf, c.text)
 		got := checkPAMEnv([]pamLine{{c.file, "session required pam_env.so envfile=/dev/null conffile=" + conf + " " + c.options}})
-		if len(got) != min(1, len(c.where)) || len(got) > 0 && got[0].Where != c.where {
+		if len(got) != min(1, len(c.where)) || (len(got) > 0 && got[0].Where != c.where) {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
@@ -97,7 +97,7 @@ func TestShellsThatRefuseTheRecorder(t *testing.T) {
 	for shell, want := range map[string]string{"/bin/bash": "", "": "", "/bin/rbash": "recorder_overruled git",
 		"/usr/bin/git-shell": "recorder_overruled git"} {
 		got := checkRecordedShell(login{name: "git", passwd: "git:x:900:900::/srv/git:" + shell})
-		if namesOf(got) != want || want != "" && !got[0].SpoilsRecording(finding.RecordedLogins, "git") {
+		if namesOf(got) != want || (want != "" && !got[0].SpoilsRecording(finding.RecordedLogins, "git")) {
 			t.Errorf("%q: %v, want %q", shell, got, want)
 		}
 	}

@@ -20,7 +20,7 @@ import (
 func (p checker) refusalByAll(ctx context.Context, servers []sshd.Server, account string, groups []string) (first refusal) {
 	for _, s := range servers {
 		all, err := sshd.ReadConfig(s.ConfigFile())
-		if err != nil || enforce.Enforcing() && !all.IncludesOurs() {
+		if err != nil || (enforce.Enforcing() && !all.IncludesOurs()) {
 			continue
 		}
 		for _, c := range all.Origins() {

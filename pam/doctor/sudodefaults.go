@@ -45,7 +45,7 @@ func verifyOptions(option sudoers.Item) []Finding {
 	var found []Finding
 	for _, w := range wideningDefaults {
 		value, set := option[w.option]
-		if !set || w.value != nil && value != w.value || w.holds != nil && !lists(option, w.option, w.holds) {
+		if !set || (w.value != nil && value != w.value) || (w.holds != nil && !lists(option, w.option, w.holds)) {
 			continue
 		}
 		found = append(found, finding.New(finding.SudoersDefaults, w.option,

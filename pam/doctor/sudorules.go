@@ -157,7 +157,7 @@ func (p checker) ruleAbout(r sudoers.Spec) finding.Subject {
 	for _, user := range r.Users {
 		name, named := user["username"].(string)
 		if !named || name == "ALL" || user["negated"] != nil || slices.Contains(p.People, statement.Account(name)) ||
-			p.HasDirectory && !system.IsLocalSystemAccount(name) {
+			(p.HasDirectory && !system.IsLocalSystemAccount(name)) {
 			return ""
 		}
 	}

@@ -52,7 +52,7 @@ func (h Host) begins(phase, line string) bool {
 	words := strings.Fields(strings.ToLower(line))
 	pam := h.Platform.PAM
 	return len(words) > 1 &&
-		(strings.TrimPrefix(words[0], "-") == phase || words[0] == pam.Include && words[1] == pam.SharedStack(phase))
+		(strings.TrimPrefix(words[0], "-") == phase || (words[0] == pam.Include && words[1] == pam.SharedStack(phase)))
 }
 
 // firstOf returns the index of a phase's first line, or -1.

@@ -40,7 +40,7 @@ func TestWriteFileKilledAtEachSystemCall(t *testing.T) {
 	saw := map[bool]int{}
 	killed := killtest.AtEachSystemCall(t, writerEnv+"="+path, func(n int) {
 		got, err := os.ReadFile(path)
-		if err != nil && n > 1 || err == nil && string(got) != older && string(got) != newer {
+		if (err != nil && n > 1) || (err == nil && string(got) != older && string(got) != newer) {
 			t.Errorf("killed at %d: %d bytes, %v", n, len(got), err)
 		}
 		saw[string(got) == newer]++

@@ -21,7 +21,7 @@ func (h Host) keptManagers() map[string]bool {
 	kept := map[string]bool{}
 	for _, a := range h.GrantOnly {
 		unit := h.managerUnit(string(a))
-		if unit != "" && (h.acceptsManager(string(a)) || !h.StopServices && units.ReadManager(string(a), unit).InUse()) {
+		if unit != "" && (h.acceptsManager(string(a)) || (!h.StopServices && units.ReadManager(string(a), unit).InUse())) {
 			kept[unit] = true
 		}
 	}

@@ -26,7 +26,7 @@ func TestConcurrentWritesNeverMixContent(t *testing.T) {
 					t.Error(err)
 					return
 				}
-				if got, err := os.ReadFile(path); err != nil || string(got) != short && string(got) != long {
+				if got, err := os.ReadFile(path); err != nil || (string(got) != short && string(got) != long) {
 					t.Errorf("torn: %d bytes, %v", len(got), err)
 					return
 				}

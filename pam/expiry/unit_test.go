@@ -193,8 +193,8 @@ func TestFailedCallsToSystemdAreReported(t *testing.T) {
 			if reached && err == nil {
 				c.harmless--
 			}
-			if c.harmless < 0 || err != nil && (!strings.Contains(err.Error(), injected) || errors.Is(err,
-				ErrNoAnswer)) {
+			if c.harmless < 0 || (err != nil && (!strings.Contains(err.Error(), injected) || errors.Is(err,
+				ErrNoAnswer))) {
 				t.Fatalf("%s, when call %d fails: %v", name, n, err)
 			}
 		}

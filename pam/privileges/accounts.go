@@ -60,8 +60,8 @@ func parseShadow(text string) map[string]shadowLine {
 		if day, err := strconv.ParseUint(field(f, 7), 10, 31); err == nil {
 			expires = time.Unix(int64(day)*86400, 0)
 		}
-		passwords[f[0]] = shadowLine{Usable: f[1] == "" || strings.HasPrefix(f[1], "$") || len(f[1]) == 13 &&
-			!strings.ContainsAny(f[1], "!*"), Empty: f[1] == "", Changed: days, Expires: expires}
+		passwords[f[0]] = shadowLine{Usable: f[1] == "" || strings.HasPrefix(f[1], "$") || (len(f[1]) == 13 &&
+			!strings.ContainsAny(f[1], "!*")), Empty: f[1] == "", Changed: days, Expires: expires}
 	}
 	return passwords
 }

@@ -85,7 +85,7 @@ func (c Change) packageThatMade(before, after Snapshot) (pkg string, explains bo
 	now := after.Origins[c.Subject]
 	if before.Packages == nil {
 		// Nobody knows which packages are new. An agent of 0.2.0, whose snapshots have no homes, did not read them.
-		if before.Homes != nil || c.Before.Mark == "" && now.Package != after.Origins[hostProgram].Package {
+		if before.Homes != nil || (c.Before.Mark == "" && now.Package != after.Origins[hostProgram].Package) {
 			return "", false
 		}
 		old = now
@@ -128,7 +128,7 @@ var hostProgram = configfiles.Debian().Programs.Hostd
 func (a Access) isWritableBeyondRoot() bool { return a.UID != 0 || a.isShared() }
 
 // isShared reports whether somebody besides the owner and root's group can write a file.
-func (a Access) isShared() bool { return a.Mode&0o002 != 0 || a.Mode&0o020 != 0 && a.GID != 0 }
+func (a Access) isShared() bool { return a.Mode&0o002 != 0 || (a.Mode&0o020 != 0 && a.GID != 0) }
 
 // IsPossibleFor reports whether somebody who had only these uids may have made a change. In doubt it is true.
 func (c Change) IsPossibleFor(uids []uint32) bool {

@@ -46,7 +46,7 @@ func (m Machine) isRunningOrEnabled(service string) bool {
 	running, _ := filepath.Glob(m.path("/sys/fs/cgroup/*.slice/" + unit)) // the patterns are valid
 	enabled, _ := filepath.Glob(m.path("/etc/systemd/system/*.wants/" + unit))
 	target, _ := os.Readlink(m.path("/etc/systemd/system/" + unit)) // a masked unit is a link
-	return len(running) > 0 || len(enabled) > 0 && target != os.DevNull
+	return len(running) > 0 || (len(enabled) > 0 && target != os.DevNull)
 }
 
 // Finding returns the warning about the agent. accept has the names of the findings that host.yaml accepts.

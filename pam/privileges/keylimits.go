@@ -50,7 +50,7 @@ func (c *collector) judgedKeys(ctx context.Context, a system.Account, groups []s
 func (c *collector) refusalOfKey(ctx context.Context, s sshd.Settings, a system.Account, k keyLine) string {
 	forced := slices.ContainsFunc(k.Options, func(o string) bool { return strings.HasPrefix(strings.ToLower(o), "command=") })
 	switch root := s.Get("PermitRootLogin"); {
-	case a.UID == 0 && (root == "no" || root == "forced-commands-only" && !forced):
+	case a.UID == 0 && (root == "no" || (root == "forced-commands-only" && !forced)):
 		return "sshd's PermitRootLogin is " + root
 	case s.Get("PubkeyAuthentication") == "no":
 		return "sshd's PubkeyAuthentication is no"
@@ -108,7 +108,7 @@ func (c *collector) isWritable(file string, a system.Account, bit os.FileMode) b
 		if err != nil {
 			return true
 		}
-		if uid := accessOf(info).UID; info.Mode()&bit != 0 || uid != 0 && uid != a.UID {
+		if uid := accessOf(info).UID; info.Mode()&bit != 0 || (uid != 0 && uid != a.UID) {
 			return true
 		}
 		if path == filepath.Clean(a.Home) {

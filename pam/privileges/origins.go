@@ -46,9 +46,9 @@ func (m Machine) WithOrigins(ctx context.Context, now, previous Snapshot) (Snaps
 		if o.Package != "" {
 			known := unchanged && old.Matches && old.Package == o.Package && old.Target == o.Target &&
 				previous.Packages[o.Package] == now.Packages[o.Package]
-			o.Matches = known || ctx.Err() == nil && hasDigest(m.path(file), digest)
+			o.Matches = known || (ctx.Err() == nil && hasDigest(m.path(file), digest))
 		}
-		o.Preexisting = state.Kind == startFile && (unchanged && old.Preexisting || isBelow(path, newHomes...))
+		o.Preexisting = state.Kind == startFile && ((unchanged && old.Preexisting) || isBelow(path, newHomes...))
 		if o != (Origin{}) {
 			now.Origins[path] = o
 		}

@@ -60,7 +60,7 @@ func (s *scanner) walk(ctx context.Context, top string, tops map[string]bool) {
 				s.omit("%s: %v", s.machinePath(path), err)
 			}
 			return nil
-		case d.IsDir() && (path != top && tops[path] || s.isForeign(path)):
+		case d.IsDir() && ((path != top && tops[path]) || s.isForeign(path)):
 			return fs.SkipDir
 		case d.IsDir() && path != top, d.Type()&fs.ModeSymlink != 0 && !inPath:
 			return nil
@@ -74,7 +74,7 @@ func (s *scanner) walk(ctx context.Context, top string, tops map[string]bool) {
 
 func (s *scanner) isForeign(dir string) bool {
 	kind, err := guarded(&s.stalls, dir, func() (int64, error) { return fileSystemType(dir) })
-	return errors.Is(err, errStalled) || err == nil && foreignFileSystems[kind]
+	return errors.Is(err, errStalled) || (err == nil && foreignFileSystems[kind])
 }
 
 // program adds a file if it can give privileges.

@@ -134,7 +134,7 @@ func (c *collector) addSudoRules(ctx context.Context) {
 		a, found := c.accounts.Find(r.Who)
 		grants := strings.HasPrefix(r.File, configfiles.GrantRulesDir+"/g-")
 		commands := strings.Join(r.Commands, ", ")
-		if commands == "!ALL" || grants || found && a.UID == 0 || r.Who == "#0" {
+		if commands == "!ALL" || grants || (found && a.UID == 0) || r.Who == "#0" {
 			continue
 		}
 		ask := ""
@@ -254,7 +254,7 @@ func (c *collector) addUnpackaged(ctx context.Context, p Snapshot) {
 		c.failed = append(c.failed, err)
 	}
 	for path, e := range p.States {
-		if e.Kind != setuidFile && e.Kind != capabilityFile || db.files[usrMerged(path)].pkg != "" {
+		if (e.Kind != setuidFile && e.Kind != capabilityFile) || db.files[usrMerged(path)].pkg != "" {
 			continue
 		}
 		i := hostprivileges.Privilege{Kind: hostprivileges.Kind(e.Kind), Subject: path, Detail: e.Detail + ", of no package"}

@@ -30,7 +30,7 @@ func FuzzStoredAccess(f *testing.F) {
 	f.Add("mode 4755 of 1:2, capabilities 01")
 	f.Add("link to /tmp/k")
 	f.Fuzz(func(t *testing.T, detail string) {
-		if a := parseAccess(detail); a.IsKnown && parseAccess(a.String()) != a || !a.IsKnown && a != (Access{}) {
+		if a := parseAccess(detail); (a.IsKnown && parseAccess(a.String()) != a) || (!a.IsKnown && a != (Access{})) {
 			t.Errorf("%q is read as %#v", detail, a)
 		}
 	})

@@ -183,7 +183,7 @@ func (m Machine) hostMatcher(ctx context.Context, basic bool) func([]sudoers.Ite
 			}
 			is, err := path.Match(strings.ToLower(strings.ReplaceAll(word, "[!", "[^")), strings.ToLower(name))
 			answers |= hostprivileges.MatchIf(is)
-			if err != nil || strings.Contains(word, "[:") || basic && is && word != name {
+			if err != nil || strings.Contains(word, "[:") || (basic && is && word != name) {
 				return hostprivileges.Maybe
 			}
 		}

@@ -37,7 +37,7 @@ func (o *outbox) groupsOf(reports []statement.Report) (groups []group) {
 		isRoutine := mayBatch && r.What.IsRoutine() && r.Grant != ""
 		at, isOpen := ofGrant[r.Grant]
 		if !isRoutine || !isOpen || at < ofSession[r.Session] || len(groups[at].reports) == statement.MaxBatch ||
-			at < len(groups)-1 && r.At > groups[at].reports[0].At.Add(maxLead) {
+			(at < len(groups)-1 && r.At > groups[at].reports[0].At.Add(maxLead)) {
 			at = len(groups)
 			groups = append(groups, group{})
 		}

@@ -136,7 +136,7 @@ func (w *escapeWatcher) find(stem broker.Stem, b baseline) []string {
 			continue
 		}
 		uid, err := w.realUID(pid)
-		if err != nil || uid != 0 && !slices.Contains(b.Uids, uid) {
+		if err != nil || (uid != 0 && !slices.Contains(b.Uids, uid)) {
 			continue
 		}
 		group := w.cgroup(pid)
@@ -197,7 +197,7 @@ func (w *escapeWatcher) cgroup(pid int) string {
 	group := ""
 	for line := range strings.Lines(string(data)) {
 		parts := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		if len(parts) != 3 || parts[0] != "0" && parts[1] != "name=systemd" {
+		if len(parts) != 3 || (parts[0] != "0" && parts[1] != "name=systemd") {
 			continue
 		}
 		if group == "" || group == "/" || strings.Contains(parts[2], "/pim-g-") {

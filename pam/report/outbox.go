@@ -105,7 +105,7 @@ func (o *outbox) Put(report statement.Report) {
 	if o.queue == nil {
 		o.queue = &queue{copy: o.spool.NewQueueCopy()}
 	}
-	if n := len(o.queue.reports); n < o.maxQueued || isKept(report.What) && n < o.maxQueued*3/2 {
+	if n := len(o.queue.reports); n < o.maxQueued || (isKept(report.What) && n < o.maxQueued*3/2) {
 		o.queue.add(report, o.clock.Now())
 	} else {
 		o.queue.drop()

@@ -97,7 +97,7 @@ func FuzzQueueCopy(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, data []byte, lastUsed uint64) {
 		q, unused := parseQueue(data, lastUsed)
-		if len(q.positions) != len(q.reports) || !slices.IsSorted(q.positions) || len(unused) > 0 && unused[0] <= lastUsed {
+		if len(q.positions) != len(q.reports) || !slices.IsSorted(q.positions) || (len(unused) > 0 && unused[0] <= lastUsed) {
 			t.Errorf("%q is read as %+v, %v", data, q, unused)
 		}
 	})

@@ -55,7 +55,7 @@ func (f EntryFiles) recordings(after, last uint64) []string {
 	if last > after {
 		missing = last - after - uint64(len(items))
 	}
-	if last < after || missing > 0 || err != nil && !os.IsNotExist(err) {
+	if last < after || missing > 0 || (err != nil && !os.IsNotExist(err)) {
 		items = append(items, fmt.Sprintf("%ssome of sudo's recordings were removed from %s, or cannot be read",
 			statement.ItemMissing, f.Recordings))
 	}

@@ -286,7 +286,7 @@ func (o *outbox) sendNext(ctx context.Context, l *listing, at int,
 	}
 	switch {
 	case errors.Is(err, errChanged) || errors.Is(err, storage.ErrHung) || broker.KindOf(err) == broker.Unavailable ||
-		err != nil && ctx.Err() != nil:
+		(err != nil && ctx.Err() != nil):
 		return err
 	case broker.KindOf(err) == broker.Conflict && o.renumbered < 2:
 		return o.renumber(err)

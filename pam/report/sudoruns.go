@@ -215,7 +215,7 @@ func (r *sudoRuns) match(now time.Duration) {
 		return
 	}
 	wall := r.clock.Wall()
-	isLogged := len(r.lines) > 0 || r.agent.SudoLogsRuns() && r.file.HasRoom()
+	isLogged := len(r.lines) > 0 || (r.agent.SudoLogsRuns() && r.file.HasRoom())
 	r.sessions = slices.DeleteFunc(r.sessions, func(s *system.Session) bool {
 		switch {
 		case !isLogged:

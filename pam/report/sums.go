@@ -134,7 +134,7 @@ func (s sums) hasDue(now statement.Time) bool {
 // sendSum sends the sum that is signed. One that brokers refuse leaves a gap.
 func (o *outbox) sendSum(ctx context.Context, submit func(context.Context, statement.Proof) error) error {
 	switch err := submit(ctx, *o.sums.Sending); {
-	case broker.KindOf(err) == broker.Unavailable || err != nil && ctx.Err() != nil:
+	case broker.KindOf(err) == broker.Unavailable || (err != nil && ctx.Err() != nil):
 		return err
 	case err != nil:
 		o.log.Warn("the broker refused a summary of reports; it is not sent again", "error", err)

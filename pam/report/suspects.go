@@ -32,7 +32,7 @@ func (w *residueWatcher) noteWaysToRoot(found privileges.Scan) {
 	}
 	var asRoot []uint32
 	for _, p := range found.Standing {
-		if p.Void || p.Kind != hostprivileges.KindGroup && p.Kind != hostprivileges.KindSudoRule && p.Kind != hostprivileges.KindExempt {
+		if p.Void || (p.Kind != hostprivileges.KindGroup && p.Kind != hostprivileges.KindSudoRule && p.Kind != hostprivileges.KindExempt) {
 			continue
 		}
 		if uid, err := w.Lookup(statement.Account(p.Subject)); err == nil {
@@ -122,7 +122,7 @@ func (w *residueWatcher) attribute(b baseline, enforcing bool, found []finding, 
 	defer w.mu.Unlock()
 	var possible, impossible []finding
 	for _, f := range found {
-		if !enforcing || b.reach.covers(f.Change) && !(f.early && b.idleAtFirst) {
+		if !enforcing || (b.reach.covers(f.Change) && !(f.early && b.idleAtFirst)) {
 			possible = append(possible, f)
 		} else {
 			impossible = append(impossible, f)

@@ -40,7 +40,7 @@ func (f *Forgotten) Add(request broker.RequestSpan, now statement.Time) {
 		f.Expired = f.Expired.Join(request)
 		return
 	}
-	if _, listed := f.Early[request.Person]; request.Person == "" || !listed && len(f.Early) >= maxEarly {
+	if _, listed := f.Early[request.Person]; request.Person == "" || (!listed && len(f.Early) >= maxEarly) {
 		request.Person = ""
 		f.Anybody = f.Anybody.Join(request)
 		return

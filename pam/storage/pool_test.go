@@ -89,7 +89,7 @@ func TestATokenIsReplacedOnlyByOneForTheSameHostAndPool(t *testing.T) {
 			must(t, s.Put(nil, EnrolledFile))
 		}
 		if err := s.ReplaceToken(c.next); (err == nil) != (c.refusal == "") ||
-			err != nil && !strings.Contains(err.Error(), c.refusal) {
+			(err != nil && !strings.Contains(err.Error(), c.refusal)) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

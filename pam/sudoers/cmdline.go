@@ -67,6 +67,6 @@ func (r Run) MayMatch(rules []policy.SudoRule) []policy.Command {
 		}
 		program, arguments, _ := strings.Cut(string(command), " ")
 		typed := strings.Join(r.Words[1:], " ")
-		return path.Base(program) != path.Base(r.Words[0]) || typed != arguments && typed != `""`
+		return path.Base(program) != path.Base(r.Words[0]) || (typed != arguments && typed != `""`)
 	})
 }

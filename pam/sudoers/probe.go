@@ -101,7 +101,7 @@ func (t Tools) isLogFree(ctx context.Context) (bool, error) {
 	return t.lacksDefaults(ctx, func(d Defaults) bool {
 		isOurs := slices.ContainsFunc(d.Options, func(o Item) bool { return o["logfile"] == t.Log || o["logfile"] == FormerLog })
 		return !isOurs && slices.ContainsFunc(d.Options, func(o Item) bool {
-			return o["logfile"] != nil && o["logfile"] != false || o["log_format"] != nil
+			return (o["logfile"] != nil && o["logfile"] != false) || o["log_format"] != nil
 		})
 	})
 }

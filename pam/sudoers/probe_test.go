@@ -201,8 +201,8 @@ func TestBasicSudoGetsOnlyNamesAndPatternsThatItReadsCorrectly(t *testing.T) {
 		given := Tools{Basic: c.basic, Visudo: visudoExiting(t, c.code, `brien*|*a\*z`)}
 		names := given.CheckNames(t.Context(), c.account)
 		patterns := given.CheckPatterns(t.Context(), c.patterns)
-		if [2]bool{names == nil, patterns == nil} != c.want || names != nil && errors.Is(names,
-			ErrNoAnswer) != (c.code == 2) {
+		if [2]bool{names == nil, patterns == nil} != c.want || (names != nil && errors.Is(names,
+			ErrNoAnswer) != (c.code == 2)) {
 			t.Errorf("%+v: %v; %v", c, names, patterns)
 		}
 	}

@@ -214,8 +214,8 @@ func roleFor(s ledger.Snapshot, r request) (found statement.RoleName, fits bool)
 	best := notCovered
 	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
 		role := doc.Roles[name]
-		if r.Role != name && (r.Role != "" || role.Emergency) || !role.Hosts.Selects(s.Host.Name, s.Host.Labels) ||
-			role.SudoFrom != "" || !doc.Eligible(person, name) && !(mayBeInDirectory && agent.IsForDirectory(doc, role)) {
+		if (r.Role != name && (r.Role != "" || role.Emergency)) || !role.Hosts.Selects(s.Host.Name, s.Host.Labels) ||
+			role.SudoFrom != "" || (!doc.Eligible(person, name) && !(mayBeInDirectory && agent.IsForDirectory(doc, role))) {
 			continue
 		}
 		if fit := coverageOf(role.Sudo, r); fit > best {

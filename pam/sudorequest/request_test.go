@@ -173,7 +173,7 @@ func TestIneligibleRequestIsNotReported(t *testing.T) {
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			got := hosttest.NewCaller(t, c.real, c.effective).Ask(s.asks, c.q)
-			if got.Allow || got.Seconds > 0 || !strings.Contains(got.Text, c.want) || c.want == "" && got.Text != "" {
+			if got.Allow || got.Seconds > 0 || !strings.Contains(got.Text, c.want) || (c.want == "" && got.Text != "") {
 				t.Errorf("%+v, want %q", got, c.want)
 			}
 		})

@@ -69,7 +69,7 @@ func TestOnlyExistingCgroupsAreFound(t *testing.T) {
 	}
 	trees := []Hierarchy{"/nonexistent", Hierarchy(parent)}
 	for group, want := range map[string]bool{"/" + name: true, name: false, "/" + name + "/../" + name: false} {
-		if c, err := FindCgroup(trees, group); (err == nil) != want || want && len(c.Dirs) != 1 {
+		if c, err := FindCgroup(trees, group); (err == nil) != want || (want && len(c.Dirs) != 1) {
 			t.Errorf("%s: %v, %v", group, c, err)
 		}
 	}

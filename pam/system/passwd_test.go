@@ -77,7 +77,7 @@ func TestPasswdHasOnlyWellFormedLines(t *testing.T) {
 func TestUnreadablePasswdGivesNoUID(t *testing.T) {
 	u := NewUIDs(t.TempDir())
 	for _, account := range []statement.Account{"nobody-at-all", ""} {
-		if uid, err := u.Lookup(account); err == nil || account == "" && err != ErrNoAccount {
+		if uid, err := u.Lookup(account); err == nil || (account == "" && err != ErrNoAccount) {
 			t.Errorf("%q: %d, %v", account, uid, err)
 		}
 	}

@@ -49,7 +49,7 @@ func (a *Archive) Append(ctx context.Context, record audit.Source, signed audit.
 
 func (a *Archive) begin(record audit.Source, signed audit.Signed, size uint64, isLost bool) (writer, Period, error) {
 	before := a.Newest()
-	if size <= before.Size || size-before.Size > maxSpan && !isLost {
+	if size <= before.Size || (size-before.Size > maxSpan && !isLost) {
 		return writer{}, Period{}, fmt.Errorf("a period cannot span the events %d to %d", before.Size, size)
 	}
 	return writer{a, tiles.Cached(record, audit.Width), signed.LogHead, sums{}}, Period{Format: format, Deployment: a.chain.Deployment(),

@@ -121,7 +121,7 @@ type search struct {
 
 func (s *search) needsRequestsOf(p Period, l *links) bool {
 	next, _ := slices.BinarySearch(s.named, p.First)
-	return s.ID != "" || next < len(s.named) && s.named[next] < p.Size || s.hasLaterThatFits() ||
+	return s.ID != "" || (next < len(s.named) && s.named[next] < p.Size) || s.hasLaterThatFits() ||
 		s.touches(thread{From: l.From, Until: l.Until, Events: []uint64{p.First, p.Size - 1}})
 }
 
@@ -168,7 +168,7 @@ func (s *search) touches(t thread) bool {
 	if t.IsEntry && t.Begins && !t.Left {
 		t.Until = max(t.Until, s.Since)
 	}
-	return s.First < s.end && (s.Overlaps(t.From, t.Until) || t.Events[0] < s.End && t.Events[len(t.Events)-1] >= s.First)
+	return s.First < s.end && (s.Overlaps(t.From, t.Until) || (t.Events[0] < s.End && t.Events[len(t.Events)-1] >= s.First))
 }
 
 func (s *search) addIfFits(t thread) {

@@ -51,7 +51,7 @@ func TestTheIndexGivesTheAnswersOfTheWholeRecordFromFewEvents(t *testing.T) {
 	for _, l := range lookups {
 		found, err := a.EventsFor(t.Context(), l, a.Newest().Size, nil)
 		must(t, err)
-		some, got := answer(l.Question, func(index uint64) bool { return index >= l.First && index < l.End || slices.Contains(found, index) })
+		some, got := answer(l.Question, func(index uint64) bool { return (index >= l.First && index < l.End) || slices.Contains(found, index) })
 		if _, want := answer(l.Question, always); got != want || len(some) == 0 || len(found) > 40 {
 			t.Errorf("%+v reads %v too, and gives\n%s\nwant\n%s", l, found, got, want)
 		}

@@ -61,6 +61,6 @@ func (a *Archive) linksOfLost(ctx context.Context, p Period) (links, error) {
 
 // needsLost reports whether an answer would lack events of a lost period.
 func (s *search) needsLost(p Period, l *links) bool {
-	return s.ID == "" && s.First < p.Size && s.End > p.First || s.hasLaterThatFits() ||
+	return (s.ID == "" && s.First < p.Size && s.End > p.First) || s.hasLaterThatFits() ||
 		slices.ContainsFunc(l.Threads, func(t *thread) bool { return s.fits(s.withLater(*t)) })
 }

@@ -122,7 +122,7 @@ func parsePeriod(data []byte, number int, chain policy.Chain) (p Period, err err
 	again, err := p.encode()
 	switch {
 	case err != nil || !bytes.Equal(again, data) || p.Format != format || p.Number != number || p.First >= p.Size ||
-		p.Size-p.First > maxSpan && !p.Lost || p.First%audit.Width != 0 || p.Size%audit.Width != 0:
+		(p.Size-p.First > maxSpan && !p.Lost) || p.First%audit.Width != 0 || p.Size%audit.Width != 0:
 		return p, fmt.Errorf("it was altered or truncated: it is not a valid manifest for period %d", number)
 	case p.Deployment != chain.Deployment():
 		return p, fmt.Errorf("%w, %s", ErrForeign, p.Deployment)

@@ -241,7 +241,7 @@ func FuzzDecryptedFile(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for _, file := range [][]byte{data, inside(data)} {
 			_, all, err := readInside(file)
-			if err != nil && !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrForeign) ||
+			if (err != nil && !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrForeign)) ||
 				slices.ContainsFunc(all, func(leaf []byte) bool { return len(leaf) > maxLeaf }) {
 				t.Errorf("%d leaves, %v", len(all), err)
 			}

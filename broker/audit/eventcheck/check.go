@@ -97,7 +97,7 @@ func (s Subject) allows(doc *policy.Document, by fsm.Signer, body statement.Body
 			// Only a replay knows which alert demanded the review, and that decides whether approvers could have given it.
 			usual := broker.Review{Person: s.Holder.Person, Role: s.Role}
 			forAuditors := broker.Review{Person: s.Holder.Person, Role: s.Role, Alert: policy.FastApproval}
-			return fsm.MayReview(doc, usual, by.Person) || len(doc.Roles[s.Role].OnAlert) > 0 && fsm.MayReview(doc, forAuditors, by.Person)
+			return fsm.MayReview(doc, usual, by.Person) || (len(doc.Roles[s.Role].OnAlert) > 0 && fsm.MayReview(doc, forAuditors, by.Person))
 		}
 		var entry fsm.Entry
 		for _, custodian := range s.Custodians {

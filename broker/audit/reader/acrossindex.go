@@ -141,7 +141,7 @@ func (x *acrossIndex) around(at statement.Time, isLate func(index uint64) bool,
 	read func(index uint64) (event.Event, error)) (first, end uint64, err error) {
 	d := x.record.dropped
 	size := x.record.Signed.Size
-	if d.Until != 0 && d.Until < at || d.Until == 0 && d.Size < size && !isLate(d.Size) {
+	if (d.Until != 0 && d.Until < at) || (d.Until == 0 && d.Size < size && !isLate(d.Size)) {
 		return d.Size, size, nil
 	}
 	a, err := d.archive()

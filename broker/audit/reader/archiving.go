@@ -52,7 +52,7 @@ func (l *Logs) ChooseEnds(ctx context.Context, a *archive.Archive, r Log, latest
 	}
 	events := Selection{record: tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}}
 	e, err := events.event(newest.Size + audit.Width - 1)
-	if err != nil || e.Head().At > latest && e.Head().At <= l.config.clock() { // a later time is from before a restore
+	if err != nil || (e.Head().At > latest && e.Head().At <= l.config.clock()) { // a later time is from before a restore
 		return nil, err
 	}
 	checks := l.Checks(r)

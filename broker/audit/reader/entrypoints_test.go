@@ -407,7 +407,7 @@ func (b *storeServer) recordings(r *http.Request) any {
 	to := statement.Time(must(strconv.Atoi(query.Get("to"))))
 	all := slices.SortedFunc(maps.Keys(*b.pieces.Load()), api.Recording.Compare)
 	return api.Recordings{Recordings: slices.DeleteFunc(all, func(one api.Recording) bool {
-		return grant != "" && one.Grant != grant || host != "" && one.Host != host || one.Began < from || to != 0 && one.Began >= to
+		return (grant != "" && one.Grant != grant) || (host != "" && one.Host != host) || one.Began < from || (to != 0 && one.Began >= to)
 	})}
 }
 

@@ -38,7 +38,7 @@ func TestARevokedGrantCountsUntilItsHostsReportItsEnd(t *testing.T) {
 		h.Now = c.q.Since + 60 - hour // the auditor asks a minute into the period
 		for _, noIndex := range []bool{false, true} {
 			got, err := h.answer(t, Selection{Question: c.q, NoIndex: noIndex}, logs)
-			if err != nil || len(got.Grants) != 0 || reasonsOf(got.Verdict) != c.want || c.want != "" && got.Verdict.Reasons[0].Grant != g.ID {
+			if err != nil || len(got.Grants) != 0 || reasonsOf(got.Verdict) != c.want || (c.want != "" && got.Verdict.Reasons[0].Grant != g.ID) {
 				t.Errorf("%s, no index %t: %v, %+v", name, noIndex, err, got)
 			}
 		}

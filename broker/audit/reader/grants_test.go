@@ -211,7 +211,7 @@ func TestOneGrantIsFoundByItsID(t *testing.T) {
 	r := newStory(t)
 	for id, want := range map[string]broker.Kind{"e-1@db1": "", "e-2@db1": broker.Missing, "g-": broker.Conflict} {
 		if found, err := r.selection(summary.Question{ID: id}).Grants(); broker.KindOf(err) != want ||
-			err == nil && (len(found) != 1 || found[0].ReviewedBy != "frank" || len(found[0].Events) != 3) {
+			(err == nil && (len(found) != 1 || found[0].ReviewedBy != "frank" || len(found[0].Events) != 3)) {
 			t.Errorf("%s: %v, %v", id, found, err)
 		}
 	}

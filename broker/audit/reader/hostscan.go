@@ -28,7 +28,7 @@ var errEnough = errors.New("enough events were read")
 // scanHosts runs scans. Most of them are expected to be done with the events up to a horizon.
 func (s *Selection) scanHosts(scans []*hostScan, horizon statement.Time) error {
 	slices.SortStableFunc(scans, func(a, b *hostScan) int { return cmp.Compare(a.since, b.since) })
-	if s.index == nil || s.indexes != nil && s.indexes.isGone {
+	if s.index == nil || (s.indexes != nil && s.indexes.isGone) {
 		return s.scanTogether(scans, 0)
 	}
 	if len(scans) > fewHosts { // the earliest may begin long before the rest
@@ -93,7 +93,7 @@ func (s *Selection) feed(p plan, scans []*hostScan, horizon statement.Time) erro
 				delete(running, host)
 			}
 		}
-		if len(running) == 0 || horizon != 0 && e.Head().At > horizon {
+		if len(running) == 0 || (horizon != 0 && e.Head().At > horizon) {
 			next = e.Head().Index + 1
 			return errEnough
 		}

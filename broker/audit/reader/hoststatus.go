@@ -122,7 +122,7 @@ func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 		return silent("is not connected to a broker")
 	case tally.Backlog:
 		return silent("is still sending earlier reports")
-	case (hasTally || m.hasTallies && s.statuses.of != nil) && tally.At < s.now.Add(-hostverify.Slack):
+	case (hasTally || (m.hasTallies && s.statuses.of != nil)) && tally.At < s.now.Add(-hostverify.Slack):
 		return silent("has not recently confirmed that it has sent all its reports")
 	}
 	return nil

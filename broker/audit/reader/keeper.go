@@ -106,7 +106,7 @@ func (w *watch) see(r statement.Report) {
 	case isOwn && r.What == statement.SessionOpened:
 		w.sessions[r.Session] = true
 	case isOwn && r.What == statement.CommandRan:
-		w.isShared = w.isShared || r.Session != "" && !w.sessions[r.Session]
+		w.isShared = w.isShared || (r.Session != "" && !w.sessions[r.Session])
 	case isOwn && r.What == statement.GrantEnded && !w.isShared:
 		w.isEnded = true
 	case r.At > w.until.Add(verify.Slack) && hostverify.IsInTurn(r):

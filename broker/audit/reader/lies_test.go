@@ -77,7 +77,7 @@ var aimedMoves = []move{
 		l.dropUnreportedChunks()
 	}},
 	{"drop a host", func(l *lie) {
-		l.choose(func(a *access) bool { return len(a.Labels) > 0 && len(a.commands) > 0 || a == l.accesses[0] })
+		l.choose(func(a *access) bool { return (len(a.Labels) > 0 && len(a.commands) > 0) || a == l.accesses[0] })
 		host := pick(l.scenario, l.victim.hosts...)
 		l.drop(func(e event.Event) bool { return summary.SubjectOf(e).Host == host })
 	}},

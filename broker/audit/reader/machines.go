@@ -82,7 +82,7 @@ func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 		m.hasTallies = hoststate.SignsTallies(r.Version)
 	}
 	for _, one := range r.Each() {
-		m.isClosed = m.isClosed || one.At >= p.end && hostverify.IsInTurn(one)
+		m.isClosed = m.isClosed || (one.At >= p.end && hostverify.IsInTurn(one))
 	}
 }
 

@@ -99,7 +99,7 @@ func (l *Logs) History(ctx context.Context, id string) (History, error) {
 		text, holds := signatures(e.Event, log.failedAt)
 		holds = holds && (log.err == nil || log.failedAt != NoIndex) // else the tree itself is wrong, and no event is known to be in it
 		for row := range e.row.Each {
-			if row.Thread() == h.ID || row.Entry == id || stem != "" && refusedStem(e.Event.Event) == stem {
+			if row.Thread() == h.ID || row.Entry == id || (stem != "" && refusedStem(e.Event.Event) == stem) {
 				h.Rows = append(h.Rows, Row{row, e.Event, text, holds})
 			}
 		}
@@ -160,7 +160,7 @@ func (l *Logs) replayLog(r Log, from *carryover.Carryover, id string) (eventLog,
 		isEmpty = false
 		log.addIfAbout(id, f, e)
 	})
-	if isEmpty || log.err != nil && !errors.Is(log.err, ErrFailed) {
+	if isEmpty || (log.err != nil && !errors.Is(log.err, ErrFailed)) {
 		return log, log.err
 	}
 	return log, nil
@@ -171,7 +171,7 @@ func (l *eventLog) addIfAbout(id string, f *summary.Follower, e verifylog.Event)
 	q := summary.Question{ID: id}
 	row := summary.Of(e.Event)
 	refused := refusedStem(e.Event)
-	isAbout := q.HasThread(row.Thread()) || row.Entry == id || refused != "" && q.HasThread(string(refused.Request()))
+	isAbout := q.HasThread(row.Thread()) || row.Entry == id || (refused != "" && q.HasThread(string(refused.Request())))
 	if isAbout || row.Thread() == "" {
 		row, _ = f.Row(e.Event)
 	}

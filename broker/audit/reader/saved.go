@@ -72,7 +72,7 @@ func (l *Logs) Save(signed audit.Signed, epoch uint64) error {
 // newestSaved returns the longest saved checkpoint of the newest epoch; zero if there is none.
 func (l *Logs) newestSaved() (newest verifylog.Seen) {
 	for _, seen := range l.saved {
-		if seen.Epoch > newest.Epoch || seen.Epoch == newest.Epoch && seen.Size > newest.Size {
+		if seen.Epoch > newest.Epoch || (seen.Epoch == newest.Epoch && seen.Size > newest.Size) {
 			newest = seen
 		}
 	}

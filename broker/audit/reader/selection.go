@@ -129,7 +129,7 @@ func (s *Selection) checkNames() error {
 		_, isCustodian := doc.Custodians()[policy.CustodianName(s.Person)]
 		hasRole = hasRole || isRole
 		hasPerson = hasPerson || isCustodian || len(doc.People[s.Person].Keys) > 0 || doc.Machines[s.Person].Issuer != "" ||
-			s.Person.FromDirectory() && len(doc.Issuers) > 0
+			(s.Person.FromDirectory() && len(doc.Issuers) > 0)
 		if hasPerson && hasRole {
 			break
 		}

@@ -63,7 +63,7 @@ func (x *trial) mistakes(l *lie) (all []mistake) {
 			m.entry = entry.name
 			m.asked = s
 			m.lie = l
-			m.isWhole = m.isWhole || strings.HasPrefix(m.id, "g-") && !m.isInvented && !l.opens(m.id)
+			m.isWhole = m.isWhole || (strings.HasPrefix(m.id, "g-") && !m.isInvented && !l.opens(m.id))
 			all = append(all, m)
 		}
 	}

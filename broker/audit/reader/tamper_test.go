@@ -45,25 +45,25 @@ var limits = []limit{
 		return m.entry == "verify" && !m.isInvented && (m.isWhole || m.aspect == activity)
 	}},
 	{"A grant or session, from a question about a user, role or request", func(m mistake, _ *access) bool {
-		return m.isWhole && (m.asked.Person != "" || m.asked.Role != "" || m.entry == "show" && !m.lie.showsUse(m.id))
+		return m.isWhole && (m.asked.Person != "" || m.asked.Role != "" || (m.entry == "show" && !m.lie.showsUse(m.id)))
 	}},
 	{"A grant that nobody used", func(m mistake, a *access) bool {
-		return a.id != "" && len(a.firstUse) == 0 && (m.isWhole || !m.isInvented && m.aspect == activity)
+		return a.id != "" && len(a.firstUse) == 0 && (m.isWhole || (!m.isInvented && m.aspect == activity))
 	}},
 	{"A host that no listed grant names", func(m mistake, a *access) bool {
 		isHidden := func(host statement.HostName) bool { return m.lie.hides(host, a) }
 		if m.isWhole {
 			return m.holdsForEachHost(a, isHidden)
 		}
-		return m.aspect == activity && len(a.Labels) > 0 && (m.host == "" && slices.ContainsFunc(a.hosts, isHidden) || !m.isInvented && isHidden(m.host))
+		return m.aspect == activity && len(a.Labels) > 0 && ((m.host == "" && slices.ContainsFunc(a.hosts, isHidden)) || (!m.isInvented && isHidden(m.host)))
 	}},
 	{"The newest reports of a host that signs no tallies", func(m mistake, a *access) bool {
 		return m.isWhole && m.holdsForEachHost(a, func(host statement.HostName) bool {
-			return m.lie.hides(host, a) || host == m.lie.oldHost && m.lie.lastReport(host) < a.firstUse[host]
+			return m.lie.hides(host, a) || (host == m.lie.oldHost && m.lie.lastReport(host) < a.firstUse[host])
 		})
 	}},
 	{"A revocation, return or review", func(m mistake, _ *access) bool {
-		return m.aspect == review && !m.isInvented || m.isOfEnd() && m.shownEnd() == nil
+		return (m.aspect == review && !m.isInvented) || (m.isOfEnd() && m.shownEnd() == nil)
 	}},
 	{"An end that nobody signs", func(m mistake, _ *access) bool {
 		revoked, is := m.shownEnd().(*event.GrantRevoked)

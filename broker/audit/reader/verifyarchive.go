@@ -105,7 +105,7 @@ func checkBelongs(a *archive.Archive, r Log, isCopy bool) error {
 		return nil // its own verdict says so
 	}
 	err := a.CheckAgrees(r.Source, r.Signed.LogHead)
-	if errors.Is(err, audit.ErrForked) || !isCopy && r.Signed.Size < a.Newest().Size {
+	if errors.Is(err, audit.ErrForked) || (!isCopy && r.Signed.Size < a.Newest().Size) {
 		for _, p := range a.Periods() {
 			if audit.Extends(r.Source, p.LogHead, r.Signed.LogHead) != nil {
 				return archive.Damage{{Where: archive.ManifestName(p.Number), Index: tiles.NoIndex, Err: audit.ErrForked,

@@ -66,7 +66,7 @@ func TestRestoreSettlesAClockThatRanAhead(t *testing.T) {
 	begun := whole.state().Epoch().Begun
 	whole.leaves = slices.DeleteFunc(whole.leaves, func(leaf []byte) bool {
 		event, err := event.Decode(leaf)
-		return err != nil || event.Head().Index > uint64(whole.epoch()) && event.Head().At > begun
+		return err != nil || (event.Head().Index > uint64(whole.epoch()) && event.Head().At > begun)
 	})
 	r := whole.record()
 	r.Now = begun.Add(10) // the auditor lives in the time that the operator began again
@@ -145,7 +145,7 @@ func TestRestoreMayLeaveOutEventsWithAReason(t *testing.T) {
 		r := o.record()
 		r.Before = []Seen{{Signed: seen, Epoch: c.epoch}}
 		_, err := Verify(r, nil)
-		if c.says == "" && err != nil || c.says != "" && (err == nil || !strings.Contains(err.Error(), c.says)) {
+		if (c.says == "" && err != nil) || (c.says != "" && (err == nil || !strings.Contains(err.Error(), c.says))) {
 			t.Errorf("%s: what frank saw: %v, want %q", what, err, c.says)
 		}
 		backup, err := VerifyLeaves(o.backup())
@@ -154,7 +154,7 @@ func TestRestoreMayLeaveOutEventsWithAReason(t *testing.T) {
 		}
 		o.file(o.reportIn(c.epoch, seen.LogHead), o.state().Now())
 		_, err = Verify(o.record(), nil)
-		if c.says == "" && err != nil || c.says != "" && err == nil {
+		if (c.says == "" && err != nil) || (c.says != "" && err == nil) {
 			t.Errorf("%s: what web1 saw: %v", what, err)
 		}
 	}

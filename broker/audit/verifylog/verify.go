@@ -241,7 +241,7 @@ func (run *verification) checkEnd(r Record) *tiles.Fault {
 	}
 	own := state.Chain().Ref()
 	pinned := r.Pinned.Ref()
-	if r.Signed.Size > 0 && r.Pinned.Place(own) == policy.Foreign || state.Chain().Place(pinned) == policy.Foreign {
+	if (r.Signed.Size > 0 && r.Pinned.Place(own) == policy.Foreign) || state.Chain().Place(pinned) == policy.Foreign {
 		return &tiles.Fault{Index: tiles.NoIndex,
 			Why: fmt.Sprintf("the policy in this audit log (revision %d) is not the one that you pinned (revision %d)",
 				own.Revision, pinned.Revision)}

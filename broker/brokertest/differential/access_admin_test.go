@@ -88,7 +88,7 @@ func (a *accessCase) withKeyAsCA(key statement.Key) *generate.Deployment {
 func compareOrders() error {
 	for number := range uint64(3) {
 		for at := range statement.Time(3) {
-			isLater := number > 1 || number == 1 && at > 1
+			isLater := number > 1 || (number == 1 && at > 1)
 			block := broker.BlockOrder{Revision: number, Created: at}.After(broker.BlockOrder{Revision: 1, Created: 1})
 			restore := broker.RestoreFollows(statement.Restore{Epoch: number, Head: statement.Head{Created: at}},
 				statement.Restore{Epoch: 1, Head: statement.Head{Created: 1}})

@@ -225,7 +225,7 @@ func (a *accessCase) comparePins(claim hostverify.Claim, proof statement.Proof, 
 	}
 	d.Revise(doc)
 	host, err := claim.Verify(hostverify.Trust{Chain: d.Chain}, false)
-	if isPinned && cmp.Or(err, host.Doubt()) != nil || !isPinned && err == nil {
+	if (isPinned && cmp.Or(err, host.Doubt()) != nil) || (!isPinned && err == nil) {
 		return fmt.Errorf("pinned: %t, but the enrolment gives %v and the doubt %v", isPinned, err, host.Doubt())
 	}
 	a.Count(map[bool]string{true: "enrolment: pinned", false: "enrolment: left out of the pins"}[isPinned])

@@ -183,7 +183,7 @@ func (s *policySearch) expectOfOperator(o, file exposure.OperatorKey) {
 		"enrol and remove hosts":  manages,
 		"with an operator grant":  manages && o.Manages == exposure.ManagesWithGrant,
 		"block any user":          isFirst,
-		"read the audit log":      isFirst || o.Reads && !file.Reads,
+		"read the audit log":      isFirst || (o.Reads && !file.Reads),
 		"with an admin grant":     isFirst && !o.Reads,
 		"sign a restore":          o.Restores && !file.Restores,
 		"unblock other users":     o.Unblocks && !file.Unblocks,

@@ -126,8 +126,8 @@ func (s *policySearch) compareProviders() {
 				"provider: reviews":      p.Reviews,
 				"provider: approves all": p.ApprovesAll, "provider: approves some": p.Approves && !p.ApprovesAll,
 				"provider: fakes MFA":                        p.FakesMFA,
-				"provider: less than the role's names allow": byNames.Asks && !p.Asks || byNames.Opens && !p.Opens,
-				"provider: more than the role's names allow": !byNames.Asks && p.Asks || !byNames.Opens && p.Opens})
+				"provider: less than the role's names allow": (byNames.Asks && !p.Asks) || (byNames.Opens && !p.Opens),
+				"provider: more than the role's names allow": (!byNames.Asks && p.Asks) || (!byNames.Opens && p.Opens)})
 		}
 	}
 	isAuditor := s.compareAuditors()
@@ -136,7 +136,7 @@ func (s *policySearch) compareProviders() {
 		if s.printed.says(role.name, "a compromised identity provider could do nothing") {
 			s.Count("provider: nothing")
 			s.compare(fmt.Sprintf("role %s, whether any provider could do anything", role.name), false,
-				touched[role.name] || isAuditor && role.role.Emergency || slices.Contains(poolRoles, role.name))
+				touched[role.name] || (isAuditor && role.role.Emergency) || slices.Contains(poolRoles, role.name))
 		}
 	}
 }
@@ -344,7 +344,7 @@ func (s *policySearch) searchOperator(by generate.Actor) exposure.OperatorKey {
 		if a.opens && role.role.Admin == statement.Operator {
 			holding = s.doc.Holding(by.Person, statement.Operator)
 		}
-		o.Reads = o.Reads || a.opens && role.role.Admin != ""
+		o.Reads = o.Reads || (a.opens && role.role.Admin != "")
 		s.compare("whether an operator can revoke", true, broker.MayRevoke(s.doc, by.Person, role.name))
 	}
 	o.Reads = o.Reads ||

@@ -284,7 +284,7 @@ func (h *history) offerRival() error {
 	isFork := isValid && !isKnown && step.By == model.ByStewards && h.by[number-1] == model.ByStewards
 	_, err := generate.Pick(h.Rand, h.d.Chain.Advance, h.d.Chain.Adopt, h.d.Chain.CatchUp)(p)
 	if err == nil || errors.Is(err, policy.ErrAnnounced) || errors.Is(err, policy.ErrFork) != isFork ||
-		isValid && errors.Is(err, policy.ErrKnown) != isKnown {
+		(isValid && errors.Is(err, policy.ErrKnown) != isKnown) {
 		return fmt.Errorf("the model says %q, by %q against %q, but the product says: %v", why, step.By, h.by[number-1],
 			err)
 	}

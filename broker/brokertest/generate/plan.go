@@ -90,10 +90,10 @@ func (d *Deployment) plan(way Way, name statement.RoleName, host Host, requester
 		p.Request.Extends = randomGrantID(d)
 		p.Request.At = at.Add(step)
 	}
-	if !entry.isActive || len(p.Request.Labels) > 0 && entry.Hosts != nil {
+	if !entry.isActive || (len(p.Request.Labels) > 0 && entry.Hosts != nil) {
 		d.planApprovals(p, way, role)
 	}
-	if role.Admin == "" && (way == "further-certificate" || way != "" && Chance(r, 8)) {
+	if role.Admin == "" && (way == "further-certificate" || (way != "" && Chance(r, 8))) {
 		d.addCertificate(p)
 	}
 	return p

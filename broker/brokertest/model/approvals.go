@@ -24,7 +24,7 @@ func (c Chain) checkDecision(r request, d *message) Reason {
 		return InvalidDecision
 	case d.Verdict != "approve":
 		return Denied
-	case d.Duration > r.Duration || len(r.Labels) == 0 && !subset(d.Hosts, r.Hosts):
+	case d.Duration > r.Duration || (len(r.Labels) == 0 && !subset(d.Hosts, r.Hosts)):
 		return InvalidDecision
 	}
 	return OK

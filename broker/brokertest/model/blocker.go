@@ -9,7 +9,7 @@ func (m *message) isByBlocker(p *Policy) bool {
 
 // protects reports whether a user is a steward or a custodian, whom no blocker can block.
 func (p *Policy) protects(user string) bool {
-	return slices.Contains(p.Stewards.People, user) || p.Breakglass != nil && p.Breakglass.Custodians[user] != ""
+	return slices.Contains(p.Stewards.People, user) || (p.Breakglass != nil && p.Breakglass.Custodians[user] != "")
 }
 
 // hasOnlyKeys reports whether the policy gives a listed user nothing that could lead to access.

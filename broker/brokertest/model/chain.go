@@ -146,7 +146,7 @@ func (p *Policy) isSafe() bool {
 		}
 	}
 	for _, role := range p.Roles {
-		if slices.Contains(role.Accounts, "breakglass") || !role.Approvals.None && role.Approvals.Count < 1 {
+		if slices.Contains(role.Accounts, "breakglass") || (!role.Approvals.None && role.Approvals.Count < 1) {
 			return false
 		}
 	}

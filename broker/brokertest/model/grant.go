@@ -200,8 +200,8 @@ func (g Grant) Allows(u Use) Reason {
 
 func (u Use) matches(rule SudoRule) bool {
 	isFullRoot := rule.As == "root" && slices.Contains(rule.Commands, "ALL")
-	return isFullRoot || rule.As == u.As &&
-		(u.Command == "" || slices.Contains(rule.Commands, "ALL") || slices.Contains(rule.Commands, u.Command))
+	return isFullRoot || (rule.As == u.As &&
+		(u.Command == "" || slices.Contains(rule.Commands, "ALL") || slices.Contains(rule.Commands, u.Command)))
 }
 
 // JoinsGroup reports whether the grant makes an account a member of a Unix group.

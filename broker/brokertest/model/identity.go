@@ -31,14 +31,14 @@ type actor struct {
 // isAmong reports whether one of the names means the actor. A token alone never gives the rights of a listed user.
 func (p *Policy) isAmong(a actor, names ...string) bool {
 	return slices.ContainsFunc(names, func(name string) bool {
-		return slices.Contains(a.groups, name) || a.machine && name == a.name ||
-			a.listed && (name == a.name || slices.Contains(p.Groups[name], a.name))
+		return slices.Contains(a.groups, name) || (a.machine && name == a.name) ||
+			(a.listed && (name == a.name || slices.Contains(p.Groups[name], a.name)))
 	})
 }
 
 // isSame reports whether two actors are one user, who may have two names after being renamed at the provider.
 func (a actor) isSame(b actor) bool {
-	return a.name == b.name || a.subject != "" && a.issuer == b.issuer && a.subject == b.subject
+	return a.name == b.name || (a.subject != "" && a.issuer == b.issuer && a.subject == b.subject)
 }
 
 // identify returns who signed a message. It is always judged by the newest revision.

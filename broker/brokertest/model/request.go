@@ -47,7 +47,7 @@ func (r request) checkContent() Reason {
 		return WrongScope
 	case r.role.OwnAccount != "" && !r.by.listed && (listedUser || r.by.account == ""):
 		return NoOwnAccount
-	case r.by.account == "" && (len(r.role.Groups) > 0 || len(r.role.Sudo) > 0 && r.role.SudoFrom == ""):
+	case r.by.account == "" && (len(r.role.Groups) > 0 || (len(r.role.Sudo) > 0 && r.role.SudoFrom == "")):
 		return NoOwnAccount
 	case !all(r.Keys, r.mayCertify):
 		return ForeignKey
@@ -103,7 +103,7 @@ func (r Role) checkMFA(factor string, a actor, s Signature, at Time) Reason {
 		return MissingSSO
 	case factor == "security-key" && !(a.listed && s.shows(factor)):
 		return MissingMFA
-	case factor == "sign-in" && (!a.passedMFA || r.Factors.Fresh != 0 && at-a.authenticated > r.Factors.Fresh):
+	case factor == "sign-in" && (!a.passedMFA || (r.Factors.Fresh != 0 && at-a.authenticated > r.Factors.Fresh)):
 		return MissingMFA
 	}
 	return OK

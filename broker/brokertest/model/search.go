@@ -27,7 +27,7 @@ func (v *HostView) MayStart(u Use, now Now) (best Grant, until Time, why Reason)
 	why = NoGrant
 	usable := filter(v.world.messages, func(m *message) bool { return !v.isBlocked(m) })
 	for _, m := range v.world.messages {
-		if m.Kind != "request" || u.Grant != "" && u.Grant != m.grantID {
+		if m.Kind != "request" || (u.Grant != "" && u.Grant != m.grantID) {
 			continue
 		}
 		grants, refused := v.grantsOf(v.chain, m, usable)

@@ -55,7 +55,7 @@ func (g Grant) ways(seated []approval) []Way {
 		WaySSOApprover:        some(func(a approval) bool { return a.by.issuer != "" }),
 		WayCIJob:              r.by.machine,
 		WayPasskey:            some(approval.byPasskey),
-		WayMFA:                hostChecks(r.factor()) || len(seated) > 0 && hostChecks(role.Factors.Approve),
+		WayMFA:                hostChecks(r.factor()) || (len(seated) > 0 && hostChecks(role.Factors.Approve)),
 		WayLimitedEligibility: !r.active && !r.policy.isAmong(r.by, role.Eligible...),
 		WayByLabel:            len(g.Labels) > 0,
 		WaySharedAccount:      len(role.Accounts) > 0,

@@ -112,7 +112,7 @@ func (p Policy) maySee(a Terms, person string) bool {
 func meetsDemands(role Role, a Terms) bool {
 	digit, begins := strings.CutPrefix(a.Ticket, role.Ticket)
 	return len(a.Reason) >= role.LeastReason &&
-		(role.Ticket == "" || begins && len(digit) == 1 && digit >= "0" && digit <= "9")
+		(role.Ticket == "" || (begins && len(digit) == 1 && digit >= "0" && digit <= "9"))
 }
 
 // preapproved reports whether the requester is active on every host when the window begins.

@@ -40,7 +40,7 @@ func (a Terms) requestsTheSame(b Terms, rules int) bool {
 	if a.Person != b.Person || a.Role != b.Role || !slices.Equal(a.Hosts, b.Hosts) {
 		return false
 	}
-	return rules < 5 || a.At == b.At && a.Duration == b.Duration && a.Reason == b.Reason && a.Ticket == b.Ticket
+	return rules < 5 || (a.At == b.At && a.Duration == b.Duration && a.Reason == b.Reason && a.Ticket == b.Ticket)
 }
 
 func (a Terms) begins() int64 { return max(a.Created, a.At) }

@@ -98,7 +98,7 @@ func (p Policies) mayDecide(r Request, person string, created, now int64) (why r
 
 // checkPending refuses to decide or withdraw a request that is not pending.
 func (r Request) checkPending(now int64) (why refusals) {
-	why.when(r.State == RequestExpired || r.State == Pending && now > r.Deadline(), Expired)
+	why.when(r.State == RequestExpired || (r.State == Pending && now > r.Deadline()), Expired)
 	why.when(r.State != Pending && r.State != RequestExpired, Conflict)
 	return why
 }
@@ -149,7 +149,7 @@ func (p Policies) checkLive(r Request, person string, may bool, now int64) (why 
 		return refusals{Denied}
 	}
 	why.when(r.GrantEnded != "" && r.GrantEnded != Lapsed, Conflict)
-	why.when(r.GrantEnded == Lapsed || r.GrantEnded == "" && now >= r.Window().Until, Expired)
+	why.when(r.GrantEnded == Lapsed || (r.GrantEnded == "" && now >= r.Window().Until), Expired)
 	return why
 }
 

@@ -53,7 +53,7 @@ var (
 func Parse(typed string) (string, error) {
 	host, port := Split(typed)
 	_, noIP := netip.ParseAddr(host)
-	if !addressForm().MatchString(typed) || noIP != nil && !dnsName().MatchString(host) {
+	if !addressForm().MatchString(typed) || (noIP != nil && !dnsName().MatchString(host)) {
 		return "", fmt.Errorf("%.80q: expected a lower-case name or an IP address, alone or as host:port or [host]:port",
 			typed)
 	}

@@ -25,7 +25,7 @@ func TestSSHFindsHostsInKnownHosts(t *testing.T) {
 		"db2": false, "db1.example.org": false, "10.0.0.2": false} {
 		out, err := exec.Command("ssh-keygen", "-f", path, "-F", name).Output()
 		if got := strings.Count(string(out), " ssh-ed25519 ") +
-			strings.Count(string(out), " ecdsa-sha2-nistp256 "); (err == nil) != found || found && got != 2 {
+			strings.Count(string(out), " ecdsa-sha2-nistp256 "); (err == nil) != found || (found && got != 2) {
 			t.Errorf("%s: %v, %s", name, err, out)
 		}
 	}

@@ -110,7 +110,7 @@ func TestOnlyTheIssuersDomainIsCutFromAName(t *testing.T) {
 		{"", "zoe@", "zoe@@corp"},
 	} {
 		s, err := readZoe(t, func(i *policy.Issuer) { i.Domain = c.domain }, token{"preferred_username": c.name})
-		if (err != nil) != (c.want == "") || err == nil && s.Person != c.want {
+		if (err != nil) != (c.want == "") || (err == nil && s.Person != c.want) {
 			t.Errorf("%+v: %+v: %v", c, s, err)
 		}
 	}

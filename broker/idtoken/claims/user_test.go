@@ -65,7 +65,7 @@ func TestOnlyClaimsThatGiveAccessStopALogin(t *testing.T) {
 		if _, err := readUnder(t, policy.SSOVersion-1, c.token); codeOf(err) != c.before {
 			t.Errorf("%s, under the old version: got %v, want %q", name, err, c.before)
 		}
-		if s, err := readUnder(t, policy.SSOVersion, c.token); codeOf(err) != c.since || err == nil && s.Account != c.account {
+		if s, err := readUnder(t, policy.SSOVersion, c.token); codeOf(err) != c.since || (err == nil && s.Account != c.account) {
 			t.Errorf("%s: got %+v and %v, want account %q and %q", name, s, err, c.account, c.since)
 		}
 	}

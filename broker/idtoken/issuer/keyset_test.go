@@ -54,8 +54,8 @@ func TestOnlyTheMembersOfAKeyThatWeUseMatter(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := issuer.ParseKeySet(data)
-		if c.refusal == "" && !slices.Equal(got, []idtoken.Key{want}) ||
-			c.refusal != "" && (!errors.Is(err, issuer.ErrNoUsableKey) || !strings.Contains(err.Error(), c.refusal)) {
+		if (c.refusal == "" && !slices.Equal(got, []idtoken.Key{want})) ||
+			(c.refusal != "" && (!errors.Is(err, issuer.ErrNoUsableKey) || !strings.Contains(err.Error(), c.refusal))) {
 			t.Errorf("%s: got %d keys and %v", name, len(got), err)
 		}
 	}

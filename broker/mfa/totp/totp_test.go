@@ -63,7 +63,7 @@ func TestCodesOfNeighbouringStepsAreAccepted(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, right := s.Check(code, at)
-		if want := away >= -1 && away <= 1; right != want || right && got != step {
+		if want := away >= -1 && away <= 1; right != want || (right && got != step) {
 			t.Errorf("%d steps away: %t at %d, want %t at %d", away, right, got, want, step)
 		}
 	}

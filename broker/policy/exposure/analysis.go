@@ -96,7 +96,7 @@ func (d demand) isMetBy(isSecurityKey bool) bool {
 
 // issuersFor returns the issuers whose token a listed user can meet a demand for SSO with.
 func (r role) issuersFor(person statement.Person, d demand) (issuers []statement.IssuerName) {
-	if !d.needsSSO() || d.securityKey && !r.doc.HasSecurityKey(person) {
+	if !d.needsSSO() || (d.securityKey && !r.doc.HasSecurityKey(person)) {
 		return nil
 	}
 	for issuer, subject := range r.doc.People[person].Subjects {

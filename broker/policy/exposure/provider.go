@@ -31,7 +31,7 @@ func (a Analysis) SharingKeys(name statement.IssuerName) (others []statement.Iss
 	}
 	for _, other := range a.issuerNames() {
 		i := a.doc.Issuers[other]
-		if other != name && (own.KeysURL != "" && i.KeysURL == own.KeysURL || slices.ContainsFunc(i.Keys, isOwn)) {
+		if other != name && ((own.KeysURL != "" && i.KeysURL == own.KeysURL) || slices.ContainsFunc(i.Keys, isOwn)) {
 			others = append(others, other)
 		}
 	}
@@ -107,7 +107,7 @@ func (r role) exposureTo(held issuers, waits statement.Seconds) (p Provider) {
 // opensFor reports whether the issuers could obtain the role with nobody's help.
 func (r role) opensFor(held issuers) bool {
 	own := r.requestersOf(held)
-	return len(held.among(r.doc, r.active)) > 0 || len(own) > 0 && len(r.partsBeyond(held, longestWait(own))) == 0
+	return len(held.among(r.doc, r.active)) > 0 || (len(own) > 0 && len(r.partsBeyond(held, longestWait(own))) == 0)
 }
 
 func (r role) requestersOf(held issuers) []requester {

@@ -265,7 +265,7 @@ func TestAccountsThatSSHRefusesAreWarnedOf(t *testing.T) {
 	refused := 0
 	for c := ' '; c <= '~'; c++ {
 		account, err := statement.ParseAccount("a" + string(c) + "b")
-		if err != nil || c != 'A' && (unicode.IsLetter(c) || unicode.IsDigit(c)) {
+		if err != nil || (c != 'A' && (unicode.IsLetter(c) || unicode.IsDigit(c))) {
 			continue
 		}
 		out, err := exec.Command("ssh", "-F", os.DevNull, "-G", string(account)+"@web1").CombinedOutput()

@@ -33,7 +33,7 @@ func TestWarningsOfPasskeys(t *testing.T) {
 		d.Roles["db-admin"] = role
 		l := &linter{doc: &d, exposure: exposure.Of(&d, 0)}
 		l.passkeys(nil, "db-admin")
-		if got := l.warnings.Error(); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+		if got := l.warnings.Error(); !strings.Contains(got, c.want) || (c.want == "" && got != "") {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}

@@ -61,7 +61,7 @@ func (l *linter) unrecordedWay(account statement.Account, recorded policy.Role) 
 	for _, name := range slices.Sorted(maps.Keys(l.doc.Roles)) {
 		role := l.doc.Roles[name]
 		if role.Record != policy.RecordNone || !role.Hosts.MayOverlap(recorded.Hosts) ||
-			!slices.Contains(role.Accounts, account) && !slices.ContainsFunc(role.Sudo, givesAll) {
+			(!slices.Contains(role.Accounts, account) && !slices.ContainsFunc(role.Sudo, givesAll)) {
 			continue
 		}
 		if l.overlap(role.AskerNames(), recorded.AskerNames()) {

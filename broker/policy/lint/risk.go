@@ -88,7 +88,7 @@ func startsPager(command policy.Command) bool {
 	prints := func(verb string) bool {
 		return verb == "status" || verb == "show" || verb == "cat" || strings.HasPrefix(verb, "list-")
 	}
-	return !slices.Contains(words, "--no-pager") && (program == "journalctl" || program == "systemctl" && slices.ContainsFunc(words, prints))
+	return !slices.Contains(words, "--no-pager") && (program == "journalctl" || (program == "systemctl" && slices.ContainsFunc(words, prints)))
 }
 
 // sharedWithRoot returns one of the accounts, and a role whose holders become root from it on the same hosts.

@@ -118,8 +118,8 @@ func (l *linter) shortSignIns(path []string, name statement.RoleName) {
 		isItsGroup := func(n policy.Name) bool { return l.doc.IssuerOf(n) == issuer }
 		entry := l.doc.Issuers[issuer]
 		needed := func(names []policy.Name, factor policy.FactorKind) bool {
-			return slices.ContainsFunc(policy.DirectoryGroups(names), isItsGroup) || len(l.doc.Members(names)) > 0 &&
-				(role.SignIn == issuer || factor == policy.SignInFactor && len(entry.SecondFactor) > 0)
+			return slices.ContainsFunc(policy.DirectoryGroups(names), isItsGroup) || (len(l.doc.Members(names)) > 0 &&
+				(role.SignIn == issuer || (factor == policy.SignInFactor && len(entry.SecondFactor) > 0)))
 		}
 		if needed(role.AskerNames(), role.Factors.Ask) || needed(role.ApproverNames(), role.Factors.Approve) {
 			check("an SSO session at "+string(issuer), entry.Lasts, needed(role.RequesterNames(), role.Factors.Ask))

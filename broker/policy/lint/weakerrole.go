@@ -37,7 +37,7 @@ type source struct {
 
 // weaker reports whether the role needs fewer approvals than the other, or as many and a weaker factor.
 func (g source) weaker(than source) bool {
-	return g.slots < than.slots || g.slots == than.slots && than.factor.StrongerThan(g.factor)
+	return g.slots < than.slots || (g.slots == than.slots && than.factor.StrongerThan(g.factor))
 }
 
 // furtherOpener returns an issuer that could open the role alone but not the other, or "".
@@ -92,7 +92,7 @@ func (l *linter) weakerRole(p privilege, weak source, providers []source,
 	for _, strong := range providers {
 		pair := [2]statement.RoleName{weak.name, strong.name}
 		opener := weak.furtherOpener(strong)
-		if !weak.weaker(strong) && opener == "" || reported[pair] ||
+		if (!weak.weaker(strong) && opener == "") || reported[pair] ||
 			!l.doc.Roles[weak.name].Hosts.MayOverlap(l.doc.Roles[strong.name].Hosts) {
 			continue
 		}

@@ -206,8 +206,8 @@ func (c roleChange) trusts() {
 	before := exposure.Of(c.old, 0).Providers(c.name)
 	for _, e := range Exposures(c.new, c.name, 0) {
 		if old, had := before[e.Issuer]; !had || e.Provider != old {
-			widens := e.Asks && !old.Asks || e.Approves && !old.Approves || e.Opens && !old.Opens ||
-				e.ApprovesAll && !old.ApprovesAll || e.Reviews && !old.Reviews
+			widens := (e.Asks && !old.Asks) || (e.Approves && !old.Approves) || (e.Opens && !old.Opens) ||
+				(e.ApprovesAll && !old.ApprovesAll) || (e.Reviews && !old.Reviews)
 			c.addMarked(widens, "%s: %s", c.name, e.Text)
 		}
 	}

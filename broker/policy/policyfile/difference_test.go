@@ -288,7 +288,7 @@ func TestRandomDifferencesAreReported(t *testing.T) {
 			i := rapid.IntRange(0, reflect.TypeOf(role).NumField()-1).Draw(r, "field")
 			reflect.ValueOf(&role).Elem().Field(i).Set(reflect.ValueOf(rapid.SampledFrom(roles).Draw(r, "from")).Field(i))
 		}
-		role.PlainKey = role.PlainKey && role.NeedsNoApproval() || old.Roles["mixed"].PlainKey && !role.NeedsNoApproval()
+		role.PlainKey = (role.PlainKey && role.NeedsNoApproval()) || (old.Roles["mixed"].PlainKey && !role.NeedsNoApproval())
 		changed.Roles["mixed"] = role
 		sections := []string{"", "", "", "People", "Groups", "Stewards", "Operators", "Auditors", "Console", "Breakglass"}
 		if section := rapid.SampledFrom(sections).Draw(r, "section"); section != "" {

@@ -53,7 +53,7 @@ func (q Query) Role() policy.Role { return q.Policy.Roles[q.Name] }
 func (q Query) Rules() []Rule {
 	var rules []Rule
 	for _, f := range fieldsInOrder(explainOrder) {
-		if f.explain == nil || f.forHosts && q.Role().Admin != "" {
+		if f.explain == nil || (f.forHosts && q.Role().Admin != "") {
 			continue
 		}
 		rule := f.explain(q, q.Role())
@@ -130,7 +130,7 @@ func (q Query) Eligibility() Rule {
 	held := false
 	for _, e := range q.Policy.EligibilityOf(q.Person, q.Name) {
 		r.Lines = append(r.Lines, q.eligibilityText(e, now))
-		held = held || e.From <= now && (e.Until == 0 || now < e.Until) && (q.Host == "" || e.Covers(q.Host, q.Labels, now))
+		held = held || (e.From <= now && (e.Until == 0 || now < e.Until) && (q.Host == "" || e.Covers(q.Host, q.Labels, now)))
 	}
 	switch {
 	case len(r.Lines) == 0:
@@ -191,7 +191,7 @@ func ShortSelector(s policy.Selector) string {
 func (q Query) isPreapproved() bool {
 	now := statement.TimeOf(q.Now)
 	return q.Policy.ActiveEverywhere(q.Person, q.Name, now) ||
-		q.Host != "" && q.Policy.ActiveFor(q.Person, q.Name, []statement.HostName{q.Host}, now)
+		(q.Host != "" && q.Policy.ActiveFor(q.Person, q.Name, []statement.HostName{q.Host}, now))
 }
 
 func (q Query) active(policy.Role) Rule {

@@ -24,7 +24,7 @@ func (q Query) trusts(role policy.Role) Rule {
 func (q Query) signIn(role policy.Role) Rule {
 	s := q.Policy.SignInOf(q.Person)
 	r := says(when(role.SignIn != "", fmt.Sprintf("requesting and approving require an SSO session at %s", role.SignIn)))
-	if role.SignIn != "" && (s == nil || !s.Machine && s.Issuer != role.SignIn) {
+	if role.SignIn != "" && (s == nil || (!s.Machine && s.Issuer != role.SignIn)) {
 		r.Stops = fmt.Sprintf("%s has not logged in with SSO at %s", q.Person, role.SignIn)
 	}
 	if q.supposed && !s.Machine {

@@ -61,7 +61,7 @@ func sharedAccess(role, other policy.Role) string {
 // usesSSOAccounts reports whether a role gives anything to own accounts that a token can claim. A listed user's account
 // is not one of those.
 func usesSSOAccounts(role policy.Role) bool {
-	usesOwn := role.OwnAccount != policy.OwnAccountNone || len(role.Groups) > 0 || len(role.Sudo) > 0 && role.SudoFrom == ""
+	usesOwn := role.OwnAccount != policy.OwnAccountNone || len(role.Groups) > 0 || (len(role.Sudo) > 0 && role.SudoFrom == "")
 	return usesOwn && len(policy.DirectoryGroups(role.AskerNames())) > 0
 }
 

@@ -48,5 +48,5 @@ func isWithin(s, other policy.Selector) bool {
 			return false
 		}
 	}
-	return len(other.Names) == 0 || len(s.Names) > 0 && len(without(s.Names, other.Names)) == 0
+	return len(other.Names) == 0 || (len(s.Names) > 0 && len(without(s.Names, other.Names)) == 0)
 }

@@ -28,7 +28,7 @@ func suggest(doc *policy.Document, root ast.Node, path []string) string {
 		return suggestDirectoryGroup(word, issuers)
 	case inRole && parent == "trusts", path[0] == "people" && parent == "subjects":
 		return didYouMean(word, issuers)
-	case len(path) == 3 && (path[0] == "machines" && word == "issuer" || path[0] == "roles" && word == "sign_in"):
+	case len(path) == 3 && ((path[0] == "machines" && word == "issuer") || (path[0] == "roles" && word == "sign_in")):
 		if issuer, is := nodeAt(root, path...).(*ast.StringNode); is {
 			return didYouMean(issuer.Value, issuers)
 		}

@@ -183,7 +183,7 @@ func (d *deployment) signer(person statement.Person, word policyfile.KeyKind) ss
 	if _, listed := d.doc.People[person]; !listed || word == policyfile.UnlistedKey {
 		return plainKey("unlisted " + string(person))
 	}
-	if word == policyfile.TouchKey || word == policyfile.AnyKey && !d.has(person, policyfile.PlainKey) {
+	if word == policyfile.TouchKey || (word == policyfile.AnyKey && !d.has(person, policyfile.PlainKey)) {
 		return securityKey(string(person))
 	}
 	return plainKey(string(person))

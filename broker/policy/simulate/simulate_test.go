@@ -148,7 +148,7 @@ scenarios:
 		nil,
 	} {
 		wrong := got[i].Differences()
-		if len(wrong) != len(want) || len(want) == 1 && wrong[0] != want[0] {
+		if len(wrong) != len(want) || (len(want) == 1 && wrong[0] != want[0]) {
 			t.Errorf("%s: got %v, want %v", got[i].Name, wrong, want)
 		}
 	}

@@ -195,7 +195,7 @@ func (a *Access) IsRecorded() bool {
 		topic = policy.TopicRole(a.Grant.Role)
 	}
 	for doc := range a.chain.Until(last).Versions(a.revision, topic) {
-		if a.Grant == nil && doc.Recordings != nil || a.Grant != nil && doc.Roles[a.Grant.Role].Record != policy.RecordNone {
+		if (a.Grant == nil && doc.Recordings != nil) || (a.Grant != nil && doc.Roles[a.Grant.Role].Record != policy.RecordNone) {
 			return true
 		}
 	}

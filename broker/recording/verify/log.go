@@ -118,8 +118,8 @@ func (l *Log) addReport(e *event.HostReported) {
 // Another forged report only leaves a hole.
 func (l *Log) tellForgeries(a *Access) {
 	for _, f := range l.forgeries {
-		if f.report != nil && a.isAbout(placed{Report: *f.report}) ||
-			f.report == nil && (a.IsByLabel() || slices.Contains(a.hosts, f.Host)) {
+		if (f.report != nil && a.isAbout(placed{Report: *f.report})) ||
+			(f.report == nil && (a.IsByLabel() || slices.Contains(a.hosts, f.Host))) {
 			a.remark(f.Remark)
 		}
 	}

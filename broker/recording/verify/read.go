@@ -152,7 +152,7 @@ func (r *reader) checkBeginning(h recording.Header) {
 	a := r.access
 	about := r.about()
 	about.From = h.Began
-	if h.Began < a.From.Add(-Slack) || a.Until != 0 && h.Began > a.Until.Add(Slack) {
+	if h.Began < a.From.Add(-Slack) || (a.Until != 0 && h.Began > a.Until.Add(Slack)) {
 		r.isLate = true
 		r.remark(about.saying(OutsideGrant, "the recording began at %s, but %s lasted from %s to %s", h.Began, a.ID, a.From, a.Until))
 	}
@@ -317,7 +317,7 @@ func (r *reader) checkEnd() {
 	isOver := anchor.Last || r.isOver()
 	about.From = max(r.Until, report.At)
 	switch {
-	case anchor.Last || isOver && r.isLast:
+	case anchor.Last || (isOver && r.isLast):
 	case isOver:
 		r.remark(about.saying(Cut, "the recording stops at %s without an end: the host lost power or its network, or "+
 			"the rest is being withheld", about.From))
@@ -333,7 +333,7 @@ func (r *reader) checkEnd() {
 // isOver reports whether the host has had time to anchor the end. What a session left in the background may still write
 // after the session has closed.
 func (r *reader) isOver() bool {
-	return r.access.isOver() || r.isLast && r.access.now > r.Until.Add(reportDelay) ||
+	return r.access.isOver() || (r.isLast && r.access.now > r.Until.Add(reportDelay)) ||
 		slices.ContainsFunc(r.rec.machines, func(m *machine) bool { return r.access.endedOn(m, r.rec) })
 }
 

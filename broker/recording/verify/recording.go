@@ -38,7 +38,7 @@ type Recording struct {
 func (a *Access) addAnchored(m *machine) {
 	found := map[statement.RecordingID]*Recording{}
 	for _, r := range m.reports {
-		if r.What != statement.SessionRecorded || !a.isAbout(r) && !m.isInOwnSession(r) {
+		if r.What != statement.SessionRecorded || (!a.isAbout(r) && !m.isInOwnSession(r)) {
 			continue
 		}
 		rec := found[r.Anchor.ID]

@@ -159,7 +159,7 @@ func (x *index) addToThread(n int, ev event.Event, row summary.Event) {
 		if t.ByLabel || h.Enrolled > t.First { // the enrolment tells whether the grant is this machine's
 			t.Events.add(2*h.Enrolled + 1)
 		}
-		t.Open = row.BeginsThread() || t.Open && row.Detail != string(statement.HostLeft)
+		t.Open = row.BeginsThread() || (t.Open && row.Detail != string(statement.HostLeft))
 		t.Events.add(2*row.Index + 1)
 		h.Events.add(row.Index)
 		if t.ByLabel && row.Detail == string(statement.GrantEnded) {

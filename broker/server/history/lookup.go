@@ -110,7 +110,7 @@ func (x *index) find(l summary.Lookup, size uint64) bits {
 	}
 	for n := range x.Threads {
 		t := &x.Threads[n]
-		if threads != nil && !threads.has(uint64(n)) || !l.HasThread(t.ID) || !t.touches(l) {
+		if (threads != nil && !threads.has(uint64(n))) || !l.HasThread(t.ID) || !t.touches(l) {
 			continue
 		}
 		first = min(first, t.First)
@@ -181,7 +181,7 @@ func (t *thread) touches(l summary.Lookup) bool {
 	if t.Open {
 		last = max(last, l.Since)
 	}
-	return l.Overlaps(statement.Time(t.From), last) || t.First < l.End && t.Events.Last/2 >= l.First
+	return l.Overlaps(statement.Time(t.From), last) || (t.First < l.End && t.Events.Last/2 >= l.First)
 }
 
 // addPolicies adds the adoptions of the revisions that were in force from one event to another.

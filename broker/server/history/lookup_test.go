@@ -66,7 +66,7 @@ func FuzzEventsFor(f *testing.F) {
 			Since: statement.Time(since), Until: statement.Time(until), Person: statement.Person(person),
 			Host: statement.HostName(host), Role: statement.RoleName(role), ID: id}}, from, 5)
 		if len(found) > 5 || !slices.IsSorted(found) ||
-			len(found) > 0 && (found[0] < from || slices.Max(found) >= h.End().Events) {
+			(len(found) > 0 && (found[0] < from || slices.Max(found) >= h.End().Events)) {
 			t.Errorf("from %d: %v", from, found)
 		}
 	})

@@ -125,7 +125,7 @@ func (r Runner) restartOnce(ctx context.Context, isLastTry bool) error {
 			failures = append(failures, err)
 		}
 	}
-	if len(failures) > 0 && !isLastTry || ctx.Err() != nil {
+	if (len(failures) > 0 && !isLastTry) || ctx.Err() != nil {
 		return errors.Join(append(failures, ctx.Err())...)
 	}
 	next, err := r.recall(nil)
@@ -195,7 +195,7 @@ func (h *History) recall(more map[uint64][]byte) (derived, error) {
 	}
 	for _, index := range slices.Sorted(maps.Keys(leaves)) {
 		e, err := event.DecodeUnchecked(leaves[index])
-		if _, isTheirs := next.Retained[index]; err != nil || e.Head().Index != index || isTheirs && !mayBeRetained(e) {
+		if _, isTheirs := next.Retained[index]; err != nil || e.Head().Index != index || (isTheirs && !mayBeRetained(e)) {
 			return derived{}, fmt.Errorf("event %d is malformed", index)
 		}
 		next.Index.add(e, next.Detector.Recall(e), next.Detector.Document())

@@ -25,7 +25,7 @@ func (f Fleet) changed(search api.HostSearch) (names []statement.HostName) {
 		}
 	}
 	for host := range f.hosts.All() {
-		if host.LastRekey() >= search.Since || search.Added && host.Pool == "" && host.Index >= search.Since {
+		if host.LastRekey() >= search.Since || (search.Added && host.Pool == "" && host.Index >= search.Since) {
 			names = append(names, host.Name)
 		}
 	}

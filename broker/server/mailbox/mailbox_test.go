@@ -14,7 +14,7 @@ const now statement.Time = 1_800_000_000
 
 func want(t *testing.T, what string, err error, kind broker.Kind) {
 	t.Helper()
-	if broker.KindOf(err) != kind || kind == "" && err != nil {
+	if broker.KindOf(err) != kind || (kind == "" && err != nil) {
 		t.Errorf("%s: got %v, want %q", what, err, kind)
 	}
 }

@@ -89,7 +89,7 @@ func (b bulk) taken(a answer, sent int) (int, error) {
 			a.status = status
 			a.body = item.Create.Error
 			return i, b.refusal(a, status == http.StatusRequestEntityTooLarge ||
-				status == http.StatusBadRequest && bulkAboutValue.Match(a.body))
+				(status == http.StatusBadRequest && bulkAboutValue.Match(a.body)))
 		}
 	}
 	return sent, nil

@@ -133,7 +133,7 @@ func newChat(e Endpoint, address string, dir credentials) (sender, error) {
 		return newService(e, address, u)
 	case name == "logger":
 		return nil, errors.New("logger:// is not supported: every event is already in the journal")
-	case u.Scheme == "mailto" || u.Scheme == "" && strings.Contains(address, "@"):
+	case u.Scheme == "mailto" || (u.Scheme == "" && strings.Contains(address, "@")):
 		return nil, errors.New("mail requires a server: use smtp://HOST/?from=ADDRESS&to=ADDRESS")
 	case !known:
 		names := slices.AppendSeq([]string{"https", "smtp"}, maps.Keys(libraryLimits))

@@ -421,7 +421,7 @@ func TestAPlainSigningKeyIsExplainedAndVerifiesInItsStandardForm(t *testing.T) {
 			return http.StatusOK, ""
 		}})
 		_, err := r.sender.send(t.Context(), []message{asking(1, "")})
-		if verifies != (err == nil) || err != nil && !strings.Contains(err.Error(), "in base64, prefixed with whsec_") {
+		if verifies != (err == nil) || (err != nil && !strings.Contains(err.Error(), "in base64, prefixed with whsec_")) {
 			t.Errorf("%s: %v", given, err)
 		}
 	}
@@ -446,8 +446,8 @@ func FuzzChatReply(f *testing.F) {
 	f.Fuzz(func(t *testing.T, status int, body string) {
 		r := readReply(answer{status: status, body: []byte(body)})
 		err := (&caller{httpSender: httpSender{secrets: mask([]string{chatKey})}}).verdict(r, nil, r.OK)
-		if r.retryAfter < 0 || r.retryAfter > longestAsked || err == nil && status/100 != 2 ||
-			err != nil && (len(err.Error()) > maxError || strings.Contains(err.Error(), chatKey)) {
+		if r.retryAfter < 0 || r.retryAfter > longestAsked || (err == nil && status/100 != 2) ||
+			(err != nil && (len(err.Error()) > maxError || strings.Contains(err.Error(), chatKey))) {
 			t.Error(r.retryAfter, err)
 		}
 	})

@@ -29,8 +29,8 @@ func newCaller(e Endpoint, u *url.URL, dir credentials) (*caller, error) {
 		return nil, err
 	}
 	o := optionsOf(u)
-	config.InsecureSkipVerify = config.InsecureSkipVerify || u.Scheme == "ntfy" && o.yes("disabletlsverification") ||
-		u.Scheme == "gotify" && o.yes("insecureskipverify")
+	config.InsecureSkipVerify = config.InsecureSkipVerify || (u.Scheme == "ntfy" && o.yes("disabletlsverification")) ||
+		(u.Scheme == "gotify" && o.yes("insecureskipverify"))
 	secrets := secretsOfURL(u, true)
 	if u.Scheme == "slack" { // one form has a part of the token there
 		secrets = append(secrets, u.Host)

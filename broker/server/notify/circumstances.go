@@ -26,7 +26,7 @@ func (q *queue) withCircumstances(m message) message {
 		return m
 	}
 	m.passkey = m.Passkey
-	if m.Request == "" || topics[m.Kind] == "" && m.passkey == "" {
+	if m.Request == "" || (topics[m.Kind] == "" && m.passkey == "") {
 		return m
 	}
 	events, _ := history.EventsIn[event.Event](q.History, m.Request)

@@ -74,7 +74,7 @@ func (q *queue) nextCritical() *call {
 			next = c
 		}
 	}
-	if next == nil || sending >= maxCriticalCalls || next.hasFailed() && sending >= maxCriticalCalls/2 {
+	if next == nil || sending >= maxCriticalCalls || (next.hasFailed() && sending >= maxCriticalCalls/2) {
 		return nil
 	}
 	next.sending = true

@@ -168,8 +168,8 @@ func approversOf(doc *policy.Document, m message) (listed []statement.Person, in
 	}
 	role := doc.Roles[m.Role]
 	asked := doc.As(m.Asker())
-	if m.Role == "" || role.NeedsNoApproval() || m.Kind != kindFallback &&
-		(asked.ActiveFor(m.Person, m.Role, m.Hosts, m.At) || asked.ActiveEverywhere(m.Person, m.Role, m.At)) {
+	if m.Role == "" || role.NeedsNoApproval() || (m.Kind != kindFallback &&
+		(asked.ActiveFor(m.Person, m.Role, m.Hosts, m.At) || asked.ActiveEverywhere(m.Person, m.Role, m.At))) {
 		return nil, false
 	}
 	return slices.DeleteFunc(doc.Approvers(m.Role), func(p statement.Person) bool { return p == m.Person }),

@@ -43,8 +43,8 @@ func TestSyslogRowsFitAndKeepEveryHost(t *testing.T) {
 				gotHosts = append(gotHosts, part.Hosts...)
 				if len(line) > s.maxLine || !bytes.HasSuffix(line, []byte("}\n")) ||
 					part.ID != strings.TrimSuffix(fmt.Sprintf("7/%d", i+1), "/1") || part.Person != "alice" ||
-					s.maxLine == usualMaxLine && (part.Why != row.Why ||
-						strings.Contains(row.What, "noon") != strings.Contains(part.What, "noon")) {
+					(s.maxLine == usualMaxLine && (part.Why != row.Why ||
+						strings.Contains(row.What, "noon") != strings.Contains(part.What, "noon"))) {
 					t.Fatalf("%s: %d bytes: %s", sentence, len(line), line)
 				}
 			}

@@ -42,7 +42,7 @@ func openGeneric(c *caller, u *url.URL, _ options) (channel, error) {
 		return channel{}, errors.New("expected generic+https://HOST/PATH, with no template or with template=json")
 	}
 	hook := url.URL{Scheme: "https", User: u.User, Host: u.Host, Path: u.Path, RawPath: u.RawPath, RawQuery: query.Encode()}
-	if u.Scheme == "generic+http" || u.Scheme == "generic" && o.yes("disabletls") {
+	if u.Scheme == "generic+http" || (u.Scheme == "generic" && o.yes("disabletls")) {
 		hook.Scheme = "http"
 	}
 	contentType := "text/plain"

@@ -60,7 +60,7 @@ func checkRedirect(next *http.Request, via []*http.Request) error {
 func isSameServer(from, to *url.URL) bool {
 	isUpgrade := from.Scheme == "http" && to.Scheme == "https"
 	return strings.EqualFold(from.Hostname(), to.Hostname()) &&
-		(isUpgrade || from.Scheme == to.Scheme && portOf(from) == portOf(to))
+		(isUpgrade || (from.Scheme == to.Scheme && portOf(from) == portOf(to)))
 }
 
 func portOf(u *url.URL) string {

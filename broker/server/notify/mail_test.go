@@ -239,7 +239,7 @@ func FuzzLetter(f *testing.F) {
 		l.subject, l.body = plain.write([]note{{preview: preview, lines: []line{{label: "reason: ", text: why}}}}, longestLine)
 		written := l.bytes(eightBit)
 		for line := range strings.SplitSeq(string(written), "\r\n") {
-			if len(line) > longestMailLine || strings.ContainsAny(line, "\r\n") || !eightBit && !isASCII(line) {
+			if len(line) > longestMailLine || strings.ContainsAny(line, "\r\n") || (!eightBit && !isASCII(line)) {
 				t.Fatalf("the line %q", line)
 			}
 		}
@@ -291,7 +291,7 @@ func FuzzSMTPReplies(f *testing.F) {
 		server := cannedConn{conn, strings.NewReader(replies)}
 		client := &smtpClient{url: u, tls: &tls.Config{}, dial: func() (net.Conn, error) { return server, nil }}
 		taken, err := sendMail(client, mailBatch(1+len(replies)%3, ""))
-		if (taken > 0) != (err == nil) || taken > 0 && !strings.Contains(replies, "354") {
+		if (taken > 0) != (err == nil) || (taken > 0 && !strings.Contains(replies, "354")) {
 			t.Errorf("%d taken, %v", taken, err)
 		}
 	})

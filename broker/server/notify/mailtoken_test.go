@@ -19,7 +19,7 @@ func startTokenEndpoint(t *testing.T, grant, expiresIn string) (options string) 
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		field := r.PostFormValue
 		if field("grant_type") != grant || field("client_id") != "app" || field("client_secret") != "hunter+2" ||
-			field("scope") != "smtp" || grant == "refresh_token" && field(grant) != fmt.Sprint("refresh", issued.Load()) {
+			field("scope") != "smtp" || (grant == "refresh_token" && field(grant) != fmt.Sprint("refresh", issued.Load())) {
 			http.Error(w, fmt.Sprintf(`{"error":"invalid_client","error_description":%q}`, r.PostForm.Encode()), 400)
 			return
 		}

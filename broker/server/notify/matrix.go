@@ -39,7 +39,7 @@ func openMatrix(c *caller, u *url.URL, o options) (channel, error) {
 	password, _ := u.User.Password()
 	m := matrix{c, o.origin(u) + "/_matrix/client/v3/", u.User.Username(), password}
 	rooms := o.list("rooms", "room")
-	if u.Host == "" || password == "" || len(rooms) == 0 && (o.has("rooms") || o.has("room")) {
+	if u.Host == "" || password == "" || (len(rooms) == 0 && (o.has("rooms") || o.has("room"))) {
 		return channel{}, errors.New("expected matrix://USER:PASSWORD@HOST/?rooms=ROOM, or matrix://:TOKEN@HOST/?rooms=ROOM")
 	}
 	for i, room := range rooms {

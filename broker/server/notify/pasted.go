@@ -24,7 +24,7 @@ func withService(address string, signed bool) string {
 	if u, err := url.Parse(address); err == nil && u.Scheme == "https" {
 		for name, hosts := range ownHosts {
 			if hosts.MatchString(strings.ToLower(u.Hostname())) &&
-				(!signed || name == "slack" && strings.HasPrefix(u.Path, "/services/")) {
+				(!signed || (name == "slack" && strings.HasPrefix(u.Path, "/services/"))) {
 				return name + "+" + address
 			}
 		}

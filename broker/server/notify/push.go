@@ -68,7 +68,7 @@ func openGotify(c *caller, u *url.URL, o options) (channel, error) {
 		m.Extras = jsontext.Value(o["extras"])
 		k = markdown // they can turn Markdown on
 	}
-	if u.Host == "" || token == "" || err != nil || m.Extras != nil && !m.Extras.IsValid() {
+	if u.Host == "" || token == "" || err != nil || (m.Extras != nil && !m.Extras.IsValid()) {
 		return channel{}, errors.New("expected gotify://HOST/TOKEN; priority must be a number, and extras must be JSON")
 	}
 	return channel{markup: k, post: func(ctx context.Context, _ string, p post) error {

@@ -106,7 +106,7 @@ func (q *queue) nextOrdinary() *call {
 	now := time.Now()
 	for i := 0; i < q.released && len(batch) < cmp.Or(q.narrowed, q.batch) && (batch == nil || !batch[0].alone); i++ {
 		to := q.waiting[i].recipient()
-		if batch == nil && !now.Before(q.retries[to].at) && !slices.Contains(busy, to) || batch != nil && to == batch[0].recipient() {
+		if (batch == nil && !now.Before(q.retries[to].at) && !slices.Contains(busy, to)) || (batch != nil && to == batch[0].recipient()) {
 			batch = append(batch, q.waiting[i])
 		}
 	}

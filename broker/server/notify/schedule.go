@@ -53,6 +53,6 @@ func (s schedule) releases(waiting []message, now statement.Time) bool {
 		return false
 	}
 	quiet := s.zone != nil && (sinceMidnight(now.Std().In(s.zone))-s.from+day)%day < s.quietLength()
-	return !quiet && max(0, now.Sub(waiting[0].At)).Std() >= s.digest || len(waiting) >= maxWaiting ||
+	return (!quiet && max(0, now.Sub(waiting[0].At)).Std() >= s.digest) || len(waiting) >= maxWaiting ||
 		slices.ContainsFunc(waiting, func(m message) bool { return m.Kind == kindTest })
 }

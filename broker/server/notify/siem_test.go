@@ -305,7 +305,7 @@ func TestRowsThatAreTooOldForAReceiverStillArrive(t *testing.T) {
 		late := q.ran(3 * 3600)
 		q.drain()
 		q.wantAll()
-		if row := q.find(old); row.time.Before(q.log.Now.Std()) || receiver == "loki" && !strings.Contains(row.labels, "late") {
+		if row := q.find(old); row.time.Before(q.log.Now.Std()) || (receiver == "loki" && !strings.Contains(row.labels, "late")) {
 			t.Errorf("%s: %+v", receiver, row)
 		}
 		if statement.TimeOf(q.find(recent).time) != q.log.Now || strings.Contains(q.find(late).labels, "late") {
@@ -418,7 +418,7 @@ func FuzzAnswer(f *testing.F) {
 		a := answer{status: status, server: header, body: []byte(body), retryAfter: retryAfter(header, time.Now())}
 		for _, read := range []func(answer, int) (int, error){splunk{poster: p}.taken, bulk{poster: p}.taken} {
 			taken, err := read(a, 2)
-			if (taken == 2) != (err == nil) || taken < 0 || taken > 2 || taken == 2 && status != 200 || a.retryAfter < 0 {
+			if (taken == 2) != (err == nil) || taken < 0 || taken > 2 || (taken == 2 && status != 200) || a.retryAfter < 0 {
 				t.Fatalf("%d taken, %v, again in %v", taken, err, a.retryAfter)
 			}
 			if said := fmt.Sprint(err); len(said) > maxError || !utf8.ValidString(said) || said != text.Printable(said) ||

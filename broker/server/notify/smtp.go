@@ -242,7 +242,7 @@ func (r *smtpReply) overQuota() bool {
 }
 
 func (r *smtpReply) tooLarge() bool {
-	return r.code/100 == 5 && r.hasStatus("5.3.4", "5.2.3") || r.code == 552 && r.step != stepRcpt && !r.overQuota()
+	return (r.code/100 == 5 && r.hasStatus("5.3.4", "5.2.3")) || (r.code == 552 && r.step != stepRcpt && !r.overQuota())
 }
 
 // mayRefuseContent reports a permanent refusal of the mail's text. Servers also answer that way when the sender is

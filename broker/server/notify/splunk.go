@@ -68,5 +68,5 @@ func (s splunk) taken(a answer, sent int) (int, error) {
 		kept = said.Invalid
 	}
 	return kept, s.refusal(a, a.status == http.StatusRequestEntityTooLarge ||
-		a.status == http.StatusBadRequest && slices.Contains(splunkAboutRows, said.Code))
+		(a.status == http.StatusBadRequest && slices.Contains(splunkAboutRows, said.Code)))
 }

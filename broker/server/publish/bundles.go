@@ -103,7 +103,7 @@ func (r *Publisher) isLinked(n uint64) bool {
 		syscall.Stat(path, &plain) == nil {
 		return false
 	}
-	return ours.Dev == theirs.Dev && ours.Ino == theirs.Ino || ours.Dev != theirs.Dev && ours.Size == theirs.Size
+	return (ours.Dev == theirs.Dev && ours.Ino == theirs.Ino) || (ours.Dev != theirs.Dev && ours.Size == theirs.Size)
 }
 
 // link replaces path by a hard link to a file, or by a copy where the file system refuses that.

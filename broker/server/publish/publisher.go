@@ -401,7 +401,7 @@ func (r *Publisher) removeLeftovers() error {
 			return err
 		}
 		name = strings.TrimSuffix(filepath.ToSlash(name), tiles.GzipSuffix)
-		if !strings.Contains(name, ".p/") && !isUnfinished(entry.Name()) || slices.Contains(current, name) {
+		if (!strings.Contains(name, ".p/") && !isUnfinished(entry.Name())) || slices.Contains(current, name) {
 			return nil
 		}
 		return os.Remove(path)

@@ -166,8 +166,8 @@ func TestEachOfAThousandFlippedBytesIsNamed(t *testing.T) {
 				_, err = tiles.ReadAfter(tiles.Edge{}, source, signed.LogHead, func(uint64, []byte) {})
 			}
 			var wrong *tiles.Fault
-			if err == nil || errors.As(err, &wrong) != (name != audit.PathCheckpoint) || wrong != nil &&
-				wrong.Where != name {
+			if err == nil || errors.As(err, &wrong) != (name != audit.PathCheckpoint) || (wrong != nil &&
+				wrong.Where != name) {
 				t.Errorf("flip %d in %s: %v", i, name, err)
 			}
 		})

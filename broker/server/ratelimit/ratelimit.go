@@ -67,7 +67,7 @@ func (b *bucket) left(now statement.Time) float64 { return b.tokens.TokensAt(max
 func (p *Limiter) Take(key Sender, now statement.Time, weight int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.buckets == nil || !p.KeepAll && len(p.buckets) >= maxSenders {
+	if p.buckets == nil || (!p.KeepAll && len(p.buckets) >= maxSenders) {
 		p.buckets = map[Sender]*bucket{}
 	}
 	if now.Sub(p.sweptAt) > rateSweep {

@@ -236,7 +236,7 @@ func (w *Network) Disconnect(name statement.BrokerName, silent bool) {
 	w.mu.Lock()
 	var ours []*Endpoint
 	for s := range w.endpoints {
-		if s.out.From == name || s.in.From == name && silent {
+		if s.out.From == name || (s.in.From == name && silent) {
 			ours = append(ours, s)
 		}
 	}
@@ -322,7 +322,7 @@ func (s *Endpoint) Peer() statement.BrokerName { return s.in.From }
 func (s *Endpoint) held(name statement.BrokerName, is Link) (bool, chan struct{}) {
 	s.network.mu.Lock()
 	defer s.network.mu.Unlock()
-	return s.network.frozen[name] || name == is.To && s.network.links[is].Cut, s.network.changed
+	return s.network.frozen[name] || (name == is.To && s.network.links[is].Cut), s.network.changed
 }
 
 // Read takes what has arrived.

@@ -59,7 +59,7 @@ func TestSamplesOutlastARestartAndAClockThatWasAhead(t *testing.T) {
 		if err := disk.takeSample(); err != nil {
 			t.Fatal(err)
 		}
-		if f, known := disk.Forecast(); known != step.known || known && f.Free == 0 {
+		if f, known := disk.Forecast(); known != step.known || (known && f.Free == 0) {
 			t.Errorf("start %d: %+v, known: %v", i, f, known)
 		}
 	}

@@ -29,7 +29,7 @@ var ErrNeedsTLS = errors.New("a non-loopback address requires TLS: set cert and 
 func CheckLoopback(address string) error {
 	host, _, err := net.SplitHostPort(address)
 	ip, _ := netip.ParseAddr(host)
-	if err == nil && (host == "" || ip.IsValid() && !ip.IsLoopback()) {
+	if err == nil && (host == "" || (ip.IsValid() && !ip.IsLoopback())) {
 		return ErrNeedsTLS
 	}
 	return nil

@@ -144,7 +144,7 @@ func (c connection) awaitDelivery(ctx context.Context, name string, index, failu
 			return testResult{name, false, d.GivenUp[lost].Error}, nil
 		case d.Tested >= index && !d.Invalid:
 			return testResult{name, true, ""}, nil
-		case d.Invalid || d.Error != "" && d.Failures > failures:
+		case d.Invalid || (d.Error != "" && d.Failures > failures):
 			return testResult{name, false, d.Error}, nil
 		}
 	}

@@ -46,7 +46,7 @@ With --json --with-verdict, it is also the last line of the output.`,
 			if _, err := statement.ParseAccount(account); err != nil && cmd.Flags().Changed("account") {
 				return cli.Usage("--account root", "--account: %v", err)
 			}
-			isJSON := format == "json" || format == "" && env.JSON()
+			isJSON := format == "json" || (format == "" && env.JSON())
 			if err := last.check(isJSON); err != nil {
 				return err
 			}

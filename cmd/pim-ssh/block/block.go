@@ -186,7 +186,7 @@ func (typed change) kinds(ctx context.Context, c *cli.Connection) (hasKeys, hasS
 		return hasKeys, slices.ContainsFunc(blocked, func(b api.BlockedSubject) bool { return b.Of == typed.user() }), err
 	}
 	_, noSubjects := listedSubjects(typed.revisions, typed.user(), "")
-	return hasKeys, noSubjects == nil || !hasKeys && typed.user().FromDirectory(), nil
+	return hasKeys, noSubjects == nil || (!hasKeys && typed.user().FromDirectory()), nil
 }
 
 func listAll(ctx context.Context, c *cli.Connection) error {

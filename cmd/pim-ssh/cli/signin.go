@@ -62,7 +62,7 @@ func (c *Connection) WithSignIn(ctx context.Context, check func() error) error {
 func (e *Env) showSigner(err error) {
 	c := e.client
 	kind := broker.KindOf(err)
-	if c == nil || kind != broker.Denied && kind != broker.Missing || errors.As(err, new(*client.SignInError)) {
+	if c == nil || (kind != broker.Denied && kind != broker.Missing) || errors.As(err, new(*client.SignInError)) {
 		return
 	}
 	doc := c.Policy()

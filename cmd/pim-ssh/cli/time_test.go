@@ -34,7 +34,7 @@ func TestDurationsAreReadStrictly(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := cli.ParseDuration(c.text)
-			if (err == nil) != (c.want != 0) || err == nil && got != c.want {
+			if (err == nil) != (c.want != 0) || (err == nil && got != c.want) {
 				t.Errorf("parseDuration(%q) = %d, %v; want %d", c.text, got, err, c.want)
 			}
 			if err != nil && cli.ExitCode(err) != 2 {
@@ -63,7 +63,7 @@ func TestParseTime(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := cli.ParseTime(c.text, now)
-			if (err == nil) != (c.want != "") || err == nil && got.String() != c.want {
+			if (err == nil) != (c.want != "") || (err == nil && got.String() != c.want) {
 				t.Errorf("parseWhen(%q) = %s, %v; want %q", c.text, got, err, c.want)
 			}
 		})

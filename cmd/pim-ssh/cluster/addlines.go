@@ -157,7 +157,7 @@ func admit(ctx context.Context, c *cli.Connection, flags changeFlags, b *api.Inv
 	}
 	// A founding broker is shown with whatever disk it has now, so brokers must decide about that one.
 	if view := views[b.Name]; view.Disk == b.Disk && !view.Founding &&
-		(view.Membership == flags.membership() || view.Membership == api.MembershipCatchingUp && !flags.watching) {
+		(view.Membership == flags.membership() || (view.Membership == api.MembershipCatchingUp && !flags.watching)) {
 		return nil
 	}
 	_, err = submitChange(ctx, c, statement.Cluster{Action: statement.AddBroker, Broker: b.Name, Disk: b.Disk,

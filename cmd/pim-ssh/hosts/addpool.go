@@ -161,7 +161,7 @@ func poolSecret(ctx context.Context, c *cli.Connection, name statement.PoolName,
 		return invite.Line{}, err
 	}
 	if old, exists := saved.Load(string(name)); exists {
-		if in, _ := old.PoolIn(c.Policy()); in == name && !wantsNew || !wasEverListed(c.Chain(), old) {
+		if in, _ := old.PoolIn(c.Policy()); (in == name && !wantsNew) || !wasEverListed(c.Chain(), old) {
 			line.Secret = old.Secret
 			return line, nil
 		}

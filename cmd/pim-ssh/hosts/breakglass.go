@@ -162,7 +162,7 @@ func verifyEntry(c *cli.Connection, view api.EntryView, hosts map[statement.Host
 	}
 	left, is := signedLeft.Body.(statement.Report)
 	_, unsigned := hosts[report.Host].Report(view.Left, statement.HostLeft)
-	if !is || left.What != statement.HostLeft || left.Session != report.Session || e.unverified == nil && unsigned != nil {
+	if !is || left.What != statement.HostLeft || left.Session != report.Session || (e.unverified == nil && unsigned != nil) {
 		return Entry{}, errors.New("the logout report belongs to another session or machine")
 	}
 	e.left = left

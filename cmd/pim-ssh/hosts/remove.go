@@ -180,8 +180,8 @@ func warnOfLostSettings(env *cli.Env, flags tokenFlags, body statement.HostToken
 // lostSettings also returns the arguments that keep the settings.
 func lostSettings(env *cli.Env, flags tokenFlags, body statement.HostToken) (arguments string, isLost bool) {
 	former := env.RemovedHosts()[body.Name]
-	return hostArguments(body.Name, former.Labels, former.Addresses), len(flags.labels) == 0 && len(former.Labels) > 0 ||
-		len(flags.addresses) == 0 && len(former.Addresses) > 0 && !slices.Equal(former.Addresses, body.Addresses)
+	return hostArguments(body.Name, former.Labels, former.Addresses), (len(flags.labels) == 0 && len(former.Labels) > 0) ||
+		(len(flags.addresses) == 0 && len(former.Addresses) > 0 && !slices.Equal(former.Addresses, body.Addresses))
 }
 
 // submitRemoval signs and files a removal, and prints the result.

@@ -85,7 +85,7 @@ func TestFindLooksInTheSSHAgentThenInFiles(t *testing.T) {
 				named = c.named(t.TempDir())
 			}
 			err := findAndSign(t, finder, named, key)
-			if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 				t.Errorf("got %v, want %q", err, c.want)
 			}
 		})

@@ -83,7 +83,7 @@ func (g Grants) grantsByLogin() (map[string]*broker.Grant, error) {
 		for name, host := range loginNames(r.Grant, g.HostsOf(*r.Grant)) {
 			// Verifying the hosts takes time, so it is done only where a newer grant could take the name.
 			if other := logins[name]; other == nil ||
-				other.Asked < r.Grant.Asked && r.Grant.From <= now && other.Asked < admitted(host) {
+				(other.Asked < r.Grant.Asked && r.Grant.From <= now && other.Asked < admitted(host)) {
 				logins[name] = r.Grant
 			}
 		}

@@ -74,7 +74,7 @@ func shellWords(line string, separator byte, backslashEscapes bool) (words []str
 			quote = c
 		case quote != 0 && c == quote:
 			quote = 0
-		case escapes && (quote == 0 || quote == '"' && strings.IndexByte("\"\\$`", line[i+1]) >= 0):
+		case escapes && (quote == 0 || (quote == '"' && strings.IndexByte("\"\\$`", line[i+1]) >= 0)):
 			i++
 			fallthrough
 		default:

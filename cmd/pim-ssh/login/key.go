@@ -88,8 +88,8 @@ func listedKey(ctx context.Context, c *cli.Connection, issuer statement.IssuerNa
 	var found client.SignIn
 	for _, key := range slices.Sorted(maps.Keys(held)) {
 		owner, isListed := c.Policy().KeyOwner(key)
-		fits := owner == c.Settings.Person || c.Settings.Person == "" && c.Policy().People[owner].Subjects[issuer] != ""
-		if isListed && fits && (found.Key == "" || found.Key.SecurityKey() && !key.SecurityKey()) {
+		fits := owner == c.Settings.Person || (c.Settings.Person == "" && c.Policy().People[owner].Subjects[issuer] != "")
+		if isListed && fits && (found.Key == "" || (found.Key.SecurityKey() && !key.SecurityKey())) {
 			found.Key = key
 		}
 	}

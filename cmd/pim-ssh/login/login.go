@@ -135,7 +135,7 @@ func (o options) needsSSO(ctx context.Context, env *cli.Env, signedPolicy []byte
 	if o.noSSO || o.user != "" || len(o.recoveryKeys) > 0 {
 		return false
 	}
-	if o.issuer != "" || o.fresh || o.file == "" && !o.setup {
+	if o.issuer != "" || o.fresh || (o.file == "" && !o.setup) {
 		return true
 	}
 	c, err := openDeployment(env, signedPolicy)
@@ -206,7 +206,7 @@ func (o *options) read(env *cli.Env, args []string, timeout string) (err error) 
 
 // namesIssuer tells a lone ISSUER from a lone CHAINFILE, whose name may look alike.
 func namesIssuer(env *cli.Env, word string) bool {
-	likeFile := strings.ContainsAny(word, `/\`) || strings.Contains(word, ".") && !strings.Contains(word, "@")
+	likeFile := strings.ContainsAny(word, `/\`) || (strings.Contains(word, ".") && !strings.Contains(word, "@"))
 	c, notJoined := env.Offline()
 	if _, isAddress := cutAddress(word); isAddress || likeFile || notJoined != nil {
 		return false

@@ -60,7 +60,7 @@ func completeScope(ctx context.Context, c *cli.Connection, name statement.RoleNa
 	role, known := c.Policy().Roles[name]
 	before := typed[:strings.LastIndexByte(typed, ',')+1]
 	chosen, err := parseHosts(strings.TrimSuffix(before, ","))
-	if !known || before != "" && err != nil {
+	if !known || (before != "" && err != nil) {
 		return nil
 	}
 	names, labels := c.HostWords(ctx, api.HostFilter{Labels: chosen.Labels}.Within(role.Hosts), typed[len(before):])

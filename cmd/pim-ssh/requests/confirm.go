@@ -148,7 +148,7 @@ func VerifyHostRequest(c *cli.Connection, proof statement.Proof, code statement.
 
 // isOwnAccount compares as brokers do: a directory's claim may differ in case from the account on a host.
 func isOwnAccount(person statement.Person, own, named statement.Account) bool {
-	return own == named || person.FromDirectory() && own.Folded() == named.Folded()
+	return own == named || (person.FromDirectory() && own.Folded() == named.Folded())
 }
 
 // defaults takes from the host what was not typed here. The window can only be made shorter here.

@@ -69,7 +69,7 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id string, f
 	}
 	hadOrphans, notStopped := stopOrphans(ctx, c, how, related, flags.reason)
 	grants := grantsToEnd(stem, mustBeGrant, related, c.Clock())
-	out, err := submitEnds(ctx, c, statement.End{How: how, Reason: flags.reason}, grants, hadOrphans || timeout > 0 && !flags.mustSign)
+	out, err := submitEnds(ctx, c, statement.End{How: how, Reason: flags.reason}, grants, hadOrphans || (timeout > 0 && !flags.mustSign))
 	if err != nil {
 		return cmp.Or(notStopped, explainFailedEnd(ctx, c, how, out.Grant.Stem(), err))
 	}

@@ -261,7 +261,7 @@ func (e *explanation) addBlock(ctx context.Context, c *cli.Connection, q policyf
 	_, listed := byName.People[q.Person]
 	_, isMachine := byName.Machines[q.Person]
 	if len(byName.Issuers) == 0 ||
-		listed && byName.Eligible(q.Person, q.Name) && role.SignIn == "" && role.Factors.Ask != policy.SignInFactor {
+		(listed && byName.Eligible(q.Person, q.Name) && role.SignIn == "" && role.Factors.Ask != policy.SignInFactor) {
 		return false
 	}
 	blocks, _ := cli.Read(ctx, c, (*api.Client).BlockedSubjects) // the rules hold without them
@@ -283,7 +283,7 @@ func signingInMayHelp(q policyfile.Query) bool {
 		return len(policy.DirectoryGroups(q.Role().AskerNames())) > 0
 	}
 	return slices.ContainsFunc(q.Rules(), func(r policyfile.Rule) bool {
-		return r.Stops != "" && (r.Key == "sign_in" || r.Key == "second_factor" && q.Role().Factors.Ask == policy.SignInFactor)
+		return r.Stops != "" && (r.Key == "sign_in" || (r.Key == "second_factor" && q.Role().Factors.Ask == policy.SignInFactor))
 	})
 }
 

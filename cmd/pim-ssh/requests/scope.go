@@ -77,7 +77,7 @@ func (s roleScope) filter(role policy.Role) api.HostFilter {
 		return api.HostsNamed(s.Names...)
 	}
 	filter := api.HostFilter{Labels: s.Labels, Limit: statement.MaxHosts}
-	if s.isEmpty() || role.ByLabel && len(s.Labels) > 0 {
+	if s.isEmpty() || (role.ByLabel && len(s.Labels) > 0) {
 		filter.Limit = cli.FewHosts
 	}
 	return filter.Within(role.Hosts)

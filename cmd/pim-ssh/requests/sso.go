@@ -129,7 +129,7 @@ func signInFor(ctx context.Context, c *cli.Connection, r statement.Request, mayA
 // groups of the moment when it was made.
 func groupsHint(c *cli.Connection, hint string, names []policy.Name) string {
 	groups := policy.DirectoryGroups(names)
-	if s := c.SignedIn(); len(groups) == 0 || s != nil && s.Machine {
+	if s := c.SignedIn(); len(groups) == 0 || (s != nil && s.Machine) {
 		return hint
 	}
 	issuer, _ := groups[0].Issuer()

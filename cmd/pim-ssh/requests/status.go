@@ -166,7 +166,7 @@ func untilCell(c *cli.Connection, r client.Request) term.Cell {
 	g := r.Grant
 	state := r.State(c.Clock())
 	switch {
-	case g == nil && (state == api.Pending || r.Expires <= c.Clock() && state == api.Expired):
+	case g == nil && (state == api.Pending || (r.Expires <= c.Clock() && state == api.Expired)):
 		return c.TimeCell(r.Expires, r.Expires.String())
 	case g == nil:
 		return term.Cell{Text: r.Expires.String(), OnTerminal: "-"}

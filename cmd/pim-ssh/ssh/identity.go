@@ -58,7 +58,7 @@ func (id identity) withSpare(c *cli.Connection, saved []client.Request, host cli
 	for _, r := range saved {
 		g := *r.Grant
 		if g.ID == id.grant.ID || !slices.Contains(g.Logins(), id.account) || g.Phase(now) != broker.PhaseActive ||
-			checkOpens(g, host, now) != nil || id.spare != nil && id.spare.grant.Asked <= g.Asked {
+			checkOpens(g, host, now) != nil || (id.spare != nil && id.spare.grant.Asked <= g.Asked) {
 			continue
 		}
 		if spare, _ := identityOf(c, g, id.account); spare.grant != nil {
@@ -167,7 +167,7 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 	now := c.Clock()
 	here := slices.DeleteFunc(live, func(r client.Request) bool {
 		phase := r.Grant.Phase(now)
-		return !covers(*r.Grant, host) || phase != broker.PhaseActive && phase != broker.PhaseWaiting
+		return !covers(*r.Grant, host) || (phase != broker.PhaseActive && phase != broker.PhaseWaiting)
 	})
 	if account == "" {
 		var err error

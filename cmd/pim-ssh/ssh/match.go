@@ -88,7 +88,7 @@ func (d destination) hostName() statement.HostName {
 // match succeeds for an enrolled host, also without a grant: a host that only observes may let the person in. It also
 // succeeds after an error, because ssh takes any failure to mean "not enrolled", and then accepts an unknown host key.
 func match(ctx context.Context, env *cli.Env, d destination, request Requester) error {
-	if env.Getenv(askingSSH) != "" || d.check() != nil || !isOurs(env, d.address()) && !isAdded(env, d) {
+	if env.Getenv(askingSSH) != "" || d.check() != nil || (!isOurs(env, d.address()) && !isAdded(env, d)) {
 		return cli.ErrNo
 	}
 	err := prepareLogin(ctx, env, d, request)

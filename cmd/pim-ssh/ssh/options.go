@@ -48,7 +48,7 @@ func HostFirst(args []string) []string {
 
 // optionLength returns 2 for an option whose value is the next argument, and else 1.
 func optionLength(option string) int {
-	if m := valueOption().FindStringSubmatch(option); option == "--output" || option == "--profile" || m != nil && m[2] == "" {
+	if m := valueOption().FindStringSubmatch(option); option == "--output" || option == "--profile" || (m != nil && m[2] == "") {
 		return 2
 	}
 	return 1

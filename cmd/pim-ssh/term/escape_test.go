@@ -64,7 +64,7 @@ func TestEscapedTextHoldsOnlyVisibleRunesWhateverItWas(t *testing.T) {
 			t.Fatalf("Escape(%q) is not UTF-8", text)
 		}
 		for _, r := range safe {
-			if r < 0x20 || r == 0x7f || unicode.In(r, unicode.C, unicode.Z) && r != ' ' {
+			if r < 0x20 || r == 0x7f || (unicode.In(r, unicode.C, unicode.Z) && r != ' ') {
 				t.Fatalf("Escape(%q) lets %U through", text, r)
 			}
 		}

@@ -167,7 +167,7 @@ func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err
 	case o.newLine && isListed && !inv.isForLostComputer():
 		ch.purpose = secondComputer
 	}
-	if isListed && ch.purpose == newRights && !inv.isOpen() && (o.hasKeys || !o.hasRoles && !o.admin && !o.steward) {
+	if isListed && ch.purpose == newRights && !inv.isOpen() && (o.hasKeys || (!o.hasRoles && !o.admin && !o.steward)) {
 		c.Term.Info("%s is already a user; to invite another computer of theirs, add --new-computer", inv.user)
 	}
 	startsAgain := ch.purpose != inv.Purpose || o.newLine || o.hasKeys

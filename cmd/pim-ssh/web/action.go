@@ -215,7 +215,7 @@ func (s *server) showAction(w http.ResponseWriter, r *http.Request) {
 
 // formProblem returns why the form that led back to a view was not taken, or nil.
 func (s *server) formProblem(query url.Values) *layout.Problem {
-	if a, known := s.actions.get(query.Get("busy")); known && (a.Done || a.Agreed && !a.Touch) {
+	if a, known := s.actions.get(query.Get("busy")); known && (a.Done || (a.Agreed && !a.Touch)) {
 		return &layout.Problem{Text: "Nothing was sent, because another action was still running. Submit the form again."}
 	} else if known {
 		return &layout.Problem{Text: "Nothing was sent. First answer the prompt that is waiting in the terminal: " + a.Question}

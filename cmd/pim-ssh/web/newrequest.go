@@ -113,8 +113,8 @@ func (p *askPage) offerHosts(eligible []statement.HostName, enrolled map[stateme
 		if matches {
 			p.Matches++
 		}
-		if chosen[name] || matches && p.Matches <= maxTicks {
-			p.Ticks = append(p.Ticks, tick{name, chosen[name] || p.Hosts == 1 && !p.Role.ByLabel && !p.Typed.Has("hosts")})
+		if chosen[name] || (matches && p.Matches <= maxTicks) {
+			p.Ticks = append(p.Ticks, tick{name, chosen[name] || (p.Hosts == 1 && !p.Role.ByLabel && !p.Typed.Has("hosts"))})
 		}
 		delete(chosen, name)
 	}

@@ -43,7 +43,7 @@ func (all Processes) Daemons(leaders ...int) (found []system.Stat) {
 
 func (all Processes) hasOlderSibling(p system.Stat) bool {
 	for _, other := range all {
-		if other.Parent == p.Parent && (other.Start < p.Start || other.Start == p.Start && other.PID < p.PID) {
+		if other.Parent == p.Parent && (other.Start < p.Start || (other.Start == p.Start && other.PID < p.PID)) {
 			return true
 		}
 	}

@@ -233,7 +233,7 @@ func TestALongerRecordIsProvedOnceAMinute(t *testing.T) {
 		})
 	}
 	for i, size := range []int{10, 20, 30, 40} {
-		if err := show(hosttest.NewRecord(t, size, hosttest.Unchanged)); err != nil || i >= 2 && asked > 4 {
+		if err := show(hosttest.NewRecord(t, size, hosttest.Unchanged)); err != nil || (i >= 2 && asked > 4) {
 			t.Fatalf("%d: %v after %d questions", size, err, asked)
 		}
 	}

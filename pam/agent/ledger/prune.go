@@ -117,7 +117,7 @@ func (l *Ledger) idleEnds(onMachine []broker.Stem) []idleEnd {
 	ends := make([]idleEnd, 0, len(l.tombstones))
 	for request, t := range l.tombstones {
 		h := l.dossiers[broker.StemOf(request)]
-		if h == nil || h.grant.Tombstone != nil && !inUse[h.grant.Stem] && !h.grant.Unreported {
+		if h == nil || (h.grant.Tombstone != nil && !inUse[h.grant.Stem] && !h.grant.Unreported) {
 			ends = append(ends, idleEnd{request, t.Span})
 		}
 	}

@@ -120,7 +120,7 @@ func withholdsAccount(f finding.Finding, account statement.Account, g broker.Gra
 // WithholdsAccountOf reports whether the finding withholds an account that a part of a grant gives.
 func WithholdsAccountOf(f finding.Finding, part finding.Part, g broker.Grant) bool {
 	account := statement.Account(f.Where)
-	gives := part == finding.Logins && slices.Contains(g.Accounts, account) ||
-		part == finding.Sudo && slices.ContainsFunc(g.Sudo, func(r policy.SudoRule) bool { return r.As == account })
+	gives := (part == finding.Logins && slices.Contains(g.Accounts, account)) ||
+		(part == finding.Sudo && slices.ContainsFunc(g.Sudo, func(r policy.SudoRule) bool { return r.As == account }))
 	return gives && withholdsAccount(f, account, g)
 }

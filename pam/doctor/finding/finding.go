@@ -116,7 +116,7 @@ const FromSomeAddresses = "sshd from some addresses"
 // intend and the host cannot know.
 func (f Finding) IsAcceptable() bool {
 	return f.Kind == OtherWay || f.Kind == Warning || f.ID == ConsoleClosed || f.ID == SSHDPort || f.ID == UserServices ||
-		f.ID == AddressStale || f.ID == SSHDSpecialFile || f.ID == BreakglassSSHD && f.Where == FromSomeAddresses
+		f.ID == AddressStale || f.ID == SSHDSpecialFile || (f.ID == BreakglassSSHD && f.Where == FromSomeAddresses)
 }
 
 // Distinct keeps the first finding of each Name. It modifies found.

@@ -61,7 +61,7 @@ func (m *Monitor) assess() assessment {
 		rest = slices.Concat(m.trial, rest)
 		now.untried = m.c.Checks.Trial != nil && !m.tried
 	}
-	now.checking = m.c.Checks.Rest != nil && m.restMode != now.mode || m.c.Checks.Access != nil && m.accessMode != now.mode
+	now.checking = (m.c.Checks.Rest != nil && m.restMode != now.mode) || (m.c.Checks.Access != nil && m.accessMode != now.mode)
 	m.mu.Unlock()
 	s := m.c.Agent.Snapshot() // after accessMode, so that it has the findings of that check
 	if now.mode == statement.Observing {

@@ -107,7 +107,7 @@ func (p PAM) CallsModule(text string, inside bool) bool {
 	for _, phase := range modulePhases {
 		var rules []string
 		for _, line := range s {
-			if line.phase() == phase || line.phase() == "@include" && len(rules) > 0 {
+			if line.phase() == phase || (line.phase() == "@include" && len(rules) > 0) {
 				rules = append(rules, line.rule())
 			}
 		}

@@ -81,7 +81,7 @@ func TestHandEditedStacksKeepTheirLines(t *testing.T) {
 		if diff := cmp.Diff(after, WithModuleLines(before, true)) + cmp.Diff(before, WithoutModuleLines(after)); diff != "" {
 			t.Errorf("%s:\n%s", sentence, diff)
 		}
-		if pam := Debian().PAM; !pam.CallsModule(after, true) || before != after && pam.CallsModule(before, false) {
+		if pam := Debian().PAM; !pam.CallsModule(after, true) || (before != after && pam.CallsModule(before, false)) {
 			t.Errorf("%s: CallsModule is wrong", sentence)
 		}
 	}

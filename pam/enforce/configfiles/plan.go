@@ -60,7 +60,7 @@ func For(platform Platform, doc *policy.Document, name statement.HostName, label
 			p.Permit = append(p.Permit, role.Permit...)
 			p.OwnLogins = p.OwnLogins || role.OwnAccount != policy.OwnAccountNone
 			p.RecordsLogins = p.RecordsLogins ||
-				role.Record != policy.RecordNone && (len(role.Accounts) > 0 || role.OwnAccount != policy.OwnAccountNone)
+				(role.Record != policy.RecordNone && (len(role.Accounts) > 0 || role.OwnAccount != policy.OwnAccountNone))
 		}
 	}
 	for person := range maps.Values(doc.People) {

@@ -80,7 +80,7 @@ func (p Plan) leavesToHost(s Setting) bool {
 		return p.OwnMaxAuthTries
 	}
 	permission := forbiddenBy[s.Keyword]
-	return slices.Contains(p.Permit, permission) || permission == policy.PortForwarding && p.exemptsAnyCommand()
+	return slices.Contains(p.Permit, permission) || (permission == policy.PortForwarding && p.exemptsAnyCommand())
 }
 
 // GlobalSettings returns our settings for all accounts. At INFO sshd does not log whose certificate it refused, and by

@@ -110,7 +110,7 @@ func TestListHasOnlyWholeWords(t *testing.T) {
 		t.Run(sentence, func(t *testing.T) {
 			err := exec.Command(runner, "names", c.list, c.name).Run()
 			var exit *exec.ExitError
-			if errors.As(err, &exit) && exit.ExitCode() == 1 && !c.want || err == nil && c.want {
+			if (errors.As(err, &exit) && exit.ExitCode() == 1 && !c.want) || (err == nil && c.want) {
 				return
 			}
 			t.Errorf("%v, want %v", err, c.want)

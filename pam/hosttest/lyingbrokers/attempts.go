@@ -261,7 +261,7 @@ func (s *simulation) checkAccess() {
 	}
 	for _, r := range s.all {
 		isSuspect := func(key string) bool { return e.mayRefuseKey[key] }
-		if r.hasWorked && s.chance(50) || r.mayBeRefused || slices.ContainsFunc(e.signers(r), isSuspect) {
+		if (r.hasWorked && s.chance(50)) || r.mayBeRefused || slices.ContainsFunc(e.signers(r), isSuspect) {
 			continue
 		}
 		if g, _ := e.grant(r); g.From == e.now().Wall { // the loop has not run since the window started

@@ -121,7 +121,7 @@ func (s *simulation) sendListOnce(listed []*request) error {
 
 	unlisted := slices.DeleteFunc(slices.Clone(s.all), func(r *request) bool {
 		g, isKnown := s.ledger.Lookup(r.stem)
-		return !isKnown || g.Tombstone != nil || g.Refused == nil && s.wall() >= g.Until || slices.Contains(listed, r)
+		return !isKnown || g.Tombstone != nil || (g.Refused == nil && s.wall() >= g.Until) || slices.Contains(listed, r)
 	})
 	s.brokers.index++
 	beat := s.beat(s.now())

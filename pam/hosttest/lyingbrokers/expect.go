@@ -211,7 +211,7 @@ func (e *expectation) end(r *request) model.Time {
 	if why == model.NotYet || why == model.PolicyExpired { // these refuse only new sessions
 		until = g.Until
 	}
-	if until > r.held.latestEnd || until != 0 && !r.held.hasExpired {
+	if until > r.held.latestEnd || (until != 0 && !r.held.hasExpired) {
 		r.held.latestEnd = until
 	}
 	return until
@@ -262,7 +262,7 @@ func (e *expectation) isSameHolder(a, b *request) bool {
 	y := b.plan.Requester
 	listed := e.policy().People[string(x.Person)].Keys
 	return x.Person == y.Person && (x.Key.Public == y.Key.Public ||
-		slices.Contains(listed, string(x.Key.Public)) && slices.Contains(listed, string(y.Key.Public)))
+		(slices.Contains(listed, string(x.Key.Public)) && slices.Contains(listed, string(y.Key.Public))))
 }
 
 // noteLoop is called before the agent's loop runs, which must remember what it sees.

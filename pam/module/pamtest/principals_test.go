@@ -120,7 +120,7 @@ func TestPrincipalsInAHostileProcess(t *testing.T) {
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			out, code := runHelper(t, exec.Command("sh", append([]string{"-c", c.shell, "sh", helper}, sshdArgs...)...))
-			if (code == 0) != c.ok || out != "" && out != principal+"\n" {
+			if (code == 0) != c.ok || (out != "" && out != principal+"\n") {
 				t.Errorf("exit %d, printed %q", code, out)
 			}
 		})

@@ -337,7 +337,7 @@ func TestSudoReportsItsSessionOnTheSameConnection(t *testing.T) {
 				p := s.startAgent(t, movesAsker(t, where, "root postgres alice"))
 				p.hungUp = ended
 				got := s.runAs(aliceUID, append([]string{"sudo", "-n"}, c.args...)...)
-				if strings.Contains(got.out, "has socket") || got.code != 0 && sentence != "what does not exist" {
+				if strings.Contains(got.out, "has socket") || (got.code != 0 && sentence != "what does not exist") {
 					t.Errorf("exit %d: %s", got.code, got.out)
 				}
 				select {

@@ -112,7 +112,7 @@ func FuzzParseEntry(f *testing.F) {
 		f.Add(line)
 	}
 	f.Fuzz(func(t *testing.T, line string) {
-		if e, err := ParseEntry(line); err == nil && (e.Delay < 0 || e.Bytes < 0 || e.Bytes > 0 && e.File == "" || e.File == "ttyin") {
+		if e, err := ParseEntry(line); err == nil && (e.Delay < 0 || e.Bytes < 0 || (e.Bytes > 0 && e.File == "") || e.File == "ttyin") {
 			t.Errorf("%q: got %+v", line, e)
 		}
 	})

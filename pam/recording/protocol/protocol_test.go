@@ -84,7 +84,7 @@ func receiveAll(t *testing.T, r *Receiver, have uint64) whole {
 		if gap, _ := recording.DetailOf[recording.Gap](e); e.Kind == recording.KindGap {
 			w.dropped += int(gap.Bytes)
 		}
-		if e.Kind == recording.KindEnd || e.Kind == recording.KindOutput && bytes.HasSuffix(e.Data, []byte(".")) {
+		if e.Kind == recording.KindEnd || (e.Kind == recording.KindOutput && bytes.HasSuffix(e.Data, []byte("."))) {
 			return w
 		}
 	}

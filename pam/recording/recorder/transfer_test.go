@@ -22,7 +22,7 @@ func TestOnlyTheSystemsServersAreTransfers(t *testing.T) {
 			`git`, `sftp-server -- x`, `sftp-server -d`, `sudo`, `sudo -u`, `sudo -s rsync --server`, `sudo -u rsync --server`},
 	} {
 		for _, command := range commands {
-			if got, found := transferInCommand(command); found != (want != "") || found && got.kind != want {
+			if got, found := transferInCommand(command); found != (want != "") || (found && got.kind != want) {
 				t.Errorf("%s: got %+v, %t; want %q", command, got, found, want)
 			}
 		}

@@ -32,7 +32,7 @@ func (s *Sealer) dueAnchors() (reports []statement.Report) {
 	}
 	var due []*chain
 	for _, c := range s.chains {
-		if c.needsAnchor() && !c.awaitsLeftoverCheck() && (c.Over || now >= c.anchorAt || c.Gaps > 0 && c.Anchored.Gaps == 0) {
+		if c.needsAnchor() && !c.awaitsLeftoverCheck() && (c.Over || now >= c.anchorAt || (c.Gaps > 0 && c.Anchored.Gaps == 0)) {
 			due = append(due, c)
 		}
 	}

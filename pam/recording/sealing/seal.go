@@ -87,7 +87,7 @@ func describe(gap recording.Gap) string {
 
 // hasNews reports whether there is something to seal.
 func (c *chain) hasNews() bool {
-	return !c.Over && (len(c.events) > 0 || c.Lost != nil || c.Header.Number == 0 && c.begin != nil)
+	return !c.Over && (len(c.events) > 0 || c.Lost != nil || (c.Header.Number == 0 && c.begin != nil))
 }
 
 // seal writes a recording's events as its next piece. If that fails, they stay. end is nil except for the last piece.

@@ -291,7 +291,7 @@ func (s *Sealer) awaitAccount(ctx context.Context, st *stream) {
 func (s *Sealer) take(st *stream, e recording.Event) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if st.stopped != nil || st.chain != nil && st.chain.Over {
+	if st.stopped != nil || (st.chain != nil && st.chain.Over) {
 		return false
 	}
 	if c := st.chain; c != nil && !s.endIfUnwanted(c) && e.Kind != recording.KindEnd && s.isFull(c, e) {

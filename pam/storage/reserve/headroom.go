@@ -98,7 +98,7 @@ func (h *Headroom) Refill() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	size := h.blocks.Size()
-	if h.tasks > 0 || size >= headroomBytes && h.inodes >= headroomInodes {
+	if h.tasks > 0 || (size >= headroomBytes && h.inodes >= headroomInodes) {
 		return
 	}
 	if _, err := os.Lstat(h.inodeFile(0)); err != nil { // they are used up, or somebody removed them

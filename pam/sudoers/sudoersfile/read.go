@@ -84,7 +84,7 @@ func (r *reader) readFile(path string, depth int) error {
 	if !info.Mode().IsRegular() {
 		return fmt.Errorf("%s is not a regular file: %w", path, fs.ErrNotExist)
 	}
-	if stat, _ := info.Sys().(*syscall.Stat_t); stat.Uid != 0 || info.Mode()&0o002 != 0 || info.Mode()&0o020 != 0 && stat.Gid != 0 {
+	if stat, _ := info.Sys().(*syscall.Stat_t); stat.Uid != 0 || info.Mode()&0o002 != 0 || (info.Mode()&0o020 != 0 && stat.Gid != 0) {
 		return fmt.Errorf("%s: %w", path, errNotRoots)
 	}
 	text, err := os.ReadFile(filepath.Join(r.root, path))

@@ -94,7 +94,7 @@ func (p *parser) name(into sudoers.Item, kind listKind) {
 	address, _, _ := strings.Cut(name, "/")
 	_, notAddress := netip.ParseAddr(address)
 	switch {
-	case name == "%" || name == "+" || kind == hosts && strings.HasPrefix(name, "%"):
+	case name == "%" || name == "+" || (kind == hosts && strings.HasPrefix(name, "%")):
 		p.fail("a name")
 	case word != "ALL" && word != "" && aliasWord.FindString(word) == word:
 		into[string(kind)] = name
@@ -142,7 +142,7 @@ func (p *parser) arguments() string {
 	}
 	var all strings.Builder
 	for found := p.take(argument); found != nil; found = p.take(argument) {
-		if found[0] == "=" || all.Len() == 0 && found[0][0] == '^' {
+		if found[0] == "=" || (all.Len() == 0 && found[0][0] == '^') {
 			p.fail("an argument")
 		}
 		all.WriteString(" " + inArgument.ReplaceAllString(found[0], "$1"))

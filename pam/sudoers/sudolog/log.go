@@ -166,7 +166,7 @@ func Parse(text []byte) ([]Entry, error) {
 		if err := json.UnmarshalDecode(d, &e, json.RejectUnknownMembers(false)); err != nil {
 			return entries, fmt.Errorf("sudo's log, %s: %w", kind, err)
 		}
-		if kind == "accept" || kind == "reject" || kind == "alert" && !isFault(e.Reason) {
+		if kind == "accept" || kind == "reject" || (kind == "alert" && !isFault(e.Reason)) {
 			entries = append(entries, e.entry(kind == "accept"))
 		}
 	}
@@ -204,5 +204,5 @@ func (e Entry) IsSubCommandOf(run Entry) bool {
 	cleared := e.SudoCommand == "" && e.Logged.Sub(run.Logged) < time.Minute
 	inherits := run.SudoCommand != "" && (cleared || e.SudoCommand == run.SudoCommand)
 	return e.Caller == run.Caller && e.RunAs == run.RunAs && e.Logged.After(run.Logged) &&
-		(e.Started.Equal(run.Started) || inherits && e.Terminal == run.Terminal && e.Command != run.Command)
+		(e.Started.Equal(run.Started) || (inherits && e.Terminal == run.Terminal && e.Command != run.Command))
 }

@@ -49,7 +49,7 @@ func (w *Watch) Changed() bool {
 		return true
 	}
 	fds := []unix.PollFd{{Fd: int32(w.inotify), Events: unix.POLLIN}, {Fd: int32(w.mounts), Events: unix.POLLPRI}}
-	if _, err := unix.Poll(fds, 0); err != nil || fds[0].Revents != 0 && w.readEvents() || fds[1].Revents != 0 {
+	if _, err := unix.Poll(fds, 0); err != nil || (fds[0].Revents != 0 && w.readEvents()) || fds[1].Revents != 0 {
 		w.quietUntil = time.Time{}
 	}
 	return !time.Now().Before(w.quietUntil)
@@ -81,7 +81,7 @@ func (w *Watch) readEvents() bool {
 // Add watches absolute paths, which need not exist. That includes the files in a directory, what a link leads to, and
 // the directories above. Each call names all paths that still matter.
 func (w *Watch) Add(paths ...string) {
-	if w == nil || w.isBlind || w.wanted == nil && !w.open() {
+	if w == nil || w.isBlind || (w.wanted == nil && !w.open()) {
 		return
 	}
 	before := w.wanted
@@ -137,7 +137,7 @@ func (w *Watch) add(one watched, seen map[watched]int) int {
 	}
 	wd, err := unix.InotifyAddWatch(w.inotify, one.path, events|one.more|unix.IN_DONT_FOLLOW|unix.IN_MASK_ADD)
 	if err != nil {
-		w.isBlind = w.isBlind || err != unix.ENOENT && err != unix.ENOTDIR
+		w.isBlind = w.isBlind || (err != unix.ENOENT && err != unix.ENOTDIR)
 		return 0
 	}
 	var fs unix.Statfs_t

@@ -53,7 +53,7 @@ func ReadWith(readFile func(path string) string) Headroom {
 	}
 	for line := range strings.Lines(text("/proc/self/cgroup")) {
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		if len(fields) != 3 || fields[1] != "" && fields[1] != "pids" {
+		if len(fields) != 3 || (fields[1] != "" && fields[1] != "pids") {
 			continue
 		}
 		for group := path.Clean("/" + fields[2]); ; group = path.Dir(group) {

@@ -108,6 +108,6 @@ func (s Settings) Get(keyword string) string {
 // SameValue reports whether a value means the wanted one. sshd prints prohibit-password as without-password. It may
 // leave out a file that is none, and leaves out a feature that it was built without, such as GSSAPI.
 func SameValue(got, want string) bool {
-	return strings.EqualFold(got, want) || got == "" && (want == "none" || want == "no") ||
-		want == "prohibit-password" && strings.EqualFold(got, "without-password")
+	return strings.EqualFold(got, want) || (got == "" && (want == "none" || want == "no")) ||
+		(want == "prohibit-password" && strings.EqualFold(got, "without-password"))
 }

@@ -35,7 +35,7 @@ func TestWhatAUserManagerWouldLose(t *testing.T) {
 	const timer = home + "/.config/systemd/user/timers.target.wants/a.timer"
 	want := func(o *ostest.OS, account string, inUse bool, why string) {
 		o.Helper()
-		if m := ReadManager(account, unit); m.InUse() != inUse || inUse && m.String() != why {
+		if m := ReadManager(account, unit); m.InUse() != inUse || (inUse && m.String() != why) {
 			o.Errorf("in use %v: %s", m.InUse(), m)
 		}
 	}

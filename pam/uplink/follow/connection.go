@@ -81,7 +81,7 @@ func (f *Follower) awaitList(ctx context.Context) bool {
 func (c *connection) dialNow(now time.Duration) <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.running || c.synced && now-c.frameAt <= quietLimit {
+	if !c.running || (c.synced && now-c.frameAt <= quietLimit) {
 		return nil
 	}
 	if !c.asked {

@@ -124,8 +124,8 @@ func (f *Follower) beginDueFetches() map[statement.IssuerName]*provider {
 		waiting := f.waitingFor(name)
 		f.noteUnlisted(name, p, waiting, now-age)
 		p.isAsked = p.isAsked && (len(waiting) > 0 || age > refreshAfter)
-		isWanted := len(waiting) > 0 || p.failure != nil || age > renewAfter && now >= p.renewAt && f.restsOn(doc, name)
-		if !p.isRunning && (p.isAsked || isWanted && now >= p.retryAt) && p.limit.AllowN(time.Unix(0, 0).Add(now), 1) {
+		isWanted := len(waiting) > 0 || p.failure != nil || (age > renewAfter && now >= p.renewAt && f.restsOn(doc, name))
+		if !p.isRunning && (p.isAsked || (isWanted && now >= p.retryAt)) && p.limit.AllowN(time.Unix(0, 0).Add(now), 1) {
 			due[name] = p
 			p.isRunning = true
 			p.isAsked = false

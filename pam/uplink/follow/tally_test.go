@@ -107,7 +107,7 @@ func TestOnlyAPoolHostThatPowersOffReportsThat(t *testing.T) {
 		}
 		sent := b.Reports()
 		if last := sent[len(sent)-1]; last.IsPowerOff() != (c.isInPool && c.isPoweringOff) ||
-			last.IsPowerOff() && sent[len(sent)-2].What != statement.ResidueFound {
+			(last.IsPowerOff() && sent[len(sent)-2].What != statement.ResidueFound) {
 			t.Errorf("%+v: sent %+v", c, sent)
 		}
 	}

@@ -91,7 +91,7 @@ func TestAListOfRevisionsIsCheckedWhileItIsDecoded(t *testing.T) {
 		"[" + strings.Repeat(tiny+",", maxRevisions) + tiny + "]": -1,
 	} {
 		var got revisions
-		if err := statement.DecodeStrict([]byte(list), &got); (err != nil) != (want < 0) || err == nil && len(got) != want {
+		if err := statement.DecodeStrict([]byte(list), &got); (err != nil) != (want < 0) || (err == nil && len(got) != want) {
 			t.Errorf("%.100s: %d revisions and error %v, want %d", list, len(got), err, want)
 		}
 	}

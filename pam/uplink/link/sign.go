@@ -29,7 +29,7 @@ func signHandshakes(c *conn, identity crypto.Signer) {
 	}
 	for {
 		hash, err := c.expect(KindAsk, sha512.Size384, 0)
-		if err != nil || len(hash) != sha256.Size && len(hash) != sha512.Size384 {
+		if err != nil || (len(hash) != sha256.Size && len(hash) != sha512.Size384) {
 			return
 		}
 		signature, err := crypto.SignMessage(identity, rand.Reader, append([]byte(HandshakePrefix), hash...), digest)

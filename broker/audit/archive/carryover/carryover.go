@@ -116,7 +116,7 @@ func Parse(data []byte) (*Carryover, error) {
 		return nil, fmt.Errorf("archive snapshot: it lists %d events but contains %d", len(b.head.Kept), len(parts)-2)
 	}
 	for i, index := range b.head.Kept {
-		if index >= b.Size() || i > 0 && index <= b.head.Kept[i-1] {
+		if index >= b.Size() || (i > 0 && index <= b.head.Kept[i-1]) {
 			return nil, fmt.Errorf("archive snapshot: event %d is out of order", index)
 		}
 		b.kept = append(b.kept, Kept{index, parts[2+i]})

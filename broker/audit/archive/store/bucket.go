@@ -207,7 +207,7 @@ type errorResponse struct {
 }
 
 func (e errorResponse) isTemporary() bool {
-	return e.status >= 500 && e.status != http.StatusNotImplemented || e.status == http.StatusConflict ||
+	return (e.status >= 500 && e.status != http.StatusNotImplemented) || e.status == http.StatusConflict ||
 		e.status == http.StatusTooManyRequests || e.Code == "RequestTimeout"
 }
 

@@ -36,7 +36,7 @@ type credentialProcess struct {
 func (p *credentialProcess) current(ctx context.Context, now func() time.Time) (credentials.Credentials, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	isDue := p.keys.AccessKeyID == "" || !p.keys.Expires.IsZero() && !now().Before(p.renewAt)
+	isDue := p.keys.AccessKeyID == "" || (!p.keys.Expires.IsZero() && !now().Before(p.renewAt))
 	if isDue && p.failure == nil {
 		if err := p.renew(ctx, now); err != nil {
 			p.failure = fmt.Errorf("the AWS profile's credential_process %w", err)

@@ -94,7 +94,7 @@ func addSection(to map[string]string, text, section string) {
 			continue
 		}
 		key, value, isSetting := strings.Cut(trimmed, "=")
-		if !isInside || !isSetting || strings.ContainsAny(trimmed[:1], "#;") || isNested && strings.ContainsAny(line[:1], " \t") {
+		if !isInside || !isSetting || strings.ContainsAny(trimmed[:1], "#;") || (isNested && strings.ContainsAny(line[:1], " \t")) {
 			continue
 		}
 		isNested = value == ""
@@ -112,7 +112,7 @@ func (s settings) addressOf(bucket string) (url.URL, error) {
 		return url.URL{Scheme: "https", Host: bucket + "." + host}, nil
 	}
 	u, err := url.Parse(s.endpoint)
-	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil {
+	if err != nil || (u.Scheme != "https" && u.Scheme != "http") || u.Host == "" || u.User != nil {
 		return url.URL{}, errors.New("the bucket's endpoint is not a valid URL: set AWS_ENDPOINT_URL_S3 to https://HOST")
 	}
 	return url.URL{Scheme: u.Scheme, Host: u.Host, Path: strings.TrimSuffix(u.Path, "/") + "/" + bucket}, nil

@@ -132,7 +132,7 @@ func (p *Provider) authenticate(request *authRequest, name string) bool {
 		return false
 	}
 	maxAge := request.asked.MaxAge
-	if user.AuthTime.IsZero() || maxAge != nil && now.Sub(user.AuthTime).Abs() >= time.Duration(*maxAge)*time.Second {
+	if user.AuthTime.IsZero() || (maxAge != nil && now.Sub(user.AuthTime).Abs() >= time.Duration(*maxAge)*time.Second) {
 		user.AuthTime = now
 	}
 	p.users[name] = user

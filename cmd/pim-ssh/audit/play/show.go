@@ -216,7 +216,7 @@ func (s *Show) AddReasons(reasons ...verdict.Reason) {
 		case r.VerifiedUpTo != 0: // the verdict says that something is not finished
 		case s.options.Search != "" && r.Code == hostverify.Running:
 			s.folded++
-		case len(s.repeated) < maxRepeated || r.State == verdict.Failed && s.Faults <= maxRepeated:
+		case len(s.repeated) < maxRepeated || (r.State == verdict.Failed && s.Faults <= maxRepeated):
 			s.repeated = append(s.repeated, label+": "+audit.ReasonLines(v)[0])
 		default:
 			s.omitted++
@@ -244,7 +244,7 @@ func (s *Show) note(a *verify.Access, r verify.Remark) error {
 	case s.options.Search != "" && isLocked: // the verdict sums them up
 	case s.options.Search != "" && (r.Kind == verify.Running || r.Kind == verify.Elsewhere):
 		s.folded++
-	case len(s.repeated) < maxRepeated || r.Kind.IsFault() && !isLocked && s.Faults-s.locked.faults <= maxRepeated:
+	case len(s.repeated) < maxRepeated || (r.Kind.IsFault() && !isLocked && s.Faults-s.locked.faults <= maxRepeated):
 		s.repeated = append(s.repeated, fmt.Sprintf("%s: %s: %s", labelOf(r), where, text))
 	default:
 		s.omitted++

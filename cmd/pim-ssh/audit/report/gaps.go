@@ -71,7 +71,7 @@ func (m *months) noteGaps(gaps reader.Gaps) {
 
 	c := &m.Coverage
 	for _, r := range m.Verdict.Reasons {
-		c.isUnchecked = c.isUnchecked || r.Code == reader.EventsNotChecked && r.Grant == ""
+		c.isUnchecked = c.isUnchecked || (r.Code == reader.EventsNotChecked && r.Grant == "")
 		if byHost[r.Host] == nil && r.VerifiedUpTo == 0 {
 			c.Further++
 		}

@@ -42,7 +42,7 @@ func ReadKeyUses(ctx context.Context, c *cli.Connection) (KeyUses, error) {
 func (u KeyUses) Print(env *cli.Env, key statement.Key, isBlocked bool) {
 	var lines []string
 	for _, p := range u.reported.privileges {
-		if !p.read.IsKey(key.Fingerprint()) || isBlocked && u.notRefused[p.Host] == "" {
+		if !p.read.IsKey(key.Fingerprint()) || (isBlocked && u.notRefused[p.Host] == "") {
 			continue
 		}
 		lines = append(lines, fmt.Sprintf("%s can log in as %s on %s, through %s", key.Fingerprint(), p.Subject, p.Host,

@@ -199,7 +199,7 @@ func replacement(doc *policy.Document, host statement.HostName, labels map[strin
 			continue
 		}
 		eligible := doc.Members(role.Eligible)
-		if len(people) == 0 && len(eligible) > 0 || slices.ContainsFunc(people, func(who statement.Person) bool {
+		if (len(people) == 0 && len(eligible) > 0) || slices.ContainsFunc(people, func(who statement.Person) bool {
 			return slices.Contains(eligible, who)
 		}) {
 			fitting = append(fitting, "pim-ssh request "+string(name)+"@"+string(host))

@@ -72,7 +72,7 @@ func (d *Draft) teamAccounts(hosts []hostprivileges.Host) map[string]bool {
 				users[a.Name] = set(append(users[a.Name], usersOf(a)...))
 			}
 			ofImage := imageAccount().MatchString(a.Name) && len(d.allowed[host.Host][a.Name]) > 0
-			teams[a.Name] = teams[a.Name] || d.isService(a) && (ofImage || len(users[a.Name]) > 1)
+			teams[a.Name] = teams[a.Name] || (d.isService(a) && (ofImage || len(users[a.Name]) > 1))
 		}
 	}
 	return teams

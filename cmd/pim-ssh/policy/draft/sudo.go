@@ -39,7 +39,7 @@ func (d *Draft) judgeSudo(host hostprivileges.Host) {
 	for _, a := range host.Accounts {
 		for i, rule := range host.Sudo {
 			rule.Elsewhere = false // Judge says so
-			if rule.Names(a) != hostprivileges.Yes || rule.Who == "ALL" && len(a.Keys) == 0 {
+			if rule.Names(a) != hostprivileges.Yes || (rule.Who == "ALL" && len(a.Keys) == 0) {
 				continue
 			}
 			named[i] = true
@@ -123,7 +123,7 @@ func (d *Draft) mayRunAnything(host, account string) bool {
 func (d *Draft) markRunAs(host string) {
 	for account, allowed := range d.allowed[host] {
 		hasRole := d.isPersonal(account) || d.loginPeople[host][account] != nil ||
-			d.holders[account] != nil && d.mayRunAnything(host, account)
+			(d.holders[account] != nil && d.mayRunAnything(host, account))
 		for _, a := range allowed {
 			if hasRole && !d.isPersonal(a.as) {
 				d.shared[a.as] = true

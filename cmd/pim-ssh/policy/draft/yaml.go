@@ -76,7 +76,7 @@ func (d *Draft) groupsAndRoles(stewards []string) (groups, roles string) {
 	taken := map[string]bool{}
 	group := func(from string, people []string, source string) string {
 		name := freeName(from, func(name string) bool {
-			return d.accountOf(name) != "" || membersOf[name] != "" && membersOf[name] != list(people)
+			return d.accountOf(name) != "" || (membersOf[name] != "" && membersOf[name] != list(people))
 		})
 		if membersOf[name] == "" {
 			membersOf[name] = list(people)

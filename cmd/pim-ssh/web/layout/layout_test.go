@@ -37,7 +37,7 @@ func FuzzAListShowsRowsWheneverSomeMatch(f *testing.F) {
 		f.Add(query)
 	}
 	f.Fuzz(func(t *testing.T, query string) {
-		if l := numbers(query); len(l.Rows) > rowsPerPage || len(l.Rows) == 0 && len(l.Matches) > 0 {
+		if l := numbers(query); len(l.Rows) > rowsPerPage || (len(l.Rows) == 0 && len(l.Matches) > 0) {
 			t.Errorf("%d rows of %d", len(l.Rows), len(l.Matches))
 		}
 	})

@@ -265,7 +265,7 @@ func (s *grid) eraseRow(part, x int) {
 // eraseScreen keeps a main screen that is cleared whole, as finished rows.
 func (s *grid) eraseScreen(part, x int) {
 	switch {
-	case part == whole || part == afterCursor && s.at == position{}:
+	case part == whole || (part == afterCursor && s.at == position{}):
 		if s.main == nil {
 			s.finishRows(s.rows)
 		}

@@ -41,9 +41,9 @@ func (s style) with(params string) style {
 			s = s.coloured(n, colour)
 		case n == 39 || n == 49:
 			s = s.coloured(n-1, "")
-		case n >= 30 && n <= 37 || n >= 90 && n <= 97:
+		case (n >= 30 && n <= 37) || (n >= 90 && n <= 97):
 			s.foreground = ";" + strconv.Itoa(n)
-		case n >= 40 && n <= 47 || n >= 100 && n <= 107:
+		case (n >= 40 && n <= 47) || (n >= 100 && n <= 107):
 			s.background = ";" + strconv.Itoa(n)
 		}
 	}
