@@ -119,7 +119,8 @@ func (m *months) dayBars(values []int) []bar {
 		day := m.since.Std().AddDate(0, 0, i)
 		bars[i] = bar{Label: day.Format("Jan"), Day: day.Day()}
 		if i < len(values) {
-			bars[i].N, bars[i].Percent = values[i], percent(values[i], slices.Max(values))
+			bars[i].N = values[i]
+			bars[i].Percent = percent(values[i], slices.Max(values))
 		}
 	}
 	return bars
