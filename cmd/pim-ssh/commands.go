@@ -65,7 +65,8 @@ var onlyInReference = []string{
 	"host token", "policy diff", "policy draft", "policy init", "web mobile",
 }
 
-// constructor makes a command. A cobra command has one parent, so one with two spellings is made twice.
+// constructor creates a command. A cobra command can have only one parent, so a command that appears in two places in
+// the tree is created twice.
 type constructor func(*cli.Env) *cobra.Command
 
 // sshHooks returns the commands that ssh runs before each connection.
@@ -73,12 +74,13 @@ func sshHooks(env *cli.Env) []*cobra.Command {
 	return []*cobra.Command{hidden(ssh.KnownHostsCommand(env)), hidden(ssh.MatchCommand(env, requests.Offer))}
 }
 
-// commandsFor returns a tree that can run these arguments. ssh does not have to wait for the whole tree to be built.
+// commandsFor returns a command tree that can run args. For an ssh hook it builds only that command, so that ssh does
+// not wait for the whole tree to be built.
 func commandsFor(env *cli.Env, args []string) *cobra.Command {
 	for _, hook := range sshHooks(env) {
 		if len(args) > 0 && args[0] == hook.Name() {
 			root := rootCommand(env)
-			if env.Profile != "" { // ssh runs the hooks of all profiles, so only --profile says whose this is
+			if env.Profile != "" { // ssh runs the hooks of all profiles, so only --profile may select a hook's profile
 				env.Profile = cli.DefaultProfile
 			}
 			root.AddCommand(hook)
@@ -100,6 +102,7 @@ func commands(env *cli.Env) *cobra.Command {
 	for _, lists := range []*cobra.Command{inbox, status, roles} {
 		lists.SuggestFor = append(lists.SuggestFor, "list", "ls")
 	}
+
 	root.AddCommand(roles, requests.Command(env), status, requests.ShowCommand(env),
 		requests.ExtendCommand(env), requests.CancelCommand(env), sudo.Command(env), requests.ConfirmCommand(env),
 		inbox, requests.ApproveCommand(env), requests.DenyCommand(env), requests.ExplainCommand(env), login.Command(env),
@@ -123,6 +126,7 @@ func commands(env *cli.Env) *cobra.Command {
 			root.AddCommand(hidden(member(env)))
 		}
 	}
+
 	onPhone := mobile.Command(env)
 	browser := web.Command(env)
 	onPhone.Use = "mobile"
@@ -134,6 +138,7 @@ func commands(env *cli.Env) *cobra.Command {
 		root.AddCommand(hidden(cmd))
 	}
 	root.AddCommand(sshHooks(env)...)
+
 	for _, words := range onlyInReference {
 		cmd, _, _ := root.Find(strings.Fields(words)) // a test checks the list
 		cmd.Hidden = true
@@ -161,9 +166,11 @@ func rootCommand(env *cli.Env) *cobra.Command {
 			return cmp.Or(env.CheckProfile(), cli.CheckWhy(cmd), cli.CheckOut(cmd))
 		},
 	}
+
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetOut(&env.Results)
 	root.SetErr(env.Stderr)
+
 	flags := root.PersistentFlags()
 	cli.FormatFlags(flags, env)
 	cli.ProfileFlag(root, env)
@@ -171,7 +178,7 @@ func rootCommand(env *cli.Env) *cobra.Command {
 	flags.BoolVar(&env.Verbose, "verbose", false, "show details, such as the fingerprints of keys")
 	flags.BoolVar(&env.NoInput, "no-input", false, "never prompt")
 	flags.StringVar(&env.SigningKey, "key", "", "the `KEY` to sign with: a file, or SHA256:… in the ssh-agent")
-	flags.BoolP("yes", "y", false, "") // so that the commands that never ask accept it too
+	flags.BoolP("yes", "y", false, "") // lets commands that never prompt accept --yes too
 	flags.Lookup("yes").Hidden = true
 	return cli.Group(root)
 }

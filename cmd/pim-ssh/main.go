@@ -6,11 +6,13 @@ import (
 	"runtime/debug"
 )
 
-// heapFloor is allocated and never touched, so that a command with a small heap seldom collects garbage.
+// heapFloor is the size of a ballast allocation that is never touched. It makes garbage collection rare in commands
+// with a small heap.
 const heapFloor = 8 << 20
 
 func main() {
-	// The floor itself would start a collection. Put the first one off until 16 MiB, so that a short command has none.
+	// Allocating the ballast would itself trigger a collection. Delay the first collection until the heap reaches 16
+	// MiB, so that a short command never collects, and restore the usual setting after it.
 	usual := debug.SetGCPercent(400)
 	runtime.AddCleanup(new(*int), func(percent int) { debug.SetGCPercent(percent) }, usual)
 	floor := make([]byte, heapFloor)

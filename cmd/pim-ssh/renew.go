@@ -43,6 +43,7 @@ func renewCommand(env *cli.Env) *cobra.Command {
 			return renew(cmd.Context(), env, args[0], until, why)
 		},
 	}
+
 	cmd.Flags().StringVar(&until, "until", "", "the new expiry `DATE`: 2027-06-30, +90d or RFC 3339")
 	cmd.Flags().StringVar(&why, "why", "", "the reason for the renewal; stewards see this `TEXT`")
 	return cmd
@@ -57,6 +58,7 @@ func renew(ctx context.Context, env *cli.Env, name, typed, why string) error {
 	if err != nil {
 		return err
 	}
+
 	c, err := env.Connect(ctx)
 	if err != nil {
 		return err
@@ -71,6 +73,7 @@ func renew(ctx context.Context, env *cli.Env, name, typed, why string) error {
 		return broker.Refusef(broker.Conflict, "pim-ssh access renew "+name+" --until LATER-DATE",
 			"your eligibility for %s already lasts until %s", role, c.Instant(ends))
 	}
+
 	head, err := c.Head(statement.KindRenewal, client.FilingLife)
 	if err != nil {
 		return err
@@ -79,6 +82,7 @@ func renew(ctx context.Context, env *cli.Env, name, typed, why string) error {
 	if err != nil {
 		return err
 	}
+
 	if c.JSON() {
 		return c.Term.JSON(renewedJSON{Role: role, Until: until, Index: answer.Index})
 	}
@@ -86,7 +90,7 @@ func renew(ctx context.Context, env *cli.Env, name, typed, why string) error {
 	return nil
 }
 
-// parseDate reads a day, whose end it means, in local time; or an instant as cli.ParseTime does.
+// parseDate parses a date, which means the end of that day in local time, or any time that cli.ParseTime accepts.
 func parseDate(text string, now time.Time) (statement.Time, error) {
 	day, err := time.ParseInLocation(time.DateOnly, text, now.Location())
 	if err == nil {

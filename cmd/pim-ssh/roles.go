@@ -20,23 +20,23 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// roleJSON is one line of `roles -o json`: the role by the verified policy, and what is
-// used of its budget, which only brokers know.
+// roleJSON is one line of `roles -o json`. It describes a role according to the verified policy, plus its budget usage,
+// which only the brokers know.
 type roleJSON struct {
 	Role      statement.RoleName   `json:"role"`
-	Hosts     []statement.HostName `json:"hosts"` // enrolled ones it reaches
+	Hosts     []statement.HostName `json:"hosts"` // the enrolled hosts that the role covers
 	Accounts  []statement.Account  `json:"accounts"`
 	Sudo      []policy.SudoRule    `json:"sudo"`
 	SudoFrom  statement.Account    `json:"sudo_from,omitzero"`
 	Groups    []policy.UnixGroup   `json:"groups,omitempty"`
 	Longest   statement.Seconds    `json:"longest"`
 	Default   statement.Seconds    `json:"default"`
-	Approvals int                  `json:"approvals"` // in all its parts; 0: none needed
-	Approvers []statement.Person   `json:"approvers"` // without the person asking
+	Approvals int                  `json:"approvals"` // total over all parts of the quorum; 0 if none are needed
+	Approvers []statement.Person   `json:"approvers"` // excludes the current user
 	Eligible  bool                 `json:"eligible"`
 
-	Until     statement.Time    `json:"eligible_until,omitzero"` // none: for ever, or not at all
-	Parts     []policy.Part     `json:"parts,omitempty"`         // of the quorum, when there are several
+	Until     statement.Time    `json:"eligible_until,omitzero"` // zero if eligible permanently or not at all
+	Parts     []policy.Part     `json:"parts,omitempty"`         // the quorum's parts, if it has several
 	Fallback  []policy.Fallback `json:"fallback,omitempty"`
 	Factors   policy.Factors    `json:"factors,omitzero"`
 	Reason    int               `json:"reason_least,omitzero"`
@@ -46,8 +46,8 @@ type roleJSON struct {
 	Networks  []string          `json:"networks,omitempty"`
 	Budget    *api.BudgetView   `json:"budget,omitzero"`
 
-	ApproverGroups []policy.Name         `json:"approver_groups,omitempty"` // in directories
-	SignIn         statement.IssuerName  `json:"sign_in,omitzero"`          // where people must have signed in
+	ApproverGroups []policy.Name         `json:"approver_groups,omitempty"` // directory groups that may approve
+	SignIn         statement.IssuerName  `json:"sign_in,omitzero"`          // the identity provider that users must log in with
 	Exposure       []policyfile.Exposure `json:"exposure,omitempty"`
 	Record         policy.Record         `json:"record,omitzero"`
 	Admin          statement.Admin       `json:"admin,omitzero"`
@@ -88,6 +88,7 @@ func listRoles(ctx context.Context, c *cli.Connection, all bool) error {
 	if err != nil {
 		c.Term.Warn("cannot show budget usage: %s", err)
 	}
+
 	var rows [][]term.Cell
 	var descriptions [][]string
 	for _, name := range cli.RoleNames(c.Policy()) {
@@ -110,6 +111,7 @@ func listRoles(ctx context.Context, c *cli.Connection, all bool) error {
 	if c.JSON() {
 		return nil
 	}
+
 	if len(rows) == 0 {
 		c.Term.Info("you are not eligible for any role; to list all roles, run: pim-ssh roles --all")
 		return nil
@@ -120,6 +122,7 @@ func listRoles(ctx context.Context, c *cli.Connection, all bool) error {
 		table.Optional = []string{"ALSO"}
 	}
 	c.Term.PrintTable(table)
+
 	if len(descriptions) > 0 && c.Term.Columns() > 0 { // in a pipe, scripts expect one line for each role
 		c.Term.Result("")
 		c.Term.WholeTable([]string{"ROLE", "DESCRIPTION"}, descriptions)
@@ -132,13 +135,14 @@ func listRoles(ctx context.Context, c *cli.Connection, all bool) error {
 // hostsOfRoles returns the hosts that the listed roles cover. In a large fleet, only JSON lists them; the table shows each
 // role's selector instead, and the result is nil.
 func hostsOfRoles(ctx context.Context, c *cli.Connection, all bool) (map[statement.HostName]client.Host, error) {
-	found, err := c.FindHosts(ctx, api.HostFilter{Limit: 1}) // a small fleet comes whole
+	found, err := c.FindHosts(ctx, api.HostFilter{Limit: 1}) // a small fleet is returned in full despite the limit
 	switch {
 	case err != nil, found.Omitted == 0:
 		return found.Hosts, err
 	case !c.JSON():
 		return nil, nil
 	}
+
 	selectors := map[string]policy.Selector{}
 	for name, role := range c.Policy().Roles {
 		if !all && !c.Policy().Eligible(c.Person(), name) {
@@ -149,6 +153,7 @@ func hostsOfRoles(ctx context.Context, c *cli.Connection, all bool) (map[stateme
 		}
 		selectors[fmt.Sprint(role.Hosts)] = role.Hosts
 	}
+
 	for _, selector := range selectors {
 		more, err := c.FindHosts(ctx, api.HostFilter{}.Within(selector))
 		if err != nil {
@@ -169,12 +174,14 @@ func newRoleJSON(c *cli.Connection, name statement.RoleName, hosts map[statement
 		SignIn: role.SignIn, Exposure: policyfile.Exposures(doc, name, c.Clock()), Admin: role.Admin,
 		Description: role.Description,
 	}
+
 	if parts := role.Quorum(); len(parts) > 0 {
 		out.Approvals = policy.Slots(parts)
 		if len(parts) > 1 {
 			out.Parts = parts
 		}
 	}
+
 	out.Approvers = cli.Without(doc.Approvers(name), c.Person())
 	out.Hosts = requestview.Reached(role, hosts)
 	out.Until = requests.EligibleUntil(c, name)
@@ -188,7 +195,7 @@ func newRoleJSON(c *cli.Connection, name statement.RoleName, hosts map[statement
 	return out
 }
 
-// addBudget adds what is used of the role's budget, which only brokers know.
+// addBudget fills in the role's budget usage, which only the brokers know.
 func (r *roleJSON) addBudget(views []api.RoleView) {
 	for _, view := range views {
 		if view.Role == r.Role {
@@ -211,7 +218,7 @@ func roleRow(c *cli.Connection, r roleJSON, listsHosts bool) []term.Cell {
 	}
 }
 
-// extras names what the role wants beside approvals.
+// extras returns the entries of the ALSO column: the role's conditions other than approvals.
 func (r roleJSON) extras(c *cli.Connection) []string {
 	var parts []string
 	if r.Until > c.Clock() {
@@ -247,6 +254,7 @@ func (r roleJSON) extras(c *cli.Connection) []string {
 	if r.Passkeys > 0 {
 		parts = append(parts, fmt.Sprintf("%d by passkey", r.Passkeys))
 	}
+
 	if len(parts) == 0 {
 		return []string{"-"}
 	}

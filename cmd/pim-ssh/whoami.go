@@ -18,7 +18,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/totp"
 )
 
-// whoamiJSON is what `whoami -o json` prints: the person as the verified policy knows them.
+// whoamiJSON is what `whoami -o json` prints: the user according to the verified policy.
 type whoamiJSON struct {
 	Person     statement.Person     `json:"person"`
 	Account    statement.Account    `json:"account"`
@@ -32,18 +32,18 @@ type whoamiJSON struct {
 	Auditor    bool                 `json:"auditor"`
 	Keys       []statement.Key      `json:"keys"`
 	Passkeys   []statement.Key      `json:"passkeys,omitempty"`
-	Ends       []endingJSON         `json:"ends,omitempty"` // the dated ones of Eligible
-	Codes      *totp.StatusJSON     `json:"codes,omitzero"` // unverified
+	Ends       []endingJSON         `json:"ends,omitempty"` // the roles in Eligible that have an expiry date
+	Codes      *totp.StatusJSON     `json:"codes,omitzero"` // TOTP status as the broker reports it (unverified)
 
-	SignIn *policy.SignIn `json:"sign_in,omitzero"` // with the groups that the policy names; it may be over
+	SignIn *policy.SignIn `json:"sign_in,omitzero"` // the SSO login, possibly expired, with only the groups that the policy names
 
-	OperatorUntil statement.Time `json:"operator_until,omitzero"` // if Operator is by a grant
+	OperatorUntil statement.Time `json:"operator_until,omitzero"` // set if a grant makes the user an operator
 	AuditorUntil  statement.Time `json:"auditor_until,omitzero"`
 
 	DeploymentName string `json:"deployment_name,omitzero"`
 }
 
-// endingJSON is a role that the person may ask for until then.
+// endingJSON says when the user's eligibility for a role expires.
 type endingJSON struct {
 	Role  statement.RoleName `json:"role"`
 	Until statement.Time     `json:"until"`
@@ -70,6 +70,7 @@ func showWhoami(ctx context.Context, c *cli.Connection, _ []string) error {
 			"you joined as", known.Person,
 			known.Deployment)
 	}
+
 	me := whoamiOf(c)
 	var codes term.Cell
 	if c.SignsByListedKey() {
@@ -79,13 +80,14 @@ func showWhoami(ctx context.Context, c *cli.Connection, _ []string) error {
 	if c.JSON() {
 		return c.Term.JSON(me)
 	}
+
 	card := term.Card{Title: string(me.Person), Fields: []term.Field{{Label: "account", Lines: cli.NonEmpty(string(me.Account))}}}
 	if me.SignIn != nil {
 		known := term.NewField("known by", requestview.KnownByText(c.Policy().SignInOf(me.Person)))
 		card = card.With([]term.Field{known}).With(requestview.SignInFields(me.SignIn, c.Clock()))
 	}
 	roles := term.Field{Label: "may ask", Lines: me.mayAsk(c)}
-	totpLabel := "codes" // scripts may read these in a pipe
+	totpLabel := "codes" // piped output keeps the old labels, because scripts may parse them
 	if c.Term.Columns() > 0 {
 		roles.Label = "roles"
 		totpLabel = "TOTP"
@@ -93,6 +95,7 @@ func showWhoami(ctx context.Context, c *cli.Connection, _ []string) error {
 			roles.Lines = []string{"can request " + strings.Join(roles.Lines, "; ")}
 		}
 	}
+
 	c.Term.Card(card.With([]term.Field{
 		roles,
 		{Label: "approves", Lines: cli.Strings(me.Approves)},
@@ -108,7 +111,7 @@ func showWhoami(ctx context.Context, c *cli.Connection, _ []string) error {
 	return nil
 }
 
-// whoamiOf describes the person as the verified policy knows them.
+// whoamiOf describes the current user according to the verified policy.
 func whoamiOf(c *cli.Connection) whoamiJSON {
 	doc := c.Policy()
 	entry, _ := doc.Entry(c.Person())
@@ -120,6 +123,7 @@ func whoamiOf(c *cli.Connection) whoamiJSON {
 		Keys: entry.Keys, Passkeys: doc.People[c.Person()].Passkeys,
 		OperatorUntil: c.AdminUntil(statement.Operator), AuditorUntil: c.AdminUntil(statement.Auditor),
 	}
+
 	for _, name := range cli.RoleNames(doc) {
 		role := statement.RoleName(name)
 		named = append(named, doc.Roles[role].Names()...)
@@ -133,11 +137,12 @@ func whoamiOf(c *cli.Connection) whoamiJSON {
 			me.Approves = append(me.Approves, role)
 		}
 	}
+
 	me.SignIn = c.SignedIn().Among(named)
 	return me
 }
 
-// mayAsk returns the roles that the person may ask for, each with its end.
+// mayAsk lists the roles that the user can request, with the expiry date of each eligibility that has one.
 func (w whoamiJSON) mayAsk(c *cli.Connection) []string {
 	lines := cli.Strings(w.Eligible)
 	for i, role := range w.Eligible {
@@ -155,6 +160,7 @@ func (w whoamiJSON) duties(c *cli.Connection) []string {
 	if c.Policy().Blocker(w.Person) {
 		duties = append(duties, "blocker")
 	}
+
 	for _, duty := range []struct {
 		has   bool
 		word  string

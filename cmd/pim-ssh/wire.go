@@ -19,7 +19,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/ssh"
 )
 
-// realEnv is the environment of the program. Only this file touches the real one.
+// realEnv returns an Env backed by the real process environment, clock and network. Other files use these only through
+// Env.
 func realEnv() *cli.Env {
 	env := &cli.Env{Stdout: os.Stdout, Stderr: os.Stderr, Getenv: os.Getenv, Now: time.Now, Random: rand.Reader,
 		UID: os.Getuid(), HostAgent: "/run/pim-ssh/ask.sock", LookupHost: net.DefaultResolver.LookupHost,
@@ -39,19 +40,22 @@ func run(env *cli.Env, args []string) int {
 	defer stop()
 	env.OpenTerminal()
 	env.KeepOwner()
+
 	root := commandsFor(env, args)
 	root.SetArgs(hostFirst(args))
 	patience := cleanupTime
 	if cmd, _, err := root.Find(args); err == nil && cmd.Name() == "pipeline" {
 		patience = requests.PipelineCleanupTime
 	}
+
 	finished := make(chan error, 1)
-	go func() { finished <- root.ExecuteContext(ctx) }() // ends with the process at the latest
+	go func() { finished <- root.ExecuteContext(ctx) }() // if await gives up, this goroutine ends with the process
 	err := cmp.Or(cli.Cause(await(ctx, finished, patience)), env.Results.Err())
+
 	env.ShowError(err)
 	env.SaveRefusal(err)
 	ssh.UpdateHostList(env)
-	if env.Command != "known-hosts" { // ssh has run match before
+	if env.Command != "known-hosts" { // ssh runs the match hook first, which has already warned
 		ssh.WarnIfMoved(env)
 	}
 	return cli.ExitCode(err)
@@ -68,11 +72,11 @@ func hostFirst(args []string) []string {
 	return ssh.HostFirst(args)
 }
 
-// cleanupTime is how long a command may tidy up after Ctrl-C. An ssh-agent that waits for a touch cannot be
-// interrupted.
+// cleanupTime is how long a command may take to clean up after Ctrl-C. The limit is needed because a call to an
+// ssh-agent that is waiting for a security key touch cannot be interrupted.
 const cleanupTime = 2 * time.Second
 
-// await waits for the command, and after Ctrl-C not for long.
+// await waits for the command to finish. After Ctrl-C, it waits no longer than patience.
 func await(ctx context.Context, finished <-chan error, patience time.Duration) error {
 	select {
 	case err := <-finished:
@@ -82,6 +86,7 @@ func await(ctx context.Context, finished <-chan error, patience time.Duration) e
 		return err
 	case <-ctx.Done():
 	}
+
 	select {
 	case err := <-finished:
 		if err == nil {
@@ -93,7 +98,8 @@ func await(ctx context.Context, finished <-chan error, patience time.Duration) e
 	}
 }
 
-// interruptible returns a context that ends with cli.ErrInterrupted at the first SIGINT or SIGTERM. A second one kills.
+// interruptible returns a context that is cancelled with cli.ErrInterrupted at the first SIGINT or SIGTERM. A second
+// signal kills the process.
 func interruptible(parent context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	signals := make(chan os.Signal, 1)

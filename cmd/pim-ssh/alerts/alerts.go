@@ -36,12 +36,14 @@ func Command(env *cli.Env) *cobra.Command {
 			return c.listAlerts(ctx, all, least, only)
 		}),
 	}
+
 	cmd.Flags().BoolVar(&all, "all", false, "also list routine and acknowledged alerts")
 	cmd.Flags().StringVar(&only, "show", "", "show in full the alert with this `ID`, or those of a rule")
 	cmd.Flags().StringVar(&least, "severity", least, "list only alerts of this `SEVERITY` or higher: info, warning "+
 		"or critical")
 	_ = cmd.RegisterFlagCompletionFunc("severity", cobra.FixedCompletions([]string{"info", "warning", "critical"},
-		cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+		cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
+
 	ack := &cobra.Command{
 		Use:   "ack ID|RULE|all…",
 		Short: "acknowledge alerts by ID, or all open alerts of a rule",
@@ -65,6 +67,7 @@ func (c connection) listAlerts(ctx context.Context, all bool, least, only string
 	if err != nil {
 		return cli.Usage("--severity warning", "%v", err)
 	}
+
 	alerts, err := c.brokers.Alerts(ctx, all)
 	alerts = slices.DeleteFunc(alerts, func(a alert.Alert) bool {
 		return !a.Severity.AtLeast(severity) || (only != "" && !isNamed(a, only))
@@ -75,6 +78,7 @@ func (c connection) listAlerts(ctx context.Context, all bool, least, only string
 	if err != nil || c.JSON() {
 		return cmp.Or(err, term.JSONLines(c.Term, alerts))
 	}
+
 	if c.Term.ShortResults() && !all && only == "" && len(alerts) > 1 {
 		c.printMostUrgent(alerts)
 	} else {
@@ -83,7 +87,8 @@ func (c connection) listAlerts(ctx context.Context, all bool, least, only string
 	if len(alerts) > 0 && !all {
 		c.Term.Info("after you have investigated: pim-ssh alerts ack ID --why TEXT")
 	}
-	// The record cannot have these: a silent host reports nothing.
+
+	// Hosts that have gone silent report nothing, so the audit log has no alerts for them. Check them separately.
 	refusing := policy.Warning.AtLeast(severity) && hosts.WarnOfRefusingHosts(ctx, c.Connection)
 	if len(alerts) == 0 && !refusing {
 		c.Term.Info("no alerts")
@@ -123,7 +128,8 @@ func (c connection) printInFull(alerts []alert.Alert) {
 	}
 }
 
-// NextStep is the command to type about an alert. It sends auditors to the record for an old request: brokers show one until an hour after its end.
+// NextStep returns the command to run to investigate an alert. For an old alert it sends auditors to the audit log,
+// because brokers show a request only until an hour after it ends.
 func NextStep(c *cli.Connection, a alert.Alert) string {
 	if c.Policy().Auditor(c.Person()) && c.Clock().Sub(a.At).Std() > time.Hour {
 		return strings.Replace(a.Next, "pim-ssh show ", "pim-ssh audit show ", 1)
@@ -143,17 +149,19 @@ func (c connection) acknowledge(ctx context.Context, names []string, why string)
 	if len(allowed) == 0 {
 		return cli.Denied("ask another operator or auditor", "%s", aboutYou(own))
 	}
+
 	ids, err := Acknowledge(ctx, c.Connection, allowed, why)
 	if err != nil {
 		return err
 	}
+
 	if len(own) > 0 {
 		c.Term.Warn("not acknowledged: %s; ask another operator or auditor", aboutYou(own))
 	}
 	if c.JSON() {
 		return c.Term.JSON(map[string]any{"acknowledged": ids})
 	}
-	for _, a := range allowed { // a notification does not name the hosts that were added to its alert later
+	for _, a := range allowed { // print each alert, because hosts may have been added to it since the notification was sent
 		if slices.Contains(ids, a.ID) {
 			c.Term.Info("%s  %s", a.ID, a.Text)
 		}
@@ -162,8 +170,8 @@ func (c connection) acknowledge(ctx context.Context, names []string, why string)
 	return nil
 }
 
-// Acknowledge signs that the user has looked into alerts, and returns those that the brokers accepted. Alerts about the
-// user get a message of their own, which says so.
+// Acknowledge signs and submits an acknowledgement of the alerts, and returns the IDs that the brokers accepted. Alerts
+// about the user themselves go in a separate signed message with Own set.
 func Acknowledge(ctx context.Context, c *cli.Connection, alerts []alert.Alert, why string) (done []statement.AlertID, _ error) {
 	for _, own := range []bool{false, true} {
 		var ids []statement.AlertID
@@ -173,13 +181,14 @@ func Acknowledge(ctx context.Context, c *cli.Connection, alerts []alert.Alert, w
 			}
 		}
 		slices.SortFunc(ids, statement.AlertID.Compare)
+
 		for some := range slices.Chunk(ids, statement.MaxListed) {
 			head, err := c.Head(statement.KindAcknowledgement, client.FilingLife)
 			if err != nil {
 				return nil, err
 			}
 			_, err = c.Submit(ctx, statement.Acknowledgement{Head: head, Alerts: some, Own: own, Reason: why})
-			if own && broker.KindOf(err) == broker.Invalid { // as the brokers answer before rules 9
+			if own && broker.KindOf(err) == broker.Invalid { // brokers reject Own as invalid before rules version 9
 				err = cli.Denied("pim-ssh cluster rules", "%s, which needs rules version 9: %v", aboutYou(some), err)
 				if len(done) > 0 {
 					c.Term.Warn("not acknowledged: %s", err)
@@ -195,13 +204,15 @@ func Acknowledge(ctx context.Context, c *cli.Connection, alerts []alert.Alert, w
 	return done, nil
 }
 
-// alertsNamed returns the alerts with one of these ids or rules. own are those that somebody else must acknowledge.
+// alertsNamed returns the open alerts whose ID or rule is in names. The user may acknowledge those in allowed. Those in
+// own are about the user, so someone else must acknowledge them.
 func (c connection) alertsNamed(open []alert.Alert, names []string) (allowed []alert.Alert, own []statement.AlertID, err error) {
 	for _, name := range names {
 		if !slices.ContainsFunc(open, func(a alert.Alert) bool { return isNamed(a, name) }) {
 			return nil, nil, cli.Missing("pim-ssh alerts", "no open alert has the id or rule %s", name)
 		}
 	}
+
 	for _, a := range open {
 		switch {
 		case !slices.ContainsFunc(names, func(name string) bool { return isNamed(a, name) }):
@@ -215,11 +226,11 @@ func (c connection) alertsNamed(open []alert.Alert, names []string) (allowed []a
 }
 
 func isNamed(a alert.Alert, idOrRule string) bool {
-	id, _, _ := strings.Cut(idOrRule, "@") // messages add the epoch
+	id, _, _ := strings.Cut(idOrRule, "@") // notifications append "@EPOCH" to the ID
 	return a.ID.String() == id || string(a.Rule) == idOrRule || idOrRule == "all"
 }
 
-// aboutYou names alerts that the person cannot acknowledge.
+// aboutYou returns a message that names the alerts that the user cannot acknowledge.
 func aboutYou(own []statement.AlertID) string {
 	var ids []string
 	for _, id := range own {

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// connection is a person's connection, with the client that reads as them.
+// connection is a cli.Connection together with an API client that is authenticated as its user.
 type connection struct {
 	*cli.Connection
 	brokers *api.Client

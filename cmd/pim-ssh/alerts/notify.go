@@ -57,6 +57,7 @@ func showDeliveries(ctx context.Context, c connection, _ []string) error {
 	if c.JSON() {
 		return c.Term.JSON(all)
 	}
+
 	var rows [][]term.Cell
 	var lost [][]string
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -67,6 +68,7 @@ func showDeliveries(ctx context.Context, c connection, _ []string) error {
 			lost = append(lost, []string{m.ID, c.Instant(m.At), name, string(m.To), m.Error})
 		}
 	}
+
 	c.Term.PrintTable(term.Table{Header: []string{"ADDRESS", "SENT", "GIVEN UP", "WAITING SINCE", "ERROR"}, Rows: rows, Whole: true})
 	if len(lost) > 0 {
 		c.Term.Result("")
@@ -75,7 +77,7 @@ func showDeliveries(ctx context.Context, c connection, _ []string) error {
 	return nil
 }
 
-// testResult is what `notify test -o json` prints for one address.
+// testResult is what `notify test -o json` prints for one destination.
 type testResult struct {
 	Address   string `json:"address"`
 	Delivered bool   `json:"delivered"`
@@ -96,6 +98,7 @@ func testAddresses(ctx context.Context, c connection, _ []string) error {
 	if err != nil {
 		return err
 	}
+
 	head, err := c.Head(statement.KindNotifyTest, client.FilingLife)
 	if err != nil {
 		return err
@@ -104,6 +107,7 @@ func testAddresses(ctx context.Context, c connection, _ []string) error {
 	if err != nil {
 		return err
 	}
+
 	failed := 0
 	end := time.Now().Add(testTimeout)
 	for _, name := range slices.Sorted(maps.Keys(before)) {
@@ -120,17 +124,19 @@ func testAddresses(ctx context.Context, c connection, _ []string) error {
 			return err
 		}
 	}
+
 	if failed > 0 {
 		return cli.Invalid("fix notify or feed in broker.yaml and restart the brokers, then run: pim-ssh alerts notify test",
 			"%d of %d destinations did not receive the test message", failed, len(before))
 	}
-	if err := c.brokers.CheckDestinations(ctx); err != nil { // each site may have its own relay
+	if err := c.brokers.CheckDestinations(ctx); err != nil { // only a warning: brokers at different sites may use different relays
 		c.Term.Warn("warning: %v", err)
 	}
 	return nil
 }
 
-// awaitDelivery waits until an event is delivered to an address, or another attempt has failed.
+// awaitDelivery polls until the event at index is delivered to the named destination, a new delivery attempt fails, or
+// end passes. failures is the destination's failure count before the test.
 func (c connection) awaitDelivery(ctx context.Context, name string, index, failures uint64,
 	end time.Time) (testResult, error) {
 	for ; time.Now().Before(end); time.Sleep(200 * time.Millisecond) {

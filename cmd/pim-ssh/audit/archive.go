@@ -41,6 +41,7 @@ killed. Only operators can run it.`,
 			if err != nil {
 				return err
 			}
+
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
 				return err
@@ -48,6 +49,7 @@ killed. Only operators can run it.`,
 			if err := c.CheckAdmin(statement.Operator); err != nil {
 				return err
 			}
+
 			run, err := newArchiveRun(c, end, drop)
 			if err != nil {
 				return err
@@ -56,6 +58,7 @@ killed. Only operators can run it.`,
 			return run.explain(run.do(cmd.Context(), drop))
 		},
 	}
+
 	cmd.Flags().StringVar(&before, "before", "", "archive only events before this `TIME`: 2026-01, 2026-01-15 or 400d")
 	cmd.Flags().BoolVar(&drop, "drop", false, "let brokers drop the events that are in the archive")
 	cmd.Flags().BoolVar(&declaresLost, "declare-lost", false, "continue even though the archive lacks events that "+
@@ -67,21 +70,21 @@ killed. Only operators can run it.`,
 // archiveJSON is the result of audit archive.
 type archiveJSON struct {
 	Archive string         `json:"archive"`
-	Events  uint64         `json:"events"` // in it
+	Events  uint64         `json:"events"` // total number of events in the archive
 	Until   statement.Time `json:"until,omitzero"`
 	Periods int            `json:"periods"`
-	Added   uint64         `json:"added"`   // of Events, during this run
-	Dropped uint64         `json:"dropped"` // how many events brokers may drop, by the newest statement
+	Added   uint64         `json:"added"`   // events added by this run
+	Dropped uint64         `json:"dropped"` // how many events brokers may drop, per the newest signed message
 }
 
 // archiveRun is one run of audit archive.
 type archiveRun struct {
 	*cli.Connection
-	latest       statement.Time // of an event that may be archived
+	latest       statement.Time // only events up to this time may be archived
 	declaresLost bool
 	config       reader.Config
 	logs         *reader.Logs
-	record       reader.Log // the one that is copied
+	record       reader.Log // the broker's audit log that events are copied from
 	archive      *archive.Archive
 	result       archiveJSON
 }
@@ -91,6 +94,7 @@ func newArchiveRun(c *cli.Connection, before statement.Time, drop bool) (*archiv
 	if err != nil {
 		return nil, err
 	}
+
 	doc := c.Policy()
 	switch {
 	case doc.Archive == nil:
@@ -99,6 +103,7 @@ func newArchiveRun(c *cli.Connection, before statement.Time, drop bool) (*archiv
 		return nil, cli.Denied("omit --archive, or have the stewards set that location in the policy",
 			"brokers drop only events that are archived in %s, where auditors will look for them", doc.Archive.At)
 	}
+
 	run := &archiveRun{Connection: c, config: config, latest: c.Clock().Add(-doc.Archive.Keep), result: archiveJSON{Archive: config.ArchiveLocation()}}
 	if before != 0 {
 		run.latest = min(run.latest, before-1)
@@ -110,13 +115,14 @@ func (r *archiveRun) do(ctx context.Context, drop bool) error {
 	if err := r.open(ctx); err != nil {
 		return err
 	}
+
 	first := r.archive.Newest().Size
 	ends, err := r.logs.ChooseEnds(ctx, r.archive, r.record, r.latest)
 	if err != nil {
 		return err
 	}
 	for _, size := range ends {
-		if size <= r.archive.Newest().Size { // another run was faster
+		if size <= r.archive.Newest().Size { // a concurrent run has already archived this period
 			continue
 		}
 		err := r.logs.AppendPeriod(ctx, r.archive, r.record, size)
@@ -130,7 +136,8 @@ func (r *archiveRun) do(ctx context.Context, drop bool) error {
 		p := r.archive.Newest()
 		r.Term.Info("period %d: wrote and checked events %d to %d, up to %s", p.Number, p.First, p.Size-1, r.Instant(p.Until))
 	}
-	if err := r.archive.CheckHas(r.result.Dropped); err != nil { // closeGap counted on this run
+
+	if err := r.archive.CheckHas(r.result.Dropped); err != nil { // closeGap assumed that this run would copy the missing events
 		return err
 	}
 	r.result.Added = r.archive.Newest().Size - first
@@ -142,35 +149,40 @@ func (r *archiveRun) do(ctx context.Context, drop bool) error {
 	return r.print()
 }
 
-// open reads the archive before the brokers, so that it cannot be newer than their checkpoints.
+// open opens the archive and the brokers' audit logs. It reads the archive first, so that the archive cannot be newer
+// than the brokers' checkpoints.
 func (r *archiveRun) open(ctx context.Context) (err error) {
 	if r.archive, err = r.config.OpenArchive(ctx); err != nil {
 		return err
 	}
+
 	if r.logs, err = reader.Connect(ctx, r.config, r.Client); err == nil {
 		err = r.logs.AwaitNewest(ctx)
 	}
 	if err != nil {
 		return err
 	}
+
 	r.result.Dropped = r.logs.Dropped()
-	if r.archive.CheckHas(r.result.Dropped) != nil { // another run may have got there meanwhile
+	if r.archive.CheckHas(r.result.Dropped) != nil { // a concurrent run may have extended the archive since it was opened
 		if r.archive, err = r.config.OpenArchive(ctx); err != nil {
 			return err
 		}
 	}
+
 	if r.record, err = r.logs.ToArchive(r.archive); err != nil {
 		return err
 	}
 	return r.closeGap(ctx)
 }
 
-// closeGap deals with an archive that lacks events which some broker has dropped. What another one still has is copied
-// from there. Only the rest can be declared lost.
+// closeGap handles an archive that lacks events which some broker has already dropped. If another broker still has some
+// of them, it becomes the source to copy from. Only events that no broker has can be declared lost.
 func (r *archiveRun) closeGap(ctx context.Context) error {
 	if r.archive.CheckHas(r.result.Dropped) == nil {
 		return nil
 	}
+
 	r.record = r.logs.LeastDropped(r.result.Dropped)
 	if r.record.First() < r.result.Dropped {
 		r.Term.Warn("the archive lacks events that brokers have dropped; %s still has the events from %d onwards", r.record.Name, r.record.First())
@@ -179,6 +191,7 @@ func (r *archiveRun) closeGap(ctx context.Context) error {
 	if lacking == nil {
 		return nil
 	}
+
 	if !r.declaresLost {
 		return cli.Invalid("mount the archive, or restore the missing periods from a copy; if there is no copy: "+
 			"pim-ssh audit archive --declare-lost",
@@ -187,8 +200,9 @@ func (r *archiveRun) closeGap(ctx context.Context) error {
 	return r.logs.AppendLost(ctx, r.archive, r.record)
 }
 
-// drop signs for the newest period that is old enough. What brokers would lose by that it verifies in the archive, and
-// of what they have lost before it looks for every file.
+// drop signs a message that lets brokers delete events up to the end of the newest period that is old enough. It first
+// verifies the archived copy of the events to be deleted. For events that were dropped earlier, it checks only that
+// every file is present.
 func (r *archiveRun) drop(ctx context.Context) error {
 	periods := slices.DeleteFunc(r.archive.Periods(), func(p archive.Period) bool {
 		return p.Until > r.latest || p.Size > r.record.Signed.Size
@@ -196,6 +210,7 @@ func (r *archiveRun) drop(ctx context.Context) error {
 	if len(periods) == 0 {
 		return nil
 	}
+
 	p := periods[len(periods)-1]
 	if err := r.archive.CheckPresent(ctx); err != nil || p.Size <= r.result.Dropped {
 		return err
@@ -203,6 +218,7 @@ func (r *archiveRun) drop(ctx context.Context) error {
 	if err := r.logs.VerifyUndropped(ctx, r.archive, r.record); err != nil {
 		return err
 	}
+
 	r.result.Dropped = p.Size
 	if isFiled, err := r.isFiled(ctx, p); isFiled || err != nil {
 		return err
@@ -214,7 +230,7 @@ func (r *archiveRun) drop(ctx context.Context) error {
 	return err
 }
 
-// isFiled reports whether brokers have a statement about the period, and have only not acted on it yet.
+// isFiled reports whether the brokers already have the signed message for period p, and just have not acted on it yet.
 func (r *archiveRun) isFiled(ctx context.Context, p archive.Period) (bool, error) {
 	shown, err := cli.Read(ctx, r.Connection, (*api.Client).Archived)
 	if err != nil || shown.Newest == nil {
@@ -224,7 +240,7 @@ func (r *archiveRun) isFiled(ctx context.Context, p archive.Period) (bool, error
 	return err == nil && newest == p.Statement(newest.Head), nil
 }
 
-// explain gives the archive's errors their next step.
+// explain adds a hint with the next step to an error from the archive.
 func (r *archiveRun) explain(err error) error {
 	at := r.result.Archive
 	switch {
@@ -260,6 +276,7 @@ func (r *archiveRun) print() error {
 	if r.JSON() {
 		return r.Term.JSON(r.result)
 	}
+
 	if r.result.Added == 0 {
 		none := "no events are old enough to archive"
 		if newest.Size > 0 { // this run may have dropped what an earlier one archived
@@ -267,6 +284,7 @@ func (r *archiveRun) print() error {
 		}
 		r.Term.Info("%s: a period requires at least %d events from before %s", none, audit.Width, r.Instant(r.latest+1))
 	}
+
 	r.Term.Result("%s: %d events in %s", r.result.Archive, newest.Size, cli.Count(newest.Number, "period"))
 	if r.result.Dropped > 0 {
 		r.Term.Info("brokers may now drop the first %d events; pim-ssh cluster status shows each broker's progress", r.result.Dropped)

@@ -25,7 +25,8 @@ func VerifyAndArchive(ctx context.Context, c *cli.Connection) error {
 	return errors.Join(err, archiveOldEvents(ctx, c))
 }
 
-// archiveOldEvents verifies what it copies, so it can run after an audit that a host's report has failed.
+// archiveOldEvents copies old events to the archive, if the policy has one. It verifies what it copies, so it is safe
+// to run even after verification failed because of a host's report.
 func archiveOldEvents(ctx context.Context, c *cli.Connection) error {
 	settings := c.Policy().Archive
 	if settings == nil {

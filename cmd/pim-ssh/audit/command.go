@@ -25,6 +25,7 @@ signature and replay every decision.`,
   pim-ssh audit show r-k7q2
   pim-ssh audit verify`,
 	}
+
 	for _, sub := range []*cobra.Command{verifyCommand(env, &dir), grantsCommand(env, &dir), listCommand(env, &dir),
 		showCommand(env, &dir), exportCommand(env, &dir)} {
 		AddDirFlag(sub, &dir)
@@ -35,14 +36,15 @@ signature and replay every decision.`,
 	return cli.Group(cmd)
 }
 
-// AddDirFlag adds --dir to a command whose RunE is set. The command that an error suggests then reads the same copy.
+// AddDirFlag adds --dir to cmd, whose RunE must already be set. The flag is also added to the commands that error hints
+// suggest, so that they read the same copy.
 func AddDirFlag(cmd *cobra.Command, dir *string) {
 	cmd.Flags().StringVar(dir, "dir", "", "read a copy of a broker's audit log in this `DIRECTORY` instead of contacting brokers")
 	carryIntoHints(cmd, "--dir", dir)
 }
 
-// AddArchiveFlag adds --archive to a command whose RunE is set. The command that an error suggests then reads the same
-// archive.
+// AddArchiveFlag adds --archive to cmd, whose RunE must already be set. The flag is also added to the commands that
+// error hints suggest, so that they read the same archive.
 func AddArchiveFlag(cmd *cobra.Command, env *cli.Env) {
 	cmd.Flags().StringVar(&env.Archive, "archive", "", "the archive's `LOCATION`, a directory or s3://BUCKET/PREFIX "+
 		"(default: from the policy)")

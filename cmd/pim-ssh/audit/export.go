@@ -41,9 +41,11 @@ func exportCommand(env *cli.Env, dir *string) *cobra.Command {
 			return TellFailure(env, err, nil)
 		},
 	}
+
 	flags.Add(cmd)
 	cmd.Flags().StringVar(&format, "format", "jsonl", "the output `FORMAT`: jsonl, csv or ocsf; --out FILE.csv implies csv")
-	_ = cmd.RegisterFlagCompletionFunc("format", cobra.FixedCompletions(exportFormats, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	// Fails only for an unknown flag.
+	_ = cmd.RegisterFlagCompletionFunc("format", cobra.FixedCompletions(exportFormats, cobra.ShellCompDirectiveNoFileComp))
 	cli.RedirectFlag(cmd, env)
 	return cmd
 }
@@ -55,11 +57,12 @@ func export(s *reader.Selection, format string, to io.Writer) error {
 	if format == "csv" {
 		_ = cells.Write(summary.CSVHeader()) // Flush returns the error
 	}
+
 	err := s.Each(func(_ event.Event, row summary.Event) error {
 		switch format {
 		case "csv":
 			row.What += row.ByPasskey()
-			if row.SignIn != nil { // the columns are released
+			if row.SignIn != nil { // no column of its own, because the CSV columns must stay backward compatible
 				row.What += " (" + row.SignIn.Text() + ")"
 			}
 			row.What = text.Printable(row.What)
@@ -72,6 +75,7 @@ func export(s *reader.Selection, format string, to io.Writer) error {
 			return lines.JSON(row)
 		}
 	})
+
 	cells.Flush()
 	return cmp.Or(err, buffered.Flush())
 }

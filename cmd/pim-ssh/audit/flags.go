@@ -22,7 +22,7 @@ type SelectionFlags struct {
 	noIndex                          bool
 }
 
-// Filters returns the flags that have these values.
+// Filters returns SelectionFlags with the given values, as if they had been set on the command line.
 func Filters(since, until, person, host, role string) SelectionFlags {
 	return SelectionFlags{since: since, until: until, person: person, host: host, role: role}
 }
@@ -38,13 +38,14 @@ func (f *SelectionFlags) Add(cmd *cobra.Command) {
 		"indexes, which could omit events")
 }
 
-// Selection returns what the flags select. The caller opens it.
+// Selection validates the flags and converts them to a reader.Selection, which the caller must open.
 func (f SelectionFlags) Selection(env *cli.Env) (*reader.Selection, error) {
 	since, errSince := parsePast(f.since, env.Clock())
 	until, err := parsePast(f.until, env.Clock())
 	if err = cmp.Or(errSince, err); err != nil {
 		return nil, err
 	}
+
 	if until != 0 && until <= since {
 		return nil, cli.Usage("use a later --until; events at exactly that time are excluded", "--until must be later "+
 			"than --since")
@@ -52,6 +53,7 @@ func (f SelectionFlags) Selection(env *cli.Env) (*reader.Selection, error) {
 	if _, err := statement.ParseHostName(f.host); err != nil && f.host != "" {
 		return nil, cli.Usage("use one host name, as shown by pim-ssh host list", "--host: %v", err)
 	}
+
 	return &reader.Selection{NoIndex: f.noIndex, Question: summary.Question{Since: since, Until: until,
 		Person: cli.TypedUser(f.person), Host: statement.HostName(f.host), Role: statement.RoleName(f.role)}}, nil
 }
@@ -64,7 +66,7 @@ func (f SelectionFlags) open(ctx context.Context, env *cli.Env, dir string) (*re
 	return s, err
 }
 
-// DescribePeriod writes the period of a question in a time zone.
+// DescribePeriod formats the time range of q in the given time zone.
 func DescribePeriod(q summary.Question, zone *time.Location) string {
 	format := func(t statement.Time, unset string) string {
 		if t == 0 {
@@ -87,10 +89,11 @@ func TellPeriod(env *cli.Env, q summary.Question) {
 	env.Term.Info("period: %s", period)
 }
 
-// tellCoverage follows a list of events, which has no verdict. A filter can hide the event of a restore, so it names those.
+// tellCoverage prints the period that a list of events covers, since such a list has no verdict. It also warns about
+// each restore from backup, because a filter may have hidden the restore's event.
 func tellCoverage(env *cli.Env, s *reader.Selection) {
 	TellPeriod(env, s.Covered())
-	restores, _ := s.Restores() // the list made the same lookup, and has reported any error
+	restores, _ := s.Restores() // listing the events made the same lookup and reported any error
 	for _, gap := range restores {
 		env.Term.Warn("%s; pim-ssh audit grants also checks the hosts' reports", gap)
 	}
@@ -115,6 +118,7 @@ func parsePast(text string, now statement.Time) (statement.Time, error) {
 	case "yesterday":
 		return midnight.Add(-statement.Day), nil
 	}
+
 	for _, layout := range []string{time.RFC3339, time.DateOnly, "2006-01"} {
 		if t, err := time.Parse(layout, text); err == nil {
 			return max(1, statement.TimeOf(t)), nil

@@ -50,6 +50,7 @@ With --json --with-verdict, it is also the last line of the output.`,
 			if err := last.check(isJSON); err != nil {
 				return err
 			}
+
 			var answer reader.Answer
 			s, err := flags.open(cmd.Context(), env, *dir)
 			if err == nil {
@@ -68,6 +69,7 @@ With --json --with-verdict, it is also the last line of the output.`,
 			if err != nil {
 				return err
 			}
+
 			what := fmt.Sprintf("the list of grants (%s)", cli.Count(len(answer.Grants), "row"))
 			if !env.Term.Short() {
 				what += ", from " + DescribeBasis(s.Basis())
@@ -77,6 +79,7 @@ With --json --with-verdict, it is also the last line of the output.`,
 			return VerdictError(answer.Verdict, requireComplete)
 		},
 	}
+
 	flags.Add(cmd)
 	AddRequireCompleteFlag(cmd, &requireComplete)
 	last.add(cmd)
@@ -85,12 +88,12 @@ With --json --with-verdict, it is also the last line of the output.`,
 	cmd.Flags().StringVar(&format, "format", "", "the output `FORMAT`: text, csv or json (default: csv or json if --out "+
 		"has that extension, otherwise text)")
 	_ = cmd.RegisterFlagCompletionFunc("format", cobra.FixedCompletions([]string{"text", "csv", "json"},
-		cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+		cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
 	cli.RedirectFlag(cmd, env)
 	return cmd
 }
 
-// KeepAccount returns the filter for an account; nil for none.
+// KeepAccount returns a filter that keeps only access to account, or nil if account is empty.
 func KeepAccount(t *term.Terminal, account statement.Account) func([]*summary.Access) []*summary.Access {
 	if account == "" {
 		return nil
@@ -98,7 +101,8 @@ func KeepAccount(t *term.Terminal, account statement.Account) func([]*summary.Ac
 	return func(all []*summary.Access) []*summary.Access { return keepAccount(t, all, account) }
 }
 
-// keepAccount drops the grants that do not name an account. Entries stay: no grant says what they could become.
+// keepAccount drops the grants that do not give access to account. It keeps all break-glass and console sessions,
+// because no grant limits which accounts they could use.
 func keepAccount(t *term.Terminal, all []*summary.Access, account statement.Account) (kept []*summary.Access) {
 	var given []statement.Account
 	for _, a := range all {
@@ -112,14 +116,15 @@ func keepAccount(t *term.Terminal, all []*summary.Access, account statement.Acco
 			kept = append(kept, a)
 		}
 	}
+
 	slices.Sort(given)
-	if len(given) > 0 && !slices.Contains(given, account) { // a mistyped name looks like a clean answer
+	if len(given) > 0 && !slices.Contains(given, account) { // otherwise a mistyped account would look as if nobody had access
 		t.Warn("none of these grants gives access to %s; they give access to %s", account, summary.Some(slices.Compact(given), ", "))
 	}
 	return kept
 }
 
-// WriteGrantsCSV writes a header, and a line for each grant or entry.
+// WriteGrantsCSV writes a header, and a row for each grant, break-glass session or console session.
 func WriteGrantsCSV(to io.Writer, found []reader.Grant) error {
 	rows := [][]string{append(summary.AccessCSVHeader(), "verdict")}
 	for _, a := range found {

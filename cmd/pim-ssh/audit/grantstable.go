@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// widestCell is where the table cuts what users wrote: one long text would widen every line.
+	// widestCell is the length at which the table truncates user-written text. One long text would otherwise widen
+	// every row.
 	widestCell = 100
 	// minTableWidth is the narrowest terminal in which all columns are readable. A narrower one gets a card for each grant,
 	// because an auditor cannot do without any of them.
@@ -29,10 +30,11 @@ func printGrants(env *cli.Env, found []reader.Grant) {
 		env.Term.Info("no matching grants or break-glass sessions")
 		return
 	}
+
 	table := term.Table{Header: grantsHeader, Whole: true}
 	for _, a := range found {
 		cells := grantCells(env, a.Access)
-		if a.Verdict.State != verdict.Verified && env.Term.Columns() > 0 { // a pipe keeps the released columns
+		if a.Verdict.State != verdict.Verified && env.Term.Columns() > 0 { // piped output stays backward compatible
 			done := &cells[len(cells)-1]
 			word := VerdictWord(ShownState(a.Verdict))
 			done.Text = word.Text + ": " + done.Text
@@ -40,10 +42,12 @@ func printGrants(env *cli.Env, found []reader.Grant) {
 		}
 		table.Rows = append(table.Rows, cells)
 	}
+
 	if columns := env.Term.Columns(); columns == 0 || columns >= minTableWidth {
 		env.Term.PrintTable(table)
 		return
 	}
+
 	for i, row := range table.Rows {
 		if i > 0 {
 			env.Term.Result("")
@@ -68,6 +72,7 @@ func grantCells(env *cli.Env, a *summary.Access) []term.Cell {
 	if slices.Contains(a.Accounts, "root") || slices.Contains(a.SudoAs, "root") {
 		as.Tone = term.Danger
 	}
+
 	row := []term.Cell{
 		{Text: id},
 		{Text: cli.List(a.People())},
@@ -82,6 +87,7 @@ func grantCells(env *cli.Env, a *summary.Access) []term.Cell {
 		endingCell(a),
 		{Text: done},
 	}
+
 	for i := range row {
 		row[i].Text = cmp.Or(row[i].Text, "-")
 	}

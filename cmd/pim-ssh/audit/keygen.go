@@ -55,6 +55,7 @@ func keygen(env *cli.Env, path string) error {
 	if err != nil {
 		return err
 	}
+
 	if env.JSON() {
 		return env.Term.JSON(keygenJSON{recipient, path})
 	}
@@ -70,6 +71,7 @@ func WriteIdentity(path string) (policy.Recipient, error) {
 	if err != nil {
 		return "", err
 	}
+
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return "", err

@@ -42,15 +42,15 @@ func listCommand(env *cli.Env, dir *string) *cobra.Command {
 	return cmd
 }
 
-// alignedRows is how many rows of a list wait in memory to be aligned with each other.
+// alignedRows is how many rows a listing buffers, so that their columns can be aligned, before it prints them.
 const alignedRows = 100_000
 
 // listing prints rows as they are read.
 type listing struct {
 	env      *cli.Env
-	last     event.Event // of the row before
+	last     event.Event // the previous row's event; a batch of reports gives several rows
 	waiting  []listedRow
-	hasBegun bool // the header is printed
+	hasBegun bool // whether the header has been printed
 }
 
 type listedRow struct {
@@ -59,12 +59,13 @@ type listedRow struct {
 	cells   []term.Cell
 }
 
-// printAll prints every event. It returns why the record is not sound.
+// printAll prints every event. If the audit log fails verification, it returns the reason.
 func (l *listing) printAll(ctx context.Context, dir string) error {
 	c, logs, err := openLogs(ctx, l.env, dir)
 	if err != nil {
 		return err
 	}
+
 	var failed error
 	f := summary.NewFollower(c.Chain())
 	failedAt, err := logs.Replay(ctx, func(e reader.Event) {
@@ -75,6 +76,7 @@ func (l *listing) printAll(ctx context.Context, dir string) error {
 			}
 		}
 	})
+
 	if !errors.Is(err, reader.ErrNeedsArchive) {
 		l.flush(failedAt)
 	}
@@ -86,7 +88,7 @@ func (l *listing) printSelected(ctx context.Context, flags SelectionFlags, dir s
 	if err != nil {
 		return err
 	}
-	defer tellCoverage(l.env, s) // below the rows, where it stays in sight
+	defer tellCoverage(l.env, s) // print it after the rows, so that it does not scroll away
 	defer l.flush(reader.NoIndex)
 	s.Late = true
 	return s.Each(func(e event.Event, row summary.Event) error {
@@ -100,6 +102,7 @@ func (l *listing) add(e reader.Event, row summary.Event) error {
 		l.last = e.Event
 		return printJSON(l.env, e.Event, row, isFirst)
 	}
+
 	l.waiting = append(l.waiting, listedRow{e.Index, e.Unsound, term.Cells(idOf(e, row), l.env.Instant(row.At),
 		string(row.Kind), row.Actor, cli.ShortID(row.Request), whatOf(l.env, row))})
 	if len(l.waiting) == alignedRows {
@@ -108,11 +111,13 @@ func (l *listing) add(e reader.Event, row summary.Event) error {
 	return nil
 }
 
-// flush prints the rows that wait. It marks those from a fault on, also from one that shows only at the record's end.
+// flush prints the buffered rows. It marks with "!" the rows that failed verification, and all rows from the index
+// failed onwards, since some faults are detected only at the end of the audit log.
 func (l *listing) flush(failed uint64) {
 	if len(l.waiting) == 0 {
 		return
 	}
+
 	table := term.Table{Header: []string{"EVENT", "AT", "KIND", "WHO", "ABOUT", "WHAT"}, Optional: []string{"KIND"}, Whole: true}
 	for _, row := range l.waiting {
 		if row.unsound || row.index >= failed {
@@ -126,18 +131,20 @@ func (l *listing) flush(failed uint64) {
 		}
 		table.Rows = table.Rows[1:]
 	}
+
 	l.env.Term.PrintTable(table)
 	l.waiting = nil
 	l.hasBegun = true
 }
 
-// printJSON prints an event as the record has it, with its texts and with what only its row has. Of the rows of a
-// batch only the first that is printed has the proof, which holds them all.
+// printJSON prints an event as the audit log stores it, plus its texts and some fields from its row. A batch of reports
+// has one proof for all of its rows, so only the first row printed includes the proof.
 func printJSON(env *cli.Env, e event.Event, row summary.Event, isFirst bool) error {
 	leaf, err := encodeForRow(e, row, isFirst)
 	if err != nil {
 		return err
 	}
+
 	var id string
 	var report statement.Report
 	if row.Place() > 0 {
@@ -146,7 +153,7 @@ func printJSON(env *cli.Env, e event.Event, row summary.Event, isFirst bool) err
 	}
 	more, err := json.Marshal(struct {
 		Happened   statement.Time     `json:"happened"`
-		About      statement.Person   `json:"about,omitzero"` // many events have a "person" who acted
+		About      statement.Person   `json:"about,omitzero"` // not "person", which many events use for the user who acted
 		Custodians []statement.Person `json:"custodians,omitempty"`
 		Passkey    string             `json:"passkey,omitzero"`
 		ID         string             `json:"id,omitzero"`
@@ -155,10 +162,11 @@ func printJSON(env *cli.Env, e event.Event, row summary.Event, isFirst bool) err
 	if err != nil {
 		return err
 	}
+
 	return env.Term.JSON(struct {
 		Event  jsontext.Value  `json:",embed"`
 		SignIn *summary.SignIn `json:"sign_in,omitzero"`
-	}{slices.Concat(leaf[:len(leaf)-1], []byte(","), more[1:]), row.SignIn}) // the record's members stay in their place
+	}{slices.Concat(leaf[:len(leaf)-1], []byte(","), more[1:]), row.SignIn}) // splicing the two objects keeps the order of the stored event's fields
 }
 
 func encodeForRow(e event.Event, row summary.Event, isFirst bool) ([]byte, error) {
@@ -171,8 +179,8 @@ func encodeForRow(e event.Event, row summary.Event, isFirst bool) ([]byte, error
 	}{e.Head(), row.Actor})
 }
 
-// whatOf returns the last cell of a row. It ends with whom the event is about, unless that is who acted, and for a report
-// with when it happened: scripts count on the columns and words before it.
+// whatOf returns the WHAT cell of a row. Notes in brackets say who the event is about, unless that user is the actor,
+// and when a host's report happened. They come last because scripts rely on the columns and words before them.
 func whatOf(env *cli.Env, row summary.Event) string {
 	what := shownWhat(env, row.Kind, row.What) + row.ByPasskey()
 	notes := cli.NonEmpty(cli.List(row.About()))
@@ -188,7 +196,8 @@ func whatOf(env *cli.Env, row summary.Event) string {
 	return what + " [" + strings.Join(notes, " ") + "]"
 }
 
-// shownWhat replaces the word "lapsed", which scripts may match, with the usual one on a terminal.
+// shownWhat replaces "lapsed" with "expired" on a terminal. Piped output keeps the old word, because scripts may match
+// it.
 func shownWhat(env *cli.Env, kind broker.EventKind, what string) string {
 	if kind == "GrantLapsed" && env.Term.Columns() > 0 {
 		return "expired"
@@ -196,7 +205,8 @@ func shownWhat(env *cli.Env, kind broker.EventKind, what string) string {
 	return what
 }
 
-// sessionOf tells a login from a sudo run, and gives the name by which a recording refers to it.
+// sessionOf returns a suffix for a report about a session: the session's name, which recordings refer to, and its
+// service, which distinguishes a login from a sudo run.
 func sessionOf(r statement.Report) string {
 	names := slices.Concat(cli.NonEmpty(r.Session), cli.NonEmpty(r.Service))
 	switch r.What {

@@ -45,6 +45,7 @@ func openLogs(ctx context.Context, env *cli.Env, dir string) (*cli.Connection, *
 		logs, err := connectAsAuditor(ctx, c)
 		return c, logs, err
 	}
+
 	c, err := env.Offline()
 	if err != nil {
 		return nil, nil, err
@@ -59,7 +60,7 @@ func openLogs(ctx context.Context, env *cli.Env, dir string) (*cli.Connection, *
 
 // Open opens a selection on the brokers' logs, or on the copy in a directory.
 func Open(ctx context.Context, env *cli.Env, dir string, s *reader.Selection) (*cli.Connection, error) {
-	if err := reader.CheckID(s.ID); err != nil { // a typing mistake needs no broker
+	if err := reader.CheckID(s.ID); err != nil { // reject a malformed ID before contacting any broker
 		return nil, err
 	}
 	c, logs, err := openLogs(ctx, env, dir)

@@ -34,6 +34,7 @@ func showCommand(env *cli.Env, dir *string) *cobra.Command {
 					return err
 				}
 			}
+
 			history, err := readHistory(cmd.Context(), env, *dir, args[0])
 			if err != nil {
 				return TellFailure(env, err, IfJSON(env, func(v verdict.Verdict) any { return historyJSON{ID: args[0], Verdict: v} }))
@@ -42,7 +43,7 @@ func showCommand(env *cli.Env, dir *string) *cobra.Command {
 				env.Term.Info("the audit log was verified from event %d onwards, without the archive", history.From)
 			}
 			if err := cmp.Or(printHistory(env, newHistoryJSON(history)), history.Err); err != nil {
-				return TellFailure(env, err, nil) // the history has the verdict
+				return TellFailure(env, err, nil) // the printed history already includes the verdict
 			}
 			TellVerdict(env, history.Verdict, "the history of "+history.ID, "--json lists them all")
 			return VerdictError(history.Verdict, requireComplete)
@@ -66,7 +67,8 @@ func readHistory(ctx context.Context, env *cli.Env, dir, id string) (reader.Hist
 	return history, err
 }
 
-// idOf returns the id of a row by the event's place in the record, which a forged event need not state.
+// idOf returns the ID of a row. It uses the event's actual position in the audit log, because a forged event may claim
+// a different index.
 func idOf(e reader.Event, row summary.Event) string {
 	if row.Place() > 0 {
 		return fmt.Sprintf("%d.%d", e.Index, row.Place())
@@ -74,12 +76,12 @@ func idOf(e reader.Event, row summary.Event) string {
 	return strconv.FormatUint(e.Index, 10)
 }
 
-// historyJSON is what `audit show -o json` prints of one request or entry.
+// historyJSON is what `audit show -o json` prints for one request, break-glass session or console session.
 type historyJSON struct {
 	ID      string          `json:"id"`
-	Sound   bool            `json:"sound"` // the record is, behind From
+	Sound   bool            `json:"sound"` // whether the audit log verified, starting at From
 	Events  []eventJSON     `json:"events"`
-	Verdict verdict.Verdict `json:"verdict"`       // on the audit log and the grant
+	Verdict verdict.Verdict `json:"verdict"`       // covers both the audit log and the grant
 	From    uint64          `json:"from,omitzero"` // the events before this one were not verified
 }
 
@@ -89,15 +91,15 @@ type eventJSON struct {
 	Kind    broker.EventKind `json:"kind"`
 	Who     string           `json:"who"`
 	What    string           `json:"what"`
-	Why     string           `json:"why"` // as a person wrote it
+	Why     string           `json:"why"` // the reason, as the user wrote it
 	Holds   bool             `json:"holds"`
-	Verdict string           `json:"verdict"` // on its signatures, in words
+	Verdict string           `json:"verdict"` // the result of checking the event's signatures, in words
 	SignIn  *summary.SignIn  `json:"sign_in,omitzero"`
 
 	Happened statement.Time   `json:"happened"`
-	Person   statement.Person `json:"person,omitzero"` // whom it is about
+	Person   statement.Person `json:"person,omitzero"` // the user that the event is about
 	Passkey  string           `json:"passkey,omitzero"`
-	ID       string           `json:"id"` // the index; in a batch INDEX.PLACE
+	ID       string           `json:"id"` // the event's index, or INDEX.PLACE for a report in a batch
 }
 
 func newHistoryJSON(h reader.History) historyJSON {
@@ -117,6 +119,7 @@ func printHistory(env *cli.Env, history historyJSON) error {
 	if env.JSON() {
 		return env.Term.JSON(history)
 	}
+
 	card := term.Card{Title: history.ID}
 	for _, e := range history.Events {
 		signer := []string{e.Verdict}
@@ -131,11 +134,13 @@ func printHistory(env *cli.Env, history historyJSON) error {
 		if !e.Holds {
 			tone = term.Danger
 		}
+
 		e.What = shownWhat(env, e.Kind, e.What)
 		card.Fields = append(card.Fields,
 			term.NewField("event "+e.ID, when, e.sentence()),
 			term.Field{Lines: cli.NonEmpty(e.Why), Quoted: true}, term.Field{Lines: signer, Tone: tone})
 	}
+
 	env.Term.Card(card)
 	return nil
 }

@@ -23,11 +23,12 @@ func AddRequireCompleteFlag(cmd *cobra.Command, required *bool) {
 
 // verdictLine is the last line that --with-verdict adds to a list.
 type verdictLine struct {
-	Type    string          `json:"type"` // verdict
+	Type    string          `json:"type"` // always "verdict"
 	Verdict verdict.Verdict `json:"verdict"`
 }
 
-// withVerdict is --with-verdict. Scripts take every line of a released list for a row, so they must ask for another.
+// withVerdict is the --with-verdict flag. The verdict line is opt-in, because existing scripts treat every line of a
+// list as a row.
 type withVerdict bool
 
 // allReasons says how to see every reason for the verdict on a list.
@@ -44,7 +45,7 @@ func (w withVerdict) check(isJSON bool) error {
 	return nil
 }
 
-// print prints the last line, if it was asked for.
+// print prints the verdict line if --with-verdict was given.
 func (w withVerdict) print(env *cli.Env, v verdict.Verdict) error {
 	if !w {
 		return nil
@@ -70,11 +71,13 @@ func Headline(v verdict.Verdict, formatTime func(statement.Time) string) term.Ce
 	if state != StillOpen {
 		return VerdictWord(state)
 	}
+
 	grants := map[broker.GrantID]bool{}
 	for _, r := range v.Reasons {
 		grants[r.Grant] = true
 	}
 	delete(grants, "") // ReasonLines names each open break-glass session
+
 	text := "verified up to " + formatTime(v.Reasons[0].VerifiedUpTo)
 	if len(grants) == 1 {
 		text += "; 1 grant is still open"
@@ -135,8 +138,8 @@ func NewPageVerdict(s *reader.Selection, v verdict.Verdict, maxReasons int) Page
 	return PageVerdict{ShownState(v), headline.Text, DescribeBasis(s.Basis()), lines[:shown], len(lines) - shown}
 }
 
-// TellVerdict prints a verdict on something with its reasons, to standard error so that it stays out of a table or a file.
-// all says how to see the reasons that do not fit.
+// TellVerdict prints a verdict and its reasons to standard error, so that they stay out of a table or a file. what
+// names the thing that was verified, and all tells the user how to see the reasons that are not shown.
 func TellVerdict(env *cli.Env, v verdict.Verdict, what, all string) {
 	if v.State == verdict.Verified {
 		env.Term.Info("%s: %s", VerdictWord(v.State), what)
@@ -150,7 +153,7 @@ func TellVerdict(env *cli.Env, v verdict.Verdict, what, all string) {
 	env.Term.WarnSome(ReasonLines(v), all)
 }
 
-// PrintVerdict prints the JSON that a command has for a verdict when it has no other result.
+// PrintVerdict prints a verdict in a command's JSON format, for when the command has no other result to print.
 type PrintVerdict func(verdict.Verdict) error
 
 // IfJSON returns a PrintVerdict that prints an object if the user asked for JSON.

@@ -32,6 +32,7 @@ an archive, it is verified first, and every altered, truncated or missing file i
 			if err := last.check(env.JSON()); err != nil {
 				return err
 			}
+
 			_, logs, err := openLogs(cmd.Context(), env, *dir)
 			if err != nil {
 				return err
@@ -43,12 +44,13 @@ an archive, it is verified first, and every altered, truncated or missing file i
 			})
 			if err != nil {
 				return TellFailure(env, err, func(v verdict.Verdict) error {
-					if all.State == verdict.Failed { // it has a reason for each log
+					if all.State == verdict.Failed { // prefer the combined verdict, which has a reason for each log
 						v = all
 					}
 					return last.print(env, v)
 				})
 			}
+
 			what := "the whole audit log"
 			if all.State != verdict.Verified {
 				what = "no problem was found, but not everything could be checked"
@@ -57,6 +59,7 @@ an archive, it is verified first, and every altered, truncated or missing file i
 			return cmp.Or(last.print(env, all), VerdictError(all, requireComplete))
 		},
 	}
+
 	cmd.Flags().BoolVar(&withoutArchive, "without-archive", false, "verify only the events on the brokers, starting "+
 		"from the archive snapshot that an operator signed")
 	AddRequireCompleteFlag(cmd, &requireComplete)
@@ -69,12 +72,13 @@ func printResult(env *cli.Env, v reader.Result) error {
 		env.Term.Result("%s: %s: %d events in %s", v.Record, VerdictWord(verdict.Verified), v.Events, cli.Count(v.Periods, "period"))
 		return nil
 	}
-	if !v.IsArchive { // the results for the brokers repeat these
+	if !v.IsArchive { // the brokers' results give the same warnings
 		warnOfHistory(env, v)
 	}
 	if env.JSON() {
 		return env.Term.JSON(v)
 	}
+
 	if v.Sound {
 		part := ""
 		if v.From > 0 {

@@ -29,13 +29,13 @@ const (
 		"person who sent it"
 )
 
-// verdictJSON is what -o json prints of an intact folder.
+// verdictJSON is what -o json prints for an intact folder.
 type verdictJSON struct {
 	Intact           bool `json:"intact"`
 	evidence.Verdict `json:",embed"`
 }
 
-// damageJSON is what it prints of any other.
+// damageJSON is what -o json prints for a folder that is not intact.
 type damageJSON struct {
 	Intact bool             `json:"intact"`
 	Sound  bool             `json:"sound"`
@@ -77,7 +77,8 @@ pim-ssh account whoami shows the ID), never from the folder or from the person w
 	return cmd
 }
 
-// withFolder calls use for a folder that is intact, and names the files of any other.
+// withFolder opens and verifies an evidence folder, and calls use if it is intact. Otherwise it lists the damaged files
+// and returns an error.
 func withFolder(env *cli.Env, dir, id string, use func(*evidence.Folder) error) error {
 	if id == "" {
 		return cli.Usage(whereFrom, "--deployment is required: without the deployment's ID, a folder proves nothing")
@@ -86,17 +87,19 @@ func withFolder(env *cli.Env, dir, id string, use func(*evidence.Folder) error) 
 	if err != nil {
 		return cli.Usage(whereFrom, "--deployment requires the full id of 64 hexadecimal digits")
 	}
+
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return cli.Missing("specify the folder itself; unpack a zip or tar file first", "%v", err)
 	}
 	defer root.Close()
+
 	folder, err := evidence.Open(root.FS(), deployment)
 	var damage *evidence.Damage
 	switch {
 	case errors.As(err, &damage):
 		return tellDamage(env, dir, damage)
-	case broker.KindOf(err) != "": // it has its own hint
+	case broker.KindOf(err) != "": // this error already has a hint
 		return err
 	case err != nil:
 		return cli.Invalid("specify the folder that contains manifest.json; after unpacking, it may be one level down", "%s: %v", dir, err)
@@ -114,11 +117,13 @@ func tellDamage(env *cli.Env, dir string, damage *evidence.Damage) error {
 	for _, fault := range damage.Faults {
 		failed.Reasons = append(failed.Reasons, verdict.Reason{State: verdict.Failed, Code: code, Text: fault.File + ": " + fault.Why})
 	}
+
 	if env.JSON() {
 		if err := env.Term.JSON(damageJSON{Files: damage.Faults, Verdict: failed}); err != nil {
 			return err
 		}
 	}
+
 	if damage.IsForeign {
 		return cli.Invalid("check the id with a steward: it may be mistyped",
 			"WRONG DEPLOYMENT: %s proves nothing for the id that you gave", dir)
@@ -151,6 +156,7 @@ func tellSentences(env *cli.Env, v evidence.Verdict) {
 	t.Result("Its %d events are among the %d in the audit log that these brokers signed: %s.", v.Events, v.Record.Size,
 		text.Join(v.Brokers, ", "))
 	t.Result("%s selected: %s.", v.Auditor, asked(v.Question))
+
 	for _, a := range v.Accesses {
 		t.Result("\n%s", a.ID)
 		for _, line := range a.Holds {
@@ -164,10 +170,12 @@ func tellSentences(env *cli.Env, v evidence.Verdict) {
 			}
 		}
 	}
+
 	t.Result("\nWhat this folder cannot prove:")
 	for _, line := range v.Limits {
 		t.Result("  - %s", line)
 	}
+
 	t.Result("\nThese files are only informative, or were added by an operating system, and are not verified:")
 	for _, name := range v.Unverified[:min(len(v.Unverified), 10)] {
 		t.Result("  %s", name)
@@ -175,12 +183,14 @@ func tellSentences(env *cli.Env, v evidence.Verdict) {
 	if more := len(v.Unverified) - 10; more > 0 {
 		t.Result("  and %d more; use --json to list them all", more)
 	}
+
 	if len(v.Missing) > 0 {
 		t.Result("\nWhat may be missing from the audit log:")
 	}
 	for _, r := range v.Missing {
 		t.Result("  - %s", r.Text)
 	}
+
 	t.Result("\n%s: %s", audit.VerdictWord(v.Verdict.State), counted(v))
 	if v.Verdict.State == verdict.Incomplete {
 		t.WarnSome(audit.ReasonLines(v.Verdict), "use --json to list them all")
@@ -217,6 +227,7 @@ func playCommand(env *cli.Env) *cobra.Command {
 				return cli.Usage(playExample, "evidence play requires a FOLDER")
 			}
 			q := summary.Question{ID: strings.Join(args[1:], "")}
+
 			return withFolder(env, args[0], id, func(f *evidence.Folder) error {
 				accesses, err := choose(f, q)
 				if err != nil {
@@ -232,12 +243,14 @@ func playCommand(env *cli.Env) *cobra.Command {
 			})
 		},
 	}
+
 	addDeployment(cmd, &id)
 	o.AddFlags(cmd)
 	return cmd
 }
 
-// choose returns what was asked for, after the grants that it extends: their sessions went on into it.
+// choose returns the grants and break-glass sessions that q selects. A grant selected by ID is preceded by the grants
+// that it extends, because their sessions continued under it.
 func choose(f *evidence.Folder, q summary.Question) ([]*evidence.Access, error) {
 	found := slices.DeleteFunc(slices.Clone(f.Accesses), func(a *evidence.Access) bool {
 		if stem, isGrant := strings.CutPrefix(a.ID, "g-"); isGrant {
@@ -245,6 +258,7 @@ func choose(f *evidence.Folder, q summary.Question) ([]*evidence.Access, error) 
 		}
 		return !q.HasThread(a.ID)
 	})
+
 	switch {
 	case len(found) == 0:
 		return nil, cli.Missing("pim-ssh audit evidence verify lists them", "no such grant or break-glass session in the folder: %s", q.ID)
@@ -252,7 +266,8 @@ func choose(f *evidence.Folder, q summary.Question) ([]*evidence.Access, error) 
 		return nil, broker.Refusef(broker.Conflict, "type more of the id", "%s could be %s or %s", q.ID, found[0].ID,
 			found[len(found)-1].ID)
 	}
-	for _, a := range slices.Backward(f.Accesses) { // each stands before those that extend it
+
+	for _, a := range slices.Backward(f.Accesses) { // backwards, because a grant is listed before its extensions
 		if q.ID != "" && found[0].Grant != nil && string(found[0].Grant.Extends) == a.ID {
 			found = slices.Insert(found, 0, a)
 		}

@@ -52,6 +52,7 @@ grants.`,
 			if dir == "" {
 				return cli.Usage(example, "specify the new folder with --out")
 			}
+
 			if err = evidence.CheckAbsent(dir); err == nil {
 				err = write(cmd.Context(), env, s, dir, allReports, requireComplete)
 			}
@@ -61,6 +62,7 @@ grants.`,
 			return audit.TellFailure(env, err, audit.IfJSON(env, func(v verdict.Verdict) any { return damageJSON{Verdict: v} }))
 		},
 	}
+
 	selection.Add(cmd)
 	audit.AddArchiveFlag(cmd, env)
 	cli.OutFlag(cmd, env, &dir, "write the evidence to this new `FOLDER`")
@@ -80,7 +82,8 @@ func write(ctx context.Context, env *cli.Env, s *reader.Selection, dir string, a
 	if err != nil {
 		return err
 	}
-	if err := tellWritten(env, dir, v, allReports); err != nil || !requireComplete { // evidence of a fault is evidence
+	// Without --require-complete, exporting evidence of a fault is still a success.
+	if err := tellWritten(env, dir, v, allReports); err != nil || !requireComplete {
 		return err
 	}
 	return audit.VerdictError(v.Verdict, true)
@@ -95,6 +98,7 @@ func tellWritten(env *cli.Env, dir string, v evidence.Verdict, allReports bool) 
 	if env.JSON() {
 		return env.Term.JSON(verdictJSON{Intact: true, Verdict: v})
 	}
+
 	env.Term.Result("wrote %s: %s, %s", dir, counted(v), cli.Count(v.Events, "event"))
 	env.Term.Info("it discloses the whole policy (%s), and the reasons and sudo commands of its grants; recordings "+
 		"stay encrypted",

@@ -13,7 +13,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/audit/play/screen"
 )
 
-// cast is a terminal that writes asciicast v2. It gets what a real one would, so a cast is as harmless as playing.
+// cast stands in for a terminal and writes asciicast v2. It receives the same sanitised output as a real terminal, so
+// replaying the file is as safe as playing the recording directly.
 type cast struct {
 	out           io.Writer
 	columns, rows int
@@ -46,7 +47,7 @@ func (v castView) begin(h *heading) error {
 	return v.player.begin(h)
 }
 
-// end leaves a moment to read the last screen.
+// end finishes a recording and adds a short pause, so that the viewer can read the last screen.
 func (v castView) end(s state) error {
 	defer func() { v.cast.at += min(v.options.Idle, time.Second) }()
 	return v.player.end(s)
@@ -59,7 +60,8 @@ func (c *cast) pause(_ context.Context, d time.Duration) error {
 	return nil
 }
 
-// grow makes room for a recorded terminal beside the margin, and above the cursor's line.
+// grow enlarges the cast, if necessary, to fit a recorded terminal of this size plus the margin and a line for the
+// cursor.
 func (c *cast) grow(columns, rows int) error {
 	columns = min(columns, screen.MaxColumns) + len(screen.Margin)
 	rows = min(rows, screen.MaxRows) + 1
@@ -86,7 +88,7 @@ func (c *cast) writeHeader() error {
 	return err
 }
 
-// Write takes whole runes.
+// Write adds data to the cast as one output event. data must not begin or end in the middle of a rune.
 func (c *cast) Write(data []byte) (int, error) {
 	return len(data), cmp.Or(c.writeHeader(), c.writeEvent("o", string(data)))
 }

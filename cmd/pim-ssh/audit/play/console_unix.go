@@ -4,5 +4,5 @@ package play
 
 import "os"
 
-// allowSequences has nothing to do: terminals obey escape sequences.
+// allowSequences does nothing on Unix, where terminals already interpret escape sequences.
 func allowSequences(*os.File) (restore func(), err error) { return func() {}, nil }

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// allowSequences makes a console obey escape sequences until restore is called.
+// allowSequences makes a Windows console interpret escape sequences until restore is called.
 func allowSequences(console *os.File) (restore func(), err error) {
 	handle := windows.Handle(console.Fd())
 	mode := uint32(0)

@@ -12,12 +12,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// ownLine begins each line that is play's and no recording's.
+// ownLine is the prefix of the lines that pim-ssh itself prints, as opposed to lines from a recording.
 const ownLine = "== "
 
-// heading says who did what, where and when. Its JSON is a released format.
+// heading describes a recording: who did what, where and when. Its JSON must stay backward compatible.
 type heading struct {
-	Grant           string                `json:"grant"` // or e-N@HOST
+	Grant           string                `json:"grant"` // a grant's ID, or e-N@HOST for a break-glass session
 	Person          string                `json:"person"`
 	Role            statement.RoleName    `json:"role,omitzero"`
 	Host            statement.HostName    `json:"host"`
@@ -26,13 +26,13 @@ type heading struct {
 	Account         statement.Account     `json:"account"`
 	Recording       statement.RecordingID `json:"recording"`
 	Began           statement.Time        `json:"began"`
-	Until           statement.Time        `json:"until,omitzero"` // of the last piece that was read
+	Until           statement.Time        `json:"until,omitzero"` // end time of the last chunk that was read
 	recording.Begin `json:",embed"`
 
-	isOpened   bool   // Begin was read
-	asRecorded string // the command in Begin; the record quotes that of a sudo run in another way, and cuts it
+	isOpened   bool   // whether the recording's Begin event has been read
+	asRecorded string // the command in the Begin event; the audit log quotes a sudo command differently and truncates it
 
-	Verdict verdict.Verdict `json:"verdict,omitzero"` // once the recording has been read
+	Verdict verdict.Verdict `json:"verdict,omitzero"` // set once the recording has been read
 }
 
 func newHeading(a *verify.Access, rec *verify.Recording) *heading {
@@ -44,7 +44,8 @@ func newHeading(a *verify.Access, rec *verify.Recording) *heading {
 	return h
 }
 
-// complete adds what the first sound piece says. The command in the record stays: the account cannot have chosen it.
+// complete fills in the heading from the first verified chunk. If the audit log has a command, it takes precedence,
+// because the recorded account cannot have forged it.
 func (h *heading) complete(first verify.Step) {
 	h.Service = first.Header.Service
 	h.Account = first.Header.Account
@@ -60,7 +61,7 @@ func (h *heading) complete(first verify.Step) {
 	}
 }
 
-// tellWhole passes on the recording's command if the record has only its beginning.
+// tellWhole adds a note with the full command to the transcript, if the audit log has only a truncated copy.
 func (h *heading) tellWhole(t *transcript) {
 	if strings.HasSuffix(h.Command, "…") && h.asRecorded != "" && h.asRecorded != h.Command {
 		t.event(recording.Event{Kind: recording.KindNote, Data: []byte("the full command: " + h.asRecorded)})
@@ -94,7 +95,7 @@ func (h *heading) String() string {
 
 // endingOf says how a command ended.
 func endingOf(e recording.Event) string {
-	end, _ := recording.DetailOf[recording.End](e) // what does not decode says nothing
+	end, _ := recording.DetailOf[recording.End](e) // if decoding fails, the result is just "ended"
 	switch {
 	case end.Why != "":
 		return "ended: " + end.Why
@@ -106,7 +107,7 @@ func endingOf(e recording.Event) string {
 	return "ended"
 }
 
-// sizeOf reads an event of KindResize.
+// sizeOf parses the terminal size from a KindResize event.
 func sizeOf(e recording.Event) (columns, rows int, ok bool) {
 	_, err := fmt.Sscanf(string(e.Data), "%dx%d", &columns, &rows)
 	return columns, rows, err == nil && columns > 0 && rows > 0

@@ -18,7 +18,8 @@ import (
 
 const identityHint = "specify the file that pim-ssh audit keygen or age-keygen wrote"
 
-// ReadIdentities reads files with secret keys of age. It asks for the passphrase of one that age -p has encrypted.
+// ReadIdentities reads age secret keys from files. It prompts for the passphrase of any file that was encrypted with
+// age -p.
 func ReadIdentities(ctx context.Context, env *cli.Env, paths []string) (all []age.Identity, err error) {
 	for _, path := range paths {
 		data, err := bounded.ReadFile(path)
@@ -38,7 +39,8 @@ func ReadIdentities(ctx context.Context, env *cli.Env, paths []string) (all []ag
 	return all, nil
 }
 
-// decrypted returns the content of a file that is encrypted, and any other file as it is.
+// decrypted decrypts a passphrase-protected key file, calling ask for the passphrase. It returns unencrypted data
+// unchanged.
 func decrypted(path string, data []byte, ask func() ([]byte, error)) ([]byte, error) {
 	var sealed io.Reader = bytes.NewReader(data)
 	if armored := bytes.TrimSpace(text.Decode(data)); bytes.HasPrefix(armored, []byte(armor.Header)) {
@@ -46,6 +48,7 @@ func decrypted(path string, data []byte, ask func() ([]byte, error)) ([]byte, er
 	} else if !bytes.HasPrefix(data, []byte("age-encryption.org/")) {
 		return data, nil
 	}
+
 	passphrase, err := ask()
 	if errors.Is(err, term.ErrNoInput) {
 		return nil, cli.Usage("run the command in a terminal", "%s requires a passphrase, but there is no terminal to prompt on", path)
@@ -53,6 +56,7 @@ func decrypted(path string, data []byte, ask func() ([]byte, error)) ([]byte, er
 	if err != nil {
 		return nil, err
 	}
+
 	identity, err := age.NewScryptIdentity(string(passphrase))
 	if err == nil {
 		sealed, err = age.Decrypt(sealed, identity)
@@ -69,7 +73,8 @@ func decrypted(path string, data []byte, ask func() ([]byte, error)) ([]byte, er
 	return data, nil
 }
 
-// parseIdentities takes a file as editors save it. No error quotes the file.
+// parseIdentities parses a key file, tolerating the encodings and white space that editors introduce. Its errors never
+// quote the file's secret contents.
 func parseIdentities(path string, data []byte) (all []age.Identity, err error) {
 	for i, line := range strings.Split(string(text.Decode(data)), "\n") {
 		line, _, _ = strings.Cut(line, "#")
@@ -91,6 +96,7 @@ func parseIdentities(path string, data []byte) (all []age.Identity, err error) {
 				"with AGE-SECRET-KEY-1", path, i+1)
 		}
 	}
+
 	if len(all) == 0 {
 		return nil, cli.Invalid(identityHint, "%s contains no secret key", path)
 	}

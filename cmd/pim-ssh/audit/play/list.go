@@ -33,6 +33,7 @@ func (v *listView) end(s state) error {
 	if v.env.JSON() {
 		return v.env.Term.JSON(headingJSON{"recording", h, s})
 	}
+
 	lasted := ""
 	if h.Until != 0 {
 		lasted = cli.Duration(max(0, h.Until.Sub(h.Began)))
@@ -41,13 +42,15 @@ func (v *listView) end(s state) error {
 	if h.Account == "root" {
 		account.Tone = term.Danger
 	}
+
 	row := term.Cells(shortID(h.Recording), shortGrant(h.Grant), h.Person, string(h.Host), h.Session)
 	v.rows = append(v.rows, append(row, account, term.Cell{Text: v.env.Instant(h.Began)}, term.Cell{Text: lasted}, s.cell(audit.ShownState(h.Verdict)),
 		term.Cell{Text: text.Shorten(h.what(), 200)}))
 	return nil
 }
 
-// cell shows the verdict on a terminal, and keeps the released word for a pipe.
+// cell returns the STATE cell. A terminal shows the verdict, while piped output keeps the state's name for backward
+// compatibility.
 func (s state) cell(v verdict.State) term.Cell {
 	word := audit.VerdictWord(v)
 	if s == running || s == expired {

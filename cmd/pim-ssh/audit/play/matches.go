@@ -15,17 +15,17 @@ import (
 // Limits of what Search keeps. It still verifies and counts the rest.
 const (
 	maxMatched      = 100 // recordings
-	maxMatchedLines = 5   // of each
+	maxMatchedLines = 5   // matching lines per recording
 )
 
 // Matches is the result of a search for a web page, with the verdict on all that was searched.
 type Matches struct {
 	Verdict                     Verdict
-	Recordings                  []Matched // the last maxMatched
-	Searched, Found, Incomplete int       // recordings
+	Recordings                  []Matched // the last maxMatched recordings that match
+	Searched, Found, Incomplete int       // numbers of recordings
 }
 
-// Matched is a recording that has the text in some lines, or in its command.
+// Matched is a recording whose lines or command contain the search text.
 type Matched struct {
 	Listed
 	Lines    []Line
@@ -41,12 +41,14 @@ func Search(ctx context.Context, s *reader.Selection, identities []age.Identity,
 	if err != nil {
 		return nil, err
 	}
+
 	show := NewShow(&cli.Env{}, Options{List: true, Identities: identities, Search: text})
 	v := &matchView{text: text}
 	show.view = v
 	if err := show.all(ctx, recordings, accesses); err != nil {
 		return nil, err
 	}
+
 	v.Verdict = show.judge()
 	if show.folded > 0 {
 		v.Verdict.Notes = append(v.Verdict.Notes, "note: some sessions are still running or were extended; each recording's page has the details")

@@ -15,16 +15,16 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// maxSearch is the most bytes of a text to search for.
+// maxSearch is the maximum length of the search text, in bytes.
 const maxSearch = 256
 
 // Options say what to show, and how. Without List, Text, Cast or Search, recordings play on the terminal.
 type Options struct {
 	Identities       []age.Identity
-	Recording        string // the beginning of an id, or a session
+	Recording        string // a prefix of a recording's ID, or a session name
 	List, Text, Cast bool
 	Search           string
-	Speed            float64 // 0: as recorded
+	Speed            float64 // playback speed factor; 0 means the original speed
 	Idle             time.Duration
 	RequireComplete  bool
 
@@ -49,7 +49,7 @@ func (o *Options) AddFlags(cmd *cobra.Command) {
 	audit.AddRequireCompleteFlag(cmd, &o.RequireComplete)
 }
 
-// Prepare checks the flags and reads the keys. Of the question, the period and the ID count.
+// Prepare validates the flags and reads the key files. Only the period and the ID of q are used.
 func (o *Options) Prepare(cmd *cobra.Command, env *cli.Env, q summary.Question) (err error) {
 	searches := cmd.Flags().Changed("search")
 	views := slices.DeleteFunc([]bool{o.List, o.Text, o.Cast, searches}, func(chosen bool) bool { return !chosen })
@@ -65,6 +65,7 @@ func (o *Options) Prepare(cmd *cobra.Command, env *cli.Env, q summary.Question) 
 	case o.Idle < 0:
 		return cli.Usage("--idle 1s", "--idle cannot be negative")
 	}
+
 	if len(o.identityFiles) == 0 && !o.List {
 		o.errNoKey = cli.Usage(cmd.CommandPath()+" --help", "recordings are encrypted: specify a recipient's key with "+
 			"--identity, or use --list")

@@ -11,15 +11,15 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// otherKeys sums up the faults that only say that the reader brought the wrong key.
+// otherKeys summarises the faults that mean only that the user supplied the wrong decryption key.
 type otherKeys struct {
 	faults     int
 	pieces     uint64
 	recipients []string
 }
 
-// add counts such a fault, and reports whether it is one. A piece that a recipient's key does not open is none: its
-// host did not seal it as the policy says.
+// add reports whether r was caused by a wrong key, and counts it if so. If the user has a recipient's key and the chunk
+// still cannot be decrypted, that is a real fault: the host did not encrypt it as the policy requires.
 func (o *otherKeys) add(r verify.Remark, identities []age.Identity) bool {
 	isRecipient := func(identity age.Identity) bool {
 		key, is := identity.(*age.X25519Identity)
@@ -33,7 +33,7 @@ func (o *otherKeys) add(r verify.Remark, identities []age.Identity) bool {
 	return true
 }
 
-// sentence says how many of all pieces stayed sealed, and for whom.
+// sentence says how many chunks, out of all, could not be decrypted, and who their recipients were.
 func (o *otherKeys) sentence(all uint64) string {
 	opens := fmt.Sprintf("cannot decrypt %d", o.pieces)
 	if o.pieces == all {

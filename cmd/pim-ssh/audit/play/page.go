@@ -30,31 +30,31 @@ const (
 	frameStep     = 50 * time.Millisecond // the shortest time between two frames
 )
 
-// Excerpt says what to keep of a grant's recordings.
+// Excerpt selects the part of a grant's recordings that goes into a Page.
 type Excerpt struct {
 	Identities []age.Identity
-	Recording  statement.RecordingID // "": list them all, and open none
-	From       time.Duration         // of the first frame
+	Recording  statement.RecordingID // if empty, all recordings are listed and none is decrypted
+	From       time.Duration         // offset of the first frame in the recording
 	Search     string                // keep only the lines that have this text
 	SkipLines  int
 }
 
-// Page is an excerpt, with the verdict on the very bytes that it was made from. Its texts may be hostile; those of
-// frames and lines have only visible runes.
+// Page is an excerpt of a recording for a web page, with the verdict on exactly the bytes that it was made from. Its
+// strings are untrusted, although frames and lines contain only visible runes.
 type Page struct {
 	Verdict    Verdict
 	Recordings []Listed // the first maxRecordings
 	Unlisted   int
 
 	Frames   []Frame       // none for a recording without a terminal
-	NextFrom time.Duration // Excerpt.From for the frames that had no room; 0 if all had
+	NextFrom time.Duration // the Excerpt.From that continues after Frames; 0 if all frames fitted
 	Length   time.Duration
 
 	Lines    []Line
-	AllLines int // that fit the search
+	AllLines int // number of lines that match the search, including those not in Lines
 }
 
-// Listed is one recording.
+// Listed describes one recording in a list.
 type Listed struct {
 	ID           statement.RecordingID
 	Host         statement.HostName
@@ -64,14 +64,14 @@ type Listed struct {
 	Began, Until statement.Time
 	What, State  string
 	Verdict      verdict.State
-	Grant        string // or break-glass session
+	Grant        string // ID of the grant or break-glass session
 }
 
 func (h *heading) listed(s state) Listed {
 	return Listed{h.Recording, h.Host, h.Person, h.Session, h.Account, h.Began, h.Until, h.what(), string(s), audit.ShownState(h.Verdict), h.Grant}
 }
 
-// Frame is how the terminal differs from the frame before it.
+// Frame holds the terminal rows that changed since the previous frame.
 type Frame struct {
 	At      int64                 `json:"at"` // milliseconds
 	Rows    int                   `json:"rows"`
@@ -79,14 +79,15 @@ type Frame struct {
 	Remark  string                `json:"remark,omitzero"`
 }
 
-// Line is a line of the text.
+// Line is one line of a recording's transcript.
 type Line struct {
 	At     time.Duration
-	Margin string // as in --text, without the space
+	Margin string // the prefix that --text prints, without its trailing space
 	Text   string
 }
 
-// Read verifies the recordings of the grant or entry that an opened selection names, and keeps an excerpt.
+// Read verifies the recordings of the grant or break-glass session that the opened selection names, and returns the
+// excerpt that e selects.
 func Read(ctx context.Context, s *reader.Selection, e Excerpt) (*Page, error) {
 	if e.Search != "" {
 		if err := checkSearch(e.Search); err != nil {
@@ -97,6 +98,7 @@ func Read(ctx context.Context, s *reader.Selection, e Excerpt) (*Page, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	show, v := newPageShow(e)
 	show.options.question.ID = s.ID
 	if err := show.all(ctx, recordings, accesses); err != nil {
@@ -128,9 +130,9 @@ type pageView struct {
 	wasBlank   bool
 	lineBytes  int
 
-	buffer     *screen.Buffer // nil without a terminal, and once frames have no room
+	buffer     *screen.Buffer // nil if the recording has no terminal, or after maxFrameBytes is reached
 	shown      [][]screen.Span
-	changedAt  time.Duration // the first change that no frame has
+	changedAt  time.Duration // time of the first change that is not yet in a frame
 	isChanged  bool
 	frameBytes int
 }
@@ -153,17 +155,19 @@ func (v *pageView) begin(h *heading) error {
 
 func (v *pageView) event(_ context.Context, e recording.Event) error {
 	at := max(v.Length, e.At)
-	// The moment that was asked for gets a frame of its own, however soon more output follows.
+	// The requested start time always gets its own frame, even if more output follows within frameStep.
 	from := v.want.From.Milliseconds()
 	if v.isChanged && at.Milliseconds() > from && (at-v.changedAt >= frameStep || v.Length.Milliseconds() <= from) {
 		v.addFrame("")
 	}
+
 	v.Length = at
 	v.transcript.event(e)
 	if e.Kind == recording.KindEnd {
 		v.transcript.flush()
 		v.say(endingOf(e))
 	}
+
 	if v.buffer == nil {
 		return nil
 	}
@@ -174,6 +178,7 @@ func (v *pageView) event(_ context.Context, e recording.Event) error {
 	} else if columns, rows, isSize := sizeOf(e); isSize {
 		v.buffer.Resize(columns, rows)
 	}
+
 	if !v.isChanged {
 		v.isChanged = true
 		v.changedAt = at
@@ -192,6 +197,7 @@ func (v *pageView) addFrame(remark string) {
 		v.buffer = nil
 		return
 	}
+
 	rows := v.buffer.Rows()
 	f := Frame{At: at.Milliseconds(), Rows: len(rows), Changed: map[int][]screen.Span{}, Remark: remark}
 	for y, spans := range rows {
@@ -204,6 +210,7 @@ func (v *pageView) addFrame(remark string) {
 			v.frameBytes += spanBytes + len(s.Text) + len(s.Classes)
 		}
 	}
+
 	if len(f.Changed) > 0 || len(rows) != len(v.shown) || remark != "" {
 		v.Frames = append(v.Frames, f)
 		v.shown = rows
@@ -211,7 +218,7 @@ func (v *pageView) addFrame(remark string) {
 	}
 }
 
-// About what a span or a row, and a frame, take beside their texts.
+// The approximate size overhead of a span or row, and of a frame, in addition to their text.
 const (
 	spanBytes  = 32
 	frameBytes = 128
@@ -241,7 +248,7 @@ func (v *pageView) line(l line) {
 	}
 }
 
-// say adds a line of play's own. A search keeps none: the verdict has the remarks.
+// say adds a line from pim-ssh itself. A search omits these lines, since the verdict includes the remarks.
 func (v *pageView) say(text string) {
 	if v.want.Search == "" {
 		v.addLine(v.Length, ownLine, text)
@@ -257,7 +264,8 @@ func (v *pageView) addLine(at time.Duration, margin, text string) {
 	}
 }
 
-// visible escapes as a terminal gets it from play: tabs and backslashes stay.
+// visible escapes unsafe characters in the same way as play does for a terminal. Tabs become spaces, and backslashes
+// are not doubled.
 func visible(text string) string {
 	return strings.ReplaceAll(term.Escape(strings.ReplaceAll(text, "\t", "    ")), `\\`, `\`)
 }

@@ -51,11 +51,13 @@ The start of each line shows where it comes from:
 			if err := o.Prepare(cmd, env, s.Question); err != nil {
 				return err
 			}
+
 			return audit.TellFailure(env, play(cmd.Context(), env, s, o), audit.IfJSON(env, func(v verdict.Verdict) any {
 				return verdictJSON{Type: "verdict", State: notSound, Faults: len(v.Reasons), Verdict: v}
 			}))
 		},
 	}
+
 	selection.Add(cmd)
 	audit.AddArchiveFlag(cmd, env)
 	o.AddFlags(cmd)

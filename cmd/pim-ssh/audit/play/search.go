@@ -10,20 +10,20 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// Limits of what a search prints. JSON has every line, whole.
+// Limits on what a search prints as text. JSON output has every matching line in full.
 const (
-	maxMatches    = 20  // lines of one recording
-	excerpt       = 100 // bytes before and after the text
+	maxMatches    = 20  // matching lines per recording
+	excerpt       = 100 // bytes of context before and after a match
 	maxUnsearched = 200
 )
 
-// searchView prints the lines that have a text, under the headings of their recordings.
+// searchView prints the lines that contain the search text, under the headings of their recordings.
 type searchView struct {
 	*textView
 	matcher
 	env *cli.Env
 
-	matches  int // in this recording
+	matches  int // matching lines in the current recording
 	isShown  bool
 	isBroken bool
 
@@ -42,15 +42,16 @@ func checkSearch(text string) error {
 	return nil
 }
 
-// matcher finds a text in upper or lower case, also across the parts of a long line.
+// matcher searches for text, ignoring case. It also finds a match that spans the parts of a split long line.
 type matcher struct {
-	wanted string            // in lower case
-	tails  map[stream]string // the ends of lines that are broken
+	wanted string            // the search text, in lower case
+	tails  map[stream]string // for each stream, the end of the previous part of a split line
 }
 
 func newMatcher(text string) matcher { return matcher{strings.ToLower(text), map[stream]string{}} }
 
-// find returns where a line in lower case has the text, or -1. It puts the end of the part before in front of the line.
+// find returns the index of the search text in the lower-cased line, or -1. If l continues a split line, find first
+// prepends the end of the previous part to l.Text.
 func (m matcher) find(l *line) int {
 	if !l.Gone {
 		l.Text = m.tails[l.stream] + l.Text
@@ -63,10 +64,10 @@ func (m matcher) find(l *line) int {
 	return at
 }
 
-// around returns the part of a line around what find has found.
+// around returns the match that find reported at the given index, with some context on each side.
 func (m matcher) around(text string, at int) string {
 	if lower := strings.ToLower(text); len(lower) != len(text) {
-		text = lower // the position is of this one
+		text = lower // at is an index into the lower-cased text
 	}
 	return strings.ToValidUTF8(text[max(0, at-excerpt):min(len(text), at+len(m.wanted)+excerpt)], "")
 }
@@ -98,7 +99,7 @@ func (v *searchView) show() {
 	if !v.isShown {
 		v.isShown = true
 		v.found = v.found + 1
-		_ = v.printHeading() // its texts were decoded from JSON
+		_ = v.printHeading() // encoding cannot fail, because the heading's strings were decoded from JSON
 	}
 }
 

@@ -18,10 +18,11 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Stores returns the places that have pieces of a recording.
+// Stores returns the stores that hold chunks of a recording.
 type Stores func(context.Context, *verify.Recording) []verify.Store
 
-// view is one way to show recordings. For each it gets begin, then events and remarks in their order, then end.
+// view is one way to display recordings. For each recording, Show calls begin, then event and remark in recorded order,
+// then end.
 type view interface {
 	begin(*heading) error
 	event(context.Context, recording.Event) error
@@ -30,14 +31,14 @@ type view interface {
 	close() error
 }
 
-// state is the released summary of one recording, or of all. It determines the exit code. A verdict also tells what is
-// missing from what is forged.
+// state summarises one recording or all of them, and determines the exit code. Its values must stay backward
+// compatible. Unlike a verdict, it does not distinguish missing data from forged data.
 type state string
 
 const (
 	sound    state = "sound"
 	expired  state = "expired" // deleted, wholly or in part, as the policy allows
-	running  state = "running" // sound so far
+	running  state = "running" // still being recorded, and verified so far
 	notSound state = "not-sound"
 )
 
@@ -53,42 +54,44 @@ func (s state) with(r verify.Remark) state {
 	return s
 }
 
-// maxRepeated is how many remarks stand with the verdict. So many faults do in any case.
+// maxRepeated is how many remarks are repeated next to the final verdict. The first maxRepeated faults are always
+// repeated, even if other remarks have used up the limit.
 const maxRepeated = 200
 
 // verdictJSON is the last line of -o json.
 type verdictJSON struct {
-	Type        string `json:"type"` // verdict
+	Type        string `json:"type"` // always "verdict"
 	State       state  `json:"state"`
 	Recordings  int    `json:"recordings"`
 	Pieces      uint64 `json:"pieces"`
 	Faults      int    `json:"faults"`
-	NotRecorded int    `json:"not_recorded"` // grants and entries that the policy did not record
+	NotRecorded int    `json:"not_recorded"` // grants and break-glass sessions that the policy did not record
 
 	Verdict verdict.Verdict `json:"verdict"`
 }
 
 type remarkJSON struct {
-	Type          string `json:"type"` // remark
+	Type          string `json:"type"` // always "remark"
 	Grant         string `json:"grant"`
 	Fault         bool   `json:"fault"`
 	verify.Remark `json:",embed"`
 }
 
-// Show hands recordings to a view, and keeps the verdict.
+// Show verifies recordings, passes them to a view, and accumulates the verdict.
 type Show struct {
 	verdictJSON
-	byLabel  int // grants
+	byLabel  int // number of grants that select their hosts by label
 	env      *cli.Env
 	options  Options
 	view     view
 	repeated []string
 	omitted  int
 	locked   otherKeys
-	folded   int // notes that a search only counts
+	folded   int // number of notes that a search counts instead of printing
 }
 
-// NewShow returns the show that the options ask for. Call Access for each grant or entry, then Finish.
+// NewShow returns a Show with the view that the options select. Call Access for each grant or break-glass session, then
+// Finish.
 func NewShow(env *cli.Env, o Options) *Show {
 	s := &Show{env: env, options: o, verdictJSON: verdictJSON{Type: "verdict", State: sound, Verdict: verdict.Of()}}
 	switch {
@@ -106,22 +109,25 @@ func NewShow(env *cli.Env, o Options) *Show {
 	return s
 }
 
-// Access verifies and shows the recordings of a grant or entry. Faults are no error here.
+// Access verifies and shows the recordings of a grant or break-glass session. Faults are added to the verdict, not
+// returned as errors.
 func (s *Show) Access(ctx context.Context, a *verify.Access, stores Stores) error {
 	if !a.IsRecorded() && len(a.Recordings) == 0 {
 		s.NotRecorded++
-		s.AddReasons(a.Verdict().Reasons...) // a missing report could be that of a recorded sudo run
+		s.AddReasons(a.Verdict().Reasons...) // a missing host report could hide a recorded sudo run
 		return nil
 	}
+
 	if a.IsByLabel() {
 		s.byLabel++
 	}
 	for _, r := range a.Verdict().Reasons {
-		if r.Code == hostverify.HostsUnknown { // the only reason that has no remark
+		if r.Code == hostverify.HostsUnknown { // every other reason is added below, through its remark
 			s.AddReasons(r)
 		}
 	}
-	sessions := map[string]bool{"": true, s.options.Recording: true} // whose remarks count with --recording
+
+	sessions := map[string]bool{"": true, s.options.Recording: true} // with --recording, only remarks about these sessions are noted
 	for _, rec := range a.Recordings {
 		if !s.options.picks(rec) {
 			continue
@@ -131,6 +137,7 @@ func (s *Show) Access(ctx context.Context, a *verify.Access, stores Stores) erro
 			return err
 		}
 	}
+
 	for _, r := range a.Remarks {
 		if s.options.Recording != "" && !sessions[r.Session] {
 			continue
@@ -146,10 +153,11 @@ func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Reco
 	if s.options.errNoKey != nil {
 		return s.options.errNoKey
 	}
+
 	h := newHeading(a, rec)
 	summed := sound
 	own := verdict.Of()
-	var early []verify.Remark // those before the first piece wait for the heading, which that piece completes
+	var early []verify.Remark // remarks before the first chunk are held back until that chunk completes the heading
 	hasBegun := false
 	begin := func() error {
 		err := s.view.begin(h)
@@ -159,6 +167,7 @@ func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Reco
 		hasBegun = true
 		return err
 	}
+
 	result, err := a.Read(rec, stores, s.options.Identities, func(step verify.Step) (err error) {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -172,6 +181,7 @@ func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Reco
 			}
 			return cmp.Or(s.view.remark(*r), s.note(a, *r))
 		}
+
 		if !hasBegun {
 			h.complete(step)
 			err = begin()
@@ -185,6 +195,7 @@ func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Reco
 	if err == nil && !hasBegun {
 		err = begin()
 	}
+
 	s.locked.pieces += result.Locked
 	s.Recordings = s.Recordings + 1
 	s.Pieces = s.Pieces + result.Sound
@@ -201,7 +212,8 @@ func (s *Show) add(v verdict.Verdict) {
 	s.Verdict.Reasons = append(s.Verdict.Reasons, v.Reasons...)
 }
 
-// AddReasons adds reasons that are about no recording that is shown, such as those about the log itself.
+// AddReasons adds reasons to the verdict that do not belong to any recording shown, such as problems with the audit log
+// itself.
 func (s *Show) AddReasons(reasons ...verdict.Reason) {
 	for _, r := range reasons {
 		v := verdict.Of(r)
@@ -212,8 +224,9 @@ func (s *Show) AddReasons(reasons ...verdict.Reason) {
 			s.Faults = s.Faults + 1
 			label = "FAULT"
 		}
+
 		switch {
-		case r.VerifiedUpTo != 0: // the verdict says that something is not finished
+		case r.VerifiedUpTo != 0: // the verdict's text already says that something is still open
 		case s.options.Search != "" && r.Code == hostverify.Running:
 			s.folded++
 		case len(s.repeated) < maxRepeated || (r.State == verdict.Failed && s.Faults <= maxRepeated):
@@ -224,7 +237,7 @@ func (s *Show) AddReasons(reasons ...verdict.Reason) {
 	}
 }
 
-// note counts a remark for the verdict.
+// note adds a remark to the verdict, and saves it to be repeated at the end. In JSON mode it also prints the remark.
 func (s *Show) note(a *verify.Access, r verify.Remark) error {
 	v := verdict.Of(a.Reasons(r)...)
 	text := r.Text
@@ -236,12 +249,13 @@ func (s *Show) note(a *verify.Access, r verify.Remark) error {
 	if r.Kind.IsFault() {
 		s.Faults++
 	}
+
 	where := shortGrant(a.ID)
 	if r.Recording != "" {
 		where = fmt.Sprintf("%s, %s on %s, recording %s", where, r.Session, r.Host, shortID(r.Recording))
 	}
 	switch isLocked := s.locked.add(r, s.options.Identities); {
-	case s.options.Search != "" && isLocked: // the verdict sums them up
+	case s.options.Search != "" && isLocked: // the verdict summarises chunks that could not be decrypted
 	case s.options.Search != "" && (r.Kind == verify.Running || r.Kind == verify.Elsewhere):
 		s.folded++
 	case len(s.repeated) < maxRepeated || (r.Kind.IsFault() && !isLocked && s.Faults-s.locked.faults <= maxRepeated):
@@ -249,6 +263,7 @@ func (s *Show) note(a *verify.Access, r verify.Remark) error {
 	default:
 		s.omitted++
 	}
+
 	if s.env.JSON() {
 		return s.env.Term.JSON(remarkJSON{"remark", a.ID, r.Kind.IsFault(), r})
 	}
@@ -262,7 +277,8 @@ func labelOf(r verify.Remark) string {
 	return "note"
 }
 
-// shortGrant cuts the id of a grant. That of an entry is needed whole.
+// shortGrant abbreviates a grant's ID. It leaves a break-glass session's ID (e-N@HOST) unchanged, because all of it is
+// needed.
 func shortGrant(id string) string {
 	if strings.Contains(id, "@") {
 		return id
@@ -272,12 +288,14 @@ func shortGrant(id string) string {
 
 func shortID(id statement.RecordingID) string { return string(id[:min(len(id), 8)]) }
 
-// Finish prints the remarks again with the verdict, to standard error, where no filter of the output drops them. failed
-// is why the caller stopped early. A fault is an error.
+// Finish repeats the remarks and prints the verdict. They go to standard error, so that filtering the output cannot
+// hide them. failed is the error that made the caller stop early, if any. Finish returns an error if any fault was
+// found.
 func (s *Show) Finish(failed error) error {
 	if failed != nil && errors.Is(failed, s.options.errNoKey) { // nothing has been played
 		return failed
 	}
+
 	failed = cmp.Or(failed, s.view.close())
 	warn(s.env, s.repeated)
 	if s.omitted > 0 {
@@ -288,17 +306,20 @@ func (s *Show) Finish(failed error) error {
 			"to see them", ownLine,
 			cli.Count(s.folded, "note"))
 	}
+
 	if failed != nil {
-		if !errors.Is(failed, reader.ErrFailed) { // that is a verdict, which the command prints
+		if !errors.Is(failed, reader.ErrFailed) { // ErrFailed is itself a verdict, which the caller prints
 			s.env.Term.Warn("%sno verdict: playback stopped before everything was verified", ownLine)
 		}
 		return failed
 	}
+
 	if s.env.JSON() {
 		if err := s.env.Term.JSON(s.verdictJSON); err != nil {
 			return err
 		}
 	}
+
 	v := s.judge()
 	for _, note := range v.Notes {
 		s.env.Term.Warn("%s%s", ownLine, note)
@@ -313,14 +334,14 @@ func (s *Show) Finish(failed error) error {
 	return cmp.Or(v.Err, audit.VerdictError(s.Verdict, s.options.RequireComplete))
 }
 
-// Verdict is what play says at its end.
+// Verdict is the result that play reports when it finishes.
 type Verdict struct {
 	State   verdict.State
-	Text    string // begins with the state; "" if Err has the verdict, or there is none
-	Err     error  // there is a fault, or nothing to show
+	Text    string // begins with the state; empty if Err states the verdict, or if there is no verdict
+	Err     error  // set if there is a fault or nothing to show
 	Notes   []string
-	Remarks []string // the faults, and other remarks while there is room; they may quote hosts and brokers
-	Omitted int      // remarks
+	Remarks []string // faults and other remarks, limited by maxRepeated; they may quote hosts and brokers
+	Omitted int      // number of remarks left out of Remarks
 }
 
 const soundWord = "verified:"
@@ -339,6 +360,7 @@ func (s *Show) judge() Verdict {
 			"hosts, this cannot be detected",
 			cli.Count(s.byLabel, "grant")))
 	}
+
 	switch {
 	case s.State == notSound && s.Faults == s.locked.faults:
 		v.Err = cli.Invalid("--identity with the secret key of a recipient", "%s", s.locked.sentence(s.Pieces))
@@ -354,7 +376,7 @@ func (s *Show) judge() Verdict {
 	case s.NotRecorded > 0 && s.Recordings == 0 && id != "":
 		const why = "has no recordings: the policy at that time did not require any"
 		v.Text = fmt.Sprintf("%s: %s %s", v.State, id, why)
-		if !s.options.RequireComplete { // with it, the exit code depends on the verdict alone
+		if !s.options.RequireComplete { // with --require-complete, only the verdict sets the exit code
 			v.Text = fmt.Sprintf("%s: no recordings", v.State)
 			v.Err = cli.Missing("pim-ssh audit show "+id, "%s %s", id, why)
 		}

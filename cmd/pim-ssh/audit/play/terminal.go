@@ -17,21 +17,22 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// frameTime is the shortest pause before which the screen is drawn.
+// frameTime is the shortest pause for which the player redraws the screen and sleeps. Shorter pauses accumulate.
 const frameTime = 20 * time.Millisecond
 
-// player plays recordings in their own time: one of a terminal on a screen, any other as lines.
+// player plays recordings with their original timing. It draws a terminal session on a screen, and prints any other
+// session as lines.
 type player struct {
 	*textView
 	to      io.Writer
 	options Options
 	pause   func(context.Context, time.Duration) error
-	resized func(columns, rows int) error // the recorded terminal was
+	resized func(columns, rows int) error // called when the recorded terminal changes size
 	restore func()
 
 	screen *screen.Screen // nil for a recording without a terminal
-	at     time.Duration  // of the last event
-	due    time.Duration  // of pauses that were too short to make
+	at     time.Duration  // time of the last event
+	due    time.Duration  // sum of the pauses that were too short to sleep for
 }
 
 // newTerminalView falls back to text where standard output cannot move a cursor.
@@ -48,7 +49,7 @@ func newTerminalView(env *cli.Env, o Options) view {
 		resized: func(int, int) error { return nil }, restore: restore}
 }
 
-// terminalSize returns nil for a file that is no terminal.
+// terminalSize returns a function that reports the terminal's current size, or nil if file is not a terminal.
 func terminalSize(file *os.File) func() (columns, rows int) {
 	if file == nil || !term.IsTerminal(file) {
 		return nil
@@ -89,6 +90,7 @@ func (p *player) event(ctx context.Context, e recording.Event) error {
 	if err := p.wait(ctx, e.At); err != nil {
 		return err
 	}
+
 	switch {
 	case e.Kind == recording.KindResize:
 		if columns, rows, isSize := sizeOf(e); isSize {
@@ -106,7 +108,7 @@ func (p *player) event(ctx context.Context, e recording.Event) error {
 	return cmp.Or(p.screen.Flush(), p.textView.event(ctx, e), p.out.Flush())
 }
 
-// wait shows what came so far, and lets the time until the next event pass.
+// wait draws the output so far, and pauses until the next event, whose time in the recording is at.
 func (p *player) wait(ctx context.Context, at time.Duration) error {
 	p.due += time.Duration(float64(min(max(at-p.at, 0), p.options.Idle)) / cmp.Or(p.options.Speed, 1))
 	p.at = max(p.at, at)
@@ -122,7 +124,7 @@ func (p *player) wait(ctx context.Context, at time.Duration) error {
 	return cmp.Or(err, p.pause(ctx, due))
 }
 
-// flush ends the screen, so that the next line stands below it.
+// flush draws the screen for the last time, so that the next line appears below it.
 func (p *player) flush() error {
 	if p.screen == nil {
 		return nil

@@ -13,11 +13,11 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// printer writes lines behind a margin, with everything unsafe escaped.
+// printer writes lines with a margin prefix, and escapes all unsafe characters.
 type printer struct {
 	out  *bufio.Writer
-	term *term.Terminal             // on out
-	size func() (columns, rows int) // nil where output is no terminal
+	term *term.Terminal             // writes to out
+	size func() (columns, rows int) // nil if the output is not a terminal
 }
 
 func newPrinter(out io.Writer, size func() (columns, rows int)) printer {
@@ -25,16 +25,18 @@ func newPrinter(out io.Writer, size func() (columns, rows int)) printer {
 	return printer{buffered, term.New(buffered, io.Discard, term.Options{}), size}
 }
 
-// print breaks a line for a terminal itself, which would put the rest where the margin belongs.
+// print writes text after a margin. On a terminal it wraps long lines itself, because the terminal's own wrapping would
+// put recorded text in the margin's columns.
 func (p printer) print(margin, text string) {
 	if p.size == nil && !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
-		p.out.WriteString(margin + text + "\n") // most lines, and much faster
+		p.out.WriteString(margin + text + "\n") // fast path for printable ASCII, which most lines are
 		return
 	}
 	if p.size == nil {
 		p.term.Bytes([]byte(margin + strings.ReplaceAll(text, "\n", `\n`) + "\n"))
 		return
 	}
+
 	columns, _ := p.size()
 	parts := term.Block(strings.ReplaceAll(text, "\t", "    "), max(columns-len(margin), 2))
 	if len(parts) == 0 {
@@ -43,16 +45,17 @@ func (p printer) print(margin, text string) {
 	for _, part := range parts {
 		part = margin + strings.ReplaceAll(part, `\\`, `\`) + "\r\n"
 		if len(part) > p.out.Available() {
-			p.out.Flush() // a cast takes no half of a rune
+			p.out.Flush() // flush early, because a write to a cast must not split a rune
 		}
 		p.out.WriteString(part)
-		if margin == ownLine { // a heading quotes a command, which must not begin a line of play's
+		// A heading quotes an untrusted command, which must not wrap into what looks like a new line from pim-ssh.
+		if margin == ownLine {
 			margin = "=  "
 		}
 	}
 }
 
-// warn prints lines of play's that quote a recording to standard error.
+// warn prints pim-ssh's own lines to standard error. They may quote a recording, so they are escaped and wrapped.
 func warn(env *cli.Env, lines []string) {
 	p := newPrinter(env.Stderr, terminalSize(env.Stderr))
 	for _, text := range lines {
@@ -62,13 +65,13 @@ func warn(env *cli.Env, lines []string) {
 }
 
 type headingJSON struct {
-	Type     string `json:"type"` // recording
+	Type     string `json:"type"` // always "recording"
 	*heading `json:",embed"`
 	State    state `json:"state,omitzero"` // only in a list
 }
 
 type lineJSON struct {
-	Type      string                `json:"type"` // line
+	Type      string                `json:"type"` // always "line"
 	Recording statement.RecordingID `json:"recording"`
 	At        statement.Time        `json:"at"`
 	Stream    stream                `json:"stream"`
@@ -82,7 +85,7 @@ type textView struct {
 	isJSON     bool
 	heading    *heading
 	transcript *transcript
-	wasBlank   bool // the last line of the recording was
+	wasBlank   bool // whether the recording's previous line was blank
 }
 
 func newTextView(env *cli.Env) *textView {
@@ -108,7 +111,7 @@ func (v *textView) printHeading() error {
 
 func (v *textView) line(l line) {
 	if !v.isJSON {
-		// a program that draws a whole screen leaves dozens of blank lines
+		// Collapse runs of blank lines, because a full-screen program leaves dozens of them.
 		isBlank := v.heading.Columns > 0 && l.stream == output && strings.Trim(l.Text, " ") == ""
 		if !isBlank || !v.wasBlank {
 			v.print(l.margin(), l.Text)
@@ -116,7 +119,7 @@ func (v *textView) line(l line) {
 		v.wasBlank = isBlank
 		return
 	}
-	// valid text encodes, and the next Flush returns an error of writing
+	// Encoding valid UTF-8 cannot fail, and the next Flush reports any write error.
 	_ = v.term.JSON(lineJSON{"line", v.heading.Recording, v.heading.timeOf(l.at), l.stream, l.Gone, strings.ToValidUTF8(l.Text, "\ufffd")})
 }
 
@@ -126,11 +129,12 @@ func (v *textView) event(_ context.Context, e recording.Event) error {
 		v.transcript.flush()
 		v.print(ownLine, endingOf(e)+", at "+v.heading.timeOf(e.At).String())
 	}
-	_, err := v.out.Write(nil) // that of an earlier write
+	_, err := v.out.Write(nil) // an empty write returns the error of any earlier write
 	return err
 }
 
-// breaks reports whether what comes after a remark does not continue what came before it.
+// breaks reports whether a remark marks a discontinuity, so that the data after it does not follow on from the data
+// before it.
 func breaks(r verify.Remark) bool {
 	return r.Kind == verify.Missing || r.Kind == verify.Gap || r.Kind == verify.Expired || r.Kind == verify.Unreadable
 }

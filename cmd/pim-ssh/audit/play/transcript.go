@@ -41,7 +41,7 @@ func (l line) margin() string {
 	return screen.Margin
 }
 
-// maxInput is the most bytes of input in one line.
+// maxInput is the maximum length of a line of input, in bytes. Longer lines are split.
 const maxInput = 16 << 10
 
 // transcript turns the events of a recording into lines.
@@ -77,7 +77,8 @@ func (t *transcript) event(e recording.Event) {
 	}
 }
 
-// addInput obeys no control: a shell obeys none in a script, so none may hide a part of it here.
+// addInput splits piped input into lines without interpreting control characters. A shell does not interpret them in a
+// script either, so they must not be able to hide part of the script here.
 func (t *transcript) addInput(data []byte) {
 	for part := range bytes.Lines(data) {
 		part, isWhole := bytes.CutSuffix(part, []byte("\n"))
@@ -99,7 +100,7 @@ func (t *transcript) takeInput(n int, isBroken bool) {
 	t.input = append(t.input[:0], t.input[n:]...)
 }
 
-// flush passes on the lines that are not finished.
+// flush emits any unfinished lines.
 func (t *transcript) flush() {
 	if len(t.input) > 0 {
 		t.takeInput(len(t.input), false)

@@ -10,13 +10,14 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// alerts is the alerts of the period. Brokers derive them from the audit log, which itself has only the acknowledgements.
+// alerts holds the period's alerts. Brokers derive alerts from the audit log; the log itself stores only the
+// acknowledgements.
 type alerts struct {
 	Acknowledgements []*acknowledgement
-	Unavailable      string // why the rest is empty
+	Unavailable      string // if set, the reason why the fields below are empty
 	Total            alertCounts
 	ByRule           map[policy.AlertRule]*alertCounts
-	Listed           []listedAlert // none of them routine
+	Listed           []listedAlert // excludes routine alerts
 }
 
 // maxExamples is how many info alerts of one rule are listed.
@@ -35,7 +36,7 @@ type alertCounts struct {
 
 type listedAlert struct {
 	alert.Alert
-	Closed *acknowledgement // nil unless it was logged in the period
+	Closed *acknowledgement // nil unless the acknowledgement was logged in the period
 }
 
 func (c *alertCounts) add(a alert.Alert) {
@@ -90,7 +91,7 @@ func (m *months) addAlerts(all []alert.Alert) {
 	slices.SortStableFunc(s.Listed, func(a, b listedAlert) int { return b.urgency() - a.urgency() })
 }
 
-// urgency orders alerts by severity, and those of one severity by whether they are open.
+// urgency ranks an alert for sorting: by severity, and then open alerts above closed ones.
 func (a listedAlert) urgency() int {
 	rank := 2 * slices.Index([]policy.Severity{policy.Info, policy.Warning, policy.Critical}, a.Severity)
 	if a.IsOpen() {

@@ -17,9 +17,9 @@ type change struct {
 	At         statement.Time // when it was first reported
 	What       string
 	Hosts      []statement.HostName
-	Root, Rest []string // who may have made it, with and without root
+	Root, Rest []string // the users who may have made the change, with and without root access
 
-	grants map[string]bool // by id: whether it may have been made under that grant
+	grants map[string]bool // for each grant ID, whether the change may have been made under that grant
 }
 
 // addChanges makes one row of each change, however many grants and hosts it was reported for.
@@ -65,7 +65,8 @@ func (m *months) changesByHost(grants map[string]*summary.Access) (all []*change
 	return all
 }
 
-// addReport notes whom a report suspects. What a grant's own report says about it is the more exact.
+// addReport notes which grants may have made the change, according to one host report. A grant's own report is more
+// precise, so it overrides what other reports say about that grant.
 func (c *change) addReport(grant string, found statement.Residue) {
 	c.grants[grant] = found.Cleared == ""
 	for _, other := range found.Beside {
@@ -111,7 +112,7 @@ func describeChanges(found statement.Residue) (lines []string) {
 		}
 		subject := strings.Replace(parts[1], "/etc/passwd:", "account ", 1)
 		verb := strings.Replace(parts[0], string(statement.ChangePlanted), "added", 1)
-		detail, _, _ := strings.Cut(parts[2], " (by ") // that note differs from grant to grant
+		detail, _, _ := strings.Cut(parts[2], " (by ") // drop the "(by …)" note, which differs between grants
 		lines = append(lines, fmt.Sprintf("%s %s (%s)", subject, verb, strings.TrimPrefix(detail, "account, ")))
 	}
 	if found.More > 0 {
@@ -120,7 +121,8 @@ func describeChanges(found statement.Residue) (lines []string) {
 	return lines
 }
 
-// accountPart matches what useradd and userdel change besides /etc/passwd. One of its groups is the account's name.
+// accountPart matches the changes that useradd and userdel make besides /etc/passwd. One of its capture groups holds
+// the account name.
 var accountPart = text.LazyRegexp(`^(?:planted|removed): (?:/etc/g?shadow:([^:]+): |` +
 	`/etc/group:([^:]+): group, gid \d+, members ?(?:$| \()|/home/([^/]+)/[^/:]+: shell start)`)
 

@@ -43,6 +43,7 @@ func Command(env *cli.Env) *cobra.Command {
 			return audit.VerdictError(m.Verdict, requireComplete)
 		},
 	}
+
 	cmd.Flags().StringVar(&month, "month", "", "the `MONTH` in UTC, such as 2026-12 (default: the current month)")
 	cmd.Flags().StringVar(&quarter, "quarter", "", "the calendar `QUARTER` in UTC, such as 2026-Q4")
 	audit.AddDirFlag(cmd, &dir)
@@ -57,7 +58,7 @@ func parseMonths(text string) *months {
 	if start, err := time.Parse("2006-01", text); err == nil {
 		return newMonths(start.Format("January 2006"), start, 1)
 	}
-	parsed, err := time.Parse("2006-Q1", strings.ToUpper(text)) // this reads the quarter as a month
+	parsed, err := time.Parse("2006-Q1", strings.ToUpper(text)) // the layout's "1" parses the quarter's number as a month
 	quarter := int(parsed.Month())
 	if err != nil || quarter > 4 {
 		return nil
@@ -97,6 +98,7 @@ func (m *months) read(ctx context.Context, env *cli.Env, events *reader.Selectio
 	}
 	m.Span = audit.DescribePeriod(events.Covered(), time.UTC)
 	audit.TellPeriod(env, events.Covered())
+
 	answer, err := events.Answer(ctx, nil)
 	if err != nil {
 		return err
@@ -110,7 +112,7 @@ func (m *months) read(ctx context.Context, env *cli.Env, events *reader.Selectio
 	return nil
 }
 
-const progressStep = 256 // events
+const progressStep = 256 // events between progress updates
 
 func writeReport(ctx context.Context, env *cli.Env, m *months, dir, file string) error {
 	events := m.selection()

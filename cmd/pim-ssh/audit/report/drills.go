@@ -17,14 +17,14 @@ type drill struct {
 	At             statement.Time
 	By, Custodians string // empty if nobody announced it
 	Hosts          []statement.HostName
-	Silent         []statement.HostName // that reported no result
+	Silent         []statement.HostName // hosts that reported no result
 	Failures       []string
 	Reviewers      []string
-	Unreviewed     int // sessions
+	Unreviewed     int // number of sessions that nobody has reviewed
 	last           statement.Time
 }
 
-// Passed returns on how many hosts the drill passed.
+// Passed returns the number of hosts on which the drill passed.
 func (d *drill) Passed() int { return len(d.Hosts) - len(d.Silent) - len(d.Failures) }
 
 // announcement is one host's part of a drill.
@@ -36,13 +36,14 @@ type announcement struct {
 
 // session is a break-glass or console session.
 type session struct {
-	index        uint64 // of its first event
+	index        uint64 // audit log index of the session's first event
 	kind         string
-	began, ended statement.Time // when these were logged
+	began, ended statement.Time // when the start and the end were logged
 	announced    *announcement
 }
 
-// isDrill reports whether a session was announced, and ended promptly with a result. Any other is a real one.
+// isDrill reports whether a session was announced as a drill, and both ended and had a result within alert.DrillLife.
+// Any other session is treated as real.
 func (s *session) isDrill() bool {
 	if s == nil || s.announced == nil || s.ended == 0 || s.announced.result == 0 {
 		return false

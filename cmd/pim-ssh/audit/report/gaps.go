@@ -18,20 +18,20 @@ type coverage struct {
 	Hosts, Complete int
 	OfLog           *lack   // nil unless a gap concerns every host
 	OfHosts         []*lack // the largest first
-	Further         int     // reasons for the verdict that have nothing to do with these gaps
+	Further         int     // number of the verdict's reasons that are unrelated to these gaps
 	isUnchecked     bool    // archived events were lost or not read
 }
 
-// lack is the gaps of one host, or of the whole log.
+// lack summarises the audit log's gaps for one host, or the gaps that affect the whole log.
 type lack struct {
 	Host    statement.HostName
 	Reasons []verdict.Reason
 
-	grants    int               // that the host knows, and the log does not
-	size      statement.Seconds // within the period
-	until     statement.Time    // of the gaps so far, which can overlap
+	grants    int               // number of grants that the host knows but the audit log lacks
+	size      statement.Seconds // total length of the gaps within the period
+	until     statement.Time    // end of the gaps counted so far, so that overlaps count only once
 	isUnknown bool              // whether a gap's start or end is unknown
-	isFormer  bool              // the host left before the period, but a pool's host can return by itself
+	isFormer  bool              // the host left before the period; a pool's host can still enrol again by itself
 }
 
 // Size says how much of the period is missing.

@@ -15,29 +15,29 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// host is what the machines of one name have reported.
+// host collects the reports of one host name, which several machines may have used in turn.
 type host struct {
 	Name     statement.HostName
 	Mode     statement.Mode
-	Reported statement.Time    // of Mode
-	Findings []string          // of that report
-	Observed statement.Seconds // in the period
+	Reported statement.Time    // when the host reported Mode
+	Findings []string          // the findings in the same report
+	Observed statement.Seconds // time spent in observe mode during the period
 	Released statement.Time    // when it last stopped enforcing in the period
 	Left     statement.Time
 	IsSilent bool
 
 	enrolled   statement.Time
-	logged     statement.Time // Reported, by the brokers' clock
-	concern    int            // the table has the highest first
+	logged     statement.Time // when the brokers logged the report of Mode, by their clock
+	concern    int            // sort key; the table lists the highest first
 	privileges []string
-	announced  *announcement // until the host reports the drill's result
+	announced  *announcement // the announced drill, until the host reports its result
 }
 
-// fleet is the hosts that were enrolled in the period, by their state at its end.
+// fleet groups the hosts that were enrolled during the period by their state at its end.
 type fleet struct {
 	Count                                 int
 	Enforcing, Observing, Silent, Removed []statement.HostName
-	Interrupted                           []statement.HostName // of Enforcing: they stopped for a while
+	Interrupted                           []statement.HostName // the hosts in Enforcing that stopped enforcing for a while
 	Exceptions                            []*host
 	Others                                []statement.HostName
 }
@@ -69,14 +69,15 @@ func (m *months) noteMode(row summary.Event) {
 	h.Findings = report.Items
 }
 
-// countObserved counts the time since a host's last report, if that said that it only observes.
+// countObserved adds the time since the host's last report to h.Observed, if that report said it was in observe mode.
 func (m *months) countObserved(h *host, until statement.Time) {
 	if h.Mode == statement.Observing {
 		h.Observed += max(0, until.Sub(max(h.Reported, m.since)))
 	}
 }
 
-// noteFleet notes which hosts were enrolled in the period. It returns those whose mode must be looked up before it.
+// noteFleet notes which hosts were enrolled during the period. It returns the hosts whose mode is still unknown and
+// must be looked up in earlier events.
 func (m *months) noteFleet(f *summary.Follower) (unknown []statement.HostName) {
 	m.revision = max(m.revision, f.RevisionAt(m.until-1))
 	for name, terms := range f.Machines {

@@ -7,14 +7,15 @@ import (
 	"strings"
 )
 
-// Span is a run of visible runes that look alike.
+// Span is a run of visible runes with the same style.
 type Span struct {
 	Text string `json:"t"`
-	// Words of a closed set: bold, faint, italic, underlined, struck; and fg and bg with a colour from 0 to 15.
+	// Classes holds CSS classes from a fixed set: bold, faint, italic, underlined, struck, fg0 to fg15, and bg0 to
+	// bg15.
 	Classes string `json:"c,omitzero"`
 }
 
-// Buffer is a recorded terminal for a page. It keeps nothing of the rows that leave it.
+// Buffer emulates a recorded terminal for a web page. It has no scrollback.
 type Buffer struct{ grid grid }
 
 // NewBuffer returns an empty terminal.
@@ -25,13 +26,13 @@ func NewBuffer(columns, rows int) *Buffer {
 	return b
 }
 
-// Resize gives the terminal another size.
+// Resize changes the terminal's size.
 func (b *Buffer) Resize(columns, rows int) { b.grid.resize(columns, rows) }
 
-// Take obeys what a program wrote.
+// Take interprets a program's output and updates the terminal.
 func (b *Buffer) Take(data []byte) { b.grid.parser.write(data, &b.grid) }
 
-// Clear empties the terminal, and drops a sequence that is not finished.
+// Clear empties the terminal, and discards any unfinished escape sequence.
 func (b *Buffer) Clear() { *b = *NewBuffer(b.grid.columns, len(b.grid.rows)) }
 
 // Rows returns what the terminal shows now.
@@ -62,13 +63,13 @@ func (r row) spans() (spans []Span) {
 	return spans
 }
 
-// The colours of a cell that names none.
+// The default background and foreground colours.
 const (
 	black = 0
 	white = 7
 )
 
-// classes never gives text the colour of its background, which would hide it.
+// classes returns the style's CSS classes. It never gives text the colour of its background, which would hide it.
 func (s style) classes() string {
 	var words []string
 	for n, word := range [...]string{1: "bold", 2: "faint", 3: "italic", 4: "underlined", 9: "struck"} {
@@ -76,6 +77,7 @@ func (s style) classes() string {
 			words = append(words, word)
 		}
 	}
+
 	fg := nearest(s.foreground, white)
 	bg := nearest(s.background, black)
 	if s.attributes&(1<<7) != 0 {
@@ -87,6 +89,7 @@ func (s style) classes() string {
 			fg = 8
 		}
 	}
+
 	if fg != white {
 		words = append(words, "fg"+strconv.Itoa(fg))
 	}
@@ -96,13 +99,15 @@ func (s style) classes() string {
 	return strings.Join(words, " ")
 }
 
-// nearest returns which of the 16 colours is most like a style's.
+// nearest returns the one of the 16 basic colours that is closest to a style's colour parameters. It returns none if
+// params is empty.
 func nearest(params string, none int) int {
 	var n []int
 	for param := range strings.FieldsFuncSeq(params, func(r rune) bool { return r == ';' }) {
-		number, _ := strconv.Atoi(param) // style.with has written it
+		number, _ := strconv.Atoi(param) // style.with writes only valid numbers
 		n = append(n, number)
 	}
+
 	switch {
 	case len(n) == 0:
 		return none
@@ -112,7 +117,7 @@ func nearest(params string, none int) int {
 		return nearestTo(n[2], n[3], n[4])
 	case n[2] < 16:
 		return n[2]
-	case n[2] < 232: // a cube with six levels
+	case n[2] < 232: // the 6x6x6 cube of the 256-colour palette
 		return nearestTo((n[2]-16)/36*51, (n[2]-16)/6%6*51, (n[2]-16)%6*51)
 	}
 	grey := 8 + 10*(n[2]-232)

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// The largest screen. A larger one is played at this size.
+// The maximum screen size. A recording of a larger terminal is played at this size.
 const (
 	MaxColumns = 500
 	MaxRows    = 200
@@ -13,7 +13,7 @@ const (
 
 // cell is one column of a row. The zero cell is blank.
 type cell struct {
-	r, mark rune // r is rightHalf beside a wide rune
+	r, mark rune // mark is a combining mark; r is rightHalf in the second column of a wide rune
 	style   style
 }
 
@@ -24,7 +24,7 @@ func (c cell) isBlank() bool {
 	return (c.r == 0 || c.r == ' ') && c.mark == 0 && c.style.background == "" && c.style.attributes&reversed == 0
 }
 
-// row has the cells up to the last one that was written.
+// row holds a row's cells, up to the last one that was written.
 type row []cell
 
 type position struct{ x, y int }
@@ -34,14 +34,14 @@ type grid struct {
 	parser      parser
 	columns     int
 	rows        []row
-	main        []row    // while a program has the other screen; else nil
-	at, saved   position // at.x is columns after a rune in the last column
-	top, bottom int      // the rows that scroll, both included
+	main        []row    // the saved main screen while the alternate screen is active; otherwise nil
+	at, saved   position // current and saved cursor; at.x equals columns after writing the last column
+	top, bottom int      // first and last row of the scrolling region
 	style       style
-	finish      func(row) // gets the rows that leave the main screen
+	finish      func(row) // called with each row that leaves the main screen
 }
 
-// reset empties the screen. Its rows count as finished.
+// reset passes the screen's rows to finish, and then empties it.
 func (s *grid) reset(columns, rows int) {
 	if s.main != nil {
 		s.finishRows(s.main)
@@ -57,7 +57,7 @@ func (s *grid) finishRows(rows []row) {
 	}
 }
 
-// used returns how many rows there are up to the last that shows something.
+// used returns the number of rows, not counting blank rows at the end.
 func used(rows []row) int {
 	for len(rows) > 0 && len(rows[len(rows)-1].trimmed()) == 0 {
 		rows = rows[:len(rows)-1]
@@ -75,6 +75,7 @@ func (r row) trimmed() row {
 func (s *grid) resize(columns, rows int) {
 	s.columns = min(max(columns, 2), MaxColumns)
 	rows = min(max(rows, 1), MaxRows)
+
 	for len(s.rows) > rows {
 		if s.at.y < rows && used(s.rows) <= rows {
 			s.rows = s.rows[:rows]
@@ -84,6 +85,7 @@ func (s *grid) resize(columns, rows int) {
 		s.rows = s.rows[1:]
 		s.at.y = s.at.y - 1
 	}
+
 	s.rows = append(s.rows, make([]row, rows-len(s.rows))...)
 	s.top = 0
 	s.bottom = rows - 1
@@ -104,10 +106,12 @@ func (s *grid) print(r rune) {
 		}
 		return
 	}
+
 	if s.at.x+width > s.columns {
 		s.at.x = 0
 		s.lineFeed()
 	}
+
 	line := s.widened(s.at.x + width)
 	line[s.at.x] = (cell{r: r, style: s.style})
 	if width == 2 {
@@ -116,7 +120,7 @@ func (s *grid) print(r rune) {
 	s.at.x += width
 }
 
-// widened returns the cursor's row with at least so many cells.
+// widened pads the cursor's row to at least the given number of cells, and returns it.
 func (s *grid) widened(cells int) row {
 	s.rows[s.at.y] = append(s.rows[s.at.y], make(row, max(0, cells-len(s.rows[s.at.y])))...)
 	return s.rows[s.at.y]
@@ -139,14 +143,14 @@ func (s *grid) scrollUp(n int) {
 	s.shiftRows(s.top, -n)
 }
 
-// shiftRows moves the rows from one to the bottom of the scrolling ones down, or up if n is negative.
+// shiftRows moves the rows between from and the bottom of the scrolling region down by n, or up if n is negative.
 func (s *grid) shiftRows(from, n int) {
 	if from >= s.top && from <= s.bottom {
 		shift(s.rows[from:s.bottom+1], n)
 	}
 }
 
-// shift moves items towards the end, or towards the beginning if n is negative, and fills the room with zeros.
+// shift moves items n places towards the end, or towards the beginning if n is negative, and zeroes the vacated places.
 func shift[T any](items []T, n int) {
 	if n >= 0 {
 		n = min(n, len(items))
@@ -157,7 +161,8 @@ func shift[T any](items []T, n int) {
 	clear(items[copy(items, items[min(-n, len(items)):]):])
 }
 
-// control is the list of what a recording may do, with moveCursor. Everything else has no effect.
+// control applies a control character or escape sequence. Together with moveCursor, it is the allowlist of what a
+// recording may do. Everything else is ignored.
 func (s *grid) control(c control) {
 	x := min(s.at.x, s.columns-1)
 	y := s.at.y
@@ -244,7 +249,7 @@ func (s *grid) moveCursor(c control, x, y, n int) {
 	}
 }
 
-// The parts that erasing names.
+// The parameter of an erase sequence, which selects the part of the row or screen to erase.
 const (
 	afterCursor = iota
 	beforeCursor
@@ -262,7 +267,8 @@ func (s *grid) eraseRow(part, x int) {
 	}
 }
 
-// eraseScreen keeps a main screen that is cleared whole, as finished rows.
+// eraseScreen erases part or all of the screen. Before it clears the whole main screen, it passes the rows to finish so
+// that they are not lost.
 func (s *grid) eraseScreen(part, x int) {
 	switch {
 	case part == whole || (part == afterCursor && s.at == position{}):

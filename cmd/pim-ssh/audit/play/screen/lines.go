@@ -8,40 +8,41 @@ import (
 // Line is a line of text. It has visible runes and tabs only.
 type Line struct {
 	Text   string
-	Gone   bool // it was overwritten or erased, or it was in a sequence that shows nothing
-	Broken bool // it is too long, and goes on in the next line that is not Gone
+	Gone   bool // the text was overwritten or erased, or was inside an invisible escape sequence
+	Broken bool // the line was too long, and continues in the next line that is not Gone
 }
 
 // Limits in runes.
 const (
 	maxLine = 16 << 10
-	context = 256 // of a long line, around the part that is overwritten
+	context = 256 // kept on each side of the overwritten part of a long line
 )
 
-// Lines turns what a program wrote into text, as a person would have read it. Before text is overwritten or erased it is
-// passed on as a line that is Gone, so nothing that was written escapes a search. A line that the terminal wrapped stays
-// one line.
+// Lines converts a program's terminal output into the text that a user would have seen. Before text is overwritten or
+// erased, it is emitted as a line marked Gone, so that a search finds everything that was written. A line that the
+// terminal wrapped stays one line.
 type Lines struct {
-	Columns int // of the terminal; 0 for none
+	Columns int // the terminal's width; 0 if there is no terminal
 	Take    func(Line)
 
 	parser      parser
 	text        []rune
 	at          int
-	from, until int // the part of the text that was not passed on yet
+	from, until int // the range of text that has not been emitted yet
 	hidden      string
 }
 
-// Write reads more of the stream.
+// Write processes more of the program's output.
 func (l *Lines) Write(data []byte) { l.parser.write(data, l) }
 
-// Flush passes on the line that is not finished.
+// Flush emits the unfinished line, if any.
 func (l *Lines) Flush() {
 	l.parser.end(l)
 	l.leave()
 }
 
-// payload passes on a text unless it is the same again: shells set the window's title at each prompt.
+// payload emits the text of an invisible sequence. It skips repeats, because shells set the window title at every
+// prompt.
 func (l *Lines) payload(text string) {
 	if text != l.hidden {
 		l.hidden = text
@@ -54,6 +55,7 @@ func (l *Lines) print(r rune) {
 		l.Take(Line{Text: string(l.text), Broken: true})
 		l.empty()
 	}
+
 	for len(l.text) <= l.at {
 		l.text = append(l.text, ' ')
 	}
@@ -61,6 +63,7 @@ func (l *Lines) print(r rune) {
 		l.save(l.at, l.at+1)
 	}
 	l.text[l.at] = r
+
 	if l.from == l.until {
 		l.from = l.at
 		l.until = l.at
@@ -70,7 +73,8 @@ func (l *Lines) print(r rune) {
 	l.until = max(l.until, l.at)
 }
 
-// save passes the line on if a part that is about to change has text that was not.
+// save is called before the given range of the line changes. If the range has text that has not been emitted yet, save
+// emits the line, marked Gone.
 func (l *Lines) save(from, until int) {
 	from = max(from, l.from)
 	until = min(until, l.until, len(l.text))
@@ -90,7 +94,7 @@ func (l *Lines) empty() {
 	l.until = 0
 }
 
-// leave ends the line because the cursor goes to another.
+// leave emits and ends the current line when the cursor moves to another line.
 func (l *Lines) leave() {
 	if text := trimmed(l.text); text != "" {
 		l.Take(Line{Text: text})
@@ -98,7 +102,8 @@ func (l *Lines) leave() {
 	l.empty()
 }
 
-// rowStart returns where the terminal's row begins on which the cursor is. After the last column the cursor stays there.
+// rowStart returns the index in l.text at which the cursor's terminal row begins. After writing the last column of a
+// row, the cursor is still in that row.
 func (l *Lines) rowStart() int {
 	if l.Columns <= 0 || l.at == 0 {
 		return 0

@@ -7,11 +7,11 @@ import (
 	"unicode/utf8"
 )
 
-// handler is told what a parser reads.
+// handler receives the runes and sequences that a parser recognises.
 type handler interface {
 	print(r rune)        // a visible rune
-	control(c control)   // anything else that it may obey
-	payload(text string) // of a sequence that shows nothing, such as a window's title
+	control(c control)   // a control character or escape sequence
+	payload(text string) // the text of an invisible sequence, such as a window title
 }
 
 // control is a control character or an escape sequence.
@@ -20,12 +20,12 @@ type control struct {
 	params string
 }
 
-// number returns a parameter, and for one that is missing or 0 the default.
+// number returns parameter i, capped at MaxColumns. It returns otherwise if the parameter is missing or 0.
 func (c control) number(i, otherwise int) int {
 	for text := range strings.SplitSeq(c.params, ";") {
 		i--
 		if i < 0 {
-			if n, _ := strconv.ParseUint(text, 10, 16); n > 0 { // too large a number gives the largest
+			if n, _ := strconv.ParseUint(text, 10, 16); n > 0 { // on overflow, ParseUint returns the maximum
 				return min(int(n), MaxColumns)
 			}
 			break
@@ -43,18 +43,19 @@ const (
 	inPayload  // after ESC ], ESC P and the like
 )
 
-// Limits of one sequence, in bytes. What goes on beyond them is text, so that an open sequence hides nothing after it.
+// Length limits for one sequence, in bytes. Anything beyond them is treated as text, so that an unterminated sequence
+// cannot hide the output after it.
 const (
 	maxSequence = 128
 	maxPayload  = 4096
 )
 
-// parser splits a stream into text and controls, wherever the stream is cut.
+// parser splits a stream into text and controls. Runes and sequences may span several writes.
 type parser struct {
 	state   state
-	partial []byte // of a rune
-	held    []byte // of a sequence
-	last    rune   // printed
+	partial []byte // the bytes of an incomplete rune
+	held    []byte // the bytes of the current sequence so far
+	last    rune   // the last rune printed
 }
 
 func (p *parser) write(data []byte, h handler) {
@@ -73,7 +74,7 @@ func (p *parser) write(data []byte, h handler) {
 	}
 }
 
-// end gives up the sequence or rune that is not finished.
+// end abandons any unfinished sequence or rune.
 func (p *parser) end(h handler) {
 	p.begin(inText, h)
 	if len(p.partial) > 0 {
@@ -137,13 +138,14 @@ func (p *parser) takeSequence(b byte, h handler) {
 		p.held = append(p.held, b)
 		return
 	}
+
 	params, isPrivate := strings.CutPrefix(string(p.held), "?")
 	p.begin(inText, h)
 	switch c := (control{"[" + string(b), params}); {
 	case strings.Trim(params, "0123456789;:") != "":
 	case isPrivate:
 		h.control(control{"[?" + string(b), params})
-	case b == 'b' && p.last != 0: // repeats the rune before
+	case b == 'b' && p.last != 0: // REP: repeat the previous rune
 		for range c.number(0, 1) {
 			h.print(p.last)
 		}
@@ -152,7 +154,8 @@ func (p *parser) takeSequence(b byte, h handler) {
 	}
 }
 
-// visible returns what stands for a rune. Those that take no room, and may turn text around, are left out.
+// visible returns the rune to display for r. Zero-width formatting runes, which can reverse the direction of text, are
+// not shown.
 func visible(r rune) (_ rune, isShown bool) {
 	switch {
 	case r < utf8.RuneSelf:
@@ -167,7 +170,8 @@ func visible(r rune) (_ rune, isShown bool) {
 	return r, true
 }
 
-// wide is the runes of East Asia and the pictures, which take two columns. A terminal that differs only shifts a line.
+// wide lists the East Asian characters and emoji, which take two columns. If a terminal disagrees about a width, the
+// only effect is a misaligned line.
 var wide = &unicode.RangeTable{
 	R16: []unicode.Range16{{Lo: 0x1100, Hi: 0x115f, Stride: 1}, {Lo: 0x2e80, Hi: 0xa4cf, Stride: 1},
 		{Lo: 0xac00, Hi: 0xd7a3, Stride: 1}, {Lo: 0xf900, Hi: 0xfaff, Stride: 1},

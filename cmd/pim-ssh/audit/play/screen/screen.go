@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// Margin stands before each line of a recording.
+// Margin is the prefix of each line of a recording's output.
 const Margin = "| "
 
-// Screen plays a recorded terminal on a real one, from the line on which the real cursor is. Each write to the real
-// terminal leaves its modes and colours as they were, so the program may die at any moment.
+// Screen plays a recorded terminal on a real one, starting at the real cursor's line. Each write restores the real
+// terminal's modes and colours, so the terminal stays usable if this program is killed.
 type Screen struct {
 	out  io.Writer
-	size func() (columns, rows int) // of the real terminal
+	size func() (columns, rows int) // returns the size of the real terminal
 	grid grid
 
 	finished []string // lines that will not change any more, and that Draw has not written
@@ -22,7 +22,7 @@ type Screen struct {
 	err      error
 }
 
-// New returns an empty screen of 80 columns and 24 rows. size is asked for that of the real terminal.
+// New returns an empty screen of 80 columns and 24 rows. size must return the size of the real terminal.
 func New(out io.Writer, size func() (columns, rows int)) *Screen {
 	s := &Screen{out: out, size: size}
 	s.grid.finish = s.finish
@@ -30,13 +30,13 @@ func New(out io.Writer, size func() (columns, rows int)) *Screen {
 	return s
 }
 
-// Resize gives the recorded terminal another size.
+// Resize changes the size of the recorded terminal.
 func (s *Screen) Resize(columns, rows int) { s.grid.resize(columns, rows) }
 
-// Take obeys what a program wrote. It may not show before the next Draw.
+// Take interprets a program's output. The result may not appear until the next Draw.
 func (s *Screen) Take(data []byte) { s.grid.parser.write(data, &s.grid) }
 
-// maxFinished is how many finished lines wait for a Draw.
+// maxFinished is how many finished lines are buffered before they are written without waiting for Draw.
 const maxFinished = 1000
 
 func (s *Screen) finish(r row) {
@@ -46,7 +46,8 @@ func (s *Screen) finish(r row) {
 	}
 }
 
-// Draw shows the screen as it is now. Of a screen that is too high it shows the part with the cursor.
+// Draw shows the screen as it is now. If it is taller than the real terminal, Draw shows the part that contains the
+// cursor.
 func (s *Screen) Draw() error {
 	var lines []string
 	cursor := 0
@@ -56,6 +57,7 @@ func (s *Screen) Draw() error {
 			cursor = len(lines)
 		}
 	}
+
 	_, rows := s.size()
 	room := max(rows-1, 1)
 	first := max(0, cursor-room)
@@ -63,21 +65,23 @@ func (s *Screen) Draw() error {
 	return s.err
 }
 
-// Flush draws all of the screen for good, and goes on with an empty one below whatever the caller writes next.
+// Flush draws the whole screen for the last time. Playback then continues on an empty screen, below whatever the caller
+// writes next.
 func (s *Screen) Flush() error {
 	s.grid.parser.end(&s.grid)
 	s.grid.reset(s.grid.columns, len(s.grid.rows))
 	return s.Draw()
 }
 
-// replace writes the finished lines and these in the place of those that were drawn last. Wrapping is off meanwhile: if
-// the terminal took a line for wider than it is, the rest would stand outside the margin.
+// replace overwrites the previously drawn lines with the finished lines, followed by live. It turns off line wrapping
+// while it writes: if the terminal considered a line wider than we do, the overflow would appear without a margin.
 func (s *Screen) replace(live []string) {
 	lines := append(s.finished, live...)
 	same := 0
 	for same < min(len(lines), len(s.drawn)) && lines[same] == s.drawn[same] {
 		same++
 	}
+
 	var b strings.Builder
 	if up := len(s.drawn) - same; up > 0 {
 		fmt.Fprintf(&b, "\x1b[%dA", up)
@@ -91,6 +95,7 @@ func (s *Screen) replace(live []string) {
 	if len(lines) < len(s.drawn) {
 		b.WriteString("\r\x1b[J")
 	}
+
 	s.finished = nil
 	s.drawn = live
 	if b.Len() > 0 && s.err == nil {
@@ -109,6 +114,7 @@ func (s *Screen) linesOf(r row) (lines []string) {
 			b.WriteString(to.sequence())
 		}
 	}
+
 	filled := 0
 	isWide := false
 	for _, c := range r.trimmed() {
@@ -132,6 +138,7 @@ func (s *Screen) linesOf(r row) (lines []string) {
 		}
 		isWide = width == 2
 	}
+
 	restyle(style{})
 	return append(lines, b.String())
 }

@@ -6,13 +6,14 @@ import (
 	"strings"
 )
 
-// style is how a cell looks. Its texts are parameters of ESC [ m that this file has written from numbers.
+// style is how a cell looks. Its strings are SGR parameters (ESC [ m) that are rebuilt from parsed numbers, never
+// copied from a recording.
 type style struct {
-	attributes             uint16 // a bit for each of bold (1), faint, italic, underlined, reversed (7) and struck (9)
+	attributes             uint16 // bit n is SGR n: bold (1), faint, italic, underlined, reversed (7), struck (9)
 	foreground, background string
 }
 
-// with returns the style after ESC [ params m. Blinking and concealing are not on the list.
+// with returns the style that results from applying ESC [ params m. Blinking and concealed text are not supported.
 func (s style) with(params string) style {
 	for rest := strings.Split(params, ";"); len(rest) > 0; {
 		parts := strings.Split(rest[0], ":")
@@ -33,7 +34,7 @@ func (s style) with(params string) style {
 			var colour string
 			if len(parts) == 1 {
 				colour, rest = colourOf(rest)
-			} else if len(parts) == 6 { // with a colour space
+			} else if len(parts) == 6 { // skip the colour space ID
 				colour, _ = colourOf(append(parts[1:2], parts[3:]...))
 			} else {
 				colour, _ = colourOf(parts[1:])
@@ -78,7 +79,7 @@ func colourOf(params []string) (colour string, rest []string) {
 	return "", nil
 }
 
-// sequence returns what gives a terminal this style, whichever it has.
+// sequence returns the escape sequence that sets this style, regardless of the terminal's current style.
 func (s style) sequence() string {
 	text := "\x1b[0"
 	for n := range 10 {
