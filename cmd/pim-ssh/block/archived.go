@@ -14,13 +14,15 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// archivedSubjects searches the archive for the subjects that have used a name, the latest first. Brokers do not know
-// them if release 0.3.0 dropped the user's events, or if every broker has lost its history since. It only warns of what
-// it cannot read, because the caller has a next step for a user who is not found.
+// archivedSubjects searches the archive for the SSO subjects that have used a user name, newest first. Brokers do not
+// know them if release 0.3.0 dropped the user's events, or if every broker has lost its history since. Read errors are
+// only warnings, because the caller already says what to do when no subject is found.
 func archivedSubjects(ctx context.Context, c *cli.Connection, brokers *api.Client, of statement.Person) (seen []api.SeenSubject) {
-	if dropped, err := brokers.Archived(ctx); err != nil || dropped.First == 0 { // only operators and auditors may ask
+	// The call fails unless the user is an operator or auditor.
+	if dropped, err := brokers.Archived(ctx); err != nil || dropped.First == 0 {
 		return nil
 	}
+
 	c.Term.Info("the brokers do not know the subject of %s, so searching the archive; to skip this, use --subject", of)
 	events := reader.Selection{Question: summary.Question{Person: of}}
 	logs, err := audit.Connect(ctx, c)
@@ -38,7 +40,7 @@ func archivedSubjects(ctx context.Context, c *cli.Connection, brokers *api.Clien
 			return nil
 		})
 	}
-	if err != nil { // a part of the archive may have another user of that name
+	if err != nil { // discard partial results: the unread part may have another user with that name
 		c.Term.Warn("cannot find the subject in the archive: %s", err)
 		return nil
 	}

@@ -40,6 +40,7 @@ block any user except stewards and custodians.`,
   pim-ssh block ~/.ssh/id_ed25519.pub --why "pasted my private key into a chat"
   pim-ssh block --list`,
 	})
+
 	list := cmd.Flags().Bool("list", false, "list what is blocked")
 	oneName := cmd.Args
 	checkWhy := cmd.PreRunE
@@ -90,14 +91,14 @@ func changeCommand(env *cli.Env, lift bool, cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// change is a block or an unblock as it was typed.
+// change describes a block or an unblock, as given on the command line.
 type change struct {
 	name, subject, why string
 	lift               bool
-	both               bool // keys and SSO identities change, so neither half knows which grants end
+	both               bool // keys and SSO identities both change, so all prints the ended grants once, afterwards
 	skipsReplaced      bool // see withoutReplaced
 
-	revisions []*policy.Document // the current one, and those that are waiting
+	revisions []*policy.Document // the current revision, and any that have not taken effect yet
 }
 
 func (typed change) user() statement.Person { return cli.TypedUser(typed.name) }
@@ -106,7 +107,7 @@ func (typed *change) subjectFlag(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&typed.subject, "subject", "", "only the SSO identity with this `ID`, from the provider's subject claim")
 }
 
-// attach makes cmd fill in the change and then run.
+// attach sets up cmd to fill in the change from its arguments and flags, connect to the brokers, and call run.
 func (typed *change) attach(cmd *cobra.Command, env *cli.Env, run func(context.Context, *cli.Connection) error) {
 	cli.RequireWhy(cmd, env, &typed.why)
 	cmd.ValidArgsFunction = cli.CompleteFirst(env, cli.Users)
@@ -125,7 +126,7 @@ func (typed *change) attach(cmd *cobra.Command, env *cli.Env, run func(context.C
 	}
 }
 
-// all changes each kind of credential that the name means. If one kind fails, the other is still tried.
+// all blocks or unblocks each kind of credential that the name refers to. If one kind fails, the other is still tried.
 func (typed change) all(ctx context.Context, c *cli.Connection) error {
 	typed = typed.forListedOwner(c)
 	keys := func() error {
@@ -140,22 +141,24 @@ func (typed change) all(ctx context.Context, c *cli.Connection) error {
 	case !hasKeys:
 		return typed.subjects(ctx, c)
 	}
+
 	typed.both = true
-	open, _ := c.UnverifiedGrants(ctx) // only to say what ends
+	open, _ := c.UnverifiedGrants(ctx) // best effort: used only to print which grants ended
 	subjects := func() error { return typed.subjects(ctx, c) }
 	first := subjects
 	last := keys
-	if typed.user() == c.Person() && !c.SignsByListedKey() { // whatever signs these blocks must be blocked last
+	if typed.user() == c.Person() && !c.SignsByListedKey() { // users who block themselves must block their signing credential last
 		first = keys
 		last = subjects
 	}
+
 	err := errors.Join(first(), last())
 	printEnded(ctx, c, open, typed.user(), typed.lift)
 	return err
 }
 
-// forListedOwner turns the block of NAME@ISSUER with a listed user's subject into the block of that user. A directory
-// knows only the subject, and the user's keys would otherwise continue to work.
+// forListedOwner widens a block of NAME@ISSUER to the whole user, if the policy lists a user with the given subject. A
+// directory knows only the subject, so that user's SSH keys would otherwise continue to work.
 func (typed change) forListedOwner(c *cli.Connection) change {
 	if typed.lift || typed.subject == "" || !typed.user().FromDirectory() {
 		return typed
@@ -169,7 +172,7 @@ func (typed change) forListedOwner(c *cli.Connection) change {
 	return typed
 }
 
-// kinds reports whether the name means keys, SSO identities or both.
+// kinds reports whether the name refers to keys, SSO identities or both.
 func (typed change) kinds(ctx context.Context, c *cli.Connection) (hasKeys, hasSubjects bool, err error) {
 	_, isMachine := c.Policy().Machines[typed.user()]
 	_, notUser := statement.ParseAnyPerson(string(typed.user()))
@@ -181,6 +184,7 @@ func (typed change) kinds(ctx context.Context, c *cli.Connection) (hasKeys, hasS
 	if notUser != nil {
 		return true, false, nil
 	}
+
 	if typed.lift {
 		blocked, err := cli.Read(ctx, c, (*api.Client).BlockedSubjects)
 		return hasKeys, slices.ContainsFunc(blocked, func(b api.BlockedSubject) bool { return b.Of == typed.user() }), err

@@ -61,7 +61,7 @@ type changedJSON struct {
 	Index uint64           `json:"index"`
 }
 
-// keys blocks or unblocks the keys that the name means, and returns their owner.
+// keys blocks or unblocks the keys that the name refers to, and returns their owner.
 func (typed change) keys(ctx context.Context, c *cli.Connection) (statement.Person, error) {
 	of, keys, err := typed.findKeys(ctx, c)
 	if err != nil {
@@ -79,8 +79,9 @@ func (typed change) keys(ctx context.Context, c *cli.Connection) (statement.Pers
 	return of, typed.submitWithWaiting(ctx, c, statement.Block{Of: of, Keys: keys, Lift: typed.lift, Why: typed.why})
 }
 
-// withoutReplaced leaves out the former keys of a listed user. After a theft, the user needs their SSO identity back,
-// but the stolen key may still be in authorized_keys files.
+// withoutReplaced filters out the keys that the policy has replaced, so that unblocking a listed user leaves them
+// blocked. After a theft, the user needs their SSO identity back, but the stolen key may still be in authorized_keys
+// files.
 func withoutReplaced(c *cli.Connection, of statement.Person, keys []statement.Key) (current []statement.Key) {
 	_, isListed := c.Policy().People[of]
 	for _, key := range keys {
@@ -95,23 +96,26 @@ func withoutReplaced(c *cli.Connection, of statement.Person, keys []statement.Ke
 
 func (typed change) submitKeys(ctx context.Context, c *cli.Connection, body statement.Block) (err error) {
 	if body.Lift {
-		// Hosts take a lift only if it is newer than the block, and statements count whole seconds.
+		// Hosts ignore an unblock that is not newer than the block, and signed times have a resolution of one second.
 		time.Sleep(time.Second)
 	}
+
 	if body.Head, err = c.Head(statement.KindBlock, client.FilingLife); err != nil {
 		return err
 	}
-	open, _ := c.UnverifiedGrants(ctx) // only to say what ends
+	open, _ := c.UnverifiedGrants(ctx) // best effort: used only to print which grants ended
 	answer, err := c.Submit(ctx, body)
 	if err != nil {
 		return err
 	}
+
 	if !body.Lift {
 		defer sayHowToUndo(c, body.Of)
 	}
 	if !typed.both {
 		printEnded(ctx, c, open, body.Of, body.Lift)
 	}
+
 	if c.JSON() {
 		return c.Term.JSON(changedJSON{body.Of, body.Keys, answer.Index})
 	}
@@ -123,7 +127,8 @@ func (typed change) submitKeys(ctx context.Context, c *cli.Connection, body stat
 	return nil
 }
 
-// sayHowToUndo is for whoever blocked the wrong user. A block asks for no confirmation, because it is urgent.
+// sayHowToUndo explains how to undo a block of the wrong user. Blocking is urgent, so it does not ask for confirmation
+// first.
 func sayHowToUndo(c *cli.Connection, of statement.Person) {
 	others := cli.Without(c.Policy().Stewards.People, of)
 	switch {
@@ -144,6 +149,7 @@ func printChange(c *cli.Connection, body statement.Block) {
 		c.Term.Info("unblocked %s of %s; requests and grants that the block ended are not restored", keys, body.Of)
 		return
 	}
+
 	c.Term.Info("blocked %s of %s, and ended every request and grant that depends on it", keys, body.Of)
 	for _, key := range body.Keys {
 		if c.Policy().ListsPasskey(body.Of, key) {
@@ -151,8 +157,9 @@ func printChange(c *cli.Connection, body statement.Block) {
 		}
 	}
 	if !slices.ContainsFunc(body.Keys, func(key statement.Key) bool { return !key.IsPasskey() }) {
-		return // a passkey opens no account, and signs no revision
+		return // the advice below does not apply to passkeys, which cannot log in or sign revisions
 	}
+
 	c.Term.Info("enforcing hosts refuse it once they sync; ordinary sessions stay, but lose sudo")
 	listed := slices.IndexFunc(body.Keys, func(key statement.Key) bool { return c.Policy().HoldsKey(body.Of, key) })
 	if listed < 0 {
@@ -177,7 +184,8 @@ func WarnOfPoolKeys(c *cli.Connection, user statement.Person) {
 	}
 }
 
-// printStillOpen names the hosts that may not refuse the keys, and the privileged accounts that the keys open there.
+// printStillOpen lists the hosts that may still accept the blocked keys, and the privileged accounts that the keys can
+// log in to there.
 func printStillOpen(ctx context.Context, c *cli.Connection, body statement.Block) {
 	uses, err := standing.ReadKeyUses(ctx, c)
 	if err != nil {
@@ -190,7 +198,7 @@ func printStillOpen(ctx context.Context, c *cli.Connection, body statement.Block
 	uses.PrintGaps(c.Env)
 }
 
-// ReplaceCommand returns the command that prepares a revision without a key.
+// ReplaceCommand returns the command that a steward runs to take a key out of the policy.
 func ReplaceCommand(of statement.Person, key statement.Key) string {
 	if key.IsPasskey() {
 		return "pim-ssh user remove " + string(of) + " --passkey " + key.Fingerprint()
@@ -198,8 +206,9 @@ func ReplaceCommand(of statement.Person, key statement.Key) string {
 	return "pim-ssh user add " + string(of) + " --lost"
 }
 
-// findKeys returns the keys that a person's name, a fingerprint or a file means: among those that the policy has ever
-// listed, or among the blocked ones. The name of somebody in the policy means their present and waiting keys only.
+// findKeys resolves a user name, a fingerprint or a public key file to keys and their owner. For a block it searches
+// all keys that the policy has ever listed, and for an unblock the blocked keys. Blocking a current user by name
+// selects only their keys in the current and waiting revisions.
 func (typed change) findKeys(ctx context.Context, c *cli.Connection) (statement.Person, []statement.Key, error) {
 	name := typed.name
 	blocked := typed.lift
@@ -207,6 +216,7 @@ func (typed change) findKeys(ctx context.Context, c *cli.Connection) (statement.
 	if err != nil {
 		return "", nil, err
 	}
+
 	if lower := strings.ToLower(name); slices.Contains(slices.Collect(maps.Values(owners)), statement.Person(lower)) {
 		name = lower
 	}
@@ -220,6 +230,7 @@ func (typed change) findKeys(ctx context.Context, c *cli.Connection) (statement.
 		matches = cli.KeyNamed(name)
 	}
 	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(owners)), func(key statement.Key) bool { return !matches(key) })
+
 	_, invalidName := statement.ParseAnyPerson(string(typed.user()))
 	switch {
 	case len(keys) == 0 && blocked:
@@ -244,7 +255,7 @@ func (typed change) findKeys(ctx context.Context, c *cli.Connection) (statement.
 }
 
 func namesKey(name string) bool {
-	keys, _ := cli.PublicKeys(name) // none for a fingerprint or a user
+	keys, _ := cli.PublicKeys(name) // returns no keys if name is a fingerprint or a user
 	return len(keys) > 0 || strings.HasPrefix(name, "SHA256:")
 }
 
@@ -257,6 +268,7 @@ func (typed change) keyOwners(ctx context.Context, c *cli.Connection) (map[state
 		}
 		return owners, err
 	}
+
 	for _, doc := range typed.revisions {
 		for person, entry := range doc.People {
 			for _, key := range slices.Concat(entry.Keys, entry.Passkeys) {
@@ -264,14 +276,16 @@ func (typed change) keyOwners(ctx context.Context, c *cli.Connection) (map[state
 			}
 		}
 	}
-	maps.Copy(owners, c.Chain().LastOwners()) // brokers go by the last owner that a key has had
+
+	maps.Copy(owners, c.Chain().LastOwners()) // brokers attribute a key to its most recent owner
 	for _, key := range broker.Unblockable(c.Policy()) {
 		delete(owners, key)
 	}
 	return owners, nil
 }
 
-// printEnded names the grants that were open before and are not now, and those of the keys' owner that continue.
+// printEnded lists the grants in before that have now ended. After a block, it also warns about the user's grants that
+// are still open.
 func printEnded(ctx context.Context, c *cli.Connection, before []api.GrantView, of statement.Person, lift bool) {
 	for _, g := range c.PrintEnded(ctx, before) {
 		if g.Person == of && !lift {
@@ -291,6 +305,7 @@ func listKeys(ctx context.Context, c *cli.Connection) error {
 	if err != nil {
 		return err
 	}
+
 	if len(blocked) == 0 && c.SeesEverything() {
 		c.Term.Info("no key is blocked")
 	} else if len(blocked) == 0 {

@@ -19,20 +19,22 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// savedBlocks is what was blocked when this computer last asked. A restore has no broker to ask, so it reads this.
+// savedBlocks is the list of blocks that this computer last fetched. A restore reads it, because no broker is available
+// to ask.
 type savedBlocks struct {
 	Keys     []broker.BlockedKey  `json:"keys"`
 	Subjects []api.BlockedSubject `json:"subjects"`
 	Epoch    *uint64              `json:"epoch"` // nil if 0.5.0 saved the list
 
-	// Lost has the commands for the blocks of earlier epochs that have not been seen since.
+	// Lost holds the blocks from before a restore that the brokers have not listed since, each with the command that
+	// repeats it.
 	Lost map[string]string `json:"lost"`
 }
 
 const savedFile = "blocks"
 
-// save notes what is blocked now, for Missing, and warns of the blocks that have disappeared in a restore. If brokers do
-// not answer, the earlier list stays.
+// save stores the current blocks for Missing to read, and warns about blocks that a restore has lost. If the brokers do
+// not answer, it keeps the previous list.
 func save(ctx context.Context, c *cli.Connection) {
 	brokers, err := c.API(ctx)
 	if err != nil || !c.SeesEverything() {
@@ -40,10 +42,12 @@ func save(ctx context.Context, c *cli.Connection) {
 	}
 	keys, keysErr := brokers.BlockedKeys(ctx)
 	subjects, subjectsErr := brokers.BlockedSubjects(ctx)
-	search, searchErr := brokers.SearchHosts(ctx, api.HostSearch{Filter: api.HostsNamed()}) // only for the epoch
+	// Needed only for the epoch in the response.
+	search, searchErr := brokers.SearchHosts(ctx, api.HostSearch{Filter: api.HostsNamed()})
 	if errors.Join(keysErr, subjectsErr, searchErr) != nil {
 		return
 	}
+
 	before, path := load(c.Env)
 	now := savedBlocks{keys, subjects, &search.Position.Epoch, map[string]string{}}
 	maps.Copy(now.Lost, before.Lost)
@@ -53,20 +57,22 @@ func save(ctx context.Context, c *cli.Connection) {
 	for blocked := range now.commands() {
 		delete(now.Lost, blocked)
 	}
+
 	for _, command := range slices.Sorted(maps.Values(now.Lost)) {
 		c.Term.Warn("a restore may have lost this block: %s", command)
 	}
 	if len(now.Lost) > 0 {
 		c.Term.Warn("repeat the blocks that you still need; to forget the others, delete %s", path)
 	}
-	data, _ := json.Marshal(now) // everything in it was decoded from JSON
+
+	data, _ := json.Marshal(now) // cannot fail: all of it was decoded from JSON
 	if err := cli.WriteFile(path, data, 0o600); err != nil {
 		c.Term.Warn("cannot save the list of blocks, so a restore from this computer would not name them: %s", err)
 	}
 }
 
 func load(env *cli.Env) (saved savedBlocks, path string) {
-	dir, _ := env.StateDir() // the caller has read the policy from it
+	dir, _ := env.StateDir() // cannot fail: the caller has already read the policy from there
 	path = filepath.Join(dir, savedFile)
 	data, err := os.ReadFile(path)
 	if err == nil {
@@ -78,7 +84,8 @@ func load(env *cli.Env) (saved savedBlocks, path string) {
 	return saved, path
 }
 
-// Missing returns a command for each block that this computer knows of, and that came after the end of a backup.
+// Missing returns the commands that repeat the blocks which this computer knows of, but which were made after the
+// backup's end.
 func Missing(env *cli.Env, backup *fsm.State, end statement.Time) []string {
 	saved, _ := load(env)
 	saved.Keys = slices.DeleteFunc(saved.Keys, func(b broker.BlockedKey) bool {

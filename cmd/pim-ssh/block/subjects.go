@@ -54,7 +54,7 @@ func subjectChangeCommand(env *cli.Env, lift bool, cmd *cobra.Command) *cobra.Co
 	return cmd
 }
 
-// subjectChangedJSON is what `subject block` and `subject unblock` print with -o json, one a line.
+// subjectChangedJSON is what `subject block` and `subject unblock` print with -o json, on one line for each subject.
 type subjectChangedJSON struct {
 	Of      statement.Person     `json:"of"`
 	Issuer  statement.IssuerName `json:"issuer,omitzero"`
@@ -62,7 +62,7 @@ type subjectChangedJSON struct {
 	Index   uint64               `json:"index"`
 }
 
-// subjects blocks or unblocks the SSO identities that the name means.
+// subjects blocks or unblocks the SSO identities that the name refers to.
 func (typed change) subjects(ctx context.Context, c *cli.Connection) error {
 	of, err := statement.ParseAnyPerson(string(typed.user()))
 	if err != nil {
@@ -81,7 +81,7 @@ func (typed change) subjects(ctx context.Context, c *cli.Connection) error {
 }
 
 func submitSubjects(ctx context.Context, c *cli.Connection, typed statement.SubjectBlock, found []api.SeenSubject, keysToo bool) error {
-	open, _ := c.UnverifiedGrants(ctx) // only to say what ends
+	open, _ := c.UnverifiedGrants(ctx) // best effort: used only to print which grants ended
 	for _, one := range found {
 		body := typed
 		body.Issuer = one.Issuer
@@ -90,6 +90,7 @@ func submitSubjects(ctx context.Context, c *cli.Connection, typed statement.Subj
 			return err
 		}
 	}
+
 	if !keysToo {
 		printEnded(ctx, c, open, typed.Of, typed.Lift)
 	}
@@ -107,6 +108,7 @@ func submitSubjects(ctx context.Context, c *cli.Connection, typed statement.Subj
 		}
 		c.Term.Info("blocked the SSO sessions of %s, and ended every request and grant that depends on them", whose)
 	}
+
 	if typed.Lift {
 		warnOfRevivedSessions(ctx, c, typed.Of, found)
 		return nil
@@ -129,7 +131,8 @@ func submitSubject(ctx context.Context, c *cli.Connection, body statement.Subjec
 	return nil
 }
 
-// subjectsToBlock returns what a name and the optional subject mean. A whole machine has neither issuer nor subject.
+// subjectsToBlock resolves a name and an optional subject to the SSO identities to block. To block all jobs of a
+// workload identity, it returns one element with neither issuer nor subject.
 func (typed change) subjectsToBlock(ctx context.Context, c *cli.Connection, of statement.Person, subject string) ([]api.SeenSubject, error) {
 	doc := c.Policy()
 	machine, isMachine := doc.Machines[of]
@@ -141,7 +144,7 @@ func (typed change) subjectsToBlock(ctx context.Context, c *cli.Connection, of s
 	case isMachine:
 		c.Term.Warn("this blocks only the jobs of %s whose sub is exactly %q; for all of them, leave out --subject", of, subject)
 		return []api.SeenSubject{{Issuer: machine.Issuer, Subject: subject}}, nil
-	case !of.FromDirectory() && subject != "": // the user may have left, and could still log in as a member of a group
+	case !of.FromDirectory() && subject != "": // search old revisions too: a removed user could still log in as a group member
 		revisions := slices.AppendSeq(slices.Clone(typed.revisions), c.Chain().Versions(1, policy.TopicUser(of), policy.TopicIssuers))
 		return listedSubjects(revisions, of, subject)
 	case !of.FromDirectory():
@@ -149,9 +152,10 @@ func (typed change) subjectsToBlock(ctx context.Context, c *cli.Connection, of s
 	case !isIssuer:
 		return nil, cli.Missing("write the user as NAME@ISSUER; to see the issuers: pim-ssh policy show",
 			"no such identity provider in the policy: %s", issuer)
-	case subject != "": // a name may have passed to somebody new, and nothing may hold up a block
+	case subject != "": // accept the subject unchecked: the name may have a new owner, and nothing may delay a block
 		return []api.SeenSubject{{Issuer: issuer, Subject: subject}}, nil
 	}
+
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return nil, err
@@ -171,7 +175,8 @@ func (typed change) subjectsToBlock(ctx context.Context, c *cli.Connection, of s
 	return seen, checkOneSubject(of, seen)
 }
 
-// listedSubjects returns who a listed person is at the issuers.
+// listedSubjects returns the SSO subjects that the revisions list for a user. If only is set, it returns just that
+// subject.
 func listedSubjects(revisions []*policy.Document, of statement.Person, only string) (found []api.SeenSubject, _ error) {
 	isListed := false
 	for _, doc := range revisions {
@@ -184,6 +189,7 @@ func listedSubjects(revisions []*policy.Document, of statement.Person, only stri
 			}
 		}
 	}
+
 	if !isListed {
 		return nil, cli.Missing("for an SSO user, add the identity provider, as in "+string(of)+"@corp",
 			"no such user or workload identity in the policy: %s", of)
@@ -199,6 +205,7 @@ func subjectsToUnblock(ctx context.Context, c *cli.Connection, of statement.Pers
 	if err != nil {
 		return nil, err
 	}
+
 	var found []api.SeenSubject
 	for _, b := range blocked {
 		if b.Of == of && (only == "" || only == b.Subject) {
@@ -211,13 +218,14 @@ func subjectsToUnblock(ctx context.Context, c *cli.Connection, of statement.Pers
 		}
 		return nil, cli.Missing("pim-ssh block --list", "%s is not blocked", of)
 	}
+
 	if !of.FromDirectory() {
 		return found, nil
 	}
 	return found, checkOneSubject(of, found)
 }
 
-// checkOneSubject refuses a name that the provider has given to several people.
+// checkOneSubject returns an error if the identity provider has given the name to several users.
 func checkOneSubject(of statement.Person, found []api.SeenSubject) error {
 	if len(found) == 1 {
 		return nil

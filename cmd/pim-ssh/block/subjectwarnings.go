@@ -10,10 +10,10 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// This file says when the block or unblock of an SSO identity may not have done what was meant.
+// This file warns when blocking or unblocking an SSO identity may not have had the intended effect.
 
-// checkIsUsersSubject warns if a user may still have access after the block of a subject that was typed. For a blocker
-// that is an error, because nobody reads the warnings of a hook.
+// checkIsUsersSubject warns if a user may still have access after a block with --subject. For a blocker it returns an
+// error instead, because nobody reads the warnings of an automated hook.
 func checkIsUsersSubject(ctx context.Context, c *cli.Connection, of statement.Person, subject string) error {
 	if subject == "" || !of.FromDirectory() {
 		return nil
@@ -30,13 +30,15 @@ func checkIsUsersSubject(ctx context.Context, c *cli.Connection, of statement.Pe
 	return nil
 }
 
-// otherIdentity returns a name under which the user may not be blocked, and why. The name is "" if none is known.
+// otherIdentity returns a name under which the user might still have access, and the reason. The name is "" if none is
+// known.
 func otherIdentity(ctx context.Context, c *cli.Connection, of statement.Person, subject string) (statement.Person, string) {
 	for _, namesake := range c.Policy().Namesakes(of) {
 		if _, isListed := c.Policy().People[namesake]; isListed {
 			return namesake, fmt.Sprintf("the policy also lists %s, whose keys this does NOT block", namesake)
 		}
 	}
+
 	var seen []api.SeenSubject
 	brokers, err := c.API(ctx)
 	if err == nil {

@@ -12,13 +12,15 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// Revisions returns the current revision, and those that wait for signatures or for their delay. Their signers did not
-// know of a block, so it covers the keys and SSO identities that they would give the user.
+// Revisions returns the current policy revision, and those that are waiting for signatures or for their delay to pass.
+// The waiting ones were signed without knowledge of a new block, so the block must also cover the keys and SSO
+// identities that they would add.
 func Revisions(ctx context.Context, c *cli.Connection) []*policy.Document {
 	docs := []*policy.Document{c.Policy()}
 	if announced := c.Announced(); announced != nil {
 		docs = append(docs, announced.Next)
 	}
+
 	if !c.SeesEverything() && !c.Policy().Blocker(c.Person()) {
 		return docs
 	}
@@ -32,13 +34,14 @@ func Revisions(ctx context.Context, c *cli.Connection) []*policy.Document {
 	return docs
 }
 
-// isWaiting reports whether no revision that has taken effect lists a key.
+// isWaiting reports whether key has never been listed by a revision that has taken effect.
 func isWaiting(c *cli.Connection, key statement.Key) bool {
 	_, revision := c.Chain().LastOwner(key)
 	return revision == 0
 }
 
-// submitWithWaiting is submitKeys, but if brokers refuse the waiting keys, it still blocks the others.
+// submitWithWaiting is like submitKeys, but if the brokers refuse a block that includes keys from waiting revisions, it
+// still blocks the other keys.
 func (typed change) submitWithWaiting(ctx context.Context, c *cli.Connection, body statement.Block) error {
 	listed := slices.DeleteFunc(slices.Clone(body.Keys), func(key statement.Key) bool { return isWaiting(c, key) })
 	err := typed.submitKeys(ctx, c, body)

@@ -31,14 +31,14 @@ type custodianAgent struct {
 	*cli.Env
 	agent.ExtendedAgent // the keys from files
 	kit                 kit
-	via                 string // the bastion, as the kit's script via takes it; "": none
-	dir                 string // for the kit, the socket and the identity files; removed by close
+	via                 string // the bastion argument for the kit's "via" script; empty for a direct connection
+	dir                 string // temporary directory for the kit, the socket and identity files; close removes it
 	identities          map[policy.CustodianName]string
-	agents              map[statement.Key]*keys.Agent // those that hold a custodian's key
+	agents              map[statement.Key]*keys.Agent // for each custodian's key, the ssh-agent that holds it
 	listener            net.Listener
 }
 
-// gatherCustodians waits until as many custodians take part as the policy needs.
+// gatherCustodians starts a custodianAgent, and collects keys until it has as many as the policy requires.
 func gatherCustodians(ctx context.Context, env *cli.Env, k kit, flags entryFlags) (*custodianAgent, error) {
 	runtime, err := env.RuntimeDir()
 	if err != nil {
@@ -48,6 +48,7 @@ func gatherCustodians(ctx context.Context, env *cli.Env, k kit, flags entryFlags
 	if err != nil {
 		return nil, err
 	}
+
 	a := &custodianAgent{Env: env, ExtendedAgent: agent.NewKeyring().(agent.ExtendedAgent), kit: k, dir: dir,
 		via: flags.via, identities: map[policy.CustodianName]string{}, agents: map[statement.Key]*keys.Agent{}}
 	if err = k.writeForSSH(dir); err == nil {
@@ -80,12 +81,14 @@ func (a *custodianAgent) listen() error {
 		return cli.Invalid("use the ssh command in recovery-key.txt; or pim-ssh breakglass kit, then use the ssh command in page.txt",
 			"this command does not work on Windows: ssh there cannot use the socket that provides the custodians' keys")
 	}
+
 	listener, err := net.Listen("unix", a.socket())
 	if err != nil {
 		return err
 	}
 	a.listener = listener
-	go func() { // ends with the listener
+
+	go func() { // exits when the listener is closed
 		for {
 			connection, err := listener.Accept()
 			if err != nil {
@@ -107,11 +110,13 @@ func (a *custodianAgent) gather(ctx context.Context, files []string) error {
 			return err
 		}
 	}
+
 	for {
 		a.addAgents()
 		if len(a.identities) >= a.kit.Needed {
 			return nil
 		}
+
 		a.Term.Info("%d of %d custodians are present%s. A remote custodian can run ssh -A %s@THIS-MACHINE and stay logged in",
 			len(a.identities), a.kit.Needed, a.present(), cmp.Or(a.Getenv("USER"), "USER"))
 		path, err := a.Term.Ask(ctx, "enter another custodian's key file, or press Enter to search the ssh-agents again")
@@ -130,7 +135,7 @@ func (a *custodianAgent) gather(ctx context.Context, files []string) error {
 	}
 }
 
-// typedPath is a path that was typed at the prompt, where no shell reads ~ and quotes.
+// typedPath strips quotes and expands ~ in a path that was typed at the prompt, where no shell does so.
 func (a *custodianAgent) typedPath(path string) string {
 	path = strings.Trim(path, `"' `)
 	if rest, is := strings.CutPrefix(path, "~/"); is {
@@ -148,7 +153,8 @@ func (a *custodianAgent) present() string {
 	return " (" + strings.Join(names, ", ") + ")"
 }
 
-// addFile adds a custodian's key file, and asks for its passphrase. For a security key ssh asks itself.
+// addFile adds a custodian's key file, and prompts for its passphrase. For a security key, ssh does the prompting
+// later.
 func (a *custodianAgent) addFile(ctx context.Context, path string) error {
 	file, err := keys.OpenFile(ctx, a.Term, path)
 	if err != nil {
@@ -162,14 +168,16 @@ func (a *custodianAgent) addFile(ctx context.Context, path string) error {
 	if a.identities[name] != "" {
 		return nil
 	}
+
 	data, err := bounded.ReadFile(file.Path)
 	if err != nil {
 		return cli.Invalid("specify the private key, not the .pub file", "%v", err)
 	}
-	if file.Key.SecurityKey() { // ssh ignores a file that others can read, as on a USB stick
+	if file.Key.SecurityKey() { // make a private copy: ssh ignores a key file that others can read, as on a USB stick
 		a.identities[name] = filepath.Join(a.dir, string(name)+".key")
 		return os.WriteFile(a.identities[name], data, 0o600)
 	}
+
 	private, err := ssh.ParseRawPrivateKey(data)
 	var locked *ssh.PassphraseMissingError
 	if errors.As(err, &locked) {
@@ -184,7 +192,7 @@ func (a *custodianAgent) addFile(ctx context.Context, path string) error {
 	return a.identify(name, file.Key)
 }
 
-// passphraseAttempts is how often a custodian may type a passphrase.
+// passphraseAttempts is how many tries a custodian has to enter the right passphrase.
 const passphraseAttempts = 3
 
 func (a *custodianAgent) decrypt(ctx context.Context, name policy.CustodianName, data []byte) (any, error) {
@@ -202,15 +210,16 @@ func (a *custodianAgent) decrypt(ctx context.Context, name policy.CustodianName,
 	return nil, cli.Denied("use another custodian's key", "cannot decrypt the key of %s: too many wrong passphrases", name)
 }
 
-// identify writes the public key, by which ssh asks this agent for a signature.
+// identify writes a custodian's public key to an identity file. Passing that file to ssh -i makes ssh ask this agent to
+// sign with the key.
 func (a *custodianAgent) identify(name policy.CustodianName, key statement.Key) error {
 	path := filepath.Join(a.dir, string(name)+".pub")
 	a.identities[name] = path
 	return os.WriteFile(path, []byte(string(key)+"\n"), 0o600)
 }
 
-// addAgents adds the custodians' keys in the person's ssh-agent, and in those that were forwarded into their other
-// logins.
+// addAgents adds any custodians' keys found in the user's ssh-agent, and in ssh-agents that were forwarded into other
+// logins to the same account.
 func (a *custodianAgent) addAgents() {
 	sockets := append([]string{a.Getenv("SSH_AUTH_SOCK")}, keys.IdentityAgents(a.Getenv)...)
 	for _, pattern := range []string{"/tmp/ssh-*/agent.*", filepath.Join(os.TempDir(), "ssh-*", "agent.*"),
@@ -220,6 +229,7 @@ func (a *custodianAgent) addAgents() {
 			return a.CheckPrivate(filepath.Dir(socket)) != nil
 		})...)
 	}
+
 	for _, socket := range sockets {
 		connected, err := keys.DialAgent(socket)
 		if err == nil && !a.addAgent(connected) {
@@ -228,7 +238,7 @@ func (a *custodianAgent) addAgents() {
 	}
 }
 
-// addAgent reports whether an ssh-agent holds the key of a custodian who was missing.
+// addAgent adds the keys of still missing custodians from an ssh-agent, and reports whether it found any.
 func (a *custodianAgent) addAgent(connected *keys.Agent) bool {
 	held, err := connected.List()
 	added := false
@@ -264,7 +274,7 @@ func (a *custodianAgent) Sign(key ssh.PublicKey, data []byte) (*ssh.Signature, e
 // SignWithFlags is Sign, with the algorithm that ssh chose.
 func (a *custodianAgent) SignWithFlags(key ssh.PublicKey, data []byte,
 	flags agent.SignatureFlags) (*ssh.Signature, error) {
-	public, err := ssh.ParsePublicKey(key.Marshal()) // the library hands out a blob
+	public, err := ssh.ParsePublicKey(key.Marshal()) // the agent library passes the key as an unparsed blob
 	if err != nil {
 		return nil, err
 	}
@@ -274,7 +284,8 @@ func (a *custodianAgent) SignWithFlags(key ssh.PublicKey, data []byte,
 	return a.ExtendedAgent.SignWithFlags(key, data, flags)
 }
 
-// ssh returns the command line of stock ssh to a host with the keys of these custodians, as the printed page has it.
+// ssh returns the command that runs the system's ssh to a host with these custodians' keys, in the same way as the
+// printed instructions.
 func (a *custodianAgent) ssh(ctx context.Context, custodians []policy.CustodianName, host statement.HostName,
 	command ...string) *exec.Cmd {
 	args := []string{"ssh", "-F", "ssh_config"}

@@ -26,7 +26,7 @@ func Command(env *cli.Env) *cobra.Command {
 	return cli.Group(cmd)
 }
 
-// entryFlags are those of the commands that enter a host.
+// entryFlags holds the flags shared by the commands that log in to a host.
 type entryFlags struct {
 	keys []string
 	via  string

@@ -14,15 +14,17 @@ import (
 var errNoKnownHosts = cli.Missing("pim-ssh host list; if no broker is reachable, follow the printed instructions of an existing kit",
 	"this computer does not know of any enrolled hosts yet")
 
-// chooseHosts returns the named hosts, or all that last, and the policy whose custodians can log in to them.
+// chooseHosts returns the named hosts, or all hosts outside pools if none is named. It also returns the policy revision
+// whose custodians can log in to them.
 //
-// A named host may have been removed. It then still has the custodians of the time of its removal. One kit has one set
-// of custodians, so those apply if it is named first.
+// A named host may have been removed, in which case it still trusts the custodians from the time of its removal. A kit
+// has only one set of custodians, so those older custodians are used only if that host is named first.
 func chooseHosts(c *cli.Connection, names []string) (chosen []client.Host, doc *policy.Document, err error) {
 	known, err := knownHosts(c, names)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	doc = c.Policy()
 	var missing error
 	for i, name := range names {
@@ -44,6 +46,7 @@ func chooseHosts(c *cli.Connection, names []string) (chosen []client.Host, doc *
 			chosen = append(chosen, known[name])
 		}
 	}
+
 	switch {
 	case doc.Breakglass == nil:
 		return nil, nil, errNoCustodians
@@ -58,8 +61,8 @@ func chooseHosts(c *cli.Connection, names []string) (chosen []client.Host, doc *
 	return chosen, doc, nil
 }
 
-// knownHosts returns at least the saved hosts that answer to some names. Without names, or to explain one that is unknown,
-// it returns all.
+// knownHosts returns saved hosts, including at least those that match names. It returns all saved hosts if names is
+// empty, or if a name is unknown, so that the caller can explain the error.
 func knownHosts(c *cli.Connection, names []string) (map[statement.HostName]client.Host, error) {
 	all := map[statement.HostName]client.Host{}
 	for _, name := range names {
@@ -86,12 +89,14 @@ func findRemoved(c *cli.Connection, asked string, notEnrolled error) (client.Hos
 				Head: statement.Head{Created: former.At}, Name: name, Addresses: former.Addresses, Pool: former.Pool}}
 		}
 	}
+
 	host, err := cli.FindHost(reachable, asked)
 	if err == nil {
 		former := all[host.Token.Name]
 		c.Term.Warn("warning: %s; using the SSH host keys that it had then", c.RemovalText(host.Token.Name, former))
 		return host, former, nil
 	}
+
 	name := statement.HostName(hostaddr.Normalize(asked))
 	if former, removed := all[name]; removed {
 		return host, former, cli.Missing("run this on the computer that removed it, or use a kit from before the removal",

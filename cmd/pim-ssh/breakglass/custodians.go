@@ -46,13 +46,14 @@ func custodiansCommand(env *cli.Env) *cobra.Command {
 			return setCustodians(cmd.Context(), env, flags, wanted, needed)
 		},
 	}
+
 	cmd.Flags().IntVar(&needed, "needed", 0, "`N` custodians must act together (default: as now, and at least 2)")
 	cmd.Flags().StringArrayVar(&flags.CustodianKeys, "key", nil, "sign with the key in `FILE`: a current custodian's, or your own (repeatable)")
 	flags.Add(cmd)
 	return cmd
 }
 
-// readCustodians names each key after its file.
+// readCustodians reads the custodians' public keys. Each custodian is named after their file, without ".pub".
 func readCustodians(files []string) (map[policy.CustodianName]statement.Key, error) {
 	custodians := map[policy.CustodianName]statement.Key{}
 	for _, file := range files {
@@ -74,13 +75,15 @@ func readCustodians(files []string) (map[policy.CustodianName]statement.Key, err
 	return custodians, nil
 }
 
-// setCustodians keeps the number of custodians that must act together if needed is 0.
+// setCustodians proposes a policy revision in which wanted are the only custodians. If needed is 0, the number that
+// must act together stays as it is, but at least 2.
 func setCustodians(ctx context.Context, env *cli.Env, flags policycmd.EditFlags,
 	wanted map[policy.CustodianName]statement.Key, needed int) error {
 	c, err := env.Connect(ctx)
 	if err != nil {
 		return err
 	}
+
 	current := c.Policy().Breakglass
 	if needed == 0 {
 		needed = 2
@@ -92,11 +95,13 @@ func setCustodians(ctx context.Context, env *cli.Env, flags policycmd.EditFlags,
 		return cli.Usage(custodiansExample, "%d custodians must act together, so give at least %[1]d public keys: the list "+
 			"replaces all current custodians", needed)
 	}
+
 	flags.CustodianKeys = c.TakeOwnKey(ctx, flags.CustodianKeys)
 	recovery := RecoveryKeyFile(env, current)
 	if len(flags.CustodianKeys) == 0 && recovery != "" {
 		flags.CustodianKeys = []string{recovery}
 	}
+
 	outcome, err := policycmd.Edit(ctx, c, flags, func(e *policyfile.Editor, doc *policy.Document) error {
 		e.Set(strconv.Itoa(needed), "breakglass", "needed")
 		for _, name := range slices.Sorted(maps.Keys(wanted)) {
@@ -114,6 +119,7 @@ func setCustodians(ctx context.Context, env *cli.Env, flags policycmd.EditFlags,
 	if err != nil {
 		return err
 	}
+
 	if err := outcome.Print(env); err != nil {
 		return err
 	}
@@ -133,7 +139,7 @@ func RecoveryKeyFile(env *cli.Env, current *policy.Breakglass) string {
 	if _, missing := os.Stat(path); err != nil || missing != nil {
 		return ""
 	}
-	found, _ := cli.PublicKeys(path + ".pub") // without it, the user names the key
+	found, _ := cli.PublicKeys(path + ".pub") // if the .pub file is unreadable, the user has to pass --key
 	if len(found) == 1 {
 		if _, isCustodian := current.Custodian(found[0].Key); isCustodian {
 			return path
@@ -145,7 +151,7 @@ func RecoveryKeyFile(env *cli.Env, current *policy.Breakglass) string {
 // HasKitFor reports whether the last kit that this account created is for these custodians.
 func HasKitFor(env *cli.Env, custodians policy.Breakglass) bool {
 	dir, err := lastKitDir(env)
-	page, _ := readKitFile(dir, "page.txt") // a missing file names no custodian
+	page, _ := readKitFile(dir, "page.txt") // a missing file reads as empty, so no custodian matches
 	rest, _ := readKitFile(dir, "hosts.txt")
 	return err == nil && kit{Breakglass: custodians}.custodiansAreIn(string(page)+string(rest))
 }

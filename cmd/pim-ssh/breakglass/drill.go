@@ -59,6 +59,7 @@ func drillCommand(env *cli.Env) *cobra.Command {
 			return drill(cmd.Context(), env, args, flags)
 		},
 	}
+
 	cmd.Flags().BoolVar(&all, "all", false, "test every host")
 	flags.addTo(cmd, env)
 	return cmd
@@ -75,10 +76,12 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 		return cli.Denied("pim-hostd enforce, on the host", "no hosts to test: break-glass access only works on "+
 			"hosts in enforce mode")
 	}
+
 	if !warnOfStaleKit(env) {
 		env.Term.Info("the drill does not test the custodians' kits; to check one, run: pim-ssh breakglass kit " +
 			"--check --dir FOLDER")
 	}
+
 	c, err := env.Offline()
 	if err != nil {
 		return err
@@ -89,11 +92,13 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 			return err
 		}
 	}
+
 	a, err := gatherCustodians(ctx, env, k, flags)
 	if err != nil {
 		return err
 	}
 	defer a.close()
+
 	var failed []string
 	announcing := true
 	for _, host := range k.hosts {
@@ -107,6 +112,7 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 				announcing = false
 			}
 		}
+
 		failures := a.drill(ctx, host.name)
 		if len(failures) > 0 {
 			failed = append(failed, string(host.name))
@@ -114,6 +120,7 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
+
 		if env.JSON() {
 			result := drillJSON{host.name, len(failures) == 0, failures, a.chosen()}
 			if err := env.Term.JSON(result); err != nil {
@@ -128,6 +135,7 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 			env.Term.Result("%s: %s", host.name, term.Cell{Text: failure, Tone: term.Danger})
 		}
 	}
+
 	if len(failed) > 0 {
 		return fmt.Errorf("the break-glass drill failed on %s of %d: %s", cli.Count(len(failed), "host"), len(k.hosts),
 			strings.Join(failed, " "))
@@ -145,7 +153,8 @@ func cannotAnnounce(err error) bool {
 	return errors.Is(err, errNotAdmin) || kind == broker.Unavailable || kind == broker.Invalid
 }
 
-// announce tells the brokers of a drill, so that its entries ring once and are reviewed together.
+// announce tells the brokers about a drill, so that its break-glass sessions raise only one alert and are reviewed
+// together.
 func announce(ctx context.Context, c *cli.Connection, host statement.HostName,
 	custodians []policy.CustodianName) error {
 	if doc := c.Policy(); !doc.MayBe(statement.Operator, c.Person()) && !doc.MayBe(statement.Auditor, c.Person()) {
@@ -163,7 +172,7 @@ func announce(ctx context.Context, c *cli.Connection, host statement.HostName,
 	return err
 }
 
-// onlyEnforcing leaves out the hosts that reported that they only observe: nobody enters those by break-glass.
+// onlyEnforcing filters out the hosts that reported observe mode, where break-glass access does not work.
 func onlyEnforcing(env *cli.Env, all []kitHost, seen []hosts.Host) []kitHost {
 	observing := map[statement.HostName]bool{}
 	for _, host := range seen {
@@ -177,9 +186,9 @@ func onlyEnforcing(env *cli.Env, all []kitHost, seen []hosts.Host) []kitHost {
 	})
 }
 
-// stopAgent runs on the host as root, in the first login. It stops the agent, waits for a line with the failures of the
-// second login, and starts the agent again, also when no line comes. If it dies itself, a systemd timer starts the
-// agent.
+// stopAgent is the script that the drill's first login runs as root. It stops the agent, reads a line with the second
+// login's failures, and restarts the agent, even if its input ends first. If the script itself is killed, a systemd
+// timer restarts the agent.
 const stopAgent = `set -u
 back="systemctl start pim-hostd.socket pim-hostd.service"
 systemd-run --quiet --collect --unit=pim-breakglass-drill --on-active=300 $back ||
@@ -195,13 +204,14 @@ pim-hostd drilled ${wrong:+"$wrong"} && echo recorded
 // stepTimeout is how long each step on a host may take: in an emergency the login has to be quick.
 const stepTimeout = time.Minute
 
-// drill returns what did not work on a host.
+// drill runs the drill on one host and returns the failures.
 func (a *custodianAgent) drill(ctx context.Context, host statement.HostName) []string {
 	for _, name := range a.chosen() {
 		if a.kit.Custodians[name].SecurityKey() {
 			a.Term.Info("%s: %s must touch their security key each time it blinks (two or three times)", host, name)
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, 4*stepTimeout)
 	defer cancel()
 	first := a.ssh(ctx, a.chosen(), host, "sudo -n /bin/sh -c '"+stopAgent+"'")
@@ -218,6 +228,7 @@ func (a *custodianAgent) drill(ctx context.Context, host statement.HostName) []s
 	if err != nil {
 		return []string{err.Error()}
 	}
+
 	output := bufio.NewScanner(out)
 	if !output.Scan() || output.Text() != "stopped" {
 		in.Close()
@@ -225,6 +236,7 @@ func (a *custodianAgent) drill(ctx context.Context, host statement.HostName) []s
 		err := first.Wait()
 		return []string{fmt.Sprintf("first login: %s", lastLine(text, stderr.String(), err))}
 	}
+
 	failures := a.withoutAgent(ctx, host)
 	io.WriteString(in, strings.Join(failures, "; ")+"\n")
 	in.Close()
@@ -235,8 +247,8 @@ func (a *custodianAgent) drill(ctx context.Context, host statement.HostName) []s
 	return failures
 }
 
-// withoutAgent logs in while the host's agent is stopped. The host signs the failures that it returns into its report,
-// and they are stored in the audit log.
+// withoutAgent makes the drill's second login, while the host's agent is stopped, and checks that a single key is
+// refused. The failures that it returns go into the host's signed report in the audit log.
 func (a *custodianAgent) withoutAgent(ctx context.Context, host statement.HostName) []string {
 	var failures []string
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
@@ -248,6 +260,7 @@ func (a *custodianAgent) withoutAgent(ctx context.Context, host statement.HostNa
 	if text := strings.Fields(string(out)); err != nil || len(text) != 2 || text[0] == "active" || text[1] != "0" {
 		failures = append(failures, "second login: "+lastLine(string(out), stderr.String(), err))
 	}
+
 	alone := a.ssh(ctx, a.chosen()[:1], host, "true")
 	if !a.kit.IsOneKey() && alone.Run() == nil {
 		failures = append(failures, fmt.Sprintf("sshd: the key of %s alone opens this host", a.chosen()[0]))
@@ -271,5 +284,6 @@ func lastLine(stdout, stderr string, err error) string {
 	return strings.ToValidUTF8(text[:min(len(text), maxReason)], "")
 }
 
-// maxReason leaves room in one item of a report for every failure that a host can have.
+// maxReason is the maximum length of a failure's reason in bytes, chosen so that all of a host's failures fit into one
+// report item.
 const maxReason = 120

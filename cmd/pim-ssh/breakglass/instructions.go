@@ -11,8 +11,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// The page is for somebody who has never used pim-ssh, at three in the morning. It says what to have, what to type,
-// what ssh prints when it works, and what each refusal means. Its words are those of ssh.
+// The printed instructions are written for someone who has never used pim-ssh, at three in the morning. They say what
+// is needed, what to type, what success looks like and what each error means, quoting ssh's own messages.
 
 // page returns the sheet to print, and a second one with custodians and hosts when the first has no room for them.
 func (k kit) page() (sheet, *sheet) {
@@ -29,19 +29,21 @@ func (k kit) page() (sheet, *sheet) {
 			typedLine(k.line("sh via YOU@BASTION")+" "+string(k.hosts[0].name)),
 			"  If your own login there fails and BASTION is a listed server, omit YOU@.")},
 	}
+
 	footer := fmt.Sprintf("Policy revision %d, %s. To update: pim-ssh breakglass kit", k.revision, k.made)
 	lists := []sheetPart{{"CUSTODIANS", k.custodians()}, {"SERVERS", k.servers()}, {"", []string{footer}}}
 	whole := sheet{title: page.title, parts: slices.Concat(page.parts, lists)}
 	if strings.Count(whole.text(), "\n") <= sheetLines {
 		return whole, nil
 	}
+
 	page.parts = append(page.parts, sheetPart{"CUSTODIANS AND SERVERS are listed on the other sheet, hosts.txt",
 		[]string{footer}})
 	return page, &sheet{title: "BREAK-GLASS: custodians and servers", parts: lists}
 }
 
-// quorum is part of the format of kits, released ones too: custodiansAreIn looks for it. Other words here would make
-// every kit in a safe stale.
+// quorum returns the phrase that says how many custodians are needed. Do not reword it: custodiansAreIn searches
+// existing kits for this text, so a change would make every stored kit appear stale.
 func (k kit) quorum() string {
 	if k.IsOneKey() {
 		return "The holder of the one recovery key"
@@ -56,8 +58,8 @@ func (k kit) whoCanLogIn() string {
 	return k.quorum() + " (key holders) can log in together and become root."
 }
 
-// withoutTheFolder has ssh ask for the server's fingerprint. Under the alias no file of known hosts has a key, so an
-// old one does not stop ssh.
+// withoutTheFolder returns the instructions for logging in without the kit, in which ssh asks for the server's
+// fingerprint. No known_hosts file has a key for the HostKeyAlias, so an outdated key cannot make ssh refuse.
 func (k kit) withoutTheFolder() []string {
 	return slices.Concat(
 		[]string{
@@ -69,7 +71,7 @@ func (k kit) withoutTheFolder() []string {
 			"  reveals no key, but the server could be fake: enter no passwords or secrets."})
 }
 
-// typedLine returns the lines of a command to type. Where the sheet is too narrow, it goes on behind a backslash.
+// typedLine formats a command for the sheet. A command that is too wide is continued with backslashes.
 func typedLine(command string) []string {
 	lines := wrapped(command)
 	for i := range lines {
@@ -113,7 +115,7 @@ func (k kit) custodians() []string {
 	return lines
 }
 
-// line is a command with as many key files as are needed.
+// line appends an -i option to command for each key file that is needed.
 func (k kit) line(command string) string {
 	for _, name := range k.sorted()[:k.Needed] {
 		command += " -i ~/bg/" + string(name)
@@ -156,6 +158,7 @@ func (k kit) refusals() []string {
 	if k.IsOneKey() {
 		denied = "The key was not accepted."
 	}
+
 	return []string{
 		"  Permission denied (publickey)   (\"Load key …\" means that file is damaged)",
 		"      " + denied + " To see whose key a file is:",
@@ -188,8 +191,8 @@ func (k kit) servers() []string {
 	return lines
 }
 
-// lines are the host's name, fingerprint and addresses; those that are long stand on lines of their own. In a
-// deployment with ECDSA there may be two fingerprints: ssh shows that of the Ed25519 key unless either end is under FIPS.
+// lines formats the host's name, fingerprint and addresses, on one line if they fit. A deployment that uses ECDSA may
+// need two fingerprints, because ssh shows the Ed25519 key's unless the client or the server is in FIPS mode.
 func (h kitHost) lines(width int, keyType statement.KeyType) []string {
 	addresses := strings.Join(h.addresses, " ")
 	usual := h.fingerprint(statement.Ed25519)

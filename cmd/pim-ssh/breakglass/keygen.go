@@ -52,12 +52,14 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			files := []string{file, file + ".pub", file + ".html"}
 			for _, path := range files {
 				if _, err := os.Lstat(path); err == nil {
 					return cli.Usage("a different directory or name", "%s already exists", path)
 				}
 			}
+
 			var key statement.Key
 			if security {
 				key, err = makeSecurityKey(cmd.Context(), env, name, file, keyType)
@@ -67,7 +69,7 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 			if err == nil {
 				err = writeKeyCard(env, name, file, key)
 			}
-			if err != nil { // on a full stick a key without its card would keep the name
+			if err != nil { // remove partial files, as on a full USB stick, or a retry would find the name taken
 				for _, path := range files {
 					os.Remove(path)
 				}
@@ -75,6 +77,7 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 			return err
 		},
 	}
+
 	cmd.Flags().BoolVar(&security, "security-key", false,
 		"keep the secret in the plugged-in security key, protected by its PIN and a touch")
 	cmd.Flags().BoolVar(&bare, "no-passphrase", false, "do not encrypt the key; anyone who has the file can use it")
@@ -97,7 +100,8 @@ func keyPath(name policy.CustodianName, out string) (string, error) {
 	return out, nil
 }
 
-// minPassphrase is how many characters a passphrase has at least: a stolen copy of the file can be tried for years.
+// minPassphrase is the minimum length of a passphrase in characters. A thief with a copy of the key file can spend
+// years guessing.
 const minPassphrase = 12
 
 func makeKeyFile(ctx context.Context, env *cli.Env, name policy.CustodianName, file string, keyType statement.KeyType,
@@ -106,6 +110,7 @@ func makeKeyFile(ctx context.Context, env *cli.Env, name policy.CustodianName, f
 	if err != nil {
 		return "", err
 	}
+
 	comment := "break-glass " + string(name)
 	var block *pem.Block
 	if bare {
@@ -120,13 +125,14 @@ func makeKeyFile(ctx context.Context, env *cli.Env, name policy.CustodianName, f
 	if err != nil {
 		return "", fmt.Errorf("cannot encode the key: %w", err)
 	}
+
 	if err := cli.WriteFile(file, pem.EncodeToMemory(block), 0o600); err != nil {
 		return "", err
 	}
 	return key, cli.WriteFile(file+".pub", fmt.Appendf(nil, "%s %s\n", key, comment), 0o644)
 }
 
-// askNewPassphrase asks twice. Otherwise a typing mistake would show on the day when the key is needed.
+// askNewPassphrase prompts for a new passphrase twice. Otherwise a typo would not be noticed until the key is needed.
 func askNewPassphrase(ctx context.Context, env *cli.Env) ([]byte, error) {
 	first, err := env.Term.Passphrase(ctx, fmt.Sprintf("new passphrase (at least %d characters)", minPassphrase))
 	if errors.Is(err, term.ErrNoInput) {
@@ -140,6 +146,7 @@ func askNewPassphrase(ctx context.Context, env *cli.Env) ([]byte, error) {
 		return nil, cli.Invalid("choose four unrelated words",
 			"the passphrase is shorter than %d characters: nothing was written", minPassphrase)
 	}
+
 	again, err := env.Term.Passphrase(ctx, "repeat the passphrase")
 	if err == nil && !bytes.Equal(first, again) {
 		err = cli.Invalid("run the command again", "the passphrases do not match: nothing was written")
@@ -147,13 +154,14 @@ func askNewPassphrase(ctx context.Context, env *cli.Env) ([]byte, error) {
 	return first, err
 }
 
-// makeSecurityKey has ssh-keygen make a key in the security key. It verifies its holder at each use, so that somebody
-// who finds it cannot use it.
+// makeSecurityKey runs ssh-keygen to create a key on a FIDO2 security key. The key requires user verification for each
+// use, so that someone who finds the device cannot use it.
 func makeSecurityKey(ctx context.Context, env *cli.Env, name policy.CustodianName, file string,
 	keyType statement.KeyType) (statement.Key, error) {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return "", err
 	}
+
 	env.Term.Info("enter the security key's PIN, then touch it")
 	_, err := env.Keys("").Keygen(ctx, true, nil, "-q", "-t", string(keyType)+"-sk", "-O", "verify-required",
 		"-O", "application=ssh:break-glass", "-N", "", "-C", "break-glass "+string(name), "-f", file)
@@ -161,6 +169,7 @@ func makeSecurityKey(ctx context.Context, env *cli.Env, name policy.CustodianNam
 		return "", cli.Invalid(keys.KeygenHint(err, "plug in a FIDO2 security key that has a PIN, or omit --security-key"),
 			"ssh-keygen failed: %v", err)
 	}
+
 	created, err := keys.OpenFile(ctx, env.Term, file)
 	if err != nil {
 		return "", err
@@ -168,13 +177,14 @@ func makeSecurityKey(ctx context.Context, env *cli.Env, name policy.CustodianNam
 	return created.Key, nil
 }
 
-// writeKeyCard writes what is printed and goes into the safe beside the key, and prints the line for the policy.
+// writeKeyCard writes the printable card that is stored with the key, and prints the line to add to policy.yaml.
 func writeKeyCard(env *cli.Env, name policy.CustodianName, file string, key statement.Key) error {
 	line := fmt.Sprintf("%s: %q", name, string(key))
 	picture, err := cli.QRCode(line, qr.M)
 	if err != nil {
 		return err
 	}
+
 	card := sheet{title: "Break-glass key for " + string(name), picture: picture, parts: []sheetPart{
 		{"FINGERPRINT", []string{"  " + key.Fingerprint(), "  created " + env.Clock().String()}},
 		{"ADD TO POLICY.YAML, UNDER breakglass: custodians: (ALSO IN THE QR CODE)", []string{"\t" + line}},
@@ -189,6 +199,7 @@ func writeKeyCard(env *cli.Env, name policy.CustodianName, file string, key stat
 	if err := cli.WriteFile(path, []byte(card.html()), 0o644); err != nil {
 		return err
 	}
+
 	if env.JSON() {
 		return env.Term.JSON(keygenJSON{name, key, key.Fingerprint(), file, path})
 	}

@@ -29,19 +29,19 @@ type kit struct {
 	revision uint64
 	made     statement.Time
 	console  policy.ConsoleMode
-	keyType  statement.KeyType // of the deployment's grants
+	keyType  statement.KeyType // the key type that the deployment's grants use
 	policy.Breakglass
 	hosts []kitHost
 }
 
 type kitHost struct {
 	name      statement.HostName
-	addresses []string // or names that did not resolve: each a host, or [host]:port
+	addresses []string // IP addresses, or names that did not resolve, as host or [host]:port
 	keys      []statement.Key
-	inPool    bool // it chose its address itself, so its keys count for its name only
+	inPool    bool // a pool's host chooses its own address, so its keys are trusted only for its name
 }
 
-// viaScript is the file via of a kit.
+// viaScript is the kit's "via" script, which connects through a bastion.
 //
 //go:embed via.sh
 var viaScript string
@@ -72,6 +72,7 @@ func kitCommand(env *cli.Env) *cobra.Command {
 			if check {
 				return checkKit(env, k, dir, len(args) == 0)
 			}
+
 			if len(args) > 0 {
 				k.warnOfLeftOut(env, dir)
 			}
@@ -89,6 +90,7 @@ func kitCommand(env *cli.Env) *cobra.Command {
 					return err
 				}
 			}
+
 			if env.JSON() {
 				return env.Term.JSON(kitJSON{dir, slices.Sorted(maps.Keys(files)), k.names()})
 			}
@@ -97,6 +99,7 @@ func kitCommand(env *cli.Env) *cobra.Command {
 			return nil
 		},
 	}
+
 	cmd.Flags().StringVar(&dir, "dir", "break-glass", "the kit's `DIRECTORY`, to write or to check")
 	cli.OutFlag(cmd, env, &dir, "write the kit to `DIRECTORY`; the same as --dir")
 	cmd.Flags().BoolVar(&check, "check", false, "only check the kit in the directory, and exit with status 1 if it is stale")
@@ -118,8 +121,8 @@ func (k kit) names() []statement.HostName {
 	return names
 }
 
-// refreshHosts updates the policy and the hosts, which newKit reads, from the brokers. It returns the hosts with what
-// brokers know of how they are, and none when no broker answers: then the kit has what was seen last.
+// refreshHosts updates the saved policy and hosts, which newKit reads, from the brokers. It returns the hosts with
+// their status. If no broker answers, it returns none, and the kit uses the last saved copies.
 func refreshHosts(ctx context.Context, env *cli.Env) []hosts.Host {
 	c, err := env.Connect(ctx)
 	var seen []hosts.Host
@@ -132,7 +135,7 @@ func refreshHosts(ctx context.Context, env *cli.Env) []hosts.Host {
 	return seen
 }
 
-// newKit makes the kit for the named hosts, or for all. It asks no broker.
+// newKit creates the kit for the named hosts, or for all hosts outside pools. It does not contact a broker.
 func newKit(ctx context.Context, env *cli.Env, names []string) (kit, error) {
 	c, err := env.Offline()
 	if err != nil {
@@ -142,6 +145,7 @@ func newKit(ctx context.Context, env *cli.Env, names []string) (kit, error) {
 	if err != nil {
 		return kit{}, err
 	}
+
 	k := kit{revision: doc.Revision, made: env.Clock(), console: doc.Console, Breakglass: *doc.Breakglass,
 		keyType: doc.GrantKeyType()}
 	resolved := readAddresses(env)
@@ -155,10 +159,11 @@ func newKit(ctx context.Context, env *cli.Env, names []string) (kit, error) {
 // resolveTimeout is how long DNS may take for one name. In an emergency DNS may be what is broken.
 const resolveTimeout = 3 * time.Second
 
-// addresses are the newest answers of DNS, by name.
+// addresses caches the latest DNS answer for each name.
 type addresses map[string][]string
 
-// readAddresses reads what writeAddresses wrote. What cannot be read is resolved again.
+// readAddresses loads the cache that writeAddresses saved. If it is unreadable, the result is empty and the names are
+// simply resolved again.
 func readAddresses(env *cli.Env) addresses {
 	known := addresses{}
 	state, err := env.StateDir()
@@ -193,6 +198,7 @@ func resolveAddresses(ctx context.Context, env *cli.Env, host client.Host, known
 			found = append(found, dial)
 			continue
 		}
+
 		limited, cancel := context.WithTimeout(ctx, resolveTimeout)
 		resolved, err := env.LookupHost(limited, name)
 		cancel()
@@ -209,6 +215,7 @@ func resolveAddresses(ctx context.Context, env *cli.Env, host client.Host, known
 				host.Token.Name, name, err)
 			resolved = []string{name}
 		}
+
 		for _, address := range resolved {
 			if port != "" {
 				address = "[" + address + "]:" + port
@@ -216,6 +223,7 @@ func resolveAddresses(ctx context.Context, env *cli.Env, host client.Host, known
 			found = append(found, address)
 		}
 	}
+
 	slices.SortStableFunc(found, func(a, b string) int { // IPv4 first
 		return cmp.Compare(strings.Count(a, ":"), strings.Count(b, ":"))
 	})
@@ -239,8 +247,9 @@ func (k kit) filesForSSH() map[string]string {
 	return map[string]string{"ssh_config": k.sshConfig(), "known_hosts": k.knownHosts(), "via": viaScript}
 }
 
-// sshConfig is for ssh -F, so that the person's own configuration does not count. A listed host must show its listed key.
-// For a host that was added later ssh asks for the fingerprint, and saves the answer to /dev/null, not to the kit.
+// sshConfig returns the kit's ssh_config. It is used with ssh -F, so the user's own configuration is ignored. A listed
+// host must present its listed key. For a host that was added later, ssh asks for the fingerprint and saves the answer
+// to /dev/null, not to the kit.
 func (k kit) sshConfig() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Break-glass kit, policy revision %d, %s. Use it from this directory; see page.txt.\n",
@@ -255,6 +264,7 @@ func (k kit) sshConfig() string {
 			fmt.Fprintf(&b, "    Port %s\n", port)
 		}
 	}
+
 	b.WriteString(`Host *
     User ` + string(policy.BreakglassAccount) + `
     IdentitiesOnly yes
@@ -288,13 +298,14 @@ func (h kitHost) knownHosts() string {
 	return hostaddr.KnownHosts(names, h.keys)
 }
 
-// lastingHosts returns, sorted, the hosts of a kit for which none is named. Those of pools would soon make it stale.
+// lastingHosts returns the sorted names of the hosts that a kit covers by default. It leaves out hosts in pools, which
+// would soon make the kit stale.
 func lastingHosts(known map[statement.HostName]client.Host) []statement.HostName {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(known)),
 		func(name statement.HostName) bool { return known[name].Token.Pool != "" })
 }
 
-// fingerprint is that of the key which an ssh that prefers one type shows at the first login.
+// fingerprint returns the host key fingerprint that ssh shows on the first login, given the key type that ssh prefers.
 func (h kitHost) fingerprint(preferred statement.KeyType) string {
 	at := slices.IndexFunc(h.keys, func(key statement.Key) bool { return key.Type() == preferred.Algorithm() })
 	return h.keys[max(at, 0)].Fingerprint()

@@ -39,6 +39,7 @@ func openCommand(env *cli.Env) *cobra.Command {
 			return open(cmd.Context(), env, args[0], address, flags)
 		},
 	}
+
 	flags.addTo(cmd, env)
 	cmd.Flags().StringVar(&address, "address", "", "connect to this `ADDRESS`, with an optional :PORT; the host key is still verified")
 	return cmd
@@ -49,6 +50,7 @@ func open(ctx context.Context, env *cli.Env, host, address string, flags entryFl
 	if err != nil {
 		return err
 	}
+
 	if address != "" {
 		address, err = hostaddr.Parse(cli.KeepPort(address, k.hosts[0].addresses))
 		if err != nil {
@@ -59,28 +61,32 @@ func open(ctx context.Context, env *cli.Env, host, address string, flags entryFl
 	if len(k.hosts) > 1 {
 		flags.via = string(k.hosts[1].name)
 	}
+
 	a, err := gatherCustodians(ctx, env, k, flags)
 	if err != nil {
 		return err
 	}
 	defer a.close()
+
 	limit := ""
 	if k.Longest > 0 {
 		limit = ". The session is limited to " + cli.Duration(k.Longest)
 	}
 	env.Term.Info("using the keys of %s to log in to %s. To become root, run: sudo -i%s", cli.List(a.chosen()), k.hosts[0].name, limit)
+
 	cmd := a.ssh(ctx, a.chosen(), k.hosts[0].name)
 	cmd.Stdin = os.Stdin
 	cmd.Stdout = env.Stdout
 	cmd.Stderr = env.Stderr
 	err = cmd.Run()
+
 	var ended *exec.ExitError
 	if errors.As(err, &ended) && ended.ExitCode() == sshFailed {
 		return cli.Denied("see page.txt in the kit for what ssh's errors mean: pim-ssh breakglass kit "+host,
 			"ssh could not log in, or lost the connection; if the host has moved, add --address ADDRESS")
 	}
 	if errors.As(err, &ended) {
-		return nil // the exit code of the last command in that shell
+		return nil // any other exit code comes from the remote shell's last command
 	}
 	return err
 }
@@ -95,28 +101,32 @@ func kitToOpen(ctx context.Context, env *cli.Env, host string, flags entryFlags)
 	if err != nil {
 		return kit{}, err
 	}
-	if known, _ := c.KnownHosts(host); len(known) == 0 { // it may have just joined
+
+	if known, _ := c.KnownHosts(host); len(known) == 0 { // the host may have enrolled since the last update
 		limited, cancel := context.WithTimeout(ctx, 15*time.Second)
 		refreshHosts(limited, env)
 		cancel()
 	}
+
 	names := []string{host}
 	if flags.via != "" && !strings.Contains(flags.via, "@") {
 		names = append(names, flags.via)
 	}
 	k, err := newKit(ctx, env, names)
-	if errors.Is(err, errNoKnownHosts) && len(flags.keys) > 0 { // a new key cannot list them until it is in the policy
+	if errors.Is(err, errNoKnownHosts) && len(flags.keys) > 0 { // a user's new key cannot list hosts until it is in the policy
 		return kitFromKeys(ctx, env, host, flags.keys)
 	}
 	return k, err
 }
 
-// kitFromKeys is for a computer that knows no hosts. It takes the key files for those of enough custodians.
+// kitFromKeys builds a minimal kit on a computer that knows no hosts. It assumes that the key files belong to
+// custodians, and that there are enough of them.
 func kitFromKeys(ctx context.Context, env *cli.Env, host string, files []string) (kit, error) {
 	address, err := hostaddr.Parse(host)
 	if err != nil {
 		return kit{}, cli.Usage("pim-ssh breakglass open 203.0.113.5 --key FILE", "%v", err)
 	}
+
 	k := kit{hosts: []kitHost{{name: statement.HostName(hostaddr.WithoutPort(address)), addresses: []string{address}}}}
 	k.Custodians = map[policy.CustodianName]statement.Key{}
 	for _, path := range files {
@@ -131,5 +141,5 @@ func kitFromKeys(ctx context.Context, env *cli.Env, host string, files []string)
 	return k, nil
 }
 
-// sshFailed is the exit code of ssh itself. Any other is that of the command on the host.
+// sshFailed is the exit code with which ssh reports its own errors. Any other code comes from the remote command.
 const sshFailed = 255

@@ -10,7 +10,7 @@ import (
 type sheet struct {
 	title   string
 	parts   []sheetPart
-	picture [][]bool // a QR code, in HTML alone
+	picture [][]bool // a QR code, shown only in HTML
 }
 
 // sheetPart is a heading with its lines. A line that begins with a tab is a command.
@@ -65,7 +65,7 @@ func (s sheet) html() string {
 	return b.String() + svg(s.picture) + "</html>\n"
 }
 
-// svg draws dark squares.
+// svg renders a QR code as SVG. dark says which of its squares are black.
 func svg(dark [][]bool) string {
 	if len(dark) == 0 {
 		return ""

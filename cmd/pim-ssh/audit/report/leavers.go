@@ -20,16 +20,16 @@ type leaver struct {
 	LastUsed statement.Time
 	History  []incident
 
-	blocked    map[string]bool // keys, and the names of identity providers
+	blocked    map[string]bool // by key fingerprint or identity provider name
 	isRemoved  bool
 	isRestored bool     // CutOff is the time of a restore
 	cause      string   // who signed the last block, and why
-	providers  []string // of the last block; "" stands for keys
+	providers  []string // the identity providers that the last block covered; "" means keys
 }
 
-// noteBlock notes a block of keys or of an SSO identity, or its removal.
+// noteBlock notes that keys or an SSO identity were blocked or unblocked.
 func (m *months) noteBlock(proof statement.Proof, row summary.Event) {
-	block := summary.Body[statement.SubjectBlock](proof) // a block of keys has the same Of, Lift and Why
+	block := summary.Body[statement.SubjectBlock](proof) // also works for a key block, which has the same Of, Lift and Why fields
 	what := "workload identity"
 	credentials := []string{string(block.Issuer)}
 	if keys := summary.Body[statement.Block](proof).Keys; len(keys) > 0 {
@@ -39,7 +39,7 @@ func (m *months) noteBlock(proof statement.Proof, row summary.Event) {
 
 	id := block.Of
 	name := block.Of
-	if block.Subject != "" { // the name is only the signer's label, which several users can share
+	if block.Subject != "" { // block.Of is only a label chosen by the signer, and several users can share it
 		what = fmt.Sprintf("subject %s at %s", block.Subject, block.Issuer)
 		owner, _ := m.policy().SubjectOwner(block.Issuer, block.Subject)
 		name = cmp.Or(owner, name)
@@ -69,7 +69,8 @@ func (m *months) leaver(name statement.Person) *leaver {
 	return m.leavers[name]
 }
 
-// countBlock counts one pim-ssh block once, although it logs an event for the keys and one for each identity provider.
+// countBlock counts each run of pim-ssh block once, although a run logs one event for the keys and one for each
+// identity provider.
 func (m *months) countBlock(l *leaver, cause, provider string) {
 	if cause != l.cause || slices.Contains(l.providers, provider) {
 		m.Blocks++
@@ -79,18 +80,20 @@ func (m *months) countBlock(l *leaver, cause, provider string) {
 	l.providers = append(l.providers, provider)
 }
 
-// noteRemovals notes whom a revision removes, and whom it lets in again.
+// noteRemovals notes the users that a revision removes from the policy, and those that it gives access again.
 func (m *months) noteRemovals(before, doc *policy.Document, r revision) {
 	isListed := func(name statement.Person) bool {
 		return len(doc.People[name].Keys) > 0 || doc.Machines[name].Issuer != ""
 	}
 	by := fmt.Sprintf(" by revision %d, signed by %s", r.Number, r.SignedBy)
+
 	for name, l := range m.leavers {
 		l.isRemoved = l.isRemoved && !isListed(name)
 		if l.CutOff != 0 && isListed(name) && !l.isCutOff(doc) {
 			l.note(doc, r.At, "given access again"+by)
 		}
 	}
+
 	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(before.People)), maps.Keys(before.Machines)) {
 		if !isListed(name) {
 			l := m.leaver(name)
@@ -100,8 +103,8 @@ func (m *months) noteRemovals(before, doc *policy.Document, r revision) {
 	}
 }
 
-// noteRestore corrects the time of a removal that the backup lacked. A restore logs such revisions again, and gives them
-// the time of the backup's last event.
+// noteRestore corrects the cut-off time of users who were removed after the backup was taken. A restore logs such
+// revisions again, but with the time of the backup's last event.
 func (m *months) noteRestore(gap verdict.Reason) {
 	for _, l := range m.leavers {
 		if l.isRemoved && l.CutOff == gap.From {
@@ -120,7 +123,7 @@ func (l *leaver) note(doc *policy.Document, at statement.Time, what string) {
 	}
 }
 
-// isCutOff tells a leaver from a user who lost one of their keys.
+// isCutOff reports whether the user has lost all access, as opposed to having only some of their credentials blocked.
 func (l *leaver) isCutOff(doc *policy.Document) bool {
 	for _, key := range cli.Fingerprints(doc.People[l.Name].Keys) {
 		if !l.blocked[key] {
@@ -128,14 +131,15 @@ func (l *leaver) isCutOff(doc *policy.Document) bool {
 		}
 	}
 	for issuer, subject := range doc.People[l.Name].Subjects {
-		if subject != "" && !l.blocked[string(issuer)] { // an SSO login works with a new key
+		if subject != "" && !l.blocked[string(issuer)] { // the user could still log in with SSO and a new key
 			return false
 		}
 	}
 	return l.isRemoved || slices.Contains(slices.Collect(maps.Values(l.blocked)), true)
 }
 
-// When says when the user was cut off. One who was only removed may have been blocked before the period.
+// When says when the user was cut off. It adds "or earlier" if the time is that of a restore, or if the user was only
+// removed in the period and may have been blocked before it.
 func (l *leaver) When() string {
 	switch {
 	case l.CutOff == 0:

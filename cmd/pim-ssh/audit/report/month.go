@@ -12,26 +12,27 @@ import (
 	"pim-ssh/cmd/pim-ssh/audit"
 )
 
-// leadIn is read before the period, for the requests of its first grants and the hosts' last reports.
+// leadIn is how much of the audit log before the period is also read, to find the requests behind the period's first
+// grants and the hosts' latest reports.
 const leadIn = 2 * statement.Day
 
-// months is what happened in one month, or in the three of a quarter.
+// months accumulates the data for a report's period, which is one month or one quarter.
 type months struct {
 	Name         string // "December 2026" or "Q4 2026"
 	Span         string // since and until in words
 	since, until statement.Time
 	Now          statement.Time
 	chain        policy.Chain
-	revision     uint64         // the newest that an event has named
+	revision     uint64         // the newest policy revision that an event has named
 	adopted      statement.Time // when the period's latest revision was adopted
 
-	Events      int // rows, so a batch counts once for each report
+	Events      int // counts rows, so each report in a batch counts separately
 	Ran         int
-	Summed      int // of Ran: past a daily budget, without their commands
+	Summed      int // the runs in Ran that exceeded a daily budget and were logged without commands
 	Emergencies int
-	Sessions    int // by break-glass or at a console, except in drills
+	Sessions    int // break-glass and console sessions, excluding drills
 	Blocks      int
-	Adoptions   int // of revisions
+	Adoptions   int // policy revisions adopted
 	Unchecked   int // incomplete checks for changes left behind
 	Last        statement.Time
 
@@ -42,31 +43,31 @@ type months struct {
 	Drills         []*drill
 	Reviews        []*incident
 	Revisions      []revision
-	Accesses       []*summary.Access // that were open in the period
+	Accesses       []*summary.Access // grants and sessions that were open in the period
 	Coverage       coverage
 	Alerts         alerts
 	Verdict        verdict.Verdict
 	Shown          audit.PageVerdict
 
 	roles     map[statement.RoleName]*roleCounts
-	requests  map[broker.RequestID]*request // until their grant opens
-	incidents map[string]*incident          // by the id that a review names
+	requests  map[broker.RequestID]*request // each request is kept until its grant opens
+	incidents map[string]*incident          // by grant or session ID, which reviews refer to
 	commands  map[string]int
 	hosts     map[statement.HostName]*host
 	leavers   map[statement.Person]*leaver
 	lastUsed  map[statement.Person]statement.Time
 	residue   []summary.Event
 
-	standingByDay   []int // at the end of each day so far
+	standingByDay   []int // number of standing privileges at the end of each day so far
 	unapprovedByDay []int
 }
 
-// incident is one line of a table.
+// incident is one row in a table of the report, such as an emergency grant, a session or a review.
 type incident struct {
 	At               statement.Time
 	Who, Where, What string
 	ReviewedBy       string
-	session          *session // nil unless it is one
+	session          *session // nil unless the row is about a break-glass or console session
 }
 
 func newMonths(name string, start time.Time, count int) *months {
@@ -107,7 +108,8 @@ func (m *months) end() statement.Time { return min(m.until-1, max(m.Now, m.Last)
 
 func (m *months) dayOf(at statement.Time) int { return int(at.Sub(m.since) / statement.Day) }
 
-// closeDays notes the standing privileges for each day before this one.
+// closeDays appends the current number of standing privileges to standingByDay, for each day before day that has no
+// value yet.
 func (m *months) closeDays(day int) {
 	for len(m.standingByDay) < day {
 		sum := 0
@@ -118,7 +120,8 @@ func (m *months) closeDays(day int) {
 	}
 }
 
-// add takes the next row. A host's report can be logged days after what it describes, and so after the period.
+// add processes the next row of the audit log. Rows may come from after the period, because a host's report can be
+// logged days after what it describes.
 func (m *months) add(ev event.Event, row summary.Event) {
 	if row.At < m.until {
 		m.closeDays(m.dayOf(row.At))
@@ -134,7 +137,7 @@ func (m *months) add(ev event.Event, row summary.Event) {
 	if m.includes(row.When()) {
 		m.countUse(row)
 	}
-	if m.includes(row.At) || m.includes(row.When()) { // a host's wrong clock must not hide these
+	if m.includes(row.At) || m.includes(row.When()) { // check both times, so that a wrong host clock cannot hide a session or a change
 		m.noteSession(ev, row)
 		if row.Report().What == statement.ResidueFound {
 			m.residue = append(m.residue, row)

@@ -21,7 +21,7 @@ type revision struct {
 	Changes  []string
 }
 
-// maxChanges is how many changes of one revision the page has.
+// maxChanges is the maximum number of changes that the report lists for one revision.
 const maxChanges = 50
 
 // noteOversight notes the period's policy revisions, blocks, reviews and acknowledgements.
@@ -48,7 +48,7 @@ func (m *months) noteOversight(ev event.Event, row summary.Event) {
 	}
 }
 
-// noteReview notes a review of the grant or session with an id, or of eligibility.
+// noteReview notes a review of the grant or session with the given ID. The ID is empty for a review of eligibility.
 func (m *months) noteReview(row summary.Event, id, subject string) {
 	review := &incident{At: row.At, Who: row.Actor, Where: summary.Some(row.Scope(), ", "), What: subject + ": " + row.Why}
 	if one := m.incidents[id]; one != nil {
@@ -72,13 +72,14 @@ func (m *months) addAccess(a *summary.Access) {
 		u := m.useOf(a.Person, a.Role)
 		u.Approvers = appendNew(u.Approvers, a.Approvers...)
 	}
-	// A host that was installed again reuses the ids of sessions.
+	// Compare the event index too, because a reinstalled host reuses session IDs.
 	if one := m.incidents[a.ID]; one != nil && (one.session == nil || one.session.index == a.Events[0]) {
 		one.ReviewedBy = describeReviewer(a.ReviewedBy, a.People())
 	}
 }
 
-// adopt notes what ends with a new revision, and describes it.
+// adopt notes the eligibility and the users that end with a new revision, and returns the revision's row for the
+// report.
 func (m *months) adopt(e *event.PolicyAdopted) revision {
 	m.Adoptions++
 	r := revision{At: e.At, Number: e.Revision}
@@ -87,6 +88,7 @@ func (m *months) adopt(e *event.PolicyAdopted) revision {
 		r.Changes = []string{"this computer has not verified the revision; run pim-ssh policy log while a broker is reachable"}
 		return r
 	}
+
 	before, _ := m.chain.At(e.Revision - 1)
 	r.SignedBy = signersOf(before, doc, e.Proof)
 	r.Changes = []string{"the first policy"}
@@ -95,6 +97,7 @@ func (m *months) adopt(e *event.PolicyAdopted) revision {
 		m.noteEligible(before, e.At)
 		m.noteRemovals(before, doc, r)
 	}
+
 	m.adopted = e.At
 	if more := len(r.Changes) - maxChanges; more > 0 {
 		r.Changes = append(r.Changes[:maxChanges], fmt.Sprintf("and %d more: pim-ssh policy log", more))
@@ -102,12 +105,12 @@ func (m *months) adopt(e *event.PolicyAdopted) revision {
 	return r
 }
 
-// signersOf names who signed a revision. The one before it is nil for the first.
+// signersOf names the signers of revision doc. before is the previous revision, or nil if doc is the first.
 func signersOf(before, doc *policy.Document, proof statement.Proof) string {
 	if before == nil {
 		before = doc
 	}
-	signers, _ := statement.OpenPayload(statement.KindPolicy, proof) // nobody is named for a signature that fails
+	signers, _ := statement.OpenPayload(statement.KindPolicy, proof) // if a signature is invalid, nobody is named for it
 	signed, _ := before.Signatures(doc, signers)
 	names := text.Join(signed.Stewards, ", ")
 	if len(signed.Custodians) > 0 {

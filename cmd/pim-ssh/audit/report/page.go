@@ -26,7 +26,7 @@ type page struct {
 	All        roleCounts
 	Roles      []*roleCounts // those that give root first, then the most used
 	Uses       []*use
-	Unreviewed int // of Unapproved
+	Unreviewed int // how many of Unapproved have no review
 	Changes    []*change
 	Leavers    []*leaver
 	CutOff     []string
@@ -42,15 +42,15 @@ type page struct {
 	Idle, Eligible          int
 }
 
-// bar is a value with its share of the largest one beside it.
+// bar is one bar of a chart. Percent is its length relative to the longest bar.
 type bar struct {
 	Label   string
 	N       int
 	Percent int
-	Day     int // of the month, in a chart by day
+	Day     int // day of the month, in a daily chart
 }
 
-// unused is who was eligible for a role and had no grant.
+// unused lists the users who were eligible for a role but had no grant for it.
 type unused struct {
 	Role     statement.RoleName
 	Eligible int
@@ -110,7 +110,7 @@ func roughly(d statement.Seconds) string {
 	return text.Count(max(1, int(hours*60+0.5)), "minute")
 }
 
-// percent rounds up, so that one among thousands still shows.
+// percent rounds up, so that a tiny share still gets a visible bar.
 func percent[T ~int | ~int64](n, of T) int { return int((100*n + max(of, 1) - 1) / max(of, 1)) }
 
 func (m *months) dayBars(values []int) []bar {
@@ -147,6 +147,7 @@ func (p *page) addRoles() {
 		}
 		return cmp.Or(b.Grants-a.Grants, cmp.Compare(a.Name, b.Name))
 	})
+
 	p.All.uses = map[statement.Person]*use{}
 	for _, r := range p.Roles {
 		p.All.Grants += r.Grants
@@ -215,13 +216,13 @@ func (p *page) Period() string {
 	return p.since.Std().Format("--since 2006-01") + p.until.Std().Format(" --until 2006-01")
 }
 
-// StandingAtEnd returns the standing privileges that hosts last reported.
+// StandingAtEnd returns the number of standing privileges that hosts last reported.
 func (p *page) StandingAtEnd() int { return p.standingByDay[len(p.standingByDay)-1] }
 
 // Admins returns the permanent admins.
 func (p *page) Admins() []standing.Admins { return standing.PermanentAdmins(p.policy()) }
 
-// Busiest returns the grants of the busiest hour.
+// Busiest returns the number of grants in the busiest hour of the day.
 func (r *roleCounts) Busiest() int { return slices.Max(r.Hours[:]) }
 
 // Wait returns a percentile of the time from request to grant, by the nearest rank.

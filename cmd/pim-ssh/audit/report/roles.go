@@ -19,17 +19,17 @@ import (
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
-// roleCounts is who could get a role in the period, and who did.
+// roleCounts tracks who was eligible for a role during the period, and who was granted it.
 type roleCounts struct {
 	Name                     statement.RoleName
 	Grants, Approved, Denied int
 	Hours                    [24]int
-	Rules                    []string // what it gave and who had to approve, for each version
+	Rules                    []string // the access and required approvals, for each version of the role
 	CouldApprove             []statement.Person
 
 	givesRoot bool
 	lastRule  string
-	eligible  map[statement.Person]statement.Time // until when; also directory groups and workload identities
+	eligible  map[statement.Person]statement.Time // end of eligibility, by user, directory group or workload identity
 	uses      map[statement.Person]*use
 	waits     []statement.Seconds
 }
@@ -72,7 +72,8 @@ func appendNew[T comparable](list []T, values ...T) []T {
 	return list
 }
 
-// noteEligible notes what a revision allowed from its adoption, or the start of the period, until a time.
+// noteEligible notes who was eligible for each role under a revision. It covers the time from the revision's adoption,
+// or from the start of the period, to until.
 func (m *months) noteEligible(doc *policy.Document, until statement.Time) {
 	for name, role := range doc.Roles {
 		r := m.role(name)
@@ -134,7 +135,7 @@ func (m *months) followRequests(ev event.Event, row summary.Event) {
 	case *event.RequestFiled:
 		m.requests[e.Request] = &request{at: row.At, why: row.Why}
 		m.revision = max(m.revision, summary.Body[statement.Request](e.Proof).Policy.Revision)
-	case *event.DecisionFiled: // after a denial, no grant follows
+	case *event.DecisionFiled: // denials need no filtering, since a denied request never becomes a grant
 		filed := getOrAdd(m.requests, e.Request)
 		filed.approvers = append(filed.approvers, e.Person)
 	}
@@ -189,7 +190,7 @@ func (m *months) countUse(row summary.Event) {
 	case statement.SessionOpened:
 	case statement.CommandRan:
 		program, _, _ := strings.Cut(report.Command, " ")
-		if strings.HasPrefix(program, "(") { // the host says why it does not know
+		if strings.HasPrefix(program, "(") { // not a command, but the host's explanation of why it is unknown
 			program = report.Command
 		}
 		m.commands[program+" as "+string(report.Account)]++
@@ -206,7 +207,7 @@ func (m *months) countUse(row summary.Event) {
 		return
 	}
 	m.useOf(row.Person, row.Role).Ran += runs
-	if row.Report().What != statement.ReportsSummed { // a sum is dated after its runs
+	if row.Report().What != statement.ReportsSummed { // a summary's time is later than the runs that it counts
 		m.lastUsed[row.Person] = max(m.lastUsed[row.Person], row.When())
 	}
 }

@@ -17,7 +17,7 @@ type Admins struct {
 	Kind   string   `json:"admin"`  // steward, operator, auditor, blocker or custodian
 	Who    []string `json:"who"`    // users, directory groups or custodians
 	Needed int      `json:"needed"` // how many of them must act together
-	Signed string   `json:"signed"` // what their signatures must show, as in standingJSON
+	Signed string   `json:"signed"` // the credential that they must sign with, as in standingJSON
 }
 
 // PermanentAdmins lists the stewards, operators, auditors, blockers and custodians of a policy revision. It leaves out a kind that
@@ -61,7 +61,7 @@ func (a Admins) Powers() string {
 	return adminPowers[a.Kind]
 }
 
-// Names returns all their names.
+// Names returns the admins' names, separated by commas.
 func (a Admins) Names() string { return strings.Join(a.Who, ", ") }
 
 func printAdmins(c *cli.Connection) error {

@@ -12,8 +12,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/hosts"
 )
 
-// KeyUses is where keys open accounts without a grant, as hosts report it. Hosts report the keys of privileged accounts
-// only.
+// KeyUses lists the accounts that SSH keys can log in to without a grant, according to the hosts' reports. Hosts report
+// only the keys of privileged accounts.
 type KeyUses struct {
 	reported   reported
 	notRefused map[statement.HostName]string // why a host may let a blocked key in
@@ -28,6 +28,7 @@ func ReadKeyUses(ctx context.Context, c *cli.Connection) (KeyUses, error) {
 	if err != nil {
 		return KeyUses{}, err
 	}
+
 	uses := KeyUses{notRefused: map[statement.HostName]string{}}
 	for _, host := range seen {
 		if why := host.WhyBlocksFail(); why != "" {
@@ -38,7 +39,7 @@ func ReadKeyUses(ctx context.Context, c *cli.Connection) (KeyUses, error) {
 	return uses, err
 }
 
-// Print names the accounts that a key opens. For a blocked key it leaves out the hosts that refuse it.
+// Print lists the accounts that a key can log in to. For a blocked key it leaves out the hosts that refuse it.
 func (u KeyUses) Print(env *cli.Env, key statement.Key, isBlocked bool) {
 	var lines []string
 	for _, p := range u.reported.privileges {
@@ -51,7 +52,7 @@ func (u KeyUses) Print(env *cli.Env, key statement.Key, isBlocked bool) {
 	env.Term.WarnSome(lines, "pim-ssh audit standing")
 }
 
-// PrintGaps names the hosts where a block does not help, and those whose reports are missing.
+// PrintGaps lists the hosts that may still accept a blocked key, and those whose reports are missing.
 func (u KeyUses) PrintGaps(env *cli.Env) {
 	var lines []string
 	for name, why := range u.notRefused {

@@ -19,16 +19,16 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// privilege is something that hosts reported as privileged without a grant, as `standing -o json` prints it.
+// privilege is a standing privilege that a host reported, as `standing -o json` prints it.
 type privilege struct {
 	Host       statement.HostName  `json:"host"`
 	Kind       hostprivileges.Kind `json:"kind"`
 	Subject    string              `json:"subject"`
 	Detail     string              `json:"detail"`
-	Since      string              `json:"since,omitzero"` // a day; with Seen the first on which the host found it
+	Since      string              `json:"since,omitzero"` // a date; if Seen is set, the date when the host first noticed it
 	Seen       bool                `json:"seen,omitzero"`
-	Used       string              `json:"used,omitzero"` // a day
-	Void       bool                `json:"void"`          // it gives nothing while the host enforces
+	Used       string              `json:"used,omitzero"` // a date
+	Void       bool                `json:"void"`          // has no effect while the host enforces
 	BreakGlass bool                `json:"break_glass"`
 	Instead    string              `json:"instead,omitzero"` // the request that would replace it
 	ReportedAt statement.Time      `json:"said"`             // when the host reported it
@@ -36,14 +36,16 @@ type privilege struct {
 	read hostprivileges.Privilege
 }
 
-// maxReportAge is how old a report may be: as for the alert host_silent, within limits, because hosts send one a day.
+// maxReportAge returns the age at which a host's report becomes stale. It is the threshold of the host_silent alert,
+// clamped to between 25 and 48 hours because hosts send one report a day.
 func maxReportAge(doc *policy.Document) statement.Seconds {
 	silence := statement.Seconds(alert.Setting(doc, policy.HostSilent).Threshold)
 	return min(max(silence, statement.Day+3600), 2*statement.Day)
 }
 
-// parsePrivilege reads an item of a host's report. It believes that the item is void only where enforce can have made
-// it so: on a host that enforces, and not for a rule in the directory of the grants' rules.
+// parsePrivilege parses an item of a host's report. It accepts the claim that the privilege is void only if enforcement
+// could have disabled it: the host must be enforcing, and a sudo rule must not be in /run/pim-ssh, which holds the
+// rules of grants.
 func parsePrivilege(item string, mode statement.Mode) privilege {
 	read := hostprivileges.ParseItem(item)
 	return privilege{Kind: read.Kind, Subject: read.Subject, Detail: read.MarkedDetail(), Since: dayOf(read.Since),
@@ -58,10 +60,10 @@ func dayOf(t time.Time) string {
 	return t.Format(time.DateOnly)
 }
 
-// reported is what some hosts reported.
+// reported collects the standing privileges that a set of hosts reported.
 type reported struct {
 	privileges []privilege
-	gaps       []string // reports that are missing, old or not the host's
+	gaps       []string // a message for each report that is missing, stale or cannot be verified
 }
 
 // readPrivileges reads what one host reported, or all of them when name is empty. Each report is signed by its host: a
@@ -71,6 +73,7 @@ func readPrivileges(ctx context.Context, c *cli.Connection, name statement.HostN
 	if err != nil {
 		return reported{}, err
 	}
+
 	var filter api.HostFilter
 	if name != "" {
 		filter = api.HostsNamed(name)
@@ -80,6 +83,7 @@ func readPrivileges(ctx context.Context, c *cli.Connection, name statement.HostN
 		return reported{}, err
 	}
 	hosts := enrolled.Hosts
+
 	var found reported
 	add := func(shown api.HostReport) error {
 		found.add(c, shown, hosts[shown.Host])
@@ -93,6 +97,7 @@ func readPrivileges(ctx context.Context, c *cli.Connection, name statement.HostN
 		}
 		return found, err
 	}
+
 	err = brokers.AllHostReports(ctx, add)
 	for _, left := range slices.Sorted(maps.Keys(hosts)) {
 		found.gaps = append(found.gaps, fmt.Sprintf("the broker sent no report from %s", left))
@@ -119,6 +124,7 @@ func (s *reported) add(c *cli.Connection, shown api.HostReport, host client.Host
 		}
 		s.gaps = append(s.gaps, gap)
 	}
+
 	for _, item := range report.Items {
 		p := parsePrivilege(item, readiness.Mode)
 		p.Host = shown.Host
@@ -130,10 +136,10 @@ func (s *reported) add(c *cli.Connection, shown api.HostReport, host client.Host
 	}
 }
 
-// counts reports whether the privilege works now and is not that of custodians.
+// counts reports whether the privilege is currently usable and is not break-glass access.
 func (p privilege) counts() bool { return !p.Void && !p.BreakGlass }
 
-// print prints a table each for what counts, what pim-ssh makes void, and break-glass.
+// print prints three tables: usable privileges, those that pim-ssh has disabled, and break-glass access.
 func (s reported) print(c *cli.Connection) {
 	for _, part := range []struct {
 		title   string
@@ -178,7 +184,7 @@ func (s reported) printGaps(c *cli.Connection) {
 func (s reported) check() error {
 	n := 0
 	for _, p := range s.privileges {
-		if p.counts() && p.Kind != hostprivileges.KindAcceptedAgent { // its permissions are managed in the cloud
+		if p.counts() && p.Kind != hostprivileges.KindAcceptedAgent { // an accepted cloud agent's permissions are managed in the cloud
 			n++
 		}
 	}
@@ -189,8 +195,9 @@ func (s reported) check() error {
 		cli.Count(len(s.gaps), "host"))
 }
 
-// replacement returns the request that would replace a privilege: for a role that reaches the host, gives as much, and
-// that a person who has the privilege may ask for, and not only in an emergency. "" when there is none.
+// replacement returns a request command that could replace a standing privilege, or "" if there is none. The role must
+// cover the host, give the same access, and not be an emergency role. If the privilege's holders are known, one of them
+// must be eligible for it.
 func replacement(doc *policy.Document, host statement.HostName, labels map[string]string, p privilege) string {
 	people := holders(doc, p)
 	var fitting []string
@@ -205,13 +212,14 @@ func replacement(doc *policy.Document, host statement.HostName, labels map[strin
 			fitting = append(fitting, "pim-ssh request "+string(name)+"@"+string(host))
 		}
 	}
+
 	if len(fitting) == 0 {
 		return ""
 	}
 	return slices.Min(fitting)
 }
 
-// holders returns the people whose account or key the privilege names.
+// holders returns the users whose account or key the privilege names.
 func holders(doc *policy.Document, p privilege) []statement.Person {
 	var people []statement.Person
 	for name, person := range doc.People {

@@ -20,14 +20,14 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// exception is a way in which a role opens without an approval.
+// exception is a way in which a role can be granted without approval.
 type exception string
 
 // The closed set of exceptions.
 const (
-	exceptionActive     exception = "active"     // the stewards approved it beforehand, for some people
-	exceptionUnapproved exception = "unapproved" // everybody who is eligible opens it
-	exceptionEmergency  exception = "emergency"  // the same, and somebody reviews it afterwards
+	exceptionActive     exception = "active"     // the stewards approved it in advance for some users
+	exceptionUnapproved exception = "unapproved" // every eligible user gets it without approval
+	exceptionEmergency  exception = "emergency"  // like unapproved, but reviewed afterwards
 )
 
 // standingJSON is one line of `standing -o json`.
@@ -35,21 +35,21 @@ type standingJSON struct {
 	Exception exception          `json:"exception"`
 	Role      statement.RoleName `json:"role"`
 	Who       []policy.Name      `json:"who"`
-	People    []statement.Person `json:"people"` // whom the names mean
+	People    []statement.Person `json:"people"` // the users that Who expands to
 	Hosts     string             `json:"hosts"`
 	From      statement.Time     `json:"from,omitzero"`
-	Until     statement.Time     `json:"until,omitzero"` // none: for ever
-	Signed    string             `json:"signed"`         // what a signature must show, as signedBy says it
+	Until     statement.Time     `json:"until,omitzero"` // zero if it never expires
+	Signed    string             `json:"signed"`         // the credential that must sign the request; see signedBy
 	Gives     []string           `json:"gives"`
 }
 
-// standingFlags are those of standing.
+// standingFlags holds the flags of pim-ssh audit standing.
 type standingFlags struct {
 	host  string
 	check bool
 }
 
-// Command lists what is privileged without an approval, or without a grant.
+// Command is pim-ssh audit standing, which lists access that needs no approval or no grant.
 func Command(env *cli.Env) *cobra.Command {
 	var flags standingFlags
 	cmd := &cobra.Command{
@@ -70,6 +70,7 @@ host last reported, and which request could replace each privilege.`,
 			return listStanding(ctx, c, flags)
 		}),
 	}
+
 	cmd.Flags().StringVar(&flags.host, "host", "", "show only what this `HOST` reported")
 	cmd.Flags().BoolVar(&flags.check, "check", false,
 		"exit with status 1 if a host has a standing privilege other than break-glass, or has not reported")
@@ -84,6 +85,7 @@ func listStanding(ctx context.Context, c *cli.Connection, flags standingFlags) e
 		}
 		return listPrivileges(ctx, c, name, flags.check)
 	}
+
 	err := printExceptions(c)
 	if err != nil {
 		return err
@@ -93,7 +95,7 @@ func listStanding(ctx context.Context, c *cli.Connection, flags standingFlags) e
 	} else if role, eligible := c.Policy().AdminRoleFor(c.Person(), statement.Auditor, statement.Operator); eligible {
 		c.Term.Warn(`privileges on hosts are not shown; to see them, run: pim-ssh request %s --why "…"`, role)
 	}
-	return cmp.Or(err, printAdmins(c)) // last, because scripts may count on the order of the other lines
+	return cmp.Or(err, printAdmins(c)) // admins come last, because scripts may rely on the order of the other lines
 }
 
 func listPrivileges(ctx context.Context, c *cli.Connection, name statement.HostName, check bool) error {
@@ -101,6 +103,7 @@ func listPrivileges(ctx context.Context, c *cli.Connection, name statement.HostN
 	if err != nil {
 		return err
 	}
+
 	if c.JSON() {
 		if err := term.JSONLines(c.Term, found.privileges); err != nil {
 			return err
@@ -128,6 +131,7 @@ func printExceptions(c *cli.Connection) error {
 		c.Term.Info("none: every role in policy revision %d requires approval", c.Chain().Ref().Revision)
 		return nil
 	}
+
 	rows := make([][]term.Cell, len(all))
 	for i, one := range all {
 		until := term.Cell{Text: "for ever", OnTerminal: "forever"}
@@ -136,7 +140,7 @@ func printExceptions(c *cli.Connection) error {
 		}
 		who := cli.Strings(one.People)
 		for _, name := range one.Who {
-			if c.Policy().IssuerOf(name) != "" { // a machine, or a group whose people the policy does not list
+			if c.Policy().IssuerOf(name) != "" { // a workload identity, or a group whose members the policy does not list
 				who = append(who, string(name))
 			}
 		}
@@ -156,7 +160,7 @@ func optional(c *cli.Connection, headers ...string) []string {
 	return headers
 }
 
-// exceptions returns those of one role that are not over.
+// exceptions returns the ways to get a role without approval, leaving out those that have expired.
 func exceptions(doc *policy.Document, name statement.RoleName, now statement.Time) []standingJSON {
 	role := doc.Roles[name]
 	var found []standingJSON
@@ -171,6 +175,7 @@ func exceptions(doc *policy.Document, name statement.RoleName, now statement.Tim
 			Signed: withWorkloads(doc, who, signedWithAnyKey), Gives: policyfile.Gives(role),
 		})
 	}
+
 	if !role.NeedsNoApproval() {
 		return found
 	}
@@ -188,6 +193,7 @@ func exceptions(doc *policy.Document, name statement.RoleName, now statement.Tim
 	if len(open.Who) == 0 {
 		return found
 	}
+
 	open.Signed = withWorkloads(doc, open.Who, signedBy(role))
 	open.People = doc.Members(open.Who)
 	return append(found, open)
@@ -200,7 +206,8 @@ func hostsText(role policy.Role, e policy.Eligibility) string {
 	return policyfile.ShortSelector(*e.Hosts)
 }
 
-// These are released values of standingJSON.Signed, so only a terminal shows other words for them.
+// The values of standingJSON.Signed. They must stay backward compatible, so any other wording appears only on a
+// terminal.
 const (
 	signedWithAnyKey = "any key"
 	signedWithTouch  = "security key, touched"
@@ -211,7 +218,7 @@ const (
 
 var signedOnTerminal = map[string]string{signedWithMFA: "SSO with MFA"}
 
-// signedBy says what the signature on a request must show where it needs no approval.
+// signedBy says which credential must sign a request for a role that needs no approval.
 func signedBy(role policy.Role) string {
 	switch {
 	case role.Factors.Ask == policy.SecurityKey:
@@ -224,7 +231,8 @@ func signedBy(role policy.Role) string {
 	return signedWithAnyKey
 }
 
-// withWorkloads adjusts what users must show for the workload identities among the names, which need only their token.
+// withWorkloads returns the SIGNED BY text for the names in who. Users need the credential forUsers, while workload
+// identities need only their token.
 func withWorkloads(doc *policy.Document, who []policy.Name, forUsers string) string {
 	workloads := 0
 	for _, name := range who {
