@@ -95,7 +95,7 @@ func changeCommand(env *cli.Env, lift bool, cmd *cobra.Command) *cobra.Command {
 type change struct {
 	name, subject, why string
 	lift               bool
-	both               bool // keys and SSO identities both change, so all prints the ended grants once, afterwards
+	both               bool // keys and SSO identities both change, so ended grants are printed only after both
 	skipsReplaced      bool // see withoutReplaced
 
 	revisions []*policy.Document // the current revision, and any that have not taken effect yet

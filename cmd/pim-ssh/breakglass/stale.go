@@ -24,11 +24,12 @@ import (
 // make it stale: the same keys open that host, and ssh asks for its fingerprint. A kit's own files say what it has, so
 // kits of older releases can be checked too.
 
-// comparedFiles are the files of a kit that changes reads. hosts.txt is there only if the page had no room.
+// comparedFiles are the kit files that kit.changes reads. hosts.txt exists only if the lists did not fit on page.txt.
 var comparedFiles = []string{"known_hosts", "page.txt", "hosts.txt"}
 
-// changes returns what makes the kit in a directory stale, and the hosts of k that it does not list. If k has all hosts,
-// the kit must list no others. If k has hosts that the user named, the kit must list them.
+// changes compares the kit in dir with k. It returns the reasons why that kit is stale, and the hosts of k that it does
+// not list. If allHosts is set, unlisted hosts are acceptable, but extra hosts make the kit stale. Otherwise k has the
+// hosts that the user named, and the kit must list them all.
 func (k kit) changes(dir string, allHosts bool) (found []string, unlisted []statement.HostName, err error) {
 	files := map[string]string{}
 	for _, name := range comparedFiles {
@@ -38,6 +39,7 @@ func (k kit) changes(dir string, allHosts bool) (found []string, unlisted []stat
 		}
 		files[name] = string(data)
 	}
+
 	linesOf := linesByHost(files["known_hosts"])
 	var missing, changed, gone []statement.HostName
 	for _, host := range k.hosts {
@@ -54,6 +56,7 @@ func (k kit) changes(dir string, allHosts bool) (found []string, unlisted []stat
 	if allHosts {
 		gone = slices.Sorted(maps.Keys(linesOf))
 	}
+
 	found = slices.Concat(named("it is missing", missing), named("it has outdated keys or addresses for", changed),
 		named("it still includes the removed", gone))
 	if !k.custodiansAreIn(files["page.txt"] + files["hosts.txt"]) {
@@ -62,7 +65,8 @@ func (k kit) changes(dir string, allHosts bool) (found []string, unlisted []stat
 	return found, unlisted, nil
 }
 
-// warnOfLeftOut names the hosts that the kit in a directory loses when k, which has only named hosts, replaces it.
+// warnOfLeftOut warns about hosts that the existing kit in dir covers but its replacement k, which has only the named
+// hosts, does not.
 func (k kit) warnOfLeftOut(env *cli.Env, dir string) {
 	data, _ := readKitFile(dir, "known_hosts") // usually there is no kit yet
 	had := linesByHost(string(data))
@@ -74,7 +78,7 @@ func (k kit) warnOfLeftOut(env *cli.Env, dir string) {
 	}
 }
 
-// linesByHost splits a kit's known_hosts.
+// linesByHost groups the lines of a kit's known_hosts by host name.
 func linesByHost(knownHosts string) map[statement.HostName]string {
 	linesOf := map[statement.HostName]string{}
 	for line := range strings.Lines(knownHosts) {
@@ -85,7 +89,8 @@ func linesByHost(knownHosts string) map[statement.HostName]string {
 	return linesOf
 }
 
-// isIn reports whether a host's lines of known_hosts have exactly its keys, and its addresses if they were looked up.
+// isIn reports whether the given known_hosts lines have exactly the host's keys and, unless h.addresses is nil, exactly
+// its addresses.
 func (h kitHost) isIn(lines string) bool {
 	var keys []statement.Key
 	var names []string
@@ -102,7 +107,8 @@ func sameSet[T ~string](a, b []T) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
-// custodiansAreIn reads the printed pages, because no other file of a kit names its custodians or their number.
+// custodiansAreIn reports whether a kit's printed instructions name k's custodians and quorum. No other file in a kit
+// has that information.
 func (k kit) custodiansAreIn(printed string) bool {
 	for _, key := range k.Custodians {
 		if !strings.Contains(printed, key.Fingerprint()) {
@@ -112,7 +118,7 @@ func (k kit) custodiansAreIn(printed string) bool {
 	return strings.Contains(printed, k.quorum())
 }
 
-// named returns a sentence that names some of the hosts; none without hosts.
+// named returns one sentence, made of what and the first few hosts, or nil if there are no hosts.
 func named(what string, hosts []statement.HostName) []string {
 	const most = 10
 	if len(hosts) == 0 {
@@ -128,9 +134,9 @@ func named(what string, hosts []statement.HostName) []string {
 // checkJSON is what `breakglass kit --check -o json` prints.
 type checkJSON struct {
 	Dir     string   `json:"dir"`
-	Changes []string `json:"changes"` // none: the kit is not stale
+	Changes []string `json:"changes"` // empty if the kit is not stale
 
-	Unlisted []statement.HostName `json:"unlisted,omitempty"` // ssh asks for their fingerprints
+	Unlisted []statement.HostName `json:"unlisted,omitempty"` // hosts not in the kit; ssh asks for their fingerprints
 }
 
 func checkKit(env *cli.Env, k kit, dir string, allHosts bool) error {
@@ -138,6 +144,7 @@ func checkKit(env *cli.Env, k kit, dir string, allHosts bool) error {
 	if err != nil {
 		return cli.Invalid("specify the kit's folder with --dir", "%s is not a break-glass kit: %v", dir, err)
 	}
+
 	if env.JSON() {
 		err = env.Term.JSON(checkJSON{dir, changes, unlisted})
 	} else if len(changes) == 0 {
@@ -151,6 +158,7 @@ func checkKit(env *cli.Env, k kit, dir string, allHosts bool) error {
 				"operator or its console. A new kit would include them", hosts)
 		}
 	}
+
 	if len(changes) > 0 {
 		return cli.Invalid("pim-ssh breakglass kit --dir "+dir+", for each custodian, and print the new instructions",
 			"the kit in %s is stale: %s", dir, strings.Join(changes, "; "))
@@ -163,7 +171,8 @@ func lastKitDir(env *cli.Env) (string, error) {
 	return filepath.Join(state, "kit"), err
 }
 
-// remember keeps a copy of a kit with all hosts, because the kit itself goes into safes.
+// remember saves a local copy of a kit that covers all hosts. The kit itself goes into safes, so later staleness checks
+// use this copy.
 func remember(env *cli.Env, files map[string]string) error {
 	dir, err := lastKitDir(env)
 	for _, name := range comparedFiles {
@@ -186,8 +195,8 @@ func WithKitWarning(env *cli.Env, cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// warnOfStaleKit compares the last kit with the policy and the hosts as they were seen last. It asks neither brokers
-// nor DNS. It returns false if there is nothing to compare.
+// warnOfStaleKit warns if the last kit created here no longer matches the saved policy and hosts. It uses neither the
+// brokers nor DNS. It returns false if there is nothing to compare.
 func warnOfStaleKit(env *cli.Env) bool {
 	dir, err := lastKitDir(env)
 	if _, missing := os.Stat(dir); err != nil || missing != nil {
@@ -201,6 +210,7 @@ func warnOfStaleKit(env *cli.Env) bool {
 	if err != nil {
 		return false
 	}
+
 	k := kit{Breakglass: *c.Policy().Breakglass}
 	for _, name := range lastingHosts(known) {
 		host := kitHost{name: name, keys: known[name].Keys}
@@ -209,6 +219,7 @@ func warnOfStaleKit(env *cli.Env) bool {
 		}
 		k.hosts = append(k.hosts, host)
 	}
+
 	changes, _, err := k.changes(dir, true)
 	if len(changes) > 0 {
 		env.Term.Warn("the last break-glass kit that you created is stale: %s. To create a new one, run: pim-ssh "+
@@ -221,6 +232,6 @@ func warnOfStaleKit(env *cli.Env) bool {
 func needsDNS(address string) bool { return net.ParseIP(hostaddr.WithoutPort(address)) == nil }
 
 func readKitFile(dir, name string) ([]byte, error) {
-	const limit = 256 << 20 // bytes: the keys of a very large fleet
+	const limit = 256 << 20 // bytes; enough for the keys of a very large fleet
 	return bounded.ReadFileUpTo(filepath.Join(dir, name), limit)
 }

@@ -12,11 +12,11 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// adminWindows is what brokers last said about the user's grants of admin roles. It only decides what commands try and
-// how they refuse: brokers check every read and every signed message themselves.
+// adminWindows holds when the user's admin role grants expire, as the brokers last reported. It affects only what
+// commands attempt and which errors they show: brokers authorise every read and every signed message themselves.
 type adminWindows struct {
 	until  map[statement.Admin]statement.Time
-	unread error // why brokers could not be asked
+	unread error // the error, if the brokers could not be asked
 }
 
 // Update fetches newer policy revisions and, if the user is eligible for an admin role, whether they hold it.
@@ -32,12 +32,14 @@ func (c *Connection) Update(ctx context.Context) error {
 	return nil
 }
 
-// Policy returns the revision in force as it applies to the user, with the admin windows that were open at the last Update.
+// Policy returns the current revision as it applies to the user, including the admin roles that they held at the last
+// Update.
 func (c *Connection) Policy() *policy.Document {
 	return c.Client.Policy().Holding(c.Person(), slices.Collect(maps.Keys(c.admin.until))...)
 }
 
-// AdminUntil returns when the user stops being such an admin, and 0 if they are one permanently or not at all.
+// AdminUntil returns when the user's grant of this admin right expires. It returns 0 if they have the right permanently
+// or not at all.
 func (c *Connection) AdminUntil(admin statement.Admin) statement.Time {
 	if c.Client.Policy().Is(admin, c.Person()) {
 		return 0
@@ -45,7 +47,8 @@ func (c *Connection) AdminUntil(admin statement.Admin) statement.Time {
 	return c.admin.until[admin]
 }
 
-// WhileAdmin shortens the life of something that works only while the user is such an admin, such as a host's token.
+// WhileAdmin caps life at the time left on the user's admin grant. It is for things that are valid only while the user
+// is an admin, such as a host's enrolment token.
 func (c *Connection) WhileAdmin(admin statement.Admin, life statement.Seconds) statement.Seconds {
 	if until := c.AdminUntil(admin); until != 0 {
 		return max(1, min(life, until.Sub(c.Clock())))
@@ -53,14 +56,14 @@ func (c *Connection) WhileAdmin(admin statement.Admin, life statement.Seconds) s
 	return life
 }
 
-// CheckAdmin refuses a user who is none of these admins now. The refusal names the request that would help, or else whom
-// to ask.
+// CheckAdmin returns an error unless the user currently has one of these admin rights. The error names the role to
+// request, or else the admins to ask.
 func (c *Connection) CheckAdmin(admins ...statement.Admin) error {
 	words := text.Join(admins, " or an ")
 	return c.RequireAdmin(Denied("ask one of: "+List(c.Policy().Admins(admins[0])), "you are not an %s", words), admins...)
 }
 
-// RequireAdmin is CheckAdmin with another refusal for users who cannot request such a role.
+// RequireAdmin is like CheckAdmin, but returns otherwise if the user cannot request a suitable role either.
 func (c *Connection) RequireAdmin(otherwise error, admins ...statement.Admin) error {
 	err := broker.RequireAdmin(c.Policy(), c.Person(), otherwise, admins...)
 	if _, eligible := c.Policy().AdminRoleFor(c.Person(), admins...); err != nil && eligible && c.admin.unread != nil {
@@ -69,7 +72,7 @@ func (c *Connection) RequireAdmin(otherwise error, admins ...statement.Admin) er
 	return err
 }
 
-// RequireOversight is RequireAdmin for what stewards may see too.
+// RequireOversight is like RequireAdmin for operators and auditors, but also allows stewards.
 func (c *Connection) RequireOversight(otherwise error) error {
 	if c.Oversees() {
 		return nil

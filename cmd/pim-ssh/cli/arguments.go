@@ -10,27 +10,27 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// OneArg, SomeArgs, AtMostOneArg, AtMostTwoArgs and NoArgs hold a command to its arguments.
+// OneArg requires exactly one positional argument. As in the functions below, name and hint appear in the usage error.
 func OneArg(name, hint string) cobra.PositionalArgs {
 	return checkArgs(hint, "exactly one "+name, func(n int) bool { return n == 1 })
 }
 
-// SomeArgs wants one argument or more.
+// SomeArgs requires at least one argument.
 func SomeArgs(name, hint string) cobra.PositionalArgs {
 	return checkArgs(hint, "at least one "+name, func(n int) bool { return n > 0 })
 }
 
-// AtMostOneArg wants none or one.
+// AtMostOneArg allows at most one argument.
 func AtMostOneArg(name, hint string) cobra.PositionalArgs {
 	return checkArgs(hint, "at most one "+name, func(n int) bool { return n < 2 })
 }
 
-// AtMostTwoArgs wants none, one or two.
+// AtMostTwoArgs allows at most two arguments.
 func AtMostTwoArgs(name, hint string) cobra.PositionalArgs {
 	return checkArgs(hint, "at most two "+name+"s", func(n int) bool { return n < 3 })
 }
 
-// NoArgs wants none.
+// NoArgs allows no arguments.
 func NoArgs(hint string) cobra.PositionalArgs {
 	return checkArgs(hint, "no arguments", func(n int) bool { return n == 0 })
 }
@@ -51,14 +51,15 @@ func checkArgs(hint, wanted string, fits func(n int) bool) cobra.PositionalArgs 
 	}
 }
 
-// whyValue notes where --why was typed, because only the words after it can be the rest of the reason.
+// whyValue wraps the --why flag to record its position among the arguments. Only the words after it can be the rest of
+// an unquoted reason.
 type whyValue struct {
 	pflag.Value
 	flags      *pflag.FlagSet
 	argsBefore int
 }
 
-// Set is called while the command line is parsed.
+// Set stores the reason, and notes how many positional arguments have been parsed so far.
 func (v *whyValue) Set(reason string) error {
 	v.argsBefore = v.flags.NArg()
 	return v.Value.Set(reason)
@@ -73,17 +74,19 @@ func trackWhy(cmd *cobra.Command) {
 	}
 }
 
-// hasOneWordReason reports whether --why may have lost the rest of its words for want of quotes.
+// hasOneWordReason reports whether --why is a single word, which suggests that the user forgot to quote a longer
+// reason.
 func hasOneWordReason(cmd *cobra.Command) bool {
 	return cmd.Flags().Changed("why") && !strings.Contains(cmd.Flag("why").Value.String(), " ")
 }
 
-// withQuotedReason returns the command that was typed, with the stray words as the rest of its reason.
+// withQuotedReason rebuilds the user's command line, with the stray words moved into a quoted --why.
 func withQuotedReason(cmd *cobra.Command, args, stray []string) string {
 	words := []string{cmd.CommandPath()}
 	for _, arg := range args {
 		words = append(words, ShellWord(arg))
 	}
+
 	cmd.Flags().Visit(func(flag *pflag.Flag) {
 		values := []string{flag.Value.String()}
 		if list, isList := flag.Value.(pflag.SliceValue); isList {
@@ -99,6 +102,7 @@ func withQuotedReason(cmd *cobra.Command, args, stray []string) string {
 			}
 		}
 	})
+
 	reason := cmd.Flag("why").Value.String() + " " + strings.Join(stray, " ")
 	return strings.Join(words, " ") + " --why " + ShellWord(reason)
 }
@@ -114,13 +118,13 @@ func ShellWord(word string) string {
 	return word
 }
 
-// CommandWords returns what names a command behind pim-ssh: "policy sign".
+// CommandWords returns a command's path without the leading "pim-ssh", such as "policy sign".
 func CommandWords(cmd *cobra.Command) string {
 	return strings.TrimPrefix(cmd.CommandPath(), "pim-ssh ")
 }
 
-// DidYouMean is ": did you mean X?" when one of the words is near what was typed, else nothing. The same name
-// with or without a domain is the nearest.
+// DidYouMean returns ": did you mean X?" if one of the words is similar to typed, and "" otherwise. It prefers a word
+// that differs only by a domain suffix.
 func DidYouMean(typed string, words []string) string {
 	if slices.Contains(words, typed) {
 		return ""

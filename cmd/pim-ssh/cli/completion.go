@@ -15,11 +15,11 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// completionTimeout is how long a completion may take before it gives up in silence.
+// completionTimeout is how long shell completion may take before it silently gives up.
 const completionTimeout = 2 * time.Second
 
-// PlainFlagTexts takes the marks around a flag's argument out of the texts of all flags: help reads them, and shell
-// completion would print them.
+// PlainFlagTexts removes the backquotes from the usage text of all flags. Help uses them to find the name of a flag's
+// argument, but shell completion would print them literally.
 func PlainFlagTexts(cmd *cobra.Command) {
 	plain := func(flag *pflag.Flag) { flag.Usage = strings.ReplaceAll(flag.Usage, "`", "") }
 	cmd.Flags().VisitAll(plain)
@@ -29,7 +29,8 @@ func PlainFlagTexts(cmd *cobra.Command) {
 	}
 }
 
-// Candidates returns what can complete a word. The connection has not contacted a broker, and ctx ends soon.
+// Candidates returns the possible completions of a partly typed word. The connection has not contacted a broker yet,
+// and ctx has a short timeout.
 type Candidates func(ctx context.Context, c *Connection, typed string) []string
 
 // Complete completes any argument or the value of a flag, also after a comma. It never prompts and never prints an error.
@@ -75,15 +76,15 @@ func (e *Env) Quietly(ctx context.Context, work func(context.Context, *Connectio
 	}
 }
 
-// Roles are the roles of the policy.
+// Roles completes the names of the policy's roles.
 func Roles(_ context.Context, c *Connection, _ string) []string { return RoleNames(c.Policy()) }
 
-// Users are the users and workload identities that the policy lists.
+// Users completes the names of the users and workload identities that the policy lists.
 func Users(_ context.Context, c *Connection, _ string) []string { return c.userNames() }
 
 func groups(_ context.Context, c *Connection, _ string) []string { return Names(c.Policy().Groups) }
 
-// Hosts are the names of the enrolled hosts.
+// Hosts completes the names of enrolled hosts.
 func Hosts(ctx context.Context, c *Connection, typed string) []string {
 	names, _ := c.HostWords(ctx, api.HostFilter{Patterns: []string{typed + "*"}}, typed)
 	return names
@@ -95,14 +96,15 @@ var flagCandidates = map[string]Candidates{"host": Hosts, "user": Users, "group"
 
 func nothing(context.Context, *Connection, string) []string { return nil }
 
-// completeNames makes the flags in flagCandidates complete, unless the command has its own completion.
+// completeNames registers completion for the flags in flagCandidates, on cmd and all its subcommands, unless a flag
+// already has its own.
 func completeNames(cmd *cobra.Command, env *Env) {
 	for name, candidates := range flagCandidates {
-		if cmd.Name() == "sudo" && name == "user" { // an account, as in sudo itself
+		if cmd.Name() == "sudo" && name == "user" { // here --user names a Unix account, as in sudo itself
 			candidates = nothing
 		}
 		if cmd.Flags().Lookup(name) != nil || cmd.PersistentFlags().Lookup(name) != nil {
-			_ = cmd.RegisterFlagCompletionFunc(name, Complete(env, candidates)) // fails if it has one
+			_ = cmd.RegisterFlagCompletionFunc(name, Complete(env, candidates)) // fails if the flag already has a completion
 		}
 	}
 	for _, child := range cmd.Commands() {
@@ -110,8 +112,8 @@ func completeNames(cmd *cobra.Command, env *Env) {
 	}
 }
 
-// CompleteIDs completes the ids of the requests that list returns, or those of their grants after a g. It never
-// shows text that users wrote.
+// CompleteIDs completes the IDs of the requests that list returns, or the IDs of their grants if the word begins with
+// "g". It never shows text that users wrote.
 func CompleteIDs(env *Env, list func(context.Context, *Connection) ([]client.Request, error)) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		var found []cobra.Completion

@@ -24,13 +24,13 @@ import (
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
-// Settings is config.json: who the person is, and which of their keys signs.
+// Settings is the content of config.json: the user's name and signing key.
 type Settings struct {
-	Person statement.Person `json:"person,omitzero"` // "": whoever signs in
-	Key    string           `json:"key,omitzero"`    // as keys.Finder names it
+	Person statement.Person `json:"person,omitzero"` // if empty, the SSO login determines the user
+	Key    string           `json:"key,omitzero"`    // a key name that keys.Finder understands
 }
 
-// Connection is an Env with the client of the person who joined.
+// Connection is an Env plus a client for the deployment that the user has joined.
 type Connection struct {
 	*Env
 	*client.Client
@@ -40,10 +40,10 @@ type Connection struct {
 	admin adminWindows
 }
 
-// Clock returns the present in whole seconds.
+// Clock returns the current time in whole seconds.
 func (c *Connection) Clock() statement.Time { return c.Env.Clock() }
 
-// Connect opens what the person joined, and updates its policy from a broker.
+// Connect opens the deployment that the user has joined, and updates its policy from a broker.
 func (e *Env) Connect(ctx context.Context) (*Connection, error) {
 	c, err := e.Offline()
 	if err != nil {
@@ -76,7 +76,8 @@ func Read[T any](ctx context.Context, c *Connection, call func(*api.Client, cont
 	return call(brokers, ctx)
 }
 
-// ConnectOrOffline is Connect, or Offline when no broker answers: a policy can be read without one.
+// ConnectOrOffline tries Connect, and falls back to Offline if no broker answers. It is for commands that only need to
+// read the policy.
 func (e *Env) ConnectOrOffline(ctx context.Context) (*Connection, error) {
 	c, err := e.Connect(ctx)
 	if broker.KindOf(err) != broker.Unavailable {
@@ -86,7 +87,7 @@ func (e *Env) ConnectOrOffline(ctx context.Context) (*Connection, error) {
 	return e.Offline()
 }
 
-// Offline opens what the person joined, as it was seen last. It asks no broker.
+// Offline opens the deployment that the user has joined from its saved state, without contacting a broker.
 func (e *Env) Offline() (*Connection, error) {
 	settings, unset := e.ReadSettings()
 	config, err := e.ClientConfig(settings)
@@ -107,7 +108,7 @@ func (e *Env) connection(c *client.Client, settings Settings) *Connection {
 		Grants: keys.Grants{Client: c, Dir: e.RuntimeDir, SavedHosts: e.SavedHosts, Socket: e.Getenv("SSH_AUTH_SOCK")}}
 }
 
-// ClientConfig returns the configuration of a client for the person that the settings name.
+// ClientConfig returns the client configuration for the user named in settings.
 func (e *Env) ClientConfig(settings Settings) (client.Config, error) {
 	state, err := e.StateDir()
 	return client.Config{Dir: state, Person: settings.Person, Keys: e.Keys(settings.Key), SessionFile: e.sessionFile,
@@ -119,7 +120,7 @@ func (e *Env) sessionFile() (string, error) {
 	return filepath.Join(dir, "session"), err
 }
 
-// Keys returns what finds the person's keys. The name is that of the key they chose when they joined; "" is any.
+// Keys returns a finder for the user's SSH keys. name is the key that they chose when they joined, or "" for any key.
 func (e *Env) Keys(name string) keys.Finder {
 	return keys.Finder{Default: name, Socket: e.Getenv("SSH_AUTH_SOCK"), Home: e.Getenv("HOME"), NoInput: e.NoInput,
 		Term: e.Term, MoreSockets: sync.OnceValue(func() []string { return keys.IdentityAgents(e.Getenv) })}
@@ -131,6 +132,7 @@ func (e *Env) ReadSettings() (Settings, error) {
 	if err != nil {
 		return Settings{}, err
 	}
+
 	path := filepath.Join(dir, "config.json")
 	data, err := bounded.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -139,6 +141,7 @@ func (e *Env) ReadSettings() (Settings, error) {
 	if err != nil {
 		return Settings{}, err
 	}
+
 	var s Settings
 	if err := statement.DecodeStrict(text.Decode(data), &s); err != nil {
 		return Settings{}, Invalid(client.ErrNotJoined.Hint, "%s: %v", path, err)
@@ -147,8 +150,8 @@ func (e *Env) ReadSettings() (Settings, error) {
 	return s, nil
 }
 
-// movedKey returns the present path of a key that was in ~/.ssh when the home directory had another path. It returns any
-// other name unchanged.
+// movedKey handles a home directory that has moved. If name is a missing file under a .ssh directory, and the same file
+// exists under the current ~/.ssh, it returns the new path. Otherwise it returns name.
 func (e *Env) movedKey(name string) string {
 	_, below, inSSHDir := strings.Cut(filepath.ToSlash(name), "/.ssh/")
 	if !inSSHDir {
@@ -176,13 +179,13 @@ func (e *Env) WriteSettings(s Settings) error {
 	return WriteFile(filepath.Join(dir, "config.json"), append(data, '\n'), 0o600)
 }
 
-// Oversees reports whether brokers show this person what hosts report of themselves.
+// Oversees reports whether the user is an operator, auditor or steward, and so may see the hosts' status reports.
 func (c *Connection) Oversees() bool {
 	doc := c.Policy()
 	return doc.Operator(c.Person()) || doc.Auditor(c.Person()) || doc.Steward(c.Person())
 }
 
-// OwnAccount returns the person's own login on hosts. A machine has none, and a person of a directory may have none.
+// OwnAccount returns the user's personal account on hosts. A workload identity has none, and an SSO user may have none.
 func (c *Connection) OwnAccount() statement.Account {
 	entry, _ := c.Policy().Entry(c.Person())
 	return entry.Account

@@ -20,8 +20,8 @@ func (e *Env) ConfigDir() (string, error) {
 	return e.xdgDir("XDG_CONFIG_HOME", ".config")
 }
 
-// StateDir returns the directory for what was verified and must not be lost: the policy chain, the hosts, evidence of a
-// fork.
+// StateDir returns the directory for verified data that must not be lost: the signed policy file, the hosts, and any
+// evidence of a fork.
 func (e *Env) StateDir() (string, error) {
 	if e.StateHome != "" {
 		return e.profileDir(filepath.Join(e.StateHome, programDir)), nil
@@ -29,7 +29,8 @@ func (e *Env) StateDir() (string, error) {
 	return e.xdgDir("XDG_STATE_HOME", ".local/state")
 }
 
-// xdgDir follows the XDG base directory rules: a relative path in the variable does not count.
+// xdgDir returns pim-ssh's folder in an XDG base directory. As the specification requires, it ignores a relative path
+// in the variable.
 func (e *Env) xdgDir(variable, underHome string) (string, error) {
 	if dir := e.Getenv(variable); filepath.IsAbs(dir) {
 		return e.profileDir(filepath.Join(dir, programDir)), nil
@@ -45,13 +46,13 @@ func (e *Env) xdgDir(variable, underHome string) (string, error) {
 	return dir, nil
 }
 
-// RuntimeDir returns the directory for what must not outlive the login. It makes it if need be, mode 0700, and refuses
-// one that others can enter. Without XDG_RUNTIME_DIR it is /run/user/UID/pim-ssh, else pim-ssh-UID in the temporary
-// directory.
+// RuntimeDir returns the directory for files that must not outlive the user's login session. It creates the directory
+// with mode 0700 if necessary, and returns an error if other users can access it. If XDG_RUNTIME_DIR is unset, it uses
+// /run/user/UID/pim-ssh, or failing that pim-ssh-UID in the temporary directory.
 func (e *Env) RuntimeDir() (string, error) {
 	dir := e.profileDir(e.runtimePath())
 	mkdir := os.Mkdir
-	if e.Windows { // no login makes its parent there
+	if e.Windows { // on Windows, logging in does not create the parent directory
 		mkdir = os.MkdirAll
 	}
 	if err := mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
@@ -61,7 +62,7 @@ func (e *Env) RuntimeDir() (string, error) {
 }
 
 func (e *Env) runtimePath() string {
-	// After sudo -E, the variable names the other user's directory.
+	// Ignore the variable after sudo -E, when it still names the invoking user's directory.
 	if dir := e.Getenv("XDG_RUNTIME_DIR"); filepath.IsAbs(dir) && (e.CheckOwnHome() == nil || ownerOf(dir) == 0) {
 		return filepath.Join(dir, programDir)
 	}
@@ -73,7 +74,7 @@ func (e *Env) runtimePath() string {
 	return filepath.Join(os.TempDir(), programDir+"-"+uid)
 }
 
-// CheckPrivate refuses a directory that is a link, is somebody else's, or that others can enter.
+// CheckPrivate returns an error if dir is a symbolic link, belongs to another user, or is accessible to other users.
 func (e *Env) CheckPrivate(dir string) error {
 	info, err := os.Lstat(dir)
 	if err != nil {

@@ -18,20 +18,20 @@ import (
 // Env is what a command works with: everything outside the program that it depends on, the flags that every command
 // takes, and the terminal.
 type Env struct {
-	Stdout, Stderr *os.File // without a Stdout, results are dropped
+	Stdout, Stderr *os.File // if Stdout is nil, results are discarded
 	Getenv         func(string) string
 	Now            func() time.Time
 	Random         io.Reader
 	UID            int
-	Windows        bool   // this is Windows; Getenv is then a WindowsEnvironment
-	OtherHome      bool   // on Windows: the variable HOME, which is ~ in ssh's Include, is not the person's profile
+	Windows        bool   // running on Windows, where Getenv is a WindowsEnvironment
+	OtherHome      bool   // on Windows, HOME (which is ~ in ssh's Include) differs from the user's profile folder
 	HostAgent      string // socket of the pim-hostd on this machine, for pim-ssh sudo
 	LookupHost     func(ctx context.Context, name string) (addresses []string, err error)
 
-	// Dial tries an address that is about to be signed.
+	// Dial is used to check that an address is reachable before the user signs it.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
-	// SignIn does what pim-ssh login does, for a command that finds that it needs a sign-in. It may be nil.
+	// SignIn runs pim-ssh login on behalf of a command that turns out to need an SSO login. It may be nil.
 	SignIn func(ctx context.Context, c *Connection, need client.SignInNeed) error
 
 	Format  Format
@@ -41,20 +41,20 @@ type Env struct {
 	Archive string // --archive
 
 	Profile   string // --profile, or else PIM_SSH_PROFILE; "" if neither is set
-	StateHome string // replaces XDG_STATE_HOME, to look at a deployment that was joined with another one
+	StateHome string // overrides XDG_STATE_HOME, to inspect a deployment joined under a different value
 
-	SigningKey string // --key, as keys.Finder names it
+	SigningKey string // --key, a key name that keys.Finder understands
 
 	Term    *term.Terminal
-	Results program.Output // Stdout, for Term and help texts
+	Results program.Output // wraps Stdout; Term and help texts write to it
 
-	Command string // the words that were typed, such as "policy sign"
-	Subject string // its first argument
+	Command string // the command being run, such as "policy sign"
+	Subject string // the command's first argument
 
-	client *client.Client // of the command's last connection
+	client *client.Client // the client of the most recent connection
 }
 
-// OpenTerminal makes the terminal, with what the flags say so far.
+// OpenTerminal creates e.Term from the flags that have been parsed so far.
 func (e *Env) OpenTerminal() {
 	e.Results.To = e.Stdout
 	if e.Stdout == nil {
@@ -68,12 +68,14 @@ func (e *Env) OpenTerminal() {
 		options.WrapResults = term.Width(e.Stdout, e.Getenv)
 		options.ColourResults = term.Colour(options.Columns > 0, e.Getenv)
 	}
+
 	e.Term = term.New(&e.Results, e.Stderr, options)
 	e.Term.Rewrite = e.InProfile
 	e.Term.LocalTimes = e.localTimes
 }
 
-// With returns the same environment with another terminal, and text as its format. Another goroutine may use it.
+// With returns a copy of the environment that uses terminal t and text output. The copy may be used from another
+// goroutine.
 func (e *Env) With(t *term.Terminal) *Env {
 	if t != e.Term {
 		t.Rewrite = e.InProfile
@@ -83,7 +85,8 @@ func (e *Env) With(t *term.Terminal) *Env {
 		Dial: e.Dial, NoInput: e.NoInput, SigningKey: e.SigningKey, Profile: e.Profile, Term: t, Command: e.Command}
 }
 
-// OnlyWarnings returns the environment for a step whose results the caller reports in its own words.
+// OnlyWarnings returns a copy of the environment that prints only warnings. It is for a step whose results the caller
+// reports itself.
 func (e *Env) OnlyWarnings() *Env {
 	return e.With(term.New(io.Discard, e.Stderr, term.Options{Quiet: true, NoInput: e.NoInput}))
 }
@@ -91,20 +94,21 @@ func (e *Env) OnlyWarnings() *Env {
 // JSON reports whether results are printed as JSON.
 func (e *Env) JSON() bool { return e.Format == JSON }
 
-// MayAsk reports whether a command may ask for a missing argument. A script that captures its output gets an error.
+// MayAsk reports whether a command may prompt for a missing argument. It is false if the output is captured, so that a
+// script gets an error instead.
 func (e *Env) MayAsk() bool {
 	return !e.NoInput && e.Term.Columns() > 0 && term.IsTerminal(e.Stderr) && term.HasTTY()
 }
 
-// Clock returns the present in whole seconds, as statements carry it.
+// Clock returns the current time in whole seconds, the resolution of signed messages.
 func (e *Env) Clock() statement.Time { return statement.TimeOf(e.Now()) }
 
-// Confirm shows what will be signed, and asks whether to sign and file it. No is an error.
+// Confirm shows what will be signed, and asks whether to sign and submit it. It returns an error if the user declines.
 func (e *Env) Confirm(ctx context.Context, card term.Card) error {
 	return e.Agree(ctx, card, false, "sign and submit it?", Invalid("", "nothing was signed"))
 }
 
-// Agree shows a card, and asks unless the answer is already yes. It returns ifNo if the user declines.
+// Agree shows a card and asks the question, unless yes is set. It returns ifNo if the user declines.
 func (e *Env) Agree(ctx context.Context, card term.Card, yes bool, question string, ifNo error) error {
 	if yes {
 		e.Term.StderrCard(card)
@@ -117,10 +121,11 @@ func (e *Env) Agree(ctx context.Context, card term.Card, yes bool, question stri
 	return err
 }
 
-// Consent shows the person what is about to be signed, with a question. It returns nil if they agree.
+// Consent shows the user what is about to be signed, and asks a question. It returns nil if they agree.
 type Consent func(ctx context.Context, card term.Card, question string) error
 
-// Exec replaces this program by another, so that signals, terminal and exit code are those of the other.
+// Exec replaces this process with the named program, which then gets the signals and the terminal, and sets the exit
+// code.
 func Exec(name, hint string, args []string) error {
 	path, err := exec.LookPath(name)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Exit codes of pim-ssh alone; broker.Kind.ExitCode has the others.
+// Exit codes that are specific to pim-ssh. broker.Kind.ExitCode defines the others.
 const (
 	exitError       = 1
 	exitUsage       = 2
@@ -25,28 +25,28 @@ const (
 	exitInterrupted = 130
 )
 
-// Denied, Missing, Invalid and Usage make errors with a hint, which names the next thing to type. Usage is for a
-// command that was typed wrong. The format may wrap another error with %w.
+// Denied returns an error for an action that is not allowed. As in Missing, Invalid and Usage, hint tells the user what
+// to do next. Except in Usage, the format may wrap another error with %w.
 func Denied(hint, format string, args ...any) error {
 	return broker.Refusef(broker.Denied, hint, format, args...)
 }
 
-// Missing names something that is not there.
+// Missing returns an error for something that does not exist.
 func Missing(hint, format string, args ...any) error {
 	return broker.Refusef(broker.Missing, hint, format, args...)
 }
 
-// Invalid is for what nobody would accept.
+// Invalid returns an error for input or state that is not valid, whoever the user is.
 func Invalid(hint, format string, args ...any) error {
 	return broker.Refusef(broker.Invalid, hint, format, args...)
 }
 
-// Usage is for a command that was typed wrong.
+// Usage returns an error for wrong arguments or flags.
 func Usage(hint, format string, args ...any) error {
 	return &broker.Error{Kind: broker.Invalid, Hint: hint, Msg: fmt.Sprintf(format, args...), Err: client.ErrArgument}
 }
 
-// WithHint gives a refusal a hint, unless it has one.
+// WithHint adds a hint to a broker.Error that has none. It returns other errors unchanged.
 func WithHint(err error, hint string) error {
 	var refused *broker.Error
 	if !errors.As(err, &refused) || refused.Hint != "" || refused.Kind == "" {
@@ -57,10 +57,11 @@ func WithHint(err error, hint string) error {
 	return &hinted
 }
 
-// TimedOut is a wait that ended with the request still open. On a host nobody knows which request it is: "".
+// TimedOut is the error for a wait that ended while the request was still pending. Request is empty on a host, where
+// the request's ID is unknown.
 type TimedOut struct {
 	Request broker.RequestID
-	Hint    string // replaces pim-ssh status
+	Hint    string // replaces the default hint, pim-ssh status
 	For     string // what was awaited, if it is not a request
 }
 
@@ -71,16 +72,17 @@ func (e *TimedOut) Error() string {
 	return fmt.Sprintf("timed out waiting for an approver to answer %s", cmp.Or(string(e.Request), "your request"))
 }
 
-// ErrNo makes a command exit with 1 and print nothing: the program that ran it asked a question.
+// ErrNo makes a command exit with 1 and print nothing. It is the answer "no" to a program that runs pim-ssh as a test.
 var ErrNo = errors.New("no")
 
-// ErrProviderDown is wrapped where an identity provider or the page for phones is unavailable, and brokers may be well.
+// ErrProviderDown is wrapped in errors about an unavailable identity provider or mobile approval server, to distinguish
+// them from a broker outage.
 var ErrProviderDown = errors.New("is down or cannot be reached")
 
-// ErrInterrupted is the cause of a context that Ctrl-C ended.
+// ErrInterrupted is the cancellation cause of a command's context after Ctrl-C.
 var ErrInterrupted = errors.New("interrupted")
 
-// Interrupted is the error of a command that Ctrl-C ended; While is what it gave up.
+// Interrupted is the error of a command that Ctrl-C stopped. While is the error of the operation that was in progress.
 type Interrupted struct{ While error }
 
 func (e *Interrupted) Error() string { return ErrInterrupted.Error() }
@@ -96,7 +98,7 @@ func (e *CommandFailed) Error() string {
 	return fmt.Sprintf("%s failed with exit code %d", e.Name, e.Code)
 }
 
-// ExitCode returns what the program exits with.
+// ExitCode returns the program's exit code for err.
 func ExitCode(err error) int {
 	var (
 		interrupted *Interrupted
@@ -121,7 +123,8 @@ func ExitCode(err error) int {
 	return exitError
 }
 
-// Cause returns the error to show: a key that did not sign is no broker that did not answer.
+// Cause returns the error to show to the user. If the ssh-agent refused to sign, it returns that refusal, which would
+// otherwise look like an unreachable broker.
 func Cause(err error) error {
 	var refused *keys.AgentRefusal
 	if errors.As(err, &refused) {
@@ -135,6 +138,7 @@ func (e *Env) ShowError(err error) {
 	if err == nil || errors.Is(err, ErrNo) {
 		return
 	}
+
 	for _, one := range separate(err) {
 		e.Term.Warn("%s %s", term.Bad("pim-ssh:"), one)
 	}
@@ -144,6 +148,7 @@ func (e *Env) ShowError(err error) {
 	if hint := hintOf(err); hint != "" {
 		e.Term.Warn("  try: %s", hint)
 	}
+
 	ofProvider := errors.Is(err, idtoken.ErrNoKey) || errors.Is(err, ErrProviderDown) || errors.Is(err, api.ErrProvider)
 	if broker.KindOf(err) == broker.Unavailable && !errors.As(err, new(*Interrupted)) && !ofProvider &&
 		!errors.Is(err, api.ErrNewBrokerDown) {
@@ -152,7 +157,7 @@ func (e *Env) ShowError(err error) {
 	e.showSigner(err)
 }
 
-// showWayIn says how to enter a host while no broker answers, by the policy that was seen last.
+// showWayIn explains how to get emergency access to a host while no broker answers, according to the saved policy.
 func (e *Env) showWayIn() {
 	c, err := e.Offline()
 	if err != nil {
@@ -168,7 +173,7 @@ func (e *Env) showWayIn() {
 	e.Term.Warn("  if the brokers have moved or are lost, see /usr/share/doc/pim-ssh/packaging/doc/operate/broker-changes.md")
 }
 
-// separate splits joined errors, for a line each. A policy file's mistakes come together.
+// separate splits joined errors, or a policy file's list of errors, so that each can be printed on its own line.
 func separate(err error) []error {
 	var mistakes policyfile.Errors
 	if errors.As(err, &mistakes) {
@@ -184,8 +189,8 @@ func separate(err error) []error {
 	return []error{err}
 }
 
-// currentSpelling replaces the commands that help no longer shows. Brokers still send them, because older clients have no
-// others, and because their hints are part of the audit log.
+// currentSpelling rewrites old command names in hints to those that help shows. Brokers still send the old names,
+// because older clients know no others, and because the hints are part of the audit log.
 var currentSpelling = strings.NewReplacer(
 	"pim-ssh account join ", "pim-ssh login --no-sso ",
 	"pim-ssh withdraw ID, or pim-ssh return ID", "pim-ssh cancel ID",

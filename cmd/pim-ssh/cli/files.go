@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/backoff"
 )
 
-// WriteFile replaces a file whole or not at all. It makes the directory if need be.
+// WriteFile replaces a file atomically, creating its directory if necessary.
 func WriteFile(path string, data []byte, mode fs.FileMode) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err

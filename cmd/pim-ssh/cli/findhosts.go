@@ -17,25 +17,25 @@ import (
 // FewHosts is how many hosts a command fetches if it shows only the first ones and counts the rest.
 const FewHosts = 5
 
-// Hosts returns all verified hosts, which is slow in a large fleet. A web page may share them with others, so the caller
-// must not change the map.
+// Hosts returns all verified hosts, which is slow in a large fleet. The web UI may share the map between callers, so
+// the caller must not change it.
 func (c *Connection) Hosts(ctx context.Context) (map[statement.HostName]client.Host, error) {
 	return reader.VerifiedHosts(ctx, c.Client)
 }
 
-// HostsNamed returns those of some hosts that are enrolled and verify.
+// HostsNamed returns the named hosts, leaving out any that are not enrolled or fail verification.
 func (c *Connection) HostsNamed(ctx context.Context, names ...statement.HostName) (map[statement.HostName]client.Host, error) {
 	found, err := c.FindHosts(ctx, api.HostsNamed(names...))
 	return found.Hosts, err
 }
 
-// LearnHosts updates the hosts and keys that ssh is told of.
+// LearnHosts refreshes the saved hosts and host keys that pim-ssh gives to ssh.
 func (c *Connection) LearnHosts(ctx context.Context) {
-	_, _ = c.HostsNamed(ctx) // the caller has its own reads, which report a broker's or a key's fault
+	_, _ = c.HostsNamed(ctx) // the caller's own API calls will report any problem with a broker or key
 }
 
-// HostsUnder returns those hosts of a grant that match a filter, sorted, and how many more the brokers count past the
-// filter's limit. For a grant by label it asks the brokers, and without them returns the saved hosts.
+// HostsUnder returns the sorted names of a grant's hosts that match filter, and the number of further matches beyond
+// the filter's limit. For a grant by label it asks the brokers, and falls back to the saved hosts if that fails.
 func (c *Connection) HostsUnder(ctx context.Context, g broker.Grant, filter api.HostFilter) (names []statement.HostName, more int) {
 	if g.HasOpenHosts() {
 		found, err := c.FindHosts(ctx, filter.Under(g))
@@ -67,13 +67,14 @@ func (e *Env) SavedHostNames(prefix string) (names []string) {
 	return names
 }
 
-// SimilarHosts returns the names from which to suggest one for an unknown host.
+// SimilarHosts returns the candidates for a "did you mean" suggestion for an unknown host name.
 func (c *Connection) SimilarHosts(ctx context.Context, typed string) []string {
 	withDomain, _ := c.HostWords(ctx, api.HostFilter{}, typed+".")
 	return append(withDomain, c.SavedHostNames("")...)
 }
 
-// IsLargeFleet reports whether the brokers last had so many hosts that this computer may have saved only some.
+// IsLargeFleet reports whether the fleet, when last seen, was so large that this computer may have saved only some of
+// its hosts.
 func (e *Env) IsLargeFleet() bool {
 	dir, err := e.StateDir()
 	return err == nil && hoststore.ReadProgress(dir).IsLarge
@@ -113,13 +114,15 @@ func (c *Connection) savedHostWords(filter api.HostFilter, prefix string) (names
 	return slices.DeleteFunc(names, differs), slices.DeleteFunc(slices.Sorted(maps.Keys(seen)), differs)
 }
 
-// fetchHostWords passes on only well-formed names and labels, because a shell inserts them into the command line.
+// fetchHostWords asks a broker for completions. It keeps only well-formed names and labels, because the shell inserts
+// them into the command line.
 func (c *Connection) fetchHostWords(ctx context.Context, filter api.HostFilter, prefix string) (names, labels []string, err error) {
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	answer, err := brokers.SearchHosts(ctx, api.HostSearch{Filter: filter, Complete: &prefix})
+
 	for _, word := range slices.Compact(slices.Sorted(slices.Values(answer.Words))) {
 		key, value, _ := strings.Cut(word, "=")
 		_, notName := statement.ParseHostName(word)

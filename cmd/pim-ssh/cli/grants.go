@@ -23,16 +23,19 @@ func (c *Connection) SeesEverything() bool {
 	return c.Oversees() || c.Policy().MayBe(statement.Operator, c.Person())
 }
 
-// PrintEnded names the grants that a change has ended, given those from before it, and returns those that continue.
+// PrintEnded prints the grants that a change has ended, by comparing the current grants with before. It returns the
+// current grants.
 func (c *Connection) PrintEnded(ctx context.Context, before []api.GrantView) []api.GrantView {
 	now, err := c.UnverifiedGrants(ctx)
 	if err != nil {
 		return nil // for example, the user has blocked their own key
 	}
+
 	continues := map[broker.GrantID]bool{}
 	for _, g := range now {
 		continues[g.ID] = true
 	}
+
 	var until statement.Time
 	for _, g := range before {
 		if continues[g.ID] || g.Until <= c.Clock() {
@@ -43,14 +46,15 @@ func (c *Connection) PrintEnded(ctx context.Context, before []api.GrantView) []a
 			until = max(until, g.Until)
 		}
 	}
+
 	if until != 0 {
 		c.Term.Warn("on a host that is offline, sessions can continue until %s; to check: pim-ssh access list", c.Instant(until))
 	}
 	return now
 }
 
-// CouldHonour reports whether a host has a grant, or would still have it if it were cut off. host is zero if the name
-// is not enrolled.
+// CouldHonour reports whether a grant applies to a host, or could still apply there if the host were offline and had
+// missed later policy revisions. host is the zero value if name is not enrolled.
 func (c *Connection) CouldHonour(view api.GrantView, name statement.HostName, host client.Host) bool {
 	token := summary.Body[statement.HostToken](host.Enrolment.Token)
 	token.Name = name

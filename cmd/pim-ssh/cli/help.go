@@ -26,6 +26,7 @@ func Help(cmd *cobra.Command, columns int) string {
 	if !cmd.HasParent() {
 		return term.Wrap(cmd.Long, columns, "  ") + "\n"
 	}
+
 	var b strings.Builder
 	section := func(title, body string) {
 		body = strings.TrimRightFunc(body, unicode.IsSpace)
@@ -33,11 +34,13 @@ func Help(cmd *cobra.Command, columns int) string {
 			fmt.Fprintf(&b, "\n%s:\n%s\n", title, body)
 		}
 	}
+
 	about := strings.TrimSpace(strings.ToUpper(cmd.Short[:1]) + cmd.Short[1:] + ".\n\n" + cmd.Long)
 	if columns > 0 {
 		about = term.Wrap(breakInParagraph().ReplaceAllString(about, "$1 $2"), columns, "")
 	}
 	b.WriteString(about + "\n")
+
 	section("Usage", usageLines(cmd))
 	if len(cmd.Aliases) > 0 {
 		section("Aliases", "  "+cmd.NameAndAliases())
@@ -70,7 +73,7 @@ func commandLines(cmd *cobra.Command) string {
 	return b.String()
 }
 
-// ownFlags are all flags of a command but the global ones and --help.
+// ownFlags returns a command's flags, except for the global flags and --help.
 func ownFlags(cmd *cobra.Command) *pflag.FlagSet { return flagsOf(cmd, false) }
 
 func globalFlags(cmd *cobra.Command) *pflag.FlagSet { return flagsOf(cmd, true) }
@@ -87,7 +90,7 @@ func flagsOf(cmd *cobra.Command, global bool) *pflag.FlagSet {
 	return chosen
 }
 
-// describeHelp completes the help command that cobra adds, and makes it refuse an unknown topic.
+// describeHelp replaces the texts of cobra's built-in help command, and makes it reject an unknown topic.
 func describeHelp(cmd *cobra.Command) {
 	cmd.Use = "help [COMMAND…]"
 	cmd.Short = "show the help of a command"

@@ -22,6 +22,7 @@ func (e *Env) CheckOwnHome() error {
 	if owner == "0" {
 		return nil
 	}
+
 	account, err := user.LookupId(owner) // may not find the users of a directory service
 	isOwnersHome := owner == e.Getenv("SUDO_UID") || (err == nil && account.HomeDir == home)
 	if !isOwnersHome {
@@ -34,7 +35,8 @@ func (e *Env) CheckOwnHome() error {
 // setupCommands write to ~/.ssh, or depend on the user's own runtime directory. Root cannot run them for another user.
 var setupCommands = []string{"init", "join", "login", "logout", "setup", "match", "policy require-mfa"}
 
-// checkMayUse lets root use a directory in another user's home only if it is there already.
+// checkMayUse lets root use a directory in another user's home only if the directory already exists, is not root's, and
+// the command is not one of setupCommands.
 func (e *Env) checkMayUse(dir string) error {
 	refusal := e.CheckOwnHome()
 	if refusal != nil && ownerOf(dir) != 0 && !slices.Contains(setupCommands, strings.TrimPrefix(e.Command, "account ")) {
@@ -51,10 +53,11 @@ func (e *Env) KeepOwner() {
 	}
 }
 
-// handOver gives a file, and any new directories above it, to the owner of the configuration directory or of the
-// state directory that it is in. That may be another profile's, because reading a profile can repair it.
+// handOver changes the owner of a file, and of any new directories above it, to the owner of the configuration or state
+// directory that contains it. The state directory may belong to another profile, because reading a profile can also
+// repair its files.
 func (e *Env) handOver(path string) {
-	config, _ := e.ConfigDir() // nothing is saved in a directory that is refused
+	config, _ := e.ConfigDir() // if this fails, nothing is saved in that directory anyway
 	for dir := filepath.Dir(path); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		isState := strings.HasPrefix(filepath.Base(dir), programDir) && ownerOf(dir+"/chain") != 0
 		if isState || dir == config {

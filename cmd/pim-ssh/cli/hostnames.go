@@ -12,13 +12,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// FindHost returns the host that ssh means by a name or an address. A name counts before an address. Of several hosts with
-// one address it returns the newest, because an address passes from a dead machine to a new one.
+// FindHost returns the host with the given name or, failing that, the given address. If several hosts have the address,
+// it returns the newest, because new machines reuse the addresses of retired ones.
 func FindHost(hosts map[statement.HostName]client.Host, asked string) (client.Host, error) {
 	normal := hostaddr.Normalize(asked)
 	if host, named := hosts[statement.HostName(normal)]; named {
 		return host, nil
 	}
+
 	newestFirst := slices.SortedFunc(maps.Values(hosts), func(a, b client.Host) int {
 		return cmp.Or(cmp.Compare(b.Token.Created, a.Token.Created), cmp.Compare(a.Token.Name, b.Token.Name))
 	})
@@ -26,7 +27,7 @@ func FindHost(hosts map[statement.HostName]client.Host, asked string) (client.Ho
 		return host.Token.Pool == "" && slices.ContainsFunc(host.Token.Addresses,
 			func(address string) bool { return hostaddr.Normalize(address) == normal })
 	}
-	answers := func(host client.Host) bool { return host.AnswersTo(asked) } // also on another port
+	answers := func(host client.Host) bool { return host.AnswersTo(asked) } // also matches on another port
 	for _, fits := range []func(client.Host) bool{hasAddress, answers} {
 		if at := slices.IndexFunc(newestFirst, fits); at >= 0 {
 			return newestFirst[at], nil
@@ -40,7 +41,8 @@ func NotEnrolled(asked string, known []string) error {
 	return Missing("pim-ssh roles", "no host %s is enrolled%s", asked, DidYouMean(asked, known))
 }
 
-// HostAddress returns where ssh dials: the host's name when the token lists it, else the token's first address.
+// HostAddress returns the address that ssh connects to: the host's name if its enrolment token lists that as an
+// address, and otherwise the token's first address.
 func HostAddress(of client.Host) (host, port string) {
 	if slices.Contains(of.Token.Addresses, string(of.Token.Name)) {
 		return string(of.Token.Name), ""
@@ -48,7 +50,7 @@ func HostAddress(of client.Host) (host, port string) {
 	return hostaddr.Split(of.Token.Addresses[0])
 }
 
-// KeepPort gives an address that was typed without a port the one that all listed addresses have.
+// KeepPort adds a port to a typed address that has none, if all the listed addresses use the same port.
 func KeepPort(typed string, listed []string) string {
 	var ports []string
 	for _, address := range listed {

@@ -12,8 +12,8 @@ import (
 // maxLinesInput is the limit for standard input, in bytes.
 const maxLinesInput = 16 << 10
 
-// ReadLines parses arguments that are lines of one kind, or "-" for those on standard input. It accepts an expired line,
-// because a command that is repeated may have used it in time.
+// ReadLines parses join codes of one kind from args, or from standard input if args is "-". It accepts an expired code,
+// because an earlier run of the same command may have used it before it expired.
 func ReadLines(args []string, kind invite.Kind) ([]invite.Line, error) {
 	if slices.Equal(args, []string{"-"}) {
 		data, err := bounded.Read(os.Stdin, maxLinesInput)
@@ -22,6 +22,7 @@ func ReadLines(args []string, kind invite.Kind) ([]invite.Line, error) {
 		}
 		args = []string{string(data)}
 	}
+
 	var lines []invite.Line
 	for _, text := range splitLines(invite.Words(strings.Join(args, " "))) {
 		line, err := invite.Parse(text)
@@ -36,11 +37,13 @@ func ReadLines(args []string, kind invite.Kind) ([]invite.Line, error) {
 	return lines, nil
 }
 
-// maxPromptLength tells the words of a prompt or a command from a line that has lost its beginning.
+// maxPromptLength is the length from which a word is treated as a join code that has lost its beginning, and not as
+// part of a pasted prompt or command.
 const maxPromptLength = 40
 
-// splitLines returns at least one text, each of which should be a line. It joins the parts of a line that mail or a
-// terminal has wrapped, and drops a prompt or command such as "$ pim-ssh init" that was copied with it, but no flag.
+// splitLines groups words into candidate join codes, and always returns at least one. It rejoins a code that email or a
+// terminal has wrapped. It drops a prompt or command that was pasted with the code, such as "$ pim-ssh init", but never
+// drops a flag.
 func splitLines(words []string) []string {
 	var texts []string
 	text := ""
@@ -54,6 +57,7 @@ func splitLines(words []string) []string {
 			text = ""
 		}
 	}
+
 	if text != "" || texts == nil {
 		texts = append(texts, text)
 	}

@@ -26,7 +26,7 @@ const (
 	JSON Format = "json"
 )
 
-// formatNames are words that users give to -o in other programs. Nobody means a file by them.
+// formatNames are formats that other programs accept for -o. A user who types one of them does not mean a file name.
 var formatNames = []string{"csv", "html", "json", "jsonl", "markdown", "md", "ndjson", "ocsf", "pdf", "table", "text", "toml",
 	"tsv", "txt", "wide", "xml", "yaml", "yml"}
 
@@ -42,8 +42,8 @@ func FormatFlags(flags *pflag.FlagSet, env *Env) {
 	flags.VarP(OutputFlag{Format: &env.Format}, "output", "o", "the format of results")
 }
 
-// OutFlag adds --out to a command that writes a file. The usage names its argument, as in "write the token to `FILE`".
-// There -o takes a file name too, as it always has.
+// OutFlag adds --out to a command that writes a file. usage names the flag's argument, as in "write the token to
+// `FILE`". For backward compatibility, -o also accepts a file name on such a command.
 func OutFlag(cmd *cobra.Command, env *Env, file *string, usage string) {
 	cmd.Flags().StringVar(file, "out", *file, usage)
 	cmd.Flags().VarP(OutputFlag{Format: &env.Format, File: file}, "output", "o", "the same as --out; -o json is the same as --json")
@@ -65,8 +65,8 @@ func RedirectFlag(cmd *cobra.Command, env *Env) {
 // privateKey matches the private keys of ssh, TLS and age.
 var privateKey = text.LazyRegexp(`(?m)^(-----BEGIN [A-Z ]*PRIVATE KEY-----|AGE-SECRET-KEY-|AGE-PLUGIN-)`)
 
-// CheckOut refuses an --out that names a private key. It may be the only copy, and commands that take one also take
-// --out.
+// CheckOut returns an error if --out would overwrite a private key, which may be the only copy. The mistake is easy to
+// make, because commands that take a key file also take --out.
 func CheckOut(cmd *cobra.Command) error {
 	const longestKeyFile = 64 << 10
 	out := cmd.Flags().Lookup("out")
@@ -87,12 +87,14 @@ func (e *Env) redirect(path string, run func() error) error {
 	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
 		return Invalid("leave out --out, and redirect the output with >", "%s is not a regular file", path)
 	}
+
 	file, err := os.CreateTemp(filepath.Dir(path), ".pim-ssh-*")
 	if err != nil {
 		return Invalid("choose a directory that you can write to", "cannot write %s: %v", path, errors.Unwrap(err))
 	}
-	defer os.Remove(file.Name()) // it is gone after the rename
+	defer os.Remove(file.Name()) // has no effect after a successful rename
 	defer file.Close()
+
 	stdout := e.Stdout
 	defer func() {
 		e.Stdout = stdout
@@ -103,6 +105,7 @@ func (e *Env) redirect(path string, run func() error) error {
 	if err := run(); err != nil {
 		return err
 	}
+
 	if err := errors.Join(e.Results.Err(), file.Sync(), file.Close()); err != nil {
 		return fmt.Errorf("writing %s: %w", path, err)
 	}
@@ -112,7 +115,7 @@ func (e *Env) redirect(path string, run func() error) error {
 // OutputFlag is -o: a format for every command, and also a file name for the commands that write a file.
 type OutputFlag struct {
 	Format *Format
-	File   *string // nil: the command writes no file
+	File   *string // nil if the command writes no file
 }
 
 // Set takes json and text as formats. It takes anything else as a file name, unless it looks like another format.
@@ -130,7 +133,7 @@ func (o OutputFlag) Set(text string) error {
 	return nil
 }
 
-// String returns the default, which --out shows instead.
+// String returns "", so that help shows the default only under --out.
 func (o OutputFlag) String() string { return "" }
 
 // Type names the value in help texts.

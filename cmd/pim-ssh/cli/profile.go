@@ -19,8 +19,8 @@ const (
 	DefaultProfile = "default"
 )
 
-// profileName needs no quotes in a shell or in ssh_config, and is short enough for the path of a socket. It is in lower
-// case, because macOS and Windows ignore the case of a folder's name.
+// profileName matches valid profile names. They need no quotes in a shell or in ssh_config, and are short enough for a
+// socket's path. They are lower case, because folder names on macOS and Windows are case-insensitive.
 var profileName = text.LazyRegexp(`^[a-z0-9][a-z0-9_-]{0,15}$`)
 
 // ProfileFlag adds --profile, which every command takes.
@@ -36,7 +36,7 @@ func ProfileFlag(root *cobra.Command, env *Env) {
 // ProfileName returns the name of the profile in use.
 func (e *Env) ProfileName() string { return cmp.Or(e.Profile, DefaultProfile) }
 
-// CheckProfile refuses a name that no profile can have.
+// CheckProfile returns an error if the profile name is not valid.
 func (e *Env) CheckProfile() error {
 	if e.Profile != "" && !profileName().MatchString(e.Profile) {
 		return Usage(e.profileHint(), "%q is not a profile name: use up to 16 lower-case letters, digits, - and _", e.Profile)
@@ -55,8 +55,8 @@ func (e *Env) profileHint() string {
 	return "choose one with --profile NAME; this computer has: " + cmp.Or(strings.Join(e.Profiles(), ", "), "none")
 }
 
-// profileDir returns the profile's counterpart of a directory of the default profile. It is beside that one, so that
-// each can be moved or deleted alone.
+// profileDir maps one of the default profile's directories to the current profile's. The two are siblings, so that each
+// can be moved or deleted on its own.
 func (e *Env) profileDir(dir string) string {
 	if e.ProfileName() == DefaultProfile {
 		return dir
@@ -70,7 +70,7 @@ func (e *Env) Profiles() (names []string) {
 	if err != nil {
 		return nil
 	}
-	entries, _ := os.ReadDir(filepath.Dir(state)) // there are none before the first join
+	entries, _ := os.ReadDir(filepath.Dir(state)) // the directory may not exist before the first join
 	for _, entry := range entries {
 		name, isNamed := strings.CutPrefix(entry.Name(), programDir+"-")
 		if entry.Name() == programDir {
@@ -82,15 +82,16 @@ func (e *Env) Profiles() (names []string) {
 	return names
 }
 
-// commandStart leaves out pim-ssh sudo, which runs on a host. It includes the older spellings that brokers send. It also
-// matches quoted text and reasons, which are users' words.
+// commandStart matches the start of a pim-ssh command in a message, including the older names that brokers send. It
+// leaves out pim-ssh sudo, which runs on a host. It also matches quoted text and reasons, so that InProfile can skip
+// what users wrote.
 var commandStart = text.LazyRegexp(`"(\\.|[^"\\])*"|--why '[^']*'|` +
 	`\bpim-ssh (access|account|alerts|approve|audit|block|breakglass|cancel|cluster|` +
 	`confirm|deny|doctor|explain|extend|host|inbox|init|login|policy|request|revoke|roles|show|status|unblock|user|web|` +
 	`cert|join|key|notify|renew|return|review|setup|subject|totp|whoami|withdraw)\b`)
 
-// InProfile adds --profile to the commands in a text. It does so even if the variable chose the profile, because that
-// may have been set for one command only.
+// InProfile adds --profile to the pim-ssh commands in a message. It does so even if PIM_SSH_PROFILE chose the profile,
+// because the variable may have been set for one command only.
 func (e *Env) InProfile(message string) string {
 	if e.Profile == "" || e.CheckProfile() != nil {
 		return message

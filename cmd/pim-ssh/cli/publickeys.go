@@ -11,14 +11,15 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// PublicKeys reads an argument that is a file of public keys, or the line of one. All must be usable.
+// PublicKeys reads the keys in an argument, which is either a file of public keys or a literal public key. It returns
+// an error if any key is unusable.
 func PublicKeys(argument string) ([]policyfile.PublicKey, error) {
 	var unusable error
 	keys, err := readKeys(argument, func(err error) { unusable = Invalid("remove that line", "%s: %v", argument, err) })
 	return keys, cmp.Or(err, unusable)
 }
 
-// UsableKeys is PublicKeys, but only warns of the keys that a policy cannot use.
+// UsableKeys is like PublicKeys, but skips keys that a policy cannot use, with a warning.
 func (e *Env) UsableKeys(argument string) ([]policyfile.PublicKey, error) {
 	if strings.HasPrefix(argument, "https://") {
 		return nil, Usage("download it with curl, and give the file", "%s is not a file", argument)
@@ -39,7 +40,7 @@ func readKeys(argument string, skip func(error)) ([]policyfile.PublicKey, error)
 		argument = "standard input"
 		data, err = bounded.Read(os.Stdin, bounded.MaxFile)
 	}
-	if err != nil && strings.Contains(argument, "AAAA") { // the base64 of every key begins so
+	if err != nil && strings.Contains(argument, "AAAA") { // a literal key: every key's base64 begins with AAAA
 		data = []byte(argument)
 		argument = "the key"
 		err = nil
@@ -47,6 +48,7 @@ func readKeys(argument string, skip func(error)) ([]policyfile.PublicKey, error)
 	if err != nil {
 		return nil, Invalid(hint, "%v", err)
 	}
+
 	keys, err := policyfile.ReadKeys(data, skip)
 	if err != nil {
 		return nil, Invalid(hint, "%s: %v", argument, err)
@@ -54,9 +56,10 @@ func readKeys(argument string, skip func(error)) ([]policyfile.PublicKey, error)
 	return keys, nil
 }
 
-// KeyNamed matches the keys that an argument names: by a fingerprint, a passkey's line, or as for PublicKeys.
+// KeyNamed returns a function that matches the keys that an argument names. The argument may be a fingerprint, a
+// passkey, or anything that PublicKeys accepts.
 func KeyNamed(argument string) func(statement.Key) bool {
-	keys, _ := PublicKeys(argument) // none for a fingerprint
+	keys, _ := PublicKeys(argument) // returns no keys for a fingerprint
 	if passkey, err := policyfile.ParsePasskey(argument); err == nil {
 		keys = append(keys, passkey)
 	}

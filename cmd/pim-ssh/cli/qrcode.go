@@ -6,12 +6,13 @@ import (
 	"github.com/boombuler/barcode/qr"
 )
 
-// QRCode draws a text as rows of squares: true is dark.
+// QRCode encodes text as a QR code, and returns its rows of squares, where true is dark.
 func QRCode(text string, level qr.ErrorCorrectionLevel) ([][]bool, error) {
 	code, err := qr.Encode(text, level, qr.Auto)
 	if err != nil {
 		return nil, fmt.Errorf("drawing the QR code: %w", err)
 	}
+
 	side := code.Bounds().Dx()
 	dark := make([][]bool, side)
 	for row := range dark {

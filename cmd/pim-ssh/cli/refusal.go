@@ -12,8 +12,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Refusal is the last command that was refused, for pim-ssh explain. Of what was typed it has only the command's
-// subject: no reason and no code.
+// Refusal describes the last command that was refused, for pim-ssh explain. It stores only the command's name and first
+// argument, never a reason or a code.
 type Refusal struct {
 	At      statement.Time `json:"at"`
 	Command string         `json:"command"`
@@ -25,8 +25,8 @@ type Refusal struct {
 
 const refusalFile = "refusal"
 
-// SaveRefusal keeps a refusal, when this account has joined a deployment. It prints nothing when it cannot: explain is
-// a convenience.
+// SaveRefusal saves err for pim-ssh explain, if it is a refusal and the user has joined a deployment. It fails
+// silently, because explain is only a convenience.
 func (e *Env) SaveRefusal(err error) {
 	var refused *broker.Error
 	if !errors.As(err, &refused) || e.Command == "" || e.Command == "explain" {
@@ -37,6 +37,7 @@ func (e *Env) SaveRefusal(err error) {
 	default:
 		return
 	}
+
 	data, err := json.Marshal(Refusal{
 		At: e.Clock(), Command: e.Command, About: e.Subject, Kind: refused.Kind, Message: err.Error(),
 		Hint: Hint(refused),
@@ -50,12 +51,13 @@ func (e *Env) SaveRefusal(err error) {
 	}
 }
 
-// LastRefusal returns what SaveRefusal kept.
+// LastRefusal returns the refusal that SaveRefusal saved last.
 func (e *Env) LastRefusal() (Refusal, error) {
 	state, err := e.StateDir()
 	if err != nil {
 		return Refusal{}, err
 	}
+
 	data, err := os.ReadFile(filepath.Join(state, refusalFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return Refusal{}, Missing("pim-ssh explain ROLE", "no command has been refused on this computer yet")
@@ -63,6 +65,7 @@ func (e *Env) LastRefusal() (Refusal, error) {
 	if err != nil {
 		return Refusal{}, err
 	}
+
 	var last Refusal
 	if err := statement.DecodeStrict(data, &last); err != nil {
 		return Refusal{}, Invalid("pim-ssh explain ROLE", "%s: %v", filepath.Join(state, refusalFile), err)

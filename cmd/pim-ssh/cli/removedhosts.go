@@ -29,7 +29,8 @@ func (e *Env) RemovalText(name statement.HostName, host hoststore.Former) string
 	return fmt.Sprintf("host %s was removed by %s at %s: %q", name, host.By, e.Instant(host.At), host.Why)
 }
 
-// CheckNotRemoved explains a host that is not enrolled, if an operator removed it.
+// CheckNotRemoved returns an error that describes the removal, if an operator removed the host. Call it for a host that
+// is not enrolled.
 func (c *Connection) CheckNotRemoved(asked string) error {
 	name := statement.HostName(hostaddr.Normalize(asked))
 	host, removed := c.RemovedHosts()[name]

@@ -11,11 +11,11 @@ import (
 	"pim-ssh/broker/invite"
 )
 
-// SavedLines are the lines of one kind that host add has printed, by the name of their host or pool. They let a repeated
-// command print the same line, and tell ssh which hosts are about to join. Only the user can read them.
+// SavedLines stores the join codes of one kind that host add has printed, by host or pool name. They let a repeated
+// command print the same code, and tell ssh which hosts are about to join. Only the user can read the files.
 type SavedLines struct{ dir string }
 
-// SavedLines returns the saved lines for hosts, or for pools.
+// SavedLines returns the store of join codes for hosts or for pools.
 func (e *Env) SavedLines(kind invite.Kind) (SavedLines, error) {
 	state, err := e.StateDir()
 	if err != nil {
@@ -24,38 +24,39 @@ func (e *Env) SavedLines(kind invite.Kind) (SavedLines, error) {
 	return SavedLines{filepath.Join(state, string(kind)+"-lines")}, nil
 }
 
-// AddressKey returns a further name for a host's line, because ssh has replaced an alias with its address by the time it
-// runs pim-ssh. It is still an address, but never the name of a host.
+// AddressKey returns a second name under which a host's join code is saved. It is needed because ssh has already
+// replaced an alias with its address when it runs pim-ssh. The result is still an address, and can never collide with a
+// host name.
 func AddressKey(address string) string {
 	host, port := hostaddr.Split(address)
 	return "[" + host + "]:" + port
 }
 
-// path replaces the colons of an address, which Windows does not allow in a file's name.
+// path returns the file for a name. It replaces colons, which Windows does not allow in file names.
 func (s SavedLines) path(name string) string {
 	return filepath.Join(s.dir, strings.ReplaceAll(name, ":", "+"))
 }
 
-// Load returns the line that was saved under a name. A damaged file counts as none.
+// Load returns the join code saved under a name. It treats a damaged file as missing.
 func (s SavedLines) Load(name string) (invite.Line, bool) {
 	data, _ := os.ReadFile(s.path(name))
 	line, err := invite.Parse(string(data))
 	return line, err == nil
 }
 
-// Save saves a line under a name.
+// Save saves a join code under a name.
 func (s SavedLines) Save(name string, line invite.Line) error {
 	return WriteFile(s.path(name), []byte(line.Text()+"\n"), 0o600)
 }
 
-// Forget deletes a line that has been used or has expired.
+// Forget deletes a join code that has been used or has expired.
 func (s SavedLines) Forget(name string) {
-	_ = atomicfile.RemoveNoSync(s.path(name)) // such a line opens nothing
+	_ = atomicfile.RemoveNoSync(s.path(name)) // a used or expired code is harmless if it stays
 }
 
-// Names returns the names under which lines are saved.
+// Names returns the names under which join codes are saved.
 func (s SavedLines) Names() (names []string) {
-	files, _ := os.ReadDir(s.dir) // missing before the first line
+	files, _ := os.ReadDir(s.dir) // the directory does not exist until the first code is saved
 	for _, file := range files {
 		if !atomicfile.IsTemporary(file.Name()) {
 			names = append(names, strings.ReplaceAll(file.Name(), "+", ":"))
@@ -64,7 +65,7 @@ func (s SavedLines) Names() (names []string) {
 	return names
 }
 
-// ChangedAt returns when Names may have changed last; zero before the first line.
+// ChangedAt returns the last time that the result of Names may have changed, or zero if no code was ever saved.
 func (s SavedLines) ChangedAt() time.Time {
 	info, err := os.Stat(s.dir)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Scope returns where a request or grant applies: its hosts, or without any its labels.
+// Scope returns where a request or grant applies: its hosts, or its labels if it names no hosts.
 func Scope(hosts []statement.HostName, labels map[string]string) string {
 	return List(summary.Where(hosts, labels))
 }

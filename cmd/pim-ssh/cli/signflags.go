@@ -43,8 +43,9 @@ func (f *EditFlags) Add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.Path, "policy", "", PolicyUsage)
 }
 
-// TakeOwnKey is for commands whose repeatable --key names other people's keys. A key cannot have two owners, so one that
-// the policy lists for this user can only be meant to sign the revision. It returns the other names.
+// TakeOwnKey is for commands whose repeatable --key flag names other users' keys. If one of the names is the user's own
+// key, it becomes the signing key: a key cannot have two owners, so it can have no other purpose. TakeOwnKey returns
+// the remaining names.
 func (c *Connection) TakeOwnKey(ctx context.Context, names []string) (others []string) {
 	own := c.Policy().People[c.Person()].Keys
 	for _, name := range names {

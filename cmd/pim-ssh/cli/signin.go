@@ -11,7 +11,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Join opens the deployment in the text of a signed policy file. It saves nothing until Pin is called.
+// Join opens the deployment defined by data, the content of a signed policy file. It saves nothing until Pin is called.
 func (e *Env) Join(settings Settings, data []byte) (*Connection, error) {
 	config, err := e.ClientConfig(settings)
 	if err != nil {
@@ -24,27 +24,29 @@ func (e *Env) Join(settings Settings, data []byte) (*Connection, error) {
 	return e.connection(c, settings), nil
 }
 
-// FinishSignIn verifies a sign-in and saves it, with the deployment. This connection and later ones then work as whoever
-// it names.
+// FinishSignIn verifies an SSO login, and saves it together with the deployment. This connection and later ones then
+// act as the user who logged in.
 func (c *Connection) FinishSignIn(ctx context.Context, s client.SignIn) (*policy.SignIn, error) {
 	s.KeyName = cmp.Or(s.KeyName, s.Key.Fingerprint())
 	says, err := c.UseSignIn(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	if says.Listed && c.Settings.Person != says.Person { // that key goes on working when the sign-in is over
+	// Save the key: the policy lists it, so it still works after the SSO session expires.
+	if says.Listed && c.Settings.Person != says.Person {
 		c.Settings = Settings{Person: says.Person, Key: s.KeyName}
 	}
 	return says, errors.Join(c.Pin(), c.SaveSignIn(), c.WriteSettings(c.Settings))
 }
 
-// MaySignIn reports whether a command may run the sign-in itself: somebody is there to go through it.
+// MaySignIn reports whether a command may start an SSO login by itself, which requires an interactive user.
 func (c *Connection) MaySignIn() bool {
 	s := c.SignedIn()
 	return c.Env.SignIn != nil && !c.NoInput && term.IsTerminal(c.Stderr) && (s == nil || !s.Machine)
 }
 
-// WithSignIn returns what check returns. If a new sign-in would mend that and MaySignIn, it runs one and checks again.
+// WithSignIn runs check. If a new SSO login would fix its error and MaySignIn allows one, it logs the user in and runs
+// check again.
 func (c *Connection) WithSignIn(ctx context.Context, check func() error) error {
 	err := check()
 	var needed *client.SignInError
@@ -58,7 +60,8 @@ func (c *Connection) WithSignIn(ctx context.Context, check func() error) error {
 	return check()
 }
 
-// showSigner adds to a refusal what may be its cause: the person did not act as whom the policy lists.
+// showSigner prints a possible cause of a refusal: the user logged in with SSO but without a key that the policy lists,
+// and so lacks the rights given to them by name.
 func (e *Env) showSigner(err error) {
 	c := e.client
 	kind := broker.KindOf(err)

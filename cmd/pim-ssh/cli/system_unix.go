@@ -17,7 +17,8 @@ func isPrivate(info fs.FileInfo, uid int) bool {
 
 func replaceProcess(path string, argv []string) error { return syscall.Exec(path, argv, os.Environ()) }
 
-// restoreOwner sets the group separately, because any member of the group may do that, and only root may set the owner.
+// restoreOwner gives a file its previous group and owner, as far as permitted. It sets them separately, because any
+// member of the group may set the group, but only root may set the owner.
 func restoreOwner(path string, before fs.FileInfo) {
 	if owner, ok := before.Sys().(*syscall.Stat_t); ok {
 		_ = os.Lchown(path, -1, int(owner.Gid))
@@ -25,7 +26,8 @@ func restoreOwner(path string, before fs.FileInfo) {
 	}
 }
 
-// tryLock locks the directory, because an edit replaces the file.
+// tryLock locks the file's directory without blocking. Locking the file itself would not work, because an edit replaces
+// it.
 func tryLock(path string) (lock *os.File, isBusy bool) {
 	lock, err := os.Open(filepath.Dir(path))
 	if err == nil {
@@ -41,7 +43,8 @@ func ownerOf(path string) int {
 	return int(info.Uid)
 }
 
-// inheritOwner gives each part of a relative path to the owner of dir. It follows no link out of dir.
+// inheritOwner changes the owner of each component of the relative path name to the owner of dir. It does not follow
+// links that lead out of dir.
 func inheritOwner(dir, name string) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 
 const durationHint = "write it like 1h, 90m, 1h30m or 2d"
 
-// ParseDuration reads "1h", "1h30m" or "2d": 1s to 366d in all.
+// ParseDuration parses a duration such as "1h", "1h30m" or "2d". It must be between 1s and 366d.
 func ParseDuration(typed string) (statement.Seconds, error) {
 	d, ok := text.ParseDuration(typed)
 	switch {
@@ -24,11 +24,12 @@ func ParseDuration(typed string) (statement.Seconds, error) {
 	return d, nil
 }
 
-// UTCLayout is the one form of ParseTime that is in UTC without saying so. It is released.
+// UTCLayout is the only format that ParseTime reads as UTC without an explicit zone. That must stay so for backward
+// compatibility.
 const UTCLayout = "2006-01-02 15:04"
 
-// ParseTime reads an instant: RFC 3339, UTCLayout, "+2h" from now, or "15:04" or "sat 15:04" in local time, the next one
-// to come.
+// ParseTime parses a time in RFC 3339 or UTCLayout, or an offset from now such as "+2h". It also accepts "15:04" and
+// "sat 15:04", which mean the next such moment in local time.
 func ParseTime(text string, now time.Time) (statement.Time, error) {
 	if after, relative := strings.CutPrefix(text, "+"); relative {
 		d, err := ParseDuration(after)
@@ -39,6 +40,7 @@ func ParseTime(text string, now time.Time) (statement.Time, error) {
 			return statement.TimeOf(t), nil
 		}
 	}
+
 	space := strings.LastIndex(text, " ")
 	weekday := strings.ToLower(text[:max(space, 0)])
 	clock, err := time.Parse("15:04", text[space+1:])
@@ -60,7 +62,7 @@ func LastContact(at, now statement.Time) string {
 	return "it last reached a broker " + Time(at, now)
 }
 
-// Duration writes a duration as people do: 1h, 1h30m, 45s, 2d.
+// Duration formats a duration, such as 1h, 1h30m, 45s or 2d.
 func Duration(d statement.Seconds) string { return text.Duration(d) }
 
 // RoughDuration is Duration, cut to the two largest units.
@@ -74,10 +76,10 @@ func RoughDuration(d statement.Seconds) string {
 	return Duration(d)
 }
 
-// Ago writes how long before now something happened.
+// Ago formats how long before now t was, such as "3m ago".
 func Ago(t, now statement.Time) string { return RoughDuration(now.Sub(t)) + " ago" }
 
-// Time writes an instant in UTC with its distance from now.
+// Time formats t in UTC, followed by its distance from now.
 func Time(t, now statement.Time) string {
 	switch {
 	case t == 0:
@@ -88,7 +90,8 @@ func Time(t, now statement.Time) string {
 	return fmt.Sprintf("%s (%s ago)", t, RoughDuration(now.Sub(t)))
 }
 
-// Time writes an instant with its distance from now: in local time on a terminal, and in UTC for a pipe or a web page.
+// Time formats t, followed by its distance from now. It uses local time on a terminal, and UTC for a pipe or a web
+// page.
 func (e *Env) Time(t statement.Time) string {
 	if t == 0 || e.Term.Columns() == 0 {
 		return Time(t, e.Clock())
@@ -96,7 +99,7 @@ func (e *Env) Time(t statement.Time) string {
 	return e.Instant(t) + " (" + distance(t, e.Clock(), "in %s") + ")"
 }
 
-// Until is Time for the end of something that is running: on a terminal, "14:05 CET (57m left)".
+// Until is like Time, for an expiry time. On a terminal it returns, for example, "14:05 CET (57m left)".
 func (e *Env) Until(t statement.Time) string {
 	if t == 0 || e.Term.Columns() == 0 {
 		return Time(t, e.Clock())
@@ -104,7 +107,8 @@ func (e *Env) Until(t statement.Time) string {
 	return e.Instant(t) + " (" + distance(t, e.Clock(), "%s left") + ")"
 }
 
-// Instant writes an instant alone: RFC 3339 in UTC for a pipe, and local time on a terminal, with the date unless it is today.
+// Instant formats t without its distance from now. A pipe gets RFC 3339 in UTC. A terminal gets local time, with the
+// date unless it is today.
 func (e *Env) Instant(t statement.Time) string {
 	if e.Term.Columns() == 0 {
 		return t.String()
@@ -117,10 +121,12 @@ func (e *Env) Instant(t statement.Time) string {
 	return local.Format("2006-01-02 15:04 MST")
 }
 
-// utcInstant also matches all that follows the start of a path, because a time in a command must stay as it is.
+// utcInstant matches an RFC 3339 time in UTC. It also matches everything from the start of a path onwards, so that
+// localTimes leaves a time inside a command unchanged.
 var utcInstant = text.LazyRegexp(`/.*|\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)
 
-// localTimes applies Instant to a sentence from code that knows no time zone.
+// localTimes reformats the UTC times in a message with Instant. It is for messages from code that does not know the
+// user's time zone.
 func (e *Env) localTimes(sentence string) string {
 	return utcInstant().ReplaceAllStringFunc(sentence, func(written string) string {
 		if t, err := statement.ParseTime(written); err == nil {
@@ -130,12 +136,12 @@ func (e *Env) localTimes(sentence string) string {
 	})
 }
 
-// TimeCell is an instant in a table: "3m ago" or "in 2h" on a terminal, and inPipe in a pipe.
+// TimeCell returns a table cell for t. It shows "3m ago" or "in 2h" on a terminal, and the text inPipe in a pipe.
 func (e *Env) TimeCell(t statement.Time, inPipe string) term.Cell {
 	return e.timeCell(t, inPipe, "in %s")
 }
 
-// UntilCell is TimeCell for the end of something that is running: "57m left".
+// UntilCell is like TimeCell, for an expiry time: "57m left".
 func (e *Env) UntilCell(t statement.Time, inPipe string) term.Cell {
 	return e.timeCell(t, inPipe, "%s left")
 }
@@ -147,7 +153,7 @@ func (e *Env) timeCell(t statement.Time, inPipe, future string) term.Cell {
 	return term.Cell{Text: inPipe, OnTerminal: distance(t, e.Clock(), future)}
 }
 
-// distance says how far t is from now, without seconds from one minute on.
+// distance says how far t is from now, using the format future if t is later. It omits seconds for a minute or more.
 func distance(t, now statement.Time, future string) string {
 	d := now.Sub(t)
 	format := "%s ago"

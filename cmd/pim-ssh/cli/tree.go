@@ -19,10 +19,11 @@ const onlyGroup = "group"
 // maxSuggestions is how many commands an error suggests.
 const maxSuggestions = 4
 
-// flagSynonyms are older names, and those that users expect from other programs, with the flags that they mean.
+// flagSynonyms maps old flag names, and names that users expect from other programs, to the current names.
 var flagSynonyms = map[string]string{"reason": "why", "duration": "for", "person": "user", "hosts": "host", "new-line": "new-code"}
 
-// guesses are words that users try, and the commands that they mean. Each applies at the top level and after its parents.
+// guesses maps words that users try as commands to the command that they probably mean. Each entry applies at the top
+// level and under the commands in parents.
 var guesses = []struct{ words, parents, meant string }{
 	{"search logs", "audit", "audit list"},
 	{"who active sessions", "access audit host user", "access list"},
@@ -33,7 +34,8 @@ var guesses = []struct{ words, parents, meant string }{
 	{"disable", "account user key subject", "block NAME"},
 }
 
-// Group makes a command that only has subcommands say which ones it has when an unknown one is typed.
+// Group sets up a command that only has subcommands. It prints help when run alone, and suggests alternatives to an
+// unknown subcommand.
 func Group(cmd *cobra.Command) *cobra.Command {
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.Annotations = map[string]string{onlyGroup: "yes"}
@@ -49,13 +51,14 @@ func Group(cmd *cobra.Command) *cobra.Command {
 // IsGroup reports whether a command was made by Group.
 func IsGroup(cmd *cobra.Command) bool { return cmd.Annotations[onlyGroup] != "" }
 
-// Finish gives a complete tree of commands what they all share: help, suggestions, synonyms of flags and completion.
+// Finish adds the shared behaviour to a complete command tree: help, suggestions, flag synonyms and completion.
 func Finish(root *cobra.Command, env *Env) {
 	root.SetFlagErrorFunc(flagError)
 	root.SetGlobalNormalizationFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		return pflag.NormalizedName(cmp.Or(flagSynonyms[name], name))
 	})
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { cmd.Print(Help(cmd, term.Width(env.Stdout, env.Getenv))) })
+
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	for _, cmd := range root.Commands() {
@@ -66,6 +69,7 @@ func Finish(root *cobra.Command, env *Env) {
 			describeHelp(cmd)
 		}
 	}
+
 	completeNames(root, env)
 	trackWhy(root)
 }
@@ -85,7 +89,7 @@ func unknownCommand(cmd *cobra.Command, typed string) error {
 		strings.Join(near[:min(len(near), maxSuggestions)], " or "))
 }
 
-// suggestions returns the commands that a word may mean: those of cmd, or else those one level further down.
+// suggestions returns the commands that a mistyped word may mean, from cmd's subcommands and from the level below them.
 func suggestions(cmd *cobra.Command, typed string) []string {
 	cmd.SuggestionsMinimumDistance = 2
 	var meant, below []string
@@ -102,6 +106,7 @@ func suggestions(cmd *cobra.Command, typed string) []string {
 	if exact := append(meant, below...); len(exact) > 0 {
 		return exact
 	}
+
 	near := cmd.SuggestionsFor(typed)
 	for _, child := range cmd.Commands() {
 		if len(near) == 0 && !child.Hidden {
@@ -114,7 +119,8 @@ func suggestions(cmd *cobra.Command, typed string) []string {
 	return append(near, below...)
 }
 
-// flagError turns an error about a flag into a usage error. A mistyped subcommand before it is the likelier mistake.
+// flagError turns a flag parsing error into a usage error. If an unknown subcommand precedes the flag, it reports that
+// instead, as the more likely mistake.
 func flagError(cmd *cobra.Command, err error) error {
 	if typed := cmd.Flags().Args(); cmd.HasSubCommands() && len(typed) > 0 {
 		return unknownCommand(cmd, typed[0])

@@ -16,7 +16,8 @@ func (c *Connection) userNames() []string {
 	return append(Names(doc.People), Names(doc.Machines)...)
 }
 
-// CheckUser refuses a name that is not in the policy, and that none of its identity providers could give with these groups.
+// CheckUser returns an error unless the policy lists the user, or one of its identity providers could log in a user
+// with this name and these groups.
 func (c *Connection) CheckUser(user statement.Person, groups []policy.Name) error {
 	name := string(user)
 	if _, err := statement.ParseAnyPerson(name); err != nil || (!user.FromDirectory() && !slices.Contains(c.userNames(), name)) {
@@ -28,14 +29,15 @@ func (c *Connection) CheckUser(user statement.Person, groups []policy.Name) erro
 	return nil
 }
 
-// DidYouMeanUser is DidYouMean for a user. The policy does not list SSO users, so it offers the name at each provider.
+// DidYouMeanUser is DidYouMean for a user name. The policy does not list SSO users, so it also suggests NAME@ISSUER for
+// each identity provider.
 func (c *Connection) DidYouMeanUser(typed string) string {
 	doc := c.Policy()
 	known := c.userNames()
 	near, _ := text.Nearest(typed, known)
 	meant := NonEmpty(near)
 	_, suffix := statement.Person(typed).CutIssuer()
-	lacksIssuer := !strings.Contains(typed, "@") || strings.Contains(string(suffix), ".") // an email address can be a name
+	lacksIssuer := !strings.Contains(typed, "@") || strings.Contains(string(suffix), ".") // NAME itself can be an email address
 	for _, issuer := range slices.Sorted(maps.Keys(doc.Issuers)) {
 		if doc.Issuers[issuer].Client != "" && lacksIssuer && !strings.ContainsAny(typed, ":/") {
 			meant = append(meant, typed+"@"+string(issuer))
@@ -47,8 +49,8 @@ func (c *Connection) DidYouMeanUser(typed string) string {
 	return ": did you mean " + strings.Join(meant, " or ") + "?"
 }
 
-// TypedUser returns the user whom a typed name means. An SSO user's name may be typed as pim-ssh shows it, or as the
-// directory spells it: zo%c3%ab@corp or Zoë@corp. The result need not be valid.
+// TypedUser normalises a user name from the command line. An SSO user's name may be typed as pim-ssh shows it
+// (zo%c3%ab@corp), or as the directory spells it (Zoë@corp). The result is not validated.
 func TypedUser(typed string) statement.Person {
 	user := statement.Person(statement.LowerASCII(typed))
 	name, issuer := user.CutIssuer()
@@ -58,11 +60,11 @@ func TypedUser(typed string) statement.Person {
 	return statement.Person(statement.EscapeName(name, "") + "@" + string(issuer))
 }
 
-// SSOName turns an email address, or a name that was copied from a chat message, into NAME@ISSUER. It returns anything else
-// unchanged, also an address whose domain several providers have.
+// SSOName turns an email address, or a name that was copied from a chat message, into NAME@ISSUER. It returns anything
+// else unchanged, including an address whose domain belongs to several identity providers.
 func SSOName(doc *policy.Document, typed string) string {
 	if !strings.Contains(typed, "@") {
-		typed = strings.ReplaceAll(typed, "＠", "@") // notifications write this, to mention nobody
+		typed = strings.ReplaceAll(typed, "＠", "@") // notifications use a full-width @ to avoid chat mentions
 	}
 	at := strings.LastIndexByte(typed, '@')
 	domain := statement.LowerASCII(typed[at+1:])

@@ -7,7 +7,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// RequireWhy gives a command the flag --why, which it asks for on a terminal and requires elsewhere.
+// RequireWhy adds a required --why flag to a command. If the flag is missing, the command prompts for it on a terminal,
+// and fails otherwise.
 func RequireWhy(cmd *cobra.Command, env *Env, why *string) {
 	cmd.Flags().StringVar(why, "why", "", "the reason, as `TEXT` for the audit log")
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {

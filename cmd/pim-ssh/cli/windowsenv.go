@@ -2,7 +2,7 @@ package cli
 
 import "cmp"
 
-// WindowsEnvironment answers for the variables of Unix with what Windows has in their place.
+// WindowsEnvironment returns a getenv function that maps Unix environment variables to their Windows equivalents.
 func WindowsEnvironment(getenv func(string) string) func(string) string {
 	return func(name string) string {
 		switch name {
@@ -16,7 +16,7 @@ func WindowsEnvironment(getenv func(string) string) func(string) string {
 			return getenv("LOCALAPPDATA") + `\Temp`
 		case "SSH_AUTH_SOCK":
 			return cmp.Or(getenv(name), `\\.\pipe\openssh-ssh-agent`)
-		case "TERM": // the console before Windows Terminal prints the codes of colours as text
+		case "TERM": // the legacy console, unlike Windows Terminal, prints colour codes as text
 			if getenv("WT_SESSION") == "" {
 				return "dumb"
 			}

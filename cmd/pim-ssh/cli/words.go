@@ -11,16 +11,16 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// Unverified marks what brokers alone say, so that nobody can check it.
+// Unverified is the suffix for information that only the brokers report, and that the client cannot verify.
 const Unverified = " (unverified)"
 
-// ShortID cuts an id for messages. Commands take the first characters of an id where they fit one alone.
+// ShortID abbreviates an ID for messages. Commands accept an unambiguous prefix of an ID.
 func ShortID[T ~string](id T) string {
 	const shown = len("r-") + 7
 	return string(id[:min(len(id), shown)])
 }
 
-// List writes names with commas between them.
+// List joins names with commas.
 func List[T ~string](names []T) string { return text.Join(names, ",") }
 
 // Strings turns names into strings, such as the lines of a card.
@@ -34,10 +34,10 @@ func NonEmpty(text string) []string {
 	return []string{text}
 }
 
-// Count is "1 host" or "3 hosts".
+// Count formats a number with its noun, such as "1 host" or "3 hosts".
 func Count(n int, what string) string { return text.Count(n, what) }
 
-// Fingerprints names each key with its kind.
+// Fingerprints returns each key's fingerprint, labelled with its kind.
 func Fingerprints(keys []statement.Key) []string {
 	out := make([]string, len(keys))
 	for i, key := range keys {
@@ -57,7 +57,8 @@ func Names[K ~string, V any](byName map[K]V) []string {
 // RoleNames returns the names of all roles, sorted.
 func RoleNames(doc *policy.Document) []string { return Names(doc.Roles) }
 
-// SomeOf names who of several is still needed: "2 of carol, dave, frank".
+// SomeOf describes how many of the remaining names are still needed, such as "2 of carol,dave,frank". If all are
+// needed, it just lists them.
 func SomeOf[T ~string](missing int, left []T) string {
 	if missing >= len(left) {
 		return List(left)

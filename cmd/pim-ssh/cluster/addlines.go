@@ -27,11 +27,12 @@ const (
 // addedJSON is what cluster add CODE prints with --json.
 type addedJSON struct {
 	Brokers []statement.BrokerName `json:"brokers"`
-	State   string                 `json:"state"` // added; or waiting or announced, as the revision is
+	State   string                 `json:"state"` // "added", or the pending revision's state: "waiting" or "announced"
 }
 
-// addLines adds the brokers that printed these lines to the policy, hands them that policy, and makes them members. It
-// keeps nothing between runs: the policy, the new brokers and the cluster each say whether their step is done.
+// addLines adds the brokers that printed these join codes to the policy, sends them that policy, and makes them cluster
+// members. It can be rerun without any saved state, because the policy, the new brokers and the cluster each show
+// whether their step is done.
 func addLines(ctx context.Context, env *cli.Env, flags changeFlags, args []string) error {
 	if flags.disk != "" {
 		return cli.Usage("leave out --disk", "--disk cannot be used with a join code")
@@ -40,6 +41,7 @@ func addLines(ctx context.Context, env *cli.Env, flags changeFlags, args []strin
 	if err != nil {
 		return err
 	}
+
 	c, err := env.Connect(ctx)
 	if err != nil {
 		return err
@@ -48,6 +50,7 @@ func addLines(ctx context.Context, env *cli.Env, flags changeFlags, args []strin
 	if err != nil {
 		return err
 	}
+
 	result := addedJSON{State: "added"}
 	for _, b := range added {
 		result.Brokers = append(result.Brokers, b.Name)
@@ -60,6 +63,7 @@ func addLines(ctx context.Context, env *cli.Env, flags changeFlags, args []strin
 		warnOfExpiringLines(c, lines)
 		return printAdded(c, result)
 	}
+
 	if err := c.CheckAdmin(statement.Operator); err != nil {
 		c.Term.Warn("the policy lists %s; to finish, an operator must run this command with the same join codes", cli.List(result.Brokers))
 		return err
@@ -69,13 +73,15 @@ func addLines(ctx context.Context, env *cli.Env, flags changeFlags, args []strin
 			return err
 		}
 	}
+
 	if err := awaitMembers(ctx, c, flags.membership(), result.Brokers); err != nil {
 		return err
 	}
 	return printAdded(c, result)
 }
 
-// warnOfExpiringLines warns if stewards.delay outlasts a line, so that the same command cannot be repeated.
+// warnOfExpiringLines warns if a join code will expire before stewards.delay has passed, in which case the same command
+// cannot be run again.
 func warnOfExpiringLines(c *cli.Connection, lines []invite.Line) {
 	from := c.Clock().Add(c.Policy().Stewards.Delay)
 	if waiting := c.WaitingRevision(); waiting != nil {
@@ -87,12 +93,14 @@ func warnOfExpiringLines(c *cli.Connection, lines []invite.Line) {
 	}
 }
 
-// meetAll verifies every line, so that nothing is signed if one of them is unusable.
+// meetAll contacts and verifies the broker of every join code first, so that nothing is signed if one of them is
+// unusable.
 func meetAll(ctx context.Context, c *cli.Connection, lines []invite.Line) ([]*api.InvitedBroker, error) {
 	views, err := brokerViews(ctx, c)
 	if err != nil {
 		return nil, err
 	}
+
 	var all []*api.InvitedBroker
 	taken := map[statement.BrokerName]policy.Broker{}
 	for _, line := range lines {
@@ -105,8 +113,10 @@ func meetAll(ctx context.Context, c *cli.Connection, lines []invite.Line) ([]*ap
 				return nil, err
 			}
 		}
+
 		other, isTwice := taken[b.Name]
-		if view := views[b.Name]; view.IsMember() && view.Membership != api.MembershipLeaving { // otherwise its name is free
+		// Only a current member's name is taken.
+		if view := views[b.Name]; view.IsMember() && view.Membership != api.MembershipLeaving {
 			other = cmp.Or(other, c.Policy().Brokers[b.Name])
 		}
 		if cmp.Or(other, b.Entry()) != b.Entry() {
@@ -132,11 +142,13 @@ func listInPolicy(ctx context.Context, c *cli.Connection, flags policycmd.EditFl
 		}
 		return nil
 	}
+
 	// Once the policy lists them, Edit only brings the file up to date. An operator who has no such file can continue.
 	isListed := !slices.ContainsFunc(added, func(b *api.InvitedBroker) bool { return c.Policy().Brokers[b.Name] != b.Entry() })
 	if isListed && policycmd.CheckEditable(ctx, c, flags, change) != nil {
 		return "", nil
 	}
+
 	outcome, err := policycmd.Edit(ctx, c, flags, change)
 	if err != nil || outcome.InForce() {
 		return "", err
@@ -144,18 +156,21 @@ func listInPolicy(ctx context.Context, c *cli.Connection, flags policycmd.EditFl
 	return outcome.State, nil
 }
 
-// admit hands a listed broker the policy, and adds the disk that it creates to the cluster.
+// admit sends the policy to a new broker that the policy lists. The broker then creates its disk ID, with which admit
+// adds it to the cluster.
 func admit(ctx context.Context, c *cli.Connection, flags changeFlags, b *api.InvitedBroker) error {
 	if b.IsWaiting() {
 		if err := b.HandOver(ctx, api.Handover{Policies: c.Chain().Export(), Join: true}); err != nil {
 			return err
 		}
 	}
+
 	views, err := brokerViews(ctx, c)
 	if err != nil {
 		return err
 	}
-	// A founding broker is shown with whatever disk it has now, so brokers must decide about that one.
+	// Skip a broker that is already a member with this disk. That cannot be determined here for a founding broker,
+	// whose view shows whatever disk it has now, so submit the change and let the brokers decide.
 	if view := views[b.Name]; view.Disk == b.Disk && !view.Founding &&
 		(view.Membership == flags.membership() || (view.Membership == api.MembershipCatchingUp && !flags.watching)) {
 		return nil
@@ -165,7 +180,7 @@ func admit(ctx context.Context, c *cli.Connection, flags changeFlags, b *api.Inv
 	return err
 }
 
-// membership returns what a broker is once it has been added.
+// membership returns the membership that a broker will have once it is added.
 func (flags changeFlags) membership() api.Membership {
 	if flags.watching {
 		return api.MembershipWatching
@@ -182,7 +197,7 @@ func brokerViews(ctx context.Context, c *cli.Connection) (map[statement.BrokerNa
 	return views, err
 }
 
-// awaitMembers waits until the cluster reaches the new brokers, and counts them as wanted.
+// awaitMembers waits until all the named brokers are reachable and have the wanted membership.
 func awaitMembers(ctx context.Context, c *cli.Connection, wanted api.Membership, names []statement.BrokerName) error {
 	c.Term.Info("waiting for %s to copy the audit log", cli.List(names))
 	for end := time.Now().Add(catchUpTimeout); ; {
@@ -214,12 +229,14 @@ func warnAfterAdding(ctx context.Context, c *cli.Connection) {
 		return
 	}
 	shown, _ := brokers.ClusterWithLinks(ctx) // the broker was added, so the command must not fail
+
 	for i, b := range shown.Brokers {
-		if b.Membership == api.MembershipCatchingUp { // it is about to vote
+		if b.Membership == api.MembershipCatchingUp { // treat it as the voter that it is about to become
 			shown.Brokers[i].Membership = api.MembershipVoter
-			shown.Brokers[i].RefusedBy = nil // from before it was added
+			shown.Brokers[i].RefusedBy = nil // these refusals date from before it was added
 		}
 	}
+
 	if len(shown.Voters()) == 2 {
 		c.Term.Warn("warning: with two voting brokers, nobody can get new access if either of them fails; add a third")
 	}

@@ -80,12 +80,14 @@ never deletes files.`,
 				}
 				to = append(to, string(recipient))
 			}
+
 			if isJob {
 				return runBackupJob(cmd.Context(), env, out, to)
 			}
 			return writeBackup(cmd.Context(), env, out, to)
 		},
 	}
+
 	cmd.Flags().StringSliceVar(&to, "to", nil, "encrypt to this age public `KEY` (age1…); can be repeated")
 	cmd.Flags().StringVar(&newKey, "new-key", "", "create a secret key in `FILE`, and encrypt to it")
 	cmd.Flags().BoolVar(&isJob, "job", false, "run as pim-ssh-backup.service: also verify every broker, and copy to the archive")
@@ -106,7 +108,7 @@ func createBackupKey(env *cli.Env, path string) (policy.Recipient, error) {
 	return recipient, err
 }
 
-// backupJSON is what a backup holds.
+// backupJSON describes a backup that was written, as --json prints it.
 type backupJSON struct {
 	File     string               `json:"file"`
 	Events   uint64               `json:"events"`
@@ -114,9 +116,9 @@ type backupJSON struct {
 	SignedBy statement.BrokerName `json:"signed_by"`
 	Epoch    uint64               `json:"epoch"`
 
-	Archived uint64   `json:"archived,omitzero"` // of Events, those that only the archive has
-	Parts    int      `json:"parts,omitzero"`    // of the series, which ends with File
-	Added    *uint64  `json:"added,omitzero"`    // to the series: how many events
+	Archived uint64   `json:"archived,omitzero"` // how many of Events are only in the archive
+	Parts    int      `json:"parts,omitzero"`    // number of parts in the series; File is the last
+	Added    *uint64  `json:"added,omitzero"`    // events that this run added to the series
 	Unneeded []string `json:"unneeded,omitzero"` // parts of earlier series
 }
 
@@ -125,6 +127,7 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 	if err != nil || len(keys) == 0 {
 		return cli.Usage(backupHint, "%v", cmp.Or(err, errors.New("backups are always encrypted, so --to KEY is required")))
 	}
+
 	write := func(r brokerRecord) (backupJSON, error) { return writeFile(r, path, keys) }
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		dir, err := backup.Lock(path)
@@ -138,6 +141,7 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 	} else if _, err := os.Lstat(path); err == nil {
 		return cli.Usage("choose another name or remove the file; for repeated backups, give a directory", "%s already exists", path)
 	}
+
 	c, err := connectToBackUp(ctx, env)
 	if err != nil {
 		return err
@@ -149,6 +153,7 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 	if err != nil {
 		return err
 	}
+
 	all := slices.Clone(logs.All)
 	slices.SortStableFunc(all, func(a, b reader.Log) int { return cmp.Compare(b.Signed.Size, a.Signed.Size) })
 	for i, r := range all {
@@ -160,8 +165,9 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 		if err == nil {
 			return errors.Join(logs.Save(r.Signed, written.Epoch), printBackup(env, written, path))
 		}
-		// Only the longest log is compared with all others, so only it can show that every broker has lost the events.
-		// Its checkpoint is not saved, because that would replace the evidence.
+		// If events that this computer saw earlier are missing, back up what is left. Do so only for the longest log,
+		// which is compared with all others and so shows that every broker has lost them. Do not save its checkpoint,
+		// because that would overwrite the evidence of the loss.
 		if i == 0 && auditlog.LacksEvents(err) {
 			record.wentBack = true
 			if written, err = write(record); err == nil {
@@ -170,6 +176,7 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 				return printBackup(env, written, path)
 			}
 		}
+
 		if errors.Is(err, backup.ErrOtherDeployment) {
 			return cli.Invalid("use a separate directory for each deployment", "%s: %v", path, err)
 		}
@@ -181,17 +188,17 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 	return cli.Invalid("pim-ssh audit verify", "nothing was backed up: the audit log could not be verified and saved from any broker")
 }
 
-// brokerRecord is one broker's record, and what it is verified against.
+// brokerRecord is one broker's audit log, with the data to verify it against.
 type brokerRecord struct {
 	reader.Log
 	env    *cli.Env
 	checks verifylog.Record
 
-	wentBack bool // it need not agree with earlier audits and backups
+	wentBack bool // the log has lost events, so do not compare it with earlier audits and backups
 }
 
-// verify verifies the record behind a carryover, and passes on each event. What take has written is sound only if
-// there is no error.
+// verify verifies the audit log after the snapshot from, and calls take with each event. Whatever take has written may
+// be trusted only if verify returns no error.
 func (r brokerRecord) verify(from *carryover.Carryover, take func(verifylog.Event, []byte) error) (verifylog.Verified, error) {
 	var failed error
 	r.checks.From = from
@@ -200,6 +207,7 @@ func (r brokerRecord) verify(from *carryover.Carryover, take func(verifylog.Even
 	if r.wentBack {
 		r.checks.Before = nil
 	}
+
 	progress := r.env.Term.Progress("backing up the audit log", r.Signed.Size-min(from.Size(), r.Signed.Size))
 	defer progress.Done()
 	found, err := verifylog.Verify(r.checks, func(e verifylog.Event) {
@@ -210,19 +218,20 @@ func (r brokerRecord) verify(from *carryover.Carryover, take func(verifylog.Even
 			failed = take(e, leaf)
 		}
 	})
+
 	if err == nil && found.Events > 0 {
 		warnOfFaults(r.env, found)
 	}
 	return found, cmp.Or(err, failed)
 }
 
-// result describes a backup that ends with this record.
+// result describes a backup that ends at this audit log's checkpoint.
 func (r brokerRecord) result(file string, epoch, archived uint64) backupJSON {
 	return backupJSON{File: file, Events: r.Signed.Size, Root: r.Signed.Root, SignedBy: r.Signed.Broker, Epoch: epoch,
 		Archived: archived}
 }
 
-// writeFile verifies a record and writes it at the same time. A record that is not sound leaves no file.
+// writeFile verifies an audit log while writing it to a backup file. If verification fails, no file is left behind.
 func writeFile(r brokerRecord, path string, keys []age.Recipient) (backupJSON, error) {
 	from, err := r.Carryover()
 	if err != nil {
@@ -240,11 +249,11 @@ func writeFile(r brokerRecord, path string, keys []age.Recipient) (backupJSON, e
 	return r.result(path, found.Epoch, from.Size()), err
 }
 
-// noLimit accepts events of any time when it is passed as the present. A record whose brokers' clock ran ahead can so
-// be backed up and restored.
+// noLimit is passed to verification as the current time, so that no event is rejected for being in the future. An audit
+// log can then be backed up and restored even if the brokers' clocks ran ahead.
 const noLimit = statement.Time(1) << 40
 
-// warnOfFaults warns of what fails an audit, but must not prevent a backup or a restore.
+// warnOfFaults warns about problems that fail an audit, but must not prevent a backup or a restore.
 func warnOfFaults(env *cli.Env, found verifylog.Verified) {
 	if err := found.CheckHosts(); err != nil {
 		env.Term.Warn("%v; pim-ssh audit verify fails until a restore explains this", err)
@@ -255,8 +264,8 @@ func warnOfFaults(env *cli.Env, found verifylog.Verified) {
 	}
 }
 
-// writeEncrypted writes an encrypted file, whole or not at all. Callers check before that there is no such file: to
-// replace none for certain takes a hard link, which the file system of a USB stick does not have.
+// writeEncrypted writes an encrypted file atomically. Callers must first check that the file does not exist.
+// Guaranteeing that here would need a hard link, which the file systems of USB sticks do not support.
 func writeEncrypted(path string, kind backup.Kind, head backup.Head, keys []age.Recipient,
 	fill func(*backup.Writer) error) error {
 	return atomicfile.WriteStream(path, 0o600, func(file io.Writer) error {
@@ -268,6 +277,7 @@ func printBackup(env *cli.Env, b backupJSON, path string) error {
 	if env.JSON() {
 		return env.Term.JSON(b)
 	}
+
 	env.Term.Result("%s", b.File)
 	env.Term.Info("verified and encrypted %d events, root %s, signed by %s", b.Events, b.Root, b.SignedBy)
 	env.Term.Detail("to restore: pim-ssh cluster restore %s --identity KEYFILE --why TEXT", filepath.Base(path))

@@ -11,8 +11,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// runBackupJob is one run of pim-ssh-backup.service. It works under a grant, and tells the brokers the result in the
-// reason with which it returns that grant.
+// runBackupJob is one run of pim-ssh-backup.service. It requests a grant, does the backup, and ends the grant. The
+// reason that it gives for ending the grant tells the brokers whether the backup succeeded.
 func runBackupJob(ctx context.Context, env *cli.Env, path string, to []string) error {
 	c, err := env.Connect(ctx)
 	if err != nil {
@@ -21,9 +21,10 @@ func runBackupJob(ctx context.Context, env *cli.Env, path string, to []string) e
 	if c.Person() != policy.BackupJob {
 		return cli.Usage("the same command without --job", "only the user pim-ssh-backup can use --job")
 	}
-	if err := os.MkdirAll(path, 0o700); err != nil { // or the first run would write a single file
+	if err := os.MkdirAll(path, 0o700); err != nil { // without the directory, the first run would write a single file
 		return err
 	}
+
 	body, err := c.NewRequest(policy.BackupJob)
 	if err != nil {
 		return err
@@ -33,6 +34,7 @@ func runBackupJob(ctx context.Context, env *cli.Env, path string, to []string) e
 	if err != nil {
 		return err
 	}
+
 	end := statement.End{How: statement.Return, Grant: string(request.GrantID()), Reason: policy.BackupCompleted}
 	failure := writeBackup(ctx, env, path, to)
 	if failure == nil {
@@ -41,6 +43,7 @@ func runBackupJob(ctx context.Context, env *cli.Env, path string, to []string) e
 	if failure != nil {
 		end.Reason = "backup-failed"
 	}
+
 	_, err = c.End(ctx, end)
 	return errors.Join(failure, err)
 }

@@ -16,27 +16,28 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// series is a directory in which each backup adds to the one before.
+// series writes incremental backups to a directory, one part for each run.
 type series struct {
 	env  *cli.Env
 	dir  *backup.Directory
 	keys []age.Recipient
-	to   []string // the same, as they were typed
+	to   []string // the same keys as text, from --to
 }
 
-// partPlan is what the next part is.
+// partPlan describes the next part to write.
 type partPlan struct {
 	backup.Series
-	after statement.LogHead // zero: it begins a series
-	why   string            // it does that although there are parts
+	after statement.LogHead // where the previous part ends; zero if this part starts a new series
+	why   string            // why a new series starts even though the directory has parts
 }
 
-// add writes what the directory lacks of a record.
+// add backs up the events of an audit log that the directory does not have yet.
 func (s series) add(r brokerRecord) (backupJSON, error) {
 	plan, err := s.plan(&r)
 	if err != nil {
 		return backupJSON{}, err
 	}
+
 	verified := verifiedState{env: s.env, of: s.dir.Path}
 	from := verified.load(r, plan.after.Size)
 	if from == nil {
@@ -47,6 +48,7 @@ func (s series) add(r brokerRecord) (backupJSON, error) {
 	if err := verified.begin(from); err != nil {
 		return backupJSON{}, err
 	}
+
 	if plan.after == r.Signed.LogHead {
 		_, err = r.verify(from, verified.add)
 	} else {
@@ -55,12 +57,14 @@ func (s series) add(r brokerRecord) (backupJSON, error) {
 	if err != nil {
 		return backupJSON{}, err
 	}
+
 	if err := verified.save(); err != nil {
 		s.env.Term.Warn("the next backup will have to verify these events again: %v", err)
 	}
 	if plan.why != "" {
 		s.env.Term.Warn("started series %d: %s", plan.Number, plan.why)
 	}
+
 	result := r.result(filepath.Join(s.dir.Path, plan.Last()), plan.Epoch, plan.Archived)
 	added := r.Signed.Size - max(plan.after.Size, plan.Archived)
 	result.Parts = len(plan.Bytes)
@@ -69,13 +73,14 @@ func (s series) add(r brokerRecord) (backupJSON, error) {
 	return result, nil
 }
 
-// write verifies the record behind from, and writes the events that are new as one part.
+// write verifies the audit log after the snapshot from, and writes the new events as one part.
 func (s series) write(r brokerRecord, plan *partPlan, from *carryover.Carryover, also func(verifylog.Event, []byte) error) error {
 	head := backup.Head{Signed: r.Signed.Text, After: plan.after}
 	if plan.after.Size == 0 {
 		head.From = from
 		plan.Archived = from.Size()
 	}
+
 	return s.dir.Add(&plan.Series, head, s.keys, func(out *backup.Writer) error {
 		filing := backup.Filing{Of: head.From}
 		found, err := r.verify(from, func(e verifylog.Event, leaf []byte) error {
@@ -86,21 +91,22 @@ func (s series) write(r brokerRecord, plan *partPlan, from *carryover.Carryover,
 			return out.Add(leaf)
 		})
 		plan.Epoch = found.Epoch
-		if found.Epoch > s.dir.Newest.Epoch { // an operator has chosen what to restore
+		if found.Epoch > s.dir.Newest.Epoch { // a restore has settled any contradictions
 			plan.Contradicts = nil
 		}
 		return cmp.Or(err, filing.Check(found.Chain))
 	})
 }
 
-// plan decides whether the newest series goes on. It adds the end of that series to what the record must agree with,
-// so that a record which lacks it is noticed unless a restore says why.
+// plan decides whether to continue the newest series or start a new one. It also adds that series' last checkpoint to
+// r's checks, so that verification fails if the audit log has lost events and no restore explains it.
 func (s series) plan(r *brokerRecord) (partPlan, error) {
 	newest := s.dir.Newest
 	next := partPlan{Series: s.dir.Begin()}
 	next.Deployment = r.checks.Pinned.Deployment()
 	next.To = slices.Compact(slices.Sorted(slices.Values(s.to)))
 	next.Contradicts = newest.Contradicts
+
 	if newest.Number == 0 {
 		if s.dir.Broken != nil {
 			next.why = s.dir.Broken.Error()
@@ -110,12 +116,14 @@ func (s series) plan(r *brokerRecord) (partPlan, error) {
 	if newest.Deployment != next.Deployment {
 		return next, backup.ErrOtherDeployment
 	}
+
 	end, err := verifylog.OpenCheckpoint(r.checks.Pinned, []byte(newest.Checkpoint))
 	if err != nil {
 		next.why = fmt.Sprintf("cannot tell where series %d ends: %v", newest.Number, err)
 		return next, nil
 	}
 	r.checks.Before = append(slices.Clone(r.checks.Before), verifylog.Seen{Signed: end, Epoch: newest.Epoch})
+
 	switch err := audit.Extends(r.Source, end.LogHead, r.Signed.LogHead); {
 	case audit.LacksEvents(err):
 		next.Contradicts = append(next.Contradicts, newest.Last())
@@ -133,7 +141,8 @@ func (s series) plan(r *brokerRecord) (partPlan, error) {
 	default:
 		return partPlan{Series: newest, after: end.LogHead}, nil
 	}
-	if next.Number == newest.Number+1 { // or there are parts of which nothing is known
+
+	if next.Number == newest.Number+1 { // otherwise there are parts in between whose content is unknown
 		next.Replaces = newest.Replaces
 	}
 	return next, nil

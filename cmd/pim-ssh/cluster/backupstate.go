@@ -12,18 +12,20 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// verifiedState is a carryover that this account made from events that it verified, so that the next backup replays
-// only the later ones. It lies beside the pinned policy and is trusted as that is; it is never written into a backup.
+// verifiedState maintains a local snapshot of the state after the events that this user has verified, so that the next
+// backup replays only later events. It is stored next to the saved policy and is trusted just as much. It is never
+// written into a backup.
 type verifiedState struct {
 	env *cli.Env
 	of  string // the directory of backups
 
 	builder *carryover.Builder
-	began   uint64   // the builder's size
-	pending [][]byte // since the last place where a carryover can stand
+	began   uint64   // the builder's size at the start of this run
+	pending [][]byte // events since the last point at which a snapshot can be taken
 }
 
-// maxPending bounds the events that wait for such a place. Past it the state stays where it is.
+// maxPending limits how many events are buffered until the next point at which a snapshot can be taken. Once it is
+// reached, the snapshot stops advancing.
 const maxPending = 64 * audit.Width
 
 func (v *verifiedState) path() (string, error) {
@@ -35,18 +37,20 @@ func (v *verifiedState) path() (string, error) {
 	return filepath.Join(state, "backups", statement.HashOf([]byte(dir)).String()), err
 }
 
-// load returns the saved state if the record goes on from it, still has the events behind it, and these include all
-// from an index on. Otherwise it returns nil.
+// load returns the saved snapshot, or nil if it is unusable. The audit log must extend the snapshot, the broker must
+// still have all events after it, and it must not reach past index.
 func (v *verifiedState) load(r brokerRecord, index uint64) *carryover.Carryover {
 	path, err := v.path()
 	if err != nil || index == 0 {
 		return nil
 	}
+
 	data, err := os.ReadFile(path)
 	end := len(data) - len(statement.Hash{})
 	if err != nil || end < 0 || statement.HashOf(data[:end]) != statement.Hash(data[end:]) {
 		return nil
 	}
+
 	saved, err := carryover.Parse(data[:end])
 	if err != nil || saved.Size() < r.First() || saved.Size() > index ||
 		audit.Extends(r.Source, saved.Edge().LogHead, r.Signed.LogHead) != nil {
@@ -55,14 +59,14 @@ func (v *verifiedState) load(r brokerRecord, index uint64) *carryover.Carryover 
 	return saved
 }
 
-// begin prepares for the events behind a carryover.
+// begin prepares to receive the events that follow the snapshot from.
 func (v *verifiedState) begin(from *carryover.Carryover) (err error) {
 	v.began = from.Size()
 	v.builder, err = carryover.NewBuilder(from)
 	return err
 }
 
-// add takes the next event.
+// add buffers the next event. When a snapshot can be taken after it, add applies all buffered events to the builder.
 func (v *verifiedState) add(e verifylog.Event, leaf []byte) error {
 	if len(v.pending) == maxPending {
 		return nil
@@ -71,6 +75,7 @@ func (v *verifiedState) add(e verifylog.Event, leaf []byte) error {
 	if !e.Last || (e.Index+1)%audit.Width != 0 {
 		return nil
 	}
+
 	for _, leaf := range v.pending {
 		if err := v.builder.Add(leaf); err != nil {
 			return err
@@ -80,7 +85,7 @@ func (v *verifiedState) add(e verifylog.Event, leaf []byte) error {
 	return nil
 }
 
-// save stores the state with its hash. The caller has found the whole record sound.
+// save stores the snapshot, followed by its hash. Call it only after the whole audit log has been verified.
 func (v *verifiedState) save() error {
 	path, err := v.path()
 	if err != nil || v.builder.Size() == v.began {

@@ -33,7 +33,7 @@ func Command(env *cli.Env) *cobra.Command {
 	return cli.Group(cmd)
 }
 
-// changeFlags are those of add, remove and rules, and their argument.
+// changeFlags holds the flags and the argument of cluster add, remove and rules.
 type changeFlags struct {
 	change   statement.ClusterChange
 	name     string
@@ -74,6 +74,7 @@ prints this command with the right disk ID. You must be an operator.`,
 			return change(cmd.Context(), env, flags)
 		},
 	}
+
 	flags.edit.Add(cmd)
 	cmd.Flags().StringVar(&flags.disk, "disk", "", "the `DISK` ID (32 hex digits) that pim-brokerd join printed on "+
 		"that broker")
@@ -143,7 +144,7 @@ func (flags *changeFlags) run(env *cli.Env, argument *string) func(*cobra.Comman
 	}
 }
 
-// completeBrokers completes the brokers that the pinned policy lists.
+// completeBrokers completes the names of the brokers in the saved policy.
 func completeBrokers(env *cli.Env) cobra.CompletionFunc {
 	return func(_ *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		c, err := env.Offline()
@@ -158,7 +159,7 @@ func completeBrokers(env *cli.Env) cobra.CompletionFunc {
 	}
 }
 
-// body parses what was typed.
+// body validates the flags, and builds the cluster change to sign.
 func (flags changeFlags) body() (statement.Cluster, error) {
 	body := statement.Cluster{Action: flags.change, Watching: flags.watching, Reason: flags.why}
 	var err error
@@ -168,6 +169,7 @@ func (flags changeFlags) body() (statement.Cluster, error) {
 		}
 		return body, nil
 	}
+
 	if body.Broker, err = statement.ParseBrokerName(flags.name); err != nil {
 		return body, cli.Usage("pim-ssh cluster status", "%v", err)
 	}
@@ -193,6 +195,7 @@ func change(ctx context.Context, env *cli.Env, flags changeFlags) error {
 	if err != nil {
 		return err
 	}
+
 	c, err := env.Connect(ctx)
 	if err != nil {
 		return err
@@ -200,6 +203,7 @@ func change(ctx context.Context, env *cli.Env, flags changeFlags) error {
 	if err := c.CheckAdmin(statement.Operator); err != nil {
 		return err
 	}
+
 	if body.Action == statement.RemoveBroker {
 		if body.Disk, err = diskOf(ctx, c, body.Broker); err != nil {
 			return err
@@ -208,6 +212,7 @@ func change(ctx context.Context, env *cli.Env, flags changeFlags) error {
 	if err := confirmChange(ctx, c, body, flags.yes || body.Action == statement.AddBroker); err != nil {
 		return err
 	}
+
 	answer, err := submitChange(ctx, c, body)
 	if err != nil {
 		return err
@@ -225,8 +230,9 @@ func submitChange(ctx context.Context, c *cli.Connection, body statement.Cluster
 	return c.Submit(ctx, body)
 }
 
-// diskOf returns the disk with which a broker is a member; "" is the one it was founded with. Where the broker that
-// answers shows another disk, the other brokers refuse the statement, because no member has that disk.
+// diskOf returns the disk ID with which a broker is a cluster member, or "" for a founding broker's original disk. It
+// also warns about the risks of removing the broker. If the answering broker reports a wrong disk, the others reject
+// the removal, because no member has that disk.
 func diskOf(ctx context.Context, c *cli.Connection, name statement.BrokerName) (statement.Disk, error) {
 	brokers, err := c.API(ctx)
 	if err != nil {
@@ -236,6 +242,7 @@ func diskOf(ctx context.Context, c *cli.Connection, name statement.BrokerName) (
 	if err != nil {
 		return "", err
 	}
+
 	var others []string
 	for _, b := range shown.Brokers {
 		if b.Name != name {
@@ -259,12 +266,13 @@ func diskOf(ctx context.Context, c *cli.Connection, name statement.BrokerName) (
 		cli.DidYouMean(string(name), others))
 }
 
-// removalWarnings says what removing a running voter puts at risk. Brokers refuse only a removal that ends the majority
-// at once.
+// removalWarnings returns the risks of removing a running voter. Brokers themselves refuse only a removal that would
+// lose the majority immediately.
 func removalWarnings(shown api.Cluster, removed api.BrokerView) (warnings []string) {
 	if !removed.Reachable || removed.Membership != api.MembershipVoter {
 		return nil
 	}
+
 	var up, down []statement.BrokerName
 	for _, b := range shown.Voters() {
 		switch {
@@ -275,6 +283,7 @@ func removalWarnings(shown api.Cluster, removed api.BrokerView) (warnings []stri
 			down = append(down, b.Name)
 		}
 	}
+
 	if len(down) > 0 {
 		warnings = append(warnings, fmt.Sprintf("%s is running; check that you did not mean one that is not responding: %s",
 			removed.Name, cli.List(down)))
@@ -286,12 +295,13 @@ func removalWarnings(shown api.Cluster, removed api.BrokerView) (warnings []stri
 	return warnings
 }
 
-// warnOfStrandedHosts names the hosts that report reaching no member but the one that is removed.
+// warnOfStrandedHosts warns about hosts that report that they cannot reach any of the remaining brokers.
 func warnOfStrandedHosts(ctx context.Context, c *cli.Connection, brokers *api.Client, shown api.Cluster, removed statement.BrokerName) {
 	hosts, err := brokers.HostStatesOf(ctx)
 	if err != nil {
 		c.Term.Warn("warning: cannot check which brokers the hosts reach: %v", err)
 	}
+
 	var stranded []statement.HostName
 	unknown := 0
 	for _, h := range hosts {
@@ -303,6 +313,7 @@ func warnOfStrandedHosts(ctx context.Context, c *cli.Connection, brokers *api.Cl
 			stranded = append(stranded, h.Host)
 		}
 	}
+
 	if unknown > 0 {
 		c.Term.Info("%s did not report which brokers are reachable; releases before 0.5.0 never do", cli.Count(unknown, "host"))
 	}
@@ -312,11 +323,13 @@ func warnOfStrandedHosts(ctx context.Context, c *cli.Connection, brokers *api.Cl
 	}
 }
 
-// confirmChange asks, unless --yes was typed: removals and new rules cannot be taken back.
+// confirmChange asks for confirmation unless yes is set, because removing a broker and raising the rules version cannot
+// be undone.
 func confirmChange(ctx context.Context, c *cli.Connection, body statement.Cluster, yes bool) error {
 	if yes {
 		return nil
 	}
+
 	card := term.Card{Title: "remove " + string(body.Broker), Fields: []term.Field{
 		term.NewField("disk", cmp.Or(string(body.Disk), "the disk it was bootstrapped with")),
 		term.NewField("then", "that disk can never rejoin, but the broker can join again with a new disk")}}
@@ -334,6 +347,7 @@ func printChange(c *cli.Connection, body statement.Cluster, answer api.Answer) e
 	if c.JSON() {
 		return c.Term.JSON(changeJSON{body.Action, body.Broker, body.Disk, body.Rules, answer.Index})
 	}
+
 	switch body.Action {
 	case statement.AddBroker:
 		c.Term.Result("%s", body.Broker)
@@ -354,7 +368,7 @@ func printChange(c *cli.Connection, body statement.Cluster, answer api.Answer) e
 	return nil
 }
 
-// showRules prints the rules in force, and those that each broker supports.
+// showRules prints the current rules version, and which versions the brokers support.
 func showRules(ctx context.Context, env *cli.Env) error {
 	shown, err := readCluster(ctx, env)
 	if err != nil {
@@ -366,6 +380,7 @@ func showRules(ctx context.Context, env *cli.Env) error {
 			newest = min(newest, b.Rules)
 		}
 	}
+
 	if env.JSON() {
 		known := map[statement.BrokerName]int{}
 		for _, b := range shown.Brokers {
@@ -373,6 +388,7 @@ func showRules(ctx context.Context, env *cli.Env) error {
 		}
 		return env.Term.JSON(map[string]any{"rules": shown.Rules, "known": known})
 	}
+
 	env.Term.Result("%d", shown.Rules)
 	for _, b := range shown.Brokers {
 		if b.Reachable && b.Rules < event.Rules {

@@ -13,15 +13,15 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// custodian is a custodian whose key is here.
+// custodian is a custodian whose key is available for signing.
 type custodian struct {
 	name   policy.CustodianName
 	signer ssh.Signer
 }
 
-// custodians finds as many custodians' keys as open a host: first those named on the command line, then those in the
-// ssh-agent, which may be the forwarded one of a custodian who is elsewhere. Where the policy has custodians, brokers
-// and hosts refuse a restore without them.
+// custodians finds as many custodians' keys as break-glass access requires. It takes the keys named on the command line
+// first, then those in the ssh-agent, which a remote custodian may have forwarded. If the policy has custodians,
+// brokers and hosts refuse a restore without their signatures.
 func (r *restoration) custodians(ctx context.Context) ([]custodian, error) {
 	b := r.Policy().Breakglass
 	if b == nil {
@@ -30,6 +30,7 @@ func (r *restoration) custodians(ctx context.Context) ([]custodian, error) {
 		}
 		return nil, nil
 	}
+
 	var found []custodian
 	left := maps.Clone(b.Custodians)
 	for _, typed := range r.flags.custodians {
@@ -45,13 +46,15 @@ func (r *restoration) custodians(ctx context.Context) ([]custodian, error) {
 		delete(left, name)
 		found = append(found, custodian{name, signer})
 	}
-	held, _ := r.Keys("").InAgent() // no ssh-agent: no more keys
+
+	held, _ := r.Keys("").InAgent() // without an ssh-agent there are simply no more keys
 	for _, name := range slices.Sorted(maps.Keys(left)) {
 		if signer, is := held[left[name]]; is && len(found) < b.Needed {
 			delete(left, name)
 			found = append(found, custodian{name, signer})
 		}
 	}
+
 	if missing := b.Needed - len(found); missing > 0 {
 		who := cli.SomeOf(missing, slices.Sorted(maps.Keys(left)))
 		return nil, cli.Denied("--custodian KEYFILE for "+who+", or add their keys to the ssh-agent",

@@ -19,28 +19,30 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// reachableJSON is one broker in `cluster status -o json` when none answers for the cluster.
+// reachableJSON describes one broker in `cluster status -o json` when the cluster is unavailable.
 type reachableJSON struct {
 	Name      statement.BrokerName `json:"name"`
 	Address   string               `json:"address"`
 	Reachable bool                 `json:"reachable"`
 	Why       string               `json:"why"`
 
-	ready bool // it can answer for the cluster
+	ready bool // whether the broker is ready to serve requests
 }
 
-// showReachable prints which brokers can be reached when none answers for the cluster. It
-// checks that each proves its key of the pinned policy, and whether it says that it is ready.
+// showReachable prints which brokers can be reached when the cluster is unavailable. It checks that each broker has the
+// key that the saved policy lists, and asks whether it is ready.
 func showReachable(ctx context.Context, env *cli.Env, cause error) error {
 	c, err := env.Offline()
 	if err != nil {
 		return err
 	}
+
 	brokers := checkAll(ctx, c.Policy())
 	cause = explainOutage(brokers, cause)
 	if env.JSON() {
 		return errors.Join(env.Term.JSON(map[string]any{"brokers": brokers}), cause)
 	}
+
 	table := term.Table{Header: []string{"BROKER", "ANSWERS", "NOTE"}}
 	for _, b := range brokers {
 		table.Rows = append(table.Rows, []term.Cell{{Text: string(b.Name)}, answersCell(b.Reachable), {Text: b.Why}})
@@ -61,6 +63,7 @@ func explainOutage(brokers []reachableJSON, cause error) error {
 			down = append(down, b.Name)
 		}
 	}
+
 	up := len(brokers) - len(down)
 	majority := len(brokers)/2 + 1
 	outage := &broker.Error{Kind: broker.Unavailable, Err: cause}
@@ -110,6 +113,7 @@ func checkBroker(ctx context.Context, doc policy.Document, name statement.Broker
 		defer one.Close()
 		err = one.Health(ctx)
 	}
+
 	result.Reachable = err == nil
 	result.ready = err == nil
 	switch {
@@ -122,7 +126,8 @@ func checkBroker(ctx context.Context, doc policy.Document, name statement.Broker
 	return result
 }
 
-// whyUnreachable returns the cause behind the client's "no broker answered", which is about the whole cluster.
+// whyUnreachable returns the reason why one broker cannot be reached. It strips the client's "no broker answered",
+// which would wrongly suggest the whole cluster.
 func whyUnreachable(err error) string {
 	if request, is := errors.AsType[*url.Error](err); is {
 		return request.Err.Error()

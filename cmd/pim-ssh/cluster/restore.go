@@ -35,10 +35,10 @@ import (
 
 const restoreHint = "pim-ssh cluster restore BACKUP --identity KEYFILE --why TEXT"
 
-// restoreLife is how long the brokers have to begin.
+// restoreLife is how long a signed restore stays valid, and so how long the brokers have to start from it.
 const restoreLife = statement.Day
 
-// restoreFlags are those of cluster restore, and its argument.
+// restoreFlags holds the flags and the argument of cluster restore.
 type restoreFlags struct {
 	backup, identity, why, despite, file string
 	seen, custodians                     []string
@@ -74,6 +74,7 @@ with --despite.`,
 			return runRestore(cmd.Context(), env, flags)
 		},
 	}
+
 	set := cmd.Flags()
 	set.StringVar(&flags.identity, "identity", "",
 		"the `KEYFILE` with the private age key that decrypts the backup")
@@ -94,17 +95,17 @@ with --despite.`,
 	return cmd
 }
 
-// restoreJSON is what was signed.
+// restoreJSON describes the signed restore, as --json prints it.
 type restoreJSON struct {
 	File     string                 `json:"file"`
 	Epoch    uint64                 `json:"epoch"`
 	Events   uint64                 `json:"events"`
 	Root     statement.Hash         `json:"root"`
-	Policy   uint64                 `json:"policy"` // revision
+	Policy   uint64                 `json:"policy"` // the policy's revision number
 	Brokers  []statement.BrokerName `json:"brokers"`
-	Lacks    uint64                 `json:"lacks"`             // how many events further something seen before reached
-	BackupAt statement.Time         `json:"backup_at"`         // of the backup's last event; later ones are lost
-	Archived uint64                 `json:"archived,omitzero"` // of Events, those that only the archive has
+	Lacks    uint64                 `json:"lacks"`             // how many events past the backup's end a known checkpoint reaches
+	BackupAt statement.Time         `json:"backup_at"`         // time of the backup's last event; later events are lost
+	Archived uint64                 `json:"archived,omitzero"` // how many of Events are only in the archive
 
 	Blocks []string `json:"repeat_blocks,omitempty"` // a command for each block that the backup is known to lack
 }
@@ -120,15 +121,18 @@ func runRestore(ctx context.Context, env *cli.Env, flags restoreFlags) error {
 	if _, err := os.Lstat(flags.file); err == nil {
 		return cli.Usage("choose another name with --out, or remove the file", "%s already exists", flags.file)
 	}
+
 	c, err := env.Offline()
 	if err != nil {
 		return err
 	}
-	if doc := c.Policy(); !doc.MayBe(statement.Operator, c.Person()) { // no broker is there to grant a role
+	// Eligibility is enough, because no broker is running to grant the role.
+	if doc := c.Policy(); !doc.MayBe(statement.Operator, c.Person()) {
 		return cli.Denied("ask one of: "+cli.List(doc.Admins(statement.Operator))+
 			"; or if a steward has a newer signed policy file: pim-ssh login CHAINFILE --no-sso",
 			"%s is not an operator in policy revision %d, the newest on this computer", c.Person(), doc.Revision)
 	}
+
 	keys, err := readIdentities(flags.identity)
 	if err != nil {
 		return err
@@ -143,7 +147,7 @@ func runRestore(ctx context.Context, env *cli.Env, flags restoreFlags) error {
 	return r.sign(ctx)
 }
 
-// readIdentities reads what age-keygen wrote.
+// readIdentities reads the secret keys from a file that age-keygen wrote.
 func readIdentities(path string) ([]age.Identity, error) {
 	data, err := bounded.ReadFile(path)
 	if err != nil {
@@ -156,7 +160,8 @@ func readIdentities(path string) ([]age.Identity, error) {
 	return keys, nil
 }
 
-// nextEpoch returns the epoch to begin: after every one that is known here.
+// nextEpoch returns the number of the epoch to start: --epoch, or else one more than the highest that this computer
+// knows.
 func (r *restoration) nextEpoch() (uint64, error) {
 	newest := r.record.State.Epoch().Number
 	for _, seen := range r.saved {
@@ -166,6 +171,7 @@ func (r *restoration) nextEpoch() (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	epoch := cmp.Or(r.flags.epoch, max(newest, signed)+1)
 	if epoch <= newest {
 		return 0, cli.Usage(fmt.Sprintf("use --epoch %d, or omit the flag", newest+1), "--epoch must be greater than %d, "+
@@ -174,7 +180,7 @@ func (r *restoration) nextEpoch() (uint64, error) {
 	return epoch, nil
 }
 
-// sign asks, signs, and writes the file.
+// sign asks for confirmation, signs the restore with the operator's and the custodians' keys, and writes the file.
 func (r *restoration) sign(ctx context.Context) error {
 	epoch, err := r.nextEpoch()
 	if err != nil {
@@ -191,6 +197,7 @@ func (r *restoration) sign(ctx context.Context) error {
 		body.Despite = body.DespiteText()
 		body.Backup = statement.BackupEnd{}
 	}
+
 	custodians, err := r.custodians(ctx)
 	if err != nil {
 		return err
@@ -198,6 +205,7 @@ func (r *restoration) sign(ctx context.Context) error {
 	if err := r.confirm(ctx, body, custodians); err != nil {
 		return err
 	}
+
 	proof, err := r.Sign(ctx, body, client.NoTouch)
 	if err != nil {
 		return err
@@ -205,6 +213,7 @@ func (r *restoration) sign(ctx context.Context) error {
 	if proof, err = r.countersign(ctx, proof, custodians); err != nil {
 		return err
 	}
+
 	if err := r.check(proof); err != nil {
 		return err
 	}
@@ -214,8 +223,9 @@ func (r *restoration) sign(ctx context.Context) error {
 	return errors.Join(noteEpoch(r.Env, epoch), r.print(body))
 }
 
-// allReadRestoreFields reports whether the brokers and every host in the backup can read the fields of rules 7. Older
-// hosts work under those rules, but would never follow the brokers again after a restore that they cannot read.
+// allReadRestoreFields reports whether the brokers and every host in the backup understand the restore fields that
+// rules version 7 added. Older hosts work under that version, but would never sync with the brokers again after a
+// restore that they cannot parse.
 func allReadRestoreFields(state *fsm.State) bool {
 	return state.Rules() >= 7 && !slices.ContainsFunc(state.Hosts(), func(h fsm.EnrolledHost) bool {
 		return h.Readiness == nil || releaseBeforeRules7.MatchString(h.Readiness.Version)
@@ -224,7 +234,7 @@ func allReadRestoreFields(state *fsm.State) bool {
 
 var releaseBeforeRules7 = regexp.MustCompile(`^0\.[0-3]\.`)
 
-// check decides the restore as the brokers will.
+// check runs the restore through the brokers' state machine, and returns an error if they would refuse it.
 func (r *restoration) check(proof statement.Proof) error {
 	command, err := fsm.CommandFor(proof, r.Clock())
 	if err == nil {
@@ -233,7 +243,7 @@ func (r *restoration) check(proof statement.Proof) error {
 	return err
 }
 
-// confirm shows what will be signed, and asks. No is an error.
+// confirm shows what will be signed, and asks for confirmation. It returns an error if the user declines.
 func (r *restoration) confirm(ctx context.Context, body statement.Restore, custodians []custodian) error {
 	state := r.record.State
 	now := r.Clock()
@@ -248,6 +258,7 @@ func (r *restoration) confirm(ctx context.Context, body statement.Restore, custo
 	if len(ends) > most {
 		ends = append(ends[:most], fmt.Sprintf("and %d more", len(ends)-most))
 	}
+
 	card := term.Card{Title: fmt.Sprintf("restore, epoch %d", body.Epoch), Fields: []term.Field{
 		term.NewField("events", fmt.Sprintf("%d, root %s", body.Size, body.Root)),
 		{Label: "archived", Lines: r.archived()},
@@ -264,7 +275,7 @@ func (r *restoration) confirm(ctx context.Context, body statement.Restore, custo
 		cli.Invalid("", "restore cancelled: nothing was written"))
 }
 
-// archived says what the backup leaves to the archive.
+// archived returns a line that says how many events are only in the archive, or nil if the backup has them all.
 func (r *restoration) archived() []string {
 	if r.backup.From == nil {
 		return nil
@@ -286,17 +297,18 @@ func (r *restoration) losses() []string {
 	}
 }
 
-// brokers returns those that the policy lists, sorted.
+// brokers returns the sorted names of the brokers in the policy.
 func (r *restoration) brokers() []statement.BrokerName {
 	return slices.Sorted(maps.Keys(r.Policy().Brokers))
 }
 
-// write makes the file that the brokers restore from, encrypted to the key of each.
+// write creates the file that the brokers restore from, encrypted to each broker's key.
 func (r *restoration) write(proof statement.Proof, head statement.LogHead) error {
 	text, err := json.Marshal(proof)
 	if err != nil {
 		return err
 	}
+
 	var to []age.Recipient
 	for _, name := range r.brokers() {
 		recipient, err := agessh.ParseRecipient(string(r.Policy().Brokers[name].Identity))
@@ -305,6 +317,7 @@ func (r *restoration) write(proof statement.Proof, head statement.LogHead) error
 		}
 		to = append(to, recipient)
 	}
+
 	tree := tiles.TreeAfter(r.backup.From.Edge(), nil)
 	return writeEncrypted(r.flags.file, backup.Restore, backup.Head{Signed: text, From: r.backup.From}, to, func(out *backup.Writer) error {
 		add := func(leaf []byte, err error) error {
@@ -321,6 +334,7 @@ func (r *restoration) write(proof statement.Proof, head statement.LogHead) error
 				return err
 			}
 		}
+
 		if own, _ := tree.Head(tree.Size()); own != head {
 			return cli.Invalid("try again", "%s changed while it was being read", r.flags.backup)
 		}
@@ -335,6 +349,7 @@ func (r *restoration) print(body statement.Restore) error {
 			Policy:  body.Policy.Revision,
 			Brokers: r.brokers(), Lacks: r.lacks, BackupAt: r.record.Last, Archived: r.backup.From.Size(), Blocks: blocks})
 	}
+
 	name := filepath.Base(r.flags.file)
 	r.Term.Result("%s", r.flags.file)
 	r.Term.Info("signed; valid until %s. Copy the file to %s, stop pim-brokerd on all of them, then run on each:",
@@ -346,6 +361,7 @@ func (r *restoration) print(body statement.Restore) error {
 		r.Term.Info("if the machines are new, add --archive DIR (a copy of the archive) on at least one, so that it " +
 			"has the old hash tiles")
 	}
+
 	r.Term.Info("then repeat the changes that were made after %s:", r.Time(r.record.Last))
 	for _, command := range blocks {
 		r.Term.Warn("  the backup lacks this block: %s", command)
@@ -354,12 +370,14 @@ func (r *restoration) print(body statement.Restore) error {
 	if len(r.Policy().Issuers) > 0 && r.record.State.Rules() < 8 {
 		r.Term.Warn("  SSO sessions from before the restore, also of blocked users, work until you run: pim-ssh cluster rules 8")
 	}
+
 	removed := r.RemovedHosts()
 	for _, name := range slices.Sorted(maps.Keys(removed)) {
 		if host, isBack := r.record.State.Host(name); isBack && host.Identity == removed[name].Identity {
 			r.Term.Warn("  the backup lacks this removal: pim-ssh host remove %s --why %s", name, cli.ShellWord(removed[name].Why))
 		}
 	}
+
 	r.Term.Info("  remove hosts, reset MFA, and block the keys that pim-ssh alerts lists under block_forgotten")
 	r.Term.Info("  a host that is missing from pim-ssh host list enrols again automatically, unless its token has " +
 		"expired; then it needs a new token")
@@ -369,7 +387,8 @@ func (r *restoration) print(body statement.Restore) error {
 	return nil
 }
 
-// epochFile holds the newest epoch that was signed or seen here, so that no two restores have the same number.
+// epochFile returns the path of the file with the newest epoch that this computer has signed or seen. It prevents two
+// restores from using the same number.
 func epochFile(env *cli.Env) (string, error) {
 	state, err := env.StateDir()
 	return filepath.Join(state, "epoch"), err

@@ -35,10 +35,10 @@ type restoration struct {
 	record verifylog.Sound
 	added  [][]byte // events that adopt policies newer than the backup's
 	saved  []verifylog.Seen
-	lacks  uint64 // as in restoreJSON
+	lacks  uint64 // see restoreJSON.Lacks
 }
 
-// read verifies the backup, and brings its policy up to the newest that is known here.
+// read verifies the backup, and appends any newer policy revisions that this computer has.
 func (r *restoration) read(ctx context.Context, keys []age.Identity) (err error) {
 	if _, err := os.Stat(r.flags.backup); err != nil {
 		return cli.Invalid(restoreHint, "%v", err)
@@ -49,6 +49,7 @@ func (r *restoration) read(ctx context.Context, keys []age.Identity) (err error)
 	if r.backup.Doubt != nil {
 		r.Term.Warn("cannot tell whether newer parts are missing: %v", r.backup.Doubt)
 	}
+
 	if r.record, err = r.backup.Verify(r.Chain(), noLimit); err != nil {
 		return cli.Invalid(otherBackupHint(err), "cannot verify the backup %s: %v", r.flags.backup, err)
 	}
@@ -56,6 +57,7 @@ func (r *restoration) read(ctx context.Context, keys []age.Identity) (err error)
 	if err := r.Adopt(r.record.Chain.Packed(0)); err != nil {
 		return err
 	}
+
 	state := r.record.State
 	for revision := state.Chain().Ref().Revision + 1; revision <= r.Chain().Ref().Revision; revision++ {
 		if err := r.raiseRules(ctx, state); err != nil {
@@ -68,6 +70,7 @@ func (r *restoration) read(ctx context.Context, keys []age.Identity) (err error)
 			return err
 		}
 	}
+
 	if waiting, is := state.Announced(); is && len(waiting.Stewards) > 0 {
 		r.Term.Warn("policy revision %d was waiting at the time of the backup, and the restore discards it; if it has taken "+
 			"effect since, first get it from a steward who has it: pim-ssh login CHAINFILE --no-sso", waiting.Revision)
@@ -75,7 +78,7 @@ func (r *restoration) read(ctx context.Context, keys []age.Identity) (err error)
 	return nil
 }
 
-// otherBackupHint says what is left to restore from.
+// otherBackupHint suggests what to do when a backup cannot be read or verified.
 func otherBackupHint(err error) string {
 	if errors.Is(err, event.ErrUnknownVersion) {
 		return "upgrade pim-ssh, because this one is too old for the backup"
@@ -87,8 +90,8 @@ func otherBackupHint(err error) string {
 	return "use a different backup"
 }
 
-// raiseRules puts in force the rules that the next policy revision needs. If the backup lacks them, they were raised
-// after it, so the operator signs that again.
+// raiseRules raises the rules version to the one that the next policy revision requires. If the backup has a lower
+// version, the version was raised after the backup, so the operator signs that change again.
 func (r *restoration) raiseRules(ctx context.Context, state *fsm.State) error {
 	next, _ := r.Chain().At(state.Chain().Ref().Revision + 1)
 	needed := policy.RulesFor(next.V)
@@ -104,8 +107,9 @@ func (r *restoration) raiseRules(ctx context.Context, state *fsm.State) error {
 	return nil
 }
 
-// signNextRules signs as the operator would have done at this point of the audit log: with a key that its policy lists,
-// and at its time. At today's time, the delay of every later revision would start again with each attempt.
+// signNextRules signs an increase of the rules version as the operator would have done at this point in the audit log:
+// with a key that the policy listed then, and backdated to that time. With the current time, the delay of every later
+// revision would restart on each attempt to restore.
 func (r *restoration) signNextRules(ctx context.Context, state *fsm.State) (statement.Proof, error) {
 	head, err := r.Head(statement.KindCluster, client.FilingLife)
 	if err != nil {
@@ -119,6 +123,7 @@ func (r *restoration) signNextRules(ctx context.Context, state *fsm.State) (stat
 	if err != nil {
 		return statement.Proof{}, err
 	}
+
 	then := state.Chain().Current()
 	touch := keys.Touches[then.OperatorSecondFactor]
 	for _, usualKey := range []string{cmp.Or(r.SigningKey, r.Settings.Key), ""} {
@@ -130,8 +135,8 @@ func (r *restoration) signNextRules(ctx context.Context, state *fsm.State) (stat
 		"raising the version needs a key that revision %d lists for you, and none was found", then.Revision)
 }
 
-// adoptAnnounced puts in force a revision that has a delay and is newer than the backup. Its delay counts from the newest
-// event of the backup, because there may have been no broker to announce it.
+// adoptAnnounced adopts a delayed revision that is newer than the backup. The delay is measured from the backup's last
+// event, because there may have been no broker to announce the revision.
 func (r *restoration) adoptAnnounced(state *fsm.State) error {
 	announced, is := state.Announced()
 	if !is {
@@ -142,6 +147,7 @@ func (r *restoration) adoptAnnounced(state *fsm.State) error {
 			return err
 		}
 	}
+
 	if r.Clock() < announced.From {
 		return cli.Denied("run the command again after that time", "custodians signed policy revision %d, but it does not "+
 			"take effect until %s",
@@ -150,14 +156,15 @@ func (r *restoration) adoptAnnounced(state *fsm.State) error {
 	return r.add(state, announced.Proof, announced.From)
 }
 
-// checkStewardsDelay refuses a revision that waits for stewards.delay if that is not over, or if hosts could never get
-// it: they accept such a revision only from a broker whose key they already know.
+// checkStewardsDelay returns an error if a revision's stewards.delay has not passed yet, or if hosts could never
+// receive the revision. They accept a delayed revision only from a broker whose key they already know.
 func (r *restoration) checkStewardsDelay(before *policy.Document, announced fsm.Announced) error {
 	next, _ := r.Chain().At(announced.Revision)
 	keepsBroker := false
 	for name, b := range next.Brokers {
 		keepsBroker = keepsBroker || before.Brokers[name].Identity == b.Identity
 	}
+
 	switch {
 	case !keepsBroker:
 		return cli.Denied(r.cosignHint(), "policy revision %d replaces every broker, but hosts accept a revision that has a delay "+
@@ -171,15 +178,16 @@ func (r *restoration) checkStewardsDelay(before *policy.Document, announced fsm.
 	return nil
 }
 
-// cosignHint says how to take the stewards' delay off a revision while no broker runs.
+// cosignHint explains how custodians can co-sign a revision, so that it skips stewards.delay, while no broker is
+// running.
 func (r *restoration) cosignHint() string {
 	dir, _ := r.StateDir()
 	return fmt.Sprintf("have the custodians sign it too, so that it does not wait: pim-ssh policy sign FILE --custodian NAME "+
 		"--key KEY; then rm %s, and run pim-ssh login FILE --no-sso", filepath.Join(dir, "chain"))
 }
 
-// explainRefusal gives the refusal of a revision a hint that works while no broker runs. If the revision leaves no broker
-// with a vote, no broker and no host has seen it, so the stewards may sign another in its place.
+// explainRefusal replaces the hint of a refused revision with one that works while no broker is running. A revision
+// that leaves no voting broker has never reached a broker or a host, so the stewards can safely sign a replacement.
 func (r *restoration) explainRefusal(revision uint64, err error) error {
 	if broker.ReasonOf(err).Code == "policy-waits" {
 		return cli.Denied(r.cosignHint(), "another policy revision %d was waiting at the time of the backup, and only a "+
@@ -195,8 +203,8 @@ func (r *restoration) explainRefusal(revision uint64, err error) error {
 		"revision %d: %v", revision, err)
 }
 
-// add appends the events of a statement that the backup does not have, such as a policy revision: the newest policy
-// says who the brokers are.
+// add applies a signed message that the backup lacks, and appends the resulting events. Newer policy revisions must be
+// added in this way, because the newest policy defines the brokers.
 func (r *restoration) add(state *fsm.State, proof statement.Proof, at statement.Time) error {
 	command, err := fsm.CommandFor(proof, at)
 	if err != nil {
@@ -206,6 +214,7 @@ func (r *restoration) add(state *fsm.State, proof statement.Proof, at statement.
 	if err != nil {
 		return err
 	}
+
 	for _, e := range decided.Events {
 		leaf, err := event.Encode(e)
 		if err != nil {
@@ -223,8 +232,9 @@ func (r *restoration) backupEnd() statement.BackupEnd {
 	return statement.BackupEnd{Events: r.record.Signed.Size, Epoch: r.record.Epoch}
 }
 
-// compare holds the backup against checkpoints. That this account has seen a later one is the ordinary case. A backup
-// that contradicts an earlier one or a host's, or lacks one that --seen demands, is refused without --despite.
+// compare checks the backup against known checkpoints. It is normal for this computer to have seen a checkpoint later
+// than the backup. Unless --despite is given, compare refuses a backup that contradicts an earlier checkpoint or a
+// host's checkpoint, or that lacks one given with --seen.
 func (r *restoration) compare() (err error) {
 	config, err := audit.ReaderConfig(r.Connection)
 	if err == nil {
@@ -237,10 +247,12 @@ func (r *restoration) compare() (err error) {
 	if err != nil {
 		return err
 	}
+
 	end := r.backupEnd()
 	if err := r.record.CheckHostsWithin(end); err != nil && r.flags.despite == "" {
 		return broker.Refusef(broker.Conflict, "use a different backup, or give a reason with --despite TEXT", "%v", err)
 	}
+
 	var wrong []string
 	for _, lost := range r.record.Missing(r.saved) {
 		if lost.Epoch == end.Epoch {
@@ -256,6 +268,7 @@ func (r *restoration) compare() (err error) {
 		r.countLacking(lost)
 		wrong = append(wrong, r.describe(lost))
 	}
+
 	switch {
 	case len(wrong) > 0 && r.flags.despite == "":
 		return broker.Refusef(broker.Conflict,
@@ -273,7 +286,7 @@ func (r *restoration) compare() (err error) {
 	return nil
 }
 
-// demandedCheckpoints reads those that --seen names.
+// demandedCheckpoints reads the checkpoint files given with --seen.
 func (r *restoration) demandedCheckpoints() (all []verifylog.Seen, err error) {
 	for _, path := range r.flags.seen {
 		data, err := bounded.ReadFile(path)

@@ -58,6 +58,7 @@ func printCluster(env *cli.Env, shown api.Cluster) error {
 	if env.JSON() {
 		return env.Term.JSON(shown)
 	}
+
 	table := term.Table{Header: []string{"BROKER", "STANDING", "ANSWERS", "BEHIND", "RULES", "VERSION", "CLOCK"},
 		Optional: []string{"RULES", "VERSION", "CLOCK"}}
 	for _, b := range shown.Brokers {
@@ -69,6 +70,7 @@ func printCluster(env *cli.Env, shown api.Cluster) error {
 		table.Rows = append(table.Rows, append(row, details...))
 	}
 	env.Term.PrintTable(table)
+
 	for _, b := range shown.Brokers {
 		for _, note := range notes(b) {
 			env.Term.Info("%s: %s", b.Name, note)
@@ -92,14 +94,14 @@ func warnOfBrokenLinks(env *cli.Env, shown api.Cluster) {
 	}
 }
 
-// howToAdd is for a broker that the policy lists, and that is not a member.
+// howToAdd is the advice for a broker that the policy lists, but that is not a cluster member.
 const howToAdd = "run pim-brokerd setup --address HOST:PORT --name %s on a new machine, or on the old one after " +
 	"pim-brokerd quarantine; then run: pim-ssh cluster add CODE"
 
-// yearOfRoom is from how many days on a disk needs no word.
+// yearOfRoom is a number of days: cluster status warns if a broker's disk will be full sooner than that.
 const yearOfRoom = 365
 
-// notes returns what an operator may want to act on.
+// notes returns the messages about a broker that an operator may need to act on.
 func notes(b api.BrokerView) []string {
 	var all []string
 	if !b.IsMember() {
@@ -108,6 +110,7 @@ func notes(b api.BrokerView) []string {
 		all = append(all, fmt.Sprintf("start it; if it has moved, run: pim-ssh policy edit brokers.%s.address=HOST:PORT; "+
 			"if it is lost, run: pim-ssh cluster remove %[1]s", b.Name))
 	}
+
 	if b.First > 0 {
 		all = append(all, fmt.Sprintf("stores the audit log from event %d onwards; earlier events are in the archive", b.First))
 	}
@@ -131,7 +134,8 @@ func notes(b api.BrokerView) []string {
 	return append(all, b.DestinationProblems...)
 }
 
-// membershipCell shows a broker's place in the cluster. A pipe gets the released words.
+// membershipCell returns the table cell for a broker's membership. Piped output keeps the old words for backward
+// compatibility.
 func membershipCell(b api.BrokerView, leader statement.BrokerName) term.Cell {
 	cell := term.Cell{Text: string(b.Membership)}
 	switch {

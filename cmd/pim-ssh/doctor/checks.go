@@ -21,7 +21,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/requests/eligibility"
 )
 
-// checks are in order of importance, which is also an order in which their commands work.
+// checks lists the checks in order of importance. The commands that they suggest also work when run in this order.
 var checks = []struct {
 	id, title string
 	run       func(context.Context, *cli.Connection) Result
@@ -93,6 +93,7 @@ func checkBrokers(ctx context.Context, c *cli.Connection) Result {
 			runAt("as root on "+cli.Count(more, "new machine")+"; it prints a join code", "pim-brokerd setup --address HOST:7443").
 			run("pim-ssh cluster add" + strings.Repeat(" CODE", more))
 	}
+
 	shown, err := cli.Read(ctx, c, (*api.Client).ClusterWithLinks)
 	if err != nil {
 		return unchecked(err)
@@ -100,6 +101,7 @@ func checkBrokers(ctx context.Context, c *cli.Connection) Result {
 	if broken := shown.BrokenLinks(); broken != "" {
 		return missing("%s, so one failure may stop all new access", broken).run("pim-ssh cluster status")
 	}
+
 	voters := len(shown.Voters())
 	answering := slices.DeleteFunc(shown.Voters(), func(b api.BrokerView) bool { return !b.Reachable })
 	if majority := voters/2 + 1; len(answering) <= majority {
@@ -134,7 +136,7 @@ func checkCustodians(_ context.Context, c *cli.Connection) Result {
 		r = missing("there is no break-glass key, so only a host's console lets you in during an outage")
 	case b.Needed < 2:
 		r = missing("one key alone opens every host")
-		if breakglass.RecoveryKeyFile(c.Env, b) == "" { // it has been moved offline
+		if breakglass.RecoveryKeyFile(c.Env, b) == "" { // the recovery key has been moved offline
 			command += " --key RECOVERYKEY"
 		}
 	case len(b.Custodians) == b.Needed:
@@ -163,8 +165,9 @@ func checkMFA(_ context.Context, c *cli.Connection) Result {
 	default:
 		r = missing("operators need no security key, so a stolen key file can add hosts and remove brokers")
 	}
+
 	for _, person := range keyless {
-		if isRequired || person != c.Person() { // require-mfa adds the user's own
+		if isRequired || person != c.Person() { // require-mfa itself adds the current user's security key
 			r = r.run("pim-ssh user add " + string(person) + " --security-key")
 		}
 	}
@@ -206,6 +209,7 @@ func checkDrill(ctx context.Context, c *cli.Connection) Result {
 	if c.Policy().Breakglass == nil {
 		return missing("there is no break-glass key to test")
 	}
+
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return unchecked(err)
@@ -214,12 +218,14 @@ func checkDrill(ctx context.Context, c *cli.Connection) Result {
 	if err != nil || drills == nil {
 		return unchecked(cmp.Or(err, errors.New("the broker did not report on drills; it may need an upgrade")))
 	}
+
 	const summary = "a broker knows of %s on which the current keys passed a drill in the last 90 days"
 	switch passed := cli.Count(drills.Passed, "host"); {
 	case len(drills.Untested) > 0:
 		command := "pim-ssh breakglass drill"
 		for _, host := range drills.Untested {
-			if _, err := statement.ParseHostName(string(host)); err != nil { // the user will paste it into a shell
+			// The name comes from a broker, and the user will paste it into a shell.
+			if _, err := statement.ParseHostName(string(host)); err != nil {
 				return unchecked(err)
 			}
 			command += " " + string(host)
@@ -241,6 +247,7 @@ func checkBackups(ctx context.Context, c *cli.Connection) Result {
 			run("pim-ssh audit keygen ~/backup.key").
 			run("pim-ssh user add pim-ssh-backup")
 	}
+
 	users, err := eligibility.Of(ctx, c, policy.BackupJob)
 	if err != nil {
 		return unchecked(err)
@@ -271,6 +278,7 @@ func checkNotifications(ctx context.Context, c *cli.Connection) Result {
 	if err != nil {
 		return unchecked(err)
 	}
+
 	if len(all) == 0 {
 		return missing("the leader has no destination, so nobody is told of requests and alerts").
 			runAt("as root on each broker, one at a time", "pim-brokerd add-notify NAME URL")
@@ -289,7 +297,8 @@ func checkNotifications(ctx context.Context, c *cli.Connection) Result {
 
 func checkSSO(_ context.Context, c *cli.Connection) Result {
 	issuers := maps.Clone(c.Policy().Issuers)
-	maps.DeleteFunc(issuers, func(_ statement.IssuerName, i policy.Issuer) bool { return i.Client == "" }) // those of CI jobs
+	// Issuers without a client are only for CI jobs.
+	maps.DeleteFunc(issuers, func(_ statement.IssuerName, i policy.Issuer) bool { return i.Client == "" })
 	if len(issuers) == 0 {
 		return missing("there is no identity provider, so every joiner and leaver needs a policy change").
 			run("pim-ssh policy add-sso NAME --url URL --client ID")

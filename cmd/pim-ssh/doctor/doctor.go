@@ -13,7 +13,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// state is how a check turned out.
+// state is the outcome of a check.
 type state string
 
 const (
@@ -27,7 +27,7 @@ type Result struct {
 	Check     string `json:"check"`
 	State     state  `json:"state"`
 	Summary   string `json:"summary"`
-	Essential bool   `json:"essential"` // every deployment needs it, or this one already relies on it
+	Essential bool   `json:"essential"` // every deployment needs the feature, or this one already relies on it
 	Steps     []step `json:"steps,omitempty"`
 
 	Title string `json:"-"`
@@ -38,7 +38,7 @@ func (r Result) IsInPlace() bool { return r.State == isPresent }
 
 // step is a command that adds what is missing. Words in capitals are for the user to fill in.
 type step struct {
-	Where   string `json:"where,omitzero"` // "": here
+	Where   string `json:"where,omitzero"` // where to run the command; empty for this computer
 	Command string `json:"command"`
 }
 
@@ -88,7 +88,8 @@ func Command(env *cli.Env) *cobra.Command {
 	}
 }
 
-// checkCluster returns an error if the brokers are unavailable or a clock is wrong, but not if the user may not ask.
+// checkCluster returns an error if the brokers are unavailable or a clock is wrong. It ignores other errors, such as
+// the user not being allowed to see the cluster.
 func checkCluster(shown api.Cluster, err error) error {
 	if broker.KindOf(err) == broker.Unavailable || api.IsClockError(err) {
 		return err
@@ -96,7 +97,8 @@ func checkCluster(shown api.Cluster, err error) error {
 	return shown.CheckClocks()
 }
 
-// printResults lists what is essential. A terminal gets only the number of the rest.
+// printResults lists the essential items that are missing. On a terminal without --verbose, it only counts the optional
+// ones.
 func printResults(c *cli.Connection, results []Result, isWorking bool) {
 	t := c.Term
 	essential := cli.Keep(results, func(r Result) bool { return r.Essential && !r.IsInPlace() })
@@ -135,6 +137,7 @@ func printSection(env *cli.Env, heading string, results []Result) {
 		case isMissing:
 			t.Result("%d. %s: %s", i+1, term.Strong(r.Title), r.Summary)
 		}
+
 		where := ""
 		for _, s := range r.Steps {
 			if s.Where != where {

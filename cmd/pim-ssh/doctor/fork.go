@@ -13,8 +13,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// findForks returns what a fork of the policy has stopped. It never reports that there is none, because an offline host
-// may have seen one.
+// findForks returns a result for the brokers, and one for the hosts, if a policy fork has stopped them. It never
+// reports that there is no fork, because an offline host may have seen one.
 func findForks(ctx context.Context, c *cli.Connection, cluster api.Cluster) (found []Result) {
 	add := func(r Result) {
 		r.Check = "fork"
@@ -32,14 +32,14 @@ func findForks(ctx context.Context, c *cli.Connection, cluster api.Cluster) (fou
 	return found
 }
 
-// forkedHosts returns the hosts that report a fork, if the user may ask.
+// forkedHosts returns the hosts that report a fork, or nil if the user may not see host states.
 func forkedHosts(ctx context.Context, c *cli.Connection) (names []statement.HostName) {
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return nil
 	}
 	views, _ := brokers.HostStates(ctx, "") // checkCluster reports unavailable brokers
-	// Released hosts use one ID for every reason to stop granting, so only the text identifies a fork.
+	// Released agents use the same finding ID for every reason to refuse grants, so only the text identifies a fork.
 	isFork := func(f hoststate.Finding) bool { return strings.Contains(f.What, policy.ErrFork.Error()) }
 	for _, view := range views {
 		if slices.ContainsFunc(view.State.Findings, isFork) {

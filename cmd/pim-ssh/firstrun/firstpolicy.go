@@ -50,7 +50,7 @@ func sign(ctx context.Context, env *cli.Env, path string, text []byte, own keys.
 	return client.SignPayload(ctx, statement.KindPolicy, payload, signer)
 }
 
-// writePolicy writes policy.yaml. A different file of that name gets a new name first.
+// writePolicy writes policy.yaml. If the file exists with different content, it is first renamed to a backup.
 func writePolicy(env *cli.Env, path string, text []byte) error {
 	before, err := bounded.ReadFile(path)
 	switch {

@@ -27,7 +27,7 @@ import (
 // nextCommand is what the admin types after init.
 const nextCommand = "pim-ssh host add NAME"
 
-// How long, and how often, init asks a broker that has just got its policy.
+// How long, and how often, init polls a broker that has just received its first policy.
 const (
 	startTimeout = 30 * time.Second
 	startEvery   = 200 * time.Millisecond
@@ -49,7 +49,7 @@ type initJSON struct {
 	Broker      statement.BrokerName `json:"broker"`
 	Person      statement.Person     `json:"person"`
 	File        string               `json:"file,omitzero"`
-	RecoveryKey string               `json:"recovery_key,omitzero"` // while it is on this computer
+	RecoveryKey string               `json:"recovery_key,omitzero"` // path of the key, if it is still on this computer
 	Next        string               `json:"next"`
 }
 
@@ -82,6 +82,7 @@ If it is interrupted, run it again.`,
 			return r.run(cmd.Context(), lines[0])
 		},
 	}
+
 	cmd.Flags().StringVar(&r.person, "user", "", "your `USER` name in the policy (default: your login name)")
 	cmd.Flags().StringVar(&r.key, "key", "", "sign with `KEY`: a file, or SHA256:… in the ssh-agent (default: your key in ~/.ssh)")
 	cmd.Flags().BoolVarP(&r.yes, "yes", "y", false, "do not ask for confirmation, or for a new key's passphrase")
@@ -97,6 +98,7 @@ func (r *initRun) run(ctx context.Context, line invite.Line) error {
 	r.policyFile = policyFile
 	r.recoveryFile = filepath.Join(filepath.Dir(policyFile), RecoveryKeyFile)
 	r.offered = offeredIn(stateDir)
+
 	b, err := api.MeetBroker(ctx, line)
 	if err != nil {
 		return cmp.Or(line.Check(invite.Broker, r.Clock()), err)
@@ -119,7 +121,8 @@ func (r *initRun) run(ctx context.Context, line invite.Line) error {
 	return r.finish(ctx, b)
 }
 
-// createAndJoin pins the deployment only after the broker has accepted it, so that a failure leaves the account free.
+// createAndJoin creates the deployment and joins it. It saves the deployment locally only after the broker has accepted
+// it, so that a failure does not leave the user joined to it.
 func (r *initRun) createAndJoin(ctx context.Context, b *api.InvitedBroker) error {
 	first, err := r.offered.find(b.Deployment)
 	if err == nil && first == nil {
@@ -128,6 +131,7 @@ func (r *initRun) createAndJoin(ctx context.Context, b *api.InvitedBroker) error
 	if err != nil {
 		return err
 	}
+
 	file, errFile := client.FormatChainFile([]statement.Proof{*first})
 	config, errConfig := r.ClientConfig(cli.Settings{})
 	if err := cmp.Or(errFile, errConfig); err != nil {
@@ -140,8 +144,8 @@ func (r *initRun) createAndJoin(ctx context.Context, b *api.InvitedBroker) error
 	return c.Pin()
 }
 
-// create writes and signs the first policy, and hands it to the broker. Everything that a later run needs is on the disk
-// before the broker gets it.
+// create writes and signs the first policy, and sends it to the broker. It first saves everything that a rerun would
+// need.
 func (r *initRun) create(ctx context.Context, b *api.InvitedBroker) (*statement.Proof, error) {
 	if err := b.CheckLine(r.Clock()); err != nil {
 		return nil, err
@@ -153,6 +157,7 @@ func (r *initRun) create(ctx context.Context, b *api.InvitedBroker) (*statement.
 	if err := r.confirm(ctx, b, admin); err != nil {
 		return nil, err
 	}
+
 	own, err := r.Keys("").Own(ctx, keys.Wanted{Name: r.key, NoPassphrase: r.yes})
 	if err != nil {
 		return nil, err
@@ -162,12 +167,14 @@ func (r *initRun) create(ctx context.Context, b *api.InvitedBroker) (*statement.
 	if err != nil {
 		return nil, err
 	}
+
 	text := firstPolicy(b, admin, own.Key, recovery)
 	r.Term.Info("signing as %s with the key %s", admin, own.Name)
 	first, err := sign(ctx, r.Env, r.policyFile, text, own)
 	if err != nil {
 		return nil, err
 	}
+
 	if err := errors.Join(writePolicy(r.Env, r.policyFile, text), r.WriteSettings(cli.Settings{Person: admin, Key: own.Name}),
 		r.offered.add(first)); err != nil {
 		return nil, err
@@ -175,7 +182,8 @@ func (r *initRun) create(ctx context.Context, b *api.InvitedBroker) (*statement.
 	return &first, b.HandOver(ctx, api.Handover{Policies: []statement.Proof{first}})
 }
 
-// adminName is never root: a user's own account has their name, and root is the account that the role gives.
+// adminName returns the first admin's user name: --user, or else the login name. It is never root, because a user's
+// personal account has the user's name, and root is the account that the role grants.
 func (r *initRun) adminName() (statement.Person, error) {
 	const hint = "add --user NAME, with a name in lower case such as dave"
 	login := strings.ToLower(cmp.Or(r.Getenv("USER"), r.Getenv("LOGNAME"), r.Getenv("USERNAME"), "root"))
@@ -217,6 +225,7 @@ func (r *initRun) finish(ctx context.Context, b *api.InvitedBroker) error {
 	if err := ssh.Setup(ctx, r.OnlyWarnings(), false); err != nil {
 		return err
 	}
+
 	result := initJSON{Deployment: c.Chain().Deployment(), Broker: b.Name, Person: c.Person(), Next: r.InProfile(nextCommand)}
 	r.Term.Info("deployment %s is running on broker %s", result.Deployment, b.Name)
 	r.Term.Info("you are logged in as %s, and ssh now uses your grants", result.Person)
@@ -232,6 +241,7 @@ func (r *initRun) finish(ctx context.Context, b *api.InvitedBroker) error {
 		r.Term.Warn("\n%s %s\nIt has no passphrase, opens every enforcing host, and can replace your own key. Put it on a USB "+
 			"stick in a safe place, together with recovery-key.txt, which says how to use it.", term.Strong("Move the recovery key offline:"), r.recoveryFile)
 	}
+
 	if r.JSON() {
 		return r.Term.JSON(result)
 	}

@@ -12,8 +12,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// offered is the path of a file with the first policies that this account has signed and sent, one per line. If a broker's
-// answer is lost, the next run recognises its own deployment by them. The file is removed once the account has joined.
+// offered is the path of a file that lists, one per line, the first policies that this user has signed and sent. If the
+// broker's answer is lost, the next run uses the list to recognise the deployment as its own. The file is removed once
+// the user has joined.
 type offered string
 
 func offeredIn(stateDir string) offered { return offered(filepath.Join(stateDir, "first-policies")) }

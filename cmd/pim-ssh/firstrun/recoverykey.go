@@ -16,7 +16,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
-// RecoveryKeyFile, beside policy.yaml, is the key of the first policy's only custodian.
+// RecoveryKeyFile is the name of the file, next to policy.yaml, that holds the key of the first policy's only
+// custodian.
 const RecoveryKeyFile = "recovery-key"
 
 // recoveryKey returns the public half of the key at path, which it creates if an earlier run has not.
@@ -28,6 +29,7 @@ func recoveryKey(ctx context.Context, env *cli.Env, path string, keyType stateme
 		}
 		return file.Key, nil
 	}
+
 	private, key, err := keyType.NewKey(env.Random)
 	if err != nil {
 		return "", err
@@ -37,12 +39,15 @@ func recoveryKey(ctx context.Context, env *cli.Env, path string, keyType stateme
 	if err != nil {
 		return "", fmt.Errorf("cannot encode the recovery key: %w", err)
 	}
-	if ignored := filepath.Join(filepath.Dir(path), ".gitignore"); !exists(ignored) { // policy.yaml is meant for git
+
+	// Keep the key out of git, where policy.yaml is meant to go.
+	if ignored := filepath.Join(filepath.Dir(path), ".gitignore"); !exists(ignored) {
 		if err := cli.WriteFile(ignored, []byte(RecoveryKeyFile+"\n"), 0o644); err != nil {
 			return "", err
 		}
 	}
-	// The private key comes last, so that an interruption never leaves it beside the public half of an older key.
+
+	// Write the private key last, so that an interruption never leaves it next to the public half of an older key.
 	if err := cli.WriteFile(path+".pub", fmt.Appendf(nil, "%s %s\n", key, comment), 0o644); err != nil {
 		return "", err
 	}
@@ -52,7 +57,7 @@ func recoveryKey(ctx context.Context, env *cli.Env, path string, keyType stateme
 //go:embed recovery.txt
 var recoveryNote string
 
-// writeRecoveryNote saves beside the recovery key what a new computer needs in order to use it.
+// writeRecoveryNote writes, next to the recovery key, the instructions for using it from a new computer.
 func writeRecoveryNote(c *cli.Connection, keyFile, brokerAddress string) error {
 	values := strings.NewReplacer("@deployment@", c.Chain().Deployment().String()+"@"+brokerAddress, "@admin@", string(c.Person()))
 	return cli.WriteFile(keyFile+".txt", []byte(values.Replace(recoveryNote)), 0o644)

@@ -28,7 +28,7 @@ type months struct {
 
 	Events      int // counts rows, so each report in a batch counts separately
 	Ran         int
-	Summed      int // the runs in Ran that exceeded a daily budget and were logged without commands
+	Summed      int // sudo runs in Ran that exceeded a daily budget and were logged without commands
 	Emergencies int
 	Sessions    int // break-glass and console sessions, excluding drills
 	Blocks      int
