@@ -38,7 +38,8 @@ func distance(a, b string) int {
 				next[j+1] = min(next[j+1], before[j-1]+1)
 			}
 		}
-		before, row, next = slices.Clone(row), next, row
+		before = slices.Clone(row)
+		row, next = next, row
 	}
 	return row[len(b)]
 }

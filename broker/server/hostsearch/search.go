@@ -51,14 +51,17 @@ func (f Fleet) Search(search api.HostSearch, perPage int, viewsOf func([]*fsm.En
 	for host := range f.matching(search) {
 		if limit > 0 && len(page) == limit {
 			answer.Omitted++
-		} else if answer.More = len(page) == perPage; answer.More {
-			break
-		} else {
-			page = append(page, host)
+			continue
 		}
+		answer.More = len(page) == perPage
+		if answer.More {
+			break
+		}
+		page = append(page, host)
 	}
 	rivals := f.rivalsOf(page)
-	answer.Hosts, answer.Rivals = viewsOf(page), viewsOf(rivals)
+	answer.Hosts = viewsOf(page)
+	answer.Rivals = viewsOf(rivals)
 	answer.Removed = f.removalsOf(search.Filter, slices.Concat(page, rivals))
 	return answer
 }

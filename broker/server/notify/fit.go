@@ -74,6 +74,7 @@ func spread(row summary.Event, fits func(summary.Event) bool) []summary.Event {
 	first := row
 	second := row
 	half := len(row.Hosts) / 2
-	first.Hosts, second.Hosts = row.Hosts[:half], row.Hosts[half:]
+	first.Hosts = row.Hosts[:half]
+	second.Hosts = row.Hosts[half:]
 	return slices.Concat(spread(first, fits), spread(second, fits))
 }

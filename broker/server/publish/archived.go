@@ -148,11 +148,15 @@ func (r *Publisher) FetchOldTiles(ctx context.Context) {
 		if first == complete || newest == nil || newest.Size <= first {
 			continue
 		}
-		if err := r.fetchMissing(ctx, complete, first); err == nil {
+		err := r.fetchMissing(ctx, complete, first)
+		if err == nil {
 			complete = first
 			pause = oldTilesEvery
 			retries.Reset()
-		} else if pause = retries.Next(); pause == oldTilesRetry {
+			continue
+		}
+		pause = retries.Next()
+		if pause == oldTilesRetry {
 			r.Log.Warn("this broker lacks the tiles that are needed to verify old checkpoints", "error", err,
 				"hint", "copy the archive's tile directory, without its entries subdirectory, into "+r.Dir)
 		}
