@@ -27,6 +27,7 @@ func (r Runner) Release(ctx context.Context, size uint64) error {
 	if err != nil {
 		return err
 	}
+
 	r.mu.Lock()
 	retained, err := r.neededBefore(size)
 	if err == nil {
@@ -34,6 +35,7 @@ func (r Runner) Release(ctx context.Context, size uint64) error {
 		r.derived.Subjects = subjects
 	}
 	r.mu.Unlock()
+
 	if err == nil {
 		err = r.save(r.File)
 	}
@@ -43,9 +45,9 @@ func (r Runner) Release(ctx context.Context, size uint64) error {
 	return nil
 }
 
-// neededBefore returns the events before an index that answers and messages are still made from: those of current
-// requests except reports, the beginnings of open entries, the ends of those that wait for a review, and reviewers'
-// answers. The caller holds mu.
+// neededBefore returns the events before index size that API responses and notifications still need: the events of
+// current requests except host reports, the start of each open break-glass session, the end of each session that awaits
+// review, and the answers to eligibility reviews. The caller holds mu.
 func (h *History) neededBefore(size uint64) (map[uint64][]byte, error) {
 	d := h.derived.Detector
 	needed := d.Answers()
@@ -68,6 +70,7 @@ func (h *History) neededBefore(size uint64) (map[uint64][]byte, error) {
 			}
 		}
 	}
+
 	found := map[uint64][]byte{}
 	for _, index := range needed {
 		if index >= size {
@@ -83,7 +86,7 @@ func (h *History) neededBefore(size uint64) (map[uint64][]byte, error) {
 	return found, nil
 }
 
-// endsOf returns the indexes of the reports that an entry is over. The caller holds mu.
+// endsOf returns the indexes of the host reports that say a break-glass session has ended. The caller holds mu.
 func (h *History) endsOf(entry thread) (ends []uint64, _ error) {
 	for flagged := range entry.Events.all {
 		leaf, err := h.leaf(flagged/2, h.derived.Retained)
@@ -109,7 +112,8 @@ func (d *derived) forget(first uint64) {
 	d.Index.forget(first, d.Detector)
 }
 
-// forget keeps the threads that reach beyond first or may yet do so, and what their events cannot be read without.
+// forget removes the events before first from the index. It keeps the threads that have later events or may still get
+// some, and the older events that are needed to interpret them.
 func (x *index) forget(first uint64, d *alert.Detector) {
 	var kept []thread
 	renumbered := map[uint64]uint64{}
@@ -123,6 +127,7 @@ func (x *index) forget(first uint64, d *alert.Detector) {
 	}
 	x.Threads = kept
 	x.resume()
+
 	renumber := func(threads *indexes) (isEmpty bool) {
 		old := *threads
 		*threads = indexes{}
@@ -137,6 +142,7 @@ func (x *index) forget(first uint64, d *alert.Detector) {
 		p.Events = p.Events.where(func(index uint64) bool { return index >= first || begins[index] })
 		return renumber(&p.Threads) && len(p.Events.Steps) == 0
 	}
+
 	maps.DeleteFunc(x.People, func(_ statement.Person, p *postings) bool { return narrow(p) })
 	maps.DeleteFunc(x.Roles, func(_ statement.RoleName, p *postings) bool { return narrow(p) })
 	maps.DeleteFunc(x.ByLabels, func(_ string, l *labelled) bool { return renumber(&l.Threads) })
@@ -156,14 +162,14 @@ func (l indexes) where(keep func(uint64) bool) (kept indexes) {
 	return kept
 }
 
-// fromLastBefore returns the rising numbers from the last one before first on, and one more.
+// fromLastBefore drops the numbers below first from an ascending list, except the largest of them and the number also.
 func (l indexes) fromLastBefore(first, also uint64) indexes {
 	all := slices.Collect(l.all)
 	at, _ := slices.BinarySearch(all, first)
 	return l.where(func(n uint64) bool { return at == 0 || n >= all[at-1] || n == also })
 }
 
-// hasArchivedSince reports whether events from a time on may be archived.
+// hasArchivedSince reports whether any event at or after the given time may have been archived.
 func (h *History) hasArchivedSince(at statement.Time) bool {
 	first := h.First()
 	if first == 0 {

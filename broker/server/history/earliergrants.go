@@ -12,21 +12,22 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Limits of Earlier: of what it tells, and of what it reads for that.
+// Limits on how many grants Earlier returns, and on how much it reads to find them.
 const (
 	maxEarlier     = 5
-	maxLookedAt    = 200     // requests, which include those that the person decided
-	maxReportsRead = 500     // events of one grant
-	maxBytesRead   = 4 << 20 // of their statements
+	maxLookedAt    = 200     // requests, including those that the user approved or denied
+	maxReportsRead = 500     // host reports per grant
+	maxBytesRead   = 4 << 20 // bytes of signed messages per grant
 )
 
-// Earlier returns the last grants that a request's person had under its role, since summary.EarlierPeriod before now.
+// Earlier returns the latest grants that the requester had for the same role, within summary.EarlierPeriod before now.
 func (h *History) Earlier(id broker.RequestID, now statement.Time) (summary.Earlier, error) {
 	answer := summary.Earlier{Enrolments: map[statement.HostName]statement.Proof{}}
 	filed, err := eventIn[*event.RequestFiled](h, id)
 	if filed == nil || err != nil {
 		return answer, err
 	}
+
 	threads := h.threadsOf(summary.Question{Person: filed.Person, Role: filed.Role}, now.Add(-summary.EarlierPeriod), maxLookedAt+2)
 	for i, t := range slices.DeleteFunc(threads, func(t thread) bool { return t.ID == string(id) }) {
 		answer.More = i == maxLookedAt
@@ -40,6 +41,7 @@ func (h *History) Earlier(id broker.RequestID, now statement.Time) (summary.Earl
 		if g == nil {
 			continue
 		}
+
 		answer.More = len(answer.Grants) == maxEarlier
 		if answer.More {
 			break
@@ -49,12 +51,13 @@ func (h *History) Earlier(id broker.RequestID, now statement.Time) (summary.Earl
 			return answer, err
 		}
 	}
+
 	answer.More = answer.More || h.hasArchivedSince(now.Add(-summary.EarlierPeriod))
 	return answer, nil
 }
 
-// threadsOf returns the latest threads that have a question's names, newest first. The index only appends to
-// a thread's events, so a copy can be read without the lock.
+// threadsOf returns the latest threads that match q's user, role and host, newest first. The index only appends to a
+// thread's events, so the returned copies can be read without the lock.
 func (h *History) threadsOf(q summary.Question, since statement.Time, most int) (found []thread) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
@@ -71,7 +74,8 @@ func (h *History) threadsOf(q summary.Question, since statement.Time, most int) 
 	return found
 }
 
-// earlierGrant sums up a thread. It returns nil for one that is no grant, somebody else's, or partly archived.
+// earlierGrant summarises the grant in a thread. It returns nil if the thread has no grant, belongs to a different
+// requester, or is partly archived.
 func (h *History) earlierGrant(t thread, like *event.RequestFiled, now statement.Time) (*summary.EarlierGrant, error) {
 	if t.First < h.First() {
 		return nil, nil
@@ -81,6 +85,7 @@ func (h *History) earlierGrant(t thread, like *event.RequestFiled, now statement
 	if !is || !h.haveSameAsker(filed, like) {
 		return nil, err
 	}
+
 	g := &summary.EarlierGrant{Dossier: broker.Dossier{Request: filed.Proof}}
 	sum := summary.NewAccesses(summary.Question{})
 	scope := summary.GrantScope{Filed: t.First}
@@ -88,6 +93,7 @@ func (h *History) earlierGrant(t thread, like *event.RequestFiled, now statement
 	if events, g.Partial, err = h.withLastReports(t); err != nil {
 		return nil, err
 	}
+
 	for _, ev := range events {
 		row := summary.Of(ev)
 		switch e := ev.(type) {
@@ -104,6 +110,7 @@ func (h *History) earlierGrant(t thread, like *event.RequestFiled, now statement
 		}
 		sum.Add(ev, row)
 	}
+
 	found := sum.Answer(nil, now)
 	if len(found) == 0 {
 		return nil, nil
@@ -112,7 +119,8 @@ func (h *History) earlierGrant(t thread, like *event.RequestFiled, now statement
 	return g, nil
 }
 
-// haveSameAsker compares subjects too: a provider can give a name to somebody else.
+// haveSameAsker reports whether two requests come from the same user. For SSO users it also compares the subjects,
+// because an identity provider can reassign a name.
 func (h *History) haveSameAsker(a, b *event.RequestFiled) bool {
 	if a.Person != b.Person || !a.Person.FromDirectory() {
 		return a.Person == b.Person
@@ -122,7 +130,7 @@ func (h *History) haveSameAsker(a, b *event.RequestFiled) bool {
 	return x != nil && y != nil && x.Subject != "" && x.Issuer == y.Issuer && x.Subject == y.Subject
 }
 
-// withLastReports reads a thread's events, but of those about hosts only the last ones.
+// withLastReports reads a thread's events, omitting older host reports beyond maxReportsRead or maxBytesRead.
 func (h *History) withLastReports(t thread) (events []event.Event, isPartial bool, err error) {
 	reports := 0
 	size := 0
@@ -140,11 +148,12 @@ func (h *History) withLastReports(t thread) (events []event.Event, isPartial boo
 		events = append(events, e)
 		size = size + len(proof.Payload)
 	}
+
 	slices.Reverse(events)
 	return events, isPartial, nil
 }
 
-// enrolmentOf returns a host's latest enrolment; the zero one if it has none.
+// enrolmentOf returns a host's latest enrolment, or the zero value if it has none.
 func (h *History) enrolmentOf(name statement.HostName) (host summary.Enrolment) {
 	h.WithDetector(func(d *alert.Detector) { host = d.EnrolmentOf(name) })
 	return host

@@ -13,18 +13,19 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// fileVersion changes with the fields or the rules of the index or of package alert: a file of another version is made
-// again. That loses alerts and baselines once events are dropped, so Load must go on reading every version from 5 on.
+// fileVersion must change when the fields or logic of the index or of package alert change. A file with a different
+// version is rebuilt. Rebuilding loses alerts and baselines if events have been dropped, so Load must keep supporting
+// version 5 and all later ones.
 const fileVersion = 5
 
-// saved is the file's content. The SHA-256 of its JSON stands before it.
+// saved is the content of the history file. It is stored as JSON, preceded by the SHA-256 of that JSON.
 type saved[D derived | jsontext.Value] struct {
 	Version int
-	Sum     statement.Hash // of the events that it follows from
+	Sum     statement.Hash // hash of the events that Derived was built from
 	Derived D
 
 	Blocks    Blocks
-	BlocksSum statement.Hash // of the events before Blocks.End
+	BlocksSum statement.Hash // hash of the events before Blocks.End
 }
 
 // Blocks is the events before End that block or unblock keys.
@@ -33,31 +34,35 @@ type Blocks struct {
 	End    uint64
 }
 
-// save writes the history to a file, durably: once events are dropped, it cannot be made from them again.
+// save durably writes the history to a file, because it cannot be rebuilt once events have been dropped.
 func (h *History) save(path string) error {
 	h.saving.Lock()
 	defer h.saving.Unlock()
+
 	h.mu.RLock()
 	events := h.derived.Detector.Events
 	encoded, encodeErr := json.Marshal(h.derived)
 	h.mu.RUnlock()
+
 	sum, sumErr := h.log.Sum(events) // may wait for the disk
 	blocks := *cmp.Or(h.Blocks.Load(), &Blocks{})
-	blocksSum, _ := h.log.Sum(blocks.End) // without it, Load leaves them out
+	blocksSum, _ := h.log.Sum(blocks.End) // if this fails, Load ignores the saved blocks
 	data, err := json.Marshal(saved[jsontext.Value]{fileVersion, sum, encoded, blocks, blocksSum})
 	if err = cmp.Or(encodeErr, sumErr, err); err != nil {
 		return err
 	}
+
 	check := statement.HashOf(data)
 	return atomicfile.Write(path, append(check[:], data...), 0o600)
 }
 
-// Load continues from a file, if that is whole and follows from this log.
+// Load restores the history from a file, if the file is intact and was built from this audit log.
 func (h *History) Load(path string) error {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
+
 	const size = len(statement.Hash{})
 	var file saved[derived]
 	if len(data) < size || statement.HashOf(data[size:]) != statement.Hash(data) ||
@@ -67,6 +72,7 @@ func (h *History) Load(path string) error {
 	if sum, err := h.log.Sum(file.Derived.Detector.Events); err != nil || sum != file.Sum {
 		return fmt.Errorf("%s was built from different events; this is normal after a restore", path)
 	}
+
 	if err := file.Derived.Detector.Resume(policyfile.DifferenceForAlert); err != nil {
 		return err
 	}
@@ -74,6 +80,7 @@ func (h *History) Load(path string) error {
 		h.Blocks.Store(&file.Blocks)
 	}
 	file.Derived.Index.resume()
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.derived = file.Derived

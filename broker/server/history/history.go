@@ -19,15 +19,16 @@ import (
 type Log interface {
 	// Events returns at most limit events from index on, and a channel that is closed once there are more.
 	Events(index uint64, limit int) ([][]byte, <-chan struct{}, error)
-	// Sum returns the hash chain's value after the first so many events.
+	// Sum returns the value of the hash chain after the given number of events.
 	Sum(events uint64) (statement.Hash, error)
-	// First returns the index from which the log has all events. Before it, it has those that the carryover keeps.
+	// First returns the index from which the log is complete. Earlier events are available only if the archive snapshot
+	// keeps them.
 	First() uint64
-	// Carryover reads what stands for the events before First.
+	// Carryover reads the archive snapshot, which replaces the events before First.
 	Carryover() (*carryover.Carryover, error)
 }
 
-// History is safe for concurrent use.
+// History holds the alerts and indexes derived from a broker's audit log. It is safe for concurrent use.
 type History struct {
 	// Blocks is only saved and loaded here. The server finds them itself, because a block must not wait for the index.
 	Blocks atomic.Pointer[Blocks]
@@ -40,15 +41,15 @@ type History struct {
 	derived derived
 }
 
-// derived is all that follows from the events.
+// derived is all the state that is computed from the audit log.
 type derived struct {
 	Detector *alert.Detector
 	ByPerson map[statement.Person]*indexes
 	Index    *index
-	First    uint64            `json:",omitzero"`  // the indexes have forgotten the events before it
-	Retained map[uint64][]byte `json:",omitempty"` // see neededBefore; it is replaced, and never changed
+	First    uint64            `json:",omitzero"`  // earlier events have been removed from the indexes
+	Retained map[uint64][]byte `json:",omitempty"` // see neededBefore; replaced, never modified in place
 
-	Subjects map[statement.Person][]Subject `json:",omitempty"` // of SSO users, from the events that were dropped
+	Subjects map[statement.Person][]Subject `json:",omitempty"` // SSO identities seen in events that were dropped
 }
 
 func newDerived() derived {
@@ -58,7 +59,7 @@ func newDerived() derived {
 
 const batchSize = 256
 
-// New returns the history of a log, of which it has read nothing yet. It calls tell for each event and alert.
+// New returns a history that has not read any of the log yet. It calls tell for each event and alert.
 func New(log Log, tell func(summary.Event)) *History {
 	return &History{log: log, tell: tell, derived: newDerived()}
 }
@@ -83,6 +84,7 @@ func (h *History) readBatch() (n int, err error) {
 		if h.derived.First < first {
 			h.derived.forget(first)
 		}
+
 		var leaves [][]byte
 		if leaves, _, err = h.log.Events(d.Events, batchSize); err == nil {
 			rows, err = h.derived.read(leaves)
@@ -93,7 +95,7 @@ func (h *History) readBatch() (n int, err error) {
 	return n, err
 }
 
-// read takes the next events, and returns their rows.
+// read passes the next events to the detector and the indexes, and returns their summaries.
 func (d *derived) read(leaves [][]byte) (rows []summary.Event, err error) {
 	for _, leaf := range leaves {
 		e, err := event.DecodeUnchecked(leaf)
@@ -110,7 +112,7 @@ func (d *derived) read(leaves [][]byte) (rows []summary.Event, err error) {
 	return rows, nil
 }
 
-// change calls fn under the lock, and then tells the rows that it returns and the alerts that it raised.
+// change calls fn under the lock, then calls h.tell for each row that fn returns and each alert that it raised.
 func (h *History) change(fn func(*alert.Detector) []summary.Event) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -141,13 +143,13 @@ func (h *History) Request(id broker.RequestID) (r alert.Request, known bool) {
 	return r, known
 }
 
-// CountsFor reports whether a report comes from a host of a known request's grant.
+// CountsFor reports whether the request is known and its grant covers the host that sent the report.
 func (h *History) CountsFor(report *event.HostReported, id broker.RequestID) (counts bool) {
 	h.WithDetector(func(d *alert.Detector) { counts = d.CountsFor(report, id) })
 	return counts
 }
 
-// EventsOf returns the indexes of at most limit events by or about a person, from an index on.
+// EventsOf returns the indexes of at most limit events by or about a user, starting at index from.
 func (h *History) EventsOf(person statement.Person, from uint64, limit int) []uint64 {
 	h.mu.RLock()
 	defer h.mu.RUnlock()

@@ -10,55 +10,57 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// index knows which events an auditor must read to answer a question. It may name too many: the auditor's program
-// decides what fits. Its fields are exported so that it can be saved as JSON.
+// index finds the events that are relevant to an auditor's query. It may return too many, because the auditor's client
+// does the exact filtering. Its fields are exported so that it can be saved as JSON.
 type index struct {
 	Threads  []thread
 	People   map[statement.Person]*postings
 	Roles    map[statement.RoleName]*postings
 	Hosts    map[statement.HostName]*host
-	ByLabels map[string]*labelled // by their summary.Scope
+	ByLabels map[string]*labelled // keyed by the requests' summary.Scope
 	Pools    map[statement.PoolName]labelSet
-	Policies indexes // PolicyAdopted
-	Keys     indexes // ProviderKeysChanged and EpochBegun
+	Policies indexes // PolicyAdopted events
+	Keys     indexes // ProviderKeysChanged and EpochBegun events
 
-	numbers map[string]int // of the newest thread with an id
+	numbers map[string]int // maps an ID to the position of its newest thread in Threads
 }
 
-// thread is the events of one request or entry. A late report that belongs to neither is a thread too, without an id.
+// thread groups the events of one request or break-glass session. A late host report that belongs to neither gets a
+// thread of its own, without an ID.
 type thread struct {
 	ID          string `json:",omitzero"`
 	First       uint64
-	From, Until int64   // cover the window, and the times at which the events happened
-	Open        bool    `json:",omitzero"` // an entry whose end is not reported
+	From, Until int64   // time span that covers the grant's window and all the events
+	Open        bool    `json:",omitzero"` // a break-glass session whose end has not been reported
 	ByLabel     bool    `json:",omitzero"`
-	Events      indexes // twice the index, plus one for what concerns only the host of a report
+	Events      indexes // 2 * event index, plus 1 for a host report or the reporting host's enrolment
 
-	// ends is the reports of the end of a grant by label, or nil. It only saves reading them, so it is not saved.
+	// ends lists the hosts' reports that a grant by label has ended, or is nil. It only lets ReportsOf skip those
+	// reports, so it is not written to the file.
 	ends *indexes
 }
 
-// postings says where a name occurs.
+// postings lists the threads and events that mention one user, role or host.
 type postings struct {
-	Threads indexes // by their numbers
-	Events  indexes // outside threads; of a host also its reports inside them
+	Threads indexes // positions in index.Threads
+	Events  indexes // events outside threads; for a host, also its reports inside threads
 }
 
 type host struct {
 	postings `json:",embed"`
-	Terms    indexes              // the events by which it joined and left
-	Enrolled uint64               `json:",omitzero"` // the latest
+	Terms    indexes              // the events that enrolled or removed the host
+	Enrolled uint64               `json:",omitzero"` // index of the latest enrolment
 	Labels   labelSet             `json:",omitempty"`
 	Pools    []statement.PoolName `json:",omitempty"`
 }
 
-// labelled is the requests that name the same labels.
+// labelled groups the requests that select hosts by the same labels.
 type labelled struct {
 	Labels  labelSet
 	Threads indexes
 }
 
-// labelSet is every label that something ever had, as KEY=VALUE.
+// labelSet is a set of labels as KEY=VALUE. For a host or pool, it holds every label that it has ever had.
 type labelSet []string
 
 func (s labelSet) with(labels map[string]string) labelSet {
@@ -76,7 +78,7 @@ func newIndex() *index {
 		Pools: map[statement.PoolName]labelSet{}, numbers: map[string]int{}}
 }
 
-// resume makes an index ready that was read from JSON.
+// resume rebuilds x.numbers from x.Threads, for example after the index was loaded from JSON.
 func (x *index) resume() {
 	x.numbers = make(map[string]int, len(x.Threads))
 	for n, t := range x.Threads {
@@ -86,7 +88,7 @@ func (x *index) resume() {
 	}
 }
 
-// first returns the index of the first event of a request or entry.
+// first returns the index of the first event of a request or break-glass session.
 func (x *index) first(id string) (uint64, bool) {
 	n, known := x.numbers[id]
 	if !known {
@@ -108,6 +110,7 @@ func (x *index) add(e event.Event, row summary.Event, doc *policy.Document) {
 	for _, name := range row.Hosts {
 		names = append(names, &entryOf(x.Hosts, name).postings)
 	}
+
 	n, inThread := x.threadOf(row)
 	if !inThread {
 		for _, p := range names {
@@ -115,13 +118,15 @@ func (x *index) add(e event.Event, row summary.Event, doc *policy.Document) {
 		}
 		return
 	}
+
 	for _, p := range names {
 		p.Threads.add(uint64(n))
 	}
 	x.addToThread(n, e, row)
 }
 
-// threadOf returns the number of a row's thread, which it begins if the row does.
+// threadOf returns the position of a row's thread. It creates the thread if the row starts one, or if the row is a late
+// report that belongs to none.
 func (x *index) threadOf(row summary.Event) (n int, found bool) {
 	n, found = x.numbers[row.Thread()]
 	begins := row.BeginsThread()
@@ -129,6 +134,7 @@ func (x *index) threadOf(row summary.Event) (n int, found bool) {
 	if !begins && (found || row.At.Sub(first) < summary.Prompt) {
 		return n, found
 	}
+
 	n = len(x.Threads)
 	x.Threads = append(x.Threads, thread{First: row.Index, From: int64(first), Until: int64(last)})
 	if begins {
@@ -143,6 +149,7 @@ func (x *index) addToThread(n int, ev event.Event, row summary.Event) {
 	first, last := row.Span()
 	t.cover(first)
 	t.cover(last)
+
 	switch e := ev.(type) {
 	case *event.RequestFiled:
 		t.ByLabel = len(row.Labels) > 0
@@ -156,7 +163,7 @@ func (x *index) addToThread(n int, ev event.Event, row summary.Event) {
 		t.cover(e.Grant.Until)
 	case *event.HostReported:
 		h := entryOf(x.Hosts, e.Host)
-		if t.ByLabel || h.Enrolled > t.First { // the enrolment tells whether the grant is this machine's
+		if t.ByLabel || h.Enrolled > t.First { // readers need the enrolment to check that the grant covers the host
 			t.Events.add(2*h.Enrolled + 1)
 		}
 		t.Open = row.BeginsThread() || (t.Open && row.Detail != string(statement.HostLeft))
@@ -176,7 +183,8 @@ func (t *thread) cover(at statement.Time) {
 	t.Until = max(t.Until, int64(at))
 }
 
-// addContext notes the events without which others cannot be read.
+// addContext indexes the events that are needed to interpret others: policies, provider keys, restores, and host
+// enrolments and removals.
 func (x *index) addContext(ev event.Event, doc *policy.Document) {
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
@@ -199,12 +207,13 @@ func (x *index) addContext(ev event.Event, doc *policy.Document) {
 			h.Pools = append(h.Pools, enrolment.Pool)
 		}
 	}
+
 	if event.JoinsOrLeaves(ev) {
 		entryOf(x.Hosts, summary.SubjectOf(ev).Host).Terms.add(ev.Head().Index)
 	}
 }
 
-// entryOf returns a map's value, which it adds if there is none.
+// entryOf returns m[key], creating the value if it is missing.
 func entryOf[K comparable, V any](m map[K]*V, key K) *V {
 	if m[key] == nil {
 		m[key] = new(V)

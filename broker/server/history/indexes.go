@@ -2,7 +2,7 @@ package history
 
 import "encoding/binary"
 
-// indexes is a list of numbers that mostly rise, as the varints of their differences: about two bytes each.
+// indexes is a compact list of mostly ascending numbers. They are delta-encoded as varints, about two bytes each.
 type indexes struct {
 	Last  uint64
 	Steps []byte
@@ -28,7 +28,7 @@ func (l indexes) all(yield func(uint64) bool) {
 	}
 }
 
-// bits is a set of the numbers below the size that it was made with.
+// bits is a fixed-size bit set.
 type bits []uint64
 
 func newBits(size uint64) bits { return make(bits, size/64+1) }
@@ -44,7 +44,7 @@ func (b bits) addAll(l indexes) bits {
 	return b
 }
 
-// and returns what both sets have. A nil set has everything. It may change b.
+// and returns the intersection of two sets, treating a nil b as the set of all numbers. It may modify b.
 func (b bits) and(other bits) bits {
 	if b == nil {
 		return other
@@ -55,7 +55,7 @@ func (b bits) and(other bits) bits {
 	return b
 }
 
-// from returns at most limit members from a number on.
+// from returns at most limit members that are n or greater.
 func (b bits) from(n uint64, limit int) (found []uint64) {
 	for ; n/64 < uint64(len(b)) && len(found) < limit; n++ {
 		if b[n/64] == 0 {

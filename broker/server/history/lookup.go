@@ -12,17 +12,18 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// EventsFor returns the indexes of at most limit events that a lookup needs, from an index on: those that may fit it,
-// with their requests, grants, enrolments and policies. Of a lookup that has only a period, it leaves out the events
-// that belong to no request or entry.
+// EventsFor returns the indexes of at most limit events for a lookup, starting at index from: the events that may
+// match, and their requests, grants, enrolments and policies. If the lookup specifies only a period, events that belong
+// to no request or break-glass session are omitted.
 func (h *History) EventsFor(l summary.Lookup, from uint64, limit int) []uint64 {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return h.derived.Index.find(l, h.derived.Detector.Events).from(from, limit)
 }
 
-// ReportsOf returns the indexes of at most limit events after an index that are about the hosts of a request's grant:
-// the reports that name it, whoever sent them, and some enrolments. With skipEnds, it may leave out reports of the end.
+// ReportsOf returns the indexes of at most limit host events for a request's grant, after the given index. These are
+// the reports that name the grant, whichever host sent them, and some enrolments. With skipEnds, it may omit reports
+// that the grant has ended.
 func (h *History) ReportsOf(id broker.RequestID, after uint64, limit int, skipEnds bool) []uint64 {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
@@ -30,11 +31,13 @@ func (h *History) ReportsOf(id broker.RequestID, after uint64, limit int, skipEn
 	if !known {
 		return nil
 	}
+
 	var found, skipped []uint64
 	thread := h.derived.Index.Threads[n]
 	if skipEnds && thread.ends != nil {
 		skipped = slices.Collect(thread.ends.all)
 	}
+
 	after = max(after, thread.First)
 	for flagged := range thread.Events.all {
 		if len(found) == limit {
@@ -64,8 +67,8 @@ func eventIn[E event.Event](h *History, id broker.RequestID) (none E, err error)
 	return all[0], err
 }
 
-// EventsIn returns a request's events of one type, which is not a report. Of a request that is no longer current,
-// archived ones may be missing.
+// EventsIn returns a request's events of type E, which must not be a host report. If the request is no longer current,
+// its archived events may be missing.
 func EventsIn[E event.Event](h *History, id broker.RequestID) (all []E, err error) {
 	var candidates []uint64
 	h.mu.RLock()
@@ -77,6 +80,7 @@ func EventsIn[E event.Event](h *History, id broker.RequestID) (all []E, err erro
 		}
 	}
 	h.mu.RUnlock()
+
 	for _, index := range candidates {
 		e, err := h.Event(index)
 		if err != nil && !errors.Is(err, carryover.ErrArchived) {
@@ -92,8 +96,9 @@ func EventsIn[E event.Event](h *History, id broker.RequestID) (all []E, err erro
 func (x *index) find(l summary.Lookup, size uint64) bits {
 	found := newBits(size)
 	threads, events := x.named(l.Question, size)
+	// first and end track the range of event indexes in the result.
 	first := size
-	end := uint64(0) // of what is found
+	end := uint64(0)
 	if l.First < l.End && l.ID == "" {
 		first = l.First
 		end = l.End
@@ -103,11 +108,13 @@ func (x *index) find(l summary.Lookup, size uint64) bits {
 			}
 		}
 	}
+
 	var ofHost bits
 	if h := x.Hosts[l.Host]; h != nil {
 		found.addAll(h.Terms)
 		ofHost = newBits(size).addAll(h.Events)
 	}
+
 	for n := range x.Threads {
 		t := &x.Threads[n]
 		if (threads != nil && !threads.has(uint64(n))) || !l.HasThread(t.ID) || !t.touches(l) {
@@ -124,6 +131,7 @@ func (x *index) find(l summary.Lookup, size uint64) bits {
 			}
 		}
 	}
+
 	x.addPolicies(found, first, end)
 	if l.Keys {
 		found.addAll(x.Keys)
@@ -137,8 +145,8 @@ func (x *index) find(l summary.Lookup, size uint64) bits {
 	return found
 }
 
-// named returns the threads, and the events of their postings, that have every name of a question. Both are nil if it
-// has no name.
+// named returns the threads and events that mention the user, role and host that q specifies. Both results are nil if q
+// specifies none of them.
 func (x *index) named(q summary.Question, size uint64) (threads, events bits) {
 	narrow := func(p *postings, more ...indexes) {
 		with := newBits(uint64(len(x.Threads))).addAll(p.Threads)
@@ -148,6 +156,7 @@ func (x *index) named(q summary.Question, size uint64) (threads, events bits) {
 		threads = threads.and(with)
 		events = events.and(newBits(size).addAll(p.Events))
 	}
+
 	if q.Person != "" {
 		narrow(cmp.Or(x.People[q.Person], &postings{}))
 	}
@@ -161,7 +170,7 @@ func (x *index) named(q summary.Question, size uint64) (threads, events bits) {
 	return threads, events
 }
 
-// byLabelsOf returns the threads of the requests by labels that a host has had.
+// byLabelsOf returns the threads of requests by label for which the host has had each of the labels at some time.
 func (x *index) byLabelsOf(h *host) (lists []indexes) {
 	had := slices.Clone(h.Labels)
 	for _, pool := range h.Pools {
@@ -184,7 +193,7 @@ func (t *thread) touches(l summary.Lookup) bool {
 	return l.Overlaps(statement.Time(t.From), last) || (t.First < l.End && t.Events.Last/2 >= l.First)
 }
 
-// addPolicies adds the adoptions of the revisions that were in force from one event to another.
+// addPolicies adds the PolicyAdopted events of all revisions that were in force between events first and last.
 func (x *index) addPolicies(found bits, first, last uint64) {
 	if first > last {
 		return

@@ -8,14 +8,14 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Limits of PastRequests: of what it returns, and of what it reads for that.
+// Limits on how much PastRequests returns, and on how much it reads.
 const (
 	maxPast      = 100
-	maxPastRead  = 2000 // requests, which include those that the user decided
+	maxPastRead  = 2000 // requests, including those that the user approved or denied
 	maxPastBytes = 4 << 20
 )
 
-// PastRequests returns the latest requests that a signer owns, since summary.EarlierPeriod before now.
+// PastRequests returns the signer's own latest requests, within summary.EarlierPeriod before now.
 func (h *History) PastRequests(who fsm.Signer, now statement.Time) (answer summary.PastRequests, _ error) {
 	since := now.Add(-summary.EarlierPeriod)
 	size := 0
@@ -24,6 +24,7 @@ func (h *History) PastRequests(who fsm.Signer, now statement.Time) (answer summa
 		if answer.More {
 			return answer, nil
 		}
+
 		if t.First < h.First() {
 			continue
 		}
@@ -43,11 +44,13 @@ func (h *History) PastRequests(who fsm.Signer, now statement.Time) (answer summa
 			}
 		}
 	}
+
 	answer.More = h.hasArchivedSince(since)
 	return answer, nil
 }
 
-// isOwnedBy does not go by the name alone: an identity provider can give that to somebody else.
+// isOwnedBy reports whether a request belongs to the signer. Comparing names is not enough, because an identity
+// provider can reassign a name.
 func (h *History) isOwnedBy(filed *event.RequestFiled, who fsm.Signer) bool {
 	if filed.Person != who.Person {
 		return false

@@ -22,29 +22,30 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// A history that ends before its broker's first event cannot go on: the broker is new, was away for long, or lost the
-// file. It makes its index from the carryover and the events behind it, and takes what the rules remember from another
-// broker. Only if none has that do the rules begin again.
+// A history cannot catch up if it ends before the oldest event that its broker still has. This happens when the broker
+// is new, was down for a long time, or lost the history file. The broker then rebuilds the index from the archive
+// snapshot and the later events, and copies the alert detector's state from another broker. The detector starts afresh
+// only if no broker has that state.
 
 const (
 	askEvery = time.Second
-	// patience is how long a broker of a working cluster waits for others that may have a history.
+	// patience is how long a broker keeps asking the others for their history while the cluster is available.
 	patience = time.Minute
 )
 
 var errStillReading = broker.Refusef(broker.Unavailable, "try again in a minute", "this broker is still loading its audit log")
 
-// exported is what one broker gives another.
+// exported is the part of the history that one broker copies from another.
 type exported struct {
 	Version  int
-	Sum      statement.Hash // of the events that it follows from
+	Sum      statement.Hash // hash of the events that Detector was built from
 	Detector *alert.Detector
 	Retained map[uint64][]byte
 	Subjects map[statement.Person][]Subject `json:",omitempty"`
 }
 
-// CheckExport returns nil if Export has something for a broker whose events begin at first. The error is of kind
-// Missing if this history cannot go on either.
+// CheckExport returns nil if Export can serve a broker whose log starts at index first. The error is of kind Missing if
+// this broker also lacks the history of the archived events.
 func (h *History) CheckExport(first uint64) error {
 	switch events := h.End().Events; {
 	case events < h.First():
@@ -55,12 +56,13 @@ func (h *History) CheckExport(first uint64) error {
 	return nil
 }
 
-// Export returns what a broker whose events begin at first cannot derive.
+// Export returns the part of the history that a broker cannot rebuild itself if its log starts at index first.
 func (h *History) Export(first uint64) ([]byte, error) {
 	subjects, err := h.allSubjectsBefore(first)
 	if err != nil {
 		return nil, err
 	}
+
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	retained, err := h.neededBefore(first)
@@ -80,10 +82,11 @@ func parseExport(data []byte) (exported, error) {
 		if err == io.EOF {
 			break
 		}
-		if err != nil || token.Kind() == 'n' { // the rules take no map or entry for nil
+		if err != nil || token.Kind() == 'n' { // reject null: the detector cannot handle nil maps or values
 			return exported{}, errors.New("it is malformed")
 		}
 	}
+
 	theirs := exported{Detector: alert.New(policyfile.DifferenceForAlert)}
 	if json.Unmarshal(data, &theirs) != nil || theirs.Version != fileVersion {
 		return exported{}, errors.New("it is malformed, or comes from a different version")
@@ -91,9 +94,9 @@ func parseExport(data []byte) (exported, error) {
 	return theirs, theirs.Detector.Resume(policyfile.DifferenceForAlert)
 }
 
-// restart returns when the history can go on, or ctx has ended.
+// restart rebuilds the history, retrying until it succeeds or ctx ends.
 func (r Runner) restart(ctx context.Context) {
-	var working time.Time // since when the cluster answers
+	var working time.Time // the cluster has been available since this time
 	for ctx.Err() == nil {
 		err := r.Cluster.ReadLinearizable(ctx, func(*fsm.State) {})
 		if err != nil || working.IsZero() {
@@ -125,9 +128,11 @@ func (r Runner) restartOnce(ctx context.Context, isLastTry bool) error {
 			failures = append(failures, err)
 		}
 	}
+
 	if (len(failures) > 0 && !isLastTry) || ctx.Err() != nil {
 		return errors.Join(append(failures, ctx.Err())...)
 	}
+
 	next, err := r.recall(nil)
 	if err != nil {
 		return err
@@ -138,15 +143,17 @@ func (r Runner) restartOnce(ctx context.Context, isLastTry bool) error {
 	return nil
 }
 
-// restartFrom goes on from another broker's Export.
+// restartFrom rebuilds the history from the result of another broker's Export.
 func (r Runner) restartFrom(ctx context.Context, data []byte) error {
 	theirs, err := parseExport(data)
 	if err != nil {
 		return err
 	}
-	if err := r.Cluster.ReadLinearizable(ctx, func(*fsm.State) {}); err != nil { // now this log is as long as theirs
+	// Wait until our log is at least as long as the exporting broker's was.
+	if err := r.Cluster.ReadLinearizable(ctx, func(*fsm.State) {}); err != nil {
 		return err
 	}
+
 	next, err := r.recall(theirs.Retained)
 	for err == nil && next.Detector.Events < theirs.Detector.Events {
 		var leaves [][]byte
@@ -162,16 +169,18 @@ func (r Runner) restartFrom(ctx context.Context, data []byte) error {
 	if err != nil {
 		return err
 	}
+
 	if sum, err := r.log.Sum(next.Detector.Events); err != nil || sum != theirs.Sum || !theirs.Detector.Fits(next.Detector) {
 		return errors.New("it was built from different events")
 	}
+
 	next.Detector = theirs.Detector
 	next.Subjects = theirs.Subjects
 	r.replace(next)
 	return nil
 }
 
-// recall derives what it can from the carryover, and from more archived events.
+// recall builds a partial history from the archive snapshot and the additional archived events in more.
 func (h *History) recall(more map[uint64][]byte) (derived, error) {
 	c, err := h.log.Carryover()
 	if err != nil {
@@ -181,6 +190,7 @@ func (h *History) recall(more map[uint64][]byte) (derived, error) {
 	if err != nil {
 		return derived{}, err
 	}
+
 	next := newDerived()
 	leaves := map[uint64][]byte{}
 	for index, leaf := range more {
@@ -193,6 +203,7 @@ func (h *History) recall(more map[uint64][]byte) (derived, error) {
 		leaves[kept.Index] = kept.Leaf
 		delete(next.Retained, kept.Index)
 	}
+
 	for _, index := range slices.Sorted(maps.Keys(leaves)) {
 		e, err := event.DecodeUnchecked(leaves[index])
 		if _, isTheirs := next.Retained[index]; err != nil || e.Head().Index != index || (isTheirs && !mayBeRetained(e)) {
@@ -200,6 +211,7 @@ func (h *History) recall(more map[uint64][]byte) (derived, error) {
 		}
 		next.Index.add(e, next.Detector.Recall(e), next.Detector.Document())
 	}
+
 	next.First = c.Size()
 	next.Detector.Restart(standingOf(state))
 	return next, nil

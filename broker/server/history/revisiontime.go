@@ -17,15 +17,17 @@ const (
 )
 
 // NewestRevision returns the number of the newest policy revision, and when brokers first received it: when it was
-// proposed, or else when it was adopted. It returns zeros if it cannot read that event, which may be archived.
-// A stop keeps the expiry of the revision before it, and so has that revision's time.
+// proposed, or else when it was adopted. It returns zeros if it cannot read that event, which may be archived. A
+// revision that only stops an announced change keeps the previous revision's expiry, so the previous revision's time is
+// returned for it.
 func (h *History) NewestRevision() (revision uint64, received statement.Time) {
-	var revisions []uint64 // their events
+	var revisions []uint64 // indexes of the PolicyAdopted events
 	h.mu.RLock()
 	for index := range h.derived.Index.Policies.all {
 		revisions = append(revisions, index)
 	}
 	h.mu.RUnlock()
+
 	for _, index := range slices.Backward(revisions) {
 		e, _ := h.Event(index)
 		adopted, is := e.(*event.PolicyAdopted)
@@ -47,6 +49,7 @@ func (h *History) firstReceived(adopted *event.PolicyAdopted) statement.Time {
 	if err != nil {
 		return received
 	}
+
 	from := h.FirstAt(received.Add(-longestWait))
 	for _, steward := range doc.Stewards.People {
 		for _, index := range h.EventsOf(steward, from, maxStewardEvents) {

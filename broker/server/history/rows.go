@@ -17,9 +17,9 @@ import (
 
 // Position is a place among events and alerts. The zero value is before the first event.
 type Position struct {
-	Events  uint64 `json:"events"`           // before it
-	Alerts  int    `json:"alerts"`           // between the last of these and it
-	Reports int    `json:"reports,omitzero"` // before it in the next event, if that is a batch
+	Events  uint64 `json:"events"`           // number of events before this position
+	Alerts  int    `json:"alerts"`           // number of alerts passed since the last of those events
+	Reports int    `json:"reports,omitzero"` // number of reports passed in the next event, if it is a batch
 }
 
 // Compare orders positions.
@@ -34,16 +34,16 @@ type Row struct {
 	End Position
 }
 
-// End returns the position after all that was read.
+// End returns the position after the last event and alert processed so far.
 func (h *History) End() (end Position) {
 	h.WithDetector(func(d *alert.Detector) { end = Position{Events: d.Events, Alerts: d.Raised} })
 	return end
 }
 
-// Rows returns some of the events and alerts after a position, in order; none at the end.
+// Rows returns the next page of events and alerts after a position, in order. The page is empty at the end of the log.
 func (h *History) Rows(after Position) ([]Row, error) { return h.rows(after, true) }
 
-// WholeRows is Rows with one row for each batch, for a reader who wants no reports.
+// WholeRows is like Rows, but returns a batch of host reports as one row instead of one row per report.
 func (h *History) WholeRows(after Position) ([]Row, error) { return h.rows(after, false) }
 
 func (h *History) rows(after Position, expand bool) ([]Row, error) {
@@ -51,6 +51,7 @@ func (h *History) rows(after Position, expand bool) ([]Row, error) {
 	if end < after.Events || end == 0 {
 		return nil, nil
 	}
+
 	var rows []Row
 	for index := after.Events; index < end; index++ {
 		row, err := h.row(index)
@@ -72,6 +73,7 @@ func (h *History) rows(after Position, expand bool) ([]Row, error) {
 			end = index + 1
 		}
 	}
+
 	h.WithDetector(func(d *alert.Detector) {
 		for _, a := range d.After(statement.AlertID{Event: max(after.Events, 1) - 1, N: after.Alerts}) {
 			if a.ID.Event >= end {
@@ -80,9 +82,10 @@ func (h *History) rows(after Position, expand bool) ([]Row, error) {
 			rows = append(rows, Row{a.Summary(), Position{Events: a.ID.Event + 1, Alerts: a.ID.N}})
 		}
 	})
+
 	slices.SortFunc(rows, func(a, b Row) int { return a.End.Compare(b.End) })
 	for i := range rows {
-		if rows[i].End.Reports > 0 { // the alerts before a batch stay behind
+		if rows[i].End.Reports > 0 { // inside a batch, keep the alert count so earlier alerts are not repeated
 			rows[i].End.Alerts = after.Alerts
 		}
 		after = rows[i].End
@@ -96,22 +99,25 @@ func (h *History) row(index uint64) (summary.Event, error) {
 		return summary.Event{}, err
 	}
 	row := summary.Of(e).WithSignIn(summary.SignInOf(e, h.newestPolicy))
+
 	h.mu.RLock()
 	first, known := h.derived.Index.first(row.Thread())
 	h.mu.RUnlock()
 	request, isRemembered := h.Request(row.Request)
-	if !known { // another broker's detector may know more than the index
+	if !known { // a detector copied from another broker may know requests that the index lacks
 		first = request.Index
 		known = isRemembered
 	}
 	if !known || first >= index {
 		return row, nil
 	}
+
 	if reported, is := e.(*event.HostReported); is && row.Request != "" {
 		if counts, err := h.countsForEver(reported, row.Request, first); !counts || err != nil {
 			return row.WithoutGrant(), err
 		}
 	}
+
 	filed, err := h.row(first)
 	if errors.Is(err, carryover.ErrArchived) {
 		filed = summary.Event{Person: request.Person, Role: request.Role, Hosts: request.Hosts}
@@ -120,26 +126,26 @@ func (h *History) row(index uint64) (summary.Event, error) {
 	return row.WithRequest(filed), err
 }
 
-// countsForEver is CountsFor, also for a request that the detector has forgotten.
+// countsForEver is like CountsFor, but also works for a request that the detector has forgotten.
 func (h *History) countsForEver(report *event.HostReported, id broker.RequestID, filed uint64) (bool, error) {
 	if _, known := h.Request(id); known {
 		return h.CountsFor(report, id), nil
 	}
 	opened, err := eventIn[*event.GrantOpened](h, id)
 	if opened == nil || err != nil {
-		return filed < h.First(), err // nothing here speaks against the report
+		return filed < h.First(), err // if the request is archived, the report cannot be checked, so accept it
 	}
 	host := h.enrolmentOf(report.Host)
 	return summary.GrantScope{Filed: filed, Hosts: opened.Grant.Hosts, Labels: opened.Grant.Labels}.HasReporter(report, host), nil
 }
 
-// newestPolicy returns the policy in force, whatever revision a statement names: no other is kept.
+// newestPolicy returns the current policy and ignores the requested revision, because older ones are not kept.
 func (h *History) newestPolicy(uint64) (doc *policy.Document) {
 	h.WithDetector(func(d *alert.Detector) { doc = d.Document() })
 	return doc
 }
 
-// Event reads one event. Of most that are archived it returns carryover.ErrArchived.
+// Event reads one event. For most archived events it returns carryover.ErrArchived.
 func (h *History) Event(index uint64) (event.Event, error) {
 	h.mu.RLock()
 	retained := h.derived.Retained
@@ -169,16 +175,18 @@ func (h *History) FirstAt(at statement.Time) uint64 {
 		event, err := h.Event(index)
 		return err != nil || event.Head().At >= at
 	}
+
 	first := h.First()
 	h.mu.RLock()
 	keysAndRestores := slices.Collect(h.derived.Index.Keys.all)
 	h.mu.RUnlock()
-	// A restore can set the log's time back, so the search starts at the last one before the time.
+	// A restore can set the log's time back, so start the binary search at the last restore before the given time.
 	for _, index := range slices.Backward(keysAndRestores) {
 		if index > first && !isLate(index) {
 			first = index
 		}
 	}
+
 	count := max(h.End().Events, first) - first
 	return first + uint64(sort.Search(int(count), func(i int) bool { return isLate(first + uint64(i)) }))
 }

@@ -16,9 +16,9 @@ import (
 
 // Cluster is what Runner needs of the cluster.
 type Cluster interface {
-	// Propose has the cluster decide a command, if this broker leads.
+	// Propose submits a command to the cluster. It succeeds only on the leader.
 	Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, error)
-	// ReadLinearizable returns when this broker has all that is committed.
+	// ReadLinearizable calls fn once this broker has applied everything that is committed.
 	ReadLinearizable(ctx context.Context, fn func(*fsm.State)) error
 	// ClockDiffers reports whether this broker's clock differs from those of most brokers.
 	ClockDiffers(ctx context.Context) bool
@@ -29,34 +29,35 @@ type Cluster interface {
 const (
 	readEvery = 100 * time.Millisecond
 	saveEvery = 10 * time.Minute
-	// settled is how long after a full hour no event from before it can come any more.
+	// settled is how long to wait after the end of an hour until no more events from that hour can arrive.
 	settled statement.Seconds = 120
 )
 
-// Runner keeps a history up to date and saved, and has roles act on alerts.
+// Runner keeps a history up to date, saves it periodically, and triggers the actions that roles configure for alerts.
 type Runner struct {
 	*History
 	File    string
 	Cluster Cluster
-	// Others yields each other broker's Export, or why it has none.
+	// Others yields the result of Export from each of the other brokers.
 	Others func(ctx context.Context, first uint64) iter.Seq2[[]byte, error]
 	Now    func() statement.Time
 	Log    *slog.Logger
 }
 
-// Run works until ctx ends.
+// Run updates and saves the history until ctx ends.
 func (r Runner) Run(ctx context.Context) {
 	read := time.Tick(readEvery)
 	advance := time.Tick(time.Minute)
 	save := time.Tick(saveEvery)
 	saved := r.End()
+
 	for stopped := false; !stopped; {
 		select {
 		case <-read:
 			if r.End().Events < r.First() {
 				r.restart(ctx)
 			}
-			if r.CatchUp(ctx) == nil { // a log that cannot be read stops the broker
+			if r.CatchUp(ctx) == nil { // no need to handle the error: an unreadable log stops the broker
 				r.act(ctx)
 			}
 			continue
@@ -67,6 +68,7 @@ func (r Runner) Run(ctx context.Context) {
 		case <-ctx.Done():
 			stopped = true
 		}
+
 		if end := r.End(); end != saved && end.Events >= r.First() && !r.Cluster.Low() {
 			if err := r.save(r.File); err != nil {
 				r.Log.Warn("cannot save the history file; the next start will be slower", "error", err)
@@ -81,14 +83,14 @@ func (r Runner) act(ctx context.Context) {
 	r.WithDetector(func(d *alert.Detector) { due = slices.Clone(d.Due) })
 	for _, one := range due {
 		if _, err := r.Cluster.Propose(ctx, fsm.ActOn(one, r.Now())); err != nil {
-			return // another broker leads, or the next round tries again
+			return // this broker may not be the leader; the next round retries
 		}
 		r.change(func(d *alert.Detector) []summary.Event { d.Acted(one); return nil })
 	}
 }
 
-// advance applies the rules about time when no event does. A broker that is cut off or has a wrong clock must not:
-// every host would seem silent to it.
+// advance runs the time-based alert rules when no new event has triggered them. It does nothing on a broker that is
+// partitioned or has a wrong clock, because every host would seem silent to that broker.
 func (r Runner) advance(ctx context.Context) {
 	to := r.Now().Add(-settled)
 	due := false

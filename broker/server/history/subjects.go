@@ -17,7 +17,7 @@ import (
 type Subject struct {
 	Issuer  statement.IssuerName
 	Subject string
-	At      statement.Time // of its latest message
+	At      statement.Time // time of the latest message that it signed
 }
 
 // maxLookedAtForSubjects is how many of a user's latest events are read, and how many of their latest requests.
@@ -35,6 +35,7 @@ func (h *History) subjectsBefore(person statement.Person, end uint64) ([]Subject
 	found := slices.Clone(h.derived.Subjects[person])
 	candidates := h.derived.latestOf(person, end)
 	h.mu.RUnlock()
+
 	for _, index := range candidates {
 		e, err := h.Event(index)
 		if errors.Is(err, carryover.ErrArchived) {
@@ -43,13 +44,14 @@ func (h *History) subjectsBefore(person statement.Person, end uint64) ([]Subject
 			return nil, err
 		}
 		if _, isReport := e.(*event.HostReported); isReport {
-			continue // most are, and a signature is slow to verify
+			continue // most events are host reports, and verifying their signatures is slow
 		}
 		proof, _ := event.ProofOf(e)
 		if signer, _ := fsm.SignerOf(doc, proof); signer.Person == person && signer.SignIn != nil {
 			found = append(found, Subject{signer.SignIn.Issuer, signer.SignIn.Subject, e.Head().At})
 		}
 	}
+
 	slices.Reverse(found)
 	slices.SortStableFunc(found, func(a, b Subject) int { return cmp.Compare(b.At, a.At) })
 	var latest []Subject
@@ -61,8 +63,8 @@ func (h *History) subjectsBefore(person statement.Person, end uint64) ([]Subject
 	return latest, nil
 }
 
-// latestOf returns the rising indexes of a user's latest events and requests before end. A request may be much older
-// than the other events, and brokers keep it while it is open.
+// latestOf returns the indexes of a user's latest events and latest requests before end, in ascending order. Requests
+// are counted separately because an open request may be much older than the user's other events.
 func (d *derived) latestOf(person statement.Person, end uint64) []uint64 {
 	var requests []uint64
 	for n := range cmp.Or(d.Index.People[person], &postings{}).Threads.all {
@@ -77,14 +79,15 @@ func (d *derived) latestOf(person statement.Person, end uint64) []uint64 {
 	return slices.Compact(all)
 }
 
-// allSubjectsBefore returns what to remember of SSO users when the events before end are dropped. The policy has the
-// subjects of the users that it lists.
+// allSubjectsBefore returns the SSO identities that must be remembered when the events before end are dropped. It skips
+// users who are listed in the policy, because the policy has their subjects.
 func (h *History) allSubjectsBefore(end uint64) (map[statement.Person][]Subject, error) {
 	all := map[statement.Person][]Subject{}
 	h.mu.RLock()
 	maps.Copy(all, h.derived.Subjects)
 	people := slices.Collect(maps.Keys(h.derived.Index.People))
 	h.mu.RUnlock()
+
 	for _, person := range people {
 		if !person.FromDirectory() {
 			continue

@@ -31,26 +31,26 @@ const SignatureKind statement.Kind = "hook"
 const (
 	hookTimeout   = 3 * time.Second
 	maxHookAnswer = 16 << 10 // bytes
-	maxHookHosts  = 20_000   // in one question
+	maxHookHosts  = 20_000   // hosts per call
 	maxWhy        = 200      // bytes
 )
 
-// Question is the question to a hook, as JSON in the body of a POST.
+// Question is the JSON body of the POST request that is sent to a hook.
 type Question struct {
 	V          int                  `json:"v"`
 	Evaluation string               `json:"evaluation"` // 32 random hex digits, which the answer must repeat
 	Statement  statement.Proof      `json:"statement"`  // the request or decision, as its author signed it
-	Request    *statement.Proof     `json:"request"`    // with a decision: the request that it is on; else null
+	Request    *statement.Proof     `json:"request"`    // for a decision, the request being decided; otherwise null
 	Person     statement.Person     `json:"person"`     // who signed the statement
 	Role       statement.RoleName   `json:"role"`
-	Hosts      []statement.HostName `json:"hosts"`            // of the request; for labels, those that have them now
-	Labels     map[string]string    `json:"labels,omitempty"` // of a request by label
+	Hosts      []statement.HostName `json:"hosts"`            // the requested hosts, or those that now match Labels
+	Labels     map[string]string    `json:"labels,omitempty"` // set if the request selects hosts by label
 	Source     string               `json:"source"`           // the address that the statement came from
-	SignIn     *policy.SignIn       `json:"sign_in,omitzero"` // what the statement's token says
+	SignIn     *policy.SignIn       `json:"sign_in,omitzero"` // the claims of the signer's SSO token
 }
 
-// SetHosts sets the hosts that a request by label covers. It refuses too many: a hook that judges by hosts would allow
-// those that were left out.
+// SetHosts sets the hosts that a request by label covers. If there are too many it fails instead of truncating the
+// list, because a hook that checks hosts would unknowingly allow the omitted ones.
 func (q *Question) SetHosts(covered []*fsm.EnrolledHost) error {
 	if len(covered) > maxHookHosts {
 		return broker.Refusef(broker.Denied, "narrow the request with more labels, or name the hosts",
@@ -65,11 +65,11 @@ func (q *Question) SetHosts(covered []*fsm.EnrolledHost) error {
 // hookVerdict is the verdict in a hook's answer.
 type hookVerdict string
 
-// All verdicts. The zero value is none of them.
+// The possible verdicts. The zero value is invalid.
 const (
 	hookAllow  hookVerdict = "allow"
 	hookRefuse hookVerdict = "refuse"
-	hookDemand hookVerdict = "demand" // so many approvals beside the role's own
+	hookDemand hookVerdict = "demand" // require more approvals than the role does
 )
 
 // hookAnswer is the body of a hook's answer, signed. Unknown members are refused.
@@ -87,7 +87,7 @@ type Caller struct {
 	slots  slots
 }
 
-// NewCaller makes a caller of hooks. Random makes the ids of evaluations.
+// NewCaller returns a Caller that generates evaluation IDs from random.
 func NewCaller(random io.Reader) *Caller {
 	return &Caller{
 		random: random,
@@ -102,21 +102,23 @@ func NewCaller(random io.Reader) *Caller {
 	}
 }
 
-// Ask asks a role's hook. Anything but a well-formed answer to this question in time, signed by the hook's key, is a
-// refusal; the error says more about it for this broker's journal. When too many hooks are being asked the verdict is
-// nil.
+// Ask calls a role's hook. The verdict is a refusal unless the hook answers this question in time, with a well-formed
+// response signed by its key. The error then has details for the broker's log. If too many hook calls are in progress,
+// the verdict is nil.
 func (h *Caller) Ask(ctx context.Context, hook policy.Hook, about Question) (*broker.HookVerdict, error) {
 	release, err := h.slots.take(fsm.Signer{Person: about.Person, SignIn: about.SignIn}.Holder(), hook.URL)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
+
 	id := make([]byte, 16)
 	if _, err := io.ReadFull(h.random, id); err != nil {
 		return nil, fmt.Errorf("evaluation: %w", err)
 	}
 	about.V = 1
 	about.Evaluation = hex.EncodeToString(id)
+
 	answer, err := h.answer(ctx, hook, about)
 	var fault answerFault
 	switch {
@@ -139,6 +141,7 @@ func (s answerFault) Error() string { return string(s) }
 func (h *Caller) answer(ctx context.Context, hook policy.Hook, about Question) (hookAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
 	defer cancel()
+
 	body, err := json.Marshal(about, json.Deterministic(true))
 	if err != nil {
 		return hookAnswer{}, fmt.Errorf("evaluation: %w", err)
@@ -148,11 +151,13 @@ func (h *Caller) answer(ctx context.Context, hook policy.Hook, about Question) (
 		return hookAnswer{}, fmt.Errorf("evaluation: %w", err)
 	}
 	request.Header.Set("Content-Type", "application/json")
+
 	response, err := h.client.Do(request)
 	if err != nil {
 		return hookAnswer{}, err
 	}
 	defer response.Body.Close()
+
 	if response.StatusCode != http.StatusOK {
 		return hookAnswer{}, answerFault(fmt.Sprintf("it answered %d", response.StatusCode))
 	}
@@ -163,6 +168,7 @@ func (h *Caller) answer(ctx context.Context, hook policy.Hook, about Question) (
 	if len(data) > maxHookAnswer {
 		return hookAnswer{}, answerFault(fmt.Sprintf("its answer is larger than %d bytes", maxHookAnswer))
 	}
+
 	if err := signedBy(hook.Key, data, response.Header.Values(SignatureHeader)); err != nil {
 		return hookAnswer{}, err
 	}
@@ -178,6 +184,7 @@ func signedBy(key statement.Key, data []byte, signatures []string) error {
 	if err != nil {
 		return answerFault("its answer's signature is not in base64")
 	}
+
 	signers, err := statement.OpenPayload(SignatureKind, statement.Proof{Payload: data, Signatures: [][]byte{blob}})
 	if err != nil || len(signers) != 1 {
 		return errors.Join(answerFault("its answer's signature does not hold"), err)
@@ -199,6 +206,7 @@ func decodeHookAnswer(data []byte, evaluation string) (hookAnswer, error) {
 	if answer.Evaluation != evaluation {
 		return hookAnswer{}, answerFault("its answer is to another evaluation")
 	}
+
 	fits := false
 	switch answer.Verdict {
 	case hookAllow, hookRefuse:

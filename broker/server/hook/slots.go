@@ -6,15 +6,15 @@ import (
 	"pim-ssh/broker/inflight"
 )
 
-// How many hooks are asked at once: in all, for one person, and at one address. So neither one person nor one hook that
-// hangs takes every slot.
+// Limits on concurrent hook calls: in total, per user and per URL. They stop one user or one hanging hook from taking
+// every slot.
 const (
 	hooksAtOnce    = 64
 	hooksPerPerson = 4
 	hooksPerURL    = 16
 )
 
-// slots counts the calls of hooks that are under way. The zero value has none.
+// slots counts the hook calls in progress. The zero value is ready to use.
 type slots struct {
 	byPerson inflight.Counter[fsm.Holder]
 	byURL    inflight.Counter[string]
@@ -32,7 +32,8 @@ func (s *slots) take(person fsm.Holder, url string) (release func(), err error) 
 		"too many hook calls are in progress")
 }
 
-// Used returns how much of the limit of calls is used, in all or by the busiest hook, from 0 to 1.
+// Used returns the utilisation, from 0 to 1, of the total call limit or of the busiest hook's limit, whichever is
+// higher.
 func (h *Caller) Used() float64 {
 	return max(float64(h.slots.byURL.Total())/hooksAtOnce, float64(h.slots.byURL.Busiest())/hooksPerURL)
 }

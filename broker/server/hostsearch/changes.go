@@ -5,7 +5,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// version is that of the whole list.
+// version returns a hash that identifies the complete list of enrolled and removed hosts.
 func (f Fleet) version() statement.Hash {
 	var all api.Hosts
 	for host := range f.hosts.All() {

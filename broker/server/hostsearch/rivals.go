@@ -9,12 +9,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// claim is something that a host of a pool must not share with another host; broker/client/hostkeys.go has the rules.
+// claim is a name or SSH host key that a pool host must not share with another host. broker/client/hostkeys.go has the
+// rules.
 type claim struct {
-	inPool bool // of the host that makes it
+	inPool bool // whether the claiming host belongs to a pool
 	name   string
 	key    statement.Key
-	at     netip.Addr // between two hosts of pools, a key counts only at the same address
+	at     netip.Addr // two pool hosts with the same key conflict only if they have the same address
 }
 
 // eachClaim calls do with each claim of a host, and with the claim that would conflict with it.
@@ -26,6 +27,7 @@ func eachClaim(host *fsm.EnrolledHost, do func(own, rival claim)) {
 	if inPool {
 		do(claim{inPool: true, name: string(host.Name)}, claim{name: string(host.Name)})
 	}
+
 	for _, address := range host.Addresses {
 		_, bare := hostaddr.Spellings(address)
 		if !inPool {
@@ -42,12 +44,14 @@ func eachClaim(host *fsm.EnrolledHost, do func(own, rival claim)) {
 // maxRivalRounds bounds the work that hosts can cause with a chain of copied keys.
 const maxRivalRounds = 4
 
-// rivalsOf returns the other hosts whose claims conflict with those of some hosts, or with those of such a rival.
+// rivalsOf returns the other hosts whose claims conflict with those of the given hosts, directly or through another
+// rival.
 func (f Fleet) rivalsOf(hosts []*fsm.EnrolledHost) (rivals []*fsm.EnrolledHost) {
 	// No pool can dispute the name or the keys with which an operator enrolled a host.
 	if len(f.doc.Pools) == 0 || !slices.ContainsFunc(hosts, func(h *fsm.EnrolledHost) bool { return h.Pool != "" || h.Rekeyed != nil }) {
 		return nil
 	}
+
 	listed := map[*fsm.EnrolledHost]bool{}
 	for round := 0; round < maxRivalRounds && len(hosts) > 0; round++ {
 		conflicts := map[claim]bool{}
@@ -55,6 +59,7 @@ func (f Fleet) rivalsOf(hosts []*fsm.EnrolledHost) (rivals []*fsm.EnrolledHost) 
 			listed[host] = true
 			eachClaim(host, func(_, rival claim) { conflicts[rival] = true })
 		}
+
 		hosts = nil
 		for host := range f.hosts.All() {
 			isRival := false

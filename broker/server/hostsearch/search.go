@@ -20,23 +20,24 @@ import (
 type Fleet struct {
 	hosts    fsm.HostList
 	removed  iter.Seq[fsm.RemovedHost]
-	position api.LogPosition // of the next event
+	position api.LogPosition // position of the next event in the audit log
 	doc      *policy.Document
 }
 
-// FleetOf reads a state. The result stays valid when the state changes.
+// FleetOf takes a snapshot of the hosts in state. It stays valid when the state changes.
 func FleetOf(state *fsm.State) Fleet {
 	return Fleet{state.HostList(), state.RemovedHosts(), api.LogPosition{Epoch: state.Epoch().Number, Index: state.Index()},
 		state.Chain().Current()}
 }
 
-// Search returns one page of the answer.
+// Search returns one page of the hosts that match a search.
 func (f Fleet) Search(search api.HostSearch, perPage int, viewsOf func([]*fsm.EnrolledHost) []api.HostView) api.HostMatches {
 	answer := api.HostMatches{Enrolled: f.hosts.Len(), Position: f.position}
 	if search.Complete != nil {
 		answer.Words = wordsOf(f.matching(search), *search.Complete)
 		return answer
 	}
+
 	limit := search.Filter.Limit
 	if answer.Enrolled <= api.SmallFleet {
 		answer.Version = f.version()
@@ -44,9 +45,10 @@ func (f Fleet) Search(search api.HostSearch, perPage int, viewsOf func([]*fsm.En
 	} else if search.Since > 0 {
 		answer.Changed = f.changed(search)
 		if len(answer.Changed) == 0 {
-			answer.Position.Index = min(search.Since, f.position.Index) // so the client has nothing to save
+			answer.Position.Index = min(search.Since, f.position.Index) // keep the client's position, so it need not save a new one
 		}
 	}
+
 	var page []*fsm.EnrolledHost
 	for host := range f.matching(search) {
 		if limit > 0 && len(page) == limit {
@@ -59,6 +61,7 @@ func (f Fleet) Search(search api.HostSearch, perPage int, viewsOf func([]*fsm.En
 		}
 		page = append(page, host)
 	}
+
 	rivals := f.rivalsOf(page)
 	answer.Hosts = viewsOf(page)
 	answer.Rivals = viewsOf(rivals)
@@ -66,7 +69,7 @@ func (f Fleet) Search(search api.HostSearch, perPage int, viewsOf func([]*fsm.En
 	return answer
 }
 
-// matching iterates over the hosts that a search selects, by name.
+// matching iterates over the hosts that match a search, sorted by name.
 func (f Fleet) matching(search api.HostSearch) iter.Seq[*fsm.EnrolledHost] {
 	candidates := f.hosts.From(search.After)
 	matches := search.Filter.Matcher()
@@ -90,7 +93,7 @@ func (f Fleet) signedAddresses(host *fsm.EnrolledHost) []string {
 	return f.doc.AddressesOf(host.Name, host.Addresses)
 }
 
-// removalsOf returns the removals of machines with the names that were asked for or found.
+// removalsOf returns the signed removals of former hosts whose names were searched for or found.
 func (f Fleet) removalsOf(filter api.HostFilter, found []*fsm.EnrolledHost) (removals []statement.Proof) {
 	names := map[statement.HostName]bool{}
 	for _, name := range filter.Names {
@@ -103,6 +106,7 @@ func (f Fleet) removalsOf(filter api.HostFilter, found []*fsm.EnrolledHost) (rem
 	for _, host := range found {
 		names[host.Name] = true
 	}
+
 	for former := range f.removed {
 		if names[former.Name] {
 			removals = append(removals, former.Removal)
@@ -125,6 +129,7 @@ func wordsOf(hosts iter.Seq[*fsm.EnrolledHost], prefix string) []string {
 			seen[[2]string{key, value}] = true
 		}
 	}
+
 	for label := range seen {
 		if word := label[0] + "=" + label[1]; strings.HasPrefix(word, prefix) {
 			labels = append(labels, word)

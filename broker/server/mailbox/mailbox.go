@@ -1,7 +1,7 @@
 // Package mailbox stores the mailboxes through which a new host or user receives an invitation and replies to it.
 //
 // A mailbox is one small file on one broker, outside Raft and backups. The broker never has its keys (see
-// broker/invite), and nothing in it decides access. If a mailbox is lost, someone creates a new line. Read mailbox.go.
+// broker/invite), and nothing in it decides access. If a mailbox is lost, someone creates a new join code.
 package mailbox
 
 import (
@@ -44,12 +44,12 @@ type file struct {
 	Once  bool              `json:"once,omitzero"`
 }
 
-// Letter is what a mailbox is created with.
+// Letter is the encrypted invitation and the settings with which a mailbox is created.
 type Letter struct {
 	Creator statement.Person
 	Sealed  []byte
 	Expires statement.Time
-	Once    bool // the reply erases it
+	Once    bool // erase the letter when the reply arrives
 }
 
 // Open returns the store in a directory. It reads or creates the directory at first use, so that a problem there does
@@ -68,6 +68,7 @@ func (s *Store) Put(id statement.Hash, l Letter, now statement.Time) error {
 		return broker.Refusef(broker.Invalid, "choose another expiry, or check the clock of this machine",
 			"a join code must expire within 7 days, but this one expires at %s and the broker's clock shows %s", l.Expires, now)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f, err := s.read(id, now)
@@ -81,6 +82,7 @@ func (s *Store) Put(id statement.Hash, l Letter, now statement.Time) error {
 	if f.Entry.Creator != l.Creator {
 		return broker.Refusef(broker.Conflict, "get a new join code", "another user created this join code")
 	}
+
 	f.Mail.Letter = l.Sealed
 	return s.write(id, f)
 }
@@ -98,6 +100,7 @@ func (s *Store) Reply(id statement.Hash, reply []byte, now statement.Time) error
 	if err := checkSize(reply); err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f, err := s.read(id, now)
@@ -108,6 +111,7 @@ func (s *Store) Reply(id statement.Hash, reply []byte, now statement.Time) error
 		return broker.Refusef(broker.Conflict, "if that was not you, tell whoever gave you the join code; then get a new one",
 			"this join code was already used")
 	}
+
 	f.Mail.Reply = reply
 	if f.Once {
 		f.Mail.Letter = nil
@@ -137,7 +141,7 @@ func (s *Store) checkCapacity(creator statement.Person) error {
 	return nil
 }
 
-// read deletes the expired mailboxes, and returns one of the others.
+// read deletes all expired mailboxes, then returns the mailbox with the given ID.
 func (s *Store) read(id statement.Hash, now statement.Time) (file, error) {
 	if err := s.load(); err != nil {
 		return file{}, err
@@ -145,7 +149,7 @@ func (s *Store) read(id statement.Hash, now statement.Time) (file, error) {
 	for other, e := range s.index {
 		if now >= e.Expires {
 			delete(s.index, other)
-			_ = atomicfile.RemoveNoSync(s.path(other)) // tried again after a restart
+			_ = atomicfile.RemoveNoSync(s.path(other)) // a failed removal is retried after a restart
 		}
 	}
 	if _, exists := s.index[id]; !exists {
@@ -159,6 +163,7 @@ func (s *Store) load() error {
 	if s.index != nil {
 		return nil
 	}
+
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return err
 	}
@@ -166,13 +171,14 @@ func (s *Store) load() error {
 	if err != nil {
 		return err
 	}
+
 	s.index = map[statement.Hash]entry{}
 	for _, found := range files {
 		if id, err := statement.ParseHash(found.Name()); err == nil {
 			f, _ := readFile(s.path(id))
 			s.index[id] = f.Entry
 		} else if atomicfile.IsTemporary(found.Name()) {
-			_ = atomicfile.RemoveNoSync(filepath.Join(s.dir, found.Name())) // it only takes space
+			_ = atomicfile.RemoveNoSync(filepath.Join(s.dir, found.Name())) // a leftover file only wastes space
 		}
 	}
 	return nil

@@ -9,7 +9,8 @@ import (
 	"pim-ssh/broker/server/history"
 )
 
-// Needs returns nil if every address is past the events before size. Otherwise they must not be dropped.
+// Needs returns an error if any destination has not yet received the events before size, in which case they must not be
+// dropped.
 func (n *Notifier) Needs(size uint64) error {
 	cursors := n.cursors.copy()
 	for _, name := range slices.Sorted(maps.Keys(cursors)) {
@@ -32,6 +33,7 @@ func (q *queue) skipArchived() {
 	if q.read.Events >= first {
 		return
 	}
+
 	const reason = "events were archived before this destination received them; get them with pim-ssh audit export"
 	from := q.read.Events
 	q.Log.Error("NOTIFY: "+reason, "address", q.name, "from", from, "before", first)

@@ -14,8 +14,8 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// bulk sends to the bulk API of Elasticsearch or OpenSearch. It creates each document under an id, so a row that is
-// sent twice is stored once, and the feed's user needs no right to overwrite.
+// bulk sends to the bulk API of Elasticsearch or OpenSearch. It creates each document with a fixed ID, so a row that is
+// sent twice is stored once, and the export's account needs no permission to overwrite documents.
 type bulk struct {
 	*poster
 	format format
@@ -31,8 +31,9 @@ func newBulk(f Feed, client *poster) sender {
 	return bulk{client, formats[f.Format]}
 }
 
-// An index gives a field the type of its first value, and rejects later values of another. So people must choose
-// neither the names of fields, nor a text that is read as a date.
+// Elasticsearch infers a field's type from its first value, and rejects later values of a different type. User input
+// must therefore never become a field name or be detected as a date, so labels are sent as a list and date-like text
+// gets a trailing space.
 var (
 	likeDate   = regexp.MustCompile(`^[+-]?\d{4,}(T|[-/]\d\d($|[-/T]))`)
 	fixedTypes = json.WithMarshalers(json.JoinMarshalers(
@@ -77,7 +78,8 @@ type bulkAnswer struct {
 // index, such as its limit on fields or a strict mapping, which an administrator can fix.
 var bulkAboutValue = regexp.MustCompile(`failed to parse field \[|immense term`)
 
-// taken reads an answer, whose status is 200 also if no row was stored. Rows after one that failed are sent again.
+// taken returns how many leading rows were stored. It checks each item of the response, because the status is 200 even
+// if no row was stored. All rows after the first failure are sent again.
 func (b bulk) taken(a answer, sent int) (int, error) {
 	var said bulkAnswer
 	if a.status != http.StatusOK || json.Unmarshal(a.body, &said, jsontext.AllowInvalidUTF8(true)) != nil ||
@@ -85,7 +87,7 @@ func (b bulk) taken(a answer, sent int) (int, error) {
 		return 0, b.refusal(a, slices.Contains(aboutRows, a.status))
 	}
 	for i, item := range said.Items {
-		if status := item.Create.Status; status/100 != 2 && status != http.StatusConflict { // it has the row already
+		if status := item.Create.Status; status/100 != 2 && status != http.StatusConflict { // 409: the row is already stored
 			a.status = status
 			a.body = item.Create.Error
 			return i, b.refusal(a, status == http.StatusRequestEntityTooLarge ||

@@ -6,32 +6,33 @@ import (
 	"time"
 )
 
-// How many calls one address has at once, when its receiver is slow. Critical alerts have their own, and those that
-// have failed before may take only half.
+// Limits on concurrent calls to one slow destination. Critical alerts have a separate limit, and retries of failed
+// alerts may use only half of it.
 const (
 	maxOrdinaryCalls = 3
 	maxCriticalCalls = 16
 )
 
-// call is one attempt to send.
+// call is one attempt to deliver a batch of messages.
 type call struct {
 	batch    []message
-	critical *critical // nil unless the batch is that one alert
+	critical *critical // set if the batch is a single critical alert
 
 	done  chan struct{} // is closed when taken and err are set
 	taken int
 	err   error
 }
 
-// call sends, and waits for the answer as long as the queue's patience lasts. So a receiver that answers gets one call
-// at a time, and a call that hangs holds up no other.
+// call starts sending, and waits up to q.patience for the result. A responsive receiver therefore gets one call at a
+// time, while a call that hangs does not block the others.
 func (q *queue) call(ctx context.Context, c *call) {
 	q.calls = append(q.calls, c)
 	c.done = make(chan struct{})
-	go func() { // run waits for it
+	go func() { // queue.run waits for this goroutine
 		defer close(c.done)
 		c.taken, c.err = q.sendInTime(ctx, c.batch)
 	}()
+
 	var late <-chan time.Time
 	if q.patience > 0 {
 		late = time.After(q.patience)
@@ -43,7 +44,7 @@ func (q *queue) call(ctx context.Context, c *call) {
 	q.settleCalls(ctx)
 }
 
-// settleCalls acts on the calls that have returned.
+// settleCalls processes the results of all completed calls.
 func (q *queue) settleCalls(ctx context.Context) {
 	q.calls = slices.DeleteFunc(q.calls, func(c *call) bool {
 		select {

@@ -19,10 +19,10 @@ import (
 type chat struct {
 	*caller
 	protocol
-	address string // may hold personMark
+	address string // the URL, which may contain personMark
 
 	mu   sync.Mutex       // guards went
-	went map[arrival]bool // of messages that not all rooms have yet: a retry gives no room a second copy
+	went map[arrival]bool // rooms that have a partly delivered message, so that a retry skips them
 }
 
 type arrival struct {
@@ -30,10 +30,10 @@ type arrival struct {
 	room, id string
 }
 
-// protocol is what we know of one service.
+// protocol describes how to send to one chat service.
 type protocol struct {
-	options string // those that its URL may have; "": the query is the service's own
-	limit   int    // bytes of title and body
+	options string // allowed URL options, separated by spaces; if empty, the query is not checked
+	limit   int    // maximum bytes of title and body together
 	open    func(*caller, *url.URL, options) (channel, error)
 }
 
@@ -59,10 +59,10 @@ var protocols = map[string]protocol{
 	"generic+": {"", 16_000, openGeneric},
 }
 
-// channel is where one URL leads.
+// channel posts messages to the rooms that one URL specifies.
 type channel struct {
 	markup markup
-	rooms  func(context.Context) ([]string, error) // nil: there is one, with no name
+	rooms  func(context.Context) ([]string, error) // nil if there is a single, unnamed room
 	post   func(ctx context.Context, room string, p post) error
 }
 
@@ -70,12 +70,12 @@ type channel struct {
 type post struct {
 	title, body string
 	notes       []note
-	key         string // the same at each retry, and different in each deployment
+	key         string // deduplication key: stable across retries, unique to the deployment
 }
 
 func (p post) text() string { return p.title + "\n" + p.body }
 
-// severity returns the highest of the notes.
+// severity returns the highest severity among the post's notes.
 func (p post) severity() (highest policy.Severity) {
 	for _, n := range p.notes {
 		if n.severity != "" && n.severity.AtLeast(highest) {
@@ -85,7 +85,7 @@ func (p post) severity() (highest policy.Severity) {
 	return highest
 }
 
-// link returns that of a post with a single note.
+// link returns the link of the post's only note, or "" if it has several notes.
 func (p post) link() string {
 	if len(p.notes) > 1 {
 		return ""
@@ -93,17 +93,17 @@ func (p post) link() string {
 	return p.notes[0].link
 }
 
-// personMark in a URL makes it an address for each person.
+// personMark is a placeholder in a URL that is replaced by each recipient's user name.
 const personMark = "{person}"
 
 var otherMark = regexp.MustCompile(`\{\w{1,10}\}`)
 
-// urlFor returns an address as it is for one person.
+// urlFor parses a destination's URL, with personMark replaced by the user's name.
 func urlFor(address string, to statement.Person) (*url.URL, error) {
 	if strings.HasPrefix(address, "matrix:") {
-		address = strings.ReplaceAll(address, "#", "%23") // a room's alias begins with it
+		address = strings.ReplaceAll(address, "#", "%23") // room aliases begin with #
 	} else if strings.HasPrefix(address, "ntfy:") {
-		address = strings.ReplaceAll(address, ";", "%3B") // it separates actions
+		address = strings.ReplaceAll(address, ";", "%3B") // ntfy separates actions with semicolons
 	}
 	u, err := url.Parse(strings.ReplaceAll(address, personMark, string(to)))
 	if err != nil {
@@ -113,7 +113,7 @@ func urlFor(address string, to statement.Person) (*url.URL, error) {
 	return u, nil
 }
 
-// newChat returns the sender for an address that is neither mail nor a signed webhook.
+// newChat returns the sender for a destination that is neither mail nor a signed webhook.
 func newChat(e Endpoint, address string, dir credentials) (sender, error) {
 	u, err := urlFor(address, "x")
 	if err != nil {
@@ -126,6 +126,7 @@ func newChat(e Endpoint, address string, dir credentials) (sender, error) {
 	if mark := otherMark.FindString(strings.ReplaceAll(address, personMark, "")); mark != "" {
 		return nil, fmt.Errorf("unknown placeholder %s in the URL: only %s is supported", mark, personMark)
 	}
+
 	name, _, _ := strings.Cut(u.Scheme, "+")
 	p, known := protocols[strings.TrimSuffix(strings.TrimSuffix(u.Scheme, "https"), "http")]
 	switch {
@@ -147,6 +148,7 @@ func newChat(e Endpoint, address string, dir credentials) (sender, error) {
 	if err := o.check(p.options); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
+
 	c := &chat{protocol: p, address: address, went: map[arrival]bool{}}
 	if c.caller, err = newCaller(e, u, dir); err != nil {
 		return nil, err
@@ -155,7 +157,7 @@ func newChat(e Endpoint, address string, dir credentials) (sender, error) {
 	return c, err
 }
 
-// send posts as many messages as fit into one request. A room that refuses them holds up no other.
+// send posts as many messages as fit into one request. A failure in one room does not block the other rooms.
 func (c *chat) send(ctx context.Context, batch []message) (int, error) {
 	u, err := urlFor(c.address, batch[0].to)
 	if err != nil {
@@ -166,31 +168,35 @@ func (c *chat) send(ctx context.Context, batch []message) (int, error) {
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w", errRejected, err)
 	}
+
 	rooms := []string{""}
 	if ch.rooms != nil {
 		if rooms, err = ch.rooms(ctx); err != nil {
 			return 0, err
 		}
 	}
+
 	heading := ""
 	if c.options != "" && o.get("title") != "" {
 		heading = ch.markup.words(printable(o.get("title"), 100)) + ": "
 	}
 	write := func(batch []message) post { return ch.markup.fit(batch, heading, c.limit) }
 	batch = batch[:len(write(batch).notes)]
+
 	var failed error
 	for i, room := range rooms {
 		err := c.sendToRoom(ctx, ch, room, batch, write)
 		if err != nil && len(rooms) > 1 {
 			err = fmt.Errorf("recipient %d of %d: %w", i+1, len(rooms), err)
 		}
-		if err != nil && (failed == nil || errors.Is(failed, errRejected)) { // a retry goes before giving up
+		if err != nil && (failed == nil || errors.Is(failed, errRejected)) { // prefer a retryable error to a rejection
 			failed = err
 		}
 	}
 	if failed != nil {
 		return 0, failed
 	}
+
 	for _, room := range rooms {
 		c.mark(room, batch, false)
 	}
@@ -215,7 +221,7 @@ func (c *chat) sendToRoom(ctx context.Context, ch channel, room string, batch []
 func (c *chat) mark(room string, batch []message, went bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.went) > maxWaiting { // nothing else removes the messages that the queue gave up
+	if len(c.went) > maxWaiting { // otherwise the entries of abandoned messages would accumulate
 		clear(c.went)
 	}
 	for _, m := range batch {

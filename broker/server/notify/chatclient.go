@@ -12,11 +12,11 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// caller makes the requests of one chat, and reads the answers of chat services.
+// caller makes the HTTP requests for one chat destination and interprets the responses.
 type caller struct {
 	httpSender
 	name    string
-	learned sync.Map // what a service said once, and need not be asked again
+	learned sync.Map // caches results from the service, such as Matrix tokens and room IDs
 }
 
 func newCaller(e Endpoint, u *url.URL, dir credentials) (*caller, error) {
@@ -28,17 +28,18 @@ func newCaller(e Endpoint, u *url.URL, dir credentials) (*caller, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	o := optionsOf(u)
 	config.InsecureSkipVerify = config.InsecureSkipVerify || (u.Scheme == "ntfy" && o.yes("disabletlsverification")) ||
 		(u.Scheme == "gotify" && o.yes("insecureskipverify"))
 	secrets := secretsOfURL(u, true)
-	if u.Scheme == "slack" { // one form has a part of the token there
+	if u.Scheme == "slack" { // in slack://NAME@A/B/C, the host is part of the token
 		secrets = append(secrets, u.Host)
 	}
 	return &caller{httpSender: newHTTPSender(config, authorization, secrets), name: e.Name}, nil
 }
 
-// reply has the fields that we read in the services' answers. They are empty if the answer is no JSON.
+// reply holds the response fields that we use from any chat service. They are empty if the response is not JSON.
 type reply struct {
 	answer  `json:"-"`
 	OK      bool           `json:"ok"`      // Slack, Telegram
@@ -52,7 +53,7 @@ type reply struct {
 	} `json:"parameters"` // Telegram
 	Milliseconds float64 `json:"retry_after_ms"` // Matrix
 
-	Token   string   `json:"access_token"` // Matrix, as the rest
+	Token   string   `json:"access_token"` // Matrix, like the fields below
 	Rooms   []string `json:"joined_rooms"`
 	RoomID  string   `json:"room_id"`
 	EventID string   `json:"event_id"`
@@ -79,9 +80,9 @@ func (c *caller) postJSON(ctx context.Context, address string, header http.Heade
 	return readReply(a), err
 }
 
-// verdict returns nil only if the service confirmed the message: a proxy's or a login's page has status 200 too. The
-// statuses in never are about this message or its recipient. A wrong key is not among them: messages wait for the
-// right one.
+// verdict returns nil only if the service confirmed the message, because a proxy or a login page also answers with
+// status 200. The statuses in never mean that this message or recipient is permanently rejected. They must not include
+// authentication failures, so that messages stay queued until the key is fixed.
 func (c *caller) verdict(r reply, err error, confirmed bool, never ...int) error {
 	switch {
 	case err != nil:
@@ -97,5 +98,5 @@ func (c *caller) verdict(r reply, err error, confirmed bool, never ...int) error
 	}
 }
 
-// aboutMessage are the statuses by which most services refuse a message for what it is.
+// aboutMessage lists the statuses with which most services reject a message because of its content.
 var aboutMessage = []int{http.StatusBadRequest, http.StatusRequestEntityTooLarge}

@@ -7,7 +7,7 @@ import (
 
 // Checked is the result of checking one entry of notify or feed in broker.yaml.
 type Checked struct {
-	Err     error // why the broker would not send to it
+	Err     error // why the entry is invalid, or nil
 	Partial bool  // it uses systemd credentials that are not available, so its URL and secrets were not checked
 }
 
@@ -29,6 +29,7 @@ func Check(addresses []Address, feeds []Feed, credentialsDir string) (ofAddresse
 		_, err := prepare(credentials(credentialsDir))
 		return Checked{Err: err}
 	}
+
 	for _, a := range addresses {
 		ofAddresses = append(ofAddresses, check(a.Endpoint, a.route, a.checkWithoutSecrets))
 	}

@@ -10,17 +10,18 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// circumstances is what a message to people needs beyond its row.
+// circumstances holds the details that a notification shows in addition to its event's summary.
 type circumstances struct {
-	created, expires statement.Time // of the request
+	created, expires statement.Time // when the request was created, and when it expires
 	extends          string         // the grant that the request extends
 	approvedBy       []statement.Person
-	denial           string        // the reason of who denied
-	standIns         []policy.Name // who may decide by this fallback
-	passkey          string        // the row's Passkey, for a recipient who is told of its use
+	denial           string        // the reason that the approver gave for denying
+	standIns         []policy.Name // the fallback approvers who may now decide
+	passkey          string        // the passkey that signed, if the recipient is to be told about its use
 }
 
-// withCircumstances reads a message's circumstances from the record. A log that cannot be read stops the broker.
+// withCircumstances fills in a message's circumstances from the audit log. It ignores read errors, because an
+// unreadable log stops the broker.
 func (q *queue) withCircumstances(m message) message {
 	if m.Kind == summary.KindAlert || m.ByHost() {
 		return m
@@ -29,6 +30,7 @@ func (q *queue) withCircumstances(m message) message {
 	if m.Request == "" || (topics[m.Kind] == "" && m.passkey == "") {
 		return m
 	}
+
 	events, _ := history.EventsIn[event.Event](q.History, m.Request)
 	for _, e := range events {
 		switch e := e.(type) {

@@ -15,15 +15,15 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Endpoint is where messages go.
+// Endpoint holds the URL, credentials and TLS settings of a destination.
 type Endpoint struct {
 	Name          string `yaml:"name"`
 	URL           string `yaml:"url"`
-	URLCredential string `yaml:"url_credential"` // a systemd credential with the URL, for one with a secret in it
+	URLCredential string `yaml:"url_credential"` // a systemd credential with the URL, if that contains a secret
 	SigningKey    string `yaml:"signing_key"`    // a systemd credential
 	Authorization string `yaml:"authorization"`  // a systemd credential with the value of that header
 	ClientCert    string `yaml:"client_cert"`    // a systemd credential with a certificate and its key
-	CA            string `yaml:"ca"`             // a file, in place of the system's certificates
+	CA            string `yaml:"ca"`             // a file of CA certificates to use instead of the system's
 	ServerCert    string `yaml:"server_cert"`    // a file with the receiver's own certificate, instead of CA
 }
 
@@ -31,24 +31,24 @@ type Endpoint struct {
 type Address struct {
 	Endpoint `yaml:",inline"`
 	Events   []string `yaml:"events"`
-	Severity string   `yaml:"severity"` // the least of alerts
+	Severity string   `yaml:"severity"` // minimum severity of alerts to send
 	Roles    []string `yaml:"roles"`
 	Digest   string   `yaml:"digest"`
 	Quiet    string   `yaml:"quiet"`
 	GiveUp   string   `yaml:"give_up"`
-	Issuer   string   `yaml:"issuer"` // of a directory: {person} then stands for its people
+	Issuer   string   `yaml:"issuer"` // if set, {person} refers to this identity provider's users
 
 	Mentions map[string]string `yaml:"mentions"` // each user's ID at the chat service
 }
 
 // sender delivers messages for one recipient.
 type sender interface {
-	// send returns how many of the first messages the receiver took, and what went wrong with the rest. Without an error
-	// it took at least one.
+	// send returns how many messages from the start of the batch the receiver accepted, and the error for the rest. If
+	// the error is nil, at least one message was accepted.
 	send(ctx context.Context, batch []message) (taken int, err error)
 }
 
-// errRejected says that the receiver answers, and will never take one of these messages.
+// errRejected means that the receiver is reachable, but permanently rejects at least one message of the batch.
 var errRejected = errors.New("rejected")
 
 // route is an Address or a Feed, ready for use.
@@ -56,15 +56,15 @@ type route struct {
 	filter
 	schedule
 	sender   sender
-	batch    int           // messages that one send takes
-	giveUp   time.Duration // 0: never, as for a feed
+	batch    int           // maximum number of messages per send
+	giveUp   time.Duration // age at which a failing message is dropped; 0 (never) for a SIEM export
 	checksum string
 }
 
 // credentials is the directory of the service's systemd credentials.
 type credentials string
 
-// read returns a credential, or "" for no name.
+// read returns the content of the named credential, or "" if name is empty.
 func (dir credentials) read(key, name string) (string, error) {
 	if name == "" {
 		return "", nil
@@ -73,7 +73,7 @@ func (dir credentials) read(key, name string) (string, error) {
 	if text := strings.TrimSpace(string(data)); err == nil && dir != "" && text != "" {
 		return text, nil
 	}
-	// The name is not quoted: somebody may have written the secret itself there.
+	// Leave the name out of the error, in case the administrator put the secret itself there.
 	return "", fmt.Errorf("%s is not the name of a systemd credential: add LoadCredential=NAME:FILE with systemctl "+
 		"edit pim-brokerd",
 		key)
@@ -90,7 +90,7 @@ func (e Endpoint) url(dir credentials) (string, error) {
 // checksum tells destinations with different URLs or filters apart. It leaves out the URL's password, which could be
 // guessed, and 16 bits are too few to recover a token.
 func (e Endpoint) checksum(dir credentials, f filter) string {
-	address, _ := e.url(dir)        // the route was made from it
+	address, _ := e.url(dir)        // cannot fail: the route was built from this URL
 	parsed, _ := url.Parse(address) // Redacted accepts nil
 	return statement.HashOf(fmt.Append(nil, parsed.Redacted(), f.topics, f.severity, f.roles)).String()[:4]
 }
@@ -114,6 +114,7 @@ func (a Address) route(dir credentials) (r route, err error) {
 		return r, fmt.Errorf("invalid give_up %q: expected hours or minutes, such as 48h", a.GiveUp)
 	}
 	r.giveUp += r.longestHold()
+
 	address = withService(address, a.SigningKey != "")
 	r.batch = 1
 	if r.mentions, err = mentionsAt(address, a.Mentions); err != nil {
@@ -131,6 +132,7 @@ func (a Address) route(dir credentials) (r route, err error) {
 	case r.longestHold() > 0:
 		r.batch = digestLines
 	}
+
 	r.perPerson = strings.Contains(address, personMark)
 	if strings.HasPrefix(address, "smtp://") || strings.HasPrefix(address, "smtps://") {
 		r.sender, err = newMail(a, address, dir)

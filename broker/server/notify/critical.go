@@ -15,8 +15,8 @@ import (
 
 const longestCriticalPause = time.Minute
 
-// critical is a critical alert for one recipient. Each goes alone and is retried alone, so that no other message can
-// hold it up.
+// critical is a critical alert for one recipient. Each is sent and retried separately, so that no other message can
+// delay it.
 type critical struct {
 	message
 	retry   retry
@@ -29,7 +29,8 @@ func isCritical(row summary.Event) bool {
 	return row.Kind == summary.KindAlert && row.Severity == policy.Critical
 }
 
-// fillCritical reads the alerts alone, so it is not behind a backlog of events.
+// fillCritical queues new critical alerts. It reads them directly from the detector, so that a backlog of events does
+// not delay them.
 func (q *queue) fillCritical(since statement.Time) {
 	var found []alert.Alert
 	from := q.criticalRead
@@ -48,11 +49,13 @@ func (q *queue) fillCritical(since statement.Time) {
 	if q.criticalRead == from {
 		return
 	}
+
 	read := q.criticalRead
 	doc := q.document()
 	deployment := q.deployment()
 	for _, a := range found {
-		q.criticalRead = history.Position{Events: a.ID.Event + 1, Alerts: a.ID.N - 1} // giving up moves the cursor
+		// Point just before this alert, because forEachMailbox saves the cursor if it drops a message.
+		q.criticalRead = history.Position{Events: a.ID.Event + 1, Alerts: a.ID.N - 1}
 		for _, m := range q.forEachMailbox(q.messages(doc, q.newMessage(a.Summary(), q.criticalRead, deployment))) {
 			q.critical = append(q.critical, &critical{message: m})
 		}
@@ -61,8 +64,8 @@ func (q *queue) fillCritical(since statement.Time) {
 	q.cursors.update(q.name, q.moveCursor)
 }
 
-// nextCritical returns a call with the critical alert that is due; nil if none is. Those that were never tried go
-// first.
+// nextCritical returns a call for the next critical alert that is due, or nil. First attempts take priority over
+// retries.
 func (q *queue) nextCritical() *call {
 	var next *critical
 	sending := 0
@@ -74,6 +77,7 @@ func (q *queue) nextCritical() *call {
 			next = c
 		}
 	}
+
 	if next == nil || sending >= maxCriticalCalls || (next.hasFailed() && sending >= maxCriticalCalls/2) {
 		return nil
 	}

@@ -17,11 +17,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// cursors has the cursor of each address.
+// cursors holds each destination's position in the audit log and its delivery status.
 type cursors struct {
 	mu      sync.Mutex // guards byName
 	byName  api.Deliveries
-	written []byte // only save uses it
+	written []byte // the content last passed to the file; used only by save
 }
 
 func positionOf(d api.Delivery) history.Position {
@@ -42,13 +42,14 @@ func later(a, b history.Position) history.Position {
 	return a
 }
 
-// load reads the cursors of these addresses. A new one begins now.
+// load reads the cursors of the named destinations. A destination without a saved cursor starts at now.
 func (c *cursors) load(path string, names []string, now statement.Time) error {
 	var stored api.Deliveries
 	data, err := os.ReadFile(path)
 	if err == nil {
 		err = json.Unmarshal(data, &stored)
 	}
+
 	c.byName = api.Deliveries{}
 	for _, name := range names {
 		d := stored[name]
@@ -99,8 +100,8 @@ func (c *cursors) update(name string, change func(*api.Delivery)) {
 	c.byName[name] = d
 }
 
-// merge takes those cursors of another broker that are further. None goes past the end of what this broker knows, so
-// no broker can silence the future.
+// merge adopts another broker's cursors where they are ahead of ours. It caps them at end, the end of our own log, so
+// that another broker cannot suppress future notifications.
 func (c *cursors) merge(others api.Deliveries, end history.Position) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -109,6 +110,7 @@ func (c *cursors) merge(others api.Deliveries, end history.Position) {
 		if !known {
 			continue
 		}
+
 		if positionOf(theirs).Compare(end) > 0 {
 			theirs.Events = end.Events
 			theirs.Alerts = end.Alerts
@@ -118,17 +120,18 @@ func (c *cursors) merge(others api.Deliveries, end history.Position) {
 			within := func(p api.Position) api.Position { return api.Position(earlier(history.Position(p), end)) }
 			theirs.Ahead = &api.Ahead{Critical: within(a.Critical), Read: within(a.Read), Held: a.Held, Recipients: a.Recipients}
 		}
+
 		since := min(own.Since, theirs.Since)
 		if cmp.Or(cmp.Compare(theirs.Epoch, own.Epoch), positionOf(theirs).Compare(positionOf(own)),
 			cmp.Compare(theirs.Changes, own.Changes)) > 0 {
 			own = theirs
 		}
 		own.Since = since
-		if own.Invalid { // in the other broker's file
+		if own.Invalid { // this refers to the other broker's broker.yaml, not ours
 			own.Invalid = false
 			own.Error = ""
 		}
-		own.Checksum = "" // of the other broker's file
+		own.Checksum = "" // the checksum also describes the other broker's broker.yaml
 		c.byName[name] = own
 	}
 }

@@ -24,7 +24,8 @@ func newDatadog(f Feed, client *poster) sender {
 	return datadog{client, f.Format == "ocsf"}
 }
 
-// datadogLog has the row one level down, because Datadog gives source and severity meanings of its own.
+// datadogLog is one Datadog log entry. The row is nested, because Datadog reserves the top-level fields source and
+// severity.
 type datadogLog struct {
 	Source    string          `json:"ddsource"`
 	Tags      string          `json:"ddtags"`
@@ -37,8 +38,8 @@ type datadogLog struct {
 	OCSF      summary.OCSF    `json:"ocsf,omitzero"`
 }
 
-// datadogOldest is the age up to which a log keeps its time. Datadog takes none that is older than 18 hours, and its
-// answer does not say so.
+// datadogOldest is the maximum age of a timestamp that we send; older rows get the current time. Datadog silently drops
+// logs that are more than 18 hours old.
 const datadogOldest = 17 * time.Hour
 
 func (d datadog) send(ctx context.Context, batch []message) (int, error) {

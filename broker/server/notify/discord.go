@@ -39,7 +39,7 @@ func openDiscordHook(c *caller, u *url.URL, o options) (channel, error) {
 }
 
 func discordChannel(c *caller, hook *url.URL, o options) channel {
-	query := url.Values{"wait": {"true"}} // without it, Discord answers 204 also for a message that it does not save
+	query := url.Values{"wait": {"true"}} // otherwise Discord answers 204 even if it does not save the message
 	if thread := strings.TrimSpace(o["thread_id"]); thread != "" {
 		query.Set("thread_id", thread)
 	}

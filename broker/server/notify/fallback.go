@@ -15,20 +15,20 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// kindFallback is the kind of the row that says that a request still waits, and that more people may now decide it.
-// The record has no such event: each leader derives it from the requests that wait, and the cursor has the time up to
-// which that was done.
+// kindFallback is the kind of the notification that a request is still pending and that its fallback approvers may now
+// decide it. The audit log has no such event. The leader derives it from the pending requests, and the cursor stores
+// the time up to which these notifications were sent.
 const kindFallback broker.EventKind = "FallbackDue"
 
 type fallbacks struct {
-	told    statement.Time               // those whose time came before this are sent or queued
-	checked statement.Time               // the last second in which they were looked for
-	pending map[broker.RequestID]message // the requests of that second, so that each is read once
+	told    statement.Time               // fallbacks due before this time have been sent or queued
+	checked statement.Time               // when fillFallbacks last ran
+	pending map[broker.RequestID]message // cache of the requests that were pending at that time
 }
 
 func isPending(r *alert.Request) bool { return r != nil && !r.Granted && r.Ended == 0 }
 
-// fillFallbacks queues a message for each fallback whose time has come.
+// fillFallbacks queues notifications for the fallback approvers whose delay has just passed.
 func (q *queue) fillFallbacks() {
 	f := &q.fallbacks
 	now := q.Now()
@@ -36,12 +36,13 @@ func (q *queue) fillFallbacks() {
 		return
 	}
 	f.checked = now
-	f.told = min(f.told, now) // a clock was ahead
+	f.told = min(f.told, now) // told is in the future if a broker's clock was ahead
+
 	doc := q.document()
 	var due []message
 	for _, filed := range q.pendingWithFallback(doc) {
 		for _, fallback := range doc.Roles[filed.Role].Fallback {
-			// Who could decide when the request was filed was told then.
+			// Approvers who could already decide when the request was filed were notified then.
 			if at := filed.created.Add(fallback.After); at > filed.At && at >= f.told && at < now && now < filed.expires {
 				due = append(due, q.fallbackMessages(doc, filed, fallback)...)
 			}
@@ -50,6 +51,7 @@ func (q *queue) fillFallbacks() {
 	if len(due) == 0 {
 		return
 	}
+
 	slices.SortStableFunc(due, func(a, b message) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Index, b.Index)) })
 	f.told = now
 	q.waiting = append(q.waiting, due...)
@@ -65,6 +67,7 @@ func (q *queue) pendingWithFallback(doc *policy.Document) map[broker.RequestID]m
 			}
 		}
 	})
+
 	pending := map[broker.RequestID]message{}
 	for id, index := range indexes {
 		if m, known := q.fallbacks.pending[id]; known {
@@ -77,8 +80,8 @@ func (q *queue) pendingWithFallback(doc *policy.Document) map[broker.RequestID]m
 	return pending
 }
 
-// fallbackMessages tells those for whom a fallback changes something: who could not decide before, or who may now fill
-// another part of the quorum and has not decided.
+// fallbackMessages returns messages for the approvers that a fallback affects: those who could not decide before, and
+// those who may now fill another part of the quorum and have not decided yet.
 func (q *queue) fallbackMessages(doc *policy.Document, filed message, fallback policy.Fallback) []message {
 	decisions, _ := history.EventsIn[*event.DecisionFiled](q.History, filed.Request)
 	var standIns []policy.Name
@@ -93,6 +96,7 @@ func (q *queue) fallbackMessages(doc *policy.Document, filed message, fallback p
 	if len(standIns) == 0 {
 		return nil
 	}
+
 	row := filed.Event
 	row.Kind = kindFallback
 	row.At = filed.created.Add(fallback.After)
@@ -106,7 +110,7 @@ func (q *queue) fallbackMessages(doc *policy.Document, filed message, fallback p
 	return q.forEachMailbox(q.messages(doc, m))
 }
 
-// dropDecided takes out the fallbacks' messages whose request has ended while they waited.
+// dropDecided removes queued fallback notifications whose request is no longer pending.
 func (q *queue) dropDecided() {
 	before := len(q.waiting)
 	for i := before - 1; i >= 0; i-- {
@@ -123,12 +127,13 @@ func (q *queue) dropDecided() {
 			q.released--
 		}
 	}
+
 	if len(q.waiting) < before {
 		q.finish(nil, nil)
 	}
 }
 
-// reminded returns the time before which all fallbacks' messages have been sent.
+// reminded returns the time before which all fallback notifications have been sent.
 func (q *queue) reminded() statement.Time {
 	for i := range q.waiting {
 		if q.waiting[i].Kind == kindFallback {

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// The words of an address's events.
+// The values allowed in a destination's "events" list in broker.yaml.
 const (
 	requests   = "requests"
 	outcomes   = "outcomes"
@@ -38,14 +38,14 @@ var topics = map[broker.EventKind]string{
 	summary.KindAlert: alerts,
 }
 
-// filter says which rows an address gets, and for whom.
+// filter selects the events that a destination receives, and their recipients.
 type filter struct {
 	topics    []string
 	severity  policy.Severity
-	roles     []string // none: no row is left out for its role
+	roles     []string // if empty, events are not filtered by role
 	mentions  map[statement.Person]string
 	perPerson bool
-	issuer    string // with perPerson: the address is for the people of this directory, and not for listed ones
+	issuer    string // with perPerson, notify this identity provider's users instead of those listed in the policy
 }
 
 func newFilter(a Address) (f filter, err error) {
@@ -64,23 +64,23 @@ func newFilter(a Address) (f filter, err error) {
 	return f, nil
 }
 
-// message is a row on its way to one recipient.
+// message is an event or alert that is queued for one recipient.
 type message struct {
 	summary.Event
-	to         statement.Person // as it stands in the URL; "": the address is shared
-	mailbox    int              // which of the recipients in a URL of mail, from 0
-	alone      bool             // it goes in no digest
+	to         statement.Person // the name that replaces {person} in the URL; "" for a shared destination
+	mailbox    int              // index into the recipients of a mail URL
+	alone      bool             // send separately, not in a digest
 	before     history.Position
-	deployment string // the start of its id: deployments may share a receiver
+	deployment string // prefix of the deployment ID, since deployments may share a receiver
 
 	circumstances
 	mentions   string
 	toAsker    bool
 	link       string
-	webCommand string // opens a request that waits for approval
+	webCommand string // the command that opens a pending request in the browser
 }
 
-// messages returns what an address gets of a row.
+// messages returns a copy of m for each recipient at this destination, or nil if the filter excludes it.
 func (f filter) messages(doc *policy.Document, m message) []message {
 	approvers, inDirectory := approversOf(doc, m)
 	needsApproval := len(approvers) > 0 || inDirectory
@@ -88,6 +88,7 @@ func (f filter) messages(doc *policy.Document, m message) []message {
 	if !wanted && !f.wantsPasskeyUse(m) {
 		return nil
 	}
+
 	if m.Kind == kindProposed {
 		m.Next = "pim-ssh policy approve"
 	} else if topics[m.Kind] == requests && needsApproval {
@@ -99,10 +100,12 @@ func (f filter) messages(doc *policy.Document, m message) []message {
 	} else if topics[m.Kind] == outcomes && m.Request != "" {
 		m.Next = "pim-ssh show " + string(m.Request)
 	}
+
 	if !f.perPerson {
 		m.mentions = f.mentionsIn(m, mayDecide(doc, m, approvers))
 		return []message{m}
 	}
+
 	var people []statement.Person
 	if wanted {
 		people = concerned(doc, m.Event, mayDecide(doc, m, approvers))
@@ -110,6 +113,7 @@ func (f filter) messages(doc *policy.Document, m message) []message {
 	if m.passkey != "" {
 		people = append(people, statement.Person(m.Actor))
 	}
+
 	var all []message
 	for _, person := range slices.Compact(slices.Sorted(slices.Values(people))) {
 		one := m
@@ -126,7 +130,7 @@ func (f filter) messages(doc *policy.Document, m message) []message {
 	return all
 }
 
-// nameOf returns what stands for a person in the URL, and whether the address is for them.
+// nameOf returns the name that replaces {person} in the URL, and whether this destination serves that user.
 func (f filter) nameOf(doc *policy.Document, person statement.Person) (statement.Person, bool) {
 	if f.issuer == "" {
 		_, listed := doc.People[person]
@@ -140,7 +144,7 @@ func (f filter) hasRole(role statement.RoleName) bool {
 	return len(f.roles) == 0 || slices.Contains(f.roles, string(role))
 }
 
-// wantsPasskeyUse reports whether the address tells the owner of a passkey that it signed the row's statement.
+// wantsPasskeyUse reports whether the destination notifies a passkey's owner that it was used for this event.
 func (f filter) wantsPasskeyUse(m message) bool {
 	return m.passkey != "" && f.hasRole(m.Role) && (f.perPerson || slices.Contains(f.topics, outcomes))
 }
@@ -154,14 +158,14 @@ func (f filter) wants(m message, needsApproval bool) bool {
 	case slices.Contains(f.topics, everything), m.Kind == "GrantRevoked" && slices.Contains(f.topics, outcomes):
 		return true
 	case (topic == requests || topic == outcomes) && !needsApproval:
-		return false // nobody waits
+		return false // nobody is waiting for a decision
 	default:
 		return slices.Contains(f.topics, topic)
 	}
 }
 
-// approversOf returns the listed people who decide the request of a row, now or later, and whether a directory group
-// does; nobody if it opens by itself.
+// approversOf returns the users listed in the policy who may decide m's request, now or as fallback approvers, and
+// whether a directory group may too. It returns none if the request needs no approval.
 func approversOf(doc *policy.Document, m message) (listed []statement.Person, inDirectory bool) {
 	if m.Kind == kindProposed || m.Kind == kindDeclined {
 		return slices.DeleteFunc(slices.Clone(doc.Stewards.People), func(p statement.Person) bool { return string(p) == m.Actor }), false
@@ -176,8 +180,8 @@ func approversOf(doc *policy.Document, m message) (listed []statement.Person, in
 		len(policy.DirectoryGroups(role.ApproverNames())) > 0
 }
 
-// mayDecide leaves out the fallback approvers whose time had not come. A fallback's message goes only to those whom
-// it names.
+// mayDecide removes the fallback approvers whose delay had not passed at the time of m. For a fallback notification, it
+// keeps only the approvers that the notification names.
 func mayDecide(doc *policy.Document, m message, approvers []statement.Person) []statement.Person {
 	return slices.DeleteFunc(approvers, func(p statement.Person) bool {
 		if m.Kind == kindFallback {
@@ -190,8 +194,10 @@ func mayDecide(doc *policy.Document, m message, approvers []statement.Person) []
 func concerned(doc *policy.Document, row summary.Event, approvers []statement.Person) []statement.Person {
 	role := doc.Roles[row.Role]
 	rule := policy.AlertRule(row.Detail)
-	// Users who are eligible as operators can block and revoke at once. Those eligible as auditors may read nothing yet.
+	// Eligible operators are included because they can block and revoke at once. Eligible auditors are not, because
+	// they may not read anything without a grant.
 	admins := slices.Concat(doc.Admins(statement.Operator), doc.Auditors)
+
 	switch topic := topics[row.Kind]; {
 	case topic == requests:
 		return approvers

@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	roomForPart = 64 // bytes, for the number of a part in the id and in what; OCSF has both twice
-	leastText   = 64 // bytes
+	roomForPart = 64 // bytes reserved for the part number in ID and What, which OCSF both repeats
+	leastText   = 64 // text is never truncated below this many bytes
 )
 
-// fit returns the lines of a row, none longer than most bytes. It cuts the texts of a row that is too long, but leaves
-// out no host: these are spread over parts, whose ids end in /2, /3 and so on after the first.
+// fit encodes a row as lines that do not exceed most bytes. If the row is too long, fit truncates its text fields, but
+// never omits hosts. It spreads them over several parts instead, and adds /2, /3 and so on to the later parts' IDs.
 func fit(row summary.Event, most int, line func(summary.Event) ([]byte, error)) ([][]byte, error) {
 	whole, err := line(row)
 	if err != nil {
@@ -23,11 +23,13 @@ func fit(row summary.Event, most int, line func(summary.Event) ([]byte, error)) 
 	} else if len(whole) <= most {
 		return [][]byte{whole}, nil
 	}
+
 	size := func(row summary.Event, hosts int) int {
 		row.Hosts = row.Hosts[:min(hosts, len(row.Hosts))]
-		written, _ := line(row) // the whole row had no error
+		written, _ := line(row) // cannot fail: the complete row was encoded above
 		return len(written) + roomForPart
 	}
+
 	room := most
 	if len(row.Hosts) > 1 {
 		row.What = strings.Replace(row.What, summary.Join(row.Hosts, ","), summary.Some(row.Hosts, ","), 1)
@@ -36,6 +38,7 @@ func fit(row summary.Event, most int, line func(summary.Event) ([]byte, error)) 
 	for limit := most; size(row, 1) > room && limit >= leastText; limit = limit * 7 / 8 {
 		row = shortened(row, limit)
 	}
+
 	parts := spread(row, func(part summary.Event) bool { return size(part, len(part.Hosts)) <= most })
 	var lines [][]byte
 	for i, part := range parts {
@@ -54,8 +57,8 @@ func fit(row summary.Event, most int, line func(summary.Event) ([]byte, error)) 
 	return lines, nil
 }
 
-// shortened cuts each text of a row to a number of bytes. Labels that are longer are left out: fewer would name more
-// hosts.
+// shortened truncates each text field of a row to limit bytes. If the labels exceed the limit they are all omitted,
+// because a subset would appear to select more hosts.
 func shortened(row summary.Event, limit int) summary.Event {
 	for _, field := range []*string{&row.What, &row.Why, &row.Ticket, &row.Command} {
 		*field = text.Shorten(*field, limit)

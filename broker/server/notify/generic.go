@@ -16,8 +16,9 @@ var (
 	innerCapital   = regexp.MustCompile(`([^-])([A-Z])`)
 )
 
-// openGeneric reads generic://HOST/PATH and generic+https://HOST/PATH, which get the text, alone or in JSON. In the
-// query, @NAME is a header, $NAME is a field of the JSON, and __ before an option's name passes it on.
+// openGeneric parses generic://HOST/PATH and generic+https://HOST/PATH, which receive the message as plain text or
+// JSON. In the query, @NAME sets a header, $NAME sets a JSON field, and __OPTION passes OPTION to the receiver instead
+// of interpreting it.
 func openGeneric(c *caller, u *url.URL, _ options) (channel, error) {
 	o := options{}
 	header := http.Header{}
@@ -38,6 +39,7 @@ func openGeneric(c *caller, u *url.URL, _ options) (channel, error) {
 			query[name] = values
 		}
 	}
+
 	if u.Host == "" || !slices.Contains([]string{"", "json", "JSON"}, o["template"]) {
 		return channel{}, errors.New("expected generic+https://HOST/PATH, with no template or with template=json")
 	}
@@ -45,6 +47,7 @@ func openGeneric(c *caller, u *url.URL, _ options) (channel, error) {
 	if u.Scheme == "generic+http" || (u.Scheme == "generic" && o.yes("disabletls")) {
 		hook.Scheme = "http"
 	}
+
 	contentType := "text/plain"
 	if o["template"] != "" {
 		contentType = cmp.Or(o["contenttype"], "application/json")
@@ -52,6 +55,7 @@ func openGeneric(c *caller, u *url.URL, _ options) (channel, error) {
 	for _, name := range []string{"Content-Type", "Accept"} {
 		header.Set(name, cmp.Or(header.Get(name), contentType))
 	}
+
 	return channel{markup: markdown, post: func(ctx context.Context, _ string, p post) (err error) {
 		body := []byte(p.text())
 		if o["template"] != "" {
@@ -61,7 +65,7 @@ func openGeneric(c *caller, u *url.URL, _ options) (channel, error) {
 			}
 		}
 		a, err := c.call(ctx, cmp.Or(o["method"], http.MethodPost), hook.String(), header, body)
-		// After 302 and 303 the receiver may have the message, and each retry would be a copy.
+		// Do not retry after 302 or 303: the receiver may already have the message, and would get duplicates.
 		return c.verdict(reply{answer: a}, err, true, http.StatusFound, http.StatusSeeOther, http.StatusRequestEntityTooLarge)
 	}}, nil
 }

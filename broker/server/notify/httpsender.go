@@ -79,7 +79,7 @@ type answer struct {
 	movedTo    string // the other server that a redirect named, safe to show
 }
 
-// isPage reports whether the answer is HTML, as that of a proxy or a login is.
+// isPage reports whether the response is HTML, which suggests a proxy or a login page.
 func (a answer) isPage() bool { return strings.HasPrefix(http.DetectContentType(a.body), "text/html") }
 
 var errRedirectedToPage = errors.New("the receiver redirected to a web page, probably for a login: check url and authorization")
@@ -94,11 +94,13 @@ func (s *httpSender) call(ctx context.Context, method, address string, header ht
 	for name, values := range header {
 		request.Header.Set(name, values[0])
 	}
+
 	response, err := s.client.Do(request)
 	if err != nil {
 		return answer{}, s.withoutSecrets(errors.Unwrap(err)) // the outer error quotes the URL
 	}
 	defer response.Body.Close()
+
 	a := s.readAnswer(response)
 	if isRedirected := response.Request.Response != nil; isRedirected && a.status/100 == 2 && a.isPage() {
 		return answer{}, errRedirectedToPage
@@ -127,7 +129,7 @@ func (s *httpSender) readAnswer(response *http.Response) answer {
 	return a
 }
 
-// retryAfter reads that header, which has seconds or a date. It returns 0 for anything else.
+// retryAfter parses a Retry-After header, which holds seconds or a date. It returns 0 for anything else.
 func retryAfter(value string, now time.Time) time.Duration {
 	if seconds, err := strconv.ParseUint(value, 10, 32); err == nil {
 		return time.Duration(seconds) * time.Second

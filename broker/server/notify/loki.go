@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// loki pushes JSON to Grafana Loki, which shows entries with the same labels, time and line as one.
+// loki pushes JSON to Grafana Loki, which deduplicates entries with the same labels, time and line.
 type loki struct {
 	*poster
 	format format
@@ -27,11 +27,11 @@ func newLoki(f Feed, client *poster) sender {
 	return loki{client, formats[f.Format]}
 }
 
-// A stream takes no entry that is more than an hour behind its newest. These two together stay below that, so a batch
-// can be sent twice.
+// Loki rejects an entry that is more than an hour older than the newest one in its stream. These two limits add up to
+// less than an hour, so that a batch can be resent.
 const (
-	lokiLate statement.Seconds = 30 * 60 // see stamp
-	lokiSpan statement.Seconds = 20 * 60 // between the first row of a batch and any other
+	lokiLate statement.Seconds = 30 * 60 // how far a row may be backdated; see stamp
+	lokiSpan statement.Seconds = 20 * 60 // maximum time between a batch's first row and any other
 )
 
 // lokiAboutTime matches Loki's reasons to refuse the time of an entry.
@@ -42,16 +42,18 @@ func (l loki) send(ctx context.Context, batch []message) (int, error) {
 	if far := slices.IndexFunc(batch, isFar); far > 0 {
 		batch = batch[:far]
 	}
+
 	sent, a, err := l.push(ctx, batch, "", func(m message) time.Time {
 		return stamp(m.Event, lokiLate).Std().Add(time.Duration(m.Index % 1e9)) // keeps the order within a second
 	})
 	if err == nil && a.status == http.StatusBadRequest && lokiAboutTime.Match(a.body) {
-		// The present time in the usual stream would put all rows that still wait too far behind.
+		// Resend with the current time, but in a separate stream. In the usual stream, that time would make Loki reject
+		// all the rows that are still queued as too old.
 		sent, a, err = l.push(ctx, batch[:sent], `,"late":"true"`, func(message) time.Time { return time.Now() })
 	}
 	if err != nil {
 		return 0, err
-	} else if a.status != http.StatusNoContent { // Loki discards with 260 while a tenant is blocked
+	} else if a.status != http.StatusNoContent { // Loki answers 260 and discards the rows if the tenant is blocked
 		return 0, l.refusal(a, slices.Contains(aboutRows, a.status))
 	}
 	return sent, nil

@@ -14,13 +14,14 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// shortestMailLine is how far the lines of a mail are cut for a server's size limit, in bytes.
+// shortestMailLine is the line length, in bytes, at which we stop truncating a mail that exceeds the server's size
+// limit.
 const shortestMailLine = 100
 
-// mailer hands mail to one server. The queue keeps each mailbox's messages apart, so one that is full or unknown costs
-// the others neither time nor a second copy.
+// mailer sends mail through one SMTP server. The queue tracks each mailbox separately, so a full or unknown mailbox
+// causes no delays or duplicates for the others.
 type mailer struct {
-	address    string // may have personMark
+	address    string // the URL, which may contain personMark
 	recipients int
 	tls        *tls.Config
 	requireTLS bool         // a certificate is configured, and would mean nothing without TLS
@@ -41,6 +42,7 @@ func newMail(a Address, address string, dir credentials) (sender, error) {
 	case a.CA != "" && u.skipVerify:
 		return nil, errors.New("skiptlsverify would ignore ca: remove it from the URL")
 	}
+
 	if u.oauth.tokenURL != "" {
 		m.tokens = &tokenSource{client: u.oauth}
 	}
@@ -67,6 +69,7 @@ func (m *mailer) send(ctx context.Context, batch []message) (int, error) {
 			return 0, err
 		}
 	}
+
 	ctx, closeConnections := context.WithCancel(ctx)
 	defer closeConnections()
 	taken, err := sendMail(&smtpClient{url: u, tls: m.tls, dial: func() (net.Conn, error) {
@@ -90,12 +93,14 @@ func (m *mailer) send(ctx context.Context, batch []message) (int, error) {
 	return taken, u.explain(err, u.to[batch[0].mailbox])
 }
 
-// sendMail sends one mail with as many of the messages as the server takes. If one alone is too large, it is cut.
+// sendMail sends one mail with as many of the messages as the server accepts. It truncates a single message that is too
+// large.
 func sendMail(client *smtpClient, batch []message) (int, error) {
 	defer client.quit()
 	u := client.url
 	isDigest := len(batch) > 1
 	sentNotice := false
+
 	for most := longestLine; ; {
 		l := letter{from: u.from, fromName: u.fromName, to: u.to[batch[0].mailbox],
 			date: batch[len(batch)-1].At.Std(), deployment: batch[0].deployment}
@@ -137,7 +142,7 @@ func noticeFor(refused letter, id string) letter {
 	return refused
 }
 
-// explain returns an error that names the mailbox and has no secret. A server may repeat what we sent.
+// explain adds the mailbox to an error and masks secrets in it, because a server may echo what we sent.
 func (u mailURL) explain(err error, mailbox string) error {
 	if _, unverified := errors.AsType[*tls.CertificateVerificationError](err); unverified || err == nil {
 		return err

@@ -30,7 +30,7 @@ type letter struct {
 	deployment         string
 }
 
-// bytes returns the mail. eightBit says that the server takes more than ASCII.
+// bytes returns the encoded mail. eightBit says whether the server supports 8BITMIME.
 func (l letter) bytes(eightBit bool) []byte {
 	body := l.subject + "\n" + l.body + "\n"
 	tooLong := func(line string) bool { return len(line) > longestMailLine }
@@ -41,13 +41,15 @@ func (l letter) bytes(eightBit bool) []byte {
 	case isASCII(body):
 		encoding = "7bit"
 	}
+
 	from := l.from
 	if l.fromName != "" {
 		name := (&mail.Address{Name: text.Printable(l.fromName), Address: "a@b"}).String()
 		from = strings.TrimSuffix(name, "<a@b>") + "<" + l.from + ">" // String would spoil an address without a domain
 	}
-	// A reader decodes what looks like an encoded word, and would show a subject that we did not write.
+	// Break up text that looks like a MIME encoded word. A mail client would decode it and show a different subject.
 	subject := strings.ReplaceAll(text.Printable(l.subject), "=?", "= ?")
+
 	var b bytes.Buffer
 	for _, header := range []string{
 		"Date: " + l.date.UTC().Format(time.RFC1123Z),
@@ -56,7 +58,7 @@ func (l letter) bytes(eightBit bool) []byte {
 		"Subject: " + mime.QEncoding.Encode("utf-8", subject),
 		"Message-ID: " + l.id(),
 		"Auto-Submitted: auto-generated",
-		"X-Auto-Response-Suppress: OOF, AutoReply", // Exchange's form of the same
+		"X-Auto-Response-Suppress: OOF, AutoReply", // Exchange's equivalent of Auto-Submitted
 		"MIME-Version: 1.0",
 		"Content-Type: text/plain; charset=utf-8",
 		"Content-Transfer-Encoding: " + encoding,
@@ -64,9 +66,10 @@ func (l letter) bytes(eightBit bool) []byte {
 		b.WriteString(fold(header) + "\r\n")
 	}
 	b.WriteString("\r\n")
+
 	if encoding == "quoted-printable" {
 		w := quotedprintable.NewWriter(&b)
-		w.Write([]byte(body)) // a buffer takes all
+		w.Write([]byte(body)) // writing to a buffer cannot fail
 		w.Close()
 	} else {
 		b.WriteString(strings.ReplaceAll(body, "\n", "\r\n"))

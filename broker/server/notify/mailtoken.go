@@ -52,10 +52,12 @@ func (s *tokenSource) get(ctx context.Context) (string, error) {
 	if now.Before(s.renewAt) {
 		return s.token, nil
 	}
+
 	issued, err := s.client.requestToken(ctx)
 	if err != nil {
 		return "", fmt.Errorf("cannot get an OAuth token (check tokenurl and the credentials in the URL): %w", err)
 	}
+
 	s.token = issued.AccessToken
 	s.renewAt = now.Add(issued.lifetime() / 2)
 	if s.client.refreshToken != "" {
@@ -82,6 +84,7 @@ func (c oauthClient) requestToken(ctx context.Context) (issuedToken, error) {
 			form.Set(name, value)
 		}
 	}
+
 	provider := newHTTPSender(nil, "", []string{c.secret, c.refreshToken})
 	defer provider.client.CloseIdleConnections()
 	a, err := provider.call(ctx, http.MethodPost, c.tokenURL,

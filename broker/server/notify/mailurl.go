@@ -13,11 +13,11 @@ import (
 	"time"
 )
 
-// mailURL is what an smtp:// or smtps:// URL says.
+// mailURL is a parsed smtp:// or smtps:// URL.
 type mailURL struct {
 	host, port     string
 	user, password string
-	auth           string // none, plain, login, crammd5 or oauth2; "" leaves the choice to the server's offer
+	auth           string // none, plain, login, crammd5 or oauth2; "" picks one that the server offers
 	oauth          oauthClient
 	from, fromName string
 	to             []string
@@ -28,14 +28,16 @@ type mailURL struct {
 }
 
 var (
-	// mailAddress matches what is safe in a command and in a header. It needs no domain: a relay may add its own.
+	// mailAddress matches addresses that are safe in an SMTP command and in a header. The domain is optional, because a
+	// relay may add its own.
 	mailAddress = regexp.MustCompile(`^[^\pC\pZ<>(),;:"\\]{1,254}$`)
 	helloName   = regexp.MustCompile(`^[\w.:\[\]-]{1,255}$`)
 )
 
 const maxFromName = 200 // bytes
 
-// parseMailURL quotes no part of the URL in its errors: a password with a special character may end up in any.
+// parseMailURL parses and validates a mail URL. Its errors never quote the URL, because a password with an unescaped
+// special character can end up in any component.
 func parseMailURL(address string) (mailURL, error) {
 	parsed, err := url.Parse(address)
 	if err != nil || strings.Contains(parsed.Path+parsed.Fragment, "@") {
@@ -44,6 +46,7 @@ func parseMailURL(address string) (mailURL, error) {
 	if otherMark.MatchString(address) {
 		return mailURL{}, errors.New("unknown placeholder in the URL: the only supported one is " + personMark)
 	}
+
 	u := mailURL{host: parsed.Hostname(), port: cmp.Or(parsed.Port(), "25"), user: parsed.User.Username(),
 		startTLS: true, dialTimeout: 10 * time.Second}
 	u.password, _ = parsed.User.Password()
@@ -51,11 +54,13 @@ func parseMailURL(address string) (mailURL, error) {
 		u.port = cmp.Or(parsed.Port(), "465")
 	}
 	u.implicitTLS = u.port == "465"
+
 	for key, values := range parsed.Query() {
 		if err := u.set(strings.ToLower(key), values[0]); err != nil {
 			return mailURL{}, err
 		}
 	}
+
 	u.implicitTLS = u.implicitTLS || parsed.Scheme == "smtps"
 	if u.auth == "" && u.user == "" {
 		u.auth = "none"
@@ -72,6 +77,7 @@ func (u *mailURL) set(key, value string) (err error) {
 			err = fmt.Errorf("%s in the URL must be yes or no", key)
 		}
 	}
+
 	switch key {
 	case "from", "fromaddress":
 		u.from = strings.ReplaceAll(value, " ", "+") // a query's + was decoded as a space
@@ -91,7 +97,7 @@ func (u *mailURL) set(key, value string) (err error) {
 		u.oauth.refreshToken = strings.ReplaceAll(value, " ", "+")
 	case "scope":
 		u.oauth.scope = value
-	case "subject", "title": // each message has its own
+	case "subject", "title": // ignored, because each message has its own subject
 	case "starttls", "usestarttls":
 		setFlag(&u.startTLS)
 	case "requirestarttls":

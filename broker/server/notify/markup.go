@@ -6,31 +6,33 @@ import (
 	"strings"
 )
 
-// Chats differ in what they obey inside code, so tags, links and mentions are broken too.
+// Some chat services interpret tags, links and mentions even inside code spans, so these are neutralised too.
 var (
 	inert   = strings.NewReplacer("`", "'", "<", "‹", ">", "›", "@", "＠", "](", "] (")
 	mention = regexp.MustCompile(`@(\pL)`)
 )
 
-// noMention breaks mentions in our own words: a name from a directory may be x@channel@corp.
+// noMention neutralises @-mentions. Even our own text needs this, because an SSO user's name could be x@channel@corp.
 func noMention(s string) string { return mention.ReplaceAllString(s, "＠$1") }
 
-// markdown is for chats that know code spans. The blank keeps a backslash from the closing mark.
+// markdown is the markup for chat services that support code spans. The space stops a trailing backslash from escaping
+// the closing backtick.
 var markdown = markup{noMention, func(s string) string { return "`" + inert.Replace(s) + " `" }, same}
 
-// tagged is for chats that take HTML.
+// tagged is the markup for chat services that accept HTML.
 var tagged = markup{
 	words: func(s string) string { return html.EscapeString(noMention(s)) },
 	quote: func(s string) string { return "<code>" + html.EscapeString(noMention(s)) + "</code>" },
 	link:  html.EscapeString,
 }
 
-// unlinked is for apps that obey no markup, but make a link of every URL.
+// unlinked is the markup for apps that show plain text, but turn every URL into a link.
 var unlinked = markup{same, func(s string) string { return "> " + strings.ReplaceAll(s, "://", "[://]") }, same}
 
 const shortestLine = 32 // bytes
 
-// fit writes the first messages, as many as fit into limit bytes after escaping. If the first does not, it is cut.
+// fit renders as many messages from the start of the batch as fit into limit bytes after escaping. If even the first
+// does not fit, it is truncated.
 func (k markup) fit(batch []message, heading string, limit int) post {
 	p := post{notes: notesOf(batch)}
 	for most := longestLine; ; {
@@ -44,6 +46,7 @@ func (k markup) fit(batch []message, heading string, limit int) post {
 			most = most * 3 / 4
 		}
 	}
+
 	p.key = "pim-ssh-" + batch[0].deployment + "-" + batch[0].ID
 	if len(p.notes) > 1 {
 		p.key += "_" + batch[len(p.notes)-1].ID

@@ -23,7 +23,7 @@ type matrixLogin struct {
 	Type       string            `json:"type"`
 	Identifier map[string]string `json:"identifier"`
 	Password   string            `json:"password"`
-	Device     string            `json:"device_id"` // always the same, so that restarts add none
+	Device     string            `json:"device_id"` // constant, so that restarts do not register new devices
 }
 
 type matrixMessage struct {
@@ -31,7 +31,7 @@ type matrixMessage struct {
 	Body      string   `json:"body"`
 	Format    string   `json:"format"`
 	Formatted string   `json:"formatted_body"`
-	Mentions  struct{} `json:"m.mentions"` // present and empty: a name in the body mentions nobody
+	Mentions  struct{} `json:"m.mentions"` // sent empty, so that names in the body do not become mentions
 }
 
 // openMatrix reads matrix://USER:PASSWORD@HOST/?rooms=ROOM,ROOM.
@@ -42,6 +42,7 @@ func openMatrix(c *caller, u *url.URL, o options) (channel, error) {
 	if u.Host == "" || password == "" || (len(rooms) == 0 && (o.has("rooms") || o.has("room"))) {
 		return channel{}, errors.New("expected matrix://USER:PASSWORD@HOST/?rooms=ROOM, or matrix://:TOKEN@HOST/?rooms=ROOM")
 	}
+
 	for i, room := range rooms {
 		if room[0] != '!' && !strings.Contains(room, ":") {
 			return channel{}, errors.New("a room alias must include its server: use rooms=#ROOM:SERVER")
@@ -49,6 +50,7 @@ func openMatrix(c *caller, u *url.URL, o options) (channel, error) {
 			rooms[i] = "#" + room
 		}
 	}
+
 	return channel{tagged, func(ctx context.Context) ([]string, error) {
 		if _, err := m.token(ctx); err != nil || len(rooms) > 0 {
 			return rooms, err
@@ -57,17 +59,18 @@ func openMatrix(c *caller, u *url.URL, o options) (channel, error) {
 	}, m.post}, nil
 }
 
-// token logs in, the first time.
+// token returns the access token, logging in if none is cached.
 func (m matrix) token(ctx context.Context) (string, error) {
 	if m.user == "" {
 		return m.password, nil
 	} else if token, known := m.learned.Load("token " + m.user); known {
 		return token.(string), nil
 	}
+
 	r, err := m.postJSON(ctx, m.api+"login", nil, matrixLogin{"m.login.password",
 		map[string]string{"type": "m.id.user", "user": m.user}, m.password, "pim-ssh-" + m.name})
 	if r.status/100 == 2 {
-		r.body = nil // it has tokens
+		r.body = nil // keep the tokens in the body out of error messages
 	}
 	if err := m.verdict(r, err, r.Token != ""); err != nil {
 		return "", fmt.Errorf("login: %w", err)
@@ -102,7 +105,8 @@ func (m matrix) joinedRooms(ctx context.Context) ([]string, error) {
 	return r.Rooms, nil
 }
 
-// roomVerdict gives a message up only if the homeserver itself refuses it or its room.
+// roomVerdict is like verdict, but treats a failure as permanent only if the homeserver itself rejects the message or
+// the room.
 func (m matrix) roomVerdict(r reply, err error, confirmed bool) error {
 	for _, code := range []string{`"M_FORBIDDEN"`, `"M_NOT_FOUND"`, `"M_TOO_LARGE"`} {
 		if r.status/100 == 4 && bytes.Contains(r.body, []byte(code)) {
@@ -112,7 +116,7 @@ func (m matrix) roomVerdict(r reply, err error, confirmed bool) error {
 	return m.verdict(r, err, confirmed)
 }
 
-// join returns a room's id. It asks once, because homeservers allow few joins in a minute.
+// join joins a room and returns its ID. The result is cached, because homeservers rate-limit joins.
 func (m matrix) join(ctx context.Context, room string) (string, error) {
 	if id, known := m.learned.Load(room); known {
 		return id.(string), nil
@@ -132,14 +136,16 @@ func (m matrix) post(ctx context.Context, room string, p post) error {
 	if err != nil {
 		return err
 	}
+
 	body, err := marshal(matrixMessage{Type: "m.text", Body: html.UnescapeString(untag.Replace(p.text())),
 		Format: "org.matrix.custom.html", Formatted: strings.ReplaceAll(p.text(), "\n", "<br>")})
 	if err != nil {
 		return err
 	}
-	transaction := sha256.Sum256([]byte(p.key + id + p.text())) // the homeserver drops a repeated one
+
+	transaction := sha256.Sum256([]byte(p.key + id + p.text())) // the homeserver deduplicates by transaction ID
 	r, err := m.ask(ctx, http.MethodPut, fmt.Sprintf("rooms/%s/send/m.room.message/%x", url.PathEscape(id), transaction), body)
-	if r.status == http.StatusForbidden { // the account was removed, and may be invited again
+	if r.status == http.StatusForbidden { // removed from the room; try to rejoin next time
 		m.learned.Delete(room)
 	}
 	return m.roomVerdict(r, err, r.EventID != "")

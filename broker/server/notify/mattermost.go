@@ -33,7 +33,7 @@ func openMattermostHook(c *caller, u *url.URL, _ options) (channel, error) {
 func mattermostChannel(c *caller, hook string, as poseAs) channel {
 	return channel{markup: markdown, post: func(ctx context.Context, _ string, p post) error {
 		r, err := c.postJSON(ctx, hook, nil, mattermostMessage{p.text(), as})
-		// 400 is also the answer to a wrong token, so it is tried again.
+		// Status 400 is retried, because Mattermost also returns it for a wrong token.
 		return c.verdict(r, err, string(r.body) == "ok", http.StatusRequestEntityTooLarge)
 	}}
 }

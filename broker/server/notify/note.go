@@ -10,12 +10,12 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// note is a message in words, for no service in particular. Each sender escapes and cuts it as its service needs.
+// note is the text of a notification, independent of any service. Each sender escapes and truncates it as needed.
 type note struct {
-	preview  string // who wants what, in one line. It has names, and no text that a person or a host wrote.
+	preview  string // one-line summary; contains names, but no free text from users or hosts
 	mentions string // in the service's markup; it comes only from broker.yaml, and is the one part that is not escaped
 	lines    []line
-	link     string // to our page, or ""
+	link     string // URL on the mobile approval server, or ""
 	severity policy.Severity
 	id       string
 	at       statement.Time
@@ -24,35 +24,36 @@ type note struct {
 // line is one line of a note.
 type line struct {
 	label string // such as "why: ", or ""
-	text  string // a line without it is left out
-	ours  bool   // no person or host wrote it, so it is not quoted
+	text  string // if empty, the line is omitted
+	ours  bool   // the text does not come from a user or host, so it is not quoted
 }
 
-// markup says how a service must get each part of a note, so that it shows it and obeys none of it.
+// markup escapes each part of a note for one service, so that the service displays it literally.
 type markup struct {
-	words func(string) string // our own, which hold names
-	quote func(string) string // of people and hosts
+	words func(string) string // escapes our own text, which may contain names
+	quote func(string) string // escapes and quotes text from users and hosts
 	link  func(string) string
 }
 
 func same(s string) string { return s }
 
-// plain is for services that obey no markup.
+// plain is the markup for services that show text as it is.
 var plain = markup{same, func(s string) string { return "> " + s }, same}
 
-// What a line may have, in bytes.
+// Maximum line lengths, in bytes.
 const (
 	longestLine   = 900 // a line of mail has at most 998
-	longestListed = 160 // of a quote in a digest
+	longestListed = 160 // for quoted text in a digest
 )
 
 func printable(s string, most int) string { return text.Shorten(text.Printable(s), most) }
 
-// entryInCommand finds the id of an entry whose @ was replaced. It mentions nobody, and must work when it is pasted.
+// entryInCommand matches a break-glass session ID in a suggested command, after noMention replaced its @. The @ is
+// restored, because it mentions nobody and the command must work when pasted.
 var entryInCommand = regexp.MustCompile(`^(pim-ssh \w+ e-\d+)＠`)
 
-// write returns the title and the body of one note, or of a digest. It cuts each line to so many bytes before it is
-// escaped.
+// write returns the title and body for one note, or for a digest of several. It truncates each line to most bytes
+// before escaping it.
 func (k markup) write(notes []note, most int) (title, body string) {
 	title = notes[0].preview
 	quoted := most
@@ -60,6 +61,7 @@ func (k markup) write(notes []note, most int) (title, body string) {
 		title = fmt.Sprintf("%d messages, the first: %s", len(notes), notes[0].preview)
 		quoted = min(most, longestListed)
 	}
+
 	var lines []string
 	for _, n := range notes {
 		if len(notes) > 1 {

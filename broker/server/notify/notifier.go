@@ -20,7 +20,7 @@ import (
 
 // Cluster is what a Notifier needs of the cluster.
 type Cluster interface {
-	// Leads reports whether this broker leads, as far as it knows.
+	// Leads reports whether this broker believes that it is the leader.
 	Leads() bool
 	// ReadLinearizableAsLeader calls fn with the state, if a majority confirms that this broker leads.
 	ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)) error
@@ -33,14 +33,14 @@ type Config struct {
 	Addresses   []Address
 	Feeds       []Feed
 	Credentials string // $CREDENTIALS_DIRECTORY
-	File        string // for the cursors
+	File        string // where the cursors are saved
 	History     *history.History
 	Cluster     Cluster
 	Now         func() statement.Time
 	Log         *slog.Logger
 }
 
-// Notifier serves the addresses while this broker leads.
+// Notifier delivers messages to all destinations while this broker is the leader.
 type Notifier struct {
 	Config
 	routes  map[string]route
@@ -48,11 +48,12 @@ type Notifier struct {
 	cursors cursors
 }
 
-// copyEvery is how often cursors are saved and copied, and so about how much is sent again after a failover.
+// copyEvery is how often cursors are saved and copied between brokers. After a failover, the messages of roughly this
+// last interval are sent again.
 const copyEvery = 500 * time.Millisecond
 
-// New prepares the addresses. One with a mistake is logged and shown by Deliveries, and keeps its messages: a broker
-// that refused to start would lock people out.
+// New prepares the destinations. A misconfigured destination is logged and reported by Deliveries, and its messages are
+// kept. It is not a fatal error, because a broker that refused to start would lock users out.
 func New(c Config) *Notifier {
 	n := &Notifier{Config: c, routes: map[string]route{}, invalid: map[string]error{}}
 	var names []string
@@ -72,12 +73,14 @@ func New(c Config) *Notifier {
 		r.checksum = e.checksum(credentials(c.Credentials), r.filter)
 		n.routes[name] = r
 	}
+
 	for _, a := range c.Addresses {
 		add(a.Endpoint, a.route)
 	}
 	for _, f := range c.Feeds {
 		add(f.Endpoint, f.route)
 	}
+
 	if err := n.cursors.load(c.File, names, c.Now()); err != nil {
 		c.Log.Error("NOTIFY: cannot read deliveries.json; unsent messages are lost unless another broker has its copy", "error", err)
 	}
@@ -110,6 +113,7 @@ func (n *Notifier) Deliveries() api.Deliveries {
 			}
 		}
 	})
+
 	for name, err := range invalid {
 		d := all[name]
 		d.Error = "broker.yaml: " + err.Error()
@@ -119,7 +123,8 @@ func (n *Notifier) Deliveries() api.Deliveries {
 	return all
 }
 
-// Run works until ctx ends.
+// Run keeps the cursors in sync with the other brokers, and delivers messages whenever this broker is the leader, until
+// ctx ends.
 func (n *Notifier) Run(ctx context.Context) {
 	for len(n.cursors.copy()) > 0 && ctx.Err() == nil {
 		var epoch fsm.Epoch
@@ -136,12 +141,13 @@ func (n *Notifier) Run(ctx context.Context) {
 	}
 }
 
-// serve runs a queue for each address while this broker leads.
+// serve runs a queue for each destination while this broker is the leader.
 func (n *Notifier) serve(ctx context.Context, epoch fsm.Epoch) {
 	var queues sync.WaitGroup
 	defer queues.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+
 	for name, r := range n.routes {
 		q := &queue{Notifier: n, route: r, name: name, epoch: epoch, retries: map[recipient]retry{}}
 		if !r.isFeed() {
@@ -149,6 +155,7 @@ func (n *Notifier) serve(ctx context.Context, epoch fsm.Epoch) {
 		}
 		queues.Go(func() { q.run(ctx) })
 	}
+
 	for ctx.Err() == nil && n.Cluster.Leads() {
 		n.save()
 		backoff.Sleep(ctx, copyEvery)

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// options are the query of a service's URL, with names in lower case. The forms of the URLs are shoutrrr's, because
-// released settings have them.
+// options holds the query parameters of a service URL, with lower-case names. The URL formats are those of the shoutrrr
+// library, for compatibility with existing configurations.
 type options map[string]string
 
 func optionsOf(u *url.URL) options {
@@ -20,7 +20,8 @@ func optionsOf(u *url.URL) options {
 	return o
 }
 
-// check refuses a name that is not among the words of known. It does not show the name, which may be a secret.
+// check rejects options that are not in the space-separated list known, unless that is empty. The error omits the
+// option's name, which may be a secret.
 func (o options) check(known string) error {
 	for name := range o {
 		if known != "" && !slices.Contains(strings.Fields(known), name) {
@@ -35,7 +36,7 @@ func (o options) has(name string) bool {
 	return has
 }
 
-// get returns an option that has several names.
+// get returns the first non-empty value among an option's alternative names.
 func (o options) get(names ...string) (value string) {
 	for _, name := range names {
 		value = cmp.Or(value, o[name])
@@ -55,7 +56,7 @@ func (o options) no(name string) bool {
 	return slices.Contains([]string{"false", "0", "no", "n"}, strings.ToLower(o[name]))
 }
 
-// origin returns the scheme and host of a server that people run themselves.
+// origin returns the scheme and host of a self-hosted server.
 func (o options) origin(u *url.URL) string {
 	if o.yes("disabletls") || o["scheme"] == "http" {
 		return "http://" + u.Host

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// routingKey matches the key of a service, and that of an orchestration, which begins with R.
+// routingKey matches a PagerDuty service key, or an event orchestration key, which begins with R.
 var routingKey = regexp.MustCompile(`^[A-Za-z0-9]{32}$`)
 
 const longestSummary = 1024
@@ -50,6 +50,7 @@ func openPagerDuty(c *caller, u *url.URL, o options) (channel, error) {
 	case !slices.Contains([]string{"info", "warning", "error", "critical"}, severity):
 		return channel{}, errors.New("unknown severity in the URL: expected info, warning, error or critical")
 	}
+
 	address := "https://" + cmp.Or(u.Host, "events.pagerduty.com") + "/v2/enqueue"
 	return channel{markup: unlinked, post: func(ctx context.Context, _ string, p post) error {
 		e := pagerEvent{RoutingKey: path[key], Action: "trigger", DedupKey: p.key, Client: o["client"], ClientURL: o["client_url"]}
@@ -62,8 +63,9 @@ func openPagerDuty(c *caller, u *url.URL, o options) (channel, error) {
 				e.Links = append(e.Links, pagerLink{n.link})
 			}
 		}
+
 		r, err := c.postJSON(ctx, address, nil, e)
-		if strings.HasPrefix(string(r.body), "Invalid routing key") { // status 400, like a bad event
+		if strings.HasPrefix(string(r.body), "Invalid routing key") { // has status 400 like a bad event, but must be retried
 			return c.verdict(r, err, false)
 		}
 		return c.verdict(r, err, r.Status == "success", aboutMessage...)

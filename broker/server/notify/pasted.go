@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// ownHosts are the hosts of the URLs that services give out.
+// ownHosts matches the host names in each service's native webhook URLs.
 var ownHosts = map[string]*regexp.Regexp{
 	"slack":     regexp.MustCompile(`^hooks\.slack(-gov)?\.com$`),
 	"teams":     regexp.MustCompile(`\.(logic\.azure\.(com|us)|api\.powerplatform\.com|webhook\.office\.com)$`),
@@ -15,8 +15,9 @@ var ownHosts = map[string]*regexp.Regexp{
 	"discord":   regexp.MustCompile(`^((canary|ptb)\.)?discord(app)?\.com$`),
 }
 
-// withService puts the service's name before a URL or key as that service gives it out. A URL with a signing key is
-// a webhook wherever it leads, as in a Logic App; but Slack takes none.
+// withService recognises a service's native webhook URL or key, and prefixes it with the service's scheme. A URL with a
+// signing key stays a plain webhook whatever its host, since it may be an Azure Logic App, for example. The exception
+// is a Slack incoming webhook, which cannot accept plain webhooks.
 func withService(address string, signed bool) string {
 	if routingKey.MatchString(address) {
 		return "pagerduty:///" + address
@@ -32,7 +33,7 @@ func withService(address string, signed bool) string {
 	return address
 }
 
-// ownURL returns the URL in one of the form SERVICE+URL.
+// ownURL strips the prefix from a URL of the form SERVICE+URL.
 func ownURL(u *url.URL) (*url.URL, error) {
 	own := *u
 	_, own.Scheme, _ = strings.Cut(u.Scheme, "+")

@@ -17,12 +17,14 @@ import (
 	"time"
 )
 
-// poster posts to one URL. With a key it signs as the Standard Webhooks specification says.
+// poster sends POST requests to one URL. If it has a key, it signs them according to the Standard Webhooks
+// specification.
 type poster struct {
 	httpSender
 	url *url.URL
 	key []byte
-	// The key does not begin with whsec_, and is used as it is. The standard libraries would decode it as base64.
+	// isPlainKey is set if the key has no whsec_ prefix and is used as it is. Standard Webhooks libraries would decode
+	// such a key as base64.
 	isPlainKey bool
 }
 
@@ -36,12 +38,14 @@ func newPoster(e Endpoint, address string, dir credentials) (*poster, error) {
 	if err := checkLoopback(parsed); err != nil {
 		return nil, err
 	}
+
 	config, errTLS := e.tls(dir)
 	key, errKey := dir.read("signing_key", e.SigningKey)
 	authorization, err := dir.read("authorization", e.Authorization)
 	if err := cmp.Or(errTLS, errKey, err); err != nil {
 		return nil, err
 	}
+
 	p := &poster{
 		httpSender: newHTTPSender(config, authorization, append(secretsOfURL(parsed, e.URLCredential != ""), key)),
 		url:        parsed,
@@ -73,7 +77,8 @@ func (p *poster) defaultPath(path string) {
 
 var authScheme = regexp.MustCompile(`^[A-Za-z]+ +`)
 
-// defaultScheme completes an authorization that names no scheme: USER:PASSWORD as Basic, and a token with this one.
+// defaultScheme adds a scheme to an Authorization header that lacks one: Basic for USER:PASSWORD, and the given scheme
+// for a token.
 func (p *poster) defaultScheme(scheme string) {
 	switch value := p.header.Get("Authorization"); {
 	case value == "" || authScheme.MatchString(value):
@@ -84,8 +89,8 @@ func (p *poster) defaultScheme(scheme string) {
 	}
 }
 
-// post sends the first messages of a batch, as many as fit, and returns how many. It encodes each one, and join makes the
-// body of them.
+// post sends as many messages from the start of the batch as fit into one request, and returns how many. encode encodes
+// each message, and join combines the results into the body.
 func (p *poster) post(ctx context.Context, batch []message, contentType string, encode func(message) ([]byte, error),
 	join func([][]byte) []byte) (int, answer, error) {
 	entries, err := encodeSome(batch, encode)

@@ -17,7 +17,7 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// This file has the services that push to a phone's app.
+// This file implements the mobile push services: ntfy, Gotify and Join.
 
 // openNtfy reads ntfy://USER:PASSWORD@HOST/TOPIC.
 func openNtfy(c *caller, u *url.URL, o options) (channel, error) {
@@ -42,6 +42,7 @@ func openNtfy(c *caller, u *url.URL, o options) (channel, error) {
 			header.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(u.User.Username()+":"+password)))
 		}
 		maps.DeleteFunc(header, func(_ string, values []string) bool { return values[0] == "" })
+
 		a, err := c.call(ctx, http.MethodPost, o.origin(u)+u.EscapedPath(), header, []byte(p.body))
 		r := readReply(a)
 		return c.verdict(r, err, r.ID != nil, aboutMessage...)
@@ -55,7 +56,7 @@ type gotifyMessage struct {
 	Extras   jsontext.Value `json:"extras,omitzero"`
 }
 
-// Gotify's app makes no sound below the first, and shows no banner below the second.
+// Gotify's app makes a sound for priority gotifyOrdinary, and also shows a banner from gotifyCritical up.
 const gotifyOrdinary, gotifyCritical = 5, 8
 
 // openGotify reads gotify://HOST/PATH/TOKEN.
@@ -66,11 +67,12 @@ func openGotify(c *caller, u *url.URL, o options) (channel, error) {
 	k := unlinked
 	if o["extras"] != "" {
 		m.Extras = jsontext.Value(o["extras"])
-		k = markdown // they can turn Markdown on
+		k = markdown // extras can enable Markdown
 	}
 	if u.Host == "" || token == "" || err != nil || (m.Extras != nil && !m.Extras.IsValid()) {
 		return channel{}, errors.New("expected gotify://HOST/TOKEN; priority must be a number, and extras must be JSON")
 	}
+
 	return channel{markup: k, post: func(ctx context.Context, _ string, p post) error {
 		m.Title = p.title
 		m.Message = p.body

@@ -22,43 +22,43 @@ import (
 
 const (
 	readEvery    = 200 * time.Millisecond
-	longestAsked = time.Hour // of a pause that a receiver asks for
+	longestAsked = time.Hour // upper limit on a receiver's Retry-After
 	firstPause   = time.Second
 	longestPause = 5 * time.Minute
 	sendTimeout  = 30 * time.Second
-	maxWaiting   = 10_000 // messages of one address in memory; the rest waits in the log
+	maxWaiting   = 10_000 // messages in memory per destination; the rest stay in the audit log
 	maxError     = 400    // bytes
-	maxGivenUp   = 200    // that are listed; the journal has all
+	maxGivenUp   = 200    // dropped messages listed in the status; the journal has all of them
 )
 
-// queue serves one address for one term as leader. Only the goroutine of run uses it.
+// queue delivers messages to one destination for one term as leader. It is used only by the goroutine that calls run.
 type queue struct {
 	*Notifier
 	route
 	name     string
 	epoch    fsm.Epoch
-	patience time.Duration // for a call, before the next one starts beside it; 0: without limit
+	patience time.Duration // how long to wait for a call before starting another in parallel; 0 means no limit
 
 	read     history.Position
 	waiting  []message
-	released int                 // so many of the first waiting messages are past digest and quiet hours
-	narrowed int                 // if not 0, the size of a batch while the queue seeks a rejected row
+	released int                 // how many messages at the start of waiting are past digest and quiet hours
+	narrowed int                 // reduced batch size while isolating a rejected row, or 0
 	retries  map[recipient]retry // by recipient: one full mailbox must not hold up the others
 
 	criticalRead history.Position
 	critical     []*critical
-	calls        []*call   // that have not been settled
+	calls        []*call   // calls whose results have not been processed yet
 	inherited    api.Ahead // what the last leader sent beyond the cursor
 	fallbacks    fallbacks
 }
 
 type retry struct {
-	failures int // in a row
+	failures int // consecutive failures
 	at       time.Time
-	asked    time.Time // by the receiver: it holds for critical alerts too
+	asked    time.Time // end of the receiver's Retry-After, which also applies to critical alerts
 }
 
-// isFeed reports whether the address gets the record as it is: every row, in order, and nothing else.
+// isFeed reports whether the destination is a SIEM export, which gets every event and alert in order, and nothing else.
 func (r route) isFeed() bool { return r.giveUp == 0 }
 
 func (q *queue) run(ctx context.Context) {
@@ -91,7 +91,8 @@ func (q *queue) sendIfDue(ctx context.Context) bool {
 	return next != nil
 }
 
-// nextOrdinary returns a call with the first released messages of a recipient who is due; nil if none is.
+// nextOrdinary returns a call with the oldest released messages of a recipient that is neither busy nor backing off, or
+// nil.
 func (q *queue) nextOrdinary() *call {
 	var busy []recipient
 	for _, c := range q.calls {
@@ -102,6 +103,7 @@ func (q *queue) nextOrdinary() *call {
 	if len(busy) >= maxOrdinaryCalls {
 		return nil
 	}
+
 	var batch []message
 	now := time.Now()
 	for i := 0; i < q.released && len(batch) < cmp.Or(q.narrowed, q.batch) && (batch == nil || !batch[0].alone); i++ {
@@ -116,7 +118,7 @@ func (q *queue) nextOrdinary() *call {
 	return &call{batch: batch}
 }
 
-// resume goes on where the cursor says.
+// resume sets the queue's read positions from the saved cursor.
 func (q *queue) resume() {
 	d := q.cursors.copy()[q.name]
 	switch {
@@ -129,6 +131,7 @@ func (q *queue) resume() {
 	default:
 		q.read = positionOf(d)
 	}
+
 	if d.Ahead != nil && d.Epoch == q.epoch.Number && d.Ahead.Recipients == q.recipients() && !q.isFeed() {
 		q.inherited = *d.Ahead
 	}
@@ -136,13 +139,13 @@ func (q *queue) resume() {
 	q.fallbacks.told = max(d.Reminded, d.Since)
 }
 
-// wasSent reports whether an earlier leader has sent a message that is not critical.
+// wasSent reports whether an earlier leader already sent m, which must not be a critical alert.
 func (q *queue) wasSent(m message) bool {
 	held, isHeld := q.inherited.Held[string(m.recipient())]
 	return m.before.Compare(history.Position(q.inherited.Read)) < 0 && (!isHeld || m.before.Compare(history.Position(held)) < 0)
 }
 
-// fill turns new rows, and the times of fallback approvers, into messages.
+// fill queues messages for new events and alerts, and for fallback approvers who have become due.
 func (q *queue) fill() {
 	q.skipArchived()
 	since := q.cursors.copy()[q.name].Since
@@ -150,16 +153,18 @@ func (q *queue) fill() {
 		q.fillCritical(since)
 		q.dropDecided()
 	}
+
 	rowsAfter := q.History.WholeRows
-	if slices.Contains(q.topics, everything) { // no other topic has reports
+	if slices.Contains(q.topics, everything) { // only "all" includes host reports
 		rowsAfter = q.History.Rows
 	}
 	for len(q.waiting) < maxWaiting {
-		rows, _ := rowsAfter(q.read) // a log that cannot be read stops the broker
+		rows, _ := rowsAfter(q.read) // an unreadable log stops the broker anyway
 		if len(rows) == 0 {
 			q.fillFallbacks()
 			return
 		}
+
 		counts := q.countWaiting()
 		doc := q.document()
 		deployment := q.deployment()
@@ -175,7 +180,7 @@ func (q *queue) fill() {
 				all := q.forEachMailbox(q.messages(doc, q.withCircumstances(m)))
 				q.add(row.Event, slices.DeleteFunc(all, q.wasSent), counts)
 			case q.wants(m, false):
-				q.released = len(q.waiting) // who is woken sees what led to it
+				q.released = len(q.waiting) // release held messages, which give the critical alert its context
 			}
 			q.read = row.End
 		}
@@ -197,12 +202,12 @@ func (q *queue) document() (doc *policy.Document) {
 
 // deployment returns the start of the deployment's id, which is the hash of its first policy.
 func (q *queue) deployment() string {
-	first, _ := q.History.Event(0) // a log that cannot be read stops the broker
+	first, _ := q.History.Event(0) // an unreadable log stops the broker anyway
 	proof, _ := event.ProofOf(first)
 	return proof.Hash().String()[:12]
 }
 
-// moveCursor sets a cursor before the first message that waits.
+// moveCursor moves the cursor to just before the oldest unsent message.
 func (q *queue) moveCursor(d *api.Delivery) {
 	at := q.read
 	d.Waiting = 0
@@ -210,6 +215,7 @@ func (q *queue) moveCursor(d *api.Delivery) {
 		at = q.waiting[0].before
 		d.Waiting = q.waiting[0].At
 	}
+
 	if !q.isFeed() {
 		d.Ahead = q.ahead()
 		d.Reminded = q.reminded()
@@ -218,14 +224,15 @@ func (q *queue) moveCursor(d *api.Delivery) {
 	if len(q.critical) > 0 && (d.Waiting == 0 || q.critical[0].At < d.Waiting) {
 		d.Waiting = q.critical[0].At
 	}
+
 	d.Epoch = q.epoch.Number
 	d.Events = at.Events
 	d.Alerts = at.Alerts
 	d.Reports = at.Reports
 }
 
-// ahead returns what was sent beyond the cursor, so that one recipient who fails makes the next leader repeat nothing
-// to the others.
+// ahead describes the messages already sent beyond the cursor. One failing recipient holds the cursor back, and without
+// this the next leader would send duplicates to all the others.
 func (q *queue) ahead() *api.Ahead {
 	read := later(q.read, history.Position(q.inherited.Read))
 	a := &api.Ahead{Critical: api.Position(q.criticalRead), Read: api.Position(read), Held: map[string]api.Position{},
@@ -233,7 +240,7 @@ func (q *queue) ahead() *api.Ahead {
 	if len(q.critical) > 0 {
 		a.Critical = api.Position(q.critical[0].before)
 	}
-	if q.read != read { // some that were held are still in the log
+	if q.read != read { // some of the previous leader's unsent messages have not been read yet
 		maps.Copy(a.Held, q.inherited.Held)
 	}
 	for i := len(q.waiting) - 1; i >= 0; i-- {
@@ -244,7 +251,7 @@ func (q *queue) ahead() *api.Ahead {
 	return a
 }
 
-// settle acts on the answer to the first messages of one recipient.
+// settle processes the result of an ordinary call: it removes delivered messages, and retries or drops the rest.
 func (q *queue) settle(ctx context.Context, c *call) {
 	if c.taken > 0 {
 		q.remove(c.batch[:c.taken], nil)
@@ -267,7 +274,8 @@ func (q *queue) settle(ctx context.Context, c *call) {
 	}
 }
 
-// takeApart lets each message of a rejected digest go alone: the receiver does not say which one it will not take.
+// takeApart marks each message of a rejected digest to be sent separately, because the receiver does not say which one
+// it rejected.
 func (q *queue) takeApart(digest []message) {
 	for i, left := 0, len(digest); left > 0; i++ {
 		if m := &q.waiting[i]; m.recipient() == digest[0].recipient() {
@@ -285,7 +293,8 @@ func (q *queue) sendInTime(ctx context.Context, batch []message) (taken int, err
 	return q.sender.send(ctx, batch)
 }
 
-// remove takes the first messages of one recipient out of the queue: as sent, or with an error as given up.
+// remove takes a batch, which must be one recipient's oldest messages, out of the queue. They count as sent if err is
+// nil, and otherwise as dropped.
 func (q *queue) remove(batch []message, err error) {
 	to := batch[0].recipient()
 	var others []message
@@ -320,6 +329,7 @@ func (q *queue) failed(last retry, longest time.Duration, err error) retry {
 		next.asked = now.Add(asked)
 	}
 	next.at = now.Add(wait)
+
 	q.Log.Warn("NOTIFY: delivery failed; retrying", "address", q.name, "error", errorText(err), "again_in", wait)
 	q.cursors.update(q.name, func(d *api.Delivery) {
 		d.Error = errorText(err)
@@ -328,7 +338,7 @@ func (q *queue) failed(last retry, longest time.Duration, err error) retry {
 	return next
 }
 
-// retryNow ends all pauses.
+// retryNow cancels all backoff delays.
 func (q *queue) retryNow() {
 	clear(q.retries)
 	for _, c := range q.critical {
@@ -336,7 +346,8 @@ func (q *queue) retryNow() {
 	}
 }
 
-// finish counts messages as sent, or with an error as given up.
+// finish updates the cursor and the delivery status. The messages count as sent if err is nil, and otherwise as
+// dropped.
 func (q *queue) finish(batch []message, err error) {
 	var lost []api.GivenUp
 	tested := uint64(0)
@@ -349,6 +360,7 @@ func (q *queue) finish(batch []message, err error) {
 			lost = append(lost, api.GivenUp{ID: m.ID, Index: m.Index, At: m.At, To: m.to, Error: errorText(err)})
 		}
 	}
+
 	q.cursors.update(q.name, func(d *api.Delivery) {
 		q.moveCursor(d)
 		d.Tested = max(d.Tested, tested)

@@ -7,7 +7,7 @@ import (
 	"strconv"
 )
 
-// recipient is who can fail alone: a person of an address, or one of its mailboxes.
+// recipient identifies one user or mailbox at a destination. Failures and retries are tracked per recipient.
 type recipient string
 
 func (m *message) recipient() recipient {
@@ -25,19 +25,20 @@ func (r route) mailboxes() int {
 	return 1
 }
 
-// recipients describes how the address's messages are divided among recipients. Do not reword it: it is saved in
-// deliveries.json, and compared with what other brokers and earlier releases wrote.
+// recipients describes how the destination's messages are divided among recipients. Do not reword the result: it is
+// saved in deliveries.json, and compared with what other brokers and earlier releases wrote.
 func (r route) recipients() string {
 	return fmt.Sprintf("per_person=%t issuer=%s mailboxes=%d", r.perPerson, r.issuer, r.mailboxes())
 }
 
-// addressable matches the names that mean nothing else in a URL or a mail's header. A provider can give any other.
+// addressable matches the user names that are safe to put into a URL or a mail header. Names from an identity provider
+// may contain other characters.
 var addressable = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.@-]*$`)
 
 var errUnaddressable = errors.New("this name cannot replace {person}: it may contain only letters, digits and _ . @ -")
 
-// forEachMailbox returns a copy of each message for each mailbox. It gives up those whose person cannot be put into the
-// URL.
+// forEachMailbox returns a copy of each message for each mailbox. It drops messages for users whose names are unsafe in
+// a URL.
 func (q *queue) forEachMailbox(messages []message) (copies []message) {
 	for _, m := range messages {
 		if m.to != "" && !addressable.MatchString(string(m.to)) {

@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// refusal is an HTTP receiver's no, in words that are safe to show.
+// refusal is an error response from an HTTP receiver. Its text contains no secrets.
 type refusal struct {
 	text       string
 	rejected   bool
@@ -24,7 +24,8 @@ type refusal struct {
 func (r *refusal) Error() string        { return r.text }
 func (r *refusal) Is(target error) bool { return r.rejected && target == errRejected }
 
-// refusal returns the error for an answer, with the receiver's explanation. rejected makes it errRejected.
+// refusal converts a response into an error that includes the receiver's explanation. If rejected is true, the error
+// matches errRejected.
 func (p *poster) refusal(a answer, rejected bool) error {
 	switch words := a.String(); {
 	case rejected:
@@ -51,9 +52,9 @@ func refuse(a answer, rejected bool, secrets *strings.Replacer) error {
 	return explain(a.String(), a, false, secrets)
 }
 
-// explain adds what the receiver said to our words.
+// explain returns a refusal whose text is words followed by the response body.
 func explain(words string, a answer, rejected bool, secrets *strings.Replacer) error {
-	// Secrets go first: a receiver may repeat the request, and a secret that was cut is not found.
+	// The receiver may echo the request. Mask secrets before truncating, because a truncated secret would not match.
 	if said := strings.Fields(text.Printable(secrets.Replace(string(a.body)))); len(said) > 0 {
 		words += ": " + strings.Join(said, " ")
 	}
@@ -62,12 +63,12 @@ func explain(words string, a answer, rejected bool, secrets *strings.Replacer) e
 
 var urlWord = regexp.MustCompile(`[^/:@?&=,]{6,}`)
 
-// likeToken is the length from which a user's name or a word in a path is taken for a secret: some receivers have their
-// key there.
+// likeToken is the minimum length at which a URL's user name or path segment is treated as a secret. Some receivers put
+// their key there.
 const likeToken = 16
 
-// secretsOfURL returns the password, the query's values and the path's long words. If the URL is a secret as a whole, it
-// returns short words too.
+// secretsOfURL returns the parts of a URL to mask: the password, query values and long path segments. If the whole URL
+// is secret, it includes shorter segments too.
 func secretsOfURL(u *url.URL, whole bool) (secrets []string) {
 	if u.User != nil {
 		password, _ := u.User.Password()
@@ -105,10 +106,10 @@ func secretsOfHeader(value string) []string {
 // plainRun matches the parts of a secret that stay as they are when JSON, HTML or a URL escapes it.
 var plainRun = regexp.MustCompile(`[A-Za-z0-9]{6,}`)
 
-// mask returns what replaces secrets, and their longer parts, with ***.
+// mask returns a replacer that turns each secret, and each long alphanumeric run in it, into ***.
 func mask(secrets []string) *strings.Replacer {
 	secrets = append(secrets, plainRun.FindAllString(strings.Join(secrets, " "), -1)...)
-	slices.SortFunc(secrets, func(a, b string) int { return cmp.Compare(len(b), len(a)) }) // the first that matches wins
+	slices.SortFunc(secrets, func(a, b string) int { return cmp.Compare(len(b), len(a)) }) // longest first, as the first match wins
 	var pairs []string
 	for _, secret := range secrets {
 		if secret != "" {

@@ -10,12 +10,12 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// kindRejected is the kind of the note that a feed's receiver gets in place of a row that it rejects.
+// kindRejected is the kind of the placeholder row that a SIEM gets instead of a row that it rejected.
 const kindRejected broker.EventKind = "RowRejected"
 
-// passRejected takes a feed one step past a row among these that its receiver rejects. It halves the batch until that
-// row is alone. The row is given up only once the receiver has taken a note in its place: one that rejects the note
-// too is set up wrongly, and would otherwise lose every row.
+// passRejected handles a batch that a SIEM rejected. Each call halves the batch size, until the bad row is isolated.
+// That row is dropped only after the SIEM has accepted a placeholder for it. A SIEM that also rejects the placeholder
+// is misconfigured, and would otherwise lose every row.
 func (q *queue) passRejected(ctx context.Context, batch []message) {
 	if len(batch) > 1 {
 		q.narrowed = len(batch) / 2
@@ -33,8 +33,8 @@ func (q *queue) passRejected(ctx context.Context, batch []message) {
 	}
 }
 
-// lastTries is how often a row is sent again after its note was taken. The receiver may have been mended between the
-// two, or be several servers of which some work.
+// lastTries is how many times a rejected row is retried after its placeholder was accepted. The receiver may have been
+// fixed in the meantime, or may consist of several servers of which only some work.
 const lastTries = 3
 
 func (q *queue) sendAgain(ctx context.Context, row []message) (err error) {
@@ -46,7 +46,7 @@ func (q *queue) sendAgain(ctx context.Context, row []message) (err error) {
 	return err
 }
 
-// widen lets batches grow back after one was taken.
+// widen doubles a reduced batch size after a successful delivery.
 func (q *queue) widen() {
 	q.narrowed *= 2
 	if q.narrowed >= q.batch {
@@ -54,7 +54,7 @@ func (q *queue) widen() {
 	}
 }
 
-// noteFor returns a row that says that another was rejected. It has no text of people or hosts.
+// noteFor returns the placeholder for a rejected row. It contains no text from users or hosts.
 func noteFor(m message) message {
 	m.Event = summary.Event{ID: m.ID + "/rejected", Index: m.Index, At: m.At, Kind: kindRejected,
 		Detail: string(m.Kind), Severity: policy.Warning, What: fmt.Sprintf("this receiver rejected the row %s", m.ID),

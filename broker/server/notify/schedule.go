@@ -10,11 +10,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// schedule says when an address takes messages. The zero value takes them at once.
+// schedule holds a destination's digest interval and quiet hours. With the zero value, messages are sent immediately.
 type schedule struct {
 	digest      time.Duration
 	zone        *time.Location // nil: no quiet hours
-	from, until time.Duration  // since midnight
+	from, until time.Duration  // start and end of the quiet hours, measured from midnight
 }
 
 const day = 24 * time.Hour
@@ -26,6 +26,7 @@ func newSchedule(digest, quiet string) (s schedule, err error) {
 	if quiet == "" {
 		return s, nil
 	}
+
 	span, zone, _ := strings.Cut(quiet, " ")
 	first, last, _ := strings.Cut(span, "-")
 	from, errFrom := time.Parse("15:04", first)
@@ -47,7 +48,7 @@ func (s schedule) quietLength() time.Duration { return (s.until - s.from + day) 
 
 func (s schedule) longestHold() time.Duration { return s.digest + s.quietLength() }
 
-// releases reports whether waiting messages go now. A test takes all before it along.
+// releases reports whether the waiting messages should be sent now. A test notification releases all of them.
 func (s schedule) releases(waiting []message, now statement.Time) bool {
 	if len(waiting) == 0 {
 		return false

@@ -7,13 +7,13 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// maxWaitingOfOne is how many messages about one person or host may wait for an address. More are given up, so that
-// they do not hold up everybody else's. Alerts have no such limit, and neither have feeds.
+// maxWaitingOfOne limits the queued messages about one user or host, per destination. Further messages are dropped, so
+// that they do not delay everybody else's. The limit does not apply to alerts or SIEM exports.
 const maxWaitingOfOne = maxWaiting / 4
 
 var errShareUsed = errors.New("too many messages about this user or host are queued; pim-ssh audit list shows the events")
 
-// subjectOf returns the person or host whose share a row counts for; "" for none.
+// subjectOf returns the user or host whose limit a row counts against, or "" if the row is exempt.
 func subjectOf(row summary.Event) string {
 	if row.Kind == summary.KindAlert || row.Kind == kindTest {
 		return ""
@@ -30,7 +30,7 @@ func (q *queue) countWaiting() map[string]int {
 	return counts
 }
 
-// add queues the messages of one row, or gives them up. It keeps counts up to date.
+// add queues the messages for one row and updates counts, or drops them if maxWaitingOfOne has been reached.
 func (q *queue) add(row summary.Event, messages []message, counts map[string]int) {
 	subject := subjectOf(row)
 	if !q.isFeed() && subject != "" && len(messages) > 0 && counts[subject] >= maxWaitingOfOne {

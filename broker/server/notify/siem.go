@@ -14,21 +14,21 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Feed is one entry of feed in broker.yaml. It gets every event and alert, however long that takes.
+// Feed is a SIEM export: one entry of "feed" in broker.yaml. It gets every event and alert, and retries indefinitely.
 type Feed struct {
 	Endpoint `yaml:",inline"`
-	Receiver string `yaml:"receiver"` // the product whose API the URL has; "": lines of JSON, or syslog
-	Format   string `yaml:"format"`   // of a row, whatever the receiver wants around it
-	Tenant   string `yaml:"tenant"`   // of Loki
-	MaxLine  int    `yaml:"max_line"` // of syslog, in bytes
+	Receiver string `yaml:"receiver"` // the SIEM product; "" means JSON lines or syslog
+	Format   string `yaml:"format"`   // row format inside the receiver's envelope: jsonl or ocsf
+	Tenant   string `yaml:"tenant"`   // Loki only
+	MaxLine  int    `yaml:"max_line"` // syslog only, in bytes
 	Start    string `yaml:"start"`    // where a new export starts: now, which is the default, or beginning
 }
 
 const startBeginning = "beginning"
 
 const (
-	feedBatch = 500     // rows; Datadog takes 1000
-	maxBatch  = 900_000 // bytes; some Splunks take no more than 1 000 000
+	feedBatch = 500     // rows per batch; Datadog accepts at most 1000
+	maxBatch  = 900_000 // bytes per batch; some Splunk servers accept at most 1 000 000
 )
 
 var formats = map[string]format{"": rowJSON, "jsonl": rowJSON, "ocsf": ocsfJSON}
@@ -77,21 +77,21 @@ func (f Feed) check(address string) error {
 	return nil
 }
 
-// newLines returns the sender of a feed that names no receiver.
+// newLines returns a sender of JSON lines, for a SIEM export without a "receiver" setting.
 func newLines(f Feed, client *poster) sender {
 	return webhook{client, "application/x-ndjson", formats[f.Format], aboutRows}
 }
 
-// aboutRows are the statuses by which a feed's receiver may refuse what a batch holds.
+// aboutRows lists the statuses with which a SIEM may reject the content of a batch.
 var aboutRows = []int{http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity}
 
-// format returns what is written as JSON for a row.
+// format converts a row into the value that is encoded as JSON.
 type format func(summary.Event) any
 
 func rowJSON(row summary.Event) any  { return row }
 func ocsfJSON(row summary.Event) any { return row.AsOCSF() }
 
-// marshal gives the same bytes each time: Loki knows a repeated row by them.
+// marshal encodes JSON deterministically, because Loki detects duplicate rows by their bytes.
 func marshal(value any, options ...json.Options) ([]byte, error) {
 	data, err := json.Marshal(value, append(options, json.Deterministic(true))...)
 	if err != nil {
@@ -116,11 +116,12 @@ func encodeSome(batch []message, encode func(message) ([]byte, error)) (entries 
 	return entries, nil
 }
 
-// longestLate is how long before its recording a row may be filed at a receiver.
+// longestLate is how far a row's timestamp at a SIEM may precede the time at which the brokers logged it.
 const longestLate = 30 * statement.Day
 
-// stamp returns the time under which a receiver files a row: when it happened, unless that is after its recording or
-// more than late before. A host chooses that time, and must not hide a row where nobody searches.
+// stamp returns a row's timestamp for a SIEM. This is when the event happened, unless that is after it was logged or
+// more than late before, in which case it is when it was logged. Hosts report the time themselves, and must not be able
+// to hide a row in a period that nobody searches.
 func stamp(row summary.Event, late statement.Seconds) statement.Time {
 	if happened := row.When(); happened <= row.At && row.At.Sub(happened) <= late {
 		return happened
@@ -128,7 +129,7 @@ func stamp(row summary.Event, late statement.Seconds) statement.Time {
 	return row.At
 }
 
-// host returns the name under which a receiver files a row: that of the host that reported it, or pim-ssh.
+// host returns a row's host name for a SIEM: the reporting host, or "pim-ssh" for other events.
 func (m message) host() string {
 	if m.Kind == "HostReported" {
 		return string(m.Hosts[0])

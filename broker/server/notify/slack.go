@@ -27,7 +27,7 @@ type slackMessage struct {
 	poseAs      `json:",inline"`
 }
 
-// poseAs is what Slack and Mattermost let a message change of its hook.
+// poseAs holds the webhook defaults that Slack and Mattermost let a message override.
 type poseAs struct {
 	Channel   string `json:"channel,omitempty"`
 	Username  string `json:"username,omitempty"`
@@ -51,12 +51,13 @@ type slackBlock struct {
 type slackText struct {
 	Type     string `json:"type"`
 	Text     string `json:"text"`     // at most 3000 characters
-	Verbatim bool   `json:"verbatim"` // Slack makes no links and mentions of its own
+	Verbatim bool   `json:"verbatim"` // stops Slack from detecting links and mentions
 }
 
 var (
 	slackToken = regexp.MustCompile(`(?:(xox.|hook)[-:])?([A-Z0-9]{9,})[-/,]([A-Z0-9]{9,})[-/,]([A-Za-z0-9]{24,})`)
-	// slackNever matches the errors about the message, or a channel that is gone. A missing permission can be granted.
+	// slackNever matches Slack's permanent errors: an invalid message, or a channel that is gone. Permission errors are
+	// retried, because an administrator can fix them.
 	slackNever = regexp.MustCompile(`\b(invalid_(payload|blocks)|msg_too_long|(channel|user)_not_found|(channel_)?is_archived)\b`)
 )
 
@@ -73,6 +74,7 @@ func openSlack(c *caller, u *url.URL, o options) (channel, error) {
 	if room == "webhook" {
 		room = ""
 	}
+
 	m := slackMessage{Thread: o["thread_ts"], poseAs: newPoseAs(room, cmp.Or(o.get("botname", "username"), name), o)}
 	switch parts := slackToken.FindStringSubmatch(token); {
 	case len(u.Path) <= 1 && strings.HasPrefix(token, "xox") && room != "":

@@ -22,7 +22,7 @@ const (
 	quitTimeout = time.Second
 )
 
-// The steps whose replies say something about the login, one mailbox or one mail.
+// The SMTP steps whose error replies can be attributed to the login, a mailbox or a particular mail.
 const (
 	stepAuth    = "AUTH"
 	stepMail    = "MAIL"
@@ -36,7 +36,7 @@ type smtpSession struct {
 	client *smtp.Client
 }
 
-// boundedConn ends after maxSMTPRead: net/smtp would keep a reply of any length.
+// boundedConn returns EOF after maxSMTPRead bytes, because net/smtp would buffer a reply of any length.
 type boundedConn struct {
 	net.Conn
 	bounded io.Reader
@@ -53,6 +53,7 @@ func openSMTP(conn net.Conn, u mailURL, config *tls.Config, hostname string) (*s
 	if u.implicitTLS {
 		conn = tls.Client(conn, config)
 	}
+
 	client, err := smtp.NewClient(conn, u.host)
 	if errors.As(err, new(tls.RecordHeaderError)) {
 		return nil, errors.New("this port does not use implicit TLS: for STARTTLS, use smtp:// without the encryption option")
@@ -62,6 +63,7 @@ func openSMTP(conn net.Conn, u mailURL, config *tls.Config, hostname string) (*s
 	if err := client.Hello(u.helloName(hostname, conn.LocalAddr())); err != nil {
 		return nil, inStep("EHLO", err)
 	}
+
 	if !u.implicitTLS && u.startTLS {
 		if offered, _ := client.Extension("STARTTLS"); offered {
 			if err := client.StartTLS(config); err != nil {
@@ -71,6 +73,7 @@ func openSMTP(conn net.Conn, u mailURL, config *tls.Config, hostname string) (*s
 			return nil, errors.New("the server does not offer STARTTLS, which this destination requires: try port 587 or 465")
 		}
 	}
+
 	s := &smtpSession{conn, client}
 	return s, s.logIn(u)
 }
@@ -80,7 +83,8 @@ func ipOf(a net.Addr) netip.Addr {
 	return parsed.Addr().Unmap().WithZone("")
 }
 
-// helloName returns this machine's full name, or else its address, as RFC 5321 asks. Strict servers refuse others.
+// helloName returns the name for EHLO: this machine's fully qualified name, or else its IP address, as RFC 5321
+// requires. Strict servers reject anything else.
 func (u mailURL) helloName(hostname string, local net.Addr) string {
 	isFull := strings.Contains(hostname, ".") && !strings.HasPrefix(hostname, "localhost.")
 	switch ip := ipOf(local); {
@@ -99,6 +103,7 @@ func (s *smtpSession) logIn(u mailURL) error {
 	_, encrypted := s.client.TLSConnectionState()
 	_, offer := s.client.Extension("AUTH")
 	offered := strings.Fields(strings.ToUpper(offer))
+
 	var auth smtp.Auth
 	switch {
 	case u.auth == "none":
@@ -108,7 +113,7 @@ func (s *smtpSession) logIn(u mailURL) error {
 	case !encrypted && !ipOf(s.conn.RemoteAddr()).IsLoopback():
 		return errors.New("the connection has no TLS, so the password was not sent: use a port with STARTTLS, or smtps://")
 	case u.auth == "oauth2":
-		auth = &mechanism{"XOAUTH2", []byte(u.oauthResponse()), []string{""}} // a challenge is an error, and wants no data
+		auth = &mechanism{"XOAUTH2", []byte(u.oauthResponse()), []string{""}} // a challenge means failure; reply with ""
 	case u.auth == "login", u.auth == "" && slices.Contains(offered, "LOGIN") && !slices.Contains(offered, "PLAIN"):
 		auth = &mechanism{"LOGIN", nil, []string{u.user, u.password}}
 	default:
@@ -122,7 +127,7 @@ func (u mailURL) oauthResponse() string {
 	return "user=" + u.user + "\x01auth=Bearer " + u.password + "\x01\x01"
 }
 
-// mechanism is a way to log in whose answers do not depend on the server's challenges.
+// mechanism is a SASL mechanism whose responses do not depend on the server's challenges.
 type mechanism struct {
 	name    string
 	initial []byte
@@ -145,7 +150,9 @@ func (m *mechanism) Next(_ []byte, more bool) ([]byte, error) {
 func (s *smtpSession) send(l letter) error {
 	eightBit, _ := s.client.Extension("8BITMIME")
 	content := l.bytes(eightBit)
-	// Client.Mail declares no size, and asks for SMTPUTF8 without need, which a later server may lack.
+
+	// Build the command by hand. Client.Mail declares no size, and requests SMTPUTF8 unnecessarily, which a later relay
+	// may not support.
 	command := "MAIL FROM:<" + l.from + ">"
 	if offered, value := s.client.Extension("SIZE"); offered {
 		if limit, _ := strconv.Atoi(value); limit > 0 && len(content) > limit {
@@ -159,6 +166,7 @@ func (s *smtpSession) send(l letter) error {
 	if offered, _ := s.client.Extension("SMTPUTF8"); offered && !isASCII(l.from+l.to) {
 		command += " SMTPUTF8"
 	}
+
 	if err := s.client.Text.PrintfLine("%s", command); err != nil {
 		return inStep(stepMail, err)
 	}
@@ -168,6 +176,7 @@ func (s *smtpSession) send(l letter) error {
 	if err := s.client.Rcpt(l.to); err != nil {
 		return inStep(stepRcpt, err)
 	}
+
 	w, err := s.client.Data()
 	if err != nil {
 		return inStep("DATA", err)
@@ -180,7 +189,7 @@ func (s *smtpSession) send(l letter) error {
 
 // smtpClient sends several mails over one session. It reconnects if the server hangs up, as some do after a refusal.
 type smtpClient struct {
-	dial    func() (net.Conn, error) // its owner closes the connections
+	dial    func() (net.Conn, error) // whoever supplies dial must close the connections
 	url     mailURL
 	tls     *tls.Config
 	session *smtpSession // nil before the first mail
@@ -192,7 +201,7 @@ func (c *smtpClient) send(l letter) error {
 		if err != nil {
 			return err
 		}
-		hostname, _ := os.Hostname() // without one, the greeting has our address
+		hostname, _ := os.Hostname() // on error, EHLO uses our IP address
 		if c.session, err = openSMTP(conn, c.url, c.tls, hostname); err != nil {
 			return err
 		}
@@ -200,7 +209,7 @@ func (c *smtpClient) send(l letter) error {
 	return c.session.send(l)
 }
 
-// quit reports no error: a mail that the server took is delivered, however the session ends.
+// quit ends the session. It ignores errors, because they do not affect mail that the server has already accepted.
 func (c *smtpClient) quit() {
 	if c.session != nil {
 		c.session.conn.SetDeadline(time.Now().Add(quitTimeout))
@@ -208,7 +217,7 @@ func (c *smtpClient) quit() {
 	}
 }
 
-// smtpReply is a server's no.
+// smtpReply is an error reply from an SMTP server.
 type smtpReply struct {
 	step string
 	code int

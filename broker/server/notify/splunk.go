@@ -8,7 +8,8 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// splunk sends to the HTTP Event Collector. The index is the token's, or index in the URL's query.
+// splunk sends to Splunk's HTTP Event Collector. Events go to the token's default index, unless the URL has an index
+// parameter.
 type splunk struct {
 	*poster
 	format     format
@@ -32,8 +33,9 @@ type splunkEvent struct {
 	Event      any    `json:"event"`
 }
 
-// splunkAboutRows are the collector's codes that blame an event: its form, no event, a blank one, its fields. Others
-// with the status 400 blame the token, such as 7 for its index and 10 for acknowledgements.
+// splunkAboutRows lists the collector's error codes for a bad event: invalid format, missing event, blank event and
+// invalid fields. Other codes with status 400 concern the token's settings, such as 7 (index) and 10
+// (acknowledgements).
 var splunkAboutRows = []int{splunkInvalidData, 12, 13, 15}
 
 const splunkInvalidData = 6
@@ -54,7 +56,8 @@ func (s splunk) send(ctx context.Context, batch []message) (int, error) {
 	return s.taken(a, sent)
 }
 
-// taken reads an answer. Splunk itself keeps the events before an invalid one, but not every compatible collector does.
+// taken returns how many events the response confirms. Splunk itself keeps the events before an invalid one, but not
+// every compatible collector does.
 func (s splunk) taken(a answer, sent int) (int, error) {
 	said := struct {
 		Code    int `json:"code"`

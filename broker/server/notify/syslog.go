@@ -21,21 +21,23 @@ import (
 const (
 	syslogScheme = "syslog+tls://"
 	usualMaxLine = 8000 // bytes; rsyslog cuts a message at 8096 unless it is told otherwise
-	leastMaxLine = 2048 // RFC 5425 has every receiver take so many
+	leastMaxLine = 2048 // RFC 5425 requires every receiver to accept this many bytes
 
 	connectTimeout   = 20 * time.Second // including the TLS handshake
 	usualRefusalWait = 200 * time.Millisecond
 )
 
-// syslog sends messages of RFC 5424 in the frames of RFC 5425. Syslog has no acknowledgement. So each batch has its own
-// connection, and counts as delivered when the receiver answers its end by closing too.
+// syslog sends RFC 5424 messages with RFC 5425 framing. Syslog has no acknowledgements, so each batch uses its own
+// connection, and counts as delivered when the receiver closes its side after we have closed ours.
 type syslog struct {
 	address, hostname string
 	dialer            tls.Dialer
 	format            format
 	maxLine           int
 	refusalWait       time.Duration // see awaitRefusal
-	wasReset          atomic.Bool   // the last connection ended so. A receiver that resets every one must not get a batch for ever.
+	// wasReset is set if the last connection ended with a TCP reset. A second reset in a row counts as success, so that
+	// a receiver that always resets does not get the same batch for ever.
+	wasReset atomic.Bool
 }
 
 func newSyslog(e Feed, address string, dir credentials, f format) (*syslog, error) {
@@ -73,7 +75,7 @@ func (s *syslog) send(ctx context.Context, batch []message) (int, error) {
 func (s *syslog) frames(m message) ([]byte, error) {
 	lines, err := fit(m.Event, s.maxLine, s.line)
 	if err != nil {
-		if _, err := fit(m.Event, usualMaxLine, s.line); err == nil { // the setting is at fault, so the row waits
+		if _, err := fit(m.Event, usualMaxLine, s.line); err == nil { // max_line is too low, so keep the row queued
 			return nil, fmt.Errorf("row %s does not fit into %d bytes: increase max_line", m.ID, s.maxLine)
 		}
 	}
@@ -102,17 +104,19 @@ func (s *syslog) write(ctx context.Context, frames []byte) error {
 	handshake := time.Since(began)
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
+
 	if _, err := conn.Write(frames); err != nil {
 		return err
 	}
 	if err := awaitRefusal(conn, s.refusalWait+min(handshake, time.Second)); err != nil {
 		return err
 	}
+
 	if err := conn.CloseWrite(); err != nil {
 		return err
 	}
 	// TLS 1.3 lets a receiver keep its side open after close_notify, and Netty does so until TCP ends too.
-	_ = conn.NetConn().(*net.TCPConn).CloseWrite() // after a reset it fails, and so does a read
+	_ = conn.NetConn().(*net.TCPConn).CloseWrite() // fails after a reset, which the reads below detect
 	if _, err := io.Copy(io.Discard, conn); err != nil {
 		return fmt.Errorf("the receiver did not confirm the batch by closing the connection: %w", cmp.Or(ctx.Err(), err))
 	}
@@ -134,10 +138,11 @@ func awaitRefusal(conn net.Conn, wait time.Duration) error {
 		cmp.Or(err, io.EOF))
 }
 
-// resetWait is how long a receiver that has ended TLS gets to end the connection.
+// resetWait is how long to wait for the receiver to close the TCP connection after it has ended the TLS session.
 const resetWait = time.Second
 
-// endsInReset reports whether the receiver left bytes unread. An rsyslog that stops ends TLS in good order all the same.
+// endsInReset reports whether the connection ends with a TCP reset, which means that the receiver left data unread. TLS
+// alone does not show this: rsyslog closes TLS cleanly when it shuts down, even with unread data.
 func endsInReset(conn net.Conn) bool {
 	_ = conn.SetReadDeadline(time.Now().Add(resetWait))
 	_, err := io.Copy(io.Discard, conn)

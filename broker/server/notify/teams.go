@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// A TextRun obeys no Markdown, but it does obey {{DATE(…)}}, and Teams obeys <at>.
+// teamsInert neutralises markup for Teams. A TextRun ignores Markdown, but {{DATE(…)}} and <at> are still interpreted.
 var teamsInert = strings.NewReplacer("{{", "{ { ", "<", "‹").Replace
 
 var teamsMarkup = markup{teamsInert, func(s string) string { return teamsInert(unlinked.quote(s)) }, same}
@@ -25,7 +25,8 @@ type teamsAttachment struct {
 	Content     teamsCard `json:"content"`
 }
 
-// teamsCard is an Adaptive Card. Teams has no documented field for the preview, so the title is in each that it may use.
+// teamsCard is an Adaptive Card. Teams does not document which field it uses for the preview, so we put the title in
+// every candidate.
 type teamsCard struct {
 	Schema   string         `json:"$schema"`
 	Type     string         `json:"type"`
@@ -62,10 +63,11 @@ func openTeams(c *caller, u *url.URL, o options) (channel, error) {
 		return channel{}, errors.New("the workflow's URL has no sig=: copy the whole URL, with & instead of &amp;, " +
 			"and allow Anyone to trigger the workflow")
 	}
+
 	return channel{markup: teamsMarkup, post: func(ctx context.Context, _ string, p post) error {
 		r, err := c.postJSON(ctx, own.String(), nil, teamsMessage{"message", p.title,
 			[]teamsAttachment{{"application/vnd.microsoft.card.adaptive", newTeamsCard(p)}}})
-		// 400 is also the answer of a workflow that is turned off, so it is tried again.
+		// Status 400 is retried, because a workflow that is turned off also returns it.
 		return c.verdict(r, err, !r.isPage(), http.StatusRequestEntityTooLarge)
 	}}, nil
 }
@@ -75,6 +77,7 @@ func newTeamsCard(p post) teamsCard {
 		return teamsElement{Type: "RichTextBlock", Spacing: spacing,
 			Inlines: []teamsElement{{Type: "TextRun", Text: text, Weight: weight}}}
 	}
+
 	body := []teamsElement{run(p.title, "bolder", "")}
 	spacing := ""
 	for line := range strings.SplitSeq(p.body, "\n") {

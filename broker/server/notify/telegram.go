@@ -29,10 +29,11 @@ func openTelegram(c *caller, u *url.URL, o options) (channel, error) {
 	if !telegramToken.MatchString(token) || len(chats) == 0 {
 		return channel{}, errors.New("expected telegram://TOKEN@telegram?chats=CHAT")
 	}
+
 	rooms := func(context.Context) ([]string, error) { return chats, nil }
 	return channel{tagged, rooms, func(ctx context.Context, room string, p post) error {
 		id, topic, _ := strings.Cut(room, ":")
-		thread, _ := strconv.Atoi(topic) // none is 0
+		thread, _ := strconv.Atoi(topic) // 0 if no thread is given
 		r, err := c.postJSON(ctx, "https://api.telegram.org/bot"+token+"/sendMessage", nil,
 			telegramMessage{id, thread, p.text(), "HTML", true, o.no("notification")})
 		if len(r.body) > 0 && r.body[0] != '{' { // not Telegram's own answer

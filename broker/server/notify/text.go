@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/text"
 )
 
-const digestLines = 10 // in one message
+const digestLines = 10 // maximum number of notifications in one digest
 
 var results = map[broker.EventKind]string{"GrantOpened": "granted", "RequestDenied": "denied",
 	"RequestWithdrawn": "withdrawn", "RequestExpired": "expired", "GrantRevoked": "revoked",
@@ -34,11 +34,12 @@ func (m message) note() note {
 	}
 	if m.link == "" {
 		n.lines = append(n.lines, line{label: "reason: ", text: cmp.Or(m.Why, m.denial)}, line{label: "ticket: ", text: m.Ticket})
-	} else { // the asker must not be able to put a link that works beside ours
+	} else { // the requester must not be able to put a clickable link next to ours
 		inert := strings.NewReplacer("://", "[:]//")
 		n.lines = append(n.lines, line{label: "reason (written by the requester): ", text: inert.Replace(m.Why)},
 			line{label: "ticket (written by the requester): ", text: inert.Replace(m.Ticket)})
 	}
+
 	n.lines = append(n.lines, line{"extends: ", m.extends, true}, line{"next: ", m.Next, true},
 		line{"or in your browser: ", m.webCommand, true})
 	if m.passkey != "" {
@@ -52,13 +53,14 @@ func (m message) note() note {
 	return n
 }
 
-// title says who wants what, or what became of it. It has names, and no text that a person or a host wrote.
+// title returns a one-line summary of the message. It contains names, but no free text from users or hosts.
 func (m message) title() string {
 	hosts := summary.Some(m.Scope(), ", ")
 	access := fmt.Sprintf("%s on %s", m.Role, cmp.Or(hosts, summary.AdminScope))
 	if m.extends != "" {
 		access = "an extension of " + access
 	}
+
 	switch topic := topics[m.Kind]; {
 	case m.Kind == kindTest:
 		return "test notification from " + m.Actor
@@ -90,7 +92,7 @@ func (m message) alertTitle(about string) string {
 	return strings.TrimSuffix(fmt.Sprintf("%s: %s, %s", m.Severity, m.Detail, about), ", ")
 }
 
-// outcomeTitle adds who decided.
+// outcomeTitle returns the title for a request's outcome, including who decided it.
 func (m message) outcomeTitle(outcome string) string {
 	by := ""
 	if m.Kind == "GrantOpened" && len(m.approvedBy) > 0 {

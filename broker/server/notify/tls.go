@@ -32,6 +32,7 @@ func (e Endpoint) tls(dir credentials) (*tls.Config, error) {
 		config.InsecureSkipVerify = true
 		config.VerifyConnection = pinned.verify
 	}
+
 	pair, err := dir.read("client_cert", e.ClientCert)
 	if pair == "" {
 		return config, err

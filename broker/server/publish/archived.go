@@ -18,13 +18,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Of the archived events a record keeps the tiles of hashes, so that old checkpoints and proofs still verify. Those
-// that were full before the first event here are called old. They cannot be made again, but any broker's copy can be
-// checked against the root.
+// When events are archived, the published audit log keeps their hash tiles, so that old checkpoints and proofs still
+// verify. A tile is called old if it was full before this broker's first remaining event. Old tiles cannot be rebuilt,
+// but a copy from any broker can be verified against the root hash.
 
 const (
-	oldTilesEvery = 2 * time.Second // how often the first event is looked at
-	oldTilesRetry = time.Minute     // after a failure, at most
+	oldTilesEvery = 2 * time.Second // how often to check whether more events have been archived
+	oldTilesRetry = time.Minute     // maximum backoff after a failure
 )
 
 // Release prepares for the events before size to be dropped: it checks and syncs the tiles that will be old.
@@ -33,11 +33,12 @@ func (r *Publisher) Release(ctx context.Context, size uint64) error {
 	if newest == nil || newest.Size <= size {
 		return errors.New("the events have not been published yet")
 	}
+
 	dirs := map[string]bool{".": true}
 	for name := range tiles.FullTiles(r.Events.First(), size) {
 		_, err := r.Read(name)
 		if err == nil {
-			err = atomicfile.SyncDir(r.path(name)) // it syncs a file alike
+			err = atomicfile.SyncDir(r.path(name)) // SyncDir also works on a file
 		}
 		if err = errors.Join(err, ctx.Err()); err != nil {
 			return fmt.Errorf("cannot keep %s: %w", name, err)
@@ -46,6 +47,7 @@ func (r *Publisher) Release(ctx context.Context, size uint64) error {
 			dirs[dir] = true
 		}
 	}
+
 	for dir := range dirs {
 		if err := atomicfile.SyncDir(r.path(dir)); err != nil {
 			return err
@@ -62,6 +64,7 @@ func (r *Publisher) removeArchived() error {
 	if first == r.removed {
 		return nil
 	}
+
 	err := fs.WalkDir(os.DirFS(r.Dir), tileDir+"/entries", func(name string, entry fs.DirEntry, err error) error {
 		if err == nil && !entry.IsDir() && tiles.IsBefore(first, strings.TrimSuffix(name, ".gz")) {
 			err = os.Remove(r.path(name))
@@ -77,7 +80,8 @@ func (r *Publisher) removeArchived() error {
 	return err
 }
 
-// skipArchived lets a record that ends before the first event here go on from the carryover's edge.
+// skipArchived continues the published log from the right edge of the Merkle tree in the archive snapshot, if the log
+// ends before this broker's first event.
 func (r *Publisher) skipArchived() error {
 	if r.head.Size >= r.Events.First() {
 		return nil
@@ -95,8 +99,8 @@ func (r *Publisher) skipArchived() error {
 	return nil
 }
 
-// withOldTiles returns a source that has the old tiles under a head, each checked, and all else from newer. With ask it
-// gets one that is missing or altered from another broker.
+// withOldTiles returns a source that reads old tiles from disk and verifies them against head, and reads all other
+// files from newer. If ask is true, it fetches a missing or altered old tile from another broker.
 func (r *Publisher) withOldTiles(head statement.LogHead, newer audit.Source, ask bool) (source audit.Source) {
 	first := r.Events.First()
 	return func(name string) ([]byte, error) {
@@ -106,6 +110,7 @@ func (r *Publisher) withOldTiles(head statement.LogHead, newer audit.Source, ask
 		if isBundle, _ := tiles.CheckPath(name); isBundle {
 			return nil, fmt.Errorf("%s is in the archive: %w", name, fs.ErrNotExist)
 		}
+
 		full := tiles.Full(name)
 		check := func(data []byte) error {
 			return tiles.CheckFile(tiles.Edge{Tiles: map[string][]byte{full: data}}.Over(source), head, full, data)
@@ -124,12 +129,12 @@ func (r *Publisher) withOldTiles(head statement.LogHead, newer audit.Source, ask
 	}
 }
 
-// fetchTile stores the first copy of a tile that passes a check.
+// fetchTile asks the other brokers for a tile, and stores and returns the first copy that passes check.
 func (r *Publisher) fetchTile(name string, check func([]byte) error) ([]byte, error) {
 	if r.Others != nil {
 		for data := range r.Others(name) {
 			if check(data) == nil {
-				_ = r.write(name, data) // on a full disk it is fetched again
+				_ = r.write(name, data) // if the disk is full, the tile is fetched again next time
 				return data, nil
 			}
 		}
@@ -148,6 +153,7 @@ func (r *Publisher) FetchOldTiles(ctx context.Context) {
 		if first == complete || newest == nil || newest.Size <= first {
 			continue
 		}
+
 		err := r.fetchMissing(ctx, complete, first)
 		if err == nil {
 			complete = first
@@ -155,6 +161,7 @@ func (r *Publisher) FetchOldTiles(ctx context.Context) {
 			retries.Reset()
 			continue
 		}
+
 		pause = retries.Next()
 		if pause == oldTilesRetry {
 			r.Log.Warn("this broker lacks the tiles that are needed to verify old checkpoints", "error", err,

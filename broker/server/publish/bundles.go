@@ -13,11 +13,12 @@ import (
 	"pim-ssh/broker/audit/tiles"
 )
 
-// Bundles are the events as the event log has compressed them. Once it has sealed a bundle, Publisher takes all bundles
-// from here and compresses nothing itself. A sealed bundle is then one file with two names, the log's and the record's.
-// Publisher never opens a file to change it, so only a name is lost with the record.
+// Bundles gives access to the event log's compressed bundles of events. Once the event log has sealed a bundle,
+// Publisher takes all bundles from here and compresses nothing itself. It publishes a sealed bundle as a hard link to
+// the event log's file. Publisher never modifies a file in place, so replacing or deleting published files cannot
+// damage the event log.
 type Bundles interface {
-	// SealedBundles returns which bundles have a file: those from first to end.
+	// SealedBundles returns the range [first, end) of bundles that have a file.
 	SealedBundles() (first, end uint64)
 	// Bundle returns the first width events of a bundle in gzip's format, or the path of a file with all of them.
 	Bundle(n, width uint64) (data []byte, path string, err error)
@@ -30,7 +31,8 @@ func (r *Publisher) sealedBundles() (first, end uint64) {
 	return r.Bundles.SealedBundles()
 }
 
-// growCompressed is growBundle with the event log's bundles. It reads only the new events, but for the first time.
+// growCompressed is growBundle using the event log's compressed bundles. The first call reads the whole current bundle
+// to compare it with the files. Later calls read only the new events.
 func (r *Publisher) growCompressed(size uint64) error {
 	n := r.head.Size / audit.Width
 	first := r.head.Size
@@ -41,6 +43,7 @@ func (r *Publisher) growCompressed(size uint64) error {
 	if err != nil {
 		return err
 	}
+
 	head, files, err := tiles.GrowTiles(r.head, r.files(), first, events)
 	if err != nil || head == r.head {
 		return err
@@ -51,6 +54,7 @@ func (r *Publisher) growCompressed(size uint64) error {
 	if err := r.writeBundle(n, head.Size-n*audit.Width); err != nil {
 		return err
 	}
+
 	r.head = head
 	r.compared = true
 	return nil
@@ -77,8 +81,8 @@ func (r *Publisher) bundlePath(n, width uint64) string {
 	return r.path(tiles.BundlePath(n, width))
 }
 
-// linkSealed replaces the bundles before end by links, as far as they are sealed. It goes in order, so that a start
-// finds its place by bisection.
+// linkSealed replaces the sealed bundles before end with hard links. It works in order, so that after a restart a
+// binary search finds where to continue.
 func (r *Publisher) linkSealed(end uint64) error {
 	first, sealed := r.sealedBundles()
 	end = min(end, sealed)
@@ -94,7 +98,7 @@ func (r *Publisher) linkSealed(end uint64) error {
 	return nil
 }
 
-// isLinked reports whether the record has a sealed bundle as writeBundle leaves it.
+// isLinked reports whether writeBundle has finished linking or copying sealed bundle n.
 func (r *Publisher) isLinked(n uint64) bool {
 	_, sealed, _ := r.Bundles.Bundle(n, audit.Width)
 	path := r.bundlePath(n, audit.Width)
@@ -116,6 +120,7 @@ func link(file, path string) error {
 		// A rename leaves both names if they are links to one file.
 		return errors.Join(os.Rename(temp, path), atomicfile.RemoveNoSync(temp))
 	}
+
 	from, err := os.Open(file)
 	if err != nil {
 		return err

@@ -36,39 +36,40 @@ type EventLog interface {
 	Events(index uint64, limit int) ([][]byte, <-chan struct{}, error)
 	// First returns the index from which this broker holds the events.
 	First() uint64
-	// Carryover reads what stands for the events before First.
+	// Carryover reads the archive snapshot, which replaces the events before First.
 	Carryover() (*carryover.Carryover, error)
 }
 
-// Timing of publishing: hosts get a checkpoint with each beat, so one is enough for a burst of events.
+// Pauses between checkpoints. Hosts only get a checkpoint with each heartbeat, so one is enough for a burst of events.
 const (
 	publishEvery = 200 * time.Millisecond
 	publishBusy  = time.Second           // the pause grows to this while publishing takes long
 	publishRetry = 5 * time.Second       // after a failure
 	publishFirst = 20 * time.Millisecond // until there is a checkpoint: hosts wait for it
-	tileDir      = "tile"                // has all files but the checkpoint
+	tileDir      = "tile"                // holds all files except the checkpoint
 )
 
-// Publisher publishes the events as files that nobody can change unnoticed: tiles, and a signed checkpoint over them.
-// After a crash it continues from the checkpoint. It signs nothing that contradicts what it signed before. A damaged
-// record blocks no decision. Only one Publisher may use a directory.
+// Publisher publishes the audit log as tamper-evident files: tiles, and a signed checkpoint that covers them. After a
+// crash it continues from the checkpoint. It never signs a checkpoint that contradicts an earlier one. Damage to the
+// files does not block any decision. Only one Publisher may use a directory.
 type Publisher struct {
 	Dir       string // created if missing
 	Key       ssh.Signer
 	Events    EventLog
-	Bundles   Bundles // of the same events; without them all bundles are written plain
+	Bundles   Bundles // compressed form of Events; if nil, bundles are written uncompressed
 	Log       *slog.Logger
 	Others    func(path string) iter.Seq[[]byte] // yields other brokers' copies of a tile; may be nil
 	Published chan<- struct{}                    // Run closes it once there is a checkpoint; may be nil
 
-	head     statement.LogHead // what the files hold
-	epoch    uint64            // of the state that is being published
+	head     statement.LogHead // size and root hash of the tree in the files
+	epoch    uint64            // restore epoch of the state being published
 	loaded   bool
 	compared bool   // the last bundle's events were compared with the files
-	linked   uint64 // the bundles before this one are links to the sealed ones; 0: not known
-	removed  uint64 // the bundles before this event are removed
+	linked   uint64 // bundles before this number have been hard-linked; 0 if unknown
+	removed  uint64 // the bundles before this event index have been removed
 	newest   atomic.Pointer[audit.Signed]
-	// partialTiles has those that were read and checked since the last checkpoint. Every host asks for the same.
+	// partialTiles caches the partial tiles verified since the last checkpoint, because every host requests the same
+	// ones.
 	partialTiles sync.Map
 	damaged      atomic.Bool // a file was altered: write all of them again
 }
@@ -80,6 +81,7 @@ func (r *Publisher) Run(ctx context.Context) {
 		if r.newest.Load() == nil {
 			pause = publishFirst
 		}
+
 		_, grown, err := r.Events.Events(max(r.head.Size, r.Events.First()), 1)
 		if err == nil {
 			begun := time.Now()
@@ -91,8 +93,9 @@ func (r *Publisher) Run(ctx context.Context) {
 			grown = nil
 			pause = publishRetry
 		}
+
 		if r.newest.Load() == nil {
-			grown = nil // before the first state: a snapshot may come without new events
+			grown = nil // keep polling: the first state may come from a snapshot, without new events
 		} else if r.Published != nil {
 			close(r.Published)
 			r.Published = nil
@@ -108,11 +111,12 @@ func (r *Publisher) Run(ctx context.Context) {
 	}
 }
 
-// Once appends to the record what this broker has applied, and signs a checkpoint.
+// Once publishes the events that this broker has applied so far, and signs a checkpoint.
 func (r *Publisher) Once() error {
 	if err := r.removeArchived(); err != nil { // first, because the state may be waiting for disk space
 		return err
 	}
+
 	var checkpoint audit.Checkpoint
 	var digest func() statement.Hash
 	err := r.Events.ReadStale(func(state *fsm.State) {
@@ -121,16 +125,18 @@ func (r *Publisher) Once() error {
 		digest = state.DigestLater()
 		r.epoch = state.Epoch().Number
 	})
-	if err != nil || checkpoint.Size <= r.Events.First() { // the state may be behind the carryover for a while
+	if err != nil || checkpoint.Size <= r.Events.First() { // the state can briefly lag behind the archive snapshot
 		return err
 	}
 	checkpoint.State = digest()
+
 	if err := r.load(checkpoint.Deployment); err != nil {
 		return err
 	}
 	if r.damaged.Swap(false) {
 		r.head = statement.LogHead{} // undamaged files are written again with the same content
 	}
+
 	if newest := r.newest.Load(); newest != nil && newest.Size >= checkpoint.Size {
 		return errors.Join(r.restore(newest.LogHead), r.linkSealed(r.head.Size/audit.Width))
 	}
@@ -144,7 +150,7 @@ func (r *Publisher) Once() error {
 func (r *Publisher) grow(size uint64) error {
 	before := r.head
 	err := r.growTo(size)
-	isFull := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) // deleted files could not be written again
+	isFull := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) // a rebuild would fail on a full disk
 	if err != nil && before.Size > 0 && !isFull {
 		r.Log.Warn("the published audit log files are damaged; rebuilding them from the event database", "error", err)
 		err = errors.Join(r.clear(), r.growTo(size))
@@ -169,8 +175,8 @@ func (r *Publisher) restore(signed statement.LogHead) error {
 	return audit.Extends(r.files(), signed, r.head)
 }
 
-// load reads what an earlier run left, and checks the files to which the record appends; each other file is checked
-// when somebody reads it. Files that differ from what this broker signed are removed.
+// load reads the checkpoint from the previous run, and verifies the files at the end of the log. Other files are
+// verified when they are read. If the files differ from what this broker signed, they are rebuilt.
 func (r *Publisher) load(deployment statement.Hash) error {
 	if r.loaded {
 		return nil
@@ -182,6 +188,7 @@ func (r *Publisher) load(deployment statement.Hash) error {
 	if err != nil {
 		return err
 	}
+
 	text, err := os.ReadFile(filepath.Join(r.Dir, audit.PathCheckpoint))
 	if err == nil {
 		var signed audit.Signed
@@ -191,6 +198,7 @@ func (r *Publisher) load(deployment statement.Hash) error {
 		}
 	}
 	r.loaded = true
+
 	if err == nil {
 		err = tiles.CheckEnd(r.files(), r.head)
 	}
@@ -204,8 +212,9 @@ func (r *Publisher) load(deployment statement.Hash) error {
 	return r.removeLeftovers()
 }
 
-// clear removes all files. The checkpoint that was signed still counts: sign compares the new files with it. Once events
-// are dropped it only has the files written again, because old tiles must stay.
+// clear deletes all tiles so that they are rebuilt. The last signed checkpoint remains valid, and sign verifies the new
+// files against it. If events have been dropped, old tiles cannot be rebuilt, so clear deletes nothing and lets the
+// files be overwritten.
 func (r *Publisher) clear() error {
 	r.head = (statement.LogHead{})
 	if r.Events.First() > 0 {
@@ -228,7 +237,7 @@ func (r *Publisher) growTo(size uint64) error {
 			return fmt.Errorf("the event database ends at %d, before event %d", before.Size, size)
 		}
 		if before == begun {
-			continue // the checkpoint is over them
+			continue // the current checkpoint still needs these partial tiles
 		}
 		if err := r.removePartials(before); err != nil {
 			return err
@@ -237,11 +246,12 @@ func (r *Publisher) growTo(size uint64) error {
 	return nil
 }
 
-// growBundle appends events up to size, which are of one bundle.
+// growBundle appends the events up to size, which must all belong to one bundle.
 func (r *Publisher) growBundle(size uint64) error {
 	if _, end := r.sealedBundles(); end > 0 {
 		return r.growCompressed(size)
 	}
+
 	first := tiles.First(r.head.Size)
 	events, _, err := r.Events.Events(first, int(size-first))
 	if err != nil {
@@ -275,6 +285,7 @@ func (r *Publisher) sign(checkpoint audit.Checkpoint) error {
 	if err := audit.Extends(r.withOldTiles(r.head, r.files(), true), before, r.head); err != nil {
 		return fmt.Errorf("refusing to sign a checkpoint that contradicts an earlier one: %w", err)
 	}
+
 	checkpoint.LogHead = r.head
 	text, err := audit.Sign(checkpoint, r.Key)
 	if err != nil {
@@ -283,12 +294,14 @@ func (r *Publisher) sign(checkpoint audit.Checkpoint) error {
 	if err := r.write(audit.PathCheckpoint, text); err != nil {
 		return err
 	}
+
 	r.newest.Store(&audit.Signed{Checkpoint: checkpoint, Text: text})
 	r.partialTiles.Clear()
 	return errors.Join(r.signForWitnesses(checkpoint), r.removePartials(before))
 }
 
-// signForWitnesses publishes a restored record a second time, as a log with an origin of its own.
+// signForWitnesses publishes the audit log a second time after a restore, under a new origin, so that witnesses see it
+// as a separate log.
 func (r *Publisher) signForWitnesses(checkpoint audit.Checkpoint) error {
 	if r.epoch == 0 {
 		return nil
@@ -297,6 +310,7 @@ func (r *Publisher) signForWitnesses(checkpoint audit.Checkpoint) error {
 	if err != nil {
 		return err
 	}
+
 	dir := audit.EpochDir(r.epoch)
 	if err := r.write(dir+"/"+audit.PathCheckpoint, text); err != nil {
 		return err
@@ -307,11 +321,10 @@ func (r *Publisher) signForWitnesses(checkpoint audit.Checkpoint) error {
 	return nil
 }
 
-// files reads the record's own files.
+// files returns a source that reads the published files without verifying them.
 func (r *Publisher) files() audit.Source { return tiles.FromFS(os.DirFS(r.Dir)) }
 
-// Read returns a file of the record for others: the newest checkpoint, or a tile under it. It never returns an altered
-// file.
+// Read returns a published file: the newest checkpoint, or a tile that it covers. It never returns an altered file.
 func (r *Publisher) Read(path string) ([]byte, error) { return r.read(path, true) }
 
 // ReadOwn is Read, but asks no other broker for an old tile.
@@ -325,6 +338,7 @@ func (r *Publisher) read(path string, ask bool) ([]byte, error) {
 	case path == audit.PathCheckpoint:
 		return newest.Text, nil
 	}
+
 	if err := tiles.CheckSize(newest.Size, path); err != nil {
 		return nil, fmt.Errorf("%w: %w", err, fs.ErrNotExist)
 	}
@@ -333,11 +347,12 @@ func (r *Publisher) read(path string, ask bool) ([]byte, error) {
 	} else if tiles.IsBefore(first, path) {
 		return r.withOldTiles(newest.LogHead, r.ReadOwn, ask)(path)
 	}
+
 	if data, known := r.partialTiles.Load(path); known {
 		return data.([]byte), nil
 	}
 	data, err := r.files()(path)
-	if errors.Is(err, fs.ErrNotExist) { // a wider file may have replaced it during the search
+	if errors.Is(err, fs.ErrNotExist) { // a wider tile may have just replaced this partial one
 		data, err = r.files()(path)
 	}
 	if err == nil {
@@ -346,13 +361,14 @@ func (r *Publisher) read(path string, ask bool) ([]byte, error) {
 	if err != nil {
 		return nil, r.markDamaged(err)
 	}
+
 	if entries, _ := tiles.CheckPath(path); !entries && strings.Contains(path, ".p/") {
 		r.partialTiles.Store(path, data)
 	}
 	return data, nil
 }
 
-// markDamaged has all files written again, and refuses the one that was read.
+// markDamaged schedules a rebuild of all files, and returns the error for the reader that found the damage.
 func (r *Publisher) markDamaged(err error) error {
 	if !r.damaged.Swap(true) {
 		r.Log.Warn("the published audit log files are damaged; rebuilding them from the event database", "dir", r.Dir, "error", err)
@@ -370,7 +386,7 @@ func (r *Publisher) write(name string, data []byte) error {
 	return atomicfile.WriteNoSync(path, data)
 }
 
-// removePartials removes the partial tiles of a smaller record: wider ones have replaced them.
+// removePartials removes the partial tiles of an earlier tree that wider tiles have replaced.
 func (r *Publisher) removePartials(before statement.LogHead) error {
 	current := tiles.Partials(r.head.Size)
 	for _, name := range tiles.Partials(before.Size) {
@@ -381,7 +397,7 @@ func (r *Publisher) removePartials(before statement.LogHead) error {
 		if err := errors.Join(atomicfile.RemoveNoSync(path), atomicfile.RemoveNoSync(path+tiles.GzipSuffix)); err != nil {
 			return err
 		}
-		_ = os.Remove(filepath.Dir(path)) // stays while it holds another
+		_ = os.Remove(filepath.Dir(path)) // fails harmlessly if the directory is not empty
 	}
 	return nil
 }
@@ -396,6 +412,7 @@ func (r *Publisher) removeLeftovers() error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
+
 		name, err := filepath.Rel(r.Dir, path)
 		if err != nil {
 			return err

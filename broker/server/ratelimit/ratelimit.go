@@ -16,31 +16,31 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// How fast one sender may submit statements. Every authentic one, refused or not, stays in the audit log, so no one may
-// write there faster than people and busy hosts do.
+// Limits on how fast one sender may submit signed messages. Every authentic message stays in the audit log, even if it
+// is refused, so the limits allow only what users and busy hosts need.
 const (
-	defaultBurst = 600  // statements at once
-	rateRefill   = 10   // statements a second
-	maxSenders   = 8192 // unknown keys, or subjects, that are remembered; when there are more, all of them start again
-	rateBytes    = 4096 // a payload counts as one statement more for each so many bytes
-	rateSweep    = 3600 // seconds after which keys with a whole allowance are forgotten
+	defaultBurst = 600  // messages in one burst
+	rateRefill   = 10   // messages per second
+	maxSenders   = 8192 // unknown keys or SSO subjects to track; beyond this, all buckets are reset
+	rateBytes    = 4096 // every rateBytes bytes of payload count as one extra message
+	rateSweep    = 3600 // seconds between sweeps that delete full buckets
 )
 
-// Weight is how many statements one counts as: hosts must not fill the brokers' disks with large reports. A policy
-// counts as the largest other statement does, because few people can sign one.
+// Weight returns how many tokens a message costs. Large messages cost more, so that hosts cannot fill the brokers'
+// disks with reports. A policy costs no more than the largest ordinary message, because few users can sign one.
 func Weight(payload []byte) int {
 	return 1 + min(len(payload), statement.MaxPayload)/rateBytes
 }
 
-// Sender is who has an allowance of statements, as a refusal names them.
+// Sender identifies the owner of a token bucket. Its text appears in error messages.
 type Sender string
 
-// ForKey returns the sender that a key is.
+// ForKey returns the Sender for a signing key.
 func ForKey(key statement.Key) Sender { return Sender("the key " + key.Fingerprint()) }
 
 // Limiter limits how fast each sender may send statements.
 type Limiter struct {
-	KeepAll bool       // forget none that has used something: there are only as many as people and hosts have
+	KeepAll bool       // ignore maxSenders; for known users and hosts, whose number is bounded
 	Burst   int        // 0: defaultBurst
 	Refill  rate.Limit // 0: rateRefill
 
@@ -54,8 +54,8 @@ func ForNetworks() Limiter {
 	return Limiter{Burst: addrlimit.NetworkFactor * defaultBurst, Refill: addrlimit.NetworkFactor * rateRefill}
 }
 
-// bucket has the statements that one key may still file. Its time never goes back: a rate.Limiter that is given an
-// earlier time and then a later one refills twice for the seconds between them (golang/go#65508).
+// bucket is one sender's token bucket. Its time never goes backwards, because a rate.Limiter that is given an earlier
+// time and then a later one refills twice for the seconds between them (golang/go#65508).
 type bucket struct {
 	tokens *rate.Limiter
 	at     statement.Time
@@ -63,7 +63,7 @@ type bucket struct {
 
 func (b *bucket) left(now statement.Time) float64 { return b.tokens.TokensAt(max(b.at, now).Std()) }
 
-// Take counts a statement of this weight against the key, or refuses.
+// Take removes weight tokens from the sender's bucket, or returns an error if it has too few.
 func (p *Limiter) Take(key Sender, now statement.Time, weight int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -74,6 +74,7 @@ func (p *Limiter) Take(key Sender, now statement.Time, weight int) error {
 		p.sweptAt = now
 		maps.DeleteFunc(p.buckets, func(_ Sender, b *bucket) bool { return b.left(now) >= float64(b.tokens.Burst()) })
 	}
+
 	b := p.buckets[key]
 	if b == nil {
 		b = &bucket{tokens: rate.NewLimiter(cmp.Or(p.Refill, rateRefill), cmp.Or(p.Burst, defaultBurst))}
@@ -86,7 +87,7 @@ func (p *Limiter) Take(key Sender, now statement.Time, weight int) error {
 	return nil
 }
 
-// Refund undoes Take. Reservation.Cancel would not do: it gives back less once the key has filed something later.
+// Refund undoes Take. It avoids Reservation.Cancel, which returns fewer tokens if the sender has taken more since.
 func (p *Limiter) Refund(key Sender, weight int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

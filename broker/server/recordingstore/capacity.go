@@ -18,9 +18,9 @@ import (
 
 // Limits is "recordings" in broker.yaml. A zero field means its default.
 type Limits struct {
-	Quota     Size `yaml:"quota"`      // for all recordings; half of the file system
-	HostShare Size `yaml:"host_share"` // what one host may send at once, and then in a day; 1 GiB
-	LeaveFree Size `yaml:"leave_free"` // of the file system, for raft; a tenth, and at most 2 GiB
+	Quota     Size `yaml:"quota"`      // total for all recordings; default: half of the file system
+	HostShare Size `yaml:"host_share"` // one host's burst and daily allowance; default: 1 GiB
+	LeaveFree Size `yaml:"leave_free"` // space kept free for Raft; default: a tenth of the disk, at most 2 GiB
 }
 
 // Size is a number of bytes.
@@ -39,12 +39,12 @@ func (s *Size) UnmarshalText(text []byte) error {
 }
 
 const (
-	block       = 4 << 10 // what a folder takes, and the smallest file
-	pieceExtra  = 300     // the head of a piece's line, and its line in the journal
-	tightFactor = 100     // how many times a piece counts against its host's share in the last fifth of the room
+	block       = 4 << 10 // disk space used by a directory or by the smallest file
+	pieceExtra  = 300     // bytes of overhead per chunk: its line prefix and its journal line
+	tightFactor = 100     // multiplies a chunk's cost to its host when the store is over 80% full
 )
 
-// cost returns about how many bytes of the disk pieces will take.
+// cost estimates the disk space, in bytes, needed to add chunks to the file.
 func (f *file) cost(pieces ...Verified) (cost int64) {
 	for _, piece := range pieces {
 		cost += int64(len(piece.json)) + pieceExtra
@@ -58,15 +58,15 @@ func (f *file) cost(pieces ...Verified) (cost int64) {
 	return cost + block
 }
 
-// Usage is what a store holds and has done.
+// Usage holds a store's disk usage and counters.
 type Usage struct {
 	Used    int64  // bytes
-	Room    int64  // bytes that may be added, by the quota and by the free space
-	Stored  uint64 // pieces since Open
+	Room    int64  // bytes still available within the quota and the free disk space
+	Stored  uint64 // chunks stored since Open
 	Damaged uint64 // how often a read met a damaged line
 }
 
-// Usage returns how full the store is. A file system that does not answer, or is short of inodes, has no room.
+// Usage returns how full the store is. Room is zero if statfs fails or the file system is low on inodes.
 func (s *Store) Usage() Usage {
 	s.journals.mu.Lock()
 	u := Usage{Used: s.journals.used, Stored: s.stored.Load(), Damaged: s.damaged.Load()}
@@ -83,8 +83,9 @@ func (s *Store) Usage() Usage {
 	return u
 }
 
-// checkRoom refuses what does not fit, and takes the cost from a host's share unless host is "". The last fifth of
-// the room is for hosts that send little, so that one host cannot shut the others out by using its share for months.
+// checkRoom returns an error if cost bytes do not fit, and otherwise charges them to the host's share, unless host is
+// "". The last fifth of the capacity is reserved for hosts that send little, so that one host cannot crowd out the
+// others by using its full share for months.
 func (s *Store) checkRoom(cost int64, host statement.HostName) error {
 	u := s.Usage()
 	if cost > u.Room {
@@ -94,6 +95,7 @@ func (s *Store) checkRoom(cost int64, host statement.HostName) error {
 	if host == "" {
 		return nil
 	}
+
 	share := int(cmp.Or(s.config.Limits.HostShare, 1<<30))
 	hint := "raise recordings.host_share in broker.yaml"
 	if u.Room < u.Used/4 {
@@ -101,6 +103,7 @@ func (s *Store) checkRoom(cost int64, host statement.HostName) error {
 		hint = "each host's share is reduced while space for recordings is almost full; add " +
 			"disk space or raise recordings.quota"
 	}
+
 	s.sharesMu.Lock()
 	defer s.sharesMu.Unlock()
 	if s.shares[host] == nil {
@@ -112,7 +115,8 @@ func (s *Store) checkRoom(cost int64, host statement.HostName) error {
 	return nil
 }
 
-// forgetWholeShares drops the shares of which nothing is used, since the hosts of pools come and go.
+// forgetWholeShares deletes the limiters that have refilled completely. Otherwise they would accumulate as pool hosts
+// come and go.
 func (s *Store) forgetWholeShares() {
 	s.sharesMu.Lock()
 	defer s.sharesMu.Unlock()

@@ -16,14 +16,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Cluster is one broker's store, and the way to the others. It is safe for concurrent use.
+// Cluster combines this broker's store with those of the other brokers. It is safe for concurrent use.
 type Cluster struct {
 	Name   statement.BrokerName
 	Store  *Store
 	Peers  *api.Peers
-	Others func() map[statement.BrokerName]policy.Broker // the members but this one
+	Others func() map[statement.BrokerName]policy.Broker // returns all brokers except this one
 
-	second atomic.Int64 // which of the others took the last copy
+	second atomic.Int64 // index of the broker that last accepted a second copy; Put tries it first
 
 	mu     sync.Mutex // guards behind
 	behind map[statement.BrokerName]int64
@@ -32,12 +32,13 @@ type Cluster struct {
 // peerTimeout is how long another broker may take while a caller waits.
 const peerTimeout = 2500 * time.Millisecond
 
-// Put returns once a piece is on this disk and on another broker's, if there is one. The rest copy it by Repair.
+// Put stores a chunk on this broker and on one other, if there is one. The remaining brokers copy it later, in Repair.
 func (c *Cluster) Put(ctx context.Context, piece Verified) error {
 	others := c.Others()
 	if err := c.Store.Put(piece); err != nil || len(others) == 0 {
 		return err
 	}
+
 	names := slices.Sorted(maps.Keys(others))
 	first := int(c.second.Load())
 	var failed error
@@ -62,6 +63,7 @@ func (c *Cluster) Recordings(ctx context.Context, q api.RecordingQuery) (api.Rec
 		func(ctx context.Context, to policy.Broker) (api.Recordings, error) {
 			return c.Peers.Recordings(ctx, to, q)
 		})
+
 	var lists []list[api.Recording]
 	for _, page := range pages {
 		valid := slices.DeleteFunc(page.Recordings, func(r api.Recording) bool {
@@ -74,21 +76,23 @@ func (c *Cluster) Recordings(ctx context.Context, q api.RecordingQuery) (api.Rec
 	return api.Recordings{Recordings: all.items, More: all.more, Unanswered: unanswered}, err
 }
 
-// Pieces returns one page of the pieces that any broker has of a recording, and stores those that are missing here.
+// Pieces returns one page of a recording's chunks from all brokers, and stores those that this broker lacks.
 func (c *Cluster) Pieces(ctx context.Context, r api.Recording, after api.PieceKey) (api.Pieces, error) {
 	pages, unanswered, err := askAll(ctx, c, func() (api.Pieces, error) { return c.Store.Pieces(r, after) },
 		func(ctx context.Context, to policy.Broker) (api.Pieces, error) {
 			return c.Peers.Pieces(ctx, to, r, after)
 		})
+
 	var lists []list[api.StoredPiece]
 	for _, page := range pages {
-		// Under a true piece's key a false one would hide it.
+		// Verify each hash, because a forged chunk with a genuine chunk's key would displace it in the merge.
 		valid := slices.DeleteFunc(page.Pieces, func(p api.StoredPiece) bool {
 			data, err := p.Piece.Encode()
 			return err != nil || statement.HashOf(data) != p.Key.Sum || p.Key.Compare(after) <= 0
 		})
 		lists = append(lists, list[api.StoredPiece]{valid, page.More})
 	}
+
 	all := merge(lists, func(a, b api.StoredPiece) int { return a.Key.Compare(b.Key) })
 	if err := c.Store.putCopies(r, all.items); err != nil {
 		c.Store.config.Log.Warn("cannot store recording chunks copied from other brokers", "recording", r, "error", err)
@@ -101,6 +105,7 @@ func askAll[P api.Recordings | api.Pieces](ctx context.Context, c *Cluster, here
 	there func(context.Context, policy.Broker) (P, error)) (pages []P, unanswered []statement.BrokerName, err error) {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
+
 	var mu sync.Mutex // guards the results
 	var asking sync.WaitGroup
 	ask := func(name statement.BrokerName, get func() (P, error)) {
@@ -114,11 +119,13 @@ func askAll[P api.Recordings | api.Pieces](ctx context.Context, c *Cluster, here
 			pages = append(pages, page)
 		}
 	}
+
 	for name, to := range c.Others() {
 		asking.Go(func() { ask(name, func() (P, error) { return there(ctx, to) }) })
 	}
 	ask(c.Name, here)
 	asking.Wait()
+
 	if len(pages) == 0 {
 		return nil, nil, broker.Refusef(broker.Unavailable, "ask an operator to check the brokers' journals for the cause",
 			"none of the brokers could read its recordings: %v", err)
@@ -133,7 +140,8 @@ type list[T any] struct {
 	more  bool
 }
 
-// merge returns the union of lists, as far as all of them are known.
+// merge returns the sorted union of lists. It stops at the earliest end of an incomplete list, since items may be
+// missing after that.
 func merge[T any](lists []list[T], compare func(a, b T) int) (all list[T]) {
 	for _, l := range lists {
 		all.items = append(all.items, l.items...)

@@ -18,8 +18,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// keepInForce returns how long pieces are kept now. A shorter time applies once this broker has known it for
-// policy.ShorterKeepDelay, also if the broker is new or was restored to an earlier policy. keep.json remembers that.
+// keepInForce returns the retention period that currently applies. A shorter period takes effect only after this broker
+// has known it for policy.ShorterKeepDelay, even if the broker is new or was restored to an earlier policy. That state
+// is stored in keep.json.
 func (s *Store) keepInForce(wanted, longest statement.Seconds, now, agreed statement.Time) (statement.Seconds, error) {
 	path := filepath.Join(s.config.Dir, "keep.json")
 	var stored policy.Retention
@@ -34,18 +35,18 @@ func (s *Store) keepInForce(wanted, longest statement.Seconds, now, agreed state
 	return is.At(now), writeJSON(path, is)
 }
 
-// expired reports whether a piece that was received at a time is past its keep, as of the last Expire.
+// expired reports whether a chunk received at the given time was past the retention period when Expire last ran.
 func (s *Store) expired(received statement.Time) bool { return int64(received) < s.keptFrom.Load() }
 
-// Expire deletes the pieces of each day that ended at least keep ago. longest is the longest keep of any revision.
-// agreed is a time that most brokers' clocks have reached, so that one wrong clock deletes nothing. It also frees memory.
-// Only one call may run at a time.
+// Expire deletes the chunks of each day that ended at least keep ago, and frees idle caches. longest is the longest
+// retention period of any policy revision. agreed is a time that most brokers' clocks have reached, so that one wrong
+// clock cannot cause a deletion. Only one call may run at a time.
 func (s *Store) Expire(ctx context.Context, keep, longest statement.Seconds, agreed statement.Time) error {
 	s.forgetIdle()
 	s.forgetWholeShares()
 	s.agreed.Store(int64(agreed))
 	now := min(agreed, s.config.Now())
-	keep, failed := s.keepInForce(keep, longest, now, agreed) // a full disk must not stop what makes room
+	keep, failed := s.keepInForce(keep, longest, now, agreed) // continue on error: expiry must work on a full disk
 	s.keptFrom.Store(int64(dayOf(now.Add(-keep))))
 	for name := range s.Journals() {
 		if day, _ := dayIn(name); s.expired(day) {
@@ -67,6 +68,7 @@ func (s *Store) expireJournal(ctx context.Context, name string, day statement.Ti
 		offset = page.Next
 		failed = cmp.Or(failed, err)
 	}
+
 	for q, more := (api.RecordingQuery{From: day, To: day + oneDay}), true; more && ctx.Err() == nil; {
 		page, err := s.Recordings(q)
 		for _, q.After = range page.Recordings {
@@ -75,6 +77,7 @@ func (s *Store) expireJournal(ctx context.Context, name string, day statement.Ti
 		more = page.More
 		failed = cmp.Or(failed, err)
 	}
+
 	failed = cmp.Or(failed, ctx.Err())
 	if failed != nil {
 		return failed
@@ -82,7 +85,7 @@ func (s *Store) expireJournal(ctx context.Context, name string, day statement.Ti
 	return s.journals.remove(name)
 }
 
-// trim deletes the expired pieces of a recording, and its file with the last of them.
+// trim deletes a recording's expired chunks, and deletes its file if none remain.
 func (s *Store) trim(r api.Recording) error {
 	return s.withFile(r, func(f *file) error {
 		kept := slices.DeleteFunc(slices.Clone(f.pieces), func(e entry) bool { return s.expired(e.received) })
@@ -90,15 +93,15 @@ func (s *Store) trim(r api.Recording) error {
 			return nil
 		}
 		f.size = 0
-		if len(kept) == 0 { // which drops the index
+		if len(kept) == 0 {
 			return s.remove(r)
 		}
 		return s.rewrite(f.path, kept)
 	})
 }
 
-// rewrite replaces a file by some of its lines. The new file has one name for all, so a crash leaves at most one behind,
-// and the next call takes it.
+// rewrite replaces a file with one that has only the kept lines. It always uses the same temporary file name, so a
+// crash leaves at most one file behind, which the next call overwrites.
 func (s *Store) rewrite(path string, kept []entry) error {
 	in, err := os.Open(path)
 	if err != nil {
@@ -109,6 +112,7 @@ func (s *Store) rewrite(path string, kept []entry) error {
 	if err != nil {
 		return err
 	}
+
 	for i := 0; i < len(kept) && err == nil; i++ {
 		_, err = io.Copy(out, io.NewSectionReader(in, kept[i].offset, kept[i].length))
 	}

@@ -27,8 +27,8 @@ type entry struct {
 	span
 }
 
-// shard has the indexes of some recordings. Its lock is held for all work on their files, and from a line in the
-// journal until its piece is on the disk: who follows the journal finds the piece.
+// shard caches the indexes of a subset of the recordings. Its lock is held for all access to their files. A writer
+// holds it from writing the journal line until the chunk is on disk, so a reader of the journal always finds the chunk.
 type shard struct {
 	mu    sync.Mutex
 	files map[api.Recording]*file
@@ -54,7 +54,7 @@ func (s *Store) withFile(r api.Recording, fn func(*file) error) error {
 	return nil
 }
 
-// current returns the known index if the file still has its size, and else reads the file.
+// current returns the cached index if the file's size is unchanged, and otherwise rebuilds the index from the file.
 func (s *Store) current(r api.Recording, known *file) (*file, error) {
 	f := &file{path: s.pathOf(r)}
 	info, err := os.Stat(f.path)
@@ -65,6 +65,7 @@ func (s *Store) current(r api.Recording, known *file) (*file, error) {
 	if known != nil && known.size == f.size {
 		return known, nil
 	}
+
 	in, err := os.Open(f.path)
 	if err != nil {
 		return nil, err
@@ -77,6 +78,7 @@ func (s *Store) current(r api.Recording, known *file) (*file, error) {
 	if damaged {
 		s.noteDamage(f.path)
 	}
+
 	slices.SortStableFunc(f.pieces, func(a, b entry) int { return a.key.Compare(b.key) })
 	f.pieces = slices.CompactFunc(f.pieces, func(a, b entry) bool { return a.key == b.key })
 	return f, err
@@ -85,10 +87,10 @@ func (s *Store) current(r api.Recording, known *file) (*file, error) {
 // idleAfter is the time without use after which an index is dropped.
 const idleAfter statement.Seconds = 120
 
-// Limits of indexes. A recording without one is read whole for each piece.
+// Limits on the cached indexes. If a recording's index is not cached, its whole file is read for each new chunk.
 const (
-	maxIndexed = 4_000_000 // pieces in all that are kept, of 64 bytes each
-	maxPieces  = 1_000_000 // of one recording: one every 2 s for 23 days
+	maxIndexed = 4_000_000 // chunks in all cached indexes, at 64 bytes each
+	maxPieces  = 1_000_000 // chunks per recording: one every 2 s for 23 days
 )
 
 // forget drops an index. The caller holds the shard's lock.
@@ -122,10 +124,10 @@ func (f *file) find(key api.PieceKey) (at int, found bool) {
 	return slices.BinarySearchFunc(f.pieces, key, func(e entry, key api.PieceKey) int { return e.key.Compare(key) })
 }
 
-// pageBytes is when a page of pieces is full.
+// pageBytes is the size at which a page of chunks is full.
 const pageBytes = 2 << 20
 
-// Pieces returns one page of the pieces that this broker has of a recording, after a key.
+// Pieces returns one page of this broker's chunks of a recording, starting after the given key.
 func (s *Store) Pieces(r api.Recording, after api.PieceKey) (page api.Pieces, err error) {
 	err = s.withFile(r, func(f *file) error {
 		in, err := os.Open(f.path)
@@ -133,6 +135,7 @@ func (s *Store) Pieces(r api.Recording, after api.PieceKey) (page api.Pieces, er
 			return ignoreMissing(err)
 		}
 		defer in.Close()
+
 		at, found := f.find(after)
 		if found {
 			at++
@@ -140,7 +143,7 @@ func (s *Store) Pieces(r api.Recording, after api.PieceKey) (page api.Pieces, er
 		for size := int64(0); at < len(f.pieces) && size < pageBytes; {
 			e := f.pieces[at]
 			piece, whole := readPiece(in, e.span)
-			if !whole { // without its entry it counts as missing, and is copied again
+			if !whole { // drop the chunk from the index, so that it is copied again
 				s.noteDamage(f.path)
 				f.pieces = slices.Delete(f.pieces, at, at+1)
 				continue
