@@ -13,7 +13,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// maxLine is the longest certificate line in bytes that Parse reads: rsa of 8192 bits for key and CA fits twice.
+// maxLine is the longest certificate line that Parse accepts, in bytes. It is about twice what an 8192-bit RSA key and
+// CA need.
 const maxLine = 12 << 10
 
 // PermitPTY is the extension that every certificate has.
@@ -21,11 +22,11 @@ const PermitPTY = "permit-pty"
 
 // Want is what a certificate must have. Its zero value matches no certificate.
 type Want struct {
-	Principal string          // the only one, pim-g-<stem>
-	Keys      []statement.Key // keys that the holder's signatures name
+	Principal string          // the certificate's only principal, pim-g-<stem>
+	Keys      []statement.Key // the keys that the holder listed in signed messages
 	From      statement.Time  // the grant's window; the certificate must not be valid outside it
 	Until     statement.Time
-	CAs       []statement.Key // of the brokers in the current policy
+	CAs       []statement.Key // the CA keys of the brokers in the current policy
 
 	Extensions []string // allowed in addition to permit-pty
 }
@@ -40,6 +41,7 @@ func Parse(line []byte) (*ssh.Certificate, error) {
 	if !ok {
 		return nil, errors.New("certificate: expected a type and base64 data")
 	}
+
 	blob, err := base64.StdEncoding.Strict().DecodeString(string(text))
 	if err != nil {
 		return nil, fmt.Errorf("certificate: %w", err)
@@ -52,13 +54,15 @@ func Parse(line []byte) (*ssh.Certificate, error) {
 	if !ok {
 		return nil, fmt.Errorf("certificate: got a plain key of type %s, not a certificate", public.Type())
 	}
-	// Checked before Marshal, which has no canonical form for other key types.
+
+	// Check the key types before calling Marshal, which has no canonical form for other types.
 	if _, err := statement.KeyOf(cert.Key); err != nil {
 		return nil, fmt.Errorf("certificate: %w", err)
 	}
 	if _, err := statement.KeyOf(cert.SignatureKey); err != nil {
 		return nil, fmt.Errorf("certificate: ca: %w", err)
 	}
+
 	// Even strict base64 decoding skips line breaks.
 	canonical := cert.Type() == string(name) && bytes.Equal(cert.Marshal(), blob) && !bytes.ContainsAny(text, "\r\n")
 	if !canonical {
@@ -76,6 +80,7 @@ func Check(cert *ssh.Certificate, want Want, now statement.Time) error {
 	if err := want.checkContents(cert); err != nil {
 		return err
 	}
+
 	ca, err := statement.KeyOf(cert.SignatureKey)
 	if err != nil {
 		return fmt.Errorf("certificate: ca: %w", err)
@@ -86,6 +91,7 @@ func Check(cert *ssh.Certificate, want Want, now statement.Time) error {
 	if err := checkAlgorithm(ca, cert.Signature); err != nil {
 		return err
 	}
+
 	// checkContents has put both times inside the window, so they do not overflow.
 	validAfter := statement.Time(cert.ValidAfter)
 	validBefore := statement.Time(cert.ValidBefore)
@@ -95,6 +101,7 @@ func Check(cert *ssh.Certificate, want Want, now statement.Time) error {
 	if now >= validBefore || now >= want.Until {
 		return fmt.Errorf("certificate: expired at %s", validBefore)
 	}
+
 	// CheckCert verifies the CA's signature.
 	checker := ssh.CertChecker{Clock: now.Std}
 	if err := checker.CheckCert(want.Principal, cert); err != nil {
@@ -114,6 +121,7 @@ func (w Want) checkContents(cert *ssh.Certificate) error {
 	if len(cert.ValidPrincipals) != 1 || cert.ValidPrincipals[0] != w.Principal {
 		return fmt.Errorf("certificate: principals %.120q: expected exactly %s", cert.ValidPrincipals, w.Principal)
 	}
+
 	key, err := statement.KeyOf(cert.Key)
 	if err != nil {
 		return fmt.Errorf("certificate: %w", err)
@@ -121,6 +129,7 @@ func (w Want) checkContents(cert *ssh.Certificate) error {
 	if !slices.Contains(w.Keys, key) {
 		return fmt.Errorf("certificate: for key %s, which the grant's holder did not name", key.Fingerprint())
 	}
+
 	if len(cert.CriticalOptions) != 0 {
 		return errors.New("certificate: carries critical options")
 	}
@@ -133,6 +142,7 @@ func (w Want) checkContents(cert *ssh.Certificate) error {
 	if len(cert.Reserved) != 0 {
 		return errors.New("certificate: carries data in its reserved field")
 	}
+
 	if w.From <= 0 || w.Until <= w.From {
 		return fmt.Errorf("certificate: the window from %s until %s is empty", w.From, w.Until)
 	}

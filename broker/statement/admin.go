@@ -5,7 +5,7 @@ import "fmt"
 // Admin names the rights over pim-ssh itself that a role can give. The zero value gives none.
 type Admin string
 
-// The closed set of admins that can be roles. Stewards are always listed by name.
+// The admin rights that a role can give. Stewards are not among them, because they are always listed by name.
 const (
 	Operator Admin = "operator"
 	Auditor  Admin = "auditor"

@@ -19,7 +19,7 @@ func decodeAny(payload []byte) (Body, error) {
 	if b, err := decodeKind(claimedKind(payload), payload); err == nil {
 		return b, nil
 	}
-	var head struct { // decoding it again gives the more exact error
+	var head struct { // decode again to produce a more precise error
 		Kind Kind `json:"kind"`
 	}
 	if err := json.Unmarshal(payload, &head); err != nil {

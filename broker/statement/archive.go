@@ -5,17 +5,17 @@ import (
 	"fmt"
 )
 
-// ArchiveStep is the number of events in a bundle of the record. An archive ends with a whole one.
+// ArchiveStep is the number of events in a bundle of the audit log. An archive always ends on a bundle boundary.
 const ArchiveStep = 256
 
-// Archive is an operator's statement that the record's first events are in the archive and were read back from there,
-// so that brokers may drop them. Brokers accept it under rules 6 and later.
+// Archive is an operator's statement that the oldest events of the audit log have been archived and read back, so that
+// brokers may drop them. Brokers accept it under rules 6 and later.
 type Archive struct {
 	Head      `json:",embed"`
 	Size      uint64 `json:"size"`      // how many events; a multiple of ArchiveStep
-	Root      Hash   `json:"root"`      // of the tree over them
-	Until     Time   `json:"until"`     // of the last of them
-	Carryover Hash   `json:"carryover"` // of what brokers keep in their place: see package broker/audit/archive/carryover
+	Root      Hash   `json:"root"`      // root of the Merkle tree of these events
+	Until     Time   `json:"until"`     // time of the last archived event
+	Carryover Hash   `json:"carryover"` // hash of the archive snapshot; see broker/audit/archive/carryover
 }
 
 func (Archive) kind() Kind { return KindArchive }

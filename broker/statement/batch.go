@@ -9,9 +9,9 @@ import (
 // MaxBatch is how many reports one batch holds. Its payload is bounded by MaxPayload too.
 const MaxBatch = 1000
 
-// Routine is one report in a batch. It has the batch's host, grant, number and order.
+// Routine is one report in a batch. It inherits the batch's host, grant, sequence number and order.
 type Routine struct {
-	What    ReportWhat `json:"what"` // one for which IsRoutine is true
+	What    ReportWhat `json:"what"` // must satisfy IsRoutine
 	Session string     `json:"session,omitzero"`
 	Service string     `json:"service"`
 	Account Account    `json:"account,omitzero"`
@@ -22,13 +22,13 @@ type Routine struct {
 	Extra   Extra      `json:"extra,omitzero"` // from rules 7 on
 }
 
-// IsRoutine reports whether a batch can hold reports of this kind. They change nothing that brokers decide by.
+// IsRoutine reports whether reports of this kind may be batched. Such reports never affect the brokers' decisions.
 func (w ReportWhat) IsRoutine() bool {
 	return w == SessionOpened || w == SessionClosed || w == CommandRan || w == SessionRecorded
 }
 
-// Each yields the reports in a batch, each as if the host had sent it alone, with its place from 1 on. Any other report
-// yields itself, with the place 0.
+// Each yields each report in a batch as if the host had sent it separately, with its 1-based position. If r is not a
+// batch, it yields r itself with position 0.
 func (r Report) Each() iter.Seq2[int, Report] {
 	return func(yield func(int, Report) bool) {
 		if r.What != ReportsBatched {
@@ -57,7 +57,8 @@ func (r Report) part(one Routine) Report {
 	return r
 }
 
-// checkBatch demands one grant for all reports, so that whoever may see a grant can be given the signed bytes.
+// checkBatch validates a batch. All its reports must belong to one grant, so that the signed batch can be shown to
+// anyone who may see that grant.
 func (r Report) checkBatch() error {
 	switch {
 	case r.What != ReportsBatched && len(r.Batch) > 0:
@@ -69,6 +70,7 @@ func (r Report) checkBatch() error {
 	case r.Session != "" || r.Account != "" || r.Why != "":
 		return errors.New("batch: has fields that belong to another kind of report")
 	}
+
 	for i, one := range r.Batch {
 		if !one.What.IsRoutine() {
 			return fmt.Errorf("batch: report %d: what %.20q: expected opened, closed, ran or recorded", i+1, one.What)

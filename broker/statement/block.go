@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Block says that keys of a person may be in the wrong hands, so that brokers and hosts refuse them. With Lift it
-// takes that back.
+// Block tells brokers and hosts to refuse some of a user's keys, because they may be compromised. If Lift is set, it
+// unblocks them.
 type Block struct {
 	Head `json:",embed"`
 	Of   Person `json:"of"`

@@ -7,34 +7,37 @@ import (
 	"strings"
 )
 
-// This file has the reports of people who entered a host without a grant, by break-glass or at the console. Brokers
-// accept them under rules 5 and later. Until a broker tells the host that these are in force, the host keeps the
-// reports in files.
+// This file validates the reports of break-glass sessions ("entries"): logins without a grant, either with the
+// custodians' keys or at the console. Brokers accept these reports under rules 5 and later. A host keeps them on disk
+// until a broker tells it that those rules are in force.
 
-// maxEntered limits the items of an entry report, because brokers keep them until somebody reviews the entry.
+// maxEntered limits the items in an "entered" report, because brokers keep them until the break-glass session is
+// reviewed.
 const maxEntered = 20
 
-// Prefixes of the items of such reports. Brokers of every release refuse any other, so their text must not change.
+// Prefixes of the items in break-glass reports. Brokers of every release refuse other prefixes, so the text must not
+// change.
 const (
-	ItemCustodian = "custodian: " // entered: NAME: SHA256:… of a key that sshd accepted
-	ItemTTY       = "tty: "       // entered: the terminal at which root logged in
-	ItemRecording = "recording: " // left: PATH: the hash of one recording by sudo
-	ItemMissing   = "missing: "   // entered, left: information that the host should have but does not
+	ItemCustodian = "custodian: " // in "entered": NAME: FINGERPRINT of a key that sshd accepted
+	ItemTTY       = "tty: "       // in "entered": the terminal at which root logged in
+	ItemRecording = "recording: " // in "left": PATH: HASH of one sudo recording
+	ItemMissing   = "missing: "   // in both: information that the host should have but does not
 )
 
-// Services of entry reports. serviceAgent reports a gap in the host's files of entries.
+// Values of Service in break-glass reports. serviceAgent is used for drills, and to report a gap in the host's files of
+// break-glass sessions.
 const (
 	serviceSSH     = "sshd"
 	serviceConsole = "login"
 	serviceAgent   = "pim-hostd"
 )
 
-// Entry reports whether a report is of an entry or a drill.
+// Entry reports whether this kind of report is about a break-glass session or a drill.
 func (w ReportWhat) Entry() bool { return w == HostEntered || w == HostLeft || w == HostDrilled }
 
-// Custodian is a key that was used to enter.
+// Custodian identifies a key that was used for a break-glass login, and its holder.
 type Custodian struct {
-	Name        string `json:"name"` // as the policy has it
+	Name        string `json:"name"` // the custodian's name in the policy
 	Fingerprint string `json:"key"`  // SHA256:…
 }
 
@@ -51,7 +54,7 @@ func (r Report) Custodians() []Custodian {
 	return all
 }
 
-// checkEntry checks the fields of reports of entries and drills.
+// checkEntry checks the fields of reports about break-glass sessions and drills.
 func (r Report) checkEntry() error {
 	if !r.What.Entry() {
 		return nil
@@ -65,9 +68,11 @@ func (r Report) checkEntry() error {
 		}
 		return nil
 	}
+
 	if number, is := strings.CutPrefix(r.Session, "e-"); !is || !matches(number, digits[1:], digits, 18) {
 		return fmt.Errorf("%s: session %.80q: expected e- followed by a positive number", r.What, r.Session)
 	}
+
 	allowed, err := r.entryItems()
 	if err != nil {
 		return err
@@ -88,6 +93,7 @@ func (r Report) entryItems() ([]string, error) {
 	if r.What == HostEntered && (len(r.Items) == 0 || len(r.Items) > maxEntered) {
 		return nil, fmt.Errorf("entered: has %d items, but 1 to %d are required", len(r.Items), maxEntered)
 	}
+
 	var entered string
 	switch {
 	case r.Service == serviceSSH && r.Account == "breakglass":
@@ -100,6 +106,7 @@ func (r Report) entryItems() ([]string, error) {
 		return nil, fmt.Errorf("%s: %.40q as %.40q: expected sshd as breakglass, login as root, or pim-hostd for a gap",
 			r.What, r.Service, r.Account)
 	}
+
 	if r.What == HostLeft {
 		return []string{ItemRecording, ItemMissing}, nil
 	}
@@ -113,6 +120,7 @@ func checkEntryItem(item string, allowed []string) error {
 	if at < 0 {
 		return fmt.Errorf("must start with one of %q", allowed)
 	}
+
 	text := item[len(allowed[at]):]
 	switch allowed[at] {
 	case ItemCustodian:

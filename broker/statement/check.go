@@ -14,7 +14,7 @@ const (
 	MaxReason   = 1000 // bytes
 	MaxTicket   = 200  // bytes
 	MaxLabels   = 64
-	MaxLifetime = 366 * Day // of a message, and of the access that it requests
+	MaxLifetime = 366 * Day // limits a message's validity and the duration that it requests
 	MaxSession  = 12 * 60 * 60
 	MaxRead     = 60 // seconds
 	maxPath     = 4096
@@ -65,6 +65,7 @@ func (h Head) check(kind Kind, author authorKind) error {
 	case len(h.Nonce) != 32 || !only(h.Nonce, hexDigits):
 		return errors.New("nonce: expected 32 lower-case hex digits")
 	}
+
 	return firstError(
 		h.checkAuthor(author),
 		h.checkSignIn(),

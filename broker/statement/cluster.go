@@ -10,20 +10,20 @@ type ClusterChange string
 
 // The closed set of changes to the cluster.
 const (
-	AddBroker       ClusterChange = "add"    // adds a broker, by the disk that stores its record
+	AddBroker       ClusterChange = "add"    // adds a broker, identified by its Disk
 	RemoveBroker    ClusterChange = "remove" // removes a broker; its disk can never come back
-	SetRulesVersion ClusterChange = "rules"  // sets the version of the rules that every broker decides by
+	SetRulesVersion ClusterChange = "rules"  // sets the rules version that all brokers apply
 )
 
 // Cluster is an operator's statement that adds or removes a broker, or changes the version of the rules.
 type Cluster struct {
 	Head   `json:",embed"`
 	Action ClusterChange `json:"action"`
-	Broker BrokerName    `json:"broker,omitzero"` // with add and remove
-	// with add; with remove, unless it is the disk of a founding broker
+	Broker BrokerName    `json:"broker,omitzero"` // required for add and remove
+	// Disk is required for add. It is also required for remove, except for a founding broker's original disk.
 	Disk     Disk   `json:"disk,omitzero"`
-	Watching bool   `json:"watching,omitzero"` // with add: it replicates but has no vote
-	Rules    int    `json:"rules,omitzero"`    // with rules: 2 or more
+	Watching bool   `json:"watching,omitzero"` // for add: the broker replicates but does not vote
+	Rules    int    `json:"rules,omitzero"`    // for SetRulesVersion: the new version, at least 2
 	Reason   string `json:"reason,omitzero"`
 }
 
@@ -33,6 +33,7 @@ func (c Cluster) check() error {
 	if err := firstError(c.Head.check(KindCluster, byPerson), checkReason(c.Reason, false)); err != nil {
 		return err
 	}
+
 	switch c.Action {
 	case AddBroker:
 		return firstError(checkParses("broker", c.Broker, ParseBrokerName), checkParses("disk", c.Disk, ParseDisk),
@@ -69,8 +70,8 @@ func (c Cluster) checkNoRules() error {
 	return nil
 }
 
-// Disk identifies the disk that stores a broker's record. It is drawn when the storage is created: 32 lower-case hex
-// digits.
+// Disk identifies the disk that stores a broker's audit log. It is 32 random lower-case hex digits, chosen when the
+// storage is created.
 type Disk string
 
 // ParseDisk reads the id of a broker's disk.
@@ -81,5 +82,5 @@ func ParseDisk(s string) (Disk, error) {
 	return Disk(s), nil
 }
 
-// UnmarshalText parses strictly, so that decoding is parsing.
+// UnmarshalText validates the ID with ParseDisk.
 func (d *Disk) UnmarshalText(b []byte) error { return parseInto(d, b, ParseDisk) }

@@ -24,7 +24,7 @@ type Decision struct {
 	Reason   string     `json:"reason,omitzero"`
 	Hosts    []HostName `json:"hosts,omitzero"`
 	Duration Seconds    `json:"duration,omitzero"`
-	Code     string     `json:"code,omitzero"` // as in Request
+	Code     string     `json:"code,omitzero"` // a TOTP code or a recovery code
 }
 
 func (Decision) kind() Kind { return KindDecision }
@@ -39,6 +39,7 @@ func (d Decision) check() error {
 	if err := checkReason(d.Reason, false); err != nil {
 		return err
 	}
+
 	switch d.Verdict {
 	case Approve:
 		if d.Hosts != nil {

@@ -20,11 +20,11 @@ func (d Drill) check() error {
 		checkSorted("custodians", d.Custodians, 1, maxEntered, ParsePerson))
 }
 
-// MaxSpanned is how many entries one review can close.
+// MaxSpanned is how many break-glass sessions one review can close.
 const MaxSpanned = 2000
 
-// EntrySpan names the entries that wait for a review and whose reports are among these events. It is no list, because
-// the record repeats the review for each entry.
+// EntrySpan selects the unreviewed break-glass sessions whose reports lie in a range of event indexes. It is a range
+// rather than a list to keep it small, because the audit log repeats the review for each session.
 type EntrySpan struct {
 	First  uint64   `json:"first"`
 	Last   uint64   `json:"last"`
@@ -51,7 +51,8 @@ func (s EntrySpan) check() error {
 	return nil
 }
 
-// SumOfEntries binds a review to exactly the reports that the reviewer saw, in the order of the record.
+// SumOfEntries returns a hash that binds a review to exactly the reports that the reviewer saw. They must be in audit
+// log order.
 func SumOfEntries(reports []Hash) Hash {
 	all := []byte("entries\n")
 	for _, report := range reports {

@@ -23,6 +23,7 @@ func Encode(b Body) ([]byte, error) {
 	if err := b.check(); err != nil {
 		return nil, fmt.Errorf("%.20s: %w", kind, err)
 	}
+
 	payload, err := json.Marshal(b, json.Deterministic(true))
 	if err != nil {
 		return nil, fmt.Errorf("%.20s: %w", kind, err)
@@ -53,6 +54,7 @@ func decodeAs[B Body](payload []byte) (Body, error) {
 	if err := DecodeStrict(payload, &b); err != nil {
 		return nil, err
 	}
+
 	canonical, err := Encode(b)
 	if err != nil {
 		return nil, err

@@ -10,7 +10,7 @@ type How string
 
 // The closed set of ways to end access.
 const (
-	Withdraw How = "withdraw" // the asker withdraws a pending request
+	Withdraw How = "withdraw" // the requester withdraws a pending request
 	Return   How = "return"   // the holder returns a grant
 	Revoke   How = "revoke"   // somebody else revokes a grant
 )
@@ -30,6 +30,7 @@ func (e End) check() error {
 	if err := firstError(e.Head.check(KindEnd, byPerson), checkReason(e.Reason, false)); err != nil {
 		return err
 	}
+
 	switch e.How {
 	case Withdraw:
 		if e.Grant != "" {

@@ -41,12 +41,13 @@ func (e Enrolment) checkSigners(signers []Signer) error {
 	if err != nil {
 		return fmt.Errorf("token: %w", err)
 	}
+
 	switch {
 	case token.Deployment != e.Deployment:
 		return errors.New("token: it is for another deployment")
 	case token.Name != e.Host:
 		return fmt.Errorf("token: it is for host %s, not %s", token.Name, e.Host)
-	case e.Created > token.Expires && token.Pool == "": // a host that brokers dropped comes back with its old token
+	case e.Created > token.Expires && token.Pool == "": // a pool host that brokers dropped may reuse its old token
 		return fmt.Errorf("token: expired at %s: ask an operator for a new one with pim-ssh host token", token.Expires)
 	case len(signers) != 2 || signers[0].Key != token.Key:
 		return errors.New("the first signature was not made by the token's key")

@@ -24,7 +24,7 @@ type Extra string
 // MarshalJSON writes the object itself.
 func (e Extra) MarshalJSON() ([]byte, error) { return []byte(cmp.Or(e, "null")), nil }
 
-// UnmarshalJSON keeps a value as it is written. The checks of the message judge it.
+// UnmarshalJSON stores the value verbatim. It is validated later, with the rest of the message.
 func (e *Extra) UnmarshalJSON(value []byte) error {
 	*e = Extra(value)
 	if *e == "null" {
@@ -40,7 +40,7 @@ func (e Extra) check() error {
 	if err := CheckText(string(e), maxExtra); err != nil {
 		return inField("extra", err)
 	}
-	var members map[string]any // which also refuses a number that is out of range
+	var members map[string]any // decoding into this also rejects out-of-range numbers
 	canonical := jsontext.Value(e)
 	if json.Unmarshal(canonical, &members) != nil || len(members) == 0 || canonical.Canonicalize() != nil ||
 		string(canonical) != string(e) {
@@ -51,13 +51,13 @@ func (e Extra) check() error {
 
 // endExtra is the Extra of the report that a grant has ended.
 type endExtra struct {
-	Notes []string `json:"notes"` // for people
+	Notes []string `json:"notes"` // human-readable text
 }
 
-// NotesExtra returns the Extra of an end with these notes.
+// NotesExtra returns the Extra for a GrantEnded report with these notes.
 func NotesExtra(notes []string) Extra {
 	data, err := json.Marshal(endExtra{notes})
-	if len(notes) == 0 || err != nil || Extra(data).check() != nil { // a note must never hold the report back
+	if len(notes) == 0 || err != nil || Extra(data).check() != nil { // omit bad notes, so the report stays valid
 		return ""
 	}
 	return Extra(data)
@@ -66,6 +66,6 @@ func NotesExtra(notes []string) Extra {
 // NotesIn returns the notes of a report.
 func NotesIn(r Report) []string {
 	var extra endExtra
-	_ = json.Unmarshal([]byte(r.Extra), &extra) // anything else has none
+	_ = json.Unmarshal([]byte(r.Extra), &extra) // an Extra of any other shape has no notes
 	return slices.DeleteFunc(extra.Notes, func(note string) bool { return CheckText(note, maxExtra) != nil })
 }

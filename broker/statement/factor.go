@@ -5,19 +5,19 @@ import (
 	"fmt"
 )
 
-// MaxSealed is the largest sealed seed in bytes.
+// MaxSealed is the maximum size of an encrypted TOTP seed, in bytes.
 const MaxSealed = 16 << 10
 
 // FactorChange says what a factor statement changes.
 type FactorChange string
 
-// The closed set of changes to a person's second factor.
+// The possible changes to a user's TOTP enrolment.
 const (
 	EnrolFactor FactorChange = "enrol" // sets a new seed for the signer
 	ResetFactor FactorChange = "reset" // an operator removes Of's seed, so that Of can enrol again
 )
 
-// Factor changes the seed of a person's codes.
+// Factor enrols or resets a user's TOTP seed.
 type Factor struct {
 	Head   `json:",embed"`
 	Action FactorChange `json:"action"`
@@ -35,6 +35,7 @@ func (f Factor) check() error {
 		checkReason(f.Reason, f.Action == ResetFactor)); err != nil {
 		return err
 	}
+
 	switch f.Action {
 	case EnrolFactor:
 		if len(f.Sealed) == 0 || len(f.Sealed) > MaxSealed {
@@ -54,13 +55,13 @@ func (f Factor) check() error {
 	}
 }
 
-// Review records that somebody checked what was done under an emergency grant or during an entry. It names exactly one
-// of Grant and Entry.
+// Review records that somebody checked what was done under an emergency grant or during a break-glass session. It names
+// exactly one of Grant and Entry.
 type Review struct {
 	Head   `json:",embed"`
 	Grant  string     `json:"grant,omitzero"` // g-<stem>
-	Entry  Hash       `json:"entry,omitzero"` // the host's report of the entry; with Span, the SumOfEntries
-	Span   *EntrySpan `json:"span,omitzero"`  // from rules 6 on: several entries at once
+	Entry  Hash       `json:"entry,omitzero"` // hash of the session's report, or SumOfEntries if Span is set
+	Span   *EntrySpan `json:"span,omitzero"`  // from rules 6 on: reviews several break-glass sessions at once
 	Reason string     `json:"reason"`
 }
 
@@ -83,7 +84,8 @@ func (r Review) check() error {
 	return nil
 }
 
-// Renewal asks the stewards to extend the signer's dated eligibility. Only a policy revision does so.
+// Renewal asks the stewards to extend the signer's time-limited eligibility for a role. The extension itself needs a
+// policy revision.
 type Renewal struct {
 	Head   `json:",embed"`
 	Role   RoleName `json:"role"`

@@ -6,26 +6,28 @@ import (
 	"slices"
 )
 
-// From rules 7, reports have fields for the facts that earlier releases put into sentences. Why and Items stay, for
-// people. Programs ask the methods in this file, which use the field if there is one, and sentences.go otherwise.
+// From rules 7, reports have structured fields for facts that earlier releases encoded in sentences. Why and Items
+// remain for human readers. Code should use the methods in this file, which read the field if it is set, and otherwise
+// parse the sentence (sentences.go).
 
-// Order says that a report was not sent in its turn.
+// Order marks a report that was sent out of chronological order.
 type Order string
 
 // The closed set of orders.
 const (
 	Ahead    Order = "ahead"     // the host sent it before reports of earlier events
-	CaughtUp Order = "caught-up" // it repeats an end that was sent ahead, now that the earlier reports have been sent
+	CaughtUp Order = "caught-up" // repeats a GrantEnded report that was sent ahead, once the backlog has been sent
 )
 
-// IsAhead reports whether the host says that reports of earlier events follow this one. Before rules 7, only an end
-// can say so.
+// IsAhead reports whether the host sent this report before reports of earlier events. Before rules 7, only a GrantEnded
+// report can be marked this way.
 func (r Report) IsAhead() bool { return r.order() == Ahead }
 
 // IsEndAhead reports whether a grant is over on the host, and more of its reports may come.
 func (r Report) IsEndAhead() bool { return r.What == GrantEnded && r.IsAhead() }
 
-// IsCaughtUp reports whether this is the second report of an end that was sent ahead.
+// IsCaughtUp reports whether this repeats a GrantEnded report that was sent ahead, to confirm that all earlier reports
+// have now been sent.
 func (r Report) IsCaughtUp() bool { return r.order() == CaughtUp }
 
 func (r Report) order() Order {
@@ -35,7 +37,8 @@ func (r Report) order() Order {
 	return parseOrder(r.Why)
 }
 
-// LeftBehind returns what a host found after a grant, the worst first. Other kinds of reports have nothing.
+// LeftBehind returns the changes that a host found after a grant, most severe first. It is empty for other kinds of
+// report.
 func (r Report) LeftBehind() Residue {
 	switch {
 	case r.What != ResidueFound:

@@ -39,7 +39,7 @@ func (h Hash) MarshalText() ([]byte, error) { return h.AppendText(nil) }
 // AppendText is MarshalText without an allocation.
 func (h Hash) AppendText(b []byte) ([]byte, error) { return hex.AppendEncode(b, h[:]), nil }
 
-// UnmarshalText parses strictly.
+// UnmarshalText accepts only the format of ParseHash.
 func (h *Hash) UnmarshalText(b []byte) error { return parseInto(h, b, ParseHash) }
 
 // LogHead identifies the first Size entries of the audit log by the root of their Merkle tree.

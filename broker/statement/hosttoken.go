@@ -40,7 +40,8 @@ func (t HostToken) check() error {
 // MaxPoolToken is how long the token of a pool's host may be valid. Brokers remember for this long that it was used.
 const MaxPoolToken = 7 * Day
 
-// AdmittedAt returns when the machine got its first token. Requests by name from before then are invalid there.
+// AdmittedAt returns when the machine got its first token. Older requests for its host name are not valid on this
+// machine.
 func (t HostToken) AdmittedAt() Time { return cmp.Or(t.Admitted, t.Created) }
 
 func (t HostToken) checkPool() error {

@@ -34,6 +34,7 @@ func ParseKey(s string) (Key, error) {
 	if !ok || len(s) > maxKeyText {
 		return "", fmt.Errorf("key %.40q: expected the key type and base64 data as in a .pub file, without a comment", s)
 	}
+
 	blob, err := base64.StdEncoding.Strict().DecodeString(text)
 	if err != nil {
 		return "", fmt.Errorf("key %.40q: %w", s, err)
@@ -42,6 +43,7 @@ func ParseKey(s string) (Key, error) {
 	if err != nil {
 		return "", fmt.Errorf("key %.40q: %w", s, err)
 	}
+
 	k, err := KeyOf(public)
 	if err != nil {
 		return "", err
@@ -70,7 +72,7 @@ func textOf(public ssh.PublicKey) Key {
 // ed25519Header precedes the point in the wire form of an Ed25519 key (RFC 8709).
 const ed25519Header = "\x00\x00\x00\x0bssh-ed25519\x00\x00\x00\x20"
 
-// wireForm is public.Marshal, without its reflection for the most common type of key.
+// wireForm is like public.Marshal, but avoids its use of reflection for Ed25519, the most common key type.
 func wireForm(public ssh.PublicKey) []byte {
 	if parsed, ok := public.(ssh.CryptoPublicKey); ok && public.Type() == ssh.KeyAlgoED25519 {
 		if point, ok := parsed.CryptoPublicKey().(ed25519.PublicKey); ok {
@@ -119,8 +121,8 @@ func (k Key) IsEd25519() bool {
 	return k.Type() == ssh.KeyAlgoED25519 || k.Type() == ssh.KeyAlgoSKED25519
 }
 
-// UnmarshalText parses strictly, so that decoding is parsing. The checks of messages and policies refuse a passkey
-// where none belongs.
+// UnmarshalText validates the key with ParseKeyOrPasskey. Where a passkey is not allowed, the later validation of the
+// message or policy rejects it.
 func (k *Key) UnmarshalText(b []byte) error { return parseInto(k, b, ParseKeyOrPasskey) }
 
 // skECDSAKey is the wire form of an ECDSA security key or a passkey.
@@ -170,6 +172,7 @@ func checkRSA(public ssh.PublicKey) error {
 	if !ok {
 		return errors.New("not an rsa key")
 	}
+
 	if n := key.N.BitLen(); n < minRSABits || n > maxRSABits {
 		return fmt.Errorf("%d bits: %s", n, keyHint)
 	}

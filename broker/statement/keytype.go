@@ -6,7 +6,8 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// KeyType is a type of key that pim-ssh makes, by its name in ssh-keygen -t. A pointer to it is a command's flag.
+// KeyType is a type of key that pim-ssh can generate, named as in ssh-keygen -t. *KeyType can be used as a command-line
+// flag.
 type KeyType string
 
 // The closed set of key types.

@@ -65,19 +65,19 @@ func ParseHostName(s string) (HostName, error) {
 	return HostName(s), nil
 }
 
-// UnmarshalText parses strictly, so that decoding is parsing.
+// UnmarshalText validates the name with ParseAnyPerson.
 func (p *Person) UnmarshalText(b []byte) error { return parseInto(p, b, ParseAnyPerson) }
 
-// UnmarshalText parses strictly, so that decoding is parsing.
+// UnmarshalText validates the name with ParseAccount.
 func (a *Account) UnmarshalText(b []byte) error { return parseInto(a, b, ParseAccount) }
 
-// UnmarshalText parses strictly, so that decoding is parsing.
+// UnmarshalText validates the name with ParseHostName.
 func (h *HostName) UnmarshalText(b []byte) error { return parseInto(h, b, ParseHostName) }
 
-// UnmarshalText parses strictly, so that decoding is parsing.
+// UnmarshalText validates the name with ParseRoleName.
 func (r *RoleName) UnmarshalText(b []byte) error { return parseInto(r, b, ParseRoleName) }
 
-// UnmarshalText parses strictly, so that decoding is parsing.
+// UnmarshalText validates the name with ParseBrokerName.
 func (n *BrokerName) UnmarshalText(b []byte) error { return parseInto(n, b, ParseBrokerName) }
 
 func parseInto[T any](into *T, text []byte, parse func(string) (T, error)) error {
@@ -89,7 +89,8 @@ func parseInto[T any](into *T, text []byte, parse func(string) (T, error)) error
 	return nil
 }
 
-// matches reports whether s is one byte of first followed by bytes of rest, at most limit bytes in all.
+// matches reports whether s has at most limit bytes, starts with a character from the set first, and continues with
+// characters from the set rest.
 func matches(s, first, rest string, limit int) bool {
 	if s == "" || len(s) > limit || !strings.Contains(first, s[:1]) {
 		return false

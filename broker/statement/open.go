@@ -31,7 +31,8 @@ func OpenAs[B Body](p Proof) (B, Opened, error) {
 	return o.Body.(B), o, nil
 }
 
-// OtherKindError refuses a payload that says it is of another kind. Nothing else about it has been checked.
+// OtherKindError is returned for a payload that claims a different kind than the expected one. Nothing else about the
+// payload has been checked.
 type OtherKindError struct{ Got, Want Kind }
 
 // Error names both kinds.
@@ -43,6 +44,7 @@ func openCached(p Proof, decode func([]byte) (Body, error)) (Opened, error) {
 	if err := p.checkSize(); err != nil {
 		return Opened{}, err
 	}
+
 	var err error
 	o, known := verified.get(p)
 	if !known {
@@ -69,6 +71,7 @@ func open(p Proof, decode func([]byte) (Body, error)) (Opened, error) {
 	if n := len(p.Signatures); n < required || n > required+optional {
 		return Opened{}, fmt.Errorf("%s: has %d signatures, expected %d", kind, n, required)
 	}
+
 	signedAs, signed, err := SignedBytes(b, p.Payload)
 	if err != nil {
 		return Opened{}, err
@@ -77,6 +80,7 @@ func open(p Proof, decode func([]byte) (Body, error)) (Opened, error) {
 	if err != nil {
 		return Opened{}, err
 	}
+
 	if b, ok := b.(signersChecker); ok {
 		if err := b.checkSigners(signers); err != nil {
 			return Opened{}, fmt.Errorf("%s: %w", kind, err)
@@ -91,6 +95,7 @@ func OpenPayload(kind Kind, p Proof) ([]Signer, error) {
 	if err := p.checkSize(); err != nil {
 		return nil, err
 	}
+
 	var signers []Signer
 	for i, blob := range p.Signatures {
 		s, err := verify(kind, p.Payload, blob)
@@ -111,6 +116,7 @@ func verify(kind Kind, payload, blob []byte) (Signer, error) {
 	if err != nil {
 		return Signer{}, err
 	}
+
 	byPasskey := sig.Signature.Format == PasskeyFormat
 	key, err := KeyOf(sig.PublicKey)
 	if err != nil && !byPasskey { // KeyOf refuses every passkey; verifyPasskey checks the key instead
@@ -125,6 +131,7 @@ func verify(kind Kind, payload, blob []byte) (Signer, error) {
 	if sig.HashAlgorithm != sshsig.HashSHA512 {
 		return Signer{}, fmt.Errorf("hash %s: expected sha512", sig.HashAlgorithm)
 	}
+
 	if byPasskey {
 		return verifyPasskey(kind, payload, sig)
 	}
@@ -135,6 +142,7 @@ func verify(kind Kind, payload, blob []byte) (Signer, error) {
 	if err != nil {
 		return Signer{}, err
 	}
+
 	verifications.Add(1)
 	err = sshsig.Verify(bytes.NewReader(payload), sig, sig.PublicKey, sshsig.HashSHA512, kind.Namespace())
 	if err != nil {

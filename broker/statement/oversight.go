@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// AlertID names an alert: a-4711.2 is the second one after event 4711 of the record.
+// AlertID identifies an alert. For example, a-4711.2 is the second alert after event 4711 of the audit log.
 type AlertID struct {
 	Event uint64
 	N     int // from 1
@@ -32,14 +32,14 @@ func (id AlertID) MarshalText() ([]byte, error) { return []byte(id.String()), ni
 // UnmarshalText is ParseAlertID.
 func (id *AlertID) UnmarshalText(b []byte) error { return parseInto(id, b, ParseAlertID) }
 
-// MaxListed is how many alerts or people one statement may name.
+// MaxListed is how many alerts or users one signed message may name.
 const MaxListed = 500
 
 // Acknowledgement says that the signer has looked at alerts.
 type Acknowledgement struct {
 	Head   `json:",embed"`
 	Alerts []AlertID `json:"alerts"`
-	Own    bool      `json:"own,omitzero"` // they are about the signer; without this, such alerts stay open
+	Own    bool      `json:"own,omitzero"` // must be set to close alerts about the signer
 	Reason string    `json:"reason"`
 }
 
@@ -52,7 +52,7 @@ func (a Acknowledgement) check() error {
 	return firstError(a.Head.check(KindAcknowledgement, byPerson), checkReason(a.Reason, true))
 }
 
-// Attestation is a reviewer's answer: whether people should stay eligible for a role.
+// Attestation is the answer to an eligibility review: whether the listed users should stay eligible for a role.
 type Attestation struct {
 	Head   `json:",embed"`
 	Role   RoleName `json:"role"`
@@ -68,7 +68,7 @@ func (a Attestation) check() error {
 		checkSorted("people", a.People, 1, MaxListed, ParsePerson), checkReason(a.Reason, true))
 }
 
-// NotifyTest asks the brokers for one message to each of their addresses.
+// NotifyTest asks the brokers to send a test message to each notification destination.
 type NotifyTest struct {
 	Head `json:",embed"`
 }

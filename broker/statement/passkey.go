@@ -84,7 +84,7 @@ func Challenge(kind Kind, payload []byte) []byte {
 	return append([]byte("SSHSIG"), fields...)
 }
 
-// Assertion is what follows r and s in a passkey's signature.
+// Assertion is the WebAuthn data that follows the ECDSA values r and s in a passkey's signature.
 type Assertion struct {
 	Flags      byte
 	Counter    uint32
@@ -114,12 +114,14 @@ func verifyPasskey(kind Kind, payload []byte, sig *sshsig.Signature) (Signer, er
 	if err != nil {
 		return Signer{}, err
 	}
+
 	if !slices.Contains(passkeyKinds, kind) {
 		return Signer{}, errNotByPasskey
 	}
 	if err := a.check(Challenge(kind, payload)); err != nil {
 		return Signer{}, err
 	}
+
 	// WebAuthn signs the authenticator data, followed by the hash of the client data, which contains the challenge.
 	partyHash := sha256.Sum256([]byte(key.RelyingParty()))
 	flagsAndCounter := binary.BigEndian.AppendUint32([]byte{a.Flags}, a.Counter)
@@ -130,6 +132,7 @@ func verifyPasskey(kind Kind, payload []byte, sig *sshsig.Signature) (Signer, er
 	if !ok || !ecdsa.Verify(public, signed[:], numbers.R, numbers.S) {
 		return Signer{}, errors.New("the passkey's signature does not verify")
 	}
+
 	return Signer{
 		Key:      key,
 		Presence: true, // a.check requires both flags
@@ -142,13 +145,14 @@ func verifyPasskey(kind Kind, payload []byte, sig *sshsig.Signature) (Signer, er
 func (a Assertion) check(challenge []byte) error {
 	encoded := base64.RawURLEncoding.EncodeToString(challenge)
 	wantPrefix := `{"type":"webauthn.get","challenge":"` + encoded + `","origin":"` + a.Origin + `"`
-	var rest struct { // browsers add members, and some leave these out
+	var rest struct { // browsers may add other members, or omit these
 		CrossOrigin bool   `json:"crossOrigin"`
 		TopOrigin   string `json:"topOrigin"`
 	}
 	origin := a.unescapedOrigin()
 	claimsExtensions := a.Flags&flagExtensions != 0
 	hasExtensions := len(a.Extensions) > 0
+
 	switch {
 	case a.Flags&flagPresence == 0 || a.Flags&flagVerification == 0:
 		return errors.New("the passkey did not verify its user by PIN, face or fingerprint")

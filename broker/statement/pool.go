@@ -13,5 +13,5 @@ func ParsePoolName(s string) (PoolName, error) {
 	return PoolName(s), nil
 }
 
-// UnmarshalText parses strictly, so that decoding is parsing.
+// UnmarshalText validates the name with ParsePoolName.
 func (n *PoolName) UnmarshalText(b []byte) error { return parseInto(n, b, ParsePoolName) }

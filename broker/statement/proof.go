@@ -25,11 +25,11 @@ type Proof struct {
 // Signer is a key that made a valid signature, with the flags of a security key (false for other keys).
 type Signer struct {
 	Key      Key
-	Presence bool // sk: flag 0x01, always required to verify
-	Verified bool // sk: flag 0x04 (PIN or biometric)
+	Presence bool // the security key was touched (flag 0x01), which verification requires
+	Verified bool // the security key checked a PIN or biometric (flag 0x04)
 
-	Origin string // of a passkey: the web origin at which it signed
-	Synced bool   // of a passkey: flag 0x08, its maker may copy it to other devices
+	Origin string // passkeys only: the web origin at which it signed
+	Synced bool   // passkeys only: it may be synced to other devices (flag 0x08)
 }
 
 // ByPasskey reports whether a passkey signed.
@@ -37,7 +37,7 @@ func (s Signer) ByPasskey() bool { return s.Origin != "" }
 
 // Opened is a well-formed message with valid signatures. Package broker decides whether those keys may sign it.
 type Opened struct {
-	Hash    Hash     // of the payload; it identifies the message
+	Hash    Hash     // hash of the payload, which identifies the message
 	Body    Body     // by value: Request, never *Request
 	Signers []Signer // in the order of Proof.Signatures, at least one, distinct keys
 }

@@ -16,13 +16,14 @@ func ParseRecordingID(s string) (RecordingID, error) {
 	return RecordingID(s), nil
 }
 
-// Anchor fixes the first pieces of a recording in the record. Each piece has the hash of the one before.
+// Anchor commits a recording's chunks so far to the audit log. One hash covers all of them, because each chunk contains
+// the hash of the previous one.
 type Anchor struct {
 	ID     RecordingID `json:"id"`
-	Pieces uint64      `json:"pieces"`          // how many the host has sealed; 0: none could be
-	Newest Hash        `json:"newest,omitzero"` // of the signed header of the last of them
+	Pieces uint64      `json:"pieces"`          // number of chunks encrypted so far; 0 if none could be
+	Newest Hash        `json:"newest,omitzero"` // hash of the newest chunk's signed header
 	Last   bool        `json:"last,omitzero"`   // the recording is over
-	Gaps   uint64      `json:"gaps,omitzero"`   // in how many places the host left something out; the report says why
+	Gaps   uint64      `json:"gaps,omitzero"`   // number of gaps in the recording; Report.Why explains them
 }
 
 func (r Report) checkAnchor() error {
@@ -42,5 +43,5 @@ func (r Report) checkAnchor() error {
 	return err
 }
 
-// maxPieces is more than ten pieces a second for a week.
+// maxPieces limits the chunks in a recording. It allows more than ten per second for a week.
 const maxPieces = 10_000_000

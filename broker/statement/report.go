@@ -10,28 +10,29 @@ const (
 	SessionOpened  ReportWhat = "opened"
 	SessionClosed  ReportWhat = "closed"
 	SessionRefused ReportWhat = "refused"
-	LogRefused     ReportWhat = "log-refused" // a broker showed a record that contradicts the one this host knows
+	LogRefused     ReportWhat = "log-refused" // a broker's audit log contradicts what this host saw earlier
 
 	GrantEnded   ReportWhat = "ended"   // the grant is over on this host, whether or not anything ran under it
 	CommandRan   ReportWhat = "ran"     // a command line from sudo's log
 	ResidueFound ReportWhat = "residue" // privileges that a grant left behind on the host
-	// why the host cannot enforce grants, or nothing; sent when it changes, and once a day
+	// HostReady lists any reasons why the host cannot enforce grants. It is sent when they change, and once a day.
 	HostReady ReportWhat = "readiness"
-	// privileges that exist without a grant; sent when they change, and once a day
+	// HostPrivileges lists privileges that exist without a grant. It is sent when they change, and once a day.
 	HostPrivileges   ReportWhat = "standing"
 	HostKeysChanged  ReportWhat = "host-keys" // the new ssh host keys, which replace those of the enrolment
 	CommandRequested ReportWhat = "asked"     // somebody on the host asks to run a command that no grant covers
 
-	HostEntered ReportWhat = "entered" // somebody entered without a grant, by break-glass or as root at the console
-	HostLeft    ReportWhat = "left"    // such an entry ended
+	HostEntered ReportWhat = "entered" // a break-glass login, or a root login at the console
+	HostLeft    ReportWhat = "left"    // the session that HostEntered reported has ended
 	HostDrilled ReportWhat = "drilled" // custodians tested break-glass; the items say what failed
 
-	SessionRecorded ReportWhat = "recorded" // how far a recording has come; from rules 6 on
+	SessionRecorded ReportWhat = "recorded" // the progress of a recording; from rules 6 on
 	ReportsBatched  ReportWhat = "batch"    // routine reports of one grant; from rules 6 on
-	ReportsSummed   ReportWhat = "summed"   // stands for reports past the host's daily budget; from rules 6 on
+	ReportsSummed   ReportWhat = "summed"   // summarises reports over the host's daily budget; from rules 6 on
 )
 
-// The Service of a refusal that concerns a grant as a whole: its holder's own account, or its Unix groups.
+// Values of Service in a refusal that concerns a whole grant rather than one login: a problem with the holder's
+// personal account, or with the grant's Unix groups.
 const (
 	ServiceAccounts = "accounts"
 	ServiceGroups   = "groups"
@@ -60,30 +61,31 @@ type Report struct {
 	Log      LogHead    `json:"log,omitzero"`   // the newest verified head of the audit log
 	Epoch    uint64     `json:"epoch,omitzero"` // the newest restore that the host knows; 0: none
 
-	// The following fields belong to single kinds of reports.
+	// Each of the following fields is used only by certain kinds of report, named in its comment.
 	Sessions  int    `json:"sessions,omitzero"`  // ended: how many sessions the host ended
 	Processes int    `json:"processes,omitzero"` // ended: how many processes it killed
 	Command   string `json:"command,omitzero"`   // ran: the command line, in one line
-	Mode      Mode   `json:"mode,omitzero"`      // readiness
-	Version   string `json:"version,omitzero"`   // readiness: of pim-hostd
-	// "kind: subject: detail", or see breakglass.go; the last item may count those left out
+	Mode      Mode   `json:"mode,omitzero"`      // readiness: whether the host enforces
+	Version   string `json:"version,omitzero"`   // readiness: the version of pim-hostd
+	// Items have the form "kind: subject: detail", except in break-glass reports (see breakglass.go). The last item may
+	// say how many were omitted.
 	Items    []string        `json:"items,omitempty"`
 	HostKeys []Key           `json:"host_keys,omitempty"` // host-keys: sorted, unique, 1–8
 	Asked    *CommandRequest `json:"asked,omitzero"`      // asked: the report also has the command and the reason
-	Anchor   *Anchor         `json:"anchor,omitzero"`     // recorded
+	Anchor   *Anchor         `json:"anchor,omitzero"`     // recorded: the count and hash of the chunks
 	Batch    []Routine       `json:"batch,omitempty"`     // batch: see Each
-	Sum      *Sum            `json:"sum,omitzero"`        // summed
+	Sum      *Sum            `json:"sum,omitzero"`        // summed: the totals of the omitted reports
 
 	// From rules 7 on. Read them through the methods in facts.go, which also understand older reports.
 	Order   Order    `json:"order,omitzero"`
-	Residue *Residue `json:"residue,omitzero"` // residue: what the items say
-	Skew    Seconds  `json:"skew,omitzero"`    // readiness: the seconds of the finding clock_skew
+	Residue *Residue `json:"residue,omitzero"` // residue: Items in structured form
+	Skew    Seconds  `json:"skew,omitzero"`    // readiness: the offset in the clock_skew finding
 	Extra   Extra    `json:"extra,omitzero"`
 }
 
 func (Report) kind() Kind { return KindReport }
 
-// clone returns nil for the reports that are rare.
+// clone returns a deep copy, or nil for rare kinds of report, which the verification cache decodes again instead.
 func (r Report) clone() Body {
 	if r.Items != nil || r.HostKeys != nil || r.Asked != nil || r.Sum != nil {
 		return nil

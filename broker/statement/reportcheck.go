@@ -27,6 +27,7 @@ func (r Report) checkWhat() error {
 	rest.Mode = ""
 	rest.Version = ""
 	rest.Items = nil
+
 	switch r.What {
 	case SessionOpened, SessionClosed, SessionRefused, LogRefused, HostKeysChanged, SessionRecorded, ReportsBatched,
 		ReportsSummed:
@@ -64,6 +65,7 @@ func (r Report) checkWhat() error {
 		return fmt.Errorf("what %.20q: expected opened, closed, refused, log-refused, ended, ran, residue, "+
 			"readiness, standing, asked, entered, left, drilled, recorded, batch or summed", r.What)
 	}
+
 	if rest.Sessions != r.Sessions || rest.Processes != r.Processes || rest.Command != r.Command ||
 		rest.Mode != r.Mode || rest.Version != r.Version || len(rest.Items) != len(r.Items) {
 		return fmt.Errorf("%s: has fields that belong to another kind of report", r.What)
@@ -110,6 +112,7 @@ func (r Report) checkContent() error {
 	); err != nil {
 		return err
 	}
+
 	switch {
 	case r.Sequence == 0:
 		return errors.New("sequence: must be at least 1")

@@ -16,14 +16,16 @@ type Request struct {
 	Reason   string     `json:"reason"` // 1–1000 bytes of UTF-8
 	Ticket   string     `json:"ticket,omitzero"`
 	At       Time       `json:"at,omitzero"` // scheduled start
-	Expires  Time       `json:"expires"`     // a request without an answer expires then
+	Expires  Time       `json:"expires"`     // when the request expires if it is still undecided
 	Keys     []Key      `json:"keys"`        // keys that certificates may be issued for: sorted, unique, at most 8
-	// g-<stem>: a grant of the same role, whose sessions continue under this one
+	// Extends is the ID of a grant of the same role, whose sessions continue under the new grant.
 	Extends string `json:"extends,omitzero"`
 	Code    string `json:"code,omitzero"` // a TOTP code or a recovery code; only brokers can check it
-	// from rules 6 on: every host that has all of these, also one that enrols during the window
+	// Labels selects every host that has all of these labels, including hosts that enrol during the window. It requires
+	// rules 6 or later.
 	Labels map[string]string `json:"labels,omitempty"`
-	// from rules 7 on: what an admin role makes the requester. Such a request has no hosts, labels or keys.
+	// Admin is set in a request for an admin role, and names the rights that it gives. Such a request has no hosts,
+	// labels or keys. It requires rules 7 or later.
 	Admin Admin `json:"admin,omitzero"`
 }
 
@@ -76,7 +78,7 @@ func (r Request) clone() Body {
 	return r
 }
 
-// checkCode accepts six digits, a recovery code (5+1+5 of a-z 2-7), or "" for none.
+// checkCode accepts a six-digit TOTP code, a recovery code such as abcde-fgh23, or "" for none.
 func checkCode(field, code string) error {
 	isTOTP := len(code) == 6 && only(code, digits)
 	if code == "" || isTOTP || RecoveryCode(code) {

@@ -5,9 +5,9 @@ import (
 	"fmt"
 )
 
-// AskCode confirms a request for a command that a host received without a key: eight of 0-9 a-z without i l o u, which
-// are 40 random bits. It is not a secret. Brokers show the request behind a code only to the person whose account
-// asked.
+// AskCode is the code with which a user confirms a command request that they made on a host without their key. It
+// encodes 40 random bits as eight characters from codeLetters. It is not a secret: brokers show the request only to the
+// user whose account made it.
 type AskCode string
 
 // AskCodeLife is how many seconds the code of `pim-ssh sudo` is valid.
@@ -23,7 +23,7 @@ type CommandRequest struct {
 }
 
 const (
-	codeLetters = "0123456789abcdefghjkmnpqrstvwxyz" // 32 that look different from each other
+	codeLetters = "0123456789abcdefghjkmnpqrstvwxyz" // 32 characters that are hard to confuse
 	codeLength  = 8
 )
 
@@ -48,13 +48,13 @@ func ParseAskCode(s string) (AskCode, error) {
 	return AskCode(s), nil
 }
 
-// Display returns the code with a dash, as people read it.
+// Display returns the code with a dash in the middle, for readability.
 func (c AskCode) Display() string {
 	half := len(c) / 2
 	return string(c[:half] + "-" + c[half:])
 }
 
-// UnmarshalText parses strictly, so that decoding is parsing.
+// UnmarshalText validates the code with ParseAskCode.
 func (c *AskCode) UnmarshalText(b []byte) error { return parseInto(c, b, ParseAskCode) }
 
 // checkCommandRequest checks the fields of an "asked" report, and that no other report has them.

@@ -10,17 +10,17 @@ import (
 type Residue struct {
 	Findings   []Finding `json:"findings"`
 	More       int       `json:"more,omitzero"`        // findings that did not fit into the report
-	Cleared    string    `json:"cleared,omitzero"`     // why the grant cannot have caused the findings; "": it may have
+	Cleared    string    `json:"cleared,omitzero"`     // if set, why this grant cannot have caused the findings
 	Beside     []string  `json:"beside,omitempty"`     // IDs of other grants that may have caused them
 	MoreBeside bool      `json:"more_beside,omitzero"` // Beside does not name all of them
 }
 
-// Finding is one change, or something that the host could not check. Later hosts may use other values for Change and
-// Kind; those count as the worst.
+// Finding is one change, or something that the host could not check. Newer hosts may use unknown values for Change and
+// Kind, which are ranked as the most severe.
 type Finding struct {
 	Change Change `json:"change,omitzero"`
-	Kind   string `json:"kind,omitzero"` // of what changed, such as "sudo rules"; see findingKinds
-	Text   string `json:"text"`          // the whole finding, for people
+	Kind   string `json:"kind,omitzero"` // what changed, such as "sudo rules"; see findingKinds
+	Text   string `json:"text"`          // the complete, human-readable finding
 }
 
 // Change says what happened to the subject of a finding.
@@ -37,8 +37,8 @@ const (
 
 const maxFindingWord = 32 // bytes of a Change or a Kind
 
-// changes and findingKinds are sorted, the worst first. For kinds, that is what gives root at once, then what opens a
-// login, then what root runs later.
+// changes and findingKinds are ordered from most to least severe. Kinds that give root immediately come first, then
+// those that allow a login, then code that root will run later.
 var (
 	changes      = []Change{ChangePlanted, ChangeChanged, ChangeRemoved, ChangeUnknown, ChangeLeftOut}
 	findingKinds = []string{"sudo rules", "uid 0", "keys", "setuid", "capability", "loader", "process", "group", "password",
@@ -48,8 +48,8 @@ var (
 
 func (f Finding) isUnchecked() bool { return f.Change == ChangeUnknown || f.Change == ChangeLeftOut }
 
-// rank is lower for a worse finding. One without a known kind counts as the worst, so that a long path which pushes the
-// kind out of an item hides nothing.
+// rank is lower for a more severe finding. An unknown kind ranks as the most severe, so that a finding cannot be hidden
+// by a path so long that the kind is truncated.
 func (f Finding) rank() int {
 	kind := max(0, slices.Index(findingKinds, f.Kind))
 	if f.isUnchecked() {

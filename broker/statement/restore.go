@@ -8,17 +8,17 @@ import (
 // maxEpoch is far above any real epoch.
 const maxEpoch = 1 << 20
 
-// Restore is an operator's statement that the deployment continues from a backup of its record. It begins an epoch:
-// brokers and hosts never again accept a grant or a request from before it.
+// Restore is an operator's statement that the deployment continues from a backup of its audit log. It begins a new
+// epoch: brokers and hosts never again accept a grant or a request from before it.
 type Restore struct {
 	Head  `json:",embed"`
 	Epoch uint64 `json:"epoch"` // 1 or more, and higher than every earlier epoch
-	Size  uint64 `json:"size"`  // of the restored record, in events
-	Root  Hash   `json:"root"`  // of the tree over them
+	Size  uint64 `json:"size"`  // number of events in the restored audit log
+	Root  Hash   `json:"root"`  // root of the Merkle tree of those events
 	Why   string `json:"why"`   // 1–1000 bytes of UTF-8
-	// Despite is the reason to accept a restored record that lacks or contradicts later events. Without it, hosts
-	// refuse a record that does not continue the one they know. Without Backup, a sentence at its end may
-	// say where the backup ends, so read both through the methods below.
+	// Despite is the operator's reason for accepting a restored audit log that lacks or contradicts later events.
+	// Without it, hosts refuse a log that does not extend the one they know. If Backup is not set, Despite may end with
+	// a sentence that says where the backup ends, so read both fields through the methods below.
 	Despite string `json:"despite,omitzero"`
 
 	// From rules 7 on.
@@ -32,7 +32,7 @@ type BackupEnd struct {
 	Epoch  uint64 `json:"epoch,omitzero"` // 0: before the first restore
 }
 
-// Lacks reports whether the backup ends before the first so many events of an epoch are complete.
+// Lacks reports whether the backup ends before the given epoch and event count.
 func (b BackupEnd) Lacks(epoch, events uint64) bool {
 	return epoch > b.Epoch || (epoch == b.Epoch && events > b.Events)
 }
@@ -40,8 +40,8 @@ func (b BackupEnd) Lacks(epoch, events uint64) bool {
 // HasFields reports whether the restore has a field that brokers accept only from rules 7.
 func (r Restore) HasFields() bool { return r.Backup != BackupEnd{} || r.Extra != "" }
 
-// losses returns where the backup ends, whether the restore says so, and whether the operator gave a reason to accept
-// more than that.
+// losses returns where the backup ends. said reports whether the restore includes that information, and hasReason
+// whether the operator also gave a reason to accept other losses.
 func (r Restore) losses() (end BackupEnd, said, hasReason bool) {
 	if r.Backup != (BackupEnd{}) {
 		return r.Backup, true, r.Despite != ""
@@ -61,14 +61,14 @@ func (r Restore) MayLackEvents() bool {
 	return said || hasReason
 }
 
-// Excuses reports whether the restored audit log may lack or contradict a checkpoint of an earlier epoch. The end of
-// the backup excuses only what came after it. An operator's own reason excuses everything.
+// Excuses reports whether the restored audit log may lack or contradict a checkpoint of an earlier epoch. It may if the
+// checkpoint is later than the end of the backup, or if the operator gave an explicit reason.
 func (r Restore) Excuses(epoch, size uint64) bool {
 	end, said, hasReason := r.losses()
 	return epoch < r.Epoch && (hasReason || (said && end.Lacks(epoch, size)))
 }
 
-// DespiteText returns, for people, the operator's reason and where the backup ends.
+// DespiteText returns the operator's reason and where the backup ends, for display.
 func (r Restore) DespiteText() string {
 	if r.Backup == (BackupEnd{}) {
 		return r.Despite
@@ -76,7 +76,7 @@ func (r Restore) DespiteText() string {
 	return r.Backup.Despite(r.Despite)
 }
 
-// RestoredHead returns the head of the restored record.
+// RestoredHead returns the head of the restored audit log.
 func (r Restore) RestoredHead() LogHead { return LogHead{Size: r.Size, Root: r.Root} }
 
 func (Restore) kind() Kind { return KindRestore }

@@ -10,9 +10,10 @@ import (
 // This file writes and parses those sentences, and nothing else does. They are in audit logs and on hosts' disks, and
 // every release parses them, so their text must not change. Add no sentence: a new fact belongs in Extra.
 
-// The Why of an end that is sent ahead of earlier reports, and of the second end that follows them.
+// Text in the Why of a GrantEnded report that is sent ahead of earlier reports, and of its repetition after those have
+// been sent.
 const (
-	WhyAhead    = "; earlier reports follow" // added to how the grant ended
+	WhyAhead    = "; earlier reports follow" // appended to the reason why the grant ended
 	WhyCaughtUp = "no earlier report waits any more"
 )
 
@@ -26,7 +27,7 @@ func parseOrder(why string) Order {
 	return ""
 }
 
-// withOrder returns the Why of an end that says its order.
+// withOrder encodes order into the Why of a GrantEnded report.
 func withOrder(why string, order Order) string {
 	switch {
 	case parseOrder(why) == order:
@@ -37,15 +38,15 @@ func withOrder(why string, order Order) string {
 	return strings.ToValidUTF8(why[:min(len(why), MaxReason-len(WhyAhead))], "") + WhyAhead
 }
 
-// The end of a restore's Despite. Hosts and auditors of 0.1.0 and 0.2.0 accept a shorter audit log only from a restore
-// that has a Despite.
+// The sentence at the end of Restore.Despite. Hosts and auditors of 0.1.0 and 0.2.0 accept a shorter audit log only if
+// Despite is set.
 const (
 	backupEndStart  = "the backup ends after "
 	backupEndFormat = backupEndStart + "%d events, in epoch %d; later events are lost"
 )
 
-// Despite returns the Despite of a restore from this backup, before rules 7. The operator's own reason comes first, and
-// may be empty.
+// Despite returns the value of Restore.Despite for this backup under rules older than 7: the operator's reason, if any,
+// followed by where the backup ends.
 func (b BackupEnd) Despite(reason string) string {
 	sentence := fmt.Sprintf(backupEndFormat, b.Events, b.Epoch)
 	switch both := reason + "; " + sentence; {
@@ -58,7 +59,7 @@ func (b BackupEnd) Despite(reason string) string {
 	}
 }
 
-// parseDespite also reports whether there is more than the sentence, which is then the operator's reason.
+// parseDespite extracts the end of the backup from Restore.Despite. Any other text counts as the operator's reason.
 func parseDespite(despite string) (end BackupEnd, said, hasReason bool) {
 	sentence := despite[max(0, strings.LastIndex(despite, backupEndStart)):]
 	if _, err := fmt.Sscanf(sentence, backupEndFormat, &end.Events, &end.Epoch); err != nil ||
@@ -84,7 +85,7 @@ func parseSkew(items []string) (skew Seconds, found bool) {
 	return skew, found
 }
 
-// The items of a report of changes left behind, other than its findings.
+// Text of the items in a ResidueFound report that are not findings.
 const (
 	clearedMark = "not by this grant: "
 	besideMark  = "beside: "
@@ -93,7 +94,7 @@ const (
 	moreFormat  = "and %d more"
 )
 
-// Items returns the lines of a report of these changes.
+// Items encodes r as the Items of a ResidueFound report.
 func (r Residue) Items() (items []string) {
 	if r.Cleared != "" {
 		items = append(items, clearedMark+r.Cleared)
@@ -168,6 +169,7 @@ func ParseFinding(line string) Finding {
 	case strings.HasPrefix(detail, "account, uid 0,"):
 		kind = "uid 0"
 	}
+
 	f := Finding{Text: line}
 	if hasChange && slices.Contains(changes, Change(change)) {
 		f.Change = Change(change)

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// Session lets Key sign reads (and nothing else) for the person until Until, at most 12 h after Created.
+// Session lets Key sign Read messages, and nothing else, on the user's behalf. It expires at Until, at most 12 h after
+// Created.
 type Session struct {
 	Head  `json:",embed"`
 	Key   Key  `json:"key"`
@@ -24,7 +25,8 @@ func (s Session) check() error {
 
 func (s Session) clone() Body { return s }
 
-// Read authenticates one GET request for at most 60 s. It covers method, path with query, and body.
+// Read authenticates one HTTP request for at most 60 s: a GET, or a PUT to a mailbox. It covers the method, the path
+// with query, and the body.
 type Read struct {
 	Head         `json:",embed"`
 	Method       string `json:"method"`
@@ -38,7 +40,7 @@ func (r Read) check() error {
 	if err := r.Head.check(KindRead, byEither); err != nil {
 		return err
 	}
-	if r.Method != "GET" && r.Method != "PUT" { // PUT only creates a mailbox, which decides nothing
+	if r.Method != "GET" && r.Method != "PUT" { // PUT only creates a mailbox, which gives no access
 		return fmt.Errorf("method %.20q: expected GET or PUT", r.Method)
 	}
 	if !strings.HasPrefix(r.PathAndQuery, "/") || len(r.PathAndQuery) > maxPath || !only(r.PathAndQuery, printable) {

@@ -21,7 +21,7 @@ func ParseIssuerName(s string) (IssuerName, error) {
 	return IssuerName(s), nil
 }
 
-// UnmarshalText parses strictly, so that decoding is parsing.
+// UnmarshalText validates the name with ParseIssuerName.
 func (n *IssuerName) UnmarshalText(b []byte) error { return parseInto(n, b, ParseIssuerName) }
 
 // SignIn is what the manual calls an SSO token: with it, an identity provider vouches for the key that signs a message.

@@ -35,6 +35,7 @@ func EscapeName(name, subject string) string {
 		}
 		allowed = ssoNameRest
 	}
+
 	if len(escaped) == 0 {
 		escaped = []byte("user")
 	} else if len(escaped) <= maxSSOName {
@@ -44,7 +45,7 @@ func EscapeName(name, subject string) string {
 	return fmt.Sprintf("%.83s~%x", escaped, sum[:8])
 }
 
-// LowerASCII leaves other letters alone: Unicode would turn the Kelvin sign into a k.
+// LowerASCII converts only ASCII letters to lower case. Unicode case mapping would turn the Kelvin sign into a k.
 func LowerASCII(s string) string {
 	return strings.Map(func(r rune) rune {
 		if 'A' <= r && r <= 'Z' {

@@ -39,7 +39,7 @@ const (
 // PolicyRef is the newest policy revision the signer had verified when signing.
 type PolicyRef struct {
 	Revision uint64 `json:"revision"` // ≥ 1
-	Hash     Hash   `json:"hash"`     // of that revision's payload
+	Hash     Hash   `json:"hash"`     // hash of that revision's payload
 }
 
 // Head is the header of every signed message except a policy. Exactly one of Person and Host is set. A user signs with

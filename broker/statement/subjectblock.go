@@ -5,16 +5,16 @@ import (
 	"strings"
 )
 
-// MaxSubject is the longest subject of an issuer in bytes.
+// MaxSubject is the maximum length of an SSO subject, in bytes.
 const MaxSubject = 256
 
-// SubjectBlock says that brokers refuse the sign-ins of one subject, or of a machine. With Lift it takes that back.
-// Hosts never read it: they get the ends of the grants.
+// SubjectBlock tells brokers to refuse the tokens of one SSO subject or workload identity. If Lift is set, it unblocks
+// them. Hosts never see this message, and only learn that the affected grants have ended.
 type SubjectBlock struct {
 	Head `json:",embed"`
-	// the machine; with a Subject only a name for people to read
+	// Of is the workload identity to block. If Subject is set, Of is only a display name.
 	Of      Person     `json:"of"`
-	Issuer  IssuerName `json:"issuer,omitzero"` // with Subject
+	Issuer  IssuerName `json:"issuer,omitzero"` // required if Subject is set
 	Subject string     `json:"subject,omitzero"`
 	Lift    bool       `json:"lift,omitzero"`
 	Why     string     `json:"why"` // 1–1000 bytes of UTF-8

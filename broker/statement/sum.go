@@ -14,18 +14,18 @@ const (
 	maxSummed         = 1_000_000_000
 )
 
-// Sum stands for reports of one grant that brokers did not take, because the host had spent its daily budget. The time
-// of the last is that of the report which has the sum.
+// Sum summarises the reports of one grant that brokers did not accept because the host had used up its daily budget.
+// The At of the enclosing report is the time of the last summarised report.
 type Sum struct {
-	Reports  int       `json:"reports"`            // of all kinds, so also the beginnings of sudo runs, and ends
-	Logins   int       `json:"logins,omitzero"`    // among them
-	Runs     int       `json:"runs,omitzero"`      // of sudo, among them
-	Accounts []Account `json:"accounts,omitempty"` // logged in or run as; sorted, the first 32
-	From     Time      `json:"from,omitzero"`      // of the first
+	Reports  int       `json:"reports"`            // total of all kinds, including session starts and ends
+	Logins   int       `json:"logins,omitzero"`    // how many of the reports are logins
+	Runs     int       `json:"runs,omitzero"`      // how many of the reports are sudo runs
+	Accounts []Account `json:"accounts,omitempty"` // the first 32 login or sudo target accounts, sorted
+	From     Time      `json:"from,omitzero"`      // time of the earliest report
 }
 
-// MayBeSummed reports whether a report is, or holds, one of a session or a sudo run. An anchor is routine too, but
-// nothing can stand for it.
+// MayBeSummed reports whether r, or any report in its batch, is about a session or a sudo run. SessionRecorded reports
+// are routine too, but a count cannot replace their hashes.
 func (r Report) MayBeSummed() bool {
 	for _, one := range r.Each() {
 		if one.What.IsRoutine() && one.What != SessionRecorded {

@@ -11,12 +11,13 @@ import (
 // tokenBatch gives the signature of a root its own namespace. No message has this kind.
 const tokenBatch = KindHostToken + "-batch"
 
-// BatchTokens sets the Batch of one or more complete tokens, so that a signature of one is a signature of all. A single
-// token stays as it is.
+// BatchTokens sets the Batch field of one or more otherwise complete tokens, so that a single signature covers all of
+// them. If there is only one token, it is left unchanged.
 func BatchTokens(tokens []HostToken) (root Hash, err error) {
 	if len(tokens) == 1 {
 		return tokens[0].leafHash()
 	}
+
 	half := len(tokens) / 2
 	left, err := BatchTokens(tokens[:half])
 	if err != nil {
@@ -26,6 +27,7 @@ func BatchTokens(tokens []HostToken) (root Hash, err error) {
 	if err != nil {
 		return Hash{}, err
 	}
+
 	for i := range tokens {
 		sibling := left
 		if i < half {
@@ -36,8 +38,8 @@ func BatchTokens(tokens []HostToken) (root Hash, err error) {
 	return nodeHash(left, right), nil
 }
 
-// SignedBytes returns what the signatures of a message are over, and the kind that names their namespace. That is the
-// message's own payload and kind, except for a token in a batch.
+// SignedBytes returns the bytes that a message's signatures cover, and the kind that determines their namespace. These
+// are the message's own payload and kind, except for a token in a batch, where the Merkle root is signed.
 func SignedBytes(b Body, payload []byte) (Kind, []byte, error) {
 	token, _ := b.(HostToken)
 	if len(token.Batch) == 0 {
@@ -50,15 +52,16 @@ func SignedBytes(b Body, payload []byte) (Kind, []byte, error) {
 	return tokenBatch, hash[:], err
 }
 
-// leafHash covers all received bytes but the path, because decodeAs accepts only the canonical encoding.
+// leafHash hashes the token without its Merkle path. Re-encoding reproduces the received bytes, because decodeAs
+// accepts only the canonical encoding.
 func (t HostToken) leafHash() (Hash, error) {
 	t.Batch = nil
 	payload, err := Encode(t)
 	return HashOf(payload), err
 }
 
-// nodeHash sorts the children, so that a path needs no directions. No payload begins with the byte 1, so a node cannot
-// pass for a leaf.
+// nodeHash hashes two children in sorted order, so that a path need not say left or right. No payload begins with the
+// byte 1, so an inner node cannot be mistaken for a leaf.
 func nodeHash(a, b Hash) Hash {
 	if bytes.Compare(a[:], b[:]) > 0 {
 		a, b = b, a

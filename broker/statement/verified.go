@@ -10,7 +10,7 @@ import (
 // it. A hit requires the same payload and the same signatures, so the cache never changes a result.
 type verifiedProofs struct {
 	mu           sync.Mutex             // guards the fields below
-	newer, older map[Hash]verifiedProof // by payload; when newer is full, it replaces older
+	newer, older map[Hash]verifiedProof // keyed by payload hash; when newer is full, it replaces older
 	batches      []rememberedBatch      // the newest last
 	size         int                    // see GrowCache
 }
@@ -24,14 +24,14 @@ type rememberedBatch struct {
 
 type verifiedProof struct {
 	signatures Hash
-	body       Body // nil: it is decoded again
+	body       Body // nil if the body is not cached and must be decoded again
 	signers    []Signer
 }
 
 const (
-	generationSize = 4096    // proofs
-	maxRemembered  = 2 << 10 // bytes of a payload whose body is kept
-	maxBatches     = 128     // larger ones whose bodies are kept too
+	generationSize = 4096    // proofs in each of the two maps
+	maxRemembered  = 2 << 10 // largest payload, in bytes, whose decoded body is cached
+	maxBatches     = 128     // number of larger report batches whose bodies are also cached
 )
 
 var (
@@ -42,7 +42,7 @@ var (
 // Verifications returns how many signatures this process has verified.
 func Verifications() uint64 { return verifications.Load() }
 
-// GrowCache makes this process remember at least so many verified proofs.
+// GrowCache makes the cache hold at least the given number of verified proofs.
 func GrowCache(proofs int) {
 	verified.mu.Lock()
 	defer verified.mu.Unlock()
@@ -71,6 +71,7 @@ func (v *verifiedProofs) get(p Proof) (Opened, bool) {
 		}
 	}
 	v.mu.Unlock()
+
 	if !found || known.signatures != hashOfSignatures(p) {
 		return Opened{}, false
 	}
@@ -78,9 +79,10 @@ func (v *verifiedProofs) get(p Proof) (Opened, bool) {
 }
 
 func (v *verifiedProofs) put(o Opened, p Proof) {
-	if o.Body.Header().Kind == KindRead { // each read is sent only once
+	if o.Body.Header().Kind == KindRead { // a Read message is used only once
 		return
 	}
+
 	known := verifiedProof{signatures: hashOfSignatures(p), signers: slices.Clone(o.Signers)}
 	var batch Body
 	if len(p.Payload) <= maxRemembered {
@@ -88,6 +90,7 @@ func (v *verifiedProofs) put(o Opened, p Proof) {
 	} else if b, ok := o.Body.(batcher); ok && b.isBatch() {
 		batch = copyOf(o.Body)
 	}
+
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if batch != nil {
@@ -118,7 +121,8 @@ func copyOf(b Body) Body {
 	return nil
 }
 
-// Remembered returns the body of a proof that Open has verified lately, or nil. It saves decoding it again.
+// Remembered returns the cached body of a recently verified proof, or nil. Callers use it to avoid decoding the payload
+// again.
 func Remembered(p Proof) Body {
 	known, _ := verified.get(p)
 	return known.Body

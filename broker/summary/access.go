@@ -12,29 +12,30 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// ByGrant is the kind of an Access that is no entry.
+// ByGrant is the Kind of an Access that is a grant rather than a break-glass session.
 const ByGrant = "grant"
 
-// The states of an entry. A grant's is a broker.Phase.
+// The values of Access.State for a break-glass session. For a grant, State is a broker.Phase.
 const (
 	EntryOpen = "open" // the host has reported no end
 	EntryLeft = "left"
 )
 
-// Access is one grant, or one entry without a grant, with what hosts reported of it. Its JSON is a released format.
+// Access is one grant or break-glass session, with the activity that hosts reported for it. Its JSON is a released
+// format.
 type Access struct {
 	ID         string               `json:"id"`   // g-… or e-N@HOST
 	Kind       string               `json:"kind"` // ByGrant, or an EntryKind
 	Person     statement.Person     `json:"person"`
 	Custodians []statement.Person   `json:"custodians,omitempty"` // Person is the first
-	SignIn     *SignIn              `json:"sign_in,omitzero"`     // of the request
+	SignIn     *SignIn              `json:"sign_in,omitzero"`     // the requester's SSO identity
 	Role       statement.RoleName   `json:"role"`
 	Hosts      []statement.HostName `json:"hosts"`
 	Labels     map[string]string    `json:"labels,omitempty"`
-	Accounts   []statement.Account  `json:"accounts"` // for logins
-	SudoAs     []statement.Account  `json:"sudo_as"`  // as which sudo may run some commands or all
+	Accounts   []statement.Account  `json:"accounts"` // accounts that may be logged in to
+	SudoAs     []statement.Account  `json:"sudo_as"`  // accounts as which sudo may run commands
 	From       statement.Time       `json:"from"`
-	Until      statement.Time       `json:"until,omitzero"` // as granted; an entry has none
+	Until      statement.Time       `json:"until,omitzero"` // the granted end; zero for a break-glass session
 	Reason     string               `json:"reason"`
 	Ticket     string               `json:"ticket"`
 	Approvers  []statement.Person   `json:"approvers"`
@@ -50,24 +51,25 @@ type Access struct {
 	Logins     int       `json:"logins"`
 	SudoRuns   int       `json:"sudo_runs"`
 	Refusals   int       `json:"refusals"`
-	Recordings int       `json:"recordings"`            // that have a piece
+	Recordings int       `json:"recordings"`            // recordings with at least one chunk
 	Incomplete int       `json:"incomplete_recordings"` // see recorded.count
 	Commands   []Command `json:"commands"`
-	Residue    []string  `json:"residue"`           // one line for each report, but for those in which the host clears the grant
+	Residue    []string  `json:"residue"`           // changes left behind: one line per report, unless the host ruled out this grant
 	Unchecked  int       `json:"residue_unchecked"` // reports in which the host only says what it could not check
 
-	// Past a host's daily budget. Logins and SudoRuns include what was summed up, and Commands lacks it.
+	// These count the reports that hosts only summarised, after using up their daily budget. Logins and SudoRuns
+	// include that activity, but Commands does not.
 	SummedReports int `json:"summed_reports,omitzero"`
 	SummedRuns    int `json:"summed_runs,omitzero"`
 
-	Events []uint64 `json:"events"` // the indexes of all that it follows from
+	Events []uint64 `json:"events"` // indexes of the audit log events that this was built from
 
 	requested uint64         // the revision that the request names
-	firstUsed statement.Time // by the clocks of hosts; zero without a session
-	lastUsed  statement.Time // by the clocks of hosts, which may learn late of an end
-	lastStart statement.Time // the same for the start of a session or command
+	firstUsed statement.Time // first session or command, by the host's clock; zero if there was none
+	lastUsed  statement.Time // last activity, by the host's clock; may be after a revocation
+	lastStart statement.Time // last start of a session or command, by the host's clock
 	recorded  recorded
-	entered   statement.Hash // of the report that begins an entry
+	entered   statement.Hash // hash of the report that started a break-glass session
 
 	refused map[statement.HostName]statement.Time // when each agent last refused sudo; see addRefusal
 }
@@ -76,11 +78,12 @@ type Access struct {
 type Command struct {
 	At      statement.Time     `json:"at"` // by the host's clock
 	Host    statement.HostName `json:"host"`
-	Account statement.Account  `json:"account"` // that it ran as
+	Account statement.Account  `json:"account"` // the account that the command ran as
 	Line    string             `json:"command"`
 }
 
-// People returns the holder, or the custodians. Nobody knows who was at a console.
+// People returns the grant's holder, or the custodians of a break-glass session. It is empty for a console login, whose
+// user is unknown.
 func (a *Access) People() []statement.Person {
 	return Event{Person: a.Person, Custodians: a.Custodians}.About()
 }
@@ -88,7 +91,7 @@ func (a *Access) People() []statement.Person {
 // Scope returns the hosts, or the labels.
 func (a *Access) Scope() []string { return Scope(a.Hosts, a.Labels) }
 
-// Where is Scope for people to read. It is never empty.
+// Where is like Scope, but for display, and is never empty.
 func (a *Access) Where() []string { return Where(a.Hosts, a.Labels) }
 
 // CommandLines returns each command once, in the order in which they were reported.
@@ -104,8 +107,9 @@ func (a *Access) CommandLines() []string {
 	return lines
 }
 
-// Ran returns the first commands in one line. Several are numbered: a sign between them would read as a shell's, and
-// text.CommandLine quotes a word that has a bracket.
+// Ran returns the first few commands on one line. Multiple commands are numbered "(1)", "(2)" and so on, because a
+// separator would look like shell syntax. The numbers are unambiguous, since text.CommandLine quotes any word with a
+// parenthesis.
 func (a *Access) Ran() string {
 	lines := a.CommandLines()
 	if len(lines) > 1 {
@@ -116,7 +120,7 @@ func (a *Access) Ran() string {
 	return Some(lines, " ")
 }
 
-// Done counts what hosts reported, in words.
+// Done summarises the reported activity, as in "2 logins, 1 sudo run".
 func (a *Access) Done() string {
 	var parts []string
 	add := func(n int, one, many string) {
@@ -124,13 +128,14 @@ func (a *Access) Done() string {
 			parts = append(parts, count(n, one, many))
 		}
 	}
+
 	add(a.Logins, "login", "logins")
 	add(a.SudoRuns, "sudo run", "sudo runs")
-	if a.SummedReports > 0 { // a host's last sum comes minutes later
+	if a.SummedReports > 0 { // "possibly", because a host's final totals arrive minutes later
 		parts = append(parts, "possibly more: "+count(a.SummedReports, "report", "reports")+" with "+
 			count(a.SummedRuns, "sudo run", "sudo runs")+" were only counted, not itemised")
 	}
-	if a.State == string(broker.PhaseRevoked) && a.lastStart > a.EndedAt { // a disconnected host learns of it late
+	if a.State == string(broker.PhaseRevoked) && a.lastStart > a.EndedAt { // an offline host learns of a revocation late
 		parts = append(parts, "still used "+a.lastStart.Std().Sub(a.EndedAt.Std()).String()+" after the revocation (by the host's clock)")
 	}
 	add(a.Refusals, "refusal", "refusals")
@@ -144,7 +149,7 @@ func (a *Access) Done() string {
 	return cmp.Or(strings.Join(parts, ", "), "nothing reported")
 }
 
-// Ending says how it ended, by whom, when and why.
+// Ending describes how the access ended, by whom, when and why.
 func (a *Access) Ending() string {
 	text := a.State
 	if a.State == EntryOpen {
@@ -165,7 +170,7 @@ func (a *Access) Ending() string {
 	return text
 }
 
-// Accesses sums up rows by grant and entry.
+// Accesses aggregates rows into one Access for each grant or break-glass session.
 type Accesses struct {
 	NoCommands bool // leave Access.Commands empty
 
@@ -174,7 +179,7 @@ type Accesses struct {
 	byID map[string]*Access // by Event.Thread
 }
 
-// NewAccesses returns an empty sum. With a host in the question, it counts the reports of that host alone.
+// NewAccesses returns an empty Accesses. If q names a host, only that host's reports are counted.
 func NewAccesses(q Question) *Accesses { return &Accesses{q: q, byID: map[string]*Access{}} }
 
 // Add adds the next event, with the row that a Follower gave it.
@@ -182,17 +187,19 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 	id := cmp.Or(string(row.Request), row.Entry)
 	begins := row.BeginsThread()
 	entered := statement.Hash{}
-	if reported, is := ev.(*event.HostReported); is && begins { // a report that was logged twice begins one session
+	if reported, is := ev.(*event.HostReported); is && begins { // a duplicate report must not start a second session
 		entered = reported.Proof.Hash()
 		begins = s.byID[id] == nil || s.byID[id].entered != entered
 	}
+
 	if begins && s.q.HasThread(id) && s.q.hasRoleAndOneOf(row.Role, row.About()) {
 		s.byID[id] = &Access{ID: id, Person: row.Person, Custodians: row.Custodians, SignIn: row.SignIn, Role: row.Role,
 			Hosts: row.Hosts, Reason: row.Why, Ticket: row.Ticket, entered: entered, requested: row.requested}
 		s.all = append(s.all, s.byID[id])
 	} else if begins {
-		delete(s.byID, id) // a host that was installed anew numbers its entries from 1 again
+		delete(s.byID, id) // a reinstalled host reuses break-glass session IDs
 	}
+
 	a := s.byID[id]
 	if a == nil || (row.report != nil && s.q.Host != "" && row.Hosts[0] != s.q.Host) {
 		return
@@ -253,6 +260,7 @@ func (a *Access) addReport(row Event, r statement.Report) {
 		a.firstUsed = min(cmp.Or(a.firstUsed, row.Happened), row.Happened)
 		a.lastStart = max(a.lastStart, row.Happened)
 	}
+
 	switch r.What {
 	case statement.SessionOpened:
 		a.lastUsed = max(a.lastUsed, row.Happened)
@@ -322,7 +330,8 @@ func (a *Access) addRefusal(host statement.HostName, r statement.Report) {
 	}
 }
 
-// Answer returns the grants and entries that fit the question, by their beginning. f has read the same events.
+// Answer returns the grants and break-glass sessions that match the question, sorted by start time. f must have read
+// the same events.
 func (s *Accesses) Answer(f *Follower, now statement.Time) []*Access {
 	var found []*Access
 	for _, a := range s.all {
@@ -330,6 +339,7 @@ func (s *Accesses) Answer(f *Follower, now statement.Time) []*Access {
 		if a.Kind == "" || !s.q.Overlaps(first, last) || !s.isOnHost(f, a) {
 			continue
 		}
+
 		if a.State == "" {
 			a.State = string(broker.Grant{From: a.From, Until: a.Until}.Phase(now))
 			if now >= a.Until {
@@ -339,6 +349,7 @@ func (s *Accesses) Answer(f *Follower, now statement.Time) []*Access {
 		a.Recordings, a.Incomplete = a.recorded.count(a.EndedAt != 0)
 		found = append(found, a)
 	}
+
 	slices.SortStableFunc(found, func(a, b *Access) int { return cmp.Compare(a.From, b.From) })
 	return found
 }
@@ -354,7 +365,8 @@ func (s *Accesses) EndedEarly(f *Follower) (found []*Access) {
 	return found
 }
 
-// span returns the first and the last second of the access. One that ended before it began has the second of its end.
+// span returns the first and last second of the access. For a grant that ended before it began, both are the time at
+// which it ended.
 func (a *Access) span() (first, last statement.Time) {
 	end := cmp.Or(a.EndedAt, a.Until, math.MaxInt64)
 	first = min(a.From, end, cmp.Or(a.firstUsed, end))
@@ -365,13 +377,15 @@ func (s *Accesses) isOnHost(f *Follower, a *Access) bool {
 	if s.q.Host == "" || len(a.Hosts) > 0 {
 		return s.q.Host == "" || slices.Contains(a.Hosts, s.q.Host)
 	}
+
 	first, last := a.span()
-	if a.EndedAt < a.Until { // an early end comes within its second, after whatever else happened in that second
+	if a.EndedAt < a.Until { // a grant that ended early was still valid for part of that second
 		last = max(last, a.EndedAt)
 	}
 	if s.q.Until != 0 {
 		last = min(last, s.q.Until-1)
 	}
+
 	wasUsed := a.lastUsed != 0 && a.lastUsed < cmp.Or(s.q.Until, math.MaxInt64)
 	selects := f.Selector(a, first, last)
 	return wasUsed || selects(s.q.Host)

@@ -6,13 +6,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Each yields the rows that people and receivers get of an event: one for each report in a batch, as if the host had
-// sent it alone, with the id INDEX.PLACE. Any other row yields itself.
+// Each yields the rows to display or export for an event. A batch yields one row per report, as if the host had sent it
+// separately, with the ID INDEX.PLACE. Any other row yields itself.
 func (e Event) Each(yield func(Event) bool) {
 	if !e.isBatch() {
 		yield(e)
 		return
 	}
+
 	for place, report := range e.report.Each() {
 		row := e
 		if place > 1 {
@@ -39,7 +40,7 @@ func (e Event) Count() int {
 	return 1
 }
 
-// Place returns which report of a batch the row is, from 1 on; 0 for any other row.
+// Place returns the row's 1-based position in its batch, or 0 if it is not part of a batch.
 func (e Event) Place() int { return e.place }
 
 // Span returns the earliest and the latest When of the rows that Each yields.

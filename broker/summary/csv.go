@@ -17,10 +17,11 @@ func CSVHeader() []string {
 
 const formulaSigns = `=+@＝＋－＠-`
 
-// formula matches where a spreadsheet may begin a formula. Many split a line at semicolons, whatever the quotes say.
+// formula matches the places where a spreadsheet may see the start of a formula. Many spreadsheets split a line at
+// semicolons, even inside quotes.
 var formula = regexp.MustCompile(`(^|[;\t\r\n])([\s\p{Z}"]*[` + formulaSigns + `])`)
 
-// CSV returns the row's cells. An apostrophe stands before what a spreadsheet would compute.
+// CSV returns the row's cells. Text that a spreadsheet would evaluate as a formula is prefixed with an apostrophe.
 func (e Event) CSV() []string {
 	duration := ""
 	if e.Duration != 0 {
@@ -48,8 +49,8 @@ func AccessCSVHeader() []string {
 		"recordings", "incomplete_recordings", "commands", "residue", "residue_unchecked", "summed_reports", "summed_runs"}
 }
 
-// CSV returns the cells of a grant or entry, as Event.CSV does. A cell has at most the first commands and items of
-// residue, because spreadsheets take no more than 32 767 characters.
+// CSV returns the cells for a grant or break-glass session, escaped as in Event.CSV. It lists only the first few
+// commands and changes left behind, because spreadsheets limit a cell to 32 767 characters.
 func (a *Access) CSV() []string {
 	at := func(t statement.Time) string {
 		if t == 0 {
@@ -57,6 +58,7 @@ func (a *Access) CSV() []string {
 		}
 		return t.String()
 	}
+
 	n := strconv.Itoa
 	cells := []string{a.ID, a.Kind, Join(a.People(), " "), string(a.Role), Join(a.Scope(), " "), Join(a.Accounts, " "),
 		Join(a.SudoAs, " "), at(a.From), at(a.Until), a.Reason, a.Ticket, Join(a.Approvers, " "), a.State, at(a.EndedAt), string(a.EndedBy),

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// SumText says what a report of the kind summed stands for.
+// SumText describes the activity that a ReportsSummed report summarises.
 func SumText(r statement.Report) string {
 	sum := cmp.Or(r.Sum, &statement.Sum{})
 	as := ""

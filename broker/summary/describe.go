@@ -264,7 +264,7 @@ func reportText(r statement.Report) string {
 	case statement.HostKeysChanged:
 		return "now presents " + KeysText(r.HostKeys)
 	case statement.CommandRequested:
-		if r.Asked == nil { // only in a forged record
+		if r.Asked == nil { // possible only in a forged audit log
 			return "requested: sudo " + r.Command
 		}
 		return fmt.Sprintf("requested %s: sudo -u %s %s", r.Asked.Role, r.Asked.As, r.Command)
@@ -281,7 +281,7 @@ func reportText(r statement.Report) string {
 	}
 }
 
-// anchorText says how far a recording has come.
+// anchorText describes the progress of a recording from a SessionRecorded report.
 func anchorText(r statement.Report) string {
 	if r.Anchor == nil || r.Anchor.Pieces == 0 {
 		return fmt.Sprintf("session %s is not recorded: %s", r.Session, cmp.Or(r.Why, "the host gave no reason"))
@@ -314,23 +314,23 @@ func residueText(r statement.Residue) string {
 	return "found changes left behind: " + items
 }
 
-// The kinds of entry.
+// The kinds of access without a grant.
 const (
 	ByBreakglass = "break-glass"
 	ByConsole    = "console"
-	ByGap        = "gap" // the host's own files of entries are not whole
+	ByGap        = "gap" // the host's files of break-glass sessions are incomplete
 )
 
-// EntryID is the id of an entry: e-N@HOST.
+// EntryID returns the ID of a break-glass session: e-N@HOST.
 func EntryID(session string, host statement.HostName) string { return session + "@" + string(host) }
 
-// IsEntry reports whether an id is that of an entry or a drill, and not of a request or grant.
+// IsEntry reports whether an ID belongs to a break-glass session or a drill, rather than a request or grant.
 func IsEntry(id string) bool { return strings.HasPrefix(id, "e-") || strings.HasPrefix(id, "d-") }
 
 // DrillID is the id of a drill: d- and the index of its first announcement.
 func DrillID(first uint64) string { return fmt.Sprint("d-", first) }
 
-// EntryKind names the way in: break-glass, console, or gap where the host does not know.
+// EntryKind returns how a host was entered: ByBreakglass, ByConsole, or ByGap if the host does not know.
 func EntryKind(r statement.Report) string {
 	switch r.Service {
 	case "sshd":
@@ -353,7 +353,7 @@ func KeysText(keys []statement.Key) string {
 	return "the SSH host keys " + strings.Join(all, ", ")
 }
 
-// ownNote marks a review or an acknowledgement that no second person has given.
+// ownNote returns the suffix for a review or acknowledgement that a user gave for their own activity.
 func ownNote(isOwn bool) string {
 	if isOwn {
 		return " (their own)"

@@ -7,26 +7,26 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// EarlierPeriod is how far back an approver sees.
+// EarlierPeriod is how far back a user's earlier grants and requests are shown.
 const EarlierPeriod = 90 * statement.Day
 
-// Earlier is the last grants that the person of a request had under its role.
+// Earlier lists a requester's latest grants for the same role, for an approver to see.
 type Earlier struct {
 	Grants     []EarlierGrant                         `json:"grants"` // the newest first
-	More       bool                                   `json:"more"`   // the period has others, or may have
+	More       bool                                   `json:"more"`   // the period may contain more grants
 	Enrolments map[statement.HostName]statement.Proof `json:"enrolments"`
 }
 
-// EarlierGrant is what brokers say of a grant, with the statements that prove a part of it.
+// EarlierGrant is the brokers' unverified summary of a grant, with the signed messages that prove part of it.
 type EarlierGrant struct {
 	Outline `json:",embed"`
 	Dossier broker.Dossier    `json:"dossier"`
-	Reports []statement.Proof `json:"reports"` // that hold the last sudo commands, refusals and reports of residue
+	Reports []statement.Proof `json:"reports"` // the latest sudo commands, refusals and changes left behind
 
-	notable [][]statement.ReportWhat // in each of Reports
+	notable [][]statement.ReportWhat // for each element of Reports, the kinds of its notable reports
 }
 
-// Outline is an Access in short. The fields of the same name mean the same.
+// Outline is a shortened Access. See Access for the meaning of its fields.
 type Outline struct {
 	ID        broker.GrantID     `json:"id"`
 	Where     []string           `json:"where"` // hosts, or labels
@@ -50,13 +50,14 @@ type Outline struct {
 	SummedRuns    int `json:"summed_runs,omitzero"`
 }
 
-// EarlierOfKind is how many sudo commands of one grant an approver sees; so many refusals, and reports of residue.
+// EarlierOfKind is how many items of each kind an approver sees per grant: sudo commands, refusals, and reports of
+// changes left behind.
 const EarlierOfKind = 5
 
-// Keep adds a report that has a sudo command, a refusal or residue. It keeps those that hold the last EarlierOfKind of
-// each kind.
+// Keep adds a report if it has a sudo command, a refusal or changes left behind. It then drops older reports that are
+// not needed for the last EarlierOfKind items of that kind.
 func (g *EarlierGrant) Keep(proof statement.Proof, report statement.Report) {
-	var kinds []statement.ReportWhat // all the same: a batch has no refusals and no residue
+	var kinds []statement.ReportWhat // all equal, because sudo commands are the only notable kind in a batch
 	for _, r := range report.Each() {
 		if NotableText(r) != "" {
 			kinds = append(kinds, r.What)
@@ -65,6 +66,7 @@ func (g *EarlierGrant) Keep(proof statement.Proof, report statement.Report) {
 	if len(kinds) == 0 {
 		return
 	}
+
 	g.Reports = append(g.Reports, proof)
 	g.notable = append(g.notable, kinds)
 	for i, later := len(g.notable)-1, 0; i >= 0; i-- {
@@ -79,7 +81,8 @@ func (g *EarlierGrant) Keep(proof statement.Proof, report statement.Report) {
 	}
 }
 
-// NotableText returns a report's sudo command, cause of a refusal, or residue; "" for any other report.
+// NotableText returns a report's sudo command, reason for a refusal, or changes left behind. It returns "" for other
+// reports.
 func NotableText(r statement.Report) string {
 	switch r.What {
 	case statement.CommandRan:
@@ -94,7 +97,7 @@ func NotableText(r statement.Report) string {
 	return ""
 }
 
-// SumUp fills in the outline, and the dossier's end.
+// SumUp sets g.Outline from a, and also g.Dossier.Ended if the grant ended early.
 func (g *EarlierGrant) SumUp(a *Access) {
 	g.Outline = Outline{ID: broker.GrantID(a.ID), Where: a.Where(), From: a.From, Until: a.Until, Reason: a.Reason,
 		Ticket: a.Ticket, Approvers: a.Approvers, State: broker.Phase(a.State), EndedAt: a.EndedAt, EndedBy: a.EndedBy,

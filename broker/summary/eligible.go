@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// EligibleByProvider returns the directory groups and machines that are eligible for a role now or later, sorted.
-// Document.EligiblePeople leaves them out.
+// EligibleByProvider returns the directory groups and workload identities that are eligible for a role now or later,
+// sorted. Document.EligiblePeople leaves them out.
 func EligibleByProvider(doc *policy.Document, name statement.RoleName, now statement.Time) []policy.Name {
 	role := doc.Roles[name]
 	names := slices.Clone(role.Eligible)
@@ -31,7 +31,8 @@ func EligibleGroups(doc *policy.Document, name statement.RoleName, user statemen
 	})
 }
 
-// NotReviewed names what a review of a role's eligibility leaves out, and where to review it; "" for nothing.
+// NotReviewed returns a note that lists the groups and workload identities that a role's eligibility review does not
+// cover, and where to review them. It returns "" if there are none.
 func NotReviewed(doc *policy.Document, name statement.RoleName, now statement.Time) string {
 	all := EligibleByProvider(doc, name, now)
 	var parts []string

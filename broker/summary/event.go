@@ -15,10 +15,10 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// KindAlert is the kind of a row that is an alert, not an event of the record.
+// KindAlert is the kind of a row that is an alert rather than an audit log event.
 const KindAlert broker.EventKind = "Alert"
 
-// Event is one row. Its JSON is a released format.
+// Event is the flat summary, or "row", of one audit log event or alert. Its JSON is a released format.
 type Event struct {
 	ID       string               `json:"id"` // the index, INDEX.PLACE in a batch, or an alert's id
 	Index    uint64               `json:"index"`
@@ -26,37 +26,37 @@ type Event struct {
 	Kind     broker.EventKind     `json:"kind"`
 	Detail   string               `json:"detail,omitzero"` // a report's kind, a verdict, or an alert's rule
 	Severity policy.Severity      `json:"severity"`
-	Actor    string               `json:"actor,omitzero"`  // the person or host that acted
-	Person   statement.Person     `json:"person,omitzero"` // whom it is about
+	Actor    string               `json:"actor,omitzero"`  // the user or host that acted
+	Person   statement.Person     `json:"person,omitzero"` // the user whom the event is about
 	Role     statement.RoleName   `json:"role,omitzero"`
 	Hosts    []statement.HostName `json:"hosts,omitempty"`
-	Labels   map[string]string    `json:"labels,omitempty"` // of a request by label
+	Labels   map[string]string    `json:"labels,omitempty"` // set for a request by label
 	Request  broker.RequestID     `json:"request,omitzero"`
 	Duration statement.Seconds    `json:"duration,omitzero"`
 	Ticket   string               `json:"ticket,omitzero"`
-	Source   string               `json:"source,omitzero"` // an IP address, by the leader's word
+	Source   string               `json:"source,omitzero"` // the sender's IP address, as seen by the leader
 	What     string               `json:"what"`
 	Why      string               `json:"why,omitzero"`
-	Next     string               `json:"next,omitzero"`    // the command to type
-	SignIn   *SignIn              `json:"sign_in,omitzero"` // of Actor; see WithSignIn
+	Next     string               `json:"next,omitzero"`    // a suggested next command
+	SignIn   *SignIn              `json:"sign_in,omitzero"` // the SSO identity of Actor; see WithSignIn
 
 	Happened   statement.Time     `json:"happened,omitzero"`    // see When
-	Custodians []statement.Person `json:"custodians,omitempty"` // of a break-glass entry; Person is the first
-	Entry      string             `json:"entry,omitzero"`       // e-N@HOST: by break-glass or at the console
-	Account    statement.Account  `json:"account,omitzero"`     // of a report
-	Command    string             `json:"command,omitzero"`     // of a report
-	Passkey    string             `json:"passkey,omitzero"`     // its fingerprint, if a passkey of Actor signed
-	Drill      bool               `json:"-"`                    // of an alert: it is for an announced drill
+	Custodians []statement.Person `json:"custodians,omitempty"` // for a break-glass session; Person is the first
+	Entry      string             `json:"entry,omitzero"`       // ID of a break-glass or console session: e-N@HOST
+	Account    statement.Account  `json:"account,omitzero"`     // host reports only
+	Command    string             `json:"command,omitzero"`     // host reports only
+	Passkey    string             `json:"passkey,omitzero"`     // fingerprint of Actor's passkey, if one signed
+	Drill      bool               `json:"-"`                    // the alert is about an announced drill
 
 	requested uint64 // the revision that the request names
 	asker     *policy.SignIn
 	report    *statement.Report // nil unless a host reported
-	missed    uint64            // reports before it
+	missed    uint64            // how many of the host's reports before this one never arrived
 	place     int
 }
 
-// Of returns the row of an event. WithRequest adds what only the request's own event has. That of a batch stands for
-// all reports in it: see Each.
+// Of returns the row for an event. Use WithRequest to add the details of the event's request. A batch of reports
+// becomes a single row, which Each expands.
 func Of(ev event.Event) Event {
 	head := ev.Head()
 	row := Event{ID: strconv.FormatUint(head.Index, 10), Index: head.Index, At: head.At, Kind: head.Kind,
@@ -66,6 +66,7 @@ func Of(ev event.Event) Event {
 		row.addReport(reported)
 		return row
 	}
+
 	row.What = describe(ev, &row)
 	if proof, signed := event.ProofOf(ev); signed {
 		if signer := event.PasskeyOf(proof); signer.ByPasskey() {
@@ -87,7 +88,7 @@ func (e *Event) setSubject(s Subject) {
 	}
 }
 
-// addReport decodes the report once: a batch is large.
+// addReport fills in the row from a host report. It decodes the report only once, because a batch can be large.
 func (e *Event) addReport(reported *event.HostReported) {
 	e.missed = reported.Missed
 	r, isRead := statement.Remembered(reported.Proof).(statement.Report)
@@ -122,6 +123,7 @@ func (e *Event) setReport(r statement.Report) {
 	e.Happened = cmp.Or(r.At, e.At)
 	e.Account = r.Account
 	e.Command = r.Command
+
 	if r.What == statement.SessionRefused {
 		e.Why = r.Why
 	}
@@ -137,19 +139,19 @@ func (e *Event) setReport(r statement.Report) {
 	}
 }
 
-// When returns the time at which it happened. For a report that is by the host's clock, and can be days before At: a
-// host keeps its reports while it reaches no broker.
+// When returns the time at which the event happened. For a host report this is by the host's clock, and can be days
+// before At, because a host queues its reports while it cannot reach a broker.
 func (e Event) When() statement.Time { return cmp.Or(e.Happened, e.At) }
 
-// Thread returns the id of the request or entry that the event names; "" for none.
+// Thread returns the ID of the request or break-glass session that the event names, or "".
 func (e Event) Thread() string {
-	if e.report != nil && e.report.Grant != "" { // also after WithoutGrant
+	if e.report != nil && e.report.Grant != "" { // works even after WithoutGrant has cleared Request
 		return string(broker.GrantID(e.report.Grant).Stem().Request())
 	}
 	return cmp.Or(string(e.Request), e.Entry)
 }
 
-// BeginsThread reports whether the event is the first of a request or an entry.
+// BeginsThread reports whether the event is the first of a request or a break-glass session.
 func (e Event) BeginsThread() bool {
 	return e.Kind == "RequestFiled" || (e.report != nil && e.report.What == statement.HostEntered)
 }
@@ -157,7 +159,8 @@ func (e Event) BeginsThread() bool {
 // Scope returns the hosts of the row, or its labels.
 func (e Event) Scope() []string { return Scope(e.Hosts, e.Labels) }
 
-// WithRequest fills in person, role, hosts and Asker from the row of the request, or from the first row of an entry.
+// WithRequest fills in the user, role, hosts and Asker from filed, which is the first row of the request or break-glass
+// session.
 func (e Event) WithRequest(filed Event) Event {
 	e.Person = cmp.Or(e.Person, filed.Person)
 	e.Role = cmp.Or(e.Role, filed.Role)
@@ -173,7 +176,8 @@ func (e Event) WithRequest(filed Event) Event {
 	return e
 }
 
-// WithoutGrant returns the row of a report that names a grant which is not its host's. The row is about the host alone.
+// WithoutGrant detaches a report's row from the grant that it names. It is used when that grant does not cover the
+// reporting host.
 func (e Event) WithoutGrant() Event {
 	e.What = "is not covered by " + string(e.Request.Stem().Grant()) + ", but reported: " + e.What
 	e.Request = ""
@@ -189,7 +193,7 @@ func (e Event) People() []statement.Person {
 	return people
 }
 
-// About returns whom the event is about: one person, the custodians of an entry, or nobody.
+// About returns the users whom the event is about: one user, the custodians of a break-glass session, or nobody.
 func (e Event) About() []statement.Person {
 	if len(e.Custodians) == 0 && e.Person != "" {
 		return []statement.Person{e.Person}

@@ -10,23 +10,23 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Follower reads events in order, and names the person of each. It may be given only some of a record's events: a row
-// is right if it was given the row's request and grant, and for a report the host's enrolment and the policies in
-// force since the request.
+// Follower reads events in order, and completes each row with details from earlier events, such as the user. It may be
+// given a subset of the audit log. A row is correct if the Follower has seen its request and grant, and, for a host
+// report, the host's enrolment and the policies in force since the request.
 type Follower struct {
 	chain   policy.Chain
-	doc     *policy.Document // adopted last; nil before the first such event
+	doc     *policy.Document // the most recently adopted policy; nil before the first
 	threads map[string]*thread
-	hosts   map[statement.HostName]*Enrolment // the latest
+	hosts   map[statement.HostName]*Enrolment // each host's latest enrolment
 
 	Machines map[statement.HostName]hostverify.Machines
 	Adopted  map[uint64]statement.Time // when each policy revision was adopted
 }
 
-// thread is what later events need to know of a request or an entry.
+// thread holds the details of a request or break-glass session that its later events need.
 type thread struct {
 	first Event
-	scope GrantScope // names no host until the request is a grant
+	scope GrantScope // covers no host until the request is granted
 }
 
 // NewFollower returns a Follower that has read nothing. It takes the policies that events name from the chain.
@@ -44,10 +44,12 @@ func (f *Follower) Row(e event.Event) (row Event, complete bool) {
 			asker: row.asker, requested: row.requested}
 		f.threads[row.Thread()] = &thread{first, GrantScope{Filed: row.Index}}
 	}
+
 	t := f.threads[row.Thread()]
 	if t == nil {
 		return row, row.Thread() == ""
 	}
+
 	complete = true
 	switch e := e.(type) {
 	case *event.RequestFiled:
@@ -86,7 +88,7 @@ func (f *Follower) followHosts(ev event.Event) {
 		known := false
 		f.doc, known = f.chain.At(e.Revision)
 		if !known {
-			f.doc, _ = policy.Parse(e.Proof.Payload) // audit verify names one that does not parse
+			f.doc, _ = policy.Parse(e.Proof.Payload) // audit verify reports policies that do not parse
 		}
 		for name, m := range f.hosts {
 			m.Former = m.FormerAfter(name, before, f.doc, e.Index)
@@ -122,8 +124,8 @@ func (f *Follower) RevisionAt(at statement.Time) (newest uint64) {
 	return newest
 }
 
-// Selector returns a function that reports whether a grant by label could be honoured under a host's name at some time
-// from first to last.
+// Selector returns a function that reports whether a grant by label covered a host of the given name at any time from
+// first to last.
 func (f *Follower) Selector(a *Access, first, last statement.Time) func(statement.HostName) bool {
 	g := broker.Grant{Role: a.Role, Labels: a.Labels}
 	revisions := hostverify.Revisions{Requested: a.requested, Last: f.RevisionAt(last)}
@@ -134,7 +136,7 @@ func (f *Follower) Selector(a *Access, first, last statement.Time) func(statemen
 	}
 }
 
-// Fits reports whether the row that was read last fits all of a question but its period.
+// Fits reports whether the most recently read row matches q, ignoring q's period.
 func (f *Follower) Fits(q Question, row Event) bool {
 	onHost := q.Host == "" || slices.Contains(row.Hosts, q.Host)
 	if !onHost && len(row.Hosts) == 0 {

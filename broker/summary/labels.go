@@ -8,14 +8,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// FormerLabels are labels that a host had until a policy revision gave it others. A host reports the end of its sessions
-// after that revision, and reports are read long after it, so they still tell which earlier grants were the host's.
+// FormerLabels are the labels that a host had before a policy revision changed them. They are needed to tell which
+// earlier grants covered the host, because it reports the end of its sessions after that revision, and reports are read
+// much later still.
 type FormerLabels struct {
 	Labels map[string]string `json:",omitempty"`
 	Until  uint64            // the index of that revision's event
 }
 
-// Under returns the enrolment with the labels that the host has under a policy. Without a policy it has its token's.
+// Under returns the enrolment with the labels that the host has under a policy. If doc is nil, the labels from the
+// host's token are kept.
 func (e Enrolment) Under(name statement.HostName, doc *policy.Document) Enrolment {
 	if doc != nil {
 		e.Labels = doc.LabelsOf(name, e.Pool, e.Labels)
@@ -23,10 +25,11 @@ func (e Enrolment) Under(name statement.HostName, doc *policy.Document) Enrolmen
 	return e
 }
 
-// FormerAfter returns e.Former after the event at index has replaced one policy with the next. e has its token's
-// labels. Each set of labels is kept once, so the list does not grow while a host changes back and forth.
+// FormerAfter returns the new value of e.Former after the event at index replaced the policy before with next. e.Labels
+// must be the labels from the host's token. Each set of labels is kept once, so the list does not grow if a host's
+// labels change back and forth.
 func (e Enrolment) FormerAfter(name statement.HostName, before, next *policy.Document, index uint64) []FormerLabels {
-	if next == nil || !next.CanLabelHosts() { // what older releases derived from the audit log must stay the same
+	if next == nil || !next.CanLabelHosts() { // for older policies, the result must match that of older releases
 		return e.Former
 	}
 	old := e.Under(name, before).Labels

@@ -28,9 +28,9 @@ type OCSF struct {
 	Resource     ocsfNamed            `json:"resource,omitzero"`
 	Resources    []ocsfNamed          `json:"resources,omitempty"`
 	SeverityID   int                  `json:"severity_id"`
-	SrcEndpoint  ocsfEndpoint         `json:"src_endpoint,omitzero"` // of Actor
+	SrcEndpoint  ocsfEndpoint         `json:"src_endpoint,omitzero"` // the actor's address
 	StatusID     int                  `json:"status_id"`
-	Time         int64                `json:"time"` // in milliseconds, as all its times
+	Time         int64                `json:"time"` // in milliseconds, like all OCSF times
 	TypeUID      int                  `json:"type_uid"`
 	Unmapped     Event                `json:"unmapped"`
 	User         ocsfUser             `json:"user,omitzero"`
@@ -64,7 +64,7 @@ type (
 	}
 	ocsfProcess struct {
 		CmdLine string   `json:"cmd_line"`
-		UID     string   `json:"uid"` // the row's id: hosts report no pid, and the schema wants one of the two
+		UID     string   `json:"uid"` // the row's ID; OCSF requires a uid or a pid, and hosts report no pid
 		User    ocsfUser `json:"user,omitzero"`
 	}
 	ocsfMetadata struct {
@@ -82,9 +82,9 @@ type (
 	}
 )
 
-// Values of the schema.
+// Constants defined by the OCSF schema.
 const (
-	ocsfSuccess = 1 // of a finding: new
+	ocsfSuccess = 1 // for a finding, this status means "new"
 	ocsfFailure = 2
 	ocsfServer  = 1
 	ocsfMaxText = 65535
@@ -100,6 +100,7 @@ func (e Event) AsOCSF() OCSF {
 		Message: text.Shorten(e.Sentence(), ocsfMaxText), Actor: e.ocsfActor(), Unmapped: e,
 		Metadata: ocsfMetadata{CorrelationUID: e.Request, EventCode: e.Kind, LoggedTime: int64(e.At) * 1000,
 			Product: ocsfProduct{"pim-ssh", "pim-ssh"}, Profiles: []string{"host"}, UID: e.ID, Version: "1.3.0"}}
+
 	if o.ActivityID == otherActivity {
 		o.ActivityName = e.Kind
 	}
@@ -112,6 +113,7 @@ func (e Event) AsOCSF() OCSF {
 	if o.ClassUID != detectionFinding && o.ClassUID != processActivity {
 		o.SrcEndpoint.IP = e.Source
 	}
+
 	o.addClassMembers(e)
 	return o
 }
@@ -139,21 +141,22 @@ func (o *OCSF) addClassMembers(e Event) {
 	}
 }
 
-// ocsfUser returns whom the row is about. The account stands for a person whom nobody knows, such as root at a console.
+// ocsfUser returns the user whom the row is about. If the user is unknown, as for root at a console, it uses the
+// account's name.
 func (e Event) ocsfUser() ocsfUser {
 	return ocsfUser{ocsfNamed{Name: string(e.Account)}, cmp.Or(string(e.Person), string(e.Account))}
 }
 
-// ocsfActor returns the person who acted, or else the program.
+// ocsfActor returns the user who acted, or else the program.
 func (e Event) ocsfActor() ocsfActor {
 	switch kind := e.ocsfType(); {
-	case kind == launch && e.Person != "": // the account is the one that the command ran as
+	case kind == launch && e.Person != "": // omit the account, which is sudo's target and not the actor
 		return ocsfActor{User: ocsfUser{Name: string(e.Person)}}
 	case kind.class() == authentication:
 		return ocsfActor{User: e.ocsfUser()}
 	case e.ByHost():
 		return ocsfActor{AppName: "pim-hostd"}
-	case e.Actor == "" || e.Kind == "GrantOpened": // whose row has the holder as its actor
+	case e.Actor == "" || e.Kind == "GrantOpened": // brokers open a grant, although its row names the holder as Actor
 		return ocsfActor{AppName: "pim-brokerd"}
 	}
 	return ocsfActor{User: ocsfUser{Name: e.Actor}}

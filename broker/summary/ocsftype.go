@@ -5,7 +5,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Classes of OCSF. The thousands are the category.
+// OCSF class IDs. The thousands digit is the category.
 const (
 	processActivity  = 1007
 	detectionFinding = 2004
@@ -57,7 +57,8 @@ var ocsfTypesOfReports = map[statement.ReportWhat]ocsfType{
 	statement.CommandRan: launch,
 }
 
-// ocsfType returns the type of a row. One that lacks the user or role which its class requires is about an entity.
+// ocsfType returns a row's OCSF type. It falls back to Entity Management if the row lacks the user or role that its
+// class requires.
 func (e Event) ocsfType() ocsfType {
 	kind := ocsfTypesOfEvents[e.Kind]
 	if e.Kind == "HostReported" {

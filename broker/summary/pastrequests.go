@@ -10,19 +10,21 @@ import (
 // only an hour.
 type PastRequests struct {
 	Requests []PastRequest `json:"requests"` // the newest first
-	More     bool          `json:"more"`     // the period has others, or may have
+	More     bool          `json:"more"`     // the period may contain more requests
 }
 
-// PastRequest is one of them. Only the signed messages in its dossier can be verified.
+// PastRequest is one request and its outcome. Only the signed messages in Dossier can be verified.
 type PastRequest struct {
-	Dossier  broker.Dossier      `json:"dossier"`
-	State    broker.RequestState `json:"state"`
-	From     statement.Time      `json:"from,omitzero"` // of its grant; the dossier may have approvals that brokers did not count
-	EndedBy  statement.Person    `json:"ended_by,omitzero"`
-	EndedWhy string              `json:"ended_why,omitzero"` // of a revoked grant
+	Dossier broker.Dossier      `json:"dossier"`
+	State   broker.RequestState `json:"state"`
+	// From is when the grant began. It is sent separately because Dossier may have approvals that brokers did not
+	// count.
+	From     statement.Time   `json:"from,omitzero"`
+	EndedBy  statement.Person `json:"ended_by,omitzero"`
+	EndedWhy string           `json:"ended_why,omitzero"` // why the grant was revoked
 }
 
-// Add takes the request's next event.
+// Add updates r with the request's next event.
 func (r *PastRequest) Add(ev event.Event) {
 	end := func(how broker.EndedHow, by statement.Person) {
 		r.Dossier.Ended = &broker.Ended{How: how, At: ev.Head().At}

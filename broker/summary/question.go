@@ -8,35 +8,37 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Question selects events, or grants and entries. All of its parts must fit; one that is zero selects everything.
+// Question is a filter for events, grants and break-glass sessions. All fields must match, and a zero field matches
+// everything.
 type Question struct {
 	Since, Until statement.Time // Until is not included
 	Person       statement.Person
 	Host         statement.HostName
 	Role         statement.RoleName
-	ID           string // of an entry; or of a request or its grant, or the first characters of that
+	ID           string // a break-glass session ID, or a request or grant ID or a prefix of one
 }
 
-// Lookup is what a broker's index is asked.
+// Lookup is a query to a broker's index of the audit log.
 type Lookup struct {
 	Question
-	First, End uint64 // the events that were recorded in the period, or up to Prompt after it; End is not included
-	Keys       bool   // also every event ProviderKeysChanged, and from 0.5.0 EpochBegun
-	Hosts      bool   // also every event by which a host joined or left, and every policy; brokers up to 0.3.0 refuse it
+	First, End uint64 // index range [First, End) of the events logged in the period or up to Prompt after it
+	Keys       bool   // include all ProviderKeysChanged events, and from 0.5.0 all EpochBegun events
+	Hosts      bool   // include all enrolments, host removals and policies; brokers up to 0.3.0 refuse this
 }
 
-// Prompt is how soon a report is recorded unless something held it back. An index keeps the times of later ones.
+// Prompt is the time within which a host report normally reaches the audit log. The index records the times of reports
+// that took longer.
 const Prompt statement.Seconds = 60
 
-// NamesSomething reports whether the question has more than a period.
+// NamesSomething reports whether the question filters by anything other than time.
 func (q Question) NamesSomething() bool { return q != Question{Since: q.Since, Until: q.Until} }
 
-// Overlaps reports whether the period has a second from one time to another, both included.
+// Overlaps reports whether q's period overlaps the closed interval [first, last].
 func (q Question) Overlaps(first, last statement.Time) bool {
 	return last >= q.Since && (q.Until == 0 || first < q.Until)
 }
 
-// HasThread reports whether ID fits an Event.Thread.
+// HasThread reports whether q.ID matches an ID returned by Event.Thread.
 func (q Question) HasThread(id string) bool {
 	if q.ID == "" || q.ID == id {
 		return true

@@ -18,20 +18,20 @@ func Reason(ev event.Event) string {
 	return Of(ev).Why
 }
 
-// foreignKey matches the refusal key-foreign by its words, because rules 4 recorded no codes. Do not reword it:
-// these words are in the audit logs of release 0.1.0.
+// foreignKey matches the text of the key-foreign refusal, because rules 4 recorded no refusal codes. Do not reword it:
+// this text is in the audit logs of release 0.1.0.
 var foreignKey = regexp.MustCompile(`the \w+ statement names (\S+) but key (\S+) is not theirs`)
 
-// endReason words why the rules ended a request or a grant. They accepted its statements before, so a key that is
-// foreign now was removed, and not forged.
+// endReason explains why the brokers ended a request or a grant. Its signatures were accepted earlier, so a key-foreign
+// refusal means that the key has since been removed from the policy, not that it was forged.
 func endReason(why broker.Reason) string {
 	worded := why.WordedBy(math.MaxInt, map[broker.Code]broker.Wording{
 		"key-foreign": {Text: "a policy change removed {person} or their key {key}"}})
 	return foreignKey.ReplaceAllString(worded.Text, "a policy change removed $1 or their key $2")
 }
 
-// policyCause matches the refusals that a proven grant can meet only under a later revision: by their code, or by
-// their words under rules 4.
+// policyCause matches the refusals that only a policy change can cause for a grant that was valid. It matches their
+// codes, or their text under rules 4.
 var policyCause = text.LazyRegexp(`^(approval|not-eligible|role-|admin-role-|labels-|own-account-|reason-|ticket-|touch-|` +
 	`window-empty|\d+ more approvals needed)`)
 

@@ -8,17 +8,17 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// recorded is what hosts reported of the recordings of one grant or entry.
+// recorded tracks the recordings that hosts reported for one grant or break-glass session.
 type recorded struct {
 	sudo, logins bool // which sessions should have a recording
-	missing      int  // what the end of an entry names as missing
+	missing      int  // items reported as missing at the end of a break-glass session
 
-	// The keys keep one host from speaking for another.
-	anchors map[onHost]statement.Anchor // the latest of each recording
-	owed    map[onHost]int              // sessions of a name, less their recordings: a host may use a name again
+	// The map keys include the host, so that one host's reports cannot affect another's entries.
+	anchors map[onHost]statement.Anchor // the latest anchor of each recording
+	owed    map[onHost]int              // sessions minus recordings, per session name; a host may reuse a name
 }
 
-// onHost is the id of a recording, or the name of a session.
+// onHost is a recording ID or a session name, qualified by its host.
 type onHost struct {
 	host statement.HostName
 	name string
@@ -26,7 +26,7 @@ type onHost struct {
 
 func (r *recorded) expect(g broker.Grant) {
 	r.sudo = g.Record != policy.RecordNone
-	r.logins = r.sudo && !slices.Contains(g.Permit, policy.PortForwarding) // a login that only forwards has none
+	r.logins = r.sudo && !slices.Contains(g.Permit, policy.PortForwarding) // a forwarding-only login is not recorded
 }
 
 func (r *recorded) add(host statement.HostName, report statement.Report) {
@@ -38,11 +38,13 @@ func (r *recorded) add(host statement.HostName, report statement.Report) {
 		r.anchors = map[onHost]statement.Anchor{}
 		r.owed = map[onHost]int{}
 	}
+
 	session := onHost{host, report.Session}
 	if isOwed {
 		r.owed[session]++
 		return
 	}
+
 	recording := onHost{host, string(report.Anchor.ID)}
 	if _, known := r.anchors[recording]; !known {
 		r.owed[session]--
@@ -50,8 +52,9 @@ func (r *recorded) add(host statement.HostName, report statement.Report) {
 	r.anchors[recording] = *report.Anchor
 }
 
-// count returns how many recordings have a piece, and how many have a gap or no piece. Once the access is over, those
-// without an end are incomplete too, and so are the sessions without any.
+// count returns the number of recordings with at least one chunk, and the number that are incomplete because they are
+// empty or have gaps. Once the access is over, unfinished recordings and sessions without a recording also count as
+// incomplete.
 func (r *recorded) count(isOver bool) (recordings, incomplete int) {
 	for _, anchor := range r.anchors {
 		if anchor.Pieces > 0 {

@@ -9,7 +9,7 @@ import (
 func (e Event) OCSF() map[string]any {
 	event := map[string]any{}
 	if data, err := json.Marshal(e.AsOCSF(), jsontext.AllowInvalidUTF8(true)); err == nil {
-		_ = json.Unmarshal(data, &event) // it was just written
+		_ = json.Unmarshal(data, &event) // cannot fail on the output of Marshal
 	}
 	event["unmapped"] = e
 	return event

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Scope returns where a request or grant works, as people type it after the role: its hosts, or without any its labels,
-// such as tier=web.
+// Scope returns the hosts of a request or grant, or if there are none its labels, in command-line form such as
+// tier=web.
 func Scope(hosts []statement.HostName, labels map[string]string) []string {
 	var words []string
 	for _, host := range hosts {
@@ -28,7 +28,7 @@ func Scope(hosts []statement.HostName, labels map[string]string) []string {
 // AdminScope is shown where other roles show their hosts: an admin role applies to pim-ssh itself.
 const AdminScope = "pim-ssh"
 
-// Where is Scope for a sentence about a request or a grant. It is never empty.
+// Where is like Scope, but returns AdminScope instead of an empty list, for use in sentences.
 func Where(hosts []statement.HostName, labels map[string]string) []string {
 	if len(hosts)+len(labels) == 0 {
 		return []string{AdminScope}
@@ -36,10 +36,11 @@ func Where(hosts []statement.HostName, labels map[string]string) []string {
 	return Scope(hosts, labels)
 }
 
-// GrantScope is what a grant names, as far as the record has been read. The zero value names no host.
+// GrantScope holds the hosts or labels that a grant covers, according to the events read so far. The zero value covers
+// no host.
 type GrantScope struct {
 	Filed  uint64         // the index of its request
-	Asked  statement.Time // when that was signed; zero if it is not known
+	Asked  statement.Time // when the request was signed; zero if unknown
 	Hosts  []statement.HostName
 	Labels map[string]string
 }
@@ -47,15 +48,16 @@ type GrantScope struct {
 // Enrolment is the latest enrolment under a host's name.
 type Enrolment struct {
 	Index    uint64
-	Admitted statement.Time // by its token; zero if it is not known
+	Admitted statement.Time // the AdmittedAt of the host's token; zero if unknown
 	Labels   map[string]string
 	Pool     statement.PoolName // see Under
 	Former   []FormerLabels
 }
 
-// HasReporter reports whether a report belongs with the grant's events: any host can name any grant. It verifies nothing,
-// and ignores the role's hosts, so that a report from outside the role reaches the verifier. Without the signed times, a
-// machine that enrolled after the request counts as admitted after it.
+// HasReporter reports whether the grant covers the host that sent a report. This must be checked because any host can
+// name any grant. It verifies no signatures, and ignores the role's hosts so that a report from outside the role still
+// reaches the verifier. If the signed times are unknown, a host that enrolled after the request is assumed to have been
+// admitted after it.
 func (g GrantScope) HasReporter(report *event.HostReported, latest Enrolment) bool {
 	if len(g.Hosts) > 0 {
 		cameLater := g.Filed < latest.Index && latest.Index <= report.Index && g.Asked < cmp.Or(latest.Admitted, broker.Never)
@@ -67,7 +69,7 @@ func (g GrantScope) HasReporter(report *event.HostReported, latest Enrolment) bo
 	})
 }
 
-// EnrolmentOf returns what an event enrols.
+// EnrolmentOf extracts the Enrolment from a HostEnrolled event.
 func EnrolmentOf(e *event.HostEnrolled) Enrolment {
 	token := TokenIn(e.Proof)
 	return Enrolment{Index: e.Index, Admitted: token.AdmittedAt(), Labels: token.Labels, Pool: token.Pool}

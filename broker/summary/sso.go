@@ -12,7 +12,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// SignIn says who the signer of an event's statement is at their provider, which can give a name to somebody else.
+// SignIn is the SSO identity of the user who signed an event's message. The user's name is not enough, because the
+// identity provider can reassign it.
 type SignIn struct {
 	Issuer        statement.IssuerName `json:"issuer"`
 	Subject       string               `json:"subject,omitzero"` // "" if the policy can no longer read the token
@@ -21,21 +22,24 @@ type SignIn struct {
 	read *policy.SignIn // nil without a Subject
 }
 
-// SignInOf returns the sign-in of an event's statement; nil if it has none. It does not verify the token. policyFor
-// gets the revision that the statement names, and returns the policy by which to read the token.
+// SignInOf returns the SSO identity in an event's signed message, or nil if it has none. It does not verify the token.
+// policyFor maps the revision that the message names to the policy with which to read the token.
 func SignInOf(ev event.Event, policyFor func(revision uint64) *policy.Document) *SignIn {
 	proof, signed := event.ProofOf(ev)
-	// Most statements have none, and need no decoding for that. JSON can spell a name otherwise only with \u.
+	// Most messages have no token, so avoid decoding them. The only other way to spell "sign_in" in JSON is with \u
+	// escapes.
 	mayHave := bytes.Contains(proof.Payload, []byte(`"sign_in"`)) || bytes.Contains(proof.Payload, []byte(`\u`))
 	var head statement.Head
 	if !signed || !mayHave || json.Unmarshal(proof.Payload, &head) != nil || head.SignIn.IsZero() {
 		return nil
 	}
+
 	s := &SignIn{Issuer: head.SignIn.Issuer, ProvidersWord: true}
 	opened, err := statement.Open(proof)
 	if err != nil {
 		return s
 	}
+
 	doc := policyFor(head.Policy.Revision)
 	key := opened.Signers[0].Key
 	s.ProvidersWord = !doc.ListsKey(head.Person, key)
@@ -46,10 +50,10 @@ func SignInOf(ev event.Event, policyFor func(revision uint64) *policy.Document) 
 	return s
 }
 
-// Claims returns what the token says, and nil if it could not be read.
+// Claims returns the token's claims, or nil if they could not be read.
 func (s *SignIn) Claims() *policy.SignIn { return s.read }
 
-// Text describes the sign-in.
+// Text describes the SSO login for display.
 func (s *SignIn) Text() string {
 	as := ""
 	key := "with a key listed in the policy"
@@ -62,7 +66,7 @@ func (s *SignIn) Text() string {
 	return fmt.Sprintf("logged in with SSO at %s%s, %s", s.Issuer, as, key)
 }
 
-// WithSignIn returns the row with the sign-in of its own statement, which may be nil.
+// WithSignIn returns the row with its signer's SSO identity set to s, which may be nil.
 func (e Event) WithSignIn(s *SignIn) Event {
 	e.SignIn = s
 	if s != nil && e.Kind == "RequestFiled" {
@@ -71,5 +75,5 @@ func (e Event) WithSignIn(s *SignIn) Event {
 	return e
 }
 
-// Asker returns the sign-in of the row's request; nil if it has none.
+// Asker returns the SSO claims of the requester, or nil if the row's request has none.
 func (e Event) Asker() *policy.SignIn { return e.asker }

@@ -14,7 +14,7 @@ type Subject struct {
 	ByHost statement.HostName // the host that acted
 	Person statement.Person   // the user whom it is about
 	Host   statement.HostName // the host that it is about
-	Stem   broker.Stem        // of the request or grant
+	Stem   broker.Stem        // the ID of the request or grant, without its prefix
 	Entry  string             // the id of the break-glass or console session
 }
 

@@ -7,10 +7,11 @@ import (
 	"unicode/utf16"
 )
 
-// Decode returns the text of a file in UTF-8, without a byte order mark, and with "\n" at the end of lines. Lines keep
-// their numbers. Bytes that it cannot decode stay as they are, for the caller's parser to refuse.
+// Decode converts a file to UTF-8 with LF line endings and no byte order mark. Line numbers are preserved. Bytes that
+// it cannot decode are left for the caller's parser to reject.
 //
-// A carriage return alone ends no line and stays: on a terminal it hides the text before it from a reviewer.
+// A lone carriage return is not treated as a line ending, and is also left in place, because on a terminal it hides the
+// preceding text from a reviewer.
 func Decode(data []byte) []byte {
 	text := bytes.TrimPrefix(fromUTF16(data), []byte("\ufeff"))
 	return bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))

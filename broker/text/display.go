@@ -20,8 +20,8 @@ func Shorten(text string, most int) string {
 	return text[:cut] + more
 }
 
-// Printable replaces every character that a terminal would obey instead of show with a space. Other people may have
-// written the text.
+// Printable replaces every control or other non-printable character with a space, so that untrusted text is safe to
+// show on a terminal.
 func Printable(text string) string {
 	return strings.Map(func(c rune) rune {
 		if !unicode.IsPrint(c) || c == utf8.RuneError {

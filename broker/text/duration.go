@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// units are those of durations, the largest first.
+// units lists the units of durations, largest first.
 var units = []struct {
 	letter string
 	length statement.Seconds
@@ -39,7 +39,8 @@ var (
 	durationForm = LazyRegexp(`^(?:(\d{1,7})d)?(?:(\d{1,7})h)?(?:(\d{1,7})m)?(?:(\d{1,7})s)?$`)
 )
 
-// ParseDuration reads whole numbers with ever smaller units: 90m, 1h30m, 2d. The caller checks the range.
+// ParseDuration parses whole numbers with units in descending order, such as 90m, 1h30m or 2d. The caller checks the
+// range.
 func ParseDuration(written string) (d statement.Seconds, ok bool) {
 	counts := durationForm().FindStringSubmatch(written)
 	if counts == nil || written == "" {

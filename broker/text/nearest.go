@@ -2,8 +2,8 @@ package text
 
 import "slices"
 
-// Nearest returns the candidate with the fewest different letters from a mistyped word: at most a third of the word,
-// and at most three. Of equal candidates it returns the first in alphabetical order.
+// Nearest returns the candidate with the smallest edit distance from a mistyped word. The distance may be at most 3,
+// and at most a third of the word's length, rounded up. Ties go to the first candidate in alphabetical order.
 func Nearest(word string, candidates []string) (string, bool) {
 	limit := min(3, (len(word)+2)/3)
 	best := ""
@@ -26,6 +26,7 @@ func distance(a, b string) int {
 	for j := range row {
 		row[j] = j
 	}
+
 	for i := range len(a) {
 		next[0] = i + 1
 		for j := range len(b) {

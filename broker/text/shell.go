@@ -2,7 +2,7 @@ package text
 
 import "strings"
 
-// ShellWord returns an account or ACCOUNT@HOST as a hint prints it: in double quotes if a shell would change it.
+// ShellWord formats an account or ACCOUNT@HOST for a suggested command, adding double quotes if a shell would alter it.
 func ShellWord(login string) string {
 	if strings.ContainsAny(login, `\'`) {
 		return `"` + login + `"`

@@ -17,10 +17,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// BeatEvery is how often, in seconds, a stream without other frames has a beat.
+// BeatEvery is the interval, in seconds, between heartbeats on an otherwise idle stream.
 const BeatEvery = 5
 
-// DeadAfter is how long a stream may bring nothing before it counts as dead.
+// DeadAfter is how long a stream may be silent before it is considered dead.
 const DeadAfter = 3 * BeatEvery * time.Second
 
 // MaxFrame is the largest frame in bytes, newline included.
@@ -29,16 +29,17 @@ const MaxFrame = 4 << 20
 // Frame is one line of a watch stream. Exactly one of Event, Policy, Announced, Restore, Dossier, Ended, Removal,
 // CopyAt, Blocks and Beat is set.
 //
-// A person's stream has Event and Beat. A host's stream has Policy, Announced, Restore, Dossier, Ended and Beat. If the
+// A user's stream has Event and Beat. A host's stream has Policy, Announced, Restore, Dossier, Ended and Beat. If the
 // brokers were ever restored, Restore comes before any Dossier or Beat. A host that an operator removed gets only the
 // policies and the Removal.
 //
-// When the host's position is missing or unknown, the stream begins with the whole policy chain and every live dossier
-// of the host. These frames have no Index. The Index of the beat after them covers them all; if the stream ends before
-// that beat, the next one starts over. A position from long ago gives the same, but only the policies since then.
+// When the host's position is missing or unknown, the stream begins with all policy revisions and the proof of every
+// live grant for the host. These frames have no Index. The Index of the following heartbeat covers them all, and if the
+// stream ends before that heartbeat, the next stream starts over. A very old position is handled the same way, except
+// that only the newer policy revisions are sent.
 type Frame struct {
-	Index   *uint64          `json:"index,omitzero"` // everything up to this log index has been sent; it comes first
-	Event   jsontext.Value   `json:"event,omitzero"` // the event, with every reason in words
+	Index   *uint64          `json:"index,omitzero"` // all events up to this index have been sent; must be the first field
+	Event   jsontext.Value   `json:"event,omitzero"` // the event, with refusal reasons spelled out as text
 	Policy  *statement.Proof `json:"policy,omitzero"`
 	Restore *statement.Proof `json:"restore,omitzero"` // the restore that began the newest epoch
 	Dossier *broker.Dossier  `json:"dossier,omitzero"`
@@ -52,20 +53,24 @@ type Frame struct {
 	// CopyAt is the address of another machine that has this host's identity. Hosts of 0.1.0 do not get it.
 	CopyAt netip.Addr `json:"copy_at,omitzero"`
 
-	// Blocks are blocks and lifts of keys, for hosts that send the digest of their list. The frame has no Index.
+	// Blocks lists blocked and unblocked keys. It goes only to hosts that sent the digest of their block list. The
+	// frame has no Index.
 	Blocks *BlocksFrame `json:"blocks,omitzero"`
 
-	// with a host's beat: the newest signed checkpoint of the broker's record
+	// Checkpoint accompanies a heartbeat to a host. It is the newest signed checkpoint of the broker's audit log.
 	Checkpoint string `json:"checkpoint,omitzero"`
-	// with a host's beat: those in force. Hosts of 0.1.0 send reports only after they got them
+	// Rules accompanies a heartbeat to a host. It is the rules version in force. Hosts of 0.1.0 send reports only after
+	// receiving it.
 	Rules int `json:"rules,omitzero"`
-	// with a host's beat: until then the host is at its daily ceiling of reports.
+	// CeilingUntil accompanies a heartbeat to a host that has reached its daily limit of reports, and says when the
+	// limit resets.
 	CeilingUntil statement.Time `json:"ceiling_until,omitzero" since:"7"`
 }
 
-// EndedFrame is the end of a grant on this host. Nobody but the broker signs it, but it can only take access away.
+// EndedFrame tells a host that a grant has ended. It is accepted without a user's signature, because it can only take
+// access away.
 type EndedFrame struct {
-	Request statement.Hash  `json:"request"` // of the request's payload; hosts name the request's tombstone after it
+	Request statement.Hash  `json:"request"` // hash of the request's payload; also names its tombstone on the host
 	How     broker.EndedHow `json:"how"`
 	At      statement.Time  `json:"at"`
 
@@ -73,24 +78,25 @@ type EndedFrame struct {
 	Span broker.RequestSpan `json:"span,omitzero" since:"6"`
 }
 
-// BlocksFrame has blocks and lifts, in the order of the record. A stream brings the newest statement about every key
-// that was ever blocked, unless the host's digest shows that it has them, and then each new one. The first such frame
-// of a stream comes also when it is empty.
+// BlocksFrame carries key blocks and unblocks, in audit log order. A stream first sends the newest statement about
+// every key that was ever blocked, unless the host's digest shows that it is up to date, and then each new statement.
+// The first BlocksFrame of a stream is sent even if it is empty.
 type BlocksFrame struct {
 	Keys []KeyStatement `json:"keys"`
 	More bool           `json:"more,omitzero"` // the next frame of this kind follows at once
-	All  bool           `json:"all,omitzero"`  // these frames name every key that the record knows of
+	All  bool           `json:"all,omitzero"`  // these frames list every key that was ever blocked
 }
 
-// KeyStatement is the newest block or lift of one key. A statement may name other keys too, which have newer ones.
+// KeyStatement is the newest block or unblock of one key. Proof may also name other keys, for which a newer statement
+// may exist.
 type KeyStatement struct {
 	Key   statement.Key   `json:"key"`
 	Proof statement.Proof `json:"proof"`
 }
 
-// BadFrame is a line of a stream that is no frame which this build can read. The stream goes on behind it.
+// BadFrame is the error for a line that this version cannot parse as a frame. The rest of the stream can still be read.
 type BadFrame struct {
-	InList bool // it has no index, like the frames that a stream begins with
+	InList bool // the line has no index, like the frames of the initial listing
 	Err    error
 }
 

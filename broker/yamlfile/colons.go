@@ -6,9 +6,9 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// joinColons makes one word of corp:dba in {from: [corp:dba]}, and of 9:00-17:00. YAML has no key there, because no
-// space follows the colon, but the lexer sees one in every list inside braces. It also joins the lines of a value
-// that is wrapped inside braces, which the lexer returns separately.
+// joinColons works around two lexer bugs. In a list inside braces, such as {from: [corp:dba]}, the lexer splits
+// corp:dba or 9:00-17:00 into a key and a value, although no space follows the colon. It also returns each line of a
+// wrapped value inside braces separately. joinColons merges these tokens again.
 func joinColons(tokens token.Tokens) token.Tokens {
 	var joined token.Tokens
 	var open []token.Type
@@ -20,6 +20,7 @@ func joinColons(tokens token.Tokens) token.Tokens {
 		case token.MappingEndType, token.SequenceEndType:
 			open = open[:max(len(open)-1, 0)]
 		}
+
 		for len(open) > 0 && open[len(open)-1] == token.SequenceStartType && isSplitWord(t, tokens[i+1:]) {
 			t.Type = token.StringType
 			t.Value = t.Value + ":" + tokens[i+2].Value
@@ -31,6 +32,7 @@ func joinColons(tokens token.Tokens) token.Tokens {
 			t.Value += " " + tokens[i].Value
 			t.Origin += tokens[i].Origin
 		}
+
 		joined.Add(t)
 	}
 	return joined
@@ -44,7 +46,8 @@ func isSplitWord(word *token.Token, rest token.Tokens) bool {
 		isBare(rest[1]) && strings.HasSuffix(word.Origin, word.Value) && strings.HasPrefix(rest[1].Origin, rest[1].Value)
 }
 
-// isWrappedText reports whether unquoted text is followed by more of it that is not a key. Its limit fits any public key.
+// isWrappedText reports whether an unquoted string is followed by another one that is not a key. The length limit is
+// large enough for any public key.
 func isWrappedText(start *token.Token, rest token.Tokens) bool {
 	return len(rest) > 1 && len(start.Origin) < 2000 && start.Type == token.StringType &&
 		rest[0].Type == token.StringType && rest[1].Type != token.MappingValueType

@@ -32,6 +32,7 @@ func (r *Reader) JoinedValues() (warnings Errors) {
 		} else {
 			continue
 		}
+
 		at := placeOfToken(t)
 		if t.PreviousType() == token.SequenceEntryType { // the lexer misplaces an item whose later line has a dash
 			at = placeOfToken(t.Prev)

@@ -12,15 +12,15 @@ import (
 // is 1 MiB once signed.
 const MaxSize = bounded.MaxFile
 
-// The library's parser is recursive, and its time or memory grows with the square of several things. Each has a limit
-// that is checked before the parser runs, and that a policy of the largest size does not reach.
+// The library's parser is recursive, and takes quadratic time or memory on several kinds of input. These limits are
+// checked before it runs. A policy of the maximum size stays within them.
 const (
 	maxTokens  = 400_000 // words and punctuation: about 15 for each user
 	maxNested  = 16      // brackets and braces inside each other
 	maxDepth   = 32      // keys inside each other
 	maxIndent  = 100     // columns of a list item in block style
 	maxPath    = 512     // bytes of a key and the keys above it: the parser copies them for every value
-	maxKeys    = 15_000  // in one mapping: the parser copies all later keys for every key
+	maxKeys    = 15_000  // keys per mapping: the parser copies all later keys for every key
 	maxMissing = 100     // places where a comma or a newline is missing
 	maxEmpty   = 5000    // empty values, anchors and tags: the parser may move all later tokens for each
 )
@@ -46,6 +46,7 @@ func (r *Reader) checkLimits() bool {
 		r.ReportAt(Start, "the file has %d YAML tokens, but the limit is %d", len(r.Tokens), maxTokens)
 		return false
 	}
+
 	var shape outline
 	var found separators
 	for _, t := range r.Tokens {
@@ -56,6 +57,7 @@ func (r *Reader) checkLimits() bool {
 		shape.add(t)
 		key := shape.innermost()
 		at := placeOfToken(t)
+
 		switch {
 		case found.missing > maxMissing:
 			r.ReportAt(at, "invalid YAML: commas or line breaks are missing")
@@ -79,17 +81,17 @@ func (r *Reader) checkLimits() bool {
 // outline follows the nesting of a file token by token, without recursion.
 type outline struct {
 	last, beforeLast *token.Token
-	brackets         []token.Type // those that are open
-	keys             []openKey    // from the top of the file down to the present value
+	brackets         []token.Type // the brackets and braces that are currently open
+	keys             []openKey    // the path of keys from the root to the current value
 	empty            int
 }
 
 // openKey is a key whose value has not ended yet.
 type openKey struct {
 	at       Place
-	brackets int // open around it
+	brackets int // number of open brackets around the key
 	number   int // 1 for the first key of its mapping
-	path     int // bytes of it and the keys above it
+	path     int // total bytes of this key and its parent keys
 }
 
 func (o *outline) innermost() openKey {
@@ -103,6 +105,7 @@ func (o *outline) add(t *token.Token) {
 	if o.followsEmptyValue(t) || t.Type == token.AnchorType || t.Type == token.TagType || t.Type == token.MappingKeyType {
 		o.empty++
 	}
+
 	switch t.Type {
 	case token.MappingStartType, token.SequenceStartType:
 		o.brackets = append(o.brackets, t.Type)
@@ -116,6 +119,7 @@ func (o *outline) add(t *token.Token) {
 			o.openKey(o.last)
 		}
 	}
+
 	o.beforeLast = o.last
 	o.last = t
 }
@@ -159,9 +163,9 @@ func (o *outline) followsEmptyValue(t *token.Token) bool {
 		(o.beforeLast.Type == token.CollectEntryType || o.beforeLast.Type == token.MappingStartType)
 }
 
-// separators counts missing commas and newlines: a second key without anything between, or a bracket that opens right
-// after another closes. This is not valid YAML, and the parser's time grows with the square of their number. The parser
-// handles a few itself, because its message is better.
+// separators counts missing commas and newlines: two keys with no separator between them, or a bracket that opens right
+// after another closes. These are invalid YAML, and the parser's time is quadratic in their number. Up to maxMissing
+// are left to the parser, because its error message is better.
 type separators struct {
 	last    *token.Token
 	key     *token.Token // the last colon, until a comma, a bracket, a dash or a new line follows

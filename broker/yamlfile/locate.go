@@ -15,6 +15,7 @@ func Locate(name string, data []byte, path ...any) string {
 	if !ok || !r.tokenize(source) {
 		return name
 	}
+
 	node := r.parseTokens()
 	found := name
 	tree := r.checkTree(node)

@@ -48,6 +48,7 @@ func (r *Reader) Pairs(n ast.Node, what string) ([]Pair, bool) {
 		r.reportNotMapping(n, what)
 		return nil, false
 	}
+
 	var pairs []Pair
 	seen := firstLines{}
 	for _, pair := range mapping.Values {

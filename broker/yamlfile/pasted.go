@@ -30,8 +30,8 @@ var pastedTexts = []struct {
 	{text.LazyRegexp(`[“”„‘]`), `YAML does not read this typographic quote as a quote: type "`},
 }
 
-// pastedCauses returns the probable causes of problems that are near pasted text: the parser reports only what follows
-// from it. Elsewhere such text is allowed, for example in a key's comment.
+// pastedCauses looks for pasted text near the reported problems, and returns it as their probable cause, since the
+// parser only reports the symptoms. Such text is allowed elsewhere, for example in a key's comment.
 func (r *Reader) pastedCauses() Errors {
 	var causes Errors
 	next := math.MaxInt // the number of the next line that has more than a comment
@@ -46,6 +46,7 @@ func (r *Reader) pastedCauses() Errors {
 		if !isNear {
 			continue
 		}
+
 		for _, pasted := range pastedTexts {
 			if at := pasted.pattern().FindStringIndex(line); at != nil {
 				cause := Error{r.Name, i + 1, utf8.RuneCountInString(line[:at[0]]) + 1, pasted.advice}

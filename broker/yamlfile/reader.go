@@ -13,11 +13,11 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// Reader parses one file and collects its problems. What it returns may be used only if it has found none.
+// Reader parses one file and collects its problems. Its results are valid only if it has found no problems.
 type Reader struct {
-	Name   string       // of the file, for messages
+	Name   string       // file name, for error messages
 	Source string       // the text in UTF-8 with LF; set by Parse
-	Tokens token.Tokens // of Source; set by Parse
+	Tokens token.Tokens // the tokens of Source; set by Parse
 
 	problems Errors
 }
@@ -89,7 +89,7 @@ func (r *Reader) tokenize(source string) bool {
 
 // parseTokens returns the root of the document, or nil if it is empty or invalid.
 func (r *Reader) parseTokens() ast.Node {
-	tree, err := parser.Parse(r.Tokens, 0, parser.AllowDuplicateMapKey()) // Pairs has a better message
+	tree, err := parser.Parse(r.Tokens, 0, parser.AllowDuplicateMapKey()) // Pairs reports duplicates, with a better message
 	if err != nil {
 		r.reportLibraryError("invalid YAML: ", err)
 		return nil

@@ -22,6 +22,7 @@ func Decode(name string, data []byte, keys []string, into any) error {
 	if !ok || !r.tokenize(source) || !r.checkOneDocument() {
 		return r.Err()
 	}
+
 	root := r.parseTokens()
 	if root == nil {
 		return r.Err()
@@ -30,6 +31,7 @@ func Decode(name string, data []byte, keys []string, into any) error {
 	if len(r.problems) > 0 {
 		return r.Err()
 	}
+
 	if err := yaml.NodeToValue(root, into, yaml.Strict()); err != nil {
 		// The library decides what is valid, but it finds only one problem, and describes it in Go's terms.
 		shapes{tree, keys}.check(root, reflect.TypeOf(into), "the file")

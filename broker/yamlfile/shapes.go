@@ -14,7 +14,7 @@ import (
 // shapes explains why a settings file does not fit its struct.
 type shapes struct {
 	tree
-	keys []string // of all levels
+	keys []string // the valid keys at all nesting levels
 }
 
 // check reports where a value does not fit a type. what names the value in messages.
@@ -26,6 +26,7 @@ func (s shapes) check(n ast.Node, t reflect.Type, what string) {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
+
 	list, isList := n.(*ast.SequenceNode)
 	parser, isParsed := reflect.New(t).Interface().(encoding.TextUnmarshaler)
 	switch {
@@ -56,6 +57,7 @@ func (s shapes) checkMapping(n ast.Node, fields map[string]reflect.Type, what st
 		s.reportNotMapping(n, what)
 		return
 	}
+
 	for _, pair := range mapping.Values {
 		key := Pair{Key: s.resolve(pair.Key).GetToken().Value, At: PlaceOf(pair.Key)}
 		switch field, known := fields[key.Key]; {

@@ -41,6 +41,7 @@ func openAgent(socket, fingerprint string) (ssh.Signer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("private key: %w", err)
 	}
+
 	if found == nil {
 		return nil, fmt.Errorf("private key: ssh-agent at %s does not hold key %s: load it with ssh-add", socket, fingerprint)
 	}
@@ -68,6 +69,7 @@ func (r agentKey) SignWithAlgorithm(_ io.Reader, data []byte, algorithm string) 
 	if want == ssh.KeyAlgoRSASHA512 {
 		flags = agent.SignatureFlagRsaSha512
 	}
+
 	var sig *ssh.Signature
 	err := ask(r.socket, func(client agent.ExtendedAgent) (err error) {
 		sig, err = client.SignWithFlags(r.public, data, flags)

@@ -13,8 +13,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Generate writes a new key, without passphrase and readable by its owner only, to a path that does not exist
-// yet, and returns its public key once file and directory are on disk.
+// Generate creates a new key file at path, which must not exist. The key has no passphrase and is readable only by its
+// owner. Generate returns the public key after syncing the file and its directory.
 func Generate(rand io.Reader, keyType statement.KeyType, path, comment string) (statement.Key, error) {
 	private, key, err := keyType.NewKey(rand)
 	if err != nil {

@@ -16,21 +16,21 @@ import (
 // Spec is the content of a certificate. The broker computes all of it from signed statements; clients choose nothing.
 type Spec struct {
 	Principal string         // pim-g-<stem>, from broker.Stem.Principal
-	Key       statement.Key  // named by the holder's own signature
+	Key       statement.Key  // a key that the holder listed in a signed message
 	From      statement.Time // valid from, inclusive
 	Until     statement.Time // valid until, exclusive: the end of the grant's window
-	Serial    uint64         // index of the event that recorded the issue: log before sign
+	Serial    uint64         // index of the CertificateIssued event, which must be logged before signing
 	KeyID     string         // what sshd logs: 1 to 200 of a-z A-Z 0-9 and . _ - : @ = + ' % ~
 
-	Extensions []string // beside permit-pty
+	Extensions []string // extensions in addition to permit-pty
 }
 
 const (
 	keyIDSet = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:@=+'%~"
-	maxKeyID = 200 // the longest name from a directory, and a grant's id
+	maxKeyID = 200 // enough for the longest SSO user name plus a grant ID
 )
 
-// draft returns the unsigned certificate of a spec, or why the CA must not sign it.
+// draft validates a spec and returns its unsigned certificate.
 func draft(s Spec) (*ssh.Certificate, error) {
 	if err := s.check(); err != nil {
 		return nil, fmt.Errorf("certificate: %w", err)
@@ -61,6 +61,7 @@ func Sign(rand io.Reader, s Spec, ca ssh.Signer) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("certificate: ca: %w", err)
 	}
+
 	cert, err := draft(s)
 	if err != nil {
 		return nil, err
@@ -68,6 +69,7 @@ func Sign(rand io.Reader, s Spec, ca ssh.Signer) ([]byte, error) {
 	if err := cert.SignCert(rand, ca); err != nil {
 		return nil, fmt.Errorf("certificate: cannot sign: %w", err)
 	}
+
 	line := ssh.MarshalAuthorizedKey(cert)
 	again, err := certs.Parse(line)
 	if err != nil {
@@ -86,6 +88,7 @@ func (s Spec) check() error {
 	if _, err := statement.ParseKey(string(s.Key)); err != nil {
 		return err
 	}
+
 	switch {
 	case s.From <= 0 || s.Until <= s.From:
 		return fmt.Errorf("the window from %s until %s is empty", s.From, s.Until)

@@ -12,13 +12,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// maxFile is the longest private key file in bytes that is read: rsa of 8192 bits takes 7 KiB.
+// maxFile is the size limit for a private key file, in bytes. An 8192-bit RSA key takes 7 KiB.
 const maxFile = 16 << 10
 
-// Open returns the signer at a place: the path of a private key file in OpenSSH format without passphrase, readable
-// by its owner only, or "agent:SOCKET#SHA256:FINGERPRINT" for a key an ssh-agent holds. Keys that statements do not
-// take (dss, p384, rsa below 3072 bits) are refused. The file is read now; the socket is dialled now, to see that
-// the key is there, and again for every signature.
+// Open returns a signer for a private key. place is either the path of an OpenSSH key file that has no passphrase and
+// is readable only by its owner, or "agent:SOCKET#SHA256:FINGERPRINT" for a key in an ssh-agent. Key types that signed
+// messages do not accept (DSA, P-384, RSA below 3072 bits) are refused. A file is read once. An ssh-agent is contacted
+// now, to check that it has the key, and again for every signature.
 func Open(place string) (ssh.Signer, error) {
 	if rest, ok := strings.CutPrefix(place, "agent:"); ok {
 		socket, fingerprint, ok := strings.Cut(rest, "#")
@@ -37,6 +37,7 @@ func openFile(path string) (ssh.Signer, error) {
 		return nil, fmt.Errorf("private key: %w", err)
 	}
 	defer file.Close()
+
 	info, err := file.Stat()
 	switch {
 	case err != nil:
@@ -47,6 +48,7 @@ func openFile(path string) (ssh.Signer, error) {
 		return nil, fmt.Errorf("private key %s: mode %04o lets others read it: chmod 600 %s", path, info.Mode().Perm(),
 			path)
 	}
+
 	text, err := bounded.Read(file, maxFile)
 	if err != nil {
 		return nil, fmt.Errorf("private key: %w", err)

@@ -92,6 +92,7 @@ func (s *Store) trim(r api.Recording) error {
 		if len(kept) > 0 && len(kept) == len(f.pieces) {
 			return nil
 		}
+		// A size of zero makes withFile drop the cached index.
 		f.size = 0
 		if len(kept) == 0 {
 			return s.remove(r)

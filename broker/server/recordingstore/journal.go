@@ -14,14 +14,15 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// journals say which pieces were received on which day. A process writes only to journals that it began, and each has
-// a random name. So an offset in one keeps its meaning after a crash, and after a disk was replaced or restored.
+// journals record which chunks were received on each day. A process only writes to journals that it created, and each
+// has a random name. An offset into a journal therefore stays valid after a crash, and after a disk is replaced or
+// restored.
 type journals struct {
 	dir string
 
-	mu   sync.Mutex // guards all below; held while lines are written, and not for their sync
+	mu   sync.Mutex // guards the fields below; held while writing lines, but not during fsync
 	all  map[string]*journal
-	own  map[statement.Time]*journal // by day
+	own  map[statement.Time]*journal // the journals that this process created, by day
 	used int64                       // the sum of all totals
 }
 
@@ -29,7 +30,7 @@ type journal struct {
 	name  string
 	day   statement.Time
 	size  int64
-	total int64 // the bytes that its pieces take
+	total int64 // disk space used by the chunks that it lists, in bytes
 }
 
 func (js *journals) open(dir string) error {
@@ -39,6 +40,7 @@ func (js *journals) open(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
+
 	names, err := namesIn(dir)
 	for _, name := range names {
 		day, is := dayIn(name)
@@ -55,7 +57,7 @@ func (js *journals) open(dir string) error {
 	return err
 }
 
-// readEnd takes the size of a journal, and the total in its last whole line.
+// readEnd loads the journal's size, and the running total from its last intact line.
 func (j *journal) readEnd(path string) error {
 	in, err := os.Open(path)
 	if err != nil {
@@ -72,13 +74,15 @@ func (j *journal) readEnd(path string) error {
 	return err
 }
 
-// note puts lines for pieces of one day onto the disk, and then calls write. If that fails, they take no room.
+// note durably appends journal lines for chunks received on one day, then calls write to store the chunks. If that
+// fails, their cost is subtracted from the usage again.
 func (js *journals) note(r api.Recording, pieces []Verified, cost int64, write func() error) error {
 	j, out, err := js.append(r, pieces, cost)
 	if err != nil {
 		return err
 	}
 	defer out.Close()
+
 	if err = out.Sync(); err == nil {
 		err = write()
 	}
@@ -101,10 +105,12 @@ func (js *journals) append(r api.Recording, pieces []Verified, cost int64) (*jou
 		js.own[day] = j
 		js.all[j.name] = j
 	}
+
 	out, err := os.OpenFile(filepath.Join(js.dir, j.name), os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	var data []byte
 	for _, piece := range pieces {
 		data = line{j.total + cost, piece.key, []byte(r.String())}.append(data)
@@ -115,6 +121,7 @@ func (js *journals) append(r api.Recording, pieces []Verified, cost int64) (*jou
 	if err != nil {
 		return nil, nil, cmp.Or(err, out.Close())
 	}
+
 	j.size = j.size + int64(len(data))
 	j.total = j.total + cost
 	js.used = js.used + cost
@@ -148,7 +155,7 @@ func (s *Store) Journals() api.Journals {
 // journalPage is how many lines of a journal are read at once.
 const journalPage = 2000
 
-// Journal returns one page of a journal from an offset on. One that does not exist is empty.
+// Journal returns one page of a journal, starting at offset. A journal that does not exist is treated as empty.
 func (s *Store) Journal(name string, offset int64) (page api.Journal, err error) {
 	s.journals.mu.Lock()
 	size := cmp.Or(s.journals.all[name], &journal{}).size
@@ -157,6 +164,7 @@ func (s *Store) Journal(name string, offset int64) (page api.Journal, err error)
 	if offset < 0 || offset >= size {
 		return page, nil
 	}
+
 	in, err := os.Open(filepath.Join(s.journals.dir, name))
 	if err != nil {
 		return page, ignoreMissing(err)
@@ -168,6 +176,7 @@ func (s *Store) Journal(name string, offset int64) (page api.Journal, err error)
 		}
 		return len(page.Pieces) < journalPage
 	})
+
 	if damaged {
 		s.noteDamage(in.Name())
 	}

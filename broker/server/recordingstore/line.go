@@ -14,12 +14,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// line is what recordings and journals consist of: CRC VALUE NUMBER SUM REST and a newline. So damage costs only the
-// lines that it touches.
+// line is one line of a recording or journal file, in the format "CRC VALUE NUMBER SUM REST". Each line has its own
+// checksum, so damage loses only the affected lines.
 type line struct {
-	value int64 // in a recording when the piece was received; in a journal the bytes that its pieces take so far
+	value int64 // recording: when the chunk was received; journal: running total of bytes used
 	key   api.PieceKey
-	rest  []byte // in a recording the piece's JSON; in a journal the name of the recording
+	rest  []byte // recording: the chunk's JSON; journal: the recording's name
 }
 
 const maxLine = recording.MaxPiece + 256
@@ -29,7 +29,7 @@ func (l line) append(to []byte) []byte {
 	return fmt.Appendf(to, "%08x %s\n", crc32.ChecksumIEEE(body), body)
 }
 
-// parseLine reads one line with its newline, and reports whether it is whole.
+// parseLine parses one line, including its newline, and reports whether it is intact.
 func parseLine(data []byte) (l line, whole bool) {
 	data, ended := bytes.CutSuffix(data, []byte("\n"))
 	check, body, _ := bytes.Cut(data, []byte(" "))
@@ -46,8 +46,8 @@ func parseLine(data []byte) (l line, whole bool) {
 // span is where a line is in its file.
 type span struct{ offset, length int64 }
 
-// scanLines passes the whole lines in a part of a file to take, until it returns false. take must not keep a line's
-// rest. scanLines returns where it stopped, and whether it passed over damage.
+// scanLines calls take for each intact line in part of a file, until take returns false. take must not retain
+// line.rest. scanLines returns the offset at which it stopped, and whether it skipped damaged lines.
 func scanLines(f io.ReaderAt, part span, take func(line, span) bool) (end int64, damaged bool, err error) {
 	r := bufio.NewReaderSize(io.NewSectionReader(f, part.offset, part.length), int(min(part.length+1, maxLine)))
 	for end = part.offset; ; {
@@ -58,10 +58,11 @@ func scanLines(f io.ReaderAt, part span, take func(line, span) bool) (end int64,
 		if len(data) == 0 {
 			return end, damaged, nil
 		}
+
 		at := span{end, int64(len(data))}
 		end += at.length
 		if l, whole := parseLine(data); !whole {
-			damaged = damaged || len(data) > 1 // each write to a recording begins with a newline
+			damaged = damaged || len(data) > 1 // empty lines are normal: each write starts with a newline
 		} else if !take(l, at) {
 			return end, damaged, nil
 		}

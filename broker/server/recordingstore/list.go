@@ -15,7 +15,8 @@ import (
 // listPage is how many recordings are listed at once.
 const listPage = 2000
 
-// Recordings returns one page of this broker's recordings. The names in the query must have been parsed.
+// Recordings returns one page of this broker's recordings. The caller must have validated the names in the query,
+// because they are used in paths.
 func (s *Store) Recordings(q api.RecordingQuery) (page api.Recordings, err error) {
 	q.To = cmp.Or(q.To, math.MaxInt64)
 	top := filepath.Join(s.config.Dir, "days")
@@ -26,6 +27,7 @@ func (s *Store) Recordings(q api.RecordingQuery) (page api.Recordings, err error
 	if err != nil {
 		return page, err
 	}
+
 	for _, day := range days {
 		hosts, err := oneOrAll(string(q.Host), filepath.Join(top, dayName(day)))
 		if err != nil {
@@ -55,6 +57,7 @@ func (s *Store) recordingsOf(day statement.Time, host string, q api.RecordingQue
 	if err != nil {
 		return nil, err
 	}
+
 	for _, grant := range grants {
 		names, err := namesIn(filepath.Join(dir, grant))
 		if err != nil {
@@ -71,8 +74,8 @@ func (s *Store) recordingsOf(day statement.Time, host string, q api.RecordingQue
 	return found, nil
 }
 
-// daysIn returns the days of a period that may have a folder in dir. Those of a month or less are counted, because
-// dir may have years.
+// daysIn returns the days in [first, end) that may have a folder in dir. For a period of about a month or less it
+// returns every day without reading dir, which may hold years of folders.
 func daysIn(dir string, first, end statement.Time) (days []statement.Time, err error) {
 	if end-first <= 32*oneDay {
 		for day := first; day < end && day >= first; day += oneDay {

@@ -18,35 +18,37 @@ import (
 )
 
 const (
-	repairTime    = time.Minute // for one broker, before the next has its turn
-	repairsAtOnce = 8           // recordings
-	recheckDays   = 90          // in which every piece is read once, to find those that have rotted
+	repairTime    = time.Minute // time limit for copying from each broker
+	repairsAtOnce = 8           // recordings that are copied in parallel
+	recheckDays   = 90          // every chunk is reread once in this many days, to detect bit rot
 )
 
 // copied is copied.json: how far this broker has copied from each other one.
 type copied map[statement.BrokerName]progress
 
 type progress struct {
-	Rechecked statement.Time `json:"rechecked"` // the day on which it last looked for journals to read anew
+	Rechecked statement.Time `json:"rechecked"` // the last day on which follow checked which journals are due for rereading
 	Offsets   api.Journals   `json:"offsets"`
 }
 
-// Repair copies the pieces that other brokers have noted since the last call and that are missing here. It goes on
-// where it failed or ran out of time. Only one call may run at a time.
+// Repair copies the chunks that other brokers have added to their journals since the last call, if this broker lacks
+// them. After a failure or timeout, the next call resumes there. Only one call may run at a time.
 func (c *Cluster) Repair(ctx context.Context) (failed error) {
 	path := filepath.Join(c.Store.config.Dir, "copied.json")
 	was := copied{}
 	is := copied{}
 	behind := map[statement.BrokerName]int64{}
 	if readJSON(path, &was) != nil {
-		was = copied{} // everything is compared again
+		was = copied{} // start over and compare all journals
 	}
+
 	for name, from := range c.Others() {
 		var err error
 		if is[name], behind[name], err = c.follow(ctx, from, was[name]); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("from %s: %w", name, err))
 		}
 	}
+
 	c.mu.Lock()
 	c.behind = behind
 	c.mu.Unlock()
@@ -56,14 +58,15 @@ func (c *Cluster) Repair(ctx context.Context) (failed error) {
 	return errors.Join(failed, writeJSON(path, is))
 }
 
-// Behind returns how many bytes of each other broker's journals the last Repair left; -1 if that did not answer.
+// Behind returns, for each other broker, how many bytes of its journals the last Repair left unread, or -1 if that
+// broker did not answer.
 func (c *Cluster) Behind() map[statement.BrokerName]int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Clone(c.behind)
 }
 
-// follow reads another broker's journals, the newest first.
+// follow copies the missing chunks that another broker's journals list, starting with the newest journal.
 func (c *Cluster) follow(ctx context.Context, from policy.Broker, was progress) (is progress, behind int64, failed error) {
 	ctx, cancel := context.WithTimeout(ctx, repairTime)
 	defer cancel()
@@ -71,6 +74,7 @@ func (c *Cluster) follow(ctx context.Context, from policy.Broker, was progress) 
 	if err != nil {
 		return was, -1, err
 	}
+
 	is = progress{dayOf(c.Store.config.Now()), api.Journals{}}
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(sizes))) {
 		day, valid := dayIn(name)
@@ -81,6 +85,7 @@ func (c *Cluster) follow(ctx context.Context, from policy.Broker, was progress) 
 		if period := recheckDays * oneDay; (is.Rechecked-day)/period != (was.Rechecked-day)/period {
 			offset = 0
 		}
+
 		for offset < sizes[name] && ctx.Err() == nil {
 			next, err := c.copyPage(ctx, from, name, offset)
 			if err != nil || next <= offset {
@@ -92,13 +97,14 @@ func (c *Cluster) follow(ctx context.Context, from policy.Broker, was progress) 
 		is.Offsets[name] = offset
 		behind = behind + max(0, sizes[name]-offset)
 	}
+
 	if ctx.Err() != nil {
 		failed = nil
 	}
 	return is, behind, failed
 }
 
-// copyPage copies what one page of a journal names, and returns the offset of the next.
+// copyPage copies the chunks listed on one page of a journal, and returns the offset of the next page.
 func (c *Cluster) copyPage(ctx context.Context, from policy.Broker, journal string, offset int64) (int64, error) {
 	page, err := c.Peers.Journal(ctx, from, journal, offset)
 	if err != nil {
@@ -107,28 +113,30 @@ func (c *Cluster) copyPage(ctx context.Context, from policy.Broker, journal stri
 	copying, ctx := errgroup.WithContext(ctx)
 	copying.SetLimit(repairsAtOnce)
 	for r, keys := range byRecording(page) {
-		if _, err := api.ParseRecording(r.String()); err == nil { // it becomes a path
+		if _, err := api.ParseRecording(r.String()); err == nil { // validate the name, which is used in a path
 			copying.Go(func() error { return c.copyPieces(ctx, from, r, keys) })
 		}
 	}
 	return page.Next, copying.Wait()
 }
 
-// copyPieces fetches those of a recording's pieces that are missing here. What the other broker has lost is passed
-// over: a third one has noted it too.
+// copyPieces fetches the given chunks of a recording if this broker lacks them. It skips chunks that the other broker
+// has lost, since they are also in a third broker's journal.
 func (c *Cluster) copyPieces(ctx context.Context, from policy.Broker, r api.Recording, keys []api.PieceKey) error {
 	err := cmp.Or(ctx.Err(), c.Store.withFile(r, func(f *file) error {
 		keys = slices.DeleteFunc(keys, func(key api.PieceKey) bool { _, has := f.find(key); return has })
 		return nil
 	}))
 	slices.SortFunc(keys, api.PieceKey.Compare)
+
 	for after := (api.PieceKey{}); err == nil && len(keys) > 0; {
 		if after.Number < keys[0].Number {
 			after = api.PieceKey{Number: keys[0].Number}
 		}
 		if err := c.Store.checkRoom(2*pageBytes, ""); err != nil {
-			return err // or a full broker would fetch the same pages at each Repair, and drop them
+			return err // otherwise a full broker would fetch and discard the same pages at each Repair
 		}
+
 		var page api.Pieces
 		if page, err = c.Peers.Pieces(ctx, from, r, after); err != nil || len(page.Pieces) == 0 {
 			break

@@ -29,16 +29,17 @@ type Config struct {
 	Log    *slog.Logger
 }
 
-// Store is the pieces on one broker's disk. It is safe for concurrent use, and holds no file open between calls.
+// Store holds the recording chunks on one broker's disk. It is safe for concurrent use, and keeps no file open between
+// calls.
 type Store struct {
 	config   Config
 	seed     maphash.Seed
 	shards   [1024]shard
-	indexed  atomic.Int64 // pieces in the shards
+	indexed  atomic.Int64 // number of chunks in the shards' cached indexes
 	journals journals
-	folders  sync.RWMutex // held for reading from making a file's folders until it exists, and for writing to remove folders
-	keptFrom atomic.Int64 // the first day whose pieces have not expired
-	agreed   atomic.Int64 // the time of the last Expire that most brokers' clocks had reached
+	folders  sync.RWMutex // read-locked to create a file and its folders; write-locked to remove folders
+	keptFrom atomic.Int64 // the first day whose chunks have not expired
+	agreed   atomic.Int64 // a time that most brokers' clocks had reached at the last Expire
 
 	sharesMu sync.Mutex // guards shares
 	shares   map[statement.HostName]*rate.Limiter
@@ -59,7 +60,8 @@ func Open(config Config) (*Store, error) {
 	return s, nil
 }
 
-// Verified is a piece whose signature and sealed bytes fit its header. Whose key that is, the caller decides.
+// Verified is a chunk whose signature and encrypted data match its header. The caller must still check that Signer is
+// the right key.
 type Verified struct {
 	Header recording.Header
 	Signer statement.Key
@@ -69,7 +71,7 @@ type Verified struct {
 	received statement.Time
 }
 
-// Verify reads a piece's JSON. Its error is of kind broker.Invalid.
+// Verify parses and verifies a chunk's JSON. Its error is of kind broker.Invalid.
 func Verify(data []byte) (Verified, error) {
 	piece, err := recording.ParsePiece(data)
 	if err != nil {
@@ -80,7 +82,7 @@ func Verify(data []byte) (Verified, error) {
 
 func verify(piece recording.Piece) (Verified, error) {
 	header, signer, errVerify := piece.Verify()
-	data, errEncode := piece.Encode() // one line, however it was written
+	data, errEncode := piece.Encode() // re-encode, so that the JSON is always a single line
 	if err := cmp.Or(errVerify, errEncode); err != nil {
 		return Verified{}, broker.Refusef(broker.Invalid, "", "%w", err)
 	}
@@ -88,8 +90,8 @@ func verify(piece recording.Piece) (Verified, error) {
 	return Verified{Header: header, Signer: signer, key: key, json: data}, nil
 }
 
-// Put returns once a piece that has just come from its host is on this disk. A piece that is there already changes
-// nothing, and takes nothing of the host's share.
+// Put durably stores a chunk that was just received from its host. A duplicate changes nothing, and is not charged to
+// the host's share.
 func (s *Store) Put(piece Verified) error {
 	piece.received = s.arrival()
 	r := api.RecordingOf(piece.Header)
@@ -100,6 +102,7 @@ func (s *Store) Put(piece Verified) error {
 		if len(f.pieces) >= maxPieces {
 			return broker.Refusef(broker.Invalid, "", "recording %s has reached the limit of %d chunks", r.ID, len(f.pieces))
 		}
+
 		cost := f.cost(piece)
 		if err := s.checkRoom(cost, r.Host); err != nil {
 			return err
@@ -108,10 +111,11 @@ func (s *Store) Put(piece Verified) error {
 	})
 }
 
-// arrival returns the time from which a new piece's keep counts. A clock that is behind must not make it look old.
+// arrival returns the time at which a new chunk's retention period starts. It is never before the brokers' agreed time,
+// so that a slow clock cannot make the chunk expire early.
 func (s *Store) arrival() statement.Time { return max(s.config.Now(), statement.Time(s.agreed.Load())) }
 
-// putCopies stores those of another broker's pieces that are missing here, with the time at which it received them.
+// putCopies stores chunks from another broker that are missing here, keeping their original time of receipt.
 func (s *Store) putCopies(r api.Recording, copies []api.StoredPiece) error {
 	return s.withFile(r, func(f *file) error {
 		byDay := map[statement.Time][]Verified{}
@@ -129,6 +133,7 @@ func (s *Store) putCopies(r api.Recording, copies []api.StoredPiece) error {
 			seen[c.Key] = true
 			byDay[dayOf(piece.received)] = append(byDay[dayOf(piece.received)], piece)
 		}
+
 		for _, pieces := range byDay {
 			cost := f.cost(pieces...)
 			if err := s.checkRoom(cost, ""); err != nil {
@@ -142,21 +147,23 @@ func (s *Store) putCopies(r api.Recording, copies []api.StoredPiece) error {
 	})
 }
 
-// write adds pieces that were received on one day to a recording. The journal comes first: a piece without its line
-// there would never be copied, while a line without its piece does no harm.
+// write appends chunks that were received on the same day to a recording. It writes the journal first, because a chunk
+// without a journal line would never be replicated, while a journal line without a chunk is harmless.
 func (s *Store) write(r api.Recording, f *file, pieces []Verified, cost int64) error {
 	out, err := s.openToWrite(r, f)
 	if err != nil {
 		return err
 	}
 	defer out.Close()
-	data := []byte("\n") // ends a torn line
+
+	data := []byte("\n") // terminates any partial line left by a crash
 	var added []entry
 	for _, piece := range pieces {
 		offset := int64(len(data))
 		data = line{int64(piece.received), piece.key, piece.json}.append(data)
 		added = append(added, entry{piece.key, piece.received, span{f.size + offset, int64(len(data)) - offset}})
 	}
+
 	err = s.journals.note(r, pieces, cost, func() error {
 		_, err := out.WriteAt(data, f.size)
 		return cmp.Or(err, out.Sync())
@@ -164,9 +171,10 @@ func (s *Store) write(r api.Recording, f *file, pieces []Verified, cost int64) e
 	switch {
 	case err != nil && f.size == 0:
 		return errors.Join(err, s.remove(r))
-	case err != nil: // after a failed sync the bytes can be read, and are not on the disk
+	case err != nil: // after a failed fsync, the data is readable but may not be on disk
 		return errors.Join(err, out.Truncate(f.size))
 	}
+
 	f.size += int64(len(data))
 	for _, e := range added {
 		at, _ := f.find(e.key)
@@ -176,7 +184,8 @@ func (s *Store) write(r api.Recording, f *file, pieces []Verified, cost int64) e
 	return nil
 }
 
-// openToWrite opens a recording's file. One that has no bytes yet gets its names onto the disk first.
+// openToWrite opens a recording's file for writing. For a new recording, it first durably creates the file and its
+// marker in grants/.
 func (s *Store) openToWrite(r api.Recording, f *file) (*os.File, error) {
 	if f.size == 0 {
 		s.folders.RLock()
@@ -205,12 +214,13 @@ func (s *Store) create(path string) error {
 	return err
 }
 
-// remove deletes a recording's file, and the folders and the mark that it was the last to need.
+// remove deletes a recording's file, and also its folders and its marker in grants/ if no other recording needs them.
 func (s *Store) remove(r api.Recording) error {
 	path := s.pathOf(r)
 	if err := atomicfile.RemoveNoSync(path); err != nil {
 		return err
 	}
+
 	s.folders.Lock()
 	defer s.folders.Unlock()
 	if ignoreMissing(os.Remove(filepath.Dir(path))) != nil {

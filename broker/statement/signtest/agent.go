@@ -37,6 +37,7 @@ func Serve(t testing.TB, answer func(net.Conn)) string {
 		listener.Close()
 		os.RemoveAll(dir)
 	})
+
 	go func() {
 		for {
 			conn, err := listener.Accept()

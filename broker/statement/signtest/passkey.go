@@ -17,12 +17,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Synced is the flag of a passkey that its maker may copy to other devices.
+// Synced is the WebAuthn flag of a passkey that may be synced to other devices.
 const Synced byte = 0x08
 
-// Passkey is a browser with a WebAuthn authenticator, in software.
+// Passkey simulates a browser with a WebAuthn authenticator.
 type Passkey struct {
-	Origin string // where the browser is
+	Origin string // origin of the page that the browser has open
 	Flags  byte
 	After  string // what the browser writes after the origin in its client data
 
@@ -30,7 +30,8 @@ type Passkey struct {
 	party   string
 }
 
-// NewPasskey returns the passkey for a name on a page. It reports presence and verification.
+// NewPasskey returns a passkey for a web origin, derived from name. Its signatures have the presence and verification
+// flags.
 func NewPasskey(name, origin string) Passkey {
 	page, err := url.Parse(origin)
 	if err != nil {
@@ -61,7 +62,7 @@ func (k Passkey) Get(challenge []byte) (authenticatorData, clientData, signature
 	return authenticatorData, clientData, signature
 }
 
-// Sign is Get in the encoding of OpenSSH.
+// Sign calls Get and encodes the result as an OpenSSH signature.
 func (k Passkey) Sign(_ io.Reader, challenge []byte) (*ssh.Signature, error) {
 	data, client, signature := k.Get(challenge)
 	var numbers struct{ R, S *big.Int }

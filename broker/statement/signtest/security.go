@@ -81,6 +81,7 @@ func (k SecurityKey) Sign(_ io.Reader, data []byte) (*ssh.Signature, error) {
 	message := sha256.Sum256(data)
 	signed := append(append(app[:], rest...), message[:]...)
 	sig := &ssh.Signature{Format: k.public.Type(), Rest: rest}
+
 	switch private := k.private.(type) {
 	case ed25519.PrivateKey:
 		sig.Blob = ed25519.Sign(private, signed)
