@@ -44,7 +44,8 @@ func (a Analysis) roleOn(name statement.RoleName, hosts policy.Selector) role {
 		}
 		return names
 	}
-	r.requesters, r.active = append(usable(r.Dated), r.Eligible...), usable(r.Active)
+	r.requesters = append(usable(r.Dated), r.Eligible...)
+	r.active = usable(r.Active)
 	return r
 }
 

@@ -214,7 +214,9 @@ func (c roleChange) trusts() {
 }
 
 func (c roleChange) signIn() {
-	switch before, after := c.before.SignIn, c.after.SignIn; {
+	before := c.before.SignIn
+	after := c.after.SignIn
+	switch {
 	case before == after:
 	case after == "":
 		c.addMarked(true, "%s no longer requires an SSO session at %s", c.name, before)

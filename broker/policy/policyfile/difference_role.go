@@ -165,7 +165,9 @@ func describeFactor(kind policy.FactorKind) string {
 
 func (c roleChange) onAlert() {
 	for _, rule := range keysOfBoth(c.before.OnAlert, c.after.OnAlert) {
-		switch before, after := c.before.OnAlert[rule], c.after.OnAlert[rule]; {
+		before := c.before.OnAlert[rule]
+		after := c.after.OnAlert[rule]
+		switch {
 		case before == after:
 		case after == "":
 			c.add("%s no longer acts on the alert %s%s", c.name, rule, was(string(before)))

@@ -18,7 +18,9 @@ var ownAccountField = roleField{
 	},
 	write: func(s style, r policy.Role) string { return when(r.OwnAccount != "", scalar(s, r.OwnAccount)) },
 	diff: func(c roleChange) {
-		switch before, after := c.before.OwnAccount, c.after.OwnAccount; {
+		before := c.before.OwnAccount
+		after := c.after.OwnAccount
+		switch {
 		case before == after:
 		case after == policy.OwnAccountNone:
 			c.add("%s no longer logs in to the user's own account", c.name)

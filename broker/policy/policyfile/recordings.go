@@ -21,7 +21,9 @@ var recordField = roleField{
 	read:  func(r *reader, n ast.Node, role *policy.Role) { role.Record = r.record(n) },
 	write: func(_ style, r policy.Role) string { return string(r.Record) },
 	diff: func(c roleChange) {
-		switch before, after := c.before.Record, c.after.Record; {
+		before := c.before.Record
+		after := c.after.Record
+		switch {
 		case before == after:
 		case after == policy.RecordNone:
 			c.add("%s is no longer recorded", c.name)
