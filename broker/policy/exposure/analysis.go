@@ -20,13 +20,13 @@ func Of(doc *policy.Document, now statement.Time) Analysis { return Analysis{doc
 
 func (a Analysis) roleNames() []statement.RoleName { return slices.Sorted(maps.Keys(a.doc.Roles)) }
 
-// role is a role with the names whose eligibility can still be used.
+// role is a policy.Role together with the users and groups whose eligibility for it can still be used.
 type role struct {
 	policy.Role
 	doc        *policy.Document
 	name       statement.RoleName
 	requesters []policy.Name // need the role's approvals and MFA
-	active     []policy.Name // need neither
+	active     []policy.Name // preapproved: need neither approval nor MFA
 }
 
 func (a Analysis) role(name statement.RoleName) role {
@@ -57,6 +57,7 @@ func (a Analysis) mayOverlap(all ...policy.Selector) bool {
 		names = append(names, s.Names...)
 		maps.Copy(labels, s.Labels)
 	}
+
 	allSelect := func(host statement.HostName, labels map[string]string) bool {
 		return !slices.ContainsFunc(all, func(s policy.Selector) bool { return !s.Selects(host, labels) })
 	}
@@ -95,7 +96,7 @@ func (d demand) isMetBy(isSecurityKey bool) bool {
 	return !d.needsSSO() && (isSecurityKey || !d.securityKey)
 }
 
-// issuersFor returns the issuers whose token a listed user can meet a demand for SSO with.
+// issuersFor returns the issuers at which a listed user can log in to meet a demand for SSO.
 func (r role) issuersFor(person statement.Person, d demand) (issuers []statement.IssuerName) {
 	if !d.needsSSO() || (d.securityKey && !r.doc.HasSecurityKey(person)) {
 		return nil
@@ -116,7 +117,8 @@ type requester struct {
 	waits statement.Seconds
 }
 
-// waitsWith returns requester.waits for a token that lasts so long. A token may be dated slightly after its request.
+// waitsWith returns requester.waits for a token with the given lifetime. It allows for a token that is dated slightly
+// after its request.
 func waitsWith(lasts statement.Seconds) statement.Seconds { return lasts + statement.MaxAhead - 1 }
 
 // providedRequesters returns the directory groups and workload identities that can request the role.
@@ -154,7 +156,8 @@ func longestWait(requesters []requester) (waits statement.Seconds) {
 	return waits
 }
 
-// approversOf returns the names that can approve for the parts once a request has this age.
+// approversOf returns who can approve the given parts of the quorum, including the fallback approvers that apply to a
+// request of this age.
 func (r role) approversOf(age statement.Seconds, parts ...policy.Part) (names []policy.Name) {
 	for _, part := range parts {
 		names = append(names, part.From...)
@@ -167,14 +170,15 @@ func (r role) approversOf(age statement.Seconds, parts ...policy.Part) (names []
 	return names
 }
 
-// approvalsFrom returns how many approvals of the parts some listed users can give for a request.
+// approvalsFrom returns how many of the approvals that parts require could come from the given listed users, for one
+// requester.
 func (r role) approvalsFrom(people []statement.Person, parts []policy.Part, of requester) int {
 	return policy.Filled(parts, people, func(person statement.Person, part policy.Part) bool {
 		return policy.Name(person) != of.name && r.doc.Approves(person, r.name, part, of.waits)
 	})
 }
 
-// mostApprovalsFrom is approvalsFrom for the whole quorum, and for the requester with whom it is greatest.
+// mostApprovalsFrom returns the maximum of approvalsFrom over all requesters, for the role's whole quorum.
 func (r role) mostApprovalsFrom(people []statement.Person) (most int) {
 	if len(people) == 0 {
 		return 0

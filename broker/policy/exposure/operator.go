@@ -7,10 +7,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Management says whether a key can do what takes an operator: enrol and remove hosts, change the cluster, reset TOTP.
+// Management says whether a key can perform an operator's tasks: enrol and remove hosts, change the cluster, reset
+// TOTP.
 type Management string
 
-// The closed set of values.
+// The values of Management.
 const (
 	ManagesNever Management = "never" // the key lacks the MFA that operators need
 	ManagesAlone Management = "alone"
@@ -22,19 +23,19 @@ const (
 // Every such key can block users and revoke grants. A security key is taken to be stolen together with its PIN.
 type OperatorKey struct {
 	Person      statement.Person `json:"person"`
-	SecurityKey bool             `json:"security_key"` // the entry is for each of their security keys, or each other key
+	SecurityKey bool             `json:"security_key"` // describes the user's security keys if true, and their other keys if false
 
 	Manages  Management `json:"manages"`
-	Restores bool       `json:"restores"` // without custodians
-	Reads    bool       `json:"reads"`    // the audit log, without a grant that someone else must approve
+	Restores bool       `json:"restores"` // can sign a restore without custodians
+	Reads    bool       `json:"reads"`    // can read the audit log without anyone's approval
 
-	ChangesPolicy  bool `json:"changes_policy"` // alone, though perhaps only after stewards.delay
+	ChangesPolicy  bool `json:"changes_policy"` // can change the policy alone, perhaps after stewards.delay
 	StopsRevisions bool `json:"stops_revisions"`
-	Unblocks       bool `json:"unblocks"` // other users
+	Unblocks       bool `json:"unblocks"` // can unblock other users
 
-	Opens    []statement.RoleName `json:"opens"`    // with nobody's help
-	Asks     []statement.RoleName `json:"asks"`     // other roles, which someone else must approve
-	Approves []statement.RoleName `json:"approves"` // it could give one approval
+	Opens    []statement.RoleName `json:"opens"`    // roles that the key can obtain alone
+	Asks     []statement.RoleName `json:"asks"`     // roles that it can request, but someone else must approve
+	Approves []statement.RoleName `json:"approves"` // roles for which it can give one approval
 }
 
 // OperatorKeys returns an entry for each kind of key of each user who is or may become an operator, sorted by user.
@@ -61,9 +62,11 @@ func (a Analysis) operatorKey(person statement.Person, key statement.Key, roles 
 	for _, r := range roles {
 		o.addRole(r)
 	}
+
 	isAdminRole := func(name statement.RoleName) bool { return doc.Roles[name].Admin != "" }
 	o.Reads = slices.Contains(doc.Operators, person) || slices.Contains(doc.Auditors, person) ||
 		slices.ContainsFunc(o.Opens, isAdminRole)
+
 	if doc.OperatorSecondFactor.ShownBy(signer) {
 		o.Manages = ManagesWithGrant
 		o.Restores = doc.Breakglass == nil
@@ -72,6 +75,7 @@ func (a Analysis) operatorKey(person statement.Person, key statement.Key, roles 
 			o.Manages = ManagesAlone
 		}
 	}
+
 	if doc.Steward(person) {
 		o.StopsRevisions = doc.Stewards.Delay != 0
 		o.Unblocks = doc.Stewards.SecondFactor.ShownBy(signer)

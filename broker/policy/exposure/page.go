@@ -12,7 +12,7 @@ import (
 // The policy does not show whether a passkey is synced, so each is taken to count as a security key.
 type Page struct {
 	Approves  int                    // how many approvals of one request it could give
-	Revokes   bool                   // the role's grants; with an approver's passkey it could also deny requests
+	Revokes   bool                   // it could revoke grants, and with an approver's passkey deny requests
 	OpensWith []statement.IssuerName // providers that could obtain the role with its help, but not alone; sorted
 }
 
@@ -26,6 +26,7 @@ func (a Analysis) Page(name statement.RoleName) Page {
 	if r.Passkeys == 0 {
 		return p
 	}
+
 	p.Approves = min(r.Passkeys, r.mostApprovalsFrom(approvers))
 	alone := a.Providers(name)
 	for _, issuer := range a.issuerNames() {

@@ -14,10 +14,10 @@ import (
 type Provider struct {
 	policy.Exposure `json:",embed"`
 
-	ApprovesAll bool `json:"approves_all,omitzero"` // every approval that a request needs
-	Reviews     bool `json:"reviews,omitzero"`      // emergency grants, as an approver
-	LocksOut    bool `json:"locks_out,omitzero"`    // listed users, who need an SSO session for the role
-	FakesMFA    bool `json:"fakes_mfa,omitzero"`    // of listed users, for someone who has stolen their key
+	ApprovesAll bool `json:"approves_all,omitzero"` // could give every approval that a request needs
+	Reviews     bool `json:"reviews,omitzero"`      // could review emergency grants as an approver
+	LocksOut    bool `json:"locks_out,omitzero"`    // could lock out listed users who need SSO for the role
+	FakesMFA    bool `json:"fakes_mfa,omitzero"`    // could fake a listed user's MFA for a thief of their key
 }
 
 // issuers are the issuers whose tokens one attacker can sign.
@@ -61,6 +61,7 @@ func (a Analysis) Providers(name statement.RoleName) map[statement.IssuerName]Pr
 	if len(depends) == 0 {
 		return all
 	}
+
 	waits := longestWait(r.allRequesters())
 	for issuer := range a.doc.Issuers {
 		p := r.exposureTo(a.controlledWith(issuer), waits)
@@ -77,11 +78,13 @@ func (a Analysis) RequestsAs(name statement.RoleName, issuer statement.IssuerNam
 	return a.controlledWith(issuer).among(a.doc, slices.Concat(r.requesters, r.active))
 }
 
-// exposureTo returns what the issuers could do. waits is the longestWait of all who can request the role.
+// exposureTo returns what an attacker who controls the issuers could do to the role. waits is the longestWait of all
+// its requesters.
 func (r role) exposureTo(held issuers, waits statement.Seconds) (p Provider) {
 	p.Opens = r.opensFor(held)
 	p.Asks = p.Opens || len(r.requestersOf(held)) > 0
 	p.Reviews = r.Emergency && len(held.among(r.doc, r.ApproverNames())) > 0
+
 	dependsOn := func(names []policy.Name, d demand) {
 		usesHeld := func(person statement.Person) bool {
 			return slices.ContainsFunc(r.issuersFor(person, d), func(i statement.IssuerName) bool {
@@ -95,6 +98,7 @@ func (r role) exposureTo(held issuers, waits statement.Seconds) (p Provider) {
 	}
 	dependsOn(r.requesters, r.demandOfRequesters())
 	dependsOn(r.active, r.demandOfActive())
+
 	if parts := r.Quorum(); len(parts) > 0 && waits > 0 {
 		left := len(r.partsBeyond(held, waits))
 		p.Approves = left < len(parts)
@@ -126,7 +130,7 @@ func (r role) partsBeyond(held issuers, age statement.Seconds) []policy.Part {
 // Auditor is how a compromised identity provider could become an auditor with nobody's help.
 type Auditor struct {
 	Issuer statement.IssuerName `json:"issuer"`
-	Groups []policy.Name        `json:"groups,omitempty"` // that the policy lists under auditors
+	Groups []policy.Name        `json:"groups,omitempty"` // its groups that the policy lists as auditors
 	Roles  []statement.RoleName `json:"roles,omitempty"`  // admin roles that it could obtain
 }
 
@@ -151,7 +155,7 @@ func (a Analysis) Auditors() (all []Auditor) {
 type Pool struct {
 	Pool   statement.PoolName   `json:"pool"`
 	Issuer statement.IssuerName `json:"issuer"`
-	Roles  []statement.RoleName `json:"roles"` // whose users could connect to such a machine
+	Roles  []statement.RoleName `json:"roles"` // roles whose users could connect to such a machine
 }
 
 // Pools returns the pools that issuers could enrol machines in, sorted by pool and issuer.

@@ -18,6 +18,7 @@ func (l *linter) adminFactors() {
 	if strongest.StrongerThan(enough) {
 		enough = strongest
 	}
+
 	if strongest.StrongerThan(stewards.SecondFactor) {
 		l.warn(stewardsAt, "is weaker than role %s, which requires %s: stewards can give anyone that role; set it to %s",
 			role, describeFactor(strongest), enough)
@@ -26,6 +27,7 @@ func (l *linter) adminFactors() {
 		l.warn(operatorsAt, "is weaker than role %s, which requires %s: operators can replace hosts and reset TOTP; set it to %s",
 			role, describeFactor(strongest), enough)
 	}
+
 	if stewards.SecondFactor != policy.NoFactor {
 		l.withoutSecurityKey(stewardsAt, namesOf(stewards.People), "sign revisions")
 	}

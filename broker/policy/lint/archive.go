@@ -2,7 +2,8 @@ package lint
 
 import "pim-ssh/broker/statement"
 
-// shortKeep is too short for auditors to notice that an operator's archive is not what it should be.
+// shortKeep is the lowest archive.keep that gets no warning. With less, auditors have too little time to notice a bad
+// archive before brokers delete the events.
 const shortKeep = 30 * statement.Day
 
 func (l *linter) archive() {

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// Reasons why a sudo rule for a well-known program gives everything, even with fixed arguments.
+// Reasons why a sudo rule for a well-known program lets the user run any command, even with fixed arguments.
 const (
 	givesShell    = "can start a shell"
 	runsOthers    = "can run other programs named in its arguments or files"
@@ -18,8 +18,8 @@ const (
 	loads         = "can load code into the kernel or mount a file system over an existing one"
 )
 
-// programsThatGiveEverything turn a rule for one command into a rule for all. The list has common programs and is not
-// complete.
+// programsThatGiveEverything maps a program to the reason why a sudo rule for it allows any command. It lists common
+// programs and is not complete.
 var programsThatGiveEverything = byProgram(map[string]string{
 	givesShell:    "vi vim view vimdiff nvim nano pico ed ex emacs emacsclient joe mcedit less more most pg man info top htop atop ftp sftp telnet mysql mariadb psql sqlite3 redis-cli gdb lldb script screen tmux mc lynx w3m mutt crash",
 	runsOthers:    "sh bash dash zsh ksh fish csh tcsh busybox ash rbash awk gawk mawk nawk perl python python2 python3 ruby node nodejs lua php tclsh expect irb find xargs watch nice nohup ionice timeout stdbuf time strace ltrace setsid taskset flock parallel entr run-parts make ssh scp rsync tar zip unzip 7z git svn docker podman nerdctl ctr kubectl lxc virsh vagrant nsenter chroot unshare systemd-run systemd-nspawn machinectl su sudo runuser doas pkexec setpriv capsh at batch crontab ansible ansible-playbook puppet salt-call openssl nmap tcpdump logrotate service gcc cc ld",
@@ -39,7 +39,8 @@ func byProgram(lists map[string]string) map[string]string {
 	return by
 }
 
-// givesEverything says how a command gives everything, or "" if none of the known reasons applies.
+// givesEverything explains how a sudo rule for the command lets the user run any other command. It returns "" if no way
+// is known.
 func givesEverything(command string) string {
 	words := strings.Split(command, " ")
 	program := path.Base(words[0])
@@ -49,8 +50,9 @@ func givesEverything(command string) string {
 	case "systemctl":
 		return systemctlGives(words[1:])
 	}
+
 	why := programsThatGiveEverything[program]
-	if why == "" { // python3.12, gcc-14
+	if why == "" { // try again without a version suffix, as in python3.12 or gcc-14
 		why = programsThatGiveEverything[strings.TrimRight(program, "0123456789.-")]
 	}
 	if why == "" {
@@ -59,7 +61,7 @@ func givesEverything(command string) string {
 	return program + " " + why
 }
 
-// PatternWarning says what the pattern of an exemption allows that its reader may not expect, or is "".
+// PatternWarning returns a warning if an exemption's command pattern allows more than it appears to, and "" otherwise.
 func PatternWarning(p policy.Pattern) string {
 	if why := givesEverything(string(p)); why != "" {
 		return "this allows any command, because " + why
@@ -85,10 +87,10 @@ func envGives(args []string) string {
 	return "env " + runsOthers
 }
 
-// systemctlVerbs affect only the units named.
+// systemctlVerbs are the verbs that affect only the units on the command line.
 var systemctlVerbs = strings.Fields("start stop restart try-restart reload reload-or-restart status is-active is-enabled is-failed show cat enable disable mask unmask reset-failed kill list-dependencies")
 
-// systemctlOptions do not change that.
+// systemctlOptions are the options that are harmless with systemctlVerbs.
 var systemctlOptions = strings.Fields("--no-pager --quiet --now --no-block --full --all")
 
 // systemctlGives is givesEverything for systemctl: a rule must name a harmless verb and exact units.

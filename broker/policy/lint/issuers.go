@@ -11,19 +11,19 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Hosts of providers whose ways are known.
+// Host names of the identity providers that have specific checks.
 const (
 	github = "token.actions.githubusercontent.com"
 	google = "accounts.google.com"
 )
 
-// rotating are providers that change their keys without asking.
+// rotating lists the identity providers that rotate their signing keys automatically.
 var rotating = []string{github, google, "login.microsoftonline.com", "okta.com", "gitlab.com"}
 
 // changeableClaims are those that OpenID Connect lets a provider change, or give to somebody else later.
 var changeableClaims = strings.Fields("preferred_username email upn unique_name name nickname given_name family_name")
 
-// idClaims has for a claim of a CI service that holds a name the claims that pin it by an id.
+// idClaims maps each CI claim that holds a reusable name to the claims that identify the same thing by a permanent ID.
 var idClaims = map[string][]string{
 	"repository":       {"repository_id"},
 	"repository_owner": {"repository_owner_id", "repository_id"},
@@ -32,10 +32,11 @@ var idClaims = map[string][]string{
 	"namespace_path":   {"namespace_id", "project_id"},
 }
 
-// branchClaims are those by which a token of GitHub's can be limited to some of a repository's branches.
+// branchClaims are the GitHub claims that can restrict a workload identity to certain branches.
 var branchClaims = strings.Fields("ref ref_protected environment workflow_ref job_workflow_ref sha sub")
 
-// issuers warns of providers and machines that let in more than it seems, or that will stop working.
+// issuers warns of identity providers and workload identities that are unused, admit more than they appear to, or will
+// stop working.
 func (l *linter) issuers() {
 	used := map[statement.IssuerName]bool{}
 	names := slices.Clone(l.doc.AuditorGroups)
@@ -54,6 +55,7 @@ func (l *linter) issuers() {
 	for _, m := range l.doc.Machines {
 		used[m.Issuer] = true
 	}
+
 	l.machines(names)
 	l.reviewersSubjects()
 	for _, name := range slices.Sorted(maps.Keys(l.doc.Issuers)) {
@@ -107,7 +109,7 @@ func (l *linter) claimValues(path []string, claims map[string]string) {
 	}
 }
 
-// machines warns of machines that are not among the names in use, or that cannot be told apart.
+// machines warns of workload identities that are unused, have identical claims, or have claims that match too much.
 func (l *linter) machines(used []policy.Name) {
 	firstWith := map[string]statement.Person{}
 	for _, name := range slices.Sorted(maps.Keys(l.doc.Machines)) {
@@ -138,6 +140,7 @@ func (l *linter) claimsOfJobs(path []string, m policy.Machine) {
 		l.warn(path, "do not restrict the branch, so anyone who can push any branch can act as this workload "+
 			"identity: add ref or environment")
 	}
+
 	for _, claim := range slices.Sorted(maps.Keys(m.Claims)) {
 		if ids := idClaims[claim]; ids != nil && !hasAny(ids...) {
 			l.warn(below(path, claim), "is a name that someone else can register once it is free: add %s", ids[0])

@@ -15,7 +15,8 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// Warnings returns the Risks of a document that passes Check, and then what keeps ssh from logging in.
+// Warnings returns the Risks of a document, followed by the settings that would make ssh logins fail. The document must
+// pass Check.
 func Warnings(doc *policy.Document, now statement.Time) policy.Problems {
 	l := &linter{doc: doc, warnings: Risks(doc, now)}
 	l.logins()
@@ -23,14 +24,16 @@ func Warnings(doc *policy.Document, now statement.Time) policy.Problems {
 	return l.warnings
 }
 
-// Risks lists what gives more than it seems to or depends on one person: a role that undoes another's rules, commands
-// that start a shell, quorums of one, eligibility that has ended, a provider's word. The document must pass Check.
+// Risks lists the settings that give more access than they appear to or that depend on a single user. Examples are a
+// role that bypasses a stricter one, commands that can start a shell, quorums of one, expired eligibility, and trust in
+// an identity provider. The document must pass Check.
 func Risks(doc *policy.Document, now statement.Time) policy.Problems {
 	l := &linter{doc: doc, exposure: exposure.Of(doc, now)}
 	l.stewards()
 	l.adminFactors()
 	l.breakglass()
 	l.issuers()
+
 	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
 		path := []string{"roles", string(name)}
 		role := doc.Roles[name]
@@ -56,6 +59,7 @@ func Risks(doc *policy.Document, now statement.Time) policy.Problems {
 			l.commands(below(path, "sudo", string(rule.As), "commands"), rule)
 		}
 	}
+
 	l.weakerRoles()
 	l.unrecordedRoles()
 	l.recipients()
@@ -104,10 +108,11 @@ func (l *linter) mixedCAs() {
 	}
 }
 
-// shortDelay is too short for stewards to notice a revision of the custodians.
+// shortDelay is the lowest breakglass.delay that gets no warning. With less, stewards have too little time to notice a
+// revision that custodians signed.
 const shortDelay statement.Seconds = 15 * 60
 
-// breakglass warns if nobody, or only all custodians together, can get in when nothing else works.
+// breakglass warns if break-glass access is missing where it is needed, depends on a single key, or has a short delay.
 func (l *linter) breakglass() {
 	b := l.doc.Breakglass
 	path := []string{"breakglass"}
@@ -117,7 +122,7 @@ func (l *linter) breakglass() {
 			"can become root on an enforcing host; add custodians")
 		return
 	case b == nil:
-		return // no policy of 0.1.0 has the section, and `policy check --strict` must not fail in existing scripts
+		return // policies from 0.1.0 have no breakglass section, and `policy check --strict` must not fail in existing scripts
 	case b.IsOneKey():
 		l.warn(below(path, "needed"), "is 1: whoever steals that key can open every host, and without it break-glass is "+
 			"unusable; list three custodians and require two")
@@ -130,26 +135,26 @@ func (l *linter) breakglass() {
 	}
 }
 
-// noApproval warns of roles that open for one signature.
+// noApproval warns of roles that can be obtained with only the requester's signature.
 func (l *linter) noApproval(path []string, role policy.Role) {
 	switch {
 	case role.PlainKey && role.Emergency:
 		l.warn(below(path, "plain_key"), "lets anyone who has a copy of an eligible user's key file obtain this "+
 			"emergency role")
-	case role.PlainKey && len(role.RequesterNames()) > 0: // it changes nothing for the users under active
+	case role.PlainKey && len(role.RequesterNames()) > 0: // plain_key does not affect preapproved users
 		l.warn(below(path, "plain_key"), "lets anyone who has a copy of an eligible user's key file obtain this "+
 			"role, without approval or a security key")
 	}
 	for _, e := range role.Active {
 		if e.Who == policy.BackupJob && role.Admin == statement.Auditor {
-			continue // it can only read
+			continue // the backup job can only read
 		}
 		l.warn(below(path, "active", e.String()), "requires neither approval nor MFA, so pim-ssh audit standing "+
 			"lists it as standing access")
 	}
 }
 
-// fewApprovers warns of quorums that need one particular person.
+// fewApprovers warns of quorums that cannot be met while one particular approver is away.
 func (l *linter) fewApprovers(path []string, role policy.Role) {
 	if len(role.Fallback) > 0 {
 		return
@@ -162,7 +167,7 @@ func (l *linter) fewApprovers(path []string, role policy.Role) {
 		}
 		people := l.doc.FindMembers(part.From, part.Count+1, func(statement.Person) bool { return true })
 		switch {
-		case len(policy.DirectoryGroups(part.From)) > 0: // the policy cannot count them
+		case len(policy.DirectoryGroups(part.From)) > 0: // the size of a directory group is unknown
 		case len(people) == 1:
 			l.warn(below(one, "from"), "is only %s, so requests cannot be approved while %s is away: add a second "+
 				"approver or a fallback", people[0],
@@ -173,7 +178,7 @@ func (l *linter) fewApprovers(path []string, role policy.Role) {
 	}
 }
 
-// securityKeys warns of people who may ask or approve only with a security key and have none.
+// securityKeys warns of users who need a security key to request or approve the role, but have none.
 func (l *linter) securityKeys(path []string, role policy.Role) {
 	if role.Factors.Ask == policy.SecurityKey || role.NeedsTouch() {
 		l.withoutSecurityKey(below(path, "eligible"), role.RequesterNames(), "request it")
@@ -183,7 +188,7 @@ func (l *linter) securityKeys(path []string, role policy.Role) {
 	}
 }
 
-// mostNames is how many people one warning names.
+// mostNames is the maximum number of users that one warning names.
 const mostNames = 3
 
 func (l *linter) withoutSecurityKey(path []string, names []policy.Name, what string) {
@@ -198,7 +203,7 @@ func (l *linter) withoutSecurityKey(path []string, names []policy.Name, what str
 	}
 }
 
-// ended warns of eligibility that has ended, and of dated eligibility for a name that is eligible anyway.
+// ended warns of expired eligibility, and of dated eligibility for a user or group that is permanently eligible anyway.
 func (l *linter) ended(path []string, role policy.Role, now statement.Time) {
 	over := 0
 	for i, e := range append(slices.Clone(role.Dated), role.Active...) {
@@ -213,13 +218,14 @@ func (l *linter) ended(path []string, role policy.Role, now statement.Time) {
 			l.warn(one, "has no effect, because %s is already eligible", e.Who)
 		}
 	}
+
 	if over > 0 && len(role.Eligible) == 0 && over == len(role.Dated)+len(role.Active) {
 		l.warn(below(path, "eligible"), "has expired for every user, so nobody can request this role: add a user, or "+
 			"remove the role")
 	}
 }
 
-// commands warns of commands that give more than their name says.
+// commands warns of sudo commands that give full root access or can run any other command.
 func (l *linter) commands(at []string, rule policy.SudoRule) {
 	for _, command := range rule.Commands {
 		if command == policy.All && rule.As == "root" {
@@ -231,8 +237,9 @@ func (l *linter) commands(at []string, rule policy.SudoRule) {
 	}
 }
 
-// sudoFrom warns of a role that gives the shared account without its sudo rules. Its holder can change the account's
-// files, such as .bashrc, and so run commands in the shell of the next person who has the rules.
+// sudoFrom warns if another role grants this role's sudo_from account without the sudo rules. A holder of that other
+// role can change the account's files, such as .bashrc, and so run commands in the shell of the next user who has the
+// rules.
 func (l *linter) sudoFrom(path []string, role policy.Role) {
 	if role.SudoFrom == "" {
 		return

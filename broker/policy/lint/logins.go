@@ -13,7 +13,7 @@ import (
 // apostrophe. Such an account stays valid, because signed policies have it and a User line in ssh_config still works.
 func RefusedBySSH(account statement.Account) bool { return strings.Contains(string(account), "'") }
 
-// logins warns of the accounts that people log in to and ssh refuses. Accounts that only sudo runs as are fine.
+// logins warns of login accounts whose names ssh refuses. Accounts that are only sudo targets are not affected.
 func (l *linter) logins() {
 	check := func(account statement.Account, path ...string) {
 		if RefusedBySSH(account) {

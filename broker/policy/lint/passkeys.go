@@ -5,7 +5,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// passkeys warns where a role depends on the page more than it seems to, and of passkeys that nobody has.
+// passkeys warns if a role depends on the mobile approval server more than it appears to, or accepts passkeys although
+// no approver has one.
 func (l *linter) passkeys(path []string, name statement.RoleName) {
 	role := l.doc.Roles[name]
 	if role.Passkeys == 0 {

@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// UnpinnedKeys returns the keys that could sign for an operator in a way that the next revision does not accept, and
-// have no pins since; sorted. They are keys that are no longer an operator's, and keys that now need stronger MFA.
+// UnpinnedKeys returns, sorted, the operator keys whose earlier signatures the next revision would not accept, and that
+// have not been pinned since. Such a key either no longer belongs to an operator or now needs stronger MFA.
 func UnpinnedKeys(chain policy.Chain, next *policy.Document) []statement.Key {
 	weakest := map[statement.Key]statement.Signer{} // the weakest signature of each key that was accepted
 	for _, span := range chain.Spans(1, policy.TopicAdmins, policy.TopicPins) {
@@ -26,6 +26,7 @@ func UnpinnedKeys(chain policy.Chain, next *policy.Document) []statement.Key {
 			}
 		}
 	}
+
 	maps.DeleteFunc(weakest, func(_ statement.Key, s statement.Signer) bool { return next.AcceptsOperator(s) })
 	return slices.Sorted(maps.Keys(weakest))
 }

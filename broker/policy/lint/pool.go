@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// pools warns of pools that take more than their stewards may have meant.
+// pools warns of pools that admit more hosts, or give them more access, than the stewards probably intended.
 func (l *linter) pools() {
 	for _, name := range slices.Sorted(maps.Keys(l.doc.Pools)) {
 		pool := l.doc.Pools[name]

@@ -16,7 +16,7 @@ func (l *linter) recipients() {
 	}
 }
 
-// unrecorded warns of what a recorded role gives, and no recording shows.
+// unrecorded warns if a recorded role gives access that does not appear in session recordings.
 func (l *linter) unrecorded(path []string, role policy.Role) {
 	if role.Record == policy.RecordNone {
 		return
@@ -34,7 +34,7 @@ func (l *linter) unrecorded(path []string, role policy.Role) {
 	}
 }
 
-// unrecordedRoles warns of a role by which people can do what a recorded role gives, and leave no recording.
+// unrecordedRoles warns if users can avoid session recording by getting the same access through another role.
 func (l *linter) unrecordedRoles() {
 	for _, name := range slices.Sorted(maps.Keys(l.doc.Roles)) {
 		role := l.doc.Roles[name]
@@ -52,8 +52,8 @@ func (l *linter) unrecordedRoles() {
 	}
 }
 
-// unrecordedWay returns a role without recording that gives all of an account to somebody who may ask for the recorded
-// one; "" if there is none.
+// unrecordedWay returns an unrecorded role that gives full use of the account to a user who is also eligible for the
+// recorded role, or "" if there is none.
 func (l *linter) unrecordedWay(account statement.Account, recorded policy.Role) statement.RoleName {
 	givesAll := func(rule policy.SudoRule) bool {
 		return rule.As == account && slices.Contains(rule.Commands, policy.All)
@@ -71,7 +71,7 @@ func (l *linter) unrecordedWay(account statement.Account, recorded policy.Role) 
 	return ""
 }
 
-// overlap reports whether two lists share a name, or a listed person.
+// overlap reports whether two lists have a name in common, or a listed user once groups are expanded.
 func (l *linter) overlap(a, b []policy.Name) bool {
 	people := l.doc.Members(b)
 	isInB := func(person statement.Person) bool { _, found := slices.BinarySearch(people, person); return found }

@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// reviewersSubjects warns of listed users who cannot review an SSO user, or be reviewed by one, because the policy
-// does not say that they are somebody else.
+// reviewersSubjects warns of listed users who have no subject at an identity provider. They could be the same human as
+// any of its SSO users, so they can neither review those users nor be reviewed by them.
 func (l *linter) reviewersSubjects() {
 	reviewers, reviewed := l.namesInReviews()
 	for _, issuer := range slices.Sorted(maps.Keys(l.doc.Issuers)) {

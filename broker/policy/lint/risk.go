@@ -42,10 +42,12 @@ func RiskOf(doc *policy.Document, name statement.RoleName) Risk {
 		}
 		return Risk{High, "can run anything as root through " + how + ", and changes can outlive the grant"}
 	}
+
 	accounts := ShellAccounts(role)
 	if account, other := sharedWithRoot(doc, role, accounts); other != "" {
 		return Risk{High, fmt.Sprintf("can lead to root by changing the files of %s, an account that role %s also uses", account, other)}
 	}
+
 	switch {
 	case role.Admin == statement.Operator:
 		return Risk{High, "an operator can add and remove hosts, and revoke any grant"}

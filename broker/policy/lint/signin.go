@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// signIns warns of what may surprise in a role that rests on a provider's word.
+// signIns warns of surprising effects in a role that relies on an identity provider.
 func (l *linter) signIns(path []string, name statement.RoleName) {
 	role := l.doc.Roles[name]
 	openers := openersOf(l.doc, name)
@@ -28,10 +28,12 @@ func (l *linter) signIns(path []string, name statement.RoleName) {
 				issuer, role.Hosts.Describe())
 		}
 	}
+
 	l.untrustedOpeners(path, name)
 	l.shortSignIns(path, name)
 	l.withoutSignInFactor(below(path, "eligible"), role.Factors.Ask, role.RequesterNames(), "request it")
 	l.withoutSignInFactor(below(path, "approvals"), role.Factors.Approve, role.ApproverNames(), "approve it")
+
 	needsProvider := role.SignIn != "" || role.Factors.Ask == policy.SignInFactor || len(l.doc.Members(role.AskerNames())) == 0
 	if role.Emergency && needsProvider {
 		l.warn(below(path, "emergency"), "requires SSO, so it cannot be used while the identity provider is down: "+
@@ -53,7 +55,7 @@ func (l *linter) untrustedOpeners(path []string, name statement.RoleName) {
 	}
 }
 
-// partialReview warns of a review that leaves out directory groups or machines.
+// partialReview warns if a role's access review does not cover its directory groups or workload identities.
 func (l *linter) partialReview(path []string, role policy.Role) {
 	var left []string
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(role.AskerNames()))) {
@@ -63,6 +65,7 @@ func (l *linter) partialReview(path []string, role policy.Role) {
 			left = append(left, string(name)+" under machines")
 		}
 	}
+
 	switch {
 	case role.Review == nil || len(left) == 0:
 	case len(l.doc.Members(role.AskerNames())) == 0:
@@ -79,7 +82,7 @@ func openersOf(doc *policy.Document, name statement.RoleName) []statement.Issuer
 	return slices.Sorted(maps.Keys(exposure))
 }
 
-// givesRoot says by what a role's holder is root, or is "".
+// givesRoot describes how a role's holder can become root, or returns "" if no way is known.
 func givesRoot(role policy.Role) string {
 	if slices.Contains(role.Accounts, "root") {
 		return "a root login"
@@ -99,8 +102,8 @@ func givesRoot(role policy.Role) string {
 	return ""
 }
 
-// shortSignIns warns where a sign-in ends before a window that the role allows. The asker's must also last through the
-// wait for approvals.
+// shortSignIns warns if an SSO session or token expires before the longest grant that the role allows. The requester's
+// session must also cover the wait for approvals.
 func (l *linter) shortSignIns(path []string, name statement.RoleName) {
 	role := l.doc.Roles[name]
 	check := func(what string, lasts statement.Seconds, waits bool) {
@@ -114,6 +117,7 @@ func (l *linter) shortSignIns(path []string, name statement.RoleName) {
 				text.DurationInOneUnit(role.Pending), what, text.DurationInOneUnit(lasts), text.Duration(lasts-role.Longest))
 		}
 	}
+
 	for _, issuer := range slices.Sorted(maps.Keys(l.doc.Exposure(name))) {
 		isItsGroup := func(n policy.Name) bool { return l.doc.IssuerOf(n) == issuer }
 		entry := l.doc.Issuers[issuer]
@@ -125,6 +129,7 @@ func (l *linter) shortSignIns(path []string, name statement.RoleName) {
 			check("an SSO session at "+string(issuer), entry.Lasts, needed(role.RequesterNames(), role.Factors.Ask))
 		}
 	}
+
 	for _, asker := range slices.Compact(slices.Sorted(slices.Values(role.AskerNames()))) {
 		if m, is := l.doc.Machines[statement.Person(asker)]; is {
 			check("a token of "+string(asker), m.Lasts, slices.Contains(role.RequesterNames(), asker))
@@ -132,7 +137,8 @@ func (l *linter) shortSignIns(path []string, name statement.RoleName) {
 	}
 }
 
-// withoutSignInFactor warns of listed people who need a sign-in with a second factor, and are nobody where there is one.
+// withoutSignInFactor warns of listed users who need SSO with MFA, but have no subject at any identity provider that
+// reports MFA.
 func (l *linter) withoutSignInFactor(path []string, factor policy.FactorKind, names []policy.Name, what string) {
 	if factor != policy.SignInFactor {
 		return

@@ -13,7 +13,7 @@ import (
 // privilege is one thing that a role gives: a login as an account, or a command run as it.
 type privilege struct {
 	account statement.Account
-	command policy.Command // "": a login
+	command policy.Command // empty for a login
 }
 
 func (p privilege) String() string {
@@ -27,12 +27,12 @@ func comparePrivileges(a, b privilege) int {
 	return cmp.Or(cmp.Compare(a.account, b.account), cmp.Compare(a.command, b.command))
 }
 
-// source is a role that gives a privilege, with the approvals and the second factor that it needs.
+// source is a role that gives a privilege, with the approvals and MFA that it requires.
 type source struct {
 	name    statement.RoleName
 	slots   int
 	factor  policy.FactorKind
-	openers []statement.IssuerName // who could open it alone
+	openers []statement.IssuerName // issuers that could obtain the role alone
 }
 
 // weaker reports whether the role needs fewer approvals than the other, or as many and a weaker factor.
@@ -40,7 +40,7 @@ func (g source) weaker(than source) bool {
 	return g.slots < than.slots || (g.slots == than.slots && than.factor.StrongerThan(g.factor))
 }
 
-// furtherOpener returns an issuer that could open the role alone but not the other, or "".
+// furtherOpener returns an issuer that could obtain this role alone but not the other role, or "".
 func (g source) furtherOpener(than source) statement.IssuerName {
 	for _, issuer := range g.openers {
 		if !slices.Contains(than.openers, issuer) {
@@ -65,17 +65,17 @@ func (g source) requirement() string {
 	return needs
 }
 
-// maxOverlaps limits the warnings: more pairs of roles than this have one common reason.
+// maxOverlaps limits the warnings about pairs of roles. When there are more than this, they have a common cause.
 const maxOverlaps = 100
 
-// weakerRoles warns of a role that gives the same as another on some of the same hosts, for fewer approvals, a weaker
-// factor or a provider's word: people can use it to avoid the stricter one. Emergency roles do so on purpose, and raise
-// an alarm.
+// weakerRoles warns if users can bypass a strict role through another that gives the same access on some of the same
+// hosts with fewer approvals, weaker MFA or more trust in an identity provider. Emergency roles are exempt, because
+// they do so on purpose and raise an alert.
 func (l *linter) weakerRoles() {
 	providers := sources(l.doc)
 	reported := map[[2]statement.RoleName]bool{}
 	for _, p := range slices.SortedFunc(maps.Keys(providers), comparePrivileges) {
-		// these include p
+		// A role that allows all commands as the account, or a login to it, also gives p.
 		all := slices.Concat(providers[p], providers[privilege{p.account, policy.All}], providers[privilege{p.account, ""}])
 		for _, weak := range all {
 			l.weakerRole(p, weak, providers[p], reported)
@@ -100,6 +100,7 @@ func (l *linter) weakerRole(p privilege, weak source, providers []source,
 		if len(reported) > maxOverlaps {
 			return
 		}
+
 		if opener != "" {
 			l.warn([]string{"roles", string(weak.name), "trusts", string(opener)}, "lets %s alone grant %s, but %s "+
 				"does not trust %[1]s for that on some of the same hosts: give this role a separate account",

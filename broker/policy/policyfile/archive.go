@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// defaultArchiveKeep leaves the last quarter with the brokers.
+// defaultArchiveKeep makes brokers keep the last three months of the audit log.
 const defaultArchiveKeep = 90 * statement.Day
 
 func (r *reader) archive(n ast.Node) *policy.Archive {

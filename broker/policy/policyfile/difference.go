@@ -12,9 +12,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Difference describes the changes from old to new, one line for each, in a fixed order. The effect on people comes
-// first ("bob can no longer approve db-admin"), then the changed fields. Revision and previous are left out, because
-// they always change. A nil or zero document means "no policy yet".
+// Difference describes the changes from old to new, one line for each, in a fixed order. The effect on users comes
+// first ("bob can no longer approve db-admin"), then the changed fields. The revision and previous fields are left out,
+// because they always change. A nil or zero document means "no policy yet".
 func Difference(old, new *policy.Document) []string {
 	return compare(old, new, inFull).lines
 }
@@ -48,11 +48,13 @@ func compare(old, new *policy.Document, how layout) *changes {
 	if new == nil {
 		new = &policy.Document{}
 	}
+
 	c := &changes{old: old, new: new, short: how == shortened, roles: map[string][]statement.RoleName{}, memberCache: map[memberKey][]string{},
 		changedCache: map[[2]string][2][]string{}, fields: fieldsInOrder(diffOrder)}
 	if how == ranked {
 		c.dangers = map[string]danger{}
 	}
+
 	if new.Stops != "" && new.Revision == old.Revision+1 {
 		c.add("none: it stops the waiting revision %s", new.Stops)
 	}
@@ -61,10 +63,12 @@ func compare(old, new *policy.Document, how layout) *changes {
 		c.summarised++
 		c.rankFrom(len(c.lines)-1, harmless)
 	}
+
 	c.people()
 	for _, group := range keysOfBoth(old.Groups, new.Groups) {
 		c.group(group)
 	}
+
 	firstOfAdmins := len(c.lines)
 	c.office("a steward", old.Stewards.People, new.Stewards.People)
 	if old.Stewards.Threshold != new.Stewards.Threshold {
@@ -86,6 +90,7 @@ func compare(old, new *policy.Document, how layout) *changes {
 	c.breakglass()
 	c.alerts()
 	c.rankFrom(firstOfAdmins, changesControl)
+
 	c.listedKeysOnly()
 	c.recordings()
 	c.page()
@@ -94,6 +99,7 @@ func compare(old, new *policy.Document, how layout) *changes {
 	c.pools()
 	c.hostLabels()
 	c.hostAddresses()
+
 	for _, role := range keysOfBoth(old.Roles, new.Roles) {
 		start := len(c.lines)
 		verb := c.role(role)
@@ -103,6 +109,7 @@ func compare(old, new *policy.Document, how layout) *changes {
 			c.summarised += len(c.lines) - start
 		}
 	}
+
 	c.descriptions() // last, because an alert shows only the first few lines
 	return c
 }
@@ -111,17 +118,17 @@ func compare(old, new *policy.Document, how layout) *changes {
 type changes struct {
 	old, new     *policy.Document
 	lines        []string
-	dangers      map[string]danger // of the lines that are not ordinary; nil unless they are ranked
+	dangers      map[string]danger // the rank of each line that has one; nil unless the layout is ranked
 	fields       []roleField
 	memberCache  map[memberKey][]string
 	changedCache map[[2]string][2][]string
 
 	short      bool
-	roles      map[string][]statement.RoleName // the changed roles, by what the revision does to them
-	summarised int                             // how many lines are about them, or about the expiry date
+	roles      map[string][]statement.RoleName // changed roles, keyed by "adds", "removes" or "affects"
+	summarised int                             // number of lines about roles or the expiry date
 
-	lastRight    string // see addRight
-	lastRightEnd int    // the number of lines after it was added
+	lastRight    string // the right that addRight reported last
+	lastRightEnd int    // len(lines) just after lastRight was added
 }
 
 func (c *changes) add(format string, args ...any) {
@@ -147,6 +154,7 @@ func (c *changes) people() {
 		case before.Account != after.Account:
 			c.add("%s has the account %s%s%s", person, after.Account, loginNote(after.Account), was(string(before.Account)))
 		}
+
 		removed, added := removedAndAdded(before.Keys, after.Keys)
 		for _, key := range added {
 			c.add("%s signs with the key %s", person, describeKey(key))
@@ -171,6 +179,7 @@ func (c *changes) group(group policy.GroupName) {
 	if !stays {
 		c.add("group %s is removed", group)
 	}
+
 	removed, added := removedAndAdded(before, after)
 	for _, person := range added {
 		c.add("%s joins group %s", person, group)
@@ -190,7 +199,7 @@ func (c *changes) office(office string, before, after []statement.Person) {
 	}
 }
 
-// delay reports how long later revisions wait.
+// delay reports a change in how long later revisions wait before they take effect.
 func (c *changes) delay() {
 	before := c.old.Stewards.Delay
 	after := c.new.Stewards.Delay
@@ -214,6 +223,7 @@ func (c *changes) broker(name statement.BrokerName) {
 		c.add("broker %s is removed, and hosts no longer accept its certificates", name)
 		return
 	}
+
 	if before.Address != after.Address {
 		c.add("broker %s is at %s%s", name, after.Address, was(before.Address))
 	}
@@ -250,7 +260,7 @@ func keysOfBoth[K cmp.Ordered, V any](old, new map[K]V) []K {
 		maps.Keys(new)))))
 }
 
-// was is the end of a line: the value before the change, if there was one.
+// was returns the suffix ", was X" for a changed value, or "" if there was no earlier value.
 func was(before string) string {
 	if before == "" {
 		return ""
@@ -266,7 +276,7 @@ func describeKey(key statement.Key) string {
 	return key.Fingerprint() + " (" + key.Type() + ")"
 }
 
-// console reports whether root's password opens the console.
+// console reports a change in whether root's password works on the console.
 func (c *changes) console() {
 	before := c.old.Console
 	after := c.new.Console
@@ -281,7 +291,7 @@ func (c *changes) console() {
 	}
 }
 
-// breakglass reports changes of who gets in when nothing else works.
+// breakglass reports changes to the custodians and the other break-glass settings.
 func (c *changes) breakglass() {
 	before := c.old.Breakglass
 	after := c.new.Breakglass
@@ -295,9 +305,11 @@ func (c *changes) breakglass() {
 		c.add("break-glass is new: custodians can log in when nothing else works")
 		before = &policy.Breakglass{}
 	}
+
 	for _, name := range keysOfBoth(before.Custodians, after.Custodians) {
 		c.custodian(name, before.Custodians[name], after.Custodians[name])
 	}
+
 	if before.Needed != after.Needed || len(before.Custodians) != len(after.Custodians) {
 		c.add("break-glass requires %d of %s%s", after.Needed, count(len(after.Custodians), "custodian"),
 			was(custodianQuorum(before)))
@@ -325,8 +337,8 @@ func (c *changes) custodian(name policy.CustodianName, before, after statement.K
 	}
 }
 
-// formerOwner names the person who used the key for daily work until now: such a key is or was on a machine that is
-// online.
+// formerOwner returns a remark if a custodian's key was a user's everyday key until now. That matters because such a
+// key has been on a machine that is online.
 func (c *changes) formerOwner(key statement.Key) string {
 	if person, held := c.old.KeyOwner(key); held {
 		return fmt.Sprintf("; until now %s used it for daily work", person)

@@ -15,7 +15,7 @@ type danger int
 const (
 	harmless       danger = -1
 	changesRoot    danger = 1 // any change to a role that leads to root
-	changesControl danger = 2 // of admins, brokers, identity providers, break-glass or alerts
+	changesControl danger = 2 // a change to admins, brokers, identity providers, break-glass or alerts
 	opensRoot      danger = 3 // root without approval
 )
 

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// eligibility reports for each person whether they may now ask for or approve the role, or no longer. The policy's
-// groups are resolved; a directory's group and a machine each count as one person.
+// eligibility reports who gains or loses the right to request or approve the role. The policy's groups are expanded to
+// their members, while a directory group or workload identity is reported like a single user.
 func (c *changes) eligibility(role statement.RoleName) {
 	before := c.old.Roles[role]
 	after := c.new.Roles[role]
@@ -47,13 +47,14 @@ type right struct {
 	eligibilities []policy.Eligibility
 }
 
-// rights reports how each person's right to a role changes: first the new rights, then the lost ones.
+// rights reports how each user's right to a role changes: first the new rights, then the lost ones.
 func (c *changes) rights(role statement.RoleName, now, no string, before, after right) {
 	old := bounds(c.old, before.eligibilities)
 	new := bounds(c.new, after.eligibilities)
 	removed, added := c.changedMembers(before.names, after.names)
 	people := slices.Concat(removed, added, slices.Collect(maps.Keys(old)), slices.Collect(maps.Keys(new)))
 	slices.Sort(people)
+
 	var lost []string
 	for _, person := range slices.Compact(people) {
 		removed, added := removedAndAdded(c.boundsOf(c.old, before.names, old, person),
@@ -70,7 +71,8 @@ func (c *changes) rights(role statement.RoleName, now, no string, before, after 
 	c.lines = append(c.lines, lost...)
 }
 
-// boundsOf returns the limits of a person's right. A right without limits is "" alone, as it covers all others.
+// boundsOf returns the date and host limits on a user's right. If the user has an unlimited right, the result has only
+// the element "", because that right covers all the others.
 func (c *changes) boundsOf(d *policy.Document, names []policy.Name, bounds map[string][]string,
 	person string) []string {
 	_, free := slices.BinarySearch(c.members(d, names), person)
@@ -80,7 +82,7 @@ func (c *changes) boundsOf(d *policy.Document, names []policy.Name, bounds map[s
 	return []string{""}
 }
 
-// bounds returns for each person of the eligibilities the limits in words: " until 2026-12-24T12:00:00Z", or "".
+// bounds describes the limits of each user's eligibilities, such as " until 2026-12-24T12:00:00Z", or "" for no limit.
 func bounds(d *policy.Document, eligibilities []policy.Eligibility) map[string][]string {
 	bounds := map[string][]string{}
 	for _, e := range eligibilities {
@@ -91,14 +93,15 @@ func bounds(d *policy.Document, eligibilities []policy.Eligibility) map[string][
 	return bounds
 }
 
-// membersInWords returns, sorted, the listed people, the directory groups and the machines that names stand for.
+// membersInWords expands names into listed users, directory groups and workload identities, as sorted text for display.
 func membersInWords(d *policy.Document, names []policy.Name) []string {
 	words := append(texts(d.Members(names)), signedInNames(d, names, "members of ")...)
 	slices.Sort(words)
 	return words
 }
 
-// isSignedIn reports whether one of membersInWords is a directory's group or a machine: a person's name has no space.
+// isSignedIn reports whether a result of membersInWords is a directory group or workload identity. Only those contain a
+// space.
 func isSignedIn(member string) bool { return strings.Contains(member, " ") }
 
 // members caches membersInWords, because many roles have the same names.
@@ -112,7 +115,7 @@ func (c *changes) members(d *policy.Document, names []policy.Name) []string {
 	return people
 }
 
-// changedMembers returns the people whom only the old names include, and those whom only the new names include.
+// changedMembers returns the users whom only the old names include, and those whom only the new names include.
 func (c *changes) changedMembers(before, after []policy.Name) (removed, added []string) {
 	asked := [2]string{list(before), list(after)}
 	if both, known := c.changedCache[asked]; known {
@@ -132,7 +135,7 @@ type memberKey struct {
 	names string
 }
 
-// wasBound is the end of a line: the limits of a person's right until now.
+// wasBound returns a ", was …" suffix that describes the previous limits on a user's right.
 func wasBound(removed []string) string {
 	var words []string
 	for _, bound := range removed {
@@ -144,7 +147,7 @@ func wasBound(removed []string) string {
 	return was(strings.Join(words, " and "))
 }
 
-// describeEligible lists who may ask, as the role names them.
+// describeEligible lists who may request the role, without expanding groups.
 func describeEligible(r policy.Role) string {
 	words := texts(r.Eligible)
 	for _, e := range r.Dated {

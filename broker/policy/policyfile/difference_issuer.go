@@ -11,26 +11,29 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// widening ends a line about a change by which a provider's word can give more than before.
+// widening is appended to a change that gives more access than before, typically by trusting an identity provider
+// further.
 const widening = " (widens access)"
 
-// addMarked is add for a line that may widen access.
+// addMarked adds a line, and marks it as widening access if widens is true.
 func (c *changes) addMarked(widens bool, format string, args ...any) {
 	c.add("%s%s", fmt.Sprintf(format, args...), when(widens, widening))
 }
 
-// issuers reports changes of providers, and of the machines and auditors that they speak for.
+// issuers reports changes to identity providers, workload identities and the directory groups that are auditors.
 func (c *changes) issuers() {
 	if c.old.HasSSO() && c.old.V < policy.SSOVersion && c.new.V >= policy.SSOVersion {
 		c.addMarked(true, "the SSO rules of release 0.4.0 apply: any display name can log in, and users who may be one "+
 			"human cannot approve or review each other, which ends any grant that needed such an approval")
 	}
+
 	for _, name := range keysOfBoth(c.old.Issuers, c.new.Issuers) {
 		c.issuer(name)
 	}
 	for _, name := range keysOfBoth(c.old.Machines, c.new.Machines) {
 		c.machine(name)
 	}
+
 	removed, added := removedAndAdded(c.old.AuditorGroups, c.new.AuditorGroups)
 	for _, group := range added {
 		c.addMarked(true, "every member of %s becomes an auditor", group)
@@ -40,10 +43,11 @@ func (c *changes) issuers() {
 	}
 }
 
-// tokenChange reports what changes about the tokens of one issuer or machine. Of a new one only the first line is marked.
+// tokenChange reports changes to the token settings of one identity provider or workload identity. If that is new, only
+// its first line is marked as widening access.
 type tokenChange struct {
 	*changes
-	what  string // "issuer corp"
+	what  string // the subject of each line, such as "identity provider corp"
 	isNew bool
 }
 
@@ -51,7 +55,8 @@ func (c tokenChange) say(widens bool, format string, args ...any) {
 	c.addMarked(widens && !c.isNew, "%s %s", c.what, fmt.Sprintf(format, args...))
 }
 
-// value is roleChange.value. Any other value widens access: it can let in somebody else.
+// value reports a changed setting with format, or a removed one with gone. Any new value is marked as widening access,
+// because it can admit different users.
 func (c tokenChange) value(format, gone, before, after string) {
 	switch {
 	case before == after:
@@ -72,6 +77,7 @@ func (c *changes) issuer(name statement.IssuerName) {
 	if !known {
 		c.addMarked(true, "identity provider %s is new: its tokens are accepted for %sworkload identities", name, when(after.Client != "", "users and "))
 	}
+
 	t := tokenChange{c, "identity provider " + string(name), !known}
 	t.value("has the url %s", "has no url", before.URL, after.URL)
 	t.value("publishes its keys at %s", "no longer has its keys fetched", before.KeysURL, after.KeysURL)
@@ -80,9 +86,10 @@ func (c *changes) issuer(name statement.IssuerName) {
 		t.say(true, "has its TLS certificate verified against %s%s", describeCA(after.CA), when(known, was(describeCA(before.CA))))
 	}
 	t.value("logs users in with the client %s", "no longer logs users in", before.Client, after.Client)
-	if before.ClientSecret != after.ClientSecret { // changes are also sent to chat and mail
+	if before.ClientSecret != after.ClientSecret { // omit the secret: changes are also sent to chat and mail
 		t.say(false, "has %s client_secret", cmp.Or(when(after.ClientSecret != "", "a new"), "no"))
 	}
+
 	t.people(before, after)
 	t.claims(before.Claims, after.Claims)
 	t.secondFactor(before.SecondFactor, after.SecondFactor)
@@ -105,7 +112,7 @@ func (c tokenChange) keys(before, after []idtoken.Key) {
 	}
 }
 
-// people reports how tokens speak of people.
+// people reports changes to the claims and scopes that identify users.
 func (c tokenChange) people(before, after policy.Issuer) {
 	c.value("identifies users by the claim %s", "has no claim for subjects", before.Subject, after.Subject)
 	c.value("takes user names from the claim %s", "has no claim for names", before.Name, after.Name)
@@ -170,8 +177,8 @@ func (c *changes) machine(name statement.Person) {
 	t.lasts("its token was issued", before.Lasts, after.Lasts)
 }
 
-// subjects reports who a listed person is at each issuer. A subject that nobody names is a person of the directory, so
-// taking one away widens access too: its owner then counts as a second person.
+// subjects reports changes to a listed user's subject at each identity provider. Removing a subject also widens access:
+// its owner can still log in with SSO, and is then treated as a second, separate user.
 func (c *changes) subjects(person statement.Person) {
 	before := c.old.People[person].Subjects
 	after := c.new.People[person].Subjects
@@ -194,7 +201,7 @@ func (c *changes) subjects(person statement.Person) {
 	}
 }
 
-// trusts reports the role's word on providers, and what they could do to it by all of its fields.
+// trusts reports changes to the role's trusts list, and to what a compromised identity provider could do to the role.
 func (c roleChange) trusts() {
 	removed, added := removedAndAdded(c.before.Trusts, c.after.Trusts)
 	for _, issuer := range added {
@@ -203,6 +210,7 @@ func (c roleChange) trusts() {
 	for _, issuer := range removed {
 		c.add("%s no longer trusts %s to grant it alone", c.name, issuer)
 	}
+
 	before := exposure.Of(c.old, 0).Providers(c.name)
 	for _, e := range Exposures(c.new, c.name, 0) {
 		if old, had := before[e.Issuer]; !had || e.Provider != old {

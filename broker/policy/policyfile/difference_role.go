@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// roleChange is one role in two revisions. A role that is new was the zero Role before.
+// roleChange is one role in two revisions. For a new role, before is the zero Role.
 type roleChange struct {
 	*changes
 	name          statement.RoleName
@@ -25,6 +25,7 @@ func (c *changes) role(name statement.RoleName) (verb string) {
 		c.eligibility(name)
 		return "removes"
 	}
+
 	var omitted map[string]bool
 	if !known && c.short {
 		c.add("role %s is new, for at most %s%s", name, duration(after.Longest), when(after.Admin == "", " on "+after.Hosts.Describe()))
@@ -33,20 +34,22 @@ func (c *changes) role(name statement.RoleName) (verb string) {
 	} else if !known {
 		c.add("role %s is new", name)
 	}
+
 	c.eligibility(name)
 	for _, f := range c.fields {
 		if f.diff != nil && !omitted[f.key] {
 			f.diff(roleChange{c, name, before, after, !known})
 		}
 	}
+
 	if known {
 		return "affects"
 	}
 	return "adds"
 }
 
-// value reports a change of what describe says about the role: in the words of format, or of gone if it says nothing
-// any more.
+// value reports a change in the text that describe returns for the role. It uses format for the new text, or gone if
+// the new text is empty.
 func (c roleChange) value(format, gone string, describe func(policy.Role) string) {
 	c.texts(format, gone, describe(c.before), describe(c.after))
 }
@@ -61,7 +64,7 @@ func (c roleChange) texts(format, gone, before, after string) {
 	}
 }
 
-// diffValue returns a row's diff for a field that one text describes.
+// diffValue returns a roleField.diff function for a field that is described by a single string.
 func diffValue(format, gone string, describe func(policy.Role) string) func(roleChange) {
 	return func(c roleChange) { c.value(format, gone, describe) }
 }
@@ -76,7 +79,7 @@ func (c roleChange) accounts() {
 	}
 }
 
-// loginNote puts the warning about an account in front of every steward who signs it.
+// loginNote returns a warning if ssh refuses the account's name, so that every steward sees it before signing.
 func loginNote(account statement.Account) string {
 	return when(lint.RefusedBySSH(account), " (ssh refuses this name on its command line: see pim-ssh policy check)")
 }
@@ -117,7 +120,8 @@ func sudoCaller(role policy.Role) string {
 	return "the account " + string(role.SudoFrom)
 }
 
-// eligible reports how the role names those who may ask. For a new role the lines about each person are enough.
+// eligible reports a change to the role's list of eligible users and groups. A new role is skipped, because the lines
+// about each user already cover it.
 func (c roleChange) eligible() {
 	if !c.isNew {
 		c.value("can be requested by %s", "cannot be requested by anyone", describeEligible)
@@ -199,7 +203,7 @@ func (c roleChange) openingKeys() {
 		describeOpeningKeys(c.new, c.after))
 }
 
-// describeOpeningKeys says which keys open the role without approval.
+// describeOpeningKeys says which kinds of key can obtain the role without approval.
 func describeOpeningKeys(d *policy.Document, r policy.Role) string {
 	switch {
 	case !r.NeedsNoApproval():

@@ -11,8 +11,8 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// Editor changes a policy.yaml in place: every byte that a change does not concern stays. Printing the parser's tree
-// again would lose empty lines and the columns of comments.
+// Editor changes a policy.yaml in place, and preserves every byte outside the change. Printing the parsed tree again
+// would lose blank lines and the alignment of comments.
 //
 // Changes are queued, and the text is parsed again only when find needs a part that has changed. Nodes are therefore
 // valid only until the next call of find.
@@ -20,16 +20,16 @@ type Editor struct {
 	name, text string
 	root       ast.Node
 	spans      map[*token.Token]span
-	end        int // of the document: before a closing "...", if there is one
+	end        int // offset of the document's end, before any closing "..."
 	queued     []replacement
-	err        error // the first; no change is made after it
+	err        error // the first error, after which no change is made
 }
 
 // replacement is a change that has not been applied to the text yet.
 type replacement struct {
 	span
 	text   string
-	within span // the list, mapping or pair whose nodes it makes outdated
+	within span // the list, mapping or pair whose nodes become stale
 }
 
 // span is the bytes text[start:end].
@@ -50,7 +50,7 @@ func (e *Editor) Text() ([]byte, error) {
 
 var doubleQuoted = text.LazyRegexp(`(?s)"(?:[^"\\]|\\.)*"`)
 
-// load parses a text and finds each token in it: the lexer's own offsets drift after comments.
+// load parses a text and works out each token's position itself, because the lexer's offsets drift after comments.
 func (e *Editor) load(data []byte) {
 	r := newReader(e.name)
 	root := r.Parse(data)
@@ -58,10 +58,12 @@ func (e *Editor) load(data []byte) {
 		e.err = r.Err()
 		return
 	}
+
 	e.text = string(text.Decode(data)) // r.Source has spaces instead of tabs
 	e.root = root
 	e.spans = map[*token.Token]span{}
 	e.end = len(e.text)
+
 	end := 0
 	for _, t := range r.Tokens {
 		written := strings.TrimSpace(t.Origin)
@@ -91,6 +93,7 @@ func (e *Editor) apply() {
 	if len(e.queued) == 0 || e.err != nil {
 		return
 	}
+
 	slices.SortStableFunc(e.queued, func(a, b replacement) int { return a.start - b.start })
 	var changed []byte
 	done := 0
@@ -98,13 +101,14 @@ func (e *Editor) apply() {
 		changed = append(changed, e.text[done:max(done, r.start)]+r.text...)
 		done = max(done, r.end)
 	}
+
 	e.queued = nil
 	e.load(append(changed, e.text[done:]...))
 }
 
 // find returns the value at a path after all changes so far, or nil.
 func (e *Editor) find(path ...string) ast.Node {
-	var nearest span // of the value, or of the mapping that would get it
+	var nearest span // the span of the value, or of its closest existing parent
 	for n := len(path); n >= 0 && nearest.end == 0; n-- {
 		nearest = e.spanOf(nodeAt(e.root, path[:n]...))
 	}
@@ -165,6 +169,7 @@ func (e *Editor) linesWithComments(item span) span {
 	s := e.lines(item)
 	own := e.text[s.start:s.end]
 	indent := strings.TrimSuffix(own, strings.TrimLeft(own, " "))
+
 	for s.start > 0 {
 		above := strings.LastIndex(e.text[:s.start-1], "\n") + 1
 		if !strings.HasPrefix(e.text[above:], indent+"#") {
@@ -172,6 +177,7 @@ func (e *Editor) linesWithComments(item span) span {
 		}
 		s.start = above
 	}
+
 	for line := range strings.Lines(e.text[s.end:]) {
 		if !strings.HasPrefix(line, indent+" ") || !strings.HasPrefix(strings.TrimSpace(line), "#") {
 			break
@@ -197,6 +203,7 @@ func (e *Editor) change(n ast.Node, isRemoved func(ast.Node) bool, added ...stri
 	if len(c.items) == 0 {
 		return
 	}
+
 	left := len(c.items) + len(added)
 	var last, lines span
 	for _, item := range c.items {
@@ -207,8 +214,9 @@ func (e *Editor) change(n ast.Node, isRemoved func(ast.Node) bool, added ...stri
 			left--
 		}
 	}
+
 	prefix := e.text[e.lines(last).start:last.start]
-	if left == 0 { // no lines at all would be null
+	if left == 0 { // with no items left, YAML would read the value as null
 		empty := "[]\n"
 		if n.Type() == ast.MappingType {
 			empty = "{}\n"
@@ -234,7 +242,7 @@ var (
 func (e *Editor) changeInBrackets(n ast.Node, isRemoved func(ast.Node) bool, added string) {
 	c := collectionOf(n)
 	last := e.spans[c.open]
-	var removed []span // neighbours on one line count as one item
+	var removed []span // adjacent items on one line are merged into one span
 	for _, item := range c.items {
 		last = e.spanOf(item)
 		previous := len(removed) - 1
@@ -246,13 +254,14 @@ func (e *Editor) changeInBrackets(n ast.Node, isRemoved func(ast.Node) bool, add
 			removed = append(removed, last)
 		}
 	}
+
 	separator := when(len(c.items) > 0, ", ")
 	for _, item := range removed {
 		lines := e.lines(item)
 		before := e.text[lines.start:item.start]
 		comma := commaAfter().FindString(e.text[item.end:])
 		switch {
-		case item.end == last.end && added != "": // the new items take its place
+		case item.end == last.end && added != "": // the new items replace the removed last item
 			separator = ""
 		case onlyComma().MatchString(before + e.text[item.end:lines.end]):
 			item = e.linesWithComments(item)
@@ -263,6 +272,7 @@ func (e *Editor) changeInBrackets(n ast.Node, isRemoved func(ast.Node) bool, add
 		}
 		e.replace(n, item.start, item.end, "")
 	}
+
 	if added != "" {
 		e.replace(n, last.end, last.end, separator+added)
 	}

@@ -10,14 +10,15 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// CatchUp edits a file that says doc so that it says next. It touches only the values that differ. The caller checks the
-// result, because a changed value can also change the default of a key that the file leaves out.
+// CatchUp edits a file that contains the policy doc so that it contains next. It touches only the values that differ.
+// The caller must check the result, because a changed value can also change the default of a key that the file leaves
+// out.
 func (e *Editor) CatchUp(doc, next *policy.Document) {
 	treeOf := func(d *policy.Document) ast.Node { return newReader(e.name).Parse([]byte(Write(d))) }
 	e.catchUpMapping(treeOf(doc), treeOf(next), nil)
 }
 
-// catchUpValue changes the value at a path from old to next, which are spelled as Write spells them.
+// catchUpValue changes the value at a path from old to next. Both nodes were parsed from the output of Write.
 func (e *Editor) catchUpValue(old, next ast.Node, path []string) {
 	own := e.find(path...)
 	isSameType := own != nil && own.Type() == next.Type()
@@ -59,13 +60,14 @@ func (e *Editor) catchUpMapping(old, next ast.Node, path []string) {
 	}
 }
 
-// catchUpList keeps the items that next has too, with their comments.
+// catchUpList changes the file's list to match next. Items that are in both keep their comments.
 func (e *Editor) catchUpList(own, next ast.Node) {
 	items := collectionOf(own).items
 	var written, added []string
 	for _, item := range items {
 		written = append(written, oneLine(item))
 	}
+
 	isKept := map[ast.Node]bool{}
 	for _, wanted := range collectionOf(next).items {
 		i := slices.Index(written, oneLine(wanted))

@@ -9,9 +9,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// RemoveEligibility takes one role from people, and changes nothing else for anybody. They leave a group that serves
-// only this role. In place of any other group, the role names the members who stay. It returns those
-// groups, which the caller must tell people of: whoever joins one later is not eligible through it.
+// RemoveEligibility makes users ineligible for one role, without affecting any other role or user. If they are eligible
+// through a group that only this role uses, they leave the group. Any other group is replaced in the role by its
+// remaining members.
+//
+// It returns the replaced groups. The caller must report them, because users who join them later will not be eligible.
 func (e *Editor) RemoveEligibility(doc *policy.Document, role statement.RoleName, people []statement.Person) []policy.GroupName {
 	var replaced, shrunk []policy.GroupName
 	var emptied []string
@@ -19,7 +21,7 @@ func (e *Editor) RemoveEligibility(doc *policy.Document, role statement.RoleName
 	for _, key := range []string{"eligible", "active"} {
 		list := nodeAt(settings, key)
 		items := collectionOf(list).items
-		var removed []policy.GroupName // and users
+		var removed []policy.GroupName // also holds the names of users
 		var added []string
 		for _, item := range slices.Backward(items) {
 			name := policy.GroupName(nameOf(item).GetToken().Value)
@@ -43,10 +45,12 @@ func (e *Editor) RemoveEligibility(doc *policy.Document, role statement.RoleName
 			e.change(list, names(removed...), added...)
 		}
 	}
+
 	e.change(settings, names(emptied...))
 	for _, group := range shrunk {
 		e.change(e.find("groups", string(group)), names(people...))
 	}
+
 	slices.Sort(replaced)
 	return slices.Compact(replaced)
 }

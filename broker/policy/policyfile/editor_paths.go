@@ -21,6 +21,7 @@ func (e *Editor) Set(value string, path ...string) {
 		e.create(value, path)
 		return
 	}
+
 	colon := e.spans[pair.Start].end
 	old := e.spanOf(pair.Value)
 	c := collectionOf(pair.Value)
@@ -45,13 +46,13 @@ func (e *Editor) Append(item string, path ...string) {
 	}
 }
 
-// Remove removes the key, or the word of a list, that a path ends in. It does nothing if there is none.
+// Remove removes the mapping key or list item at a path, if it exists.
 func (e *Editor) Remove(path ...string) {
 	last := len(path) - 1
 	e.change(e.find(path[:last]...), names(path[last]))
 }
 
-// AddBroker lists a broker.
+// AddBroker adds a broker to the file.
 func (e *Editor) AddBroker(name statement.BrokerName, b policy.Broker) {
 	e.Set(fmt.Sprintf("{address: %s, identity: %s, ca: %s, log: %s}", Word(b.Address), Word(b.Identity), Word(b.CA),
 		Word(b.Log)), "brokers", string(name))
@@ -76,6 +77,7 @@ func (e *Editor) create(value string, path []string) {
 	for have > 0 && e.find(path[:have]...) == nil {
 		have--
 	}
+
 	missing := path[have:]
 	parent, isMapping := e.find(path[:have]...).(*ast.MappingNode)
 	switch {
@@ -85,7 +87,7 @@ func (e *Editor) create(value string, path []string) {
 		e.Set("{"+flowPair(value, missing)+"}", path[:have]...)
 	case parent.End != nil:
 		e.add(parent, flowPair(value, missing))
-	case have == 0: // at the very end, because comments there belong to the last section
+	case have == 0: // append to the file, because trailing comments belong to the last section
 		e.insertLines(parent, e.end, "\n"+blockPair(value, missing, e.indentOf(parent)))
 	default:
 		e.add(parent, strings.TrimSpace(blockPair(value, missing, e.indentOf(parent))))

@@ -25,7 +25,7 @@ func Word[T ~string](text T) string {
 	return strconv.Quote(string(text))
 }
 
-// AddPerson adds a person without keys. The account may be empty.
+// AddPerson adds a user without keys. The account may be empty.
 func (e *Editor) AddPerson(person statement.Person, account statement.Account) {
 	more := ""
 	if account != "" {
@@ -34,7 +34,7 @@ func (e *Editor) AddPerson(person statement.Person, account statement.Account) {
 	e.add(e.find("people"), fmt.Sprintf("%s: {keys: []%s}", Word(person), more))
 }
 
-// SetSubject says who a person of the file is at an issuer, or NoSubject.
+// SetSubject sets a listed user's subject at an identity provider. The subject may be NoSubject.
 func (e *Editor) SetSubject(person statement.Person, issuer statement.IssuerName, subject string) {
 	if path := []string{"people", string(person), "subjects"}; e.find(path...) == nil {
 		e.Set("{"+Word(issuer)+": "+Word(subject)+"}", path...)
@@ -43,25 +43,25 @@ func (e *Editor) SetSubject(person statement.Person, issuer statement.IssuerName
 	}
 }
 
-// AddKey gives a person of the file another key.
+// AddKey adds a key to a listed user.
 func (e *Editor) AddKey(person statement.Person, key PublicKey) {
 	e.add(e.find("people", string(person), "keys"), Word(strings.TrimSpace(string(key.Key)+" "+key.Comment)))
 }
 
-// RemoveKey removes a key of a person.
+// RemoveKey removes one of a user's keys.
 func (e *Editor) RemoveKey(person statement.Person, key statement.Key) {
 	e.change(e.find("people", string(person), "keys"), func(item ast.Node) bool {
-		written, _ := parseKey(item.GetToken().Value) // Parse has accepted it
+		written, _ := parseKey(item.GetToken().Value) // Parse has already validated the key
 		return written == key
 	})
 }
 
-// Join puts a person into a group, which it creates if necessary.
+// Join adds a user to a group, and creates the group if necessary.
 func (e *Editor) Join(person statement.Person, group policy.GroupName) {
 	e.Append(Word(person), "groups", string(group))
 }
 
-// Leave takes a person out of a group.
+// Leave removes a user from a group.
 func (e *Editor) Leave(person statement.Person, group policy.GroupName) {
 	e.change(e.find("groups", string(group)), names(person))
 	e.removeUnusedEmptyGroups()
@@ -80,7 +80,7 @@ func (e *Editor) removeUnusedEmptyGroups() {
 	e.change(groups, names(unused...))
 }
 
-// RemovePerson removes a person from everywhere. Accounts, hosts and custodians of the same name stay.
+// RemovePerson removes a user from every list in the file. Accounts, hosts and custodians of the same name are kept.
 func (e *Editor) RemovePerson(person statement.Person) {
 	for _, list := range listsOfPeople(e.find()) {
 		e.change(list, names(person))
@@ -88,7 +88,7 @@ func (e *Editor) RemovePerson(person statement.Person) {
 	e.removeUnusedEmptyGroups()
 	for _, role := range collectionOf(e.find("roles")).items {
 		settings := role.(*ast.MappingValueNode).Value
-		for _, key := range []string{"eligible", "active"} { // a role needs only one of them, and neither may be empty
+		for _, key := range []string{"eligible", "active"} { // an empty list is invalid, but a role may omit one of these keys
 			if list, is := nodeAt(settings, key).(*ast.SequenceNode); is && len(list.Values) == 0 {
 				e.change(settings, names(key))
 				break
@@ -97,7 +97,7 @@ func (e *Editor) RemovePerson(person statement.Person) {
 	}
 }
 
-// AddBeside adds a person to every list that names another without dates or hosts.
+// AddBeside adds person to every list that contains other without date or host limits.
 func (e *Editor) AddBeside(person, other statement.Person) {
 	isOther := func(item ast.Node) bool {
 		isUnlimited := item.Type() == ast.StringType || len(collectionOf(item).items) == 1 // NAME or {who: NAME}
@@ -136,7 +136,7 @@ func nameOf(item ast.Node) ast.Node {
 	return cmp.Or(nodeAt(item, "who"), item)
 }
 
-// names matches the items that have one of the names.
+// names returns a predicate that matches items with one of the wanted names.
 func names[T ~string](wanted ...T) func(ast.Node) bool {
 	return func(item ast.Node) bool { return slices.Contains(wanted, T(nameOf(item).GetToken().Value)) }
 }

@@ -22,25 +22,25 @@ const (
 	OnlyBrokers Checker = "brokers"
 )
 
-// Rule describes one rule of a role, as it concerns one person. `pim-ssh explain -o json` prints it.
+// Rule describes one rule of a role as it applies to one user. `pim-ssh explain -o json` prints it.
 type Rule struct {
-	Key       string   `json:"rule"` // of policy.yaml
+	Key       string   `json:"rule"` // the rule's key in policy.yaml
 	Lines     []string `json:"says"`
 	CheckedBy Checker  `json:"judged_by"`
-	Stops     string   `json:"stops"` // why the rule stops the person now; "" when it does not
+	Stops     string   `json:"stops"` // why the rule refuses the user now; "" if it does not
 }
 
-// Query asks what a role means for a person now, on a host or anywhere.
+// Query asks how a role applies to a user now, on one host or on any host.
 type Query struct {
-	Policy     *policy.Document // As the sign-in of Person
+	Policy     *policy.Document // with Person's SSO session applied; see Document.As
 	Name       statement.RoleName
 	Person     statement.Person
-	Host       statement.HostName // "": anywhere
-	Enrolled   bool               // whether Host is
-	Labels     map[string]string  // of Host
-	BudgetUsed *statement.Seconds // as brokers say; nil: unknown
+	Host       statement.HostName // empty for any host
+	Enrolled   bool               // whether Host is enrolled
+	Labels     map[string]string  // Host's labels
+	BudgetUsed *statement.Seconds // as reported by brokers; nil if unknown
 	Now        time.Time
-	Asked      statement.Time // of a request that was made; zero: Now
+	Asked      statement.Time // when the request was made; zero means Now
 	FormatTime func(t, now statement.Time) string
 
 	supposed bool // see Supposing
@@ -123,7 +123,7 @@ func givesUnixGroups(role policy.Role) []string {
 	return lines
 }
 
-// Eligibility describes by which eligibilities the person may ask, and until when.
+// Eligibility describes how the user is eligible for the role, and until when.
 func (q Query) Eligibility() Rule {
 	var r Rule
 	now := statement.TimeOf(q.Now)
@@ -132,6 +132,7 @@ func (q Query) Eligibility() Rule {
 		r.Lines = append(r.Lines, q.eligibilityText(e, now))
 		held = held || (e.From <= now && (e.Until == 0 || now < e.Until) && (q.Host == "" || e.Covers(q.Host, q.Labels, now)))
 	}
+
 	switch {
 	case len(r.Lines) == 0:
 		r.Lines = []string{fmt.Sprintf("%s is not eligible: %s", q.Person, q.howToBecomeEligible())}
@@ -156,7 +157,7 @@ func (q Query) EligibleNow() []string {
 	return append(signedInNames(q.Policy, names, "members of "), texts(q.Policy.Members(names))...)
 }
 
-// eligibilityText is one eligibility in words: "alice, without an end", "alice until …, on db1".
+// eligibilityText describes one eligibility, such as "alice, with no end date" or "alice until …, on db1".
 func (q Query) eligibilityText(e policy.Eligibility, now statement.Time) string {
 	_, isGroup := q.Policy.Groups[policy.GroupName(e.Who)]
 	words := string(e.Who) + when(isGroup, " (a group)")
@@ -175,7 +176,7 @@ func (q Query) eligibilityText(e policy.Eligibility, now statement.Time) string 
 	return words
 }
 
-// ShortSelector writes which hosts a selector reaches, for a table or a card: "any host", "db1,db2" or "tier=db".
+// ShortSelector formats a host selector compactly: "any host", "db1,db2" or "tier=db".
 func ShortSelector(s policy.Selector) string {
 	if s.Any {
 		return "any host"
@@ -187,7 +188,7 @@ func ShortSelector(s policy.Selector) string {
 	return strings.Join(words, ",")
 }
 
-// isPreapproved reports whether an active assignment covers the person on the host, or on every host if there is none.
+// isPreapproved reports whether the role's active list covers the user on q.Host, or on every host if q.Host is empty.
 func (q Query) isPreapproved() bool {
 	now := statement.TimeOf(q.Now)
 	return q.Policy.ActiveEverywhere(q.Person, q.Name, now) ||
@@ -211,12 +212,13 @@ func (q Query) Hosts() Rule {
 	return r
 }
 
-// Approvals describes which approvals the role needs when the person asks for it.
+// Approvals describes the approvals that the user's request for the role needs.
 func (q Query) Approvals() Rule {
 	role := q.Role()
 	if role.Approvals.None {
 		return says("no approval")
 	}
+
 	var lines []string
 	for _, part := range role.ReviewQuorum() {
 		lines = append(lines, fmt.Sprintf("%d of %s", part.Count, q.approversOf(part.From)))
@@ -227,6 +229,7 @@ func (q Query) Approvals() Rule {
 	for _, f := range role.Fallback {
 		lines = append(lines, fmt.Sprintf("after %s also %s", text.Duration(f.After), q.approversOf(f.From)))
 	}
+
 	if role.Emergency {
 		lines[0] = "reviewed afterwards by " + lines[0]
 		lines = slices.Insert(lines, 0, "granted immediately, and raises an alert")
@@ -234,7 +237,8 @@ func (q Query) Approvals() Rule {
 	return says(lines...)
 }
 
-// secondFactor describes what the role wants beside a signature. Hosts check a security key; only brokers check codes.
+// secondFactor describes the MFA that the role requires. Hosts can verify a security key, but only brokers check TOTP
+// codes.
 func (q Query) secondFactor(role policy.Role) Rule {
 	f := role.Factors
 	r := Rule{CheckedBy: Everybody}
@@ -257,6 +261,7 @@ func (q Query) secondFactor(role policy.Role) Rule {
 	if f.Fresh > 0 && usesFactor(role, policy.TOTP) {
 		r.Lines = append(r.Lines, "one TOTP code is valid for "+text.Duration(f.Fresh))
 	}
+
 	if !q.isPreapproved() {
 		r.Stops = when(f.Ask == policy.SecurityKey, q.lacksSecurityKey()) +
 			when(f.Ask == policy.SignInFactor, q.lacksSignInFactor(f.Fresh))
@@ -271,7 +276,7 @@ func (q Query) lacksSecurityKey() string {
 	return when(!q.Policy.HasSecurityKey(q.Person), "the policy lists no security key for "+string(q.Person))
 }
 
-// plainKey describes which key may open the role without an approval.
+// plainKey describes which kinds of key can obtain the role without approval.
 func (q Query) plainKey(role policy.Role) Rule {
 	switch {
 	case role.Factors.Ask == policy.SecurityKey:
@@ -300,7 +305,7 @@ func (q Query) budget(role policy.Role) Rule {
 	return r
 }
 
-// hours serves to warn early; brokers decide.
+// hours describes the role's allowed hours. Its check is only an early warning, because the brokers decide.
 func (q Query) hours(role policy.Role) Rule {
 	if role.Hours == nil {
 		return Rule{}

@@ -20,7 +20,7 @@ func (q Query) trusts(role policy.Role) Rule {
 	return says(append(lines, when(len(role.Trusts) > 0, "the stewards accept that "+list(role.Trusts)+" could grant it alone"))...)
 }
 
-// signIn describes whether the person must sign in, and when a window that rests on their sign-in ends.
+// signIn describes whether the user must log in with SSO, and when a grant that depends on that session expires.
 func (q Query) signIn(role policy.Role) Rule {
 	s := q.Policy.SignInOf(q.Person)
 	r := says(when(role.SignIn != "", fmt.Sprintf("requesting and approving require an SSO session at %s", role.SignIn)))
@@ -31,6 +31,7 @@ func (q Query) signIn(role policy.Role) Rule {
 		r.Lines = append(r.Lines, fmt.Sprintf("assuming a new SSO session at %s%s, in %s", s.Issuer,
 			when(s.SecondFactor, " with MFA"), cmp.Or(list(s.Groups), "no group")))
 	}
+
 	switch {
 	case s == nil:
 	case s.Machine:
@@ -44,7 +45,7 @@ func (q Query) signIn(role policy.Role) Rule {
 	return r
 }
 
-// lacksSignInFactor says why the person's sign-in does not do as a second factor now, or is "".
+// lacksSignInFactor explains why the user's SSO session does not count as MFA now, or returns "" if it does.
 func (q Query) lacksSignInFactor(fresh statement.Seconds) string {
 	switch s := q.Policy.SignInOf(q.Person); {
 	case s == nil || !s.SecondFactor:
@@ -60,7 +61,7 @@ func (q Query) isMachine() bool {
 	return is
 }
 
-// eligibleGroups returns the directory groups of the person's sign-in that are eligible without limits.
+// eligibleGroups returns the directory groups in the user's SSO session that are eligible without date or host limits.
 func (q Query) eligibleGroups() []policy.Name {
 	if s := q.Policy.SignInOf(q.Person).Among(q.Role().Eligible); s != nil {
 		return s.Groups
@@ -77,15 +78,15 @@ func (q Query) howToBecomeEligible() string {
 	return "log in with SSO as a member of " + list(groups) + ", or ask a steward to change the policy"
 }
 
-// approversOf lists who of the names may approve a request of the person.
+// approversOf lists the users and directory groups in names that may approve this user's request.
 func (q Query) approversOf(names []policy.Name) string {
 	people := without(q.Policy.Members(names), []statement.Person{q.Person})
 	return list(slices.Concat(texts(people), each("members of ", policy.DirectoryGroups(names))))
 }
 
-// Supposing returns the query for somebody whose token is not known here: as if they had just signed in wherever the
-// role needs it, in these directory groups, and with a second factor if their issuer shows one. Where SignIn.Of
-// refuses that, they have no sign-in.
+// Supposing returns the query for a user whose token is not available. It assumes that they have just logged in at the
+// identity provider that the role needs, are in the given directory groups, and used MFA if the provider reports MFA.
+// If SignIn.Of rejects that assumption, the query has no SSO session.
 func (q Query) Supposing(groups []policy.Name) Query {
 	doc := q.Policy.As(nil)
 	role := q.Role()
@@ -97,11 +98,13 @@ func (q Query) Supposing(groups []policy.Name) Query {
 			given.Issuer = issuer
 		}
 	}
+
 	given, err := given.Of(doc, q.Person)
 	q.Policy = doc
 	if err != nil || given.Issuer == "" {
 		return q
 	}
+
 	q.supposed = true
 	q.Policy = doc.As(&policy.SignIn{Person: q.Person, Issuer: given.Issuer, Groups: given.Groups, At: statement.TimeOf(q.Now),
 		Listed: listed, Machine: q.isMachine(), SecondFactor: !q.isMachine() && len(doc.Issuers[given.Issuer].SecondFactor) > 0})

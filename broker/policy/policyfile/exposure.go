@@ -19,7 +19,7 @@ type Exposure struct {
 	Text              string `json:"says"` // "a compromised corp could obtain this role alone"
 }
 
-// NoExposure is what to say of a role without ExposureLines, in a policy that has providers.
+// NoExposure is the text for a role that has no ExposureLines, in a policy that has identity providers.
 const NoExposure = "a compromised identity provider could do nothing"
 
 // Exposures returns what each provider that a role depends on could do to it from now on, sorted by issuer.
@@ -47,6 +47,7 @@ func ExposureLines(doc *policy.Document, name statement.RoleName, now statement.
 	for _, e := range IndirectExposures(doc, name, now) {
 		lines = append(lines, e.Text)
 	}
+
 	a := exposure.Of(doc, now)
 	if doc.Roles[name].Emergency {
 		for _, e := range a.Auditors() {
@@ -130,7 +131,7 @@ func theRoles(roles []statement.RoleName) string {
 	return "the role" + when(len(roles) > 1, "s") + " " + list(roles)
 }
 
-// someRoles is theRoles for a short list, and counts a long one.
+// someRoles names the roles if there are only a few, and otherwise gives their number.
 func someRoles(roles []statement.RoleName) string {
 	const maxNamed = 4
 	if len(roles) > maxNamed {
@@ -139,8 +140,8 @@ func someRoles(roles []statement.RoleName) string {
 	return theRoles(roles)
 }
 
-// signedInNames returns in words those of the names that a provider speaks for, sorted: "machine deploy", and each
-// directory group after a prefix.
+// signedInNames describes the workload identities and directory groups among names, sorted. They appear as "workload
+// identity deploy" and as prefix followed by the group.
 func signedInNames(doc *policy.Document, names []policy.Name, prefix string) []string {
 	words := each(prefix, policy.DirectoryGroups(names))
 	for _, name := range names {

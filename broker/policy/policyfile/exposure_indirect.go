@@ -58,8 +58,8 @@ func sharedAccess(role, other policy.Role) string {
 	return when(len(shared) > 0, "act as a member of "+list(shared))
 }
 
-// usesSSOAccounts reports whether a role gives anything to own accounts that a token can claim. A listed user's account
-// is not one of those.
+// usesSSOAccounts reports whether a role gives access or privileges to the personal accounts of SSO users. A token can
+// claim such an account, but never a listed user's.
 func usesSSOAccounts(role policy.Role) bool {
 	usesOwn := role.OwnAccount != policy.OwnAccountNone || len(role.Groups) > 0 || (len(role.Sudo) > 0 && role.SudoFrom == "")
 	return usesOwn && len(policy.DirectoryGroups(role.AskerNames())) > 0

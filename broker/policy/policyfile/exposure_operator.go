@@ -43,7 +43,7 @@ func OperatorLines(doc *policy.Document, now statement.Time) (lines []OperatorLi
 				lines = append(lines, OperatorLine{[]statement.Person{o.Person}, sentence, rank})
 			}
 		}
-		keyFiles[o.Person] = o // a user's key files come first
+		keyFiles[o.Person] = o // OperatorKeys lists a user's key files before their security keys
 	}
 	slices.SortStableFunc(lines, func(a, b OperatorLine) int { return a.rank - b.rank })
 	return lines
@@ -60,6 +60,7 @@ func operatorKeyTexts(doc *policy.Document, o, weaker exposure.OperatorKey) []st
 		}
 		return when(words != "", key+" could "+words)
 	}
+
 	delay := doc.Stewards.Delay
 	changes := when(o.ChangesPolicy && !weaker.ChangesPolicy,
 		when(delay != 0, "unless a steward stops it within "+text.Duration(delay)+", ")+
@@ -67,6 +68,7 @@ func operatorKeyTexts(doc *policy.Document, o, weaker exposure.OperatorKey) []st
 	if o.ChangesPolicy && delay == 0 {
 		return []string{changes}
 	}
+
 	manages := func(how exposure.Management, condition string) string {
 		return when(o.Manages == how && weaker.Manages != how,
 			condition+could("", "enrol and remove hosts, redirect ssh, change the cluster and reset TOTP"))
@@ -75,6 +77,7 @@ func operatorKeyTexts(doc *policy.Document, o, weaker exposure.OperatorKey) []st
 		isKnown := func(role statement.RoleName) bool { return slices.Contains(known, role) }
 		return slices.DeleteFunc(slices.Clone(roles), isKnown)
 	}
+
 	opens := further(o.Opens, weaker.Opens)
 	asks := further(o.Asks, weaker.Asks)
 	approves := further(o.Approves, weaker.Approves)
@@ -83,6 +86,7 @@ func operatorKeyTexts(doc *policy.Document, o, weaker exposure.OperatorKey) []st
 		basics = "block any user, revoke any grant and" + when(!o.Reads, ", with an admin grant,") +
 			" read the audit log"
 	}
+
 	return []string{
 		changes,
 		could("", when(len(opens) > 0, "obtain "+theRoles(opens)+" alone")),

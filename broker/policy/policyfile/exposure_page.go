@@ -11,10 +11,10 @@ import (
 // PageExposure is what a compromised mobile approval server could do to one role. `policy check` prints it with -o json.
 type PageExposure struct {
 	Role      statement.RoleName     `json:"role"`
-	Approvals int                    `json:"approvals"`  // that the role needs
+	Approvals int                    `json:"approvals"`  // how many approvals the role needs
 	Passkeys  int                    `json:"passkeys"`   // how many of them the role accepts by passkey
 	OpensWith []statement.IssuerName `json:"opens_with"` // providers that could obtain the role with it, but not alone
-	Lines     []string               `json:"says"`       // about approvals
+	Lines     []string               `json:"says"`       // sentences about the approvals that it could give
 
 	Approves int  `json:"approves"` // how many approvals it could give with the passkeys that the policy lists
 	Revokes  bool `json:"revokes"`  // see PageDenies
@@ -46,7 +46,7 @@ func PageExposureOf(doc *policy.Document, name statement.RoleName, now statement
 	return e
 }
 
-// pageExposureText describes a server that could give so many approvals.
+// pageExposureText describes a compromised mobile approval server that could give the given number of approvals.
 func pageExposureText(role policy.Role, approves int) string {
 	switch slots := policy.Slots(role.Quorum()); {
 	case approves == 0:

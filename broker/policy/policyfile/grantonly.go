@@ -8,18 +8,20 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// NewlyGrantOnly describes the accounts that a revision may make grant-only on a host, and what follows from that. It
-// knows no hosts, so it compares selectors. The first policy has no such lines, because no host enforces yet.
+// NewlyGrantOnly describes the accounts that a revision may make grant-only on a host, and the consequences. It has no
+// list of hosts, so it compares selectors. It returns nothing for the first policy, because no host enforces yet.
 func NewlyGrantOnly(old, new *policy.Document) []string {
 	if old == nil || len(old.People) == 0 {
 		return nil
 	}
+
 	before := map[statement.Account][]policy.Selector{}
 	for _, role := range old.Roles {
 		for _, account := range role.GrantOnlyAccounts() {
 			before[account] = append(before[account], role.Hosts)
 		}
 	}
+
 	var lines []string
 	for _, name := range slices.Sorted(maps.Keys(new.Roles)) {
 		role := new.Roles[name]
@@ -30,6 +32,7 @@ func NewlyGrantOnly(old, new *policy.Document) []string {
 			}
 		}
 	}
+
 	if len(lines) == 0 {
 		return nil
 	}

@@ -58,7 +58,8 @@ func (y *yamlText) hostLabels(doc *policy.Document) {
 	}
 }
 
-// SetHostLabels changes the host_labels of a file that says doc into those of next. The entries of other hosts stay.
+// SetHostLabels changes the file's host_labels from those of doc to those of next. Entries for unchanged hosts are
+// kept.
 func (e *Editor) SetHostLabels(doc, next *policy.Document) {
 	before := doc.LabelsByHost()
 	after := next.LabelsByHost()
@@ -71,12 +72,14 @@ func (e *Editor) SetHostLabels(doc, next *policy.Document) {
 	for _, entry := range collectionOf(e.find("host_labels")).items {
 		e.change(nodeAt(entry, "hosts"), isChanged)
 	}
+
 	var added []string
 	for _, entry := range next.HostLabels {
 		if changed := slices.DeleteFunc(slices.Clone(entry.Hosts), isKept); len(changed) > 0 {
 			added = append(added, "{hosts: "+flowList(byHand, changed)+", labels: "+flowMap(byHand, entry.Labels)+"}")
 		}
 	}
+
 	if e.find("host_labels") == nil {
 		e.Set("[]", "host_labels")
 	}
@@ -94,6 +97,7 @@ func (c *changes) hostLabels() {
 		}
 		return describeLabels(labels)
 	}
+
 	var order [][2]string
 	hosts := map[[2]string][]statement.HostName{}
 	for _, name := range keysOfBoth(before, after) {
@@ -108,6 +112,7 @@ func (c *changes) hostLabels() {
 		}
 		hosts[change] = append(hosts[change], name)
 	}
+
 	for _, change := range order {
 		if names := hosts[change]; len(names) == 1 {
 			c.add("host %s has %s, instead of %s", names[0], change[1], change[0])

@@ -22,7 +22,7 @@ import (
 
 // This file reads, writes and describes an issuer's keys and certificates.
 
-// issuerKeys reads the address of a key set, or the list in one.
+// issuerKeys reads either the URL of a JSON Web Key Set or an inline list of keys.
 func (r *reader) issuerKeys(n ast.Node) (address string, keys []idtoken.Key) {
 	if written, is := n.(*ast.StringNode); is {
 		return written.Value, nil
@@ -30,7 +30,7 @@ func (r *reader) issuerKeys(n ast.Node) (address string, keys []idtoken.Key) {
 	return "", items(r, n, "keys", "JSON Web Keys, or the URL of the identity provider's keys", r.webKey)
 }
 
-// webKey reads one JSON Web Key, which is YAML as the provider serves it.
+// webKey reads one JSON Web Key. The provider's JSON is valid YAML, so it can be pasted unchanged.
 func (r *reader) webKey(n ast.Node) idtoken.Key {
 	before := r.Problems()
 	members := map[string]string{}
@@ -46,6 +46,7 @@ func (r *reader) webKey(n ast.Node) idtoken.Key {
 	if r.Problems() > before {
 		return idtoken.Key{}
 	}
+
 	var key idtoken.Key
 	data, err := json.Marshal(members)
 	if err == nil {
@@ -57,12 +58,12 @@ func (r *reader) webKey(n ast.Node) idtoken.Key {
 	return key
 }
 
-// webKey writes a key of a document that passes Check.
+// webKey formats a key as a JSON Web Key. The key must come from a document that passes Check.
 func (s style) webKey(key idtoken.Key) string {
 	var members map[string]string
 	public, _ := key.Parse()
 	data, _ := jose.JSONWebKey{Key: public, KeyID: key.ID}.MarshalJSON()
-	_ = json.Unmarshal(data, &members) // a public key has only text
+	_ = json.Unmarshal(data, &members) // cannot fail: all members of a public key are strings
 	return flowMap(s, members)
 }
 
@@ -77,7 +78,8 @@ func describeWebKey(key idtoken.Key) string {
 // fingerprint returns the hash of DER bytes as sha256sum prints it.
 func fingerprint(der []byte) string { return fmt.Sprintf("sha256 %x", sha256.Sum256(der)) }
 
-// certificates reads PEM. It returns the certificates alone, so that how they were pasted is no change of the policy.
+// certificates reads PEM certificates and encodes them again, so that differences in whitespace or surrounding text do
+// not change the policy.
 func (r *reader) certificates(n ast.Node) string {
 	written := n
 	if block, is := n.(*ast.LiteralNode); is {
@@ -87,10 +89,12 @@ func (r *reader) certificates(n ast.Node) string {
 	if !is {
 		return ""
 	}
+
 	certificates, err := parseCertificates(text)
 	if err != nil {
 		r.Report(n, "%v", err)
 	}
+
 	var encoded []byte
 	for _, c := range certificates {
 		encoded = append(encoded, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
@@ -102,6 +106,7 @@ func parseCertificates(text string) ([]*x509.Certificate, error) {
 	if strings.Contains(text, "PRIVATE KEY") {
 		return nil, errors.New("ca contains a private key, but every user can read the policy: keep only the certificates")
 	}
+
 	var certificates []*x509.Certificate
 	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
 		c, err := x509.ParseCertificate(block.Bytes)
@@ -110,6 +115,7 @@ func parseCertificates(text string) ([]*x509.Certificate, error) {
 		}
 		certificates = append(certificates, c)
 	}
+
 	if len(certificates) == 0 || len(certificates) != strings.Count(text, "-----BEGIN") {
 		return nil, errors.New("ca must be complete PEM certificates: write ca: | and paste the file's content below " +
 			"it, indented")

@@ -17,17 +17,17 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// ssh2Key matches a public key of RFC 4716, as PuTTY saves it. The group is what follows the headers.
+// ssh2Key matches a public key in the format of RFC 4716, as PuTTY saves it. It captures the base64 after the headers.
 var ssh2Key = text.LazyRegexp(`BEGIN SSH2 PUBLIC KEY -+\n(?:.*:(?:.*\\\n)*.*\n)*([^-]*)-+ END`)
 
-// PublicKey is a key with the comment of its line, by which people tell their keys apart.
+// PublicKey is a key with its comment, which helps users tell their keys apart.
 type PublicKey struct {
 	Key     statement.Key
 	Comment string
 }
 
-// ReadKeys reads a file of public keys: OpenSSH's lines, one key in SSH2 format, or one in PEM format. It passes the lines
-// that a policy cannot use to skip, unless no other is left.
+// ReadKeys reads a file of public keys: OpenSSH lines, one key in SSH2 format, or one key in PEM format. It calls skip
+// for each line that a policy cannot use. If no line is usable, it returns an error instead.
 func ReadKeys(data []byte, skip func(error)) ([]PublicKey, error) {
 	text := string(text.Decode(data))
 	if strings.Contains(text, "PRIVATE KEY") || strings.Contains(text, "PuTTY-User-Key-File") {
@@ -38,6 +38,7 @@ func ReadKeys(data []byte, skip func(error)) ([]PublicKey, error) {
 	} else if public != nil {
 		text = string(ssh.MarshalAuthorizedKey(public))
 	}
+
 	var keys []PublicKey
 	var unusable []error
 	for i, line := range strings.Split(strings.ReplaceAll(text, "\r", "\n"), "\n") {
@@ -51,6 +52,7 @@ func ReadKeys(data []byte, skip func(error)) ([]PublicKey, error) {
 			keys = append(keys, PublicKey{key, commentOf(line)})
 		}
 	}
+
 	if len(keys) == 0 {
 		return nil, cmp.Or(append(unusable, errors.New("no public key found"))...)
 	}
@@ -75,6 +77,7 @@ func otherFormat(text string) (ssh.PublicKey, error) {
 		}
 		return ssh.ParsePublicKey(blob)
 	}
+
 	block, _ := pem.Decode([]byte(text))
 	if block == nil {
 		return nil, nil

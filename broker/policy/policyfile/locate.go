@@ -11,8 +11,8 @@ import (
 	"pim-ssh/broker/yamlfile"
 )
 
-// locate returns the place of a problem's path: the value if it is a scalar, else its key. If the file does not have
-// the whole path, it returns the place of the last step that the file has.
+// locate returns the position in the file of a problem's path: that of the value if it is a scalar, and otherwise that
+// of its key. If the file has only part of the path, it returns the position of the last step that exists.
 func locate(root ast.Node, path []string) yamlfile.Place {
 	found := yamlfile.PlaceOf(root)
 	node := root
@@ -63,8 +63,8 @@ func placeOfValue(pair *ast.MappingValueNode) yamlfile.Place {
 	return yamlfile.PlaceOf(pair.Key)
 }
 
-// A path names a member of a list by its text, a key without its comment, the account of a sudo rule, or the String of
-// any other value.
+// The functions below match a list item against one step of a path. A step can be the item's text, an SSH key without
+// its comment, the account of a sudo rule, or the String of any other value.
 
 func sameText(item ast.Node, member string) bool {
 	text, is := item.(*ast.StringNode)
@@ -94,7 +94,8 @@ func sameFallback(item ast.Node, member string) bool {
 	return describe(item, (*reader).fallback) == member
 }
 
-// describe reads a mapping again and returns its String. Its problems were reported the first time.
+// describe parses a mapping again and returns the result's String. It ignores errors, which the first pass has already
+// reported.
 func describe[T fmt.Stringer](item ast.Node, read func(*reader, ast.Node) T) string {
 	if _, is := item.(*ast.MappingNode); !is {
 		return ""

@@ -17,48 +17,50 @@ type field struct {
 	read     func(value ast.Node)
 }
 
-// fieldOf is a key that has a reading function of its own.
+// fieldOf returns a field whose value is read by read.
 func fieldOf[T any](name string, required bool, into *T, read func(ast.Node) T) field {
 	return field{name, required, func(n ast.Node) { *into = read(n) }}
 }
 
-// scalarField is a key of a common type, such as a duration, whose reading function needs the key's name for errors.
+// scalarField returns a field of a common type, such as a duration. read gets the key's name for its error messages.
 func scalarField[T any](name string, required bool, into *T, read func(ast.Node, string) T) field {
 	return field{name, required, func(n ast.Node) { *into = read(n, name) }}
 }
 
-// textField is a key whose value is any text.
+// textField returns a field whose value is any string.
 func (r *reader) textField(name string, required bool, into *string) field {
 	return field{name, required, func(n ast.Node) { *into, _ = r.text(n, name) }}
 }
 
-// parsedField is a key whose value is text that parse accepts.
+// parsedField returns a field whose value is a string that parse accepts.
 func parsedField[T any](r *reader, name string, required bool, into *T, parse func(string) (T, error)) field {
 	return field{name, required, func(n ast.Node) { parseInto(r, n, name, into, parse) }}
 }
 
-// listField is a key whose value is a list of texts that parse accepts.
+// listField returns a field whose value is a list of strings that parse accepts.
 func listField[T ~string](r *reader, name string, required bool, into *[]T, parse func(string) (T, error)) field {
 	return field{name, required, func(n ast.Node) { *into = textList(r, n, name, parse) }}
 }
 
-// whereFrom says for a missing key where its value comes from.
+// whereFrom has hints for the "missing key" error that say where to get the key's value.
 var whereFrom = map[string]string{
 	"brokers":  ": under this one key, list the line that pim-brokerd init prints on each broker",
 	"identity": ": if you meant an existing broker, pim-ssh cluster status shows the names",
 }
 
-// object reads a mapping with a closed set of keys. It reports unknown keys, repeated keys, missing required keys, and
-// keys in later, which are not enforced yet.
+// object reads a mapping with a fixed set of keys. It reports unknown, repeated and missing required keys. It also
+// refuses the keys listed in later, which are reserved for future releases.
 func (r *reader) object(n ast.Node, what string, later []string, fields ...field) {
 	pairs, ok := r.Pairs(n, what)
 	if !ok {
 		return
 	}
+
 	var names, given []string
 	for _, f := range fields {
 		names = append(names, f.name)
 	}
+
 	for _, e := range pairs {
 		given = append(given, e.Key)
 		known := slices.Index(names, e.Key)
@@ -68,9 +70,10 @@ func (r *reader) object(n ast.Node, what string, later []string, fields ...field
 		case slices.Contains(later, e.Key):
 			r.ReportAt(e.At, "%s is not supported by this release: remove it", e.Key)
 		default:
-			given = append(given, r.ReportUnknown(e, names)) // the key that was meant is not reported as missing
+			given = append(given, r.ReportUnknown(e, names)) // a misspelled key is not also reported as missing
 		}
 	}
+
 	for _, f := range fields {
 		if f.required && !slices.Contains(given, f.name) {
 			r.Report(n, "missing key %q in %s%s", f.name, what, whereFrom[f.name])
@@ -78,7 +81,7 @@ func (r *reader) object(n ast.Node, what string, later []string, fields ...field
 	}
 }
 
-// eachKey reads a mapping whose keys are free names.
+// eachKey calls read for each pair of a mapping whose keys are arbitrary names.
 func (r *reader) eachKey(n ast.Node, what string, read func(e yamlfile.Pair)) {
 	pairs, _ := r.Pairs(n, what)
 	for _, e := range pairs {
@@ -148,7 +151,7 @@ func (r *reader) number(n ast.Node, what string) int {
 		r.Report(n, "%s must be a whole number such as 2", what)
 		return 0
 	}
-	value, _ := strconv.Atoi(written) // it has at most four digits
+	value, _ := strconv.Atoi(written) // cannot fail with at most four digits
 	return value
 }
 

@@ -76,6 +76,7 @@ func (c *changes) listedKeysOnly() {
 		c.addMarked(!isWithin(before.Hosts, after.Hosts), "users' own accounts accept only keys listed in the policy on %s%s",
 			after.Hosts.Describe(), was(before.Hosts.Describe()))
 	}
+
 	removed, added := removedAndAdded(before.Except, after.Except)
 	for _, account := range added {
 		c.addMarked(c.old.ListedKeysOnly != nil, "the account %s is excepted from listed_keys_only", account)
@@ -85,14 +86,15 @@ func (c *changes) listedKeysOnly() {
 	}
 }
 
-// NewlyRefused describes whom listed_keys_only may refuse once a revision follows a chain, and did not refuse before. It
-// knows no hosts, so it compares selectors.
+// NewlyRefused describes the logins that listed_keys_only may start to refuse when doc becomes the next revision. It
+// has no list of hosts, so it compares selectors.
 func NewlyRefused(before policy.Chain, doc *policy.Document) (lines []string) {
 	only := doc.ListedKeysOnly
 	old := before.Current()
 	if only == nil {
 		return nil
 	}
+
 	was := old.ListedKeysOnly
 	isNew := was == nil || !isWithin(only.Hosts, was.Hosts)
 	where := "on " + only.Hosts.Describe()
@@ -100,6 +102,7 @@ func NewlyRefused(before policy.Chain, doc *policy.Document) (lines []string) {
 		lines = append(lines, where+" each listed user's own account accepts ssh logins with the keys that the policy lists "+
 			"for them, and no password or other key")
 	}
+
 	has := accountsOfPeople(doc)
 	had := accountsOfPeople(old)
 	var closed []statement.Account
@@ -112,6 +115,7 @@ func NewlyRefused(before policy.Chain, doc *policy.Document) (lines []string) {
 	if len(closed) > 0 {
 		lines = append(lines, where+" no key or password works for these accounts of users who are no longer listed: "+list(texts(closed)))
 	}
+
 	if doc.HasDirectoryAccounts() && (isNew || !old.HasDirectoryAccounts()) {
 		lines = append(lines, where+" every other account from a directory requires a grant; list service accounts "+
 			"under except")
@@ -128,6 +132,6 @@ func accountsOfPeople(doc *policy.Document) map[statement.Account]bool {
 	for person := range maps.Values(doc.People) {
 		accounts[person.Account] = true
 	}
-	delete(accounts, "") // blockers have none
+	delete(accounts, "") // blockers have no account
 	return accounts
 }

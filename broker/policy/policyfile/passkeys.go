@@ -47,7 +47,7 @@ func Passkeys(role policy.Role) string {
 	return "every approval by passkey"
 }
 
-// ParsePasskey reads a passkey as the page shows it, and drops the comment at its end.
+// ParsePasskey parses a passkey as the mobile approval server shows it, and separates the comment at its end.
 func ParsePasskey(written string) (PublicKey, error) {
 	key, comment := splitKey(written)
 	if _, err := statement.ParsePasskey(string(key)); err != nil {
@@ -71,7 +71,7 @@ func (r *reader) passkeys(n ast.Node) []statement.Key {
 	})
 }
 
-// passkeysText writes the end of a person's mapping.
+// passkeysText returns the passkeys field to append to a user's mapping, or "" if there are none.
 func passkeysText(keys []statement.Key) string {
 	return when(len(keys) > 0, ", passkeys: "+flowList(signed, keys))
 }
@@ -107,12 +107,12 @@ func (c *changes) passkeys(person statement.Person) {
 	}
 }
 
-// AddPasskey gives a person of the file another passkey.
+// AddPasskey adds a passkey to a listed user.
 func (e *Editor) AddPasskey(person statement.Person, key PublicKey) {
 	e.Append(Word(strings.TrimSpace(string(key.Key)+" "+key.Comment)), "people", string(person), "passkeys")
 }
 
-// RemovePasskey removes a passkey of a person.
+// RemovePasskey removes one of a user's passkeys.
 func (e *Editor) RemovePasskey(person statement.Person, key statement.Key) {
 	e.change(e.find("people", string(person), "passkeys"), func(item ast.Node) bool {
 		written, _ := splitKey(item.GetToken().Value)

@@ -87,6 +87,7 @@ func (c *changes) poolSigners(name statement.PoolName, before, after policy.Pool
 	for _, key := range removed {
 		c.add("the key %s may no longer enrol hosts in pool %s: the hosts that it enrolled are removed", describeKey(key), name)
 	}
+
 	if before.By == after.By && before.Instance == after.Instance {
 		return
 	}

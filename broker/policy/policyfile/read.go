@@ -20,8 +20,8 @@ const Lifetime = 90 * statement.Day
 type File struct {
 	Document policy.Document   // sorted; Chain.Next fills in revision, previous and expires
 	Lifetime statement.Seconds // from signing to expiry
-	Notes    Errors            // not problems: how values were read that could also mean something else
-	Joined   Errors            // warnings of values that were probably meant as two
+	Notes    Errors            // informational: how ambiguous values were interpreted
+	Joined   Errors            // warnings about single values that were probably meant as two
 
 	HasLifetime   bool // the file has the key expires
 	HasHostLabels bool // the file has the key host_labels, even if the list is empty; see Next
@@ -33,13 +33,14 @@ type Error = yamlfile.Error
 // Errors lists the problems in a file, in the order of its lines.
 type Errors = yamlfile.Errors
 
-// Read is Parse for those who need the document only.
+// Read is like Parse, but returns only the document.
 func Read(name string, text []byte) (policy.Document, error) {
 	file, err := Parse(name, text)
 	return file.Document, err
 }
 
-// Parse reads a policy.yaml and checks it by the policy's own rules. Errors are of type Errors and begin with the name.
+// Parse reads a policy.yaml and validates it with the policy's own rules. Errors have the type Errors and begin with
+// the file's name.
 func Parse(name string, text []byte) (File, error) {
 	file, _, err := parse(name, text)
 	return file, err
@@ -58,6 +59,7 @@ func parse(name string, text []byte) (File, ast.Node, error) {
 	if err := r.Err(); err != nil {
 		return File{}, nil, err
 	}
+
 	file.Notes = r.notes
 	file.Joined = r.JoinedValues()
 	return file, root, nil
@@ -86,7 +88,7 @@ type reader struct {
 
 func newReader(name string) *reader { return &reader{Reader: yamlfile.Reader{Name: name}} }
 
-// note records how a value was read.
+// note tells the user how an ambiguous value was interpreted.
 func (r *reader) note(n ast.Node, format string, args ...any) {
 	at := yamlfile.PlaceOf(n)
 	r.notes = append(r.notes, Error{File: r.Name, Line: at.Line, Column: at.Column, Msg: fmt.Sprintf(format, args...)})
@@ -100,10 +102,11 @@ func (r *reader) checkRules(root ast.Node, doc *policy.Document) {
 		r.ReportAt(yamlfile.Start, "%v", err)
 	}
 	for _, problem := range problems {
-		if !r.Full() { // finding the nearest of many names takes time
+		if !r.Full() { // suggestions are slow, so skip them once the error list is full
 			r.ReportAt(locate(root, problem.Path), "%s%s", problem.Error(), suggest(doc, root, problem.Path))
 		}
 	}
+
 	if size := doc.Size(); r.Problems() == 0 && size > statement.MaxPolicy {
 		r.ReportAt(yamlfile.Start,
 			"the policy is too large: %d users and %d roles take %d bytes, but the limit is %d, because every host "+

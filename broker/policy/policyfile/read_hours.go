@@ -78,6 +78,7 @@ func parseSpans(written string) (spans []policy.Span, hint string) {
 	if parts == nil {
 		return nil, `write it like "mon-fri 08:00-18:00" or "sat 22:00-06:00"`
 	}
+
 	first := slices.Index(weekdays, parts[1])
 	last := slices.Index(weekdays, parts[2])
 	if parts[2] == "" {
@@ -90,6 +91,7 @@ func parseSpans(written string) (spans []policy.Span, hint string) {
 	if first < 0 || last < 0 {
 		return nil, "days are " + strings.Join(weekdays, ", ")
 	}
+
 	from, fits := parseClock(parts[3])
 	until, also := parseClock(parts[4])
 	if !fits || !also || from == day || from == until {
@@ -98,6 +100,7 @@ func parseSpans(written string) (spans []policy.Span, hint string) {
 	if until < from {
 		until += day
 	}
+
 	for one := first; ; one = (one + 1) % 7 {
 		start := one*day + from
 		end := one*day + until
@@ -116,7 +119,7 @@ func parseClock(written string) (minutes int, fits bool) {
 	if parts == nil {
 		return 0, false
 	}
-	hours, _ := strconv.Atoi(parts[1]) // only digits
+	hours, _ := strconv.Atoi(parts[1]) // cannot fail: the pattern matches only digits
 	minutes, _ = strconv.Atoi(parts[2])
 	minutes += hours * 60
 	return minutes, minutes <= day

@@ -12,16 +12,16 @@ import (
 	"pim-ssh/broker/yamlfile"
 )
 
-// Defaults of an issuer for people, and of a machine.
+// Defaults for identity providers that log users in, and for workload identities.
 const (
 	defaultSubject      = "sub"
 	defaultName         = "preferred_username"
-	defaultScope        = "profile" // it brings defaultName
+	defaultScope        = "profile" // the scope that provides the defaultName claim
 	defaultLasts        = statement.Day
 	defaultMachineLasts = statement.Seconds(3600)
 )
 
-// NoSubject is the subject of a person who has no account at an issuer.
+// NoSubject is the subject of a user who has no account at an identity provider.
 const NoSubject = "none"
 
 func (r *reader) issuer(e yamlfile.Pair) policy.Issuer {
@@ -46,6 +46,7 @@ func (r *reader) issuer(e yamlfile.Pair) policy.Issuer {
 	if i.Client == "" {
 		return i
 	}
+
 	i.Subject = cmp.Or(i.Subject, defaultSubject)
 	i.Name = cmp.Or(i.Name, defaultName)
 	i.Lasts = cmp.Or(i.Lasts, defaultLasts)
@@ -55,7 +56,7 @@ func (r *reader) issuer(e yamlfile.Pair) policy.Issuer {
 	return i
 }
 
-// typed reads a scalar as it was typed: a provider's 007, 1.10 and true are text.
+// typed returns a scalar exactly as it was written, so that values such as 007, 1.10 and true stay strings.
 func (r *reader) typed(n ast.Node, what string) string {
 	switch n.(type) {
 	case *ast.StringNode, *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode, *ast.InfinityNode, *ast.NanNode:
@@ -105,7 +106,8 @@ func (r *reader) claims(n ast.Node) map[string]string {
 	return claims
 }
 
-// factorClaims reads {amr: [mfa, hwk]}. One value needs no list.
+// factorClaims reads the claims that indicate MFA, such as {amr: [mfa, hwk]}. A single value may be written without a
+// list.
 func (r *reader) factorClaims(n ast.Node) map[string][]string {
 	if _, is := n.(*ast.MappingNode); !is {
 		r.Report(n, "second_factor of an identity provider must be claims with their values, such as {amr: "+
@@ -124,7 +126,7 @@ func (r *reader) factorClaims(n ast.Node) map[string][]string {
 	return claims
 }
 
-// since reports whether a sign-in dates from iat.
+// since reads the key since, and reports whether the login time comes from the iat claim instead of auth_time.
 func (r *reader) since(n ast.Node) bool {
 	return oneOf(r, n, "since", "auth_time", "iat") == "iat"
 }
@@ -154,7 +156,7 @@ func (r *reader) subject(e yamlfile.Pair) string {
 	return when(subject != NoSubject, subject)
 }
 
-// auditors reads one list of people and of groups in directories.
+// auditors reads the list of auditors and splits it into users and directory groups.
 func (r *reader) auditors(n ast.Node) (people []statement.Person, groups []policy.Name) {
 	names := textList(r, n, "auditors", func(written string) (policy.Name, error) {
 		if _, inDirectory := policy.Name(written).Issuer(); inDirectory {
@@ -163,6 +165,7 @@ func (r *reader) auditors(n ast.Node) (people []statement.Person, groups []polic
 		person, err := statement.ParsePerson(written)
 		return policy.Name(person), err
 	})
+
 	for _, name := range names {
 		if _, inDirectory := name.Issuer(); inDirectory {
 			groups = append(groups, name)

@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/yamlfile"
 )
 
-// Keys of later releases. They are refused until something enforces them.
+// Keys reserved for future releases. They are refused because nothing enforces them yet.
 var (
 	notYetInFile   = []string{"witnesses", "notify", "hooks", "reviews", "approval_hours"}
 	notYetInPerson = []string{"until", "totp", "email", "notify"}
@@ -59,6 +59,7 @@ func (r *reader) policy(root ast.Node) File {
 		}},
 		fieldOf("host_addresses", false, &d.HostAddresses, r.hostAddresses),
 	)
+
 	setDefaultAccounts(d)
 	d.V = d.FirstVersion()
 	file.Document = d.Sorted()
@@ -101,7 +102,7 @@ func (r *reader) people(n ast.Node) map[statement.Person]policy.PersonEntry {
 	return people
 }
 
-// setDefaultAccounts gives each user without an account the one of their name.
+// setDefaultAccounts makes each user's account default to their name. Blockers get no default account.
 func setDefaultAccounts(d *policy.Document) {
 	for person, entry := range d.People {
 		if entry.Account == "" && !d.Blocker(person) {
@@ -111,7 +112,8 @@ func setDefaultAccounts(d *policy.Document) {
 	}
 }
 
-// keyFrom returns parseKey, with an error for the placeholder of a new policy that says where the key comes from.
+// keyFrom wraps parseKey. If the value is still the placeholder from a new policy file, the error tells the user to
+// replace it with source.
 func keyFrom(source string) func(string) (statement.Key, error) {
 	return func(written string) (statement.Key, error) {
 		if strings.HasSuffix(written, " …") {
@@ -158,13 +160,14 @@ func (r *reader) stewards(n ast.Node) policy.Stewards {
 	return stewards
 }
 
-// mergeBrokers joins the mappings of several top-level keys "brokers" into the first: pim-brokerd init prints the key
-// with each broker, and people append what it prints. A broker that is there twice stays a problem.
+// mergeBrokers merges repeated top-level "brokers" keys into the first one. pim-brokerd init prints that key with each
+// broker, and users append its output to the file. A broker that is listed twice is still an error.
 func mergeBrokers(root ast.Node) {
 	top, is := root.(*ast.MappingNode)
 	if !is {
 		return
 	}
+
 	var first *ast.MappingNode
 	top.Values = slices.DeleteFunc(top.Values, func(pair *ast.MappingValueNode) bool {
 		brokers, is := pair.Value.(*ast.MappingNode)
@@ -229,7 +232,7 @@ func (r *reader) alerts(n ast.Node) map[policy.AlertRule]policy.AlertSetting {
 				if rule.HasDuration() {
 					set.Threshold = int(r.duration(n, "threshold"))
 				} else if slices.Contains(policy.AlertRules(), rule) {
-					set.Threshold = cmp.Or(r.number(n, "threshold"), -1) // Check would take 0 for the default
+					set.Threshold = cmp.Or(r.number(n, "threshold"), -1) // Check would treat 0 as "use the default"
 				}
 			}},
 		)
