@@ -33,24 +33,27 @@ func CheckToken(c policy.Chain, token statement.HostToken, o statement.Opened) (
 	return min(until, signIn.Until-1), nil
 }
 
-// CheckMember is CheckToken without the provider's signature, for a token that was verified before: it says
-// whether a policy still admits the host. signer is the key that signed the host token.
+// CheckMember checks that a policy still admits a host whose token was verified earlier. Unlike CheckToken, it does not
+// verify the cloud provider's signature. signer is the key that signed the host token.
 func CheckMember(doc *policy.Document, token statement.HostToken, signer statement.Key) error {
 	pool, err := Find(doc, token.Pool, token.Name)
 	if err != nil {
 		return err
 	}
+
 	for _, address := range token.Addresses {
 		if !pool.HasAddress(IPOf(address)) {
 			return refusal.Refuse(refusal.Denied, "pool-address-outside", token.Pool, address, pool.Networks)
 		}
 	}
+
 	if pool.By == "" { // the pool has provisioning keys instead of a workload identity
 		if !slices.Contains(pool.Keys, signer) || !token.SignIn.IsZero() {
 			return refusal.Refuse(refusal.Denied, "pool-key-unlisted", token.Pool, signer.Fingerprint())
 		}
 		return nil
 	}
+
 	name, err := InstanceName(doc, token, signer)
 	if err == nil && name != token.Name {
 		return refusal.Refuse(refusal.Denied, "pool-other-instance", token.Name, name)
@@ -85,6 +88,7 @@ func InstanceName(doc *policy.Document, token statement.HostToken, signer statem
 	if err != nil {
 		return "", err
 	}
+
 	instance := parsed.Text(pool.Instance)
 	name, fits := pool.Names.With(instance)
 	if !fits {

@@ -11,7 +11,8 @@ import (
 func Parse(text string) (*url.URL, error) {
 	proxy, err := url.Parse(text)
 	isHTTP := err == nil && (proxy.Scheme == "http" || proxy.Scheme == "https")
-	// An unescaped /, ? or # in a password would make its first part the port, which messages show.
+	// With an unescaped /, ? or # in the password, the start of the password would be parsed as the port and leak into
+	// messages.
 	if !isHTTP || proxy.Hostname() == "" || proxy.RequestURI() != "/" || proxy.Fragment != "" {
 		return nil, errors.New("invalid proxy URL: expected http://[USER:PASSWORD@]HOST:PORT, with special characters percent-encoded")
 	}

@@ -16,56 +16,59 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// signedAs is the kind under which a host signs headers, so that none counts as a statement.
+// signedAs is the signature kind for chunk headers. It keeps a header from being accepted as any other signed message.
 const signedAs statement.Kind = "piece"
 
-// Limits of a piece, in bytes.
+// Size limits of a chunk, in bytes.
 const (
-	MaxEvents = 512 << 10         // its events
-	maxSealed = MaxEvents + 8<<10 // age adds about 100 for each recipient
+	MaxEvents = 512 << 10         // the events before encryption
+	maxSealed = MaxEvents + 8<<10 // after encryption; age adds about 100 bytes per recipient
 	maxHeader = 2 << 10
-	MaxPiece  = 768 << 10 // its JSON
+	MaxPiece  = 768 << 10 // the whole chunk as JSON
 )
 
-// Header is what a host signs of a piece. Brokers can read it.
+// Header is the part of a chunk that the host signs. It is not encrypted, so brokers can read it.
 type Header struct {
-	V          int                   `json:"v"` // 1
+	V          int                   `json:"v"` // the format version, always 1
 	Deployment statement.Hash        `json:"deployment"`
 	Host       statement.HostName    `json:"host"`
-	Grant      broker.GrantID        `json:"grant,omitzero"` // none for break-glass
+	Grant      broker.GrantID        `json:"grant,omitzero"` // empty for a break-glass session
 	Session    string                `json:"session"`        // as in the host's reports: s-3, or e-7 for break-glass
 	Service    string                `json:"service"`        // sshd or sudo
-	Account    statement.Account     `json:"account"`        // logged in as, or run as
+	Account    statement.Account     `json:"account"`        // the login account, or sudo's target account
 	Recording  statement.RecordingID `json:"recording"`
-	Began      statement.Time        `json:"began"` // of the recording; events count from here
+	Began      statement.Time        `json:"began"` // start of the recording; event times are relative to it
 
-	Number   uint64         `json:"number"`            // 1, 2, 3 …
-	Previous statement.Hash `json:"previous,omitzero"` // of the header before; none for the first
-	Until    statement.Time `json:"until"`             // when the piece was sealed
+	Number   uint64         `json:"number"`            // position in the recording, starting at 1
+	Previous statement.Hash `json:"previous,omitzero"` // hash of the previous header; zero in the first chunk
+	Until    statement.Time `json:"until"`             // when the chunk was encrypted and signed
 	Last     bool           `json:"last,omitzero"`
-	Sealed   statement.Hash `json:"sealed"` // of Piece.Sealed
+	Sealed   statement.Hash `json:"sealed"` // hash of Piece.Sealed
 }
 
-// Piece is a part of a recording, as hosts send it and brokers keep it.
+// Piece is one chunk of a recording, as hosts send it and brokers store it.
 type Piece struct {
-	Proof  statement.Proof `json:"proof"`  // a Header; its Hash identifies the piece
-	Sealed []byte          `json:"sealed"` // an age file of events
+	Proof  statement.Proof `json:"proof"`  // the signed Header, whose hash identifies the chunk
+	Sealed []byte          `json:"sealed"` // the events, encrypted with age
 }
 
-// Seal makes a piece of encoded events. It sets the header's V and Sealed.
+// Seal encrypts encoded events and signs the header, to produce a chunk. It sets the header's V and Sealed.
 func Seal(h Header, events []byte, recipients []policy.Recipient, host ssh.Signer) (Piece, error) {
 	if len(events) > MaxEvents {
 		return Piece{}, fmt.Errorf("a chunk has %d bytes of events, and the limit is %d", len(events), MaxEvents)
 	}
+
 	sealed, err := encrypt(events, recipients)
 	if err != nil {
 		return Piece{}, fmt.Errorf("cannot encrypt a chunk: %w", err)
 	}
+
 	h.V = 1
 	h.Sealed = statement.HashOf(sealed)
 	if err := h.check(); err != nil {
 		return Piece{}, err
 	}
+
 	payload, err := json.Marshal(h)
 	if err != nil {
 		return Piece{}, err
@@ -83,6 +86,7 @@ func encrypt(events []byte, recipients []policy.Recipient) ([]byte, error) {
 		}
 		to = append(to, recipient)
 	}
+
 	var sealed bytes.Buffer
 	w, err := age.Encrypt(&sealed, to...)
 	if err != nil {
@@ -95,10 +99,10 @@ func encrypt(events []byte, recipients []policy.Recipient) ([]byte, error) {
 	return sealed.Bytes(), err
 }
 
-// Encode returns the piece's JSON.
+// Encode returns the chunk as JSON.
 func (p Piece) Encode() ([]byte, error) { return json.Marshal(p) }
 
-// ParsePiece reads a piece's JSON. It verifies nothing.
+// ParsePiece decodes a chunk from JSON without verifying it.
 func ParsePiece(data []byte) (p Piece, err error) {
 	if len(data) > MaxPiece {
 		return p, fmt.Errorf("a chunk is too large: %d bytes, and the limit is %d", len(data), MaxPiece)
@@ -123,16 +127,17 @@ func (p Piece) Claimed() (h Header, err error) {
 	return h, nil
 }
 
-// ErrAltered is Verify's error for sealed bytes that are not those of a valid header.
+// ErrAltered is returned by Verify if the header is valid but the encrypted data does not match its hash.
 var ErrAltered = errors.New("the encrypted data does not match what was signed")
 
-// Verify checks the signature and the sealed bytes, and returns the header with the key that signed it. The caller must
-// compare that key with the identity of the header's host, and the deployment with its own.
+// Verify checks the signature and the hash of the encrypted data, and returns the header with the key that signed it.
+// The caller must compare that key with the identity of the header's host, and the deployment with its own.
 func (p Piece) Verify() (Header, statement.Key, error) {
 	h, err := p.Claimed()
 	if err != nil {
 		return Header{}, "", err
 	}
+
 	if len(p.Proof.Signatures) != 1 {
 		return Header{}, "", fmt.Errorf("a chunk has %d signatures: expected only its host's", len(p.Proof.Signatures))
 	}
@@ -140,6 +145,7 @@ func (p Piece) Verify() (Header, statement.Key, error) {
 	if err != nil {
 		return Header{}, "", err
 	}
+
 	if len(p.Sealed) > maxSealed || statement.HashOf(p.Sealed) != h.Sealed {
 		return Header{}, "", ErrAltered
 	}
@@ -154,6 +160,7 @@ func (h Header) check() error {
 	if err == nil && h.Grant != "" {
 		_, err = broker.ParseGrantID(string(h.Grant))
 	}
+
 	switch {
 	case err != nil:
 		return fmt.Errorf("invalid chunk header: %w", err)
@@ -172,13 +179,14 @@ func (h Header) check() error {
 
 var word = text.LazyRegexp(`^[a-z][a-z0-9-]{0,31}$`)
 
-// Events opens the piece. If no identity fits, the error is an *age.NoIdentityMatchError. Verify the piece first:
-// anybody can seal for a recipient.
+// Events decrypts the chunk. If no identity can decrypt it, the error is an *age.NoIdentityMatchError. Call Verify
+// first, because anyone can encrypt data for a recipient.
 func (p Piece) Events(identities ...age.Identity) ([]Event, error) {
 	plain, err := age.Decrypt(bytes.NewReader(p.Sealed), identities...)
 	if err != nil {
 		return nil, err
 	}
+
 	var events []Event
 	for {
 		e, err := ReadEvent(plain)

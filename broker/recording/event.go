@@ -11,43 +11,43 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Kind says what an event is. Readers pass over kinds that they do not know.
+// Kind is the type of an event. Readers skip kinds that they do not know.
 type Kind byte
 
-// The kinds, each with what its Data is.
+// The kinds of event. Each comment describes the event's Data.
 const (
 	KindBegin  Kind = 'b' // a Begin; the first event
 	KindOutput Kind = 'o' // bytes to the terminal, or to standard output
-	KindError  Kind = 'e' // bytes to standard error, where that is no terminal
-	KindInput  Kind = 'i' // bytes from standard input, where that is no terminal: keystrokes are never kept
+	KindError  Kind = 'e' // bytes to standard error, unless it is a terminal
+	KindInput  Kind = 'i' // bytes from standard input, unless it is a terminal: keystrokes are never recorded
 	KindResize Kind = 'r' // the terminal's size, such as 80x24
 	KindNote   Kind = 'n' // a line about a transfer, such as the name of a file
 	KindGap    Kind = 'g' // a Gap
 	KindEnd    Kind = 'x' // an End; the last event
 )
 
-// Event is one thing that happened in a recording. All of it may be hostile.
+// Event is one thing that happened in a recorded session. Treat all of its content as untrusted.
 type Event struct {
 	Kind Kind
 	At   time.Duration // since the recording began, in whole milliseconds
 	Data []byte        // at most MaxData bytes
 }
 
-// MaxData is the most bytes that an event holds.
+// MaxData is the maximum size of Event.Data.
 const MaxData = 64 << 10
 
-// Begin says what is recorded.
+// Begin describes the command and terminal at the start of a recording.
 type Begin struct {
-	Command  string `json:"command,omitzero"` // "": a login shell
-	Columns  int    `json:"columns,omitzero"` // 0: no terminal
+	Command  string `json:"command,omitzero"` // empty for a login shell
+	Columns  int    `json:"columns,omitzero"` // zero if there is no terminal
 	Rows     int    `json:"rows,omitzero"`
-	Terminal string `json:"terminal,omitzero"` // TERM
-	Transfer string `json:"transfer,omitzero"` // scp, sftp, rsync or git: its bytes are not recorded
+	Terminal string `json:"terminal,omitzero"` // the value of $TERM
+	Transfer string `json:"transfer,omitzero"` // scp, sftp, rsync or git; the transferred data is not recorded
 }
 
-// Gap says that something was left out here.
+// Gap marks a place where part of the session was not recorded.
 type Gap struct {
-	Bytes uint64 `json:"bytes,omitzero"` // 0: unknown
+	Bytes uint64 `json:"bytes,omitzero"` // how much is missing; zero if unknown
 	Why   string `json:"why"`
 }
 
@@ -55,13 +55,13 @@ type Gap struct {
 type End struct {
 	Status *int   `json:"status,omitzero"`
 	Signal string `json:"signal,omitzero"`
-	Why    string `json:"why,omitzero"` // if it did not end by itself, or nobody saw how
+	Why    string `json:"why,omitzero"` // set if the command was stopped, or its exit was not observed
 }
 
-// Detail is what the Data of some kinds holds, as JSON.
+// Detail is the set of types that are stored as JSON in Event.Data.
 type Detail interface{ Begin | Gap | End }
 
-// NewEvent returns the event for a detail. Bytes in its texts that are no UTF-8 are replaced.
+// NewEvent returns the event for a detail. Invalid UTF-8 in its strings is replaced.
 func NewEvent[D Detail](at time.Duration, detail D) Event {
 	kind := KindEnd
 	switch any(detail).(type) {
@@ -70,7 +70,7 @@ func NewEvent[D Detail](at time.Duration, detail D) Event {
 	case Gap:
 		kind = KindGap
 	}
-	data, _ := json.Marshal(detail, jsontext.AllowInvalidUTF8(true)) // texts and numbers cannot fail then
+	data, _ := json.Marshal(detail, jsontext.AllowInvalidUTF8(true)) // cannot fail for strings and numbers
 	return Event{kind, at, data}
 }
 
@@ -80,7 +80,8 @@ func DetailOf[D Detail](e Event) (detail D, err error) {
 	return detail, err
 }
 
-// eventHead is the bytes before an event's data: kind, milliseconds and length, the numbers as four bytes, big-endian.
+// eventHead is the size of an event's header: one byte for the kind, then the time in milliseconds and the data length
+// as big-endian uint32s.
 const eventHead = 9
 
 // Append adds the event's bytes to b.
@@ -99,6 +100,7 @@ func ReadEvent(r io.Reader) (Event, error) {
 	if length > MaxData {
 		return Event{}, fmt.Errorf("an event is too large: %d bytes, and the limit is %d", length, MaxData)
 	}
+
 	e := Event{Kind(head[0]), time.Duration(binary.BigEndian.Uint32(head[1:])) * time.Millisecond, make([]byte, length)}
 	_, err := io.ReadFull(r, e.Data)
 	if errors.Is(err, io.EOF) {

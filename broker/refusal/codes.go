@@ -1,16 +1,18 @@
 package refusal
 
-// Code says why something was refused or ended. The record has it with its arguments, so its meaning never changes: a
-// code may be added, with new rules, but none is renamed or reused.
+// Code says why something was refused or ended. The audit log stores it with its arguments, so its meaning never
+// changes. A new rules version may add codes, but none is renamed or reused.
 type Code string
 
-// codes has every code. Its text and its hint are only displayed, so they may change, with two duties. If rules 4 have
-// the code, the old wording goes into fsm/rules4.go, because those rules write it into the audit log. If a request or an
-// approval can meet it in `pim-ssh policy test`, the old text goes into policy/simulate/formertexts.go, because users'
-// scenarios quote it after "because". What a host refuses by itself has its text in package agent.
+// codes defines every refusal code. The refusals that hosts make on their own are in package agent.
+//
+// Texts and hints are only displayed, so they may change, but two cases need the old wording kept. If the code exists
+// in rules version 4, copy it to fsm/rules4.go, because that version writes it into the audit log. If `pim-ssh policy
+// test` can produce the code, copy it to policy/simulate/formertexts.go, because users' scenarios quote it after
+// "because".
 var codes = map[Code]struct {
-	since int    // the first rules that have it
-	args  string // the names of its arguments, in the order in which the record has them
+	since int    // the rules version that introduced the code
+	args  string // the names of its arguments, in the order that the audit log stores them
 	text  string // a name in braces stands for that argument
 	hint  string // the next command to type
 }{

@@ -11,13 +11,13 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Reason is why something was refused or ended, as the record has it: a code with its arguments, or a text. Only people
-// and rules 4 write texts.
+// Reason says why something was refused or ended, in the form that the audit log stores: a code with its arguments, or
+// free text. Free text comes only from users and from rules version 4.
 type Reason struct {
 	Text  string
 	Code  Code
-	Args  []string // in the order of codes
-	Cause *Reason  // its text follows that of the code
+	Args  []string // in the order that the codes table defines
+	Cause *Reason  // the underlying reason, whose text is appended
 }
 
 // codedReason is the encoding of a reason that has a code. A text is encoded as a JSON string.
@@ -33,7 +33,7 @@ func (r Reason) String() string { return r.wording().Text }
 // IsZero reports whether there is no reason.
 func (r Reason) IsZero() bool { return r.Code == "" && r.Text == "" }
 
-// MarshalJSONTo writes the one valid encoding.
+// MarshalJSONTo writes the canonical encoding: a string for free text, or an object for a code.
 func (r Reason) MarshalJSONTo(to *jsontext.Encoder) error {
 	if r.Code == "" {
 		return to.WriteToken(jsontext.String(r.Text))
@@ -41,7 +41,7 @@ func (r Reason) MarshalJSONTo(to *jsontext.Encoder) error {
 	return json.MarshalEncode(to, codedReason{r.Code, r.Args, r.Cause})
 }
 
-// UnmarshalJSONFrom reads either form.
+// UnmarshalJSONFrom reads a string as free text, or an object as a code with arguments.
 func (r *Reason) UnmarshalJSONFrom(from *jsontext.Decoder) error {
 	if from.PeekKind() == '"' {
 		return json.UnmarshalDecode(from, &r.Text)
@@ -59,7 +59,7 @@ func (r *Reason) UnmarshalJSONFrom(from *jsontext.Decoder) error {
 	return nil
 }
 
-// Wording is what people read of a reason.
+// Wording is a reason as it is shown to users.
 type Wording struct {
 	Text string
 	Hint string // the next command to type
@@ -67,8 +67,9 @@ type Wording struct {
 
 func (r Reason) wording() Wording { return r.WordedBy(math.MaxInt, nil) }
 
-// WordedBy returns the reason as a version of the rules words it; frozen has its texts and hints that are not today's.
-// A code that these rules do not have, such as one of a later release, is shown with its arguments.
+// WordedBy returns the reason as a given rules version words it. frozen holds that version's texts and hints where they
+// differ from today's. A code that the version does not have, such as one from a later release, is shown raw with its
+// arguments.
 func (r Reason) WordedBy(rules int, frozen map[Code]Wording) Wording {
 	w := Wording{Text: r.Text}
 	if today, known := codes[r.Code]; known && today.since <= rules {
@@ -83,8 +84,8 @@ func (r Reason) WordedBy(rules int, frozen map[Code]Wording) Wording {
 	return w
 }
 
-// fill puts the arguments in their places, {name} or {name:quoted}. The record has them unquoted: which characters Go
-// escapes changes with its version, and two brokers may be built with two versions.
+// fill substitutes the arguments for {name} and {name:quoted}. The audit log stores them unquoted, because Go versions
+// differ in which characters they escape, and brokers may be built with different versions.
 func (r Reason) fill(text string) string {
 	var places []string
 	for i, name := range strings.Fields(codes[r.Code].args) {
@@ -95,7 +96,8 @@ func (r Reason) fill(text string) string {
 	return strings.NewReplacer(places...).Replace(text)
 }
 
-// Refusal returns the refusal that a recorded reason stands for. Rules 4 recorded the hint too.
+// Refusal turns a reason from the audit log back into an error. A non-nil hint overrides the code's own, because rules
+// version 4 also logged the hint.
 func (r Reason) Refusal(kind Kind, hint *string) *Error {
 	w := r.wording()
 	e := &Error{Kind: kind, Msg: w.Text, Hint: w.Hint, Reason: r}

@@ -10,7 +10,7 @@ var outcomes = map[Kind]struct{ status, exit int }{
 	Unavailable: {503, 69},
 }
 
-// HTTPStatus returns the status an answer of this kind carries; 500 for anything outside the closed set.
+// HTTPStatus returns the HTTP status for this kind of refusal, or 500 for an unknown kind.
 func (k Kind) HTTPStatus() int {
 	if o, known := outcomes[k]; known {
 		return o.status
@@ -18,7 +18,7 @@ func (k Kind) HTTPStatus() int {
 	return 500
 }
 
-// ExitCode returns what pim-ssh exits with; 1 for anything outside the closed set.
+// ExitCode returns pim-ssh's exit code for this kind of refusal, or 1 for an unknown kind.
 func (k Kind) ExitCode() int {
 	if o, known := outcomes[k]; known {
 		return o.exit

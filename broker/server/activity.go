@@ -15,26 +15,30 @@ import (
 // Limits of one page of activity.
 const (
 	reportsPerPage     = 1000
-	reportBytesPerPage = 1 << 20 // of payloads, and one more
+	reportBytesPerPage = 1 << 20 // total payload size; a page may exceed it by one report
 )
 
-// activity answers GET /v1/activity/{id}. The state has no reports of sessions, so it reads them from the record.
+// activity answers GET /v1/activity/{id}. Session reports are not kept in the state, so it reads them from the audit
+// log.
 func (s *Server) activity(_ http.ResponseWriter, r *http.Request) (any, error) {
 	id := broker.GrantID(r.PathValue("id"))
 	after, _, err := number(r, "after")
 	if err != nil {
 		return nil, err
 	}
+
 	var onlyEnds bool
 	if err := s.openHistory(r, func(a personRead) error { onlyEnds = a.seesOnlyEnds(id); return a.checkSeesActivity(id) }); err != nil {
 		return nil, err
 	}
+
 	first := s.cluster.First()
 	if onlyEnds {
 		page, err := s.readActivity(id, max(after+1, first)-1, false)
 		page.Reports = slices.DeleteFunc(page.Reports, func(p statement.Proof) bool { return !reportsEnd(p) })
 		return page, err
 	}
+
 	known, _ := s.history.Request(id.Stem().Request())
 	if rules := knownRules(r); rules < 7 {
 		return s.activityForOlderClient(rules, id, after, first, known.Index < first)
@@ -48,21 +52,24 @@ func reportsEnd(p statement.Proof) bool {
 	return summary.Body[statement.Report](p).What == statement.GrantEnded
 }
 
-// What "after" tells a broker of the earlier pages of a caller who knows only rules before 7.
+// Special values of the "after" cursor for clients that predate rules version 7. They carry from page to page the fact
+// that activity was omitted.
 const (
-	afterOmission = 1 << 52   // added to the index: they left out activity
-	afterLastPage = 1<<53 - 1 // and there are no more
+	afterOmission = 1 << 52   // a flag added to the index: an earlier page omitted activity
+	afterLastPage = 1<<53 - 1 // activity was omitted, and there are no more pages
 )
 
-// activityForOlderClient leaves out what a caller who knows only these rules could not read: reports with the fields of
-// rules 7, and before rules 6 also anchors, batches and sums. If activity is missing for that reason, or is archived and
-// the caller cannot be told so, one more page follows the last, and is refused: such a client then shows what it has, and
-// warns with the refusal's sentence.
+// activityForOlderClient omits the reports that an older client cannot decode: those with fields from rules version 7,
+// and before version 6 also chunk hashes, batches and totals.
+//
+// If that omits activity, or some is archived and the client has no field for that, the last page points to one more
+// page, which is refused. The client then shows what it has, and prints the refusal as a warning.
 func (s *Server) activityForOlderClient(rules int, id broker.GrantID, after, first uint64, isArchived bool) (api.Activity, error) {
 	if after == afterLastPage {
 		return api.Activity{}, broker.Refusef(broker.Invalid, "",
 			"some of the activity is stored in a newer format or in the archive, which this version cannot read; update pim-ssh")
 	}
+
 	page, err := s.readActivity(id, max(after&^afterOmission+1, first)-1, false)
 	page.Archived = isArchived
 	isPartial := (isArchived && rules < 6) || after&afterOmission != 0
@@ -75,6 +82,7 @@ func (s *Server) activityForOlderClient(rules int, id broker.GrantID, after, fir
 		isPartial = isPartial || (isUnreadable && isActivity)
 		return isUnreadable
 	})
+
 	switch {
 	case isPartial && page.After == 0:
 		page.After = afterLastPage
@@ -84,14 +92,15 @@ func (s *Server) activityForOlderClient(rules int, id broker.GrantID, after, fir
 	return page, err
 }
 
-// seesOnlyEnds reports whether the caller may verify a revocation, but must not learn what the user did. That applies to
-// the mobile approval server, and to an operator by role outside a window.
+// seesOnlyEnds reports whether the caller may verify a revocation, but must not learn what the user did. That applies
+// to the mobile approval server, and to a user who is eligible for an operator role but has no active grant of it.
 func (a personRead) seesOnlyEnds(id broker.GrantID) bool {
 	r, held := a.state.Request(id.Stem().Request())
 	return a.byPasskey || (held && !fsm.MaySeeActivity(a.doc, r.Asker(), r.Body.Role, a.signer))
 }
 
-// checkSeesActivity refuses a grant that the person may not see. An open review outlasts its grant.
+// checkSeesActivity refuses a caller who may not see the grant. A reviewer may see it while the review is open, even
+// after the grant has left the state.
 func (a personRead) checkSeesActivity(id broker.GrantID) error {
 	if r, held := a.state.Request(id.Stem().Request()); (held && a.concerns(r)) || (!a.byPasskey && a.state.MayReview(a.doc, id, a.signer)) {
 		return nil

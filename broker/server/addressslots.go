@@ -30,6 +30,7 @@ func (s *Server) takeSlot(ctx context.Context, slots *addressSlots, from netip.A
 	for _, share := range addrlimit.Shares(from, total/2, total) {
 		shares = append(shares, inflight.Share[netip.Prefix]{Key: share.Prefix, Limit: share.Limit})
 	}
+
 	release, err = slots.Take(shares, func(taken chan<- struct{}) error {
 		ctx, cancel := context.WithTimeout(ctx, s.slotWait)
 		defer cancel()

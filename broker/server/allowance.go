@@ -10,21 +10,23 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// How fast the record takes the refusals of sign-ins that have no rights or are blocked: about 6 MB of statements a day.
+// The rate limit for logging refusals of SSO users who have no rights or are blocked. It allows about 6 MB of signed
+// messages a day.
 const (
 	refusalBurst  = 60
-	refusalRefill = 1.0 / 60 // a second
+	refusalRefill = 1.0 / 60 // refusals per second
 )
 
-// allowanceOf returns the limiter that counts a statement of a key, and for whom. A new key costs somebody who signs in
-// nothing, so their allowance is their subject's or machine's. Those to whom the policy gives nothing can only be
-// refused, and share one: a directory may have very many.
+// allowanceOf returns the rate limiter for a signed message, and the sender to charge. SSO users and workload
+// identities can get new keys freely, so they are charged by identity instead of by key. SSO users with no rights in
+// the policy share one allowance, because they can only be refused and a directory may have very many.
 func (s *Server) allowanceOf(state *fsm.State, command fsm.Command, key statement.Key,
 	signer fsm.Signer) (*ratelimit.Limiter, ratelimit.Sender) {
 	doc := state.Chain().Current()
 	ends := state.UrgencyOf(command) == fsm.Urgent
 	_, isPerson := doc.KeyOrPasskeyOwner(key)
 	_, isHost := state.HostOf(key)
+
 	switch {
 	case !signer.Listed() && !signer.HasRights(doc) && !state.HasOpenRequests(signer):
 		return &s.signedIn, ratelimit.Sender("the group of all users from " + signer.SignIn.Issuer + " who have no access in the policy")
@@ -41,14 +43,15 @@ func (s *Server) allowanceOf(state *fsm.State, command fsm.Command, key statemen
 	}
 }
 
-// takeAllowance counts a statement against its sender. An enrolment in a pool, which alone has a poolSource, also counts
-// against its IPv6 /64.
+// takeAllowance charges a signed message to its sender's rate limit. poolSource is set only for an enrolment in a pool,
+// which is also charged to its IPv6 /64.
 func (s *Server) takeAllowance(limiter *ratelimit.Limiter, who ratelimit.Sender, poolSource netip.Addr,
 	weight int) (refund func(), err error) {
 	if err := limiter.Take(who, s.now(), weight); err != nil {
 		return nil, err
 	}
 	refundSender := func() { limiter.Refund(who, weight) }
+
 	prefix, isIPv6 := addrlimit.Network(poolSource)
 	if !isIPv6 {
 		return refundSender, nil
@@ -61,8 +64,9 @@ func (s *Server) takeAllowance(limiter *ratelimit.Limiter, who ratelimit.Sender,
 	return func() { refundSender(); s.poolNetworks.Refund(network, weight) }, nil
 }
 
-// refusalSender returns for whom the refusals of a sign-in without rights, or of a blocked one, are counted; "" for any
-// other signer. A blocked one counts apart, so that others cannot keep its use out of the record.
+// refusalSender returns the sender to charge for logging a refusal of an SSO user who has no rights or is blocked, and
+// "" for any other signer. Each blocked user has a separate allowance, so that others cannot keep that user's attempts
+// out of the audit log.
 func refusalSender(state *fsm.State, signer fsm.Signer) ratelimit.Sender {
 	switch {
 	case state.CheckSubjectNotBlocked(signer) != nil:
@@ -73,8 +77,8 @@ func refusalSender(state *fsm.State, signer fsm.Signer) ratelimit.Sender {
 	return ""
 }
 
-// refuseUnrecorded returns the refusal that the cluster would give, if the record has had enough of those from this
-// sender. Otherwise the cluster decides.
+// refuseUnrecorded previews a command and returns its refusal without logging it, if the sender has used up its
+// allowance of logged refusals or nothing would be logged anyway. Otherwise it returns nil, and the cluster decides.
 func (s *Server) refuseUnrecorded(ctx context.Context, who ratelimit.Sender, command fsm.Command) error {
 	if who == "" {
 		return nil

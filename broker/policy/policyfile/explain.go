@@ -43,7 +43,7 @@ type Query struct {
 	Asked      statement.Time // when the request was made; zero means Now
 	FormatTime func(t, now statement.Time) string
 
-	supposed bool // see Supposing
+	supposed bool // the SSO session is assumed; see Supposing
 }
 
 // Role returns the role that the query is about.

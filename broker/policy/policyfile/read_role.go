@@ -22,6 +22,7 @@ func (r *reader) role(e yamlfile.Pair) policy.Role {
 	for i, f := range roleFields {
 		fields[i] = field{f.key, f.required && applies(f), func(n ast.Node) { given[f.key] = n; f.read(r, n, &role) }}
 	}
+
 	r.object(n, "a role", notYetInRole, fields...)
 	for _, f := range roleFields {
 		if f.complete != nil && applies(f) {
@@ -31,7 +32,7 @@ func (r *reader) role(e yamlfile.Pair) policy.Role {
 	return role
 }
 
-// anyName accepts every word. Check finds out whether it is a group or a person.
+// anyName accepts any string. Document.Check later verifies that it names a group or a user.
 func anyName(written string) (policy.Name, error) { return policy.Name(written), nil }
 
 func (r *reader) selector(n ast.Node) policy.Selector {
@@ -127,7 +128,7 @@ func (r *reader) onFinding(n ast.Node) policy.OnFinding {
 	return policy.OnFinding(written)
 }
 
-// anyText accepts every text. Check has the rules for it.
+// anyText accepts any string, and leaves validation to Document.Check.
 func anyText(written string) (string, error) { return written, nil }
 
 // items reads a list whose members are not plain text.
@@ -147,7 +148,8 @@ func items[T any](r *reader, n ast.Node, what, shape string, one func(ast.Node) 
 	return list
 }
 
-// eligible reads names, and mappings such as {who: b, until: …} for people who may ask for a while or on some hosts.
+// eligible reads plain names, and mappings such as {who: b, until: …} that limit eligibility to a period or to certain
+// hosts.
 func (r *reader) eligible(n ast.Node) ([]policy.Name, []policy.Eligibility) {
 	names := []policy.Name{}
 	var dated []policy.Eligibility
@@ -165,6 +167,7 @@ func (r *reader) eligible(n ast.Node) ([]policy.Name, []policy.Eligibility) {
 			names = append(names, name)
 		}
 	}
+
 	slices.Sort(names)
 	return names, dated
 }
@@ -190,6 +193,7 @@ func (r *reader) eligibility(n ast.Node) policy.Eligibility {
 			return e
 		}
 	}
+
 	r.object(n, "an eligibility", nil,
 		parsedField(r, "who", true, &e.Who, anyName),
 		scalarField("from", false, &e.From, r.instant),
@@ -199,7 +203,7 @@ func (r *reader) eligibility(n ast.Node) policy.Eligibility {
 	return e
 }
 
-// approvals reads none, one part of a quorum, or a list of parts that are all needed.
+// approvals reads the word "none", a single {count, from} mapping, or a list of such mappings that must all be met.
 func (r *reader) approvals(n ast.Node) (policy.Approvals, []policy.Part) {
 	switch node := n.(type) {
 	case *ast.StringNode:
@@ -215,6 +219,7 @@ func (r *reader) approvals(n ast.Node) (policy.Approvals, []policy.Part) {
 		}
 		return policy.Approvals{Count: parts[0].Count, From: parts[0].From}, parts[1:]
 	}
+
 	if _, is := n.(*ast.MappingNode); !is {
 		r.Report(n, "approvals must be none, {count: N, from: […]} or a list of those, not %s", yamlfile.KindOf(n))
 		return policy.Approvals{}, nil
@@ -261,7 +266,8 @@ func (r *reader) secondFactor(n ast.Node) policy.Factors {
 	return factors
 }
 
-// completeSecondFactor lets one word count for asking, and for approving too if the role needs approval.
+// completeSecondFactor handles the short form, such as "second_factor: totp". It applies to requesters, and also to
+// approvers if the role needs approval.
 func completeSecondFactor(role *policy.Role, given ast.Node) {
 	if _, oneWord := given.(*ast.StringNode); oneWord && !role.NeedsNoApproval() {
 		role.Factors.Approve = role.Factors.Ask
@@ -272,7 +278,7 @@ func (r *reader) factor(n ast.Node, what string) policy.FactorKind {
 	return factorNamed(oneOf(r, n, what, "none", policy.SecurityKey, policy.TOTP, policy.SignInFactor))
 }
 
-// factorNamed translates "none", which a signed policy leaves out.
+// factorNamed maps "none" to policy.NoFactor, which is omitted from a signed policy.
 func factorNamed(word policy.FactorKind) policy.FactorKind {
 	if word == "none" {
 		return policy.NoFactor

@@ -21,7 +21,7 @@ func (r *reader) duration(n ast.Node, what string) statement.Seconds {
 	return length
 }
 
-// parseDuration refuses zero, which the signed policy would take for a field that is not set.
+// parseDuration parses a positive duration. It refuses zero, which in a signed policy means that the field is not set.
 func parseDuration(written string) (length statement.Seconds, fits bool) {
 	length, fits = text.ParseDuration(written)
 	return length, fits && length > 0
@@ -32,7 +32,7 @@ func (r *reader) instant(n ast.Node, what string) statement.Time {
 	return r.timeOrDate(n, what, 0, "start")
 }
 
-// end is instant for the end of a period. A date alone includes that day.
+// end reads the end of a period. It is like instant, except that a date alone means the end of that day.
 func (r *reader) end(n ast.Node, what string) statement.Time {
 	return r.timeOrDate(n, what, 24*time.Hour, "end")
 }
@@ -40,12 +40,14 @@ func (r *reader) end(n ast.Node, what string) statement.Time {
 // timeForm matches RFC 3339, also without seconds and with spaces. Its groups are date, time, seconds and offset.
 var timeForm = text.LazyRegexp(`^(\d{4}-\d\d-\d\d)[T ](\d\d?:\d\d)(:\d\d)? ?(Z|UTC|[+-]\d\d:?[0-5]\d)?$`)
 
-// timeOrDate never uses the local time zone, so that a file gives the same signed policy on every computer.
+// timeOrDate reads a time with a zone, or a date to which it adds intoDay. It never uses the local time zone, so that a
+// file gives the same signed policy on every computer.
 func (r *reader) timeOrDate(n ast.Node, what string, intoDay time.Duration, edge string) statement.Time {
 	written, is := r.text(n, what)
 	if !is {
 		return 0
 	}
+
 	date, err := time.Parse(time.DateOnly, written)
 	isDate := err == nil
 	parsed := date.Add(intoDay)
@@ -57,12 +59,14 @@ func (r *reader) timeOrDate(n ast.Node, what string, intoDay time.Duration, edge
 		offset := strings.NewReplacer("UTC", "Z", ":", "").Replace(parts[4])
 		parsed, err = time.Parse("2006-01-02 15:04:05 Z0700", parts[1]+" "+parts[2]+cmp.Or(parts[3], ":00")+" "+offset)
 	}
+
 	at, outOfRange := statement.ParseTime(parsed.UTC().Format(time.RFC3339))
 	if err != nil || outOfRange != nil {
 		r.Report(n, "invalid time %q: write it like 2027-03-31, 2027-03-31T18:00:00Z or 2027-03-31T18:00+02:00",
 			yamlfile.Shorten(written))
 		return 0
 	}
+
 	if isDate {
 		r.note(n, "%s: %s means the %s of that day in UTC, %s", what, written, edge, at)
 	}

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// defaultKeep is a year, and a month in which to audit it.
+// defaultKeep retains recordings for a year, plus a month in which to audit that year.
 const defaultKeep = 400 * statement.Day
 
 // recordField is the row of record in roleFields.
@@ -38,7 +38,7 @@ var recordField = roleField{
 	explain: func(_ Query, r policy.Role) Rule { return says(Recorded(r.Record)) },
 }
 
-// Recorded tells the holder of a role what is recorded; "" if nothing is.
+// Recorded returns a sentence that tells a role's holder what is recorded, or "" if nothing is.
 func Recorded(record policy.Record) string {
 	if record == policy.RecordNone {
 		return ""
@@ -103,6 +103,7 @@ func (c *changes) recordings() {
 		c.add("brokers keep recordings for %s%s%s", text.DurationInOneUnit(after.Keep),
 			was(text.DurationInOneUnit(before.Keep)), when(after.Keep < before.Keep, ": older recordings will be deleted"))
 	}
+
 	removed, added := removedAndAdded(before.Recipients, after.Recipients)
 	for _, recipient := range added {
 		c.add("anyone who has the key %s can read all new recordings, including any secrets in them", recipient)

@@ -13,18 +13,18 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// roleField is all that people's tools know of one key of a role. What is signed and valid is in package policy, whose
-// comment says how to add a field.
+// roleField defines how one key of a role is read, written, compared and explained. Package policy defines the signed
+// form and its validation, and its package comment says how to add a field.
 type roleField struct {
-	key         string // in policy.yaml and in policy.yaml(5)
+	key         string // as spelled in policy.yaml and its man page
 	required    bool
-	people      string // the key, this one or one inside it, whose list names groups and people
-	onlyBrokers bool   // hosts cannot check it
-	forHosts    bool   // in an admin role it is not required, has no default and is not explained
+	people      string // this key or a nested one, if its value lists users and groups
+	onlyBrokers bool   // hosts cannot enforce this field
+	forHosts    bool   // irrelevant to admin roles, where it is not required, defaulted or explained
 
 	read     func(r *reader, value ast.Node, into *policy.Role)
 	complete func(role *policy.Role, given ast.Node) // sets defaults once all keys are read; given may be nil
-	write    func(style, policy.Role) string         // the value; "" leaves the key out
+	write    func(style, policy.Role) string         // returns the YAML value, or "" to omit the key
 	diff     func(roleChange)
 	gives    func(policy.Role) []string    // for a field that gives access: what the holder may do
 	explain  func(Query, policy.Role) Rule // for a field that limits access; a Rule without lines is left out
@@ -124,13 +124,13 @@ var roleFields = []roleField{
 		explain:  Query.offline,
 	},
 	{
-		key: "active", people: "active", // eligible's diff covers it
+		key: "active", people: "active", // changes are reported by the row for eligible
 		read:    func(r *reader, n ast.Node, role *policy.Role) { role.Active = r.active(n) },
 		write:   style.active,
 		explain: Query.active,
 	},
 	{
-		key: "fallback", people: "from", // approvals explains it
+		key: "fallback", people: "from", // explained by the row for approvals
 		read: func(r *reader, n ast.Node, role *policy.Role) {
 			role.Fallback = items(r, n, "fallback", "{after: 1h, from: [a, b]}", r.fallback)
 		},
@@ -138,7 +138,7 @@ var roleFields = []roleField{
 		diff:  diffValue("accepts approvals %s", "has no fallback approvers", describeFallback),
 	},
 	{
-		key: "second_factor", onlyBrokers: true, // of totp codes
+		key: "second_factor", onlyBrokers: true, // only brokers check TOTP codes
 		read:     func(r *reader, n ast.Node, role *policy.Role) { role.Factors = r.secondFactor(n) },
 		complete: completeSecondFactor,
 		write:    style.secondFactor,
@@ -159,13 +159,13 @@ var roleFields = []roleField{
 		},
 	},
 	roleFlag{
-		key:       "approver_reason", // reason explains it
+		key:       "approver_reason", // explained by the row for reason
 		value:     func(r *policy.Role) *bool { return &r.ApproverReason },
 		turnedOn:  "now requires a reason from each approver",
 		turnedOff: "no longer requires a reason from approvers",
 	}.field(),
 	roleFlag{
-		key:       "emergency", // approvals explains it
+		key:       "emergency", // explained by the row for approvals
 		value:     func(r *policy.Role) *bool { return &r.Emergency },
 		turnedOn:  "is now an emergency role: it is granted immediately, raises an alert, and is reviewed afterwards",
 		turnedOff: "is no longer an emergency role",
@@ -215,7 +215,7 @@ var roleFields = []roleField{
 		gives: givesUnixGroups,
 	},
 	roleFlag{
-		key:       "root_equivalent", // it only confirms what groups gives
+		key:       "root_equivalent", // gives nothing itself; it acknowledges the risk of groups
 		value:     func(r *policy.Role) *bool { return &r.RootEquivalent },
 		turnedOn:  "may now grant groups that are equivalent to root",
 		turnedOff: "may no longer grant groups that are equivalent to root",
@@ -323,7 +323,7 @@ func fieldsInOrder(keys []string) []roleField {
 	return slices.SortedStableFunc(slices.Values(roleFields), func(a, b roleField) int { return rank(a) - rank(b) })
 }
 
-// namesPeople reports whether the list under a key of a role, at any depth, names groups and people.
+// namesPeople reports whether a key of a role, at any depth, holds a list of users and groups.
 func namesPeople(key string) bool {
 	return key != "" && slices.ContainsFunc(roleFields, func(f roleField) bool { return f.people == key })
 }
@@ -332,8 +332,8 @@ func namesPeople(key string) bool {
 type roleFlag struct {
 	key                 string
 	value               func(*policy.Role) *bool
-	turnedOn, turnedOff string // what a difference says after the role's name
-	explanation         string // what Query.Rules says while it is true; "" if another key explains it
+	turnedOn, turnedOff string // the text after the role's name in a Difference
+	explanation         string // shown by Query.Rules if the flag is set; "" if another key explains it
 }
 
 func (f roleFlag) field() roleField {

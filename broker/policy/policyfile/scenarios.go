@@ -18,7 +18,7 @@ import (
 type Scenarios struct {
 	Hosts map[statement.HostName]map[string]string // the labels of every host that a scenario names
 	List  []Scenario                               // at least one
-	Notes Errors                                   // as in File
+	Notes Errors                                   // see File.Notes
 }
 
 // Scenario is one request, its approvals and the expected outcome.
@@ -28,43 +28,43 @@ type Scenario struct {
 	Person    statement.Person
 	Role      statement.RoleName
 	Hosts     []statement.HostName // sorted; at least one
-	Labels    map[string]string    // what the request names in place of Hosts, which are then where the grant must work
-	For       statement.Seconds    // zero: the role's default
-	At        statement.Time       // when the person asks
-	Starts    statement.Time       // when the window begins; zero: at once
-	Reason    string               // "": any reason that is long enough
+	Labels    map[string]string    // if set, the request is by label, and the grant must work on Hosts
+	For       statement.Seconds    // zero means the role's default duration
+	At        statement.Time       // when the request is made
+	Starts    statement.Time       // when the window begins; zero means immediately
+	Reason    string               // if empty, a long enough reason is generated
 	Ticket    string
 	Key       KeyKind
 	SignIn    SignIn
-	From      netip.Addr // where it comes from; the zero Addr: networks are not tried
-	Approvals []Approval // in the order of After
+	From      netip.Addr // the source address; if zero, the role's networks are not checked
+	Approvals []Approval // sorted by After
 
 	Then    Ending
-	Until   statement.Time // the expected end of the grant; zero: any
-	Because string         // part of the expected explanation; "": any
+	Until   statement.Time // the expected end of the grant; not checked if zero
+	Because string         // text that the explanation must contain; optional
 }
 
-// Approval is one person's approval.
+// Approval is one user's approval in a scenario.
 type Approval struct {
 	Person statement.Person
-	After  statement.Seconds // since the request
+	After  statement.Seconds // time since the request
 	Why    string
 	Key    KeyKind
 	SignIn SignIn
 	From   netip.Addr
-	Hosts  []statement.HostName // none: all
-	For    statement.Seconds    // zero: as long as requested
+	Hosts  []statement.HostName // empty means all requested hosts
+	For    statement.Seconds    // zero means the requested duration
 }
 
 // KeyKind is the kind of key that somebody signs with.
 type KeyKind string
 
-// The closed set of kinds of keys. The zero value is a plain key if the person has one.
+// The kinds of key. AnyKey selects a plain key if the user has one.
 const (
 	AnyKey      KeyKind = ""
 	PlainKey    KeyKind = "plain"
-	TouchKey    KeyKind = "security-key" // touched, and its holder verified
-	UnlistedKey KeyKind = "unlisted"     // only a sign-in vouches for it
+	TouchKey    KeyKind = "security-key" // with touch and user verification
+	UnlistedKey KeyKind = "unlisted"     // not in the policy, and vouched for only by an SSO token
 )
 
 // Ending is the outcome of a request.
@@ -72,7 +72,7 @@ type Ending string
 
 // The closed set of outcomes.
 const (
-	Granted Ending = "granted" // on every one of its hosts
+	Granted Ending = "granted" // the grant works on all of its hosts
 	Pending Ending = "pending" // more approvals are needed
 	Refused Ending = "refused"
 )
@@ -80,7 +80,7 @@ const (
 const maxScenarios = 1000
 
 // ParseScenarios reads a scenario file as strictly as Parse reads a policy, and checks its names against the policy.
-// Scenarios without a time are asked at now. Errors are of type Errors and begin with the name.
+// The time of a request defaults to now. Errors have the type Errors and begin with the file's name.
 func ParseScenarios(name string, text []byte, doc *policy.Document, now statement.Time) (Scenarios, error) {
 	r := newReader(name)
 	root := r.Parse(text)
@@ -96,7 +96,8 @@ func ParseScenarios(name string, text []byte, doc *policy.Document, now statemen
 	return read, nil
 }
 
-// scenarios reads one file. Scenarios refer to the hosts and the time at its top.
+// scenarios reads one scenario file. It remembers the file's top-level hosts and default time, which the scenarios
+// refer to.
 type scenarios struct {
 	*reader
 	doc   *policy.Document
@@ -115,6 +116,7 @@ func (s *scenarios) file(root ast.Node) Scenarios {
 	if list == nil {
 		return Scenarios{}
 	}
+
 	read := Scenarios{Hosts: s.hosts, List: items(s.reader, list, "scenarios",
 		"{name: …, person: …, asks: …, hosts: […], then: …}", s.scenario)}
 	if len(read.List) > maxScenarios {
@@ -156,6 +158,7 @@ func (s *scenarios) scenario(n ast.Node) Scenario {
 		scalarField("until", false, &one.Until, s.end),
 		s.textField("because", false, &one.Because),
 	)
+
 	slices.SortStableFunc(one.Approvals, func(a, b Approval) int { return int(a.After - b.After) })
 	if one.Until != 0 && one.Then != Granted {
 		s.Report(n, "until only applies to then: granted, not %s", one.Then)
@@ -174,6 +177,7 @@ func (s *scenarios) approval(n ast.Node) Approval {
 		one.SignIn = s.checkSigner(n, one.Person, one.Key, one.SignIn)
 		return one
 	}
+
 	s.object(n, "an approval", nil,
 		scalarField("who", true, &one.Person, s.person),
 		scalarField("after", false, &one.After, s.duration),
@@ -255,7 +259,7 @@ func (s *scenarios) ending(n ast.Node) Ending {
 	return oneOf(s.reader, n, "then", Granted, Pending, Refused)
 }
 
-// checkKey reports a kind of key that the person does not have in the policy.
+// checkKey reports an error if the policy lists no key of this kind for the user.
 func (s *scenarios) checkKey(n ast.Node, person statement.Person, word KeyKind) {
 	entry := s.doc.People[person]
 	kind := func(key statement.Key) bool { return key.SecurityKey() == (word == TouchKey) }

@@ -14,16 +14,16 @@ import (
 	"pim-ssh/broker/yamlfile"
 )
 
-// SignIn is a sign-in that a scenario or `pim-ssh explain` supposes. The zero value is none.
+// SignIn is an SSO session that a scenario or `pim-ssh explain` assumes. The zero value means no session.
 type SignIn struct {
 	Issuer       statement.IssuerName
 	Groups       []policy.Name
-	Ago          statement.Seconds // before the statement
+	Ago          statement.Seconds // how long before the request or approval the user logged in
 	SecondFactor bool
 }
 
-// Of returns the sign-in with its issuer filled in, or why the person cannot have it. Machines and people of a directory
-// always have one.
+// Of returns the session with its issuer filled in, or an error if the user cannot have such a session. Workload
+// identities and directory users always get a session.
 func (s SignIn) Of(doc *policy.Document, person statement.Person) (SignIn, error) {
 	if m, is := doc.Machines[person]; is {
 		if len(s.Groups) > 0 || s.SecondFactor || cmp.Or(s.Issuer, m.Issuer) != m.Issuer {
@@ -32,6 +32,7 @@ func (s SignIn) Of(doc *policy.Document, person statement.Person) (SignIn, error
 		s.Issuer = m.Issuer
 		return s, nil
 	}
+
 	entry, listed := doc.People[person]
 	switch {
 	case person.FromDirectory():
@@ -48,6 +49,7 @@ func (s SignIn) Of(doc *policy.Document, person statement.Person) (SignIn, error
 	case len(s.Groups) > 0:
 		s.Issuer = cmp.Or(s.Issuer, doc.IssuerOf(s.Groups[0]))
 	}
+
 	s.Issuer = cmp.Or(s.Issuer, firstIssuerOf(entry))
 	if listed && entry.Subjects[s.Issuer] == "" {
 		return s, fmt.Errorf("%s cannot log in with SSO: the policy lists no subject for them%s", person,
@@ -56,7 +58,7 @@ func (s SignIn) Of(doc *policy.Document, person statement.Person) (SignIn, error
 	return s, s.check(doc)
 }
 
-// firstIssuerOf returns the first issuer at which a listed person has a subject, or "".
+// firstIssuerOf returns the first issuer at which a listed user has a subject, or "".
 func firstIssuerOf(entry policy.PersonEntry) statement.IssuerName {
 	for _, issuer := range slices.Sorted(maps.Keys(entry.Subjects)) {
 		if entry.Subjects[issuer] != "" {
@@ -66,7 +68,7 @@ func firstIssuerOf(entry policy.PersonEntry) statement.IssuerName {
 	return ""
 }
 
-// check refuses what no token of the issuer can say.
+// check refuses a session that the issuer's tokens could not express, such as groups without a groups claim.
 func (s SignIn) check(doc *policy.Document) error {
 	issuer := doc.Issuers[s.Issuer]
 	switch {
@@ -77,6 +79,7 @@ func (s SignIn) check(doc *policy.Document) error {
 	case s.SecondFactor && len(issuer.SecondFactor) == 0:
 		return fmt.Errorf("identity provider %s has no claim that indicates MFA", s.Issuer)
 	}
+
 	for _, group := range s.Groups {
 		if at, inDirectory := group.Issuer(); !inDirectory || at != s.Issuer {
 			return fmt.Errorf("%q is not a group of %s: write it like %[2]s:dba", yamlfile.Shorten(string(group)), s.Issuer)
@@ -85,7 +88,7 @@ func (s SignIn) check(doc *policy.Document) error {
 	return nil
 }
 
-// signIn reads what a scenario says of a sign-in.
+// signIn reads a scenario's sign_in, which is an issuer's name or a mapping.
 func (s *scenarios) signIn(n ast.Node) SignIn {
 	var one SignIn
 	if _, is := n.(*ast.StringNode); is {
@@ -101,9 +104,10 @@ func (s *scenarios) signIn(n ast.Node) SignIn {
 	return one
 }
 
-// checkSigner reports a sign-in or a kind of key that the person cannot have, and returns the sign-in with its issuer.
+// checkSigner reports an error if the user cannot have the given SSO session or kind of key. It returns the session
+// with its issuer filled in.
 func (s *scenarios) checkSigner(n ast.Node, person statement.Person, key KeyKind, given SignIn) SignIn {
-	if person == "" { // reported before
+	if person == "" { // the invalid user has already been reported
 		return given
 	}
 	signIn, err := given.Of(s.doc, person)

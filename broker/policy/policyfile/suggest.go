@@ -18,11 +18,13 @@ func suggest(doc *policy.Document, root ast.Node, path []string) string {
 	if len(path) < 2 {
 		return ""
 	}
+
 	word := path[len(path)-1]
 	parent := path[len(path)-2]
 	people := texts(slices.Collect(maps.Keys(doc.People)))
 	inRole := path[0] == "roles" && len(path) > 3
 	issuers := texts(slices.Collect(maps.Keys(doc.Issuers)))
+
 	switch _, inDirectory := policy.Name(word).Issuer(); {
 	case path[0] == "auditors" && inDirectory:
 		return suggestDirectoryGroup(word, issuers)
@@ -40,7 +42,7 @@ func suggest(doc *policy.Document, root ast.Node, path []string) string {
 		return didYouMean(word, people)
 	case inRole && word == "who":
 		who, is := nodeAt(root, path...).(*ast.StringNode)
-		if !is { // the item is the name alone
+		if !is { // the item is a plain name, not {who: NAME}
 			who, is = nodeAt(root, path[:len(path)-1]...).(*ast.StringNode)
 		}
 		if !is {
@@ -50,6 +52,7 @@ func suggest(doc *policy.Document, root ast.Node, path []string) string {
 	case !inRole || !namesPeople(parent):
 		return ""
 	}
+
 	groups := texts(slices.Collect(maps.Keys(doc.Groups)))
 	machines := texts(slices.Collect(maps.Keys(doc.Machines)))
 	switch {
@@ -63,14 +66,14 @@ func suggest(doc *policy.Document, root ast.Node, path []string) string {
 	return cmp.Or(didYouMean(word, groups), didYouMean(word, people), didYouMean(word, machines))
 }
 
-// suggestDirectoryGroup suggests the same group at the nearest issuer.
+// suggestDirectoryGroup suggests a correction for a misspelled issuer in "issuer:group".
 func suggestDirectoryGroup(word string, issuers []string) string {
 	issuer, group, _ := strings.Cut(word, ":")
 	near, found := text.Nearest(issuer, issuers)
 	return when(found && !slices.Contains(issuers, issuer), fmt.Sprintf(": did you mean %q?", near+":"+group))
 }
 
-// didYouMean suggests the known word that is nearest to one that is not known.
+// didYouMean suggests the closest known word for a misspelled one, or returns "".
 func didYouMean(word string, known []string) string {
 	near, found := text.Nearest(word, known)
 	return when(found && !slices.Contains(known, word), fmt.Sprintf(": did you mean %q?", near))

@@ -11,7 +11,7 @@ func list[T ~string](members []T) string { return text.Join(members, ", ") }
 
 func count(n int, noun string) string { return text.Count(n, noun) }
 
-// duration writes seconds as policy.yaml has them; "" for none.
+// duration formats a duration as in policy.yaml, and zero as "".
 func duration(d statement.Seconds) string { return when(d != 0, text.DurationInOneUnit(d)) }
 
 // when returns the words if a condition holds, else "".

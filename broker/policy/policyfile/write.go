@@ -18,6 +18,7 @@ func Write(doc *policy.Document) string {
 	if doc.Name != "" {
 		y.line(0, "name: %s", quoteText(doc.Name))
 	}
+
 	y.line(0, "people:")
 	for _, name := range slices.Sorted(maps.Keys(doc.People)) {
 		entry := doc.People[name]
@@ -27,6 +28,7 @@ func Write(doc *policy.Document) string {
 	}
 	writeLists(y, "groups", doc.Groups)
 	y.issuers(doc)
+
 	y.line(0, "stewards: {threshold: %d, people: %s%s%s}", doc.Stewards.Threshold, flowList(signed, doc.Stewards.People),
 		when(doc.Stewards.SecondFactor != policy.NoFactor, ", second_factor: "+string(doc.Stewards.SecondFactor)),
 		when(doc.Stewards.Delay != 0, ", delay: "+duration(doc.Stewards.Delay)))
@@ -38,12 +40,14 @@ func Write(doc *policy.Document) string {
 	if len(doc.Blockers) > 0 {
 		y.line(0, "blockers: %s", flowList(signed, doc.Blockers))
 	}
+
 	y.line(0, "brokers:")
 	for _, name := range slices.Sorted(maps.Keys(doc.Brokers)) {
 		b := doc.Brokers[name]
 		y.line(1, "%s: {address: %s, identity: %s, ca: %s, log: %s}", scalar(signed, name), scalar(signed, b.Address),
 			scalar(signed, b.Identity), scalar(signed, b.CA), scalar(signed, b.Log))
 	}
+
 	y.breakglass(doc)
 	y.alerts(doc)
 	y.listedKeysOnly(doc)
@@ -54,6 +58,7 @@ func Write(doc *policy.Document) string {
 	y.pools(doc)
 	y.hostLabels(doc)
 	writeLists(y, "host_addresses", doc.HostAddresses)
+
 	for _, name := range startSection(y, "roles", doc.Roles) {
 		y.line(1, "%s:", scalar(signed, name))
 		for _, line := range signed.role(doc.Roles[name]) {
@@ -77,7 +82,7 @@ func writeLists[K, V ~string](y *yamlText, key string, lists map[K][]V) {
 	}
 }
 
-// breakglass writes the section about custodians.
+// breakglass writes the console and breakglass keys.
 func (y *yamlText) breakglass(doc *policy.Document) {
 	if doc.Console != policy.ConsoleOpens {
 		y.line(0, "console: %s", doc.Console)
@@ -86,6 +91,7 @@ func (y *yamlText) breakglass(doc *policy.Document) {
 	if b == nil {
 		return
 	}
+
 	y.line(0, "breakglass:")
 	y.line(1, "needed: %d", b.Needed)
 	y.line(1, "custodians:")
@@ -109,7 +115,7 @@ func (y *yamlText) alerts(doc *policy.Document) {
 	}
 }
 
-// yamlText collects lines at a depth.
+// yamlText builds YAML from indented lines.
 type yamlText struct{ strings.Builder }
 
 func (y *yamlText) line(depth int, format string, args ...any) {
@@ -120,11 +126,11 @@ func (y *yamlText) line(depth int, format string, args ...any) {
 type style int
 
 const (
-	signed style = iota // of a signed policy: every name in quotes
-	byHand              // of a file that people go on editing: as short as it can be
+	signed style = iota // for printing a signed policy: every name is quoted
+	byHand              // for a file that users edit: as short as possible
 )
 
-// scalar writes text so that on, no and 1 stay words.
+// scalar formats a string as YAML, with quotes so that values such as on, no and 1 remain strings.
 func scalar[T ~string](s style, word T) string {
 	if s == byHand {
 		return Word(word)

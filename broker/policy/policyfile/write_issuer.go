@@ -27,6 +27,7 @@ func (y *yamlText) issuer(i policy.Issuer) {
 			y.line(2, "%s: %s", key, scalar(signed, value))
 		}
 	}
+
 	text("url", i.URL)
 	text("keys", i.KeysURL)
 	if len(i.Keys) > 0 {
@@ -39,6 +40,7 @@ func (y *yamlText) issuer(i policy.Issuer) {
 	if i.Client == "" {
 		return
 	}
+
 	text("client", i.Client)
 	text("client_secret", i.ClientSecret)
 	y.line(2, "scopes: %s", cmp.Or(flowList(signed, i.Scopes), "[]"))
@@ -47,6 +49,7 @@ func (y *yamlText) issuer(i policy.Issuer) {
 	text("account", i.Account)
 	text("groups", i.Groups)
 	text("domain", i.Domain)
+
 	if len(i.Claims) > 0 {
 		y.line(2, "claims: %s", flowMap(signed, i.Claims))
 	}
@@ -60,7 +63,7 @@ func (y *yamlText) issuer(i policy.Issuer) {
 	y.line(2, "lasts: %s", duration(i.Lasts))
 }
 
-// sinceClaim returns the claim from which a sign-in dates.
+// sinceClaim returns the name of the claim that holds the login time.
 func sinceClaim(i policy.Issuer) string {
 	if i.SinceIssued {
 		return "iat"
@@ -68,7 +71,7 @@ func sinceClaim(i policy.Issuer) string {
 	return "auth_time"
 }
 
-// subjectsText writes the end of a person's mapping.
+// subjectsText returns the subjects field to append to a user's mapping, or "" if there are none.
 func subjectsText(subjects map[statement.IssuerName]string) string {
 	written := map[statement.IssuerName]string{}
 	for issuer, subject := range subjects {

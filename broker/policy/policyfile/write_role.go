@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// RoleLines returns the lines of policy.yaml for the fields that a role has, as people would write them.
+// RoleLines returns the lines of policy.yaml for a role, in the short style that users would write by hand.
 func RoleLines(role policy.Role) []string { return byHand.role(role) }
 
 func (s style) role(role policy.Role) []string {
@@ -41,7 +41,7 @@ func (s style) sudo(r policy.Role) string {
 	return block(lines)
 }
 
-// eligible writes those who may ask: names, then what is bound to a time or to hosts.
+// eligible writes the plain names first, and then the entries that are limited by date or host.
 func (s style) eligible(r policy.Role) string {
 	var words []string
 	for _, name := range r.Eligible {
@@ -119,11 +119,13 @@ func budgetText(r policy.Role) string {
 	return when(r.Budget != policy.Budget{}, duration(r.Budget.Time)+" per "+duration(r.Budget.Per))
 }
 
-// hours writes a span of more than a day, which only signed JSON can hold, day by day.
+// hours writes a role's allowed hours. It splits a span longer than a day into single days, because such a span is
+// valid in the signed JSON but has no YAML form.
 func (s style) hours(r policy.Role) string {
 	if r.Hours == nil {
 		return ""
 	}
+
 	var weekly []string
 	for _, span := range r.Hours.Weekly {
 		for from := span.From; from < span.Until; {

@@ -29,14 +29,16 @@ const leadTime statement.Seconds = 60
 
 func newDeployment(doc policy.Document, file policyfile.Scenarios) (*deployment, error) {
 	file.Hosts = withLabelsOfPolicy(&doc, file.Hosts)
-	doc.Operators = doc.Admins(statement.Operator) // one of them enrols the hosts, without requesting a role first
+	doc.Operators = doc.Admins(statement.Operator) // lets the simulation enrol hosts without an operator grant
 	d := &deployment{file: file, doc: doc}
+
 	first := file.List[0].At
 	last := file.List[0].At
 	for _, s := range file.List {
 		first = min(first, s.At)
 		last = max(last, s.At, s.Starts)
 	}
+
 	played := d.withThrowAwayKeys()
 	payload, err := policy.Draft(policy.Chain{}.Next(played, last.Add(60*statement.Day)))
 	if err != nil {
@@ -50,12 +52,14 @@ func newDeployment(doc policy.Document, file policyfile.Scenarios) (*deployment,
 	if err != nil {
 		return nil, err
 	}
+
 	state := fsm.NewState()
 	start := first.Add(-leadTime)
 	if err := d.setUp(state, proof, start); err != nil {
 		return nil, fmt.Errorf("the policy: %w", err)
 	}
 	d.chain = state.Chain()
+
 	for _, host := range slices.Sorted(maps.Keys(file.Hosts)) {
 		proof, err := d.enrolment(host, start)
 		if err != nil {
@@ -78,7 +82,7 @@ func withLabelsOfPolicy(doc *policy.Document, hosts map[statement.HostName]map[s
 	return hosts
 }
 
-// setUp applies a statement that all scenarios start with, and stores the events.
+// setUp applies a signed message to the initial state of all scenarios, and stores the resulting events.
 func (d *deployment) setUp(state *fsm.State, proof statement.Proof, at statement.Time) error {
 	c, err := fsm.CommandFor(proof, at)
 	if err != nil {
@@ -92,7 +96,7 @@ func (d *deployment) setUp(state *fsm.State, proof statement.Proof, at statement
 	return err
 }
 
-// apply files a statement of a scenario.
+// apply submits one of a scenario's signed messages to the state machine.
 func apply(state *fsm.State, proof statement.Proof, at statement.Time, judged broker.ProposerChecks) error {
 	c, err := fsm.CommandFor(proof, at)
 	if err != nil {
@@ -112,7 +116,7 @@ func evolve(state *fsm.State, c fsm.Command) ([]event.Event, error) {
 	return decided.Events, err
 }
 
-// state is what the stage looks like to one scenario.
+// state replays the setup events into a fresh state for one scenario.
 func (d *deployment) state() *fsm.State {
 	state := fsm.NewState()
 	for _, e := range d.events {
@@ -121,15 +125,16 @@ func (d *deployment) state() *fsm.State {
 	return state
 }
 
-// withThrowAwayKeys returns the document with throw-away keys, and without codes and hooks, which cannot be simulated.
+// withThrowAwayKeys returns the document with temporary keys, and without TOTP and hooks, which cannot be simulated.
 func (d *deployment) withThrowAwayKeys() policy.Document {
 	doc := d.doc
 	doc.People = maps.Clone(doc.People)
 	doc.Roles = maps.Clone(doc.Roles)
 	doc.Issuers = withThrowAwayKey(doc.Issuers)
-	doc.Pools = nil // an operator enrols every host here
+	doc.Pools = nil // in the simulation, an operator enrols every host
 	doc.Stewards.SecondFactor = policy.NoFactor
-	doc.OperatorSecondFactor = policy.NoFactor // no scenario depends on them
+	doc.OperatorSecondFactor = policy.NoFactor // no scenario depends on the MFA of stewards or operators
+
 	for _, person := range d.signers() {
 		entry, listed := doc.People[person]
 		if !listed {
@@ -143,6 +148,7 @@ func (d *deployment) withThrowAwayKeys() policy.Document {
 		}
 		doc.People[person] = entry
 	}
+
 	for name, role := range doc.Roles {
 		role.Hook = nil
 		if role.Factors.Ask != policy.SignInFactor && role.Factors.Approve != policy.SignInFactor {
@@ -178,7 +184,8 @@ func (d *deployment) has(person statement.Person, word policyfile.KeyKind) bool 
 	})
 }
 
-// signer returns a person's throw-away key of a kind. For AnyKey it is a plain key if the person has one in the policy.
+// signer returns a user's temporary key of the given kind. AnyKey selects a plain key if the policy lists one for the
+// user.
 func (d *deployment) signer(person statement.Person, word policyfile.KeyKind) ssh.Signer {
 	if _, listed := d.doc.People[person]; !listed || word == policyfile.UnlistedKey {
 		return plainKey("unlisted " + string(person))
@@ -206,6 +213,7 @@ func (d *deployment) enrolment(name statement.HostName, at statement.Time) (stat
 	if err != nil {
 		return statement.Proof{}, err
 	}
+
 	enrolment := statement.Enrolment{Head: d.head(statement.KindEnrolment, at), Token: signed,
 		MachineID: statement.HashOf([]byte(name)),
 		Identity:  publicOf(identity), HostKeys: []statement.Key{publicOf(plainKey("sshd of " + string(name)))}}

@@ -8,7 +8,7 @@ func formerText(why broker.Reason) string { return why.WordedBy(formerRules, for
 // formerRules is the newest version of the rules in release 0.3.0.
 const formerRules = 6
 
-// formerTexts are the texts of release 0.3.0 that a request or an approval can meet, where they differ from today's.
+// formerTexts are the refusals of requests and approvals as release 0.3.0 worded them, where that differs from today.
 // They are frozen and never displayed.
 var formerTexts = map[broker.Code]broker.Wording{
 	"approval-too-long":          {Text: "{person} approved {approved} s, but {asked} s were asked"},

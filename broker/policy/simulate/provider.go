@@ -24,16 +24,16 @@ func providerKey() (*ecdsa.PrivateKey, idtoken.Key) {
 	seed := sha256.Sum256([]byte("pim-ssh policy test: provider"))
 	private, err := ecdsa.ParseRawPrivateKey(elliptic.P256(), seed[:])
 	if err != nil {
-		panic(err) // this seed is below the curve's order
+		panic(err) // unreachable: this fixed seed is a valid P-256 private key
 	}
 	public, err := idtoken.KeyOf("", private.Public())
 	if err != nil {
-		panic(err) // P-256 may sign tokens
+		panic(err) // unreachable: idtoken supports P-256
 	}
 	return private, public
 }
 
-// withThrowAwayKey returns the issuers with providerKey in place of theirs.
+// withThrowAwayKey returns the issuers with their keys replaced by providerKey.
 func withThrowAwayKey(issuers map[statement.IssuerName]policy.Issuer) map[statement.IssuerName]policy.Issuer {
 	issuers = maps.Clone(issuers)
 	for name, issuer := range issuers {
@@ -45,16 +45,19 @@ func withThrowAwayKey(issuers map[statement.IssuerName]policy.Issuer) map[statem
 	return issuers
 }
 
-// signedIn returns a head for a person, with the token that their provider would give for the sign-in and the key.
+// signedIn fills in the user of a message head. If the scenario has an SSO session, it adds the token that the identity
+// provider would issue for the key.
 func (d *deployment) signedIn(h statement.Head, person statement.Person, s policyfile.SignIn, key ssh.Signer) (statement.Head, error) {
 	h.Person = person
 	if s.Issuer == "" {
 		return h, nil
 	}
+
 	payload, err := json.Marshal(d.claims(h, s, statement.Commitment(h.Deployment, publicOf(key), h.Nonce)))
 	if err != nil {
 		return h, err
 	}
+
 	private, _ := providerKey()
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: private}, nil)
 	if err != nil {
@@ -64,12 +67,14 @@ func (d *deployment) signedIn(h statement.Head, person statement.Person, s polic
 	if err != nil {
 		return h, err
 	}
+
 	h.SignIn = statement.SignIn{Issuer: s.Issuer, Salt: h.Nonce}
 	h.SignIn.Token, err = signed.CompactSerialize()
 	return h, err
 }
 
-// claims returns the content of a token. A path serves as a claim's name, and of two values for one claim the later stays.
+// claims returns the claims of a simulated token. A nested claim's path is used as a flat name. If two settings name
+// the same claim, the later assignment wins.
 func (d *deployment) claims(h statement.Head, s policyfile.SignIn, commitment string) map[string]any {
 	issuer := d.doc.Issuers[s.Issuer]
 	claims := map[string]any{"sub": "simulated " + string(h.Person)}
@@ -85,6 +90,7 @@ func (d *deployment) claims(h statement.Head, s policyfile.SignIn, commitment st
 	for claim, value := range demanded {
 		claims[claim] = value
 	}
+
 	at := int64(h.Created.Add(-s.Ago))
 	claims["iss"] = issuer.URL
 	claims["iat"] = at
@@ -101,15 +107,17 @@ func (d *deployment) claimsOfPerson(person statement.Person, s policyfile.SignIn
 	if entry, listed := d.doc.People[person]; listed {
 		claims[issuer.Subject] = entry.Subjects[s.Issuer]
 	}
+
 	groups := []string{}
 	for _, group := range s.Groups {
 		groups = append(groups, strings.TrimPrefix(string(group), string(s.Issuer)+":"))
 	}
 	claims[issuer.Groups] = groups
+
 	if s.SecondFactor {
 		claim := slices.Min(slices.Collect(maps.Keys(issuer.SecondFactor)))
 		claims[claim] = issuer.SecondFactor[claim][:1]
 	}
-	delete(claims, "") // what the issuer has no claim for
+	delete(claims, "") // claims that the issuer does not configure were stored under ""
 	return claims
 }

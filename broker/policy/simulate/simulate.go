@@ -18,15 +18,15 @@ import (
 type Result struct {
 	policyfile.Scenario
 	Got          policyfile.Ending
-	Opens        statement.Time // of a grant: its window, [Opens, Closes), the shortest on any of its hosts
+	Opens        statement.Time // a grant's window is [Opens, Closes), the shortest on any of its hosts
 	Closes       statement.Time
 	Explanation  string   // why the request is refused or pending, and which approvals did not count
 	NotSimulated []string // conditions of the role that were taken as met
 
-	refusals []broker.Reason // those in Explanation
+	refusals []broker.Reason // the refusals that Explanation quotes
 }
 
-// refusal notes an error, and returns its text for Explanation.
+// refusal remembers an error's refusal code for hasBecause, and returns its text for Explanation.
 func (p *Result) refusal(err error) string {
 	if why := broker.ReasonOf(err); why.Code != "" {
 		p.refusals = append(p.refusals, why)
@@ -34,8 +34,8 @@ func (p *Result) refusal(err error) string {
 	return err.Error()
 }
 
-// hasBecause reports whether the scenario's because is a refusal's code, or part of the explanation. People wrote
-// their scenarios against released texts, so those of earlier releases count too.
+// hasBecause reports whether the scenario's "because" is a refusal's code or part of the explanation. The wording of
+// earlier releases also matches, because users' scenario files quote it.
 func (p Result) hasBecause() bool {
 	return strings.Contains(p.Explanation, p.Because) || slices.ContainsFunc(p.refusals, func(why broker.Reason) bool {
 		return p.Because == string(why.Code) || strings.Contains(fsm.Rules4Text(why), p.Because) ||
@@ -89,8 +89,9 @@ func (d *deployment) run(s policyfile.Scenario) Result {
 	p := Result{Scenario: s, NotSimulated: d.notSimulated(s)}
 	state := d.state()
 	role := d.doc.Roles[s.Role]
+
 	proof, err := d.request(s, role)
-	if err != nil { // pim-ssh request refuses to sign it, too
+	if err != nil { // pim-ssh request would also refuse to sign this request
 		p.Explanation = p.refusal(err)
 		p.Got = policyfile.Refused
 		return p
@@ -101,6 +102,7 @@ func (d *deployment) run(s policyfile.Scenario) Result {
 		p.Got = policyfile.Refused
 		return p
 	}
+
 	now := s.At
 	id := broker.StemOf(proof.Hash()).Request()
 	var ignored []string
@@ -121,6 +123,7 @@ func (d *deployment) run(s policyfile.Scenario) Result {
 			ignored = append(ignored, fmt.Sprintf("%s's approval: %s", a.Person, p.refusal(err)))
 		}
 	}
+
 	advance(state, max(now, s.Starts))
 	r, _ := state.Request(id)
 	d.fillResult(&p, state, r, now)
@@ -164,6 +167,7 @@ func (d *deployment) fillResult(p *Result, state *fsm.State, r fsm.Request, now 
 		p.Explanation = fmt.Sprintf("the grant was ended at %s: %v", r.Grant.Ended.At, err)
 		return
 	}
+
 	p.Got = policyfile.Granted
 	p.Opens = r.Grant.From
 	p.Closes = r.Grant.Until
@@ -204,6 +208,7 @@ func (d *deployment) brokerChecks(role policy.Role, from string, given bool, at 
 	if role.Hours != nil {
 		j.Hours, j.Local = role.Hours.At(at, time.LoadLocation)
 	}
+
 	switch {
 	case given:
 		j.Source = from
@@ -241,6 +246,7 @@ func (d *deployment) request(s policyfile.Scenario, role policy.Role) (statement
 	if err != nil {
 		return statement.Proof{}, err
 	}
+
 	r := statement.Request{Head: head, Role: s.Role, Hosts: s.Hosts, Admin: role.Admin, Duration: s.For,
 		Reason: s.Reason,
 		Ticket: s.Ticket, At: s.Starts, Expires: s.At.Add(role.Pending)}

@@ -14,29 +14,30 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Allowances for clocks that differ and for what is still on its way.
+// Tolerances for clock skew and for reports that are still in transit.
 const (
-	Slack       = hostverify.Slack      // between a window and what a host did in it
-	reportDelay = statement.Seconds(30) // between something on a host and its report
+	Slack       = hostverify.Slack      // how far a host's activity may fall outside a grant's window
+	reportDelay = statement.Seconds(30) // how long a host may take to report an event
 )
 
-// Input is what Open judges. Only Chain, Known and LoggedUnder are trusted.
+// Input is the evidence that Open verifies. Only Chain, Known and LoggedUnder are trusted.
 type Input struct {
-	ID    string       // g-…, or e-N@HOST for a break-glass entry
-	Chain policy.Chain // with those keys of providers that the caller has fetched itself
+	ID    string       // g-… for a grant, or e-N@HOST for a break-glass session
+	Chain policy.Chain // includes the identity provider keys that the caller fetched itself
 
-	// Events are, in the record's order: the request, decisions and opening of the grant and of those that extend it; the
-	// ProviderKeysChanged that their sign-ins need; and for each host its enrolments, its removal, and all of its
-	// reports from the last one before the grant to the first one after. Other events do no harm.
+	// Events come from the audit log, in order. They must include the request, decisions and opening of the grant and
+	// of its extensions, and the ProviderKeysChanged events that their SSO tokens need. For each host they must include
+	// its enrolments, its removal, and all its reports from the last one before the grant to the first one after it.
+	// Other events do no harm.
 	Events []event.Event
 
-	Listed   []Listed              // what stores say that they have; the record names the rest
-	Removals []statement.Proof     // of hosts, beside those in Events; optional
+	Listed   []Listed              // recordings that stores claim to have; the audit log may name more
+	Removals []statement.Proof     // host removals in addition to those in Events; optional
 	Known    []statement.Enrolment // enrolments that the caller has verified by other means; optional
-	Host     statement.HostName    // judge only this host; optional
+	Host     statement.HostName    // verify only this host; optional
 	AllHosts bool                  // Events has every host that labels may select, and the HostDropped of those that left
 	Adopted  Adoptions             // required if NeedsAdoptions
-	Now      statement.Time        // or the time at which the events and pieces were copied
+	Now      statement.Time        // the current time, or when the events and chunks were copied
 
 	// LastRevisions has, by ID, the last policy revision in the window of a grant by label. Without it, all revisions count.
 	LastRevisions map[string]uint64
@@ -46,7 +47,7 @@ type Input struct {
 	VerifiedUpTo func(hostverify.Reporter) statement.Time
 }
 
-// Listed is a store's claim that it has a recording. The session is what its first piece claims.
+// Listed is a store's unverified claim that it has a recording. Session comes from the header of the first chunk.
 type Listed struct {
 	ID      statement.RecordingID `json:"recording"`
 	Host    statement.HostName    `json:"host"`
@@ -54,33 +55,34 @@ type Listed struct {
 	Began   statement.Time        `json:"began"`
 }
 
-// Access is a grant or a break-glass entry with what the record proves of its recordings.
+// Access is a grant or a break-glass session, with what the audit log proves about its recordings.
 type Access struct {
 	ID          string
 	Who         string           // the holder, or the custodians
-	Grant       *broker.Grant    // nil for an entry, and for a grant that is not proven
-	Proof       hostverify.Grant // of Grant
-	From, Until statement.Time   // with extensions; Until is zero for an entry without a report of its end
+	Grant       *broker.Grant    // nil for a break-glass session or an unproven grant
+	Proof       hostverify.Grant // the proof of Grant
+	From, Until statement.Time   // including extensions; Until is zero if a break-glass session has no reported end
 
-	Recordings []*Recording // in order of time; each needs Read
-	Remarks    []Remark     // those that are about no one recording
+	Recordings []*Recording // in chronological order; call Read to verify each one
+	Remarks    []Remark     // remarks that are not specific to one recording
 
 	VerifiedUpTo map[statement.HostName]statement.Time // see Input
 
 	chain    policy.Chain
 	adopted  Adoptions
-	revision uint64 // that proves the grant
-	entry    string // the session of an entry
+	revision uint64 // the policy revision under which the grant was proved
+	entry    string // the ID of a break-glass session; empty for a grant
 	now      statement.Time
 	hosts    []statement.HostName
-	machines []*machine       // that could have honoured the grant, by name and then by age
-	limits   []verdict.Reason // of the caller's input; they have no remark
+	machines []*machine       // machines that could have honoured the grant, sorted by name and age
+	limits   []verdict.Reason // shortcomings of the input, which affect the verdict but have no Remark
 }
 
-// Open verifies what the record says of a grant or entry. If that proves no access, there is a fault and no recording.
+// Open verifies what the audit log says about a grant or break-glass session. If the log does not prove the access, the
+// result has a fault among its Remarks and no recordings.
 func Open(in Input) *Access { return NewLog(in).Open(in.ID, in.Listed) }
 
-// Open is the function Open for one of the log's grants or entries. listed may be nil.
+// Open is like the package's Open, for one grant or break-glass session in the log. listed may be nil.
 func (l *Log) Open(id string, listed []Listed) *Access {
 	a := &Access{ID: id, chain: l.trust.Chain, adopted: l.in.Adopted, now: l.in.Now, VerifiedUpTo: map[statement.HostName]statement.Time{}}
 	var account hostverify.Account
@@ -95,28 +97,31 @@ func (l *Log) Open(id string, listed []Listed) *Access {
 	} else {
 		account = l.fleet.Account(a.Proof, l.in.Now, only)
 	}
+
 	a.From, a.Until = account.Window()
 	a.hosts = hostsToJudge(account, listed, only)
 	for _, reporter := range account.Reporters() {
 		a.machines = append(a.machines, a.machineOf(reporter))
 		name := reporter.Host.Name()
-		_, isReplacement := a.VerifiedUpTo[name] // which cannot vouch for the machine before it
+		_, isReplacement := a.VerifiedUpTo[name] // a replacement cannot vouch for the machine before it
 		if l.in.VerifiedUpTo != nil && !isReplacement {
 			a.VerifiedUpTo[name] = l.in.VerifiedUpTo(reporter)
 		}
 	}
+
 	l.tellForgeries(a)
 	a.tellGaps(account)
 	if a.From == 0 {
 		return a
 	}
+
 	a.readEntry()
 	a.judgeHosts(listed)
 	slices.SortStableFunc(a.Recordings, func(x, y *Recording) int { return cmp.Compare(x.Began, y.Began) })
 	return a
 }
 
-// remark adds a remark. What a host lacks at no particular time may be from the whole window.
+// remark adds a remark. A remark about a host that has no time of its own applies to the whole window.
 func (a *Access) remark(r Remark) {
 	if r.Host != "" && r.From == 0 && r.Until == 0 {
 		r.From = a.From
@@ -136,7 +141,8 @@ func (a *Access) tellGaps(account hostverify.Account) {
 	}
 }
 
-// readEntry finds who entered, and under which revision, or that the host does not know.
+// readEntry reads the users and policy revision of a break-glass session from the host's report. It adds a remark if
+// the host only reported a gap in its own log.
 func (a *Access) readEntry() {
 	for _, m := range a.machines {
 		for _, r := range m.reports {
@@ -147,7 +153,7 @@ func (a *Access) readEntry() {
 				}
 				a.Who = cmp.Or(strings.Join(names, ", "), string(r.Account))
 				a.revision = r.Policy.Revision
-				if summary.EntryKind(r.Report) == summary.ByGap { // the host never reports an end of that
+				if summary.EntryKind(r.Report) == summary.ByGap { // hosts never report an end for a gap, so it is not "running"
 					a.Remarks = slices.DeleteFunc(a.Remarks, func(r Remark) bool { return r.Kind == Running })
 					a.remark(Remark{Host: m.Name, Until: r.At}.saying(Gap,
 						"%s reports a gap in its own log of break-glass and console sessions: %s", m.Name, strings.Join(r.Items, "; ")))
@@ -157,7 +163,8 @@ func (a *Access) readEntry() {
 	}
 }
 
-// hostsToJudge returns the hosts that the account depends on, and any other that a store names.
+// hostsToJudge returns the hosts whose reports the access depends on, plus any host for which a store lists a
+// recording. If only is set, it returns just that host.
 func hostsToJudge(account hostverify.Account, listed []Listed, only statement.HostName) []statement.HostName {
 	if only != "" {
 		return []statement.HostName{only}
@@ -173,15 +180,17 @@ func hostsToJudge(account hostverify.Account, listed []Listed, only statement.Ho
 // Hosts returns the hosts that the verdict depends on, sorted.
 func (a *Access) Hosts() []statement.HostName { return slices.Clone(a.hosts) }
 
-// IsRecorded is false if the access is proven and has no recording, and no policy of its time asked for any. A sudo run
-// is also recorded when another grant of its user asks for that.
+// IsRecorded reports whether the access has recordings or may have needed them. It is false only if the access is
+// proven, has no recording, and no policy revision in force at the time required one. Even an unrecorded role can have
+// recordings, because a sudo run is recorded if another of the user's grants requires it.
 func (a *Access) IsRecorded() bool {
 	if a.From == 0 || len(a.Recordings) > 0 {
 		return true
 	}
+
 	last := a.chain.Ref().Revision
 	if !slices.ContainsFunc(a.Remarks, func(r Remark) bool { return r.Kind.IsFault() || r.Kind == Running }) {
-		last = a.revision // the hosts' reports are complete, and name every revision that they went by
+		last = a.revision // the hosts' reports are complete, so they name every revision that applied
 		for _, m := range a.machines {
 			for _, r := range m.reports {
 				if a.isAbout(r) {
@@ -190,6 +199,7 @@ func (a *Access) IsRecorded() bool {
 			}
 		}
 	}
+
 	topic := policy.TopicRecordings
 	if a.Grant != nil {
 		topic = policy.TopicRole(a.Grant.Role)
@@ -202,11 +212,11 @@ func (a *Access) IsRecorded() bool {
 	return false
 }
 
-// IsByLabel reports whether the grant names no hosts. Nothing signed says which hosts it had then, so brokers can hide
-// all of one without a remark.
+// IsByLabel reports whether the grant selects hosts by label instead of by name. No signed message lists the hosts of
+// such a grant, so brokers could hide a whole host without causing a remark.
 func (a *Access) IsByLabel() bool { return a.Grant != nil && a.Grant.HasOpenHosts() }
 
-// isAbout reports whether a report is of this grant or entry.
+// isAbout reports whether a host's report concerns this grant or break-glass session.
 func (a *Access) isAbout(r placed) bool {
 	if a.entry != "" {
 		return r.Grant == "" && r.Session == a.entry

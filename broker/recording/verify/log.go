@@ -12,21 +12,22 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Log is events whose signatures were checked once, for any number of grants and entries.
+// Log holds audit log events whose signatures have been checked once, so that many grants and break-glass sessions can
+// be opened from them.
 type Log struct {
 	trust      hostverify.Trust
 	fleet      *hostverify.Fleet
 	in         Input
 	dossiers   map[broker.GrantID]broker.Dossier
 	opened     map[broker.GrantID]*event.GrantOpened
-	extensions map[broker.GrantID][]broker.GrantID // as requests claim
+	extensions map[broker.GrantID][]broker.GrantID // the requests that claim to extend each grant; unverified
 	forgeries  []forgery
 }
 
 // forgery is an enrolment or a report that failed verification.
 type forgery struct {
 	Remark
-	report *statement.Report // what it claims; nil for an enrolment
+	report *statement.Report // the unverified content; nil for an enrolment
 }
 
 // NewLog verifies the events of an input. It does not use ID and Listed.
@@ -34,6 +35,7 @@ func NewLog(in Input) *Log {
 	l := &Log{trust: hostverify.Trust{Chain: in.Chain, LoggedUnder: in.LoggedUnder}, in: in,
 		dossiers: map[broker.GrantID]broker.Dossier{}, opened: map[broker.GrantID]*event.GrantOpened{},
 		extensions: map[broker.GrantID][]broker.GrantID{}}
+
 	removals := slices.Clone(in.Removals)
 	for _, e := range in.Events {
 		switch e := e.(type) {
@@ -52,6 +54,7 @@ func NewLog(in Input) *Log {
 			l.opened[e.Grant.ID] = e
 		}
 	}
+
 	l.fleet = hostverify.NewFleet(l.trust, in.Known, in.AllHosts)
 	for _, p := range removals {
 		l.fleet.AddRemoval(p)
@@ -66,6 +69,7 @@ func NewLog(in Input) *Log {
 			l.fleet.AddDrop(e.Host, e.Identity, e.At)
 		}
 	}
+
 	for _, e := range in.Events {
 		if e, is := e.(*event.HostReported); is && (in.Host == "" || e.Host == in.Host) {
 			l.addReport(e)
@@ -77,7 +81,7 @@ func NewLog(in Input) *Log {
 // Trust returns the policy history, with the identity providers' keys that the events have.
 func (l *Log) Trust() hostverify.Trust { return l.trust }
 
-// VerifyReport verifies a report that is not among the events, against their enrolments.
+// VerifyReport verifies a report from outside the log against the host enrolments in the log.
 func (l *Log) VerifyReport(p statement.Proof) (hostverify.Report, error) {
 	return l.fleet.VerifyReport(p)
 }
@@ -114,8 +118,8 @@ func (l *Log) addReport(e *event.HostReported) {
 	}
 }
 
-// tellForgeries names the forged reports about an access, and the forged enrolments of hosts that it may have had.
-// Another forged report only leaves a hole.
+// tellForgeries adds a remark for each forged report about the access, and for each forged enrolment of a host that it
+// may cover. Any other forged report shows only as a gap in the host's sequence numbers.
 func (l *Log) tellForgeries(a *Access) {
 	for _, f := range l.forgeries {
 		if (f.report != nil && a.isAbout(placed{Report: *f.report})) ||
@@ -132,6 +136,7 @@ func (l *Log) proveGrant(a *Access) error {
 	if !isFiled {
 		return errors.New("its request is missing")
 	}
+
 	proof, err := hostverify.ProveGrant(l.trust, d)
 	if err != nil {
 		return err
@@ -144,6 +149,7 @@ func (l *Log) proveGrant(a *Access) error {
 			a.remark(Remark{}.saying(Unapproved, "the signed request and approvals do not prove %s as brokers opened it: %v", id, err))
 		}
 	}
+
 	for waiting := slices.Clone(l.extensions[id]); len(waiting) > 0; waiting = waiting[1:] {
 		next, err := hostverify.ProveGrant(l.trust, l.dossiers[waiting[0]])
 		if err == nil {
@@ -154,6 +160,7 @@ func (l *Log) proveGrant(a *Access) error {
 				waiting[0], err))
 		}
 	}
+
 	if last, isKnown := l.in.LastRevisions[a.ID]; isKnown {
 		proof = proof.UpTo(last)
 	}

@@ -17,46 +17,46 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Step is the next thing in a recording: a remark, or else a piece that the host signed.
+// Step is one item that Read passes to its callback: either a remark, or a chunk that the host signed.
 type Step struct {
 	Remark *Remark
 	Header recording.Header
 	Piece  recording.Piece
-	Events []recording.Event // all of it may be hostile; none without an identity that opens the piece
+	Events []recording.Event // untrusted content; empty if no identity can decrypt the chunk
 }
 
 // Result is what Read found.
 type Result struct {
-	Sound  uint64         // how many pieces take got
-	Pieces uint64         // the highest number of a sound piece
-	Until  statement.Time // when that was sealed
-	Locked uint64         // how many pieces are sealed for other keys
+	Sound  uint64         // how many valid chunks were passed to the callback
+	Pieces uint64         // the highest number of a valid chunk
+	Until  statement.Time // when the last valid chunk was sealed
+	Locked uint64         // how many chunks are encrypted for other keys
 }
 
-// reader is one run of Read.
+// reader holds the state of one call to Read.
 type reader struct {
 	Result
 	access     *Access
 	rec        *Recording
-	anchors    map[uint64][]placed // by the number of the piece that they name
+	anchors    map[uint64][]placed // the reports that put a chunk's hash in the audit log, by chunk number
 	identities []age.Identity
 	take       func(Step) error
-	err        error // from take
+	err        error // the first error that take returned
 
-	previous   []statement.Hash // of the pieces with the number Pieces
-	confirmed  uint64           // the pieces up to here were compared with an anchor
+	previous   []statement.Hash // hashes of every version of the chunk that was read last
+	confirmed  uint64           // the last chunk number that was compared with the audit log
 	isLast     bool
-	isLate     bool // it went on after the window
+	isLate     bool // activity outside the grant's window has already been reported
 	gaps       uint64
-	locked     Remark // the pieces in a row that no identity opens
+	locked     Remark // pending remark about consecutive chunks that cannot be decrypted
 	complaints []complaint
 }
 
-// Read verifies a recording, and gives take its sound pieces in order, with each remark in its place. Without identities
-// it opens no piece. The only error is take's.
+// Read verifies a recording and calls take for each valid chunk in order, with remarks at the positions where they
+// apply. Without identities it decrypts nothing. It fails only if take does.
 //
-// Each piece that take gets is signed by the host for this place in this recording. Whether it is also the piece that
-// the record anchors shows at the next anchor, so only all remarks together are the verdict.
+// The host signed each of these chunks for that position in this recording. A mismatch with the audit log only shows at
+// the next chunk whose hash was logged, so the verdict is not known until all remarks have arrived.
 func (a *Access) Read(rec *Recording, stores []Store, identities []age.Identity, take func(Step) error) (Result, error) {
 	r := &reader{access: a, rec: rec, identities: identities, take: take, anchors: map[uint64][]placed{}}
 	rec.isRead = false
@@ -64,12 +64,14 @@ func (a *Access) Read(rec *Recording, stores []Store, identities []age.Identity,
 	for _, report := range rec.anchors {
 		r.anchors[report.Anchor.Pieces] = append(r.anchors[report.Anchor.Pieces], report)
 	}
+
 	var streams []*stream
 	for _, store := range stores {
 		next, stop := iter.Pull2(store.Pieces(rec.Listed))
 		defer stop()
 		streams = append(streams, &stream{name: store.Name, next: next})
 	}
+
 	for r.err == nil {
 		twins := r.nextPieces(streams)
 		if len(twins) == 0 {
@@ -77,6 +79,7 @@ func (a *Access) Read(rec *Recording, stores []Store, identities []age.Identity,
 		}
 		r.takeNumber(twins)
 	}
+
 	r.tellLocked()
 	r.tellComplaints(math.MaxUint64)
 	r.checkEnd()
@@ -88,7 +91,7 @@ func (r *reader) about() Remark {
 	return Remark{Host: r.rec.Host, Session: r.rec.Session, Recording: r.rec.ID}
 }
 
-// aboutPieces begins a remark about pieces that cover the time from the last sound piece on.
+// aboutPieces starts a remark about a range of chunks, whose period begins at the end of the last valid chunk.
 func (r *reader) aboutPieces(first, last uint64, until statement.Time) Remark {
 	about := r.about()
 	about.First = first
@@ -112,7 +115,8 @@ func (r *reader) step(s Step) {
 	}
 }
 
-// takeNumber takes the pieces of the next number. All are played: only the host's key can make more than one.
+// takeNumber checks and delivers every version of the next chunk. Only the host's own key can produce more than one
+// version, so all of them are played.
 func (r *reader) takeNumber(twins []piece) {
 	h := twins[0].Header
 	about := r.aboutPieces(h.Number, h.Number, h.Until)
@@ -120,6 +124,7 @@ func (r *reader) takeNumber(twins []piece) {
 	if r.Pieces == 0 {
 		r.checkBeginning(h)
 	}
+
 	follows := func(p piece) bool { return slices.Contains(r.previous, p.Previous) }
 	switch {
 	case h.Number > r.Pieces+1:
@@ -134,6 +139,7 @@ func (r *reader) takeNumber(twins []piece) {
 		r.remark(about.saying(Twice, "the key of %s signed %d different versions of chunk %d (%s); all of them are shown", h.Host,
 			len(twins), h.Number, period(about.From, about.Until)))
 	}
+
 	r.previous = r.previous[:0]
 	r.isLast = true
 	for _, p := range twins {
@@ -142,12 +148,13 @@ func (r *reader) takeNumber(twins []piece) {
 		r.previous = append(r.previous, p.hash)
 		r.isLast = r.isLast && p.Last
 	}
+
 	r.Pieces = h.Number
 	r.Until = h.Until
 	r.checkAnchors()
 }
 
-// checkBeginning compares the first sound header with the grant.
+// checkBeginning checks that the grant covers the time, account and host in the first valid header.
 func (r *reader) checkBeginning(h recording.Header) {
 	a := r.access
 	about := r.about()
@@ -156,6 +163,7 @@ func (r *reader) checkBeginning(h recording.Header) {
 		r.isLate = true
 		r.remark(about.saying(OutsideGrant, "the recording began at %s, but %s lasted from %s to %s", h.Began, a.ID, a.From, a.Until))
 	}
+
 	if a.Grant != nil && r.rec.Under == "" && h.Service == serviceLogin && !slices.Contains(a.Grant.Logins(), h.Account) &&
 		!a.laterOpens(h.Account) {
 		r.remark(about.saying(OutsideGrant, "the login is as %s, which %s does not allow", h.Account, a.ID))
@@ -165,7 +173,8 @@ func (r *reader) checkBeginning(h recording.Header) {
 	}
 }
 
-// laterOpens reports whether a revision after the grant's gave its role an account: hosts go by the newest.
+// laterOpens reports whether a later policy revision added the account to the grant's role. Hosts apply their newest
+// revision, so such a login is allowed.
 func (a *Access) laterOpens(account statement.Account) bool {
 	for doc := range a.chain.Versions(a.revision+1, policy.TopicRole(a.Grant.Role)) {
 		if slices.Contains(doc.Roles[a.Grant.Role].Accounts, account) {
@@ -175,7 +184,7 @@ func (a *Access) laterOpens(account statement.Account) bool {
 	return false
 }
 
-// checkAnchors compares the piece that was taken last with the anchors of its number.
+// checkAnchors compares the chunk that was just read with the hashes that the audit log has for its number.
 func (r *reader) checkAnchors() {
 	for _, report := range r.anchors[r.Pieces] {
 		if !slices.Contains(r.previous, report.Anchor.Newest) {
@@ -192,7 +201,8 @@ func (r *reader) checkAnchors() {
 	}
 }
 
-// open passes a piece on. It is cut after each gap, so that the remark stands in its place.
+// open decrypts a chunk and passes it to the callback. It splits the events after each gap, so that the remark about
+// the gap appears at the right position.
 func (r *reader) open(p piece, about Remark) {
 	step := Step{Header: p.Header, Piece: p.Piece}
 	if len(r.identities) == 0 {
@@ -200,6 +210,7 @@ func (r *reader) open(p piece, about Remark) {
 		r.step(step)
 		return
 	}
+
 	events, err := p.Piece.Events(r.identities...)
 	if _, isLocked := errors.AsType[*age.NoIdentityMatchError](err); isLocked {
 		r.Locked++
@@ -211,9 +222,11 @@ func (r *reader) open(p piece, about Remark) {
 	} else {
 		r.tellLocked()
 	}
+
 	for _, e := range events {
 		r.checkWindow(timeOf(p.Header, e), e.Kind != recording.KindEnd && e.Kind != recording.KindGap)
 	}
+
 	for {
 		end := slices.IndexFunc(events, func(e recording.Event) bool { return e.Kind == recording.KindGap }) + 1
 		if end == 0 {
@@ -235,7 +248,8 @@ func timeOf(h recording.Header, e recording.Event) statement.Time {
 	return h.Began.Add(statement.Seconds(e.At / time.Second))
 }
 
-// checkWindow says once that a session went on too long. A host may write the end of a recording at any later time.
+// checkWindow reports, at most once, activity after the grant ended. The end of a recording is not activity, because a
+// host may write it at any later time.
 func (r *reader) checkWindow(at statement.Time, isActivity bool) {
 	if a := r.access; isActivity && !r.isLate && a.Grant != nil && at > a.Until.Add(Slack) {
 		about := r.about()
@@ -247,7 +261,7 @@ func (r *reader) checkWindow(at statement.Time, isActivity bool) {
 }
 
 func (r *reader) tellGap(about Remark, at statement.Time, e recording.Event) {
-	gap, _ := recording.DetailOf[recording.Gap](e) // a gap that does not decode is a gap all the same
+	gap, _ := recording.DetailOf[recording.Gap](e) // report the gap even if its details cannot be decoded
 	what := "something"
 	if gap.Bytes > 0 {
 		what = fmt.Sprintf("%d bytes", gap.Bytes)
@@ -270,12 +284,13 @@ func (r *reader) tellLocked() {
 
 func (r *reader) tellMissing(about Remark, more string) {
 	pieces, are := numbered("chunk", about.First, about.Last)
-	sealed := about.From // the last of them was not sealed before
+	sealed := about.From // the earliest time at which the last missing chunk can have been sealed
 	for _, report := range r.rec.anchors {
 		if report.Anchor.Pieces < about.Last {
 			sealed = max(sealed, report.At)
 		}
 	}
+
 	if keep := r.access.expiredBy(r.rec, sealed); keep != 0 {
 		today := r.access.chain.KeepRecordings()
 		doubt := ""
@@ -287,13 +302,15 @@ func (r *reader) tellMissing(about Remark, more string) {
 			period(about.From, about.Until), are, today/statement.Day, doubt))
 		return
 	}
+
 	if today := r.access.chain.KeepRecordings(); today != 0 && sealed.Add(today) <= r.access.now {
 		more += "; the policy's shorter retention does not apply yet"
 	}
 	r.remark(about.saying(Missing, "%s (%s) %s missing%s", pieces, period(about.From, about.Until), are, more))
 }
 
-// checkEnd compares how far the pieces go with how far the anchors do.
+// checkEnd compares the chunks that were read with the newest hash in the audit log, and reports a missing or
+// unfinished end.
 func (r *reader) checkEnd() {
 	anchor, report := r.rec.newestAnchor()
 	about := r.about()
@@ -307,6 +324,7 @@ func (r *reader) checkEnd() {
 	case anchor.Gaps > r.gaps:
 		r.remark(about.saying(Gap, "%s reports gaps in this recording, %d in all: %s", r.rec.Host, anchor.Gaps, report.Why))
 	}
+
 	if anchor.Pieces > r.Pieces {
 		more := fmt.Sprintf(": according to the audit log there are %d", anchor.Pieces)
 		if r.access.now < report.At.Add(reportDelay) {
@@ -314,6 +332,7 @@ func (r *reader) checkEnd() {
 		}
 		r.tellMissing(r.aboutPieces(r.Pieces+1, anchor.Pieces, report.At), more)
 	}
+
 	isOver := anchor.Last || r.isOver()
 	about.From = max(r.Until, report.At)
 	switch {
@@ -325,19 +344,21 @@ func (r *reader) checkEnd() {
 		r.remark(about.saying(Running, "the recording is not finished at %s: the session is still running, or the "+
 			"host has not reported since", about.From))
 	}
+
 	if r.Pieces > anchor.Pieces {
 		r.tellUnanchored(anchor.Pieces+1, cmp.Or(report.At, r.rec.Began), isOver)
 	}
 }
 
-// isOver reports whether the host has had time to anchor the end. What a session left in the background may still write
-// after the session has closed.
+// isOver reports whether the host has had time to put the recording's final hash in the audit log. A closed session is
+// not enough, because its background processes may still write output.
 func (r *reader) isOver() bool {
 	return r.access.isOver() || (r.isLast && r.access.now > r.Until.Add(reportDelay)) ||
 		slices.ContainsFunc(r.rec.machines, func(m *machine) bool { return r.access.endedOn(m, r.rec) })
 }
 
-// endedOn reports whether a machine said a while ago that the grant is over, and the session of a recording too.
+// endedOn reports whether a machine reported the end of both the grant and the recording's session more than
+// reportDelay ago.
 func (a *Access) endedOn(m *machine, rec *Recording) bool {
 	return rec.closed != 0 && slices.ContainsFunc(m.reports, func(r placed) bool {
 		return a.isAbout(r) && r.What == statement.GrantEnded && !r.IsEndAhead() &&

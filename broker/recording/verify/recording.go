@@ -10,28 +10,29 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Recording is one recording that the record anchors or a store lists. Of one that is only listed nothing is proven
-// before Read has found a sound piece.
+// Recording is a session recording that has a hash in the audit log, or that a store lists. If it is only listed,
+// nothing about it is proven until Read finds a valid chunk.
 type Recording struct {
 	Listed
 	Service string            `json:"service"` // sshd or sudo
 	Account statement.Account `json:"account"`
-	Command string            `json:"command,omitzero"` // of a sudo run, as the record has it
+	Command string            `json:"command,omitzero"` // the sudo command, according to the audit log
 
-	// Under is the grant under which the host sealed it and stores keep it, if that is not the grant that allowed it.
+	// Under is the grant that the recording is signed and stored under, if that differs from the grant that allowed the
+	// session.
 	Under string `json:"recorded_under,omitzero"`
 	// AllowedBy is the grant that allowed a sudo run, if a hash of its recording is in the audit log. That grant has the
 	// recording too, whichever one it is kept under.
 	AllowedBy string `json:"-"`
 
-	machines []*machine // those that may have signed it
-	anchors  []placed   // in the order of their numbers
-	opened   order      // of the report that opened its session
+	machines []*machine // the machines that may have signed the chunks
+	anchors  []placed   // the reports that carry chunk hashes, in sequence
+	opened   order      // position of the report that opened the session
 	closed   statement.Time
-	revision uint64         // of the policy on the host when it began
+	revision uint64         // the host's policy revision when the recording began
 	until    statement.Time // the end of the access
 	isRead   bool
-	reasons  []verdict.Reason // what Read found
+	reasons  []verdict.Reason // the problems that Read found
 }
 
 // addAnchored adds the recordings that a machine's reports name.
@@ -56,13 +57,14 @@ func (a *Access) addAnchored(m *machine) {
 	}
 }
 
-// addListed adds the recordings of a host that stores list and no anchor names.
+// addListed adds a host's recordings that stores list but that have no hash in the audit log.
 func (a *Access) addListed(host statement.HostName, machines []*machine, listed []Listed) {
 	anchored := map[statement.RecordingID]bool{}
 	seen := map[Listed]bool{}
 	for _, rec := range a.Recordings {
 		anchored[rec.ID] = true
 	}
+
 	for _, l := range listed {
 		key := Listed{ID: l.ID, Session: l.Session}
 		if anchored[l.ID] || seen[key] {
@@ -74,6 +76,7 @@ func (a *Access) addListed(host statement.HostName, machines []*machine, listed 
 				"recording %s of %s is listed for %s, but is not shown: the access did not cover any host of that name", l.ID, host, a.ID))
 			continue
 		}
+
 		rec := &Recording{Listed: l, machines: machines, revision: a.revision}
 		for _, m := range machines {
 			opened := m.opening(l.Session, order{sequence: math.MaxUint64})
@@ -82,16 +85,17 @@ func (a *Access) addListed(host statement.HostName, machines []*machine, listed 
 			}
 			rec.addSession(m, opened)
 		}
-		rec.AllowedBy = "" // no other grant would find it
+		rec.AllowedBy = "" // without a hash in the audit log, no other grant would find this recording
 		a.Recordings = append(a.Recordings, rec)
 	}
 }
 
-// addSession takes what the reports of its session say.
+// addSession fills in the recording's times, account and command from the host's reports about its session.
 func (rec *Recording) addSession(m *machine, opened placed) {
 	if opened.Sequence == 0 {
 		return
 	}
+
 	rec.Began = opened.At
 	rec.Service = cmp.Or(rec.Service, opened.Service)
 	rec.Account = cmp.Or(rec.Account, opened.Account)
@@ -101,6 +105,7 @@ func (rec *Recording) addSession(m *machine, opened placed) {
 	if opened.Service == serviceLogin {
 		return
 	}
+
 	start, _ := slices.BinarySearchFunc(m.reports, opened.order(), byOrder)
 	for _, r := range m.reports[start:] {
 		if r.What == statement.CommandRan && r.Session == opened.Session {
@@ -111,7 +116,8 @@ func (rec *Recording) addSession(m *machine, opened placed) {
 	}
 }
 
-// newestAnchor returns the anchor that covers most; the zero anchor if there is none.
+// newestAnchor returns the logged hash that covers the most chunks, and the report that carried it. Both are zero if
+// there is none.
 func (rec *Recording) newestAnchor() (newest statement.Anchor, by placed) {
 	for _, r := range rec.anchors {
 		if r.Anchor.Pieces >= newest.Pieces {
@@ -122,7 +128,7 @@ func (rec *Recording) newestAnchor() (newest statement.Anchor, by placed) {
 	return newest, by
 }
 
-// Overlaps reports whether the recording may have a part in a period. Zero times are no limits.
+// Overlaps reports whether any part of the recording may fall within a period. A zero time means no limit.
 func (rec *Recording) Overlaps(since, until statement.Time) bool {
 	anchor, report := rec.newestAnchor()
 	ended := report.At
@@ -132,7 +138,7 @@ func (rec *Recording) Overlaps(since, until statement.Time) bool {
 	return !(anchor.Last && ended < since) && (until == 0 || rec.Began < until || len(rec.anchors) == 0)
 }
 
-// recipients returns those of the revisions that may have been on the host during a recording.
+// recipients returns the encryption keys of every policy revision that the host may have used during a recording.
 func (a *Access) recipients(rec *Recording) (all []string) {
 	_, newest := rec.newestAnchor()
 	last := cmp.Or(newest.Policy.Revision, a.chain.Ref().Revision)

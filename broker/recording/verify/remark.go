@@ -9,34 +9,34 @@ import (
 // Kind says what a remark is about. Programs may rely on these words.
 type Kind string
 
-// Faults.
+// Kinds of remark that mean something is wrong.
 const (
-	Unapproved     Kind = "unapproved"      // the signed statements prove no such grant
+	Unapproved     Kind = "unapproved"      // the signed messages do not prove the grant
 	OutsideGrant   Kind = "outside-grant"   // a host, account or time that the grant does not cover
-	Forged         Kind = "forged"          // an enrolment, report or piece that the right key did not sign
+	Forged         Kind = "forged"          // an enrolment, report or chunk that the right key did not sign
 	Unconfirmed    Kind = "unconfirmed"     // an enrolment that may be genuine, but that brokers could have made up
-	ReportsMissing Kind = "reports-missing" // so whole sessions may be missing
+	ReportsMissing Kind = "reports-missing" // host reports are missing, so whole sessions may be too
 	Summed         Kind = "summed"          // a host only counted sessions, so one without a recording would not show
 	Unrecorded     Kind = "unrecorded"      // a session without a recording
-	Missing        Kind = "missing"         // pieces of which no store has a sound copy
-	Altered        Kind = "altered"         // a copy of a piece was changed
-	Foreign        Kind = "foreign"         // a piece of another deployment, host, grant or recording
-	Reordered      Kind = "reordered"       // a store has a piece in the place of another
-	Twice          Kind = "twice"           // the host's key signed two pieces of one number
-	Replaced       Kind = "replaced"        // the host's key signed pieces that its anchor or its next piece contradicts
-	Unanchored     Kind = "unanchored"      // pieces that no anchor covers
-	Cut            Kind = "cut"             // the session is over, and its recording has no last piece
+	Missing        Kind = "missing"         // chunks of which no store has a valid copy
+	Altered        Kind = "altered"         // a copy of a chunk was changed
+	Foreign        Kind = "foreign"         // a chunk from another deployment, host, grant or recording
+	Reordered      Kind = "reordered"       // a store returned a chunk out of order
+	Twice          Kind = "twice"           // the host's key signed two chunks with the same number
+	Replaced       Kind = "replaced"        // a signed chunk contradicts the audit log or the next chunk
+	Unanchored     Kind = "unanchored"      // chunks that no hash in the audit log covers
+	Cut            Kind = "cut"             // the session is over, but its recording has no final chunk
 	Gap            Kind = "gap"             // the host says that it left something out
-	Unreadable     Kind = "unreadable"      // a sound piece that the identities do not open, or whose events are broken
+	Unreadable     Kind = "unreadable"      // a valid chunk that cannot be decrypted or decoded
 )
 
 // Other remarks.
 const (
-	Running     Kind = "running"     // more may come
-	Expired     Kind = "expired"     // pieces that the policy let brokers delete
+	Running     Kind = "running"     // the session or its upload may not be finished
+	Expired     Kind = "expired"     // chunks that the policy allowed brokers to delete
 	NoCommand   Kind = "no-command"  // a login without a recording, which may only have forwarded ports
 	Elsewhere   Kind = "elsewhere"   // a session that is recorded under another grant
-	Unavailable Kind = "unavailable" // a store did not answer; what it alone has counts as missing
+	Unavailable Kind = "unavailable" // a store did not answer, so chunks that only it has count as missing
 )
 
 // IsFault reports whether something is wrong.
@@ -49,20 +49,20 @@ func (k Kind) IsFault() bool {
 	}
 }
 
-// Remark is one thing that a reader must know. Text is a whole sentence, with the numbers and times of the other fields.
-// It may quote hosts and brokers: escape it.
+// Remark is a finding to show to the reader of a recording. Text is a whole sentence that includes the numbers and
+// times of the other fields. It may quote hosts and brokers, so escape it before display.
 type Remark struct {
 	Kind      Kind                  `json:"kind"`
 	Host      statement.HostName    `json:"host,omitzero"`
 	Session   string                `json:"session,omitzero"`
 	Recording statement.RecordingID `json:"recording,omitzero"`
-	First     uint64                `json:"first,omitzero"` // number of a piece, or of a report
+	First     uint64                `json:"first,omitzero"` // First and Last are a range of chunk or report numbers
 	Last      uint64                `json:"last,omitzero"`
 	From      statement.Time        `json:"from,omitzero"`
 	Until     statement.Time        `json:"until,omitzero"`
 	Text      string                `json:"text"`
 
-	Recipients []string `json:"recipients,omitempty"` // of that time, for pieces that the identities do not open
+	Recipients []string `json:"recipients,omitempty"` // the keys that undecryptable chunks were encrypted for
 }
 
 func (r Remark) saying(kind Kind, format string, args ...any) Remark {
@@ -71,7 +71,7 @@ func (r Remark) saying(kind Kind, format string, args ...any) Remark {
 	return r
 }
 
-// numbered returns "piece 3" or "pieces 3 to 5", and the form of "to be" that goes with it.
+// numbered returns a subject such as "chunk 3" or "chunks 3 to 5", and the matching "is" or "are".
 func numbered(what string, first, last uint64) (subject, is string) {
 	if first == last {
 		return fmt.Sprintf("%s %d", what, first), "is"

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Reports returns what the machines that the access covers signed about it, by their own times.
+// Reports returns the hosts' signed reports about this access, sorted by the hosts' own timestamps.
 func (a *Access) Reports() (all []statement.Report) {
 	for _, m := range a.machines {
 		for _, r := range m.reports {
@@ -30,6 +30,7 @@ func (a *Access) Needs(e event.Event) bool {
 	if !is {
 		return false
 	}
+
 	sequence := summary.Body[statement.Report](reported.Proof).Sequence
 	first, _ := slices.BinarySearchFunc(a.machines, reported.Host, func(m *machine, name statement.HostName) int {
 		return cmp.Compare(m.Name, name)

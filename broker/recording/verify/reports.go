@@ -12,13 +12,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// placed is a report with its place in a batch, whose number it has; 0 if it was sent alone.
+// placed is a host's report with its position in a batch. All reports in a batch share its sequence number. The
+// position is 0 for a report that was sent alone.
 type placed struct {
 	statement.Report
 	place int
 }
 
-// order says where a report stands among those of its machine.
+// order is the position of a report among all reports of its machine.
 type order struct {
 	sequence uint64
 	place    int
@@ -35,7 +36,7 @@ type machine struct {
 	hostverify.Reporter
 	Name    statement.HostName
 	reports []placed       // see hostverify.Reporter
-	own     map[order]bool // the reports that open the sessions which the access allowed
+	own     map[order]bool // positions of the SessionOpened reports that belong to this access
 }
 
 // machineOf finds the sessions that the access allowed on a machine.
@@ -44,6 +45,7 @@ func (a *Access) machineOf(from hostverify.Reporter) *machine {
 	for _, r := range from.Reports {
 		m.reports = append(m.reports, placed{r.Body(), r.Place()})
 	}
+
 	// Hosts up to 0.3.0 open and record a session under whichever of its grants ends first. Only the report of a sudo
 	// command names the grant that allowed it.
 	for _, r := range m.reports {
@@ -67,8 +69,8 @@ func (m *machine) isInOwnSession(r placed) bool {
 	return m.own[r.order()]
 }
 
-// judgeHosts judges one host after the other. Meanwhile a.Recordings has only the recordings of that host, so that the
-// work for one host does not grow with the number of hosts.
+// judgeHosts calls judgeHost for each host. During each call a.Recordings holds only that host's recordings, so that
+// the work for one host does not grow with the number of hosts.
 func (a *Access) judgeHosts(listed []Listed) {
 	machinesOf := map[statement.HostName][]*machine{}
 	listedOf := map[statement.HostName][]Listed{}
@@ -78,6 +80,7 @@ func (a *Access) judgeHosts(listed []Listed) {
 	for _, l := range listed {
 		listedOf[l.Host] = append(listedOf[l.Host], l)
 	}
+
 	var all []*Recording
 	for _, host := range a.hosts {
 		a.Recordings = nil
@@ -98,7 +101,7 @@ func (a *Access) judgeHost(host statement.HostName, machines []*machine, listed 
 	}
 }
 
-// checkSessions names the sessions without a recording.
+// checkSessions adds a remark for each session that should have a recording but has none.
 func (a *Access) checkSessions(m *machine) {
 	for _, r := range m.reports {
 		if !a.isAbout(r) {
@@ -133,7 +136,7 @@ func (a *Access) hasSudoAt(m *machine, at statement.Time) bool {
 	})
 }
 
-// countRecordings counts those of the session that a report opens, or of an entry.
+// countRecordings counts the recordings of the session that a report opened, or of this break-glass session.
 func (a *Access) countRecordings(m *machine, opened placed) (n int) {
 	for _, rec := range a.Recordings {
 		if rec.Host == m.Name && rec.Session == opened.Session && (a.entry != "" || rec.opened == opened.order()) {
@@ -150,6 +153,7 @@ func (a *Access) withoutRecording(about Remark, opened, closed placed) Remark {
 		what = "login"
 	}
 	what = fmt.Sprintf("%s %s as %s on %s at %s", what, opened.Session, opened.Account, opened.Host, opened.At)
+
 	switch {
 	case a.now < opened.At.Add(reportDelay):
 		return about.saying(Running, "%s has no recording yet", what)
@@ -162,7 +166,7 @@ func (a *Access) withoutRecording(about Remark, opened, closed placed) Remark {
 	}
 }
 
-// checkEntry compares an entry's recordings with those of sudo that the report of its end lists.
+// checkEntry checks that the host uploaded as many recordings of a break-glass session as its final report lists.
 func (a *Access) checkEntry(about Remark, m *machine, left placed) {
 	made := 0
 	for _, item := range left.Items {
@@ -173,12 +177,14 @@ func (a *Access) checkEntry(about Remark, m *machine, left placed) {
 			a.remark(about.saying(Gap, "%s reports that part of %s is missing: %s", m.Name, a.ID, what))
 		}
 	}
+
 	shared := map[statement.RecordingID]string{} // hosts up to 0.4.0 record under only the first of overlapping sessions
 	for _, r := range m.reports {
 		if r.Anchor != nil && r.Grant == "" && r.Session != a.entry && r.At >= a.From && r.At <= left.At.Add(Slack) {
 			shared[r.Anchor.ID] = r.Session + "@" + string(m.Name)
 		}
 	}
+
 	switch sent := a.countRecordings(m, left); {
 	case sent >= made:
 	case sent+len(shared) >= made:
@@ -195,7 +201,8 @@ func (a *Access) checkEntry(about Remark, m *machine, left placed) {
 
 const serviceLogin = "sshd"
 
-// opening returns the last report before another that opens a session of a name: a host may use a name again.
+// opening returns the last SessionOpened report for a session ID before the given position. The position matters
+// because a host may reuse session IDs.
 func (m *machine) opening(session string, before order) placed {
 	end, _ := slices.BinarySearchFunc(m.reports, before, byOrder)
 	for _, r := range slices.Backward(m.reports[:end]) {
@@ -206,8 +213,9 @@ func (m *machine) opening(session string, before order) placed {
 	return placed{}
 }
 
-// sessionOf returns the report that opens the session of another. The order of reports is not enough for an anchor:
-// after a reboot it may follow a new session of the same name, and hosts up to 0.3.0 may send it before its own.
+// sessionOf returns the SessionOpened report of the session that r belongs to. It also compares times, because a report
+// with a chunk hash can be out of order. After a reboot it may follow a new session with the same ID, and hosts up to
+// 0.3.0 may send it before its own SessionOpened.
 func (m *machine) sessionOf(r placed) placed {
 	hadBegun := func(s placed) bool {
 		return s.What == statement.SessionOpened && s.Session == r.Session && s.At <= r.At

@@ -24,7 +24,7 @@ func NeedsAdoptions(chain policy.Chain) bool {
 	return false
 }
 
-// inForce returns from when until when a revision of a span was the brokers' newest.
+// inForce returns the period during which the brokers' current revision was one of those in the span.
 func (times Adoptions) inForce(span policy.RevisionSpan, now statement.Time) (from, until statement.Time) {
 	if times == nil {
 		return 0, now
@@ -38,8 +38,8 @@ func (times Adoptions) inForce(span policy.RevisionSpan, now statement.Time) (fr
 	return at(span.First), at(span.Last + 1)
 }
 
-// expiredBy returns the retention under which brokers could have deleted a chunk that was sealed at a time; 0 if there
-// was none.
+// expiredBy returns the retention period that allowed brokers to delete a chunk sealed at the given time, or 0 if they
+// must still have it.
 func (a *Access) expiredBy(rec *Recording, sealed statement.Time) statement.Seconds {
 	var retention policy.Retention
 	for _, span := range a.chain.Spans(1, policy.TopicRecordings) {

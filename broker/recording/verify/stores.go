@@ -12,37 +12,37 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Store is one place that has pieces, such as a broker or a folder. It need not be honest.
+// Store is an untrusted source of chunks, such as a broker or a directory.
 type Store struct {
 	Name string
-	// Pieces yields the JSON of each piece that the store has of a recording, in the order of their numbers. An error
-	// ends it. Having none is no error.
+	// Pieces yields the JSON of each chunk that the store has of a recording, in numerical order. It stops after an
+	// error. Having no chunks is not an error.
 	Pieces func(Listed) iter.Seq2[[]byte, error]
 }
 
 // Limits for one store and recording.
 const (
-	lookAhead  = 8    // pieces held, so that a few in the wrong order are still played in the right one
-	maxUnsound = 1000 // pieces that are unsound or repeated, after which a store is left
+	lookAhead  = 8    // chunks to buffer, so that a few out of order are still played in order
+	maxUnsound = 1000 // a store is abandoned after this many invalid or repeated chunks
 )
 
-// piece is a piece that a machine of the recording signed for it.
+// piece is a chunk that has been verified to belong to this recording and to be signed by its host.
 type piece struct {
 	Piece recording.Piece
 	recording.Header
 	hash statement.Hash
 }
 
-// stream is the sound pieces that are still to come from one store.
+// stream holds the remaining chunks from one store.
 type stream struct {
 	name    string
-	next    func() ([]byte, error, bool) // nil after the last
-	held    []piece                      // by number
+	next    func() ([]byte, error, bool) // nil once the store is exhausted
+	held    []piece                      // valid chunks that were read ahead, sorted by number
 	highest uint64
 	unsound int
 }
 
-// complaint is something wrong with a piece, and the stores that have it so.
+// complaint is a problem with a chunk, and the stores whose copy has that problem.
 type complaint struct {
 	kind   Kind
 	number uint64
@@ -50,7 +50,7 @@ type complaint struct {
 	stores []string
 }
 
-// fill reads ahead in a store.
+// fill reads from a store until lookAhead valid chunks are buffered or the store has no more.
 func (r *reader) fill(s *stream) {
 	for s.next != nil && len(s.held) < lookAhead {
 		data, err, more := s.next()
@@ -70,7 +70,7 @@ func (r *reader) fill(s *stream) {
 	}
 }
 
-// hold checks a piece, and reports whether it is new and sound.
+// hold buffers a chunk if it is new and valid, and reports whether it did.
 func (r *reader) hold(s *stream, data []byte) bool {
 	p, kind, err := r.check(data)
 	switch {
@@ -88,13 +88,14 @@ func (r *reader) hold(s *stream, data []byte) bool {
 	case p.Number < s.highest:
 		r.complain(s, Reordered, p.Number, fmt.Sprintf("arrived after chunk %d", s.highest))
 	}
+
 	s.held = append(s.held, p)
 	s.highest = max(s.highest, p.Number)
 	slices.SortStableFunc(s.held, func(x, y piece) int { return cmp.Compare(x.Number, y.Number) })
 	return true
 }
 
-// check verifies one piece by itself. With an error the piece has the header that it claims, if any.
+// check verifies one chunk in isolation. On error, p still has the unverified header if that could be parsed.
 func (r *reader) check(data []byte) (p piece, kind Kind, err error) {
 	if p.Piece, err = recording.ParsePiece(data); err != nil {
 		return p, Altered, err
@@ -102,6 +103,7 @@ func (r *reader) check(data []byte) (p piece, kind Kind, err error) {
 	if p.Header, err = p.Piece.Claimed(); err != nil {
 		return p, Altered, err
 	}
+
 	_, key, err := p.Piece.Verify()
 	switch {
 	case errors.Is(err, recording.ErrAltered):
@@ -109,6 +111,7 @@ func (r *reader) check(data []byte) (p piece, kind Kind, err error) {
 	case err != nil:
 		return p, Altered, errors.New("is altered: the signature does not match its header")
 	}
+
 	if other := r.belongsTo(p.Header); other != "" {
 		return p, Foreign, fmt.Errorf("belongs to %s", other)
 	}
@@ -119,7 +122,7 @@ func (r *reader) check(data []byte) (p piece, kind Kind, err error) {
 	return p, "", nil
 }
 
-// belongsTo names what a header is of, if that is not this recording.
+// belongsTo returns "" if a header belongs to this recording, and otherwise describes what it belongs to.
 func (r *reader) belongsTo(h recording.Header) string {
 	switch {
 	case h.Deployment != r.access.chain.Deployment():
@@ -147,7 +150,7 @@ func (r *reader) complain(s *stream, kind Kind, number uint64, what string) {
 	}
 }
 
-// tellComplaints makes remarks of those up to a number.
+// tellComplaints turns the complaints about chunks numbered up to upTo into remarks.
 func (r *reader) tellComplaints(upTo uint64) {
 	slices.SortStableFunc(r.complaints, func(x, y complaint) int { return cmp.Compare(x.number, y.number) })
 	for ; len(r.complaints) > 0 && r.complaints[0].number <= upTo; r.complaints = r.complaints[1:] {
@@ -159,7 +162,7 @@ func (r *reader) tellComplaints(upTo uint64) {
 	}
 }
 
-// nextPieces takes the different pieces with the lowest number that any store still has.
+// nextPieces removes the lowest-numbered chunk from every stream, and returns its distinct versions.
 func (r *reader) nextPieces(streams []*stream) (twins []piece) {
 	var lowest uint64
 	for _, s := range streams {
@@ -168,6 +171,7 @@ func (r *reader) nextPieces(streams []*stream) (twins []piece) {
 			lowest = min(cmp.Or(lowest, s.held[0].Number), s.held[0].Number)
 		}
 	}
+
 	for _, s := range streams {
 		for ; len(s.held) > 0 && s.held[0].Number == lowest; s.held = slices.Delete(s.held, 0, 1) {
 			if !slices.ContainsFunc(twins, func(p piece) bool { return p.hash == s.held[0].hash }) {

@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/audit/verdict"
 )
 
-// Verdict sums up the remarks, and what Read has found in each recording. A recording that was not read to its end
-// counts by what the audit log says of it, so the verdict is then not about its chunks.
+// Verdict sums up the remarks and the results of Read. A recording that was not read to its end is judged only by the
+// audit log, so the verdict then says nothing about its chunks.
 func (a *Access) Verdict() verdict.Verdict {
 	reasons := slices.Clone(a.limits)
 	for _, r := range a.Remarks {
@@ -21,13 +21,15 @@ func (a *Access) Verdict() verdict.Verdict {
 			reasons = append(reasons, a.Reasons(a.judgeByAnchors(rec))...)
 		}
 	}
+
 	if a.From == 0 && len(reasons) == 0 {
 		return verdict.Verdict{}
 	}
 	return verdict.Of(reasons...)
 }
 
-// judgeByAnchors returns what the newest anchor of a recording shows to be missing; the zero remark if nothing is.
+// judgeByAnchors judges a recording by the host's newest report about it, without reading chunks. It returns the zero
+// Remark if that report shows nothing missing.
 func (a *Access) judgeByAnchors(rec *Recording) Remark {
 	anchor, report := rec.newestAnchor()
 	about := Remark{Host: rec.Host, Session: rec.Session, Recording: rec.ID, From: rec.Began}
@@ -40,6 +42,7 @@ func (a *Access) judgeByAnchors(rec *Recording) Remark {
 	case anchor.Last:
 		return Remark{}
 	}
+
 	about.From = max(about.From, report.At)
 	if a.isOver() {
 		return about.saying(Cut, "%s never reported the end of the recording of %s", rec.Host, rec.Session)
@@ -63,13 +66,14 @@ func (a *Access) Reasons(r Remark) []verdict.Reason {
 	case Unconfirmed, ReportsMissing, Summed, Unrecorded, Missing, Unanchored, Cut, Gap, Unreadable, Running, Expired:
 		reason.State = verdict.Incomplete
 	}
+
 	if r.Kind == Running {
 		reason.VerifiedUpTo = a.VerifiedUpTo[r.Host]
 	}
 	return []verdict.Reason{reason}
 }
 
-// grantID returns the id of a grant, and nothing for an entry.
+// grantID returns the grant's ID, or "" for a break-glass session.
 func (a *Access) grantID() broker.GrantID {
 	if strings.Contains(a.ID, "@") {
 		return ""
