@@ -25,13 +25,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// refuseArchived answers a question about events that this broker has dropped.
+// refuseArchived returns the error for a request for events that were archived and deleted from this broker.
 func (s *Server) refuseArchived(kind broker.Kind) error {
 	return broker.Refusef(kind, "update pim-ssh; newer versions read the archive that the policy names",
 		"the events before %d were moved to the archive and are no longer on this broker", s.cluster.First())
 }
 
-// checkRecordReader accepts auditors and operators, and lets look see the state.
+// checkRecordReader checks that the caller is an auditor or operator, who may read the audit log, and then calls look
+// with the state.
 func (s *Server) checkRecordReader(r *http.Request, look func(*fsm.State)) error {
 	return s.readAsCaller(r, func(a personRead) error {
 		stranger := broker.Refusef(broker.Denied, "ask an auditor", "%s is not an auditor or an operator", a.person)
@@ -65,7 +66,7 @@ func (s *Server) carryover(w http.ResponseWriter, r *http.Request) (any, error) 
 	return nil, s.sendCarryover(w, r)
 }
 
-// peerCarryover sends another broker the carryover. It asks no other broker.
+// peerCarryover sends this broker's archive snapshot to another broker. It does not need a leader.
 func (s *Server) peerCarryover(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err := s.checkPeer(r); err != nil {
 		return nil, err
@@ -82,6 +83,7 @@ func (s *Server) sendCarryover(w http.ResponseWriter, r *http.Request) error {
 		return broker.Refusef(broker.Missing, "", "this broker has not dropped any archived events, so it has no "+
 			"archive snapshot")
 	}
+
 	signed, err := json.Marshal(proof)
 	if err != nil {
 		return err
@@ -96,26 +98,28 @@ func (s *Server) sendCarryover(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// maxLargeAnswers is how many carryovers and histories are sent at once, and half of them to one address. Each is in
-// memory for as long as its reader takes.
+// maxLargeAnswers limits how many archive snapshots and alert histories are sent at once, because each stays in memory
+// until its download ends. One address may use half of the limit.
 const maxLargeAnswers = 4
 
-// sendLarge answers with a gzip file. The status goes first, because callers do not wait long for it. After an error
-// the file is cut off, which the caller notices.
+// sendLarge responds with the gzipped result of read. It sends the HTTP status before calling read, because clients do
+// not wait long for the status. If read fails, the client sees a truncated gzip stream.
 func (s *Server) sendLarge(w http.ResponseWriter, r *http.Request, read func() ([]byte, error)) error {
-	from, _ := netip.ParseAddrPort(r.RemoteAddr) // not Server.source, which another broker can choose
+	from, _ := netip.ParseAddrPort(r.RemoteAddr) // not Server.source, whose value another broker can choose
 	release, err := s.takeSlot(r.Context(), s.sending, from.Addr())
 	if err != nil {
 		return broker.Refusef(broker.Unavailable, "try again in a minute", "this broker is sending too many large "+
 			"responses at the same time")
 	}
 	defer release()
+
 	control := http.NewResponseController(w)
 	w.Header().Set("Content-Type", "application/gzip")
 	w.Header().Set("Cache-Control", "no-store")
 	if control.SetWriteDeadline(time.Now().Add(api.LargeAnswerTimeout)) != nil || control.Flush() != nil {
 		return nil
 	}
+
 	data, err := read()
 	if err != nil {
 		s.log.Warn("request failed", "error", err)
@@ -127,7 +131,7 @@ func (s *Server) sendLarge(w http.ResponseWriter, r *http.Request, read func() (
 	return nil
 }
 
-// peerTile sends another broker a tile of hashes.
+// peerTile sends another broker a tile of hashes from the audit log's Merkle tree.
 func (s *Server) peerTile(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err := s.checkPeer(r); err != nil {
 		return nil, err
@@ -140,6 +144,7 @@ func (s *Server) peerTile(w http.ResponseWriter, r *http.Request) (any, error) {
 	} else {
 		data, err = s.ownRecord(path)
 	}
+
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, broker.Refusef(broker.Missing, "", "this broker has no tile %.80q", path)
 	}
@@ -150,7 +155,7 @@ func (s *Server) peerTile(w http.ResponseWriter, r *http.Request) (any, error) {
 	return nil, err
 }
 
-// peerHistory sends another broker what the rules for alerts remember.
+// peerHistory sends another broker the history that the alert rules depend on.
 func (s *Server) peerHistory(w http.ResponseWriter, r *http.Request) (any, error) {
 	first, _, err := number(r, "first")
 	if err != nil {
@@ -165,13 +170,15 @@ func (s *Server) peerHistory(w http.ResponseWriter, r *http.Request) (any, error
 	return nil, s.sendLarge(w, r, func() ([]byte, error) { return s.history.Export(first) })
 }
 
-// checkArchive refuses a statement about another record than this broker's, so that the operator hears of it. What it
-// cannot tell it lets through: each broker compares the statement with its events before it drops any.
+// checkArchive refuses a signed archive message whose root hash contradicts this broker's audit log, so that the
+// operator sees an error. When in doubt it accepts the message, because each broker compares it with its own events
+// before deleting any.
 func (s *Server) checkArchive(ctx context.Context, body statement.Body) error {
 	a, is := body.(statement.Archive)
 	if !is {
 		return nil
 	}
+
 	var chain policy.Chain
 	if err := s.cluster.ReadUnconfirmed(ctx, func(state *fsm.State) { chain = state.Chain() }); err != nil {
 		return err
@@ -185,20 +192,21 @@ func (s *Server) checkArchive(ctx context.Context, body statement.Body) error {
 	return nil
 }
 
-// keptEvents caches those events of the carryover that streams need: blocks, lifts and requests.
+// keptEvents caches the events from the archive snapshot that streams need: key blocks, unblocks and requests.
 type keptEvents struct {
-	mu     sync.Mutex // guards the fields below; held while the carryover is read
+	mu     sync.Mutex // guards the fields below; held while the snapshot is read
 	end    uint64
 	leaves [][]byte
 }
 
-// eventsOrKept returns some events from an index on, the index after them, and a channel that is closed once there are
-// more. For an index that is archived it returns keptEvents.
+// eventsOrKept returns a page of events starting at index, the index after them, and a channel that is closed when
+// there are more. If index has been archived, it returns keptEvents instead.
 func (s *Server) eventsOrKept(index uint64) (leaves [][]byte, end uint64, grown <-chan struct{}, err error) {
 	if index >= s.cluster.First() {
 		leaves, grown, err = s.cluster.Events(index, historyPage)
 		return leaves, index + uint64(len(leaves)), grown, err
 	}
+
 	s.kept.mu.Lock()
 	defer s.kept.mu.Unlock()
 	if s.kept.end != s.cluster.First() {

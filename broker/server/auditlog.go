@@ -16,8 +16,8 @@ import (
 	"pim-ssh/broker/fsm"
 )
 
-// recordFile answers with a file of this broker's record. Auditors may read all of it, and operators, who make backups;
-// hosts may read the tree but not the entries.
+// recordFile serves a checkpoint or tile of this broker's audit log. Auditors may read everything, and so may
+// operators, who make backups. Hosts may read the Merkle tree's hashes but not the events.
 func (s *Server) recordFile(w http.ResponseWriter, r *http.Request) (any, error) {
 	path := strings.TrimPrefix(r.URL.Path, "/v1/")
 	entries := false
@@ -27,12 +27,14 @@ func (s *Server) recordFile(w http.ResponseWriter, r *http.Request) (any, error)
 			return nil, broker.Refusef(broker.Missing, "pim-ssh audit verify", "%w", err)
 		}
 	}
+
 	if err := s.checkRecordAccess(r, entries); err != nil {
 		return nil, err
 	}
 	if entries && tiles.IsBefore(s.cluster.First(), path) {
 		return nil, s.refuseArchived(broker.Missing)
 	}
+
 	data, err := s.record(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, broker.Refusef(broker.Missing, "pim-ssh audit verify", "the audit log has no file %s", path)
@@ -40,6 +42,7 @@ func (s *Server) recordFile(w http.ResponseWriter, r *http.Request) (any, error)
 	if err != nil {
 		return nil, err
 	}
+
 	w.Header().Set("Content-Type", "application/octet-stream")
 	if path == audit.PathCheckpoint {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
@@ -50,7 +53,8 @@ func (s *Server) recordFile(w http.ResponseWriter, r *http.Request) (any, error)
 	return nil, nil
 }
 
-// checkRecordAccess accepts auditors, operators and, except for entries, enrolled hosts.
+// checkRecordAccess checks that the caller may read the audit log. Auditors and operators always may. Enrolled hosts
+// may unless entries is set, which means the events themselves instead of their hashes.
 func (s *Server) checkRecordAccess(r *http.Request, entries bool) error {
 	key, shown := hostKey(r)
 	if shown && r.Header.Get(api.HeaderProof) == "" {
@@ -65,8 +69,9 @@ func (s *Server) checkRecordAccess(r *http.Request, entries bool) error {
 	return s.checkRecordReader(r, func(*fsm.State) {})
 }
 
-// awaitCheckpoint waits a moment for the first checkpoint after a start. A host counts no beat without one as contact,
-// and might refuse people until the next. The wait is bounded because hosts must hear of ends without a record too.
+// awaitCheckpoint waits briefly for the first checkpoint after the broker starts. A host does not count a heartbeat
+// without a checkpoint as contact, and might refuse users until the next one. The wait is limited, because hosts must
+// receive revocations even if no checkpoint can be published.
 func (s *Server) awaitCheckpoint(ctx context.Context) {
 	if s.published == nil {
 		return
@@ -78,7 +83,8 @@ func (s *Server) awaitCheckpoint(ctx context.Context) {
 	}
 }
 
-// newestCheckpoint is the record's newest signed checkpoint, which hosts get with each beat; "" before there is one.
+// newestCheckpoint returns the audit log's newest signed checkpoint, or "" if there is none yet. Hosts get it with each
+// heartbeat.
 func (s *Server) newestCheckpoint() string {
 	if s.record == nil {
 		return ""

@@ -16,20 +16,22 @@ import (
 
 const hintSign = "use pim-ssh, which signs its API calls; check your setup with: pim-ssh account whoami"
 
-// signedRead is a read whose signatures hold. Whether its signer is a person of the current policy depends on the
-// state: see reader.
+// signedRead is an API call whose signatures have been verified. The reader method checks against the state whether the
+// signer is a valid user.
 type signedRead struct {
 	read    statement.Opened
 	body    statement.Read
-	session *statement.Opened // nil when the person's own key signed the read
-	pattern string            // of the route
+	session *statement.Opened // nil if the user's own key signed the read
+	pattern string            // the matched route, as in http.Request.Pattern
 
-	// of a session with a sign-in. A stream asks with each batch, and a token is verified only once.
+	// signedIn caches the verified identity of an SSO session, because a stream checks access again for every batch of
+	// events.
 	signedIn fsm.Signer
-	trust    uint64 // State.LastChangeOfTrust when it was verified
+	trust    uint64 // State.LastChangeOfTrust when signedIn was verified
 }
 
-// openRead opens the proofs in a request's headers and checks that they are for this request.
+// openRead verifies the signed messages in an HTTP request's headers, and checks that they were signed for this
+// request.
 func (s *Server) openRead(r *http.Request) (signedRead, error) { return s.openSigned(r, nil) }
 
 // openSigned is openRead for a request with a body.
@@ -41,6 +43,7 @@ func (s *Server) openSigned(r *http.Request, body []byte) (signedRead, error) {
 	if opened == nil {
 		return signedRead{}, broker.Refusef(broker.Denied, hintSign, "this request requires a %s header", api.HeaderProof)
 	}
+
 	read, isRead := opened.Body.(statement.Read)
 	if !isRead {
 		return signedRead{}, broker.Refusef(broker.Denied, hintSign, "%s contains a signed %s message instead of a "+
@@ -51,6 +54,7 @@ func (s *Server) openSigned(r *http.Request, body []byte) (signedRead, error) {
 		return signedRead{}, broker.Refusef(broker.Denied, hintSign, "the signature is for a different API call: %.20q %.200q",
 			read.Method, read.PathAndQuery)
 	}
+
 	session, err := s.proofIn(r, api.HeaderSession, api.MaxHeaderSession)
 	shown := signedRead{read: *opened, body: read, session: session, pattern: r.Pattern}
 	if err == nil && shown.byPasskey() {
@@ -59,7 +63,7 @@ func (s *Server) openSigned(r *http.Request, body []byte) (signedRead, error) {
 	return shown, err
 }
 
-// proofIn opens the proof in a header, or returns nil when the header is absent.
+// proofIn decodes and verifies the signed message in a header. It returns nil if the header is absent.
 func (s *Server) proofIn(r *http.Request, header string, most int) (*statement.Opened, error) {
 	values := r.Header.Values(header)
 	if len(values) == 0 {
@@ -89,7 +93,8 @@ func openHeader(values []string, most int) (*statement.Opened, error) {
 	return &opened, err
 }
 
-// readAs calls ask with the state and who reads, and returns its error or why they may not read.
+// readAs authenticates a signed read against the current state, and then calls ask with that state and the caller's
+// identity.
 func (s *Server) readAs(ctx context.Context, shown *signedRead, ask func(personRead) error) error {
 	return s.withProviderKeys(ctx, *cmp.Or(shown.session, &shown.read), func() error {
 		return s.readState(ctx, func(state *fsm.State) error {
@@ -106,8 +111,8 @@ func (s *Server) readAs(ctx context.Context, shown *signedRead, ask func(personR
 	})
 }
 
-// reader returns who reads: somebody of the current policy by a key that they hold now, or somebody whose sign-in
-// lasts. The read must have been fresh when it arrived; a session must last until now.
+// reader identifies the caller, who needs either a key that the current policy lists or an unexpired SSO session. The
+// read must have been fresh when it arrived, and any session must still be valid now.
 func (e *signedRead) reader(state *fsm.State, arrived, now statement.Time) (fsm.Signer, error) {
 	if err := state.CheckNotBlocked(cmp.Or(e.session, &e.read).Signers[0].Key); err != nil {
 		return fsm.Signer{}, err
@@ -116,6 +121,7 @@ func (e *signedRead) reader(state *fsm.State, arrived, now statement.Time) (fsm.
 	if err := cmp.Or(checkFresh(chain, e.read, arrived), e.checkBlockerRoute(chain.Current())); err != nil {
 		return fsm.Signer{}, err
 	}
+
 	if e.session != nil {
 		return e.checkSession(state, now)
 	}
@@ -128,7 +134,8 @@ func (e *signedRead) reader(state *fsm.State, arrived, now statement.Time) (fsm.
 	return fsm.Signer{Person: person}, nil
 }
 
-// checkSession checks that a session is for this read's person and key, and still lasts. It returns who signed it.
+// checkSession checks that the session is for this read's user and key and has not expired. It returns who signed the
+// session.
 func (e *signedRead) checkSession(state *fsm.State, now statement.Time) (fsm.Signer, error) {
 	if err := checkDeployment(state.Chain(), e.session.Body.Header()); err != nil {
 		return fsm.Signer{}, err
@@ -142,6 +149,7 @@ func (e *signedRead) checkSession(state *fsm.State, now statement.Time) (fsm.Sig
 		return fsm.Signer{}, broker.Refusef(broker.Denied, hintSign, "the session belongs to a different user or key "+
 			"than this API call")
 	}
+
 	signer, err := e.sessionSigner(state, session, now)
 	if err == nil && (session.Created > now.Add(broker.MaxAhead) || now >= session.Until || now > session.NotAfter) {
 		err = broker.Refusef(broker.Expired, hintSign, "the read session expired at %s", session.Until)
@@ -160,6 +168,7 @@ func (e *signedRead) sessionSigner(state *fsm.State, session statement.Session, 
 		}
 		return fsm.Signer{Person: session.Person}, nil
 	}
+
 	if e.signedIn.SignIn == nil || e.trust != state.LastChangeOfTrust() {
 		signer, err := state.Identify(*e.session, now)
 		if err != nil {
@@ -185,7 +194,8 @@ func checkFresh(chain policy.Chain, read statement.Opened, now statement.Time) e
 	return nil
 }
 
-// checkDeployment checks that a statement is for this deployment and names a policy of its chain.
+// checkDeployment checks that a signed message is for this deployment and refers to a policy revision that this broker
+// has.
 func checkDeployment(chain policy.Chain, head statement.Head) error {
 	if head.Deployment != chain.Deployment() || head.Person == "" {
 		return broker.Refusef(broker.Denied, "pim-ssh account join CHAINFILE", "the signed %s message is for a different deployment", head.Kind)
@@ -202,7 +212,7 @@ func checkDeployment(chain policy.Chain, head statement.Head) error {
 	}
 }
 
-// hostKey returns the key that the caller proved on the TLS connection, if any.
+// hostKey returns the key of the caller's TLS client certificate, if it presented one.
 func hostKey(r *http.Request) (statement.Key, bool) {
 	if r.TLS == nil {
 		return "", false

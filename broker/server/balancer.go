@@ -9,10 +9,12 @@ import (
 	"pim-ssh/broker/api"
 )
 
-// balancerLogPause is the least time between two lines about balancers: anybody who reaches the port can cause one.
+// balancerLogPause is the minimum interval between log messages about load balancers, which anyone who can reach the
+// port can trigger.
 const balancerLogPause = 10 * time.Minute
 
-// balancerSign returns what in a failed handshake points to a balancer that does not pass plain TCP, or "".
+// balancerSign looks in a handshake error for signs of a load balancer that does not pass TCP through unchanged. It
+// describes what was received, or returns "".
 func balancerSign(err error) string {
 	record, isNoTLS := errors.AsType[tls.RecordHeaderError](err)
 	switch first := string(record.RecordHeader[:]); {
@@ -20,7 +22,7 @@ func balancerSign(err error) string {
 		return "TLS without ALPN"
 	case !isNoTLS:
 		return ""
-	case first == "PROXY", first == "\r\n\r\n\x00": // versions 1 and 2
+	case first == "PROXY", first == "\r\n\r\n\x00": // PROXY protocol versions 1 and 2
 		return "a PROXY header"
 	case first == "GET /", first == "POST ", first == "HEAD ":
 		return "HTTP without TLS"
@@ -28,7 +30,8 @@ func balancerSign(err error) string {
 	return ""
 }
 
-// logBalancer tells operators of such a handshake. The caller sees only a closed connection.
+// logBalancer logs a warning if a failed handshake suggests a misconfigured load balancer, because the client only sees
+// a closed connection.
 func (l *Listener) logBalancer(from net.Addr, err error) {
 	sign := balancerSign(err)
 	if sign == "" {

@@ -16,40 +16,42 @@ import (
 )
 
 const (
-	maxOpenBatches = 16 // of its own callers, that a broker verifies or has passed on
-	// The leader lets the cluster decide so many bytes of batches at once: one of the largest, or many small ones. Any
-	// other statement waits behind no more than that.
+	maxOpenBatches = 16 // batches from its own hosts that a broker verifies or forwards at once
+	// The leader proposes at most this many bytes of batches at once: one of the largest, or many small ones. That
+	// bounds how long any other message waits behind them.
 	batchBytesAtOnce = api.MaxStatementBody
-	// How long a batch waits at each step. Together that is less than a host waits for an answer, and the second is less
-	// than a broker waits for the leader's.
+	// How long a batch waits in openBatch and in awaitTurn. The sum is less than a host's timeout, and the second is
+	// less than a follower's timeout for the leader.
 	batchOpenWait, batchTurnWait = 3 * time.Second, 2 * time.Second
-	// A batch whose turn has come still lets people's statements be decided first, for so long at most.
+	// When its turn comes, a batch still waits up to batchYield for users' messages to be decided first.
 	batchYield, batchYieldCheck = 50 * time.Millisecond, 2 * time.Millisecond
 )
 
-// batchGate makes batches of reports wait for each other, so that nothing else waits for them. Hosts keep what is not
-// taken, and send it again.
+// batchGate queues batches of host reports separately, so that they do not delay other messages. A host keeps a batch
+// that is turned away, and sends it again.
 type batchGate struct {
 	open     *addressSlots
 	deciding *semaphore.Weighted
-	ahead    atomic.Int32  // statements other than reports that are being decided
-	shed     atomic.Uint64 // batches whose turn did not come
+	ahead    atomic.Int32  // how many messages other than reports are being decided
+	shed     atomic.Uint64 // how many batches timed out in awaitTurn
 }
 
 func newBatchGate() *batchGate {
 	return &batchGate{open: newAddressSlots(maxOpenBatches), deciding: semaphore.NewWeighted(batchBytesAtOnce)}
 }
 
-// looksLikeBatch reads the beginning of a proof as hosts write it. The answer chooses a queue and nothing else, so it
-// needs no more care: who hides a batch waits among the other reports.
+// looksLikeBatch guesses from the start of an unverified body whether it is a batch of reports. A guess is enough
+// because it only selects a queue: a disguised batch waits with the single reports.
 func looksLikeBatch(body []byte) bool {
-	const headLength = 1024 // in base64; "what" follows the head and the number
+	const headLength = 1024 // enough base64 to reach "what", after the head and sequence number
 	encoded, _ := bytes.CutPrefix(body, []byte(`{"payload":"`))
-	head, _ := base64.StdEncoding.AppendDecode(nil, encoded[:min(len(encoded), headLength)]) // it decodes as far as it can
+	// On error, the part decoded so far is returned.
+	head, _ := base64.StdEncoding.AppendDecode(nil, encoded[:min(len(encoded), headLength)])
 	return len(body) <= api.MaxStatementBody && bytes.Contains(head, []byte(`,"what":"batch",`))
 }
 
-// openBatch waits until a batch may be verified. One that another broker passes on has waited there.
+// openBatch waits for a slot in which to verify a batch. A forwarded batch needs none, because it has already waited at
+// the forwarding broker.
 func (s *Server) openBatch(r *http.Request) (release func(), err error) {
 	if r.Header.Get(api.HeaderPassed) != "" && s.checkPeer(r) == nil {
 		return func() {}, nil
@@ -59,7 +61,8 @@ func (s *Server) openBatch(r *http.Request) (release func(), err error) {
 	return s.takeSlot(ctx, s.batches.open, s.source(r))
 }
 
-// enter waits until the cluster may decide a statement, which only a batch has to. The caller calls leave afterwards.
+// enter waits until a message may be proposed. Only batches wait, and messages other than reports are counted so that
+// batches can yield to them. The caller must call leave afterwards.
 func (g *batchGate) enter(ctx context.Context, kind fsm.CommandKind, isBatch bool, size int) (leave func(), err error) {
 	switch {
 	case isBatch:

@@ -7,7 +7,8 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// blockerRoutes are all that a blocker may read: who it is, and which subjects and keys a name stands for.
+// blockerRoutes are the only routes that a blocker may read. They show its own identity, and the subjects and keys that
+// belong to a user.
 var blockerRoutes = []string{"GET /v1/whoami", "GET /v1/subjects/{person}", "GET /v1/proposals"}
 
 // checkBlockerRoute refuses a blocker's read of any other route.

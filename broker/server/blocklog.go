@@ -19,20 +19,21 @@ import (
 	"pim-ssh/broker/watch"
 )
 
-// blocksPerFrame keeps a frame below api.MaxFrame, also with statements of the largest size.
+// blocksPerFrame keeps a frame below api.MaxFrame even if every signed message has the maximum size.
 const blocksPerFrame = 32
 
-// blockLog finds the blocks and lifts in the log, for hosts. The state has neither their signatures nor the lifts. The
-// log is read beside the streams, so none of them waits for it. A start goes on from what the history file has saved.
+// blockLog collects the signed key blocks and unblocks from the audit log, to send them to hosts. The state has neither
+// the signatures nor the unblocks. A separate goroutine reads the log, so no stream waits for it. After a restart it
+// resumes from the position saved in the history file.
 type blockLog struct {
 	start  sync.Once
 	newest atomic.Pointer[blockView]
 }
 
-// blockView is what the log says of blocks up to some event. It never changes.
+// blockView is an immutable snapshot of the key blocks in the audit log up to some event.
 type blockView struct {
 	ready    bool          // the log was read to its end
-	found    []loggedBlock // the newest statement about each key, by index
+	found    []loggedBlock // the newest block or unblock of each key, sorted by event index
 	digest   statement.Hash
 	outdated chan struct{} // closed when there is a newer view
 }
@@ -44,7 +45,7 @@ type loggedBlock struct {
 	order broker.BlockOrder
 }
 
-// blockView returns the newest view. The first call starts to read the log, until the server stops.
+// blockView returns the newest view. The first call starts a goroutine that follows the log until the server stops.
 func (s *Server) blockView() *blockView {
 	s.blocks.start.Do(func() {
 		s.blocks.newest.Store(&blockView{outdated: make(chan struct{})})
@@ -57,7 +58,7 @@ func (s *Server) followBlocks() {
 	newest := map[statement.Key]loggedBlock{}
 	changed := true
 	unlisted := map[statement.Key]loggedBlock{}
-	var revision uint64 // under which unlisted was last checked
+	var revision uint64 // the policy revision under which unlisted was last checked
 	saved := cmp.Or(s.history.Blocks.Load(), &history.Blocks{})
 	var read [][]byte // the events about blocks that have been handled
 	for next := saved.End; ; {
@@ -68,6 +69,7 @@ func (s *Server) followBlocks() {
 		if len(read) == 0 {
 			leaves = slices.Concat(saved.Events, leaves)
 		}
+
 		var found []loggedBlock
 		if err == nil {
 			found, err = blocksIn(leaves)
@@ -75,6 +77,7 @@ func (s *Server) followBlocks() {
 		for _, b := range found {
 			unlisted[b.Key] = b
 		}
+
 		if err == nil && len(unlisted) > 0 {
 			before := len(unlisted)
 			err = s.cluster.ReadUnconfirmed(context.Background(), func(state *fsm.State) {
@@ -85,12 +88,14 @@ func (s *Server) followBlocks() {
 			})
 			changed = changed || len(unlisted) < before
 		}
+
 		if err == nil {
 			for _, leaf := range leaves {
-				read = append(read, bytes.Clone(leaf)) // a leaf would keep its whole bundle in memory
+				read = append(read, bytes.Clone(leaf)) // copy, so that the leaf does not keep its whole bundle in memory
 			}
 			s.history.Blocks.Store(&history.Blocks{Events: read, End: end})
 		}
+
 		var again <-chan time.Time
 		switch {
 		case err != nil:
@@ -104,6 +109,7 @@ func (s *Server) followBlocks() {
 			close(s.blocks.newest.Swap(newBlockView(newest)).outdated)
 			changed = false
 		}
+
 		next = end
 		select {
 		case <-s.stopping:
@@ -114,8 +120,8 @@ func (s *Server) followBlocks() {
 	}
 }
 
-// moveListed moves the statements whose key the policy has listed by now. Hosts refuse the block of a key that only a
-// waiting revision lists, so such a block takes its place in the stream after that revision.
+// moveListed moves a block from one map to the other once its key has appeared in the policy. Hosts refuse a block of a
+// key that only a waiting revision lists, so the block is placed after that revision in the stream.
 func moveListed(state *fsm.State, from, to map[statement.Key]loggedBlock) {
 	for key, b := range from {
 		if listedAt, isListed := state.FirstListed(key); isListed {
@@ -141,6 +147,7 @@ func blocksIn(leaves [][]byte) (found []loggedBlock, err error) {
 		default:
 			continue
 		}
+
 		var b statement.Block
 		if err := statement.DecodeStrict(proof.Payload, &b); err != nil {
 			return nil, err
@@ -162,6 +169,7 @@ func newBlockView(newest map[statement.Key]loggedBlock) *blockView {
 			blocked[key] = b.order
 		}
 	}
+
 	slices.SortFunc(view.found, func(a, b loggedBlock) int {
 		return cmp.Or(cmp.Compare(a.index, b.index), cmp.Compare(a.Key, b.Key))
 	})
@@ -169,21 +177,22 @@ func newBlockView(newest map[statement.Key]loggedBlock) *blockView {
 	return view
 }
 
-// from returns the position in found of the first statement at or after an index.
+// from returns the position in v.found of the first block or unblock at or after an event index.
 func (v *blockView) from(index uint64) int {
 	at, _ := slices.BinarySearchFunc(v.found, index,
 		func(b loggedBlock, index uint64) int { return cmp.Compare(b.index, index) })
 	return at
 }
 
-// blockFeed is how far a host's stream has got with blocks.
+// blockFeed tracks which blocks have been sent on one host's stream.
 type blockFeed struct {
-	digest statement.Hash // what the host said it has
+	digest statement.Hash // digest of the blocks that the host had when it connected
 	begun  bool           // the first frame was sent
-	next   uint64         // statements before this index were sent, or the host had them
+	next   uint64         // the host has every block before this event index
 }
 
-// blockFeedOf returns nil for a reader that gets no blocks.
+// blockFeedOf returns a new feed for a host's stream. It returns nil for users, removed hosts, and hosts that sent no
+// digest.
 func blockFeedOf(who streamReader, r *http.Request) *blockFeed {
 	digest, err := statement.ParseHash(r.Header.Get(api.HeaderBlocks))
 	if host, is := who.(*hostReader); !is || err != nil || host.removal != nil {
@@ -192,8 +201,8 @@ func blockFeedOf(who streamReader, r *http.Request) *blockFeed {
 	return &blockFeed{digest: digest}
 }
 
-// sendBlocks sends the statements that the host lacks, and returns a channel that is closed when there are more. It
-// sends none ahead of the stream's events, because the host needs the policy revisions before them.
+// sendBlocks sends the blocks and unblocks that the host lacks, and returns a channel that is closed when there are
+// more. It never runs ahead of the stream's events, because the host needs the preceding policy revisions first.
 func (st *stream) sendBlocks() (<-chan struct{}, error) {
 	feed := st.blocks
 	if feed == nil {
@@ -203,11 +212,13 @@ func (st *stream) sendBlocks() (<-chan struct{}, error) {
 	if !view.ready {
 		return view.outdated, nil
 	}
+
 	if !feed.begun && feed.digest == view.digest && len(view.found) > 0 {
 		feed.next = view.found[len(view.found)-1].index + 1
 	}
 	due := view.found[view.from(feed.next):view.from(max(feed.next, st.next))]
 	all := !feed.begun && feed.digest != view.digest
+
 	for len(due) > 0 || !feed.begun {
 		frame := watch.BlocksFrame{More: len(due) > blocksPerFrame, All: all}
 		for _, b := range due[:min(len(due), blocksPerFrame)] {

@@ -12,11 +12,12 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// entriesOnPage is how many entries one answer holds: each has two reports of at most statement.MaxPayload.
+// entriesOnPage is the number of break-glass sessions in one response. Each has two reports of at most
+// statement.MaxPayload.
 const entriesOnPage = 50
 
-// entries answers GET /v1/entries: who entered hosts without a grant. The state has only the indexes of the reports in
-// the log. The log is read after the state is released.
+// entries answers GET /v1/entries, which lists break-glass and console sessions. The state has only the indexes of
+// their reports, which are read from the audit log after the state's lock is released.
 func (s *Server) entries(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var open []fsm.Entry
 	if err := s.readAsCaller(r, func(a personRead) error {
@@ -35,10 +36,13 @@ func (s *Server) entries(_ http.ResponseWriter, r *http.Request) (any, error) {
 	}); err != nil {
 		return nil, err
 	}
+
 	answer := api.Entries{More: len(open) > entriesOnPage}
-	if err := s.updateHistory(r.Context()); err == nil { // otherwise, an entry that is not read yet belongs to no drill
+	// On error, sessions that the history has not read yet are not marked as drills.
+	if err := s.updateHistory(r.Context()); err == nil {
 		s.history.WithDetector(func(d *alert.Detector) { answer.Drills = new(d.DrillStatus(s.now())) })
 	}
+
 	for _, e := range open[:min(len(open), entriesOnPage)] {
 		view := api.EntryView{Index: e.Index, Host: e.Host, At: e.At, More: e.More}
 		s.history.WithDetector(func(d *alert.Detector) { view.Drill = d.DrillOf(summary.EntryID(e.Session, e.Host), e.Index) })

@@ -12,8 +12,9 @@ import (
 	"pim-ssh/certs/signer"
 )
 
-// grant answers with one grant. Its holder also gets, while it is waiting or active, a certificate for each key whose
-// CertificateIssued is committed. They are signed after the state is released, because the CA may be a slow device.
+// grant answers GET /v1/grants/{id}. While the grant is waiting or active, its holder also gets a certificate for each
+// key whose CertificateIssued event is committed. They are signed after the state's lock is released, because the CA
+// may be a slow device.
 func (s *Server) grant(a personRead) (any, error) {
 	found, err := a.find("grant", a.state.FindGrant, true)
 	if err != nil {
@@ -28,12 +29,13 @@ func (s *Server) grant(a personRead) (any, error) {
 	return afterUnlock(func() (any, error) { return s.withCertificates(view, issue) }), err
 }
 
-// granted returns a grant with the certificates that its holder's statement has just made. After any error it
-// returns nil, and the holder asks for them.
+// granted returns the grant with the certificates that its holder's message has just caused to be issued. On any error
+// it returns nil, and the client fetches them in a separate call.
 func (s *Server) granted(ctx context.Context, outcome fsm.Outcome) *api.GrantView {
 	if outcome.Grant == "" {
 		return nil
 	}
+
 	var view api.GrantView
 	var issue []signer.Spec
 	err := s.cluster.ReadUnconfirmed(ctx, func(state *fsm.State) {

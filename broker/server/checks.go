@@ -15,26 +15,27 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// neededChecks is what the broker that proposes a statement has to check for it, because the state does not show it:
-// codes, hours, networks, hooks.
+// neededChecks holds the inputs of the checks that the leader runs before it proposes a signed message, because the
+// state machine cannot run them: TOTP codes, allowed hours, networks and hooks.
 type neededChecks struct {
 	person    statement.Person
 	role      policy.Role
 	at        statement.Time // when the role's hours must hold: now, or when the requested window begins
 	hook      hook.Question
-	code      string // to check against the sealed seed; "" for none
+	code      string // the TOTP or recovery code to check against sealed; "" for none
 	sealed    []byte
-	isRequest bool              // its source is recorded, for the alert new_network
-	enrolment *statement.Factor // the statement itself, when it enrols a seed
+	isRequest bool              // a request's source address is logged for the new_network alert
+	enrolment *statement.Factor // set if the message enrols a new TOTP secret
 }
 
-// checksFor returns what has to be checked for a statement; nil for nothing. The caller has checked that its signer
-// is who it names.
+// checksFor returns the checks that a signed message needs, or nil if it needs none. The caller has verified that the
+// signing key belongs to the user whom the message names.
 func (s *Server) checksFor(state *fsm.State, proof statement.Proof, body statement.Body,
 	signer fsm.Signer) *neededChecks {
 	doc := state.Chain().Current()
 	q := &neededChecks{person: signer.Person, at: s.now(),
 		hook: hook.Question{Statement: proof, Person: signer.Person, SignIn: signer.SignIn}}
+
 	asked := statement.Request{}
 	switch b := body.(type) {
 	case statement.Request:
@@ -58,6 +59,7 @@ func (s *Server) checksFor(state *fsm.State, proof statement.Proof, body stateme
 	default:
 		return nil
 	}
+
 	q.role = doc.Roles[asked.Role]
 	q.at = max(q.at, asked.At)
 	q.hook.Role = asked.Role
@@ -67,20 +69,23 @@ func (s *Server) checksFor(state *fsm.State, proof statement.Proof, body stateme
 	return q
 }
 
-// needsNewestState reports whether the checks could be wrong by a state that lags: the commit does not repeat them.
+// needsNewestState reports whether a stale state could make the checks wrong. They are not repeated at commit, so they
+// then need a linearizable read.
 func needsNewestState(body statement.Body, q *neededChecks) bool {
 	switch b := body.(type) {
 	case statement.Request:
 		return b.Code != ""
 	case statement.Decision:
-		return b.Code != "" || q == nil // a follower may have shown the request already
+		return b.Code != "" || q == nil // q is nil if this state lacks a request that a follower has already shown
 	}
 	return q != nil
 }
 
-// findSeed finds the seed to check the code against. While a person's codes are locked, none is checked; a recovery
-// code is, because the record shows it to everybody whatever is decided, and the check uses it up. Nor is one
-// checked on a provider's word: it could lock the codes of a listed person.
+// findSeed looks up the user's encrypted TOTP secret, and clears q.code if the code must not be checked.
+//
+// A TOTP code is not checked if none is required or the user's TOTP is locked. A recovery code is checked even then:
+// the audit log reveals it whatever the outcome, so it has to be used up. Nothing is checked for a key that only an
+// identity provider vouches for, because the provider could then lock a listed user's TOTP.
 func (q *neededChecks) findSeed(state *fsm.State, body statement.Body, signer fsm.Signer, now statement.Time) {
 	sealed, locked := state.SealedSeed(q.person)
 	idle := (q.enrolment == nil && state.RequiredFactor(body, signer) != policy.TOTP) || now < locked
@@ -99,6 +104,7 @@ func (s *Server) runChecks(q *neededChecks, source netip.Addr) (broker.ProposerC
 	if q.role.Hours != nil {
 		j.Hours, j.Local = q.role.Hours.At(q.at, time.LoadLocation)
 	}
+
 	var of *broker.CodeCheck
 	if q.code != "" {
 		var err error
@@ -107,15 +113,18 @@ func (s *Server) runChecks(q *neededChecks, source netip.Addr) (broker.ProposerC
 				"the leader cannot check %s's TOTP codes: %w", q.person, err)
 		}
 	}
+
 	if q.enrolment == nil {
 		j.Code = of
 		return j, nil
 	}
 	if len(q.sealed) > 0 && (of == nil || !of.Right) {
-		// without a code of the old seed nobody may test codes of the new one, which may be a copy of the old
+		// Do not check the new secret without a valid code for the old one. The new secret may be a copy of the old,
+		// which would let an attacker test guesses.
 		j.Old = of
 		return j, nil
 	}
+
 	first, err := checkCode(q.enrolment.Sealed, s.identity, q.person, q.enrolment.First, s.now())
 	if err != nil {
 		return broker.ProposerChecks{}, broker.Refusef(broker.Denied, "run pim-ssh account totp enrol again, so that it uses "+
@@ -127,11 +136,12 @@ func (s *Server) runChecks(q *neededChecks, source netip.Addr) (broker.ProposerC
 	return j, nil
 }
 
-// askHook asks the role's hook about a statement that passes everything else.
+// askHook calls the role's hook, but only if a preview shows that the message would otherwise be accepted.
 func (s *Server) askHook(ctx context.Context, q *neededChecks, command fsm.Command) (*broker.HookVerdict, error) {
 	if q.role.Hook == nil {
 		return nil, nil
 	}
+
 	fine := false
 	covered := fsm.HostList{}.All()
 	if err := s.cluster.ReadLinearizable(ctx, func(state *fsm.State) {
@@ -146,6 +156,7 @@ func (s *Server) askHook(ctx context.Context, q *neededChecks, command fsm.Comma
 	}); err != nil || !fine {
 		return nil, err
 	}
+
 	if err := q.hook.SetHosts(slices.Collect(covered)); err != nil {
 		return nil, err
 	}
@@ -174,8 +185,8 @@ func (s *Server) addChecks(ctx context.Context, q *neededChecks, command fsm.Com
 	return command, err
 }
 
-// source is the address that a statement came from: the connection's, or for a forwarded one the address that the
-// forwarding broker names. Only brokers of the policy are believed.
+// source returns the address that a message came from. That is the connection's address, unless a broker listed in the
+// policy forwarded the message and names the original address.
 func (s *Server) source(r *http.Request) netip.Addr {
 	at, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil {
@@ -184,6 +195,7 @@ func (s *Server) source(r *http.Request) netip.Addr {
 	if r.Header.Get(api.HeaderPassed) == "" || s.checkPeer(r) != nil {
 		return at.Addr().Unmap().WithZone("")
 	}
+
 	named := r.Header.Values(api.HeaderSource)
 	if len(named) != 1 {
 		return netip.Addr{}

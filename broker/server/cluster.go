@@ -20,31 +20,31 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Member is this broker's own view of the cluster. Its methods ask no other broker.
+// Member is this broker's local view of the cluster. Its methods do not contact other brokers.
 type Member interface {
-	// Self is what this broker answers about itself.
+	// Self returns this broker's own status.
 	Self() api.PeerStatus
-	// Seats are raft's members.
+	// Seats returns the members of the Raft cluster.
 	Seats() []Seat
-	// Chain is the newest policy that this broker knows: the keys and addresses of brokers.
+	// Chain returns the newest policy that this broker knows, which has the keys and addresses of the brokers.
 	Chain() policy.Chain
 }
 
 // Seat is one of raft's members.
 type Seat struct {
 	Name  statement.BrokerName
-	Disk  statement.Disk // empty: the one that it was bootstrapped with
+	Disk  statement.Disk // empty for a founding member's original disk
 	Votes bool
 }
 
 // statusTimeout is how long a broker may take to answer a status request.
 const statusTimeout = 1500 * time.Millisecond
 
-// policiesAtOnce is how many policies one broker sends another in an answer.
+// policiesAtOnce is the maximum number of policy revisions in one status response to another broker.
 const policiesAtOnce = 16
 
-// peerStatus answers another broker with this one's status and the policies after the one it knows. It works without a
-// leader, which is when it is needed.
+// peerStatus sends another broker this one's status, and the policy revisions that the caller lacks. It works without a
+// leader, because that is when it is needed.
 func (s *Server) peerStatus(_ http.ResponseWriter, r *http.Request) (any, error) {
 	after, given, err := number(r, "after")
 	if err != nil {
@@ -56,6 +56,7 @@ func (s *Server) peerStatus(_ http.ResponseWriter, r *http.Request) (any, error)
 	if r.URL.Query().Has("links") {
 		return s.reaches(r.Context()), nil
 	}
+
 	status := s.ownStatus()
 	if given {
 		chain := s.member.Chain().Until(after + policiesAtOnce)
@@ -66,14 +67,14 @@ func (s *Server) peerStatus(_ http.ResponseWriter, r *http.Request) (any, error)
 	return status, nil
 }
 
-// ownStatus is what this broker answers about itself.
+// ownStatus returns this broker's status, including its CA key.
 func (s *Server) ownStatus() api.PeerStatus {
 	status := s.member.Self()
-	status.CA, _ = statement.KeyOf(s.ca.PublicKey()) // a broker does not start with a key of another type
+	status.CA, _ = statement.KeyOf(s.ca.PublicKey()) // cannot fail: a broker refuses to start with an unsupported key type
 	return status
 }
 
-// clusterState is what the state holds of the cluster.
+// clusterState is a copy of the parts of the state that describe the cluster.
 type clusterState struct {
 	chain    policy.Chain
 	rules    int
@@ -104,6 +105,7 @@ func (s *Server) clusterStatus(_ http.ResponseWriter, r *http.Request) (any, err
 	if err != nil {
 		return nil, err
 	}
+
 	self := s.ownStatus()
 	answer := api.Cluster{AnsweredBy: self.Name, Leader: s.leader(r.Context(), self.Name, all.chain), Rules: all.rules,
 		Epoch: all.epoch, Events: all.events, Forked: all.forked, Brokers: all.brokerViews(s.member.Seats())}
@@ -115,7 +117,7 @@ func (s *Server) clusterStatus(_ http.ResponseWriter, r *http.Request) (any, err
 	return answer, nil
 }
 
-// leader is the name of the broker that leads, or "".
+// leader returns the name of the current leader, or "" if it is unknown.
 func (s *Server) leader(ctx context.Context, self statement.BrokerName, chain policy.Chain) statement.BrokerName {
 	if s.peer == nil {
 		return self
@@ -143,6 +145,7 @@ func (all clusterState) brokerViews(seats []Seat) []api.BrokerView {
 		}
 		views[seat.Name] = view
 	}
+
 	for name, listed := range all.chain.Current().Brokers {
 		view, seated := views[name]
 		view.Name = name
@@ -156,6 +159,7 @@ func (all clusterState) brokerViews(seats []Seat) []api.BrokerView {
 		}
 		views[name] = view
 	}
+
 	for _, m := range all.members {
 		view := views[m.Name]
 		view.Name = m.Name
@@ -171,10 +175,11 @@ func (all clusterState) brokerViews(seats []Seat) []api.BrokerView {
 		}
 		views[m.Name] = view
 	}
+
 	return slices.SortedFunc(maps.Values(views), func(a, b api.BrokerView) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// stays reports whether a founding member keeps its seat.
+// stays reports whether a Raft member is a founding broker that is still in the policy and has not been removed.
 func (all clusterState) stays(seat Seat) bool {
 	_, listed := all.chain.Current().Brokers[seat.Name]
 	return seat.Disk == "" && listed && !all.removed(seat.Name, "")
@@ -184,13 +189,14 @@ func (all clusterState) removed(name statement.BrokerName, disk statement.Disk) 
 	return slices.ContainsFunc(all.removals, func(r fsm.RemovedDisk) bool { return r.Name == name && r.Disk == disk })
 }
 
-// askAll adds what each broker answers about itself.
+// askAll fetches each broker's status and adds it to that broker's view.
 func (s *Server) askAll(ctx context.Context, all clusterState, self api.PeerStatus, views []api.BrokerView) {
 	ask := make([]statement.BrokerName, len(views))
 	for i, view := range views {
 		ask[i] = view.Name
 	}
 	answers := s.askPeers(ctx, all.chain, self, ask)
+
 	for i := range views {
 		view := &views[i]
 		answer := answers[views[i].Name]
@@ -198,6 +204,7 @@ func (s *Server) askAll(ctx context.Context, all clusterState, self api.PeerStat
 			view.Why = answer.err.Error()
 			continue
 		}
+
 		view.Reachable = true
 		view.Rules = answer.Rules
 		view.Version = answer.Version
@@ -206,6 +213,7 @@ func (s *Server) askAll(ctx context.Context, all clusterState, self api.PeerStat
 		if answer.older {
 			continue
 		}
+
 		view.Why = unlistedKeys(all.chain.Current(), answer.PeerStatus)
 		view.DaysOfRoom = answer.DaysOfRoom
 		view.First = answer.First
@@ -228,12 +236,13 @@ func unlistedKeys(doc *policy.Document, status api.PeerStatus) string {
 		found = append(found, "its identity key is not in the policy, so clients, hosts and other brokers refuse to "+
 			"connect to it")
 	}
-	if status.CA != "" && !slices.Contains(doc.CAKeys(), status.CA) { // hosts accept any broker's
+	if status.CA != "" && !slices.Contains(doc.CAKeys(), status.CA) { // hosts accept the CA of any listed broker
 		found = append(found, "its CA key is not in the policy, so it cannot issue certificates")
 	}
 	if status.Log != "" && status.Log != listed.Log {
 		found = append(found, "its log key is not in the policy, so its audit log checkpoints fail verification")
 	}
+
 	if len(found) == 0 {
 		return ""
 	}
@@ -241,18 +250,19 @@ func unlistedKeys(doc *policy.Document, status api.PeerStatus) string {
 		"on that broker; otherwise a steward must sign a policy with the lines that pim-brokerd init prints"
 }
 
-// peerAnswer is a broker's answer about itself, or why there is none.
+// peerAnswer is another broker's status, or the error from fetching it.
 type peerAnswer struct {
 	api.PeerStatus
 	older bool // its build has no status route: only Rules and Version are known
 	err   error
 }
 
-// askPeers asks brokers for their status, all at the same time. For this one it takes self.
+// askPeers fetches the status of the named brokers in parallel. For this broker it uses self.
 func (s *Server) askPeers(ctx context.Context, chain policy.Chain, self api.PeerStatus,
 	names []statement.BrokerName) map[statement.BrokerName]peerAnswer {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
+
 	var mu sync.Mutex
 	var asked sync.WaitGroup
 	answers := map[statement.BrokerName]peerAnswer{}
@@ -280,7 +290,7 @@ func (s *Server) askPeer(ctx context.Context, chain policy.Chain, self api.PeerS
 		return peerAnswer{err: errors.New("this broker has no peers")}
 	}
 	status, err := s.peers.Status(ctx, name, to, chain.Ref().Revision)
-	if broker.KindOf(err) == broker.Missing { // it has no such route
+	if broker.KindOf(err) == broker.Missing { // that broker is too old to have the status route
 		return peerAnswer{PeerStatus: api.PeerStatus{Name: name, Rules: 1, Version: "0"}, older: true}
 	}
 	return peerAnswer{PeerStatus: status, err: err}

@@ -11,12 +11,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// checkClusterChange asks the other brokers before a change to the cluster that could stop them. The state cannot tell,
-// because it does not hold what each broker's build can do. Only the leader calls it.
+// checkClusterChange consults the other brokers before a change that could stop them: raising the rules version or
+// removing a broker. The state machine cannot check this, because it does not know what each broker's build supports.
+// Only the leader calls it.
 func (s *Server) checkClusterChange(ctx context.Context, command fsm.Command) error {
 	if command.Kind != fsm.RaiseRules && command.Kind != fsm.ChangeCluster {
 		return nil
 	}
+
 	var e event.Event
 	var chain policy.Chain
 	err := s.readAsLeader(ctx, func(state *fsm.State) {
@@ -30,6 +32,7 @@ func (s *Server) checkClusterChange(ctx context.Context, command fsm.Command) er
 	if err != nil || e == nil {
 		return err
 	}
+
 	seats := s.member.Seats()
 	switch event := e.(type) {
 	case *event.RulesRaised:
@@ -41,13 +44,15 @@ func (s *Server) checkClusterChange(ctx context.Context, command fsm.Command) er
 	}
 }
 
-// checkRulesKnown refuses rules that a member's build does not know: that member would stop.
+// checkRulesKnown refuses a rules version unless every member confirms support for it, because a member without support
+// would stop.
 func (s *Server) checkRulesKnown(ctx context.Context, chain policy.Chain, seats []Seat, rules int) error {
 	var names []statement.BrokerName
 	for _, seat := range seats {
 		names = append(names, seat.Name)
 	}
 	answers := s.askPeers(ctx, chain, s.member.Self(), names)
+
 	slices.Sort(names)
 	for _, name := range names {
 		answer := answers[name]
@@ -72,6 +77,7 @@ func (s *Server) checkMajorityRemains(ctx context.Context, chain policy.Chain, s
 			left = append(left, seat.Name)
 		}
 	}
+
 	answers := s.askPeers(ctx, chain, s.member.Self(), left)
 	for _, name := range left {
 		if answers[name].err != nil {
@@ -81,6 +87,7 @@ func (s *Server) checkMajorityRemains(ctx context.Context, chain policy.Chain, s
 	if len(left)-len(silent) > len(left)/2 {
 		return nil
 	}
+
 	slices.Sort(silent)
 	hint := "add another broker first: pim-ssh cluster add CODE"
 	if len(silent) > 0 {

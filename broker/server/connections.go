@@ -13,13 +13,13 @@ import (
 	"pim-ssh/broker/addrlimit"
 )
 
-// connections limits how many connections are open, in all and from each address. At a limit a new connection replaces
-// the one that has been idle for longest: at the limit of an address one from that address, so that idle connections
-// behind a shared address shut nobody out. The same holds for an IPv6 /64.
+// connections limits the number of open connections: in total, per address and per IPv6 /64. At a limit, a new
+// connection evicts the one under that limit that has been idle for longest, so that idle connections behind a shared
+// address lock nobody out.
 type connections struct {
 	total, perAddress int
 
-	mu   sync.Mutex // guards the fields below, and the list elements and removed of each connection
+	mu   sync.Mutex // guards the fields below, and each connection's idleInAll, idleAtSources and removed
 	open int
 	idle *list.List // of *connection, the most recently used last
 	from map[netip.Prefix]*addressConnections
@@ -41,27 +41,30 @@ type connection struct {
 	net.Conn
 	set           *connections
 	sources       []*addressConnections
-	idleInAll     *list.Element   // in set.idle; nil while the connection must not be replaced
-	idleAtSources []*list.Element // in the list of each of its sources
+	idleInAll     *list.Element   // its element in set.idle; nil while the connection must not be evicted
+	idleAtSources []*list.Element // its element in the idle list of each source
 	removed       bool
 	admittedBy    *hostQueue // set by the handshake of a host
 
 	// Only the handshake uses these.
-	releaseSlot func()      // gives back the slot of limitHandshakes
-	timeout     *time.Timer // ends the handshake
+	releaseSlot func()      // releases the slot that limitHandshakes took
+	timeout     *time.Timer // aborts the handshake when it fires
 	sentAhead   bool        // the first byte of the next write has been sent
 }
 
-// add counts a new connection, or closes it when no other can be replaced.
+// add registers a new connection. If a limit is reached and nothing can be evicted, it closes the connection and
+// returns nil.
 func (p *connections) add(conn net.Conn) *connection {
 	shares := addrlimit.Shares(addrlimit.Address(conn.RemoteAddr().String()), p.perAddress, p.total)
 	c := &connection{Conn: conn, set: p}
+
 	p.mu.Lock()
 	out, room := p.makeRoom(shares)
 	if room {
 		p.list(c, shares)
 	}
 	p.mu.Unlock()
+
 	if out != nil {
 		out.Conn.Close()
 	}
@@ -72,7 +75,8 @@ func (p *connections) add(conn net.Conn) *connection {
 	return c
 }
 
-// makeRoom reports whether there is room, and which connection has to be closed for it. The caller holds mu.
+// makeRoom reports whether a new connection fits within the limits. If it had to evict another, the caller must close
+// out. The caller holds mu.
 func (p *connections) makeRoom(shares []addrlimit.Share) (out *connection, room bool) {
 	from := p.idle
 	isFull := p.open >= p.total
@@ -86,6 +90,7 @@ func (p *connections) makeRoom(shares []addrlimit.Share) (out *connection, room 
 	if !isFull {
 		return nil, true
 	}
+
 	oldest := from.Front()
 	if oldest == nil {
 		return nil, false
@@ -95,7 +100,7 @@ func (p *connections) makeRoom(shares []addrlimit.Share) (out *connection, room 
 	return out, true
 }
 
-// list adds a connection to the counts and to the idle ones. The caller holds mu.
+// list counts a new connection and marks it idle. The caller holds mu.
 func (p *connections) list(c *connection, shares []addrlimit.Share) {
 	for _, share := range shares {
 		here := p.from[share.Prefix]
@@ -144,7 +149,8 @@ func (p *connections) notIdle(c *connection) {
 	}
 }
 
-// Read waits for the caller's next bytes: the costly part of the handshake is over by then.
+// Read releases any handshake slot before it reads, because the server has finished the expensive part of the handshake
+// once it waits for the client.
 func (c *connection) Read(b []byte) (int, error) {
 	c.endHandshake()
 	return c.Conn.Read(b)
@@ -184,7 +190,7 @@ func (c *connection) Close() error {
 	return c.Conn.Close()
 }
 
-// keep prevents that the connection is replaced.
+// keep protects the connection from eviction.
 func (c *connection) keep() {
 	c.set.mu.Lock()
 	defer c.set.mu.Unlock()
@@ -193,7 +199,7 @@ func (c *connection) keep() {
 	}
 }
 
-// markUsed makes the connection the most recently used one, which may be replaced again.
+// markUsed marks the connection as the most recently used, and allows its eviction again.
 func (c *connection) markUsed() {
 	c.set.mu.Lock()
 	defer c.set.mu.Unlock()
@@ -203,7 +209,7 @@ func (c *connection) markUsed() {
 	}
 }
 
-// connectionOf returns the connection below a TLS connection of a Listener, and nil for any other.
+// connectionOf unwraps a TLS connection that a Listener accepted. It returns nil for any other connection.
 func connectionOf(conn net.Conn) *connection {
 	secure, is := conn.(*tls.Conn)
 	if !is {
@@ -225,7 +231,7 @@ func connectionIn(ctx context.Context) *connection {
 	return c
 }
 
-// keepConnection prevents that the connection of a request is replaced, until letGo is called.
+// keepConnection protects a request's connection from eviction until letGo is called.
 func keepConnection(ctx context.Context) (letGo func()) {
 	c := connectionIn(ctx)
 	if c == nil {
@@ -235,8 +241,8 @@ func keepConnection(ctx context.Context) (letGo func()) {
 	return c.markUsed
 }
 
-// unusedConnections are connections that have not sent a request yet. http.Server.Shutdown waits five seconds for them,
-// and clients keep spare ones that never send any.
+// unusedConnections tracks connections that have not sent a request yet, so that they can be closed at shutdown.
+// Clients keep spare connections, and http.Server.Shutdown would wait five seconds for them.
 type unusedConnections struct {
 	mu     sync.Mutex // guards open and closed
 	open   map[net.Conn]struct{}
@@ -259,7 +265,7 @@ func (n *unusedConnections) track(conn net.Conn, is http.ConnState) {
 	}
 }
 
-// close closes them, and every connection that comes later.
+// close closes all unused connections, and any that arrive later.
 func (n *unusedConnections) close() {
 	n.mu.Lock()
 	defer n.mu.Unlock()

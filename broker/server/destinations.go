@@ -14,6 +14,7 @@ import (
 func (s *Server) compareDestinations(ctx context.Context, doc *policy.Document, cluster api.Cluster) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
+
 	byBroker := map[int]api.Deliveries{}
 	union := api.Deliveries{}
 	for i, b := range cluster.Brokers {
@@ -28,6 +29,7 @@ func (s *Server) compareDestinations(ctx context.Context, doc *policy.Document, 
 		}
 		maps.Copy(union, byBroker[i])
 	}
+
 	for i, own := range byBroker {
 		b := &cluster.Brokers[i]
 		for _, name := range slices.Sorted(maps.Keys(union)) {
@@ -48,12 +50,13 @@ func destinationProblem(name string, own api.Deliveries, all map[int]api.Deliver
 			margin--
 		}
 	}
+
 	switch {
 	case !exists:
 		return "lacks the destination " + name
 	case destination.Invalid:
 		return "cannot use the destination " + name + ": " + destination.Error
-	case margin <= 0 && destination.Checksum != "": // 0.4.0 sends none
+	case margin <= 0 && destination.Checksum != "": // brokers of release 0.4.0 send no checksum
 		return "has a different URL or filter for the destination " + name
 	}
 	return ""

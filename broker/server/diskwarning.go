@@ -14,14 +14,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Pauses between two looks at the brokers' disks.
+// Intervals between checks of the brokers' disk space.
 const (
 	fillingEvery      = 10 * time.Minute
-	fillingRetryEvery = 2 * time.Second // while this broker does not lead
+	fillingRetryEvery = 2 * time.Second // while this broker is not the leader
 )
 
-// WarnOfFillingDisks records which brokers' disks have room for less time than the alert disk_filling says, while this
-// broker leads and until ctx ends.
+// WarnOfFillingDisks writes a warning to the audit log for each broker whose disk will be full sooner than the
+// threshold of the disk_filling alert. It acts only on the leader, and runs until ctx ends.
 func (s *Server) WarnOfFillingDisks(ctx context.Context) {
 	for pause := fillingRetryEvery; backoff.Sleep(ctx, pause); {
 		pause = fillingRetryEvery
@@ -36,10 +36,12 @@ func (s *Server) warnOfFillingDisks(ctx context.Context) (leads bool) {
 	if s.readAsLeader(ctx, func(state *fsm.State) { chain = state.Chain() }) != nil || chain.Ref().Revision == 0 {
 		return false
 	}
+
 	setting := alert.Setting(chain.Current(), policy.DiskFilling)
 	if setting.Severity == policy.Off {
 		return true
 	}
+
 	for name, answer := range s.askPeers(ctx, chain, s.ownStatus(), slices.Collect(maps.Keys(chain.Current().Brokers))) {
 		if answer.err != nil || answer.DaysOfRoom == nil || int(*answer.DaysOfRoom)*int(statement.Day) >= setting.Threshold {
 			continue

@@ -6,8 +6,8 @@ import (
 	"pim-ssh/broker"
 )
 
-// earlier answers GET /v1/earlier/{id}. Nobody can ask in another's name, so an approver cannot choose whose past to
-// read.
+// earlier answers GET /v1/earlier/{id} with the requester's earlier grants. An approver needs a pending request to see
+// them, and cannot file one in another user's name, so they cannot choose whose history to read.
 func (s *Server) earlier(_ http.ResponseWriter, r *http.Request) (any, error) {
 	id := broker.RequestID(r.PathValue("id"))
 	if err := s.openHistory(r, func(a personRead) error { return a.checkSeesEarlier(id) }); err != nil {

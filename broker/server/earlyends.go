@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// earlyEnds answers GET /v1/early-ends. A grant that does not concern the caller gets the same empty answer as one that
-// does not exist, so a refusal as missing always means a broker that is too old for this route.
+// earlyEnds answers GET /v1/early-ends. A grant that does not exist, or that the caller may not see, gets an empty
+// response. A "missing" error therefore always means that the broker is too old for this route.
 func (s *Server) earlyEnds(a personRead) (any, error) {
 	var answer api.EarlyEnds
 	if query := a.request.URL.Query(); query.Has("grant") {
@@ -33,6 +33,7 @@ func (s *Server) earlyEnds(a personRead) (any, error) {
 			return answer, nil
 		}), nil
 	}
+
 	ends := a.state.UnconfirmedEnds(a.now, func(r *fsm.Request) bool { return a.concerns(*r) })
 	return afterUnlock(func() (any, error) {
 		for end := range ends {
@@ -43,7 +44,8 @@ func (s *Server) earlyEnds(a personRead) (any, error) {
 	}), nil
 }
 
-// earlyEndView describes an early end, and names at most limit of its unconfirmed hosts.
+// earlyEndView describes a grant that ended early, and lists at most limit of the hosts that have not confirmed the
+// end.
 func (s *Server) earlyEndView(now statement.Time, end fsm.EarlyEnd, limit int) api.EarlyEnd {
 	g := end.Grant
 	view := api.EarlyEnd{Grant: g.ID, Person: g.Person, Role: g.Role, Phase: g.Phase(now), State: api.EndUnconfirmed,
@@ -54,6 +56,7 @@ func (s *Server) earlyEndView(now statement.Time, end fsm.EarlyEnd, limit int) a
 	case now >= end.Until:
 		view.State = api.EndExpired
 	}
+
 	for _, host := range end.Unconfirmed[:min(limit, len(end.Unconfirmed))] {
 		if host.Listing == fsm.HostEnrolled { // otherwise another machine may be using the name
 			host.SeenAt = max(host.SeenAt, s.lastSeen.of(host.Name))

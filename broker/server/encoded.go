@@ -18,17 +18,18 @@ type encodedPolicies struct {
 	size  int
 }
 
-// maxEncoded is how many bytes the cache holds: enough for every history that is not long.
+// maxEncoded is the cache's size in bytes. It fits any policy history for which Chain.IsLong is false.
 const maxEncoded = 10 << 20
 
-// policy is a revision in JSON. It is unpacked by a chain, unless that is the zero Chain.
+// policy returns a signed revision as JSON. A packed revision is first expanded with unpack, unless that is the zero
+// Chain.
 func (s *encodedPolicies) policy(proof statement.Proof, unpack policy.Chain) ([]byte, error) {
 	return s.cached(cacheKey(proof, unpack), func() ([]byte, error) {
 		return json.Marshal(unpack.Whole(proof), json.Deterministic(true))
 	})
 }
 
-// frame is a frame in JSON, as one line. For unpack, see policy.
+// frame returns a stream frame as one line of JSON. It uses unpack as the policy method does.
 func (s *encodedPolicies) frame(frame api.Frame, unpack policy.Chain) ([]byte, error) {
 	line := func() ([]byte, error) {
 		if frame.Policy != nil {
@@ -37,6 +38,7 @@ func (s *encodedPolicies) frame(frame api.Frame, unpack policy.Chain) ([]byte, e
 		line, err := json.Marshal(frame)
 		return append(line, '\n'), err
 	}
+
 	at := "from the start"
 	if frame.Index != nil {
 		at = fmt.Sprint(*frame.Index)
@@ -50,8 +52,8 @@ func (s *encodedPolicies) frame(frame api.Frame, unpack policy.Chain) ([]byte, e
 	return line()
 }
 
-// cacheKey names a proof with its signatures. The payload's hash is not enough: stewards may sign the payload that
-// custodians announced, and only their signatures make it count at once.
+// cacheKey identifies a signed revision, including its signatures. The payload's hash is not enough: stewards may sign
+// the same payload that custodians announced, and only the stewards' signatures make it take effect immediately.
 func cacheKey(proof statement.Proof, unpack policy.Chain) string {
 	key := proof.Hash().String() + unpack.Deployment().String()
 	for _, signature := range proof.Signatures {
@@ -66,6 +68,7 @@ func (s *encodedPolicies) cached(key string, encode func() ([]byte, error)) ([]b
 	if known := s.texts[key]; known != nil {
 		return known, nil
 	}
+
 	text, err := encode()
 	if err != nil {
 		return nil, err

@@ -12,12 +12,12 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// forward sends a request unchanged to the leader and its answer back. It reports false when this broker is to answer
-// itself. A forwarded request is not forwarded again: two brokers that each take the other for the leader would send it
-// back and forth.
+// forward proxies an HTTP request to the leader. It returns false if this broker should handle the request itself. A
+// request is never forwarded twice, because two brokers that each believe the other is the leader would send it back
+// and forth.
 //
-// When the leader does not answer, forward waits until another broker leads and sends it the same bytes, which count
-// once.
+// If another broker becomes the leader before the response arrives, forward sends it the same bytes. That is safe
+// because duplicates are ignored.
 func (s *Server) forward(w http.ResponseWriter, r *http.Request, body []byte) (bool, error) {
 	if s.peer == nil {
 		return false, nil
@@ -31,6 +31,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, body []byte) (b
 			return false, broker.Refusef(broker.Unavailable, "try again in a moment", "cannot forward a request twice: %w",
 				fsm.ErrNotLeader)
 		}
+
 		answer, err := s.forwardTo(r, leader, body)
 		if errors.Is(err, errLeaderReplaced) {
 			continue
@@ -39,19 +40,20 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, body []byte) (b
 			return false, broker.Refusef(broker.Unavailable, "try again; it is safe to repeat, because duplicates are ignored",
 				"the leader did not respond: %w", err)
 		}
+
 		w.Header().Set(api.HeaderLeader, leader.Address)
 		s.logFailure(r, answer.Write(w))
 		return true, nil
 	}
 }
 
-// errLeaderReplaced says that another broker leads than the one that was asked and has not answered.
+// errLeaderReplaced means that the leader changed while a forwarded request was waiting for its response.
 var errLeaderReplaced = errors.New("another broker has become the leader")
 
-// leaderCheckEvery is how often forwardTo checks that the broker it asked still leads.
+// leaderCheckEvery is how often forwardTo checks whether the leader has changed.
 const leaderCheckEvery = 50 * time.Millisecond
 
-// forwardTo waits for a leader's answer for as long as it leads.
+// forwardTo sends a request to the leader, and stops waiting if another broker becomes the leader.
 func (s *Server) forwardTo(r *http.Request, leader policy.Broker, body []byte) (api.Forwarded, error) {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	handshakesAtOnce  = 64                     // handshakes whose signature is being made
+	handshakesAtOnce  = 64                     // handshakes that may compute their signature concurrently
 	handshakeSlotWait = 500 * time.Millisecond // a caller that waited longer has probably given up or dialled again
 
 	recordTypeHandshake = 22 // the first byte of a server's answer (RFC 8446, 5.1)
@@ -25,9 +25,9 @@ const (
 
 var errTooManyHandshakes = errors.New("too many TLS handshakes are in progress")
 
-// limitHandshakes runs after the client's hello and before the costly part of the handshake. Under overload some
-// callers are served in time and the others are refused: if each got a share, all would time out and dial again.
-// Hosts, Raft and everybody else wait separately. The caller's choice among them is not authenticated.
+// limitHandshakes runs after the ClientHello and before the expensive part of the handshake. Under overload it serves
+// some clients in time and refuses the rest, because if all shared the CPU, all would time out and reconnect. Hosts,
+// Raft and other clients have separate queues, which a client selects by ALPN without authentication.
 func (l *Listener) limitHandshakes(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	conn, is := hello.Conn.(*connection)
 	switch {
@@ -45,7 +45,7 @@ func (l *Listener) limitHandshakes(hello *tls.ClientHelloInfo) (*tls.Config, err
 func (l *Listener) admitHost(conn *connection) error {
 	if (!l.hosts.tryAdmit() && !l.waitInQueue(conn)) || hungUp(conn.Conn) {
 		l.hostsShed.Add(1)
-		conn.Close() // an alert cannot follow the byte that was sent ahead
+		conn.Close() // a TLS alert cannot follow the byte that was sent ahead
 		return errTooManyHandshakes
 	}
 	conn.admittedBy = l.hosts
@@ -66,7 +66,7 @@ func (l *Listener) waitInQueue(conn *connection) bool {
 	return leave() && n == 0 && conn.SetReadDeadline(time.Time{}) == nil
 }
 
-// handshakeSlots limits how many handshakes are in their costly part.
+// handshakeSlots limits how many TLS handshakes do their expensive cryptography at once.
 type handshakeSlots struct {
 	slots chan struct{}
 	shed  atomic.Uint64
@@ -87,7 +87,7 @@ func (h *handshakeSlots) take(ctx context.Context, conn *connection) error {
 		return errTooManyHandshakes
 	}
 	conn.releaseSlot = sync.OnceFunc(func() { <-h.slots })
-	if hungUp(conn.Conn) { // it gave up while it waited, and has probably dialled again
+	if hungUp(conn.Conn) { // the client gave up while waiting, and has probably reconnected
 		return errors.New("the client closed the connection")
 	}
 	return nil

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	historyReadTime = time.Second // for which a caller waits until the history has read the log
+	historyReadTime = time.Second // how long a request waits for the history to catch up with the log
 	historyPage     = 1024
 	indexesPerPage  = 8 * historyPage
 )
@@ -29,12 +29,13 @@ func (s *Server) updateHistory(ctx context.Context) error {
 	return s.history.CatchUp(ctx)
 }
 
-// addHistory adds what the log shows of a request: the results of the checks when it was filed, and whether it is the
-// first of its kind.
+// addHistory adds details from the audit log to a request's view: the results of the broker's checks when it was filed,
+// and whether it is the first of its kind or came at an unusual hour.
 func (s *Server) addHistory(view *api.RequestView, r fsm.Request) {
 	known, _ := s.history.Request(r.ID)
 	view.First = known.First
 	view.Unusual = known.UnusualHour && known.Ended == 0
+
 	leaves, _, err := s.cluster.Events(r.Index, 1)
 	if err != nil || len(leaves) == 0 || !bytes.Contains(leaves[0], []byte(`"judged":`)) {
 		return
@@ -45,13 +46,14 @@ func (s *Server) addHistory(view *api.RequestView, r fsm.Request) {
 	if err := json.Unmarshal(leaves[0], &filed); err != nil {
 		return
 	}
+
 	view.Judged = filed.Judged
 	if view.Judged.Code != nil {
 		view.Judged.Code.Seed = statement.Hash{} // not for display
 	}
 }
 
-// openHistory lets a person read the history if check accepts them, and brings it up to date.
+// openHistory authenticates the caller, authorises them with check, and then brings the history up to date.
 func (s *Server) openHistory(r *http.Request, check func(personRead) error) error {
 	if err := s.readAsCaller(r, check); err != nil {
 		return err
@@ -79,6 +81,7 @@ func (s *Server) alerts(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err := s.openHistory(r, operatorOrAuditor); err != nil {
 		return nil, err
 	}
+
 	var page api.Alerts
 	s.history.WithDetector(func(d *alert.Detector) {
 		for _, a := range d.After(after) {
@@ -105,11 +108,13 @@ func (s *Server) eligibility(_ http.ResponseWriter, r *http.Request) (any, error
 	}); err != nil {
 		return nil, err
 	}
+
 	answer := api.Eligibilities{Answers: map[uint64]statement.Proof{}}
 	s.history.WithDetector(func(d *alert.Detector) {
 		answer.People = d.Eligibilities(role, s.now())
 		answer.SSOUsers = d.SSOUsers(role, s.now())
 	})
+
 	for _, e := range answer.People {
 		if _, read := answer.Answers[e.Answer]; read || e.By == "" {
 			continue

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// seesHosts reports whether the caller may learn which hosts there are. Not everybody in a directory may.
+// seesHosts reports whether the caller may list hosts. Being able to log in with SSO is not enough.
 func (a personRead) seesHosts() bool {
 	return a.signer.HasRights(a.doc) || a.state.HasOpenRequests(a.signer)
 }
@@ -24,6 +24,7 @@ func (s *Server) hosts(a personRead) (any, error) {
 	if name := a.request.URL.Query().Get("dropped"); name != "" {
 		return api.Hosts{Dropped: a.state.DroppedAs(statement.HostName(name))}, nil
 	}
+
 	after := statement.HostName(a.request.URL.Query().Get("after"))
 	enrolled := a.state.HostList()
 	removed := a.state.RemovedHosts()
@@ -80,7 +81,8 @@ func (s *Server) describeHosts(doc *policy.Document, hosts []*fsm.EnrolledHost, 
 	return views
 }
 
-// addCeilings marks the hosts that are at their daily ceiling. It takes the state's lock again, for one page of hosts.
+// addCeilings marks the hosts that have reached their daily limit for reports. It takes the state's lock again, but
+// only for one page of hosts.
 func (s *Server) addCeilings(r *http.Request, seesAll bool, views []api.HostView) error {
 	if !seesAll || len(views) == 0 {
 		return nil

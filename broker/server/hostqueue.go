@@ -14,7 +14,7 @@ import (
 // until its stream is open, so the largest quota leaves half of the processor time to other work.
 const (
 	roundEvery   = 25 * time.Millisecond
-	lateAfter    = 10 * time.Millisecond // less is common on a virtual machine with time to spare
+	lateAfter    = 10 * time.Millisecond // shorter delays are common even on an idle virtual machine
 	starvedAfter = 50 * time.Millisecond
 	minQuota     = 1.5
 	maxQuota     = 12.0
@@ -37,7 +37,7 @@ type hostQueue struct {
 	left      int                            // how many more hosts this round admits
 	nextRound chan struct{}                  // closed when the next round starts; nil while no round is scheduled
 	turns     list.List                      // of *waitingHosts, the next one first
-	byNetwork map[netip.Prefix]*waitingHosts // the same
+	byNetwork map[netip.Prefix]*waitingHosts // the elements of turns, indexed by network
 }
 
 // waitingHosts are the hosts that wait at one IPv4 address or IPv6 /64.
@@ -69,6 +69,7 @@ func (q *hostQueue) tryAdmit() bool {
 func (q *hostQueue) join(network netip.Prefix, admit func()) (leave func() (admitted bool)) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	hosts := q.byNetwork[network]
 	if hosts == nil {
 		hosts = &waitingHosts{network: network}
@@ -77,6 +78,7 @@ func (q *hostQueue) join(network netip.Prefix, admit func()) (leave func() (admi
 	}
 	place := hosts.admits.PushFront(admit)
 	q.schedule()
+
 	return func() bool {
 		q.mu.Lock()
 		defer q.mu.Unlock()
@@ -106,7 +108,7 @@ func (q *hostQueue) schedule() {
 	q.nextRound = make(chan struct{})
 	due := time.Now().Add(roundEvery)
 	time.AfterFunc(roundEvery, func() {
-		runtime.Gosched() // a timer's goroutine runs ahead of those that wait, and would not notice them
+		runtime.Gosched() // yield, because a timer's goroutine jumps the run queue and would not measure its delay
 		q.startRound(time.Since(due))
 	})
 }
@@ -134,6 +136,7 @@ func (q *hostQueue) admit(late time.Duration) {
 	if late > starvedAfter {
 		q.left = min(q.left, 1)
 	}
+
 	for ; q.left > 0 && q.turns.Len() > 0; q.left-- {
 		hosts := q.turns.Front().Value.(*waitingHosts)
 		q.turns.MoveToBack(hosts.turn)
@@ -154,8 +157,8 @@ func (q *hostQueue) awaitRound() {
 	}
 }
 
-// inRounds is for the requests with which a host reconnects. Each needs a query to the leader, and those that start
-// together share one. Requests of users do not wait.
+// inRounds makes a reconnecting host's request wait for the next admission round. Each such request needs a query to
+// the leader, and requests that start together share one. Users' requests do not wait.
 func inRounds(handle handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) (any, error) {
 		if c := connectionIn(r.Context()); c != nil && c.admittedBy != nil {

@@ -13,10 +13,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// hostReportsPage is how many hosts one answer holds: each has two reports of at most statement.MaxPayload.
+// hostReportsPage is the number of hosts in one response. Each has two reports of at most statement.MaxPayload.
 const hostReportsPage = 50
 
-// seesAllHosts reports whether the caller may see the reports of all hosts, which show how each can be entered.
+// seesAllHosts reports whether the caller may see the reports of all hosts. They are sensitive, because they reveal
+// ways to access a host without a grant.
 func (a personRead) seesAllHosts() bool {
 	return !a.byPasskey && (a.doc.Operator(a.person) || a.doc.Auditor(a.person) || a.doc.Steward(a.person))
 }
@@ -27,14 +28,14 @@ func (a personRead) refuseAllHosts() error {
 	return cmp.Or(a.requireAdmin(stranger), error(stranger))
 }
 
-// seesBlocks reports whether the caller may see what is blocked, and whom they could block. A block never waits for the
-// grant of an operator role.
+// seesBlocks reports whether the caller may see what is blocked, and whom they could block. Eligibility for an operator
+// role is enough, because blocking must never wait for a grant.
 func (a personRead) seesBlocks() bool {
 	return a.seesAllHosts() || (!a.byPasskey && a.doc.MayBe(statement.Operator, a.person))
 }
 
-// hostReports answers GET /v1/standing: the newest reports of hosts. The state has only their indexes in the log. The
-// log is read after the state is released.
+// hostReports answers GET /v1/standing with each host's newest reports. The state has only their indexes, so they are
+// read from the audit log after the state's lock is released.
 func (s *Server) hostReports(_ http.ResponseWriter, r *http.Request) (any, error) {
 	answer := api.HostReports{}
 	var hosts []*fsm.EnrolledHost
@@ -48,6 +49,7 @@ func (s *Server) hostReports(_ http.ResponseWriter, r *http.Request) (any, error
 	}); err != nil {
 		return nil, err
 	}
+
 	answer.More = len(hosts) > hostReportsPage
 	for _, host := range hosts[:min(len(hosts), hostReportsPage)] {
 		one := api.HostReport{Host: host.Name}
@@ -66,7 +68,8 @@ func (s *Server) hostReports(_ http.ResponseWriter, r *http.Request) (any, error
 	return answer, nil
 }
 
-// hostPage returns the host that is asked for, or those after a name, one more than an answer holds.
+// hostPage returns the host in the "host" parameter, or a page of the hosts that follow "after". A page has one extra
+// host if there are more.
 func (a personRead) hostPage() ([]*fsm.EnrolledHost, error) {
 	query := a.request.URL.Query()
 	if query.Has("host") && query.Has("after") {
@@ -80,6 +83,7 @@ func (a personRead) hostPage() ([]*fsm.EnrolledHost, error) {
 		}
 		return []*fsm.EnrolledHost{&host}, nil
 	}
+
 	after := statement.HostName(query.Get("after"))
 	var hosts []*fsm.EnrolledHost
 	for h := range a.state.HostList().From(after) {
@@ -93,7 +97,7 @@ func (a personRead) hostPage() ([]*fsm.EnrolledHost, error) {
 	return hosts, nil
 }
 
-// reportUnlessArchived is report, with nil for one that brokers have dropped.
+// reportUnlessArchived is like report, but returns nil if the event was archived and deleted from this broker.
 func (s *Server) reportUnlessArchived(index uint64) (*statement.Proof, error) {
 	proof, err := s.report(index)
 	if errors.Is(err, carryover.ErrArchived) {
@@ -102,7 +106,7 @@ func (s *Server) reportUnlessArchived(index uint64) (*statement.Proof, error) {
 	return proof, err
 }
 
-// report reads the report that is the event at index.
+// report reads the signed host report at an index of the audit log.
 func (s *Server) report(index uint64) (*statement.Proof, error) {
 	e, err := s.history.Event(index)
 	if err != nil {

@@ -22,8 +22,9 @@ import (
 // nowhere else: a host sends it again on every new stream.
 
 const (
-	stateLife = time.Hour // for which the last state of a silent host is kept
-	// statePause is the least time between two lines of one host: a host must not keep a broker busy.
+	stateLife = time.Hour // how long the last state of a silent host is kept
+	// statePause is the minimum interval between two state updates from one host, so that a host cannot keep a broker
+	// busy.
 	statePause = 50 * time.Millisecond
 )
 
@@ -37,11 +38,11 @@ type hostStates struct {
 type heardState struct {
 	state hoststate.State
 	at    time.Time
-	since time.Time // when the stream began that brought it
+	since time.Time // when the stream that delivered this state was opened
 }
 
-// put keeps a state, unless a later stream of the host brings states too: when a network heals, lines of a stream that
-// the host gave up long ago still arrive.
+// put stores a host's state, unless a newer stream from that host is also delivering states. After a network outage,
+// data can still arrive on a stream that the host abandoned long ago.
 func (h *hostStates) put(host statement.HostName, heard heardState) {
 	now := heard.at
 	h.mu.Lock()
@@ -58,8 +59,8 @@ func (h *hostStates) put(host statement.HostName, heard heardState) {
 	}
 }
 
-// of returns the whole states of some hosts. Without names it returns those of all hosts, and only counts the
-// conditions that refuse nothing.
+// of returns the full states of the named hosts. If hosts is empty, it returns the states of all hosts, with minor
+// findings reduced to a count by withRefusalsOnly.
 func (h *hostStates) of(hosts []statement.HostName, now time.Time) []api.HeardState {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -67,6 +68,7 @@ func (h *hostStates) of(hosts []statement.HostName, now time.Time) []api.HeardSt
 	if all {
 		hosts = slices.Collect(maps.Keys(h.by))
 	}
+
 	var found []api.HeardState
 	for _, host := range hosts {
 		heard, known := h.by[host]
@@ -92,17 +94,20 @@ func withRefusalsOnly(state hoststate.State) hoststate.State {
 	return state
 }
 
-// hostWatch answers POST /v1/host-watch: it streams the frames of a host, and reads its states meanwhile.
+// hostWatch answers POST /v1/host-watch. It streams frames to a host, and at the same time reads the host's states from
+// the request body.
 func (s *Server) hostWatch(w http.ResponseWriter, r *http.Request) (any, error) {
 	key, shown := hostKey(r)
 	if !shown {
 		return nil, broker.Refusef(broker.Denied, "pim-hostd enrol TOKENFILE", "the caller did not present a host "+
 			"key as its TLS certificate")
 	}
+
 	control := http.NewResponseController(w)
 	if err := control.EnableFullDuplex(); err != nil {
 		return nil, err
 	}
+
 	ctx, stop := context.WithCancel(r.Context())
 	var reading sync.WaitGroup
 	defer func() { // nothing may read the body after the handler has returned
@@ -110,6 +115,7 @@ func (s *Server) hostWatch(w http.ResponseWriter, r *http.Request) (any, error) 
 		_ = control.SetReadDeadline(time.Now()) // an error means that the connection is closed
 		reading.Wait()
 	}()
+
 	host := &hostReader{identity: key, now: s.now, knownRules: knownRules(r)}
 	return nil, s.serveStream(w, r.WithContext(ctx), host, func() {
 		if name := host.host; host.removal == nil {
@@ -121,14 +127,14 @@ func (s *Server) hostWatch(w http.ResponseWriter, r *http.Request) (any, error) 
 	})
 }
 
-// readStates keeps the states that a host sends, until its stream ends. Only they make the host count as seen: a write
-// to a host whose agent hangs succeeds for a long time.
+// readStates stores the states that a host sends, until its stream ends. Only receiving one marks the host as seen,
+// because writes to a hung agent keep succeeding for a long time.
 func (s *Server) readStates(ctx context.Context, host statement.HostName, lines *bufio.Scanner) {
 	lines.Buffer(make([]byte, 256), hoststate.MaxLine)
 	heard := heardState{since: time.Now()}
 	for first := true; ctx.Err() == nil && lines.Scan() && lines.Err() == nil; first = false {
 		s.stateTurns.wait()
-		if wait := statePause - time.Since(heard.at); wait > 0 { // an ordinary line needs no timer
+		if wait := statePause - time.Since(heard.at); wait > 0 { // only a host that sends too fast needs a timer
 			backoff.Sleep(ctx, wait)
 		}
 		if line := lines.Bytes(); first || len(line) > 0 {
@@ -140,7 +146,8 @@ func (s *Server) readStates(ctx context.Context, host statement.HostName, lines 
 	}
 }
 
-// parseState reads a state. One that cannot be read does not end the stream, which carries revocations.
+// parseState parses a host's state. A parse error becomes a finding instead of ending the stream, which also carries
+// revocations.
 func (s *Server) parseState(line []byte) hoststate.State {
 	state, err := api.ParseHostState(line)
 	if err == nil {

@@ -12,23 +12,25 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// hostReader is an enrolled host, known by its TLS key. It gets what it needs to judge grants itself, and their ends.
+// hostReader is the streamReader for an enrolled host, which is identified by its TLS key. The host gets the policy and
+// the proofs to verify grants itself, and is told when they end.
 type hostReader struct {
 	identity   statement.Key
 	now        func() statement.Time
-	lastSeen   *lastSeen // nil for a host that sends its state, and is seen by that
+	lastSeen   *lastSeen // nil if the host sends its state, because readStates then updates lastSeen
 	host       statement.HostName
-	rules      int // in force when access was last checked
-	knownRules int // the newest rules that the host's build knows
+	rules      int // the cluster's rules version at the last checkAccess
+	knownRules int // the newest rules version that the host supports
 
-	newest statement.Hash // see api.HeaderPolicy; zero for a host that cannot unpack revisions
-	chain  policy.Chain   // as of the last check of access
+	newest statement.Hash // the host's newest revision, from api.HeaderPolicy; zero if it cannot unpack revisions
+	chain  policy.Chain   // the policy at the last checkAccess
 
-	ceilingUntil statement.Time // as of the last check of access; zero for a host that cannot read it
+	ceilingUntil statement.Time // when the host's daily limit for reports resets, if it was reached at the last checkAccess
 
-	// of a host that was removed: it gets this, the policies to verify it by, and nothing else
+	// removal is set if the host was removed. The host then gets only this signed message and the policy revisions to
+	// verify it.
 	removal     *statement.Proof
-	removalSent bool // removal was sent
+	removalSent bool
 }
 
 func (h *hostReader) name() string { return "host " + string(h.identity) }
@@ -47,10 +49,11 @@ func (h *hostReader) checkAccess(state *fsm.State) error {
 		return broker.Refusef(broker.Denied, api.HintUnknownHost, "no enrolled host has the key %s",
 			h.identity.Fingerprint())
 	}
-	if h.host != "" && h.host != enrolled.Name { // its stream has skipped the events of the new name
+	if h.host != "" && h.host != enrolled.Name { // this stream has skipped the events for the new name
 		return broker.Refusef(broker.Unavailable, "try again in a moment", "%s has enrolled again as %s", h.host,
 			enrolled.Name)
 	}
+
 	h.host = enrolled.Name
 	h.rules = state.Rules()
 	h.ceilingUntil = state.CeilingUntil(h.host, h.now())
@@ -60,7 +63,8 @@ func (h *hostReader) checkAccess(state *fsm.State) error {
 	return nil
 }
 
-// lastSeen is when this broker last served each host's stream. forgetPoolHosts bounds it.
+// lastSeen records when this broker last served each host's stream. forgetPoolHosts keeps it from growing without
+// limit.
 type lastSeen struct {
 	mu sync.Mutex // guards the rest
 	at map[statement.HostName]statement.Time
@@ -92,11 +96,11 @@ func (s *lastSeen) since(oldest statement.Time) (hosts int) {
 	return hosts
 }
 
-// openingFrames returns the policies that the host may lack, and every dossier of this host whose window is not over.
-// Ended ones are included: a host that lost its disk must learn what was ended.
+// openingFrames returns the policy revisions that the host may lack, and the proof of each of its grants whose window
+// is not over. That includes grants that ended early, because a host that lost its disk must learn of those ends again.
 func (h *hostReader) openingFrames(state *fsm.State, seen uint64) []api.Frame {
 	frames := []api.Frame{}
-	known := state.Chain().RevisionOf(h.newest) // 0 for a host on another branch, which then sees the fork
+	known := state.Chain().RevisionOf(h.newest) // 0 if the host's policy has forked, so that it gets all revisions and sees the fork
 	if h.newest.IsZero() {                      // hosts up to 0.4.0 do not name their revision
 		known = state.RevisionAfter(seen)
 	}
@@ -107,6 +111,7 @@ func (h *hostReader) openingFrames(state *fsm.State, seen uint64) []api.Frame {
 		h.removalSent = true
 		return append(frames, api.Frame{Removal: h.removal})
 	}
+
 	frames = append(frames, h.resumingFrames(state)...)
 	if announced, is := state.Announced(); is && h.knownRules >= 5 {
 		frames = append(frames, api.Frame{Announced: &announced.Proof})
@@ -128,8 +133,9 @@ func (h *hostReader) listFrames(state *fsm.State, requests []fsm.Request) (frame
 	return frames
 }
 
-// framesBefore returns what a host needs before a revision: the requests by label that begin to select it. Each has the
-// index before the revision's, so that a stream that breaks in between repeats them all.
+// framesBefore returns the frames to send ahead of a policy revision: the requests by label that select this host from
+// that revision on. They all carry the index before the revision's, so that they are sent again if the stream breaks in
+// between.
 func (h *hostReader) framesBefore(state *fsm.State, ev event.Event) []api.Frame {
 	adopted, isRevision := ev.(*event.PolicyAdopted)
 	if !isRevision || h.removal != nil {
@@ -142,8 +148,8 @@ func (h *hostReader) framesBefore(state *fsm.State, ev event.Event) []api.Frame 
 	return frames
 }
 
-// needsGrant reports whether a grant belongs into the opening frames. The log decides, because this broker's clock may
-// be wrong: one that is behind would list a lapsed grant, and one that is ahead would leave out a revocation.
+// needsGrant reports whether a grant belongs in the opening frames. It relies on the log because this broker's clock
+// may be wrong: a slow clock would include an expired grant, and a fast one would omit a revocation.
 func (h *hostReader) needsGrant(state *fsm.State, r fsm.Request) bool {
 	if r.Dossier.Ended == nil {
 		return r.ClosedAt == 0
@@ -151,11 +157,11 @@ func (h *hostReader) needsGrant(state *fsm.State, r fsm.Request) bool {
 	return min(h.now(), state.Now()) < r.Grant.Until
 }
 
-// canResume is true when so many events are sent sooner than openingFrames.
+// canResume reports whether the host missed so few events that replaying them is faster than sending openingFrames.
 func (h *hostReader) canResume(events uint64) bool { return events <= batch && h.removal == nil }
 
-// resumingFrames is the restore that began the newest epoch, if any: what the host learned before it may be missing
-// from the record.
+// resumingFrames returns the latest restore from a backup, if there was one. The host needs it because what it learned
+// before the restore may be missing from the audit log.
 func (h *hostReader) resumingFrames(state *fsm.State) []api.Frame {
 	epoch := state.Epoch()
 	if epoch.Number == 0 {
@@ -185,8 +191,8 @@ func (h *hostReader) frames(state *fsm.State, events []event.Event) ([]api.Frame
 	return frames, nil
 }
 
-// audienceOf returns the hosts for which frame, checkAccess or sendBlocks may have something after an event, whatever the
-// state.
+// audienceOf returns the hosts whose streams must be woken for an event, because frame, checkAccess or sendBlocks may
+// act on it. It does not look at the state, so it may include too many.
 func audienceOf(ev event.Event) audience {
 	switch e := ev.(type) {
 	case *event.PolicyAdopted, *event.PolicyAnnounced, *event.EpochBegun, *event.KeysBlocked, *event.KeysUnblocked:
@@ -213,7 +219,7 @@ func requestOf(ev event.Event) (broker.Stem, bool) {
 		return e.Grant.Stem(), true
 	case *event.RequestWithdrawn:
 		return e.Request.Stem(), true
-	case *event.RequestDenied: // with an approval that came too late, its signatures could prove a grant
+	case *event.RequestDenied: // together with a late approval, a denied request could still prove a grant
 		return e.Request.Stem(), true
 	case *event.RequestExpired:
 		return e.Request.Stem(), !e.Why.IsZero() // without a reason, the host itself sees that the window is over
@@ -221,8 +227,8 @@ func requestOf(ev event.Event) (broker.Stem, bool) {
 	return "", false
 }
 
-// frame turns one event into this host's frame; false when it does not concern the host. It must have nothing for a
-// host outside audienceOf the event: streams skip such events.
+// frame converts an event to a frame for this host, or returns false if the event does not concern the host. It must
+// return false for any host outside audienceOf(ev), because streams skip such events.
 func (h *hostReader) frame(state *fsm.State, ev event.Event) (api.Frame, bool) {
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
@@ -237,14 +243,16 @@ func (h *hostReader) frame(state *fsm.State, ev event.Event) (api.Frame, bool) {
 	case *event.HostRemoved:
 		return api.Frame{Removal: &e.Proof}, h.removal != nil && h.removal.Hash() == e.Proof.Hash()
 	}
+
 	stem, isOfRequest := requestOf(ev)
 	if !isOfRequest {
 		return api.Frame{}, false
 	}
-	r, held := state.Request(stem.Request()) // one that the state has dropped ended long ago
+	r, held := state.Request(stem.Request()) // a request that is no longer in the state ended long ago
 	if !held || !state.Concerns(r, h.host) {
 		return api.Frame{}, false
 	}
+
 	switch ev.(type) {
 	case *event.GrantOpened, *event.CertificateIssued:
 		return api.Frame{Dossier: &r.Dossier}, true

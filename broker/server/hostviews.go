@@ -18,15 +18,15 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A broker that is asked how hosts are asks the other brokers at that moment. So all brokers give the same answer,
-// whichever of them leads or serves the host.
+// To report the status of hosts, a broker queries the other brokers on demand. All brokers therefore give the same
+// answer, regardless of which is the leader or serves the host.
 
-// gathered is what the brokers have heard from some hosts.
+// gathered holds the newest host states collected from the brokers.
 type gathered struct {
 	newest     map[statement.HostName]api.HeardState
 	unanswered []string // the brokers that gave no answer
-	whole      bool     // keep the findings that refuse nothing
-	older      bool     // a broker before 0.3.0 runs: it may serve any host, and has no states
+	whole      bool     // keep all findings, instead of applying withRefusalsOnly
+	older      bool     // some broker predates 0.3.0, so it may serve any host without keeping its state
 }
 
 func (g *gathered) add(states []api.HeardState) {
@@ -46,8 +46,8 @@ func (g *gathered) heardWithin(host statement.HostName, limit time.Duration) boo
 	return has && heard.AgeMillis <= limit.Milliseconds()
 }
 
-// isComplete reports whether another broker can add nothing: each host that sends states has sent its last line to
-// a broker that answered.
+// isComplete reports whether there is a fresh state for every host that sends states, so that no other broker could add
+// anything.
 func (g *gathered) isComplete(hosts []*fsm.EnrolledHost) bool {
 	return !slices.ContainsFunc(hosts, func(h *fsm.EnrolledHost) bool {
 		return !sendsNoState(h) && !g.heardWithin(h.Name, hoststate.Every+time.Second)
@@ -65,8 +65,8 @@ type peerStates struct {
 	err    error
 }
 
-// gather collects the states of some hosts. It stops as soon as it has all, so that a dead broker delays nobody. With
-// whole, and few enough hosts, the states have all their conditions.
+// gather collects the states of hosts from all brokers. It returns as soon as it has them all, so that a dead broker
+// causes no delay. The states include every finding only if whole is set and there are at most api.MaxNamedHosts hosts.
 func (s *Server) gather(ctx context.Context, doc *policy.Document, hosts []*fsm.EnrolledHost, whole bool) gathered {
 	var names []statement.HostName
 	if len(hosts) <= api.MaxNamedHosts {
@@ -74,6 +74,7 @@ func (s *Server) gather(ctx context.Context, doc *policy.Document, hosts []*fsm.
 			names = append(names, h.Name)
 		}
 	}
+
 	g := gathered{newest: map[statement.HostName]api.HeardState{}, whole: whole}
 	if len(hosts) == 0 {
 		return g
@@ -82,6 +83,7 @@ func (s *Server) gather(ctx context.Context, doc *policy.Document, hosts []*fsm.
 	if s.peers == nil || g.isComplete(hosts) {
 		return g
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	answers := make(chan peerStates, len(doc.Brokers))
@@ -97,9 +99,10 @@ func (s *Server) gather(ctx context.Context, doc *policy.Document, hosts []*fsm.
 			answers <- peerStates{name, states, err}
 		}()
 	}
+
 	for ; asked > 0 && !g.isComplete(hosts); asked-- {
 		switch answer := <-answers; {
-		case broker.KindOf(answer.err) == broker.Missing: // it has no such route
+		case broker.KindOf(answer.err) == broker.Missing: // that broker is too old to have this route
 			g.older = true
 		case answer.err != nil:
 			g.unanswered = append(g.unanswered, string(answer.from))
@@ -111,7 +114,8 @@ func (s *Server) gather(ctx context.Context, doc *policy.Document, hosts []*fsm.
 	return g
 }
 
-// view returns how a host is, or false if only its reports can say that.
+// view returns a host's live status. It returns false if there is none, and the host's reports in the audit log are the
+// only source.
 func (g *gathered) view(h *fsm.EnrolledHost) (api.HostStateView, bool) {
 	heard, has := g.newest[h.Name]
 	if g.heardWithin(h.Name, api.SilentAfter) {
@@ -120,23 +124,25 @@ func (g *gathered) view(h *fsm.EnrolledHost) (api.HostStateView, bool) {
 	if g.older || sendsNoState(h) || (!has && h.Readiness == nil) {
 		return api.HostStateView{}, false
 	}
+
 	state := heard.State
 	why := fmt.Sprintf("no broker has heard from it for %d s", heard.AgeMillis/1000)
 	if !has {
 		state = hoststate.State{Mode: h.Readiness.Mode, Version: h.Readiness.Version, More: h.Readiness.Items}
 		why = "it is not connected to any broker"
 	}
-	if h.Readiness != nil && h.Readiness.Mode == statement.Observing { // an agent that stops sends this report, but no state
+	if h.Readiness != nil && h.Readiness.Mode == statement.Observing { // a stopping agent sends a readiness report, but no final state
 		state.Mode = statement.Observing
 	}
 	if len(g.unanswered) > 0 {
 		why += " (no response from " + strings.Join(g.unanswered, ", ") + ")"
 	}
+
 	state.Findings = append([]hoststate.Finding{hoststate.Silent(why)}, state.Findings...)
 	return api.HostStateView{Host: h.Name, Silent: true, State: state}, true
 }
 
-// HostStates returns how some hosts are, as api.HostStates says, with only the conditions that refuse something.
+// HostStates returns the live status of hosts as in api.HostStates, with minor findings reduced to a count.
 func (s *Server) HostStates(ctx context.Context, doc *policy.Document, hosts []*fsm.EnrolledHost) []api.HostStateView {
 	g := s.gather(ctx, doc, hosts, false)
 	return g.views(hosts)
@@ -152,12 +158,13 @@ func (g *gathered) views(hosts []*fsm.EnrolledHost) []api.HostStateView {
 	return views
 }
 
-// hostStatesAnswer answers GET /v1/host-states. The other brokers are asked after the state is released.
+// hostStatesAnswer answers GET /v1/host-states. It queries the other brokers after releasing the state's lock.
 func (s *Server) hostStatesAnswer(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var names []statement.HostName
 	for _, name := range r.URL.Query()["host"] {
 		names = append(names, statement.HostName(name))
 	}
+
 	var doc *policy.Document
 	var enrolled fsm.HostList
 	if err := s.readAsCaller(r, func(a personRead) (err error) {
@@ -173,6 +180,7 @@ func (s *Server) hostStatesAnswer(_ http.ResponseWriter, r *http.Request) (any, 
 	}); err != nil {
 		return nil, err
 	}
+
 	wanted := enrolled.All()
 	if len(names) > 0 {
 		wanted = enrolled.Named(slices.Compact(slices.Sorted(slices.Values(names))))
@@ -199,6 +207,7 @@ func (s *Server) unready(_ http.ResponseWriter, r *http.Request) (any, error) {
 	}); err != nil {
 		return nil, err
 	}
+
 	hosts := slices.Collect(concerned)
 	g := s.gather(r.Context(), doc, hosts, true)
 	var answer api.Unready
@@ -216,8 +225,8 @@ func (s *Server) unready(_ http.ResponseWriter, r *http.Request) (any, error) {
 	return answer, nil
 }
 
-// addUnready adds a host to the answer, unless it is ready. Who asks for a role does not learn how a host can be
-// entered without one.
+// addUnready adds a host to the answer unless it is ready. It hides the details of a finding that would show the
+// requester how to get access without a grant.
 func addUnready(answer *api.Unready, host statement.HostName, state hoststate.State, role statement.RoleName,
 	withCauses bool) {
 	i := slices.IndexFunc(state.Findings, func(c hoststate.Finding) bool { return c.RefusesRole(role) })
@@ -238,12 +247,12 @@ func addUnready(answer *api.Unready, host statement.HostName, state hoststate.St
 	}
 }
 
-// lastTally returns the newest tally of a host that an operator's key is removing, or nil. Nothing else could show
-// auditors that the log has all of its reports.
+// lastTally returns the newest signed count of reports from a host that an operator is removing, or nil. Without it,
+// auditors could not verify that the audit log has all of that host's reports.
 func (s *Server) lastTally(ctx context.Context, name statement.HostName, key statement.Key) *statement.Proof {
 	var doc *policy.Document
 	var hosts []*fsm.EnrolledHost
-	_ = s.cluster.ReadUnconfirmed(ctx, func(state *fsm.State) { // the removal does not depend on it
+	_ = s.cluster.ReadUnconfirmed(ctx, func(state *fsm.State) { // on error, the host is removed without a count
 		doc = state.Chain().Current()
 		if host, isEnrolled := state.Host(name); isEnrolled && state.Rules() >= 8 && doc.OperatorKey(key) {
 			hosts = append(hosts, &host)

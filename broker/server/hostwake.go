@@ -15,25 +15,27 @@ import (
 // hostWaker reads the log once for the streams of all hosts, and wakes those that an event may concern. Otherwise each
 // of ten thousand streams would read each of ten thousand reports.
 //
-// It only saves work. A stream decides for itself what its host gets, and before each beat it reads all events that the
-// waker has not looked at. So a waker that is behind delays a frame until the next beat at most.
+// It is only an optimisation. Each stream decides for itself what its host gets, and before each heartbeat it reads all
+// events that the waker has not examined. A waker that falls behind therefore delays a frame until the next heartbeat
+// at most.
 type hostWaker struct {
 	mu     sync.Mutex // guards all fields, and first and end of each subscription
 	byHost map[statement.HostName]map[*subscription]struct{}
-	next   uint64             // events before this index were looked at, or came before every subscription
+	next   uint64             // index of the next event to examine
 	stop   context.CancelFunc // ends the goroutine, which runs while there is a subscription
 }
 
-// subscription is one stream's place in a hostWaker.
+// subscription registers one host's stream with a hostWaker.
 type subscription struct {
 	waker *hostWaker
 	woken chan struct{}
-	// Of the events that the waker has looked at and the stream has not, only those from first to before end may concern
-	// the host. With end 0 none does.
+	// [first, end) is the range of events that may concern the host, among those that the waker has examined and the
+	// stream has not. If end is 0, there are none.
 	first, end uint64
 }
 
-// subscribe adds a host's stream that goes on from event next. The caller calls unsubscribe when the stream ends.
+// subscribe registers a host's stream that continues at event index next. The caller must call unsubscribe when the
+// stream ends.
 func (s *Server) subscribe(host statement.HostName, next uint64) (sub *subscription, unsubscribe func()) {
 	w := &s.waker
 	w.mu.Lock()
@@ -45,6 +47,7 @@ func (s *Server) subscribe(host statement.HostName, next uint64) (sub *subscript
 		w.next = next
 		go s.wakeHosts(ctx, next)
 	}
+
 	sub = &subscription{waker: w, woken: make(chan struct{}, 1)}
 	if next < w.next {
 		sub.first = next
@@ -54,6 +57,7 @@ func (s *Server) subscribe(host statement.HostName, next uint64) (sub *subscript
 		w.byHost[host] = map[*subscription]struct{}{}
 	}
 	w.byHost[host][sub] = struct{}{}
+
 	return sub, func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -67,7 +71,7 @@ func (s *Server) subscribe(host statement.HostName, next uint64) (sub *subscript
 	}
 }
 
-// skip returns the first index from next on of an event that may concern the host.
+// skip advances next past the events that are known not to concern the host.
 func (sub *subscription) skip(next uint64) uint64 {
 	sub.waker.mu.Lock()
 	defer sub.waker.mu.Unlock()
@@ -79,7 +83,7 @@ func (sub *subscription) skip(next uint64) uint64 {
 	return max(next, sub.waker.next)
 }
 
-// wake notes that the events from first to before end may concern the host. The caller holds the waker's mu.
+// wake tells the stream that the events in [first, end) may concern its host. The caller holds the waker's mu.
 func (sub *subscription) wake(first, end uint64) {
 	if sub.end == 0 {
 		sub.first = first
@@ -103,7 +107,7 @@ func (s *Server) wakeHosts(ctx context.Context, next uint64) {
 		events, grown, err := s.readEvents(next)
 		var again <-chan time.Time
 		end := next + uint64(len(events))
-		if err != nil { // the streams try for themselves, and log the error
+		if err != nil { // wake all streams, which read the events themselves and log the error
 			_ = s.cluster.ReadUnconfirmed(ctx, func(state *fsm.State) { end = max(end, state.Index()) })
 			again = time.After(time.Second)
 		}
@@ -120,7 +124,8 @@ func (s *Server) wakeHosts(ctx context.Context, next uint64) {
 	}
 }
 
-// audiences returns the audience of each event. Where the state cannot say which hosts a request names, it is all.
+// audiences returns the audience of each event. If a request is by label or is not in the state, its audience is all
+// hosts.
 func (s *Server) audiences(ctx context.Context, events []event.Event) []audience {
 	found := make([]audience, len(events))
 	ofRequests := false
@@ -132,6 +137,7 @@ func (s *Server) audiences(ctx context.Context, events []event.Event) []audience
 	if !ofRequests {
 		return found
 	}
+
 	_ = s.cluster.ReadUnconfirmed(ctx, func(state *fsm.State) {
 		for i, e := range events {
 			if stem, is := requestOf(e); is {
@@ -143,8 +149,8 @@ func (s *Server) audiences(ctx context.Context, events []event.Event) []audience
 	return found
 }
 
-// wake wakes the audiences of the events from w.next on, and all hosts for the events after those and before end. It
-// does nothing for a goroutine that was stopped: another may run.
+// wake wakes one audience for each event starting at w.next, and all hosts for any remaining events before end. It does
+// nothing if ctx has ended, because a new wakeHosts goroutine may have taken over.
 func (w *hostWaker) wake(ctx context.Context, audiences []audience, end uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -159,7 +165,7 @@ func (w *hostWaker) wake(ctx context.Context, audiences []audience, end uint64) 
 	}
 }
 
-// wakeOne wakes the audience of the events from w.next to before end. The caller holds mu.
+// wakeOne wakes an audience for the events in [w.next, end). The caller holds mu.
 func (w *hostWaker) wakeOne(a audience, end uint64) {
 	hosts := slices.Values(a.hosts)
 	if a.all {

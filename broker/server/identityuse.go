@@ -10,7 +10,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// hostStreams has the newest stream of each host, by its identity: the channel that tells it of a copy.
+// hostStreams maps each host's identity key to a channel of its newest stream. The channel receives the address of
+// another machine that uses the same key.
 type hostStreams struct{ byIdentity sync.Map }
 
 func (h *hostStreams) add(identity statement.Key) (copyAt chan netip.Addr, remove func()) {
@@ -19,8 +20,9 @@ func (h *hostStreams) add(identity statement.Key) (copyAt chan netip.Addr, remov
 	return copyAt, func() { h.byIdentity.CompareAndDelete(identity, copyAt) }
 }
 
-// identityUse answers an agent that starts. An open stream with its identity belongs to another machine, or is left
-// from before a power cut. The stream is ended, and only a running machine opens it again.
+// identityUse tells a starting agent whether a stream is already open with its identity key. Such a stream either
+// belongs to a cloned machine or is left over from before a power cut. identityUse ends it, and only a running machine
+// will reopen it.
 func (s *Server) identityUse(_ http.ResponseWriter, r *http.Request) (any, error) {
 	identity, shown := hostKey(r)
 	from, err := netip.ParseAddrPort(r.RemoteAddr)

@@ -18,13 +18,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A host fetches a provider's keys itself, by TLS through a pipe of its broker. The host names only an issuer: the
-// address comes from the current policy, so the pipe leads nowhere else.
+// A host fetches an identity provider's keys itself, over TLS through a TCP tunnel (a "key pipe") that its broker
+// opens. The host names only the issuer. The address comes from the current policy, so the tunnel cannot lead anywhere
+// else.
 
 // Limits of key pipes.
 const (
-	maxKeyPipes     = 128 // at once; this also paces a fleet that asks in the same moment
-	keyPipeWeight   = 20  // of a ratelimit.Limiter: a host gets 30 at once, and then one in 2 s
+	maxKeyPipes     = 128 // concurrent pipes; this also paces a fleet that fetches all at once
+	keyPipeWeight   = 20  // cost in a ratelimit.Limiter: a burst of 30 per host, then one every 2 s
 	keyPipeDialTime = 4 * time.Second
 	keyPipeLife     = 15 * time.Second
 	maxToProvider   = 32 << 10 // bytes: a handshake and one request
@@ -44,19 +45,21 @@ func (s *Server) keyPipe(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	tooMany := broker.Refusef(broker.Unavailable, "try again in a moment", "too many hosts are fetching identity "+
 		"provider keys at the same time")
 	if s.keyPipes.byHost.Take(ratelimit.ForKey(identity), s.now(), keyPipeWeight) != nil {
 		return nil, tooMany
 	}
-	from, _ := netip.ParseAddrPort(r.RemoteAddr) // callers without an address share one
+	from, _ := netip.ParseAddrPort(r.RemoteAddr) // callers whose address does not parse share one limit
 	release, err := s.takeSlot(r.Context(), s.keyPipes.slots, from.Addr())
 	if err != nil {
 		return nil, tooMany
 	}
 	defer release()
+
 	proxy, err := http.ProxyFromEnvironment(&http.Request{URL: keys})
-	if err != nil { // its text would show the proxy's password to the host
+	if err != nil { // do not quote err, which would reveal the proxy's password to the host
 		return nil, broker.Refusef(broker.Unavailable, "on the broker: systemctl edit pim-brokerd", "the broker's "+
 			"HTTPS_PROXY is not a valid URL")
 	}
@@ -67,21 +70,23 @@ func (s *Server) keyPipe(w http.ResponseWriter, r *http.Request) (any, error) {
 			"the broker cannot connect to %s: %v", keys.Host, err)
 	}
 	defer provider.Close()
+
 	host, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		return nil, err
 	}
 	defer host.Close()
-	keepConnection(r.Context()) // until it is closed
+	keepConnection(r.Context()) // protect the connection from eviction until it is closed
 	end := time.Now().Add(keyPipeLife)
 	_ = host.SetDeadline(end)
-	_ = provider.SetDeadline(end) // they fail only on closed connections, as the copies do
+	_ = provider.SetDeadline(end) // SetDeadline fails only on a closed connection, and then the copies fail too
 	_, _ = io.WriteString(host, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+api.ProtocolKeyPipe+"\r\n\r\n")
+
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
 		defer provider.Close()
-		_, _ = io.CopyN(provider, buffered, maxToProvider) // the host's TLS notices a pipe that was cut
+		_, _ = io.CopyN(provider, buffered, maxToProvider) // the host's TLS client detects truncation
 	}()
 	_, _ = io.CopyN(host, provider, maxFromProvider)
 	host.Close()
@@ -89,7 +94,8 @@ func (s *Server) keyPipe(w http.ResponseWriter, r *http.Request) (any, error) {
 	return nil, nil
 }
 
-// addressOfKeys returns where the current policy says that an issuer's keys are, if an enrolled host asks.
+// addressOfKeys returns the URL of an issuer's keys from the current policy. It refuses a caller that is not an
+// enrolled host.
 func (s *Server) addressOfKeys(ctx context.Context, identity statement.Key, name statement.IssuerName) (keys *url.URL, err error) {
 	err = s.readState(ctx, func(state *fsm.State) (err error) {
 		if _, enrolled := state.HostOf(identity); !enrolled {

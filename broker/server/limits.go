@@ -1,7 +1,7 @@
 package server
 
-// LimitsUsed returns for each limit of the server how much of it is used, from 0 to 1. For a limit of each key it is
-// the share of the one that uses most.
+// LimitsUsed returns the utilisation of each of the server's limits, from 0 to 1. For a per-key limit it reports the
+// busiest key.
 func (s *Server) LimitsUsed() map[string]float64 {
 	streams := s.streams.all.Total()
 	signedIn := s.streams.signedIn.Total()
@@ -15,7 +15,7 @@ func (s *Server) LimitsUsed() map[string]float64 {
 	}
 }
 
-// Used returns how much of the limit of connections is used, in all or by the busiest address or /64, from 0 to 1.
+// Used returns the highest utilisation of any connection limit (total, per address or per /64), from 0 to 1.
 func (l *Listener) Used() float64 {
 	c := l.connections
 	c.mu.Lock()

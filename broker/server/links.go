@@ -17,6 +17,7 @@ func (s *Server) askForLinks(ctx context.Context, doc *policy.Document, cluster 
 	if s.peers == nil || len(doc.Brokers) == 1 {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, 2*statusTimeout)
 	defer cancel()
 	var asked sync.WaitGroup
@@ -26,7 +27,7 @@ func (s *Server) askForLinks(ctx context.Context, doc *policy.Document, cluster 
 			if b.Name == cluster.AnsweredBy {
 				b.Reaches = s.reaches(ctx)
 			} else if b.Reachable {
-				b.Reaches, _ = s.peers.Reaches(ctx, doc.Brokers[b.Name]) // without an answer, its links are unchecked
+				b.Reaches, _ = s.peers.Reaches(ctx, doc.Brokers[b.Name]) // on error, that broker's links are left unchecked
 			}
 		})
 	}
@@ -39,6 +40,7 @@ func (s *Server) reaches(ctx context.Context) []statement.BrokerName {
 	defer cancel()
 	brokers := s.member.Chain().Current().Brokers
 	names := slices.Sorted(maps.Keys(brokers))
+
 	var probes sync.WaitGroup
 	for i, name := range names {
 		if name == s.member.Self().Name {

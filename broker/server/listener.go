@@ -23,8 +23,8 @@ const (
 	connectionsInBacklog = 128
 )
 
-// Listener accepts connections on the broker's one port, finishes the TLS handshake and passes each connection to HTTP
-// or to raft, as both sides agreed by ALPN. Callers of raft have proved a broker's key (api.ServerTLS).
+// Listener accepts connections on the broker's single port, completes the TLS handshake, and passes each connection to
+// HTTP or Raft according to ALPN. api.ServerTLS ensures that Raft clients authenticate with a broker's key.
 type Listener struct {
 	inner       net.Listener
 	config      *tls.Config
@@ -35,10 +35,10 @@ type Listener struct {
 	hosts          *hostQueue
 	hostsShed      atomic.Uint64
 	raftHandshakes *handshakeSlots
-	handshakes     *handshakeSlots // of all other callers
+	handshakes     *handshakeSlots // for clients that are neither hosts nor Raft
 
 	log            *slog.Logger
-	balancerLogged atomic.Pointer[time.Time] // nil: never
+	balancerLogged atomic.Pointer[time.Time] // when logBalancer last logged; nil if never
 }
 
 // NewListener takes over a TCP listener. Run closes it.
@@ -62,6 +62,7 @@ func (l *Listener) Run(ctx context.Context) error {
 	closePort := sync.OnceFunc(func() { l.inner.Close() }) // a second Close would not wait for the first
 	defer closePort()
 	defer context.AfterFunc(ctx, closePort)()
+
 	for {
 		conn, err := l.inner.Accept()
 		if ctx.Err() != nil {
@@ -79,7 +80,7 @@ func (l *Listener) Run(ctx context.Context) error {
 		}
 		if accepted := l.connections.add(conn); accepted != nil {
 			go l.handshake(ctx, accepted)
-			runtime.Gosched() // a burst waits in the kernel's backlog, and not in the run queue ahead of Raft
+			runtime.Gosched() // yield, so that a burst waits in the kernel's backlog and not in the run queue ahead of Raft
 		}
 	}
 }
@@ -97,6 +98,7 @@ func (l *Listener) handshake(ctx context.Context, conn *connection) {
 	defer cancel()
 	conn.timeout = time.AfterFunc(handshakeTimeout, cancel)
 	defer conn.timeout.Stop()
+
 	err := secure.HandshakeContext(ctx)
 	conn.endHandshake()
 	if err != nil {
@@ -104,6 +106,7 @@ func (l *Listener) handshake(ctx context.Context, conn *connection) {
 		conn.Close()
 		return
 	}
+
 	to := l.http
 	if secure.ConnectionState().NegotiatedProtocol == api.ProtocolRaft {
 		to = l.raft

@@ -15,13 +15,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// login answers whoever knows the whole hash of a request. Anybody else learns only the policy's revision, which is
-// public.
+// login answers GET /v1/login/{hash}/{host} with a grant's status on a host. The request's full hash serves as the
+// credential. A caller without it learns only the policy's revision, which is public.
 func (s *Server) login(_ http.ResponseWriter, r *http.Request) (any, error) {
 	hash, err := statement.ParseHash(r.PathValue("hash"))
 	if err != nil {
 		return nil, broker.Refusef(broker.Invalid, "", "%w", err)
 	}
+
 	name := statement.HostName(r.PathValue("host"))
 	var answer api.Login
 	var doc *policy.Document
@@ -46,17 +47,19 @@ func (s *Server) login(_ http.ResponseWriter, r *http.Request) (any, error) {
 		signIn = found.Grant.SignIn
 		answer.Restored = found.Grant.Asked <= state.Epoch().Begun
 	})
+
 	if err == nil && answer.Phase == broker.PhaseActive && !answer.Token.IsZero() {
 		answer.Refusal = s.loginRefusal(r.Context(), doc, host, role, signIn)
 	}
 	return answer, err
 }
 
-// loginGatherTimeout is how long a login waits for the broker that serves the host. ssh waits meanwhile.
+// loginGatherTimeout is how long login waits for the broker that serves the host. It is short because the user's ssh is
+// waiting too.
 const loginGatherTimeout = 200 * time.Millisecond
 
-// loginRefusal returns why a host would refuse a login under a role, as a request is told it. A host is not called
-// silent while a broker that may serve it has not answered.
+// loginRefusal returns why a host would refuse a login with a role, in the form that requesters may see. It does not
+// report a host as unreachable if a broker that might serve it has not responded.
 func (s *Server) loginRefusal(ctx context.Context, doc *policy.Document, host fsm.EnrolledHost,
 	role statement.RoleName, signIn *policy.SignIn) api.HostRefusal {
 	ctx, cancel := context.WithTimeout(ctx, loginGatherTimeout)
@@ -66,12 +69,14 @@ func (s *Server) loginRefusal(ctx context.Context, doc *policy.Document, host fs
 	if !known || (view.Silent && len(heard.unanswered) > 0) {
 		return api.HostRefusal{}
 	}
+
 	var lacksKeys api.HostRefusal
 	for _, f := range view.State.Findings {
 		if (signIn != nil && signIn.Issuer == f.Issuer) || doc.Exposure(role)[f.Issuer].Approves {
 			lacksKeys = api.HostRefusal{Host: host.Name, What: f.What, Next: f.Next}
 		}
 	}
+
 	view.State.Findings = slices.DeleteFunc(slices.Clone(view.State.Findings),
 		func(c hoststate.Finding) bool { return !slices.Contains(c.Refuses, "logins") })
 	var unready api.Unready
@@ -79,8 +84,9 @@ func (s *Server) loginRefusal(ctx context.Context, doc *policy.Document, host fs
 	if len(unready.Refusing) == 0 {
 		return lacksKeys
 	}
+
 	refusal := unready.Refusing[0]
-	if lacksKeys.What != "" { // either may be the cause, and mending one leaves the other
+	if lacksKeys.What != "" { // report both problems, because fixing one leaves the other
 		refusal.What = lacksKeys.What + "; also, " + refusal.What
 		refusal.Next = lacksKeys.Next + "; then " + refusal.Next
 	}

@@ -19,6 +19,7 @@ func (s *Server) eventsFor(_ http.ResponseWriter, r *http.Request) (any, error) 
 	if err != nil {
 		return nil, broker.Refusef(broker.Invalid, "", "the parameter person must be base64url without padding")
 	}
+
 	read := func(name string) uint64 {
 		n, _, failed := number(r, name)
 		err = cmp.Or(err, failed)
@@ -30,13 +31,15 @@ func (s *Server) eventsFor(_ http.ResponseWriter, r *http.Request) (any, error) 
 			Person: statement.Person(person), Host: statement.HostName(query.Get("host")),
 			Role: statement.RoleName(query.Get("role")), ID: query.Get("id")}}
 	from := read("from")
+
 	if err = cmp.Or(err, s.openHistory(r, operatorOrAuditor)); err != nil {
 		return nil, err
 	}
 	return api.Indexes{Indexes: s.history.EventsFor(l, from, indexesPerPage), First: s.cluster.First()}, nil
 }
 
-// revocation answers GET /v1/revocations/{id}. The state keeps only who revoked a grant.
+// revocation answers GET /v1/revocations/{id} with the reason for a revocation. It reads the history, because the state
+// keeps only who revoked the grant.
 func (s *Server) revocation(_ http.ResponseWriter, r *http.Request) (any, error) {
 	id := broker.GrantID(r.PathValue("id"))
 	if err := s.openHistory(r, func(a personRead) error { return a.checkSeesActivity(id) }); err != nil {

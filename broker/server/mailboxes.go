@@ -19,6 +19,7 @@ func (s *Server) putLetter(_ http.ResponseWriter, r *http.Request) (any, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	var creator statement.Person
 	err = s.readAs(r.Context(), &shown, func(a personRead) error {
 		creator = a.person
@@ -31,6 +32,7 @@ func (s *Server) putLetter(_ http.ResponseWriter, r *http.Request) (any, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	expires, _, err := number(r, "expires")
 	if err != nil {
 		return nil, err
@@ -65,7 +67,7 @@ func (s *Server) reply(_ http.ResponseWriter, r *http.Request) (any, error) {
 	return struct{}{}, s.mailboxes.Reply(id, reply, s.now())
 }
 
-// withMailboxes refuses the call on a server that stores none.
+// withMailboxes wraps a handler so that it refuses every call if the server has no mailbox store.
 func (s *Server) withMailboxes(handle handler) handler {
 	if s.mailboxes == nil {
 		return func(http.ResponseWriter, *http.Request) (any, error) { return nil, errNoRoute }

@@ -9,7 +9,8 @@ import (
 	"pim-ssh/broker/event"
 )
 
-// knownRules returns the newest rules that the caller says it knows. Release 0.1.0 does not say, and gets 0.
+// knownRules returns the newest rules version that the client says it supports. It returns 0 for release 0.1.0, which
+// does not send the header.
 func knownRules(r *http.Request) int {
 	rules, err := strconv.Atoi(r.Header.Get(api.HeaderRules))
 	if err != nil {
@@ -18,9 +19,9 @@ func knownRules(r *http.Request) int {
 	return rules
 }
 
-// forRules returns an answer without the fields that are too new for a caller, because releases up to 0.4.0 refuse
-// unknown fields. Such a field has the tag since:"N", where N is the rules of the first release that can read it, and is
-// omitted from JSON when it is empty.
+// forRules returns a response without the fields that are too new for the client, because releases up to 0.4.0 refuse
+// unknown fields. Such a field has the tag since:"N", where N is the rules version of the first release that can read
+// it, and must be omitted from JSON when it is empty.
 func forRules[Answer any](answer Answer, rules int) Answer {
 	if rules >= event.Rules {
 		return answer
@@ -28,12 +29,14 @@ func forRules[Answer any](answer Answer, rules int) Answer {
 	return withoutNewerFields(reflect.ValueOf(answer), rules).Interface().(Answer)
 }
 
-// withoutNewerFields returns a copy, because answers share memory with the broker's state.
+// withoutNewerFields zeroes the fields that are newer than a rules version. It works on a copy, because responses share
+// memory with the broker's state.
 func withoutNewerFields(value reflect.Value, rules int) reflect.Value {
 	isBytes := value.Kind() == reflect.Slice && value.Type().Elem().Kind() == reflect.Uint8
 	if isBytes || value.IsZero() {
 		return value
 	}
+
 	result := reflect.New(value.Type()).Elem()
 	result.Set(value)
 	switch value.Kind() {

@@ -2,15 +2,15 @@ package server
 
 import "pim-ssh/broker/statement"
 
-// pageBytes limits an answer that may hold many policies, which no count of items can do: callers read only so much,
-// and wait only so long.
+// pageBytes limits a response that may contain many policy revisions, because clients limit a response's size and
+// duration. Revisions vary too much in size for a limit on their number to work.
 const pageBytes = 2 * statement.MaxPolicy
 
 // hostsPerPage is how many hosts one answer lists. Each takes 2 to 3 KB.
 const hostsPerPage = 10_000
 
-// firstPage returns as many items as fit into pageBytes, and at least two: a caller that asks for the last one again
-// still gets ahead.
+// firstPage returns as many items as fit into pageBytes. It allows at least two, so that a client that starts each page
+// with the previous page's last item still makes progress.
 func firstPage[T any](items []T, size func(T) int) []T {
 	total := 0
 	for i, item := range items {

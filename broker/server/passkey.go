@@ -6,8 +6,8 @@ import (
 	"pim-ssh/broker"
 )
 
-// passkeyRoutes are all that a session may read if a passkey signed it. The page holds that session's key, and must not
-// get an auditor's or operator's view with it.
+// passkeyRoutes are the only routes open to a session that a passkey signed. The mobile approval server holds that
+// session's key, and must not gain an auditor's or operator's access through it.
 var passkeyRoutes = []string{"GET /v1/whoami", "GET /v1/inbox", "GET /v1/requests", "GET /v1/requests/{id}",
 	"GET /v1/grants", "GET /v1/grants/{id}", "GET /v1/unready/{id}", "GET /v1/hosts", "GET /v1/host-search",
 	"GET /v1/earlier/{id}", "GET /v1/early-ends",
@@ -16,7 +16,7 @@ var passkeyRoutes = []string{"GET /v1/whoami", "GET /v1/inbox", "GET /v1/request
 // byPasskey reports whether a passkey signed the read's session.
 func (e *signedRead) byPasskey() bool { return e.session != nil && e.session.Signers[0].ByPasskey() }
 
-// checkPasskeyRoute refuses a request for any other route than passkeyRoutes.
+// checkPasskeyRoute refuses any route that is not in passkeyRoutes.
 func (e *signedRead) checkPasskeyRoute() error {
 	if slices.Contains(passkeyRoutes, e.pattern) {
 		return nil

@@ -13,8 +13,8 @@ import (
 
 var errNotPeer = broker.Refusef(broker.Denied, "", "only brokers listed in the policy may call this route")
 
-// peerIndex tells a broker of the current policy how many events there are. Only the leader answers, because two
-// followers that passed the question on could ask each other for ever.
+// peerIndex tells another broker how many events there are. Only the leader answers, because two followers could
+// otherwise forward the call to each other for ever.
 func (s *Server) peerIndex(_ http.ResponseWriter, r *http.Request) (any, error) {
 	key, shown := hostKey(r)
 	if !shown {
@@ -32,9 +32,9 @@ func (s *Server) peerIndex(_ http.ResponseWriter, r *http.Request) (any, error) 
 	return answer, err
 }
 
-// peerSum returns the value by which another broker checks events that it got from anybody. It asks no other broker and
-// works without a leader: what is in the log is committed, and the caller may be the one without whom no majority can
-// elect one.
+// peerSum returns the hash chain's value at an index, with which another broker verifies events from any source. It
+// works without a leader, because the caller may have to catch up before a majority can elect one. That is safe because
+// the log contains only committed events.
 func (s *Server) peerSum(_ http.ResponseWriter, r *http.Request) (any, error) {
 	of, _, err := number(r, "of")
 	if err != nil {
@@ -43,6 +43,7 @@ func (s *Server) peerSum(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err := s.checkPeer(r); err != nil {
 		return nil, err
 	}
+
 	if of < s.cluster.First() {
 		return nil, s.refuseArchived(broker.Expired)
 	}
@@ -55,11 +56,12 @@ func (s *Server) peerSum(_ http.ResponseWriter, r *http.Request) (any, error) {
 			return nil, broker.Refusef(broker.Missing, "", "event %d does not exist yet", of-1)
 		}
 	}
+
 	sum, err := s.cluster.Sum(of)
 	return api.PeerSum{Sum: sum}, err
 }
 
-// peerEvents returns a batch of this broker's log to another broker. It asks no other broker.
+// peerEvents sends another broker a batch of events from the local audit log. It does not need a leader.
 func (s *Server) peerEvents(_ http.ResponseWriter, r *http.Request) (any, error) {
 	from, _, err := number(r, "from")
 	if err != nil {
@@ -75,7 +77,7 @@ func (s *Server) peerEvents(_ http.ResponseWriter, r *http.Request) (any, error)
 	return api.PeerEvents{Events: firstPage(events, func(leaf []byte) int { return len(leaf) })}, err
 }
 
-// checkPeer refuses callers that have not proved the key of a broker in the newest policy that this broker knows.
+// checkPeer refuses a caller unless its TLS key belongs to a broker in the newest policy that this broker knows.
 func (s *Server) checkPeer(r *http.Request) error {
 	if key, shown := hostKey(r); !shown || !listsBroker(s.member.Chain().Current(), key) {
 		return errNotPeer

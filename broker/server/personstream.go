@@ -12,18 +12,20 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// personReader is a person, who gets the events that concern them; an auditor gets all, for as long as they are one.
+// personReader is the streamReader for a user. Users get the events that concern them, and auditors get all events for
+// as long as they remain auditors.
 type personReader struct {
 	read signedRead
-	// when the signed read was checked: the stream may outlast it, but not the key or the session
+	// opened is when the signed read was verified. The stream may outlive that signature, but not the user's key or
+	// session.
 	opened  statement.Time
 	now     func() statement.Time
 	log     func(index uint64) ([][]byte, uint64, <-chan struct{}, error) // Server.eventsOrKept
 	signer  fsm.Signer
-	doc     *policy.Document // when access was last checked
+	doc     *policy.Document // the policy at the last checkAccess
 	auditor bool
 
-	requests map[broker.Stem]bool // the person's own requests that this stream has seen
+	requests map[broker.Stem]bool // the user's own requests that this stream has seen
 	started  bool
 	start    uint64 // index of the stream's first event; readLog reads those before it
 	logRead  bool
@@ -44,13 +46,13 @@ func (p *personReader) checkAccess(state *fsm.State) error {
 	return nil
 }
 
-// openingFrames returns none: a person's stream starts with the first event.
+// openingFrames returns nil, because a user's stream starts with the first event.
 func (p *personReader) openingFrames(*fsm.State, uint64) []api.Frame { return nil }
 
-// canResume is always true: a person's stream is the events.
+// canResume is always true, because a user's stream only replays events.
 func (p *personReader) canResume(uint64) bool { return true }
 
-// resumingFrames returns none: restores are among the events.
+// resumingFrames returns nil, because users see restores as ordinary events.
 func (p *personReader) resumingFrames(*fsm.State) []api.Frame { return nil }
 
 func (p *personReader) frames(state *fsm.State, events []event.Event) ([]api.Frame, error) {
@@ -59,6 +61,7 @@ func (p *personReader) frames(state *fsm.State, events []event.Event) ([]api.Fra
 		p.started = true
 		p.start = events[0].Head().Index
 	}
+
 	for _, e := range events {
 		own, err := p.concerns(state, e)
 		if err != nil {
@@ -76,7 +79,8 @@ func (p *personReader) frames(state *fsm.State, events []event.Event) ([]api.Fra
 	return frames, nil
 }
 
-// concerns reports whether the person caused an event, or it is about their request.
+// concerns reports whether the user may see an event: they caused it, it is about their request, or they are an
+// auditor.
 func (p *personReader) concerns(state *fsm.State, e event.Event) (bool, error) {
 	if p.auditor {
 		return true, nil
@@ -92,8 +96,8 @@ func (p *personReader) concerns(state *fsm.State, e event.Event) (bool, error) {
 	return p.isRequester(state, stem)
 }
 
-// isActor reports whether the reader is the person whom an event names. On a provider's word the name is not enough:
-// the event's statement must be their own.
+// isActor reports whether the reader is the user whom an event names. For an SSO identity a matching name is not
+// enough: the event's signed message must also be their own.
 func (p *personReader) isActor(actor statement.Person, e event.Event) bool {
 	if actor != p.signer.Person || p.signer.Listed() {
 		return actor == p.signer.Person
@@ -103,8 +107,8 @@ func (p *personReader) isActor(actor statement.Person, e event.Event) bool {
 	return known && p.signer.Owns(signer)
 }
 
-// isRequester reports whether a request is the person's. The state drops requests an hour after they end: a stream that
-// resumes further back needs the log.
+// isRequester reports whether the user made a request. The state drops requests an hour after they end, so a stream
+// that resumes from further back may get errReadLog.
 func (p *personReader) isRequester(state *fsm.State, stem broker.Stem) (bool, error) {
 	if p.requests[stem] {
 		return true, nil
@@ -125,7 +129,8 @@ func (p *personReader) addRequest(stem broker.Stem) {
 	p.requests[stem] = true
 }
 
-// readLog finds the person's own requests in the log before the stream's first event, once.
+// readLog scans the audit log before the stream's first event for the user's own requests. It runs at most once for
+// each stream.
 func (p *personReader) readLog(ctx context.Context) error {
 	p.logRead = true
 	for index := uint64(0); index < p.start && ctx.Err() == nil; {

@@ -13,16 +13,17 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// poolRounds is how often hosts are looked for within the shortest silence of a pool.
+// poolRounds is how many times pool hosts are checked during the shortest silence setting of any pool.
 const poolRounds = 10
 
-// silences has for how long this leader has looked in vain for each host of a pool, by identity.
+// silences records how long this leader has not heard from each pool host, by identity key.
 //
-// It adds up rounds and reads no clock, and a broker that stops leading forgets it. So the time in which brokers were
-// down, frozen or without a leader counts against no host.
+// It adds up the intervals between checks instead of reading a clock, and is discarded when the broker loses
+// leadership. Time during which brokers were down, frozen or without a leader therefore does not count against any
+// host.
 type silences map[statement.Key]time.Duration
 
-// DropSilentHosts drops the hosts of pools that have fallen silent, while this broker leads and until ctx ends.
+// DropSilentHosts removes pool hosts that have stopped responding. It acts only on the leader, and runs until ctx ends.
 func (s *Server) DropSilentHosts(ctx context.Context) {
 	var silent silences
 	for pause := policy.MinSilence.Std() / poolRounds; backoff.Sleep(ctx, pause); {
@@ -30,13 +31,15 @@ func (s *Server) DropSilentHosts(ctx context.Context) {
 	}
 }
 
-// lookForPoolHosts is one round, after a pause. It returns the silences, and the pause before the next round.
+// lookForPoolHosts adds pause to the silence of each unresponsive pool host, and removes those that reach their pool's
+// limit. It returns the new silences and the pause before the next check.
 func (s *Server) lookForPoolHosts(ctx context.Context, before silences, pause time.Duration) (silences, time.Duration) {
 	s.lastSeen.forgetPoolHosts(s.member.Chain().Current(), s.now().Add(-statement.MaxPoolToken))
 	doc, hosts := s.poolHostsAsLeader(ctx)
 	if len(hosts) == 0 {
 		return nil, policy.MinSilence.Std() / poolRounds
 	}
+
 	heard := s.gather(ctx, doc, hosts, false)
 	now := silences{}
 	shortest := policy.DefaultSilence
@@ -52,19 +55,21 @@ func (s *Server) lookForPoolHosts(ctx context.Context, before silences, pause ti
 			due = append(due, event.PoolHost{Host: h.Name, Identity: h.Identity})
 		}
 	}
+
 	for some := range slices.Chunk(due, fsm.MaxDropsAtOnce) {
 		if _, err := s.cluster.Propose(ctx, fsm.DropSilent(some, s.now())); err != nil {
 			s.log.Warn("cannot remove pool hosts that have stopped responding; retrying", "error", err)
 			break
 		}
 		for _, dropped := range some {
-			delete(now, dropped.Identity) // it may be back before the next round
+			delete(now, dropped.Identity) // the host may enrol again before the next check
 		}
 	}
 	return now, shortest.Std() / poolRounds
 }
 
-// forgetPoolHosts forgets the names of pools that this broker has not seen since a time: there is no end to them.
+// forgetPoolHosts deletes the pool hosts that were last seen before oldest. Pools keep creating new host names, so the
+// map would otherwise grow for ever.
 func (s *lastSeen) forgetPoolHosts(doc *policy.Document, oldest statement.Time) {
 	if len(doc.Pools) == 0 {
 		return
@@ -81,7 +86,7 @@ func (s *lastSeen) forgetPoolHosts(doc *policy.Document, oldest statement.Time) 
 	}
 }
 
-// poolHostsAsLeader returns the hosts of pools, sorted by name; none on a broker that does not lead.
+// poolHostsAsLeader returns all pool hosts, sorted by name. It returns none if this broker is not the leader.
 func (s *Server) poolHostsAsLeader(ctx context.Context) (doc *policy.Document, hosts []*fsm.EnrolledHost) {
 	var enrolled fsm.HostList
 	if len(s.member.Chain().Current().Pools) == 0 || s.readAsLeader(ctx, func(state *fsm.State) {

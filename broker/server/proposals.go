@@ -18,7 +18,7 @@ func (s *Server) proposals(a personRead) (any, error) {
 		answer.Waiting = &api.ProposalView{Proof: *p.Proof, By: p.By, At: p.At, Until: p.Until}
 	}
 	return afterUnlock(func() (any, error) {
-		if s.updateHistory(a.request.Context()) == nil { // stewards can sign without it
+		if s.updateHistory(a.request.Context()) == nil { // ignore errors: stewards can sign without the arrival time
 			if revision, received := s.history.NewestRevision(); revision != 0 {
 				answer.Current = &api.RevisionTime{Revision: revision, Received: received}
 			}

@@ -22,23 +22,24 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// When the leader fetches the keys of a provider. Anybody can send a token with an unknown key, so those fetches have
-// an allowance. It is more than one, so that a stray token just before a rotation keeps nobody waiting.
+// The leader's schedule for fetching an identity provider's keys. Anyone can trigger a fetch by sending a token with an
+// unknown key, so those fetches are rate-limited. The burst is more than one, so that a stray token just before a key
+// rotation does not make real users wait.
 const (
-	keysLookEvery  = 2 * time.Second // for a new issuer in the policy, or a fetch that is due
-	keysFetchEvery = 3600            // seconds
-	keysRetryEvery = 60              // seconds after a failure
-	keysAskedBurst = 3               // fetches for unknown keys at once
-	keysAskedEvery = time.Minute     // and then one so often
+	keysLookEvery  = 2 * time.Second // how often to check for new issuers and due fetches
+	keysFetchEvery = 3600            // seconds between routine fetches
+	keysRetryEvery = 60              // seconds before retrying a failed fetch
+	keysAskedBurst = 3               // burst of fetches triggered by unknown keys
+	keysAskedEvery = time.Minute     // interval between such fetches after the burst
 )
 
-// Statements that wait for a fetch hold slots, which those of listed keys need too.
+// Limits on messages that wait for a key fetch. They hold slots that messages signed with listed keys also need.
 const (
-	keysWaitTimeout = 2 * time.Second // less than a follower waits for the leader
+	keysWaitTimeout = 2 * time.Second // shorter than a follower's timeout for the leader
 	maxKeysWaiters  = maxFiling / 4
 )
 
-// providers is what the leader knows of its fetches. Only FetchProviderKeys starts one.
+// providers tracks the leader's fetches of identity provider keys. Only FetchProviderKeys starts a fetch.
 type providers struct {
 	wake    chan struct{} // a fetch has become due
 	waiters atomic.Int32
@@ -47,14 +48,14 @@ type providers struct {
 	sources map[policy.KeySource]*keySource
 }
 
-// keySource is one address of keys.
+// keySource is the fetch state of one key set URL.
 type keySource struct {
 	allowance *rate.Limiter
 	nextAt    statement.Time // when the next fetch is due
 	running   bool
-	fetch     *keyFetch      // the one that runs, or the next
-	fetchedAt statement.Time // when the last fetch began whose keys are in the record
-	failure   error          // of the last fetch
+	fetch     *keyFetch      // the running fetch, or else the next one
+	fetchedAt statement.Time // start of the last fetch whose keys reached the audit log
+	failure   error          // the error of the last fetch, if any
 }
 
 // keyFetch is the result of one fetch, once done is closed.
@@ -63,7 +64,8 @@ type keyFetch struct {
 	err  error
 }
 
-// source returns the state of an address. A new one is due at once. The caller holds mu.
+// source returns the fetch state of a URL, and creates it if necessary. A new URL is due immediately. The caller holds
+// mu.
 func (p *providers) source(from policy.KeySource) *keySource {
 	if p.sources == nil {
 		p.sources = map[policy.KeySource]*keySource{}
@@ -75,12 +77,14 @@ func (p *providers) source(from policy.KeySource) *keySource {
 	return p.sources[from]
 }
 
-// FetchProviderKeys keeps the keys of the policy's issuers in the record, while this broker leads and until ctx ends.
+// FetchProviderKeys fetches the keys of the policy's identity providers and keeps them up to date in the audit log. It
+// acts only on the leader, and runs until ctx ends.
 func (s *Server) FetchProviderKeys(ctx context.Context) {
 	var fetches sync.WaitGroup
 	defer fetches.Wait()
 	look := time.NewTicker(keysLookEvery)
 	defer look.Stop()
+
 	for {
 		named := fsm.KeySources(s.member.Chain().Current())
 		if len(named) > 0 && s.readAsLeader(ctx, func(*fsm.State) {}) != nil {
@@ -98,7 +102,7 @@ func (s *Server) FetchProviderKeys(ctx context.Context) {
 	}
 }
 
-// start forgets all but the named addresses, and returns those whose fetch begins now.
+// start forgets the sources that are not in named. It marks those that are due as running, and returns them.
 func (p *providers) start(named map[policy.KeySource]bool, now statement.Time) map[policy.KeySource]*keySource {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -113,7 +117,7 @@ func (p *providers) start(named map[policy.KeySource]bool, now statement.Time) m
 	return due
 }
 
-// fetchKeys fetches the keys at one address, and has them recorded if they have changed.
+// fetchKeys fetches the keys at one URL and proposes them to the cluster, which logs them if they have changed.
 func (s *Server) fetchKeys(ctx context.Context, from policy.KeySource, source *keySource) {
 	begun := s.now()
 	set, err := issuer.Fetch(ctx, from, nil)
@@ -122,6 +126,7 @@ func (s *Server) fetchKeys(ctx context.Context, from policy.KeySource, source *k
 			err = fmt.Errorf("cannot store the keys fetched from %s: %w", from.URL, err)
 		}
 	}
+
 	s.providers.mu.Lock()
 	defer s.providers.mu.Unlock()
 	if err != nil && source.failure == nil && ctx.Err() == nil {
@@ -129,6 +134,7 @@ func (s *Server) fetchKeys(ctx context.Context, from policy.KeySource, source *k
 			"are already known",
 			"error", err, "hint", "see SSO in pim-brokerd(8)")
 	}
+
 	source.running = false
 	source.failure = err
 	source.nextAt = s.now().Add(keysRetryEvery)
@@ -136,6 +142,7 @@ func (s *Server) fetchKeys(ctx context.Context, from policy.KeySource, source *k
 		source.fetchedAt = begun
 		source.nextAt = begun.Add(keysFetchEvery)
 	}
+
 	source.fetch.err = err
 	close(source.fetch.done)
 	source.fetch = &keyFetch{done: make(chan struct{})}
@@ -156,17 +163,17 @@ func (s *Server) FailingIssuers() map[statement.IssuerName]bool {
 	return failing
 }
 
-// withProviderKeys calls try, which identifies the signer of a statement. If no known key signed its token, it has the
-// leader fetch the provider's keys, and calls try again.
+// withProviderKeys calls try, which identifies the signer of a message. If no known key signed the message's SSO token,
+// it has the leader fetch the provider's keys, and calls try again.
 func (s *Server) withProviderKeys(ctx context.Context, o statement.Opened, try func() error) error {
 	err := try()
 	if !errors.Is(err, idtoken.ErrNoKey) {
 		return err
 	}
 	signIn := o.Body.Header().SignIn
-	token, _ := idtoken.Parse(signIn.Token) // try has parsed it
+	token, _ := idtoken.Parse(signIn.Token) // cannot fail, because try has already parsed the token
 	unfetched := s.askLeaderForKeys(ctx, signIn.Issuer, token.Time("iat"))
-	if err = try(); errors.Is(err, idtoken.ErrNoKey) { // somebody else's fetch may have brought the key
+	if err = try(); errors.Is(err, idtoken.ErrNoKey) { // retry even after an error: another fetch may have brought the key
 		return cmp.Or(unfetched, err)
 	}
 	return err
@@ -186,7 +193,7 @@ func (s *Server) askLeaderForKeys(ctx context.Context, name statement.IssuerName
 	return s.peers.FetchProviderKeys(ctx, leader, name, issued)
 }
 
-// peerProviderKeys is awaitKeys for a follower that was shown a session with an unknown key.
+// peerProviderKeys runs awaitKeys on behalf of a follower that received an SSO token signed by an unknown key.
 func (s *Server) peerProviderKeys(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err := s.checkPeer(r); err != nil {
 		return nil, err
@@ -198,18 +205,21 @@ func (s *Server) peerProviderKeys(_ http.ResponseWriter, r *http.Request) (any, 
 	return struct{}{}, s.awaitKeys(r.Context(), statement.IssuerName(r.PathValue("issuer")), statement.Time(issued))
 }
 
-// awaitKeys returns when the record has the keys that an issuer listed after it issued a token, or says why it has not.
+// awaitKeys waits until the audit log has keys of the issuer that were fetched after a token was issued, or returns why
+// that failed.
 func (s *Server) awaitKeys(ctx context.Context, name statement.IssuerName, issued statement.Time) error {
 	from := s.member.Chain().Current().Issuers[name].KeySource()
 	if from.URL == "" {
-		return nil // the policy lists its keys
+		return nil // the policy lists this issuer's keys, so there is nothing to fetch
 	}
+
 	if s.providers.waiters.Add(1) > maxKeysWaiters {
 		s.providers.waiters.Add(-1)
 		return broker.Refusef(broker.Unavailable, "try again in a moment", "too many SSO logins are waiting for the "+
 			"keys of %s", name)
 	}
 	defer s.providers.waiters.Add(-1)
+
 	fetch, err := s.providers.ask(from, issued, s.now())
 	if fetch != nil {
 		select {
@@ -221,6 +231,7 @@ func (s *Server) awaitKeys(ctx context.Context, name statement.IssuerName, issue
 			return broker.Refusef(broker.Unavailable, "try again in a moment", "waiting for the keys of %s: %w", name, ctx.Err())
 		}
 	}
+
 	switch {
 	case errors.Is(err, errKeysJustFetched):
 		return api.ProviderRefusal("try again in a minute; if it fails again: pim-ssh login",
@@ -236,14 +247,15 @@ func (s *Server) awaitKeys(ctx context.Context, name statement.IssuerName, issue
 
 var errKeysJustFetched = errors.New("the brokers will not fetch its keys again for at least a minute")
 
-// ask returns the fetch to wait for, and asks for one if none is due. It returns none if that cannot help, or with an
-// error if the allowance is used up.
+// ask returns the fetch to wait for, and schedules one if none is running or due. It returns nil if a fetch cannot
+// help, and an error if the rate limit is reached.
 func (p *providers) ask(from policy.KeySource, issued, now statement.Time) (*keyFetch, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	source := p.source(from)
 	switch {
-	case issued.Add(broker.MaxAhead) < source.fetchedAt: // the key was withdrawn since, or never the provider's
+	// The last fetch is newer than the token, so its key was withdrawn or never valid.
+	case issued.Add(broker.MaxAhead) < source.fetchedAt:
 		return nil, nil
 	case source.running || now >= source.nextAt:
 	case source.allowance.AllowN(now.Std(), 1):
@@ -251,6 +263,7 @@ func (p *providers) ask(from policy.KeySource, issued, now statement.Time) (*key
 	default:
 		return nil, cmp.Or(source.failure, errKeysJustFetched)
 	}
+
 	select {
 	case p.wake <- struct{}{}:
 	default:

@@ -14,19 +14,19 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// personRead is a person's read with the state that answers it.
+// personRead is an authenticated user's API call, with the state from which to answer it.
 type personRead struct {
 	state   *fsm.State
 	doc     *policy.Document // see fsm.State.ChainFor
 	now     statement.Time
-	person  statement.Person // for questions to doc; what is theirs, signer says
+	person  statement.Person // for lookups in doc; use signer to decide what the user owns
 	signer  fsm.Signer
 	request *http.Request
 
-	byPasskey bool // the page reads for the person: see passkeyRoutes
+	byPasskey bool // the mobile approval server is calling for the user; see passkeyRoutes
 }
 
-// read makes a handler of a function that answers an authenticated person from the state.
+// read returns a handler that authenticates the user and calls answer while it holds the state's lock.
 func (s *Server) read(answer func(personRead) (any, error)) handler {
 	return func(_ http.ResponseWriter, r *http.Request) (any, error) {
 		var body any
@@ -57,15 +57,17 @@ func (s *Server) readAsCaller(r *http.Request, look func(personRead) error) erro
 // it. It may use an fsm.HostList and the policy, but not personRead.state.
 type afterUnlock func() (any, error)
 
-// packedAtOnce is about as many revisions as a caller verifies in a few seconds, so that it can show progress.
+// packedAtOnce limits a response to about as many revisions as a client can verify in a few seconds, so that it can
+// show progress.
 const packedAtOnce = 250
 
-// policy answers anybody: the chain is signed.
+// policy answers GET /v1/policy. It needs no authentication, and clients verify the revisions' signatures themselves.
 func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 	after, _, err := number(r, "after")
 	if err != nil {
 		return nil, err
 	}
+
 	var chain policy.Chain
 	var announced fsm.Announced
 	var is bool
@@ -75,6 +77,7 @@ func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 	}); err != nil {
 		return nil, err
 	}
+
 	var unpack policy.Chain
 	if r.Header.Get(api.HeaderPacked) == "" {
 		unpack = chain
@@ -82,9 +85,10 @@ func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 		chain = chain.Until(after + packedAtOnce)
 	}
 	answer := api.Policies{Policies: chain.Packed(after)}
-	if knownRules(r) >= 6 { // older clients do not ask for the rest
+	if knownRules(r) >= 6 { // older clients would not fetch further pages
 		answer.Policies = firstPage(answer.Policies, func(p statement.Proof) int { return len(unpack.Whole(p).Payload) })
 	}
+
 	if is {
 		answer.Announced = &announced.Proof
 	}
@@ -95,10 +99,12 @@ func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 	return nil, nil
 }
 
-// writePolicies writes api.Policies one revision at a time: anybody may ask for all revisions, and read slowly.
+// writePolicies streams api.Policies one revision at a time to limit memory use, because anyone may request all
+// revisions and then read slowly.
 func (s *Server) writePolicies(w http.ResponseWriter, answer api.Policies, unpack policy.Chain) error {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
+
 	before := `{"policies":[`
 	for _, proof := range answer.Policies {
 		encoded, err := s.encoded.policy(proof, unpack)
@@ -116,6 +122,7 @@ func (s *Server) writePolicies(w http.ResponseWriter, answer api.Policies, unpac
 	if len(answer.Policies) > 0 {
 		before = ""
 	}
+
 	end := "]}\n"
 	if answer.Announced != nil {
 		encoded, err := s.encoded.policy(*answer.Announced, unpack)
@@ -153,6 +160,7 @@ func whoami(a personRead) (any, error) {
 		Steward: a.doc.Steward(a.person), Operator: a.doc.Operator(a.person), Auditor: a.doc.Auditor(a.person),
 		Keys: entry.Keys, SignIn: a.signer.SignIn, AdminUntil: a.state.AdminWindows(a.signer, a.now),
 	}
+
 	sealed, locked := a.state.SealedSeed(a.person)
 	if !a.signer.Listed() {
 		sealed = nil
@@ -165,6 +173,7 @@ func whoami(a personRead) (any, error) {
 	if a.now < locked {
 		who.Factor.LockedUntil = locked
 	}
+
 	for _, role := range slices.Sorted(maps.Keys(a.doc.Roles)) {
 		if a.doc.Eligible(a.person, role) {
 			who.Eligible = append(who.Eligible, role)
@@ -185,6 +194,7 @@ func roles(a personRead) (any, error) {
 	if a.seesHosts() && a.request.URL.Query().Get("hosts") != "false" {
 		enrolled = a.state.HostList()
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(a.doc.Roles)) {
 		role := a.doc.Roles[name]
 		view := api.RoleView{
@@ -206,6 +216,7 @@ func roles(a personRead) (any, error) {
 		}
 		answer.Roles = append(answer.Roles, view)
 	}
+
 	return afterUnlock(func() (any, error) {
 		for i, view := range answer.Roles {
 			reach := a.doc.Roles[view.Role].Hosts

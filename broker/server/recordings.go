@@ -18,19 +18,20 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Limits of pieces that are read and stored at once.
+// Limits on concurrent uploads of recording chunks.
 const (
 	maxPutting       = 256
 	maxPuttingByHost = 8
 )
 
-// keepEvery is how often a broker deletes expired pieces and copies missing ones.
+// keepEvery is how often a broker deletes expired chunks and copies missing ones.
 const keepEvery = 2 * time.Second
 
 var errNoStore = broker.Refusef(broker.Unavailable, "ask an operator to check the broker's journal for the cause",
 	"this broker cannot use its recordings directory")
 
-// newPieces joins a store to the other members of the cluster. It is nil without a store.
+// newPieces wraps the local recording store so that it replicates with the other brokers. It returns nil if store is
+// nil.
 func (s *Server) newPieces(store *recordingstore.Store) *recordingstore.Cluster {
 	if store == nil {
 		return nil
@@ -48,8 +49,9 @@ func (s *Server) newPieces(store *recordingstore.Store) *recordingstore.Cluster 
 	}}
 }
 
-// withPieces refuses a route if this broker has no store, so that the caller asks another one. It logs one failure a
-// minute: when a disk is full every host fails, and their lines would push alarms out of the journal.
+// withPieces wraps a handler for recordings. If this broker has no store, it refuses the call so that the client tries
+// another broker. It logs at most one failure a minute, because with a full disk every upload fails, and those messages
+// would push alerts out of the journal.
 func (s *Server) withPieces(handle handler) handler {
 	logging := rate.Sometimes{Interval: time.Minute}
 	return func(w http.ResponseWriter, r *http.Request) (answer any, err error) {
@@ -65,8 +67,8 @@ func (s *Server) withPieces(handle handler) handler {
 	}
 }
 
-// putPiece takes a piece from the enrolled host that signed it and that it names. Whether the host should have
-// recorded it is not judged: readers compare pieces with the record.
+// putPiece stores a recording chunk, if the calling host is enrolled, signed it and is named in it. It does not check
+// whether the session should have been recorded, because readers compare chunks with the audit log.
 func (s *Server) putPiece(_ http.ResponseWriter, r *http.Request) (any, error) {
 	key, _ := hostKey(r)
 	var host fsm.EnrolledHost
@@ -86,12 +88,14 @@ func (s *Server) putPiece(_ http.ResponseWriter, r *http.Request) (any, error) {
 	}); err != nil {
 		return nil, err
 	}
+
 	release, ok := s.putting.Take(host.Name, inflight.Limits{Total: maxPutting, PerKey: maxPuttingByHost})
 	if !ok {
 		return nil, broker.Refusef(broker.Unavailable, "try again in a moment", "too many recording chunks are being "+
 			"stored at the same time")
 	}
 	defer release()
+
 	piece, err := s.readPiece(r)
 	if err != nil {
 		return nil, err
@@ -106,7 +110,7 @@ func (s *Server) putPiece(_ http.ResponseWriter, r *http.Request) (any, error) {
 
 func (s *Server) readPiece(r *http.Request) (recordingstore.Verified, error) {
 	body, err := io.ReadAll(r.Body)
-	if err != nil { // not Invalid: the host would drop a piece for a slow network
+	if err != nil { // not Invalid, or the host would discard a chunk because of a slow network
 		return recordingstore.Verified{}, broker.Refusef(broker.Unavailable, "try again in a moment", "cannot read the "+
 			"recording chunk: %w", err)
 	}
@@ -117,8 +121,8 @@ func (s *Server) readPiece(r *http.Request) (recordingstore.Verified, error) {
 	return piece, err
 }
 
-// checkReadsRecordings accepts those who may read the record. Holders and approvers may not: they could keep sealed
-// bytes for the day on which a recipient's key leaks.
+// checkReadsRecordings accepts only callers who may read the audit log. Holders and approvers are refused, because they
+// could keep the encrypted data until a recipient's key leaks.
 func (s *Server) checkReadsRecordings(r *http.Request) error { return s.checkRecordAccess(r, true) }
 
 func (s *Server) recordings(_ http.ResponseWriter, r *http.Request) (any, error) {
@@ -212,8 +216,8 @@ func optional[T any](r *http.Request, name string, parse func(string) (T, error)
 	return value, err
 }
 
-// KeepPieces deletes expired pieces and copies missing ones from the other brokers, until ctx ends. It logs the first
-// of a run of failures.
+// KeepPieces deletes expired recording chunks and copies missing ones from the other brokers, until ctx ends. It logs
+// only the first of consecutive failures.
 func (s *Server) KeepPieces(ctx context.Context) {
 	tick := time.NewTicker(keepEvery)
 	defer tick.Stop()
@@ -231,11 +235,13 @@ func (s *Server) KeepPieces(ctx context.Context) {
 	}
 }
 
-// keepPieces does nothing while the cluster does not answer: a broker that was away may not know the newest keep.
+// keepPieces runs one round of KeepPieces. It does nothing while the cluster is unavailable, because a broker that was
+// offline may not know the current retention period.
 func (s *Server) keepPieces(ctx context.Context) error {
 	if s.member.Chain().KeepRecordings() == 0 {
 		return nil
 	}
+
 	var keep, longest statement.Seconds
 	var agreed statement.Time
 	if err := s.cluster.ReadLinearizable(ctx, func(state *fsm.State) {
@@ -245,14 +251,16 @@ func (s *Server) keepPieces(ctx context.Context) error {
 	}); err != nil || keep == 0 {
 		return err
 	}
+
 	isAlone := len(s.member.Chain().Current().Brokers) == 1
 	if isAlone && agreed.Sub(statement.Time(s.lastReadAt.Load())) > statement.Day {
-		return nil // its clock may have jumped
+		return nil // a lone broker's clock may have jumped, and no user's read has confirmed it for a day
 	}
 	return cmp.Or(s.pieces.Store.Expire(ctx, keep, longest, agreed), s.pieces.Repair(ctx))
 }
 
-// PiecesBehind returns how many bytes of each other broker's journals of pieces this one has yet to copy.
+// PiecesBehind returns the replication lag of recordings: how many bytes of each other broker's chunk journals this
+// broker has yet to copy.
 func (s *Server) PiecesBehind() map[statement.BrokerName]int64 {
 	if s.pieces == nil {
 		return nil

@@ -14,17 +14,17 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// sumPause is how often the leader records the sums of refusals past a daily budget.
+// sumPause is how often the leader logs the totals of refusals that exceeded a daily budget.
 const sumPause = 5 * time.Minute
 
-// refusalSums counts the refusals that have no event because of a daily budget. It is in memory only: a broker that
-// stops loses its counts, and one that no longer leads keeps them until it leads again.
+// refusalSums counts the refusals that were not logged individually because a daily budget was used up. The counts are
+// only in memory: a broker loses them when it stops, and a former leader keeps them until it is elected again.
 type refusalSums struct {
 	mu   sync.Mutex // guards sums
 	sums map[event.Spender]event.RefusalSum
 }
 
-// count counts a statement's refusal, and reports true, if it is one of these.
+// count counts a refusal if a daily budget kept it out of the audit log, and reports whether it did.
 func (r *refusalSums) count(refusal error, now statement.Time) bool {
 	u, is := errors.AsType[fsm.Unrecorded](refusal)
 	if is {
@@ -54,7 +54,7 @@ func (r *refusalSums) take() []event.RefusalSum {
 	return slices.Collect(maps.Values(r.sums))
 }
 
-// SumRefusals records the sums at every sumPause until ctx ends.
+// SumRefusals writes the totals of unlogged refusals to the audit log every sumPause, until ctx ends.
 func (s *Server) SumRefusals(ctx context.Context) {
 	for backoff.Sleep(ctx, sumPause) {
 		s.recordRefusalSums(ctx)

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/fsm"
 )
 
-// requestFilter returns what the parameter only selects among the requests that concern the caller.
+// requestFilter returns the filter that the query parameter "only" selects.
 func (a personRead) requestFilter() (func(fsm.Request) bool, error) {
 	switch only := a.request.URL.Query().Get("only"); only {
 	case "":
@@ -31,6 +31,7 @@ func filteredRequests(a personRead) ([]fsm.Request, error) {
 	if err := cmp.Or(err, invalid); err != nil {
 		return nil, err
 	}
+
 	isRelated := map[broker.Stem]bool{}
 	if id := a.request.URL.Query().Get("related"); id != "" {
 		stem, err := broker.ParseStem(string(broker.RequestID(id).Stem()))
@@ -41,6 +42,7 @@ func filteredRequests(a personRead) ([]fsm.Request, error) {
 			isRelated[related] = true
 		}
 	}
+
 	return a.concerning(func(r fsm.Request) bool {
 		if len(isRelated) > 0 && !isRelated[r.ID.Stem()] {
 			return false

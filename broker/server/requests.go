@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// concerns reports whether a request and its grant concern the caller.
+// concerns reports whether the caller may see a request and its grant.
 func (a personRead) concerns(r fsm.Request) bool {
 	if a.byPasskey {
 		return fsm.MaySeeByPasskey(a.doc, &r, a.person)
@@ -21,7 +21,7 @@ func (a personRead) concerns(r fsm.Request) bool {
 	return fsm.MaySee(a.doc, &r, a.signer)
 }
 
-// concerning returns the requests that concern the caller and for which keep is true, newest first.
+// concerning returns the requests that the caller may see and for which keep is true, newest first.
 func (a personRead) concerning(keep func(fsm.Request) bool) []fsm.Request {
 	found := a.state.RequestsWhere(func(r *fsm.Request) bool { return keep(*r) && a.concerns(*r) })
 	slices.Reverse(found)
@@ -40,8 +40,8 @@ func (a personRead) includesEnded() (bool, error) {
 	}
 }
 
-// find returns the one request that concerns the caller and whose id starts with the path's id. One that does not
-// concern the caller is reported as missing, so that nobody learns that it exists.
+// find returns the one visible request whose ID starts with the ID in the URL path. A request that the caller may not
+// see is reported as missing, so that its existence is not revealed.
 func (a personRead) find(what string, find func(string) (fsm.Request, error), grant bool) (fsm.Request, error) {
 	typed := a.request.PathValue("id")
 	missing := broker.Refusef(broker.Missing, "pim-ssh status", "no such %s: %.40s", what, typed)
@@ -54,6 +54,8 @@ func (a personRead) find(what string, find func(string) (fsm.Request, error), gr
 	case broker.KindOf(err) != broker.Conflict:
 		return fsm.Request{}, err
 	}
+
+	// The prefix is ambiguous, but it may match only one of the requests that the caller can see.
 	stem := strings.TrimPrefix(strings.TrimPrefix(typed, "r-"), "g-")
 	found := a.concerning(func(r fsm.Request) bool {
 		return strings.HasPrefix(string(r.ID.Stem()), stem) && (!grant || r.Grant != nil)
@@ -76,8 +78,8 @@ func inbox(a personRead) ([]fsm.Request, error) {
 	return found, nil
 }
 
-// requests makes a handler of a function that finds requests. What only the log knows of them is read after the state
-// is released.
+// requests returns a handler that lists the requests that find selects. It adds details from the audit log after
+// releasing the state's lock.
 func (s *Server) requests(find func(personRead) ([]fsm.Request, error)) handler {
 	return func(_ http.ResponseWriter, r *http.Request) (any, error) {
 		var found []fsm.Request
@@ -95,7 +97,8 @@ func (s *Server) requests(find func(personRead) ([]fsm.Request, error)) handler 
 		if err != nil {
 			return nil, err
 		}
-		_ = s.updateHistory(r.Context()) // what is not read yet gives no hint
+
+		_ = s.updateHistory(r.Context()) // on error, the newest requests only lack their hints from the history
 		for i, one := range found {
 			s.addHistory(&answer.Requests[i], one)
 		}
@@ -149,7 +152,7 @@ func (a personRead) requestView(r fsm.Request) api.RequestView {
 	return view
 }
 
-// budget is what a person has used of a role's budget; nil for a role without one.
+// budget returns how much of a role's time budget a user has used, or nil if the role has none.
 func (a personRead) budget(who fsm.Signer, name statement.RoleName) *api.BudgetView {
 	b := a.doc.Roles[name].Budget
 	if b == (policy.Budget{}) {
@@ -158,8 +161,8 @@ func (a personRead) budget(who fsm.Signer, name statement.RoleName) *api.BudgetV
 	return &api.BudgetView{Time: b.Time, Per: b.Per, Used: a.state.Used(who, name, b.Per, a.now)}
 }
 
-// decisions decodes a dossier's decisions for display. Their signatures were verified when they were filed; to verify
-// them again for every reader would block the cluster.
+// decisions decodes the approvals and denials in a grant proof for display. Their signatures were verified when they
+// were filed, and verifying them again for every reader would block the cluster.
 func decisions(d broker.Dossier) []api.DecisionView {
 	var views []api.DecisionView
 	for _, proof := range d.Decisions {
@@ -186,7 +189,7 @@ func (a personRead) grantView(r fsm.Request) api.GrantView {
 	return view
 }
 
-// isBlocked reports whether blocks leave too few approvers for a need.
+// isBlocked reports whether so many approvers are blocked that a required approval cannot be given.
 func (a personRead) isBlocked(need broker.Need) bool {
 	works := func(key statement.Key) bool { return a.state.CheckNotBlocked(key) == nil }
 	able := 0

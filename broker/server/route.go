@@ -72,7 +72,8 @@ func (g checkedRoute) maxValues() int {
 	return 1
 }
 
-// logFailure logs causes that the answer does not contain.
+// logFailure logs internal and Unavailable errors, whose causes the response may not show. It ignores ordinary
+// refusals.
 func (s *Server) logFailure(r *http.Request, err error) {
 	if err != nil && (broker.KindOf(err) == "" || broker.KindOf(err) == broker.Unavailable) {
 		s.log.Warn("request failed", "method", r.Method, "path", r.URL.Path, "error", err)

@@ -40,24 +40,24 @@ type Cluster interface {
 	ReadLinearizable(ctx context.Context, fn func(*fsm.State)) error
 	// ReadLinearizableForHost is ReadLinearizable in a separate queue for hosts' streams, where it may wait longer.
 	ReadLinearizableForHost(ctx context.Context, fn func(*fsm.State)) error
-	// ReadUnconfirmed is ReadLinearizable without the proof that this broker still leads. What it shows needs a commit
-	// to confirm it.
+	// ReadUnconfirmed calls fn with the local state without confirming leadership, so the state may be stale. A
+	// decision based on it must be confirmed by a commit.
 	ReadUnconfirmed(ctx context.Context, fn func(*fsm.State)) error
 	// Events returns at most limit committed events from index on, as their leaf bytes, and a channel that is closed
 	// when more are committed.
 	Events(index uint64, limit int) ([][]byte, <-chan struct{}, error)
-	// Sum returns the hash chain's value after the first so many events, which must exist.
+	// Sum returns the hash chain's value after the given number of events, which must exist.
 	Sum(events uint64) (statement.Hash, error)
-	// First returns the index from which this broker holds the events. Before it, Events has only single events that
-	// the carryover keeps, and else returns carryover.ErrArchived.
+	// First returns the index of the first event that this broker has not dropped. For an earlier index, Events returns
+	// a single event if the archive snapshot kept it, and otherwise carryover.ErrArchived.
 	First() uint64
-	// Carryover reads what stands for the events before First; nil if there are none.
+	// Carryover reads the archive snapshot that replaces the events before First, or returns nil if there is none.
 	Carryover() (*carryover.Carryover, error)
-	// CarryoverProof returns First, and the operator's statement about the carryover; nil if there is none.
+	// CarryoverProof returns First, and the operator's signed message about the archive snapshot, if there is one.
 	CarryoverProof() (uint64, *statement.Proof, error)
 }
 
-// Peer is what this package needs of a broker that has others beside it.
+// Peer is what this package additionally needs in a cluster of several brokers.
 type Peer interface {
 	// Leader returns the leader's entry in the policy; own reports that it is this broker. Without a leader it waits a
 	// moment for one, then fails with Unavailable.
@@ -73,35 +73,37 @@ const (
 	writeTimeout    = 30 * time.Second
 	idleTimeout     = 80 * time.Second // hosts verify the audit log about every 65 s, and then need no handshake
 	shutdownTimeout = 5 * time.Second
-	// for open requests when the server stops; then they are refused, and clients ask another broker
+	// finishTimeout is how long running requests get to finish at shutdown. They are then refused, and clients try
+	// another broker.
 	finishTimeout = 500 * time.Millisecond
-	maxHeader     = 56 << 10 // bytes; two proofs in base64 fit
-	maxFiling     = 128      // statements that are verified and decided at once
-	maxLarge      = 4        // of those larger than any statement but a policy
-	maxReporting  = 32       // reports of hosts that are decided at once, beside the other statements
+	maxHeader     = 56 << 10 // in bytes; enough for two signed messages in base64
+	maxFiling     = 128      // signed messages that are verified and decided at once
+	maxLarge      = 4        // the same for messages so large that they can only be a policy
+	maxReporting  = 32       // the same for host reports, which have their own slots
 )
 
 // Config is what a server needs.
 type Config struct {
 	Cluster Cluster
-	Peer    Peer       // nil: this broker is alone
-	Peers   *api.Peers // calls other brokers; nil with Peer
+	Peer    Peer       // nil for a single broker
+	Peers   *api.Peers // the client for other brokers; nil if Peer is nil
 	Member  Member
 	CA      ssh.Signer
-	Seeds   ed25519.PrivateKey // this broker's identity key, which decrypts the seeds of codes; nil: it checks no codes
-	// FormerSeeds are identity keys that this broker or a lost one had. They only open seeds to seal them again.
+	Seeds   ed25519.PrivateKey // the broker's identity key, which decrypts TOTP secrets; if nil, no codes can be checked
+	// FormerSeeds are earlier identity keys of this broker or a lost one. They are only used to re-encrypt TOTP
+	// secrets.
 	FormerSeeds []ed25519.PrivateKey
-	Record      audit.Source    // this broker's record: its newest checkpoint and its tiles
-	OwnRecord   audit.Source    // the same, but it asks no other broker; nil: Record
-	Published   <-chan struct{} // closed once Record has a checkpoint; nil: hosts do not wait for that
+	Record      audit.Source    // this broker's audit log: its newest checkpoint and its tiles
+	OwnRecord   audit.Source    // like Record, but never contacts another broker; defaults to Record
+	Published   <-chan struct{} // closed once Record has a checkpoint; if nil, hosts do not wait for one
 	Now         func() statement.Time
 	Random      io.Reader
 	Log         *slog.Logger
 
-	History    *history.History      // nil: the server has one of its own
-	Deliveries func() api.Deliveries // nil: it notifies nobody
-	Pieces     *recordingstore.Store // nil: it keeps no recordings
-	Mailboxes  *mailbox.Store        // nil: it stores no mailboxes
+	History    *history.History      // if nil, the server creates its own
+	Deliveries func() api.Deliveries // the status of notifications; nil if there are none
+	Pieces     *recordingstore.Store // nil if this broker stores no recordings
+	Mailboxes  *mailbox.Store        // nil if this broker stores no mailboxes
 }
 
 // Server answers every route of package api.
@@ -111,23 +113,23 @@ type Server struct {
 	peers        *api.Peers
 	member       Member
 	ca           ssh.Signer
-	identity     ed25519.PrivateKey // decrypts the seeds of codes
+	identity     ed25519.PrivateKey // decrypts TOTP secrets
 	formerKeys   []ed25519.PrivateKey
 	hooks        *hook.Caller
 	record       audit.Source
 	ownRecord    audit.Source
 	published    <-chan struct{}
-	publishWait  time.Duration // how long a host's stream waits for it
+	publishWait  time.Duration // how long a host's stream waits for the first checkpoint
 	kept         keptEvents
 	now          func() statement.Time
 	random       io.Reader
 	log          *slog.Logger
 	mux          *http.ServeMux
-	filing       *addressSlots // one slot for each open statement
-	large        *addressSlots // one slot for each large one
-	reporting    *addressSlots // one slot for each open report of a host
-	sending      *addressSlots // one slot for each large answer
-	slotWait     time.Duration // how long a statement waits for its slot
+	filing       *addressSlots // one slot for each signed message in progress
+	large        *addressSlots // one slot for each large policy in progress
+	reporting    *addressSlots // one slot for each host report in progress
+	sending      *addressSlots // one slot for each large response in progress
+	slotWait     time.Duration // how long takeSlot waits
 	malformed    atomic.Uint64
 	lastReadAt   atomic.Int64 // when a user's signed read last showed that this broker's clock was right
 	streams      streamCounts
@@ -139,11 +141,11 @@ type Server struct {
 	keyPipes     keyPipes
 	events       eventCache
 	encoded      encodedPolicies
-	knownKeys    ratelimit.Limiter // for the keys of people and hosts
-	endKeys      ratelimit.Limiter // for what people sign to take access away, whatever else they have filed
-	unknownKeys  ratelimit.Limiter // for all other keys: who makes new keys exhausts only the memory for those
-	signedIn     ratelimit.Limiter // for subjects and machines, whatever their keys
-	signedInEnds ratelimit.Limiter // to these what endKeys is to knownKeys
+	knownKeys    ratelimit.Limiter // for the keys of users and hosts
+	endKeys      ratelimit.Limiter // for users' messages that remove access, so that other traffic cannot block them
+	unknownKeys  ratelimit.Limiter // for all other keys, so that made-up keys can fill only this limiter
+	signedIn     ratelimit.Limiter // for SSO users and workload identities, regardless of key
+	signedInEnds ratelimit.Limiter // like endKeys, for SSO users and workload identities
 	poolNetworks ratelimit.Limiter // enrolments in pools, by IPv6 /64
 	refusals     ratelimit.Limiter // see refusalSender
 	refusalSums  refusalSums
@@ -179,6 +181,7 @@ func New(config Config) *Server {
 		formerKeys: config.FormerSeeds, mailboxes: config.Mailboxes,
 		stopping: make(chan struct{}), history: config.History, deliveries: config.Deliveries,
 	}
+
 	s.published = config.Published
 	s.publishWait = 2 * time.Second
 	s.ownRecord = config.OwnRecord
@@ -192,6 +195,7 @@ func New(config Config) *Server {
 		s.deliveries = func() api.Deliveries { return nil }
 	}
 	s.pieces = s.newPieces(config.Pieces)
+
 	bound := s.handlers()
 	for _, route := range api.Routes() {
 		s.mux.Handle(route.Pattern, checkedRoute{s, route, bound[route.Pattern]})
@@ -276,21 +280,21 @@ func (s *Server) handlers() map[string]handler {
 	}
 }
 
-// readState calls ask with the state, and returns its error or why there is no state to see.
+// readState calls ask with a linearizable view of the state. It returns the error of the read, or else that of ask.
 func (s *Server) readState(ctx context.Context, ask func(*fsm.State) error) error {
 	var refused error
 	err := s.cluster.ReadLinearizable(ctx, func(state *fsm.State) { refused = ask(state) })
 	return cmp.Or(err, refused)
 }
 
-// Malformed returns how many bodies and headers held no well-signed statement. They are counted and leave no other
-// trace.
+// Malformed returns how many request bodies and headers did not contain a validly signed message. This count is their
+// only trace.
 func (s *Server) Malformed() uint64 { return s.malformed.Load() }
 
-// ConnectedHosts returns how many hosts this broker served during the last three beats.
+// ConnectedHosts returns how many hosts this broker served during the last three heartbeat intervals.
 func (s *Server) ConnectedHosts() int { return s.lastSeen.since(s.now().Add(-3 * api.BeatEvery)) }
 
-// ServeHTTP refuses paths that are not in their shortest form, and routes all others.
+// ServeHTTP refuses paths that are not in canonical form, and routes all others.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	asked, _, _ := strings.Cut(r.RequestURI, "?")
 	shortest := strings.ReplaceAll(r.URL.Path, "%", "%25") // the name of an SSO user can have a %
@@ -319,6 +323,7 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 		},
 		MaxHeaderBytes: maxHeader, ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 	}
+
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(listener) }()
 	select {
@@ -327,6 +332,7 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 		return err
 	case <-ctx.Done():
 	}
+
 	close(s.stopping)
 	unused.close()
 	defer time.AfterFunc(finishTimeout, abandon).Stop() // a request that waits for a leader may never get one here

@@ -19,15 +19,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// statements files one signed statement. A body that is no known kind of statement, or whose signatures do not hold, is
-// only counted; an authentic statement that is refused becomes an event inside the cluster.
+// statements answers POST /v1/statements, which submits one signed message. A malformed or badly signed body is only
+// counted, while the refusal of an authentic message becomes an event in the audit log.
 //
-// A broker that does not lead forwards it to the leader.
+// A follower forwards the message to the leader.
 func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error) {
 	body, err := readUpTo(r.Body, api.MaxStatementBody+1)
 	if err != nil {
 		return nil, err
 	}
+
 	isBatch := looksLikeBatch(body)
 	if isBatch {
 		closeBatch, err := s.openBatch(r)
@@ -36,6 +37,7 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 		}
 		defer closeBatch()
 	}
+
 	source := s.source(r)
 	slots := s.filing
 	if len(body) > api.MaxStatementBody {
@@ -52,6 +54,7 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 			return nil, err
 		}
 	}
+
 	proof, err := statement.ParseProof(body)
 	if err != nil {
 		s.malformed.Add(1)
@@ -66,9 +69,12 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 		return nil, broker.Refusef(broker.Denied, "run this on each broker: pim-brokerd restore FILE",
 			"a restore cannot be sent to a running broker")
 	}
+
 	if isBatch {
-		release() // it has a slot of the gate
-	} else if command.Kind == fsm.ReportHost { // all hosts report one revocation at once, and people must not wait behind them
+		release() // a batch already holds a slot from openBatch
+	} else if command.Kind == fsm.ReportHost {
+		// Reports move to their own slots. All hosts report a revocation at the same time, and users must not wait
+		// behind them.
 		release()
 		releaseReport, err := s.takeSlot(r.Context(), s.reporting, source)
 		if err != nil {
@@ -76,9 +82,11 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 		}
 		defer releaseReport()
 	}
+
 	if passed, err := s.forward(w, r, body); passed || err != nil {
 		return nil, err
 	}
+
 	leave, err := s.batches.enter(r.Context(), command.Kind, isBatch, len(body))
 	if err != nil {
 		return nil, err
@@ -88,6 +96,7 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 	if err != nil {
 		return nil, s.explainClocks(err)
 	}
+
 	answer := api.Answer{Index: outcome.Index, Request: outcome.Request}
 	if outcome.Grant != "" {
 		answer.Grant = &outcome.Grant
@@ -111,14 +120,15 @@ func (s *Server) explainClocks(err error) error {
 	return err
 }
 
-// filed is the outcome of a statement.
+// filed is the outcome of submitting a signed message.
 type filed struct {
 	fsm.Outcome
-	isNew bool // false for a repetition, which anybody who saw the statement can send
+	isNew bool // false for a replay, which anyone who saw the message can send
 }
 
-// propose has the cluster decide, within the rate limit of whoever signed. A statement that leaves nothing in the
-// log (a repetition, a stranger's) is refunded: sending somebody else's statement again costs them nothing.
+// propose runs the leader's checks on a signed message and submits it to the cluster, within the signer's rate limit. A
+// message that adds nothing to the log, such as a replay or one from an unknown key, is refunded. Replaying a user's
+// message therefore cannot use up that user's limit.
 func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm.Command,
 	source netip.Addr) (filed, error) {
 	large := len(proof.Payload) > statement.MaxPayload
@@ -127,6 +137,7 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 			return filed{}, err
 		}
 	}
+
 	key, body, err := firstSigner(proof, command)
 	if err != nil {
 		s.malformed.Add(1)
@@ -136,6 +147,9 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	if err != nil {
 		return filed{}, err
 	}
+
+	// Choose the rate limiter and the checks from the local state. Read it again linearizably if staleness could
+	// matter.
 	var before uint64
 	var checks *neededChecks
 	var limiter *ratelimit.Limiter
@@ -160,13 +174,15 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	if err != nil || refused != nil {
 		return filed{}, cmp.Or(err, refused)
 	}
+
 	if large && !signsPolicies {
 		s.malformed.Add(1)
 		return filed{}, broker.Refusef(broker.Denied, "pim-ssh policy sign FILE",
 			"key %s does not belong to a steward or a custodian", key.Fingerprint())
 	}
+
 	var poolSource netip.Addr
-	if fsm.EnrolsInPool(body) { // a machine of a pool can sign with a new key each time
+	if fsm.EnrolsInPool(body) { // limit by address, because a pool's machine can sign with a new key each time
 		command.Checks.Source = source.String()
 		who = ratelimit.Sender("the address " + source.String())
 		poolSource = source
@@ -178,6 +194,7 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	if err != nil {
 		return filed{}, err
 	}
+
 	if err := cmp.Or(s.checkClusterChange(ctx, command), s.checkArchive(ctx, body), s.checkStop(ctx, command)); err != nil {
 		refund()
 		return filed{}, err
@@ -188,16 +205,18 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	if removal, is := body.(statement.Removal); is {
 		command.Checks.Tally = s.lastTally(ctx, removal.Name, key)
 	}
+
 	outcome, err := s.cluster.Propose(ctx, command)
 	isSummed := s.refusalSums.count(err, s.now())
-	if outcome.Index < before && !(isSummed && command.Checks.Hook != nil) { // no loop may ask a hook without limit
+	// An unlogged refusal that called a hook is still charged, to limit calls to the hook.
+	if outcome.Index < before && !(isSummed && command.Checks.Hook != nil) {
 		refund()
 	}
 	return filed{outcome, outcome.Index >= before}, err
 }
 
-// identify returns who a statement says that it is from. A sign-in is verified, so that its provider's keys are in the
-// record when the cluster decides; a listed key is not.
+// identify returns the claimed sender of a message. It verifies an SSO token, so that the provider's keys are in the
+// audit log by the time the cluster decides. It does not check that a listed key belongs to the user.
 func (s *Server) identify(ctx context.Context, command fsm.Command, body statement.Body) (fsm.Signer, error) {
 	if body == nil {
 		return fsm.Signer{}, nil
@@ -211,8 +230,9 @@ func (s *Server) identify(ctx context.Context, command fsm.Command, body stateme
 	return s.verifySignIn(ctx, command.Proof)
 }
 
-// fetchKeysForEnrolment gets the keys of the cloud that signed a host's token, if the rules would ask for them: a host
-// that returns with the token that it had needs none, and the cloud may be down. Other refusals are the cluster's to make.
+// fetchKeysForEnrolment fetches the keys of the cloud provider that signed a host's token, but only if the state
+// machine needs them. A host that returns with its previous token needs none, and the provider may be down. All
+// refusals except Unavailable are left to the cluster.
 func (s *Server) fetchKeysForEnrolment(ctx context.Context, command fsm.Command, e statement.Enrolment) error {
 	token, err := statement.Open(e.Token)
 	if err != nil || token.Body.Header().SignIn.IsZero() {
@@ -230,12 +250,13 @@ func (s *Server) fetchKeysForEnrolment(ctx context.Context, command fsm.Command,
 	return err
 }
 
-// verifySignIn returns who signed a statement that has a sign-in.
+// verifySignIn verifies a message's SSO token and returns the signer.
 func (s *Server) verifySignIn(ctx context.Context, proof statement.Proof) (signer fsm.Signer, _ error) {
 	o, err := statement.Open(proof)
 	if err != nil {
 		return signer, err
 	}
+
 	identify := func(state *fsm.State) error {
 		err := broker.CheckHead(state.Chain(), o.Body.Header())
 		if err == nil {
@@ -243,6 +264,7 @@ func (s *Server) verifySignIn(ctx context.Context, proof statement.Proof) (signe
 		}
 		return err
 	}
+
 	var refused error
 	if s.cluster.ReadUnconfirmed(ctx, func(state *fsm.State) { refused = identify(state) }) == nil && refused == nil {
 		return signer, nil
@@ -251,8 +273,8 @@ func (s *Server) verifySignIn(ctx context.Context, proof statement.Proof) (signe
 	return signer, err
 }
 
-// checkReviewable refuses the review of a grant that is not over: more may happen under it. The rules accept such a
-// review, and records have some.
+// checkReviewable refuses the review of a grant that has not ended, because more may still happen under it. The state
+// machine has to accept such reviews, because existing audit logs contain some.
 func checkReviewable(state *fsm.State, body statement.Body, signer fsm.Signer, now statement.Time) error {
 	review, is := body.(statement.Review)
 	if !is || review.Grant == "" {
@@ -262,6 +284,7 @@ func checkReviewable(state *fsm.State, body statement.Body, signer fsm.Signer, n
 	if !held || r.Grant == nil || !live(*r.Grant, now) {
 		return nil
 	}
+
 	doc := state.ChainFor(signer, now).Current()
 	usual := broker.Review{Person: r.Body.Person, Role: r.Body.Role}
 	if !fsm.MayReview(doc, usual, signer.Person) && !state.MayReview(doc, r.Grant.ID, signer) {
@@ -271,8 +294,9 @@ func checkReviewable(state *fsm.State, body statement.Body, signer fsm.Signer, n
 		"%s lasts until %s and cannot be reviewed before it ends", review.Grant, r.Grant.Until)
 }
 
-// policyKeys returns the keys of stewards and custodians, in the newest revision and in the one before. The latter
-// signed the newest: they file it again when an answer was lost, and one of them may have lost a race for its number.
+// policyKeys returns the keys of stewards and custodians in the newest revision and the one before. The earlier keys
+// are included because their owners may resubmit the newest revision after a lost response, or submit one that lost the
+// race for its number.
 func policyKeys(chain policy.Chain) []statement.Key {
 	var keys []statement.Key
 	for _, doc := range []*policy.Document{chain.Current(), chain.Until(chain.Ref().Revision - 1).Current()} {
@@ -298,7 +322,8 @@ func (s *Server) checkSignatureCount(ctx context.Context, proof statement.Proof)
 	})
 }
 
-// firstSigner returns the key of a proof's first signature, which holds, and its statement; nil for a policy.
+// firstSigner verifies a message's signatures, and returns the first signing key and the decoded body. The body is nil
+// for a policy.
 func firstSigner(proof statement.Proof, command fsm.Command) (statement.Key, statement.Body, error) {
 	if command.Kind == fsm.AdoptPolicy {
 		signers, err := statement.OpenPayload(statement.KindPolicy, proof)
@@ -314,7 +339,7 @@ func firstSigner(proof statement.Proof, command fsm.Command) (statement.Key, sta
 	return opened.Signers[0].Key, opened.Body, nil
 }
 
-// readRest reads the rest of a large body, within a deadline of its own: it occupies one of few slots.
+// readRest reads the rest of a large body. It sets a short deadline, because the request holds one of only a few slots.
 func readRest(w http.ResponseWriter, r *http.Request, first []byte) ([]byte, error) {
 	if err := http.NewResponseController(w).SetReadDeadline(time.Now().Add(headerTimeout)); err != nil {
 		return nil, err

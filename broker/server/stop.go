@@ -24,11 +24,12 @@ func (s *Server) checkStop(ctx context.Context, command fsm.Command) error {
 	if err != nil || stop.Stops == "" {
 		return nil // the state machine refuses what does not parse
 	}
+
 	return s.readState(ctx, func(state *fsm.State) error {
 		waiting, waits := state.Announced()
 		justRestored := state.Epoch().Number > 0 && s.now() < state.Epoch().Begun.Add(lostStopTime)
 		switch {
-		case stop.Revision <= state.Chain().Ref().Revision: // a repetition, or too late
+		case stop.Revision <= state.Chain().Ref().Revision: // a replay, or the revision is already in force
 			return nil
 		case waits && len(waiting.Stewards) == 0:
 			return broker.Refusef(broker.Denied, "have enough stewards sign another revision: pim-ssh policy renew",

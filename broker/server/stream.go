@@ -26,7 +26,8 @@ const (
 	beatGrid        = 250 * time.Millisecond
 	watchersPerName = 8
 	watchersTotal   = 20_000
-	// of those on a provider's word, so that a directory cannot take the streams of hosts
+	// watchersSignedIn limits the streams of SSO identities, so that a large directory cannot use up the streams that
+	// hosts need.
 	watchersSignedIn = 4000
 )
 
@@ -71,14 +72,17 @@ func (r *eventCache) decode(index uint64, leaf []byte) (event.Event, error) {
 	if known != nil && at == index {
 		return known, nil
 	}
+
 	decode := event.Decode
-	if event.MayBeKind(leaf[:min(len(leaf), 128)], "HostReported") { // most of the log, and this broker has checked it
+	// Reports are most of the log, and this broker has already validated them.
+	if event.MayBeKind(leaf[:min(len(leaf), 128)], "HostReported") {
 		decode = event.DecodeUnchecked
 	}
 	event, err := decode(leaf)
 	if err != nil {
 		return nil, err
 	}
+
 	r.mu.Lock()
 	slot.index = index
 	slot.event = event
@@ -101,23 +105,24 @@ func (s *Server) readEvents(index uint64) ([]event.Event, <-chan struct{}, error
 	return events, grown, nil
 }
 
-// streamReader is a person or a host that watches. It turns events into the frames that it may see.
+// streamReader is the user or host at the other end of a watch stream. It converts events to the frames that this
+// reader may see.
 type streamReader interface {
 	// name is the reader's name in streamCounts.
 	name() string
-	// checkAccess refuses a reader that may not read by this state. It is called before every batch.
+	// checkAccess returns an error if the reader has no access in this state. It is called before every batch.
 	checkAccess(*fsm.State) error
-	// openingFrames returns the first frames of a stream that does not replay all events: what a reader needs that
-	// has seen so many events.
+	// openingFrames returns frames that bring the reader up to date without replaying events. seen is the number of
+	// events that it has already seen.
 	openingFrames(state *fsm.State, seen uint64) []api.Frame
-	// canResume reports whether a reader that missed so many events gets them one by one, without openingFrames.
+	// canResume reports whether to replay this number of missed events instead of sending openingFrames.
 	canResume(events uint64) bool
 	// resumingFrames returns the first frames of a stream that starts without openingFrames.
 	resumingFrames(*fsm.State) []api.Frame
-	// frames turns consecutive events into frames, by a state that holds at least these events. It blocks the state, so
-	// it reads nothing else: when it needs the log it returns errReadLog, and is called again after readLog.
+	// frames converts consecutive events to frames, using a state that includes those events. It runs under the state's
+	// lock, so it must not read the log. If it needs to, it returns errReadLog and is called again after readLog.
 	frames(*fsm.State, []event.Event) ([]api.Frame, error)
-	// readLog reads what frames needs of the log. The state is not blocked meanwhile.
+	// readLog reads what frames needs from the log, without holding the state's lock.
 	readLog(context.Context) error
 }
 
@@ -133,29 +138,33 @@ func (s *Server) watch(w http.ResponseWriter, r *http.Request) (any, error) {
 	return nil, s.serveStream(w, r, who, func() {})
 }
 
-// serveStream streams frames to a reader. It calls admitted once the reader may read, before the first frame.
+// serveStream streams frames to a reader. It calls admitted after authorising the reader and before the first frame.
 func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamReader, admitted func()) error {
 	after, given, err := number(r, "after")
 	if err != nil {
 		return err
 	}
+
 	st := &stream{server: s, reader: who, out: w, control: http.NewResponseController(w), knownRules: knownRules(r)}
 	if host, is := who.(*hostReader); is {
-		host.newest, _ = statement.ParseHash(r.Header.Get(api.HeaderPolicy)) // zero if there is none
+		host.newest, _ = statement.ParseHash(r.Header.Get(api.HeaderPolicy)) // zero if the header is absent
 	}
 	opening, err := st.authorise(r.Context(), after, given)
 	if err != nil {
 		return err
 	}
+
+	// The reader's name and signer are known only after authorise.
 	person, isPerson := who.(*personReader)
 	name := who.name()
-	signedIn := isPerson && !person.signer.Listed() // after authorise, which proves both
+	signedIn := isPerson && !person.signer.Listed()
 	release, err := s.streams.add(name, signedIn)
 	if err != nil {
 		return err
 	}
 	defer release()
 	defer keepConnection(r.Context())()
+
 	if host, is := who.(*hostReader); is && host.knownRules >= 5 {
 		var remove func()
 		st.copyAt, remove = s.hostStreams.add(host.identity)
@@ -167,6 +176,7 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamR
 		defer unsubscribe()
 	}
 	st.blocks = blockFeedOf(who, r)
+
 	if err := st.control.SetReadDeadline(time.Time{}); err != nil {
 		return err
 	}
@@ -175,6 +185,7 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamR
 		st.turns = s.streamTurns
 		s.awaitCheckpoint(r.Context())
 	}
+
 	if err := st.start(opening); err != nil {
 		return err
 	}
@@ -184,14 +195,15 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamR
 	return nil
 }
 
-// watcher finds out who watches: a proof in the headers is a person's, without one the TLS key is a host's.
+// watcher identifies the reader of a stream: a user by the signed read in the headers, and otherwise a host by its TLS
+// key.
 func (s *Server) watcher(r *http.Request) (streamReader, error) {
 	if key, shown := hostKey(r); shown && r.Header.Get(api.HeaderProof) == "" {
 		return &hostReader{identity: key, now: s.now, lastSeen: &s.lastSeen, knownRules: knownRules(r)}, nil
 	}
 	shown, err := s.openRead(r)
 	if err == nil && shown.session != nil && !shown.session.Body.Header().SignIn.IsZero() {
-		err = s.readAs(r.Context(), &shown, func(personRead) error { return nil }) // fetches its key if need be
+		err = s.readAs(r.Context(), &shown, func(personRead) error { return nil }) // fetches the identity provider's keys if necessary
 	}
 	if err != nil {
 		return nil, err
@@ -206,20 +218,20 @@ type stream struct {
 	out      http.ResponseWriter
 	control  *http.ResponseController
 	next     uint64          // index of the first event that is not sent yet
-	copyAt   chan netip.Addr // nil for people
-	blocks   *blockFeed      // nil for people, and for hosts before 0.3.0
-	wakes    *subscription   // nil for people, who look at every event
-	turns    streamTurns     // nil for people
+	copyAt   chan netip.Addr // receives the address of a clone of the host; nil for users
+	blocks   *blockFeed      // nil for users, and for hosts before 0.3.0
+	wakes    *subscription   // nil for users, whose streams examine every event
+	turns    streamTurns     // nil for users
 	lastView stateView
-	sentView stateView // the newest one whose events have all been sent
+	sentView stateView // the newest view whose events have all been sent
 
-	knownRules int // the newest rules that the reader's build knows
+	knownRules int // the newest rules version that the reader supports
 }
 
-// authorise checks that the reader may read, and finds out where the stream begins and with which frames. Until it
-// returns nothing is sent, so the caller can answer with its error.
+// authorise checks the reader's access, and determines where the stream begins and with which frames. It sends nothing,
+// so the caller can still respond with an HTTP error.
 func (st *stream) authorise(ctx context.Context, after uint64, given bool) (opening []api.Frame, err error) {
-	// A person's stream leaves archived events out; a host that missed some gets all that is live.
+	// A user's stream skips archived events. A host that missed some of them gets the opening frames instead.
 	first := st.server.cluster.First()
 	_, isPerson := st.reader.(*personReader)
 	st.next = first
@@ -241,8 +253,8 @@ func (st *stream) authorise(ctx context.Context, after uint64, given bool) (open
 	return opening, err
 }
 
-// openAt returns the opening frames of a stream that continues after the state. Without any, the stream starts with the
-// first event that this broker holds.
+// openAt returns the reader's opening frames, and positions the stream after the state's last event. If the reader has
+// no opening frames, the stream starts with the first event that this broker holds.
 func (st *stream) openAt(state *fsm.State, seen uint64) []api.Frame {
 	opening := st.reader.openingFrames(state, seen)
 	if opening != nil {
@@ -256,17 +268,17 @@ func (st *stream) start(opening []api.Frame) error {
 	st.out.Header().Set("Content-Type", "application/x-ndjson")
 	st.out.Header().Set("Cache-Control", "no-store")
 	st.out.WriteHeader(http.StatusOK)
-	if len(opening) == 0 && st.control.Flush() != nil { // the reader sees at once that the stream is open
+	if len(opening) == 0 && st.control.Flush() != nil { // flush the headers, so that the reader sees that the stream is open
 		return errGone
 	}
 	return st.write(opening)
 }
 
-// follow sends events as they are committed, and a beat when there is none.
+// follow sends events as they are committed, and heartbeats at regular intervals.
 func (st *stream) follow(ctx context.Context) error {
 	beats := time.NewTimer(untilNextBeat(time.Now()))
 	defer beats.Stop()
-	due := st.lastView.number + 1 // a beat is due for this view of the state or a later one; 0: none is due
+	due := st.lastView.number + 1 // send a heartbeat once sentView reaches this number; 0 if none is due
 	for {
 		grown, more, err := st.sendBatch(ctx)
 		switch {
@@ -280,6 +292,7 @@ func (st *stream) follow(ctx context.Context) error {
 			}
 			due = 0
 		}
+
 		moreBlocks, err := st.sendBlocks()
 		if err != nil {
 			return err
@@ -288,6 +301,7 @@ func (st *stream) follow(ctx context.Context) error {
 			st.next = st.wakes.skip(st.next)
 			grown = st.wakes.woken
 		}
+
 		select {
 		case <-grown:
 		case <-moreBlocks:
@@ -304,13 +318,14 @@ func (st *stream) follow(ctx context.Context) error {
 	}
 }
 
-// untilNextBeat is api.BeatEvery, less what makes the beat fall on a multiple of beatGrid. Streams that beat together
-// share their question to the leader.
+// untilNextBeat returns api.BeatEvery, shortened so that the heartbeat falls on a multiple of beatGrid. Streams whose
+// heartbeats coincide share one query to the leader.
 func untilNextBeat(now time.Time) time.Duration {
 	return api.BeatEvery*time.Second - now.Sub(now.Truncate(beatGrid))
 }
 
-// stateView is one look at the state: its number in this stream, the time before it, and how many events the state had.
+// stateView describes one read of the state: its sequence number in this stream, how many events the state had, and the
+// time just before the read.
 type stateView struct {
 	number, events uint64
 	at             statement.Time
@@ -323,6 +338,7 @@ func (st *stream) sendBatch(ctx context.Context) (grown <-chan struct{}, more bo
 	if st.wakes != nil {
 		st.next = st.wakes.skip(st.next)
 	}
+
 	events, grown, err := st.server.readEvents(st.next)
 	if err != nil {
 		return nil, false, err
@@ -336,15 +352,17 @@ func (st *stream) sendBatch(ctx context.Context) (grown <-chan struct{}, more bo
 	if err != nil {
 		return nil, false, err
 	}
+
 	st.next += uint64(len(events))
 	for _, l := range []stateView{st.lastView, now} {
-		// the events were read before the state, which may hold more of them
+		// The state was read after the events, so it may include some that have not been sent yet.
 		if st.next >= l.events {
 			st.sentView = l
 		}
 	}
 	st.lastView = now
-	// the next check of access ends the stream, without a beat before it
+
+	// After a removal, continue at once, so that the next checkAccess ends the stream before any heartbeat.
 	removed := len(frames) > 0 && frames[len(frames)-1].Removal != nil
 	return grown, removed || len(events) == batch, st.write(frames)
 }
@@ -365,8 +383,8 @@ func (st *stream) framesFor(ctx context.Context, events []event.Event, now *stat
 	return frames, cmp.Or(unavailable, err)
 }
 
-// beat sends the broker's time, which says that everything before it has been sent, and the index of the last event.
-// Before the first event there is no index.
+// beat sends a heartbeat. It carries a time before which everything has been sent, and the index of the last event if
+// there is one.
 func (st *stream) beat() error {
 	frame := api.Frame{Beat: st.sentView.at}
 	if host, isHost := st.reader.(*hostReader); isHost {
@@ -380,12 +398,13 @@ func (st *stream) beat() error {
 	return st.write([]api.Frame{frame})
 }
 
-// write sends frames, one a line. A reader that does not take them in time is disconnected.
+// write sends frames, one per line. A reader that is too slow to accept them is disconnected.
 func (st *stream) write(frames []api.Frame) error {
 	var unpack policy.Chain
 	if host, is := st.reader.(*hostReader); is && host.newest.IsZero() {
 		unpack = host.chain
 	}
+
 	for _, frame := range frames {
 		line, err := st.server.encoded.frame(forRules(frame, st.knownRules), unpack)
 		if err != nil {
@@ -398,6 +417,7 @@ func (st *stream) write(frames []api.Frame) error {
 			return errGone
 		}
 	}
+
 	if len(frames) > 0 && st.control.Flush() != nil {
 		return errGone
 	}

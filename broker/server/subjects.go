@@ -19,7 +19,8 @@ func blockedSubjects(a personRead) (any, error) {
 	return answer, nil
 }
 
-// subjectsOf answers GET /v1/subjects/{person} from the history. The state forgets people.
+// subjectsOf answers GET /v1/subjects/{person}. It uses the history, because the state does not remember past SSO
+// users.
 func (s *Server) subjectsOf(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err := s.openHistory(r, func(a personRead) error {
 		if !a.seesBlocks() && !a.doc.Blocker(a.person) {

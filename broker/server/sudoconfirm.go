@@ -7,13 +7,15 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// sameAccount compares the caller's account with one that a host names. A directory's claim may differ from it in case.
+// sameAccount compares the caller's account with one that a host reported. It ignores case for directory users, whose
+// token may capitalise the account differently.
 func sameAccount(caller fsm.Signer, own, named statement.Account) bool {
 	return own == named || (caller.Person.FromDirectory() && own.Folded() == named.Folded())
 }
 
-// askByCode answers with the report of what somebody asked for on a host, and only to them: for anybody else a code
-// that they guessed, or that was sent to them, does not exist.
+// askByCode answers GET /v1/asks/{code} with the host's report of a `pim-ssh sudo` command that awaits confirmation.
+// Only the user who ran the command may see it. Anyone else is told that the code does not exist, even if they guessed
+// it or it was sent to them.
 func (s *Server) askByCode(a personRead) (any, error) {
 	code, err := statement.ParseAskCode(a.request.PathValue("code"))
 	if err != nil {
@@ -26,6 +28,7 @@ func (s *Server) askByCode(a personRead) (any, error) {
 			"unknown or expired code %s: a code is valid for ten minutes, and only for the user who ran pim-ssh sudo",
 			code.Display())
 	}
+
 	return afterUnlock(func() (any, error) {
 		proof, err := s.report(found.Index)
 		if err != nil {

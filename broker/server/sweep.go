@@ -17,23 +17,25 @@ type Leader interface {
 	ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)) error
 }
 
-// compareAfter is how many events pass before brokers compare their states' digests, when nothing lapses meanwhile.
+// compareAfter is the number of events after which brokers compare their states' digests, if no expiry triggers a
+// comparison sooner.
 const compareAfter = 1000
 
-// Sweep records on the leader that grants and requests have ended, and has the brokers compare their states. It
-// proposes nothing when there is nothing to record, so an idle cluster writes nothing.
+// Sweep runs on the leader. It logs the expiry of grants and requests, and has the brokers compare their states. It
+// proposes nothing when there is nothing to log, so an idle cluster writes nothing.
 //
-// It ends no grant: certificates and hosts end windows by themselves. Without it only the events would be missing.
+// Access does not depend on it to expire, because certificates and hosts enforce the window themselves. Without it,
+// only the events would be missing.
 type Sweep struct {
 	Cluster Leader
 	Now     func() statement.Time
-	Every   time.Duration // how often; a few seconds
+	Every   time.Duration // the interval between sweeps, typically a few seconds
 	Log     *slog.Logger
 
 	compared uint64 // index at the last comparison
 }
 
-// Run calls once at every interval until ctx ends.
+// Run sweeps at every interval until ctx ends.
 func (s *Sweep) Run(ctx context.Context) {
 	look := time.NewTicker(s.Every)
 	defer look.Stop()
@@ -56,7 +58,8 @@ func (s *Sweep) once(ctx context.Context) {
 			command := fsm.TickAt(s.Now(), &fsm.StateAt{Index: state.Index()})
 			digest = state.DigestLater()
 			for _, start := range state.Starts(s.Now()) {
-				within, local := start.Hours.At(start.From, time.LoadLocation) // by the requested time, as the request was
+				// Check the hours at the requested start, as when the request was filed.
+				within, local := start.Hours.At(start.From, time.LoadLocation)
 				command.Starts = append(command.Starts,
 					event.StartCheck{Grant: start.Grant, Checks: broker.ProposerChecks{Hours: within, Local: local}})
 			}
@@ -67,6 +70,7 @@ func (s *Sweep) once(ctx context.Context) {
 	if err != nil || tick == nil {
 		return // another broker leads, or nothing is due
 	}
+
 	tick.State.Digest = digest()
 	if _, err := s.Cluster.Propose(ctx, *tick); err != nil {
 		s.Log.Warn("cannot record expired grants and requests; retrying", "error", err)

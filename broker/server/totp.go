@@ -9,11 +9,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// errOthersSeed says that a seed belongs to another person: with a copy of it somebody could test that person's codes.
+// errOthersSeed means that a TOTP secret belongs to another user. Accepting a copy of it would let an attacker test
+// that user's codes.
 var errOthersSeed = errors.New("the TOTP secret belongs to a different user")
 
-// checkCode checks a code against a person's sealed seed, which this broker's identity key opens. A seed that it does
-// not open is an error, not a wrong code.
+// checkCode decrypts a user's TOTP secret with this broker's identity key, and checks a TOTP or recovery code against
+// it. A secret that cannot be decrypted is an error, not a wrong code.
 func checkCode(sealed []byte, identity ed25519.PrivateKey, person statement.Person, code string,
 	at statement.Time) (*broker.CodeCheck, error) {
 	seed, err := totp.Unseal(sealed, identity)
@@ -23,6 +24,7 @@ func checkCode(sealed []byte, identity ed25519.PrivateKey, person statement.Pers
 	if seed.Person != person {
 		return nil, errOthersSeed
 	}
+
 	of := statement.HashOf(sealed)
 	if statement.RecoveryCode(code) {
 		n := seed.CheckRecovery(code)

@@ -18,16 +18,17 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A person seals a seed to the brokers that the policy lists then. When it lists another identity key later, the leader
-// has the seed sealed again, by itself or by a broker that can open it. The seed is in the clear only in memory.
+// A user encrypts their TOTP secret (the "seed") to the brokers that the policy lists at enrolment. When the policy
+// later lists a new identity key, the leader re-encrypts the secret, or has a broker that can decrypt it do so. The
+// plaintext exists only in memory.
 
-// Pauses between two looks at the seeds.
+// Intervals between checks for TOTP secrets that need re-encryption.
 const (
 	resealEvery      = 2 * time.Second
-	resealRetryEvery = 30 * time.Second // after a look that left seeds behind
+	resealRetryEvery = 30 * time.Second // after some secrets could not be re-encrypted
 )
 
-// recipients are the brokers of a policy, as sealed seeds name them.
+// recipients maps each broker in a policy to its recipient ID in encrypted TOTP secrets.
 type recipients map[statement.BrokerName]totp.Recipient
 
 func recipientsOf(doc *policy.Document) recipients {
@@ -38,7 +39,7 @@ func recipientsOf(doc *policy.Document) recipients {
 	return all
 }
 
-// lacking returns the brokers that a seed is not sealed to, sorted.
+// lacking returns the brokers that a TOTP secret is not encrypted to, sorted.
 func (all recipients) lacking(sealed []byte) (names []statement.BrokerName) {
 	for name, recipient := range all {
 		if !recipient.In(sealed) {
@@ -49,7 +50,8 @@ func (all recipients) lacking(sealed []byte) (names []statement.BrokerName) {
 	return names
 }
 
-// ResealSeeds keeps every seed sealed to every broker of the policy, while this broker leads and until ctx ends.
+// ResealSeeds keeps every TOTP secret encrypted to every broker in the policy. It acts only on the leader, and runs
+// until ctx ends.
 func (s *Server) ResealSeeds(ctx context.Context) {
 	for pause, logged := resealEvery, 0; backoff.Sleep(ctx, pause); {
 		left, err := s.resealOnce(ctx)
@@ -65,7 +67,8 @@ func (s *Server) ResealSeeds(ctx context.Context) {
 	}
 }
 
-// resealOnce seals again the seeds that lack a broker. It returns how many are left, and why one of them is.
+// resealOnce re-encrypts the TOTP secrets that some broker cannot decrypt. It returns how many failed, and one of the
+// errors.
 func (s *Server) resealOnce(ctx context.Context) (left int, why error) {
 	var doc *policy.Document
 	var rules int
@@ -80,11 +83,12 @@ func (s *Server) resealOnce(ctx context.Context) (left int, why error) {
 			}
 		}
 	}); err != nil || len(stale) == 0 {
-		return 0, nil // another broker leads, or nothing is to do
+		return 0, nil // this broker is not the leader, or there is nothing to do
 	}
 	if rules < event.ResealRules {
 		return len(stale), errors.New("re-encrypting TOTP secrets requires rules version 6; run: pim-ssh cluster rules 6")
 	}
+
 	answering := maps.Clone(doc.Brokers)
 	for people := range slices.Chunk(slices.Sorted(maps.Keys(stale)), event.MaxResealed) {
 		var seeds []event.ResealedSeed
@@ -111,7 +115,7 @@ func (s *Server) resealOnce(ctx context.Context) (left int, why error) {
 	return left, why
 }
 
-// reseal opens a seed with this broker's own keys, and seals it to the brokers of a policy.
+// reseal decrypts a TOTP secret with this broker's current or former keys, and encrypts it to all brokers in a policy.
 func (s *Server) reseal(doc *policy.Document, of statement.Person, sealed []byte) (event.ResealedSeed, error) {
 	var to []statement.Key
 	for _, name := range slices.Sorted(maps.Keys(doc.Brokers)) {
@@ -121,8 +125,8 @@ func (s *Server) reseal(doc *policy.Document, of statement.Person, sealed []byte
 	return event.ResealedSeed{Person: of, Was: statement.HashOf(sealed), Sealed: again}, err
 }
 
-// askToReseal asks one broker after the other. It deletes those from answering that do not answer, so that a dead one
-// costs one timeout, and not one for each person.
+// askToReseal asks each broker in turn to re-encrypt a user's TOTP secret. It deletes unresponsive brokers from
+// answering, so that a dead broker costs one timeout in total and not one for each user.
 func (s *Server) askToReseal(ctx context.Context, doc *policy.Document,
 	answering map[statement.BrokerName]policy.Broker, of statement.Person) (event.ResealedSeed, error) {
 	for _, name := range slices.Sorted(maps.Keys(answering)) {
@@ -143,12 +147,13 @@ func (s *Server) askToReseal(ctx context.Context, doc *policy.Document,
 	return event.ResealedSeed{}, errors.New("no reachable broker can decrypt the TOTP secret of " + string(of))
 }
 
-// peerSeed seals a seed again for the leader. The caller chooses neither the seed nor the recipients: both come from
-// this broker's state.
+// peerSeed re-encrypts a user's TOTP secret for the leader. The caller supplies neither the secret nor the recipients:
+// both come from this broker's state.
 func (s *Server) peerSeed(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err := s.checkPeer(r); err != nil {
 		return nil, err
 	}
+
 	person := statement.Person(r.PathValue("person"))
 	var doc *policy.Document
 	var sealed []byte
@@ -158,6 +163,7 @@ func (s *Server) peerSeed(_ http.ResponseWriter, r *http.Request) (any, error) {
 	}); err != nil {
 		return nil, err
 	}
+
 	seed, err := s.reseal(doc, person, sealed)
 	if err != nil {
 		return nil, broker.Refusef(broker.Missing, "", "this broker cannot decrypt that user's TOTP secret: %w", err)
