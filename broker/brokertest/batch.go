@@ -35,7 +35,9 @@ func SudoRuns(grant string, as statement.Account, session, runs int, until state
 		opened := r
 		ran := r
 		closed := r
-		opened.What, ran.What, closed.What = statement.SessionOpened, statement.CommandRan, statement.SessionClosed
+		opened.What = statement.SessionOpened
+		ran.What = statement.CommandRan
+		closed.What = statement.SessionClosed
 		ran.Command = fmt.Sprintf("/bin/sh -c 'echo BECOME-SUCCESS-%s ; /usr/bin/python3 "+
 			"/home/alice/.ansible/tmp/ansible-tmp-%d.%07d-%d-%d/AnsiballZ_%s.py'",
 			marker, int64(r.At), rand.N(10_000_000), 10_000+rand.N(90_000), rand.N(1<<48), modules[i%len(modules)])

@@ -59,7 +59,8 @@ func fitRequesters(doc *policy.Document, role *policy.Role) {
 		return kept
 	}
 	role.Eligible = slices.Compact(slices.Sorted(slices.Values(only(role.Eligible, fits))))
-	role.Dated, role.Active = fitEntries(role.Dated, false), fitEntries(role.Active, true)
+	role.Dated = fitEntries(role.Dated, false)
+	role.Active = fitEntries(role.Active, true)
 	if len(role.AskerNames()) == 0 {
 		role.Eligible = []policy.Name{"engineers"}
 	}
