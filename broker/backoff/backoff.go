@@ -35,13 +35,13 @@ func (p *Pauses) Next() time.Duration {
 	return pause
 }
 
-// Reset makes the next pause the first again.
+// Reset starts the sequence again at First.
 func (p *Pauses) Reset() { p.failures = 0 }
 
 // Jitter returns between a half and one and a half times the pause, so that many callers do not retry at the same moment.
 func Jitter(pause time.Duration) time.Duration { return pause/2 + rand.N(pause) }
 
-// Sleep waits for the pause, and reports whether ctx lasted that long.
+// Sleep waits for the pause. It returns false if ctx is done first.
 func Sleep(ctx context.Context, pause time.Duration) bool {
 	select {
 	case <-ctx.Done():

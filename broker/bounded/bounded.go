@@ -25,7 +25,7 @@ func Read(from io.Reader, limit int) ([]byte, error) {
 	return readRest(nil, from, limit)
 }
 
-// readRest is Read for input whose head has been read already.
+// readRest is like Read, for input whose first bytes have already been read into head.
 func readRest(head []byte, from io.Reader, limit int) ([]byte, error) {
 	name := "input"
 	var size int64
@@ -35,6 +35,7 @@ func readRest(head []byte, from io.Reader, limit int) ([]byte, error) {
 			size = info.Size()
 		}
 	}
+
 	if size <= int64(limit) {
 		data := bytes.NewBuffer(head)
 		data.Grow(int(size) + bytes.MinRead)
@@ -59,18 +60,20 @@ func ReadFileUpTo(path string, limit int) ([]byte, error) {
 	return Read(file, limit)
 }
 
-// ReadSigned is ReadFile for what may be a signed policy file or a host token. Their limit is more than a small machine
-// can hold, so it applies only if the file begins like one of them.
+// ReadSigned is like ReadFile, for a file that may be a signed policy file or a host token. The limit for those exceeds
+// a small machine's memory, so it applies only if the start of the file looks like one of them.
 func ReadSigned(path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
+
 	head, err := io.ReadAll(io.LimitReader(file, MaxFile))
 	if err != nil || len(head) < MaxFile {
 		return head, err
 	}
+
 	ascii := bytes.ReplaceAll(head, []byte{0}, nil) // PowerShell saves UTF-16
 	if bytes.Contains(ascii, []byte(`"payload"`)) {
 		return readRest(head, file, maxSigned)

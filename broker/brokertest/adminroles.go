@@ -18,7 +18,7 @@ func WithAdminRoles(doc *policy.Document) {
 	}
 }
 
-// ForAdmin turns the draft of a request into one for the role of WithAdminRoles that it names.
+// ForAdmin turns a draft request into a request for an admin role. r.Role must name a role from WithAdminRoles.
 func ForAdmin(r *statement.Request) {
 	r.Admin = statement.Admin(r.Role)
 	r.Hosts = nil

@@ -5,18 +5,20 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// WithArchive lets operators archive what is a second old.
+// WithArchive lets operators archive events that are at least a second old.
 func WithArchive(doc *policy.Document) {
 	doc.V = max(doc.V, 5)
 	doc.Archive = &policy.Archive{At: "/srv/archive", Keep: 1}
 }
 
-// Carryover is a *carryover.Carryover. That package imports fsm, whose tests import this one.
+// Carryover stands in for *carryover.Carryover to avoid an import cycle: carryover imports fsm, whose tests import
+// brokertest.
 type Carryover interface {
 	Statement(statement.Head) statement.Archive
 }
 
-// Archive returns dave's statement that a carryover's events are archived. Edit may change it before it is signed.
+// Archive returns dave's signed message that the events up to an archive snapshot are archived. If edit is not nil, it
+// changes the message before signing.
 func (d *Deployment) Archive(c Carryover, edit func(*statement.Archive)) statement.Proof {
 	d.T.Helper()
 	a := c.Statement(d.Head(statement.KindArchive, "dave"))

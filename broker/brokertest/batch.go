@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Batch returns routine reports of one grant as a batch, with the head and the number of the first.
+// Batch combines routine reports of one grant into a batch, which takes the first report's head and sequence number.
 func Batch(reports ...statement.Report) statement.Report {
 	first := reports[0]
 	batch := statement.Report{Head: first.Head, Sequence: first.Sequence, What: statement.ReportsBatched, Grant: first.Grant,
@@ -21,7 +21,8 @@ func Batch(reports ...statement.Report) statement.Report {
 	return batch
 }
 
-// SudoRuns returns the reports of runs like Ansible's, which came two a second until a time. Session numbers the first.
+// SudoRuns returns the reports of Ansible-like sudo commands, two per second, that end at until. Their sessions are
+// numbered starting at session.
 func SudoRuns(grant string, as statement.Account, session, runs int, until statement.Time) (reports []statement.Report) {
 	modules := []string{"command", "stat", "copy", "file", "apt", "systemd", "lineinfile"}
 	began := until - statement.Time(runs/2)
@@ -30,6 +31,7 @@ func SudoRuns(grant string, as statement.Account, session, runs int, until state
 		for j := range marker {
 			marker[j] = 'a' + rand.N[byte](26)
 		}
+
 		r := statement.Report{Grant: grant, Session: fmt.Sprint("s-", session+i), Service: "sudo", Account: as,
 			At: began + statement.Time(i/2)}
 		opened := r
@@ -46,8 +48,8 @@ func SudoRuns(grant string, as statement.Account, session, runs int, until state
 	return reports
 }
 
-// InBatches returns a log of the same story, in which the routine reports that a host sent of a grant one after the other
-// and in the same second are one batch.
+// InBatches returns a copy of the log in which consecutive routine reports for the same host, grant and second are
+// merged into one batch.
 func (l *Log) InBatches() *Log {
 	batched := &Log{Policy: l.Policy}
 	for rest := l.Events; len(rest) > 0; {
@@ -59,6 +61,7 @@ func (l *Log) InBatches() *Log {
 		if err != nil {
 			panic(err)
 		}
+
 		reports := leadingRoutine(rest)
 		if len(reports) > 1 {
 			e.(*event.HostReported).Proof = Unsigned(Batch(reports...))
@@ -67,11 +70,12 @@ func (l *Log) InBatches() *Log {
 		rest = rest[max(1, len(reports)):]
 		batched.Add(e)
 	}
+
 	batched.Now = l.Now
 	return batched
 }
 
-// leadingRoutine returns the reports of those first events that one batch can hold.
+// leadingRoutine returns the reports from the longest prefix of events that fits in one batch.
 func leadingRoutine(events []event.Event) (reports []statement.Report) {
 	for _, e := range events[:min(len(events), statement.MaxBatch)] {
 		r := summary.Of(e).Report()

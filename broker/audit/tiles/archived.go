@@ -8,22 +8,22 @@ import (
 	"pim-ssh/broker/audit"
 )
 
-// IsBefore reports whether a path is that of a bundle or tile which was full when the record had so many leaves, or a
-// part of one.
+// IsBefore reports whether the named bundle or tile was already full when the audit log had size events. The name may
+// also be that of a partial version of the file.
 func IsBefore(size uint64, name string) bool {
 	t, err := parsePath(name)
 	return err == nil && t.L < 8 && uint64(t.N) < size>>(audit.TileHeight*(max(t.L, 0)+1))
 }
 
-// Full returns the path of the full tile of which a valid path may name a part.
+// Full returns the path of the full tile that contains the named tile, which may be partial. The name must be valid.
 func Full(name string) string {
 	t, _ := parsePath(name)
 	t.W = audit.Width
 	return audit.TilePath(t)
 }
 
-// FullTiles yields the paths of the tiles of hashes that became full while a record grew from one size to another,
-// those near the root first.
+// FullTiles yields the paths of the hash tiles that became full while the audit log grew between the two sizes. Tiles
+// near the root come first.
 func FullTiles(from, size uint64) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for level := 6; level >= 0; level-- {
@@ -37,7 +37,7 @@ func FullTiles(from, size uint64) iter.Seq[string] {
 	}
 }
 
-// Cut returns the part of a full tile that a path names.
+// Cut extracts the named partial tile from the contents of the full tile.
 func Cut(name string, full []byte) ([]byte, error) {
 	t, err := parsePath(name)
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// CheckFile checks one file of a record, a tile or a bundle of leaves, against a head. It reads only the few tiles
-// between the file and the root, however large the record is. A file with other content is a *Fault or ErrForged; one
-// beyond the head is an error too.
+// CheckFile checks one tile or bundle of an audit log against a tree head. It reads only the few tiles between the file
+// and the root, however large the log is. It returns a *Fault or ErrForged if the content is wrong, and another error
+// if the file lies beyond the head.
 func CheckFile(source audit.Source, head statement.LogHead, name string, data []byte) error {
 	if err := CheckSize(head.Size, name); err != nil {
 		return err
@@ -21,15 +21,18 @@ func CheckFile(source audit.Source, head statement.LogHead, name string, data []
 	if err != nil {
 		return err
 	}
+
 	first := uint64(tile.N) * audit.Width
 	indexes := hashIndexes(audit.TileHeight*max(tile.L, 0), first, tile.W)
 	hashes, err := audit.ProvenHashes(head, source).ReadHashes(indexes)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
+
 	if tile.L < 0 {
 		return checkLeaves(name, data, first, hashes)
 	}
+
 	var want []byte
 	for _, hash := range hashes {
 		want = append(want, hash[:]...)
@@ -41,7 +44,7 @@ func CheckFile(source audit.Source, head statement.LogHead, name string, data []
 	return nil
 }
 
-// CheckSize returns nil for the path of a tile or bundle that a record of this size has.
+// CheckSize returns an error unless an audit log of this size contains the named tile or bundle.
 func CheckSize(size uint64, name string) error {
 	tile, err := parsePath(name)
 	if err != nil {
@@ -66,7 +69,7 @@ func checkLeaves(name string, data []byte, first uint64, hashes []tlog.Hash) err
 	return nil
 }
 
-// CheckEnd checks the files to which a record appends: the last bundle, and the tiles above it.
+// CheckEnd checks the files at the growing end of the audit log: the last bundle, and the tiles above it.
 func CheckEnd(source audit.Source, head statement.LogHead) error {
 	for _, tile := range lastTiles(head.Size) {
 		name := audit.TilePath(tile)

@@ -1,7 +1,7 @@
 // Package tiles writes and reads the files of an audit log: bundles of events (the leaves of the Merkle tree), and
 // tiles with the hashes above them.
 //
-// Brokers call Grow to learn which files a longer log needs. Auditors call Read, which checks all files against a
+// Brokers call Grow to learn which files a longer log needs. Auditors call ReadAfter, which checks all files against a
 // signed checkpoint and reports the first fault, or use a Reader for single events. The package never uses the disk or
 // the network, only an audit.Source. Hosts do not use it.
 //

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Edge is all that a record needs of its first bundles in order to grow: their head, and the tiles that are not full
-// yet. The zero Edge is that of an empty record.
+// Edge holds all that is needed to append to an audit log without its earlier bundles: the tree head of those bundles,
+// and the tiles that are not full yet. The zero Edge belongs to an empty log.
 type Edge struct {
 	statement.LogHead `json:",embed"`
 	Tiles             map[string][]byte `json:"tiles"` // by path
@@ -26,7 +26,8 @@ func (t *Tree) Edge() (Edge, error) {
 	return edgeOf(head, t)
 }
 
-// EdgeAt returns the edge of the first leaves under a head, which are whole bundles, as the tiles prove it.
+// EdgeAt returns the edge after the first size leaves, which must be a whole number of bundles. The tiles that it reads
+// are verified against head.
 func EdgeAt(source audit.Source, head statement.LogHead, size uint64) (Edge, error) {
 	hashes := audit.ProvenHashes(head, source)
 	root, err := tlog.TreeHash(int64(size), hashes)
@@ -50,7 +51,7 @@ func edgeOf(head statement.LogHead, hashes tlog.HashReader) (Edge, error) {
 	return edge, nil
 }
 
-// Check returns nil if the tiles are those of the head.
+// Check verifies that the edge's tiles match its tree head.
 func (e Edge) Check() error {
 	if e.Size == 0 || e.Size%audit.Width != 0 || e.Size > audit.MaxSize || len(e.Tiles) != len(Partials(e.Size)) {
 		return fmt.Errorf("%d events with %d tiles do not form a valid edge of an audit log", e.Size, len(e.Tiles))
@@ -63,7 +64,7 @@ func (e Edge) Check() error {
 	return nil
 }
 
-// Over returns a source that has the edge's tiles, and all else from another one, which may be nil.
+// Over returns a source that serves the edge's tiles, and reads all remaining files from other, which may be nil.
 func (e Edge) Over(other audit.Source) audit.Source {
 	return func(name string) ([]byte, error) {
 		if data, has := e.Tiles[name]; has {

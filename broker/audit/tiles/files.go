@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/audit"
 )
 
-// parsePath is the inverse of path, and accepts no other spelling.
+// parsePath is the inverse of audit.TilePath, and accepts only that canonical spelling.
 func parsePath(text string) (tlog.Tile, error) {
 	rest, _ := strings.CutPrefix(text, "tile/")
 	if leaves, are := strings.CutPrefix(rest, "entries/"); are {
@@ -37,7 +37,7 @@ func BundlePath(n, width uint64) string {
 	return audit.TilePath(tlog.Tile{H: audit.TileHeight, L: -1, N: int64(n), W: int(width)})
 }
 
-// FromFS is the Source of a directory with a record or a copy of one. A bundle may be plain or compressed.
+// FromFS returns a Source for a directory that holds an audit log or a copy of it. Bundles may be plain or compressed.
 func FromFS(files fs.FS) audit.Source {
 	return func(name string) ([]byte, error) {
 		data, err := readFile(files, name)
@@ -62,6 +62,7 @@ func cutFromWider(files fs.FS, t tlog.Tile) ([]byte, error) {
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+
 	listed, err := fs.ReadDir(files, audit.TilePath(full)+".p")
 	if err != nil {
 		return nil, err
@@ -78,6 +79,7 @@ func cutFromWider(files fs.FS, t tlog.Tile) ([]byte, error) {
 			return cut(t, data)
 		}
 	}
+
 	return nil, fmt.Errorf("%s: %w", audit.TilePath(t), fs.ErrNotExist)
 }
 
@@ -98,7 +100,7 @@ func cut(t tlog.Tile, data []byte) ([]byte, error) {
 
 const lengthBytes = 4
 
-// appendLeaf appends a leaf behind its length.
+// appendLeaf appends a leaf with its length prefix.
 func appendLeaf(to, leaf []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(to, uint32(len(leaf))), leaf...)
 }
@@ -132,7 +134,7 @@ func readLeaves(data []byte, width uint64) ([][]byte, error) {
 	return leaves, nil
 }
 
-// Partials returns the paths of the partial tiles and bundle in a record of this size: all others are full.
+// Partials returns the paths of the tiles and the bundle that are not yet full in an audit log of this size.
 func Partials(size uint64) []string {
 	var all []string
 	for _, tile := range lastTiles(size) {
@@ -156,6 +158,6 @@ func lastTiles(size uint64) []tlog.Tile {
 	}
 }
 
-// BeingRepaired begins a broker's refusal to serve a file that it found damaged. Released brokers say so only by this
-// sentence, so it is part of their format.
+// BeingRepaired is the start of the error message with which a broker refuses to serve a damaged file. Released brokers
+// signal this condition only by the text, so it must not change.
 const BeingRepaired = "this broker's audit log is being repaired"

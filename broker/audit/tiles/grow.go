@@ -9,18 +9,21 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// File is one file of a record. Files never change once they are written.
+// File is one file of an audit log. Files never change once they are written.
 type File struct {
 	Path string
 	Data []byte
 }
 
-// First returns the index of the first leaf that Grow needs for a record of this size: a bundle is written whole.
+// First returns the index of the first leaf that Grow needs for a log of this size. That is the start of the last,
+// partial bundle, because a bundle is always written whole.
 func First(size uint64) uint64 { return size - size%audit.Width }
 
-// Grow appends leaves to a record. The first of them has index First(old.Size). It returns the files to write, all of
-// them before any checkpoint over them is shown, and the new head. The old record is read through the source and
-// checked against the old head; leaves that differ from what it holds are refused.
+// Grow appends leaves to an audit log, and returns the new head and the files to write. The caller must write all of
+// them before it publishes a checkpoint that covers them.
+//
+// The first leaf must have the index First(old.Size). The existing log is read from source and checked against the old
+// head. It is an error if a leaf differs from the one that the log already has at that index.
 func Grow(old statement.LogHead, source audit.Source, leaves [][]byte) (statement.LogHead, []File, error) {
 	head, files, err := GrowTiles(old, source, First(old.Size), leaves)
 	if err != nil {
@@ -35,6 +38,7 @@ func GrowTiles(old statement.LogHead, source audit.Source, first uint64, leaves 
 	if first > old.Size || size < old.Size || size > audit.MaxSize {
 		return old, nil, fmt.Errorf("an audit log of %d events cannot grow to %d", old.Size, size)
 	}
+
 	tree := TreeAfter(Edge{LogHead: old}, source)
 	if err := tree.checkKnown(first, leaves[:old.Size-first]); err != nil {
 		return old, nil, err
@@ -44,6 +48,7 @@ func GrowTiles(old statement.LogHead, source audit.Source, first uint64, leaves 
 			return old, nil, err
 		}
 	}
+
 	root, err := tlog.TreeHash(int64(size), tree)
 	if err != nil {
 		return old, nil, err
@@ -55,7 +60,8 @@ func GrowTiles(old statement.LogHead, source audit.Source, first uint64, leaves 
 	return statement.LogHead{Size: size, Root: statement.Hash(root)}, files, nil
 }
 
-// checkKnown compares leaves that the record already has. It reads their hashes at once: each read proves its tiles.
+// checkKnown verifies that leaves which are already in the log match their stored hashes. It reads all the hashes in
+// one call, because every call verifies the tiles again.
 func (t *Tree) checkKnown(first uint64, leaves [][]byte) error {
 	held, err := t.ReadHashes(hashIndexes(0, first, len(leaves)))
 	for i, hash := range held {
@@ -89,6 +95,7 @@ func bundles(first uint64, leaves [][]byte) []File {
 		for _, leaf := range some {
 			size += lengthBytes + len(leaf)
 		}
+
 		data := make([]byte, 0, size)
 		for _, leaf := range some {
 			data = appendLeaf(data, leaf)

@@ -15,20 +15,20 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// GzipSuffix ends the name of a bundle's file that holds its bytes compressed, in one gzip member or several.
+// GzipSuffix is the file name suffix of a compressed bundle, which consists of one or more gzip members.
 const GzipSuffix = ".gz"
 
-// MaxBundle bounds the bytes of a bundle: each event may hold a policy.
+// MaxBundle is the maximum size of a bundle in bytes. It is large because each event may hold a policy.
 const MaxBundle = audit.Width * statement.MaxProof
 
-// A gzip writer takes longer to make than to use.
+// Writers and readers are pooled, because creating a gzip writer takes longer than using it.
 var (
 	writers [gzip.BestCompression - gzip.DefaultCompression + 1]sync.Pool // by level
 	readers sync.Pool
 )
 
-// Compress appends one gzip member that holds leaves as a bundle does. The level is from gzip.DefaultCompression to
-// gzip.BestCompression.
+// Compress appends one gzip member that holds the leaves in bundle format. The level must be between
+// gzip.DefaultCompression and gzip.BestCompression.
 func Compress(to []byte, level int, leaves ...[]byte) []byte {
 	out := bytes.NewBuffer(to)
 	pool := &writers[level-gzip.DefaultCompression]
@@ -36,9 +36,10 @@ func Compress(to []byte, level int, leaves ...[]byte) []byte {
 	if isPooled {
 		w.Reset(out)
 	} else {
-		w, _ = gzip.NewWriterLevel(out, level) // the level has a pool
+		w, _ = gzip.NewWriterLevel(out, level) // the level is valid, since it has a pool
 	}
-	for _, leaf := range leaves { // a bytes.Buffer takes every write
+
+	for _, leaf := range leaves { // writes to a bytes.Buffer cannot fail
 		_, _ = w.Write(binary.BigEndian.AppendUint32(nil, uint32(len(leaf))))
 		_, _ = w.Write(leaf)
 	}
@@ -47,7 +48,7 @@ func Compress(to []byte, level int, leaves ...[]byte) []byte {
 	return out.Bytes()
 }
 
-// Inflate returns what gzip members hold, unless that is more than limit bytes.
+// Inflate decompresses one or more gzip members. It fails if the result is longer than limit bytes.
 func Inflate(data []byte, limit int) ([]byte, error) {
 	r, isPooled := readers.Get().(*gzip.Reader)
 	if !isPooled {
@@ -57,6 +58,7 @@ func Inflate(data []byte, limit int) ([]byte, error) {
 	if err := r.Reset(bytes.NewReader(data)); err != nil {
 		return nil, fmt.Errorf("the compressed data is damaged: %w", err)
 	}
+
 	// The last member ends with its length. That is only a hint: anybody can write any number there.
 	hint := min(int64(binary.LittleEndian.Uint32(data[len(data)-4:])), int64(limit), 32*int64(len(data)))
 	out := bytes.NewBuffer(make([]byte, 0, hint+bytes.MinRead))
@@ -69,7 +71,7 @@ func Inflate(data []byte, limit int) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// InflateLeaves returns the leaves in gzip members, which must be so many.
+// InflateLeaves decompresses gzip members and splits them into leaves. It fails unless it finds the given number.
 func InflateLeaves(data []byte, leaves int) ([][]byte, error) {
 	data, err := Inflate(data, MaxBundle)
 	if err != nil {
@@ -78,7 +80,7 @@ func InflateLeaves(data []byte, leaves int) ([][]byte, error) {
 	return readLeaves(data, uint64(leaves))
 }
 
-// readFile reads a tile, or a bundle in either form.
+// readFile reads a tile or a bundle. If a bundle is missing, it tries the compressed file.
 func readFile(files fs.FS, name string) ([]byte, error) {
 	data, err := readStored(files, name)
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -87,6 +89,7 @@ func readFile(files fs.FS, name string) ([]byte, error) {
 	if isBundle, _ := CheckPath(name); !isBundle {
 		return nil, err
 	}
+
 	if data, err = readStored(files, name+GzipSuffix); err != nil {
 		return nil, err
 	}

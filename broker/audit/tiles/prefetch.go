@@ -5,7 +5,8 @@ import "pim-ssh/broker/audit"
 // prefetchDepth is how many files are fetched at a time. An HTTP client keeps two idle connections to a server.
 const prefetchDepth = 2
 
-// maxPrefetched is the size of a file after which none is fetched ahead. A bundle of large policies has 50 MB or more.
+// maxPrefetched limits memory use: no prefetch is started after reading a file larger than this. A bundle of large
+// policies can have 50 MB or more.
 const maxPrefetched = 8 << 20
 
 // fetching is a file that was requested before it was needed.
@@ -14,8 +15,9 @@ type fetching struct {
 	data chan []byte // closed without a value after an error
 }
 
-// Prefetch returns source for one goroutine that reads an audit log of size events in order. After each tile or bundle,
-// it fetches the next full ones from remote, which must be safe for concurrent use. Errors come from source alone.
+// Prefetch wraps source for a single goroutine that reads an audit log of size events in order. After each tile or
+// bundle, it fetches the next full ones in the background from remote, which must be safe for concurrent use. If a
+// prefetch fails, the file is read from source, so the caller only sees errors of source.
 func Prefetch(source, remote audit.Source, size uint64) audit.Source {
 	var queue []fetching
 	return func(name string) (data []byte, err error) {
@@ -31,6 +33,7 @@ func Prefetch(source, remote audit.Source, size uint64) audit.Source {
 				return nil, err
 			}
 		}
+
 		for len(queue) < prefetchDepth && len(data) <= maxPrefetched {
 			next, exists := laterFile(name, len(queue)+1, size)
 			if !exists {
@@ -42,7 +45,7 @@ func Prefetch(source, remote audit.Source, size uint64) audit.Source {
 	}
 }
 
-// laterFile returns the path of the full tile or bundle that comes so many files after the named one.
+// laterFile returns the path of the full tile or bundle that is the given number of files after the named one.
 func laterFile(name string, files int, size uint64) (path string, exists bool) {
 	tile, err := parsePath(name)
 	if err != nil || tile.W < audit.Width {

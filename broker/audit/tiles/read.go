@@ -10,18 +10,18 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// NoIndex is the index of a Fault that is about no single leaf.
+// NoIndex is the index of a Fault that does not concern a particular leaf.
 const NoIndex = ^uint64(0)
 
-// Fault is one thing wrong with a record: in which file, from which leaf on, and why.
+// Fault describes a problem in an audit log: the file, the first affected leaf, and the reason.
 type Fault struct {
-	Where string // a path in the record; "" when every file is as it was signed
-	Index uint64 // from 0 on; NoIndex when it is about no single leaf
+	Where string // the path of the damaged file; "" if all files are as they were signed
+	Index uint64 // the zero-based index of the first affected leaf, or NoIndex
 	Why   string
 	Err   error // the cause, or nil
 }
 
-// Error returns all of it in one line.
+// Error returns the file, the event and the reason on one line.
 func (w *Fault) Error() string {
 	text := w.Why
 	if w.Index != NoIndex {
@@ -45,6 +45,7 @@ func ReadAfter(from Edge, source audit.Source, head statement.LogHead, take func
 			"were archived",
 			from.Size), audit.ErrShrunk}
 	}
+
 	for first := from.Size; first < head.Size; first += audit.Width {
 		leaves, err := readBundle(source, first/audit.Width, min(head.Size-first, audit.Width))
 		for _, leaf := range leaves {
@@ -55,9 +56,11 @@ func ReadAfter(from Edge, source audit.Source, head statement.LogHead, take func
 			return tree, err
 		}
 	}
+
 	if own, _ := tree.Head(head.Size); own == head {
 		return tree, checkTiles(source, tree)
 	}
+
 	stored, err := readLeafHashes(source, from.Size, head.Size)
 	if err != nil {
 		return tree, err
@@ -78,7 +81,7 @@ func readBundle(source audit.Source, n, width uint64) ([][]byte, error) {
 	return leaves, nil
 }
 
-// levelTiles are the tiles of one level in a tree, without those that were full when it had from leaves.
+// levelTiles returns the tiles on one level of a tree, except those that were already full at the size from.
 func levelTiles(from, size uint64, level int) []tlog.Tile {
 	hashes := size >> (audit.TileHeight * level)
 	var all []tlog.Tile
@@ -108,13 +111,15 @@ func readLeafHashes(source audit.Source, from, size uint64) ([]tlog.Hash, error)
 	return all, nil
 }
 
-// findFault finds out why the leaves do not have the signed root. When the tiles have it, a leaf was changed.
+// findFault works out why the leaves do not hash to the signed root. If the hashes stored in the tiles do lead to that
+// root, then a leaf was changed.
 func findFault(tree *Tree, stored []tlog.Hash, head statement.LogHead) error {
 	tiles := TreeAfter(tree.from, nil)
 	for _, leaf := range stored {
-		_ = tiles.addHash(leaf) // see Add
+		_ = tiles.addHash(leaf) // cannot fail; see Add
 	}
 	signed, _ := tiles.Head(head.Size)
+
 	for i, leaf := range stored {
 		index := tree.from.Size + uint64(i)
 		if tree.leafHash(index) == leaf {
@@ -127,13 +132,14 @@ func findFault(tree *Tree, stored []tlog.Hash, head statement.LogHead) error {
 		return &Fault{audit.TilePath(levelTiles(index, head.Size, 0)[0]), index,
 			"neither the event nor its tile matches what was signed", nil}
 	}
+
 	own, _ := tree.Head(head.Size)
 	return &Fault{audit.PathCheckpoint, NoIndex, fmt.Sprintf("the checkpoint signs root %s for %d events, but their "+
 		"root is %s", head.Root,
 		head.Size, own.Root), nil}
 }
 
-// checkTiles checks every tile against leaves that have the signed root.
+// checkTiles compares every stored tile with the tree, which the caller has checked against the signed root.
 func checkTiles(source audit.Source, tree *Tree) error {
 	for level := 0; tree.size>>(audit.TileHeight*level) > 0; level++ {
 		for _, tile := range levelTiles(tree.from.Size, tree.size, level) {
@@ -155,7 +161,8 @@ func checkTiles(source audit.Source, tree *Tree) error {
 	return nil
 }
 
-// firstCovered is the first leaf under the first hash that differs between two contents of a tile.
+// firstCovered finds the first hash that differs between two versions of a tile, and returns the index of the first
+// leaf below that hash.
 func firstCovered(tile tlog.Tile, have, want []byte) uint64 {
 	at := 0
 	for at < len(have) && at < len(want) && have[at] == want[at] {

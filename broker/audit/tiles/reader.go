@@ -7,8 +7,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Reader reads single leaves of a record, and proves that each is under a head. Its cost does not depend on the
-// record's size. It keeps the last bundle.
+// Reader reads single leaves of an audit log, and verifies each against a tree head. The cost does not depend on the
+// size of the log. It caches the bundle that it read last.
 type Reader struct {
 	Source audit.Source
 	Head   statement.LogHead
@@ -33,14 +33,15 @@ func (r *Reader) Leaf(index uint64) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		r.first = first
-		r.leaves, _ = readLeaves(data, width) // CheckFile has read them
+		r.leaves, _ = readLeaves(data, width) // cannot fail: CheckFile has parsed the same data
 	}
 	return r.leaves[index-r.first], nil
 }
 
-// Cached remembers about limit hash tiles, because every proof needs those near the root. It is safe for concurrent use
-// if the source is.
+// Cached wraps source with a cache of about limit hash tiles, because every proof needs the tiles near the root. It is
+// safe for concurrent use if the source is.
 func Cached(source audit.Source, limit int) audit.Source {
 	var mu sync.Mutex
 	known := map[string][]byte{}
@@ -51,6 +52,7 @@ func Cached(source audit.Source, limit int) audit.Source {
 		if isKnown {
 			return data, nil
 		}
+
 		data, err := source(path)
 		if isBundle, _ := CheckPath(path); err == nil && !isBundle {
 			mu.Lock()

@@ -12,15 +12,15 @@ import (
 // Tree is the Merkle tree over leaves, in memory: 64 bytes for each leaf that was added. The zero Tree is empty.
 type Tree struct {
 	size   uint64
-	hashes []tlog.Hash // in tlog's order, from the first that the edge has not
+	hashes []tlog.Hash // the hashes after the edge, in tlog's storage order
 
 	from   Edge
 	older  audit.Source        // the tiles before the edge; may be nil
-	proven map[int64]tlog.Hash // those hashes from before the edge that were read
+	proven map[int64]tlog.Hash // a cache of verified hashes from before the edge
 }
 
-// TreeAfter returns a tree that goes on from an edge. It reads older only for tiles that the edge lacks, and proves
-// what it reads; older may be nil.
+// TreeAfter returns a tree that continues from an edge. Tiles that the edge lacks are read from older, which may be
+// nil, and are verified.
 func TreeAfter(from Edge, older audit.Source) *Tree {
 	return &Tree{size: from.Size, from: from, older: older, proven: map[int64]tlog.Hash{}}
 }
@@ -53,6 +53,7 @@ func (t *Tree) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
 	if err := t.prove(indexes, first); err != nil {
 		return nil, err
 	}
+
 	all := make([]tlog.Hash, len(indexes))
 	for i, index := range indexes {
 		switch {
@@ -67,7 +68,7 @@ func (t *Tree) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
 	return all, nil
 }
 
-// prove reads those of the hashes that are from before the edge.
+// prove reads and verifies the requested hashes that lie before the edge, and caches them in t.proven.
 func (t *Tree) prove(indexes []int64, first int64) error {
 	var wanted []int64
 	for _, index := range indexes {
@@ -78,6 +79,7 @@ func (t *Tree) prove(indexes []int64, first int64) error {
 	if len(wanted) == 0 {
 		return nil
 	}
+
 	hashes, err := audit.ProvenHashes(t.from.LogHead, t.from.Over(t.older)).ReadHashes(wanted)
 	for i, hash := range hashes {
 		t.proven[wanted[i]] = hash
@@ -88,7 +90,7 @@ func (t *Tree) prove(indexes []int64, first int64) error {
 // Size returns how many leaves there are.
 func (t *Tree) Size() uint64 { return t.size }
 
-// Covers reports whether the tree was given what the head of so many leaves takes.
+// Covers reports whether the tree's data reaches back far enough to compute the head of the first size leaves.
 func (t *Tree) Covers(size uint64) bool { return size >= t.from.Size || t.older != nil }
 
 // Head returns the head of the first size leaves, and whether there are that many and their hashes can be read.

@@ -44,7 +44,8 @@ var nextSteps = map[Code]string{
 	"log-not-read":        "ask an auditor to run pim-ssh audit grants",
 }
 
-// withNext gives a reason for "incomplete" the usual next step for its code, unless it has one.
+// withNext fills in the default next step for the reason's code, if the reason is "incomplete" and has no next step
+// yet.
 func (r Reason) withNext() Reason {
 	if r.State == Incomplete && r.Next == "" {
 		step := cmp.Or(nextSteps[r.Code], verifyLog)
@@ -56,8 +57,8 @@ func (r Reason) withNext() Reason {
 	return r
 }
 
-// String returns the reason for people: its text, the host and the time if the text lacks them, and the next step. It may
-// quote hosts and brokers: escape it.
+// String formats the reason for users: its text, the host and the time if the text lacks them, and the next step. The
+// result may quote hosts and brokers, so the caller must escape it.
 func (r Reason) String() string {
 	var where []string
 	if !strings.Contains(r.Text, string(r.Host)) {
@@ -72,6 +73,7 @@ func (r Reason) String() string {
 	case r.Until != 0:
 		where = append(where, "before "+r.Until.String())
 	}
+
 	text := r.Text
 	if len(where) > 0 {
 		text += " (" + strings.Join(where, ", ") + ")"

@@ -17,8 +17,8 @@ type State string
 
 // The verdicts.
 const (
-	Verified   State = "verified"   // everything checks, and every host has closed its account with no report missing
-	Incomplete State = "incomplete" // what is there checks, but something is or may be missing
+	Verified   State = "verified"   // all checks pass, and every host has confirmed that no report is missing
+	Incomplete State = "incomplete" // the available data passes, but something is or may be missing
 	Failed     State = "failed"     // something is forged, altered or contradictory
 )
 
@@ -32,10 +32,10 @@ type Reason struct {
 	Grant  broker.GrantID     `json:"grant,omitzero"`
 	Host   statement.HostName `json:"host,omitzero"`
 	Broker string             `json:"broker,omitzero"`
-	From   statement.Time     `json:"from,omitzero"` // the time for which something is missing
+	From   statement.Time     `json:"from,omitzero"` // From and Until bound the period for which data is missing
 	Until  statement.Time     `json:"until,omitzero"`
-	Text   string             `json:"text"`          // for people; its wording may change
-	Next   string             `json:"next,omitzero"` // what to do, for people; Of gives one to every reason for Incomplete
+	Text   string             `json:"text"`          // shown to users; the wording may change
+	Next   string             `json:"next,omitzero"` // advice for users; Of sets it for every Incomplete reason
 
 	// VerifiedUpTo is set if the reason is only that something is still open, on a host that has proved that the audit log
 	// has all its reports up to this time. It affects how a verdict is displayed, and never its state.
@@ -58,7 +58,7 @@ func Of(reasons ...Reason) Verdict {
 	return v
 }
 
-// And returns the verdict on two things together, which is the worse of the two. A zero Verdict counts as failed.
+// And combines two verdicts into the worse of the two, with the reasons of both. A zero Verdict counts as failed.
 func (v Verdict) And(other Verdict) Verdict {
 	return Verdict{worse(v.State, other.State), slices.Concat(v.Reasons, other.Reasons)}
 }

@@ -13,18 +13,18 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Leaves is a record without tiles, as in a backup, with its signed checkpoint.
+// Leaves is an audit log without tiles, as in a backup, with its signed checkpoint.
 type Leaves struct {
-	All        iter.Seq2[[]byte, error] // in order; an error ends them
+	All        iter.Seq2[[]byte, error] // the leaves in order; an error ends the sequence
 	Checkpoint []byte                   // a signed note
 	Before     []Seen                   // as in Record, except that those beyond the last leaf are ignored
 	Pinned     policy.Chain             // as in Record
 	Now        statement.Time           // as in Record
-	From       *carryover.Carryover     // as in Record: the leaves are those behind it, and older checkpoints are ignored
+	From       *carryover.Carryover     // as in Record; All starts after this snapshot, and older checkpoints are ignored
 }
 
-// Sound is the result for a record without faults: its signed head, and the state that it leads to, which belongs to
-// the caller.
+// Sound is the result for an audit log that passed verification: its signed head, its tree and the resulting state. The
+// caller owns the state.
 type Sound struct {
 	Verified
 	Signed audit.Signed
@@ -32,15 +32,17 @@ type Sound struct {
 	State  *fsm.State
 }
 
-// VerifyLeaves is Verify without tiles: it makes the tree from the leaves. The checkpoint may be signed by the log
-// key of any broker in any revision of the policy, by the record's own chain or the pinned one, whichever is longer;
-// both must be the same chain. An error of the leaves themselves is returned unchanged, every fault as an
-// *tiles.Fault. It ignores what hosts report: see Record.IgnoreHosts.
+// VerifyLeaves is like Verify, but builds the tree from the leaves and needs no tiles.
+//
+// The checkpoint may be signed by the log key of any broker in any policy revision. The revisions come from the log's
+// own policy chain or the pinned one, whichever is longer, and the two must agree. An error from e.All is returned
+// unchanged, and every fault as a *tiles.Fault. Hosts' reports about the log are ignored: see Record.IgnoreHosts.
 func VerifyLeaves(e Leaves) (Sound, error) {
 	run, err := newVerification(e.From, e.Now, nil)
 	if err != nil {
 		return Sound{}, err
 	}
+
 	tree := tiles.TreeAfter(e.From.Edge(), nil)
 	for leaf, err := range e.All {
 		if err != nil {
@@ -52,6 +54,7 @@ func VerifyLeaves(e Leaves) (Sound, error) {
 		}
 		tree.Add(leaf)
 	}
+
 	run.end()
 	state := run.replay.State()
 	signed, wrong := openCheckpoint(e, state.Chain())
@@ -63,11 +66,12 @@ func VerifyLeaves(e Leaves) (Sound, error) {
 	if wrong != nil {
 		return Sound{}, wrong
 	}
+
 	run.findDisputes(tree)
 	return Sound{run.result, signed, tree, state}, nil
 }
 
-// openCheckpoint verifies the checkpoint by the longer of the two chains.
+// openCheckpoint verifies the checkpoint against the log's own policy chain or the pinned one, whichever is longer.
 func openCheckpoint(e Leaves, own policy.Chain) (audit.Signed, *tiles.Fault) {
 	longer := own
 	if e.Pinned.Ref().Revision > own.Ref().Revision {
@@ -78,6 +82,7 @@ func openCheckpoint(e Leaves, own policy.Chain) (audit.Signed, *tiles.Fault) {
 		return audit.Signed{}, &tiles.Fault{Index: tiles.NoIndex, Why: "the audit log is empty or belongs to another " +
 			"deployment"}
 	}
+
 	signed, err := OpenCheckpoint(longer, e.Checkpoint)
 	if err != nil {
 		return audit.Signed{}, &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex, Why: err.Error(), Err: err}
@@ -110,7 +115,8 @@ func checkHead(tree *tiles.Tree, signed audit.Signed) *tiles.Fault {
 		Why: "the checkpoint does not match these events: some were removed, added or altered"}
 }
 
-// Missing returns the checkpoints that this record does not reach or contradicts, unless a restore gives a reason.
+// Missing returns the checkpoints that this audit log contradicts or is too short for, except those that a restore
+// explains.
 func (w Sound) Missing(before []Seen) []Seen {
 	var lacking []Seen
 	for _, seen := range before {

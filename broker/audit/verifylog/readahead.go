@@ -7,8 +7,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// readAhead decodes events and verifies their signatures on other processors, some batches before take needs them. It
-// decides nothing: the replay opens each proof itself, and finds it remembered.
+// readAhead decodes events and verifies their signatures in parallel, a few batches before take needs them. It only
+// warms a cache: the replay still opens each proof itself.
 type readAhead struct {
 	take    func(index uint64, leaf []byte, event event.Event)
 	filling []decoded
@@ -19,17 +19,17 @@ type readAhead struct {
 type decoded struct {
 	index uint64
 	leaf  []byte
-	event event.Event // nil: not decoded
+	event event.Event // nil if the leaf was not decoded in advance
 }
 
 const (
 	batchSize    = 256
-	batchBytes   = 512 << 10 // reached first if events hold policies
+	batchBytes   = 512 << 10 // ends a batch early if its events are large, such as policies
 	batchesAhead = 8
 )
 
 func (r *readAhead) add(index uint64, leaf []byte) {
-	leaf = bytes.Clone(leaf) // or it would keep its whole bundle in memory while the next one is read
+	leaf = bytes.Clone(leaf) // a subslice would keep its whole bundle in memory while the next is read
 	r.filling = append(r.filling, decoded{index: index, leaf: leaf})
 	r.filled += len(leaf)
 	if len(r.filling) == batchSize || r.filled >= batchBytes {
@@ -37,13 +37,14 @@ func (r *readAhead) add(index uint64, leaf []byte) {
 	}
 }
 
-// advance starts the batch that is filling, and passes batches to take until only keep are left.
+// advance starts decoding the current batch, and passes the oldest batches to take until at most keep are in flight.
 func (r *readAhead) advance(keep int) {
 	batch := r.filling
 	done := make(chan []decoded, 1)
 	r.filling = nil
 	r.started = append(r.started, done)
 	r.filled = 0
+
 	go func() { done <- decodeAll(batch) }()
 	for ; len(r.started) > keep; r.started = r.started[1:] {
 		for _, d := range <-r.started[0] {
@@ -57,7 +58,7 @@ func decodeAll(batch []decoded) []decoded {
 		if !bytes.Contains(d.leaf, []byte(`"proof":{`)) {
 			continue
 		}
-		batch[i].event, _ = event.Decode(d.leaf) // the replay names an error in its place
+		batch[i].event, _ = event.Decode(d.leaf) // the replay reports any error when it reaches this event
 		if proof, carries := event.ProofOf(batch[i].event); carries {
 			_, _ = statement.Open(proof)
 		}

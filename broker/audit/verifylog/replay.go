@@ -12,25 +12,25 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Replay decides a record again. Every event with a statement is decided as the brokers did, at the event's time, and
-// must be the result, like the events that follow from it. That verifies the statement's signatures, and a grant opens
-// only when the policy in force at that time proves it. Use NewReplayAfter.
+// Replay repeats the brokers' decisions for an audit log. Each signed message is decided again at the time of its
+// event, and the result must equal the logged events. That verifies the message's signatures, and ensures that each
+// grant was valid under the policy of its time. Create one with NewReplayAfter.
 type Replay struct {
 	state  *fsm.State
 	now    statement.Time // the auditor's clock: no event may be later
-	due    []event.Event  // events that must follow from the latest statement
+	due    []event.Event  // the events still expected from the latest signed message
 	counts Counts
 	// The first event of this epoch with a time in the future. A later restore corrects the clock, and clears this.
 	future *tiles.Fault
 }
 
-// Counts is how much was decided again.
+// Counts says how much of the audit log was replayed.
 type Counts struct {
 	Events     uint64 `json:"events"`
 	Statements uint64 `json:"statements"`          // signatures verified, refused statements included
 	Grants     uint64 `json:"grants"`              // proven under the policy in force when they were opened
-	Refused    uint64 `json:"refused"`             // statements that were refused, and rightly
-	ByPasskey  uint64 `json:"by_passkey,omitzero"` // of Statements
+	Refused    uint64 `json:"refused"`             // signed messages that were correctly refused
+	ByPasskey  uint64 `json:"by_passkey,omitzero"` // how many of Statements were signed with a passkey
 }
 
 // NewReplayAfter returns a Replay that continues from an archive snapshot. With nil, it starts before the first event
@@ -46,14 +46,14 @@ func (r *Replay) State() *fsm.State { return r.state }
 // Counts returns the counts so far.
 func (r *Replay) Counts() Counts { return r.counts }
 
-// Take decides the next event again and applies it to the state. After an error the Replay cannot go on.
+// Take replays the next event and applies it to the state. After an error the Replay cannot continue.
 func (r *Replay) Take(leaf []byte) (event.Event, error) { return r.takeDecoded(leaf, nil) }
 
 // takeDecoded is Take with the result of event.Decode, or with nil if the caller has none.
 func (r *Replay) takeDecoded(leaf []byte, e event.Event) (event.Event, error) {
 	e, err := r.take(leaf, e)
 	if err != nil && r.future != nil && e != nil && e.Head().Index == r.future.Index {
-		err = r.future.Err // which explains the other error
+		err = r.future.Err // report the future timestamp, which is the root cause
 	}
 	return e, err
 }
@@ -67,6 +67,7 @@ func (r *Replay) take(leaf []byte, e event.Event) (_ event.Event, err error) {
 			return nil, fmt.Errorf("is not a valid event: %w", err)
 		}
 	}
+
 	if err := r.checkPlace(e); err != nil {
 		return e, err
 	}
@@ -80,13 +81,14 @@ func (r *Replay) take(leaf []byte, e event.Event) (_ event.Event, err error) {
 			return e, err
 		}
 	}
+
 	r.due = r.due[1:]
 	fsm.Evolve(r.state, e)
 	r.count(e)
 	return e, nil
 }
 
-// expects reports whether a leaf is exactly the event that follows from the last statement. It needs no decoding then.
+// expects reports whether a leaf is exactly the next expected event, in which case it need not be decoded.
 func (r *Replay) expects(leaf []byte) bool {
 	if len(r.due) == 0 {
 		return false
@@ -95,8 +97,8 @@ func (r *Replay) expects(leaf []byte) bool {
 	return err == nil && bytes.Equal(want, leaf)
 }
 
-// Done returns an error when the record ends before all events that follow from its last statement: commands are recorded
-// whole.
+// Done returns an error if the audit log ends before all the events that follow from its last signed message. Brokers
+// always write the events of a command together.
 func (r *Replay) Done() error {
 	if len(r.due) == 0 {
 		return nil
@@ -112,6 +114,7 @@ func (r *Replay) checkPlace(e event.Event) error {
 	if begins {
 		r.future = nil
 	}
+
 	switch {
 	case head.Index != r.state.Index():
 		return fmt.Errorf("claims to be event %d: events were removed, inserted or reordered", head.Index)
@@ -127,13 +130,14 @@ func (r *Replay) checkPlace(e event.Event) error {
 	return nil
 }
 
-// decide computes the events that must stand here, from the first of them.
+// decide rebuilds the command whose first event is e, decides it again, and stores the expected events in r.due.
 func (r *Replay) decide(e event.Event) error {
 	head := e.Head()
 	command, err := fsm.CommandOf(e)
 	if err != nil {
 		return fmt.Errorf("%s: its signed message is invalid: %w", head.Kind, err)
 	}
+
 	_, carries := event.ProofOf(e)
 	decided, err := fsm.Decide(r.state, r.withRules(command, e))
 	switch {
@@ -149,8 +153,9 @@ func (r *Replay) decide(e event.Event) error {
 	}
 }
 
-// withRules gives a command the rules by which the event was decided. The first event names them. A statement that
-// raises the rules is decided by the new ones, unless it is refused.
+// withRules sets the command's rules version and checks to those under which the event was decided. The log's first
+// event names the initial version. A message that raises the version is decided under the new one, unless it was
+// refused.
 func (r *Replay) withRules(command fsm.Command, e event.Event) fsm.Command {
 	command = command.WithRulesOf(r.state)
 	command.Checks = event.ChecksOf(e)
@@ -167,8 +172,8 @@ func (r *Replay) withRules(command fsm.Command, e event.Event) fsm.Command {
 	return command
 }
 
-// checkSame compares an event with the one that must stand here. The wording of a refusal may differ in logs of rules
-// 4.
+// checkSame compares a logged event with the expected one. In logs written under rules version 4, the wording of a
+// refusal may differ.
 func checkSame(want, have event.Event, leaf []byte) error {
 	refused, isRefused := want.(*event.StatementRefused)
 	recorded, hasRefusal := have.(*event.StatementRefused)
@@ -178,6 +183,7 @@ func checkSame(want, have event.Event, leaf []byte) error {
 		again.Hint = recorded.Hint
 		want = &again
 	}
+
 	encoded, err := event.Encode(want)
 	if err != nil {
 		return err
@@ -185,6 +191,7 @@ func checkSame(want, have event.Event, leaf []byte) error {
 	if bytes.Equal(encoded, leaf) {
 		return nil
 	}
+
 	kind := have.Head().Kind
 	switch {
 	case isRefused && !hasRefusal:

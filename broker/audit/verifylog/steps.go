@@ -6,16 +6,17 @@ import (
 	"pim-ssh/broker/audit/tiles"
 )
 
-// step is how many events' hashes a verification has in memory at most: 64 MB.
+// step is the maximum number of events whose hashes a verification holds in memory, which takes 64 MB.
 const step = 1 << 20
 
-// readInSteps is tiles.ReadAfter for a record of any length. It passes the tree of each step but the last to done.
+// readInSteps is like tiles.ReadAfter, but limits memory use by reading step events at a time. It passes the tree of
+// each step but the last to done.
 func readInSteps(r Record, step uint64, take func(uint64, []byte), done func(*tiles.Tree)) (*tiles.Tree, error) {
 	from := r.From.Edge()
 	for from.Size+step < r.Signed.Size {
 		to, err := tiles.EdgeAt(r.Source, r.Signed.LogHead, from.Size+step)
 		if err != nil {
-			break // reading the rest at once names the tile
+			break // the ReadAfter call after the loop will report which tile is wrong
 		}
 		tree, err := tiles.ReadAfter(from, to.Over(r.Source), to.LogHead, take)
 		if err != nil {
@@ -27,7 +28,7 @@ func readInSteps(r Record, step uint64, take func(uint64, []byte), done func(*ti
 	return tiles.ReadAfter(from, r.Source, r.Signed.LogHead, take)
 }
 
-// forgetClaims forgets the claims that a tree bears out.
+// forgetClaims drops the tree heads reported by hosts that the tree confirms.
 func (run *verification) forgetClaims(tree *tiles.Tree) {
 	run.claims = slices.DeleteFunc(run.claims, func(c claim) bool {
 		own, reaches := tree.Head(c.head.Size)

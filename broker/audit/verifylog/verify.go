@@ -13,60 +13,63 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Record is one broker's record under audit.
+// Record is the input to Verify: one broker's audit log, and the data to compare it with.
 type Record struct {
 	Source audit.Source
-	Signed audit.Signed   // its checkpoint
-	Others []audit.Signed // checkpoints of other brokers, with which the record must agree
-	Before []Seen         // checkpoints of earlier audits: the same, except for what a restore leaves out with a reason
-	Pinned policy.Chain   // the policy chain that the auditor has verified; the record's must be the same
+	Signed audit.Signed   // this broker's checkpoint
+	Others []audit.Signed // other brokers' checkpoints, with which the log must agree
+	Before []Seen         // checkpoints of earlier audits; the log must agree with them unless a restore explains why not
+	Pinned policy.Chain   // the policy chain that the auditor has verified; the log's chain must agree
 	Now    statement.Time
 
-	// From is where the verification begins; nil: at the first event. The events before are taken as sound. The caller
-	// has compared it with what an operator signed, or has made it from a verified record.
+	// From is the archive snapshot at which verification begins, or nil to begin at the first event. Earlier events are
+	// trusted, so the caller must have checked the snapshot against an operator's signature, or built it from a
+	// verified log.
 	From *carryover.Carryover
 
-	// Earlier is the result for another copy. If that is sound and has the same root, its replay serves this one too.
+	// Earlier is the result for another copy of the log. If that copy passed and has the same root, its replay is
+	// reused.
 	Earlier Verified
 
-	// IgnoreHosts leaves Verified.CheckHosts to the caller. No host may prevent a backup or an archive.
+	// IgnoreHosts makes Verify ignore the result of Verified.CheckHosts, so that a host's report cannot prevent a
+	// backup or an archive. The caller may run that check itself.
 	IgnoreHosts bool
 }
 
-// Seen is a checkpoint that an earlier audit found sound, and its epoch.
+// Seen is a checkpoint that an earlier audit verified, and its epoch.
 type Seen struct {
 	audit.Signed
 	Epoch uint64 // 0: before the first restore
 }
 
-// Restored is one restore in a record.
+// Restored describes a restore from backup that appears in the audit log.
 type Restored struct {
 	Index  uint64           `json:"index"`
 	Epoch  uint64           `json:"epoch"`
 	Person statement.Person `json:"person"`
 	Why    string           `json:"why"`
-	// where its backup ends, and why it may leave out more; "" when it leaves out nothing
+	// Despite says where the backup ends and why later events may be lost. It is "" if the restore lost nothing.
 	Despite string `json:"despite"`
 
 	body statement.Restore
 }
 
-// Verified is the result of a verification, as far as the record is sound.
+// Verified is the result of a verification. After a fault, it describes the log up to that point.
 type Verified struct {
 	Counts
 	Chain      policy.Chain   `json:"-"`
-	Last       statement.Time `json:"-"`    // when the newest event happened, as it says
-	Complaints []Complaint    `json:"told"` // complaints of hosts about a broker's record
+	Last       statement.Time `json:"-"`    // the timestamp of the newest event
+	Complaints []Complaint    `json:"told"` // hosts' complaints about a broker's audit log
 	Disputes   []claim        `json:"-"`    // the heads that hosts report and that contradict this audit log
 	Epochs     []Restored     `json:"epochs"`
-	Epoch      uint64         `json:"-"` // the newest
-	Failed     uint64         `json:"-"` // the first event that is not sound; tiles.NoIndex when all are
+	Epoch      uint64         `json:"-"` // the log's latest epoch
+	Failed     uint64         `json:"-"` // the index of the first event that failed, or tiles.NoIndex
 
-	sound *verification // nil after a fault
+	sound *verification // the successful run, for reuse through Record.Earlier; nil after a fault
 	head  statement.LogHead
 }
 
-// Complaint is a host's complaint about a broker's record. Nobody else confirms it.
+// Complaint is a host's report that it refused a broker's audit log. The claim is unverified.
 type Complaint struct {
 	Index uint64             `json:"index"`
 	Host  statement.HostName `json:"host"`
@@ -77,13 +80,15 @@ type Complaint struct {
 type Event struct {
 	Index uint64
 	event.Event
-	Chain policy.Chain // in force when it happened
-	Last  bool         // of the events that follow from one command: a carryover can stand behind it. Never after a fault.
+	Chain policy.Chain // the policy in force at the time of the event
+	// Last marks the last event of a command, after which an archive snapshot may be taken. It is never set after a
+	// fault.
+	Last bool
 
-	Unsound bool // it is the first event that does not follow from those before it, or a later one
+	Unsound bool // this event or an earlier one failed verification
 }
 
-// claim is a head that a host reports it was shown.
+// claim is a tree head that a host says a broker showed it.
 type claim struct {
 	index uint64
 	host  statement.HostName
@@ -100,12 +105,14 @@ type verification struct {
 	each   func(Event)
 }
 
-// newVerification begins behind a carryover, whose restores still excuse what they left out.
+// newVerification starts a verification after an archive snapshot, which may be nil. It loads the restores that the
+// snapshot kept, because they still explain lost events.
 func newVerification(from *carryover.Carryover, now statement.Time, each func(Event)) (run *verification, err error) {
 	run = &verification{each: each, result: Verified{Failed: tiles.NoIndex}}
 	if run.replay, err = NewReplayAfter(from, now); err != nil {
 		return run, err
 	}
+
 	for _, kept := range from.Kept() {
 		if event.MayBeKind(kept.Leaf, "EpochBegun") {
 			e, err := event.Decode(kept.Leaf)
@@ -117,20 +124,24 @@ func newVerification(from *carryover.Carryover, now statement.Time, each func(Ev
 	return run, nil
 }
 
-// Verify reads a whole record and returns the first fault, as a *tiles.Fault. It checks leaves, tiles and checkpoint
-// first, then that each event follows from the signed statements, then the signed state, then what others signed or
-// were shown. each may be nil; it gets every event that decodes, in order, before the record is verified as a whole.
+// Verify reads a whole audit log and returns the first fault, as a *tiles.Fault. It checks leaves, tiles and checkpoint
+// first, then that each event follows from the signed messages, then the signed state, and last the checkpoints of
+// other brokers, earlier audits and hosts.
+//
+// The callback each may be nil. It gets every event that decodes, in order, before the log is verified as a whole.
 func Verify(r Record, each func(Event)) (Verified, error) {
 	run, err := newVerification(r.From, r.Now, each)
 	if err != nil {
 		return run.result, err
 	}
+
 	ahead := readAhead{take: run.take}
 	take := ahead.add
 	if r.Earlier.sound != nil && r.Earlier.head == r.Signed.LogHead && each == nil {
 		run = r.Earlier.sound
 		take = func(uint64, []byte) {}
 	}
+
 	tree, err := readInSteps(r, step, take, run.forgetClaims)
 	ahead.advance(0)
 	run.end()
@@ -140,6 +151,7 @@ func Verify(r Record, each func(Event)) (Verified, error) {
 	if run.failed != nil {
 		return run.result, run.failed
 	}
+
 	if wrong := cmp.Or(run.checkEnd(r), checkOthers(tree, r.Others), run.result.checkBefore(tree, r.Before)); wrong != nil {
 		return run.result, wrong
 	}
@@ -147,6 +159,7 @@ func Verify(r Record, each func(Event)) (Verified, error) {
 	if err := run.result.CheckHosts(); err != nil && !r.IgnoreHosts {
 		return run.result, err
 	}
+
 	result := run.result
 	result.sound = run
 	result.head = r.Signed.LogHead
@@ -162,7 +175,7 @@ func (run *verification) end() {
 	run.result.Epoch = state.Epoch().Number
 }
 
-// take replays one event. After the first fault the rest is only passed on.
+// take replays one event. After the first fault, events are only decoded and passed to the callback.
 func (run *verification) take(index uint64, leaf []byte, e event.Event) {
 	if run.failed != nil {
 		if e, err := event.Decode(leaf); err == nil {
@@ -170,6 +183,7 @@ func (run *verification) take(index uint64, leaf []byte, e event.Event) {
 		}
 		return
 	}
+
 	e, err := run.replay.takeDecoded(leaf, e)
 	if err != nil {
 		run.failed = &tiles.Fault{Index: index, Why: err.Error(), Err: err}
@@ -178,6 +192,7 @@ func (run *verification) take(index uint64, leaf []byte, e event.Event) {
 	if e == nil {
 		return
 	}
+
 	run.show(index, e)
 	switch e := e.(type) {
 	case *event.HostReported:
@@ -194,7 +209,7 @@ func (run *verification) show(index uint64, e event.Event) {
 	}
 }
 
-// addRestore stores a restore.
+// addRestore adds a restore to the result, unless its event failed verification.
 func (run *verification) addRestore(index uint64, e *event.EpochBegun, wrong error) {
 	var body statement.Restore
 	if err := statement.DecodeStrict(e.Proof.Payload, &body); err != nil || wrong != nil {
@@ -203,22 +218,23 @@ func (run *verification) addRestore(index uint64, e *event.EpochBegun, wrong err
 	run.result.Epochs = append(run.result.Epochs, Restored{index, body.Epoch, body.Person, body.Why, body.DespiteText(), body})
 }
 
-// excused reports whether a restore says why the audit log need not agree with a head of an epoch.
+// excused reports whether a restore explains why the audit log disagrees with a tree head from the given epoch.
 func (v Verified) excused(epoch uint64, head statement.LogHead) bool {
 	return slices.ContainsFunc(v.Epochs, func(r Restored) bool { return r.body.Excuses(epoch, head.Size) })
 }
 
-// addReport stores what a host reports about the record itself.
+// addReport collects what a host reports about the audit log itself: a complaint, or the tree head that it saw.
 func (run *verification) addReport(index uint64, e *event.HostReported, wrong error) {
 	var report statement.Report
 	if err := statement.DecodeStrict(e.Proof.Payload, &report); err != nil || wrong != nil {
-		return // Decide has opened it
+		return // the replay has already reported the problem
 	}
 	if report.What == statement.LogRefused {
 		run.result.Complaints = append(run.result.Complaints, Complaint{index, e.Host, report.Why})
 	}
 	if report.Log.Size > 0 {
-		epoch := min(report.Epoch, run.replay.State().Epoch().Number) // or a host could name one that no restore excuses
+		// Cap the epoch, or a host could name a future epoch, for which no restore can explain a mismatch.
+		epoch := min(report.Epoch, run.replay.State().Epoch().Number)
 		run.claims = append(run.claims, claim{index, e.Host, report.Log, epoch})
 	}
 }
@@ -233,12 +249,14 @@ func (run *verification) checkEnd(r Record) *tiles.Fault {
 		run.result.Failed = future.Index
 		return future
 	}
+
 	if r.Signed.Size > 0 && state.Digest() != r.Signed.State {
 		return &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex,
 			Why: fmt.Sprintf("broker %s signed state %s, but the events lead to state %s: the broker's state does "+
 				"not match its own audit log",
 				r.Signed.Broker, r.Signed.State, state.Digest())}
 	}
+
 	own := state.Chain().Ref()
 	pinned := r.Pinned.Ref()
 	if (r.Signed.Size > 0 && r.Pinned.Place(own) == policy.Foreign) || state.Chain().Place(pinned) == policy.Foreign {
@@ -284,7 +302,7 @@ func (v Verified) checkBefore(tree *tiles.Tree, before []Seen) *tiles.Fault {
 	return nil
 }
 
-// findDisputes keeps the claims that the whole tree contradicts.
+// findDisputes stores in the result those tree heads reported by hosts that the complete tree contradicts.
 func (run *verification) findDisputes(tree *tiles.Tree) {
 	run.forgetClaims(tree)
 	run.claims = slices.DeleteFunc(run.claims, func(c claim) bool { return !tree.Covers(c.head.Size) })
@@ -306,7 +324,8 @@ func (v Verified) CheckHosts() error {
 	return nil
 }
 
-// CheckHostsWithin is CheckHosts without the heads beyond the end of a backup, which any restore of it explains.
+// CheckHostsWithin is like CheckHosts, but ignores tree heads beyond the end of a backup, because restoring that backup
+// would explain them.
 func (v Verified) CheckHostsWithin(end statement.BackupEnd) error {
 	v.Disputes = slices.DeleteFunc(slices.Clone(v.Disputes), func(c claim) bool { return end.Lacks(c.epoch, c.head.Size) })
 	return v.CheckHosts()
