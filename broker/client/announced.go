@@ -18,15 +18,15 @@ import (
 type Announced struct {
 	*policy.Announced
 	Proof   statement.Proof
-	From    statement.Time // this client follows it from then on
-	InForce bool           // brokers follow it already
+	From    statement.Time // when the revision takes effect on this client
+	InForce bool           // the brokers already use the revision
 }
 
-// Announced returns the revision that this client or the brokers do not follow yet, and nil when there is none.
+// Announced returns the revision that is still waiting for its delay on this client or the brokers, or nil.
 func (c *Client) Announced() *Announced { return c.announced }
 
-// sighting is when this account first saw such a revision. Its delay counts from then, by this machine's clock: neither
-// stolen brokers nor stolen keys make anybody follow it before the stewards could warn people.
+// sighting records when this client first saw a revision that custodians signed. The delay runs from then, by the local
+// clock, so compromised brokers or stolen keys cannot put the revision into effect before the stewards can warn users.
 type sighting struct {
 	Revision statement.Hash `json:"revision"`
 	Seen     statement.Time `json:"seen"`
@@ -34,7 +34,7 @@ type sighting struct {
 
 const announcedFile = "announced"
 
-// firstSeen returns when this account first saw a revision, and notes it when that is now.
+// firstSeen returns when this client first saw a revision. For a new revision, it saves the current time.
 func (c *Client) firstSeen(revision statement.Hash) (statement.Time, error) {
 	unlock := c.lock()
 	defer unlock()
@@ -49,7 +49,8 @@ func (c *Client) firstSeen(revision statement.Hash) (statement.Time, error) {
 
 var errDelayed = errors.New("its delay has not ended yet")
 
-// followAnnounced returns the chain with a revision that has a delay, or errDelayed.
+// followAnnounced returns the chain extended by a revision that has a delay, or errDelayed if the revision must still
+// wait.
 func (c *Client) followAnnounced(early *policy.Announced, proof statement.Proof, from origin) (policy.Chain, error) {
 	switch {
 	case len(early.Stewards) > 0 && from == fromFile:
@@ -65,8 +66,8 @@ func (c *Client) followAnnounced(early *policy.Announced, proof statement.Proof,
 	return c.chain.Adopt(proof)
 }
 
-// noteAnnounced notes a revision that has a delay, and warns once if custodians signed it. One that is not rightly signed
-// is ignored. brokersFrom is api.Policies.AnnouncedFrom.
+// noteAnnounced remembers a revision that has a delay, and warns once if custodians signed it. It ignores a revision
+// that is not validly signed. brokersFrom is api.Policies.AnnouncedFrom.
 func (c *Client) noteAnnounced(proof *statement.Proof, inForce bool, brokersFrom statement.Time) error {
 	if proof == nil {
 		return nil
@@ -75,6 +76,7 @@ func (c *Client) noteAnnounced(proof *statement.Proof, inForce bool, brokersFrom
 		c.announced.InForce = c.announced.InForce || inForce
 		return nil
 	}
+
 	_, err := c.chain.Advance(*proof)
 	var next *policy.Announced
 	if !errors.As(err, &next) {
@@ -84,14 +86,16 @@ func (c *Client) noteAnnounced(proof *statement.Proof, inForce bool, brokersFrom
 		c.announced = &Announced{Announced: next, Proof: *proof, From: cmp.Or(brokersFrom, c.Clock().Add(next.Delay))}
 		return nil
 	}
+
 	seen, err := c.firstSeen(proof.Hash())
 	if err != nil {
 		return err
 	}
 	c.announced = &Announced{Announced: next, Proof: *proof, From: seen.Add(next.Delay), InForce: inForce}
 	if inForce && c.announced.From <= c.Clock() {
-		return nil // the person was warned a whole delay ago, and follows it now
+		return nil // the user was warned when the delay began, and the delay is now over
 	}
+
 	when := fmt.Sprintf("It takes effect on this computer at %s, unless the stewards sign a different one", c.announced.From)
 	if inForce {
 		when = fmt.Sprintf("The brokers already use it. It takes effect on this computer at %s, or when you run "+
@@ -103,8 +107,8 @@ func (c *Client) noteAnnounced(proof *statement.Proof, inForce bool, brokersFrom
 	return nil
 }
 
-// refuseWhileBehind explains a statement that does not verify while the brokers follow a revision whose delay is not
-// over here: everybody else signs under that one already. Otherwise it returns nil.
+// refuseWhileBehind explains a verification error if the brokers already use a revision whose delay has not ended on
+// this client, so that other users sign under a revision that is unknown here. Otherwise it returns nil.
 func (c *Client) refuseWhileBehind(id string, err error) error {
 	a := c.announced
 	if a == nil || !a.InForce {

@@ -11,8 +11,9 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// ParseChainFile reads a chain file: one signed policy a line, revision 1 first. It verifies nothing: VerifyChain does.
-// In the file of a long history, revisions before the last may be packed: read their payloads from the verified chain.
+// ParseChainFile parses a signed policy file, which has one revision per line, starting with revision 1. Use
+// VerifyChain to verify the result. In a long history, revisions before the last may be packed, so read their payloads
+// from the verified chain.
 func ParseChainFile(data []byte) ([]statement.Proof, error) {
 	var proofs []statement.Proof
 	for number, line := range bytes.Split(bytes.TrimSpace(text.Decode(data)), []byte("\n")) {
@@ -42,13 +43,13 @@ func FormatChainFile(proofs []statement.Proof) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// VerifyChain verifies a policy chain from its first revision, as a person handed it out: what custodians signed in
-// place of the stewards counts at once.
+// VerifyChain verifies a policy chain from its first revision. It is for files that a trusted user handed out: a
+// revision that custodians signed instead of the stewards takes effect without its delay.
 func VerifyChain(proofs []statement.Proof) (policy.Chain, error) {
 	return policy.Verify(proofs)
 }
 
-// ReadChain parses and verifies a chain file.
+// ReadChain parses and verifies a signed policy file.
 func ReadChain(data []byte) (policy.Chain, error) {
 	proofs, err := ParseChainFile(data)
 	if err != nil {

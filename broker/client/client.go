@@ -15,28 +15,29 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Config says who the person is, how they sign, and where the program keeps what it verified.
+// Config says who the user is, how they sign, and where the client saves verified data.
 type Config struct {
-	Dir    string           // holds the policy chain and the hosts; made if need be
-	Person statement.Person // as the policy lists them; "": whoever signs in, see UseSignIn
-	Signer ssh.Signer       // one of the person's keys, or the key of their sign-in
-	Keys   Keys             // chooses a key for each statement, in place of Signer
+	Dir    string           // holds the policy chain and the hosts; created if necessary
+	Person statement.Person // the user's name in the policy; "" to take it from SSO (see UseSignIn)
+	Signer ssh.Signer       // one of the user's keys, or the key of their SSO session
+	Keys   Keys             // if set, chooses the key for each message instead of Signer
 
-	// SessionFile names a file that only the person can read. There the client keeps a key for reads where each
-	// signature of the person's own costs a touch or a passphrase. nil: their key signs every read.
+	// SessionFile returns the path of a file that only the user can read. If the user's key needs a touch or a
+	// passphrase for each signature, the client saves a session key there and signs reads with that. If SessionFile is
+	// nil, the user's key signs every read.
 	SessionFile func() (string, error)
 
-	Broker string // dial this host:port alone; the broker still has to prove a key of the policy
+	Broker string // if set, the only host:port to dial; the broker must still prove a key from the policy
 
-	Info, Warn func(format string, args ...any) // log.Printf fits; nil prints nothing
-	Now        func() time.Time                 // nil: time.Now
-	Random     io.Reader                        // nil: crypto/rand.Reader
+	Info, Warn func(format string, args ...any) // for example log.Printf; nil prints nothing
+	Now        func() time.Time                 // defaults to time.Now
+	Random     io.Reader                        // defaults to crypto/rand.Reader
 }
 
-// Client asks the brokers of one deployment in the name of one person. It is not safe for concurrent use.
+// Client talks to the brokers of one deployment on behalf of one user. It is not safe for concurrent use.
 type Client struct {
 	*shared
-	key string // as SignWith names it; "": any
+	key string // the key name given to SignWith; "" allows any of the user's keys
 }
 
 // shared is the state that a client and the copies made by SignWith have in common.
@@ -44,13 +45,13 @@ type shared struct {
 	config        Config
 	chain         policy.Chain
 	announced     *Announced
-	warnedOf      statement.PolicyRef // the revision whose end the person was warned of
-	unsignedReads *api.Client         // signs no reads; nil before it is used
-	signedReads   *api.Client         // signs reads as the person; nil before it is used
-	readsUntil    statement.Time      // when the sign-in's session ends that signedReads rests on
-	signer        ssh.Signer          // the person's listed key, once it was chosen
-	signIn        *ownSignIn          // nil: none
-	passkey       *passkeySession     // nil: none
+	warnedOf      statement.PolicyRef // the revision whose expiry the user was already warned about
+	unsignedReads *api.Client         // the anonymous connection; created on first use
+	signedReads   *api.Client         // the connection that signs reads as the user; created on first use
+	readsUntil    statement.Time      // when the session that signedReads uses expires
+	signer        ssh.Signer          // the user's key from the policy, cached once it is chosen
+	signIn        *ownSignIn          // the SSO session, or nil
+	passkey       *passkeySession     // the passkey session, or nil
 	keySources    map[policy.KeySource]*keySource
 	enrolments    openedEnrolments
 	unsavedHosts  atomic.Pointer[hoststore.Unsaved]
@@ -68,7 +69,7 @@ func Connect(ctx context.Context, config Config) (*Client, error) {
 	return c, nil
 }
 
-// Open reads the deployment that Config.Dir holds. It asks no broker.
+// Open loads the deployment saved in Config.Dir, without contacting a broker.
 func Open(config Config) (*Client, error) {
 	pinned, err := readSaved(config.Dir)
 	if err != nil {
@@ -76,7 +77,7 @@ func Open(config Config) (*Client, error) {
 	}
 	c := newClient(config, pinned.chain)
 	if pinned.needsRepair {
-		_ = c.Pin() // the next command tries again
+		_ = c.Pin() // if the repair fails, the next command tries again
 	}
 	return c, nil
 }
@@ -95,16 +96,17 @@ func newClient(config Config, chain policy.Chain) *Client {
 	if config.Random == nil {
 		config.Random = rand.Reader
 	}
+
 	c := &Client{shared: &shared{config: config, chain: chain, keySources: map[policy.KeySource]*keySource{}}}
 	c.loadSignIn()
 	return c
 }
 
-// Update asks a broker for newer policy revisions and follows those that verify.
+// Update fetches newer policy revisions from a broker, and adopts those that verify.
 func (c *Client) Update(ctx context.Context) error {
 	before := c.chain.Ref()
 	err := c.followBrokers(ctx)
-	if c.chain.Ref() != before { // it may list other brokers
+	if c.chain.Ref() != before { // reconnect, because the new revision may list different brokers
 		c.Close()
 		c.unsignedReads = nil
 		c.signedReads = nil
@@ -116,7 +118,7 @@ func (c *Client) Update(ctx context.Context) error {
 	return nil
 }
 
-// expiryNotice is how long before the policy expires people are warned.
+// expiryNotice is how far in advance users are warned that the policy will expire.
 const expiryNotice = 14 * statement.Day
 
 func (c *Client) warnOfExpiry() {
@@ -134,7 +136,7 @@ func (c *Client) warnOfExpiry() {
 		"with: pim-ssh policy renew", expires, c.Policy().Stewards.People)
 }
 
-// brokers returns the connection that signs no reads.
+// brokers returns the anonymous connection to the brokers, which does not sign its reads.
 func (c *Client) brokers() (*api.Client, error) {
 	if c.unsignedReads != nil {
 		return c.unsignedReads, nil
@@ -151,7 +153,7 @@ func (c *Client) Close() {
 	}
 }
 
-// Person returns the person's name: in the policy, or by their sign-in. It is "" for somebody who has neither.
+// Person returns the user's name, from their SSO session or else from Config.Person. It is "" if there is neither.
 func (c *Client) Person() statement.Person {
 	if s := c.SignedIn(); s != nil {
 		return s.Person
@@ -159,7 +161,8 @@ func (c *Client) Person() statement.Person {
 	return c.config.Person
 }
 
-// Policy returns the revision in force, as it applies to the person: with their sign-in, if they have one.
+// Policy returns the current revision as it applies to the user, taking their SSO session into account if they have
+// one.
 func (c *Client) Policy() *policy.Document {
 	if c.actingSignIn() != nil {
 		return c.signIn.view
@@ -167,19 +170,21 @@ func (c *Client) Policy() *policy.Document {
 	return c.chain.Current()
 }
 
-// Clock returns the present in whole seconds, as statements carry it.
+// Clock returns the current time in whole seconds, the resolution of signed messages.
 func (c *Client) Clock() statement.Time { return statement.TimeOf(c.config.Now()) }
 
-// API returns a connection that reads as the person, for what this package has no call for. Its answers are unverified.
+// API returns a connection that reads as the user, for calls that this package does not wrap. Its answers are
+// unverified.
 func (c *Client) API(ctx context.Context) (*api.Client, error) {
 	if c.signedReads != nil {
 		if c.Clock().Add(sessionMargin) < c.readsUntil {
 			return c.signedReads, nil
 		}
 		if c.passkey == nil {
-			c.loadSignIn() // the person may have signed in again while this program ran
+			c.loadSignIn() // the user may have logged in again since this program started
 		}
 	}
+
 	brokers, err := c.brokers()
 	if err != nil {
 		return nil, err
@@ -188,6 +193,7 @@ func (c *Client) API(ctx context.Context) (*api.Client, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	c.signedReads = brokers.As(reader)
 	c.readsUntil = until
 	return c.signedReads, nil

@@ -15,30 +15,32 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// earlierTimeout is how long Earlier may hold up a decision.
+// earlierTimeout limits how long Earlier waits for the brokers, so that it does not hold up an approver.
 const earlierTimeout = 2 * time.Second
 
-// The most that Earlier takes from a broker.
+// Limits on how much of a broker's answer Earlier uses.
 const (
 	maxEarlierGrants  = 10
-	maxEarlierReports = 30 // of one grant
+	maxEarlierReports = 30 // per grant
 )
 
-// Earlier is the last grants that the person of a request had under its role. Brokers can leave out any of it.
+// Earlier lists a requester's most recent grants for the same role. Brokers could omit any of them.
 type Earlier struct {
 	Grants []EarlierGrant `json:"grants"` // the newest first
-	More   bool           `json:"more"`   // the period has others, or may have
+	More   bool           `json:"more"`   // there may be further grants in the period
 }
 
-// EarlierGrant is one such grant. Its end and its counts are the brokers' word.
+// EarlierGrant is one of a requester's past grants. How it ended and its counts are reported by the brokers, and
+// unverified.
 type EarlierGrant struct {
 	summary.Outline `json:",embed"`
-	// Why the signed statements do not prove it here. All of the outline is then the brokers' word.
+	// Unverified, if set, says why this client cannot prove the grant from its signed messages. The whole outline is
+	// then unverified.
 	Unverified string          `json:"unverified,omitzero"`
 	Reports    []EarlierReport `json:"reports"`
 }
 
-// EarlierReport is a sudo command, a refusal, or what was left behind.
+// EarlierReport is a host's report of a sudo command, a refusal, or changes left behind.
 type EarlierReport struct {
 	At       statement.Time       `json:"at"`
 	Host     statement.HostName   `json:"host"`
@@ -48,8 +50,8 @@ type EarlierReport struct {
 	Verified bool                 `json:"verified"` // a host of the grant signed it
 }
 
-// Earlier returns what the person of a request did under its role before. The error is of kind Missing if brokers are
-// too old, or do not show it to this person. It asks no provider for keys.
+// Earlier returns what the requester did under the same role before. The error is of kind Missing if the brokers are
+// too old, or do not show the history to this user. It does not fetch keys from identity providers.
 func (c *Client) Earlier(ctx context.Context, r Request) (Earlier, error) {
 	reads, err := c.API(ctx)
 	if err != nil {
@@ -75,6 +77,7 @@ func (c *Client) verifyEarlier(shown summary.Earlier, of Request) Earlier {
 		if slices.ContainsFunc(e.Grants, func(other EarlierGrant) bool { return other.ID == g.ID }) {
 			continue
 		}
+
 		for _, proof := range claimed.Reports[:min(len(claimed.Reports), maxEarlierReports)] {
 			r := summary.Body[statement.Report](proof)
 			if r.Grant != string(g.ID) {
@@ -87,14 +90,17 @@ func (c *Client) verifyEarlier(shown summary.Earlier, of Request) Earlier {
 				}
 			}
 		}
+
 		g.Reports = withLastCommands(g.Reports)
 		e.Grants = append(e.Grants, g)
 	}
+
 	slices.SortStableFunc(e.Grants, func(a, b EarlierGrant) int { return cmp.Compare(b.From, a.From) })
 	return e
 }
 
-// withLastCommands leaves out the older sudo commands, which a batch brings along.
+// withLastCommands drops all but the most recent sudo commands. Older commands arrive when they share a batch with
+// those.
 func withLastCommands(reports []EarlierReport) []EarlierReport {
 	var kept []EarlierReport
 	commands := 0
@@ -110,7 +116,8 @@ func withLastCommands(reports []EarlierReport) []EarlierReport {
 	return kept
 }
 
-// proveOutline replaces what a dossier proves of an outline.
+// proveOutline verifies a grant proof, which must be for the same user and role as like, and overwrites the outline's
+// fields with the verified values.
 func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request) (none hostverify.Grant, err error) {
 	r, err := c.VerifyDossier(d)
 	switch {
@@ -121,10 +128,12 @@ func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request
 	case r.Grant == nil:
 		return none, cmp.Or(r.unverified(), errors.New("its signed messages do not prove a grant"))
 	}
+
 	proved, err := hostverify.ProveGrant(hostverify.Trust{Chain: c.chainOfDossier(d)}, d)
 	if err != nil {
 		return none, cmp.Or(r.unverified(), err)
 	}
+
 	g := r.Grant
 	o.ID = g.ID
 	o.Where = summary.Where(g.Hosts, g.Labels)
@@ -141,8 +150,8 @@ func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request
 	return proved, nil
 }
 
-// isSignedUnder reports whether a host of a grant signed a report. A host that is not known here counts by the enrolment
-// that brokers show, unless they could have made that up.
+// isSignedUnder reports whether one of a grant's hosts signed a report. For a host that this client does not know, it
+// uses the enrolment that the brokers sent, unless they could have forged it.
 func (c *Client) isSignedUnder(g hostverify.Grant, name statement.HostName, report, enrolment statement.Proof) bool {
 	store := c.openHosts()
 	defer store.Close()
@@ -151,6 +160,7 @@ func (c *Client) isSignedUnder(g hostverify.Grant, name statement.HostName, repo
 	if host, isKnown := hosts[name]; isKnown {
 		known = append(known, host.Enrolment)
 	}
+
 	fleet := hostverify.NewFleet(hostverify.Trust{Chain: c.Chain()}, known, false)
 	if removal := hoststore.Removals.Get(store, summary.Body[statement.Enrolment](enrolment).Identity); removal != nil {
 		fleet.AddRemoval(*removal)
@@ -159,6 +169,7 @@ func (c *Client) isSignedUnder(g hostverify.Grant, name statement.HostName, repo
 	if store.Err != nil || fleet.AddEnrolment(enrolment) != nil || fleet.AddReport(report) != nil {
 		return false
 	}
+
 	reporters := fleet.Account(g, c.Clock(), name).Reporters()
 	return len(reporters) == 1 && reporters[0].Host.Doubt() == nil &&
 		(hosts[name].Enrolment.Identity == reporters[0].Host.Identity() || !mayHavePruned(state, c.chain.Current(), reporters[0].Host))

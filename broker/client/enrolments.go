@@ -15,9 +15,9 @@ import (
 type openedEnrolment struct {
 	proof  statement.Proof
 	claim  hostverify.Claim
-	err    error               // why the proof is no enrolment
-	policy statement.PolicyRef // that its token names
-	index  int                 // in the list that was opened
+	err    error               // why the proof is not a valid enrolment
+	policy statement.PolicyRef // the revision that the host's token refers to
+	index  int                 // the proof's position in the list passed to open
 }
 
 func openEnrolment(proof statement.Proof) openedEnrolment {
@@ -26,16 +26,16 @@ func openEnrolment(proof statement.Proof) openedEnrolment {
 	return openedEnrolment{proof: proof, claim: claim, err: err, policy: token.Policy}
 }
 
-// openedEnrolments remembers the results of openEnrolment. One command reads the hosts several times, and there may be
-// far more of them than package statement remembers.
+// openedEnrolments caches the results of openEnrolment. One command reads the hosts several times, and there may be far
+// more of them than fit in the cache of package statement.
 type openedEnrolments struct {
-	mu      sync.Mutex // guards the rest, while open runs
+	mu      sync.Mutex // guards the other fields; held for the whole of open
 	byHash  map[statement.Hash]openedEnrolment
-	longest int // of the lists that were opened; byHash has three times as many at most
+	longest int // length of the longest list so far; byHash holds at most three times this
 }
 
-// open is openEnrolment for each proof, on all processors. The result is in the order of the tokens' revisions, so that
-// verifying it reads each old revision once.
+// open calls openEnrolment for each proof in parallel. The result is sorted by the tokens' policy revisions, so that
+// verifying it reads each old revision only once.
 func (e *openedEnrolments) open(proofs []statement.Proof) []*openedEnrolment {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -43,6 +43,7 @@ func (e *openedEnrolments) open(proofs []statement.Proof) []*openedEnrolment {
 	if e.byHash == nil || len(e.byHash) > 2*e.longest {
 		e.byHash = map[statement.Hash]openedEnrolment{}
 	}
+
 	all := make([]*openedEnrolment, len(proofs))
 	hashes := make([]statement.Hash, len(proofs))
 	var opening sync.WaitGroup
@@ -61,11 +62,13 @@ func (e *openedEnrolments) open(proofs []statement.Proof) []*openedEnrolment {
 		})
 	}
 	opening.Wait()
+
 	for i, opened := range all {
 		if opened.err == nil {
 			e.byHash[hashes[i]] = *opened
 		}
 	}
+
 	slices.SortFunc(all, func(a, b *openedEnrolment) int {
 		return cmp.Or(cmp.Compare(a.policy.Revision, b.policy.Revision), a.index-b.index)
 	})

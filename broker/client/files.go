@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// write replaces a file of Config.Dir, which it makes if need be.
+// write atomically replaces a file in Config.Dir, and creates the directory if necessary.
 func (c *Client) write(name string, data []byte) error {
 	path := filepath.Join(c.config.Dir, name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
@@ -20,10 +20,10 @@ func (c *Client) write(name string, data []byte) error {
 	return atomicfile.WriteNoDirSync(path, data, 0o600)
 }
 
-// lock keeps other programs of the same person from changing Config.Dir until unlock is called. It locks nothing where
-// that is not possible, because to save nothing there would be worse.
+// lock keeps the user's other programs from changing Config.Dir until unlock is called. If locking fails, it continues
+// without the lock, because saving nothing would be worse.
 func (c *Client) lock() (unlock func()) {
-	_ = os.MkdirAll(c.config.Dir, 0o700) // the caller's write reports it
+	_ = os.MkdirAll(c.config.Dir, 0o700) // if this fails, the caller's write will report the error
 	path := filepath.Join(c.config.Dir, "lock")
 	file, err := lockedfile.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	atomicfile.Created(path)

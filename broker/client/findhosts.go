@@ -25,9 +25,9 @@ func (c *Client) Hosts(ctx context.Context) (map[statement.HostName]Host, error)
 
 // FoundHosts is the result of FindHosts.
 type FoundHosts struct {
-	Hosts map[statement.HostName]Host // they verify, and their signed names and labels match the filter
+	Hosts map[statement.HostName]Host // the verified hosts whose signed names and labels match the filter
 
-	// The rest is unverified.
+	// The remaining fields are unverified.
 	Shown    api.Hosts // what the broker sent, which may include other hosts
 	Omitted  int       // how many more hosts match, past the filter's limit
 	Enrolled int       // how many hosts there are in all
@@ -43,25 +43,29 @@ func (c *Client) FindHosts(ctx context.Context, filter api.HostFilter) (FoundHos
 	if err != nil {
 		return FoundHosts{}, err
 	}
+
 	store := c.openHosts()
 	saved := store.State()
 	store.Close()
 	search := api.HostSearch{Filter: filter, Since: saved.Progress.Position.Index, Added: saved.Listed > 0}
 	needsAll := filter.SelectsAll() || (saved.KnewFleet && saved.Listed == 0) || c.hasNewUnpinnedKey(saved)
 	if needsAll {
-		search = api.HostSearch{Filter: api.HostsNamed()} // only for the position
+		search = api.HostSearch{Filter: api.HostsNamed()} // this search only fetches the log position
 	}
+
 	answer, err := brokers.SearchHosts(ctx, search)
 	progress := hoststore.Progress{Revision: c.chain.Ref().Revision, Position: answer.Position, Version: answer.Version,
 		IsLarge: answer.Enrolled > api.SmallFleet}
 	if !answer.Version.IsZero() {
-		progress.Position.Index = 0 // the version shows every change, so other events need not be saved
+		progress.Position.Index = 0 // the version reveals every host change, so avoid a save for each unrelated event
 	}
+
 	missedChanges := c.mayHaveMissedChanges(saved.Progress, answer)
 	needsAll = needsAll || answer.Enrolled == 0 || answer.Version != saved.Progress.Version || (search.Added && missedChanges)
 	if err == nil && !needsAll {
 		err = c.refreshHosts(ctx, brokers, c.staleHosts(filter, answer, missedChanges))
 	}
+
 	shown := partOfList(filter, answer)
 	if answer.Enrolled > 0 { // otherwise the broker could not search, or hides the hosts from this user
 		shown.progress = progress
@@ -71,12 +75,15 @@ func (c *Client) FindHosts(ctx context.Context, filter api.HostFilter) (FoundHos
 		shown.Hosts, err = brokers.Hosts(ctx)
 		answer = api.HostMatches{Enrolled: len(shown.Hosts.Hosts)}
 		if !progress.Version.IsZero() {
-			shown.progress.Version = shown.Version() // computed here, or one lie would outlast the liar
+			// Compute the version locally. A false version from one broker would otherwise still mislead the client
+			// later.
+			shown.progress.Version = shown.Version()
 		}
 	}
 	if err != nil {
 		return FoundHosts{}, err
 	}
+
 	verified, err := c.verifyHosts(ctx, shown)
 	return FoundHosts{matching(filter, verified), shown.Hosts, answer.Omitted, answer.Enrolled}, err
 }
@@ -96,12 +103,13 @@ func (c *Client) mayHaveMissedChanges(saved hoststore.Progress, answer api.HostM
 	return false
 }
 
-// staleHosts returns the hosts that must be fetched beside those in an answer.
+// staleHosts returns the hosts whose saved data may be outdated, and that the answer does not include.
 func (c *Client) staleHosts(filter api.HostFilter, answer api.HostMatches, missedChanges bool) []statement.HostName {
 	store := c.openHosts()
 	defer store.Close()
 	saved := store.State()
 	doc := c.chain.Current()
+
 	stale := hoststore.Rejected.All(store)
 	if len(stale) > api.SmallFleet && saved.Progress.Revision == doc.Revision {
 		clear(stale) // too many to try in every command
@@ -116,8 +124,9 @@ func (c *Client) staleHosts(filter api.HostFilter, answer api.HostMatches, misse
 			stale[host.Name()] = true
 		}
 	}
-	// A pool's host that a search by label omits has probably left. But the broker may have another policy revision, so
-	// only a search by name makes the client forget it.
+
+	// If a search by label omits a known pool host, the host has probably left. But the broker may be on another policy
+	// revision, so look the host up by name before forgetting it.
 	if len(filter.Labels) > 0 && filter.Limit == 0 && filter.Names == nil {
 		matches := filter.Matcher()
 		for _, pool := range doc.Pools {
@@ -129,6 +138,7 @@ func (c *Client) staleHosts(filter api.HostFilter, answer api.HostMatches, misse
 			}
 		}
 	}
+
 	for _, view := range answer.Hosts {
 		delete(stale, view.Name)
 	}

@@ -11,11 +11,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// forkFile, in Config.Dir, has two revisions of one number that the stewards both signed. Until a later revision says
-// which one holds, the client signs nothing that leads to access. It still reads, and still ends access.
+// forkFile, in Config.Dir, holds two different revisions with the same number, both signed by the stewards. Until a
+// later revision settles which is valid, the client signs nothing that leads to access. It can still read, and end
+// access.
 const forkFile = "fork"
 
-// keepFork keeps both revisions, as evidence.
+// keepFork saves both revisions of a fork as evidence.
 func (c *Client) keepFork(fork *policy.Fork) error {
 	evidence, err := FormatChainFile([]statement.Proof{fork.Known, fork.Other})
 	if err != nil {
@@ -24,7 +25,7 @@ func (c *Client) keepFork(fork *policy.Fork) error {
 	return c.write(forkFile, evidence)
 }
 
-// isForked reports whether the newest revision is disputed. Evidence that cannot be read counts.
+// isForked reports whether the newest revision is disputed. An unreadable forkFile is treated as a fork.
 func (c *Client) isForked() bool {
 	data, err := os.ReadFile(filepath.Join(c.config.Dir, forkFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -46,7 +47,7 @@ func (c *Client) undisputed() statement.PolicyRef {
 	return c.chain.Ref()
 }
 
-// checkNotDisputed refuses a statement that could lead to access while the policy is forked.
+// checkNotDisputed refuses to sign a message that could lead to access while the policy is forked.
 func (c *Client) checkNotDisputed(body statement.Body) error {
 	switch body := body.(type) {
 	case statement.End, statement.Review, statement.Removal, statement.Block, statement.Session,
@@ -58,6 +59,7 @@ func (c *Client) checkNotDisputed(body statement.Body) error {
 			return nil
 		}
 	}
+
 	if !c.isForked() {
 		return nil
 	}

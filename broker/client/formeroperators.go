@@ -17,17 +17,20 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// What a former operator's key signed counts if stewards have pinned it (policy.Pin). Without pins, the first list of
-// hosts after the operator left decides: honest brokers take nothing more from that key, so whatever appears later is
-// forged. Even that first list replaces no known host, takes no name or address from one, and brings no new DNS domain
-// to somebody who knew hosts before.
+// Host tokens and removals that a former operator signed stay valid if the stewards have pinned them (policy.Pin).
+// Without pins, the client accepts only those in the first full host list that it fetches after the operator left.
+// Honest brokers accept nothing more from that key, so anything that appears later is forged. Even in that first list,
+// such a host cannot replace a known host or take its name or address, and cannot introduce a new DNS domain to a
+// client that already knew hosts.
 
-// maxTokenAhead is how far ahead of this clock a token may be dated: brokers and clients each differ a little.
+// maxTokenAhead is how far in the future a host token may be dated, allowing for clock skew on both brokers and
+// clients.
 const maxTokenAhead = 5 * broker.MaxAhead
 
-// hasNewUnpinnedKey reports whether that first list is due: an operator has left without pins since the last one.
+// hasNewUnpinnedKey reports whether an operator has left without pins since the full host list was last fetched, in
+// which case it must be fetched again.
 func (c *Client) hasNewUnpinnedKey(saved hoststore.State) bool {
-	listed := max(saved.Listed, saved.Progress.Revision) // no list was due at the last search
+	listed := max(saved.Listed, saved.Progress.Revision) // the last search already checked the revisions up to its own
 	if len(c.chain.Spans(listed, policy.TopicAdmins, policy.TopicPins)) < 2 {
 		return false
 	}
@@ -64,7 +67,8 @@ func signedRemoval(chain policy.Chain, proof statement.Proof) (signedByOperator,
 var errNotPinned = fmt.Errorf("%w; if it is genuine, ask an operator to remove the host, and to enrol it again if it "+
 	"is still needed", hostverify.ErrNotPinned)
 
-// checkNewStatement refuses a statement that is new here, if a former operator's key may have signed it late.
+// checkNewStatement refuses a newly seen enrolment or removal if an operator's key may have signed it after the
+// operator left.
 func (m *hostMerge) checkNewStatement(w signedByOperator) error {
 	listed := m.chain.Ref().Revision
 	if m.shown.isWhole { // only a whole list may bring a former operator's hosts
@@ -83,16 +87,16 @@ func unpinnedError(why string) error {
 	return fmt.Errorf("a former operator's key signed it, and %s; tell a steward, who can confirm genuine hosts with pim-ssh policy sign --pin-hosts", why)
 }
 
-// stillCounts reports whether a host that was taken before is still to be believed.
+// stillCounts reports whether a host that was accepted earlier can still be trusted.
 func (c *Client) stillCounts(h Host) bool {
 	if h.Token.Pool != "" {
-		return true // verify goes by the current policy
+		return true // openedEnrolment.verify has already checked the pool against the current policy
 	}
 	backing := h.signed().backing(c.chain)
 	return backing == policy.Backed || (backing == policy.Unpinned && h.Token.Created <= c.Clock().Add(maxTokenAhead))
 }
 
-// checkNewHost refuses a host that this client has not seen before, by the date and the signer of its token.
+// checkNewHost checks the date and the signer of the token of a host that this client has not seen before.
 func (m *hostMerge) checkNewHost(h Host, limits unpinnedLimits) error {
 	if h.Token.Created > m.client.Clock().Add(maxTokenAhead) {
 		return fmt.Errorf("its token is dated %s, in the future; check this machine's clock, and tell an operator",
@@ -101,6 +105,7 @@ func (m *hostMerge) checkNewHost(h Host, limits unpinnedLimits) error {
 	if err := m.checkNewStatement(h.signed()); err != nil || h.signed().backing(m.chain) == policy.Backed {
 		return err
 	}
+
 	if older, seen := m.known[h.Token.Name]; seen && older.removal == nil {
 		return unpinnedError("you already know a different machine by that name")
 	}
@@ -119,8 +124,8 @@ func (m *hostMerge) checkNewHost(h Host, limits unpinnedLimits) error {
 
 // unpinnedLimits says which names and addresses a new host without a pin may have.
 type unpinnedLimits struct {
-	names   map[string]bool // not these; the value is false where only "[name]:port" is taken
-	domains map[string]bool // only in these; nil for somebody who knew no host, and so no domain
+	names   map[string]bool // names already in use; the value is false if only "[name]:port" is taken
+	domains map[string]bool // the allowed DNS domains; nil allows all, for a client that knew no hosts
 }
 
 func limitsBy(known hostsByName, knewHosts bool) unpinnedLimits {
@@ -135,6 +140,7 @@ func limitsBy(known hostsByName, knewHosts bool) unpinnedLimits {
 			}
 		}
 	}
+
 	if !knewHosts {
 		limits.domains = nil
 	}
@@ -146,25 +152,28 @@ func domainOf(name string) string {
 	return domain
 }
 
-// Pins returns, for each of some former operators' keys, what the brokers show of it now. It fails if this client does
-// not believe all of that: a pin would make everybody believe it, and a host without one is lost for everybody.
+// Pins returns, for each former operator's key, pins for the enrolments and removals that the brokers list as signed by
+// it. It fails if this client distrusts one of those hosts, because neither choice is safe: a pin makes every client
+// trust the host, and a missing pin makes every client drop it.
 func (c *Client) Pins(ctx context.Context, keys []statement.Key) (map[statement.Key][]policy.Pin, error) {
 	found, err := c.FindHosts(ctx, api.HostFilter{})
 	if err != nil {
 		return nil, err
 	}
+
 	shown := found.Shown
 	believed := found.Hosts
 	pins := map[statement.Key][]policy.Pin{}
 	for _, key := range keys {
 		pins[key] = []policy.Pin{}
 	}
+
 	var enrolments []statement.Proof
 	for _, view := range shown.Hosts {
 		enrolments = append(enrolments, view.Enrolment)
 	}
 	for _, opened := range c.enrolments.open(enrolments) {
-		host, err := opened.verify(hostverify.Trust{Chain: c.chain}, true) // whether it is believed is checked below
+		host, err := opened.verify(hostverify.Trust{Chain: c.chain}, true) // whether this client trusts the host is checked below
 		key := host.signed().signer.Key
 		if _, wanted := pins[key]; err != nil || !wanted || host.Token.Pool != "" {
 			continue
@@ -175,11 +184,13 @@ func (c *Client) Pins(ctx context.Context, keys []statement.Key) (map[statement.
 		}
 		pins[key] = append(pins[key], policy.PinOf(host.proof))
 	}
+
 	for _, proof := range shown.Removed {
 		if w, err := signedRemoval(c.chain, proof); err == nil && pins[w.signer.Key] != nil {
 			pins[w.signer.Key] = append(pins[w.signer.Key], policy.PinOf(proof))
 		}
 	}
+
 	for key := range pins {
 		slices.Sort(pins[key])
 		pins[key] = slices.Compact(pins[key])

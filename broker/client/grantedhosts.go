@@ -9,12 +9,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// GrantedHosts returns the hosts that a grant names, sorted. For a grant by label those are the ones that it covers among
-// KnownHosts; call Hosts or FindHosts first to learn of new ones.
+// GrantedHosts returns a grant's hosts, sorted. For a grant by label, it returns the matching hosts among KnownHosts,
+// so call Hosts or FindHosts first to learn of new hosts.
 func (c *Client) GrantedHosts(g broker.Grant) []statement.HostName {
 	if len(g.Hosts) > 0 {
 		return g.Hosts
 	}
+
 	store := c.openHosts()
 	selected := savedHosts{}
 	for _, host := range store.Summaries("") {
@@ -23,6 +24,7 @@ func (c *Client) GrantedHosts(g broker.Grant) []statement.HostName {
 		}
 	}
 	store.Close()
+
 	names := []statement.HostName{}
 	if store.Err != nil {
 		return names

@@ -9,22 +9,23 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// No host proves that it holds the ssh host keys that it claims, and a host of a pool also chooses its own address. With
-// the key and address of another host, it could make ssh connect to that host under its own name. So of two such claims
-// only the earlier one counts. If the order is not certain, no host of a pool keeps the key.
+// Hosts do not prove that they hold the SSH host keys that they claim, and a pool host also chooses its own address. By
+// claiming another host's key and address, it could make ssh connect to that host under the pool host's name. So when
+// two hosts claim a key, only the earlier claim is accepted. If the order is uncertain, no pool host keeps the key.
 //
-// Two hosts of pools may share a key if they share no address, because an image may contain one by mistake.
+// Two pool hosts may share a key if they share no address, because an image may contain a host key by mistake.
 
-// keyClaims is which hosts claim which ssh host keys.
+// keyClaims records which hosts claim which SSH host keys.
 type keyClaims struct {
 	known, before hostsByName
 	byKey         map[statement.Key][]statement.HostName
-	// enrolled is when each host first enrolled. That is unverified, but a broker could as well hide the other host.
+	// enrolled is when each host first enrolled, according to the broker. Relying on that adds no risk, because a lying
+	// broker could simply hide the rival host.
 	enrolled map[statement.HostName]statement.Time
 }
 
-// ignoreCopiedKeys undoes the reports in which hosts that an operator enrolled claim the key of a pool's host, and
-// forgets the hosts of pools that may have copied a key.
+// ignoreCopiedKeys resolves conflicting claims to SSH host keys. If an operator-enrolled host reports a pool host's
+// key, the report is ignored. A pool host that may have copied a key is forgotten.
 func (m *hostMerge) ignoreCopiedKeys() {
 	known := m.known
 	claims := keyClaims{known, m.before, map[statement.Key][]statement.HostName{}, map[statement.HostName]statement.Time{}}
@@ -37,6 +38,7 @@ func (m *hostMerge) ignoreCopiedKeys() {
 			claims.byKey[key] = append(claims.byKey[key], name)
 		}
 	}
+
 	for _, name := range names {
 		if h := known[name]; h.Token.Pool == "" {
 			if owner := claims.victimOf(h); owner != "" {
@@ -45,6 +47,7 @@ func (m *hostMerge) ignoreCopiedKeys() {
 			}
 		}
 	}
+
 	var doubted []statement.HostName
 	for _, name := range names {
 		if h := known[name]; h.Token.Pool != "" {
@@ -60,7 +63,7 @@ func (m *hostMerge) ignoreCopiedKeys() {
 	}
 }
 
-// victimOf returns a host of a pool that had one of a host's keys first; "" if there is none.
+// victimOf returns a pool host that claimed one of h's keys before h did, or "" if there is none.
 func (k keyClaims) victimOf(h Host) statement.HostName {
 	for _, key := range h.Keys {
 		for _, name := range k.byKey[key] {
@@ -83,7 +86,7 @@ func (k keyClaims) withoutReport(h Host) Host {
 	return h
 }
 
-// rivalOf returns a host that ssh might reach instead of a pool's host; "" if there is none.
+// rivalOf returns a host that ssh might reach instead of the pool host h, or "" if there is none.
 func (k keyClaims) rivalOf(h Host) statement.HostName {
 	for _, key := range h.Keys {
 		for _, name := range k.byKey[key] {
@@ -97,8 +100,8 @@ func (k keyClaims) rivalOf(h Host) statement.HostName {
 	return ""
 }
 
-// wasFirst reports whether a pool's host claimed a key before another host did. Only the time of its enrolment counts
-// for that, because brokers also accept a report that is backdated.
+// wasFirst reports whether the pool host h claimed a key before other did. Only h's enrolment can date its claim, not
+// its later reports, because brokers accept backdated reports.
 func (k keyClaims) wasFirst(h, other Host, key statement.Key) bool {
 	isReported := !slices.Contains(other.Enrolment.HostKeys, key)
 	if other.Token.Pool == "" && (!isReported || shareAddress(h, other)) {
@@ -107,18 +110,20 @@ func (k keyClaims) wasFirst(h, other Host, key statement.Key) bool {
 	if isKnown := k.wasKnown(h, key); isKnown != k.wasKnown(other, key) {
 		return isKnown
 	}
-	if other.Token.Pool == "" && slices.Contains(ipsOf(other), netip.Addr{}) { // its DNS name may lead to the same address
+	if other.Token.Pool == "" && slices.Contains(ipsOf(other), netip.Addr{}) { // other's DNS name may resolve to h's address
 		return false
 	}
+
 	since := k.enrolled[other.Token.Name]
 	if isReported {
-		report, _ := other.Report(other.report, statement.HostKeysChanged) // withKeys has verified it
+		report, _ := other.Report(other.report, statement.HostKeysChanged) // withKeys has already verified the report
 		since = report.Created
 	}
 	return slices.Contains(h.Enrolment.HostKeys, key) && h.Enrolment.Created < since
 }
 
-// wasKnown reports whether the client already knew a host with a key, and a pool's host at the same addresses.
+// wasKnown reports whether the client already knew that h has this key. A pool host must also have the same addresses
+// as before.
 func (k keyClaims) wasKnown(h Host, key statement.Key) bool {
 	older := k.before[h.Token.Name]
 	return older.removal == nil && slices.Contains(older.Keys, key) && (h.Token.Pool == "" || slices.Equal(ipsOf(older), ipsOf(h)))
@@ -129,9 +134,9 @@ func shareAddress(a, b Host) bool {
 	return slices.ContainsFunc(ipsOf(a), func(ip netip.Addr) bool { return slices.Contains(ips, ip) })
 }
 
-// ipsOf returns a host's addresses without their ports. A DNS name gives the zero address; a pool's host has none.
+// ipsOf returns a host's IP addresses. A DNS name yields the zero address. Pool hosts never have DNS names.
 func ipsOf(h Host) (ips []netip.Addr) {
-	if len(h.Token.Addresses) == 0 { // ssh looks its name up
+	if len(h.Token.Addresses) == 0 { // ssh resolves the host's name in DNS
 		return []netip.Addr{{}}
 	}
 	for _, address := range h.Token.Addresses {

@@ -9,19 +9,19 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Host is an enrolled host, as an operator's token and the host's own enrolment say. Nothing in it comes from a broker
-// alone.
+// Host is an enrolled host, as described by an operator's token and the host's own signed enrolment. No field relies on
+// trusting a broker.
 type Host struct {
 	Token     statement.HostToken // with the addresses and labels that the host has under the current policy
 	Enrolment statement.Enrolment // what the host signed
-	Keys      []statement.Key     // of its sshd, as the enrolment or the newest report of the host says
+	Keys      []statement.Key     // the SSH host keys, from the enrolment or the host's newest report
 
-	tokenLabels map[string]string // as the operator signed them
+	tokenLabels map[string]string // the labels as the operator signed them
 	verified    hostverify.Host
-	proof       statement.Proof  // the enrolment's
-	report      *statement.Proof // the newest report of the host's ssh keys; nil: none
-	sequence    uint64           // of that report
-	removal     *statement.Proof // by an operator, of this machine; nil while it is a host
+	proof       statement.Proof  // the signed enrolment
+	report      *statement.Proof // the newest report of the host's SSH keys, or nil
+	sequence    uint64           // the sequence number of report
+	removal     *statement.Proof // an operator's signed removal of this machine; nil while it is enrolled
 }
 
 // verify verifies an enrolment. isKnown says that this client has verified the same token before.
@@ -41,8 +41,8 @@ func (o openedEnrolment) verify(trust hostverify.Trust, isKnown bool) (Host, err
 		verified: h, proof: o.proof}, nil
 }
 
-// Report opens a report that a broker shows of this host. The host's enrolled identity has to have signed it. No proof
-// is the zero report.
+// Report verifies that a report from a broker was signed by this host's enrolled identity, and decodes it. For a nil
+// proof it returns the zero report.
 func (h Host) Report(proof *statement.Proof, what statement.ReportWhat) (statement.Report, error) {
 	if proof == nil {
 		return statement.Report{}, nil
@@ -50,6 +50,7 @@ func (h Host) Report(proof *statement.Proof, what statement.ReportWhat) (stateme
 	if h.verified.Name() == "" {
 		return statement.Report{}, errors.New("the host's enrolment is unverified")
 	}
+
 	signed, err := h.verified.Report(*proof)
 	if err != nil {
 		return statement.Report{}, err
@@ -58,13 +59,14 @@ func (h Host) Report(proof *statement.Proof, what statement.ReportWhat) (stateme
 	if report.What != what {
 		return statement.Report{}, hostverify.ErrOtherKind
 	}
-	// brokers take no statement from the future, so no host reports for days to come
+
+	// Brokers refuse messages created in the future, so this cap keeps a host from reporting a future time.
 	report.At = min(report.At, report.Created)
 	return report, nil
 }
 
-// withKeys takes the host's own report of which ssh keys it shows now. An older report than the one that is known
-// changes nothing: a broker that is behind may show it.
+// withKeys returns the host with the SSH host keys from its signed report. A report older than the known one is ignored
+// without an error, because a lagging broker may send it.
 func (h Host) withKeys(proof *statement.Proof) (Host, error) {
 	report, err := h.Report(proof, statement.HostKeysChanged)
 	if err == nil && report.Sequence > h.sequence {
@@ -75,7 +77,8 @@ func (h Host) withKeys(proof *statement.Proof) (Host, error) {
 	return h, err
 }
 
-// Names returns what ssh may look for the host by: its name, and its addresses unless it chose them itself.
+// Names returns the names under which ssh may look up the host: its name and its addresses. A pool host's addresses are
+// left out, because it chose them itself.
 func (h Host) Names() []string {
 	if h.Token.Pool != "" {
 		return []string{string(h.Token.Name)}
@@ -83,7 +86,7 @@ func (h Host) Names() []string {
 	return append([]string{string(h.Token.Name)}, h.Token.Addresses...)
 }
 
-// AnswersTo reports whether ssh, looking for a name or an address, with or without a port, means this host.
+// AnswersTo reports whether a name or address that ssh looks up, with or without a port, refers to this host.
 func (h Host) AnswersTo(asked string) bool {
 	whole, bare := hostaddr.Spellings(asked)
 	return slices.ContainsFunc(h.Names(), func(name string) bool {

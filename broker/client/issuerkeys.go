@@ -20,34 +20,35 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// keysDir, in Config.Dir, has the keys that this client got from providers: a file for each address, and one for each
-// grant that rests on a token. No key in it comes from a broker. Files are replaced whole, so nobody needs a lock.
+// keysDir, in Config.Dir, caches the signing keys that this client fetched from identity providers. It has a file for
+// each keys URL, and one for each grant that depends on a token. No key in it comes from a broker. Files are replaced
+// atomically, so no lock is needed.
 const keysDir = "issuer-keys"
 
 const (
 	keysRefresh statement.Seconds = 60 * 60       // keys of this age are fetched again
-	keysLife                      = statement.Day // and of this age no longer believed
-	fetchPause  statement.Seconds = 60            // after a fetch that failed
+	keysLife                      = statement.Day // keys of this age are no longer trusted
+	fetchPause  statement.Seconds = 60            // how long to wait after a failed fetch
 
-	maxFetches   = 4               // from one address within fetchPause, however many unknown keys brokers show
-	maxKeyFiles  = 256             // beyond it, only the person's own grants keep their keys
-	refreshLimit = 2 * time.Second // for a fetch that can be done without
+	maxFetches   = 4               // per URL within fetchPause, however many unknown keys brokers show
+	maxKeyFiles  = 256             // above this many files, keys are saved only for the user's own grants
+	refreshLimit = 2 * time.Second // timeout for a refresh while the cached keys still work
 )
 
-// savedKeys is a file of keysDir.
+// savedKeys is the content of a file in keysDir.
 type savedKeys struct {
 	Sets    []policy.KeySet `json:"sets"`
-	Fetched statement.Time  `json:"fetched,omitzero"` // none for a grant
-	Failed  statement.Time  `json:"failed,omitzero"`  // when a later fetch did
-	Until   statement.Time  `json:"until"`            // they count until then
+	Fetched statement.Time  `json:"fetched,omitzero"` // when the keys were fetched; zero in a grant's file
+	Failed  statement.Time  `json:"failed,omitzero"`  // when a later fetch last failed
+	Until   statement.Time  `json:"until"`            // when the keys stop being trusted
 }
 
-// keySource is what the client knows of one address of keys.
+// keySource holds the cached keys and the rate limit for one provider's keys URL.
 type keySource struct {
 	savedKeys
-	since   statement.Time // when the first of the fetches was
+	since   statement.Time // the start of the period in which fetches are counted
 	fetches int
-	err     error // of the last one
+	err     error // the result of the last fetch
 }
 
 // Chain returns every policy revision that was verified, up to the one in force, with the keys that the client has
@@ -81,8 +82,9 @@ func fileOfSource(from policy.KeySource) string {
 	return statement.HashOf([]byte(from.URL + "\n" + from.CA)).String()
 }
 
-// ChainFor is Chain, after it has fetched the keys that the tokens need. The error says why the signature of one of
-// them cannot be verified; it is idtoken.ErrNoKey if that is for lack of the key. The chain is good for the others.
+// ChainFor is like Chain, but first fetches the keys that the tokens need. It returns an error if a token's signature
+// cannot be verified, which is idtoken.ErrNoKey if the key is missing. The chain can still be used for the other
+// tokens.
 func (c *Client) ChainFor(ctx context.Context, tokens ...statement.SignIn) (policy.Chain, error) {
 	var first error
 	for _, token := range tokens {
@@ -93,12 +95,14 @@ func (c *Client) ChainFor(ctx context.Context, tokens ...statement.SignIn) (poli
 	return c.Chain(), first
 }
 
-// fetchFor fetches the keys of a token's issuer if they are old, or lack the token's.
+// fetchFor fetches the keys of a token's identity provider if the cached keys are old or do not include the token's
+// key.
 func (c *Client) fetchFor(ctx context.Context, token statement.SignIn) {
 	entry := c.chain.Current().Issuers[token.Issuer]
 	if entry.KeysURL == "" {
 		return
 	}
+
 	source := c.sourceOf(entry)
 	now := c.Clock()
 	_, err := claims.KeyOfToken(c.Chain(), token)
@@ -114,7 +118,7 @@ func (c *Client) fetchFor(ctx context.Context, token statement.SignIn) {
 	}
 }
 
-// fetch asks a provider for its keys, unless the client did so too often. It reports whether it asked.
+// fetch downloads a provider's keys, subject to a rate limit. It reports whether it made an attempt.
 func (c *Client) fetch(ctx context.Context, entry policy.Issuer, source *keySource) bool {
 	now := c.Clock()
 	if now.Sub(source.since) >= fetchPause || now < source.since {
@@ -125,17 +129,19 @@ func (c *Client) fetch(ctx context.Context, entry policy.Issuer, source *keySour
 	if source.err != nil || source.fetches >= maxFetches {
 		return false
 	}
+
 	source.fetches++
 	set, err := issuer.FetchAsUser(ctx, entry.KeySource())
 	name := fileOfSource(entry.KeySource())
 	if source.err = err; err == nil {
 		source.savedKeys = savedKeys{Sets: []policy.KeySet{set}, Fetched: now, Until: now.Add(keysLife)}
-	} else if saved := c.readKeys(name); saved.Fetched > source.Fetched { // another program had more luck
+	} else if saved := c.readKeys(name); saved.Fetched > source.Fetched { // another process has fetched newer keys
 		source.savedKeys = saved
 	}
 	if err != nil {
 		source.Failed = now
 	}
+
 	if len(source.Sets) > 0 {
 		c.saveKeys(name, source.savedKeys)
 	}
@@ -148,6 +154,7 @@ func (c *Client) explainNoKey(name statement.IssuerName, err error) error {
 	if !errors.Is(err, idtoken.ErrNoKey) {
 		return err
 	}
+
 	refusal := broker.Refusef(broker.Denied, "the user who signed it must log in again with pim-ssh login, and "+
 		"repeat the command",
 		"%s does not list the key that signed the token; identity providers withdraw old keys when they rotate them", name)
@@ -167,11 +174,13 @@ func (c *Client) explainNoKey(name statement.IssuerName, err error) error {
 		refusal = broker.Refusef(broker.Unavailable, "pim-ssh status", "the token is not signed by any key of %s "+
 			"that is saved on this computer", name)
 	}
+
 	refusal.Err = idtoken.ErrNoKey
 	return refusal
 }
 
-// chainOfDossier is Chain, with the keys that proved the dossier's grant before. They count for no other dossier.
+// chainOfDossier is like Chain, but adds the provider keys that were saved when this grant was verified earlier. Those
+// keys are not trusted for any other grant.
 func (c *Client) chainOfDossier(d broker.Dossier) policy.Chain {
 	if len(c.chain.Current().Issuers) == 0 {
 		return c.chain
@@ -186,16 +195,17 @@ func (c *Client) keysOfGrant(d broker.Dossier) []policy.KeySet {
 	return nil
 }
 
-// fetchForDossier fetches what it takes to verify a dossier: revisions that were published while this program was
-// running, and the keys for each token, except those that proved its grant before.
+// fetchForDossier fetches what is needed to verify a grant proof: policy revisions published since this program
+// started, and the provider keys for each token, unless they are already saved for this grant.
 func (c *Client) fetchForDossier(ctx context.Context, d broker.Dossier) {
 	namesNewerRevision := func(p statement.Proof) bool {
 		var head statement.Head
 		return json.Unmarshal(p.Payload, &head) == nil && c.chain.Place(head.Policy) == policy.Ahead
 	}
 	if namesNewerRevision(d.Request) || slices.ContainsFunc(d.Decisions, namesNewerRevision) {
-		_ = c.Update(ctx) // if this fails, verifying the dossier names the missing revision
+		_ = c.Update(ctx) // if this fails, verification will report the missing revision
 	}
+
 	if len(broker.IssuersOf(c.chain, d)) == 0 {
 		return
 	}
@@ -207,12 +217,13 @@ func (c *Client) fetchForDossier(ctx context.Context, d broker.Dossier) {
 	}
 }
 
-// keepKeys saves the keys that proved a grant, so that it verifies to its end whatever happens at the provider. They
-// stay for a day more, in which brokers still show it.
+// keepKeys saves the provider keys that verified a grant, so that it stays verifiable even if the provider rotates them
+// or is down. They are kept for a day after the grant ends, because brokers still show it then.
 func (c *Client) keepKeys(r Request) {
 	if r.Grant == nil || c.Clock() >= r.Grant.Until || len(broker.IssuersOf(c.chain, r.Dossier)) == 0 {
 		return
 	}
+
 	chain := c.chainOfDossier(r.Dossier)
 	sets := c.keysOfGrant(r.Dossier)
 	had := len(sets)
@@ -223,12 +234,14 @@ func (c *Client) keepKeys(r Request) {
 			sets = append(sets, policy.KeySet{From: entry.KeySource(), Keys: []idtoken.Key{key}})
 		}
 	}
+
 	if len(sets) > had && (c.removeOldKeys() < maxKeyFiles || c.Owns(r)) {
 		c.saveKeys(string(r.GrantID()), savedKeys{Sets: sets, Until: r.Grant.Until.Add(statement.Day)})
 	}
 }
 
-// readKeys returns no keys for a file that is missing or damaged: they are fetched again.
+// readKeys reads a file in keysDir. If it is missing or damaged, the result is empty, and the keys will be fetched
+// again.
 func (c *Client) readKeys(name string) savedKeys {
 	var saved savedKeys
 	if readJSON(filepath.Join(c.config.Dir, keysDir, name), &saved) != nil {
@@ -247,10 +260,10 @@ func (c *Client) saveKeys(name string, keys savedKeys) {
 	}
 }
 
-// removeOldKeys removes the files that no longer count, and returns how many are left.
+// removeOldKeys removes the expired files in keysDir, and returns how many files are left.
 func (c *Client) removeOldKeys() (left int) {
 	dir := filepath.Join(c.config.Dir, keysDir)
-	files, _ := os.ReadDir(dir) // there is none at first
+	files, _ := os.ReadDir(dir) // the directory may not exist yet
 	for _, file := range files {
 		if until := c.readKeys(file.Name()).Until; until == 0 || c.Clock() < until ||
 			os.Remove(filepath.Join(dir, file.Name())) != nil {

@@ -32,8 +32,8 @@ func (c *Client) saveMovedHosts() {
 	}
 }
 
-// KnownHosts returns the hosts that Hosts or FindHosts has seen and that answer to a name, or all of them for "". It asks
-// no broker.
+// KnownHosts returns the hosts saved by Hosts or FindHosts that match a name or address, or all of them for "". It does
+// not contact a broker.
 func (c *Client) KnownHosts(name string) (map[statement.HostName]Host, error) {
 	c.saveMovedHosts()
 	store := c.openHosts()
@@ -41,7 +41,7 @@ func (c *Client) KnownHosts(name string) (map[statement.HostName]Host, error) {
 	if name == "" {
 		saved = hoststore.Hosts.All(store)
 	}
-	store.Close() // before the slow part, because Windows does not replace an open file
+	store.Close() // close before the slow verification, because Windows cannot replace an open file
 	if store.Err != nil {
 		return nil, store.Err
 	}
@@ -49,8 +49,8 @@ func (c *Client) KnownHosts(name string) (map[statement.HostName]Host, error) {
 	return c.loadHosts(saved), nil
 }
 
-// HasSeenHost reports whether a client with this Config.Dir has seen a host of that name, or a pool that has it.
-// It verifies nothing, so it answers also when Open fails.
+// HasSeenHost reports whether a client with this Config.Dir has seen a host with that name, or a pool whose pattern
+// matches it. It verifies nothing, so it works even if Open fails.
 func HasSeenHost(dir, name string) bool {
 	store := hoststore.Open(dir, nil)
 	defer store.Close()
@@ -77,7 +77,7 @@ func SeenHostNames(dir string) (all []string) {
 	return slices.Compact(all)
 }
 
-// HostsSeenAt returns when the answer of SeenHostNames may have changed last; zero before the first host.
+// HostsSeenAt returns when the result of SeenHostNames may last have changed. It is zero if no host has been saved yet.
 func HostsSeenAt(dir string) time.Time {
 	store := hoststore.Open(dir, nil)
 	defer store.Close()
@@ -92,6 +92,7 @@ func (c *Client) loadHosts(saved savedHosts) hostsByName {
 	for _, record := range records {
 		proofs = append(proofs, record.Enrolment)
 	}
+
 	known := hostsByName{}
 	for _, opened := range c.enrolments.open(proofs) {
 		record := records[opened.index]
@@ -99,7 +100,7 @@ func (c *Client) loadHosts(saved savedHosts) hostsByName {
 		if err != nil {
 			continue
 		}
-		host, _ = host.withKeys(record.Report) // it was verified before it was saved
+		host, _ = host.withKeys(record.Report) // the report was verified before it was saved
 		host.removal = record.Removal
 		if host.removal != nil || c.stillCounts(host) {
 			known[host.Token.Name] = host

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Login returns what brokers say of a grant on one of its hosts. It needs no key, and the answer is unverified.
+// Login asks the brokers about a grant's status on one of its hosts. It needs no key, and the answer is unverified.
 func (c *Client) Login(ctx context.Context, grant broker.Grant, host statement.HostName) (api.Login, error) {
 	brokers, err := c.brokers()
 	if err != nil {

@@ -11,9 +11,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file says what a sign-in lacks for a role, and who can never have one that fits.
+// This file explains why an SSO session does not meet a role's requirements, and finds users who can never meet them.
 
-// FactorAdvice says what an issuer's token must have to show a second factor.
+// FactorAdvice describes the claims that an identity provider's token needs in order to prove MFA.
 func (c *Client) FactorAdvice(name statement.IssuerName) string {
 	wanted := c.chain.Current().Issuers[name].SecondFactor
 	if len(wanted) == 0 {
@@ -34,7 +34,8 @@ func (c *Client) withoutFactor(role statement.RoleName, need SignInNeed) error {
 	return err
 }
 
-// canMeetDemands reports whether a listed person has a subject at an issuer whose sign-in the role takes, or needs none.
+// canMeetDemands reports whether a user in the policy can meet a role's SSO requirements: either the role has none, or
+// the user has a subject at a suitable identity provider.
 func canMeetDemands(doc *policy.Document, person statement.Person, role policy.Role, factor policy.FactorKind) bool {
 	asFactor := factor == policy.SignInFactor
 	for issuer, subject := range doc.People[person].Subjects {
@@ -45,7 +46,7 @@ func canMeetDemands(doc *policy.Document, person statement.Person, role policy.R
 	return role.SignIn == "" && !asFactor
 }
 
-// possibleNeeds leaves out the listed people who cannot make the sign-in that the role demands of its approvers.
+// possibleNeeds returns needs without the listed approvers who cannot meet the role's SSO requirements.
 func possibleNeeds(doc *policy.Document, name statement.RoleName, needs []broker.Need) []broker.Need {
 	role := doc.Roles[name]
 	possible := slices.Clone(needs)

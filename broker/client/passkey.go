@@ -13,19 +13,21 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A passkey is in a browser, so a statement is signed in two steps: the client makes a Draft, and gets a Tap back.
+// Only a browser can use a passkey, so a message is signed in two steps: the client creates a Draft, and the browser
+// returns a Tap.
 
-// Draft is a statement that waits for a passkey. Brokers take a decision or an end for 60 seconds after it was drafted.
+// Draft is a message waiting to be signed by a passkey. Brokers accept a decision or an end for 60 seconds after it was
+// drafted.
 type Draft struct {
 	Kind    statement.Kind
 	Payload []byte
-	Seed    []byte // of a session's key for reads, which is a secret
+	Seed    []byte // the secret seed of the key that signs reads; set only by DraftSession
 }
 
 // Challenge returns the challenge for navigator.credentials.get.
 func (d Draft) Challenge() []byte { return statement.Challenge(d.Kind, d.Payload) }
 
-// passkeySession lets the client read as a person whose key it does not have.
+// passkeySession lets the client read on behalf of a user who authorised a session key with their passkey.
 type passkeySession struct {
 	proof statement.Proof
 	key   statement.Key
@@ -33,8 +35,8 @@ type passkeySession struct {
 	until statement.Time
 }
 
-// For returns a client for a person who signs by passkey. It begins with this client's policy and shares its
-// connections, but another goroutine may use it. It reads after StartSession.
+// For returns a client for a user who signs with a passkey. It starts with c's policy and shares its connections, but
+// may be used from another goroutine. Call StartSession before reading with it.
 func (c *Client) For(person statement.Person) *Client {
 	config := c.config
 	config.Person = person
@@ -47,11 +49,11 @@ func (c *Client) For(person statement.Person) *Client {
 	if c.announced != nil {
 		other.announced = new(*c.announced)
 	}
-	other.unsignedReads, _ = c.brokers() // the error comes again when it is used
+	other.unsignedReads, _ = c.brokers() // any error recurs when the connection is first used
 	return other
 }
 
-// DraftSession drafts the statement that lets this client read as the person for some seconds.
+// DraftSession drafts the message that lets this client read as the user for life seconds.
 func (c *Client) DraftSession(life statement.Seconds) (Draft, error) {
 	head, err := c.Head(statement.KindSession, life)
 	if err != nil {
@@ -95,8 +97,8 @@ func (c *Client) draft(body statement.Body) (Draft, error) {
 	return Draft{Kind: body.Header().Kind, Payload: payload}, err
 }
 
-// StartSession verifies the tap on a draft of DraftSession. From then on the client reads with that session: the
-// person's inbox, their requests and grants, and hosts. The same draft and tap serve until the session ends.
+// StartSession verifies the passkey's signature on a draft from DraftSession. The client then uses that session to read
+// the user's inbox, requests and grants, and hosts. The same draft and tap can be reused until the session expires.
 func (c *Client) StartSession(d Draft, tap Tap) error {
 	proof, opened, err := c.signed(d, tap)
 	if err != nil {
@@ -106,16 +108,19 @@ func (c *Client) StartSession(d Draft, tap Tap) error {
 	if !isSession || len(d.Seed) != ed25519.SeedSize {
 		return fmt.Errorf("%w: the draft was not created by DraftSession", ErrArgument)
 	}
+
 	reads, err := ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(d.Seed))
 	if err != nil {
 		return err
 	}
+
 	c.passkey = &passkeySession{proof, opened.Signers[0].Key, reads, session.Until}
 	c.signedReads = nil
 	return nil
 }
 
-// Passkey returns the passkey that signed the client's session, and when that ends; "" without one.
+// Passkey returns the passkey that signed the client's session, and the session's expiry. The key is "" if there is no
+// session.
 func (c *Client) Passkey() (statement.Key, statement.Time) {
 	if c.passkey == nil {
 		return "", 0
@@ -123,7 +128,8 @@ func (c *Client) Passkey() (statement.Key, statement.Time) {
 	return c.passkey.key, c.passkey.until
 }
 
-// File verifies the tap on a draft of DraftDecision or DraftEnd, and files the statement.
+// File verifies the passkey's signature on a draft from DraftDecision or DraftEnd, and submits the message to the
+// brokers.
 func (c *Client) File(ctx context.Context, d Draft, tap Tap) (api.Answer, error) {
 	proof, _, err := c.signed(d, tap)
 	if err != nil {
@@ -132,7 +138,7 @@ func (c *Client) File(ctx context.Context, d Draft, tap Tap) (api.Answer, error)
 	return c.file(ctx, proof)
 }
 
-// signed makes the proof of a draft, and checks it as brokers and hosts will.
+// signed combines a draft and its tap into a signed message, and verifies it as brokers and hosts will.
 func (c *Client) signed(d Draft, tap Tap) (statement.Proof, statement.Opened, error) {
 	proof, _, err := tap.proof(d, c.Person(), c.chain.Current())
 	if err != nil {
@@ -145,7 +151,7 @@ func (c *Client) signed(d Draft, tap Tap) (statement.Proof, statement.Opened, er
 	return proof, opened, err
 }
 
-// passkeyReader returns what signs reads under the session of a passkey.
+// passkeyReader returns a Reader that signs with the key of the passkey session, and the session's expiry.
 func (c *Client) passkeyReader() (*api.Reader, statement.Time, error) {
 	if c.Clock() >= c.passkey.until {
 		return nil, 0, broker.Refusef(broker.Expired, "use your passkey again", "the session expired at %s", c.passkey.until)
@@ -155,7 +161,8 @@ func (c *Client) passkeyReader() (*api.Reader, statement.Time, error) {
 	return reader, c.passkey.until, nil
 }
 
-// CheckPasskeyApproval reports why the request takes no further approval by passkey. A passkey can always deny.
+// CheckPasskeyApproval returns an error if the role allows no further passkey approvals for this request. A passkey can
+// always deny.
 func (r Request) CheckPasskeyApproval(now statement.Time) error {
 	most := r.Under.Roles[r.Role].Passkeys
 	taken := 0
@@ -164,6 +171,7 @@ func (r Request) CheckPasskeyApproval(now statement.Time) error {
 			taken++
 		}
 	}
+
 	switch {
 	case most == 0:
 		return broker.Refuse(broker.Denied, "passkey-not-taken", r.Role)
@@ -173,7 +181,7 @@ func (r Request) CheckPasskeyApproval(now statement.Time) error {
 	return nil
 }
 
-// signsFor reports whether a policy takes a signer for the person's.
+// signsFor reports whether the policy accepts a signer as one of the user's keys or passkeys.
 func signsFor(doc *policy.Document, person statement.Person, s statement.Signer) bool {
 	return doc.HoldsKey(person, s.Key) || doc.SignsOnPage(person, s)
 }

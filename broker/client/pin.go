@@ -17,20 +17,22 @@ const joinHint = "pim-ssh login CHAINFILE, with the signed policy file; or run t
 // ErrNotJoined says that Config.Dir holds no deployment.
 var ErrNotJoined = broker.Refusef(broker.Invalid, joinHint, "this account has not joined a deployment")
 
-// Join returns a client of the deployment in a chain file, which a steward handed out. It takes nothing from the
-// network. Where Config.Dir holds a deployment already, the file has to be of the same one, and the client never goes
-// back. The first time nothing is written before Pin.
+// Join returns a client for the deployment in a signed policy file from a steward. It does not use the network. If
+// Config.Dir already holds a deployment, the file must be for the same one, and the client never goes back to an older
+// revision. On a first join, nothing is saved until Pin is called.
 func Join(config Config, file []byte) (*Client, error) {
 	proofs, err := ParseChainFile(file)
 	if err != nil {
 		return nil, broker.Refusef(broker.Invalid, "ask a steward for the signed policy file", "this is not a signed policy file: %w", err)
 	}
-	pinned, errSaved := readSaved(config.Dir) // first, so that the revisions in it are not verified again
+
+	pinned, errSaved := readSaved(config.Dir) // load this first, so that VerifyChain skips the saved revisions
 	chain, err := VerifyChain(proofs)
 	if err != nil {
 		return nil, broker.Refusef(broker.Denied, "do not join; show the file to a steward",
 			"the signed policy file failed verification: %w", err)
 	}
+
 	if errors.Is(errSaved, ErrNotJoined) {
 		return newClient(config, chain), nil
 	}
@@ -43,23 +45,25 @@ func Join(config Config, file []byte) (*Client, error) {
 			"with it the host keys that break-glass uses on this computer: mv "+config.Dir+" "+config.Dir+".old",
 			"this account has joined deployment %s, but the file is for deployment %s", pinned.chain.Deployment(), chain.Deployment())
 	}
+
 	c := newClient(config, pinned.chain)
 	return c, c.Adopt(proofs)
 }
 
-// origin is who showed a policy revision. It matters for one that has a delay.
+// origin says where a policy revision came from, which determines how its delay is handled.
 type origin int
 
 const (
-	fromBrokers origin = iota // brokers follow it; here it counts once its delay is over
-	fromFile                  // a file to publish: brokers announce it first
-	fromPerson                // somebody who handed it out says that it counts
+	fromBrokers origin = iota // the brokers use it; this client adopts it once its delay is over
+	fromFile                  // a file being published; the brokers will announce it first
+	fromPerson                // handed out by a user who vouches that it is in effect
 )
 
-// Adopt follows policy revisions that a person handed out, who knows whether a delay is over.
+// Adopt applies and saves policy revisions without waiting for their delays. They must come from a trusted user, who
+// knows that the delays are over.
 func (c *Client) Adopt(proofs []statement.Proof) error { return c.follow(proofs, fromPerson) }
 
-// followBrokers follows the revisions that brokers have, and notes the one that they announce. Brokers send a long
+// followBrokers adopts the brokers' newer revisions, and notes any revision that they announce. Brokers send a long
 // chain in parts, so it asks until an answer brings nothing new.
 func (c *Client) followBrokers(ctx context.Context) error {
 	brokers, err := c.brokers()
@@ -68,13 +72,14 @@ func (c *Client) followBrokers(ctx context.Context) error {
 	}
 	for before := c.chain.Ref(); ; {
 		held := c.chain.Ref()
-		shown, err := brokers.PackedPolicies(ctx, held.Revision-1) // the one held here too: another in its place is a fork
+		shown, err := brokers.PackedPolicies(ctx, held.Revision-1) // include our newest revision, to detect a fork
 		if err == nil {
 			err = c.advance(shown.Policies, fromBrokers)
 		}
 		if err == nil && c.chain.Ref() != held {
 			continue
 		}
+
 		if err := c.pinMoved(before); err != nil {
 			c.config.Warn("cannot save the new policy revision: %v", err)
 		}
@@ -88,14 +93,15 @@ func (c *Client) followBrokers(ctx context.Context) error {
 	}
 }
 
-// NewerChain returns the client's chain with the revisions that brokers have after it. It follows and saves nothing, so
-// it may be called before Pin. It stops with an error at a revision that custodians signed: that one counts only from a
-// file, or after its delay.
+// NewerChain returns the client's chain extended by the brokers' newer revisions. It neither adopts nor saves them, so
+// it may be called before Pin. It fails at a revision that custodians signed, which is accepted only from a file or
+// after its delay.
 func (c *Client) NewerChain(ctx context.Context) (policy.Chain, error) {
 	brokers, err := c.brokers()
 	if err != nil {
 		return policy.Chain{}, err
 	}
+
 	for chain := c.chain; ; {
 		shown, err := brokers.PackedPolicies(ctx, chain.Ref().Revision)
 		if err != nil {
@@ -111,7 +117,7 @@ func (c *Client) NewerChain(ctx context.Context) (policy.Chain, error) {
 	}
 }
 
-// follow is advance, and pins what it followed.
+// follow calls advance, and saves the chain if it changed.
 func (c *Client) follow(proofs []statement.Proof, from origin) error {
 	before := c.chain.Ref()
 	if err := c.advance(proofs, from); err != nil {
@@ -120,9 +126,9 @@ func (c *Client) follow(proofs []statement.Proof, from origin) error {
 	return c.pinMoved(before)
 }
 
-// advance goes forward along signed revisions, and never back. Revisions that are known are passed over. A fork is kept
-// as evidence: see fork.go. What custodians signed in place of the stewards waits, with all that follows it,
-// until its delay is over. Anything else that does not follow is refused.
+// advance extends the client's chain with signed revisions, skipping those that it already has. A fork is saved as
+// evidence: see fork.go. A revision that custodians signed instead of the stewards waits until its delay is over, and
+// so do all later ones. Any other revision that does not continue the chain is refused.
 func (c *Client) advance(proofs []statement.Proof, from origin) error {
 	for _, proof := range proofs {
 		var next policy.Chain
@@ -133,6 +139,7 @@ func (c *Client) advance(proofs []statement.Proof, from origin) error {
 		if early := (*policy.Announced)(nil); errors.As(err, &early) {
 			next, err = c.followAnnounced(early, proof, from)
 		}
+
 		var fork *policy.Fork
 		switch {
 		case errors.Is(err, policy.ErrKnown):
@@ -148,13 +155,14 @@ func (c *Client) advance(proofs []statement.Proof, from origin) error {
 		case err != nil:
 			return c.refusal(proof, err)
 		}
+
 		c.chain = next
 		c.announced = nil
 	}
 	return nil
 }
 
-// refusal explains why the client does not follow a revision.
+// refusal explains why the client cannot adopt a revision.
 func (c *Client) refusal(proof statement.Proof, err error) error {
 	if policy.VersionOf(proof.Payload) > policy.Version {
 		return broker.Refusef(broker.Denied, "upgrade pim-ssh", "this pim-ssh is too old to read the newest policy revision")
@@ -163,8 +171,10 @@ func (c *Client) refusal(proof statement.Proof, err error) error {
 	if _, unfit := c.chain.Until(newest - 1).Adopt(proof); unfit != nil || !errors.Is(err, policy.ErrForeign) {
 		return foreignPolicy(err)
 	}
-	// Somebody joined with a file before its revision counted, or with the stewards' after the custodians' did. The client
-	// cannot switch by itself: the keys of lost stewards may be stolen.
+
+	// The user joined with a revision that had not taken effect yet, or with the stewards' revision after the
+	// custodians' had taken effect. The client must not switch automatically, because the stewards' lost keys may have
+	// been stolen.
 	who := "the stewards and the custodians each signed a revision"
 	if c.chain.Until(newest-1).Current().Stewards.Delay != 0 {
 		who = "a waiting revision was stopped or replaced, so there are two versions of revision"

@@ -9,13 +9,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// No operator signs for a host of a pool, and whoever has the pool's right chooses its address. So such a host answers
-// to its name only, takes no other host's name, and has the labels that the policy gives its pool now.
+// No operator signs for a pool host, and anyone who can enrol in the pool chooses the host's address. So a pool host is
+// looked up only by its name, cannot take another host's name, and has the labels that the current policy gives its
+// pool.
 //
-// The provider's signature is verified once, before a host is saved: ssh reads the saved hosts without a network,
-// also when the provider has other keys by then.
+// The identity provider's signature is verified only once, before a host is saved, because ssh must be able to use the
+// saved hosts offline, and after the provider has rotated its keys.
 
-// hasPoolToken reports whether this is a host of a pool with that token.
+// hasPoolToken reports whether h is a pool host that enrolled with the given token.
 func (h Host) hasPoolToken(token statement.Proof) bool {
 	return h.Token.Pool != "" && h.Enrolment.Token.Hash() == token.Hash()
 }
@@ -32,7 +33,7 @@ func (m *hostMerge) chainForNewHosts(ctx context.Context) (policy.Chain, error) 
 	return m.client.ChainFor(ctx, signIns...)
 }
 
-// SignedBy names who let the host in: an operator, or a pool.
+// SignedBy names the operator or the pool that authorised the host's enrolment.
 func (h Host) SignedBy() string {
 	if h.Token.Pool != "" {
 		return "pool " + string(h.Token.Pool)
@@ -40,10 +41,10 @@ func (h Host) SignedBy() string {
 	return string(h.Token.Person)
 }
 
-// renewHint is the way out for a genuine host that looks like a past one.
+// renewHint says how to fix a genuine host that is mistaken for one that was removed or left its pool.
 const renewHint = "; if it is genuine, ask an operator to renew its token (on the host: pim-hostd enrol --pool --renew)"
 
-// notePoolsListed advances State.PoolsListed after a whole list, unless one of its hosts was ignored.
+// notePoolsListed advances State.PoolsListed after a full host list was merged, unless one of its hosts was ignored.
 func (m *hostMerge) notePoolsListed(verified hostsByName) {
 	if len(verified) != len(m.opened) {
 		return
@@ -60,7 +61,7 @@ func (m *hostMerge) notePoolsListed(verified hostsByName) {
 	}
 }
 
-// addPoolHosts adds the hosts of pools that a broker shows to the known ones.
+// addPoolHosts merges the pool hosts from a broker's answer into the known hosts.
 func (m *hostMerge) addPoolHosts(hosts []shownHost) {
 	if len(hosts) == 0 {
 		return
@@ -68,6 +69,7 @@ func (m *hostMerge) addPoolHosts(hosts []shownHost) {
 	others := maps.Clone(m.known)
 	maps.DeleteFunc(others, func(_ statement.HostName, h Host) bool { return h.Token.Pool != "" })
 	taken := limitsBy(others, false).names
+
 	const ignored = "ignoring the enrolment of %s, listed by a broker: "
 	for _, host := range hosts {
 		name := host.Token.Name
@@ -90,8 +92,8 @@ func (m *hostMerge) addPoolHosts(hosts []shownHost) {
 	}
 }
 
-// forgetDropped forgets the hosts of pools that were removed, or that brokers no longer show. That needs no proof: ssh
-// then refuses the name.
+// forgetDropped forgets the pool hosts that were removed, or that brokers no longer list. This is safe without proof,
+// because the only effect is that ssh refuses the name.
 func (m *hostMerge) forgetDropped() {
 	for name, host := range m.known {
 		isGone := host.removal != nil || (m.covers(name) && !m.listed[name])
@@ -100,7 +102,8 @@ func (m *hostMerge) forgetDropped() {
 		}
 		delete(m.known, name)
 		if !m.shown.isWhole {
-			// Another command may have saved a host that enrolled after this answer.
+			// Cap the time, because another command may have saved a host that enrolled after the broker sent this
+			// answer.
 			hoststore.LeftPool.Put(m.store, name, min(host.Enrolment.Created, m.client.Clock().Add(-maxTokenAhead)))
 		}
 	}

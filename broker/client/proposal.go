@@ -14,19 +14,19 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Proposal is the next policy revision while it waits at the brokers for signatures. It follows the client's own chain,
-// and at least one steward has signed it. Times, and which signer proposed it, are the brokers' word.
+// Proposal is the next policy revision while it waits at the brokers for signatures. It continues the client's own
+// chain, and at least one steward has signed it. The times, and which signer proposed it, are unverified.
 type Proposal struct {
 	api.ProposalView
-	Next   *policy.Document // what Proof says
+	Next   *policy.Document // the policy parsed from Proof
 	Signed policy.Signatures
-	Keys   []statement.Key // that signed
+	Keys   []statement.Key // the keys that have signed so far
 }
 
 // ErrNoProposals says that the brokers cannot hold a revision that lacks signatures.
 var ErrNoProposals = errors.New("these brokers cannot hold policy proposals: that requires release 0.3.0 and rules version 6")
 
-// proposalRules is the version of the rules from which brokers hold such revisions.
+// proposalRules is the first rules version under which brokers can hold proposals.
 const proposalRules = 6
 
 // Proposal returns the revision that waits for signatures, or nil. Stewards, operators, auditors and blockers may ask.
@@ -42,6 +42,7 @@ func (c *Client) Proposal(ctx context.Context) (*Proposal, error) {
 	case err != nil || shown.Waiting == nil:
 		return nil, err
 	}
+
 	known := c.chain.Ref()
 	p, err := c.verifyProposal(*shown.Waiting)
 	if errors.Is(err, policy.ErrGap) && c.Update(ctx) == nil && c.chain.Ref() != known {
@@ -61,6 +62,7 @@ func (c *Client) verifyProposal(view api.ProposalView) (*Proposal, error) {
 	case !errors.Is(err, policy.ErrUnsigned):
 		return nil, err
 	}
+
 	next, err := policy.Parse(view.Proof.Payload)
 	if err != nil {
 		return nil, err
@@ -68,6 +70,7 @@ func (c *Client) verifyProposal(view api.ProposalView) (*Proposal, error) {
 	if next.Revision != c.chain.Ref().Revision+1 {
 		return nil, fmt.Errorf("its revision number is %d", next.Revision)
 	}
+
 	signers, err := statement.OpenPayload(statement.KindPolicy, view.Proof)
 	if err != nil {
 		return nil, err
@@ -79,14 +82,15 @@ func (c *Client) verifyProposal(view api.ProposalView) (*Proposal, error) {
 	if !slices.Contains(p.Signed.Stewards, view.By) {
 		return nil, fmt.Errorf("the broker says that %s proposed it, but they have not signed it", view.By)
 	}
+
 	for _, signer := range signers {
 		p.Keys = append(p.Keys, signer.Key)
 	}
 	return p, nil
 }
 
-// Propose files the next revision with the signatures that it has so far. Brokers add them to those they hold, and
-// publish the revision when they are enough; the client then follows it.
+// Propose submits the next revision with the signatures that it has so far. Brokers add them to those they hold, and
+// publish the revision once there are enough. The client then adopts it.
 func (c *Client) Propose(ctx context.Context, proof statement.Proof) error {
 	brokers, err := c.brokers()
 	if err != nil {
@@ -98,14 +102,14 @@ func (c *Client) Propose(ctx context.Context, proof statement.Proof) error {
 	return c.Update(ctx)
 }
 
-// Decline ends the wait of a proposal. Any steward can. Its signatures stay valid: see SignedRevisions.
+// Decline rejects a waiting proposal, which any steward may do. Its signatures stay valid: see SignedRevisions.
 func (c *Client) Decline(ctx context.Context, p *Proposal, reason string) error {
 	head, err := c.Head(statement.KindDecision, FilingLife)
 	if err != nil {
 		return err
 	}
 	_, err = c.Submit(ctx, statement.Decision{Head: head, Request: p.Proof.Hash(), Verdict: statement.Deny, Reason: reason})
-	if broker.KindOf(err) == broker.Missing { // brokers took it for the denial of a request
+	if broker.KindOf(err) == broker.Missing { // with no such proposal, the brokers looked for a request to deny
 		return broker.Refusef(broker.Conflict, "pim-ssh policy log", "revision %d is no longer waiting for signatures", p.Next.Revision)
 	}
 	return err
@@ -117,9 +121,9 @@ const signedFile = "signed"
 // maxSigned is how many revisions signedFile lists.
 const maxSigned = 64
 
-// SignedRevisions returns the policy revisions that NoteSigned was told of, the oldest first. A signature cannot be
-// taken back, and a lying broker can show each steward another proposal. So a steward who is about to sign a second
-// revision of one number learns it from here, not from the brokers.
+// SignedRevisions returns the policy revisions that NoteSigned recorded, oldest first. It is used to warn a steward who
+// is about to sign a second revision with the same number. The list is kept locally, because a signature cannot be
+// taken back, and a lying broker could show each steward a different proposal.
 func (c *Client) SignedRevisions() ([]statement.PolicyRef, error) {
 	path := filepath.Join(c.config.Dir, signedFile)
 	var signed []statement.PolicyRef
@@ -133,7 +137,7 @@ func (c *Client) SignedRevisions() ([]statement.PolicyRef, error) {
 	return signed, nil
 }
 
-// NoteSigned saves that this account signed a revision. Call it before the signature leaves the program.
+// NoteSigned records that this account signed a revision. Call it before the signature leaves the program.
 func (c *Client) NoteSigned(revision statement.PolicyRef) error {
 	unlock := c.lock()
 	defer unlock()

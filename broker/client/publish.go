@@ -11,8 +11,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// PublishPolicy files signed policy revisions that the brokers do not have yet, and returns how many those were. The
-// client follows them only once the brokers have accepted them.
+// PublishPolicy submits the signed policy revisions that the brokers do not have yet, and returns how many it
+// submitted. The client adopts them only once the brokers have accepted them.
 func (c *Client) PublishPolicy(ctx context.Context,
 	proofs []statement.Proof) (newest statement.PolicyRef, filed int, err error) {
 	chain, err := extended(c.chain, proofs)
@@ -23,6 +23,7 @@ func (c *Client) PublishPolicy(ctx context.Context,
 	if err != nil {
 		return newest, 0, err
 	}
+
 	var waiting *Announced
 	for revision := held + 1; revision <= chain.Ref().Revision; revision++ {
 		if waiting != nil {
@@ -34,9 +35,11 @@ func (c *Client) PublishPolicy(ctx context.Context,
 				"revision %d, which %s signed, has not taken effect yet, so the brokers cannot accept a later one",
 				waiting.Revision, who)
 		}
+
 		proof := chain.Proof(revision)
 		hash := proof.Hash()
-		// The client may know the same payload with fewer signatures, and so with a delay.
+		// Prefer the caller's copy. The client's copy of the same revision may have fewer signatures, and therefore a
+		// delay.
 		if i := slices.IndexFunc(proofs, func(p statement.Proof) bool { return p.Hash() == hash }); i >= 0 {
 			proof = proofs[i]
 		}
@@ -45,12 +48,14 @@ func (c *Client) PublishPolicy(ctx context.Context,
 		}
 		filed++
 	}
+
 	err = c.follow(proofs, fromFile)
-	c.announced = cmp.Or(c.announced, waiting) // also where the person joined with it before it counts
+	c.announced = cmp.Or(c.announced, waiting) // report the wait even if the user has already joined with this revision
 	return chain.Ref(), filed, err
 }
 
-// publish files the revision after a chain. It returns the revision if the brokers only announce it.
+// publish submits the revision that follows before. The result is non-nil if the revision must wait for its delay at
+// the brokers.
 func (c *Client) publish(ctx context.Context, before policy.Chain, proof statement.Proof) (*Announced, error) {
 	brokers, err := c.brokers()
 	if err != nil {
@@ -59,10 +64,12 @@ func (c *Client) publish(ctx context.Context, before policy.Chain, proof stateme
 	if _, err := brokers.Submit(ctx, proof); err != nil {
 		return nil, err
 	}
+
 	var early *policy.Announced
 	if _, err := before.Advance(proof); !errors.As(err, &early) {
 		return nil, nil
 	}
+
 	shown, err := brokers.Policies(ctx, early.Revision-1)
 	if err != nil || len(shown.Policies) > 0 {
 		return nil, err
@@ -70,7 +77,7 @@ func (c *Client) publish(ctx context.Context, before policy.Chain, proof stateme
 	return &Announced{Announced: early, Proof: proof, From: cmp.Or(shown.AnnouncedFrom, c.Clock().Add(early.Delay))}, nil
 }
 
-// published returns the revision of this number that the brokers follow, or nil. It is not verified.
+// published returns the brokers' revision with this number, or nil if they have none. The result is unverified.
 func (c *Client) published(ctx context.Context, revision uint64) (*statement.Proof, error) {
 	brokers, err := c.brokers()
 	if err != nil {
@@ -83,8 +90,8 @@ func (c *Client) published(ctx context.Context, revision uint64) (*statement.Pro
 	return &shown.Policies[0], nil
 }
 
-// publishedPart returns how many revisions of a chain the brokers follow. It asks from the newest one down, because a
-// whole chain of large policies fits into no answer.
+// publishedPart returns how many revisions of a chain the brokers have published. It asks from the newest revision
+// backwards, because a whole chain of large policies does not fit in one answer.
 func (c *Client) publishedPart(ctx context.Context, chain policy.Chain) (uint64, error) {
 	for revision := chain.Ref().Revision; revision > 1; revision-- {
 		theirs, err := c.published(ctx, revision)
@@ -100,8 +107,9 @@ func (c *Client) publishedPart(ctx context.Context, chain policy.Chain) (uint64,
 	return 1, nil
 }
 
-// CheckNotTaken refuses the revision after a chain if the brokers follow another one of its number. Ask before signing:
-// the client's own chain ends before a revision whose delay it waits for, and before one that it cannot read.
+// CheckNotTaken returns an error if the brokers have published a revision other than next as the successor of before.
+// Call it before signing, because the client's own chain may be behind: it omits a revision whose delay is still
+// running, or that it cannot read.
 func (c *Client) CheckNotTaken(ctx context.Context, before policy.Chain, next statement.Hash) error {
 	theirs, err := c.published(ctx, before.Ref().Revision+1)
 	if theirs == nil || theirs.Hash() == next {
@@ -110,7 +118,7 @@ func (c *Client) CheckNotTaken(ctx context.Context, before policy.Chain, next st
 	return taken(before, *theirs)
 }
 
-// taken is the refusal of the revision after a chain, in whose place the brokers follow theirs.
+// taken returns the error for a revision that cannot follow before, because the brokers have published theirs instead.
 func taken(before policy.Chain, theirs statement.Proof) error {
 	revision := before.Ref().Revision + 1
 	var early *policy.Announced
@@ -127,7 +135,7 @@ func taken(before policy.Chain, theirs statement.Proof) error {
 	}
 }
 
-// extended returns a chain with the revisions that it does not have yet.
+// extended appends to a chain those of the revisions that it does not have yet.
 func extended(chain policy.Chain, proofs []statement.Proof) (policy.Chain, error) {
 	chain, err := chain.Extend(proofs, policy.Chain.Adopt)
 	if fork, isFork := errors.AsType[*policy.Fork](err); isFork {
@@ -139,8 +147,8 @@ func extended(chain policy.Chain, proofs []statement.Proof) (policy.Chain, error
 	return chain, nil
 }
 
-// Overtaken is the refusal of a revision whose number another one has taken. The file should go: with all its
-// signatures, a compromised broker could show it to hosts as evidence of a fork.
+// Overtaken returns the error for a revision whose number was taken by another. It advises deleting the file, because a
+// compromised broker could show the fully signed revision to hosts as evidence of a fork.
 func Overtaken(revision uint64) error {
 	return broker.Refusef(broker.Conflict,
 		"delete the file, add the changes that pim-ssh policy log shows to policy.yaml, and sign it again",

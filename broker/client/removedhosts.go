@@ -15,11 +15,12 @@ import (
 // The client keeps the removals that it has verified. Brokers forget a removal after a month, but a pool's host can sign
 // new enrolments indefinitely.
 //
-// Pools can remove any number of machines, so their oldest removals are pruned. A machine gets its token before it is
-// removed. So one rule replaces all pruned ones: an unknown machine of a pool needs a token from after the last of them.
+// Any number of pool hosts can be removed, so their oldest removals are pruned. A machine always gets its token before
+// it is removed, so one rule can stand in for all pruned removals: an unknown pool host needs a token that is newer
+// than the last of them.
 
-// A removal is pruned only beyond both limits, because the rule also refuses a genuine host that returns to its pool
-// with such an old token.
+// A removal is pruned only when both the count and the age limit are exceeded, because pruning also locks out a genuine
+// host that returns to its pool with an equally old token.
 const (
 	keptPoolRemovals = 2000
 	poolRemovalKept  = 30 * statement.Day
@@ -34,6 +35,7 @@ func (m *hostMerge) addRemoval(proof statement.Proof) {
 	if !isThisMachine && hoststore.Removals.Get(m.store, named.Identity) != nil {
 		return
 	}
+
 	signed, err := signedRemoval(m.chain, proof)
 	if err == nil {
 		err = m.checkNewStatement(signed)
@@ -53,6 +55,7 @@ func (m *hostMerge) applyRemoval(proof *statement.Proof) {
 	r := removalIn(*proof)
 	m.hasNewRemoval = true
 	hoststore.Removals.Put(m.store, r.Identity, proof)
+
 	former := hoststore.Former{Identity: r.Identity, By: r.Person, At: r.Created, Why: r.Why, Revision: r.Policy.Revision}
 	if host := m.known[r.Name]; host.Enrolment.Identity == r.Identity {
 		host.removal = proof
@@ -66,12 +69,13 @@ func (m *hostMerge) applyRemoval(proof *statement.Proof) {
 			hoststore.RemovedTokens.Put(m.store, r.Name, issued)
 		}
 	}
+
 	if former.At >= hoststore.FormerHosts.Get(m.store, r.Name).At {
 		hoststore.FormerHosts.Put(m.store, r.Name, former)
 	}
 }
 
-// pruneRemovals drops the oldest removals of hosts of pools.
+// pruneRemovals drops the oldest removals of pool hosts.
 func (m *hostMerge) pruneRemovals() {
 	var pooled []statement.Removal
 	for _, proof := range hoststore.Removals.All(m.store) {
@@ -80,6 +84,7 @@ func (m *hostMerge) pruneRemovals() {
 			pooled = append(pooled, r)
 		}
 	}
+
 	slices.SortFunc(pooled, func(a, b statement.Removal) int { return cmp.Compare(a.NotAfter, b.NotAfter) })
 	for _, r := range pooled[:max(0, len(pooled)-keptPoolRemovals)] {
 		if r.NotAfter.Add(poolRemovalKept) >= m.client.Clock() {
@@ -94,7 +99,8 @@ func (m *hostMerge) pruneRemovals() {
 	}
 }
 
-// issuedAt returns when a host got its token. A machine can sign its own token again, but not its provider's.
+// issuedAt returns when a host got its token. It also considers the time in the identity provider's token, because a
+// pool host can sign its own token again with a later date.
 func issuedAt(doc *policy.Document, host hostverify.Host) statement.Time {
 	token := host.Token().Body()
 	if signIn, _ := claims.ReadSignIn(doc, token.Head, host.Token().Signer()); signIn != nil {
@@ -110,7 +116,8 @@ func mayHavePruned(state hoststore.State, doc *policy.Document, host hostverify.
 		issuedAt(doc, host) <= state.PrunedUntil.Add(maxTokenAhead)
 }
 
-// mayHaveRemovedToken reports whether a host may use the token of a removed machine, which can sign it for another identity.
+// mayHaveRemovedToken reports whether a host might be reusing the token of a removed machine. Such a machine could sign
+// its token again for a new identity.
 func (m *hostMerge) mayHaveRemovedToken(host hostverify.Host) bool {
 	doc := m.chain.Current()
 	last := hoststore.RemovedTokens.Get(m.store, host.Name())

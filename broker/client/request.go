@@ -17,39 +17,41 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Request is a request as its signed bytes say, verified against the pinned policy chain. Only Expires can
-// differ from them: it is the end of the requested window if brokers expire the request then.
+// Request is a signed request, verified against the pinned policy chain. Only Expires can differ from what was signed:
+// it is moved to the end of the requested window if brokers expire the request then.
 type Request struct {
 	statement.Request
-	Dossier      broker.Dossier   // the signed statements
-	Hash         statement.Hash   // of the request's payload: a decision names it
-	Signer       statement.Signer // whose key signed the request
-	SignedIn     *policy.SignIn   // what its verified token says; nil without one
-	Decisions    []Decision       // the oldest first
-	Needs        []broker.Need    // approvals that are missing
-	Grant        *broker.Grant    // nil while it is none
-	Invalid      error            // why it cannot become a grant, apart from missing approvals
-	Under        *policy.Document // the revision in force, or for a grant that is over one that allowed it; As SignedIn
-	AwaitsBroker bool             // the signed statements make it a grant, and the broker waits for more
+	Dossier   broker.Dossier   // the signed messages
+	Hash      statement.Hash   // the hash of the request's payload, by which decisions refer to it
+	Signer    statement.Signer // the key that signed the request
+	SignedIn  *policy.SignIn   // the claims of the request's verified SSO token, or nil
+	Decisions []Decision       // the oldest first
+	Needs     []broker.Need    // approvals that are missing
+	Grant     *broker.Grant    // nil unless the request was granted
+	Invalid   error            // why it cannot become a grant, apart from missing approvals
+	// Under is the current policy revision, or for an ended grant a revision that allowed it, with SignedIn applied.
+	Under        *policy.Document
+	AwaitsBroker bool // the signed messages suffice for a grant, but the broker requires more
 
-	// What brokers alone say of the request, and of its grant where Grant or Wait returned it. Nobody else can check
-	// that, and nothing that is signed rests on it.
+	// View and GrantView are reported by the brokers and cannot be verified, so nothing that is signed depends on them.
+	// GrantView is set only if Grant or Wait returned the request.
 	View      api.RequestView
 	GrantView api.GrantView
 
-	filed     *uint64        // the log index of the request, where this client filed it
+	filed     *uint64        // the request's index in the audit log, if this client submitted it
 	granted   *api.GrantView // what brokers answered to the request, if it needed no approval; not verified yet
 	grantedAt time.Time
 }
 
-// Decision is one decision on a request, signed with one of its person's keys.
+// Decision is an approval or denial of a request, signed with one of its author's keys.
 type Decision struct {
 	statement.Decision
 	Signer statement.Signer
-	Counts bool // by Request.Under the person could decide this request at that time
+	Counts bool // under Request.Under, the user was allowed to decide this request at that time
 
-	SignedIn *policy.SignIn // what its verified token says; nil without one
-	// Why its token cannot be verified here. Anybody may then have made it, in any name, and it does not count.
+	SignedIn *policy.SignIn // the claims of the decision's verified SSO token, or nil
+	// Unverified says why this client cannot verify the decision's token. If it is set, anybody could have forged the
+	// decision, and it does not count.
 	Unverified error
 
 	opened statement.Opened
@@ -61,15 +63,16 @@ func (r Request) ID() broker.RequestID { return r.Dossier.Stem().Request() }
 // GrantID returns the id of the grant that the request is, or may become.
 func (r Request) GrantID() broker.GrantID { return r.Dossier.Stem().Grant() }
 
-// VerifyDossier reads a dossier. Its person signed the request with a key that the policy lists for them or that
-// their provider vouches for, for this deployment and under a policy of the chain, and each decision is on exactly these
-// bytes. Anything else is an error. It asks nobody: it verifies tokens by the keys that the client has fetched before.
+// VerifyDossier verifies and decodes a grant proof. The request must be for this deployment, refer to a revision in the
+// chain, and be signed with a key that the policy lists for the user or that their identity provider vouches for. Each
+// decision must be on exactly this request. It does not use the network: tokens are verified with keys fetched earlier.
 func (c *Client) VerifyDossier(d broker.Dossier) (Request, error) {
 	chain := c.chainOfDossier(d)
 	request, by, err := openStatement[statement.Request](chain, d.Request)
 	if err != nil {
 		return Request{}, fmt.Errorf("the request: %w", c.explainNoKey(request.SignIn.Issuer, err))
 	}
+
 	r := Request{Request: request, Dossier: d, Hash: d.Request.Hash(), Signer: by.signer, SignedIn: by.signIn}
 	for _, proof := range d.Decisions {
 		decision, by, err := openStatement[statement.Decision](chain, proof)
@@ -83,30 +86,35 @@ func (c *Client) VerifyDossier(d broker.Dossier) (Request, error) {
 			Unverified: c.explainNoKey(decision.SignIn.Issuer, err), opened: by.opened})
 	}
 	slices.SortStableFunc(r.Decisions, func(a, b Decision) int { return int(a.Created - b.Created) })
+
 	under := r.prove(chain, c.Clock())
 	if r.Grant != nil && r.unverified() == nil {
 		if err := hostverify.CheckApprovals(hostverify.Trust{Chain: chain}, d); err != nil {
 			return Request{}, err
 		}
 	}
+
 	r.Under = under.Current().As(r.SignedIn)
-	for i, d := range r.Decisions { // a denial stays one after its key is replaced
+	for i, d := range r.Decisions { // a denial stays valid after the key that signed it is replaced
 		r.Decisions[i].Counts = r.decidesUnder(under, d) ||
 			(d.Verdict == statement.Deny && r.decidesUnder(chain.Until(d.Policy.Revision), d))
 	}
+
 	if c.Owns(r) {
 		c.keepKeys(r)
 	}
 	return r, nil
 }
 
-// VerifyDossierContext is VerifyDossier, after it has fetched from providers the keys that the dossier needs.
+// VerifyDossierContext is like VerifyDossier, but first fetches the identity providers' keys that the grant proof
+// needs.
 func (c *Client) VerifyDossierContext(ctx context.Context, d broker.Dossier) (Request, error) {
 	c.fetchForDossier(ctx, d)
 	return c.VerifyDossier(d)
 }
 
-// decidesUnder verifies a token again, because d.SignedIn may be what an older revision made of it.
+// decidesUnder reports whether a decision counts under the chain's newest revision. It verifies the token again,
+// because d.SignedIn may have been derived under an older revision.
 func (r Request) decidesUnder(chain policy.Chain, d Decision) bool {
 	signIn := d.SignedIn
 	err := d.Unverified
@@ -122,7 +130,7 @@ func (r Request) decidesUnder(chain policy.Chain, d Decision) bool {
 	return err == nil && signsFor(doc, d.Person, d.Signer) && takesTap && !signIn.SameSubject(r.SignedIn) && mayDecide
 }
 
-// unverified returns why the token of a decision cannot be verified, and nil if all can.
+// unverified returns an error if the token of any decision could not be verified.
 func (r Request) unverified() error {
 	for _, d := range r.Decisions {
 		if d.Unverified != nil {
@@ -132,7 +140,7 @@ func (r Request) unverified() error {
 	return nil
 }
 
-// cannotVerify names what a result of explainNoKey is about.
+// cannotVerify wraps an error from explainNoKey with the name of the thing that could not be verified.
 func cannotVerify(what string, err error) error {
 	var cause *broker.Error
 	if !errors.As(err, &cause) {
@@ -141,7 +149,7 @@ func cannotVerify(what string, err error) error {
 	return broker.Refusef(cause.Kind, cause.Hint, "%s cannot be verified: %w", what, cause)
 }
 
-// CutShortBy returns the sign-in whose end is that of the grant's window, and nil if none is.
+// CutShortBy returns the SSO session whose expiry shortened the grant's window, or nil.
 func (r Request) CutShortBy() *policy.SignIn {
 	s := r.FirstSignInToEnd()
 	if s == nil || r.Grant == nil || s.Until != r.Grant.Until || r.Grant.From.Add(r.Duration) <= s.Until {
@@ -150,7 +158,8 @@ func (r Request) CutShortBy() *policy.SignIn {
 	return s
 }
 
-// FirstSignInToEnd returns the first to end of the sign-ins that the request and its approvals rest on; nil if none does.
+// FirstSignInToEnd returns the SSO session that expires first among those of the request and its approvals, or nil if
+// none uses SSO.
 func (r Request) FirstSignInToEnd() *policy.SignIn {
 	first := r.SignedIn
 	for _, d := range r.Decisions {
@@ -162,7 +171,8 @@ func (r Request) FirstSignInToEnd() *policy.SignIn {
 }
 
 // prove computes the grant as a host does, and returns the policy that it used. It ignores Ended, which can only remove
-// access. A grant that is over and that the current policy refuses is shown as package hostverify proves it.
+// access. If the current policy refuses a grant that has already ended, package hostverify proves it under an earlier
+// revision.
 func (r *Request) prove(chain policy.Chain, now statement.Time) policy.Chain {
 	open := r.Dossier
 	open.Ended = nil
@@ -175,11 +185,13 @@ func (r *Request) prove(chain policy.Chain, now statement.Time) policy.Chain {
 		isGrant = err == nil && (r.Dossier.Ended != nil || past.Body().Until <= now)
 		under = past.Chain()
 	}
+
 	if isGrant {
 		grant.Ended = r.Dossier.Ended
 		r.Grant = &grant
 		return under
 	}
+
 	r.Needs = possibleNeeds(chain.Current(), r.Role, broker.Needs(chain, open, now))
 	if len(r.Needs) == 0 {
 		r.Invalid = refused
@@ -189,14 +201,16 @@ func (r *Request) prove(chain policy.Chain, now statement.Time) policy.Chain {
 
 var errNewerRevision = errors.New("which is newer than the one known here")
 
-// openStatement opens a proof as one kind of statement: of this deployment, under a policy of the chain, signed with a
-// key that is its person's, or was under that policy. With idtoken.ErrNoKey it also returns the unverified body.
+// openStatement verifies a signed message of type B. The message must be for this deployment, refer to a revision in
+// the chain, and be signed with a key that belongs to its user now or did under that revision. If the error is
+// idtoken.ErrNoKey, it also returns the unverified body.
 func openStatement[B statement.Body](chain policy.Chain, proof statement.Proof) (B, author, error) {
 	var none B
 	opened, err := statement.Open(proof)
 	if err != nil {
 		return none, author{}, err
 	}
+
 	body, fits := opened.Body.(B)
 	head := opened.Body.Header()
 	if !fits {
@@ -212,10 +226,12 @@ func openStatement[B statement.Body](chain policy.Chain, proof statement.Proof) 
 		return none, author{}, fmt.Errorf("it refers to a policy revision %d that differs from the one known here", head.Policy.Revision)
 	case policy.Known:
 	}
+
 	if !head.SignIn.IsZero() {
 		by, err := authorBySignIn(chain, opened)
 		return body, by, err
 	}
+
 	signer := opened.Signers[0]
 	then, _ := chain.At(head.Policy.Revision)
 	if !signsFor(then, head.Person, signer) && !signsFor(chain.Current(), head.Person, signer) {
@@ -224,11 +240,11 @@ func openStatement[B statement.Body](chain policy.Chain, proof statement.Proof) 
 	return body, author{signer: signer}, nil
 }
 
-// author is who made a statement.
+// author identifies who signed a message.
 type author struct {
 	signer statement.Signer
 	signIn *policy.SignIn
-	opened statement.Opened // with signIn
+	opened statement.Opened // set only if the message has an SSO token
 }
 
 func authorBySignIn(chain policy.Chain, opened statement.Opened) (author, error) {
@@ -241,20 +257,23 @@ func authorBySignIn(chain policy.Chain, opened statement.Opened) (author, error)
 		}
 		by.signIn = then
 	}
-	if by.signIn.Listed { // any software can claim a touch for another key
+	if by.signIn.Listed { // trust the touch flags only of listed keys; software can fake them for others
 		by.signer = opened.Signers[0]
 	}
 	return by, nil
 }
 
-// verifyView verifies what a broker shows under an id. The broker may wait for more than the signed statements need: a
-// hook demands another approval, or an approval lacks the code that the role wants. It can only delay by that, so it
-// needs no proof.
+// verifyView verifies the request that a broker returned for an ID.
+//
+// The broker may say that a request is pending although its signed messages suffice, for example because a hook demands
+// another approval, or an approval lacks the TOTP code that the role requires. That is accepted without proof, because
+// it can only delay access.
 func (c *Client) verifyView(view api.RequestView, id string) (Request, error) {
 	r, err := c.verifyNamed(view.Dossier, id)
 	if err != nil {
 		return r, err
 	}
+
 	r.View = view
 	if view.ExpiresAt == r.At.Add(r.Duration) && r.At != 0 {
 		r.Expires = min(r.Expires, view.ExpiresAt)
@@ -262,8 +281,9 @@ func (c *Client) verifyView(view api.RequestView, id string) (Request, error) {
 	if err := r.unverified(); err != nil && r.Grant == nil && (view.State == api.Approved || view.State == api.Denied) {
 		return Request{}, err
 	}
+
 	if r.Grant != nil && r.State(c.Clock()) == api.Withdrawn && c.hadHook(r) {
-		r.Grant = nil // it had the role's own approvals, but not the hook's
+		r.Grant = nil // the request had the role's own approvals, but not those that the hook demanded
 	}
 	if r.Grant != nil && (r.Grant.Ended == nil || r.missedWindow()) && (view.State == api.Pending || view.State == api.Expired) {
 		r.AwaitsBroker = true
@@ -279,13 +299,13 @@ func (c *Client) hadHook(r Request) bool {
 	return known && doc.Roles[r.Role].Hook != nil
 }
 
-// verifyNamed verifies a dossier, and that it is the one that was asked for by an id or its first characters.
+// verifyNamed verifies a grant proof, and checks that it matches the requested ID or ID prefix.
 func (c *Client) verifyNamed(d broker.Dossier, id string) (Request, error) {
 	r, err := c.VerifyDossier(d)
 	if errors.Is(err, idtoken.ErrNoKey) {
 		return r, cannotVerify(string(d.Stem().Request()), err)
 	}
-	if errors.Is(err, errNewerRevision) { // so Wait tries again
+	if errors.Is(err, errNewerRevision) { // report this as Unavailable, so that Wait retries
 		return r, cmp.Or(c.refuseWhileBehind(id, err), error(broker.Refusef(broker.Unavailable,
 			"try again; if that does not help, tell an operator", "%s cannot be verified yet: %v", id, err)))
 	}
@@ -293,6 +313,7 @@ func (c *Client) verifyNamed(d broker.Dossier, id string) (Request, error) {
 		return r, cmp.Or(c.refuseWhileBehind(id, err), error(broker.Refusef(broker.Denied,
 			"do not approve or deny it; tell an operator", "the broker's copy of %s failed verification: %v", id, err)))
 	}
+
 	if stem := BareID(id); stem == "" || !strings.HasPrefix(string(d.Stem()), stem) {
 		return r, broker.Refusef(broker.Denied, "do not approve or deny anything; tell an operator",
 			"asked the broker for %s, but it returned %s", id, r.ID())
@@ -300,7 +321,7 @@ func (c *Client) verifyNamed(d broker.Dossier, id string) (Request, error) {
 	return r, nil
 }
 
-// BareID returns an id, or the first characters of one, without r- or g-.
+// BareID strips the leading r- or g- from an ID or ID prefix.
 func BareID(id string) string {
 	for _, prefix := range []string{"r-", "g-"} {
 		if rest, cut := strings.CutPrefix(id, prefix); cut {
@@ -310,7 +331,7 @@ func BareID(id string) string {
 	return id
 }
 
-// CheckID refuses what no id begins with.
+// CheckID returns an error unless id could be a request or grant ID, or a prefix of one.
 func CheckID(id string) error {
 	if stem := BareID(id); stem == "" || strings.Trim(stem, "abcdefghijklmnopqrstuvwxyz234567") != "" {
 		return &broker.Error{Kind: broker.Invalid, Hint: "pim-ssh status", Err: ErrArgument,
@@ -319,7 +340,7 @@ func CheckID(id string) error {
 	return nil
 }
 
-// State returns where the request stands. It follows from what is signed; only an end is unverified.
+// State returns the request's state. It is derived from the signed messages, except that Dossier.Ended is unverified.
 func (r Request) State(now statement.Time) api.State {
 	switch ended := r.Dossier.Ended; {
 	case ended != nil && ended.How == broker.EndedByWithdraw:
@@ -336,8 +357,8 @@ func (r Request) State(now statement.Time) api.State {
 	return api.Pending
 }
 
-// OutlivedSignIn returns the sign-in that ended while the request waited for approvals, and nil if none did. No window
-// can begin after that.
+// OutlivedSignIn returns the SSO session that expired while the request was waiting for approvals, or nil. Such a
+// request can no longer be granted.
 func (r Request) OutlivedSignIn(now statement.Time) *policy.SignIn {
 	if s := r.FirstSignInToEnd(); s != nil && r.Grant == nil && s.Until <= min(now, r.Expires) {
 		return s
@@ -365,7 +386,7 @@ func (r Request) denied() *Decision {
 	return nil
 }
 
-// Refusal returns why no grant came of the request, and nil while it is pending or approved.
+// Refusal returns why the request was not granted, or nil if it is pending or approved.
 func (r Request) Refusal(now statement.Time) *broker.Error {
 	switch state := r.State(now); state {
 	case api.Pending, api.Approved:
@@ -404,11 +425,12 @@ func (r Request) Refusal(now statement.Time) *broker.Error {
 	}
 }
 
-// Find returns one request by its id, its grant's, or the first characters of either.
+// Find fetches and verifies a request by its ID, its grant's ID, or a prefix of either.
 func (c *Client) Find(ctx context.Context, id string) (Request, error) {
 	if err := CheckID(id); err != nil {
 		return Request{}, err
 	}
+
 	reads, err := c.API(ctx)
 	if err != nil {
 		return Request{}, err
@@ -417,6 +439,7 @@ func (c *Client) Find(ctx context.Context, id string) (Request, error) {
 	if err != nil {
 		return Request{}, err
 	}
+
 	c.fetchForDossier(ctx, view.Dossier)
 	r, err := c.verifyView(view, id)
 	if err == nil {
@@ -425,7 +448,7 @@ func (c *Client) Find(ctx context.Context, id string) (Request, error) {
 	return r, err
 }
 
-// Grant returns one grant by its id or the first characters of it. What the broker shows has to prove it.
+// Grant fetches a grant by its ID or an ID prefix. It fails unless the signed messages from the broker prove the grant.
 func (c *Client) Grant(ctx context.Context, id string) (Request, error) {
 	if err := CheckID(id); err != nil {
 		return Request{}, err
@@ -460,13 +483,13 @@ func (c *Client) VerifyGrantView(ctx context.Context, view api.GrantView) (Reque
 	return c.verifyGrant(ctx, view, string(view.ID))
 }
 
-// VerifyViewContext is VerifyView, after it has fetched from providers the keys that the request needs.
+// VerifyViewContext is like VerifyView, but first fetches the identity providers' keys that the request needs.
 func (c *Client) VerifyViewContext(ctx context.Context, view api.RequestView) (Request, error) {
 	c.fetchForDossier(ctx, view.Dossier)
 	return c.VerifyView(view)
 }
 
-// VerifyView verifies a request that a broker shows in a list. Like VerifyDossier it asks nobody.
+// VerifyView verifies a request from a broker's list. Like VerifyDossier, it does not use the network.
 func (c *Client) VerifyView(view api.RequestView) (Request, error) {
 	return c.verifyView(view, string(view.ID))
 }

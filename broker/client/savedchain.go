@@ -14,18 +14,19 @@ import (
 )
 
 // chainFile, in Config.Dir, is a signed policy file. Without it the user has not joined. Older releases read and write
-// only this file, so it is not rewritten once the history IsLong: they fetch the rest from the brokers.
+// only this file. It is no longer rewritten once the history is long (Chain.IsLong), and those releases then fetch the
+// rest from the brokers.
 const chainFile = "chain"
 
 // verifiedFiles each hold the stamp of chainFile and the whole verified history. There are two, so that damage to one
 // never takes the client back to an older revision.
 var verifiedFiles = []string{"chain.verified", "chain.verified.copy"}
 
-// outdatedFile exists while chainFile lacks revisions, and so cannot replace verifiedFiles. It is written after them
-// and read before them, so that a failed or concurrent save does not look like a loss.
+// outdatedFile marks that chainFile lacks revisions, and so cannot stand in for lost verifiedFiles. It is written after
+// verifiedFiles and read before them, so that a failed or concurrent save does not look like a loss.
 const outdatedFile = "chain.outdated"
 
-// chainStamp returns a line that changes when chainFile does.
+// chainStamp returns a line with the size and modification time of chainFile, to detect changes to it.
 func chainStamp(dir string) ([]byte, error) {
 	info, err := os.Stat(filepath.Join(dir, chainFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -44,17 +45,18 @@ type saved struct {
 	hasFile     bool // chainFile is intact
 }
 
-// readSaved verifies only the revisions that no earlier command has verified.
+// readSaved loads the policy history from a directory. It verifies only revisions that no earlier command has verified.
 func readSaved(dir string) (saved, error) {
 	stamp, err := chainStamp(dir)
 	if err != nil {
 		return saved{}, err
 	}
+
 	outdated, errOutdated := os.ReadFile(filepath.Join(dir, outdatedFile))
-	wasSaved := len(outdated) > 0 // 0.5.0 left it empty, even if it could not save verifiedFiles
+	wasSaved := len(outdated) > 0 // 0.5.0 wrote an empty marker, even if it could not save verifiedFiles
 	var verified policy.Chain
 	for i, name := range verifiedFiles {
-		data, _ := os.ReadFile(filepath.Join(dir, name)) // what cannot be read does not load
+		data, _ := os.ReadFile(filepath.Join(dir, name)) // an unreadable file fails in policy.Load below
 		wasSaved = wasSaved || len(data) > 0
 		_, history, _ := bytes.Cut(data, []byte("\n"))
 		if verified, err = policy.Load(history); err != nil {
@@ -67,12 +69,15 @@ func readSaved(dir string) (saved, error) {
 		}
 		break
 	}
+
+	// No verified file matches chainFile, so verify chainFile itself.
 	var inFile policy.Chain
 	path := filepath.Join(dir, chainFile)
 	data, err := os.ReadFile(path)
 	if err == nil {
 		inFile, err = ReadChain(data)
 	}
+
 	switch {
 	case errOutdated == nil && wasSaved && verified.Ref().Revision == 0:
 		err = errors.New("its newest revisions are lost")
@@ -89,22 +94,26 @@ func readSaved(dir string) (saved, error) {
 func (c *Client) Pin() error {
 	unlock := c.lock()
 	defer unlock()
-	old, _ := readSaved(c.config.Dir) // what cannot be read has no revisions
+
+	old, _ := readSaved(c.config.Dir) // an unreadable history is treated as empty
 	if old.chain.Deployment() == c.chain.Deployment() && c.chain.Place(old.chain.Ref()) == policy.Ahead {
 		return nil
 	}
+
 	keepsFile := c.chain.IsLong() && old.hasFile && c.chain.Place(old.chain.Ref()) == policy.Known
 	if !keepsFile {
 		if err := c.writeChainFile(); err != nil {
 			return err
 		}
 	}
+
 	stamp, err := chainStamp(c.config.Dir)
 	if err != nil {
 		return err
 	}
 	data := append(stamp, policy.Save(c.chain)...)
-	err = errors.Join(c.write(verifiedFiles[1], data), c.write(verifiedFiles[0], data)) // the copy is never the older one
+	// Write the copy first, so that it is never older than the main file.
+	err = errors.Join(c.write(verifiedFiles[1], data), c.write(verifiedFiles[0], data))
 	if err == nil && keepsFile && c.chain.Ref() != old.chain.Ref() {
 		return c.write(outdatedFile, []byte("outdated\n"))
 	}

@@ -15,10 +15,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// sessionLife is for how many seconds one touch, passphrase or confirmation lets the person read.
+// sessionLife is how long the user can read after one touch, passphrase or confirmation.
 const sessionLife statement.Seconds = 12 * 60 * 60
 
-// Interactive is implemented by signers that ask the person for something, such as a passphrase. Security keys need not
+// Interactive is implemented by signers that prompt the user, for example for a passphrase. Security keys need not
 // implement it.
 type Interactive interface{ Interactive() }
 
@@ -30,24 +30,25 @@ type sessionKey struct {
 	until statement.Time
 }
 
-// signInSessionSuffix, after Config.SessionFile, names the file for a session that carries a token.
+// signInSessionSuffix is appended to the path from Config.SessionFile for a session that carries an SSO token.
 const signInSessionSuffix = "-sign-in"
 
-// sessionMargin is how many seconds before its end a session that carries a token is replaced.
+// sessionMargin is how many seconds before its expiry a read session is replaced.
 const sessionMargin = 5
 
-// Reader returns what signs the person's reads: their key, or a session's key where each signature of the person's
-// may cost a touch, a passphrase or a confirmation, or where they read by their sign-in.
+// Reader returns the signer for the user's reads. It uses a session key if the user reads with an SSO token, or if
+// their own key may need a touch, passphrase or confirmation for each signature. Otherwise it uses their own key.
 func (c *Client) Reader(ctx context.Context) (*api.Reader, error) {
 	reader, _, err := c.reader(ctx)
 	return reader, err
 }
 
-// reader also returns when the reader has to be replaced, because its session ends.
+// reader is like Reader, but also returns when the reader expires and must be replaced.
 func (c *Client) reader(ctx context.Context) (*api.Reader, statement.Time, error) {
 	if c.passkey != nil {
 		return c.passkeyReader()
 	}
+
 	own := c.SignWith("")
 	head, err := c.Head(statement.KindSession, sessionLife)
 	if err != nil {
@@ -57,6 +58,7 @@ func (c *Client) reader(ctx context.Context) (*api.Reader, statement.Time, error
 	if err != nil {
 		return nil, 0, err
 	}
+
 	reader := c.readerWith(signer)
 	key, err := statement.KeyOf(signer.PublicKey())
 	if err != nil {
@@ -67,6 +69,7 @@ func (c *Client) reader(ctx context.Context) (*api.Reader, statement.Time, error
 	if !saves && head.SignIn.IsZero() {
 		return reader, broker.Never, nil
 	}
+
 	session, err := own.session(ctx, head, key, saves)
 	if err != nil {
 		return nil, 0, err
@@ -80,6 +83,7 @@ func (c *Client) reader(ctx context.Context) (*api.Reader, statement.Time, error
 		}
 		return reader, reader.Until, err
 	}
+
 	if err == nil && c.SignsByListedKey() && !c.brokersAccept(ctx, reader) {
 		c.signIn.refused = true
 		return c.reader(ctx)
@@ -94,8 +98,8 @@ func (c *Client) readerWith(signer ssh.Signer) *api.Reader {
 	}
 }
 
-// brokersAccept tries the sign-in of somebody who can read without it. Nothing that happens at the provider may lock
-// out a listed key.
+// brokersAccept tests whether the brokers accept the SSO session of a user who could also read without it. A problem at
+// the identity provider must never lock out a key that the policy lists.
 func (c *Client) brokersAccept(ctx context.Context, reader *api.Reader) bool {
 	brokers, err := c.brokers()
 	if err == nil {
@@ -108,12 +112,13 @@ func (c *Client) brokersAccept(ctx context.Context, reader *api.Reader) bool {
 	return true
 }
 
-// session returns a new key for reads. With saves it returns the one in the session file while that is good. Where
-// the file cannot be written, each command signs its own session.
+// session returns a session key for reads. If saves is set, it reuses the key in the session file while that is valid,
+// and saves a new key there. If the file cannot be written, each command signs its own session.
 func (c *Client) session(ctx context.Context, head statement.Head, own statement.Key, saves bool) (sessionKey, error) {
 	if !saves {
 		return c.newSession(ctx, head)
 	}
+
 	path, err := c.config.SessionFile()
 	if err != nil {
 		return c.newSession(ctx, head)
@@ -124,6 +129,7 @@ func (c *Client) session(ctx context.Context, head statement.Head, own statement
 	if kept, err := c.readSession(path, head, own); err == nil {
 		return kept, nil
 	}
+
 	made, err := c.newSession(ctx, head)
 	if err != nil {
 		return sessionKey{}, err
@@ -144,7 +150,7 @@ func (c *Client) newSession(ctx context.Context, head statement.Head) (sessionKe
 	return sessionKey{Seed: private.Seed(), Session: proof, until: until}, err
 }
 
-// sessionEnd returns when a session with this head ends: never after its sign-in.
+// sessionEnd returns when a read session with this head expires, which is never later than its SSO session.
 func (c *Client) sessionEnd(head statement.Head) statement.Time {
 	if head.SignIn.IsZero() {
 		return head.Created.Add(sessionLife)
@@ -154,8 +160,8 @@ func (c *Client) sessionEnd(head statement.Head) statement.Time {
 
 var errStaleSession = errors.New("the saved session has expired or belongs to another user")
 
-// readSession reads a session file, and checks that it has the person, deployment and sign-in of a new one with this
-// head, and is good for another minute or as long as that would be.
+// readSession loads a saved session. The session must have the same user, deployment and SSO token as head, and must
+// stay valid for another minute, or for as long as a new session would.
 func (c *Client) readSession(path string, head statement.Head, own statement.Key) (sessionKey, error) {
 	var kept sessionKey
 	if err := readJSON(path, &kept); err != nil {
@@ -165,6 +171,7 @@ func (c *Client) readSession(path string, head statement.Head, own statement.Key
 	if err != nil {
 		return sessionKey{}, err
 	}
+
 	session, fits := opened.Body.(statement.Session)
 	if !fits || len(kept.Seed) != ed25519.SeedSize {
 		return sessionKey{}, errStaleSession
@@ -174,7 +181,9 @@ func (c *Client) readSession(path string, head statement.Head, own statement.Key
 		session.SignIn != head.SignIn {
 		return sessionKey{}, errStaleSession
 	}
-	// The user may have changed keys because the earlier one is blocked. Which security key would sign is not known yet.
+
+	// Require the current key, since the user may have switched because the earlier key is blocked. Any security key
+	// matches, because it is not yet known which one would sign.
 	signer := opened.Signers[0].Key
 	isOwn := signer == own || (signer.SecurityKey() && own.SecurityKey())
 	isDisputed := c.chain.Until(head.Policy.Revision).Place(session.Policy) != policy.Known
@@ -182,6 +191,7 @@ func (c *Client) readSession(path string, head statement.Head, own statement.Key
 		session.Until < min(c.Clock().Add(61), c.sessionEnd(head)) {
 		return sessionKey{}, errStaleSession
 	}
+
 	kept.until = session.Until
 	return kept, nil
 }

@@ -6,8 +6,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// SignAsReader signs a document that is no statement, such as the manifest of evidence, with the key or sign-in by which
-// the person reads the record. encode makes the document's bytes from its head.
+// SignAsReader signs a document outside the protocol, such as an evidence manifest, with the key or SSO session that
+// the user reads the audit log with. encode builds the document's bytes from its head.
 func (c *Client) SignAsReader(ctx context.Context, kind statement.Kind,
 	encode func(statement.Head) ([]byte, error)) (statement.Proof, error) {
 	head, err := c.Head(statement.KindSession, FilingLife)
@@ -18,6 +18,7 @@ func (c *Client) SignAsReader(ctx context.Context, kind statement.Kind,
 	if err != nil {
 		return statement.Proof{}, err
 	}
+
 	head.Kind = kind
 	payload, err := encode(head)
 	if err != nil {

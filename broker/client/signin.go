@@ -16,30 +16,31 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// SignIn is a provider's token, and the key that it commits to. The token is of no use without that key.
+// SignIn is an SSO session: an identity provider's token, and the key that it is bound to. The token is useless without
+// that key.
 type SignIn struct {
 	statement.SignIn `json:",embed"`
 	Key              statement.Key    `json:"key"`
-	KeyName          string           `json:"key_name,omitzero"` // by which Config.Keys knows Key
-	Machine          statement.Person `json:"machine,omitzero"`  // whose token it is; "": a person's
+	KeyName          string           `json:"key_name,omitzero"` // the name under which Config.Keys finds Key
+	Machine          statement.Person `json:"machine,omitzero"`  // the token's workload identity; "" for a user
 }
 
-// signInFile, in Config.Dir, has the last sign-in. UseSignIn has verified its token.
+// signInFile, in Config.Dir, holds the latest SSO session. UseSignIn verified its token before it was saved.
 const signInFile = "sign-in"
 
-// ownSignIn is the client's sign-in, and what its token says under one revision of the policy.
+// ownSignIn is the client's SSO session, with its token's claims as evaluated under one policy revision.
 type ownSignIn struct {
 	SignIn
 	under   statement.PolicyRef
-	says    *policy.SignIn   // nil with err
-	view    *policy.Document // As says
-	err     error            // why it does not count under that revision
-	signer  ssh.Signer       // of Key, once it was found
-	refused bool             // by brokers, for a person who goes on with a listed key
+	says    *policy.SignIn   // the token's claims; nil if err is set
+	view    *policy.Document // the policy with those claims applied
+	err     error            // why the revision does not accept the token
+	signer  ssh.Signer       // the signer for Key, cached once it is found
+	refused bool             // brokers refused the session, so the user continues with a listed key
 }
 
-// UseSignIn verifies a sign-in by its provider's keys, and goes on as whoever it names. Somebody whom Config.Person names
-// and the policy lists can only sign in as themselves. It saves nothing: SaveSignIn does.
+// UseSignIn verifies an SSO token with its provider's keys, and makes the client act as the user that it names. If
+// Config.Person is a user in the policy, the token must be theirs. Call SaveSignIn to keep the session.
 func (c *Client) UseSignIn(ctx context.Context, s SignIn) (*policy.SignIn, error) {
 	says, err := c.readSignIn(s)
 	if err != nil {
@@ -51,13 +52,14 @@ func (c *Client) UseSignIn(ctx context.Context, s SignIn) (*policy.SignIn, error
 	if _, err := c.ChainFor(ctx, s.SignIn); err != nil {
 		return nil, err
 	}
+
 	c.signIn = &ownSignIn{SignIn: s}
 	c.signer = nil
 	c.signedReads = nil
 	return says, nil
 }
 
-// readSignIn checks all of a sign-in but its end and its token's signature.
+// readSignIn validates an SSO session, except for its expiry and its token's signature.
 func (c *Client) readSignIn(s SignIn) (*policy.SignIn, error) {
 	doc := c.chain.Current()
 	if _, known := doc.Machines[s.Machine]; !known && s.Machine != "" {
@@ -67,6 +69,7 @@ func (c *Client) readSignIn(s SignIn) (*policy.SignIn, error) {
 	if s.SignIn.IsZero() {
 		return nil, broker.Refusef(broker.Invalid, "pim-ssh login", "the SSO session has no token")
 	}
+
 	head := statement.Head{Deployment: c.chain.Deployment(), Person: s.Machine, Created: c.Clock(), SignIn: s.SignIn}
 	says, err := claims.ReadSignIn(doc, head, s.Key)
 	if upgraded := *doc; err != nil && doc.V < policy.SSOVersion {
@@ -79,6 +82,7 @@ func (c *Client) readSignIn(s SignIn) (*policy.SignIn, error) {
 	if err != nil || !c.joinedAsListed() || says.Person == c.config.Person {
 		return says, err
 	}
+
 	hint := fmt.Sprintf("log in as yourself; if you did, ask a steward to confirm your subject with the "+
 		"directory's administrator, and to add this to your entry in the policy: subjects: { %s: %q }",
 		says.Issuer, says.Subject)
@@ -89,7 +93,7 @@ func (c *Client) readSignIn(s SignIn) (*policy.SignIn, error) {
 		c.config.Person, says.Person)
 }
 
-// SaveSignIn saves the sign-in that UseSignIn took, for Open.
+// SaveSignIn saves the SSO session that UseSignIn accepted, so that Open can load it.
 func (c *Client) SaveSignIn() error {
 	if c.signIn == nil {
 		return errors.New("no SSO session to save")
@@ -97,7 +101,8 @@ func (c *Client) SaveSignIn() error {
 	return c.writeJSON(signInFile, c.signIn.SignIn)
 }
 
-// loadSignIn takes the sign-in that was saved, if there is one. A damaged file must not stop a listed key from working.
+// loadSignIn loads the saved SSO session, if any. A damaged file only causes a warning, so that a listed key keeps
+// working.
 func (c *Client) loadSignIn() {
 	path := filepath.Join(c.config.Dir, signInFile)
 	var s SignIn
@@ -112,7 +117,7 @@ func (c *Client) loadSignIn() {
 	c.signIn = &ownSignIn{SignIn: s}
 }
 
-// ForgetSignIn removes the sign-in, and the session for reads that rests on it. Grants go on.
+// ForgetSignIn deletes the SSO session, and the read session that depends on it. Existing grants are not affected.
 func (c *Client) ForgetSignIn() error {
 	c.signIn = nil
 	c.signer = nil
@@ -128,7 +133,7 @@ func (c *Client) ForgetSignIn() error {
 	return atomicfile.RemoveNoSync(path + signInSessionSuffix)
 }
 
-// LastSignIn returns the client's sign-in, also one that is over or that the policy no longer accepts.
+// LastSignIn returns the client's SSO session, even if it has expired or the policy no longer accepts it.
 func (c *Client) LastSignIn() (SignIn, bool) {
 	if c.signIn == nil {
 		return SignIn{}, false
@@ -136,7 +141,8 @@ func (c *Client) LastSignIn() (SignIn, bool) {
 	return c.signIn.SignIn, true
 }
 
-// SignedIn returns what the client's sign-in says under the policy in force; nil without one. It may be over.
+// SignedIn returns the claims of the client's SSO session under the current policy, or nil. The session may have
+// expired.
 func (c *Client) SignedIn() *policy.SignIn {
 	s := c.signIn
 	if s == nil {
@@ -155,8 +161,9 @@ func (c *Client) joinedAsListed() bool {
 	return listed
 }
 
-// actingSignIn returns the sign-in by which the client sees the policy. Somebody with a listed key goes on without one
-// that no longer counts. Anybody else is still who it says, so that they are told to sign in again.
+// actingSignIn returns the SSO session that the client acts under. A user with a listed key gets nil once the session
+// has expired or was refused, and continues with the key. Other users keep the session, so that they are told to log in
+// again.
 func (c *Client) actingSignIn() *policy.SignIn {
 	s := c.SignedIn()
 	if s != nil && (s.Listed || c.joinedAsListed()) && (c.signIn.refused || c.Clock() >= s.Until) {
@@ -165,14 +172,14 @@ func (c *Client) actingSignIn() *policy.SignIn {
 	return s
 }
 
-// SignsByListedKey reports whether the client can sign without a sign-in.
+// SignsByListedKey reports whether the client signs with a key that the policy lists, and so needs no SSO session.
 func (c *Client) SignsByListedKey() bool {
 	_, listed := c.chain.Current().People[c.Person()]
 	return listed && !c.actingSignIn().ProvidersWord()
 }
 
-// Owns reports whether a request is the person's own. Where both have signed in, it goes by who they are at the
-// provider: a name may pass to somebody else.
+// Owns reports whether a request is the user's own. For SSO users it compares subjects at the identity provider,
+// because a name can be reassigned to somebody else.
 func (c *Client) Owns(r Request) bool {
 	if s := c.SignedIn(); s != nil && r.SignedIn != nil && (s.Person.FromDirectory() || r.Person.FromDirectory()) {
 		return s.SameSubject(r.SignedIn)
@@ -180,15 +187,15 @@ func (c *Client) Owns(r Request) bool {
 	return r.Person == c.Person()
 }
 
-// CanCertify reports whether the client can name further keys under a request of the person's. Of keys that the policy
-// does not list, only the one that asked can.
+// CanCertify reports whether the client can have further keys certified under one of the user's requests. If the policy
+// does not list the client's key, that must be the key that signed the request.
 func (c *Client) CanCertify(r Request) bool {
 	s := c.actingSignIn()
 	return r.Person == c.Person() && (!s.ProvidersWord() || s.Key == r.Signer.Key)
 }
 
-// MayOwn reports whether a request that brokers list under a name can be the person's own. Leaving out the others
-// before they are verified saves asking their providers.
+// MayOwn reports whether a request that brokers list under this name could be the user's own. Filtering with it before
+// verification avoids fetching keys from other users' identity providers.
 func (c *Client) MayOwn(person statement.Person) bool {
 	return person == c.Person() || (person.FromDirectory() && c.SignedIn() != nil)
 }

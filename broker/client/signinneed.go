@@ -8,23 +8,23 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file decides which statements carry the sign-in. A token caps the window and needs its provider's keys, so
-// somebody with a listed key sends it only where their name is not enough.
+// This file decides which signed messages carry the SSO token. A token limits the grant's window, and verifying it
+// needs the provider's keys, so a user with a listed key sends it only if their name alone is not enough.
 
-// SignInNeed says what a new sign-in has to be like.
+// SignInNeed describes the requirements for a new SSO login.
 type SignInNeed struct {
-	Issuer       statement.IssuerName // "": any
-	Fresh        bool                 // the person has to prove themselves anew; a session at the provider is not enough
+	Issuer       statement.IssuerName // "" allows any identity provider
+	Fresh        bool                 // the user must authenticate again, even with a session at the provider
 	SecondFactor bool
-	Left         statement.Seconds // how long it should last from now
+	Left         statement.Seconds // how long the session should last from now
 }
 
-// SignInError is wrapped by each refusal that a new sign-in can mend.
+// SignInError is wrapped by every refusal that a new SSO login can fix.
 type SignInError struct{ Need SignInNeed }
 
 func (*SignInError) Error() string { return "an SSO login is required" }
 
-// LoginCommand returns what a person types to get such a sign-in.
+// LoginCommand returns the command that gives the user an SSO session that meets need.
 func (c *Client) LoginCommand(need SignInNeed) string {
 	command := "pim-ssh login"
 	if need.Issuer != "" && len(c.PeoplesIssuers()) > 1 {
@@ -36,7 +36,7 @@ func (c *Client) LoginCommand(need SignInNeed) string {
 	return command
 }
 
-// PeoplesIssuers returns the issuers at which people sign in, sorted.
+// PeoplesIssuers returns the identity providers that users can log in with, sorted.
 func (c *Client) PeoplesIssuers() []statement.IssuerName {
 	var names []statement.IssuerName
 	for name, issuer := range c.chain.Current().Issuers {
@@ -48,7 +48,7 @@ func (c *Client) PeoplesIssuers() []statement.IssuerName {
 	return names
 }
 
-// needSignIn makes a refusal say which sign-in would mend it.
+// needSignIn adds a SignInError to a refusal, and a hint with the login command that would fix it.
 func (c *Client) needSignIn(refusal *broker.Error, need SignInNeed) error {
 	refusal.Hint = c.LoginCommand(need)
 	refusal.Err = &SignInError{need}
@@ -64,7 +64,7 @@ func (c *Client) signInOver(s *policy.SignIn, need SignInNeed) error {
 	return c.needSignIn(over, need)
 }
 
-// liveSignIn returns the client's sign-in, or why there is none that counts now.
+// liveSignIn returns the client's SSO session, or an error if it is missing, invalid or expired.
 func (c *Client) liveSignIn(need SignInNeed) (*policy.SignIn, error) {
 	s := c.SignedIn()
 	if s == nil && len(c.PeoplesIssuers()) == 0 && (c.signIn == nil || c.signIn.Machine == "") {
@@ -73,6 +73,7 @@ func (c *Client) liveSignIn(need SignInNeed) (*policy.SignIn, error) {
 	if c.signIn == nil {
 		return nil, c.needSignIn(broker.Refusef(broker.Denied, "", "you are not logged in with SSO"), need)
 	}
+
 	if need.Issuer == "" && slices.Contains(c.PeoplesIssuers(), c.signIn.Issuer) {
 		need.Issuer = c.signIn.Issuer
 	}
@@ -87,7 +88,8 @@ func (c *Client) liveSignIn(need SignInNeed) (*policy.SignIn, error) {
 	return s, nil
 }
 
-// CheckCanSign reports why the client can neither sign nor read: it has no listed key, and no sign-in that counts now.
+// CheckCanSign returns an error if the client can neither sign nor read, because it has no listed key and no valid SSO
+// session.
 func (c *Client) CheckCanSign() error {
 	if c.SignsByListedKey() {
 		return nil
@@ -111,8 +113,8 @@ func (c *Client) notListed() error {
 	return broker.Refusef(broker.Denied, hint, "the policy no longer lists %s", c.Person())
 }
 
-// SignInToAsk returns the sign-in that a request would rest on, or nil if a listed key is enough. It refuses what
-// brokers and hosts would refuse because of the sign-in.
+// SignInToAsk returns the SSO session that a request must carry, or nil if a listed key is enough. It returns an error
+// if brokers and hosts would refuse the request because of the session.
 func (c *Client) SignInToAsk(r statement.Request) (*policy.SignIn, error) {
 	r.Person = c.Person()
 	byName := c.chain.Current()
@@ -120,6 +122,7 @@ func (c *Client) SignInToAsk(r statement.Request) (*policy.SignIn, error) {
 	role := view.Roles[r.Role]
 	factor := view.RequestFactor(r)
 	demanded := role.SignIn != "" || factor == policy.SignInFactor
+
 	if c.SignsByListedKey() && !demanded && !c.groupsAddTo(r) {
 		if !byName.Eligible(r.Person, r.Role) {
 			return nil, c.suggestSignIn(role.AskerNames(), broker.Refusef(broker.Missing, "",
@@ -127,6 +130,7 @@ func (c *Client) SignInToAsk(r statement.Request) (*policy.SignIn, error) {
 		}
 		return nil, nil
 	}
+
 	at := c.Clock()
 	if role.NeedsNoApproval() {
 		at = max(at, r.At)
@@ -134,7 +138,7 @@ func (c *Client) SignInToAsk(r statement.Request) (*policy.SignIn, error) {
 	return c.signInForWindow(r, factor, at)
 }
 
-// signInForWindow is signInFor, and refuses a sign-in that ends before the request's window begins.
+// signInForWindow is like signInFor, but also refuses an SSO session that expires before the request's window begins.
 func (c *Client) signInForWindow(r statement.Request, factor policy.FactorKind, at statement.Time) (*policy.SignIn, error) {
 	left := max(r.At.Sub(c.Clock()), 0) + r.Duration
 	s, err := c.signInFor(r.Role, factor, at, left)
@@ -150,13 +154,15 @@ func (c *Client) signInForWindow(r statement.Request, factor policy.FactorKind, 
 	return nil, c.needSignIn(late, SignInNeed{Issuer: s.Issuer, Fresh: true, SecondFactor: s.SecondFactor, Left: left})
 }
 
-// groupsAddTo reports whether the groups of a listed person give a request more than their name does.
+// groupsAddTo reports whether a listed user's SSO groups would give the request more than their eligibility by name
+// does.
 func (c *Client) groupsAddTo(r statement.Request) bool {
 	byName := c.chain.Current()
 	view := c.Policy()
 	if view.Preapproved(r) != byName.Preapproved(r) {
 		return true
 	}
+
 	named := byName.EligibilityOf(r.Person, r.Role)
 	from := r.EarliestStart()
 	whole := func(e policy.Eligibility) bool {
@@ -168,14 +174,14 @@ func (c *Client) groupsAddTo(r statement.Request) bool {
 	return member && !slices.ContainsFunc(named, whole)
 }
 
-// isAmong reports whether the person is in one of the directory groups among the names.
+// isAmong reports whether the user belongs to any directory group in names.
 func (c *Client) isAmong(names []policy.Name) bool {
 	s := c.actingSignIn().Among(names)
 	return s != nil && len(s.Groups) > 0
 }
 
-// suggestSignIn returns the refusal if a listed person could sign in at the issuer of a group among the names, and has
-// not. Otherwise it returns nil.
+// suggestSignIn returns the refusal with a login hint if names include a group of an identity provider that the listed
+// user could log in with, but has not. Otherwise it returns nil.
 func (c *Client) suggestSignIn(names []policy.Name, refusal *broker.Error) error {
 	s := c.actingSignIn()
 	for _, group := range policy.DirectoryGroups(names) {
@@ -194,24 +200,26 @@ func (c *Client) SignInToDecide(r Request, verdict statement.Verdict) (*policy.S
 	role := c.Policy().Roles[r.Role]
 	approves := verdict == statement.Approve
 	demanded := approves && (role.SignIn != "" || role.Factors.Approve == policy.SignInFactor)
+
 	if c.SignsByListedKey() && !demanded {
 		enough := c.chain.Current().Decides(me, r.Role, age)
 		if !approves {
 			enough = broker.MayRevoke(c.chain.Current(), me, r.Role)
-		} else if len(r.Needs) > 0 { // the part that their name fits may be full
+		} else if len(r.Needs) > 0 { // the approvals that the user can give by name may already be complete
 			enough = slices.ContainsFunc(r.Needs, func(n broker.Need) bool { return slices.Contains(n.From, me) })
 		}
 		if enough || !c.isAmong(role.ApproverNames()) {
 			return nil, nil
 		}
 	}
+
 	if !approves {
 		return c.liveSignIn(SignInNeed{})
 	}
 	return c.signInForWindow(r.Request, role.Factors.Approve, c.Clock())
 }
 
-// signInFor returns the client's sign-in if it meets what a role demands at a time.
+// signInFor returns the client's SSO session if it meets the role's requirements at the given time.
 func (c *Client) signInFor(name statement.RoleName, factor policy.FactorKind, at statement.Time,
 	left statement.Seconds) (*policy.SignIn, error) {
 	role := c.Policy().Roles[name]
@@ -222,6 +230,7 @@ func (c *Client) signInFor(name statement.RoleName, factor policy.FactorKind, at
 			"to add its subject to your entry in the policy",
 			"role %s requires an SSO login, but the policy does not link %s to a suitable account at the identity provider", name, c.Person())
 	}
+
 	s := c.SignedIn()
 	if role.SignIn != "" && (s == nil || (!s.Machine && s.Issuer != role.SignIn)) {
 		return nil, c.needSignIn(broker.Refuse(broker.Denied, "sign-in-missing", name, role.SignIn), need)
@@ -229,10 +238,12 @@ func (c *Client) signInFor(name statement.RoleName, factor policy.FactorKind, at
 	if asFactor && s == nil {
 		return nil, c.needSignIn(broker.Refuse(broker.Denied, "sign-in-without-factor", name), need)
 	}
+
 	s, err := c.liveSignIn(need)
 	if err != nil || !asFactor {
 		return s, err
 	}
+
 	need.Issuer = s.Issuer
 	need.Fresh = true
 	switch fresh := role.Factors.Fresh; {
@@ -250,7 +261,7 @@ func (c *Client) signInFor(name statement.RoleName, factor policy.FactorKind, at
 	return s, nil
 }
 
-// tokenOf returns what a head carries for a result of SignInToAsk or SignInToDecide.
+// tokenOf returns the token to put in a message's head, given the result of SignInToAsk or SignInToDecide.
 func (c *Client) tokenOf(s *policy.SignIn) statement.SignIn {
 	if s == nil {
 		return statement.SignIn{}
@@ -258,7 +269,7 @@ func (c *Client) tokenOf(s *policy.SignIn) statement.SignIn {
 	return c.signIn.SignIn.SignIn
 }
 
-// usualSignIn returns the sign-in that a kind of statement carries unless its content says otherwise.
+// usualSignIn returns the SSO session that messages of this kind carry by default, or nil.
 func (c *Client) usualSignIn(kind statement.Kind) *policy.SignIn {
 	s := c.actingSignIn()
 	byName := c.chain.Current()
@@ -266,6 +277,7 @@ func (c *Client) usualSignIn(kind statement.Kind) *policy.SignIn {
 	if s == nil || !s.Listed {
 		return s
 	}
+
 	var approvers, askers []policy.Name
 	for name, role := range byName.Roles {
 		askers = append(askers, role.AskerNames()...)
@@ -275,6 +287,7 @@ func (c *Client) usualSignIn(kind statement.Kind) *policy.SignIn {
 	}
 	audits := (!byName.Auditor(me) && c.isAmong(byName.AuditorGroups)) ||
 		(!byName.MayBe(statement.Auditor, me) && c.Policy().MayBe(statement.Auditor, me))
+
 	needed := false
 	switch kind {
 	case statement.KindSession:
@@ -292,7 +305,8 @@ func (c *Client) usualSignIn(kind statement.Kind) *policy.SignIn {
 	return s
 }
 
-// CheckListedKey refuses to go on with something that only a key in the policy can do, if the client has none.
+// CheckListedKey returns an error unless the client signs with a key that the policy lists. what names the action that
+// requires one.
 func (c *Client) CheckListedKey(what string) error {
 	s := c.actingSignIn()
 	if !s.ProvidersWord() {

@@ -24,8 +24,8 @@ import (
 )
 
 // NewRequest drafts a request for a role on hosts, for the role's default duration. The caller adds a reason, the key
-// for the certificate (NewGrantKey makes one) and what else the role wants, and passes it to Request. An
-// admin role takes neither hosts nor a key.
+// for the certificate (see NewGrantKey) and anything else that the role requires, and passes it to Request. An admin
+// role takes neither hosts nor a key.
 func (c *Client) NewRequest(name statement.RoleName, hosts ...statement.HostName) (statement.Request, error) {
 	role, known := c.Policy().Roles[name]
 	if !known {
@@ -48,7 +48,8 @@ func (c *Client) noSuchRole(name statement.RoleName, names []statement.HostName)
 	return broker.Refusef(broker.Missing, "pim-ssh roles", "no such role: %s", name)
 }
 
-// Request signs and files a request that NewRequest drafted. One that rests on a sign-in expires with that.
+// Request signs and submits a draft from NewRequest. A request that carries an SSO token expires no later than the SSO
+// session.
 func (c *Client) Request(ctx context.Context, body statement.Request) (Request, error) {
 	signIn, err := c.SignInToAsk(body)
 	if err != nil {
@@ -58,10 +59,12 @@ func (c *Client) Request(ctx context.Context, body statement.Request) (Request, 
 	if signIn != nil {
 		body.Expires = min(body.Expires, signIn.Until)
 	}
+
 	answer, proof, err := c.submit(ctx, body, touchToRequest(c.Policy(), body))
 	if err != nil {
 		return Request{}, err
 	}
+
 	r, err := c.VerifyDossierContext(ctx, broker.Dossier{Request: proof})
 	r.filed = &answer.Index
 	r.granted = answer.Granted
@@ -69,15 +72,16 @@ func (c *Client) Request(ctx context.Context, body statement.Request) (Request, 
 	return r, err
 }
 
-// Decide signs and files a decision on a request. The caller sets the verdict, and where they want a reason, a shorter
-// duration, fewer hosts, or with NotAfter how long an approval waits for those of others: it does so until the request
-// expires.
+// Decide signs and submits a decision on a request. The caller sets the verdict, and optionally a reason, a shorter
+// duration or fewer hosts. NotAfter limits how long an approval stays valid while it waits for other approvals; the
+// default is until the request expires.
 func (c *Client) Decide(ctx context.Context, r Request, decision statement.Decision) (api.Answer, error) {
 	life := c.lifeOf(r, decision)
 	touch := NoTouch
 	if decision.Verdict == statement.Approve && c.Policy().Roles[r.Role].Factors.Approve == policy.SecurityKey {
 		touch = Verified
 	}
+
 	signIn, err := c.SignInToDecide(r, decision.Verdict)
 	if err != nil {
 		return api.Answer{}, err
@@ -85,13 +89,14 @@ func (c *Client) Decide(ctx context.Context, r Request, decision statement.Decis
 	if decision.Head, err = c.Head(statement.KindDecision, life); err != nil {
 		return api.Answer{}, err
 	}
+
 	decision.Request = r.Hash
 	decision.SignIn = c.tokenOf(signIn)
 	answer, _, err := c.submit(ctx, decision, touch)
 	return answer, err
 }
 
-// lifeOf returns for how long a decision counts.
+// lifeOf returns how long a decision stays valid.
 func (c *Client) lifeOf(r Request, decision statement.Decision) statement.Seconds {
 	if decision.Verdict != statement.Approve {
 		return FilingLife
@@ -103,8 +108,8 @@ func (c *Client) lifeOf(r Request, decision statement.Decision) statement.Second
 	return life
 }
 
-// End signs and files the end of a request (statement.Withdraw) or of a grant (statement.Return for the person's own,
-// statement.Revoke). The caller sets How, and Request or Grant.
+// End signs and submits a message that ends a request (statement.Withdraw), the user's own grant (statement.Return) or
+// any grant (statement.Revoke). The caller sets How, and Request or Grant.
 func (c *Client) End(ctx context.Context, end statement.End) (api.Answer, error) {
 	var err error
 	if end.Head, err = c.Head(statement.KindEnd, FilingLife); err != nil {
@@ -116,9 +121,9 @@ func (c *Client) End(ctx context.Context, end statement.End) (api.Answer, error)
 	return c.Submit(ctx, end)
 }
 
-// Certificate returns the certificate for a key under a grant that Grant or Wait returned. Where the grant does not
-// name the key yet, Certificate signs and files that it does, and updates r. The certificate has the grant's principal
-// and window and is signed by a CA of the policy: any other is an error.
+// Certificate returns the certificate for a key under a grant that Grant or Wait returned. If the grant does not list
+// the key yet, it submits a signed message that adds the key, and updates r. It fails unless the certificate has the
+// grant's principal and window, and is signed by a CA in the policy.
 func (c *Client) Certificate(ctx context.Context, r *Request, key statement.Key) (*ssh.Certificate, error) {
 	if !slices.Contains(r.Grant.Keys, key) {
 		if c.Owns(*r) && !c.CanCertify(*r) {
@@ -131,7 +136,7 @@ func (c *Client) Certificate(ctx context.Context, r *Request, key statement.Key)
 		named := statement.Certificate{Head: head, Grant: string(r.GrantID()), Key: key}
 		answer, _, err := c.submit(ctx, named, touchToCertify(c.Policy(), r.Request))
 		if earlier := r.GrantView.Certificates; err == nil && answer.Granted != nil &&
-			len(answer.Granted.Dossier.Certificates) == len(r.GrantView.Dossier.Certificates)+1 { // no other key came
+			len(answer.Granted.Dossier.Certificates) == len(r.GrantView.Dossier.Certificates)+1 { // only our key is new
 			*r, err = c.verifyGrant(ctx, *answer.Granted, named.Grant)
 			r.GrantView.Certificates = slices.Concat(earlier, r.GrantView.Certificates)
 		} else if err == nil {
@@ -141,6 +146,7 @@ func (c *Client) Certificate(ctx context.Context, r *Request, key statement.Key)
 			return nil, err
 		}
 	}
+
 	for _, view := range r.GrantView.Certificates {
 		if view.Key != key {
 			continue
@@ -155,6 +161,7 @@ func (c *Client) Certificate(ctx context.Context, r *Request, key statement.Key)
 		}
 		return certificate, nil
 	}
+
 	if r.GrantView.Phase == broker.PhaseRevoked {
 		return nil, broker.Refusef(broker.Denied, "an operator can see why with: pim-ssh alerts", "%s was revoked", r.GrantID())
 	}
@@ -163,8 +170,8 @@ func (c *Client) Certificate(ctx context.Context, r *Request, key statement.Key)
 		r.GrantID())
 }
 
-// CheckCertificate reports why a certificate is not one for the grant and one of the keys, now or once the grant
-// starts.
+// CheckCertificate returns an error unless a certificate matches the grant and one of the keys, and is valid now or
+// when the grant starts.
 func (c *Client) CheckCertificate(grant broker.Grant, certificate *ssh.Certificate, keys ...statement.Key) error {
 	return certs.Check(certificate, certs.Want{
 		Principal: grant.Stem.Principal(), Keys: keys, From: grant.From, Until: grant.Until, CAs: c.Policy().CAKeys(),
@@ -172,42 +179,41 @@ func (c *Client) CheckCertificate(grant broker.Grant, certificate *ssh.Certifica
 	}, max(c.Clock(), grant.From))
 }
 
-// FilingLife is the lifetime, in seconds, of a statement that takes effect when it is filed. Brokers refuse one that is
-// older than 60 seconds.
+// FilingLife is the lifetime, in seconds, of a signed message that takes effect as soon as it is submitted. Regardless
+// of this, brokers refuse a message that is older than 60 seconds.
 const FilingLife statement.Seconds = 300
 
-// ErrArgument marks errors that the caller made: what was passed fits no statement, or no call.
+// ErrArgument marks errors that are caused by an invalid argument from the caller.
 var ErrArgument = errors.New("invalid argument")
 
-// Touch is what a signature must show beside the key.
+// Touch is the level of user presence that a signature must prove.
 type Touch int
 
-// The closed set of touches, each showing what those before it show.
+// The levels of Touch. Each includes those before it.
 const (
 	NoTouch  Touch = iota
 	Touched        // a security key signed, and was touched
-	Verified       // and it verified its holder by PIN or finger
+	Verified       // the security key also verified its user by PIN or fingerprint
 )
 
-// Keys chooses the person's key for a statement.
+// Keys chooses which of the user's keys signs a message.
 type Keys interface {
-	// Signer returns a signer for one of the accepted keys that can show the touch. The name is what SignWith got; ""
-	// is any key.
+	// Signer returns a signer for one of the accepted keys that can prove the required touch. name is the argument of
+	// SignWith, or "" for any key.
 	Signer(ctx context.Context, name string, accepted []statement.Key, touch Touch) (ssh.Signer, error)
 }
 
-// PayloadSigner is a signer that cannot sign arbitrary bytes, as ssh-keygen with a security key that no ssh-agent
-// holds.
+// PayloadSigner is a signer that can sign only whole messages, not arbitrary bytes. An example is ssh-keygen with a
+// security key that is not in an ssh-agent.
 type PayloadSigner interface {
 	SignPayload(ctx context.Context, kind statement.Kind, payload []byte) (statement.Proof, error)
 }
 
-// SignWith returns a client whose statements are signed with one key, by the name that Config.Keys knows it by. Reads
-// are signed as before.
+// SignWith returns a client that signs messages with the named key from Config.Keys. Reads are signed as before.
 func (c *Client) SignWith(key string) *Client { return &Client{shared: c.shared, key: key} }
 
-// Head returns the head of a statement of the person's under the policy in force, valid for life from now. It
-// has their sign-in where they need that.
+// Head returns the head for a new message from the user under the current policy, valid for life from now. It includes
+// their SSO token if the message needs it.
 func (c *Client) Head(kind statement.Kind, life statement.Seconds) (statement.Head, error) {
 	nonce := make([]byte, 16)
 	if _, err := io.ReadFull(c.config.Random, nonce); err != nil {
@@ -220,7 +226,7 @@ func (c *Client) Head(kind statement.Kind, life statement.Seconds) (statement.He
 	}, nil
 }
 
-// Submit signs a statement with the person's key and files it.
+// Submit signs a message with the user's key and sends it to the brokers.
 func (c *Client) Submit(ctx context.Context, body statement.Body) (api.Answer, error) {
 	answer, _, err := c.submit(ctx, body, NoTouch)
 	return answer, err
@@ -241,15 +247,15 @@ func (c *Client) file(ctx context.Context, proof statement.Proof) (api.Answer, e
 		return api.Answer{}, err
 	}
 	answer, err := brokers.Submit(ctx, proof)
-	// the answer may be lost; filing twice is filing once
+	// Retry once in case the answer was lost. Submitting is idempotent.
 	if broker.KindOf(err) == broker.Unavailable && ctx.Err() == nil {
 		answer, err = brokers.Submit(ctx, proof)
 	}
 	return answer, err
 }
 
-// Sign makes a statement's proof with the person's key. It looks for no key before the statement is well formed. It
-// uses a security key where the policy requires one of stewards or operators, whatever touch says.
+// Sign signs a message with the user's key. It validates the message before it looks for a key. If the policy requires
+// stewards or operators to use a security key for this message, it does so regardless of touch.
 func (c *Client) Sign(ctx context.Context, body statement.Body, touch Touch) (statement.Proof, error) {
 	head := body.Header()
 	switch mfa.RequiredOfAdmin(c.Policy(), body) {
@@ -258,6 +264,7 @@ func (c *Client) Sign(ctx context.Context, body statement.Body, touch Touch) (st
 	case policy.SecurityKeyTouch:
 		touch = max(touch, Touched)
 	}
+
 	if err := c.checkMaySign(head); err != nil {
 		return statement.Proof{}, err
 	}
@@ -265,6 +272,7 @@ func (c *Client) Sign(ctx context.Context, body statement.Body, touch Touch) (st
 	if err != nil {
 		return statement.Proof{}, err
 	}
+
 	signer, err := c.signerOf(ctx, head, touch)
 	if err != nil {
 		return statement.Proof{}, err
@@ -273,6 +281,7 @@ func (c *Client) Sign(ctx context.Context, body statement.Body, touch Touch) (st
 	if err != nil {
 		return statement.Proof{}, err
 	}
+
 	proof, err := SignPayload(ctx, signedAs, signed, signer)
 	if err == nil {
 		proof.Payload = payload
@@ -284,7 +293,8 @@ func (c *Client) Sign(ctx context.Context, body statement.Body, touch Touch) (st
 	return proof, touch.shownBy(proof)
 }
 
-// encode returns the payload of a statement that is well formed, and safe to sign.
+// encode returns a message's payload. It fails if the message is malformed, or unsafe to sign while the policy is
+// forked.
 func (c *Client) encode(body statement.Body) ([]byte, error) {
 	payload, err := statement.Encode(body)
 	if err != nil {
@@ -303,6 +313,7 @@ func SignPayload(ctx context.Context, kind statement.Kind, payload []byte, signe
 	} else {
 		proof, err = statement.SignPayload(kind, payload, signer)
 	}
+
 	var refused *broker.Error
 	switch {
 	case errors.As(err, &refused):
@@ -315,7 +326,7 @@ func SignPayload(ctx context.Context, kind statement.Kind, payload []byte, signe
 	return proof, nil
 }
 
-// checkMaySign reports why no key of the client's would count under this head.
+// checkMaySign returns an error if the client has no key that would be accepted for a message with this head.
 func (c *Client) checkMaySign(head statement.Head) error {
 	if c.passkey != nil {
 		return broker.Refusef(broker.Denied, "use the command line with your SSH key", "a passkey session is read-only")
@@ -327,7 +338,7 @@ func (c *Client) checkMaySign(head statement.Head) error {
 	return err
 }
 
-// signerOf finds the key that signs under a head.
+// signerOf finds the key that must sign a message with this head.
 func (c *Client) signerOf(ctx context.Context, head statement.Head, touch Touch) (ssh.Signer, error) {
 	if err := c.checkMaySign(head); err != nil {
 		return nil, err
@@ -336,13 +347,13 @@ func (c *Client) signerOf(ctx context.Context, head statement.Head, touch Touch)
 		return c.signerOfSignIn(ctx, touch)
 	}
 	signer, err := c.signerFor(ctx, touch)
-	if s := c.SignedIn(); err != nil && s.ProvidersWord() && touch == NoTouch { // their listed key is elsewhere
+	if s := c.SignedIn(); err != nil && s.ProvidersWord() && touch == NoTouch { // the user's listed key is not available here
 		return nil, c.signInOver(s, SignInNeed{Issuer: s.Issuer})
 	}
 	return signer, err
 }
 
-// signerOfSignIn finds the one key that the sign-in speaks for.
+// signerOfSignIn finds the key that the SSO token is bound to.
 func (c *Client) signerOfSignIn(ctx context.Context, touch Touch) (ssh.Signer, error) {
 	s := c.SignedIn()
 	again := c.LoginCommand(SignInNeed{Issuer: s.Issuer}) + " --key FILE"
@@ -353,10 +364,12 @@ func (c *Client) signerOfSignIn(ctx context.Context, touch Touch) (ssh.Signer, e
 	if c.config.Keys == nil {
 		return c.config.Signer, nil
 	}
+
 	usual := c.key == "" && touch == NoTouch
 	if usual && c.signIn.signer != nil {
 		return c.signIn.signer, nil
 	}
+
 	signer, err := c.config.Keys.Signer(ctx, cmp.Or(c.key, c.signIn.KeyName), []statement.Key{s.Key}, touch)
 	if err != nil {
 		return nil, broker.Refusef(broker.Denied, "ssh-add that key, or: "+again,
@@ -368,7 +381,8 @@ func (c *Client) signerOfSignIn(ctx context.Context, touch Touch) (ssh.Signer, e
 	return signer, nil
 }
 
-// signerFor finds a listed key. One that may be any of the person's is found once.
+// signerFor finds one of the user's keys that the policy lists. The result is cached if no particular key or touch is
+// required.
 func (c *Client) signerFor(ctx context.Context, touch Touch) (ssh.Signer, error) {
 	entry := c.chain.Current().People[c.Person()]
 	if c.config.Keys == nil {
@@ -380,6 +394,7 @@ func (c *Client) signerFor(ctx context.Context, touch Touch) (ssh.Signer, error)
 	if c.signer != nil {
 		return c.signer, nil
 	}
+
 	signer, err := c.config.Keys.Signer(ctx, "", entry.Keys, NoTouch)
 	if err == nil {
 		c.signer = signer
@@ -387,7 +402,7 @@ func (c *Client) signerFor(ctx context.Context, touch Touch) (ssh.Signer, error)
 	return signer, err
 }
 
-// touchToRequest is what the role demands of the signature on a request.
+// touchToRequest returns the Touch that the role requires for signing a request.
 func touchToRequest(doc *policy.Document, r statement.Request) Touch {
 	switch _, machine := doc.Machines[r.Person]; {
 	case doc.RequestFactor(r) == policy.SecurityKey:
@@ -398,9 +413,9 @@ func touchToRequest(doc *policy.Document, r statement.Request) Touch {
 	return NoTouch
 }
 
-// touchToCertify is what the role demands of the signature that names one more key for a certificate.
+// touchToCertify returns the Touch that the role requires for adding another certificate key to a grant.
 func touchToCertify(doc *policy.Document, r statement.Request) Touch {
-	if doc.SignInOf(r.Person).ProvidersWord() { // the key that asked signs again
+	if doc.SignInOf(r.Person).ProvidersWord() { // the same key that signed the request signs again
 		return NoTouch
 	}
 	if doc.Roles[r.Role].Factors.Ask == policy.SecurityKey {
@@ -409,7 +424,8 @@ func touchToCertify(doc *policy.Document, r statement.Request) Touch {
 	return touchToRequest(doc, r)
 }
 
-// shownBy reports why a signature does not show the touch, so that nobody files it in vain.
+// shownBy returns an error if a signature does not prove the touch, to avoid submitting a message that would be
+// refused.
 func (t Touch) shownBy(proof statement.Proof) error {
 	if t == NoTouch {
 		return nil
@@ -418,6 +434,7 @@ func (t Touch) shownBy(proof statement.Proof) error {
 	if err != nil {
 		return err
 	}
+
 	switch signer := opened.Signers[0]; {
 	case !signer.Presence:
 		return broker.Refusef(broker.Denied, "sign with your security key: --key FILE",
@@ -432,7 +449,7 @@ func (t Touch) shownBy(proof statement.Proof) error {
 	return nil
 }
 
-// NewGrantKey makes a key in memory for a request to name for its certificate, of the type that the deployment uses.
+// NewGrantKey generates an in-memory key for a grant's certificate, of the type that the deployment uses.
 func (c *Client) NewGrantKey() (crypto.Signer, statement.Key, error) {
 	return c.Policy().GrantKeyType().NewKey(c.config.Random)
 }
@@ -447,7 +464,7 @@ func NewKey(random io.Reader) (ed25519.PrivateKey, statement.Key, error) {
 	return private, key, err
 }
 
-// PublicKey returns the public half of a key as statements name it.
+// PublicKey returns the public key in the form that signed messages use.
 func PublicKey(private ed25519.PrivateKey) (statement.Key, error) {
 	return statement.KeyOfPublic(private.Public())
 }

@@ -31,11 +31,11 @@ const (
 	extensionsAt = 37
 )
 
-// sshSignature writes the tap as OpenSSH does. It verifies nothing.
+// sshSignature converts the tap to OpenSSH's WebAuthn signature format. It verifies nothing.
 func (t Tap) sshSignature() (*ssh.Signature, error) {
 	var numbers struct{ R, S *big.Int }
 	var client struct {
-		Origin jsontext.Value `json:"origin"` // with its escapes: ssh-keygen compares bytes
+		Origin jsontext.Value `json:"origin"` // keeps its JSON escapes, because ssh-keygen compares bytes
 	}
 	data := t.AuthenticatorData
 	if len(data) < extensionsAt {
@@ -47,17 +47,20 @@ func (t Tap) sshSignature() (*ssh.Signature, error) {
 	if json.Unmarshal(t.ClientData, &client) != nil {
 		return nil, errors.New("its client data is not JSON")
 	}
+
 	return &ssh.Signature{Format: statement.PasskeyFormat, Blob: ssh.Marshal(numbers),
 		Rest: ssh.Marshal(statement.Assertion{Flags: data[flagsAt], Counter: binary.BigEndian.Uint32(data[counterAt:]),
 			Origin: strings.Trim(string(client.Origin), `"`), ClientData: t.ClientData, Extensions: data[extensionsAt:]})}, nil
 }
 
-// proof returns the draft, signed by whichever passkey of the person made the tap. A browser does not say which.
+// proof attaches the tap's signature to the draft. The browser does not say which passkey signed, so it tries each of
+// the user's.
 func (t Tap) proof(d Draft, person statement.Person, doc *policy.Document) (statement.Proof, statement.Signer, error) {
 	signature, err := t.sshSignature()
 	if err != nil {
 		return statement.Proof{}, statement.Signer{}, broker.Refusef(broker.Invalid, "try again", "cannot read the browser's answer: %w", err)
 	}
+
 	err = errors.New("the policy does not list any")
 	for _, key := range doc.People[person].Passkeys {
 		blob := sshsig.Signature{Version: 1, PublicKey: key.Public(), Namespace: d.Kind.Namespace(),
@@ -72,8 +75,8 @@ func (t Tap) proof(d Draft, person statement.Person, doc *policy.Document) (stat
 		"this was not signed by a passkey of %s: %w", person, err)
 }
 
-// WhoTapped returns the person whose passkey signed a draft on the policy's page. The payload may be any bytes. It costs
-// one verification for each passkey of the policy.
+// WhoTapped returns the user whose passkey signed a draft on the policy's mobile approval server. The payload may be
+// any bytes. It costs one signature verification for each passkey in the policy.
 func WhoTapped(doc *policy.Document, d Draft, tap Tap) (statement.Person, error) {
 	for person, entry := range doc.People {
 		if len(entry.Passkeys) == 0 {

@@ -21,34 +21,34 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// VerifyHosts is Hosts for an answer that the caller has already.
+// VerifyHosts is like Hosts, for a full host list that the caller has already fetched.
 func (c *Client) VerifyHosts(shown api.Hosts) (map[statement.HostName]Host, error) {
-	// fetching a provider's keys has a timeout of its own
+	// No deadline is needed, because fetching a provider's keys has its own timeout.
 	return c.verifyHosts(context.Background(), hostAnswer{Hosts: shown, isWhole: true})
 }
 
-// hostAnswer is what a broker shows: the whole list of hosts, or a part.
+// hostAnswer is a full or partial list of hosts from a broker.
 type hostAnswer struct {
 	api.Hosts
 	isWhole   bool
-	asked     []string           // in a part: if a host with one of these names is missing, it is not enrolled
+	asked     []string           // the names searched for; any that a partial list lacks are not enrolled
 	mayUpdate bool               // the client may fetch the policy revisions that the answer refers to
-	progress  hoststore.Progress // to save with the hosts, if it has a revision
+	progress  hoststore.Progress // saved with the hosts, unless its Revision is 0
 }
 
-// hostMerge merges one answer into the store.
+// hostMerge merges a broker's list of hosts into the client's host store.
 type hostMerge struct {
 	client *Client
 	chain  policy.Chain
 	store  *hoststore.Store
 	state  hoststore.State
 	shown  hostAnswer
-	opened []*openedEnrolment // of the shown hosts
+	opened []*openedEnrolment // the enrolments of the hosts in shown
 
-	covered map[statement.HostName]bool // see covers
-	saved   savedHosts                  // those that the answer may change or contradict
-	before  hostsByName                 // those of saved that verify
-	known   hostsByName                 // the same, with the answer applied
+	covered map[statement.HostName]bool // the names that a partial answer covers; see covers
+	saved   savedHosts                  // the saved hosts that the answer may change or contradict
+	before  hostsByName                 // the hosts in saved that still verify
+	known   hostsByName                 // a copy of before, with the answer applied
 	listed  map[statement.HostName]bool // the known hosts that the answer lists
 
 	hasNewRemoval bool
@@ -60,10 +60,11 @@ func (c *Client) verifyHosts(ctx context.Context, shown hostAnswer) (hostsByName
 	for _, view := range shown.Hosts.Hosts {
 		proofs = append(proofs, view.Enrolment)
 	}
-	opened := c.enrolments.open(proofs) // the costly part, so other commands do not wait for it
+	opened := c.enrolments.open(proofs) // slow, so it is done before the store is locked
 	if shown.mayUpdate && c.needsNewerPolicy(opened, shown.Removed) {
-		_ = c.Update(ctx) // what still does not verify gets a warning, and is fetched again
+		_ = c.Update(ctx) // if this fails, the affected hosts get a warning and are fetched again later
 	}
+
 	store := hoststore.Edit(c.config.Dir, c.unsavedHosts.Load())
 	defer store.Close()
 	m := &hostMerge{client: c, chain: c.chain, store: store, state: store.State(), shown: shown, opened: opened,
@@ -72,6 +73,7 @@ func (c *Client) verifyHosts(ctx context.Context, shown hostAnswer) (hostsByName
 	if store.Err != nil {
 		return nil, store.Err
 	}
+
 	unsaved, err := store.Save()
 	hasWarned := c.unsavedHosts.Swap(unsaved) != nil
 	if err != nil && !hasWarned {
@@ -93,16 +95,18 @@ func (m *hostMerge) run(ctx context.Context) hostsByName {
 	m.saved = m.readAffected()
 	m.before = m.client.loadHosts(m.saved)
 	m.known = maps.Clone(m.before)
+
 	for name := range hoststore.Rejected.All(m.store) {
 		if m.covers(name) {
 			hoststore.Rejected.Delete(m.store, name)
 		}
 	}
 	for name, host := range m.before {
-		if host.removal != nil && m.saved[name].IsImported { // releases up to 0.3.0 kept it only with the host
+		if host.removal != nil && m.saved[name].IsImported { // releases up to 0.3.0 stored the removal only with the host
 			m.applyRemoval(host.removal)
 		}
 	}
+
 	m.addHosts(ctx)
 	for _, proof := range m.shown.Removed {
 		m.addRemoval(proof)
@@ -114,12 +118,14 @@ func (m *hostMerge) run(ctx context.Context) hostsByName {
 	}
 	m.forgetDropped()
 	m.ignoreCopiedKeys()
+
 	verified := hostsByName{}
 	for name, host := range m.known {
 		if m.listed[name] && host.removal == nil {
 			verified[name] = host
 		}
 	}
+
 	if m.shown.isWhole || m.hasNewRemoval {
 		m.pruneRemovals()
 	}
@@ -131,13 +137,14 @@ func (m *hostMerge) run(ctx context.Context) hostsByName {
 	return verified
 }
 
-// readAffected reads the saved hosts that the answer may change or contradict. It goes by the signed names and keys, not
-// by those that the broker put beside them.
+// readAffected reads the saved hosts that the answer may change or contradict. It uses the signed names and keys, not
+// the unverified copies that the broker adds.
 func (m *hostMerge) readAffected() savedHosts {
 	if m.shown.isWhole {
 		m.store.Preload()
 		return hoststore.Hosts.All(m.store)
 	}
+
 	names := m.shown.asked
 	var keys []statement.Key
 	for _, opened := range m.opened {
@@ -151,11 +158,12 @@ func (m *hostMerge) readAffected() savedHosts {
 			keys = append(keys, summary.Body[statement.Report](*report).HostKeys...)
 		}
 	}
+
 	for _, name := range names {
 		_, bare := hostaddr.Spellings(name)
 		m.covered[statement.HostName(bare)] = true
 	}
-	for _, proof := range m.shown.Removed { // a removal covers no name, because it may be that of an earlier machine
+	for _, proof := range m.shown.Removed { // these names are not marked as covered: a removal may be for an earlier machine
 		names = append(names, string(removalIn(proof).Name))
 	}
 	return m.store.Find(append(names, movedHosts(m.state, m.chain.Current())...), keys...)
@@ -198,12 +206,14 @@ func (m *hostMerge) putChanges() {
 	isChanged := !slices.Equal(pools, m.state.Pools)
 	m.state.Pools = pools
 	m.state.Addresses = m.chain.Current().HostAddresses
+
 	for name := range m.saved {
 		if _, isKnown := m.known[name]; !isKnown && !m.isSavedAhead(name) {
 			m.store.ReplaceHost(name, nil)
 			isChanged = true
 		}
 	}
+
 	for name, h := range m.known {
 		old := m.saved[name]
 		if old != nil && !old.IsImported && old.Report == h.report && old.Removal == h.removal &&
@@ -214,8 +224,9 @@ func (m *hostMerge) putChanges() {
 			Summary: hoststore.Summary{Names: h.Names(), Pool: h.Token.Pool, Labels: h.tokenLabels, Removed: h.removal != nil}})
 		isChanged = true
 	}
+
 	if isChanged {
-		m.state.ChangedAt = time.Now() // callers compare it with the times of files
+		m.state.ChangedAt = time.Now() // the real clock, because callers compare this with file times
 	}
 	if m.shown.progress.Revision != 0 {
 		m.state.Progress = m.shown.progress
@@ -223,14 +234,15 @@ func (m *hostMerge) putChanges() {
 	m.store.SetState(m.state)
 }
 
-// reject warns of something that the client does not accept. The host's name is the first argument of the format.
+// reject warns about data that the client does not accept, and marks the host to be fetched again. The host's name is
+// the first argument of the format.
 func (m *hostMerge) reject(format string, name statement.HostName, args ...any) {
 	m.client.config.Warn(format, append([]any{name}, args...)...)
 	m.fetchAgain(name)
 }
 
 func (m *hostMerge) fetchAgain(name statement.HostName) {
-	if _, err := statement.ParseHostName(string(name)); err == nil { // a broker may have made it up
+	if _, err := statement.ParseHostName(string(name)); err == nil { // the name comes from a broker and may be invalid
 		hoststore.Rejected.Put(m.store, name, true)
 	}
 }
@@ -246,8 +258,8 @@ type shownHost struct {
 	rekeyed *statement.Proof
 }
 
-// addHosts adds the hosts that a broker shows to the known ones. Hosts of former operators and of pools come last,
-// because they may take no name or address from the others.
+// addHosts merges the hosts in the answer into the known hosts. Former operators' hosts and pool hosts come last,
+// because they must not take a name or address from the others.
 func (m *hostMerge) addHosts(ctx context.Context) {
 	var unpinned, pooled []shownHost
 	chain, unfetched := m.chainForNewHosts(ctx)
@@ -262,6 +274,7 @@ func (m *hostMerge) addHosts(ctx context.Context) {
 		if !seen || older.proof.Hash() != view.Enrolment.Hash() {
 			host.Host, err = opened.verify(hostverify.Trust{Chain: chain}, older.hasPoolToken(enrolment.Token))
 		}
+
 		switch {
 		case err != nil:
 			m.reject(ignoredHost, name, explainRefusedHost(err, unfetched))
@@ -282,8 +295,9 @@ func (m *hostMerge) addHosts(ctx context.Context) {
 			unpinned = append(unpinned, host)
 		}
 	}
+
 	if len(unpinned) > 0 {
-		knewFleet := len(m.before) > 0 && (m.state.Listed > 0 || m.state.KnewFleet) // and not only the hosts of some searches
+		knewFleet := len(m.before) > 0 && (m.state.Listed > 0 || m.state.KnewFleet) // hosts from searches alone do not count
 		limits := limitsBy(m.known, knewFleet)
 		for _, host := range unpinned {
 			m.addOperatorsHost(host, limits)
@@ -318,21 +332,21 @@ func (m *hostMerge) addOperatorsHost(host shownHost, limits unpinnedLimits) {
 	m.keepNewer(host)
 }
 
-// isNewerThan compares two hosts by their tokens. The revision counts first: a signer chooses the time, but a former
-// operator can name no revision after the one that removed them.
+// isNewerThan reports whether h has a newer token than other. It compares policy revisions before times, because a
+// signer can choose any time, but a former operator cannot use a revision after their removal.
 func (h Host) isNewerThan(other Host) bool {
 	return cmp.Or(cmp.Compare(h.Token.Policy.Revision, other.Token.Policy.Revision),
 		cmp.Compare(h.Token.Created, other.Token.Created)) > 0
 }
 
-// isSameMachine reports whether two enrolments have one token and one identity. A host enrols a second time when
-// restored brokers have forgotten it. A host of a pool also changes its token.
+// isSameMachine reports whether two enrolments have the same identity and token. A host enrols a second time when
+// restored brokers have forgotten it. Pool hosts change their tokens, so only their identities are compared.
 func (h Host) isSameMachine(other Host) bool {
 	return h.Enrolment.Identity == other.Enrolment.Identity &&
 		(h.Enrolment.Token.Hash() == other.Enrolment.Token.Hash() || (h.Token.Pool != "" && other.Token.Pool != ""))
 }
 
-// withEnrolmentOf takes a later enrolment of the same machine. Its report of keys and its removal stay.
+// withEnrolmentOf returns h updated with a later enrolment of the same machine. Its key report and removal are kept.
 func (h Host) withEnrolmentOf(again Host) Host {
 	if again.Enrolment.Created > h.Enrolment.Created {
 		h.Token = again.Token
@@ -346,8 +360,8 @@ func (h Host) withEnrolmentOf(again Host) Host {
 	return h
 }
 
-// keepNewer decides between a host that a broker shows and the one that is known by its name, and takes the report of
-// its keys.
+// keepNewer stores a host from the broker's answer and applies its key report. It replaces a different machine of the
+// same name only if the new token is newer.
 func (m *hostMerge) keepNewer(shown shownHost) {
 	host := shown.Host
 	name := host.Token.Name
@@ -359,6 +373,7 @@ func (m *hostMerge) keepNewer(shown shownHost) {
 		m.reject("ignoring a different machine that the broker lists as %s without a newer token; tell an operator", name)
 		return
 	}
+
 	host, err := host.withKeys(shown.rekeyed)
 	if err != nil {
 		m.reject("ignoring new ssh host keys of %s: %s", name, err)

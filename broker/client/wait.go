@@ -11,13 +11,14 @@ import (
 	"pim-ssh/broker/idtoken"
 )
 
-// Wait waits until a request is decided, and returns it with its grant. One that ended in another way is an error of
-// the kind that fits. When ctx ends first, Wait returns its cause, and the request stays open. Wait calls progress,
-// unless it is nil, whenever it has read the request and nothing has been decided yet.
+// Wait waits until a request is approved, and returns it with its grant. If the request is denied, withdrawn or
+// expires, it returns an error of the matching kind. If ctx ends first, it returns the cause, and the request stays
+// open. If progress is not nil, it is called each time that the request is found to be still pending.
 func (c *Client) Wait(ctx context.Context, r Request, progress func(Request)) (Request, error) {
-	if r.granted != nil && time.Since(r.grantedAt) < time.Second { // a later call must see a revocation
+	if r.granted != nil && time.Since(r.grantedAt) < time.Second { // reuse only a fresh answer, or a revocation could be missed
 		return c.verifyGrant(ctx, *r.granted, string(r.GrantID()))
 	}
+
 	changes := c.Changes(r.filed)
 	id := string(r.ID())
 	expires := r.Expires
@@ -37,6 +38,7 @@ func (c *Client) Wait(ctx context.Context, r Request, progress func(Request)) (R
 			c.config.Warn("still waiting: %s", err)
 			warned = true
 		}
+
 		if ctx.Err() == nil {
 			err = changes.Next(ctx)
 		}
@@ -51,26 +53,26 @@ func (c *Client) Wait(ctx context.Context, r Request, progress func(Request)) (R
 	}
 }
 
-// Changes tells when something may have changed that concerns the person. What a broker says on its stream of events
-// only makes the caller look again.
+// Changes signals when something that concerns the user may have changed. The broker's event stream is not trusted: it
+// only prompts the caller to fetch and verify again.
 type Changes struct {
-	Others bool // also when others did something: brokers tell that the log has grown, though not by what
+	Others bool // also signal other users' activity, of which brokers reveal only that the log has grown
 
 	client    *Client
-	after     *uint64     // log index after which the stream goes on
+	after     *uint64     // the log index after which the stream resumes
 	stream    *api.Stream // nil while none is open
 	skipOld   bool        // ignore events until the first heartbeat
 	reached   uint64      // how far the log had grown when the caller last looked
 	lookAgain time.Time
 }
 
-// Changes follows the person's events after a log index; nil is the present.
+// Changes watches the user's events after a log index, or from now on if after is nil.
 func (c *Client) Changes(after *uint64) *Changes {
 	return &Changes{client: c, after: after, skipOld: after == nil, lookAgain: c.config.Now().Add(time.Minute)}
 }
 
-// Next waits until something may have changed. It opens a stream that broke again, after a pause with jitter. When ctx
-// ends it returns its cause.
+// Next waits until something may have changed. A broken stream is reopened after a pause with jitter. If ctx ends, Next
+// returns its cause.
 func (w *Changes) Next(ctx context.Context) error {
 	if w.stream == nil {
 		return w.open(ctx)
@@ -85,6 +87,7 @@ func (w *Changes) Next(ctx context.Context) error {
 			w.stream = nil
 			return pause(ctx, err)
 		}
+
 		if w.skipOld && frame.Beat == 0 {
 			continue
 		}
@@ -95,7 +98,8 @@ func (w *Changes) Next(ctx context.Context) error {
 	}
 }
 
-// open opens the stream. The caller looks once more after that, so that it misses nothing in between.
+// open opens the stream. Next then returns at once, so that the caller checks for changes from before the stream was
+// open.
 func (w *Changes) open(ctx context.Context) error {
 	reads, err := w.client.API(ctx)
 	if err != nil {
@@ -110,7 +114,7 @@ func (w *Changes) open(ctx context.Context) error {
 	return nil
 }
 
-// grown reports whether a beat says that somebody did something.
+// grown reports whether Others is set and a heartbeat shows that the audit log has grown.
 func (w *Changes) grown(frame api.Frame) bool {
 	if !w.Others || frame.Index == nil || *frame.Index == w.reached {
 		return false
@@ -119,8 +123,8 @@ func (w *Changes) grown(frame api.Frame) bool {
 	return true
 }
 
-// overdue makes the caller look every minute without an event too: a broker may withhold events, and some things come
-// with time alone.
+// overdue returns true once a minute, so that the caller checks even without an event. A broker may withhold events,
+// and some changes depend only on time.
 func (w *Changes) overdue() bool {
 	now := w.client.config.Now()
 	if now.Before(w.lookAgain) {
@@ -130,7 +134,7 @@ func (w *Changes) overdue() bool {
 	return true
 }
 
-// pause waits before the next attempt where no broker answered. Any other error it returns at once.
+// pause waits before a retry if err says that no broker answered. It returns any other error at once.
 func pause(ctx context.Context, err error) error {
 	if broker.KindOf(err) != broker.Unavailable && ctx.Err() == nil {
 		return err

@@ -6,7 +6,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Kind is how something is refused, like broker.Kind.
+// Kind classifies a refusal, like broker.Kind.
 type Kind string
 
 // The kinds that the oracle knows.
@@ -19,23 +19,24 @@ const (
 )
 
 const (
-	fresh           = 60      // how old, in seconds, a statement may be when it is filed, and how far in the future
-	retention       = 60 * 60 // how long, in seconds, what is over stays readable
-	maxCertificates = 32      // statements under one grant
-	maxDecisions    = 10      // decisions of one person on one request
+	fresh           = 60      // seconds by which a signed message may be old, or in the future, when it is filed
+	retention       = 60 * 60 // seconds for which an ended request or grant stays readable
+	maxCertificates = 32      // certificate messages under one grant
+	maxDecisions    = 10      // decisions by one user on one request
 )
 
-// Terms are what a person requests.
+// Terms are the contents of a request.
 type Terms struct {
 	Person, Role                   string
 	Hosts                          []string
 	Created, At, Expires, Duration int64
 	Reason, Ticket                 string
 	IsExtension                    bool
-	Revision                       int // of the policy that the requester had
+	Revision                       int // the policy revision that the requester had
 }
 
-// requestsTheSame compares person, role and hosts, and from rules 5 on everything that approvers read.
+// requestsTheSame reports whether two requests are duplicates. It compares user, role and hosts, and from rules version
+// 5 also the other fields that approvers read.
 func (a Terms) requestsTheSame(b Terms, rules int) bool {
 	if a.Person != b.Person || a.Role != b.Role || !slices.Equal(a.Hosts, b.Hosts) {
 		return false
@@ -50,8 +51,8 @@ type Approval struct {
 	Person         string
 	Created, Until int64
 	Reason         string
-	Hosts          []string // nil: all
-	Duration       int64    // 0: all
+	Hosts          []string // nil approves all requested hosts
+	Duration       int64    // 0 approves the full duration
 }
 
 // Window is the time when a grant is open.
@@ -60,7 +61,7 @@ type Window struct{ From, Until int64 }
 // State is the state of a request or a grant.
 type State string
 
-// The states of a request, then those of a grant that is over.
+// The states of a request, followed by the ways in which a grant can end.
 const (
 	Pending        State = "pending"
 	Approved       State = "approved"
@@ -81,9 +82,9 @@ type Request struct {
 	Decided      []string // who decided, in order
 	Windows      map[string]Window
 	GrantEnded   State // "" while the grant has not ended
-	Closed       int64 // when nothing more could happen; 0: not yet
+	Closed       int64 // when the request or grant reached its final state; 0 until then
 	Certificates int
-	Rules        int // in force; whoever raises them sets this
+	Rules        int // the rules version in force; a test that raises the version must update this
 }
 
 // TermsOf returns the terms of a signed request.
@@ -117,7 +118,7 @@ func (r Request) Window() (all Window) {
 // IsPending reports whether the request may still be decided.
 func (r Request) IsPending(now int64) bool { return r.State == Pending && now <= r.Deadline() }
 
-// rulesExpiringScheduled are the first rules under which a scheduled request expires with its window.
+// rulesExpiringScheduled is the first rules version under which a scheduled request expires at the end of its window.
 const rulesExpiringScheduled = 9
 
 // Deadline returns the last moment at which the request may be decided.
@@ -142,7 +143,7 @@ func (r Request) Dropped(now int64) bool {
 	return r.Closed != 0 && now > max(end, r.Closed)+retention
 }
 
-// Stale returns how a statement is refused that was not made now.
+// Stale returns the refusal for a signed message that is too old or too far in the future, or nil if it is fresh.
 func Stale(created, now int64) []Kind {
 	switch {
 	case created > now+fresh:
@@ -158,10 +159,10 @@ type Policies []Policy
 
 func (p Policies) current() Policy { return p[len(p)-1] }
 
-// MaySee reports whether a person may learn that a request exists.
+// MaySee reports whether a user may learn that a request exists.
 func (p Policies) MaySee(a Terms, person string) bool { return p.current().maySee(a, person) }
 
-// Opens returns when a request is open on which hosts; none while its quorum is not complete.
+// Opens returns the window that a request gets on each host, or nil while it lacks approvals.
 func (p Policies) Opens(r Request) map[string]Window {
 	now := p.current()
 	role := now.Roles[r.Role]
@@ -169,6 +170,7 @@ func (p Policies) Opens(r Request) map[string]Window {
 	if !full || !meetsDemands(role, r.Terms) {
 		return nil
 	}
+
 	from := max(r.begins(), at)
 	longest := r.Duration
 	for _, then := range p[r.Revision-1:] {
@@ -183,13 +185,15 @@ func (p Policies) Opens(r Request) map[string]Window {
 			hosts = slices.DeleteFunc(hosts, func(h string) bool { return !slices.Contains(y.Hosts, h) })
 		}
 	}
+
 	entries := append(slices.Clone(role.Eligible), role.Active...)
 	if now.preapproved(role, r.Terms) {
 		entries = role.Active
 	}
+
 	open := map[string]Window{}
 	for _, host := range hosts {
-		for _, e := range now.covering(entries, r.Person, host, from) { // one that begins later is for other requests
+		for _, e := range now.covering(entries, r.Person, host, from) { // eligibility that begins later does not apply to this request
 			until := from + longest
 			if e.Until != 0 {
 				until = min(until, e.Until)

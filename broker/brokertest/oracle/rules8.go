@@ -2,7 +2,7 @@ package oracle
 
 import "slices"
 
-// This file has the rules of version 8 that concern more than one request, or more than its life.
+// This file has the rules of version 8 that involve several requests, or that reach beyond one request's lifetime.
 
 // longestSession is how long, in seconds, a session can last under any number of extensions.
 const longestSession = 28 * 24 * 60 * 60
@@ -50,8 +50,8 @@ func CanMeetDemand(approvers []string, requester string, needed, demanded int) b
 	return needed+demanded <= len(approvers)
 }
 
-// MayBlockKey reports whether a key can be blocked as a user's. lastOwner is whose it last was in the policy, and
-// waitingOwner whose it is in a waiting revision; each may be "".
+// MayBlockKey reports whether a block may name user as the owner of a key. lastOwner is the key's most recent owner in
+// the policy, and waitingOwner its owner in a waiting revision. Either may be "".
 func MayBlockKey(user, lastOwner, waitingOwner string) bool {
 	if lastOwner != "" {
 		return user == lastOwner
@@ -59,5 +59,5 @@ func MayBlockKey(user, lastOwner, waitingOwner string) bool {
 	return user == waitingOwner
 }
 
-// OutlastsRestore reports whether an SSO session that began at a time can request access after a restore.
+// OutlastsRestore reports whether an SSO session can still request access after a restore, given the times of both.
 func OutlastsRestore(began, restored int64) bool { return began > restored }

@@ -2,9 +2,10 @@ package oracle
 
 import "slices"
 
-// Each step returns the request after a statement, or every kind by which the statement may be refused.
+// Each method here models one kind of signed message. It returns the updated request, or all the kinds of refusal that
+// would be correct.
 
-// File decides a new request, with the others that there are, under the rules in force.
+// File decides a new request, given the existing requests and the rules version in force.
 func (p Policies) File(a Terms, others []Request, now int64, rules int) (Request, []Kind) {
 	policy := p.current()
 	role := policy.Roles[a.Role]
@@ -19,6 +20,7 @@ func (p Policies) File(a Terms, others []Request, now int64, rules int) (Request
 	for _, r := range others {
 		why.when(r.IsPending(now) && r.requestsTheSame(a, rules), Conflict)
 	}
+
 	r := Request{Terms: a, State: Pending, Rules: rules}
 	if _, full := policy.quorumComplete(r); full {
 		r = p.open(r, now, &why)
@@ -34,7 +36,7 @@ func (why *refusals) when(so bool, kind Kind) {
 	}
 }
 
-// open makes a grant of a request whose quorum is complete.
+// open turns a request with enough approvals into a grant.
 func (p Policies) open(r Request, now int64, why *refusals) Request {
 	r.Windows = p.Opens(r)
 	why.when(len(r.Windows) == 0, Denied)
@@ -49,12 +51,14 @@ func (p Policies) Approve(r Request, y Approval, now int64) (Request, []Kind) {
 	if len(why) > 0 {
 		return r, why
 	}
+
 	policy := p.current()
 	why.when(!policy.eligible(policy.Roles[r.Role], r.Person), Missing)
 	why.when(policy.Roles[r.Role].ApproverReason && y.Reason == "", Denied)
 	why.when(y.Created > r.Expires, Expired)
 	why.when(y.Duration > r.Duration || slices.ContainsFunc(y.Hosts,
 		func(h string) bool { return !slices.Contains(r.Hosts, h) }), Invalid)
+
 	r.Approvals = append(slices.Clone(r.Approvals), y)
 	r.Decided = append(slices.Clone(r.Decided), y.Person)
 	if _, full := policy.quorumComplete(r); full {
@@ -63,7 +67,8 @@ func (p Policies) Approve(r Request, y Approval, now int64) (Request, []Kind) {
 	return r, why
 }
 
-// Deny decides a denial. One is enough. From rules 8 it may come from anyone else who could revoke the grant.
+// Deny decides a denial, which ends the request. From rules version 8, anyone but the requester who could revoke the
+// grant may also deny.
 func (p Policies) Deny(r Request, person string, created, now int64, rules int) (Request, []Kind) {
 	why := p.mayDecide(r, person, created, now)
 	if rules >= 8 && person != r.Person && p.mayRevoke(r, person) {
@@ -75,8 +80,8 @@ func (p Policies) Deny(r Request, person string, created, now int64, rules int) 
 	return r, why
 }
 
-// mayDecide refuses a decision: only approvers of the role decide, never the requester, and again only when their last
-// approval no longer counts.
+// mayDecide returns the reasons to refuse a decision. Only the role's approvers may decide, and never the requester. An
+// approver may decide again only after their last approval has expired.
 func (p Policies) mayDecide(r Request, person string, created, now int64) (why refusals) {
 	policy := p.current()
 	switch {
@@ -85,6 +90,7 @@ func (p Policies) mayDecide(r Request, person string, created, now int64) (why r
 	case person == r.Person || !policy.mayDecide(policy.Roles[r.Role], person, created-r.Created):
 		return refusals{Denied}
 	}
+
 	why = r.checkPending(now)
 	times := 0
 	for _, y := range r.Approvals {
@@ -117,7 +123,7 @@ func (p Policies) Withdraw(r Request, person string, now int64) (Request, []Kind
 	return r, why
 }
 
-// Return decides a return by the holder.
+// Return decides a user's attempt to give up their own grant early.
 func (p Policies) Return(r Request, person string, now int64) (Request, []Kind) {
 	return p.end(r, person, Returned, person == r.Person, now)
 }
@@ -140,7 +146,7 @@ func (p Policies) end(r Request, person string, how State, may bool, now int64) 
 	return r, why
 }
 
-// checkLive refuses to change a grant that is over, or that the person may not change.
+// checkLive refuses to change a grant that has ended, or that the user may not change.
 func (p Policies) checkLive(r Request, person string, may bool, now int64) (why refusals) {
 	switch {
 	case r.State != Approved || !p.current().maySee(r.Terms, person):
@@ -175,6 +181,7 @@ func (p Policies) Adopted(r Request, now int64, rules int) Request {
 	isAllowed := policy.eligible(policy.Roles[r.Role], r.Person) && meetsDemands(policy.Roles[r.Role], r.Terms)
 	after := r
 	after.Windows = open
+
 	switch {
 	case r.Live(now) && len(open) == 0:
 		r.GrantEnded = Revoked
@@ -194,7 +201,7 @@ func (p Policies) Adopted(r Request, now int64, rules int) Request {
 	return r
 }
 
-// Due returns a request after time alone has ended it or its grant.
+// Due expires the request or its grant if its time is up, and reports whether it did.
 func (r Request) Due(now int64) (Request, bool) {
 	switch {
 	case r.State == Pending && now > r.Deadline():

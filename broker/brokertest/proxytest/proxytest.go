@@ -41,15 +41,18 @@ func Start(t testing.TB, settings ...string) Proxy {
 			t.Fatalf("cannot start tinyproxy (make deps installs it): %v", err)
 		}
 	}
+
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	check(err)
 	address := free.Addr().(*net.TCPAddr)
 	check(free.Close())
+
 	dir := t.TempDir()
 	config := fmt.Sprintf("Listen 127.0.0.1\nPort %d\nTimeout 600\nBasicAuth pim %s\n%s\n", address.Port, Password,
 		strings.Join(settings, "\n"))
 	check(os.WriteFile(filepath.Join(dir, "config"), []byte(config), 0o600))
 	check(os.WriteFile(filepath.Join(dir, "hosts"), []byte("127.0.0.1 "+hiddenName+"\n"), 0o600))
+
 	cmd := exec.Command("/usr/bin/tinyproxy", "-d", "-c", filepath.Join(dir, "config"))
 	cmd.Env = []string{"LD_PRELOAD=libnss_wrapper.so", "NSS_WRAPPER_HOSTS=" + filepath.Join(dir, "hosts")}
 	check(cmd.Start())
@@ -58,6 +61,7 @@ func Start(t testing.TB, settings ...string) Proxy {
 		_ = cmd.Wait()
 	}
 	t.Cleanup(stop)
+
 	deadline := time.After(time.Minute)
 	again := time.Tick(10 * time.Millisecond)
 	for {

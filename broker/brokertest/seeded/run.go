@@ -49,11 +49,13 @@ func Run(t testing.TB, count uint64, check func(*Case) error) *Outcomes {
 	if *seedFlag != 0 && *seedsFlag == 0 {
 		seeds = 1
 	}
+
 	outcomes, failed := runSeeds(first, seeds, check)
 	if failed != nil {
 		t.Fatalf("seed %d: %v\n\nTo repeat it:\n\tgo test -tags root,slow %s -run '^%s$' -seed %d", failed.seed, failed.err,
 			packagePath(), t.Name(), failed.seed)
 	}
+
 	outcomes.isPartial = seeds < count
 	t.Log(outcomes)
 	return outcomes
@@ -75,6 +77,7 @@ func runSeeds(first, count uint64, check func(*Case) error) (*Outcomes, *failure
 		failures  []*failure
 	)
 	outcomes := &Outcomes{tallies: map[string]tally{}}
+
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			for !hasFailed.Load() {
@@ -95,6 +98,7 @@ func runSeeds(first, count uint64, check func(*Case) error) (*Outcomes, *failure
 		})
 	}
 	workers.Wait()
+
 	if len(failures) == 0 {
 		return outcomes, nil
 	}

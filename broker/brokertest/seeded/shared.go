@@ -5,11 +5,13 @@ import (
 	"sync"
 )
 
-// keptValues bounds the memory of a long run. A value that was dropped too early is built again.
+// keptValues is how many fixtures Shared caches, to limit memory in a long run. An evicted fixture is rebuilt if
+// needed.
 const keptValues = 64
 
-// Shared returns a function that gives the same value to size consecutive seeds. It is for a fixture that costs more
-// than a case. The value depends only on the seed, so one case can still be repeated. Cases must not change it.
+// Shared returns a function that gives the same fixture to each group of size consecutive seeds. Use it when building
+// the fixture costs more than running a case. The fixture depends only on the seed, so one case can still be repeated.
+// Cases must not change it.
 func Shared[T any](size uint64, build func(*rand.Rand) T) func(*Case) T {
 	var mu sync.Mutex
 	values := map[uint64]func() T{}

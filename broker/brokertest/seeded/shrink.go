@@ -2,8 +2,8 @@ package seeded
 
 import "slices"
 
-// Shrink returns a list of steps that still fails, and that passes without any one of its steps. The steps keep their
-// order. fails must be true of the whole list, and must accept any part of it.
+// Shrink minimises a failing list of steps: the result still fails, but passes if any one step is removed. The steps
+// keep their order. fails must return true for the whole list, and must accept any subsequence.
 func Shrink[Step any](steps []Step, fails func([]Step) bool) []Step {
 	for size := max(len(steps)/2, 1); size > 0; {
 		before := len(steps)

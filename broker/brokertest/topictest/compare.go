@@ -17,11 +17,12 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-// revisions is enough to make two edits and undo them in any order.
+// revisions is the maximum length of the histories to try. It is enough to make two edits and undo them in any order.
 const revisions = 4
 
-// Compare runs a rule with and without the shortcut over topics, and fails if the results differ. It tries every short
-// history in which each revision makes one of the edits or undoes it. Give it one edit for each topic of the rule.
+// Compare runs a rule once normally, skipping revisions by topic, and once on every revision, and fails if the results
+// differ. It tries every short history in which each revision makes one of the edits or undoes it. Give it one edit for
+// each topic of the rule.
 func Compare(d *brokertest.Deployment, rule func(policy.Chain) any, edits ...Edit) {
 	d.T.Helper()
 	all := allTopics(d.Chain.Current())
@@ -41,6 +42,7 @@ func Compare(d *brokertest.Deployment, rule func(policy.Chain) any, edits ...Edi
 			walk(revise(d, c, edits, next), next)
 		}
 	}
+
 	walk(d.Chain, nil)
 	if !needsHistory {
 		d.T.Fatal("the newest revision alone always gives the same result: the rule lacks its topic, or the edits do not affect it")
@@ -53,18 +55,21 @@ func revise(d *brokertest.Deployment, c policy.Chain, edits []Edit, steps []int)
 	for _, i := range steps {
 		isMade[i] = !isMade[i]
 	}
+
 	doc := d.NextPolicy(nil)
 	for i, edit := range edits {
 		if isMade[i] {
 			edit(&doc)
 		}
 	}
+
 	signers := []ssh.Signer{d.Keys["dave"]}
 	if !reflect.DeepEqual(doc.Breakglass, c.Current().Breakglass) {
 		for name := range c.Current().Custodians() {
 			signers = append(signers, signtest.Ed25519(string(name)))
 		}
 	}
+
 	next, err := c.Adopt(d.SignPolicyWith(c.Next(doc, doc.Expires), signers...))
 	if err != nil {
 		d.T.Fatal(err)
@@ -87,13 +92,14 @@ func allTopics(doc *policy.Document) []policy.Topic {
 	return all
 }
 
-// withTopics returns a chain in which every revision is noted as changing exactly these topics. It rewrites the saved
-// form, so that programs need no switch that turns the shortcut off.
+// withTopics returns a chain in which every revision is marked as changing exactly these topics. It rewrites the output
+// of policy.Save, so that production code needs no switch to stop skipping revisions.
 func withTopics(d *brokertest.Deployment, c policy.Chain, topics []policy.Topic) policy.Chain {
 	saved := policy.Save(c)
 	header, body, _ := strings.Cut(string(saved[:len(saved)-crc32.Size]), "\n")
 	in := cryptobyte.String(body)
 	out := cryptobyte.NewBuilder([]byte(header + "\n"))
+
 	copyBytes := func(n int) (data []byte) {
 		if !in.ReadBytes(&data, n) {
 			d.T.Fatal("the format of policy.Save has changed")
@@ -105,6 +111,7 @@ func withTopics(d *brokertest.Deployment, c policy.Chain, topics []policy.Topic)
 		length := append([]byte{0}, copyBytes(3)...)
 		copyBytes(int(binary.BigEndian.Uint32(length)))
 	}
+
 	for !in.Empty() {
 		copyBytes(len(statement.Hash{}) + 1 + 3) // the hash, the authority and the size
 		copyField()                              // the payload
@@ -116,6 +123,7 @@ func withTopics(d *brokertest.Deployment, c policy.Chain, topics []policy.Topic)
 			copyField()
 		}
 	}
+
 	data := out.BytesOrPanic()
 	loaded, err := policy.Load(binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data)))
 	if err != nil {
@@ -124,7 +132,8 @@ func withTopics(d *brokertest.Deployment, c policy.Chain, topics []policy.Topic)
 	return loaded
 }
 
-// replaceTopics keeps the lines that have a detail, such as the owner of a key, because those are data.
+// replaceTopics replaces the topic lines of a saved revision. It keeps lines that also carry data, such as a key's
+// owner.
 func replaceTopics(lines string, topics []policy.Topic) (replaced []byte) {
 	for line := range strings.SplitSeq(lines, "\n") {
 		if !strings.HasSuffix(line, " ") || strings.HasPrefix(line, "pins ssh-") {

@@ -28,7 +28,8 @@ func Pool(name statement.PoolName, change func(*policy.Pool)) Edit {
 	}
 }
 
-// Selecting has the edits by which db-admin comes to cover db1 and the pool app, if both have the label tier=web.
+// Selecting lists edits that make db-admin cover db1 and the pool app, assuming that both start with the label
+// tier=web.
 var Selecting = []Edit{
 	Role(func(r *policy.Role) { r.Hosts = policy.Selector{Any: true} }),
 	Pool("app", func(p *policy.Pool) { p.Labels = map[string]string{"tier": "db"} }),
@@ -58,7 +59,7 @@ func Custodians(names ...policy.CustodianName) Edit {
 	}
 }
 
-// Recordings has brokers keep recordings for so many days.
+// Recordings makes brokers keep recordings for the given number of days.
 func Recordings(days statement.Seconds) Edit {
 	return func(doc *policy.Document) {
 		brokertest.WithRecordings(doc)

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// Split reads an address of a token: a name or an IP address, alone, as host:port or as [host]:port. The port is
-// "" for 22.
+// Split splits an address from a host token, which has the form host, host:port or [host]:port. Port 22 is returned as
+// "".
 func Split(address string) (host, port string) {
 	host = address
 	if inner, bracketed := strings.CutPrefix(address, "["); bracketed {
@@ -35,21 +35,21 @@ func Canonical(address string) string {
 	return "[" + host + "]:" + port
 }
 
-// Normalize is equal for all spellings of one name or address: case, a final dot and port 22 do not count.
+// Normalize returns the same string for all spellings of a name or address. It ignores case, a final dot and port 22.
 func Normalize(address string) string {
 	address = strings.ToLower(Canonical(address))
 	return strings.Replace(strings.TrimSuffix(address, "."), ".]", "]", 1)
 }
 
 var (
-	// addressForm is the three forms of SplitAddress, and an IPv6 address.
+	// addressForm matches the three forms that Split accepts, and a bare IPv6 address.
 	addressForm = text.LazyRegexp(`^([\w.-]+(:\w+)?|\[[\w.:-]+\](:\w+)?|[\w.]*:[\w.]*:[\w.:]*)$`)
-	// dnsName has a letter in its last label, so that it is no mistyped IPv4 address.
+	// dnsName requires a letter in the last label, to rule out mistyped IPv4 addresses.
 	dnsName = text.LazyRegexp(`^([a-z0-9][a-z0-9-]*\.)*([0-9][a-z0-9-]*)?[a-z][a-z0-9-]*\.?$`)
 )
 
-// Parse returns the canonical form of an address that a person typed, if ssh can dial it. It is stricter than
-// ParseAddress, which has to go on accepting every token that was ever signed.
+// Parse returns the canonical form of an address that a user typed, if ssh can dial it. It is stricter than
+// statement.ParseAddress, which must keep accepting every token that was ever signed.
 func Parse(typed string) (string, error) {
 	host, port := Split(typed)
 	_, noIP := netip.ParseAddr(host)

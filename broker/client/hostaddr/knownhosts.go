@@ -6,7 +6,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// hostSet are the characters of an address in known_hosts: no pattern, marker, comma or blank.
+// hostSet lists the characters allowed in a known_hosts address. It excludes patterns, markers, commas and spaces.
 const hostSet = "abcdefghijklmnopqrstuvwxyz0123456789.:-[]"
 
 // KnownHosts returns known_hosts lines with a host's keys for its names, addresses and [host]:port forms, one line per
@@ -16,7 +16,7 @@ func KnownHosts(names []string, keys []statement.Key) string {
 	var safe []string
 	for _, name := range names {
 		if host, ok := strings.CutSuffix(name, "]:22"); ok {
-			name = strings.TrimPrefix(host, "[") // ssh looks port 22 up without its port
+			name = strings.TrimPrefix(host, "[") // for port 22, ssh looks up the bare host
 		}
 		if name != "" && len(name) <= 255 && name[0] != '-' && strings.Trim(name, hostSet) == "" {
 			safe = append(safe, name)
@@ -25,6 +25,7 @@ func KnownHosts(names []string, keys []statement.Key) string {
 	if len(safe) == 0 {
 		return ""
 	}
+
 	var b strings.Builder
 	for _, k := range keys {
 		if _, err := statement.ParseKey(string(k)); err == nil {

@@ -2,7 +2,7 @@ package hostaddr
 
 import "strings"
 
-// Spellings returns a name or address as it is compared, with and without its port.
+// Spellings returns the normalised form of a name or address, with and without its port.
 func Spellings(address string) (whole, bare string) {
 	whole = Normalize(address)
 	return whole, WithoutPort(whole)

@@ -26,32 +26,32 @@ const (
 	File       = "hostdb"
 	copyFile   = "hostdb-copy"
 	baseSuffix = ".base"
-	lockFile   = "hostdb.lock" // empty until the first save, which tells a new store from a lost one
+	lockFile   = "hostdb.lock" // empty until the first save, to distinguish a new store from a lost one
 
 	versionKey = "version" // grows with each save
 	baseKey    = "base"    // the version of the base file, if there is one
 
-	// Changes move to the base when they exceed this size plus this fraction of the base.
+	// Changes are merged into the base file once they exceed mergeSize plus 1/mergeRatio of its size.
 	mergeSize  = 64 << 10
 	mergeRatio = 64
 )
 
-// ResetHint is the way out when the store cannot be used, or contradicts brokers that are honest.
+// ResetHint tells the user how to recover when the store is unusable, or contradicts honest brokers.
 const ResetHint = "pim-ssh host list --reset, once an auditor confirms that pim-ssh audit verify passes"
 
-// Store is what was saved at the time of Open, with the caller's changes.
+// Store is a snapshot of the saved hosts at the time of Open, plus the caller's changes.
 type Store struct {
 	// Err is set once something is unreadable in both copies. That looks like a missing value, so callers must check Err
 	// before they trust a result.
 	Err error
 
 	dir         string
-	copies      []replica // the one that was last read successfully is first
+	copies      []replica // the copy that was last read successfully comes first
 	needsRepair bool
-	unsaved     *io.SectionReader        // on top of the files
-	preloaded   lines                    // all of the above, after Preload
-	pending     lines                    // on top of everything
-	files       map[*os.File]os.FileInfo // as they were when they were opened
+	unsaved     *io.SectionReader        // changes that an earlier Save could not write; they override the files
+	preloaded   lines                    // the files and unsaved merged in memory, after Preload
+	pending     lines                    // the caller's changes, which override everything else
+	files       map[*os.File]os.FileInfo // the open files, with their metadata at the time of opening
 	lock        *lockedfile.File
 	lockErr     error
 }
@@ -62,7 +62,7 @@ type replica struct {
 	version       string
 	base, changes *io.SectionReader
 	isDamaged     bool
-	wantedBase    string // of a damaged one
+	wantedBase    string // for a damaged copy, the version of the base file that it refers to
 }
 
 // Unsaved holds the changes that could not be written. They apply until another program changes the files.
@@ -75,7 +75,7 @@ type Unsaved struct {
 func Open(dir string, unsaved *Unsaved) *Store {
 	if unsaved == nil && isNew(dir) && hasContent(dir, legacyFile) {
 		s := Edit(dir, nil)
-		unsaved, _ = s.Save() // the next writer reports it
+		unsaved, _ = s.Save() // if saving fails, the next writer reports the error
 		s.Close()
 	}
 	if unsaved == nil {
@@ -86,10 +86,10 @@ func Open(dir string, unsaved *Unsaved) *Store {
 	return s
 }
 
-// Edit is Open for a caller that will Save. Other writers wait until Close.
+// Edit is like Open, but locks the store so that the caller can Save. Other writers wait until Close.
 func Edit(dir string, unsaved *Unsaved) *Store {
 	s := &Store{dir: dir}
-	_ = os.MkdirAll(dir, 0o700) // without it, the lock fails
+	_ = os.MkdirAll(dir, 0o700) // a failure here shows up in lockErr
 	path := filepath.Join(dir, lockFile)
 	s.lock, s.lockErr = lockedfile.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	atomicfile.Created(path)
@@ -127,6 +127,7 @@ func (s *Store) open(unsaved *Unsaved) {
 		slices.Reverse(s.copies)
 	}
 	s.needsRepair = s.copies[0].version != s.copies[1].version
+
 	switch version := s.get(versionKey); {
 	case unsaved != nil && unsaved.version == version:
 		s.unsaved = unsaved.changes
@@ -135,8 +136,8 @@ func (s *Store) open(unsaved *Unsaved) {
 	}
 }
 
-// openReplicas opens both copies. Readers take no lock, so a slow one may meet each copy just as its base is being
-// replaced. Both are really damaged only if a second look finds the same.
+// openReplicas opens both copies. Readers take no lock, so a slow reader may catch each copy just as its base is being
+// replaced. If both look damaged, it therefore retries until two attempts give the same result.
 func (s *Store) openReplicas() []replica {
 	var before []replica
 	for {
@@ -163,13 +164,13 @@ func (s *Store) openReplica(name string) replica {
 	return r
 }
 
-// openFile treats a file that cannot be opened like one that was emptied.
+// openFile opens a file of the store. A file that cannot be opened reads as empty, and so as damaged.
 func (s *Store) openFile(name string) *io.SectionReader {
 	file, err := os.Open(filepath.Join(s.dir, name))
 	if err != nil {
 		return inMemory(nil)
 	}
-	s.files[file], _ = file.Stat() // without a result, the file counts as changed
+	s.files[file], _ = file.Stat() // if Stat fails, hasChanged treats the file as changed
 	size, _ := file.Seek(0, io.SeekEnd)
 	return io.NewSectionReader(file, 0, size)
 }
@@ -197,7 +198,7 @@ func (r replica) read(prefix string) (found lines, isIntact bool) {
 	return found, !r.isDamaged && found.readFrom(r.base, prefix) && found.readFrom(r.changes, prefix)
 }
 
-// read returns at least the lines that start with a prefix, without the pending ones.
+// read returns the lines that start with a prefix, without pending changes. After Preload it returns all lines.
 func (s *Store) read(prefix string) lines {
 	if s.preloaded != nil {
 		return s.preloaded
@@ -210,6 +211,7 @@ func (s *Store) read(prefix string) lines {
 		s.needsRepair = true
 		slices.Reverse(s.copies)
 	}
+
 	s.Err = broker.Refusef(broker.Invalid, ResetHint, "both copies of the hosts saved in %s are damaged or unreadable, "+
 		"so this computer cannot tell which hosts were removed or replaced", s.dir)
 	return lines{}
@@ -264,14 +266,17 @@ func (s *Store) Save() (*Unsaved, error) {
 
 func (s *Store) write(changes lines) error {
 	hasNoLocks := errors.Is(s.lockErr, syscall.ENOLCK) || errors.Is(s.lockErr, errors.ErrUnsupported)
-	if s.lockErr != nil && !hasNoLocks { // on such a home, never to save a removal is worse than a rare lost update
+	// On a file system without locks, write anyway: a rare lost update is better than never saving a removal.
+	if s.lockErr != nil && !hasNoLocks {
 		return s.lockErr
 	}
+
 	last, _ := strconv.ParseInt(s.copies[0].version, 10, 64)
 	version := fmt.Sprintf("%019d", max(last+1, time.Now().UnixNano()))
 	top := lines{}
 	isIntact := top.readFrom(s.copies[0].changes, "")
 	maps.Copy(top, changes)
+
 	limit := int64(mergeSize)
 	if s.copies[0].base != nil {
 		limit += s.copies[0].base.Size() / mergeRatio
@@ -287,9 +292,10 @@ func (s *Store) write(changes lines) error {
 	if s.Err != nil {
 		return s.Err
 	}
+
 	top[versionKey] = version
 	text := top.encode()
-	s.closeFiles() // Windows does not replace an open file
+	s.closeFiles() // Windows cannot replace an open file
 	// The copy that is known to be intact is replaced last.
 	for _, r := range slices.Backward(s.copies) {
 		path := filepath.Join(s.dir, r.name)
@@ -304,6 +310,7 @@ func (s *Store) write(changes lines) error {
 			return err
 		}
 	}
+
 	if hasNoLocks {
 		return os.WriteFile(filepath.Join(s.dir, lockFile), []byte("saved\n"), 0o600)
 	}

@@ -11,17 +11,17 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// These lines are derived from Hosts.
+// The key prefixes of the index lines, which are derived from the Hosts table.
 const (
-	aliasKey   = "alias:"   // ALIAS,NAME for each name and address, and for each SSH host key outside pools
-	summaryKey = "summary:" // NAME, and as the value the fields of its Summary, with tabs between them
+	aliasKey   = "alias:"   // followed by ALIAS,NAME; an alias is a name, an address, or a non-pool host's SSH key
+	summaryKey = "summary:" // followed by NAME; the value is the host's Summary, separated by tabs
 )
 
-// Summary is what can be known about a saved host without reading its proofs.
+// Summary holds the facts about a saved host that are available without decoding its signed messages.
 type Summary struct {
-	Names   []string // by which ssh may look for it: its name, then addresses
+	Names   []string // the host's name, then the addresses that ssh may look it up by
 	Pool    statement.PoolName
-	Labels  map[string]string // in its token
+	Labels  map[string]string // the labels in the host's token
 	Removed bool
 }
 
@@ -36,9 +36,9 @@ func (h Summary) LabelsUnder(doc *policy.Document) map[string]string {
 // Host is a saved host.
 type Host struct {
 	Summary
-	Keys       []statement.Key // of its sshd
+	Keys       []statement.Key // the SSH host keys
 	Enrolment  statement.Proof
-	Report     *statement.Proof // its newest report of its keys
+	Report     *statement.Proof // the host's newest report of its keys
 	Removal    *statement.Proof
 	IsImported bool // an earlier release verified it, perhaps by weaker rules
 }
@@ -47,6 +47,7 @@ func (h *Host) derivedLines() lines {
 	if h == nil {
 		return nil
 	}
+
 	var labels []string
 	for _, key := range slices.Sorted(maps.Keys(h.Labels)) {
 		labels = append(labels, key+"="+h.Labels[key])
@@ -54,6 +55,7 @@ func (h *Host) derivedLines() lines {
 	name := h.Names[0]
 	fields := []string{strings.Join(h.Names, ","), string(h.Pool), strings.Join(labels, ","), strconv.FormatBool(h.Removed)}
 	derived := lines{summaryKey + name: strings.Join(fields, "\t")}
+
 	for _, address := range h.Names {
 		derived[aliasKey+hostaddr.Normalize(address)+","+name] = name
 	}
@@ -65,7 +67,7 @@ func (h *Host) derivedLines() lines {
 	return derived
 }
 
-// ReplaceHost saves a host, or deletes it for nil.
+// ReplaceHost saves a host and updates the index. A nil host deletes the entry.
 func (s *Store) ReplaceHost(name statement.HostName, host *Host) {
 	for key := range Hosts.Get(s, name).derivedLines() {
 		s.pending[key] = ""
@@ -78,8 +80,8 @@ func (s *Store) ReplaceHost(name statement.HostName, host *Host) {
 	maps.Copy(s.pending, host.derivedLines())
 }
 
-// Find returns the hosts that ssh may mean by some names or addresses, with or without a port, and the hosts outside
-// pools that have one of some SSH host keys.
+// Find returns the hosts that match any of the names or addresses, with or without a port, and the non-pool hosts that
+// have any of the SSH host keys.
 func (s *Store) Find(asked []string, keys ...statement.Key) map[statement.HostName]*Host {
 	aliases := map[string]bool{}
 	for _, name := range asked {
@@ -90,6 +92,7 @@ func (s *Store) Find(asked []string, keys ...statement.Key) map[statement.HostNa
 	for _, key := range keys {
 		aliases[string(key)] = true
 	}
+
 	found := map[statement.HostName]*Host{}
 	for alias := range aliases {
 		for _, name := range s.list(aliasKey + alias + ",") {
@@ -103,7 +106,7 @@ func (s *Store) Find(asked []string, keys ...statement.Key) map[statement.HostNa
 
 // Summaries returns the hosts whose names start with a prefix, in any order.
 func (s *Store) Summaries(prefix string) (all []Summary) {
-	labels := map[string]map[string]string{} // shared, because many hosts have the same
+	labels := map[string]map[string]string{} // parsed label sets, shared because many hosts have the same labels
 	for _, value := range s.list(summaryKey + prefix) {
 		names, value, _ := strings.Cut(value, "\t")
 		pool, value, _ := strings.Cut(value, "\t")

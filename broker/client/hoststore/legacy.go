@@ -32,19 +32,21 @@ func (s *Store) importLegacy() {
 	if len(hosts) == 0 {
 		return
 	}
+
 	state := State{KnewFleet: hosts["~~"] == "", ChangedAt: time.Now()}
 	for key, values := range hosts {
 		names := strings.Split(key, ",")
 		pattern := strings.TrimPrefix(key, "~pool:")
 		indexed := hosts["~host:"+names[0]]
 		switch {
-		case strings.HasPrefix(pattern, "~"), values == "-\n": // the index, or deleted
+		case strings.HasPrefix(pattern, "~"), values == "-\n": // skip index lines and deleted hosts
 		case values == "\n":
 			state.Pools = append(state.Pools, policy.NamePattern(pattern))
 		case indexed == "" || strings.HasPrefix(indexed, key+"\t"): // otherwise it is left over from an earlier machine
 			s.importHost(names, values)
 		}
 	}
+
 	state.Listed, _ = strconv.ParseUint(strings.TrimSpace(s.legacyText("hosts-listed")), 10, 64)
 	state.PoolsListed, _ = statement.ParseTime(strings.TrimSpace(s.legacyText("pools-listed")))
 	_ = json.Unmarshal([]byte(s.legacyText("hosts-progress")), &state.Progress)
@@ -67,6 +69,7 @@ func (s *Store) importLegacy() {
 			RemovedTokens.Put(s, name, token)
 		}
 	}
+
 	s.SetState(state)
 }
 

@@ -11,7 +11,8 @@ import (
 // them changes. It holds no lock, and the garbage collector closes its files when no reader has them any more.
 var lastOpened atomic.Pointer[Store]
 
-// openShared opens the files only if they have changed. Windows does not replace an open file, so it shares none.
+// openShared opens the store for reading, and reuses the files of lastOpened if they have not changed. It never keeps
+// files open on Windows, which cannot replace an open file.
 func openShared(dir string) *Store {
 	s := lastOpened.Load()
 	if s == nil || s.dir != dir || s.hasChanged() {
@@ -27,7 +28,7 @@ func openShared(dir string) *Store {
 
 func (s *Store) hasChanged() bool {
 	for file, opened := range s.files {
-		now, _ := os.Stat(file.Name()) // a missing file is not the same
+		now, _ := os.Stat(file.Name()) // SameFile returns false if the file is missing
 		if !os.SameFile(opened, now) || now.Size() != opened.Size() {
 			return true
 		}

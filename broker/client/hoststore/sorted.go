@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// lines has the value of each key. An empty value deletes the key from the layers below.
+// lines maps keys to values for one layer of the store. An empty value deletes the key from the layers below.
 type lines map[string]string
 
 const (
@@ -21,7 +21,8 @@ const (
 	readSize     = 4 << 10
 )
 
-// appendChecksum also covers a line's offset, so that no line can go missing unnoticed.
+// appendChecksum appends a line's checksum. The checksum also covers the line's offset, so that a missing line is
+// detected.
 func appendChecksum(text []byte, offset int64, line []byte) []byte {
 	sum := crc32.Update(uint32(offset), crc32.IEEETable, line)
 	return hex.AppendEncode(text, binary.BigEndian.AppendUint32(make([]byte, 0, 4), sum))
@@ -56,8 +57,9 @@ func (l lines) readFrom(file *io.SectionReader, prefix string) bool {
 	if file == nil {
 		return true
 	}
+
 	r := bufio.NewReaderSize(nil, readSize)
-	var offset int64 // of a line before those that are wanted, or 0
+	var offset int64 // the start of a line that sorts before the prefix, or 0
 	for high := file.Size(); high-offset > readSize; {
 		middle := (offset + high) / 2
 		r.Reset(io.NewSectionReader(file, middle, file.Size()))
@@ -70,6 +72,7 @@ func (l lines) readFrom(file *io.SectionReader, prefix string) bool {
 			high = middle
 		}
 	}
+
 	r.Reset(io.NewSectionReader(file, offset, file.Size()))
 	var sum []byte
 	for {
@@ -90,7 +93,8 @@ func (l lines) readFrom(file *io.SectionReader, prefix string) bool {
 	}
 }
 
-// readLine's result is valid until the next read. An error gives a partial line, which fails its checksum.
+// readLine returns the next line, which is valid until the next read. After an error the line is partial, and fails its
+// checksum.
 func readLine(r *bufio.Reader) []byte {
 	line, err := r.ReadSlice('\n')
 	if err == bufio.ErrBufferFull {

@@ -1,9 +1,9 @@
 // Package hoststore keeps all that a client has verified about hosts. Reading or changing one host costs the same in a
 // fleet of any size. It verifies no signatures itself.
 //
-// Brokers cannot replace what is lost here: a lying one would leave out removals and newer keys, and break-glass runs
-// without any. So every line has a checksum, and the store is kept twice. Either copy repairs the other. If both are
-// damaged, it refuses until the user resets it.
+// Lost data cannot be recovered from the brokers: a lying broker would leave out removals and newer keys, and
+// break-glass runs without brokers. So every line has a checksum, and the store is kept twice. Either copy can repair
+// the other. If both are damaged, reads fail until the user resets the store.
 //
 // Read tables.go and hosts.go first, which have the content. files.go opens and saves it, sorted.go is the format, and
 // legacy.go imports the files of earlier releases.
@@ -24,7 +24,8 @@ import (
 type Table[K ~string, V any] string
 
 const (
-	// Hosts must be changed with ReplaceHost. A removed host outside pools stays, so that nothing older takes its name.
+	// Hosts holds the saved hosts, and must be changed only with ReplaceHost. A removed non-pool host is kept, so that
+	// an older enrolment cannot take its name.
 	Hosts Table[statement.HostName, *Host] = "host:"
 	// Removals has operators' removals, by the machine's identity.
 	Removals Table[statement.Key, *statement.Proof] = "removal:"
@@ -47,27 +48,27 @@ type Former struct {
 	By       statement.Person `json:"by"`
 	At       statement.Time   `json:"at"`
 	Why      string           `json:"why"`
-	Revision uint64           `json:"revision"` // of the policy at the removal; the machine learns of no later one
+	Revision uint64           `json:"revision"` // the policy revision at the removal, the last that the machine knows
 
 	Pool      statement.PoolName `json:"pool"`
 	Labels    map[string]string  `json:"labels"`
 	Addresses []string           `json:"addresses"`
-	Keys      []statement.Key    `json:"keys"` // of its sshd
+	Keys      []statement.Key    `json:"keys"` // the SSH host keys
 }
 
 // State is what the client knows about the fleet as a whole.
 type State struct {
 	Progress Progress
-	Pools    []policy.NamePattern // they only make ssh ask about a host that has enrolled since
-	// Addresses is the policy's host_addresses that the Names of the saved hosts follow.
+	Pools    []policy.NamePattern // the pools' name patterns; only used to make ssh look up newly enrolled hosts
+	// Addresses is the policy's host_addresses at the time when the saved hosts' Names were last updated.
 	Addresses map[statement.HostName][]string `json:",omitempty"`
 	// Listed is the newest policy revision under which the whole list was verified; 0 if it never was.
 	Listed uint64
-	// KnewFleet says that some whole list was saved. Releases before 0.3.0 did so without setting Listed.
+	// KnewFleet says that a full host list was saved at some time. Releases before 0.3.0 did so without setting Listed.
 	KnewFleet bool
-	// PoolsListed is the time of the newest enrolment in a pool, as of the last list of which every host was accepted.
-	// Brokers accept an enrolment only in the minute after it was signed, so an older one was on that list, or its host
-	// had left. This keeps brokers from bringing a past host back, without a line for each host that ever left.
+	// PoolsListed is the time of the newest pool enrolment in the last full list whose hosts were all accepted. Brokers
+	// accept an enrolment only within a minute of signing, so a host with an older enrolment was either on that list or
+	// had left. This keeps brokers from bringing back a past host, without storing every host that ever left.
 	PoolsListed statement.Time
 	// PrunedUntil is the time up to which removals of pools' hosts were dropped.
 	PrunedUntil statement.Time
@@ -77,16 +78,16 @@ type State struct {
 
 // Progress says how up to date the saved hosts are.
 type Progress struct {
-	Revision uint64          `json:"revision"` // of the policy at that time
-	Position api.LogPosition `json:"position"` // the changes before it have been fetched
-	Version  statement.Hash  `json:"version"`  // of the last whole list, if brokers send versions
+	Revision uint64          `json:"revision"` // the policy revision at the last fetch
+	Position api.LogPosition `json:"position"` // all changes before this position have been fetched
+	Version  statement.Hash  `json:"version"`  // the version of the last full list, if brokers send versions
 	IsLarge  bool            `json:"large"`    // the saved hosts may be only some of the enrolled ones
 }
 
 // State returns the saved state.
 func (s *Store) State() State { return states.Get(s, "") }
 
-// SetState replaces it.
+// SetState replaces the saved state.
 func (s *Store) SetState(state State) { states.Put(s, "", state) }
 
 // ReadProgress returns the Progress that is saved in a directory.
@@ -96,7 +97,7 @@ func ReadProgress(dir string) Progress {
 	return s.State().Progress
 }
 
-// Get returns the zero value for a missing key.
+// Get returns the value for a key, or the zero value if the key is missing.
 func (t Table[K, V]) Get(s *Store, key K) V { return t.decode(s, s.get(string(t)+string(key))) }
 
 // All returns the whole table.

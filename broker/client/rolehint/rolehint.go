@@ -15,9 +15,9 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// ForAccount returns the error for a name that is not a role, but an account that roles give on all of the hosts, by
-// login or by sudo. If the person is eligible for some of these roles, it names only those. It returns nil if there is
-// no such role. The Labels of a host are nil if the caller does not know them.
+// ForAccount returns a helpful error if typed is not a role but an account that some roles give on all the hosts, by
+// login or sudo. If the user is eligible for some of these roles, the error names only those. It returns nil if there
+// is no such role. A host's Labels may be nil if the caller does not know them.
 func ForAccount(doc *policy.Document, person statement.Person, typed statement.RoleName,
 	hosts ...broker.Host) *broker.Error {
 	roles := slices.DeleteFunc(doc.RolesGiving(statement.Account(typed), policy.Selector{Any: true}),
@@ -25,6 +25,7 @@ func ForAccount(doc *policy.Document, person statement.Person, typed statement.R
 	if len(roles) == 0 {
 		return nil
 	}
+
 	eligible := slices.DeleteFunc(slices.Clone(roles),
 		func(name statement.RoleName) bool { return !doc.Eligible(person, name) })
 	if len(eligible) == 0 {
@@ -35,7 +36,7 @@ func ForAccount(doc *policy.Document, person statement.Person, typed statement.R
 		"%s is an account, not a role: %s access to it", typed, rolesGive(eligible))
 }
 
-// mayReachAll assumes that a host whose labels are unknown has those that the selector requires.
+// mayReachAll reports whether the selector could match all the hosts. Unknown labels are assumed to match.
 func mayReachAll(reach policy.Selector, hosts []broker.Host) bool {
 	for _, host := range hosts {
 		if host.Labels == nil {
