@@ -16,13 +16,14 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-// Company is 1 000 generated people who do nothing wrong. Its habits are assumptions, not measurements:
+// Company generates the audit events of 1 000 well-behaved users. Their habits are assumptions, not measurements:
 //
-//   - ten teams in three time zones, each with a role and five approvers;
-//   - a fifth never asks, the others 0.1 to 3 times a working day, within nine hours of their own;
-//   - each has an office and a home network; a day in 200 is a journey, and a home changes its network once in 200;
-//   - each team has somebody on call, in turns by week, who is called at any hour every fourth day;
-//   - an approval takes 3 minutes in the median, and half are by one favourite; 2 % are denied, 3 % of codes mistyped.
+//   - There are ten teams in three time zones, each with a role and five approvers.
+//   - A fifth of the users make no routine requests. The others make 0.1 to 3 in each nine-hour working day.
+//   - Each user has an office and a home network. They travel one day in 200, and change home networks as often.
+//   - Each team has a weekly on-call rota, and is paged at a random hour about every fourth day.
+//   - The median approval takes 3 minutes, and half come from the requester's favourite approver.
+//   - 2 % of requests are denied, and 3 % of TOTP codes are mistyped.
 type Company struct {
 	*Log
 	Deployment *Deployment
@@ -41,7 +42,7 @@ var teams = []statement.RoleName{"payments-db", "web-frontend", "kafka", "networ
 
 func employee(n int) statement.Person { return statement.Person(fmt.Sprintf("p%03d", n)) }
 
-// NewCompany generates so many days from a midnight on.
+// NewCompany generates the given number of days of activity. start must be a midnight.
 func NewCompany(t testing.TB, seed uint64, start statement.Time, days int) *Company {
 	d := New(t, addTeams)
 	c := &Company{Log: d.NewLog(start), Deployment: d, random: rand.New(rand.NewPCG(seed, 0))}
@@ -51,9 +52,11 @@ func NewCompany(t testing.TB, seed uint64, start statement.Time, days int) *Comp
 			c.rate[n] = 0.1 * math.Pow(30, c.random.Float64())
 		}
 	}
+
 	for day := range days {
 		c.addDay(start.Add(statement.Seconds(day)*statement.Day), day)
 	}
+
 	slices.SortStableFunc(c.Events, func(a, b event.Event) int { return cmp.Compare(a.Head().At, b.Head().At) })
 	for i, e := range c.Events {
 		c.Now = e.Head().At
@@ -67,6 +70,7 @@ func addTeams(doc *policy.Document) {
 	template.Eligible = nil
 	template.Approvals.From = nil
 	clear(doc.Roles)
+
 	for n := range employees {
 		name := employee(n)
 		doc.People[name] = policy.PersonEntry{Account: statement.Account(name),
@@ -81,6 +85,7 @@ func addTeams(doc *policy.Document) {
 		}
 		doc.Roles[teams[n/teamSize]] = role
 	}
+
 	template = doc.Roles[teams[0]]
 	template.Emergency = true
 	template.PlainKey = true
@@ -99,6 +104,7 @@ func (c *Company) addDay(midnight statement.Time, day int) {
 		if c.oneIn(200) {
 			network = c.random.IntN(1 << 16)
 		}
+
 		if n%teamSize == 10+day/7%8 && c.oneIn(4) {
 			c.activate(n, midnight+statement.Time(c.random.IntN(24*3600)), c.home[n])
 		}
@@ -110,6 +116,7 @@ func (c *Company) addDay(midnight statement.Time, day int) {
 			c.activate(n, begin+statement.Time(part/c.rate[n]*9*3600), network)
 		}
 	}
+
 	c.addHostsDay(midnight, day)
 }
 
@@ -117,17 +124,20 @@ func (c *Company) activate(n int, at statement.Time, network int) {
 	for c.Now = at; c.oneIn(33); {
 		c.Code(employee(n), false)
 	}
+
 	team := n / teamSize
 	host := statement.HostName(fmt.Sprint("h", team))
 	approver := (n + 1 + c.random.IntN(4)*min(1, c.random.IntN(3))) % 5
 	g := c.Ask(employee(n), teams[team], host, fmt.Sprintf("10.%d.%d.7", network>>8, network&255), "planned work")
 	c.Events[len(c.Events)-1].(*event.RequestFiled).Checks.Code = &broker.CodeCheck{Right: true}
+
 	c.Now += statement.Time(180 * math.Exp(1.2*c.random.NormFloat64()))
 	if c.oneIn(50) {
 		c.Add(&event.RequestDenied{Request: g.Stem.Request(), Person: employee(team*teamSize + approver)})
 		return
 	}
 	c.Open(g, employee(team*teamSize+approver))
+
 	programs := []string{"systemctl restart app", "journalctl -e", "psql", "bash", "apt-get upgrade", "tcpdump -n"}
 	for range c.random.IntN(5) {
 		c.Now += 60
@@ -138,11 +148,13 @@ func (c *Company) activate(n int, at statement.Time, network int) {
 		c.Report(host, statement.Report{What: statement.ResidueFound, Grant: string(g.ID),
 			Items: []string{"cron: /etc/cron.d/cleanup: new"}})
 	}
+
 	c.Now += 3600
 	c.Add(&event.GrantLapsed{Grant: g.ID})
 }
 
-// addHostsDay adds what is no false alert: standing privileges that become fewer, a weekly emergency, and drills.
+// addHostsDay adds a day's events for which an alert would not be a false positive: reports of a shrinking list of
+// standing privileges, a weekly emergency grant, and drills.
 func (c *Company) addHostsDay(midnight statement.Time, day int) {
 	c.Now = midnight + 3*3600
 	for team := range teams {
@@ -156,6 +168,7 @@ func (c *Company) addHostsDay(midnight statement.Time, day int) {
 			c.Report(host, statement.Report{What: statement.HostDrilled})
 		}
 	}
+
 	if day%7 == 3 {
 		g := c.Ask(employee(10), "emergency-root", "h0", "", "the primary database is down")
 		c.Open(g)

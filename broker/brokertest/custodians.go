@@ -5,7 +5,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Custodians makes the keys of three custodians, c1, c2 and c3, and returns the policy's section that needs two of
+// Custodians creates keys for the custodians c1, c2 and c3, and returns a break-glass section that requires two of
 // them.
 func (d *Deployment) Custodians(delay statement.Seconds) *policy.Breakglass {
 	d.T.Helper()

@@ -12,23 +12,23 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Deployment is the policy chain of a deployment with every private key in it.
+// Deployment is a test deployment: its policy chain, and the private half of every key in the policy.
 type Deployment struct {
 	T           testing.TB
 	Chain       policy.Chain
 	Keys        map[statement.Person]ssh.Signer
 	PrivateKeys map[statement.Person]ed25519.PrivateKey // the same keys, for tests that write them to files
 	CA          ssh.Signer
-	LogKey      ssh.Signer         // signs checkpoints of the record
+	LogKey      ssh.Signer         // signs checkpoints of the audit log
 	BrokerKey   ed25519.PrivateKey // the identity key of the one broker
 
-	Time     statement.Time    // at which messages are signed; zero: now
-	TokenAge statement.Seconds // how long ago HostToken says that it was signed
+	Time     statement.Time    // the time at which messages are signed; zero means now
+	TokenAge statement.Seconds // how far HostToken backdates its tokens
 
 	signIns map[statement.Person]statement.SignIn // see SignedIn
 }
 
-// Everybody is the people of the default policy.
+// Everybody lists the users in the default policy.
 var Everybody = []statement.Person{"alice", "bob", "carol", "dave", "erin", "frank", "gwen", "mallory"}
 
 // New makes a deployment with fresh keys. Edit may change its first policy before the stewards sign it.
@@ -41,7 +41,7 @@ func New(t testing.TB, edit func(*policy.Document)) *Deployment {
 	if edit != nil {
 		edit(&doc)
 	}
-	if least := doc.FirstVersion(); least > 2 { // a document of version 2 is also read by builds from before version 3
+	if least := doc.FirstVersion(); least > 2 { // stay at version 2 if possible, so that older builds can read the policy
 		doc.V = least
 	}
 	d.Chain = d.firstPolicy(doc)
@@ -58,7 +58,7 @@ func (d *Deployment) firstPolicy(doc policy.Document) policy.Chain {
 	return chain
 }
 
-// SignPolicy signs a document with the keys of these people, stewards or not.
+// SignPolicy signs a document with the keys of these users, whether or not they are stewards.
 func (d *Deployment) SignPolicy(doc policy.Document, stewards ...statement.Person) statement.Proof {
 	d.T.Helper()
 	var signers []ssh.Signer
@@ -78,9 +78,9 @@ func (d *Deployment) defaultPolicy() policy.Document {
 	return Policy(Now(), func(name string) statement.Key { return d.keyOf(signers[name]) })
 }
 
-// Policy is the first policy of a deployment, valid for 90 days from a time. It has the people of Everybody, the roles
-// db-admin, root and web-deploy, and one broker, b1. keyOf gives the key of a person, and of "b1 identity", "b1 ca" and
-// "b1 log". Tests whose bytes must repeat call it with keys and a time of their own.
+// Policy returns a deployment's first policy, valid for 90 days after from. It has the users in Everybody, the roles
+// db-admin, root and web-deploy, and one broker, b1. keyOf must return the key for each user, and for "b1 identity",
+// "b1 ca" and "b1 log". Tests that need reproducible bytes call it with fixed keys and a fixed time.
 func Policy(from statement.Time, keyOf func(name string) statement.Key) policy.Document {
 	doc := policy.Document{
 		V: 2, Kind: statement.KindPolicy, Revision: 1, Expires: from.Add(90 * statement.Day),
@@ -95,30 +95,35 @@ func Policy(from statement.Time, keyOf func(name string) statement.Key) policy.D
 	for _, p := range Everybody {
 		doc.People[p] = policy.PersonEntry{Keys: []statement.Key{keyOf(string(p))}, Account: statement.Account(p)}
 	}
+
 	one := policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
 	role := policy.Role{Longest: 4 * 3600, Default: 3600, Pending: 24 * 3600,
 		Offline: policy.Offline{Mode: policy.OfflineWindow}}
 	db := role
 	root := role
 	web := role
+
 	db.Hosts.Labels = map[string]string{"tier": "db"}
 	db.Accounts = []statement.Account{"postgres"}
 	db.Eligible = []policy.Name{"engineers"}
 	db.Approvals = one
 	db.Sudo = []policy.SudoRule{{As: "postgres", Commands: []policy.Command{policy.All}},
 		{As: "root", Commands: []policy.Command{"/usr/bin/systemctl restart postgresql"}}}
+
 	root.Hosts.Any = true
 	root.Accounts = []statement.Account{"root"}
 	root.Eligible = []policy.Name{"alice", "bob"}
 	root.Longest = 3600
 	root.Sudo = []policy.SudoRule{{As: "root", Commands: []policy.Command{policy.All}}}
 	root.Approvals = policy.Approvals{Count: 2, From: []policy.Name{"approvers"}}
+
 	web.Hosts.Labels = map[string]string{"tier": "web"}
 	web.Accounts = []statement.Account{"deploy"}
 	web.Eligible = []policy.Name{"engineers"}
 	web.Approvals = policy.Approvals{None: true}
 	web.PlainKey = true
 	web.Longest = 8 * 3600
+
 	doc.Roles = map[statement.RoleName]policy.Role{"db-admin": db, "root": root, "web-deploy": web}
 	return doc
 }

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-// Head is the head of a new statement of a person under the current policy.
+// Head returns the head for a new message from a user under the current policy.
 func (d *Deployment) Head(kind statement.Kind, p statement.Person) statement.Head {
 	return statement.Head{V: statement.Version, Kind: kind, Deployment: d.Chain.Deployment(), Policy: d.Chain.Ref(),
 		Person: p, SignIn: d.signIns[p],
@@ -31,7 +31,7 @@ func (d *Deployment) Ask(p statement.Person, role statement.RoleName, host state
 	return d.Sign(r, p)
 }
 
-// Approve returns a person's signed approval of a request. Edit may change it before it is signed.
+// Approve returns a user's signed approval of a request. Edit may change it before it is signed.
 func (d *Deployment) Approve(p statement.Person, request statement.Proof,
 	edit func(*statement.Decision)) statement.Proof {
 	d.T.Helper()
@@ -43,7 +43,7 @@ func (d *Deployment) Approve(p statement.Person, request statement.Proof,
 	return d.Sign(decision, p)
 }
 
-// Sign signs a body with a person's own key.
+// Sign signs a message with the user's own key.
 func (d *Deployment) Sign(b statement.Body, p statement.Person) statement.Proof {
 	d.T.Helper()
 	proof, err := statement.Sign(b, d.Keys[p])
@@ -51,7 +51,7 @@ func (d *Deployment) Sign(b statement.Body, p statement.Person) statement.Proof 
 	return proof
 }
 
-// Dossier returns a request for a role on one host with the approvals of these people.
+// Dossier returns a grant proof: a request for a role on one host, with the approvals of these users.
 func (d *Deployment) Dossier(p statement.Person, role statement.RoleName, host statement.HostName,
 	duration statement.Seconds, key ssh.Signer, approvers ...statement.Person) broker.Dossier {
 	d.T.Helper()
@@ -62,14 +62,14 @@ func (d *Deployment) Dossier(p statement.Person, role statement.RoleName, host s
 	return dossier
 }
 
-// Extension returns a dossier that extends the grant of another on its first host, for the same person and role.
+// Extension returns a grant proof that extends an existing grant on its first host, for the same user and role.
 func (d *Deployment) Extension(of broker.Dossier, duration statement.Seconds, key ssh.Signer,
 	edit func(*statement.Request), approvers ...statement.Person) broker.Dossier {
 	d.T.Helper()
 	return d.ExtensionBy(d.grantOf(of).Person, of, duration, key, edit, approvers...)
 }
 
-// ExtensionBy is Extension with a request of any person.
+// ExtensionBy is like Extension, but lets any user make the request.
 func (d *Deployment) ExtensionBy(p statement.Person, of broker.Dossier, duration statement.Seconds, key ssh.Signer,
 	edit func(*statement.Request), approvers ...statement.Person) broker.Dossier {
 	d.T.Helper()
@@ -94,7 +94,8 @@ func (d *Deployment) grantOf(dossier broker.Dossier) broker.Grant {
 	return g
 }
 
-// Certificate is the certificate that a broker issues for a dossier and a key. Edit may change it before the CA signs.
+// Certificate returns the certificate that a broker would issue for a grant proof and a key. Edit may change it before
+// the CA signs.
 func (d *Deployment) Certificate(dossier broker.Dossier, key ssh.Signer, edit func(*ssh.Certificate)) *ssh.Certificate {
 	d.T.Helper()
 	c := &ssh.Certificate{CertType: ssh.UserCert, Key: key.PublicKey(), Serial: 7, KeyId: "alice",

@@ -11,7 +11,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Part names what is forged in a HostStory. A verifier that only sees one part must refuse it and those before it.
+// Part says which part of a HostStory is forged. A verifier that checks a part must also catch forgeries in all earlier
+// parts.
 type Part int
 
 // The parts, in the order in which they are verified.
@@ -24,7 +25,7 @@ const (
 	PartNone                  // everything is genuine
 )
 
-// HostStory is what brokers show of one sudo command: alice's grant, a host's enrolment, and that host's first report.
+// HostStory is the evidence for one sudo command: alice's grant, a host's enrolment, and that host's first report.
 type HostStory struct {
 	*Pools
 	Host      statement.HostName
@@ -32,14 +33,13 @@ type HostStory struct {
 	Enrolment statement.Proof
 	Dossier   broker.Dossier
 	Report    statement.Proof
-	End       statement.Proof // the host's next report, of the grant's end; forged in the same way
+	End       statement.Proof // the host's report that the grant ended; forged in the same way as Report
 
 	identity ssh.Signer
 }
 
-// CheckForgeries runs the table of forged enrolments and reports against one verifier, and the genuine ones beside them.
-// accepts reports whether the verifier believed the story. It must refuse those that are forged in a part up to last, and
-// believe the genuine ones.
+// CheckForgeries runs a table of genuine and forged stories against a verifier. accepts reports whether the verifier
+// believed a story. It must accept the genuine stories, and refuse those forged in any part up to and including last.
 func CheckForgeries(t *testing.T, last Part, accepts func(*testing.T, *HostStory) bool) {
 	t.Helper()
 	for _, forgery := range forgeries {

@@ -10,16 +10,16 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-// LoadPeople is how many people benchmarks have. They work in teams of ten, who approve each other's requests.
+// LoadPeople is the number of users in benchmarks. They work in teams of ten, who approve each other's requests.
 const LoadPeople = 1000
 
-// LoadPerson returns the name of one of them.
+// LoadPerson returns the name of benchmark user n.
 func LoadPerson(n int) statement.Person { return statement.Person(fmt.Sprint("p", n)) }
 
-// LoadRole returns the role of that person's team.
+// LoadRole returns the role of benchmark user n's team.
 func LoadRole(n int) statement.RoleName { return statement.RoleName(fmt.Sprint("team", n/10)) }
 
-// WithLoadPeople adds them to a policy.
+// WithLoadPeople adds the benchmark users and their teams' roles to a policy.
 func WithLoadPeople(doc *policy.Document) {
 	for n := range LoadPeople {
 		name := LoadPerson(n)
@@ -33,14 +33,15 @@ func WithLoadPeople(doc *policy.Document) {
 	}
 }
 
-// AddLoadKeys lets them sign.
+// AddLoadKeys adds the benchmark users' private keys to the deployment.
 func (d *Deployment) AddLoadKeys() {
 	for n := range LoadPeople {
 		d.Keys[LoadPerson(n)] = signtest.Ed25519(string(LoadPerson(n)))
 	}
 }
 
-// SignAndVerifyMS returns the best time of one Ed25519 signature and its verification: the floor of processor time.
+// SignAndVerifyMS returns the fastest time in milliseconds to create and verify one Ed25519 signature. Benchmarks use
+// it as a lower bound for CPU time.
 func SignAndVerifyMS() float64 {
 	public, private, _ := ed25519.GenerateKey(nil)
 	best := time.Hour

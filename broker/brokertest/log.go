@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Log makes events without deciding or signing them, for what only reads a record.
+// Log builds audit events without validating or signing them, to test code that only reads the audit log.
 type Log struct {
 	Now    statement.Time
 	Policy *policy.Document
@@ -35,7 +35,7 @@ func (l *Log) Add(events ...event.Event) {
 	}
 }
 
-var noSignature = [][]byte{make([]byte, 190)} // as long as a real one
+var noSignature = [][]byte{make([]byte, 190)} // a placeholder of the same length as a real signature
 
 // Unsigned returns a proof whose signature is not valid.
 func Unsigned(body statement.Body) statement.Proof {
@@ -79,7 +79,7 @@ func (l *Log) Report(host statement.HostName, r statement.Report) {
 	l.Add(&event.HostReported{Host: host, Proof: Unsigned(r)})
 }
 
-// Code adds the check of a person's second factor.
+// Code adds an event that records a right or wrong TOTP code from a user.
 func (l *Log) Code(person statement.Person, right bool) {
 	l.Add(&event.StatementRefused{Person: person, Statement: statement.KindRequest, Why: broker.Reason{Text: "code"},
 		Checks: broker.ProposerChecks{Code: &broker.CodeCheck{Right: right}}, Proof: Unsigned(statement.Request{})})

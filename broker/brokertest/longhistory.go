@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// GrowHistory adopts revisions until the history IsLong. They are padded with long sudo commands, which are quick to
+// GrowHistory adopts revisions until Chain.IsLong is true. It pads them with long sudo commands, which are quick to
 // verify.
 func (d *Deployment) GrowHistory() {
 	d.T.Helper()

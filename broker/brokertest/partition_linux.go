@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// Partition runs a shell command that mounts a file system at $AT, where only this test sees it, and returns the
-// directory. It is gone with the process that mounted it, which dies with the test. It needs root.
+// Partition runs a shell command that mounts a file system at $AT in a private mount namespace, and returns a path to
+// the mount. The mount disappears when the test ends. It needs root.
 func Partition(t testing.TB, mount string) string {
 	t.Helper()
 	at := t.TempDir()
@@ -24,6 +24,7 @@ func Partition(t testing.TB, mount string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := holder.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -31,13 +32,14 @@ func Partition(t testing.TB, mount string) string {
 		_ = holder.Process.Kill()
 		_ = holder.Wait()
 	})
+
 	if line, err := bufio.NewReader(out).ReadString('\n'); line != "mounted\n" {
 		t.Fatalf("nothing was mounted: %q, %v", line, err)
 	}
 	return fmt.Sprintf("/proc/%d/root%s", holder.Process.Pid, at)
 }
 
-// Fill takes every byte that is left.
+// Fill uses up all free space in dir, and returns the path of the file that it wrote.
 func Fill(t testing.TB, dir string) (file string) {
 	t.Helper()
 	filler, err := os.Create(filepath.Join(dir, "filler"))

@@ -10,15 +10,15 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-// Page is where the passkeys of AddPasskeys sign.
+// Page is the URL of the mobile approval server that the test passkeys are bound to.
 const Page policy.Page = "https://approve.example"
 
-// Passkey returns a person's passkey on Page.
+// Passkey returns a user's passkey for Page.
 func Passkey(p statement.Person) signtest.Passkey {
 	return signtest.NewPasskey(string(p), string(Page))
 }
 
-// AddPasskeys names Page in a policy, and lists a passkey for each of the people.
+// AddPasskeys sets Page in a policy, and lists a passkey for each of the users.
 func AddPasskeys(doc *policy.Document, people ...statement.Person) {
 	doc.Page = Page
 	for _, p := range people {
@@ -28,7 +28,7 @@ func AddPasskeys(doc *policy.Document, people ...statement.Person) {
 	}
 }
 
-// Tap signs whatever a page asks for, also what statement.Sign would refuse.
+// Tap signs any payload with a passkey, even one that statement.Sign would refuse.
 func (d *Deployment) Tap(key signtest.Passkey, kind statement.Kind, payload []byte) statement.Proof {
 	d.T.Helper()
 	signature, err := sshsig.Sign(bytes.NewReader(payload), key, sshsig.HashSHA512, kind.Namespace())
@@ -36,7 +36,7 @@ func (d *Deployment) Tap(key signtest.Passkey, kind statement.Kind, payload []by
 	return statement.Proof{Payload: payload, Signatures: [][]byte{signature.Marshal()}}
 }
 
-// ApproveBy returns a person's approval, signed by a passkey.
+// ApproveBy returns a user's approval, signed by a passkey.
 func (d *Deployment) ApproveBy(p statement.Person, key signtest.Passkey, request statement.Proof) statement.Proof {
 	d.T.Helper()
 	return d.Tap(key, statement.KindDecision, d.Approve(p, request, nil).Payload)

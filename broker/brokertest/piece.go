@@ -12,10 +12,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// recipient is a public key of age whose identity no test has.
+// recipient is an age public key whose private key no test has.
 const recipient policy.Recipient = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 
-// WithRecordings has a policy keep recordings for 30 days.
+// WithRecordings makes a policy keep recordings for 30 days.
 func WithRecordings(doc *policy.Document) {
 	doc.Recordings = &policy.Recordings{Recipients: []policy.Recipient{recipient}, Keep: 30 * statement.Day}
 }
@@ -26,7 +26,7 @@ func (d *Deployment) Header(host statement.HostName, grant broker.GrantID) recor
 		Account: "root", Recording: statement.RecordingID(strings.ToLower(rand.Text())), Began: Now(), Until: Now()}
 }
 
-// Piece seals so many bytes as one piece of a recording. It is not chained to the one before.
+// Piece returns a sealed recording chunk with the given number of bytes. Its hash of the previous chunk is a dummy.
 func (d *Deployment) Piece(h recording.Header, number uint64, bytes int, host ssh.Signer) recording.Piece {
 	d.T.Helper()
 	h.Number = number

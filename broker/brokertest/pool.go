@@ -15,15 +15,15 @@ import (
 // PoolAddress is the address of each host of the pools in NewWithPools.
 const PoolAddress = "127.0.0.7"
 
-// Pools is a deployment with two pools on loopback, both with the label tier=web: app, whose names app-* a provisioning
-// key signs, and web, whose instances web-* sign in at a cloud.
+// Pools is a deployment with two pools on loopback, both with the label tier=web. Hosts of the pool app (app-*) enrol
+// with a provisioning key, and hosts of the pool web (web-*) with a cloud provider's token.
 type Pools struct {
 	*Deployment
 	PoolKey ed25519.PrivateKey
 	Cloud   *Provider
 }
 
-// NewWithPools is New for Pools.
+// NewWithPools is like New, but adds the two pools.
 func NewWithPools(t testing.TB, edit func(*policy.Document)) *Pools {
 	t.Helper()
 	p := &Pools{Cloud: NewProvider(t, "cloud")}
@@ -48,6 +48,7 @@ func (p *Pools) AddTo(doc *policy.Document) {
 	web.Names = "web-*"
 	web.By = "web-vm"
 	web.Instance = "instance"
+
 	doc.V = 5
 	doc.Pools = map[statement.PoolName]policy.Pool{"app": app, "web": web}
 	doc.Issuers = map[statement.IssuerName]policy.Issuer{"cloud": {URL: p.Cloud.Issuer().URL, Keys: p.Cloud.Issuer().Keys}}
@@ -55,7 +56,7 @@ func (p *Pools) AddTo(doc *policy.Document) {
 		"web-vm": {Issuer: "cloud", Claims: map[string]string{"sub": "web"}, Lasts: 3600}}
 }
 
-// InstanceToken is what the cloud tells an instance that asks for an audience.
+// InstanceToken returns the identity token that the cloud would issue to an instance for an audience.
 func (p *Provider) InstanceToken(instance, audience string) string {
 	return p.Token(Claims{"iss": p.Issuer().URL, "aud": audience, "iat": int64(Now()), "sub": "web", "instance": instance})
 }
@@ -64,7 +65,7 @@ func (p *Pools) request(pool statement.PoolName) tokenfile.Request {
 	return tokenfile.Request{Chain: p.Chain, Pool: pool, Address: PoolAddress, Now: Now(), Life: 3600, Random: rand.Reader}
 }
 
-// ByKey is the token of a host in the pool app.
+// ByKey returns a host token for the pool app, signed with the pool's key.
 func (p *Pools) ByKey(name statement.HostName) TokenFile {
 	p.T.Helper()
 	signer, err := ssh.NewSignerFromKey(p.PoolKey)
@@ -74,7 +75,8 @@ func (p *Pools) ByKey(name statement.HostName) TokenFile {
 	return TokenFile{file.Chain, file.Token, ed25519.NewKeyFromSeed(file.Secret)}
 }
 
-// ByInstance is the token of a host in the pool web, whose sign-in any provider has signed.
+// ByInstance returns a host token for the pool web, with an identity token from cloud, which need not be the genuine
+// provider.
 func (p *Pools) ByInstance(cloud *Provider, instance string) TokenFile {
 	p.T.Helper()
 	file, err := p.request("web").ByMachine(func(audience string) (string, error) {
@@ -84,7 +86,7 @@ func (p *Pools) ByInstance(cloud *Provider, instance string) TokenFile {
 	return TokenFile{file.Chain, file.Token, ed25519.NewKeyFromSeed(file.Secret)}
 }
 
-// Enrol signs a machine's enrolment under a token, so many seconds from now.
+// Enrol signs a machine's enrolment with a token. later is added to its timestamp.
 func (p *Pools) Enrol(token TokenFile, name statement.HostName, identity ssh.Signer, later statement.Seconds) statement.Proof {
 	p.T.Helper()
 	body, signers := p.DraftEnrolment(token, name, identity)

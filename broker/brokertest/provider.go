@@ -41,14 +41,14 @@ func NewProvider(t testing.TB, name statement.IssuerName) *Provider {
 	return &Provider{T: t, Name: name, Private: private, Key: key}
 }
 
-// Issuer is the provider's entry in a policy. It lists the key, so that nobody fetches one.
+// Issuer returns the provider's entry for a policy. It lists the signing key, so that no keys are fetched.
 func (p *Provider) Issuer() policy.Issuer {
 	return policy.Issuer{URL: "https://" + string(p.Name) + ".test", Keys: []idtoken.Key{p.Key}, Client: "pim-ssh",
 		Subject: "sub", Name: "preferred_username", Account: "preferred_username", Groups: "groups",
 		SecondFactor: map[string][]string{"amr": {"mfa"}}, Lasts: statement.Day}
 }
 
-// AddTo lists the provider in a policy. Each listed person gets the subject "id-" and their name.
+// AddTo lists the provider in a policy, and gives each listed user the subject "id-NAME".
 func (p *Provider) AddTo(doc *policy.Document) {
 	if doc.Issuers == nil {
 		doc.Issuers = map[statement.IssuerName]policy.Issuer{}
@@ -63,7 +63,7 @@ func (p *Provider) AddTo(doc *policy.Document) {
 	}
 }
 
-// Token signs claims. Those that are nil are left out.
+// Token returns a signed JWT with the claims, leaving out those whose value is nil.
 func (p *Provider) Token(claims Claims) string {
 	p.T.Helper()
 	for name, value := range claims {
@@ -71,6 +71,7 @@ func (p *Provider) Token(claims Claims) string {
 			delete(claims, name)
 		}
 	}
+
 	payload, err := json.Marshal(claims, jsontext.AllowInvalidUTF8(true), jsontext.PreserveRawStrings(true))
 	p.must(err)
 	key := jose.SigningKey{Algorithm: jose.ES256, Key: jose.JSONWebKey{Key: p.Private, KeyID: p.Key.ID}}
@@ -83,7 +84,7 @@ func (p *Provider) Token(claims Claims) string {
 	return token
 }
 
-// SignIn signs somebody in just now, with the subject "id-" and their name. more replaces claims or adds some, such as
+// SignIn returns a fresh SSO token for the subject "id-NAME", bound to key. more replaces or adds claims, such as
 // "groups".
 func (p *Provider) SignIn(deployment statement.Hash, name string, key ssh.Signer, more Claims) statement.SignIn {
 	p.T.Helper()
@@ -91,7 +92,7 @@ func (p *Provider) SignIn(deployment statement.Hash, name string, key ssh.Signer
 		"auth_time": int64(Now())}, more)
 }
 
-// MachineSignIn is SignIn for a machine with these claims.
+// MachineSignIn is like SignIn, for a workload identity with these claims.
 func (p *Provider) MachineSignIn(deployment statement.Hash, key ssh.Signer, claims Claims) statement.SignIn {
 	p.T.Helper()
 	return p.commit(deployment, key, "aud", Claims{"sub": "job"}, claims)
@@ -119,7 +120,7 @@ func (p *Provider) must(err error) {
 	}
 }
 
-// SignedIn makes a person whom the policy need not list sign with a key, and with a sign-in in each Head.
+// SignedIn sets the key and the SSO token that a user's messages will use. The policy need not list the user.
 func (d *Deployment) SignedIn(p statement.Person, key ssh.Signer, s statement.SignIn) {
 	if d.signIns == nil {
 		d.signIns = map[statement.Person]statement.SignIn{}
@@ -128,7 +129,7 @@ func (d *Deployment) SignedIn(p statement.Person, key ssh.Signer, s statement.Si
 	d.signIns[p] = s
 }
 
-// Join signs somebody in at a provider with a new key, as a member of groups, and returns them, such as zoe@corp.
+// Join creates an SSO user with a new key and the given groups, and returns their full name, such as zoe@corp.
 func (d *Deployment) Join(p *Provider, name string, groups ...string) statement.Person {
 	d.T.Helper()
 	person, err := statement.DirectoryPerson(statement.EscapeName(name, "id-"+name), p.Name)

@@ -27,7 +27,7 @@ type TokenFile struct {
 	Secret ed25519.PrivateKey
 }
 
-// HostTokenBy returns an enrolment token in a person's name, signed by any key. Edit may change it before that.
+// HostTokenBy returns an enrolment token in a user's name, signed by any key. Edit may change it before it is signed.
 func (d *Deployment) HostTokenBy(p statement.Person, signer ssh.Signer, name statement.HostName,
 	labels map[string]string, edit func(*statement.HostToken)) TokenFile {
 	d.T.Helper()
@@ -55,7 +55,7 @@ func (f TokenFile) File(t testing.TB) []byte {
 	return file
 }
 
-// Enrolment is the statement by which a host joins, with a token of dave's.
+// Enrolment returns a host's signed enrolment, with a token from the operator dave.
 func (d *Deployment) Enrolment(name statement.HostName, tier string, identity ssh.Signer) statement.Proof {
 	d.T.Helper()
 	token := d.HostTokenBy("dave", d.Keys["dave"], name, map[string]string{"tier": tier}, nil)

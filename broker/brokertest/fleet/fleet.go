@@ -20,9 +20,9 @@ import (
 // Config is what all hosts of a fleet know when it starts.
 type Config struct {
 	Chain   []statement.Proof
-	Address string             // of the only broker that they dial; empty: they spread over those of the policy
-	After   *uint64            // position of their streams; nil: they start from the beginning
-	Seen    *statement.LogHead // the newest checkpoint that they know; nil: none
+	Address string             // the only broker to dial; if empty, hosts spread over the policy's brokers
+	After   *uint64            // the log index at which the hosts' streams resume; nil starts from the beginning
+	Seen    *statement.LogHead // the newest checkpoint that the hosts know, or nil
 }
 
 // Host is an enrolled host.
@@ -31,10 +31,10 @@ type Host struct {
 	Identity ed25519.PrivateKey
 }
 
-// Cost is what the hosts did since the step before.
+// Cost is the work that the hosts have done since the previous step.
 type Cost struct {
 	CPU      time.Duration
-	Attempts int // to connect or to report
+	Attempts int // attempts to connect or to send a report
 	Dials    int
 }
 
@@ -50,17 +50,17 @@ const (
 	stepReport  step = "report"
 )
 
-// order is the first line that a process reads. Each further line is a step, which it answers with a Cost.
+// order is the first line of a child process's input. Each further line is a step, which the child answers with a Cost.
 type order struct {
 	Config
 	Hosts []Host
-	First int // the number of its first host in the fleet
+	First int // the index of Hosts[0] in the whole fleet
 }
 
-// hostsPerProcess leaves a process enough files for two connections of each host.
+// hostsPerProcess is low enough that two connections per host fit within a process's limit of open files.
 const hostsPerProcess = 5000
 
-// Fleet is simulated hosts. They stop with the test, or at Stop.
+// Fleet is a set of simulated hosts. They run until the test ends or Stop is called.
 type Fleet struct {
 	t         testing.TB
 	processes []process
@@ -72,11 +72,12 @@ type process struct {
 	from *bufio.Reader
 }
 
-// Start returns when the hosts are ready to connect.
+// Start starts the hosts' processes, and returns when the hosts are ready to connect.
 func Start(t testing.TB, config Config, hosts []Host) *Fleet {
 	t.Helper()
 	f := &Fleet{t: t}
 	t.Cleanup(f.Stop)
+
 	for some := range slices.Chunk(hosts, hostsPerProcess) {
 		cmd := exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), processEnv+"=1", "GOGC=400")
@@ -88,26 +89,28 @@ func Start(t testing.TB, config Config, hosts []Host) *Fleet {
 		f.processes = append(f.processes, process{cmd, to, bufio.NewReader(from)})
 		f.must(json.NewEncoder(to).Encode(order{config, some, first}))
 	}
+
 	f.wait()
 	return f
 }
 
-// Connect has all hosts dial. It returns when each has had a beat whose checkpoint it verified.
+// Connect makes all hosts dial, and waits until each has received a heartbeat and verified its checkpoint.
 func (f *Fleet) Connect() Cost { return f.do(stepConnect) }
 
-// Reconnect breaks all streams at the same moment, and then is AwaitReturn.
+// Reconnect breaks all streams at the same moment, and then waits like AwaitReturn.
 func (f *Fleet) Reconnect() Cost { return f.do(stepDrop) }
 
-// AwaitReturn returns when each host has had a beat on one more stream.
+// AwaitReturn waits until each host has reconnected and received a heartbeat.
 func (f *Fleet) AwaitReturn() Cost { return f.do(stepReturn) }
 
-// AwaitOpen returns when each host has proved one more grant that is live on it.
+// AwaitOpen waits until each host has verified another grant that is live on it.
 func (f *Fleet) AwaitOpen() Cost { return f.do(stepOpen) }
 
-// AwaitEnd returns when each host has heard of one more end.
+// AwaitEnd waits until each host has been told that another grant has ended.
 func (f *Fleet) AwaitEnd() Cost { return f.do(stepEnd) }
 
-// ReportEnd has all hosts report that end. It returns when brokers have taken each report.
+// ReportEnd makes all hosts report the end of the grant from AwaitEnd, and waits until the brokers have accepted every
+// report.
 func (f *Fleet) ReportEnd() Cost { return f.do(stepReport) }
 
 // Stop ends the processes.

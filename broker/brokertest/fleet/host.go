@@ -24,7 +24,7 @@ import (
 	"pim-ssh/broker/watch"
 )
 
-// The agent's times (pam/uplink/follow, pam/agent/ledger).
+// These timings mirror the real agent's (pam/uplink/follow, pam/agent/ledger).
 const (
 	firstPause   = 250 * time.Millisecond
 	lastPause    = 10 * time.Second
@@ -32,7 +32,7 @@ const (
 	provePause   = time.Minute
 )
 
-// maxAttempts ends the process before a test that can never succeed runs into its timeout.
+// maxAttempts limits retries, so that a hopeless test fails with an error instead of running into its timeout.
 const maxAttempts = 30
 
 // host is one simulated host.
@@ -45,17 +45,19 @@ type host struct {
 	states          hoststate.Feed
 	attempts, dials atomic.Int32
 
-	// Each takes one signal that no step has waited for yet; further ones are dropped.
+	// Each channel buffers one signal until a step waits for it. Further signals are dropped.
 	connected, opened chan struct{}
 	ended             chan statement.Hash
 
-	// Only follow uses these.
+	// These fields belong to the goroutine that runs follow.
 	position *uint64
 	seen     *statement.LogHead
 	provedAt time.Time
-	hadBeat  bool // on any stream: a later one resumes, and may begin with what a step waits for
+	// hadBeat is set by the first heartbeat on any stream. Later streams resume, so their first frames must not be
+	// skipped.
+	hadBeat bool
 
-	// Only steps use these.
+	// These fields are used only while a step runs.
 	lastEnded statement.Hash
 	sequence  uint64
 	signed    []statement.Proof // reports that wait to be sent
@@ -64,7 +66,7 @@ type host struct {
 func newHost(c Config, chain policy.Chain, enrolled Host, number int) (*host, error) {
 	h := &host{Host: enrolled, chain: chain, position: c.After, seen: c.Seen, connected: make(chan struct{}, 1),
 		opened: make(chan struct{}, 1), ended: make(chan statement.Hash, 1)}
-	// Brokers limit what one address may do.
+	// Give each host its own source address, because brokers have limits per address.
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(number/250), byte(1+number%250))}}
 	h.config = api.Config{Policy: chain.Current(), Address: c.Address, Identity: enrolled.Identity,
 		Blocks: broker.BlocksDigest(nil), Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -80,7 +82,7 @@ func (h *host) newClient() error {
 	return err
 }
 
-// drop ends the present stream.
+// drop breaks the host's current stream.
 func (h *host) drop() {
 	select {
 	case <-h.connected:
@@ -91,15 +93,15 @@ func (h *host) drop() {
 
 var starting sync.Mutex
 
-// awaitProcessor lets the work that this process has begun go first. A real host has its own processor. If thousands of
-// simulated ones all began at once, they would time out waiting for each other, whatever the brokers did.
+// awaitProcessor yields to work that is already running in this process. A real host has its own CPU. If thousands of
+// simulated hosts all began at once, they would time out waiting for each other, whatever the brokers did.
 func awaitProcessor() {
 	starting.Lock()
 	defer starting.Unlock()
 	runtime.Gosched()
 }
 
-// retry calls try until it succeeds, with the agent's pauses. They start again after an attempt that made progress.
+// retry calls try until it succeeds, with the agent's backoff, which is reset after an attempt that made progress.
 func (h *host) retry(try func() (progressed bool, err error)) {
 	pauses := backoff.Pauses{First: firstPause, Max: lastPause}
 	for n := 1; ; n++ {
@@ -153,12 +155,13 @@ func (h *host) followOnce(ctx context.Context, client *api.Client) error {
 		return err
 	}
 	defer stream.Close()
+
 	for synced := false; ; {
 		line, err := stream.NextLine()
 		if err != nil {
 			return err
 		}
-		// To judge the opening list is work for the host's own processor, and no broker notices it.
+		// Skip the initial list of grants. A real host verifies it on its own CPU, which puts no load on a broker.
 		if !h.hadBeat && !bytes.Contains(line[:min(len(line), 64)], []byte(`"beat":`)) {
 			continue
 		}
@@ -167,8 +170,9 @@ func (h *host) followOnce(ctx context.Context, client *api.Client) error {
 		if frame.Index != nil {
 			h.position = frame.Index
 		}
+
 		switch {
-		case frame.Dossier != nil && frame.Dossier.Ended != nil: // in the list of a stream that begins anew
+		case frame.Dossier != nil && frame.Dossier.Ended != nil: // ignore ended grants in a new stream's initial list
 		case frame.Dossier != nil:
 			exitIf(h.prove(*frame.Dossier))
 			signal(h.opened, struct{}{})
@@ -191,8 +195,8 @@ func signal[T any](to chan T, value T) {
 	}
 }
 
-// proveNewRecord proves the record before the stream, which then uses the same connection. After an error the first
-// beat's checkpoint is proved.
+// proveNewRecord verifies the broker's checkpoint before the stream is opened on the same connection. Errors are
+// ignored, because the first heartbeat's checkpoint is then verified instead.
 func (h *host) proveNewRecord(ctx context.Context, client *api.Client) {
 	if h.seen == nil {
 		return
@@ -205,7 +209,7 @@ func (h *host) proveNewRecord(ctx context.Context, client *api.Client) {
 	}
 }
 
-// takeCheckpoint is proveCheckpoint, at most once in provePause.
+// takeCheckpoint calls proveCheckpoint, unless that succeeded within the last provePause.
 func (h *host) takeCheckpoint(text []byte, source audit.Source) error {
 	if time.Since(h.provedAt) < provePause {
 		return nil
@@ -213,7 +217,7 @@ func (h *host) takeCheckpoint(text []byte, source audit.Source) error {
 	return h.proveCheckpoint(text, source)
 }
 
-// proveCheckpoint proves that the audit log continues the one that was seen.
+// proveCheckpoint verifies that a checkpoint extends the audit log that the host saw last.
 func (h *host) proveCheckpoint(text []byte, source audit.Source) error {
 	shown, err := audit.Open(text, h.chain.Deployment(), h.chain.Current().LogKeys())
 	if err == nil && h.seen != nil {
@@ -226,8 +230,8 @@ func (h *host) proveCheckpoint(text []byte, source audit.Source) error {
 	return err
 }
 
-// prove judges a dossier as the agent does. Prove remembers the signatures that this process has verified, so each
-// host verifies them once more for itself.
+// prove verifies a grant proof as the agent does. broker.Prove caches verified signatures for the whole process, so
+// each simulated host first verifies them itself.
 func (h *host) prove(d broker.Dossier) error {
 	if _, err := statement.OpenPayload(statement.KindRequest, d.Request); err != nil {
 		return err
@@ -244,8 +248,8 @@ func (h *host) prove(d broker.Dossier) error {
 	return grant.LiveOn(h.Host.Host, brokertest.Now())
 }
 
-// reportEnd signs and files the report that the last ended grant is over here. It needs a second connection, which it
-// closes afterwards: a broker under test may have no more files than for the streams and a few others.
+// reportEnd signs and submits the report that the last ended grant is over on this host. It needs a second connection,
+// which it closes afterwards, because the broker under test may have few file descriptors beyond those for the streams.
 func (h *host) reportEnd() {
 	defer h.client.Load().Close()
 	signer, err := ssh.NewSignerFromSigner(h.Identity)

@@ -40,13 +40,15 @@ func run() error {
 	if err != nil {
 		return err
 	}
+
 	steps := make(chan step)
 	go func() {
 		for from.Scan() {
 			steps <- step(from.Text())
 		}
-		os.Exit(0) // also in the middle of a step
+		os.Exit(0) // exit even in the middle of a step
 	}()
+
 	for cost := (Cost{}); ; {
 		if err := json.NewEncoder(os.Stdout).Encode(cost); err != nil {
 			return err
@@ -60,12 +62,14 @@ func newHosts(line []byte) ([]*host, error) {
 	if err := json.Unmarshal(line, &o); err != nil {
 		return nil, err
 	}
+
 	chain, err := policy.Genesis(o.Chain[0])
 	for _, proof := range o.Chain[1:] {
 		if err == nil {
 			chain, err = chain.Advance(proof)
 		}
 	}
+
 	hosts := make([]*host, len(o.Hosts))
 	for i := range hosts {
 		if err == nil {
@@ -75,7 +79,7 @@ func newHosts(line []byte) ([]*host, error) {
 	return hosts, err
 }
 
-// take has every host take a step.
+// take runs a step on every host, and waits until all have completed it.
 func take(s step, hosts []*host) (cost Cost) {
 	before := CPUTime()
 	var reporting sync.WaitGroup
@@ -92,6 +96,7 @@ func take(s step, hosts []*host) (cost Cost) {
 		}
 	}
 	reporting.Wait()
+
 	for _, h := range hosts {
 		switch s {
 		case stepConnect, stepDrop, stepReturn:
@@ -104,6 +109,7 @@ func take(s step, hosts []*host) (cost Cost) {
 		cost.Attempts += int(h.attempts.Swap(0))
 		cost.Dials += int(h.dials.Swap(0))
 	}
+
 	cost.CPU = CPUTime() - before
 	return cost
 }

@@ -14,32 +14,34 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// The steps of sudo runs. The first is followed by the fields of a Playbook.
+// The steps for simulated sudo runs. On its input line, stepRun is followed by the fields of a Playbook.
 const (
 	stepRun  step = "run"
 	stepSend step = "send"
 )
 
-// Playbook is sudo runs under one grant, like those of Ansible.
+// Playbook describes a series of Ansible-like sudo runs under one grant.
 type Playbook struct {
 	Grant    broker.GrantID
 	Runs     int // on each host
-	PerBatch int // reports, if so many fit; with 1 each is sent alone
+	PerBatch int // the maximum number of reports in a batch; 1 sends each alone
 }
 
-// Run has each host sign the reports of a playbook, three for a run. That is work for the host's own processor.
+// Run makes each host sign the reports of a playbook, three per sudo run. It is separate from SendRuns, because a real
+// host signs on its own CPU.
 func (f *Fleet) Run(p Playbook) Cost {
 	return f.do(step(fmt.Sprint(stepRun, " ", p.Grant, " ", p.Runs, " ", p.PerBatch)))
 }
 
-// SendRuns has all hosts send those reports at once, each in its order. It returns when brokers have taken all.
+// SendRuns makes all hosts concurrently send the reports from Run, each host in order. It waits until the brokers have
+// accepted all of them.
 func (f *Fleet) SendRuns() Cost { return f.do(stepSend) }
 
-// takeRunStep takes a step if it is one of sudo runs.
+// takeRunStep handles stepRun and stepSend, and ignores other steps.
 func (h *host) takeRunStep(s step) {
 	switch words := strings.Fields(string(s)); step(words[0]) {
 	case stepRun:
-		runs, _ := strconv.Atoi(words[2]) // Run wrote both
+		runs, _ := strconv.Atoi(words[2]) // cannot fail: Fleet.Run formatted both numbers
 		perBatch, _ := strconv.Atoi(words[3])
 		reports := brokertest.SudoRuns(words[1], "root", rand.N(100_000), runs, brokertest.Now())
 		for some := range slices.Chunk(reports, perBatch) {
@@ -53,7 +55,7 @@ func (h *host) takeRunStep(s step) {
 	}
 }
 
-// sign signs reports as one statement. Like the agent, it halves a batch that is too large.
+// sign signs reports as one message. Like the agent, it halves a batch that is too large.
 func (h *host) sign(reports []statement.Report) {
 	signer, err := ssh.NewSignerFromSigner(h.Identity)
 	exitIf(err)
@@ -63,6 +65,7 @@ func (h *host) sign(reports []statement.Report) {
 	}
 	r.Head = h.head()
 	r.Sequence = h.sequence + 1
+
 	proof, err := statement.Sign(r, signer)
 	if half := len(reports) / 2; err != nil && half > 0 {
 		h.sign(reports[:half])
@@ -70,6 +73,7 @@ func (h *host) sign(reports []statement.Report) {
 		return
 	}
 	exitIf(err)
+
 	h.sequence = r.Sequence
 	h.signed = append(h.signed, proof)
 }

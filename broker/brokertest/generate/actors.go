@@ -8,14 +8,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Actor is whoever signs a statement.
+// Actor is the signer of a message.
 type Actor struct {
 	Person statement.Person
 	Key    Key
-	Token  *Token // nil: none
+	Token  *Token // the SSO or CI token to include, or nil
 
-	Namespace statement.Kind                        // it signs in this namespace instead of the statement's
-	Tamper    func(statement.Proof) statement.Proof // is applied after signing
+	Namespace statement.Kind                        // if set, sign in this namespace instead of the message's
+	Tamper    func(statement.Proof) statement.Proof // if set, changes the proof after signing
 }
 
 func (a Actor) clone() Actor {
@@ -23,7 +23,7 @@ func (a Actor) clone() Actor {
 	return a
 }
 
-// User returns a user with their strongest listed key. One whom the policy does not list has their PlainKey.
+// User returns an Actor with the user's strongest listed key, or with their PlainKey if the policy does not list them.
 func (d *Deployment) User(user statement.Person) Actor {
 	return Actor{Person: user, Key: strongestKey(d.doc(), user)}
 }
@@ -41,7 +41,7 @@ func (d *Deployment) anyKey(user statement.Person) Key {
 	return KeyFor(cmp.Or(Pick(d.Rand, d.doc().People[user].Keys...), PlainKey(string(user)).Public))
 }
 
-// otherUser returns a listed user who is not this one.
+// otherUser returns a random listed user other than the given one.
 func (d *Deployment) otherUser(user statement.Person) statement.Person {
 	return Pick(d.Rand, without(sortedKeys(d.doc().People), user)...)
 }
@@ -56,8 +56,8 @@ func (d *Deployment) Operator() Actor {
 	return operator
 }
 
-// SSO returns somebody who logged in at an identity provider at a time, with MFA and with a key that is not listed.
-// They are the listed user of that name if that user has a subject there, and otherwise name@issuer.
+// SSO returns a user who logged in with MFA at the given time, using a key that the policy does not list. The result is
+// the listed user of that name if they have a subject at the provider, and otherwise name@issuer.
 func (d *Deployment) SSO(issuer statement.IssuerName, name string, at statement.Time, groups ...string) Actor {
 	config := d.doc().Issuers[issuer]
 	person := statement.Person(name)
@@ -66,12 +66,14 @@ func (d *Deployment) SSO(issuer statement.IssuerName, name string, at statement.
 		subject = "id-" + name
 		person = statement.Person(name + "@" + string(issuer))
 	}
+
 	t := &Token{Issuer: issuer, By: d.providerOf(issuer), Issued: at, Authenticated: at, Binding: "nonce",
 		Claims: map[string]any{"iss": issuerURL(issuer), "aud": cmp.Or(config.Client, "pim-ssh"), "sub": "pairwise",
 			"amr": []string{"pwd", "mfa"}, "hd": "corp.example", "email_verified": true, "posix_login": name}}
 	if len(config.SecondFactor["amr"]) == 1 {
 		t.Claims["amr"] = config.SecondFactor["amr"]
 	}
+
 	t.set(cmp.Or(config.Subject, "sub"), subject)
 	t.set(cmp.Or(config.Name, "name"), name+when(config.Domain != "", "@"+config.Domain))
 	t.set(cmp.Or(config.Groups, "groups"), append([]string{"staff"}, groups...))
@@ -104,7 +106,8 @@ func (d *Deployment) providerOf(issuer statement.IssuerName) ProviderKey {
 	return Provider(string(issuer))
 }
 
-// member returns somebody whom a name in a role covers, and who can sign at a time with the MFA that is needed.
+// member returns a random actor who matches a user, group or CI job named in a role, and who can sign at the given time
+// with the required MFA.
 func (d *Deployment) member(name policy.Name, role policy.Role, mfa policy.FactorKind, at statement.Time) Actor {
 	r := d.Rand
 	doc := d.doc()
@@ -112,6 +115,7 @@ func (d *Deployment) member(name policy.Name, role policy.Role, mfa policy.Facto
 	if isMachine(doc, name) {
 		return d.Job(statement.Person(name), Pick(r, "1", "2"), loggedIn)
 	}
+
 	if issuer, isGroup := name.Issuer(); isGroup {
 		group := string(name[len(issuer)+1:])
 		user := Pick(r, sortedKeys(doc.People)...)
@@ -124,6 +128,7 @@ func (d *Deployment) member(name policy.Name, role policy.Role, mfa policy.Facto
 		}
 		return actor
 	}
+
 	needsSSO := role.SignIn != "" || mfa == policy.SignInFactor
 	needsKey := mfa == policy.SecurityKey ||
 		mfa == policy.SecurityKeyTouch
@@ -131,6 +136,7 @@ func (d *Deployment) member(name policy.Name, role policy.Role, mfa policy.Facto
 	able := prefer(doc.Members([]policy.Name{name}), func(user statement.Person) bool {
 		return (!needsSSO || hasSSO(user)) && (!needsKey || doc.HasSecurityKey(user))
 	})
+
 	actor := d.User(cmp.Or(Pick(r, able...), statement.Person(name)))
 	if !needsKey {
 		actor.Key = d.anyKey(actor.Person)

@@ -5,7 +5,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Blocker is the name that AddBlocker adds.
+// Blocker is the name of the user that AddBlocker adds.
 const Blocker = "hr-hook"
 
 // AddBlocker adds a credential that can only block.

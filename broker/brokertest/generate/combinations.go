@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// CombineSettings is an edit for New. It often draws the combinations of settings that some flaws need, and that
-// independent choices seldom or never give.
+// CombineSettings is an edit for New. It favours the combinations of settings that some flaws need, and that
+// independent random choices would seldom or never produce.
 func CombineSettings(r *rand.Rand, doc *policy.Document) {
 	for _, name := range []statement.IssuerName{"corp", "partner"} {
 		if issuer := doc.Issuers[name]; Chance(r, 22) {
@@ -17,6 +17,7 @@ func CombineSettings(r *rand.Rand, doc *policy.Document) {
 			doc.Issuers[name] = issuer
 		}
 	}
+
 	edit := func(name statement.RoleName, percent int, change func(*policy.Role)) {
 		if role := doc.Roles[name]; Chance(r, percent) {
 			change(&role)
@@ -41,6 +42,7 @@ func CombineSettings(r *rand.Rand, doc *policy.Document) {
 			role.Fallback = []policy.Fallback{{After: step, From: []policy.Name{policy.Name(Pick(r, users...))}}}
 		}
 	})
+
 	fitRoles(doc)
 }
 
@@ -64,6 +66,7 @@ func (d *Deployment) RemoveAndRestore() {
 		for _, name := range some(r, r.IntN(4), sortedKeys(doc.Roles)...) {
 			delete(doc.Roles, name)
 		}
+
 		for _, name := range some(r, 3, sortedKeys(doc.People)...) {
 			user := doc.People[name]
 			user.Keys = some(r, 1, user.Keys...)
@@ -75,6 +78,7 @@ func (d *Deployment) RemoveAndRestore() {
 		for range 1 + r.IntN(2) {
 			removeUser(r, &doc)
 		}
+
 		doc = doc.Sorted()
 		if err = doc.Check(); err == nil && d.Stewards(&doc) != nil && stewardKeys(r, &doc, &before) != nil {
 			d.Revise(doc)

@@ -12,26 +12,27 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Deployment is a history of policy revisions with every private key, and the record of what those keys have signed.
+// Deployment is a history of policy revisions with every private key. It also tracks what those keys have signed.
 type Deployment struct {
 	Rand    *rand.Rand
-	Chain   policy.Chain    // has the Fetched keys
-	Model   model.Chain     // the same history
-	Fetched []policy.KeySet // what identity providers publish
+	Chain   policy.Chain    // the product's policy history, with the keys from Fetched
+	Model   model.Chain     // the same history, for the model
+	Fetched []policy.KeySet // the signing keys that the identity providers publish
 
 	OnSign func(statement.Proof) // if set, SignPayload calls it with each proof
 
 	record *record
 }
 
-// New draws a policy with one role for each way in, lets the edits change it, and signs it as revision 1. That costs as
-// much as ten requests, so share the result between seeds, and Fork it.
+// New draws a policy with one role for each Way, applies the edits, and signs it as revision 1. That costs as much as
+// ten requests, so share the result between seeds, and Fork it.
 func New(r *rand.Rand, edits ...func(*policy.Document)) *Deployment {
 	d := &Deployment{Rand: r, Fetched: publishedKeys(), record: newRecord(nil)}
 	doc := randomPolicy(r)
 	for _, edit := range edits {
 		edit(&doc)
 	}
+
 	first := d.SignPolicy(doc, stewardKeys(r, &doc, &doc)...)
 	d.Chain = must(policy.Genesis(first)).WithKeys(d.Fetched)
 	var why model.Reason
@@ -42,8 +43,8 @@ func New(r *rand.Rand, edits ...func(*policy.Document)) *Deployment {
 	return d
 }
 
-// Fork returns a copy that goes its own way, and knows what d has signed. Several goroutines can fork a deployment that
-// no longer changes.
+// Fork returns an independent copy that also knows what d has signed. It is safe for concurrent use once d no longer
+// changes.
 func (d *Deployment) Fork(r *rand.Rand) *Deployment {
 	fork := *d
 	fork.Rand = r
@@ -51,7 +52,7 @@ func (d *Deployment) Fork(r *rand.Rand) *Deployment {
 	return &fork
 }
 
-// At returns the deployment as it was at a revision. Both share Rand and the record.
+// At returns the deployment as it was at a revision. The result shares Rand and the recorded signatures with d.
 func (d *Deployment) At(revision uint64) *Deployment {
 	then := *d
 	then.Chain = d.Chain.Until(revision)
@@ -73,7 +74,7 @@ func (d *Deployment) Draft() policy.Document {
 	return d.Chain.Next(doc, doc.Expires)
 }
 
-// RandomDraft returns a valid Draft with so many random Edits, and their names.
+// RandomDraft returns a valid Draft with the given number of random Edits applied, and the names of those edits.
 func (d *Deployment) RandomDraft(edits int) (doc policy.Document, names []string) {
 	var err error
 	for range 100 {
@@ -92,8 +93,8 @@ func (d *Deployment) RandomDraft(edits int) (doc policy.Document, names []string
 	panic(fmt.Sprintf("no edits give a valid policy: %v: %v", names, err))
 }
 
-// Stewards returns the keys of as many current stewards as must sign the next revision, with the MFA that they need. It
-// is nil if too few have that.
+// Stewards returns keys of just enough current stewards to sign the next revision, or nil if too few have the required
+// MFA.
 func (d *Deployment) Stewards(next *policy.Document) []Key { return stewardKeys(d.Rand, d.doc(), next) }
 
 func stewardKeys(r *rand.Rand, doc, next *policy.Document) (keys []Key) {
@@ -124,7 +125,7 @@ func (d *Deployment) SignPolicy(doc policy.Document, keys ...Key) statement.Proo
 	return d.SignPayload(statement.KindPolicy, encode(new(doc.Sorted())), keys...)
 }
 
-// Adopt appends a revision to both histories, without any delay. If either refuses it, neither changes.
+// Adopt appends a revision to both Chain and Model, without any delay. If either refuses it, neither changes.
 func (d *Deployment) Adopt(p statement.Proof) error {
 	chain, err := d.Chain.Adopt(p)
 	if err != nil {
@@ -139,7 +140,7 @@ func (d *Deployment) Adopt(p statement.Proof) error {
 	return nil
 }
 
-// Revise has a valid draft signed by those who must sign it, and adopts it.
+// Revise signs a valid draft with the required stewards and custodians, and adopts it.
 func (d *Deployment) Revise(doc policy.Document) statement.Proof {
 	keys := d.Stewards(&doc)
 	if !reflect.DeepEqual(d.doc().Breakglass, doc.Breakglass) {

@@ -192,6 +192,7 @@ func changePool(r *rand.Rand, doc *policy.Document) {
 		delete(doc.Pools, name)
 		return
 	}
+
 	changed := map[statement.PoolName]policy.Pool{}
 	maps.Copy(changed, doc.Pools)
 	doc.Pools = changed

@@ -58,6 +58,7 @@ func fitRequesters(doc *policy.Document, role *policy.Role) {
 		}
 		return kept
 	}
+
 	role.Eligible = slices.Compact(slices.Sorted(slices.Values(only(role.Eligible, fits))))
 	role.Dated = fitEntries(role.Dated, false)
 	role.Active = fitEntries(role.Active, true)
@@ -83,7 +84,8 @@ func fitQuorum(doc *policy.Document, role *policy.Role) {
 	role.Networks = when(role.Passkeys == 0, role.Networks)
 }
 
-// canApprove reports whether each part of the quorum has able users to spare, whoever requests the role.
+// canApprove reports whether each part of the quorum has enough users who satisfy isAble, even if one of them is the
+// requester.
 func canApprove(doc *policy.Document, role policy.Role, isAble func(statement.Person) bool) bool {
 	parts := role.ReviewQuorum()
 	return !slices.ContainsFunc(parts, func(part policy.Part) bool {
@@ -111,12 +113,14 @@ func fitRights(doc *policy.Document, role *policy.Role) {
 		role.RootEquivalent = false
 		return
 	}
+
 	if role.Hosts.Describe() == "" {
 		role.Hosts = policy.Selector{Any: true}
 	}
 	if role.Offline.Mode == "" {
 		role.Offline.Mode = policy.OfflineWindow
 	}
+
 	if slices.ContainsFunc(role.AskerNames(), func(name policy.Name) bool { return isMachine(doc, name) }) {
 		role.OwnAccount = ""
 		role.Groups = nil
@@ -126,6 +130,7 @@ func fitRights(doc *policy.Document, role *policy.Role) {
 		role.Accounts = toggle(role.Accounts, role.SudoFrom, true)
 		role.Sudo = slices.Clone(sharedSudo)
 	}
+
 	if !role.HasLogins() && len(role.Sudo)+len(role.Groups) == 0 {
 		role.Accounts = []statement.Account{"postgres"}
 	}
@@ -141,6 +146,7 @@ func fitMFA(doc *policy.Document, role *policy.Role) {
 	hasJob := slices.ContainsFunc(requesters, func(name policy.Name) bool { return isMachine(doc, name) })
 	listed := doc.Members(requesters)
 	lacksKey := len(listed) > 0 && !slices.ContainsFunc(listed, doc.HasSecurityKey)
+
 	switch {
 	case hasJob, f.Ask == policy.SecurityKey && lacksKey:
 		f.Ask = policy.NoFactor
@@ -153,6 +159,7 @@ func fitMFA(doc *policy.Document, role *policy.Role) {
 	if role.NeedsTouch() && (hasGroup || lacksKey) {
 		role.PlainKey = true
 	}
+
 	switch {
 	case role.NeedsNoApproval():
 		f.Approve = policy.NoFactor
@@ -164,6 +171,7 @@ func fitMFA(doc *policy.Document, role *policy.Role) {
 	if f.Approve == policy.SignInFactor && !showsMFA(doc, role.ApproverNames()) {
 		f.Approve = policy.NoFactor
 	}
+
 	lacksSSO := func(user statement.Person) bool { return doc.People[user].Subjects[role.SignIn] == "" }
 	if role.SignIn != "" && slices.ContainsFunc(doc.Members(role.Names()), lacksSSO) {
 		role.SignIn = ""

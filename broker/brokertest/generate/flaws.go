@@ -6,27 +6,27 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A Flaw makes an honest plan nearly valid. Many stop exactly at a limit, or matter only for some roles, and then leave
-// the plan valid. Only the model says which.
+// A Flaw makes a small change to an honest plan that may invalidate it. Many flaws land exactly on a limit, or matter
+// only for some roles, and so leave the plan valid. The model decides which is the case.
 type Flaw struct {
 	Name  string
-	Apply func(d *Deployment, p *Plan) bool // false: the flaw does not fit the plan, which is unchanged
+	Apply func(d *Deployment, p *Plan) bool // returns false, and changes nothing, if the flaw does not apply
 }
 
-// A messageFlaw applies to a statement of any kind.
+// A messageFlaw is a flaw that can be applied to any kind of signed message.
 type messageFlaw struct {
 	name  string
 	apply func(d *Deployment, m Message) bool
 }
 
-// Flaws are all the flaws of a plan.
+// Flaws lists every flaw that can be applied to a plan.
 var Flaws = slices.Concat(requestFlaws, approvalFlaws, certificateFlaws, demandFlaws, malformedFlaws, TimeFlaws,
 	extensionFlaws,
 	flawsOf(statement.KindRequest, signatureFlaws, tokenFlaws, jobTokenFlaws),
 	flawsOf(statement.KindDecision, signatureFlaws, tokenFlaws, passkeyFlaws),
 	flawsOf(statement.KindCertificate, signatureFlaws))
 
-// flawsOf returns flaws that each apply to one of a plan's statements of a kind.
+// flawsOf turns message flaws into plan flaws. Each changes the plan's first suitable message of the given kind.
 func flawsOf(kind statement.Kind, tables ...[]messageFlaw) (flaws []Flaw) {
 	for _, flaw := range slices.Concat(tables...) {
 		flaws = append(flaws, Flaw{string(kind) + ": " + flaw.name, func(d *Deployment, p *Plan) bool {
@@ -45,8 +45,7 @@ func (d *Deployment) Spoil(p *Plan) string {
 	}
 }
 
-// SpoilMessage gives a statement of any kind a random flaw in its head, signature or token, and returns the flaw's
-// name.
+// SpoilMessage applies a random flaw to a message's head, signature or token, and returns the flaw's name.
 func (d *Deployment) SpoilMessage(m Message) string {
 	for {
 		flaws := Pick(d.Rand, signatureFlaws, slices.Concat(tokenFlaws, jobTokenFlaws))

@@ -21,7 +21,8 @@ func isByInstance(a *Admission) bool { return a.By.Token != nil }
 
 func isByPoolKey(a *Admission) bool { return isInPool(a) && !isByInstance(a) }
 
-// nameFlaw builds a host's name from what comes before and after the star in its pool's pattern.
+// nameFlaw returns a flaw that renames a pool host. build gets the parts before and after the star in the pool's name
+// pattern.
 func nameFlaw(name string, build func(prefix, suffix string) string) admissionFlaw {
 	return admissionFlaw{name, isByPoolKey, func(d *Deployment, a *Admission) {
 		prefix, suffix, _ := strings.Cut(string(d.doc().Pools[a.Token.Pool].Names), "*")

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// approvalFlaw returns a flaw of the last approval, for plans that have at least one.
+// approvalFlaw returns a flaw that changes a plan's last approval. It does not apply to plans without approvals.
 func approvalFlaw(name string, fits func(policy.Role, *Plan) bool, apply func(*Deployment, *Plan, *Approval)) Flaw {
 	return planFlaw("decision: "+name,
 		func(role policy.Role, p *Plan) bool { return len(p.Approvals) > 0 && fits(role, p) },
@@ -29,7 +29,8 @@ func (d *Deployment) addApproval(p *Plan, names []policy.Name, at statement.Time
 	return &p.Approvals[len(p.Approvals)-1]
 }
 
-// asLead returns the same human as a member of corp:leads: with an unlisted key, and perhaps under another name.
+// asLead returns the same user logged in with SSO as a member of corp:leads, with an unlisted key and perhaps under
+// another name.
 func (d *Deployment) asLead(a Actor, at statement.Time) Actor {
 	name, _, _ := strings.Cut(string(a.Person), "@")
 	lead := d.SSO("corp", name, at, "leads")
@@ -132,7 +133,7 @@ var approvalFlaws = []Flaw{
 			fallback := Pick(d.Rand, d.role(p).Fallback...)
 			p.Approvals = p.Approvals[1:]
 			d.addApproval(p, fallback.From, p.Request.Created.Add(fallback.After-Pick[statement.Seconds](d.Rand, 0, 1)))
-			if Chance(d.Rand, 40) { // the request is old enough when the quorum is complete, but was not before
+			if Chance(d.Rand, 40) { // complete the quorum after the fallback's time, even if the fallback approved early
 				p.Approvals[0].message().moveTo(p.Request.Created.Add(fallback.After + minute))
 			}
 		}),

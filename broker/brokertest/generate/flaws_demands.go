@@ -7,8 +7,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// demandFlaws weaken a signer's MFA or SSO session only where the role demands it. The flaws of signatures and tokens
-// do that too, but mostly where it makes no difference.
+// demandFlaws weaken a signer's MFA or SSO session only where the role requires it. signatureFlaws and tokenFlaws
+// weaken them too, but mostly hit roles where it makes no difference.
 var demandFlaws = slices.Concat(
 	demandFlawsOf(statement.KindRequest, func(role policy.Role) policy.FactorKind { return role.Factors.Ask }),
 	demandFlawsOf(statement.KindDecision, func(role policy.Role) policy.FactorKind { return role.Factors.Approve }),
@@ -37,6 +37,7 @@ func demandFlawsOf(kind statement.Kind, factor func(policy.Role) policy.FactorKi
 			return len(fitting) > 0
 		}})
 	}
+
 	needsKey := func(role policy.Role, a *Actor) bool {
 		return factor(role) == policy.SecurityKey && usesSecurityKey(a)
 	}
@@ -48,6 +49,7 @@ func demandFlawsOf(kind statement.Kind, factor func(policy.Role) policy.FactorKi
 		m.By.Key = SecurityKey("stranger")
 		m.By.Token = d.SSO("corp", string(m.By.Person), m.Head.Created).Token
 	})
+
 	add("no MFA at the provider where it is needed", func(role policy.Role, a *Actor) bool {
 		return factor(role) == policy.SignInFactor && hasUserToken(a)
 	}, func(d *Deployment, m Message) {

@@ -6,7 +6,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// extensionFlaw turns a plan into the extension of an earlier request, whose hash it passes on.
+// extensionFlaw returns a flaw that turns a plan into the extension of a made-up earlier request, and then calls apply
+// with that request's hash.
 func extensionFlaw(name string, fits func(policy.Role, *Plan) bool,
 	apply func(d *Deployment, p *Plan, earlier statement.Hash)) Flaw {
 	return planFlaw("extension: "+name,
@@ -21,7 +22,7 @@ func extensionFlaw(name string, fits func(policy.Role, *Plan) bool,
 
 func hasApprovals(_ policy.Role, p *Plan) bool { return len(p.Approvals) > 0 }
 
-// extensionFlaws let an extension rely on what was signed or checked for the grant that it extends.
+// extensionFlaws make an extension try to reuse the approvals or checks of the grant that it extends.
 var extensionFlaws = []Flaw{
 	extensionFlaw("certificate for the earlier grant", always, func(d *Deployment, p *Plan, _ statement.Hash) {
 		d.addCertificate(p)

@@ -10,13 +10,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// malformed returns a Tamper that changes a statement so that it breaks a rule of its format, and really signs the
-// result. The model leaves such rules to the product, so the signature stays out of the record, and is nobody's.
+// malformed returns a Tamper function that makes a message break a rule of its format, and signs the result correctly.
+// The model does not check formats, so the signature is not recorded, which makes the model treat it as invalid.
 func malformed[B statement.Body](key Key, change func(*B)) func(statement.Proof) statement.Proof {
 	return func(p statement.Proof) statement.Proof {
 		var body B
 		if json.Unmarshal(p.Payload, &body) != nil {
-			return p // another flaw has made it unreadable
+			return p // another flaw has already made the payload unreadable
 		}
 		change(&body)
 		payload := encode(body)

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// planFlaw returns a flaw that fits the plans for which fits is true.
+// planFlaw returns a flaw that applies only if the plan's role exists and fits returns true.
 func planFlaw(name string, fits func(policy.Role, *Plan) bool, apply func(*Deployment, *Plan)) Flaw {
 	return Flaw{name, func(d *Deployment, p *Plan) bool {
 		if _, exists := d.doc().Roles[p.Request.Role]; !exists || !fits(d.role(p), p) {
@@ -120,7 +120,8 @@ var requestFlaws = []Flaw{
 	}),
 }
 
-// certificateFlaw returns a flaw of a request for a further certificate. It adds one if the plan has none.
+// certificateFlaw returns a flaw that changes a request for a further certificate, adding such a request if the plan
+// has none.
 func certificateFlaw(name string, fits func(policy.Role, *Plan) bool,
 	apply func(*Deployment, *Plan, *Certificate)) Flaw {
 	return planFlaw("certificate: "+name, fits, func(d *Deployment, p *Plan) {

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// onAny returns a flaw that fits every statement.
+// onAny returns a flaw that applies to every message.
 func onAny(name string, apply func(*Deployment, Message)) messageFlaw {
 	return onlyIf(name, func(*Actor) bool { return true }, apply)
 }
@@ -117,7 +117,7 @@ var passkeyFlaws = []messageFlaw{
 	}),
 	onlyIf("passkey's counter changed after signing", usesPasskey, func(_ *Deployment, m Message) {
 		m.By.Tamper = func(p statement.Proof) statement.Proof {
-			afterCounter := max(bytes.Index(p.Signatures[0], []byte("https://"))-4, 1) // the origin and its length
+			afterCounter := max(bytes.Index(p.Signatures[0], []byte("https://"))-4, 1) // back up over the origin's length
 			return flipBit(len(p.Signatures[0])-afterCounter+1, 0x01)(p)
 		}
 	}),
@@ -148,7 +148,7 @@ var passkeyFlaws = []messageFlaw{
 	}),
 }
 
-// flipBit changes one bit of the first signature, so many bytes before its end.
+// flipBit returns a Tamper function that flips a bit in the first signature, fromEnd bytes before its end.
 func flipBit(fromEnd int, bit byte) func(statement.Proof) statement.Proof {
 	return func(p statement.Proof) statement.Proof {
 		p.Signatures = slices.Clone(p.Signatures)
@@ -158,8 +158,8 @@ func flipBit(fromEnd int, bit byte) func(statement.Proof) statement.Proof {
 	}
 }
 
-// signForbiddenForm really signs a statement, in a form that the format does not allow. The model knows nothing of
-// encodings, so the signature stays out of the record, and is nobody's.
+// signForbiddenForm signs a message correctly, but with an encoding or hash that the format forbids. The model does not
+// check encodings, so the signature is not recorded, which makes the model treat it as invalid.
 func signForbiddenForm(d *Deployment, m Message) {
 	key := m.By.Key
 	kind := m.Head.Kind

@@ -7,8 +7,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// TimeFlaws pull apart two times that are nearly equal in an honest plan, so that it shows which of them a limit is
-// measured from. Most fit only some policies, so draw them more often than the other Flaws.
+// TimeFlaws separate two times that are nearly equal in an honest plan, to reveal which of them a limit is measured
+// from. Most apply only to some policies, so draw them more often than the other Flaws.
 var TimeFlaws = slices.Concat(gapFlaws(), standInFlaws, []Flaw{
 	approvalFlaw("repeated, at any time and for any time", always, func(d *Deployment, p *Plan, _ *Approval) {
 		for _, a := range some(d.Rand, d.Rand.IntN(3), p.Approvals...) {
@@ -21,7 +21,7 @@ var TimeFlaws = slices.Concat(gapFlaws(), standInFlaws, []Flaw{
 	}),
 })
 
-// A gap puts a length of time between two successive events in the life of a message with an SSO token.
+// A gap inserts a delay between two successive steps of an SSO-signed message, such as the login and the token's issue.
 type gap struct {
 	name string
 	open func(p *Plan, m Message, length statement.Seconds)
@@ -41,7 +41,8 @@ var gaps = []gap{
 	}},
 }
 
-// A sessionLimit is a limit on the age of an SSO session, in one situation. length is zero in any other situation.
+// A sessionLimit is a limit on the age of an SSO session. length returns the limit, or zero if it does not apply to the
+// role and message.
 type sessionLimit struct {
 	kind   statement.Kind
 	name   string
@@ -95,8 +96,9 @@ func gapFlaws() (flaws []Flaw) {
 	return flaws
 }
 
-// standInFlaws are for a quorum of two parts. All approvers belong to one part only, so the other part depends on the
-// one among them who is also a fallback. That user's approval fills it only if it was made late enough, and is valid.
+// standInFlaws test a quorum of two parts. All approvals come from users in the first part only, so the second part
+// must be filled by the stand-in, who is also a fallback approver. That works only if the stand-in's approval was made
+// late enough and has not expired.
 var standInFlaws = []Flaw{
 	standInFlaw("stand-in before the fallback's time, the others after it", func(s standIn) {
 		s.approve(s.early, s.user)
@@ -119,8 +121,8 @@ type standIn struct {
 	d           *Deployment
 	p           *Plan
 	user        statement.Person
-	others      []statement.Person // as many as their part needs
-	early, late statement.Time     // before and from the time at which user may stand in
+	others      []statement.Person // enough other approvers to fill the first part
+	early, late statement.Time     // user counts as a fallback from late on; early is before that
 }
 
 func (s standIn) approve(at statement.Time, users ...statement.Person) {
@@ -135,6 +137,7 @@ func standInFlaw(name string, apply func(standIn)) Flaw {
 		if len(p.Approvals) == 0 || len(role.And) != 1 {
 			return false
 		}
+
 		mayStandIn := func(user statement.Person) (after statement.Seconds) {
 			for _, f := range role.Fallback {
 				if slices.Contains(d.doc().Members(f.From), user) && (after == 0 || f.After < after) {
@@ -143,12 +146,14 @@ func standInFlaw(name string, apply func(standIn)) Flaw {
 			}
 			return after
 		}
+
 		users := without(onlyInFirstPart(d.doc(), role), p.Requester.Person)
 		others := only(users, func(user statement.Person) bool { return mayStandIn(user) == 0 })
 		user := Pick(d.Rand, only(users, func(user statement.Person) bool { return mayStandIn(user) > 0 })...)
 		if user == "" || len(others) < role.Approvals.Count {
 			return false
 		}
+
 		late := p.Request.Created.Add(mayStandIn(user))
 		p.Approvals = nil
 		apply(standIn{d, p, user, some(d.Rand, role.Approvals.Count, others...),

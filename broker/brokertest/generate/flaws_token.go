@@ -193,7 +193,7 @@ var tokenFlaws = []messageFlaw{
 	}),
 }
 
-// jobTokenFlaws fit no honest approval, because a CI job never approves.
+// jobTokenFlaws are flaws in a CI job's token. They are not used for approvals, because a CI job never approves.
 var jobTokenFlaws = []messageFlaw{
 	onlyIf("job with other claims", hasJobToken, func(d *Deployment, m Message) {
 		claims := m.By.Token.Claims

@@ -13,7 +13,7 @@ import (
 // Host is an enrolled machine.
 type Host struct {
 	Name     statement.HostName
-	Labels   map[string]string // in its token; nil in a pool
+	Labels   map[string]string // the labels in the host's token; nil for a pool host
 	Pool     statement.PoolName
 	Admitted statement.Time
 }
@@ -86,11 +86,12 @@ type Admission struct {
 	By    Actor
 }
 
-// Admission plans the token with which an operator, a pool's key or the instance itself admits a host.
+// Admission returns a host's unsigned token, and its signer: an operator, a pool's key or the cloud instance itself.
 func (d *Deployment) Admission(h Host) *Admission {
 	a := &Admission{Token: statement.HostToken{Head: d.Head(statement.KindHostToken, h.Admitted), Name: h.Name,
 		Labels: h.Labels, Addresses: []string{"10.1.0.7"}, Key: PlainKey("token " + string(h.Name)).Public,
 		Expires: h.Admitted.Add(hour), Pool: h.Pool}}
+
 	switch pool := d.doc().Pools[h.Pool]; {
 	case h.Pool == "":
 		a.By = d.Operator()
@@ -108,7 +109,7 @@ func (d *Deployment) Admission(h Host) *Admission {
 // HostToken signs an admission.
 func (d *Deployment) HostToken(a *Admission) statement.Proof { return d.Sign(new(a.Token), a.By) }
 
-// Enrolment returns what a machine signs to enrol with the token for its name. Its identity is PlainKey("host NAME").
+// Enrolment returns a machine's signed enrolment with the given token. Its identity key is PlainKey("host NAME").
 func (d *Deployment) Enrolment(token statement.Proof, name statement.HostName, at statement.Time) statement.Proof {
 	identity := PlainKey("host " + string(name))
 	e := statement.Enrolment{Head: d.Head(statement.KindEnrolment, at), Token: token,

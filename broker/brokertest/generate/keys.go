@@ -15,23 +15,23 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-// Key is a key pair, with what its signatures report. The same name always gives the same pair.
+// Key is a key pair, with the flags that its signatures carry. The same name always gives the same pair.
 type Key struct {
 	Public     statement.Key
-	Touch, PIN bool // of a security key or a passkey
+	Touch, PIN bool // the flags that a security key or passkey reports
 
-	Origin         string // of a passkey: the page on which it signs
-	Synced, Framed bool   // of a passkey
+	Origin         string // for a passkey, the URL of the page that requests the signature
+	Synced, Framed bool   // for a passkey; see model.Signature
 
 	name   string
 	signer ssh.Signer
 
-	isWeak       bool // its signatures prove nothing, so they stay out of the record
-	extraFlags   byte // of a passkey
-	hasTopOrigin bool // of a Framed passkey: the browser reports the frame by topOrigin alone
+	isWeak       bool // signatures are not recorded, so the model treats them as invalid
+	extraFlags   byte // additional authenticator flags for a passkey
+	hasTopOrigin bool // with Framed, the browser reports the frame by topOrigin instead of crossOrigin
 }
 
-// keyPool has each Key that was made, under its keyName and under its public key.
+// keyPool caches every generated Key, both by keyName and by public key.
 var keyPool sync.Map
 
 type keyName struct{ kind, name string }
@@ -86,7 +86,7 @@ func shortRSAKey() Key {
 	return pooledKey("rsa", "short", func() Key { return Key{signer: signtest.RSA(2048), isWeak: true} })
 }
 
-// sha1RSAKey is the pair of rsaKey, signing with the algorithm ssh-rsa.
+// sha1RSAKey returns rsaKey, but signing with the SHA-1 algorithm ssh-rsa.
 func sha1RSAKey() Key {
 	k := rsaKey()
 	k.signer = sha1Signer{k.signer.(ssh.AlgorithmSigner)}
@@ -100,7 +100,7 @@ func (s sha1Signer) SignWithAlgorithm(random io.Reader, data []byte, _ string) (
 	return s.AlgorithmSigner.SignWithAlgorithm(random, data, ssh.KeyAlgoRSA)
 }
 
-// KeyFor returns the pair of a public key that this package made.
+// KeyFor returns the key pair for a public key that this package generated.
 func KeyFor(public statement.Key) Key {
 	k, isMade := keyPool.Load(public)
 	if !isMade {

@@ -15,7 +15,7 @@ type Plan struct {
 	Requester    Actor
 	Approvals    []Approval
 	Certificates []Certificate
-	Host         Host // on which the grant should work
+	Host         Host // a host on which the grant should work
 }
 
 // Approval is a decision to be signed. If Decision.Request is zero, it is for the plan's request.
@@ -30,7 +30,7 @@ type Certificate struct {
 	By          Actor
 }
 
-// Dossier signs a plan.
+// Dossier signs a plan's messages, and returns them as a grant proof.
 func (d *Deployment) Dossier(p *Plan) broker.Dossier {
 	dossier := broker.Dossier{Request: d.Sign(new(p.Request), p.Requester)}
 	for _, a := range p.Approvals {
@@ -44,13 +44,13 @@ func (d *Deployment) Dossier(p *Plan) broker.Dossier {
 	return dossier
 }
 
-// Honest plans a request at a time for the role of a way in, with exactly the approvals that it needs. It is nil if
-// the role is gone. It is usually granted, but dates in the role or an edit may leave nobody who can get it.
+// Honest plans a request for the role named after way, with exactly the approvals that it needs. It returns nil if that
+// role was removed. The request is usually granted, but the role's dates or an edit may leave nobody eligible.
 func (d *Deployment) Honest(way Way, at statement.Time) *Plan {
 	return d.plan(way, statement.RoleName(way), Host{}, Actor{}, at)
 }
 
-// HonestFor is Honest for any role. It chooses the host and the requester if they are zero.
+// HonestFor is like Honest, for any role. It chooses the host and the requester if they are zero.
 func (d *Deployment) HonestFor(role statement.RoleName, host Host, requester Actor, at statement.Time) *Plan {
 	return d.plan("", role, host, requester, at)
 }
@@ -62,6 +62,7 @@ func (d *Deployment) plan(way Way, name statement.RoleName, host Host, requester
 	if !exists {
 		return nil
 	}
+
 	entry := d.chooseEntry(way, role, at)
 	hosts := prefer(Hosts, func(h Host) bool { return entry.reaches(doc, role, h) })
 	if host.Name == "" {
@@ -76,6 +77,7 @@ func (d *Deployment) plan(way Way, name statement.RoleName, host Host, requester
 	} else {
 		entry.isActive = doc.ActiveFor(requester.Person, name, []statement.HostName{host.Name}, at)
 	}
+
 	p := &Plan{Requester: requester, Host: host, Request: statement.Request{
 		Head: d.Head(statement.KindRequest, at), Role: name, Admin: role.Admin, Expires: at.Add(role.Pending),
 		Duration: Pick(r, role.Default, role.Longest, role.Longest, role.Longest+hour),
@@ -90,6 +92,7 @@ func (d *Deployment) plan(way Way, name statement.RoleName, host Host, requester
 		p.Request.Extends = randomGrantID(d)
 		p.Request.At = at.Add(step)
 	}
+
 	if !entry.isActive || (len(p.Request.Labels) > 0 && entry.Hosts != nil) {
 		d.planApprovals(p, way, role)
 	}
@@ -141,7 +144,8 @@ func (d *Deployment) chooseEntry(way Way, role policy.Role, at statement.Time) e
 	})...)
 }
 
-// chooseHosts names the plan's host, by a label or among some of the others.
+// chooseHosts makes the request cover the plan's host, either by its labels, or by name together with some of the
+// others.
 func (d *Deployment) chooseHosts(p *Plan, others []Host, byLabel bool) {
 	if labels := p.Host.Under(d.doc()).Labels; byLabel && len(labels) > 0 {
 		p.Request.Labels = map[string]string{}
@@ -166,6 +170,7 @@ func (d *Deployment) planApprovals(p *Plan, way Way, role policy.Role) {
 	useFallback := len(role.Fallback) > 0 && (way == "fallback" || Chance(r, 30))
 	passkeys := when(way == "passkey" || Chance(r, 60), when(role.Factors.Approve != policy.SignInFactor,
 		role.Passkeys))
+
 	for _, part := range role.Quorum() {
 		for range part.Count {
 			names := part.From
@@ -176,6 +181,7 @@ func (d *Deployment) planApprovals(p *Plan, way Way, role policy.Role) {
 				at = p.Request.Created.Add(fallback.After + Pick(r, 0, 0, minute))
 				useFallback = false
 			}
+
 			by := d.newApprover(p, names, at)
 			listed := d.doc().People[by.Person].Passkeys
 			if passkeys > 0 && len(listed) > 0 && !slices.ContainsFunc(names, isDirectoryGroup) {
@@ -188,6 +194,7 @@ func (d *Deployment) planApprovals(p *Plan, way Way, role policy.Role) {
 			p.Approvals = append(p.Approvals, d.approval(p, by, at))
 		}
 	}
+
 	p.Approvals = some(r, len(p.Approvals), p.Approvals...)
 }
 
@@ -241,7 +248,7 @@ func (p *Plan) shift(by statement.Seconds) {
 	}
 }
 
-// Message is a statement of any kind that is not signed yet.
+// Message points to the head and the signer of a message that is not signed yet.
 type Message struct {
 	Head *statement.Head
 	By   *Actor
@@ -267,7 +274,7 @@ func (p *Plan) messages(kind statement.Kind) (all []Message) {
 
 func (a *Approval) message() Message { return Message{&a.Decision.Head, &a.By} }
 
-// moveTo dates a message, and keeps its lifetime and the age of its token.
+// moveTo changes a message's creation time, and keeps its lifetime and the age of its token.
 func (m Message) moveTo(created statement.Time) {
 	by := created.Sub(m.Head.Created)
 	m.Head.Created = created

@@ -46,6 +46,7 @@ func randomPolicy(r *rand.Rand) policy.Document {
 		Breakglass:  when(Chance(r, 85), randomBreakglass(r)), ListedKeysOnly: when(Chance(r, 15), listedKeysOnly(r)),
 		HostLabels: when(Chance(r, 25), randomHostLabels(r)),
 	}
+
 	plainOnly := some(r, 1, Users...)[0]
 	for _, user := range Users {
 		doc.People[user] = randomUser(r, user, user != plainOnly)
@@ -53,11 +54,13 @@ func randomPolicy(r *rand.Rand) policy.Document {
 	for _, name := range issuerNames {
 		doc.Issuers[name] = randomIssuer(r, name)
 	}
+
 	admins := without(Users, plainOnly)
 	doc.Operators = some(r, 1+r.IntN(2), admins...)
 	doc.OperatorSecondFactor = adminFactor(r)
 	doc.Stewards = policy.Stewards{Threshold: 1 + r.IntN(2), People: some(r, 3, admins...),
 		SecondFactor: adminFactor(r), Delay: when(doc.Breakglass != nil && Chance(r, 30), hour)}
+
 	for _, way := range model.AllWays {
 		addRole(r, &doc, way)
 	}
@@ -77,6 +80,7 @@ func randomUser(r *rand.Rand, user statement.Person, hasSecurityKey bool) policy
 	} else if user == "frank" && Chance(r, 5) {
 		plain = rsaKey()
 	}
+
 	return policy.PersonEntry{
 		Keys:     append(when(hasSecurityKey, []statement.Key{security.Public}), plain.Public),
 		Account:  statement.Account(name),
@@ -131,6 +135,7 @@ func randomIssuer(r *rand.Rand, name statement.IssuerName) policy.Issuer {
 	if name == "ci" || name == "cloud" {
 		return issuer
 	}
+
 	issuer.Client = "pim-ssh"
 	issuer.Subject = Pick(r, "sub", "sub", "oid")
 	issuer.Name = "preferred_username"
@@ -141,6 +146,7 @@ func randomIssuer(r *rand.Rand, name statement.IssuerName) policy.Issuer {
 		issuer.Name = "email"
 		issuer.Domain = string(name) + ".example"
 	}
+
 	issuer.Claims = when(Chance(r, 50), map[string]string{"email_verified": "true", "hd": "corp.example"})
 	issuer.SecondFactor = Pick(r, map[string][]string{"amr": {"hwk", "mfa"}},
 		map[string][]string{"acr": {"gold"}, "amr": {"mfa"}})

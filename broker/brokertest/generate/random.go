@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Start is the time around which cases play.
+// Start is the base time for all generated cases.
 const Start statement.Time = 1799049600 // 2027-01-04T08:00:00Z
 
 // Dates and durations are multiples of step, so that one limit often falls exactly on another.
@@ -27,13 +27,13 @@ func Pick[T any](r *rand.Rand, items ...T) (item T) {
 	return items[r.IntN(len(items))]
 }
 
-// Chance is true in so many percent of the calls.
+// Chance returns true with the given probability in percent.
 func Chance(r *rand.Rand, percent int) bool { return r.IntN(100) < percent }
 
 // Near returns a limit itself, or the second before or after it.
 func Near[T ~int64 | ~int](r *rand.Rand, limit T) T { return limit + T(r.IntN(3)-1) }
 
-// Moment returns a time in the three hours after Start, on or next to the grid of dates.
+// Moment returns a random time in the three hours after Start, within a second of a multiple of step.
 func Moment(r *rand.Rand) statement.Time {
 	return Start.Add(statement.Seconds(r.IntN(18))*step + Pick[statement.Seconds](r, 0, 0, 0, -1, 1))
 }

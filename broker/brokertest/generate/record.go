@@ -12,9 +12,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// record is the truth about the signatures that a deployment has made.
+// record tracks who really made each signature in a deployment. The model uses this instead of verifying signatures.
 type record struct {
-	parent     *record // of the deployment that this one was forked from
+	parent     *record // the record of the deployment that this one was forked from, or nil
 	signatures map[signedBytes]model.Signature
 	tokens     map[string]string // the provider's public key that signed each token
 }
@@ -39,7 +39,7 @@ func (r *record) tokenSigner(token string) string {
 	return r.parent.tokenSigner(token)
 }
 
-// SignPayload signs any bytes in the namespace of a kind, and records who did.
+// SignPayload signs any bytes in the namespace of a message kind, and records the signatures for the model.
 func (d *Deployment) SignPayload(kind statement.Kind, payload []byte, keys ...Key) statement.Proof {
 	p := statement.Proof{Payload: payload}
 	hash := p.Hash()
@@ -54,14 +54,15 @@ func (d *Deployment) SignPayload(kind statement.Kind, payload []byte, keys ...Ke
 			Key: string(k.Public), Namespace: namespaceOf(kind), Touched: hasFlags && k.Touch,
 			Verified: hasFlags && k.PIN, Origin: k.Origin, Synced: k.Synced, Framed: k.Framed}
 	}
+
 	if d.OnSign != nil {
 		d.OnSign(p)
 	}
 	return p
 }
 
-// Sign signs a statement, whether or not it is valid. body is a pointer, such as *statement.Request. Sign fills in
-// the actor's name, unless the head names a host, and the actor's token if there is one.
+// Sign signs a message, whether or not it is valid. body is a pointer, such as *statement.Request. Sign fills in the
+// actor's name, unless the head names a host, and the actor's token if there is one.
 func (d *Deployment) Sign(body any, by Actor, cosigners ...Key) statement.Proof {
 	head := reflect.ValueOf(body).Elem().FieldByName("Head").Addr().Interface().(*statement.Head)
 	if head.Host == "" {
@@ -77,13 +78,14 @@ func (d *Deployment) Sign(body any, by Actor, cosigners ...Key) statement.Proof 
 	return p
 }
 
-// Head returns the head of a new statement under the newest revision.
+// Head returns the head of a new message under the newest revision.
 func (d *Deployment) Head(kind statement.Kind, at statement.Time) statement.Head {
 	return statement.Head{V: statement.Version, Kind: kind, Deployment: d.Chain.Deployment(), Policy: d.Chain.Ref(),
 		Nonce: nonce(d.Rand), Created: at, NotAfter: at.Add(hour)}
 }
 
-// Signed translates a proof for the model. A signature that is not in the record for these bytes is nobody's.
+// Signed translates a proof for the model. A signature that was not recorded for this payload becomes the zero
+// Signature, which is invalid.
 func (d *Deployment) Signed(p statement.Proof) model.Signed {
 	s := model.Signed{Payload: p.Payload}
 	hash := p.Hash()
@@ -98,7 +100,7 @@ func (d *Deployment) Signed(p statement.Proof) model.Signed {
 	return s
 }
 
-// GrantProof translates a dossier for the model, without its unsigned end.
+// GrantProof translates a grant proof for the model, leaving out the unsigned Ended field.
 func (d *Deployment) GrantProof(dossier broker.Dossier) model.GrantProof {
 	proof := model.GrantProof{Request: d.Signed(dossier.Request)}
 	for _, p := range dossier.Decisions {

@@ -17,7 +17,7 @@ type Way = model.Way
 // it. Traits combine freely, and fitRole then removes what a policy may not combine.
 type trait struct {
 	name    string
-	percent int // of the roles have it
+	percent int // the share of roles that have this trait
 	draw    func(r *rand.Rand, role *policy.Role, has bool)
 }
 
@@ -126,7 +126,8 @@ func drawChecksOfBrokers(r *rand.Rand, role *policy.Role, has bool) {
 		&policy.EligibilityReview{Every: 90 * statement.Day, Within: statement.Day, By: []policy.Name{"approvers"}})
 }
 
-// wayRoles says which trait a role needs for each way in, and whether fitRole has left that way open.
+// wayRoles gives, for each Way, the trait that its role needs, and a check that the role still supports the Way after
+// fitRole.
 var wayRoles = map[Way]struct {
 	trait string
 	holds func(policy.Role) bool
@@ -161,12 +162,13 @@ var wayRoles = map[Way]struct {
 // waits reports whether some requests for the role wait for approval.
 func waits(role policy.Role) bool { return !role.NeedsNoApproval() && len(role.RequesterNames()) > 0 }
 
-// addRole draws the role of a way in.
+// addRole adds a random role that supports way, and is named after it.
 func addRole(r *rand.Rand, doc *policy.Document, way Way) {
 	needs, isKnown := wayRoles[way]
 	if !isKnown {
 		panic(fmt.Sprintf("wayRoles has no role for the way %s", way))
 	}
+
 	for range 500 {
 		var role policy.Role
 		for _, t := range traits {

@@ -50,7 +50,7 @@ func Provider(name string) ProviderKey {
 	return k
 }
 
-// rsaProvider is a second key of corp. It is slow, so it signs few tokens.
+// rsaProvider is a second signing key of the identity provider corp. It is slow, so it signs few tokens.
 var rsaProvider = sync.OnceValue(func() ProviderKey {
 	key := signtest.RSA(2048)
 	public := must(idtoken.KeyOf("corp-rsa", key.PublicKey().(ssh.CryptoPublicKey).CryptoPublicKey()))
@@ -59,7 +59,8 @@ var rsaProvider = sync.OnceValue(func() ProviderKey {
 	}}
 })
 
-// Token is the token of an SSO user or a CI job. It is signed together with its statement, for the actor's key.
+// Token describes the token of an SSO user or a CI job. It is signed when its message is, and is bound to the actor's
+// key.
 type Token struct {
 	Issuer statement.IssuerName
 	By     ProviderKey
@@ -67,13 +68,13 @@ type Token struct {
 
 	Issued, Authenticated statement.Time // iat and auth_time; zero is left out
 
-	Binding       string         // the claim that names the key: nonce or aud
-	ForKey        statement.Key  // it names this key instead of the actor's
-	ForDeployment statement.Hash // it names this deployment instead of the statement's
+	Binding       string         // the claim that binds the token to a key: nonce or aud
+	ForKey        statement.Key  // if set, bind to this key instead of the actor's
+	ForDeployment statement.Hash // if set, bind to this deployment instead of the message's
 
-	Tamper func(token string) string // is applied after signing
+	Tamper func(token string) string // if set, changes the token after signing
 
-	bringsKey bool // its header has the public key that signed it
+	bringsKey bool // embed the signing key in the JWT header
 }
 
 func (t *Token) clone() *Token {
@@ -103,7 +104,7 @@ func (t *Token) set(path string, value any) {
 	t.Claims[path] = value
 }
 
-// signToken signs a token for a key, and records which provider did.
+// signToken signs a token that is bound to key, and records the provider's key for the model.
 func (d *Deployment) signToken(t *Token, deployment statement.Hash, key statement.Key) statement.SignIn {
 	salt := nonce(d.Rand)
 	claims := maps.Clone(t.Claims)
@@ -113,6 +114,7 @@ func (d *Deployment) signToken(t *Token, deployment statement.Hash, key statemen
 	} else {
 		claims[t.Binding] = commitment
 	}
+
 	claims["iat"] = when[any](t.Issued != 0, int64(t.Issued))
 	claims["auth_time"] = when[any](t.Authenticated != 0, int64(t.Authenticated))
 	claims["exp"] = int64(t.Issued.Add(statement.Day))

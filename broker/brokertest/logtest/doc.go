@@ -1,3 +1,3 @@
-// Package logtest has event logs for tests, in memory or archived. It is apart from brokertest, which the tests of
-// package fsm import.
+// Package logtest has audit logs for tests, in memory or archived. It is separate from brokertest to avoid an import
+// cycle with the tests of package fsm.
 package logtest

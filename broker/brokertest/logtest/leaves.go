@@ -18,7 +18,7 @@ type Leaves struct {
 	carryover *carryover.Carryover
 }
 
-// Follow appends the events of a log that are new.
+// Follow appends those events of l that s does not have yet.
 func (s *Leaves) Follow(l *brokertest.Log) *Leaves {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -44,7 +44,7 @@ func (s *Leaves) Events(index uint64, limit int) ([][]byte, <-chan struct{}, err
 	return rest[:min(limit, len(rest))], nil, nil
 }
 
-// Sum returns the hash of the last of so many events.
+// Sum identifies a prefix of the log, of the given length, by the hash of its last event.
 func (s *Leaves) Sum(events uint64) (statement.Hash, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -54,7 +54,7 @@ func (s *Leaves) Sum(events uint64) (statement.Hash, error) {
 	return statement.HashOf(s.all[events-1]), nil
 }
 
-// Drop has a carryover stand for the first events.
+// Drop marks the events that an archive snapshot covers as archived.
 func (s *Leaves) Drop(c *carryover.Carryover) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -67,14 +67,15 @@ func (s *Leaves) First() uint64 {
 	return c.Size()
 }
 
-// Carryover returns what Drop was given.
+// Carryover returns the archive snapshot that was passed to Drop, or nil.
 func (s *Leaves) Carryover() (*carryover.Carryover, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.carryover, nil
 }
 
-// CarryoverAfter returns the carryover of the whole bundles among the leaves behind another, which may be nil.
+// CarryoverAfter builds an archive snapshot from an earlier one, which may be nil, and the leaves that follow it.
+// Leaves after the last whole bundle are ignored.
 func CarryoverAfter(t testing.TB, from *carryover.Carryover, leaves [][]byte) (c *carryover.Carryover) {
 	t.Helper()
 	b, err := carryover.NewBuilder(from)

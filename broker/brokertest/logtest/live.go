@@ -28,7 +28,7 @@ func NewLive(t testing.TB, d *brokertest.Deployment) *Live {
 	return g
 }
 
-// File decides a statement and appends its events.
+// File decides a signed message as a broker would, and appends the resulting events.
 func (g *Live) File(p statement.Proof) {
 	g.t.Helper()
 	command, err := fsm.CommandFor(p, g.now())

@@ -48,11 +48,12 @@ type step struct {
 
 // NewQuarter plans a quarter. Edit, if it is not nil, changes the first policy. Add more with At, and then call Write.
 func NewQuarter(t testing.TB, hosts, grants int, edit func(*policy.Document)) *Quarter {
-	today := time.Now().UTC().AddDate(0, 0, -1) // hosts close a quarter on the day after it
+	today := time.Now().UTC().AddDate(0, 0, -1) // hosts' reports complete a quarter only on the following day
 	end := time.Date(today.Year(), today.Month()-(today.Month()-1)%3, 1, 0, 0, 0, 0, time.UTC)
 	start := end.AddDate(0, -3, 0)
 	q := &Quarter{Name: fmt.Sprintf("%d-Q%d", start.Year(), start.Month()/3+1), Start: statement.TimeOf(start),
 		End: statement.TimeOf(end), Dir: t.TempDir(), hostKeys: map[statement.HostName]ssh.Signer{}}
+
 	q.Deployment = brokertest.New(t, func(doc *policy.Document) {
 		brokertest.WithLoadPeople(doc)
 		if edit != nil {
@@ -62,9 +63,11 @@ func NewQuarter(t testing.TB, hosts, grants int, edit func(*policy.Document)) *Q
 	q.AddLoadKeys()
 	q.Time = q.Start.Add(-statement.Day)
 	q.Live = NewLive(t, q.Deployment)
+
 	for n := range hosts {
 		q.Hosts = append(q.Hosts, q.enrol(n))
 	}
+
 	for day := q.Time; day <= q.End; day = day.Add(statement.Day) {
 		q.At(day+3*hour, q.reportDaily)
 	}
@@ -75,13 +78,13 @@ func NewQuarter(t testing.TB, hosts, grants int, edit func(*policy.Document)) *Q
 	return q
 }
 
-// At plans a step. While it runs, the deployment signs and files messages at that time.
+// At schedules a function for Write to run. While it runs, the deployment's clock is set to at.
 func (q *Quarter) At(at statement.Time, do func()) {
 	i, _ := slices.BinarySearchFunc(q.steps, at+1, func(s step, at statement.Time) int { return cmp.Compare(s.at, at) })
 	q.steps = slices.Insert(q.steps, i, step{at, do})
 }
 
-// Write takes the planned steps, and writes the log with its checkpoint.
+// Write runs the scheduled steps, and writes the log and its checkpoint to Dir.
 func (q *Quarter) Write() {
 	for len(q.steps) > 0 {
 		next := q.steps[0]
@@ -92,6 +95,7 @@ func (q *Quarter) Write() {
 			q.flush(audit.Width)
 		}
 	}
+
 	q.flush(len(q.Leaves))
 	text, err := audit.Sign(audit.Checkpoint{Deployment: q.Chain.Deployment(), LogHead: q.written, State: q.State.Digest()}, q.LogKey)
 	q.must(err)
@@ -129,7 +133,7 @@ func (q *Quarter) enrol(n int) statement.HostName {
 	return name
 }
 
-// Report signs and files a host's next report. Its Sequence says how many reports were lost before it.
+// Report signs and files a host's next report. Set r.Sequence to simulate that many lost reports before it.
 func (q *Quarter) Report(name statement.HostName, r statement.Report) statement.Proof {
 	host, _ := q.State.Host(name)
 	r.Head = q.Head(statement.KindReport, "")
@@ -154,7 +158,7 @@ func (q *Quarter) reportDaily() {
 func (q *Quarter) grant(n int) {
 	user := n % brokertest.LoadPeople
 	requester := brokertest.LoadPerson(user)
-	host := q.Hosts[(n+n/len(q.Hosts))%len(q.Hosts)] // the playbooks take turns too
+	host := q.Hosts[(n+n/len(q.Hosts))%len(q.Hosts)] // shift each round, so that playbooks run on different hosts
 	request := q.Ask(requester, brokertest.LoadRole(user), host, hour, brokertest.Key(q.T), nil)
 	q.File(request)
 	q.File(q.Approve(brokertest.LoadPerson(user^1), request, nil))
@@ -163,6 +167,7 @@ func (q *Quarter) grant(n int) {
 	login := statement.Report{What: statement.SessionOpened, Grant: id, Session: fmt.Sprint("s-", 1000*(n+1)),
 		Service: "sshd", Account: "postgres"}
 	q.Report(host, login)
+
 	batches := 5
 	runs := 1
 	if n%5 == 4 {
@@ -174,6 +179,7 @@ func (q *Quarter) grant(n int) {
 			q.Report(host, brokertest.Batch(brokertest.SudoRuns(id, "postgres", 1000*n+1+i*runs, runs, q.Time)...))
 		})
 	}
+
 	q.At(q.Time+hour, func() {
 		q.Decide(fsm.TickAt(q.Time, nil))
 		login.What = statement.SessionClosed

@@ -32,7 +32,8 @@ func (p *Policy) checkOperator(m *message) Reason {
 	return OK
 }
 
-// Admit says which host a token lets a machine enrol as. An operator signs it, or else a pool's key or instance.
+// Admit checks a host token, and returns the host that it lets a machine enrol as. The signer must be an operator, a
+// pool's key or a pool's cloud instance.
 func (c Chain) Admit(token Signed, published Published, now Time) (Host, Reason) {
 	m := decode(token)
 	switch why := c.checkToken(m, published, now); {
@@ -50,12 +51,14 @@ func (c Chain) checkToken(m *message, published Published, now Time) Reason {
 	if why := c.checkHeader(m, "host-token"); why != OK {
 		return why
 	}
+
 	p := c.Newest()
 	var addresses []string
 	for _, address := range m.Addresses {
 		address, _, _ = strings.Cut(strings.TrimPrefix(address, "["), "]") // [address]:port
 		addresses = append(addresses, strings.TrimSuffix(address, "."))
 	}
+
 	if m.Pool == "" {
 		for _, pool := range p.Pools {
 			if pool.hasName(m.Name) || slices.ContainsFunc(addresses, pool.hasName) {
@@ -64,6 +67,7 @@ func (c Chain) checkToken(m *message, published Published, now Time) Reason {
 		}
 		return p.checkOperator(m)
 	}
+
 	pool := p.Pools[m.Pool]
 	if !pool.hasName(m.Name) || len(m.Labels) > 0 || len(addresses) != 1 || !inNetworks(addresses[0], pool.Networks) {
 		return NotInPool
@@ -74,6 +78,7 @@ func (c Chain) checkToken(m *message, published Published, now Time) Reason {
 		}
 		return OK
 	}
+
 	a, why := c.identify(m, published)
 	if why == OK && now >= a.until {
 		return Expired
@@ -96,8 +101,8 @@ func (p Pool) hasName(name string) bool {
 
 // Block is a valid block or unblock.
 type Block struct {
-	Keys     []string // that it really blocks or unblocks
-	Of       string   // whose keys they are
+	Keys     []string // the keys that are actually blocked or unblocked
+	Of       string   // the user who owns the keys
 	Lift     bool
 	Revision uint64
 	At       Time
@@ -121,6 +126,7 @@ func (c Chain) Block(s Signed) (Block, Reason) {
 	if why := c.checkHeader(m, "block"); why != OK {
 		return Block{}, why
 	}
+
 	mayBlock := func(p *Policy) bool {
 		return p.lists(m.Person, m.signature.Key) && !slices.Contains(p.Blockers, m.Person) &&
 			(m.Of == m.Person || p.mayOperate(m.Person) || p.listsSteward(m.signature.Key))
@@ -135,6 +141,7 @@ func (c Chain) Block(s Signed) (Block, Reason) {
 	case m.Lift && !m.signature.shows(newest.Stewards.SecondFactor):
 		return Block{}, MissingMFA
 	}
+
 	keys := filter(m.Keys, func(key string) bool { return m.Lift || c.canBlock(m.Of, key) })
 	if needsBlocker {
 		keys = filter(keys, func(key string) bool { return !newest.protects(newest.ownerOf(key)) })

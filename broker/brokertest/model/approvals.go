@@ -14,8 +14,8 @@ type approval struct {
 
 func (a approval) byPasskey() bool { return a.signature.Origin != "" }
 
-// checkDecision says whether a decision spoils the grant proof that it is in. Such a decision, like one that narrows
-// the request, only takes access away, so it does not matter who signed it.
+// checkDecision says whether a decision invalidates the grant proof that contains it. Such a decision, like one that
+// narrows the request, only takes access away, so it does not matter who signed it.
 func (c Chain) checkDecision(r request, d *message) Reason {
 	switch why := c.checkHeader(d, "decision"); {
 	case why != OK:
@@ -57,7 +57,7 @@ func (r request) mayFill(a approval, part Part) bool {
 		func(f Fallback) bool { return a.Created-r.Created >= f.After && r.policy.isAmong(a.by, f.From...) })
 }
 
-// seats returns one item for each approval that the request needs.
+// seats returns one entry for each approval that the request needs: the part of the quorum that it must come from.
 func (r request) seats() (seats []Part) {
 	if r.active || r.role.needsNoApproval() {
 		return nil
@@ -86,7 +86,8 @@ func (r request) quorum(approvals []approval) (at Time, seated []approval, compl
 	return 0, nil, false
 }
 
-// fill tries every approval in every seat. Each seat needs another user, and only so many may use a passkey.
+// fill assigns approvals to the seats by backtracking, and returns nil if that is impossible. Each seat needs a
+// different user, and at most role.Passkeys may use a passkey.
 func (r request) fill(seats []Part, candidates, seated []approval) []approval {
 	if len(filter(seated, approval.byPasskey)) > r.role.Passkeys {
 		return nil
@@ -94,6 +95,7 @@ func (r request) fill(seats []Part, candidates, seated []approval) []approval {
 	if len(seated) == len(seats) {
 		return seated
 	}
+
 	for _, a := range candidates {
 		if r.mayFill(a, seats[len(seated)]) {
 			others := filter(candidates, func(b approval) bool { return !b.by.isSame(a.by) })

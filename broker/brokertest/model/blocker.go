@@ -2,7 +2,8 @@ package model
 
 import "slices"
 
-// isByBlocker reports whether a blocker of this revision signed a block, of a user whom it can block there.
+// isByBlocker reports whether, under revision p, the block was signed by a blocker and targets a user whom blockers may
+// block.
 func (m *message) isByBlocker(p *Policy) bool {
 	return slices.Contains(p.Blockers, m.Person) && p.lists(m.Person, m.signature.Key) && !p.protects(m.Of)
 }
@@ -29,6 +30,7 @@ func (p *Policy) hasOnlyKeys(name string) bool {
 			named = append(named, fallback.From...)
 		}
 	}
+
 	user, listed := p.People[name]
 	return listed && user.Account == "" && len(user.Subjects)+len(user.Passkeys) == 0 && !p.protects(name) &&
 		!slices.Contains(named, name)

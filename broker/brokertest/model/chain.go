@@ -14,7 +14,7 @@ type Chain []*Policy
 // Newest returns the revision that is in force.
 func (c Chain) Newest() *Policy { return c[len(c)-1] }
 
-// Authority says on whose signatures a revision rests.
+// Authority says whose signatures made a revision valid.
 type Authority string
 
 // The authorities.
@@ -22,7 +22,7 @@ const (
 	ByStewards   Authority = "stewards"   // enough stewards; it applies at once
 	AfterDelay   Authority = "delayed"    // enough stewards; it waits for stewards.delay
 	ByCustodians Authority = "custodians" // custodians instead of stewards; it waits for breakglass.delay
-	ByStop       Authority = "stop"       // one steward repeats the policy; it applies at once
+	ByStop       Authority = "stop"       // one steward stops a waiting revision; it applies at once
 )
 
 // Step is a valid next revision.
@@ -47,7 +47,7 @@ func Genesis(s Signed) (Chain, Reason) {
 	return Chain{p}, OK
 }
 
-// Next checks that a revision may follow the newest one. The newest one says who must sign, and how long it waits.
+// Next checks that a revision may follow the current one. The current revision determines who must sign, and the delay.
 func (c Chain) Next(s Signed) (Step, Reason) {
 	old := c.Newest()
 	next, why := decodePolicy(s)
@@ -57,11 +57,12 @@ func (c Chain) Next(s Signed) (Step, Reason) {
 	if next.Revision != old.Revision+1 || next.Previous != old.Hash {
 		return Step{}, NotNext
 	}
+
 	step := func(by Authority, delay Seconds) (Step, Reason) {
 		next.by = by
 		return Step{append(slices.Clone(c), next), by, delay}, OK
 	}
-	if next.Stops != "" { // one steward repeats the policy, without MFA
+	if next.Stops != "" { // a stop repeats the current policy, and needs one steward without MFA
 		if signed, _ := old.countStewards(s); signed == 0 || old.Stewards.Delay == 0 || !repeats(old, next) {
 			return Step{}, InvalidStop
 		}
@@ -113,7 +114,7 @@ func (p *Policy) enoughCustodians(s Signed) bool {
 	return p.Breakglass != nil && len(signed) >= p.Breakglass.Needed
 }
 
-// decodePolicy reads a revision. A single bad signature spoils it, and a passkey cannot sign one.
+// decodePolicy decodes a revision. It is invalid if any signature is bad or was made by a passkey.
 func decodePolicy(s Signed) (*Policy, Reason) {
 	p := &Policy{Hash: s.Hash(), payload: s.Payload}
 	switch {
@@ -145,6 +146,7 @@ func (p *Policy) isSafe() bool {
 			}
 		}
 	}
+
 	for _, role := range p.Roles {
 		if slices.Contains(role.Accounts, "breakglass") || (!role.Approvals.None && role.Approvals.Count < 1) {
 			return false
@@ -153,6 +155,7 @@ func (p *Policy) isSafe() bool {
 	if glass := p.Breakglass; glass != nil && (glass.Needed < min(2, len(glass.Custodians)) || glass.Needed < 1) {
 		return false
 	}
+
 	return p.Stewards.Threshold >= 1 && distinct(keys) && distinct(accounts) && distinct(subjects) && all(p.Blockers, p.hasOnlyKeys) &&
 		!slices.ContainsFunc(keys, p.isCA) && !slices.ContainsFunc(accounts, p.isShared)
 }

@@ -2,9 +2,9 @@
 // the whole policy (version 6), which tests compare with the product. It follows the manual, above all policy.yaml(5)
 // and dev/formats.md, imports only the standard library, and uses brute force where the product computes.
 //
-// The model reads the same JSON payloads as the product, but verifies no signature: whoever made a signature tells it
-// the truth about it (see Signature). It also leaves syntax and size limits to the product. So if the product refuses a
-// payload as malformed, or a policy as invalid, while the model accepts it, the two do not disagree.
+// The model reads the same JSON payloads as the product, but verifies no signatures: the test tells it who really made
+// each one (see Signature). It also leaves syntax and size limits to the product. So if the product refuses a payload
+// as malformed, or a policy as invalid, while the model accepts it, the two do not disagree.
 //
 // # The core
 //
@@ -32,7 +32,8 @@
 //	hostview.go    what a host has been shown by brokers that may lie
 //	search.go      the most that such brokers can get from that host
 //
-// reason.go and ways.go decide nothing: they name refusals and ways in, so that tests can count them.
+// reason.go and ways.go decide nothing: they name the refusals and the ways to get access, so that tests can count
+// them.
 //
 // fields_test.go lists every field of the product's policy and messages that the model does not read, with the reason
 // why it cannot give access.

@@ -16,10 +16,10 @@ type GrantProof struct {
 type Grant struct {
 	ID, Person, Role string
 	Account          string            // the holder's own account, or ""
-	Hosts            []string          // as requested and narrowed; empty if only Labels select, and for admin roles
-	Labels           map[string]string // what the request names instead of hosts
-	From, Until      Time              // the window, without Until itself; it can end earlier on a host
-	Keys             []string          // that may get certificates, sorted
+	Hosts            []string          // as requested and narrowed by approvers; empty if only Labels select, or for admin roles
+	Labels           map[string]string // the labels that the request gives instead of hosts
+	From, Until      Time              // the window, excluding Until; it can end earlier on a particular host
+	Keys             []string          // the keys that may get certificates, sorted
 	Admin            string            // "operator", "auditor" or ""
 	Extends          string            // the ID of the grant whose sessions continue under this one
 	Ways             []Way
@@ -36,6 +36,7 @@ func (c Chain) Prove(p GrantProof, published Published) (Grant, Reason) {
 	if why != OK {
 		return Grant{}, why
 	}
+
 	var decisions []*message
 	for _, s := range p.Decisions {
 		decisions = append(decisions, decode(s))
@@ -56,6 +57,7 @@ func (c Chain) grant(r request, decisions []*message, published Published) (Gran
 		Keys: r.Keys, Admin: r.Admin, Extends: r.Extends, Rights: r.role,
 		request: r, since: c[r.Policy.Revision-1:], newest: r.Created,
 	}
+
 	duration := r.Duration
 	byName := len(r.Labels) == 0 && r.Admin == ""
 	for _, d := range decisions {
@@ -82,6 +84,7 @@ func (c Chain) grant(r request, decisions []*message, published Published) (Gran
 	for _, a := range approvals {
 		g.Until = min(g.Until, a.by.until)
 	}
+
 	switch {
 	case g.eligibleUntil(nil) == 0:
 		return Grant{}, NotEligible
@@ -92,6 +95,7 @@ func (c Chain) grant(r request, decisions []*message, published Published) (Gran
 	case g.Until <= g.From:
 		return Grant{}, EmptyWindow
 	}
+
 	g.Ways = g.ways(seated)
 	return g, OK
 }
@@ -113,6 +117,7 @@ func (c Chain) addKey(g Grant, m *message) (Grant, Reason) {
 	if why := c.checkHeader(m, "certificate"); why != OK {
 		return Grant{}, why
 	}
+
 	sameUnlistedKey := !r.by.listed && m.signature.Key == r.signature.Key
 	switch {
 	case m.Grant != g.ID || m.Person != g.Person || m.Created >= g.Until || g.Admin != "":
@@ -127,6 +132,7 @@ func (c Chain) addKey(g Grant, m *message) (Grant, Reason) {
 	case !m.signature.shows(r.factor()):
 		return Grant{}, MissingMFA
 	}
+
 	g.Keys = slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(g.Keys), m.Key))))
 	g.newest = max(g.newest, m.Created)
 	if !slices.Contains(g.Ways, WayFurtherCertificate) {
@@ -173,8 +179,8 @@ func (g Grant) endOn(h Host) (Time, Reason) {
 // Use is a login, or a sudo run.
 type Use struct {
 	Grant   string // the grant that the certificate or the session names; "" for any
-	Account string // that is logged in to, or that runs sudo
-	Key     string // a login: the key of the certificate
+	Account string // the account that is logged in to, or that runs sudo
+	Key     string // for a login, the certificate's key
 	Sudo    bool
 	As      string // sudo: the account that the command runs as
 	Command string // sudo: the path and the arguments; "" if they are not known

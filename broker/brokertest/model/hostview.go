@@ -2,11 +2,12 @@ package model
 
 import "slices"
 
-// Now is one moment on two clocks. Windows and the policy's expiry go by Wall, which can be set. Delays and offline
-// limits go by True, which never jumps and also runs while the host is down.
+// Now is one moment on two clocks. Windows and the policy's expiry use Wall, which can be set. Delays and offline
+// limits use True, which never jumps and also runs while the host is down.
 type Now struct{ Wall, True Time }
 
-// HostView is what one host has been shown, genuine or not. It gives an upper bound: the real host may refuse more.
+// HostView tracks the messages that one host has received, genuine or not. It gives an upper bound on access: the real
+// host may refuse more.
 type HostView struct {
 	world    *World
 	chain    Chain
@@ -17,7 +18,7 @@ type HostView struct {
 	revisions []shownRevision
 	due       int              // the number of the newest revision that the host had to apply
 	ended     map[string]bool  // by grant ID
-	blocked   map[string]Block // by key: the newest block
+	blocked   map[string]Block // the newest block of each key
 	epoch     uint64
 	removed   bool
 	forked    bool
@@ -102,15 +103,18 @@ func (v *HostView) ShowAnnounced(s Signed, now Now) {
 	v.revisions = append(v.revisions, shownRevision{s, s.Hash(), now.True, v.contact})
 }
 
-// ShowRevision records a revision that a broker says is in force. Call Follow afterwards. The host must apply the next
-// revision if it has no delay, and must stop granting if the stewards signed two such revisions with one number,
-// or if it would have discarded a revision that the host follows.
+// ShowRevision records a revision that a broker says is in force. Call Follow afterwards.
+//
+// The host must apply the next revision if it has no delay. It must treat the policy as forked, and stop granting, if
+// the stewards signed two undelayed revisions with the same number, or if this revision would have replaced or stopped
+// a delayed one that the host has already applied.
 func (v *HostView) ShowRevision(s Signed, now Now) {
 	v.ShowAnnounced(s, now)
 	p, why := decodePolicy(s)
 	if why != OK || p.Revision < 2 || p.Revision > uint64(len(v.chain)+1) {
 		return
 	}
+
 	n := int(p.Revision)
 	switch step, _ := v.chain[:n-1].Next(s); {
 	case n > len(v.chain) && (step.By == ByStewards || step.By == ByStop):
@@ -123,8 +127,8 @@ func (v *HostView) ShowRevision(s Signed, now Now) {
 	}
 }
 
-// Follow checks the hashes of the real host's revisions, and then follows the same ones. The host may move only
-// forwards, and only to revisions that are valid and due.
+// Follow checks the real host's policy history, given as hashes, and advances the view to match. The host may move only
+// forwards, and only to revisions that are valid and whose delay is over.
 func (v *HostView) Follow(hashes []string, now Now) Reason {
 	for i, p := range v.chain {
 		if i >= len(hashes) || hashes[i] != p.Hash {
@@ -142,7 +146,7 @@ func (v *HostView) Follow(hashes []string, now Now) Reason {
 	return OK
 }
 
-// adopt follows a revision if any of the ways in which it was shown allows that now.
+// adopt applies a revision if any copy that the host was shown has valid signatures and a delay that is over.
 func (v *HostView) adopt(hash string, now Now) Reason {
 	shown := filter(v.revisions, func(r shownRevision) bool { return r.hash == hash })
 	why := RevisionUnseen
@@ -152,6 +156,7 @@ func (v *HostView) adopt(hash string, now Now) Reason {
 		if why != OK {
 			continue
 		}
+
 		since := shown[0].at
 		if step.By == AfterDelay {
 			since = shown[0].contact
@@ -165,7 +170,7 @@ func (v *HostView) adopt(hash string, now Now) Reason {
 	return why
 }
 
-// mayStartAnything says why the host grants nothing at all.
+// mayStartAnything returns OK unless the host must refuse all access.
 func (v *HostView) mayStartAnything() Reason {
 	switch {
 	case v.removed:

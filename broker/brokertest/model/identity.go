@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// actor is who signed a message, as far as the policy and an identity provider vouch for it.
+// actor is the signer of a message, as established by the policy and any SSO token.
 type actor struct {
 	name    string
 	listed  bool   // the policy lists the key for this name; otherwise only the provider vouches
@@ -23,12 +23,13 @@ type actor struct {
 	issuer, subject string
 	groups          []string // such as corp:dba
 	passedMFA       bool
-	since, until    Time // of the SSO session; until is never without one
-	authenticated   Time // later than since if the provider backdates iat
+	since, until    Time // the SSO session's lifetime; without a session, until is never
+	authenticated   Time // when the user logged in; later than since if the provider backdates iat
 	claims          claims
 }
 
-// isAmong reports whether one of the names means the actor. A token alone never gives the rights of a listed user.
+// isAmong reports whether any of the user or group names matches the actor. A token alone never gives the rights of a
+// listed user.
 func (p *Policy) isAmong(a actor, names ...string) bool {
 	return slices.ContainsFunc(names, func(name string) bool {
 		return slices.Contains(a.groups, name) || (a.machine && name == a.name) ||
@@ -90,6 +91,7 @@ func (c Chain) identifyByToken(a actor, m *message, published Published) (actor,
 	} else {
 		why = a.readUser(p, issuer, binding)
 	}
+
 	for _, p := range c[m.Policy.Revision-1:] { // no later revision makes a session longer
 		lasts := p.Issuers[a.issuer].Lasts
 		if a.machine {
@@ -97,6 +99,7 @@ func (c Chain) identifyByToken(a actor, m *message, published Published) (actor,
 		}
 		a.until = min(a.until, a.since+cmp.Or(lasts, never))
 	}
+
 	switch {
 	case why != OK:
 		return actor{}, why
@@ -135,6 +138,7 @@ func (a *actor) readUser(p *Policy, issuer Issuer, binding string) Reason {
 	if late := token.time("auth_time") - token.time("iat"); late > 0 {
 		a.authenticated += min(late, 300)
 	}
+
 	for _, group := range append(token.list(issuer.Groups), token.keysOfObjects(issuer.Groups)...) {
 		a.groups = append(a.groups, a.issuer+":"+group)
 	}
@@ -143,6 +147,7 @@ func (a *actor) readUser(p *Policy, issuer Issuer, binding string) Reason {
 			a.passedMFA = a.passedMFA || slices.Contains(values, value)
 		}
 	}
+
 	switch {
 	case issuer.Client == "" || !slices.Contains(token.list("aud"), issuer.Client):
 		return WrongAudience
@@ -154,7 +159,7 @@ func (a *actor) readUser(p *Policy, issuer Issuer, binding string) Reason {
 		return WrongClaims
 	}
 
-	// A subject that the policy lists is that user, under no other name.
+	// If the policy links the subject to a user, the message must be in that user's name.
 	for name, user := range p.People {
 		if user.Subjects[a.issuer] == a.subject {
 			if name != a.name {
@@ -163,6 +168,7 @@ func (a *actor) readUser(p *Policy, issuer Issuer, binding string) Reason {
 			return OK
 		}
 	}
+
 	if a.name != escapeName(issuer.withoutDomain(token.text(issuer.Name)), a.subject)+"@"+a.issuer {
 		return WrongName
 	}
@@ -177,7 +183,8 @@ func (a *actor) readUser(p *Policy, issuer Issuer, binding string) Reason {
 
 var accountName = regexp.MustCompile(`^[A-Za-z0-9_.@'\\-]{1,128}$`)
 
-// isAccountName excludes a number, which tools take for a uid, and sudo's word for everybody.
+// isAccountName reports whether name is a valid account. It excludes numbers, which tools take for a uid, and sudo's
+// keyword ALL.
 func isAccountName(name string) bool {
 	return accountName.MatchString(name) && strings.Trim(name, "0123456789") != "" && name != "ALL"
 }
@@ -256,7 +263,7 @@ func (c claims) list(path string) (texts []string) {
 	return texts
 }
 
-// keysOfObjects returns the keys of an object whose values are objects that are not empty.
+// keysOfObjects returns those keys of an object claim whose values are non-empty objects.
 func (c claims) keysOfObjects(path string) (keys []string) {
 	object, _ := c.find(path).(map[string]any)
 	for key, value := range object {

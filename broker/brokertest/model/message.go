@@ -32,7 +32,7 @@ func (t *Time) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// Signature is the truth about one signature. The zero value stands for one that nobody made for these bytes.
+// Signature says who really made a signature, and how. The zero value stands for an invalid signature.
 type Signature struct {
 	Key       string // as in authorized_keys, without a comment
 	Namespace string // such as request@pim-ssh
@@ -63,7 +63,7 @@ func (s Signature) shows(factor string) bool {
 	return true
 }
 
-// Signed is a payload with the truth about its signatures.
+// Signed is a payload, with a description of who really signed it.
 type Signed struct {
 	Payload    []byte
 	Signatures []Signature
@@ -84,7 +84,8 @@ func (s Signed) grantID() string {
 	return "g-" + strings.ToLower(base32.StdEncoding.EncodeToString(sum[:])[:26])
 }
 
-// message has the fields of every kind of signed message that can affect access on a host.
+// message has the fields of every kind of signed message that can affect access on a host. The comments on the fields
+// list the kinds that use them.
 type message struct {
 	V          int    `json:"v"`
 	Kind       string `json:"kind"`
@@ -131,7 +132,8 @@ type message struct {
 	tokenSigner   string
 }
 
-// decode reads a message. One that cannot be read has no kind, and one with several signatures has none.
+// decode parses a message. It leaves Kind empty if the payload is unreadable, and signature zero unless there is
+// exactly one.
 func decode(s Signed) *message {
 	m := &message{hash: s.Hash(), grantID: s.grantID(), tokenSigner: s.TokenSigner}
 	if json.Unmarshal(s.Payload, m) != nil || m.V != 1 {
@@ -151,7 +153,7 @@ func (c Chain) checkHeader(m *message, kind string) Reason {
 	case m.Kind != kind:
 		return WrongKind
 	case m.SignIn == nil && strings.Contains(m.Person, "@"):
-		return Malformed // only a token can prove such a name
+		return Malformed // a name with @ can only be proved by an SSO token
 	case m.SignIn != nil && m.Pool == "" && !slices.Contains([]string{"request", "decision", "certificate"}, kind):
 		return Malformed // operators and stewards sign without a token
 	case !m.signature.isFor(kind):

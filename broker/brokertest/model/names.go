@@ -30,7 +30,7 @@ func escapeName(claimed, subject string) string {
 	return name
 }
 
-// namesakes returns the listed users whose name or account is that of an SSO user without its domains.
+// namesakes returns the listed users whose name or account equals an SSO user's name, ignoring its domain parts.
 func (p *Policy) namesakes(a actor) (users []string) {
 	short := domains.ReplaceAllString(a.name, "")
 	for name, user := range p.People {

@@ -3,11 +3,11 @@ package model
 // Owner names the human for whom a host has created an account: a listed user, or a subject at an identity provider.
 type Owner struct {
 	Person          string
-	Since           uint64 // a name that was removed and listed again may be somebody else's
+	Since           uint64 // the revision since which Person is listed; a name that is re-added may be another user's
 	Issuer, Subject string // Issuer is the provider's URL
 }
 
-// Owners returns whose created accounts the holder of a grant may use.
+// Owners returns the owners whose host-created accounts a grant's holder may use.
 func (c Chain) Owners(g Grant) map[Owner]bool {
 	p := c.Newest()
 	by := g.request.by
@@ -15,12 +15,14 @@ func (c Chain) Owners(g Grant) map[Owner]bool {
 	if !listed {
 		return map[Owner]bool{{Issuer: p.Issuers[by.issuer].URL, Subject: by.subject}: true}
 	}
+
 	since := uint64(1)
 	for _, earlier := range c {
 		if _, listed := earlier.People[g.Person]; !listed {
 			since = earlier.Revision + 1
 		}
 	}
+
 	owners := map[Owner]bool{{Person: g.Person, Since: since}: true}
 	for issuer, subject := range user.Subjects {
 		if subject != "" {

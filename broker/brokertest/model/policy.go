@@ -37,7 +37,7 @@ type Policy struct {
 
 	Hash    string `json:"-"`
 	payload []byte
-	by      Authority // who signed it into its chain
+	by      Authority // whose signatures made this revision valid
 }
 
 // Person is a user whom the policy lists.
@@ -197,7 +197,7 @@ type HostLabels struct {
 	Labels map[string]string `json:"labels"`
 }
 
-// ListedKeysOnly lets listed keys open their owners' accounts without a grant.
+// ListedKeysOnly lets users log in to their own accounts with their listed keys, without a grant.
 type ListedKeysOnly struct {
 	Hosts  Selector `json:"hosts"`
 	Except []string `json:"except"`
@@ -277,7 +277,7 @@ func (p *Policy) isShared(account string) bool {
 	return hasAccount([]string{"root", "breakglass", "pim-principals"}, account)
 }
 
-// hasAccount ignores case, as a directory may.
+// hasAccount reports whether the list contains the account. It ignores case, as a directory service may.
 func hasAccount(accounts []string, account string) bool {
 	return slices.ContainsFunc(accounts, func(other string) bool { return strings.EqualFold(other, account) })
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// repeats reports whether a revision changes nothing, as a stop must.
+// repeats reports whether next has the same content as old, which a revision that stops a waiting one must have.
 func repeats(old, next *Policy) bool { return len(next.Pins) == 0 && sameExcept(old, next) }
 
 // removable lists the fields that onlyRemoves compares one by one. A star stands for any name.
@@ -19,18 +19,21 @@ var removable = []string{
 	"name", "roles.*.description", // these may change freely
 }
 
-// onlyRemoves reports whether a revision need not wait for stewards.delay; see deploy/protect-admins.md. A difference in
-// any other field makes it wait, even in one that the model does not know.
+// onlyRemoves reports whether a revision only takes rights away, and so need not wait for stewards.delay; see
+// deploy/protect-admins.md. A change to any field outside removable makes it wait, even a field that the model does not
+// know.
 func onlyRemoves(old, next *Policy) bool {
 	if !sameExcept(old, next, removable...) {
 		return false
 	}
+
 	for key := range next.Pins {
 		strongest := Signature{Key: key, Touched: true, Verified: true}
 		if old.checkOperator(&message{Person: old.ownerOf(key), signature: strongest}) != OK {
 			return false // pinning a former operator's key confirms hosts that were in doubt
 		}
 	}
+
 	for name, user := range next.People {
 		was, listed := old.People[name]
 		if !listed || !subset(user.Keys, was.Keys) || !subset(user.Passkeys, was.Passkeys) ||
@@ -41,6 +44,7 @@ func onlyRemoves(old, next *Policy) bool {
 			return false // the steward might no longer be able to stop a revision
 		}
 	}
+
 	for name, machine := range next.Machines {
 		if !reflect.DeepEqual(machine, old.Machines[name]) {
 			return false
@@ -51,6 +55,7 @@ func onlyRemoves(old, next *Policy) bool {
 			return false
 		}
 	}
+
 	for name, role := range next.Roles {
 		if !role.isWithin(old.Roles[name]) {
 			return false
@@ -59,6 +64,7 @@ func onlyRemoves(old, next *Policy) bool {
 			return false // an SSO user could claim the account of the user who left
 		}
 	}
+
 	return subset(next.Operators, old.Operators) && subset(next.Auditors, old.Auditors) &&
 		subset(next.AuditorGroups, old.AuditorGroups) && subset(next.Blockers, old.Blockers)
 }
@@ -69,7 +75,8 @@ func (r Role) isWithin(old Role) bool {
 	for _, part := range r.parts() {
 		approvers = append(approvers, part.From...)
 	}
-	// The parts must be the old ones, in any order, without the names that have left all of them.
+
+	// The quorum's parts must match the old parts in any order, ignoring names that are no longer in any part.
 	quorum := func(role Role) (parts []string) {
 		for _, part := range role.parts() {
 			stay := filter(part.From, func(name string) bool { return slices.Contains(approvers, name) })
@@ -81,6 +88,7 @@ func (r Role) isWithin(old Role) bool {
 		return slices.ContainsFunc(old.Fallback,
 			func(o Fallback) bool { return f.After == o.After && subset(f.From, o.From) })
 	}
+
 	return slices.Equal(quorum(r), quorum(old)) && all(r.Fallback, wasFallback) && subset(r.Review.By, old.Review.By) &&
 		areWithin(r.eligibilities(), old.eligibilities()) && areWithin(r.Active, old.Active)
 }
@@ -100,8 +108,8 @@ func (r Role) isOpenToDirectory() bool {
 		func(e Eligibility) bool { return strings.Contains(e.Who, ":") })
 }
 
-// sameExcept reports whether the JSON of two revisions is the same, apart from some fields and from those
-// that belong to a single revision.
+// sameExcept reports whether two revisions have the same JSON, apart from the given fields and per-revision fields such
+// as the number.
 func sameExcept(a, b *Policy, fields ...string) bool {
 	var x, y any
 	if json.Unmarshal(a.payload, &x) != nil || json.Unmarshal(b.payload, &y) != nil {

@@ -13,7 +13,7 @@ type request struct {
 	policy *Policy
 	role   Role
 	by     actor
-	active bool // the stewards approved it in advance
+	active bool // the role's active list covers the request, so it needs no approval
 }
 
 // earliestStart returns when the window starts if no approval comes later.
@@ -27,11 +27,13 @@ func (c Chain) checkRequest(m *message, published Published) (request, Reason) {
 	if why != OK {
 		return request{}, why
 	}
+
 	for _, p := range c[m.Policy.Revision-1:] {
 		if _, exists := p.Roles[m.Role]; !exists {
-			return request{}, UnknownRole // a new role with an old name is another role
+			return request{}, UnknownRole // a role that was removed and added again counts as a different role
 		}
 	}
+
 	p := c.Newest()
 	r := request{message: m, policy: p, role: p.Roles[m.Role], by: by}
 	r.active = r.isActiveUnder(p)
@@ -54,6 +56,7 @@ func (r request) checkContent() Reason {
 	case utf8.RuneCountInString(r.Reason) < r.role.ReasonLeast:
 		return ReasonOrTicket
 	}
+
 	if r.role.Ticket != "" {
 		if fits, _ := regexp.MatchString("^(?:"+r.role.Ticket+")$", r.Ticket); !fits || r.Ticket == "" {
 			return ReasonOrTicket
@@ -88,7 +91,8 @@ func (r request) factor() string {
 	return r.role.Factors.Ask
 }
 
-// needsTouch reports whether a copy of a key file would otherwise be enough to get the role.
+// needsTouch reports whether the request must be signed with a security key, because a stolen key file would otherwise
+// be enough to get the role.
 func (r request) needsTouch() bool {
 	return r.role.needsNoApproval() && !r.role.PlainKey && r.role.Factors.Ask != "sign-in" && !r.active && !r.by.machine
 }
@@ -109,7 +113,7 @@ func (r Role) checkMFA(factor string, a actor, s Signature, at Time) Reason {
 	return OK
 }
 
-// eligibilities returns the entries of eligible, with or without limits.
+// eligibilities returns all entries of the role's eligible list, with or without limits.
 func (r Role) eligibilities() []Eligibility {
 	entries := slices.Clone(r.Dated)
 	for _, name := range r.Eligible {
@@ -125,7 +129,8 @@ func (p *Policy) validFor(a actor, at Time, entries []Eligibility) []Eligibility
 	return filter(entries, func(e Eligibility) bool { return p.isAmong(a, e.Who) && e.From <= at && at < e.end() })
 }
 
-// isActiveUnder reports whether active covers every host of the request at its earliest start.
+// isActiveUnder reports whether the role's active list covers the requester on every requested host, at the request's
+// earliest start.
 func (r request) isActiveUnder(p *Policy) bool {
 	var hosts []string
 	for _, e := range p.validFor(r.by, r.earliestStart(), p.Roles[r.Role].Active) {

@@ -24,6 +24,7 @@ func (v *HostView) MayStart(u Use, now Now) (best Grant, until Time, why Reason)
 	if why := v.mayStartAnything(); why != OK {
 		return Grant{}, 0, why
 	}
+
 	why = NoGrant
 	usable := filter(v.world.messages, func(m *message) bool { return !v.isBlocked(m) })
 	for _, m := range v.world.messages {
@@ -38,6 +39,7 @@ func (v *HostView) MayStart(u Use, now Now) (best Grant, until Time, why Reason)
 		if refused != OK {
 			why = refused
 		}
+
 		for _, g := range grants {
 			g = v.withKey(g, u.Key, usable)
 			end, refused := g.On(v.host, now.Wall)
@@ -54,13 +56,15 @@ func (v *HostView) MayStart(u Use, now Now) (best Grant, until Time, why Reason)
 			}
 		}
 	}
+
 	if until == 0 {
 		return Grant{}, 0, why
 	}
 	return best, until, OK
 }
 
-// allowsOnHost adds a check that only hosts make: a token cannot claim an account that listed_keys_only leaves alone.
+// allowsOnHost is like Allows, with a check that only hosts make: an SSO token cannot claim an account that is excepted
+// from listed_keys_only.
 func (g Grant) allowsOnHost(u Use) Reason {
 	_, listed := g.request.policy.People[g.Person]
 	if only := g.request.policy.ListedKeysOnly; !listed && only != nil && hasAccount(only.Except, g.Account) {
@@ -69,8 +73,8 @@ func (g Grant) allowsOnHost(u Use) Reason {
 	return g.Allows(u)
 }
 
-// MayLast returns until when a session that began under a grant may run, on the wall clock. It is zero if the session
-// must be gone. A block, a lost connection and an expired policy end no session.
+// MayLast returns the wall-clock time until which a session under a grant may run, or zero if it must already have
+// ended. Sessions are not ended by a block, a lost connection or an expired policy.
 func (v *HostView) MayLast(grantID string, u Use) (until Time) {
 	if v.removed {
 		return 0
@@ -101,7 +105,8 @@ func (v *HostView) continues(extension *message, u Use) bool {
 	return false
 }
 
-// hasSameHolder compares users whom only a provider vouches for by their key, or another job could extend a grant.
+// hasSameHolder reports whether two requests come from the same holder. Unlisted keys must be equal too, or one CI job
+// could extend another job's grant.
 func (r request) hasSameHolder(other request) bool {
 	return r.Person == other.Person && r.by.listed == other.by.listed &&
 		(r.by.listed || r.signature.Key == other.signature.Key)
@@ -122,8 +127,8 @@ func (v *HostView) windows(c Chain, grantID string, u Use) (found []Grant) {
 	return found
 }
 
-// grantsOf returns what a request gives with each choice of decisions. Brokers can leave out any decision, and one more
-// than the quorum needs can only take access away.
+// grantsOf returns the grants that a request yields for each quorum-sized subset of its decisions. Brokers can leave
+// out any decision, and larger subsets need not be tried, because an extra decision can only take access away.
 func (v *HostView) grantsOf(c Chain, m *message, usable []*message) (grants []Grant, why Reason) {
 	if v.ended[m.grantID] {
 		return nil, Ended
@@ -132,6 +137,7 @@ func (v *HostView) grantsOf(c Chain, m *message, usable []*message) (grants []Gr
 	if why != OK {
 		return nil, why
 	}
+
 	why = NoQuorum
 	decisions := filter(usable, func(d *message) bool { return d.Request == m.hash && c.checkDecision(r, d) == OK })
 	for _, chosen := range choose(len(r.seats()), decisions) {
@@ -141,6 +147,7 @@ func (v *HostView) grantsOf(c Chain, m *message, usable []*message) (grants []Gr
 			why = refused
 		}
 	}
+
 	if len(grants) == 0 {
 		return nil, why
 	}

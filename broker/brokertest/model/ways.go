@@ -5,7 +5,7 @@ import "slices"
 // Way is a feature of the policy that a grant relies on. Tests count them, to show that each one is reached.
 type Way string
 
-// The ways in.
+// The ways to get access.
 const (
 	WayListedApproval     Way = "listed-approval"
 	WayQuorumParts        Way = "quorum-parts"
@@ -44,6 +44,7 @@ func (g Grant) ways(seated []approval) []Way {
 		return slices.ContainsFunc(role.parts(), func(part Part) bool { return r.policy.isAmong(a.by, part.From...) })
 	}
 	hostChecks := func(factor string) bool { return factor == "security-key" || factor == "sign-in" }
+
 	uses := map[Way]bool{
 		WayListedApproval:     some(func(a approval) bool { return a.by.listed && !a.byPasskey() }),
 		WayQuorumParts:        len(seated) > 0 && len(role.And) > 0,

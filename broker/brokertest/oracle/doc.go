@@ -8,6 +8,6 @@
 // quorums, fallbacks, reasons and tickets. Its requests are unsigned and its policies are Go values, so it cannot call
 // that model.
 //
-// Read policy.go for what one policy allows, then request.go and step.go for the life of a request. rules8.go
-// has what rules 8 add about extensions, hooks, blocks and restores.
+// Read policy.go for what one policy allows, then request.go and step.go for the life of a request. rules8.go has what
+// rules version 8 adds about extensions, hooks, blocks and restores.
 package oracle

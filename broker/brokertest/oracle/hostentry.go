@@ -4,15 +4,15 @@ import "slices"
 
 const longestEntry = 24 * 60 * 60
 
-// HostEntry is an entry into a host without a grant, by break-glass or at its console.
+// HostEntry is a break-glass or console session, which has no grant.
 type HostEntry struct {
-	Custodians []string // whose keys opened the host
+	Custodians []string // the custodians whose keys opened the session
 	At         int64
 	Over       bool // the host reported the end
 	Reviewed   bool
 }
 
-// Review decides a person's review of an entry.
+// Review decides a user's review of a break-glass or console session.
 func (p Policies) Review(e HostEntry, person string, now int64) (HostEntry, []Kind) {
 	policy := p.current()
 	switch {

@@ -8,7 +8,7 @@ import (
 // Policy is one revision, as far as it concerns requests.
 type Policy struct {
 	Groups map[string][]string
-	Hosts  []string // the enrolled ones
+	Hosts  []string // the enrolled hosts
 	Roles  map[string]Role
 
 	Operators, Auditors, Stewards []string
@@ -16,28 +16,28 @@ type Policy struct {
 
 // Role is what one role allows.
 type Role struct {
-	Hosts    []string // the hosts that it is for
+	Hosts    []string // the hosts that the role covers
 	Eligible []Eligibility
-	Active   []Eligibility // people whose requests need no approval
+	Active   []Eligibility // users whose requests need no approval
 	None     bool          // no request needs approval
-	Parts    []Part        // of the quorum
+	Parts    []Part        // the parts of the quorum
 	Fallback []Fallback
-	Longest  int64 // of a window
-	Pending  int64 // for approvals
+	Longest  int64 // the longest window, in seconds
+	Pending  int64 // how long a request may wait for approvals, in seconds
 
 	LeastReason    int
-	Ticket         string // a prefix that one digit follows; "": any
+	Ticket         string // a ticket must be this prefix and one digit; "" accepts any ticket
 	ApproverReason bool
 }
 
-// Eligibility makes a person, or a group, eligible.
+// Eligibility makes a user or a group eligible for a role.
 type Eligibility struct {
 	Who         string
-	From, Until int64    // Until 0: for ever
+	From, Until int64    // an Until of 0 means no end
 	Hosts       []string // nil: all hosts of the role
 }
 
-// Part is a part of the quorum: Count approvals of these people and groups.
+// Part is a part of the quorum: Count approvals from these users and groups.
 type Part struct {
 	Count int
 	From  []string
@@ -49,7 +49,7 @@ type Fallback struct {
 	From  []string
 }
 
-// Lab returns a policy with the people, roles and hosts of packaging/lab.
+// Lab returns a policy with the users, roles and hosts of packaging/lab.
 func Lab() Policy {
 	one := func(count int) []Part { return []Part{{count, []string{"approvers"}}} }
 	return Policy{
@@ -67,14 +67,14 @@ func Lab() Policy {
 	}
 }
 
-// matches reports whether one of the names is the person or a group with the person in it.
+// matches reports whether names include the user or one of the user's groups.
 func (p Policy) matches(names []string, person string) bool {
 	return slices.ContainsFunc(names, func(name string) bool {
 		return name == person || slices.Contains(p.Groups[name], person)
 	})
 }
 
-// covering returns the entries by which a person is eligible on a host at a moment.
+// covering returns the entries that make a user eligible on a host at the given time.
 func (p Policy) covering(entries []Eligibility, person, host string, at int64) (found []Eligibility) {
 	for _, e := range entries {
 		if p.matches([]string{e.Who}, person) && at >= e.From && (e.Until == 0 || at < e.Until) &&
@@ -85,13 +85,13 @@ func (p Policy) covering(entries []Eligibility, person, host string, at int64) (
 	return found
 }
 
-// eligible reports whether a person may ever request a role.
+// eligible reports whether a user may ever request a role.
 func (p Policy) eligible(role Role, person string) bool {
 	return slices.ContainsFunc(append(slices.Clone(role.Eligible), role.Active...),
 		func(e Eligibility) bool { return p.matches([]string{e.Who}, person) })
 }
 
-// mayDecide reports whether a person may decide a request of that age.
+// mayDecide reports whether a user may decide a request of the given age.
 func (p Policy) mayDecide(role Role, person string, age int64) bool {
 	return !role.None && slices.ContainsFunc(role.Parts,
 		func(part Part) bool { return p.mayFill(role, part, person, age) })
@@ -102,7 +102,7 @@ func (p Policy) mayFill(role Role, part Part, person string, age int64) bool {
 		slices.ContainsFunc(role.Fallback, func(f Fallback) bool { return age >= f.After && p.matches(f.From, person) })
 }
 
-// maySee reports whether a person may learn that a request exists.
+// maySee reports whether a user may learn that a request exists.
 func (p Policy) maySee(a Terms, person string) bool {
 	return person == a.Person || slices.Contains(slices.Concat(p.Operators, p.Auditors, p.Stewards), person) ||
 		p.mayDecide(p.Roles[a.Role], person, 1<<40)
@@ -127,12 +127,14 @@ func (p Policy) quorumComplete(r Request) (at int64, full bool) {
 	if role.None || p.preapproved(role, r.Terms) {
 		return r.begins(), true
 	}
+
 	var places []Part
 	for _, part := range role.Parts {
 		for range part.Count {
 			places = append(places, Part{1, part.From})
 		}
 	}
+
 	for _, moment := range r.Approvals {
 		var counting []Approval
 		for _, y := range r.Approvals {
@@ -149,7 +151,7 @@ func (p Policy) quorumComplete(r Request) (at int64, full bool) {
 	return at, full
 }
 
-// canFill reports whether the people can take all places, by trying everybody for each.
+// canFill reports whether every place in the quorum can be filled by a different approver, by trying all assignments.
 func (p Policy) canFill(role Role, a Terms, places []Part, people []Approval) bool {
 	if len(places) == 0 {
 		return true
