@@ -189,7 +189,9 @@ func (s *State) countSpending(e event.Event, before statement.Time) {
 
 func (s *State) charge(who event.Spender, bytes int64) {
 	u := s.spendings.at(spenderKey(who))
-	u.Spender, u.Told, u.Capped = who, u.isOver(s.budgetOf(who)), u.isAtCeiling(s.ceilingOf(who))
+	u.Spender = who
+	u.Told = u.isOver(s.budgetOf(who))
+	u.Capped = u.isAtCeiling(s.ceilingOf(who))
 	if u.Capped {
 		u.Reserve += bytes
 	} else {

@@ -49,7 +49,8 @@ func (h EndedHosts) with(ended broker.EndedOn) EndedHosts {
 	i, at, again := h.search(ended.Host)
 	part := append(make([]broker.EndedOn, 0, len(h[i])+1), h[i]...)
 	if again {
-		part[at].Sessions, part[at].Processes = part[at].Sessions+ended.Sessions, part[at].Processes+ended.Processes
+		part[at].Sessions += ended.Sessions
+		part[at].Processes += ended.Processes
 	} else {
 		part = slices.Insert(part, at, ended)
 	}

@@ -179,7 +179,9 @@ func (c *checker) checkAlertRule(path []string, rule AlertRule) bool {
 func (c *checker) checkOnAlert(path []string, role Role) {
 	for _, rule := range slices.Sorted(maps.Keys(role.OnAlert)) {
 		severity := c.doc.Alerts[rule].Severity
-		switch path, action := below(path, string(rule)), role.OnAlert[rule]; {
+		path := below(path, string(rule))
+		action := role.OnAlert[rule]
+		switch {
 		case !c.checkAlertRule(path, rule):
 		case action != DemandReview && action != EndGrant:
 			c.report(path, "must be review or end, not %.40q", action)
