@@ -2,19 +2,19 @@ package event
 
 import "pim-ssh/broker"
 
-// StartCheck is what the proposer of a Tick checked for a grant that is to start.
+// StartCheck holds the checks that the broker which proposed a Tick made for a scheduled grant that is due to start.
 type StartCheck struct {
 	Grant  broker.GrantID        `json:"grant"`
 	Checks broker.ProposerChecks `json:"judged"`
 }
 
-// ChecksOf returns the checks that an event records, of the statement in it or of the Tick that made it. An
-// auditor who decides the event again has to trust them.
+// ChecksOf returns the leader's checks of the signed message or Tick that caused an event. An auditor who replays the
+// event cannot repeat these checks and has to trust them.
 func ChecksOf(e Event) broker.ProposerChecks {
 	return Field[broker.ProposerChecks](e, "Checks")
 }
 
-// StartChecksOf returns the check of a scheduled start that an event records; nothing for any other event.
+// StartChecksOf returns the leader's checks if the event resulted from a grant's scheduled start, and nil otherwise.
 func StartChecksOf(e Event) []StartCheck {
 	checks := ChecksOf(e)
 	grant, isOfGrant := findField[broker.GrantID](e, "Grant")

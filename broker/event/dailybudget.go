@@ -4,35 +4,42 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Spender is who has a daily budget: a host, or a person or machine with one key or sign-in. From rules 7, the refused
-// enrolments of one host or pool have a budget too.
+// Spender identifies who is charged against a daily budget of audit log bytes: a host, or a user or workload with one
+// particular key or SSO login. From rules 7, the refused enrolments of one host or pool have a budget too.
 type Spender struct {
 	Host   statement.HostName `json:"host,omitzero"`
 	Person statement.Person   `json:"person,omitzero"`
-	// the fingerprint of a listed key, or the machine or subject of a sign-in; for enrolments, "host NAME" or "pool NAME"
-	With    string `json:"with,omitzero"`
-	Blocked bool   `json:"blocked,omitzero"` // it counts apart, so that no flood before a block hides a use after it
+	// With is the fingerprint of a listed key, or the workload or subject of an SSO login. For enrolments it is "host
+	// NAME" or "pool NAME".
+	With string `json:"with,omitzero"`
+	// A blocked signer has a separate budget, so that a flood before the block cannot hide attempts after it.
+	Blocked bool `json:"blocked,omitzero"`
 }
 
 // IsEnrolments reports whether the spender stands for the refused enrolments of a host or pool.
 func (s Spender) IsEnrolments() bool { return s.Host == "" && s.Person == "" }
 
-// BudgetSpent: with the event before this one, a host or key has spent its daily budget, or a host has reached its ceiling.
+// BudgetSpent records that the previous event used up the daily budget of a host or key, or brought a host to its
+// ceiling, the hard daily limit.
 type BudgetSpent struct {
 	Header  `json:",embed"`
 	Spender `json:",embed"`
-	Bytes   int64          `json:"bytes"`            // the budget or the ceiling
-	Until   statement.Time `json:"until"`            // the end of the day
-	Ceiling bool           `json:"ceiling,omitzero"` // from rules 7: until then, most of the host's reports are refused and leave a gap
+	Bytes   int64          `json:"bytes"` // the budget or the ceiling
+	Until   statement.Time `json:"until"` // the end of the day
+	// Ceiling (from rules 7) means that most of the host's reports are refused for the rest of the day, which leaves a
+	// gap.
+	Ceiling bool `json:"ceiling,omitzero"`
 }
 
-// RefusalsSummed: statements past a daily budget were refused, and have no events of their own.
+// RefusalsSummed records a count of refused messages that got no events of their own, because their signer was over the
+// daily budget.
 type RefusalsSummed struct {
 	Header     `json:",embed"`
 	RefusalSum `json:",embed"`
 }
 
-// RefusalSum is the leader's word for how many statements it refused. It decides nothing.
+// RefusalSum is the number of messages that the leader says it refused. It is unverified, and no decision depends on
+// it.
 type RefusalSum struct {
 	Spender `json:",embed"`
 	Count   uint64         `json:"count"`

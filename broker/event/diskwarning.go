@@ -4,13 +4,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// DiskFilling: a broker expects its disk to be full soon. This is the leader's word. From rules 6 on.
+// DiskFilling records that a broker expects its disk to be full soon, as reported by the leader. It needs rules 6.
 type DiskFilling struct {
 	Header `json:",embed"`
 	Room   `json:",embed"`
 }
 
-// Room says for how many days a broker's disk has room.
+// Room is the number of days until a broker's disk is expected to be full.
 type Room struct {
 	Broker statement.BrokerName `json:"broker"`
 	Days   uint16               `json:"days"`

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Encode returns the event's only valid encoding: the bytes of its leaf in the record.
+// Encode returns the event's canonical encoding, which is its leaf in the audit log.
 func Encode(e Event) ([]byte, error) {
 	data, err := json.Marshal(e, json.Deterministic(true))
 	if err != nil {
@@ -35,6 +35,7 @@ func Decode(data []byte) (Event, error) {
 	if head.V != Version {
 		return nil, fmt.Errorf("event version %d: %w", head.V, ErrUnknownVersion)
 	}
+
 	e, err := newEvent(head.Kind)
 	if err != nil {
 		return nil, err
@@ -46,6 +47,7 @@ func Decode(data []byte) (Event, error) {
 	if err != nil {
 		return nil, fmt.Errorf("event %s: %w", head.Kind, err)
 	}
+
 	again, err := Encode(e)
 	if err != nil {
 		return nil, err
@@ -56,7 +58,8 @@ func Decode(data []byte) (Event, error) {
 	return e, nil
 }
 
-// DecodeUnchecked is Decode without its checks, for a leaf that is known to be the one that brokers wrote.
+// DecodeUnchecked is Decode without its checks. Use it only for a leaf that is known to be exactly as the brokers wrote
+// it.
 func DecodeUnchecked(leaf []byte) (Event, error) {
 	_, rest, _ := bytes.Cut(leaf, []byte(`"kind":"`))
 	kind, _, _ := bytes.Cut(rest, []byte(`"`))
@@ -74,7 +77,7 @@ func MayBeKind(leaf []byte, kinds ...broker.EventKind) bool {
 		func(kind broker.EventKind) bool { return bytes.Contains(leaf, []byte(`"kind":"`+string(kind)+`"`)) })
 }
 
-// CheckRulesIn checks that this code knows the rules that an event puts in force.
+// CheckRulesIn returns an error if an event sets a rules version that is invalid or newer than this build supports.
 func CheckRulesIn(e Event) error {
 	var rules, least int
 	switch e := e.(type) {
@@ -97,6 +100,7 @@ func CheckRulesIn(e Event) error {
 	default:
 		return nil
 	}
+
 	switch {
 	case rules > Rules:
 		return fmt.Errorf("rules version %d: %w", rules, ErrUnknownVersion)
@@ -106,18 +110,20 @@ func CheckRulesIn(e Event) error {
 	return nil
 }
 
-// checkStatementKind checks that the proof in an event is of the kind of statement that belongs there.
+// checkStatementKind checks that an event carries the kind of signed message that its type requires.
 func checkStatementKind(e Event) error {
 	p, carries := ProofOf(e)
 	if !carries {
 		return nil
 	}
+
 	var head struct {
 		Kind statement.Kind `json:"kind"`
 	}
 	if err := json.Unmarshal(p.Payload, &head); err != nil {
 		return err
 	}
+
 	want := descriptionOf(e).message
 	if refused, is := e.(*StatementRefused); is {
 		want = refused.Statement

@@ -9,10 +9,10 @@ import (
 // Version is the only event encoding this code understands.
 const Version = 1
 
-// Header stands first in every event.
+// Header holds the fields that every event begins with.
 type Header struct {
 	V     int              `json:"v"`
-	Index uint64           `json:"index"` // its place in the record, from 0
+	Index uint64           `json:"index"` // position in the audit log, from 0
 	At    statement.Time   `json:"at"`    // State.Now once the event is applied
 	Kind  broker.EventKind `json:"kind"`
 }
@@ -36,7 +36,7 @@ func Stamp(e Event, index uint64, at statement.Time) {
 	e.stamp(Header{V: Version, Index: index, At: at, Kind: kindOf(e)})
 }
 
-// RequestFiled: somebody requested a role.
+// RequestFiled records that a user requested a role.
 type RequestFiled struct {
 	Header  `json:",embed"`
 	Request broker.RequestID      `json:"request"`
@@ -46,7 +46,7 @@ type RequestFiled struct {
 	Proof   statement.Proof       `json:"proof"`
 }
 
-// DecisionFiled: an approver said yes or no.
+// DecisionFiled records an approver's approval or denial.
 type DecisionFiled struct {
 	Header  `json:",embed"`
 	Request broker.RequestID      `json:"request"`
@@ -56,20 +56,20 @@ type DecisionFiled struct {
 	Proof   statement.Proof       `json:"proof"`
 }
 
-// RequestApproved: the quorum is complete. GrantOpened follows.
+// RequestApproved records that a request has enough approvals. GrantOpened follows.
 type RequestApproved struct {
 	Header  `json:",embed"`
 	Request broker.RequestID `json:"request"`
 }
 
-// RequestDenied: one denial ends a request.
+// RequestDenied records that a request was denied. A single denial is enough.
 type RequestDenied struct {
 	Header  `json:",embed"`
 	Request broker.RequestID `json:"request"`
 	Person  statement.Person `json:"person"` // who denied
 }
 
-// RequestWithdrawn: the requester took it back.
+// RequestWithdrawn records that the requester withdrew a request.
 type RequestWithdrawn struct {
 	Header  `json:",embed"`
 	Request broker.RequestID `json:"request"`
@@ -77,21 +77,21 @@ type RequestWithdrawn struct {
 	Proof   statement.Proof  `json:"proof"`
 }
 
-// RequestExpired: nobody answered in time, or the request can no longer become a grant.
+// RequestExpired records that a request was not answered in time, or can no longer become a grant.
 type RequestExpired struct {
 	Header  `json:",embed"`
 	Request broker.RequestID `json:"request"`
-	Why     broker.Reason    `json:"why,omitzero"` // if something else than time ended it
+	Why     broker.Reason    `json:"why,omitzero"` // empty if the request simply timed out
 }
 
-// GrantOpened: the dossier proves a grant. One CertificateIssued for each of its keys follows.
+// GrantOpened records a new grant. It is followed by one CertificateIssued for each of the grant's keys.
 type GrantOpened struct {
 	Header `json:",embed"`
 	By     statement.Hash `json:"by"` // the decision, request or policy that completed the quorum
 	Grant  broker.Grant   `json:"grant"`
 }
 
-// GrantReturned: the holder gave it back.
+// GrantReturned records that a grant's holder ended it early.
 type GrantReturned struct {
 	Header `json:",embed"`
 	Grant  broker.GrantID   `json:"grant"`
@@ -99,23 +99,26 @@ type GrantReturned struct {
 	Proof  statement.Proof  `json:"proof"`
 }
 
-// GrantRevoked: somebody else ended the grant, or the policy that was just adopted no longer allows it.
+// GrantRevoked records that someone other than the holder ended a grant, or that a new policy revision no longer allows
+// it.
 type GrantRevoked struct {
 	Header `json:",embed"`
 	Grant  broker.GrantID        `json:"grant"`
 	Person statement.Person      `json:"person,omitzero"` // none when the policy revoked it
 	Why    broker.Reason         `json:"why"`
-	Checks broker.ProposerChecks `json:"judged,omitzero"` // what the proposer of its start checked
-	Proof  *statement.Proof      `json:"proof"`           // null when the policy did, or with the grant that it extends
+	Checks broker.ProposerChecks `json:"judged,omitzero"` // the leader's checks, if revoked at its scheduled start
+	// Proof is nil if the policy revoked the grant, or if it ended together with the grant that it extends.
+	Proof *statement.Proof `json:"proof"`
 }
 
-// GrantLapsed: the grant's window is over. The event only notes it: hosts and certificates end the window by themselves.
+// GrantLapsed records that a grant expired. Expiry does not depend on this event: hosts and certificates enforce it
+// themselves.
 type GrantLapsed struct {
 	Header `json:",embed"`
 	Grant  broker.GrantID `json:"grant"`
 }
 
-// CertificateIssued: a certificate for this key may be signed. Its serial number is this event's index.
+// CertificateIssued allows brokers to sign a certificate for Key. Its serial number is this event's index.
 type CertificateIssued struct {
 	Header `json:",embed"`
 	Grant  broker.GrantID   `json:"grant"`
@@ -123,29 +126,29 @@ type CertificateIssued struct {
 	Proof  *statement.Proof `json:"proof"` // the certificate statement; null when the request named the key
 }
 
-// PolicyAdopted: a new revision is in force.
+// PolicyAdopted records that a new policy revision took effect.
 type PolicyAdopted struct {
 	Header   `json:",embed"`
 	Revision uint64          `json:"revision"`
-	Rules    int             `json:"rules,omitzero"`    // only in the first: in force from here on
-	Founding uint64          `json:"founding,omitzero"` // only in the first: its brokers found the cluster
+	Rules    int             `json:"rules,omitzero"`    // first event only: the initial rules version
+	Founding uint64          `json:"founding,omitzero"` // first event only: the revision that lists the initial brokers
 	Proof    statement.Proof `json:"proof"`
 
-	// From rules 7 on, under a policy with stewards.delay.
-	Announced statement.Time   `json:"announced,omitzero"`  // since when it had waited
-	StoppedBy statement.Person `json:"stopped_by,omitzero"` // it changes nothing: this steward stopped the waiting one
-	Overtakes bool             `json:"overtakes,omitzero"`  // it did not wait, and the stewards' waiting revision is discarded
+	// These fields are set from rules 7 on, if the policy has stewards.delay.
+	Announced statement.Time   `json:"announced,omitzero"`  // when the revision's delay began
+	StoppedBy statement.Person `json:"stopped_by,omitzero"` // the steward who signed this revision only to cancel the delayed one
+	Overtakes bool             `json:"overtakes,omitzero"`  // took effect at once, discarding the stewards' delayed revision
 }
 
-// PolicyAnnounced: the next revision waits for its delay. PolicyAdopted follows, unless another revision with its
-// number is adopted before.
+// PolicyAnnounced records that the next revision will take effect after a delay. PolicyAdopted follows then, unless
+// another revision with the same number is adopted first.
 type PolicyAnnounced struct {
 	Header   `json:",embed"`
 	Revision uint64          `json:"revision"`
 	From     statement.Time  `json:"from"` // when it comes into force
 	Proof    statement.Proof `json:"proof"`
 
-	// From rules 7 on: who signed it. It is empty if custodians did, in place of the stewards.
+	// Stewards lists who signed the revision (from rules 7). It is empty if custodians signed instead.
 	Stewards []statement.Person `json:"stewards,omitempty"`
 }
 
@@ -154,18 +157,18 @@ type PolicyAnnounced struct {
 type PolicyForked struct {
 	Header   `json:",embed"`
 	Revision uint64          `json:"revision"`
-	Proof    statement.Proof `json:"proof"` // the one that is not in force
+	Proof    statement.Proof `json:"proof"` // the rival revision, which was not adopted
 }
 
-// HostEnrolled: a machine joined with the token of an operator or a pool.
+// HostEnrolled records that a host enrolled with an operator's or a pool's token.
 type HostEnrolled struct {
 	Header `json:",embed"`
 	Host   statement.HostName    `json:"host"`
-	Checks broker.ProposerChecks `json:"judged,omitzero"` // in a pool
+	Checks broker.ProposerChecks `json:"judged,omitzero"` // only for a host in a pool
 	Proof  statement.Proof       `json:"proof"`
 }
 
-// HostReported: a host reported what it saw.
+// HostReported records a host's signed report, for example of a login or a sudo command.
 type HostReported struct {
 	Header `json:",embed"`
 	Host   statement.HostName `json:"host"`
@@ -173,7 +176,7 @@ type HostReported struct {
 	Proof  statement.Proof    `json:"proof"`
 }
 
-// BrokerAdded: an operator made a broker a member, or gave a vote to a member that had none.
+// BrokerAdded records that an operator added a broker to the cluster, or promoted a non-voting broker to a voter.
 type BrokerAdded struct {
 	Header   `json:",embed"`
 	Broker   statement.BrokerName `json:"broker"`
@@ -187,12 +190,12 @@ type BrokerAdded struct {
 type BrokerRemoved struct {
 	Header `json:",embed"`
 	Broker statement.BrokerName `json:"broker"`
-	Disk   statement.Disk       `json:"disk,omitzero"` // none: the one it had when the cluster was founded
+	Disk   statement.Disk       `json:"disk,omitzero"` // zero means the disk that the broker had when the cluster was founded
 	Person statement.Person     `json:"person"`
 	Proof  statement.Proof      `json:"proof"`
 }
 
-// RulesRaised: every later event is decided under these rules.
+// RulesRaised records that an operator raised the rules version. All later events are decided under the new version.
 type RulesRaised struct {
 	Header `json:",embed"`
 	Rules  int              `json:"rules"`
@@ -200,7 +203,7 @@ type RulesRaised struct {
 	Proof  statement.Proof  `json:"proof"`
 }
 
-// StatementRefused: the rules refuse a fresh, authentic statement of a person or host.
+// StatementRefused records that a user's or host's message was refused, although it was recent and correctly signed.
 type StatementRefused struct {
 	Header    `json:",embed"`
 	Hash      statement.Hash        `json:"hash"`
@@ -209,22 +212,23 @@ type StatementRefused struct {
 	Host      statement.HostName    `json:"host,omitzero"`
 	Error     broker.Kind           `json:"error"`
 	Why       broker.Reason         `json:"why"`
-	Hint      *string               `json:"hint,omitzero"` // by rules 4 only; later ones have it by the code in Why
+	Hint      *string               `json:"hint,omitzero"` // rules 4 only; later rules derive the hint from the code in Why
 	Checks    broker.ProposerChecks `json:"judged,omitzero"`
 	Proof     statement.Proof       `json:"proof"`
 }
 
-// EpochBegun: the deployment continues from a copy of its record. The events that follow at once end every grant and
-// request from before. Its time is the operator's, and may be earlier than that of the events before it.
+// EpochBegun records that the deployment was restored from a copy of its audit log. The events directly after it end
+// all earlier grants and requests. Its time comes from the operator, and may be earlier than that of the preceding
+// events.
 type EpochBegun struct {
 	Header `json:",embed"`
 	Epoch  uint64           `json:"epoch"`
-	Rules  int              `json:"rules"` // in force from here on
+	Rules  int              `json:"rules"` // the rules version after the restore
 	Person statement.Person `json:"person"`
 	Proof  statement.Proof  `json:"proof"`
 }
 
-// GrantStarted: a grant that was requested for a later moment was checked again, and its window has begun.
+// GrantStarted records that a scheduled grant passed its second check and its window has begun.
 type GrantStarted struct {
 	Header `json:",embed"`
 	Grant  broker.GrantID        `json:"grant"`
@@ -240,18 +244,18 @@ type GrantReviewed struct {
 	Proof  statement.Proof  `json:"proof"`
 }
 
-// EntryReviewed: somebody reviewed what was done by break-glass, or by root at a host's console.
+// EntryReviewed records the review of a break-glass session, or of a root login at a host's console.
 type EntryReviewed struct {
 	Header  `json:",embed"`
 	Host    statement.HostName `json:"host"`
-	Session string             `json:"session"`         // the host's name for it
-	Report  statement.Hash     `json:"report,omitzero"` // of the entry, if the review has a span
+	Session string             `json:"session"`         // the host's ID for the session
+	Report  statement.Hash     `json:"report,omitzero"` // the session's report; set if the review covers several sessions
 	Person  statement.Person   `json:"person"`          // the reviewer
 	Own     bool               `json:"own,omitzero"`    // the reviewer is one of the custodians
 	Proof   statement.Proof    `json:"proof"`
 }
 
-// RenewalAsked: somebody asks the stewards for a later end of an eligibility.
+// RenewalAsked records that a user asked the stewards to extend their eligibility for a role.
 type RenewalAsked struct {
 	Header `json:",embed"`
 	Person statement.Person   `json:"person"`
@@ -260,7 +264,7 @@ type RenewalAsked struct {
 	Proof  statement.Proof    `json:"proof"`
 }
 
-// FactorEnrolled: a person enrolled a new seed for their codes.
+// FactorEnrolled records that a user enrolled a new TOTP seed.
 type FactorEnrolled struct {
 	Header `json:",embed"`
 	Person statement.Person      `json:"person"`
@@ -268,7 +272,7 @@ type FactorEnrolled struct {
 	Proof  statement.Proof       `json:"proof"`
 }
 
-// FactorReset: an operator deleted a person's seed.
+// FactorReset records that an operator deleted a user's TOTP seed.
 type FactorReset struct {
 	Header `json:",embed"`
 	Person statement.Person `json:"person"` // the operator
@@ -285,7 +289,8 @@ type HostRemoved struct {
 	Proof  statement.Proof       `json:"proof"`
 }
 
-// KeysBlocked: brokers refuse these keys of a person from now on. The ends of what the keys signed follow.
+// KeysBlocked records that brokers now refuse certain keys of a user. The events that follow end the requests and
+// grants that those keys signed.
 type KeysBlocked struct {
 	Header `json:",embed"`
 	Person statement.Person `json:"person"` // who blocked them
@@ -293,36 +298,37 @@ type KeysBlocked struct {
 	Proof  statement.Proof  `json:"proof"`
 }
 
-// KeysUnblocked: a steward lifted a block.
+// KeysUnblocked records that a steward unblocked keys.
 type KeysUnblocked KeysBlocked
 
-// AlertsAcknowledged: somebody has looked at alerts.
+// AlertsAcknowledged records that an operator or auditor acknowledged alerts.
 type AlertsAcknowledged struct {
 	Header `json:",embed"`
 	Person statement.Person `json:"person"`
 	Proof  statement.Proof  `json:"proof"`
 }
 
-// EligibilityReviewed: a reviewer answered whether people should stay eligible.
+// EligibilityReviewed records a reviewer's decision on whether users should stay eligible.
 type EligibilityReviewed AlertsAcknowledged
 
-// NotifyTested: an operator asked for a test message to each address.
+// NotifyTested records that an operator requested a test notification to each destination.
 type NotifyTested AlertsAcknowledged
 
 // DrillAnnounced: an operator or an auditor said that custodians are about to test break-glass on a host.
 type DrillAnnounced AlertsAcknowledged
 
-// RecordArchived: an operator said that the first events are in the archive, and that brokers may drop them.
+// RecordArchived records an operator's confirmation that the oldest events are archived, so brokers may delete them.
 type RecordArchived AlertsAcknowledged
 
-// GrantAlerted: the leader found an alert on which the grant's role acts. For an end, GrantRevoked follows.
+// GrantAlerted records an alert for which the grant's role has an on_alert action. If the action is "end", GrantRevoked
+// follows.
 type GrantAlerted struct {
 	Header     `json:",embed"`
 	GrantAlert `json:",embed"`
 	Action     policy.AlertAction `json:"action"`
 }
 
-// GrantAlert is the leader's word that a rule fired for a grant. It can only take access away.
+// GrantAlert is the leader's unverified report that an alert rule fired for a grant. It can only take access away.
 type GrantAlert struct {
 	Grant broker.GrantID   `json:"grant"`
 	Rule  policy.AlertRule `json:"rule"`

@@ -75,7 +75,7 @@ const (
 	anyMessage statement.Kind = "any" // the event itself names the kind
 )
 
-// description is what a row of kinds and the declaration of its type say.
+// description holds an event type's kind of signed message and the positions of its fields.
 type description struct {
 	message statement.Kind
 	fields  map[string][]int // for FieldByIndex, because FieldByName is too slow to call for each event of an audit log

@@ -6,7 +6,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// CheckLogTime refuses while the time of the audit log is ahead of a broker's clock. Only a restore sets that time back.
+// CheckLogTime returns an error if the audit log's time is more than MaxSkew ahead of the broker's clock. Only a
+// restore can set the log's time back.
 func CheckLogTime(logged, now statement.Time) error {
 	if logged <= now.Add(MaxSkew) {
 		return nil

@@ -6,8 +6,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// PasskeyOf returns the passkey that signed a proof, and the zero Signer if another key did. It verifies no other
-// signature, because a record has very many.
+// PasskeyOf returns the passkey that signed a proof, or the zero Signer if another kind of key did. It skips verifying
+// other signatures, because an audit log has so many.
 func PasskeyOf(p statement.Proof) statement.Signer {
 	if len(p.Signatures) == 0 || !bytes.Contains(p.Signatures[0], []byte(statement.PasskeyFormat)) {
 		return statement.Signer{}

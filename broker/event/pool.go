@@ -14,16 +14,17 @@ type HostRenewed struct {
 	Proof    statement.Proof       `json:"proof"`
 }
 
-// HostDropped: a host of a pool left the list without an operator. Its name is free again.
+// HostDropped records that a pool host was removed automatically. Its name can be reused.
 type HostDropped struct {
 	Header   `json:",embed"`
 	PoolHost `json:",embed"`
 	Pool     statement.PoolName `json:"pool"`
-	// why a new policy revision no longer admits it; none if it was silent, for which there is only the leader's word
+	// Why explains why a new policy revision no longer admits the host. It is empty if the host was dropped for being
+	// out of contact, which only the leader can tell.
 	Why broker.Reason `json:"why,omitzero"`
 }
 
-// PoolHost names one machine of a pool. Another may have the name before or after it.
+// PoolHost identifies one host of a pool. The name alone is not enough, because names are reused.
 type PoolHost struct {
 	Host     statement.HostName `json:"host"`
 	Identity statement.Key      `json:"identity"`

@@ -4,29 +4,29 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// RevisionProposed: a steward filed the next policy revision with too few signatures. It waits for the others, and
-// gives nobody anything. From rules 6 on, like the two events below.
+// RevisionProposed records that a steward submitted the next policy revision for the other stewards to sign. It has no
+// effect until enough of them have. This event and the next two need rules 6.
 type RevisionProposed struct {
 	Header   `json:",embed"`
 	Revision uint64           `json:"revision"`
 	Person   statement.Person `json:"person"`
-	Until    statement.Time   `json:"until"` // it lapses then, without an event
+	Until    statement.Time   `json:"until"` // when the proposal expires; no event marks that
 	Proof    statement.Proof  `json:"proof"`
 }
 
-// RevisionSigned: the waiting revision got another signature, and still has too few. The last one is recorded as
-// PolicyAdopted or PolicyAnnounced.
+// RevisionSigned records a further signature on a proposed revision that still needs more. The final signature is
+// logged as PolicyAdopted or PolicyAnnounced instead.
 type RevisionSigned struct {
 	Header   `json:",embed"`
 	Revision uint64          `json:"revision"`
 	Proof    statement.Proof `json:"proof"` // with all signatures so far
 }
 
-// RevisionDeclined: a steward ended the wait.
+// RevisionDeclined records that a steward rejected or withdrew the proposed revision.
 type RevisionDeclined struct {
 	Header    `json:",embed"`
 	Revision  uint64           `json:"revision"`
 	Person    statement.Person `json:"person"`
-	Withdrawn bool             `json:"withdrawn,omitzero"` // the person had proposed it
+	Withdrawn bool             `json:"withdrawn,omitzero"` // Person is the steward who proposed it
 	Proof     statement.Proof  `json:"proof"`              // a denial that names the revision's hash
 }

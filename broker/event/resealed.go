@@ -4,22 +4,22 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// FactorsResealed: the leader sealed people's seeds again, to the brokers that the policy lists now. Like every check
-// of a code, this is the leader's word. From rules 6 on.
+// FactorsResealed records that the leader re-encrypted users' TOTP seeds for the brokers in the current policy. As with
+// every TOTP check, the leader is trusted to have done so correctly. It needs rules 6.
 type FactorsResealed struct {
 	Header `json:",embed"`
 	Seeds  []ResealedSeed `json:"seeds"` // sorted by person; 1 to MaxResealed
 }
 
-// ResealedSeed is the same seed and recovery codes in another age file.
+// ResealedSeed is a user's unchanged TOTP seed and recovery codes, encrypted into a new age file.
 type ResealedSeed struct {
 	Person statement.Person `json:"person"`
-	Was    statement.Hash   `json:"was"` // of the file that it replaces
+	Was    statement.Hash   `json:"was"` // hash of the age file that Sealed replaces
 	Sealed []byte           `json:"sealed"`
 }
 
-// MaxResealed is how many seeds one command seals again.
+// MaxResealed is the maximum number of seeds that one command re-encrypts.
 const MaxResealed = 32
 
-// ResealRules is the version of the rules from which seeds follow a change of brokers.
+// ResealRules is the first rules version that re-encrypts TOTP seeds when the set of brokers changes.
 const ResealRules = 6

@@ -1,10 +1,11 @@
 package event
 
-// SubjectBlocked: brokers refuse the sign-ins of a subject or a machine from now on, and pending requests lose its
-// approvals. The ends of what it asked for, and of the grants that it approved, follow. From rules 6 on.
+// SubjectBlocked records that brokers now refuse the ID tokens of an SSO subject or workload identity, and drop its
+// approvals from pending requests. The events that follow end its own requests and grants, and the grants that it
+// approved. It needs rules 6.
 type SubjectBlocked KeysBlocked
 
-// SubjectUnblocked: a steward lifted such a block.
+// SubjectUnblocked records that a steward unblocked an SSO subject or workload identity.
 type SubjectUnblocked KeysBlocked
 
 // ForSubjectBlock reports whether the signer's subject is blocked, or their token is from before its unblock.

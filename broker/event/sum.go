@@ -6,7 +6,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// NextSum is the sum of a log that goes on with a leaf: equal sums, equal logs. The sum of no events is zero.
+// NextSum extends the audit log's running hash by one leaf. Logs with the same hash are identical, and the hash of an
+// empty log is zero.
 func NextSum(before statement.Hash, leaf []byte) statement.Hash {
 	h := sha256.New()
 	h.Write(before[:])

@@ -2,8 +2,8 @@ package event
 
 import "pim-ssh/broker"
 
-// WithTexts returns an event with texts in place of codes, as rules 4 wrote them: for people, and for programs that
-// know no codes.
+// WithTexts returns the event with its reason codes replaced by text, as rules 4 logged them. It is for human readers
+// and for programs that do not know the codes.
 func WithTexts(e Event) Event {
 	withText := func(r broker.Reason) broker.Reason { return broker.Reason{Text: r.String()} }
 	switch e := e.(type) {

@@ -9,14 +9,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file is the one place that works out whose window of an admin role is open.
+// This file is the only place that works out who has an active grant for an admin role.
 
-// AdminWindows returns which admins the signer is by a grant at now, each with the end of the last such window.
+// AdminWindows returns the admin duties (operator, auditor) that the signer holds through active grants, each with the
+// time at which its last grant ends.
 func (s *State) AdminWindows(who Signer, now statement.Time) map[statement.Admin]statement.Time {
 	doc := s.chain.Current().As(who.SignIn)
 	if _, eligible := doc.AdminRoleFor(who.Person, statement.Operator, statement.Auditor); !eligible || now >= doc.Expires {
 		return nil
 	}
+
 	windows := map[statement.Admin]statement.Time{}
 	for stem := range s.open {
 		r := s.requests[stem]
@@ -27,13 +29,13 @@ func (s *State) AdminWindows(who Signer, now statement.Time) map[statement.Admin
 	return windows
 }
 
-// holds reports whether the signer may use a grant. Of unlisted keys only the one that requested it may, so that an
-// identity provider cannot join a grant after its approval.
+// holds reports whether the signer may use a grant. A key that the policy does not list must be the key that made the
+// request, so that an identity provider cannot add its own key to an approved grant.
 func (s Signer) holds(r *Request) bool {
 	return s.Owns(r.Asker()) && (s.Listed() || s.SignIn.Key == r.SignIn.Key)
 }
 
-// ChainFor returns the policy as it applies to a signer at now: with their sign-in, and their open admin windows.
+// ChainFor returns the policy as it applies to a signer at now, given their SSO login and their active admin grants.
 func (s *State) ChainFor(who Signer, now statement.Time) policy.Chain {
 	return s.chain.As(who.SignIn).Holding(who.Person, slices.Sorted(maps.Keys(s.AdminWindows(who, now)))...)
 }
@@ -43,13 +45,13 @@ func (t *transition) requireAdmin(otherwise error, admins ...statement.Admin) er
 	return broker.RequireAdmin(t.chain.Current(), t.signer.Person, otherwise, admins...)
 }
 
-// requireOperatorOrAuditor is the check of the statements about alerts and drills.
+// requireOperatorOrAuditor checks that the signer may send messages about alerts and drills.
 func (t *transition) requireOperatorOrAuditor() error {
 	return t.requireAdmin(broker.Refuse(broker.Denied, "alerts-not-allowed", t.signer.Person), statement.Operator, statement.Auditor)
 }
 
-// checkTokenWindow refuses an operator's token while that operator has no open window. The time in the token proves
-// nothing, because its signer chose it.
+// checkTokenWindow refuses an enrolment token unless its signer is an operator right now, permanently or through an
+// active grant. The time in the token proves nothing, because the signer chose it.
 func (t *transition) checkTokenWindow(token statement.HostToken) error {
 	doc := t.state.ChainFor(Signer{Person: token.Person}, t.now).Current()
 	if token.Pool != "" || doc.Operator(token.Person) {

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// ActOn returns the command that makes a grant's role act on an alert. It changes nothing a second time.
+// ActOn returns the command that applies the on_alert action of a grant's role. The command is idempotent.
 func ActOn(alert event.GrantAlert, at statement.Time) Command {
 	return Command{V: CommandVersion, At: at, Kind: ActOnAlert, Alert: alert}
 }
@@ -23,10 +23,12 @@ func (t *transition) actOnAlert(alert event.GrantAlert) {
 	if action == "" || (action == policy.DemandReview && t.state.openReviews(r.Asker(), true) >= MaxOpen) {
 		return
 	}
+
 	t.addEvent(&event.GrantAlerted{GrantAlert: alert, Action: action})
 	if action != policy.EndGrant {
 		return
 	}
+
 	for _, live := range t.continuations(r) {
 		why := t.reasonFor(broker.Refuse(broker.Denied, "alert-ends-grant", r.Body.Role, alert.Rule))
 		t.addEvent(&event.GrantRevoked{Grant: live.Grant.ID, Why: why})

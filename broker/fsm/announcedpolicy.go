@@ -14,7 +14,7 @@ import (
 // the two could keep each other from ever coming into force.
 type Announced struct {
 	Revision uint64          `json:"revision"`
-	Index    uint64          `json:"index"` // of its PolicyAnnounced
+	Index    uint64          `json:"index"` // index of the PolicyAnnounced event
 	From     statement.Time  `json:"from"`
 	Proof    statement.Proof `json:"proof"`
 
@@ -29,9 +29,9 @@ func (s *State) Announced() (Announced, bool) {
 	return *s.announced, true
 }
 
-// announce decides a revision that has a delay. The first time, the revision is
-// announced. The same revision again, after its delay, is adopted. A Tick asks for the same, so the record can be
-// decided again from the events alone.
+// announce handles a revision that must wait for a delay. It announces the revision when it is first submitted, and
+// adopts it when it is submitted again after the delay. A Tick adopts it by the same path, so the audit log can be
+// replayed from its events alone.
 func (t *transition) announce(early *policy.Announced, p statement.Proof) (Outcome, error) {
 	next, err := t.chain.Adopt(p)
 	if err != nil {
@@ -40,6 +40,7 @@ func (t *transition) announce(early *policy.Announced, p statement.Proof) (Outco
 	if err := t.state.checkVoterListed(next); err != nil {
 		return Outcome{}, err
 	}
+
 	switch announced := t.state.announced; {
 	case announced == nil:
 		t.addEvent(&event.PolicyAnnounced{Revision: early.Revision, From: t.now.Add(early.Delay), Proof: p,
@@ -60,7 +61,8 @@ func (t *transition) announce(early *policy.Announced, p statement.Proof) (Outco
 	return outcomeOf(p.Hash(), t.events), nil
 }
 
-// addAnnounced applies an announcement. If it is of the stewards' proposal, that no longer waits for signatures.
+// addAnnounced applies a PolicyAnnounced event. If the revision is the stewards' pending proposal, it closes the
+// proposal.
 func (s *State) addAnnounced(e *event.PolicyAnnounced) {
 	s.announced = &Announced{Revision: e.Revision, Index: e.Index, From: e.From, Proof: e.Proof, Stewards: e.Stewards}
 	if p, waits := s.Proposal(e.At); waits && s.stewardsAnnounced(p.Hash) {
@@ -73,18 +75,19 @@ func (s *State) stewardsAnnounced(revision statement.Hash) bool {
 	return s.announced != nil && len(s.announced.Stewards) > 0 && s.announced.Proof.Hash() == revision
 }
 
-// stoppedBy returns the steward who signed the chain's newest revision, if that is a stop.
+// stoppedBy returns the steward who signed the newest revision if that revision cancels a delayed one, and ""
+// otherwise.
 func stoppedBy(next policy.Chain, p statement.Proof) statement.Person {
 	if next.Current().Stops == "" {
 		return ""
 	}
 	signers, _ := statement.OpenPayload(statement.KindPolicy, p)    // the chain has verified them
-	signed, _ := next.Current().Signatures(next.Current(), signers) // a stop keeps the stewards
+	signed, _ := next.Current().Signatures(next.Current(), signers) // a cancelling revision has the same stewards
 	return signed.Stewards[0]
 }
 
-// announcedIsDue reports whether time alone puts the announced revision in force by now. A revision that lists no
-// broker with a vote waits until it does.
+// announcedIsDue reports whether the announced revision should be adopted now. Its delay must be over, and at least one
+// broker that it lists must be a voter.
 func (s *State) announcedIsDue(now statement.Time) bool {
 	if s.announced == nil || now < s.announced.From {
 		return false
@@ -93,7 +96,8 @@ func (s *State) announcedIsDue(now statement.Time) bool {
 	return err == nil && s.checkVoterListed(next) == nil
 }
 
-// announcedIn returns the policy that only its delay keeps from being in force, if err says so.
+// announcedIn returns the *policy.Announced in err, or nil. That error means that a revision is valid but must wait for
+// its delay.
 func announcedIn(err error) *policy.Announced {
 	var announced *policy.Announced
 	if errors.As(err, &announced) {

@@ -9,8 +9,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// approval is who made a decision, and until when it may count. It has no SignIn, because what a token says depends on
-// the policy: see approvalsOf.
+// approval records who made a decision and when it expires. Its SignIn is left unset, because the meaning of an ID
+// token depends on the current policy; approvalsOf fills it in.
 type approval struct {
 	broker.Approval
 	signedIn bool
@@ -24,8 +24,8 @@ func approvalIn(p statement.Proof) approval {
 		Passkey: passkey.ByPasskey()}, !d.SignIn.IsZero(), passkey}
 }
 
-// approvalsOf returns a request's approvals with what their sign-ins say under the current policy. It leaves out those
-// whose sign-in or passkey no longer counts.
+// approvalsOf returns a request's approvals, with their ID tokens interpreted under the current policy. It omits
+// approvals whose SSO login or passkey is no longer valid.
 func (s *State) approvalsOf(r *Request) []broker.Approval {
 	all := make([]broker.Approval, 0, len(r.approvals))
 	for i, a := range r.approvals {
@@ -46,7 +46,7 @@ func (s *State) approvalsOf(r *Request) []broker.Approval {
 
 func approverOf(a broker.Approval) Signer { return Signer{a.Person, a.SignIn} }
 
-// dropApprovals takes decisions out of the dossiers of pending requests, which no host has seen yet.
+// dropApprovals removes the approvals that match drop from all pending requests. No host has seen those requests yet.
 func (s *State) dropApprovals(drop func(a broker.Approval, decision statement.Proof) bool) {
 	for stem := range s.open {
 		if s.requests[stem].StateAt(s.now) != broker.StatePending {
@@ -69,15 +69,15 @@ func (s *State) dropApproval(r *Request, at int) {
 	s.updateWindowOver(r)
 }
 
-// lacksCode returns a function that reports whether a decision does not count because the role now demands its
-// approvers' codes and the decision came without one. Only brokers know that.
+// lacksCode returns a function that reports whether a decision is invalid because it came without a TOTP code and the
+// role now requires one. Only brokers can check this.
 func (s *State) lacksCode(doc *policy.Document, r *Request) func(decision statement.Hash) bool {
 	demanded := doc.Roles[r.Body.Role].Factors.Approve == policy.TOTP
 	return func(decision statement.Hash) bool { return demanded && !slices.Contains(r.ApprovedWithCode, decision) }
 }
 
-// dropWithoutCode drops the approvals that do not count because they came without a code. The decisions in now came
-// with one.
+// dropWithoutCode removes from checked the approvals that lack a required TOTP code. now lists the decisions being
+// filed by this command, whose codes have just been checked.
 func (t *transition) dropWithoutCode(r *Request, checked *broker.CheckedDossier, now ...statement.Hash) {
 	lacksCode := t.state.lacksCode(t.chain.Current(), r)
 	checked.DropApprovals(func(a broker.Approval) bool {
@@ -85,8 +85,8 @@ func (t *transition) dropWithoutCode(r *Request, checked *broker.CheckedDossier,
 	})
 }
 
-// hasDecided reports whether a decision of the approver still counts. Where a request has more taps than its role takes
-// by now, each of their people may approve again with an SSH key.
+// hasDecided reports whether the approver already has a valid decision on the request. If the request has more passkey
+// approvals than its role now allows, each of those approvers may approve again with an SSH key.
 func (s *State) hasDecided(r *Request, approver Signer, now statement.Time) bool {
 	lacksCode := s.lacksCode(s.chain.Current(), r)
 	return slices.ContainsFunc(s.decisionsOf(r, approver), func(d broker.Approval) bool {
@@ -94,15 +94,15 @@ func (s *State) hasDecided(r *Request, approver Signer, now statement.Time) bool
 	})
 }
 
-// decisionsOf returns the approver's earlier decisions, under whatever name. One on a provider's word does not keep a
-// listed key from deciding, which may count for more.
+// decisionsOf returns the approver's earlier decisions, under any name. If the approver now signs with a key listed in
+// the policy, it ignores decisions made through SSO alone, because the listed key may carry more authority.
 func (s *State) decisionsOf(r *Request, approver Signer) []broker.Approval {
 	return slices.DeleteFunc(s.approvalsOf(r), func(d broker.Approval) bool {
 		return !approver.mayBe(approverOf(d)) || (approver.Listed() && !approverOf(d).Listed())
 	})
 }
 
-// fileDecision decides an approver's yes or no. The yes that completes the quorum opens the grant.
+// fileDecision handles an approval or denial. The approval that completes the quorum opens the grant.
 func (t *transition) fileDecision(d statement.Decision, o statement.Opened, p statement.Proof) error {
 	id := broker.StemOf(d.Request).Request()
 	r, err := t.requestFor(id)
@@ -118,17 +118,20 @@ func (t *transition) fileDecision(d statement.Decision, o statement.Opened, p st
 	if err := t.checkApproval(r, d, o); err != nil {
 		return err
 	}
+
 	t.addEvent(&event.DecisionFiled{Request: id, Person: d.Person, Verdict: d.Verdict, Checks: t.checks, Proof: p})
 	if d.Verdict != statement.Approve {
 		t.addEvent(&event.RequestDenied{Request: id, Person: d.Person})
 		return nil
 	}
+
 	dossier := r.Dossier
 	dossier.Decisions = append(slices.Clip(dossier.Decisions), p)
 	checked, err := broker.CheckDossier(t.chain, dossier)
 	if err != nil {
 		return err
 	}
+
 	if !t.quorumFilled(r, checked, o.Hash) {
 		return t.checkHookDemand(checked)
 	}
@@ -142,12 +145,14 @@ func (t *transition) checkDecider(r *Request, d statement.Decision) error {
 	if t.rules >= 8 && d.Verdict == statement.Deny && broker.MayRevoke(t.chain.Current(), d.Person, r.Body.Role) {
 		return t.checkPending(r)
 	}
+
 	if err := broker.CheckApprover(t.chain.Current(), r.Body, d.Person, d.Created); err != nil {
 		return err
 	}
 	if err := t.checkPending(r); err != nil {
 		return err
 	}
+
 	if t.state.hasDecided(r, t.signer, t.now) {
 		return broker.Refuse(broker.Conflict, "decision-filed", d.Person, r.ID)
 	}
@@ -157,8 +162,8 @@ func (t *transition) checkDecider(r *Request, d statement.Decision) error {
 	return nil
 }
 
-// quorumFilled reports whether a request's decisions, the new one among them, fill its quorum and what hooks demand
-// beside it.
+// quorumFilled reports whether a request's decisions, including the new one, satisfy its quorum and any extra approvals
+// that hooks require.
 func (t *transition) quorumFilled(r *Request, checked broker.CheckedDossier, taken statement.Hash) bool {
 	t.dropWithoutCode(r, &checked, taken)
 	return checked.Missing() == 0 && checked.HasExtra(max(r.ExtraApprovals, t.checks.ExtraApprovals()), t.now)
@@ -170,12 +175,14 @@ func (t *transition) checkApproval(r *Request, d statement.Decision, o statement
 	if d.Verdict != statement.Approve {
 		return nil
 	}
+
 	if err := broker.CheckApproval(role, r.Body, d, o, t.signer.SignIn); err != nil {
 		return err
 	}
 	if o.Signers[0].ByPasskey() && t.state.passkeysLeft(r, t.now) <= 0 {
 		return broker.Refuse(broker.Denied, "passkeys-used-up", r.ID, r.Body.Role, role.Passkeys)
 	}
+
 	if err := t.checkConditions(r.Body.Role, role); err != nil {
 		return err
 	}
@@ -185,6 +192,6 @@ func (t *transition) checkApproval(r *Request, d statement.Decision, o statement
 	return t.checkHook(r.Body.Role, role)
 }
 
-// maxApprovalsOfOne is how often one person may approve one request, each time because the previous approval's
-// not_after had passed. Every decision stays in the dossier and is verified again with each later one.
+// maxApprovalsOfOne limits how often one user may approve the same request, each time after their previous approval
+// expired. Every decision stays in the grant proof and is verified again with each later one.
 const maxApprovalsOfOne = 10

@@ -10,20 +10,20 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// MaxArchived is how many statements about the archive the state keeps. A broker may be some of them behind.
+// MaxArchived is how many archive confirmations the state keeps. It keeps several because a broker may lag behind.
 const MaxArchived = 16
 
-// Archived is an operator's statement that brokers may drop the record's first events. The rules cannot tell whether
-// it is true of this record: each broker compares it with its own events before it drops any.
+// Archived is an operator's signed confirmation that brokers may delete the oldest events. The state machine cannot
+// tell whether it matches this audit log, so each broker compares it with its own events before deleting any.
 type Archived struct {
-	Index uint64          `json:"index"` // of its RecordArchived
+	Index uint64          `json:"index"` // index of the RecordArchived event
 	Proof statement.Proof `json:"proof"`
 }
 
 // Body returns what the operator signed.
 func (a Archived) Body() statement.Archive { return bodyOf[statement.Archive](a.Proof) }
 
-// Archived returns the newest statements about the archive, the newest last.
+// Archived returns the most recent archive confirmations, oldest first.
 func (s *State) Archived() []Archived { return slices.Clone(s.cluster.Archived) }
 
 // KnownHostNames returns the names of the enrolled hosts, and of those that can come back to their pool.
@@ -88,7 +88,8 @@ func (s *State) followRetention(before *policy.Document) {
 	s.cluster.Retention = next
 }
 
-// limitRetentionDelay follows a restore, which may have set back a clock that was far ahead.
+// limitRetentionDelay caps the wait for a shorter retention after a restore, which may have set back a clock that was
+// far ahead.
 func (s *State) limitRetentionDelay() {
 	s.cluster.Retention.From = min(s.cluster.Retention.From, s.now.Add(policy.ShorterKeepDelay))
 }

@@ -19,7 +19,7 @@ func (s *State) BlockedKeys() []broker.BlockedKey {
 	})
 }
 
-// FirstListed returns the index of the event that adopted the first revision with a key.
+// FirstListed returns the index of the event that adopted the first policy revision to list key.
 func (s *State) FirstListed(key statement.Key) (index uint64, isListed bool) {
 	if revision := s.chain.FirstListed(key); revision != 0 {
 		return s.adopted[revision-1], true
@@ -36,7 +36,8 @@ func (s *State) CheckNotBlocked(key statement.Key) error {
 	return nil
 }
 
-// checkSignerNotBlocked refuses what a blocked key signed. For an enrolment that is the operator's token.
+// checkSignerNotBlocked refuses a message signed by a blocked key. For an enrolment, it checks the key that signed the
+// enrolment token.
 func (s *State) checkSignerNotBlocked(o statement.Opened) error {
 	if enrolment, is := o.Body.(statement.Enrolment); is {
 		return s.CheckNotBlocked(signerOf(enrolment.Token))
@@ -66,6 +67,7 @@ func (t *transition) blockKeys(b statement.Block, p statement.Proof) error {
 			return err
 		}
 	}
+
 	t.addEvent(&event.KeysBlocked{Person: b.Person, Of: b.Of, Proof: p})
 	t.endBlocked(b.Person, func(r *Request) error {
 		if key := r.signedWith(b); key != "" {
@@ -76,8 +78,8 @@ func (t *transition) blockKeys(b statement.Block, p statement.Proof) error {
 	return nil
 }
 
-// endBlocked ends each request and grant that a block refuses. An extension rests on the grant that it extends, while
-// that is open: else the access would return at that grant's old end.
+// endBlocked ends each open request and grant for which refusal returns an error. It also ends the extensions of such a
+// grant, because otherwise access would come back at the grant's original end time.
 func (t *transition) endBlocked(by statement.Person, refusal func(*Request) error) {
 	for _, stem := range slices.Sorted(maps.Keys(t.state.open)) {
 		r := t.state.requests[stem]
@@ -91,7 +93,8 @@ func (t *transition) endBlocked(by statement.Person, refusal func(*Request) erro
 	}
 }
 
-// signedWith returns a key of the block that asked, approved, or named a key for a certificate; or "".
+// signedWith returns a key in b that signed the request, one of its approvals or one of its certificate requests. It
+// returns "" if there is none.
 func (r *Request) signedWith(b statement.Block) statement.Key {
 	var signed []statement.Proof
 	if r.Body.Person == b.Of {
@@ -110,7 +113,7 @@ func (r *Request) signedWith(b statement.Block) statement.Key {
 	return ""
 }
 
-// unblockKeys decides a lift. What the block ended stays ended.
+// unblockKeys handles an unblock. It does not bring back the requests and grants that the block ended.
 func (t *transition) unblockKeys(b statement.Block, p statement.Proof) error {
 	if err := broker.CheckMayLift(t.chain.Current(), b); err != nil {
 		return err
@@ -135,8 +138,8 @@ func (s *State) applyBlock(p statement.Proof) {
 	}
 }
 
-// checkBlockable refuses a key that is not the person's. A key that has left the policy can be blocked, because hosts
-// may still list it. From rules 8, so can one that a waiting revision would add.
+// checkBlockable refuses a key that does not belong to the user. A key that has left the policy can be blocked, because
+// hosts may still list it. From rules 8, so can a key that a pending revision would add.
 func (t *transition) checkBlockable(of statement.Person, key statement.Key) error {
 	if slices.Contains(broker.Unblockable(t.chain.Current()), key) {
 		return broker.Refuse(broker.Denied, "block-custodian", key.Fingerprint())

@@ -11,9 +11,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// BlockedSubject is a subject or a machine whose sign-ins brokers refuse, whatever the provider says.
+// BlockedSubject is an SSO subject or workload identity that brokers refuse even if it has a valid ID token.
 type BlockedSubject struct {
-	Of      statement.Person     `json:"of"` // these three as in statement.SubjectBlock
+	Of      statement.Person     `json:"of"` // for Of, Issuer and Subject, see statement.SubjectBlock
 	Issuer  statement.IssuerName `json:"issuer,omitzero"`
 	Subject string               `json:"subject,omitzero"`
 	By      statement.Person     `json:"by"`
@@ -32,7 +32,8 @@ func blockIn(b statement.SubjectBlock, at statement.Time) BlockedSubject {
 	return BlockedSubject{Of: b.Of, Issuer: b.Issuer, Subject: b.Subject, By: b.Person, At: at, Why: b.Why}
 }
 
-// blockableAs returns the holders whose block refuses a sign-in, whichever key it is for. It returns none for nil.
+// blockableAs returns the identities under which an SSO login can be blocked, regardless of its key. It returns nil for
+// nil.
 func blockableAs(s *policy.SignIn) []Holder {
 	switch {
 	case s == nil:
@@ -50,15 +51,15 @@ func (b BlockedSubject) covers(s *policy.SignIn) bool {
 
 func (b BlockedSubject) coversApproval(a broker.Approval) bool { return b.covers(a.SignIn) }
 
-// BlockedSubjects returns the blocked subjects and machines, the oldest first.
+// BlockedSubjects returns the blocked SSO subjects and workload identities, oldest first.
 func (s *State) BlockedSubjects() []BlockedSubject {
 	return slices.SortedFunc(maps.Values(s.blockedSubjects), func(a, b BlockedSubject) int {
 		return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.holder(), b.holder()))
 	})
 }
 
-// CheckSubjectNotBlocked refuses a sign-in of a blocked subject or machine, and one from before its unblock. A listed key
-// works without one.
+// CheckSubjectNotBlocked refuses the ID token of a blocked subject or workload identity, and a token that predates its
+// unblock. A key listed in the policy still works without a token.
 func (s *State) CheckSubjectNotBlocked(signer Signer) error {
 	return cmp.Or(s.checkNoSubjectBlock(signer), s.checkAfterUnblock(signer))
 }
@@ -86,6 +87,7 @@ func (t *transition) blockSubject(body statement.SubjectBlock, p statement.Proof
 	case b.Subject == "" && !isMachine:
 		return broker.Refuse(broker.Missing, "machine-missing", b.Of)
 	}
+
 	t.addEvent(&event.SubjectBlocked{Person: b.By, Of: b.Of, Proof: p})
 	t.endBlocked(b.By, func(r *Request) error {
 		if b.covers(r.SignIn) || (r.Grant != nil && slices.ContainsFunc(t.state.approvalsOf(r), b.coversApproval)) {
@@ -96,14 +98,14 @@ func (t *transition) blockSubject(body statement.SubjectBlock, p statement.Proof
 	return nil
 }
 
-// unblockSubject decides a lift. What the block ended stays ended.
+// unblockSubject handles an unblock. It does not bring back the requests and grants that the block ended.
 func (t *transition) unblockSubject(body statement.SubjectBlock, p statement.Proof) error {
 	doc := t.chain.Current()
 	b := blockIn(body, t.now)
 	if owner, _ := doc.SubjectOwner(b.Issuer, b.Subject); owner == b.By || !doc.Steward(b.By) {
 		return broker.Refuse(broker.Denied, "subject-block-not-steward", b.By)
 	}
-	if blocked, is := t.state.blockedSubjects[b.holder()]; !is || blocked.Of != b.Of { // the record names the same person
+	if blocked, is := t.state.blockedSubjects[b.holder()]; !is || blocked.Of != b.Of { // both events must name the same user
 		return broker.Refuse(broker.Missing, "subject-block-missing", b.Of)
 	}
 	t.addEvent(&event.SubjectUnblocked{Person: b.By, Of: b.Of, Proof: p})
@@ -119,6 +121,7 @@ func (s *State) applySubjectBlock(p statement.Proof) {
 		s.noteUnblock(b.holder())
 		return
 	}
+
 	if _, already := s.blockedSubjects[b.holder()]; !already {
 		s.putBlockedSubject(b)
 	}

@@ -47,12 +47,13 @@ func (t *transition) checkBlockerSubject(b BlockedSubject) error {
 	return t.checkBlockerLimit(t.userOf(b))
 }
 
-// checkBlockerLimit refuses one user too many. It counts the blocks in force, so it needs no state of its own. All keys
+// checkBlockerLimit enforces MaxBlockedPerHour. It counts the current blocks, so it needs no state of its own. All keys
 // and subjects of a listed user count once, so that the limit never leaves a user half blocked.
 func (t *transition) checkBlockerLimit(next Holder) error {
 	counts := func(by statement.Person, at statement.Time) bool {
 		return by == t.signer.Person && at <= t.now && t.now < at.Add(60*60) // a restore can set the time back
 	}
+
 	users := map[Holder]bool{}
 	for _, b := range t.state.blocked {
 		if counts(b.By, b.At) {
@@ -64,6 +65,7 @@ func (t *transition) checkBlockerLimit(next Holder) error {
 			users[t.userOf(b)] = true
 		}
 	}
+
 	if !users[next] && len(users) >= MaxBlockedPerHour {
 		return broker.Refuse(broker.Denied, "blocker-limit", t.signer.Person, MaxBlockedPerHour)
 	}

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// LongestEntry is how long an entry can last. After that it can be reviewed even without a report of its end: a host
-// that died sends none.
+// LongestEntry returns how long a break-glass or console session can last. After that it can be reviewed even if its
+// end was never reported, because a dead host sends no report.
 func LongestEntry(doc *policy.Document) statement.Seconds {
 	const atConsole = statement.Day
 	if doc.Breakglass == nil {
@@ -20,7 +20,7 @@ func LongestEntry(doc *policy.Document) statement.Seconds {
 	return max(atConsole, doc.Breakglass.Longest)
 }
 
-// Entries returns the entries that wait for a review, in the order reported.
+// Entries returns the break-glass sessions that await review, in the order in which they were reported.
 func (s *State) Entries() []Entry {
 	all := valuesOf(s.entries)
 	slices.SortFunc(all, func(a, b Entry) int { return cmp.Compare(a.Index, b.Index) })
@@ -43,7 +43,7 @@ func needsRules5(b statement.Body) bool {
 	}
 }
 
-// reviewEntry decides whether a person may review an entry, or all of a span.
+// reviewEntry handles the review of one break-glass session, or of all sessions in a range of the audit log.
 func (t *transition) reviewEntry(b statement.Review, p statement.Proof) error {
 	doc := t.chain.Current()
 	entries := t.state.entriesNamed(b)
@@ -54,6 +54,7 @@ func (t *transition) reviewEntry(b statement.Review, p statement.Proof) error {
 	if len(entries) == 0 {
 		return missing
 	}
+
 	for _, e := range entries {
 		switch {
 		case !MayReviewEntry(doc, e, b.Person), t.rules < rulesAllowingOwnReviews && e.isBy(b.Person):
@@ -62,6 +63,7 @@ func (t *transition) reviewEntry(b statement.Review, p statement.Proof) error {
 			return broker.Refuse(broker.Conflict, "entry-open", e.Session, e.Host)
 		}
 	}
+
 	for _, e := range entries {
 		reviewed := &event.EntryReviewed{Host: e.Host, Session: e.Session, Person: b.Person, Own: e.isBy(b.Person), Proof: p}
 		if b.Span != nil {
@@ -72,7 +74,8 @@ func (t *transition) reviewEntry(b statement.Review, p statement.Proof) error {
 	return nil
 }
 
-// entriesNamed returns the entries of a review; none unless exactly those wait that the reviewer saw.
+// entriesNamed returns the break-glass sessions that a review covers. It returns nil unless they are exactly the
+// unreviewed sessions that the reviewer saw.
 func (s *State) entriesNamed(b statement.Review) []Entry {
 	if b.Span == nil {
 		if e, open := s.entries[b.Entry]; open {
@@ -80,6 +83,7 @@ func (s *State) entriesNamed(b statement.Review) []Entry {
 		}
 		return nil
 	}
+
 	entries := slices.DeleteFunc(s.Entries(), func(e Entry) bool { return !b.Span.Has(e.Index) })
 	var reports []statement.Hash
 	for _, e := range entries {
@@ -101,8 +105,8 @@ func (s *State) deleteEntry(e *event.EntryReviewed) {
 	s.entrySums.Set(report, nil)
 }
 
-// addEntry keeps an entry until somebody has reviewed it. A report of a gap in the host's files counts as an entry that
-// is over.
+// addEntry stores a break-glass session until it is reviewed. A report of a gap in the host's files is treated as a
+// session that has already ended.
 func (s *State) addEntry(e *event.HostReported, report statement.Report) {
 	added := Entry{Host: e.Host, Session: report.Session, Report: e.Proof.Hash(), Index: e.Index,
 		At: min(report.At, e.At)}
@@ -112,6 +116,7 @@ func (s *State) addEntry(e *event.HostReported, report statement.Report) {
 	if report.Account == "" {
 		added.Left = e.Index
 	}
+
 	var last Entry
 	ofHost := 0
 	for _, other := range s.entries {
@@ -123,6 +128,7 @@ func (s *State) addEntry(e *event.HostReported, report statement.Report) {
 			last = other
 		}
 	}
+
 	if ofHost >= MaxEntries {
 		added = last
 		added.More++
@@ -130,7 +136,8 @@ func (s *State) addEntry(e *event.HostReported, report statement.Report) {
 	s.putEntry(added)
 }
 
-// endEntry notes that an entry is over. If two machines had the same name, the end is of the later one's entry.
+// endEntry marks a break-glass session as ended. If a reused host name makes two sessions match, it picks the later
+// one.
 func (s *State) endEntry(e *event.HostReported, report statement.Report) {
 	found := false
 	var last Entry
@@ -146,30 +153,29 @@ func (s *State) endEntry(e *event.HostReported, report statement.Report) {
 	}
 }
 
-// putEntry records an entry.
 func (s *State) putEntry(e Entry) {
 	s.entries[e.Report] = e
 	s.entrySums.Set(e.Report, e)
 }
 
-// Entry is an entry into a host without a grant, by break-glass or at its console, that nobody has reviewed yet. Read
-// only.
+// Entry is a break-glass or console session, opened without a grant, that has not been reviewed yet. It is read-only.
 type Entry struct {
 	Host       statement.HostName `json:"host"`
-	Session    string             `json:"session"` // the host's name for it, e-N
-	Report     statement.Hash     `json:"report"`  // that a review names
-	Index      uint64             `json:"index"`   // of the event with that report
-	At         statement.Time     `json:"at"`      // by the host's clock, and not after the brokers'
+	Session    string             `json:"session"` // the host's ID for the session, e-N
+	Report     statement.Hash     `json:"report"`  // hash of the host's report, to which a review refers
+	Index      uint64             `json:"index"`   // index of the event that holds the report
+	At         statement.Time     `json:"at"`      // by the host's clock, but no later than the event's time
 	Left       uint64             `json:"left,omitzero"`
 	Custodians []string           `json:"custodians,omitempty"` // whose keys opened the host
-	More       int                `json:"more,omitzero"`        // later ones, too many to keep apart: see the record
+	More       int                `json:"more,omitzero"`        // number of later sessions beyond MaxEntries; see the audit log
 }
 
-// MaxEntries is how many entries of one host are kept apart, because each stays until somebody has reviewed it.
+// MaxEntries limits how many break-glass sessions of one host are stored individually, because each stays until it is
+// reviewed.
 const MaxEntries = 100
 
-// MayReviewEntry reports whether a person may review an entry: operators and auditors may, but not a custodian who
-// entered if somebody else could.
+// MayReviewEntry reports whether a user may review a break-glass session. Operators and auditors may, but a custodian
+// who opened the session may only if there is no other reviewer.
 func MayReviewEntry(doc *policy.Document, e Entry, person statement.Person) bool {
 	var entered []statement.Person
 	for _, custodian := range e.Custodians {

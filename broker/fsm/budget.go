@@ -10,15 +10,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// usage is what one person used of one role that has a budget.
+// usage records how much time one user has had in one role that has a time budget.
 type usage struct {
 	Person  statement.Person   `json:"person"`
 	Role    statement.RoleName `json:"role"`
 	Windows []usedWindow       `json:"spans"`            // in the order in which the grants opened
-	Subject Holder             `json:"subject,omitzero"` // of somebody whom only a directory knows
+	Subject Holder             `json:"subject,omitzero"` // set for an SSO user whom the policy does not list
 }
 
-// usageKey names a usage. One human has one budget, whichever way they sign and whatever their provider calls them.
+// usageKey identifies a usage. Each user has a single budget for a role, however they sign and whatever name their
+// identity provider gives them.
 type usageKey struct {
 	holder Holder
 	role   statement.RoleName
@@ -33,7 +34,8 @@ func usageKeyOf(who Signer, role statement.RoleName) usageKey {
 
 func (u *usage) key() usageKey { return usageKey{cmp.Or(u.Subject, Holder(u.Person)), u.Role} }
 
-// dropAt returns after when nothing of a directory person's usage counts. Others go with a revision: dropOldUsage.
+// dropAt returns the time after which an unlisted SSO user's usage can be deleted. It returns Never for listed users,
+// whose usage dropOldUsage deletes when a revision is adopted.
 func (u *usage) dropAt() (at statement.Time) {
 	if u.Subject == "" {
 		return broker.Never
@@ -46,24 +48,23 @@ func (u *usage) dropAt() (at statement.Time) {
 
 func holderOf(g broker.Grant) Signer { return Signer{g.Person, g.SignIn} }
 
-// usedWindow is one grant's window, cut where the grant ended.
+// usedWindow is one grant's window, shortened if the grant ended early.
 type usedWindow struct {
 	Grant broker.GrantID `json:"grant"`
 	From  statement.Time `json:"from"`
 	Until statement.Time `json:"until"`
 }
 
-// over reports whether a window no longer counts: it is too old, or nothing of it was used.
+// over reports whether a window no longer counts against the budget, because it is too old or has zero length.
 func (one usedWindow) over(now statement.Time) bool {
 	return one.Until <= max(one.From, now.Add(-policy.MaxPer))
 }
 
-// maxWindows is how many windows of one role within policy.MaxPer count for one person. All of them are hashed with
-// each change.
+// maxWindows limits how many grants of one budgeted role a user can have within policy.MaxPer, because each change
+// hashes all of them again.
 const maxWindows = 2000
 
-// Used returns how much window time a person had of a role within the last per seconds before now. It includes what is
-// still to come of open grants.
+// Used returns how long a user has held a role in the last per seconds, plus the remaining time of their open grants.
 func (s *State) Used(who Signer, role statement.RoleName, per statement.Seconds,
 	now statement.Time) statement.Seconds {
 	total := statement.Seconds(0)
@@ -88,10 +89,12 @@ func (t *transition) checkBudget(who Signer, name statement.RoleName, role polic
 		return broker.Refuse(broker.Denied, "windows-too-many", person, len(windows.Windows), name,
 			policy.MaxPer/statement.Day)
 	}
+
 	used := t.state.Used(who, name, b.Per, t.now) + t.timeOpened(usageKeyOf(who, name))
 	if used+more <= b.Time {
 		return nil
 	}
+
 	left := max(0, b.Time-used)
 	if left == 0 {
 		return broker.Refuse(broker.Denied, "budget-spent", left.Std(), b.Time.Std(), b.Per.Std(), name, person,
@@ -101,8 +104,8 @@ func (t *transition) checkBudget(who Signer, name statement.RoleName, role polic
 		used.Std(), more.Std())
 }
 
-// timeOpened returns how much window time this command has already given a person of a role: a policy may complete the
-// quorum of several requests.
+// timeOpened returns how much time in a role the current command has already granted to a user. One policy revision can
+// complete the quorum of several requests.
 func (t *transition) timeOpened(key usageKey) statement.Seconds {
 	total := statement.Seconds(0)
 	for _, e := range t.events {
@@ -118,11 +121,13 @@ func (s *State) addUsage(g broker.Grant) {
 	if s.chain.Current().Roles[g.Role].Budget == (policy.Budget{}) {
 		return
 	}
+
 	key := usageKeyOf(holderOf(g), g.Role)
 	after := &usage{Person: g.Person, Role: g.Role}
 	if g.Person.FromDirectory() {
 		after.Subject = key.holder
 	}
+
 	if before := s.usage[key]; before != nil {
 		after.Windows = slices.DeleteFunc(slices.Clone(before.Windows),
 			func(one usedWindow) bool { return one.over(s.now) })
@@ -131,7 +136,7 @@ func (s *State) addUsage(g broker.Grant) {
 	s.putUsage(after)
 }
 
-// cutUsage gives back what a grant that ended early did not use.
+// cutUsage refunds the unused time of a grant that ended early.
 func (s *State) cutUsage(g *broker.Grant) {
 	before := s.usage[usageKeyOf(holderOf(*g), g.Role)]
 	if before == nil {
@@ -146,7 +151,7 @@ func (s *State) cutUsage(g *broker.Grant) {
 	s.putUsage(after)
 }
 
-// putUsage stores a usage. Nobody changes it from now on.
+// putUsage stores u, which must not be modified afterwards.
 func (s *State) putUsage(u *usage) {
 	s.usageSums.Set(u.key(), u)
 	s.usage[u.key()] = u
@@ -158,7 +163,8 @@ func (s *State) deleteUsage(key usageKey) {
 	delete(s.usage, key)
 }
 
-// sweepUsage forgets directory people whose usage no longer counts. They come and go without a revision.
+// sweepUsage deletes the outdated usage of unlisted SSO users. This cannot wait for a policy revision, because such
+// users come and go without one.
 func (s *State) sweepUsage() {
 	s.usageSweepAt = broker.Never
 	for key, u := range s.usage {

@@ -11,10 +11,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file has what differs for a request that names labels in place of hosts.
+// This file handles requests that select hosts by label instead of by name.
 
-// Concerns reports whether a host has to learn of a request. Once it does, that stays so under every later revision:
-// the host must hear of the end, because its labels or the role can change back.
+// Concerns reports whether a host must be told about a request. Once true, it stays true under later revisions: the
+// host must learn when the grant ends, because its labels or the role could change back.
 func (s *State) Concerns(r Request, name statement.HostName) bool {
 	if len(r.Body.Labels) == 0 {
 		return slices.Contains(r.Body.Hosts, name)
@@ -24,12 +24,14 @@ func (s *State) Concerns(r Request, name statement.HostName) bool {
 	return enrolled && broker.LastSelecting(s.chain, r.Body.Policy.Revision, widest, name, host.labelsUnder) != 0
 }
 
-// NewlySelecting returns the requests by label that select a host under a revision, and did not under the one before.
+// NewlySelecting returns the label-based requests that select a host under the given revision but not under the
+// previous one.
 func (s *State) NewlySelecting(name statement.HostName, revision uint64) (found []Request) {
 	host, isEnrolled := s.hosts.get(name)
 	if !isEnrolled || revision < 2 {
 		return nil
 	}
+
 	selects := func(r *Request, revision uint64) bool {
 		doc, _ := s.chain.At(revision)
 		return broker.Selects(r.widestGrant(doc), name, host.labelsUnder(doc))
@@ -59,7 +61,7 @@ func (s *State) HostsOf(r Request) iter.Seq[*EnrolledHost] {
 	return hosts.Where(func(h *EnrolledHost) bool { return broker.Selects(widest, h.Name, h.Labels) })
 }
 
-// GrantNames reports whether a grant names an enrolled host, or one that was removed by its name.
+// GrantNames reports whether a grant covers a host. A removed host has no labels, so only its name is considered.
 func (s *State) GrantNames(g *broker.Grant, name statement.HostName) bool {
 	host, _ := s.Host(name)
 	return g.Names(name, host.Labels)
@@ -73,7 +75,7 @@ func checkLabels(r statement.Request, role policy.Role) error {
 	return nil
 }
 
-// staysWithin reports whether a request names no host that a grant does not.
+// staysWithin reports whether grant g covers every host that request r selects.
 func (s *State) staysWithin(r statement.Request, g *broker.Grant) bool {
 	if len(r.Labels) > 0 {
 		return len(g.Hosts) == 0 && policy.Selector{Labels: g.Labels}.Selects("", r.Labels)

@@ -6,16 +6,18 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// From rules 7, the ceiling bounds what a stolen host adds to the audit log in a day, whatever it sends. The event that
-// reaches it is followed by a BudgetSpent with Ceiling. For the rest of the day the host's reports are refused without
-// an event. Hosts of every release then skip the report and its number, so the next one that passes shows the gap.
+// From rules 7, each host has a ceiling: a hard limit on the bytes that it can add to the audit log in a day, even if
+// it is compromised. The event that reaches the ceiling is followed by a BudgetSpent with Ceiling set. For the rest of
+// the day, the host's reports are refused without an event. Hosts of every release then drop the report and skip its
+// sequence number, so the next accepted report reveals the gap.
 //
-// The few messages that must not be lost still pass, within a reserve. Past that, the host is told to keep them.
+// The few messages that must not be lost are still accepted, up to a reserve. Once that is spent, the host is told to
+// retry them later.
 
 const (
 	// defaultCeiling is about 500 000 sudo runs. It applies when the policy gives hosts no daily budget.
 	defaultCeiling = 200_000_000
-	// ceilingReserve is about 15 000 ends of grants.
+	// ceilingReserve is enough for about 15 000 reports that a grant has ended.
 	ceilingReserve = 10_000_000
 )
 
@@ -32,7 +34,8 @@ func (s *State) ceilingOf(who event.Spender) int64 {
 
 func (u spending) isAtCeiling(ceiling int64) bool { return u.Capped && u.Bytes >= ceiling }
 
-// CeilingUntil returns until when a host is at its ceiling, and zero if it is not.
+// CeilingUntil returns when a host that has reached its daily ceiling may report again, or zero if it has not reached
+// it.
 func (s *State) CeilingUntil(host statement.HostName, now statement.Time) statement.Time {
 	who := event.Spender{Host: host}
 	tomorrow := dayOf(s.now).Add(statement.Day)
@@ -50,6 +53,7 @@ func (t *transition) checkCeiling(b statement.Body) error {
 	if who.Host == "" || !spent.isAtCeiling(t.state.ceilingOf(who)) {
 		return nil
 	}
+
 	switch b := b.(type) {
 	case statement.Report:
 		if !passesCeiling(b, spent) {
@@ -57,9 +61,10 @@ func (t *transition) checkCeiling(b statement.Body) error {
 		}
 	case statement.Enrolment: // a host of a pool must renew, or return, before it can report an end
 		if t.state.identities[b.Identity] != who.Host && !t.state.wasDropped(who.Host, b.Identity) {
-			return nil // another machine
+			return nil // a different machine that uses the same name
 		}
 	}
+
 	if spent.Reserve >= ceilingReserve {
 		return broker.Refuse(broker.Unavailable, "daily-reserve-spent", who.Host, tomorrow)
 	}

@@ -15,41 +15,42 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// cluster is what operators decided about the brokers that replicate the record, and the rules in force. The zero value
-// is a deployment that has not begun. Its lists are replaced, never changed in place.
+// cluster holds the membership of the broker cluster and the current rules version. It is zero before a deployment's
+// first event. Its slices are replaced, never modified in place.
 type cluster struct {
-	Rules    int           `json:"rules,omitzero"`     // in force
-	Founding uint64        `json:"founding,omitzero"`  // the revision whose brokers founded the cluster or the epoch
-	Members  []Member      `json:"members,omitempty"`  // the added ones, sorted by name
+	Rules    int           `json:"rules,omitzero"`     // the current rules version
+	Founding uint64        `json:"founding,omitzero"`  // the revision listing the brokers at bootstrap or restore
+	Members  []Member      `json:"members,omitempty"`  // brokers that operators added, sorted by name
 	Removed  []RemovedDisk `json:"removed,omitempty"`  // sorted by name and disk; kept for ever
-	Epoch    *Epoch        `json:"epoch,omitempty"`    // the newest; nil: no restore ever
-	Archived []Archived    `json:"archived,omitempty"` // the newest last
+	Epoch    *Epoch        `json:"epoch,omitempty"`    // the latest restore, or nil
+	Archived []Archived    `json:"archived,omitempty"` // archive confirmations, oldest first
 
-	Filling map[statement.BrokerName]statement.Time `json:"filling,omitempty"` // when each disk was last warned of
+	Filling map[statement.BrokerName]statement.Time `json:"filling,omitempty"` // time of each broker's last disk warning
 
-	Retention policy.Retention `json:"retention,omitzero"` // of events, if a revision has shortened it under rules 7
+	// Retention is how long events are kept. It is set only if a revision has shortened that time (from rules 7).
+	Retention policy.Retention `json:"retention,omitzero"`
 }
 
 // Member is a broker that an operator added.
 type Member struct {
 	Name     statement.BrokerName `json:"name"`
 	Disk     statement.Disk       `json:"disk"`
-	Watching bool                 `json:"watching,omitzero"` // it replicates and never votes
+	Watching bool                 `json:"watching,omitzero"` // a non-voting broker
 	By       statement.Person     `json:"by"`                // the operator
 	At       statement.Time       `json:"at"`
-	Index    uint64               `json:"index"` // of its BrokerAdded
+	Index    uint64               `json:"index"` // index of the BrokerAdded event
 }
 
 // RemovedDisk is a broker's disk that may never be a member again.
 type RemovedDisk struct {
 	Name  statement.BrokerName `json:"name"`
-	Disk  statement.Disk       `json:"disk,omitzero"` // none: the one the broker had when the cluster was founded
-	By    statement.Person     `json:"by,omitzero"`   // the operator; none: a policy that no longer lists the broker
+	Disk  statement.Disk       `json:"disk,omitzero"` // zero means the disk that the broker was bootstrapped with
+	By    statement.Person     `json:"by,omitzero"`   // the operator; empty if a policy revision removed the broker
 	At    statement.Time       `json:"at"`
-	Index uint64               `json:"index"` // of the event that removed it
+	Index uint64               `json:"index"` // index of the event that removed the disk
 }
 
-// Membership is what a broker's disk is to the cluster.
+// Membership is the status of a broker and its disk in the cluster.
 type Membership int
 
 // The memberships. The zero value gives no rights.
@@ -80,8 +81,8 @@ func (s Membership) String() string {
 	}
 }
 
-// Rules returns the version of the rules in force. Commands under other rules are not decided. A deployment that has
-// not begun will be under the newest.
+// Rules returns the current rules version. Commands made under another version are refused. An empty state reports the
+// newest version, with which a new deployment starts.
 func (s *State) Rules() int {
 	if s.index == 0 {
 		return event.Rules
@@ -89,8 +90,9 @@ func (s *State) Rules() int {
 	return s.cluster.Rules
 }
 
-// Membership returns what a broker is to the cluster with this disk. The disk "" is the one with which the broker was
-// bootstrapped. Of the brokers that are Listed with it, only the founding chain says which really founded the cluster.
+// Membership returns the status of a broker with the given disk. The disk "" is the one that the broker was
+// bootstrapped with. Listed with that disk does not prove that the broker founded the cluster; only the founding policy
+// says so.
 func (s *State) Membership(name statement.BrokerName, disk statement.Disk) Membership {
 	m, member := s.member(name)
 	_, listed := s.chain.Current().Brokers[name]
@@ -126,8 +128,9 @@ func (s *State) RemovedDisk(name statement.BrokerName, disk statement.Disk) (Rem
 // RemovedDisks returns every disk that was removed, sorted by name and disk.
 func (s *State) RemovedDisks() []RemovedDisk { return slices.Clone(s.cluster.Removed) }
 
-// WithRulesOf returns the command under the rules by which this state decides it: those in force, or the next ones for
-// an operator's statement that raises them. The first command of a deployment begins it under the newest.
+// WithRulesOf returns the command stamped with the rules version under which s will decide it. That is the current
+// version, or the next one for an operator's message that raises it. A deployment's first command gets the newest
+// version.
 func (c Command) WithRulesOf(s *State) Command {
 	c.Rules = s.Rules()
 	switch {
@@ -142,8 +145,8 @@ func (c Command) WithRulesOf(s *State) Command {
 	return c
 }
 
-// checkRules refuses a command under other rules than those in force. It comes from a compromised leader, or was made
-// just before the rules were raised. Unknown rules stop this broker.
+// checkRules refuses a command that was not made under the current rules version. Such a command comes from a
+// compromised leader, or was made just before the version was raised. An unknown version stops this broker.
 func (s *State) checkRules(c Command) error {
 	inForce := s.Rules()
 	switch {
@@ -157,8 +160,8 @@ func (s *State) checkRules(c Command) error {
 	}
 }
 
-// decideCluster decides a cluster statement. A refused raise of the rules leaves no event, because its command stops
-// every broker that does not know the new rules.
+// decideCluster handles an operator's message about the cluster. A refused attempt to raise the rules version is not
+// logged, because its command would stop every broker that does not know the new version.
 func (t *transition) decideCluster(c Command) (Outcome, error) {
 	out, err := t.decideStatement(c)
 	if err != nil && t.rules > t.state.Rules() {
@@ -166,13 +169,13 @@ func (t *transition) decideCluster(c Command) (Outcome, error) {
 	}
 	if err == nil && out == (Outcome{}) {
 		m, _ := t.state.member(bodyOf[statement.Cluster](c.Proof).Broker)
-		out.Index = m.Index // another statement had added it before
+		out.Index = m.Index // an earlier message had already added the broker
 	}
 	return out, err
 }
 
-// changeCluster decides an operator's statement about the brokers of the cluster. It checks the person before the
-// state, so that a refusal tells a stranger nothing.
+// changeCluster adds or removes a broker, or raises the rules version. It authorises the signer first, so that a
+// refusal reveals nothing about the cluster to anyone else.
 func (t *transition) changeCluster(b statement.Cluster, p statement.Proof) error {
 	if err := t.requireAdmin(broker.Refuse(broker.Denied, "not-operator", b.Person), statement.Operator); err != nil {
 		return err
@@ -197,6 +200,7 @@ func (t *transition) addBroker(b statement.Cluster, p statement.Proof) error {
 	if r, removed := t.state.RemovedDisk(b.Broker, b.Disk); removed {
 		return broker.Refuse(broker.Conflict, "disk-removed", b.Disk, b.Broker, r.At)
 	}
+
 	m, member := t.state.member(b.Broker)
 	switch {
 	case !member && t.state.isFounder(b.Broker):
@@ -208,6 +212,7 @@ func (t *transition) addBroker(b statement.Cluster, p statement.Proof) error {
 	case member && m.Watching == b.Watching:
 		return nil
 	}
+
 	t.addEvent(&event.BrokerAdded{Broker: b.Broker, Disk: b.Disk, Watching: b.Watching, Person: b.Person, Proof: p})
 	return nil
 }
@@ -216,6 +221,7 @@ func (t *transition) removeBroker(b statement.Cluster, p statement.Proof) error 
 	if r, removed := t.state.RemovedDisk(b.Broker, b.Disk); removed {
 		return broker.Refuse(broker.Conflict, "broker-removed", b.Broker, r.At)
 	}
+
 	m, member := t.state.member(b.Broker)
 	switch {
 	case member && m.Disk != b.Disk:
@@ -226,12 +232,13 @@ func (t *transition) removeBroker(b statement.Cluster, p statement.Proof) error 
 		func(name statement.BrokerName) bool { return name != b.Broker }):
 		return broker.Refuse(broker.Conflict, "broker-last-vote", b.Broker)
 	}
+
 	t.addEvent(&event.BrokerRemoved{Broker: b.Broker, Disk: b.Disk, Person: b.Person, Proof: p})
 	return nil
 }
 
-// raiseRules raises the rules by one version, only by a command made under the new version: that command stops every
-// broker that does not know it.
+// raiseRules raises the rules version by one. The command must itself be stamped with the new version, so that it stops
+// every broker that does not know that version.
 func (t *transition) raiseRules(b statement.Cluster, p statement.Proof) error {
 	switch inForce := t.state.Rules(); {
 	case b.Rules <= inForce:
@@ -265,7 +272,7 @@ func compareRemovals(a, b RemovedDisk) int {
 	return strings.Compare(string(a.Disk), string(b.Disk))
 }
 
-// diskOwner returns the broker that was ever added with a disk.
+// diskOwner returns the broker that was added with a disk, even if it has been removed since.
 func (s *State) diskOwner(disk statement.Disk) (statement.BrokerName, bool) {
 	for _, m := range s.cluster.Members {
 		if m.Disk == disk {
@@ -294,7 +301,7 @@ func listsBroker(doc *policy.Document, name statement.BrokerName) bool {
 	return listed
 }
 
-// voters returns the brokers that vote or may vote, of those that a chain's current policy lists; sorted.
+// voters returns the sorted names of the brokers in c's current policy that are entitled to vote.
 func (s *State) voters(c policy.Chain) []statement.BrokerName {
 	var names []statement.BrokerName
 	for _, name := range slices.Sorted(maps.Keys(c.Current().Brokers)) {
@@ -345,7 +352,7 @@ func (s *State) removeUnlisted(before map[statement.BrokerName]policy.Broker, e 
 	}
 }
 
-// validate checks that a decoded value is in its only valid form, under rules that this code knows.
+// validate checks that a decoded cluster is in canonical form and that this build knows its rules version.
 func (c cluster) validate(index uint64) error {
 	if c.Rules > event.Rules {
 		return fmt.Errorf("state under rules version %d: %w", c.Rules, event.ErrUnknownVersion)
@@ -368,8 +375,8 @@ func isSorted[T any](list []T, compare func(a, b T) int) bool {
 	return true
 }
 
-// CheckBrokerAdded verifies the statement by which an operator adds a broker. The log says whether it was filed, and
-// whether the disk was removed since.
+// CheckBrokerAdded verifies the signed message with which an operator adds a broker. Only the audit log can tell
+// whether the message was accepted, and whether the disk has been removed since.
 func CheckBrokerAdded(c policy.Chain, p statement.Proof) (statement.Cluster, error) {
 	body, o, err := broker.OpenStatement[statement.Cluster](c, p)
 	if err != nil {

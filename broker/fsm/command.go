@@ -14,7 +14,7 @@ import (
 // CommandVersion is the only command encoding this code understands.
 const CommandVersion = 1
 
-// CommandKind says what is proposed.
+// CommandKind identifies the type of a Command.
 type CommandKind string
 
 // The command kinds.
@@ -49,24 +49,24 @@ const (
 	Tick              CommandKind = "Tick"
 )
 
-// Command is one proposal to the cluster. The leader sets At, and Checks where a role demands a check. What people want
-// is in the proof.
+// Command is one input to the state machine, replicated through raft. Proof holds the message that a user or host
+// signed. The leader sets At, and Checks if the role requires any.
 type Command struct {
 	V        int                   `json:"v"`
 	At       statement.Time        `json:"at"` // the leader's clock
 	Kind     CommandKind           `json:"kind"`
 	Rules    int                   `json:"rules"`             // see WithRulesOf
-	Founding uint64                `json:"founding,omitzero"` // in the first only: the founding policy revisions
-	Proof    statement.Proof       `json:"proof,omitzero"`    // of every kind but those that the leader makes
+	Founding uint64                `json:"founding,omitzero"` // first command only: the number of initial revisions
+	Proof    statement.Proof       `json:"proof,omitzero"`    // empty in commands that the leader creates
 	State    *StateAt              `json:"state,omitzero"`    // for Tick only, optional
-	Checks   broker.ProposerChecks `json:"judged,omitzero"`   // by the leader
-	Starts   []event.StartCheck    `json:"starts,omitempty"`  // for Tick only, by the leader
-	Alert    event.GrantAlert      `json:"alert,omitzero"`    // for ActOnAlert only, by the leader
-	Seeds    []event.ResealedSeed  `json:"seeds,omitempty"`   // for ResealFactors only, by the leader
-	Silent   []event.PoolHost      `json:"silent,omitempty"`  // for DropHosts only, by the leader; sorted by name
-	Keys     *policy.KeySet        `json:"keys,omitzero"`     // for SetProviderKeys only, by the leader
-	Room     event.Room            `json:"room,omitzero"`     // for WarnOfDisk only, by the leader
-	Refusals event.RefusalSum      `json:"refusals,omitzero"` // for SumRefusals only, by the leader
+	Checks   broker.ProposerChecks `json:"judged,omitzero"`   // set by the leader, like all fields below
+	Starts   []event.StartCheck    `json:"starts,omitempty"`  // for Tick only
+	Alert    event.GrantAlert      `json:"alert,omitzero"`    // for ActOnAlert only
+	Seeds    []event.ResealedSeed  `json:"seeds,omitempty"`   // for ResealFactors only
+	Silent   []event.PoolHost      `json:"silent,omitempty"`  // for DropHosts only; sorted by name
+	Keys     *policy.KeySet        `json:"keys,omitzero"`     // for SetProviderKeys only
+	Room     event.Room            `json:"room,omitzero"`     // for WarnOfDisk only
+	Refusals event.RefusalSum      `json:"refusals,omitzero"` // for SumRefusals only
 }
 
 // StateAt is the digest of the leader's state after every event below Index. A broker with another digest at the same
@@ -76,9 +76,9 @@ type StateAt struct {
 	Digest statement.Hash `json:"digest"`
 }
 
-// CommandFor opens a proof and returns the command for it, without rules yet: see WithRulesOf. It refuses as Invalid
-// what is no well-formed, well-signed statement, and kinds that nobody files (session, read, host-token). Only Decide
-// verifies a policy.
+// CommandFor returns the command for a signed message. The caller sets its rules version with WithRulesOf. It refuses
+// as Invalid a malformed or badly signed message, and the kinds that are never submitted as commands (session, read,
+// host-token). It does not verify a policy; Decide does.
 func CommandFor(p statement.Proof, at statement.Time) (Command, error) {
 	c := Command{V: CommandVersion, At: at, Proof: p}
 	o, err := statement.Open(p)
@@ -99,8 +99,8 @@ func CommandFor(p statement.Proof, at statement.Time) (Command, error) {
 	return c, nil
 }
 
-// CommandOf returns the command that caused an event, if that was its first event. An auditor decides it again. Like
-// CommandFor, it sets neither rules nor checks.
+// CommandOf reconstructs a command from the first event that it caused, so that an auditor can replay it. Like
+// CommandFor, it sets neither Rules nor Checks.
 func CommandOf(ev event.Event) (Command, error) {
 	at := ev.Head().At
 	if p, isSigned := event.ProofOf(ev); isSigned {
@@ -124,8 +124,8 @@ func CommandOf(ev event.Event) (Command, error) {
 	}
 }
 
-// TickAt returns the command that records what time alone has ended, without rules yet: see WithRulesOf. state may be
-// nil.
+// TickAt returns the command that logs whatever has become due by the given time, such as expiries. The caller sets its
+// rules version with WithRulesOf. state may be nil.
 func TickAt(at statement.Time, state *StateAt) Command {
 	return Command{V: CommandVersion, At: at, Kind: Tick, State: state}
 }
@@ -194,6 +194,7 @@ func DecodeCommand(data []byte) (Command, error) {
 	if strictErr == nil && c.V == CommandVersion {
 		return c, nil
 	}
+
 	var head struct {
 		V int `json:"v"`
 	}

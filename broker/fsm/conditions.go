@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// checkConditions checks where a statement came from, and the role's hours.
+// checkConditions checks a message's source address against the role's networks, and then the role's hours.
 func (t *transition) checkConditions(name statement.RoleName, role policy.Role) error {
 	source, err := netip.ParseAddr(t.checks.Source)
 	if len(role.Networks) > 0 && (err != nil || !inNetworks(source.Unmap(), role.Networks)) {
@@ -19,7 +19,7 @@ func (t *transition) checkConditions(name statement.RoleName, role policy.Role) 
 	return t.checkHours(name, role)
 }
 
-// checkHours checks the role's hours by what the proposer found.
+// checkHours enforces the role's hours, using the result of the leader's check.
 func (t *transition) checkHours(name statement.RoleName, role policy.Role) error {
 	if role.Hours != nil && !t.checks.Hours {
 		return broker.Refuse(broker.Denied, "hours-outside", name, fmt.Sprintf("%.20s", t.checks.Local),
@@ -28,8 +28,8 @@ func (t *transition) checkHours(name statement.RoleName, role policy.Role) error
 	return nil
 }
 
-// checkHook checks what the role's hook answered. It comes last, because the hook is only asked about what all other
-// rules allow.
+// checkHook enforces the answer of the role's hook. It must run last, because the hook is called only for messages that
+// pass every other check.
 func (t *transition) checkHook(name statement.RoleName, role policy.Role) error {
 	if role.Hook == nil {
 		return nil

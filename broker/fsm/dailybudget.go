@@ -9,21 +9,22 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// The daily budget bounds what a runaway adds to the record. All reports count against a host's, and refused statements
-// against a key's. The event that spends a budget is followed by BudgetSpent. For the rest of the day the host's reports
-// of sessions and sudo runs are refused, and refusals leave no event. Nothing else is decided differently, so whatever
-// would be accepted of a person still is. A host can also reach its ceiling: see ceiling.go.
+// The daily budget limits how much a runaway host or client can add to the audit log. All reports count against the
+// host's budget, and refused messages against the signing key's. The event that exhausts a budget is followed by
+// BudgetSpent. For the rest of the day, the host's reports of sessions and sudo commands are refused, and refusals are
+// not logged. Nothing else changes, so a user's valid messages are still accepted. A host also has a hard limit: see
+// ceiling.go.
 
 // enrolmentsBudget is for the refused enrolments of one host or pool, from rules 7: whoever has a used token can sign any
 // number of them.
 const enrolmentsBudget = 5_000_000
 
-// spending is what one spender has added to the record on the day of State.now.
+// spending counts the bytes that one spender has added to the audit log on the day of State.now.
 type spending struct {
 	Spender event.Spender `json:"spender"`
 	Bytes   int64         `json:"bytes"`
-	Told    bool          `json:"told,omitzero"`    // by a BudgetSpent, and the budget was not raised since
-	Capped  bool          `json:"capped,omitzero"`  // the same for the ceiling
+	Told    bool          `json:"told,omitzero"`    // BudgetSpent was logged, and the budget was not raised since
+	Capped  bool          `json:"capped,omitzero"`  // like Told, but for the ceiling
 	Reserve int64         `json:"reserve,omitzero"` // bytes above the ceiling, which are not in Bytes
 }
 
@@ -41,7 +42,8 @@ func (s *State) budgetOf(who event.Spender) int64 {
 	return s.chain.Current().DailyBudget.Key
 }
 
-// chargeOf returns against whose budget an event counts, and with how many bytes; 0 if it does not count.
+// chargeOf returns whose daily budget an event is charged to, and how many bytes. bytes is 0 if the event is not
+// charged.
 func (s *State) chargeOf(e event.Event) (who event.Spender, bytes int64) {
 	var p statement.Proof
 	switch e := e.(type) {
@@ -65,6 +67,7 @@ func (s *State) chargeOf(e event.Event) (who event.Spender, bytes int64) {
 	default:
 		return who, 0
 	}
+
 	if s.budgetOf(who) == 0 && s.ceilingOf(who) == 0 {
 		return who, 0
 	}
@@ -74,7 +77,8 @@ func (s *State) chargeOf(e event.Event) (who event.Spender, bytes int64) {
 	return who, int64(len(p.Payload))
 }
 
-// chargeOfEnrolment never charges the host, because other machines can name it. A pool's machine can choose any name.
+// chargeOfEnrolment charges a refused enrolment to a separate budget and never to the host's own, because another
+// machine can claim the host's name. A pool shares one budget, because its machines can choose any name.
 func (s *State) chargeOfEnrolment(e *event.StatementRefused) (who event.Spender, bytes int64) {
 	if s.Rules() < 7 {
 		return who, 0
@@ -88,11 +92,11 @@ func (s *State) chargeOfEnrolment(e *event.StatementRefused) (who event.Spender,
 
 func (s *State) signedWith(p statement.Proof) string {
 	if signer, _ := SignerOf(s.chain.Current(), p); !signer.Listed() {
-		return string(signer.Holder()) // a new key costs them nothing
+		return string(signer.Holder()) // not the key, because an SSO user can change keys at will
 	}
 	o, err := statement.Open(p)
 	if err != nil {
-		return "" // the rules have opened it
+		return "" // unreachable: Decide has already opened the proof
 	}
 	return o.Signers[0].Key.Fingerprint()
 }
@@ -105,9 +109,9 @@ func (t *transition) spentToday(who event.Spender) spending {
 	return t.state.spendings.at(spenderKey(who))
 }
 
-// checkDailyBudget refuses what a host sends above its ceiling, and below that a report that the host is to sum up.
-// Neither refusal is recorded. Hosts know the second by its kind, because no other report is refused as expired, and
-// use the report's number again.
+// checkDailyBudget refuses a host's messages above its ceiling. Between the budget and the ceiling, it refuses the
+// reports that the host should summarise instead. Neither refusal is logged. Hosts recognise the second because no
+// other report is refused as Expired, and then reuse the report's sequence number.
 func (t *transition) checkDailyBudget(b statement.Body) error {
 	if err := t.checkCeiling(b); err != nil {
 		return err
@@ -120,7 +124,8 @@ func (t *transition) checkDailyBudget(b statement.Body) error {
 	return nil
 }
 
-// Unrecorded is the cause of a refusal that has no event because of a daily budget. The leader sums those up.
+// Unrecorded wraps a refusal that was not logged because the signer is over the daily budget. The leader logs a count
+// of these instead.
 type Unrecorded struct {
 	error
 	Spender event.Spender
@@ -129,8 +134,8 @@ type Unrecorded struct {
 // Unwrap returns the refusal.
 func (u Unrecorded) Unwrap() error { return u.error }
 
-// chargeDailyBudget counts the event of a statement, or takes it back if it is a refusal past the budget. It returns
-// the statement's refusal, if any.
+// chargeDailyBudget applies the daily budget to a message's event. It adds BudgetSpent if the event reaches a limit,
+// and discards the event if it is a refusal over the budget. It returns the message's refusal, if any.
 func (t *transition) chargeDailyBudget(refusal error) error {
 	if len(t.events) != 1 {
 		return refusal
@@ -139,6 +144,7 @@ func (t *transition) chargeDailyBudget(refusal error) error {
 	if bytes == 0 {
 		return refusal
 	}
+
 	spent := t.spentToday(who)
 	tomorrow := dayOf(t.now).Add(statement.Day)
 	budget := t.state.budgetOf(who)
@@ -146,7 +152,8 @@ func (t *transition) chargeDailyBudget(refusal error) error {
 	switch {
 	case budget > 0 && !spent.isOver(budget) && spent.Bytes+bytes >= budget:
 		t.addEvent(&event.BudgetSpent{Spender: who, Bytes: budget, Until: tomorrow})
-	case spent.isOver(budget) && refusal != nil && t.checks.Code == nil && t.checks.Old == nil: // a guess must count
+	// A refusal with a TOTP code is always logged, so that guesses count towards the lockout.
+	case spent.isOver(budget) && refusal != nil && t.checks.Code == nil && t.checks.Old == nil:
 		t.events = nil
 		return Unrecorded{refusal, who}
 	case ceiling > 0 && !spent.isAtCeiling(ceiling) && spent.Bytes+bytes >= ceiling:
@@ -155,7 +162,7 @@ func (t *transition) chargeDailyBudget(refusal error) error {
 	return refusal
 }
 
-// SumUp returns the command that records a sum of refusals.
+// SumUp returns the command that logs a count of refusals.
 func SumUp(sum event.RefusalSum, at statement.Time) Command {
 	return Command{V: CommandVersion, At: at, Kind: SumRefusals, Refusals: sum}
 }
@@ -166,7 +173,7 @@ func (t *transition) sumRefusals(sum event.RefusalSum) {
 	}
 }
 
-// countSpending counts an event. before is the time of the one before it.
+// countSpending updates the daily budgets for an event. before is the time of the previous event.
 func (s *State) countSpending(e event.Event, before statement.Time) {
 	if dayOf(before) != dayOf(s.now) {
 		s.spendings = newTable[string, spending]()
@@ -176,7 +183,7 @@ func (s *State) countSpending(e event.Event, before statement.Time) {
 	case *event.BudgetSpent:
 		s.noteSpent(e)
 	case *event.HostEnrolled:
-		if who := (event.Spender{Host: e.Host}); s.Rules() >= 7 { // a replacement does not pay for the machine before it
+		if who := (event.Spender{Host: e.Host}); s.Rules() >= 7 { // a new host with a reused name starts from zero
 			s.spendingSums.Set(who, nil)
 			s.spendings.delete(spenderKey(who))
 		}
@@ -238,8 +245,8 @@ func compareSpendings(x, y spending) int {
 	return -1
 }
 
-// dailyBudgetUsed returns how much of its budget the busiest host or key has spent today, from 0 to 1. For a
-// host without a budget, the ceiling counts.
+// dailyBudgetUsed returns the largest fraction (0 to 1) of its daily budget that any host or key has spent today. A
+// host without a budget is measured against its ceiling.
 func (s *State) dailyBudgetUsed(now statement.Time) (used float64) {
 	for u := range s.spendings.values() {
 		if budget := cmp.Or(s.budgetOf(u.Spender), s.ceilingOf(u.Spender)); budget > 0 && dayOf(now) == dayOf(s.now) {

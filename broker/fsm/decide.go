@@ -13,14 +13,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Decided is what a command makes happen.
+// Decided is the result of deciding a command.
 type Decided struct {
-	Events  []event.Event // to be applied with Evolve in order, also when Decide refuses
+	Events  []event.Event // apply these in order with Evolve, even if Decide returns an error
 	Outcome Outcome
 }
 
-// Outcome is the answer to a statement: the index of its event, and the request and grant that it made or changed. A
-// repeated statement gets its first outcome again.
+// Outcome is the reply to a signed message: the index of its event, and the request and grant that it created or
+// changed. A repeated message gets the same outcome as the first time.
 type Outcome struct {
 	Index   uint64           `json:"index"`
 	Request broker.RequestID `json:"request,omitzero"`
@@ -30,16 +30,16 @@ type Outcome struct {
 // MaxAge is how many seconds old a statement may be when it is filed. Reports may be older.
 const MaxAge statement.Seconds = 60
 
-// Decide returns what a command makes happen in a state, and does not change the state. Every event gets the later of
-// the state's and the command's time.
+// Decide returns the events that a command causes. It does not modify the state. Every event gets the later of the
+// state's and the command's time.
 //
 // A refusal is a *broker.Error. When the statement is authentic and fresh, a StatementRefused event comes with it, so
 // apply the events whatever the error is. Anything else (bad signatures, unknown signers, another deployment, stale,
 // Unavailable, past a daily budget) leaves no event. An error for which MustStop is true stops the broker.
 func Decide(s *State, c Command) (Decided, error) { return decide(s, c, (*transition).recheckRequests) }
 
-// Preview is Decide for callers that only ask whether anything would happen. For a policy it leaves out what follows
-// for requests and grants, because Decide proves them all again.
+// Preview is a cheaper Decide for callers that only need to know whether a command would have any effect. For a policy
+// revision, it skips verifying all requests and grants again, and omits the resulting events.
 func Preview(s *State, c Command) (Decided, error) {
 	return decide(s, c, func(*transition, statement.Hash) {})
 }
@@ -51,6 +51,7 @@ func decide(s *State, c Command, recheck func(t *transition, by statement.Hash))
 	if err := s.checkRules(c); err != nil {
 		return Decided{}, err
 	}
+
 	t := &transition{state: s, chain: s.chain, now: max(s.now, c.At), rules: c.Rules, checks: c.Checks,
 		starts: c.Starts, recheck: recheck, isEnded: map[*Request]bool{}}
 	var out Outcome
@@ -89,15 +90,15 @@ func decide(s *State, c Command, recheck func(t *transition, by statement.Hash))
 // transition decides one command: it reads the state and collects events.
 type transition struct {
 	state  *State
-	chain  policy.Chain // of the state, or with the policy just adopted; see State.ChainFor
-	signer Signer       // of a person's statement, once it is known to be authentic
+	chain  policy.Chain // the state's chain, plus any revision just adopted; see State.ChainFor
+	signer Signer       // the user who signed the message; set once it is authenticated
 	now    statement.Time
-	rules  int // of the command: those in force, or the next ones when it raises them
+	rules  int // the command's rules version: the current one, or the next if the command raises it
 	checks broker.ProposerChecks
 	starts []event.StartCheck
 	events []event.Event
 
-	isEnded    map[*Request]bool     // by these events, which the state does not show yet
+	isEnded    map[*Request]bool     // requests ended by this command, which the state does not show yet
 	extensions map[string][]*Request // see extensionsOf
 
 	recheck func(t *transition, by statement.Hash) // decides requests and grants again under a new policy
@@ -109,7 +110,7 @@ func (t *transition) addEvent(e event.Event) {
 	t.events = append(t.events, e)
 }
 
-// decideStatement decides what a person or host signed.
+// decideStatement authenticates and decides a message that a user or host signed.
 func (t *transition) decideStatement(c Command) (Outcome, error) {
 	o, err := statement.Open(c.Proof)
 	if err != nil {
@@ -118,6 +119,7 @@ func (t *transition) decideStatement(c Command) (Outcome, error) {
 	if kind, err := commandKind(o.Body); err != nil || kind != c.Kind {
 		return Outcome{}, broker.Refuse(broker.Invalid, "command-mismatched", c.Kind, o.Body.Header().Kind)
 	}
+
 	if t.rules == 4 && needsRules5(o.Body) {
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", 5)
 	}
@@ -127,12 +129,14 @@ func (t *transition) decideStatement(c Command) (Outcome, error) {
 	if a, is := o.Body.(statement.Acknowledgement); is && a.Own && t.rules < rulesAllowingOwnReviews {
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
 	}
+
 	if out, err, seen := t.state.outcomeBefore(o); seen {
 		return out, err
 	}
 	if h, again := t.enrolledBefore(o.Body); again {
 		return Outcome{Index: h.Index}, nil
 	}
+
 	if err := t.checkAuthentic(o); err != nil {
 		return Outcome{}, err
 	}
@@ -142,6 +146,7 @@ func (t *transition) decideStatement(c Command) (Outcome, error) {
 	if err := t.checkDailyBudget(o.Body); err != nil {
 		return Outcome{}, err
 	}
+
 	err = t.decideByKind(o, c.Proof)
 	if err != nil && broker.KindOf(err) == broker.Unavailable {
 		t.events = nil
@@ -150,31 +155,33 @@ func (t *transition) decideStatement(c Command) (Outcome, error) {
 	if err != nil {
 		t.recordRefusal(o, c.Proof, err)
 	}
+
 	err = t.chargeDailyBudget(err)
 	return outcomeOf(o.Hash, t.events), err
 }
 
-// checkAuthentic refuses a statement that the person or host in its head did not sign. A person's is from then on
-// decided by the policy as it applies to its signer.
+// checkAuthentic refuses a message that was not signed by the user or host in its header. For a user, it also sets
+// t.signer, and sets t.chain to the policy as it applies to that user.
 func (t *transition) checkAuthentic(o statement.Opened) error {
 	h := o.Body.Header()
 	if h.Deployment != t.chain.Deployment() {
 		return broker.Refuse(broker.Denied, "deployment-other", h.Kind)
 	}
+
 	switch body := o.Body.(type) {
 	case statement.Enrolment:
 		if err := t.state.CheckNotRemoved(body.Identity); err != nil {
 			return err
 		}
 		if EnrolsInPool(body) {
-			t.signer, _ = SignerOf(t.chain.Current(), body.Token) // a blocked machine enrols no host
+			t.signer, _ = SignerOf(t.chain.Current(), body.Token) // so that a blocked workload cannot enrol hosts
 		}
 		return t.checkToken(body)
 	case statement.Report:
 		if err := t.state.CheckNotRemoved(o.Signers[0].Key); err != nil {
 			return err
 		}
-		host, _ := t.state.Host(body.Host) // nobody has the identity of the zero host
+		host, _ := t.state.Host(body.Host) // an unknown host has no identity key, so the check below fails
 		return hostverify.CheckReporter(o, host.Name, host.Identity)
 	default:
 		signer, err := t.state.Identify(o, t.now)
@@ -184,7 +191,8 @@ func (t *transition) checkAuthentic(o statement.Opened) error {
 	}
 }
 
-// checkFresh refuses a statement that is not from now, so that nobody can keep one back and use it later.
+// checkFresh refuses a message that is too old or dated in the future, so that nobody can hold one back and use it
+// later.
 func (t *transition) checkFresh(b statement.Body) error {
 	h := b.Header()
 	switch {
@@ -212,6 +220,7 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 	if err := t.state.CheckAfterRestore(t.signer, o.Body.Header().Kind); err != nil {
 		return err
 	}
+
 	if err := t.checkBackupJob(o.Body.Header().Kind); err != nil {
 		return err
 	}
@@ -224,11 +233,13 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 	if err := mfa.CheckAdmin(t.chain.Current(), o); err != nil {
 		return err
 	}
+
 	switch body := o.Body.(type) {
 	case statement.Request:
 		return t.fileRequest(body, o, p)
 	case statement.Decision:
-		// The page must not be able to decline the revision that removes it.
+		// The mobile approval server, which relays passkey signatures, must not be able to decline the revision that
+		// removes it.
 		if !o.Signers[0].ByPasskey() && t.declineProposal(body, p) {
 			return nil
 		}
@@ -279,12 +290,13 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 	}
 }
 
-// checkPolicyInForce refuses what could lead to access while the policy is expired or forked. See Urgency.
+// checkPolicyInForce refuses messages that could lead to access while the policy is expired or forked. See Urgency.
 func (t *transition) checkPolicyInForce(b statement.Body) error {
-	kind, _ := commandKind(b) // it was filed, so it has one
+	kind, _ := commandKind(b) // cannot fail: the message has already arrived as a command
 	if urgency := t.state.urgency(kind, b); urgency == Urgent || urgency == Notice {
 		return nil
 	}
+
 	if err := t.state.checkEpoch(b.Header()); err != nil {
 		return err
 	}
@@ -297,7 +309,7 @@ func (t *transition) checkPolicyInForce(b statement.Body) error {
 	return nil
 }
 
-// recordRefusal replaces the events so far by the record of a refusal.
+// recordRefusal replaces the events collected so far with a single StatementRefused.
 func (t *transition) recordRefusal(o statement.Opened, p statement.Proof, err error) {
 	h := o.Body.Header()
 	event := &event.StatementRefused{Hash: o.Hash, Statement: h.Kind, Person: h.Person, Host: h.Host,
@@ -310,15 +322,17 @@ func (t *transition) recordRefusal(o statement.Opened, p statement.Proof, err er
 	t.addEvent(event)
 }
 
-// tick records what time alone has ended, and compares this state with the leader's.
+// tick compares this state with the leader's, and logs the expiries, scheduled starts and delayed revision that are
+// due.
 func (t *transition) tick(leader *StateAt) (Outcome, error) {
 	if leader != nil && (leader.Index > t.state.index ||
 		(leader.Index == t.state.index && leader.Digest != t.state.Digest())) {
 		return Outcome{}, fmt.Errorf("at index %d: %w", leader.Index, ErrDiverged)
 	}
-	if t.state.announcedIsDue(t.now) { // only this: another Tick records what time has ended under the new policy
+	if t.state.announcedIsDue(t.now) { // the next Tick handles expiries, under the new policy
 		return t.adoptPolicy(Command{Proof: t.state.announced.Proof})
 	}
+
 	var due []broker.Stem
 	for stem, at := range t.state.open {
 		if t.now >= at {
@@ -329,8 +343,10 @@ func (t *transition) tick(leader *StateAt) (Outcome, error) {
 	for _, stem := range due {
 		t.recordDue(t.state.requests[stem])
 	}
+
 	last := broker.GrantID("")
-	for _, judged := range t.starts { // in order and none twice, as if each had a Tick of its own
+	// Skip duplicate and unsorted entries, so that the result is the same as with one Tick for each grant.
+	for _, judged := range t.starts {
 		if last < judged.Grant {
 			t.startWithinHours(judged)
 			last = judged.Grant
@@ -339,7 +355,7 @@ func (t *transition) tick(leader *StateAt) (Outcome, error) {
 	return Outcome{Index: t.state.index}, nil
 }
 
-// recordDue records what time alone has made of a request.
+// recordDue logs the expiry of a request or grant, or starts a scheduled grant.
 func (t *transition) recordDue(r *Request) {
 	switch {
 	case t.isEnded[r]:
@@ -356,7 +372,7 @@ func (t *transition) recordDue(r *Request) {
 	}
 }
 
-// startGrant checks a grant again whose window was requested for later, and starts or revokes it.
+// startGrant rechecks a scheduled grant when its window begins, and starts or revokes it.
 func (t *transition) startGrant(r *Request) {
 	if err := t.checkStart(r); err != nil {
 		t.revokeByPolicy(r, err, broker.ProposerChecks{})
@@ -368,7 +384,7 @@ func (t *transition) startGrant(r *Request) {
 	t.addEvent(&event.GrantStarted{Grant: r.Grant.ID})
 }
 
-// checkStart checks a grant again as every host does, and also the codes that the role demands by now.
+// checkStart verifies a grant again as a host would, and checks that it has the TOTP codes that the role now requires.
 func (t *transition) checkStart(r *Request) error {
 	if err := t.checkPolicyInForce(r.Body); err != nil {
 		return err
@@ -376,6 +392,7 @@ func (t *transition) checkStart(r *Request) error {
 	if _, err := broker.Prove(t.chain, r.Dossier); err != nil {
 		return err
 	}
+
 	checked, err := broker.CheckDossier(t.chain, r.Dossier)
 	if err != nil {
 		return err
@@ -387,14 +404,16 @@ func (t *transition) checkStart(r *Request) error {
 	return t.checkAskedWithCode(checked)
 }
 
-// startWithinHours starts or revokes a grant of a role that has hours, by the proposer's check. It skips a grant that
-// is not due, over or started already, and one without a check: the record could not say why it happened.
+// startWithinHours starts or revokes a scheduled grant whose role has hours, according to the leader's check. It skips
+// a grant that is not yet due, has ended or has already started. It also skips an empty check, because the audit log
+// could not explain the result.
 func (t *transition) startWithinHours(judged event.StartCheck) {
 	r := t.state.requests[judged.Grant.Stem()]
 	if r == nil || r.Grant == nil || !r.Waiting || r.ClosedAt != 0 || t.now < r.Grant.From || t.now >= r.Grant.Until ||
 		t.isEnded[r] || t.checkStart(r) != nil {
 		return
 	}
+
 	role := t.chain.Current().Roles[r.Body.Role]
 	t.checks = broker.ProposerChecks{Hours: judged.Checks.Hours, Local: judged.Checks.Local}
 	if role.Hours == nil || t.checks == (broker.ProposerChecks{}) {

@@ -11,8 +11,8 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// These hashes give equal states equal digests, in whatever order they were built. They are in the record, so they
-// never change.
+// The hashes in this file give equal states equal digests, in whatever order they were built. Digests are in the audit
+// log, so the algorithm must never change.
 
 // Digest returns one hash of the state: equal states have equal digests on every broker. The newest policy's hash
 // stands for the whole chain.
@@ -29,6 +29,7 @@ func (s *State) DigestLater() func() statement.Hash {
 			parts = append(parts, more...)
 		}
 	}
+
 	removed := s.removedSums.Later()
 	entries := s.entrySums.Later()
 	addIf(len(s.removedHosts) > 0, removed)
@@ -38,6 +39,7 @@ func (s *State) DigestLater() func() statement.Hash {
 	addIf(len(s.blocked) > 0, s.BlockedKeys())
 	addIf(len(s.proposals) > 0, slices.Clone(s.proposals))
 	addIf(len(s.providers) > 0, s.providers)
+
 	dropped := s.droppedSums.Later()
 	subjects := s.blockedSubjectSums.Later()
 	spendings := s.spendingSums.Later()
@@ -45,9 +47,10 @@ func (s *State) DigestLater() func() statement.Hash {
 	addIf(len(s.blockedSubjects) > 0, "blocked subjects", subjects)
 	addIf(s.spendings.len() > 0, "spendings", spendings)
 	addIf(len(s.unblockedAt) > 0, "unblocked", maps.Clone(s.unblockedAt))
+
 	return func() statement.Hash {
 		for _, hash := range []laterHash{removed, entries, dropped, subjects, spendings} {
-			hash() // also those of empty maps, to free their changes
+			hash() // run it even for an empty map, to release the map's queued changes
 		}
 		return digestOf(parts)
 	}
@@ -63,7 +66,7 @@ func (h laterHash) MarshalText() ([]byte, error) { return h().MarshalText() }
 func digestOf(value any) statement.Hash {
 	whole := sha256.New()
 	if err := json.MarshalWrite(whole, value, json.Deterministic(true)); err != nil {
-		return statement.Hash{} // no event that parses leads here
+		return statement.Hash{} // unreachable for a state built from valid events
 	}
 	return statement.Hash(whole.Sum(nil))
 }

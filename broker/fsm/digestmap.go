@@ -7,27 +7,29 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// digestMap is one hash of the sorted hashes of a map's values, for a map that can be large. A value is hashed
-// when a digest is computed, not at each change.
+// digestMap maintains the digest of a large map: the hash of the sorted hashes of its values. Values are hashed when a
+// digest is computed, not at each change.
 type digestMap[K comparable] struct {
 	mu      sync.Mutex      // several readers of a state may call Later; it is not held while hashing
-	changed map[K]any       // since newest; nil: deleted
-	newest  laterHash       // what Later returned last
-	hashes  *valueHashes[K] // used only by the results of Later, each of which waits for the one before
+	changed map[K]any       // changes since the last call of Later; a nil value is a deletion
+	newest  laterHash       // the last result of Later
+	hashes  *valueHashes[K] // used only by the functions that Later returns, which run in order
 }
 
-// Set notes a key's new value, which nobody changes from now on. nil deletes the key.
+// Set records a key's new value, which must not be modified afterwards. A nil value deletes the key.
 func (s *digestMap[K]) Set(key K, value any) {
 	if s.changed == nil {
 		s.changed = map[K]any{}
 	}
 	s.changed[key] = value
-	if value == nil && s.newest == nil { // a replay of the audit log asks for no digest until its end
+	// Nothing has been hashed yet, as during a replay of the audit log, so the deletion need not be remembered.
+	if value == nil && s.newest == nil {
 		delete(s.changed, key)
 	}
 }
 
-// Later returns the hash of the values that are set now. It may be computed while others are set.
+// Later returns a function that hashes the values as they are now. That function may run concurrently with later calls
+// of Set.
 func (s *digestMap[K]) Later() laterHash {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -35,6 +37,7 @@ func (s *digestMap[K]) Later() laterHash {
 		s.hashes = &valueHashes[K]{sums: map[K]statement.Hash{}}
 		s.newest = func() statement.Hash { return ofSorted(nil) }
 	}
+
 	if len(s.changed) > 0 {
 		previous := s.newest
 		hashes := s.hashes
@@ -71,7 +74,7 @@ func (s *valueHashes[K]) update(changed map[K]any) statement.Hash {
 	return ofSorted(s.sorted)
 }
 
-// sortedHashes is never sorted again: changes are merged into it, in place.
+// sortedHashes is a sorted list of hashes. Changes are merged in place, so it never needs a full sort.
 type sortedHashes []statement.Hash
 
 func (s sortedHashes) without(gone []statement.Hash) sortedHashes {

@@ -7,8 +7,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// WarnOf returns the command that records that a broker's disk is filling. It changes nothing a second time within a
-// day, nor before rules 6.
+// WarnOf returns the command that logs that a broker's disk is filling up. It has no effect before rules 6, or within a
+// day of the last warning for that broker.
 func WarnOf(room event.Room, at statement.Time) Command {
 	return Command{V: CommandVersion, At: at, Kind: WarnOfDisk, Room: room}
 }
@@ -28,5 +28,6 @@ func (s *State) noteFilling(e *event.DiskFilling) {
 	s.cluster.Filling = all
 }
 
-// isWithinDay is false for a time in the future, which a restore can leave.
+// isWithinDay reports whether last is less than a day before now. It is false if last is in the future, which can
+// happen after a restore.
 func isWithinDay(last, now statement.Time) bool { return last <= now && now < last.Add(statement.Day) }

@@ -9,12 +9,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// droppedHost is what a host of a pool needs to come back as the same host.
+// droppedHost remembers a pool host that was removed automatically, so that it can rejoin as the same host.
 type droppedHost struct {
-	Host     EnrolledHost   `json:"host"` // without its enrolment
+	Host     EnrolledHost   `json:"host"` // with Enrolment cleared
 	Identity statement.Key  `json:"identity"`
 	Token    statement.Hash `json:"token"`
-	Index    uint64         `json:"index"` // of its HostDropped
+	Index    uint64         `json:"index"` // index of the HostDropped event
 	At       statement.Time `json:"at"`
 }
 
@@ -33,7 +33,8 @@ func DropSilent(hosts []event.PoolHost, at statement.Time) Command {
 	return Command{V: CommandVersion, At: at, Kind: DropHosts, Silent: hosts}
 }
 
-// dropSilent passes over a host that is gone or in no pool, and one that is out of order.
+// dropSilent drops the given pool hosts. It skips hosts that are no longer enrolled or not in a pool, and entries that
+// are not sorted by name.
 func (t *transition) dropSilent(silent []event.PoolHost) {
 	var last statement.HostName
 	for _, named := range silent {
@@ -65,7 +66,7 @@ func (s *State) dropHost(e *event.HostDropped) {
 	}
 }
 
-// DroppedAs returns the identity of the machine that was dropped last under a name, while it is kept.
+// DroppedAs returns the identity key of the most recently dropped host with this name, or "" if the state has none.
 func (s *State) DroppedAs(name statement.HostName) (identity statement.Key) {
 	var newest uint64
 	for _, d := range s.droppedHosts {

@@ -10,14 +10,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// MaySee reports whether somebody may see a request and its grant: whoever MaySeeActivity or may revoke the grant. Nobody
-// else learns that it exists.
+// MaySee reports whether a user may see a request and its grant. They may if MaySeeActivity allows it or if they could
+// revoke the grant. Nobody else learns that the request exists.
 func MaySee(doc *policy.Document, r *Request, who Signer) bool {
 	return MaySeeActivity(doc, r.Asker(), r.Body.Role, who) || broker.MayRevoke(doc.As(who.SignIn), who.Person, r.Body.Role)
 }
 
-// MaySeeActivity reports whether somebody may see what was done under a grant: its holder, who approves the role today,
-// and operators, auditors and stewards.
+// MaySeeActivity reports whether a user may see what was done under a grant. Its holder, the role's current approvers,
+// operators, auditors and stewards may.
 func MaySeeActivity(doc *policy.Document, holder Signer, role statement.RoleName, who Signer) bool {
 	doc = doc.As(who.SignIn)
 	person := who.Person
@@ -25,8 +25,8 @@ func MaySeeActivity(doc *policy.Document, holder Signer, role statement.RoleName
 		doc.Operator(person) || doc.Auditor(person) || doc.Steward(person)
 }
 
-// endAccess decides who may take access away: the requester a pending request, the holder a grant, others by MayRevoke.
-// It checks the person before the state, so that a refusal tells a stranger nothing.
+// endAccess handles a requester withdrawing a request, a holder returning a grant, or another user revoking one (see
+// MayRevoke). It authorises the signer first, so that a refusal reveals nothing to anyone else.
 func (t *transition) endAccess(e statement.End, p statement.Proof) error {
 	if e.How == statement.Withdraw {
 		return t.withdraw(e, p)
@@ -35,6 +35,7 @@ func (t *transition) endAccess(e statement.End, p statement.Proof) error {
 	if err != nil {
 		return err
 	}
+
 	endedWith := func(of broker.GrantID) broker.Reason {
 		return t.reasonFor(broker.Refuse(broker.Conflict, "ended-with-extended", of, e.Person))
 	}
@@ -49,6 +50,7 @@ func (t *transition) endAccess(e statement.End, p statement.Proof) error {
 		t.endExtensions(r.Grant.ID, e.Person, endedWith)
 		return nil
 	}
+
 	if !broker.MayRevoke(t.chain.Current(), e.Person, r.Body.Role) {
 		return broker.Refuse(broker.Denied, "revoke-not-allowed", e.Person, e.Grant, r.Body.Role)
 	}
@@ -60,8 +62,8 @@ func (t *transition) endAccess(e statement.End, p statement.Proof) error {
 	return nil
 }
 
-// endExtensions ends what extends a grant that was ended, and what extends that. Otherwise access that was taken
-// away or given back would return at the grant's old end.
+// endExtensions recursively ends the extensions of a grant that was ended early. Otherwise the access would come back
+// at the grant's original end time.
 func (t *transition) endExtensions(of broker.GrantID, by statement.Person, reason func(broker.GrantID) broker.Reason) {
 	for _, r := range t.extensionsOf(of) {
 		t.endRequest(r, by, reason(of))
@@ -71,8 +73,8 @@ func (t *transition) endExtensions(of broker.GrantID, by statement.Person, reaso
 	}
 }
 
-// extensionsOf returns the open requests that extend a grant, sorted by ID. It searches the state only once, because a
-// revision asks about every grant.
+// extensionsOf returns the open requests that extend a grant, sorted by ID. It builds an index on first use, because
+// adopting a revision calls it for every grant.
 func (t *transition) extensionsOf(id broker.GrantID) []*Request {
 	if t.extensions == nil {
 		t.extensions = map[string][]*Request{}
@@ -95,7 +97,7 @@ func (t *transition) endRequest(r *Request, by statement.Person, why broker.Reas
 	case r.StateAt(t.now) == broker.StatePending:
 		t.addEvent(&event.RequestExpired{Request: r.ID, Why: why})
 	default:
-		return // it has expired, which a Tick must still record
+		return // already expired; a Tick must still log that
 	}
 	t.isEnded[r] = true
 }
@@ -127,6 +129,7 @@ func (t *transition) issueCertificate(c statement.Certificate, p statement.Proof
 	if err := t.checkLive(r); err != nil {
 		return err
 	}
+
 	d := r.Dossier
 	d.Certificates = append(slices.Clip(d.Certificates), p)
 	if _, err := broker.Prove(t.chain, d); err != nil {

@@ -12,17 +12,17 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// EndedHosts is the hosts that reported the end of a grant. It is encoded as one list, sorted by name. In memory that
-// list is cut into parts, none of them empty: a grant by label may have a hundred thousand hosts, and each report makes
-// a changed copy. Read only.
+// EndedHosts lists the hosts that reported the end of a grant. It is encoded as one list, sorted by name. In memory it
+// is split into non-empty parts, because a label-based grant may have a hundred thousand hosts and each report makes a
+// modified copy. It is read-only.
 type EndedHosts [][]broker.EndedOn
 
 const endedPerPart = 256
 
-// All returns the list.
+// All returns the hosts as a single list, sorted by name.
 func (h EndedHosts) All() []broker.EndedOn { return slices.Concat(h...) }
 
-// search returns the part and the place in it where a host is or belongs. The list must not be empty.
+// search returns the part and index at which a host is, or would be inserted. h must not be empty.
 func (h EndedHosts) search(host statement.HostName) (part, at int, found bool) {
 	part = sort.Search(len(h)-1, func(i int) bool { return h[i+1][0].Host > host })
 	at, found = slices.BinarySearchFunc(h[part], host,
@@ -40,12 +40,13 @@ func (h EndedHosts) of(host statement.HostName) (broker.EndedOn, bool) {
 	return broker.EndedOn{}, false
 }
 
-// with returns a copy that has one more report. A host's first time stays; sessions and processes that it ends later
-// are added.
+// with returns a copy of h that includes one more report. If the host has reported before, its first time is kept and
+// the counts of sessions and processes are added up.
 func (h EndedHosts) with(ended broker.EndedOn) EndedHosts {
 	if len(h) == 0 {
 		return EndedHosts{{ended}}
 	}
+
 	i, at, again := h.search(ended.Host)
 	part := append(make([]broker.EndedOn, 0, len(h[i])+1), h[i]...)
 	if again {
@@ -54,6 +55,7 @@ func (h EndedHosts) with(ended broker.EndedOn) EndedHosts {
 	} else {
 		part = slices.Insert(part, at, ended)
 	}
+
 	parts := EndedHosts{part}
 	if len(part) > endedPerPart {
 		parts = EndedHosts{part[:len(part)/2], part[len(part)/2:]}

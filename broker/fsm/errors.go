@@ -6,10 +6,10 @@ import (
 	"pim-ssh/broker/event"
 )
 
-// ErrDiverged stops a broker: its state is no longer that of the others.
+// ErrDiverged means that this broker's state differs from the leader's. The broker must stop.
 var ErrDiverged = errors.New("state differs from the leader's")
 
-// ErrNotLeader says that another broker of the cluster leads, and that nothing was done here.
+// ErrNotLeader means that this broker did nothing, because another broker is the leader.
 var ErrNotLeader = errors.New("another broker is the leader")
 
 // MustStop reports whether a broker that meets err must apply no further command and stop.

@@ -19,11 +19,13 @@ func Evolve(s *State, e event.Event) {
 	if _, begins := e.(*event.EpochBegun); begins {
 		s.now = head.At
 	}
+
 	s.countSpending(e, before)
 	s.apply(e)
 	if p, carries := event.ProofOf(e); carries {
 		s.recordOutcome(p.Hash(), e)
 	}
+
 	if s.now > s.sweepAt {
 		s.sweep()
 	}
@@ -151,7 +153,7 @@ func (s *State) apply(e event.Event) {
 	}
 }
 
-// recordRefusedCode records the use of a code in a refused statement.
+// recordRefusedCode records the TOTP attempt in a refused message.
 func (s *State) recordRefusedCode(e *event.StatementRefused) {
 	if e.Statement == statement.KindFactor {
 		s.recordCodeAttempt(e.Person, e.Checks.Old)
@@ -179,7 +181,7 @@ func (s *State) changeRequest(stem broker.Stem, with func(*Request)) {
 	s.putRequest(&r)
 }
 
-// putRequest stores a request. Nobody changes it from now on.
+// putRequest stores r, which must not be modified afterwards.
 func (s *State) putRequest(r *Request) {
 	s.requestSums.Set(r.ID.Stem(), r)
 	s.countEnded(s.requests[r.ID.Stem()], -1)
@@ -224,7 +226,7 @@ func (s *State) endPending(id broker.RequestID, state broker.RequestState, by st
 	})
 }
 
-// deletePendingKey allows the same request again, unless a later one has taken its place.
+// deletePendingKey removes r from the index that detects duplicate requests, unless a later request has taken its slot.
 func (s *State) deletePendingKey(r *Request) {
 	if key := s.requestKeyOf(r.Body, r.Asker()); s.pending[key] == r.ID.Stem() {
 		delete(s.pending, key)
@@ -257,8 +259,8 @@ func (s *State) addCertificate(e *event.CertificateIssued) {
 	})
 }
 
-// recomputeGrant computes a live grant again from its dossier. Its end never moves further away. If it moves
-// closer, rules 7 keep the former end, because a host that is cut off still goes by that one.
+// recomputeGrant recomputes a live grant from its signed messages. The grant never gets longer. If it gets shorter,
+// rules 7 and later remember the former end, because a disconnected host still uses it.
 func (s *State) recomputeGrant(r *Request) {
 	g, err := broker.Prove(s.chain, r.Dossier)
 	if err != nil || r.Grant == nil {
@@ -280,6 +282,7 @@ func (s *State) addRequest(e *event.RequestFiled) {
 		Dossier:        broker.Dossier{Request: e.Proof},
 		ExtraApprovals: e.Checks.ExtraApprovals(), AskedWithCode: coded, SignIn: signIn.Among(nil),
 	}
+
 	s.updateSignInsEnd(r)
 	s.updateScheduledEnd(r)
 	s.loadRequest(r)
@@ -289,13 +292,14 @@ func (s *State) addRequest(e *event.RequestFiled) {
 	s.recordCodeAttempt(e.Person, e.Checks.Code)
 }
 
-// loadRequest stores a request and derives what is not encoded.
+// loadRequest stores a request, and fills in the derived fields and indexes that snapshots omit.
 func (s *State) loadRequest(r *Request) {
 	r.Body = bodyOf[statement.Request](r.Dossier.Request)
 	r.approvals = nil
 	for _, p := range r.Dossier.Decisions {
 		r.approvals = append(r.approvals, approvalIn(p))
 	}
+
 	s.putRequest(r)
 	for _, host := range r.Body.Hosts {
 		s.byHost[host] = append(s.byHost[host], r.ID.Stem())
@@ -303,6 +307,7 @@ func (s *State) loadRequest(r *Request) {
 	if len(r.Body.Labels) > 0 {
 		s.byLabel = append(s.byLabel, r.ID.Stem())
 	}
+
 	if r.ClosedAt != 0 {
 		s.sweepAt = min(s.sweepAt, r.dropAt())
 		return
@@ -317,6 +322,7 @@ func (s *State) adoptPolicy(e *event.PolicyAdopted) {
 	if err != nil {
 		return // Decide never adopts such a policy: the old one stays in force
 	}
+
 	before := s.chain.Current()
 	providers := s.providersUnder(next.Current())
 	s.chain = next
@@ -329,11 +335,13 @@ func (s *State) adoptPolicy(e *event.PolicyAdopted) {
 		s.cluster.Rules = e.Rules
 		s.cluster.Founding = e.Founding
 	}
+
 	s.followRetention(before)
 	s.removeUnlisted(before.Brokers, e)
 	s.dropAnsweredRenewals()
 	s.dropOldUsage()
 	s.relabelHosts(before)
+
 	for stem := range s.open {
 		switch r := s.requests[stem]; {
 		case r.live(s.now):
@@ -348,7 +356,7 @@ func (s *State) enrolHost(e *event.HostEnrolled) {
 	s.putHost(&EnrolledHost{Name: e.Host, Index: e.Index, At: e.At, Enrolment: e.Proof})
 }
 
-// putHost stores a host and derives what is not encoded.
+// putHost stores a host, and fills in the derived fields and indexes that snapshots omit.
 func (s *State) putHost(h *EnrolledHost) {
 	enrolment := bodyOf[statement.Enrolment](h.Enrolment)
 	token := bodyOf[statement.HostToken](enrolment.Token)
@@ -364,6 +372,7 @@ func (s *State) putHost(h *EnrolledHost) {
 	if token.Pool != "" {
 		h.TokenKey = signingKeyOf(enrolment.Token)
 	}
+
 	s.putInPool(h, token.Pool)
 	h.Labels = h.labelsUnder(s.chain.Current())
 	s.useTokens(h.Name, h.Token, h.FirstToken)
@@ -377,6 +386,7 @@ func (s *State) reportHost(e *event.HostReported) {
 	if !ok {
 		return
 	}
+
 	h := *old
 	report := bodyOf[statement.Report](e.Proof)
 	h.Sequence = report.Sequence
@@ -385,8 +395,9 @@ func (s *State) reportHost(e *event.HostReported) {
 	h.SeenAt = e.At
 	if s.Rules() >= 7 {
 		h.Revision = report.Policy.Revision
-		h.RekeyedIndex = old.LastRekey() // or each later report would count as a change of keys
+		h.RekeyedIndex = old.LastRekey() // otherwise each later report would look like a key change
 	}
+
 	last := broker.LastReport{Index: e.Index, At: min(report.At, e.At), Items: len(report.Items)}
 	switch report.What {
 	case statement.HostReady:
@@ -409,6 +420,7 @@ func (s *State) reportHost(e *event.HostReported) {
 	case statement.HostLeft:
 		s.endEntry(e, report)
 	}
+
 	s.hostSums.Set(h.Name, &h)
 	s.hosts.set(e.Host, &h)
 }
@@ -426,7 +438,8 @@ func (s *State) putEndedOn(id broker.GrantID, ended broker.EndedOn) {
 	s.changeRequest(id.Stem(), func(r *Request) { r.EndedOn = r.EndedOn.with(ended) })
 }
 
-// recordOutcome keeps the first outcome of a statement. Hosts and policies keep their own.
+// recordOutcome remembers a message's outcome, so that a retry gets the same reply. It skips hosts' messages and policy
+// revisions, whose retries are recognised from other parts of the state.
 func (s *State) recordOutcome(hash statement.Hash, e event.Event) {
 	switch e.(type) {
 	case *event.HostReported, *event.HostEnrolled, *event.HostRenewed, *event.PolicyAdopted, *event.RevisionProposed, *event.RevisionSigned:
@@ -439,7 +452,7 @@ func (s *State) recordOutcome(hash statement.Hash, e event.Event) {
 	s.putOutcome(first)
 }
 
-// putOutcome stores a first outcome. Nobody changes it from now on.
+// putOutcome stores first, which must not be modified afterwards.
 func (s *State) putOutcome(first *firstOutcome) {
 	s.outcomeSums.Set(first.Hash, first)
 	s.outcomes[first.Hash] = first
@@ -450,7 +463,7 @@ func (f *firstOutcome) dropAt() statement.Time { return f.At.Add(Retention) }
 
 func (r *Request) dropAt() statement.Time { return max(r.ClosedAt, r.lastMoment()).Add(Retention) }
 
-// sweep drops what has been over for long enough, and finds out when the next sweep is due.
+// sweep deletes the outcomes, former hosts and closed requests whose retention is over, and schedules the next sweep.
 func (s *State) sweep() {
 	s.sweepAt = broker.Never
 	for hash, f := range s.outcomes {
@@ -461,8 +474,10 @@ func (s *State) sweep() {
 		}
 		s.sweepAt = min(s.sweepAt, f.dropAt())
 	}
+
 	s.dropRemovedHosts()
 	s.sweepDropped()
+
 	isKept := s.keptForExtensions()
 	for _, r := range s.requests {
 		if r.ClosedAt == 0 {
@@ -480,7 +495,7 @@ func (s *State) sweep() {
 	}
 }
 
-// deleteRequest drops a request.
+// deleteRequest removes a request from the state and its indexes.
 func (s *State) deleteRequest(r *Request) {
 	s.countEnded(r, -1)
 	delete(s.requests, r.ID.Stem())

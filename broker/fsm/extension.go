@@ -9,11 +9,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// extendedKept is how much longer an expired grant stays in the state while an extension of it does. Hosts report a
-// session under the grant in which it began, so that ID must lead to what still runs. No session lasts longer than this.
+// extendedKept is how much longer an expired grant is kept while one of its extensions is still in the state. Hosts
+// report a session under the grant in which it began, so that ID must still lead to the active extension. No session
+// lasts longer than this.
 const extendedKept = 4 * policy.MaxWindow
 
-// maxExtendedKept is how many such grants of one holder stay. The oldest go first.
+// maxExtendedKept limits how many expired grants of one holder are kept for their extensions. The oldest are dropped
+// first.
 const maxExtendedKept = 200
 
 // Extends maps each extension in the state to the request that it extends.
@@ -38,6 +40,7 @@ func (s *State) keptForExtensions() map[*Request]bool {
 	if s.Rules() < 8 {
 		return nil
 	}
+
 	var linked []*Request
 	for extension, base := range s.Extends() {
 		if s.requests[base] != nil {
@@ -45,9 +48,10 @@ func (s *State) keptForExtensions() map[*Request]bool {
 		}
 	}
 	slices.SortFunc(linked, func(a, b *Request) int { return cmp.Compare(b.Index, a.Index) }) // extensions first
+
 	kept := map[*Request]bool{}
 	keptOf := map[Holder]int{}
-	isExtended := map[*Request]bool{} // by a request that stays
+	isExtended := map[*Request]bool{} // requests with an extension that stays in the state
 	for _, r := range slices.Compact(linked) {
 		holder := r.Asker().Holder()
 		switch {
@@ -63,8 +67,8 @@ func (s *State) keptForExtensions() map[*Request]bool {
 	return kept
 }
 
-// continuations returns the live grants under which the access of r continues, without their own live extensions.
-// Rules before 8 do not look past a grant that is over.
+// continuations returns r if its grant is live, and otherwise the first live grant in each chain of its extensions.
+// Before rules 8, it does not follow the extensions of a grant that has ended.
 func (t *transition) continuations(r *Request) (found []*Request) {
 	if r.live(t.now) {
 		return []*Request{r}
@@ -81,7 +85,8 @@ func (t *transition) continuations(r *Request) (found []*Request) {
 	return found
 }
 
-// checkEndable is checkLive, but it does not call a grant over while an extension of it gives access.
+// checkEndable is like checkLive, but if the grant is over and one of its extensions is live, the error points to that
+// extension.
 func (t *transition) checkEndable(r *Request, how statement.How) error {
 	next := t.continuations(r)
 	if len(next) == 0 || next[0] == r {

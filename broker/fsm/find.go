@@ -30,12 +30,14 @@ func (s *State) findPrefix(what, prefix string, wanted func(*Request) bool) (Req
 	if r := s.requests[broker.Stem(start)]; r != nil && wanted(r) {
 		return *r, nil
 	}
+
 	var found []broker.Stem
 	for stem, r := range s.requests {
 		if strings.HasPrefix(string(stem), start) && wanted(r) {
 			found = append(found, stem)
 		}
 	}
+
 	switch len(found) {
 	case 0:
 		return Request{}, broker.Refuse(broker.Missing, "id-missing", what, prefix)

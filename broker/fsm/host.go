@@ -14,47 +14,48 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// EnrolledHost is one enrolled machine, as an operator's token and its own enrolment describe it. Read only.
+// EnrolledHost is an enrolled host, as described by its enrolment token and its own enrolment message. It is read-only.
 type EnrolledHost struct {
 	Name      statement.HostName `json:"name"`
-	Index     uint64             `json:"index"` // of its HostEnrolled
+	Index     uint64             `json:"index"` // index of the HostEnrolled event
 	At        statement.Time     `json:"at"`
 	Enrolment statement.Proof    `json:"enrolment"`
-	Sequence  uint64             `json:"sequence"` // of the last report, like Reported, Last and SeenAt
-	Reported  uint64             `json:"reported"` // its event's index
-	Last      statement.Hash     `json:"last"`     // its payload's hash
-	SeenAt    statement.Time     `json:"seen_at"`  // its event's time
+	Sequence  uint64             `json:"sequence"` // sequence number of the last report
+	Reported  uint64             `json:"reported"` // event index of the last report
+	Last      statement.Hash     `json:"last"`     // payload hash of the last report
+	SeenAt    statement.Time     `json:"seen_at"`  // event time of the last report
 
 	// From rules 7: the policy revision that the host had when it signed its last report. Only digests need it.
 	Revision uint64 `json:"revision,omitzero"`
 	// From rules 7: see LastRekey.
 	RekeyedIndex uint64 `json:"rekeyed_index,omitzero"`
 
-	Readiness         *broker.Readiness  `json:"readiness,omitempty"` // the last it reported, as Standing
+	Readiness         *broker.Readiness  `json:"readiness,omitempty"` // from the host's last readiness report
 	StandingPrivilege *broker.LastReport `json:"standing,omitempty"`
-	Rekeyed           *statement.Proof   `json:"rekeyed,omitempty"` // the newest report of other ssh host keys
+	Rekeyed           *statement.Proof   `json:"rekeyed,omitempty"` // the latest report of changed SSH host keys
 
-	// Of a pool's host that has renewed. It stays used: it may lie in user data, while a host makes later tokens itself.
+	// FirstToken is the original token of a pool host that has renewed its enrolment. It stays marked as used, because
+	// it may still be readable in the instance's user data. The host creates later tokens itself.
 	FirstToken statement.Hash `json:"first_token,omitzero"`
 
-	Pool      statement.PoolName `json:"-"` // what the token says
+	Pool      statement.PoolName `json:"-"` // from the token
 	Labels    map[string]string  `json:"-"` // under the current policy
-	Addresses []string           `json:"-"` // what the token says
-	Token     statement.Hash     `json:"-"` // the token's payload's hash
-	Identity  statement.Key      `json:"-"` // what the enrolment says
-	HostKeys  []statement.Key    `json:"-"` // what Rekeyed says, or else the enrolment
-	MachineID statement.Hash     `json:"-"` // what the enrolment says
+	Addresses []string           `json:"-"` // from the token
+	Token     statement.Hash     `json:"-"` // hash of the token's payload
+	Identity  statement.Key      `json:"-"` // from the enrolment
+	HostKeys  []statement.Key    `json:"-"` // from Rekeyed if set, otherwise from the enrolment
+	MachineID statement.Hash     `json:"-"` // from the enrolment
 
-	TokenLabels map[string]string `json:"-"` // what the token says
-	TokenKey    statement.Key     `json:"-"` // which signed the token; only for a pool's host
+	TokenLabels map[string]string `json:"-"` // from the token
+	TokenKey    statement.Key     `json:"-"` // the key that signed the token; pool hosts only
 }
 
 func (h *EnrolledHost) labelsUnder(doc *policy.Document) map[string]string {
 	return doc.LabelsOf(h.Name, h.Pool, h.TokenLabels)
 }
 
-// LastRekey returns the index of the event that has Rekeyed, or 0 without one. Rules before 7 did not store it, so for
-// keys of that time it is the index of the host's last report under those rules.
+// LastRekey returns the index of the event in which the host last reported new SSH host keys, or 0 if it never did.
+// Rules before 7 did not store that index, so for older changes it returns the host's last report under those rules.
 func (h *EnrolledHost) LastRekey() uint64 {
 	if h.Rekeyed == nil {
 		return 0
@@ -62,7 +63,7 @@ func (h *EnrolledHost) LastRekey() uint64 {
 	return cmp.Or(h.RekeyedIndex, h.Reported)
 }
 
-// relabelHosts gives new labels to the hosts for which the newest policy differs from the one before.
+// relabelHosts updates the hosts whose labels the newest policy revision has changed.
 func (s *State) relabelHosts(before *policy.Document) {
 	doc := s.chain.Current()
 	relabel := func(old *EnrolledHost) {
@@ -70,6 +71,7 @@ func (s *State) relabelHosts(before *policy.Document) {
 		h.Labels = h.labelsUnder(doc)
 		s.hosts.set(h.Name, &h)
 	}
+
 	if !reflect.DeepEqual(before.HostLabels, doc.HostLabels) {
 		for _, entry := range slices.Concat(before.HostLabels, doc.HostLabels) {
 			for _, name := range entry.Hosts {
@@ -79,6 +81,7 @@ func (s *State) relabelHosts(before *policy.Document) {
 			}
 		}
 	}
+
 	var pools []statement.PoolName
 	for name := range s.poolSizes {
 		if !sameLabels(before.Pools[name].Labels, doc.Pools[name].Labels) {
@@ -88,6 +91,7 @@ func (s *State) relabelHosts(before *policy.Document) {
 	if len(pools) == 0 {
 		return
 	}
+
 	for h := range s.HostList().All() {
 		if slices.Contains(pools, h.Pool) {
 			relabel(h)
@@ -104,6 +108,7 @@ func (t *transition) enrolHost(e statement.Enrolment, p statement.Proof) error {
 	if token.Pool != "" {
 		return t.enrolInPool(e, token.Pool, p)
 	}
+
 	if err := poolenrol.CheckOutside(t.chain.Current(), token); err != nil {
 		return err
 	}
@@ -127,6 +132,7 @@ func (t *transition) enrolHost(e statement.Enrolment, p statement.Proof) error {
 	if t.rules >= 8 && t.state.isAboutToPin(e.Token) {
 		return broker.Refuse(broker.Conflict, "token-operator-leaving", e.Host, t.state.announced.Revision, t.state.announced.From)
 	}
+
 	t.addEvent(&event.HostEnrolled{Host: e.Host, Proof: p})
 	return nil
 }
@@ -145,8 +151,9 @@ func (t *transition) enrolledBefore(b statement.Body) (*EnrolledHost, bool) {
 	return h, is && enrolled && h.Identity == e.Identity && h.Token == e.Token.Hash()
 }
 
-// checkToken refuses an enrolment whose token no current operator or pool signed. A dropped host needs no new token:
-// its own was verified when it enrolled, and the provider may be down or have other keys by now.
+// checkToken refuses an enrolment unless a current operator or pool signed its token. A dropped host may reuse its old
+// token, which was verified when it enrolled, because the identity provider may since have gone down or rotated its
+// keys.
 func (t *transition) checkToken(e statement.Enrolment) error {
 	if t.state.returnsWithItsToken(e) {
 		_, err := hostverify.VerifyToken(t.chain, e.Token)
@@ -159,7 +166,7 @@ func (t *transition) checkToken(e statement.Enrolment) error {
 	return t.checkTokenWindow(token.Body())
 }
 
-// reportHost takes a host's report. Reports arrive late from a host that was cut off, but each once and in order.
+// reportHost logs a host's report. Reports from a disconnected host arrive late, but only once and in order.
 func (t *transition) reportHost(r statement.Report, p statement.Proof) error {
 	h := t.state.hosts.at(r.Host)
 	if r.Sequence == h.Sequence {
@@ -169,8 +176,8 @@ func (t *transition) reportHost(r statement.Report, p statement.Proof) error {
 	return nil
 }
 
-// checkReportOrder refuses a report from before the last one. The refusal is not recorded, because anybody could send
-// old reports again and again.
+// checkReportOrder refuses a report whose sequence number is lower than the last one's. The refusal is not logged,
+// because anybody could replay old reports endlessly.
 func (t *transition) checkReportOrder(r statement.Report) error {
 	if last := t.state.hosts.at(r.Host).Sequence; r.Sequence < last {
 		return broker.Refuse(broker.Conflict, "report-number-passed", r.Host, last)

@@ -9,18 +9,19 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Ask is a host's report that somebody there wants to run something with `pim-ssh sudo`. By its code the person finds
-// it from their own computer and requests the role with their own key. It gives no access, and brokers forget it soon:
-// the record keeps the report.
+// Ask is a host's report that a user there wants to run a command with `pim-ssh sudo`. The user looks it up by its code
+// from their own computer, and requests the role with their own key. An Ask gives no access, and brokers soon forget
+// it. The report stays in the audit log.
 type Ask struct {
 	Code    statement.AskCode  `json:"code"`
 	Host    statement.HostName `json:"host"`
-	Account statement.Account  `json:"account"` // who asked
-	At      statement.Time     `json:"at"`      // by the host's clock, and not after the brokers'
-	Index   uint64             `json:"index"`   // of the report's event
+	Account statement.Account  `json:"account"` // the account that ran pim-ssh sudo
+	At      statement.Time     `json:"at"`      // by the host's clock, but no later than the event's time
+	Index   uint64             `json:"index"`   // index of the HostReported event
 }
 
-// How many asks are kept at a time. Later ones are only in the record, and their codes find nothing.
+// These limit the number of stored Asks. Any further ones appear only in the audit log, and cannot be looked up by
+// code.
 const (
 	mostAsksOfHost = 32
 	mostAsks       = 10_000
@@ -28,7 +29,7 @@ const (
 
 func (a Ask) open(now statement.Time) bool { return now < a.At.Add(statement.AskCodeLife) }
 
-// Ask returns the open ask that a code stands for. Callers show it only to the person whose account asked.
+// Ask returns the unexpired Ask with the given code. Callers must show it only to the user who owns its account.
 func (s *State) Ask(code statement.AskCode, now statement.Time) (Ask, bool) {
 	a, held := s.asks[code]
 	return a, held && a.open(now)
@@ -39,7 +40,8 @@ func (s *State) Asks() []Ask {
 	return slices.SortedFunc(maps.Values(s.asks), func(a, b Ask) int { return cmp.Compare(a.Code, b.Code) })
 }
 
-// putAsk stores an ask, unless there are too many. The code of an open ask is taken: no other host can replace it.
+// putAsk stores an Ask, unless there are too many or its code is in use. One host therefore cannot replace another's
+// Ask.
 func (s *State) putAsk(e *event.HostReported, report statement.Report) {
 	ask := Ask{report.Asked.Code, e.Host, report.Account, min(report.At, e.At), e.Index}
 	maps.DeleteFunc(s.asks, func(_ statement.AskCode, old Ask) bool { return !old.open(s.now) })

@@ -8,9 +8,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A request that was withdrawn, returned or revoked stays in the state until it would have run out, and each of its
-// hosts hears of it again at every connection. From rules 6 on these limits bound how many one person has. Requests for
-// a day more than a week ahead stay for up to a year, so they count apart and never keep anybody from asking for now.
+// A request that was withdrawn, returned or revoked stays in the state until it would have expired, and is sent to its
+// hosts again whenever they connect. From rules 6, these constants limit how many such requests one user can have.
+// Requests scheduled more than a week ahead can stay for up to a year, so they are counted separately and never block a
+// request for immediate access.
 const (
 	MaxEnded      = 2000
 	MaxEndedAhead = 200
@@ -33,7 +34,7 @@ func (k endedKey) limit() int {
 	return MaxEnded
 }
 
-// countEnded adds a request to its count if it was ended, or with -1 takes it out. The request may be nil.
+// countEnded adds change (1 or -1) to the holder's count of ended requests if r was ended early. r may be nil.
 func (s *State) countEnded(r *Request, change int) {
 	if r == nil || r.Dossier.Ended == nil {
 		return
@@ -45,8 +46,8 @@ func (s *State) countEnded(r *Request, change int) {
 	}
 }
 
-// checkEndedCount refuses a request while too many of the person's ended ones are kept. Emergency roles stay open:
-// checkOpenReviews bounds their requests.
+// checkEndedCount refuses a request if the state holds too many of the user's ended requests. Emergency roles are
+// exempt, because checkOpenReviews limits them.
 func (t *transition) checkEndedCount(r statement.Request, role policy.Role) error {
 	key := endedKeyOf(r, t.signer)
 	if ended := t.state.endedBy[key]; t.rules >= 6 && !role.Emergency && ended >= key.limit() &&
@@ -56,7 +57,7 @@ func (t *transition) checkEndedCount(r statement.Request, role policy.Role) erro
 	return nil
 }
 
-// keptEnded counts ended requests without those that the next event drops.
+// keptEnded counts the ended requests for key, excluding those that the next sweep will delete.
 func (s *State) keptEnded(key endedKey, now statement.Time) (kept int) {
 	if now <= s.sweepAt {
 		return s.endedBy[key]
@@ -69,8 +70,8 @@ func (s *State) keptEnded(key endedKey, now statement.Time) (kept int) {
 	return kept
 }
 
-// dropOldUsage forgets what people used of budgets once none of it counts. Each policy revision calls it, and a policy
-// expires unless another follows.
+// dropOldUsage deletes usage that no longer counts against any role's budget. It runs at each policy revision, which
+// happens regularly because policies expire.
 func (s *State) dropOldUsage() {
 	if s.Rules() < 6 {
 		return
@@ -82,18 +83,20 @@ func (s *State) dropOldUsage() {
 	}
 }
 
-// LimitsUsed returns for each limit of the state how much of it is used, from 0 to 1. For a limit of each person or
-// host it is the share of the one who uses most.
+// LimitsUsed returns the used fraction (0 to 1) of each of the state's limits. For a per-user or per-host limit, it
+// returns the highest fraction.
 func (s *State) LimitsUsed(now statement.Time) map[string]float64 {
 	used := map[string]float64{"open_requests": 0, "ended_requests": 0, "open_reviews": 0, "budget_windows": 0,
 		"entries": 0, "asks": 0, "policy_size": 0, "daily_budget": s.dailyBudgetUsed(now)}
 	note := func(limit string, n, most int) { used[limit] = max(used[limit], float64(n)/float64(most)) }
+
 	for _, n := range s.openBy {
 		note("open_requests", n, MaxOpen)
 	}
 	for key, n := range s.endedBy {
 		note("ended_requests", n, key.limit())
 	}
+
 	reviews := map[Holder]int{}
 	for _, r := range s.reviews {
 		holder := r.holder().Holder()
@@ -104,11 +107,13 @@ func (s *State) LimitsUsed(now statement.Time) map[string]float64 {
 		note("budget_windows", len(slices.DeleteFunc(slices.Clone(u.Windows),
 			func(one usedWindow) bool { return one.over(now) })), maxWindows)
 	}
+
 	entries := map[statement.HostName]int{}
 	for _, e := range s.entries {
 		entries[e.Host]++
 		note("entries", entries[e.Host], MaxEntries)
 	}
+
 	asks := 0
 	ofHost := map[statement.HostName]int{}
 	for _, a := range s.asks {
@@ -119,6 +124,7 @@ func (s *State) LimitsUsed(now statement.Time) map[string]float64 {
 			note("asks", ofHost[a.Host], mostAsksOfHost)
 		}
 	}
+
 	if newest := s.chain.Ref().Revision; newest > 0 {
 		note("policy_size", len(s.chain.Proof(newest).Payload), statement.MaxPolicy)
 	}

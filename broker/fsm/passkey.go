@@ -8,13 +8,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// tapCounts reports whether the policy still takes an approval by passkey: its key, its page, and any for the role.
+// tapCounts reports whether a passkey approval is still valid: the policy must list the passkey and its mobile approval
+// server, and the role must allow passkeys.
 func (a approval) tapCounts(doc *policy.Document, role statement.RoleName) bool {
 	return doc.SignsOnPage(a.Person, a.passkey) && doc.Roles[role].Passkeys > 0
 }
 
-// passkeysLeft returns how many more approvals by passkey a request takes. It is negative after a revision has lowered
-// the role's number.
+// passkeysLeft returns how many more passkey approvals a request may receive. It can be negative after a revision
+// lowers the role's limit.
 func (s *State) passkeysLeft(r *Request, now statement.Time) int {
 	doc := s.chain.Current()
 	left := doc.Roles[r.Body.Role].Passkeys
@@ -33,8 +34,8 @@ func blocksPasskey(b statement.Block) bool {
 	return slices.ContainsFunc(b.Keys, statement.Key.IsPasskey)
 }
 
-// MaySeeByPasskey is MaySee for a session that a passkey signed. The page holds that session's key, so it sees only what
-// the person asked for, decides or may revoke.
+// MaySeeByPasskey is MaySee for a session that a passkey signed. The mobile approval server holds that session's key,
+// so the session sees only the requests that the user made, can decide or may revoke.
 func MaySeeByPasskey(doc *policy.Document, r *Request, person statement.Person) bool {
 	return Signer{Person: person}.Owns(r.Asker()) || broker.MayRevoke(doc, person, r.Body.Role)
 }

@@ -8,13 +8,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A revision that retires an operator's key pins the enrolments and removals that the key has signed, and clients trust no
-// others. So the key must add none once the pins are chosen.
+// A revision that retires an operator's key lists ("pins") the enrolments and removals that the key has signed, and
+// clients trust no others. The key must therefore sign no more of them once that list is drawn up.
 
 // rulesCheckingPins are the first rules that refuse a revision with outdated pins, and a removal that would outdate them.
 const rulesCheckingPins = 9
 
-// isAboutToPin reports whether the waiting revision lists all hosts of a message's signer, so that nobody would trust another.
+// isAboutToPin reports whether the announced revision retires the key that signed a message. Its pins would not include
+// the message, so nobody would trust the message afterwards.
 func (s *State) isAboutToPin(signed statement.Proof) bool {
 	if s.announced == nil {
 		return false
@@ -37,13 +38,15 @@ func pinsOfSigner(next *policy.Document, signed statement.Proof) (pins []policy.
 	return pins, hasPins && !next.AcceptsOperator(opened.Signers[0])
 }
 
-// checkPins refuses a new revision whose pins miss what happened in the last minute. The steward's computer has just
-// checked everything older. Brokers must not, because after a restore they accept revisions from later than their hosts.
+// checkPins refuses a new revision whose pins omit an enrolment or removal from the last minute. The steward's client
+// has just checked the older ones. Brokers must not check those, because after a restore they have to accept revisions
+// that are newer than their list of hosts.
 func (t *transition) checkPins(next *policy.Document, hash statement.Hash) error {
 	isWaiting := t.state.announced != nil && t.state.announced.Proof.Hash() == hash
 	if t.rules < rulesCheckingPins || len(next.Pins) == 0 || isWaiting {
 		return nil
 	}
+
 	isLeftOut := func(message, signed statement.Proof) bool {
 		pins, isRetired := pinsOfSigner(next, signed)
 		return isRetired && !slices.Contains(pins, policy.PinOf(message))

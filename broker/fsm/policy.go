@@ -19,6 +19,7 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 	if v := policy.VersionOf(p.Payload); v >= 5 && v <= policy.Version && t.rules < policy.RulesFor(v) {
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
 	}
+
 	next, err := advanceChain(t.chain, p)
 	if errors.Is(err, policy.ErrKnown) {
 		return t.state.adoptionOutcome(hash), nil
@@ -30,8 +31,9 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 			}
 			return t.announce(announced, p)
 		}
-		next, err = extendChain(t.chain, p) // the deployment was founded on it
+		next, err = extendChain(t.chain, p) // revisions that the deployment started with need no delay
 	}
+
 	var fork *policy.Fork
 	if errors.As(err, &fork) {
 		return t.refuseSecondRevision(fork, p)
@@ -47,6 +49,7 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 			errors.New("a policy with on_finding, console, breakglass, permit, alerts, on_alert, review or a " +
 				"directory account requires rules version 5: pim-ssh cluster rules 5"))
 	}
+
 	adopted := &event.PolicyAdopted{Revision: next.Ref().Revision, Proof: p, StoppedBy: stoppedBy(next, p)}
 	if waiting := t.state.announced; waiting != nil && len(waiting.Stewards) > 0 {
 		adopted.Overtakes = adopted.StoppedBy == "" && waiting.Proof.Hash() != hash
@@ -55,6 +58,7 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 		adopted.Rules = c.Rules
 		adopted.Founding = c.Founding
 	}
+
 	if err := cmp.Or(t.state.checkVoterListed(next), t.checkPins(next.Current(), hash)); err != nil {
 		return Outcome{}, err
 	}
@@ -62,14 +66,14 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 	return outcomeOf(hash, t.events), nil
 }
 
-// adoptRevision puts a revision in force, and decides again what was granted and requested before it.
+// adoptRevision puts a revision into effect, and rechecks existing grants and requests against it.
 func (t *transition) adoptRevision(next policy.Chain, adopted *event.PolicyAdopted) {
 	t.addEvent(adopted)
 	t.chain = withAllKeys(next, t.state.providersUnder(next.Current()))
 	t.recheck(t, adopted.Proof.Hash())
 }
 
-// advanceChain adds to a chain a policy that somebody files now.
+// advanceChain appends a newly submitted revision to a chain.
 func advanceChain(c policy.Chain, p statement.Proof) (policy.Chain, error) {
 	if c.Ref().Revision == 0 {
 		return policy.Genesis(p)
@@ -77,7 +81,7 @@ func advanceChain(c policy.Chain, p statement.Proof) (policy.Chain, error) {
 	return c.Advance(p)
 }
 
-// extendChain adds to a chain a policy that was in force already, so any delay that it needed is over.
+// extendChain appends a revision that has already taken effect, so it ignores any delay.
 func extendChain(c policy.Chain, p statement.Proof) (policy.Chain, error) {
 	if c.Ref().Revision == 0 {
 		return policy.Genesis(p)
@@ -98,7 +102,7 @@ func policyRefusal(err error) error {
 	}
 }
 
-// ErrLostRace is the cause of the refusal of a revision whose number another one has taken.
+// ErrLostRace means that a revision was refused because another one with the same number was adopted first.
 var ErrLostRace = errors.New("someone else changed the policy first")
 
 // rulesRefusingRaces are the first rules under which a second revision with the same number is only refused.
@@ -107,7 +111,8 @@ const rulesRefusingRaces = 9
 // refuseSecondRevision refuses a revision whose number is taken, usually because another steward was faster. It stays
 // out of the audit log, because a host that is shown both revisions stops granting.
 //
-// Older rules record it, if it has the newest number, and grant nothing until the next revision.
+// Before rules 9, a rival of the newest revision is logged as a fork, and brokers grant nothing until the next
+// revision.
 func (t *transition) refuseSecondRevision(fork *policy.Fork, p statement.Proof) (Outcome, error) {
 	refusal := broker.Refuse(broker.Conflict, "policy-forked", ErrLostRace)
 	if t.rules >= rulesRefusingRaces {
@@ -135,7 +140,7 @@ func (s *State) checkVoterListed(next policy.Chain) error {
 	return broker.Refuse(broker.Denied, "policy-without-voter", now)
 }
 
-// RevisionAfter returns the revision that was in force after so many events.
+// RevisionAfter returns the policy revision that was in effect after the given number of events.
 func (s *State) RevisionAfter(events uint64) uint64 {
 	revision, _ := slices.BinarySearch(s.adopted, events)
 	return uint64(revision)

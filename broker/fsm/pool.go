@@ -10,8 +10,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A host of a pool enrols many times with one identity: with a new token, so that people can verify it after the
-// provider has changed its keys, and with the token that it has, after it was dropped. It stays the same host.
+// A pool host enrols repeatedly with the same identity key, and remains the same host. It enrols with a new token so
+// that users can still verify it after the identity provider rotates its keys, and with its existing token to rejoin
+// after it was dropped.
 
 // EnrolsInPool reports whether a statement is an enrolment with the token of a pool.
 func EnrolsInPool(b statement.Body) bool {
@@ -33,6 +34,7 @@ func (t *transition) enrolInPool(e statement.Enrolment, name statement.PoolName,
 	if by, used := t.state.tokens[e.Token.Hash()]; used && !t.state.returnsWithItsToken(e) {
 		return broker.Refuse(broker.Conflict, "token-used", by)
 	}
+
 	h, nameTaken := t.state.hosts.get(e.Host)
 	by, identityTaken := t.state.identities[e.Identity]
 	switch {
@@ -52,7 +54,7 @@ func (t *transition) enrolInPool(e statement.Enrolment, name statement.PoolName,
 	return nil
 }
 
-// renewHost gives a host its new enrolment. The numbers of its reports go on.
+// renewHost replaces a host's enrolment. The sequence numbers of its reports continue.
 func (s *State) renewHost(e *event.HostRenewed) {
 	var h EnrolledHost
 	if d, dropped := s.droppedHosts[bodyOf[statement.Enrolment](e.Proof).Identity]; dropped {
@@ -65,6 +67,7 @@ func (s *State) renewHost(e *event.HostRenewed) {
 	} else {
 		return
 	}
+
 	h.Enrolment = e.Proof
 	h.FirstToken = cmp.Or(h.FirstToken, h.Token)
 	s.putHost(&h)
@@ -76,7 +79,7 @@ func (s *State) useTokens(name statement.HostName, token, first statement.Hash) 
 	s.tokens[cmp.Or(first, token)] = name
 }
 
-// putInPool completes a host that is about to be stored.
+// putInPool sets the pool of a host that is about to be stored, counts it there, and forgets that it was dropped.
 func (s *State) putInPool(h *EnrolledHost, pool statement.PoolName) {
 	if d, dropped := s.droppedHosts[h.Identity]; dropped {
 		s.forgetDropped(d)

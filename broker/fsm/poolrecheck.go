@@ -13,18 +13,20 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// recheckPools drops the hosts that the policy just adopted no longer admits. Decisions wait for it, so it opens only
-// the tokens that the revision may affect.
+// recheckPools drops the pool hosts that the new policy no longer admits. It blocks all other commands while it runs,
+// so it verifies only the tokens that the revision may affect.
 func (t *transition) recheckPools() {
 	before := t.state.chain.Current()
 	doc := t.chain.Current()
 	if len(t.state.poolSizes) == 0 || poolRulesOf(before) == poolRulesOf(doc) {
 		return
 	}
+
 	isUnaffected := map[statement.PoolName]func(*EnrolledHost) bool{}
 	for name := range t.state.poolSizes {
 		isUnaffected[name] = unaffectedHosts(t.state.chain, doc, name)
 	}
+
 	for h := range t.state.hosts.values() {
 		if h.Pool == "" || isUnaffected[h.Pool](h) {
 			continue
@@ -36,7 +38,7 @@ func (t *transition) recheckPools() {
 	}
 }
 
-// poolRulesOf is a hash of the parts of a policy by which stewards admit hosts to pools.
+// poolRulesOf returns a hash of the policy sections that determine which hosts a pool admits.
 func poolRulesOf(doc *policy.Document) statement.Hash {
 	return digestOf([]any{doc.Pools, doc.Machines, doc.Issuers})
 }
@@ -49,6 +51,7 @@ func unaffectedHosts(chain policy.Chain, next *policy.Document, name statement.P
 	if !listed || pool.By != old.By || (pool.By != "" && !admitsSameInstances(chain, next, name)) {
 		return func(*EnrolledHost) bool { return false }
 	}
+
 	isRenamed := pool.Names != old.Names
 	isNarrowed := slices.ContainsFunc(old.Networks, func(n string) bool { return !slices.Contains(pool.Networks, n) })
 	isOutside := func(address string) bool { return !pool.HasAddress(poolenrol.IPOf(address)) }
@@ -64,7 +67,8 @@ func unaffectedHosts(chain policy.Chain, next *policy.Document, name statement.P
 	}
 }
 
-// admitsSameInstances reports whether the next revision reads a cloud provider's tokens for a pool as the chain does.
+// admitsSameInstances reports whether the next revision accepts the same cloud instance tokens for a pool as the
+// current one.
 func admitsSameInstances(chain policy.Chain, next *policy.Document, name statement.PoolName) bool {
 	before := chain.Current()
 	old := before.Pools[name]

@@ -17,13 +17,13 @@ const (
 	maxProposals = 16
 )
 
-// Proposal is the next policy revision while it lacks signatures. Only one waits at a time, so honest brokers never ask
-// stewards to sign two revisions of one number. The state remembers those that ended, without their bytes, until the
-// next revision is adopted: otherwise anybody who read the record could file them again.
+// Proposal is the next policy revision while it collects signatures. Only one is open at a time, so honest brokers
+// never ask stewards to sign two revisions with the same number. The state keeps the hashes of closed proposals until
+// the next revision is adopted, because otherwise anybody who can read the audit log could submit them again.
 type Proposal struct {
 	Hash  statement.Hash   `json:"hash"`
 	By    statement.Person `json:"by"`
-	Index uint64           `json:"index"` // of its RevisionProposed
+	Index uint64           `json:"index"` // index of the RevisionProposed event
 	At    statement.Time   `json:"at"`
 	Until statement.Time   `json:"until"`
 	Proof *statement.Proof `json:"proof,omitzero"` // with all signatures so far; nil once it has ended
@@ -41,18 +41,20 @@ func (s *State) Proposal(now statement.Time) (Proposal, bool) {
 	return last, true
 }
 
-// propose decides a policy that the chain refused with unsigned, an ErrUnsigned. It begins to wait, or its signatures
-// are added to those that the same revision has. When those are enough, it is decided like any signed policy.
+// propose handles a revision with too few signatures; unsigned is the chain's ErrUnsigned for it. It opens a proposal,
+// or adds the signatures to the open proposal for the same revision. Once there are enough, it calls adoptPolicy.
 func (t *transition) propose(p statement.Proof, unsigned error) (Outcome, error) {
 	next, err := policy.Parse(p.Payload)
 	if err != nil || next.Revision == 1 || next.Revision != t.chain.Ref().Revision+1 {
 		return Outcome{}, policyRefusal(unsigned)
 	}
+
 	waiting, waits := t.state.Proposal(t.now)
 	joins := waits && waiting.Hash == p.Hash()
 	if joins {
 		p = waiting.Proof.Add(p.Signatures...)
 	}
+
 	p, stewards, err := t.countingSignatures(next, p)
 	switch {
 	case err != nil:
@@ -81,8 +83,8 @@ func (t *transition) propose(p statement.Proof, unsigned error) (Outcome, error)
 	return outcomeOf(p.Hash(), t.events), nil
 }
 
-// countingSignatures returns the proof with the first signature of each steward and custodian, and those stewards in
-// order. So nobody fills the proof with signatures of their many keys. It refuses a blocked key and a stranger's.
+// countingSignatures returns the proof with only the first signature of each steward and custodian, and those stewards
+// in signing order. This stops anyone with many keys from filling up the proof. It refuses blocked and unknown keys.
 func (t *transition) countingSignatures(next *policy.Document, p statement.Proof) (statement.Proof, []statement.Person, error) {
 	counting := statement.Proof{Payload: p.Payload}
 	var stewards []statement.Person
@@ -99,6 +101,7 @@ func (t *transition) countingSignatures(next *policy.Document, p statement.Proof
 		if err := t.state.CheckNotBlocked(signers[0].Key); err != nil {
 			return statement.Proof{}, nil, err
 		}
+
 		switch {
 		case len(one.Stewards) == 1 && !slices.Contains(stewards, one.Stewards[0]):
 			stewards = append(stewards, one.Stewards[0])
@@ -132,7 +135,7 @@ func (t *transition) declineProposal(d statement.Decision, p statement.Proof) bo
 }
 
 func (s *State) addProposal(e *event.RevisionProposed) {
-	s.setProposalProof(nil) // of one that lapsed
+	s.setProposalProof(nil) // close the previous proposal, if it expired
 	s.proposals = append(s.proposals,
 		Proposal{Hash: e.Proof.Hash(), By: e.Person, Index: e.Index, At: e.At, Until: e.Until, Proof: &e.Proof})
 }

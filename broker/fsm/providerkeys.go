@@ -12,21 +12,21 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// providerKeys are the keys from one address that the policy names.
+// providerKeys holds the signing keys fetched from one identity provider's key URL.
 type providerKeys struct {
 	Listed policy.KeySet `json:"listed"`
-	// No longer listed, or from the issuer's address before. They proved sign-ins of grants that were open at the
-	// last change, and prove nothing new.
+	// Withdrawn holds keys that the provider no longer publishes, or that came from its previous URL. They verify the
+	// ID tokens of grants that were open at the last change, and are never used for new messages.
 	Withdrawn []idtoken.Key `json:"withdrawn,omitempty"`
-	Index     uint64        `json:"index"` // of the last change
+	Index     uint64        `json:"index"` // index of the last ProviderKeysChanged event
 }
 
-// SetKeys returns the command that records the keys that a provider lists. It changes nothing a second time.
+// SetKeys returns the command that logs the keys that an identity provider publishes. The command is idempotent.
 func SetKeys(set policy.KeySet, at statement.Time) Command {
 	return Command{V: CommandVersion, At: at, Kind: SetProviderKeys, Keys: &set}
 }
 
-// KeySources returns where the issuers of a policy have their keys fetched.
+// KeySources returns the sources from which the keys of a policy's identity providers are fetched.
 func KeySources(doc *policy.Document) map[policy.KeySource]bool {
 	sources := map[policy.KeySource]bool{}
 	for _, issuer := range doc.Issuers {
@@ -46,8 +46,8 @@ func (s *State) ChainForNewStatements() policy.Chain {
 	return s.chain.WithKeys(sets)
 }
 
-// LastChangeOfTrust returns the index of the newest policy or change of a provider's keys. While it stays the same, so
-// does what Identify makes of a statement, time apart.
+// LastChangeOfTrust returns the index of the last event that changed the policy or an identity provider's keys. Until
+// it changes, Identify gives the same result for a message, apart from its checks of the time.
 func (s *State) LastChangeOfTrust() (index uint64) {
 	if len(s.adopted) > 0 {
 		index = s.adopted[len(s.adopted)-1]
@@ -67,8 +67,8 @@ func (s *State) keysFrom(source policy.KeySource) providerKeys {
 	return providerKeys{}
 }
 
-// setProviderKeys takes a set that differs from the last one. It skips one from an address that a revision has removed
-// meanwhile. A pending request whose key is withdrawn expires: approvers and hosts could no longer verify it.
+// setProviderKeys logs a key set if it has changed and the policy still names its URL. It expires the pending requests
+// whose ID token was signed by a withdrawn key, because approvers and hosts could no longer verify them.
 func (t *transition) setProviderKeys(set *policy.KeySet) error {
 	if t.rules < 6 {
 		return broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
@@ -77,6 +77,7 @@ func (t *transition) setProviderKeys(set *policy.KeySet) error {
 		slices.Equal(set.Keys, t.state.keysFrom(set.From).Listed.Keys) {
 		return nil
 	}
+
 	t.addEvent(&event.ProviderKeysChanged{Set: *set})
 	for _, stem := range slices.Sorted(maps.Keys(t.state.open)) {
 		if r := t.state.requests[stem]; r.StateAt(t.now) == broker.StatePending {
@@ -88,7 +89,8 @@ func (t *transition) setProviderKeys(set *policy.KeySet) error {
 	return nil
 }
 
-// checkStillListed refuses a sign-in that needs a key from the set's address, and was made with none of the set.
+// checkStillListed refuses an ID token from the set's provider that none of the set's keys signed. It accepts tokens
+// from other providers.
 func (s *State) checkStillListed(set policy.KeySet, signIn statement.SignIn) error {
 	if s.chain.Current().Issuers[signIn.Issuer].KeySource() != set.From {
 		return nil
@@ -123,11 +125,12 @@ func (s *State) changeProviderKeys(e *event.ProviderKeysChanged) {
 	s.putProviders(append(others, providerKeys{e.Set, s.keysInUse(e.Set.From, gone), e.Index}))
 }
 
-// keysInUse returns those of the keys that prove a sign-in in the dossier of an open grant.
+// keysInUse filters keys down to those that are needed to verify an ID token of an open grant.
 func (s *State) keysInUse(source policy.KeySource, keys []idtoken.Key) []idtoken.Key {
 	if len(keys) == 0 {
 		return nil
 	}
+
 	chain := s.chain.WithKeys([]policy.KeySet{{From: source, Keys: keys}})
 	used := map[idtoken.Key]bool{}
 	for stem := range s.open {
@@ -143,8 +146,9 @@ func (s *State) keysInUse(source policy.KeySource, keys []idtoken.Key) []idtoken
 	return slices.DeleteFunc(keys, func(key idtoken.Key) bool { return !used[key] })
 }
 
-// providersUnder returns the keys that count under the next revision: those of the addresses that it still names. If it
-// moves an issuer's address or CA, the keys of that issuer's open grants move along as withdrawn, as they do on hosts.
+// providersUnder returns the provider keys to keep under the next revision: those from the URLs that it still names. If
+// the revision changes a provider's URL or CA, the keys that open grants need are carried over as withdrawn keys, as
+// they are on hosts.
 func (s *State) providersUnder(next *policy.Document) []providerKeys {
 	named := KeySources(next)
 	all := slices.DeleteFunc(slices.Clone(s.providers), func(keys providerKeys) bool { return !named[keys.Listed.From] })
@@ -166,7 +170,8 @@ func (s *State) providersUnder(next *policy.Document) []providerKeys {
 	return all
 }
 
-// withAllKeys returns the chain that proves what was filed.
+// withAllKeys returns c with both current and withdrawn provider keys, for verifying messages that were accepted
+// earlier.
 func withAllKeys(c policy.Chain, providers []providerKeys) policy.Chain {
 	var sets []policy.KeySet
 	for _, keys := range providers {

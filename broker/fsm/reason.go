@@ -2,7 +2,8 @@ package fsm
 
 import "pim-ssh/broker"
 
-// reasonFor returns an error's reason as the record has it: rules 4 write texts, later ones only codes.
+// reasonFor returns an error's reason as the audit log stores it: as text under rules 4, and as codes under later
+// rules.
 func (t *transition) reasonFor(err error) broker.Reason {
 	why := broker.ReasonOf(err)
 	if t.rules > 4 {
@@ -14,7 +15,7 @@ func (t *transition) reasonFor(err error) broker.Reason {
 // Rules4Text returns a reason in the frozen words of rules 4.
 func Rules4Text(why broker.Reason) string { return why.WordedBy(4, rules4Wordings).Text }
 
-// hintFor returns the hint that stands in the record beside an error's reason. Only rules 4 write one.
+// hintFor returns the hint that is logged with an error's reason. Only rules 4 log one.
 func (t *transition) hintFor(err error) *string {
 	if t.rules > 4 {
 		return nil

@@ -17,6 +17,7 @@ func (t *transition) recheckRequests(by statement.Hash) {
 	if t.rules >= rulesEndingExtensions { // a grant must end before the same revision can open its extension
 		slices.SortFunc(stems, func(a, b broker.Stem) int { return compareFiled(*t.state.requests[a], *t.state.requests[b]) })
 	}
+
 	for _, stem := range stems {
 		r := t.state.requests[stem]
 		switch {
@@ -60,18 +61,18 @@ func (t *transition) revokeByPolicy(r *Request, cause error, checks broker.Propo
 	})
 }
 
-// needsProposerChecks reports whether a role demands what only a proposer can check. The requester's code is not among
-// it: the state knows whether it came.
+// needsProposerChecks reports whether a role has conditions that only the leader can check. The requester's TOTP code
+// is not one of them, because the state remembers whether it was given.
 func needsProposerChecks(role policy.Role) bool {
 	return len(role.Networks) > 0 || role.Hours != nil || role.Hook != nil || role.Factors.Approve == policy.TOTP
 }
 
-// recheckPending ends a pending request that the policy no longer allows, and opens one whose quorum it makes complete.
-// Where a role demands what only a proposer can check, nobody checked it under this policy: such a request opens with
-// its next decision, or must be made again.
+// recheckPending ends a pending request that the new policy no longer allows, and grants one that now has enough
+// approvals. It does not grant if the role has conditions that only the leader can check, because nobody has checked
+// them under this policy. Such a request needs another decision, or must be made again.
 func (t *transition) recheckPending(r *Request, by statement.Hash) {
 	checked, err := broker.CheckDossier(t.chain, r.Dossier)
-	if err != nil && t.rules >= 8 { // like a grant, so that undoing the revision does not bring it back
+	if err != nil && t.rules >= 8 { // end it for good, so that undoing the revision does not bring it back
 		t.addEvent(&event.RequestExpired{Request: r.ID, Why: t.reasonFor(err)})
 	}
 	if err != nil || needsProposerChecks(checked.Role) || checked.Missing() > 0 ||

@@ -16,22 +16,23 @@ import (
 // token or start something under an earlier grant. Read only.
 type RemovedHost struct {
 	Name    statement.HostName `json:"name"`  // another machine may have this name by now
-	Index   uint64             `json:"index"` // of its HostRemoved
+	Index   uint64             `json:"index"` // index of the HostRemoved event
 	At      statement.Time     `json:"at"`
 	Until   statement.Time     `json:"until"` // kept at least until then
-	Token   statement.Hash     `json:"token"` // with which it enrolled
+	Token   statement.Hash     `json:"token"` // the token with which the host enrolled
 	Removal statement.Proof    `json:"removal"`
 
 	FirstToken statement.Hash `json:"first_token,omitzero"` // as in EnrolledHost
 
-	// From rules 8. Operators' tokens for the name from before then are refused. A later one is for a replacement.
+	// EnrolledAt is set from rules 8. Operators' tokens for this name that were created earlier are refused. A later
+	// token is meant for a replacement host.
 	EnrolledAt statement.Time `json:"enrolled_at,omitzero"`
 
-	Identity statement.Key `json:"-"` // what the removal says
+	Identity statement.Key `json:"-"` // from Removal
 
 }
 
-// removedHostKept is how many seconds at least a removed host, and people, can read its removal.
+// removedHostKept is the minimum time for which a removed host and users can still fetch the signed removal.
 const removedHostKept = 30 * statement.Day
 
 // removeHost decides whether an operator may remove a host.
@@ -40,15 +41,17 @@ func (t *transition) removeHost(r statement.Removal, p statement.Proof) error {
 		return err
 	}
 	switch h, enrolled := t.state.hosts.get(r.Name); {
-	case !enrolled && t.state.wasDropped(r.Name, r.Identity): // or it could return to its pool
+	case !enrolled && t.state.wasDropped(r.Name, r.Identity): // allowed, or the host could rejoin its pool
 	case !enrolled:
 		return broker.Refuse(broker.Missing, "removal-host-missing", r.Name)
 	case h.Identity != r.Identity:
 		return broker.Refuse(broker.Conflict, "removal-other-machine", r.Name)
 	}
+
 	if t.rules >= rulesCheckingPins && t.state.isAboutToPin(p) {
 		return broker.Refuse(broker.Conflict, "removal-operator-leaving", r.Name, t.state.announced.Revision, t.state.announced.From)
 	}
+
 	removed := &event.HostRemoved{Host: r.Name, Person: r.Person, Proof: p}
 	if t.rules >= 8 {
 		removed.Checks.Tally = t.checks.Tally
@@ -90,16 +93,18 @@ func (s *State) RemovedHosts() iter.Seq[RemovedHost] {
 
 func compareRemoved(a, b *RemovedHost) int { return cmp.Compare(a.Index, b.Index) }
 
-// removeHost takes a host out. Its name is free again; its identity and its token are not.
+// removeHost applies a HostRemoved event. The host's name can be reused, but its identity key and token cannot.
 func (s *State) removeHost(e *event.HostRemoved) {
 	h, enrolled := s.hosts.get(e.Host)
 	if !enrolled {
 		s.removeDropped(e)
 		return
 	}
+
 	token := bodyOf[statement.HostToken](bodyOf[statement.Enrolment](h.Enrolment).Token)
 	until := max(e.At.Add(removedHostKept), min(token.Expires, token.NotAfter))
-	for _, stem := range slices.Concat(s.byHost[e.Host], s.byLabel) { // not RequestsAt: released rules fix the result
+	// RequestsAt would select different requests, and the behaviour of released rules must not change.
+	for _, stem := range slices.Concat(s.byHost[e.Host], s.byLabel) {
 		r := s.requests[stem]
 		widest := r.widestGrant(s.chain.Current())
 		if r.Dossier.Ended != nil {
@@ -109,9 +114,11 @@ func (s *State) removeHost(e *event.HostRemoved) {
 			until = max(until, r.lastMoment())
 		}
 	}
+
 	s.deleteHost(h)
-	// another machine may get the name
+	// Drop the host's Asks, because another machine may reuse its name.
 	maps.DeleteFunc(s.asks, func(_ statement.AskCode, a Ask) bool { return a.Host == e.Host })
+
 	removed := &RemovedHost{Name: e.Host, Index: e.Index, At: e.At, Until: until, Token: h.Token,
 		FirstToken: h.FirstToken, Removal: e.Proof}
 	if s.Rules() >= 8 {
@@ -120,7 +127,7 @@ func (s *State) removeHost(e *event.HostRemoved) {
 	s.putRemovedHost(removed)
 }
 
-// putRemovedHost stores a removed machine and derives what is not encoded.
+// putRemovedHost stores a removed host, and fills in the derived fields and indexes that snapshots omit.
 func (s *State) putRemovedHost(f *RemovedHost) {
 	f.Identity = bodyOf[statement.Removal](f.Removal).Identity
 	s.removedSums.Set(f.Identity, f)
@@ -129,7 +136,7 @@ func (s *State) putRemovedHost(f *RemovedHost) {
 	s.sweepAt = min(s.sweepAt, f.Until)
 }
 
-// dropRemovedHosts drops removed machines that can do nothing any more.
+// dropRemovedHosts forgets the removed hosts whose Until has passed.
 func (s *State) dropRemovedHosts() {
 	for identity, f := range s.removedHosts {
 		if s.now > f.Until {

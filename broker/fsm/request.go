@@ -11,31 +11,31 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Request is one filed request, with the grant that it became. Read only.
+// Request is a submitted request, together with its grant once it is approved. It is read-only.
 type Request struct {
 	ID               broker.RequestID    `json:"id"`
-	Index            uint64              `json:"index"` // of its RequestFiled
+	Index            uint64              `json:"index"` // index of the RequestFiled event
 	FiledAt          statement.Time      `json:"filed_at"`
 	State            broker.RequestState `json:"state"`
-	ClosedAt         statement.Time      `json:"closed_at,omitzero"` // once nothing more can happen to it
-	EndedBy          statement.Person    `json:"ended_by,omitzero"`  // none when a policy ended it
+	ClosedAt         statement.Time      `json:"closed_at,omitzero"` // when the request or its grant ended
+	EndedBy          statement.Person    `json:"ended_by,omitzero"`  // empty if a policy revision ended it
 	Dossier          broker.Dossier      `json:"dossier"`
 	Grant            *broker.Grant       `json:"grant"` // null until approved
 	Issued           []Issued            `json:"issued"`
-	Waiting          bool                `json:"waiting,omitzero"`      // checked again when its window begins
+	Waiting          bool                `json:"waiting,omitzero"`      // the grant is scheduled and has not started
 	ExtraApprovals   int                 `json:"more,omitzero"`         // demanded by a hook
-	AskedWithCode    bool                `json:"coded,omitzero"`        // it was asked with a code, or soon after one
-	ApprovedWithCode []statement.Hash    `json:"proved,omitempty"`      // decisions with a code, or soon after one
+	AskedWithCode    bool                `json:"coded,omitzero"`        // requested with a TOTP code, or soon after one
+	ApprovedWithCode []statement.Hash    `json:"proved,omitempty"`      // decisions made with a TOTP code, or soon after one
 	EndedOn          EndedHosts          `json:"ended_on,omitempty"`    // hosts that reported the end
 	WindowOver       statement.Time      `json:"over,omitzero"`         // see updateWindowOver
-	Alerted          []policy.AlertRule  `json:"alerted,omitempty"`     // the alerts that its role has acted on
-	SignIn           *policy.SignIn      `json:"sign_in,omitzero"`      // the asker's when it was filed, without groups
+	Alerted          []policy.AlertRule  `json:"alerted,omitempty"`     // alerts whose on_alert action has been applied
+	SignIn           *policy.SignIn      `json:"sign_in,omitzero"`      // the requester's SSO login, without groups
 	SignInsEnd       statement.Time      `json:"sign_ins_end,omitzero"` // see updateSignInsEnd
 	FormerUntil      statement.Time      `json:"former_until,omitzero"` // see recomputeGrant
 
 	ScheduledEnd statement.Time `json:"scheduled_end,omitzero"` // see updateScheduledEnd
 
-	Body      statement.Request `json:"-"` // what Dossier.Request says
+	Body      statement.Request `json:"-"` // decoded from Dossier.Request
 	approvals []approval        // in the order filed
 }
 
@@ -48,9 +48,9 @@ type Issued struct {
 	Serial uint64        `json:"serial"`
 }
 
-// updateWindowOver notes when the window of a pending request is over while its quorum is complete by what every host
-// checks, and brokers still wait for more: approvals that a hook demands, or codes. That window begins with the quorum,
-// whatever comes later.
+// updateWindowOver sets WindowOver for a pending request that has enough approvals for hosts, while brokers still wait
+// for TOTP codes or for a hook's extra approvals. The window starts as soon as the ordinary quorum is complete, so the
+// request expires when that window ends.
 func (s *State) updateWindowOver(r *Request) {
 	r.WindowOver = 0
 	if g, err := broker.Prove(s.chain, r.Dossier); err == nil {
@@ -58,7 +58,8 @@ func (s *State) updateWindowOver(r *Request) {
 	}
 }
 
-// updateSignInsEnd notes when the first sign-in of the asker or an approver ends. No window can begin after that.
+// updateSignInsEnd records the earliest expiry among the SSO logins of the requester and the approvers. The grant
+// cannot start after that.
 func (s *State) updateSignInsEnd(r *Request) {
 	r.SignInsEnd = 0
 	if r.SignIn != nil {
@@ -86,7 +87,7 @@ func (s *State) updateScheduledEnd(r *Request) {
 // Deadline returns the time after which the request expires unanswered.
 func (r Request) Deadline() statement.Time { return cmp.Or(r.ScheduledEnd, r.Body.Expires) }
 
-// awaitsBrokerChecks reports whether brokers may demand more for a pending request than every host does.
+// awaitsBrokerChecks reports whether a pending request may have to meet requirements that only brokers check.
 func (s *State) awaitsBrokerChecks(r *Request) bool {
 	return r.StateAt(s.now) == broker.StatePending &&
 		(r.WindowOver != 0 || r.ExtraApprovals > 0 ||
@@ -101,7 +102,7 @@ func (r Request) StateAt(now statement.Time) broker.RequestState {
 	return r.State
 }
 
-// expires returns from when on a pending request can no longer become a grant.
+// expires returns the time at which a pending request can no longer become a grant.
 func (r Request) expires() statement.Time {
 	return min(r.Deadline()+1, cmp.Or(r.WindowOver, broker.Never), cmp.Or(r.SignInsEnd, broker.Never))
 }
@@ -123,7 +124,8 @@ func (r Request) live(now statement.Time) bool {
 	return phase == broker.PhaseWaiting || phase == broker.PhaseActive
 }
 
-// dueAt returns when time alone closes an open request, or the grant that it became.
+// dueAt returns when a Tick must next act on an open request: at its grant's scheduled start, or when the request or
+// grant expires.
 func (r *Request) dueAt() statement.Time {
 	switch {
 	case r.Grant != nil && r.Waiting:
@@ -145,12 +147,14 @@ func (t *transition) fileRequest(r statement.Request, o statement.Opened, p stat
 	if err := t.checkRequest(a); err != nil {
 		return err
 	}
+
 	t.addEvent(&event.RequestFiled{Request: id, Person: r.Person, Role: r.Role, Checks: t.checks, Proof: p})
 	dossier := broker.Dossier{Request: p}
 	checked, err := broker.CheckDossier(t.chain, dossier)
 	if err != nil {
 		return err
 	}
+
 	if checked.Missing() > 0 || t.checks.ExtraApprovals() > 0 {
 		return t.checkHookDemand(checked)
 	}
@@ -171,6 +175,7 @@ func (t *transition) checkRequest(a broker.SignedRequest) error {
 	case a.Expires > a.Created.Add(role.Pending):
 		return broker.Refuse(broker.Denied, "request-open-too-long", a.Expires, a.Role, role.Pending.Std())
 	}
+
 	if err := checkLabels(a.Request, role); err != nil {
 		return err
 	}
@@ -188,6 +193,7 @@ func (t *transition) checkRequest(a broker.SignedRequest) error {
 			return broker.Refuse(broker.Missing, "eligible-elsewhere", a.Person, a.Role, name, a.EarliestStart())
 		}
 	}
+
 	if err := t.checkDuplicate(a); err != nil {
 		return err
 	}
@@ -203,8 +209,8 @@ func (t *transition) checkRequest(a broker.SignedRequest) error {
 	return t.checkBrokerDemands(a, role)
 }
 
-// checkBrokerDemands checks what a request extends, and what only brokers can check: budget, network, hours, code,
-// hook.
+// checkBrokerDemands validates an extension, and the conditions that only brokers can check: budget, network, hours,
+// TOTP code and hook.
 func (t *transition) checkBrokerDemands(a broker.SignedRequest, role policy.Role) error {
 	if err := t.checkExtension(a); err != nil {
 		return err
@@ -222,12 +228,13 @@ func (t *transition) checkBrokerDemands(a broker.SignedRequest, role policy.Role
 	return t.checkHook(a.Role, role)
 }
 
-// checkExtension checks that an extension is of a live grant of the requester's for the same role, without a gap and on
-// no other hosts.
+// checkExtension checks that an extension continues one of the requester's live grants for the same role, leaves no gap
+// and adds no hosts.
 func (t *transition) checkExtension(a broker.SignedRequest) error {
 	if a.Extends == "" {
 		return nil
 	}
+
 	id := broker.GrantID(a.Extends)
 	r, filed := t.state.requests[id.Stem()]
 	if !filed || r.Grant == nil || !t.signer.is(r.Asker()) {
@@ -236,6 +243,7 @@ func (t *transition) checkExtension(a broker.SignedRequest) error {
 	if err := t.checkLive(r); err != nil {
 		return err
 	}
+
 	switch {
 	case r.Body.Role != a.Role:
 		return broker.Refuse(broker.Invalid, "extension-other-role", id, r.Body.Role, a.Role)
@@ -258,14 +266,14 @@ func (t *transition) checkOpenCount() error {
 	return nil
 }
 
-// requestKey is what a request asks for. Nobody has two pending requests for the same.
+// requestKey identifies duplicate requests. No two pending requests have the same key.
 type requestKey struct {
 	holder Holder
 	job    statement.Key
 	role   statement.RoleName
-	hosts  statement.Hash // of the names, which contain no space, or of the labels
+	hosts  statement.Hash // hash of the labels, or of the space-separated host names
 
-	// From rules 5 on, another start, length, reason, ticket or grant to extend is another request.
+	// From rules 5, requests that differ in any of these fields are not duplicates.
 	at             statement.Time
 	duration       statement.Seconds
 	reason, ticket string
@@ -288,7 +296,8 @@ func (s *State) requestKeyOf(r statement.Request, asker Signer) requestKey {
 	return key
 }
 
-// raiseRules puts rules into force. They may tell apart what people ask for in another way, and when it expires.
+// raiseRules switches to a new rules version. It recomputes the keys and scheduled ends of pending requests, because
+// both depend on the version.
 func (s *State) raiseRules(rules int) {
 	s.cluster.Rules = rules
 	pending := slices.Collect(maps.Values(s.pending))
@@ -343,8 +352,8 @@ func (t *transition) checkPending(r *Request) error {
 	}
 }
 
-// checkAskedWithCode refuses a request that came without a code under an earlier policy, when the newest one demands a
-// code.
+// checkAskedWithCode refuses a request that was made without a TOTP code under an earlier policy, if the current policy
+// requires one.
 func (t *transition) checkAskedWithCode(checked broker.CheckedDossier) error {
 	if r := t.state.requests[checked.Request.Stem()]; r == nil || r.AskedWithCode ||
 		checked.Role.Factors.Ask != policy.TOTP || (checked.NeedsNoApproval() && !checked.Role.NeedsNoApproval()) {
@@ -356,8 +365,8 @@ func (t *transition) checkAskedWithCode(checked broker.CheckedDossier) error {
 	return broker.Refuse(broker.Denied, "code-wanted", checked.Request.Stem().Request(), checked.Request.Role)
 }
 
-// openGrant adds the grant that a dossier with a complete quorum proves, and one certificate for each key that it
-// names. Prove verifies no signature again here: statement.Open remembers those of checked.
+// openGrant logs the grant for a fully approved request, and one certificate for each of its keys. Prove does not
+// verify the signatures a second time, because statement.Open cached them when checked was built.
 func (t *transition) openGrant(checked broker.CheckedDossier, d broker.Dossier, by statement.Hash) error {
 	g, err := broker.Prove(t.chain, d)
 	if err != nil {
@@ -372,6 +381,7 @@ func (t *transition) openGrant(checked broker.CheckedDossier, d broker.Dossier, 
 	if err := t.checkAskedWithCode(checked); err != nil {
 		return err
 	}
+
 	t.addEvent(&event.GrantOpened{By: by, Grant: g})
 	for _, key := range g.Keys {
 		t.addEvent(&event.CertificateIssued{Grant: g.ID, Key: key})

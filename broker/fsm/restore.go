@@ -9,13 +9,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Epoch is what an operator's restore began. Requests from before it are void. The zero Epoch is the time before any
-// restore.
+// Epoch describes the period since an operator's restore. Requests from before it are void. The zero Epoch is the time
+// before any restore.
 type Epoch struct {
 	Number uint64           `json:"number"` // 1 or more; higher than every earlier one
 	Begun  statement.Time   `json:"begun"`  // when the operator signed
 	Person statement.Person `json:"person"` // the operator
-	Index  uint64           `json:"index"`  // of its EpochBegun
+	Index  uint64           `json:"index"`  // index of the EpochBegun event
 	Proof  statement.Proof  `json:"proof"`  // the restore statement
 }
 
@@ -37,9 +37,9 @@ func (e *Epoch) matchesProof() bool {
 		e.Index == body.Size
 }
 
-// beginEpoch decides the first command on restored disks. It is refused, without a record, unless the log ends exactly
-// where the restore says, so that a restore works once and only there. Time continues from the operator's clock,
-// because the brokers' clock may be what was wrong.
+// beginEpoch handles the first command on restored disks. Unless the audit log ends exactly where the signed restore
+// says, it is refused without an event, so a restore cannot be replayed. Time continues from the operator's clock,
+// because a wrong clock on the brokers may be the reason for the restore.
 func (t *transition) beginEpoch(c Command) (Outcome, error) {
 	o, err := statement.Open(c.Proof)
 	if err != nil {
@@ -51,6 +51,7 @@ func (t *transition) beginEpoch(c Command) (Outcome, error) {
 	if out, err, seen := t.state.outcomeBefore(o); seen {
 		return out, err
 	}
+
 	r, err := broker.CheckNewRestore(t.chain, c.Proof)
 	if err != nil {
 		return Outcome{}, err
@@ -65,13 +66,14 @@ func (t *transition) beginEpoch(c Command) (Outcome, error) {
 	case c.At > r.NotAfter:
 		return Outcome{}, broker.Refuse(broker.Expired, "restore-stale", r.NotAfter, c.At)
 	}
+
 	t.now = r.Created
 	t.addEvent(&event.EpochBegun{Epoch: r.Epoch, Rules: t.rules, Person: r.Person, Proof: c.Proof})
 	t.endAll(r)
 	return outcomeOf(o.Hash, t.events), nil
 }
 
-// endAll ends everything that was open, because a copy of the record cannot know what was ended after it was made.
+// endAll ends all open requests and grants, because a backup does not show which of them were ended after it was taken.
 func (t *transition) endAll(r statement.Restore) {
 	for _, stem := range slices.Sorted(maps.Keys(t.state.open)) {
 		switch open := t.state.requests[stem]; {
@@ -86,7 +88,8 @@ func (t *transition) endAll(r statement.Restore) {
 	}
 }
 
-// checkEpoch refuses what was signed before the newest restore: it was sent to brokers whose record is gone.
+// checkEpoch refuses a message that was signed before the latest restore, because it was meant for brokers whose audit
+// log is lost.
 func (s *State) checkEpoch(h statement.Head) error {
 	if e := s.cluster.Epoch; e != nil && h.Created <= e.Begun {
 		return broker.Refuse(broker.Denied, "statement-before-restore", h.Kind, h.Created, e.Begun)
@@ -121,6 +124,7 @@ func (s *State) beginEpoch(e *event.EpochBegun) {
 	if len(s.cluster.Removed) == 0 {
 		s.cluster.Removed = nil
 	}
+
 	for stem := range s.open {
 		s.changeRequest(stem, func(r *Request) {
 			if r.Grant == nil {
@@ -128,15 +132,18 @@ func (s *State) beginEpoch(e *event.EpochBegun) {
 			}
 		})
 	}
-	for _, held := range s.factors { // these brokers have not checked a code of anybody
+
+	for _, held := range s.factors { // after a restore, no earlier TOTP code counts as recent
 		f := *held
 		f.Proved = 0
 		s.putFactor(&f)
 	}
+
 	clear(s.asks)
 	s.limitUnblockTimes()
 	s.announced = nil       // its delay was measured with a clock that may have been wrong
 	s.setProposalProof(nil) // it may have been declined since the backup
+
 	s.raiseRules(e.Rules)
 	s.cluster.Founding = s.chain.Ref().Revision
 	s.cluster.Epoch = &Epoch{Number: e.Epoch, Begun: body.Created, Person: e.Person, Index: e.Index, Proof: e.Proof}

@@ -14,7 +14,7 @@ import (
 // rulesAllowingOwnReviews are the first rules under which the only admin may close their own alerts and reviews.
 const rulesAllowingOwnReviews = 9
 
-// review is a grant that waits for a review. It outlasts the request, which knows who held it.
+// review is a grant that awaits review. It stores the holder's SSO login itself, because it outlives the Request.
 type review struct {
 	broker.Review `json:",embed"`
 	SignIn        *policy.SignIn `json:"sign_in,omitzero"` // as in Request
@@ -30,7 +30,8 @@ func (r review) allows(doc *policy.Document, reviewer Signer) bool {
 		MayReview(doc.As(reviewer.SignIn), r.Review, reviewer.Person)
 }
 
-// mayBeHeldBy also knows an SSO user whom the policy has listed since the grant, under any name.
+// mayBeHeldBy reports whether person may be the grant's holder under another name. That includes an SSO user who was
+// added to the policy after the grant.
 func (r review) mayBeHeldBy(doc *policy.Document, person statement.Person) bool {
 	if r.SignIn != nil && doc.V >= policy.SSOVersion {
 		if owner, _ := doc.SubjectOwner(r.SignIn.Issuer, r.SignIn.Subject); owner == person {
@@ -54,13 +55,13 @@ func (s *State) Reviews() (all []broker.Review) {
 	return all
 }
 
-// MayReview reports whether a grant waits for a review that somebody may give.
+// MayReview reports whether a grant awaits review and reviewer is allowed to review it.
 func (s *State) MayReview(doc *policy.Document, id broker.GrantID, reviewer Signer) bool {
 	r, open := s.reviews[id]
 	return open && r.allows(doc, reviewer)
 }
 
-// personRole is a person with a role.
+// personRole is the key of State.renewals.
 type personRole struct {
 	person statement.Person
 	role   statement.RoleName
@@ -73,8 +74,8 @@ func (s *State) Renewals() []broker.Renewal {
 	})
 }
 
-// checkOpenReviews refuses another emergency grant while MaxOpen of the person's wait for a review, because each is
-// kept until then.
+// checkOpenReviews refuses another emergency grant if the user already has MaxOpen that await review, because each
+// stays in the state until it is reviewed.
 func (t *transition) checkOpenReviews(role policy.Role) error {
 	if !role.Emergency {
 		return nil
@@ -86,7 +87,8 @@ func (t *transition) checkOpenReviews(role policy.Role) error {
 	return broker.Refuse(broker.Conflict, "reviews-too-many", open, t.signer.Person)
 }
 
-// openReviews counts a person's reviews of emergencies, or of alerts: these must not close the emergency role.
+// openReviews counts a user's grants that await review, either because of an alert or because they were emergency
+// grants. The two are counted separately so that alerts cannot lock a user out of an emergency role.
 func (s *State) openReviews(who Signer, ofAlerts bool) (open int) {
 	for _, r := range s.reviews {
 		if r.holder().Holder() == who.Holder() && (r.Alert != "") == ofAlerts {
@@ -106,6 +108,7 @@ func (t *transition) reviewGrant(b statement.Review, p statement.Proof) error {
 		}
 		return broker.Refuse(broker.Denied, "review-own")
 	}
+
 	if doc := t.chain.Current(); open && r.mayBeHeldBy(doc, b.Person) && isReviewer(doc, r.Review, b.Person) {
 		return broker.Refuse(broker.Denied, "same-user", b.Person, r.Person)
 	}
@@ -113,11 +116,12 @@ func (t *transition) reviewGrant(b statement.Review, p statement.Proof) error {
 		missing := broker.Refuse(broker.Missing, "review-missing", b.Grant)
 		return cmp.Or(t.requireAdmin(missing, statement.Auditor), error(missing))
 	}
+
 	t.addEvent(&event.GrantReviewed{Grant: r.Grant, Person: b.Person, Proof: p})
 	return nil
 }
 
-// askRenewal decides whether a person may ask the stewards for a later end of an eligibility.
+// askRenewal handles a user's request that the stewards extend their eligibility for a role.
 func (t *transition) askRenewal(b statement.Renewal, p statement.Proof) error {
 	doc := t.chain.Current()
 	ends := EligibleUntil(doc, b.Person, b.Role)
@@ -144,7 +148,7 @@ func (s *State) dropAnsweredRenewals() {
 	}
 }
 
-// reviewEligibility only records the answer: the stewards make a revision of it.
+// reviewEligibility logs a reviewer's answer. Eligibility changes only when the stewards sign a revision.
 func (t *transition) reviewEligibility(a statement.Attestation, p statement.Proof) error {
 	doc := t.chain.Current()
 	if !doc.ReviewsEligibility(a.Person, a.Role) {
@@ -158,12 +162,13 @@ func (t *transition) reviewEligibility(a statement.Attestation, p statement.Proo
 			return broker.Refuse(broker.Missing, "not-eligible", person, a.Role)
 		}
 	}
+
 	t.addEvent(&event.EligibilityReviewed{Person: a.Person, Proof: p})
 	return nil
 }
 
-// MayReview reports whether a person may review an emergency grant: auditors and the role's approvers may, but not their
-// own if somebody else could. The document is As the person's sign-in.
+// MayReview reports whether a user may review an emergency grant. Auditors and the role's approvers may, but not their
+// own grant if somebody else could. doc must come from Document.As with the user's SSO login.
 func MayReview(doc *policy.Document, r broker.Review, person statement.Person) bool {
 	if doc.MayBeSameUser(person, r.Person) {
 		return isOnlyReviewer(doc, r, person)
@@ -187,8 +192,8 @@ func isOnlyReviewer(doc *policy.Document, r broker.Review, person statement.Pers
 	return person == r.Person && doc.Auditor(person) && !hasOtherApprover && !doc.HasOtherAdmin(holder, statement.Auditor)
 }
 
-// EligibleUntil returns when the last of a person's eligibilities for a role ends; zero when one does not end, or when
-// there is none.
+// EligibleUntil returns when the last of a user's eligibilities for a role ends. It returns zero if the user is
+// eligible indefinitely or not at all.
 func EligibleUntil(doc *policy.Document, person statement.Person, role statement.RoleName) statement.Time {
 	last := statement.Time(0)
 	for _, e := range doc.EligibilityOf(person, role) {

@@ -7,9 +7,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// needsRules7 reports whether brokers of release 0.3.0 cannot read a statement, because it has a field that they
-// do not know, or a name with a dot or an escape. Under older rules they may be in the same cluster, so it is refused
-// there without an event, as they refuse it.
+// needsRules7 reports whether brokers of release 0.3.0 cannot read a message, because it has a new field or a name with
+// a dot or an escape. Before rules 7 the cluster may include such brokers, so every broker refuses the message without
+// an event, as they do.
 func needsRules7(b statement.Body) bool {
 	switch b := b.(type) {
 	case statement.Report:
@@ -36,7 +36,7 @@ func hasNewName(b statement.Body) bool {
 	case statement.Drill:
 		names = append(names, b.Custodians...)
 	case statement.Report:
-		for _, item := range b.Items { // not b.Custodians, which leaves out those in the report of a drill
+		for _, item := range b.Items { // b.Custodians would omit the custodians of a drill
 			if custodian, is := strings.CutPrefix(item, statement.ItemCustodian); is && b.What.Entry() {
 				name, _, _ := strings.Cut(custodian, ": ")
 				names = append(names, statement.Person(name))
@@ -47,6 +47,7 @@ func hasNewName(b statement.Body) bool {
 			names = append(names, token.Body.Header().Person)
 		}
 	}
+
 	return slices.ContainsFunc(names, statement.Person.IsDotted) ||
 		slices.ContainsFunc(names, statement.Person.IsEscaped)
 }

@@ -7,25 +7,28 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Signer is who signed a statement or a read. Person alone does not say it: a provider can give a name to somebody
-// else, all jobs of a machine have one name, and a provider's word for a listed person has less rights than their key.
+// Signer identifies who signed a message or a read request. The name alone is not enough: an identity provider can
+// reassign a name, all jobs of a workload share one name, and a listed user has fewer rights through SSO than with
+// their listed key.
 type Signer struct {
 	Person statement.Person
-	SignIn *policy.SignIn // nil without one
+	SignIn *policy.SignIn // nil if the message has no ID token
 }
 
-// Holder is whom limits are counted for: a person with a listed key, a machine with all its jobs, or a subject of an
-// issuer under whatever name. A provider's word for a listed person counts apart, so it cannot use up their limits.
+// Holder is the identity against which limits are counted: a user with a listed key, a workload with all its jobs, or
+// an SSO subject under any name. A listed user's SSO-only login is a separate Holder, so the identity provider cannot
+// use up that user's limits.
 type Holder string
 
 func subjectHolder(issuer statement.IssuerName, subject string) Holder {
 	return Holder(string(issuer) + ":" + subject)
 }
 
-// machineHolder returns a key of the state. Snapshots and digests contain it, so its text must not change.
+// machineHolder returns the Holder for a workload identity. Snapshots and digests contain it, so its text must not
+// change.
 func machineHolder(name statement.Person) Holder { return Holder("machine " + name) }
 
-// Holder returns whom the signer's limits are counted for.
+// Holder returns the identity against which the signer's limits are counted.
 func (s Signer) Holder() Holder {
 	switch {
 	case s.Listed():
@@ -42,7 +45,7 @@ func (s Signer) Listed() bool { return !s.SignIn.ProvidersWord() }
 
 func (s Signer) isMachine() bool { return s.SignIn != nil && s.SignIn.Machine }
 
-// JobKey returns the key that tells a machine's job from its others; "" for a person.
+// JobKey returns the key that distinguishes one job of a workload from the others, or "" for a user.
 func (s Signer) JobKey() statement.Key {
 	if !s.isMachine() {
 		return ""
@@ -50,23 +53,23 @@ func (s Signer) JobKey() statement.Key {
 	return s.SignIn.Key
 }
 
-// is reports whether two signers have the same rights to what either signed.
+// is reports whether two signers are the same Holder and, for a workload, the same job.
 func (s Signer) is(other Signer) bool {
 	return s.Holder() == other.Holder() && s.JobKey() == other.JobKey()
 }
 
-// Owns reports whether what another signer signed is this one's to see and end. A listed key also owns what was signed
-// in its person's name on a provider's word, but not the other way round.
+// Owns reports whether s may see and end other's requests as its own. A user's listed key also owns the requests made
+// in their name through SSO alone, but not the other way round.
 func (s Signer) Owns(other Signer) bool {
 	return s.is(other) || (s.Listed() && s.Person == other.Person && !other.isMachine())
 }
 
-// mayBe reports whether two signers may be one human. It is for rules that need another person.
+// mayBe reports whether two signers may be the same human. It is used where a second person is required.
 func (s Signer) mayBe(other Signer) bool {
 	return s.Person == other.Person || s.SignIn.SameSubject(other.SignIn)
 }
 
-// HasRights reports whether the policy lists the signer, or lets them ask, approve or audit.
+// HasRights reports whether the policy lists the signer, or lets them request, approve or audit.
 func (s Signer) HasRights(doc *policy.Document) bool {
 	doc = doc.As(s.SignIn)
 	if s.Listed() || doc.Auditor(s.Person) {
@@ -80,7 +83,8 @@ func (s Signer) HasRights(doc *policy.Document) bool {
 	return false
 }
 
-// CheckTime refuses a sign-in that is over or dated ahead. The time in a statement is its signer's choice.
+// CheckTime refuses an SSO login that has expired or is dated in the future. It compares with now, because the signer
+// chooses the time in a message.
 func (s Signer) CheckTime(now statement.Time) error {
 	switch {
 	case s.SignIn == nil:
@@ -93,8 +97,8 @@ func (s Signer) CheckTime(now statement.Time) error {
 	return nil
 }
 
-// Identify returns who signed a new statement: with a listed key, or with a sign-in that lasts now and was made with a
-// key that the provider still lists.
+// Identify authenticates the signer of a new message. They need a key that the policy lists, or an unexpired SSO login
+// whose token was signed by a key that the provider still publishes.
 func (s *State) Identify(o statement.Opened, now statement.Time) (Signer, error) {
 	signIn, err := broker.Identify(s.ChainForNewStatements(), o)
 	if err != nil {
@@ -104,8 +108,8 @@ func (s *State) Identify(o statement.Opened, now statement.Time) (Signer, error)
 	return signer, signer.CheckTime(now)
 }
 
-// SignerOf returns who signed a person's statement in the record. It reports false for a sign-in that this policy no
-// longer takes for that person's.
+// SignerOf returns the signer of a user's message in the audit log. It returns false if this policy no longer maps the
+// message's ID token to that user.
 func SignerOf(doc *policy.Document, p statement.Proof) (Signer, bool) {
 	o, err := statement.Open(p)
 	if err != nil {
@@ -119,8 +123,8 @@ func SignerOf(doc *policy.Document, p statement.Proof) (Signer, bool) {
 	return Signer{h.Person, signIn}, true
 }
 
-// signInOf returns what the token of a filed statement says under the current policy; nil if it has none, or one that
-// no longer counts.
+// signInOf interprets the ID token of an accepted message under the current policy. It returns nil if there is no token
+// or the policy no longer accepts it.
 func (s *State) signInOf(h statement.Head, p statement.Proof) *policy.SignIn {
 	if h.SignIn.IsZero() {
 		return nil
@@ -129,8 +133,9 @@ func (s *State) signInOf(h statement.Head, p statement.Proof) *policy.SignIn {
 	return signer.SignIn
 }
 
-// needsRules6 reports whether brokers of release 0.2.0 cannot read a statement. Under older rules they may be in the
-// same cluster, so it is refused there without an event. A person with @ always comes with a sign-in.
+// needsRules6 reports whether brokers of release 0.2.0 cannot read a message. Before rules 6 the cluster may include
+// such brokers, so the message is refused without an event. User names with an @ need no check of their own, because
+// they always come with an ID token.
 func needsRules6(b statement.Body) bool {
 	switch b := b.(type) {
 	case statement.Drill, statement.SubjectBlock, statement.Archive:
@@ -153,7 +158,7 @@ func needsRules6(b statement.Body) bool {
 			return true
 		}
 	case statement.Enrolment:
-		if EnrolsInPool(b) { // only the token of a pool has a sign-in
+		if EnrolsInPool(b) { // only a pool's enrolment token can carry an ID token
 			return true
 		}
 	}

@@ -21,7 +21,7 @@ import (
 // StateVersion is the only state encoding this code understands.
 const StateVersion = 1
 
-// snapshot is the encoding of a state, with either Policy or History. Its lists are sorted by what identifies their members.
+// snapshot is the encoded form of a State. Either Policy or History is set. Each list is sorted by its elements' keys.
 type snapshot struct {
 	V        int               `json:"v"`
 	Index    uint64            `json:"index"`
@@ -51,20 +51,22 @@ type snapshot struct {
 
 	Unblocked map[Holder]statement.Time `json:"unblocked,omitempty"`
 
-	History []byte `json:"history,omitempty"` // from policy.Save, in place of Policy; in raft's snapshots from rules 8 on
+	// History is the output of policy.Save. It replaces Policy in raft's snapshots from rules 8.
+	History []byte `json:"history,omitempty"`
 }
 
-// Frozen is what a snapshot holds of a state at one moment. It may be encoded after the state's lock is released, by
-// one goroutine.
+// Frozen is a point-in-time view of a State, for a snapshot. One goroutine may encode it after the state's lock is
+// released.
 type Frozen struct {
-	form      snapshot // its long lists are not sorted yet, and it lacks those below
+	form      snapshot // incomplete: Encode sorts its long lists and adds the fields below
 	chain     policy.Chain
-	isPacked  bool // the chain goes into History
+	isPacked  bool // encode the chain as History instead of Policy
 	hosts     hostTable
 	spendings table[string, spending]
 }
 
-// Freeze copies references only, and none for each enrolled host.
+// Freeze returns a view of the current state. It copies only references, and its cost does not grow with the number of
+// enrolled hosts.
 func (s *State) Freeze() *Frozen {
 	return &Frozen{chain: s.chain, isPacked: s.index > 0 && s.Rules() >= 8, hosts: s.hosts.clone(), spendings: s.spendings.clone(), form: snapshot{
 		V: StateVersion, Index: s.index, Now: s.now, Adopted: s.adopted, Forked: s.forked,
@@ -88,6 +90,7 @@ func (f *Frozen) Encode(to io.Writer) error {
 	} else {
 		form.Policy = f.chain.Proofs()
 	}
+
 	form.Hosts = slices.Collect(f.hosts.values())
 	form.Spendings = slices.SortedFunc(f.spendings.values(), compareSpendings)
 	slices.SortFunc(form.Requests, func(a, b *Request) int { return cmp.Compare(a.ID, b.ID) })
@@ -95,13 +98,15 @@ func (f *Frozen) Encode(to io.Writer) error {
 	slices.SortFunc(form.Factors, func(a, b *factor) int { return cmp.Compare(a.Person, b.Person) })
 	slices.SortFunc(form.Spent, compareUsage)
 	slices.SortFunc(form.Former, compareRemoved)
+
 	if err := json.MarshalWrite(to, form, json.Deterministic(true)); err != nil {
 		return fmt.Errorf("state at index %d: %w", form.Index, err)
 	}
 	return nil
 }
 
-// EncodeState returns the state with whole policy revisions. Operators sign these bytes in the archive, so they never change.
+// EncodeState encodes the state with every policy revision in full. Operators sign these bytes in the archive, so the
+// encoding must never change.
 func EncodeState(s *State) ([]byte, error) {
 	var data bytes.Buffer
 	frozen := s.Freeze()
@@ -129,10 +134,12 @@ func decodeState(data []byte, readHistory func([]byte) (policy.Chain, error)) (*
 	if head.V != StateVersion {
 		return nil, fmt.Errorf("state version %d: %w", head.V, event.ErrUnknownVersion)
 	}
+
 	var form snapshot
 	if err := statement.DecodeStrict(data, &form); err != nil {
 		return nil, fmt.Errorf("state: %w", err)
 	}
+
 	var chain policy.Chain
 	var err error
 	isPacked := len(form.History) > 0
@@ -144,10 +151,12 @@ func decodeState(data []byte, readHistory func([]byte) (policy.Chain, error)) (*
 	if err != nil {
 		return nil, fmt.Errorf("state: policy history: %w", err)
 	}
+
 	s, err := form.state(chain)
 	if err != nil {
 		return nil, err
 	}
+
 	again := sha256.New()
 	frozen := s.Freeze()
 	frozen.isPacked = isPacked
@@ -160,7 +169,7 @@ func decodeState(data []byte, readHistory func([]byte) (policy.Chain, error)) (*
 	return s, nil
 }
 
-// state builds the state, with the parts that are not encoded.
+// state rebuilds the State from a snapshot, including the derived fields.
 func (form snapshot) state(chain policy.Chain) (*State, error) {
 	s := NewState()
 	s.index = form.Index
@@ -170,14 +179,17 @@ func (form snapshot) state(chain policy.Chain) (*State, error) {
 	s.cluster = form.Cluster
 	s.announced = form.Announced
 	s.proposals = form.Proposals
+
 	if err := form.Cluster.validate(form.Index); err != nil {
 		return nil, err
 	}
 	if uint64(len(form.Adopted)) != chain.Ref().Revision {
 		return nil, fmt.Errorf("state: %d policy revisions, %d adopted", chain.Ref().Revision, len(form.Adopted))
 	}
+
 	s.chain = chain
 	s.putProviders(form.Providers)
+
 	slices.SortFunc(form.Requests, func(a, b *Request) int { return cmp.Compare(a.Index, b.Index) })
 	for _, r := range form.Requests {
 		if r.ID != r.Dossier.Stem().Request() {
@@ -185,6 +197,7 @@ func (form snapshot) state(chain policy.Chain) (*State, error) {
 		}
 		s.loadRequest(r)
 	}
+
 	for _, h := range form.Hosts {
 		s.putHost(h)
 	}

@@ -10,11 +10,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Retention is how many seconds what is over stays readable, and how long a repeated statement gets its first outcome.
+// Retention is how long ended requests and grants stay readable, and how long a repeated message gets its original
+// outcome.
 const Retention statement.Seconds = 60 * 60
 
-// State is what brokers must know to decide, computed from the events of the record. Only Evolve changes it. It is not
-// safe for concurrent use: its owner lets nobody read while it changes.
+// State holds everything that brokers need for their decisions, computed from the events of the audit log. Only Evolve
+// changes it. It is not safe for concurrent use: the owner must lock out readers while it changes.
 type State struct {
 	index        uint64
 	now          statement.Time
@@ -33,30 +34,30 @@ type State struct {
 	droppedHosts map[statement.Key]*droppedHost // by identity
 	asks         map[statement.AskCode]Ask
 
-	announced *Announced               // nil: none
-	proposals []Proposal               // since the newest revision; only the last can wait
-	entries   map[statement.Hash]Entry // by the report
+	announced *Announced               // the revision that waits for its delay, or nil
+	proposals []Proposal               // made since the newest revision; only the last can be open
+	entries   map[statement.Hash]Entry // unreviewed break-glass sessions, by the hash of their report
 	blocked   map[statement.Key]broker.BlockedKey
-	providers []providerKeys // in the order of their last changes; chain has their keys
+	providers []providerKeys // ordered by last change; chain holds the same keys
 
 	blockedSubjects map[Holder]BlockedSubject
 	unblockedAt     map[Holder]statement.Time // see unblocked.go
-	spendings       table[string, spending]   // by spenderKey, on the day of now
+	spendings       table[string, spending]   // today's use of the daily budgets, by spenderKey
 
 	// What follows is derived from the above and never encoded.
-	open       map[broker.Stem]statement.Time       // requests without ClosedAt, and when time alone closes each
-	openBy     map[Holder]int                       // how many of open each holder has
-	endedBy    map[endedKey]int                     // how many of requests were withdrawn, returned or revoked
-	pending    map[requestKey]broker.Stem           // pending requests by what they ask for
+	open       map[broker.Stem]statement.Time       // requests without ClosedAt, each with its dueAt time
+	openBy     map[Holder]int                       // number of open requests of each holder
+	endedBy    map[endedKey]int                     // number of withdrawn, returned or revoked requests
+	pending    map[requestKey]broker.Stem           // pending requests, for detecting duplicates
 	byHost     map[statement.HostName][]broker.Stem // requests by each host they name, in the order filed
 	byLabel    []broker.Stem                        // requests that name labels
 	tokens     map[statement.Hash]statement.HostName
 	identities map[statement.Key]statement.HostName
-	poolSizes  map[statement.PoolName]int  // how many of hosts each pool has
+	poolSizes  map[statement.PoolName]int  // number of enrolled hosts in each pool
 	dropOrder  table[string, *droppedHost] // droppedHosts, the oldest first
-	sweepAt    statement.Time              // nothing is due to be dropped before now passes this
+	sweepAt    statement.Time              // sweep has nothing to delete until after this time
 
-	usageSweepAt statement.Time // the same for usage, which is large and seldom due
+	usageSweepAt statement.Time // like sweepAt, but for usage, which is large and rarely needs a sweep
 
 	// Every change of requests, hosts, outcomes, factors, entries, removedHosts, droppedHosts, usage, blockedSubjects or
 	// spendings must call Set on the matching one.
@@ -84,7 +85,7 @@ type firstOutcome struct {
 type storedRefusal struct {
 	Kind broker.Kind   `json:"kind"`
 	Msg  broker.Reason `json:"msg"`
-	Hint *string       `json:"hint,omitzero"` // from rules 4 only
+	Hint *string       `json:"hint,omitzero"` // set only under rules 4
 }
 
 // NewState returns the state before the first event. It refuses everything but a first policy.
@@ -123,14 +124,13 @@ func NewState() *State {
 // Index returns the index of the next event, which is the number of events so far.
 func (s *State) Index() uint64 { return s.index }
 
-// Size returns how many requests and hosts the state has, which is what a snapshot costs.
+// Size returns the number of requests and hosts in the state, as a measure of a snapshot's cost.
 func (s *State) Size() int { return len(s.requests) + s.hosts.len() }
 
 // Now returns the time of the latest event. It goes back only when a restore begins a new epoch.
 func (s *State) Now() statement.Time { return s.now }
 
-// Due reports whether a Tick would record something: a request or grant that time alone has ended, or a policy that has
-// come into force.
+// Due reports whether a Tick has work to do: an expiry, a scheduled start, or a revision whose delay is over.
 func (s *State) Due(now statement.Time) bool {
 	for _, at := range s.open {
 		if now >= at {
@@ -140,18 +140,18 @@ func (s *State) Due(now statement.Time) bool {
 	return s.announcedIsDue(now)
 }
 
-// Start is a grant whose window was requested for later and may begin now, within its role's hours.
+// Start is a scheduled grant that is due to begin, provided that its role's hours allow it.
 type Start struct {
 	Grant broker.GrantID
 	From  statement.Time // the moment at which the hours are checked
 	Hours policy.Hours
 }
 
-// maxStarts is how many starts one Tick can have. The next Tick has the next ones.
+// maxStarts limits the starts in one Tick. The rest wait for the next Tick.
 const maxStarts = 1000
 
-// Starts returns the starts whose hours the proposer of a Tick has to check, sorted by grant. Other starts need no
-// check of the proposer's.
+// Starts returns the due grants whose hours the leader must check before it proposes a Tick, sorted by ID. Roles
+// without hours need no such check.
 func (s *State) Starts(now statement.Time) []Start {
 	var starts []Start
 	for stem, at := range s.open {
@@ -167,7 +167,7 @@ func (s *State) Starts(now statement.Time) []Start {
 	return starts[:min(len(starts), maxStarts)]
 }
 
-// Chain returns the policy chain, with the keys of providers that prove what was filed.
+// Chain returns the policy chain, with all identity provider keys that are needed to verify accepted messages.
 func (s *State) Chain() policy.Chain { return s.chain }
 
 // Request returns a request by its id.
@@ -182,7 +182,7 @@ func (s *State) Request(id broker.RequestID) (Request, bool) {
 // Requests returns every stored request, with its grant if it became one, in the order filed.
 func (s *State) Requests() []Request { return s.RequestsWhere(func(*Request) bool { return true }) }
 
-// RequestsWhere is Requests for those that wanted accepts. It must not change them.
+// RequestsWhere is like Requests, but returns only those for which wanted is true. wanted must not modify its argument.
 func (s *State) RequestsWhere(wanted func(*Request) bool) []Request {
 	var all []Request
 	for _, r := range s.requests {
@@ -243,8 +243,8 @@ func (s *State) Inbox(approver Signer, now statement.Time) []Request {
 	return inbox
 }
 
-// Needs returns the approvals that a pending request still lacks under the current policy at now; nothing for any
-// other.
+// Needs returns the approvals that a pending request still lacks under the current policy. It returns nil if the
+// request is not pending.
 func (s *State) Needs(id broker.RequestID, now statement.Time) []broker.Need {
 	r, ok := s.requests[id.Stem()]
 	if !ok || r.State != broker.StatePending {
@@ -255,6 +255,7 @@ func (s *State) Needs(id broker.RequestID, now statement.Time) []broker.Need {
 	if !known {
 		return nil
 	}
+
 	lacksCode := s.lacksCode(doc, r)
 	t := broker.TallyApprovals(doc, r.Body, role, slices.DeleteFunc(s.approvalsOf(r),
 		func(d broker.Approval) bool { return lacksCode(d.Decision) }))

@@ -7,15 +7,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// checkCode checks the code that a role demands with a person's statement.
+// checkCode checks the TOTP code in a user's message, if the role requires one.
 func (t *transition) checkCode(kind policy.FactorKind, fresh statement.Seconds, person statement.Person,
 	code string) error {
 	if kind != policy.TOTP {
 		return nil
 	}
+
 	f := t.state.factors[person]
 	switch {
-	case !t.signer.Listed(): // not even soon after a code of the listed key
+	case !t.signer.Listed(): // even if the user's listed key has recently sent a correct code
 		return broker.Refuse(broker.Denied, "code-needs-listed-key", person)
 	case f == nil || len(f.Sealed) == 0:
 		return broker.Refuse(broker.Denied, "factor-missing", person)
@@ -38,7 +39,7 @@ func (t *transition) checkCodeOf(f *factor, judged *broker.CodeCheck, wrong brok
 	return f.checkUnused(judged, wrong)
 }
 
-// checkSeed refuses a code that was checked with another seed than the one in force. The refusal is not recorded: the
+// checkSeed refuses a TOTP code that the leader checked against an outdated seed. The refusal is not logged, and the
 // code is checked again.
 func (t *transition) checkSeed(judged *broker.CodeCheck, sealed []byte) error {
 	if judged == nil || judged.Seed == statement.HashOf(sealed) {
@@ -68,18 +69,18 @@ func (f *factor) used(code broker.CodeCheck) bool {
 	return code.Step <= f.Step
 }
 
-// factor is what brokers know of a person's second factor.
+// factor is a user's TOTP state.
 type factor struct {
 	Person      statement.Person `json:"person"`
-	Sealed      []byte           `json:"sealed,omitempty"`   // an age file for the brokers; empty after a reset
+	Sealed      []byte           `json:"sealed,omitempty"`   // the seed, age-encrypted for the brokers; empty after a reset
 	At          statement.Time   `json:"at"`                 // when it was enrolled
-	Step        uint64           `json:"step,omitzero"`      // the newest 30 s step of which a code was used
+	Step        uint64           `json:"step,omitzero"`      // the latest 30 s time step whose code was used
 	Recovered   uint32           `json:"recovered,omitzero"` // bit n: recovery code n was used
 	Failures    int              `json:"failures,omitzero"`  // wrong codes since the last right one
 	LockedUntil statement.Time   `json:"locked_until,omitzero"`
-	Proved      statement.Time   `json:"proved,omitzero"` // when a right code was last taken
-	// Was is the hash of the file that Sealed replaced when the seed was last sealed again. A code may have been
-	// checked with that one a moment before.
+	Proved      statement.Time   `json:"proved,omitzero"` // when a correct code was last accepted
+	// Was is the hash of Sealed before the seed was last re-encrypted. The leader may have checked a code against that
+	// file just before.
 	Was statement.Hash `json:"was,omitzero"`
 }
 
@@ -90,7 +91,7 @@ const (
 	lockLongest = statement.Day
 )
 
-// lockFor returns how long codes are locked after so many wrong ones; 0 when they are not.
+// lockFor returns the length of the lockout that this many wrong codes trigger, or 0 if they trigger none.
 func lockFor(failures int) statement.Seconds {
 	if failures == 0 || failures%MaxFailures != 0 {
 		return 0
@@ -102,8 +103,7 @@ func lockFor(failures int) statement.Seconds {
 	return lock
 }
 
-// SealedSeed returns what a broker needs to check a person's codes: the sealed seed, nil when there is none, and until
-// when codes are locked.
+// SealedSeed returns a user's encrypted TOTP seed, or nil if they have none, and the end of any lockout.
 func (s *State) SealedSeed(person statement.Person) (sealed []byte, lockedUntil statement.Time) {
 	if f := s.factors[person]; f != nil {
 		return f.Sealed, f.LockedUntil
@@ -111,7 +111,7 @@ func (s *State) SealedSeed(person statement.Person) (sealed []byte, lockedUntil 
 	return nil, 0
 }
 
-// RequiredFactor returns the second factor that the role demands with a statement; none for statements that need none.
+// RequiredFactor returns the kind of MFA that the role requires for a message, or NoFactor.
 func (s *State) RequiredFactor(b statement.Body, signer Signer) policy.FactorKind {
 	doc := s.chain.Current().As(signer.SignIn)
 	switch b := b.(type) {
@@ -125,11 +125,12 @@ func (s *State) RequiredFactor(b statement.Body, signer Signer) policy.FactorKin
 	return policy.NoFactor
 }
 
-// changeFactor decides whether a person may change their seed.
+// changeFactor handles the enrolment, replacement or reset of a user's TOTP seed.
 func (t *transition) changeFactor(b statement.Factor, p statement.Proof) error {
 	if b.Action == statement.ResetFactor {
 		return t.resetFactor(b, p)
 	}
+
 	f := t.state.factors[b.Person]
 	if f != nil && t.now < f.LockedUntil {
 		return broker.Refuse(broker.Denied, "codes-locked", b.Person, f.LockedUntil)
@@ -142,12 +143,14 @@ func (t *transition) changeFactor(b statement.Factor, p statement.Proof) error {
 			return err
 		}
 	}
+
 	if err := t.checkSeed(t.checks.Code, b.Sealed); err != nil {
 		return err
 	}
 	if t.checks.Code == nil || !t.checks.Code.Right || t.checks.Code.Recovery != 0 {
 		return broker.Refuse(broker.Denied, "first-code-wrong")
 	}
+
 	t.addEvent(&event.FactorEnrolled{Person: b.Person, Checks: t.checks, Proof: p})
 	return nil
 }
@@ -166,7 +169,7 @@ func (t *transition) resetFactor(b statement.Factor, p statement.Proof) error {
 	return nil
 }
 
-// enrolFactor stores a new seed. The steps of the old seed stay used.
+// enrolFactor stores a new TOTP seed. The code that confirmed it is marked as used, along with all earlier time steps.
 func (s *State) enrolFactor(e *event.FactorEnrolled) {
 	f := &factor{Person: e.Person, Sealed: bodyOf[statement.Factor](e.Proof).Sealed, At: e.At}
 	if e.Checks.Code != nil {
@@ -178,23 +181,24 @@ func (s *State) enrolFactor(e *event.FactorEnrolled) {
 // resetFactor deletes a seed and the number of wrong codes.
 func (s *State) resetFactor(e *event.FactorReset) { s.putFactor(&factor{Person: e.Of, At: e.At}) }
 
-// recordCodeAttempt records the use of a code, right or wrong. A right code that was used before counts as neither:
-// whoever saw it can send it again.
+// recordCodeAttempt records a successful or failed TOTP attempt. A correct code that was used before counts as neither,
+// because anyone who saw it could replay it.
 func (s *State) recordCodeAttempt(person statement.Person, code *broker.CodeCheck) {
 	before := s.factors[person]
 	if before == nil || code == nil || (code.Right && before.used(*code)) {
 		return
 	}
 	if code.Seed != (statement.Hash{}) && code.Seed != statement.HashOf(before.Sealed) && code.Seed != before.Was {
-		return // the code is of a seed that was replaced
+		return // the code was checked against a seed that has been replaced
 	}
+
 	f := *before
 	locked := s.now < f.LockedUntil
 	if locked && (!code.Right || code.Recovery == 0) {
 		return
 	}
 	if locked {
-		f.Recovered |= 1 << code.Recovery // anybody can read it in the record now, so it must not work again
+		f.Recovered |= 1 << code.Recovery // the code is now visible in the audit log, so it must not work again
 	} else if code.Right {
 		f.markUsed(*code, s.now)
 	} else {
@@ -216,7 +220,7 @@ func (f *factor) markUsed(code broker.CodeCheck, now statement.Time) {
 	f.Proved = now
 }
 
-// putFactor stores a factor. Nobody changes it from now on.
+// putFactor stores f, which must not be modified afterwards.
 func (s *State) putFactor(f *factor) {
 	s.factorSums.Set(f.Person, f)
 	s.factors[f.Person] = f
