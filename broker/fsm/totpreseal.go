@@ -8,12 +8,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Reseal returns the command that replaces sealed seeds, which are sorted by person. It changes nothing a second time.
+// Reseal returns the command that stores re-encrypted TOTP seeds, which must be sorted by user. The command is
+// idempotent.
 func Reseal(seeds []event.ResealedSeed, at statement.Time) Command {
 	return Command{V: CommandVersion, At: at, Kind: ResealFactors, Seeds: seeds}
 }
 
-// SealedSeeds returns the sealed seed of each person who has one, in no order.
+// SealedSeeds iterates over all users' encrypted TOTP seeds, in no particular order.
 func (s *State) SealedSeeds() iter.Seq2[statement.Person, []byte] {
 	return func(yield func(statement.Person, []byte) bool) {
 		for person, f := range s.factors {
@@ -24,12 +25,13 @@ func (s *State) SealedSeeds() iter.Seq2[statement.Person, []byte] {
 	}
 }
 
-// resealFactors takes the seeds that replace the one in force. It skips those that were reset or enrolled anew
-// meanwhile, so that it never brings an old seed back.
+// resealFactors logs the re-encrypted seeds that match the users' current ones. It skips a seed that was reset or
+// replaced in the meantime, so that an old seed never comes back.
 func (t *transition) resealFactors(seeds []event.ResealedSeed) error {
 	if t.rules < event.ResealRules {
 		return broker.Refuse(broker.Invalid, "rules-too-old", event.ResealRules)
 	}
+
 	var taken []event.ResealedSeed
 	var last statement.Person
 	for _, seed := range seeds[:min(len(seeds), event.MaxResealed)] {
@@ -40,13 +42,14 @@ func (t *transition) resealFactors(seeds []event.ResealedSeed) error {
 			last = seed.Person
 		}
 	}
+
 	if len(taken) > 0 {
 		t.addEvent(&event.FactorsResealed{Seeds: taken})
 	}
 	return nil
 }
 
-// resealFactors changes only the files: used codes stay used, and wrong ones stay counted.
+// resealFactors replaces only the encrypted seeds. Used codes stay used, and failed attempts stay counted.
 func (s *State) resealFactors(e *event.FactorsResealed) {
 	for _, seed := range e.Seeds {
 		if held := s.factors[seed.Person]; held != nil {

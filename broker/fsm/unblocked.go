@@ -12,15 +12,16 @@ import (
 // There is no margin for clock skew. It would keep the user out for that long after every mistaken block, and a thief
 // who can authenticate seconds before the unblock can also do so after it.
 
-// noteUnblock ends the sessions that a subject or a workload identity has now. Only stewards can add an entry, so none
-// is ever dropped.
+// noteUnblock records the time of an unblock, which invalidates the existing SSO sessions of the subject or workload
+// identity. Only stewards can make this map grow, so it is never pruned.
 func (s *State) noteUnblock(holder Holder) {
 	if s.Rules() >= 7 {
 		s.unblockedAt[holder] = s.now
 	}
 }
 
-// limitUnblockTimes is for a restore that sets the time back. An unblock in the future would refuse new logins too.
+// limitUnblockTimes caps the times of unblocks after a restore has set the clock back. An unblock dated in the future
+// would refuse new logins too.
 func (s *State) limitUnblockTimes() {
 	for holder, at := range s.unblockedAt {
 		s.unblockedAt[holder] = min(at, s.now)

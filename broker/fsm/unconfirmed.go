@@ -26,21 +26,21 @@ type EarlyEnd struct {
 type UnconfirmedHost struct {
 	Name    statement.HostName
 	Listing Listing
-	SeenAt  statement.Time // of its last report; zero if it made none or is no longer known
+	SeenAt  statement.Time // time of the host's last report; zero if there is none or it is unknown
 }
 
 // Listing says whether a machine is still in the list of hosts.
 type Listing string
 
-// The listings.
+// The values of Listing.
 const (
 	HostEnrolled Listing = "enrolled"
-	HostDropped  Listing = "dropped" // from its pool; it can confirm if it returns
-	HostRemoved  Listing = "removed" // by an operator; brokers take no more reports from it
+	HostDropped  Listing = "dropped" // dropped from its pool; it can still confirm if it rejoins
+	HostRemoved  Listing = "removed" // removed by an operator; brokers accept no more reports from it
 )
 
-// EarlyEndOf returns how far the end of a grant has come, and nothing if the grant has not ended early. Iterate after
-// the state's lock is released, because a grant by label is compared with every host.
+// EarlyEndOf yields one EarlyEnd that says which hosts have confirmed the end of a grant, or nothing if the grant has
+// not ended early. Iterate after releasing the state's lock, because a label-based grant is compared with every host.
 func (s *State) EarlyEndOf(r Request, now statement.Time) iter.Seq[EarlyEnd] {
 	if !r.endedEarly(now) {
 		return slices.Values([]EarlyEnd(nil))
@@ -68,7 +68,7 @@ func (s *State) UnconfirmedEnds(now statement.Time, wanted func(*Request) bool) 
 	}
 }
 
-// machines is the present and former hosts at one moment, with the policies that label them. It never changes.
+// machines is an immutable view of the current and former hosts, with the policy revisions that determine their labels.
 type machines struct {
 	chain   policy.Chain
 	hosts   hostTable
@@ -114,12 +114,14 @@ func (m *machines) earlyEnd(r Request, until statement.Time) EarlyEnd {
 			end.Unconfirmed = append(end.Unconfirmed, host)
 		}
 	}
+
 	known := map[statement.HostName]bool{}
 	for _, h := range m.enrolledHostsOf(&r) {
 		_, confirmed := r.EndedOn.of(h.Name)
 		count(UnconfirmedHost{h.Name, HostEnrolled, h.SeenAt}, confirmed)
 	}
-	// Reports are kept by name. One from after a machine left is from another machine that has its name now.
+
+	// Confirmations are stored by host name. One dated after this host left came from a new host that reuses the name.
 	former := func(host UnconfirmedHost, leftIndex uint64, leftAt statement.Time) {
 		if leftIndex > r.Index && m.formerCouldHonour(&r, host.Name) {
 			ended, reported := r.EndedOn.of(host.Name)
@@ -135,12 +137,14 @@ func (m *machines) earlyEnd(r Request, until statement.Time) EarlyEnd {
 	for _, f := range m.removed {
 		former(UnconfirmedHost{Name: f.Name, Listing: HostRemoved}, f.Index, f.At)
 	}
+
 	for _, name := range r.Grant.Hosts { // a dropped host may have been forgotten
 		if !known[name] && m.hosts.at(name) == nil {
 			_, confirmed := r.EndedOn.of(name)
 			count(UnconfirmedHost{Name: name, Listing: HostDropped}, confirmed)
 		}
 	}
+
 	slices.SortFunc(end.Unconfirmed, func(a, b UnconfirmedHost) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Listing, b.Listing), cmp.Compare(a.SeenAt, b.SeenAt))
 	})
@@ -158,6 +162,7 @@ func (m *machines) enrolledHostsOf(r *Request) (hosts []*EnrolledHost) {
 			hosts = append(hosts, h)
 		}
 	}
+
 	for _, name := range r.Grant.Hosts {
 		add(m.hosts.at(name))
 	}
@@ -169,7 +174,7 @@ func (m *machines) enrolledHostsOf(r *Request) (hosts []*EnrolledHost) {
 	return hosts
 }
 
-// couldHonour reports whether any revision since the request gives a host the grant.
+// couldHonour reports whether the grant applied to a host under any revision since the request.
 func couldHonour(c policy.Chain, r *Request, h *EnrolledHost) bool {
 	return broker.LastSelecting(c, r.Body.Policy.Revision, *r.Grant, h.Name, h.labelsUnder) != 0
 }

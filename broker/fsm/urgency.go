@@ -13,16 +13,16 @@ import (
 //	Notice    while half the reserve is left   yes
 //	Urgent    yes                              yes
 //
-// No emergency waives an admin grant. Instead, each step to one is Recovery: stewards renew the policy, and then the
-// role is requested and approved.
+// An admin still needs their grant in an emergency. Each step towards that grant is therefore Recovery: stewards renew
+// the policy, and then the admin role is requested and approved.
 type Urgency int
 
-// The zero value is refused first, because an unknown command could lead to access.
+// Routine is the zero value and the first to be refused, because an unknown command could lead to access.
 const (
-	Routine  Urgency = iota // it could lead to access
-	Recovery                // admins may need it before they can do what is Urgent
-	Notice                  // it changes no access, like a host's report; there may be many
-	Urgent                  // it takes access away, changes the brokers, or frees disk space
+	Routine  Urgency = iota // could lead to access
+	Recovery                // admins may need it before they can send an Urgent command
+	Notice                  // does not change access and may be frequent, like a host's report
+	Urgent                  // takes access away, changes the brokers, or frees disk space
 )
 
 // UrgencyOf returns the urgency of a command.
@@ -53,6 +53,7 @@ func (s *State) urgency(kind CommandKind, body statement.Body) Urgency {
 			return s.urgency(FileRequest, r.Body)
 		}
 	}
+
 	switch kind {
 	case EndAccess, BlockKeys, BlockSubject, RemoveHost, Tick, ChangeCluster, BeginEpoch, ReviewGrant, ActOnAlert,
 		ArchiveRecord:

@@ -8,11 +8,11 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// coveredByRestrict are the options of a key that restrict includes or overrides, without a leading "no-".
+// coveredByRestrict lists the authorized_keys options that "restrict" implies or overrides, without any leading "no-".
 var coveredByRestrict = []string{"restrict", "pty", "port-forwarding", "agent-forwarding", "x11-forwarding", "user-rc",
 	"permitopen", "permitlisten", "tunnel", "touch-required"}
 
-// Exemption returns the item of exempt_keys that has the same command and addresses as this line.
+// Exemption converts this authorized_keys line to an exempt_keys item with the same command and source addresses.
 func (k Key) Exemption(account string) (policy.ExemptKey, error) {
 	values := map[string]string{}
 	for _, option := range k.Options {

@@ -1,11 +1,12 @@
 package hostprivileges
 
-// Format is the Host.Format of this build. Without it, a host has read neither Defaults nor sshd's limits on keys.
+// Format is the value of Host.Format that this build writes. Output without it includes neither sudo's Defaults nor
+// sshd's restrictions on keys.
 const Format = 2
 
 // Host is one machine, as `pim-hostd standing -o json` prints it: who can log in today, and what sudo lets them do.
 type Host struct {
-	Host     string         `json:"host"` // its enrolled name, or else its own
+	Host     string         `json:"host"` // the enrolled name, or else the machine's hostname
 	Format   int            `json:"format"`
 	Accounts []Account      `json:"accounts"`
 	Sudo     []SudoRule     `json:"sudo"` // in sudo's order
@@ -23,8 +24,8 @@ type Account struct {
 	Keys    []Key    `json:"keys"`
 	Expired bool     `json:"expired"` // nobody can log in to it
 
-	NoPassword    bool `json:"no_password,omitzero"`    // /etc/shadow has none that anybody could type
-	UnlistedShell bool `json:"unlisted_shell,omitzero"` // /etc/shells does not have its shell
+	NoPassword    bool `json:"no_password,omitzero"`    // /etc/shadow has no usable password for the account
+	UnlistedShell bool `json:"unlisted_shell,omitzero"` // the account's shell is not in /etc/shells
 }
 
 // Key is a line of authorized_keys.
@@ -34,29 +35,30 @@ type Key struct {
 	Options []string `json:"options"`
 	File    string   `json:"file"`
 	Refused string   `json:"refused,omitzero"` // why sshd never accepts the line
-	Limits  []string `json:"limits,omitzero"`  // sshd's settings that narrow a login with it
+	Limits  []string `json:"limits,omitzero"`  // sshd settings that restrict logins with this key
 }
 
-// SudoRule is a rule for one user or group, with aliases expanded. Its words are those of sudoers: %sudo, ALL,
+// SudoRule is a sudoers rule for one user or group, with aliases expanded. Its values use sudoers syntax: %sudo, ALL,
 // !/bin/su.
 type SudoRule struct {
 	File     string   `json:"file"`
 	Who      string   `json:"who"`
 	As       []string `json:"as"`
 	Commands []string `json:"commands"`
-	Password bool     `json:"password"` // it has no NOPASSWD
-	Limits   []string `json:"limits"`   // what else narrows it: other hosts, excepted users, NOEXEC, dates, digests
+	Password bool     `json:"password"` // the rule has no NOPASSWD tag
+	Limits   []string `json:"limits"`   // further restrictions: hosts, excluded users, NOEXEC, dates, digests
 
-	Users     []string `json:"users,omitzero"`      // the whole list that Who is from, if that has exceptions
+	Users     []string `json:"users,omitzero"`      // the rule's full user list, if that list has exclusions
 	Tags      []string `json:"tags,omitzero"`       // PASSWD and EXEC, which override Defaults
-	AsDefault bool     `json:"as_default,omitzero"` // it names no account, so runas_default counts and not As
-	Elsewhere bool     `json:"elsewhere,omitzero"`  // it is for other hosts
+	AsDefault bool     `json:"as_default,omitzero"` // the rule names no target, so runas_default applies instead of As
+	Elsewhere bool     `json:"elsewhere,omitzero"`  // the rule applies only to other hosts
 }
 
-// SudoDefaults is a line of Defaults that may count on this host, with those of its options that DecidingDefaults has.
+// SudoDefaults is a Defaults line of sudoers that may apply on this host. Only the options in DecidingDefaults are
+// kept.
 type SudoDefaults struct {
 	Scope  string            `json:"scope,omitzero"` // as in sudoers: ":" for callers, ">" for targets, "!" for commands
 	For    []string          `json:"for,omitzero"`
-	Unsure bool              `json:"unsure,omitzero"` // it also depends on what a host cannot tell, such as a netgroup
-	Set    map[string]string `json:"set"`             // a flag is "on"; what is turned off is ""
+	Unsure bool              `json:"unsure,omitzero"` // whether the line applies is unknown, e.g. for a netgroup
+	Set    map[string]string `json:"set"`             // option values: "on" for an enabled flag, "" if disabled
 }

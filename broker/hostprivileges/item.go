@@ -16,9 +16,9 @@ import (
 //	KIND: SUBJECT: DETAIL[, void while this host enforces][; [seen ]since DAY][; used DAY]
 //	break-glass: SUBJECT: KIND: DETAIL…
 //
-// This is the format of 0.2.0. Records hold it, and brokers of that release refuse a report with other fields, so none
-// of its words may change. Subject and detail hold comments of keys, shells and names of files as somebody chose them:
-// so a mark counts only at the place where the host writes it.
+// This format dates from 0.2.0 and must not change: audit logs contain it, and brokers of that release refuse a report
+// with other fields. Subject and detail contain untrusted text, such as key comments, shells and file names, so a mark
+// is recognised only at the position where the host writes it.
 const (
 	breakGlassMark = "break-glass"
 	voidMark       = ", void while this host enforces"
@@ -52,7 +52,7 @@ func fromFields(what, subject, detail string) Privilege {
 	return p
 }
 
-// MarkedDetail is Detail, and says so if the privilege is void.
+// MarkedDetail returns Detail, followed by voidMark if the privilege is void.
 func (p Privilege) MarkedDetail() string {
 	if p.Void {
 		return p.Detail + voidMark
@@ -105,7 +105,7 @@ func parseLine(line string) Privilege {
 	return Privilege{Kind: KindUnknown, Detail: line}
 }
 
-// cutDay cuts a mark and a day off the end of a line. The day is zero if the line does not end so.
+// cutDay removes a trailing mark and date from a line. day is zero if the line does not end with them.
 func cutDay(line, mark string) (before string, day time.Time) {
 	at := len(line) - len(mark) - len(time.DateOnly)
 	if at < 0 || !strings.HasPrefix(line[at:], mark) {
@@ -134,10 +134,10 @@ func Effective(items []string) []string {
 	return effective
 }
 
-// privilegeOrder has the kinds of privileges that give most, the worst first.
+// privilegeOrder lists the most dangerous kinds of privilege, worst first.
 var privilegeOrder = []Kind{KindSudoRule, KindUID0, KindCloudAgent, KindKey, KindCA, KindLogin, KindSetuid, KindCapability, KindGroup}
 
-// WorstFirst sorts the items of a report for a list that is cut. Void ones come last.
+// WorstFirst sorts a report's items by severity, so that a truncated list keeps the worst. Void privileges come last.
 func WorstFirst(items []string) []string {
 	rank := func(item string) int {
 		p := ParseItem(item)
@@ -152,12 +152,12 @@ func WorstFirst(items []string) []string {
 	return slices.SortedStableFunc(slices.Values(items), func(a, b string) int { return rank(a) - rank(b) })
 }
 
-// Line joins the three fields of an item. Items about residue have them too.
+// Line escapes and joins the three fields of an item. Items about changes that a grant left behind use the same format.
 func Line(what, subject, detail string) string {
 	return what + ": " + strings.ReplaceAll(Escape(subject), ": ", `:\x20`) + ": " + Escape(detail)
 }
 
-// Escape escapes everything that is not printable, so that foreign text fits on one line.
+// Escape escapes all unprintable characters, so that untrusted text stays on one line.
 func Escape(foreign string) string {
 	quoted := strconv.Quote(foreign)
 	return strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)

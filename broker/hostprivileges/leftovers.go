@@ -2,15 +2,16 @@ package hostprivileges
 
 import "pim-ssh/broker/statement"
 
-// Residue is what a host found after a grant, before it is cut to the size of a report. Readers of the report get a
-// statement.Residue from its method LeftBehind.
+// Residue holds the changes that a host found after a grant, before they are truncated to fit a report. Readers get
+// them back with statement.Report.LeftBehind.
 type Residue struct {
 	Findings []string // made by Line
-	Cleared  string   // why the grant cannot have caused the findings; "": it may have
+	Cleared  string   // why the grant cannot have caused the findings; empty if it may have
 	Beside   string   // other grants that may have caused them
 }
 
-// Items returns at most most items, which must be 4 or more. Only the least serious findings are left out.
+// Items returns the findings as report items, dropping the least serious to stay within the limit most, which must be
+// at least 4.
 func (r Residue) Items(most int) []string {
 	found := statement.Residue{Cleared: r.Cleared}
 	if r.Beside != "" {

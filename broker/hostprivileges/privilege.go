@@ -11,7 +11,7 @@ import (
 // Kind is how a privilege is given.
 type Kind string
 
-// The kinds that hosts report. A later host may report others.
+// The kinds that hosts report. Newer releases may report others.
 const (
 	KindUID0       Kind = "uid 0"
 	KindSudoRule   Kind = "sudo rule"
@@ -19,7 +19,7 @@ const (
 	KindPolkitRule Kind = "polkit rule"
 	KindGroup      Kind = "group"
 	KindKey        Kind = "key"
-	KindCA         Kind = "ssh ca"    // sshd trusts it to sign certificates for the account
+	KindCA         Kind = "ssh ca"    // a CA that sshd trusts for the account
 	KindLogin      Kind = "ssh login" // sshd lets a program, other hosts or Kerberos decide who enters the account
 	KindPassword   Kind = "password"
 	KindSetuid     Kind = "setuid"
@@ -28,23 +28,23 @@ const (
 	KindUnknown    Kind = "unknown"  // something could not be read, or the item has another form
 
 	KindCloudAgent    Kind = "cloud agent"          // a cloud's API can run commands as root through it
-	KindAcceptedAgent Kind = "accepted cloud agent" // one that host.yaml accepts
+	KindAcceptedAgent Kind = "accepted cloud agent" // a cloud agent that host.yaml accepts
 )
 
 // Privilege is one privilege that needs no grant.
 type Privilege struct {
 	Kind       Kind
 	Subject    string // an account, a group or a path
-	Detail     string // for people
-	Void       bool   // it gives nothing while the host enforces; only a password or a sudo rule can be void
-	BreakGlass bool   // it is the custodians', so the policy gives it
+	Detail     string // human-readable description
+	Void       bool   // ineffective while the host enforces; only for a password or a sudo rule
+	BreakGlass bool   // belongs to the custodians, as the policy intends
 
-	Since time.Time // the last change of the file that gives it; zero: unknown
-	Seen  bool      // Since is only when the host first found it
+	Since time.Time // when the file that grants it last changed; zero if unknown
+	Seen  bool      // Since is only the time when the host first noticed the privilege
 	Used  time.Time // when the account last logged in or used sudo; zero: unknown
 }
 
-// GroupPrivilege is an account's membership of a group; means says what that gives.
+// GroupPrivilege returns the Privilege for an account's membership of a group. means describes what the group allows.
 func GroupPrivilege(account, group, means string) Privilege {
 	return Privilege{Kind: KindGroup, Subject: account, Detail: group + ", " + means}
 }
@@ -62,13 +62,14 @@ func SudoPrivilege(who, as, commands, file string) Privilege {
 
 const inFile = ", in "
 
-// RunAs returns as whom a SudoPrivilege runs its commands.
+// RunAs returns the target accounts of a SudoPrivilege.
 func (p Privilege) RunAs() string {
 	as, _, _ := strings.Cut(strings.TrimPrefix(p.Detail, "("), ")")
 	return as
 }
 
-// MayBeIn reports whether the file of a SudoPrivilege may be below a directory. A command can look like a file.
+// MayBeIn reports whether a SudoPrivilege may come from a file under dir. False positives are possible, because the
+// rule's command can contain the same text.
 func (p Privilege) MayBeIn(dir string) bool { return strings.Contains(p.Detail, inFile+dir+"/") }
 
 // KeyPrivilege is a key in an account's authorized_keys file; why says what makes the account privileged.
@@ -83,7 +84,7 @@ func (p Privilege) IsKey(fingerprint string) bool {
 	return (p.Kind == KindKey || p.Kind == KindExempt) && len(words) > 1 && words[1] == fingerprint
 }
 
-// KeyFile returns the file of a KeyPrivilege; "" if its item was cut before that.
+// KeyFile returns the authorized_keys file of a KeyPrivilege, or "" if truncation removed it from the item.
 func (p Privilege) KeyFile() string {
 	at := strings.LastIndex(p.Detail, inFile)
 	if at < 0 {

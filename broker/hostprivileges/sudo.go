@@ -6,24 +6,24 @@ import (
 	"strings"
 )
 
-// Confinements are the options, of a rule or of Defaults, under which a command can do less than it otherwise could.
+// Confinements lists the sudoers options, in a rule or in Defaults, that restrict what a command can do.
 var Confinements = []string{"noexec", "intercept", "runchroot", "runcwd", "command_timeout", "role", "type",
 	"apparmor_profile"}
 
-// othersPasswords are the Defaults by which sudo asks for the password of another account than the caller's.
+// othersPasswords lists the Defaults options that make sudo ask for another account's password instead of the caller's.
 var othersPasswords = []string{"rootpw", "runaspw", "targetpw"}
 
 // DecidingDefaults are the options of Defaults that change who may do what.
 var DecidingDefaults = slices.Concat(Confinements, othersPasswords,
 	[]string{"authenticate", "exempt_group", "passwd_tries", "runas_default", "runas_check_shell"})
 
-// Run is a use of sudo.
+// Run describes an invocation of sudo.
 type Run struct {
 	Caller, As Account
-	Command    string // as in sudoers, so it may stand for many
+	Command    string // in sudoers syntax, so it may be a pattern
 }
 
-// Targets returns the words for the accounts that a caller may use by a rule.
+// Targets returns the accounts that a rule lets caller run commands as, in sudoers syntax.
 func (h Host) Targets(r SudoRule, caller Account) []string {
 	if !r.AsDefault {
 		return r.As
@@ -42,12 +42,13 @@ func (h Host) matchTarget(r SudoRule, run Run) Match {
 	return m
 }
 
-// Judge says whether sudo surely allows all of a run by the rule h.Sudo[i], which has the run's command. It returns
-// why not, or "" and whether the caller may have to type their own password. What it cannot tell, it does not allow.
+// Judge determines whether the rule h.Sudo[i], which must list run.Command, is certain to allow the run without
+// restrictions. If so, whyNot is empty, and password says whether the caller may be asked for their own password. If in
+// doubt, it returns a reason in whyNot.
 func (h Host) Judge(i int, run Run) (password bool, whyNot string) {
 	rule := h.Sudo[i]
 	limits := slices.DeleteFunc(slices.Clone(rule.Limits), func(limit string) bool {
-		return rule.Users != nil && strings.HasPrefix(limit, "users ") // Names has judged that
+		return rule.Users != nil && strings.HasPrefix(limit, "users ") // rule.Names checks the user list below
 	})
 	switch {
 	case len(limits) > 0:
@@ -55,6 +56,7 @@ func (h Host) Judge(i int, run Run) (password bool, whyNot string) {
 	case both(rule.Names(run.Caller), h.matchTarget(rule, run)) != Yes:
 		return false, "the rule may not apply when this user runs it as " + run.As.Name
 	}
+
 	rule.Commands = rule.Commands[slices.Index(rule.Commands, run.Command):]
 	for _, r := range append([]SudoRule{rule}, h.Sudo[i+1:]...) { // the last rule that matches decides
 		if r.Names(run.Caller) == No || h.matchTarget(r, run) == No {
@@ -78,7 +80,8 @@ func (h Host) Judge(i int, run Run) (password bool, whyNot string) {
 	return password, ""
 }
 
-// narrowing returns what keeps the caller from a free run if this rule is the one that matches, or "".
+// narrowing describes what would restrict or prevent the run if r were the matching rule. It returns "" if nothing
+// would.
 func (h Host) narrowing(r SudoRule, run Run) string {
 	for _, option := range Confinements {
 		switch {
@@ -89,12 +92,14 @@ func (h Host) narrowing(r SudoRule, run Run) string {
 			return "a role cannot express the restriction Defaults " + option
 		}
 	}
+
 	if run.As.UnlistedShell && h.isOn("runas_check_shell", "", run) != No {
 		return "Defaults runas_check_shell refuses " + run.As.Name
 	}
 	if h.asksPassword(r, run) == No {
 		return ""
 	}
+
 	for _, option := range othersPasswords {
 		if h.isOn(option, "", run) != No {
 			return fmt.Sprintf("Defaults %s makes sudo ask for another account's password: add the users who know "+
@@ -120,7 +125,8 @@ func (h Host) asksPassword(r SudoRule, run Run) Match {
 	return h.isOn("authenticate", "on", run)
 }
 
-// OthersPassword returns the option by which a rule surely asks every caller for another account's password, or "".
+// OthersPassword returns the Defaults option that makes a rule always ask for another account's password, or "" if
+// there is none.
 func (h Host) OthersPassword(r SudoRule) string {
 	anyRun := Run{}
 	if h.asksPassword(r, anyRun) != Yes || h.isOn("exempt_group", "", anyRun) != No {
@@ -137,13 +143,14 @@ func (h Host) OthersPassword(r SudoRule) string {
 func (h Host) isOn(option, unset string, run Run) Match {
 	var m Match
 	for _, value := range h.values(option, unset, run) {
-		m |= MatchIf(value != "" && value != "*" && value != "0") // with * the caller chooses; a timeout of 0 is none
+		m |= MatchIf(value != "" && value != "*" && value != "0") // "*" lets the caller choose, and "0" disables a timeout.
 	}
 	return m
 }
 
-// values returns what an option may be for a run. Defaults for commands count last. Those for targets count in the
-// order of the file or after those for callers, by the kind of sudo: so both orders are tried.
+// values returns the possible values of a Defaults option for a run. Per-command Defaults are applied last. Per-target
+// Defaults are applied either in file order or after the per-user ones, depending on the sudo implementation, so both
+// orders are tried.
 func (h Host) values(option, unset string, run Run) []string {
 	var all []string
 	for _, passes := range [][]string{{":>", "!"}, {":", ">", "!"}} {
@@ -167,7 +174,7 @@ func (h Host) values(option, unset string, run Run) []string {
 	return slices.Compact(slices.Sorted(slices.Values(all)))
 }
 
-// applies reports whether Defaults count for a run. A part of the run that is empty may be anything.
+// applies reports whether a Defaults line applies to a run. An empty field of run is treated as unknown.
 func (h Host) applies(d SudoDefaults, run Run) Match {
 	m := Maybe
 	switch {

@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// Match is whether something of sudoers applies: the set of answers that sudo may give.
+// Match is the three-valued result of matching part of sudoers. It is a bit set of the answers that sudo might give.
 type Match uint8
 
-// Maybe is the answer where sudo asks something that we cannot, such as a netgroup.
+// Maybe means that the answer depends on something that we cannot look up, such as a netgroup.
 const (
 	No Match = 1 << iota
 	Yes
@@ -25,10 +25,10 @@ func MatchIf(is bool) Match {
 	return No
 }
 
-// both is Yes if both are, and No if one is.
+// both is the three-valued AND of a and b.
 func both(a, b Match) Match { return a&b&Yes | (a|b)&No }
 
-// MatchList reads a list as sudo does: the last word that matches decides, and a ! before it says no.
+// MatchList evaluates a sudoers list as sudo does: the last matching item decides, and a leading "!" negates it.
 func MatchList(words []string, match func(word string) Match) Match {
 	var answers Match
 	for _, written := range slices.Backward(words) {
@@ -47,7 +47,7 @@ func MatchList(words []string, match func(word string) Match) Match {
 	return answers | No
 }
 
-// isNamed reports whether a word for users or targets names the account.
+// isNamed reports whether an item of a sudoers user or Runas list matches the account.
 func (a Account) isNamed(word string) Match {
 	group, isGroup := strings.CutPrefix(word, "%")
 	switch {
@@ -63,7 +63,8 @@ func (a Account) isNamed(word string) Match {
 	return matchName([]string{a.Name}, word)
 }
 
-// matchName answers Maybe for another case, which counts by the kind of sudo and by its Defaults.
+// matchName reports whether names contains word. It returns Maybe if they differ only in case, because the result then
+// depends on the sudo implementation and its Defaults.
 func matchName(names []string, word string) Match {
 	switch {
 	case slices.Contains(names, word):
@@ -86,10 +87,11 @@ func (r SudoRule) Names(a Account) Match {
 	return m
 }
 
-// special are the characters by which a command of sudoers can match other text than its own.
+// special lists the characters that make a sudoers command a pattern.
 const special = `*?[\^`
 
-// covers reports whether a command of sudoers matches all that another one matches, some of it (Maybe), or none.
+// covers reports whether the sudoers pattern word matches all (Yes), possibly some (Maybe) or none (No) of the commands
+// that the pattern command matches.
 func covers(word, command string) Match {
 	program, args, _ := strings.Cut(word, " ")
 	itsProgram, itsArgs, _ := strings.Cut(command, " ")
@@ -102,7 +104,8 @@ func covers(word, command string) Match {
 	return No
 }
 
-// mayBeSameProgram goes by the last step of a path, because sudo takes /bin/su for /usr/bin/su if both are one file.
+// mayBeSameProgram compares only base names, because sudo treats /bin/su and /usr/bin/su as equal if they are the same
+// file.
 func mayBeSameProgram(a, b string) bool {
 	many := func(program string) bool {
 		return strings.HasSuffix(program, "/") || strings.HasPrefix(program, "^") || strings.Contains(program, `\`)
@@ -111,13 +114,13 @@ func mayBeSameProgram(a, b string) bool {
 }
 
 func mayBeSameArguments(a, b string) bool {
-	if a == "" || b == "" { // any arguments
+	if a == "" || b == "" { // in sudoers, a command without arguments allows any
 		return true
 	}
 	return mayBeSameText(strings.TrimSuffix(a, `""`), strings.TrimSuffix(b, `""`)) || mayBeSameText(a, b)
 }
 
-// mayBeSameText compares two patterns as far as they are plain text.
+// mayBeSameText reports whether two patterns could match the same text, judging only by their literal prefixes.
 func mayBeSameText(a, b string) bool {
 	endA := strings.IndexAny(a, special)
 	endB := strings.IndexAny(b, special)

@@ -10,15 +10,16 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// MaxLine is the largest state of a host in bytes, newline included.
+// MaxLine is the maximum size of an encoded State in bytes, including the newline.
 const MaxLine = 128 << 10
 
-// Feed passes a host's newest state to its stream. The zero value has none yet. It is safe for concurrent use.
+// Feed passes a host's latest State to its stream to the brokers. The zero value is ready to use. It is safe for
+// concurrent use.
 type Feed struct {
 	mu      sync.Mutex // guards all fields
 	state   State
-	at      time.Time     // when it was published
-	changed chan struct{} // closed by the next Publish; nil: nobody waits
+	at      time.Time     // when state was published
+	changed chan struct{} // closed by the next Publish; nil if nobody is waiting
 }
 
 // Publish replaces the state. Each call sends a line: a host calls it every hoststate.Every.
@@ -43,7 +44,8 @@ func (f *Feed) newest() (State, bool, <-chan struct{}) {
 	return f.state, time.Since(f.at) < 2*Every, f.changed
 }
 
-// WriteLines writes a line for each state, until ctx ends. A state that a newer one has replaced meanwhile is left out.
+// WriteLines writes each published state as a line of JSON, or as an empty line if it is unchanged, until ctx ends. It
+// skips states that were replaced before it could write them.
 func (f *Feed) WriteLines(ctx context.Context, out io.Writer) error {
 	var last []byte
 	for {
@@ -60,6 +62,7 @@ func (f *Feed) WriteLines(ctx context.Context, out io.Writer) error {
 		if err != nil {
 			return err
 		}
+
 		select {
 		case <-ctx.Done():
 			return ctx.Err()

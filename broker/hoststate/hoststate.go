@@ -11,40 +11,45 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// State is what a host says about itself at one moment. The newest state replaces all earlier ones. It is in no
-// record and decides no access: it only tells people whether a grant would work there.
+// State is a host's current status, as reported by the host. Each State replaces the previous one. It is not in the
+// audit log and does not affect access. It only tells users whether a grant would work on the host.
 type State struct {
 	Mode          statement.Mode `json:"mode"`
-	Version       string         `json:"version"`           // of pim-hostd
-	PolicyVersion int            `json:"policy_version"`    // the newest version of policy documents that it can read
-	Checking      bool           `json:"checking,omitzero"` // findings may follow: its doctor has not looked, or it is applying a revision
-	// what is wrong; those that refuse something come first
+	Version       string         `json:"version"`        // pim-hostd's version
+	PolicyVersion int            `json:"policy_version"` // the newest policy format version that the host can read
+	// Checking means that Findings may be incomplete, because the host's doctor has not run yet or a revision is being
+	// applied.
+	Checking bool `json:"checking,omitzero"`
+	// Findings lists the host's problems. Those that block access come first.
 	Findings []Finding `json:"conditions,omitempty"`
 	More     int       `json:"more,omitzero"` // how many findings were left out
 
 	Tally *statement.Proof `json:"tally,omitzero" since:"7"` // a signed Tally; hosts up to 0.3.0 send none
 
-	// The brokers that answered its doctor's last check. Hosts up to 0.4.0 do not say.
+	// Reaches lists the brokers that answered the host's last doctor check. Hosts up to 0.4.0 do not send it.
 	Reaches []statement.BrokerName `json:"reaches,omitzero" since:"8"`
 }
 
-// Finding is one thing that is wrong on a host, with the next step. If Refuses is empty, grants work in spite of it.
+// Finding describes one problem on a host and how to fix it. If Refuses is empty, grants still work.
 type Finding struct {
 	ID    string `json:"id"` // as `pim-hostd doctor` prints it
 	Where string `json:"where"`
 	What  string `json:"what"`
 	Next  string `json:"next"`
 
-	Refuses  []string             `json:"refuses,omitempty"`  // of "groups", "logins" and "sudo": what does not start
-	Roles    []statement.RoleName `json:"roles,omitempty"`    // under which roles, unless AllRoles
-	AllRoles bool                 `json:"all_roles,omitzero"` // under every role, or more than MaxFindingRoles
+	Refuses  []string             `json:"refuses,omitempty"`  // what is blocked: "groups", "logins" or "sudo"
+	Roles    []statement.RoleName `json:"roles,omitempty"`    // the affected roles, unless AllRoles is set
+	AllRoles bool                 `json:"all_roles,omitzero"` // all roles, or more than MaxFindingRoles, are affected
 
-	// Roles with `record: true` whose sessions start, and may lack their recording; at most MaxFindingRoles.
+	// Unrecorded lists up to MaxFindingRoles roles with `record: true` whose sessions still start but may not be
+	// recorded.
 	Unrecorded []statement.RoleName `json:"unrecorded,omitempty"`
 
-	WayPast bool `json:"way_past,omitzero"` // it says how to get privileges without a grant: not for everybody
+	// WayPast marks a finding that reveals how to get privileges without a grant, so not every user may see it.
+	WayPast bool `json:"way_past,omitzero"`
 
-	// The host cannot get this provider's keys. Only grants by its sign-in may wait, so Refuses is empty.
+	// Issuer names an identity provider whose keys the host cannot fetch. That can delay only the grants that use this
+	// provider, so Refuses is empty.
 	Issuer statement.IssuerName `json:"issuer,omitzero"`
 }
 
@@ -54,7 +59,7 @@ func RefusesEverything(id, what, next string) Finding {
 		AllRoles: true}
 }
 
-// SilentID is the id of Silent.
+// SilentID is the ID of the finding that Silent returns.
 const SilentID = "silent"
 
 // Silent returns the finding of a host that brokers do not hear from. It may not learn of a new grant.
@@ -64,7 +69,8 @@ func Silent(why string) Finding {
 			"log in with break-glass or at the console")
 }
 
-// FromReport returns what a report says of a host that sends no state. The policy in force has the given version.
+// FromReport derives a State from the readiness report of a host that sends none. policyVersion is the format version
+// of the current policy.
 func FromReport(r broker.Readiness, policyVersion int) State {
 	state := State{Mode: r.Mode, Version: r.Version, PolicyVersion: PolicyVersionOfRelease(r.Version),
 		More: r.Items}
@@ -86,8 +92,8 @@ const (
 	MaxFindingText  = 300 // bytes of each text
 )
 
-// PolicyVersionOfRelease returns the newest policy version that pim-hostd 0.1.0 or 0.2.0 reads, and 0 for later
-// versions: those send a State, which says it.
+// PolicyVersionOfRelease returns the newest policy format version that pim-hostd 0.1.0 or 0.2.0 can read. It returns 0
+// for later releases, which report it in State.PolicyVersion.
 func PolicyVersionOfRelease(version string) int {
 	switch {
 	case strings.HasPrefix(version, "0.1."):
@@ -103,7 +109,7 @@ func isBefore040(version string) bool {
 	return PolicyVersionOfRelease(version) != 0 || strings.HasPrefix(version, "0.3.")
 }
 
-// RefusesRole reports whether the finding keeps something from starting under a role.
+// RefusesRole reports whether the finding blocks any of a role's access.
 func (f Finding) RefusesRole(role statement.RoleName) bool {
 	return len(f.Refuses) > 0 && (f.AllRoles || slices.Contains(f.Roles, role))
 }
@@ -112,7 +118,7 @@ func (f Finding) RefusesRole(role statement.RoleName) bool {
 // lists of hosts and requests still show its cause.
 func (f Finding) IsAboutDisk() bool { return strings.HasPrefix(f.ID, "disk_") && len(f.Refuses) == 0 }
 
-// Refusal returns the first finding that keeps something from starting, and whether there is one.
+// Refusal returns the first finding that blocks access, if there is one.
 func (s State) Refusal() (Finding, bool) {
 	for _, f := range s.Findings {
 		if len(f.Refuses) > 0 {
@@ -122,7 +128,7 @@ func (s State) Refusal() (Finding, bool) {
 	return Finding{}, false
 }
 
-// Granting reports whether the host would start a grant now, of every role that reaches it.
+// Granting reports whether the host would currently honour a grant for any of the roles that select it.
 func (s State) Granting() bool {
 	_, refuses := s.Refusal()
 	return s.Mode == statement.Enforcing && !refuses

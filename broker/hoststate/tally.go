@@ -10,13 +10,15 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Tally says how far a host has come with sending its reports. The audit log cannot show that its newest reports are
-// missing, and an idle host writes nothing there. So the host signs a tally and sends it with its status. A broker can
-// withhold a tally or show an older one, but cannot make a newer one.
+// Tally is a host's signed claim that it had sent all its reports up to a certain time. The audit log alone cannot
+// distinguish an idle host from one whose latest reports are missing, so the host sends a tally with its status. A
+// broker can withhold a tally or show an older one, but cannot forge a newer one.
 type Tally struct {
-	At      statement.Time `json:"at,omitzero"`      // when no report was waiting; zero: never since the agent started
-	Last    uint64         `json:"last,omitzero"`    // the number of its last report by then, even if that was lost
-	Backlog bool           `json:"backlog,omitzero"` // reports have been waiting ever since
+	// At is the last time when the host had no unsent reports. It is zero if that has not happened since the agent
+	// started.
+	At      statement.Time `json:"at,omitzero"`
+	Last    uint64         `json:"last,omitzero"`    // sequence number of the last report before At, even if lost
+	Backlog bool           `json:"backlog,omitzero"` // the host has had unsent reports ever since At
 }
 
 // TallyEvery is how often a host without a backlog signs a new tally.
@@ -26,10 +28,10 @@ const TallyEvery = 30 * time.Second
 // under any rules, so a broker that withholds the tallies cannot pass it off as an older release.
 func SignsTallies(version string) bool { return !isBefore040(version) }
 
-// tallyKind is the kind under which a host signs a tally, so that none counts as a report.
+// tallyKind is the message kind under which tallies are signed, so that a tally cannot pass for a report.
 const tallyKind statement.Kind = "tally"
 
-const maxTally = 1024 // bytes of the payload, and of the signature
+const maxTally = 1024 // size limit in bytes, for the payload and for the signature
 
 // Sign signs the tally with the host's identity key.
 func (t Tally) Sign(identity ssh.Signer) (statement.Proof, error) {

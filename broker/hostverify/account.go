@@ -14,22 +14,23 @@ import (
 // Slack is how far a host's times may lie outside a window, because clocks differ.
 const Slack = 2 * broker.MaxAhead
 
-// The reasons for which an account is not verified.
+// The reasons why an Account may fail to verify.
 const (
 	Unapproved     verdict.Code = "unapproved"      // nothing proves the grant or break-glass session
 	OutsideGrant   verdict.Code = "outside-grant"   // a host reports sessions of a grant that did not cover it
 	Unconfirmed    verdict.Code = "unconfirmed"     // brokers could have made up a host's enrolment
 	ReportsMissing verdict.Code = "reports-missing" // whole sessions may be missing
 	Summed         verdict.Code = "summed"          // a host sent totals instead of reports
-	Running        verdict.Code = "running"         // a host has not closed its account yet, and still has time to
+	Running        verdict.Code = "running"         // a host has not reported the end yet, but is not overdue
 	HostsUnknown   verdict.Code = "hosts-unknown"   // labels may select hosts whose reports were not read
 )
 
-// Account is what hosts have reported about one grant or break-glass session, and what is missing from that.
+// Account is the result of auditing one grant or break-glass session: what hosts have reported about it, and what is
+// missing. It has nothing to do with Unix accounts.
 type Account struct {
 	id          string
 	grant       *Grant // nil for a break-glass session
-	entry       string // the name of that session on its host
+	entry       string // the host's ID for the break-glass session
 	from, until statement.Time
 	now         statement.Time
 
@@ -41,11 +42,11 @@ type Account struct {
 // Reporter is a machine that could have honoured a grant, or on which a break-glass session took place.
 type Reporter struct {
 	Host    Host
-	Retired statement.Time // when it was removed, or another machine got its name; zero: never
-	Last    uint64         // the number of the last report that was checked for holes
+	Retired statement.Time // when the host was removed or its name reused; zero if never
+	Last    uint64         // the last sequence number that was checked for gaps
 
-	// Reports are those about the access, and those about sessions with the same names, in the order of their numbers. For
-	// a break-glass session they also include all recordings without a grant.
+	// Reports holds the host's reports about the grant or session, and others with the same session IDs, in sequence
+	// order. For a break-glass session, it also includes all recordings made without a grant.
 	Reports []Report
 }
 
@@ -55,17 +56,19 @@ type Gap struct {
 	First, Last uint64 // the numbers of the missing reports, if they are known
 }
 
-// Account applies the rule for "verified" to a grant: every host that could have honoured it has closed its account of
-// it, and no report of that host is missing from the last one before the grant to the one that closes it. A host closes
-// its account by reporting the end of the grant, or in its turn anything that happened after the window.
+// Account checks that the hosts' reports about a grant are complete. The grant is verified if every host that could
+// have honoured it has sent a closing report, and no report is missing between the host's last one before the grant and
+// the closing one. A closing report is either the end of the grant, or a report of something after the window that was
+// sent in order.
 //
-// If only is not empty, the account is that of this one host.
+// If only is not empty, just that host is checked.
 func (f *Fleet) Account(g Grant, now statement.Time, only statement.HostName) Account {
 	a := Account{id: string(g.Body().ID), grant: &g, from: g.from, until: g.until, now: now}
 	if len(g.proofs) == 0 {
 		a.add(Gap{}, Unapproved, "%v", errNoGrant)
 		return a
 	}
+
 	named, isByLabel := g.hosts()
 	slices.Sort(named)
 	names := []statement.HostName{only}
@@ -77,10 +80,12 @@ func (f *Fleet) Account(g Grant, now statement.Time, only statement.HostName) Ac
 		slices.Sort(names)
 		names = slices.Compact(names)
 	}
+
 	for _, name := range names {
 		_, isNamed := slices.BinarySearch(named, name)
 		f.addHost(&a, name, isNamed, isByLabel)
 	}
+
 	if isByLabel && only == "" && !f.hasAllHosts {
 		a.add(gapIn("", a.from, a.until), HostsUnknown, "%s selects hosts by label, and only those that reported on it "+
 			"were checked", a.id)
@@ -88,8 +93,8 @@ func (f *Fleet) Account(g Grant, now statement.Time, only statement.HostName) Ac
 	return a
 }
 
-// EntryAccount is Account for a break-glass or console session. Of two machines that had the host's name, the later one
-// counts.
+// EntryAccount is like Account, but for a break-glass or console session. If two machines with the host's name reported
+// that session ID, the later one is used.
 func (f *Fleet) EntryAccount(host statement.HostName, session string, now statement.Time) Account {
 	a := Account{id: session + "@" + string(host), entry: session, now: now}
 	for _, m := range f.machines[host] {
@@ -103,6 +108,7 @@ func (f *Fleet) EntryAccount(host statement.HostName, session string, now statem
 			}
 		}
 	}
+
 	if a.from == 0 {
 		a.until = 0
 		a.add(gapIn(host, 0, 0), Unapproved, "the audit log has no report of %s signed by %s", a.id, host)
@@ -112,7 +118,7 @@ func (f *Fleet) EntryAccount(host statement.HostName, session string, now statem
 	return a
 }
 
-// addHost checks the machines that had a name.
+// addHost checks every machine that has had the given host name, and adds its reports and gaps to a.
 func (f *Fleet) addHost(a *Account, name statement.HostName, isNamed, isByLabel bool) {
 	isAccountedFor := !isNamed
 	isConcerned := isNamed
@@ -122,6 +128,7 @@ func (f *Fleet) addHost(a *Account, name statement.HostName, isNamed, isByLabel 
 		if !isNamed && !isSelected && len(own) == 0 {
 			continue
 		}
+
 		retired := f.retired(m)
 		isAccountedFor = isAccountedFor || a.changedWhileWaiting(m, retired)
 		hadLeft := retired != 0 && retired < a.from
@@ -142,6 +149,7 @@ func (f *Fleet) addHost(a *Account, name statement.HostName, isNamed, isByLabel 
 			a.add(gapIn(name, 0, 0), OutsideGrant, "%s reports sessions of %s, which are not shown: %v", name, a.id, err)
 		}
 	}
+
 	if !isAccountedFor {
 		a.add(gapIn(name, 0, 0), ReportsMissing,
 			"the audit log has no valid enrolment of %s for the time of %s, so nothing is known about that host", name, a.id)
@@ -151,7 +159,7 @@ func (f *Fleet) addHost(a *Account, name statement.HostName, isNamed, isByLabel 
 	}
 }
 
-// ownReports returns the positions of a machine's reports about the access.
+// ownReports returns the indexes in m.reports of the reports about a's grant or break-glass session.
 func (a *Account) ownReports(m *machine) []int {
 	if a.grant != nil {
 		return m.index[topic{grant: a.id}]
@@ -159,7 +167,7 @@ func (a *Account) ownReports(m *machine) []int {
 	return slices.DeleteFunc(slices.Clone(m.index[topic{session: a.entry}]), func(i int) bool { return !a.isAbout(&m.reports[i].body) })
 }
 
-// relatedReports returns Reporter.Reports.
+// relatedReports returns the value for Reporter.Reports: the reports in own, plus others about the same sessions.
 func (a *Account) relatedReports(m *machine, own []int) (related []Report) {
 	topics := map[topic]bool{{isEntryAnchor: a.grant == nil}: true}
 	for _, i := range own {
@@ -176,8 +184,9 @@ func (a *Account) relatedReports(m *machine, own []int) (related []Report) {
 	return related
 }
 
-// changedWhileWaiting reports whether a machine left or arrived between the request and the start of the grant. No
-// machine of its name honoured the grant then: a grant names no host that was admitted after its request.
+// changedWhileWaiting reports whether a machine was retired or enrolled between the request and the start of the grant.
+// In that case no machine with its name honoured the grant, because a grant never applies to a host that was admitted
+// after the request.
 func (a *Account) changedWhileWaiting(m *machine, retired statement.Time) bool {
 	asked := a.grant.Body().Asked
 	return (retired >= asked && retired < a.from) || (m.host.claim.token.body.AdmittedAt() > asked && m.enrolled <= a.from)
@@ -193,8 +202,9 @@ func (a *Account) checkCovers(m *machine, retired statement.Time) error {
 	return a.grant.CheckHost(m.host)
 }
 
-// checkNumbers looks for holes in a machine's reports, from the last one that it signed before the access to the first
-// that shows the access to be over. Brokers who hide a whole session cannot hide that. It returns Reporter.Last.
+// checkNumbers looks for gaps in the sequence numbers of a machine's reports, from the last one before the access to
+// the first that shows it has ended. Brokers that hide a whole session leave such a gap. It returns the last number
+// checked.
 func (a *Account) checkNumbers(m *machine, own []int) uint64 {
 	name := m.host.Name()
 	first, last, closing := a.span(m, own)
@@ -204,6 +214,7 @@ func (a *Account) checkNumbers(m *machine, own []int) uint64 {
 		sequence = m.reports[first-1].body.Sequence
 		at = m.reports[first-1].body.At
 	}
+
 	for i := first; i < last; i++ {
 		r := &m.reports[i].body
 		if r.Sequence > sequence+1 {
@@ -215,6 +226,7 @@ func (a *Account) checkNumbers(m *machine, own []int) uint64 {
 		sequence = r.Sequence
 		at = r.At
 	}
+
 	silent := gapIn(name, at, 0)
 	isOver := a.until != 0 && a.now > a.until.Add(Slack)
 	switch {
@@ -236,7 +248,8 @@ func (a *Account) checkNumbers(m *machine, own []int) uint64 {
 	return sequence
 }
 
-// DescribeHole says what is known when a host's report numbers skip some. from is zero if it is unknown.
+// DescribeHole returns the message for a gap in the sequence numbers of a host's reports. from is zero if it is
+// unknown.
 func DescribeHole(host statement.HostName, skipped uint64, from, until statement.Time) string {
 	when := "before " + until.String()
 	if from != 0 {
@@ -249,12 +262,14 @@ func DescribeHole(host statement.HostName, skipped uint64, from, until statement
 	return fmt.Sprintf("the audit log lacks %d of the reports of %s (%s): whole sessions may be missing", skipped, host, when)
 }
 
-// span returns which of a machine's reports must have no hole, and how far they have closed its account.
+// span returns the range m.reports[first:last] that must have no gaps, and a Closing that says whether the host has
+// finished reporting on the access.
 func (a *Account) span(m *machine, own []int) (first, last int, c *Closing) {
 	c = NewClosing(a.id, a.until)
 	c.entry = a.entry
 	c.hasSudo = a.grant != nil && len(a.grant.Body().Sudo) > 0
 	first = a.firstSinceStart(m, own)
+
 	lastOwn := -1
 	for _, i := range own {
 		// Leftovers and refusals may be reported long after the end, and do not show that the access went on.
@@ -262,7 +277,8 @@ func (a *Account) span(m *machine, own []int) (first, last int, c *Closing) {
 			lastOwn = i
 		}
 	}
-	hasBegun := false // after that, a report that is dated earlier only shows that the clock went back
+
+	hasBegun := false // once set, a report with an earlier date only means that the clock went back
 	for last = first; last < len(m.reports) && (last <= lastOwn || !c.IsClosed()); last++ {
 		r := &m.reports[last].body
 		c.See(r)
@@ -274,7 +290,7 @@ func (a *Account) span(m *machine, own []int) (first, last int, c *Closing) {
 	return first, last, c
 }
 
-// beginsAfter reports whether no hole before a report can hide anything of the access.
+// beginsAfter reports whether the access began at or after report r, so that gaps before r are irrelevant.
 func (a *Account) beginsAfter(r *statement.Report) bool {
 	if a.grant == nil {
 		return a.isAbout(r) && r.What == statement.HostEntered
@@ -298,7 +314,7 @@ func (a *Account) firstSinceStart(m *machine, own []int) int {
 	return at
 }
 
-// checkSums names the times for which a machine only counted sessions.
+// checkSums adds a gap for each period in which a machine sent only totals instead of individual reports.
 func (a *Account) checkSums(m *machine, own []int) {
 	for _, i := range own {
 		if r := &m.reports[i].body; r.What == statement.ReportsSummed {

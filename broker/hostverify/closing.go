@@ -9,20 +9,20 @@ import (
 // commandDelay is how long after a sudo run began a host may still be waiting for its line in sudo's log.
 const commandDelay statement.Seconds = 30
 
-// Closing follows one host's reports, in the order of their numbers, until they close its account of a grant or
+// Closing reads one host's reports in sequence order, to find out when the host has finished reporting on a grant or
 // break-glass session. It verifies nothing.
 type Closing struct {
 	grant   string
-	entry   string // the name of a break-glass session; if it is set, grant does not count
+	entry   string // ID of a break-glass session; if set, grant is ignored
 	until   statement.Time
-	hasSudo bool // if not, any sudo run in its sessions belongs to another grant
+	hasSudo bool // the grant allows sudo; otherwise sudo runs in its sessions belong to another grant
 
 	isEnded     bool
-	isBehind    bool // the end was sent ahead of other reports
+	isBehind    bool // the report of the end overtook earlier reports, which are still due
 	hasSessions bool
 
 	// Hosts up to 0.3.0 report the end of a grant without waiting for the commands of its last sudo runs.
-	runs  []sudoRun      // whose commands are not reported yet, in the order of their reports
+	runs  []sudoRun      // sudo runs whose command has not been reported yet, oldest first
 	heard statement.Time // the host has sent everything that it signed before this
 }
 
@@ -36,7 +36,7 @@ func NewClosing(grant string, until statement.Time) *Closing {
 	return &Closing{grant: grant, until: until, hasSudo: true}
 }
 
-// See takes the next report. For a batch, call it with each report in the batch.
+// See processes the next report. For a batch, call it with each report in the batch.
 func (c *Closing) See(r *statement.Report) {
 	isAbout := r.Grant == c.grant
 	if c.entry != "" {
@@ -50,10 +50,11 @@ func (c *Closing) See(r *statement.Report) {
 	case isEnd:
 		c.isEnded = true
 		c.isBehind = false
-	case c.isBehind: // a later time proves nothing: others overtake too
+	case c.isBehind: // a report with a later time proves nothing, because it may have overtaken the backlog too
 	case isAbout && r.What == statement.HostLeft, c.isAfterWindow(r):
 		c.isEnded = true
 	}
+
 	c.hasSessions = c.hasSessions || (isAbout && r.Session != "")
 	if c.hasSudo {
 		c.seeRun(r, isAbout)
@@ -69,7 +70,7 @@ func (c *Closing) See(r *statement.Report) {
 // IsClosed reports whether the host has nothing more to send about the sessions.
 func (c *Closing) IsClosed() bool { return c.isEnded && len(c.runs) == 0 }
 
-// isAfterWindow reports whether a report stands in for the end of a grant.
+// isAfterWindow reports whether a report is late enough to imply that the grant has ended on the host.
 func (c *Closing) isAfterWindow(r *statement.Report) bool {
 	return c.entry == "" && r.At > c.until.Add(Slack) && !r.IsAhead() && (!c.hasSessions || keepsItsTurn(r))
 }
@@ -84,13 +85,13 @@ func (c *Closing) seeRun(r *statement.Report, isAbout bool) {
 		if i := c.nearestRun(r.At); i >= 0 {
 			c.runs = slices.Delete(c.runs, i, i+1)
 		}
-	case isAbout && r.What == statement.ReportsSummed: // which is a gap of its own
+	case isAbout && r.What == statement.ReportsSummed: // checkSums reports this as a separate gap
 		c.runs = nil
 	}
 }
 
-// nearestRun returns the position of the run that began nearest to a time, or -1 if none is near. Of several it returns
-// the first, because later ones may be those of the new agent, which names their sessions.
+// nearestRun returns the index of the run that began closest to at, or -1 if none is within commandDelay. On a tie it
+// picks the first, because later runs may belong to the restarted agent, which reports their session IDs.
 func (c *Closing) nearestRun(at statement.Time) int {
 	nearest := -1
 	least := statement.Time(commandDelay)
@@ -103,7 +104,8 @@ func (c *Closing) nearestRun(at statement.Time) int {
 	return nearest
 }
 
-// keepsItsTurn reports whether hosts send a report only after all earlier ones. Other kinds may overtake.
+// keepsItsTurn reports whether hosts send this kind of report only after all earlier reports. Other kinds may jump the
+// queue.
 func keepsItsTurn(r *statement.Report) bool {
 	return r.What.IsRoutine() || r.What == statement.SessionRefused || r.What == statement.HostPrivileges
 }

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Claim is an enrolment with valid signatures, which anybody can make. Verify checks whose they are. The two steps are
-// separate so that a caller can keep the result of the costly first one while the policy changes.
+// Claim is an enrolment whose signatures are valid, but could be anybody's. Verify checks that the signers are
+// authorised. The steps are separate so that callers can cache the costly signature check across policy changes.
 type Claim struct {
 	proof     statement.Proof
 	enrolment statement.Enrolment
@@ -42,7 +42,7 @@ func (c Claim) Unverified() (statement.Enrolment, statement.HostToken) {
 // ErrNotPinned is the error for an enrolment that the stewards left out when they pinned a former operator's hosts.
 var ErrNotPinned = errors.New("a former operator's key signed it, and the stewards have not pinned it")
 
-// Host is a machine whose enrolment is genuine, unless it has a Doubt.
+// Host is a host whose enrolment passed Verify. The enrolment is certainly genuine only if Doubt returns nil.
 type Host struct {
 	claim  Claim
 	labels map[string]string // under the newest revision
@@ -64,6 +64,7 @@ func (c Claim) Verify(t Trust, isKnown bool) (Host, error) {
 		return Host{}, fmt.Errorf("its token refers to a policy revision %d that does not belong to this deployment",
 			token.Policy.Revision)
 	}
+
 	check := c.checkOperator
 	if token.Pool != "" {
 		check = c.checkPool
@@ -79,6 +80,7 @@ func (c Claim) checkOperator(t Trust, isKnown bool) (doubt, err error) {
 	if isKnown && t.OperatorChecked {
 		return nil, nil
 	}
+
 	token := c.token.body
 	then := t.Chain.Until(token.Policy.Revision).Current()
 	if err := mfa.CheckOperator(then, c.token.opened); err != nil {
@@ -91,6 +93,7 @@ func (c Claim) checkOperator(t Trust, isKnown bool) (doubt, err error) {
 	if err := poolenrol.CheckOutside(then, token); err != nil || isKnown {
 		return nil, err
 	}
+
 	switch t.whenLogged(c.proof).BackingOfSigner(c.proof, c.token.Signature(), token.Policy.Revision) {
 	case policy.Backed:
 		return nil, nil
@@ -111,12 +114,14 @@ func (c Claim) checkPool(t Trust, isKnown bool) (doubt, err error) {
 	if err := c.token.checkSigner(admitted.Current()); err != nil || isKnown {
 		return nil, err
 	}
+
 	if c.token.checkSigner(t.whenLogged(c.proof).Current()) != nil {
 		doubt = fmt.Errorf("pool %s no longer accepts its token, so the token could have been signed at any time", token.Pool)
 	}
 	if err = c.token.checkProvider(admitted); err == nil || c.token.checkProvider(t.Chain) == nil {
 		return doubt, nil
 	}
+
 	for _, span := range t.Chain.Spans(admitted.Ref().Revision, policy.TopicIssuers, policy.TopicPools) {
 		revision := span.First
 		if c.token.checkProvider(t.Chain.Until(revision)) == nil {
@@ -159,7 +164,7 @@ func (h Host) Token() Token {
 	return token
 }
 
-// Doubt returns why brokers could have made the enrolment up, and nil if they could not.
+// Doubt returns an error that explains how brokers could have forged the enrolment, or nil if they could not have.
 func (h Host) Doubt() error {
 	if h.Name() == "" {
 		return errNoHost

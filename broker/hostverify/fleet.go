@@ -17,26 +17,26 @@ type Fleet struct {
 	hasAllHosts bool
 	machines    map[statement.HostName][]*machine // the oldest first
 	terms       map[statement.HostName]Machines
-	vouched     map[statement.HostName]Machines        // by the caller, or by an operator's removal; in no order
-	reporters   map[string]map[statement.HostName]bool // by grant
+	vouched     map[statement.HostName]Machines        // confirmed by the caller or by a signed removal; unordered
+	reporters   map[string]map[statement.HostName]bool // for each grant, the hosts that reported on it
 }
 
 // machine is one identity that was enrolled under a host's name.
 type machine struct {
 	host     Host
 	enrolled statement.Time
-	reports  []Report        // in the order of their numbers
-	index    map[topic][]int // of reports, so that an account of one grant need not read those of all others
+	reports  []Report        // sorted by sequence number
+	index    map[topic][]int // indexes into reports, so that auditing one grant need not scan them all
 }
 
-// topic is something that reports are about. Exactly one field is set.
+// topic is a key by which reports are indexed. Exactly one field is set.
 type topic struct {
 	grant         string
-	session       string // of any grant, or of none
+	session       string // a session ID, regardless of its grant
 	isEntryAnchor bool   // a recording without a grant
 }
 
-// indexFrom indexes the reports from a position on.
+// indexFrom adds m.reports[first:] to the index.
 func (m *machine) indexFrom(first int) {
 	for i := first; i < len(m.reports); i++ {
 		r := &m.reports[i].body
@@ -61,7 +61,8 @@ func NewFleet(t Trust, known []statement.Enrolment, hasAllHosts bool) *Fleet {
 }
 
 // AddRemoval adds an operator's removal of a host. It ignores one that is forged, or that a former operator may have
-// signed after leaving. A removal also confirms the machine that it names, because stewards pin no host that is gone.
+// signed after leaving. A valid removal also confirms that the machine was genuine, which is needed because stewards do
+// not pin the enrolments of removed hosts.
 func (f *Fleet) AddRemoval(p statement.Proof) {
 	r, err := VerifyRemoval(f.trust.Chain, p)
 	if err == nil && f.trust.whenLogged(p).BackingOfSigner(p, r.signer, r.body.Policy.Revision) == policy.Backed {
@@ -69,18 +70,21 @@ func (f *Fleet) AddRemoval(p statement.Proof) {
 	}
 }
 
-// AddEnrolment verifies and adds an enrolment. A host of a pool has many, and one without a doubt confirms the machine.
+// AddEnrolment verifies and adds an enrolment. A pool host enrols many times, and a single enrolment without a Doubt is
+// enough to confirm it.
 func (f *Fleet) AddEnrolment(p statement.Proof) error {
 	claim, err := OpenEnrolment(p)
 	if err != nil {
 		return err
 	}
+
 	e := claim.enrolment
 	isKnown := len(f.vouched[e.Host].Of(e.Identity)) > 0
 	host, err := claim.Verify(f.trust, isKnown)
 	if err != nil {
 		return err
 	}
+
 	f.terms[e.Host] = f.terms[e.Host].Enrol(e.Identity, claim.token.body, e.Created)
 	m := f.machine(e.Host, e.Identity)
 	if m == nil {
@@ -96,8 +100,8 @@ func (f *Fleet) AddEnrolment(p statement.Proof) error {
 	return nil
 }
 
-// AddDrop notes that brokers dropped a host from its pool, and sent it no grants until it enrolled again. Nobody signs
-// that, but without it every instance that ever left a pool would owe an account of every later grant.
+// AddDrop records that brokers dropped a host from its pool, and sent it no grants until it enrolled again. Drops are
+// unsigned, but without them every instance that ever left a pool would be expected to report on every later grant.
 func (f *Fleet) AddDrop(name statement.HostName, identity statement.Key, at statement.Time) {
 	f.terms[name].Drop(identity, at)
 }
@@ -127,6 +131,7 @@ func (f *Fleet) AddReport(p statement.Proof) error {
 	if err != nil {
 		return err
 	}
+
 	at := len(m.reports)
 	for at > 0 && m.reports[at-1].body.Sequence > report.body.Sequence {
 		at--
@@ -134,6 +139,7 @@ func (f *Fleet) AddReport(p statement.Proof) error {
 	if at > 0 && m.reports[at-1].proof == report.proof {
 		return nil
 	}
+
 	var unpacked []Report
 	for place, one := range report.body.Each() {
 		unpacked = append(unpacked, Report{one, place, report.proof})
@@ -142,6 +148,7 @@ func (f *Fleet) AddReport(p statement.Proof) error {
 		}
 		f.reporters[one.Grant][m.host.Name()] = true
 	}
+
 	isLast := at == len(m.reports)
 	m.reports = slices.Insert(m.reports, at, unpacked...)
 	if !isLast {

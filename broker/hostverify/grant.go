@@ -11,7 +11,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Grant is a grant that its signed messages proved under some policy revision, even if they no longer do.
+// Grant is a grant whose signed messages were valid under some policy revision, even if they are not under the current
+// one.
 type Grant struct {
 	trust       Trust
 	proofs      []proof // the first is under the oldest revision; AsOpened may add another
@@ -20,7 +21,7 @@ type Grant struct {
 	from, until statement.Time
 }
 
-// proof is what a set of signed messages gives under one revision.
+// proof is the grant that a set of signed messages proves under one revision.
 type proof struct {
 	grant     broker.Grant
 	dossier   broker.Dossier
@@ -33,7 +34,8 @@ var errNoGrant = errors.New("no grant was proved")
 // ProveGrant proves a grant under the oldest revision that allows it, because later revisions can only shorten it. It
 // ignores whether the grant has ended. It refuses a grant with an approval that fails CheckApprovals.
 //
-// Logged keys are enough for the SSO tokens of users: hosts fetch their own before they start a session.
+// Users' SSO tokens may be verified with the provider keys that brokers logged. That is enough, because hosts fetch the
+// keys themselves before they start a session.
 func ProveGrant(t Trust, d broker.Dossier) (Grant, error) {
 	d.Ended = nil
 	p, err := t.firstProof(d, func(broker.Grant) bool { return true })
@@ -48,12 +50,13 @@ func ProveGrant(t Trust, d broker.Dossier) (Grant, error) {
 	return g, nil
 }
 
-// firstProof returns the oldest revision under which signed messages prove a grant that fits.
+// firstProof returns the proof under the oldest revision for which d proves a grant that satisfies fits.
 func (t Trust) firstProof(d broker.Dossier, fits func(broker.Grant) bool) (proof, error) {
 	request, _, first := broker.OpenStatement[statement.Request](t.Chain, d.Request)
 	if first != nil {
 		return proof{}, first
 	}
+
 	for revision := request.Policy.Revision; revision <= t.newest(); revision++ {
 		then := t.withLoggedKeys(revision)
 		g, err := broker.Prove(then, d)
@@ -63,7 +66,8 @@ func (t Trust) firstProof(d broker.Dossier, fits func(broker.Grant) bool) (proof
 		if err == nil {
 			err = errors.New("they prove a different user, role, hosts, accounts or time window")
 		}
-		if first == nil || broker.KindOf(first) == broker.Unavailable { // an approval names a later revision
+		// Unavailable only means that an approval refers to a later revision, so a later error is more useful.
+		if first == nil || broker.KindOf(first) == broker.Unavailable {
 			first = err
 		}
 	}
@@ -71,17 +75,20 @@ func (t Trust) firstProof(d broker.Dossier, fits func(broker.Grant) bool) (proof
 }
 
 // CheckApprovals refuses an approval that was not valid under any revision since the request. Hosts let such an
-// approval narrow a grant, which is safe for them. A reader who did so would stop looking for the rest of the grant.
+// approval narrow a grant, which is safe for them. An auditor who did the same would overlook activity in the rest of
+// the grant.
 func CheckApprovals(t Trust, d broker.Dossier) error {
 	request, _, err := broker.OpenStatement[statement.Request](t.Chain, d.Request)
 	if err != nil {
 		return err
 	}
+
 	for _, p := range d.Decisions {
 		decision, _, err := broker.OpenStatement[statement.Decision](t.Chain, p)
 		if err != nil {
 			return err
 		}
+
 		alone := broker.Dossier{Request: d.Request, Decisions: []statement.Proof{p}}
 		isValid := decision.Verdict != statement.Approve
 		for revision := max(request.Policy.Revision, decision.Policy.Revision); !isValid && revision <= t.newest(); revision++ {
@@ -97,13 +104,14 @@ func CheckApprovals(t Trust, d broker.Dossier) error {
 	return nil
 }
 
-// AsOpened checks that the signed messages also prove the grant as brokers say that they opened it. That may be under
-// a later revision, or without the approvals of a user who was blocked in the meantime. The result covers the hosts and
-// times of both readings, so brokers cannot narrow a grant by what they say.
+// AsOpened checks that the signed messages also prove the grant that the brokers logged. Brokers may have opened it
+// under a later revision, or without the approval of a user who had been blocked. The result covers the hosts and times
+// of both versions, so brokers cannot hide activity by logging a narrower grant.
 func (g Grant) AsOpened(opened broker.Grant) (Grant, error) {
 	if len(g.proofs) == 0 {
 		return Grant{}, errNoGrant
 	}
+
 	fits := func(p broker.Grant) bool {
 		return p.Person == opened.Person && p.Role == opened.Role && p.Admin == opened.Admin && slices.Equal(p.Hosts, opened.Hosts) &&
 			maps.Equal(p.Labels, opened.Labels) && p.From == opened.From && p.Until == opened.Until && givesSame(p, opened)
@@ -111,6 +119,7 @@ func (g Grant) AsOpened(opened broker.Grant) (Grant, error) {
 	if fits(g.Body()) {
 		return g, nil
 	}
+
 	d := g.proofs[0].dossier
 	p, err := g.trust.firstProof(d, fits)
 	for i := 0; err != nil && i < len(d.Decisions); i++ {
@@ -124,6 +133,7 @@ func (g Grant) AsOpened(opened broker.Grant) (Grant, error) {
 	if err != nil {
 		return Grant{}, err
 	}
+
 	g.proofs = []proof{g.proofs[0], p}
 	g.from = min(g.from, p.grant.From)
 	g.until = max(g.until, p.grant.Until)
@@ -154,7 +164,7 @@ func (g Grant) last() (p proof) {
 	return p
 }
 
-// Body returns the grant; after AsOpened, as brokers opened it.
+// Body returns the proved grant. After AsOpened, it is the version that the brokers logged.
 func (g Grant) Body() broker.Grant { return g.last().grant }
 
 // Dossier returns the signed messages that prove Body.
@@ -177,11 +187,12 @@ func (g Grant) hosts() (named []statement.HostName, isByLabel bool) {
 
 // Revisions are the policy revisions under which a host may have honoured a grant.
 type Revisions struct {
-	Requested uint64 // the one that the request names
+	Requested uint64 // the revision that the request refers to
 	Last      uint64
 }
 
-// LastSelecting is broker.LastSelecting for the machine with a token, which never had a revision before the token's.
+// LastSelecting is broker.LastSelecting for the host that enrolled with token. It ignores revisions older than the
+// token's, which that host never used.
 func (r Revisions) LastSelecting(c policy.Chain, g broker.Grant, token statement.HostToken) uint64 {
 	first := max(r.Requested, token.Policy.Revision)
 	return broker.LastSelecting(c.Until(max(first, r.Last)), first, g, token.Name, func(doc *policy.Document) map[string]string {
@@ -189,14 +200,14 @@ func (r Revisions) LastSelecting(c policy.Chain, g broker.Grant, token statement
 	})
 }
 
-// UpTo returns the grant for a caller who knows the last revision of its window. A host that only a later revision
-// selects then counts only if it has reported on the grant.
+// UpTo returns the grant limited to revisions up to the given one, which should be the last during its window. A host
+// that only a later revision selects is then audited only if it has reported on the grant.
 func (g Grant) UpTo(revision uint64) Grant {
 	g.revisions.Last = revision
 	return g
 }
 
-// selects reports whether a revision of the grant's time selects a host.
+// selects reports whether the grant selects a host under any of g.revisions.
 func (g Grant) selects(h Host) bool {
 	return slices.ContainsFunc(g.proofs, func(p proof) bool {
 		return g.revisions.LastSelecting(g.trust.Chain, p.grant, h.claim.token.body) != 0
@@ -208,6 +219,7 @@ func (g Grant) CheckHost(h Host) error {
 	if h.Name() == "" {
 		return errNoHost
 	}
+
 	err := errNoGrant
 	token := h.claim.token.body
 	first := min(max(g.revisions.Requested, token.Policy.Revision), g.trust.newest())

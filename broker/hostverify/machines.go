@@ -8,8 +8,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Machines says which machines had one host name, and when, the oldest first. It verifies nothing. A Fleet gives it
-// verified enrolments with their signed times, and a search of the audit log gives it what the events say.
+// Machines is the history of one host name: which machines had it and when, oldest first. It verifies nothing. Fleet
+// fills it from verified enrolments and their signed times, and searches of the audit log fill it from unverified
+// events.
 type Machines []Term
 
 // Term is a time for which one machine had a host's name without interruption.
@@ -17,7 +18,7 @@ type Term struct {
 	Identity    statement.Key
 	Token       statement.HostToken
 	From, Until statement.Time // Until is broker.Never while the term lasts
-	IsDropped   bool           // it ended because brokers dropped the machine from its pool
+	IsDropped   bool           // the term ended because brokers dropped the machine from its pool
 	Removed     statement.Time // zero unless an operator removed the machine, which may be after Until
 }
 
@@ -28,11 +29,12 @@ func (all Machines) Enrol(identity statement.Key, token statement.HostToken, at 
 		return all
 	}
 	current.Until = min(current.Until, at)
-	token.SignIn = statement.SignIn{} // it is large, and a pool can have had very many machines
+	token.SignIn = statement.SignIn{} // save memory: ID tokens are large, and pools have many machines
 	return append(all, Term{Identity: identity, Token: token, From: at, Until: broker.Never})
 }
 
-// Drop notes that brokers dropped a machine from its pool. Nobody signs that, so it is ignored for any other machine.
+// Drop records that brokers dropped a machine from its pool. Drops are unsigned, so one is ignored unless it names the
+// current machine and that is a pool host.
 func (all Machines) Drop(identity statement.Key, at statement.Time) {
 	current := all.current()
 	if current.Until == broker.Never && current.Identity == identity && current.Token.Pool != "" {

@@ -10,7 +10,7 @@ import (
 // VerifyNewToken verifies the token of a machine that enrols now, under the current policy. It does not check when an
 // operator's token expires, because brokers log that refusal.
 //
-// Brokers decide by it, so its refusals and their order must not change for released rules.
+// The brokers' state machine calls it, so its refusals and their order must not change for released rules.
 func VerifyNewToken(c policy.Chain, p statement.Proof, now statement.Time) (Token, error) {
 	t, err := openToken(c, p)
 	if err == nil && t.body.Pool == "" {

@@ -9,16 +9,19 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Permission reports whether a signer may sign something, by a policy as it applies to their SSO token, which may be nil.
+// Permission reports whether a signer is authorised. It receives the policy as it applies to the signer, and their SSO
+// login, which may be nil.
 type Permission func(*policy.Document, *policy.SignIn) bool
 
-// VerifyPerson verifies that the user whom a message names signed it, and that isAllowed holds for them, unless it is
-// nil. It returns the policy history up to the first revision of which both are true, from the one that the message names.
+// VerifyPerson verifies that a message was signed by the user whom it names, and that isAllowed (if not nil) accepts
+// them. It tries each revision, starting with the one that the message names, and returns the policy history up to the
+// first that passes.
 func (t Trust) VerifyPerson(opened statement.Opened, isAllowed Permission) (none policy.Chain, first error) {
 	head := opened.Body.Header()
 	if err := broker.CheckHead(t.Chain, head); err != nil {
 		return none, err
 	}
+
 	for revision := head.Policy.Revision; revision <= t.newest(); revision++ {
 		then := t.withLoggedKeys(revision)
 		signIn, err := broker.Identify(then, opened)

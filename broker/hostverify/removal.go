@@ -28,5 +28,5 @@ func VerifyRemoval(c policy.Chain, p statement.Proof) (Removal, error) {
 // Body returns what the operator signed.
 func (r Removal) Body() statement.Removal { return r.body }
 
-// Signature returns the operator's key with the MFA that it showed.
+// Signature returns the operator's signing key together with its security key flags.
 func (r Removal) Signature() statement.Signer { return r.signer }

@@ -11,7 +11,7 @@ import (
 type Report struct {
 	body  statement.Report
 	place int
-	proof statement.Hash // of the signed message, which the reports of a batch share
+	proof statement.Hash // hash of the signed message; the same for all reports of a batch
 }
 
 // Body returns what the host signed.

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Trust is what a reader verifies enrolments and grants against.
+// Trust holds the policy and keys against which a client or auditor verifies enrolments and grants.
 type Trust struct {
 	// Chain is the policy history, with those keys of identity providers that the reader has fetched itself.
 	Chain policy.Chain
@@ -19,12 +19,13 @@ type Trust struct {
 	// OperatorChecked says that the caller has verified this very enrolment before, so the revision that an operator's
 	// token names need not be read again. It applies only to a known machine.
 	OperatorChecked bool
-	// LoggedUnder has the revision that was in force when an enrolment or a removal entered the audit log. It is for one
-	// who reads about the past: what an operator or a pool signed in time stays valid after its key has left the policy.
+	// LoggedUnder maps the hash of an enrolment or removal to the revision in effect when it was logged. Audits of the
+	// past set it, so that a message stays valid after the operator's or pool's key has left the policy.
 	LoggedUnder map[statement.Hash]uint64
 }
 
-// whenLogged returns the policy history that must back the signer of an enrolment or a removal.
+// whenLogged returns the policy history as of the time an enrolment or removal was logged, or the whole history if that
+// is unknown.
 func (t Trust) whenLogged(p statement.Proof) policy.Chain {
 	if revision := t.LoggedUnder[p.Hash()]; revision != 0 {
 		return t.Chain.Until(revision)

@@ -2,5 +2,6 @@ package hostverify
 
 import "pim-ssh/broker/statement"
 
-// IsInTurn reports whether a report shows that its host had sent all reports of earlier events before it.
+// IsInTurn reports whether r was sent in order, which proves that its host had already sent its reports of all earlier
+// events.
 func IsInTurn(r statement.Report) bool { return !r.IsAhead() && keepsItsTurn(&r) }

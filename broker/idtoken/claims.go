@@ -34,7 +34,7 @@ func (c Claims) find(path string) jsontext.Value {
 // Has reports whether there is such a claim.
 func (c Claims) Has(path string) bool { return c.find(path) != nil }
 
-// Text returns a string, or a number or boolean as it is written. Anything else is "".
+// Text returns a string claim, or the JSON text of a number or boolean claim. It returns "" for anything else.
 func (c Claims) Text(path string) string { return textOf(c.find(path)) }
 
 // Texts returns each member of a list as Text does. A single value is a list of one.

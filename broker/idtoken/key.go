@@ -28,7 +28,8 @@ type Key struct {
 	Public string `json:"public"` // PKIX, in base64
 }
 
-// KeyOf returns a public key with its id, if tokens may be signed with it.
+// KeyOf returns the Key for a public key and its ID. It returns an error if that type or size of key may not sign
+// tokens.
 func KeyOf(id string, public crypto.PublicKey) (Key, error) {
 	der, err := x509.MarshalPKIXPublicKey(public)
 	if err != nil {
@@ -52,6 +53,7 @@ func (k Key) Parse() (crypto.PublicKey, error) {
 	if len(k.Public) > maxPublic {
 		return nil, errKeyType
 	}
+
 	der, err := base64.StdEncoding.Strict().DecodeString(k.Public)
 	if err != nil {
 		return nil, err
@@ -60,6 +62,7 @@ func (k Key) Parse() (crypto.PublicKey, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	switch public := public.(type) {
 	case *rsa.PublicKey:
 		if bits := public.N.BitLen(); bits >= 2048 && bits <= 8192 {

@@ -40,6 +40,7 @@ func Parse(compact string) (Token, error) {
 	if t, found := verified.get(compact); found {
 		return t, nil
 	}
+
 	signed, err := jose.ParseSignedCompact(compact, algorithms)
 	var other *jose.ErrUnexpectedSignatureAlgorithm
 	if errors.As(err, &other) {
@@ -48,6 +49,7 @@ func Parse(compact string) (Token, error) {
 	if err != nil {
 		return Token{}, fmt.Errorf("it is not a signed JWT: %.200q", err.Error())
 	}
+
 	payload := jsontext.Value(signed.UnsafePayloadWithoutVerification())
 	t := Token{HasInvalidText: !payload.IsValid(), compact: compact, keyID: signed.Signatures[0].Header.KeyID}
 	if err := json.Unmarshal(payload, &t.Claims, anyText); err != nil {

@@ -21,7 +21,7 @@ type Queue[K comparable] struct {
 
 type keySlots struct {
 	slots   chan struct{}
-	callers int // that hold a slot or wait for one
+	callers int // number of callers that hold a slot or wait for one
 }
 
 // Take takes a slot of each share, and then one of All. In that order, a key that has used up its share delays nobody else.

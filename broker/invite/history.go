@@ -12,14 +12,15 @@ var (
 	maxHistorySize        = 256 << 20 // bytes, packed
 )
 
-// History returns the verified policy history that ends with the line's pinned revision. Each revision contains the
-// hash of the one before it, so the pin vouches for all of them. fetch returns some of the revisions after a given one,
-// from a source that need not be trusted. It does not wait for delayed revisions: they were in force for the user who
-// created the line. Each page is verified before the next is fetched.
+// History fetches and verifies the policy history up to the revision whose hash is in the join code. Each revision
+// contains the hash of the previous one, so that hash authenticates them all. fetch returns a page of the revisions
+// after a given one, and need not be trusted. Each page is verified before the next is fetched. Delays are ignored,
+// because the revisions were already in effect for the user who created the join code.
 func (l Line) History(fetch func(after uint64) ([]statement.Proof, error)) (policy.Chain, error) {
 	var chain policy.Chain
 	var page []statement.Proof
 	var err error
+
 	for revision := uint64(1); revision <= maxRevisions && chain.Memory() < maxHistorySize; revision++ {
 		if len(page) == 0 {
 			if page, err = fetch(revision - 1); err != nil {

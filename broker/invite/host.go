@@ -16,8 +16,9 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// HostLetter is the letter of a host's line. The reply is the ID of the machine that uses the line, and makes the broker
-// erase the letter. The key cannot be derived from the line, so a used line is of no use even to a later, hostile broker.
+// HostLetter is the message that waits in the mailbox of a host's join code. The host replies with its machine ID,
+// which makes the broker erase the letter. Key cannot be derived from the join code, so a used code is worthless even
+// if the broker is compromised later.
 type HostLetter struct {
 	Key   ed25519.PrivateKey // from NewTokenKey
 	Token statement.Proof    // an operator's enrolment token for that key
@@ -38,7 +39,8 @@ func ParseHostLetter(data []byte) (HostLetter, error) {
 	return HostLetter{ed25519.NewKeyFromSeed(data[:ed25519.SeedSize]), token}, err
 }
 
-// tokenKeyRandom is how many bytes of a token key's seed are random. The others are a MAC of them, by the line.
+// tokenKeyRandom is the number of random bytes in a token key's seed. The rest is a MAC of those bytes, keyed by the
+// join code.
 const tokenKeyRandom = 16
 
 // NewTokenKey returns a random one-time key that IsTokenKey recognises.
@@ -48,7 +50,8 @@ func (l Line) NewTokenKey() ed25519.PrivateKey {
 	return l.tokenKey(random)
 }
 
-// IsTokenKey reports whether a key was made for this line. That is how an enrolled machine recognises its own line.
+// IsTokenKey reports whether a key was made for this join code. An enrolled host uses it to recognise the code that it
+// joined with.
 func (l Line) IsTokenKey(key ed25519.PrivateKey) bool {
 	return key.Equal(l.tokenKey(key.Seed()[:tokenKeyRandom]))
 }
@@ -57,14 +60,16 @@ func (l Line) tokenKey(random []byte) ed25519.PrivateKey {
 	return ed25519.NewKeyFromSeed(slices.Concat(random, l.mac("token key", random))[:ed25519.SeedSize])
 }
 
-// ProvisioningKey returns the key of a pool's line, which has no mailbox. The key depends only on the secret, because
-// the pinned revision lists it. It is therefore valid until the stewards remove it, whatever the line's expiry.
+// ProvisioningKey returns the enrolment key of a pool's join code, which has no mailbox. The key is derived from Secret
+// alone: it cannot depend on Pin, because the pinned revision lists the key. It is valid until the stewards remove it,
+// even after the join code expires.
 func (l Line) ProvisioningKey() ed25519.PrivateKey {
-	seed, _ := hkdf.Key(sha256.New, l.Secret[:], nil, "pim-ssh-invite: provisioning key", ed25519.SeedSize) // see Derive
+	// This cannot fail; see Derive.
+	seed, _ := hkdf.Key(sha256.New, l.Secret[:], nil, "pim-ssh-invite: provisioning key", ed25519.SeedSize)
 	return ed25519.NewKeyFromSeed(seed)
 }
 
-// PoolIn returns the pool that lists the line's provisioning key.
+// PoolIn returns the pool that lists the join code's provisioning key.
 func (l Line) PoolIn(doc *policy.Document) (statement.PoolName, bool) {
 	key, _ := statement.KeyOfPublic(l.ProvisioningKey().Public()) // Ed25519 is always supported
 	for name, pool := range doc.Pools {

@@ -1,8 +1,9 @@
-// Package invite defines the line that one command prints and the next one takes, to add a broker, a host or a user.
+// Package invite defines join codes (type Line), which one command prints and another accepts to add a broker, a host
+// or a user.
 //
-// A line has an address, a hash and a secret. Its receiver fetches everything else from that address, and trusts only
-// what the hash or the secret vouches for, so neither a broker nor the network can swap anything. The package is trusted
-// code. It never reads the clock, the disk or the network. Read line.go first.
+// A join code has an address, a hash and a secret. Its receiver fetches everything else from that address, and trusts
+// only what the hash or the secret authenticates, so neither a broker nor the network can swap anything. The package is
+// trusted code. It never reads the clock, the disk or the network. Read line.go first.
 package invite
 
 import (
@@ -20,10 +21,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Kind says what a line adds to a deployment.
+// Kind says what a join code adds to a deployment.
 type Kind string
 
-// The kinds of lines.
+// The kinds of join codes.
 const (
 	Broker Kind = "broker" // a broker that waits for its first policy
 	Host   Kind = "host"   // one host
@@ -31,7 +32,7 @@ const (
 	User   Kind = "user"
 )
 
-// commands are those that print and take each kind of line.
+// commands names, for each kind of join code, the command that prints it and the one that accepts it.
 var commands = map[Kind]struct{ prints, takes string }{
 	Broker: {"pim-brokerd setup", "pim-ssh init"},
 	Host:   {"pim-ssh host add", "pim-hostd join"},
@@ -39,18 +40,18 @@ var commands = map[Kind]struct{ prints, takes string }{
 	User:   {"pim-ssh user add", "pim-ssh login"},
 }
 
-// Line is an invitation. Its text is pim1.KIND.ADDRESS.DATA, which needs no quotes in a shell.
+// Line is a join code. Its text is pim1.KIND.ADDRESS.DATA, which needs no quotes in a shell.
 type Line struct {
 	Kind    Kind
 	Address string         // host:port of the broker to ask
-	Pin     statement.Hash // of the broker's keys for Broker; otherwise of a policy revision
+	Pin     statement.Hash // BrokerPin for a broker; otherwise the hash of a policy revision
 	Secret  [16]byte       // use it only through Derive
 	Expires statement.Time // only for a clear error: whoever accepts the secret enforces its expiry
 }
 
 const (
 	prefix = "pim1."
-	// MaxLength is that of a broker's line with the longest DNS name and port.
+	// MaxLength is the length of a broker's join code with the longest DNS name and port.
 	MaxLength    = 362
 	checksumSize = 4
 	dataSize     = sha256.Size + 16 + 4 + checksumSize
@@ -58,10 +59,10 @@ const (
 
 var (
 	encoding = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
-	brackets = strings.NewReplacer("[", "%5b", "]", "%5d", "%", "%25") // of IPv6, which shells would expand
+	brackets = strings.NewReplacer("[", "%5b", "]", "%5d", "%", "%25") // shells would expand IPv6 brackets
 )
 
-// New returns a line with a new secret.
+// New returns a join code with a new random secret.
 func New(kind Kind, address string, pin statement.Hash, expires statement.Time) (Line, error) {
 	l := Line{Kind: kind, Address: address, Pin: pin, Expires: expires}
 	rand.Read(l.Secret[:])
@@ -72,7 +73,7 @@ func New(kind Kind, address string, pin statement.Hash, expires statement.Time) 
 	return l, nil
 }
 
-// Text returns the line, with its secret.
+// Text returns the join code as text, including its secret.
 func (l Line) Text() string {
 	head := prefix + string(l.Kind) + "." + brackets.Replace(l.Address) + "."
 	data := binary.BigEndian.AppendUint32(append(l.Pin[:], l.Secret[:]...), uint32(l.Expires))
@@ -83,15 +84,16 @@ func (l Line) Text() string {
 // String leaves out the secret, so that no log or error can show it.
 func (l Line) String() string { return "the " + string(l.Kind) + " join code for " + l.Address }
 
-// IsLine reports whether an argument is meant as a line, and not as the name of a file or a host.
+// IsLine reports whether an argument looks like a join code rather than a file or host name.
 func IsLine(argument string) bool { return strings.HasPrefix(strings.TrimSpace(argument), prefix) }
 
-// Parse reads a line. It ignores white space, which mail and terminals add when they wrap a line.
+// Parse reads a join code. It ignores white space, which mail programs and terminals add when they wrap text.
 func Parse(text string) (Line, error) {
 	const hint = "copy the whole join code again; it starts with " + prefix
 	if len(text) > 4*MaxLength || !IsLine(text) {
 		return Line{}, refusal.Refusef(refusal.Invalid, hint, "this is not a join code that pim-ssh has printed")
 	}
+
 	text = strings.Join(strings.Fields(text), "")
 	kind, rest, _ := strings.Cut(text[len(prefix):], ".")
 	dot := strings.LastIndex(rest, ".")
@@ -100,12 +102,13 @@ func Parse(text string) (Line, error) {
 	if dot < 0 || err != nil || len(data) != dataSize || len(text) > MaxLength {
 		return Line{}, damaged
 	}
+
 	l := Line{Kind: Kind(kind)}
 	fields := bytes.NewBuffer(data)
 	copy(l.Pin[:], fields.Next(len(l.Pin)))
 	copy(l.Secret[:], fields.Next(len(l.Secret)))
 	l.Expires = statement.Time(binary.BigEndian.Uint32(fields.Next(4)))
-	l.Address, _ = url.PathUnescape(rest[:dot]) // an error leaves it empty
+	l.Address, _ = url.PathUnescape(rest[:dot]) // on error Address is empty, which is refused below
 	if _, isKnown := commands[l.Kind]; !isKnown || !isAddress(l.Address) || l.Text() != text {
 		return Line{}, damaged
 	}
@@ -118,7 +121,7 @@ func isAddress(address string) bool {
 	return err == nil && host != "" && port != "" && strings.Trim(address, allowed) == ""
 }
 
-// Check returns an error if the line is meant for another command than lines of this kind, or has expired.
+// Check returns an error if the join code has expired, or is not for the command that accepts the given kind.
 func (l Line) Check(kind Kind, now statement.Time) error {
 	switch own := commands[l.Kind]; {
 	case own.takes != commands[kind].takes:
@@ -130,7 +133,8 @@ func (l Line) Check(kind Kind, now statement.Time) error {
 	return nil
 }
 
-// Derive returns a key for one purpose. It depends on the whole line, and reveals nothing about other purposes' keys.
+// Derive returns a key for one purpose. It depends on the whole join code, and reveals nothing about the keys for other
+// purposes.
 func (l Line) Derive(purpose string) [32]byte {
 	key, err := hkdf.Key(sha256.New, []byte(l.Text()), nil, "pim-ssh-invite: "+purpose, sha256.Size)
 	if err != nil {

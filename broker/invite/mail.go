@@ -14,33 +14,34 @@ import (
 const (
 	MaxLife    = 7 * statement.Day
 	MaxMessage = 32 << 10                         // bytes of a letter or a reply
-	MaxSealed  = nonceSize + MaxMessage + tagSize // the same, encrypted
+	MaxSealed  = nonceSize + MaxMessage + tagSize // MaxMessage after encryption
 )
 
 const nonceSize, tagSize = 12, 16
 
-// Mail is the content of a line's mailbox, which the broker at the line's address keeps.
+// Mail is the content of a join code's mailbox, through which the code's creator and its user exchange one message
+// each. The broker at the code's address stores it.
 type Mail struct {
-	Letter []byte // from the user who created the line; nil once a host has replied
-	Reply  []byte // from whoever used the line first; nil until then
+	Letter []byte // from the creator of the join code; nil once a host has replied
+	Reply  []byte // from whoever used the join code first; nil until then
 }
 
-// SealedMail is Mail as a broker sees it: encrypted and authenticated with keys that are derived from the line.
+// SealedMail is Mail as a broker sees it: encrypted and authenticated with keys derived from the join code.
 type SealedMail struct {
 	Letter []byte `json:"letter"`
 	Reply  []byte `json:"reply,omitempty"`
 }
 
-// Mailbox returns the ID of the line's mailbox.
+// Mailbox returns the ID of the join code's mailbox.
 func (l Line) Mailbox() statement.Hash { return l.Derive("mailbox") }
 
-// SealLetter encrypts the letter of the user who created the line.
+// SealLetter encrypts the message from the join code's creator.
 func (l Line) SealLetter(letter []byte) []byte { return l.seal("letter", letter) }
 
 // SealReply encrypts a reply. The same reply gives the same bytes, so that a broker recognises a repetition.
 func (l Line) SealReply(reply []byte) []byte { return l.seal("reply", reply) }
 
-// Open decrypts a mailbox. It fails unless a holder of the line wrote each part.
+// Open decrypts a mailbox. It fails unless each part was written by someone who has the join code.
 func (l Line) Open(sealed SealedMail) (mail Mail, err error) {
 	if isErased := l.Kind == Host && len(sealed.Letter) == 0 && len(sealed.Reply) > 0; !isErased {
 		mail.Letter, err = l.open("letter", sealed.Letter)

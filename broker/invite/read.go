@@ -10,16 +10,16 @@ import (
 	"pim-ssh/broker/refusal"
 )
 
-// Words splits pasted text at white space, and at the quotes and backticks that mail and chat put around a line.
+// Words splits pasted text at white space, and at the quotes and backticks that mail and chat put around a join code.
 func Words(pasted string) []string {
 	return strings.FieldsFunc(pasted, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("'\"`‘’“”", r) })
 }
 
-// HasLine reports whether pasted text has a word that is meant as a line.
+// HasLine reports whether pasted text contains a word that looks like a join code.
 func HasLine(pasted string) bool { return slices.ContainsFunc(Words(pasted), IsLine) }
 
-// Read parses a command's argument, which is a line or "-" for standard input. Either may be the whole command in
-// which the line was printed; its flags are ignored.
+// Read parses a join code from a command's argument, or from standard input if the argument is "-". The text may be the
+// whole printed command that contains the code; its flags are ignored.
 func Read(argument string, stdin io.Reader) (Line, error) {
 	if argument == "-" {
 		data, err := bounded.Read(stdin, bounded.MaxFile)
@@ -28,6 +28,7 @@ func Read(argument string, stdin io.Reader) (Line, error) {
 		}
 		argument = string(data)
 	}
+
 	words := Words(argument)
 	words = words[max(0, slices.IndexFunc(words, IsLine)):]
 	if flag := slices.IndexFunc(words, func(word string) bool { return strings.HasPrefix(word, "--") }); flag >= 0 {

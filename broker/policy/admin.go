@@ -31,13 +31,14 @@ func (d *Document) isPermanent(admin statement.Admin, person statement.Person) b
 	return admin == statement.Auditor && d.includes(d.AuditorGroups, person)
 }
 
-// MayBe reports whether the user is such an admin permanently, or is eligible for a role that makes them one.
+// MayBe reports whether the user holds an admin duty (operator or auditor) permanently, or is eligible for a role that
+// gives it.
 func (d *Document) MayBe(admin statement.Admin, person statement.Person) bool {
 	_, eligible := d.AdminRoleFor(person, admin)
 	return eligible || d.isPermanent(admin, person)
 }
 
-// Holding returns the document as it applies while the user has open windows of such admin roles.
+// Holding returns a view of the document in which the user has active grants for the given admin duties.
 func (d *Document) Holding(person statement.Person, admins ...statement.Admin) *Document {
 	if len(admins) == 0 {
 		return d
@@ -48,7 +49,8 @@ func (d *Document) Holding(person statement.Person, admins ...statement.Admin) *
 	return &view
 }
 
-// AssumingWindows returns the document as if all of the user's admin windows were open, so that Is agrees with MayBe.
+// AssumingWindows returns the document as if the user had an active grant for each of their admin roles, so that Is
+// agrees with MayBe.
 func (d *Document) AssumingWindows(person statement.Person) *Document {
 	return d.Holding(person, statement.Operator, statement.Auditor)
 }
@@ -74,7 +76,7 @@ func (d *Document) AdminRoleFor(person statement.Person, admins ...statement.Adm
 	return "", false
 }
 
-// rolesMaking returns the roles that make such an admin, by name, with the emergency roles last.
+// rolesMaking returns the roles that give an admin duty, sorted by name, with emergency roles last.
 func (d *Document) rolesMaking(admin statement.Admin) []statement.RoleName {
 	if d.owners == nil {
 		return d.findAdminRoles()[admin]
@@ -115,7 +117,7 @@ func (d *Document) permanent(admin statement.Admin) []statement.Person {
 	return nil
 }
 
-// checkAdmins checks the list of permanent operators or auditors. It may be empty if a role makes such admins.
+// checkAdmins checks the list of permanent operators or auditors. The list may be empty if a role gives that duty.
 func (c *checker) checkAdmins(path []string, admin statement.Admin) {
 	if len(c.doc.rolesMaking(admin)) > 0 {
 		c.checkKnown(path, c.doc.permanent(admin))
@@ -131,6 +133,7 @@ func (c *checker) checkAdminRole(path []string, role Role) {
 	if _, err := statement.ParseAdmin(string(role.Admin)); err != nil {
 		c.report(path, "%v", err)
 	}
+
 	forHosts := map[string]bool{
 		"hosts":          role.Hosts.Describe() != "",
 		"accounts":       len(role.Accounts) > 0,
@@ -149,6 +152,7 @@ func (c *checker) checkAdminRole(path []string, role Role) {
 			c.report(beside(path, key), "does not apply, because an admin role gives nothing on hosts: move it to a separate role")
 		}
 	}
+
 	c.checkAdminEligibility(beside(path, "eligible"), role.Admin, role.Eligible, role.Dated)
 	c.checkAdminEligibility(beside(path, "active"), role.Admin, nil, role.Active)
 }
@@ -167,6 +171,7 @@ func (c *checker) checkAdminEligibility(path []string, admin statement.Admin, na
 				"the name, and remove it in a later revision")
 		}
 	}
+
 	for _, name := range names {
 		if admin == statement.Operator && c.doc.IssuerOf(name) != "" {
 			c.report(below(path, string(name)), "cannot be an operator, because operators sign with a key that the "+

@@ -13,10 +13,10 @@ import (
 // adminFactorVersion is the format version that added Stewards.SecondFactor and Document.OperatorSecondFactor.
 const adminFactorVersion = 6
 
-// RevisionFactor returns the MFA with which this document's stewards must sign the next revision: the stronger of what
-// the two require. So lowering the requirement needs the old one, and raising it proves that the stewards' keys can meet
-// the new one. A public key does not show whether its security key asks for a PIN. A stop changes nothing, and
-// needs no MFA.
+// RevisionFactor returns the MFA with which this document's stewards must sign the next revision: the stronger of the
+// two revisions' requirements. Lowering the requirement thus needs the old MFA. Raising it proves that the stewards'
+// keys can meet it, which a public key alone does not show. A revision that only cancels a delayed one (a stop) needs
+// no MFA.
 func (d *Document) RevisionFactor(next *Document) FactorKind {
 	if next.Stops != "" {
 		return NoFactor

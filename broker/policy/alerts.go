@@ -85,13 +85,14 @@ type AlertSetting struct {
 	Threshold int      `json:"threshold,omitzero"` // a count, or seconds
 }
 
-// alertRules holds what decides whether a document is valid. Package alert has each rule's severity and threshold.
+// alertRules holds the properties of each rule that are needed to validate a policy. Package alert has the default
+// severities and thresholds.
 var alertRules = map[AlertRule]struct {
 	seconds      bool // the threshold is a duration
-	ofGrant      bool // a role may act on it
+	ofGrant      bool // the rule is about one grant, so a role's on_alert may name it
 	offByDefault bool
-	version      int  // the oldest policy that can name it, if that is not 4
-	ofRecordings bool // only a policy with recordings may name it, so its version is one that knows the rule
+	version      int  // the policy version that added the rule; 0 means 4
+	ofRecordings bool // needs a recordings section, which implies a recent enough version
 }{
 	NewNetwork:      {ofGrant: true},
 	UnusualHour:     {ofGrant: true},
@@ -158,6 +159,7 @@ func (c *checker) checkAlerts() {
 		if _, err := ParseSeverity(string(set.Severity)); set.Severity != "" && err != nil {
 			c.report(path, "%v", err)
 		}
+
 		most := 1000
 		if rule.HasDuration() {
 			most = 366 * int(statement.Day)

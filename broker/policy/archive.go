@@ -7,11 +7,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Archive says where closed periods of the record are kept. Without it brokers drop nothing.
+// Archive says where old parts of the audit log are stored. Without it, brokers delete no events.
 type Archive struct {
-	// At is an absolute path or s3://BUCKET/PREFIX, as auditors and operators reach it. Brokers never do.
+	// At is an absolute path or s3://BUCKET/PREFIX, as seen by auditors and operators. Brokers never access it.
 	At string `json:"at"`
-	// Keep is how long brokers keep an event at least, whatever an operator says.
+	// Keep is the minimum time for which brokers keep an event, even if an operator has archived it.
 	Keep statement.Seconds `json:"keep"`
 }
 

@@ -31,7 +31,7 @@ const (
 	byStewards                  // takes effect immediately
 	byCustodians                // takes effect after Breakglass.Delay
 	byStewardsDelayed           // takes effect after Stewards.Delay
-	byOneSteward                // a stop; takes effect immediately
+	byOneSteward                // cancels a delayed revision; takes effect immediately
 )
 
 // ErrAnnounced refuses a revision whose delay is not over; errors.As gives the *Announced.
@@ -77,6 +77,7 @@ func (d *Document) authorize(next *Document, signers []statement.Signer) (author
 	if err != nil {
 		return unsigned, err
 	}
+
 	enoughStewards := s.Threshold > 0 && len(s.Stewards) >= s.Threshold
 	enoughCustodians := d.Breakglass.enough(len(s.Custodians))
 	isStop := next.Stops != ""
@@ -124,6 +125,7 @@ func (d *Document) Signatures(next *Document, signers []statement.Signer) (Signa
 	if d.Breakglass != nil && !d.Breakglass.same(next.Breakglass) {
 		s.Needed = d.Breakglass.Needed
 	}
+
 	for _, signer := range signers {
 		person, isPerson := d.KeyOwner(signer.Key)
 		custodian, isCustodian := d.Breakglass.Custodian(signer.Key)
@@ -142,6 +144,7 @@ func (d *Document) Signatures(next *Document, signers []statement.Signer) (Signa
 				signer.Key.Fingerprint(), ErrUnsigned)
 		}
 	}
+
 	slices.Sort(s.Stewards)
 	s.Stewards = slices.Compact(s.Stewards)
 	slices.Sort(s.Custodians)

@@ -46,6 +46,7 @@ func (d *Document) otherRights(blocker statement.Person) []string {
 		"is an operator":              slices.Contains(d.Operators, blocker),
 		"is an auditor":               slices.Contains(d.Auditors, blocker),
 	}
+
 	for group, members := range d.Groups {
 		rights["is in group "+string(group)] = slices.Contains(members, blocker)
 	}
@@ -53,6 +54,7 @@ func (d *Document) otherRights(blocker statement.Person) []string {
 		isReviewer := role.Review != nil && slices.Contains(role.Review.By, Name(blocker))
 		rights["is named in role "+string(name)] = slices.Contains(role.Names(), Name(blocker)) || isReviewer
 	}
+
 	maps.DeleteFunc(rights, func(_ string, has bool) bool { return !has })
 	return slices.Sorted(maps.Keys(rights))
 }

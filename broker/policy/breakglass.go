@@ -35,7 +35,7 @@ func ParseCustodianName(s string) (CustodianName, error) {
 	return CustodianName(s), nil
 }
 
-// UnmarshalText parses strictly, so that decoding is parsing.
+// UnmarshalText accepts only the names that ParseCustodianName accepts.
 func (n *CustodianName) UnmarshalText(b []byte) error {
 	parsed, err := ParseCustodianName(string(b))
 	if err == nil {
@@ -49,12 +49,12 @@ func (n *CustodianName) UnmarshalText(b []byte) error {
 type Breakglass struct {
 	Needed     int                             `json:"needed"`
 	Custodians map[CustodianName]statement.Key `json:"custodians"` // one key each, never also a user's key
-	Longest    statement.Seconds               `json:"longest"`    // no session lasts longer
-	// how long a revision waits if custodians signed it instead of stewards
+	Longest    statement.Seconds               `json:"longest"`    // maximum length of a session
+	// Delay is how long a revision waits if custodians signed it instead of stewards.
 	Delay statement.Seconds `json:"delay"`
 }
 
-// oneKeyVersion is the first version that allows IsOneKey.
+// oneKeyVersion is the first format version that allows break-glass with a single key.
 const oneKeyVersion = 6
 
 // IsOneKey reports whether break-glass is a single recovery key, as in a new deployment. As soon as there is a second
@@ -69,7 +69,7 @@ func (d *Document) Custodians() map[CustodianName]statement.Key {
 	return d.Breakglass.Custodians
 }
 
-// Defaults of policy.yaml.
+// The values of Longest and Delay if policy.yaml omits them.
 const (
 	BreakglassLongest statement.Seconds = 4 * 60 * 60
 	BreakglassDelay   statement.Seconds = 60 * 60
@@ -101,18 +101,21 @@ func (c *checker) checkConsole() {
 	}
 }
 
-// checkBreakglass refuses a section under which any one of several keys could log in, or which could never be changed
-// again. It must run after checkBrokers, which creates keyPurposes.
+// checkBreakglass refuses a break-glass section that lets one of several custodians log in alone, or that could never
+// be changed again. It must run after checkBrokers, which creates keyPurposes.
 func (c *checker) checkBreakglass() {
 	b := c.doc.Breakglass
 	path := at("breakglass")
 	if b == nil {
 		return
 	}
+
 	c.checkVersion(path, 4)
 	if b.IsOneKey() {
-		c.minVersion = max(c.minVersion, oneKeyVersion) // older versions are refused below, with their released message
+		// checkVersion is not used, because older versions must keep their released error message, which follows below.
+		c.minVersion = max(c.minVersion, oneKeyVersion)
 	}
+
 	isRecoveryKey := b.IsOneKey() && c.doc.V >= oneKeyVersion
 	number := len(b.Custodians)
 	switch {
@@ -129,6 +132,7 @@ func (c *checker) checkBreakglass() {
 			"revision can carry at most %d", signatures,
 			statement.MaxSignatures)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(b.Custodians)) {
 		c.checkCustodian(below(path, "custodians", string(name)), name, b.Custodians[name])
 	}
@@ -146,6 +150,7 @@ func (c *checker) checkCustodian(path []string, name CustodianName, key statemen
 		c.report(path, "%v", err)
 		return
 	}
+
 	if owner, held := c.doc.KeyOwner(key); held {
 		c.report(path, "is a key of %s, but a custodian's key must be used for break-glass only: create one with "+
 			"pim-ssh breakglass keygen %s",

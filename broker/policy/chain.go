@@ -22,7 +22,7 @@ var (
 // host or a client cannot tell which came first, so it stops giving access. It matches ErrFork in errors.Is.
 type Fork struct {
 	Revision uint64
-	Known    statement.Proof // the one this chain holds
+	Known    statement.Proof // the revision that this chain has
 	Other    statement.Proof
 }
 
@@ -68,7 +68,7 @@ func (p Placement) String() string {
 // Advance refuses such a revision with *Announced; Adopt accepts it.
 type Chain struct {
 	links  []*link   // links[i] is revision i+1; never changed in place
-	newest *Document // of the last link; nil: it is decoded when it is needed
+	newest *Document // the last link, decoded; if nil, Current decodes it on demand
 	keys   []KeySet  // see WithKeys
 	view   *Document // see As
 }
@@ -123,7 +123,8 @@ func (c Chain) AdvanceOnHost(p statement.Proof) (Chain, error) {
 	return next, err
 }
 
-// lateReplacement refuses a revision that would have discarded a known one during its delay.
+// lateReplacement is the error for a revision that would have replaced or stopped a known one, had it arrived during
+// that one's delay.
 type lateReplacement struct {
 	error
 	fork *Fork
@@ -171,6 +172,7 @@ func (c Chain) follows(doc *Document, signers []statement.Signer, p statement.Pr
 	case doc.Revision == 1:
 		return unsigned, fmt.Errorf("it is the first revision of another deployment: %w", ErrForeign)
 	}
+
 	if doc.Previous != c.links[doc.Revision-2].hash.String() {
 		return unsigned, fmt.Errorf("it is based on a different revision %d than the one known here: %w", doc.Revision-1, ErrForeign)
 	}
@@ -180,11 +182,13 @@ func (c Chain) follows(doc *Document, signers []statement.Signer, p statement.Pr
 			"cannot be downgraded: %w",
 			doc.V, before.V, ErrForeign)
 	}
+
 	by, err := before.authorize(doc, signers)
 	isNext := doc.Revision > newest
 	if err != nil || isNext {
 		return by, err
 	}
+
 	known := c.links[doc.Revision-1]
 	return unsigned, known.conflict(by, p, doc.Revision == newest)
 }

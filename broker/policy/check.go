@@ -48,7 +48,7 @@ type checker struct {
 	doc         *Document
 	problems    Problems
 	keyPurposes map[statement.Key]string // what each key of a broker or a custodian is used for
-	minVersion  int                      // the highest that checkVersion has been given
+	minVersion  int                      // the highest version passed to checkVersion so far
 }
 
 // newChecker copies the document and indexes the copy: the document may have changed since it was indexed.
@@ -70,8 +70,8 @@ func (c *checker) report(path []string, format string, args ...any) {
 	c.problems = append(c.problems, Problem{Path: path, Msg: fmt.Sprintf(format, args...)})
 }
 
-// checkVersion reports something that only documents of a later version have. Its callers are the only list of
-// what each version added: MinVersion is derived from them.
+// checkVersion reports a feature at path if the document's format version is older than since. Calls to it are the only
+// list of what each version added, and MinVersion is derived from them.
 func (c *checker) checkVersion(path []string, since int) {
 	c.minVersion = max(c.minVersion, since)
 	if since > OldestVersion && c.doc.V < since {
@@ -99,6 +99,7 @@ func (c *checker) checkHeader() {
 	if _, err := statement.ParseTime(d.Expires.String()); err != nil {
 		c.report(at("expires"), "is missing or invalid: %v", err)
 	}
+
 	if d.Revision <= 1 && d.Previous != "" {
 		c.report(at("previous"), "must be empty in the first revision")
 	}
@@ -140,6 +141,7 @@ func (c *checker) checkPeople() {
 	if len(c.doc.People) == 0 {
 		c.report(at("people"), "is empty: add at least one user")
 	}
+
 	accounts := map[statement.Account]statement.Person{}
 	owners := map[statement.Key]string{}
 	grantOnly := c.doc.accountsOfRoles()
@@ -152,6 +154,7 @@ func (c *checker) checkPeople() {
 		c.checkDottedName(path, person)
 		c.checkKeys(path, entry.Keys, string(person), owners)
 		c.checkPasskeys(path, entry.Passkeys, string(person), owners)
+
 		if c.doc.Blocker(person) {
 			continue // checkBlockers refuses an account and subjects
 		}
@@ -254,7 +257,7 @@ func (c *checker) checkRequiredUsers(path []string, people []statement.Person) {
 	c.checkKnown(path, people)
 }
 
-// checkKnown checks that a list of users is a set, and that the document has them all.
+// checkKnown checks that a list of users is sorted, has no duplicates, and names only users in the document.
 func (c *checker) checkKnown(path []string, people []statement.Person) {
 	checkSet(c, path, people)
 	for _, person := range people {
@@ -280,7 +283,8 @@ func checkSet[T cmp.Ordered](c *checker, path []string, list []T) {
 	}
 }
 
-// checkNames checks that a list of groups and users is a set of names that each pass a check.
+// checkNames checks that a list of groups and users is sorted and has no duplicates. It reports whether every name
+// passes check.
 func (c *checker) checkNames(path []string, names []Name, check func([]string, Name) bool) bool {
 	checkSet(c, path, names)
 	allValid := true

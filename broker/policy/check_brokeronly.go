@@ -11,7 +11,7 @@ import (
 
 // This file checks the conditions of a role that only brokers can enforce. Hosts ignore them.
 
-// Bounds of those conditions.
+// Limits on a role's hours and budget.
 const (
 	maxSpans = 50
 	maxWeek  = 7 * 24 * 60
@@ -39,6 +39,7 @@ func (c *checker) checkHours(path []string, role Role) {
 	if len(hours.Weekly) == 0 || len(hours.Weekly) > maxSpans {
 		c.report(below(path, "weekly"), "has %d time ranges, but must have 1 to %d", len(hours.Weekly), maxSpans)
 	}
+
 	for i, span := range hours.Weekly {
 		one := below(path, "weekly", span.String())
 		if span.From < 0 || span.Until <= span.From || span.Until > maxWeek {
@@ -75,6 +76,7 @@ func (c *checker) checkHook(path []string, role Role) {
 		len(hook.URL) > 500 {
 		c.report(below(path, "url"), "must be an http or https URL")
 	}
+
 	if _, err := statement.ParseKey(string(hook.Key)); err != nil {
 		c.report(below(path, "key"), "%v", err)
 	}

@@ -13,6 +13,7 @@ func (c *checker) checkBrokers() {
 	if len(c.doc.Brokers) == 0 {
 		c.report(at("brokers"), "is empty: at least one broker is required to handle requests")
 	}
+
 	c.keyPurposes = map[statement.Key]string{}
 	addresses := map[string]statement.BrokerName{}
 	for _, name := range slices.Sorted(maps.Keys(c.doc.Brokers)) {
@@ -28,6 +29,7 @@ func (c *checker) checkBrokers() {
 			c.report(below(path, "address"), "is already the address of broker %s", other)
 		}
 		addresses[broker.Address] = name
+
 		c.checkBrokerKey(below(path, "identity"), broker.Identity)
 		c.checkBrokerKey(below(path, "ca"), broker.CA)
 		c.checkBrokerKey(below(path, "log"), broker.Log)
@@ -41,6 +43,7 @@ func (c *checker) checkBrokerKey(path []string, key statement.Key) {
 		c.report(path, "%v", err)
 		return
 	}
+
 	broker := path[1]
 	purpose := path[2]
 	if purpose == "identity" && key.Type() != ssh.KeyAlgoED25519 {
@@ -49,6 +52,7 @@ func (c *checker) checkBrokerKey(path []string, key statement.Key) {
 	if purpose == "log" && key.Type() != ssh.KeyAlgoED25519 {
 		c.report(path, "must be an ssh-ed25519 key, because it signs audit log checkpoints")
 	}
+
 	if key.SecurityKey() {
 		c.report(path, "is a security key, but a broker cannot use a key that requires a touch")
 	}

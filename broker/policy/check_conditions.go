@@ -8,8 +8,8 @@ import (
 
 // Bounds of a role's conditions.
 const (
-	maxTicket        = 200  // characters of a pattern
-	maxProgram       = 2000 // instructions of a pattern
+	maxTicket        = 200  // length of a ticket pattern
+	maxProgram       = 2000 // instructions in a compiled ticket pattern
 	maxEligibilities = 10_000
 )
 
@@ -30,6 +30,7 @@ func (c *checker) checkEligibility(path []string, eligibilities []Eligibility, d
 	if !slices.IsSortedFunc(eligibilities, compareEligibilities) {
 		c.report(path, "is out of order")
 	}
+
 	for i, e := range eligibilities {
 		itemPath := below(path, e.String())
 		c.checkRequester(below(itemPath, "who"), e.Who)
@@ -42,6 +43,7 @@ func (c *checker) checkEligibility(path []string, eligibilities []Eligibility, d
 		if i > 0 && compareEligibilities(eligibilities[i-1], e) == 0 {
 			c.report(itemPath, "is listed twice")
 		}
+
 		if e.Hosts == nil {
 			continue
 		}
@@ -67,11 +69,13 @@ func (c *checker) checkFactors(path []string, role Role) {
 	if role.Factors.Approve != NoFactor && role.NeedsNoApproval() {
 		c.report(path, "requires MFA from approvers, but the role is granted without approval")
 	}
+
 	fresh := role.Factors.Fresh
 	freshApplies := slices.Contains(kinds, TOTP) || slices.Contains(kinds, SignInFactor)
 	if fresh < 0 || fresh > MaxWindow || (fresh > 0 && !freshApplies) {
 		c.report(below(path, "fresh"), "must be at most 7d, and only applies if ask or approve is totp or sign-in")
 	}
+
 	if role.Factors.Ask == SecurityKey {
 		c.checkSecurityKeys(path, role, "request it")
 	} else if role.NeedsTouch() {
@@ -87,6 +91,7 @@ func (c *checker) checkTicket(path []string, role Role) {
 		c.report(path, "is %d characters long, but the limit is %d", len(pattern), maxTicket)
 		return
 	}
+
 	parsed, err := syntax.Parse(pattern, syntax.Perl)
 	if err != nil {
 		c.report(path, "is not a regular expression: %v", err)

@@ -26,6 +26,7 @@ func (c *checker) checkIssuers() {
 	if len(c.doc.Issuers) > MaxIssuers {
 		c.report(at("issuers"), "has %d identity providers, but the limit is %d", len(c.doc.Issuers), MaxIssuers)
 	}
+
 	urls := map[string]statement.IssuerName{}
 	for _, name := range slices.Sorted(maps.Keys(c.doc.Issuers)) {
 		issuer := c.doc.Issuers[name]
@@ -42,9 +43,11 @@ func (c *checker) checkIssuers() {
 		c.checkIssuerKeys(path, issuer)
 		c.checkIssuerClaims(path, issuer)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(c.doc.Machines)) {
 		c.checkMachine(name, c.doc.Machines[name])
 	}
+
 	checkSet(c, at("auditors"), c.doc.AuditorGroups)
 	for _, group := range c.doc.AuditorGroups {
 		c.checkDirectoryGroup(at("auditors", string(group)), group)
@@ -73,6 +76,7 @@ func (c *checker) checkIssuerKeys(path []string, issuer Issuer) {
 	case !slices.IsSortedFunc(issuer.Keys, idtoken.Compare) || len(distinct) < len(issuer.Keys):
 		c.report(keys, "is out of order, or lists a key twice")
 	}
+
 	for _, key := range issuer.Keys {
 		if _, err := key.Parse(); err != nil {
 			c.report(keys, "key %.40q: %v", key.ID, err)
@@ -97,6 +101,7 @@ func (c *checker) checkIssuerClaims(path []string, issuer Issuer) {
 		}
 		return
 	}
+
 	c.checkClaimText(below(path, "client"), issuer.Client, true)
 	c.checkClaimText(below(path, "client_secret"), issuer.ClientSecret, false)
 	c.checkClaimText(below(path, "subject"), issuer.Subject, true)
@@ -106,6 +111,7 @@ func (c *checker) checkIssuerClaims(path []string, issuer Issuer) {
 	c.checkClaimText(below(path, "domain"), issuer.Domain, false)
 	c.checkClaimTexts(below(path, "scopes"), issuer.Scopes)
 	c.checkClaims(below(path, "claims"), issuer.Claims)
+
 	for _, claim := range slices.Sorted(maps.Keys(issuer.SecondFactor)) {
 		itemPath := below(path, "second_factor", claim)
 		isMFAClaim := claim == "amr" || claim == "acr" || claim == "acrs"
@@ -153,6 +159,7 @@ func (c *checker) checkMachine(name statement.Person, m Machine) {
 	if isPerson || isGroup {
 		c.report(path, "%s is also the name of a user or a group: rename the workload identity", name)
 	}
+
 	if _, known := c.doc.Issuers[m.Issuer]; !known {
 		c.report(below(path, "issuer"), "%q is not listed under issuers", m.Issuer)
 	}

@@ -22,8 +22,9 @@ func (c *checker) checkQuorum(path []string, role Role) {
 		}
 		return
 	}
+
 	parts := role.ReviewQuorum()
-	parts[0].Count = need.Count // ReviewQuorum has raised it to 1 or more
+	parts[0].Count = need.Count // undo ReviewQuorum's minimum of 1, so that an invalid count is reported
 	isValid := slices.IsSortedFunc(parts, compareParts)
 	if !isValid {
 		c.report(path, "parts are out of order")
@@ -36,6 +37,7 @@ func (c *checker) checkQuorum(path []string, role Role) {
 		isValidPart := c.checkPart(itemPath, part)
 		isValid = isValid && isValidPart
 	}
+
 	isValidFallback := c.checkFallback(beside(path, "fallback"), role)
 	if !isValid || !isValidFallback {
 		return

@@ -23,7 +23,7 @@ func (c *checker) checkRole(name statement.RoleName, role Role) {
 	}
 }
 
-// roleAt returns the name of the role that a field's path leads into.
+// roleAt returns the role name in a path of the form roles.NAME.FIELD.
 func roleAt(path []string) statement.RoleName { return statement.RoleName(path[1]) }
 
 // beside returns the path of another field of the same role.
@@ -57,6 +57,7 @@ func (c *checker) checkSudo(path []string, role Role) {
 		if slices.Contains(rule.Commands, All) && len(rule.Commands) > 1 {
 			c.report(commands, "ALL already covers the other commands: remove them")
 		}
+
 		checkSet(c, commands, rule.Commands)
 		for _, command := range rule.Commands {
 			if _, err := ParseCommand(string(command)); err != nil {

@@ -36,6 +36,7 @@ func (c *checker) checkTrusts(path []string, role Role) {
 			c.report(below(path, string(issuer)), "%q is not listed under issuers", issuer)
 		}
 	}
+
 	exposure := c.doc.Exposure(roleAt(path))
 	for _, issuer := range slices.Sorted(maps.Keys(exposure)) {
 		if exposure[issuer].Opens && !slices.Contains(role.Trusts, issuer) {
@@ -44,6 +45,7 @@ func (c *checker) checkTrusts(path []string, role Role) {
 				issuer, issuer)
 		}
 	}
+
 	if len(exposure) > 0 {
 		c.checkDistinctUsers(beside(path, "approvals"), role)
 		c.checkSSORequesters(path, role)
@@ -66,6 +68,7 @@ func (c *checker) checkDistinctUsers(path []string, role Role) {
 			"identity provider", issuers[0],
 			issuers[1])
 	}
+
 	for _, issuer := range issuers {
 		lacksSubject := func(p statement.Person) bool { return c.doc.LacksSubject(p, issuer) }
 		withoutSubject := c.doc.FindMembers(listed, 5, lacksSubject)
@@ -77,7 +80,7 @@ func (c *checker) checkDistinctUsers(path []string, role Role) {
 	}
 }
 
-// checkSSORequesters refuses what requesters without a listed key could never use.
+// checkSSORequesters refuses role settings that the role's SSO users or workload identities could never use or satisfy.
 func (c *checker) checkSSORequesters(path []string, role Role) {
 	needsAccount := role.RaisesOwnAccount()
 	for _, name := range role.AskerNames() {
@@ -92,6 +95,7 @@ func (c *checker) checkSSORequesters(path []string, role Role) {
 			c.report(eligible, "members of %s have no own account for sudo or groups: set account for %s under issuers", name, issuer)
 		}
 	}
+
 	if groups := DirectoryGroups(role.RequesterNames()); len(groups) > 0 && role.NeedsTouch() {
 		c.report(beside(path, "approvals"), "a role without approval requires a security key that is listed in the "+
 			"policy, and members of %s have none: set second_factor: sign-in, or plain_key: true", groups[0])

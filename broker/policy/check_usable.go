@@ -9,11 +9,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file refuses settings that nobody could satisfy, or that have no effect. Without these checks, such a policy would
-// lock users out, but it would let nobody in.
+// This file refuses settings that nobody could satisfy, or that have no effect. These checks are not needed for
+// security: such a policy could lock users out, but would give nobody extra access.
 
-// checkReachable reports each asker for whom the quorum can never be filled. It fills the quorum once with everybody
-// and then tries only the people who got a slot as askers: without anybody else the quorum is as full as before.
+// checkReachable reports each requester who could never get enough approvals. It first fills the quorum from all
+// approvers, and then tries again without each user who got a slot. No other requester needs a test, because leaving
+// them out does not affect that assignment.
 func (c *checker) checkReachable(path []string, role Role, parts []Part) {
 	at := below(path, "count")
 	with := ""
@@ -23,6 +24,7 @@ func (c *checker) checkReachable(path []string, role Role, parts []Part) {
 		with = " with security keys"
 		able = c.doc.HasSecurityKey
 	}
+
 	fits := func(person statement.Person, part Part) bool {
 		return able(person) && c.doc.includes(part.From, person)
 	}
@@ -33,6 +35,7 @@ func (c *checker) checkReachable(path []string, role Role, parts []Part) {
 			with, m.filled)
 		return
 	}
+
 	for _, asker := range m.holders() {
 		if !c.doc.mayRequest(asker, role) {
 			continue
@@ -45,7 +48,8 @@ func (c *checker) checkReachable(path []string, role Role, parts []Part) {
 	}
 }
 
-// candidates returns enough people of each part to fill all parts as far as everybody could, even without one of them.
+// candidates returns a subset of the approvers that fills the quorum as well as all of them would, even if one is left
+// out as the requester.
 func (c *checker) candidates(parts []Part, able func(statement.Person) bool) []statement.Person {
 	var all []statement.Person
 	for _, part := range parts {
@@ -55,7 +59,8 @@ func (c *checker) candidates(parts []Part, able func(statement.Person) bool) []s
 	return slices.Compact(all)
 }
 
-// mayRequest reports whether the person may ask for the role. Active does not count: it needs no approval.
+// mayRequest reports whether the user may request the role subject to approval. It ignores Active, which needs no
+// approval.
 func (d *Document) mayRequest(person statement.Person, role Role) bool {
 	return d.includes(role.Eligible, person) || len(d.eligibilitiesOf(role.Dated, person)) > 0
 }
@@ -72,7 +77,8 @@ func (m *matching) holders() []statement.Person {
 }
 
 func (c *checker) checkSecurityKeys(path []string, role Role, do string) {
-	names := slices.DeleteFunc(role.RequesterNames(), func(n Name) bool { return c.doc.IssuerOf(n) != "" }) // see checkTrusts
+	// checkTrusts handles SSO groups and workload identities.
+	names := slices.DeleteFunc(role.RequesterNames(), func(n Name) bool { return c.doc.IssuerOf(n) != "" })
 	if len(names) > 0 && len(c.doc.FindMembers(names, 1, c.doc.HasSecurityKey)) == 0 {
 		c.report(path, "requires a security key, but no user who may %s has one: add their sk- keys under people%s", do,
 			map[bool]string{true: ", or set plain_key: true"}[role.NeedsNoApproval()])
@@ -115,7 +121,7 @@ func (c *checker) checkRootEquivalent(path []string, role Role) {
 	}
 }
 
-// checkSignIn checks a role that only people who are still in a directory may ask for and approve.
+// checkSignIn checks that all requesters and approvers of a role with sign_in can log in at that identity provider.
 func (c *checker) checkSignIn(path []string, role Role) {
 	if role.SignIn == "" || !c.checkIssuerOfPeople(path, role.SignIn) {
 		return
@@ -128,6 +134,7 @@ func (c *checker) checkSignIn(path []string, role Role) {
 			return
 		}
 	}
+
 	for _, issuer := range issuersOfGroups(role.Names()) {
 		if issuer != role.SignIn {
 			c.report(path, "the role also lists groups of %s, whose users cannot log in at %s", issuer, role.SignIn)
@@ -135,7 +142,7 @@ func (c *checker) checkSignIn(path []string, role Role) {
 	}
 }
 
-// checkSignedInFactor refuses a second factor that one of the names could never show.
+// checkSignedInFactor refuses an MFA method that an SSO group or workload identity in names could never use.
 func (c *checker) checkSignedInFactor(path []string, kind FactorKind, names []Name) {
 	for _, name := range names {
 		issuer, inDirectory := name.Issuer()
@@ -152,7 +159,7 @@ func (c *checker) checkSignedInFactor(path []string, kind FactorKind, names []Na
 	}
 }
 
-// checkSomebodyShowsFactor refuses second_factor: sign-in where no issuer can show one.
+// checkSomebodyShowsFactor refuses "second_factor: sign-in" if no identity provider is configured to report MFA.
 func (c *checker) checkSomebodyShowsFactor(path []string) {
 	c.checkVersion(path, 5)
 	for _, issuer := range c.doc.Issuers {
@@ -211,6 +218,7 @@ func Dialable(address string) bool {
 		strconv.FormatUint(number, 10) != port {
 		return false
 	}
+
 	if inner, bracketed := strings.CutPrefix(host, "["); bracketed {
 		ip, err := netip.ParseAddr(strings.TrimSuffix(inner, "]"))
 		return err == nil && ip.Is6() && ip.Zone() == "" && host == "["+ip.String()+"]"

@@ -43,6 +43,7 @@ func ParseCommand(text string) (Command, error) {
 	if len(text) > MaxCommand {
 		return "", fmt.Errorf("command is longer than %d bytes", MaxCommand)
 	}
+
 	words := strings.Split(text, " ")
 	if err := checkPath(words[0]); err != nil {
 		return "", err
@@ -61,6 +62,7 @@ func checkPath(path string) error {
 	if !strings.HasPrefix(path, "/") {
 		return fmt.Errorf("command must be ALL or start with an absolute path, not %q", path)
 	}
+
 	steps := strings.Split(path[1:], "/")
 	for _, step := range steps {
 		if step == "" || step == "." || step == ".." {
@@ -70,6 +72,7 @@ func checkPath(path string) error {
 			return fmt.Errorf("path %q contains %q: only letters, digits and _ . + - are allowed", path, invalid)
 		}
 	}
+
 	if steps[len(steps)-1] == "sudoedit" {
 		return errors.New("sudoedit is not supported: it is a sudoers keyword with its own rules, not a command")
 	}

@@ -71,7 +71,7 @@ type Budget struct {
 // more approvals.
 type Hook struct {
 	URL string        `json:"url"`
-	Key statement.Key `json:"key"` // signs its answers
+	Key statement.Key `json:"key"` // the key that signs the hook's answers
 }
 
 // TicketFits reports whether the whole ticket matches the role's pattern.

@@ -1,13 +1,14 @@
 package policy
 
-// DailyBudget is how many bytes of signed statements one source adds to the record in a day of UTC before routine ones
-// are summed up. A zero field means no budget.
+// DailyBudget limits the bytes of signed messages that one source can add to the audit log per UTC day. Beyond it,
+// routine messages are logged only as totals. A zero field means no budget.
 type DailyBudget struct {
-	Host int64 `json:"host,omitzero"` // of each host's reports
-	Key  int64 `json:"key,omitzero"`  // of the refused statements of each listed key, machine or subject
+	Host int64 `json:"host,omitzero"` // for each host's reports
+	Key  int64 `json:"key,omitzero"`  // for the refused messages of each listed key, workload or SSO subject
 }
 
-// The least budget is more than the largest statement, and the largest more than brokers take from a key in a day.
+// The minimum budget exceeds the largest message, and the maximum exceeds what brokers would accept from one key in a
+// day.
 const (
 	minDailyBudget = 100_000
 	maxDailyBudget = 10_000_000_000

@@ -24,10 +24,10 @@ func (d *Document) Delays(next *Document) bool {
 // onlyRemoves reports whether next differs from this document only by its expiry, its name and the descriptions of
 // roles, and by removing users, keys or eligibility.
 //
-// Some removals give more power, so they still wait. A removed steward, or a steward without their key, could stop
-// nothing. The accounts of a removed role would accept ordinary logins again. Removing a part of a quorum, or any other
-// condition, makes a grant easier to get. Removing an SSO subject would turn one user into two who can approve each
-// other.
+// Some removals increase someone's power, so they still wait. A steward who is removed, or loses a key, could no longer
+// stop a revision. The accounts of a removed role would accept ordinary logins again. Removing a part of a quorum, or
+// any other condition, makes a grant easier to get. Removing an SSO subject would turn one user into two who can
+// approve each other.
 func (d *Document) onlyRemoves(next *Document) bool {
 	// rest is next without the changes that are permitted, so it must equal this document.
 	rest := next.rules()
@@ -40,6 +40,7 @@ func (d *Document) onlyRemoves(next *Document) bool {
 	rest.AuditorGroups = d.AuditorGroups
 	rest.Blockers = d.Blockers
 	rest.Name = d.Name
+
 	for key := range next.Pins {
 		// A pin confirms what a key has signed (pins.go). If the key can no longer sign for an operator, that makes host
 		// enrolments and removals valid that were in doubt.
@@ -47,6 +48,7 @@ func (d *Document) onlyRemoves(next *Document) bool {
 			return false
 		}
 	}
+
 	return d.onlyRemovesPeople(next) &&
 		shrinks(d.Groups, next.Groups, isSubset) &&
 		shrinks(d.Machines, next.Machines, isSame) &&
@@ -113,7 +115,8 @@ func (r Role) onlyRemoves(next Role) bool {
 	return shrunk && isSame(r.withApproversOf(next), next)
 }
 
-// withApproversOf returns the role with the same quorum, but without the names that are in no part of the other's.
+// withApproversOf returns r without the approvers that appear nowhere in other's quorum. The required counts stay the
+// same.
 func (r Role) withApproversOf(other Role) Role {
 	kept := slices.Clone(other.Approvals.From)
 	for _, part := range other.And {
@@ -149,7 +152,7 @@ func (d *Document) rules() Document {
 	return rules
 }
 
-// shrinks reports whether after has no new keys, and each of its values is within the one before.
+// shrinks reports whether after has no new keys, and within accepts the old and new value of each remaining key.
 func shrinks[K comparable, V any](before, after map[K]V, within func(before, after V) bool) bool {
 	for key, value := range after {
 		if old, had := before[key]; !had || !within(old, value) {

@@ -15,14 +15,15 @@ import (
 
 const (
 	deltaMark  = 0  // a whole payload starts with '{'
-	deltaBlock = 32 // bytes that must be equal before they are copied
+	deltaBlock = 32 // the shortest match that is copied from the base
 	deltaRadix = 32 // see baseOf
 )
 
 var errDelta = errors.New("a packed policy revision is malformed, or belongs to another policy history")
 
-// baseOf returns the base of a revision after the first. That is usually the one before it. Every 32nd goes back 32
-// revisions, every 1024th 1024, and so on, so that no payload is more than about a hundred deltas from the first.
+// baseOf returns the revision on which a revision's delta is based; revision must be at least 2. That is usually the
+// previous one. Every 32nd revision goes back 32, every 1024th goes back 1024, and so on, so that rebuilding a payload
+// takes at most about a hundred deltas.
 func baseOf(revision uint64) uint64 {
 	distance := uint64(1)
 	for (revision-1)%(distance*deltaRadix) == 0 {
@@ -37,6 +38,7 @@ func makeDelta(revision uint64, base, payload []byte) []byte {
 	for at := 0; at+deltaBlock <= len(base); at += deltaBlock {
 		blocks[[deltaBlock]byte(base[at:])] = at
 	}
+
 	var b cryptobyte.Builder
 	b.AddUint8(deltaMark)
 	b.AddUint32(uint32(revision))
@@ -45,6 +47,7 @@ func makeDelta(revision uint64, base, payload []byte) []byte {
 		b.AddUint24(uint32(from))
 		b.AddUint24(uint32(length))
 	}
+
 	rest := payload
 	for at := 0; at+deltaBlock <= len(rest); {
 		from, isFound := blocks[[deltaBlock]byte(rest[at:])]
@@ -61,14 +64,15 @@ func makeDelta(revision uint64, base, payload []byte) []byte {
 		rest = rest[at+length:]
 		at = 0
 	}
+
 	addStep(rest, 0, 0)
 	if delta := b.BytesOrPanic(); len(delta) < len(payload) {
-		return bytes.Clone(delta) // without spare capacity, because it is kept
+		return bytes.Clone(delta) // drop the spare capacity, because the delta stays in memory
 	}
 	return payload
 }
 
-// cutDelta splits a delta. The revision is 0 for anything else, such as a whole payload.
+// cutDelta splits a delta into its revision number and steps. revision is 0 if data is not a delta.
 func cutDelta(data cryptobyte.String) (revision uint64, steps []byte) {
 	var mark uint8
 	var number uint32
@@ -79,7 +83,8 @@ func cutDelta(data cryptobyte.String) (revision uint64, steps []byte) {
 	return uint64(number), data
 }
 
-// applyDelta appends the payload that the steps make of a base to an empty buffer.
+// applyDelta rebuilds a payload from its base and a delta's steps. The argument payload is an empty buffer for the
+// result.
 func applyDelta(payload, base []byte, steps cryptobyte.String) ([]byte, error) {
 	for !steps.Empty() {
 		var added []byte

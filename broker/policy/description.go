@@ -5,7 +5,7 @@ import "pim-ssh/broker/statement"
 // Document.Name and Role.Description are only displayed: no decision about access reads them. They can contain
 // bidirectional marks, so programs escape them as they do a request's reason.
 
-// descriptionsVersion is the format version that added both.
+// descriptionsVersion is the format version that added Document.Name and Role.Description.
 const descriptionsVersion = 6
 
 // Limits in bytes.

@@ -11,12 +11,12 @@ type Name string
 // Document is one revision of the policy: the JSON object that stewards sign. One document has exactly one encoding:
 // the order of fields is frozen, and every list is a set, sorted, with each member once.
 type Document struct {
-	V        int            `json:"v"`        // OldestVersion to Version: at least MinVersion
+	V        int            `json:"v"`        // format version, from MinVersion to Version
 	Kind     statement.Kind `json:"kind"`     // statement.KindPolicy
 	Revision uint64         `json:"revision"` // 1, 2, 3 …
-	// hash of the revision before, 64 hex digits; "" for the first
+	// Previous is the hash of the previous revision as 64 hex digits, or "" in the first revision.
 	Previous  string                           `json:"previous"`
-	Expires   statement.Time                   `json:"expires"` // after this, nothing but break-glass starts
+	Expires   statement.Time                   `json:"expires"` // after this, only break-glass sessions can start
 	People    map[statement.Person]PersonEntry `json:"people"`
 	Groups    map[GroupName][]statement.Person `json:"groups"`
 	Stewards  Stewards                         `json:"stewards"`
@@ -30,7 +30,7 @@ type Document struct {
 	Breakglass *Breakglass                `json:"breakglass,omitzero"`
 	Alerts     map[AlertRule]AlertSetting `json:"alerts,omitempty"`
 
-	// From version 5 on. `policy sign` writes it, and policy.yaml has no key for it: see pins.go.
+	// Pins exists from version 5. `policy sign` fills it in, and it does not appear in policy.yaml. See pins.go.
 	Pins map[statement.Key][]Pin `json:"pins,omitempty"`
 
 	// From version 5 on.
@@ -56,17 +56,17 @@ type Document struct {
 
 	Blockers []statement.Person `json:"blockers,omitempty"` // from version 6 on; see blocker.go
 
-	Name string `json:"name,omitzero"` // of the deployment; from version 6 on; see description.go
+	Name string `json:"name,omitzero"` // the deployment's name; from version 6 on; see description.go
 
 	owners   map[statement.Key]statement.Person     // who holds each key; nil unless the document was parsed
-	subjects map[issuerSubject]statement.Person     // with owners
-	accounts map[statement.Account]statement.Person // with owners: see AccountOwner; "" for a role's
+	subjects map[issuerSubject]statement.Person     // index for SubjectOwner; set whenever owners is
+	accounts map[statement.Account]statement.Person // index for AccountOwner; "" marks a role's account
 	signIn   *SignIn                                // see As
 	holder   statement.Person                       // see Holding
-	held     []statement.Admin                      // with holder
+	held     []statement.Admin                      // the admin duties for which holder has a grant
 
-	labels     map[statement.HostName]map[string]string // with owners: see ListedLabels
-	adminRoles map[statement.Admin][]statement.RoleName // with owners: see rolesMaking
+	labels     map[statement.HostName]map[string]string // index for ListedLabels; set whenever owners is
+	adminRoles map[statement.Admin][]statement.RoleName // index for rolesMaking; set whenever owners is
 }
 
 // Version is the newest format version, and OldestVersion the oldest that a release signed. The rules for an
@@ -82,7 +82,8 @@ type PersonEntry struct {
 	Account statement.Account `json:"account,omitzero"` // the user's own login on every host; "" for a blocker
 	// from version 5 on: the user's subject at each identity provider, or "" if they have no account there
 	Subjects map[statement.IssuerName]string `json:"subjects,omitempty"`
-	// from version 5 on: they sign only at the mobile approval server, and only decisions, ends of grants and API sessions
+	// Passkeys (from version 5) work only at the mobile approval server, and can sign only decisions, ends of grants
+	// and API sessions.
 	Passkeys []statement.Key `json:"passkeys,omitempty"`
 }
 

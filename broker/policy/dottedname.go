@@ -2,8 +2,8 @@ package policy
 
 import "pim-ssh/broker/statement"
 
-// dottedNamesVersion is the first version in which the name of a user, a machine or a custodian may have a dot. Every
-// other mention of one of them must refer to such a name, so it needs no check of its own.
+// dottedNamesVersion is the first format version that allows dots in the names of users, workload identities and
+// custodians. Only definitions are checked, because every other use of a name must refer to one.
 const dottedNamesVersion = 6
 
 func (c *checker) checkDottedName(path []string, name statement.Person) {

@@ -19,6 +19,7 @@ func Draft(doc Document) ([]byte, error) {
 	if err := doc.Check(); err != nil {
 		return nil, err
 	}
+
 	payload, err := encode(&doc)
 	if err != nil {
 		return nil, err
@@ -29,8 +30,8 @@ func Draft(doc Document) ([]byte, error) {
 	return payload, nil
 }
 
-// Size returns at most how many bytes the document has once it is drafted: its size now, and room for the fields that
-// Chain.Next fills in.
+// Size returns an upper bound on the size of the drafted document: its current size, plus an allowance for the fields
+// that Chain.Next fills in.
 func (d *Document) Size() int {
 	const filledIn = 200
 	payload, err := encode(d)
@@ -50,6 +51,7 @@ func (c Chain) Next(doc Document, expires statement.Time) Document {
 	doc.Kind = statement.KindPolicy
 	doc.Expires = expires
 	doc.owners = nil
+
 	doc.Revision = uint64(len(c.links)) + 1
 	doc.Previous = ""
 	doc.Stops = ""

@@ -58,7 +58,7 @@ func (d *Document) eligibilitiesOf(all []Eligibility, person statement.Person) [
 	return slices.DeleteFunc(slices.Clone(all), func(e Eligibility) bool { return !d.includes([]Name{e.Who}, person) })
 }
 
-// Preapproved reports whether the policy itself approves the whole request, by eligibilities of Active.
+// Preapproved reports whether the role's Active list covers the whole request, so that it needs no approval.
 func (d *Document) Preapproved(r statement.Request) bool {
 	if len(r.Labels) > 0 || r.Admin != "" {
 		return d.ActiveEverywhere(r.Person, r.Role, r.EarliestStart())

@@ -6,15 +6,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// EligibilityReview says how the eligibility for a role is reviewed. A round changes no access: it prepares a revision.
+// EligibilityReview configures periodic reviews of who is eligible for a role. A review does not change access itself,
+// but prepares a revision.
 type EligibilityReview struct {
 	Every          statement.Seconds `json:"every"`
-	Within         statement.Seconds `json:"within"` // the time for answers; a missing one then counts as silence
+	Within         statement.Seconds `json:"within"` // time to answer; SilenceRemoves applies after that
 	By             []Name            `json:"by"`
 	SilenceRemoves bool              `json:"silence_removes"`
 }
 
-// ReviewsEligibility reports whether a person answers in the reviews of a role.
+// ReviewsEligibility reports whether a user is one of a role's eligibility reviewers.
 func (d *Document) ReviewsEligibility(person statement.Person, role statement.RoleName) bool {
 	review := d.Roles[role].Review
 	return review != nil && d.includes(review.By, person)
@@ -53,7 +54,7 @@ func (c *checker) checkEligibilityReview(path []string, role Role) {
 	}
 }
 
-// Silence returns what silence means, as policy.yaml has it.
+// Silence returns what happens to an eligibility that nobody reviews, as written in policy.yaml.
 func (r *EligibilityReview) Silence() string {
 	if r.SilenceRemoves {
 		return "remove"

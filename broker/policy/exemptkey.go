@@ -17,10 +17,10 @@ import (
 type ExemptKey struct {
 	Account statement.Account
 	Key     statement.Key
-	Command string // sshd has the account's shell run it, whatever the client asks for
-	From    string // sshd's patterns of addresses, separated by commas; "": everywhere
+	Command string // forced command, run instead of whatever the client asks for
+	From    string // comma-separated sshd address patterns; "" allows all
 
-	AnyCommand bool // instead of Command: the client chooses
+	AnyCommand bool // the client may run any command; Command must be empty
 }
 
 // maxKeyOption is the longest command, and the longest list of addresses, in bytes.
@@ -31,12 +31,14 @@ var (
 	addressList   = regexp.MustCompile(`^!?[a-zA-Z0-9_.:/*?-]+(,!?[a-zA-Z0-9_.:/*?-]+)*$`)
 )
 
-// ParseExemptKey accepts only what AuthorizedKey can write so that sshd reads the same. The key may have a comment.
+// ParseExemptKey validates the fields of an ExemptKey. It accepts only values that sshd reads back unchanged from
+// AuthorizedKey's output. The key may have a comment.
 func ParseExemptKey(account, key, command, from string, anyCommand bool) (ExemptKey, error) {
 	name, err := statement.ParseAccount(account)
 	if err != nil {
 		return ExemptKey{}, err
 	}
+
 	public, err := parseJobKey(key)
 	switch {
 	case err != nil:

@@ -28,6 +28,7 @@ func (d *Document) Exposure(name statement.RoleName) map[statement.IssuerName]Ex
 		if !dependsOnIssuer {
 			continue
 		}
+
 		canRequest := role.Factors.Ask != SecurityKey && slices.ContainsFunc(role.RequesterNames(), isFromIssuer)
 		parts := role.Quorum()
 		filled := 0
@@ -36,6 +37,7 @@ func (d *Document) Exposure(name statement.RoleName) map[statement.IssuerName]Ex
 				filled++
 			}
 		}
+
 		active := slices.ContainsFunc(role.Active, isActive)
 		all[issuer] = Exposure{
 			Asks:     canRequest || active,

@@ -12,8 +12,8 @@ import (
 // hostLabelsVersion is the format version that added Document.HostLabels.
 const hostLabelsVersion = 6
 
-// HostLabels gives hosts their labels by name. They replace all labels of the enrolment, also for a machine that enrols
-// under one of the names later.
+// HostLabels assigns labels to hosts by name. They replace all labels from the enrolment token, even for a host that
+// enrols under one of the names later.
 type HostLabels struct {
 	Hosts  []statement.HostName `json:"hosts"`
 	Labels map[string]string    `json:"labels"`
@@ -76,6 +76,7 @@ func (c *checker) checkHostLabels() {
 	if !slices.IsSortedFunc(entries, compareHostLabels) {
 		c.report(path, "is out of order: lists must be sorted")
 	}
+
 	hosts := map[statement.HostName]bool{}
 	sets := map[string]bool{}
 	for _, entry := range entries {
@@ -87,6 +88,7 @@ func (c *checker) checkHostLabels() {
 			c.report(path, "has two entries with the same labels: merge them")
 		}
 		sets[key] = true
+
 		if len(entry.Hosts) == 0 {
 			c.report(path, "has an entry without hosts: add hosts, or remove the entry")
 		}

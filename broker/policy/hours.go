@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// Hours says when people may ask for, approve and start a role: within Weekly, in local time of Zone. Only brokers
-// check it.
+// Hours limits when users may request, approve and start a role, to the Weekly spans in the local time of Zone. Only
+// brokers enforce it.
 type Hours struct {
-	Zone   string `json:"zone"`   // of the IANA database, such as Europe/Berlin
+	Zone   string `json:"zone"`   // an IANA time zone, such as Europe/Berlin
 	Weekly []Span `json:"weekly"` // sorted
 }
 
@@ -20,7 +20,8 @@ func (h Hours) Holds(clock time.Time) bool {
 	return slices.ContainsFunc(h.Weekly, func(s Span) bool { return s.From <= minute && minute < s.Until })
 }
 
-// String returns "mon-fri 08:00-18:00, sat 10:00-12:00 in Europe/Berlin": equal days are joined.
+// String returns text such as "mon-fri 08:00-18:00, sat 10:00-12:00 in Europe/Berlin". Consecutive days with the same
+// hours are merged.
 func (h Hours) String() string {
 	var parts []string
 	for i := 0; i < len(h.Weekly); {
@@ -58,7 +59,7 @@ func (s Span) String() string {
 
 func (s Span) nextDay() Span { return Span{s.From + day, s.Until + day} }
 
-// through returns the text for the same span on each day up to the last one's: "mon-fri 08:00-18:00".
+// through formats a span that repeats daily from s to last, such as "mon-fri 08:00-18:00".
 func (s Span) through(last Span) string {
 	if s == last {
 		return s.String()

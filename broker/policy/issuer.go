@@ -10,25 +10,26 @@ import (
 // Issuer is an identity provider (OIDC) whose tokens the policy accepts. One without Client is only for workload
 // identities, and has none of the fields after Client. Claims are named by their paths, as in package idtoken.
 type Issuer struct {
-	URL     string        `json:"url"`               // exactly as its tokens have it in iss
+	URL     string        `json:"url"`               // must equal the iss claim of its tokens
 	KeysURL string        `json:"keys_url,omitzero"` // where each verifier fetches its keys
 	Keys    []idtoken.Key `json:"keys,omitempty"`    // instead of KeysURL
-	CA      string        `json:"ca,omitzero"`       // certificates in PEM, instead of the system's
+	CA      string        `json:"ca,omitzero"`       // PEM roots to trust instead of the system's
 
 	Client string `json:"client,omitzero"` // the only audience of users' tokens
-	// some providers require one even from desktop programs; it is as public as the policy
+	// ClientSecret is for providers that require one even from desktop programs. It is as public as the policy.
 	ClientSecret string            `json:"client_secret,omitzero"`
 	Scopes       []string          `json:"scopes,omitempty"` // what pim-ssh login requests besides openid
 	Subject      string            `json:"subject,omitzero"` // the claim with the user's permanent ID
 	Name         string            `json:"name,omitzero"`    // the claim with their user name
 	Account      string            `json:"account,omitzero"` // the claim with their login on hosts; "": they have none
 	Groups       string            `json:"groups,omitzero"`  // the claim with their groups
-	Domain       string            `json:"domain,omitzero"`  // "@" and this are cut from the end of name and account
-	Claims       map[string]string `json:"claims,omitempty"` // what every token must say
+	Domain       string            `json:"domain,omitzero"`  // "@Domain" is stripped from names and accounts
+	Claims       map[string]string `json:"claims,omitempty"` // claim values that every token must have
 	// a token shows MFA if one of these claims has one of its values
 	SecondFactor map[string][]string `json:"second_factor,omitempty"`
 	SinceIssued  bool                `json:"since_issued,omitzero"` // an SSO login dates from iat, not from auth_time
-	Lasts        statement.Seconds   `json:"lasts,omitzero"`        // a window ends at most this long after an SSO login that it depends on
+	// Lasts is the length of an SSO session. A grant ends no later than the sessions that it depends on.
+	Lasts statement.Seconds `json:"lasts,omitzero"`
 }
 
 // Machine is a workload identity, such as a CI job or a cloud instance: whoever presents a token from Issuer with

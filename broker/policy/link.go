@@ -15,13 +15,13 @@ import (
 type link struct {
 	hash    statement.Hash
 	by      authority
-	size    uint32          // of the whole payload
-	packed  statement.Proof // with a delta as its payload, unless base is nil
+	size    uint32          // length of the full payload
+	packed  statement.Proof // the signed revision; its payload is a delta unless base is nil
 	base    *link
-	changed []byte // see topics.go
+	changed []byte // the topics that this revision changed; see topics.go
 }
 
-// with returns the chain with a revision that has been verified as its next one.
+// with returns the chain with one more revision, which the caller must have verified.
 func (c Chain) with(doc *Document, p statement.Proof, by authority) Chain {
 	c.view = nil
 	l := &link{
@@ -31,6 +31,7 @@ func (c Chain) with(doc *Document, p statement.Proof, by authority) Chain {
 		packed:  p,
 		changed: changedTopics(c.Current(), doc),
 	}
+
 	if doc.Revision > 1 {
 		base := c.links[baseOf(doc.Revision)-1]
 		l.packed.Payload = makeDelta(doc.Revision, base.proof().Payload, p.Payload)
@@ -38,6 +39,7 @@ func (c Chain) with(doc *Document, p statement.Proof, by authority) Chain {
 			l.base = base
 		}
 	}
+
 	c.links = append(slices.Clip(c.links), l)
 	c.newest = doc
 	return c
@@ -50,7 +52,7 @@ func (l *link) proof() statement.Proof {
 	return statement.Proof{Payload: payload, Signatures: l.packed.Signatures}
 }
 
-// payload applies the deltas that lead to the revision. It writes to two buffers in turn.
+// payload rebuilds the revision's full payload from its chain of deltas, alternating between the two buffers.
 func (l *link) payload(buffer, other []byte) []byte {
 	if l.base == nil {
 		return l.packed.Payload
@@ -85,14 +87,14 @@ var uncheckedKeys = json.WithUnmarshalers(json.UnmarshalFromFunc(func(d *jsontex
 	return err
 }))
 
-// decoded caches the old revisions that something has referred to.
+// decoded caches older revisions that have been decoded on demand.
 var decoded = struct {
 	sync.Mutex
 	docs map[*link]*Document
-	size uint32 // of their payloads
+	size uint32 // total payload size of docs
 }{docs: map[*link]*Document{}}
 
-// The cache holds up to decodedBytes of payloads, but always has capacity for decodedRevisions.
+// The cache holds up to decodedBytes of payloads, or decodedRevisions revisions if that is more.
 const (
 	decodedBytes     = 1 << 20
 	decodedRevisions = 8
@@ -105,13 +107,15 @@ func (l *link) document() *Document {
 	if doc := decoded.docs[l]; doc != nil {
 		return doc
 	}
+
 	doc, err := l.decode()
 	if err != nil {
 		// Continuing without the revision would lift the limits that it sets.
 		panic(fmt.Sprintf("verified policy %s has changed in memory: %v", l.hash, err))
 	}
+
 	decoded.size += l.size
-	for other := range decoded.docs { // in random order
+	for other := range decoded.docs { // evict in random order
 		if decoded.size <= decodedBytes || len(decoded.docs) < decodedRevisions {
 			break
 		}

@@ -6,13 +6,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// At reports whether a time is within the hours, and how a clock in their zone shows it: "Mon 14:05". Programs pass
-// time.LoadLocation for loadZone, because this package reads no file. In a zone that it does not know, no time is
-// within the hours. When clocks change, an hour that occurs twice counts twice, and one that is skipped never occurs.
+// At reports whether a time is within the hours, and returns it as local time, such as "Mon 14:05". Callers pass
+// time.LoadLocation as loadZone, because this package reads no files. If the zone is unknown, no time is within the
+// hours. Only the wall clock matters, so an hour that daylight saving repeats matches twice, and a skipped one never
+// does.
 func (h Hours) At(at statement.Time, loadZone func(name string) (*time.Location, error)) (within bool, local string) {
 	zone, err := loadZone(h.Zone)
-	if err != nil || h.Zone == "Local" { // differs from broker to broker
-		return false, "an unknown time" // stored in the audit log as an argument of a refusal, and compared on replay
+	if err != nil || h.Zone == "Local" { // "Local" could differ between brokers
+		return false, "an unknown time" // This text must not change: refusals in the audit log contain it, and a replay compares it.
 	}
 	clock := at.Std().In(zone)
 	return h.Holds(clock), clock.Format("Mon 15:04")

@@ -8,14 +8,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// OwnAccount says whether a role's grant opens its holder's own account.
+// OwnAccount says whether a role's grant lets its holder log in to their personal account.
 type OwnAccount string
 
 // The possible values. By default a grant opens only the role's accounts.
 const (
 	OwnAccountNone   OwnAccount = ""
 	OwnAccountOpen   OwnAccount = "open"
-	OwnAccountCreate OwnAccount = "create" // as open, and a host creates the account if it is missing
+	OwnAccountCreate OwnAccount = "create" // like "open", but hosts create a missing account
 )
 
 // ParseOwnAccount reads a role's own_account.

@@ -36,7 +36,7 @@ func (c Chain) Packed(after uint64) (proofs []statement.Proof) {
 	return proofs
 }
 
-// Size returns the bytes of all whole payloads.
+// Size returns the total size in bytes of all revisions' unpacked payloads.
 func (c Chain) Size() (size int64) {
 	for _, l := range c.links {
 		size += int64(l.size)
@@ -55,8 +55,8 @@ func (c Chain) Memory() (size int) {
 	return size
 }
 
-// IsLong reports whether a host token with the whole revisions would be over the 8 MiB that 0.4.0 can use. A shorter
-// history is still written in the forms that 0.4.0 reads.
+// IsLong reports whether a host token containing all revisions unpacked would exceed the 8 MiB that 0.4.0 can read. A
+// shorter history is still written in the formats of 0.4.0.
 func (c Chain) IsLong() bool { return c.Size() > 6<<20 }
 
 // Export returns every revision for a file. If the history IsLong, all but the newest are packed.
@@ -68,7 +68,8 @@ func (c Chain) Export() []statement.Proof {
 	return append(c.Until(newest-1).Packed(0), c.Proof(newest))
 }
 
-// Unpack returns a revision whole, and not yet verified. The error is ErrKnown if the chain has it already.
+// Unpack expands a packed revision to its full payload, without verifying it. It returns ErrKnown if the chain already
+// has the revision.
 func (c Chain) Unpack(p statement.Proof) (statement.Proof, error) {
 	revision, steps := cutDelta(p.Payload)
 	newest := c.Ref().Revision
@@ -82,6 +83,7 @@ func (c Chain) Unpack(p statement.Proof) (statement.Proof, error) {
 	case revision <= newest && bytes.Equal(p.Payload, c.links[revision-1].packed.Payload):
 		return p, ErrKnown
 	}
+
 	base := c.Proof(baseOf(revision))
 	var err error
 	p.Payload, err = applyDelta(nil, base.Payload, steps)
@@ -99,8 +101,8 @@ func (c Chain) Whole(p statement.Proof) statement.Proof {
 // Step adds a whole revision to a chain: Chain.Advance, Chain.CatchUp or Chain.Adopt.
 type Step func(Chain, statement.Proof) (Chain, error)
 
-// Extend verifies and adds the revisions that the chain does not have yet. With an error it returns those before the
-// refused one. The zero Chain accepts any first revision, as Genesis does.
+// Extend verifies and adds the revisions that the chain does not have yet. On error, it also returns the chain up to
+// the last good revision. The zero Chain accepts any first revision, as Genesis does.
 func (c Chain) Extend(proofs []statement.Proof, step Step) (Chain, error) {
 	for _, p := range proofs {
 		next, err := c.extendBy(p, step)
@@ -130,17 +132,19 @@ func (c Chain) extendBy(p statement.Proof, step Step) (Chain, error) {
 // verified is the history that this process extended or loaded last. It saves Verify time, and never changes its result.
 var verified atomic.Pointer[[]*link]
 
-// Verify returns the chain of a whole history, whose delays the caller knows to be over. It does not verify again the
-// start of the list that this process has already verified, byte for byte and with the same signatures.
+// Verify verifies a complete policy history and returns its chain. The caller must know that all delays are over. It
+// skips any prefix that this process has already verified with the same bytes and signatures.
 func Verify(proofs []statement.Proof) (Chain, error) {
 	if len(proofs) == 0 {
 		return Chain{}, errors.New("it does not contain a policy")
 	}
+
 	known := *cmp.Or(verified.Load(), new([]*link))
 	same := 0
 	for same < min(len(known), len(proofs)) && known[same].matches(proofs[same]) {
 		same++
 	}
+
 	prefix := Chain{links: known[:same]}
 	c, err := prefix.Extend(proofs[same:], Chain.Adopt)
 	switch {

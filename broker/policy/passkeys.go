@@ -95,6 +95,7 @@ func (c *checker) checkPasskeys(path []string, keys []statement.Key, person stri
 	if len(keys) > MaxPasskeys {
 		c.report(path, "has %d keys, but the limit is %d", len(keys), MaxPasskeys)
 	}
+
 	for _, key := range keys {
 		_, err := statement.ParsePasskey(string(key))
 		other, taken := owners[key]

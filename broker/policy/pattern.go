@@ -13,7 +13,8 @@ type Pattern string
 
 var wildcard = regexp.MustCompile(`[*?]|\[([a-zA-Z0-9](-[a-zA-Z0-9])?)+\]`)
 
-// ParsePattern accepts what ParseCommand accepts once each wildcard is a letter.
+// ParsePattern accepts a command that has wildcards in its arguments, if ParseCommand accepts it with each wildcard
+// replaced by a letter.
 func ParsePattern(text string) (Pattern, error) {
 	path, args, _ := strings.Cut(text, " ")
 	if err := checkPath(path); err != nil {
@@ -35,14 +36,14 @@ func ParsePattern(text string) (Pattern, error) {
 // Sudoers returns the pattern for a sudoers rule. It is only correct for patterns that ParsePattern accepts.
 func (p Pattern) Sudoers() string { return Command(p).Sudoers() }
 
-// OnlyLastStar reports whether the only wildcard is a last argument *. sudo-rs knows no other.
+// OnlyLastStar reports whether the only wildcard is a final "*" argument, which is the only form that sudo-rs supports.
 func (p Pattern) OnlyLastStar() bool {
 	before, last := strings.CutSuffix(string(p), " *")
 	return last && !wildcard.MatchString(before)
 }
 
-// Warning says what the pattern allows that its reader may not expect, or is "". sudo joins the arguments with blanks,
-// and matches them as one text.
+// Warning describes how the pattern may match more than its author expects, or returns "". sudo joins the arguments
+// with spaces and matches them as one string.
 func (p Pattern) Warning() string {
 	switch {
 	case strings.Contains(string(p), "*"):

@@ -18,6 +18,7 @@ func Parse(payload []byte) (*Document, error) {
 	if err := statement.DecodeStrict(payload, doc); err != nil {
 		return nil, fmt.Errorf("policy: %w", err)
 	}
+
 	again, err := encode(doc)
 	if err != nil {
 		return nil, err
@@ -26,6 +27,7 @@ func Parse(payload []byte) (*Document, error) {
 		return nil, fmt.Errorf("policy is not in canonical form: it differs from its own encoding at byte %d",
 			firstDifference(again, payload))
 	}
+
 	if err := doc.Check(); err != nil {
 		return nil, err
 	}

@@ -8,10 +8,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A host's token stays valid when its operator leaves. But whoever has that operator's key can go on signing tokens
-// under the old revision, and a lying broker can show them. So stewards can pin what the key has signed: a revision
-// lists it, and nothing else of that key counts. Later revisions need not repeat the list. The same holds for
-// an operator's signatures that lack the MFA which the policy has come to require.
+// A host's enrolment token stays valid after the operator who signed it has left. But anyone with that operator's key
+// could keep signing tokens under the old revision, and a compromised broker could present them. To prevent that,
+// stewards can pin the key's messages: a revision lists their hashes, and no other message from the key is valid. Later
+// revisions need not repeat the list. The same applies to an operator's signatures that lack MFA which the policy now
+// requires.
 
 // Pin names an enrolment or a removal by the first 128 bits of its hash, in base64.
 type Pin string
@@ -24,13 +25,13 @@ func PinOf(p statement.Proof) Pin {
 	return Pin(base64.RawURLEncoding.EncodeToString(hash[:pinBytes]))
 }
 
-// Backing says who stands behind an enrolment or a removal that was validly signed by an operator.
+// Backing says whether an enrolment or removal that an operator once validly signed can still be trusted.
 type Backing int
 
 // The closed set of backings. The zero value denies.
 const (
-	LeftOut  Backing = iota // stewards have pinned what its key signed, and it is not among that
-	Unpinned                // its signature would not be accepted today, so it may have been signed at any time
+	LeftOut  Backing = iota // stewards have pinned the key's messages, and this is not one of them
+	Unpinned                // the signature is no longer acceptable and its key has no pins, so it could be backdated
 	Backed                  // its signature would still be accepted, or stewards have pinned it
 )
 
@@ -69,6 +70,7 @@ func (c *checker) checkPins() {
 		if c.doc.AcceptsOperator(statement.Signer{Key: key, Presence: key.SecurityKey()}) {
 			c.report(path, "is still an operator's key")
 		}
+
 		checkSet(c, path, c.doc.Pins[key])
 		for _, pin := range c.doc.Pins[key] {
 			if b, err := base64.RawURLEncoding.Strict().DecodeString(string(pin)); err != nil || len(b) != pinBytes {

@@ -13,14 +13,14 @@ import (
 // who signs their tokens.
 type Pool struct {
 	Names    NamePattern       `json:"names"`
-	Labels   map[string]string `json:"labels"`   // of each of its hosts, whenever it enrolled
+	Labels   map[string]string `json:"labels"`   // apply to all its hosts, including those already enrolled
 	Networks []string          `json:"networks"` // must contain its hosts' addresses, and the addresses that they enrol from
 	Most     int               `json:"most"`     // the maximum number of hosts at a time
 	Silence  statement.Seconds `json:"silence"`  // brokers remove a host that is out of contact this long
 
-	Keys     []statement.Key  `json:"keys,omitempty"`    // of a provisioning system, which chooses the names
+	Keys     []statement.Key  `json:"keys,omitempty"`    // keys of a provisioning system, which chooses host names
 	By       statement.Person `json:"by,omitzero"`       // a workload identity; each instance signs its own token
-	Instance string           `json:"instance,omitzero"` // with By: the claim that makes the name
+	Instance string           `json:"instance,omitzero"` // with By: the claim from which the host name is built
 }
 
 // Limits of a pool.
@@ -142,6 +142,7 @@ func (c *checker) checkPoolSigners(path []string, pool Pool) {
 			"the host names")
 	}
 	c.checkClaimText(below(path, "instance"), pool.Instance, false)
+
 	checkSet(c, below(path, "keys"), pool.Keys)
 	for _, key := range pool.Keys {
 		keyPath := below(path, "keys", string(key))

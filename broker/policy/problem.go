@@ -29,7 +29,7 @@ func (p Problem) Error() string {
 // Problems are listed in document order, with map keys sorted.
 type Problems []Problem
 
-// Error returns one problem a line.
+// Error returns one problem per line.
 func (p Problems) Error() string {
 	lines := make([]string, len(p))
 	for i, problem := range p {

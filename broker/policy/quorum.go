@@ -120,6 +120,7 @@ func fill(parts []Part, people []statement.Person, fits func(statement.Person, P
 			m.taken = append(m.taken, nobody)
 		}
 	}
+
 	for person := range people {
 		if m.filled == len(m.slots) {
 			break

@@ -17,8 +17,8 @@ const (
 	RecordRequired Record = "required" // a session that cannot be recorded is refused or ended
 )
 
-// Recordings says for whom hosts encrypt recordings, and how long brokers keep them. With it hosts also send what sudo
-// recorded of break-glass sessions.
+// Recordings says for whom hosts encrypt session recordings, and how long brokers keep them. If it is set, hosts also
+// upload sudo's recordings of break-glass sessions.
 type Recordings struct {
 	Recipients []Recipient       `json:"recipients"` // each one alone can read every recording
 	Keep       statement.Seconds `json:"keep"`

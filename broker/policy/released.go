@@ -13,8 +13,8 @@ var Released struct {
 	OpenersWithPage func(*Document, statement.RoleName) []statement.IssuerName
 }
 
-// Warnings lists what is allowed but probably a mistake. In a program without broker/client its one warning says that
-// it checked nothing.
+// Warnings lists settings that are valid but probably mistakes. If the program does not import broker/client, it
+// returns a single warning that nothing was checked.
 //
 // Deprecated: use lint.Warnings.
 func (d *Document) Warnings(now statement.Time) Problems {

@@ -2,22 +2,22 @@ package policy
 
 import "pim-ssh/broker/statement"
 
-// ShorterKeepDelay is how long brokers wait before they delete events or recordings by a shorter retention. Stewards can
-// take a mistake back in that time, and nobody wipes evidence unannounced.
+// ShorterKeepDelay is how long brokers wait before they apply a shortened retention period to events or recordings. It
+// gives stewards time to undo a mistake, and keeps anyone from wiping evidence without notice.
 const ShorterKeepDelay = 7 * statement.Day
 
 // keepForever is the retention of events under a policy without an archive.
 const keepForever = 100 * MaxKeep
 
-// Retention is how long brokers keep something while revisions change that. A longer time applies at once, and a shorter
-// one after ShorterKeepDelay. Brokers store this type.
+// Retention tracks the retention period of events or recordings across policy revisions. A longer period applies at
+// once, and a shorter one after ShorterKeepDelay. Brokers persist this type.
 type Retention struct {
 	Keep    statement.Seconds `json:"keep"`
-	Shorter statement.Seconds `json:"shorter,omitzero"` // what the policy says, if that is less
-	From    statement.Time    `json:"from,omitzero"`    // when Shorter applies
+	Shorter statement.Seconds `json:"shorter,omitzero"` // the policy's period, if it is less than Keep
+	From    statement.Time    `json:"from,omitzero"`    // when Shorter takes effect
 }
 
-// At returns the time to keep that applies at now.
+// At returns the retention period in effect at now.
 func (r Retention) At(now statement.Time) statement.Seconds {
 	if r.Shorter != 0 && now >= r.From {
 		return r.Shorter
@@ -25,7 +25,8 @@ func (r Retention) At(now statement.Time) statement.Seconds {
 	return r.Keep
 }
 
-// Follow returns the retention once the policy says keep. Each new shorter time waits for the whole delay, from now.
+// Follow returns the Retention after the policy sets the period to keep. Each change to a different shorter period
+// restarts the delay.
 func (r Retention) Follow(keep statement.Seconds, now statement.Time) Retention {
 	switch applies := r.At(now); {
 	case keep == r.Shorter:
@@ -37,7 +38,7 @@ func (r Retention) Follow(keep statement.Seconds, now statement.Time) Retention 
 	}
 }
 
-// KeepEvents returns how long the document has brokers keep events at least.
+// KeepEvents returns the minimum time for which brokers must keep events under this document.
 func (d *Document) KeepEvents() statement.Seconds {
 	if d.Archive == nil {
 		return keepForever
@@ -45,8 +46,8 @@ func (d *Document) KeepEvents() statement.Seconds {
 	return d.Archive.Keep
 }
 
-// KeepRecordings returns how long brokers keep recordings, by the newest revision that says so: one that turns
-// recording off deletes nothing early. It is 0 if no revision ever had recordings.
+// KeepRecordings returns the retention period from the newest revision that has a recordings section, so turning
+// recording off deletes nothing early. It returns 0 if no revision has one.
 func (c Chain) KeepRecordings() statement.Seconds {
 	for doc := range c.Versions(1, TopicRecordings) {
 		if r := doc.Recordings; r != nil {

@@ -7,11 +7,11 @@ import "pim-ssh/broker/statement"
 type Role struct {
 	Hosts     Selector            `json:"hosts"`
 	Accounts  []statement.Account `json:"accounts"` // SSH logins
-	Sudo      []SudoRule          `json:"sudo"`     // one rule for each account run as, sorted by it
+	Sudo      []SudoRule          `json:"sudo"`     // one rule per target account, sorted by account
 	Eligible  []Name              `json:"eligible"` // who may request it
 	Approvals Approvals           `json:"approvals"`
-	Longest   statement.Seconds   `json:"longest"` // no window is longer
-	Default   statement.Seconds   `json:"default"` // when a request names no duration
+	Longest   statement.Seconds   `json:"longest"` // maximum duration of a grant
+	Default   statement.Seconds   `json:"default"` // duration if the request gives none
 	Pending   statement.Seconds   `json:"pending"` // a request without an answer expires after this
 	Offline   Offline             `json:"offline"`
 	Permit    []Permission        `json:"permit"` // what ssh may do besides opening a terminal; empty before version 4
@@ -20,25 +20,25 @@ type Role struct {
 	Dated  []Eligibility `json:"dated,omitempty"`  // who else may request it: for a while, or on some hosts
 	Active []Eligibility `json:"active,omitempty"` // who needs neither approval nor MFA
 	And    []Part        `json:"and,omitempty"`    // further parts of the quorum, besides Approvals
-	// who may also decide once a request is old enough, the earliest first
+	// Fallback lists extra approvers who may decide once a request has waited long enough, sorted by that time.
 	Fallback       []Fallback `json:"fallback,omitempty"`
 	Factors        Factors    `json:"factors,omitzero"`         // MFA
 	ReasonLeast    int        `json:"reason_least,omitzero"`    // minimum length of a reason in characters
 	ApproverReason bool       `json:"approver_reason,omitzero"` // an approval without a reason is not valid
-	// regular expression for the whole ticket; "": any ticket, or none
+	// Ticket is a regular expression that the request's whole ticket must match. If it is empty, the ticket is
+	// optional.
 	Ticket string `json:"ticket,omitzero"`
 	Budget Budget `json:"budget,omitzero"` // zero: no limit
-	// granted without approval, which raises an alert; the approvers review it afterwards
+	// An emergency role is granted without approval and raises an alert. Its approvers review the grant afterwards.
 	Emergency bool `json:"emergency,omitzero"`
-	// without approval, an ordinary key can obtain it too, not only a security key
+	// PlainKey lets an ordinary key obtain a role that needs no approval. Otherwise that requires a security key.
 	PlainKey bool   `json:"plain_key,omitzero"`
 	Hours    *Hours `json:"hours,omitzero"` // only brokers can check it
 	// the networks from which users may request and decide; only brokers can check it
 	Networks []string `json:"networks,omitempty"`
 	Hook     *Hook    `json:"hook,omitzero"` // only brokers can check it
 
-	// From version 3 on.
-	// the holder is a member on the hosts during the window
+	// From version 3 on. Groups are the Unix groups that the holder belongs to during the grant.
 	Groups         []UnixGroup `json:"groups,omitempty"`
 	RootEquivalent bool        `json:"root_equivalent,omitzero"` // confirms that one of Groups is as good as root
 
@@ -47,10 +47,11 @@ type Role struct {
 	OnAlert   map[AlertRule]AlertAction `json:"on_alert,omitempty"` // only brokers can check it
 	Review    *EligibilityReview        `json:"review,omitzero"`
 
-	// From version 5 on.
-	// one of Accounts, from which Sudo works in a login of the holder; "": from the holder's own account
-	SudoFrom statement.Account      `json:"sudo_from,omitzero"`
-	Trusts   []statement.IssuerName `json:"trusts,omitempty"` // the identity providers that may be able to obtain the role alone
+	// From version 5 on. SudoFrom is the one of Accounts from which the holder may use Sudo. If it is empty, Sudo
+	// applies to the holder's own account.
+	SudoFrom statement.Account `json:"sudo_from,omitzero"`
+	// Trusts accepts the risk that these identity providers, if compromised, could obtain the role alone.
+	Trusts []statement.IssuerName `json:"trusts,omitempty"`
 	// requesters and approvers must have logged in at this identity provider, even if their key is listed
 	SignIn  statement.IssuerName `json:"sign_in,omitzero"`
 	ByLabel bool                 `json:"by_label,omitzero"` // a request may name labels instead of hosts
@@ -60,24 +61,24 @@ type Role struct {
 	Passkeys   int        `json:"passkeys,omitzero"` // at most this many approvals of the quorum may be by passkey
 
 	// From version 6 on.
-	Admin       statement.Admin `json:"admin,omitzero"`       // what the holder is during the window; see admin.go
+	Admin       statement.Admin `json:"admin,omitzero"`       // makes the holder an operator or auditor; see admin.go
 	Description string          `json:"description,omitzero"` // what the role is for; see description.go
 
 	// From version 7 on.
 	ExpectChanges bool `json:"expect_changes,omitzero"` // only dangerous changes to a host raise the alert "residue"
 }
 
-// roleField says what a signed document may hold under one key of a role. Package policyfile has a row of the same key
-// that reads, writes and explains it.
+// roleField describes how to validate and sort one field of a role. Package policyfile has a row with the same key that
+// reads, writes and explains the field.
 type roleField struct {
-	key   string          // in policy.yaml, and in the paths of problems
-	since int             // the format version that added it; 0: the oldest
-	used  func(Role) bool // whether a role has it; only with since
+	key   string          // the field's name in policy.yaml and in a Problem's path
+	since int             // the format version that added the field; 0 for the oldest
+	used  func(Role) bool // whether a role sets the field; needed only if since is set
 	sort  func(*Role)     // replaces its lists with sorted copies
 	check func(c *checker, path []string, r Role)
 }
 
-// version returns the oldest format version that can hold the field as the role has it.
+// version returns the format version that r needs because of this field, or 0 if any will do.
 func (f roleField) version(r Role) int {
 	if f.since == 0 || !f.used(r) {
 		return 0

@@ -18,17 +18,18 @@ func (d *Document) IsRoutine(next *Document) bool {
 	return d.onlyChangesUsers(next)
 }
 
-// IsRoutineFromRules9 is IsRoutine with more harmless changes: an approver leaves the company, a host gets another
-// address, a role gets stricter limits, or a user becomes eligible for a while.
+// IsRoutineFromRules9 is like IsRoutine, but accepts further harmless changes: an approver leaves the company, a host
+// gets another address, a role gets stricter limits, or a user becomes eligible for a limited time.
 func IsRoutineFromRules9(old, next *Document) bool {
 	hasLeft := func(user statement.Person) bool { return !next.listsUser(Name(user)) }
-	rest := *next // without those changes
+	rest := *next // a copy of next in which the harmless changes are undone
 	rest.HostAddresses = old.HostAddresses
 	rest.Roles = maps.Clone(next.Roles)
 	for name, role := range next.Roles {
 		if !slices.Equal(slices.DeleteFunc(old.Approvers(name), hasLeft), next.Approvers(name)) {
 			return false
 		}
+
 		before := old.Roles[name]
 		role.Longest = max(role.Longest, before.Longest)
 		role.Default = max(role.Default, before.Default)
@@ -50,7 +51,7 @@ func (d *Document) listsUser(who Name) bool {
 
 // onlyChangesUsers is IsRoutine without the comparison of approvers.
 func (d *Document) onlyChangesUsers(next *Document) bool {
-	rest := *next // without the routine changes
+	rest := *next // a copy of next in which the routine changes are undone
 	rest.Groups = d.Groups
 	rest.HostLabels = d.HostLabels
 	rest.People = maps.Clone(d.People)
@@ -59,11 +60,13 @@ func (d *Document) onlyChangesUsers(next *Document) bool {
 			rest.People[name] = entry
 		}
 	}
+
 	rest.Roles = maps.Clone(next.Roles)
 	for name, role := range next.Roles {
 		role.Eligible = slices.DeleteFunc(slices.Clone(role.Eligible), next.listsUser)
 		rest.Roles[name] = role
 	}
+
 	return d.onlyRemoves(&rest) &&
 		slices.Equal(d.Admins(statement.Operator), next.Admins(statement.Operator)) &&
 		slices.Equal(d.Admins(statement.Auditor), next.Admins(statement.Auditor))

@@ -39,8 +39,9 @@ func (d *Document) LacksSubject(user statement.Person, issuer statement.IssuerNa
 	return isListed && !hasSubject
 }
 
-// Namesakes returns the names that an SSO user may have in the policy: their own without any domain, and that of the
-// user whose account is so named. The first need not be listed, because a custodian or a former user is not.
+// Namesakes returns the names under which an SSO user might also appear in the policy: their name without any domain,
+// and the user who owns the account with that name. The first is returned even if People lacks it, because it may be a
+// custodian or a former user.
 func (d *Document) Namesakes(ssoUser statement.Person) []statement.Person {
 	if d.V < SSOVersion || !ssoUser.FromDirectory() {
 		return nil

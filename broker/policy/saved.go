@@ -30,6 +30,7 @@ func Save(c Chain) []byte {
 			addField(b, signature)
 		}
 	}
+
 	data := b.BytesOrPanic() // statement.MaxPolicy bounds every field
 	return binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data))
 }
@@ -50,7 +51,8 @@ func Load(data []byte) (Chain, error) {
 	return c, nil
 }
 
-// VerifySaved is Verify for the revisions that somebody else saved. It ignores the results that come with them.
+// VerifySaved is like Load for data that someone else saved. It ignores the stored verification results and verifies
+// every revision.
 func VerifySaved(data []byte) (Chain, error) {
 	unverified, err := parseSaved(data)
 	if err != nil {
@@ -65,6 +67,7 @@ func parseSaved(data []byte) (Chain, error) {
 	if !hasHeader || crc32.ChecksumIEEE(data[:end]) != binary.BigEndian.Uint32(data[end:]) {
 		return Chain{}, errSaved
 	}
+
 	var c Chain
 	for s := cryptobyte.String(data[len(savedHeader):end]); !s.Empty(); {
 		l := new(link)
@@ -83,6 +86,7 @@ func parseSaved(data []byte) (Chain, error) {
 		if !isWhole {
 			return Chain{}, errSaved
 		}
+
 		c.links = append(c.links, l)
 		if revision, _ := cutDelta(l.packed.Payload); revision == uint64(len(c.links)) {
 			l.base = c.links[baseOf(revision)-1]

@@ -83,12 +83,14 @@ func (c *checker) checkSelector(path []string, s Selector) {
 	case !s.Any && !hasNames && !hasLabels:
 		c.report(path, "selects no host: write any, names or labels")
 	}
+
 	checkSet(c, below(path, "names"), s.Names)
 	for _, host := range s.Names {
 		if _, err := statement.ParseHostName(string(host)); err != nil {
 			c.report(below(path, "names", string(host)), "%v", err)
 		}
 	}
+
 	if len(s.Labels) > statement.MaxLabels {
 		c.report(below(path, "labels"), "has %d labels, but the limit is %d", len(s.Labels), statement.MaxLabels)
 	}

@@ -7,23 +7,23 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// SSOVersion is the first version under which a claim that gives no access never stops an SSO login, and under which
-// MayBeSameUser applies. Both depend on the version so that brokers and hosts of every release, and later audits, treat
-// a token alike. No field needs it, so stewards choose when to raise the version.
+// SSOVersion is the first format version in which MayBeSameUser applies, and in which an unusable claim does not
+// prevent an SSO login unless access depends on it. Both rules are tied to the version so that brokers, hosts and
+// auditors of every release treat a token alike. No field requires this version, so stewards choose when to move to it.
 const SSOVersion = 6
 
-// SignIn is an SSO login: what an identity provider's token says about the key that signed a message. Package broker
-// creates it when it verifies the token.
+// SignIn is an SSO login: what an identity provider's token says about the key that signed a message. Package
+// idtoken/claims creates it from the token.
 type SignIn struct {
 	// a workload identity, the listed user who has this Subject, or else an SSO user such as zoe@corp
 	Person  statement.Person     `json:"person"`
 	Issuer  statement.IssuerName `json:"issuer"`
 	Subject string               `json:"subject"`
-	Account statement.Account    `json:"account,omitzero"` // their own login; "": none
+	Account statement.Account    `json:"account,omitzero"` // the user's own Unix account, if any
 	Groups  []Name               `json:"groups,omitempty"` // such as corp:dba, sorted
 	Key     statement.Key        `json:"key"`
 	At      statement.Time       `json:"at"`    // when they authenticated to the identity provider
-	Until   statement.Time       `json:"until"` // no window that depends on it ends later
+	Until   statement.Time       `json:"until"` // when the login expires; grants that depend on it end by then
 
 	Listed       bool `json:"listed,omitzero"` // the policy lists Key for Person; otherwise only the provider vouches for it
 	Machine      bool `json:"machine,omitzero"`
@@ -44,7 +44,7 @@ func (s *SignIn) inGroup(name Name) bool {
 	return member
 }
 
-// Among returns a copy that has only those of its groups that are among the names. It is nil for nil.
+// Among returns a copy of s that keeps only the groups that appear in names. It returns nil if s is nil.
 func (s *SignIn) Among(names []Name) *SignIn {
 	if s == nil {
 		return nil
@@ -141,7 +141,7 @@ func (d *Document) AccountOwner(account statement.Account) (owner statement.Pers
 	return owner, isTaken || isReserved
 }
 
-// AccountIsTaken is AccountOwner without the user.
+// AccountIsTaken reports whether an account belongs to the system, a role or a listed user.
 func (d *Document) AccountIsTaken(account statement.Account) bool {
 	_, isTaken := d.AccountOwner(account)
 	return isTaken
@@ -169,6 +169,7 @@ func (d *Document) indexSignIns() {
 	if len(d.Issuers) == 0 {
 		return
 	}
+
 	for person, entry := range d.People {
 		d.accounts[entry.Account.Folded()] = person
 		for issuer, subject := range entry.Subjects {
@@ -179,7 +180,8 @@ func (d *Document) indexSignIns() {
 			}
 		}
 	}
-	delete(d.accounts, "") // blockers have none
+
+	delete(d.accounts, "") // blockers have no account
 	for account := range d.accountsOfRoles() {
 		d.accounts[account] = ""
 	}

@@ -15,6 +15,7 @@ func (d Document) Sorted() Document {
 	d.Groups = maps.Clone(d.Groups)
 	d.Roles = maps.Clone(d.Roles)
 	d.owners = nil
+
 	for person, entry := range d.People {
 		entry.Keys = sorted(entry.Keys)
 		entry.Passkeys = sorted(entry.Passkeys)
@@ -27,6 +28,7 @@ func (d Document) Sorted() Document {
 	for name, addresses := range d.HostAddresses {
 		d.HostAddresses[name] = sorted(addresses)
 	}
+
 	d.Blockers = sorted(d.Blockers)
 	d.Stewards.People = sorted(d.Stewards.People)
 	d.Operators = sorted(d.Operators)
@@ -40,6 +42,7 @@ func (d Document) Sorted() Document {
 	d.AuditorGroups = sorted(d.AuditorGroups)
 	d.Issuers = sortedIssuers(d.Issuers)
 	d.signIn = nil
+
 	for name, role := range d.Roles {
 		for _, f := range roleFields {
 			if f.sort != nil {

@@ -7,9 +7,10 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A steward stops a waiting revision by publishing another one with the same number, as stewards do against custodians.
-// This "stop" repeats the current policy exactly, so one steward's signature is enough, and it needs no MFA. Because the
-// history only moves forwards, whoever has the stop can never be given the stopped revision, and needs no other state.
+// A steward cancels a delayed revision by publishing another one with the same number, just as stewards can override a
+// custodians' revision. This "stop" repeats the current policy exactly, so one steward's signature is enough, and it
+// needs no MFA. Because the history only moves forwards, a host or client that has the stop can never accept the
+// cancelled revision, and needs no other state.
 
 // authorizeStop is authorize for a stop.
 func (d *Document) authorizeStop(stop *Document, s Signatures) (authority, error) {
@@ -23,10 +24,9 @@ func (d *Document) authorizeStop(stop *Document, s Signatures) (authority, error
 	return byOneSteward, nil
 }
 
-// AdvanceUnverified returns the chain with those revisions from an unauthenticated source that may be followed. It ends
-// before the first one that has a delay, because only brokers announce a revision to the stewards. It never ends with a
-// new stop, because one steward's key and a position on the network must not be enough to put a host on a different
-// history.
+// AdvanceUnverified adds as many revisions from an unauthenticated source as is safe. It ends before the first one that
+// has a delay, because only brokers announce a revision to the stewards. The result never ends with a new stop, because
+// one steward's key and control of the network must not be enough to put a host on a different history.
 func (c Chain) AdvanceUnverified(proofs []statement.Proof) Chain {
 	kept := c
 	for _, proof := range proofs {

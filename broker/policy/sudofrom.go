@@ -20,6 +20,7 @@ func (c *checker) checkSudoFrom(path []string, role Role) {
 	case !slices.Contains(role.Accounts, role.SudoFrom):
 		c.report(path, "%s is not among the role's accounts: add it there", role.SudoFrom)
 	}
+
 	sameRule := func(a, b SudoRule) bool { return a.As == b.As && slices.Equal(a.Commands, b.Commands) }
 	for _, otherName := range c.doc.RolesGiving(role.SudoFrom, role.Hosts) {
 		other := c.doc.Roles[otherName]

@@ -12,40 +12,43 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Some rules depend on many revisions, and decoding them all would get slower every year. So a chain notes which topics
-// each revision changed, one on a line, and a rule decodes only the revisions that differ in its topics.
+// Some checks depend on many revisions, and decoding them all would get slower every year. So a chain records which
+// topics each revision changed, one per line, and a check decodes only the revisions that changed a topic that it cares
+// about.
 
-// Topic is a part of the policy.
+// Topic names a part of the policy whose changes a Chain tracks.
 type Topic string
 
-// The topics that have no name in them.
+// The fixed topics. The functions below build the topics for one role, user, key or host.
 const (
 	TopicArchive    Topic = "archive"
 	TopicBreakglass Topic = "breakglass"
 	TopicBrokers    Topic = "brokers"
-	TopicIssuers    Topic = "issuers" // with Machines and the version, which also decide about tokens
+	TopicIssuers    Topic = "issuers" // also covers Machines and the format version, which affect tokens too
 	TopicAdmins     Topic = "admins"  // who is a steward or a blocker, and who may be an operator with which keys and MFA
 	TopicPins       Topic = "pins"
 	TopicPools      Topic = "pools"
 	TopicRecordings Topic = "recordings"
 )
 
-// TopicRole is everything in a role.
+// TopicRole returns the topic for any change to a role.
 func TopicRole(name statement.RoleName) Topic { return Topic("role " + name) }
 
-// TopicUser is the entry of a user or a workload identity, and which groups it is in.
+// TopicUser returns the topic for the entry and group memberships of a user or workload identity.
 func TopicUser(name statement.Person) Topic { return Topic("user " + name) }
 
-// TopicKey is who holds a key or passkey.
+// TopicKey returns the topic for the ownership of a key or passkey.
 func TopicKey(key statement.Key) Topic { return Topic("key " + key) }
 
-// TopicLabels is a host's entry in HostLabels.
+// TopicLabels returns the topic for a host's entry in HostLabels.
 func TopicLabels(name statement.HostName) Topic { return Topic("labels " + name) }
 
-// changedTopics returns the lines for a revision. Each is a newline, a topic, a space, and perhaps a detail.
+// changedTopics lists the topics that differ between two revisions. Each item is a newline, the topic, a space and an
+// optional detail.
 func changedTopics(before, after *Document) []byte {
 	var lines []byte
 	note := func(topic Topic, detail any) { lines = fmt.Appendf(lines, "\n%s %s", topic, detail) }
+
 	for _, topic := range changedKeys(before.sections(), after.sections()) {
 		note(topic, "")
 	}
@@ -63,6 +66,7 @@ func changedTopics(before, after *Document) []byte {
 		note("ca", after.Brokers[name].CA)
 		note("identity", after.Brokers[name].Identity)
 	}
+
 	for _, name := range changedKeys(before.Machines, after.Machines) {
 		note(TopicUser(name), "")
 	}
@@ -75,6 +79,7 @@ func changedTopics(before, after *Document) []byte {
 			}
 		}
 	}
+
 	people := changedKeys(before.People, after.People)
 	for _, name := range people {
 		detail := "new"
@@ -86,6 +91,7 @@ func changedTopics(before, after *Document) []byte {
 			note(Topic("account "+account), name)
 		}
 	}
+
 	for _, doc := range []*Document{before, after} { // so a key's last line names its last owner
 		for _, name := range people {
 			for _, key := range slices.Concat(doc.People[name].Keys, doc.People[name].Passkeys) {
@@ -126,7 +132,7 @@ func changedKeys[K ~string, V any](before, after map[K]V) []K {
 	return slices.Sorted(maps.Keys(changed))
 }
 
-// changes yields the revision and the detail of each line about a topic after a revision, oldest first.
+// changes yields the revision number and detail of each change to a topic after the given revision, oldest first.
 func (c Chain) changes(after uint64, topic Topic) iter.Seq2[uint64, string] {
 	return func(yield func(uint64, string) bool) {
 		start := []byte("\n" + topic + " ")
@@ -143,10 +149,11 @@ func (c Chain) changes(after uint64, topic Topic) iter.Seq2[uint64, string] {
 	}
 }
 
-// RevisionSpan is a range of revisions that agree about some topics.
+// RevisionSpan is an inclusive range of revisions in which certain topics did not change.
 type RevisionSpan struct{ First, Last uint64 }
 
-// Spans divides the revisions from one to the newest wherever one of the topics changed. The oldest span comes first.
+// Spans splits the range of revisions [from, newest] at each revision that changed one of the topics. The oldest span
+// comes first.
 func (c Chain) Spans(from uint64, topics ...Topic) (spans []RevisionSpan) {
 	from = max(from, 1)
 	end := uint64(len(c.links)) + 1
@@ -163,7 +170,8 @@ func (c Chain) Spans(from uint64, topics ...Topic) (spans []RevisionSpan) {
 	return spans
 }
 
-// Versions yields the last revision of each of the Spans, newest first. Read only those topics from them.
+// Versions yields the last revision of each of the Spans, newest first. Callers must read only the given topics from
+// them, because revisions that changed anything else are skipped.
 func (c Chain) Versions(from uint64, topics ...Topic) iter.Seq[*Document] {
 	return func(yield func(*Document) bool) {
 		newest := c.Ref().Revision
@@ -182,7 +190,7 @@ func (c Chain) Versions(from uint64, topics ...Topic) iter.Seq[*Document] {
 	}
 }
 
-// everListed returns the details that a topic has ever had, sorted.
+// everListed returns the distinct details of all changes to a topic, sorted.
 func everListed[T ~string](c Chain, topic Topic) []T {
 	found := map[T]bool{}
 	for _, detail := range c.changes(0, topic) {
@@ -221,7 +229,7 @@ func (c Chain) AllAccountOwners(account statement.Account) []statement.Person {
 	return everListed[statement.Person](c, Topic("account "+account))
 }
 
-// lastOwners reads the lines that name a thing and then its owner.
+// lastOwners maps each key or account to its most recent owner, using changes whose detail is "ITEM OWNER".
 func lastOwners[T ~string](c Chain, topic Topic) map[T]statement.Person {
 	owners := map[T]statement.Person{}
 	for _, line := range c.changes(0, topic) {

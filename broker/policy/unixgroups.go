@@ -47,7 +47,7 @@ func ParseUnixGroup(s string) (UnixGroup, error) {
 	return UnixGroup(s), nil
 }
 
-// UnmarshalText parses strictly, so that decoding is parsing.
+// UnmarshalText accepts only the names that ParseUnixGroup accepts.
 func (g *UnixGroup) UnmarshalText(b []byte) error {
 	parsed, err := ParseUnixGroup(string(b))
 	if err == nil {

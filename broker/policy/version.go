@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// RulesFor returns the oldest rules under which brokers adopt a version: version 4 came with rules 5, and each
-// later version with the next rules.
+// RulesFor returns the oldest rules version under which brokers accept a policy format version. Format 4 came with
+// rules 5, and each later format with the next rules version.
 func RulesFor(version int) int { return version + 1 }
 
 // MinVersion returns the oldest version that has all fields the document uses. Documents are written in that version,
@@ -17,8 +17,8 @@ func (d *Document) MinVersion() int {
 	return c.minVersion
 }
 
-// VersionOf returns the version that a payload claims, also one that this build cannot read; 0 if it claims none. It
-// verifies nothing.
+// VersionOf returns the format version stated in a payload, even one that this build cannot read, or 0 if there is
+// none. It verifies nothing.
 func VersionOf(payload []byte) (version int) {
 	if _, err := fmt.Fscanf(bytes.NewReader(payload), `{"v":%d,`, &version); err != nil {
 		return 0

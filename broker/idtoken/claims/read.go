@@ -25,6 +25,7 @@ func ReadSignIn(doc *policy.Document, h statement.Head, key statement.Key) (*pol
 	if err != nil {
 		return nil, err
 	}
+
 	s := &policy.SignIn{Issuer: h.SignIn.Issuer, Key: key, At: token.Time("iat")}
 	validFrom := max(s.At, token.Time("nbf"))
 	latestAllowed := h.Created.Add(statement.MaxAhead)
@@ -36,6 +37,7 @@ func ReadSignIn(doc *policy.Document, h statement.Head, key statement.Key) (*pol
 	case validFrom > latestAllowed:
 		return nil, refusal.Refuse(refusal.Denied, "sign-in-future", s.Issuer, validFrom)
 	}
+
 	commitment := statement.Commitment(h.Deployment, key, h.SignIn.Salt)
 	if workload, ok := doc.Machines[h.Person]; ok {
 		s.Person = h.Person
@@ -46,6 +48,7 @@ func ReadSignIn(doc *policy.Document, h statement.Head, key statement.Key) (*pol
 	if err := cmp.Or(err, policy.CheckKeyOwner(doc, s.Person, key)); err != nil {
 		return nil, err
 	}
+
 	s.Until = s.At.Add(sessionLength(doc, s))
 	if doc.V >= policy.SSOVersion && !s.Machine {
 		loggedInAt := min(token.Time("auth_time"), token.Time("iat").Add(maxBackdated))

@@ -11,8 +11,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file reads the token of a user. Each case marked isOld is a refusal of release 0.3.0, which has to stay, in this
-// order, for policies before policy.SSOVersion: audit logs contain them.
+// This file reads a user's ID token. The cases marked isOld are the refusals of release 0.3.0. They must stay, in this
+// order, for policies before policy.SSOVersion, because audit logs contain them and are replayed.
 
 // readUser checks the token of a user, which commits to the signing key in its nonce, and fills in s.
 func readUser(s *policy.SignIn, doc *policy.Document, claims idtoken.Claims, commitment string) error {
@@ -38,6 +38,7 @@ func readUser(s *policy.SignIn, doc *policy.Document, claims idtoken.Claims, com
 	case isOld && GroupsLeftOut(issuer, claims):
 		return refusal.Refuse(refusal.Denied, "sign-in-groups-left-out", s.Issuer)
 	}
+
 	if !issuer.SinceIssued {
 		s.At = min(s.At, claims.Time("auth_time"))
 	}
@@ -45,6 +46,7 @@ func readUser(s *policy.SignIn, doc *policy.Document, claims idtoken.Claims, com
 		s.Groups = append(s.Groups, policy.DirectoryGroup(s.Issuer, group))
 	}
 	s.Groups = policy.DirectoryGroups(s.Groups)
+
 	for claim, values := range issuer.SecondFactor {
 		provesMFA := func(value string) bool { return slices.Contains(values, value) }
 		s.SecondFactor = s.SecondFactor || slices.ContainsFunc(claims.Texts(claim), provesMFA)
@@ -78,6 +80,7 @@ func readName(s *policy.SignIn, doc *policy.Document, claims idtoken.Claims, isO
 		s.Listed = doc.ListsKey(person, s.Key)
 		return nil
 	}
+
 	issuer := doc.Issuers[s.Issuer]
 	name := withoutDomain(claims.Text(issuer.Name), issuer.Domain)
 	s.Person = statement.Person(statement.EscapeName(name, s.Subject) + "@" + string(s.Issuer))

@@ -20,6 +20,7 @@ func Verify(c policy.Chain, h statement.Head, key statement.Key) (*policy.SignIn
 	if err != nil {
 		return nil, err
 	}
+
 	// A later revision must not extend the session, so the shortest length since the signer's revision applies.
 	start := s.Until.Add(-sessionLength(c.Current(), s))
 	for doc := range c.Versions(h.Policy.Revision, policy.TopicIssuers) {
@@ -27,6 +28,7 @@ func Verify(c policy.Chain, h statement.Head, key statement.Key) (*policy.SignIn
 			s.Until = min(s.Until, start.Add(length))
 		}
 	}
+
 	switch {
 	case s.Person != h.Person:
 		return nil, refusal.Refuse(refusal.Denied, "sign-in-of-another", s.Person, h.Person)

@@ -31,7 +31,7 @@ func HTTPClient(ca string, dial Dial) (*http.Client, error) {
 // UserClient is HTTPClient for a user's computer. It trusts the system's root certificates as well as ca, because a proxy
 // may inspect TLS for only some users. Brokers and hosts must not use it.
 func UserClient(ca string) (*http.Client, error) {
-	roots, _ := x509.SystemCertPool() // ca works without them
+	roots, _ := x509.SystemCertPool() // on failure, ca alone is still usable
 	return newClient(cmp.Or(roots, x509.NewCertPool()), ca, nil)
 }
 
@@ -55,6 +55,7 @@ func newClient(roots *x509.CertPool, ca string, dial Dial) (*http.Client, error)
 			return nil, errors.New("the identity provider's ca setting does not contain a certificate")
 		}
 	}
+
 	noRedirects := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return &http.Client{Transport: transport, Timeout: timeout, CheckRedirect: noRedirects}, nil
 }
@@ -95,6 +96,7 @@ func get(ctx context.Context, from policy.KeySource, clientFor clientFunc) ([]by
 	if request.URL.Scheme != "https" {
 		return nil, errors.New("it is not an https URL")
 	}
+
 	response, err := client.Do(request)
 	var withAddress *url.Error
 	if errors.As(err, &withAddress) {
@@ -104,6 +106,7 @@ func get(ctx context.Context, from policy.KeySource, clientFor clientFunc) ([]by
 		return nil, err
 	}
 	defer response.Body.Close()
+
 	if response.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("the identity provider answered %d %s", response.StatusCode, http.StatusText(response.StatusCode))
 	}

@@ -29,6 +29,7 @@ func ParseKeySet(data []byte) ([]idtoken.Key, error) {
 	if len(data) > MaxKeySet {
 		return nil, fmt.Errorf("the key set has more than %d bytes", MaxKeySet)
 	}
+
 	var set struct {
 		Keys []jsontext.Value `json:"keys"`
 	}
@@ -39,6 +40,7 @@ func ParseKeySet(data []byte) ([]idtoken.Key, error) {
 	if len(set.Keys) > idtoken.MaxKeys {
 		return nil, fmt.Errorf("the key set has %d keys, and the limit is %d", len(set.Keys), idtoken.MaxKeys)
 	}
+
 	var keys []idtoken.Key
 	unusable := errors.New("it is empty")
 	for _, value := range set.Keys {
@@ -51,6 +53,7 @@ func ParseKeySet(data []byte) ([]idtoken.Key, error) {
 	if len(keys) == 0 {
 		return nil, fmt.Errorf("%w: %.200q", ErrNoUsableKey, unusable.Error())
 	}
+
 	slices.SortFunc(keys, idtoken.Compare)
 	return slices.Compact(keys), nil
 }
@@ -83,6 +86,7 @@ func ParseKey(data []byte) (idtoken.Key, error) {
 	case key.D != "":
 		return idtoken.Key{}, errors.New("its private half is published, so anyone can sign with it")
 	}
+
 	for _, number := range []*string{&key.N, &key.E, &key.X, &key.Y} {
 		*number = toBase64URL.Replace(*number)
 	}

@@ -19,8 +19,8 @@ import (
 const AudienceVariable = "PIM_SSH_AUDIENCE"
 
 const (
-	timeout   = time.Minute // then the command is killed, so that it cannot hang its caller
-	maxOutput = 64 << 10    // more than a token may have, so that whoever verifies it can name its size
+	timeout   = time.Minute // after this the command is killed, so that it cannot hang its caller
+	maxOutput = 64 << 10    // above the token size limit, so that the verifier can report the actual size
 	maxShown  = 500
 )
 
@@ -30,6 +30,7 @@ var errTimeout = errors.New("it did not finish within a minute")
 func Run(ctx context.Context, command, audience string) (token string, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errTimeout)
 	defer cancel()
+
 	stdout := &capped{full: cancel}
 	stderr := &capped{full: func() {}}
 	cmd := shell(ctx, command)
@@ -38,13 +39,14 @@ func Run(ctx context.Context, command, audience string) (token string, err error
 	cmd.Stderr = stderr
 	cmd.WaitDelay = time.Second
 	err = cmd.Run()
+
 	words := strings.Fields(string(text.Decode(stdout.data)))
 	switch {
 	case len(stdout.data) > maxOutput:
 		return "", fmt.Errorf("the token command printed more than %d bytes", maxOutput)
 	case ctx.Err() != nil:
 		return "", fmt.Errorf("the token command failed: %w%s", context.Cause(ctx), stderr.quoted())
-	case err != nil && !errors.Is(err, exec.ErrWaitDelay): // a daemon that it started may keep the output open
+	case err != nil && !errors.Is(err, exec.ErrWaitDelay): // a daemon started by the command may keep stdout open
 		return "", fmt.Errorf("the token command failed: %w%s", err, stderr.quoted())
 	case len(words) != 1:
 		return "", fmt.Errorf("the token command must print only the token, but it printed %d words%s", len(words),
@@ -53,7 +55,7 @@ func Run(ctx context.Context, command, audience string) (token string, err error
 	return words[0], nil
 }
 
-// capped keeps one byte more than maxOutput, and drops the rest.
+// capped is a writer that keeps the first maxOutput+1 bytes, and calls full once maxOutput is exceeded.
 type capped struct {
 	data []byte
 	full func()

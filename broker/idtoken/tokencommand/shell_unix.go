@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// shell returns a command that ends with the context, with all that it started.
+// shell returns a /bin/sh command whose whole process group is killed when ctx ends.
 func shell(ctx context.Context, command string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

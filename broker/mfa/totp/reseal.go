@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Recipient is how the header of a sealed seed names a broker's identity key.
+// Recipient is the text that identifies a broker's key in the age header of an encrypted seed.
 type Recipient []byte
 
 // RecipientOf returns the start of the line that age writes for an ssh-ed25519 key: its tag is the first four bytes of
@@ -20,11 +20,12 @@ func RecipientOf(broker statement.Key) Recipient {
 	return Recipient("\n-> ssh-ed25519 " + base64.RawStdEncoding.EncodeToString(sum[:4]) + " ")
 }
 
-// In reports whether a seed says that it is sealed to this recipient. It needs no private key, and proves nothing.
+// In reports whether an encrypted seed's header lists this recipient. It needs no private key, and does not prove that
+// the recipient can decrypt the seed.
 func (r Recipient) In(sealed []byte) bool { return bytes.Contains(sealed, r) }
 
-// Reseal opens a person's seed with the first of the keys that fits, and seals it to other brokers. If none fits, the
-// error is ErrForeign.
+// Reseal decrypts a user's seed with the first key that works, and encrypts it for the given brokers. It returns
+// ErrForeign if no key works.
 func Reseal(sealed []byte, of statement.Person, keys []ed25519.PrivateKey, brokers []statement.Key) ([]byte, error) {
 	for _, key := range keys {
 		seed, err := Unseal(sealed, key)

@@ -14,17 +14,19 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// maxPlain is how many bytes of a decrypted seed are read: it has far fewer.
+// maxPlain limits the bytes read when decrypting a seed. A valid seed is far smaller.
 const maxPlain = 4 << 10
 
-// ErrForeign means that a seed was sealed to other keys than the given one.
+// ErrForeign means that a seed was not encrypted for the given key.
 var ErrForeign = errors.New("the TOTP secret was not encrypted for this broker")
 
-// Seal encrypts a seed to brokers' identity keys, which are ssh-ed25519. Each of them opens the resulting age file.
+// Seal encrypts a seed to the brokers' ssh-ed25519 identity keys. Any one of the brokers can decrypt the resulting age
+// file.
 func Seal(s Seed, brokers ...statement.Key) ([]byte, error) {
 	if err := s.check(); err != nil {
 		return nil, err
 	}
+
 	var to []age.Recipient
 	for _, key := range brokers {
 		recipient, err := agessh.NewEd25519Recipient(key.Public())
@@ -33,6 +35,7 @@ func Seal(s Seed, brokers ...statement.Key) ([]byte, error) {
 		}
 		to = append(to, recipient)
 	}
+
 	plain, err := json.Marshal(s)
 	if err != nil {
 		return nil, fmt.Errorf("cannot encrypt the TOTP secret: %w", err)
@@ -48,6 +51,7 @@ func Seal(s Seed, brokers ...statement.Key) ([]byte, error) {
 	if err := out.Close(); err != nil {
 		return nil, fmt.Errorf("cannot encrypt the TOTP secret: %w", err)
 	}
+
 	if sealed.Len() > statement.MaxSealed {
 		return nil, fmt.Errorf("the TOTP secret, encrypted for %d brokers, has %d bytes, and the limit is %d", len(brokers), sealed.Len(),
 			statement.MaxSealed)
@@ -55,7 +59,8 @@ func Seal(s Seed, brokers ...statement.Key) ([]byte, error) {
 	return sealed.Bytes(), nil
 }
 
-// Unseal opens a sealed seed with a broker's identity key. A seed for other brokers is ErrForeign.
+// Unseal decrypts a seed with a broker's identity key. It returns ErrForeign if the seed was encrypted for other
+// brokers.
 func Unseal(sealed []byte, broker ed25519.PrivateKey) (Seed, error) {
 	identity, err := agessh.NewEd25519Identity(broker)
 	if err != nil {
@@ -69,13 +74,14 @@ func Unseal(sealed []byte, broker ed25519.PrivateKey) (Seed, error) {
 	if err != nil {
 		return Seed{}, fmt.Errorf("cannot decrypt the TOTP secret: %w", err)
 	}
+
 	plain, err := io.ReadAll(io.LimitReader(in, maxPlain))
 	if err != nil {
 		return Seed{}, fmt.Errorf("cannot decrypt the TOTP secret: %w", err)
 	}
 	var s Seed
 	if err := statement.DecodeStrict(plain, &s); err != nil {
-		return Seed{}, errors.New("the decrypted data is not a TOTP secret") // without the content
+		return Seed{}, errors.New("the decrypted data is not a TOTP secret") // err could quote the secret
 	}
 	return s, s.check()
 }

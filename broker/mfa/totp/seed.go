@@ -18,21 +18,21 @@ import (
 // Authenticator apps expect SHA-1, six digits, and a new code with each step.
 const (
 	Step     = statement.Seconds(30)
-	Bytes    = 20 // of a seed
-	Recovery = 10 // recovery codes of a seed
+	Bytes    = 20 // length of a seed
+	Recovery = 10 // number of recovery codes for each seed
 	version  = 1
 )
 
-// Seed is the secret from which a person's codes are computed. Its JSON exists only inside a sealed seed.
+// Seed is the secret from which a user's TOTP codes are computed. Its JSON is only ever stored encrypted.
 type Seed struct {
 	V      int              `json:"v"`
-	Person statement.Person `json:"person"` // the owner: a sealed seed is useless to others who copy it
-	Secret []byte           `json:"seed"`   // Bytes long
-	// Recovery codes such as abcde-fgh23; each serves once, in place of a code
+	Person statement.Person `json:"person"` // the owner, so that nobody else can use a copy of the encrypted seed
+	Secret []byte           `json:"seed"`   // its length is Bytes
+	// Recovery holds codes such as abcde-fgh23. Each can be used once instead of a TOTP code.
 	Recovery []string `json:"recovery"`
 }
 
-// Generate makes a person's seed.
+// Generate creates a random seed and recovery codes for a user.
 func Generate(random io.Reader, person statement.Person) (Seed, error) {
 	s := Seed{V: version, Person: person, Secret: make([]byte, Bytes)}
 	if _, err := io.ReadFull(random, s.Secret); err != nil {
@@ -70,7 +70,7 @@ func (s Seed) Text() string {
 	return base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(s.Secret)
 }
 
-// URI is the seed as a QR code holds it: otpauth://totp/…
+// URI returns the otpauth://totp/ URI that goes into the seed's QR code.
 func (s Seed) URI(issuer string, person statement.Person) (string, error) {
 	key, err := library.Generate(library.GenerateOpts{Issuer: issuer, AccountName: string(person), Secret: s.Secret,
 		Period: uint(Step), Digits: otp.DigitsSix, Algorithm: otp.AlgorithmSHA1})
@@ -83,14 +83,14 @@ func (s Seed) URI(issuer string, person statement.Person) (string, error) {
 // StepAt is the number of the step at a time: seconds since 1970, divided by Step.
 func StepAt(at statement.Time) uint64 { return uint64(max(0, at.Std().Unix())) / uint64(Step) }
 
-// Code is the seed's code in a step: six digits.
+// Code returns the six-digit TOTP code for a time step.
 func (s Seed) Code(step uint64) (string, error) {
 	return hotp.GenerateCodeCustom(s.Text(), step,
 		hotp.ValidateOpts{Digits: otp.DigitsSix, Algorithm: otp.AlgorithmSHA1})
 }
 
-// Check returns in which step the seed gives this code. Because clocks differ, it accepts the current step, the one
-// before and the one after. It takes the same time for a wrong code as for a right one.
+// Check reports whether code is correct, and for which time step. To allow for clock skew, it accepts the current,
+// previous and next step. It takes the same time for a wrong code as for a right one.
 func (s Seed) Check(code string, at statement.Time) (step uint64, right bool) {
 	now := StepAt(at)
 	for candidate := max(1, now) - 1; candidate <= now+1; candidate++ {
@@ -103,7 +103,7 @@ func (s Seed) Check(code string, at statement.Time) (step uint64, right bool) {
 	return step, right
 }
 
-// CheckRecovery returns which recovery code this is, counted from 1, and 0 when it is none.
+// CheckRecovery returns the position of code among the recovery codes, counted from 1, or 0 if it is not one of them.
 func (s Seed) CheckRecovery(code string) int {
 	found := 0
 	for i, one := range s.Recovery {

@@ -57,7 +57,7 @@ func (a *Actions) Job(claims Claims) []string {
 		"ACTIONS_ID_TOKEN_REQUEST_TOKEN=" + bearer}
 }
 
-// Token returns what such a job gets for an audience.
+// Token returns the token that a Job with these claims would get for an audience.
 func (a *Actions) Token(t testing.TB, audience string, claims Claims) string {
 	t.Helper()
 	return a.Sign(t, a.claims(audience, claims))
@@ -77,6 +77,7 @@ func (a *Actions) token(w http.ResponseWriter, r *http.Request) {
 	a.failures--
 	fails := a.failures >= 0
 	a.mu.Unlock()
+
 	token, err := a.sign(a.claims(r.FormValue("audience"), job))
 	switch {
 	case fails || err != nil:

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/oauth2"
 )
 
-// redirectURI is what the client has registered. zitadel takes it with any port, as RFC 8252 demands.
+// redirectURI is the client's registered redirect URI. zitadel accepts it with any port, as RFC 8252 requires.
 const redirectURI = "http://127.0.0.1/callback"
 
 // Browse opens an address as the user's browser would: it signs in, follows each redirect and returns the last page.
@@ -48,6 +48,7 @@ func (s *Server) BrowserCommand(t testing.TB, name string) string {
 	addresses, err := os.OpenFile(program+".fifo", os.O_RDWR, 0)
 	check(t, err)
 	check(t, os.WriteFile(program, []byte(`printf '%s\n' "$1" >"$0.fifo"`+"\n"), 0o600))
+
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -60,7 +61,7 @@ func (s *Server) BrowserCommand(t testing.TB, name string) string {
 	return "sh " + program
 }
 
-// Token goes through the code flow as the user, who authenticates anew, and returns the ID token.
+// Token runs the authorization code flow as the user, forcing a fresh login, and returns the ID token.
 func (p *Provider) Token(t testing.TB, name, nonce string) string {
 	t.Helper()
 	verifier := oauth2.GenerateVerifier()
@@ -68,6 +69,7 @@ func (p *Provider) Token(t testing.TB, name, nonce string) string {
 		"scope": {"openid"}, "nonce": {nonce}, "max_age": {"0"},
 		"code_challenge": {oidc.NewSHACodeChallenge(verifier)}, "code_challenge_method": {"S256"}})
 	check(t, err)
+
 	answer, err := p.https.Client().PostForm(p.URL+tokenPath, url.Values{"client_id": {Client},
 		"redirect_uri": {redirectURI}, "grant_type": {"authorization_code"}, "code": {code}, "code_verifier": {verifier}})
 	check(t, err)

@@ -36,16 +36,16 @@ const (
 // User is somebody in the provider's directory.
 type User struct {
 	Name    string   // the claim preferred_username
-	Subject string   // the claim sub; "": id-NAME
+	Subject string   // the claim sub; defaults to id-NAME
 	Groups  []string // the claim groups, left out if there are none
 	AMR     []string // the claim amr
 	Claims  Claims   // further claims
 
-	// AuthTime is when they last proved who they are. The provider renews it if it is zero or older than max_age.
+	// AuthTime is when the user last authenticated. The provider renews it if it is zero or older than max_age.
 	AuthTime time.Time
 }
 
-// Provider is an OpenID provider with the code flow.
+// Provider is an OpenID provider that supports the authorization code flow.
 type Provider struct {
 	*Server
 	openID *op.Provider
@@ -66,6 +66,7 @@ func New(t testing.TB) *Provider {
 	var err error
 	p.openID, err = op.NewProvider(config, storage{p: p}, op.StaticIssuer(p.URL))
 	check(t, err)
+
 	mux := http.NewServeMux()
 	mux.Handle("/", p.openID)
 	mux.HandleFunc(loginPath, p.login)
@@ -74,7 +75,7 @@ func New(t testing.TB) *Provider {
 	return p
 }
 
-// Add puts somebody into the directory, in place of a user of that name.
+// Add adds a user to the directory, replacing any user with the same name.
 func (p *Provider) Add(user User) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -82,14 +83,15 @@ func (p *Provider) Add(user User) {
 	p.users[user.Name] = user
 }
 
-// Remove makes a user a leaver: the provider answers access_denied for them.
+// Remove deletes a user from the directory, so that the provider answers access_denied for them.
 func (p *Provider) Remove(name string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.users, name)
 }
 
-// Amend changes the claims of all later tokens, as a provider with another set-up would. nil ends that.
+// Amend sets a function that edits the claims of all later tokens, to imitate a differently configured provider. Pass
+// nil to stop.
 func (p *Provider) Amend(amend func(Claims)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -103,7 +105,8 @@ func (p *Provider) RequireSecret(secret string) {
 	p.secret = secret
 }
 
-// login is the provider's form. It believes the browser's cookie in place of a password.
+// login stands in for the provider's login form. It trusts the user name in the browser's cookie instead of asking for
+// a password.
 func (p *Provider) login(w http.ResponseWriter, r *http.Request) {
 	id := r.FormValue("id")
 	request, err := p.request(id)
@@ -112,6 +115,7 @@ func (p *Provider) login(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
+
 	if slices.Contains(request.asked.ACRValues, UnmetACR) {
 		op.AuthRequestError(w, r, request, &oidc.Error{ErrorType: "unmet_authentication_requirements"}, p.openID)
 		return
@@ -140,7 +144,8 @@ func (p *Provider) authenticate(request *authRequest, name string) bool {
 	return true
 }
 
-// token passes zitadel's answer on. After SetClock or Amend it signs the token again: zitadel has only the real clock.
+// token serves the token endpoint through zitadel. After SetClock or Amend, it edits the ID token and signs it again,
+// because zitadel only uses the real clock.
 func (p *Provider) token(w http.ResponseWriter, r *http.Request) {
 	now, isReal := p.clock()
 	p.mu.Lock()
@@ -150,6 +155,7 @@ func (p *Provider) token(w http.ResponseWriter, r *http.Request) {
 		p.openID.ServeHTTP(w, r)
 		return
 	}
+
 	recorded := httptest.NewRecorder()
 	p.openID.ServeHTTP(recorded, r)
 	var answer Claims
@@ -161,6 +167,7 @@ func (p *Provider) token(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
+
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(recorded.Code)
 	writeJSON(w, answer)

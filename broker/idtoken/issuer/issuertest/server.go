@@ -28,7 +28,7 @@ import (
 // Claims is the payload of a token.
 type Claims = map[string]any
 
-// Server is what every issuer has: an address, a certificate, signing keys and a clock.
+// Server is the part that all mock providers share: a URL, a TLS certificate, signing keys and a clock.
 type Server struct {
 	URL     string // the tokens' iss
 	KeysURL string
@@ -39,8 +39,8 @@ type Server struct {
 	fetches atomic.Int64
 
 	mu   sync.Mutex        // guards the fields below and those of the type that embeds it; never held over a request
-	keys []jose.JSONWebKey // private; the last one signs
-	now  func() time.Time  // nil: the real clock
+	keys []jose.JSONWebKey // private keys; the last one signs new tokens
+	now  func() time.Time  // nil means the real clock
 }
 
 func loopback(t testing.TB) net.Listener {
@@ -63,7 +63,7 @@ func newServer(t testing.TB, listener net.Listener, keysPath string) *Server {
 	return s
 }
 
-// serve answers until the test ends.
+// serve starts serving handler over TLS until the test ends.
 func (s *Server) serve(t testing.TB, handler http.Handler) {
 	s.https.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if s.URL+r.URL.Path == s.KeysURL {
@@ -95,7 +95,8 @@ func newKey(t testing.TB) *ecdsa.PrivateKey {
 	return key
 }
 
-// outageListener hangs up on everybody while the server is down. It keeps the port, which another test might take.
+// outageListener closes every new connection while the server is down. It keeps listening, so that no other test can
+// take the port.
 type outageListener struct {
 	net.Listener
 	down *atomic.Bool
@@ -111,12 +112,12 @@ func (l outageListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Issuer returns the server's entry in a policy, as an issuer for machines.
+// Issuer returns the policy entry for this server as an identity provider for workloads.
 func (s *Server) Issuer() policy.Issuer {
 	return policy.Issuer{URL: s.URL, KeysURL: s.KeysURL, CA: s.CA}
 }
 
-// Down ends all connections, and each new one until Up.
+// Down simulates an outage: it closes all connections, and drops new ones until Up is called.
 func (s *Server) Down() {
 	s.down.Store(true)
 	s.https.CloseClientConnections()
@@ -134,7 +135,7 @@ func (s *Server) Rotate(t testing.TB) {
 	s.RotateTo(jose.SigningKey{Algorithm: jose.ES256, Key: newKey(t)})
 }
 
-// RotateTo is Rotate with a private key of the caller's.
+// RotateTo is like Rotate, but uses the given private key.
 func (s *Server) RotateTo(key jose.SigningKey) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -149,7 +150,7 @@ func (s *Server) Withdraw() {
 	s.keys = s.keys[len(s.keys)-1:]
 }
 
-// KeySet returns the keys that KeysURL serves, as JSON. It is no fetch.
+// KeySet returns the JSON that KeysURL serves. It does not count towards Fetches.
 func (s *Server) KeySet() []byte {
 	data, err := json.Marshal(jose.JSONWebKeySet{Keys: s.publicKeys()})
 	if err != nil {
@@ -192,7 +193,7 @@ func (s *Server) clock() (now time.Time, isReal bool) {
 	return read(), false
 }
 
-// Sign returns a token with exactly these claims, by the newest key.
+// Sign returns a token with exactly these claims, signed with the newest key.
 func (s *Server) Sign(t testing.TB, claims Claims) string {
 	t.Helper()
 	token, err := s.sign(claims)
@@ -224,7 +225,7 @@ func signWith(signer jose.Signer, claims Claims) (string, error) {
 
 func writeJSON(w http.ResponseWriter, object Claims) {
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(object) // the client notices
+	_ = json.NewEncoder(w).Encode(object) // a failed write shows up as an error in the client
 }
 
 func check(t testing.TB, err error) {

@@ -12,7 +12,8 @@ import (
 	"github.com/zitadel/oidc/v3/pkg/op"
 )
 
-// storage is what zitadel asks of a provider for the code flow. The methods of other flows are those of a nil Storage.
+// storage implements the part of op.Storage that the authorization code flow needs. The other methods come from the nil
+// embedded Storage, and panic.
 type storage struct {
 	op.Storage
 	p *Provider
@@ -120,7 +121,7 @@ func (k key) Key() any                                    { return k.jwk.Key }
 func (k key) Algorithm() jose.SignatureAlgorithm          { return jose.SignatureAlgorithm(k.jwk.Algorithm) }
 func (k key) SignatureAlgorithm() jose.SignatureAlgorithm { return k.Algorithm() }
 
-// authRequest is one code flow. It has no user until somebody has signed in.
+// authRequest is one authorization request in progress. user is zero until somebody has logged in.
 type authRequest struct {
 	id    string
 	asked oidc.AuthRequest

@@ -25,11 +25,11 @@ type Shape struct {
 	Discovery Claims
 	// Keys has the key set at each URL. The mock adds n and e to each key, and fills in x5c if the key has that member.
 	Keys map[string][]Claims
-	Bits int // of the RSA keys; 0: 2048
+	Bits int // size of the RSA keys; 0 means 2048
 
 	Client, Secret string
-	Header         Claims              // of the ID token; its kid selects the key that signs
-	Token          Claims              // the mock adds iss and nonce
+	Header         Claims              // the ID token's header; its kid selects the signing key
+	Token          Claims              // the ID token's claims; the mock adds iss and nonce
 	Times          map[string]int64    // further claims, in seconds from now
 	Scopes         map[string][]string // the claims of Token that are sent only with each scope
 }
@@ -39,13 +39,14 @@ type Vendor struct {
 	*Server
 	shape    Shape
 	signer   jose.Signer
-	requests map[string]url.Values // by their code, until it is redeemed
+	requests map[string]url.Values // authorization requests by code, until the code is redeemed
 }
 
 // NewVendor starts the mock on loopback, until the test ends.
 func NewVendor(t testing.TB, shape Shape) *Vendor {
 	t.Helper()
 	v := &Vendor{Server: newServer(t, loopback(t), ""), shape: shape, signer: shape.signer(t), requests: map[string]url.Values{}}
+
 	discovery := maps.Clone(shape.Discovery)
 	for name, value := range discovery {
 		if address, _ := value.(string); strings.Contains(address, "://") {
@@ -56,6 +57,7 @@ func NewVendor(t testing.TB, shape Shape) *Vendor {
 	for address, keys := range shape.Keys {
 		documents[v.Local(address)] = shape.keySet(t, keys)
 	}
+
 	v.serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch document, isDocument := documents[v.URL+r.RequestURI]; {
 		case isDocument:
@@ -109,6 +111,7 @@ func (v *Vendor) token(w http.ResponseWriter, r *http.Request) {
 	request := v.requests[code]
 	delete(v.requests, code)
 	v.mu.Unlock()
+
 	switch token, err := v.idToken(request); {
 	case err != nil:
 		http.Error(w, err.Error(), http.StatusInternalServerError)
