@@ -14,11 +14,12 @@ import (
 	"pim-ssh/cluster/transport"
 )
 
-// addedKey is where raft.db of a broker that joined keeps the statement by which an operator added it. The broker shows
-// it to others that were away when it was added.
+// addedKey is the raft.db key under which a broker that joined stores the operator's signed message that added it. The
+// broker presents the message to brokers that were offline when it was added.
 var addedKey = []byte("pim-added")
 
-// readAdded reads that statement. One that is missing or altered is looked up again later.
+// readAdded loads the signed message that added this broker. If it is missing or corrupt, saveAdded looks it up again
+// later.
 func (n *Node) readAdded() error {
 	data, err := n.policies.store.Get(addedKey)
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) || errors.Is(err, storage.ErrDamaged) {
@@ -33,11 +34,12 @@ func (n *Node) readAdded() error {
 	return nil
 }
 
-// saveAdded looks up the statement that added this broker, once there is one, and stores it.
+// saveAdded copies the signed message that added this broker from the audit log to raft.db, once it has arrived.
 func (n *Node) saveAdded() error {
 	if !n.joined() || n.admission.Added.Load() != nil {
 		return nil
 	}
+
 	var index uint64
 	if err := n.machine.read(func(state *fsm.State) {
 		for _, m := range state.Members() {
@@ -48,6 +50,7 @@ func (n *Node) saveAdded() error {
 	}); err != nil || index == 0 {
 		return err
 	}
+
 	leaves, err := n.machine.log.Read(index, 1)
 	if err != nil || len(leaves) == 0 {
 		return err
@@ -60,6 +63,7 @@ func (n *Node) saveAdded() error {
 	if !is {
 		return fmt.Errorf("event %d is not BrokerAdded", index)
 	}
+
 	data, err := json.Marshal(word.Proof, json.Deterministic(true))
 	if err != nil {
 		return err

@@ -14,11 +14,11 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// First returns the index from which this broker holds the events. Before it Events returns carryover.ErrArchived,
-// unless it is asked for one event that the carryover keeps.
+// First returns the index of the oldest event that this broker has not dropped. For earlier indexes, Events returns
+// carryover.ErrArchived, unless it is asked for a single event that the archive snapshot keeps.
 func (n *Node) First() uint64 { return n.machine.log.First() }
 
-// Carryover reads what stands for the events before First; nil if there are none.
+// Carryover reads the archive snapshot that replaces the events before First. It is nil if no events were dropped.
 func (n *Node) Carryover() (*carryover.Carryover, error) {
 	c, err := n.machine.log.Carryover()
 	if errors.Is(err, storage.ErrDamaged) {
@@ -30,18 +30,20 @@ func (n *Node) Carryover() (*carryover.Carryover, error) {
 	return c, nil
 }
 
-// carryoverProof caches the statement that names this broker's carryover.
+// carryoverProof caches the operator's signed message that authorises this broker's archive snapshot.
 type carryoverProof struct {
-	mu    sync.Mutex // guards the fields below; held while it is looked for
+	mu    sync.Mutex // guards the fields below; held during the search for the message
 	size  uint64
 	proof *statement.Proof
 }
 
-// CarryoverProof returns First, and the operator's statement about the carryover; nil if nothing is dropped.
+// CarryoverProof returns First and the operator's signed message that authorises the archive snapshot. The message is
+// nil if no events were dropped.
 func (n *Node) CarryoverProof() (uint64, *statement.Proof, error) {
 	known := &n.carryoverProof
 	known.mu.Lock()
 	defer known.mu.Unlock()
+
 	if known.size != n.First() {
 		c, err := n.Carryover()
 		if err != nil {
@@ -54,10 +56,12 @@ func (n *Node) CarryoverProof() (uint64, *statement.Proof, error) {
 		known.size = c.Size()
 		known.proof = &proof
 	}
+
 	return known.size, known.proof, nil
 }
 
-// findStatement looks in the state, which has the newest statements, and then in the events behind the carryover.
+// findStatement finds the signed message that authorises archive snapshot c. It searches the state, which keeps only
+// the newest such messages, and then the events after c.
 func (n *Node) findStatement(c *carryover.Carryover) (statement.Proof, error) {
 	var found []fsm.Archived
 	err := n.machine.read(func(state *fsm.State) { found = state.Archived() })
@@ -80,7 +84,7 @@ func archivedIn(leaves [][]byte) (found []fsm.Archived) {
 		if !event.MayBeKind(leaf, "RecordArchived") {
 			continue
 		}
-		e, _ := event.Decode(leaf) // it was decoded before it was stored
+		e, _ := event.Decode(leaf) // every event was decoded successfully before it was stored
 		if archived, is := e.(*event.RecordArchived); is {
 			found = append(found, fsm.Archived{Index: archived.Index, Proof: archived.Proof})
 		}
@@ -88,13 +92,15 @@ func archivedIn(leaves [][]byte) (found []fsm.Archived) {
 	return found
 }
 
-// fetchCarryover gets what stands for the events that the leader has dropped. It asks only the leader, whose snapshot
-// this broker takes anyway: a statement in the record may be untrue, and nothing here can tell that of kept events.
+// fetchCarryover downloads the archive snapshot that replaces the events that the leader has dropped. It asks only the
+// leader, whose raft snapshot this broker has to trust anyway: an operator may have signed an incorrect archive
+// snapshot, and this broker cannot check the events that are kept in it.
 func (n *Node) fetchCarryover(snapshot *fsm.State) (*carryover.Carryover, error) {
 	leader := n.Leader()
 	if leader == "" || leader == n.name || n.peers == nil {
 		return nil, errNoLeader
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go func() {
@@ -104,6 +110,7 @@ func (n *Node) fetchCarryover(snapshot *fsm.State) (*carryover.Carryover, error)
 		case <-ctx.Done():
 		}
 	}()
+
 	c, err := n.carryoverFrom(ctx, leader, snapshot)
 	if err != nil {
 		return nil, fmt.Errorf("cannot use the archive snapshot of %s: %w", leader, err)
@@ -112,20 +119,23 @@ func (n *Node) fetchCarryover(snapshot *fsm.State) (*carryover.Carryover, error)
 	return c, nil
 }
 
-// carryoverFrom asks the leader. An operator must have signed its carryover, and the snapshot must know of that.
+// carryoverFrom downloads and verifies the leader's archive snapshot. An operator must have signed it, and the state in
+// the raft snapshot must show that signed message.
 func (n *Node) carryoverFrom(ctx context.Context, leader statement.BrokerName,
 	snapshot *fsm.State) (*carryover.Carryover, error) {
 	data, proof, err := n.peers.Carryover(ctx, leader)
 	if err != nil {
 		return nil, err
 	}
+
 	known := knownPolicies{chain: n.Chain()}
-	_ = known.learn(snapshot.Chain().Packed(0)) // what does not follow proves no operator
+	_ = known.learn(snapshot.Chain().Packed(0)) // invalid revisions are ignored, so they authorise no operator
 	c, err := carryover.Open(data, proof, known.chain)
 	if err != nil {
 		n.log.Error("another broker's archive snapshot FAILED verification", "broker", leader, "error", err)
 		return nil, err
 	}
+
 	if c.Size() <= n.machine.log.Len() || c.Size() > snapshot.Index() ||
 		!wasFiled(c, fsm.Archived{Proof: proof}.Body(), snapshot.Archived()) {
 		return nil, fmt.Errorf("its %d events do not lead to the leader's snapshot", c.Size())
@@ -133,8 +143,8 @@ func (n *Node) carryoverFrom(ctx context.Context, leader statement.BrokerName,
 	return c, nil
 }
 
-// wasFiled reports whether a state has a statement about a carryover, or may have forgotten it: while a feed is down,
-// brokers stay at an old one.
+// wasFiled reports whether the signed message for archive snapshot c is among the newest ones, which the state keeps,
+// or is old enough to have left that list. Brokers stay at an old archive snapshot while a SIEM export is down.
 func wasFiled(c *carryover.Carryover, body statement.Archive, newest []fsm.Archived) bool {
 	return slices.ContainsFunc(newest, func(a fsm.Archived) bool { return c.IsNamedBy(a.Body()) }) ||
 		(len(newest) == fsm.MaxArchived && body.Created < newest[0].Body().Created)

@@ -2,15 +2,15 @@ package cluster
 
 import "github.com/hashicorp/raft"
 
-// heldCandidate describes a candidate that still has a leader. A broker that was asked to take leadership over stays a
-// candidate when it hears the winner of that election, and notes it as its leader. If the winner dies then, the
-// candidate refuses its vote to everybody else because of that leader, without end if it cannot win itself.
+// heldCandidate describes a raft candidate that is stuck because it still has a leader. The target of a leadership
+// transfer stays a candidate when another broker wins the election, and notes the winner as its leader. If the winner
+// then dies, the candidate refuses to vote for anyone else, and does so for ever if it cannot win itself.
 type heldCandidate struct {
 	term   uint64
-	leader raft.ServerAddress // "": none
+	leader raft.ServerAddress // empty if the node is not such a candidate
 }
 
-// heldCandidate returns the state of this node. The leader is empty unless the node is such a candidate.
+// heldCandidate returns this node's term and, if the node is a candidate that still has a leader, that leader.
 func (n *Node) heldCandidate() heldCandidate {
 	leader, _ := n.raft.LeaderWithID()
 	if n.raft.State() != raft.Candidate {

@@ -16,20 +16,21 @@ import (
 	"pim-ssh/cluster/transport"
 )
 
-// roomEvery is how often the room on the disk is looked at, and how late a leader knows of the others'.
+// roomEvery is how often a broker checks its free disk space, and how often the leader asks for the others'.
 const roomEvery = 2 * time.Second
 
 // room is what the leader knows about free space on the brokers' disks.
 type room struct {
 	mu               sync.Mutex             // guards the fields below
-	full             []statement.BrokerName // voters whose disk is almost full, this one among them; sorted
-	withRoom         []transport.Seat       // voters that have answered that theirs is not
+	full             []statement.BrokerName // voters whose disk is almost full, which may include this broker; sorted
+	withRoom         []transport.Seat       // other voters that reported enough free space
 	votes            int
-	noHandOverBefore time.Time // before this leadership is not handed over for lack of room again
+	noHandOverBefore time.Time // earliest time of the next leadership transfer for lack of space
 	warned           bool
 }
 
-// watchRoom keeps the reserve full, and lets a leader ask the others for their free space, until the node closes.
+// watchRoom refills the reserved disk space and, on the leader, polls the other brokers' free space, until the node
+// closes.
 func (n *Node) watchRoom() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -39,6 +40,7 @@ func (n *Node) watchRoom() {
 		<-n.closing
 		cancel()
 	}()
+
 	for {
 		n.updateRoom(ctx)
 		select {
@@ -53,6 +55,7 @@ func (n *Node) updateRoom(ctx context.Context) {
 	if err := n.reserve.Fill(); err != nil {
 		n.log.Error("cannot reserve disk space for revocations", "error", err)
 	}
+
 	low := n.Low()
 	n.room.mu.Lock()
 	if low != n.room.warned {
@@ -65,12 +68,13 @@ func (n *Node) updateRoom(ctx context.Context) {
 		}
 	}
 	n.room.mu.Unlock()
+
 	if n.raft.State() == raft.Leader {
 		n.askForRoom(ctx, low)
 	}
 }
 
-// askForRoom asks every voter for its status.
+// askForRoom asks every voter whether its disk is almost full, and stores the answers in n.room.
 func (n *Node) askForRoom(ctx context.Context, low bool) {
 	seats := slices.DeleteFunc(n.Seats(), func(s transport.Seat) bool { return !s.Votes })
 	answers := make([]transport.Status, len(seats))
@@ -88,6 +92,7 @@ func (n *Node) askForRoom(ctx context.Context, low bool) {
 		})
 	}
 	asked.Wait()
+
 	n.room.mu.Lock()
 	defer n.room.mu.Unlock()
 	n.room.full = nil
@@ -108,9 +113,9 @@ func (n *Node) askForRoom(ctx context.Context, low bool) {
 // Low reports whether this broker's disk is almost full.
 func (n *Node) Low() bool { return n.reserve.Low() }
 
-// checkRoom refuses a command that needs more room than there is. What could lead to access needs a majority of the
-// brokers with room. What hosts report needs half of the reserve here. A leader without room lets a broker lead that
-// has some.
+// checkRoom refuses a command if there is too little disk space for its urgency. A command that could grant access
+// needs free space on a majority of the brokers. Hosts' reports need half of this broker's reserve to be unused. A
+// leader that is low on space transfers leadership to a broker that is not.
 func (n *Node) checkRoom(urgency fsm.Urgency) error {
 	low := n.Low()
 	n.room.mu.Lock()
@@ -124,6 +129,7 @@ func (n *Node) checkRoom(urgency fsm.Urgency) error {
 		lows = append(slices.Clone(lows), n.name)
 	}
 	enough := len(lows) == 0 || rooms > n.room.votes/2
+
 	switch urgency {
 	case fsm.Urgent, fsm.Recovery:
 		return nil
@@ -138,13 +144,14 @@ func (n *Node) checkRoom(urgency fsm.Urgency) error {
 			return nil
 		}
 	}
+
 	return &broker.Error{Kind: broker.Unavailable,
 		Msg: fmt.Sprintf("the disk is almost full on %s, so this is refused; revocations, policy changes and admin roles still work",
 			text.Join(lows, ", ")),
 		Hint: "free disk space on those brokers"}
 }
 
-// handOverForRoom lets a broker lead whose disk has room. The caller holds the room's lock.
+// handOverForRoom transfers leadership to a broker that has free disk space. The caller holds n.room.mu.
 func (n *Node) handOverForRoom() {
 	if time.Now().Before(n.room.noHandOverBefore) {
 		return
@@ -152,5 +159,5 @@ func (n *Node) handOverForRoom() {
 	n.room.noHandOverBefore = time.Now().Add(handOverEvery)
 	to := n.room.withRoom[0]
 	n.log.Warn("this broker's disk is almost full; handing over leadership", "broker", to.Name)
-	n.transferLeadership(to) // settles by itself
+	n.transferLeadership(to) // completes in the background
 }

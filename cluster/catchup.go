@@ -21,18 +21,21 @@ const (
 	fetchTimeout = 5 * time.Second
 )
 
-// ErrNoSums is returned by a broker whose build has no sums of its events.
+// ErrNoSums means that the other broker runs a version that keeps no checksums of its events.
 var ErrNoSums = errors.New("the broker is too old to send checksums of events")
 
-// fetch gets committed events from index on, at least one and none from to on. They continue a log with the sum before.
+// fetch gets at least one committed event from the start of the range [index, to). The argument before is the running
+// checksum of all earlier events.
 type fetch func(index, to uint64, before statement.Hash) ([][]byte, error)
 
-// fetchCarryover gets a verified carryover that ends behind this broker's events, and not behind the snapshot.
+// fetchCarryover gets a verified archive snapshot that ends after this broker's last event, but no later than the raft
+// snapshot.
 type fetchCarryover func(snapshot *fsm.State) (*carryover.Carryover, error)
 
-// catchUp fetches the events up to a snapshot that another broker sent. It folds them onto a copy of this broker's
-// state, or onto a carryover if the leader has dropped some. The result must equal the snapshot. No lock is held
-// meanwhile: commands may still be applied, whose events are the same, and choosing a broker reads the state.
+// catchUp fetches the events up to a raft snapshot that another broker sent. It applies them to a copy of this broker's
+// state, or to an archive snapshot if the leader has dropped some. The result must equal the raft snapshot. It holds no
+// lock, because choosing a broker to fetch from reads the state. Raft may apply commands meanwhile, but they produce
+// the same events.
 func (m *machine) catchUp(snapshot *fsm.State) error {
 	if m.log.Len() >= snapshot.Index() {
 		return nil
@@ -41,10 +44,12 @@ func (m *machine) catchUp(snapshot *fsm.State) error {
 		return fmt.Errorf("the snapshot has %d events, but %s has only %d: %w", snapshot.Index(), storage.EventsFile,
 			m.log.Len(), storage.ErrDamaged)
 	}
-	folded, err := m.copyState()                        // raft may yet send the commands themselves
+
+	folded, err := m.copyState()                        // a copy, because raft may still deliver the commands
 	if err := errors.Join(err, m.flush()); err != nil { // the event log must reach as far as the copy
 		return err
 	}
+
 	for folded.Index() < snapshot.Index() {
 		from := folded.Index()
 		if err = m.catchUpSome(folded, snapshot.Index()); errors.Is(err, carryover.ErrArchived) {
@@ -54,6 +59,7 @@ func (m *machine) catchUp(snapshot *fsm.State) error {
 			return fmt.Errorf("cannot fetch the events from index %d: %w", from, err)
 		}
 	}
+
 	if folded.Digest() != snapshot.Digest() {
 		err := fmt.Errorf("replaying the events up to %d does not reproduce the leader's snapshot: %w", folded.Index(),
 			fsm.ErrDiverged)
@@ -76,7 +82,8 @@ func (m *machine) copyState() (*fsm.State, error) {
 	return fsm.DecodeOwnState(data.Bytes())
 }
 
-// skipArchived returns the state of a carryover that ends behind an index. An earlier attempt may have stored one.
+// skipArchived returns the state of an archive snapshot that ends after index. It downloads and stores the snapshot,
+// unless an earlier attempt has already done so.
 func (m *machine) skipArchived(index uint64, snapshot *fsm.State) (*fsm.State, error) {
 	if index >= m.log.First() {
 		c, err := m.fetchCarryover(snapshot)
@@ -95,7 +102,8 @@ func (m *machine) skipArchived(index uint64, snapshot *fsm.State) (*fsm.State, e
 	return c.State()
 }
 
-// catchUpSome folds some events. Those that an earlier attempt stored are read from the disk.
+// catchUpSome applies the next batch of events to folded. It fetches and stores them, unless an earlier attempt has
+// left them on disk.
 func (m *machine) catchUpSome(folded *fsm.State, to uint64) error {
 	index := folded.Index()
 	leaves, err := m.log.Read(index, int(min(to-index, catchUpBatch)))
@@ -111,6 +119,7 @@ func (m *machine) catchUpSome(folded *fsm.State, to uint64) error {
 	if err != nil {
 		return err
 	}
+
 	for _, leaf := range leaves {
 		event, err := event.Decode(leaf)
 		if err != nil {
@@ -121,24 +130,28 @@ func (m *machine) catchUpSome(folded *fsm.State, to uint64) error {
 	return nil
 }
 
-// fetch gets events that this broker missed from any other broker, and compares them with the leader's sum. A broker
-// that sent altered events is not asked again. The error is carryover.ErrArchived only if the leader says so.
+// fetch gets events that this broker missed from any other broker, and verifies them against the leader's checksum. A
+// broker that sent altered events is not asked again. The error is carryover.ErrArchived only if the leader has dropped
+// the events.
 func (n *Node) fetch(index, to uint64, before statement.Hash) ([][]byte, error) {
 	leader := n.Leader()
 	if leader == "" || leader == n.name || n.peers == nil {
 		return nil, errNoLeader
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
 	defer cancel()
 	to = min(to, index+catchUpBatch)
 	want, err := n.peers.Sum(ctx, leader, to)
 	if errors.Is(err, ErrNoSums) {
-		// then its own are all there is to believe; the snapshot's digest is checked in the end
+		// Without a checksum, only the leader's own events can be trusted. catchUp still checks the snapshot's digest
+		// at the end.
 		return n.fetchFrom(leader, index, to)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot get their checksum from %s: %w", leader, err)
 	}
+
 	var all []error
 	for _, from := range n.sources(leader) {
 		events, err := n.fetchFrom(from, index, to)
@@ -153,17 +166,18 @@ func (n *Node) fetch(index, to uint64, before statement.Hash) ([][]byte, error) 
 			n.log.Error("another broker sent ALTERED events; no more events will be fetched from it", "broker", from, "from", index,
 				"leader", leader)
 		}
-		if errors.Is(err, carryover.ErrArchived) && from != leader { // it has dropped more than the leader yet
+		if errors.Is(err, carryover.ErrArchived) && from != leader { // this broker has dropped more than the leader
 			continue
 		}
 		n.distrusted[from] = true
 		all = append(all, fmt.Errorf("from %s: %w", from, err))
 	}
-	clear(n.distrusted) // the next attempt begins anew
+
+	clear(n.distrusted) // every broker failed, so the next attempt tries them all again
 	return nil, errors.Join(all...)
 }
 
-// sources are the brokers to ask for events. The leader has enough to do and comes last.
+// sources returns the brokers to ask for events. The leader comes last because it is the busiest.
 func (n *Node) sources(leader statement.BrokerName) []statement.BrokerName {
 	chain := n.Chain()
 	all := slices.DeleteFunc(slices.Sorted(maps.Keys(chain.Current().Brokers)), func(name statement.BrokerName) bool {
@@ -181,6 +195,7 @@ func (n *Node) fetchFrom(from statement.BrokerName, index, to uint64) ([][]byte,
 			return nil, errors.New("this broker is stopping")
 		default:
 		}
+
 		ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
 		some, err := n.peers.Events(ctx, from, index+uint64(len(events)))
 		cancel()

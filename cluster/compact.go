@@ -15,7 +15,8 @@ import (
 // compactEvery is how often a node looks for full bundles to seal.
 const compactEvery = time.Second
 
-// compactEvents seals full bundles until the node closes. On a disk of an earlier version that is the migration.
+// compactEvents seals full bundles of events into compressed files until the node closes. This also migrates the data
+// of an earlier version.
 func (n *Node) compactEvents() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -23,6 +24,7 @@ func (n *Node) compactEvents() {
 		<-n.closing
 		cancel()
 	}()
+
 	look := time.NewTicker(compactEvery)
 	defer look.Stop()
 	for mayCompact := false; ; {
@@ -38,25 +40,27 @@ func (n *Node) compactEvents() {
 	}
 }
 
-// prepareCompaction reports whether the disk may get a form that earlier builds cannot read. Before that it takes a
-// snapshot under the new rules. An earlier build refuses it at the start; else it would miss events and mark the disk as
-// damaged.
+// prepareCompaction reports whether events may be stored in the compressed format, which earlier versions cannot read.
+// It first takes a raft snapshot under the new rules, so that an earlier version refuses to start. Otherwise that
+// version would find events missing and mark the disk as damaged.
 func (n *Node) prepareCompaction(ctx context.Context) bool {
 	if _, end := n.SealedBundles(); end > 0 {
 		return true
 	}
+
 	isDue := false
-	_ = n.machine.read(func(state *fsm.State) { // a node that failed writes nothing
+	_ = n.machine.read(func(state *fsm.State) { // if the node has failed, isDue stays false
 		isDue = state.Index() >= audit.Width && state.Rules() >= storage.CompressedRules
 	})
 	if !isDue {
 		return false
 	}
+
 	err := await(ctx, n.raft.Snapshot())
-	return err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) // then the state came from one
+	return err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) // nothing new: the state is already in a snapshot
 }
 
-// compact takes steps until there is nothing to do, or no room.
+// compact runs compaction steps until none is left or one fails.
 func (n *Node) compact(ctx context.Context) {
 	m := n.machine
 	for m.log.NeedsCompaction() && ctx.Err() == nil && m.stopped() == nil {
@@ -65,12 +69,12 @@ func (n *Node) compact(ctx context.Context) {
 			m.fail(err)
 		}
 		if err != nil {
-			return // watchRoom tells of a full disk, and any other failure has ended the node
+			return // watchRoom reports a full disk, and any other failure has stopped the node
 		}
 	}
 }
 
-// SealedBundles returns which bundles of the record have a sealed file: those from first to end.
+// SealedBundles returns the range [first, end) of the audit log's bundles that are stored in sealed files.
 func (n *Node) SealedBundles() (first, end uint64) { return n.machine.log.SealedBundles() }
 
 // Bundle returns the first width events of a bundle in gzip's format, or the path of a sealed file with all of them.

@@ -13,12 +13,12 @@ import (
 
 const (
 	contactEvery = 1 * time.Second // how often members that were never met, or that refused, are dialled
-	askWhyEvery  = 5               // of those times, how often a broker that is no member asks the others why
+	askWhyEvery  = 5               // a non-member asks the others why it is refused once in this many rounds
 )
 
-// contactMembers dials each member until its disk is known: a replaced disk can only be noticed by brokers that knew
-// the old one. A broker that is no member dials all others now and then, and learns from their refusals what an
-// operator has to do.
+// contactMembers dials each member until it has learned that member's disk ID, because only a broker that knew the old
+// ID can detect a replaced disk. A broker that is not a member dials all the others periodically, and their refusals
+// tell it what an operator has to do.
 func (n *Node) contactMembers() {
 	again := time.NewTicker(contactEvery)
 	defer again.Stop()
@@ -30,6 +30,7 @@ func (n *Node) contactMembers() {
 				n.contact(name)
 			}
 		}
+
 		refusals := n.Refusals()
 		for _, seat := range seats {
 			isUnknown := seat.Disk == "" && !n.admission.HasMet(seat.Name)
@@ -39,9 +40,11 @@ func (n *Node) contactMembers() {
 				n.contact(seat.Name)
 			}
 		}
+
 		if n.Leader() == "" {
 			n.askForPolicies()
 		}
+
 		select {
 		case <-again.C:
 		case <-n.closing:
@@ -50,12 +53,12 @@ func (n *Node) contactMembers() {
 	}
 }
 
-// askForPolicies asks every broker for the policies that it knows. The leader may have been added, or have got its key,
-// while this broker was away.
+// askForPolicies asks every broker for newer policy revisions. This broker may need them to recognise a leader that was
+// added, or changed its key, while this broker was offline.
 func (n *Node) askForPolicies() {
 	var asked sync.WaitGroup
 	for name := range n.Chain().Current().Brokers {
-		asked.Go(func() { _, _ = n.askStatus(context.Background(), name) }) // who does not answer has nothing to say
+		asked.Go(func() { _, _ = n.askStatus(context.Background(), name) }) // unreachable brokers are skipped
 	}
 	asked.Wait()
 }

@@ -20,12 +20,12 @@ import (
 )
 
 const (
-	dropEvery = time.Second      // how often the state is looked at
-	dropRetry = 10 * time.Second // after a failure, at most
+	dropEvery = time.Second      // how often to check for newly archived events
+	dropRetry = 10 * time.Second // the longest pause after a failure
 )
 
-// What a drop writes before it frees anything: a snapshot and the carryover. The reserve of the databases is made up
-// from the same space.
+// These estimate the disk space that dropping archived events needs before it frees any: it first writes a raft
+// snapshot and the archive snapshot. The databases' reserve is refilled from the same space.
 const (
 	spareBase = 16 << 20
 	spareEach = 24 << 10 // for each host and request
@@ -33,33 +33,36 @@ const (
 
 // Readers are the parts of a broker that follow its events, and may need some that are about to be dropped.
 type Readers interface {
-	// Needs returns nil if nothing before event size is still to be read, and else who waits for what.
+	// Needs returns nil if every reader has finished with the first size events. Otherwise the error says which reader
+	// is waiting, and for what.
 	Needs(size uint64) error
-	// Release durably stores all that follows from the events before size.
+	// Release durably stores everything that the readers derive from the first size events.
 	Release(ctx context.Context, size uint64) error
 	// Bytes is about how much Release writes.
 	Bytes() int64
 }
 
-// dropper is what DropArchived remembers.
+// dropper holds the state of DropArchived.
 type dropper struct {
 	*Node
 	readers Readers
-	untrue  map[uint64]error     // statements that do not fit this broker's events, by their index
-	built   *carryover.Carryover // of an attempt that failed
+	untrue  map[uint64]error     // signed archive messages that do not match our events, by event index
+	built   *carryover.Carryover // archive snapshot from a failed attempt, kept for the retry
 
 	// These are shared with freeFullDisk.
 	spare     atomic.Int64  // bytes that are set aside
-	replacing chan struct{} // full during replaceEvents
+	replacing chan struct{} // a semaphore that replaceEvents holds
 }
 
-// DropArchived drops the events that an operator has declared archived, until ctx ends. It believes the statement
-// only if this broker's own events give the carryover that it names. ctx must end before the node is closed.
+// DropArchived drops the events that an operator has declared archived, until ctx ends. It acts on the operator's
+// signed message only if this broker's own events produce the same archive snapshot. ctx must end before the node is
+// closed.
 func (n *Node) DropArchived(ctx context.Context, readers Readers) {
 	d := &dropper{Node: n, readers: readers, untrue: map[uint64]error{}, replacing: make(chan struct{}, 1)}
 	var freeing sync.WaitGroup
 	defer freeing.Wait()
 	freeing.Go(func() { d.freeFullDisk(ctx) })
+
 	pauses := backoff.Pauses{First: dropEvery, Max: dropRetry}
 	for backoff.Sleep(ctx, pauses.Next()) {
 		err := d.dropDue(ctx)
@@ -89,7 +92,7 @@ func (d *dropper) note(err error) {
 	d.notDropped.Store(why)
 }
 
-// dropDue acts on the furthest statement that it can. It returns why events are left.
+// dropDue drops the events of the largest archive that nothing blocks. The error says why archived events remain.
 func (d *dropper) dropDue(ctx context.Context) (left error) {
 	var due []fsm.Archived
 	var spare int64
@@ -99,10 +102,13 @@ func (d *dropper) dropDue(ctx context.Context) (left error) {
 	}); err != nil {
 		return err
 	}
+
 	first := d.First()
-	// A broker that stored another's carryover may have got the rest from raft's log, and not from that snapshot.
-	// Nobody could start from its carryover and its own, older snapshot.
+	// A broker that stored another broker's archive snapshot may have received the later events through the raft log
+	// instead of a raft snapshot. Its own raft snapshot is then too old for anyone to start from, together with that
+	// archive snapshot.
 	needsSnapshot := first > 0 && len(due) > 0 && d.machine.snapshotted.Load() <= due[len(due)-1].Index
+
 	due = slices.DeleteFunc(due, func(a fsm.Archived) bool { return a.Body().Size <= first })
 	slices.SortStableFunc(due, func(a, b fsm.Archived) int { return cmp.Compare(a.Body().Size, b.Body().Size) })
 	for _, a := range slices.Backward(due) {
@@ -117,6 +123,7 @@ func (d *dropper) dropDue(ctx context.Context) (left error) {
 			left = hindrance
 		}
 	}
+
 	d.built = nil
 	d.setAside(spare)
 	if needsSnapshot {
@@ -161,6 +168,7 @@ func (d *dropper) drop(ctx context.Context, a fsm.Archived) (err error) {
 			"events; run pim-ssh audit verify, then archive again", body.Person, a.Index, body.Size)
 		return d.untrue[a.Index]
 	}
+
 	if err := d.freeSpare(); err != nil {
 		return err
 	}
@@ -179,7 +187,8 @@ func (d *dropper) freeSpare() error {
 	return storage.FreeSpare(d.machine.disk.Dir)
 }
 
-// replaceEvents stores a carryover instead of its events. With release, the readers first store what they need of them.
+// replaceEvents replaces archived events with their archive snapshot. If release is set, the readers first store what
+// they need from those events.
 func (d *dropper) replaceEvents(ctx context.Context, c *carryover.Carryover, release bool) error {
 	d.replacing <- struct{}{}
 	defer func() { <-d.replacing }()
@@ -198,8 +207,9 @@ func (d *dropper) replaceEvents(ctx context.Context, c *carryover.Carryover, rel
 	return nil
 }
 
-// snapshotBehind makes a snapshot. It has the statement, by which a broker that is sent it checks the carryover. Raft's
-// log keeps no more commands than there are events left, so that a new broker is not sent the archived ones.
+// snapshotBehind takes a raft snapshot before the first size events are dropped. It contains the operator's signed
+// message, which a receiving broker needs to verify the archive snapshot. The raft log is cut to no more commands than
+// there are events left, so that a new broker is not sent the archived ones.
 func (n *Node) snapshotBehind(ctx context.Context, size uint64) error {
 	usual := n.raft.ReloadableConfig()
 	short := usual
@@ -208,7 +218,7 @@ func (n *Node) snapshotBehind(ctx context.Context, size uint64) error {
 		return err
 	}
 	err := await(ctx, n.raft.Snapshot())
-	if errors.Is(err, raft.ErrNothingNewToSnapshot) { // the state came from one
+	if errors.Is(err, raft.ErrNothingNewToSnapshot) { // the state is already in a snapshot
 		err = nil
 	} else if err != nil {
 		err = fmt.Errorf("cannot create a snapshot: %w", err)
@@ -216,12 +226,14 @@ func (n *Node) snapshotBehind(ctx context.Context, size uint64) error {
 	return errors.Join(err, n.raft.ReloadConfig(usual))
 }
 
-// buildCarryover goes on from this broker's carryover with its own events.
+// buildCarryover builds the archive snapshot of the first size events from this broker's previous archive snapshot and
+// its own events.
 func (n *Node) buildCarryover(ctx context.Context, size uint64) (*carryover.Carryover, error) {
 	from, err := n.Carryover()
 	if err != nil {
 		return nil, err
 	}
+
 	builder, err := carryover.NewBuilder(from)
 	for err == nil && builder.Size() < size {
 		var leaves [][]byte
@@ -240,7 +252,7 @@ func (n *Node) buildCarryover(ctx context.Context, size uint64) (*carryover.Carr
 	return builder.Carryover()
 }
 
-// drop replaces the events before a carryover's end by it.
+// drop stores archive snapshot c and deletes the events that it covers.
 func (m *machine) drop(c *carryover.Carryover) error {
 	err := m.disk.Do(storage.EventsDir, func() error {
 		return m.seams.write(PointDrop, func() error { return m.log.Drop(c) })

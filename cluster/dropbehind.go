@@ -19,15 +19,15 @@ import (
 // releaseWait is how long the readers may take to recover once they can write again.
 const releaseWait = 30 * time.Second
 
-// leadersArchive is the leader's carryover, with the operator's verified statement about it.
+// leadersArchive is the leader's archive snapshot, with the operator's verified message that authorises it.
 type leadersArchive struct {
 	carryover *carryover.Carryover
 	body      statement.Archive
 }
 
-// freeFullDisk makes one attempt for each request, until ctx ends.
+// freeFullDisk makes one attempt to drop archived events each time a failed write asks for space, until ctx ends.
 func (d *dropper) freeFullDisk(ctx context.Context) {
-	var known leadersArchive // it is large, so it is kept while attempts fail
+	var known leadersArchive // a large download, so it is kept between failed attempts
 	for {
 		select {
 		case attempted := <-d.machine.full.requests:
@@ -51,6 +51,7 @@ func (d *dropper) dropLikeLeader(ctx context.Context, known *leadersArchive) err
 	if err := d.fetchNewerArchive(ctx, leader, known); err != nil {
 		return fmt.Errorf("cannot use the archive snapshot of %s: %w", leader, err)
 	}
+
 	if known.body.Size > d.First() {
 		if err := d.checkArchive(ctx, known.body); err != nil {
 			return err
@@ -69,9 +70,11 @@ func (d *dropper) fetchNewerArchive(ctx context.Context, leader statement.Broker
 	if _, err := d.peers.Sum(short, leader, max(d.First(), known.body.Size)); !errors.Is(err, carryover.ErrArchived) {
 		return err
 	}
+
 	if _, err := d.askStatus(ctx, leader); err != nil { // the operator may have signed under a newer revision
 		return err
 	}
+
 	data, proof, err := d.peers.Carryover(ctx, leader)
 	if err != nil {
 		return err
@@ -83,7 +86,8 @@ func (d *dropper) fetchNewerArchive(ctx context.Context, leader statement.Broker
 	return err
 }
 
-// checkArchive checks a statement that is not in this broker's log, so the rules have not checked it here.
+// checkArchive checks an operator's archive message that has not reached this broker's log, and which the local state
+// machine has therefore not checked.
 func (d *dropper) checkArchive(ctx context.Context, body statement.Archive) error {
 	var refusal error
 	err := d.machine.readCaughtUp(func(state *fsm.State) { refusal = state.CheckRetention(body, d.now()) })
@@ -111,6 +115,7 @@ func (m *machine) readCaughtUp(fn func(*fsm.State)) error {
 	}); err != nil || !isBehind {
 		return err
 	}
+
 	state, err := m.copyState()
 	if err == nil && state.Index() < m.log.First() {
 		state, err = m.skipArchived(state.Index(), nil)
@@ -124,11 +129,13 @@ func (m *machine) readCaughtUp(fn func(*fsm.State)) error {
 	return err
 }
 
-// dropOnFullDisk takes no snapshot, because the state machine may be waiting for space. dropDue takes one later.
+// dropOnFullDisk releases the spare disk space and replaces the archived events with c. It takes no raft snapshot,
+// because the state machine may be waiting for space. dropDue takes one later.
 func (d *dropper) dropOnFullDisk(ctx context.Context, c *carryover.Carryover) error {
 	d.machine.full.isFreeing.Store(true)
 	defer d.machine.full.isFreeing.Store(false)
-	hasAll := c.Size() < d.machine.log.Len() // otherwise the readers continue from other brokers, as on a new one
+	// If events are missing, the readers get their data from other brokers, as they do on a new broker.
+	hasAll := c.Size() < d.machine.log.Len()
 	if err := d.freeSpare(); err != nil {
 		return err
 	}

@@ -14,13 +14,13 @@ import (
 
 const (
 	fullRetry   = 250 * time.Millisecond
-	freeingWait = 30 * time.Second // for DropArchived to take a request; it starts after the node
+	freeingWait = 30 * time.Second // how long a write waits for DropArchived, which starts after the node
 )
 
 // fullDisk connects the writes that fail for lack of space with freeFullDisk.
 type fullDisk struct {
 	requests  chan chan struct{} // each is closed after one attempt to free space
-	isFreeing atomic.Bool        // the spare space is released, and what the leader sends must not take it
+	isFreeing atomic.Bool        // set while a drop uses the spare space, which the leader's data must not fill
 }
 
 var errFreeing = &fs.PathError{Op: "write", Path: storage.SpareFile, Err: syscall.ENOSPC}
@@ -33,7 +33,7 @@ func (f *fullDisk) write(do func() error) error {
 	return f.note(do())
 }
 
-// note asks for space if that is what a write lacked, and returns the write's error.
+// note asks freeFullDisk for space if err means that the disk is full. It returns err.
 func (f *fullDisk) note(err error) error {
 	if storage.IsFull(err) {
 		select {
@@ -44,13 +44,14 @@ func (f *fullDisk) note(err error) error {
 	return err
 }
 
-// appendOrFree is append where a failure stops the broker. On a full disk, it retries the write during one
-// attempt to free space.
+// appendOrFree is like append, for callers that stop the broker on failure. If the disk is full, it asks for space and
+// retries the write until that one attempt to free space has finished.
 func (m *machine) appendOrFree(index uint64, leaves [][]byte) error {
 	err := m.append(index, leaves)
 	if !storage.IsFull(err) || !m.hasArchive() {
 		return err
 	}
+
 	requests := m.full.requests
 	attempted := make(chan struct{})
 	for timeout := time.After(freeingWait); storage.IsFull(err); err = m.append(index, leaves) {
@@ -69,7 +70,7 @@ func (m *machine) appendOrFree(index uint64, leaves [][]byte) error {
 }
 
 func (m *machine) hasArchive() (has bool) {
-	_ = m.read(func(state *fsm.State) { has = spareFor(state) > 0 }) // a node that failed frees nothing
+	_ = m.read(func(state *fsm.State) { has = spareFor(state) > 0 }) // false if the node has failed
 	return has
 }
 

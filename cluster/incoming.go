@@ -11,9 +11,10 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// incomingSnapshots completes a snapshot that another broker sends only when its events are on this disk. Raft
-// completes it before the state machine takes it. A crash in between would leave a snapshot that is ahead of events.db,
-// and failed attempts would replace the snapshots from which this broker can start.
+// incomingSnapshots is a snapshot store that completes a snapshot from another broker only after the snapshot's events
+// are on this disk. Fetching them in Restore would be too late, because raft completes the snapshot first. A crash in
+// between would leave a snapshot that is ahead of events.db, and failed attempts would replace the snapshots from which
+// this broker can start.
 type incomingSnapshots struct {
 	storage.CheckedSnapshots
 	node *Node
@@ -37,8 +38,8 @@ const snapshotFlushBytes = 1 << 20
 type incomingSink struct {
 	raft.SnapshotSink
 	node        *Node
-	index, term uint64 // of raft's newest entry in it
-	own         bool   // of this broker's own state: its events are here
+	index, term uint64 // the newest raft entry that the snapshot covers
+	own         bool   // this broker took the snapshot itself, so it already has the events
 	state       bytes.Buffer
 	unflushed   int // bytes
 }
@@ -76,7 +77,7 @@ func (s *incomingSink) Close() error {
 // fetchEvents gets the events of a snapshot that another broker sent.
 func (s *incomingSink) fetchEvents() error {
 	if applied := s.node.raft.AppliedIndex(); s.index < applied {
-		// raft would go back to it, and ask for entries that it has thrown away since
+		// Raft would roll back to this snapshot, and then need entries that it has already deleted.
 		return fmt.Errorf("the leader's snapshot is out of date: it ends at raft index %d, and %d is already applied", s.index,
 			applied)
 	}
@@ -101,7 +102,7 @@ func (n *Node) adoptSnapshot(index, term uint64) error {
 	return err
 }
 
-// adoptNewestSnapshot is adoptSnapshot at the start: a crash may have come before it.
+// adoptNewestSnapshot repeats adoptSnapshot at startup, in case the broker crashed just after completing a snapshot.
 func (n *Node) adoptNewestSnapshot(kept storage.CheckedSnapshots) error {
 	snapshots, err := kept.List()
 	if err != nil || len(snapshots) == 0 {

@@ -18,7 +18,8 @@ import (
 	"pim-ssh/cluster/transport"
 )
 
-// watchLeadership does what a leader has to do, and releases a held candidate, until the node closes.
+// watchLeadership runs the leader's periodic duties, and frees a stuck candidate (see heldCandidate), until the node
+// closes.
 func (n *Node) watchLeadership() {
 	var was heldCandidate
 	usual := n.raft.ReloadableConfig()
@@ -36,11 +37,13 @@ func (n *Node) watchLeadership() {
 		case <-look.C:
 			n.savePolicies()
 			n.spaceSnapshots(forEntrySize(usual, n.entries))
+
 			is := n.heldCandidate()
 			if is.leader != "" && was == is {
 				n.transport.ReleaseCandidate(is.term)
 			}
 			was = is
+
 			ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
 			next := membersEvery
 			if n.raft.State() == raft.Leader && !n.handOverForClock(ctx) && n.reconcileMembers(ctx) {
@@ -56,7 +59,7 @@ func (n *Node) watchLeadership() {
 
 // spaceSnapshots makes snapshots of a large state rarer, so that their cost for each command stays the same.
 func (n *Node) spaceSnapshots(config raft.ReloadableConfig) {
-	_ = n.machine.read(func(state *fsm.State) { // a node that failed makes none
+	_ = n.machine.read(func(state *fsm.State) { // a failed node takes no snapshots, so the error is ignored
 		replayed := state.Chain().Ref().Revision - state.RevisionAfter(n.machine.snapshotted.Load())
 		if replayed > maxReplayedRevisions && state.Rules() >= 8 {
 			config.SnapshotThreshold = 1
@@ -77,7 +80,8 @@ func (n *Node) announceCommit() {
 	}
 }
 
-// savePolicies stores what the next start needs before there is a leader.
+// savePolicies stores the policy revisions and the proof of membership, which this broker needs after a restart before
+// it can reach a leader.
 func (n *Node) savePolicies() {
 	var adopted policy.Chain
 	var events uint64
@@ -96,8 +100,8 @@ func (n *Node) savePolicies() {
 // ClockDiffers reports whether this broker's clock differs from those of most brokers.
 func (n *Node) ClockDiffers(ctx context.Context) bool { return !n.alone() && n.clocks.Differ(ctx) }
 
-// handOverForClock hands leadership over when this broker's clock differs from most. It would take statements for too
-// old or too new.
+// handOverForClock transfers leadership if this broker's clock differs from most others, because it would wrongly
+// reject signed messages as too old or too new. It reports whether the clock differs.
 func (n *Node) handOverForClock(ctx context.Context) bool {
 	if !n.ClockDiffers(ctx) {
 		return false
@@ -107,8 +111,8 @@ func (n *Node) handOverForClock(ctx context.Context) bool {
 	return true
 }
 
-// startLeading applies everything that is committed, so that the first write need not wait for it, and files what is
-// missing of the founding chain.
+// startLeading applies everything that is committed, so that the first write need not wait for it, and commits any of
+// the cluster's initial policy revisions that the log lacks.
 func (n *Node) startLeading() {
 	retry := time.NewTicker(askEvery)
 	defer retry.Stop()
@@ -125,6 +129,7 @@ func (n *Node) startLeading() {
 			n.machine.fail(fmt.Errorf("the first command was refused: %w", err))
 			return
 		}
+
 		select {
 		case <-n.closing:
 			return
@@ -133,7 +138,8 @@ func (n *Node) startLeading() {
 	}
 }
 
-// fileFounding files the founding statements that the log does not have yet. A broker that joined has none.
+// fileFounding commits the signed messages that the cluster was bootstrapped or restored with, if the log does not have
+// them yet. A broker that joined later has none.
 func (n *Node) fileFounding(ctx context.Context) error {
 	if err := n.confirmLeading(ctx); err != nil {
 		return unavailable(err)
@@ -141,6 +147,7 @@ func (n *Node) fileFounding(ctx context.Context) error {
 	if n.joined() {
 		return nil
 	}
+
 	var have, epoch uint64
 	if err := n.machine.read(func(state *fsm.State) {
 		have = state.Chain().Ref().Revision
@@ -148,12 +155,14 @@ func (n *Node) fileFounding(ctx context.Context) error {
 	}); err != nil {
 		return unavailable(err)
 	}
+
 	look := func(ctx context.Context, fn func(*fsm.State)) error {
 		if err := n.confirmLeading(ctx); err != nil {
 			return unavailable(err)
 		}
 		return n.machine.read(fn)
 	}
+
 	for i, proof := range missingStatements(n.founding, have, epoch) {
 		command, err := fsm.CommandFor(n.founding.Chain.Whole(proof), 0)
 		if err != nil {
@@ -169,7 +178,8 @@ func (n *Node) fileFounding(ctx context.Context) error {
 	return nil
 }
 
-// missingStatements returns what the first leader still has to file: the rest of the founding chain, or the restore.
+// missingStatements returns the signed messages that the first leader still has to commit: the remaining initial policy
+// revisions, or the message that authorises a restore.
 func missingStatements(f storage.Founding, revision, epoch uint64) []statement.Proof {
 	switch {
 	case f.Restore == nil:
@@ -205,16 +215,16 @@ func (n *Node) HandOver() error {
 	return nil
 }
 
-// tryHandOver is HandOver for callers that go on leading if it fails.
+// tryHandOver calls HandOver and only logs a failure.
 func (n *Node) tryHandOver() {
 	if err := n.HandOver(); err != nil {
 		n.log.Warn("this broker is still the leader", "error", err)
 	}
 }
 
-// transferLeadership asks raft to let another broker lead, once in a term. The second time this broker resigns instead.
-// The first request may still wait for a slow follower. A second one behind it can block inside raft for ever, and raft
-// then refuses every entry whenever this process leads again.
+// transferLeadership asks raft to transfer leadership. On a second call in the same term, this broker steps down
+// instead. The first transfer may still be waiting for a slow follower, and a second one can then block inside raft for
+// ever, after which raft refuses every entry whenever this process leads again.
 func (n *Node) transferLeadership(to transport.Seat) raft.Future {
 	term := n.raft.CurrentTerm()
 	if n.transferTerm.Swap(term) != term {
@@ -238,6 +248,7 @@ func (n *Node) successor() (transport.Seat, bool) {
 	defer asked.Wait()
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
+
 	voters := slices.DeleteFunc(n.Seats(), func(s transport.Seat) bool { return !s.Votes || s.ID() == n.id })
 	own := n.Status().Events
 	answers := make(chan *transport.Seat, len(voters))
@@ -250,6 +261,7 @@ func (n *Node) successor() (transport.Seat, bool) {
 			}
 		})
 	}
+
 	for range voters {
 		if seat := <-answers; seat != nil {
 			return *seat, true

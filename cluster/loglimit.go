@@ -7,18 +7,19 @@ import (
 )
 
 const (
-	usualEntry   = 4 << 10 // bytes: raft's settings count entries, and are chosen for smaller ones than this
+	usualEntry   = 4 << 10 // bytes; raft's limits count entries, and assume entries smaller than this
 	entrySamples = 16
 )
 
-// forEntrySize makes raft's log shorter while its entries are large, so that raft.db, which each start reads, stays as
-// small as it is with usual ones.
+// forEntrySize scales down the limits on the raft log's length while its entries are unusually large. This keeps
+// raft.db, which is read at every start, at its usual size.
 func forEntrySize(config raft.ReloadableConfig, log raft.LogStore) raft.ReloadableConfig {
 	first, errFirst := log.FirstIndex()
 	last, errLast := log.LastIndex()
 	if errFirst != nil || errLast != nil || last-first < entrySamples {
 		return config
 	}
+
 	bytes := 0
 	for i := range uint64(entrySamples) {
 		var entry raft.Log
@@ -26,6 +27,7 @@ func forEntrySize(config raft.ReloadableConfig, log raft.LogStore) raft.Reloadab
 			bytes += len(entry.Data)
 		}
 	}
+
 	times := uint64(1 + bytes/entrySamples/usualEntry)
 	config.TrailingLogs = (config.TrailingLogs + times - 1) / times
 	config.SnapshotThreshold = (config.SnapshotThreshold + times - 1) / times
@@ -38,8 +40,9 @@ const deleteStep = 1024
 // steppedLog is a log store that deletes old entries without holding up new ones.
 type steppedLog struct{ raft.LogStore }
 
-// DeleteRange deletes a range at either end of raft's log. The start goes in short transactions, because a snapshot
-// of a large state covers 200 000 entries. The end goes in one, so that a crash leaves no gap.
+// DeleteRange deletes a range at either end of the raft log. Old entries are deleted in short transactions, because a
+// snapshot of a large state covers 200 000 entries. The newest entries are deleted in one transaction, so that a crash
+// leaves no gap.
 func (s steppedLog) DeleteRange(first, last uint64) error {
 	log := s.LogStore
 	oldest, errFirst := log.FirstIndex()

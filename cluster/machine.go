@@ -33,20 +33,20 @@ type machine struct {
 	snapshotted atomic.Uint64 // how many events the state has in the snapshot that was last stored or read
 
 	appending       sync.Mutex // events.db has one writer at a time
-	folded, awaited signal     // for storeEvents: there are events; somebody waits for them
+	folded, awaited signal     // wake storeEvents when there are new events, and when a caller waits for them
 
 	mu             sync.RWMutex // guards the fields below
 	state          *fsm.State
-	stored         uint64        // how many of its events are in events.db
-	unstored       [][]byte      // the rest of its events
+	stored         uint64        // how many of the state's events are in events.db
+	unstored       [][]byte      // the state's events that are not in events.db yet
 	changed        chan struct{} // closed and replaced when the log grows
 	lastApplied    uint64        // the latest raft entry that was applied; 0 until one is
 	moved          chan struct{} // closed and replaced when lastApplied or stored changes
-	cause          error         // why it stopped
+	cause          error         // why the machine stopped
 	failed         chan struct{}
 	fetch          fetch          // nil while the disk is being opened
-	fetchCarryover fetchCarryover // the same
-	clockLogged    statement.Time // when the clock was last complained of
+	fetchCarryover fetchCarryover // nil while the disk is being opened
+	clockLogged    statement.Time // when checkClock last logged an error
 }
 
 func newMachine(log *storage.EventLog, disk *storage.FailStop, now func() statement.Time, said *slog.Logger,
@@ -71,8 +71,8 @@ type applied struct {
 	err     error
 }
 
-// Apply decides one committed command and folds its events. Readers are locked out during the fold alone: only this
-// goroutine changes the state.
+// Apply decides one committed command and applies its events to the state. It locks out readers only for the second
+// step, which is safe because no other goroutine changes the state.
 func (m *machine) Apply(entry *raft.Log) any {
 	m.seams.pass(PointApply)
 	if err := m.stopped(); err != nil {
@@ -107,6 +107,7 @@ func (m *machine) apply(data []byte) (fsm.Outcome, error) {
 	if err != nil {
 		return fsm.Outcome{}, err
 	}
+
 	m.checkClock(command.At)
 	decided, refusal := fsm.Decide(m.state, command)
 	if refusal != nil && fsm.MustStop(refusal) {
@@ -115,6 +116,7 @@ func (m *machine) apply(data []byte) (fsm.Outcome, error) {
 	if len(decided.Events) == 0 {
 		return decided.Outcome, refusal
 	}
+
 	leaves := make([][]byte, len(decided.Events))
 	for i, e := range decided.Events {
 		if e.Head().Index != m.state.Index()+uint64(i) {
@@ -125,6 +127,7 @@ func (m *machine) apply(data []byte) (fsm.Outcome, error) {
 			return fsm.Outcome{}, err
 		}
 	}
+
 	if err := m.fold(command.Kind, decided.Events, leaves); err != nil {
 		return fsm.Outcome{}, err
 	}
@@ -191,6 +194,7 @@ func (m *machine) waitForEntry(ctx context.Context, entry uint64) error {
 		if done >= entry {
 			return nil
 		}
+
 		select {
 		case <-moved:
 		case <-m.failed:

@@ -15,20 +15,20 @@ import (
 )
 
 const (
-	membersEvery = 2 * time.Second        // how late the leader notices what an operator or a policy changed
-	stepEvery    = 250 * time.Millisecond // while there is more to do
-	withinReach  = 256                    // events: who is no further behind has caught up
+	membersEvery = 2 * time.Second        // how often the leader checks for membership changes
+	stepEvery    = 250 * time.Millisecond // the shorter interval while changes remain
+	withinReach  = 256                    // a broker that is at most this many events behind has caught up
 )
 
 // memberChanges are the differences between raft's configuration and the brokers that the log lists.
 type memberChanges struct {
-	remove   []transport.Seat // to take out
-	add      []transport.Seat // to let in; Votes: and give a vote once it has caught up
-	giveVote []transport.Seat // in, and to be given a vote
+	remove   []transport.Seat
+	add      []transport.Seat // added as non-voters; those with Votes are promoted once they have caught up
+	giveVote []transport.Seat // non-voting members to promote
 }
 
-// memberChangesOf compares the two. A founding broker is never added: its disk was a member from the first entry on, or
-// was removed for good.
+// memberChangesOf compares the members in the state with seats, raft's configuration. A founding broker is never added,
+// because its disk has either been a member since the first entry or was removed permanently.
 func memberChangesOf(state *fsm.State, seats []transport.Seat) memberChanges {
 	var p memberChanges
 	in := map[transport.Seat]bool{}
@@ -45,6 +45,7 @@ func memberChangesOf(state *fsm.State, seats []transport.Seat) memberChanges {
 			p.remove = append(p.remove, seat)
 		}
 	}
+
 	for _, m := range state.Members() {
 		standing := state.Membership(m.Name, m.Disk)
 		if member := standing == fsm.Watching || standing == fsm.Voter; member &&
@@ -61,11 +62,13 @@ func (n *Node) reconcileMembers(ctx context.Context) bool {
 	if n.foundedTerm != n.raft.CurrentTerm() || n.confirmLeading(ctx) != nil {
 		return false
 	}
+
 	var p memberChanges
 	seats := n.Seats()
 	if err := n.machine.read(func(state *fsm.State) { p = memberChangesOf(state, seats) }); err != nil {
 		return false
 	}
+
 	switch {
 	case len(p.remove) > 0:
 		return n.removeOne(ctx, p.remove, seats)
@@ -79,8 +82,8 @@ func (n *Node) reconcileMembers(ctx context.Context) bool {
 	}
 }
 
-// removeOne removes one member. A leader that is to be removed hands over first. A voter stays while the remaining
-// voters that answer are no majority.
+// removeOne removes one member. A leader that is to be removed transfers leadership first. A voter is not removed
+// unless a majority of the remaining voters is reachable.
 func (n *Node) removeOne(ctx context.Context, leave, seats []transport.Seat) bool {
 	for _, seat := range leave {
 		if seat.ID() == n.id {
@@ -88,6 +91,7 @@ func (n *Node) removeOne(ctx context.Context, leave, seats []transport.Seat) boo
 			n.tryHandOver()
 			return false
 		}
+
 		left := votersWithout(seats, seat)
 		if answer := n.countAnswering(ctx, left); seat.Votes && answer <= len(left)/2 {
 			n.logVoteKept(seat, "cannot remove a voting broker yet: without it, a majority of the brokers would not "+
@@ -95,6 +99,7 @@ func (n *Node) removeOne(ctx context.Context, leave, seats []transport.Seat) boo
 				len(left), answer)
 			continue
 		}
+
 		err := n.raft.RemoveServer(seat.ID(), 0, enqueueTimeout).Error()
 		n.logChange(seat, err, "a broker was removed from the cluster", "cannot remove a broker from the cluster")
 		return true
@@ -130,15 +135,16 @@ func (n *Node) addMember(seat transport.Seat) bool {
 	return true
 }
 
-// giveVote makes a member a voter when it has answered twice in a row that it has caught up, and when a majority of the
-// voters would answer afterwards. It must also hold the entry that made it a member: until then it refuses its vote to
-// every candidate.
+// giveVote promotes a member to voter once it has reported twice in a row that it has caught up, provided that a
+// majority of the resulting voters is reachable. The member must also have stored the raft entry that added it, because
+// until then it refuses to vote for any candidate.
 func (n *Node) giveVote(ctx context.Context, rise, seats []transport.Seat) bool {
 	for _, seat := range rise {
 		if !n.hasCaughtUp(ctx, seat) {
 			delete(n.caughtUp, seat)
 			continue
 		}
+
 		last, again := n.caughtUp[seat]
 		if !again {
 			n.caughtUp[seat] = n.raft.LastIndex()
@@ -146,6 +152,7 @@ func (n *Node) giveVote(ctx context.Context, rise, seats []transport.Seat) bool 
 		if !again || !n.transport.HasStored(seat.ID(), n.foundedTerm, last) {
 			continue
 		}
+
 		then := append(votersWithout(seats, seat), seat)
 		if answer := n.countAnswering(ctx, then); answer <= len(then)/2 {
 			n.logVoteKept(seat, "cannot promote a broker to voter yet: a majority of the resulting voters would not "+
@@ -153,6 +160,7 @@ func (n *Node) giveVote(ctx context.Context, rise, seats []transport.Seat) bool 
 				len(then), answer)
 			continue
 		}
+
 		err := n.raft.AddVoter(seat.ID(), raft.ServerAddress(seat.Name), 0, enqueueTimeout).Error()
 		n.logChange(seat, err, "a broker was promoted to voter", "cannot promote a broker to voter")
 		return true
@@ -179,6 +187,7 @@ func (n *Node) countAnswering(ctx context.Context, seats []transport.Seat) int {
 		})
 	}
 	asked.Wait()
+
 	count := 0
 	for _, answered := range answers {
 		if answered {

@@ -29,13 +29,13 @@ type Config struct {
 
 	PassedPreflight bool // the caller has just run storage.Preflight on Dir, without an error
 
-	Seams Seams // for test support alone
+	Seams Seams // set only by tests
 }
 
 // Node is one member of the cluster. It is safe for concurrent use.
 type Node struct {
 	name         statement.BrokerName
-	id           raft.ServerID // what raft knows it by
+	id           raft.ServerID
 	founding     storage.Founding
 	machine      *machine
 	raft         *raft.Raft
@@ -44,18 +44,18 @@ type Node struct {
 	admission    *transport.Admission
 	transport    *transport.Transport
 	clocks       *transport.Clocks
-	peers        transport.Peers // nil: alone
+	peers        transport.Peers // nil for a broker without peers
 	now          func() statement.Time
 	seams        Seams
 	log          *slog.Logger
 	leaderIndex  sharedQuestions
-	hostsIndex   sharedQuestions // the streams of all hosts are one reader of leaderIndex
+	hostsIndex   sharedQuestions // combines all hosts' streams into one caller of leaderIndex
 	reserve      *storage.Reserve
 	room         room
-	distrusted   map[statement.BrokerName]bool // who sent events that were not the leader's; raft's one goroutine's
+	distrusted   map[statement.BrokerName]bool // brokers that fetch skips; only raft's goroutine uses this
 	closing      chan struct{}
 	handOverSoon signal        // tells watchLeadership to hand over
-	adopting     chan struct{} // full while a policy revision is being proposed
+	adopting     chan struct{} // a semaphore, held while a policy revision is being proposed
 	announcement *time.Timer   // calls announceCommit; each commit of a proposal restarts it
 	background   sync.WaitGroup
 	closers      []func() error // in the order to close
@@ -66,18 +66,19 @@ type Node struct {
 	expected     atomic.Uint64 // the raft entry that this node last tried to commit
 	transferTerm atomic.Uint64 // the term in which raft was last asked to transfer leadership
 
-	// What watchLeadership alone uses, while this node leads.
-	foundedTerm uint64                    // the term in which the founding was made sure of
+	// Only watchLeadership uses these fields, while this node leads.
+	foundedTerm uint64                    // the last term in which fileFounding succeeded
 	caughtUp    map[transport.Seat]uint64 // raft's last index when a member first answered that it has caught up
 
 	mu sync.Mutex // guards the fields below
-	// the term in which this node has applied everything before its own leadership; 0: none
+	// barrierTerm is the term in which this node, as leader, finished applying all entries of earlier terms, or 0.
 	barrierTerm      uint64
-	barrierIndex     uint64    // the raft entry up to which that is so
-	noHandOverBefore time.Time // before this it does not try again to hand leadership over because of its clock
+	barrierIndex     uint64    // raft's last index before that term's barrier
+	noHandOverBefore time.Time // earliest time of the next leadership transfer because of the clock
 }
 
-// Open starts a node on a disk that Bootstrap made. ErrEmpty, ErrDamaged and a lock held by another process refuse.
+// Open starts a node on a data directory that Bootstrap created. It fails if the directory is empty (ErrEmpty), damaged
+// (ErrDamaged) or locked by another process.
 func Open(config Config) (*Node, error) {
 	if !config.PassedPreflight {
 		if err := storage.Preflight(config.Dir); err != nil {
@@ -88,6 +89,7 @@ func Open(config Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	store, err := storage.OpenRaft(config.Dir, config.Seams.Store)
 	if err != nil {
 		return nil, err
@@ -101,6 +103,7 @@ func Open(config Config) (*Node, error) {
 	if err != nil {
 		return nil, errors.Join(err, log.Close(), store.Close())
 	}
+
 	said := slog.New(slog.NewTextHandler(config.Log, nil))
 	disk := &storage.FailStop{Dir: config.Dir}
 	node := &Node{name: config.Name, machine: newMachine(log, disk, config.Now, said, config.Seams),
@@ -109,10 +112,12 @@ func Open(config Config) (*Node, error) {
 		caughtUp: map[transport.Seat]uint64{}, reserve: kept,
 		closers:      []func() error{store.Close, log.Close, kept.Close},
 		handOverSoon: make(chan struct{}, 1), adopting: make(chan struct{}, 1)}
+
 	stop := make(chan struct{})
 	stopped := make(chan struct{})
 	go func() { defer close(stopped); node.machine.storeEvents(stop) }()
 	node.closers = slices.Insert(node.closers, 0, func() error { close(stop); <-stopped; return nil })
+
 	disk.Fail = node.machine.fail
 	node.leaderIndex.ask = node.readIndex
 	node.hostsIndex.ask = node.leaderIndex.wait
@@ -133,11 +138,13 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	if err := storage.AddChecksums(store); err != nil {
 		return err
 	}
+
 	n.entries = storage.CheckedLog{LogStore: &storage.CachedLog{LogStore: store}}
 	kept, err := storage.OpenSnapshots(config.Dir, n.machine.disk, config.Log)
 	if err != nil {
 		return err
 	}
+
 	joined, err := storage.JoinedDisk(store, mark)
 	if err != nil {
 		return err
@@ -151,11 +158,13 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	if err := n.readAdded(); err != nil {
 		return err
 	}
+
 	n.clocks = transport.NewClocks(n.now, n.admission.Seats, n.askStatus, n.log)
 	n.transport = transport.New(config.Network, n.admission, n.clocks, config.Log)
 	if err := n.adoptNewestSnapshot(kept); err != nil {
 		return errors.Join(err, n.transport.Close())
 	}
+
 	disk := n.machine.disk
 	tuned := n.seams.tune(raftConfig(n.id, config.Log))
 	log := transport.EarlyLog{LogStore: seamedLog{steppedLog{n.entries}, n.seams}, Transport: n.transport}
@@ -168,6 +177,7 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	if err := n.openPolicies(); err != nil {
 		return errors.Join(err, n.raft.Shutdown().Error(), n.transport.Close())
 	}
+
 	n.admission.Raft.Store(n.raft)
 	n.machine.setFetch(n.fetch, n.fetchCarryover)
 	n.announcement = time.AfterFunc(announceDelay, n.announceCommit)
@@ -176,6 +186,7 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 		n.alone() {
 		n.transport.StartElection()
 	}
+
 	n.background.Go(n.watchLeadership)
 	n.background.Go(n.contactMembers)
 	n.background.Go(n.watchRoom)
@@ -201,7 +212,8 @@ func (n *Node) startRaft(config *raft.Config, log raft.LogStore, values raft.Sta
 	return err
 }
 
-// isAboutAnEntry reports whether raft panicked over a missing, altered or malformed entry. The last has no error value.
+// isAboutAnEntry reports whether raft panicked over a missing, altered or malformed entry. Raft has no error value for
+// a malformed entry, so that case is matched by its text.
 func isAboutAnEntry(cause any) bool {
 	err, isError := cause.(error)
 	return isError && (errors.Is(err, raft.ErrLogNotFound) || errors.Is(err, storage.ErrDamaged) ||
@@ -215,8 +227,8 @@ func (n *Node) stopBackground() error {
 	return nil
 }
 
-// Events returns at most limit committed events from index on, and a channel that is closed once the log has grown
-// beyond what was there. Events are as public as the caller makes them: this authorises nothing.
+// Events returns at most limit committed events starting at index, and a channel that is closed when the log next
+// grows. It checks no permissions, so the caller must decide who may see the events.
 func (n *Node) Events(index uint64, limit int) ([][]byte, <-chan struct{}, error) {
 	grown := n.machine.grows()
 	events, err := n.machine.events(index, limit)
@@ -229,14 +241,15 @@ func (n *Node) Events(index uint64, limit int) ([][]byte, <-chan struct{}, error
 	return events, grown, nil
 }
 
-// Sum returns the sum of the first so many events, which there must be: equal sums, equal logs.
+// Sum returns the running checksum after the given number of events, all of which must exist. Logs with equal checksums
+// are equal.
 func (n *Node) Sum(events uint64) (statement.Hash, error) {
 	if events > n.machine.log.Len() {
 		if err := n.machine.flush(); err != nil {
 			return statement.Hash{}, unavailable(err)
 		}
 	}
-	if events > n.First() { // a sum that was altered would have its reader doubt everybody else
+	if events > n.First() { // Verify the stored checksum first: a corrupt one would make the caller distrust every other broker.
 		if _, _, err := n.Events(events-1, 1); err != nil {
 			return statement.Hash{}, err
 		}
@@ -244,7 +257,7 @@ func (n *Node) Sum(events uint64) (statement.Hash, error) {
 	return n.machine.log.Sum(events)
 }
 
-// Failed is closed when the node has met something after which it may not go on; Err then says what.
+// Failed returns a channel that is closed when the node has stopped on a fatal error, which Err then returns.
 func (n *Node) Failed() <-chan struct{} { return n.machine.failed }
 
 // Err returns why the node failed, or nil.

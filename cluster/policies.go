@@ -16,22 +16,23 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// policiesKey is where raft.db keeps the policies that this broker knows: knownPolicies.scanned in eight bytes, and
-// what policy.Save makes of them. A release that cannot read the value finds the policies in the events.
+// policiesKey is the raft.db key of the policy revisions that this broker knows. The value is knownPolicies.scanned in
+// eight bytes, followed by the output of policy.Save. A release that cannot read it finds the policies in the events.
 var policiesKey = []byte("pim-policies")
 
-// policiesScan is how many events a start reads at once, and at most, but for a crash, after the policies it finds.
+// policiesScan is how many events are read at once when looking for policies at startup. The policies are also saved
+// again after this many events, so one batch is enough unless the broker crashed.
 const policiesScan = 4096
 
-// knownPolicies are the policies that this broker knows without a leader: its founding chain, what the log adopted, and
-// what other brokers sent. Stewards' signatures prove each one. They list the brokers' keys and addresses. A start
-// needs them before there is a leader, because a leader whose key is unknown is refused.
+// knownPolicies are the policy revisions that this broker knows without a leader: those it was set up with, those in
+// its log, and those that other brokers sent. Each is verified by the stewards' signatures. They list the brokers' keys
+// and addresses, so they are needed at startup, because a broker refuses a leader whose key it does not know.
 type knownPolicies struct {
 	store raft.StableStore // with checksums
 
 	mu      sync.Mutex // guards chain
 	chain   policy.Chain
-	scanned uint64 // chain has the policies of all events before this; only the start and watchLeadership use it
+	scanned uint64 // how many events were searched for policies; used only at startup and by watchLeadership
 }
 
 // openPolicies reads the policies in the newest snapshot, which raft has restored by now, the stored ones, and those
@@ -54,7 +55,8 @@ func (p *knownPolicies) catchUp(log *storage.EventLog) error {
 	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) && !errors.Is(err, storage.ErrDamaged) {
 		return err
 	}
-	var released struct { // as up to 0.4.0
+
+	var released struct { // the format of releases up to 0.4.0
 		Read     uint64            `json:"read"`
 		Policies []statement.Proof `json:"policies"`
 	}
@@ -65,6 +67,7 @@ func (p *knownPolicies) catchUp(log *storage.EventLog) error {
 		p.followLog(stored)
 		p.scanned = max(p.scanned, binary.BigEndian.Uint64(data))
 	}
+
 	if p.scanned < log.First() { // this broker was stopped while it caught up
 		c, err := log.Carryover()
 		if err != nil {
@@ -74,6 +77,7 @@ func (p *knownPolicies) catchUp(log *storage.EventLog) error {
 			p.learnFromEvent(kept.Leaf)
 		}
 	}
+
 	for at := max(p.scanned, log.First()); ; {
 		leaves, err := log.Read(at, policiesScan)
 		if err == nil && len(leaves) == 0 {
@@ -96,7 +100,7 @@ func (p *knownPolicies) learnFromEvent(leaf []byte) {
 	}
 	e, err := event.Decode(leaf)
 	if adopted, is := e.(*event.PolicyAdopted); err == nil && is {
-		_ = p.learn([]statement.Proof{adopted.Proof}) // what does not follow was never in force
+		_ = p.learn([]statement.Proof{adopted.Proof}) // a revision that does not extend the chain was never in force
 	}
 }
 
@@ -107,15 +111,16 @@ func (p *knownPolicies) newest() policy.Chain {
 	return p.chain
 }
 
-// learn extends the chain by policies that were in force. It stops at the first one that does not follow, and skips
-// known ones.
+// learn extends the chain with revisions that were in force. It skips known revisions, and stops at the first that is
+// not a valid successor.
 func (p *knownPolicies) learn(proofs []statement.Proof) error {
 	return p.extend(proofs, policy.Chain.Adopt)
 }
 
-// learnFromPeer is learn for what another broker sent. A policy that custodians signed in place of the stewards waits
-// until the log adopts it: a compromised broker with stolen keys could otherwise name new brokers at once. The
-// stewards' own delay is left to the peer, because a broker that was offline must learn the key of a new leader.
+// learnFromPeer is like learn, for revisions that another broker sent. A revision that custodians signed instead of the
+// stewards is not accepted until the log adopts it, because a compromised broker with stolen keys could otherwise add
+// brokers at once. The peer is trusted to have enforced the stewards' delay, because a broker that was offline must be
+// able to learn a new leader's key.
 func (p *knownPolicies) learnFromPeer(proofs []statement.Proof) error {
 	return p.extend(proofs, policy.Chain.CatchUp)
 }
@@ -127,8 +132,9 @@ func (p *knownPolicies) extend(proofs []statement.Proof, step policy.Step) (err 
 	return err
 }
 
-// followLog takes the chain that the log has adopted, unless that is only behind. It reports whether anything changed.
-// A peer may have sent another revision of the same number: one that was then stopped, or the other half of a fork.
+// followLog switches to the chain that the log has adopted, unless that is a prefix of the known chain. It reports
+// whether it switched. The two can differ if a peer sent a revision that was later stopped, or the other side of a
+// fork.
 func (p *knownPolicies) followLog(adopted policy.Chain) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -139,7 +145,8 @@ func (p *knownPolicies) followLog(adopted policy.Chain) bool {
 	return true
 }
 
-// save stores the adopted policies, if they are new here or many events have followed.
+// save stores the adopted policies if they changed the known chain, or if policiesScan events have been added since the
+// last save.
 func (p *knownPolicies) save(adopted policy.Chain, events uint64) error {
 	if !p.followLog(adopted) && events < p.scanned+policiesScan {
 		return nil

@@ -24,7 +24,8 @@ const handOverEvery = 5 * time.Second
 // A command that would change nothing (a repeated statement, or one of an unknown signer) is answered from committed
 // state and never becomes a raft entry. So only members of the deployment can fill the log.
 func (n *Node) Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, error) {
-	if command.Kind == fsm.AdoptPolicy { // one at a time, so that the preview finds the loser of a race
+	// Propose one revision at a time, so that the preview detects which of two concurrent revisions lost.
+	if command.Kind == fsm.AdoptPolicy {
 		select {
 		case n.adopting <- struct{}{}:
 			defer func() { <-n.adopting }()
@@ -35,7 +36,7 @@ func (n *Node) Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, e
 	return n.propose(ctx, command, n.ReadLinearizableAsLeader)
 }
 
-// propose is Propose with a way to look at the state before.
+// propose implements Propose. It calls look when it needs up-to-date state to preview the command.
 func (n *Node) propose(ctx context.Context, command fsm.Command,
 	look func(context.Context, func(*fsm.State)) error) (fsm.Outcome, error) {
 	command.At = n.now()
@@ -44,7 +45,7 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 	var urgency fsm.Urgency
 	var wrongClock error
 	preview := func(state *fsm.State) {
-		if command.Kind != fsm.BeginEpoch { // which sets the log's time right
+		if command.Kind != fsm.BeginEpoch { // BeginEpoch resets the log's time, so it skips this check
 			wrongClock = event.CheckLogTime(state.Now(), n.now())
 		}
 		if wrongClock != nil {
@@ -56,9 +57,11 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 		changes = len(decided.Events) > 0 || command.Kind == fsm.Tick
 		idle = applied{outcome: decided.Outcome, err: err}
 	}
+
 	var err error
-	// A commit confirms the leader. A refusal takes the same path as a success: else a caller could guess codes and
-	// hang up, and only the right one would count.
+	// A command that produces events needs no linearizable read, because its commit confirms the leadership. Refusals
+	// take the same path as successes. Otherwise a caller could guess TOTP codes and hang up early, and wrong guesses
+	// would not be counted.
 	if !n.readIfLeading(preview) || !changes || n.Low() {
 		err = look(ctx, preview)
 	}
@@ -69,6 +72,7 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 	if err != nil {
 		return fsm.Outcome{}, err
 	}
+
 	// Rules before 9 would stop granting if the revision that lost a race reached the log.
 	if !changes || errors.Is(idle.err, fsm.ErrLostRace) {
 		return idle.outcome, idle.err
@@ -80,6 +84,7 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 	if idle.err != nil && n.Low() && broker.ReasonOf(idle.err).Code != "code-wrong" {
 		return idle.outcome, idle.err
 	}
+
 	return n.apply(ctx, command)
 }
 
@@ -89,6 +94,7 @@ func (n *Node) apply(ctx context.Context, command fsm.Command) (fsm.Outcome, err
 	if err != nil {
 		return fsm.Outcome{}, err
 	}
+
 	// Each broker's raft passes the entry to its own machine.Apply once a majority has it.
 	n.expectCommit()
 	future := n.raft.Apply(data, enqueueTimeout)
@@ -96,6 +102,7 @@ func (n *Node) apply(ctx context.Context, command fsm.Command) (fsm.Outcome, err
 		return fsm.Outcome{}, unknown(err)
 	}
 	n.announcement.Reset(announceDelay)
+
 	answer, isAnswer := future.Response().(applied)
 	if !isAnswer {
 		return fsm.Outcome{}, unknown(fmt.Errorf("unexpected response from raft: %v", future.Response()))
@@ -118,7 +125,7 @@ func (n *Node) handOverForTime(why error) {
 	}
 }
 
-// await waits for raft or for the end of ctx. After the latter the future still completes.
+// await waits until the raft future completes or ctx ends. Ending ctx does not cancel the raft operation.
 func await(ctx context.Context, future raft.Future) error {
 	settled := make(chan error, 1)
 	go func() { settled <- future.Error() }()

@@ -17,7 +17,7 @@ import (
 // How long a read waits for the cluster: long enough for a new leader to be elected.
 const (
 	readTimeout = 3 * time.Second
-	askTimeout  = 1 * time.Second // one question to one leader
+	askTimeout  = 1 * time.Second // for a single call to another broker
 	askEvery    = 25 * time.Millisecond
 )
 
@@ -26,10 +26,10 @@ var (
 	errNothing  = errors.New("the first policy or the restore has not been committed yet")
 )
 
-// ReadLinearizable calls fn with a state that holds everything acknowledged before the call, whoever leads: a leader
-// makes sure that it still does, any other broker asks the leader how far the log has come and waits until it has come
-// as far. It fails with Unavailable when that takes longer than readTimeout: a broker cut off from the majority shows
-// nothing. In all reads, fn must neither keep the state nor take long.
+// ReadLinearizable calls fn with a state that includes every write acknowledged before the call. A leader first
+// confirms that it still leads. A follower asks the leader for its event count and waits until it has caught up. If
+// that takes longer than readTimeout, it fails with Unavailable, so a broker that is cut off from the majority serves
+// no reads. As in all reads, fn must be quick and must not keep the state.
 func (n *Node) ReadLinearizable(ctx context.Context, fn func(*fsm.State)) error {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
@@ -51,12 +51,12 @@ func (n *Node) ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)
 		return &broker.Error{Kind: broker.Unavailable, Msg: "this broker is not the leader", Hint: "try again in a moment",
 			Err: fsm.ErrNotLeader}
 	}
-	defer n.announceCommit() // the caller may be a follower that waits for it
+	defer n.announceCommit() // the caller may be a follower that is waiting for the newest commit
 	return n.showState(n.confirmLeading(ctx), fn)
 }
 
-// ReadUnconfirmed is ReadLinearizable for the checks before and after a proposal, which the commit confirms. On the
-// leader it asks no majority.
+// ReadUnconfirmed is like ReadLinearizable, except that a leader does not confirm its leadership with a majority. It is
+// for checks before and after a proposal, whose commit provides that confirmation.
 func (n *Node) ReadUnconfirmed(ctx context.Context, fn func(*fsm.State)) error {
 	if n.readIfLeading(fn) {
 		return nil
@@ -64,13 +64,14 @@ func (n *Node) ReadUnconfirmed(ctx context.Context, fn func(*fsm.State)) error {
 	return n.ReadLinearizable(ctx, fn)
 }
 
-// readIfLeading calls fn if this node takes itself for the leader, and has applied all that earlier leaders committed.
+// readIfLeading calls fn if this node believes that it is the leader and has applied everything that earlier leaders
+// committed.
 func (n *Node) readIfLeading(fn func(*fsm.State)) (called bool) {
 	n.mu.Lock()
 	caughtUp := n.barrierTerm == n.raft.CurrentTerm()
 	n.mu.Unlock()
 	if caughtUp && n.raft.State() == raft.Leader {
-		_ = n.machine.read(func(state *fsm.State) { // after an error fn was not called
+		_ = n.machine.read(func(state *fsm.State) { // on an error, called stays false
 			called = n.isFounded(state)
 			if called {
 				fn(state)
@@ -95,6 +96,7 @@ func (n *Node) showState(err error, fn func(*fsm.State)) error {
 			}
 		})
 	}
+
 	if err == nil && empty {
 		err = errNothing
 	}
@@ -104,9 +106,9 @@ func (n *Node) showState(err error, fn func(*fsm.State)) error {
 	return nil
 }
 
-// ReadStale calls fn with what this node has applied, whoever leads: committed, but perhaps not everything that is.
-// Only the record is made from it. Before a restore is filed the state is empty, so that the copy is not signed as a
-// record.
+// ReadStale calls fn with this node's applied state, which is committed but may be out of date. The audit log is built
+// from it. After a restore, the state is shown as empty until the restore is committed, so that the broker does not
+// sign a checkpoint over the backup's events.
 func (n *Node) ReadStale(fn func(*fsm.State)) error {
 	return n.machine.readStored(func(state *fsm.State) {
 		if state.Epoch().Number < n.founding.Epoch {
@@ -116,15 +118,15 @@ func (n *Node) ReadStale(fn func(*fsm.State)) error {
 	})
 }
 
-// ReadStaleUnsynced calls fn with what this node has applied, for metrics. Unlike ReadStale it does not wait for the
-// disk, and it shows a restored state before the restore is filed.
+// ReadStaleUnsynced calls fn with this node's applied state, for metrics. Unlike ReadStale, it does not wait for the
+// disk, and it shows a restored state before the restore is committed.
 func (n *Node) ReadStaleUnsynced(fn func(*fsm.State)) error { return n.machine.read(fn) }
 
-// Chain returns the policies that this node knows, whoever leads. They serve to find and check other brokers, and never
-// to answer a person or a host.
+// Chain returns the policy revisions that this node knows, even without a leader. Use them only to find and
+// authenticate other brokers, never to answer a user or a host.
 func (n *Node) Chain() policy.Chain {
 	chain := n.policies.newest()
-	_ = n.machine.read(func(state *fsm.State) { // a node that failed knows what it knew
+	_ = n.machine.read(func(state *fsm.State) { // a failed node falls back to n.policies
 		if state.Chain().Ref().Revision >= chain.Ref().Revision {
 			chain = state.Chain()
 		}
@@ -155,9 +157,9 @@ func (n *Node) Ready(ctx context.Context) error {
 	}
 }
 
-// readIndex returns the number of events that a state must have folded to hold everything acknowledged before the call.
-// It tries until ctx ends: the leader may be gone and the next not yet elected. It also waits for those events, once
-// for all readers, because every event would wake each of thousands.
+// readIndex returns how many events a state needs to include every write acknowledged before the call. It retries until
+// ctx ends, since an election may be under way. It also waits for those events on behalf of all readers, because
+// otherwise every event would wake thousands of them.
 func (n *Node) readIndex(ctx context.Context) (uint64, error) {
 	retry := time.NewTicker(askEvery)
 	defer retry.Stop()
@@ -192,9 +194,9 @@ func (n *Node) askLeader(ctx context.Context) (uint64, error) {
 	return n.peers.Index(ctx, leader)
 }
 
-// confirmLeading returns nil when this node leads and has applied what was committed when it was called. A leader's
-// lease is not enough, because it does not make reads linearizable. Neither is a majority's word that this node leads:
-// another broker may have applied and shown what is committed before this one has.
+// confirmLeading returns nil if this node leads and has applied everything that was committed before the call. The
+// leader's lease alone does not make reads linearizable. Nor does a majority's confirmation alone, because a follower
+// may apply and serve a committed entry before the leader does.
 func (n *Node) confirmLeading(ctx context.Context) error {
 	term := n.raft.CurrentTerm()
 	last := n.raft.LastIndex()
@@ -202,6 +204,7 @@ func (n *Node) confirmLeading(ctx context.Context) error {
 	caughtUp := n.barrierTerm == term
 	since := n.barrierIndex
 	n.mu.Unlock()
+
 	if caughtUp && n.allVote() {
 		committed := n.raft.CommitIndex()
 		if err := n.verifyLeader(ctx, term); err != nil {
@@ -211,6 +214,7 @@ func (n *Node) confirmLeading(ctx context.Context) error {
 			return n.waitApplied(ctx, since, committed)
 		}
 	}
+
 	n.expectCommit()
 	if err := await(ctx, n.raft.Barrier(enqueueTimeout)); err != nil {
 		return err
@@ -228,11 +232,13 @@ func (n *Node) verifyLeader(ctx context.Context, term uint64) error {
 	if n.seams.Verify != nil {
 		return await(ctx, n.seams.Verify(n.raft))
 	}
+
 	call := n.transport.Answers.Next()
 	for n.raft.CurrentTerm() == term {
 		if err := await(ctx, n.raft.VerifyLeader()); err != nil {
 			return err
 		}
+
 		margin := 0
 		for _, seat := range n.Seats() {
 			switch {
@@ -250,9 +256,9 @@ func (n *Node) verifyLeader(ctx context.Context, term uint64) error {
 	return raft.ErrLeadershipLost
 }
 
-// allVote reports whether every member has a vote. Raft's VerifyLeader takes any member's answer for a vote: beside one
-// that watches, or is not caught up yet, a leader cut off from all others would take itself for theirs. An entry is
-// committed by those that vote alone.
+// allVote reports whether every member is a voter. If not, raft's VerifyLeader is unsafe: it also counts answers from
+// non-voters, so a leader that reaches only those could believe that it still leads. Committing an entry counts only
+// voters.
 func (n *Node) allVote() bool {
 	members := n.raft.GetConfiguration()
 	return members.Error() == nil &&
@@ -261,8 +267,8 @@ func (n *Node) allVote() bool {
 		})
 }
 
-// waitApplied waits until the commands among the raft entries after since, up to committed, are applied. What the log
-// no longer holds is in a snapshot, and so was applied.
+// waitApplied waits until the commands among the raft entries in (since, committed] are applied. An entry that is no
+// longer in the log is in a snapshot, so it has been applied.
 func (n *Node) waitApplied(ctx context.Context, since, committed uint64) error {
 	for index := committed; index > since; index-- {
 		var entry raft.Log

@@ -16,8 +16,8 @@ type sharedQuestions struct {
 	ask func(context.Context) (uint64, error)
 
 	mu    sync.Mutex // guards next and asked
-	next  *question  // not yet asked; nil: nobody waits
-	asked bool       // a goroutine is asking, and will ask for next
+	next  *question  // the question that new readers join; nil if none is waiting
+	asked bool       // run is active, and will pick up next
 }
 
 // question is one question and its answer.
@@ -38,6 +38,7 @@ func (r *sharedQuestions) wait(ctx context.Context) (uint64, error) {
 		go r.run()
 	}
 	r.mu.Unlock()
+
 	select {
 	case <-mine.done:
 		return mine.index, mine.err
@@ -57,6 +58,7 @@ func (r *sharedQuestions) run() {
 		if this == nil {
 			return
 		}
+
 		ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
 		this.index, this.err = r.ask(ctx)
 		cancel()

@@ -21,7 +21,8 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	return frozenState{m, m.state.Freeze(), m.state.Index()}, nil
 }
 
-// Restore replaces the state by a stored one. The event log must reach as far.
+// Restore replaces the state with a raft snapshot. It first fetches any of the snapshot's events that the event log
+// lacks.
 func (m *machine) Restore(stored io.ReadCloser) error {
 	defer stored.Close()
 	data, err := io.ReadAll(stored)
@@ -32,12 +33,14 @@ func (m *machine) Restore(stored io.ReadCloser) error {
 	if err != nil {
 		return fmt.Errorf("cannot decode the snapshot: %w", err)
 	}
+
 	if err := m.flush(); err != nil {
 		return err
 	}
 	if err := m.catchUp(state); err != nil {
 		return err
 	}
+
 	state.Digest() // the first digest hashes every host; a Tick must not have to wait for that
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -60,7 +63,8 @@ func (f frozenState) Persist(sink raft.SnapshotSink) error {
 	if into, is := sink.(*incomingSink); is {
 		into.own = true
 	}
-	var errEncode error // on its own, it does not mean that the disk has failed
+
+	var errEncode error // kept separate, because an encoding error is not a disk failure
 	err := f.of.disk.Do(storage.SnapshotsDir, func() error {
 		return f.of.seams.write(PointSnapshot, func() error {
 			buffered := bufio.NewWriterSize(sink, 64<<10)
@@ -71,6 +75,7 @@ func (f frozenState) Persist(sink raft.SnapshotSink) error {
 			return sink.Close()
 		})
 	})
+
 	if err = cmp.Or(err, errEncode); err == nil {
 		f.of.snapshotted.Store(f.events)
 	}

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	stallTimeout = 10 * time.Second // a leader that has something to commit and commits nothing for so long resigns
-	stallEvery   = 1 * time.Second  // how often it looks
+	stallTimeout = 10 * time.Second // a leader steps down if pending entries stay uncommitted for this long
+	stallEvery   = 1 * time.Second  // how often the leader checks for a stall
 )
 
 // progress is how far raft has come.
@@ -18,29 +18,32 @@ type progress struct{ term, commit uint64 }
 // or one that waits for this broker's disk.
 func (n *Node) expectCommit() { n.expected.Store(n.raft.LastIndex() + 1) }
 
-// watchCommits makes a leader resign that commits nothing, until the node closes. Raft keeps a leader for as long as a
-// majority answers its heartbeats, even if its disk hangs.
+// watchCommits makes a leader step down if it cannot commit, until the node closes. Raft itself keeps a leader for as
+// long as a majority answers its heartbeats, even if its disk hangs.
 func (n *Node) watchCommits() {
 	look := time.NewTicker(stallEvery)
 	defer look.Stop()
 	var was progress
-	var stalled time.Duration // counted in looks, so that a process that was suspended does not resign for that
+	var stalled time.Duration // counted in ticks, so that time in which the process was suspended is left out
 	for {
 		select {
 		case <-look.C:
 		case <-n.closing:
 			return
 		}
+
 		is := progress{n.raft.CurrentTerm(), n.raft.CommitIndex()}
 		if is != was || n.raft.State() != raft.Leader || max(n.expected.Load(), n.raft.LastIndex()) <= is.commit {
 			was = is
 			stalled = 0
 			continue
 		}
+
 		stalled += stallEvery
 		switch {
 		case stalled < stallTimeout:
-			// Raft may have refused the entry for a passing reason, and nobody else may try again.
+			// Raft may have refused the entry for a temporary reason, and the caller may never retry. Test with a
+			// barrier whether commits work.
 			n.raft.Barrier(time.Millisecond)
 		case stalled == stallTimeout && !n.alone():
 			n.log.Error("STALLED: the leader cannot commit and is stepping down; check the brokers' disks",

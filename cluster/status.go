@@ -6,16 +6,16 @@ import (
 	"pim-ssh/cluster/transport"
 )
 
-// Seats returns raft's configuration as far as this node knows it, whoever leads: the newest one, committed or not.
+// Seats returns the members in the newest raft configuration that this node has, committed or not. It needs no leader.
 func (n *Node) Seats() []transport.Seat { return transport.SeatsOf(n.raft) }
 
 // Disk returns the id of this node's disk.
 func (n *Node) Disk() statement.Disk { return n.admission.Disk }
 
-// Status returns what this node answers to another one.
+// Status returns the status that this node reports to other brokers.
 func (n *Node) Status() transport.Status {
 	said := transport.Status{Disk: n.admission.Disk, Now: n.now(), Low: n.Low()}
-	_ = n.machine.read(func(state *fsm.State) { said.Events = state.Index() }) // a node that failed has nothing to say
+	_ = n.machine.read(func(state *fsm.State) { said.Events = state.Index() }) // a failed node reports 0
 	return said
 }
 

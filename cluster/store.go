@@ -29,8 +29,9 @@ func (s signal) set() {
 	}
 }
 
-// batchedKinds are the commands of everyday work. The events of any other are stored before the fold, because the node
-// acts on them at once: it refuses a broker's old key, and must know the new one after a crash.
+// batchedKinds are the frequent commands, whose events are stored in batches. Other commands' events are stored before
+// they are applied, because the node acts on them at once. For example, once it refuses a broker's old key, it must
+// still know the new key after a crash.
 var batchedKinds = []fsm.CommandKind{fsm.FileRequest, fsm.FileDecision, fsm.IssueCertificate, fsm.EndAccess,
 	fsm.EnrolHost, fsm.ReportHost}
 
@@ -40,10 +41,11 @@ func (m *machine) fold(kind fsm.CommandKind, events []event.Event, leaves [][]by
 		if err := m.flush(); err != nil {
 			return err
 		}
-		if err := m.appendOrFree(m.state.Index(), leaves); err != nil { // storeEvents only compares them then
+		if err := m.appendOrFree(m.state.Index(), leaves); err != nil { // storeEvents will only compare them
 			return err
 		}
 	}
+
 	m.mu.Lock()
 	for _, event := range events {
 		m.seams.evolve(m.state, event)
@@ -51,6 +53,7 @@ func (m *machine) fold(kind fsm.CommandKind, events []event.Event, leaves [][]by
 	m.unstored = append(m.unstored, leaves...)
 	m.notifyGrown()
 	m.mu.Unlock()
+
 	m.folded.set()
 	return m.waitForStored(max(m.state.Index(), maxUnstored) - maxUnstored)
 }
@@ -66,7 +69,7 @@ func (m *machine) append(index uint64, leaves [][]byte) error {
 	})
 }
 
-// storeEvents stores what is folded, until stop is closed and all is stored.
+// storeEvents writes applied events to events.db in batches. When stop is closed, it writes the last batch and returns.
 func (m *machine) storeEvents(stop <-chan struct{}) {
 	for {
 		select {
@@ -75,12 +78,14 @@ func (m *machine) storeEvents(stop <-chan struct{}) {
 			m.storeBatch()
 			return
 		}
+
 		m.mu.RLock()
 		empty := len(m.unstored) == 0
 		m.mu.RUnlock()
 		if empty { // leave awaited set: the awaited events are still to come
 			continue
 		}
+
 		select {
 		case <-m.awaited:
 		case <-stop:
@@ -98,6 +103,7 @@ func (m *machine) storeBatch() {
 	if len(batch) == 0 || m.stopped() != nil {
 		return
 	}
+
 	err := m.appendOrFree(index, batch)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -116,6 +122,7 @@ func (m *machine) events(index uint64, limit int) ([][]byte, error) {
 	first := m.stored
 	unstored := m.unstored
 	m.mu.RUnlock()
+
 	events, err := m.log.Read(index, limit)
 	next := index + uint64(len(events))
 	if err != nil || len(events) >= limit || next < first || next >= first+uint64(len(unstored)) {
@@ -125,7 +132,7 @@ func (m *machine) events(index uint64, limit int) ([][]byte, error) {
 	return append(events, unstored[:min(len(unstored), limit-len(events))]...), nil
 }
 
-// waitForEvents waits until so many events are folded.
+// waitForEvents waits until the state has applied the given number of events.
 func (m *machine) waitForEvents(ctx context.Context, events uint64) error {
 	for {
 		m.mu.RLock()
@@ -145,7 +152,7 @@ func (m *machine) waitForEvents(ctx context.Context, events uint64) error {
 	}
 }
 
-// waitForStored waits until so many events are in events.db. They must be folded already.
+// waitForStored waits until the given number of events are in events.db. They must already be applied to the state.
 func (m *machine) waitForStored(events uint64) error {
 	for {
 		m.mu.RLock()
@@ -173,5 +180,5 @@ func (m *machine) readStored(fn func(*fsm.State)) error {
 	return m.waitForStored(seen)
 }
 
-// flush returns when all that is folded is stored.
+// flush waits until every applied event is stored.
 func (m *machine) flush() error { return m.readStored(func(*fsm.State) {}) }

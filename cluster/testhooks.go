@@ -9,12 +9,12 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// Seams are where test support changes a node. The zero value is production. The layout test makes sure that no program
-// names this type. Any field may be nil.
+// Seams are hooks through which tests change a node's behaviour. Production uses the zero value, and the layout test
+// checks that no program names this type. Any field may be nil.
 type Seams struct {
-	// Write does one durable write and returns its error, or fails in its place.
+	// Write wraps each durable write. It can call do, or return an error instead.
 	Write func(at Point, do func() error) error
-	// Pass is called where nothing is held and nothing is written: it may take its time.
+	// Pass is called at points where no lock is held and no write is in progress, so it may block.
 	Pass func(at Point)
 	// Tune changes how raft is run.
 	Tune func(*raft.Config)
@@ -26,7 +26,7 @@ type Seams struct {
 	Events storage.Hooks
 	// Verify stands in for asking a majority whether this node still leads.
 	Verify func(*raft.Raft) raft.Future
-	// Evolve stands in for the fold.
+	// Evolve replaces fsm.Evolve, which applies an event to the state.
 	Evolve func(*fsm.State, event.Event)
 }
 
@@ -42,11 +42,11 @@ const (
 	PointLog   Point = "raft log"      // entries on their way into raft.db
 	PointVote  Point = "term and vote" // one of raft's own values on its way into raft.db
 	PointApply Point = "apply"         // a committed entry, before it is decided
-	// a batch of events on its way into events.db; after it, nobody has been shown them yet
+	// PointEvents is the write of a batch of events to events.db.
 	PointEvents   Point = "events"
 	PointSnapshot Point = "snapshot" // a frozen state on its way into a snapshot
 	PointSeal     Point = "seal"     // one step that moves events from events.db into sealed files
-	PointDrop     Point = "drop"     // a carryover takes the place of events
+	PointDrop     Point = "drop"     // an archive snapshot replaces the archived events
 )
 
 func (s Seams) write(at Point, do func() error) error {
@@ -84,7 +84,7 @@ func (s Seams) evolve(state *fsm.State, event event.Event) {
 	fsm.Evolve(state, event)
 }
 
-// seamedLog is raft's log store with a point before and after each write.
+// seamedLog is raft's log store with every write passed through Seams.Write.
 type seamedLog struct {
 	raft.LogStore
 	seams Seams
@@ -103,7 +103,7 @@ func (s seamedLog) DeleteRange(first, last uint64) error {
 	return s.seams.write(PointLog, func() error { return s.LogStore.DeleteRange(first, last) })
 }
 
-// seamedVotes is raft's store of term and vote with a point before and after each write.
+// seamedVotes is raft's store for the term and vote, with every write passed through Seams.Write.
 type seamedVotes struct {
 	raft.StableStore
 	seams Seams

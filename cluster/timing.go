@@ -10,17 +10,18 @@ import (
 // How raft is run. packaging/doc/dev/cluster.md gives the reasons for the timeouts under "Timing".
 const (
 	snapshotAfter        = 2048 // commands
-	maxReplayedRevisions = 2    // a start verifies the policy revisions after the newest snapshot again
+	maxReplayedRevisions = 2    // revisions after the newest snapshot, which are verified again at startup
 	trailingCommands     = 10240
-	// a broker that lives for seconds at a time has to get round to one, or replays ever more
+	// snapshotCheck is short so that a broker that restarts every few seconds still takes snapshots. Otherwise it would
+	// replay more entries at each start.
 	snapshotCheck  = 2 * time.Second
 	enqueueTimeout = 5 * time.Second
-	announceDelay  = 5 * time.Millisecond // in which another entry may tell followers of a commit
+	announceDelay  = 5 * time.Millisecond // time for a further entry to carry the commit index to followers
 	readyEvery     = 10 * time.Millisecond
 
-	heartbeatTimeout = 500 * time.Millisecond  // a silent leader is doubted after one to three of these
-	electionTimeout  = 1000 * time.Millisecond // a candidate that nobody elected waits one to two of these
-	// a leader that no majority hears stops leading: before anybody doubts it
+	heartbeatTimeout = 500 * time.Millisecond  // followers start an election after 1 to 3 times this silence
+	electionTimeout  = 1000 * time.Millisecond // a candidate tries again after 1 to 2 times this
+	// A leader steps down after this long without a majority, which is before any follower starts an election.
 	leaseTimeout = 400 * time.Millisecond
 )
 
@@ -36,6 +37,6 @@ func raftConfig(id raft.ServerID, log io.Writer) *raft.Config {
 	c.HeartbeatTimeout = heartbeatTimeout
 	c.ElectionTimeout = electionTimeout
 	c.LeaderLeaseTimeout = leaseTimeout
-	c.ShutdownOnRemove = false // who was removed is told so, and may be asked
+	c.ShutdownOnRemove = false // a removed broker keeps running, so that it learns of its removal and can be queried
 	return c
 }

@@ -9,8 +9,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// ClosePeriod records events up to the end of a bundle, and returns their carryover once it may be archived. Setup.Keep
-// must be 1.
+// ClosePeriod adds events up to the end of a bundle, waits until they are old enough to archive, and returns their
+// archive snapshot. Setup.Keep must be 1.
 func (c *Cluster) ClosePeriod() *carryover.Carryover {
 	c.Deployment.T.Helper()
 	var events uint64
@@ -27,7 +27,7 @@ func (c *Cluster) ClosePeriod() *carryover.Carryover {
 	return logtest.CarryoverAfter(c.Deployment.T, from, c.Events(leader))
 }
 
-// WaitForDrop waits until every broker that runs holds the events from an index on.
+// WaitForDrop waits until every running broker has dropped the events before first.
 func (c *Cluster) WaitForDrop(first uint64) {
 	c.Deployment.T.Helper()
 	for _, name := range c.Members() {

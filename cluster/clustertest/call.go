@@ -21,7 +21,7 @@ import (
 	"pim-ssh/cluster/clustertest/network"
 )
 
-// How long the callers wait; as api's client and brokers' calls to each other do.
+// These timeouts mirror those of the real API client and of calls between brokers.
 const (
 	callTimeout    = 6 * time.Second
 	leaderTimeout  = 2 * time.Second
@@ -29,16 +29,17 @@ const (
 	forwardTimeout = 3 * time.Second
 )
 
-// answer is what a caller got to hear of a broker.
+// answer is a broker's HTTP response.
 type answer struct {
 	status int
 	body   []byte
 }
 
-// errNoAnswer says that no answer came: what was asked may have happened.
+// errNoAnswer means that no response arrived, so the request may or may not have taken effect.
 var errNoAnswer = errors.New("no answer")
 
-// call asks a broker as a client does, over a network that takes its time and now and then loses the answer.
+// call sends a client's request to a broker over the simulated network. The response is lost if way, a random number in
+// [0, 1), is below the link's loss rate.
 func (c *Cluster) call(ctx context.Context, to statement.BrokerName, way float64, request *http.Request) (answer,
 	error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -47,6 +48,7 @@ func (c *Cluster) call(ctx context.Context, to statement.BrokerName, way float64
 	if err := network.Sleep(ctx, d); err != nil {
 		return answer{}, errNoAnswer
 	}
+
 	l := c.brokers[to].process()
 	if l == nil {
 		return answer{}, network.ErrRefused
@@ -55,6 +57,7 @@ func (c *Cluster) call(ctx context.Context, to statement.BrokerName, way float64
 	if err != nil {
 		return answer{}, err
 	}
+
 	d, _ = c.Network.DrawDelay(to, "")
 	if err := network.Sleep(ctx, d); err != nil || way < c.Network.State(to, "").Loss {
 		return answer{}, errNoAnswer
@@ -62,7 +65,7 @@ func (c *Cluster) call(ctx context.Context, to statement.BrokerName, way float64
 	return got, nil
 }
 
-// serve has a broker answer. It passes statements on to the broker that leads, as edge does in pim-brokerd.
+// serve handles a client's request on this broker. It forwards writes to the leader, as pim-brokerd does.
 func (l *process) serve(ctx context.Context, request *http.Request) (answer, error) {
 	links := l.broker.cluster.Network
 	if err := links.WaitUnfrozen(ctx, l.broker.Name); err != nil {
@@ -86,6 +89,7 @@ func (l *process) forwardOrHandle(ctx context.Context, request *http.Request) (a
 	if leader == "" || leader == l.broker.Name {
 		return l.handle(ctx, request), nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
 	defer cancel()
 	var got answer
@@ -96,7 +100,7 @@ func (l *process) forwardOrHandle(ctx context.Context, request *http.Request) (a
 	return got, err
 }
 
-// waitForLeader waits a moment for somebody to lead.
+// waitForLeader returns the leader, or "" if there is none within leaderTimeout.
 func (l *process) waitForLeader(ctx context.Context) statement.BrokerName {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
@@ -110,7 +114,7 @@ func (l *process) waitForLeader(ctx context.Context) statement.BrokerName {
 	}
 }
 
-// handle is the broker's own edge. A process that dies answers nothing more, and neither does one that hangs.
+// handle passes a request to this broker's own HTTP server. The request is cancelled if the process dies.
 func (l *process) handle(ctx context.Context, request *http.Request) answer {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -119,13 +123,13 @@ func (l *process) handle(ctx context.Context, request *http.Request) answer {
 	recorder := httptest.NewRecorder()
 	again := request.Clone(ctx)
 	if request.GetBody != nil {
-		again.Body, _ = request.GetBody() // of bytes: it cannot fail
+		again.Body, _ = request.GetBody() // cannot fail for an in-memory body
 	}
 	l.edge.ServeHTTP(recorder, again)
 	return answer{recorder.Code, recorder.Body.Bytes()}
 }
 
-// postRequest is a statement on its way.
+// postRequest builds the HTTP request that submits a signed message.
 func postRequest(proof statement.Proof) *http.Request {
 	body, err := json.Marshal(proof)
 	if err != nil {
@@ -137,7 +141,7 @@ func postRequest(proof statement.Proof) *http.Request {
 	return request
 }
 
-// problem is the refusal in an answer; Unavailable when it is none.
+// problem decodes the error in a response. A body that is not an api.Problem becomes Unavailable.
 func (a answer) problem() *broker.Error {
 	var told api.Problem
 	if err := json.Unmarshal(a.body, &told); err != nil || told.Kind == "" {
@@ -154,24 +158,27 @@ func (c *Cluster) watch(ctx context.Context, at statement.BrokerName, key ed2551
 	if l == nil {
 		return nil, network.ErrRefused
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	context.AfterFunc(l.ctx, cancel)
 	request := httptest.NewRequest(http.MethodGet, path, nil).WithContext(ctx)
 	request.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{{PublicKey: key}}}
 	out := &frameWriter{life: l, ctx: ctx, lines: make(chan []byte, 64)}
 	frames := make(chan api.Frame, 64)
+
 	go func() {
 		defer cancel()
 		defer close(out.lines)
 		l.edge.ServeHTTP(out, request)
 	}()
+
 	go func() {
 		defer cancel()
 		defer close(frames)
 		for line := range out.lines {
 			var frame api.Frame
 			if err := statement.DecodeStrict(line, &frame); err != nil {
-				return // it was an answer, and a refusal
+				return // the broker sent an error response instead of a frame
 			}
 			select {
 			case frames <- frame:
@@ -191,7 +198,7 @@ type frameWriter struct {
 	head  http.Header
 }
 
-// Header is what nobody reads here.
+// Header returns the response headers, which the simulated host ignores.
 func (f *frameWriter) Header() http.Header {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -201,7 +208,7 @@ func (f *frameWriter) Header() http.Header {
 	return f.head
 }
 
-// WriteHeader changes nothing: a refusal is no frame.
+// WriteHeader ignores the status. The reader notices an error because its body is not a frame.
 func (f *frameWriter) WriteHeader(int) {}
 
 // Write sends one line, unless its broker is dead.
@@ -220,8 +227,8 @@ func (f *frameWriter) Write(p []byte) (int, error) {
 // Flush has nothing to do.
 func (f *frameWriter) Flush() {}
 
-// SetReadDeadline and SetWriteDeadline are the stream's own business here: ctx ends it.
+// SetReadDeadline does nothing, because ctx ends the stream.
 func (f *frameWriter) SetReadDeadline(time.Time) error { return nil }
 
-// SetWriteDeadline is as SetReadDeadline.
+// SetWriteDeadline does nothing, because ctx ends the stream.
 func (f *frameWriter) SetWriteDeadline(time.Time) error { return nil }

@@ -16,25 +16,25 @@ import (
 	"pim-ssh/cluster/clustertest/network"
 )
 
-// Options say what a run is made of.
+// Options configure a chaos run.
 type Options struct {
-	Brokers   int               // how many; 0: three
-	FaultTime time.Duration     // of virtual time in which things break; 0: 40 s
-	Pause     time.Duration     // between two things one person does; 0: 1.5 s
-	Faults    []string          // by name; nil: all
-	Restore   time.Duration     // how long a storm there is in a second epoch; 0: one seed in five has one of 15 s
-	Keep      statement.Seconds // the policy's, for an archive; 0: one seed in two has one; -1: there is none
+	Brokers   int               // default 3
+	FaultTime time.Duration     // how long faults are injected, in virtual time; default 40 s
+	Pause     time.Duration     // between two actions of one user; default 1.5 s
+	Faults    []string          // names of the faults to inject; nil means all
+	Restore   time.Duration     // fault time after a restore; if 0, one seed in five restores, with 15 s
+	Keep      statement.Seconds // retention before archiving; if 0, half of the seeds archive; -1 for none
 	Shape     Setup
 }
 
-// Patience with a cluster whose faults are over.
+// How long a run waits for the cluster while no faults are injected.
 const (
-	settleTimeout = 45 * time.Second // until every broker answers again, and says the same
+	settleTimeout = 45 * time.Second // for all brokers to answer again and agree
 	startTimeout  = 20 * time.Second
 )
 
-// Run is one seed: a cluster, people, hosts and faults, in one epoch or two. The brokers are restored between them.
-// Failures checks the result, outside the synctest bubble.
+// Run is the chaos test of one seed: a cluster, users, hosts and faults. It has one epoch, or two with a restore from
+// backup between them. Call Failures outside the synctest bubble to check the result.
 type Run struct {
 	Seed    uint64
 	options Options
@@ -42,13 +42,13 @@ type Run struct {
 	hosts   []*host
 	faults  map[string]int
 
-	operating  sync.Mutex // held while operators change who is a member, or a disk is as good as lost
+	operating  sync.Mutex // held during a membership change, or a fault that may destroy a disk
 	procedures sync.WaitGroup
 
 	mu      sync.Mutex // guards the fields below
-	*epoch             // the one that is written; nobody else is at work when the next begins
+	*epoch             // the current epoch; replaced only while no other goroutine uses it
 	epochs  []*epoch
-	failure string // why it did not come to its end
+	failure string // why the run ended early, if it did
 }
 
 // epoch is what happened between two restores, or before the first.
@@ -63,11 +63,11 @@ type epoch struct {
 	archive      archive
 	drops        []drop
 	resumed      []resumedHost
-	reported     []*Op    // batches that were answered
-	restoredFrom [][]byte // the record that it went on from, when it began with a restore
+	reported     []*Op    // hosts' report batches that a broker acknowledged
+	restoredFrom [][]byte // the backup's events, if the epoch began with a restore
 }
 
-// beginEpoch begins a chapter.
+// beginEpoch starts a new epoch with an empty history. kept holds the restored events, or is nil for the first epoch.
 func (r *Run) beginEpoch(kept [][]byte) {
 	r.epoch = &epoch{number: uint64(len(r.epochs)), history: &History{cluster: r.cluster}, board: &board{},
 		restoredFrom: kept}
@@ -75,7 +75,7 @@ func (r *Run) beginEpoch(kept [][]byte) {
 	r.history.clock(0, 0)
 }
 
-// unanswered is a statement whose outcome was not learned.
+// unanswered is a signed message whose sender never learned the outcome.
 type unanswered struct {
 	op    *Op
 	proof statement.Proof
@@ -85,13 +85,13 @@ type unanswered struct {
 type finalState struct {
 	name   statement.BrokerName
 	from   *carryover.Carryover
-	leaves [][]byte // the archive's up to from, and then its own
+	leaves [][]byte // the archived events that from covers, followed by the broker's own
 	index  uint64
 	now    statement.Time
 	digest statement.Hash
 }
 
-// freshHost is what a host without memory would allow, after one broker's stream.
+// freshHost lists the grants that a host with no saved state accepts after reading one broker's stream.
 type freshHost struct {
 	host  statement.HostName
 	by    statement.BrokerName
@@ -117,7 +117,7 @@ func Play(t testing.TB, seed uint64, options Options) *Run {
 	return r
 }
 
-// withDefaults fills in what is not said. One seed in three makes snapshots as production does.
+// withDefaults fills in the options that are not set. One seed in three uses the production snapshot settings.
 func (o Options) withDefaults(seed uint64) Options {
 	random := newDice(seed, streamEnd, 1)
 	o.Shape.CheckRaft = true
@@ -130,6 +130,7 @@ func (o Options) withDefaults(seed uint64) Options {
 	if o.Pause == 0 {
 		o.Pause = 1500 * time.Millisecond
 	}
+
 	if o.Shape.Snapshots == 0 && random.IntN(3) > 0 {
 		o.Shape.Snapshots = 4 + random.Uint64N(40)
 		o.Shape.Trailing = random.Uint64N(20)
@@ -145,7 +146,7 @@ func (o Options) withDefaults(seed uint64) Options {
 	return o
 }
 
-// allFaults are those that make sense in a run.
+// allFaults returns the faults that apply with these options.
 func (o Options) allFaults() []fault {
 	if o.Keep > 0 {
 		return slices.Concat(faults, dropFaults)
@@ -155,10 +156,10 @@ func (o Options) allFaults() []fault {
 
 func (r *Run) world() *brokertest.Deployment { return r.cluster.Deployment }
 
-// requestOf returns the request with these bytes, if anybody signed it in this chapter.
+// requestOf returns the request with this hash, if a user signed it in the current epoch.
 func (r *Run) requestOf(hash statement.Hash) (statement.Request, bool) { return r.board.find(hash) }
 
-// askedInEarlierEpoch reports whether somebody signed a request with these bytes in an earlier chapter.
+// askedInEarlierEpoch reports whether a user signed the request with this hash in an earlier epoch.
 func (r *Run) askedInEarlierEpoch(hash statement.Hash) bool {
 	for _, c := range r.epochs[:r.number] {
 		if _, known := c.board.find(hash); known {
@@ -180,7 +181,7 @@ func (r *Run) addUnanswered(op *Op, proof statement.Proof) {
 	r.unanswered = append(r.unanswered, unanswered{op, proof})
 }
 
-// run is a run from the first election to the last look. It returns why it did not come to its end.
+// run enrols the hosts and plays each epoch. It returns why the run ended early, or "" if it finished.
 func (r *Run) run() string {
 	begin, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
@@ -192,9 +193,11 @@ func (r *Run) run() string {
 	if err := r.listLastBroker(begin); err != nil {
 		return err.Error()
 	}
+
 	if r.options.Keep > 0 {
 		r.burst(begin, 192+newDice(r.Seed, streamBursts, 0).IntN(256)) // about one bundle
 	}
+
 	if short := r.runEpoch(r.options.FaultTime); short != "" || r.options.Restore <= 0 {
 		return short
 	}
@@ -204,7 +207,8 @@ func (r *Run) run() string {
 	return r.runEpoch(r.options.Restore)
 }
 
-// runEpoch is one chapter, from the first thing that people do to the last look.
+// runEpoch runs the users and hosts while it injects faults for the duration storm. It then heals the cluster and reads
+// its final state. It returns why the epoch ended early, or "".
 func (r *Run) runEpoch(storm time.Duration) string {
 	ctx, stop := context.WithCancel(context.Background())
 	var listening, working sync.WaitGroup
@@ -215,6 +219,7 @@ func (r *Run) runEpoch(storm time.Duration) string {
 	for n, name := range r.cluster.Names {
 		listening.Go(func() { r.readStates(ctx, name, uint64(n)) })
 	}
+
 	work, rest := context.WithCancel(ctx)
 	for _, c := range r.people() {
 		working.Go(func() { c.work(work) })
@@ -225,14 +230,17 @@ func (r *Run) runEpoch(storm time.Duration) string {
 			working.Go(func() { r.oversleep(work, h) })
 		}
 	}
+
 	r.injectFaults(ctx, storm)
 	r.heal()
-	_ = network.Sleep(ctx, 4*time.Second) // people go on for a while in a cluster that is whole
+	_ = network.Sleep(ctx, 4*time.Second) // let the users work on the healed cluster for a while
+
 	rest()
 	working.Wait()
 	short := r.settle(context.Background())
 	stop()
 	listening.Wait()
+
 	r.history.close()
 	r.drops = r.cluster.takeDrops()
 	return short
@@ -249,13 +257,14 @@ func (r *Run) readStates(ctx context.Context, name statement.BrokerName, n uint6
 	}
 }
 
-// readState looks once.
+// readState does one linearizable read and adds it to the history. It reports whether the read succeeded.
 func (r *Run) readState(ctx context.Context, l *process) bool {
 	seen := stateRead{at: l.broker.Name}
 	seen.call, seen.acknowledged = r.history.before()
 	if l.broker.cluster.Network.WaitUnfrozen(ctx, l.broker.Name) != nil {
 		return false
 	}
+
 	err := l.node.ReadLinearizable(ctx, func(s *fsm.State) {
 		seen.index = s.Index()
 		seen.now = s.Now()
@@ -278,6 +287,7 @@ func (r *Run) settle(background context.Context) string {
 	if err := r.waitForTidyDisks(ctx); err != nil {
 		return err.Error()
 	}
+
 	desk := &client{run: r, dice: newDice(r.Seed, streamEnd, 0)}
 	for _, l := range r.unanswered {
 		if !desk.submit(ctx, l.op, l.proof) {
@@ -285,6 +295,7 @@ func (r *Run) settle(background context.Context) string {
 		}
 	}
 	r.unanswered = nil
+
 	for {
 		r.final = nil
 		for _, name := range r.cluster.Members() {
@@ -295,15 +306,16 @@ func (r *Run) settle(background context.Context) string {
 		if r.agreed() {
 			break
 		}
-		if network.Sleep(ctx, 300*time.Millisecond) != nil { // a lapse was recorded between two looks
+		if network.Sleep(ctx, 300*time.Millisecond) != nil { // an expiry was logged between two reads, so retry
 			break
 		}
 	}
+
 	r.askFreshHosts(ctx)
 	return ""
 }
 
-// agreed reports whether every broker was looked at with as many events.
+// agreed reports whether the final reads of all brokers saw the same number of events.
 func (r *Run) agreed() bool {
 	for _, e := range r.final {
 		if e.index != r.final[0].index {
@@ -313,12 +325,13 @@ func (r *Run) agreed() bool {
 	return true
 }
 
-// readFinal takes everything one broker holds.
+// readFinal adds one broker's state and events to r.final.
 func (r *Run) readFinal(ctx context.Context, name statement.BrokerName) error {
 	l := r.cluster.brokers[name].process()
 	if l == nil {
 		return network.ErrRefused
 	}
+
 	e := finalState{name: name}
 	if err := l.node.ReadLinearizable(ctx, func(s *fsm.State) {
 		e.index = s.Index()
@@ -334,7 +347,7 @@ func (r *Run) readFinal(ctx context.Context, name statement.BrokerName) error {
 	return err
 }
 
-// askFreshHosts has a host that knows nothing listen to each broker, and keeps what it would let start.
+// askFreshHosts connects an empty copy of each host to each broker, and notes which grants the copy accepts.
 func (r *Run) askFreshHosts(ctx context.Context) {
 	var asked sync.WaitGroup
 	defer asked.Wait()

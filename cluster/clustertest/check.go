@@ -21,16 +21,18 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// checkTimeout bounds the search for an order that explains a history. Not found in time is not found.
+// checkTimeout limits the search for a linearization of a history. A timeout fails the check.
 const checkTimeout = 5 * time.Minute
 
-// Failures returns how a run broke the promises; nothing when they held.
+// Failures checks the run and returns a description of each guarantee that it violated.
 func (r *Run) Failures() []string {
 	wrong := slices.Clone(r.cluster.failures)
 	if r.failure != "" {
 		wrong = append(wrong, r.failure)
 	}
-	known := map[broker.Stem]broker.Grant{} // in any chapter: who has not heard of a restore goes by what was before
+
+	// Keep the grants of all epochs, because a host that has not heard of a restore still uses earlier grants.
+	known := map[broker.Stem]broker.Grant{}
 	for _, c := range r.epochs {
 		r.epoch = c
 		wrong = append(wrong, r.checkOrder()...)
@@ -38,6 +40,7 @@ func (r *Run) Failures() []string {
 		if len(r.final) == 0 {
 			continue
 		}
+
 		wrong = append(wrong, r.checkBrokers()...)
 		wrong = append(wrong, r.checkKept()...)
 		events, err := decodeAll(r.final[0].leaves)
@@ -45,6 +48,7 @@ func (r *Run) Failures() []string {
 			wrong = append(wrong, err.Error())
 			continue
 		}
+
 		wrong = append(wrong, r.checkDrops(events)...)
 		wrong = append(wrong, r.checkResumed(events)...)
 		opened, ends, more := fold(events)
@@ -57,12 +61,13 @@ func (r *Run) Failures() []string {
 	return wrong
 }
 
-// checkOrder looks for an order of the operations that the model explains: one wish at a time.
+// checkOrder checks that the operations are linearizable according to the model, separately for each target.
 func (r *Run) checkOrder() []string {
 	by := map[target][]*Op{}
 	for _, op := range r.history.ops {
 		by[op.Target] = append(by[op.Target], op)
 	}
+
 	var wrong []string
 	m := model()
 	for _, w := range slices.SortedFunc(maps.Keys(by), func(a, b target) int {
@@ -79,7 +84,7 @@ func (r *Run) checkOrder() []string {
 	return wrong
 }
 
-// stuck says how far an order could be found, and what did not fit then.
+// stuck lists the longest partial linearization, followed by the operations that did not fit into it.
 func stuck(m porcupine.Model, ops []porcupine.Operation) string {
 	_, info := porcupine.CheckOperationsVerbose(m, ops, checkTimeout)
 	var best []int
@@ -90,6 +95,7 @@ func stuck(m porcupine.Model, ops []porcupine.Operation) string {
 			}
 		}
 	}
+
 	var b strings.Builder
 	for _, at := range best {
 		fmt.Fprintf(&b, "  %s\n", ops[at].Input.(*Op))
@@ -103,14 +109,16 @@ func stuck(m porcupine.Model, ops []porcupine.Operation) string {
 	return b.String()
 }
 
-// checkLooks holds every look to those that were over before it began, and to what had been acknowledged.
+// checkLooks checks that no state read is older than a read that finished before it began, or than an acknowledged
+// write. Reads with the same event count must have the same digest.
 func (r *Run) checkLooks() []string {
 	var wrong []string
 	digests := map[uint64]statement.Hash{}
 	looks := slices.Clone(r.history.reads)
 	slices.SortFunc(looks, func(a, b stateRead) int { return cmp.Compare(a.call, b.call) })
-	over := slices.Clone(r.history.reads) // by when they were over
+	over := slices.Clone(r.history.reads) // in order of completion
 	var most stateRead
+
 	for _, l := range looks {
 		for len(over) > 0 && over[0].back < l.call {
 			if over[0].index > most.index {
@@ -129,6 +137,7 @@ func (r *Run) checkLooks() []string {
 			wrong = append(wrong, fmt.Sprintf("stale or lost: %s showed %d events at %d, but event %d was acknowledged",
 				l.at, l.index, l.call, l.acknowledged-1))
 		}
+
 		if had, known := digests[l.index]; known && had != l.digest {
 			wrong = append(wrong, fmt.Sprintf("two states of %d events: %s showed %s, another had %s", l.index, l.at,
 				l.digest, had))
@@ -138,7 +147,7 @@ func (r *Run) checkLooks() []string {
 	return wrong
 }
 
-// checkBrokers holds the brokers to each other, and each to what was acknowledged.
+// checkBrokers checks that all brokers end with the same state and events, and that no acknowledged write is lost.
 func (r *Run) checkBrokers() []string {
 	var wrong []string
 	one := r.final[0]
@@ -151,6 +160,7 @@ func (r *Run) checkBrokers() []string {
 			wrong = append(wrong, fmt.Sprintf("%s and %s have different events", other.name, one.name))
 		}
 	}
+
 	taken := slices.DeleteFunc(slices.Clone(r.history.ops), func(op *Op) bool {
 		return op.Return == 0 || op.Body == nil || op.Answer.kind != ""
 	})
@@ -171,7 +181,7 @@ func (r *Run) checkBrokers() []string {
 	return wrong
 }
 
-// checkKept holds the log to the record that it was restored from, and its next event to the restore.
+// checkKept checks that a restored log begins with the backup's events, followed by EpochBegun.
 func (r *Run) checkKept() []string {
 	if r.restoredFrom == nil {
 		return nil
@@ -198,7 +208,7 @@ func decodeAll(leaves [][]byte) (events []event.Event, err error) {
 	return events, nil
 }
 
-// fold reads the log as a list of grants and ends, and nothing more.
+// fold returns the grants that the events opened, the grants that they ended, and any errors in the events' order.
 func fold(events []event.Event) (map[broker.Stem]broker.Grant, map[broker.Stem]bool, []string) {
 	opened := map[broker.Stem]broker.Grant{}
 	ended := map[broker.Stem]bool{}
@@ -206,13 +216,14 @@ func fold(events []event.Event) (map[broker.Stem]broker.Grant, map[broker.Stem]b
 	var now statement.Time
 	for index, ev := range events {
 		if _, begins := ev.(*event.EpochBegun); begins {
-			now = 0 // by the operator's clock
+			now = 0 // a restore resets the log's time to the operator's clock
 		}
 		if ev.Head().Index != uint64(index) || ev.Head().At < now {
 			wrong = append(wrong, fmt.Sprintf("event %d says that it is %d, at %s after %s", index, ev.Head().Index,
 				ev.Head().At, now))
 		}
 		now = ev.Head().At
+
 		switch e := ev.(type) {
 		case *event.GrantOpened:
 			if _, twice := opened[e.Grant.Stem]; twice {
@@ -228,7 +239,7 @@ func fold(events []event.Event) (map[broker.Stem]broker.Grant, map[broker.Stem]b
 	return opened, ended, wrong
 }
 
-// checkStarts pairs every start with a grant in the log, its host and its window.
+// checkStarts checks that every session that a host allowed has a grant in the log, for that host and that time.
 func (r *Run) checkStarts(opened map[broker.Stem]broker.Grant) []string {
 	var wrong []string
 	for _, s := range r.starts {
@@ -248,7 +259,7 @@ func (r *Run) checkStarts(opened map[broker.Stem]broker.Grant) []string {
 	return wrong
 }
 
-// checkHosts holds what fresh hosts would let start, told by each broker, to what the log says is live.
+// checkHosts checks that the fresh hosts accept exactly the grants that are active according to the log.
 func (r *Run) checkHosts(opened map[broker.Stem]broker.Grant, ended map[broker.Stem]bool) []string {
 	var wrong []string
 	for _, n := range r.freshHosts {
@@ -269,13 +280,15 @@ func (r *Run) checkHosts(opened map[broker.Stem]broker.Grant, ended map[broker.S
 	return wrong
 }
 
-// checkAudit has the auditor's judge read every broker's record, from the first event and from its carryover.
+// checkAudit verifies every broker's audit log as an auditor would, both from the first event and from the broker's
+// archive snapshot.
 func (r *Run) checkAudit() []string {
 	var wrong []string
 	for i, e := range r.final {
 		if i > 0 && e.digest == r.final[0].digest && slices.EqualFunc(e.leaves, r.final[0].leaves, bytes.Equal) {
-			continue // the same record
+			continue // identical to the first broker's log, which was verified
 		}
+
 		files := fstest.MapFS{}
 		head, grown, err := tiles.Grow(statement.LogHead{}, tiles.FromFS(files), e.leaves)
 		if err != nil {
@@ -285,6 +298,7 @@ func (r *Run) checkAudit() []string {
 		for _, f := range grown {
 			files[f.Path] = &fstest.MapFile{Data: f.Data}
 		}
+
 		signed, err := r.checkpoint(head, e.digest)
 		if err != nil {
 			wrong = append(wrong, fmt.Sprintf("%s: %v", e.name, err))
@@ -294,11 +308,12 @@ func (r *Run) checkAudit() []string {
 		if _, err := verifylog.Verify(record, nil); err != nil {
 			wrong = append(wrong, fmt.Sprintf("audit verify of %s: %v", e.name, err))
 		}
+
 		if e.from == nil {
 			continue
 		}
 		maps.DeleteFunc(files, func(path string, _ *fstest.MapFile) bool {
-			isBundle, _ := tiles.CheckPath(path) // Grow made it
+			isBundle, _ := tiles.CheckPath(path) // paths from Grow are valid
 			return isBundle && tiles.IsBefore(e.from.Size(), path)
 		})
 		record.From = e.from
@@ -324,7 +339,7 @@ func (r *Run) checkpoint(head statement.LogHead, state statement.Hash) (audit.Si
 	return audit.Open(text, r.world().Chain.Deployment(), map[statement.BrokerName]statement.Key{"b1": public})
 }
 
-// Text is everything that was done, said and heard, for whoever has to find out why.
+// Text returns the run's options, history and journal, for debugging a failure.
 func (r *Run) Text() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d\noptions %+v\nfaults %v\n", r.Seed, r.options, r.faults)
@@ -338,11 +353,11 @@ func (r *Run) Text() string {
 	return b.String()
 }
 
-// Tally is how much happened in some runs. The zero value is none.
+// Tally sums the statistics of several runs. The zero value is ready to use.
 type Tally struct {
 	Operations, Looks, Starts, Events, Deaths, Restores int
 	Faults                                              map[string]int // by name
-	Reached                                             map[string]int // what happens only while brokers seal and drop
+	Reached                                             map[string]int // how often each rare case of sealing and dropping was reached
 }
 
 // Add counts a run.
@@ -355,10 +370,12 @@ func (t *Tally) Add(r *Run) {
 			t.Events += len(c.final[0].leaves) - len(c.restoredFrom)
 		}
 	}
+
 	t.Restores += len(r.epochs) - 1
 	for _, b := range r.cluster.brokers {
 		t.Deaths += b.kills
 	}
+
 	if t.Faults == nil {
 		t.Faults = map[string]int{}
 		t.Reached = map[string]int{}
@@ -371,7 +388,7 @@ func (t *Tally) Add(r *Run) {
 	}
 }
 
-// String says it in one line.
+// String formats the totals on one line.
 func (t Tally) String() string {
 	struck := 0
 	for _, n := range t.Faults {

@@ -34,32 +34,34 @@ import (
 const (
 	sweepEvery   = 2 * time.Second  // as pim-brokerd does
 	closeDelay   = 10 * time.Second // longer than anything in a node waits for its cluster
-	closeTimeout = 60 * time.Second // and longer than anything in it waits when it closes
+	closeTimeout = 60 * time.Second // longer than any timeout that a closing node waits for
 )
 
-// Setup is how a cluster is run.
+// Setup configures a simulated cluster.
 type Setup struct {
-	Snapshots uint64      // commands after which raft makes a snapshot; 0: as in production
-	Trailing  uint64      // commands it keeps after one
-	Breakage  InjectedBug // what is broken on purpose
-	Rewrites  bool        // events.db is written anew after each bundle
-	Spares    int         // brokers that have no disk yet, beside one
+	Snapshots uint64      // commands between raft snapshots; 0 means the production settings
+	Trailing  uint64      // commands that raft keeps after a snapshot
+	Breakage  InjectedBug // a deliberate bug that the checks should find
+	Rewrites  bool        // rewrite events.db after each sealed bundle
+	Spares    int         // brokers without a disk, in addition to the one that every cluster has
 
-	// Keep is the archive's keep in the first policy; 0: there is no archive. In a later revision it would wait a week.
+	// Keep is the archive's retention period in the first policy, or 0 for no archive. It is set there because a later
+	// revision that set it would be delayed by a week.
 	Keep statement.Seconds
 
 	NoCommitTimer bool // raft tells followers of a commit only with the next entry
 	CheckRaft     bool // raft's invariants are checked; not for tests that bring old disks back
 
-	// Live gets the journal and the history while they are written, so that a crash leaves them. It may be nil.
+	// Live receives the journal and the history as they are written, so that they survive a crash of the test. It may
+	// be nil.
 	Live io.Writer
 	// Tune changes how a broker runs raft. It may be nil.
 	Tune func(statement.BrokerName, *raft.Config)
-	// Peers stands between a broker and how it asks the others. It may be nil.
+	// Peers wraps each broker's calls to the other brokers. It may be nil.
 	Peers func(transport.Peers) transport.Peers
 }
 
-// Cluster is some brokers of one deployment, inside one bubble of virtual time.
+// Cluster is a simulated cluster of brokers that runs in a testing/synctest bubble.
 type Cluster struct {
 	Deployment *brokertest.Deployment
 	Names      []statement.BrokerName
@@ -72,15 +74,15 @@ type Cluster struct {
 	invariants *invariants
 
 	mu          sync.Mutex        // guards the fields below
-	clockShift  statement.Seconds // how far everybody's right time is ahead of the bubble's
-	latestClock statement.Time    // the latest that any broker's has shown
+	clockShift  statement.Seconds // offset of the simulation's true time from the synctest clock
+	latestClock statement.Time    // the latest time that any broker's clock has shown
 	dirs        int
-	failures    []string // what went wrong by itself
+	failures    []string // errors that no injected fault explains
 	drops       []drop
-	reached     map[string]int // how often what is hard to reach happened
+	reached     map[string]int // how often each rare case was reached
 }
 
-// Broker is one member: a disk, a clock, and the process that uses them while there is one.
+// Broker is one simulated machine, with a disk, a clock and, while it is up, a process.
 type Broker struct {
 	cluster *Cluster
 	Name    statement.BrokerName
@@ -88,11 +90,11 @@ type Broker struct {
 
 	mu         sync.Mutex // guards the fields below
 	dir        string
-	running    *process       // nil: no process
-	idleNow    bool           // it has no disk, or one that no cluster hears
-	diskLost   bool           // its disk failed: nobody starts it on that
-	starting   bool           // somebody is starting it
-	joined     statement.Disk // the disk an operator added it by; "": it founded the cluster
+	running    *process       // nil while the broker is down
+	idleNow    bool           // the broker has no disk yet, or was removed from the cluster
+	diskLost   bool           // the disk has failed, so the broker is not restarted on it
+	starting   bool           // a call to Start is in progress
+	joined     statement.Disk // the disk ID that an operator added; empty for a founding broker
 	clockAhead statement.Seconds
 	diskFaults diskFaults
 	stepFaults map[storage.Step]stepFault
@@ -102,8 +104,8 @@ type Broker struct {
 	kills      int
 }
 
-// New founds a cluster of brokers b1, b2 … and starts them. One more than that, and the shape's spares, have no disk
-// yet.
+// New bootstraps and starts a cluster of count brokers named b1, b2 and so on. It also creates 1+shape.Spares brokers
+// without a disk, which can join later.
 func New(t testing.TB, count int, seed uint64, shape Setup) *Cluster {
 	t.Helper()
 	root, err := os.MkdirTemp(memoryDir(), "pim-chaos-")
@@ -114,6 +116,7 @@ func New(t testing.TB, count int, seed uint64, shape Setup) *Cluster {
 		brokers: map[statement.BrokerName]*Broker{}, log: &journal{live: shape.Live}, reached: map[string]int{}}
 	c.log.note("the disks are in %s", root)
 	c.invariants = newInvariants(c.fail)
+
 	for n := range count + 1 + shape.Spares {
 		c.Names = append(c.Names, statement.BrokerName(fmt.Sprintf("b%d", n+1)))
 	}
@@ -126,10 +129,12 @@ func New(t testing.TB, count int, seed uint64, shape Setup) *Cluster {
 			doc.Archive.Keep = shape.Keep
 		}
 	})
-	for n, name := range c.Names { // all of them before the first runs, and asks for the others
+
+	for n, name := range c.Names { // create all brokers first, because a running one looks up the others
 		c.brokers[name] = &Broker{cluster: c, Name: name, seed: seed<<8 + uint64(n), idleNow: n >= count,
 			stepFaults: map[storage.Step]stepFault{}}
 	}
+
 	for _, name := range c.Names[:count] {
 		b := c.brokers[name]
 		b.dir = c.newDir(name)
@@ -144,7 +149,8 @@ func New(t testing.TB, count int, seed uint64, shape Setup) *Cluster {
 	return c
 }
 
-// memoryDir is where files cost least: what must be durable is decided by images, not by the machine's disk.
+// memoryDir returns an in-memory directory, if there is one. Crash images simulate durability, so no real disk is
+// needed.
 func memoryDir() string {
 	if info, err := os.Stat("/dev/shm"); err == nil && info.IsDir() {
 		return "/dev/shm"
@@ -179,7 +185,7 @@ func (c *Cluster) Members() []statement.BrokerName {
 	})
 }
 
-// listingPolicy is the stewards' word that a broker is one.
+// listingPolicy returns a signed policy revision that adds the named broker.
 func (c *Cluster) listingPolicy(name statement.BrokerName) statement.Proof {
 	doc := c.Deployment.NextPolicy(func(doc *policy.Document) {
 		doc.Brokers = maps.Clone(doc.Brokers)
@@ -188,12 +194,12 @@ func (c *Cluster) listingPolicy(name statement.BrokerName) statement.Proof {
 	return c.Deployment.SignPolicy(doc, operator)
 }
 
-// policyBroker is a broker as policy has it.
+// policyBroker returns a broker's policy entry, with new keys.
 func policyBroker(t testing.TB, name statement.BrokerName) policy.Broker {
 	return policy.Broker{Address: string(name) + ":7443", Identity: newKey(t), CA: newKey(t), Log: newKey(t)}
 }
 
-// Now is the right time, as people and hosts have it.
+// Now returns the simulation's true time, which users and hosts go by. A broker's clock may differ.
 func (c *Cluster) Now() statement.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -223,6 +229,7 @@ func (c *Cluster) Close() error {
 		}
 	}
 	c.Network.CloseAll()
+
 	all := make([]error, len(running))
 	for i, l := range running {
 		c.closing.Go(func() { all[i] = l.closeNode() })
@@ -232,14 +239,14 @@ func (c *Cluster) Close() error {
 	return errors.Join(append(all, os.RemoveAll(c.root))...)
 }
 
-// fail notes something that must not happen.
+// fail records a test failure.
 func (c *Cluster) fail(format string, args ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.failures = append(c.failures, fmt.Sprintf(format, args...))
 }
 
-// count notes that something happened which is hard to reach.
+// count records that the run reached a rare case.
 func (c *Cluster) count(what string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -274,18 +281,18 @@ type process struct {
 	listener *network.Listener
 	node     *cluster.Node
 	edge     *server.Server
-	ctx      context.Context // ends when it is gone
+	ctx      context.Context // cancelled when the process stops or is killed
 	cancel   context.CancelFunc
 	dead     atomic.Bool
 	dropping sync.WaitGroup
 	raft     atomic.Pointer[raft.Raft] // set if raft's invariants are checked
-	term     uint64                    // the highest that raft has shown; the invariants' lock guards it
-	unsynced [][]byte                  // raft.db before its latest writes, when it is not synced
+	term     uint64                    // the highest raft term seen; guarded by invariants.mu
+	unsynced [][]byte                  // copies of raft.db before its latest writes, for the NoSync bug
 	random   *randv2.Rand
-	mu       sync.Mutex // of random and lag
+	mu       sync.Mutex // guards random and unsynced
 }
 
-// Start starts the broker's process on the disk it has, unless somebody else does.
+// Start starts the broker's process on its current disk, unless it is already running or starting.
 func (b *Broker) Start() error {
 	b.mu.Lock()
 	if b.starting || b.running != nil {
@@ -309,17 +316,20 @@ func (b *Broker) startProcess() error {
 	if b.cluster.shape.Peers != nil {
 		wire.Peers = b.cluster.shape.Peers(l)
 	}
+
 	node, err := cluster.Open(cluster.Config{Name: b.Name, Dir: l.dir, Log: b.cluster.log.of(b.Name), Now: b.now,
 		Seams: l.seams(), Network: wire})
 	if err != nil {
 		l.cancel()
 		return err
 	}
+
 	l.node = node
 	l.edge = server.New(server.Config{Cluster: node, CA: b.cluster.Deployment.CA, Record: noRecord, Now: b.now,
 		Random: rand.Reader,
 		Log:    slog.New(slog.NewTextHandler(b.cluster.log.of(b.Name), &slog.HandlerOptions{Level: slog.LevelError}))})
 	l.dropping.Go(func() { node.DropArchived(l.ctx, l) })
+
 	b.mu.Lock()
 	b.running = l
 	b.mu.Unlock()
@@ -332,7 +342,7 @@ func (b *Broker) startProcess() error {
 
 func noRecord(string) ([]byte, error) { return nil, fs.ErrNotExist }
 
-// watchdog ends the process when the node says that it may not go on, as pim-brokerd does.
+// watchdog ends the process when its node reports a fatal error, as pim-brokerd does.
 func (l *process) watchdog() {
 	select {
 	case <-l.node.Failed():
@@ -370,6 +380,7 @@ func (l *process) seams() cluster.Seams {
 			tune(l.broker.Name, c)
 		}
 	}}
+
 	s.Events = storage.Hooks{Before: l.step, AlwaysRewrite: l.broker.cluster.shape.Rewrites, Allocate: allocateNothing}
 	if l.broker.cluster.shape.CheckRaft {
 		s.NewRaft = l.newCheckedRaft
@@ -385,6 +396,7 @@ func (l *process) kill(silent bool, image func(dir string)) {
 	if l.dead.Swap(true) {
 		return
 	}
+
 	b.cluster.Network.Disconnect(b.Name, silent)
 	l.disconnect()
 	next := b.cluster.newDir(b.Name)
@@ -393,8 +405,9 @@ func (l *process) kill(silent bool, image func(dir string)) {
 	if image != nil {
 		image(next)
 	}
+
 	b.mu.Lock()
-	defer b.mu.Unlock() // once Close sees that the process is gone, it must find it in closing
+	defer b.mu.Unlock() // held to the end, so that Close finds the process either running or in closing
 	b.dir = next
 	b.running = nil
 	b.death = nil
@@ -430,31 +443,31 @@ func (l *process) closeNode() error {
 	return err
 }
 
-// Kill is kill -9, or the machine's power when silent.
+// Kill simulates kill -9 or, if silent is set, a power failure.
 func (b *Broker) Kill(silent bool) {
 	if l := b.process(); l != nil {
 		l.kill(silent, nil)
 	}
 }
 
-// logTime is the time of this broker's log.
+// logTime returns the time of the newest event that this broker has applied.
 func (l *process) logTime() (now statement.Time) {
-	_ = l.node.ReadStale(func(s *fsm.State) { now = s.Now() }) // a node that failed has none
+	_ = l.node.ReadStale(func(s *fsm.State) { now = s.Now() }) // 0 if the node has failed
 	return now
 }
 
 // Up reports whether there is a process.
 func (b *Broker) Up() bool { return b.process() != nil }
 
-// index is how many events a broker shows, or 0 when it shows nothing.
+// index returns a broker's event count from a linearizable read, or 0 if the read fails.
 func (c *Cluster) index(b *Broker) (index uint64) {
 	if l := b.process(); l != nil {
-		_ = l.node.ReadLinearizable(context.Background(), func(s *fsm.State) { index = s.Index() }) // 0
+		_ = l.node.ReadLinearizable(context.Background(), func(s *fsm.State) { index = s.Index() })
 	}
 	return index
 }
 
-// leaderOfMost returns the broker that leads as far as most say, or "".
+// leaderOfMost returns the broker that a majority of the members regard as the leader, or "".
 func (c *Cluster) leaderOfMost() statement.BrokerName {
 	votes := map[statement.BrokerName]int{}
 	for _, name := range c.Names {

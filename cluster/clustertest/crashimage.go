@@ -11,23 +11,25 @@ import (
 	"path/filepath"
 )
 
-// What a broker's disk holds after a crash: a copy of a directory as it is at one moment, and a database with a write
-// that reached the disk in part.
+// This file simulates what a broker's disk holds after a crash: a point-in-time copy of its directory, possibly with a
+// partly written database transaction.
 
 // headerPages are the first pages of a bbolt file. One of them is written last, after everything else is synced.
 const headerPages = 2
 
-// tornWrite mixes a bbolt file before and after one write, as a crash may leave it. If more than one was written
-// meanwhile, it is the file after them.
+// tornWrite mixes the pages of a bbolt file from before (had) and after (has) one transaction, as a crash could. If the
+// two are not exactly one transaction apart, it returns has.
 func tornWrite(random *rand.Rand, had, has []byte) []byte {
 	if transaction(has) != transaction(had)+1 {
 		return has
 	}
-	page := int(binary.LittleEndian.Uint32(has[24:])) // meta's page size, behind page header, magic and version
+
+	page := int(binary.LittleEndian.Uint32(has[24:])) // the page size follows the page header, magic and version
 	mixed := bytes.Clone(had)
-	if len(has) > len(had) { // grown, and synced, before anything is written
+	if len(has) > len(had) { // bbolt grows and syncs the file before it writes any page
 		mixed = append(mixed, make([]byte, len(has)-len(had))...)
 	}
+
 	all := random.IntN(3) == 0
 	for at := headerPages * page; at < len(has); at += page {
 		if all || random.IntN(2) == 0 {
@@ -40,11 +42,11 @@ func tornWrite(random *rand.Rand, had, has []byte) []byte {
 // transaction is the number of the newest transaction in a bbolt file.
 func transaction(data []byte) uint64 {
 	page := int(binary.LittleEndian.Uint32(data[24:]))
-	// txid, in either header
+	// Each of the two header pages has a transaction ID at offset 64.
 	return max(binary.LittleEndian.Uint64(data[64:]), binary.LittleEndian.Uint64(data[page+64:]))
 }
 
-// copyLiveDir copies a directory as it is at one moment: until two readings agree.
+// copyLiveDir makes a point-in-time copy of a directory that is in use, by reading it until two readings agree.
 func copyLiveDir(from, to string) {
 	last, err := readTree(from)
 	for {
@@ -55,6 +57,7 @@ func copyLiveDir(from, to string) {
 		last = again
 		err = errAgain
 	}
+
 	for path, data := range last {
 		there := filepath.Join(to, path)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(there), 0o700), writeWithDirs(there, data)); err != nil {
@@ -63,7 +66,7 @@ func copyLiveDir(from, to string) {
 	}
 }
 
-// write makes a file, or a directory for nil.
+// writeWithDirs creates a file, or a directory if data is nil.
 func writeWithDirs(path string, data []byte) error {
 	if data == nil {
 		return os.MkdirAll(path, 0o700)
@@ -71,7 +74,7 @@ func writeWithDirs(path string, data []byte) error {
 	return os.WriteFile(path, data, 0o600)
 }
 
-// readTree reads every file of a directory; a directory is nil.
+// readTree returns the contents of every file under root by relative path. Directories map to nil.
 func readTree(root string) (map[string][]byte, error) {
 	found := map[string][]byte{}
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -90,7 +93,7 @@ func readTree(root string) (map[string][]byte, error) {
 	return found, err
 }
 
-// readLiveFile reads a file as it is at one moment.
+// readLiveFile reads a file that is in use, repeating until two readings agree.
 func readLiveFile(path string) ([]byte, error) {
 	last, err := os.ReadFile(path)
 	for {

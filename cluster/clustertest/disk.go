@@ -16,30 +16,29 @@ import (
 const (
 	raftFile   = "raft.db"
 	eventsFile = "events.db"
-	lagWrites  = 3 // how many writes an unsynced database loses with the power
+	lagWrites  = 3 // how many writes an unsynced database loses in a power failure
 )
 
-// diskFaults is what a disk does wrong for a while.
+// diskFaults are the faults that are currently injected into a disk.
 type diskFaults struct {
-	slow      time.Duration // a write takes at most so much longer
-	stall     time.Duration // and always so much
-	fails     syscall.Errno // writes fail
-	stepsFail bool          // steps of sealing and dropping fail, and nothing else
-	onlyLog   bool          // fails is for raft's log alone
-	injected  bool          // one did
+	slow      time.Duration // upper bound of a random delay on each write
+	stall     time.Duration // fixed delay on each write
+	fails     syscall.Errno // if not 0, writes fail with this error
+	stepsFail bool          // only the steps of sealing and dropping fail
+	onlyLog   bool          // restricts fails to the raft log
+	injected  bool          // a write has failed on purpose, so the broker is allowed to stop
 }
 
-// When is on which side of a write a broker dies.
+// moment says whether a broker crashes before, during or after a write.
 type moment string
 
-// The closed set.
 const (
 	before moment = "before"
 	within moment = "torn within"
 	after  moment = "after"
 )
 
-// death is a death that waits for its moment.
+// death is a planned crash at a write point.
 type death struct {
 	at     cluster.Point
 	when   moment
@@ -47,11 +46,12 @@ type death struct {
 	silent bool
 }
 
-// write does one durable write of a node, as its disk would, and dies there if that is the plan.
+// write performs one of the node's durable writes, with any injected delay, error or crash.
 func (l *process) write(at cluster.Point, do func() error) error {
-	if l.dead.Load() || l.broker.process() != l { // not yet, or no longer
+	if l.dead.Load() || l.broker.process() != l { // inject no faults while the process is starting, or after it has ended
 		return do()
 	}
+
 	if at == cluster.PointDrop {
 		defer l.watchDrop()()
 	}
@@ -63,6 +63,7 @@ func (l *process) write(at cluster.Point, do func() error) error {
 	if l.broker.cluster.shape.Breakage == NoSync && at == cluster.PointLog {
 		l.saveUnsynced()
 	}
+
 	p := l.broker.deathAt(at)
 	if p == nil {
 		return do()
@@ -85,7 +86,7 @@ func (l *process) write(at cluster.Point, do func() error) error {
 // would cost up to 26 MiB of zeroed pages at each start.
 func allocateNothing(*os.File, int64, int64) error { return nil }
 
-// delay takes as long as the disk, or the process, is held up.
+// delay blocks while the disk is slow or the process is frozen.
 func (l *process) delay(cluster.Point) {
 	l.broker.mu.Lock()
 	slow := l.broker.diskFaults.slow
@@ -97,7 +98,7 @@ func (l *process) delay(cluster.Point) {
 		l.mu.Unlock()
 	}
 	if stall > 0 {
-		_ = network.Sleep(l.ctx, stall) // a dead one's is as good as over
+		_ = network.Sleep(l.ctx, stall) // returns early if the process is killed
 	}
 	_ = l.broker.cluster.Network.WaitUnfrozen(l.ctx, l.broker.Name)
 }
@@ -107,20 +108,21 @@ func (c *Cluster) FillRaftLog(name statement.BrokerName) {
 	c.brokers[name].setDiskFaults(diskFaults{fails: syscall.ENOSPC, onlyLog: true})
 }
 
-// writeError returns the error that a write meets.
+// writeError returns the injected error for a write at this point, or nil.
 func (b *Broker) writeError(at cluster.Point) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.diskFaults.fails == 0 || (b.diskFaults.onlyLog && at != cluster.PointLog) {
 		return nil
 	}
-	if b.diskFaults.fails != syscall.ENOSPC || (at != cluster.PointSeal && at != cluster.PointDrop) { // these only wait for room
+	// Sealing and dropping only wait on a full disk, so that failure does not allow the broker to stop.
+	if b.diskFaults.fails != syscall.ENOSPC || (at != cluster.PointSeal && at != cluster.PointDrop) {
 		b.diskFaults.injected = true
 	}
 	return b.diskFaults.fails
 }
 
-// deathAt returns the plan whose moment this is.
+// deathAt returns the planned crash if it is due at this write, or nil.
 func (b *Broker) deathAt(at cluster.Point) *death {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -134,14 +136,14 @@ func (b *Broker) deathAt(at cluster.Point) *death {
 	return b.death
 }
 
-// DieAt has the broker die at its next write at a point, or after some more.
+// dieAt plans a crash at one of the broker's next writes.
 func (b *Broker) dieAt(p death) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.death = &p
 }
 
-// Trouble gives the disk its trouble; the zero value takes it away.
+// setDiskFaults replaces the disk's faults. The zero value clears them.
 func (b *Broker) setDiskFaults(is diskFaults) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -154,9 +156,8 @@ func (c *Cluster) FailWrites(name statement.BrokerName) {
 	c.brokers[name].setDiskFaults(diskFaults{fails: syscall.EIO})
 }
 
-// writeTorn does a write and dies in the middle of it: what reached the disk is what a database that syncs its pages
-// before its header can leave: some of the pages, or all, and the header that was. (The header fits one sector: it is
-// never half there.)
+// writeTorn crashes the process in the middle of a write. bbolt syncs its pages before its header, so the disk is left
+// with some or all of the new pages and the old header. The header fits in one sector and is never half written.
 func (l *process) writeTorn(at cluster.Point, silent bool, do func() error) error {
 	file := raftFile
 	if at == cluster.PointEvents {
@@ -165,6 +166,7 @@ func (l *process) writeTorn(at cluster.Point, silent bool, do func() error) erro
 	if at == cluster.PointSnapshot {
 		return l.writeTornSnapshot(silent, do)
 	}
+
 	had, errHad := readLiveFile(filepath.Join(l.dir, file))
 	err := do()
 	l.kill(silent, func(dir string) {
@@ -182,7 +184,7 @@ func (l *process) writeTorn(at cluster.Point, silent bool, do func() error) erro
 	return err
 }
 
-// writeTornSnapshot leaves a snapshot that was not finished: its file is cut, and its name still says so.
+// writeTornSnapshot crashes the process and leaves an unfinished snapshot: a truncated file in a .tmp directory.
 func (l *process) writeTornSnapshot(silent bool, do func() error) error {
 	l.kill(silent, func(dir string) {
 		unfinished := filepath.Join(dir, "snapshots", "9-99999999-1.tmp")
@@ -208,7 +210,7 @@ func (l *process) saveUnsynced() {
 	}
 }
 
-// dropUnsynced takes back what was not synced.
+// dropUnsynced rolls raft.db in dir back to before the unsynced writes.
 func (l *process) dropUnsynced(dir string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

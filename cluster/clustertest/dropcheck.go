@@ -17,7 +17,7 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// What runs with an archive are meant to reach, beside each fault at each step.
+// The rare cases that runs with an archive should reach, in addition to each fault at each step.
 const (
 	reachedDrop      = "drop"
 	reachedLie       = "false statement recorded"
@@ -27,20 +27,21 @@ const (
 	reachedResume    = "host resumes from the archive"
 )
 
-// drop is what a broker held after it had dropped events, or tried to.
+// drop records that a broker dropped the events before first.
 type drop struct {
 	by     statement.BrokerName
 	first  uint64
-	latest statement.Time // that any clock had shown by then
+	latest statement.Time // the latest time that any clock had shown by then
 }
 
-// resumedHost is a host that resumed its stream from an archived index, and heard no more from a moment on.
+// resumedHost is a host that resumed its stream from an archived index, and stopped listening at the given time.
 type resumedHost struct {
 	host *host
 	at   statement.Time
 }
 
-// watchDrop is called before a process drops events, and its result afterwards.
+// watchDrop is called before a process drops events. The function that it returns is called afterwards, and records the
+// drop.
 func (l *process) watchDrop() func() {
 	c := l.broker.cluster
 	had := l.node.First()
@@ -49,6 +50,7 @@ func (l *process) watchDrop() func() {
 		if first == had || l.dead.Load() {
 			return
 		}
+
 		latest := c.latest()
 		for _, b := range c.brokers {
 			latest = max(latest, b.now())
@@ -57,6 +59,7 @@ func (l *process) watchDrop() func() {
 		if l.node.Status().Events < first {
 			c.count(reachedCarryover)
 		}
+
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.drops = append(c.drops, drop{l.broker.Name, first, latest})
@@ -84,7 +87,8 @@ func (r *Run) waitForTidyDisks(ctx context.Context) error {
 	return nil
 }
 
-// checkDisk demands a disk that may be used again, and that has the files of what is not archived and no others.
+// checkDisk checks that a broker's disk is not marked as damaged, and that it holds exactly the newest archive snapshot
+// and the sealed bundles after it.
 func (r *Run) checkDisk(ctx context.Context, name statement.BrokerName) error {
 	l := r.cluster.brokers[name].process()
 	if l == nil {
@@ -93,6 +97,7 @@ func (r *Run) checkDisk(ctx context.Context, name statement.BrokerName) error {
 	if _, err := storage.ReadID(l.dir); err != nil {
 		return err
 	}
+
 	var first, end uint64
 	if err := l.node.ReadLinearizable(ctx, func(s *fsm.State) {
 		end = s.Index()
@@ -102,6 +107,7 @@ func (r *Run) checkDisk(ctx context.Context, name statement.BrokerName) error {
 	}); err != nil {
 		return err
 	}
+
 	var has, want []string
 	for n := first / statement.ArchiveStep; n < end/statement.ArchiveStep; n++ {
 		want = append(want, fmt.Sprintf("%03d.gz", n))
@@ -109,7 +115,8 @@ func (r *Run) checkDisk(ctx context.Context, name statement.BrokerName) error {
 	if first > 0 {
 		want = append(want, fmt.Sprint("carryover-", first))
 	}
-	files, _ := os.ReadDir(filepath.Join(l.dir, storage.EventsDir)) // it is made with its first file
+
+	files, _ := os.ReadDir(filepath.Join(l.dir, storage.EventsDir)) // may not exist yet
 	for _, f := range files {
 		has = append(has, f.Name())
 	}
@@ -120,7 +127,8 @@ func (r *Run) checkDisk(ctx context.Context, name statement.BrokerName) error {
 	return nil
 }
 
-// readRecord returns a broker's carryover, and the archive's events up to it with the broker's own behind them.
+// readRecord returns a broker's archive snapshot and its whole audit log, which is the archived events followed by the
+// broker's own.
 func (r *Run) readRecord(l *process, end uint64) (*carryover.Carryover, [][]byte, error) {
 	from, err := l.node.Carryover()
 	if err != nil {
@@ -134,13 +142,15 @@ func (r *Run) readRecord(l *process, end uint64) (*carryover.Carryover, [][]byte
 	return from, slices.Concat(r.archive.leaves[:from.Size()], own), err
 }
 
-// checkDrops holds what brokers have dropped to the archive, the operator's true statements and the policy's keep.
+// checkDrops checks that brokers dropped only events that are in the archive, that a correct message from the operator
+// covers, and that are older than the policy's retention period.
 func (r *Run) checkDrops(events []event.Event) []string {
 	var wrong []string
 	leaves := r.final[0].leaves
 	if copied := r.archive.leaves; !slices.EqualFunc(copied, leaves[:min(len(copied), len(leaves))], bytes.Equal) {
 		wrong = append(wrong, "the archive and the brokers have different events")
 	}
+
 	closings := r.archive.closingsIn(leaves)
 	for _, d := range r.drops {
 		at := slices.IndexFunc(closings, func(c closing) bool { return c.period.Size() == d.first })
@@ -151,6 +161,7 @@ func (r *Run) checkDrops(events []event.Event) []string {
 				closings[at].at))
 		}
 	}
+
 	var due *carryover.Carryover
 	for _, c := range closings {
 		if c.period.Size() > due.Size() {
@@ -166,8 +177,8 @@ func (r *Run) checkDrops(events []event.Event) []string {
 	return wrong
 }
 
-// checkResumed holds hosts that resumed from an archived index to the events up to the index that they reached. They
-// may know of later ones too.
+// checkResumed checks that each host that resumed from an archived index learned of every grant, and every end of one,
+// up to the index that it reached. It may also know of later events.
 func (r *Run) checkResumed(events []event.Event) []string {
 	var wrong []string
 	_, endedLater, _ := fold(events)
@@ -178,6 +189,7 @@ func (r *Run) checkResumed(events []event.Event) []string {
 			wrong = append(wrong, fmt.Sprintf("lost: %s was told of event %d", name, index))
 			continue
 		}
+
 		opened, ended, _ := fold(events[:index+1])
 		at := max(n.at, events[index].Head().At)
 		for stem, g := range opened {

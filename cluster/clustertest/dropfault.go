@@ -13,7 +13,7 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// dropFaults join the others in a run with an archive.
+// dropFaults are the additional faults for runs with an archive.
 var dropFaults = []fault{
 	{"die at a step", 18, (*Run).dieAtStep},
 	{"disk full at a step", 14, (*Run).diskFullAtStep},
@@ -29,10 +29,9 @@ var (
 	allSteps = append([]storage.Step{storage.StepRemoveCarryover, storage.StepRemoveBundle}, writingSteps...)
 )
 
-// stepFault is what a broker meets at a step. It waits for that step, across restarts too, and strikes once.
+// stepFault is a fault that fires once, when a broker next reaches a given storage step. It survives restarts.
 type stepFault string
 
-// The closed set.
 const (
 	stepDeath stepFault = "death"
 	stepFull  stepFault = "full disk"
@@ -48,16 +47,18 @@ func (r *Run) diskFailsAtStep(_ context.Context, d *dice) {
 	r.failDisk(r.anyBroker(d), 5*time.Second+d.upTo(10*time.Second), diskFaults{stepsFail: true})
 }
 
-// planStepFault plans a fault for one broker or for all, who take their steps at about the same time.
+// planStepFault plans a fault at a random step, either for one broker or for all, since they reach each step at about
+// the same time.
 func (r *Run) planStepFault(d *dice, f stepFault, among []storage.Step) {
 	step := among[d.IntN(len(among))]
 	names := []statement.BrokerName{r.anyBroker(d).Name}
-	if step == storage.StepPrune && r.options.Shape.Rewrites { // nothing is pruned then
+	if step == storage.StepPrune && r.options.Shape.Rewrites { // a rewrite has no prune step
 		step = storage.StepReplace
 	}
 	if d.IntN(3) == 0 {
 		names = r.cluster.Names
 	}
+
 	r.note("%v are to meet: %s", names, f.before(step))
 	for _, name := range names {
 		b := r.cluster.brokers[name]
@@ -67,18 +68,20 @@ func (r *Run) planStepFault(d *dice, f stepFault, among []storage.Step) {
 	}
 }
 
-// step is called before a step, while the event log holds locks. So it lets no time pass.
+// step injects the fault that is planned for a storage step. It must not sleep, because the event log holds locks.
 func (l *process) step(step storage.Step) error {
 	b := l.broker
 	if l.dead.Load() || b.process() != l {
 		return nil
 	}
+
 	b.mu.Lock()
 	f := b.stepFaults[step]
 	fails := b.diskFaults.stepsFail
 	delete(b.stepFaults, step)
 	b.diskFaults.injected = b.diskFaults.injected || fails
 	b.mu.Unlock()
+
 	if fails {
 		b.cluster.count(reachedFailure)
 		return &fs.PathError{Op: "write", Path: string(step), Err: syscall.EIO}
@@ -86,6 +89,7 @@ func (l *process) step(step storage.Step) error {
 	if f == "" {
 		return nil
 	}
+
 	b.cluster.log.note("%s meets: %s", b.Name, f.before(step))
 	b.cluster.count(f.before(step))
 	if f == stepFull {
@@ -95,7 +99,8 @@ func (l *process) step(step storage.Step) error {
 	return nil
 }
 
-// feedDown keeps a broker from dropping for a while, so that brokers hold different parts of the record.
+// feedDown simulates a stalled SIEM export, which keeps one broker from dropping events. The brokers then hold
+// different ranges of the audit log.
 func (r *Run) feedDown(_ context.Context, d *dice) {
 	b := r.anyBroker(d)
 	long := d.upTo(20 * time.Second)
@@ -103,7 +108,7 @@ func (r *Run) feedDown(_ context.Context, d *dice) {
 	r.cluster.StopFeed(b.Name, long)
 }
 
-// StopFeed has a broker need all its events for a while.
+// StopFeed simulates a stalled SIEM export, so that the broker cannot drop events for the given time.
 func (c *Cluster) StopFeed(name statement.BrokerName, long time.Duration) {
 	b := c.brokers[name]
 	b.mu.Lock()
@@ -111,7 +116,7 @@ func (c *Cluster) StopFeed(name statement.BrokerName, long time.Duration) {
 	b.feedBackAt = time.Now().Add(long)
 }
 
-// Needs needs all events while a feed is down.
+// Needs implements cluster.Readers. It blocks every drop while the simulated SIEM export is down.
 func (l *process) Needs(uint64) error {
 	l.broker.mu.Lock()
 	defer l.broker.mu.Unlock()
@@ -121,10 +126,10 @@ func (l *process) Needs(uint64) error {
 	return nil
 }
 
-// Release stores nothing: the process has no record and no history.
+// Release does nothing, because a simulated broker derives no files from its events.
 func (l *process) Release(context.Context, uint64) error { return nil }
 
-// Bytes is 0.
+// Bytes returns 0, because Release writes nothing.
 func (l *process) Bytes() int64 { return 0 }
 
 // awayForDrop cuts a broker off until another has dropped events that it has never seen.
@@ -135,6 +140,7 @@ func (r *Run) awayForDrop(ctx context.Context, d *dice) {
 	if d.IntN(2) == 0 {
 		b.Kill(false)
 	}
+
 	out, in := r.linksOf(b.Name)
 	ways := slices.Concat(out, in)
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
@@ -143,11 +149,12 @@ func (r *Run) awayForDrop(ctx context.Context, d *dice) {
 		r.setLinks(network.LinkState{Cut: true}, ways...) // again, because other faults heal links
 		_ = network.Sleep(ctx, 200*time.Millisecond)
 	}
+
 	r.note("%s is back", b.Name)
 	r.setLinks(network.LinkState{}, ways...)
 }
 
-// whoDropped returns a broker that runs and has dropped an event, or "".
+// whoDropped returns a running broker that has dropped the event at index, or "".
 func (c *Cluster) whoDropped(index uint64) statement.BrokerName {
 	for _, name := range c.Names {
 		if node := c.Node(name); node != nil && node.First() > index {
@@ -165,6 +172,7 @@ func (r *Run) oversleep(ctx context.Context, like *host) {
 		if network.Sleep(ctx, d.upTo(10*time.Second)) != nil {
 			return
 		}
+
 		h := r.freshCopy(ctx, like, r.anyBroker(d).Name)
 		for slept := h.after; slept != nil && h.after == slept; {
 			if network.Sleep(ctx, 500*time.Millisecond) != nil {

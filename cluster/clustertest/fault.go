@@ -13,14 +13,15 @@ import (
 	"pim-ssh/cluster/clustertest/network"
 )
 
-// fault is one thing that breaks, and how long that takes. It leaves nothing broken behind but a broker that is down.
+// fault is one kind of failure that a run can inject. Its do function undoes the fault again, except that it may leave
+// a broker down.
 type fault struct {
 	name string
 	odds int
 	do   func(*Run, context.Context, *dice)
 }
 
-// faults are what a storm is made of.
+// faults lists the faults that every run can inject, with their relative weights.
 var faults = []fault{
 	{"kill", 12, (*Run).kill},
 	{"die at a point", 22, (*Run).dieAtPoint},
@@ -44,10 +45,11 @@ var faults = []fault{
 	{"disk replaced", 3, (*Run).replaceDisk},
 }
 
-// dice are what one step of a run is drawn from: the same for the same seed, whatever happened before.
+// dice is the random source for one step of a run. It depends only on the seed, stream and step, and not on earlier
+// draws.
 type dice struct{ *randv2.Rand }
 
-// Streams of dice, beside one for each lane of faults.
+// Stream numbers for newDice. Each goroutine that injects faults also uses its lane number as a stream.
 const (
 	streamRestart = 1000
 	streamOnlook  = 1100
@@ -56,18 +58,18 @@ const (
 	streamEnd     = 1400
 	streamArchive = 1500
 	streamBursts  = 1600
-	streamReports = 2000 // and the host's number
-	streamSleep   = 4000 // the same
+	streamReports = 2000 // plus the host's number
+	streamSleep   = 4000 // plus the host's number
 )
 
 func newDice(seed, stream, step uint64) *dice {
 	return &dice{randv2.New(randv2.NewPCG(seed, stream<<32|step))}
 }
 
-// upTo draws a time.
+// upTo returns a random duration in [0, most).
 func (d *dice) upTo(most time.Duration) time.Duration { return time.Duration(d.Int64N(int64(most))) }
 
-// injectFaults breaks one thing after the other, often several at once.
+// injectFaults injects random faults for the given time, from up to three goroutines at once.
 func (r *Run) injectFaults(ctx context.Context, long time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, long)
 	defer cancel()
@@ -83,7 +85,7 @@ func (r *Run) injectFaults(ctx context.Context, long time.Duration) {
 	lanes.Wait()
 }
 
-// injectInTurn does one fault after the other.
+// injectInTurn injects one fault after another until ctx ends.
 func (r *Run) injectInTurn(ctx context.Context, lane uint64) {
 	for step := r.number<<20 + 1; ; step++ {
 		d := newDice(r.Seed, lane, step)
@@ -94,7 +96,7 @@ func (r *Run) injectInTurn(ctx context.Context, lane uint64) {
 	}
 }
 
-// inject does one fault.
+// inject picks one fault at random, by weight, and runs it.
 func (r *Run) inject(ctx context.Context, d *dice) {
 	var may []fault
 	total := 0
@@ -104,6 +106,7 @@ func (r *Run) inject(ctx context.Context, d *dice) {
 			total = total + f.odds
 		}
 	}
+
 	draw := d.IntN(total)
 	for _, f := range may {
 		draw -= f.odds
@@ -117,7 +120,7 @@ func (r *Run) inject(ctx context.Context, d *dice) {
 	}
 }
 
-// anyBroker draws a broker; every other time it is the one that leads.
+// anyBroker picks the leader half of the time, and a random member otherwise.
 func (r *Run) anyBroker(d *dice) *Broker {
 	members := r.cluster.Members()
 	name := members[d.IntN(60)%len(members)]
@@ -128,7 +131,7 @@ func (r *Run) anyBroker(d *dice) *Broker {
 	return r.cluster.brokers[name]
 }
 
-// twoBrokers draws two brokers.
+// twoBrokers picks two different brokers.
 func (r *Run) twoBrokers(d *dice) (statement.BrokerName, statement.BrokerName) {
 	a := r.anyBroker(d).Name
 	skip := d.IntN(60)
@@ -138,7 +141,7 @@ func (r *Run) twoBrokers(d *dice) (statement.BrokerName, statement.BrokerName) {
 
 func (r *Run) note(format string, args ...any) { r.cluster.log.note("FAULT "+format, args...) }
 
-// restart starts again what is down, after a while.
+// restart restarts stopped brokers at random intervals, until ctx ends.
 func (r *Run) restart(ctx context.Context) {
 	for step := r.number << 20; ; step++ {
 		d := newDice(r.Seed, streamRestart, step)
@@ -149,7 +152,7 @@ func (r *Run) restart(ctx context.Context) {
 	}
 }
 
-// start starts a broker that is down. A disk that does not open is as bad as one that lost something.
+// start starts a broker that is down. If its disk does not open, the run fails, just as it would for lost data.
 func (r *Run) start(b *Broker) {
 	b.mu.Lock()
 	stays := b.idleNow || b.diskLost || b.running != nil
@@ -177,7 +180,7 @@ func (r *Run) killAll(_ context.Context, d *dice) {
 	}
 }
 
-// dieAtPoint has a broker die in the middle of its next write of a kind.
+// dieAtPoint plans a crash before, during or after one of a broker's next writes.
 func (r *Run) dieAtPoint(ctx context.Context, d *dice) {
 	b := r.anyBroker(d)
 	points := []cluster.Point{cluster.PointLog, cluster.PointLog, cluster.PointVote, cluster.PointEvents,
@@ -187,9 +190,10 @@ func (r *Run) dieAtPoint(ctx context.Context, d *dice) {
 	if p.at == cluster.PointVote || p.at == cluster.PointSnapshot {
 		p.skip = 0
 	}
+
 	r.note("%s is to die %s %q, %d later", b.Name, p.when, p.at, p.skip)
 	b.dieAt(p)
-	if p.at == cluster.PointVote { // somebody has to vote
+	if p.at == cluster.PointVote { // force an election, so that the broker writes a vote
 		if leader := r.cluster.leaderOfMost(); leader != "" && leader != b.Name {
 			_ = network.Sleep(ctx, d.upTo(500*time.Millisecond))
 			r.cluster.brokers[leader].Kill(false)
@@ -210,7 +214,7 @@ func (r *Run) freeze(ctx context.Context, d *dice) {
 	r.cluster.Network.Freeze(b.Name, false)
 }
 
-// cutFor breaks ways for a while.
+// cutFor cuts the given links for the duration d.
 func (r *Run) cutFor(ctx context.Context, d time.Duration, ways ...network.Link) {
 	r.note("cut %v for %s", ways, d)
 	r.setLinks(network.LinkState{Cut: true}, ways...)
@@ -225,7 +229,7 @@ func (r *Run) setLinks(is network.LinkState, ways ...network.Link) {
 	}
 }
 
-// linksOf are the ways from and to one broker.
+// linksOf returns a broker's outgoing and incoming links.
 func (r *Run) linksOf(name statement.BrokerName) (out, in []network.Link) {
 	for _, other := range r.cluster.Names {
 		if other != name {
@@ -300,7 +304,7 @@ func (r *Run) lossy(ctx context.Context, d *dice) {
 		r.allLinks()...)
 }
 
-// answersLost keeps brokers' answers from people: what they asked for may have happened.
+// answersLost drops some of the brokers' responses to users, who then cannot know whether their call took effect.
 func (r *Run) answersLost(ctx context.Context, d *dice) {
 	var ways []network.Link
 	for _, name := range r.cluster.Names {
@@ -325,12 +329,12 @@ func (r *Run) diskHangs(ctx context.Context, d *dice) {
 	long := 11*time.Second + d.upTo(4*time.Second)
 	r.note("%s: the disk hangs for %s", b.Name, long)
 	b.setDiskFaults(diskFaults{stall: long})
-	_ = network.Sleep(ctx, time.Second) // a write that begins meanwhile takes all of that time
+	_ = network.Sleep(ctx, time.Second) // a write that begins in this second hangs for the full time
 	b.setDiskFaults(diskFaults{})
 }
 
-// stallAndIsolate takes a broker's network while its disk hangs: raft waits for the write and does not notice that it
-// leads nobody.
+// stallAndIsolate cuts a broker off while its disk hangs. Raft is blocked on the write, so it does not notice that it
+// has lost its followers.
 func (r *Run) stallAndIsolate(ctx context.Context, d *dice) {
 	b := r.anyBroker(d)
 	long := 1500*time.Millisecond + d.upTo(4*time.Second)
@@ -350,8 +354,8 @@ func (r *Run) diskFull(ctx context.Context, d *dice) {
 	b.setDiskFaults(diskFaults{})
 }
 
-// clockJump sets one broker's clock wrong for a while. If it led meanwhile, the log's time is wrong for good, and the
-// right clock is set after it: an operator would do that, or begin an epoch.
+// clockJump makes one broker's clock wrong for a while. If that broker leads meanwhile, the log's time may be left in
+// the future, so all clocks are then advanced to it. An operator would do the same, or begin a new epoch.
 func (r *Run) clockJump(ctx context.Context, d *dice) {
 	b := r.anyBroker(d)
 	by := []statement.Seconds{-3600, -3600, -30, 3, 4, 30, 3600}[d.IntN(7)]
@@ -369,6 +373,7 @@ func (r *Run) setClock(b *Broker, ahead statement.Seconds) {
 	b.mu.Lock()
 	b.clockAhead = ahead
 	b.mu.Unlock()
+
 	behind := statement.Seconds(0)
 	most := statement.Seconds(0)
 	for _, other := range r.cluster.brokers {
@@ -380,7 +385,7 @@ func (r *Run) setClock(b *Broker, ahead statement.Seconds) {
 	r.history.clock(behind, most)
 }
 
-// catchUp sets everybody's right time to the log's, when that is ahead.
+// catchUp advances the simulation's true time to the log's time, if the log is ahead.
 func (r *Run) catchUp() {
 	var latest statement.Time
 	for _, name := range r.cluster.Names {
@@ -391,7 +396,7 @@ func (r *Run) catchUp() {
 	r.setClocks(latest, "the log is there already")
 }
 
-// setClocks sets everybody's right time ahead, if it is behind.
+// setClocks advances the simulation's true time to the given time. It never sets it back.
 func (r *Run) setClocks(to statement.Time, why string) {
 	c := r.cluster
 	if lead := to.Sub(c.Now()); lead > 0 {
@@ -402,21 +407,23 @@ func (r *Run) setClocks(to statement.Time, why string) {
 	}
 }
 
-// settleClocks sets clocks after what the log says until operators have done what they had begun, and to the latest
-// time that any clock has shown when nobody answers for long: what was stamped by that clock and has not been committed
-// may stand in the one log that can still lead, and the others do not take it before its time has come. Operators would
-// do that, or wait.
+// settleClocks keeps advancing the clocks to the log's time until the operators' procedures have finished. If the
+// cluster stays unavailable, it advances them to the latest time that any clock has shown. The only broker that can win
+// an election may hold an uncommitted entry with that timestamp, which the others refuse until then. Real operators
+// would do the same, or wait.
 func (r *Run) settleClocks() {
 	done := make(chan struct{})
 	go func() {
 		r.procedures.Wait()
 		close(done)
 	}()
+
 	silent := time.Duration(0)
 	for over := false; !over; {
 		time.Sleep(operatorTimeout / 5)
 		r.startAll() // a broker that was dying when the faults ended still looked as if it ran
 		r.catchUp()
+
 		leader := r.cluster.leaderOfMost()
 		if leader == "" || r.cluster.index(r.cluster.brokers[leader]) == 0 {
 			silent += operatorTimeout / 5
@@ -426,6 +433,7 @@ func (r *Run) settleClocks() {
 		if silent >= operatorTimeout {
 			r.setClocks(r.cluster.latest(), "nobody answers, and one clock has shown that")
 		}
+
 		select {
 		case <-done:
 			over = silent == 0 || silent >= operatorTimeout
@@ -443,7 +451,7 @@ func (r *Run) handOver(_ context.Context, d *dice) {
 	}
 }
 
-// operatorTimeout is how long operators look at a cluster that does not answer.
+// operatorTimeout is how long the simulated operators wait for an unavailable cluster before they advance the clocks.
 const operatorTimeout = 15 * time.Second
 
 // heal ends every fault.
@@ -459,13 +467,15 @@ func (r *Run) heal() {
 		b.mu.Unlock()
 		r.setClock(b, 0)
 	}
+
 	r.setLinks(network.LinkState{}, r.allLinks()...)
 	for _, name := range r.cluster.Names {
 		r.setLinks(network.LinkState{}, network.Link{From: name, To: ""})
 		r.cluster.Network.Freeze(name, false)
 	}
+
 	r.startAll()
-	time.Sleep(2 * time.Second) // what was committed before reaches everybody
+	time.Sleep(2 * time.Second) // let committed entries reach every broker
 	r.settleClocks()
 	r.startAll()
 	time.Sleep(5 * time.Second)

@@ -12,7 +12,7 @@ import (
 // Action is the kind of an operation.
 type Action string
 
-// The closed set.
+// The actions that a history records.
 const (
 	ActionRequest     Action = "request"
 	ActionDecide      Action = "decide"
@@ -20,32 +20,33 @@ const (
 	ActionReturn      Action = "return"
 	ActionRevoke      Action = "revoke"
 	ActionCertificate Action = "certificate"
-	ActionRead        Action = "read"   // a person read a request
-	ActionList        Action = "list"   // a host was told a dossier when it began to listen
-	ActionHear        Action = "hear"   // a host was told an end
-	ActionReport      Action = "report" // a host sent a batch; the model knows nothing of it
-	ActionStart       Action = "start"  // a host let something start
+	ActionRead        Action = "read"   // a user read a request
+	ActionList        Action = "list"   // a host received a grant proof at the start of its stream
+	ActionHear        Action = "hear"   // a host learned that a grant or request had ended
+	ActionReport      Action = "report" // a host sent a batch of reports, which the model ignores
+	ActionStart       Action = "start"  // a host allowed a login or sudo
 )
 
-// Op is one operation of a person or host, and its answer. Call and Return are places in one order of all operations.
+// Op is one operation by a user or host, with its result. Call and Return are logical timestamps that order all
+// operations.
 type Op struct {
 	Who    string
 	Action Action
-	Target target           // whose requests it is about
-	About  statement.Hash   // of the request
+	Target target           // the user, role and hosts of the request
+	About  statement.Hash   // the request's hash
 	Person statement.Person // who signed, or who read
-	Proof  statement.Hash   // of the statement; zero for hosts' and reads
-	Body   statement.Body   // of the statement; nil for the others
+	Proof  statement.Hash   // the signed message's hash; zero if the operation sends none
+	Body   statement.Body   // the signed message's body; nil for reads and hosts' operations
 	Call   int64
-	Return int64          // 0: nobody knows what came of it
-	Lo, Hi statement.Time // no broker decided it before or after, by its clock
+	Return int64          // 0 if the outcome is unknown
+	Lo, Hi statement.Time // bounds on the deciding broker's clock
 	Answer result
 	Resent bool // an earlier attempt got no answer
 }
 
 // result is the answer to an operation, or what was read.
 type result struct {
-	kind      broker.Kind // "": taken
+	kind      broker.Kind // the kind of refusal; empty on success
 	message   string
 	index     uint64
 	request   broker.RequestID
@@ -55,7 +56,7 @@ type result struct {
 	ended     broker.EndedHow
 }
 
-// String says the operation in one line.
+// String formats the operation on one line.
 func (o *Op) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%6d..%6d %s..%s %-10s %-11s r-%.8s", o.Call, o.Return, o.Lo.Std().Format("04:05"),
@@ -66,6 +67,7 @@ func (o *Op) String() string {
 	case statement.Decision:
 		fmt.Fprintf(&b, " %s %v %d", body.Verdict, body.Hosts, body.Duration)
 	}
+
 	switch {
 	case o.Return == 0:
 		b.WriteString(" → nobody knows")
@@ -79,14 +81,14 @@ func (o *Op) String() string {
 	return b.String()
 }
 
-// stateRead is one look at a broker's state that holds everything acknowledged before.
+// stateRead is one linearizable read of a broker's state.
 type stateRead struct {
 	at           statement.BrokerName
 	call, back   int64
 	index        uint64
 	now          statement.Time
 	digest       statement.Hash
-	acknowledged uint64 // the largest index anybody had been told when it was asked, plus one
+	acknowledged uint64 // the highest event index acknowledged before the read began, plus one
 }
 
 // String describes the read in one line.
@@ -100,21 +102,21 @@ type History struct {
 	tick         int64
 	ops          []*Op
 	reads        []stateRead
-	acknowledged uint64 // the largest index anybody was told, plus one
+	acknowledged uint64 // the highest event index acknowledged so far, plus one
 
 	cluster *Cluster
 	clocks  []clockChange
-	peak    statement.Time // the latest time that any broker's clock has shown, as far as clocks were set back since
+	peak    statement.Time // the latest time that any broker's clock showed before the last clock change
 }
 
-// clockChange is how far brokers' clocks were wrong from a moment on.
+// clockChange records the range of the brokers' clock errors from a given time on.
 type clockChange struct {
-	at     statement.Time // by the right clock
+	at     statement.Time // in true time
 	behind statement.Seconds
 	ahead  statement.Seconds
 }
 
-// begin notes that somebody begins something.
+// begin records the start of an operation.
 func (h *History) begin(op *Op) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -125,7 +127,7 @@ func (h *History) begin(op *Op) {
 	h.cluster.log.trace("CALL", op)
 }
 
-// end notes what came of it.
+// end records the result of an operation.
 func (h *History) end(op *Op, heard result) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -150,8 +152,8 @@ func (h *History) clock(behind, ahead statement.Seconds) {
 	h.clocks = append(h.clocks, clockChange{now, behind, ahead})
 }
 
-// bounds returns the earliest and the latest time that a broker could have decided by between two moments. The caller
-// holds mu.
+// bounds returns the earliest and latest times that a broker could have used for a decision made between from and to.
+// The caller holds mu.
 func (h *History) bounds(from, to statement.Time) (statement.Time, statement.Time) {
 	behind := statement.Seconds(0)
 	ahead := statement.Seconds(0)
@@ -165,7 +167,7 @@ func (h *History) bounds(from, to statement.Time) (statement.Time, statement.Tim
 	return from.Add(behind), max(h.peak, to.Add(ahead))
 }
 
-// close settles what nobody got to hear.
+// close sets the time bounds of the operations that never got a response.
 func (h *History) close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -176,7 +178,7 @@ func (h *History) close() {
 	}
 }
 
-// addRead notes a look.
+// addRead records a completed state read.
 func (h *History) addRead(l stateRead) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -186,7 +188,8 @@ func (h *History) addRead(l stateRead) {
 	h.cluster.log.trace("READ", l)
 }
 
-// before returns a place in the order, and how much had been acknowledged by then.
+// before returns the logical timestamp for an operation that is about to begin, and how many events have been
+// acknowledged so far.
 func (h *History) before() (int64, uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

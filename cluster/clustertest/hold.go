@@ -36,6 +36,7 @@ func (l *process) waitIfHeld(at cluster.Point) {
 	}
 	b.hold = nil
 	b.mu.Unlock()
+
 	close(h.reached)
 	select {
 	case <-h.released:

@@ -20,17 +20,17 @@ import (
 	"pim-ssh/cluster/clustertest/network"
 )
 
-// host is a machine that follows the watch stream, keeps what it is told, and judges for itself, as pim-hostd does. The
-// kernel, sshd and sudo are not here.
+// host is a simulated host. Like pim-hostd, it follows the watch stream, stores what it receives and verifies grants
+// itself. The kernel, sshd and sudo are not simulated.
 type host struct {
 	run       *Run
 	machine   broker.Host
 	key       ed25519.PrivateKey
 	signer    ssh.Signer
-	dice      *dice // of whom it listens to
-	loginDice *dice // of who logs in
+	dice      *dice // chooses which broker to follow
+	loginDice *dice // chooses the logins
 	number    uint64
-	sequence  uint64 // of its last report
+	sequence  uint64 // sequence number of the last report
 
 	mu       sync.Mutex // guards the fields below
 	chain    policy.Chain
@@ -39,7 +39,7 @@ type host struct {
 	after    *uint64
 }
 
-// start is a login or sudo that a host let begin.
+// start is a login or sudo that a host allowed.
 type start struct {
 	host statement.HostName
 	stem broker.Stem
@@ -55,7 +55,7 @@ func (r *Run) machine(name statement.HostName, tier string, seed uint64) *host {
 	return h
 }
 
-// loseDisk is a lost disk: all that a host is born with is its enrolment, and the policy in that.
+// loseDisk resets the host to its state at enrolment, when it knows only the policy.
 func (h *host) loseDisk() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -71,7 +71,7 @@ func (h *host) identity() broker.Host {
 	return broker.Host{Name: h.machine.Name, Labels: h.machine.Labels}
 }
 
-// enrol makes the machine a host.
+// enrol registers the host with the brokers, retrying until ctx ends.
 func (h *host) enrol(ctx context.Context) error {
 	proof := h.run.world().Enrolment(h.machine.Name, h.machine.Labels["tier"], h.signer)
 	desk := &client{run: h.run, dice: h.dice}
@@ -83,7 +83,7 @@ func (h *host) enrol(ctx context.Context) error {
 		if err == nil {
 			return errors.New(heard.message)
 		}
-		_ = network.Sleep(ctx, 100*time.Millisecond) // the loop looks
+		_ = network.Sleep(ctx, 100*time.Millisecond) // the loop checks ctx
 	}
 	return fmt.Errorf("enrolling %s: %w", h.machine.Name, ctx.Err())
 }
@@ -98,11 +98,11 @@ func (h *host) followBrokers(ctx context.Context) {
 		stay, cancel := context.WithTimeout(ctx, 2*time.Second+h.dice.upTo(20*time.Second))
 		h.listen(stay, names[at%len(names)])
 		cancel()
-		_ = network.Sleep(ctx, 50*time.Millisecond+h.dice.upTo(time.Second)) // the loop looks
+		_ = network.Sleep(ctx, 50*time.Millisecond+h.dice.upTo(time.Second)) // the loop checks ctx
 	}
 }
 
-// listen takes one stream's frames.
+// listen opens a watch stream to a broker and applies its frames until it ends.
 func (h *host) listen(ctx context.Context, at statement.BrokerName) {
 	h.mu.Lock()
 	path := "/v1/watch"
@@ -110,12 +110,14 @@ func (h *host) listen(ctx context.Context, at statement.BrokerName) {
 		path += "?after=" + strconv.FormatUint(*h.after, 10)
 	}
 	h.mu.Unlock()
+
 	called, _ := h.run.history.before()
 	from := h.run.cluster.Now()
 	frames, err := h.run.cluster.watch(ctx, at, h.key.Public().(ed25519.PublicKey), path)
 	if err != nil {
 		return
 	}
+
 	opening := true
 	for {
 		frame, more := h.next(ctx, frames)
@@ -129,14 +131,15 @@ func (h *host) listen(ctx context.Context, at statement.BrokerName) {
 	}
 }
 
-// listenBriefly takes a stream's opening, which comes at once, and the beat that ends it.
+// listenBriefly listens just long enough for a stream's initial frames, which come at once, and the heartbeat after
+// them.
 func (h *host) listenBriefly(ctx context.Context, at statement.BrokerName) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	h.listen(ctx, at)
 }
 
-// next waits for a frame, as long as a host does: three beats.
+// next waits for a frame for up to three heartbeat intervals, as a real host does.
 func (h *host) next(ctx context.Context, frames <-chan api.Frame) (api.Frame, bool) {
 	ctx, cancel := context.WithTimeout(ctx, 3*api.BeatEvery*time.Second)
 	defer cancel()
@@ -148,13 +151,14 @@ func (h *host) next(ctx context.Context, frames <-chan api.Frame) (api.Frame, bo
 	}
 }
 
-// apply keeps what a frame says.
+// apply updates the host's state from one frame.
 func (h *host) apply(frame api.Frame, opening bool, called int64, from statement.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if frame.Index != nil {
 		h.after = frame.Index
 	}
+
 	switch {
 	case frame.Policy != nil:
 		if next, err := h.chain.Advance(*frame.Policy); err == nil {
@@ -170,7 +174,8 @@ func (h *host) apply(frame api.Frame, opening bool, called int64, from statement
 	}
 }
 
-// restore takes the word that the brokers were restored: everything from before is void. The caller holds mu.
+// restore handles the signed message that the brokers were restored, which voids all earlier grants. The caller holds
+// mu.
 func (h *host) restore(proof statement.Proof) {
 	body, err := broker.CheckRestore(h.chain, proof)
 	if err != nil {
@@ -180,7 +185,7 @@ func (h *host) restore(proof statement.Proof) {
 	h.machine.Restored = max(h.machine.Restored, body.Created)
 }
 
-// addDossier takes a dossier in. The caller holds mu.
+// addDossier stores a grant proof, merged with any earlier copy. The caller holds mu.
 func (h *host) addDossier(d broker.Dossier, opening bool, called int64, from statement.Time) {
 	if opening {
 		h.recordListed(d, called, from)
@@ -197,7 +202,7 @@ func (h *host) addDossier(d broker.Dossier, opening bool, called int64, from sta
 	}
 }
 
-// recordListed notes what a broker said of a grant when the stream began.
+// recordListed adds to the history that a broker sent a grant at the start of a stream.
 func (h *host) recordListed(d broker.Dossier, called int64, from statement.Time) {
 	body, ok := h.run.requestOf(d.Request.Hash())
 	switch {
@@ -212,6 +217,7 @@ func (h *host) recordListed(d broker.Dossier, called int64, from statement.Time)
 		h.run.cluster.fail("%s was told a dossier of a request that nobody signed", h.machine.Name)
 		return
 	}
+
 	op := &Op{Who: string(h.machine.Name), Action: ActionList, Target: targetOf(body), About: d.Request.Hash()}
 	h.run.history.begin(op)
 	op.Call = called
@@ -238,7 +244,7 @@ func (h *host) recordEnd(request statement.Hash, how broker.EndedHow) {
 	h.run.history.end(op, result{ended: how})
 }
 
-// log people in: whoever holds a grant here tries it.
+// logins tries to log in with a random known grant at random intervals, until ctx ends.
 func (h *host) logins(ctx context.Context) {
 	for network.Sleep(ctx, 200*time.Millisecond+h.loginDice.upTo(2*time.Second)) == nil {
 		h.login()
@@ -255,15 +261,17 @@ func (h *host) login() {
 	if len(stems) == 0 {
 		return
 	}
+
 	slices.Sort(stems)
 	stem := stems[h.loginDice.IntN(len(stems))]
 	now := h.run.cluster.Now()
 	if !h.mayStart(stem, now) {
 		return
 	}
+
 	d := h.dossiers[stem]
 	if body, ok := h.run.requestOf(d.Request.Hash()); ok {
-		// else it is from before a restore that this host has not heard of
+		// The history leaves out grants of an earlier epoch, which a host uses until it hears of the restore.
 		op := &Op{Who: string(h.machine.Name), Action: ActionStart, Target: targetOf(body), About: d.Request.Hash()}
 		h.run.history.begin(op)
 		h.run.history.end(op, result{})
@@ -271,7 +279,7 @@ func (h *host) login() {
 	h.run.addStart(start{h.machine.Name, stem, now})
 }
 
-// mayStart is the host's verdict. The caller holds mu.
+// mayStart reports whether the host would allow a session under this grant. The caller holds mu.
 func (h *host) mayStart(stem broker.Stem, now statement.Time) bool {
 	d, known := h.dossiers[stem]
 	if !known || h.ended[d.Request.Hash()] {
@@ -281,7 +289,7 @@ func (h *host) mayStart(stem broker.Stem, now statement.Time) bool {
 	return err == nil && g.On(h.machine).LiveOn(h.machine, now) == nil
 }
 
-// grants returns what this host would let start at a moment, sorted.
+// grants returns the sorted list of grants that this host would accept at the given time.
 func (h *host) grants(now statement.Time) []broker.Stem {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -58,22 +58,22 @@ func (br InjectedBug) apply(s *cluster.Seams, dir string) {
 	}
 }
 
-// doneFuture is a future that is there.
+// doneFuture is a raft future that has already succeeded.
 type doneFuture struct{}
 
 // Error is nil.
 func (doneFuture) Error() error { return nil }
 
-// evolveWithoutEnds folds everything but what ends a grant.
+// evolveWithoutEnds is like fsm.Evolve, but ignores events that return or revoke a grant.
 func evolveWithoutEnds(state *fsm.State, e event.Event) {
 	switch e.(type) {
 	case *event.GrantReturned, *event.GrantRevoked:
-		e = &event.PolicyForked{Header: e.Head()} // of revision 0: nothing
+		e = &event.PolicyForked{Header: e.Head()} // a fork of revision 0 has no effect
 	}
 	fsm.Evolve(state, e)
 }
 
-// evolveWithRefusedArchives folds a refused statement about the archive as one that was taken.
+// evolveWithRefusedArchives is like fsm.Evolve, but treats a refused archive message as accepted.
 func evolveWithRefusedArchives(state *fsm.State, e event.Event) {
 	if refused, is := e.(*event.StatementRefused); is && refused.Statement == statement.KindArchive {
 		e = &event.RecordArchived{Header: e.Head(), Person: refused.Person, Proof: refused.Proof}
@@ -91,7 +91,7 @@ func withFastHeartbeats(next cluster.NewRaft) cluster.NewRaft {
 	}
 }
 
-// fastTransport keeps heartbeats from raft's main loop.
+// fastTransport delivers heartbeats directly to raft's handler, bypassing raft's main loop.
 type fastTransport struct {
 	raftTransport
 	rest   chan raft.RPC // every other message
@@ -101,7 +101,7 @@ type fastTransport struct {
 // Consumer gives raft all but heartbeats.
 func (f *fastTransport) Consumer() <-chan raft.RPC { return f.rest }
 
-// SetHeartbeatHandler begins to sort the messages.
+// SetHeartbeatHandler starts routing heartbeats to handle, and all other messages to Consumer.
 func (f *fastTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	go func() {
 		for {
@@ -127,7 +127,7 @@ func (f *fastTransport) pass(rpc raft.RPC, handleHeartbeat func(raft.RPC)) {
 	}
 }
 
-// Close ends the sorting, and the transport.
+// Close stops routing messages and closes the transport.
 func (f *fastTransport) Close() error {
 	close(f.closed)
 	return f.raftTransport.Close()

@@ -10,16 +10,17 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// invariants checks what raft promises, while it runs: terms only rise, in memory and on disk; a term has one leader;
-// logs match. A killed process counts for nothing, because nobody hears it and its disk is not used again.
+// invariants checks raft's safety properties while it runs: terms never decrease, in memory or on disk; each term has
+// one leader; and logs match. Killed processes are ignored, because their messages are dropped and their disks are not
+// used again.
 type invariants struct {
 	fail func(format string, args ...any)
 
 	mu      sync.Mutex        // guards the fields below
-	terms   map[string]uint64 // the highest that was stored, by disk
+	terms   map[string]uint64 // the highest term stored on each disk
 	leaders map[uint64]statement.BrokerName
 	entries map[position]content
-	before  map[position]uint64 // the term of the entry before
+	before  map[position]uint64 // the term of each entry's predecessor
 }
 
 // position names an entry: raft promises that it has the same content and the same predecessor in every log.
@@ -38,7 +39,7 @@ func newInvariants(fail func(string, ...any)) *invariants {
 	return v
 }
 
-// reset forgets everything: after a restore, terms and entries are counted anew.
+// reset forgets everything, because terms and indexes start again after a restore.
 func (v *invariants) reset() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -86,7 +87,8 @@ func (l *process) newCheckedRaft(config *raft.Config, machine raft.FSM, log raft
 	return r, err
 }
 
-// checkedValues sees each term that raft stores. At its start raft stores the term that it has read.
+// checkedValues checks each term that raft stores. That covers restarts, because raft stores the term that it read at
+// startup.
 type checkedValues struct {
 	raft.StableStore
 	process *process
@@ -99,8 +101,9 @@ func (s checkedValues) SetUint64(key []byte, term uint64) error {
 		return err
 	}
 	if stored, err := s.GetUint64(key); err != nil || stored != term {
-		return nil // the write failed and the broker stops, which raft is not told
+		return nil // the write failed and the broker is stopping, but raft is not given the error
 	}
+
 	s.process.checkTerm()
 	s.process.checkInvariants(func(v *invariants) {
 		if had := v.terms[s.disk]; term < had {
@@ -111,7 +114,7 @@ func (s checkedValues) SetUint64(key []byte, term uint64) error {
 	return nil
 }
 
-// checkedLog sees each entry that raft stores.
+// checkedLog checks each entry that raft stores.
 type checkedLog struct {
 	raft.LogStore
 	process *process
@@ -125,6 +128,7 @@ func (s checkedLog) StoreLogs(entries []*raft.Log) error {
 	if err := s.LogStore.StoreLogs(entries); err != nil {
 		return err
 	}
+
 	previous := &raft.Log{}
 	if s.GetLog(entries[0].Index-1, previous) != nil {
 		previous = nil // the log begins here
@@ -146,6 +150,7 @@ func (v *invariants) checkEntry(name statement.BrokerName, previous, entry *raft
 		v.fail("raft: logs do not match: %s stores another entry %d of term %d", name, at.index, at.term)
 	}
 	v.entries[at] = holds
+
 	if previous == nil {
 		return
 	}
@@ -163,7 +168,7 @@ type raftTransport interface {
 	raft.WithClose
 }
 
-// checkedTransport sees who acts as the leader of a term.
+// checkedTransport checks that only one broker acts as the leader in each term.
 type checkedTransport struct {
 	raftTransport
 	process *process

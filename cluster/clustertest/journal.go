@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// journal keeps what brokers say, and what was done to them.
+// journal collects the brokers' log output and notes about the injected faults.
 type journal struct {
 	mu   sync.Mutex // guards all, and orders the writes to live
 	all  bytes.Buffer
@@ -24,11 +24,11 @@ func (j *journal) add(format string, args ...any) {
 	from := j.all.Len()
 	fmt.Fprintf(&j.all, "%s "+format, append([]any{timestamp()}, args...)...)
 	if j.live != nil {
-		_, _ = j.live.Write(j.all.Bytes()[from:]) // a run does not depend on its copy
+		_, _ = j.live.Write(j.all.Bytes()[from:]) // a failed copy must not fail the run
 	}
 }
 
-// trace writes a step of the history to live only. The history keeps it too.
+// trace writes one step of the history to j.live. It is not added to the journal, because the history already has it.
 func (j *journal) trace(what string, step fmt.Stringer) {
 	if j.live == nil {
 		return
@@ -46,7 +46,7 @@ func (j *journal) note(format string, args ...any) {
 	j.add(format+"\n", args...)
 }
 
-// contains reports whether a broker has said something.
+// contains reports whether a broker has logged a line that contains words.
 func (j *journal) contains(name statement.BrokerName, words string) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()

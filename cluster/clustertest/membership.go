@@ -18,10 +18,10 @@ import (
 	"pim-ssh/cluster/transport"
 )
 
-// memberTimeout is how long operators wait for the cluster to take their word.
+// memberTimeout is how long the simulated operators wait for a membership change.
 const memberTimeout = 2 * time.Minute
 
-// listLastBroker has the cluster adopt a policy that lists the broker which is none yet.
+// listLastBroker publishes a policy revision that lists the spare broker, so that it can join later.
 func (r *Run) listLastBroker(ctx context.Context) error {
 	proof := r.cluster.listingPolicy(r.cluster.Names[len(r.cluster.Names)-1])
 	if err := r.submitUntilTaken(ctx, proof); err != nil {
@@ -31,7 +31,7 @@ func (r *Run) listLastBroker(ctx context.Context) error {
 	return nil
 }
 
-// submitUntilTaken has the cluster take a statement. A refusal is the error.
+// submitUntilTaken sends a signed message to each broker in turn until one answers. A refusal is returned as an error.
 func (r *Run) submitUntilTaken(ctx context.Context, proof statement.Proof) error {
 	desk := &client{run: r, dice: newDice(r.Seed, streamEnd, 2)}
 	members := r.cluster.Members()
@@ -49,8 +49,9 @@ func (r *Run) submitUntilTaken(ctx context.Context, proof statement.Proof) error
 	}
 }
 
-// changeMember gives an operator's word on a broker, and gives it anew when it was too old before it was heard. Edge,
-// which would ask around first whether the others could live with it, is not asked: here nothing is spared them.
+// changeMember submits an operator's membership change, and signs it again if it is refused for its timestamp: it may
+// have expired on the way, or be in the future for a broker whose clock is behind. It bypasses the server's check that
+// the cluster can tolerate the change, so risky changes are tested too.
 func (r *Run) changeMember(what statement.ClusterChange, b *Broker, disk statement.Disk, watching bool) error {
 	ctx, cancel := context.WithTimeout(context.Background(), memberTimeout)
 	defer cancel()
@@ -64,17 +65,18 @@ func (r *Run) changeMember(what statement.ClusterChange, b *Broker, disk stateme
 		r.note("cluster %s %s %.6s watching=%t: %v", what, b.Name, disk, watching, err)
 		if kind := broker.KindOf(err); (kind != broker.Expired && kind != broker.Denied) ||
 			network.Sleep(ctx, time.Second) != nil {
-			return err // else it was too old, or from the future for a broker whose clock is behind
+			return err
 		}
 	}
 }
 
-// propose has whoever leads decide a statement.
+// propose submits a signed message directly to the leader's node, retrying until it is decided or ctx ends.
 func (r *Run) propose(ctx context.Context, proof statement.Proof) error {
 	command, err := fsm.CommandFor(proof, 0)
 	if err != nil {
 		return err
 	}
+
 	for {
 		for _, name := range r.cluster.Members() {
 			l := r.cluster.brokers[name].process()
@@ -108,7 +110,7 @@ func (r *Run) newEmptyDisk(b *Broker) error {
 	return err
 }
 
-// operate has the operators do something, unless they are at it already.
+// operate runs an operator's procedure in the background, unless another is in progress.
 func (r *Run) operate(do func() error) {
 	if !r.operating.TryLock() {
 		return
@@ -121,7 +123,7 @@ func (r *Run) operate(do func() error) {
 	})
 }
 
-// addOrRemove has the broker that is none yet become one, or takes it out again.
+// addOrRemove adds the spare broker to the cluster, or removes it if it is a member.
 func (r *Run) addOrRemove(_ context.Context, d *dice) {
 	b := r.cluster.brokers[r.cluster.Names[len(r.cluster.Names)-1]]
 	watching := d.IntN(2) == 0
@@ -130,6 +132,7 @@ func (r *Run) addOrRemove(_ context.Context, d *dice) {
 		if !b.idle() {
 			return r.removeBroker(b)
 		}
+
 		if err := r.newEmptyDisk(b); err != nil {
 			return err
 		}
@@ -146,13 +149,15 @@ func (r *Run) removeBroker(b *Broker) error {
 	if err := r.changeMember(statement.RemoveBroker, b, b.joined, false); err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), memberTimeout)
 	defer cancel()
-	for !r.released(b) && !r.canLose(b) { // it runs for as long as its vote is needed
+	for !r.released(b) && !r.canLose(b) { // keep the broker running while its vote is needed
 		if network.Sleep(ctx, 100*time.Millisecond) != nil {
 			return fmt.Errorf("%s, removed, is still a member after %s", b.Name, memberTimeout)
 		}
 	}
+
 	b.mu.Lock()
 	b.idleNow = true
 	b.mu.Unlock()
@@ -160,7 +165,7 @@ func (r *Run) removeBroker(b *Broker) error {
 	return nil
 }
 
-// released reports whether every other broker runs and knows that one is no member any more.
+// released reports whether every other broker is running and knows that b is no longer a member.
 func (r *Run) released(b *Broker) bool {
 	for _, name := range r.cluster.Members() {
 		l := r.cluster.brokers[name].process()
@@ -173,8 +178,8 @@ func (r *Run) released(b *Broker) bool {
 	return true
 }
 
-// canLose reports whether the others go on without a broker for ever: all of them run, know each other as members, and
-// are a majority of all that vote. Losing more than that is lost quorum, for which there is restore.
+// canLose reports whether the cluster would survive the permanent loss of b: all other brokers are running, agree on
+// the voters, and form a majority of them. A greater loss would cost the quorum and need a restore.
 func (r *Run) canLose(b *Broker) bool {
 	var votes []transport.Seat
 	for _, name := range r.cluster.Members() {
@@ -192,6 +197,7 @@ func (r *Run) canLose(b *Broker) bool {
 		}
 		votes = mine
 	}
+
 	can := majority(votes, func(s transport.Seat) bool {
 		other := r.cluster.brokers[s.Name]
 		return other != b && !other.idle() && s.Disk == other.disk()
@@ -202,8 +208,8 @@ func (r *Run) canLose(b *Broker) bool {
 	return can
 }
 
-// majority reports whether most of those that vote are still there. One that was taken out, or whose disk is lost
-// already, counts among them until raft has let it go.
+// majority reports whether there returns true for a majority of the voters. A voter that was removed or has lost its
+// disk counts towards the total until it leaves raft's configuration.
 func majority(votes []transport.Seat, there func(transport.Seat) bool) bool {
 	n := 0
 	for _, s := range votes {
@@ -230,7 +236,7 @@ func (r *Run) replaceDisk(_ context.Context, d *dice) {
 	})
 }
 
-// rejoin brings a broker back whose disk is lost: it joins under its name, and an operator tells the cluster so.
+// rejoin restarts a broker on an empty disk, and has an operator replace its old membership with the new one.
 func (r *Run) rejoin(b *Broker) error {
 	old := b.joined
 	if err := r.newEmptyDisk(b); err != nil {
@@ -243,7 +249,8 @@ func (r *Run) rejoin(b *Broker) error {
 	return r.changeMember(statement.AddBroker, b, b.joined, false)
 }
 
-// diskFails has writes fail for good: the broker ends, never uses that disk again, and comes back with an empty one.
+// diskFails makes a broker's writes fail with I/O errors. The broker stops, refuses to use that disk again, and rejoins
+// with an empty one.
 func (r *Run) diskFails(_ context.Context, d *dice) {
 	r.failDisk(r.anyBroker(d), 10*time.Millisecond+d.upTo(300*time.Millisecond), diskFaults{fails: syscall.EIO})
 }
@@ -253,6 +260,7 @@ func (r *Run) failDisk(b *Broker, long time.Duration, failure diskFaults) {
 		if b.idle() || !r.canLose(b) { // the others may still name a removed broker as their leader
 			return nil
 		}
+
 		r.note("%s: input/output errors for %s", b.Name, long)
 		b.mu.Lock()
 		b.diskLost = true
@@ -260,23 +268,25 @@ func (r *Run) failDisk(b *Broker, long time.Duration, failure diskFaults) {
 		b.setDiskFaults(failure)
 		time.Sleep(long)
 		b.setDiskFaults(diskFaults{})
+
 		b.mu.Lock()
 		b.diskLost = false
 		down := b.running == nil
 		b.mu.Unlock()
 		if !down {
-			return nil // it wrote nothing meanwhile
+			return nil // the broker wrote nothing during the fault
 		}
+
 		err := b.Start()
 		if errors.Is(err, storage.ErrDamaged) {
 			r.note("%s: %v", b.Name, err)
 			return r.rejoin(b)
 		}
-		return err // nil: it died of something else
+		return err // nil if a different fault had stopped the broker
 	})
 }
 
-// disk is the one an operator added the broker by, or none.
+// disk returns the disk ID with which an operator added the broker, or "" for a founding broker.
 func (b *Broker) disk() statement.Disk {
 	b.mu.Lock()
 	defer b.mu.Unlock()

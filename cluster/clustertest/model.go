@@ -15,27 +15,28 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// What the model believes of time, and who looks after the lab.
+// The model's assumptions about the brokers and the test policy.
 const (
-	kept     = 60 * 60 // what is over stays readable so long
+	kept     = 60 * 60 // seconds for which a finished request stays readable
 	operator = statement.Person("dave")
 )
 
-// rules are the rules that a run is held to, as the oracle tells them. Nothing here is read from a policy.
+// rules are the oracle's access rules, against which a run is checked. They are not read from a policy.
 var rules = oracle.Policies{oracle.Lab()}
 
-// firstAnswer is how a statement was answered when it was decided.
+// firstAnswer is the answer that a signed message got when it was first decided.
 type firstAnswer struct {
-	known bool // somebody was told
+	known bool // a client received the answer
 	told  result
 	lo    statement.Time
 }
 
-// modelState is everything the model knows of the requests for one wish. It is never changed: a step makes another.
+// modelState is the model's state for all requests with the same target. It is immutable, so each step creates a new
+// one.
 type modelState struct {
 	requests map[statement.Hash]oracle.Request
 	firsts   map[statement.Hash]firstAnswer
-	last     uint64 // the index of the latest event that somebody was told
+	last     uint64 // the index of the latest acknowledged event
 	key      string
 }
 
@@ -54,12 +55,12 @@ func newModelState(requests map[statement.Hash]oracle.Request, firsts map[statem
 	return &modelState{requests, firsts, last, b.String()}
 }
 
-// keyOf tells requests with different futures apart.
+// keyOf returns a key that differs for any two request states that could behave differently later.
 func keyOf(r oracle.Request) string {
 	return fmt.Sprint(r.State, r.Decided, r.Approvals, r.Window(), r.GrantEnded)
 }
 
-// model is the specification that a history of one wish is held to.
+// model returns the specification against which the history of one target is checked.
 func model() porcupine.Model {
 	m := porcupine.NondeterministicModel{
 		Init: func() []any { return []any{newModelState(nil, nil, 0)} },
@@ -77,13 +78,13 @@ func model() porcupine.Model {
 	return m.ToModel()
 }
 
-// operations are the ops as porcupine reads them. What nobody knows may happen at any time later, or never.
+// operations converts ops for porcupine. A write without a response may take effect at any later time, or never.
 func operations(ops []*Op) []porcupine.Operation {
 	var all []porcupine.Operation
 	for _, op := range ops {
 		back := op.Return
 		if back == 0 && op.Body == nil {
-			continue // a read that was not answered is none
+			continue // an unanswered read constrains nothing
 		}
 		if back == 0 {
 			back = math.MaxInt64
@@ -96,11 +97,11 @@ func operations(ops []*Op) []porcupine.Operation {
 // outcome is one way in which a statement may be decided.
 type outcome struct {
 	kind     broker.Kind
-	becomes  *oracle.Request // nil: nothing happens to the request
-	unstored bool            // the refusal leaves no record: the same statement may be decided anew
+	becomes  *oracle.Request // the request's new state; nil if it is unchanged
+	unstored bool            // the refusal is not logged, so the same message can be decided again
 }
 
-// step returns what may be after an operation: nothing when the operation is not allowed.
+// step returns the possible states after an operation, or none if the operation is impossible in this state.
 func (w *modelState) step(op *Op) []*modelState {
 	if op.Body == nil {
 		if w.shows(op) {
@@ -108,8 +109,9 @@ func (w *modelState) step(op *Op) []*modelState {
 		}
 		return nil
 	}
+
 	if op.Resent && op.Return != 0 && op.Answer.kind == broker.Expired && op.Hi > op.Body.Header().Created+kept {
-		// An earlier attempt may have counted: brokers forget their first answer after so long.
+		// An earlier attempt may have succeeded, because by now the brokers have forgotten their first answer.
 		unknown := *op
 		unknown.Return = 0
 		return w.step(&unknown)
@@ -117,6 +119,7 @@ func (w *modelState) step(op *Op) []*modelState {
 	if before, decided := w.firsts[op.Proof]; decided {
 		return w.repeat(op, before)
 	}
+
 	var next []*modelState
 	for _, o := range w.outcomes(op) {
 		if op.Return == 0 || w.fits(o, op) {
@@ -124,18 +127,18 @@ func (w *modelState) step(op *Op) []*modelState {
 		}
 	}
 	if op.Return == 0 {
-		next = append(next, w) // never
+		next = append(next, w) // the message may never have arrived
 	}
 	return next
 }
 
-// repeat holds a statement that was decided before to its first answer.
+// repeat checks that a repeated message gets the same answer as it did the first time.
 func (w *modelState) repeat(op *Op, before firstAnswer) []*modelState {
 	switch {
 	case op.Return == 0 || op.Hi > before.lo+kept:
 		return []*modelState{w}
 	case !before.known && op.Answer.kind == before.told.kind:
-		return []*modelState{w.tell(op, op.Answer)} // nobody was told the first time
+		return []*modelState{w.tell(op, op.Answer)} // the first answer was lost
 	case op.Answer.kind == before.told.kind && op.Answer.message == before.told.message &&
 		op.Answer.index == before.told.index && op.Answer.grant == before.told.grant:
 		return []*modelState{w}
@@ -150,7 +153,7 @@ func (w *modelState) tell(op *Op, t result) *modelState {
 	return newModelState(w.requests, firsts, w.last)
 }
 
-// fits reports whether what somebody was told is this outcome.
+// fits reports whether the answer that the client received matches this outcome.
 func (w *modelState) fits(o outcome, op *Op) bool {
 	if op.Answer.kind != o.kind {
 		return false
@@ -166,11 +169,12 @@ func (w *modelState) fits(o outcome, op *Op) bool {
 	return op.Answer.index > w.last && op.Answer.request == id.Request() && op.Answer.grant == grant
 }
 
-// after is the world once an outcome has happened.
+// after returns the state that results from an outcome.
 func (w *modelState) after(o outcome, op *Op) *modelState {
 	if o.unstored {
 		return w
 	}
+
 	requests := w.requests
 	firsts := maps.Clone(w.firsts)
 	last := w.last
@@ -182,6 +186,7 @@ func (w *modelState) after(o outcome, op *Op) *modelState {
 		t = result{kind: o.kind}
 	}
 	firsts[op.Proof] = firstAnswer{op.Return != 0, t, op.Lo}
+
 	if o.becomes != nil {
 		requests = maps.Clone(requests)
 		if requests == nil {
@@ -193,7 +198,7 @@ func (w *modelState) after(o outcome, op *Op) *modelState {
 	return newModelState(requests, firsts, last)
 }
 
-// outcomes are all the ways in which a statement may be decided, between Lo and Hi by the clocks of those who decide.
+// outcomes returns every way in which a broker could decide the message while its clock is between op.Lo and op.Hi.
 func (w *modelState) outcomes(op *Op) []outcome {
 	var may []outcome
 	add := func(o outcome) {
@@ -204,9 +209,11 @@ func (w *modelState) outcomes(op *Op) []outcome {
 			may = append(may, o)
 		}
 	}
+
 	if r, filed := w.requests[op.About]; filed && op.Hi > forgotten(r) {
 		add(outcome{kind: broker.Missing})
 	}
+
 	created := int64(op.Body.Header().Created)
 	for _, now := range w.moments(op) {
 		for _, kind := range oracle.Stale(created, now) {
@@ -220,15 +227,15 @@ func (w *modelState) outcomes(op *Op) []outcome {
 			add(outcome{kind: broker.Kind(kind)})
 		}
 		if len(why) == 0 {
-			next.Certificates = 0 // nobody comes near the most there may be
+			next.Certificates = 0 // not tracked, because no run comes near the limit
 			add(outcome{becomes: &next})
 		}
 	}
 	return may
 }
 
-// moments are the times between Lo and Hi that can make a difference: both, and those at which something begins or is
-// over.
+// moments returns the times that are worth trying for a decision: op.Lo, op.Hi, and both sides of each deadline between
+// them.
 func (w *modelState) moments(op *Op) []int64 {
 	lo := int64(op.Lo)
 	hi := int64(op.Hi)
@@ -241,6 +248,7 @@ func (w *modelState) moments(op *Op) []int64 {
 			}
 		}
 	}
+
 	edge(created - 61)
 	edge(created + 60)
 	for _, r := range w.requests {
@@ -251,17 +259,19 @@ func (w *modelState) moments(op *Op) []int64 {
 	return slices.Compact(all)
 }
 
-// decide asks the oracle.
+// decide asks the oracle for the request's next state, or for the reasons to refuse the operation.
 func (w *modelState) decide(op *Op, now int64) (oracle.Request, []oracle.Kind) {
 	if body, asks := op.Body.(statement.Request); asks {
 		ask := oracle.TermsOf(body)
-		ask.Revision = 1 // all say the same of roles
+		ask.Revision = 1 // all revisions have the same roles
 		return rules.File(ask, slices.Collect(maps.Values(w.requests)), now, event.Rules)
 	}
+
 	r, filed := w.requests[op.About]
 	if !filed {
 		return r, []oracle.Kind{oracle.Missing}
 	}
+
 	person := string(op.Person)
 	switch body := op.Body.(type) {
 	case statement.Decision:
@@ -285,12 +295,12 @@ func (w *modelState) decide(op *Op, now int64) (oracle.Request, []oracle.Kind) {
 	}
 }
 
-// forgotten is the last moment at which brokers must know a request that is over.
+// forgotten returns the time after which brokers may forget a finished request.
 func forgotten(r oracle.Request) statement.Time {
 	return statement.Time(max(r.Expires, r.Window().Until) + kept)
 }
 
-// ended is how a request or its grant was ended, in the brokers' words.
+// ended returns how a request or its grant ended, as a broker would report it.
 func ended(r oracle.Request) broker.EndedHow {
 	switch {
 	case r.State == oracle.Withdrawn:
@@ -310,7 +320,7 @@ func mayShowEnd(r oracle.Request, op *Op) bool {
 	return op.Answer.ended == ended(r) || (missedWindow && op.Answer.ended == broker.EndedByRevoke)
 }
 
-// shows reports whether what somebody saw is what there is.
+// shows reports whether what a user or host observed is consistent with this state.
 func (w *modelState) shows(op *Op) bool {
 	r, filed := w.requests[op.About]
 	switch op.Action {
@@ -322,7 +332,7 @@ func (w *modelState) shows(op *Op) bool {
 	case ActionList:
 		return filed && r.State == oracle.Approved && ended(r) == op.Answer.ended
 	case ActionHear:
-		if r.State == oracle.RequestDenied { // to a host, that is the same
+		if r.State == oracle.RequestDenied { // hosts are told of a denial as a withdrawal
 			return op.Answer.ended == broker.EndedByWithdraw
 		}
 		return filed && mayShowEnd(r, op)
@@ -333,7 +343,7 @@ func (w *modelState) shows(op *Op) bool {
 	}
 }
 
-// reads reports whether a view of a request is what it is.
+// reads reports whether the request that a user read matches the model's request r.
 func reads(r oracle.Request, op *Op) bool {
 	state := string(op.Answer.state) == string(r.State)
 	if r.State == oracle.Pending {

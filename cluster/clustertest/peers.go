@@ -22,7 +22,7 @@ func (l *process) dial(ctx context.Context, to statement.BrokerName) (net.Conn, 
 	if err != nil {
 		return nil, err
 	}
-	if l.dead.Load() { // it died meanwhile, and its connections were ended before this one was made
+	if l.dead.Load() { // killed during the dial, so kill did not close this connection
 		return nil, errors.Join(network.ErrRefused, conn.Close())
 	}
 	return conn, nil
@@ -31,7 +31,7 @@ func (l *process) dial(ctx context.Context, to statement.BrokerName) (net.Conn, 
 // who is the broker at the other end of an accepted connection.
 func who(conn net.Conn) (statement.BrokerName, error) { return conn.(*network.Endpoint).Peer(), nil }
 
-// Status asks another broker how it is, over the network.
+// Status asks another broker for its status, over the simulated network.
 func (l *process) Status(ctx context.Context, name statement.BrokerName, revision uint64) (status transport.Status,
 	err error) {
 	err = l.ask(ctx, name, func(there *process) error {
@@ -52,7 +52,7 @@ func (l *process) Sum(ctx context.Context, leader statement.BrokerName, events u
 	return sum, err
 }
 
-// Index asks the broker that leads, over the network.
+// Index asks the leader for its event count, over the simulated network.
 func (l *process) Index(ctx context.Context, leader statement.BrokerName) (index uint64, err error) {
 	err = l.ask(ctx, leader, func(there *process) error {
 		return there.node.ReadLinearizableAsLeader(ctx, func(s *fsm.State) { index = s.Index() })
@@ -69,7 +69,7 @@ func (l *process) Events(ctx context.Context, from statement.BrokerName, index u
 	return events, err
 }
 
-// Carryover asks another broker for its carryover, over the network.
+// Carryover asks another broker for its archive snapshot, over the simulated network.
 func (l *process) Carryover(ctx context.Context, from statement.BrokerName) (data []byte, proof statement.Proof,
 	err error) {
 	ctx, cancel := context.WithTimeout(ctx, carryoverTimeout)
@@ -90,11 +90,12 @@ func (l *process) Carryover(ctx context.Context, from statement.BrokerName) (dat
 // carryoverTimeout is how long pim-brokerd waits until another broker begins to answer.
 const carryoverTimeout = 3 * time.Second
 
-// ask does something at another broker, if both live until the answer is there.
+// ask simulates a remote call by running do on another broker's process. It fails if either process is dead.
 func (l *process) ask(ctx context.Context, at statement.BrokerName, do func(*process) error) error {
 	if l.dead.Load() {
 		return network.ErrRefused
 	}
+
 	links := l.broker.cluster.Network
 	if err := links.Deliver(ctx, l.broker.Name, at); err != nil {
 		return err
@@ -103,6 +104,7 @@ func (l *process) ask(ctx context.Context, at statement.BrokerName, do func(*pro
 	if there == nil {
 		return network.ErrRefused
 	}
+
 	if err := do(there); err != nil {
 		return err
 	}

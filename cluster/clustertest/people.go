@@ -20,18 +20,18 @@ import (
 )
 
 const (
-	fileTimeout    = 25 * time.Second // how long somebody repeats a statement before they leave it for later
-	recentRequests = 24               // how many of the latest requests people still act on
+	fileTimeout    = 25 * time.Second // how long a user retries a message before leaving it for settle
+	recentRequests = 24               // users act only on this many of the newest requests
 )
 
-// target is what a request asks for. Requests for the same have to do with each other; others do not.
+// target is the user, role and hosts of a request. Only requests with the same target affect each other.
 type target struct {
 	person statement.Person
 	role   statement.RoleName
 	hosts  string
 }
 
-// signedRequest is a request that somebody signed, whatever came of it.
+// signedRequest is a request that a user signed, whether or not a broker accepted it.
 type signedRequest struct {
 	proof statement.Proof
 	body  statement.Request
@@ -40,14 +40,14 @@ type signedRequest struct {
 
 func (a signedRequest) stem() broker.Stem { return broker.StemOf(a.proof.Hash()) }
 
-// board is where people see what has been asked for, whether or not a broker has heard of it.
+// board lists all signed requests for the simulated users to act on, whether or not a broker has received them.
 type board struct {
 	mu    sync.Mutex // guards all and filed
 	all   []signedRequest
-	filed []filed // statements that were sent, for whoever repeats them
+	filed []filed // messages that were sent, which users sometimes send again
 }
 
-// filed is a statement and what it was about.
+// filed is a signed message with the operation that sent it.
 type filed struct {
 	proof statement.Proof
 	op    Op
@@ -76,7 +76,7 @@ func (b *board) addFiled(f filed) {
 	b.filed = append(b.filed, f)
 }
 
-// pick draws one of the latest.
+// pick returns a random recent request.
 func (b *board) pick(d *dice) (signedRequest, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -97,18 +97,18 @@ func (b *board) again(d *dice) (filed, bool) {
 	return latest[d.IntN(len(latest))], true
 }
 
-// client is one person at one desk.
+// client is one simulated user on one computer.
 type client struct {
 	run    *Run
 	who    string
 	person statement.Person
-	dice   *dice // of the step at hand
+	dice   *dice // the random source for the current step
 	number uint64
 	spare  ssh.Signer // for certificates
 	pause  time.Duration
 }
 
-// work does one thing after the other until ctx ends.
+// work performs random actions until ctx ends.
 func (c *client) work(ctx context.Context) {
 	for step := c.run.number << 20; ; step++ {
 		c.dice = newDice(c.run.Seed, streamPeople+c.number, step)
@@ -119,7 +119,7 @@ func (c *client) work(ctx context.Context) {
 	}
 }
 
-// act draws what somebody does next. Nobody is kept from trying what is not theirs to do.
+// act performs one random action, which the user may well lack permission for.
 func (c *client) act(ctx context.Context) {
 	draw := c.dice.IntN(100)
 	if draw < 30 {
@@ -134,6 +134,7 @@ func (c *client) act(ctx context.Context) {
 		}
 		return
 	}
+
 	about, any := c.run.board.pick(c.dice)
 	switch {
 	case !any:
@@ -152,7 +153,7 @@ func (c *client) act(ctx context.Context) {
 	}
 }
 
-// head is a fresh head by the right clock.
+// head returns a new message header, dated with the simulation's true time.
 func (c *client) head(kind statement.Kind) statement.Head {
 	head := c.run.world().Head(kind, c.person)
 	head.Created = c.run.cluster.Now()
@@ -160,7 +161,7 @@ func (c *client) head(kind statement.Kind) statement.Head {
 	return head
 }
 
-// about draws what to ask for. Some of it is nobody's to have.
+// about picks a role and hosts to request. The policy forbids some of the combinations.
 func (c *client) about() (statement.RoleName, []statement.HostName) {
 	switch c.dice.IntN(8) {
 	case 0, 1, 2:
@@ -189,6 +190,7 @@ func (c *client) request(ctx context.Context) {
 	if c.dice.IntN(8) == 0 {
 		r.At = r.Created + statement.Time(c.dice.IntN(8))
 	}
+
 	proof := c.run.sign(r, c.person)
 	a := signedRequest{proof, r, targetOf(r)}
 	c.run.board.add(a)
@@ -251,14 +253,15 @@ func (c *client) key(s ssh.Signer) statement.Key {
 	return key
 }
 
-// file sends a statement until a broker says what came of it: the same bytes, to one broker after the other. Who gives
-// up leaves it to be asked for once the cluster is whole again.
+// file sends the same signed message to one broker after another until one answers. After fileTimeout, it leaves the
+// message for settle to send again once the cluster has healed.
 func (c *client) file(ctx context.Context, op *Op, proof statement.Proof) {
 	op.Proof = proof.Hash()
 	op.Call = 0
 	op.Return = 0
 	op.Answer = result{}
 	op.Resent = false
+
 	c.run.history.begin(op)
 	c.run.board.addFiled(filed{proof, *op})
 	patience, cancel := context.WithTimeout(ctx, fileTimeout)
@@ -286,7 +289,7 @@ func (c *client) submit(ctx context.Context, op *Op, proof statement.Proof) bool
 	}
 }
 
-// once sends a statement to one broker. An error says that nothing is known.
+// once sends a signed message to one broker. An error means that the outcome is unknown.
 func (c *client) once(ctx context.Context, at statement.BrokerName, proof statement.Proof) (result, error) {
 	got, err := c.run.cluster.call(ctx, at, c.dice.Float64(), postRequest(proof))
 	if err != nil {
@@ -310,7 +313,7 @@ func (c *client) once(ctx context.Context, at statement.BrokerName, proof statem
 	return heard, nil
 }
 
-// read looks a request up. Reading again is another read: one that nobody answered is as good as never asked.
+// read fetches a request from a random broker. It does not retry, because the checker ignores unanswered reads.
 func (c *client) read(ctx context.Context, about signedRequest) {
 	path := "/v1/requests/" + string(about.stem().Request())
 	reader := api.Reader{Person: c.person, Deployment: c.run.world().Chain.Deployment(),
@@ -322,6 +325,7 @@ func (c *client) read(ctx context.Context, about signedRequest) {
 	}
 	request := httptest.NewRequest("GET", path, nil)
 	request.Header = headers
+
 	op := &Op{Who: c.who, Action: ActionRead, Target: about.wish, About: about.proof.Hash(), Person: c.person}
 	c.run.history.begin(op)
 	names := c.run.cluster.Names
@@ -341,10 +345,11 @@ func readAnswer(got answer, err error) (result, error) {
 	if got.status != 200 {
 		refused := got.problem()
 		if refused.Kind != broker.Missing {
-			return result{}, errUnread // its clock was wrong, or it was busy
+			return result{}, errUnread // the broker's clock was wrong, or it was busy
 		}
 		return result{kind: refused.Kind, message: refused.Msg}, nil
 	}
+
 	var view api.RequestView
 	if err := json.Unmarshal(got.body, &view); err != nil {
 		return result{}, err
@@ -362,7 +367,7 @@ func readAnswer(got answer, err error) (result, error) {
 	return heard, nil
 }
 
-// people are the people at work: who asks, who approves, who looks after things, and who has no business here.
+// people returns the simulated users: requesters, approvers, an operator, and one who has no permissions.
 func (r *Run) people() []*client {
 	var all []*client
 	for i, person := range []statement.Person{"alice", "alice", "erin", "bob", "bob", "carol", "gwen", "dave",

@@ -11,16 +11,16 @@ import (
 	"pim-ssh/cluster/clustertest/network"
 )
 
-// archive is the operator's copy of one epoch's record, and the periods into which it can be cut. Its carryovers come
-// from one pass over all events, while a broker builds each from the one before.
+// archive is the operator's copy of one epoch's audit log, with an archive snapshot for each point at which it can be
+// cut. These snapshots come from one pass over all events, whereas a broker builds each from the previous one.
 type archive struct {
 	leaves  [][]byte
 	builder *carryover.Builder
 	periods []*carryover.Carryover // the shortest first
-	filed   uint64                 // the size in the last true statement that brokers took
+	filed   uint64                 // the size in the last correct archive message that the brokers accepted
 }
 
-// add takes the next events.
+// add appends events, and builds the archive snapshots that they complete.
 func (a *archive) add(leaves [][]byte) (err error) {
 	if a.builder == nil {
 		a.builder, err = carryover.NewBuilder(nil)
@@ -48,7 +48,7 @@ func (a *archive) addBundle() error {
 	return err
 }
 
-// namedBy returns the period of which a statement is true, or nil.
+// namedBy returns the archive snapshot that an operator's message describes correctly, or nil.
 func (a *archive) namedBy(proof statement.Proof) *carryover.Carryover {
 	var body statement.Archive
 	if statement.DecodeStrict(proof.Payload, &body) != nil || body.Person != operator {
@@ -60,19 +60,19 @@ func (a *archive) namedBy(proof statement.Proof) *carryover.Carryover {
 	return nil
 }
 
-// closing is a true statement about a period, as the record has it.
+// closing is a correct archive message in the audit log, with the time at which it was logged.
 type closing struct {
 	period *carryover.Carryover
 	at     statement.Time
 }
 
-// closingsIn returns the true statements among events.
+// closingsIn returns the correct archive messages among the given events.
 func (a *archive) closingsIn(leaves [][]byte) (found []closing) {
 	for _, leaf := range leaves {
 		if !event.MayBeKind(leaf, "RecordArchived") {
 			continue
 		}
-		e, _ := event.Decode(leaf) // Failures reports one that does not decode
+		e, _ := event.Decode(leaf) // Failures reports events that do not decode
 		if archived, is := e.(*event.RecordArchived); is && a.namedBy(archived.Proof) != nil {
 			found = append(found, closing{a.namedBy(archived.Proof), archived.At})
 		}
@@ -80,7 +80,7 @@ func (a *archive) closingsIn(leaves [][]byte) (found []closing) {
 	return found
 }
 
-// closePeriods is the operator, who copies the record and makes statements about it until ctx ends.
+// closePeriods plays the operator who copies the audit log and declares parts of it archived, until ctx ends.
 func (r *Run) closePeriods(ctx context.Context) {
 	for step := r.number << 20; ; step++ {
 		d := newDice(r.Seed, streamArchive, step)
@@ -94,13 +94,15 @@ func (r *Run) closePeriods(ctx context.Context) {
 				return
 			}
 		}
+
 		if periods := r.archive.periods; len(periods) > 0 {
 			r.closePeriod(ctx, d, periods[max(0, len(periods)-1-d.IntN(4)/3)])
 		}
 	}
 }
 
-// lies make a statement about a period false. The rules can see none of them but the last.
+// lies are ways to falsify an archive message. The state machine can detect only the last, a signer who is not an
+// operator.
 var lies = []func(*statement.Archive){
 	func(a *statement.Archive) { a.Carryover[0] ^= 1 },
 	func(a *statement.Archive) { a.Root[0] ^= 1 },
@@ -109,7 +111,7 @@ var lies = []func(*statement.Archive){
 	func(a *statement.Archive) { a.Person = "frank" },
 }
 
-// closePeriod files a statement, which may be false, or too early.
+// closePeriod submits an archive message for a period. The message may be deliberately false, or too early.
 func (r *Run) closePeriod(ctx context.Context, d *dice, period *carryover.Carryover) {
 	body := period.Statement((&client{run: r, person: operator}).head(statement.KindArchive))
 	isTrue := d.IntN(4) > 0
@@ -118,6 +120,7 @@ func (r *Run) closePeriod(ctx context.Context, d *dice, period *carryover.Carryo
 	} else if period.Size() <= r.archive.filed {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
 	err := r.submitUntilTaken(ctx, r.world().Sign(body, body.Person))

@@ -15,26 +15,29 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// restore takes every disk away at once and has an operator begin an epoch with a copy of the record: the newest, or
-// one from before. It ends the chapter.
+// restore simulates the loss of all disks, and restores the brokers from a current or older backup. This begins a new
+// epoch.
 func (r *Run) restore() error {
 	kept := r.backup(newDice(r.Seed, streamEnd, 3))
 	for _, name := range r.cluster.Names {
 		r.cluster.brokers[name].Kill(false)
 	}
 	time.Sleep(3 * time.Second)
+
 	proof, err := r.restoreStatement(kept)
 	if err != nil {
 		return err
 	}
+
 	r.note("all disks are lost; a copy of %d events of %d is restored", len(kept), len(r.final[0].leaves))
 	r.beginEpoch(kept)
 	from, err := r.carryoverOfBackup(newDice(r.Seed, streamEnd, 4))
 	if err != nil {
 		return err
 	}
+
 	r.cluster.invariants.reset()
-	time.Sleep(3 * time.Second)            // what is signed in the same second counts as signed before
+	time.Sleep(3 * time.Second)            // a message signed in the same second as the restore counts as older
 	for _, name := range r.cluster.Names { // the policy lists all of them
 		b := r.cluster.brokers[name]
 		dir := r.cluster.newDir(name)
@@ -48,6 +51,7 @@ func (r *Run) restore() error {
 		}}); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
+
 		b.mu.Lock()
 		b.dir = dir
 		b.joined = ""
@@ -62,8 +66,8 @@ func (r *Run) restore() error {
 	return r.waitForAnswers()
 }
 
-// carryoverOfBackup begins the new epoch's archive with the restored record, and draws what its backup begins with: a
-// carryover that a statement in it names, or none if brokers had not dropped yet.
+// carryoverOfBackup adds the restored events to the new epoch's archive, and picks the archive snapshot that the backup
+// begins with. That is a snapshot that the restored log authorises, or nil for a backup from before any drop.
 func (r *Run) carryoverOfBackup(d *dice) (*carryover.Carryover, error) {
 	if r.options.Keep <= 0 {
 		return nil, nil
@@ -79,7 +83,7 @@ func (r *Run) carryoverOfBackup(d *dice) (*carryover.Carryover, error) {
 	return from, nil
 }
 
-// waitForAnswers waits until every broker does.
+// waitForAnswers waits until every member answers a linearizable read.
 func (r *Run) waitForAnswers() error {
 	ctx, cancel := context.WithTimeout(context.Background(), settleTimeout)
 	defer cancel()
@@ -96,7 +100,8 @@ func (r *Run) waitForAnswers() error {
 	return nil
 }
 
-// backup draws a copy of the record: all of it, or what there was at some moment after the brokers were listed.
+// backup picks the events to restore: the whole audit log, or a prefix that ends after the policy has listed all
+// brokers.
 func (r *Run) backup(d *dice) [][]byte {
 	leaves := r.final[0].leaves
 	whole := d.IntN(2) == 0
@@ -107,6 +112,7 @@ func (r *Run) backup(d *dice) [][]byte {
 			sizes = append(sizes, l.index)
 		}
 	}
+
 	if whole || len(sizes) == 0 {
 		return leaves
 	}
@@ -114,7 +120,7 @@ func (r *Run) backup(d *dice) [][]byte {
 	return leaves[:sizes[draw%uint64(len(sizes))]]
 }
 
-// restoreStatement is an operator's word that a record goes on.
+// restoreStatement returns the operator's signed message that authorises a restore from the given events.
 func (r *Run) restoreStatement(kept [][]byte) (statement.Proof, error) {
 	head, _, err := tiles.Grow(statement.LogHead{}, tiles.FromFS(fstest.MapFS{}), kept)
 	if err != nil {

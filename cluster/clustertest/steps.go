@@ -19,14 +19,14 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// What a test does by hand to a cluster. Each step fails the test when it cannot be done.
+// This file has the steps with which scripted tests drive a cluster. A step that cannot be completed fails the test.
 
 const (
 	stepTimeout = time.Minute // of virtual time
 	lookEvery   = 10 * time.Millisecond
 )
 
-// WithCluster runs a test in a bubble of virtual time, on a cluster of so many brokers that all answer.
+// WithCluster calls play in a synctest bubble, with a cluster of count brokers that are all ready.
 func WithCluster(t *testing.T, count int, shape Setup, play func(*testing.T, *Cluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -37,7 +37,7 @@ func WithCluster(t *testing.T, count int, shape Setup, play func(*testing.T, *Cl
 	})
 }
 
-// end stops every broker and reports what went wrong by itself.
+// end stops every broker and reports the failures that the cluster recorded.
 func (c *Cluster) end(t *testing.T) {
 	for _, name := range c.Names {
 		c.Stop(name)
@@ -71,7 +71,7 @@ func (c *Cluster) Start(names ...statement.BrokerName) {
 	}
 }
 
-// Stop ends brokers' processes in good order. What they wrote stays where it is.
+// Stop shuts brokers down cleanly and keeps their disks.
 func (c *Cluster) Stop(names ...statement.BrokerName) {
 	c.Deployment.T.Helper()
 	for _, name := range names {
@@ -119,7 +119,7 @@ func (c *Cluster) NewDisk(name statement.BrokerName, prepare func(storage.Option
 	c.SetDisk(name, dir)
 }
 
-// Join gives a broker an empty disk and starts it. It is a member once an operator has said so.
+// Join starts a broker on an empty disk. It becomes a member once ChangeMember adds it.
 func (c *Cluster) Join(name statement.BrokerName) (disk statement.Disk) {
 	c.Deployment.T.Helper()
 	c.NewDisk(name, func(config storage.Options) (err error) {
@@ -133,7 +133,7 @@ func (c *Cluster) Join(name statement.BrokerName) (disk statement.Disk) {
 // Isolate takes a broker's network away, and ends its connections.
 func (c *Cluster) Isolate(name statement.BrokerName) { c.setAlone(name, true) }
 
-// Heal gives it back.
+// Heal reconnects a broker after Isolate.
 func (c *Cluster) Heal(name statement.BrokerName) { c.setAlone(name, false) }
 
 func (c *Cluster) setAlone(name statement.BrokerName, alone bool) {
@@ -146,7 +146,7 @@ func (c *Cluster) setAlone(name statement.BrokerName, alone bool) {
 	}
 }
 
-// SetClock sets brokers' clocks so far ahead of the right time.
+// SetClock sets the brokers' clocks ahead of the true time by the given offset.
 func (c *Cluster) SetClock(ahead statement.Seconds, names ...statement.BrokerName) {
 	for _, name := range names {
 		b := c.brokers[name]
@@ -156,12 +156,12 @@ func (c *Cluster) SetClock(ahead statement.Seconds, names ...statement.BrokerNam
 	}
 }
 
-// Logged reports whether a broker has logged something.
+// Logged reports whether a broker has logged a line that contains words.
 func (c *Cluster) Logged(name statement.BrokerName, words string) bool {
 	return c.log.contains(name, words)
 }
 
-// WaitFor waits until something holds.
+// WaitFor polls until holds returns true, and fails the test after stepTimeout.
 func (c *Cluster) WaitFor(what string, holds func() bool) {
 	c.Deployment.T.Helper()
 	for end := time.Now().Add(stepTimeout); !holds(); _ = network.Sleep(context.Background(), lookEvery) {
@@ -209,7 +209,8 @@ func (c *Cluster) Followers() []statement.BrokerName {
 	return slices.DeleteFunc(c.Members(), func(name statement.BrokerName) bool { return name == leader })
 }
 
-// Propose has a broker decide a request that is refused, because no host is enrolled: that makes one event.
+// Propose submits a request to a broker. The request is refused because no host is enrolled, which logs exactly one
+// event.
 func (c *Cluster) Propose(at statement.BrokerName) error {
 	c.Deployment.T.Helper()
 	return c.proposeAt(at, c.Deployment.Ask("alice", "web-deploy", "web1", 60, c.Deployment.Keys["alice"], nil))
@@ -227,7 +228,7 @@ func (c *Cluster) proposeAt(at statement.BrokerName, proof statement.Proof) erro
 	return err
 }
 
-// File has a broker record one event. Where the outcome is unknown it files another, as people do.
+// File logs one event through the given broker. If the outcome is unknown, it submits another request, as a user would.
 func (c *Cluster) File(at statement.BrokerName) {
 	c.Deployment.T.Helper()
 	c.WaitFor("an event at "+string(at), func() bool {
@@ -240,13 +241,13 @@ func (c *Cluster) File(at statement.BrokerName) {
 	})
 }
 
-// FileAnywhere has whoever leads by then record one event.
+// FileAnywhere logs one event through the current leader.
 func (c *Cluster) FileAnywhere() {
 	c.Deployment.T.Helper()
 	c.WaitFor("an event", func() bool { return broker.KindOf(c.Propose(c.Leader())) == broker.Missing })
 }
 
-// Decide has whoever leads take a statement.
+// Decide submits a signed message to the current leader, and fails the test if it is refused.
 func (c *Cluster) Decide(proof statement.Proof) {
 	c.Deployment.T.Helper()
 	var err error
@@ -259,16 +260,16 @@ func (c *Cluster) Decide(proof statement.Proof) {
 	}
 }
 
-// ListInPolicy has the stewards list a broker, and the cluster adopt that.
+// ListInPolicy publishes a policy revision that lists the named broker.
 func (c *Cluster) ListInPolicy(name statement.BrokerName) {
 	c.Deployment.T.Helper()
-	c.FileAnywhere() // what the first policies list may have founded the cluster
+	c.FileAnywhere() // log another event first, because brokers in the initial revisions count as possible founders
 	proof := c.listingPolicy(name)
 	c.Decide(proof)
 	c.Deployment.AdoptPolicy(proof)
 }
 
-// ChangeMember gives an operator's word on a broker.
+// ChangeMember submits an operator's signed membership change.
 func (c *Cluster) ChangeMember(what statement.ClusterChange, name statement.BrokerName, disk statement.Disk,
 	watching bool) {
 	c.Deployment.T.Helper()
@@ -277,8 +278,8 @@ func (c *Cluster) ChangeMember(what statement.ClusterChange, name statement.Brok
 		Watching: watching}, operator))
 }
 
-// WaitForMembers waits until the leader's raft has these members and no others. A broker that votes is NAME or
-// NAME/DISK; one that watches has a ? before it.
+// WaitForMembers waits until the leader's raft configuration has exactly these members. Each is written as NAME or
+// NAME/DISK, with a leading ? for a non-voter.
 func (c *Cluster) WaitForMembers(want ...string) {
 	c.Deployment.T.Helper()
 	slices.Sort(want)
@@ -293,7 +294,7 @@ func (c *Cluster) WaitForMembers(want ...string) {
 	})
 }
 
-// MemberID is what Seated calls a broker on a disk.
+// MemberID formats a broker and its disk for WaitForMembers.
 func MemberID(name statement.BrokerName, disk statement.Disk) string {
 	if disk == "" {
 		return string(name)
@@ -301,7 +302,7 @@ func MemberID(name statement.BrokerName, disk statement.Disk) string {
 	return string(name) + "/" + string(disk)
 }
 
-// State is the state that a broker shows: its digest, and how many events made it.
+// State returns the digest and the event count of a broker's state.
 func (c *Cluster) State(at statement.BrokerName) (digest statement.Hash, index uint64) {
 	c.Deployment.T.Helper()
 	c.View(at, func(s *fsm.State) {
@@ -311,7 +312,7 @@ func (c *Cluster) State(at statement.BrokerName) (digest statement.Hash, index u
 	return digest, index
 }
 
-// View looks at a broker's state.
+// View calls look with a broker's state, in a linearizable read.
 func (c *Cluster) View(at statement.BrokerName, look func(*fsm.State)) {
 	c.Deployment.T.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
@@ -321,7 +322,7 @@ func (c *Cluster) View(at statement.BrokerName, look func(*fsm.State)) {
 	}
 }
 
-// Events are all that a broker's log holds, from its first on.
+// Events returns all events that a broker has not dropped.
 func (c *Cluster) Events(at statement.BrokerName) [][]byte {
 	c.Deployment.T.Helper()
 	leaves, _, err := c.Node(at).Events(c.Node(at).First(), 1<<20)
@@ -331,7 +332,7 @@ func (c *Cluster) Events(at statement.BrokerName) [][]byte {
 	return leaves
 }
 
-// CheckAgreement holds every broker that runs to one state and one log, with everything acknowledged.
+// CheckAgreement checks that every running broker has the same state and number of events as the leader.
 func (c *Cluster) CheckAgreement() {
 	c.Deployment.T.Helper()
 	digest, index := c.State(c.Leader())
@@ -349,7 +350,7 @@ func (c *Cluster) CheckAgreement() {
 	}
 }
 
-// DialAs reaches other brokers as one that runs does.
+// DialAs returns a function that dials other brokers as the named broker, which must be running.
 func (c *Cluster) DialAs(name statement.BrokerName) func(context.Context, statement.BrokerName) (net.Conn, error) {
 	return c.brokers[name].process().dial
 }
@@ -357,7 +358,7 @@ func (c *Cluster) DialAs(name statement.BrokerName) func(context.Context, statem
 // Kill ends a broker's process at this moment, whatever it is writing.
 func (c *Cluster) Kill(name statement.BrokerName) { c.brokers[name].Kill(false) }
 
-// TakeFailures returns what has gone wrong by itself so far, one thing a line. That no longer fails the test.
+// TakeFailures returns the failures recorded so far, one per line, and clears them so that they do not fail the test.
 func (c *Cluster) TakeFailures() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

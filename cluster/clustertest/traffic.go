@@ -13,7 +13,7 @@ import (
 	"pim-ssh/cluster/clustertest/network"
 )
 
-// What fills bundles in a run with an archive. None of it concerns the model.
+// This file generates filler events, so that runs with an archive fill whole bundles. The model ignores them.
 
 // bursts makes many events now and then, until ctx ends.
 func (r *Run) bursts(ctx context.Context) {
@@ -26,7 +26,8 @@ func (r *Run) bursts(ctx context.Context) {
 	}
 }
 
-// burst has requests refused. They come at once and so share their writes, which makes them the cheapest events.
+// burst submits many requests that will be refused. They run concurrently and share disk writes, which makes this the
+// cheapest way to create events.
 func (r *Run) burst(ctx context.Context, events int) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -51,7 +52,7 @@ func (h *host) reports(ctx context.Context) {
 		if network.Sleep(ctx, d.upTo(10*time.Second)) != nil {
 			return
 		}
-		// The second size is compressed in raft's log, and the third in events.db too.
+		// A batch of 6 is large enough to be compressed in the raft log, and one of 20 in events.db too.
 		proof := h.batch([]int{2, 2, 6, 20}[d.IntN(4)])
 		heard, err := (&client{run: r, dice: d}).once(ctx, r.anyBroker(d).Name, proof)
 		if err == nil && heard.kind == "" {
@@ -63,7 +64,7 @@ func (h *host) reports(ctx context.Context) {
 	}
 }
 
-// batch returns reports of so many commands, of a kilobyte each.
+// batch returns a signed batch that reports the given number of commands, of about a kilobyte each.
 func (h *host) batch(commands int) statement.Proof {
 	one := statement.Report{Head: (&client{run: h.run}).head(statement.KindReport), Sequence: h.sequence,
 		What: statement.CommandRan, Grant: string(broker.StemOf(statement.HashOf(nil)).Grant()), Service: "sudo",

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// What the network is like when nobody breaks it.
+// The properties of a healthy network.
 const (
 	minDelay = 50 * time.Microsecond
 	maxDelay = 2 * time.Millisecond
@@ -22,7 +22,7 @@ const (
 	backlog  = 64
 )
 
-// What a caller gets, as from a kernel.
+// These errors stand in for the kernel's ECONNREFUSED and ECONNRESET.
 var (
 	ErrRefused = errors.New("connection refused")
 	ErrReset   = errors.New("connection reset")
@@ -31,15 +31,15 @@ var (
 // Link is one direction between two brokers.
 type Link struct{ From, To statement.BrokerName }
 
-// LinkState is what befalls one way.
+// LinkState holds the faults of one link.
 type LinkState struct {
-	Cut   bool          // nothing arrives until it is healed; TCP would go on sending
-	Delay time.Duration // at most so much more for every write
-	Loss  float64       // how often a write is lost: it arrives late, and now and then its connection breaks
+	Cut   bool          // data is held until the link heals, as TCP would keep retransmitting
+	Delay time.Duration // upper bound of an extra random delay on each write
+	Loss  float64       // probability that a write is lost, which delays it and may break the connection
 }
 
-// Network is the network between brokers: in memory, on the bubble's clock, each way broken by itself. What is lost on
-// a TCP connection comes late and in order, so writes overtake each other only between connections.
+// Network is an in-memory network between brokers that runs on the synctest clock. Each direction of a link can fail
+// separately. As with TCP, lost data arrives late but in order, so only writes on different connections are reordered.
 type Network struct {
 	mu        sync.Mutex // guards the fields below
 	random    *rand.Rand
@@ -51,7 +51,7 @@ type Network struct {
 	Broken    int                // connections that broke
 }
 
-// NewNetwork is a network whose delays are the seed's.
+// NewNetwork returns a network whose random delays are derived from seed.
 func NewNetwork(seed uint64) *Network {
 	return &Network{random: rand.New(rand.NewPCG(seed, 1)), links: map[Link]LinkState{},
 		frozen:  map[statement.BrokerName]bool{},
@@ -66,12 +66,12 @@ func (w *Network) change(with func()) {
 	w.changed = make(chan struct{})
 }
 
-// Set gives one way its state.
+// Set sets the faults of the link from one broker to another.
 func (w *Network) Set(from, to statement.BrokerName, is LinkState) {
 	w.change(func() { w.links[Link{from, to}] = is })
 }
 
-// State returns how a link is.
+// State returns a link's current faults.
 func (w *Network) State(from, to statement.BrokerName) LinkState {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -101,7 +101,7 @@ func (w *Network) WaitUnfrozen(ctx context.Context, name statement.BrokerName) e
 	}
 }
 
-// DrawDelay draws how long one write takes on a way, and whether its connection breaks.
+// DrawDelay picks a random delay for one write on a link, and reports whether the connection breaks.
 func (w *Network) DrawDelay(from, to statement.BrokerName) (time.Duration, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -116,7 +116,7 @@ func (w *Network) DrawDelay(from, to statement.BrokerName) (time.Duration, bool)
 	return d, d > 16*resend
 }
 
-// Deliver takes a message between two brokers, as long as that takes.
+// Deliver blocks for as long as one message takes to travel between two brokers.
 func (w *Network) Deliver(ctx context.Context, from, to statement.BrokerName) error {
 	d, broken := w.DrawDelay(from, to)
 	if err := Sleep(ctx, d); err != nil {
@@ -125,6 +125,7 @@ func (w *Network) Deliver(ctx context.Context, from, to statement.BrokerName) er
 	if broken {
 		return ErrReset
 	}
+
 	for {
 		w.mu.Lock()
 		held := w.links[Link{from, to}].Cut || w.frozen[from] || w.frozen[to]
@@ -141,7 +142,7 @@ func (w *Network) Deliver(ctx context.Context, from, to statement.BrokerName) er
 	}
 }
 
-// Sleep waits for a while, or as long as ctx lasts.
+// Sleep waits for d, or until ctx ends.
 func Sleep(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -192,7 +193,7 @@ func (d *Listener) Addr() net.Addr { return brokerAddr(d.name) }
 // brokerAddr is a broker's name as an address.
 type brokerAddr statement.BrokerName
 
-// Network names no network.
+// Network implements net.Addr.
 func (brokerAddr) Network() string { return "memory" }
 
 func (n brokerAddr) String() string { return string(n) }
@@ -205,10 +206,12 @@ func (w *Network) Dial(ctx context.Context, from, to statement.BrokerName) (*End
 	if err := w.Deliver(ctx, to, from); err != nil {
 		return nil, err
 	}
+
 	there := newStream(from, to)
 	back := newStream(to, from)
 	mine := &Endpoint{network: w, in: back, out: there}
 	theirs := &Endpoint{network: w, in: there, out: back}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	d := w.listeners[to]
@@ -220,6 +223,7 @@ func (w *Network) Dial(ctx context.Context, from, to statement.BrokerName) (*End
 		return nil, ErrRefused
 	default:
 	}
+
 	select {
 	case d.coming <- theirs:
 		w.endpoints[mine] = true
@@ -230,8 +234,8 @@ func (w *Network) Dial(ctx context.Context, from, to statement.BrokerName) (*End
 	}
 }
 
-// Disconnect ends every connection of a broker. After a kill the kernel says so to the other side; a machine without
-// power says nothing.
+// Disconnect ends every connection of a broker. The other side sees them close, as after a kill, unless silent is set,
+// which simulates a power failure.
 func (w *Network) Disconnect(name statement.BrokerName, silent bool) {
 	w.mu.Lock()
 	var ours []*Endpoint
@@ -241,6 +245,7 @@ func (w *Network) Disconnect(name statement.BrokerName, silent bool) {
 		}
 	}
 	w.mu.Unlock()
+
 	for _, s := range ours {
 		if silent {
 			s.out.drop()
@@ -284,7 +289,7 @@ type stream struct {
 	mu     sync.Mutex // guards the fields below
 	queue  []chunk
 	size   int
-	last   time.Time // nothing overtakes
+	last   time.Time // when the newest chunk is due; later chunks must not arrive earlier
 	ended  bool      // its writer closed it
 	unread bool      // its reader closed it
 	lost   bool      // nothing arrives any more
@@ -295,7 +300,7 @@ func newStream(from, to statement.BrokerName) *stream {
 	return &stream{Link: Link{from, to}, moved: make(chan struct{})}
 }
 
-// change changes the stream and wakes who waits for that.
+// change calls with under the lock, and wakes any blocked reader or writer.
 func (s *stream) change(with func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -325,7 +330,7 @@ func (s *Endpoint) held(name statement.BrokerName, is Link) (bool, chan struct{}
 	return s.network.frozen[name] || (name == is.To && s.network.links[is].Cut), s.network.changed
 }
 
-// Read takes what has arrived.
+// Read blocks until data has arrived, and copies it to p.
 func (s *Endpoint) Read(p []byte) (int, error) {
 	for {
 		held, changed := s.held(s.in.To, s.in.Link)
@@ -342,7 +347,8 @@ func (s *Endpoint) Read(p []byte) (int, error) {
 	}
 }
 
-// take returns what is due; else how long until something is (0: nobody knows) and what to wait for.
+// take copies data that is due into p. If there is none, it returns the time until the next chunk is due (0 if unknown)
+// and a channel that is closed when the stream changes.
 func (s *stream) take(p []byte, held bool) (int, time.Duration, chan struct{}, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -356,10 +362,12 @@ func (s *stream) take(p []byte, held bool) (int, time.Duration, chan struct{}, e
 	case len(s.queue) == 0:
 		return 0, 0, s.moved, nil
 	}
+
 	head := &s.queue[0]
 	if wait := time.Until(head.due); wait > 0 {
 		return 0, wait, s.moved, nil
 	}
+
 	n := copy(p, head.bytes)
 	head.bytes = head.bytes[n:]
 	s.size -= n
@@ -384,6 +392,7 @@ func waitForChange(before time.Time, wait time.Duration, moved, changed chan str
 		defer timer.Stop()
 		late = timer.C
 	}
+
 	select {
 	case <-due:
 	case <-moved:
@@ -403,6 +412,7 @@ func (s *Endpoint) Write(p []byte) (int, error) {
 		s.network.mu.Unlock()
 		return 0, errors.Join(ErrReset, s.Close())
 	}
+
 	for {
 		held, changed := s.held(s.out.From, s.out.Link)
 		s.mu.Lock()
@@ -429,6 +439,7 @@ func (s *stream) put(p []byte, d time.Duration, held bool) (bool, chan struct{},
 	case held || s.size > inFlight:
 		return false, s.moved, nil
 	}
+
 	due := time.Now().Add(d)
 	if due.Before(s.last) {
 		due = s.last
@@ -441,7 +452,7 @@ func (s *stream) put(p []byte, d time.Duration, held bool) (bool, chan struct{},
 	return true, nil, nil
 }
 
-// Close ends the connection: the other side reads what was sent, and then its end.
+// Close closes the connection. The other side reads the data already sent, and then io.EOF.
 func (s *Endpoint) Close() error {
 	s.in.change(func() { s.in.unread = true })
 	s.out.change(func() { s.out.ended = true })
@@ -457,12 +468,12 @@ func (s *Endpoint) LocalAddr() net.Addr { return brokerAddr(s.out.From) }
 // RemoteAddr is the other side's broker.
 func (s *Endpoint) RemoteAddr() net.Addr { return brokerAddr(s.in.From) }
 
-// SetDeadline bounds what comes after.
+// SetDeadline sets the read and write deadlines.
 func (s *Endpoint) SetDeadline(t time.Time) error {
 	return errors.Join(s.SetReadDeadline(t), s.SetWriteDeadline(t))
 }
 
-// SetReadDeadline bounds reads that come after, and those that wait.
+// SetReadDeadline sets the deadline for pending and future reads.
 func (s *Endpoint) SetReadDeadline(t time.Time) error {
 	s.mu.Lock()
 	s.readBefore = t
@@ -471,7 +482,7 @@ func (s *Endpoint) SetReadDeadline(t time.Time) error {
 	return nil
 }
 
-// SetWriteDeadline bounds writes that come after, and those that wait.
+// SetWriteDeadline sets the deadline for pending and future writes.
 func (s *Endpoint) SetWriteDeadline(t time.Time) error {
 	s.mu.Lock()
 	s.writeBefore = t
