@@ -15,20 +15,22 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// carryoverPrefix and the number of archived events are the name of the carryover's file in EventsDir. The file holds
-// the carryover's bytes, and then a keptRow with its checksum for each event that it keeps, in order.
+// carryoverPrefix, followed by the number of archived events, names the archive snapshot's file in EventsDir. The file
+// holds the snapshot's bytes, and then an index: one checksummed keptRow for each event that the snapshot keeps, in
+// order.
 const carryoverPrefix = "carryover-"
 
-// archived is what events.db keeps of the carryover. The zero value says that nothing is archived.
+// archived describes the archive snapshot's file, and is stored in events.db. The zero value means that nothing is
+// archived.
 type archived struct {
 	Size  uint64         // how many events are archived
-	Sum   statement.Hash // of them
-	Bytes int64          // of the carryover
-	Hash  statement.Hash // of these bytes
-	Kept  int64          // how many rows follow them
+	Sum   statement.Hash // running checksum of the archived events
+	Bytes int64          // length of the archive snapshot
+	Hash  statement.Hash // hash of the archive snapshot
+	Kept  int64          // number of keptRows after the snapshot
 }
 
-// keptRow is the place of an event in the carryover.
+// keptRow locates one kept event inside the archive snapshot.
 type keptRow struct {
 	Index         uint64
 	Offset, Bytes int64
@@ -45,7 +47,7 @@ func readArchived(tx *bbolt.Tx) (a archived, err error) {
 }
 
 func encodeChecked[T archived | keptRow](place []byte, value T) []byte {
-	data, _ := binary.Append(nil, binary.BigEndian, value) // of a fixed size
+	data, _ := binary.Append(nil, binary.BigEndian, value) // cannot fail for a fixed-size value
 	return withCRC(place, data)
 }
 
@@ -59,7 +61,7 @@ func (a archived) path(dir string) string {
 	return filepath.Join(dir, EventsDir, carryoverPrefix+strconv.FormatUint(a.Size, 10))
 }
 
-// checkFile checks that the carryover's file is there in full length.
+// checkFile checks that the archive snapshot's file exists and is not truncated.
 func (a archived) checkFile(dir string) error {
 	if a.Size == 0 {
 		return nil
@@ -80,7 +82,7 @@ func (l *EventLog) First() uint64 {
 	return l.archived.Size
 }
 
-// Carryover reads and checks what stands for the archived events. It is nil if there are none.
+// Carryover reads and verifies the archive snapshot. It is nil if no events are archived.
 func (l *EventLog) Carryover() (*carryover.Carryover, error) {
 	c, err := l.readCarryover()
 	return c, l.noting(err)
@@ -102,7 +104,8 @@ func (l *EventLog) readCarryover() (*carryover.Carryover, error) {
 	return carryover.Parse(data)
 }
 
-// openCarryover opens the carryover's file, if anything is archived. An open file outlives the next Drop.
+// openCarryover opens the archive snapshot's file, if anything is archived. The open file stays readable even if Drop
+// replaces it.
 func (l *EventLog) openCarryover() (a archived, file sealedFile, err error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -113,13 +116,14 @@ func (l *EventLog) openCarryover() (a archived, file sealedFile, err error) {
 	return a, file, err
 }
 
-// readKept looks an event before First up in the carryover.
+// readKept finds an event before First in the archive snapshot, by binary search.
 func (l *EventLog) readKept(index uint64) ([][]byte, error) {
 	a, file, err := l.openCarryover()
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
+
 	for low, high := int64(0), a.Kept; low < high; {
 		middle := (low + high) / 2
 		data, err := file.read(a.Bytes+middle*keptRowBytes, keptRowBytes)
@@ -151,7 +155,7 @@ func (r keptRow) read(file sealedFile) ([][]byte, error) {
 	return [][]byte{leaf}, nil
 }
 
-// keptRows returns the rows of a carryover, whose bytes end with the events that it keeps.
+// keptRows builds the index of the events that an archive snapshot keeps, which are at the end of its bytes.
 func keptRows(c *carryover.Carryover) []byte {
 	rows := make([]byte, len(c.Kept())*keptRowBytes)
 	data := c.Bytes()
@@ -164,8 +168,9 @@ func keptRows(c *carryover.Carryover) []byte {
 	return rows
 }
 
-// Drop stores a carryover durably, and then deletes the events that it stands for. A shorter log goes on behind it. A
-// carryover that ends at or before First changes nothing. The caller has checked the carryover against a statement.
+// Drop stores an archive snapshot durably, and then deletes the events that it covers. If the log is shorter than the
+// snapshot, it continues from the snapshot's end. A snapshot that ends at or before First changes nothing. The caller
+// must have verified the snapshot against an operator's signed message.
 func (l *EventLog) Drop(c *carryover.Carryover) error {
 	l.compacting.Lock()
 	defer l.compacting.Unlock()
@@ -175,13 +180,16 @@ func (l *EventLog) Drop(c *carryover.Carryover) error {
 	if err := l.checkStandsFor(c); err != nil {
 		return err
 	}
+
 	a := archived{c.Size(), c.Sum(), int64(len(c.Bytes())), statement.HashOf(c.Bytes()), int64(len(c.Kept()))}
 	if err := l.writeSealed(a.path(l.dir), c.Bytes(), keptRows(c)); err != nil {
 		return err
 	}
-	if err := atomicfile.RemoveNoSync(l.bundlePath(l.tail / audit.Width)); err != nil { // of a sealing that was cut short
+	// Remove any file that an interrupted sealNext left behind.
+	if err := atomicfile.RemoveNoSync(l.bundlePath(l.tail / audit.Width)); err != nil {
 		return err
 	}
+
 	err := l.commit(func(tx *bbolt.Tx) error {
 		if err := tx.Bucket(bucketSums).Put(key(a.Size-1), a.Sum[:]); err != nil {
 			return err
@@ -195,6 +203,7 @@ func (l *EventLog) Drop(c *carryover.Carryover) error {
 			l.size.Store(a.Size)
 		}
 	})
+
 	if err == nil {
 		err = l.step(StepRemoveCarryover, l.removeLeftovers)
 	}
@@ -204,7 +213,7 @@ func (l *EventLog) Drop(c *carryover.Carryover) error {
 	return err
 }
 
-// checkStandsFor refuses a carryover of other events than the log has.
+// checkStandsFor refuses an archive snapshot whose checksum does not match this log's events.
 func (l *EventLog) checkStandsFor(c *carryover.Carryover) error {
 	if c.Size() > l.Len() {
 		return nil

@@ -27,9 +27,9 @@ var foundingKey = []byte("pim-founding")
 // and its keys are the ones that may speak raft until the log has a policy.
 type Founding struct {
 	Chain   policy.Chain
-	Origin  statement.Hash   // of its one spelling, or of the restore statement: every broker of a cluster has the same
-	Restore *statement.Proof // what began the epoch that this disk was restored in; nil: it never was
-	Epoch   uint64           // that epoch; 0: none
+	Origin  statement.Hash   // identifies the cluster: the hash of the initial revisions, or of Restore
+	Restore *statement.Proof // the signed message that this disk was restored with, or nil
+	Epoch   uint64           // the epoch that the restore began, or 0
 }
 
 func newFounding(proofs []statement.Proof) (Founding, error) {
@@ -44,7 +44,7 @@ func newFounding(proofs []statement.Proof) (Founding, error) {
 	return f, nil
 }
 
-// MayBeOrigin reports whether a cluster that was founded with the start of a chain has this origin.
+// MayBeOrigin reports whether origin belongs to a cluster that was bootstrapped with some prefix of chain.
 func MayBeOrigin(chain policy.Chain, origin statement.Hash) bool {
 	for possible := range origins(chain) {
 		if possible == origin {
@@ -54,8 +54,8 @@ func MayBeOrigin(chain policy.Chain, origin statement.Hash) bool {
 	return false
 }
 
-// origins yields the origin of a founding with the first policy alone, with the first two, and so on: the hash of
-// their list in JSON.
+// origins yields the origin for each prefix of chain, shortest first. An origin is the hash of the JSON list of those
+// revisions.
 func origins(chain policy.Chain) iter.Seq[statement.Hash] {
 	return func(yield func(statement.Hash) bool) {
 		list := sha256.New()
@@ -63,8 +63,8 @@ func origins(chain policy.Chain) iter.Seq[statement.Hash] {
 		for i := range chain.Ref().Revision {
 			list.Write([]byte(separator))
 			separator = ","
-			_ = json.MarshalWrite(list, chain.Proof(i+1)) // bytes always encode
-			ended, _ := list.(hash.Cloner).Clone()        // SHA-256 can
+			_ = json.MarshalWrite(list, chain.Proof(i+1)) // a proof always encodes
+			ended, _ := list.(hash.Cloner).Clone()        // SHA-256 supports cloning
 			ended.Write([]byte("]"))
 			if !yield(statement.Hash(ended.Sum(nil))) {
 				return
@@ -73,7 +73,8 @@ func origins(chain policy.Chain) iter.Seq[statement.Hash] {
 	}
 }
 
-// encode returns the list of the revisions in JSON, or for a long history what policy.Save makes of it, and the origin.
+// encode returns the revisions as a JSON list. For a long chain, it returns the output of policy.Save followed by the
+// origin.
 func (f Founding) encode() ([]byte, error) {
 	if f.Chain.IsLong() {
 		return append(policy.Save(f.Chain), f.Origin[:]...), nil
@@ -93,7 +94,8 @@ func decodeFounding(data []byte) (Founding, error) {
 	return newFounding(proofs)
 }
 
-// voters are the brokers of the newest revision. Raft knows them by name alone: where they are may change with policy.
+// voters returns the brokers of the newest revision. Raft uses their names as addresses, because a policy change can
+// move a broker.
 func (f Founding) voters() raft.Configuration {
 	var all raft.Configuration
 	for _, name := range slices.Sorted(maps.Keys(f.Chain.Current().Brokers)) {
@@ -103,10 +105,10 @@ func (f Founding) voters() raft.Configuration {
 	return all
 }
 
-// Bootstrap makes a directory into the disk of one broker of a new cluster: those that the newest policy of the chain
-// lists, each bootstrapped with the same chain. It talks to nobody; the first of them to lead files the chain, first
-// revision first, as the first commands. A directory that holds anything of a broker's disk is ErrUsed; a bootstrap
-// that breaks off leaves a directory that Open refuses.
+// Bootstrap creates the data directory for one broker of a new cluster. Every broker that the newest revision lists
+// must be bootstrapped with the same chain. Bootstrap contacts no other broker: the first leader commits the revisions,
+// in order, as the first commands. It returns ErrUsed if the directory has any broker data. An interrupted bootstrap
+// leaves a directory that Open refuses.
 func Bootstrap(config Options, chain []statement.Proof) error {
 	begin, err := newFounding(chain)
 	if err != nil {
@@ -133,7 +135,8 @@ func (f Founding) checkTarget(config Options) error {
 	return checkUnused(config.Dir)
 }
 
-// dryRun decides the first commands on an empty state, so that what would be refused is refused now.
+// dryRun applies the initial revisions to an empty state, so that Bootstrap reports any refusal before it writes the
+// disk.
 func (f Founding) dryRun(now statement.Time) error {
 	state := fsm.NewState()
 	for i := range f.Chain.Ref().Revision {
@@ -152,7 +155,8 @@ func (f Founding) dryRun(now statement.Time) error {
 	return nil
 }
 
-// format writes an empty disk: the voters, or none of one that will join; no events. The mark comes last.
+// format creates a broker's databases, without events. voters is empty for a broker that will join a cluster. The disk
+// ID file is written last, to mark the disk as complete.
 func format(config Options, begin Founding, voters raft.Configuration) error {
 	mark := newID()
 	log, err := OpenEvents(config.Dir)
@@ -183,6 +187,7 @@ func formatRaft(config Options, mark string, begin Founding, voters raft.Configu
 	if err != nil {
 		return err
 	}
+
 	switch {
 	case restored != nil:
 		err = writeRestored(store, kept, voters, restored, begin.Restore)
@@ -194,6 +199,7 @@ func formatRaft(config Options, mark string, begin Founding, voters raft.Configu
 	if err != nil {
 		return err
 	}
+
 	data, err := begin.encode()
 	if err != nil {
 		return err
@@ -214,7 +220,7 @@ func writeVoters(config Options, store *raftboltdb.BoltStore, kept raft.Snapshot
 	return nil
 }
 
-// noTransport is a transport that reaches no broker: raft wants one even to write a disk.
+// noTransport returns an unconnected transport, because raft requires one even to initialise its storage.
 func noTransport() raft.Transport {
 	_, transport := raft.NewInmemTransport("nobody")
 	return transport

@@ -10,11 +10,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A raft entry is a command's JSON. A payload of largePayload bytes or more may be left out of it, and follow it as a
-// gzip member that holds it as a bundle holds a leaf. That saves base64 too.
+// A raft entry is a command in JSON. A payload of largePayload bytes or more may instead follow the JSON as a gzip
+// member, framed like an event in a bundle. This also avoids the overhead of base64.
 const (
 	largePayload = 4 << 10
-	lengthBytes  = 4 // before a leaf
+	lengthBytes  = 4 // size of the length prefix in that framing
 )
 
 // EncodeEntry returns a command as the data of a raft entry.
@@ -31,7 +31,8 @@ func EncodeEntry(c fsm.Command) ([]byte, error) {
 	return tiles.Compress(data, largeLevel, payload), nil
 }
 
-// mayCompress is true for what hosts report, under rules that no build knows which cannot read the result.
+// mayCompress reports whether a command's payload may be compressed. That applies only to hosts' reports, and only
+// under a rules version that guarantees that every broker can read them.
 func mayCompress(c fsm.Command) bool { return c.Kind == fsm.ReportHost && c.Rules >= CompressedRules }
 
 // EntryJSON returns the JSON of a raft entry's command, which may lack the payload.
@@ -47,6 +48,7 @@ func DecodeEntry(data []byte) (fsm.Command, error) {
 	if err != nil || len(text) == len(data) {
 		return c, err
 	}
+
 	if len(c.Proof.Payload) > 0 || !mayCompress(c) {
 		return fsm.Command{}, errors.New("command: this kind of command must not have a compressed payload")
 	}

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// pruneMax is how many sealed events are deleted from events.db in place. bbolt gives no pages back, and writes the
-	// list of its free ones with each commit. So beyond this the file is written anew.
+	// pruneMax is the most sealed events that are deleted from events.db in place. With more, the file is rewritten,
+	// because bbolt never shrinks a file and writes its list of free pages at every commit.
 	pruneMax = 4 * audit.Width
 	// removeMax is how many archived bundles are removed in one step.
 	removeMax = 1024
@@ -25,8 +25,8 @@ const (
 	rewrittenFile = EventsFile + ".new"
 )
 
-// CompressedRules is the first version of the rules under which a disk may hold anything compressed. Until then an
-// operator can put back a build that reads no such disk.
+// CompressedRules is the first rules version under which a disk may hold compressed data. Before that, an operator can
+// still downgrade to a release that cannot read it.
 const CompressedRules = 6
 
 // NeedsCompaction reports whether Compact may have something to do.
@@ -36,9 +36,9 @@ func (l *EventLog) NeedsCompaction() bool {
 	return !l.isCompact.Load() || l.tail+audit.Width <= l.Len()
 }
 
-// Compact takes one short step towards a log that has each full bundle in a compressed file and nowhere else. From the
-// first call on, large events are compressed when they are appended. A kill or a full disk at any moment loses nothing,
-// and the next call goes on.
+// Compact does one short step of moving full bundles from events.db into compressed files. From the first call on,
+// large events are also compressed when they are appended. A crash or a full disk at any point loses nothing, and the
+// next call resumes the work.
 func (l *EventLog) Compact() error {
 	l.compresses.Store(true)
 	l.compacting.Lock()
@@ -51,8 +51,9 @@ func (l *EventLog) compactStep() error {
 		return err
 	}
 	if l.tail+audit.Width <= l.Len() {
-		return l.sealNext() // all of them first, so that a rewrite has little to copy
+		return l.sealNext() // seal every full bundle first, so that a rewrite has little to copy
 	}
+
 	switch from, err := l.firstKey(bucketEvents, l.tail); {
 	case err != nil:
 		return err
@@ -65,7 +66,8 @@ func (l *EventLog) compactStep() error {
 	return l.rewrite()
 }
 
-// commit writes events.db, and then changes the fields that say the same. The caller holds compacting.
+// commit runs write as a transaction on events.db, and then calls change to update the matching fields of l. The caller
+// holds compacting.
 func (l *EventLog) commit(write func(*bbolt.Tx) error, change func()) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()
@@ -94,7 +96,8 @@ func (l *EventLog) firstKey(bucket []byte, atMost uint64) (first uint64, err err
 	return first, err
 }
 
-// prune deletes from events.db what is before the tail, but for the sum that the tail goes on from.
+// prune deletes the events and checksums before the tail from events.db. It keeps the last of those checksums, from
+// which the tail's hash chain continues.
 func (l *EventLog) prune() error {
 	return l.update(func(tx *bbolt.Tx) error {
 		return errors.Join(deleteBefore(tx.Bucket(bucketEvents), l.tail), deleteBefore(tx.Bucket(bucketSums), l.tail-1))
@@ -105,7 +108,7 @@ func deleteBefore(b *bbolt.Bucket, end uint64) error {
 	var keys [][]byte
 	at := b.Cursor()
 	for k, _ := at.First(); k != nil && bytes.Compare(k, key(end)) < 0; k, _ = at.Next() {
-		keys = append(keys, k) // a cursor that deletes skips keys
+		keys = append(keys, k) // collect them first, because deleting through a cursor skips keys
 	}
 	for _, k := range keys {
 		if err := b.Delete(k); err != nil {
@@ -115,31 +118,35 @@ func deleteBefore(b *bbolt.Bucket, end uint64) error {
 	return nil
 }
 
-// removeArchived removes some files of archived bundles, and then their rows, so that a kill leaves none behind.
+// removeArchived removes up to removeMax archived bundles. It deletes their files before their rows in events.db, so
+// that a crash leaves no orphaned file.
 func (l *EventLog) removeArchived() (isDone bool, err error) {
 	end := l.archived.Size / audit.Width
 	from, err := l.firstKey(bucketBundles, end)
 	if err != nil || from == end {
 		return err == nil, err
 	}
+
 	end = min(end, from+removeMax)
 	for n := from; n < end; n++ {
 		if err := l.step(StepRemoveBundle, func() error { return atomicfile.RemoveNoSync(l.bundlePath(n)) }); err != nil {
 			return false, err
 		}
 	}
-	_ = os.Remove(filepath.Dir(l.bundlePath(from))) // stays while it holds another
+	_ = os.Remove(filepath.Dir(l.bundlePath(from))) // succeeds only if the directory is now empty
+
 	forget := func(tx *bbolt.Tx) error { return deleteBefore(tx.Bucket(bucketBundles), end) }
 	return false, l.step(StepForget, func() error { return l.update(forget) })
 }
 
-// removeLeftovers removes unfinished files, and the carryovers that are not in force.
+// removeLeftovers removes unfinished files and outdated archive snapshots.
 func (l *EventLog) removeLeftovers() error {
 	dir := filepath.Join(l.dir, EventsDir)
 	listed, err := os.ReadDir(dir) // 2 000 names at most, and one for each 256 million events
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return orNoRoom(err)
 	}
+
 	all := []error{atomicfile.RemoveNoSync(filepath.Join(l.dir, rewrittenFile))}
 	for _, entry := range listed {
 		path := filepath.Join(dir, entry.Name())
@@ -151,10 +158,11 @@ func (l *EventLog) removeLeftovers() error {
 	return errors.Join(all...)
 }
 
-// rewrite replaces events.db by a file without what is before the tail. Appends wait while the rest is copied; reads do
-// not. The caller holds compacting.
+// rewrite replaces events.db with a copy that lacks the events before the tail. Appends wait during the copy, but reads
+// do not. The caller holds compacting.
 func (l *EventLog) rewrite() error {
-	dir, err := os.Open(l.dir) // now: after the rename nothing may fail for want of a descriptor
+	// Open the directory first, so that syncing it after the rename cannot fail for lack of a file descriptor.
+	dir, err := os.Open(l.dir)
 	if err != nil {
 		return orNoRoom(err)
 	}
@@ -180,13 +188,14 @@ func (l *EventLog) replaceDatabase(dir *os.File) error {
 	if err != nil {
 		return errors.Join(orNoRoom(err), atomicfile.RemoveNoSync(path))
 	}
+
 	l.mu.Lock()
 	l.db = db
 	l.mu.Unlock()
-	return dir.Sync() // before the next append
+	return dir.Sync() // the rename must be durable before the next append
 }
 
-// copyTo makes a database with what the log needs, and with its reserve.
+// copyTo copies the data that is still needed to a new database at path, and allocates its reserved space.
 func (l *EventLog) copyTo(path string) (*bbolt.DB, error) {
 	needed := uint64(reserveBytes + floorBytes)
 	err := l.view(func(tx *bbolt.Tx) error {
@@ -201,6 +210,7 @@ func (l *EventLog) copyTo(path string) (*bbolt.DB, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: openTimeout})
 	if err != nil {
 		return nil, err
@@ -217,6 +227,7 @@ func (l *EventLog) copyTo(path string) (*bbolt.DB, error) {
 			}))
 		})
 	})
+
 	if err == nil {
 		err = reserveIn(path, l.Hooks)
 	}

@@ -20,18 +20,20 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// What stands in a broker's directory.
+// The files in a broker's data directory.
 const (
-	idFile       = "disk"      // the disk's own random id, written last: the disk is complete
+	idFile       = "disk"      // the random disk ID; written last, to mark the disk as complete
 	RaftFile     = "raft.db"   // raft's log and votes
-	EventsFile   = "events.db" // the end of the event log, and what checks the rest
-	EventsDir    = "events"    // its sealed bundles and the carryover; made when there is the first of them
+	EventsFile   = "events.db" // the newest events, and checksums of the older ones
+	EventsDir    = "events"    // sealed bundles and the archive snapshot; created when first needed
 	SnapshotsDir = "snapshots" // made by raft's FileSnapshotStore
 
-	damagedFile = "damaged" // why this disk is not used again: written when damage is met that no start looks for
+	// damagedFile prevents any further start, and holds the reason. It is written when the broker finds damage that the
+	// checks at startup would miss.
+	damagedFile = "damaged"
 )
 
-// parts are what a complete disk has.
+// parts lists the files that every complete data directory has.
 var parts = []string{idFile, RaftFile, EventsFile, SnapshotsDir}
 
 // openTimeout bounds the wait for a lock that another process holds: by default bbolt waits for ever.
@@ -48,11 +50,11 @@ type Options struct {
 	Log  io.Writer // raft's own warnings
 }
 
-// Why a directory is not used. Test with errors.Is.
+// Errors about the state of a data directory. Test for them with errors.Is.
 var (
-	// ErrEmpty means that the directory holds nothing of a broker's disk.
+	// ErrEmpty means that the directory holds no broker data.
 	ErrEmpty = errors.New("not bootstrapped")
-	// ErrUsed means that it holds something.
+	// ErrUsed means that the directory already holds broker data.
 	ErrUsed = errors.New("already bootstrapped")
 	// ErrDamaged means that parts of the directory are missing, altered or cut short, or come from another disk. A
 	// broker that went on could lose what was acknowledged, or vote twice.
@@ -90,7 +92,7 @@ func newID() string {
 	return hex.EncodeToString(raw[:])
 }
 
-// writeID completes a disk. It is durable when it returns.
+// writeID durably writes the disk ID file, which marks the directory as complete.
 func writeID(dir, mark string) error {
 	return writeFile(filepath.Join(dir, idFile), []byte(mark+"\n"))
 }
@@ -118,12 +120,14 @@ func ReadID(dir string) (string, error) {
 	if len(found) == 0 {
 		return "", fmt.Errorf("%s: %w", dir, ErrEmpty)
 	}
+
 	if why, err := os.ReadFile(filepath.Join(dir, damagedFile)); err == nil {
 		return "", fmt.Errorf("%s was marked as damaged earlier: %.400q: %w", dir, strings.TrimSpace(string(why)), ErrDamaged)
 	}
 	if slices.ContainsFunc(parts, func(name string) bool { return !slices.Contains(found, name) }) {
 		return "", fmt.Errorf("%s is incomplete and contains only %s: %w", dir, strings.Join(found, ", "), ErrDamaged)
 	}
+
 	mark, err := os.ReadFile(filepath.Join(dir, idFile))
 	if err != nil {
 		return "", err
@@ -149,7 +153,7 @@ func OpenRaft(dir string, change func(*bbolt.Options)) (*raftboltdb.BoltStore, e
 	return store, nil
 }
 
-// CheckID compares the disk's id in both databases.
+// CheckID checks that raft.db and events.db both carry the disk ID mark.
 func CheckID(mark string, store *raftboltdb.BoltStore, log *EventLog) error {
 	inRaft, err := store.Get(idKey)
 	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {

@@ -15,14 +15,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// What stands in events.db. Numbers in keys have 8 bytes, big-endian.
+// The buckets and keys of events.db. Numeric keys are 8 bytes, big-endian.
 var (
 	bucketEvents  = []byte("events")  // index → the event's bytes, or a gzip member that holds them
-	bucketSums    = []byte("sums")    // index → the sum of all events up to and with this one
-	bucketBundles = []byte("bundles") // a bundle's number → its sealedBundle; made with the first
+	bucketSums    = []byte("sums")    // index → the running checksum up to and including this event
+	bucketBundles = []byte("bundles") // bundle number → sealedBundle; created when first needed
 	bucketDisk    = []byte("disk")
 	keyID         = []byte("mark")     // in bucketDisk: the disk's id
-	keyArchived   = []byte("archived") // in bucketDisk: archived
+	keyArchived   = []byte("archived") // in bucketDisk: the encoded archived struct
 )
 
 // readPiece is how many events a reader takes while it holds the log's lock.
@@ -31,30 +31,31 @@ const readPiece = 64
 // EventLog is the committed events by index, as the bytes that will be audit leaves. Append is durable when it returns.
 // It is safe for concurrent use. The log has three parts, any of which may be empty:
 //
-//	archived    before First: a carryover stands for them (archived.go)
+//	archived    before First, replaced by an archive snapshot (archived.go)
 //	sealed      full bundles, each in a compressed file that never changes (sealed.go)
 //	tail        in events.db (tail.go)
 //
-// Each event is chained to those before it, and no event is read that its chain does not hold: a start does not check
-// the whole log, so a byte that was altered long ago is an error on the day that somebody asks for what it harmed.
+// The events form a hash chain, and every read from disk is verified against it. The whole log is not checked at
+// startup, so corruption of an old event is reported only when that event is next read.
 type EventLog struct {
 	Hooks Hooks
 
 	dir        string
 	size       atomic.Uint64
 	compresses atomic.Bool // Compact was called
-	isCompact  atomic.Bool // nothing is left of what is sealed or archived
+	isCompact  atomic.Bool // sealed and archived events have left nothing to clean up
 	recent     recentEvents
 
-	// Locks are taken in this order. To change db, archived or tail takes all three, so any of them allows a look.
+	// The locks are taken in this order. Changing db, archived or tail requires all three, so any one is enough to read
+	// them.
 	compacting sync.Mutex   // held while files are made or removed
 	writing    sync.Mutex   // held for each write to events.db; guards sum
 	mu         sync.RWMutex // readers hold it, so that what they read is not removed meanwhile
 
-	sum      statement.Hash // of everything
+	sum      statement.Hash // running checksum of all events
 	db       *bbolt.DB
 	archived archived
-	tail     uint64 // where it begins: a multiple of audit.Width
+	tail     uint64 // index of the tail's first event, a multiple of audit.Width
 }
 
 // nothing is the sum of no events.
@@ -71,6 +72,7 @@ func OpenEvents(dir string) (l *EventLog, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+
 	err = l.update(makeBuckets)
 	if err == nil {
 		err = l.load()
@@ -112,7 +114,8 @@ func (l *EventLog) update(write func(*bbolt.Tx) error) error {
 	return guarded(func() error { return l.db.Update(write) })
 }
 
-// load finds out where the parts begin and end, and checks the newest of each: the next event is chained to the last.
+// load finds the bounds of the log's three parts, and verifies the end of each, because new events will be chained to
+// them.
 func (l *EventLog) load() error {
 	var events, sums uint64
 	err := l.view(func(tx *bbolt.Tx) (err error) {
@@ -127,6 +130,7 @@ func (l *EventLog) load() error {
 		err = fmt.Errorf("it has %d events but %d checksums: %w", events, sums, ErrDamaged)
 	}
 	l.size.Store(events)
+
 	if err == nil {
 		l.sum, err = l.Sum(events)
 	}
@@ -169,10 +173,12 @@ func (l *EventLog) Append(index uint64, events [][]byte) error {
 	if index > have {
 		return fmt.Errorf("cannot append event %d after only %d events: %w", index, have, ErrDamaged)
 	}
+
 	known := min(have-index, uint64(len(events)))
 	if err := l.noting(l.checkSame(index, events[:known])); err != nil {
 		return err
 	}
+
 	events = events[known:]
 	if len(events) == 0 {
 		return nil
@@ -180,7 +186,7 @@ func (l *EventLog) Append(index uint64, events [][]byte) error {
 	return l.appendToTail(events)
 }
 
-// checkSame compares events that the log has.
+// checkSame checks that events equal the stored events from index on. Archived events are skipped.
 func (l *EventLog) checkSame(index uint64, events [][]byte) error {
 	if first := l.First(); index < first {
 		events = events[min(first-index, uint64(len(events))):]
@@ -198,30 +204,34 @@ func (l *EventLog) checkSame(index uint64, events [][]byte) error {
 	return nil
 }
 
-// errDiffers is damage that may be elsewhere than in the event log.
+// errDiffers is an ErrDamaged that does not mark the disk, because the cause of the mismatch may lie outside the event
+// log.
 var errDiffers = fmt.Errorf("%w", ErrDamaged)
 
-// Read returns at most limit events from index on, in order; none when there are none yet. Callers share the bytes and
-// must not change them. Before First it returns an event that the carryover keeps if limit is 1, and else
-// carryover.ErrArchived. If an event was altered, Read returns ErrDamaged and marks the disk as damaged.
+// Read returns at most limit events from index on, in order, or none if there are none yet. Callers share the bytes and
+// must not change them. For an index before First, it returns carryover.ErrArchived, unless limit is 1 and the archive
+// snapshot keeps that event. If an event was altered, Read returns ErrDamaged and marks the disk as damaged.
 func (l *EventLog) Read(index uint64, limit int) ([][]byte, error) {
 	if limit == 1 && index < l.First() {
 		kept, err := l.readKept(index)
 		return kept, l.noting(err)
 	}
+
 	have := l.Len()
 	n := int(min(uint64(max(limit, 0)), have-min(index, have)))
 	if known := l.recent.read(index, n); known != nil && index >= l.First() {
 		return known, nil
 	}
+
 	events, err := l.checked(index, n)
-	if err == nil && (n == 1 || have-min(index, have) <= recentMax) { // all hosts may ask for the same old grant
+	// Single old events are cached too, because all hosts may ask for the same old grant.
+	if err == nil && (n == 1 || have-min(index, have) <= recentMax) {
 		l.recent.add(index, events)
 	}
 	return events, l.noting(err)
 }
 
-// noting marks the disk as damaged if the error says that the log is.
+// noting marks the disk as damaged if err reports a corrupt event log. It returns err.
 func (l *EventLog) noting(err error) error {
 	if errors.Is(err, ErrDamaged) && !errors.Is(err, errDiffers) {
 		markDamaged(l.dir, err)
@@ -229,7 +239,7 @@ func (l *EventLog) noting(err error) error {
 	return err
 }
 
-// checked reads at most limit events from the disk.
+// checked reads and verifies at most limit events from the disk.
 func (l *EventLog) checked(index uint64, limit int) (events [][]byte, err error) {
 	for end := min(index+uint64(limit), l.Len()); index < end; {
 		some, err := l.piece(index, end)
@@ -242,7 +252,8 @@ func (l *EventLog) checked(index uint64, limit int) (events [][]byte, err error)
 	return events, nil
 }
 
-// piece reads some of the events from index to end: those of one bundle, and of whole members.
+// piece reads the next chunk of the events in [index, end). A chunk never crosses a bundle, and sealed events are read
+// to the end of their gzip member.
 func (l *EventLog) piece(index, end uint64) ([][]byte, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -263,8 +274,8 @@ func (l *EventLog) piece(index, end uint64) ([][]byte, error) {
 
 func errArchived(index uint64) error { return fmt.Errorf("event %d: %w", index, carryover.ErrArchived) }
 
-// Sum returns the sum of the first so many events: equal sums, equal logs. There must be so many. For fewer than First
-// it returns carryover.ErrArchived.
+// Sum returns the running checksum after the given number of events, all of which must exist. Logs with equal checksums
+// are equal. For a number below First, it returns carryover.ErrArchived.
 func (l *EventLog) Sum(events uint64) (statement.Hash, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -276,6 +287,7 @@ func (l *EventLog) Sum(events uint64) (statement.Hash, error) {
 	case events >= l.tail:
 		return l.tailSum(events)
 	}
+
 	read, err := l.readSealed(events-1, events)
 	if err != nil {
 		return nothing, err

@@ -8,12 +8,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// errFailed: a write failed, and not for lack of room.
+// errFailed means that a write failed for a reason other than a full disk.
 var errFailed = errors.New("the disk failed")
 
-// FailStop ends a broker whose disk has failed. After a failed write or sync any part of the data may be lost, and the
-// kernel reports success when it is asked again. So nothing is written after the first failure, unless only space was
-// missing, and the disk is not used again.
+// FailStop stops a broker whose disk has failed. After a failed write or sync, any part of the data may be lost, even
+// though the kernel reports success on a retry. So after the first failure other than a full disk, nothing more is
+// written and the disk is never used again.
 type FailStop struct {
 	Dir  string
 	Fail func(error)
@@ -31,34 +31,35 @@ func (f *FailStop) Do(what string, write func() error) error {
 		return err
 	}
 	err = fmt.Errorf("writing %s: %w: %w", what, errFailed, err)
-	if f.Fail != nil && f.cause.CompareAndSwap(nil, &err) { // a disk that is being made is in nobody's use
+	if f.Fail != nil && f.cause.CompareAndSwap(nil, &err) { // Fail is nil while the disk is being formatted
 		markDamaged(f.Dir, err)
 		f.Fail(err)
 	}
 	return err
 }
 
-// end ends the broker, and writes nothing more; the disk may be used again.
+// end stops the broker and refuses further writes, but does not mark the disk as damaged.
 func (f *FailStop) end(why error) {
 	if f.Fail != nil && f.cause.CompareAndSwap(nil, &why) {
 		f.Fail(why)
 	}
 }
 
-// errLogCut is why a broker ends whose raft expects more entries than the disk holds.
+// errLogCut stops a broker when raft believes that it has more entries than the disk holds.
 var errLogCut = errors.New("the disk filled up while raft was replacing the end of its log; free disk space and " +
 	"start pim-brokerd again")
 
-// failStopLog is raft's log on a disk that may fail. Raft cuts what another leader contradicts and then writes what
-// that one sends; when the second fails it goes on as if nothing had been cut, promises entries that it has not, and
-// panics when it is to apply them. So a full disk, which is else no failure, ends the broker there. The disk is whole.
+// failStopLog passes the raft log's writes through a FailStop. It also stops the broker if the disk fills up just after
+// raft has deleted entries that conflict with a new leader's. If storing the replacements fails, raft continues as if
+// it had deleted nothing, acknowledges entries that it lacks, and panics when it applies them. The data on disk is
+// still intact in that case.
 type failStopLog struct {
 	raft.LogStore
 	disk *FailStop
-	cut  *atomic.Bool // and nothing was written since
+	cut  *atomic.Bool // the end of the log was deleted, and nothing has been written since
 }
 
-// NewFailStopLog puts raft's log on a disk that may fail.
+// NewFailStopLog wraps a raft log so that a failed write stops the broker.
 func NewFailStopLog(log raft.LogStore, stop *FailStop) failStopLog {
 	return failStopLog{log, stop, &atomic.Bool{}}
 }
@@ -89,7 +90,7 @@ func (s failStopLog) DeleteRange(first, last uint64) error {
 	return err
 }
 
-// FailStopValues are raft's own values on a disk that may fail.
+// FailStopValues wraps raft's stable store so that a failed write stops the broker.
 type FailStopValues struct {
 	raft.StableStore
 	Disk *FailStop

@@ -13,28 +13,29 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 )
 
-// The header of a bbolt file, which stands in each of its first two pages.
+// The layout of a bbolt header (meta page). The first two pages of a file each hold one.
 const (
 	pageHead    = 16 // id, flags, count, overflow
 	headerSize  = 64
 	headerMagic = 0xED0CDAED
 	headerV     = 2
-	flagHeader  = 0x04 // of a page
+	flagHeader  = 0x04 // the page flag that marks a header
 )
 
-// header is what one of a database's two headers says.
+// header holds the fields that we use from a bbolt header.
 type header struct {
 	pageSize uint64
-	pages    uint64 // how many the database uses
-	write    uint64 // the number of the write that left it
+	pages    uint64 // number of pages in use
+	write    uint64 // ID of the transaction that wrote this header
 }
 
-// readHeader reads one of the two headers: which is 0 or 1. ErrDamaged says that it was altered.
+// readHeader reads header 0 or 1. It returns ErrDamaged if the header is corrupt.
 func readHeader(file io.ReaderAt, which, pageSize uint64) (header, error) {
 	var data [pageHead + headerSize]byte
 	if _, err := file.ReadAt(data[:], int64(which*pageSize)); err != nil {
 		return header{}, fmt.Errorf("header %d: %w: %w", which, ErrDamaged, err)
 	}
+
 	u32 := binary.NativeEndian.Uint32
 	u64 := binary.NativeEndian.Uint64
 	body := data[pageHead:]
@@ -47,8 +48,8 @@ func readHeader(file io.ReaderAt, which, pageSize uint64) (header, error) {
 	return header{pageSize: uint64(u32(body[8:])), pages: u64(body[40:]), write: u64(body[48:])}, nil
 }
 
-// checkHeaders refuses a database that was cut short, and one that has an altered header. bbolt writes the two in turn
-// and without a word uses the older one when the newer one is damaged: that would undo raft's last vote or acknowledged
+// checkHeaders refuses a database that is truncated or has a corrupt header. bbolt writes its two headers alternately,
+// and silently falls back to the older one if the newer is damaged. That would undo raft's last vote or acknowledged
 // entry.
 func checkHeaders(path string) error {
 	file, err := os.Open(path)
@@ -60,15 +61,17 @@ func checkHeaders(path string) error {
 	if err != nil {
 		return err
 	}
+
 	even, err := readHeader(file, 0, 0)
 	if err != nil {
 		return err
 	}
-	size := even.pageSize // of the machine that made the file
+	size := even.pageSize // the page size of the machine that created the file
 	odd, err := readHeader(file, 1, size)
 	if err != nil {
 		return err
 	}
+
 	newest := even
 	if odd.write > even.write {
 		newest = odd
@@ -82,7 +85,8 @@ func checkHeaders(path string) error {
 	return nil
 }
 
-// openToRead opens a database that no other process writes to. One that does is waited for, but not long.
+// openToRead opens a database read-only and checks its headers. It waits up to openTimeout for a writer to release its
+// lock.
 func openToRead(path string) (*bbolt.DB, error) {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: openTimeout}) // reads the headers alone
 	if errors.Is(err, bolterrors.ErrTimeout) {
@@ -97,9 +101,9 @@ func openToRead(path string) (*bbolt.DB, error) {
 	return db, nil
 }
 
-// guarded runs a function that uses a bbolt database. bbolt maps the file and believes every page: an altered one makes
-// it panic or read beyond the file, which would end the broker without a hint. That becomes ErrDamaged. Of a thousand
-// altered bytes seven did so; sums in what the pages hold show the others.
+// guarded runs a function that uses a bbolt database, and turns a panic or memory fault into ErrDamaged. bbolt maps the
+// file and trusts every page, so a corrupt page could otherwise crash the broker without explanation. About 7 in 1000
+// altered bytes had that effect. Checksums in the stored values detect the others.
 func guarded(use func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {

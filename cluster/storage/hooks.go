@@ -2,18 +2,18 @@ package storage
 
 import "os"
 
-// Hooks are where test support changes an event log and the reserved disk space, before anything else uses them. The
-// zero value is production.
+// Hooks let tests change the behaviour of an event log and of the reserved disk space. They must be set before first
+// use. Production uses the zero value.
 type Hooks struct {
 	// Before is called before a step, with the log's locks held. If it returns an error, the step fails with that.
 	Before func(Step) error
-	// AlwaysRewrite has Compact write events.db anew however little there is to prune.
+	// AlwaysRewrite makes Compact rewrite events.db instead of pruning it in place.
 	AlwaysRewrite bool
 	// Allocate stands in for the system call that reserves blocks.
 	Allocate func(file *os.File, offset, length int64) error
 }
 
-// allocate gives a file blocks, and leaves its size as it is.
+// allocate reserves disk blocks for a file without changing its size.
 func (h Hooks) allocate(file *os.File, offset, length int64) error {
 	if h.Allocate != nil {
 		return h.Allocate(file, offset, length)
@@ -24,18 +24,18 @@ func (h Hooks) allocate(file *os.File, offset, length int64) error {
 // Step is one of the changes to the disk that Compact and Drop make in turn.
 type Step string
 
-// The closed set.
+// The steps, at each of which tests can inject a fault.
 const (
-	StepRename          Step = "naming a file"              // a bundle or a carryover that is written
-	StepCommit          Step = "recording a file"           // in events.db
-	StepPrune           Step = "pruning"                    // events.db in place
-	StepReplace         Step = "replacing events.db"        // by the one that was written anew
-	StepRemoveCarryover Step = "removing the old carryover" // if there is one
+	StepRename          Step = "naming a file"       // moving a new bundle or archive snapshot into place
+	StepCommit          Step = "recording a file"    // listing that file in events.db
+	StepPrune           Step = "pruning"             // deleting sealed events from events.db in place
+	StepReplace         Step = "replacing events.db" // moving the rewritten database into place
+	StepRemoveCarryover Step = "removing the old carryover"
 	StepRemoveBundle    Step = "removing a bundle"
-	StepForget          Step = "forgetting bundles" // whose files are removed
+	StepForget          Step = "forgetting bundles" // deleting the rows of removed bundles
 )
 
-// step takes a step.
+// step calls Hooks.Before, if it is set, and then do.
 func (l *EventLog) step(step Step, do func() error) error {
 	if l.Hooks.Before != nil {
 		if err := l.Hooks.Before(step); err != nil {

@@ -20,9 +20,10 @@ var joinedKey = []byte("pim-joined")
 // ErrHeld means that a running broker uses the directory.
 var ErrHeld = errors.New("a running broker has locked this file")
 
-// Join makes the disk of a broker that is to join an existing cluster, and returns the id with which an operator adds
-// it. The chain is any of the deployment's that lists the broker. Join connects to no other broker. A directory that
-// holds anything of a broker's disk is ErrUsed. An interrupted join leaves a directory that no start accepts.
+// Join creates the data directory for a broker that will join an existing cluster, and returns the disk ID that an
+// operator needs to add it. chain can be any version of the deployment's signed policy that lists the broker. Join
+// contacts no other broker. It returns ErrUsed if the directory has any broker data. An interrupted join leaves a
+// directory on which the broker refuses to start.
 func Join(config Options, chain []statement.Proof) (statement.Disk, error) {
 	begin, err := newFounding(chain)
 	if err != nil {
@@ -37,13 +38,14 @@ func Join(config Options, chain []statement.Proof) (statement.Disk, error) {
 	return Joined(config.Dir)
 }
 
-// Joined returns the id of the disk that Join made in a directory, while no broker runs on it. A disk that was
-// bootstrapped is ErrUsed.
+// Joined returns the disk ID of a directory that Join created, or ErrUsed if the directory was bootstrapped instead.
+// The broker must not be running.
 func Joined(dir string) (statement.Disk, error) {
 	mark, err := ReadID(dir)
 	if err != nil {
 		return "", err
 	}
+
 	store, err := OpenRaft(dir, nil)
 	if err != nil {
 		return "", err
@@ -71,9 +73,9 @@ func JoinedDisk(store *raftboltdb.BoltStore, mark string) (statement.Disk, error
 	return statement.Disk(mark), nil
 }
 
-// Quarantine moves every part of a broker's disk into a new directory below aside, and returns that directory. It
-// deletes nothing. Keys and the record stay where they are. A disk that a running broker holds is ErrHeld; where there
-// is none, it is ErrEmpty.
+// Quarantine moves a broker's databases, events and snapshots into a new directory below aside, and returns that
+// directory. It deletes nothing, and leaves the keys and the published audit log in place. It returns ErrHeld if a
+// broker is running on the data, and ErrEmpty if there is none.
 func Quarantine(dir, aside string, now statement.Time) (string, error) {
 	found, err := existingParts(dir)
 	if err != nil {
@@ -85,11 +87,12 @@ func Quarantine(dir, aside string, now statement.Time) (string, error) {
 	if err := checkNotHeld(filepath.Join(dir, RaftFile)); err != nil {
 		return "", err
 	}
+
 	to, err := makeNewDir(filepath.Join(aside, fmt.Sprint(now)))
 	if err != nil {
 		return "", err
 	}
-	for _, name := range found { // the mark first: what is left is no disk
+	for _, name := range found { // the ID file moves first, so that no broker starts on a partly moved disk
 		if err := os.Rename(filepath.Join(dir, name), filepath.Join(to, name)); err != nil {
 			return "", err
 		}

@@ -9,13 +9,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// KnownDisks are the disks that other brokers had at the first contact. They stand in raft.db.
+// KnownDisks stores in raft.db the disk ID that each other broker had when this one first connected to it.
 type KnownDisks struct {
 	Store *raftboltdb.BoltStore
-	Disk  *FailStop // that the store is on
+	Disk  *FailStop // guards the writes to Store
 }
 
-// Find returns the disk that a broker had at the first contact; "" before that.
+// Find returns a broker's stored disk ID, or "" if there has been no contact yet.
 func (k KnownDisks) Find(name statement.BrokerName) (statement.Disk, error) {
 	disk, err := k.Store.Get(knownKey(name))
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) {

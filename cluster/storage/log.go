@@ -22,12 +22,13 @@ const sumLength = sha256.Size
 // StoreLog stores one entry.
 func (s CheckedLog) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs stores entries, each chained to the one before it. When the one before is in a snapshot that was sent, all
-// older entries are deleted first, so that the log never has a gap.
+// StoreLogs stores entries, each chained to its predecessor. If the predecessor exists only in a snapshot from the
+// leader, all older entries are deleted first, so that the log never has a gap.
 func (s CheckedLog) StoreLogs(entries []*raft.Log) error {
 	if err := s.dropOlder(entries[0].Index); err != nil {
 		return err
 	}
+
 	chained := make([]*raft.Log, len(entries))
 	for i, entry := range entries {
 		before, err := s.before(entry, chained[:i])
@@ -54,8 +55,9 @@ func (s CheckedLog) dropOlder(next uint64) error {
 	return s.DeleteRange(first, last)
 }
 
-// DropUnlessHolds deletes a log's entries up to the last one of a snapshot, unless the log holds that very entry. They
-// may be a deposed leader's: raft would keep them, and send them as its own if this broker led.
+// DropUnlessHolds deletes the log's entries up to a snapshot's last index, unless the entry at that index has the
+// snapshot's term. Such entries may come from a deposed leader. Raft would keep them, and replicate them if this broker
+// became the leader.
 func DropUnlessHolds(log raft.LogStore, index, term uint64) error {
 	first, err := log.FirstIndex()
 	if err != nil || first == 0 || first > index {
@@ -76,6 +78,7 @@ func (s CheckedLog) before(entry *raft.Log, batch []*raft.Log) ([]byte, error) {
 	if len(batch) > 0 && batch[len(batch)-1].Index == entry.Index-1 {
 		return bytes.Clone(batch[len(batch)-1].Extensions[sumLength:]), nil
 	}
+
 	var previous raft.Log
 	err := s.LogStore.GetLog(entry.Index-1, &previous)
 	if errors.Is(err, raft.ErrLogNotFound) {
@@ -112,6 +115,7 @@ func (s CheckedLog) Check() error {
 	if err != nil || first == 0 {
 		return err
 	}
+
 	var before []byte
 	for index := first; index <= last; index++ {
 		var entry raft.Log

@@ -9,9 +9,9 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// Preflight reads what a broker is about to rely on, and changes nothing: all of raft.db, the newest snapshot, and the
-// newest of events.db. How long that takes does not depend on how many events there ever were: old events are checked
-// when they are read. Damage is ErrDamaged.
+// Preflight verifies the data that a broker needs to start, without changing it: all of raft.db, the newest snapshot
+// and the newest events. It returns ErrDamaged for corrupt data. Its duration does not grow with the audit log, because
+// old events are checked only when they are read.
 //
 // pim-brokerd calls it in a process of its own first, because an altered page can also make bbolt run without end.
 func Preflight(dir string) error {
@@ -42,6 +42,7 @@ func preflightRaft(dir, mark string) error {
 	if err != nil {
 		return err
 	}
+
 	return guarded(func() error {
 		store, err := raftToRead(dir)
 		if err != nil {
@@ -62,6 +63,7 @@ func readValues(path string) (map[string][]byte, error) {
 		return nil, err
 	}
 	defer db.Close()
+
 	values := map[string][]byte{}
 	err = guarded(func() error {
 		return db.View(func(tx *bbolt.Tx) error {

@@ -2,7 +2,7 @@ package storage
 
 import "sync"
 
-// Bounds of what is kept of the log's end in memory.
+// Limits on the cache of recent events.
 const (
 	recentMax      = 1024
 	recentMaxBytes = 16 << 20
@@ -15,15 +15,16 @@ type recentEvents struct {
 	bytes int
 	slots [recentMax]struct {
 		index uint64
-		event []byte // nil: none
+		event []byte // nil in an empty slot
 	}
 }
 
-// read returns all of these events, or none when one of them is not here.
+// read returns n events starting at index, or nil unless all of them are cached.
 func (t *recentEvents) read(index uint64, n int) [][]byte {
 	if n > recentMax {
 		return nil
 	}
+
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	found := make([][]byte, n)
@@ -37,7 +38,7 @@ func (t *recentEvents) read(index uint64, n int) [][]byte {
 	return found
 }
 
-// add remembers events. When there is no room for them, it begins anew.
+// add caches events. If the cache would exceed recentMaxBytes, it is emptied first.
 func (t *recentEvents) add(index uint64, events [][]byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -14,25 +14,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// What is kept on a broker's disk for ending access.
+// The disk space that is reserved so that access can still be revoked on a full disk.
 const (
 	reserveBytes = 4 << 20 // in each database, beyond what it uses
-	reserveSteps = 8       // in which it is made up where there is not room for all of it
-	floorBytes   = 1 << 20 // free to everybody: less is almost full
-	statBlock    = 512     // what stat counts in
+	reserveSteps = 8       // on a nearly full disk, the reserve is refilled in eighths
+	floorBytes   = 1 << 20 // with less free space than this, the disk counts as almost full
+	statBlock    = 512     // the unit of Stat_t.Blocks
 )
 
-// Reserve is disk space that no other program can take: blocks behind the used part of each database file, into which
-// bbolt grows. A file system that copies on write cannot reserve any; there only floorBytes remain.
+// Reserve is disk space that no other program can take. It consists of blocks preallocated after the used part of each
+// database file, into which bbolt grows. A copy-on-write file system cannot reserve blocks, so there floorBytes is the
+// only margin.
 type Reserve struct {
 	dir   string
 	hooks Hooks
 
 	mu         sync.Mutex // guards the fields below
 	files      []*os.File // raft.db and events.db
-	ends       []uint64   // up to where each has blocks
-	left       uint64     // of the reserve, where it is least
-	incomplete bool       // it could not be made up
+	ends       []uint64   // for each file, the offset up to which blocks are allocated
+	left       uint64     // the smallest remaining reserve of any file, in bytes
+	incomplete bool       // the last Fill could not allocate the whole reserve
 }
 
 // OpenReserve reserves room in the databases of a broker's directory. The caller closes it.
@@ -49,7 +50,7 @@ func OpenReserve(dir string, hooks Hooks) (*Reserve, error) {
 	return r, r.Fill()
 }
 
-// Close closes the files. Their blocks stay theirs.
+// Close closes the files. The reserved blocks stay allocated.
 func (r *Reserve) Close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -61,11 +62,12 @@ func (r *Reserve) Close() error {
 	return errors.Join(all...)
 }
 
-// Fill allocates again what was used. A full disk is no error: Low reports it from then on.
+// Fill tops up the reserve. A full disk is not an error here, and is reported by Low instead.
 func (r *Reserve) Fill() error {
 	if err := r.followEvents(); err != nil {
 		return err
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.left = math.MaxUint64
@@ -85,7 +87,7 @@ func (r *Reserve) Fill() error {
 	return nil
 }
 
-// followEvents turns to a new events.db after it was written anew.
+// followEvents reopens events.db if compaction has replaced the file.
 func (r *Reserve) followEvents() error {
 	old, err := r.swapEvents()
 	if old != nil {
@@ -100,12 +102,14 @@ func (r *Reserve) swapEvents() (old *os.File, err error) {
 	if r.files == nil {
 		return nil, nil
 	}
+
 	old = r.files[1]
 	had, errHad := old.Stat()
 	has, errHas := os.Stat(old.Name())
 	if err := errors.Join(errHad, errHas); err != nil || os.SameFile(had, has) {
 		return nil, err
 	}
+
 	file, end, err := openToReserve(old.Name())
 	if err != nil {
 		return nil, err
@@ -115,7 +119,7 @@ func (r *Reserve) swapEvents() (old *os.File, err error) {
 	return old, nil
 }
 
-// openToReserve opens a database, and returns up to where it has blocks.
+// openToReserve opens a database file, and returns the offset up to which its blocks are known to be allocated.
 func openToReserve(path string) (*os.File, uint64, error) {
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -145,8 +149,8 @@ func reserveIn(path string, hooks Hooks) error {
 	return err
 }
 
-// writtenEnd returns up to where a database has blocks because all of that was written: bbolt leaves nothing out below
-// its high-water mark. A copy of one that has fewer blocks than that is sparse, and has none for certain.
+// writtenEnd returns the offset up to which a database is known to have blocks. That is normally its high-water mark,
+// because bbolt writes every page below it. For a sparse copy, which has fewer blocks than that, it returns 0.
 func writtenEnd(file *os.File) (uint64, error) {
 	used, err := usedBytes(file)
 	if err != nil {
@@ -159,9 +163,9 @@ func writtenEnd(file *os.File) (uint64, error) {
 	return used, nil
 }
 
-// allocate gives a file blocks up to reserveBytes behind what it uses, or as far as there are any, and returns how far.
-// What has blocks is not asked for again: some file systems look at each, and so the longer the file the longer it
-// would take.
+// allocate preallocates up to reserveBytes beyond used, or as much of that as the disk allows, and returns the new end
+// of the allocation. It starts at before, the previous end, because some file systems visit every block in the range,
+// which is slow for a large file.
 func allocate(file *os.File, used, before uint64, hooks Hooks) (uint64, error) {
 	for step := uint64(reserveSteps); step > 0; step-- {
 		end := used + step*reserveBytes/reserveSteps
@@ -179,7 +183,8 @@ func allocate(file *os.File, used, before uint64, hooks Hooks) (uint64, error) {
 	return before, nil
 }
 
-// usedBytes returns how far a database reaches that may be written to meanwhile.
+// usedBytes returns a database's high-water mark in bytes. One readable header is enough, because the other may be in
+// the middle of a write.
 func usedBytes(file *os.File) (uint64, error) {
 	size := uint64(os.Getpagesize())
 	used := uint64(0)
@@ -188,31 +193,33 @@ func usedBytes(file *os.File) (uint64, error) {
 		one, err := readHeader(file, which, size)
 		all = errors.Join(all, err)
 		if err == nil && which == 0 {
-			size = one.pageSize // of the machine that made the file
+			size = one.pageSize // the page size of the machine that created the file
 		}
 		used = max(used, one.pages*size)
 	}
+
 	if used == 0 {
 		return 0, all
 	}
 	return used, nil
 }
 
-// Low reports whether the disk is almost full. It looks.
+// Low reports whether the disk is almost full. It queries the file system on each call.
 func (r *Reserve) Low() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.incomplete || freeBytes(r.dir) < floorBytes
 }
 
-// HalfUsed reports whether so little of the reserve is left that only ends may use it.
+// HalfUsed reports whether more than half of the reserve is used. The rest is kept for urgent commands such as
+// revocations.
 func (r *Reserve) HalfUsed() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.left < reserveBytes/2
 }
 
-// freeBytes returns how many bytes of the disk anybody may use.
+// freeBytes returns the disk space that is available to unprivileged users, or 0 on an error.
 func freeBytes(dir string) uint64 {
 	var at unix.Statfs_t
 	if err := unix.Statfs(dir, &at); err != nil {
@@ -227,8 +234,8 @@ var errNoRoom = errors.New("not enough disk space or file descriptors to create 
 // noRoomToGrow matches bbolt's error for ENOSPC and EDQUOT, which has its cause only as text.
 var noRoomToGrow = regexp.MustCompile(`file resize error: .*: (no space left on device|disk quota exceeded)`)
 
-// IsFull reports whether a write failed for lack of room and nothing else: what was there before is whole, and it may
-// be tried again when there is room.
+// IsFull reports whether a write failed only because the disk is full. The existing data is then intact, and the write
+// can be retried later.
 func IsFull(err error) bool {
 	var at *fs.PathError
 	if errors.Is(err, errNoRoom) {

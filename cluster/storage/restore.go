@@ -22,26 +22,27 @@ import (
 // restoreKey is where raft.db keeps the restore statement that this disk was made from.
 var restoreKey = []byte("pim-restore")
 
-// Where raft's log of a restored disk begins: behind a snapshot, the same on every broker.
+// A restored raft log begins after a snapshot with this index and term, which are the same on every broker.
 const (
 	restoredIndex = 1
 	restoredTerm  = 1
 	restoreBatch  = audit.Width // events written at once
 )
 
-// Restored is what a disk is restored from.
+// Restored is the input to Restore.
 type Restored struct {
-	Proof  statement.Proof          // the operator's statement
-	From   *carryover.Carryover     // nil if the events begin the record
-	Events iter.Seq2[[]byte, error] // behind From
+	Proof  statement.Proof          // the operator's signed message that authorises the restore
+	From   *carryover.Carryover     // the archive snapshot; nil if Events starts at index 0
+	Events iter.Seq2[[]byte, error] // the events after From
 	Finish func() error             // may be nil; it is called last, and the disk is complete only if it succeeds
 }
 
-// Restore makes the disk of one broker of a new epoch from a copy of the record and the operator's statement. The first
-// leader files the statement as the first command. The brokers of the policy in the record are the voters; each is
-// restored from the same copy and statement. Restore connects to no other broker. A directory that holds anything of a
-// broker's disk is ErrUsed, and a failed restore leaves the directory as empty as it was. The caller has verified the
-// events as a record; Restore checks their number and that the rules accept the statement.
+// Restore creates one broker's data directory for a new epoch, from a copy of the audit log and the operator's signed
+// message, which the first leader commits as its first command. The brokers in the restored policy become the voters,
+// and each must be restored from the same copy and message. Restore contacts no other broker.
+//
+// It returns ErrUsed if the directory has any broker data, and removes what it wrote if it fails. The caller must have
+// verified the audit log. Restore checks only the number of events and that the rules accept the message.
 func Restore(config Options, r Restored) error {
 	if err := checkUnused(config.Dir); err != nil {
 		return err
@@ -69,6 +70,7 @@ func formatRestored(config Options, r Restored) error {
 	if err := errors.Join(err, log.Close()); err != nil {
 		return err
 	}
+
 	if state.Index() == 0 {
 		return errors.New("the restore file has no events")
 	}
@@ -82,6 +84,7 @@ func formatRestored(config Options, r Restored) error {
 	if err := dryRunRestore(state, r.Proof, config.Now()); err != nil {
 		return err
 	}
+
 	if err := formatRaft(config, mark, begin, begin.voters(), state); err != nil {
 		return err
 	}
@@ -93,7 +96,7 @@ func formatRestored(config Options, r Restored) error {
 	return writeID(config.Dir, mark)
 }
 
-// writeEvents stores a carryover, if any, and the events behind it, and returns the state that they give.
+// writeEvents stores the archive snapshot, if any, and the events after it. It returns the resulting state.
 func writeEvents(log *EventLog, from *carryover.Carryover, events iter.Seq2[[]byte, error]) (*fsm.State, error) {
 	state, err := from.State()
 	if err == nil {
@@ -102,15 +105,17 @@ func writeEvents(log *EventLog, from *carryover.Carryover, events iter.Seq2[[]by
 	if err != nil {
 		return nil, err
 	}
+
 	var batch [][]byte
 	flush := func() error {
 		err := log.Append(log.Len(), batch)
 		batch = batch[:0:0]
 		for err == nil && log.Len() >= audit.Width && state.Rules() >= CompressedRules && log.NeedsCompaction() {
-			err = log.Compact() // or a large record would need the room that it takes plain
+			err = log.Compact() // compress now, or a large log would need its uncompressed size on disk
 		}
 		return err
 	}
+
 	for leaf, err := range events {
 		if err != nil {
 			return nil, err
@@ -120,6 +125,7 @@ func writeEvents(log *EventLog, from *carryover.Carryover, events iter.Seq2[[]by
 			return nil, errors.Join(err, fmt.Errorf("event %d in the restore file is missing or invalid", state.Index()))
 		}
 		fsm.Evolve(state, event)
+
 		batch = append(batch, leaf)
 		if len(batch) < restoreBatch {
 			continue
@@ -157,6 +163,7 @@ func writeRestored(store raft.StableStore, kept raft.SnapshotStore, voters raft.
 	if err := sink.Close(); err != nil {
 		return fmt.Errorf("raft: %w", err)
 	}
+
 	restore, err := json.Marshal(proof, json.Deterministic(true))
 	if err != nil {
 		return err
@@ -164,7 +171,7 @@ func writeRestored(store raft.StableStore, kept raft.SnapshotStore, voters raft.
 	return errors.Join(CheckedValues{store}.SetUint64([]byte(termKey), restoredTerm), store.Set(restoreKey, restore))
 }
 
-// restoredBy is the founding of an epoch.
+// restoredBy verifies a signed restore message, and returns f with the epoch and origin that it defines.
 func (f Founding) restoredBy(proof statement.Proof) (Founding, error) {
 	body, err := broker.CheckRestore(f.Chain, proof)
 	if err != nil {
@@ -176,7 +183,7 @@ func (f Founding) restoredBy(proof statement.Proof) (Founding, error) {
 	return f, nil
 }
 
-// readRestore takes in what writeRestored wrote, if this disk was ever restored.
+// readRestore returns f updated with the stored restore message, if this disk was created by a restore.
 func (f Founding) readRestore(store *raftboltdb.BoltStore) (Founding, error) {
 	data, err := store.Get(restoreKey)
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) {

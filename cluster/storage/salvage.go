@@ -17,15 +17,15 @@ import (
 // salvageBatch is how many events are read at once.
 const salvageBatch = 512
 
-// Salvaged is what the disk of a stopped broker holds: every event, and the state that they fold to.
+// Salvaged is the data recovered from a stopped broker's disk: its events and the state that they produce.
 type Salvaged struct {
-	Carryover   *carryover.Carryover // stands for the events that the broker has dropped; nil if there are none
+	Carryover   *carryover.Carryover // the archive snapshot; nil if no events were dropped
 	State       *fsm.State
-	FromRaftLog int   // how many of the last events only raft's log holds: a lost leader may have acknowledged them
-	RaftError   error // why raft's log was not read; nil when it was
+	FromRaftLog int   // number of events found only in the raft log; a lost leader may have acknowledged them
+	RaftError   error // why the raft log could not be used, or nil
 
 	log         *EventLog
-	fromRaftLog [][]byte // their bytes
+	fromRaftLog [][]byte // the events found only in the raft log
 }
 
 // Salvage reads the disk of a broker that does not run, and changes nothing on it. It returns the committed events and
@@ -41,6 +41,7 @@ func Salvage(dir string) (*Salvaged, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s := &Salvaged{log: log}
 	if s.Carryover, err = log.readCarryover(); err == nil {
 		s.State, err = s.fold()
@@ -48,6 +49,7 @@ func Salvage(dir string) (*Salvaged, error) {
 	if err != nil {
 		return nil, errors.Join(err, log.Close())
 	}
+
 	if s.RaftError = s.addFromRaftLog(dir); s.RaftError != nil {
 		s.fromRaftLog = nil
 		if s.State, err = s.fold(); err != nil {
@@ -61,7 +63,7 @@ func Salvage(dir string) (*Salvaged, error) {
 // Close closes the disk.
 func (s *Salvaged) Close() error { return s.log.Close() }
 
-// Events returns the bytes of every event behind the carryover, in order.
+// Events yields every event after the archive snapshot, in order.
 func (s *Salvaged) Events() iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		for leaf, err := range s.log.all {
@@ -110,12 +112,13 @@ func (l *EventLog) all(yield func([]byte, error) bool) {
 	}
 }
 
-// fold folds the event log into a state.
+// fold replays the event log and returns the resulting state.
 func (s *Salvaged) fold() (*fsm.State, error) {
 	state, err := s.Carryover.State()
 	if err != nil {
 		return nil, err
 	}
+
 	for leaf, err := range s.log.all {
 		if err != nil {
 			return nil, err
@@ -132,8 +135,8 @@ func (s *Salvaged) fold() (*fsm.State, error) {
 	return state, nil
 }
 
-// addFromRaftLog decides the commands after the newest snapshot in raft's log again. Events that events.db has too must
-// be the same; the others are added.
+// addFromRaftLog replays the commands in the raft log after the newest snapshot. The resulting events must match those
+// in events.db, and any beyond its end are added.
 func (s *Salvaged) addFromRaftLog(dir string) error {
 	if _, err := readValues(filepath.Join(dir, RaftFile)); err != nil {
 		return err
@@ -143,6 +146,7 @@ func (s *Salvaged) addFromRaftLog(dir string) error {
 		return fmt.Errorf("%s: %w: %w", RaftFile, ErrDamaged, err)
 	}
 	defer store.Close()
+
 	state, applied, err := newestSnapshot(filepath.Join(dir, SnapshotsDir))
 	if err != nil {
 		return err
@@ -151,6 +155,7 @@ func (s *Salvaged) addFromRaftLog(dir string) error {
 	if err := guarded(func() (err error) { last, err = store.LastIndex(); return err }); err != nil {
 		return err
 	}
+
 	for index := applied + 1; index <= last; index++ {
 		var entry raft.Log
 		if err := guarded(func() error { return CheckedLog{store}.GetLog(index, &entry) }); err != nil {
@@ -163,6 +168,7 @@ func (s *Salvaged) addFromRaftLog(dir string) error {
 			return fmt.Errorf("raft entry %d: %w", index, err)
 		}
 	}
+
 	if have := s.State.Index(); state.Index() < have {
 		return fmt.Errorf("%s ends at event %d of %d: %w", RaftFile, state.Index(), have, ErrDamaged)
 	}
@@ -170,7 +176,7 @@ func (s *Salvaged) addFromRaftLog(dir string) error {
 	return nil
 }
 
-// decide decides one command of raft's log.
+// decide replays one command from the raft log on state.
 func (s *Salvaged) decide(state *fsm.State, data []byte) error {
 	command, err := DecodeEntry(data)
 	if err != nil {
@@ -180,6 +186,7 @@ func (s *Salvaged) decide(state *fsm.State, data []byte) error {
 	if err != nil && fsm.MustStop(err) {
 		return err
 	}
+
 	for _, e := range decided.Events {
 		leaf, err := event.Encode(e)
 		if err != nil {
@@ -195,13 +202,13 @@ func (s *Salvaged) decide(state *fsm.State, data []byte) error {
 	return nil
 }
 
-// newestSnapshot returns the newest snapshot's state, and the raft index that it stands for; without one, the
-// beginning.
+// newestSnapshot returns the newest snapshot's state and raft index, or an empty state and 0 if there is no snapshot.
 func newestSnapshot(dir string) (*fsm.State, uint64, error) {
 	names, err := snapshotNames(dir)
 	if err != nil || len(names) == 0 {
 		return fsm.NewState(), 0, err
 	}
+
 	newest := filepath.Join(dir, names[len(names)-1])
 	var state *fsm.State
 	of, err := readSnapshotInfo(newest)

@@ -18,10 +18,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// memberBytes is how many bytes of small events are compressed together. To read one of them inflates all.
+// memberBytes is how many bytes of small events are compressed into one gzip member. Reading one event decompresses the
+// whole member.
 const memberBytes = 64 << 10
 
-// sealedBundle is what events.db keeps of a bundle's file.
+// sealedBundle is the index and checksums of a bundle's file. It is stored in events.db.
 type sealedBundle struct {
 	before  statement.Hash // the sum of the events before the bundle
 	members []member
@@ -31,16 +32,16 @@ type sealedBundle struct {
 type member struct {
 	Events uint16
 	Bytes  uint32
-	CRC    uint32         // of these bytes: gzip's own leaves out its header and its padding
-	Sum    statement.Hash // after its last event
+	CRC    uint32         // covers the compressed bytes, since gzip's own CRC omits header and padding
+	Sum    statement.Hash // the running checksum after the member's last event
 }
 
 func (b sealedBundle) encode(n uint64) []byte {
-	data, _ := binary.Append(b.before[:], binary.BigEndian, b.members) // of a fixed size
+	data, _ := binary.Append(b.before[:], binary.BigEndian, b.members) // cannot fail for fixed-size values
 	return withCRC(key(n), data)
 }
 
-// readBundle reads what is kept of a sealed bundle. The caller holds a lock.
+// readBundle reads the index of bundle n from events.db. The caller holds one of the log's locks.
 func (l *EventLog) readBundle(n uint64) (b sealedBundle, err error) {
 	values, err := l.values(bucketBundles, n, n+1)
 	if err != nil {
@@ -56,7 +57,7 @@ func (l *EventLog) readBundle(n uint64) (b sealedBundle, err error) {
 	return b, err
 }
 
-// sealedEnd returns the index behind the last sealed bundle.
+// sealedEnd returns the index of the first event after the sealed bundles.
 func sealedEnd(tx *bbolt.Tx) uint64 {
 	if bundles := tx.Bucket(bucketBundles); bundles != nil {
 		return length(bundles) * audit.Width
@@ -70,7 +71,7 @@ func (l *EventLog) bundlePath(n uint64) string {
 	return filepath.Join(l.dir, EventsDir, strings.TrimPrefix(inRecord, "tile/entries/")+tiles.GzipSuffix)
 }
 
-// sealedEvents are the events of some members.
+// sealedEvents are the events of consecutive gzip members, with the index and running checksum at which they begin.
 type sealedEvents struct {
 	first  uint64
 	before statement.Hash
@@ -83,6 +84,7 @@ func (l *EventLog) readSealed(index, end uint64) (sealedEvents, error) {
 	if err != nil {
 		return sealedEvents{}, err
 	}
+
 	read := sealedEvents{first: tiles.First(index), before: b.before}
 	offset := int64(0)
 	for read.first+uint64(b.members[0].Events) <= index {
@@ -92,6 +94,7 @@ func (l *EventLog) readSealed(index, end uint64) (sealedEvents, error) {
 		offset = offset + int64(m.Bytes)
 		b.members = b.members[1:]
 	}
+
 	file, err := openSealed(l.bundlePath(index / audit.Width))
 	if err != nil {
 		return read, err
@@ -125,6 +128,7 @@ func (l *EventLog) sealNext() error {
 	if err != nil {
 		return err
 	}
+
 	return l.commit(func(tx *bbolt.Tx) error {
 		bundles, err := tx.CreateBucketIfNotExists(bucketBundles)
 		if err != nil {
@@ -134,7 +138,7 @@ func (l *EventLog) sealNext() error {
 	}, func() { l.tail += audit.Width })
 }
 
-// compressNext returns the file of the tail's first bundle.
+// compressNext compresses the tail's first bundle, and returns the index and contents of its file.
 func (l *EventLog) compressNext() (b sealedBundle, data []byte, err error) {
 	events, values, err := l.readTail(l.tail, l.tail+audit.Width)
 	if err == nil {
@@ -143,6 +147,7 @@ func (l *EventLog) compressNext() (b sealedBundle, data []byte, err error) {
 	if err != nil {
 		return b, nil, err
 	}
+
 	sum := b.before
 	for group := range groups(values) {
 		from := len(data)
@@ -156,7 +161,8 @@ func (l *EventLog) compressNext() (b sealedBundle, data []byte, err error) {
 	return b, data, nil
 }
 
-// groups yields the values of the tail that make one member each.
+// groups splits stored events into groups that each become one gzip member. An event that is already compressed forms
+// its own group.
 func groups(values [][]byte) iter.Seq[[][]byte] {
 	return func(yield func([][]byte) bool) {
 		for len(values) > 0 {
@@ -181,16 +187,16 @@ func appendMember(to []byte, level int, group [][]byte) []byte {
 	return tiles.Compress(to, level, group...)
 }
 
-// SealedBundles returns which bundles have a file: those from first to end.
+// SealedBundles returns the range [first, end) of bundles that are stored in files.
 func (l *EventLog) SealedBundles() (first, end uint64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.archived.Size / audit.Width, l.tail / audit.Width
 }
 
-// Bundle returns the first width events of a bundle, as a gzip file with the bytes that the record defines. For a sealed
-// bundle it returns the path of a file with all of its events instead, which nobody may write to. Bundle compresses
-// nothing and checks nothing.
+// Bundle returns the first width events of bundle n in the audit log's bundle format, wrapped as gzip. For a sealed
+// bundle, it returns the path of the whole bundle's file instead, which must not be modified. Bundle does no
+// compression or verification of its own.
 func (l *EventLog) Bundle(n, width uint64) (data []byte, path string, err error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -202,6 +208,7 @@ func (l *EventLog) Bundle(n, width uint64) (data []byte, path string, err error)
 	case index+width > l.Len():
 		return nil, "", fmt.Errorf("the event database ends at %d, before event %d", l.Len(), index+width)
 	}
+
 	values, err := l.values(bucketEvents, n*audit.Width, n*audit.Width+width)
 	size := 0
 	for _, value := range values {

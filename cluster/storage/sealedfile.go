@@ -14,10 +14,10 @@ import (
 	"pim-ssh/broker/atomicfile"
 )
 
-// unfinishedFile is the one name in EventsDir under which a file is written before it gets its own.
+// unfinishedFile is the temporary name of a file in EventsDir while it is being written.
 const unfinishedFile = "unfinished"
 
-// sealedFile is a file in EventsDir that events.db names, so that it must be there, whole.
+// sealedFile is a file in EventsDir that events.db refers to. If it is missing or truncated, the disk is damaged.
 type sealedFile struct{ *os.File }
 
 func openSealed(path string) (sealedFile, error) {
@@ -42,8 +42,8 @@ func (f sealedFile) read(offset, length int64) ([]byte, error) {
 
 func (f sealedFile) altered() error { return fmt.Errorf("%s was altered: %w", f.Name(), ErrDamaged) }
 
-// writeSealed makes a read-only file in EventsDir, whole or not at all. It is durable when it returns. It never takes
-// the last free bytes, whose loss would have the broker refuse requests. The caller holds compacting.
+// writeSealed atomically and durably creates a read-only file in EventsDir. It leaves floorBytes free, because the
+// broker refuses requests below that. The caller holds compacting.
 func (l *EventLog) writeSealed(path string, parts ...[]byte) error {
 	size := uint64(0)
 	for _, part := range parts {
@@ -52,6 +52,7 @@ func (l *EventLog) writeSealed(path string, parts ...[]byte) error {
 	if freeBytes(l.dir) < size+floorBytes {
 		return errNoRoom
 	}
+
 	unfinished := filepath.Join(l.dir, EventsDir, unfinishedFile)
 	err := os.MkdirAll(filepath.Dir(path), 0o700)
 	if err == nil {
@@ -60,7 +61,9 @@ func (l *EventLog) writeSealed(path string, parts ...[]byte) error {
 	if err == nil {
 		err = l.step(StepRename, func() error { return os.Rename(unfinished, path) })
 	}
-	for dir := path; err == nil && dir != filepath.Clean(l.dir); { // a killed process may have made any of them
+
+	// Sync every parent directory, because an earlier process may have created one and crashed before syncing it.
+	for dir := path; err == nil && dir != filepath.Clean(l.dir); {
 		dir = filepath.Dir(dir)
 		err = atomicfile.SyncDir(dir)
 	}
@@ -81,8 +84,8 @@ func createFile(path string, mode fs.FileMode, parts ...[]byte) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// orNoRoom marks an error that only says that blocks or file descriptors have run out. It is for files that nothing
-// relies on yet, and that are written anew next time: there even a failed sync loses nothing.
+// orNoRoom wraps err in errNoRoom if it means that disk space or file descriptors ran out. Use it only for files that
+// nothing relies on yet and that a retry writes from scratch, where even a failed sync loses nothing.
 func orNoRoom(err error) error {
 	for _, lack := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EMFILE, syscall.ENFILE} {
 		if errors.Is(err, lack) {

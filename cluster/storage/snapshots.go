@@ -21,11 +21,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// What stands in a snapshot's directory. Raft writes the first two, of which only the second carries a checksum.
+// The files in a snapshot's directory. Raft writes the first two, but has a checksum only for the state.
 const (
 	snapshotMeta  = "meta.json"
 	snapshotState = "state.bin"
-	snapshotSum   = "meta.sha256" // ours
+	snapshotSum   = "meta.sha256" // our checksum of meta.json
 )
 
 // unfinishedSuffix ends the name of a snapshot's directory while raft writes it. raft leaves the directory after a
@@ -35,31 +35,35 @@ const unfinishedSuffix = ".tmp"
 // keptSnapshots is how many snapshots a disk holds.
 const keptSnapshots = 2
 
-// snapshotInfo is what raft wrote of one snapshot beside its state.
+// snapshotInfo is the content of a snapshot's meta.json.
 type snapshotInfo struct {
 	raft.SnapshotMeta
 	CRC []byte
 }
 
-// preflightSnapshots reads what raft knows of each snapshot, and all of the newest, which must not reach further than
-// the events do. If raft cannot read the newest one it takes the older one, finds its log cut, and panics.
+// preflightSnapshots verifies every snapshot's metadata and the newest snapshot's state, which must not be ahead of the
+// event log. If raft could not read the newest snapshot, it would fall back to the older one, find log entries missing,
+// and panic.
 func preflightSnapshots(dir string, events uint64) error {
 	names, err := snapshotNames(dir)
 	if err != nil || len(names) == 0 {
 		return err
 	}
+
 	var newest snapshotInfo
 	for _, name := range names {
 		if newest, err = readSnapshotInfo(filepath.Join(dir, name)); err != nil {
 			return fmt.Errorf("snapshot %s: %w: %w", name, ErrDamaged, err)
 		}
 	}
+
 	data, err := os.ReadFile(filepath.Join(dir, newest.ID, snapshotState))
 	sum := crc64.Checksum(data, crc64.MakeTable(crc64.ECMA))
 	if err == nil && (int64(len(data)) != newest.Size ||
 		!bytes.Equal(newest.CRC, binary.BigEndian.AppendUint64(nil, sum))) {
 		err = errors.New("the state was altered")
 	}
+
 	var state *fsm.State
 	if err == nil {
 		state, err = fsm.DecodeOwnState(data)
@@ -103,12 +107,13 @@ func compareSnapshots(a, b string) int {
 	return slices.Compare(parseSnapshotName(a), parseSnapshotName(b))
 }
 
-// readSnapshotInfo reads what raft wrote about a snapshot, and compares it with its sum and its name.
+// readSnapshotInfo reads a snapshot's meta.json, and checks it against its checksum and the directory's name.
 func readSnapshotInfo(dir string) (snapshotInfo, error) {
 	data, err := os.ReadFile(filepath.Join(dir, snapshotMeta))
 	if err != nil {
 		return snapshotInfo{}, err
 	}
+
 	sum, err := os.ReadFile(filepath.Join(dir, snapshotSum))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return snapshotInfo{}, err
@@ -116,6 +121,7 @@ func readSnapshotInfo(dir string) (snapshotInfo, error) {
 	if err == nil && string(sum) != sumText(data) {
 		return snapshotInfo{}, fmt.Errorf("%s was altered", snapshotMeta)
 	}
+
 	var k snapshotInfo
 	if err := json.Unmarshal(data, &k); err != nil {
 		return snapshotInfo{}, err
@@ -128,7 +134,7 @@ func readSnapshotInfo(dir string) (snapshotInfo, error) {
 
 func sumText(data []byte) string { return statement.HashOf(data).String() + "\n" }
 
-// CheckedSnapshots are raft's snapshots with a sum of what raft wrote of each beside it.
+// CheckedSnapshots is raft's snapshot store, with an added checksum for each snapshot's meta.json.
 type CheckedSnapshots struct {
 	*raft.FileSnapshotStore
 	dir      string
@@ -144,7 +150,7 @@ func OpenSnapshots(dir string, disk *FailStop, log io.Writer) (CheckedSnapshots,
 		return s, fmt.Errorf("snapshots: %w", err)
 	}
 	names, err := snapshotNames(s.dir)
-	for _, name := range names { // a crash may have left a sum out
+	for _, name := range names { // a crash may have left a snapshot without its checksum
 		err = errors.Join(err, s.writeSum(name))
 	}
 	return s, errors.Join(err, s.removeUnfinishedExcept(nil))

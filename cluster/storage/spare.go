@@ -9,11 +9,12 @@ import (
 	"pim-ssh/broker/atomicfile"
 )
 
-// SpareFile has no content, but blocks. They are freed when archived events are dropped, which has to write first.
+// SpareFile is an empty file with preallocated blocks. They are released just before archived events are dropped,
+// because a drop has to write before it frees any space.
 const SpareFile = "spare"
 
-// SetAside gives SpareFile so many bytes of blocks, and reports whether it has them. It takes none from a disk that has
-// less than twice as much left.
+// SetAside preallocates the given number of bytes for SpareFile, and reports whether the file has them. It allocates
+// nothing unless twice the missing amount is free.
 func SetAside(dir string, bytes int64, hooks Hooks) bool {
 	file, err := os.OpenFile(filepath.Join(dir, SpareFile), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// Only the trial runs on other systems, and it needs no reserve of disk space.
+// On other systems the broker runs only as a local trial (pim-brokerd dev), which needs no reserved disk space.
 
 func fallocate(*os.File, int64, int64) error { return syscall.EOPNOTSUPP }
 

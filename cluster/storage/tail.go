@@ -14,8 +14,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// An event of largeEvent bytes or more is compressed by itself and once, when it is appended: the same gzip member goes
-// into the record's partial bundle and into the sealed one. Answers wait for it, so the level is a fast one.
+// An event of largeEvent bytes or more is compressed once, on its own, when it is appended. The same gzip member is
+// reused in the audit log's partial bundle and in the sealed one. Responses can wait for this, so the fastest level is
+// used.
 const (
 	largeEvent = 16 << 10
 	largeLevel = gzip.BestSpeed
@@ -40,6 +41,7 @@ func (l *EventLog) appendToTail(events [][]byte) error {
 		sum = event.NextSum(sum, leaf)
 		sums[i] = bytes.Clone(sum[:])
 	}
+
 	err := guarded(func() error {
 		return l.db.Update(func(tx *bbolt.Tx) error {
 			if err := putValues(tx.Bucket(bucketEvents), index, values); err != nil {
@@ -51,6 +53,7 @@ func (l *EventLog) appendToTail(events [][]byte) error {
 	if err != nil {
 		return err
 	}
+
 	l.recent.add(index, events) // several readers are about to ask for them
 	l.sum = sum
 	l.size.Store(index + uint64(len(events)))
@@ -81,6 +84,7 @@ func (l *EventLog) readTail(index, end uint64) (events, values [][]byte, err err
 	if values, err = l.values(bucketEvents, index, end); err != nil {
 		return nil, nil, err
 	}
+
 	for i, value := range values {
 		leaf, err := leafOf(value)
 		sum = event.NextSum(sum, leaf)
@@ -103,7 +107,7 @@ func leafOf(value []byte) ([]byte, error) {
 	return leaves[0], nil
 }
 
-// tailSum returns the sum of the first so many events. The tail has it from its own beginning on.
+// tailSum returns the running checksum after the given number of events, which must be at least l.tail.
 func (l *EventLog) tailSum(events uint64) (statement.Hash, error) {
 	if events == 0 {
 		return nothing, nil

@@ -69,7 +69,7 @@ func (s CheckedValues) GetUint64(key []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(value), nil
 }
 
-// verified returns a value whose checksum is right.
+// verified checks the checksum at the end of a stored value, and returns the value without it.
 func verified(key, stored []byte) ([]byte, error) {
 	if cut := len(stored) - checksumLength; cut >= 0 && bytes.Equal(stored[cut:], checksum(key, stored[:cut])) {
 		return stored[:cut], nil
@@ -77,7 +77,7 @@ func verified(key, stored []byte) ([]byte, error) {
 	return nil, fmt.Errorf("%s was altered: %w", key, ErrDamaged)
 }
 
-// AddChecksums adds checksums to what the disk was made with, if an earlier start has not.
+// AddChecksums adds any missing checksums to the values that were written when the disk was created.
 func AddChecksums(store *raftboltdb.BoltStore) error {
 	return addChecksums(store, idKey, foundingKey, restoreKey, joinedKey)
 }

@@ -36,26 +36,27 @@ var (
 // howToRejoin is what to type on a broker that is to come back with an empty disk.
 const howToRejoin = "run pim-brokerd quarantine, then pim-brokerd join CHAINFILE"
 
-// Admission decides which brokers this one speaks raft with: those whose key TLS has checked, on the disk that they
-// must have.
+// Admission decides which brokers may exchange raft messages with this one. TLS has already verified their keys, so it
+// checks their cluster, membership and disk ID.
 type Admission struct {
 	name       statement.BrokerName
-	Disk       statement.Disk // this one's
+	Disk       statement.Disk // this broker's disk ID
 	id         raft.ServerID
 	founding   storage.Founding
-	knownDisks storage.KnownDisks // of brokers that were bootstrapped
+	knownDisks storage.KnownDisks // the founding brokers' disk IDs
 	readState  func(func(*fsm.State)) error
 	log        *slog.Logger
-	Raft       atomic.Pointer[raft.Raft]       // nil until it runs
-	Added      atomic.Pointer[statement.Proof] // by which an operator added this broker, if it joined and knows
-	Chain      func() policy.Chain             // as far as this broker knows
+	Raft       atomic.Pointer[raft.Raft]       // nil until raft has started
+	Added      atomic.Pointer[statement.Proof] // the operator's message that added this broker, once known
+	Chain      func() policy.Chain             // returns the policy revisions that this broker knows
 
 	mu         sync.Mutex                       // guards lastLogged and heard
 	lastLogged map[string]time.Time             // by kind of message and broker
 	heard      map[statement.BrokerName]Refusal // refusals by other brokers
 }
 
-// NewAdmission is for the broker with this id on this disk. readState lets it look at the state that the broker has.
+// NewAdmission returns the Admission for the broker with the given raft ID and disk ID. readState gives it access to
+// the broker's state.
 func NewAdmission(id raft.ServerID, disk statement.Disk, founding storage.Founding, known storage.KnownDisks,
 	readState func(func(*fsm.State)) error, log *slog.Logger) *Admission {
 	return &Admission{name: SeatOf(id).Name, Disk: disk, id: id, founding: founding, knownDisks: known,
@@ -81,11 +82,11 @@ func (d *Admission) hello() Hello {
 	return g
 }
 
-// Seats are raft's members, once it runs.
+// Seats returns the members in raft's configuration, or nil before raft has started.
 func (d *Admission) Seats() []Seat { return SeatsOf(d.Raft.Load()) }
 
-// errNoVote is why a broker that joined does not vote before it knows that it was added: nobody here knows what its
-// earlier disk stored and voted for.
+// errNoVote is the answer to vote requests while a joining broker has not yet seen itself added. It cannot know what
+// its previous disk stored or voted for.
 var errNoVote = errors.New("this broker does not vote until it has been added to the cluster")
 
 // mayVote reports whether this broker may vote. Others may still count a broker as a voter after its disk was replaced
@@ -96,8 +97,8 @@ func (d *Admission) mayVote() bool {
 
 func (d *Admission) joined() bool { return SeatOf(d.id).Disk != "" }
 
-// check compares what a broker sent with the name that TLS has proved. A broker that was bootstrapped must have the
-// disk that it had at the first contact; one that joined must have the disk that an operator named.
+// check validates the hello of the broker that TLS authenticated as name. A founding broker must have the same disk ID
+// as at the first contact. A broker that joined must have the disk ID that an operator added.
 func (d *Admission) check(name statement.BrokerName, g Hello) error {
 	seat := SeatOf(g.ID)
 	switch {
@@ -106,6 +107,7 @@ func (d *Admission) check(name statement.BrokerName, g Hello) error {
 	case g.Disk == d.Disk:
 		return errCopied
 	}
+
 	if err := d.checkFounding(seat, g); err != nil {
 		return err
 	}
@@ -115,9 +117,9 @@ func (d *Admission) check(name statement.BrokerName, g Hello) error {
 	return d.rememberDisk(name, g.Disk)
 }
 
-// checkFounding refuses a broker of another cluster. A broker that joined knows the deployment but not how the cluster
-// was founded. So it and the others compare the deployment, and it compares their founding with the policies and the
-// restore that it knows.
+// checkFounding refuses a broker from another cluster. Founding brokers compare their origins. A broker that joined
+// later does not know the origin, so it sends the deployment ID instead, and checks a founder's origin with
+// mayHaveFounded.
 func (d *Admission) checkFounding(seat Seat, g Hello) error {
 	same := g.Origin == d.founding.Origin
 	switch {
@@ -132,47 +134,51 @@ func (d *Admission) checkFounding(seat Seat, g Hello) error {
 	return nil
 }
 
-// mayHaveFounded reports whether another broker belongs to the founders of the cluster that this one has joined: of its
-// newest epoch; of a later one that an operator began, while this broker is still copying the events before it; or,
-// while no epoch is known here, of a founding chain that begins as the known policies do.
+// mayHaveFounded reports whether the sender of g could be a founder of the cluster that this broker joined. It accepts
+// the origin of the newest known restore, or of a later restore that an operator signed and that this broker's log has
+// not reached yet. If no restore is known, it also accepts the origin of any prefix of the known policy revisions.
 func (d *Admission) mayHaveFounded(g Hello) bool {
 	chain := d.founding.Chain
 	var epoch fsm.Epoch
 	var events uint64
-	_ = d.readState(func(state *fsm.State) { // a failed node uses what it joined with
+	_ = d.readState(func(state *fsm.State) { // a failed node uses the policies that it joined with
 		epoch = state.Epoch()
 		events = state.Index()
 		if state.Chain().Ref().Revision > chain.Ref().Revision {
 			chain = state.Chain()
 		}
 	})
+
 	if epoch.Number > 0 && g.Origin == epoch.Proof.Hash() {
 		return true
 	}
 	if g.Restore == nil {
 		return epoch.Number == 0 && storage.MayBeOrigin(chain, g.Origin)
 	}
+
 	restore, _, err := statement.OpenAs[statement.Restore](*g.Restore)
 	isStillToCome := epoch.Number == 0 || (restore.Epoch > epoch.Number && restore.Size >= events)
 	if err != nil || !isStillToCome {
 		return false
 	}
-	if _, err = broker.CheckRestore(chain, *g.Restore); err != nil { // its operator may have left
+	if _, err = broker.CheckRestore(chain, *g.Restore); err != nil { // the signer may no longer be an operator
 		_, err = broker.CheckNewRestore(chain.Until(restore.Policy.Revision), *g.Restore)
 	}
 	return err == nil
 }
 
-// checkMembership refuses a broker that the log excludes. Raft's members are accepted until raft has removed them,
-// because a majority may need them for that. A founder that is no member was removed for good. A broker that joined and
-// is no member may have been added while this one was away: it shows the operator's statement.
+// checkMembership refuses a broker that is not a member. Any broker in raft's configuration is accepted, because its
+// vote may be needed to commit its own removal. A founder that is not in it was removed permanently. A joining broker
+// that is not in it may have been added while this broker was offline, and can prove that with the operator's signed
+// message.
 func (d *Admission) checkMembership(seat Seat, g Hello) (why error) {
 	seats := d.Seats()
 	if slices.ContainsFunc(seats, func(s Seat) bool { return s.ID() == g.ID }) {
 		return nil
 	}
+
 	added := d.showsAddition(seat, g)
-	_ = d.readState(func(state *fsm.State) { // a failed node has no state: keys and disks decide
+	_ = d.readState(func(state *fsm.State) { // a failed node has no state, and checks only keys and disk IDs
 		switch membership := state.Membership(seat.Name, seat.Disk); {
 		case membership == fsm.Removed:
 			why = removedError(state.RemovedDisk(seat.Name, seat.Disk))
@@ -186,8 +192,8 @@ func (d *Admission) checkMembership(seat Seat, g Hello) (why error) {
 	return why
 }
 
-// showsAddition reports whether a broker shows a statement that adds it, signed by an operator of this or an earlier
-// policy.
+// showsAddition reports whether a hello carries a message that adds this broker, signed by an operator of the current
+// or an earlier policy revision.
 func (d *Admission) showsAddition(seat Seat, g Hello) bool {
 	if g.Added == nil {
 		return false
@@ -248,6 +254,7 @@ func (d *Admission) dialHandshake(name statement.BrokerName, conn net.Conn) erro
 	if err == nil {
 		err = d.hello().Write(conn)
 	}
+
 	var theirs Hello
 	if err == nil {
 		theirs, err = ReadHello(conn)
@@ -257,6 +264,7 @@ func (d *Admission) dialHandshake(name statement.BrokerName, conn net.Conn) erro
 		err = d.check(name, theirs)
 		d.logRefused(name, err)
 	}
+
 	if err == nil {
 		err = conn.SetDeadline(time.Time{})
 	}
@@ -266,8 +274,8 @@ func (d *Admission) dialHandshake(name statement.BrokerName, conn net.Conn) erro
 	return nil
 }
 
-// AcceptHandshake exchanges hellos with a broker that dialled, and returns its id. A broker that is refused gets the
-// reason: denied, if its key is the problem, or what is wrong with its hello.
+// AcceptHandshake exchanges hellos on an incoming connection, and returns the other broker's raft ID. denied is the
+// error from checking that broker's key, if any. A refused broker is sent the reason.
 func (d *Admission) AcceptHandshake(name statement.BrokerName, denied error, conn net.Conn) (raft.ServerID, error) {
 	if err := conn.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return "", err
@@ -276,6 +284,7 @@ func (d *Admission) AcceptHandshake(name statement.BrokerName, denied error, con
 	if err != nil {
 		return "", err
 	}
+
 	if denied == nil {
 		denied = d.check(name, theirs)
 	}
@@ -301,6 +310,7 @@ func (d *Admission) recordRefusal(name statement.BrokerName, err error) {
 	} else if !is && err != nil {
 		return
 	}
+
 	beforeAdded := !d.mayVote()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -335,7 +345,7 @@ func (d *Admission) Refusals() map[statement.BrokerName]Refusal {
 	return lately
 }
 
-// otherFoundingError is the refusal of a broker of another founding.
+// otherFoundingError returns the error for a broker that was bootstrapped or restored differently from this one.
 func otherFoundingError(f storage.Founding) error {
 	if f.Restore == nil {
 		return errOtherFounding

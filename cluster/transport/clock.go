@@ -17,17 +17,17 @@ import (
 )
 
 const (
-	refuseFor    = 5 * time.Second // a leader whose clock is ahead is refused for longer than an election takes
-	clockTimeout = 1 * time.Second // for the answer of a broker
-	trustFor     = 30              // seconds after a timestamp that most clocks agreed with, up to which no other is compared
+	refuseFor    = 5 * time.Second // how long a leader whose clock is ahead is refused; longer than an election
+	clockTimeout = 1 * time.Second // how long to wait for another broker's time
+	trustFor     = 30              // once a timestamp is accepted, those up to this many seconds later are too
 )
 
-// errAhead is why a leader is refused.
+// errAhead refuses a message from a leader whose clock may be ahead.
 var errAhead = errors.New("the leader's timestamps are ahead of most brokers' clocks")
 
-// Clocks compares the times that a leader stamps with the clocks of the members that vote. A time ahead of most of them
-// is not stored, so it is never committed, and the leader is refused until another one leads. A broker whose own clock
-// differs from most follows the leader.
+// Clocks checks the leader's timestamps against the voters' clocks. An entry that is ahead of most of them is not
+// stored, so it is never committed, and the leader is refused so that another is elected. If only this broker's clock
+// is wrong, it keeps following the leader.
 type Clocks struct {
 	now   func() statement.Time
 	votes func() []Seat
@@ -40,20 +40,21 @@ type Clocks struct {
 	trustedUntil statement.Time              // the latest timestamp that needs no comparison
 }
 
-// NewClocks asks the members that vote for their time.
+// NewClocks returns a Clocks that lists the members with votes, and queries their clocks with ask.
 func NewClocks(now func() statement.Time, votes func() []Seat,
 	ask func(context.Context, statement.BrokerName) (Status, error), log *slog.Logger) *Clocks {
 	return &Clocks{now: now, votes: votes, ask: ask, log: log, refusedUntil: map[raft.ServerID]time.Time{}}
 }
 
-// check returns errAhead for a message that must not reach raft. When it also returns a time, the caller has to call
-// compare, which asks the other brokers whether that time has come.
+// check returns errAhead for a message that must not reach raft. If it also returns a timestamp, the caller must pass
+// that to compare, which checks it against the other brokers' clocks.
 func (c *Clocks) check(id raft.ServerID, sent any) (ahead statement.Time, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if _, handsOver := sent.(*raft.TimeoutNowRequest); !handsOver && time.Now().Before(c.refusedUntil[id]) {
 		return 0, errAhead
 	}
+
 	entries, is := sent.(*raft.AppendEntriesRequest)
 	if !is {
 		return 0, nil
@@ -76,13 +77,13 @@ func timeOf(entry *raft.Log) statement.Time {
 		At statement.Time `json:"at"`
 	}
 	if entry.Type != raft.LogCommand || json.Unmarshal(storage.EntryJSON(entry.Data), &command) != nil {
-		return 0 // the state machine judges what is no command
+		return 0 // malformed commands are left to the state machine
 	}
 	return command.At
 }
 
-// compare asks the members that vote whether a stamped time has come. It then refuses the leader for a while, or trusts
-// that time.
+// compare checks a leader's timestamp against the voters' clocks. If it is ahead of most, the leader is refused for a
+// while. Otherwise the timestamp is trusted.
 func (c *Clocks) compare(ctx context.Context, leader raft.ServerID, at statement.Time) {
 	most := c.most(ctx, func(now statement.Time) bool { return at > now.Add(event.MaxSkew) })
 	c.mu.Lock()
@@ -105,11 +106,11 @@ func (c *Clocks) Differ(ctx context.Context) bool {
 	})
 }
 
-// most reports whether holds is true for the clocks of most members that vote. A broker that does not answer does not
-// count for it.
+// most reports whether holds is true for the clocks of a majority of the voters. An unreachable voter counts as false.
 func (c *Clocks) most(ctx context.Context, holds func(statement.Time) bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
 	defer cancel()
+
 	votes := slices.DeleteFunc(c.votes(), func(s Seat) bool { return !s.Votes })
 	count := 0
 	var mu sync.Mutex

@@ -6,17 +6,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// commits knows how far each follower's log is the leader's, and what it was told is committed.
+// commits tracks how far each follower's log matches the leader's, and which commit index the follower has been sent.
 type commits struct {
 	mu           sync.Mutex // guards term, commit and followers
-	term, commit uint64     // to announce
+	term, commit uint64     // the newest commit index to announce, and its term
 	followers    map[raft.ServerID]*follower
 	sending      sync.WaitGroup
 }
 
 type follower struct {
 	address raft.ServerAddress
-	// next is an empty request after the last entry that the follower took, with the commit index that it knows.
+	// next is a template for the next request. It has no entries, follows the last entry that the follower accepted,
+	// and holds the commit index that the follower was last sent.
 	next    raft.AppendEntriesRequest
 	sending bool
 	early   *earlyAppend // nil once raft has sent entries itself
@@ -34,7 +35,8 @@ func (t *Transport) AnnounceCommit(term, commit uint64) {
 	}
 }
 
-// announceTo is called with commits.mu held.
+// announceTo sends the newest commit index to a follower that lacks it, unless a send is in progress. The caller holds
+// commits.mu.
 func (t *Transport) announceTo(id raft.ServerID, f *follower) {
 	request := f.next
 	request.LeaderCommitIndex = min(t.commits.commit, request.PrevLogEntry)
@@ -42,9 +44,10 @@ func (t *Transport) announceTo(id raft.ServerID, f *follower) {
 		request.LeaderCommitIndex <= f.next.LeaderCommitIndex {
 		return
 	}
+
 	f.sending = true
 	f.next = request
-	t.commits.sending.Go(func() { // it ends within messageTimeout; after an error raft tells the follower
+	t.commits.sending.Go(func() { // ends within messageTimeout; if it fails, raft sends the index later
 		_ = t.NetworkTransport.AppendEntries(id, f.address, &request, &raft.AppendEntriesResponse{})
 		t.commits.mu.Lock()
 		defer t.commits.mu.Unlock()

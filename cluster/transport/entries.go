@@ -2,8 +2,8 @@ package transport
 
 import "github.com/hashicorp/raft"
 
-// NoteSnapshot says that this broker has a snapshot up to a raft entry, and that its log holds nothing up to there that
-// contradicts the snapshot.
+// NoteSnapshot records that this broker has a snapshot up to the given raft index. The caller has removed any log
+// entries that conflict with the snapshot.
 func (t *Transport) NoteSnapshot(index uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -17,9 +17,9 @@ func (t *Transport) snapshotIndex() uint64 {
 	return min(t.snapshot, t.admission.Raft.Load().AppliedIndex())
 }
 
-// fitToSnapshot takes out of a leader's request what this broker has in a snapshot. That part is committed, so every
-// later leader has the same. Raft would compare it with its log, where it is gone or where a deposed leader's entries
-// stand. It would refuse the request, get the same snapshot again, and so on without end.
+// fitToSnapshot removes from a leader's request the entries that this broker already has in a snapshot. They are
+// committed, so every later leader has the same ones. Raft would compare them with its log, where they are missing or
+// are a deposed leader's entries. It would then refuse the request and be sent the same snapshot, in an endless loop.
 //
 // It also limits the commit index to the entries that the request vouches for. Raft limits it to the end of its own
 // log, which may be a deposed leader's.
@@ -29,6 +29,6 @@ func fitToSnapshot(request *raft.AppendEntriesRequest, snapshot uint64) {
 	if request.PrevLogEntry <= snapshot {
 		request.Entries = request.Entries[min(snapshot-request.PrevLogEntry, count):]
 		request.PrevLogEntry = 0
-		request.PrevLogTerm = 0 // raft compares nothing then
+		request.PrevLogTerm = 0 // with no previous entry, raft skips its consistency check
 	}
 }

@@ -2,8 +2,9 @@ package transport
 
 import "github.com/hashicorp/raft"
 
-// SetHeartbeatHandler declines raft's handler. It would change term and state beside raft's main loop, without a lock:
-// a term could go back, and a broker could lead in a term that another one won.
+// SetHeartbeatHandler ignores raft's fast path for heartbeats. That handler changes the term and state concurrently
+// with raft's main loop, without a lock, so the term could decrease, and a broker could lead in a term that another
+// broker won.
 func (*Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // answerHeartbeat answers a heartbeat of raft's current term, and reports whether the message was one. Raft's main loop
@@ -20,12 +21,12 @@ func (t *Transport) answerHeartbeat(rpc raft.RPC) bool {
 		Term: request.Term, Success: true}, nil)
 	select {
 	case t.heartbeats <- request:
-	default: // one is waiting already
+	default: // a heartbeat is already queued
 	}
 	return true
 }
 
-// isHeartbeat reports whether a request says nothing but that its sender leads.
+// isHeartbeat reports whether a request is a pure heartbeat, without entries or a commit index.
 func isHeartbeat(request *raft.AppendEntriesRequest) bool {
 	return request.PrevLogEntry == 0 && len(request.Entries) == 0 && request.LeaderCommitIndex == 0
 }

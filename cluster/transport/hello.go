@@ -23,27 +23,28 @@ const diskIDLength = 32
 
 var errNoHello = errors.New("it did not send a valid hello message")
 
-// Hello is what each side of a raft connection sends first: which founding its log goes back to, its disk, and its id
-// in raft. It holds no name, because TLS has proved one, with which the id must agree.
+// Hello is the first message from each side of a raft connection. It identifies the sender's cluster, disk and raft ID.
+// The sender's name comes from TLS, and the ID must match it.
 //
-// The accepting side answers with its own hello or with a refusal: a hello without an origin, whose last field is a
-// sentence for people.
+// The accepting side answers with its own hello or with a refusal. A refusal has a zero origin, and an error message
+// instead of the ID.
 type Hello struct {
-	Origin statement.Hash // of a broker that joined: the deployment
+	Origin statement.Hash // see storage.Founding; a broker that joined sends the deployment ID
 	Disk   statement.Disk
 	ID     raft.ServerID // see Seat
 
-	Restore *statement.Proof // of a broker that was restored: what its origin is the hash of
-	Added   *statement.Proof // of a broker that joined: the statement that added it, once it knows it
+	Restore *statement.Proof // sent by a restored broker; Origin is its hash
+	Added   *statement.Proof // the signed message that added a joining broker, once it has it
 }
 
-// What stands behind the id when a statement follows the greeting, after its length.
+// One of these words follows the ID if the hello is followed by a length-prefixed signed message.
 const (
 	withRestore  = "restored"
 	withAddition = "added"
 )
 
-// Write sends a hello: origin, disk, length of the rest, the rest.
+// Write sends a hello as the origin, the disk ID, a length byte and the raft ID, followed by its signed message, if
+// any.
 func (g Hello) Write(w io.Writer) error {
 	switch {
 	case g.Restore != nil:
@@ -76,10 +77,12 @@ func (g *Hello) readStatement(r io.Reader, what string) error {
 	if binary.BigEndian.Uint32(length[:]) > 2*statement.MaxPayload {
 		return errors.New("the signed message after its hello is too long")
 	}
+
 	data := make([]byte, binary.BigEndian.Uint32(length[:]))
 	if _, err := io.ReadFull(r, data); err != nil {
 		return err
 	}
+
 	proof, err := statement.ParseProof(data)
 	switch {
 	case err != nil:
@@ -111,7 +114,7 @@ func writeFields(w io.Writer, origin statement.Hash, mark, rest string) error {
 // refusedError is another broker's refusal.
 type refusedError struct{ sentence string }
 
-// Error returns the printable part of the sentence: a compromised broker may have written it.
+// Error returns the refusal with unprintable characters replaced, because a compromised broker may have written it.
 func (e refusedError) Error() string {
 	return "refused: " + strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) || r == unicode.ReplacementChar {
@@ -131,10 +134,12 @@ func ReadHello(r io.Reader) (Hello, error) {
 	if _, err := io.ReadFull(r, rest); err != nil {
 		return Hello{}, err
 	}
+
 	origin := statement.Hash(fixed[:len(statement.Hash{})])
 	if origin.IsZero() {
 		return Hello{}, refusedError{string(rest)}
 	}
+
 	mark, err := statement.ParseDisk(string(fixed[len(origin) : len(fixed)-1]))
 	id, what, more := strings.Cut(string(rest), " ")
 	g := Hello{Origin: origin, Disk: mark, ID: raft.ServerID(id)}

@@ -50,29 +50,29 @@ func New(network Network, admission *Admission, clocks *Clocks, log io.Writer) *
 	return t
 }
 
-// Consumer gives raft what other brokers ask.
+// Consumer returns the channel on which raft receives other brokers' messages.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.incoming }
 
-// Start begins to accept connections. The admission must have its raft by then.
+// Start begins to accept connections. Admission.Raft must already be set.
 func (t *Transport) Start() {
 	t.running.Go(t.acceptAll)
 	t.running.Go(t.passHeartbeats)
 }
 
-// StartElection makes raft stand for election at once. It serves a node that is the only voter: no leader's silence has
-// to be waited for.
+// StartElection makes raft stand for election at once. It is for a node that is the only voter, and so need not wait
+// for a heartbeat timeout.
 func (t *Transport) StartElection() {
 	t.deliver(&raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}})
 }
 
-// ReleaseCandidate makes raft forget its leader and begin again, as after a leader's silence. It delivers a heartbeat
-// without a leader, which holds no entry and raises no term. If a leader was elected meanwhile, it is elected again.
+// ReleaseCandidate makes raft forget its leader, as if the leader had timed out. It delivers a heartbeat that names no
+// leader, has no entries and does not raise the term. If a leader was elected meanwhile, it is elected again.
 func (t *Transport) ReleaseCandidate(term uint64) {
 	t.deliver(&raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
 		Term: term})
 }
 
-// deliver gives raft a message of this broker's own, and does not wait for the answer.
+// deliver passes a locally created message to raft, without waiting for the answer.
 func (t *Transport) deliver(message any) {
 	t.Receive(raft.RPC{RespChan: make(chan raft.RPCResponse, 1), Command: message})
 }
@@ -136,6 +136,7 @@ func (t *Transport) serve(conn net.Conn) {
 	if err != nil {
 		return
 	}
+
 	one := &oneConnection{Conn: conn, closed: make(chan struct{}), done: make(chan struct{})}
 	inner := raft.NewNetworkTransport(one, 0, messageTimeout, t.log)
 	defer func() {
@@ -156,15 +157,18 @@ func (t *Transport) forward(id raft.ServerID, inner *raft.NetworkTransport, from
 	case <-t.ctx.Done():
 		return false
 	}
+
 	if !t.admit(id, rpc, from) || t.answerHeartbeat(rpc) {
 		return true
 	}
+
 	switch request := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		fitToSnapshot(request, t.snapshotIndex())
 	case *raft.InstallSnapshotRequest:
 		rpc.Reader = snapshotReader{rpc.Reader, from}
 	}
+
 	select {
 	case t.incoming <- rpc:
 		return true
@@ -197,6 +201,7 @@ func (t *Transport) admit(id raft.ServerID, rpc raft.RPC, from net.Conn) bool {
 		from.Close()
 		return false
 	}
+
 	ahead, err := t.clocks.check(id, rpc.Command)
 	if !namesItsSender(id, rpc.Command) {
 		err = fmt.Errorf("it sent a %T in another broker's name", rpc.Command)
@@ -209,6 +214,7 @@ func (t *Transport) admit(id raft.ServerID, rpc raft.RPC, from net.Conn) bool {
 	if err == nil {
 		return true
 	}
+
 	rpc.Respond(nil, err)
 	if _, more := rpc.Command.(*raft.InstallSnapshotRequest); more || (!errors.Is(err, errAhead) &&
 		!errors.Is(err, errNoVote)) {
@@ -245,9 +251,11 @@ func (t *Transport) Close() error {
 	if open == nil {
 		return nil
 	}
+
 	t.commits.mu.Lock() // no announcement starts after this
 	t.stop()
 	t.commits.mu.Unlock()
+
 	err := errors.Join(t.NetworkTransport.Close(), t.outbound.Listener.Close())
 	for conn := range open {
 		conn.Close()
@@ -262,8 +270,8 @@ type oneConnection struct {
 	net.Conn
 	accepted atomic.Bool
 	once     sync.Once
-	closed   chan struct{} // the connection is
-	done     chan struct{} // whoever accepts is
+	closed   chan struct{} // closed when the connection is closed
+	done     chan struct{} // closed when serve has shut down the transport that calls Accept
 }
 
 // Accept returns the connection, once.
@@ -275,7 +283,7 @@ func (s *oneConnection) Accept() (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-// Close ends the connection and Accept.
+// Close closes the connection. It can be called more than once.
 func (s *oneConnection) Close() (err error) {
 	s.once.Do(func() {
 		close(s.closed)
@@ -284,7 +292,7 @@ func (s *oneConnection) Close() (err error) {
 	return err
 }
 
-// Addr is never dialled.
+// Addr implements net.Listener. The address is never dialled.
 func (s *oneConnection) Addr() net.Addr { return s.LocalAddr() }
 
 // Dial always fails: this is an accepted connection.

@@ -6,8 +6,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// checkWellFormed refuses what no correct leader sends. Raft would panic over it, and because it stores entries first,
-// it would panic again after every restart.
+// checkWellFormed refuses messages that no correct leader sends. They would make raft panic, and because raft stores
+// entries first, it would panic again after every restart.
 func checkWellFormed(sent any) error {
 	switch request := sent.(type) {
 	case *raft.AppendEntriesRequest:

@@ -11,11 +11,11 @@ import (
 // Seat is one member of raft's configuration.
 type Seat struct {
 	Name  statement.BrokerName
-	Disk  statement.Disk // none: the one it was bootstrapped with
+	Disk  statement.Disk // empty for a founding broker
 	Votes bool
 }
 
-// ID is what raft knows a seat by. None comes twice, because no disk does.
+// ID returns the member's raft server ID. IDs are never reused, because disk IDs are unique.
 func (s Seat) ID() raft.ServerID {
 	if s.Disk == "" {
 		return raft.ServerID(s.Name)
@@ -23,7 +23,7 @@ func (s Seat) ID() raft.ServerID {
 	return raft.ServerID(string(s.Name) + "/" + string(s.Disk))
 }
 
-// SeatOf takes a server's id apart.
+// SeatOf parses a raft server ID.
 func SeatOf(id raft.ServerID) Seat {
 	name, disk, _ := strings.Cut(string(id), "/")
 	return Seat{Name: statement.BrokerName(name), Disk: statement.Disk(disk)}

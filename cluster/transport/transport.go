@@ -14,17 +14,17 @@ import (
 
 const (
 	poolSize       = 3               // connections that are kept open to each broker
-	messageTimeout = 5 * time.Second // until a message is sent and answered
+	messageTimeout = 5 * time.Second // limit for sending a message and receiving its answer
 )
 
-// Network is how brokers reach each other, by name: where a broker is and which key it must hold is for signed policy
-// to say. Both sides of every connection have proved the key of a broker before cluster sees it: package api's TLS does
-// that for Listener and for Dial. The zero value is the network of a cluster of one.
+// Network connects brokers by name. The signed policy gives each broker's address and key. Both ends of every
+// connection have proved a broker's key before this package sees it, because Listener and Dial use package api's TLS.
+// The zero value suits a single broker.
 type Network struct {
 	Listener net.Listener // connections that agreed on pim-raft/1; Accept fails only once it is closed
 	Dial     func(ctx context.Context, name statement.BrokerName) (net.Conn, error)
-	// Identify returns the broker whose key the other side of an accepted connection proved. A broker that comes with
-	// an error is sent that error and refused. Without a name the connection ends.
+	// Identify returns the name of the authenticated broker on an accepted connection. If it returns a name and an
+	// error, that broker is sent the error and refused. If the name is empty, the connection is closed.
 	Identify func(net.Conn) (statement.BrokerName, error)
 	Peers    Peers
 }
@@ -32,38 +32,39 @@ type Network struct {
 // Status is how a broker describes itself to another one.
 type Status struct {
 	Disk   statement.Disk
-	Events uint64 // folded
+	Events uint64 // number of events applied to its state
 	Now    statement.Time
 	Low    bool // its disk is almost full
 
-	Policies []statement.Proof // that it knows after the one that it was asked about
+	Policies []statement.Proof // its revisions after the one that the caller named
 }
 
-// Peers asks other brokers what raft does not say. Errors of any kind mean no answer.
+// Peers makes the calls between brokers that are not part of raft. Any error counts as no answer.
 type Peers interface {
-	// Index asks a broker, which must lead, how many events there are by now.
+	// Index asks the leader for its current number of events. It fails if that broker does not lead.
 	Index(ctx context.Context, leader statement.BrokerName) (uint64, error)
-	// Sum asks a broker for the sum of the first so many events, of which it has so many. ErrNoSums says that its build
-	// makes none. That broker must not have to find out first whether it leads: it may need the one that asks for that.
+	// Sum asks a broker for the running checksum after the given number of events, which it must have. ErrNoSums means
+	// that its version has no checksums. The broker must answer without confirming its leadership, because it may need
+	// the caller for a majority.
 	Sum(ctx context.Context, leader statement.BrokerName, events uint64) (statement.Hash, error)
-	// Status asks a broker, which need not lead, how it is, and which policies it knows after a revision.
+	// Status asks any broker for its status, and for the policy revisions that it knows after the given one.
 	Status(ctx context.Context, name statement.BrokerName, revision uint64) (Status, error)
-	// Events asks any broker for committed events from index on, in order; fewer than there are, if it likes.
-	// Like Sum, it returns carryover.ErrArchived for what that broker has dropped.
+	// Events asks any broker for committed events from index on, in order. It may return fewer than it has. Like Sum,
+	// it returns carryover.ErrArchived for events that the broker has dropped.
 	Events(ctx context.Context, from statement.BrokerName, index uint64) ([][]byte, error)
-	// Carryover asks any broker for what stands for its dropped events, and for the operator's statement about that.
-	// It sets its own deadline.
+	// Carryover asks any broker for its archive snapshot and the operator's signed message that authorises it. It sets
+	// its own deadline.
 	Carryover(ctx context.Context, from statement.BrokerName) ([]byte, statement.Proof, error)
 }
 
 // outbound is how raft reaches other brokers. A broker's name is its address. Every connection begins with a handshake.
 type outbound struct {
 	Network
-	*idleListener // nothing comes in here
+	*idleListener // raft requires a listener, but Transport accepts the connections
 	admission     *Admission
 }
 
-// NewOutbound dials the brokers of a network.
+// NewOutbound returns the stream layer through which raft dials other brokers.
 func NewOutbound(network Network, admission *Admission) outbound {
 	return outbound{Network: network, idleListener: newIdleListener(), admission: admission}
 }
@@ -86,19 +87,19 @@ func (o outbound) Addr() net.Addr { return address(o.admission.name) }
 // address is a broker's name as raft's address.
 type address string
 
-// Network names no network.
+// Network implements net.Addr.
 func (address) Network() string { return "broker" }
 
 func (a address) String() string { return string(a) }
 
-// AppendEntriesPipeline declines: one request follows the other. Raft's pipeline can lose the reader of its answers
-// when a follower says no, and then sends that follower nothing more for as long as this leader leads, while heartbeats
-// keep it content.
+// AppendEntriesPipeline disables pipelining, so requests are sent one at a time. Raft's pipeline can lose the goroutine
+// that reads responses when a follower rejects a request. That follower then gets no more entries from this leader,
+// while heartbeats keep it from starting an election.
 func (*Transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// withDefaults fills what a cluster of one leaves out: it accepts and reaches no other broker.
+// withDefaults fills in Listener and Dial for a single broker, which neither accepts nor makes connections.
 func (n Network) withDefaults() Network {
 	if n.Listener == nil {
 		n.Listener = newIdleListener()
@@ -131,5 +132,5 @@ func (m *idleListener) Close() error {
 	return nil
 }
 
-// Addr names nobody.
+// Addr returns a placeholder address.
 func (m *idleListener) Addr() net.Addr { return address("nobody") }

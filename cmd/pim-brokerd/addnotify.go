@@ -52,15 +52,18 @@ func addNotify(ctx context.Context, name, url string, mentions map[string]string
 	if url == "-" {
 		url, _ = bufio.NewReader(io.LimitReader(os.Stdin, maxURL)).ReadString('\n') // an empty URL is refused below
 	}
+
 	if err := writeDestination(configFile, dropInDir, name, strings.TrimSpace(url), mentions); err != nil {
 		return err
 	}
+
 	for _, command := range [][]string{{"daemon-reload"}, {"try-restart", "pim-brokerd"}} {
 		if out, err := exec.CommandContext(ctx, "systemctl", command...).CombinedOutput(); err != nil {
 			return fmt.Errorf("the destination is saved, but systemctl %s failed (%w): %s; see: journalctl -u pim-brokerd",
 				strings.Join(command, " "), err, strings.TrimSpace(string(out)))
 		}
 	}
+
 	fmt.Fprintf(os.Stderr, "added %s to %s. Repeat this on the other brokers. Then, on your own computer, run:\n", name, configFile)
 	fmt.Fprintln(stdout, "pim-ssh alerts notify test")
 	return nil
@@ -77,6 +80,7 @@ func writeDestination(settingsFile, dropIns, name, url string, mentions map[stri
 	if checked, _ := notify.Check([]notify.Address{address}, nil, ""); checked[0].Err != nil {
 		return fmt.Errorf("nothing was changed: %w; for other kinds of destination, see broker.yaml(5)", checked[0].Err)
 	}
+
 	if target, err := filepath.EvalSymlinks(settingsFile); err == nil {
 		settingsFile = target
 	}
@@ -88,6 +92,7 @@ func writeDestination(settingsFile, dropIns, name, url string, mentions map[stri
 	if info, err := os.Stat(settingsFile); err == nil {
 		mode = info.Mode().Perm()
 	}
+
 	secretFile := filepath.Join(filepath.Dir(settingsFile), credential+".url")
 	if err := errors.Join(os.MkdirAll(filepath.Dir(secretFile), 0o755), os.MkdirAll(dropIns, 0o755)); err != nil {
 		return err
@@ -113,6 +118,7 @@ func withDestination(path, credential string, address notify.Address) ([]byte, e
 	if err != nil {
 		return nil, err
 	}
+
 	at := slices.IndexFunc(c.Notify, func(a notify.Address) bool { return a.Name == name })
 	if at >= 0 && c.Notify[at].URLCredential == credential {
 		if len(address.Mentions) > 0 && !maps.Equal(address.Mentions, c.Notify[at].Mentions) {
@@ -123,6 +129,7 @@ func withDestination(path, credential string, address notify.Address) ([]byte, e
 	if at >= 0 || slices.ContainsFunc(c.Feed, func(f notify.Feed) bool { return f.Name == name }) {
 		return nil, fmt.Errorf("%s already has another destination named %s; choose another name", path, name)
 	}
+
 	options := ""
 	if notify.IsPager(address.URL) {
 		options = ", events: [alerts], severity: critical"
@@ -135,6 +142,7 @@ func withDestination(path, credential string, address notify.Address) ([]byte, e
 		options = ", mentions: {" + strings.Join(pairs, ", ") + "}"
 	}
 	item := fmt.Sprintf("{name: %s, url_credential: %s%s}", policyfile.Word(name), credential, options)
+
 	if hasNotifyKey.Match(text) {
 		editor := policyfile.NewEditor(path, text)
 		editor.Append(item, "notify")
@@ -142,6 +150,7 @@ func withDestination(path, credential string, address notify.Address) ([]byte, e
 	} else {
 		text = []byte(strings.TrimPrefix(strings.TrimSuffix(string(text), "\n")+"\nnotify:\n  - "+item+"\n", "\n"))
 	}
+
 	if err == nil {
 		_, err = parseConfig(path, text)
 	}

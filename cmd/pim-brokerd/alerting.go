@@ -21,15 +21,17 @@ import (
 	"pim-ssh/cmd/pim-brokerd/metrics"
 )
 
-// maxJournalLines is how many lines may wait. Further ones are dropped and counted, so that a hung journal stops nothing.
+// maxJournalLines is the size of the queue for the journal. Further lines are dropped and counted, so that a hung
+// journal cannot block the broker.
 const maxJournalLines = 8192
 
-// oversight is what tells people of the events: the history with its alerts, the journal, and the notifier.
+// oversight groups the components that report events to users: the history with its alerts, the journal and the
+// notifier.
 type oversight struct {
 	*member
 	started  statement.Time
 	counts   metrics.Events
-	lines    chan summary.Event // for the journal, which may hang
+	lines    chan summary.Event // queue for the journal, which may hang
 	dropped  atomic.Uint64
 	history  history.Runner
 	notifier *notify.Notifier
@@ -57,7 +59,8 @@ func (o *oversight) exporter(srv *server.Server, decisions metrics.TimedCluster)
 	return broker.Exporter(o.config.Metrics, o.log)
 }
 
-// loggedFor is how old an event may be at the start to be logged. Older ones come when the history is made anew.
+// loggedFor is how long before startup an event may have happened and still be written to the journal. Older events are
+// replayed when the history is rebuilt.
 const loggedFor statement.Seconds = 3600
 
 // tell counts an event or alert, and queues it for the journal. Reports that belong to no grant are left out: ten
@@ -97,6 +100,7 @@ func (o *oversight) logRow(row summary.Event) {
 		level = slog.LevelWarn
 		text = "ALARM: " + text
 	}
+
 	attrs := []slog.Attr{slog.String("event", string(row.Kind)), slog.String("id", row.ID),
 		slog.String("detail", row.Detail), slog.String("request", string(row.Request)),
 		slog.String("person", string(row.Person)), slog.String("why", row.Why), slog.String("hint", row.Next)}
@@ -110,7 +114,8 @@ func (o *oversight) logRow(row summary.Event) {
 // Leads reports whether this broker leads, as far as it knows.
 func (m *member) Leads() bool { return m.node.Load().Leader() == m.name }
 
-// OthersDeliveries returns the leader's cursors; on the leader, those of all brokers that answer.
+// OthersDeliveries returns other brokers' notification cursors. A follower asks only the leader, and the leader asks
+// all others.
 func (m *member) OthersDeliveries(ctx context.Context) []api.Deliveries {
 	var all []api.Deliveries
 	leader := m.node.Load().Leader()

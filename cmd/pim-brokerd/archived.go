@@ -18,17 +18,17 @@ import (
 // tileTimeout is how long another broker may take to send a tile. A host may be waiting for it.
 const tileTimeout = 2 * time.Second
 
-// readers are the parts that must be done with events before these are dropped.
+// readers implements cluster.Readers for the components that must finish with events before they are dropped.
 type readers struct {
 	record   *publish.Publisher
 	history  history.Runner
 	notifier *notify.Notifier
 }
 
-// Needs says which address still waits for events.
+// Needs returns an error if a notification destination or SIEM export still needs any of the first size events.
 func (r readers) Needs(size uint64) error { return r.notifier.Needs(size) }
 
-// Release has the record and the history store what follows from the events.
+// Release makes the audit log publisher and the history store everything that they derive from the first size events.
 func (r readers) Release(ctx context.Context, size uint64) error {
 	if err := r.record.Release(ctx, size); err != nil {
 		return err

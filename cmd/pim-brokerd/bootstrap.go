@@ -27,6 +27,7 @@ func bootstrapCommand(flags *flag.FlagSet) program.Action {
 		if err := checkStart(*start, *dir); err != nil {
 			return err
 		}
+
 		proofs, chain, err := readChainFile(files[0])
 		if err != nil {
 			return err
@@ -38,6 +39,7 @@ func bootstrapCommand(flags *flag.FlagSet) program.Action {
 		if err := bootstrap(c, proofs, chain); err != nil {
 			return err
 		}
+
 		next, err := startOrHint(*start)
 		if err != nil {
 			return err
@@ -52,7 +54,8 @@ func bootstrapCommand(flags *flag.FlagSet) program.Action {
 	}
 }
 
-// bootstrap files a verified chain that names this broker's own keys.
+// bootstrap creates the broker's data from a verified signed policy, after checking that the policy lists this broker's
+// keys.
 func bootstrap(c config, proofs []statement.Proof, chain policy.Chain) error {
 	name, err := readName(c.Dir)
 	if err != nil {
@@ -66,6 +69,7 @@ func bootstrap(c config, proofs []statement.Proof, chain policy.Chain) error {
 	if err := checkKeys(c, listed); err != nil {
 		return explainKeyError(name, err)
 	}
+
 	err = storage.Bootstrap(storage.Options{Name: name, Dir: c.Dir, Now: clock, Log: os.Stderr}, proofs)
 	if errors.Is(err, storage.ErrUsed) {
 		return fmt.Errorf("%w: this broker already has a deployment; start it with: systemctl start pim-brokerd", err)
@@ -79,7 +83,7 @@ func bootstrap(c config, proofs []statement.Proof, chain policy.Chain) error {
 // otherKeyError is returned when the policy lists another key for this broker.
 type otherKeyError struct{ which, place string }
 
-// Error names the place, which broker.yaml may have set.
+// Error includes the key's location, because broker.yaml may have changed it from the default.
 func (o otherKeyError) Error() string {
 	return fmt.Sprintf("the %s key in the policy does not match %s", o.which, o.place)
 }
@@ -102,6 +106,7 @@ func checkKeys(c config, listed policy.Broker) error {
 	if identity != listed.Identity {
 		return otherKeyError{identityFile, path}
 	}
+
 	for _, key := range []struct {
 		which, place string
 		listed       statement.Key
@@ -117,7 +122,7 @@ func checkKeys(c config, listed policy.Broker) error {
 	return nil
 }
 
-// openPublic opens the key at a place, to see that it is there, and returns its public half.
+// openPublic opens a private key in a file or an ssh-agent, to check that it is available, and returns its public key.
 func openPublic(place string) (statement.Key, error) {
 	held, err := signer.Open(place)
 	if err != nil {
@@ -138,7 +143,7 @@ func readChainFile(path string) ([]statement.Proof, policy.Chain, error) {
 	return proofs, chain, nil
 }
 
-// readChain reads and verifies a chain file: one policy proof a line, the first revision first.
+// readChain parses and verifies a signed policy file, which has one revision per line, oldest first.
 func readChain(data []byte) ([]statement.Proof, policy.Chain, error) {
 	var proofs []statement.Proof
 	for number, line := range bytes.Split(bytes.TrimSpace(text.Decode(data)), []byte("\n")) {

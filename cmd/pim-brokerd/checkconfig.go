@@ -29,12 +29,14 @@ func checkConfig(_ context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	c, err := parseConfig(path, data)
 	if err != nil {
 		return err
 	}
 	check := configCheck{path: path, data: data}
 	check.settings(c, os.Getenv("CREDENTIALS_DIRECTORY"))
+
 	for _, note := range check.notes {
 		fmt.Fprintln(os.Stderr, note)
 	}
@@ -66,7 +68,7 @@ func (k *configCheck) settings(c config, credentials string) {
 	k.report(program.CheckAddress(c.Metrics.Listen), "metrics", "listen")
 }
 
-// key checks the place of a private key, which may be left out. It never contacts an ssh-agent.
+// key checks an optional setting that gives the location of a private key. It never contacts an ssh-agent.
 func (k *configCheck) key(setting, place string, isSetUp bool) {
 	if agent, isAgent := strings.CutPrefix(place, "agent:"); isAgent {
 		if socket, _, found := strings.Cut(agent, "#SHA256:"); !found || socket == "" {

@@ -16,7 +16,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// File is where the samples are kept in a broker's directory. One that is lost costs only the forecast of some hours.
+// File holds the disk usage samples in a broker's directory. Losing it only affects the forecast for a few hours.
 const File = "disk-use.json"
 
 const (
@@ -24,16 +24,16 @@ const (
 	samplesKept statement.Seconds = 7*statement.Day + sampleEvery
 )
 
-// MostDays is the forecast for a disk that does not fill, or takes longer.
+// MostDays is the upper limit of a forecast, and the result for a disk whose usage is not growing.
 const MostDays = 3650
 
-// Forecast is a disk's room.
+// Forecast is a disk's free space and growth rate.
 type Forecast struct {
 	Free   uint64 // bytes
-	PerDay uint64 // by how many bytes it fills
+	PerDay uint64 // growth in bytes per day
 }
 
-// Days returns how many whole days the room lasts.
+// Days returns the number of whole days until the disk is full.
 func (f Forecast) Days() int {
 	if f.PerDay == 0 {
 		return MostDays
@@ -41,7 +41,8 @@ func (f Forecast) Days() int {
 	return int(min(f.Free/f.PerDay, MostDays))
 }
 
-// sample has what is used, not what is free: a file system that was made larger has not emptied.
+// sample is the disk usage at one time. It stores used rather than free bytes, so that enlarging the file system does
+// not look like a drop in usage.
 type sample struct {
 	At   statement.Time `json:"at"`
 	Used uint64         `json:"used"`
@@ -82,11 +83,13 @@ func (d *Disk) takeSample() error {
 	if err != nil {
 		return err
 	}
+
 	d.mu.Lock()
 	d.samples = slices.DeleteFunc(d.samples, func(s sample) bool {
 		return s.At > now.At || now.At.Sub(s.At) > samplesKept
 	})
-	if len(d.samples) == 0 || now.At.Sub(d.samples[len(d.samples)-1].At) >= sampleEvery/2 { // not at each restart
+	// Skip the sample if there is a recent one, as there is after a restart.
+	if len(d.samples) == 0 || now.At.Sub(d.samples[len(d.samples)-1].At) >= sampleEvery/2 {
 		d.samples = append(d.samples, now)
 	}
 	data, err := json.Marshal(d.samples)
@@ -103,7 +106,7 @@ func (d *Disk) look() (now sample, free uint64, err error) {
 	return sample{d.now(), (at.Blocks - at.Bfree) * uint64(at.Bsize)}, at.Bavail * uint64(at.Bsize), err
 }
 
-// Forecast returns the room now. It is not known in a disk's first hour.
+// Forecast returns the current free space and growth rate. known is false until there is an hour of samples.
 func (d *Disk) Forecast() (f Forecast, known bool) {
 	now, free, err := d.look()
 	d.mu.Lock()
@@ -114,8 +117,9 @@ func (d *Disk) Forecast() (f Forecast, known bool) {
 	return Forecast{free, growth(d.samples, now)}, true
 }
 
-// growth returns the greater of the last day's growth and the mean of the days on which the use grew. So a sudden flood
-// shows within the day, and the day on which a period was dropped hides nothing. Less than a day counts as a day.
+// growth returns the bytes per day by which usage grows: the last day's growth, or the mean of the days on which usage
+// grew, whichever is greater. A sudden surge therefore shows within the day, and dropping archived events does not hide
+// the trend. Less than a day counts as a whole day.
 func growth(samples []sample, now sample) uint64 {
 	var last, sum, days uint64
 	for end := now; end.At > samples[0].At; {
@@ -125,6 +129,7 @@ func growth(samples []sample, now sample) uint64 {
 				begin = s
 			}
 		}
+
 		span := end.At.Sub(begin.At)
 		if end.Used > begin.Used && (end == now || span >= statement.Day) {
 			perDay := uint64(float64(end.Used-begin.Used) * float64(statement.Day) / float64(max(span, statement.Day)))

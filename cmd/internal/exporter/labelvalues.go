@@ -2,7 +2,7 @@ package exporter
 
 import "sync"
 
-// maxLabelValues is well above the number of ids that findings have.
+// maxLabelValues is well above the number of distinct finding IDs.
 const maxLabelValues = 256
 
 // LabelValues bounds a label whose values come from other machines: each new value is a series that Prometheus keeps.

@@ -6,10 +6,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Scrape takes the values of one scrape.
+// Scrape collects the metrics for one Prometheus scrape.
 type Scrape chan<- prometheus.Metric
 
-// Add gives one value. A name that ends in _total is a counter. label is nothing, or a name and its value.
+// Add emits one value, as a counter if name ends in _total and as a gauge otherwise. label is optional, and is a
+// label's name followed by its value.
 func (s Scrape) Add(name, help string, value float64, label ...string) {
 	kind := prometheus.GaugeValue
 	if strings.HasSuffix(name, "_total") {
@@ -19,7 +20,7 @@ func (s Scrape) Add(name, help string, value float64, label ...string) {
 	s <- prometheus.MustNewConstMetric(prometheus.NewDesc(name, help, label[:half], nil), kind, value, label[half:]...)
 }
 
-// Flag gives 1 for true and 0 for false.
+// Flag emits 1 for true and 0 for false.
 func (s Scrape) Flag(name, help string, is bool, label ...string) {
 	s.Add(name, help, map[bool]float64{true: 1}[is], label...)
 }

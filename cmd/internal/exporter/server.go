@@ -21,9 +21,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// Config is the key metrics of broker.yaml.
+// Config is the metrics section of broker.yaml.
 type Config struct {
-	Listen string `yaml:"listen"` // "": nothing is served
+	Listen string `yaml:"listen"` // empty disables the server
 	Cert   string `yaml:"cert"`
 	Key    string `yaml:"key"`
 }
@@ -32,17 +32,17 @@ type Config struct {
 type Server struct {
 	Config
 	Collectors []prometheus.Collector
-	Ready      func(context.Context) error // its error is not shown
+	Ready      func(context.Context) error // decides /readyz; the error's text is not sent to the client
 	Log        *slog.Logger
 }
 
 const (
 	timeout        = 10 * time.Second // so that an idle caller gives up its connection
-	maxConnections = 16               // anybody may connect, and the daemon needs its descriptors
+	maxConnections = 16               // keeps unauthenticated clients from using up the daemon's file descriptors
 )
 
-// Run serves until ctx ends. It logs an error and tries again, because the address may come late. The daemon works
-// without metrics.
+// Run serves until ctx ends. After an error it logs and retries, because the address may become available later and the
+// daemon works without metrics.
 func (s Server) Run(ctx context.Context) {
 	if s.Listen == "" {
 		return
@@ -78,6 +78,7 @@ func Serve(ctx context.Context, listen string, certificate *tls.Certificate, han
 		return err
 	}
 	defer listener.Close()
+
 	var open atomic.Int32
 	server := &http.Server{Handler: handler, ReadTimeout: timeout, WriteTimeout: timeout, MaxHeaderBytes: 8 << 10,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
@@ -89,6 +90,7 @@ func Serve(ctx context.Context, listen string, certificate *tls.Certificate, han
 			}
 		}}
 	defer context.AfterFunc(ctx, func() { server.Close() })()
+
 	if certificate != nil {
 		server.TLSConfig = &tls.Config{Certificates: []tls.Certificate{*certificate}}
 		return server.ServeTLS(listener, "", "")

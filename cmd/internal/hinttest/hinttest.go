@@ -17,11 +17,11 @@ import (
 // Unknown stands for text that is only known when the program runs.
 const Unknown = "§"
 
-// Hint is a command in a text.
+// Hint is a command line that was found in a message or help text.
 type Hint struct {
 	Place string   // file and line
 	Words []string // those after the program's name
-	Whole bool     // it is offered for typing; otherwise a sentence mentions it, perhaps without its arguments
+	Whole bool     // a complete command to type, rather than a mention that may omit arguments
 }
 
 func (h Hint) String() string { return h.Place + ": " + strings.Join(h.Words, " ") }
@@ -39,14 +39,15 @@ var sentenceWords = strings.Fields(`
 	generated has have here if in instead is lists made may on once or printed prints requires restarts runs says shows
 	signs started supports swapped takes that there to until was when which will with without would writes wrote`)
 
-// nouns follow a program's name where no command is meant.
+// nouns are words that can follow a program's name in prose without being a subcommand.
 var nouns = strings.Fields(`agent break-glass carryover command deployment grant itself pim-uplink server servers sign-in yourself`)
 
-// In returns the commands of a program in one text.
+// In returns the commands of the named program that appear in text.
 func In(text, name string) (hints []Hint) {
 	if !strings.Contains(text, name+" ") {
 		return nil
 	}
+
 	text = formatVerb.ReplaceAllString(strings.ReplaceAll(text, "\\\n", " "), Unknown)
 	for _, at := range regexp.MustCompile(`(?:^|[^\w/.-])(`+name+`) [a-z]`).FindAllStringSubmatchIndex(text, -1) {
 		rest := text[at[3]:]
@@ -112,6 +113,7 @@ func asInHelp(daemon program.CommandLine, countsArgs bool) program.CommandLine {
 		if !countsArgs {
 			c.Args = []string{"[ANY…]"}
 		}
+
 		setup := func(set *flag.FlagSet) program.Action {
 			var all flag.FlagSet
 			c.Setup(&all)

@@ -60,11 +60,13 @@ func Find(t *testing.T, name string) (hints []Hint) {
 			}
 		})
 	}
+
 	for _, folder := range folders {
 		if err := fs.WalkDir(root, folder, search); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if len(hints) < 50 {
 		t.Fatalf("found only %d commands of %s", len(hints), name)
 	}
@@ -110,7 +112,7 @@ func eachGoString(source string, visit func(line int, text string)) error {
 	return nil
 }
 
-// join returns the value of a sum of strings, and marks its parts.
+// join returns the value of a string literal or concatenation, and marks the nodes that it used in isJoined.
 func join(node ast.Node, isJoined map[ast.Node]bool) string {
 	switch node := node.(type) {
 	case *ast.BasicLit:

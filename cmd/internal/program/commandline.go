@@ -70,6 +70,7 @@ func (p CommandLine) Main(ctx context.Context, args []string, stdout *Output, st
 		p.printOverview(stderr)
 		return 2
 	}
+
 	command, err := p.find(args[0])
 	switch {
 	case err != nil && slices.ContainsFunc(args, isHelpFlag):
@@ -80,6 +81,7 @@ func (p CommandLine) Main(ctx context.Context, args []string, stdout *Output, st
 	case err == nil:
 		err = command.run(ctx, args[1:])
 	}
+
 	switch err = cmp.Or(err, stdout.Err()); {
 	case err == nil:
 		return 0
@@ -103,6 +105,7 @@ func (p CommandLine) withBuiltins(stdout io.Writer) CommandLine {
 			return nil
 		}),
 	}
+
 	help := Command{
 		Name: "help", Usage: []string{"[COMMAND]"}, Args: []string{"[COMMAND]"}, Short: "show the help for a command",
 		Long: "List all commands, or show the flags and examples of one.", Example: p.Name + " help version",
@@ -118,6 +121,7 @@ func (p CommandLine) withBuiltins(stdout io.Writer) CommandLine {
 			return err
 		}),
 	}
+
 	p.Commands = slices.Concat(p.Commands, []Command{version, help})
 	return p
 }
@@ -147,6 +151,7 @@ func didYouMean(typed string, meant map[string]string) string {
 			completions = append(completions, word)
 		}
 	}
+
 	word, found := text.Nearest(typed, words)
 	if len(completions) > 0 {
 		word = slices.Min(completions)
@@ -201,6 +206,7 @@ func parseFlags(set *flag.FlagSet, args []string) (rest []string, err error) {
 			rest = append(rest, arg)
 			continue
 		}
+
 		typed, value, hasValue := strings.Cut(arg, "=")
 		name := strings.TrimPrefix(typed[1:], "-")
 		f := set.Lookup(name)
@@ -216,6 +222,7 @@ func parseFlags(set *flag.FlagSet, args []string) (rest []string, err error) {
 			i++
 			value = args[i]
 		}
+
 		if err := set.Set(name, value); err != nil {
 			return nil, Usagef("invalid value %.40q for %s: %w", value, spelling(f), err)
 		}

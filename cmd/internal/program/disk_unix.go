@@ -4,11 +4,10 @@ package program
 
 import "golang.org/x/sys/unix"
 
-// LimitHelp describes a daemon's metric of its limits, of which the disk is one.
+// LimitHelp is the help text of the metric that shows how much of each limit, including disk space, is in use.
 const LimitHelp = "Fraction of a limit that is in use, from 0 to 1: in total, or by the user or host that uses the most."
 
-// DiskUsed returns how much of the disk with a directory is used, from 0 to 1: of its blocks or inodes, whichever is
-// more.
+// DiskUsed returns the used fraction of the file system that holds dir, by blocks or by inodes, whichever is higher.
 func DiskUsed(dir string) (share float64, known bool) {
 	var disk unix.Statfs_t
 	if unix.Statfs(dir, &disk) != nil || disk.Blocks == 0 {

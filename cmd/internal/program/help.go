@@ -29,6 +29,7 @@ func (p CommandLine) printOverview(w io.Writer) {
 func (p CommandLine) printHelp(w io.Writer, c Command) {
 	printParagraphs(w, c.Long)
 	p.printUsage(w, c)
+
 	set, _ := c.flags()
 	var rows [][2]string
 	for _, f := range shownFlags(set) {
@@ -42,6 +43,7 @@ func (p CommandLine) printHelp(w io.Writer, c Command) {
 		fmt.Fprint(w, "\nFlags:\n")
 		printColumns(w, rows)
 	}
+
 	if c.Example != "" {
 		fmt.Fprint(w, "\nExamples:\n")
 		for line := range strings.SplitSeq(c.Example, "\n") {

@@ -9,13 +9,13 @@ import (
 	sdjournal "github.com/coreos/go-systemd/v22/journal"
 )
 
-// alert is pam/report's levelAlert: somebody must look at once.
+// alert is the log level for events that need immediate attention. It equals levelAlert in pam/report.
 const alert = slog.LevelError + 4
 
 // NewLog returns a logger that writes to standard error or, if that is the journal, to journald with fields.
 func NewLog() *slog.Logger { return NewHostLog(func() string { return "" }) }
 
-// NewHostLog is New for the agent, whose lines are all about its own host.
+// NewHostLog is NewLog for the agent. It adds the host's name to every journal entry.
 func NewHostLog(name func() string) *slog.Logger {
 	if is, _ := sdjournal.StderrIsJournalStream(); is {
 		return slog.New(withFields{host: name})
@@ -23,7 +23,8 @@ func NewHostLog(name func() string) *slog.Logger {
 	return logTo(Stderr())
 }
 
-// Stderr is standard error for writers of whole lines, such as slog and raft's logger.
+// Stderr returns standard error. Under systemd, it adds a priority prefix to each write, so callers must write whole
+// lines, as slog and raft's logger do.
 func Stderr() io.Writer {
 	if os.Getenv("JOURNAL_STREAM") == "" {
 		return os.Stderr
@@ -52,8 +53,8 @@ var priorities = map[string]string{"level=ALERT": "<1>", "level=ERROR": "<3>", "
 // prioritized writes journald's priority prefix (sd-daemon(3)) before each line.
 type prioritized struct{ w io.Writer }
 
-// Write writes one line of slog's or raft's. The level is its first word, or the second one after a time. Later words
-// may be anybody's text.
+// Write writes one log line from slog or raft. It looks for the level only in the first two words, because later words
+// may be untrusted text.
 func (p prioritized) Write(line []byte) (int, error) {
 	for _, word := range bytes.SplitN(line, []byte(" "), 3)[:min(2, bytes.Count(line, []byte(" ")))] {
 		if priority, known := priorities[string(word)]; known {

@@ -13,7 +13,7 @@ import (
 	sdjournal "github.com/coreos/go-systemd/v22/journal"
 )
 
-// withFields sends each line to journald, with the fields by which journalctl finds it.
+// withFields is a slog.Handler that sends each line to journald, with structured fields for filtering in journalctl.
 type withFields struct {
 	host  func() string
 	attrs []slog.Attr
@@ -62,6 +62,7 @@ func (h withFields) fields(r slog.Record) map[string]string {
 		}
 		return true
 	}
+
 	add(slog.String("host", h.host()))
 	for _, a := range h.attrs {
 		add(a)
