@@ -112,13 +112,15 @@ func commandLine() program.CommandLine {
 	}
 }
 
-// commandsOn is commandLine for an operating system. Outside Linux, a broker could neither reserve disk space nor notice a
-// lost host in time, so only the trial and the checks work there.
+// commandsOn returns commandLine with the commands disabled that do not work on the given operating system. Outside
+// Linux, a broker could neither reserve disk space nor notice a lost host in time, so only the trial and the checks
+// work there.
 func commandsOn(system string) program.CommandLine {
 	line := commandLine()
 	if system == "linux" {
 		return line
 	}
+
 	for i, command := range line.Commands {
 		if command.Name == "dev" || command.Name == "preflight" || command.Name == "check-config" {
 			continue

@@ -18,14 +18,14 @@ import (
 	"pim-ssh/cmd/internal/exporter"
 )
 
-// Default places.
+// Default paths and listen address.
 const (
 	configFile    = "/etc/pim-ssh/broker.yaml"
 	brokerDir     = "/var/lib/pim-ssh/broker"
 	defaultListen = ":7443"
 )
 
-// Files in a broker's directory, beside cluster's.
+// Files in a broker's directory, in addition to those of package storage.
 const (
 	nameFile     = "name"
 	identityFile = "identity"
@@ -43,7 +43,7 @@ type config struct {
 	Listen string               `yaml:"listen"` // host:port
 	Dir    string               `yaml:"dir"`
 	CA     string               `yaml:"ca"`  // a private key file, or agent:SOCKET#SHA256:…; default: what init made
-	Log    string               `yaml:"log"` // the same, for the key that signs checkpoints of the record
+	Log    string               `yaml:"log"` // like CA, for the key that signs checkpoints of the audit log
 
 	Notify  []notify.Address `yaml:"notify"`
 	Feed    []notify.Feed    `yaml:"feed"`
@@ -52,8 +52,8 @@ type config struct {
 	Recordings recordingstore.Limits `yaml:"recordings"`
 }
 
-// settingNames returns the keys of a struct of settings, and those of the structs in it after their parent's and a dot:
-// "metrics", "metrics.listen".
+// settingNames returns the YAML keys of a settings struct. Nested keys are joined with a dot: "metrics",
+// "metrics.listen".
 func settingNames(t reflect.Type) (names []string) {
 	if t.Kind() == reflect.Slice {
 		t = t.Elem()
@@ -61,6 +61,7 @@ func settingNames(t reflect.Type) (names []string) {
 	if t.Kind() != reflect.Struct {
 		return nil
 	}
+
 	for field := range t.Fields() {
 		name, _, _ := strings.Cut(field.Tag.Get("yaml"), ",")
 		if name != "" {
@@ -73,8 +74,8 @@ func settingNames(t reflect.Type) (names []string) {
 	return names
 }
 
-// readConfig reads strictly: an unknown or doubled key is an error with file, line and column. Without a path it reads
-// configFile, which need not be there; a file that somebody named must.
+// readConfig reads the named settings file, which must exist, or the optional configFile if named is empty. An unknown
+// or duplicate key is an error with file, line and column.
 func readConfig(named string) (config, error) {
 	c, err := readFile(cmp.Or(named, configFile))
 	if err != nil && (named != "" || !errors.Is(err, fs.ErrNotExist)) {
@@ -83,8 +84,8 @@ func readConfig(named string) (config, error) {
 	return c.withName()
 }
 
-// keyPlaces returns where the keys of the broker in dir are. The file at path may be missing, and counts only if it is
-// about that directory.
+// keyPlaces returns settings with the key locations of the broker in dir. It uses the settings file at path only if
+// that exists and refers to the same directory.
 func keyPlaces(dir, path string) (config, error) {
 	c, err := readFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

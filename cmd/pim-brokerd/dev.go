@@ -30,7 +30,7 @@ import (
 //go:embed dev.yaml
 var devPolicy string
 
-// asScript is DIR/as, with which one person at one desk plays several.
+// asScript is installed as DIR/as. It runs commands as one of the trial's users, so that one person can play them all.
 //
 //go:embed as.sh
 var asScript string
@@ -40,13 +40,13 @@ var asScript string
 //go:embed devtour.sh
 var tourScript string
 
-// devName is the name of the one broker.
+// devName is the name of the trial's only broker.
 const devName = "dev"
 
 // devPolicySeconds is how long, in seconds, a dev deployment's policy lasts.
 const devPolicySeconds = 90 * 24 * 3600
 
-// devPeople are the people of dev.yaml; each gets a key in DIR/keys.
+// devPeople are the users in dev.yaml. Each gets a key in DIR/keys.
 var devPeople = []statement.Person{"alice", "erin", "bob", "carol", "gwen", "dave", "frank", "mallory"}
 
 // devCommand runs a whole deployment of one broker. Scripts rely on what it does without the tour: the deployment has
@@ -70,6 +70,7 @@ func devCommand(flags *flag.FlagSet) program.Action {
 		if err != nil {
 			return err
 		}
+
 		d := deployment{dir: whole, hasTour: *tour}
 		if err := d.listenAndMakeKeys(ctx, *listen); err != nil {
 			return err
@@ -82,15 +83,17 @@ func devCommand(flags *flag.FlagSet) program.Action {
 		if err != nil {
 			return err
 		}
+
 		if d.hasTour {
 			log, err := os.OpenFile(d.path("broker.log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 			if err != nil {
 				return err
 			}
 			terminal := os.Stderr
-			defer func() { os.Stderr = terminal }() // for the error that stops the trial
+			defer func() { os.Stderr = terminal }() // so that a fatal error reaches the terminal
 			os.Stderr = log
 		}
+
 		d.log = program.NewLog()
 		return serve(ctx, c, d.listener, func(node *cluster.Node) error {
 			d.node = node
@@ -113,7 +116,8 @@ type deployment struct {
 
 func (d *deployment) path(name string) string { return filepath.Join(d.dir, name) }
 
-// listenAndMakeKeys listens, at the earlier address when there was one, and reads or makes people's keys.
+// listenAndMakeKeys opens the listener, at the address of an earlier run if there was one, and loads or creates the
+// users' keys.
 func (d *deployment) listenAndMakeKeys(ctx context.Context, listen string) error {
 	if data, err := os.ReadFile(d.path("chain")); err == nil {
 		if _, d.chain, err = readChain(data); err != nil {
@@ -125,6 +129,7 @@ func (d *deployment) listenAndMakeKeys(ctx context.Context, listen string) error
 	if d.listener, err = listenAt(ctx, listen); err != nil {
 		return err
 	}
+
 	if err := os.MkdirAll(d.path("keys"), 0o700); err != nil {
 		return err
 	}
@@ -159,6 +164,7 @@ func (d *deployment) bootstrapOnce() error {
 	if err := bootstrap(config{Dir: d.path("broker")}.withDefaults(), []statement.Proof{proof}, d.chain); err != nil {
 		return err
 	}
+
 	line, err := json.Marshal(proof)
 	if err != nil {
 		return err
@@ -171,6 +177,7 @@ func (d *deployment) firstPolicy() (statement.Proof, error) {
 	if err != nil {
 		return statement.Proof{}, err
 	}
+
 	fill := []string{"@address@", d.listener.Addr().String(), "@identity@", string(listed.Identity),
 		"@ca@", string(listed.CA), "@log@", string(listed.Log)}
 	for person, key := range d.people {
@@ -184,6 +191,7 @@ func (d *deployment) firstPolicy() (statement.Proof, error) {
 	if err := os.WriteFile(d.path("policy.yaml"), []byte(filled), 0o600); err != nil {
 		return statement.Proof{}, err
 	}
+
 	doc, err := policyfile.Read("dev.yaml", []byte(filled))
 	if err != nil {
 		return statement.Proof{}, err
@@ -203,6 +211,7 @@ func (d *deployment) start(ctx context.Context) error {
 			return fmt.Errorf("host %s: %w", name, err)
 		}
 	}
+
 	self, err := os.Executable()
 	if err != nil {
 		return err
@@ -212,6 +221,7 @@ func (d *deployment) start(ctx context.Context) error {
 	if err := os.WriteFile(d.path("as"), []byte(as), 0o700); err != nil {
 		return err
 	}
+
 	ready := fmt.Appendf(nil, "CHAIN=%s\nADDRESS=%s\nKEYS=%s\nREADY=1\n", d.path("chain"), d.listener.Addr(), d.path("keys"))
 	if d.hasTour {
 		tour := exec.Command("/bin/sh", "-c", tourScript, "tour", text.CommandLine([]string{d.dir}))

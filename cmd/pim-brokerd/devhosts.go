@@ -52,6 +52,7 @@ func (d *deployment) startHost(ctx context.Context, name statement.HostName) err
 	if err != nil {
 		return err
 	}
+
 	h := &devHost{deployment: d, name: name, key: key}
 	if h.identity, err = signer.Open(path); err != nil {
 		return err
@@ -59,7 +60,8 @@ func (d *deployment) startHost(ctx context.Context, name statement.HostName) err
 	if h.client, err = api.NewClient(api.Config{Policy: d.chain.Current(), Identity: private}); err != nil {
 		return err
 	}
-	defer h.client.Close() // only its idle connections
+	defer h.client.Close() // closes only idle connections, so the client stays usable
+
 	var isEnrolled, isRemoved bool
 	err = d.node.ReadStale(func(state *fsm.State) {
 		_, isEnrolled = state.Host(name)
@@ -71,6 +73,7 @@ func (d *deployment) startHost(ctx context.Context, name statement.HostName) err
 	if !isEnrolled {
 		err = h.enrol(ctx)
 	}
+
 	if d.hasTour {
 		go h.repeat(ctx, h.watch)
 		go h.repeat(ctx, h.report)
@@ -88,6 +91,7 @@ func (h *devHost) enrol(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	head := h.head(statement.KindHostToken)
 	head.Host = ""
 	head.Person = "dave"
@@ -98,6 +102,7 @@ func (h *devHost) enrol(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	return h.submit(ctx, statement.Enrolment{
 		Head: h.head(statement.KindEnrolment), Token: token, MachineID: statement.HashOf([]byte("dev " + h.name)),
 		Identity: h.key, HostKeys: []statement.Key{h.key},
@@ -144,6 +149,7 @@ func (h *devHost) report(ctx context.Context) error {
 	if err != nil || host.Name == "" { // an operator may have removed it
 		return err
 	}
+
 	if host.SeenAt.Add(statement.Day) < clock() {
 		due = append(due,
 			statement.Report{What: statement.HostReady, Mode: statement.Enforcing, Version: devHostVersion},
@@ -159,6 +165,7 @@ func (h *devHost) report(ctx context.Context) error {
 			return err
 		}
 	}
+
 	tally, err := hoststate.Tally{At: clock(), Last: host.Sequence}.Sign(h.identity)
 	if err != nil {
 		return err

@@ -42,10 +42,12 @@ func exportCommand(flags *flag.FlagSet) program.Action {
 		if err != nil {
 			return err
 		}
+
 		signed, found, err := export(c, files[0], keys)
 		if err != nil {
 			return err
 		}
+
 		if found.RaftError != nil {
 			fmt.Fprintf(os.Stderr,
 				"pim-brokerd: cannot read raft.db, so any events that were stored only there are missing from the backup: %v\n", found.RaftError)
@@ -73,6 +75,7 @@ func export(c config, path string, keys []age.Recipient) (audit.Signed, *storage
 		return audit.Signed{}, nil, fmt.Errorf("%w; if the broker is running, stop it first: systemctl stop pim-brokerd", err)
 	}
 	defer found.Close()
+
 	log, err := signer.Open(c.Log)
 	if err != nil {
 		return audit.Signed{}, nil, err
@@ -81,6 +84,7 @@ func export(c config, path string, keys []age.Recipient) (audit.Signed, *storage
 	if err != nil {
 		return audit.Signed{}, nil, err
 	}
+
 	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return audit.Signed{}, nil, err
@@ -103,8 +107,8 @@ func export(c config, path string, keys []age.Recipient) (audit.Signed, *storage
 	return signed, found, nil
 }
 
-// signRecord verifies what was found and signs it as this broker's record. It refuses to sign a record that contradicts
-// an earlier checkpoint.
+// signRecord verifies the salvaged events and signs a checkpoint for them with this broker's log key. It fails if they
+// contradict a checkpoint that the broker signed earlier.
 func signRecord(c config, found *storage.Salvaged, log ssh.Signer) (audit.Signed, error) {
 	tree := tiles.TreeAfter(found.Carryover.Edge(), nil)
 	for leaf, err := range found.Events() {
@@ -113,6 +117,7 @@ func signRecord(c config, found *storage.Salvaged, log ssh.Signer) (audit.Signed
 		}
 		tree.Add(leaf)
 	}
+
 	chain := found.State.Chain()
 	head, _ := tree.Head(tree.Size())
 	text, err := audit.Sign(audit.Checkpoint{Deployment: chain.Deployment(), LogHead: head,
@@ -120,6 +125,7 @@ func signRecord(c config, found *storage.Salvaged, log ssh.Signer) (audit.Signed
 	if err != nil {
 		return audit.Signed{}, err
 	}
+
 	before, err := signedBefore(c.Dir, chain.Deployment(), log)
 	if err != nil {
 		return audit.Signed{}, err
@@ -139,7 +145,8 @@ func signRecord(c config, found *storage.Salvaged, log ssh.Signer) (audit.Signed
 	return whole.Signed, nil
 }
 
-// endOfTime is later than every time stamped: a record whose brokers' clock ran ahead is exported too.
+// endOfTime is later than any event's timestamp. It is used as the current time, so that an audit log also verifies if
+// the brokers' clocks ran ahead.
 const endOfTime = statement.Time(1) << 40
 
 // signedBefore reads the newest checkpoint that this broker published, if it ever did.
@@ -151,6 +158,7 @@ func signedBefore(dir string, deployment statement.Hash, log ssh.Signer) ([]veri
 	if err != nil {
 		return nil, err
 	}
+
 	own, err := statement.KeyOf(log.PublicKey())
 	if err != nil {
 		return nil, err

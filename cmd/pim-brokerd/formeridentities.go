@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 )
 
-// formerIdentities reads the files identity.former* in the broker's directory: identity keys that seeds may still be
-// sealed to. A file that is no such key keeps no broker from starting.
+// formerIdentities reads this broker's earlier identity keys from the files identity.former*, because TOTP seeds may
+// still be encrypted to them. An invalid file is logged and skipped.
 func (m *member) formerIdentities() (keys []ed25519.PrivateKey) {
 	names, _ := fs.Glob(os.DirFS(m.config.Dir), identityFile+".former*") // the pattern is well formed
 	for _, name := range names {

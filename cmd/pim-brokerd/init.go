@@ -22,7 +22,7 @@ import (
 	"pim-ssh/cmd/internal/program"
 )
 
-// initCommand makes this broker's keys, once, and prints its lines for policy.yaml, as often as asked.
+// initCommand creates any missing keys and prints this broker's lines for policy.yaml. It is safe to repeat.
 func initCommand(flags *flag.FlagSet) program.Action {
 	name := flags.String("name", "", "this broker's `NAME` in the policy")
 	address := flags.String("address", "", "the `HOST:PORT` at which users, hosts and other brokers reach this broker")
@@ -96,7 +96,7 @@ func readPublicKeys(c config) (listed policy.Broker, err error) {
 	return listed, err
 }
 
-// makeKeys makes what is missing of name, identity, CA and log key, and returns the public halves.
+// makeKeys creates the name file and the identity, CA and log keys if they are missing, and returns the public keys.
 func makeKeys(dir string, name statement.BrokerName, caType statement.KeyType) (listed policy.Broker, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return listed, err
@@ -109,6 +109,7 @@ func makeKeys(dir string, name statement.BrokerName, caType statement.KeyType) (
 			return listed, err
 		}
 	}
+
 	for file, key := range map[string]*statement.Key{identityFile: &listed.Identity, logFile: &listed.Log} {
 		if *key, err = makeKey(statement.Ed25519, filepath.Join(dir, file), string(name)+" "+file); err != nil {
 			return listed, err
@@ -135,6 +136,7 @@ func readIdentity(path string) (ed25519.PrivateKey, statement.Key, error) {
 	if err != nil {
 		return nil, "", err
 	}
+
 	raw, err := ssh.ParseRawPrivateKey(text)
 	if err != nil {
 		return nil, "", fmt.Errorf("%s: %w", path, err)

@@ -17,7 +17,7 @@ import (
 // broker serves, so data beside it has never been used.
 const invitationFile = "invitation"
 
-// invitation is what a broker keeps of the line that it printed last. It contains no secret.
+// invitation holds what a broker needs to verify the last join code that setup printed. It contains no secret.
 type invitation struct {
 	Verifier statement.Hash `json:"verifier"`
 	Expires  statement.Time `json:"expires"`
@@ -55,5 +55,5 @@ func (i invitation) write(dir string) error {
 	return atomicfile.Write(filepath.Join(dir, invitationFile), append(data, '\n'), 0o600)
 }
 
-// endInvitation makes the line useless. A broker that is waiting notices it, and starts.
+// endInvitation invalidates the join code. A broker that is waiting for its first policy notices this and starts.
 func endInvitation(dir string) error { return atomicfile.Remove(filepath.Join(dir, invitationFile)) }

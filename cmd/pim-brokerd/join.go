@@ -14,11 +14,11 @@ import (
 	"pim-ssh/cmd/internal/program"
 )
 
-// quarantineDir holds, each in a directory of its own, disks that are not used any more.
+// quarantineDir holds broker data that was moved aside, in one subdirectory for each time.
 const quarantineDir = "quarantine"
 
-// joinCommand makes this broker's disk for a cluster that exists, and prints what an operator types to let it in. Typed
-// again it prints the same.
+// joinCommand creates this broker's data for joining an existing cluster, and prints the command with which an operator
+// adds it. Running it again prints the same command.
 func joinCommand(flags *flag.FlagSet) program.Action {
 	dir := dirFlag(flags)
 	start := startFlag(flags)
@@ -26,6 +26,7 @@ func joinCommand(flags *flag.FlagSet) program.Action {
 		if err := checkStart(*start, *dir); err != nil {
 			return err
 		}
+
 		proofs, chain, err := readChainFile(files[0])
 		if err != nil {
 			return err
@@ -38,6 +39,7 @@ func joinCommand(flags *flag.FlagSet) program.Action {
 		if err != nil {
 			return err
 		}
+
 		disk, err := join(c, name, proofs, chain)
 		if err != nil {
 			return err
@@ -61,6 +63,7 @@ func join(c config, name statement.BrokerName, proofs []statement.Proof, chain p
 	if err := checkKeys(c, listed); err != nil {
 		return "", explainKeyError(name, err)
 	}
+
 	disk, err := storage.Join(storage.Options{Name: name, Dir: c.Dir, Now: clock, Log: os.Stderr}, proofs)
 	if err == nil {
 		return disk, endInvitation(c.Dir)

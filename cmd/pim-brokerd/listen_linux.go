@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// userTimeout is how long sent data may stay unacknowledged. The kernel would try for a quarter of an hour, and a host
-// whose network was cut would be shown as fresh in `pim-ssh host list` for as long.
+// userTimeout is how long sent data may stay unacknowledged. By default the kernel retries for about 15 minutes, during
+// which `pim-ssh host list` would show an unreachable host as connected.
 const userTimeout = 20 * time.Second
 
 func setUserTimeout(_, _ string, raw syscall.RawConn) error {

@@ -14,7 +14,7 @@ import (
 	"pim-ssh/cmd/internal/program"
 )
 
-// stdout takes all results. The program fails if one was not written.
+// stdout is where commands print their results. A failed write makes the program exit with an error.
 var stdout = &program.Output{To: os.Stdout}
 
 func main() {
@@ -34,7 +34,7 @@ func printError(err error) {
 	}
 	if os.Geteuid() != 0 {
 		fmt.Fprintln(os.Stderr, "  try: run the same command as root (sudo)")
-	} else if errors.As(err, new(*fs.PathError)) { // the service has no capabilities
+	} else if errors.As(err, new(*fs.PathError)) { // the service has no capabilities, so file modes apply even to root
 		fmt.Fprintln(os.Stderr, "  try: make root the owner of the broker's files, for example: chown -R root:", brokerDir)
 	}
 }

@@ -31,6 +31,7 @@ func (m *member) Self() api.PeerStatus {
 	}
 	said.First = node.First()
 	said.NotDropped = node.WhyNotDropped()
+
 	for name, refusal := range node.Refusals() {
 		if said.RefusedBy == nil {
 			said.RefusedBy = map[statement.BrokerName]string{}

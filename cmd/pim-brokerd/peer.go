@@ -19,13 +19,13 @@ import (
 	"pim-ssh/cluster/transport"
 )
 
-// How long a write waits here for somebody to lead before the caller is sent to another broker.
+// How long a write waits for a leader before the caller is told to try again, and how often it checks.
 const (
 	leaderTimeout = 2 * time.Second
 	leaderEvery   = 20 * time.Millisecond
 )
 
-// listed are the brokers of the policy as of this moment.
+// listed returns the brokers in the newest policy revision that this broker knows.
 func (m *member) listed() map[statement.BrokerName]policy.Broker {
 	node := m.node.Load()
 	if node == nil {
@@ -34,8 +34,8 @@ func (m *member) listed() map[statement.BrokerName]policy.Broker {
 	return node.Chain().Current().Brokers
 }
 
-// brokers returns the keys that may open a raft connection: those of every policy, because a removed broker has to be
-// told the reason. Package transport decides about the rest.
+// brokers returns the keys that may open a raft connection. It includes those of all earlier revisions, so that a
+// removed broker can be told why it is refused. Package transport does the remaining checks.
 func (m *member) brokers() []statement.Key {
 	node := m.node.Load()
 	if node == nil {
@@ -98,7 +98,7 @@ func (m *member) Index(ctx context.Context, leader statement.BrokerName) (uint64
 	return m.calls.Index(ctx, to)
 }
 
-// Sum asks the leader for the sum of the first events.
+// Sum asks the leader for the running checksum after the given number of events.
 func (m *member) Sum(ctx context.Context, leader statement.BrokerName, events uint64) (statement.Hash, error) {
 	to, err := m.listedBroker(leader)
 	if err != nil {
@@ -111,7 +111,7 @@ func (m *member) Sum(ctx context.Context, leader statement.BrokerName, events ui
 	return sum, archivedIfExpired(err)
 }
 
-// archivedIfExpired reads another broker's answer about events that it has dropped.
+// archivedIfExpired wraps err in carryover.ErrArchived if another broker answered that it has dropped the events.
 func archivedIfExpired(err error) error {
 	if broker.KindOf(err) == broker.Expired {
 		return fmt.Errorf("%w: %w", carryover.ErrArchived, err)
@@ -119,7 +119,7 @@ func archivedIfExpired(err error) error {
 	return err
 }
 
-// Carryover asks another broker for its carryover.
+// Carryover asks another broker for its archive snapshot.
 func (m *member) Carryover(ctx context.Context, from statement.BrokerName) ([]byte, statement.Proof, error) {
 	to, err := m.listedBroker(from)
 	if err != nil {

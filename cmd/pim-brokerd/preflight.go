@@ -24,8 +24,8 @@ func preflightCommand(flags *flag.FlagSet) program.Action {
 	}
 }
 
-// preflight starts this program as a process that reads the disk first: a damaged disk may kill or block its reader. If
-// the reader only returns an error, the node must check the disk again, and return that error.
+// preflight checks the broker's data in a child process, because damaged data can crash or hang its reader. If the
+// child merely reports an error, preflight returns false and nil, and cluster.Open repeats the check to get that error.
 func preflight(ctx context.Context, dir string) (isIntact bool, err error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -34,7 +34,7 @@ func preflight(ctx context.Context, dir string) (isIntact bool, err error) {
 	return checkReader(ctx, preflightTimeout, self, "preflight", "--dir", dir)
 }
 
-// checkReader runs the reader and returns an error if it was killed or did not end.
+// checkReader runs the child process that checks the data. It returns an error if the child crashes or times out.
 func checkReader(ctx context.Context, patience time.Duration, name string, args ...string) (isIntact bool, err error) {
 	limited, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -55,7 +55,7 @@ func checkReader(ctx context.Context, patience time.Duration, name string, args 
 	}
 }
 
-// withAdvice adds to the error of a damaged disk which commands to type.
+// withAdvice adds the recovery commands to an error about damaged data.
 func withAdvice(err error) error {
 	if !errors.Is(err, storage.ErrDamaged) {
 		return err

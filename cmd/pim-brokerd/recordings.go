@@ -9,7 +9,8 @@ import (
 // piecesDir holds the recordings, in a broker's directory.
 const piecesDir = "pieces"
 
-// openPieces returns nil if the recordings cannot be opened. The broker runs all the same: they give no access.
+// openPieces opens the store of recording chunks, or logs the error and returns nil. The broker still runs without it,
+// because access decisions do not depend on it.
 func (m *member) openPieces() *recordingstore.Store {
 	store, err := recordingstore.Open(recordingstore.Config{Dir: filepath.Join(m.config.Dir, piecesDir), Limits: m.config.Recordings,
 		Now: clock, Log: m.log})

@@ -27,8 +27,8 @@ import (
 	"pim-ssh/cmd/internal/program"
 )
 
-// restoreCommand makes this broker's disk anew, from the file that an operator signed. Where policy lists several
-// brokers, the same file goes to each.
+// restoreCommand recreates this broker's data from a restore file that an operator signed. Every broker in the policy
+// must be restored from the same file.
 func restoreCommand(flags *flag.FlagSet) program.Action {
 	dir := dirFlag(flags)
 	archive := flags.String("archive", "", "copy the hash tiles of archived events from the archive in `DIR`")
@@ -40,6 +40,7 @@ func restoreCommand(flags *flag.FlagSet) program.Action {
 		if _, err := os.ReadDir(filepath.Join(*archive, "tile")); *archive != "" && err != nil {
 			return fmt.Errorf("--archive: %w; give the archive directory, or a copy of it", err)
 		}
+
 		body, brokers, err := restore(c, files[0], *archive)
 		if errors.Is(err, storage.ErrUsed) {
 			return fmt.Errorf("%w; move the old data aside first: pim-brokerd quarantine", err)
@@ -47,6 +48,7 @@ func restoreCommand(flags *flag.FlagSet) program.Action {
 		if err != nil {
 			return fmt.Errorf("%s: %w", files[0], err)
 		}
+
 		fmt.Fprintf(stdout,
 			"epoch %d begins with %d events, restored by %s: %s; next: systemctl start pim-brokerd\n", body.Epoch, body.Size,
 			body.Person, body.Why)
@@ -74,6 +76,7 @@ func restore(c config, path, archive string) (statement.Restore, int, error) {
 	if err != nil {
 		return none, 0, err
 	}
+
 	file, err := os.Open(path)
 	if err != nil {
 		return none, 0, err
@@ -87,6 +90,7 @@ func restore(c config, path, archive string) (statement.Restore, int, error) {
 	if err != nil {
 		return none, 0, err
 	}
+
 	listed := state.Chain().Current().Brokers
 	if err := checkKeys(c, listed[name]); err != nil {
 		return none, 0, fmt.Errorf("broker %s: %w", name, err)
@@ -94,6 +98,7 @@ func restore(c config, path, archive string) (statement.Restore, int, error) {
 	if err := checkEpochIsNew(c.Dir, disk.Proof, body.Epoch); err != nil {
 		return none, 0, err
 	}
+
 	again, err := openRestoreFile(file, key)
 	if err != nil {
 		return none, 0, err
@@ -125,13 +130,15 @@ func openRestoreFile(file *os.File, key age.Identity) (storage.Restored, error) 
 	return storage.Restored{Proof: proof, From: head.From, Events: entries}, err
 }
 
-// checkRestore decides every event again, and compares the record with what the operator signed.
+// checkRestore replays every event through the rules, and checks that the audit log is the one that the operator
+// signed.
 func checkRestore(file storage.Restored) (statement.Restore, *fsm.State, error) {
 	none := statement.Restore{}
 	log, err := verifylog.NewReplayAfter(file.From, endOfTime)
 	if err != nil {
 		return none, nil, err
 	}
+
 	tree := tiles.TreeAfter(file.From.Edge(), nil)
 	filing := backup.Filing{Of: file.From}
 	for leaf, err := range file.Events {
@@ -147,6 +154,7 @@ func checkRestore(file storage.Restored) (statement.Restore, *fsm.State, error) 
 	if err := cmp.Or(log.Done(), filing.Check(log.State().Chain())); err != nil {
 		return none, nil, err
 	}
+
 	body, err := broker.CheckNewRestore(log.State().Chain(), file.Proof)
 	if err != nil {
 		return none, nil, err
@@ -158,7 +166,8 @@ func checkRestore(file storage.Restored) (statement.Restore, *fsm.State, error) 
 	return body, log.State(), nil
 }
 
-// checkedEntries passes entries on, and returns an error at their end if they do not lead from the edge to the head.
+// checkedEntries yields the given events, and then an error if appending them to the Merkle tree from does not produce
+// head. This detects a file that changed after it was verified.
 func checkedEntries(from tiles.Edge, entries iter.Seq2[[]byte, error], head statement.LogHead) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		tree := tiles.TreeAfter(from, nil)
@@ -176,7 +185,7 @@ func checkedEntries(from tiles.Edge, entries iter.Seq2[[]byte, error], head stat
 	}
 }
 
-// moveRecordAside renames the directory of the old record. It deletes nothing, because the record is evidence.
+// moveRecordAside renames the old audit log's directory. It deletes nothing, because the audit log is evidence.
 func moveRecordAside(dir string, epoch uint64) error {
 	from := filepath.Join(dir, recordDir)
 	for n := 0; ; n++ {

@@ -30,7 +30,7 @@ func checkEpochIsNew(dir string, proof statement.Proof, epoch uint64) error {
 		"pim-ssh cluster restore BACKUP --epoch %d", epoch, newest, newest+1)
 }
 
-// newestEpoch returns the highest epoch in this broker's record and in those that were moved aside.
+// newestEpoch returns the highest epoch in this broker's audit log directories, including those that were moved aside.
 func newestEpoch(dir string) (newest uint64) {
 	published, _ := fs.Glob(os.DirFS(dir), recordDir+"*/epoch-*") // the pattern is well formed
 	for _, name := range published {

@@ -12,9 +12,9 @@ import (
 	"pim-ssh/broker/audit/tiles"
 )
 
-// copyOldTiles puts the hashes of the archived events into a restored broker's record: no backup has them. It takes
-// them from the records that this broker had before, and from the archive, which may be "". A tile that is nowhere stops
-// no restore.
+// copyOldTiles copies the hash tiles of archived events, which backups do not contain, into a restored broker's audit
+// log. It looks in this broker's earlier audit logs and in the archive directory, which may be "". A missing tile only
+// causes a warning.
 func copyOldTiles(dir, archive string, edge tiles.Edge) error {
 	var sources []audit.Source
 	earlier, _ := fs.Glob(os.DirFS(dir), recordDir+"-before-epoch-*") // the pattern is well formed
@@ -24,11 +24,12 @@ func copyOldTiles(dir, archive string, edge tiles.Edge) error {
 	if archive != "" {
 		sources = append(sources, tiles.FromFS(os.DirFS(archive)))
 	}
+
 	record := filepath.Join(dir, recordDir)
 	copied := edge.Over(tiles.FromFS(os.DirFS(record)))
 	missing := 0
 	first := ""
-	for name := range tiles.FullTiles(0, edge.Size) { // those that prove a tile come before it
+	for name := range tiles.FullTiles(0, edge.Size) { // each tile comes after those that are needed to verify it
 		data := findTile(sources, name, func(data []byte) error {
 			return tiles.CheckFile(tiles.Edge{Tiles: map[string][]byte{name: data}}.Over(copied), edge.LogHead, name, data)
 		})
@@ -37,6 +38,7 @@ func copyOldTiles(dir, archive string, edge tiles.Edge) error {
 			first = cmp.Or(first, name)
 			continue
 		}
+
 		path := filepath.Join(record, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			return err
@@ -45,6 +47,7 @@ func copyOldTiles(dir, archive string, edge tiles.Edge) error {
 			return err
 		}
 	}
+
 	if missing > 0 {
 		fmt.Fprintf(os.Stderr, "pim-brokerd: hash tiles of archived events are missing or altered (%d, starting with "+
 			"%s). Audits and backups require them. If no other broker has them, restore with --archive DIR, or later "+

@@ -26,7 +26,8 @@ import (
 	"pim-ssh/cmd/internal/program"
 )
 
-// lineLife leaves time for a second steward to sign the revision that adds the broker.
+// lineLife is how long a broker's join code is valid. It leaves time for a second steward to sign the revision that
+// adds the broker.
 const lineLife = statement.Day
 
 // setupFlags are those of pim-brokerd setup.
@@ -45,7 +46,8 @@ type setupJSON struct {
 	Next    string               `json:"next,omitzero"`
 }
 
-// setupCommand prepares a broker that waits for its first policy, and prints the line with which an admin hands it one.
+// setupCommand prepares a broker to wait for its first policy, and prints the join code that an admin needs to send
+// that policy.
 func setupCommand(flags *flag.FlagSet) program.Action {
 	var f setupFlags
 	flags.StringVar(&f.address, "address", "", "the `HOST:PORT` at which users, hosts and other brokers reach this broker")
@@ -74,6 +76,7 @@ func (f setupFlags) run() error {
 	if err != nil {
 		return err
 	}
+
 	_, err = storage.ReadID(c.Dir)
 	isWaiting := errors.Is(err, storage.ErrEmpty) || (errors.Is(err, storage.ErrDamaged) && isInvited(c.Dir))
 	result := setupJSON{State: "done"}
@@ -85,6 +88,7 @@ func (f setupFlags) run() error {
 	if err != nil {
 		return withAdvice(err)
 	}
+
 	// A broker that has a policy is left as it is, because an operator may have stopped it.
 	command := f.startCommand(path)
 	starts := isWaiting && command == startLine && !f.noStart
@@ -93,6 +97,7 @@ func (f setupFlags) run() error {
 			return err
 		}
 	}
+
 	if err := writeSettings(path, settings); err != nil {
 		return err
 	}
@@ -101,6 +106,7 @@ func (f setupFlags) run() error {
 			return err
 		}
 	}
+
 	if !starts {
 		return f.print(result, "Start it with: "+command)
 	}
@@ -113,8 +119,9 @@ func (f setupFlags) run() error {
 	return f.print(result, "It is running, and starts at boot.")
 }
 
-// settings returns what broker.yaml should say, parsed and as text. While the broker waits, the listen line that an
-// earlier setup wrote follows the address. One that the user wrote stays.
+// settings returns the intended content of broker.yaml, both parsed and as text. While the broker is waiting for its
+// first policy, a listen line that an earlier setup wrote is updated to the new address. A line that the user wrote is
+// kept.
 func (f setupFlags) settings(path string) (config, []byte, error) {
 	dir, err := filepath.Abs(cmp.Or(f.dir, brokerDir))
 	if err != nil {
@@ -126,6 +133,7 @@ func (f setupFlags) settings(path string) (config, []byte, error) {
 	} else if err != nil {
 		return config{}, nil, err
 	}
+
 	c, err := parseConfig(path, settings)
 	if err != nil {
 		return c, nil, err
@@ -134,6 +142,7 @@ func (f setupFlags) settings(path string) (config, []byte, error) {
 	if f.dir != "" && dir != filepath.Clean(c.Dir) {
 		return c, nil, fmt.Errorf("%s keeps the data in %s, not in %s; change dir in that file, or leave out --dir", path, c.Dir, dir)
 	}
+
 	earlierLine := listenLine(invitedAddress(c.Dir))
 	if bytes.Contains(settings, earlierLine) {
 		settings = bytes.Replace(settings, earlierLine, listenLine(f.address), 1)
@@ -146,7 +155,7 @@ func (f setupFlags) settings(path string) (config, []byte, error) {
 	return c, settings, nil
 }
 
-// settingsTemplate takes the listen line and the directory.
+// settingsTemplate is the format string for a new broker.yaml. Its arguments are the listen line and the directory.
 const settingsTemplate = `# The settings of this broker; see broker.yaml(5). Nothing here grants access: that is the policy's job.
 # After a change, run: pim-brokerd check-config && systemctl restart pim-brokerd
 %s
@@ -196,7 +205,7 @@ func checkPort(c config) error {
 	if err == nil {
 		return listener.Close()
 	}
-	saved, _ := readConfig("") // if it is unreadable, no port is the broker's own
+	saved, _ := readConfig("") // if unreadable, assume that another program has the port
 	_, port, _ := net.SplitHostPort(c.Listen)
 	if errors.Is(err, syscall.EADDRINUSE) && isInvited(c.Dir) && strings.HasSuffix(saved.Listen, ":"+port) {
 		return nil
@@ -204,7 +213,7 @@ func checkPort(c config) error {
 	return fmt.Errorf("nothing was changed: %w; choose another port, or set listen in %s", err, configFile)
 }
 
-// invite creates the keys that are missing, and a line that replaces any earlier one.
+// invite creates any missing keys, and a join code that replaces any earlier one.
 func (f setupFlags) invite(c config, name statement.BrokerName) (setupJSON, error) {
 	if isInvited(c.Dir) { // it has no policy yet, so its name may still change
 		if err := atomicfile.Write(filepath.Join(c.Dir, nameFile), []byte(name+"\n"), 0o600); err != nil {
@@ -215,6 +224,7 @@ func (f setupFlags) invite(c config, name statement.BrokerName) (setupJSON, erro
 	if err != nil {
 		return setupJSON{}, err
 	}
+
 	listed.Address = f.address
 	line, err := invite.New(invite.Broker, f.address, invite.BrokerPin(name, listed), clock().Add(lineLife))
 	if err != nil {
@@ -229,13 +239,14 @@ func (f setupFlags) chooseName(c config) (statement.BrokerName, error) {
 	if f.name != "" && c.Name != "" && f.name != string(c.Name) {
 		return "", fmt.Errorf("broker.yaml names this broker %s; change name in that file, or leave out --name", c.Name)
 	}
-	earlier, _ := readName(c.Dir) // there is none at first
+	earlier, _ := readName(c.Dir) // empty on the first run
 	if string(earlier) == nameFor(invitedAddress(c.Dir)) && !hasPublished(c.Dir) {
-		earlier = "" // it only came from the earlier address
+		earlier = "" // that name was only the default for the earlier address
 	}
 	if chosen := cmp.Or(f.name, string(c.Name), string(earlier)); chosen != "" {
 		return statement.ParseBrokerName(chosen)
 	}
+
 	first := nameFor(f.address)
 	name, err := statement.ParseBrokerName(first)
 	if err != nil {
@@ -277,6 +288,7 @@ func (f setupFlags) print(result setupJSON, running string) error {
 			"Is it stopped, as after a reinstall? %s\n", result.Broker, running)
 		return nil
 	}
+
 	fmt.Fprintf(os.Stderr, "Broker %s is ready for its first policy. %s\nUsers, hosts and other brokers must be able to reach %s.\n\n"+
 		"To create a new deployment, run this on your own computer:\n\n", result.Broker, running, f.address)
 	fmt.Fprintln(stdout, result.Next)

@@ -31,28 +31,30 @@ import (
 
 // Limits of a broker that waits for its first policy.
 const (
-	invitationEvery    = 100 * time.Millisecond // how often it looks whether the wait is over
+	invitationEvery    = 100 * time.Millisecond // how often to check whether the policy has arrived
 	setupHeaderTimeout = 10 * time.Second
 	setupTimeout       = 2 * time.Minute
 	maxSetupHeader     = 64 << 10  // clients and hosts that already have this broker in their policy send proofs
 	maxHandover        = 512 << 20 // read only from a caller who has shown the password
 )
 
-// waitingBroker serves api.SetupPath until the holder of the broker's line hands it a policy.
+// waitingBroker serves api.SetupPath until a caller with the broker's join code sends it a policy.
 type waitingBroker struct {
 	config config
 	log    *slog.Logger
 
 	mu       sync.Mutex // held for a whole handover, so that only one succeeds
-	accepted *api.Setup // the answer to that one
+	accepted *api.Setup // the response to the successful handover, once there is one
 }
 
-// waitForPolicy returns once the broker has its first policy, or ctx has ended. It calls ready once it answers.
+// waitForPolicy returns when the broker has its first policy, or ctx has ended. It calls ready as soon as it is
+// listening.
 func waitForPolicy(ctx context.Context, c config, ready func() error) error {
 	syscall.Umask(0o077)
-	if _, err := storage.ReadID(c.Dir); err == nil { // it was stopped at the very end of a handover
+	if _, err := storage.ReadID(c.Dir); err == nil { // the broker was stopped just after storing its policy
 		return endInvitation(c.Dir)
 	}
+
 	held, err := readSecrets(c)
 	if err != nil {
 		return err
@@ -65,6 +67,7 @@ func waitForPolicy(ctx context.Context, c config, ready func() error) error {
 		return err
 	}
 	defer listener.Close()
+
 	w := &waitingBroker{config: c, log: program.NewLog()}
 	front := server.NewListener(listener, api.ServerTLS(held.certificate, func() []statement.Key { return nil }), w.log)
 	web := &http.Server{Handler: w, ReadHeaderTimeout: setupHeaderTimeout, ReadTimeout: setupTimeout, WriteTimeout: setupTimeout,
@@ -77,18 +80,20 @@ func waitForPolicy(ctx context.Context, c config, ready func() error) error {
 	go web.Serve(front.HTTP()) // until Close; front reports the errors of the listener
 	w.log.Info("waiting for its first policy", "broker", c.Name, "address", listener.Addr(),
 		"hint", "run the command that pim-brokerd setup printed")
-	_, _ = daemon.SdNotify(false, "STATUS=waiting for pim-ssh init, or pim-ssh cluster add") // nothing depends on it
+	_, _ = daemon.SdNotify(false, "STATUS=waiting for pim-ssh init, or pim-ssh cluster add") // only informational
+
 	err = ready()
 	for err == nil && isInvited(c.Dir) && backoff.Sleep(listening, invitationEvery) {
 	}
-	w.mu.Lock() // a handover finishes, and sends its answer
+
+	w.mu.Lock() // wait for a handover in progress to send its response
 	defer w.mu.Unlock()
 	stopListening()
 	defer web.Close()
 	return errors.Join(err, parts.Wait())
 }
 
-// ServeHTTP answers every other route as unavailable, so that callers try the next broker.
+// ServeHTTP serves api.SetupPath. It answers every other route as unavailable, so that callers try the next broker.
 func (w *waitingBroker) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.URL.Path == api.SetupPath && r.Method == http.MethodGet:
@@ -104,7 +109,7 @@ func (w *waitingBroker) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// answer returns once the whole answer is sent.
+// answer sends own, or err if it is set, as JSON and flushes the response.
 func (w *waitingBroker) answer(out http.ResponseWriter, own api.Setup, err error) {
 	status := http.StatusOK
 	answer := any(own)
@@ -114,11 +119,12 @@ func (w *waitingBroker) answer(out http.ResponseWriter, own api.Setup, err error
 	if err != nil && broker.KindOf(err) == "" {
 		w.log.Error("cannot answer a request to set up this broker", "error", err)
 	}
-	body, _ := json.Marshal(answer) // plain structs
+
+	body, _ := json.Marshal(answer) // these structs always encode
 	out.Header().Set("Content-Type", "application/json")
 	out.Header().Set("Content-Length", fmt.Sprint(len(body)))
 	out.WriteHeader(status)
-	_, _ = out.Write(body) // a caller that has gone asks again
+	_, _ = out.Write(body) // if this fails, the caller retries
 	_ = http.NewResponseController(out).Flush()
 }
 
@@ -134,7 +140,7 @@ func (w *waitingBroker) describe() (api.Setup, invitation, error) {
 		invited, errors.Join(errInvited, errName, errKeys)
 }
 
-// admit returns an error unless the caller holds the broker's current line.
+// admit returns an error unless the caller has the broker's current join code.
 func (w *waitingBroker) admit(r *http.Request) (api.Setup, error) {
 	const hint = "get a new join code from pim-brokerd setup"
 	own, invited, err := w.describe()
@@ -151,15 +157,18 @@ func (w *waitingBroker) admit(r *http.Request) (api.Setup, error) {
 	return own, nil
 }
 
-// handOver checks the caller before it reads the body, and again afterwards: a slow caller must not hold the lock.
+// handOver receives the first policy. It reads the body without the lock, so that a slow caller cannot hold it, and
+// therefore checks the join code both before and afterwards.
 func (w *waitingBroker) handOver(out http.ResponseWriter, r *http.Request) {
 	w.mu.Lock()
 	own, err := w.admit(r)
 	w.mu.Unlock()
+
 	var handover api.Handover
 	if err == nil {
 		handover, err = readHandover(r.Body)
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err == nil {
@@ -185,7 +194,7 @@ func readHandover(body io.Reader) (handover api.Handover, err error) {
 	return handover, nil
 }
 
-// accept does what pim-brokerd bootstrap or join does. If it fails, the line stays valid.
+// accept creates the broker's data, as pim-brokerd bootstrap or join does. If it fails, the join code stays valid.
 func (w *waitingBroker) accept(own api.Setup, handover api.Handover) (api.Setup, error) {
 	chain, err := policy.Verify(handover.Policies)
 	if err == nil {
@@ -195,7 +204,7 @@ func (w *waitingBroker) accept(own api.Setup, handover api.Handover) (api.Setup,
 	case err != nil:
 	case handover.Join:
 		own.Disk, err = join(w.config, own.Name, handover.Policies, chain)
-	case hasPublished(w.config.Dir): // it would refuse to sign the new audit log, which contradicts that one
+	case hasPublished(w.config.Dir): // the broker would refuse to sign an audit log that contradicts its old one
 		return own, broker.Refusef(broker.Invalid, "restore that deployment from a backup; or stop the broker, move "+w.config.Dir+
 			" away, and run pim-brokerd setup again", "broker %s still has the audit log of an earlier deployment", own.Name)
 	default:
@@ -204,6 +213,7 @@ func (w *waitingBroker) accept(own api.Setup, handover api.Handover) (api.Setup,
 	if err != nil {
 		return own, broker.Refusef(broker.Invalid, "fix that, and run the command again", "broker %s did not accept the policy: %w", own.Name, err)
 	}
+
 	own.Verifier = statement.Hash{}
 	own.Deployment = chain.Deployment()
 	w.accepted = &own

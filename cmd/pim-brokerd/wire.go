@@ -41,15 +41,16 @@ import (
 )
 
 const (
-	sweepEvery   = 2 * time.Second // how late a lapse may be recorded; hosts end windows untold
-	readyTimeout = 5 * time.Second // how long a start waits for a majority before it says so and serves
+	sweepEvery   = 2 * time.Second // how often expiries are logged; hosts enforce them independently
+	readyTimeout = 5 * time.Second // how long startup waits for a majority before it warns and continues
 	statusEvery  = 500 * time.Millisecond
 )
 
-// heapFloor is allocated and never touched. With a heap of a few MB, Go collects garbage many times a second.
+// heapFloor is the size of a heap ballast, which is allocated and never touched. With a heap of only a few MB, Go would
+// collect garbage many times a second.
 const heapFloor = 32 << 20
 
-// clock is the real one.
+// clock returns the system time.
 func clock() statement.Time { return statement.TimeOf(time.Now()) }
 
 // runCommand serves until it is stopped, or until the node fails.
@@ -60,6 +61,7 @@ func runCommand(flags *flag.FlagSet) program.Action {
 		if err != nil {
 			return err
 		}
+
 		if isInvited(c.Dir) {
 			if err := waitForPolicy(ctx, c, notifyReady); err != nil || ctx.Err() != nil {
 				return err
@@ -68,6 +70,7 @@ func runCommand(flags *flag.FlagSet) program.Action {
 				return err
 			}
 		}
+
 		listener, err := listenAt(ctx, c.Listen)
 		if ctx.Err() != nil { // a stop is not a failure
 			return nil
@@ -88,7 +91,7 @@ func notifyReady() error {
 // secrets are this broker's private keys.
 type secrets struct {
 	identity    statement.Key
-	private     ed25519.PrivateKey // identity's: opens seeds
+	private     ed25519.PrivateKey // the private identity key, which decrypts TOTP seeds
 	certificate tls.Certificate
 	ca          ssh.Signer
 	log         ssh.Signer // signs checkpoints
@@ -99,6 +102,7 @@ func readSecrets(c config) (secrets, error) {
 		return secrets{}, errors.Join(err, fmt.Errorf("%s must be a directory that only its owner can access; run: "+
 			"chmod 700 %s", c.Dir, c.Dir))
 	}
+
 	private, identity, err := readIdentity(filepath.Join(c.Dir, identityFile))
 	if err != nil {
 		return secrets{}, err
@@ -139,10 +143,12 @@ func serve(ctx context.Context, c config, listener net.Listener, ready func(*clu
 	m := &member{name: c.Name, config: c, secrets: held, disk: forecast.Open(c.Dir, clock),
 		calls: api.NewPeers(&held.certificate), log: program.NewLog()}
 	defer m.calls.Close()
+
 	isIntact, err := preflight(ctx, c.Dir)
 	if err != nil {
 		return withAdvice(err)
 	}
+
 	m.front = server.NewListener(listener, api.ServerTLS(held.certificate, m.brokers), m.log)
 	node, err := cluster.Open(cluster.Config{
 		Name: c.Name, Dir: c.Dir, Now: clock, Log: program.Stderr(), PassedPreflight: isIntact,
@@ -155,16 +161,18 @@ func serve(ctx context.Context, c config, listener net.Listener, ready func(*clu
 	if err != nil {
 		return withAdvice(err)
 	}
+
 	m.node.Store(node)
 	return withAdvice(errors.Join(m.run(ctx, node, ready), node.Close()))
 }
 
-// run starts every part, and stops them all when one fails. At a stop signal it first lets another broker lead, while
-// it still answers.
+// run starts all of the broker's components, and stops them all if one fails. On a stop signal, it transfers leadership
+// before it stops serving.
 func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(*cluster.Node) error) error {
 	running, stop := context.WithCancel(context.WithoutCancel(stopSignal))
 	defer stop()
 	parts, ctx := errgroup.WithContext(running)
+
 	published := make(chan struct{})
 	record := &publish.Publisher{Dir: filepath.Join(m.config.Dir, recordDir), Key: m.secrets.log, Events: node,
 		Bundles: node, Log: m.log, Others: m.othersTiles, Published: published}
@@ -177,6 +185,7 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 		Deliveries: oversight.notifier.Deliveries, Pieces: m.pieces, Published: published,
 		Mailboxes: mailbox.Open(filepath.Join(m.config.Dir, "mailboxes"))})
 	sweep := &server.Sweep{Cluster: node, Now: clock, Every: sweepEvery, Log: m.log}
+
 	parts.Go(func() error { return m.front.Run(ctx) })
 	parts.Go(func() error { return srv.Serve(ctx, m.front.HTTP()) })
 	parts.Go(func() error { return m.announce(ctx, node, ready) })
@@ -194,6 +203,7 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 	} {
 		parts.Go(func() error { run(ctx); return nil })
 	}
+
 	err := parts.Wait()
 	m.log.Info("stopped", "malformed_requests", srv.Malformed())
 	return err
@@ -209,8 +219,7 @@ func waitForFailure(ctx context.Context, node *cluster.Node) error {
 	}
 }
 
-// handOverAtStop waits for the stop signal and hands leadership over. If no broker takes it, this one stops all the
-// same.
+// handOverAtStop waits for the stop signal and transfers leadership. The broker stops even if the transfer fails.
 func (m *member) handOverAtStop(stopSignal, ctx context.Context, node *cluster.Node) error {
 	select {
 	case <-stopSignal.Done():
@@ -224,8 +233,8 @@ func (m *member) handOverAtStop(stopSignal, ctx context.Context, node *cluster.N
 	return err
 }
 
-// announce calls ready once the cluster answers. In a cluster of several it does not wait for a majority for long: the
-// others may only be started once this command has returned.
+// announce calls ready once the cluster answers. With several brokers it waits only readyTimeout for a majority,
+// because the others may not be started until systemctl start has returned for this one.
 func (m *member) announce(ctx context.Context, node *cluster.Node, ready func(*cluster.Node) error) error {
 	chain := node.Chain()
 	patience := ctx
@@ -238,6 +247,7 @@ func (m *member) announce(ctx context.Context, node *cluster.Node, ready func(*c
 	if node.Err() != nil || ctx.Err() != nil {
 		return node.Err()
 	}
+
 	chain = node.Chain()
 	listed := chain.Current().Brokers[m.name]
 	ca, _ := statement.KeyOf(m.secrets.ca.PublicKey())
@@ -250,6 +260,7 @@ func (m *member) announce(ctx context.Context, node *cluster.Node, ready func(*c
 		m.log.Warn("listening, but a majority of the brokers is not reachable yet", "broker", m.name, "error", err,
 			"hint", m.waitingHint(node))
 	}
+
 	m.log.Info("ready", "broker", m.name, "address", m.front.HTTP().Addr(), "deployment", chain.Deployment(), "policy",
 		chain.Ref().Revision)
 	return ready(node)
@@ -274,7 +285,7 @@ func (m *member) reportStatus(ctx context.Context) {
 		}
 		if now != said {
 			said = now
-			_, _ = daemon.SdNotify(false, "STATUS="+now) // nothing depends on it
+			_, _ = daemon.SdNotify(false, "STATUS="+now) // only informational
 		}
 		if !backoff.Sleep(ctx, statusEvery) {
 			return

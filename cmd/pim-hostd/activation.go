@@ -15,8 +15,8 @@ import (
 	"pim-ssh/pam/agent"
 )
 
-// passedListeners returns the sockets that systemd passes, as sd_listen_fds(3) describes; none if it passes none. The
-// package activation of go-systemd does the same, but would link crypto/tls into root's program.
+// passedListeners returns the sockets that systemd passed, if any, as sd_listen_fds(3) describes. go-systemd's
+// activation package does the same, but would link crypto/tls into a program that runs as root.
 func passedListeners() ([]net.Listener, error) {
 	const firstFD = 3
 	pid := os.Getenv("LISTEN_PID")
@@ -24,6 +24,7 @@ func passedListeners() ([]net.Listener, error) {
 	for _, name := range []string{"LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES"} {
 		os.Unsetenv(name) // they are not meant for children
 	}
+
 	if pid != strconv.Itoa(os.Getpid()) {
 		return nil, nil
 	}
@@ -31,6 +32,7 @@ func passedListeners() ([]net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var listeners []net.Listener
 	for fd := firstFD; fd < firstFD+n; fd++ {
 		file := os.NewFile(uintptr(fd), "socket "+strconv.Itoa(fd))
@@ -62,6 +64,7 @@ func listen(log *slog.Logger) (agent.Sockets, error) {
 		log.Warn("systemd passed no sockets, so pim-hostd creates its own")
 		return agent.ListenOwn(pamSocket, principalsSocket, gid)
 	}
+
 	var s agent.Sockets
 	for _, l := range given {
 		unixListener, ok := l.(*net.UnixListener)
@@ -74,6 +77,7 @@ func listen(log *slog.Logger) (agent.Sockets, error) {
 			return agent.Sockets{}, fmt.Errorf("systemd passed an unknown socket: %s", l.Addr())
 		}
 	}
+
 	if s.PAM == nil || s.Principals == nil {
 		return agent.Sockets{},
 			errors.New("systemd passed only one of the two sockets; run: systemctl restart pim-hostd.socket")
@@ -83,18 +87,19 @@ func listen(log *slog.Logger) (agent.Sockets, error) {
 	return s, nil
 }
 
-// notify tells systemd about the agent's state. It gives up if PID 1 does not read its socket, because the loop calls
-// it, and must still end grants then.
+// notify tells systemd about the agent's state. It times out if PID 1 is not reading its socket, because the agent's
+// main loop calls it and must keep ending grants.
 func notify(log *slog.Logger, state string) {
 	socket := os.Getenv("NOTIFY_SOCKET")
 	if socket == "" {
 		return
 	}
+
 	conn, err := net.Dial("unixgram", socket)
 	if err == nil {
 		limit := time.Minute // at the start, systemd is waiting for this message
 		if state == daemon.SdNotifyWatchdog {
-			limit = 50 * time.Millisecond // the next one follows soon
+			limit = 50 * time.Millisecond // another watchdog message follows soon
 		}
 		_ = conn.SetWriteDeadline(time.Now().Add(limit)) // it fails only on a closed connection
 		_, err = conn.Write([]byte(state))

@@ -13,7 +13,8 @@ import (
 	"pim-ssh/pam/enforce"
 )
 
-// runCheck prints whether this machine can enforce, and what would change. It takes no lock, which would be a file.
+// runCheck prints whether this machine can enforce, and what would change. It takes no lock, because that would create
+// a file and check must change nothing.
 func runCheck(ctx context.Context, asJSON bool) error {
 	if os.Geteuid() != 0 {
 		return fmt.Errorf("check must run as root, because it reads the configuration of sshd and sudo: %w", fs.ErrPermission)
@@ -22,11 +23,13 @@ func runCheck(ctx context.Context, asJSON bool) error {
 		return fmt.Errorf("check requires the package %s; installing it does not change anyone's access: %w",
 			platform.Packages.Host, err)
 	}
+
 	var trial doctor.Outcome
 	if !enforce.Enforcing() {
 		trial = tryEnforce(ctx, checkTrialFlag)
 	}
 	v := doctor.Judge(ctx, hostState(), trial)
+
 	var err error
 	if asJSON {
 		err = json.NewEncoder(stdout).Encode(v)
@@ -39,13 +42,14 @@ func runCheck(ctx context.Context, asJSON bool) error {
 	return err
 }
 
-// printVerdict prints the answer last, below the lists that may be long.
+// printVerdict prints the result of check. The conclusion comes last, because the lists before it may be long.
 func printVerdict(w io.Writer, v doctor.Verdict, enforcing bool) error {
 	var b strings.Builder
 	if v.Policy == 0 && !enforcing {
 		b.WriteString("this host is not enrolled, so the check assumes a policy with break-glass custodians and a " +
 			"role that allows sudo as root\n")
 	}
+
 	if len(v.Changes) > 0 {
 		b.WriteString("pim-hostd enforce would change:\n")
 	}
@@ -59,6 +63,7 @@ func printVerdict(w io.Writer, v doctor.Verdict, enforcing bool) error {
 	for _, f := range v.Findings {
 		printFinding(&b, f)
 	}
+
 	switch {
 	case !v.CanEnforce:
 		b.WriteString("this machine cannot enforce grants until the problems above are fixed; nothing was changed\n")

@@ -13,7 +13,7 @@ import (
 )
 
 // checkConfig is `pim-hostd check-config FILE`. It applies the agent's checks, but never falls back to the saved copy,
-// and a missing file is an error. It also checks what the agent checks only when it uses it.
+// and a missing file is an error. It also checks the settings that the agent validates only when it uses them.
 func checkConfig(w io.Writer, path string) error {
 	data, err := bounded.ReadFile(path)
 	if err != nil {
@@ -23,6 +23,7 @@ func checkConfig(w io.Writer, path string) error {
 	if err != nil {
 		return err
 	}
+
 	for i, e := range c.Exempt {
 		if err := e.CheckCommands(); err != nil {
 			return fmt.Errorf("%s: exempt %s: %w", yamlfile.Locate(path, data, "exempt", i), e.Account, err)
@@ -37,6 +38,7 @@ func checkConfig(w io.Writer, path string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", yamlfile.Locate(path, data, "metrics", "listen"), err)
 	}
+
 	for _, joined := range yamlfile.JoinedValues(path, data) {
 		fmt.Fprintf(os.Stderr, "%s:%d:%d: warning: %s\n", path, joined.Line, joined.Column, joined.Msg)
 	}

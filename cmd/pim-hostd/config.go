@@ -26,7 +26,7 @@ type config struct {
 	Broker     string   // host:port to dial instead of the policy's addresses; the broker's key must still match
 	Proxy      string   // the URL of an HTTP proxy; never print it, because it may contain a password
 	Metrics    metricsConfig
-	Pool       *pool.Settings // nil: this machine enrols in none
+	Pool       *pool.Settings // nil unless this machine enrols in a pool
 
 	AccountUIDs accounts.UIDRange
 }
@@ -36,7 +36,7 @@ func (c config) uplink() link.Uplink {
 	return link.Uplink{Socket: uplink.Socket, Proxy: c.Proxy}
 }
 
-// configYAML has the keys of the file.
+// configYAML is host.yaml as decoded, before validation.
 type configYAML struct {
 	Exempt []struct {
 		Account  string   `yaml:"account"`
@@ -71,8 +71,8 @@ var configKeys = []string{"exempt", "account", "as", "commands", "patterns", "ex
 	"accept", "broker", "proxy", "metrics", "pool", "name", "chain", "token_command", "address", "key_type",
 	"account_uids", "first", "last", "keep_sudoers", "any_command"}
 
-// readConfig is strict. Unknown or repeated keys, commands that are not exact, and invalid accounts are errors with
-// file and line.
+// readConfig reads host.yaml, which may be missing. Unknown or repeated keys, commands that are not exact, and invalid
+// accounts are errors with file and line.
 func readConfig(path string) (config, error) {
 	data, err := bounded.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -108,6 +108,7 @@ func (w configYAML) config(path string, data []byte) (config, error) {
 			return config{}, fmt.Errorf("%s: account_uids: %w", at("account_uids"), err)
 		}
 	}
+
 	for i, name := range w.Accept {
 		if id, where, _ := strings.Cut(name, " "); id == "" || where == "" {
 			return config{}, fmt.Errorf("%s: accept %q: expected \"ID WHERE\", exactly as pim-hostd doctor prints it",
@@ -115,6 +116,7 @@ func (w configYAML) config(path string, data []byte) (config, error) {
 		}
 		c.Accept = append(c.Accept, name)
 	}
+
 	for i, e := range w.Exempt {
 		account, err := statement.ParseAccount(e.Account)
 		if err != nil {
@@ -136,6 +138,7 @@ func (w configYAML) config(path string, data []byte) (config, error) {
 		if err != nil {
 			return config{}, fmt.Errorf("%s: exempt %s: as: %w", at("exempt", i, "as"), account, err)
 		}
+
 		exempt := configfiles.Exempt{Account: account, As: as, KeepsSudoers: e.KeepSudoers}
 		for j, text := range e.Commands {
 			command, err := policy.ParseCommand(text)
@@ -156,6 +159,7 @@ func (w configYAML) config(path string, data []byte) (config, error) {
 		}
 		c.Exempt = append(c.Exempt, exempt)
 	}
+
 	for i, e := range w.ExemptKeys {
 		key, err := policy.ParseExemptKey(e.Account, e.Key, e.Command, e.From, e.AnyCommand)
 		if err != nil {

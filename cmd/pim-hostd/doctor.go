@@ -31,10 +31,10 @@ var errFindings = errors.New("findings")
 type doctorOptions struct {
 	json        bool
 	enforcement bool // only doctor.CheckEnforcement, for the agent
-	rest        bool // everything else
-	logins      bool // with enforcement: also what makes logins fail, which rest has too
-	noLogins    bool // with rest: not that
-	noPackage   bool // with rest: not whether the package's files are unaltered
+	rest        bool // all checks except doctor.CheckEnforcement
+	logins      bool // with enforcement: also check that logins would work, as rest does
+	noLogins    bool // with rest: skip the check of logins
+	noPackage   bool // with rest: skip verifying the package's files
 	trial       bool // only what enforce would refuse, for the agent
 	inputs      bool // only doctor.HashInputs, for the agent
 }
@@ -72,6 +72,7 @@ func runDoctor(ctx context.Context, e doctorOptions) error {
 	if e.inputs {
 		return printInputs(ctx)
 	}
+
 	p := hostState()
 	p.Servers = sync.OnceValue(func() sshd.Found { return sshd.Find(ctx, platform) })
 	if e.enforcement && p.Settings == nil {
@@ -79,10 +80,12 @@ func runDoctor(ctx context.Context, e doctorOptions) error {
 			fmt.Fprintln(os.Stderr, "pim-hostd: cannot save the fallback copy of host.yaml:", err)
 		}
 	}
+
 	r, err := e.check(ctx, p)
 	if err != nil {
 		return err
 	}
+
 	if e.json {
 		err = json.NewEncoder(stdout).Encode(r)
 	} else {
@@ -96,13 +99,15 @@ func runDoctor(ctx context.Context, e doctorOptions) error {
 
 func failsDoctor(f doctor.Finding) bool { return !f.Accepted && f.Kind != finding.Warning }
 
-// check holds the lock on /etc only while it checks the enforcement, or tries enforce.
+// check runs the selected checks. It holds the lock on /etc only while it checks the enforcement or does a trial run of
+// enforce.
 func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Report, error) {
 	if e.rest {
 		p.SkipLogins = e.noLogins
 		p.SkipPackage = e.noPackage
 		return doctor.CheckHealth(ctx, p), nil
 	}
+
 	var r doctor.Report
 	err := withLock(ctx, func(ctx context.Context) error {
 		r = doctor.CheckEnforcement(ctx, p)
@@ -111,6 +116,7 @@ func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Re
 		}
 		return nil
 	})
+
 	if err == nil && e.logins {
 		r.Findings = append(r.Findings, doctor.CheckLogins(ctx, p)...)
 	}
@@ -120,7 +126,8 @@ func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Re
 				"the agent cannot start, because this host was enrolled with a different machine-id", storage.ReplaceHint))
 		}
 		r.Findings = append(r.Findings, doctor.CheckHealth(ctx, p).Findings...)
-		for _, agent := range thisMachine().CloudAgents() { // not in the agent's checks, which decide whether the host is ready
+		// Cloud agents are left out of the agent's own checks, because those decide whether the host is ready.
+		for _, agent := range thisMachine().CloudAgents() {
 			r.Findings = append(r.Findings, agent.Finding(p.Accept))
 		}
 	}
@@ -161,7 +168,8 @@ func doctorInUnit(unit string, args ...string) func(context.Context) ([]finding.
 	}
 }
 
-// findingsIn reads only the findings of a doctor.Report, whose host is no valid name if the policy is unreadable.
+// findingsIn decodes only the findings of a doctor.Report. Decoding all of it could fail, because its host name is
+// invalid if the policy is unreadable.
 func findingsIn(out []byte) ([]finding.Finding, error) {
 	var report struct{ Findings []finding.Finding }
 	if err := json.Unmarshal(out, &report); err != nil {
@@ -178,7 +186,7 @@ func checks(boot func() time.Duration, repair func(context.Context) error) healt
 		Inputs:      inputsInUnit,
 		Access:      doctorInUnit("pim-hostd-holes", "--holes", "--logins"),
 		Rest:        (&restCheck{boot: boot, startedAt: boot()}).run,
-		Trial:       doctorInUnit("pim-hostd-holes", "--trial"), // it never runs beside Access
+		Trial:       doctorInUnit("pim-hostd-holes", "--trial"), // can share Access's unit name, as they never run together
 		Repair:      repair,
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 const (
 	inputsUnit  = "pim-hostd-inputs"
-	inputsLimit = 10 * time.Second // after which the agent runs all checks instead
+	inputsLimit = 10 * time.Second // on a timeout, the agent runs all checks instead
 )
 
 // printInputs is `pim-hostd doctor --inputs`, which only the agent runs.

@@ -43,8 +43,8 @@ func printFinding(w io.Writer, f finding.Finding) {
 	printAccept(w, f)
 }
 
-// configFileHint names host.yaml where root is told to write it. Installing puts nothing into /etc, so its directory
-// may be missing.
+// configFileHint is the path of host.yaml for messages that tell the admin to edit it. The package installs nothing in
+// /etc, so the directory may be missing.
 const configFileHint = configFile + " (after mkdir -p /etc/pim-ssh)"
 
 // printAccept prints the line of host.yaml that accepts a finding, if it can be accepted.

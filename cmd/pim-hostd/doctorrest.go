@@ -17,14 +17,14 @@ import (
 // restCheck runs doctor --rest for the agent.
 type restCheck struct {
 	boot      func() time.Duration
-	startedAt time.Duration // boottime
+	startedAt time.Duration // the value of boot when the agent started
 
-	unaltered string // doctor.PackageState before the package's tool last found nothing wrong
-	round     int    // the hour of that result; the tool runs again each hour, because a failing disk changes no timestamps
+	unaltered string // doctor.PackageState when the package's files were last verified
+	round     int    // when that was; they are verified hourly anyway, as disk faults change no timestamps
 }
 
-// run returns the findings that the agent does not have from its look after each change. It takes that look only while
-// the host enforces.
+// run runs the checks that the agent does not already run after each configuration change. Those include logins, but
+// only while the host enforces.
 func (c *restCheck) run(ctx context.Context) ([]finding.Finding, error) {
 	args := []string{"--rest"}
 	if enforce.Enforcing() {
@@ -35,6 +35,7 @@ func (c *restCheck) run(ctx context.Context) ([]finding.Finding, error) {
 	if state == c.unaltered && round == c.round {
 		return doctorInUnit("pim-hostd-doctor", append(args, "--no-package")...)(ctx)
 	}
+
 	found, err := doctorInUnit("pim-hostd-doctor", args...)(ctx)
 	if err == nil && !slices.ContainsFunc(found, func(f finding.Finding) bool {
 		return f.ID == finding.FileAltered || f.ID == finding.PackageUnknown
@@ -45,7 +46,7 @@ func (c *restCheck) run(ctx context.Context) ([]finding.Finding, error) {
 	return found, err
 }
 
-// poolState returns what doctor checks of a pool's host.
+// poolState collects the facts that doctor checks on a host in a pool.
 func poolState(s pool.Settings) doctor.Pool {
 	failure := pool.LastFailure(runDir)
 	return doctor.Pool{Key: s.Key, TokenCommand: s.TokenCommand, RenewalError: failure.Why, OldAddress: failure.OldAddress,

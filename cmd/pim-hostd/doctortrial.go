@@ -10,13 +10,14 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// These hidden flags of enforce make pim-hostd the process in which doctor or check tries enforce.
+// doctor and check pass these hidden flags to `pim-hostd enforce` to start a trial run.
 const (
 	doctorTrialFlag = "trial-for-doctor"
 	checkTrialFlag  = "trial-for-check"
 )
 
-// tryEnforce starts that process in a mount namespace of its own. A trial that fails is a refusal too.
+// tryEnforce does a trial run of enforce in a child process with its own mount namespace. If the trial itself fails,
+// that is reported as a refusal.
 func tryEnforce(ctx context.Context, trialFlag string) doctor.Outcome {
 	ctx, cancel := context.WithTimeout(ctx, enforceLimit)
 	defer cancel()
@@ -32,7 +33,7 @@ func tryEnforce(ctx context.Context, trialFlag string) doctor.Outcome {
 	return outcome
 }
 
-// printTrial is that process.
+// printTrial runs in the child process of tryEnforce, and prints the trial's outcome as JSON.
 func printTrial(ctx context.Context, try func(context.Context, doctor.HostState) (doctor.Outcome, error)) error {
 	outcome, err := try(ctx, hostState())
 	if err != nil {

@@ -18,17 +18,18 @@ import (
 // unattendedVariable is set in the environment of an enforce that the agent starts.
 const unattendedVariable = "PIM_HOSTD_UNATTENDED"
 
-// enforceHere makes this host enforce the policy in the spool.
+// enforceHere makes this host enforce the policy in the agent's state directory.
 func enforceHere(ctx context.Context, stopServices bool) error {
 	config, why := currentConfig(configFile, lastConfig)
 	begins := !enforce.Enforcing()
 	isUnattended := os.Getenv(unattendedVariable) != ""
-	if begins && isUnattended { // observe or release had the lock first
+	if begins && isUnattended { // observe or release turned enforcement off while this run waited for the lock
 		return nil
 	}
 	if why != nil && begins {
 		return why
 	}
+
 	f, err := planHere(config)
 	if err != nil {
 		return err
@@ -39,9 +40,10 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 		host.StopServices = true
 	}
 	var before hostUse
-	if begins { // afterwards, sshd no longer names the files with the jobs' keys
+	if begins { // read this first, because enforce removes the jobs' key files from sshd's configuration
 		before = readHostUse(ctx)
 	}
+
 	saveOwnWrites := thisMachine().WatchOwnWrites(ctx, ownWritesFile, enforce.Touched)
 	left, err := host.Apply(ctx, doctor.Findings)
 	if err := saveOwnWrites(); err != nil {
@@ -54,16 +56,18 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 	if err != nil {
 		return err
 	}
+
 	fmt.Fprintf(stdout,
 		"%s enforces policy revision %d: a grant is required for sudo, and for logins as %s\n", f.host, f.doc.Revision,
 		grantOnlyNames(f.plan))
-	if fitted, _, err := host.WithSudo(ctx); err == nil { // Apply has just asked sudo the same
+	if fitted, _, err := host.WithSudo(ctx); err == nil { // an error is unlikely, as Apply has just made the same query
 		host = fitted
 	}
 	printExemptions(stdout, os.Stderr, host.Plan)
 	if begins {
 		f.printFirstEnforce(ctx, stdout, os.Stderr, before)
 	}
+
 	if why != nil {
 		warnOfFallback(os.Stderr, why)
 		return nil
@@ -71,7 +75,7 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 	return saveConfig(configFile, lastConfig)
 }
 
-// planHere returns what the policy in the spool and host.yaml demand of this host.
+// planHere returns the configuration that the stored policy and host.yaml require on this host.
 func planHere(config config) (hostPlan, error) {
 	spool, err := openSpool(program.NewLog())
 	if err != nil {
@@ -84,6 +88,7 @@ func planHere(config config) (hostPlan, error) {
 	if spool.HasLostRevisions(chain) {
 		return hostPlan{}, errors.New("this host has lost its newest policy revisions; wait until the agent has fetched them again")
 	}
+
 	p := configfiles.ForChain(platform, chain, host.Name, host.Labels)
 	p.Exempt = config.Exempt
 	p.ExemptKeys = config.ExemptKeys

@@ -36,16 +36,18 @@ func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer, befo
 	f.printUnlistedLogins(ctx, w, "from now on")
 	f.printCrontabs(w, "from now on")
 	f.printWaysToRoot(ctx, w)
+
 	fmt.Fprintln(w, "\nif you are locked out:")
 	if b := f.plan.Breakglass; b != nil {
 		fmt.Fprintf(w, "  break-glass, with %d of the custodian keys (%s): pim-ssh breakglass open %s --key FILE\n", b.Needed,
 			text.Join(slices.Sorted(maps.Keys(b.Custodians)), ", "), f.host)
 	}
-	// Without the findings that host.yaml accepts: accepting a closed console does not open it.
+	// The empty plan ignores what host.yaml accepts, because accepting the finding does not make the console usable.
 	if f.plan.Console != policy.ConsoleRefuses && doctor.CheckConsole(ctx, configfiles.Plan{}, time.Now()) == nil {
 		fmt.Fprintln(w, "  log in with root's password at this machine's console")
 	}
 	fmt.Fprintln(w, "  once you are in, to undo all of this: sudo pim-hostd observe")
+
 	if f.plan.Breakglass == nil {
 		fmt.Fprintf(warn, "pim-hostd: the policy has no break-glass custodians, so while the brokers or the agent "+
 			"are down, %s\n"+
@@ -59,7 +61,7 @@ func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer, befo
 	}
 }
 
-// lockedOut says who has no way in if the policy has no custodians.
+// lockedOut describes the access that is lost in an outage if the policy has no custodians.
 func (f hostPlan) lockedOut() string {
 	if f.plan.Console == policy.ConsoleRefuses {
 		return fmt.Sprintf("nobody can become root on %s, not even at its console", f.host)
@@ -125,7 +127,8 @@ func grantOnlyNames(p configfiles.Plan) string {
 	return text.Join(p.GrantOnly, ", ")
 }
 
-// warnOfClosedWays is for whoever got root through pim-ssh: the keys and sudo rules from before it may be long gone.
+// warnOfClosedWays warns an admin who became root through pim-ssh that this no longer works. The keys and sudo rules
+// that they used before pim-ssh may have been removed long ago.
 func warnOfClosedWays() {
 	fmt.Fprintln(os.Stderr, "pim-hostd: grants and break-glass keys no longer give access to this host; before you log "+
 		"out, check from another terminal that you can log in and become root without them")

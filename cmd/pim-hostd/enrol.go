@@ -12,7 +12,8 @@ import (
 	"pim-ssh/cmd/internal/program"
 )
 
-// enrol writes the spool. It contacts no broker: run sends the enrolment when it first reaches one.
+// enrol saves the enrolment in the agent's state directory. It contacts no broker, because the agent sends the
+// enrolment when it first reaches one.
 func enrol(tokenFile string, keyType statement.KeyType) error {
 	data, err := bounded.ReadSigned(tokenFile)
 	if err != nil {
@@ -26,6 +27,7 @@ func enrol(tokenFile string, keyType statement.KeyType) error {
 	if err != nil {
 		return err
 	}
+
 	next := "systemctl enable --now pim-hostd.socket pim-hostd.service"
 	if spool.MayEnrolAgain() {
 		next = "systemctl restart pim-hostd"
@@ -34,6 +36,7 @@ func enrol(tokenFile string, keyType statement.KeyType) error {
 	if err != nil {
 		return err
 	}
+
 	fmt.Fprintf(stdout, "enrolled as %s%s; the enrolment is complete when a broker accepts the token\n"+
 		"next: %s; then: pim-hostd doctor\n",
 		host.Name, labels(host.Labels), next)

@@ -11,9 +11,9 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// printExemptions prints what goes on without a grant, and warns of what wildcards open.
+// printExemptions prints what host.yaml allows without a grant, and warns about risky wildcards.
 func printExemptions(w, warn io.Writer, p configfiles.Plan) {
-	p, _ = p.WithoutRefusedExemptions() // the refused ones are findings
+	p, _ = p.WithoutRefusedExemptions() // refused exemptions are reported as findings instead
 	for _, e := range p.Exempt {
 		if e.KeepsSudoers {
 			fmt.Fprintf(w, "exempt by host.yaml: %s keeps its own sudo rules\n", e.Account)
@@ -26,6 +26,7 @@ func printExemptions(w, warn io.Writer, p configfiles.Plan) {
 			}
 		}
 	}
+
 	for _, k := range p.ExemptKeys {
 		if k.AnyCommand {
 			k.Command = "any command"
@@ -36,12 +37,13 @@ func printExemptions(w, warn io.Writer, p configfiles.Plan) {
 	}
 }
 
-// patternMatches reports whether sudo allows a command of its log by a pattern.
+// patternMatches reports whether a command from sudo's log matches a pattern, as sudo would match it.
 func patternMatches(p policy.Pattern, command string) bool {
 	if !strings.Contains(command, " ") {
-		command += " " // a lone * matches no arguments too
+		command += " " // a lone * also matches a command without arguments
 	}
-	noSlashes := strings.NewReplacer("/", "\x00")                                      // in sudo's arguments a wildcard matches them
-	matches, _ := path.Match(noSlashes.Replace(string(p)), noSlashes.Replace(command)) // ParsePattern checked it
+	// Hide the slashes from path.Match, because in sudo's arguments a wildcard matches them too.
+	noSlashes := strings.NewReplacer("/", "\x00")
+	matches, _ := path.Match(noSlashes.Replace(string(p)), noSlashes.Replace(command)) // ParsePattern validated p
 	return matches
 }

@@ -25,7 +25,7 @@ import (
 
 // How long join waits.
 const (
-	joinLimit    = 10 * time.Minute // for the network and the brokers, with a pool's line
+	joinLimit    = 10 * time.Minute // for the network and the brokers, with a pool's join code
 	contactLimit = time.Minute      // for the agent to reach a broker
 )
 
@@ -36,17 +36,19 @@ func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, 
 	if err := systemctl(ctx, "start", "pim-uplink.socket"); err != nil {
 		return joined{}, fmt.Errorf("join requires systemd and the package %s: %w", platform.Packages.Host, err)
 	}
+
 	lock, err := enforce.Lock(enrolLock)
 	if err != nil {
 		return joined{}, err
 	}
 	defer lock.Close()
+
 	m, err := joiningMachine(keyType)
 	if err != nil {
 		return joined{}, err
 	}
 	if replaces {
-		hostname, _ := os.Hostname() // a pool refuses an empty one
+		hostname, _ := os.Hostname() // a pool refuses an empty host name
 		m.Replacement = &join.Replacement{RunDir: runDir, IsEnforcing: enforce.Enforcing(), Hostname: hostname,
 			Addresses: doctor.OwnAddresses,
 			Confirm:   func(next *storage.Spool) error { return confirmEnrolment(ctx, next, !yes) }}
@@ -54,12 +56,14 @@ func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, 
 			m.Replacement.Address = config.Pool.Address
 		}
 	}
+
 	if err := enrolWithLine(ctx, m, line, enforces); err != nil {
 		return joined{}, err
 	}
 	if err := awaitContact(ctx, m.Spool); err != nil {
 		return joined{}, err
 	}
+
 	chain, host, err := m.Spool.Policy()
 	if err != nil {
 		return joined{}, err
@@ -73,6 +77,7 @@ func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, 
 		return joined{}, err
 	}
 	fmt.Fprintf(stdout, "enrolled as %s%s\n", host.Name, labels(host.Labels))
+
 	if err := confirmEnrolment(ctx, m.Spool, enforces && !yes && !enforce.Enforcing()); err != nil {
 		return joined{}, err
 	}
@@ -98,7 +103,8 @@ func joiningMachine(keyType statement.KeyType) (*join.Machine, error) {
 	return m, err
 }
 
-// enrolWithLine does everything up to starting the agent.
+// enrolWithLine fetches the invitation for a join code, checks the machine, writes host.yaml, enrols and starts the
+// agent.
 func enrolWithLine(ctx context.Context, m *join.Machine, line invite.Line, enforces bool) error {
 	ctx, cancel := context.WithTimeout(ctx, joinLimit)
 	defer cancel()
@@ -118,10 +124,12 @@ func enrolWithLine(ctx context.Context, m *join.Machine, line invite.Line, enfor
 	if err != nil {
 		return err
 	}
+
 	// A pool's machine enrols even if it cannot enforce, because otherwise no operator would see it.
 	if err := checkBeforeJoining(ctx, enforces && in.Pool == ""); err != nil {
 		return err
 	}
+
 	old, _ := os.ReadFile(configFile) // it may be missing
 	if _, err := configWith(configFile, old, toSave, m.KeyType, m.Uplink.Proxy); err != nil {
 		return err
@@ -132,6 +140,7 @@ func enrolWithLine(ctx context.Context, m *join.Machine, line invite.Line, enfor
 	if err := writeJoinConfig(configFile, toSave, m.KeyType, m.Uplink.Proxy); err != nil {
 		return err
 	}
+
 	if in.Pool != "" {
 		return joinPool(ctx, in)
 	}
@@ -155,6 +164,7 @@ func joinPool(ctx context.Context, in join.Invitation) error {
 			return err
 		}
 	}
+
 	m, err := poolMachine()
 	if err != nil {
 		return err
@@ -163,6 +173,7 @@ func joinPool(ctx context.Context, in join.Invitation) error {
 	if err := m.Enrol(ctx, in.ChangesKey); err != nil {
 		return err
 	}
+
 	if err := startAgent(ctx, false); err != nil {
 		return err
 	}
@@ -179,7 +190,8 @@ func startAgent(ctx context.Context, restart bool) error {
 		systemctl(ctx, verb, "pim-hostd.service"))
 }
 
-// setMode never turns enforcement off, so that repeating join without --enforce cannot open a host.
+// setMode puts the host in enforce or observe mode. It never turns enforcement off, so that repeating join without
+// --enforce cannot remove a host's protection.
 func setMode(ctx context.Context, enforces, hasWayBack bool) error {
 	if enforce.Enforcing() && !enforces {
 		fmt.Fprintln(stdout, "this host already enforces grants; to turn that off, run: pim-hostd observe")

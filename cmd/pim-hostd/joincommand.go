@@ -52,13 +52,15 @@ var joinCommand = program.Command{
 			if err := cmp.Or(err, keyType.Set(cmp.Or(*keyTypeName, "ed25519"))); err != nil {
 				return err
 			}
+
 			results := stdout
-			stdout = &program.Output{To: os.Stderr} // for what check, observe and enforce print
+			stdout = &program.Output{To: os.Stderr} // keep the output of check, observe and enforce off stdout
 			result, err := joinHere(ctx, line, keyType, *enforces, *replaces, *yes)
 			stdout = results
 			if err != nil {
 				return err
 			}
+
 			if strings.Contains(pasted.String(), "--enforce") && !enforce.Enforcing() {
 				fmt.Fprintln(os.Stderr, "warning: the pasted --enforce was ignored, so this host only observes\n  try: sudo pim-hostd enforce")
 			}
@@ -86,7 +88,8 @@ func (j joined) print(asJSON bool) error {
 	return err
 }
 
-// checkBeforeJoining prints why this machine cannot enforce, if that is so.
+// checkBeforeJoining prints any problems that keep this machine from enforcing. They are an error only if mustPass is
+// set.
 func checkBeforeJoining(ctx context.Context, mustPass bool) error {
 	if enforce.Enforcing() {
 		return nil

@@ -18,7 +18,7 @@ import (
 	"pim-ssh/pam/join"
 )
 
-// The files that join writes for a pool's line.
+// The files that join writes for a pool's join code.
 const (
 	poolChainFile = "/etc/pim-ssh/pool.chain"
 	poolKeyFile   = "/etc/pim-ssh/pool.key"
@@ -26,7 +26,8 @@ const (
 
 const newConfig = "# Settings of the pim-ssh agent. See host.yaml(5).\n"
 
-// writeJoinConfig creates host.yaml, or appends to it what the line requires and the proxy that join has used.
+// writeJoinConfig creates or extends host.yaml with the settings that the join code requires, and the proxy that join
+// used.
 func writeJoinConfig(path string, in join.Invitation, keyType statement.KeyType, proxy string) error {
 	old, err := bounded.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -36,11 +37,13 @@ func writeJoinConfig(path string, in join.Invitation, keyType statement.KeyType,
 	if err != nil {
 		return err
 	}
+
 	text, err := configWith(path, old, in, keyType, proxy)
 	if err != nil || text == string(old) {
 		return err
 	}
-	if strings.Contains(proxy, "@") { // it has a password
+
+	if strings.Contains(proxy, "@") { // the proxy URL contains a password
 		return enforce.WriteFile(path, text, 0o600)
 	}
 	if info, err := os.Stat(path); err == nil {
@@ -49,7 +52,8 @@ func writeJoinConfig(path string, in join.Invitation, keyType statement.KeyType,
 	return enforce.WriteFile(path, text, 0o644)
 }
 
-// configWith returns the text of host.yaml with the settings that a line requires. It never changes an existing setting.
+// configWith returns the text of host.yaml with the settings that a join code requires. It never changes an existing
+// setting.
 func configWith(path string, old []byte, in join.Invitation, keyType statement.KeyType, proxy string) (string, error) {
 	text := string(old)
 	if text == "" {
@@ -59,6 +63,7 @@ func configWith(path string, old []byte, in join.Invitation, keyType statement.K
 	if err != nil {
 		return "", err
 	}
+
 	var added string
 	isListed := slices.ContainsFunc(slices.Collect(maps.Values(in.Chain.Current().Brokers)),
 		func(b policy.Broker) bool { return b.Address == in.Line.Address })
@@ -80,6 +85,7 @@ func configWith(path string, old []byte, in join.Invitation, keyType statement.K
 	if added == "" {
 		return text, nil
 	}
+
 	text = strings.TrimSuffix(text, "\n") + "\n" + added
 	if _, err := parseConfig(path, []byte(text)); err != nil {
 		added = strings.ReplaceAll(added, strconv.Quote(proxy), "THE VALUE OF PIM_SSH_PROXY")

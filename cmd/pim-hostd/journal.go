@@ -20,13 +20,13 @@ func readJournal(ctx context.Context, pattern, program, otherName string) string
 	defer cancel()
 	out, err := system.Runner{Stderr: true}.Run(ctx, "journalctl", "--quiet", "--output=cat", "--since=-30d",
 		"--reverse", "--grep="+pattern, "--identifier="+program, "--identifier="+otherName)
-	if err != nil && (len(out) > 0 || ctx.Err() != nil) { // it fails silently if no line matches
+	if err != nil && (len(out) > 0 || ctx.Err() != nil) { // with no matching line, journalctl fails without output
 		fmt.Fprintf(os.Stderr, "pim-hostd: cannot read all of the journal, so jobs may be missing below; check: journalctl -t %s\n", program)
 	}
 	return string(out)
 }
 
-// recentSudoCommands counts what the journal has. sudo-rs logs under the name by which it was called.
+// recentSudoCommands counts the sudo commands in the journal. sudo-rs logs under the name by which it was called.
 func recentSudoCommands(ctx context.Context) map[sudoCommand]int {
 	return countSudoCommands(readJournal(ctx, "COMMAND=", "sudo", "sudo-rs"))
 }
@@ -64,7 +64,7 @@ func countSudoCommands(journal string) map[sudoCommand]int {
 // sshdAcceptedHow matches the line of a login: the method, the account, and perhaps a key's fingerprint and what follows.
 var sshdAcceptedHow = regexp.MustCompile(`^Accepted (\S+) for (\S+) from \S+ port \d+ \S+(?: \S+ (SHA256:\S+)(.*))?`)
 
-// login is a way in which somebody has logged in.
+// login is an account and the method by which someone logged in to it.
 type login struct {
 	account statement.Account
 	how     string // such as "password" or "publickey SHA256:…"

@@ -21,7 +21,8 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// confirmRisk warns of a mistake that could lock everyone out, if there is one. It never asks a script.
+// confirmRisk prints risk, a mistake that could lock everyone out, unless it is nil. It asks for confirmation only on a
+// terminal and if mayAsk is set.
 func confirmRisk(risk error, mayAsk bool) error {
 	if risk == nil {
 		return nil
@@ -39,7 +40,7 @@ func confirmRisk(risk error, mayAsk bool) error {
 	return broker.Refusef(broker.Denied, "fix that, then repeat this command", "cancelled; access to this machine has not changed")
 }
 
-// confirmEnrolment is confirmRisk for the enrolment in a spool.
+// confirmEnrolment checks the stored enrolment's roles and addresses for the risk of a lockout, and calls confirmRisk.
 func confirmEnrolment(ctx context.Context, spool *storage.Spool, mayAsk bool) error {
 	chain, host, err := spool.Policy()
 	if err != nil {
@@ -58,7 +59,7 @@ func confirmEnrolment(ctx context.Context, spool *storage.Spool, mayAsk bool) er
 
 // checkOwnAddress returns an error unless one of a host's addresses is known to be this machine's.
 func checkOwnAddress(ctx context.Context, doc *policy.Document, name statement.HostName, addresses []string) error {
-	hostname, _ := os.Hostname() // without one, only the IP addresses count
+	hostname, _ := os.Hostname() // on an error, only the IP addresses are compared
 	shortName, _, _ := strings.Cut(strings.ToLower(hostname), ".")
 	addresses = doc.AddressesOf(name, addresses)
 	for _, address := range addresses {

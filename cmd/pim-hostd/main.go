@@ -14,13 +14,13 @@ import (
 	"pim-ssh/pam/enforce"
 )
 
-// stdout takes all results. The program fails if one was not written.
+// stdout is where commands print their results. A failed write makes the program exit with an error.
 var stdout = &program.Output{To: os.Stdout}
 
 func main() {
 	args := os.Args[1:]
-	if !slices.Equal(args, []string{"run"}) { // its unit sets one
-		syscall.Umask(0o022) // under root's 027, helpers and sessions could not enter the directories that we make
+	if !slices.Equal(args, []string{"run"}) { // the agent's unit sets its own umask
+		syscall.Umask(0o022) // with a umask of 027, helpers and sessions could not enter our directories
 	}
 	os.Exit(commandLine().Main(context.Background(), withLiteralFailures(args), stdout, os.Stderr))
 }

@@ -18,9 +18,9 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// metricsConfig is the key metrics of host.yaml.
+// metricsConfig is the metrics section of host.yaml.
 type metricsConfig struct {
-	Listen string `yaml:"listen"` // "": nothing is served
+	Listen string `yaml:"listen"` // empty disables the server
 	Cert   string `yaml:"cert"`
 	Key    string `yaml:"key"`
 }
@@ -49,7 +49,7 @@ func serveMetrics(ctx context.Context, scrape func() link.Metrics, config metric
 	}
 }
 
-// endpoint reads the certificate and its key for the uplink, whose account may not.
+// endpoint reads the certificate and its key on behalf of the uplink, whose account is not allowed to read them.
 func (c metricsConfig) endpoint() (at link.Endpoint, err error) {
 	at.Listen = c.Listen
 	if c.Cert == "" {
@@ -61,10 +61,10 @@ func (c metricsConfig) endpoint() (at link.Endpoint, err error) {
 	return at, err
 }
 
-// samples takes the values of one scrape.
+// samples collects the metrics for one scrape.
 type samples []link.Sample
 
-// add adds one value. label is nothing, or a name and its value.
+// add adds one value. label is optional, and is a label's name followed by its value.
 func (s *samples) add(name, help string, value float64, label ...string) {
 	*s = append(*s, link.Sample{Name: name, Help: help, Value: value, Label: label})
 }
@@ -72,7 +72,7 @@ func (s *samples) add(name, help string, value float64, label ...string) {
 // flag adds 1 for true and 0 for false.
 func (s *samples) flag(name, help string, is bool) { s.add(name, help, map[bool]float64{true: 1}[is]) }
 
-// addLimits adds how much of each limit is used, and of the disk that holds the spool.
+// addLimits adds the used fraction of each limit, and of the disk that holds the agent's state directory.
 func (s *samples) addLimits(name string, used map[string]float64) {
 	for limit, share := range used {
 		s.add(name, program.LimitHelp, share, "limit", limit)
@@ -82,8 +82,8 @@ func (s *samples) addLimits(name string, used map[string]float64) {
 	}
 }
 
-// scrapeState adds what is wrong on this host. A critical rule rings for pim_host_granting, so it is 0 only while the
-// host itself has halted, and not while brokers are away.
+// scrapeState adds the metrics about problems on this host. pim_host_granting triggers a critical alert, so it is 0
+// only while the host itself has stopped granting, and not while the brokers are unreachable.
 func scrapeState(s *samples, halt error, findings []finding.Finding, state hoststate.State) {
 	s.flag("pim_host_granting", "Whether grants can be used on this host.", halt == nil)
 	_, refuses := state.Refusal()
@@ -112,7 +112,7 @@ func (s *samples) addRecordings(r sealing.Stats) {
 	s.add("pim_host_recording_gaps_total", "Gaps in session recordings.", float64(r.Gaps))
 }
 
-// scrapeAgent is ready while grants may start on this host.
+// scrapeAgent returns all of the agent's metrics. It reports the host as ready while grants can start on it.
 func scrapeAgent(a *agent.Agent, reports report.Stats, recordings sealing.Stats, state hoststate.State) link.Metrics {
 	s := new(samples)
 	now := a.Snapshot()

@@ -13,8 +13,8 @@ import (
 // started is when this process began.
 var started = time.Now()
 
-// addProcess adds the metrics of this process, under the names that Prometheus's own collector gives those of brokers.
-// The uplink could not read them. It leaves out what cannot be read.
+// addProcess adds this process's metrics, under the names that Prometheus's process collector uses on brokers. The
+// agent collects them itself because the uplink cannot. Values that cannot be read are left out.
 func (s *samples) addProcess() {
 	s.add("pim_process_start_time_seconds", "When the process started.", float64(started.UnixMilli())/1000)
 	var usage unix.Rusage
@@ -32,11 +32,13 @@ func (s *samples) addProcess() {
 	if unix.Getrlimit(unix.RLIMIT_AS, &limit) == nil {
 		s.add("pim_process_virtual_memory_max_bytes", "The limit of virtual memory.", float64(limit.Cur))
 	}
+
 	statm, _ := os.ReadFile("/proc/self/statm")
 	if pages := strings.Fields(string(statm)); len(pages) > 1 {
 		s.addNumber("pim_process_virtual_memory_bytes", "Virtual memory.", pages[0], os.Getpagesize())
 		s.addNumber("pim_process_resident_memory_bytes", "Resident memory.", pages[1], os.Getpagesize())
 	}
+
 	// Each table is a line of names and a line of values. They count for the whole network namespace.
 	netstat, _ := os.ReadFile("/proc/self/net/netstat")
 	_, table, _ := strings.Cut(string(netstat), "\nIpExt:")
@@ -52,7 +54,7 @@ func (s *samples) addProcess() {
 	}
 }
 
-// addNumber adds a number of the kernel's, times its unit.
+// addNumber parses a number from /proc and adds it, multiplied by unit.
 func (s *samples) addNumber(name, help, number string, unit int) {
 	if n, err := strconv.ParseUint(number, 10, 64); err == nil {
 		s.add(name, help, float64(n)*float64(unit))

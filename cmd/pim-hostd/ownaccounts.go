@@ -18,24 +18,25 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// accountOrderFile has an accounts.Order. It is no argument, because systemd expands $ and % in those.
+// accountOrderFile passes an accounts.Order to make-account. It is a file because systemd expands $ and % in arguments.
 const accountOrderFile = runDir + "/make-account.json"
 
-// makeAccountLimit limits one run, including its questions to a directory.
+// makeAccountLimit is the timeout of one make-account run, including its lookups in a directory service.
 const makeAccountLimit = time.Minute
 
-// ownAccounts is the agent's way to accounts. The agent makes one at a time.
+// ownAccounts lets the agent look up and create users' own accounts. The agent creates only one at a time.
 type ownAccounts struct{ accounts.Files }
 
 // notedDisk keeps a hung state directory from holding up the checks of accounts.
 var notedDisk storage.Waiter
 
-// Note waits only briefly for the disk.
+// Note calls accounts.Files.Note, but gives up quickly if the disk hangs.
 func (o ownAccounts) Note(account statement.Account) (isNew bool, err error) {
 	return storage.Wait(&notedDisk, func() (bool, error) { return o.Files.Note(account) })
 }
 
-// Make runs in a unit of its own, because the agent's unit may write neither /etc nor /home.
+// Make creates an account by running make-account in a separate unit, because the agent's unit cannot write to /etc or
+// /home.
 func (ownAccounts) Make(ctx context.Context, o accounts.Order) error {
 	order, err := json.Marshal(o)
 	if err != nil {
@@ -62,14 +63,16 @@ func makeAccount(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("make-account is an internal command that only the agent runs: %w", err)
 	}
+
 	settings, _ := currentConfig(configFile, lastConfig) // doctor reports a mistake in the file
 	maker := accounts.Maker{Files: accounts.Machine, Homes: "/home", UIDs: settings.AccountUIDs,
 		NameService: accounts.NameService{Switch: "/etc/nsswitch.conf", SSSD: "/etc/sssd"}}
 	if err := maker.Make(ctx, order); err != nil {
 		fmt.Fprintln(stdout, "cannot create the account:", err)
 	}
+
 	if enforce.Enforcing() {
 		return enforce.RemoveKeysOfMade(order.Account)
 	}
-	return maker.Expire(ctx, system.Runner{}.Run) // observe ran meanwhile
+	return maker.Expire(ctx, system.Runner{}.Run) // the host switched to observe mode meanwhile
 }

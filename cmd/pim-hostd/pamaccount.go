@@ -24,18 +24,20 @@ func accountPhase(service, account string) error {
 	return errors.Join(checkAccount(t), t.End())
 }
 
-// tryStack runs the text of an account phase with this machine's libpam, as for a login by sshd.
+// tryStack runs the account phase of the given PAM configuration with this machine's libpam, as for a login through
+// sshd.
 func tryStack(stack, account, remoteHost string) error {
 	dir, err := os.MkdirTemp(runDir, "pam-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	for service, text := range map[string]string{"sshd": stack, "other": ""} { // libpam complains without other
+	for service, text := range map[string]string{"sshd": stack, "other": ""} { // libpam complains if "other" is missing
 		if err := os.WriteFile(filepath.Join(dir, service), []byte(text), 0o600); err != nil {
 			return err
 		}
 	}
+
 	t, err := pam.StartConfDir("sshd", account, silent, dir)
 	if err != nil {
 		return err

@@ -27,10 +27,11 @@ import (
 const (
 	// enrolLock is held by join and by enrol --pool.
 	enrolLock = runDir + "/pool.lock"
-	// poolBootFile exists once brokers have taken a token since this boot. The provider then has said who this machine is.
+	// poolBootFile exists once the brokers have accepted a token since this boot, which means that the identity
+	// provider has confirmed this machine's identity.
 	poolBootFile = runDir + "/pool-enrolled"
-	// poolEnforcedFile exists once enrol --pool has enforced, or join has run. enrol --pool then leaves the mode alone,
-	// so that root's observe or release lasts.
+	// poolEnforcedFile exists once enrol --pool has turned enforcement on, or join has run. enrol --pool then leaves
+	// the mode alone, so that it does not undo an admin's observe or release.
 	poolEnforcedFile = spoolDir + "/pool-enforced"
 )
 
@@ -44,7 +45,7 @@ type poolYAML struct {
 	KeyType      string `yaml:"key_type"`
 }
 
-// settings returns nil for a missing section.
+// settings validates the pool section. It returns nil if there is no such section.
 func (w *poolYAML) settings() (*pool.Settings, error) {
 	if w == nil {
 		return nil, nil
@@ -62,6 +63,7 @@ func (w *poolYAML) settings() (*pool.Settings, error) {
 	case w.Key != "" && !filepath.IsAbs(w.Key):
 		return nil, errors.New("key: expected the absolute path of the provisioning key")
 	}
+
 	if w.Address != "" {
 		if s.Address, err = hostaddr.Parse(w.Address); err != nil {
 			return nil, fmt.Errorf("address: %w", err)
@@ -80,11 +82,13 @@ func enrolInPool(ctx context.Context, renew bool) error {
 	if err := systemctl(ctx, "start", "pim-uplink.socket"); err != nil {
 		return err
 	}
+
 	lock, err := enforce.Lock(enrolLock)
 	if err != nil {
 		return err
 	}
 	defer lock.Close()
+
 	m.Start = func(ctx context.Context) error {
 		err := startAgent(ctx, true)
 		if err == nil {
@@ -92,6 +96,7 @@ func enrolInPool(ctx context.Context, renew bool) error {
 		}
 		return err
 	}
+
 	_, unchecked := os.Lstat(poolBootFile)
 	if err := m.Enrol(ctx, renew || (unchecked != nil && m.TokenCommand != "")); err != nil {
 		return err

@@ -28,7 +28,8 @@ func sendLastReports(follower *follow.Follower, log *slog.Logger) {
 	}
 }
 
-// isPoweringOff is false for a reboot, and when only the agent stops: users can then still log in.
+// isPoweringOff reports whether the machine is powering off or halting. A reboot or a stop of the agent does not count,
+// because users can still log in afterwards.
 func isPoweringOff(ctx context.Context) bool {
 	jobs, err := system.Runner{}.Run(ctx, platform.Programs.Systemctl, "list-jobs", "--no-legend", "--full")
 	return err == nil && (bytes.Contains(jobs, []byte(" poweroff.target ")) || bytes.Contains(jobs, []byte(" halt.target ")))

@@ -37,18 +37,19 @@ var scanProperties = []string{"--nice=10", "--property=CPUWeight=20", "--propert
 func scanInUnit(ctx context.Context) (privileges.Scan, error) {
 	var found privileges.Scan
 	out, err := runScanInUnit(ctx, "pim-hostd-surface", scanLimit, scanProperties, platform.Programs.Hostd, "surface")
-	// A scan that has skipped a file system may be unable to exit, because the kernel still waits for that one.
+	// Use complete output even if the unit failed. A scan that skipped a hung file system may be unable to exit,
+	// because the kernel is still waiting for it.
 	if unread := json.Unmarshal(out, &found); unread != nil {
 		return privileges.Scan{}, cmp.Or(err, unread)
 	}
 	return found, nil
 }
 
-// ownWritesFile has what enforce changed, so that it is not reported as residue.
+// ownWritesFile lists the changes that enforce made, so that they are not reported as left behind by a grant.
 const ownWritesFile = spoolDir + "/own-writes.json"
 
-// printScan is `pim-hostd surface`. It prints the snapshot that the agent compares. It waits for a running enforce before
-// the scan, and again afterwards, when that has saved what it wrote meanwhile.
+// printScan is `pim-hostd surface`. It prints the snapshot that the agent compares. It waits for any running enforce
+// before the scan, and again afterwards, so that ownWritesFile includes whatever enforce wrote during the scan.
 func printScan(ctx context.Context) error {
 	began := time.Now()
 	if err := withLock(ctx, func(context.Context) error { return nil }); err != nil {
@@ -58,12 +59,14 @@ func printScan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	inTime, cancel := context.WithDeadline(ctx, began.Add(scanTime))
 	defer cancel()
 	previous := report.LastSnapshot(spoolDir)
-	found.Snapshot, _ = thisMachine().WithOrigins(inTime, found.Snapshot, previous) // found.Failed has that error
+	found.Snapshot, _ = thisMachine().WithOrigins(inTime, found.Snapshot, previous) // the error is already in found.Failed
 	found.Began = began
 	found.ServiceLines = thisMachine().ServiceLines()
+
 	if err := withLock(ctx, func(context.Context) (err error) {
 		found.OwnWrites, err = privileges.ReadOwnWrites(ownWritesFile)
 		return err
@@ -76,9 +79,10 @@ func printScan(ctx context.Context) error {
 	return json.MarshalWrite(stdout, found, json.Deterministic(true))
 }
 
-// policyFiles returns what enforce writes for the policy. After an error it has nothing, so each change is residue.
+// policyFiles returns the files that enforce writes for the policy. After an error it returns none, so that every
+// change is reported as left behind.
 func policyFiles(ctx context.Context) map[string]string {
-	config, _ := currentConfig(configFile, lastConfig) // scan reports why
+	config, _ := currentConfig(configFile, lastConfig) // scan reports the error
 	here, err := planHere(config)
 	if err != nil {
 		return nil
@@ -108,16 +112,19 @@ func printInventory(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	host, err := thisMachine().Inventory(ctx)
 	host.Unknown = append(found.Failed, found.Snapshot.LeftOut...)
 	if err != nil {
 		host.Unknown = append(host.Unknown, err.Error())
 	}
 	for _, item := range found.Standing {
+		// Clear the times, so that the output changes only when the host does.
 		item.Since = time.Time{}
-		item.Used = time.Time{} // so that the output changes only with the host
+		item.Used = time.Time{}
 		host.Standing = append(host.Standing, item)
 	}
+
 	_, enrolled, err := enrolmentHere()
 	if err != nil {
 		return err
@@ -156,10 +163,12 @@ func scan(ctx context.Context) (privileges.Scan, error) {
 		return privileges.Scan{}, err
 	}
 	m.GrantOnly = text.Strings(configfiles.For(platform, chain.Current(), host.Name, host.Labels).GrantOnly)
+
 	p, err := m.TakeSnapshot(ctx)
 	if err != nil {
 		return privileges.Scan{}, err
 	}
+
 	items, err := m.StandingPrivileges(ctx, d, p)
 	found := privileges.Scan{Enforcing: d.Enforcing, Snapshot: p, Standing: items}
 	for _, err := range []error{err, why} {
@@ -170,7 +179,7 @@ func scan(ctx context.Context) (privileges.Scan, error) {
 	return found, nil
 }
 
-// enrolmentHere returns zero values if the machine was never enrolled.
+// enrolmentHere returns the stored policy and this host's enrolment, or zero values if the machine was never enrolled.
 func enrolmentHere() (policy.Chain, broker.Host, error) {
 	if _, err := os.Lstat(filepath.Join(spoolDir, "enrolment.json")); errors.Is(err, os.ErrNotExist) {
 		return policy.Chain{}, broker.Host{}, nil

@@ -20,7 +20,7 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// hostUse is how a host has been used without pim-ssh.
+// hostUse is a host's recent sudo commands and logins, with its accounts and sudo rules.
 type hostUse struct {
 	sudo      map[sudoCommand]int
 	logins    map[login]int
@@ -79,14 +79,15 @@ func yamlList(key string, items []string) string {
 	return key + ":\n  " + strings.Join(slices.Compact(slices.Sorted(slices.Values(items))), "\n  ") + "\n"
 }
 
-// addSudoRuns proposes that each service account keeps its own rules. A list of commands would not do: the log shows
-// neither sudo -E nor tomorrow's arguments.
+// addSudoRuns sorts the recent sudo commands: users' commands will need a grant, and each service account gets a
+// proposed keep_sudoers exemption. A list of commands would not be enough, because the log shows neither sudo -E nor
+// future arguments.
 func (p *proposal) addSudoRuns() {
 	runs := map[statement.Account]int{}
 	shown := map[statement.Account]int{}
 	for _, r := range byCount(p.sudo) {
 		switch {
-		case r.by == policy.BreakglassAccount: // custodians enter with their own keys
+		case r.by == policy.BreakglassAccount: // custodians need neither a grant nor an exemption
 		case !p.isService(r.by):
 			if shown[r.by] < maxShownPerUser {
 				p.needsGrant = append(p.needsGrant, fmt.Sprintf("%s as %s, %s: %s", r.by, r.as, countText(p.sudo[r]), r.command))
@@ -107,7 +108,8 @@ func (p *proposal) addSudoRuns() {
 // maxShownPerUser keeps one busy user from hiding the others.
 const maxShownPerUser = 5
 
-// addUnusedRules adds a comment for each service account with a rule that it has not used, as for a failover.
+// addUnusedRules proposes a commented-out exemption for each service account with a sudo rule that it has not used
+// recently, such as one for a failover.
 func (p *proposal) addUnusedRules() {
 	isKnown := map[statement.Account]bool{}
 	for r := range p.sudo {
@@ -134,7 +136,7 @@ func (p *proposal) commandsOf(account statement.Account) (commands []string) {
 	return commands
 }
 
-// keepSudoersItem ends with a comment that shows what the account would keep.
+// keepSudoersItem returns a keep_sudoers item for host.yaml, with a comment that shows what the account's rules allow.
 func (p *proposal) keepSudoersItem(account statement.Account, used string) string {
 	commands := p.commandsOf(account)
 	allows := cmp.Or(strings.Join(commands, ", "), "what sudo -l lists")
@@ -164,7 +166,7 @@ var (
 	restrictingOption = regexp.MustCompile(`(?i)^(restrict|no-pty|no-port-forwarding)$`)
 )
 
-// addKey returns an error if the login cannot be exempt.
+// addKey proposes an exemption for the key of a login, or returns why the login cannot be exempt.
 func (p *proposal) addKey(l login) error {
 	wasUsed := func(key statement.Key) bool { return l.how == "publickey "+key.Fingerprint() }
 	if slices.ContainsFunc(p.plan.PeoplesKeys, wasUsed) {
@@ -173,6 +175,7 @@ func (p *proposal) addKey(l login) error {
 	if slices.ContainsFunc(p.plan.ExemptKeys, func(k policy.ExemptKey) bool { return k.Account == l.account && wasUsed(k.Key) }) {
 		return nil
 	}
+
 	lines := p.account(l.account).Keys
 	i := slices.IndexFunc(lines, func(line hostprivileges.Key) bool { return wasUsed(statement.Key(line.Key)) })
 	if i < 0 {
@@ -206,7 +209,7 @@ func (p *proposal) addKey(l login) error {
 	return nil
 }
 
-// acceptIfGiven adds the line without which an account that a role gives cannot be exempt.
+// acceptIfGiven proposes the accept line that an exemption needs if a role also gives access to the account.
 func (p *proposal) acceptIfGiven(account statement.Account) {
 	if slices.Contains(p.plan.GrantOnly, account) {
 		p.accept(configfiles.ReachableExemption(account))
@@ -219,16 +222,19 @@ func (p *proposal) accept(f finding.Finding) {
 	}
 }
 
-// isService reports whether nothing shows that people use an account, as they share a cloud image's first one.
+// isService reports whether an account looks like a service account. It does unless there are signs that users log in
+// to it, as they do to a cloud image's default account.
 func (p *proposal) isService(account statement.Account) bool {
 	_, invalid := statement.ParseAccount(string(account))
 	if invalid != nil || slices.Contains(p.plan.People, account) || slices.Contains(p.plan.SudoFrom, account) {
 		return false
 	}
-	// Users log in to a role's account, such as postgres, beside its service. If it has all of root, that is for them.
+	// A role's account, such as postgres, also runs a service. But if it may run ALL commands with sudo, that rule is
+	// meant for users.
 	if account == "root" || (slices.Contains(p.plan.GrantOnly, account) && !slices.Contains(p.commandsOf(account), "ALL")) {
 		return true
 	}
+
 	local := p.account(account)
 	hasUsersKey := slices.ContainsFunc(local.Keys, func(line hostprivileges.Key) bool {
 		return slices.Contains(p.plan.PeoplesKeys, statement.Key(line.Key))

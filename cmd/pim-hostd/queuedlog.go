@@ -14,7 +14,8 @@ import (
 
 const (
 	logPatience = 250 * time.Millisecond
-	// maxQueuedLines is how many lines may wait. Alerts have as much room again, so that no flood displaces them.
+	// maxQueuedLines is how many lines may wait. Alerts may fill the queue to twice this, so that a flood of other
+	// lines cannot displace them.
 	maxQueuedLines = 4096
 )
 

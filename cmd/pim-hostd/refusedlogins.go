@@ -18,7 +18,8 @@ import (
 // sshdCursor is the position in the journal up to which refused logins were read. It is lost when the machine stops.
 const sshdCursor = runDir + "/sshd.cursor"
 
-// maxReads is how many reads a connection may stay open: 150 s in all, as sshd closes it after 120.
+// maxReads is for how many reads of the journal an open connection is tracked. That is 150 s, and sshd closes an
+// unauthenticated connection after 120 s.
 const maxReads = 5
 
 // refusedLogins reads from the journal which logins as breakglass sshd refused. The zero value is ready.
@@ -42,6 +43,7 @@ func (r *refusedLogins) read(ctx context.Context) ([]string, error) {
 	if heads != "" && heads == r.readAll {
 		return r.parse(""), nil
 	}
+
 	out, err := system.Run(ctx, nil, "journalctl", "--quiet", "--output=cat", "--boot",
 		"--lines="+strconv.Itoa(maxLines), "--cursor-file="+sshdCursor, "--identifier=sshd", "--identifier=sshd-session")
 	if err != nil {
@@ -64,7 +66,7 @@ func journalHeads(dirs ...string) (heads string) {
 			if err != nil {
 				return ""
 			}
-			var head [208]byte // what every version of the format has
+			var head [208]byte // the part of the header that all versions of the format share
 			_, err = io.ReadFull(file, head[:])
 			file.Close()
 			if err != nil {
@@ -97,6 +99,7 @@ func (r *refusedLogins) parse(journal string) []string {
 		all = append(all, strings.Join(text, "; "))
 		delete(r.connections, from)
 	}
+
 	for line := range strings.Lines(journal) {
 		line = strings.TrimSpace(line)
 		if m := keyTried.FindStringSubmatch(line); m != nil {
@@ -106,6 +109,7 @@ func (r *refusedLogins) parse(journal string) []string {
 			end(m[1])
 		}
 	}
+
 	for _, from := range slices.Sorted(maps.Keys(r.connections)) {
 		r.connections[from].reads++
 		if r.connections[from].reads > maxReads {
@@ -126,6 +130,7 @@ func (r *refusedLogins) try(how, from, key string) {
 		one = &connection{}
 		r.connections[from] = one
 	}
+
 	text := "rejected " + key
 	at := len(one.keys)
 	if how == "Partial" {

@@ -20,6 +20,7 @@ func observeHere(ctx context.Context) error {
 	}
 	fmt.Fprintln(stdout, "this host is in observe mode: it refuses nothing, and logs what it would refuse")
 	printEffectiveAgain(back)
+
 	config, why := currentConfig(configFile, lastConfig)
 	if why != nil {
 		fmt.Fprintln(os.Stderr, "pim-hostd:", why)

@@ -31,6 +31,7 @@ func resolveFork(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	revision, err := spool.KeepBranch(hash)
 	if err != nil {
 		return err

@@ -22,8 +22,8 @@ import (
 // lastConfig is the last valid copy of host.yaml. enforce and the agent's checks update it.
 const lastConfig = spoolDir + "/host.yaml"
 
-// currentConfig reads host.yaml. If it cannot be read, the copy counts and why has the error: a mistake must neither
-// stop the agent nor remove an exemption.
+// currentConfig reads host.yaml at path. If that fails, it returns the saved copy at last together with the error,
+// because a mistake must neither stop the agent nor remove an exemption.
 func currentConfig(path, last string) (c config, why error) {
 	c, why = readConfig(path)
 	if why == nil {
@@ -36,9 +36,9 @@ func currentConfig(path, last string) (c config, why error) {
 	return c, why
 }
 
-// readSavedConfig reads the copy. An earlier release may have saved a file that this one refuses, such as one with a
-// second YAML document. The copy then keeps the meaning that it had, or an upgrade would remove the host's exemptions
-// and its route to the brokers.
+// readSavedConfig reads the saved copy of host.yaml leniently. An earlier release may have saved a file that this one
+// refuses, such as one with a second YAML document. The copy must keep its meaning, or an upgrade would remove the
+// host's exemptions and its route to the brokers.
 func readSavedConfig(last string) (config, error) {
 	data, err := bounded.ReadFile(last)
 	if err != nil {
@@ -51,12 +51,12 @@ func readSavedConfig(last string) (config, error) {
 	return w.config(last, data)
 }
 
-// warnOfFallback says that the copy is used because of a mistake in host.yaml.
+// warnOfFallback warns that the saved copy is in use because of a mistake in host.yaml.
 func warnOfFallback(warn io.Writer, why error) {
 	fmt.Fprintf(warn, "pim-hostd: %v; the last valid version of the file stays in effect\n", why)
 }
 
-// saveConfig updates the copy, or removes it with the file.
+// saveConfig updates the saved copy of host.yaml, or removes the copy if host.yaml no longer exists.
 func saveConfig(path, last string) error {
 	text, err := bounded.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -103,14 +103,16 @@ func (e *exemptions) keysNow() []policy.ExemptKey {
 	return e.keys
 }
 
-// accepts answers from the version of the file that now or keysNow last read.
+// accepts reports whether host.yaml accepts a finding. It uses the version of the file that e.now or e.keysNow last
+// read.
 func (e *exemptions) accepts(f finding.Finding) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return slices.Contains(e.accepted, f.Name())
 }
 
-// read keeps the last exemptions if the file cannot be read. The caller holds mu, or is the only user.
+// read loads the exemptions from host.yaml, and keeps the previous ones if that fails. The caller holds mu, or has not
+// shared e yet.
 func (e *exemptions) read() {
 	first := e.accounts == nil
 	e.seen = system.StateOf(e.path)
@@ -118,10 +120,11 @@ func (e *exemptions) read() {
 	if why != nil {
 		e.log.Error("cannot read host.yaml; its last valid version stays in effect", "error", why)
 		if !first {
-			return // without reading the copy, whose disk may hang while a login waits
+			return // do not read the saved copy, because its disk may hang while a login waits
 		}
 		c, _ = currentConfig(e.path, e.last)
 	}
+
 	e.accounts = []statement.Account{}
 	e.keys = c.ExemptKeys
 	e.accepted = c.Accept

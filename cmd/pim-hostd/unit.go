@@ -42,10 +42,11 @@ func startAndWait(ctx context.Context, unit string, limit time.Duration, propert
 	defer cancel()
 	args := []string{"--unit=" + unit, "--quiet", "--collect", "--service-type=oneshot",
 		"--property=TimeoutStartSec=" + limit.String(), "--property=TimeoutStopSec=1s"}
-	// Like the agent, the unit has no network, unless it may run an sshd that cannot read its own configuration without.
+	// Like the agent, the unit has no network, unless it may run an sshd that needs DNS to parse its configuration.
 	if unit == inputsUnit || !slices.ContainsFunc(sshd.Find(ctx, platform).Servers, sshd.Server.NeedsResolver) {
 		args = append(args, "--property=RestrictAddressFamilies=AF_UNIX AF_NETLINK", "--property=IPAddressDeny=any")
 	}
+
 	files := map[string]string{"StandardOutput": runDir + "/" + unit + ".out",
 		"StandardError": runDir + "/" + unit + ".err"}
 	for stream, file := range files {
@@ -53,8 +54,9 @@ func startAndWait(ctx context.Context, unit string, limit time.Duration, propert
 			return nil, err
 		}
 		defer os.Remove(file)
-		args = append(args, "--property="+stream+"=append:"+file) // truncate: needs systemd 248
+		args = append(args, "--property="+stream+"=append:"+file) // the "truncate:" mode would need systemd 248
 	}
+
 	complaint, failed := system.Runner{Stderr: true}.Run(ctx, platform.Programs.SystemdRun,
 		slices.Concat(args, properties, program)...)
 	out, err := os.ReadFile(files["StandardOutput"])
@@ -68,9 +70,9 @@ func startAndWait(ctx context.Context, unit string, limit time.Duration, propert
 	return out, nil
 }
 
-// runScanInUnit is runInUnit for a program that only reads. It ends a run that an earlier agent started, because that
-// has the unit's name. It repeats a run during which systemd re-executed itself, as it does in an upgrade of libc, because
-// the dropped connections would look like findings.
+// runScanInUnit is runInUnit for a read-only program. It first stops any run that an earlier agent left, since that
+// occupies the unit's name. It retries if systemd re-executed itself during the run, as in a libc upgrade, because the
+// dropped connections would look like findings.
 func runScanInUnit(ctx context.Context, unit string, limit time.Duration, properties []string,
 	program ...string) ([]byte, error) {
 	const mostTries = 5

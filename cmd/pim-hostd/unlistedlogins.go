@@ -21,12 +21,13 @@ func (f hostPlan) printUnlistedLogins(ctx context.Context, w io.Writer, when str
 	if f.plan.ListedKeys == nil {
 		return
 	}
-	passwd, _ := system.ReadPasswd(system.PasswdFile) // without it every account counts as a directory's
+	passwd, _ := system.ReadPasswd(system.PasswdFile) // on an error, no account counts as local
 	isLocal := func(account statement.Account) bool {
 		_, local := passwd.Find(string(account))
 		_, notNoted := os.Lstat(filepath.Join(accounts.Machine.Noted, string(account)))
 		return local && notNoted != nil
 	}
+
 	seen := countUnlistedLogins(recentLogins(ctx), f.plan, isLocal)
 	fmt.Fprintf(w, "\n"+
 		"users' own accounts accept only keys that the policy lists; recent logins that are refused %s: %d\n", when, len(seen))
@@ -45,6 +46,7 @@ func countUnlistedLogins(journal string, p configfiles.Plan, isLocal func(statem
 		if m == nil {
 			continue
 		}
+
 		method := m[1]
 		account := statement.Account(hostprivileges.Escape(m[2]))
 		fingerprint := m[3]
@@ -57,6 +59,7 @@ func countUnlistedLogins(journal string, p configfiles.Plan, isLocal func(statem
 				keys = append(keys, k.Key)
 			}
 		}
+
 		isListed := m[4] == "" && slices.ContainsFunc(keys, func(k statement.Key) bool { return k.Fingerprint() == fingerprint })
 		byGrant := slices.ContainsFunc(p.CAs, func(ca statement.Key) bool { return strings.HasSuffix(m[4], ca.Fingerprint()) })
 		if (isNamed || fromDirectory) && !isListed && !byGrant {

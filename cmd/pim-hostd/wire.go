@@ -94,8 +94,8 @@ func clockOf(id int32) func() time.Duration {
 	}
 }
 
-// The agent starts its threads while it can: one for each processor that it uses, and the rest for system calls that
-// wait, such as those for a hung disk or name service.
+// The agent creates its threads at startup, because it may be unable to later. It needs one for each processor that it
+// uses, and the rest are for blocking system calls, such as those on a hung disk or name service.
 const (
 	maxProcessors   = 4
 	reservedThreads = 40
@@ -109,6 +109,7 @@ func run(ctx context.Context) error {
 	defer stop()
 	runtime.GOMAXPROCS(min(runtime.GOMAXPROCS(0), maxProcessors))
 	pids.ReserveThreads(reservedThreads)
+
 	var name atomic.Value
 	name.Store("")
 	log := withQueue(program.NewHostLog(func() string { return name.Load().(string) }))
@@ -142,8 +143,9 @@ func run(ctx context.Context) error {
 		return err
 	}
 	defer l.Close()
-	runSpace = reserve.NewHeadroom(runDir) // only now: the ledger's lock keeps out a second agent
+	runSpace = reserve.NewHeadroom(runDir) // after ledger.Open, whose lock keeps out a second agent
 	name.Store(string(l.Host().Name))
+
 	if err := prepareSudoLog(tools.Log, m.spool); err != nil {
 		log.Error("cannot prepare sudo's log; commands may be reported as they were typed", "error", err)
 	}
@@ -163,6 +165,7 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	entries := entryFiles
 	entries.Logs = sealer.EntryLogs
 	reporter, err := report.New(report.Config{
@@ -185,6 +188,7 @@ func run(ctx context.Context) error {
 		return err
 	}
 	defer reporter.Close()
+
 	hostKeys := hostkeys.Reader{Server: sshd.Server{SSH: platform.SSH}, Watch: new(filewatch.Watch)}
 	follower := follow.New(follow.Config{
 		Ledger:    l,
@@ -198,6 +202,7 @@ func run(ctx context.Context) error {
 		Clock:     clocks,
 		Log:       log,
 	})
+
 	programs := platform.Programs
 	exempt := newExemptions(configFile, lastConfig, log)
 	a, err := agent.New(ctx, agent.Config{
@@ -243,6 +248,7 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	monitor := health.New(health.Config{
 		Agent:   a,
 		Reports: reporter,
@@ -262,6 +268,7 @@ func run(ctx context.Context) error {
 		return err
 	}
 	sockets.Status = monitor.Status
+
 	tasks := []func(context.Context){follower.Run, monitor.Run, func(ctx context.Context) { reporter.Watch(ctx, a) }}
 	go m.users.ProbeNameService(ctx)
 	asks, err := sudorequest.Listen(askSocket)
@@ -271,6 +278,7 @@ func run(ctx context.Context) error {
 		server := sudorequest.New(sudorequest.Config{Agent: a, Report: reporter.Put, Clock: clocks, Random: random, Log: log})
 		tasks = append(tasks, func(ctx context.Context) { server.Serve(ctx, asks) })
 	}
+
 	reload := make(chan os.Signal, 1)
 	signal.Notify(reload, syscall.SIGHUP)
 	go func() {
@@ -278,9 +286,11 @@ func run(ctx context.Context) error {
 			a.Reload()
 		}
 	}()
+
 	notify(log, daemon.SdNotifyReady)
 	log.Info("serving", "host", l.Host().Name, "enforcing", l.IsEnforcing())
-	reporting, stopReporting := context.WithCancel(context.WithoutCancel(ctx)) // it outlasts the agent's last answer
+	// Reporting outlives ctx, so that the agent's last decisions are still reported.
+	reporting, stopReporting := context.WithCancel(context.WithoutCancel(ctx))
 	var reports sync.WaitGroup
 	reports.Go(func() { reporter.Run(reporting, a) })
 	reports.Go(func() { sealer.Run(reporting, a, reporter) })
@@ -296,7 +306,7 @@ type observers struct {
 	sealer *sealing.Sealer
 }
 
-// SessionOpened tells both.
+// SessionOpened notifies both the reporter and the sealer.
 func (o observers) SessionOpened(s system.Session) {
 	o.Reporter.SessionOpened(s)
 	o.sealer.SessionOpened(s)
@@ -325,6 +335,7 @@ func readMachine(log *slog.Logger) (m machine, err error) {
 		return m, err
 	}
 	m.bootID = strings.TrimSpace(string(bootID))
+
 	m.users = system.NewUIDs(system.PasswdFile)
 	if m.cgroups, err = system.Hierarchies(cgroupRoot); err != nil {
 		return m, err

@@ -12,7 +12,8 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Events counts events and alerts. Every broker counts all, so queries take the max of the brokers.
+// Events counts events and alerts. Every broker counts all of the cluster's events, so queries should take the maximum
+// over the brokers.
 type Events struct {
 	events, alerts *prometheus.CounterVec
 }
@@ -25,7 +26,7 @@ func NewEvents() Events {
 		prometheus.NewCounterVec(prometheus.CounterOpts{Name: "pim_broker_alerts_total",
 			Help: "Alerts raised since this broker started."}, []string{"rule"}),
 	}
-	for _, kind := range event.Kinds() { // a series that begins at 1 has no increase
+	for _, kind := range event.Kinds() { // start each series at 0, or increase() would miss its first event
 		e.events.WithLabelValues(string(kind))
 	}
 	for _, rule := range policy.AlertRules() {

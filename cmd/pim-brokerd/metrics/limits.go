@@ -9,16 +9,17 @@ import (
 	"pim-ssh/cmd/internal/exporter"
 )
 
-// scrapeLimits gives how much of each of this broker's limits is used.
+// scrapeLimits emits the used fraction of each of this broker's limits, and how much work it has shed.
 func (b *Broker) scrapeLimits(s exporter.Scrape) {
 	used := b.Server.LimitsUsed()
 	used["connections"] = b.Listener.Used()
 	used["journal"] = b.JournalUsed()
-	// a node that fails here is about to stop
+	// The error is ignored, because a failed node is about to stop.
 	_ = b.Node.ReadStaleUnsynced(func(state *fsm.State) { maps.Copy(used, state.LimitsUsed(b.Now())) })
 	b.History.WithDetector(func(d *alert.Detector) { used["open_alerts"] = float64(d.Open()) / alert.MaxAlerts })
 	b.scrapeRecordings(s, used)
 	s.Limits("pim_broker_limit_used_ratio", used, b.Dir)
+
 	shed := b.Server.Shed()
 	maps.Copy(shed, b.Listener.Shed())
 	for work, count := range shed {
@@ -26,7 +27,7 @@ func (b *Broker) scrapeLimits(s exporter.Scrape) {
 	}
 }
 
-// scrapeRecordings adds the recordings' metrics and their limit's use, once the policy has had recordings.
+// scrapeRecordings sets used["recordings"] and, if the policy has ever enabled recordings, emits their metrics.
 func (b *Broker) scrapeRecordings(s exporter.Scrape, used map[string]float64) {
 	used["recordings"] = 0
 	if b.Node.Chain().KeepRecordings() == 0 {

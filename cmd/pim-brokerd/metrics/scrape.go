@@ -40,7 +40,7 @@ type Broker struct {
 	Events     Events
 	Decisions  TimedCluster
 
-	causes exporter.LabelValues // why hosts refuse
+	causes exporter.LabelValues // the label values for hosts' reasons to refuse grants
 }
 
 // Exporter returns the server of the broker's metrics and health checks.
@@ -74,7 +74,8 @@ func (b *Broker) Exporter(config exporter.Config, log *slog.Logger) exporter.Ser
 		Ready:      func(ctx context.Context) error { return node.ReadLinearizable(ctx, func(*fsm.State) {}) }}
 }
 
-// scrapeState holds the state's lock only for what does not grow with the fleet.
+// scrapeState emits the metrics of the replicated state. Work that grows with the number of hosts is done outside the
+// state's lock.
 func (b *Broker) scrapeState(s exporter.Scrape) {
 	var doc *policy.Document
 	var hosts fsm.HostList
@@ -94,6 +95,7 @@ func (b *Broker) scrapeState(s exporter.Scrape) {
 	if events == 0 {
 		return
 	}
+
 	var pending, active, oldest, enforcing, findings float64
 	for _, r := range requests {
 		if r.StateAt(now) == broker.StatePending {
@@ -109,6 +111,7 @@ func (b *Broker) scrapeState(s exporter.Scrape) {
 			findings = findings + float64(min(h.Readiness.Items, 1))
 		}
 	}
+
 	s.Add("pim_broker_record_events", "Events in the audit log.", float64(events))
 	s.Add("pim_broker_policy_expiry_timestamp_seconds", "When the policy expires.", float64(doc.Expires))
 	s.Add("pim_broker_requests_pending", "Requests waiting for approval.", pending)
@@ -143,7 +146,7 @@ func scrapeRevocations(s exporter.Scrape, ends []fsm.EarlyEnd) {
 	}
 }
 
-// scrapeHosts adds what hosts say about themselves to any broker.
+// scrapeHosts emits metrics from the status that hosts report, whichever broker they are connected to.
 func (b *Broker) scrapeHosts(s exporter.Scrape, doc *policy.Document, hosts []*fsm.EnrolledHost) {
 	var granting float64
 	refusing := map[string]float64{hoststate.SilentID: 0}
