@@ -66,7 +66,8 @@ func (s *Selection) Open(ctx context.Context, l *Logs) error {
 	s.now = l.config.clock()
 	if r.index != nil && !s.NoIndex {
 		s.indexes = l.indexesFor(r)
-		s.index, r.index = s.indexes.next, s.indexes.next
+		s.index = s.indexes.next
+		r.index = s.indexes.next
 	}
 	if r.dropped.size != nil {
 		s.across = &acrossIndex{record: r}
