@@ -5,8 +5,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// RequireAdmin returns nil if the user is one of these admins now. If they could request a role that makes them one, the
-// refusal names that request. Everybody else gets otherwise.
+// RequireAdmin returns nil if the user currently has one of these admin duties. If the user could get one by requesting
+// a role, the error names that role. In all other cases it returns the error passed as otherwise.
 func RequireAdmin(doc *policy.Document, person statement.Person, otherwise error, admins ...statement.Admin) error {
 	for _, admin := range admins {
 		if doc.Is(admin, person) {

@@ -11,14 +11,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// BlockOrder places a block or a lift among the others of its key. The revision counts first: a signer chooses the
-// time, but a former operator can name no revision after the one that removed them.
+// BlockOrder orders the blocks and unblocks of one key. The policy revision is compared before the time, because a
+// signer can choose any time, but a former operator cannot name a revision after the one that removed them.
 type BlockOrder struct {
 	Revision uint64
 	Created  statement.Time
 }
 
-// OrderOf returns the order of a block or a lift.
+// OrderOf returns the BlockOrder of a signed block or unblock.
 func OrderOf(b statement.Block) BlockOrder { return BlockOrder{b.Policy.Revision, b.Created} }
 
 // After reports whether o comes after another order.
@@ -35,16 +35,17 @@ func Unblockable(doc *policy.Document) []statement.Key {
 	return keys
 }
 
-// CheckBlockOnHost verifies that a statement blocks a key, or lifts its block, and returns it with its signer's key.
+// CheckBlockOnHost verifies a signed message that blocks or unblocks a key, and returns it with its signer's key.
 //
-// A block stays valid when its signer or the key leaves the policy, and counts before the host has the revision that it
-// names: it only takes access away. A lift gives access, so its signer must be a steward now, with the MFA
-// that stewards need.
+// A block only takes access away, so it stays valid when its signer or the key leaves the policy, and it applies even
+// before the host has the revision that it names. An unblock gives access, so its signer must be a current steward and
+// must have used the MFA that stewards need.
 func CheckBlockOnHost(c policy.Chain, p statement.Proof, key statement.Key) (statement.Block, statement.Key, error) {
 	b, o, err := OpenStatement[statement.Block](c, p)
 	if err != nil && (b.Lift || KindOf(err) != Unavailable) {
 		return b, "", err
 	}
+
 	switch {
 	case !slices.Contains(b.Keys, key):
 		err = Refuse(Missing, "block-foreign-key", key.Fingerprint(), b.Of)
@@ -56,8 +57,9 @@ func CheckBlockOnHost(c policy.Chain, p statement.Proof, key statement.Key) (sta
 	return b, o.Signers[0].Key, err
 }
 
-// CheckMayBlock lets operators and stewards block anybody's keys, and everybody their own. A block never waits
-// for the grant of an operator role. A blocker can block the keys of anybody but stewards and custodians.
+// CheckMayBlock checks that the signer may block the user's keys. Operators and stewards may block anybody's keys, and
+// users may block their own. Being eligible for an operator role is enough, so a block never waits for a grant. A
+// blocker may block anybody except stewards and custodians.
 func CheckMayBlock(doc *policy.Document, b statement.Block) error {
 	if doc.Blocker(b.Person) {
 		return CheckBlockerTarget(doc, b.Person, b.Of)
@@ -76,7 +78,7 @@ func CheckBlockerTarget(doc *policy.Document, blocker, user statement.Person) er
 	return nil
 }
 
-// CheckMayLift lets a steward lift the block of somebody else's keys.
+// CheckMayLift checks that the signer of an unblock is a steward, and is not unblocking their own keys.
 func CheckMayLift(doc *policy.Document, b statement.Block) error {
 	if b.Person == b.Of || !doc.Steward(b.Person) {
 		return Refuse(Denied, "block-not-steward", b.Person)
@@ -84,8 +86,9 @@ func CheckMayLift(doc *policy.Document, b statement.Block) error {
 	return nil
 }
 
-// checkBlockSigner accepts a signer who may block by the revision that the block names, or by a later one: brokers judged
-// by their newest. A blocker chooses the revision and the name, so the key's present owner is checked too.
+// checkBlockSigner accepts a signer who is allowed to block under the revision that the block names or any later one,
+// because the brokers checked it against their newest revision. A blocker can choose both the revision and the user's
+// name, so for a blocker the key's current owner is checked too.
 func checkBlockSigner(c policy.Chain, b statement.Block, o statement.Opened, key statement.Key) (first error) {
 	named := min(b.Policy.Revision, c.Ref().Revision)
 	for doc := range c.Versions(named, policy.TopicAdmins, policy.TopicBreakglass, policy.TopicUser(b.Person), policy.TopicUser(b.Of)) {
@@ -102,7 +105,8 @@ func checkBlockSigner(c policy.Chain, b statement.Block, o statement.Opened, key
 	return cmp.Or(first, policy.ErrGap)
 }
 
-// checkHeldOnce refuses a key that was never the person's. It may have passed to another name since the block.
+// checkHeldOnce refuses an unblockable key, or one that never belonged to the user. Past ownership is enough, because
+// the key may have moved to another user name since the block.
 func checkHeldOnce(c policy.Chain, of statement.Person, key statement.Key) error {
 	if slices.Contains(Unblockable(c.Current()), key) {
 		return Refuse(Denied, "block-custodian", key.Fingerprint())
@@ -113,7 +117,7 @@ func checkHeldOnce(c policy.Chain, of statement.Person, key statement.Key) error
 	return Refuse(Missing, "block-foreign-key", key.Fingerprint(), of)
 }
 
-// BlocksDigest returns one hash of blocked keys and the orders of their blocks. A host and a broker compare theirs.
+// BlocksDigest hashes the blocked keys and their BlockOrders, so that a host and a broker can compare their lists.
 func BlocksDigest(blocked map[statement.Key]BlockOrder) statement.Hash {
 	var text []byte
 	for _, key := range slices.Sorted(maps.Keys(blocked)) {
@@ -122,7 +126,7 @@ func BlocksDigest(blocked map[statement.Key]BlockOrder) statement.Hash {
 	return statement.HashOf(text)
 }
 
-// SignersOf returns the keys that validly signed a dossier's statements, whoever holds them.
+// SignersOf returns the keys that validly signed the messages of a grant proof, without checking who owns them.
 func SignersOf(d Dossier) []statement.Key {
 	return slices.Concat(signersOf[statement.Request](d.Request), signersOf[statement.Decision](d.Decisions...),
 		signersOf[statement.Certificate](d.Certificates...))

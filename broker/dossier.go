@@ -5,7 +5,7 @@ import "pim-ssh/broker/statement"
 // EndedHow says how access was taken away before its window was over.
 type EndedHow string
 
-// The ways to end. Prove treats any other value as an end too.
+// The ways in which a request or grant can end early. Prove treats any other value as an end too.
 const (
 	EndedByReturn   EndedHow = "return"   // the holder gave the grant back
 	EndedByRevoke   EndedHow = "revoke"   // somebody else or a new policy ended it, or the grant that it extends

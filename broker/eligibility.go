@@ -20,6 +20,7 @@ func eligibleAt(doc *policy.Document, req SignedRequest, from statement.Time) (e
 	if doc.Preapproved(req.Request) {
 		all = doc.ActiveEligibilityOf(req.Person, req.Role)
 	}
+
 	for _, e := range all {
 		expired := e.Until != 0 && from >= e.Until
 		if from < e.From || expired {
@@ -48,10 +49,12 @@ func eligibleSince(c policy.Chain, req SignedRequest, from statement.Time) (earl
 		if role := doc.Roles[req.Role]; len(role.Dated) == 0 && len(role.Active) == 0 {
 			continue
 		}
+
 		eligibilities, until := eligibleAt(doc.As(req.SignedIn), req, from)
 		if len(eligibilities) == 0 || unlessUnlimited(eligibilities) == nil {
 			continue
 		}
+
 		last = min(last, until)
 		isSame := func(known []policy.Eligibility) bool { return sameEligibility(known, eligibilities) }
 		if !slices.ContainsFunc(earlier, isSame) {
@@ -121,6 +124,7 @@ func checkRoleRequirements(doc *policy.Document, role policy.Role, req SignedReq
 	case req.needsTouch(role) && !req.Signer.Presence:
 		return Refuse(Denied, "touch-missing", req.Role)
 	}
+
 	freshAt := req.Created
 	if role.NeedsNoApproval() { // there is no approver to notice a backdated request
 		freshAt = req.EarliestStart()
@@ -145,12 +149,14 @@ func checkCertificateSigner(doc *policy.Document, req SignedRequest, o statement
 	if sameUnlistedKey {
 		return nil
 	}
+
 	if err := CheckSigner(doc, o); err != nil {
 		if !o.Body.Header().SignIn.IsZero() {
 			return Refuse(Denied, "certificate-other-sign-in", req.Stem().Grant(), req.Signer.Key.Fingerprint(), req.Role)
 		}
 		return err
 	}
+
 	role := doc.Roles[req.Role]
 	if role.NeedsTouch() && !o.Signers[0].Presence && !doc.Preapproved(req.Request) {
 		return Refuse(Denied, "touch-missing-again", req.Role)

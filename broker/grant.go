@@ -11,9 +11,9 @@ import (
 type Grant struct {
 	ID       GrantID              `json:"id"`
 	Stem     Stem                 `json:"stem"`
-	Request  statement.Hash       `json:"request"` // of the request's payload
+	Request  statement.Hash       `json:"request"` // hash of the request's payload
 	Person   statement.Person     `json:"person"`
-	Account  statement.Account    `json:"account,omitzero"` // the holder's own; a workload identity has none
+	Account  statement.Account    `json:"account,omitzero"` // the holder's own account; a workload identity has none
 	Role     statement.RoleName   `json:"role"`
 	Hosts    []statement.HostName `json:"hosts"`    // sorted; see Names
 	From     statement.Time       `json:"from"`     // the window is [From, Until)
@@ -33,14 +33,14 @@ type Grant struct {
 	OwnAccount policy.OwnAccount `json:"own_account,omitzero"` // see Logins
 	Record     policy.Record     `json:"record,omitzero"`      // session recording
 
-	Admin statement.Admin `json:"admin,omitzero"` // of an admin role; the grant then has no hosts and no keys
+	Admin statement.Admin `json:"admin,omitzero"` // the duty that an admin role gives; such a grant has no hosts or keys
 
 	// The holder's eligibilities under the current policy; empty if one of them is unlimited in both time and hosts.
 	Eligible []policy.Eligibility `json:"eligible,omitempty"`
 	// The same for earlier revisions since the request, so that a later revision cannot extend the window.
 	Earlier [][]policy.Eligibility `json:"earlier,omitempty"`
 
-	Extends GrantID        `json:"extends,omitzero"` // its sessions continue under this grant
+	Extends GrantID        `json:"extends,omitzero"` // the earlier grant whose sessions continue under this one
 	Alarm   bool           `json:"alarm,omitzero"`   // granted without approval; see RaisesAlarm
 	Newest  statement.Time `json:"newest"`           // when the newest message in the grant proof was created
 	Expires statement.Time `json:"policy_expires"`   // when the policy that proved it expires
@@ -72,8 +72,8 @@ func (g Grant) Extensions() []string {
 type Host struct {
 	Name     statement.HostName
 	Labels   map[string]string
-	Admitted statement.Time // when an operator or a pool signed its token; zero: never
-	Restored statement.Time // when the newest restore it knows of was signed; zero: never
+	Admitted statement.Time // when an operator or a pool signed the host's enrolment token; zero if never
+	Restored statement.Time // when the newest restore that the host knows of was signed; zero if none
 }
 
 // MaxAhead is how many seconds in the future a signed message's creation time may be.

@@ -5,7 +5,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Phase is the stage of a grant's life. Waiting, active and lapsed are computed from time.
+// Phase is the stage of a grant's life. The waiting, active and expired ("lapsed") phases depend only on the time.
 type Phase string
 
 // The phases.
@@ -17,7 +17,7 @@ const (
 	PhaseRevoked  Phase = "revoked"
 )
 
-// Phase returns the grant's phase at now. Every end but a return counts as revoked.
+// Phase returns the grant's phase at now. A grant that ended early counts as revoked unless its holder returned it.
 func (g Grant) Phase(now statement.Time) Phase {
 	switch {
 	case g.Ended != nil && g.Ended.How == EndedByReturn:
@@ -42,7 +42,8 @@ func (g Grant) RaisesAlarm(doc *policy.Document) bool {
 	return (role.Emergency || isWanted) && g.IsUnapproved(doc)
 }
 
-// IsUnapproved is Alarm, except for a grant that the stewards approved beforehand by an active assignment.
+// IsUnapproved reports whether the grant was given without approval. Unlike the Alarm field, it is false for a
+// non-emergency grant that the stewards preapproved with an active assignment.
 func (g Grant) IsUnapproved(doc *policy.Document) bool {
 	doc = doc.As(g.SignIn)
 	active := doc.ActiveFor(g.Person, g.Role, g.Hosts, g.From) || doc.ActiveEverywhere(g.Person, g.Role, g.From)

@@ -80,13 +80,13 @@ func (id RequestID) Stem() Stem { return Stem(strings.TrimPrefix(string(id), req
 // Stem returns the id without its prefix.
 func (id GrantID) Stem() Stem { return Stem(strings.TrimPrefix(string(id), grantPrefix)) }
 
-// UnmarshalText parses strictly, so that decoding is parsing.
+// UnmarshalText accepts only what ParseStem accepts.
 func (s *Stem) UnmarshalText(b []byte) error { return parseInto(s, b, ParseStem) }
 
-// UnmarshalText parses strictly, so that decoding is parsing.
+// UnmarshalText accepts only what ParseRequestID accepts.
 func (id *RequestID) UnmarshalText(b []byte) error { return parseInto(id, b, ParseRequestID) }
 
-// UnmarshalText parses strictly, so that decoding is parsing.
+// UnmarshalText accepts only what ParseGrantID accepts.
 func (id *GrantID) UnmarshalText(b []byte) error { return parseInto(id, b, ParseGrantID) }
 
 func parseInto[T any](into *T, text []byte, parse func(string) (T, error)) error {

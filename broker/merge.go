@@ -7,9 +7,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Merge returns the union of two dossiers of one request: every statement of either, once for each payload, and the
-// earlier end. An end is never dropped. Dossiers of different requests are a conflict. Merge verifies only to choose
-// between two sets of signatures for the same payload: it keeps the valid one.
+// Merge returns the union of two grant proofs of the same request, with each signed payload once. If either proof is
+// marked as ended, so is the result, with the earlier end. Proofs of different requests are a conflict. Merge verifies
+// signatures only when one payload has two different sets of them, in order to keep the valid set.
 func Merge(a, b Dossier) (Dossier, error) {
 	if a.Request.Hash() != b.Request.Hash() {
 		return Dossier{}, Refuse(Conflict, "dossiers-differ", a.Stem().Request(), b.Stem().Request())

@@ -9,13 +9,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file tells people and brokers what a pending request still lacks. Prove calls nothing in it.
+// This file tells users and brokers which approvals a pending request still lacks. Prove calls nothing in it.
 
-// Need is a part of the quorum that is still missing: Count more distinct people of From.
+// Need is a part of the quorum that is still missing: Count more approvals by distinct users in From.
 type Need struct {
 	Count  int                `json:"count"`
 	From   []statement.Person `json:"from"`             // who may approve now: sorted, without the requester and those who approved
-	Groups []policy.Name      `json:"groups,omitempty"` // in directories: their members may approve too
+	Groups []policy.Name      `json:"groups,omitempty"` // directory groups whose members may approve too
 }
 
 // String returns the need in words, such as "1 of bob, carol, gwen".
@@ -33,9 +33,9 @@ func (n Need) String() string {
 	return fmt.Sprintf("%d of %s", n.Count, strings.Join(names, ", "))
 }
 
-// Needs returns the approvals that a dossier still lacks at now, for display. It returns nothing when the quorum is
-// complete, and nothing when the dossier breaks a rule, was denied or has ended, because then no approval helps. Only
-// Prove says whether it is a grant.
+// Needs returns the approvals that a grant proof still lacks at now, for display. It returns nil if the quorum is
+// complete, and also if the proof is invalid, was denied or has ended, because then no approval would help. Only Prove
+// says whether there is a grant.
 func Needs(c policy.Chain, d Dossier, now statement.Time) []Need {
 	checked, err := CheckDossier(c, d)
 	if err != nil || checked.Missing() == 0 {
@@ -50,6 +50,7 @@ func (t Tally) Needs(now statement.Time) []Need {
 	people := t.approversAt(now)
 	age := now.Sub(t.requestedAt)
 	filled := policy.Fill(t.parts, people, t.approvesPart(now))
+
 	var needs []Need
 	for i, part := range t.parts {
 		if part.Count <= filled[i] {
@@ -64,7 +65,8 @@ func (t Tally) Needs(now statement.Time) []Need {
 	return needs
 }
 
-// withinCap leaves out the approvals by passkey that are more than the role takes: the latest that the quorum can spare.
+// withinCap returns the tally without the passkey approvals that exceed the role's limit. It drops the latest ones that
+// the quorum does not need.
 func (t Tally) withinCap(now statement.Time) Tally {
 	var taps []Approval
 	for _, a := range t.approvals {
@@ -72,6 +74,7 @@ func (t Tally) withinCap(now statement.Time) Tally {
 			taps = append(taps, a)
 		}
 	}
+
 	over := len(taps) - t.doc.Roles[t.role].Passkeys
 	for i := len(taps) - 1; i >= 0 && over > 0; i-- {
 		fewer := t
@@ -84,13 +87,14 @@ func (t Tally) withinCap(now statement.Time) Tally {
 	return t
 }
 
-// ExtraNeeds returns the approvals that a hook demands beside the quorum and that are still missing.
+// ExtraNeeds returns the missing approvals among those that a hook requires in addition to the quorum.
 func (t Tally) ExtraNeeds(more int, now statement.Time) []Need {
 	people := t.withinCap(now).approversAt(now)
 	left := more - max(0, len(people)-policy.Slots(t.parts))
 	if left <= 0 {
 		return nil
 	}
+
 	from := slices.DeleteFunc(t.doc.Approvers(t.role), func(p statement.Person) bool {
 		return slices.Contains(people, p) || !t.doc.As(nil).Decides(p, t.role, now.Sub(t.requestedAt)) ||
 			t.doc.MayBeSameUser(p, t.requester)
@@ -98,12 +102,14 @@ func (t Tally) ExtraNeeds(more int, now statement.Time) []Need {
 	return []Need{{Count: left, From: from, Groups: t.directoryGroups(now.Sub(t.requestedAt), t.doc.Roles[t.role].ReviewQuorum()...)}}
 }
 
-// directoryGroups returns the groups in directories that approve for the parts, or stand in at a request's age.
+// directoryGroups returns the directory groups that may approve for these parts of the quorum, including the fallback
+// approvers for a request of this age.
 func (t Tally) directoryGroups(age statement.Seconds, parts ...policy.Part) []policy.Name {
 	var names []policy.Name
 	for _, part := range parts {
 		names = append(names, part.From...)
 	}
+
 	for _, fallback := range t.doc.Roles[t.role].Fallback {
 		if age >= fallback.After {
 			names = append(names, fallback.From...)
@@ -115,18 +121,20 @@ func (t Tally) directoryGroups(age statement.Seconds, parts ...policy.Part) []po
 	return nil
 }
 
-// HasExtra reports whether so many people more than the role's quorum approved.
+// HasExtra reports whether the number of approvers exceeds the role's quorum by at least extra.
 func (t Tally) HasExtra(extra int, now statement.Time) bool {
 	return extra == 0 || len(t.withinCap(now).approversAt(now)) >= policy.Slots(t.parts)+extra
 }
 
-// CanHaveExtra reports whether the role has enough approvers for HasExtra. A group in a directory may have any number.
+// CanHaveExtra reports whether the role has enough approvers for HasExtra ever to be true. A directory group is assumed
+// to have enough members.
 func (t Tally) CanHaveExtra(extra int) bool {
 	others := slices.DeleteFunc(t.doc.Approvers(t.role), func(p statement.Person) bool { return t.doc.MayBeSameUser(p, t.requester) })
 	return len(others) >= policy.Slots(t.parts)+extra || len(policy.DirectoryGroups(t.doc.Roles[t.role].ApproverNames())) > 0
 }
 
-// DropApprovals drops approvals for a reason that only brokers know. By their bytes they would count.
+// DropApprovals removes the approvals for which drop returns true. Brokers use it for validly signed approvals that
+// must not count for a reason that only brokers know.
 func (t *Tally) DropApprovals(drop func(Approval) bool) {
 	t.approvals = slices.DeleteFunc(slices.Clone(t.approvals), drop)
 }

@@ -61,6 +61,7 @@ func CheckDossier(c policy.Chain, d Dossier) (CheckedDossier, error) {
 	if d.Ended != nil {
 		return CheckedDossier{}, Refuse(Denied, "request-ended", d.Stem().Request(), d.Ended.How, d.Ended.At)
 	}
+
 	req, err := openRequest(c, d.Request)
 	if err != nil {
 		return CheckedDossier{}, err
@@ -68,6 +69,7 @@ func CheckDossier(c policy.Chain, d Dossier) (CheckedDossier, error) {
 	if len(d.Decisions) > MaxDecisions {
 		return CheckedDossier{}, Refuse(Invalid, "decisions-too-many", req.Stem().Request(), len(d.Decisions), MaxDecisions)
 	}
+
 	role, err := CheckEligible(c.Current(), req)
 	if err != nil {
 		return CheckedDossier{}, err
@@ -79,6 +81,7 @@ func CheckDossier(c policy.Chain, d Dossier) (CheckedDossier, error) {
 	if err := checkRoleRequirements(c.Current().As(req.SignedIn), role, req); err != nil {
 		return CheckedDossier{}, err
 	}
+
 	t, err := tallyDecisions(c, req, role, d.Decisions)
 	if err != nil {
 		return CheckedDossier{}, err
@@ -150,6 +153,7 @@ func CheckEligible(doc *policy.Document, req SignedRequest) (policy.Role, error)
 	if !doc.As(req.SignedIn).Eligible(req.Person, req.Role) {
 		return role, Refuse(Missing, "not-eligible", req.Person, req.Role)
 	}
+
 	if req.Admin != role.Admin {
 		return role, Refuse(Denied, "admin-role-mismatch", req.Role)
 	}
@@ -242,6 +246,7 @@ func (d CheckedDossier) grant(c policy.Chain, certificates []statement.Proof) (G
 		Admin:          role.Admin,
 		Expires:        doc.Expires,
 	}
+
 	if len(certificates) > MaxCertificates {
 		return Grant{}, Refuse(Denied, "certificates-too-many", g.ID, len(certificates), MaxCertificates)
 	}
@@ -263,6 +268,7 @@ func (g *Grant) addKey(c policy.Chain, req SignedRequest, p statement.Proof) err
 	if err := checkCertificateSigner(c.Current(), req, o); err != nil {
 		return err
 	}
+
 	switch {
 	case g.Admin != "":
 		return Refuse(Denied, "certificate-for-admin", g.ID, g.Role)
@@ -276,6 +282,7 @@ func (g *Grant) addKey(c policy.Chain, req SignedRequest, p statement.Proof) err
 	if err := policy.CheckKeyOwner(c.Current(), g.Person, body.Key); err != nil {
 		return err
 	}
+
 	if at, held := slices.BinarySearch(g.Keys, body.Key); !held {
 		g.Keys = slices.Insert(g.Keys, at, body.Key)
 	}

@@ -43,7 +43,7 @@ func MayRevoke(doc *policy.Document, person statement.Person, role statement.Rol
 
 // Approval is one verified approval. It is valid from Created to Until, inclusive.
 type Approval struct {
-	Decision       statement.Hash // of the decision's payload
+	Decision       statement.Hash // hash of the decision's payload
 	Person         statement.Person
 	Created, Until statement.Time
 	SignIn         *policy.SignIn // the approver's SSO login; nil if the decision has no token
@@ -58,7 +58,7 @@ type Tally struct {
 	role        statement.RoleName
 	requester   statement.Person
 	requestedAt statement.Time
-	parts       []policy.Part // of the quorum; empty when no approval is needed
+	parts       []policy.Part // the parts of the quorum; empty when no approval is needed
 	approvals   []Approval    // by current approvers, the earliest first
 	ignored     error         // why an approval was last ignored; only for QuorumError
 	hosts       []statement.HostName
@@ -171,11 +171,13 @@ func tallyDecisions(c policy.Chain, req SignedRequest, role policy.Role, decisio
 	t.allHosts = len(req.Labels) > 0
 	t.duration = req.Duration
 	t.newest = req.Created
+
 	for _, p := range decisions {
 		if err := t.addDecision(c, req, p); err != nil {
 			return Tally{}, err
 		}
 	}
+
 	slices.SortFunc(t.approvals, func(x, y Approval) int {
 		return cmp.Or(
 			cmp.Compare(x.Created, y.Created),
@@ -193,6 +195,7 @@ func (t *Tally) addDecision(c policy.Chain, req SignedRequest, p statement.Proof
 	if err != nil {
 		return err
 	}
+
 	id := req.Stem().Request()
 	switch {
 	case d.Request != req.Hash:
@@ -202,10 +205,12 @@ func (t *Tally) addDecision(c policy.Chain, req SignedRequest, p statement.Proof
 	case d.Created > req.Expires:
 		return Refuse(Expired, "decision-late", d.Person, id, req.Expires)
 	}
+
 	if err := t.narrow(req, d); err != nil {
 		return err
 	}
 	t.newest = max(t.newest, d.Created)
+
 	signIn, err := Identify(c, o)
 	if err != nil {
 		t.ignored = err
@@ -215,6 +220,7 @@ func (t *Tally) addDecision(c policy.Chain, req SignedRequest, p statement.Proof
 		t.ignored = err
 		return nil
 	}
+
 	if slices.ContainsFunc(t.approvals, func(x Approval) bool { return x.Person == d.Person }) {
 		// It is still added, because the user's other approval may expire. approversAt returns each user once.
 		t.ignored = Refuse(Denied, "decision-repeated", d.Person)
@@ -269,6 +275,7 @@ func (t *Tally) narrow(req SignedRequest, d statement.Decision) error {
 	if d.Duration > req.Duration {
 		return Refuse(Invalid, "approval-too-long", d.Person, d.Duration, req.Duration)
 	}
+
 	if d.Hosts != nil && t.allHosts {
 		t.hosts = slices.Clone(d.Hosts)
 		t.allHosts = false

@@ -13,7 +13,8 @@ func Related(stem Stem, extends map[Stem]Stem) []Stem {
 	return WithExtensions(stem, extends)
 }
 
-// WithExtensions is Related without what comes before a request.
+// WithExtensions returns a request and its direct and indirect extensions. Unlike Related, it leaves out earlier
+// requests.
 func WithExtensions(stem Stem, extends map[Stem]Stem) []Stem {
 	extensions := map[Stem][]Stem{}
 	for extension, base := range extends {

@@ -5,9 +5,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// No grant rests on this file, and an auditor may skip it. Its types are what brokers tell people about their state.
-// They are in this package only because the calls of the released package client take and return them under this
-// import path, and a program that is written against that release must go on building.
+// No access decision depends on this file, so a security review can skip it. Brokers use its types to describe their
+// state to users. They are in this package only because the released package client exposes them under this import
+// path, and programs written against that release must continue to build.
 
 // RequestState is the state of a request. All but StatePending are final.
 type RequestState string
@@ -24,19 +24,19 @@ const (
 // Review is a grant that needs a review, because it was an emergency or raised an alert.
 type Review struct {
 	Grant  GrantID            `json:"grant"`
-	Person statement.Person   `json:"person"` // who held it
+	Person statement.Person   `json:"person"` // the grant's holder
 	Role   statement.RoleName `json:"role"`
-	At     statement.Time     `json:"at"` // when it opened
+	At     statement.Time     `json:"at"` // when the grant opened
 	Reason string             `json:"reason"`
-	Alert  policy.AlertRule   `json:"alert,omitzero"` // that demands it; none for an emergency
+	Alert  policy.AlertRule   `json:"alert,omitzero"` // the alert that requires the review; empty for an emergency
 }
 
-// Renewal is a person's request for a later end of a dated eligibility.
+// Renewal is a user's request to postpone the end date of their eligibility for a role.
 type Renewal struct {
 	Person statement.Person   `json:"person"`
 	Role   statement.RoleName `json:"role"`
 	Until  statement.Time     `json:"until"`
-	At     statement.Time     `json:"at"` // when it was asked
+	At     statement.Time     `json:"at"` // when the renewal was requested
 	Reason string             `json:"reason"`
 }
 
@@ -49,69 +49,70 @@ type BlockedKey struct {
 	Why string           `json:"why"`
 }
 
-// LastReport refers to the last report of a kind: the index of its event, where the record has its items, the host's
-// own time, and the number of items.
+// LastReport refers to a host's latest report of one kind. It holds the index of the audit log event that has the
+// report's items, the time by the host's clock, and the number of items.
 type LastReport struct {
 	Index uint64         `json:"index"`
 	At    statement.Time `json:"at"`
 	Items int            `json:"items"`
 }
 
-// Readiness is what a host reported last about whether it can enforce grants. It is ready when the report has no items,
-// because each item is a finding.
+// Readiness is a host's latest report on whether it can enforce grants. Each item of the report is a finding, so the
+// host is ready if there are none.
 type Readiness struct {
 	LastReport `json:",embed"`
 	Mode       statement.Mode `json:"mode"`
-	Version    string         `json:"version"` // of pim-hostd
+	Version    string         `json:"version"` // the version of pim-hostd
 }
 
 // EndedOn is a host's report that a grant is over there.
 type EndedOn struct {
 	Host      statement.HostName `json:"host"`
-	At        statement.Time     `json:"at"`        // by the host's clock, and not after the brokers'
-	Sessions  int                `json:"sessions"`  // that it ended
-	Processes int                `json:"processes"` // that it killed
+	At        statement.Time     `json:"at"`        // by the host's clock, but never later than the brokers' time
+	Sessions  int                `json:"sessions"`  // how many sessions the host ended
+	Processes int                `json:"processes"` // how many processes the host killed
 }
 
 // EventKind names the type of an event; package event has the types.
 type EventKind string
 
-// ProposerChecks are the results of what only the broker that proposes a statement can check. The other brokers trust
-// them, and the event records them. The zero value says that nothing was found to be right.
+// ProposerChecks holds the results of checks on a signed message that only the broker that proposes it can make. The
+// other brokers trust these results, and the event stores them. The zero value means that no check passed.
 type ProposerChecks struct {
-	Source string       `json:"source,omitzero"` // the address from which the statement came
-	Hours  bool         `json:"hours,omitzero"`  // it was within the role's hours, by the clock of their zone
-	Local  string       `json:"local,omitzero"`  // the time there, such as "Mon 14:05"
-	Code   *CodeCheck   `json:"code,omitempty"`  // of a code in the statement
-	Old    *CodeCheck   `json:"old,omitempty"`   // of the code that a new seed replaces an old one with
+	Source string       `json:"source,omitzero"` // the address from which the message came
+	Hours  bool         `json:"hours,omitzero"`  // the time was within the role's hours, in their time zone
+	Local  string       `json:"local,omitzero"`  // the time in that zone, such as "Mon 14:05"
+	Code   *CodeCheck   `json:"code,omitempty"`  // the result for the TOTP code in the message
+	Old    *CodeCheck   `json:"old,omitempty"`   // the result for the code that authorises replacing a TOTP secret
 	Hook   *HookVerdict `json:"hook,omitempty"`
 
-	// From rules 8, with the removal of a host: the last hoststate.Tally that it signed.
+	// When a host is removed, Tally is the last hoststate.Tally that the host signed. It is set since rules 8.
 	Tally *statement.Proof `json:"tally,omitzero" since:"8"`
 }
 
-// CodeCheck is the result for one code: of which 30 s step it is, or which recovery code.
+// CodeCheck is the result of checking an MFA code. It says which 30 s TOTP step or which recovery code matched.
 type CodeCheck struct {
 	Right    bool   `json:"right"`
 	Step     uint64 `json:"step,omitzero"`     // seconds since 1970, divided by 30
 	Recovery int    `json:"recovery,omitzero"` // 1 to 10
 
-	// Of the sealed seed with which the code was checked. Another seed may be in force when this is decided.
+	// Seed is the hash of the encrypted TOTP secret that the code was checked against. The secret may have been
+	// replaced by the time the message is applied.
 	Seed statement.Hash `json:"seed,omitzero"`
 }
 
 // HookVerdict is what a role's hook answered.
 type HookVerdict struct {
-	Evaluation string `json:"evaluation"`    // the hook's own id of it; ours when it did not answer
-	Refused    bool   `json:"refused"`       // also when it gave no valid answer
-	More       int    `json:"more,omitzero"` // approvals that it demands beside the role's own
+	Evaluation string `json:"evaluation"`    // the hook's id for this evaluation, or ours if it did not answer
+	Refused    bool   `json:"refused"`       // also true if the hook gave no valid answer
+	More       int    `json:"more,omitzero"` // approvals required in addition to the role's quorum
 	Why        string `json:"why,omitzero"`
 }
 
-// MaxMore is how many approvals a hook may demand beside the role's own.
+// MaxMore is how many approvals a hook may require in addition to the role's quorum.
 const MaxMore = 10
 
-// ExtraApprovals returns how many approvals the hook demanded with this statement.
+// ExtraApprovals returns how many additional approvals the hook required, from 0 to MaxMore.
 func (j ProposerChecks) ExtraApprovals() int {
 	if j.Hook == nil {
 		return 0
@@ -119,7 +120,7 @@ func (j ProposerChecks) ExtraApprovals() int {
 	return min(max(0, j.Hook.More), MaxMore)
 }
 
-// Constants that release 0.2.0 has here. See statement.AskCodeLife and event.MaxSkew.
+// These constants stay here because release 0.2.0 exported them. See statement.AskCodeLife and event.MaxSkew.
 const (
 	AskCodeLife                   = statement.AskCodeLife
 	MaxSkew     statement.Seconds = 5

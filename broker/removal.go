@@ -6,8 +6,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// CheckRemoval opens a host's removal and checks that an operator of this deployment signed it: an operator by the
-// policy revision that it names, so that it stays valid when that operator leaves.
+// CheckRemoval decodes a host's removal and checks that an operator of this deployment signed it. It uses the policy
+// revision that the removal names, so that the removal stays valid after that operator leaves.
 func CheckRemoval(c policy.Chain, p statement.Proof) (statement.Removal, error) {
 	body, o, err := OpenStatement[statement.Removal](c, p)
 	if err != nil {
@@ -17,6 +17,7 @@ func CheckRemoval(c policy.Chain, p statement.Proof) (statement.Removal, error) 
 	if err := CheckSigner(policyThen, o); err != nil {
 		return statement.Removal{}, err
 	}
+
 	if !policyThen.MayBe(statement.Operator, body.Person) {
 		return statement.Removal{}, Refuse(Denied, "removal-signer-not-operator", body.Name, body.Person)
 	}

@@ -6,8 +6,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// CheckRestore opens a restore statement and checks that a current operator of this deployment signed it. Whether its
-// epoch comes after those that the caller knows is for the caller to check, with RestoreFollows.
+// CheckRestore decodes a signed restore and checks that a current operator of this deployment signed it. The caller
+// must use RestoreFollows to check that it is newer than the restores that it already knows.
 //
 // Being eligible for an operator role is enough, because no grant can be requested while the brokers are down.
 func CheckRestore(c policy.Chain, p statement.Proof) (statement.Restore, error) {
@@ -24,14 +24,15 @@ func CheckRestore(c policy.Chain, p statement.Proof) (statement.Restore, error) 
 	return body, nil
 }
 
-// CheckNewRestore is CheckRestore for somebody who has not accepted the restore before: it must show the MFA that
-// operators need, and where the policy has custodians, as many as open a host must have signed it besides the operator.
-// Once accepted, a restore stays valid whoever the custodians are later.
+// CheckNewRestore is CheckRestore with the further checks for a restore that the caller has not accepted before. The
+// operator must have used the required MFA. If the policy has custodians, as many as break-glass needs must have signed
+// too. These checks are made only once, so an accepted restore stays valid when the custodians change.
 func CheckNewRestore(c policy.Chain, p statement.Proof) (statement.Restore, error) {
 	body, err := CheckRestore(c, p)
 	if err != nil {
 		return body, err
 	}
+
 	_, o, err := statement.OpenAs[statement.Restore](p)
 	if err != nil {
 		return body, Refuse(Invalid, "statement-unsound", err)
@@ -39,6 +40,7 @@ func CheckNewRestore(c policy.Chain, p statement.Proof) (statement.Restore, erro
 	if err := mfa.CheckOperator(c.Current(), o); err != nil {
 		return body, err
 	}
+
 	breakglass := c.Current().Breakglass
 	signed := 0
 	for _, signer := range o.Signers[1:] {
@@ -53,8 +55,8 @@ func CheckNewRestore(c policy.Chain, p statement.Proof) (statement.Restore, erro
 	return body, nil
 }
 
-// RestoreFollows reports whether a restore comes after another, by epoch and, when two operators chose the same number,
-// by time. An old restore that is shown again never does.
+// RestoreFollows reports whether restore r is newer than before. It compares epochs, and then times in case two
+// operators chose the same epoch. It is false for a replayed old restore.
 func RestoreFollows(r, before statement.Restore) bool {
 	return r.Epoch > before.Epoch || (r.Epoch == before.Epoch && r.Created > before.Created)
 }

@@ -6,7 +6,8 @@ package addrlimit
 
 import "net/netip"
 
-// NetworkFactor is how many times an address's limit its /64 gets. It lets one /64 hold all of a broker's streams.
+// NetworkFactor is the limit of a /64 as a multiple of one address's limit. It is large enough for all of a broker's
+// streams to come from one /64.
 const NetworkFactor = 10
 
 // Share is the limit for all callers within a prefix.

@@ -19,12 +19,12 @@ type Alert struct {
 	Rule     policy.AlertRule   `json:"rule"`
 	Severity policy.Severity    `json:"severity"`
 	Person   statement.Person   `json:"person,omitzero"`
-	Actors   []statement.Person `json:"actors,omitempty"` // others whose action raised it
+	Actors   []statement.Person `json:"actors,omitempty"` // other users whose action raised the alert
 	Role     statement.RoleName `json:"role,omitzero"`
 	Host     statement.HostName `json:"host,omitzero"`
 	Request  broker.RequestID   `json:"request,omitzero"`
 	Network  string             `json:"network,omitzero"`
-	Text     string             `json:"text"`                       // may quote people and hosts
+	Text     string             `json:"text"`                       // may quote text from users and hosts
 	Next     string             `json:"next"`                       // the command to type
 	Drill    bool               `json:"drill,omitzero" since:"7"`   // read it through IsDrill
 	Routine  bool               `json:"routine,omitzero" since:"8"` // nobody has to acknowledge it; see routine.go
@@ -46,7 +46,7 @@ func (a Alert) Listed() Alert {
 	return a
 }
 
-// Summary returns the alert as a row beside those of events.
+// Summary converts the alert to a row that can be listed among audit log events.
 func (a Alert) Summary() summary.Event {
 	row := summary.Event{ID: a.ID.String(), Index: a.ID.Event, At: a.At, Kind: summary.KindAlert,
 		Detail: string(a.Rule), Severity: a.Severity, Person: a.Person, Role: a.Role, Request: a.Request, What: a.Text,
@@ -57,13 +57,14 @@ func (a Alert) Summary() summary.Event {
 	return row
 }
 
-// Involves reports whether the alert is about a person or their action.
+// Involves reports whether the alert is about the user or about something that they did.
 func (a Alert) Involves(person statement.Person) bool {
 	return a.Person == person || slices.Contains(a.Actors, person)
 }
 
-// NeedsOther reports whether a person must leave the alert to another operator or auditor. An admin who blocks or
-// approves the only other one must leave it to them.
+// NeedsOther reports whether the user must leave it to another operator or auditor to acknowledge the alert. That is
+// the case if the user is involved and there is such an admin who is not one of the Actors, even if that admin is the
+// one whom the user blocked or approved.
 func (a Alert) NeedsOther(doc *policy.Document, person statement.Person) bool {
 	involved := append([]statement.Person{person}, a.Actors...)
 	return a.Involves(person) && doc.HasOtherAdmin(involved, statement.Operator, statement.Auditor)
@@ -89,6 +90,7 @@ func (d *Detector) raise(rule policy.AlertRule, a Alert, format string, args ...
 	if a.Severity == policy.Off {
 		return nil
 	}
+
 	a.Routine = rule == d.routine && d.doc.Alerts[rule].Severity == ""
 	d.Raised++
 	a.ID = d.Position()
@@ -99,6 +101,7 @@ func (d *Detector) raise(rule policy.AlertRule, a Alert, format string, args ...
 	if len(d.Alerts) > MaxAlerts {
 		d.dropAlerts()
 	}
+
 	if r := d.Requests[a.Request]; r != nil && !slices.Contains(r.Fired, rule) {
 		r.Fired = append(r.Fired, rule)
 		if r.Granted {
@@ -121,14 +124,16 @@ func (d *Detector) Open() (open int) {
 	return open
 }
 
-// dropAlerts drops the older half of the alerts of the rule, person and host that have most, so that one flood
-// displaces no other alerts. If none has many, it drops the older half of the most frequent rule's.
+// dropAlerts makes space in a full list. It finds the combination of rule, user and host with the most alerts and drops
+// the older half of them, so that one flood does not displace other alerts. If no combination is a flood, it drops the
+// older half of the most frequent rule's alerts.
 func (d *Detector) dropAlerts() {
 	type source struct {
 		rule   policy.AlertRule
 		person statement.Person
 		host   statement.HostName
 	}
+
 	counts := map[source]int{}
 	var most source
 	for _, sourceOf := range []func(Alert) source{
@@ -142,6 +147,7 @@ func (d *Detector) dropAlerts() {
 				most = sourceOf(a)
 			}
 		}
+
 		if left := counts[most] / 2; left >= flood/2 {
 			d.Alerts = slices.DeleteFunc(d.Alerts, func(a Alert) bool {
 				if sourceOf(a) == most {
@@ -154,11 +160,12 @@ func (d *Detector) dropAlerts() {
 	}
 }
 
-// flood is how many alerts of one source are many. In a full list some rule always has that many.
+// flood is the number of alerts from one source at which dropAlerts thins them out. In a full list, some rule always
+// has that many.
 const flood = 500
 
-// occurred raises an alert if this has happened to its person or host as often today as the rule's threshold says.
-// A threshold that is a duration is for the caller to check.
+// occurred counts one occurrence for the alert's user and host, and raises the alert if today's count has reached the
+// rule's threshold. If the threshold is a duration, the caller must check it.
 func (d *Detector) occurred(rule policy.AlertRule, a Alert, format string, args ...any) *Alert {
 	if least := d.threshold(rule); least > 1 && !rule.HasDuration() {
 		key := fmt.Sprint(rule, " ", a.Person, " ", a.Host)
@@ -178,19 +185,21 @@ func (d *Detector) duration(rule policy.AlertRule) statement.Seconds {
 	return statement.Seconds(d.threshold(rule))
 }
 
-// acknowledge closes alerts. An acknowledged hour or network is usual from then on.
+// acknowledge closes alerts. Acknowledging an unusual hour or a new network adds it to the user's baseline.
 func (d *Detector) acknowledge(body statement.Acknowledgement) {
 	for _, id := range body.Alerts {
 		a := d.find(id)
 		if a == nil || a.AcknowledgedBy != "" || a.NeedsOther(d.doc, body.Person) {
 			continue
 		}
+
 		if a.Involves(body.Person) {
 			if body.Own {
 				a.AcknowledgedBy = body.Person
 			}
-			continue // a thief of the key must not make their own network usual
+			continue // someone with a stolen key must not add their own network to the baseline
 		}
+
 		a.AcknowledgedBy = body.Person
 		switch a.Rule {
 		case policy.UnusualHour:

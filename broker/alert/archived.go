@@ -9,27 +9,27 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// learningTime is for how long rules that compare with a person's past are silent, once that past is lost.
+// learningTime is how long the rules that compare a request with the user's history stay silent after Restart.
 const learningTime = 30 * statement.Day
 
-// Recall is Observe for an archived event that has gaps before and behind it. Restart must follow the last.
+// Recall is like Observe, but for one of a sparse selection of archived events. Call Restart after the last of them.
 func (d *Detector) Recall(e event.Event) summary.Event {
-	d.Checked = e.Head().At - e.Head().At%hour // what a gap hides is not missing
+	d.Checked = e.Head().At - e.Head().At%hour // skip the hourly checks, which would mistake the gap for silence
 	return d.Observe(e)
 }
 
-// Standing is what the state says at the end of the archived events.
+// Standing describes the brokers' state after the last archived event.
 type Standing struct {
 	Events   uint64
 	Rules    int
 	At       statement.Time
-	Ended    map[broker.RequestID]statement.Time // of the requests that it holds; 0: not yet
+	Ended    map[broker.RequestID]statement.Time // when each request in the state ended; 0 if it has not
 	Reviews  []broker.Review
 	Enrolled func(statement.HostName) bool
 }
 
-// Restart makes a Detector go on behind the events that it has recalled. It forgets the alerts that they raised, and
-// counts silence and disuse from now on.
+// Restart prepares a Detector to continue after the events passed to Recall. It forgets the alerts that they raised,
+// and restarts the timers for silent hosts and unused roles.
 func (d *Detector) Restart(s Standing) {
 	d.Events = s.Events
 	d.Raised = 0
@@ -44,6 +44,7 @@ func (d *Detector) Restart(s Standing) {
 	d.Waiting = statement.Hash{}
 	clear(d.Subjects)
 	clear(d.Today)
+
 	for id, r := range d.Requests {
 		ended, isHeld := s.Ended[id]
 		r.Fired = nil
@@ -54,12 +55,14 @@ func (d *Detector) Restart(s Standing) {
 		}
 		delete(d.Unreviewed, string(id.Stem().Grant()))
 	}
+
 	for _, r := range s.Reviews {
 		d.Unreviewed[string(r.Grant)] = &unreviewed{Person: r.Person, Role: r.Role, Since: r.At}
 	}
 	for _, u := range d.Unreviewed {
 		u.Reminded = s.At
 	}
+
 	for name, h := range d.Hosts {
 		h.Reported = s.At
 		h.Findings = nil
@@ -67,6 +70,7 @@ func (d *Detector) Restart(s Standing) {
 			h.Dropped = 0
 		}
 	}
+
 	for _, role := range d.Roles {
 		clear(role.People)
 		role.Reminded = s.At
@@ -74,10 +78,10 @@ func (d *Detector) Restart(s Standing) {
 	d.updateEligibility()
 }
 
-// isLearning reports whether too little is known of people's past to call a request unusual.
+// isLearning reports whether the Detector knows too little of users' history to call a request unusual.
 func (d *Detector) isLearning() bool { return d.Since != 0 && d.Now < d.Since.Add(learningTime) }
 
-// sinceText qualifies a count that does not reach back to the first event.
+// sinceText returns a suffix for an alert's text that says when counting began, or "" if it began with the first event.
 func (d *Detector) sinceText() string {
 	if d.Since == 0 {
 		return ""
@@ -85,7 +89,7 @@ func (d *Detector) sinceText() string {
 	return ", counted from " + d.Since.String()
 }
 
-// Answers returns the indexes of the reviewers' answers that still count.
+// Answers returns the audit log indexes of the answers to eligibility reviews that are still in effect.
 func (d *Detector) Answers() (indexes []uint64) {
 	for _, role := range d.Roles {
 		for _, use := range role.People {
@@ -98,7 +102,7 @@ func (d *Detector) Answers() (indexes []uint64) {
 	return slices.Compact(indexes)
 }
 
-// IsCurrent reports whether people may still ask about a request: it is open, ended lately, or awaits its review.
+// IsCurrent reports whether users may still look up a request: it is open, ended in the last hour, or awaits a review.
 func (d *Detector) IsCurrent(id broker.RequestID) bool {
 	r := d.Requests[id]
 	return r != nil && (r.Ended == 0 || d.Now.Sub(r.Ended) <= hour || d.Unreviewed[string(id.Stem().Grant())] != nil)
@@ -107,7 +111,8 @@ func (d *Detector) IsCurrent(id broker.RequestID) bool {
 // AwaitsReview reports whether an ID is that of a break-glass or console session that nobody has reviewed.
 func (d *Detector) AwaitsReview(entry string) bool { return d.Unreviewed[entry] != nil }
 
-// Fits reports whether a Detector that another broker sent can take the place of one that has seen as many events.
+// Fits reports whether d, which another broker sent, is consistent enough with this broker's own Detector to replace
+// it.
 func (d *Detector) Fits(own *Detector) bool {
 	isOdd := func(due event.GrantAlert) bool { return d.Requests[due.Grant.Stem().Request()] == nil }
 	return d.Events == own.Events && slices.Equal(d.Policy, own.Policy) && !slices.ContainsFunc(d.Due, isOdd) &&

@@ -16,17 +16,20 @@ func (d *Detector) observeBackup(e *event.GrantReturned, r *Request) {
 	}
 }
 
-// findOverdueBackup needs no message from the job, so it also notices that the job's machine is dead.
+// findOverdueBackup raises an alert if the backup job has not completed a run for too long. It needs no message from
+// the job, so it also works when the job's machine is down.
 func (d *Detector) findOverdueBackup() {
 	role := d.Roles[policy.BackupJob]
 	if role == nil || !d.doc.HasBackupJob() {
 		return
 	}
+
 	job := getOrAdd(role.People, policy.BackupJob)
 	limit := d.duration(policy.BackupOverdue)
 	if d.Now.Sub(max(job.Eligible, job.LastBackup, job.Overdue)) < limit {
 		return
 	}
+
 	job.Overdue = d.Now
 	raised := d.raise(policy.BackupOverdue, Alert{Next: "on the backup machine: journalctl -u pim-ssh-backup"},
 		"the backup job has not completed a run in the last %s", text.Duration(limit))

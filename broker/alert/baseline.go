@@ -9,14 +9,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// baseline is what is usual for one person.
+// baseline describes one user's usual behaviour.
 type baseline struct {
 	Hours      usualHours
-	Networks   []string       `json:",omitempty"` // the last maxNetworks
+	Networks   []string       `json:",omitempty"` // the most recently used networks, at most maxNetworks
 	Located    int            `json:",omitzero"`  // activations with a known network
-	Denials    int            `json:",omitzero"`  // in a row
-	WrongCodes int            `json:",omitzero"`  // in a row
-	Asked      statement.Time `json:",omitzero"`  // last, of somebody from a directory
+	Denials    int            `json:",omitzero"`  // consecutive denied requests
+	WrongCodes int            `json:",omitzero"`  // consecutive wrong TOTP codes
+	Asked      statement.Time `json:",omitzero"`  // the time of the last request; only for directory users
 	Joined     statement.Time `json:",omitzero"`  // when a revision added the user
 }
 
@@ -45,7 +45,7 @@ func networkOf(source string) string {
 }
 
 // usualHours counts activations in each hour of the day, on working days and at weekends. Hours are UTC: brokers do
-// not know a person's time zone, which shifts all hours alike.
+// not know a user's time zone, which shifts all hours alike.
 type usualHours [2][24]uint32
 
 // nearHours is how many hours before and after an activation are usual too.
@@ -63,7 +63,7 @@ func (u *usualHours) add(at statement.Time) {
 	u[weekend][hour]++
 }
 
-// count returns the activations in so many hours from one on.
+// count returns the number of activations in a range of hours that starts at from. The range wraps around midnight.
 func (u *usualHours) count(weekend, from, hours int) (n int) {
 	for i := range hours {
 		n += int(u[weekend][(from+i+24)%24])
@@ -78,7 +78,8 @@ func (u *usualHours) near(at statement.Time) int {
 	return u.count(weekend, hour-nearHours, 2*nearHours+1)
 }
 
-// describe names the shortest span with nine tenths of the activations on the person's more frequent kind of day.
+// describe says in words when the user is usually active: the shortest range of hours that has 90 % of their
+// activations, either on working days or at weekends, whichever has more.
 func (u *usualHours) describe() string {
 	weekend := 0
 	days := "on working days"
@@ -99,20 +100,20 @@ func (u *usualHours) describe() string {
 // roleUse is who is eligible for a role, and how they use it.
 type roleUse struct {
 	People     map[statement.Person]*use
-	FirstRound statement.Time // of the review of eligibility; 0: the role has none
+	FirstRound statement.Time // when the first eligibility review opened; 0 if the role has no reviews
 	Reminded   statement.Time
 }
 
-// use is what is usual for one person and one role.
+// use is the history of one user's use of one role.
 type use struct {
-	Eligible   statement.Time   `json:",omitzero"` // since when; 0: not eligible
+	Eligible   statement.Time   `json:",omitzero"` // when the user became eligible; 0 if they are not
 	Grants     int              `json:",omitzero"`
-	Last       statement.Time   `json:",omitzero"` // grant
+	Last       statement.Time   `json:",omitzero"` // the time of the last grant
 	OnLastDay  int              `json:",omitzero"`
-	BusiestDay int              `json:",omitzero"` // before the last one
-	Approver   statement.Person `json:",omitzero"` // who last approved first
-	InARow     int              `json:",omitzero"` // by that approver
-	Unused     bool             `json:",omitzero"` // the alert was raised
+	BusiestDay int              `json:",omitzero"` // the most grants on any day before the day of Last
+	Approver   statement.Person `json:",omitzero"` // the first approver of the last approved request
+	InARow     int              `json:",omitzero"` // consecutive requests that Approver approved first
+	Unused     bool             `json:",omitzero"` // unused_role has been raised
 	ByGroup    bool             `json:",omitzero"` // the last grant was given while the policy did not name the user as eligible
 	Answer     *answer          `json:",omitzero"`
 	LastBackup statement.Time   `json:",omitzero"` // when the backup job last completed a run

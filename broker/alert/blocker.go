@@ -8,8 +8,9 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// observeBlockerRefusal reports a blocker that went beyond its rights or its limit: either a leaver still has access,
-// or the key is stolen. Hooks retry, so the same refusal counts once an hour.
+// observeBlockerRefusal raises an alert when a blocker exceeds its rights or its limit. This means either that a
+// departed user still has access, or that the blocker's key is stolen. Hooks retry, so the same refusal counts only
+// once an hour.
 func (d *Detector) observeBlockerRefusal(e *event.StatementRefused) {
 	if !strings.HasPrefix(string(e.Why.Code), "blocker-") {
 		return

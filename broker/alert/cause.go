@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// One cause is one alert, however many hosts report it. The first host raises the alert, and later hosts are added to
-// it. A host with something new is never added to an alert that is not open, because nobody would read it again.
+// When many hosts report the same cause, the first raises an alert and the later ones are added to it. A host with
+// something new is only added to an open alert, because nobody would read a closed one again.
 
 // cause says which reports of one rule belong together.
 type cause struct {
@@ -19,12 +19,12 @@ type cause struct {
 	byTime bool // see coinciding
 }
 
-// identical is the cause of reports that describe the same thing, such as one new sudo rule. They belong together for
-// a day, because hosts scan at different times.
+// identical returns a cause that groups reports of the same thing, such as one new sudo rule. They are grouped for a
+// day, because hosts scan at different times.
 func identical(what ...any) cause { return cause{what: fmt.Sprintf("%#v", what)} }
 
-// coinciding is the cause of reports that only their time connects, such as those of a power cut. Each must come from
-// another host, within coincidence of the previous one.
+// coinciding returns a cause that groups reports only because they are close in time, such as after a power cut. Each
+// must come from a different host, at most coincidence seconds after the previous one.
 func coinciding(what ...any) cause { return cause{what: fmt.Sprintf("%#v", what), byTime: true} }
 
 const (
@@ -32,36 +32,38 @@ const (
 	maxCauses                     = 10_000 // beyond that, each report raises its own alert
 )
 
-// sharedAlert is the alert of a cause that more hosts may report.
+// sharedAlert is an alert to which hosts that report the same cause can still be added.
 type sharedAlert struct {
 	ID     statement.AlertID
 	Others []statement.HostName `json:",omitempty"` // sorted
 	Until  statement.Time
 }
 
-// occurredOnHost is occurred for something that many hosts can report for one reason. It returns the alert that has
-// the host.
+// occurredOnHost is like occurred, but merges the reports of hosts that have the same cause. It returns the alert that
+// lists the host, which may be an existing one.
 func (d *Detector) occurredOnHost(rule policy.AlertRule, c cause, a Alert, format string, args ...any) *Alert {
 	key := statement.HashOf([]byte(string(rule) + " " + c.what)).String()
 	if d.addToShared(key, c, a.Host) {
 		return d.find(d.Shared[key].ID)
 	}
+
 	raised := d.occurred(rule, a, format, args...)
 	if raised == nil || !d.isQuiet() || len(d.Shared) >= maxCauses {
 		return raised
 	}
+
 	until := d.Now.Add(statement.Day)
 	if c.byTime {
 		until = d.Now.Add(coincidence)
 	}
-	if d.Shared == nil { // earlier releases saved none
+	if d.Shared == nil { // nil in state saved by earlier releases
 		d.Shared = map[string]sharedAlert{}
 	}
 	d.Shared[key] = sharedAlert{ID: d.Position(), Until: until}
 	return raised
 }
 
-// addToShared adds a host to the open alert of a cause, and reports whether there is one.
+// addToShared tries to add a host to the existing alert of a cause. It returns false if a new alert is needed.
 func (d *Detector) addToShared(key string, c cause, host statement.HostName) bool {
 	s, known := d.Shared[key]
 	if !known || d.Now > s.Until {
@@ -75,6 +77,7 @@ func (d *Detector) addToShared(key string, c cause, host statement.HostName) boo
 	if !a.IsOpen() && !areBothRepeats {
 		return false
 	}
+
 	at, listed := slices.BinarySearch(s.Others, host)
 	if listed || host == a.Host {
 		return !c.byTime

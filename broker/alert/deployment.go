@@ -17,6 +17,7 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	clusterChanged := func() *Alert {
 		return d.occurred(policy.ClusterChange, by("pim-ssh cluster status"), "%s", row.Sentence())
 	}
+
 	switch e := ev.(type) {
 	case *event.EpochBegun:
 		d.Rules = e.Rules
@@ -24,8 +25,9 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	case *event.RulesRaised:
 		d.Rules = e.Rules
 	case *event.PolicyAdopted:
-		d.Rules = max(d.Rules, e.Rules) // only the first revision has them
+		d.Rules = max(d.Rules, e.Rules) // e.Rules is set only for the first revision
 	}
+
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
 		d.adoptPolicy(e)
@@ -115,7 +117,7 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	}
 }
 
-// announcePolicy raises the alert for a revision that waits for its delay.
+// announcePolicy raises the alert for a signed revision that will take effect after a delay.
 func (d *Detector) announcePolicy(e *event.PolicyAnnounced) {
 	if len(e.Stewards) == 0 {
 		d.Contested = true
@@ -128,11 +130,13 @@ func (d *Detector) announcePolicy(e *event.PolicyAnnounced) {
 			"custodians signed a policy revision instead of the stewards: revision %d takes effect at %s", e.Revision, e.From)
 		return
 	}
+
 	next, err := policy.Parse(e.Proof.Payload)
 	if err != nil {
-		return // brokers announce no such policy
+		return // brokers never announce a policy that does not parse
 	}
-	// Stewards have a deadline, so neither the rule's threshold nor a low severity may keep this from them.
+
+	// Stewards have limited time to stop the revision, so neither the rule's threshold nor a low severity may hide it.
 	about := Alert{Actors: e.Stewards, Next: "to review it: pim-ssh policy log; any steward can stop it: pim-ssh policy stop"}
 	if d.Rules >= 8 && Setting(d.doc, policy.PolicyChange).Severity != policy.Critical {
 		about.Severity = policy.Warning
@@ -140,6 +144,7 @@ func (d *Detector) announcePolicy(e *event.PolicyAnnounced) {
 	changes := d.difference(d.doc, next, d.Rules >= rulesWithLessNoise)
 	raised := d.raise(policy.PolicyChange, about,
 		"policy revision %d is waiting, and takes effect at %s: %s", e.Revision, e.From, summary.Some(changes, "; "))
+
 	if d.Rules >= rulesWithLessNoise {
 		d.Waiting = e.Proof.Hash()
 		d.track(raised, subjectOf(policy.PolicyChange, d.Waiting))
@@ -147,15 +152,17 @@ func (d *Detector) announcePolicy(e *event.PolicyAnnounced) {
 	}
 }
 
-// adoptPolicy raises its alert by the settings from before: a revision cannot hide itself.
+// adoptPolicy switches to a new revision. It raises the alerts about the revision under the previous settings, so that
+// a revision cannot turn off the alert about itself.
 func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 	next, err := policy.Parse(e.Proof.Payload)
 	if err != nil {
-		return // brokers adopt no such policy
+		return // brokers never adopt a policy that does not parse
 	}
+
 	about := Alert{Next: "pim-ssh policy show"}
 	if d.Rules >= rulesWithLessNoise {
-		about.Next = "pim-ssh policy log" // it has the changes that do not fit into the alert
+		about.Next = "pim-ssh policy log" // this command also shows the changes that do not fit into the alert
 	}
 	if e.Index > 0 {
 		changes := d.difference(d.doc, next, d.Rules >= rulesWithLessNoise)
@@ -170,14 +177,17 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 		} else if e.Overtakes {
 			changes = append([]string{"the waiting revision is discarded, and must be proposed again"}, changes...)
 		}
+
 		if e.StoppedBy != "" || e.Overtakes || !d.isQuiet() || !d.onlyRenews(*next) {
 			raised := d.occurred(policy.PolicyChange, about, "policy revision %d: %s", e.Revision,
 				cmp.Or(summary.Some(changes, "; "), "no changes"))
 			d.trackBrokers(raised, next)
 		}
 	}
+
 	d.observeKeepRecordings(next, about.Actors)
 	d.observeCustodians(next)
+
 	before := d.doc
 	for name, h := range d.Hosts {
 		h.Former = h.enrolment().FormerAfter(name, before, next, e.Index)
@@ -185,6 +195,7 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 	if next.Expires != before.Expires {
 		d.Term = term{Began: d.Now}
 	}
+
 	d.doc = next
 	d.Policy = e.Proof.Payload
 	d.Contested = false

@@ -12,51 +12,52 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Detector is what the rules remember of the events so far. Its fields are exported so that it can be saved as JSON.
-// It is not safe for concurrent use.
+// Detector applies the alert rules to events, and holds what the rules need to remember. Its fields are exported so
+// that it can be saved as JSON. It is not safe for concurrent use.
 type Detector struct {
-	Events  uint64            // how many it has seen
+	Events  uint64            // the number of events seen
 	Raised  int               // alerts since the last event
-	Now     statement.Time    // of the last event or hourly check
+	Now     statement.Time    // the time of the last event or hourly check
 	Checked statement.Time    // the last full hour that was checked
-	Since   statement.Time    `json:",omitzero"` // it knows little of the time before: see Restart
-	Policy  []byte            // the payload in force
-	Keep    statement.Seconds `json:",omitzero"` // of recordings, by the last policy that had any
+	Since   statement.Time    `json:",omitzero"` // history before this time is incomplete; see Restart
+	Policy  []byte            // the payload of the current policy
+	Keep    statement.Seconds `json:",omitzero"` // recordings.keep in the last policy that had recordings
 
 	LastRestore statement.Time `json:",omitzero"`
-	Rules       int            `json:",omitzero"` // in force; it may be 0 while they are older than 7
+	Rules       int            `json:",omitzero"` // the current rules version; may be 0 for versions before 7
 	Term        term           `json:",omitzero"`
 	Contested   bool           `json:",omitzero"` // custodians or a fork have contested the policy in force
-	Waiting     statement.Hash `json:",omitzero"` // the revision that last waited for its delay, since rules 9
+	Waiting     statement.Hash `json:",omitzero"` // hash of the last delayed revision; set since rules 9
 
 	Alerts []Alert            // sorted by id
-	Due    []event.GrantAlert // on which a role has not acted yet
+	Due    []event.GrantAlert // alerts whose on_alert action is still to be carried out
 
-	Requests   map[broker.RequestID]*Request // until requestLife after their end
+	Requests   map[broker.RequestID]*Request // kept until requestLife after they end
 	People     map[statement.Person]*baseline
-	Leavers    []statement.Person `json:",omitempty"` // whom a revision has removed, since rules 8
+	Leavers    []statement.Person `json:",omitempty"` // users whom a revision has removed; kept since rules 8
 	Roles      map[statement.RoleName]*roleUse
 	Hosts      map[statement.HostName]*host
-	Unreviewed map[string]*unreviewed        // by the id of the grant or entry
-	Drills     map[uint64]*series            // that go on
-	Logins     map[string]drillLogin         // by the id of the entry
-	Today      map[string]int                // see occurred, observeAnchor, observeRoutine and observeBlockerRefusal
+	Unreviewed map[string]*unreviewed        // by the id of the grant, or of the break-glass or console session
+	Drills     map[uint64]*series            // drills in progress, by the index of their first announcement
+	Logins     map[string]drillLogin         // by the id of the break-glass session
+	Today      map[string]int                // counters that are reset every day; see occurred
 	Shared     map[string]sharedAlert        `json:",omitempty"` // by the hash of rule and cause
 	Subjects   map[subject]statement.AlertID `json:",omitempty"` // see repeats.go
 
 	CustodiansSince statement.Time                        `json:",omitzero"`
-	Drilled         map[statement.HostName]statement.Time `json:",omitempty"` // when each last passed a drill
+	Drilled         map[statement.HostName]statement.Time `json:",omitempty"` // when each host last passed a drill
 
 	doc        *policy.Document
 	difference DifferenceFunc
-	routine    policy.AlertRule                // whose alert about the last event is routine
+	routine    policy.AlertRule                // the rule whose alert about the current event is routine
 	keyClaims  map[uint64][]statement.HostName // an index of Hosts by HostKeys; nil until claimsOf builds it
 }
 
-// DifferenceFunc is policyfile.DifferenceForAlert. Clients import this package, and must not need that package's YAML parser.
+// DifferenceFunc is the type of policyfile.DifferenceForAlert, which describes the changes between two policies. It is
+// passed in because clients import this package and must not depend on policyfile's YAML parser.
 type DifferenceFunc func(old, new *policy.Document, byDanger bool) []string
 
-// New returns a Detector before the first event.
+// New returns a Detector that has seen no events.
 func New(difference DifferenceFunc) *Detector {
 	return &Detector{Requests: map[broker.RequestID]*Request{}, People: map[statement.Person]*baseline{},
 		Roles: map[statement.RoleName]*roleUse{}, Hosts: map[statement.HostName]*host{},
@@ -64,7 +65,7 @@ func New(difference DifferenceFunc) *Detector {
 		Today: map[string]int{}, doc: &policy.Document{}, difference: difference}
 }
 
-// Resume makes a Detector ready that was read from JSON.
+// Resume prepares a Detector for use after it was decoded from JSON.
 func (d *Detector) Resume(difference DifferenceFunc) (err error) {
 	d.difference = difference
 	d.doc, err = policy.Parse(d.Policy)
@@ -74,16 +75,18 @@ func (d *Detector) Resume(difference DifferenceFunc) (err error) {
 // Document returns the policy in force.
 func (d *Detector) Document() *policy.Document { return d.doc }
 
-// isQuiet reports whether rules 7 are in force, under which routine use raises no alerts. Until then, brokers of 0.3.0
-// may be in the cluster, and an acknowledgement must close the same alert on all brokers.
+// isQuiet reports whether the rules version is at least 7, from which routine use raises no alerts. Before that, the
+// cluster may have brokers of 0.3.0, and all brokers must raise the same alerts so that an acknowledgement closes the
+// same one everywhere.
 func (d *Detector) isQuiet() bool { return d.Rules >= 7 }
 
-// Position returns the id after which the next alert comes.
+// Position returns the Detector's current position as an alert id. Every future alert has a greater id.
 func (d *Detector) Position() statement.AlertID {
 	return statement.AlertID{Event: max(d.Events, 1) - 1, N: d.Raised}
 }
 
-// Observe applies the rules to the next event. It returns the event's row, with its request's person and role.
+// Observe applies the rules to the next event. It returns the event's summary, with the user and role of its request
+// filled in.
 func (d *Detector) Observe(e event.Event) summary.Event {
 	row := summary.Of(e)
 	if d.Events == 0 || row.At.Add(hour) < d.Checked { // a clock was ahead
@@ -91,12 +94,15 @@ func (d *Detector) Observe(e event.Event) summary.Event {
 		d.withdrawExpiry(row.At)
 	}
 	d.Advance(row.At)
+
 	d.Events = row.Index + 1
 	d.Raised = 0
 	d.Now = row.At
+
 	d.findFalseDrills()
 	d.endDrills()
 	d.checkExpiry()
+
 	if reported, is := e.(*event.HostReported); is && d.Requests[row.Request] != nil &&
 		!d.CountsFor(reported, row.Request) {
 		row = row.WithoutGrant()
@@ -111,20 +117,21 @@ func (d *Detector) Observe(e event.Event) summary.Event {
 	if reported, is := e.(*event.HostReported); is {
 		d.observeReport(reported, row)
 	}
+
 	d.observeCodes(event.ChecksOf(e), statement.Person(row.Actor))
 	d.routine = d.observeRoutine(e)
 	d.observeDeployment(e, row)
 	return row
 }
 
-// CountsFor reports whether a report comes from a host of a request's grant.
+// CountsFor reports whether a host report comes from one of the hosts that the request's grant covers.
 func (d *Detector) CountsFor(report *event.HostReported, id broker.RequestID) bool {
 	r := d.Requests[id]
 	return r != nil && summary.GrantScope{Filed: r.Index, Hosts: r.Hosts, Labels: r.Labels}.HasReporter(report,
 		d.EnrolmentOf(report.Host))
 }
 
-// getOrAdd returns a map's value, which it adds if there is none.
+// getOrAdd returns m[key], first adding a zero value if there is none.
 func getOrAdd[K comparable, V any](m map[K]*V, key K) *V {
 	if m[key] == nil {
 		m[key] = new(V)

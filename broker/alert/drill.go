@@ -10,11 +10,12 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// A drill raises one alert, at its first entry, which is at most a warning. Its entries wait for a review.
+// drillText is the text of the one alert that a drill raises, at its first break-glass session. That alert is at most a
+// warning, but the sessions still need a review.
 //
-// Neither the host nor the custodians can call an entry a drill, because a thief has the same keys: an operator or
-// auditor must have announced it. Nobody who took part can acknowledge the alert, and an entry that does not end as a
-// drill does raises the alert of a real one.
+// A session is a drill only if an operator or auditor announced it. The host and the custodians cannot declare one,
+// because a thief would have the same keys. Nobody who took part can acknowledge the alert, and a session that does not
+// end like a drill raises the alert for a real break-glass session.
 const drillText = drillPrefix + "%s: custodians logged in to %s by break-glass: %s; the drill's other " +
 	"sessions raise no alert, and are reviewed together as %s"
 
@@ -29,30 +30,32 @@ func (a Alert) IsDrill() bool {
 
 // These limits tell a drill from a real break-glass session.
 const (
-	DrillSessions                   = 2       // logins of one drill
-	DrillLife     statement.Seconds = 10 * 60 // for how long an announcement holds
+	DrillSessions                   = 2       // the most logins to one host in a drill
+	DrillLife     statement.Seconds = 10 * 60 // how long an announcement is valid
 )
 
-// drill is the newest drill that was announced for a host. The zero value covers no entry.
+// drill is the newest drill that was announced for a host. The zero value matches no session.
 type drill struct {
 	Series     uint64
 	At         statement.Time
 	Custodians []statement.Person
-	Left       int // how many entries may still come
+	Left       int // how many more sessions may count as part of the drill
 }
 
-// series is the announcements of one person for the same custodians, each for another host and within DrillLife of the
-// one before. People call that one drill. It is known by the index of its first announcement.
+// series is what users see as one drill across several hosts: announcements by the same user for the same custodians,
+// each for a different host and within DrillLife of the previous one. The index of the first announcement identifies
+// it.
 type series struct {
 	By         statement.Person
 	Custodians []statement.Person
-	Last       statement.Time // of an announcement
+	Last       statement.Time // the time of the latest announcement
 	Rang       bool
 	Hosts      int
-	Silent     []statement.HostName // that have reported no result
+	Silent     []statement.HostName // hosts that have not reported a result yet
 }
 
-// drillLogin is an entry that was taken for a drill's, until its host has reported its end and the drill's result.
+// drillLogin is a break-glass session that is assumed to be part of a drill. It is kept until the host has reported
+// both the session's end and the drill's result.
 type drillLogin struct {
 	Host   statement.HostName
 	Actors []statement.Person
@@ -70,13 +73,16 @@ func (d *Detector) expectDrill(e *event.DrillAnnounced) {
 	if h == nil {
 		return
 	}
+
 	first := e.Index
 	for _, index := range sortedKeys(d.Drills) {
-		// A host that is announced again rings again: else announcements could keep it open in silence.
+		// Announcing the same host again starts a new series, with a new alert. Otherwise repeated announcements could
+		// keep a host open without further alerts.
 		if s := d.Drills[index]; s.By == e.Person && slices.Equal(s.Custodians, body.Custodians) && h.Drill.Series < index {
 			first = index
 		}
 	}
+
 	s := getOrAdd(d.Drills, first)
 	s.By = e.Person
 	s.Custodians = body.Custodians
@@ -86,7 +92,8 @@ func (d *Detector) expectDrill(e *event.DrillAnnounced) {
 	h.Drill = drill{Series: first, At: e.At, Custodians: body.Custodians, Left: DrillSessions}
 }
 
-// observeEntry raises the alert for an entry, unless it belongs to a drill that has rung.
+// observeEntry raises the alert for a break-glass or console session, unless the session is part of a drill that has
+// already raised one.
 func (d *Detector) observeEntry(h *host, about Alert, index uint64, report statement.Report) {
 	id := summary.EntryID(report.Session, about.Host)
 	items := summary.Some(report.Items, "; ")
@@ -95,17 +102,20 @@ func (d *Detector) observeEntry(h *host, about Alert, index uint64, report state
 		about.Actors = append(about.Actors, statement.Person(custodian.Name))
 	}
 	d.awaitReview(id, about)
+
 	s := d.Drills[h.Drill.Series]
 	if s == nil || !h.Drill.take(report, d.Now) {
 		d.occurred(policy.BreakglassEntry, about, entryTexts[summary.EntryKind(report)], about.Host, items)
 		return
 	}
+
 	if u := d.Unreviewed[id]; u != nil {
 		u.Drill = h.Drill.Series
 		u.Index = index
 	}
 	d.Logins[id] = drillLogin{Host: about.Host, Actors: about.Actors, Items: items, Since: d.Now, Series: h.Drill.Series,
 		NeedsResult: d.isQuiet()}
+
 	if !s.Rang {
 		s.Rang = true
 		about.Drill = true
@@ -120,7 +130,7 @@ func (d *Detector) observeEntry(h *host, about Alert, index uint64, report state
 	}
 }
 
-// observeLeft notes the end of an entry.
+// observeLeft notes that a break-glass session has ended, if it is part of a drill.
 func (d *Detector) observeLeft(id string) {
 	if l, is := d.Logins[id]; is {
 		l.Ended = true
@@ -135,7 +145,7 @@ func (d *Detector) updateLogin(id string, l drillLogin) {
 	}
 }
 
-// observeDrilled notes a host's result.
+// observeDrilled notes the result of a drill on a host, and raises an alert if the drill failed.
 func (d *Detector) observeDrilled(h *host, about Alert, failures []string) {
 	h.Drill.Left = 0
 	for id, l := range d.Logins {
@@ -144,9 +154,11 @@ func (d *Detector) observeDrilled(h *host, about Alert, failures []string) {
 			d.updateLogin(id, l)
 		}
 	}
+
 	for _, s := range d.Drills {
 		s.Silent = slices.DeleteFunc(s.Silent, func(name statement.HostName) bool { return name == about.Host })
 	}
+
 	if len(failures) > 0 {
 		d.setApart(h.Drill.Series, about.Host)
 		d.occurredOnHost(policy.DrillFailed, identical(h.Drill.Series, failures), about,
@@ -154,18 +166,20 @@ func (d *Detector) observeDrilled(h *host, about Alert, failures []string) {
 	}
 }
 
-// findFalseDrills makes a real entry of each that stays longer than a drill does, or after which the host reports no
-// result. Otherwise custodians could work on a host under the cover of an announcement.
+// findFalseDrills treats a drill's session as a real break-glass session if it lasts longer than DrillLife, or if the
+// host reports no drill result by then. Otherwise custodians could work on a host under the cover of an announcement.
 func (d *Detector) findFalseDrills() {
 	for _, id := range sortedKeys(d.Logins) {
 		l := d.Logins[id]
 		if d.Now <= l.Since.Add(DrillLife) {
 			continue
 		}
+
 		delete(d.Logins, id)
 		if u := d.Unreviewed[id]; u != nil {
 			u.Drill = 0
 		}
+
 		about := Alert{Host: l.Host, Actors: l.Actors, Next: "pim-ssh show " + id}
 		if l.Ended {
 			d.occurredOnHost(policy.BreakglassEntry, identical(l.Series), about, "a break-glass session on %s was "+
@@ -178,18 +192,20 @@ func (d *Detector) findFalseDrills() {
 	}
 }
 
-// endDrills names the hosts that reported no result of a drill that is over. A host that lets no custodian in cannot
-// know that it was tried.
+// endDrills removes the drills that are over, and raises an alert for hosts that reported no result. Silence counts as
+// failure, because a host that lets no custodian in does not know that a drill was attempted.
 func (d *Detector) endDrills() {
 	for _, index := range sortedKeys(d.Drills) {
 		s := d.Drills[index]
 		if d.Now <= s.Last.Add(DrillLife) {
 			continue
 		}
+
 		delete(d.Drills, index)
 		if len(s.Silent) == 0 {
 			continue
 		}
+
 		about := Alert{Next: "pim-ssh breakglass drill " + string(s.Silent[0])}
 		if len(s.Silent) == 1 {
 			about.Host = s.Silent[0]
@@ -201,7 +217,7 @@ func (d *Detector) endDrills() {
 	}
 }
 
-// setApart takes the entries of hosts out of a drill, so that each is reviewed by itself.
+// setApart takes the sessions on these hosts out of a drill, so that each is reviewed separately.
 func (d *Detector) setApart(series uint64, hosts ...statement.HostName) {
 	for _, u := range d.Unreviewed {
 		if u.Drill == series && slices.Contains(hosts, u.Host) {
@@ -210,8 +226,8 @@ func (d *Detector) setApart(series uint64, hosts ...statement.HostName) {
 	}
 }
 
-// DrillOf returns the id of the drill of an entry that waits for its review; "" if it has none. index is of the entry's
-// report: two machines that had one name can have entries with one id.
+// DrillOf returns the id of the drill that an unreviewed break-glass session belongs to, or "". index is the audit log
+// index of the session's report. It is needed because two machines that had the same name can have the same session id.
 func (d *Detector) DrillOf(entry string, index uint64) string {
 	if u := d.Unreviewed[entry]; u != nil && u.Drill != 0 && u.Index == index {
 		return summary.DrillID(u.Drill)
@@ -219,7 +235,7 @@ func (d *Detector) DrillOf(entry string, index uint64) string {
 	return ""
 }
 
-// remindOfDrill raises one alert for all entries of a drill.
+// remindOfDrill raises a single review_overdue alert for all sessions of a drill.
 func (d *Detector) remindOfDrill(one *unreviewed) {
 	for _, u := range d.Unreviewed {
 		if u.Drill == one.Drill {
@@ -231,8 +247,8 @@ func (d *Detector) remindOfDrill(one *unreviewed) {
 	d.replaceReminder(raised, one.Drill)
 }
 
-// take reports whether an entry is one of the drill, and counts it. An entry from before the announcement is not: a
-// drill restarts the agent, which may then report older entries.
+// take reports whether a break-glass session is part of the drill, and if so counts it. A session from before the
+// announcement is not part of it: a drill restarts the agent, which may then report older sessions.
 func (a *drill) take(entry statement.Report, now statement.Time) bool {
 	var entered []statement.Person
 	for _, custodian := range entry.Custodians() {

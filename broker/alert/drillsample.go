@@ -18,12 +18,12 @@ const (
 
 // DrillStatus says whether the current custodians have tested break-glass on enough hosts in the last 90 days.
 type DrillStatus struct {
-	Passed   int                  `json:"passed"`             // hosts
+	Passed   int                  `json:"passed"`             // how many hosts passed a drill
 	Untested []statement.HostName `json:"untested,omitempty"` // any enforcing hosts that would complete the sample
-	Overdue  bool                 `json:"overdue,omitzero"`   // some are untested, and the custodians are not new
+	Overdue  bool                 `json:"overdue,omitzero"`   // the sample is incomplete, and the custodians are not new
 }
 
-// DrillStatus returns the status at a time.
+// DrillStatus returns the status of break-glass drills at now.
 func (d *Detector) DrillStatus(now statement.Time) (s DrillStatus) {
 	hasPassed := func(name statement.HostName) bool { return now < d.Drilled[name].Add(drillInterval) }
 	for name := range d.Drilled {
@@ -31,17 +31,20 @@ func (d *Detector) DrillStatus(now statement.Time) (s DrillStatus) {
 			s.Passed++
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(d.Hosts)) {
 		h := d.Hosts[name]
 		if s.Passed+len(s.Untested) < drillSample && h.Enforcing && h.Dropped == 0 && !hasPassed(name) {
 			s.Untested = append(s.Untested, name)
 		}
 	}
+
 	s.Overdue = len(s.Untested) > 0 && now >= d.CustodiansSince.Add(drillInterval)
 	return s
 }
 
-// countDrill notes a host's result. It outlasts the host, because hosts of pools come and go.
+// countDrill records whether a host passed a drill. The result is kept after the host is gone, because pool hosts are
+// short-lived.
 func (d *Detector) countDrill(name statement.HostName, result statement.Report) {
 	if d.Drilled == nil {
 		d.Drilled = map[statement.HostName]statement.Time{}

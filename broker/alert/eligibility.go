@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Eligibility is one person's eligibility for a role, with its use and its review.
+// Eligibility describes one user's eligibility for a role, how they have used it, and the state of its review.
 type Eligibility struct {
 	Role        statement.RoleName `json:"role"`
 	Person      statement.Person   `json:"person"`
@@ -20,15 +20,15 @@ type Eligibility struct {
 	LastUsed    statement.Time     `json:"last_used,omitzero"`
 	LastBackup  statement.Time     `json:"last_backup,omitzero" since:"8"` // only for the backup job
 	Recommended Outcome            `json:"recommended,omitzero"`
-	Due         statement.Time     `json:"due,omitzero"`     // of the present round, if the person is in it
-	Outcome     Outcome            `json:"outcome,omitzero"` // none without a round
-	By          statement.Person   `json:"by,omitzero"`      // who answered; none for silence
-	Answer      uint64             `json:"answer,omitzero"`  // the index of that event
+	Due         statement.Time     `json:"due,omitzero"`     // the deadline of the current review round, if the user is in it
+	Outcome     Outcome            `json:"outcome,omitzero"` // empty if the user is not in a review round
+	By          statement.Person   `json:"by,omitzero"`      // the reviewer; empty if nobody answered
+	Answer      uint64             `json:"answer,omitzero"`  // the audit log index of the reviewer's answer
 
 	SSOGroups []policy.Name `json:"sso_groups,omitzero" since:"9"` // only in the result of SSOUsers
 }
 
-// Outcome is the result of a review for one person.
+// Outcome is the result of an eligibility review for one user.
 type Outcome string
 
 // The closed set of outcomes.
@@ -38,7 +38,7 @@ const (
 	Remove Outcome = "remove"
 )
 
-// answer is the last answer of a reviewer.
+// answer is a reviewer's latest decision on one user's eligibility.
 type answer struct {
 	Index uint64
 	At    statement.Time
@@ -59,6 +59,7 @@ func (d *Detector) updateEligibility() {
 		_, exists := d.doc.Roles[name]
 		return !exists
 	})
+
 	for name, written := range d.doc.Roles {
 		role := d.role(name)
 		eligible := d.doc.EligiblePeople(name, d.Now)
@@ -66,6 +67,7 @@ func (d *Detector) updateEligibility() {
 		if written.Review == nil {
 			role.FirstRound = 0
 		}
+
 		for _, person := range eligible {
 			use := getOrAdd(role.People, person)
 			use.Eligible = cmp.Or(use.Eligible, d.Now)
@@ -95,6 +97,7 @@ func (d *Detector) Eligibilities(name statement.RoleName, now statement.Time) []
 	if role.Review != nil {
 		period = role.Review.Every
 	}
+
 	for _, person := range d.doc.EligiblePeople(name, max(now, d.Now)) {
 		use := cmp.Or(d.Roles[name].People[person], &use{})
 		e := Eligibility{Role: name, Person: person, Since: use.Eligible, Grants: use.Grants, LastUsed: use.Last,
@@ -133,12 +136,14 @@ func (d *Detector) isUnderReview(name statement.RoleName, use *use) bool {
 	return d.Rules >= 9 && review != nil && use.Last >= d.roundStart(name, d.Now).Add(-review.Every)
 }
 
-// addOutcome sets the result of the round that opened at start. A removal holds until the next answer.
+// addOutcome sets the result of the review round that opened at start. A decision to remove the user carries over to
+// later rounds until a reviewer answers again.
 func (e *Eligibility) addOutcome(review *policy.EligibilityReview, first, start statement.Time, last *answer,
 	now statement.Time) {
 	if e.Since <= start {
 		e.Due = start.Add(review.Within)
 	}
+
 	switch previous := start.Add(-review.Every); {
 	case last != nil && !last.Keep:
 		e.Outcome = Remove
@@ -158,7 +163,8 @@ func (e *Eligibility) addOutcome(review *policy.EligibilityReview, first, start 
 	}
 }
 
-// announceRounds raises an alert when a round opens or closes, and again and again while something is left to do.
+// announceRounds raises an alert when a round of an eligibility review opens or closes, and repeats it while there are
+// users left to review or remove.
 func (d *Detector) announceRounds() {
 	for _, name := range sortedKeys(d.Roles) {
 		role := d.Roles[name]
@@ -166,12 +172,14 @@ func (d *Detector) announceRounds() {
 		if review == nil {
 			continue
 		}
+
 		start := d.roundStart(name, d.Now)
 		due := start.Add(review.Within)
 		changed := role.Reminded < start || (role.Reminded < due && d.Now >= due)
 		if !changed && d.Now.Sub(role.Reminded) < d.duration(policy.EligibilityDue) {
 			continue
 		}
+
 		opens := role.Reminded < start
 		rest := d.notReviewed(name)
 		role.Reminded = d.Now
@@ -179,6 +187,7 @@ func (d *Detector) announceRounds() {
 		for _, e := range d.Eligibilities(name, d.Now) {
 			counts[e.Outcome]++
 		}
+
 		var raised *Alert
 		if counts[Open] > 0 {
 			raised = d.raise(policy.EligibilityDue, Alert{Role: name, Next: "pim-ssh access eligibility list " + string(name)},
@@ -195,7 +204,8 @@ func (d *Detector) announceRounds() {
 	}
 }
 
-// notReviewed returns the end of an alert's text that names a role's directory groups and machines; "" without any.
+// notReviewed returns a suffix for an alert's text that names the role's directory groups and workload identities,
+// which reviews do not cover. It returns "" if there are none.
 func (d *Detector) notReviewed(name statement.RoleName) string {
 	if rest := summary.NotReviewed(d.doc, name, d.Now); rest != "" {
 		return "; " + rest

@@ -7,15 +7,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// term is the time until the policy expires. A revision that keeps the expiry continues it.
+// term tracks the alerts about the policy's current expiry date. It is reset when a revision changes that date.
 type term struct {
 	Began   statement.Time `json:",omitzero"`
-	Warned  bool           `json:",omitzero"` // that it will expire
+	Warned  bool           `json:",omitzero"` // the advance warning was raised
 	Urgent  bool           `json:",omitzero"` // the warning was repeated as critical
-	Expired bool           `json:",omitzero"` // that alert was raised too
+	Expired bool           `json:",omitzero"` // the alert that the policy has expired was raised
 }
 
-// From these rules on, the alerts are critical in the policy's last week, because pagers get only critical ones.
+// From this rules version on, expiry alerts are critical in the policy's last week, because pagers get only critical
+// alerts.
 const (
 	rulesPagingForExpiry = 9
 	urgentNotice         = 7 * statement.Day
@@ -24,19 +25,22 @@ const (
 // checkExpiry raises an alert before the policy expires, in its last week, and when it has expired.
 func (d *Detector) checkExpiry() {
 	if !d.isQuiet() {
-		return // the hosts' findings raise these alerts
+		return // under older rules, hosts report the expiry as a finding
 	}
+
 	expires := d.doc.Expires
 	notice := d.duration(policy.PolicyExpiry)
 	if length := expires.Sub(d.Term.Began); length <= notice {
-		notice = length / 2 // or each renewal would raise the alert
+		notice = length / 2 // otherwise each renewal would raise the alert at once
 	}
+
 	about := Alert{Next: "a steward must run: pim-ssh policy renew"}
 	isUrgent := d.Rules >= rulesPagingForExpiry && d.doc.Alerts[policy.PolicyExpiry].Severity == "" &&
 		d.Now.Add(min(notice, urgentNotice)) >= expires
 	if isUrgent {
 		about.Severity = policy.Critical
 	}
+
 	var raised *Alert
 	switch {
 	case d.Term.Expired:
@@ -52,7 +56,8 @@ func (d *Detector) checkExpiry() {
 	d.replaceReminder(raised)
 }
 
-// withdrawExpiry undoes the alerts of a clock that was ahead, so that the real expiry is still announced.
+// withdrawExpiry closes expiry alerts that were raised while a clock was ahead, so that the real expiry raises them
+// again.
 func (d *Detector) withdrawExpiry(now statement.Time) {
 	for i, a := range d.Alerts {
 		if d.Rules >= 8 && a.Rule == policy.PolicyExpiry && a.At > now {
@@ -62,8 +67,8 @@ func (d *Detector) withdrawExpiry(now statement.Time) {
 	}
 }
 
-// onlyRenews reports whether the next revision expires later, and changes nothing else. One that ends a dispute about
-// the policy does more than that.
+// onlyRenews reports whether the next revision expires later and changes nothing else. It is false while the policy is
+// contested, because the revision then also settles the dispute.
 func (d *Detector) onlyRenews(next policy.Document) bool {
 	if d.Contested || next.Expires <= d.doc.Expires {
 		return false

@@ -18,6 +18,7 @@ func (d *Detector) observeFindings(h *host, about Alert, report statement.Report
 	if report.Mode != statement.Enforcing && !h.Enforcing {
 		return
 	}
+
 	var appeared, identities []string
 	for _, item := range report.Items {
 		if d.isQuiet() && d.hasOwnRule(item) {
@@ -30,6 +31,7 @@ func (d *Detector) observeFindings(h *host, about Alert, report statement.Report
 			identities = append(identities, identity)
 		}
 	}
+
 	slices.Sort(identities)
 	if len(appeared) > 0 {
 		d.occurredOnHost(policy.HostFinding, identical(identities), about, "%s has findings: %s", about.Host,

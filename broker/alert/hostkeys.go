@@ -7,8 +7,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// observeHostKeys raises an alert when a host claims an ssh host key of another, and one of the two is in a pool. ssh
-// could then connect to the wrong machine, so clients may ignore the pool's host.
+// observeHostKeys raises an alert when a host claims another host's SSH host key and either of them is in a pool. ssh
+// could then connect to the wrong machine, so clients may ignore the pool host.
 func (d *Detector) observeHostKeys(name statement.HostName, keys []statement.Key) {
 	h := getOrAdd(d.Hosts, name)
 	var all, added []uint64
@@ -22,6 +22,7 @@ func (d *Detector) observeHostKeys(name statement.HostName, keys []statement.Key
 	if len(added) == 0 {
 		return
 	}
+
 	var twin statement.HostName
 	for _, hash := range added {
 		for _, otherName := range d.claimsOf(hash) {
@@ -35,6 +36,7 @@ func (d *Detector) observeHostKeys(name statement.HostName, keys []statement.Key
 			d.keyClaims[hash] = append(d.keyClaims[hash], name)
 		}
 	}
+
 	if twin != "" {
 		d.occurredOnHost(policy.HostFinding, identical(twin), Alert{Host: name, Next: "pim-ssh host list"},
 			"%s claims the ssh host key of %s: either their image contains host keys, or one host is impersonating the other",

@@ -14,22 +14,22 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// host is what a host reported last.
+// host is what the rules remember about one host, mostly from its latest reports.
 type host struct {
-	Enrolled   uint64            `json:",omitzero"`  // the index of that event
-	Labels     map[string]string `json:",omitempty"` // of its token
+	Enrolled   uint64            `json:",omitzero"`  // the audit log index of the enrolment
+	Labels     map[string]string `json:",omitempty"` // the labels in the enrolment token
 	Reported   statement.Time
-	Happened   statement.Time     `json:",omitzero"` // what it reported last, by its own clock
-	Silent     bool               `json:",omitzero"` // the alert was raised
+	Happened   statement.Time     `json:",omitzero"` // the time in the last report, by the host's clock
+	Silent     bool               `json:",omitzero"` // host_silent has been raised
 	Pool       statement.PoolName `json:",omitzero"`
-	Dropped    statement.Time     `json:",omitzero"` // from its pool, until it returns
-	Skewed     bool               `json:",omitzero"` // the same
-	Restored   bool               `json:",omitzero"` // its next number may jump: after a restore, or see mayBeForgotten
+	Dropped    statement.Time     `json:",omitzero"` // when the host was dropped from its pool; 0 once it returns
+	Skewed     bool               `json:",omitzero"` // clock_skew has been raised
+	Restored   bool               `json:",omitzero"` // report numbers may jump: after a restore, or see mayBeForgotten
 	Enforcing  bool               `json:",omitzero"`
-	Listed     bool               `json:",omitzero"`  // it has reported its standing privileges
-	Privileges []uint64           `json:",omitempty"` // their hashes
-	Findings   []uint64           `json:",omitempty"` // the hashes of their identities
-	HostKeys   []uint64           `json:",omitempty"` // their hashes
+	Listed     bool               `json:",omitzero"`  // the host has reported its standing privileges
+	Privileges []uint64           `json:",omitempty"` // hashes of the standing privileges
+	Findings   []uint64           `json:",omitempty"` // hashes of the findings; see identityOf
+	HostKeys   []uint64           `json:",omitempty"` // hashes of the SSH host keys
 	Drill      drill              `json:",omitzero"`
 
 	Former []summary.FormerLabels `json:",omitempty"`
@@ -53,7 +53,8 @@ var entryTexts = map[string]string{
 	summary.ByGap:        "%s has a gap in its log of break-glass and console sessions: %s",
 }
 
-// observeRestore keeps a restore from raising reports_missing for each host: every backup lacks reports.
+// observeRestore allows a gap in each host's report numbers. Every backup lacks the latest reports, so a restore would
+// otherwise raise reports_missing for every host.
 func (d *Detector) observeRestore(at statement.Time) {
 	d.LastRestore = at
 	for _, h := range d.Hosts {
@@ -61,8 +62,9 @@ func (d *Detector) observeRestore(at statement.Time) {
 	}
 }
 
-// mayBeForgotten reports whether a machine that enrols may have reported before, to brokers that no longer know it: it
-// is older than the last restore, or has been away from its pool for longer than brokers remember it.
+// mayBeForgotten reports whether an enrolling machine may have sent reports that the brokers no longer know about. That
+// is possible if it was admitted before the last restore, or has been away from its pool for longer than brokers
+// remember.
 func (d *Detector) mayBeForgotten(token statement.HostToken) bool {
 	return token.AdmittedAt() < d.LastRestore || (token.Pool != "" && d.Now.Sub(token.AdmittedAt()) > statement.MaxPoolToken)
 }
@@ -73,10 +75,12 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 	if e.Missed > 0 && !h.Restored {
 		d.observeGap(e, min(cmp.Or(h.Happened, h.Reported), h.Reported))
 	}
+
 	h.Reported = e.At
 	h.Happened = report.At
 	h.Silent = false
 	h.Restored = false
+
 	about := Alert{Host: e.Host, Next: "on the host: pim-hostd doctor"}
 	d.checkClock(h, about, report)
 	switch report.What {
@@ -113,8 +117,9 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 	}
 }
 
-// observeGap raises the alert for report numbers that a host has skipped since a time. They do not count the lost
-// reports: a host skips one number for many reports that it had to drop, and many when it does not know what it lost.
+// observeGap raises the alert for a host that skipped report numbers after the given time. The size of the gap is not
+// the number of lost reports: a host skips one number for many dropped reports, and many numbers when it does not know
+// what it lost.
 func (d *Detector) observeGap(e *event.HostReported, since statement.Time) {
 	about := Alert{Host: e.Host, Next: fmt.Sprintf("look for logins and sudo commands that the audit log lacks; on the "+
 		"host: journalctl -u pim-hostd --since '%s'", since.Std().Format(time.DateTime+" MST"))}
@@ -139,8 +144,8 @@ func (d *Detector) observeRemoval(e *event.HostRemoved) {
 	delete(d.Hosts, e.Host)
 }
 
-// checkClock finds a clock that is ahead by the time of a report. An old time may only be a late report, so a clock
-// that is behind is known by the host's own finding.
+// checkClock raises an alert if a host's clock is wrong. A report dated in the future shows that the clock is ahead. An
+// old date may only mean that the report is late, so a slow clock is detected only from the host's own finding.
 func (d *Detector) checkClock(h *host, about Alert, report statement.Report) {
 	skew := max(0, report.Created.Sub(d.Now))
 	if said, found := report.ClockSkew(); found {
@@ -164,11 +169,13 @@ func (d *Detector) comparePrivileges(h *host, name statement.HostName, items []s
 			appeared = append(appeared, privilege)
 		}
 	}
+
 	if len(appeared) > 0 {
 		d.occurredOnHost(policy.StandingPrivilege, identical(appeared), Alert{Host: name, Next: "pim-ssh audit standing"},
 			"standing privileges (access without a grant) on %s: %d, of which %d new: %s", name, len(hashes), len(appeared),
 			summary.Some(hostprivileges.WorstFirst(appeared), "; "))
 	}
+
 	h.Listed = true
 	h.Privileges = hashes
 }

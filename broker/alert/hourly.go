@@ -17,15 +17,17 @@ const (
 	day  = 24 * hour
 
 	requestLife = 7 * day   // hosts report late, and receivers may be down for days
-	longestGap  = 400 * day // of a longer time without events, only the end is checked
+	longestGap  = 400 * day // after a longer gap between events, the earlier hourly checks are skipped
 )
 
-// Advance applies the rules about time, at each full hour up to a moment. No later event may be older than it.
+// Advance runs the time-based rules for each full hour up to the given time. Events observed afterwards must not be
+// older than that time.
 func (d *Detector) Advance(to statement.Time) {
 	d.Checked = max(d.Checked, to-to%hour-longestGap)
 	for d.Events > 0 && d.Checked+hour <= to {
 		d.Checked += hour
 		d.Now = d.Checked
+
 		d.findFalseDrills()
 		d.endDrills()
 		d.findSilentHosts()
@@ -34,6 +36,7 @@ func (d *Detector) Advance(to statement.Time) {
 		d.checkExpiry()
 		d.findOverdueBackup()
 		d.dropEndedCauses()
+
 		if d.Now%day == 0 {
 			d.updateEligibility()
 			d.findUnusedRoles()
@@ -42,7 +45,8 @@ func (d *Detector) Advance(to statement.Time) {
 	}
 }
 
-// findSilentHosts raises one alert for all: a broken network silences thousands.
+// findSilentHosts raises a single alert for all hosts that have newly gone silent, because a network outage can silence
+// thousands.
 func (d *Detector) findSilentHosts() {
 	var silent []statement.HostName
 	limit := d.duration(policy.HostSilent)
@@ -63,8 +67,9 @@ func (d *Detector) findUnusedRoles() {
 	limit := d.duration(policy.UnusedRole)
 	for _, role := range sortedKeys(d.Roles) {
 		if d.doc.Roles[role].Emergency {
-			continue // it is meant to stay unused
+			continue // an emergency role is meant to stay unused
 		}
+
 		var idle []statement.Person
 		for person, use := range d.Roles[role].People {
 			if use.Eligible != 0 && !use.Unused && d.Now.Sub(max(use.Eligible, use.Last)) >= limit {
@@ -72,6 +77,7 @@ func (d *Detector) findUnusedRoles() {
 				idle = append(idle, person)
 			}
 		}
+
 		slices.Sort(idle)
 		if len(idle) > 0 {
 			d.raise(policy.UnusedRole, Alert{Role: role, Next: "pim-ssh access eligibility list " + string(role)},
@@ -81,13 +87,13 @@ func (d *Detector) findUnusedRoles() {
 	}
 }
 
-// unreviewed is a grant or an entry that waits for its review.
+// unreviewed is a grant, or a break-glass or console session, that is waiting for a review.
 type unreviewed struct {
 	Person          statement.Person   `json:",omitzero"`
 	Role            statement.RoleName `json:",omitzero"`
 	Host            statement.HostName `json:",omitzero"`
 	Since, Reminded statement.Time
-	Drill, Index    uint64 `json:",omitzero"` // of a drill's entry: its series, and its report
+	Drill, Index    uint64 `json:",omitzero"` // for a drill's session: the drill's series and the index of the report
 }
 
 func (d *Detector) awaitReview(id string, about Alert) {
@@ -102,7 +108,8 @@ func (d *Detector) awaitReview(id string, about Alert) {
 	}
 }
 
-// observeReview closes the reminder of a review. That of a drill closes with the drill's last session.
+// observeReview closes the review_overdue alert of a grant or session that has been reviewed. A drill's alert closes
+// when its last session has been reviewed.
 func (d *Detector) observeReview(id string) {
 	reviewed := d.Unreviewed[id]
 	delete(d.Unreviewed, id)
@@ -133,11 +140,11 @@ func (d *Detector) findOverdueReviews() {
 	}
 }
 
-// directoryMemory is how long the rules remember somebody from a directory after their last request. No revision says
-// when they leave.
+// directoryMemory is how long the rules remember a directory user after their last request. A time limit is needed
+// because no policy revision shows that such a user has left.
 const directoryMemory = 90 * statement.Day
 
-// hasLeft reports whether the rules may forget a person or a machine.
+// hasLeft reports whether the rules may forget a user or workload identity.
 func (d *Detector) hasLeft(p statement.Person) bool {
 	_, listed := d.doc.People[p]
 	_, isMachine := d.doc.Machines[p]
@@ -154,11 +161,13 @@ func (d *Detector) dropOld() {
 		return h.Dropped != 0 && d.Now.Sub(h.Dropped) > statement.MaxPoolToken
 	})
 	maps.DeleteFunc(d.People, func(p statement.Person, _ *baseline) bool { return d.hasLeft(p) })
+
 	for name, role := range d.Roles {
 		maps.DeleteFunc(role.People, func(p statement.Person, u *use) bool {
 			return d.hasLeft(p) && !(p.FromDirectory() && d.isUnderReview(name, u))
 		})
 	}
+
 	maps.DeleteFunc(d.Requests, func(id broker.RequestID, r *Request) bool {
 		return r.Ended != 0 && d.Now.Sub(r.Ended) > requestLife && d.Unreviewed[string(id.Stem().Grant())] == nil
 	})
@@ -167,5 +176,6 @@ func (d *Detector) dropOld() {
 	})
 }
 
-// maxEntriesOfHost is how many unreviewed entries of one host are remembered: as many as the state machine keeps apart.
+// maxEntriesOfHost limits the unreviewed sessions that are remembered for one host. It matches the number that the
+// state machine tracks individually.
 const maxEntriesOfHost = 100

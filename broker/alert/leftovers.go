@@ -14,9 +14,9 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// observeResidue names the holder of the grant only if the host says that they may have done it, and no other user may
-// have. Otherwise the alert is about the host. A role that acts on the alert does so despite other users, or an
-// accomplice's grant would protect its holder.
+// observeResidue raises the alert for changes left behind after a grant. The alert names the grant's holder only if the
+// host says that they, and no other user, may have made the changes. Otherwise it is about the host. If the role has an
+// on_alert action, other users' grants are ignored, because an accomplice's grant could otherwise shield the holder.
 func (d *Detector) observeResidue(e *event.HostReported, about Alert, row summary.Event, report statement.Report) {
 	residue := report.LeftBehind()
 	if row.Request != "" {
@@ -27,6 +27,7 @@ func (d *Detector) observeResidue(e *event.HostReported, about Alert, row summar
 			about.Request = row.Request
 		}
 	}
+
 	authors := d.possibleAuthors(e, about.Request, residue.Beside)
 	role := d.doc.Roles[about.Role]
 	expectsChanges := role.ExpectChanges
@@ -38,15 +39,18 @@ func (d *Detector) observeResidue(e *event.HostReported, about Alert, row summar
 			isAmbiguous = isAmbiguous || other.Person != about.Person
 		}
 	}
+
 	if expectsChanges && residue.More == 0 {
 		residue.Findings = slices.DeleteFunc(residue.Findings, isOrdinaryChange)
 		if len(residue.Findings) == 0 {
 			return
 		}
 	}
+
 	if isAmbiguous && d.Rules >= 8 && about.Person != "" && !actsOnAlert {
 		about = Alert{Host: about.Host, Next: about.Next, Actors: []statement.Person{about.Person}}
 	}
+
 	what := "changes were left behind on %s after a grant"
 	switch {
 	case residue.IsUnknown():
@@ -56,6 +60,7 @@ func (d *Detector) observeResidue(e *event.HostReported, about Alert, row summar
 	case residue.BesideText() != "":
 		what = "changes were left behind on %s by this grant or by another that was in use; the host cannot tell which"
 	}
+
 	details := describeResidue(residue)
 	var users []statement.Person
 	var names []string
@@ -71,6 +76,7 @@ func (d *Detector) observeResidue(e *event.HostReported, about Alert, row summar
 	if residue.BesideText() != "" {
 		details += "; also in use: " + residue.BesideText()
 	}
+
 	changes := d.subjectsOfChanges(e.Host, residue.Findings, authors)
 	isNew := func(change subject) bool { return d.openAlert(change) == nil }
 	if len(changes) > 0 && residue.More == 0 && !slices.ContainsFunc(changes, isNew) {
@@ -79,6 +85,7 @@ func (d *Detector) observeResidue(e *event.HostReported, about Alert, row summar
 			d.openAlert(change).addActors(users...)
 		}
 	}
+
 	raised := d.occurredOnHost(policy.Residue, identical(report.Grant, about.Request, report.Items, details), about, what+": %s",
 		about.Host, details)
 	for _, change := range changes {
@@ -86,7 +93,8 @@ func (d *Detector) observeResidue(e *event.HostReported, about Alert, row summar
 	}
 }
 
-// describeResidue says "added" where hosts say "planted", because most changes are innocent.
+// describeResidue summarises the changes. It replaces the hosts' word "planted" with "added", because most changes are
+// innocent.
 func describeResidue(residue statement.Residue) string {
 	residue.Findings = slices.Clone(residue.Findings)
 	for i, f := range residue.Findings {
@@ -120,8 +128,9 @@ func (d *Detector) possibleAuthors(e *event.HostReported, own broker.RequestID, 
 
 func (d *Detector) givesRoot(r *Request) bool { return lint.GivesRoot(d.doc.Roles[r.Role]) }
 
-// subjectsOfChanges identifies changes, which a host reports once for each grant that was open. A finding does not show
-// a file's contents, so it is another change if its most likely authors are other grants.
+// subjectsOfChanges returns a subject for each change, in order to recognise repeats: a host reports a change once for
+// each grant that was open. A finding does not show a file's contents, so the same finding counts as a new change if
+// its most likely authors are different grants.
 func (d *Detector) subjectsOfChanges(host statement.HostName, findings []statement.Finding, authors []*Request) (changes []subject) {
 	var likely []uint64
 	for _, author := range authors {
@@ -138,7 +147,7 @@ func (d *Detector) subjectsOfChanges(host statement.HostName, findings []stateme
 // firstSeen matches the end of a finding that differs from grant to grant.
 var firstSeen = text.LazyRegexp(` \(by \S+, perhaps before the window\)$`)
 
-// concernsAccess matches a file, or the contents of a package, that helps to decide who gets in.
+// concernsAccess matches findings about files or packages that take part in access control.
 var concernsAccess = text.LazyRegexp(`pim-|ssh|sudo|PAM|polkit`)
 
 // isOrdinaryChange reports whether a role's expect_changes covers a finding.

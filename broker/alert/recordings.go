@@ -10,9 +10,9 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// observeAnchor raises an alert when a host reports a gap that it had not reported today, or a recording without
-// pieces. Gaps come in floods, so a grant gets no second alert within a day while its first is open. Nor does a host
-// for its gaps outside known grants.
+// observeAnchor raises an alert when a host reports a recording with no chunks, or with a gap that it has not yet
+// reported today. Gaps come in floods, so there is no second alert for the same grant within a day while the first is
+// open. Gaps outside known grants are limited in the same way for each host.
 func (d *Detector) observeAnchor(report statement.Report, about Alert, row summary.Event) {
 	anchor := *cmp.Or(report.Anchor, &statement.Anchor{Pieces: 1})
 	gaps := int(anchor.Gaps)
@@ -21,11 +21,13 @@ func (d *Detector) observeAnchor(report statement.Report, about Alert, row summa
 		gaps = gaps + 1
 		what = "could not record"
 	}
+
 	key := fmt.Sprint(policy.RecordingGap, " ", about.Host, " ", anchor.ID)
 	if gaps <= d.Today[key] {
 		return
 	}
 	d.Today[key] = gaps
+
 	if d.Requests[row.Request] != nil {
 		about.Person = row.Person
 		about.Role = row.Role

@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// From rules 9, one subject has one open alert of a rule. Its other alerts are raised all the same, so that they are
-// sent and roles act on them, but they are routine.
+// Since rules 9, each rule keeps only one alert open about the same subject. Repeats are still raised, so that
+// notifications are sent and roles act on them, but they are marked as routine.
 
 // subject is the hash of a rule and of what its alert is about, such as a user and a network.
 type subject uint64
@@ -26,12 +26,12 @@ func (d *Detector) openAlert(s subject) *Alert {
 	return nil
 }
 
-// track makes an alert the one about a subject. Here and below, an alert is nil if its rule's settings suppressed it.
+// track remembers a as the open alert about a subject. Here and below, a is nil if the rule's settings suppressed it.
 func (d *Detector) track(a *Alert, s subject) {
 	if a == nil || !a.IsOpen() || d.Rules < rulesWithLessNoise || len(d.Subjects) >= MaxAlerts {
 		return
 	}
-	if d.Subjects == nil { // earlier releases saved none
+	if d.Subjects == nil { // nil in state saved by earlier releases
 		d.Subjects = map[subject]statement.AlertID{}
 	}
 	d.Subjects[s] = a.ID
@@ -58,7 +58,7 @@ func (d *Detector) replaceReminder(a *Alert, about ...any) {
 	}
 }
 
-// resolve makes the open alert about a subject routine.
+// resolve closes the open alert about a subject by marking it as routine, unless the policy sets the rule's severity.
 func (d *Detector) resolve(rule policy.AlertRule, about ...any) {
 	a := d.openAlert(subjectOf(rule, about...))
 	if a != nil && a.Rule == rule && d.doc.Alerts[rule].Severity == "" {
@@ -66,7 +66,8 @@ func (d *Detector) resolve(rule policy.AlertRule, about ...any) {
 	}
 }
 
-// addActors keeps users from closing an alert that now covers their action too.
+// addActors marks users as involved in an alert that now covers their action too, so that they cannot close it
+// themselves.
 func (a *Alert) addActors(users ...statement.Person) {
 	for _, user := range users {
 		if !a.Involves(user) {
@@ -75,7 +76,8 @@ func (a *Alert) addActors(users ...statement.Person) {
 	}
 }
 
-// trackBrokers lets a revision's alert cover the operator's step of adding or removing the same brokers.
+// trackBrokers links a revision's alert to the brokers that the revision adds or removes. When an operator then makes
+// the same change to the cluster, that counts as a repeat of this alert.
 func (d *Detector) trackBrokers(revision *Alert, next *policy.Document) {
 	if revision == nil {
 		return

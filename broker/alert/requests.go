@@ -15,20 +15,20 @@ import (
 
 // Request is what the rules know of a request and its grant.
 type Request struct {
-	Index       uint64 // of its first event
+	Index       uint64 // the audit log index of the event that filed the request
 	At          statement.Time
 	Person      statement.Person
 	Role        statement.RoleName
 	Network     string               `json:",omitzero"`
-	First       bool                 `json:",omitzero"` // the person never had the role; also while the rule is off
-	UnusualHour bool                 `json:",omitzero"` // also while the rule is off
+	First       bool                 `json:",omitzero"` // the user never had the role; set even if first_use is off
+	UnusualHour bool                 `json:",omitzero"` // set even if unusual_hour is off
 	HourAlert   string               `json:",omitzero"` // the text of an unusual_hour alert that waits for the on-call bot
 	Fired       []policy.AlertRule   `json:",omitempty"`
-	Approvals   int                  `json:",omitzero"` // by humans
+	Approvals   int                  `json:",omitzero"` // not counting the on-call bot
 	Granted     bool                 `json:",omitzero"`
 	Ended       statement.Time       `json:",omitzero"`
-	Hosts       []statement.HostName `json:",omitempty"` // of the grant, once it is one
-	Labels      map[string]string    `json:",omitempty"` // the same
+	Hosts       []statement.HostName `json:",omitempty"` // the grant's hosts; set when it opens
+	Labels      map[string]string    `json:",omitempty"` // the grant's labels; set when it opens
 }
 
 // onCallBot is the name of the approver that checks an on-call schedule. The name gives no rights.
@@ -51,12 +51,14 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 	if e.Person.FromDirectory() {
 		usual.Asked = e.At
 	}
+
 	before := d.useOf(r).Grants
 	r.First = before == 0 && !d.isLearning()
 	if before < d.threshold(policy.FirstUse) && !d.isLearning() {
 		d.raise(policy.FirstUse, about, "%s requested %s, and was granted it %d times before%s", r.Person, r.Role, before,
 			d.sinceText())
 	}
+
 	from := ""
 	if r.Network != "" {
 		from = " from " + r.Network
@@ -68,8 +70,9 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 			summary.Some(usual.Networks, ", "), from)
 		d.foldRepeat(raised, r.Person, r.Network)
 	}
+
 	if d.doc.IsBackupJob(r.Person) {
-		return // it has no usual hour, because its timer makes up for a missed run
+		return // the backup job has no usual hour, because its timer makes up for missed runs
 	}
 	r.UnusualHour = usual.Hours.total() >= d.threshold(policy.UnusualHour) && usual.Hours.near(e.At) == 0 && !d.isLearning()
 	if r.UnusualHour {
@@ -135,16 +138,19 @@ func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *
 		}
 		return
 	}
+
 	about := r.alert(id)
 	about.Actors = []statement.Person{by}
 	if took := d.Now.Sub(r.At); took < d.duration(policy.FastApproval) {
 		d.raise(policy.FastApproval, about, "%s approved %s for %s only %d s after the request; a review is expected "+
 			"to take at least %d s", by, r.Role, r.Person, took, d.duration(policy.FastApproval))
 	}
+
 	r.Approvals++
 	if r.Approvals > 1 {
 		return
 	}
+
 	use := d.useOf(r)
 	if use.Approver != by {
 		use.Approver = by
@@ -154,6 +160,7 @@ func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *
 	if use.InARow != d.threshold(policy.SamePair) {
 		return
 	}
+
 	able := slices.DeleteFunc(d.doc.Approvers(r.Role), func(p statement.Person) bool { return p == r.Person || d.isOnCallBot(p) })
 	if len(able) > policy.Slots(d.doc.Roles[r.Role].Quorum()) {
 		d.raise(policy.SamePair, about, "%s approved the last %d requests by %s for %s, although %d users can approve them", by, use.InARow, r.Person, r.Role, len(able))
@@ -171,11 +178,14 @@ func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 	for _, rule := range r.Fired {
 		d.addDue(id, rule)
 	}
+
 	d.learn(r)
 	d.countGrant(id, r)
+
 	if !g.IsUnapproved(d.doc) || (d.isQuiet() && !g.RaisesAlarm(d.doc)) {
 		return
 	}
+
 	rule := policy.UnapprovedGrant
 	about := r.alert(id)
 	hosts := summary.Some(summary.Where(g.Hosts, g.Labels), ", ")
@@ -183,8 +193,9 @@ func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 		rule = policy.EmergencyGrant
 		d.awaitReview(string(g.ID), about)
 	} else if d.doc.Alerts[rule].Severity == "" {
-		about.Severity = policy.Warning // under older rules, it is on by default
+		about.Severity = policy.Warning // under older rules, unapproved_grant is on by default
 	}
+
 	if g.From > d.Now {
 		d.occurred(rule, about, "a grant was scheduled without approval: %s has %s on %s from %s to %s",
 			g.Person, g.Role, hosts, g.From, g.Until)
@@ -194,8 +205,9 @@ func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 		hosts, text.Duration(g.Until.Sub(g.From)))
 }
 
-// learn adds a grant to its person's baseline. What was unusual counts only if another person approved it: a stolen
-// key must not make the night usual by itself. A grant that the alert ends counts for nothing.
+// learn adds a grant to the user's baseline. An unusual hour or network is added only if another user approved the
+// request, so that a stolen key alone cannot train the baseline. It is not added if the role ends the grant on that
+// alert.
 func (d *Detector) learn(r *Request) {
 	usual := getOrAdd(d.People, r.Person)
 	accepted := func(rule policy.AlertRule) bool {
@@ -212,7 +224,7 @@ func (d *Detector) learn(r *Request) {
 	}
 }
 
-// quietDay is the least that counts as a person's busiest day.
+// quietDay is the minimum number of grants that many_activations assumes for a user's busiest day.
 const quietDay = 3
 
 func (d *Detector) countGrant(id broker.RequestID, r *Request) {
@@ -226,9 +238,11 @@ func (d *Detector) countGrant(id broker.RequestID, r *Request) {
 	use.Last = d.Now
 	use.Unused = false
 	use.ByGroup = use.Eligible == 0
+
 	if d.isLearning() {
 		return
 	}
+
 	beyond := use.OnLastDay - d.threshold(policy.ManyActivations)*max(use.BusiestDay, quietDay)
 	action := d.doc.Roles[r.Role].OnAlert[policy.ManyActivations]
 	if beyond == 1 || (beyond > 1 && action != "") {

@@ -6,9 +6,11 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// Every way to shorten retention raises one rule. Its released name, recordings_shortened, mentions only the first.
+// The rule recordings_shortened covers the retention of both recordings and the audit log. Its name is released, so it
+// stays.
 
-// observeKeepRecordings raises an alert for a revision that keeps recordings for less time than the last one that had any.
+// observeKeepRecordings raises an alert if a revision shortens recordings.keep, compared with the last revision that
+// set it.
 func (d *Detector) observeKeepRecordings(next *policy.Document, stewards []statement.Person) {
 	if next.Recordings == nil {
 		return
@@ -25,11 +27,13 @@ func (d *Detector) observeKeepRecordings(next *policy.Document, stewards []state
 }
 
 // observeRetention raises an alert if the revision just adopted keeps events for less time, or weakens this alert so
-// that a later revision could. It uses the settings from before: a revision cannot hide itself.
+// that a later revision could do that unnoticed. It uses the previous revision's alert settings, so that a revision
+// cannot turn off the alert about itself.
 func (d *Detector) observeRetention(before *policy.Document, stewards []statement.Person) {
 	next := d.doc
 	d.doc = before
 	defer func() { d.doc = next }()
+
 	if keep := next.KeepEvents(); keep < before.KeepEvents() {
 		was := "forever"
 		from := "immediately"
@@ -45,6 +49,7 @@ func (d *Detector) observeRetention(before *policy.Document, stewards []statemen
 			"policy revision %d keeps the audit log for %s instead of %s: an operator can make brokers drop older events %s",
 			next.Revision, text.DurationInOneUnit(keep), was, from)
 	}
+
 	was := Setting(before, policy.RecordingsShortened)
 	is := Setting(next, policy.RecordingsShortened)
 	if !is.Severity.AtLeast(was.Severity) || is.Threshold > was.Threshold {

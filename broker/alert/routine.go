@@ -12,16 +12,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A routine alert is logged and sent like any other, but it is not open. A policy that sets a rule's severity keeps
-// that rule's alerts open.
+// A routine alert is logged and sent like any other, but nobody has to acknowledge it. If the policy sets a rule's
+// severity, that rule's alerts stay open instead.
 
 const (
-	routineRemovals = 5       // hosts a day; one operator's key can remove the whole fleet
-	joiningTime     = 7 * day // for a new user to enrol in MFA
+	routineRemovals = 5       // host removals a day; limited because one operator's key can remove every host
+	joiningTime     = 7 * day // how long a new user's MFA enrolment counts as routine
 )
 
-// rulesWithLessNoise are the first rules under which more revisions are routine, a subject has one open alert, and a
-// revision's alert begins with its most dangerous change.
+// rulesWithLessNoise is the rules version from which more revisions are routine, each subject has only one open alert,
+// and a revision's alert begins with its most dangerous change.
 const rulesWithLessNoise = 9
 
 // observeRoutine returns the rule whose alert about an event is routine, if there is one. It must see the event before
@@ -30,14 +30,16 @@ func (d *Detector) observeRoutine(ev event.Event) policy.AlertRule {
 	if d.Rules < 8 {
 		return ""
 	}
+
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
 		next, err := policy.Parse(e.Proof.Payload)
 		if err != nil {
-			return "" // brokers adopt no such policy
+			return "" // brokers never adopt a policy that does not parse
 		}
 		d.observeJoinersAndRenewal(next)
 		bringsBackLeaver := d.observeLeavers(next)
+
 		if d.Contested || e.StoppedBy != "" || e.Overtakes {
 			return ""
 		}
@@ -45,7 +47,7 @@ func (d *Detector) observeRoutine(ev event.Event) policy.AlertRule {
 			d.resolve(policy.PolicyChange, e.Proof.Hash())
 			return policy.PolicyChange
 		}
-		if e.Proof.Hash() == d.Waiting { // it raised its alert when it began to wait
+		if e.Proof.Hash() == d.Waiting { // a delayed revision already raised an alert when it was announced
 			return policy.PolicyChange
 		}
 	case *event.KeysBlocked:
@@ -67,7 +69,8 @@ func (d *Detector) observeRoutine(ev event.Event) policy.AlertRule {
 	return ""
 }
 
-// observeJoinersAndRenewal notes who is new in a revision. If it expires later, the reminders to renew become routine.
+// observeJoinersAndRenewal notes which users a revision adds. If the revision postpones the policy's expiry, it also
+// closes the policy_expiry alerts.
 func (d *Detector) observeJoinersAndRenewal(next *policy.Document) {
 	for name := range next.People {
 		if _, wasListed := d.doc.People[name]; !wasListed {
@@ -81,7 +84,8 @@ func (d *Detector) observeJoinersAndRenewal(next *policy.Document) {
 	}
 }
 
-// observeLeavers notes whom a revision removes. It reports whether one returns, which an outdated policy.yaml can cause.
+// observeLeavers notes which users a revision removes. It reports whether the revision brings back a removed user, as
+// can happen with an outdated policy.yaml.
 func (d *Detector) observeLeavers(next *policy.Document) bool {
 	isListed := func(name statement.Person) bool {
 		_, is := next.People[name]
@@ -139,6 +143,7 @@ func usersWithoutApproval(doc *policy.Document, name statement.RoleName) map[sta
 	if !role.Approvals.None {
 		role = policy.Role{Active: role.Active}
 	}
+
 	until := map[statement.Person]statement.Time{}
 	for _, user := range doc.Members(role.Eligible) {
 		until[user] = broker.Never

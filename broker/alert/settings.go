@@ -9,8 +9,8 @@ import (
 
 const secondsPerDay = int(statement.Day)
 
-// defaults are the settings of a policy that says nothing about a rule. Which rules are off decides which policies are
-// valid, so package policy knows that too.
+// defaults holds each rule's settings for a policy that does not set them. Package policy also knows which rules are
+// off by default, because that affects which policies are valid.
 var defaults = map[policy.AlertRule]policy.AlertSetting{
 	policy.NewNetwork:         {Severity: policy.Warning, Threshold: 5},
 	policy.UnusualHour:        {Severity: policy.Warning, Threshold: 10},

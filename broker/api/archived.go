@@ -14,36 +14,38 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// HeaderArchived, in an answer with a carryover, is the operator's statement about it: base64 of a JSON proof.
+// HeaderArchived accompanies an archive snapshot. It holds the operator's signed message about it, as base64 of a JSON
+// proof.
 const HeaderArchived = "PIM-Archived"
 
-// Limits of an answer that grows with the fleet: a carryover, or what the rules for alerts remember.
+// Limits for responses that grow with the fleet: an archive snapshot, or the alert detector's state.
 const (
 	LargeAnswerTimeout = 10 * time.Minute
-	maxLargeAnswer     = 2 << 30 // bytes, inflated
+	maxLargeAnswer     = 2 << 30 // bytes after decompression
 )
 
 // Archived answers GET /v1/archived.
 type Archived struct {
-	First uint64 `json:"first"` // this broker holds the record from this event on
-	// the operator's, about the events before that; nil if it has dropped none
+	First uint64 `json:"first"` // the index of the first event that this broker still holds
+	// Statement is the operator's signed message about the events before First; nil if the broker has dropped none.
 	Statement *statement.Proof `json:"statement,omitzero"`
-	// the newest that the cluster has accepted; this broker may not have acted on it yet
+	// Newest is the latest such message that the cluster has accepted. This broker may not have acted on it yet.
 	Newest *statement.Proof `json:"newest,omitzero"`
 }
 
-// Archived returns where a broker's part of the record begins.
+// Archived returns where a broker's copy of the audit log begins.
 func (c *Client) Archived(ctx context.Context) (Archived, error) {
 	return getAs[Archived](ctx, c, "/v1/archived")
 }
 
-// UnverifiedCarryover is what a broker keeps in place of the archived events. carryover.Open verifies it.
+// UnverifiedCarryover is the archive snapshot that a broker keeps instead of the archived events. carryover.Open
+// verifies it.
 type UnverifiedCarryover struct {
 	Data      []byte
 	Statement statement.Proof
 }
 
-// Carryover returns a broker's carryover. The error is of kind Missing if the broker has dropped nothing.
+// Carryover returns a broker's archive snapshot. The error is of kind Missing if the broker has dropped no events.
 func (c *Client) Carryover(ctx context.Context) (answer UnverifiedCarryover, err error) {
 	ctx, cancel := context.WithTimeout(ctx, LargeAnswerTimeout)
 	defer cancel()
@@ -57,7 +59,7 @@ func (c *Client) Carryover(ctx context.Context) (answer UnverifiedCarryover, err
 	return answer, err
 }
 
-// Carryover asks another broker for its carryover.
+// Carryover asks another broker for its archive snapshot.
 func (p *Peers) Carryover(ctx context.Context, from policy.Broker) (UnverifiedCarryover, error) {
 	ctx, cancel := context.WithTimeout(ctx, LargeAnswerTimeout)
 	defer cancel()
@@ -74,7 +76,7 @@ func (p *Peers) Tile(ctx context.Context, from policy.Broker, path string) (data
 	return data, err
 }
 
-// History asks another broker for what a history needs that has no events before first.
+// History asks another broker for the derived history that a broker cannot rebuild without the events before first.
 func (p *Peers) History(ctx context.Context, from policy.Broker, first uint64) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, LargeAnswerTimeout)
 	defer cancel()

@@ -12,14 +12,15 @@ import (
 	"sync/atomic"
 )
 
-// Both ends pin each other's key in TLS, and a broker reads nothing before the handshake. So a balancer works only if it
-// passes the bytes on as they are. This file recognises what the other kinds look like to a client.
+// Both ends pin each other's key in TLS, and a broker expects nothing before the handshake. So a load balancer works
+// only if it passes the bytes on unchanged. This file recognises the errors that other load balancers cause in a
+// client.
 
 // PlainTCPHint is the next step after a handshakeError.
 const PlainTCPHint = "a proxy or load balancer in front of a broker must pass plain TCP, without the PROXY protocol or TLS " +
 	"termination; if there is none, check the address, and on the broker run: journalctl -u pim-brokerd"
 
-// handshakeError means that something accepted the connection, and did not shake hands as a broker does.
+// handshakeError means that the connection was accepted, but the TLS handshake did not go as it does with a broker.
 type handshakeError string
 
 func (e handshakeError) Error() string { return string(e) }
@@ -39,7 +40,8 @@ func RouteHint(err error) string {
 	return refusal.hint
 }
 
-// explainingTransport says why a handshake failed. net/http returns the same EOF for a connection that ends later.
+// explainingTransport explains failed TLS handshakes. It has to trace them, because net/http returns the same EOF
+// whether a connection ends during the handshake or later.
 type explainingTransport struct{ *http.Transport }
 
 // RoundTrip sends one request.
@@ -53,7 +55,7 @@ func (t explainingTransport) RoundTrip(request *http.Request) (*http.Response, e
 	return response, err
 }
 
-// alertInternalError is what a broker sends that has too many handshakes to do.
+// alertInternalError is the TLS alert that a broker sends when it is overloaded with handshakes.
 const alertInternalError tls.AlertError = 80
 
 func explainHandshake(err error) error {

@@ -44,15 +44,16 @@ func (c *Client) sendJSON(ctx context.Context, method, path string, body, into a
 	return c.call(ctx, method, path, encoded, into)
 }
 
-// call sends a request to one broker after the other. It tries the next one only when a broker is unreachable, silent
-// or unavailable, or its clock differs; every other answer counts. When none of several brokers answers it tries all
-// again for as long as an election may take. It tries a single address again only after a stalled handshake: either side
+// call sends a request to each broker in turn. It moves on only if a broker is unreachable, silent or unavailable, or
+// reports a clock difference; any other response is final. If none of several brokers answers, it retries them all for
+// as long as an election may take. With a single address it retries only after a stalled handshake, because either side
 // may have paused, or a load balancer may have chosen a frozen broker.
 func (c *Client) call(ctx context.Context, method, pathAndQuery string, body []byte, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	again := time.Now().Add(electionTime)
 	pauses := backoff.Pauses{First: firstPause, Max: lastPause}
+
 	for {
 		err := c.tryAll(ctx, method, pathAndQuery, body, into)
 		mayDiffer := len(c.addresses) > 1 || errors.Is(err, errHandshakeTimeout)
@@ -80,20 +81,22 @@ func (c *Client) tryAll(ctx context.Context, method, pathAndQuery string, body [
 		leader = slices.Index(c.addresses, response.Header.Get(HeaderLeader))
 		return readAnswer(response, into)
 	})
-	if leader >= 0 && !c.isHost && int32(leader) != c.hinted.Swap(int32(leader)) { // once: it may be out of reach
+
+	// Switch to each new leader only once, because it may be unreachable from here.
+	if leader >= 0 && !c.isHost && int32(leader) != c.hinted.Swap(int32(leader)) {
 		c.first.Store(int32(leader))
 	}
 	return err
 }
 
-// signError means that a read was not signed. Another broker would only ask the person for the same signature again.
+// signError means that signing a request failed. No other broker is tried, since that would only prompt the user again.
 type signError struct{ error }
 
 // Unwrap returns the cause.
 func (u *signError) Unwrap() error { return u.error }
 
-// eachBroker calls try for one broker after the other, beginning with the one that answered last, until one answers. An
-// error that is no *broker.Error counts as no answer.
+// eachBroker calls try for each broker until one answers, beginning with the one that answered last. An error that is
+// not a *broker.Error counts as no answer.
 func (c *Client) eachBroker(try func(address string) error) error {
 	var causes []error
 	var wrongClock error
@@ -114,7 +117,9 @@ func (c *Client) eachBroker(try func(address string) error) error {
 			break
 		}
 	}
-	if wrongClock != nil && !slices.ContainsFunc(causes, unavailable) { // otherwise they may be electing a leader
+
+	// Unavailable brokers may be electing a leader, which is worth a retry.
+	if wrongClock != nil && !slices.ContainsFunc(causes, unavailable) {
 		return wrongClock
 	}
 	return c.unreachable(causes)
@@ -126,6 +131,7 @@ func (c *Client) send(ctx context.Context, address, method, pathAndQuery string,
 	if err != nil {
 		return nil, err
 	}
+
 	if method == http.MethodPut && c.reader != nil {
 		headers, err := c.reader.sign(method, pathAndQuery, body)
 		if err != nil {
@@ -133,19 +139,21 @@ func (c *Client) send(ctx context.Context, address, method, pathAndQuery string,
 		}
 		maps.Copy(request.Header, headers)
 	}
+
 	if body != nil {
 		request.Header.Set("Content-Type", "application/json")
 	}
 	return c.http.Do(request)
 }
 
-// newRequest makes a request to one broker, and signs it if it is a person's read.
+// newRequest builds a request to one broker, and signs it if it is a user's GET request.
 func (c *Client) newRequest(ctx context.Context, address, method, pathAndQuery string, body io.Reader) (*http.Request,
 	error) {
 	request, err := http.NewRequestWithContext(ctx, method, "https://"+address+pathAndQuery, body)
 	if err != nil {
 		return nil, fmt.Errorf("cannot create the HTTP request for %s: %w", pathAndQuery, err)
 	}
+
 	if method == http.MethodGet && c.reader != nil {
 		headers, err := c.reader.Sign(method, pathAndQuery)
 		if err != nil {
@@ -153,6 +161,7 @@ func (c *Client) newRequest(ctx context.Context, address, method, pathAndQuery s
 		}
 		request.Header = headers
 	}
+
 	request.Header.Set(HeaderRules, strconv.Itoa(event.Rules))
 	if c.unpacks {
 		request.Header.Set(HeaderPacked, "1")
@@ -182,6 +191,7 @@ func readAnswer(response *http.Response, into any) error {
 	if len(data) > limit {
 		return &broker.Error{Kind: broker.Invalid, Msg: fmt.Sprintf("the broker's answer is too large: the limit is %d bytes", limit)}
 	}
+
 	if response.StatusCode != http.StatusOK {
 		return problem(response.StatusCode, data)
 	}
@@ -196,7 +206,7 @@ func readAnswer(response *http.Response, into any) error {
 	return nil
 }
 
-// readBody reads at most limit bytes. It avoids io.ReadAll if it can, which needs twice the memory.
+// readBody reads at most limit bytes. If the length is known it avoids io.ReadAll, which needs twice the memory.
 func readBody(response *http.Response, limit int64) ([]byte, error) {
 	if response.ContentLength <= 0 {
 		return io.ReadAll(io.LimitReader(response.Body, limit))

@@ -16,12 +16,13 @@ func summarize(causes []error) string {
 	return strings.Join(parts, "; ")
 }
 
-// shortCause is a cause without the method, path and repeated address that net/http and net put before it.
+// shortCause returns an error's text without the method, path and repeated address that net/http and net add.
 func shortCause(cause error) string {
 	var asking *url.Error
 	if !errors.As(cause, &asking) {
 		return cause.Error()
 	}
+
 	address := asking.URL
 	why := asking.Err
 	if asked, err := url.Parse(asking.URL); err == nil {

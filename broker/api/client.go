@@ -26,7 +26,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Timeouts of a client: as long as a person would wait.
+// A client's timeouts, which are about as long as a user would wait.
 const (
 	dialTimeout   = 3 * time.Second
 	answerTimeout = 15 * time.Second
@@ -44,18 +44,18 @@ const (
 // maxAnswer is the largest answer in bytes that a client reads.
 const maxAnswer = 64 << 20
 
-// Config is which brokers to call, and as whom.
+// Config says which brokers a Client calls, and as whom.
 type Config struct {
 	Policy   *policy.Document // addresses and pinned identity keys of its brokers
 	Address  string           // dial only this host:port instead (PIM_SSH_BROKER); the keys stay pinned
 	Proxy    string           // the URL of an HTTP proxy; "" means that of PIM_SSH_PROXY, if it is set
-	Reader   *Reader          // signs a person's reads; nil can only read what anyone may
-	Identity crypto.Signer    // a host's key for TLS; nil for people
-	Skip     int              // begin with a later broker, because a host refused the ones before
-	Blocks   statement.Hash   // of a host: see HeaderBlocks
-	Newest   statement.Hash   // of a host: see HeaderPolicy
+	Reader   *Reader          // signs a user's reads; if nil, only public routes can be read
+	Identity crypto.Signer    // a host's key for TLS; nil for users
+	Skip     int              // how many brokers to skip at first, because the host rejected them
+	Blocks   statement.Hash   // only for hosts; see HeaderBlocks
+	Newest   statement.Hash   // only for hosts; see HeaderPolicy
 
-	// Dial makes the connections below TLS; nil dials from here.
+	// Dial opens the connections that TLS runs over. If it is nil, a net.Dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// LastAddresses, if not nil, keeps brokers reachable while DNS does not answer.
 	LastAddresses *LastAddresses
@@ -67,8 +67,8 @@ type Client struct {
 	addresses []string
 	first     *atomic.Int32 // the broker that answered last, which is asked first
 	hinted    *atomic.Int32 // the last leader that a broker named
-	isHost    bool          // hosts stay spread over the brokers
-	timeout   time.Duration // for one broker
+	isHost    bool          // hosts do not switch to the leader, so that they stay spread over the brokers
+	timeout   time.Duration // how long to wait for one broker
 	reader    *Reader
 	blocks    statement.Hash
 	newest    statement.Hash
@@ -83,6 +83,7 @@ func NewClient(config Config) (*Client, error) {
 		return nil, &broker.Error{Kind: broker.Invalid, Msg: "no brokers are known",
 			Hint: "join a deployment: pim-ssh login CHAINFILE"}
 	}
+
 	pins := make([]statement.Key, 0, len(config.Policy.Brokers))
 	addresses := make([]string, 0, len(config.Policy.Brokers))
 	for _, name := range slices.Sorted(maps.Keys(config.Policy.Brokers)) {
@@ -92,6 +93,7 @@ func NewClient(config Config) (*Client, error) {
 	if config.Address != "" {
 		addresses = []string{config.Address}
 	}
+
 	var own *tls.Certificate
 	if config.Identity != nil {
 		shown, err := hostCertificate(config.Identity)
@@ -100,12 +102,14 @@ func NewClient(config Config) (*Client, error) {
 		}
 		own = &shown
 	}
+
 	dial := dialTimeout
 	answer := answerTimeout
 	if len(addresses) > 1 {
 		dial = nextDialTimeout
 		answer = nextAnswerTimeout
 	}
+
 	connect := config.Dial
 	if connect == nil {
 		connect = (&net.Dialer{Timeout: dial}).DialContext
@@ -114,6 +118,7 @@ func NewClient(config Config) (*Client, error) {
 		connect = config.LastAddresses.around(connect)
 	}
 	connect = withProxy(config.Proxy, connect)
+
 	transport := &http.Transport{
 		DialContext:           connect,
 		TLSClientConfig:       ClientTLS(ProtocolHTTP, pins, own),
@@ -127,6 +132,7 @@ func NewClient(config Config) (*Client, error) {
 			return errors.New("unexpected redirect: brokers " +
 				"never send one")
 		}}
+
 	c := &Client{addresses: addresses, first: new(atomic.Int32), timeout: answer, blocks: config.Blocks, newest: config.Newest,
 		reader: config.Reader,
 		http:   httpClient, transport: transport, hinted: new(atomic.Int32), isHost: config.Identity != nil}
@@ -140,7 +146,8 @@ func NewClient(config Config) (*Client, error) {
 	return c, nil
 }
 
-// firstBroker spreads hosts over the brokers by their keys; people begin with the first.
+// firstBroker chooses the broker to try first. Hosts are spread by the hash of their key, and users begin with broker
+// 0.
 func firstBroker(identity crypto.Signer, brokers int) int32 {
 	if identity == nil {
 		return 0
@@ -150,7 +157,7 @@ func firstBroker(identity crypto.Signer, brokers int) int32 {
 	return int32(int(sum[0]) % brokers)
 }
 
-// As returns a client that reads as another person. Both share connections, and which broker answered last.
+// As returns a client that reads as another user. The two clients share their connections and their preferred broker.
 func (c *Client) As(reader *Reader) *Client {
 	reading := *c
 	reading.reader = reader
@@ -173,8 +180,8 @@ func (c *Client) PackedPolicies(ctx context.Context, after uint64) (Policies, er
 	return packed.Policies(ctx, after)
 }
 
-// Submit files one signed statement. Filing it again is harmless and returns the first answer: do that after an
-// unavailable error, whose outcome is unknown.
+// Submit sends one signed message. After an Unavailable error the outcome is unknown, so submit it again: that is
+// harmless and returns the original answer.
 func (c *Client) Submit(ctx context.Context, proof statement.Proof) (Answer, error) {
 	var answer Answer
 	err := c.post(ctx, "/v1/statements", proof, &answer)
@@ -238,7 +245,7 @@ func ReadDrills(ctx context.Context, c *Client) (*alert.DrillStatus, error) {
 	return page.Drills, err
 }
 
-// Entries returns who entered hosts without a grant, and was not reviewed yet: to an operator, an auditor or a steward.
+// Entries returns the unreviewed break-glass and console sessions. The caller must be an operator, auditor or steward.
 func (c *Client) Entries(ctx context.Context) ([]EntryView, error) {
 	return pagedList[EntryView, uint64]{
 		fetch: func(after uint64) ([]EntryView, bool, error) {
@@ -255,7 +262,7 @@ func (c *Client) BlockedKeys(ctx context.Context) ([]broker.BlockedKey, error) {
 	return answer.Keys, err
 }
 
-// Activity returns one page of what hosts reported of a grant. The first is the one after 0.
+// Activity returns one page of the hosts' reports about a grant. Pass 0 as after for the first page.
 func (c *Client) Activity(ctx context.Context, id broker.GrantID, after uint64) (Activity, error) {
 	return getAs[Activity](ctx, c, fmt.Sprintf("/v1/activity/%s?after=%d", id, after))
 }
@@ -265,19 +272,19 @@ func (c *Client) Unready(ctx context.Context, id broker.RequestID) (Unready, err
 	return getAs[Unready](ctx, c, "/v1/unready/"+string(id))
 }
 
-// Renewals returns the caller's open requests for a later end of an eligibility, or, to a steward, everybody's.
+// Renewals returns the caller's open requests to renew an eligibility. A steward gets everybody's.
 func (c *Client) Renewals(ctx context.Context) ([]broker.Renewal, error) {
 	answer, err := getAs[Renewals](ctx, c, "/v1/renewals")
 	return answer.Renewals, err
 }
 
-// maxHostPages is how many answers the list of hosts may take.
+// maxHostPages limits the number of pages in a list of hosts.
 const maxHostPages = 25
 
 var errTooManyHostPages = &broker.Error{Kind: broker.Invalid, Hint: errOutOfOrder.Hint,
 	Msg: fmt.Sprintf("the broker's list of hosts has more than %d pages", maxHostPages)}
 
-// Hosts returns the enrolled hosts, and the removals of those that were.
+// Hosts returns the enrolled hosts, and the signed removals of former hosts.
 func (c *Client) Hosts(ctx context.Context) (Hosts, error) {
 	var last Hosts // the removals are on the last page
 	pages := 0
@@ -304,20 +311,21 @@ func (c *Client) Hosts(ctx context.Context) (Hosts, error) {
 	return last, nil
 }
 
-// DroppedHost returns the identity of the machine that was last dropped from a pool under a name, or "". Only brokers
-// whose policy has pools know the question.
+// DroppedHost returns the identity key of the last machine with this name that was dropped from a pool, or "". Call it
+// only if the policy has pools, because otherwise the brokers may not support the query.
 func (c *Client) DroppedHost(ctx context.Context, name statement.HostName) (statement.Key, error) {
 	answer, err := getAs[Hosts](ctx, c, "/v1/hosts?dropped="+string(name))
 	return answer.Dropped, err
 }
 
-// Ask returns the report of what the caller asked for on a host, by its code.
+// Ask returns a host's signed report of the access that the caller asked for on that host. The code identifies the
+// report.
 func (c *Client) Ask(ctx context.Context, code statement.AskCode) (statement.Proof, error) {
 	answer, err := getAs[AskView](ctx, c, "/v1/asks/"+string(code))
 	return answer.Report, err
 }
 
-// HostReports returns a host's newest reports of its readiness and of what is privileged there without a grant.
+// HostReports returns a host's newest reports of its readiness and of its standing privileges.
 func (c *Client) HostReports(ctx context.Context, host statement.HostName) (HostReport, error) {
 	var answer HostReports
 	if err := c.get(ctx, "/v1/standing?host="+string(host), &answer); err != nil {
@@ -341,8 +349,8 @@ func (c *Client) AllHostReports(ctx context.Context, take func(HostReport) error
 	}.each("", take)
 }
 
-// Record reads a broker's record, for auditors; hosts may read all of it but the events. What is not there is also
-// fs.ErrNotExist.
+// Record returns a source that reads a broker's audit log. Auditors may read all of it, and hosts everything except the
+// events. The error for a missing file also matches fs.ErrNotExist.
 func (c *Client) Record(ctx context.Context) audit.Source {
 	return c.record(func(path string, into any) error { return c.get(ctx, path, into) })
 }
@@ -379,8 +387,8 @@ func (c *Client) Health(ctx context.Context) error {
 	return nil
 }
 
-// UnlistedCA is how brokers of all releases refuse to sign a certificate with a key that the policy does not list.
-// Released brokers say so only by this sentence, so it is part of their format; unreachable alone reads it.
+// UnlistedCA is the message with which a broker refuses to sign a certificate because the policy does not list its CA
+// key. Released brokers signal this only by the text, so it must not change. Only Client.unreachable looks for it.
 const UnlistedCA = "this broker's CA key is not in the policy"
 
 // UnlistedCAHint is the next step after UnlistedCA.
@@ -392,6 +400,7 @@ func (c *Client) unreachable(causes []error) error {
 		return &broker.Error{Kind: broker.Unavailable, Msg: "no broker issued a certificate: " + summarize(causes),
 			Hint: UnlistedCAHint, Err: errors.Join(causes...)}
 	}
+
 	all := errors.Join(causes...)
 	hint := cmp.Or(RouteHint(all), "check the network, or set PIM_SSH_BROKER=HOST:PORT or PIM_SSH_PROXY=http://HOST:PORT")
 	if answer, reached := errors.AsType[*broker.Error](all); reached {

@@ -6,7 +6,7 @@ import (
 	"pim-ssh/broker"
 )
 
-// HintClocks is the hint of a refusal that a wrong clock explains. Clients compare it, so its text must not change.
+// HintClocks is the hint in errors that a wrong clock can cause. Clients compare it, so its text must not change.
 const HintClocks = "check the clocks of this machine and of the broker, correct the wrong one, and run the command again"
 
 // IsClockError reports whether a broker's clock differs too much from the caller's. Another broker's may be right.

@@ -12,27 +12,28 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// PeerStatus answers GET /v1/peer/status: a broker's own status. The broker asks no other for it, so it may be behind.
+// PeerStatus answers GET /v1/peer/status with a broker's own status. The broker consults no other, so it may be out of
+// date.
 type PeerStatus struct {
 	Name       statement.BrokerName            `json:"name"`
 	Disk       statement.Disk                  `json:"disk"`
-	Events     uint64                          `json:"events"`                // applied
-	Rules      int                             `json:"rules"`                 // the newest that it knows
-	Version    string                          `json:"version"`               // of its pim-brokerd
+	Events     uint64                          `json:"events"`                // how many events the broker has applied
+	Rules      int                             `json:"rules"`                 // the newest rules version that the broker supports
+	Version    string                          `json:"version"`               // the version of pim-brokerd
 	DiskLow    bool                            `json:"low"`                   // its disk is almost full
 	Now        statement.Time                  `json:"now"`                   // its clock
 	RefusedBy  map[statement.BrokerName]string `json:"told,omitempty"`        // why other brokers refuse to answer it
-	DaysOfRoom *uint16                         `json:"days_of_room,omitzero"` // on its disk; nil: not known yet
+	DaysOfRoom *uint16                         `json:"days_of_room,omitzero"` // days until the disk is full; nil if not known yet
 
-	First      uint64 `json:"first,omitzero"`       // it holds the record from this event on
-	NotDropped string `json:"not_dropped,omitzero"` // why it holds events that are archived
+	First      uint64 `json:"first,omitzero"`       // the index of the first event that the broker still holds
+	NotDropped string `json:"not_dropped,omitzero"` // why the broker has not dropped the archived events
 
-	// The keys that it runs with. Brokers before 0.3.0 do not say.
+	// The keys that the broker is running with. Brokers before 0.3.0 leave them empty.
 	Identity statement.Key `json:"identity,omitzero"`
 	CA       statement.Key `json:"ca,omitzero"`
 	Log      statement.Key `json:"log,omitzero"`
 
-	Policies []statement.Proof `json:"policies,omitempty"` // those that it knows after the requested revision, in order
+	Policies []statement.Proof `json:"policies,omitempty"` // the revisions after the requested one, in order
 }
 
 // Membership is a broker's place in the cluster, in the words of pim-ssh cluster status.
@@ -42,48 +43,52 @@ type Membership string
 const (
 	MembershipVoter      Membership = "voter"
 	MembershipWatching   Membership = "watching"    // a member that never gets a vote
-	MembershipCatchingUp Membership = "catching up" // a member that gets its vote once it has the whole record
+	MembershipCatchingUp Membership = "catching up" // gets a vote once it has the whole audit log
 	MembershipListed     Membership = "listed"      // in the policy, but not added by an operator
 	MembershipRemoved    Membership = "removed"     // it can return with a new disk only
-	MembershipLeaving    Membership = "leaving"     // no member any more; the leader is about to remove it from raft
+	MembershipLeaving    Membership = "leaving"     // no longer a member; the leader is about to remove it from Raft
 )
 
 // Cluster answers GET /v1/cluster.
 type Cluster struct {
 	Leader     statement.BrokerName `json:"leader,omitzero"` // empty: the broker that answers knows no leader
 	AnsweredBy statement.BrokerName `json:"asked,omitzero"`  // the broker that answers
-	Rules      int                  `json:"rules"`           // in force
+	Rules      int                  `json:"rules"`           // the rules version in force
 	Epoch      uint64               `json:"epoch"`           // 0: there was no restore
-	Events     uint64               `json:"events"`          // how many there are
+	Events     uint64               `json:"events"`          // the size of the audit log
 	Brokers    []BrokerView         `json:"brokers"`
 
-	// The policy revision that was signed twice, if the brokers grant nothing until the next one.
+	// Forked is the number of a policy revision that was signed in two versions, while brokers grant nothing because of
+	// it.
 	Forked uint64 `json:"forked,omitzero" since:"9"`
 }
 
-// BrokerView is one broker as the answering one sees it. What follows Reachable is the broker's own word.
+// BrokerView is one broker as the answering broker sees it. The fields after Reachable are self-reported and
+// unverified.
 type BrokerView struct {
 	Name       statement.BrokerName `json:"name"`
 	Address    string               `json:"address"` // "" when the policy no longer lists it
 	Membership Membership           `json:"standing"`
-	// the one that it was added with; for a founding broker its own word
+	// Disk is the disk that the broker was added with. For a founding broker, it is self-reported.
 	Disk       statement.Disk                  `json:"disk,omitzero"`
 	Founding   bool                            `json:"founding"`
 	Reachable  bool                            `json:"reachable"`
 	Why        string                          `json:"why,omitzero"` // why it does not answer, or which of its keys the policy lacks
-	Behind     uint64                          `json:"behind"`       // events
+	Behind     uint64                          `json:"behind"`       // how many events the broker is behind
 	Rules      int                             `json:"rules"`
 	Version    string                          `json:"version"`
 	DiskLow    bool                            `json:"low"`
-	DaysOfRoom *uint16                         `json:"days_of_room,omitzero" since:"6"` // nil: not known yet
+	DaysOfRoom *uint16                         `json:"days_of_room,omitzero" since:"6"` // days until the disk is full; nil if unknown
 	ClockAhead statement.Seconds               `json:"clock_ahead"`                     // compared with the broker that answers
 	RefusedBy  map[statement.BrokerName]string `json:"told,omitempty"`
-	First      uint64                          `json:"first,omitzero" since:"6"`       // it holds the record from this event on
-	NotDropped string                          `json:"not_dropped,omitzero" since:"6"` // why it holds events that are archived
+	First      uint64                          `json:"first,omitzero" since:"6"`       // the first event that the broker still holds
+	NotDropped string                          `json:"not_dropped,omitzero" since:"6"` // why archived events have not been dropped
 
-	DestinationProblems []string `json:"destination_problems,omitzero" since:"8"` // what would not be delivered if it led
+	// Why notifications would not be delivered if this broker became the leader.
+	DestinationProblems []string `json:"destination_problems,omitzero" since:"8"`
 
-	// The brokers that it can connect to, including itself. It is empty for the only broker, and for those up to 0.4.0.
+	// The brokers that this one can connect to, including itself. Empty in a cluster of one, and for brokers up to
+	// 0.4.0.
 	Reaches []statement.BrokerName `json:"reaches,omitzero" since:"8"`
 }
 
@@ -118,7 +123,8 @@ func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
 	return getAs[Cluster](ctx, c, "/v1/cluster")
 }
 
-// ClusterWithLinks is Cluster with Reaches. Every broker then dials every other, so a broken link costs seconds.
+// ClusterWithLinks is like Cluster, but also fills in Reaches. Every broker dials every other, so a broken link delays
+// it by seconds.
 func (c *Client) ClusterWithLinks(ctx context.Context) (Cluster, error) {
 	answer, err := getAs[Cluster](ctx, c, "/v1/cluster?links=true")
 	if broker.KindOf(err) == broker.Invalid { // brokers before 0.5.0 refuse the parameter

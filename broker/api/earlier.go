@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Earlier returns the last grants that the person of a request had under its role.
+// Earlier returns the requester's most recent grants of the role that a request is for.
 func (c *Client) Earlier(ctx context.Context, id broker.RequestID) (summary.Earlier, error) {
 	return getAs[summary.Earlier](ctx, c, "/v1/earlier/"+string(id))
 }

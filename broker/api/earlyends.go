@@ -13,7 +13,7 @@ type EarlyEnds struct {
 	Ends []EarlyEnd `json:"ends"`
 }
 
-// EndState is how far the early end of a grant has come.
+// EndState says whether the hosts have confirmed the early end of a grant.
 type EndState string
 
 // The states of an early end.
@@ -23,7 +23,7 @@ const (
 	EndExpired     EndState = "expired"     // some host never reported, but the window is over
 )
 
-// MaxListedHosts is how many unconfirmed hosts of one grant a list of early ends names.
+// MaxListedHosts limits the unconfirmed hosts that are named for each grant in a list of early ends.
 const MaxListedHosts = 20
 
 // EarlyEnd is a grant that was revoked, returned or shortened, and which of its hosts have confirmed that.
@@ -37,7 +37,7 @@ type EarlyEnd struct {
 	Hosts       int                `json:"hosts"` // how many hosts may have had the grant
 	Confirmed   int                `json:"confirmed"`
 	Unconfirmed []UnconfirmedHost  `json:"unconfirmed"`        // sorted by name; in a list, at most MaxListedHosts
-	EndedOn     []broker.EndedOn   `json:"ended_on,omitempty"` // not in a list
+	EndedOn     []broker.EndedOn   `json:"ended_on,omitempty"` // set only when a single grant is requested
 }
 
 // UnconfirmedHost is a host that has not reported the end of a grant.
@@ -54,7 +54,7 @@ func (c *Client) UnconfirmedEnds(ctx context.Context) ([]EarlyEnd, error) {
 	return answer.Ends, err
 }
 
-// EarlyEnd returns how far the end of one grant has come, and nil if the caller knows no such grant that ended early.
+// EarlyEnd returns the status of a grant's early end, or nil if the caller can see no such grant that ended early.
 // Brokers up to 0.3.0 refuse with broker.Missing.
 func (c *Client) EarlyEnd(ctx context.Context, id broker.GrantID) (*EarlyEnd, error) {
 	var answer EarlyEnds

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker"
 )
 
-// The values of the parameter only, in GET /v1/requests and /v1/grants.
+// The values of the query parameter "only" in GET /v1/requests and /v1/grants.
 const (
 	OnlyOwn        = "own"        // made in the caller's name, or by the same SSO subject
 	OnlyUnreviewed = "unreviewed" // emergency grants that are waiting for the caller's review

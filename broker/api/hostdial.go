@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// ProtocolHost is what hosts offer beside ProtocolHTTP. No broker selects it, and it proves nothing. It says that the
-// caller's handshake may wait behind those of other hosts, so that people and brokers need not.
+// ProtocolHost is an ALPN name that hosts offer in addition to ProtocolHTTP. Brokers never select it, and it proves
+// nothing. It tells the broker that this handshake may be queued behind other hosts, so that users and brokers need not
+// wait.
 const ProtocolHost = "pim-host/1"
 
 // HostPatience is the longest time that a host waits for a handshake.
@@ -28,8 +29,8 @@ var (
 // early and dialled again, they would multiply the load. A busy broker sends the first byte of its answer at once, and
 // the host then waits for its turn.
 //
-// A silent broker may be frozen, so the host leaves it soon. But it may also be far away, or a busy one of 0.3.0. So the
-// host waits longer at a broker that has answered it before, and at the last one that it can ask.
+// A silent broker may be frozen, so the host soon moves on to the next. But it may also be far away, or be a busy
+// broker of 0.3.0. So the host waits longer for a broker that has answered before, and for the last one on its list.
 type hostDialer struct {
 	connect  dialFunc
 	config   *tls.Config
@@ -65,14 +66,16 @@ func (d *hostDialer) dial(ctx context.Context, network, address string) (net.Con
 
 func (d *hostDialer) handshake(ctx context.Context, plain *firstByteConn, address string) (net.Conn, error) {
 	config := d.config.Clone()
-	config.ServerName, _, _ = net.SplitHostPort(address) // a balancer may choose by it; connect has parsed it
+	config.ServerName, _, _ = net.SplitHostPort(address) // a load balancer may route by SNI; connect has already parsed the address
 	config.NextProtos = []string{ProtocolHTTP, ProtocolHost}
+
 	conn := tls.Client(plain, config)
 	err := conn.HandshakeContext(ctx)
 	if err == nil {
 		d.answered.Store(&address)
 		return conn, nil
 	}
+
 	plain.Close()
 	if plain.received.Load() == 1 {
 		return nil, errBusy
@@ -80,8 +83,9 @@ func (d *hostDialer) handshake(ctx context.Context, plain *firstByteConn, addres
 	return nil, explainHandshake(err)
 }
 
-// limitAnswer calls cancel unless stop is called within the time that one broker gets. For a host that time starts when it
-// is connected, so that it keeps its place in a busy broker's queue. The request must use the returned context.
+// limitAnswer starts the timeout for one broker: it calls cancel unless stop is called in time. For a host the timeout
+// starts only once it is connected, so that it keeps its place in a busy broker's queue. The request must use the
+// returned context.
 func (c *Client) limitAnswer(ctx context.Context, cancel context.CancelCauseFunc) (_ context.Context, stop func() bool) {
 	timer := time.AfterFunc(c.timeout, func() { cancel(context.DeadlineExceeded) })
 	if !c.isHost {
@@ -99,7 +103,7 @@ type firstByteConn struct {
 	received atomic.Int64 // bytes
 }
 
-// Write sets the deadline.
+// Write starts the deadline if nothing has been received yet.
 func (c *firstByteConn) Write(b []byte) (int, error) {
 	if c.received.Load() == 0 {
 		_ = c.SetDeadline(time.Now().Add(c.patience)) // the write reports a closed connection
@@ -107,7 +111,7 @@ func (c *firstByteConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Read clears the deadline.
+// Read clears the deadline when the first byte arrives.
 func (c *firstByteConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if total := c.received.Add(int64(n)); n > 0 && total == int64(n) {

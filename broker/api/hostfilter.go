@@ -13,9 +13,9 @@ import (
 
 // HostFilter selects the hosts that meet all of its conditions. The zero filter selects every host.
 type HostFilter struct {
-	// One of these is the host's name. An empty list that is not nil selects no host.
+	// The host must have one of these names. An empty list that is not nil selects no host.
 	Names []statement.HostName `json:"names,omitzero"`
-	// ssh may mean the host by one of these names or addresses.
+	// The host must be known by one of these names or addresses, as a user would give them to ssh.
 	AnswersTo []string `json:"answers_to,omitempty"`
 	// One of these shell patterns matches the host's name.
 	Patterns []string          `json:"patterns,omitempty"`
@@ -24,7 +24,7 @@ type HostFilter struct {
 	Limit int `json:"limit,omitzero"`
 }
 
-// HostsNamed selects exactly these hosts, and without any names none.
+// HostsNamed returns a filter for exactly these hosts. With no names, it selects no host.
 func HostsNamed(names ...statement.HostName) HostFilter {
 	return HostFilter{Names: append([]statement.HostName{}, names...)}
 }
@@ -46,6 +46,7 @@ func (f HostFilter) Within(s policy.Selector) HostFilter {
 			return f.Names != nil && !slices.Contains(f.Names, name)
 		})
 	}
+
 	labels := map[string]string{}
 	maps.Copy(labels, f.Labels)
 	for key, value := range s.Labels {
@@ -63,7 +64,8 @@ func (f HostFilter) Under(g broker.Grant) HostFilter {
 	return f.Within(policy.Selector{Labels: g.Labels}).Within(g.Reach)
 }
 
-// Matcher returns the filter as a function. Its addresses are those that an operator signed, so none in a pool.
+// Matcher returns the filter as a function. Pass it only addresses that an operator signed, which pool hosts do not
+// have.
 func (f HostFilter) Matcher() func(name statement.HostName, addresses []string, labels map[string]string) bool {
 	names := map[statement.HostName]bool{}
 	asked := map[string]bool{}
@@ -75,6 +77,7 @@ func (f HostFilter) Matcher() func(name statement.HostName, addresses []string, 
 		asked[whole] = true
 		asked[bare] = true
 	}
+
 	isAsked := func(address string) bool { return asked[hostaddr.Normalize(address)] }
 	return func(name statement.HostName, addresses []string, labels map[string]string) bool {
 		fits := func(pattern string) bool {

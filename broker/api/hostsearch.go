@@ -32,12 +32,12 @@ type LogPosition struct {
 // HostSearch is the parameter q of GET /v1/host-search, as JSON in unpadded base64url.
 type HostSearch struct {
 	Filter HostFilter         `json:"filter"`
-	After  statement.HostName `json:"after,omitzero"` // the last host of the page before
-	// In a large fleet, also name the hosts that were removed or got new SSH host keys, from this index of the audit log
-	// on. With Added, include those that enrolled outside pools.
+	After  statement.HostName `json:"after,omitzero"` // the last host of the previous page
+	// In a large fleet, Since asks for HostMatches.Changed: the hosts that were removed or got new SSH host keys since
+	// this audit log index. If Added is set, newly enrolled hosts outside pools are included.
 	Since uint64 `json:"since,omitzero"`
 	Added bool   `json:"added,omitzero"`
-	// Instead of the hosts, list their names and labels that start with this.
+	// Complete asks for completions instead of hosts: the host names and labels that start with this prefix.
 	Complete *string `json:"complete,omitzero"`
 }
 
@@ -46,15 +46,16 @@ type HostMatches struct {
 	Hosts   []HostView `json:"hosts"`            // sorted by name
 	More    bool       `json:"more,omitzero"`    // another page follows
 	Omitted int        `json:"omitted,omitzero"` // how many matches are past the limit
-	// other hosts that claim the SSH host key or the name of one of Hosts, where a pool is involved
+	// Rivals are other hosts that claim the same SSH host key or name as one of Hosts, where a pool is involved.
 	Rivals []HostView `json:"rivals,omitempty"`
-	// operators' removals of machines with the names that were asked for or found
+	// Removed has the signed removals of machines that had one of the names that were requested or found.
 	Removed []statement.Proof `json:"removed,omitempty"`
-	// For Complete: names, then KEY=VALUE. A list that is cut keeps its last word, so that its common prefix is right.
+	// Words are the completions: host names, then labels as KEY=VALUE. A truncated list keeps its last word, so that
+	// the common prefix stays correct.
 	Words []string `json:"words,omitempty"`
 
 	Enrolled int            `json:"enrolled"`         // how many hosts there are; 0 for a caller who may not see them
-	Version  statement.Hash `json:"version,omitzero"` // of the whole list, in a small fleet
+	Version  statement.Hash `json:"version,omitzero"` // Hosts.Version of the whole list; only in a small fleet
 
 	Changed  []statement.HostName `json:"changed,omitempty"` // see HostSearch.Since
 	Position LogPosition          `json:"position"`          // for the next search
@@ -69,6 +70,7 @@ func (h Hosts) Version() statement.Hash {
 			proofs = append(proofs, *host.Rekeyed)
 		}
 	}
+
 	sum := sha256.New()
 	for _, proof := range proofs {
 		fmt.Fprintln(sum, len(proof.Payload), len(proof.Signatures))
@@ -100,9 +102,11 @@ var ErrCannotSearch = errors.New("the broker cannot search for these hosts")
 
 // SearchHosts returns all pages of the answer to a search.
 func (c *Client) SearchHosts(ctx context.Context, s HostSearch) (all HostMatches, err error) {
-	if q, err := s.encode(); err != nil || len(q) > maxSearch-400 || len(s.Filter.Patterns) > maxPatterns { // 400 for After
+	// Leave 400 bytes for After.
+	if q, err := s.encode(); err != nil || len(q) > maxSearch-400 || len(s.Filter.Patterns) > maxPatterns {
 		return c.searchInHalves(ctx, s)
 	}
+
 	pages := 0
 	hosts, err := pagedList[HostView, statement.HostName]{
 		fetch: func(after statement.HostName) ([]HostView, bool, error) {
@@ -110,6 +114,7 @@ func (c *Client) SearchHosts(ctx context.Context, s HostSearch) (all HostMatches
 			if pages > maxHostPages {
 				return nil, false, errTooManyHostPages
 			}
+
 			var page HostMatches
 			s.After = after
 			q, err := s.encode()
@@ -126,6 +131,7 @@ func (c *Client) SearchHosts(ctx context.Context, s HostSearch) (all HostMatches
 		},
 		key: func(h HostView) statement.HostName { return h.Name }, compare: cmp.Compare[statement.HostName],
 	}.all()
+
 	switch {
 	case broker.KindOf(err) == broker.Missing:
 		return HostMatches{}, ErrCannotSearch
@@ -134,6 +140,7 @@ func (c *Client) SearchHosts(ctx context.Context, s HostSearch) (all HostMatches
 	case all.Omitted < 0, all.Omitted > 0 && (s.Filter.Limit == 0 || len(hosts) < s.Filter.Limit):
 		return HostMatches{}, errOutOfOrder
 	}
+
 	all.Hosts = hosts
 	all.More = false
 	return all, nil
@@ -150,11 +157,13 @@ func (c *Client) searchInHalves(ctx context.Context, s HostSearch) (HostMatches,
 	if len(names) < 2 {
 		return HostMatches{}, ErrCannotSearch
 	}
+
 	s.Filter.Names = names[:len(names)/2]
 	all, err := c.SearchHosts(ctx, s)
 	if err != nil {
 		return HostMatches{}, err
 	}
+
 	s.Filter.Names = names[len(names)/2:]
 	s.Since = 0
 	rest, err := c.SearchHosts(ctx, s)

@@ -19,11 +19,11 @@ import (
 // A host sends its state in the body of the request whose answer is its watch stream, so it needs no second connection.
 // The body never ends. Each line is a hoststate.State, or empty when the state is the same as before.
 
-// SilentAfter is how long a host's state counts without another line.
+// SilentAfter is how long a host's state stays valid after the last line that the host sent.
 const SilentAfter = 7 * time.Second
 
-// HostStates answers GET /v1/host-states, sorted by name. It leaves out hosts that are known by their reports alone:
-// those of 0.1.0 and 0.2.0, and those that a broker of these releases may serve.
+// HostStates answers GET /v1/host-states, sorted by name. It leaves out hosts that may be unable to send a state: those
+// that run 0.1.0 or 0.2.0, and those that may be connected to a broker of these releases.
 type HostStates struct {
 	Hosts []HostStateView `json:"hosts"`
 }
@@ -31,7 +31,7 @@ type HostStates struct {
 // HostStateView is the newest state that any broker has of a host.
 type HostStateView struct {
 	Host statement.HostName `json:"host"`
-	// No broker has a state that still counts. State is the last known one, and its first finding says so.
+	// Silent means that no broker has a recent state. State is then the last known one, and its first finding says so.
 	Silent bool            `json:"silent,omitzero"`
 	State  hoststate.State `json:"state"`
 }
@@ -52,11 +52,11 @@ type HeardState struct {
 type HostRefusal struct {
 	Host statement.HostName `json:"host"`
 	What string             `json:"what"`
-	Next string             `json:"next"` // what root does on the host
+	Next string             `json:"next"` // what root should do on the host to fix it
 }
 
-// HostStates returns the states of all hosts, with only those findings that refuse something or name an issuer. If
-// host is not empty, it returns the whole state of that one. Brokers before 0.3.0 refuse with broker.Missing.
+// HostStates returns the whole state of one host. If host is empty, it returns the states of all hosts, but only with
+// the findings that cause refusals or name an identity provider. Brokers before 0.3.0 refuse with broker.Missing.
 func (c *Client) HostStates(ctx context.Context, host statement.HostName) ([]HostStateView, error) {
 	if host == "" {
 		return c.HostStatesOf(ctx)
@@ -64,17 +64,19 @@ func (c *Client) HostStates(ctx context.Context, host statement.HostName) ([]Hos
 	return c.HostStatesOf(ctx, host)
 }
 
-// HostStatesOf is HostStates for any number of hosts; none means all. Of several, it leaves unknown ones out.
+// HostStatesOf is like HostStates for any number of hosts; no names means all hosts. Given several names, it skips
+// unknown ones.
 func (c *Client) HostStatesOf(ctx context.Context, hosts ...statement.HostName) ([]HostStateView, error) {
 	if len(hosts) <= 1 {
 		return c.hostStates(ctx, hosts)
 	}
+
 	hosts = slices.Compact(slices.Sorted(slices.Values(hosts)))
 	longest := slices.MaxFunc(hosts, func(a, b statement.HostName) int { return len(a) - len(b) })
 	var views []HostStateView
 	for some := range slices.Chunk(hosts, min(MaxNamedHosts, max(1, maxHostsQuery/len("&host="+longest)))) {
 		if len(some) == 1 {
-			some = append(some, some[0]) // a name alone asks for the whole state
+			some = append(some, some[0]) // repeat the name, because a single name would return the whole state
 		}
 		more, err := c.hostStates(ctx, some)
 		if broker.KindOf(err) == broker.Invalid { // a broker of 0.3.0 takes one name or none
@@ -110,8 +112,8 @@ const (
 	maxHostsQuery = 4000
 )
 
-// HostStates asks a broker for the whole states of some hosts. Without names it returns those of all hosts, with only
-// the findings that refuse something or name an issuer.
+// HostStates asks a broker for the whole states of some hosts. Without names it returns the states of all hosts, but
+// only with the findings that cause refusals or name an identity provider.
 func (p *Peers) HostStates(ctx context.Context, from policy.Broker, hosts []statement.HostName) ([]HeardState, error) {
 	path := "/v1/peer/host-states"
 	if len(hosts) > 0 {
@@ -161,12 +163,14 @@ func (c *Client) sendStates(ctx context.Context, address, path string, states *h
 	ctx, cancel := context.WithCancelCause(ctx)
 	ctx, stop := c.limitAnswer(ctx, cancel) // the transport's own limit begins at the end of the body
 	defer stop()
+
 	body, out := io.Pipe()
 	request, err := c.newRequest(ctx, address, http.MethodPost, path, body)
 	if err != nil {
 		cancel(nil)
 		return nil, err
 	}
+
 	// Without Close, a broker that refuses would wait for the end of the body before it answers.
 	request.ContentLength = -1
 	request.Close = true

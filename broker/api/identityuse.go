@@ -12,10 +12,12 @@ type IdentityUse struct {
 	InUse bool `json:"in_use"`
 }
 
-// ClaimIdentity asks all brokers whether a stream of this host is open, and has them end it. It fails if none answers.
+// ClaimIdentity reports whether any broker has an open stream with this host's identity, and makes the brokers close
+// such streams. It fails if no broker answers.
 func (c *Client) ClaimIdentity(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
+
 	answers := make([]IdentityUse, len(c.addresses))
 	errs := make([]error, len(c.addresses))
 	var asked sync.WaitGroup
@@ -28,7 +30,8 @@ func (c *Client) ClaimIdentity(ctx context.Context) (bool, error) {
 		})
 	}
 	asked.Wait()
-	c.Close() // a host needs no connection to each broker
+
+	c.Close() // do not keep a connection open to every broker
 	if !slices.Contains(errs, nil) {
 		return false, c.unreachable(errs)
 	}

@@ -8,19 +8,20 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Login answers GET /v1/login/{hash}/{host}: what may have made a certificate useless since it was collected.
+// Login answers GET /v1/login/{hash}/{host}. It lets a client check whether a certificate that it fetched earlier will
+// still work.
 type Login struct {
-	Phase  broker.Phase        `json:"phase,omitzero"` // of the grant; none if brokers know no such grant on this host
-	Token  statement.Hash      `json:"token,omitzero"` // of the token that the host is enrolled under; none: it is not
+	Phase  broker.Phase        `json:"phase,omitzero"` // the grant's phase; empty if there is no such grant on this host
+	Token  statement.Hash      `json:"token,omitzero"` // hash of the host's enrolment token; zero if it is not enrolled
 	Policy statement.PolicyRef `json:"policy"`
 
 	Refusal  HostRefusal `json:"refusal,omitzero"`  // why the host would refuse a login under this role now
 	Restored bool        `json:"restored,omitzero"` // the grant is from before the newest restore, and so has ended
 
-	HostKeys statement.Hash `json:"host_keys,omitzero" since:"8"` // HashOfKeys, once the host has reported new ones
+	HostKeys statement.Hash `json:"host_keys,omitzero" since:"8"` // HashOfKeys; set once the host has reported new keys
 }
 
-// HashOfKeys identifies a host's SSH keys. A client that has others fetches the host again.
+// HashOfKeys hashes a host's SSH keys. A client whose stored keys have a different hash fetches the host again.
 func HashOfKeys(keys []statement.Key) statement.Hash {
 	var lines []byte
 	for _, key := range keys {
@@ -29,9 +30,9 @@ func HashOfKeys(keys []statement.Key) statement.Hash {
 	return statement.HashOf(lines)
 }
 
-// Login asks about a grant on one of its hosts. ssh waits for the answer, so Login asks no broker twice and needs no
-// signature: the whole hash of the request, of which ids show half, proves that the caller has seen the dossier.
-// Brokers of 0.2.0 refuse it as Missing.
+// Login asks about a grant on one of its hosts. ssh is waiting for the answer, so Login tries each broker only once and
+// needs no signature. Instead, the request's full hash proves that the caller has seen the grant proof, since ids show
+// only half of it. Brokers of 0.2.0 refuse with broker.Missing.
 func (c *Client) Login(ctx context.Context, request statement.Hash, host statement.HostName) (Login, error) {
 	var answer Login
 	err := c.tryAll(ctx, http.MethodGet, "/v1/login/"+request.String()+"/"+string(host), nil, &answer)

@@ -9,10 +9,11 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// EventsFor returns the indexes of some of the events that a lookup needs, from an index on; none at the end.
+// EventsFor returns the next page of indexes of the events that a lookup needs, starting at from. An empty page marks
+// the end.
 func (c *Client) EventsFor(ctx context.Context, l summary.Lookup, from uint64) ([]uint64, error) {
 	var answer Indexes
-	person := base64.RawURLEncoding.EncodeToString([]byte(l.Person)) // a name may have a +, and a query no escapes
+	person := base64.RawURLEncoding.EncodeToString([]byte(l.Person)) // names can contain "+", and queries must not use escapes
 	hosts := ""
 	if l.Hosts { // brokers refuse a parameter that they do not know
 		hosts = "&hosts=true"
@@ -24,7 +25,7 @@ func (c *Client) EventsFor(ctx context.Context, l summary.Lookup, from uint64) (
 
 // Revocation answers GET /v1/revocations/{id}.
 type Revocation struct {
-	Why string `json:"why"` // as the person wrote it, or the rules; "" if the grant was not revoked
+	Why string `json:"why"` // the reason given by the user or the brokers; "" if the grant was not revoked
 }
 
 // Revocation returns why a grant was revoked.

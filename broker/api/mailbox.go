@@ -14,7 +14,7 @@ import (
 // maxMailBody is the size of an encrypted letter or reply as a JSON string.
 const maxMailBody = invite.MaxSealed*4/3 + 8
 
-// ReadyAddress returns the address of a broker that answers now, for a new line.
+// ReadyAddress returns the address of a broker that is ready now, to put into a new join code.
 func (c *Client) ReadyAddress(ctx context.Context) (ready string, err error) {
 	err = c.eachBroker(func(address string) error {
 		ready = address
@@ -23,22 +23,22 @@ func (c *Client) ReadyAddress(ctx context.Context) (ready string, err error) {
 	return ready, err
 }
 
-// PutLetter creates a line's mailbox. The caller must be an operator or a steward. If they call it again, the letter is
-// replaced and the reply stays. A host's reply erases the letter.
+// PutLetter creates the mailbox of a join code. The caller must be an operator or a steward. Calling it again replaces
+// the letter and keeps the reply. A host's reply erases the letter.
 func (c *Client) PutLetter(ctx context.Context, line invite.Line, letter []byte) error {
 	path := fmt.Sprintf("%s?expires=%d", mailboxPath(line.Mailbox()), line.Expires)
 	if line.Kind == invite.Host {
 		path += "&once=true"
 	}
 	err := c.only(line.Address).sendJSON(ctx, http.MethodPut, path, line.SealLetter(letter), &struct{}{})
-	if broker.KindOf(err) == broker.Missing { // it has no such route
+	if broker.KindOf(err) == broker.Missing { // the broker does not have this route
 		return broker.Refusef(broker.Missing, "upgrade the brokers", "the broker at %s is too old to accept join codes", line.Address)
 	}
 	return err
 }
 
-// ReadMailbox returns the decrypted content of a line's mailbox. A broker can withhold the reply or return an earlier
-// letter, but cannot forge either.
+// ReadMailbox returns the decrypted content of a join code's mailbox. A broker can withhold the reply or return an
+// earlier letter, but cannot forge either.
 func (c *Client) ReadMailbox(ctx context.Context, line invite.Line) (invite.Mail, error) {
 	sealed, err := c.only(line.Address).SealedMail(ctx, line.Mailbox())
 	if err != nil {
@@ -47,19 +47,20 @@ func (c *Client) ReadMailbox(ctx context.Context, line invite.Line) (invite.Mail
 	return line.Open(sealed)
 }
 
-// SealedMail returns the encrypted content of a mailbox, for a caller that does not hold the line.
+// SealedMail returns the encrypted content of a mailbox, for a caller that does not have the join code.
 func (c *Client) SealedMail(ctx context.Context, id statement.Hash) (invite.SealedMail, error) {
 	var sealed invite.SealedMail
 	err := c.As(nil).get(ctx, mailboxPath(id), &sealed)
 	return sealed, err
 }
 
-// Reply puts the one reply into a line's mailbox. Repeating it is harmless; any other reply then fails with Conflict.
+// Reply puts a reply into a join code's mailbox. Repeating it is harmless, but a different reply then fails with
+// Conflict.
 func (c *Client) Reply(ctx context.Context, line invite.Line, reply []byte) error {
 	return c.only(line.Address).SealedReply(ctx, line.Mailbox(), line.SealReply(reply))
 }
 
-// SealedReply is Reply for a caller that does not hold the line.
+// SealedReply sends a reply that is already encrypted, for a caller that does not have the join code.
 func (c *Client) SealedReply(ctx context.Context, id statement.Hash, sealed []byte) error {
 	return c.post(ctx, mailboxPath(id)+"/reply", sealed, &struct{}{})
 }

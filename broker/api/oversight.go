@@ -15,7 +15,7 @@ type Alerts struct {
 	More   bool          `json:"more"`
 }
 
-// Alerts returns the open alerts, or all.
+// Alerts returns the open alerts, or every alert if all is true.
 func (c *Client) Alerts(ctx context.Context, all bool) ([]alert.Alert, error) {
 	fetched := 0
 	return pagedList[alert.Alert, statement.AlertID]{
@@ -32,73 +32,74 @@ func (c *Client) Alerts(ctx context.Context, all bool) ([]alert.Alert, error) {
 	}.all()
 }
 
-// Eligibilities is who is eligible for one role.
+// Eligibilities lists the users who are eligible for one role.
 type Eligibilities struct {
 	People  []alert.Eligibility        `json:"people"`
-	Answers map[uint64]statement.Proof `json:"answers"` // the reviewers' statements, by the index of their events
+	Answers map[uint64]statement.Proof `json:"answers"` // the reviewers' signed answers, by audit log index
 
 	SSOUsers []alert.Eligibility `json:"sso_users,omitzero" since:"9"` // who has used the role through an SSO group
 }
 
-// Eligibilities returns who is eligible for a role, with use and review.
+// Eligibilities returns the users who are eligible for a role, with their use of it and their review status.
 func (c *Client) Eligibilities(ctx context.Context, role statement.RoleName) (Eligibilities, error) {
 	return getAs[Eligibilities](ctx, c, "/v1/eligibility/"+string(role))
 }
 
-// Indexes names events of the record.
+// Indexes lists events of the audit log by their index.
 type Indexes struct {
-	Indexes []uint64 `json:"indexes"`        // rising
-	First   uint64   `json:"first,omitzero"` // earlier events are archived: only those are named that later ones need
+	Indexes []uint64 `json:"indexes"`        // in ascending order
+	First   uint64   `json:"first,omitzero"` // Events before First are archived, and are listed only if later events need them.
 }
 
-// EventsOf returns the indexes of some events by or about a person, from an index on; none at the end.
+// EventsOf returns the next page of indexes of the events by or about a user, starting at from. An empty page marks the
+// end.
 func (c *Client) EventsOf(ctx context.Context, person statement.Person, from uint64) ([]uint64, error) {
 	answer, err := getAs[Indexes](ctx, c, fmt.Sprintf("/v1/events-of/%s?from=%d", inPath(person), from))
 	return answer.Indexes, err
 }
 
-// Deliveries says how far each address of broker.yaml is served, by its name.
+// Deliveries holds the delivery progress of each notification destination in broker.yaml, by name.
 type Deliveries map[string]Delivery
 
-// Delivery is the cursor of one address. The leader moves it, and the other brokers copy it.
+// Delivery is one destination's cursor in the audit log. The leader advances it, and the other brokers copy it.
 type Delivery struct {
-	Since   statement.Time `json:"since"`                      // when the address was added: nothing older is sent
-	Epoch   uint64         `json:"epoch"`                      // to which the cursor belongs
-	Events  uint64         `json:"events"`                     // that are dealt with
-	Alerts  int            `json:"alerts"`                     // after the last of these
-	Reports int            `json:"reports,omitzero" since:"6"` // of the next event, if that is a batch
+	Since   statement.Time `json:"since"`                      // when the destination was added; nothing older is sent
+	Epoch   uint64         `json:"epoch"`                      // the epoch that the cursor belongs to
+	Events  uint64         `json:"events"`                     // how many events have been handled
+	Alerts  int            `json:"alerts"`                     // how many alerts after the last event have been handled
+	Reports int            `json:"reports,omitzero" since:"6"` // reports handled in the next event, if it is a batch
 	Changes uint64         `json:"changes"`
 
 	Sent     uint64         `json:"sent"`
-	Waiting  statement.Time `json:"waiting,omitzero"` // the time of the oldest message that waits
-	Error    string         `json:"error,omitzero"`   // of the last attempt
-	Tested   uint64         `json:"tested,omitzero"`  // the index of the last test that was dealt with
+	Waiting  statement.Time `json:"waiting,omitzero"` // the time of the oldest unsent message
+	Error    string         `json:"error,omitzero"`   // why the last attempt failed
+	Tested   uint64         `json:"tested,omitzero"`  // the index of the last test notification that was handled
 	Failures uint64         `json:"failures"`
 	Invalid  bool           `json:"invalid,omitzero"`   // broker.yaml has a mistake
 	Lost     uint64         `json:"lost"`               // how many messages were given up
-	GivenUp  []GivenUp      `json:"given_up,omitempty"` // the last of them
+	GivenUp  []GivenUp      `json:"given_up,omitempty"` // the most recent of the lost messages
 
 	Ahead    *Ahead         `json:"ahead,omitzero" since:"6"`
-	Reminded statement.Time `json:"reminded,omitzero" since:"6"` // fallback approvers whose time came before this were told
+	Reminded statement.Time `json:"reminded,omitzero" since:"6"` // fallback approvers due before this time were notified
 
-	Checksum string `json:"checksum,omitzero" since:"8"` // of the destination's URL and filter, to compare brokers
+	Checksum string `json:"checksum,omitzero" since:"8"` // hash of the destination's URL and filter, to compare brokers
 }
 
-// Ahead says what was sent beyond a cursor, which stays before the oldest message that waits. Brokers of 0.2.0 are not
-// told, and send that again.
+// Ahead tracks messages that were sent out of order, while the cursor stays before the oldest unsent one. Brokers of
+// 0.2.0 do not receive it, and send those messages again.
 type Ahead struct {
-	Critical Position            `json:"critical"`       // before the first critical alert that waits
-	Read     Position            `json:"read"`           // other messages before it were sent, unless they are held
-	Held     map[string]Position `json:"held,omitempty"` // before the first message that waits for a recipient
+	Critical Position            `json:"critical"`       // just before the first unsent critical alert
+	Read     Position            `json:"read"`           // other messages up to here were sent, unless they are held
+	Held     map[string]Position `json:"held,omitempty"` // just before each recipient's first unsent message
 
-	Recipients string `json:"recipients"` // what the keys of Held stand for; if broker.yaml changes that, Ahead is void
+	Recipients string `json:"recipients"` // What the keys of Held identify. If broker.yaml changes this, Ahead is no longer valid.
 }
 
-// Position is a place among events and alerts.
+// Position is a point in the sequence of events and alerts.
 type Position struct {
 	Events  uint64 `json:"events"`
 	Alerts  int    `json:"alerts"`
-	Reports int    `json:"reports,omitzero"` // before it in the next event, if that is a batch
+	Reports int    `json:"reports,omitzero"` // the offset within the next event, if it is a batch of reports
 }
 
 // GivenUp is a message that was never delivered.

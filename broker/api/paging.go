@@ -12,8 +12,9 @@ type pagedList[T, K any] struct {
 	compare func(a, b K) int
 }
 
-// each passes every item after a key to take, until take returns an error. Keys must rise, and a page that promises more
-// must not be empty. So a broker cannot make the caller go round in circles, or take a part of the list for all of it.
+// each passes every item after a key to take, until take returns an error. Keys must increase, and a page that promises
+// more must not be empty. So a broker cannot send the caller in circles, or make it mistake a partial list for the
+// whole.
 func (l pagedList[T, K]) each(after K, take func(T) error) error {
 	for {
 		items, more, err := l.fetch(after)

@@ -10,29 +10,30 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// Journals is the size in bytes of each journal in which a broker notes the pieces that it stores, by name.
+// Journals maps the names of a broker's journals to their sizes in bytes. The journals list the recording chunks that
+// it stores.
 type Journals map[string]int64
 
 // Journal is one page of a journal.
 type Journal struct {
 	Pieces []JournalEntry `json:"pieces"`
-	Next   int64          `json:"next"` // the offset after them
+	Next   int64          `json:"next"` // the offset of the next page
 }
 
-// JournalEntry names one piece.
+// JournalEntry identifies one chunk of a recording.
 type JournalEntry struct {
 	Recording Recording `json:"recording"`
 	Key       PieceKey  `json:"key"`
 }
 
-// PutPiece has another broker store a piece's JSON, which has just come from its host.
+// PutPiece asks another broker to store a JSON-encoded chunk that has just arrived from a host.
 func (p *Peers) PutPiece(ctx context.Context, to policy.Broker, piece []byte) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+to.Address+"/v1/peer/pieces",
 		bytes.NewReader(piece))
 	if err != nil {
 		return fmt.Errorf("cannot create the HTTP request to %s: %w", to.Address, err)
 	}
-	request.Header["Idempotency-Key"] = nil // net/http sends it again if the idle connection was closed
+	request.Header["Idempotency-Key"] = nil // makes net/http retry if the idle connection was closed
 	response, err := p.client(to.Identity).Do(request)
 	if err != nil {
 		return err
@@ -46,7 +47,7 @@ func (p *Peers) Recordings(ctx context.Context, from policy.Broker, query Record
 	return page, err
 }
 
-// Pieces asks another broker for one page of its own pieces of a recording.
+// Pieces asks another broker for one page of the chunks that it stores of a recording.
 func (p *Peers) Pieces(ctx context.Context, from policy.Broker, of Recording, after PieceKey) (page Pieces, err error) {
 	err = p.get(ctx, from, "/v1/peer/pieces/"+of.String()+after.encode(), &page)
 	return page, err

@@ -20,7 +20,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Timeouts between brokers. A leader that is silent for longer has lost the lead.
+// Timeouts for calls between brokers. A leader that is silent for longer than these is no longer the leader.
 const (
 	peerDialTimeout   = 1 * time.Second
 	peerAnswerTimeout = 3 * time.Second
@@ -48,7 +48,7 @@ func (p *Peers) Index(ctx context.Context, leader policy.Broker) (uint64, error)
 	return answer.Events, err
 }
 
-// Sum asks the leader for the value of the hash chain after the first so many events.
+// Sum asks the leader for the value of the hash chain after the given number of events.
 func (p *Peers) Sum(ctx context.Context, leader policy.Broker, events uint64) (statement.Hash, error) {
 	var answer PeerSum
 	err := p.get(ctx, leader, "/v1/peer/sum?of="+strconv.FormatUint(events, 10), &answer)
@@ -62,7 +62,7 @@ func (p *Peers) Events(ctx context.Context, from policy.Broker, index uint64) ([
 	return answer.Events, err
 }
 
-// ResealedSeed asks a broker to open a person's seed and seal it to the brokers of the policy.
+// ResealedSeed asks a broker to decrypt a user's TOTP secret and encrypt it again for the brokers in the policy.
 func (p *Peers) ResealedSeed(ctx context.Context, from policy.Broker,
 	of statement.Person) (event.ResealedSeed, error) {
 	var answer event.ResealedSeed
@@ -70,7 +70,8 @@ func (p *Peers) ResealedSeed(ctx context.Context, from policy.Broker,
 	return answer, err
 }
 
-// FetchProviderKeys has the leader fetch and record an issuer's keys, for a token that was issued at a time.
+// FetchProviderKeys asks the leader to fetch an identity provider's keys and write them to the audit log. issued is
+// when the token that needs them was issued.
 func (p *Peers) FetchProviderKeys(ctx context.Context, leader policy.Broker, issuer statement.IssuerName,
 	issued statement.Time) error {
 	err := p.get(ctx, leader, fmt.Sprintf("/v1/peer/keys/%s?issued=%d", issuer, int64(issued)), &struct{}{})
@@ -94,12 +95,14 @@ func (p *Peers) Forward(ctx context.Context, to policy.Broker, r *http.Request, 
 	if err != nil {
 		return Forwarded{}, fmt.Errorf("cannot forward the request: %w", err)
 	}
+
 	passed.Header = r.Header.Clone()
 	passed.Header.Set(HeaderPassed, "1")
-	passed.Header.Del(HeaderSource) // the caller's own claim does not count
+	passed.Header.Del(HeaderSource) // do not trust a source address that the caller supplied
 	if from, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 		passed.Header.Set(HeaderSource, from.Addr().Unmap().WithZone("").String())
 	}
+
 	answer, err := p.client(to.Identity).Do(passed)
 	if err != nil {
 		return Forwarded{}, err
@@ -142,7 +145,7 @@ func (p *Peers) get(ctx context.Context, to policy.Broker, pathAndQuery string, 
 	return readAnswer(response, into)
 }
 
-// send sends one read. The caller closes the response's body.
+// send sends one GET request. The caller closes the response's body.
 func (p *Peers) send(ctx context.Context, to policy.Broker, pathAndQuery string) (*http.Response, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+to.Address+pathAndQuery, nil)
 	if err != nil {
@@ -158,6 +161,7 @@ func (p *Peers) client(key statement.Key) *http.Client {
 	if known := p.by[key]; known != nil {
 		return known
 	}
+
 	client := &http.Client{
 		Transport: &http.Transport{
 			DialContext:           (&net.Dialer{Timeout: peerDialTimeout}).DialContext,

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker"
 )
 
-// ErrProvider is the cause of a refusal for lack of an identity provider's keys. Every broker would answer the same, so
-// a client asks no other.
+// ErrProvider means that a request was refused because an identity provider's keys are missing. Every broker would
+// answer the same, so a client does not try another.
 var ErrProvider = errors.New("the keys of an identity provider are missing")
 
 // ProviderRefusal returns a refusal whose cause is ErrProvider.
@@ -19,8 +19,8 @@ func ProviderRefusal(hint, message string) *broker.Error {
 	return &broker.Error{Kind: broker.Unavailable, Msg: message, Hint: hint, Err: ErrProvider}
 }
 
-// ProblemOf is the JSON form of an error. An error that is no *broker.Error becomes a general one: its cause belongs in
-// the broker's own log.
+// ProblemOf returns the HTTP status and JSON body for an error. Anything other than a *broker.Error becomes a generic
+// internal error, because its details belong in the broker's own log.
 func ProblemOf(err error) (status int, problem Problem) {
 	var known *broker.Error
 	if !errors.As(err, &known) {
@@ -48,10 +48,11 @@ func problem(status int, data []byte) error {
 	return &broker.Error{Kind: kind, Msg: truncate(answer.Message), Hint: truncate(answer.Hint)}
 }
 
-// maxText is how many bytes of a broker's message or hint people are shown. An honest one has a role and a few hosts.
+// maxText is how many bytes of a broker's message or hint users are shown. A genuine message names a role and a few
+// hosts.
 const maxText = 2000
 
-// truncate cuts a text between two characters.
+// truncate shortens a text to maxText bytes without splitting a character.
 func truncate(text string) string {
 	if len(text) <= maxText {
 		return text

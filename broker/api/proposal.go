@@ -8,9 +8,9 @@ import (
 
 // Proposals is the answer of GET /v1/proposals.
 type Proposals struct {
-	Rules   int           `json:"rules"` // in force; revisions can wait from rules 6 on
+	Rules   int           `json:"rules"` // the rules version in force; proposals need at least 6
 	Waiting *ProposalView `json:"waiting,omitzero"`
-	// only while the broker has the events
+	// Current says when the current revision arrived. It is set only while the broker still has those events.
 	Current *RevisionTime `json:"current,omitzero" since:"7"`
 }
 

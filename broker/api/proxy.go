@@ -22,8 +22,8 @@ import (
 // maxProxyAnswer is the largest answer to CONNECT in bytes.
 const maxProxyAnswer = 64 << 10
 
-// proxyError means that a proxy opened no tunnel. It does not unwrap, so that nobody takes a failure to dial the proxy for
-// one to dial a broker.
+// proxyError means that a proxy did not open a tunnel. It has no Unwrap, so that callers cannot mistake a failure to
+// dial the proxy for a failure to dial a broker.
 type proxyError struct {
 	error
 	hint string
@@ -55,7 +55,8 @@ func Tunnel(ctx context.Context, connect dialFunc, proxy *url.URL, address strin
 	failed := func(hint string, err error) error {
 		return proxyError{fmt.Errorf("proxy %s: %w", proxy.Host, cmp.Or(ctx.Err(), err)), hint}
 	}
-	// net knows the default ports by the names of the schemes.
+
+	// net accepts "http" and "https" as port names, which gives the default port.
 	conn, err := connect(ctx, "tcp", net.JoinHostPort(proxy.Hostname(), cmp.Or(proxy.Port(), proxy.Scheme)))
 	if err != nil {
 		return nil, failed(proxyHint, err)
@@ -63,6 +64,7 @@ func Tunnel(ctx context.Context, connect dialFunc, proxy *url.URL, address strin
 	if proxy.Scheme == "https" {
 		conn = tls.Client(conn, &tls.Config{ServerName: proxy.Hostname()})
 	}
+
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	if hint, err := requestTunnel(conn, address, proxy.User); err != nil {
 		conn.Close()
@@ -71,8 +73,8 @@ func Tunnel(ctx context.Context, connect dialFunc, proxy *url.URL, address strin
 	return conn, nil
 }
 
-// requestTunnel sends CONNECT. Nothing follows the answer until the caller has begun TLS, so the buffer swallows no byte
-// of the server.
+// requestTunnel sends CONNECT and reads the response. Buffering is safe here, because the server sends nothing until
+// the caller begins the TLS handshake.
 func requestTunnel(proxy net.Conn, address string, user *url.Userinfo) (hint string, err error) {
 	request := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: address}, Host: address, Header: http.Header{}}
 	if user != nil {
@@ -82,10 +84,12 @@ func requestTunnel(proxy net.Conn, address string, user *url.Userinfo) (hint str
 	if err := request.Write(proxy); err != nil {
 		return proxyHint, err
 	}
+
 	answer, err := http.ReadResponse(bufio.NewReader(io.LimitReader(proxy, maxProxyAnswer)), request)
 	if err != nil {
 		return proxyHint, err
 	}
+
 	switch answer.StatusCode {
 	case http.StatusOK:
 		return "", nil

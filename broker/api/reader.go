@@ -14,26 +14,26 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// ReadLife is how long, in seconds, a read's proof is valid.
+// ReadLife is how many seconds a signed read request is valid.
 const ReadLife = 60
 
-// Reader signs a person's reads. Session is nil when Signer is one of the person's own keys; otherwise it is the
-// proof of a session statement that names Signer's key.
+// Reader signs a user's read requests. Session is nil if Signer is one of the user's own keys. Otherwise it is the
+// signed session message that authorises Signer's key.
 type Reader struct {
 	Person     statement.Person
 	Deployment statement.Hash
-	Policy     func() statement.PolicyRef // the newest revision the person has verified
+	Policy     func() statement.PolicyRef // the newest revision that the user has verified
 	Signer     ssh.Signer
 	Session    *statement.Proof
 	Now        func() statement.Time
 	Random     io.Reader
 
-	// After, unless it is nil, signs from Until on, so that a long command outlasts its session.
+	// If After is not nil, it takes over the signing at Until, so that a long command can outlast its session.
 	After *Reader
 	Until statement.Time
 }
 
-// Sign returns the headers that prove one read of pathAndQuery with an empty body.
+// Sign returns the headers that authenticate one request for pathAndQuery with an empty body.
 func (r *Reader) Sign(method, pathAndQuery string) (http.Header, error) {
 	return r.sign(method, pathAndQuery, nil)
 }
@@ -42,10 +42,12 @@ func (r *Reader) sign(method, pathAndQuery string, body []byte) (http.Header, er
 	if r.After != nil && r.Now() >= r.Until {
 		return r.After.sign(method, pathAndQuery, body)
 	}
+
 	nonce := make([]byte, 16)
 	if _, err := io.ReadFull(r.Random, nonce); err != nil {
 		return nil, fmt.Errorf("cannot generate a nonce: %w", err)
 	}
+
 	now := r.Now()
 	read := statement.Read{
 		Head: statement.Head{
@@ -59,6 +61,7 @@ func (r *Reader) sign(method, pathAndQuery string, body []byte) (http.Header, er
 	if err != nil {
 		return nil, fmt.Errorf("cannot sign the request to read %s: %w", pathAndQuery, err)
 	}
+
 	headers := http.Header{}
 	if err := setProof(headers, HeaderProof, proof); err != nil {
 		return nil, err

@@ -16,7 +16,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Recording is where brokers keep the pieces whose headers have these fields. All but Host are the host's own word.
+// Recording identifies a session recording by fields from its chunks' headers. Brokers store the chunks under it. All
+// fields except Host are reported by the host and unverified.
 type Recording struct {
 	Host  statement.HostName    `json:"host"`
 	Grant broker.GrantID        `json:"grant,omitzero"` // none for break-glass
@@ -24,12 +25,12 @@ type Recording struct {
 	ID    statement.RecordingID `json:"id"`
 }
 
-// RecordingOf returns the recording that a piece belongs to.
+// RecordingOf returns the recording that a chunk belongs to.
 func RecordingOf(h recording.Header) Recording {
 	return Recording{Host: h.Host, Grant: h.Grant, Began: h.Began, ID: h.Recording}
 }
 
-// NoGrant stands for the grant of a break-glass recording in paths.
+// NoGrant replaces the grant id in the path of a break-glass recording.
 const NoGrant = "breakglass"
 
 // String returns HOST/GRANT/SECONDS/ID.
@@ -43,12 +44,13 @@ func ParseRecording(s string) (r Recording, err error) {
 	if len(parts) != 4 {
 		return r, fmt.Errorf("recording %.80q: expected HOST/GRANT/SECONDS/ID", s)
 	}
+
 	var errHost, errGrant, errID error
 	r.Host, errHost = statement.ParseHostName(parts[0])
 	if parts[1] != NoGrant {
 		r.Grant, errGrant = broker.ParseGrantID(parts[1])
 	}
-	seconds, _ := strconv.ParseUint(parts[2], 10, 37) // what does not parse is not written the same again
+	seconds, _ := strconv.ParseUint(parts[2], 10, 37) // the comparison with r.String() below catches a parse error
 	r.Began = statement.Time(seconds)
 	r.ID, errID = statement.ParseRecordingID(parts[3])
 	if err = errors.Join(errHost, errGrant, errID); err == nil && (seconds == 0 || r.String() != s) {
@@ -70,9 +72,9 @@ func (r Recording) Compare(o Recording) int {
 type RecordingQuery struct {
 	Grant broker.GrantID
 	Host  statement.HostName
-	From  statement.Time // began at or after, by the host's clock
-	To    statement.Time // began before
-	After Recording      // the last one of the page before
+	From  statement.Time // earliest start of a recording, by the host's clock
+	To    statement.Time // recordings must have started before this time
+	After Recording      // the last recording of the previous page
 }
 
 func (q RecordingQuery) encode() string {
@@ -87,26 +89,26 @@ func (q RecordingQuery) encode() string {
 type Recordings struct {
 	Recordings []Recording            `json:"recordings"`
 	More       bool                   `json:"more"`
-	Unanswered []statement.BrokerName `json:"unanswered,omitempty"` // what only these brokers have is left out
+	Unanswered []statement.BrokerName `json:"unanswered,omitempty"` // brokers that did not answer, so the page may be incomplete
 }
 
-// PieceKey tells the pieces of a recording apart, also two of one number.
+// PieceKey identifies a chunk within a recording, even if two chunks have the same number.
 type PieceKey struct {
 	Number uint64         `json:"number"`
-	Sum    statement.Hash `json:"sum"` // of the piece's JSON, signature included
+	Sum    statement.Hash `json:"sum"` // hash of the chunk's JSON, including the signature
 }
 
-// Compare orders pieces by number, then by sum.
+// Compare orders chunks by number, then by hash.
 func (k PieceKey) Compare(o PieceKey) int {
 	return cmp.Or(cmp.Compare(k.Number, o.Number), bytes.Compare(k.Sum[:], o.Sum[:]))
 }
 
 func (k PieceKey) encode() string { return fmt.Sprintf("?number=%d&sum=%s", k.Number, k.Sum) }
 
-// StoredPiece is a piece with what a broker noted of it.
+// StoredPiece is a chunk with the metadata that a broker keeps for it.
 type StoredPiece struct {
 	Key      PieceKey        `json:"key"`
-	Received statement.Time  `json:"received"` // by that broker's clock; the time to keep it counts from here
+	Received statement.Time  `json:"received"` // by the broker's clock; retention counts from this time
 	Piece    recording.Piece `json:"piece"`
 }
 
@@ -114,12 +116,13 @@ type StoredPiece struct {
 type Pieces struct {
 	Pieces     []StoredPiece          `json:"pieces"`
 	More       bool                   `json:"more"`
-	Unanswered []statement.BrokerName `json:"unanswered,omitempty"` // what only these brokers have is left out
+	Unanswered []statement.BrokerName `json:"unanswered,omitempty"` // brokers that did not answer, so the page may be incomplete
 }
 
-// PutPiece sends a host's own piece to each broker at most once, and returns nil when it is on two disks, or on the
-// disk of the only broker. Sending it again is harmless. After an error of kind broker.Invalid no broker will ever take
-// the piece; after any other, keep it and try later. Brokers before 0.3.0 answer broker.Missing.
+// PutPiece uploads one of the host's chunks, trying each broker at most once. It returns nil once the chunk is on two
+// brokers' disks, or on the only broker's. Sending it again is harmless. After an error of kind broker.Invalid no
+// broker will ever accept the chunk; after any other, keep it and retry later. Brokers before 0.3.0 answer
+// broker.Missing.
 func (c *Client) PutPiece(ctx context.Context, piece recording.Piece) error {
 	body, err := piece.Encode()
 	if err != nil {
@@ -128,8 +131,8 @@ func (c *Client) PutPiece(ctx context.Context, piece recording.Piece) error {
 	return c.tryAll(ctx, http.MethodPost, "/v1/pieces", body, &struct{}{})
 }
 
-// Recordings passes the recordings of which any broker has a piece to take, in the order of Recording.Compare, until
-// take returns an error. It returns the brokers that did not answer. Only auditors and operators may ask.
+// Recordings calls take for each matching recording of which any broker has a chunk, in the order of Recording.Compare,
+// until take returns an error. It returns the brokers that did not answer. Only auditors and operators may call it.
 func (c *Client) Recordings(ctx context.Context, query RecordingQuery,
 	take func(Recording) error) (unanswered []statement.BrokerName, err error) {
 	err = pagedList[Recording, Recording]{
@@ -153,9 +156,9 @@ func (c *Client) Recordings(ctx context.Context, query RecordingQuery,
 	return unanswered, nil
 }
 
-// Pieces passes the pieces that any broker has of a recording to take, by rising number, until take returns an error.
-// Two different pieces of one number both come. Nothing is verified, the order neither. It returns the brokers that did
-// not answer. Only auditors and operators may ask.
+// Pieces calls take for each chunk of a recording that any broker has, in ascending order, until take returns an error.
+// If two different chunks have the same number, take gets both. Neither the chunks nor their order are verified. It
+// returns the brokers that did not answer. Only auditors and operators may call it.
 func (c *Client) Pieces(ctx context.Context, of Recording,
 	take func(recording.Piece) error) (unanswered []statement.BrokerName, err error) {
 	err = pagedList[StoredPiece, PieceKey]{

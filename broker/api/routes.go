@@ -8,23 +8,23 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Who is who may call a route.
+// Who is the kind of caller that may use a route.
 type Who string
 
-// All kinds of callers. The zero value admits nobody.
+// The kinds of callers. Users authenticate with a signed read request. The zero value admits nobody.
 const (
 	Nobody                   Who = ""
-	Anyone                   Who = "anyone"                       // unknown; the answer is public, or the statement in the request proves its author
-	Person                   Who = "person"                       // a person or machine, by a read proof with a listed key or a sign-in
-	PersonConcerned          Who = "person concerned"             // a person, who sees only what concerns them
-	PersonOrHost             Who = "person or host"               // a person by a read proof, or an enrolled host by its TLS key
-	OperatorOrAuditor        Who = "operator or auditor"          // an operator or an auditor, by a read proof
-	OperatorAuditorOrHost    Who = "operator, auditor or host"    // the same, or an enrolled host by its TLS key
-	Broker                   Who = "broker"                       // another broker of the current policy, by its TLS key
-	OperatorAuditorOrSteward Who = "operator, auditor or steward" // an operator, an auditor or a steward, by a read proof
-	KeyHolder                Who = "key holder"                   // anybody with a TLS key, who learns only about that key
-	Host                     Who = "host"                         // an enrolled host by its TLS key
-	OperatorOrSteward        Who = "operator or steward"          // an operator or a steward, by a read proof
+	Anyone                   Who = "anyone"           // the answer is public, or the body is signed
+	Person                   Who = "person"           // a user or workload identity, by a listed key or SSO
+	PersonConcerned          Who = "person concerned" // a user, who sees only what concerns them
+	PersonOrHost             Who = "person or host"   // a user, or an enrolled host by its TLS key
+	OperatorOrAuditor        Who = "operator or auditor"
+	OperatorAuditorOrHost    Who = "operator, auditor or host" // an enrolled host is identified by its TLS key
+	Broker                   Who = "broker"                    // another broker of the current policy, by its TLS key
+	OperatorAuditorOrSteward Who = "operator, auditor or steward"
+	KeyHolder                Who = "key holder" // anybody with a TLS key, who learns only about that key
+	Host                     Who = "host"       // an enrolled host by its TLS key
+	OperatorOrSteward        Who = "operator or steward"
 )
 
 // Route is one route of a broker's API.
@@ -48,7 +48,7 @@ const (
 	MaxPolicyBody    = statement.MaxProof
 )
 
-// Routes returns all routes. A broker answers no other.
+// Routes returns every route that a broker serves.
 func Routes() []Route {
 	return []Route{
 		{"GET /v1/policy", []string{"after"}, Anyone, 0,
@@ -185,24 +185,26 @@ func Routes() []Route {
 	}
 }
 
-// Headers that carry a read's proof: base64 of a JSON proof.
+// Headers that authenticate a read request. Each is base64 of a JSON proof.
 const (
-	HeaderProof   = "PIM-Proof"   // a read statement, signed by the person's key or the session's
-	HeaderSession = "PIM-Session" // the session statement whose key signed the read, when one did
+	HeaderProof   = "PIM-Proof"   // a statement.Read, signed with the user's key or a session key
+	HeaderSession = "PIM-Session" // the signed message that authorises the session key, if one is used
 )
 
-// HeaderPassed says that another broker forwarded the request, because it does not lead. It gives no rights, and the
-// request is not forwarded again.
+// HeaderPassed marks a request that a follower has forwarded to the leader. It gives no rights, and only stops the
+// request from being forwarded again.
 const HeaderPassed = "PIM-Passed"
 
-// HeaderLeader is the address of the leader, in an answer that was forwarded. A person's client asks there next.
+// HeaderLeader has the leader's address in the response to a forwarded request. A user's client tries that address
+// next.
 const HeaderLeader = "PIM-Leader"
 
-// HeaderRules is the newest rules that the caller's build knows. Answers leave out what came with later ones.
+// HeaderRules is the newest rules version that the caller supports. Responses omit the fields that later versions
+// added.
 const HeaderRules = "PIM-Rules"
 
-// HeaderSource is the address that a forwarded request came from, by the word of the broker that forwarded it. It
-// counts only on a connection of a broker in the policy.
+// HeaderSource is the address that a forwarded request came from, as reported by the broker that forwarded it. It is
+// trusted only on a connection from a broker in the policy.
 const HeaderSource = "PIM-Source"
 
 // The largest decoded proofs in headers, in bytes. A session has room for a token of statement.MaxToken.

@@ -19,24 +19,24 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// SetupPath is the only path that a broker serves while it waits for its first policy. A GET returns a Setup. A POST takes
-// a Handover, with the line's password in HeaderPassword. A broker that has a policy answers only the GET.
+// SetupPath is the only path that a broker serves while it waits for its first policy. A GET returns a Setup. A POST
+// takes a Handover, with the join code's password in HeaderPassword. A broker that has a policy answers only the GET.
 const SetupPath = "/v1/setup"
 
 // HeaderPassword carries invite.Line.Password.
 const HeaderPassword = "PIM-Password"
 
-// Setup is who a broker is, and how far it is set up.
+// Setup describes a broker's identity and how far its setup has got.
 type Setup struct {
 	Name     statement.BrokerName `json:"name"`
 	Identity statement.Key        `json:"identity"`
 	CA       statement.Key        `json:"ca"`
 	Log      statement.Key        `json:"log"`
 
-	Verifier   statement.Hash `json:"verifier,omitzero"`      // while it waits: of the line that it accepts
-	Now        statement.Time `json:"now,omitzero" since:"8"` // while it waits: its clock
+	Verifier   statement.Hash `json:"verifier,omitzero"`      // before it has a policy: identifies the join code that it accepts
+	Now        statement.Time `json:"now,omitzero" since:"8"` // before it has a policy: the broker's clock
 	Deployment statement.Hash `json:"deployment,omitzero"`    // once it has a policy
-	Disk       statement.Disk `json:"disk,omitzero"`          // once it has a policy: what an operator adds to the cluster
+	Disk       statement.Disk `json:"disk,omitzero"`          // once it has a policy: the disk ID that an operator adds
 }
 
 // Handover gives a waiting broker its first policy.
@@ -45,7 +45,8 @@ type Handover struct {
 	Join     bool              `json:"join"`     // the cluster exists already; otherwise this broker starts it
 }
 
-// InvitedBroker is the broker that printed a line. It has proved that it holds the identity key that the line pins.
+// InvitedBroker is the broker that printed a join code. It has proved that it holds the identity key that the code
+// pins.
 type InvitedBroker struct {
 	Setup
 	line invite.Line
@@ -54,14 +55,15 @@ type InvitedBroker struct {
 // reopenTime is how long MeetBroker keeps trying. A broker that has just got its policy closes its port and opens it again.
 const reopenTime = 2 * time.Second
 
-// MeetBroker asks the broker at a line's address who it is, and verifies the answer against the line. It sends nothing
-// secret.
+// MeetBroker asks the broker at a join code's address for its identity, and verifies the answer against the code. It
+// sends nothing secret.
 func MeetBroker(ctx context.Context, line invite.Line) (*InvitedBroker, error) {
 	anyKey := &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{ProtocolHTTP}, InsecureSkipVerify: true}
 	b := &InvitedBroker{line: line}
 	ask := func() (*http.Response, error) {
 		return b.send(ctx, anyKey, http.MethodGet, nil, http.Header{}, answerTimeout)
 	}
+
 	giveUpAt := time.Now().Add(reopenTime)
 	response, err := ask()
 	for errors.Is(err, ErrNewBrokerDown) && time.Now().Before(giveUpAt) && backoff.Sleep(ctx, firstPause) {
@@ -70,8 +72,9 @@ func MeetBroker(ctx context.Context, line invite.Line) (*InvitedBroker, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	shown, _ := PeerKey(*response.TLS)
-	// The text of an error would be a stranger's, so it is not passed on.
+	// The server is not authenticated yet, so its error text is not shown to the user.
 	err = readAnswer(response, &b.Setup)
 	if err != nil || shown != b.Identity || invite.BrokerPin(b.Name, b.Entry()) != line.Pin {
 		return nil, broker.Refusef(broker.Denied, "check where that address leads from this computer; if the broker has a "+
@@ -81,7 +84,7 @@ func MeetBroker(ctx context.Context, line invite.Line) (*InvitedBroker, error) {
 	return b, nil
 }
 
-// Entry returns what the policy must say about the broker.
+// Entry returns the broker's entry for the policy.
 func (b *InvitedBroker) Entry() policy.Broker {
 	return policy.Broker{Address: b.line.Address, Identity: b.Identity, CA: b.CA, Log: b.Log}
 }
@@ -89,7 +92,7 @@ func (b *InvitedBroker) Entry() policy.Broker {
 // IsWaiting reports whether the broker has no policy yet.
 func (b *InvitedBroker) IsWaiting() bool { return b.Deployment.IsZero() }
 
-// CheckLine returns an error unless the broker would accept a policy from the holder of the line.
+// CheckLine returns an error unless the broker would accept a policy from the holder of the join code.
 func (b *InvitedBroker) CheckLine(now statement.Time) error {
 	switch {
 	case !b.IsWaiting():
@@ -108,12 +111,14 @@ func (b *InvitedBroker) CheckLine(now statement.Time) error {
 // handoverTimeout includes the time in which the broker verifies a long policy history.
 const handoverTimeout = 2 * time.Minute
 
-// HandOver gives the broker its first policy, which uses up the line. If the answer is lost, MeetBroker shows the outcome.
+// HandOver gives the broker its first policy, which uses up the join code. If the response is lost, call MeetBroker to
+// learn the outcome.
 func (b *InvitedBroker) HandOver(ctx context.Context, handover Handover) error {
 	body, err := json.Marshal(handover)
 	if err != nil {
 		return err
 	}
+
 	header := http.Header{}
 	header.Set("Content-Type", "application/json")
 	header.Set(HeaderPassword, b.line.Password())
@@ -122,9 +127,10 @@ func (b *InvitedBroker) HandOver(ctx context.Context, handover Handover) error {
 	if err != nil {
 		return err
 	}
+
 	var now Setup
 	err = readAnswer(response, &now)
-	if broker.KindOf(err) == broker.Missing { // the route has gone since MeetBroker
+	if broker.KindOf(err) == broker.Missing { // the broker has received a policy since MeetBroker
 		return broker.Refusef(broker.Conflict, "run this command again, to see by which deployment", "this join code has just been used")
 	}
 	b.Deployment = now.Deployment
@@ -140,10 +146,12 @@ func (b *InvitedBroker) send(ctx context.Context, config *tls.Config, method str
 		return nil, broker.Refusef(broker.Invalid, "get a new join code from pim-brokerd setup", "the join code has an invalid address: %w", err)
 	}
 	request.Header = header
+
 	client := http.Client{Timeout: timeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{DialContext: withProxy("", (&net.Dialer{Timeout: dialTimeout}).DialContext), TLSClientConfig: config,
 			DisableKeepAlives: true, DisableCompression: true}}
+
 	response, err := client.Do(request)
 	if err != nil {
 		return nil, &broker.Error{Kind: broker.Unavailable, Err: errors.Join(ErrNewBrokerDown, err),
@@ -154,5 +162,6 @@ func (b *InvitedBroker) send(ctx context.Context, config *tls.Config, method str
 	return response, nil
 }
 
-// ErrNewBrokerDown is the cause of an error about the broker of a line. The brokers of the cluster may be well.
+// ErrNewBrokerDown means that the broker that printed a join code is unreachable. The rest of the cluster may be
+// healthy.
 var ErrNewBrokerDown = errors.New("cannot reach the broker that printed this join code")

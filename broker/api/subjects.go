@@ -12,9 +12,9 @@ type BlockedSubjects struct {
 	Subjects []BlockedSubject `json:"subjects"`
 }
 
-// BlockedSubject is a subject or a machine whose sign-ins brokers refuse.
+// BlockedSubject is an SSO subject or workload identity whose tokens the brokers refuse.
 type BlockedSubject struct {
-	Of      statement.Person     `json:"of"` // these three as in statement.SubjectBlock
+	Of      statement.Person     `json:"of"` // Of, Issuer and Subject are as in statement.SubjectBlock
 	Issuer  statement.IssuerName `json:"issuer,omitzero"`
 	Subject string               `json:"subject,omitzero"`
 	By      statement.Person     `json:"by"`
@@ -27,20 +27,20 @@ type SeenSubjects struct {
 	Subjects []SeenSubject `json:"subjects"`
 }
 
-// SeenSubject is a subject that signed a statement under a name.
+// SeenSubject is an SSO subject that has signed a message under a given user name.
 type SeenSubject struct {
 	Issuer  statement.IssuerName `json:"issuer"`
 	Subject string               `json:"subject"`
-	At      statement.Time       `json:"at"` // of its latest statement
+	At      statement.Time       `json:"at"` // the time of the subject's latest signed message
 }
 
-// BlockedSubjects returns the blocked subjects and machines.
+// BlockedSubjects returns the blocked SSO subjects and workload identities.
 func (c *Client) BlockedSubjects(ctx context.Context) ([]BlockedSubject, error) {
 	answer, err := getAs[BlockedSubjects](ctx, c, "/v1/blocked-subjects")
 	return answer.Subjects, err
 }
 
-// SubjectsOf returns the subjects that signed a person's latest statements in the record.
+// SubjectsOf returns the SSO subjects that signed a user's latest messages in the audit log.
 func (c *Client) SubjectsOf(ctx context.Context, person statement.Person) ([]SeenSubject, error) {
 	answer, err := getAs[SeenSubjects](ctx, c, "/v1/subjects/"+inPath(person))
 	return answer.Subjects, err

@@ -25,7 +25,8 @@ const (
 	ProtocolRaft = "pim-raft/1" // between brokers only
 )
 
-// commonName is in the certificates of all releases. It proves nothing, and only chooses the words of an error.
+// commonName is the subject of every release's TLS certificates. It proves nothing, and is only used to choose an error
+// message.
 const commonName = "pim-ssh"
 
 // SelfSigned wraps an ed25519 identity key in a certificate for TLS. The other side trusts only the key, which it has
@@ -34,8 +35,9 @@ func SelfSigned(random io.Reader, identity ed25519.PrivateKey) (tls.Certificate,
 	return certificate(random, identity, identity)
 }
 
-// hostCertificate is SelfSigned for a key that signs only handshakes. A throw-away key signs the certificate: brokers
-// of every release read only the public key in it, which the handshake proves.
+// hostCertificate is like SelfSigned, but for a key that can sign only handshakes. A throwaway key signs the
+// certificate instead. That works because brokers of every release read only the public key from it, which the
+// handshake proves.
 func hostCertificate(identity crypto.Signer) (tls.Certificate, error) {
 	_, issuer, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -63,15 +65,15 @@ func PeerKey(state tls.ConnectionState) (statement.Key, bool) {
 	if len(state.PeerCertificates) == 0 {
 		return "", false
 	}
-	key, _ := statement.KeyOfPublic(state.PeerCertificates[0].PublicKey) // none is of no type
+	key, _ := statement.KeyOfPublic(state.PeerCertificates[0].PublicKey) // after an error the key has no type, and is refused below
 	if key.Type() != statement.Ed25519.Algorithm() && key.Type() != statement.ECDSA.Algorithm() {
 		return "", false
 	}
 	return key, true
 }
 
-// ClientTLS is for connections to a broker that must have one of the pinned keys and use the protocol. Our own
-// certificate may be nil: people show none.
+// ClientTLS returns the configuration for connecting to a broker, which must have one of the pinned keys and speak the
+// protocol. own is the client certificate; it is nil for users.
 func ClientTLS(protocol string, pins []statement.Key, own *tls.Certificate) *tls.Config {
 	config := &tls.Config{
 		MinVersion:             tls.VersionTLS13,
@@ -88,7 +90,7 @@ func ClientTLS(protocol string, pins []statement.Key, own *tls.Certificate) *tls
 	return config
 }
 
-// errWrongBroker is a client's error for a broker with another key than the policy's.
+// errWrongBroker means that a broker presented a key that the policy does not list.
 var errWrongBroker = errors.New("the broker's key is not in the policy")
 
 func checkPeer(state tls.ConnectionState, protocol string, pins []statement.Key) error {
@@ -105,18 +107,19 @@ func checkPeer(state tls.ConnectionState, protocol string, pins []statement.Key)
 	return errWrongBroker
 }
 
-// ErrNoProtocol is a broker's error for a caller that is no program of ours.
+// ErrNoProtocol is a broker's error for a TLS client that is not a pim-ssh program.
 var ErrNoProtocol = errors.New("the TLS client did not offer a pim-ssh ALPN protocol")
 
-// ServerTLS serves both protocols with one identity. Callers of raft must have one of the keys that brokers returns at
-// that time. HTTP callers may show a key or not; package server looks it up.
+// ServerTLS serves both protocols with one identity. A Raft caller must present one of the keys that the brokers
+// function currently returns. For HTTP callers a key is optional, and package server looks it up.
 func ServerTLS(own tls.Certificate, brokers func() []statement.Key) *tls.Config {
 	return &tls.Config{
 		MinVersion:   tls.VersionTLS13,
 		NextProtos:   []string{ProtocolHTTP, ProtocolRaft},
 		Certificates: []tls.Certificate{own},
 		ClientAuth:   tls.RequestClientCert,
-		// With a ticket, an uplink could authenticate without its agent. Resumption would save only the signatures.
+		// With a session ticket, pim-uplink could authenticate without the agent. Resumption would save only the
+		// signatures.
 		SessionTicketsDisabled: true,
 		VerifyConnection: func(state tls.ConnectionState) error {
 			switch state.NegotiatedProtocol {
@@ -144,8 +147,9 @@ func Probe(ctx context.Context, dial dialFunc, to policy.Broker) ([]byte, error)
 	if err != nil {
 		return nil, err
 	}
+
 	config := ClientTLS(ProtocolHTTP, []statement.Key{to.Identity}, nil)
-	config.ServerName, _, _ = net.SplitHostPort(to.Address) // a balancer may choose by it; connect has parsed it
+	config.ServerName, _, _ = net.SplitHostPort(to.Address) // a load balancer may route by SNI; connect has already parsed the address
 	conn := tls.Client(plain, config)
 	defer conn.Close()
 	if err := conn.HandshakeContext(ctx); err != nil {

@@ -13,8 +13,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// HintUnknownHost is the hint with which brokers of every release refuse the stream of a key that no host has. Hosts
-// compare it, so its text must not change.
+// HintUnknownHost is the hint that brokers of every release send when they refuse a stream because no host has the
+// caller's key. Hosts compare it, so its text must not change.
 const HintUnknownHost = "pim-hostd enrol TOKENFILE"
 
 // IsUnknownHost reports whether a broker refused a stream because no host has the caller's key. Released brokers say so
@@ -27,9 +27,9 @@ func IsUnknownHost(err error) bool {
 // IsWrongBroker reports whether an error says that a broker showed a key that the caller's policy does not list.
 func IsWrongBroker(err error) bool { return errors.Is(err, errWrongBroker) }
 
-// UnverifiedPolicies asks whoever answers at each broker's address for the policy revisions after one. It is for a
-// caller whose policy is so old that it knows no broker's key. It accepts any key and shows none of its own: policies
-// are public, and only the stewards' signatures prove them. The caller checks those with policy.Chain.
+// UnverifiedPolicies fetches newer policy revisions from whoever answers at each broker's address. It is for a caller
+// whose policy is so old that it has none of the brokers' current keys. It accepts any TLS key and presents none, which
+// is safe because policies are public and signed by the stewards. The caller must verify them with policy.Chain.
 func (c *Client) UnverifiedPolicies(ctx context.Context, after uint64, take func(Policies)) {
 	unpinned := c.unpinned()
 	defer unpinned.Close()
@@ -51,15 +51,15 @@ func UnverifiedPoliciesAt(ctx context.Context, address, proxy string, after uint
 	unpinned := c.unpinned()
 	defer unpinned.Close()
 	answer, err := unpinned.PackedPolicies(ctx, after)
-	if unavailable(err) { // its usual hint names a setting that does not apply to lines
+	if unavailable(err) { // the usual hint names PIM_SSH_BROKER, which does not apply to join codes
 		hint := cmp.Or(RouteHint(err), "check that this machine can reach "+address+", or set PIM_SSH_PROXY; then repeat the command")
 		return nil, broker.Refusef(broker.Unavailable, hint, "%w", err)
 	}
 	return answer.Policies, err
 }
 
-// FetchHistory returns the verified policy history that ends with a line's pinned revision. It trusts neither the
-// broker nor the network. For a long history, progress is told how many revisions have been verified.
+// FetchHistory returns the verified policy history up to the revision that a join code pins. It trusts neither the
+// broker nor the network. For a long history, it calls progress with the number of revisions verified so far.
 func FetchHistory(ctx context.Context, line invite.Line, progress func(revisions uint64)) (policy.Chain, error) {
 	return line.History(func(after uint64) ([]statement.Proof, error) {
 		if after > 0 {
@@ -75,7 +75,7 @@ func (c *Client) unpinned() *Client {
 	u.blocks = statement.Hash{}
 	u.timeout = answerTimeout
 	u.transport = c.transport.Clone()
-	u.transport.DialTLSContext = nil // that of a host pins keys, and shows its own
+	u.transport.DialTLSContext = nil // a host's dialer would pin keys and present the host's own
 	u.transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{ProtocolHTTP},
 		InsecureSkipVerify: true, SessionTicketsDisabled: true}
 	u.http = &http.Client{Transport: explainingTransport{u.transport}, CheckRedirect: c.http.CheckRedirect}

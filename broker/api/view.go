@@ -11,36 +11,36 @@ import (
 type Policies struct {
 	Policies []statement.Proof `json:"policies"`
 
-	// The next revision, while it waits for its delay.
+	// Announced is the next revision, if it is signed but its delay has not passed yet.
 	Announced *statement.Proof `json:"announced,omitzero" since:"5"`
-	// When it takes effect, if stewards signed it.
+	// AnnouncedFrom is when Announced takes effect. It is set only if stewards signed that revision.
 	AnnouncedFrom statement.Time `json:"announced_from,omitzero" since:"7"`
 }
 
-// Answer answers POST /v1/statements: the statement's index in the log, and the request and grant that it made or
-// changed.
+// Answer is the response to POST /v1/statements: the message's index in the audit log, and the request and grant that
+// it created or changed.
 type Answer struct {
 	Index   uint64           `json:"index"`
 	Request broker.RequestID `json:"request,omitzero"`
 	Grant   *broker.GrantID  `json:"grant"` // null when there is none
 
-	// Granted has the certificates that a request or a certificate statement made.
+	// Granted has the certificates that were issued in response to a request, or to a message that adds a key.
 	Granted *GrantView `json:"granted,omitzero" since:"5"`
 }
 
 // Problem is the body of every answer that is not a 2xx.
 type Problem struct {
-	Kind    string `json:"kind"` // a broker.Kind's word
+	Kind    string `json:"kind"` // a broker.Kind
 	Message string `json:"message"`
 	Hint    string `json:"hint"`
 
-	Provider bool `json:"provider,omitzero"` // see ErrProvider; only in answers to a sign-in
+	Provider bool `json:"provider,omitzero"` // see ErrProvider; set only for requests with an SSO token
 }
 
 // Whoami answers GET /v1/whoami.
 type Whoami struct {
 	Person     statement.Person     `json:"person"`
-	Account    statement.Account    `json:"account,omitzero"` // a machine has none
+	Account    statement.Account    `json:"account,omitzero"` // a workload identity has none
 	Deployment statement.Hash       `json:"deployment"`
 	Policy     statement.PolicyRef  `json:"policy"`
 	Eligible   []statement.RoleName `json:"eligible"` // sorted
@@ -49,18 +49,18 @@ type Whoami struct {
 	Auditor    bool                 `json:"auditor"`
 	Keys       []statement.Key      `json:"keys"`
 	Factor     FactorView           `json:"factor,omitzero"`
-	// brokers of the policy that the person's seed is not sealed to
+	// The brokers in the policy that cannot decrypt the user's TOTP secret.
 	SeedUnreadableBy []statement.BrokerName `json:"seed_unreadable_by,omitempty" since:"6"`
-	SignIn           *policy.SignIn         `json:"sign_in,omitzero"` // of the caller's session
+	SignIn           *policy.SignIn         `json:"sign_in,omitzero"` // the SSO login of the caller's session
 
-	// When the caller's open windows of admin roles end.
+	// When each of the caller's active grants of an admin role expires.
 	AdminUntil map[statement.Admin]statement.Time `json:"admin_until,omitempty"`
 }
 
-// FactorView is the state of a person's codes.
+// FactorView is the state of a user's TOTP enrolment.
 type FactorView struct {
 	Enrolled    bool           `json:"enrolled"`
-	LockedUntil statement.Time `json:"locked_until,omitzero"` // no code is accepted before; zero: they are not locked
+	LockedUntil statement.Time `json:"locked_until,omitzero"` // codes are refused until then; zero if not locked
 }
 
 // Roles answers GET /v1/roles, sorted by name.
@@ -77,37 +77,38 @@ type RoleView struct {
 	SudoFrom  statement.Account    `json:"sudo_from,omitzero"`
 	Longest   statement.Seconds    `json:"longest"`
 	Default   statement.Seconds    `json:"default"`
-	Approvals int                  `json:"approvals"` // of the first part of the quorum; 0: none needed
-	Approvers []statement.Person   `json:"approvers"` // without the caller, who never approves an own request
+	Approvals int                  `json:"approvals"` // how many the quorum's first part needs; 0 if none
+	Approvers []statement.Person   `json:"approvers"` // without the caller, who cannot approve their own request
 	Eligible  bool                 `json:"eligible"`  // the caller may request it
 
 	// Settings since version 2 of the policy; those without a value are left out.
-	Parts          []policy.Part     `json:"parts,omitempty"`          // of the quorum, when there are several
+	Parts          []policy.Part     `json:"parts,omitempty"`          // the parts of the quorum, if there are several
 	Fallback       []policy.Fallback `json:"fallback,omitempty"`       // further approvers, and after how long
-	Factors        policy.Factors    `json:"factors,omitzero"`         // demanded beside a signature
-	ReasonLeast    int               `json:"reason_least,omitzero"`    // characters
+	Factors        policy.Factors    `json:"factors,omitzero"`         // the MFA that the role requires
+	ReasonLeast    int               `json:"reason_least,omitzero"`    // the minimum length of a reason, in characters
 	ApproverReason bool              `json:"approver_reason,omitzero"` // approvers must give a reason
 	Ticket         string            `json:"ticket,omitzero"`          // RE2 that the whole ticket matches
-	// opens at once, raises an alarm, and must be reviewed
+	// An emergency role is granted at once, raises an alert, and must be reviewed afterwards.
 	Emergency bool `json:"emergency,omitzero"`
-	// opens without approval also for a plain key's signature
+	// The role is granted without approval even if the request is not signed with a security key.
 	PlainKey bool          `json:"plain_key,omitzero"`
-	Hours    *policy.Hours `json:"hours,omitzero"`     // brokers' word
-	Networks []string      `json:"networks,omitempty"` // brokers' word
-	// an external service decides first; brokers' word
+	Hours    *policy.Hours `json:"hours,omitzero"`     // enforced only by brokers
+	Networks []string      `json:"networks,omitempty"` // enforced only by brokers
+	// An external service checks each request first. Only brokers enforce this.
 	Hook           bool               `json:"hook,omitzero"`
-	Budget         *BudgetView        `json:"budget,omitzero"`          // the caller's; brokers' word
-	Groups         []policy.UnixGroup `json:"groups,omitempty"`         // the holder is a member of them on the hosts
-	RootEquivalent bool               `json:"root_equivalent,omitzero"` // one of Groups equals root
-	// when the caller's eligibility ends; zero: never, or there is none
+	Budget         *BudgetView        `json:"budget,omitzero"`          // the caller's budget; enforced only by brokers
+	Groups         []policy.UnixGroup `json:"groups,omitempty"`         // Unix groups that the holder gets on the hosts
+	RootEquivalent bool               `json:"root_equivalent,omitzero"` // one of Groups is as powerful as root
+	// When the caller's eligibility ends; zero if it never does, or if the caller is not eligible.
 	EligibleUntil statement.Time `json:"eligible_until,omitzero"`
 }
 
-// BudgetView is how much window time a person may use of a role within any span of Per, and has used.
+// BudgetView says how much grant time a user may have for a role in any period of length Per, and how much they have
+// used.
 type BudgetView struct {
 	Time statement.Seconds `json:"time"`
 	Per  statement.Seconds `json:"per"`
-	Used statement.Seconds `json:"used"` // includes the rest of open grants
+	Used statement.Seconds `json:"used"` // includes the remaining time of open grants
 }
 
 // State is the state of a request.
@@ -127,12 +128,13 @@ type Requests struct {
 	Requests []RequestView `json:"requests"`
 }
 
-// RequestView is one request. Dossier has the signed statements; the other fields are the broker's reading of them.
+// RequestView describes one request. Dossier has the signed messages; the other fields come from the broker and are
+// unverified.
 type RequestView struct {
 	ID        broker.RequestID     `json:"id"`
 	Role      statement.RoleName   `json:"role"`
 	Scope     []statement.HostName `json:"scope"`
-	Labels    map[string]string    `json:"labels,omitempty"` // in place of a scope
+	Labels    map[string]string    `json:"labels,omitempty"` // set instead of Scope for a request by label
 	Person    statement.Person     `json:"person"`
 	State     State                `json:"state"`
 	Reason    string               `json:"reason"`
@@ -146,16 +148,17 @@ type RequestView struct {
 	Dossier   broker.Dossier       `json:"dossier"`
 
 	// Only brokers know these. Those without a value are left out.
-	Judged        broker.ProposerChecks `json:"judged,omitzero"` // by the broker that took the request
-	MoreApprovals int                   `json:"more,omitzero"`   // approvals that a hook demands beside the role's own
-	Budget        *BudgetView           `json:"budget,omitzero"` // the asker's, of a role that has one
-	// the person never had this role before, as far as the record goes back
+	Judged        broker.ProposerChecks `json:"judged,omitzero"` // checks made by the broker that accepted the request
+	MoreApprovals int                   `json:"more,omitzero"`   // additional approvals that a hook requires
+	Budget        *BudgetView           `json:"budget,omitzero"` // the requester's budget, if the role has one
+	// The user has never had this role before, as far as the audit log goes back.
 	First bool `json:"first,omitzero"`
 
-	// at least ten requests of the person were approved by others, and hardly any at this time of day
+	// The user has enough earlier grants to compare with (ten by default), and none was requested near this time of
+	// day.
 	Unusual bool `json:"unusual,omitzero"`
 
-	// too few of those in Needs have a key that is not blocked
+	// Too few of the approvers in Needs have a key that is not blocked.
 	ApproversBlocked bool `json:"approvers_blocked,omitzero" since:"9"`
 }
 
@@ -164,22 +167,22 @@ type Reviews struct {
 	Reviews []broker.Review `json:"reviews"`
 }
 
-// Entries answers GET /v1/entries: some entries that nobody has reviewed yet, in the order reported.
+// Entries answers GET /v1/entries with a page of unreviewed break-glass and console sessions, in the order reported.
 type Entries struct {
 	Entries []EntryView `json:"entries"`
-	More    bool        `json:"more"` // there are some after the last one
+	More    bool        `json:"more"` // another page follows
 
 	Drills *alert.DrillStatus `json:"drills,omitzero" since:"9"`
 }
 
-// EntryView is an entry into a host without a grant. The host signed the reports.
+// EntryView is a break-glass or console session, which has no grant. The host signed the reports.
 type EntryView struct {
-	Index  uint64             `json:"index"` // of the event that has the report
+	Index  uint64             `json:"index"` // the audit log index of Report
 	Host   statement.HostName `json:"host"`
 	At     statement.Time     `json:"at"`
 	Report statement.Proof    `json:"report"`
 	Left   *statement.Proof   `json:"left"`           // null until the host reports the end
-	More   int                `json:"more,omitzero"`  // how many later ones only the record has
+	More   int                `json:"more,omitzero"`  // how many later sessions are only in the audit log
 	Drill  string             `json:"drill,omitzero"` // d-N, if it belongs to an announced drill
 
 	// LeftArchived says that the session is over, but that only the archive has the report of its end.
@@ -194,22 +197,22 @@ type BlockedKeys struct {
 // Activity answers GET /v1/activity/{id}.
 type Activity struct {
 	Reports  []statement.Proof `json:"reports"`                     // statement.Report.Each yields the reports in a batch
-	After    uint64            `json:"after,omitzero"`              // the record was read up to this event only: ask again with it
-	Archived bool              `json:"archived,omitzero" since:"6"` // the request is older than this broker's part of the record
+	After    uint64            `json:"after,omitzero"`              // if set, request the next page after this index
+	Archived bool              `json:"archived,omitzero" since:"6"` // the request is older than this broker's events
 }
 
 // Unready answers GET /v1/unready/{id}.
 type Unready struct {
 	Observing []statement.HostName `json:"observing"`
-	Findings  []statement.HostName `json:"findings"` // of those that enforce
-	// those that would refuse the grant. Callers that know only rules before 6 get them among Findings
+	Findings  []statement.HostName `json:"findings"` // enforcing hosts that have findings
+	// Refusing lists the hosts that would refuse the grant. Callers older than rules 6 get them in Findings instead.
 	Refusing []HostRefusal `json:"refusing,omitempty"`
-	// those whose disk is full, read-only or hung, which refuses nothing
+	// FailingDisks lists the hosts whose disk is full, read-only or hung. That does not make them refuse the grant.
 	FailingDisks []HostRefusal `json:"failing_disks,omitempty" since:"7"`
 }
 
-// Renewals answers GET /v1/renewals: requests for a later end of an eligibility that no policy has answered, the oldest
-// first.
+// Renewals answers GET /v1/renewals with the requests to renew an eligibility that no policy revision has dealt with
+// yet, the oldest first.
 type Renewals struct {
 	Renewals []broker.Renewal `json:"renewals"`
 }
@@ -222,7 +225,7 @@ type DecisionView struct {
 	Person  statement.Person  `json:"person"`
 	Verdict statement.Verdict `json:"verdict"`
 	Reason  string            `json:"reason"`
-	At      statement.Time    `json:"at"` // the decision's own created
+	At      statement.Time    `json:"at"` // the creation time in the signed decision
 }
 
 // Grants answers GET /v1/grants, newest first.
@@ -230,27 +233,29 @@ type Grants struct {
 	Grants []GrantView `json:"grants"`
 }
 
-// GrantView is one grant. Dossier has the signed statements; the other fields are the broker's reading of them.
+// GrantView describes one grant. Dossier has the signed messages; the other fields come from the broker and are
+// unverified.
 type GrantView struct {
 	ID           broker.GrantID       `json:"id"`
 	Request      broker.RequestID     `json:"request"`
 	Person       statement.Person     `json:"person"`
 	Role         statement.RoleName   `json:"role"`
 	Hosts        []statement.HostName `json:"hosts"`
-	Labels       map[string]string    `json:"labels,omitempty"` // of a request by label
+	Labels       map[string]string    `json:"labels,omitempty"` // set for a request by label
 	Accounts     []statement.Account  `json:"accounts"`
 	From         statement.Time       `json:"from"`
 	Until        statement.Time       `json:"until"`
 	Phase        broker.Phase         `json:"phase"`
-	EndedBy      statement.Person     `json:"ended_by,omitzero"`     // who returned or revoked it, when a person did
+	EndedBy      statement.Person     `json:"ended_by,omitzero"`     // the user who returned or revoked it, if any
 	Certificates []CertificateView    `json:"certificates,omitzero"` // for the holder of a live grant only
-	Groups       []policy.UnixGroup   `json:"groups,omitempty"`      // the holder is a member of them on the hosts
-	// the hosts that reported its end, and what they ended
+	Groups       []policy.UnixGroup   `json:"groups,omitempty"`      // Unix groups that the holder gets on the hosts
+	// The hosts that have reported the grant's end, and what they terminated.
 	EndedOn []broker.EndedOn `json:"ended_on,omitempty"`
 	Dossier broker.Dossier   `json:"dossier"`
 }
 
-// CertificateView is one certificate, signed on this read; Serial is the index of the event that allowed it.
+// CertificateView is an SSH certificate that the broker signed for this response. Serial is the index of the event that
+// allowed it.
 type CertificateView struct {
 	Key         statement.Key `json:"key"`
 	Serial      uint64        `json:"serial"`
@@ -260,11 +265,13 @@ type CertificateView struct {
 // Hosts answers GET /v1/hosts, sorted by name.
 type Hosts struct {
 	Hosts []HostView `json:"hosts"`
-	// operators' removals of machines that were hosts, for a month at least
+	// Removed has the signed removals of former hosts. Each is listed for at least a month.
 	Removed []statement.Proof `json:"removed,omitempty"`
-	// for ?dropped=NAME, and then alone: the identity of the machine that was dropped from its pool under that name
+	// Dropped is the only field set for ?dropped=NAME: the identity key of the machine of that name that was dropped
+	// from its pool.
 	Dropped statement.Key `json:"dropped,omitzero"`
-	// Further hosts follow, with ?after=NAME, and Removed comes with the last ones. Only for callers of rules 6.
+	// More says that ?after=NAME returns another page; Removed is on the last one. Only callers of rules 6 or later get
+	// pages.
 	More bool `json:"more,omitzero"`
 }
 
@@ -274,7 +281,7 @@ type HostView struct {
 	Labels    map[string]string  `json:"labels"`
 	Addresses []string           `json:"addresses"`
 	Enrolment statement.Proof    `json:"enrolment"`
-	// the host's own report of other ssh host keys than the enrolment's
+	// Rekeyed is the host's signed report that its SSH host keys have changed since it enrolled.
 	Rekeyed    *statement.Proof `json:"rekeyed,omitempty"`
 	EnrolledAt statement.Time   `json:"enrolled_at"`
 	LastSeen   statement.Time   `json:"last_seen,omitzero"` // the last report or open watch this broker knows of
@@ -282,11 +289,11 @@ type HostView struct {
 	// For operators, auditors and stewards; left out until the host has reported them.
 	Readiness         *broker.Readiness  `json:"readiness,omitempty"` // without items the host is ready
 	StandingPrivilege *broker.LastReport `json:"standing,omitempty"`
-	// Until then the host is at its daily ceiling of reports. For the same users.
+	// The host has reached its daily limit of reports until this time. Also only for operators, auditors and stewards.
 	CeilingUntil statement.Time `json:"ceiling_until,omitzero" since:"7"`
 }
 
-// HostReports answers GET /v1/standing: some hosts, sorted by name.
+// HostReports answers GET /v1/standing with a page of hosts, sorted by name.
 type HostReports struct {
 	Hosts []HostReport `json:"hosts"`
 	More  bool         `json:"more"` // there are hosts after the last one
@@ -306,12 +313,12 @@ type AskView struct {
 
 // Health answers GET /healthz.
 type Health struct {
-	Ready bool `json:"ready"` // it leads, or knows the leader
+	Ready bool `json:"ready"` // the broker is the leader, or knows the leader
 }
 
 // PeerIndex answers GET /v1/peer/index.
 type PeerIndex struct {
-	Events uint64 `json:"events"` // how many there are, which is the index of the next one
+	Events uint64 `json:"events"` // the number of events, which is also the next index
 }
 
 // PeerSum answers GET /v1/peer/sum: the value of the hash chain over the broker's events. Equal sums mean equal events.

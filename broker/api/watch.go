@@ -25,8 +25,8 @@ const (
 	MaxFrame  = watch.MaxFrame
 )
 
-// HeaderPolicy, on a host's watch, is the hash of the host's newest policy revision. Such a host gets revisions packed.
-// If the broker has that revision, it leaves out those up to it.
+// HeaderPolicy, in a host's watch request, is the hash of the host's newest policy revision. A host that sends it gets
+// revisions in packed form and, if the broker knows that revision, only the newer ones.
 const HeaderPolicy = "PIM-Policy"
 
 // HeaderPacked asks GET /v1/policy for packed revisions. Older brokers ignore it, but would refuse a query parameter.
@@ -65,7 +65,7 @@ func afterQuery(after *uint64) string {
 	return "?after=" + strconv.FormatUint(*after, 10)
 }
 
-// openStream makes a stream of the answer to a request that lasts as long as the context given to send.
+// openStream calls send and wraps the response in a Stream. Closing the stream cancels the context that send was given.
 func (c *Client) openStream(ctx context.Context, after *uint64,
 	send func(context.Context) (*http.Response, error)) (*Stream, error) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -78,6 +78,7 @@ func (c *Client) openStream(ctx context.Context, after *uint64,
 		defer cancel()
 		return nil, readAnswer(response, nil)
 	}
+
 	dead := time.AfterFunc(watch.DeadAfter, cancel)
 	dead.Stop()
 	var body io.Reader = response.Body
@@ -87,11 +88,12 @@ func (c *Client) openStream(ctx context.Context, after *uint64,
 	return &Stream{body: response.Body, lines: bufio.NewReader(body), cancel: cancel, dead: dead, after: after}, nil
 }
 
-// frozenAfter is how long a host waits for the next byte of its stream. When a beat is due, this leaves the broker
+// frozenAfter is how long a host waits for the next byte of its stream. After a heartbeat is due, it leaves the broker
 // three seconds to reach a leader, which is enough for an election.
 const frozenAfter = (BeatEvery + 3) * time.Second
 
-// silenceLimit cancels a stream whose broker is frozen. It leaves time for a large frame on a slow link.
+// silenceLimit cancels a stream whose broker is frozen. It limits each read and not each frame, so that a large frame
+// can still arrive over a slow link.
 type silenceLimit struct {
 	body   io.Reader
 	cancel context.CancelFunc
@@ -128,7 +130,8 @@ func (s *Stream) NextLine() ([]byte, error) {
 	return line, nil
 }
 
-// line reads one line. Of one that is longer than MaxFrame it keeps only enough to show that.
+// line reads one line. A line longer than MaxFrame is truncated, but still exceeds MaxFrame so that the caller can
+// tell.
 func (s *Stream) line() ([]byte, error) {
 	var line []byte
 	for {

@@ -21,8 +21,9 @@ const (
 	tempPattern = tempPrefix + "*~"
 )
 
-// Created is called with each temporary file, except those of WriteNoSync, before it is filled. The client also calls it
-// for its lock files. Only pim-ssh sets it, at its start, to give root's files to the user whose home it works in.
+// Created is a hook that is called for each new temporary file before it is filled, except by WriteNoSync. The client
+// also calls it for its lock files. Only pim-ssh sets it, at startup, so that files that root creates in a user's home
+// belong to that user.
 var Created = func(path string) {}
 
 // IsTemporary reports whether a file of this name is one that is being written, or that an interrupted write left
@@ -82,6 +83,7 @@ func replace(path string, fill func(io.Writer) error, mode fs.FileMode, to *owne
 		return err
 	}
 	Created(f.Name())
+
 	err = fill(f)
 	if to != nil {
 		err = errors.Join(err, f.Chown(to.uid, to.gid))
@@ -90,6 +92,7 @@ func replace(path string, fill func(io.Writer) error, mode fs.FileMode, to *owne
 		err = errors.Join(err, f.Chmod(mode))
 	}
 	err = errors.Join(err, f.Sync(), f.Close())
+
 	if err == nil {
 		err = Rename(f.Name(), path)
 	}

@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// SyncDir returns once the names in a directory are on the disk as they are now.
+// SyncDir flushes a directory's entries to disk.
 func SyncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
@@ -16,5 +16,5 @@ func SyncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// Rename is os.Rename. The client uses it because Windows needs more.
+// Rename is os.Rename. It exists because the Windows version has to retry.
 func Rename(from, to string) error { return os.Rename(from, to) }

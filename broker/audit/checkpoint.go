@@ -18,10 +18,12 @@ import (
 // MaxCheckpoint is the largest signed checkpoint in bytes that Open reads.
 const MaxCheckpoint = 4 << 10
 
-// MaxSize is the largest size that a record may claim: far more than there will be, and without overflow in any index.
+// MaxSize is the most events that a checkpoint may claim. It is far above any real log, and too low to overflow an
+// index.
 const MaxSize = 1 << 40
 
-// Checkpoint is what a broker signs: the head of the tree over the first Size leaves of a deployment's record.
+// Checkpoint is what a broker signs: the root of the Merkle tree over the first Size events of a deployment's audit
+// log.
 type Checkpoint struct {
 	Deployment statement.Hash
 	statement.LogHead
@@ -48,13 +50,14 @@ func (c Checkpoint) text(origin string) string {
 // Sign returns the checkpoint as a signed note. The key must be ssh-ed25519.
 func Sign(c Checkpoint, key ssh.Signer) ([]byte, error) { return c.sign(origin(c.Deployment), key) }
 
-// SignForWitnesses signs the checkpoint under an origin that names the epoch. A restore may drop the end of the record.
-// Hosts and people accept that by the operator's statement; a C2SP witness would take it for a fork.
+// SignForWitnesses signs the checkpoint under an origin that includes the epoch. A restore may drop the end of the
+// audit log. Hosts and users accept that because an operator signed the restore, but a C2SP witness would see a fork
+// unless the origin changes.
 func SignForWitnesses(c Checkpoint, epoch uint64, key ssh.Signer) ([]byte, error) {
 	return c.sign(origin(c.Deployment)+"/"+EpochDir(epoch), key)
 }
 
-// EpochDir is the directory of a record that has the checkpoint for witnesses.
+// EpochDir returns the subdirectory of the audit log that has an epoch's checkpoint for witnesses.
 func EpochDir(epoch uint64) string { return fmt.Sprintf("epoch-%d", epoch) }
 
 func (c Checkpoint) sign(origin string, key ssh.Signer) ([]byte, error) {
@@ -111,6 +114,7 @@ func Open(text []byte, deployment statement.Hash, keys map[statement.BrokerName]
 	if len(text) > MaxCheckpoint {
 		return Signed{}, fmt.Errorf("checkpoint is too large: %d bytes, and the limit is %d", len(text), MaxCheckpoint)
 	}
+
 	var why error = errors.New("no broker's log key is known")
 	for name, key := range keys {
 		known, err := verifier(origin(deployment), key)
@@ -123,11 +127,13 @@ func Open(text []byte, deployment statement.Hash, keys map[statement.BrokerName]
 			why = fmt.Errorf("not signed by any broker's log key: %w", err)
 			continue
 		}
+
 		checkpoint, err := parse(opened.Text, deployment)
 		if err != nil {
 			return Signed{}, fmt.Errorf("checkpoint: %w", err)
 		}
-		// Lines of witnesses may follow the broker's own. As C2SP's signed-note says, they are ignored.
+
+		// Witnesses' signature lines may follow the broker's own. They are ignored, as C2SP's signed-note specifies.
 		own := opened.Text + "\n— " + opened.Sigs[0].Name + " " + opened.Sigs[0].Base64 + "\n"
 		others, first := strings.CutPrefix(string(text), own)
 		if !first || strings.Contains(others, "— "+opened.Sigs[0].Name+" ") || !canonical(opened.Sigs[0].Base64) {
@@ -149,11 +155,13 @@ func parse(text string, deployment statement.Hash) (Checkpoint, error) {
 	if len(lines) != 5 || lines[0] != origin(deployment) {
 		return Checkpoint{}, errors.New("expected four lines: this deployment's origin, the size, the root and the state")
 	}
+
 	c := Checkpoint{Deployment: deployment}
 	var err error
 	if c.Size, err = strconv.ParseUint(lines[1], 10, 64); err != nil || c.Size > MaxSize {
 		return Checkpoint{}, fmt.Errorf("invalid size %.40q: expected a number of events", lines[1])
 	}
+
 	root, errRoot := base64.StdEncoding.DecodeString(lines[2])
 	state, errState := hex.DecodeString(strings.TrimPrefix(lines[3], stateLine))
 	if errRoot != nil || errState != nil || len(root) != len(c.Root) || len(state) != len(c.State) {
@@ -161,6 +169,7 @@ func parse(text string, deployment statement.Hash) (Checkpoint, error) {
 	}
 	copy(c.Root[:], root)
 	copy(c.State[:], state)
+
 	if c.text(lines[0]) != text {
 		return Checkpoint{}, errors.New("not in canonical form")
 	}

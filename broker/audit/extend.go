@@ -37,6 +37,7 @@ func Extends(source Source, older, newer statement.LogHead) error {
 	case newer.Size == older.Size || older.Size == 0:
 		return nil
 	}
+
 	root, err := tlog.TreeHash(int64(older.Size), ProvenHashes(newer, source))
 	if err != nil {
 		return fmt.Errorf("tree of %d events: %w", newer.Size, err)

@@ -11,20 +11,20 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Width is how many hashes a full tile has, and how many leaves a full bundle.
+// Width is the number of hashes in a full tile, and of events in a full bundle.
 const Width = 1 << TileHeight
 
 // TileHeight is how many levels of the tree one tile covers.
 const TileHeight = 8
 
-// PathCheckpoint is the newest signed checkpoint's path in a record; the others begin with tile/.
+// PathCheckpoint is the path of the newest signed checkpoint in an audit log. The paths of tiles begin with tile/.
 const PathCheckpoint = "checkpoint"
 
-// Source reads a record: it returns the file at a path, "checkpoint" or a tile's. One that does not exist is
-// fs.ErrNotExist. A partial tile may be cut from a wider one, because tiles only grow.
+// Source reads a file of an audit log, given "checkpoint" or a tile's path. It returns fs.ErrNotExist for a missing
+// file. It may serve a partial tile by truncating a wider one, because tiles only grow.
 type Source func(path string) ([]byte, error)
 
-// TilePath is a tile's name in the record: tile/0/x001/067, tile/1/000.p/3, tile/entries/000.p/7.
+// TilePath returns a tile's path in the audit log, such as tile/0/x001/067, tile/1/000.p/3 or tile/entries/000.p/7.
 func TilePath(t tlog.Tile) string {
 	rest := strings.TrimPrefix(t.Path(), "tile/"+strconv.Itoa(TileHeight)+"/")
 	if t.L < 0 {
@@ -39,10 +39,10 @@ type tileReader struct {
 	failed error
 }
 
-// Height is fixed.
+// Height implements tlog.TileReader.
 func (t *tileReader) Height() int { return TileHeight }
 
-// ReadTiles reads each tile.
+// ReadTiles implements tlog.TileReader.
 func (t *tileReader) ReadTiles(wanted []tlog.Tile) ([][]byte, error) {
 	all := make([][]byte, len(wanted))
 	for i, tile := range wanted {
@@ -59,7 +59,7 @@ func (t *tileReader) ReadTiles(wanted []tlog.Tile) ([][]byte, error) {
 // SaveTiles saves nothing: there is no cache.
 func (t *tileReader) SaveTiles([]tlog.Tile, [][]byte) {}
 
-// ProvenHashes reads hashes that the tiles prove to be in the head's tree.
+// ProvenHashes returns a reader that verifies every hash from source against the root in head.
 func ProvenHashes(head statement.LogHead, source Source) tlog.HashReader {
 	if head.Size == 0 {
 		return tlog.HashReaderFunc(func([]int64) ([]tlog.Hash, error) { return nil, errors.New("the tree is empty") })

@@ -18,17 +18,19 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// ErrTaken is the error for a file of a period without a manifest that is not what the record has in its place.
+// ErrTaken means that a file of an unfinished period already exists, and differs from what the audit log gives.
 var ErrTaken = errors.New("the file already exists with different content")
 
-// Append closes a period at one of the Ends of a verified record, which begins with the archive. Each file is proved
-// against the checkpoint before it is written, and read back afterwards. If another writer closes the period first, the
-// archive has theirs, which may end elsewhere.
+// Append archives the events up to size as a new period. size must come from Ends, and the audit log must be verified
+// and begin with the events already archived. Each file is verified against the checkpoint before it is written, and
+// read back afterwards. If another writer closes the period first, the archive keeps that writer's period, which may
+// end elsewhere.
 func (a *Archive) Append(ctx context.Context, record audit.Source, signed audit.Signed, size uint64) error {
 	w, p, err := a.begin(record, signed, size, false)
 	if err != nil {
 		return err
 	}
+
 	from, err := a.Carryover(ctx, a.Newest())
 	if err != nil {
 		return err
@@ -40,6 +42,7 @@ func (a *Archive) Append(ctx context.Context, record audit.Source, signed audit.
 	if err != nil {
 		return err
 	}
+
 	c, files, err := d.finish()
 	if err != nil {
 		return err
@@ -65,7 +68,7 @@ type writer struct {
 	sums   sums
 }
 
-// copy copies a period's files of the record, and passes on the leaves as it read them back.
+// copy copies a period's bundles and tiles into the archive, and calls take with each event as it was read back.
 func (w writer) copy(ctx context.Context, p Period, take func(leaf []byte) error) error {
 	for paths := range slices.Chunk(p.recordFiles(), atOnce) {
 		if err := w.copySome(ctx, paths, take); err != nil {
@@ -90,11 +93,13 @@ func (w writer) copySome(ctx context.Context, paths []string, take func(leaf []b
 	if err != nil {
 		return err
 	}
+
 	for i, path := range paths {
 		w.sums[storedName(path)] = statement.HashOf(stored[i])
 		if storedName(path) == path {
 			continue
 		}
+
 		leaves, err := tiles.InflateLeaves(stored[i], audit.Width)
 		for ; err == nil && len(leaves) > 0; leaves = leaves[1:] {
 			err = take(leaves[0])
@@ -106,7 +111,7 @@ func (w writer) copySome(ctx context.Context, paths []string, take func(leaf []b
 	return nil
 }
 
-// finish writes the files that follow from the events, and then the manifest.
+// finish writes the files that are derived from the events, and then the manifest.
 func (w writer) finish(ctx context.Context, p Period, c *carryover.Carryover, files map[string][]byte) error {
 	proof, err := tlog.ProveTree(int64(w.head.Size), int64(p.Size), audit.ProvenHashes(w.head, w.record))
 	if err != nil {
@@ -121,6 +126,7 @@ func (w writer) finish(ctx context.Context, p Period, c *carryover.Carryover, fi
 	if err := p.checkProof(w.chain); err != nil {
 		return fmt.Errorf("the archived events are not the start of this audit log: %w", audit.ErrForked)
 	}
+
 	for _, base := range p.derivedFiles() {
 		stored, err := w.put(ctx, p.file(base), files[base])
 		if err != nil {
@@ -128,6 +134,7 @@ func (w writer) finish(ctx context.Context, p Period, c *carryover.Carryover, fi
 		}
 		w.sums[p.file(base)] = statement.HashOf(stored)
 	}
+
 	list, err := w.put(ctx, p.file(sumsFile), w.sums.encode(p))
 	if err != nil {
 		return err
@@ -146,7 +153,8 @@ func (a *Archive) put(ctx context.Context, name string, content []byte) ([]byte,
 	if err != nil {
 		return nil, err
 	}
-	held, _ := reader(func(string) ([]byte, error) { return stored, nil }).content(name) // or it differs
+
+	held, _ := reader(func(string) ([]byte, error) { return stored, nil }).content(name) // after an error, the comparison below fails
 	switch {
 	case bytes.Equal(held, content):
 		return stored, nil
@@ -156,7 +164,7 @@ func (a *Archive) put(ctx context.Context, name string, content []byte) ([]byte,
 	return nil, Damage{faultIn(name, errors.New("the data read back differs from the data written"))}
 }
 
-// create returns what the file holds afterwards, whoever made it.
+// create creates a file unless it exists, and in either case reads it back.
 func (a *Archive) create(ctx context.Context, name string, data []byte) (stored []byte, wasThere bool, err error) {
 	err = a.place.Create(ctx, name, data)
 	wasThere = errors.Is(err, fs.ErrExist)
@@ -172,7 +180,7 @@ func (a *Archive) create(ctx context.Context, name string, data []byte) (stored 
 func compress(content []byte) []byte {
 	var out bytes.Buffer
 	w := gzip.NewWriter(&out)
-	_, _ = w.Write(content) // a bytes.Buffer takes every write
+	_, _ = w.Write(content) // writes to a bytes.Buffer cannot fail
 	_ = w.Close()
 	return out.Bytes()
 }

@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	atOnce  = 8             // files that are read or written together
-	maxFile = 1<<31 - 1<<20 // stored or inflated; it fits an int everywhere
+	atOnce  = 8             // how many files are read or written in parallel
+	maxFile = 1<<31 - 1<<20 // bytes, compressed or not; fits an int on every platform
 )
 
-// limitOf returns how many bytes a file can have, stored or inflated.
+// limitOf returns the size limit of a file in bytes, which applies both before and after decompression.
 func limitOf(name string) int {
 	switch isBundle, err := tiles.CheckPath(strings.TrimSuffix(name, tiles.GzipSuffix)); {
 	case err != nil:
@@ -35,16 +35,17 @@ func limitOf(name string) int {
 	return audit.Width * len(statement.Hash{})
 }
 
-// Archive is the periods at one place, as they were when it was opened. Only its Source is safe for concurrent use.
+// Archive holds the periods that an archive location had when it was opened. Only its Source is safe for concurrent
+// use.
 type Archive struct {
 	place   store.Place
 	chain   policy.Chain
-	periods []Period          // rising; without gaps unless Open returned Damage
-	links   map[int]*links    // by period, once they were read
-	kept    map[uint64][]byte // of the lost periods among those
+	periods []Period          // oldest first; without gaps unless Open returned Damage
+	links   map[int]*links    // cache of linksOf, by period number
+	kept    map[uint64][]byte // events from the snapshots of the lost periods in links, by index
 }
 
-// Damage is the files of an archive that are altered, cut or missing.
+// Damage is an error that lists the files of an archive that are altered, truncated or missing.
 type Damage []*tiles.Fault
 
 // Error names the first file.
@@ -67,7 +68,8 @@ func (d Damage) orNil() error {
 
 var errMissing = errors.New("it is missing")
 
-// faultIn never wraps fs.ErrNotExist, which a Source keeps for what the record does not have.
+// faultIn returns a fault for a file. It never wraps fs.ErrNotExist, because from a Source that would mean that the
+// audit log has no such file.
 func faultIn(name string, err error) *tiles.Fault {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = errMissing
@@ -75,22 +77,25 @@ func faultIn(name string, err error) *tiles.Fault {
 	return &tiles.Fault{Where: name, Index: tiles.NoIndex, Why: err.Error(), Err: err}
 }
 
-// Open reads and proves the manifests. If the error is Damage, the Archive has the others, and is good only for Verify.
+// Open reads and verifies the manifests. If the error is Damage, the Archive has the intact periods and may only be
+// used for Verify.
 func Open(ctx context.Context, at store.Place, chain policy.Chain) (*Archive, error) {
 	numbers, err := listManifests(ctx, at)
 	if err != nil {
 		return nil, err
 	}
+
 	texts := make([][]byte, len(numbers))
 	err = forEach(len(numbers), func(i int) (err error) {
 		if texts[i], err = at.Read(ctx, ManifestName(numbers[i]), maxManifest); errors.Is(err, store.ErrTooLarge) {
-			return nil // and no text parses
+			return nil // the manifest fails to parse below, and is reported as damage
 		}
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
+
 	a := &Archive{place: at, chain: chain, links: map[int]*links{}, kept: map[uint64][]byte{}}
 	next := 1
 	var damage Damage
@@ -155,8 +160,8 @@ func (a *Archive) Within(size uint64) Period {
 	return Period{}
 }
 
-// Around returns the first period with an event at or after a time, and the one before it. Either may be the zero Period.
-// It goes by the manifests' times, which are not proved.
+// Around returns the first period with an event at or after a time, and the period before it. Either may be the zero
+// Period. It relies on the times in the manifests, which are unverified.
 func (a *Archive) Around(at statement.Time) (before, first Period) {
 	for _, p := range a.periods {
 		if p.Until >= at {
@@ -167,7 +172,7 @@ func (a *Archive) Around(at statement.Time) (before, first Period) {
 	return before, Period{}
 }
 
-// CheckHas returns Damage unless the periods reach as far as brokers have dropped events.
+// CheckHas returns Damage unless the archive has all the events that the brokers have dropped.
 func (a *Archive) CheckHas(dropped uint64) error {
 	if newest := a.Newest(); newest.Size < dropped {
 		return Damage{faultIn(ManifestName(newest.Number+1), fmt.Errorf("%w: the archive has %d events, but brokers "+
@@ -177,12 +182,13 @@ func (a *Archive) CheckHas(dropped uint64) error {
 	return nil
 }
 
-// CheckAgrees returns audit.ErrForked unless a record begins with those periods that it is long enough for.
+// CheckAgrees returns audit.ErrForked unless an audit log begins with the archived events. It ignores periods that end
+// after head.
 func (a *Archive) CheckAgrees(record audit.Source, head statement.LogHead) error {
 	return audit.Extends(record, a.Within(head.Size).LogHead, head)
 }
 
-// Source returns the bundles and the full tiles, unproven. Its errors are Damage.
+// Source returns a source of the archive's bundles and full tiles. It does not verify them. Its errors are Damage.
 func (a *Archive) Source(ctx context.Context) audit.Source {
 	files := sourceOf(a.reader(ctx))
 	return func(path string) ([]byte, error) {
@@ -202,7 +208,7 @@ func (a *Archive) reader(ctx context.Context) reader {
 	return func(name string) ([]byte, error) { return a.place.Read(ctx, name, limitOf(name)) }
 }
 
-// content returns what a file holds, or Damage.
+// content reads a file and decompresses it if necessary. Its errors are Damage.
 func (read reader) content(name string) ([]byte, error) {
 	data, err := read(name)
 	if err == nil && strings.HasSuffix(name, tiles.GzipSuffix) {
@@ -219,7 +225,7 @@ func sourceOf(read reader) audit.Source {
 	return tiles.Cached(files, audit.Width)
 }
 
-// Carryover returns the one that a period's manifest names; nil for the zero Period.
+// Carryover returns the archive snapshot that a period's manifest names, or nil for the zero Period.
 func (a *Archive) Carryover(ctx context.Context, p Period) (*carryover.Carryover, error) {
 	if p.Number == 0 {
 		return nil, nil
@@ -231,7 +237,8 @@ func (a *Archive) Carryover(ctx context.Context, p Period) (*carryover.Carryover
 	return p.parseCarryover(data, p.file(carryoverFile))
 }
 
-// parseCarryover names one file if the carryover and the manifest differ.
+// parseCarryover parses the period's archive snapshot. If that does not match the manifest, it reports the file named
+// by blamed as damaged.
 func (p Period) parseCarryover(data []byte, blamed string) (*carryover.Carryover, error) {
 	c, err := carryover.Parse(data)
 	if err != nil {

@@ -29,7 +29,7 @@ func (d deriver) add(leaf []byte) error {
 	return d.builder.Add(leaf)
 }
 
-// finish returns the carryover, and what each of the files holds.
+// finish returns the archive snapshot, and the content of each derived file by name.
 func (d deriver) finish() (*carryover.Carryover, map[string][]byte, error) {
 	c, err := d.builder.Carryover()
 	if err != nil {

@@ -6,26 +6,27 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// A period ends with its month, or after about usualSpan events. It can end only where a command and a bundle end
-// together, so it may be longer.
+// A period ends at the end of a month, or after about usualSpan events. It may be longer, because its last event must
+// both fill a bundle and be the last event of a command.
 const (
 	usualSpan = 1 << 22
 	maxSpan   = 1 << 24
 )
 
-// Ends chooses where periods end, from the events behind an archive.
+// Ends chooses where new periods end, given the events that are not archived yet.
 type Ends struct {
-	first  uint64 // of the period that is open
+	first  uint64 // the index of the current period's first event
 	latest statement.Time
-	month  string // of the last of Sizes
+	month  string // the month in which the current period ends
 
-	Sizes []uint64 // rising
+	Sizes []uint64 // the size of the audit log at the end of each period, ascending
 }
 
-// NewEnds begins behind so many events. No period gets a last event that is later than latest.
+// NewEnds returns an Ends that starts at the event with index first. No period will end with an event later than
+// latest.
 func NewEnds(first uint64, latest statement.Time) *Ends { return &Ends{first: first, latest: latest} }
 
-// Add takes the next event.
+// Add considers the next event as the end of a period.
 func (s *Ends) Add(e verifylog.Event) {
 	size := e.Index + 1
 	if size%audit.Width != 0 || !e.Last || e.Head().At > s.latest {

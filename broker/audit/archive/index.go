@@ -10,28 +10,31 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// A period's index is two files. threadsFile has the requests that were filed in it, and is read only for a question
-// about them. linksFile has the rest, which is little, and every question reads it. Verify makes both again, so what
-// they hold for the same events changes only with the format. That binds what this file takes from package summary.
+// A period's index consists of two files. threadsFile has the requests that were filed in the period, and is read only
+// by queries about them. linksFile has everything else; it is small, and every query reads it.
+//
+// Verify rebuilds and compares both, so their content for the same events must not change without a new format. That
+// also applies to the parts of package summary that this file uses.
 
-// thread is the events that one period has of a request or an entry. A late report of neither is one too, without an id.
+// thread lists one period's events about a request or a break-glass session. A late host report that belongs to neither
+// is a thread of its own, without an id.
 type thread struct {
 	ID         string         `json:"id,omitzero"`
-	Begins     bool           `json:"begins,omitzero"` // with its first event
-	From       statement.Time `json:"from"`            // From and Until cover its window, and when its events happened
+	Begins     bool           `json:"begins,omitzero"` // the thread's first event is in this period
+	From       statement.Time `json:"from"`            // From and Until span the grant's window and all events
 	Until      statement.Time `json:"until"`
-	Left       bool           `json:"left,omitzero"` // an entry's end was reported
+	Left       bool           `json:"left,omitzero"` // the end of the break-glass session was reported
 	IsEntry    bool           `json:"entry,omitzero"`
 	Events     []uint64       `json:"events"`
-	Enrolments []uint64       `json:"enrolments,omitempty"` // without which its reports cannot be read
+	Enrolments []uint64       `json:"enrolments,omitempty"` // host enrolments that are needed to interpret the reports
 }
 
 type links struct {
 	From     statement.Time                  `json:"from"` // From and Until cover the threads in threadsFile
 	Until    statement.Time                  `json:"until"`
-	Threads  []*thread                       `json:"threads"`  // all that are not there, by their first events
-	Policies []uint64                        `json:"policies"` // PolicyAdopted
-	Keys     []uint64                        `json:"keys"`     // ProviderKeysChanged
+	Threads  []*thread                       `json:"threads"`  // the threads that are not in threadsFile, by first event
+	Policies []uint64                        `json:"policies"` // indexes of the PolicyAdopted events
+	Keys     []uint64                        `json:"keys"`     // indexes of the ProviderKeysChanged events
 	Terms    map[statement.HostName][]uint64 `json:"terms"`    // the events by which a host joined and left
 }
 
@@ -41,7 +44,7 @@ type indexer struct {
 	newest   map[string]*thread // by id
 	links    links
 	filed    map[string]filing
-	enrolled map[statement.HostName]uint64 // the latest
+	enrolled map[statement.HostName]uint64 // the index of each host's latest enrolment
 }
 
 type filing struct {
@@ -74,11 +77,13 @@ func (x *indexer) add(ev event.Event) {
 	row := summary.Of(ev)
 	x.remember(ev, row)
 	x.addLink(ev)
+
 	id := row.Thread()
 	first, last := row.Span()
 	if id == "" && row.At.Sub(first) < summary.Prompt {
 		return
 	}
+
 	t := x.newest[id]
 	if t == nil || id == "" || row.BeginsThread() {
 		t = &thread{ID: id, Begins: id == "" || row.BeginsThread(), IsEntry: row.Entry != "", From: first, Until: last}
@@ -87,6 +92,7 @@ func (x *indexer) add(ev event.Event) {
 	}
 	t.Events = append(t.Events, row.Index)
 	t.cover(first, last)
+
 	switch e := ev.(type) {
 	case *event.GrantOpened:
 		t.cover(e.Grant.From, e.Grant.Until)

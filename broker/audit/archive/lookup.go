@@ -10,17 +10,19 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// EventsFor returns, in order, the events before the end of a period that a lookup needs, apart from those from l.First
-// to l.End: the whole of each request or entry that has its id, or that was open or has an event in its time, and the
-// enrolments and policies without which those cannot be read. It takes no notice of people and roles.
+// EventsFor returns the sorted indexes of the events before end that a lookup needs, except for the range from l.First
+// to l.End. These are all events of each request or break-glass session that has the lookup's id, or that was open or
+// had an event in the lookup's time range, plus the enrolments and policies needed to interpret them. It ignores the
+// lookup's user and role. end must be the end of a period.
 //
-// Brokers know better what was open behind that period. So of a lookup that begins there it returns only the threads that
-// have one of the named events, which rise.
+// The brokers know best what was still open after end. So for a lookup that begins there, it returns only the threads
+// that begin with one of the events in named, which must be sorted.
 func (a *Archive) EventsFor(ctx context.Context, l summary.Lookup, end uint64, named []uint64) ([]uint64, error) {
 	s := search{Lookup: l, end: end, named: named, later: map[string]thread{}, earliest: min(l.First, end)}
 	if l.ID != "" {
 		s.earliest = end
 	}
+
 	var policies []uint64
 	var lost Damage
 	for _, p := range slices.Backward(a.periods) {
@@ -31,6 +33,7 @@ func (a *Archive) EventsFor(ctx context.Context, l summary.Lookup, end uint64, n
 		if err != nil {
 			return nil, err
 		}
+
 		if p.Lost && s.needsLost(p, links) {
 			return nil, Damage{p.lostFault()}
 		}
@@ -45,6 +48,7 @@ func (a *Archive) EventsFor(ctx context.Context, l summary.Lookup, end uint64, n
 		if p.Lost {
 			lost = Damage{p.lostFault()}
 		}
+
 		s.add(links.Terms[l.Host])
 		if l.Keys {
 			s.add(links.Keys)
@@ -54,12 +58,14 @@ func (a *Archive) EventsFor(ctx context.Context, l summary.Lookup, end uint64, n
 		}
 		policies = append(policies, links.Policies...)
 	}
-	for t := range maps.Values(s.later) { // the record does not have their beginning
+
+	for t := range maps.Values(s.later) { // threads whose first event was not found
 		s.addIfFits(t)
 	}
-	if l.ID != "" && s.latest == 0 && lost != nil { // it may have been there
+	if l.ID != "" && s.latest == 0 && lost != nil { // the id may have been in a lost period
 		return nil, lost
 	}
+
 	s.addPolicies(policies)
 	slices.Sort(s.found)
 	return slices.Compact(s.found), nil
@@ -82,7 +88,8 @@ func (a *Archive) linksOf(ctx context.Context, p Period) (*links, error) {
 	return a.links[p.Number], nil
 }
 
-// readIndex reads one of the two files. gzip's checksum shows damage, and only Verify shows a forgery.
+// readIndex reads threadsFile or linksFile. gzip's checksum detects accidental damage, but only Verify detects a
+// forgery.
 func readIndex[T links | []*thread](ctx context.Context, a *Archive, p Period, base string, threads func(T) []*thread) (T, error) {
 	data, err := a.reader(ctx).content(p.file(base))
 	if err != nil {
@@ -114,9 +121,9 @@ type search struct {
 	end   uint64
 	named []uint64
 
-	later            map[string]thread // what later periods have of threads whose beginning is not found yet
+	later            map[string]thread // threads from later periods whose first event has not been found yet
 	found            []uint64
-	earliest, latest uint64 // of the threads that fit
+	earliest, latest uint64 // the range of event indexes of the matching threads
 }
 
 func (s *search) needsRequestsOf(p Period, l *links) bool {
@@ -125,7 +132,7 @@ func (s *search) needsRequestsOf(p Period, l *links) bool {
 		s.touches(thread{From: l.From, Until: l.Until, Events: []uint64{p.First, p.Size - 1}})
 }
 
-// hasLaterThatFits reports whether the beginning of a request is still looked for.
+// hasLaterThatFits reports whether the search still has to find the first event of a matching request.
 func (s *search) hasLaterThatFits() bool {
 	for t := range maps.Values(s.later) {
 		if !t.IsEntry && s.fits(t) {

@@ -12,8 +12,9 @@ import (
 	"pim-ssh/broker/event"
 )
 
-// A lost period stands for events that brokers have dropped and no archive has. It has their tiles and their carryover,
-// so that later periods can follow. Verify names it for ever: anybody who can write to the place could have made it.
+// A lost period is a placeholder for events that brokers have dropped and that no archive has. It has their hash tiles
+// and their archive snapshot, so that later periods can follow it. Verify always reports it, because anybody who can
+// write to the archive could have created it.
 
 // ErrLost is the error for events of a lost period.
 var ErrLost = errors.New("they are lost")
@@ -22,7 +23,7 @@ func (p Period) lostFault() *tiles.Fault {
 	return faultIn(ManifestName(p.Number), fmt.Errorf("brokers dropped the events %d to %d, up to %s, and %w", p.First, p.Size-1, p.Until, ErrLost))
 }
 
-// AppendLost closes a lost period up to a carryover for which an operator has signed.
+// AppendLost adds a lost period that ends at an archive snapshot, which an operator must have signed.
 func (a *Archive) AppendLost(ctx context.Context, record audit.Source, signed audit.Signed, c *carryover.Carryover) error {
 	w, p, err := a.begin(record, signed, c.Size(), true)
 	if err == nil {
@@ -34,16 +35,18 @@ func (a *Archive) AppendLost(ctx context.Context, record audit.Source, signed au
 	return w.finish(ctx, p, c, map[string][]byte{carryoverFile: c.Bytes()})
 }
 
-// Kept returns, unproven, an event of a lost period that its carryover has; nil for any other.
+// Kept returns an event that survives in a lost period's archive snapshot, or nil for any other index. The event is
+// unverified.
 func (a *Archive) Kept(index uint64) []byte { return a.kept[index] }
 
-// linksOfLost makes the index of the events that a lost period's carryover has.
+// linksOfLost builds an index of the events that survive in a lost period's archive snapshot.
 func (a *Archive) linksOfLost(ctx context.Context, p Period) (links, error) {
 	c, err := a.Carryover(ctx, p)
 	if err != nil {
 		return links{}, err
 	}
-	x, _ := newIndexer(nil) // it decodes nothing
+	x, _ := newIndexer(nil) // cannot fail without a snapshot to decode
+
 	for _, kept := range c.Kept() {
 		e, err := event.DecodeUnchecked(kept.Leaf)
 		if err != nil {
@@ -54,6 +57,7 @@ func (a *Archive) linksOfLost(ctx context.Context, p Period) (links, error) {
 			x.add(e)
 		}
 	}
+
 	requests, l := x.finish()
 	l.Threads = append(l.Threads, requests...)
 	return l, nil

@@ -21,7 +21,7 @@ const (
 	maxManifest = 64 << 10
 )
 
-// The folders beside tile, and the files that a period has in spanFolder.
+// The archive's folders other than "tile", and the files that each period has in spanFolder.
 const (
 	manifestFolder = "period"
 	spanFolder     = "span"
@@ -32,32 +32,33 @@ const (
 	sumsFile      = "SHA256SUMS"
 )
 
-// Period is a manifest. Its JSON is a released format.
+// Period is the manifest of one archived period. Its JSON is a released format.
 type Period struct {
 	Format     int            `json:"format"`
 	Deployment statement.Hash `json:"deployment"`
 	Number     int            `json:"number"`        // from 1 on
 	First      uint64         `json:"first"`         // the index of its first event
-	Lost       bool           `json:"lost,omitzero"` // it has no bundles and no index
+	Lost       bool           `json:"lost,omitzero"` // a lost period has no bundles and no index
 
-	statement.LogHead `json:",embed"` // of the record up to its end
+	statement.LogHead `json:",embed"` // the audit log's size and root at the end of the period
 
-	Until      statement.Time   `json:"until"`      // of its last event
-	Carryover  statement.Hash   `json:"carryover"`  // as an operator's statement names it
-	Sums       statement.Hash   `json:"sums"`       // of its sumsFile
+	Until      statement.Time   `json:"until"`      // the time of the last event
+	Carryover  statement.Hash   `json:"carryover"`  // hash of the archive snapshot, as an operator signs it
+	Sums       statement.Hash   `json:"sums"`       // hash of the period's sumsFile
 	Checkpoint string           `json:"checkpoint"` // as a broker signed it
-	Proof      []statement.Hash `json:"proof"`      // that the checkpoint's tree begins with the head
+	Proof      []statement.Hash `json:"proof"`      // consistency proof from LogHead to Checkpoint
 }
 
 // ManifestName returns the name of a period's manifest.
 func ManifestName(number int) string { return fmt.Sprintf("%s/%06d.json", manifestFolder, number) }
 
-// file has both ends in the name, because two writers may choose different ones.
+// file returns the name of one of the period's files. It includes the range of events, because two racing writers may
+// end the period at different events.
 func (p Period) file(base string) string {
 	return fmt.Sprintf("%s/%d-%d/%s", spanFolder, p.First, p.Size, base)
 }
 
-// derivedFiles follow from a period's events.
+// derivedFiles returns the base names of the files that are computed from the period's events.
 func (p Period) derivedFiles() []string {
 	if p.Lost {
 		return []string{carryoverFile}
@@ -90,7 +91,7 @@ func (p Period) files() (names []string) {
 	return names
 }
 
-// storedName returns the name under which the archive has a file of the record.
+// storedName returns the name under which the archive stores a file of the audit log.
 func storedName(path string) string {
 	if isBundle, _ := tiles.CheckPath(path); isBundle {
 		return path + tiles.GzipSuffix
@@ -106,7 +107,8 @@ func (p Period) encode() ([]byte, error) {
 // ErrForeign is the error for a manifest of another deployment.
 var ErrForeign = errors.New("it belongs to another deployment")
 
-// parsePeriod proves a manifest's head. Its other fields are proved only by the period's events.
+// parsePeriod parses a manifest and verifies its LogHead. The other fields can only be verified by replaying the
+// events.
 func parsePeriod(data []byte, number int, chain policy.Chain) (p Period, err error) {
 	var version struct {
 		Format int `json:"format"`
@@ -116,6 +118,7 @@ func parsePeriod(data []byte, number int, chain policy.Chain) (p Period, err err
 			"newer pim-ssh",
 			version.Format, format)
 	}
+
 	if err := statement.DecodeStrict(data, &p); err != nil {
 		return p, fmt.Errorf("it was altered or truncated: %w", err)
 	}
@@ -135,6 +138,7 @@ func (p Period) checkProof(chain policy.Chain) error {
 	if err != nil {
 		return fmt.Errorf("it was altered: %w", err)
 	}
+
 	var proof tlog.TreeProof
 	for _, hash := range p.Proof {
 		proof = append(proof, tlog.Hash(hash))

@@ -18,7 +18,7 @@ type sums map[string]statement.Hash
 
 var errAltered = errors.New("it was altered or truncated")
 
-// encode writes what sha256sum --check reads.
+// encode returns the list in the format of sha256sum --check.
 func (s sums) encode(p Period) (text []byte) {
 	for _, name := range p.files() {
 		text = fmt.Appendf(text, "%s  %s\n", s[name], name)
@@ -31,7 +31,7 @@ func parseSums(text []byte, p Period) sums {
 	s := sums{}
 	for line := range strings.Lines(string(text)) {
 		hash, name, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "  ")
-		s[name], _ = statement.ParseHash(hash) // compared below
+		s[name], _ = statement.ParseHash(hash) // the comparison below catches a parse error
 	}
 	if statement.HashOf(text) != p.Sums || !bytes.Equal(s.encode(p), text) {
 		return nil
@@ -39,7 +39,7 @@ func parseSums(text []byte, p Period) sums {
 	return s
 }
 
-// readerOf returns a reader that refuses those files of a period that its list does not name as they are.
+// readerOf returns a reader that checks the period's files against the hashes in its sumsFile.
 func (a *Archive) readerOf(ctx context.Context, p Period) (reader, error) {
 	text, err := a.place.Read(ctx, p.file(sumsFile), maxFile)
 	listed := parseSums(text, p)
@@ -49,6 +49,7 @@ func (a *Archive) readerOf(ctx context.Context, p Period) (reader, error) {
 	if err != nil {
 		return nil, Damage{faultIn(p.file(sumsFile), err)}
 	}
+
 	return func(name string) ([]byte, error) {
 		data, err := a.place.Read(ctx, name, limitOf(name))
 		if want, isListed := listed[name]; err == nil && isListed && statement.HashOf(data) != want {
@@ -58,7 +59,8 @@ func (a *Archive) readerOf(ctx context.Context, p Period) (reader, error) {
 	}, nil
 }
 
-// findDamage reads all files of a period, and names each that is not as its list says. The error is the place's.
+// findDamage reads all files of a period, and returns those that are missing or do not match its sumsFile. It returns
+// an error only if the archive location cannot be read.
 func (a *Archive) findDamage(ctx context.Context, p Period) (damage Damage, err error) {
 	names := append(p.files(), p.file(sumsFile))
 	hashes := make([]statement.Hash, len(names))
@@ -79,6 +81,7 @@ func (a *Archive) findDamage(ctx context.Context, p Period) (damage Damage, err 
 	if err != nil {
 		return nil, err
 	}
+
 	listed := parseSums(text, p)
 	found := sums{}
 	for i, name := range names {
@@ -89,6 +92,7 @@ func (a *Archive) findDamage(ctx context.Context, p Period) (damage Damage, err 
 			damage = append(damage, faultIn(name, errAltered))
 		}
 	}
+
 	switch {
 	case listed != nil || failures[len(names)-1] != nil:
 	case bytes.Equal(found.encode(p), text):
@@ -99,13 +103,14 @@ func (a *Archive) findDamage(ctx context.Context, p Period) (damage Damage, err 
 	return damage, nil
 }
 
-// CheckPresent returns Damage for the files of all periods that are missing. It reads none.
+// CheckPresent returns Damage if any period has missing files. It only lists the files, and does not read them.
 func (a *Archive) CheckPresent(ctx context.Context) error {
 	inTiles, errTiles := a.place.List(ctx, "tile")
 	inSpans, err := a.place.List(ctx, spanFolder)
 	if err = errors.Join(errTiles, err); err != nil {
 		return err
 	}
+
 	present := slices.Sorted(slices.Values(append(inTiles, inSpans...)))
 	var damage Damage
 	for _, p := range a.periods {
@@ -118,7 +123,7 @@ func (a *Archive) CheckPresent(ctx context.Context) error {
 	return damage.orNil()
 }
 
-// HasUnfinished reports whether the period after the newest has all but its manifest.
+// HasUnfinished reports whether the next period has been written completely except for its manifest.
 func (a *Archive) HasUnfinished(ctx context.Context) (bool, error) {
 	names, err := a.place.List(ctx, spanFolder)
 	return slices.ContainsFunc(names, func(name string) bool {

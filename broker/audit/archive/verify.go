@@ -15,20 +15,24 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Verify decides the events of all periods after one again, as verifylog.Verify does, and compares every file with what
-// follows from them. after may be the zero Period; any other the caller has verified. each gets the result of each sound
-// period, and a zero one for a lost period. Behind the first that is not sound, files are only compared with their lists.
-// The error is Damage, event.ErrUnknownVersion, or the place's.
+// Verify replays the events of all periods that follow after, as verifylog.Verify does, and checks every file against
+// them. after is the zero Period, or one that the caller has verified. Verify calls each with the result for every
+// period that passes, and with a zero result for a lost period. Once a period has failed, later files are only compared
+// with their listed hashes.
+//
+// The error is Damage, event.ErrUnknownVersion, or a failure to read the archive location.
 func (a *Archive) Verify(ctx context.Context, after Period, now statement.Time, each func(Period, verifylog.Verified)) error {
 	from, err := a.Carryover(ctx, after)
 	if err != nil {
 		return err
 	}
+
 	var damage Damage
 	for _, p := range a.periods {
 		if p.Number <= after.Number {
 			continue
 		}
+
 		var failed error
 		if p.Lost {
 			from, failed = a.Carryover(ctx, p)
@@ -45,6 +49,7 @@ func (a *Archive) Verify(ctx context.Context, after Period, now statement.Time, 
 				continue
 			}
 		}
+
 		changed, err := a.findDamage(ctx, p)
 		if err != nil {
 			return err
@@ -60,7 +65,7 @@ func (a *Archive) Verify(ctx context.Context, after Period, now statement.Time, 
 	return damage.orNil()
 }
 
-// verifyPeriod returns the carryover that the events lead to. It has read every file of the period by then.
+// verifyPeriod replays one period, reading all of its files, and returns the archive snapshot that its events produce.
 func (a *Archive) verifyPeriod(ctx context.Context, p Period, from *carryover.Carryover, now statement.Time) (
 	found verifylog.Verified, to *carryover.Carryover, err error) {
 	read, err := a.readerOf(ctx, p)
@@ -71,6 +76,7 @@ func (a *Archive) verifyPeriod(ctx context.Context, p Period, from *carryover.Ca
 	if err != nil {
 		return found, nil, err
 	}
+
 	record, err := p.record(read)
 	if err != nil {
 		return found, nil, err
@@ -78,6 +84,7 @@ func (a *Archive) verifyPeriod(ctx context.Context, p Period, from *carryover.Ca
 	record.From = from
 	record.Pinned = a.chain
 	record.Now = now
+
 	var failed error
 	found, err = verifylog.Verify(record, func(e verifylog.Event) {
 		leaf, err := event.Encode(e.Event)
@@ -89,6 +96,7 @@ func (a *Archive) verifyPeriod(ctx context.Context, p Period, from *carryover.Ca
 	if err = cmp.Or(err, failed); err != nil {
 		return found, nil, err
 	}
+
 	to, files, err := d.finish()
 	if err != nil {
 		return found, nil, err
@@ -96,13 +104,15 @@ func (a *Archive) verifyPeriod(ctx context.Context, p Period, from *carryover.Ca
 	return found, to, p.compare(read, files)
 }
 
-// record returns the period as a record that ends with the state in its carryover.
+// record presents the period as an audit log for verifylog. The expected final state is the one in its archive
+// snapshot.
 func (p Period) record(read reader) (verifylog.Record, error) {
 	data, err := read.content(p.file(carryoverFile))
 	if err != nil {
 		return verifylog.Record{}, err
 	}
-	stored, err := p.parseCarryover(data, ManifestName(p.Number)) // the carryover is as its list says
+	// The snapshot matches its listed hash, so a mismatch is the manifest's fault.
+	stored, err := p.parseCarryover(data, ManifestName(p.Number))
 	if err != nil {
 		return verifylog.Record{}, err
 	}
@@ -130,7 +140,7 @@ func (p Period) compare(read reader, derived map[string][]byte) error {
 	return damage.orNil()
 }
 
-// asDamage gives a fault in a period's record the name of the archive's file.
+// asDamage converts an error from verifying a period into Damage that names the archive file at fault.
 func asDamage(p Period, err error) (damage Damage) {
 	var fault *tiles.Fault
 	switch {

@@ -18,8 +18,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// What stands in a directory beside the parts. A part never changes. Its Series is written to nextFile before the part
-// gets its name, and is renamed to newestFile after that. So whatever stops a backup, the next one knows the last part.
+// The files in a backup directory. Parts never change. The updated Series is written to nextFile before a new part gets
+// its final name, and nextFile is renamed to newestFile afterwards. So wherever a backup is interrupted, the next one
+// can tell which part is the last.
 const (
 	newestFile = "newest"
 	nextFile   = "next"
@@ -28,20 +29,22 @@ const (
 	maxSeries  = 16 << 20 // bytes of newestFile
 )
 
-// ErrOtherDeployment means that a directory is taken.
+// ErrOtherDeployment means that another deployment already uses the backup directory.
 var ErrOtherDeployment = errors.New("it contains the backups of another deployment")
 
-// Series is what the writer knows of its parts, which it cannot read. It is not encrypted, and a restore believes
-// nothing of it but that the last part must be there, and that the operator must choose if series contradict each other.
+// Series describes a full backup and its increments, for the writer, which cannot decrypt the parts. It is not
+// encrypted, so a restore relies on it for only two things: the last part must exist, and the operator must choose if
+// series contradict each other.
 type Series struct {
 	Number     int            `json:"series"`
-	Bytes      []int64        `json:"bytes"` // of each part
+	Bytes      []int64        `json:"bytes"` // the size of each part
 	Deployment statement.Hash `json:"deployment"`
-	To         []string       `json:"to"`         // the public keys, sorted
-	Archived   uint64         `json:"archived"`   // for how many events the carryover in the first part stands
+	To         []string       `json:"to"`         // the public keys that the parts are encrypted to, sorted
+	Archived   uint64         `json:"archived"`   // how many events the first part's archive snapshot replaces
 	Checkpoint string         `json:"checkpoint"` // where the last part ends
-	Epoch      uint64         `json:"epoch"`      // of that checkpoint
-	// Replaces is the first of the earlier series that have nothing which this one and the archive lack.
+	Epoch      uint64         `json:"epoch"`      // the epoch of Checkpoint
+	// Replaces is the number of the oldest series that this one makes redundant: everything in the series from that
+	// number on is also in this one or in the archive.
 	Replaces int `json:"replaces"`
 	// Contradicts lists the last parts of earlier series whose events the brokers lost without a restore.
 	Contradicts []string `json:"contradicts,omitempty"`
@@ -52,7 +55,7 @@ func (s Series) Last() string { return s.last().String() }
 
 func (s Series) last() part { return part{s.Number, len(s.Bytes)} }
 
-// part is the name of one, whose numbers begin at 1.
+// part identifies one file of a series. Both numbers begin at 1.
 type part struct{ series, number int }
 
 // String returns the name of the file.
@@ -100,18 +103,18 @@ func decodeSeries(in io.Reader) (s Series, err error) {
 	return s, err
 }
 
-// Directory is one that this process alone adds parts to.
+// Directory is a backup directory that is locked, so that only this process adds parts to it.
 type Directory struct {
 	Path   string
-	Newest Series // zero if there is none, or if it cannot be told
-	Broken error  // why no part can be added to the parts that are there
+	Newest Series // zero if there is no series, or if newestFile cannot be read
+	Broken error  // why the newest series cannot be continued
 
 	parts []part
 	lock  *lockedfile.File
 }
 
-// Lock opens a directory once no other backup writes there, and clears up after one that was killed. The caller closes
-// it.
+// Lock waits until no other backup is writing to a directory, opens it, and cleans up after an interrupted backup. The
+// caller must close it.
 func Lock(path string) (*Directory, error) {
 	lock, err := lockedfile.OpenFile(filepath.Join(path, lockFile), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -124,7 +127,7 @@ func Lock(path string) (*Directory, error) {
 	return d, nil
 }
 
-// Close lets the next backup in.
+// Close releases the lock.
 func (d *Directory) Close() error { return d.lock.Close() }
 
 func (d *Directory) file(name string) string { return filepath.Join(d.Path, name) }
@@ -145,7 +148,7 @@ func (d *Directory) load() (err error) {
 	return nil
 }
 
-// clearUp counts a part that was written in full, and removes one that was not.
+// clearUp finishes the previous write: it commits a part that was written in full, and removes an incomplete one.
 func (d *Directory) clearUp() error {
 	if next, err := readSeries(d.file(nextFile)); err == nil && slices.Contains(d.parts, next.last()) {
 		if err := cmp.Or(atomicfile.Rename(d.file(nextFile), d.file(newestFile)), atomicfile.SyncDir(d.Path)); err != nil {
@@ -161,7 +164,8 @@ func (d *Directory) clearUp() error {
 	return err
 }
 
-// checkParts looks for each part of the newest series. Without the key it can tell no more than their lengths.
+// checkParts checks that every part of the newest series exists. Without the secret key it can only compare their
+// sizes.
 func (d *Directory) checkParts() error {
 	for i, bytes := range d.Newest.Bytes {
 		name := part{d.Newest.Number, i + 1}.String()
@@ -188,12 +192,13 @@ func (d *Directory) Begin() Series {
 	return Series{Number: number, Replaces: number}
 }
 
-// Add writes the next part of a series: Newest, or one from Begin. Fill may still change the series. If Add fails or
-// is killed, the part is there in full or not at all.
+// Add writes the next part of a series, which is either d.Newest or the result of Begin. fill may still change the
+// series. If Add fails or is killed, the part exists either in full or not at all.
 func (d *Directory) Add(s *Series, head Head, keys []age.Recipient, fill func(*Writer) error) error {
 	head.Compressed = true
 	s.Bytes = append(slices.Clone(s.Bytes), 0)
 	s.Checkpoint = string(head.Signed)
+
 	err := atomicfile.WriteStream(d.file(s.Last()), 0o600, func(file io.Writer) error {
 		err := Write(counter{file, &s.Bytes[len(s.Bytes)-1]}, Record, head, keys, fill)
 		if err != nil {
@@ -208,6 +213,7 @@ func (d *Directory) Add(s *Series, head Head, keys []age.Recipient, fill func(*W
 	if err != nil {
 		return err
 	}
+
 	if err := atomicfile.SyncDir(d.Path); err != nil {
 		return err
 	}
@@ -224,13 +230,13 @@ func (d *Directory) Unneeded() (names []string) {
 	return names
 }
 
-// counter counts what is written.
+// counter is a writer that counts the bytes written.
 type counter struct {
 	to    io.Writer
 	bytes *int64
 }
 
-// Write passes data on.
+// Write implements io.Writer.
 func (c counter) Write(data []byte) (int, error) {
 	n, err := c.to.Write(data)
 	*c.bytes += int64(n)

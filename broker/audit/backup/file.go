@@ -23,11 +23,11 @@ type Kind string
 
 // All kinds of files.
 const (
-	Record  Kind = "backup"  // Signed: the signed checkpoint over the leaves
-	Restore Kind = "restore" // Signed: the proof of the restore statement that names the leaves' tree
+	Record  Kind = "backup"  // Head.Signed is the signed checkpoint of the events
+	Restore Kind = "restore" // Head.Signed is the signed restore that names the events' tree
 )
 
-// Limits of what is read, from any writer.
+// Size limits that apply when reading a file, whoever wrote it.
 const (
 	maxHead = 1 << 20 // bytes
 	maxLeaf = 4 << 20 // bytes; the largest policy in an event is smaller
@@ -43,13 +43,13 @@ var (
 	ErrForeign = errors.New("it is a different kind of file")
 )
 
-// Head is what a file holds before its leaves. Nothing in it is verified.
+// Head is the part of a file that comes before the events. Nothing in it is verified.
 type Head struct {
 	Signed []byte               // see Kind
-	From   *carryover.Carryover // stands for the events before the leaves; nil if they begin the record, or with After
+	From   *carryover.Carryover // replaces the archived events; nil if there are none, or if After is set
 	After  statement.LogHead    // in a later part of a series: where the part before it ends
 
-	Compressed bool // 0.1.0 and 0.2.0 cannot read the file then. From and After imply it.
+	Compressed bool // implied by From and After; 0.1.0 and 0.2.0 cannot read compressed files
 }
 
 // The versions of the layout.
@@ -63,7 +63,7 @@ func (k Kind) line(version string) string { return "pim-ssh/" + string(k) + "/" 
 // Writer encrypts a file as it grows. The file is complete once Close has returned.
 type Writer struct {
 	out    *bufio.Writer
-	layers []io.WriteCloser // under out, the nearest first
+	layers []io.WriteCloser // the writers below out, in the order in which data passes through them
 }
 
 // Write writes a complete file, to which fill adds the events.
@@ -87,6 +87,7 @@ func NewWriter(out io.Writer, kind Kind, head Head, to ...age.Recipient) (*Write
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", kind, err)
 	}
+
 	w := &Writer{layers: []io.WriteCloser{sealed}}
 	version := plain
 	frames := [][]byte{head.Signed}
@@ -97,6 +98,7 @@ func NewWriter(out io.Writer, kind Kind, head Head, to ...age.Recipient) (*Write
 		deflated, _ := gzip.NewWriterLevel(sealed, gzip.BestSpeed) // the level is valid
 		w.layers = []io.WriteCloser{deflated, sealed}
 	}
+
 	_, err = io.WriteString(sealed, kind.line(version))
 	w.out = bufio.NewWriterSize(w.layers[0], 64<<10)
 	for _, data := range frames {
@@ -105,7 +107,7 @@ func NewWriter(out io.Writer, kind Kind, head Head, to ...age.Recipient) (*Write
 	return w, err
 }
 
-// Add appends one leaf.
+// Add appends one encoded event.
 func (w *Writer) Add(leaf []byte) error {
 	if len(leaf) > maxLeaf {
 		return fmt.Errorf("an event is too large: %d bytes, and the limit is %d", len(leaf), maxLeaf)
@@ -121,7 +123,7 @@ func (w *Writer) frame(data []byte) error {
 	return err
 }
 
-// Close ends the file; what it was written to is the caller's to sync and close.
+// Close completes the file. The caller must still sync and close the underlying writer.
 func (w *Writer) Close() error {
 	err := w.out.Flush()
 	for _, layer := range w.layers {
@@ -130,9 +132,9 @@ func (w *Writer) Close() error {
 	return err
 }
 
-// Open reads a file's head and returns it with the leaves, which can be read once, in order. An error ends them. The
-// file is complete only if there was none, because age proves where it ends. Neither the head nor the leaves are
-// verified here.
+// Open reads a file's head, and returns it with a single-use iterator over the events, which stops after an error. age
+// detects truncation, so the file is complete if the iterator ends without an error. Neither the head nor the events
+// are verified here.
 func Open(in io.Reader, kind Kind, keys ...age.Identity) (Head, iter.Seq2[[]byte, error], error) {
 	opened, err := age.Decrypt(in, keys...)
 	var none *age.NoIdentityMatchError
@@ -164,7 +166,8 @@ func openDecrypted(in io.Reader, kind Kind) (head Head, _ iter.Seq2[[]byte, erro
 	return head, r.leaves, nil
 }
 
-// reader reads frames. It holds one at a time, so their limits bound what is inflated.
+// reader reads length-prefixed frames one at a time, so the limit on a frame also bounds the memory for decompressed
+// data.
 type reader struct {
 	in *bufio.Reader
 }
@@ -176,10 +179,12 @@ func (r *reader) inflate() (Head, error) {
 		return Head{}, err
 	}
 	r.in = bufio.NewReaderSize(inflated, 64<<10)
+
 	head := Head{Compressed: true}
 	if head.Signed, err = r.frame(maxHead); err != nil {
 		return head, err
 	}
+
 	after, err := r.frame(uint32(binary.Size(head.After)))
 	if err == nil {
 		_, err = binary.Decode(after, binary.BigEndian, &head.After)
@@ -187,6 +192,7 @@ func (r *reader) inflate() (Head, error) {
 	if err != nil {
 		return head, err
 	}
+
 	from, err := r.frame(carryover.MaxBytes)
 	switch {
 	case err != nil || len(from) == 0:
@@ -227,11 +233,12 @@ func (r reader) frame(most uint32) ([]byte, error) {
 	if n > most {
 		return nil, fmt.Errorf("a frame is too large: %d bytes, and the limit is %d", n, most)
 	}
+
 	data := make([]byte, min(n, maxLeaf))
 	if _, err := io.ReadFull(r.in, data); err != nil || n <= maxLeaf {
 		return data, err
 	}
-	large := bytes.NewBuffer(data) // grows with what is there, not with what the length claims
+	large := bytes.NewBuffer(data) // grows with the data actually read, since the length may be false
 	_, err := io.CopyN(large, r.in, int64(n-maxLeaf))
 	return large.Bytes(), err
 }

@@ -18,19 +18,19 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Backup is one file, or a series up to one of its parts. Nothing of it is verified before Verify.
+// Backup is a single backup file, or a series up to one of its parts. It is unverified until Verify succeeds.
 type Backup struct {
-	From  *carryover.Carryover // nil if it has every event
-	Doubt error                // why a directory does not say which part is its last
+	From  *carryover.Carryover // the archive snapshot; nil if the backup has every event
+	Doubt error                // why newestFile could not be read, so that a last part may be missing
 
 	checkpoint []byte
 	paths      []string
 	keys       []age.Identity
 	isSeries   bool
-	reading    int // index in paths; beyond them once all are read
+	reading    int // the index in paths of the file being read; len(paths) after the last
 }
 
-// BadPart is what is wrong with one part of a series.
+// BadPart is an error in one part of a series.
 type BadPart struct {
 	Name   string
 	Before string // the path of the part before it; "" for the first
@@ -51,6 +51,7 @@ func Find(path string, keys ...age.Identity) (*Backup, error) {
 	if err := b.list(path); err != nil {
 		return nil, err
 	}
+
 	for _, i := range slices.Compact([]int{0, len(b.paths) - 1}) {
 		err := b.read(i, func(head Head, _ iter.Seq2[[]byte, error]) error {
 			b.checkpoint = head.Signed
@@ -66,12 +67,13 @@ func Find(path string, keys ...age.Identity) (*Backup, error) {
 	return b, nil
 }
 
-// list finds the files.
+// list sets b.paths to the files of the backup at path.
 func (b *Backup) list(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {
 		return err
 	}
+
 	dir := filepath.Dir(path)
 	last, isPart := parsePart(filepath.Base(path))
 	if info.IsDir() {
@@ -83,6 +85,7 @@ func (b *Backup) list(path string) error {
 		b.paths = []string{path}
 		return nil
 	}
+
 	b.isSeries = true
 	for i := range last.number {
 		b.paths = append(b.paths, filepath.Join(dir, part{last.series, i + 1}.String()))
@@ -93,17 +96,19 @@ func (b *Backup) list(path string) error {
 	return nil
 }
 
-// lastPart returns the newest part that a directory has, or says that it had.
+// lastPart returns the newest part that is in a directory or that its newestFile lists.
 func (b *Backup) lastPart(dir string) (part, error) {
 	parts, err := listParts(dir)
 	if err != nil {
 		return part{}, err
 	}
+
 	var newest Series
 	newest, b.Doubt = readSeries(filepath.Join(dir, newestFile))
 	if b.Doubt == nil {
 		parts = append(parts, newest.last())
 	}
+
 	if len(newest.Contradicts) > 0 {
 		return part{}, fmt.Errorf("the brokers lost events that are in %s, and were then backed up to %s; "+
 			"name one of these files instead of the directory", newest.Contradicts, newest.Last())
@@ -114,7 +119,7 @@ func (b *Backup) lastPart(dir string) (part, error) {
 	return slices.MaxFunc(parts, part.compare), nil
 }
 
-// blame says which file an error is about, if there can be several.
+// blame wraps an error in a BadPart for part i, if the backup is a series.
 func (b *Backup) blame(i int, err error) error {
 	if err == nil || !b.isSeries || i == len(b.paths) || errors.As(err, new(*BadPart)) {
 		return err
@@ -144,7 +149,7 @@ func (b *Backup) read(i int, use func(Head, iter.Seq2[[]byte, error]) error) err
 
 var errStopped = errors.New("the reader has stopped")
 
-// Leaves yields the events behind From, in order. An error ends them. They can be read again.
+// Leaves yields the events that follow From, in order, and stops after an error. It can be called more than once.
 func (b *Backup) Leaves(yield func([]byte, error) bool) {
 	tree := tiles.TreeAfter(b.From.Edge(), nil)
 	for b.reading = 0; b.reading < len(b.paths); b.reading++ {
@@ -153,6 +158,7 @@ func (b *Backup) Leaves(yield func([]byte, error) bool) {
 				return fmt.Errorf("it does not continue from %s: the two parts belong to different backup series",
 					filepath.Base(b.paths[b.reading-1]))
 			}
+
 			for leaf, err := range leaves {
 				if err != nil {
 					return err
@@ -175,7 +181,7 @@ func (b *Backup) Leaves(yield func([]byte, error) bool) {
 	}
 }
 
-// Verify decides every event again, and checks the checkpoint and the carryover: see verifylog.Leaves.
+// Verify replays every event, and checks the checkpoint and the archive snapshot; see verifylog.Leaves.
 func (b *Backup) Verify(pinned policy.Chain, now statement.Time) (verifylog.Sound, error) {
 	sound, err := Verify(verifylog.Leaves{All: b.Leaves, Checkpoint: b.checkpoint, From: b.From, Pinned: pinned, Now: now})
 	return sound, b.blame(b.reading, err)

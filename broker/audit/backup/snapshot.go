@@ -12,19 +12,19 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Filing looks for the operator's statement about a carryover. It is always among the events behind that carryover, so
-// a backup has it, and a restored broker can show it.
+// Filing searches events for the operator's signed message about an archive snapshot. That message is always among the
+// events after the snapshot, so every backup contains it and a restored broker can present it.
 type Filing struct {
-	Of    *carryover.Carryover // nil needs no statement
+	Of    *carryover.Carryover // if nil, there is nothing to check
 	proof *statement.Proof
 }
 
-// See looks at the next event.
+// See checks whether the next event has the message.
 func (f *Filing) See(leaf []byte) {
 	if f.Of == nil || f.proof != nil || !event.MayBeKind(leaf, "RecordArchived") {
 		return
 	}
-	e, _ := event.Decode(leaf) // the replay names an error
+	e, _ := event.Decode(leaf) // the replay reports decoding errors
 	if filed, is := e.(*event.RecordArchived); is {
 		if body := (fsm.Archived{Proof: filed.Proof}).Body(); body.Size == f.Of.Size() && f.Of.IsNamedBy(body) {
 			f.proof = &filed.Proof
@@ -32,7 +32,7 @@ func (f *Filing) See(leaf []byte) {
 	}
 }
 
-// Check returns nil if an operator has signed for exactly this carryover.
+// Check returns nil if an operator has signed for exactly this snapshot.
 func (f *Filing) Check(chain policy.Chain) error {
 	if f.Of == nil {
 		return nil
@@ -44,7 +44,7 @@ func (f *Filing) Check(chain policy.Chain) error {
 	return err
 }
 
-// Verify is verifylog.VerifyLeaves for leaves whose carryover is not verified yet.
+// Verify is like verifylog.VerifyLeaves, but also checks that an operator signed for the archive snapshot.
 func Verify(leaves verifylog.Leaves) (verifylog.Sound, error) {
 	all := leaves.All
 	filing := Filing{Of: leaves.From}
@@ -56,6 +56,7 @@ func Verify(leaves verifylog.Leaves) (verifylog.Sound, error) {
 			filing.See(leaf)
 		}
 	}
+
 	sound, err := verifylog.VerifyLeaves(leaves)
 	if err != nil {
 		return sound, err
@@ -63,7 +64,7 @@ func Verify(leaves verifylog.Leaves) (verifylog.Sound, error) {
 	return sound, filing.Check(sound.Chain)
 }
 
-// OnlyArchived tells people what a backup lacks that begins with the carryover of so many events.
+// OnlyArchived returns a notice for users that a backup lacks the given number of archived events.
 func OnlyArchived(events uint64) string {
 	return fmt.Sprintf("the first %d events are only in the archive: the backup contains the state after them", events)
 }

@@ -14,18 +14,20 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// ErrOtherEntry leaves a verdict incomplete instead of failing it: a host that was installed again uses its ids again.
+// ErrOtherEntry means that a review is for another break-glass session with the same id. It makes a verdict incomplete
+// and not failed, because a reinstalled host reuses session ids.
 var ErrOtherEntry = errors.New("it is the review of another session with the same id")
 
 // Access is the events of one grant or break-glass session.
 type Access struct {
 	Grant *broker.Grant // as its signed messages prove it; nil for a session
-	Own   []event.Event // in order
+	Own   []event.Event // the events about this grant or session, in order
 
-	// Causes has, for each event that NeedsCause, the signed event that it follows from and the requests that Extends
-	// asks for.
+	// Causes has the signed event that caused each event for which NeedsCause is true, and the requests that Extends
+	// needs to link the two.
 	Causes []event.Event
-	// LacksCauses is for evidence folders up to 0.4.0, which have none. Nothing then proves who revoked such a grant.
+	// LacksCauses is set for evidence folders up to 0.4.0, which have no Causes. Who caused such a revocation is then
+	// unverified.
 	LacksCauses bool
 }
 
@@ -49,7 +51,7 @@ type accessChecker struct {
 	entered event.HostReported // the report that began the session
 }
 
-// checkPlace checks that an event fits those before it.
+// checkPlace checks that an event is consistent with the events before it.
 func (c *accessChecker) checkPlace(ev event.Event) error {
 	switch e := ev.(type) {
 	case *event.HostReported:
@@ -83,6 +85,7 @@ func (c *accessChecker) checkEnd(e event.Event) error {
 	if !NeedsCause(e) || c.LacksCauses {
 		return nil
 	}
+
 	user := summary.SubjectOf(e).By
 	for _, cause := range c.Causes {
 		p, _ := event.ProofOf(cause)
@@ -115,7 +118,8 @@ func (c *accessChecker) mayCauseEnd(doc *policy.Document, by fsm.Signer, body st
 	return false
 }
 
-// requestOf needs to check no signature, because a grant's ID is the hash of its request.
+// requestOf finds a grant's request in Causes. It need not check the signature, because a grant's ID is the hash of its
+// request.
 func (a Access) requestOf(id broker.GrantID) statement.Proof {
 	for _, e := range a.Causes {
 		if p, _ := event.ProofOf(e); broker.StemOf(p.Hash()) == id.Stem() {
@@ -127,7 +131,7 @@ func (a Access) requestOf(id broker.GrantID) statement.Proof {
 
 // Extends reports whether a grant extends another, directly or not. requestOf returns the zero Proof for an unknown grant.
 func Extends(id, base broker.GrantID, requestOf func(broker.GrantID) statement.Proof) bool {
-	seen := map[broker.GrantID]bool{} // a broker may answer with any request
+	seen := map[broker.GrantID]bool{} // guards against cycles, since a broker may return any request
 	for id != "" && !seen[id] {
 		seen[id] = true
 		id = broker.GrantID(summary.Body[statement.Request](requestOf(id)).Extends)

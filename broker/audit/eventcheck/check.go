@@ -29,8 +29,8 @@ type Subject struct {
 // Checker checks events in the order of the audit log.
 type Checker struct {
 	trust    hostverify.Trust
-	seen     map[any]bool                       // what can happen only once, and has
-	reports  map[statement.Key]statement.Report // the last of each host identity
+	seen     map[any]bool                       // things that may happen only once and have happened
+	reports  map[statement.Key]statement.Report // the last report signed by each host key
 	previous event.Event
 }
 
@@ -39,10 +39,12 @@ func New(trust hostverify.Trust) *Checker {
 	return &Checker{trust: trust, seen: map[any]bool{}, reports: map[statement.Key]statement.Report{}}
 }
 
-// Check checks the next event. It accepts an event without a signed message, except for a denial.
+// Check checks the next event. Events without a signed message pass, except that a denial must follow the decision that
+// caused it.
 func (c *Checker) Check(ev event.Event, about Subject) error {
 	decided, _ := c.previous.(*event.DecisionFiled)
 	c.previous = ev
+
 	var session statement.Hash // one message can review many sessions
 	switch e := ev.(type) {
 	case *event.HostReported:
@@ -54,6 +56,7 @@ func (c *Checker) Check(ev event.Event, about Subject) error {
 	case *event.StatementRefused, *event.HostEnrolled, *event.HostRenewed:
 		return nil
 	}
+
 	p, isSigned := event.ProofOf(ev)
 	if !isSigned || event.HasPolicy(ev) {
 		return nil
@@ -78,13 +81,15 @@ func (c *Checker) open(p statement.Proof, allows func(*policy.Document, fsm.Sign
 	return o.Body, err
 }
 
-// allows reports whether a user may sign a message about the subject. For other kinds only a replay can tell.
+// allows reports whether a user may sign a message about the subject. It returns true for the kinds of message that
+// only a full replay can check.
 func (s Subject) allows(doc *policy.Document, by fsm.Signer, body statement.Body) bool {
 	isHolder := s.Role == "" || by.Owns(s.Holder)
 	mayRevoke := s.Role == "" || broker.MayRevoke(doc, by.Person, s.Role)
+
 	switch b := body.(type) {
 	case statement.Decision:
-		return mayRevoke // that includes every approver
+		return mayRevoke // every approver may also revoke
 	case statement.Certificate:
 		return isHolder
 	case statement.End:
@@ -94,11 +99,13 @@ func (s Subject) allows(doc *policy.Document, by fsm.Signer, body statement.Body
 		return isHolder
 	case statement.Review:
 		if b.Entry.IsZero() {
-			// Only a replay knows which alert demanded the review, and that decides whether approvers could have given it.
+			// Who may review depends on which alert required the review. Only a replay knows that, so accept either
+			// case.
 			usual := broker.Review{Person: s.Holder.Person, Role: s.Role}
 			forAuditors := broker.Review{Person: s.Holder.Person, Role: s.Role, Alert: policy.FastApproval}
 			return fsm.MayReview(doc, usual, by.Person) || (len(doc.Roles[s.Role].OnAlert) > 0 && fsm.MayReview(doc, forAuditors, by.Person))
 		}
+
 		var entry fsm.Entry
 		for _, custodian := range s.Custodians {
 			entry.Custodians = append(entry.Custodians, string(custodian))
@@ -129,6 +136,7 @@ func matches(ev event.Event, body statement.Body) bool {
 	isEnd := func(how statement.How, id string) bool {
 		return isSigner && end.How == how && cmp.Or(end.Grant, end.Request) == id && isFresh(body, ev)
 	}
+
 	switch e := ev.(type) {
 	case *event.RequestFiled:
 		r, is := body.(statement.Request)
@@ -161,7 +169,8 @@ func isFresh(body statement.Body, e event.Event) bool {
 	return age >= -broker.MaxAhead && age <= fsm.MaxAge
 }
 
-// checkReport refuses a report that its machine signed before its last one, or that is the same.
+// checkReport refuses a host report that is a duplicate, is older than that machine's previous one, or names another
+// host.
 func (c *Checker) checkReport(e *event.HostReported) error {
 	r, signed, err := statement.OpenAs[statement.Report](e.Proof)
 	if err != nil {

@@ -12,8 +12,9 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// checkBelonging names the events that are in the record, but are about no grant or entry of the folder. A request to
-// extend one belongs to it, granted or not, and so does a report about a session that it allowed.
+// checkBelonging reports a fault for each event that is not about any of the folder's grants or break-glass sessions. A
+// request to extend a grant belongs to that grant even if it was never approved, and so does a report about a session
+// that the grant allowed.
 func (f *Folder) checkBelonging() {
 	ids := map[string]bool{}
 	var causes []uint64
@@ -21,11 +22,13 @@ func (f *Folder) checkBelonging() {
 		ids[listed.ID] = true
 		causes = append(causes, listed.Causes...)
 	}
+
 	for _, index := range slices.Sorted(maps.Keys(f.events)) {
 		e := f.events[index]
 		if extended := Extended(e); extended != "" && ids[extended] {
 			ids[accessOf(e)] = true
 		}
+
 		if event.ChangesEnrolment(e) {
 			continue
 		}
@@ -37,6 +40,7 @@ func (f *Folder) checkBelonging() {
 				continue
 			}
 		}
+
 		id := accessOf(e)
 		isListed := id != "" && ids[id]
 		if !isListed && !slices.Contains(causes, index) {
@@ -54,7 +58,7 @@ func Extended(e event.Event) string {
 	return request.Extends
 }
 
-// accessOf returns the id of the grant or entry that an event claims to be about; "" if there is none.
+// accessOf returns the id of the grant or break-glass session that an event claims to be about, or "".
 func accessOf(e event.Event) string {
 	switch e := e.(type) {
 	case *event.RequestFiled: // the signed bytes determine its id, whatever the broker wrote beside them

@@ -21,7 +21,7 @@ type Fault struct {
 	Why  string `json:"why"`
 }
 
-// Damage is the error for a folder that is not what an auditor of the deployment wrote from its record.
+// Damage is the error for a folder that is not an unaltered export by one of the deployment's auditors.
 type Damage struct {
 	Faults    []Fault
 	IsForeign bool // its manifest names another deployment, so no other file was compared
@@ -35,7 +35,7 @@ func (d *Damage) Error() string {
 	return text
 }
 
-// files reads a folder. It opens only what it has seen to be a regular file, and keeps the first fault of each.
+// files reads the files of an evidence folder. It opens only regular files, and remembers the first fault of each file.
 type files struct {
 	fs      fs.FS
 	present map[string]bool
@@ -63,7 +63,7 @@ func (f *files) damage() *Damage {
 	return d
 }
 
-// asText makes a file's name fit for JSON.
+// asText replaces invalid UTF-8, which cannot be encoded as JSON.
 func asText(name string) string { return strings.ToValidUTF8(name, "\ufffd") }
 
 // isLitter reports whether macOS or Windows may have added a file when somebody looked at the folder or copied it.
@@ -77,7 +77,7 @@ func isLitter(entry fs.DirEntry) bool {
 		strings.HasSuffix(name, ":Zone.Identifier"))
 }
 
-// list notes what a directory has. It enters only the directories of the format.
+// list notes the files in a directory. It descends only into the subdirectories that the format defines.
 func (f *files) list(dir string) error {
 	file, err := f.fs.Open(dir)
 	if err != nil {
@@ -88,10 +88,11 @@ func (f *files) list(dir string) error {
 	if !isDir {
 		return errors.New("it is not a directory")
 	}
+
 	for seen := 0; ; {
 		some, err := entries.ReadDir(1024)
 		seen += len(some)
-		if seen > 2*maxFiles { // macOS may add one for each
+		if seen > 2*maxFiles { // macOS may add a "._" file for each file
 			return fmt.Errorf("it has more than %d files", 2*maxFiles)
 		}
 		for _, entry := range some {
@@ -128,12 +129,14 @@ func (f *files) copy(to io.Writer, name string, limit int64) bool {
 		f.fault(name, "it is missing")
 		return false
 	}
+
 	file, err := f.fs.Open(name)
 	if err != nil {
 		f.fault(name, "it cannot be read: %v", err)
 		return false
 	}
 	defer file.Close()
+
 	info, err := file.Stat()
 	if err == nil && (!info.Mode().IsRegular() || info.Size() > limit) {
 		f.fault(name, "it was altered: it has %d bytes, and the limit is %d", info.Size(), limit)
@@ -148,7 +151,7 @@ func (f *files) copy(to io.Writer, name string, limit int64) bool {
 	return err == nil
 }
 
-// readUnlisted returns the bytes of a file, and whether there are any to judge.
+// readUnlisted reads a file without comparing it with SHA256SUMS. On failure it records a fault and returns false.
 func (f *files) readUnlisted(name string, limit int64) ([]byte, bool) {
 	f.used[name] = true
 	if f.held > maxHeld {
@@ -161,7 +164,7 @@ func (f *files) readUnlisted(name string, limit int64) ([]byte, bool) {
 	return data.Bytes(), read
 }
 
-// read is readUnlisted for a file that the auditor listed. It compares the very bytes that it returns.
+// read reads a file, and checks exactly the bytes that it returns against SHA256SUMS.
 func (f *files) read(name string, limit int64) ([]byte, bool) {
 	data, read := f.readUnlisted(name, limit)
 	return data, read && f.compare(name, statement.HashOf(data))
@@ -178,7 +181,8 @@ func (f *files) compare(name string, hash statement.Hash) bool {
 	return is && listed == hash
 }
 
-// expect checks a file that follows from others.
+// expect checks that SHA256SUMS lists a derived file with the hash of data, which the caller has computed from other
+// files.
 func (f *files) expect(name string, data []byte) {
 	f.used[name] = true
 	if listed, is := f.sums[name]; !is {
@@ -199,6 +203,7 @@ func (f *files) compareAll(largest int64) {
 			f.compare(name, statement.Hash(hash.Sum(nil)))
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(f.present)) {
 		if _, listed := f.sums[name]; !listed && !slices.Contains([]string{fileManifest, fileSignature, fileSums}, name) {
 			f.fault(name, "it was added: %s does not list it", fileSums)

@@ -17,18 +17,18 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// Kind is that of the manifest. Its signature counts for no statement.
+// Kind is the signature kind of a manifest, so that its signature is not valid for any other kind of message.
 const Kind statement.Kind = "evidence"
 
-// The versions of the folder. Release 0.3.0 asks for an upgrade if it meets a later format, but calls a folder damaged
-// if it cannot read a file. So a folder has the lowest format that can hold all of it.
+// The versions of the folder format. Release 0.3.0 asks for an upgrade if it sees a later version, but reports damage
+// if it cannot parse a file. So a folder is written with the lowest version that can hold all of its content.
 const (
 	firstFormat  = 1
 	secondFormat = 2
-	thirdFormat  = 3 // of release 0.5.0
+	thirdFormat  = 3 // introduced in release 0.5.0
 
 	firstFormatPolicy  = 5 // the newest policy version that 0.3.0 reads
-	secondFormatPolicy = 6 // and that 0.4.0 reads
+	secondFormatPolicy = 6 // the newest policy version that 0.4.0 reads
 )
 
 // Limits of a folder.
@@ -37,7 +37,7 @@ const (
 	maxList     = 64 << 20 // bytes of SHA256SUMS, and of contents.json
 	maxDocument = 4 << 20  // bytes of an event, a policy revision or the manifest
 	maxSmall    = 8 << 10  // bytes of a signature, a checkpoint or a proof
-	maxHeld     = 1 << 30  // bytes of all that is read into memory; recordings are not
+	maxHeld     = 1 << 30  // total bytes read into memory; recordings are streamed
 	maxFaults   = 1000     // damaged files that are named, so that a hostile folder cannot flood the output
 )
 
@@ -51,7 +51,7 @@ const (
 	fileReadme    = "README.txt"
 )
 
-// No name comes from people or hosts, so each is valid and distinct on every file system.
+// File names never come from users or hosts, so they are valid and distinct on every file system.
 var (
 	directories = []string{"checkpoints", "events", "policy", "recordings", "removals", "statements"}
 	listedName  = text.LazyRegexp(`^(README\.txt|allowed_signers|contents\.json|(` + strings.Join(directories, "|") +
@@ -69,11 +69,11 @@ func signatureFile(of string, n int) string { return fmt.Sprintf("%s.%d.sig", of
 type manifest struct {
 	statement.Head `json:",embed"`
 	Format         int            `json:"format"`
-	Sums           statement.Hash `json:"sums"`  // of SHA256SUMS, which names every other file
-	Bytes          int64          `json:"bytes"` // of the largest of those files
+	Sums           statement.Hash `json:"sums"`  // hash of SHA256SUMS, which lists every other file
+	Bytes          int64          `json:"bytes"` // the size of the largest listed file
 }
 
-// Question is what the auditor asked for.
+// Question is the query with which the auditor selected the folder's content.
 type Question struct {
 	ID     string             `json:"id,omitzero"`
 	Since  statement.Time     `json:"since,omitzero"`
@@ -83,38 +83,41 @@ type Question struct {
 	Role   statement.RoleName `json:"role,omitzero"`
 }
 
-// contents says which files belong to which grant or entry.
+// contents says which files belong to which grant or break-glass session.
 type contents struct {
 	Question     Question       `json:"question"`
-	Copied       statement.Time `json:"copied"` // when the record was read, by the auditor's clock
+	Copied       statement.Time `json:"copied"` // when the audit log was read, by the auditor's clock
 	AllReports   bool           `json:"all_reports"`
-	Disputed     bool           `json:"disputed,omitzero"` // the auditor has seen another revision of the newest number
+	Disputed     bool           `json:"disputed,omitzero"` // the auditor has seen two versions of the newest revision
 	Checkpoints  int            `json:"checkpoints"`
-	ProviderKeys []uint64       `json:"provider_keys"` // events
+	ProviderKeys []uint64       `json:"provider_keys"` // indexes of ProviderKeysChanged events
 	Accesses     []listedAccess `json:"accesses"`
 
-	Adopted verify.Adoptions `json:"adopted,omitempty"` // as the auditor read it, if a revision shortened the retention
-	Missing []verdict.Reason `json:"missing,omitempty"` // what the auditor found of the log and the period, apart from any one grant
+	// When revisions were adopted, as the auditor read it. It is set only if a revision shortened the retention.
+	Adopted verify.Adoptions `json:"adopted,omitempty"`
+	// Problems that the auditor found with the audit log or the period as a whole, and not with one grant.
+	Missing []verdict.Reason `json:"missing,omitempty"`
 }
 
 type listedAccess struct {
 	ID         string            `json:"id"`
-	Events     []uint64          `json:"events"`             // rising
+	Events     []uint64          `json:"events"`             // audit log indexes, ascending
 	Causes     []uint64          `json:"causes,omitempty"`   // see eventcheck.Access
-	Removals   []int             `json:"removals,omitempty"` // of its hosts; an operator signed each, so it needs no event
+	Removals   []int             `json:"removals,omitempty"` // host removals; they are signed, so they need no event
 	Recordings []listedRecording `json:"recordings"`
-	Holes      []verify.Remark   `json:"holes,omitempty"`    // in hosts' reports, where the folder has not all of them
-	AllHosts   bool              `json:"all_hosts,omitzero"` // of a grant by label: also those that never reported on it are in the folder
+	Holes      []verify.Remark   `json:"holes,omitempty"`    // gaps in hosts' reports, unless the folder has all reports
+	AllHosts   bool              `json:"all_hosts,omitzero"` // for a grant by label: hosts that never reported on it are included
 
 	LoggedUnder map[statement.Hash]uint64 `json:"logged_under,omitempty"` // as the auditor read it; see hostverify.Trust
 }
 
 type listedRecording struct {
 	verify.Listed `json:",embed"`
-	File          int `json:"file,omitzero"` // none if no broker had a piece
+	File          int `json:"file,omitzero"` // the number for recordingFile; 0 if no broker had a chunk
 }
 
-// isHole reports whether a remark follows from the numbers of a host's reports, those about other people included.
+// isHole reports whether a remark is about a gap in a host's report numbers. Finding such gaps needs all of the host's
+// reports, including those about other users.
 func isHole(r verify.Remark) bool { return r.Kind == verify.ReportsMissing && r.From != 0 }
 
 // sums has the hash of each file by its name. Its text is that of sha256sum(1).
@@ -146,7 +149,7 @@ func parseSums(text []byte) (sums, error) {
 	return s, nil
 }
 
-// encodeHashes writes a proof of inclusion or consistency, a hash a line.
+// encodeHashes encodes an inclusion or consistency proof, with one hash on each line.
 func encodeHashes(hashes []tlog.Hash) []byte {
 	var text []byte
 	for _, hash := range hashes {

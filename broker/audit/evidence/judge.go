@@ -19,7 +19,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Access is a grant or an entry of a folder. Its Remarks say what is wrong with it.
+// Access is a grant or break-glass session in an evidence folder. Its Remarks say what is wrong with it.
 type Access struct {
 	*verify.Access
 	holds []string
@@ -41,11 +41,13 @@ func (a *Access) remark(kind verify.Kind, format string, args ...any) {
 	a.Remarks = append(a.Remarks, verify.Remark{Kind: kind, Text: fmt.Sprintf(format, args...)})
 }
 
-// judge finds what the events prove of one grant or entry.
+// judge works out what the folder's events prove about one grant or break-glass session.
 func (f *Folder) judge(listed listedAccess) *Access {
 	a := &Access{dir: f.files.fs, files: map[recordingKey]string{}}
 	in := verify.Input{ID: listed.ID, Chain: f.chain.WithKeys(nil), Host: f.contents.Question.Host, Now: f.contents.Copied,
-		Adopted: f.contents.Adopted, LoggedUnder: listed.LoggedUnder, AllHosts: listed.AllHosts} // the auditor chose them, which Verdict.Limits says
+		// The auditor supplied these; see Verdict.Limits.
+		Adopted: f.contents.Adopted, LoggedUnder: listed.LoggedUnder, AllHosts: listed.AllHosts}
+
 	var own []event.Event
 	for _, index := range slices.Concat(f.contents.ProviderKeys, listed.Events) {
 		e := f.events[index]
@@ -63,6 +65,7 @@ func (f *Folder) judge(listed listedAccess) *Access {
 			a.files[recordingKey{rec.Host, rec.ID, rec.Session}] = recordingFile(rec.File)
 		}
 	}
+
 	a.Access = verify.Open(in)
 	if !f.contents.AllReports {
 		a.Remarks = slices.DeleteFunc(a.Remarks, isHole)
@@ -76,15 +79,18 @@ func (f *Folder) judge(listed listedAccess) *Access {
 			"signed by stewards", f.manifest.Person,
 			f.chain.Ref().Revision)
 	}
-	if a.From == 0 { // Remarks says why
+
+	if a.From == 0 { // the access could not be verified, and a.Remarks says why
 		return a
 	}
+
 	if a.Grant != nil {
 		f.tellGrant(a, own)
 	}
 	for _, r := range a.Reports() {
 		a.tellReport(r)
 	}
+
 	checked := eventcheck.Access{Grant: a.Grant, Own: own, LacksCauses: f.manifest.Format < thirdFormat}
 	for _, index := range listed.Causes {
 		checked.Causes = append(checked.Causes, f.events[index])
@@ -102,7 +108,7 @@ func (f *Folder) judge(listed listedAccess) *Access {
 	return a
 }
 
-// tellGrant proves the grant under the policy of its time.
+// tellGrant verifies the grant under the policy of its time, and describes its request and approvals.
 func (f *Folder) tellGrant(a *Access, own []event.Event) {
 	var opened *event.GrantOpened
 	isEnded := false
@@ -114,16 +120,18 @@ func (f *Folder) tellGrant(a *Access, own []event.Event) {
 			isEnded = true
 		}
 	}
+
 	if opened == nil {
 		a.remark(verify.Unapproved, "the folder lacks the event in which brokers opened %s", a.ID)
 		return
 	}
 	if _, err := a.Proof.AsOpened(opened.Grant); err != nil {
-		return // Remarks says why
+		return // a.Remarks already has this error
 	}
+
 	then := a.Proof.Chain()
 	d := a.Proof.Dossier()
-	checked, _ := broker.CheckDossier(then, d) // the first half of what has passed
+	checked, _ := broker.CheckDossier(then, d) // cannot fail, because Prove has accepted d
 	r := checked.Request
 	g := opened.Grant
 	a.say("%s requested %s on %s at %s, signing with %s: %q", r.Person, r.Role,
@@ -135,6 +143,7 @@ func (f *Folder) tellGrant(a *Access, own []event.Event) {
 	if r.Extends != "" {
 		a.say("It extends %s.", r.Extends)
 	}
+
 	f.tellApprovals(a, then, d, checked)
 	a.say("Revision %d of the policy proves the grant: %s may use %s on %s from %s until %s.", then.Ref().Revision, g.Person,
 		g.Role, strings.Join(summary.Where(g.Hosts, g.Labels), ", "), g.From, g.Until)
@@ -142,6 +151,7 @@ func (f *Folder) tellGrant(a *Access, own []event.Event) {
 	if _, err := broker.Prove(f.chain, d); err != nil {
 		a.say("The newest revision in this folder, %d, would no longer grant it: %v.", f.chain.Ref().Revision, err)
 	}
+
 	if !isEnded {
 		a.remark(verify.Running, "the folder does not contain the end of %s: more may have happened afterwards", a.ID)
 	}
@@ -157,11 +167,14 @@ func (f *Folder) tellApprovals(a *Access, then policy.Chain, d broker.Dossier, c
 	} else if checked.NeedsNoApproval() {
 		a.say("The policy required no approval.")
 	}
+
+	// This drops nothing; it only collects the approvals.
 	var counted []broker.Approval
 	checked.DropApprovals(func(approval broker.Approval) bool {
 		counted = append(counted, approval)
 		return false
 	})
+
 	for _, approval := range counted {
 		at := slices.IndexFunc(d.Decisions, func(p statement.Proof) bool { return p.Hash() == approval.Decision })
 		decision, o, err := broker.OpenStatement[statement.Decision](then, d.Decisions[at])
@@ -191,7 +204,8 @@ func because(reason string) string {
 	return fmt.Sprintf(": %q", reason)
 }
 
-// doubtSignIn notes a token whose key no steward signed.
+// doubtSignIn adds a caveat to the verdict if an SSO token's key was fetched by the brokers, and so is not in the
+// signed policy.
 func (f *Folder) doubtSignIn(then policy.Chain, head statement.Head) {
 	issuer := then.Current().Issuers[head.SignIn.Issuer]
 	if key, err := claims.KeyOfToken(then, head.SignIn); err == nil && issuer.KeysURL != "" {
@@ -239,7 +253,7 @@ func (f *Folder) tellSigned(a *Access, e event.Event, did string) {
 	a.say("%s %s at %s%s", head.Person, did, head.Created, because(summary.Of(e).Why))
 }
 
-// tellReport tells what a host signed.
+// tellReport describes a report that a host signed.
 func (a *Access) tellReport(r statement.Report) {
 	var what string
 	switch items := strings.Join(r.Items, "; "); r.What {

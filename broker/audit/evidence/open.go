@@ -23,25 +23,25 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Folder is a folder whose files are as an auditor of the deployment signed them, and whose events are in the record.
-// What they prove of each grant is in Accesses, and in Verdict.
+// Folder is an intact evidence folder: its files are the ones that an auditor of the deployment signed, and its events
+// are proved to be in the audit log. Accesses and Verdict say what they prove about each grant.
 type Folder struct {
 	Accesses []*Access
 
 	files       *files
 	manifest    manifest
-	signers     []statement.Signer // of the manifest
+	signers     []statement.Signer // who signed the manifest
 	contents    contents
-	chain       policy.Chain // with the keys of providers that the record has
+	chain       policy.Chain // includes the identity providers' keys from the audit log
 	checkpoints []audit.Signed
 	events      map[uint64]event.Event
 	removals    map[int]statement.Proof
-	doubts      []string // what the folder cannot prove, beyond what no folder can
-	errNewer    error    // only a later release can read the folder
+	doubts      []string // caveats specific to this folder, for Verdict.Limits
+	errNewer    error    // set if only a later release can read the folder
 }
 
-// Open verifies a folder for the deployment with an id. It opens no link. If any file is wrong the error is a *Damage,
-// which names each. The folder must stay readable while its recordings are read.
+// Open verifies an evidence folder for the given deployment. It follows no symbolic links. If any files are wrong, the
+// error is a *Damage that names them. The folder must stay readable while its recordings are read.
 func Open(dir fs.FS, deployment statement.Hash) (*Folder, error) {
 	files := &files{fs: dir, present: map[string]bool{}, used: map[string]bool{}, faults: map[string]string{}}
 	if err := files.list("."); err != nil {
@@ -51,10 +51,12 @@ func Open(dir fs.FS, deployment statement.Hash) (*Folder, error) {
 	if !files.present[fileManifest] && !files.present[fileSums] {
 		return nil, ErrNoFolder
 	}
+
 	if f.readManifest(deployment) && f.readChain(deployment) && f.readContents() && f.readCheckpoints() {
 		f.readEvents()
 		f.checkWriter()
 	}
+
 	if len(files.faults) == 0 {
 		if f.errNewer != nil {
 			return nil, verifylog.TooOld("this evidence", f.errNewer)
@@ -64,6 +66,7 @@ func Open(dir fs.FS, deployment statement.Hash) (*Folder, error) {
 		}
 		f.checkRest()
 	}
+
 	if damage := files.damage(); damage != nil {
 		damage.IsForeign = !f.manifest.Deployment.IsZero() && f.manifest.Deployment != deployment
 		return nil, damage
@@ -71,10 +74,11 @@ func Open(dir fs.FS, deployment statement.Hash) (*Folder, error) {
 	return f, nil
 }
 
-// ErrNoFolder is the error for a directory that has neither of the files with which evidence begins.
+// ErrNoFolder means that a directory has neither a manifest nor SHA256SUMS.
 var ErrNoFolder = errors.New("it is not an evidence folder: it has no " + fileManifest)
 
-// readManifest compares every file with the signed list. Who signed that is known only with the policy.
+// readManifest reads the signed list of files, and compares every file with it. checkWriter checks the signer later,
+// once the policy has been read.
 func (f *Folder) readManifest(deployment statement.Hash) bool {
 	payload, hasPayload := f.files.readUnlisted(fileManifest, maxDocument)
 	text, hasSignature := f.files.readUnlisted(fileSignature, maxSmall)
@@ -82,6 +86,7 @@ func (f *Folder) readManifest(deployment statement.Hash) bool {
 	if !hasPayload || !hasSignature || !hasList {
 		return false
 	}
+
 	var version struct {
 		Format int `json:"format"`
 	}
@@ -94,6 +99,7 @@ func (f *Folder) readManifest(deployment statement.Hash) bool {
 		f.files.fault(fileSignature, "it was altered: %v", err)
 		return false
 	}
+
 	if f.signers, err = statement.OpenPayload(Kind, statement.Proof{Payload: payload, Signatures: [][]byte{signature}}); err != nil {
 		f.files.fault(fileManifest, "it or %s was altered: %v", fileSignature, err)
 	} else if json.Unmarshal(payload, &version) == nil && version.Format > thirdFormat {
@@ -101,16 +107,18 @@ func (f *Folder) readManifest(deployment statement.Hash) bool {
 		return false
 	} else if err = statement.DecodeStrict(payload, &f.manifest); err != nil || f.manifest.Format < firstFormat || f.manifest.Kind != Kind {
 		f.files.fault(fileManifest, "it is not an evidence manifest")
-	} else if f.manifest.Deployment != deployment { // its own id is not shown, lest somebody type that
+	} else if f.manifest.Deployment != deployment { // do not show the folder's own id, or a user might just retry with it
 		f.files.fault(fileManifest, "it does not belong to deployment %s", deployment)
 	}
 	if _, isWrong := f.files.faults[fileManifest]; isWrong {
 		return false
 	}
+
 	if statement.HashOf(list) != f.manifest.Sums {
 		f.files.fault(fileSums, "it was altered: its hash does not match %s", fileManifest)
 	}
-	list = bytes.ReplaceAll(list, []byte("\r\n"), []byte("\n")) // to name the other files whose line endings were changed
+	// Continue, in order to name the other files whose line endings were changed.
+	list = bytes.ReplaceAll(list, []byte("\r\n"), []byte("\n"))
 	if f.files.sums, err = parseSums(list); err != nil {
 		f.files.fault(fileSums, "%v", err)
 		return false
@@ -127,7 +135,7 @@ func unarmour(text []byte) ([]byte, error) {
 	return block.Bytes, nil
 }
 
-// readChain follows the policy from the revision whose hash is the deployment's id.
+// readChain reads and verifies the policy history, starting with the revision whose hash is the deployment's id.
 func (f *Folder) readChain(deployment statement.Hash) bool {
 	for revision := uint64(1); revision <= max(f.manifest.Policy.Revision, 1); revision++ {
 		name := policyName(revision) + ".json"
@@ -140,6 +148,7 @@ func (f *Folder) readChain(deployment statement.Hash) bool {
 			return false
 		}
 	}
+
 	if f.chain.Ref() != f.manifest.Policy {
 		f.files.fault(policyName(f.chain.Ref().Revision)+".json", "the policy history is forked: %s refers to a "+
 			"different revision %d",
@@ -170,6 +179,7 @@ func (f *Folder) advance(p statement.Proof, deployment statement.Hash) (err erro
 		f.chain, err = policy.Genesis(p)
 		return err
 	}
+
 	next, err := f.chain.Advance(p)
 	if early := (*policy.Announced)(nil); errors.As(err, &early) && len(early.Stewards) > 0 {
 		next, err = f.chain.Adopt(p)
@@ -179,6 +189,7 @@ func (f *Folder) advance(p statement.Proof, deployment statement.Hash) (err erro
 		f.doubt("That policy revision %d took effect. Custodians signed it instead of the stewards, who could "+
 			"override it during a waiting period.", next.Ref().Revision)
 	}
+
 	if err == nil {
 		f.chain = next
 	}
@@ -206,7 +217,7 @@ func (f *Folder) readContents() bool {
 	return err == nil
 }
 
-// readCheckpoints verifies the first checkpoint, and that each other is of the same record.
+// readCheckpoints verifies the brokers' checkpoints, and that each is consistent with the first.
 func (f *Folder) readCheckpoints() bool {
 	for n := 1; n <= f.contents.Checkpoints; n++ {
 		name := checkpointName(n) + ".txt"
@@ -214,6 +225,7 @@ func (f *Folder) readCheckpoints() bool {
 		if !read {
 			return false
 		}
+
 		signed, err := verifylog.OpenCheckpoint(f.chain, text)
 		if err == nil && slices.ContainsFunc(f.checkpoints, func(c audit.Signed) bool { return c.Broker == signed.Broker }) {
 			err = fmt.Errorf("it is a second checkpoint from broker %s", signed.Broker)
@@ -225,6 +237,7 @@ func (f *Folder) readCheckpoints() bool {
 			f.files.fault(name, "%v", err)
 			return false
 		}
+
 		if _, err := audit.Open(text, f.chain.Deployment(), f.chain.Current().LogKeys()); err != nil {
 			f.doubt("That broker %s signed its checkpoint while its key was valid. The newest policy in this folder "+
 				"no longer lists that key.",
@@ -268,6 +281,7 @@ func (f *Folder) readEvents() {
 		}
 	}
 	f.chain = f.chain.WithKeys(keys)
+
 	for _, listed := range f.contents.Accesses {
 		for i, index := range listed.Events {
 			if i > 0 && index <= listed.Events[i-1] {
@@ -286,23 +300,27 @@ func (f *Folder) readEvents() {
 	}
 }
 
-// readEvent returns an event that every checkpoint covers; nil after a fault, or if the event is too new.
+// readEvent reads an event and verifies that every checkpoint covers it. It returns nil after a fault, or if only a
+// later release can decode the event.
 func (f *Folder) readEvent(index uint64) event.Event {
 	name := eventName(index) + ".json"
 	if f.files.used[name] || len(f.files.faults) == maxFaults {
 		return f.events[index]
 	}
+
 	leaf, hasLeaf := f.files.read(name, maxDocument)
 	proof, hasProof := f.readHashes(eventName(index) + ".proof")
 	if !hasLeaf || !hasProof {
 		return nil
 	}
+
 	first := f.checkpoints[0]
 	if slices.ContainsFunc(f.checkpoints, func(c audit.Signed) bool { return c.Size <= index }) ||
 		tlog.CheckRecord(proof, int64(first.Size), tlog.Hash(first.Root), int64(index), tlog.RecordHash(leaf)) != nil {
 		f.files.fault(name, "its proof does not show that it is event %d of the audit log that the brokers signed", index)
 		return nil
 	}
+
 	e, err := event.Decode(leaf)
 	if errors.Is(err, event.ErrUnknownVersion) {
 		f.errNewer = err
@@ -315,17 +333,18 @@ func (f *Folder) readEvent(index uint64) event.Event {
 		f.files.fault(name, "%v", err)
 		return nil
 	}
+
 	f.checkPlace(e)
 	f.events[index] = e
 	return e
 }
 
-// checkPlace refuses a chain that lacks the revision under which a statement in the record was made.
+// checkPlace reports a fault if the folder's policy history lacks the revision that an event's signed message names.
 func (f *Folder) checkPlace(e event.Event) {
 	p, _ := event.ProofOf(e)
 	var head statement.Head
 	if json.Unmarshal(p.Payload, &head) != nil || head.Deployment != f.chain.Deployment() || head.Policy.Revision == 0 {
-		return // it has no statement, or a forged one, which is a finding about its grant
+		return // no signed message, or a forged one, which judge reports with its grant
 	}
 	switch name := policyName(head.Policy.Revision) + ".json"; f.chain.Place(head.Policy) {
 	case policy.Ahead:
@@ -337,7 +356,7 @@ func (f *Folder) checkPlace(e event.Event) {
 	}
 }
 
-// checkWriter refuses a manifest that no auditor of the newest revision signed.
+// checkWriter checks that the manifest was signed by an auditor under the folder's newest revision.
 func (f *Folder) checkWriter() {
 	then, err := identify(f.chain, signedBy(f.manifest.Head, f.signers))
 	switch {
@@ -350,7 +369,7 @@ func (f *Folder) checkWriter() {
 	}
 }
 
-// checkRest checks the files that follow from others, and refuses those that belong to nothing.
+// checkRest checks the files that are derived from others, and reports files that nothing refers to.
 func (f *Folder) checkRest() {
 	loose := newLooseFiles(f.chain, f.files.expect)
 	for _, e := range f.events {
@@ -360,6 +379,7 @@ func (f *Folder) checkRest() {
 		loose.addRemoval(n, p)
 	}
 	loose.close(f.manifest.Head)
+
 	f.files.used[fileReadme] = true
 	for _, listed := range f.contents.Accesses {
 		for _, rec := range listed.Recordings {
@@ -370,6 +390,7 @@ func (f *Folder) checkRest() {
 			f.files.used[name] = rec.File != 0
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(f.files.sums)) {
 		if !f.files.used[name] {
 			f.files.fault(name, "it was added: nothing in %s refers to it", fileContents)
@@ -378,7 +399,7 @@ func (f *Folder) checkRest() {
 	f.checkBelonging()
 }
 
-// Stores returns where the pieces of one of the access's recordings are, for verify.Access.Read.
+// Stores returns the source of a recording's chunks in the folder, for verify.Access.Read.
 func (a *Access) Stores(rec *verify.Recording) []verify.Store {
 	name, has := a.files[recordingKey{rec.Host, rec.ID, rec.Session}]
 	if !has {
@@ -395,6 +416,7 @@ func lines(dir fs.FS, name string) iter.Seq2[[]byte, error] {
 			return
 		}
 		defer file.Close()
+
 		scanner := bufio.NewScanner(file)
 		scanner.Buffer(nil, recording.MaxPiece+1)
 		for scanner.Scan() {

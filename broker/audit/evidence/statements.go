@@ -20,10 +20,10 @@ func armour(signature []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: signatureType, Bytes: signature})
 }
 
-// looseFiles makes the files for ssh-keygen: each statement beside its signatures, and allowed_signers. The writer
-// writes them, and the verifier makes them again and compares.
+// looseFiles generates the files for checking signatures with ssh-keygen: each signed message, its signatures, and
+// allowed_signers. The writer stores them, and the verifier generates them again to compare.
 type looseFiles struct {
-	chain   policy.Chain // with the keys of providers
+	chain   policy.Chain // includes the identity providers' keys
 	put     func(name string, data []byte)
 	signers map[string]bool // the lines of allowed_signers
 }
@@ -57,7 +57,8 @@ func (l *looseFiles) allow(principal string, key statement.Key) {
 	l.signers[fmt.Sprintf("%s namespaces=\"*@pim-ssh\" %s\n", principal, key)] = true
 }
 
-// add adds an event's statement if it has one that is well signed. A host's key is listed for its enrolment alone.
+// add generates the files for an event's message, if it has a validly signed one. A host's key is added to
+// allowed_signers only from its enrolment.
 func (l *looseFiles) add(e event.Event) {
 	p, has := event.ProofOf(e)
 	if !has {
@@ -67,6 +68,7 @@ func (l *looseFiles) add(e event.Event) {
 	if err != nil {
 		return
 	}
+
 	head := o.Body.Header()
 	l.putProof(fmt.Sprintf("statements/%d.%s", e.Head().Index, head.Kind), p)
 	if head.Kind == statement.KindEnrolment {
@@ -104,7 +106,7 @@ func identify(c policy.Chain, o statement.Opened) (policy.Chain, error) {
 	return hostverify.Trust{Chain: c}.VerifyPerson(o, nil)
 }
 
-// signedBy lets what judges statements judge the manifest's head and signer.
+// signedBy wraps the manifest's head and signers as a signed message, so that identify can check them.
 func signedBy(head statement.Head, signers []statement.Signer) statement.Opened {
 	return statement.Opened{Body: statement.Session{Head: head}, Signers: signers}
 }

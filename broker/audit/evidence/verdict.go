@@ -9,8 +9,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Verdict is what an intact folder proves and what it cannot. Its JSON is a released format; its sentences are for
-// people, may change, and quote people and hosts: escape them.
+// Verdict says what an intact folder proves and what it cannot. Its JSON is a released format. Its sentences are for
+// humans and may change. They quote text from users and hosts, so escape them.
 type Verdict struct {
 	Sound      bool                   `json:"sound"` // no finding is a fault
 	Verdict    verdict.Verdict        `json:"verdict"`
@@ -19,16 +19,16 @@ type Verdict struct {
 	Auditor    statement.Person       `json:"auditor"`
 	Copied     statement.Time         `json:"copied"`
 	Question   Question               `json:"question"`
-	Brokers    []statement.BrokerName `json:"brokers"` // whose checkpoints cover every event
-	Record     statement.LogHead      `json:"record"`  // of the first of them
+	Brokers    []statement.BrokerName `json:"brokers"` // the brokers whose checkpoints cover every event
+	Record     statement.LogHead      `json:"record"`  // from the checkpoint of Brokers[0]
 	Events     int                    `json:"events"`
 	Accesses   []AccessVerdict        `json:"accesses"`
 	Limits     []string               `json:"cannot_prove"`
-	Unverified []string               `json:"unverified"` // files that are no part of the evidence
-	Missing    []verdict.Reason       `json:"-"`          // those of Verdict's reasons that are about no one grant
+	Unverified []string               `json:"unverified"` // files that are not part of the evidence
+	Missing    []verdict.Reason       `json:"-"`          // the reasons in Verdict that concern no particular grant
 }
 
-// AccessVerdict is what a folder proves of one grant or entry.
+// AccessVerdict is what a folder proves about one grant or break-glass session.
 type AccessVerdict struct {
 	ID       string          `json:"id"`
 	Sound    bool            `json:"sound"`
@@ -37,7 +37,7 @@ type AccessVerdict struct {
 	Findings []verify.Remark `json:"findings"`
 }
 
-// Verdict verifies the recordings too, without opening them, and sums up.
+// Verdict verifies the recordings, without decrypting them, and returns the verdict on the whole folder.
 func (f *Folder) Verdict() Verdict {
 	v := Verdict{Sound: true, Verdict: verdict.Of(), Deployment: f.chain.Deployment(), Policy: f.chain.Ref(), Auditor: f.manifest.Person,
 		Copied: f.contents.Copied, Question: f.contents.Question, Record: f.checkpoints[0].LogHead, Events: len(f.events),
@@ -45,21 +45,24 @@ func (f *Folder) Verdict() Verdict {
 	for _, c := range f.checkpoints {
 		v.Brokers = append(v.Brokers, c.Broker)
 	}
+
 	for _, a := range f.Accesses {
 		one := a.verdict()
 		v.Accesses = append(v.Accesses, one)
 		v.Sound = v.Sound && one.Sound
 		v.Verdict = v.Verdict.And(one.Verdict)
 	}
+
 	v.Missing = f.Missing()
 	v.Verdict = v.Verdict.And(verdict.Of(v.Missing...))
 	return v
 }
 
-// fewCheckpoints is the reason for a folder whose log one broker could have made up.
+// fewCheckpoints is the reason code for a folder without checkpoints from a majority of brokers. A minority could have
+// made up its log.
 const fewCheckpoints verdict.Code = "few-checkpoints"
 
-// Missing returns the reasons that are about no one grant.
+// Missing returns the reasons for an incomplete verdict that concern no particular grant.
 func (f *Folder) Missing() []verdict.Reason {
 	all := slices.Clone(f.contents.Missing)
 	for i := range all {
@@ -90,6 +93,7 @@ func (a *Access) verdict() AccessVerdict {
 				rec.Session, rec.Began, result.Until, result.Sound))
 		}
 	}
+
 	v.Sound = !slices.ContainsFunc(v.Findings, func(r verify.Remark) bool { return r.Kind.IsFault() })
 	v.Verdict = a.Verdict()
 	return v
@@ -109,6 +113,7 @@ func (f *Folder) limits() []string {
 		all = append(all, fmt.Sprintf("That every host is genuine. One was enrolled or removed with a key that has since "+
 			"left the policy, and only %s could check that the audit log had it before then.", auditor))
 	}
+
 	all = append(all,
 		"That the brokers signed no other audit log. If all brokers collude, they can hide events and change the "+
 			"times and endings that only they report. They cannot forge what users, stewards or hosts signed. After "+

@@ -31,7 +31,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Record is one broker's record under its checkpoint.
+// Record is one broker's audit log with its signed checkpoint.
 type Record struct {
 	Signed audit.Signed
 	Source audit.Source
@@ -40,15 +40,15 @@ type Record struct {
 // Config is what a folder is written from.
 type Config struct {
 	Chain        policy.Chain
-	Record       Record // the events are proved under its checkpoint
+	Record       Record // the events' inclusion proofs refer to this checkpoint
 	ProviderKeys []*event.ProviderKeysChanged
 	Question     Question
 	Now          statement.Time
-	AllReports   bool // keep the hosts' reports about other people, by which a verifier sees that none is left out
-	Disputed     bool // the stewards signed two revisions of the chain's newest number
+	AllReports   bool // include hosts' reports about other users, so that a verifier can check for gaps
+	Disputed     bool // the stewards signed two versions of the newest revision
 }
 
-// Gathered is a grant or an entry as the record and the brokers have it.
+// Gathered is what the audit log and the brokers have about one grant or break-glass session.
 type Gathered struct {
 	Own    []event.Event // its request, decisions, end, review, and the reports about it
 	Causes []event.Event // see eventcheck.Access
@@ -59,7 +59,7 @@ type Gathered struct {
 // Signer signs a manifest. It fills in the head, has it encoded, and signs those bytes under Kind.
 type Signer func(encode func(statement.Head) ([]byte, error)) (statement.Proof, error)
 
-// Writer writes a folder under another name, and gives it its own once it is whole and verifies.
+// Writer writes an evidence folder under a temporary name, and renames it once it is complete and verified.
 type Writer struct {
 	config    Config
 	dir, temp string
@@ -70,12 +70,12 @@ type Writer struct {
 	removals  map[statement.Hash]int
 	largest   int64
 	newest    uint64 // the highest index of an event
-	files     int    // of recordings
-	format    int    // the lowest that can hold what was written
-	err       error  // the first; nothing is written after it
+	files     int    // how many recording files have been written
+	format    int    // the lowest format version that can hold what was written
+	err       error  // the first error; nothing is written after it
 }
 
-// Create begins a folder where nothing is. The caller calls Discard in any case.
+// Create starts a folder at a path that must not exist yet. The caller must call Discard, even after Finish.
 func Create(dir string, c Config) (*Writer, error) {
 	dir = filepath.Clean(dir)
 	if err := CheckAbsent(dir); err != nil {
@@ -85,6 +85,7 @@ func Create(dir string, c Config) (*Writer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot create a temporary folder next to %s: %w", dir, err)
 	}
+
 	w := &Writer{config: c, dir: dir, temp: temp, format: firstFormat, sums: sums{}, removals: map[statement.Hash]int{},
 		hashes:   audit.ProvenHashes(c.Record.Signed.LogHead, tiles.Cached(c.Record.Source, 1024)),
 		contents: contents{Question: c.Question, Copied: c.Now, AllReports: c.AllReports, Disputed: c.Disputed}}
@@ -92,9 +93,11 @@ func Create(dir string, c Config) (*Writer, error) {
 	if c.Chain.Current().V > secondFormatPolicy {
 		w.format = thirdFormat
 	}
+
 	for _, name := range directories {
 		w.fail(os.Mkdir(filepath.Join(temp, name), 0o700))
 	}
+
 	var keys []policy.KeySet
 	for _, e := range c.ProviderKeys {
 		keys = append(keys, e.Set)
@@ -107,7 +110,7 @@ func Create(dir string, c Config) (*Writer, error) {
 	return w, nil
 }
 
-// CheckAbsent refuses a name that anything has, with an error that is fs.ErrExist.
+// CheckAbsent returns an error that matches fs.ErrExist if anything exists at the path.
 func CheckAbsent(dir string) error {
 	_, err := os.Lstat(dir)
 	switch {
@@ -119,16 +122,18 @@ func CheckAbsent(dir string) error {
 	return err
 }
 
-// Discard removes what an unfinished folder has.
+// Discard removes the temporary folder. It does nothing after Finish has succeeded.
 func (w *Writer) Discard() { os.RemoveAll(w.temp) }
 
-// Add adds a grant or an entry, with the sound pieces of its recordings. It returns what is wrong with the stores.
+// Add adds a grant or break-glass session, with the verified chunks of its recordings. It returns the problems that it
+// found in the brokers' copies of those chunks.
 func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
-	g.Input.Known = nil // the verifier knows nothing
+	g.Input.Known = nil // whoever verifies the folder will have no known hosts
 	access := verify.Open(g.Input)
 	listed := listedAccess{ID: g.Input.ID}
 	listed.AllHosts = g.Input.AllHosts && g.Input.Host == "" && access.Grant != nil && access.Grant.HasOpenHosts()
 	w.needLaterFormat(listed.AllHosts)
+
 	if g.Input.Adopted != nil && len(access.Recordings) > 0 {
 		w.contents.Adopted = g.Input.Adopted
 		w.needLaterFormat(true)
@@ -137,6 +142,7 @@ func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 	if len(listed.LoggedUnder) > 0 {
 		w.format = thirdFormat
 	}
+
 	hosts := map[statement.HostName]bool{}
 	for _, e := range w.needed(g, access) {
 		w.putEvent(e)
@@ -153,6 +159,7 @@ func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 		w.putEvent(e)
 		listed.Causes = append(listed.Causes, e.Head().Index)
 	}
+
 	for _, p := range g.Input.Removals {
 		if removal, err := hostverify.VerifyRemoval(w.config.Chain, p); err == nil && hosts[removal.Body().Name] {
 			listed.Removals = append(listed.Removals, w.putRemoval(p))
@@ -163,16 +170,19 @@ func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 			listed.Holes = append(listed.Holes, r)
 		}
 	}
+
 	for _, rec := range access.Recordings {
 		file, remarks := w.putRecording(access, rec, g.Stores(rec))
 		listed.Recordings = append(listed.Recordings, listedRecording{rec.Listed, file})
 		ofStores = append(ofStores, remarks...)
 	}
+
 	w.contents.Accesses = append(w.contents.Accesses, listed)
 	return ofStores, w.err
 }
 
-// neededRevisions returns the part of LoggedUnder that is about an input, if its verdict depends on that.
+// neededRevisions returns the entries of in.LoggedUnder for the input's own messages, or nil if the result of verifying
+// the input is the same without them.
 func neededRevisions(in verify.Input, access *verify.Access) map[statement.Hash]uint64 {
 	part := map[statement.Hash]uint64{}
 	proofs := slices.Clone(in.Removals)
@@ -185,6 +195,7 @@ func neededRevisions(in verify.Input, access *verify.Access) map[statement.Hash]
 			part[p.Hash()] = revision
 		}
 	}
+
 	in.LoggedUnder = nil
 	if len(part) == 0 || reflect.DeepEqual(verify.Open(in).Remarks, access.Remarks) {
 		return nil
@@ -192,7 +203,7 @@ func neededRevisions(in verify.Input, access *verify.Access) map[statement.Hash]
 	return part
 }
 
-// needed returns, in order, the events that a verifier needs. What anybody was refused is not among them.
+// needed returns, in order, the events that a verifier needs. It leaves out messages that the brokers refused.
 func (w *Writer) needed(g Gathered, access *verify.Access) []event.Event {
 	all := slices.DeleteFunc(slices.Clone(g.Own), func(e event.Event) bool { return accessOf(e) != g.Input.ID })
 	continued := map[string]bool{g.Input.ID: true}
@@ -211,6 +222,7 @@ func (w *Writer) needed(g Gathered, access *verify.Access) []event.Event {
 			all = append(all, e)
 		}
 	}
+
 	slices.SortFunc(all, func(a, b event.Event) int { return cmp.Compare(a.Head().Index, b.Head().Index) })
 	return slices.CompactFunc(all, func(a, b event.Event) bool { return a.Head().Index == b.Head().Index })
 }
@@ -221,15 +233,18 @@ func (w *Writer) putEvent(e event.Event) {
 	if _, has := w.sums[name+".json"]; has || w.err != nil {
 		return
 	}
+
 	leaf, err := event.Encode(e)
 	w.fail(err)
 	proof, err := tlog.ProveRecord(int64(w.config.Record.Signed.Size), int64(index), w.hashes)
 	if err != nil {
 		w.fail(fmt.Errorf("cannot prove event %d: %w", index, err))
 	}
+
 	w.put(name+".json", leaf)
 	w.put(name+".proof", encodeHashes(proof))
 	w.loose.add(e)
+
 	w.newest = max(w.newest, index)
 	w.needLaterFormat(isOfLaterFormat(e))
 	if needsThirdFormat(e) {
@@ -272,7 +287,7 @@ func (w *Writer) putRemoval(p statement.Proof) int {
 	return w.removals[p.Hash()]
 }
 
-// putRecording returns the number of the recording's file; 0 if it has no sound piece.
+// putRecording writes a recording's chunks to a file. It returns the file's number, or 0 if there is no valid chunk.
 func (w *Writer) putRecording(a *verify.Access, rec *verify.Recording, stores []verify.Store) (int, []verify.Remark) {
 	var ofStores []verify.Remark
 	var result verify.Result
@@ -294,6 +309,7 @@ func (w *Writer) putRecording(a *verify.Access, rec *verify.Recording, stores []
 		})
 		return err
 	})
+
 	if result.Pieces == 0 && w.err == nil {
 		delete(w.sums, name)
 		w.fail(os.Remove(filepath.Join(w.temp, name)))
@@ -303,14 +319,15 @@ func (w *Writer) putRecording(a *verify.Access, rec *verify.Recording, stores []
 	return w.files, ofStores
 }
 
-// AddMissing notes what is missing from the log or the period, apart from any one grant. It makes the folder incomplete.
+// AddMissing records gaps in the audit log or the period that concern no particular grant. They make the verdict
+// incomplete.
 func (w *Writer) AddMissing(reasons ...verdict.Reason) {
 	w.contents.Missing = append(w.contents.Missing, reasons...)
 	w.needLaterFormat(len(reasons) > 0)
 }
 
-// Finish adds the checkpoints, those of other brokers too if they cover the events, has the folder signed, verifies it
-// and gives it its name. It returns what Folder.Verdict says of it.
+// Finish adds the checkpoints, including those of other brokers that cover the events. It then has the folder signed,
+// verifies it, renames it to its final name, and returns its verdict.
 func (w *Writer) Finish(others []Record, sign Signer) (Verdict, error) {
 	w.putCheckpoints(others)
 	listed, err := json.Marshal(w.contents, jsontext.Multiline(true))
@@ -323,6 +340,7 @@ func (w *Writer) Finish(others []Record, sign Signer) (Verdict, error) {
 	if w.err != nil {
 		return Verdict{}, w.err
 	}
+
 	folder, err := Open(os.DirFS(w.temp), w.config.Chain.Deployment())
 	if err != nil {
 		return Verdict{}, fmt.Errorf("the new folder failed verification: %w", err)
@@ -339,6 +357,7 @@ func (w *Writer) putCheckpoints(others []Record) {
 		if other.Signed.Broker == first.Signed.Broker {
 			continue
 		}
+
 		older := first
 		newer := other
 		if older.Signed.Size > newer.Signed.Size {
@@ -347,7 +366,8 @@ func (w *Writer) putCheckpoints(others []Record) {
 		if err := audit.Extends(newer.Source, older.Signed.LogHead, newer.Signed.LogHead); err != nil {
 			w.fail(fmt.Errorf("brokers %s and %s: %w", first.Signed.Broker, other.Signed.Broker, err))
 		}
-		if other.Signed.Size <= w.newest { // it agrees as far as it goes, but does not cover the folder's events
+
+		if other.Signed.Size <= w.newest { // this checkpoint is consistent, but too old to cover the folder's events
 			continue
 		}
 		proof, err := tlog.ProveTree(int64(newer.Signed.Size), int64(older.Signed.Size),
@@ -376,10 +396,10 @@ func (w *Writer) putManifest(sign Signer) {
 	}
 }
 
-// commit puts every file on the disk before the folder has its name. Rename replaces neither a file nor a folder.
+// commit syncs every file, and then renames the folder. The rename replaces neither an existing file nor a folder.
 func (w *Writer) commit() error {
 	var syncs errgroup.Group
-	syncs.SetLimit(32) // a disk serves many in the time of one
+	syncs.SetLimit(32) // many parallel syncs take about as long as one
 	for name := range w.sums {
 		syncs.Go(func() error {
 			file, err := os.OpenFile(filepath.Join(w.temp, name), os.O_WRONLY, 0)
@@ -392,6 +412,7 @@ func (w *Writer) commit() error {
 	for _, name := range append([]string{"."}, directories...) {
 		syncs.Go(func() error { return atomicfile.SyncDir(filepath.Join(w.temp, name)) })
 	}
+
 	if err := cmp.Or(syncs.Wait(), CheckAbsent(w.dir)); err != nil {
 		return err
 	}
@@ -414,11 +435,13 @@ func (w *Writer) putStream(name string, fill func(io.Writer) error) {
 	if w.err != nil {
 		return
 	}
+
 	file, err := os.OpenFile(filepath.Join(w.temp, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	w.fail(err)
 	if err != nil {
 		return
 	}
+
 	hash := sha256.New()
 	buffered := bufio.NewWriter(io.MultiWriter(file, hash))
 	w.fail(cmp.Or(fill(buffered), buffered.Flush()))

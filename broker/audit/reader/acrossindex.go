@@ -14,18 +14,18 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// acrossIndex joins the archive's index to that of a broker, which names only a few dropped events: those that its later
-// ones need. Where the carryover has them all, the archive is left alone.
+// acrossIndex combines a broker's index with the archive's. Of the events that a broker has dropped, its index lists
+// only those that later events need. If the archive snapshot has all of those, the archive is not read.
 type acrossIndex struct {
 	record       Log
-	readsArchive bool             // once it was needed: an old grant also needs old enrolments and keys
-	kept         []carryover.Kept // nil until they were needed
+	readsArchive bool             // stays true, because an old grant also needs old enrolments and keys
+	kept         []carryover.Kept // the events in the archive snapshot; nil until they are needed
 }
 
-// pageSize is how many dropped events one answer names.
+// pageSize is the number of dropped events in one page of results.
 const pageSize = 4096
 
-// later asks the broker, and makes sure that it has not dropped more meanwhile.
+// later queries the broker's index, and checks that the broker has not dropped more events in the meantime.
 func (x *acrossIndex) later(l summary.Lookup, from uint64) ([]uint64, error) {
 	page, err := x.record.index(l, from)
 	if err != nil {
@@ -44,6 +44,7 @@ func (x *acrossIndex) prepare(l summary.Lookup) (indexFunc, error) {
 	if size == 0 {
 		return x.later, nil
 	}
+
 	older, err := x.named(l)
 	if err == nil && !x.readsArchive {
 		x.readsArchive, err = x.needsArchive(l, older)
@@ -53,10 +54,12 @@ func (x *acrossIndex) prepare(l summary.Lookup) (indexFunc, error) {
 		more, err = x.record.dropped.eventsFor(l, older)
 		older = slices.Compact(slices.Sorted(slices.Values(append(older, more...))))
 	}
-	end := min(l.End, size) // from l.First to here every event is read
+
+	end := min(l.End, size) // every event from l.First to end is read
 	if l.ID != "" {
 		end = 0
 	}
+
 	return func(_ summary.Lookup, from uint64) (page []uint64, err error) {
 		next, _ := slices.BinarySearch(older, from)
 		for ; next < len(older) && (older[next] < l.First || from >= end || l.First >= end); next++ {
@@ -72,7 +75,7 @@ func (x *acrossIndex) prepare(l summary.Lookup) (indexFunc, error) {
 	}, err
 }
 
-// named returns the dropped events that the broker names.
+// named returns the dropped events that the broker's index lists for a lookup.
 func (x *acrossIndex) named(l summary.Lookup) (older []uint64, err error) {
 	for from := uint64(0); ; from = older[len(older)-1] + 1 {
 		page, err := x.later(l, from)
@@ -94,6 +97,7 @@ func (x *acrossIndex) needsArchive(l summary.Lookup, named []uint64) (bool, erro
 			return true, err
 		}
 	}
+
 	if len(named) > 0 && x.kept == nil {
 		from, err := x.record.Carryover()
 		if err != nil {
@@ -101,13 +105,15 @@ func (x *acrossIndex) needsArchive(l summary.Lookup, named []uint64) (bool, erro
 		}
 		x.kept = from.Kept()
 	}
+
 	return slices.ContainsFunc(named, func(index uint64) bool {
 		e, err := decode(x.keptLeaf(index))
-		return err != nil || summary.Of(e).Thread() != "" // of a request or entry the carryover has only a part
+		return err != nil || summary.Of(e).Thread() != "" // the snapshot has only some of the events of a request or session
 	}), nil
 }
 
-// keptLeaf returns nil unless an event is to be taken from the carryover, for which an operator has signed.
+// keptLeaf returns an event from the archive snapshot, which an operator has signed. It returns nil if the snapshot
+// lacks the event, or if the archive is being read instead.
 func (x *acrossIndex) keptLeaf(index uint64) []byte {
 	if x == nil || x.readsArchive {
 		return nil
@@ -120,7 +126,8 @@ func (x *acrossIndex) keptLeaf(index uint64) []byte {
 	return nil
 }
 
-// leafOfLost returns nil unless an event is of a lost period, whose carryover has it as the tiles prove it.
+// leafOfLost returns an event that survives in the archive snapshot of a lost period, after verifying it against the
+// hash tiles. It returns nil for any other event.
 func (x *acrossIndex) leafOfLost(index uint64) []byte {
 	if x == nil || !x.readsArchive {
 		return nil
@@ -136,7 +143,8 @@ func (x *acrossIndex) leafOfLost(index uint64) []byte {
 	return a.Kept(index)
 }
 
-// around returns between which indexes the first event at or after a time is. A time behind the archive needs none.
+// around returns a range of indexes that contains the first event at or after a time. It does not open the archive if
+// that time is later than all dropped events.
 func (x *acrossIndex) around(at statement.Time, isLate func(index uint64) bool,
 	read func(index uint64) (event.Event, error)) (first, end uint64, err error) {
 	d := x.record.dropped
@@ -144,12 +152,13 @@ func (x *acrossIndex) around(at statement.Time, isLate func(index uint64) bool,
 	if (d.Until != 0 && d.Until < at) || (d.Until == 0 && d.Size < size && !isLate(d.Size)) {
 		return d.Size, size, nil
 	}
+
 	a, err := d.archive()
 	if err != nil {
 		return 0, 0, err
 	}
 	before, p := a.Around(at)
-	for _, next := range []archive.Period{before, p} { // nothing but its last event proves a manifest's time
+	for _, next := range []archive.Period{before, p} { // a manifest's time is unverified, so compare it with the period's last event
 		if next.Number == 0 || next.Lost || next.Size > d.Size {
 			continue
 		}
@@ -162,6 +171,7 @@ func (x *acrossIndex) around(at statement.Time, isLate func(index uint64) bool,
 				archive.ManifestName(next.Number), last.Head().At, next.Until)
 		}
 	}
+
 	if p.Number > 0 {
 		return min(p.First, d.Size), min(p.Size, d.Size), nil
 	}

@@ -14,7 +14,7 @@ import (
 
 // This file reads the logs for the operator who copies their oldest events to the archive.
 
-// Dropped returns how many events the broker that has dropped the most has dropped.
+// Dropped returns the largest number of events that any broker has dropped.
 func (l *Logs) Dropped() (most uint64) {
 	for _, r := range l.All {
 		most = max(most, r.dropped.Size)
@@ -22,7 +22,7 @@ func (l *Logs) Dropped() (most uint64) {
 	return most
 }
 
-// ToArchive returns the log to copy to an archive. It returns archive.Damage if the archive has another log.
+// ToArchive returns the log to copy to an archive. It returns archive.Damage if the archive contradicts that log.
 func (l *Logs) ToArchive(a *archive.Archive) (Log, error) {
 	r := l.longest()
 	if r.Err != nil {
@@ -31,7 +31,8 @@ func (l *Logs) ToArchive(a *archive.Archive) (Log, error) {
 	return r, checkBelongs(a, r, false)
 }
 
-// LeastDropped returns the log that begins earliest, of those that have so many events and agree with the longest.
+// LeastDropped returns the log that has dropped the fewest events, among those that have at least size events and agree
+// with the longest.
 func (l *Logs) LeastDropped(size uint64) Log {
 	newest := l.longest()
 	least := newest
@@ -43,8 +44,8 @@ func (l *Logs) LeastDropped(size uint64) Log {
 	return least
 }
 
-// ChooseEnds returns the sizes at which new periods can end, if none may have an event after latest. It verifies the log
-// behind the archive, unless not even its first bundle is old enough.
+// ChooseEnds returns the log sizes at which new periods can end without including an event later than latest. It
+// verifies the part of the log that is not archived yet, unless even its first bundle is too recent to archive.
 func (l *Logs) ChooseEnds(ctx context.Context, a *archive.Archive, r Log, latest statement.Time) ([]uint64, error) {
 	newest := a.Newest()
 	if newest.Size+audit.Width > r.Signed.Size {
@@ -52,14 +53,17 @@ func (l *Logs) ChooseEnds(ctx context.Context, a *archive.Archive, r Log, latest
 	}
 	events := Selection{record: tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}}
 	e, err := events.event(newest.Size + audit.Width - 1)
-	if err != nil || (e.Head().At > latest && e.Head().At <= l.config.clock()) { // a later time is from before a restore
+	// An event dated in the future is from a wrong clock before a restore.
+	if err != nil || (e.Head().At > latest && e.Head().At <= l.config.clock()) {
 		return nil, err
 	}
+
 	checks := l.Checks(r)
 	ends := archive.NewEnds(newest.Size, latest)
 	if checks.From, err = a.Carryover(ctx, newest); err != nil {
 		return nil, err
 	}
+
 	progress := l.config.Progress("verifying the audit log", r.Signed.Size-newest.Size)
 	defer progress.Done()
 	checks.Source = withProgress(r.Source, progress)
@@ -71,7 +75,7 @@ func (l *Logs) ChooseEnds(ctx context.Context, a *archive.Archive, r Log, latest
 	return ends.Sizes, l.Save(r.Signed, found.Epoch)
 }
 
-// AppendPeriod copies a log up to a size that ChooseEnds returned to the archive.
+// AppendPeriod archives a log's events up to size, which must come from ChooseEnds.
 func (l *Logs) AppendPeriod(ctx context.Context, a *archive.Archive, r Log, size uint64) error {
 	before := a.Newest()
 	progress := l.config.Progress(fmt.Sprintf("writing period %d", before.Number+1), size-before.Size)
@@ -93,7 +97,7 @@ func (l *Logs) AppendLost(ctx context.Context, a *archive.Archive, r Log) error 
 func (l *Logs) VerifyUndropped(ctx context.Context, a *archive.Archive, r Log) error {
 	after := a.Within(r.dropped.Size)
 	if after.Statement(r.dropped.Head) != r.dropped.Archive {
-		after = archive.Period{} // no operator has signed for its carryover
+		after = archive.Period{} // no operator has signed this period's snapshot, so verify from the start
 	}
 	return cmp.Or(a.CheckAgrees(r.Source, r.Signed.LogHead),
 		verifyPeriods(ctx, l.config, a, after, func(archive.Period, verifylog.Verified) {}))

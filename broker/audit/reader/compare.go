@@ -22,6 +22,7 @@ func (l *Logs) agreed(ctx context.Context) (Log, error) {
 	if r.Err != nil {
 		return r, failed(verifyHint, "the audit log of %s: %v", r.Name, r.Err)
 	}
+
 	if err := l.compareBrokers(r); err != nil { // before waiting, so that a fork is reported at once
 		return r, err
 	}
@@ -63,7 +64,7 @@ func names(logs []Log) (all []string) {
 	return all
 }
 
-// compareBrokers checks that of a log and each other broker's, the longer one begins with the shorter one.
+// compareBrokers checks that r is consistent with every other broker's log: the longer one must begin with the shorter.
 func (l *Logs) compareBrokers(r Log) error {
 	for _, other := range l.All {
 		err := other.Err
@@ -74,6 +75,7 @@ func (l *Logs) compareBrokers(r Log) error {
 		default:
 			err = audit.Extends(r.Source, other.Signed.LogHead, r.Signed.LogHead)
 		}
+
 		switch {
 		case errors.Is(err, audit.ErrForked) || errors.Is(err, audit.ErrForged):
 			return failed(verifyHint+"; to read one broker's log anyway, set PIM_SSH_BROKER to its address",
@@ -95,7 +97,7 @@ func (l *Logs) compareSaved(r Log) error {
 		}
 		switch err := audit.Extends(r.Source, seen.LogHead, r.Signed.LogHead); {
 		case err == nil:
-		case l.client == nil && (epoch > 0 || errors.Is(err, audit.ErrShrunk)): // it may be an old copy, which is no fault
+		case l.client == nil && (epoch > 0 || errors.Is(err, audit.ErrShrunk)): // the copy may just be old, which is not a failure
 			l.incomplete(NewestMissing, "", "%s lacks events that an earlier audit on this computer verified", r.Name)
 		case audit.LacksEvents(err) || errors.Is(err, audit.ErrForged):
 			return l.checkRestored(r)
@@ -115,6 +117,7 @@ func (l *Logs) checkRestored(r Log) error {
 	if checks.From, err = r.Carryover(); err != nil && l.client != nil {
 		return err
 	}
+
 	progress := l.config.Progress("verifying the audit log of "+r.Name, r.Signed.Size-checks.From.Size())
 	defer progress.Done()
 	checks.Source = withProgress(r.Source, progress)
@@ -122,12 +125,14 @@ func (l *Logs) checkRestored(r Log) error {
 	if err != nil {
 		return replayError(r, err)
 	}
+
 	for _, restored := range found.Epochs {
 		if restored.Epoch > l.newestSaved().Epoch {
 			l.config.Warn("%s", DescribeRestore(restored))
 		}
 	}
-	if l.Verdict().Reasons != nil { // a log that others have not confirmed must not become the standard for theirs
+
+	if l.Verdict().Reasons != nil { // do not save an unconfirmed checkpoint, because later audits would hold other brokers to it
 		return nil
 	}
 	return l.Save(r.Signed, found.Epoch)

@@ -21,9 +21,10 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// This file joins a record to the archive, which has the events that it lacks.
+// This file reads the events that a broker has dropped from the archive, so that its log appears complete.
 
-// ArchiveLocation returns where the archive is; "" if there is none. One that has left the policy still has its events.
+// ArchiveLocation returns the archive's location, or "" if there is none. It also searches earlier revisions, because
+// an archive that was removed from the policy still has its events.
 func (c Config) ArchiveLocation() string {
 	if c.Archive != "" {
 		return c.Archive
@@ -45,17 +46,18 @@ func (c Config) OpenArchive(ctx context.Context) (*archive.Archive, error) {
 	return archive.Open(ctx, at, c.Chain())
 }
 
-// dropped is the first events of a record, which it no longer has. Nothing is fetched until it is needed.
+// dropped describes the oldest events of a log, which the broker no longer holds. Nothing is fetched until it is
+// needed.
 type dropped struct {
-	statement.Archive // zero: the record is whole. Of a copy only Size is known.
+	statement.Archive // zero if nothing was dropped; for a copy of a log, only Size is set
 
-	size      func() (uint64, error)               // as it is now
-	carryover func() (*carryover.Carryover, error) // the broker's; nil for a copy
+	size      func() (uint64, error)               // returns the current number of dropped events
+	carryover func() (*carryover.Carryover, error) // fetches the broker's archive snapshot; nil for a copy
 	archive   func() (*archive.Archive, error)
 	eventsFor func(l summary.Lookup, named []uint64) ([]uint64, error)
 }
 
-// askDropped asks a broker what it has dropped. Only an operator's statement makes that true.
+// askDropped asks a broker which events it has dropped. It accepts the answer only with an operator's signature.
 func (l *Logs) askDropped(ctx context.Context, r *Log) error {
 	c := l.config
 	one := r.api
@@ -66,6 +68,7 @@ func (l *Logs) askDropped(ctx context.Context, r *Log) error {
 		}
 		return carryover.OpenStatement(*shown.Statement, c.Chain())
 	}
+
 	signed, err := ask()
 	if err == nil && signed.Size > r.Signed.Size {
 		err = broker.Refusef(broker.Unavailable, "", "it has dropped %d events, but has signed only %d", signed.Size, r.Signed.Size)
@@ -73,11 +76,13 @@ func (l *Logs) askDropped(ctx context.Context, r *Log) error {
 	if err != nil {
 		return err
 	}
+
 	r.dropped.Archive = signed
 	r.dropped.size = func() (uint64, error) {
 		now, err := ask()
 		return now.Size, err
 	}
+
 	own := r.Source
 	head := r.Signed.LogHead
 	r.dropped.carryover = sync.OnceValues(func() (*carryover.Carryover, error) {
@@ -97,6 +102,7 @@ func (l *Logs) askDropped(ctx context.Context, r *Log) error {
 		}
 		return from, err
 	})
+
 	l.joinArchive(ctx, r)
 	return nil
 }
@@ -104,7 +110,7 @@ func (l *Logs) askDropped(ctx context.Context, r *Log) error {
 var errDroppedMeanwhile = broker.Refusef(broker.Conflict, "run the command again", "the broker dropped events while "+
 	"they were being read")
 
-// findDropped looks for the first bundle of a copy.
+// findDropped works out how many events a copy of a log has dropped, by searching for its first bundle.
 func (l *Logs) findDropped(ctx context.Context, r *Log) {
 	has := func(n int) bool {
 		_, err := r.Source(tiles.BundlePath(uint64(n), audit.Width))
@@ -119,7 +125,7 @@ func (l *Logs) findDropped(ctx context.Context, r *Log) {
 	l.joinArchive(ctx, r)
 }
 
-// joinArchive makes the record's source read from the archive what the record has dropped.
+// joinArchive wraps r.Source so that it reads dropped files from the archive.
 func (l *Logs) joinArchive(ctx context.Context, r *Log) {
 	c := l.config
 	own := r.Source
@@ -139,6 +145,7 @@ func (l *Logs) joinArchive(ctx context.Context, r *Log) {
 		}
 		return a.Source(ctx), nil
 	})
+
 	r.dropped.archive = open
 	r.dropped.eventsFor = func(l summary.Lookup, named []uint64) ([]uint64, error) {
 		a, err := open()
@@ -148,6 +155,7 @@ func (l *Logs) joinArchive(ctx context.Context, r *Log) {
 		found, err := a.EventsFor(ctx, l, d.Size, named)
 		return found, needsArchive(c, err)
 	}
+
 	r.Source = func(name string) ([]byte, error) {
 		if isBundle, _ := tiles.CheckPath(name); !isBundle || !tiles.IsBefore(d.Size, name) {
 			if data, err := own(name); !errors.Is(err, fs.ErrNotExist) || !d.has(name) {
@@ -174,26 +182,29 @@ func (l *Logs) noteLost(a *archive.Archive) {
 	}
 }
 
-// has reports whether a file is of the dropped events. A broker may drop more while it is read.
+// has reports whether a file belongs to the dropped events. It asks again if necessary, because a broker may drop more
+// events while its log is being read.
 func (d dropped) has(name string) bool {
 	if _, err := tiles.CheckPath(name); err != nil || tiles.IsBefore(d.Size, name) {
 		return err == nil
 	}
-	size, _ := d.size() // then the file counts as missing
+	size, _ := d.size() // after an error, the file is treated as missing and not as dropped
 	return tiles.IsBefore(size, name)
 }
 
-// ErrNeedsArchive is wrapped when the archive is needed and cannot be read. That alone is no verdict on the log.
+// ErrNeedsArchive means that the archive is needed but cannot be read. That alone does not mean that the log failed
+// verification.
 var ErrNeedsArchive = errors.New("this requires events that are only in the archive")
 
-// needsArchive is never of kind Missing: callers take that for an answer.
+// needsArchive wraps an error from the archive in ErrNeedsArchive. The result is never of kind Missing, which callers
+// would take to mean that the thing they looked for does not exist.
 func needsArchive(c Config, err error) error {
 	if err == nil {
 		return nil
 	}
 	hint := "get access to the archive, or specify a copy with --archive; a later --since may avoid the need for it"
 	refusal := broker.Refusef(broker.Invalid, hint, "%w %s: %v", ErrNeedsArchive, c.ArchiveLocation(), err)
-	if errors.As(err, new(archive.Damage)) { // Verify fails such an archive
+	if errors.As(err, new(archive.Damage)) { // a damaged archive fails verification, as it does in Verify
 		refusal.Hint = verifyHint
 		refusal.Err = fmt.Errorf("%w: %w", ErrNeedsArchive, ErrFailed)
 		if c.Archive != "" {
@@ -203,10 +214,11 @@ func needsArchive(c Config, err error) error {
 	return refusal
 }
 
-// First returns the index of the first event that the record has not dropped.
+// First returns the index of the first event that the log has not dropped.
 func (r Log) First() uint64 { return r.dropped.Size }
 
-// Carryover returns what stands for the events that a record has dropped, without the archive if it can.
+// Carryover fetches the broker's archive snapshot, without reading the archive. It returns nil if no events were
+// dropped.
 func (r Log) Carryover() (*carryover.Carryover, error) {
 	if r.dropped.Size == 0 {
 		return nil, nil

@@ -15,9 +15,9 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// EachVerified is Each for a caller who counts the rows of a period. It also verifies the signed events that Answer may
-// not, because they need no grant in the period: hosts' reports, and all that users signed. The verdict names the
-// first that fails. Whether any are missing is for Answer to say.
+// EachVerified is like Each, but also verifies every host report and every message that a user signed. It is for
+// callers that count a period's rows, because Answer verifies only the events of the period's grants. The verdict names
+// the first event that fails. Use Answer to learn whether events are missing.
 func (s *Selection) EachVerified(ctx context.Context, take func(event.Event, summary.Event) error) (verdict.Verdict, error) {
 	hosts, err := s.readEnrolments(ctx)
 	if errors.Is(err, ErrNeedsArchive) {
@@ -26,6 +26,7 @@ func (s *Selection) EachVerified(ctx context.Context, take func(event.Event, sum
 	} else if err != nil {
 		return verdict.Verdict{}, err
 	}
+
 	found := verdict.Of()
 	checker := eventcheck.New(hosts.Trust())
 	var previous event.Event
@@ -33,6 +34,7 @@ func (s *Selection) EachVerified(ctx context.Context, take func(event.Event, sum
 		if e == previous || found.State != verdict.Verified { // the rows of a batch share their event
 			return take(e, row)
 		}
+
 		previous = e
 		holder := fsm.Signer{Person: row.Person, SignIn: row.Asker()}
 		wrong := checker.Check(e, eventcheck.Subject{Holder: holder, Role: row.Role, Custodians: row.Custodians})
@@ -47,7 +49,7 @@ func (s *Selection) EachVerified(ctx context.Context, take func(event.Event, sum
 	return found, err
 }
 
-// readEnrolments returns a log that has every enrolment, and no report.
+// readEnrolments returns a verify.Log that has every host enrolment and no reports, for checking hosts' signatures.
 func (s *Selection) readEnrolments(ctx context.Context) (*verify.Log, error) {
 	x, err := s.newGatherer(ctx)
 	if err == nil {

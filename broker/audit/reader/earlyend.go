@@ -17,11 +17,12 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// EndUnconfirmed is the code of the reason for a host that has not signed a report of a grant's end.
+// EndUnconfirmed is the reason code for a host that has not signed a report of a grant's end.
 const EndUnconfirmed verdict.Code = "end-unconfirmed"
 
-// End is how far the early end of a grant has come. A host counts as confirmed only on its signed report, and the local
-// clock decides whether the window is over. The broker can only add unconfirmed hosts and prolong the window.
+// End says which hosts have confirmed the early end of a grant. Only a host's signed report counts as confirmation, and
+// the local clock decides whether the window is over. A lying broker can only add unconfirmed hosts or prolong the
+// window.
 type End struct {
 	api.EarlyEnd
 
@@ -34,12 +35,13 @@ type End struct {
 // IsSettled reports whether no session of the grant can be left: every host has confirmed, or the window is over.
 func (e End) IsSettled() bool { return e.State == api.EndConfirmed || e.State == api.EndExpired }
 
-// errOldBroker is why a grant by label has no state on a broker that does not list the hosts that pools have dropped.
+// errOldBroker means that the end of a grant by label cannot be confirmed, because the broker does not list dropped
+// pool hosts.
 var errOldBroker = errors.New("the broker is too old to list the hosts that were dropped from a pool; ask an operator " +
 	"to upgrade it")
 
-// ReadEnd returns how far the early end of the grant has come, and nil if the broker knows of none. If only some of the
-// reports could be read, it returns both an error and what those reports show.
+// ReadEnd returns the status of the grant's early end, or nil if the broker knows of none. If only some of the reports
+// could be read, it returns both an error and what those reports show.
 //
 // A host that labels select need not confirm if it enrolled after endedAt, unless the broker says that it must.
 func (g *GrantReports) ReadEnd(ctx context.Context, endedAt statement.Time) (*End, error) {
@@ -47,6 +49,7 @@ func (g *GrantReports) ReadEnd(ctx context.Context, endedAt statement.Time) (*En
 	if err := g.connect(ctx); err != nil || r.Grant == nil {
 		return nil, err
 	}
+
 	claim, err := g.brokers.EarlyEnd(ctx, g.id)
 	isOldBroker := broker.KindOf(err) == broker.Missing // up to 0.3.0
 	if isOldBroker && r.Grant.Ended != nil {
@@ -56,6 +59,7 @@ func (g *GrantReports) ReadEnd(ctx context.Context, endedAt statement.Time) (*En
 	} else if err != nil || claim == nil {
 		return nil, err
 	}
+
 	g.prove(ctx)
 	if err := g.fetchScope(ctx); err != nil {
 		return nil, err
@@ -64,10 +68,12 @@ func (g *GrantReports) ReadEnd(ctx context.Context, endedAt statement.Time) (*En
 	if claim.State != api.EndUnconfirmed || claim.Confirmed > 0 {
 		unread = g.fetch(ctx)
 	}
+
 	end := g.verifyEnd(*claim, endedAt)
 	if isOldBroker || unread != nil || g.isClaimed { // an approval may have left out hosts of the request
 		end.Disputed = nil
 	}
+
 	switch {
 	case g.isClaimed && end.Hosts == 0:
 		return nil, cmp.Or(unread, errNoWitness)
@@ -88,15 +94,15 @@ func (g *GrantReports) HasManyEnds() bool { return len(g.request.GrantView.Ended
 // UnverifiedEnd is what a broker claims about the early end of a grant. It is only good for a warning.
 type UnverifiedEnd struct{ Claim api.EarlyEnd }
 
-// ReadLargeEnd verifies no host. It returns nil unless the grant selects hosts by label, and the broker claims that it
-// ended early on more than ManyHosts. The broker cannot shorten the window.
+// ReadLargeEnd returns the broker's unverified claim about a grant by label that ended early on more than ManyHosts,
+// and nil for any other grant. It verifies no host reports, but does not let the broker shorten the window.
 func (g *GrantReports) ReadLargeEnd(ctx context.Context) *UnverifiedEnd {
 	if grant := g.request.Grant; grant == nil || !grant.HasOpenHosts() || g.connect(ctx) != nil {
 		return nil
 	}
 	claim, err := g.brokers.EarlyEnd(ctx, g.id)
 	if err != nil || claim == nil || claim.Hosts <= ManyHosts {
-		return nil // ReadEnd reports an error
+		return nil // an error is left for ReadEnd to report
 	}
 	g.prove(ctx)
 	claim.Until = max(claim.Until, g.grant.Until)
@@ -107,17 +113,20 @@ func (g *GrantReports) ReadLargeEnd(ctx context.Context) *UnverifiedEnd {
 func (g *GrantReports) verifyEnd(claim api.EarlyEnd, endedAt statement.Time) End {
 	end := End{EarlyEnd: api.EarlyEnd{Grant: g.id, Person: g.grant.Person, Role: g.grant.Role, Phase: claim.Phase,
 		State: api.EndUnconfirmed, Until: max(claim.Until, g.grant.Until), EndedOn: g.endedOn()}}
+
 	isListed := map[statement.HostName]bool{}
 	isConfirmed := map[statement.HostName]bool{}
 	for _, e := range end.EndedOn {
 		isConfirmed[e.Host] = true
 	}
-	for _, host := range claim.Unconfirmed { // one that was dropped or removed may be an earlier machine of the same name
+	// A dropped or removed host may be an earlier machine with the same name as a confirmed one.
+	for _, host := range claim.Unconfirmed {
 		isListed[host.Host] = true
 		if !isConfirmed[host.Host] || fsm.Listing(host.Listing) != fsm.HostEnrolled {
 			end.Unconfirmed = append(end.Unconfirmed, host)
 		}
 	}
+
 	for _, name := range g.mustConfirm(endedAt) {
 		if isConfirmed[name] || isListed[name] {
 			continue
@@ -132,6 +141,7 @@ func (g *GrantReports) verifyEnd(claim api.EarlyEnd, endedAt statement.Time) End
 			end.Disputed = append(end.Disputed, name)
 		}
 	}
+
 	slices.SortStableFunc(end.Unconfirmed, func(a, b api.UnconfirmedHost) int { return cmp.Compare(a.Host, b.Host) })
 	end.Confirmed = len(end.EndedOn)
 	end.Hosts = len(end.EndedOn) + len(end.Unconfirmed)
@@ -141,6 +151,7 @@ func (g *GrantReports) verifyEnd(claim api.EarlyEnd, endedAt statement.Time) End
 	case g.client.Clock() >= end.Until:
 		end.State = api.EndExpired
 	}
+
 	reasons := slices.Clone(g.unproved)
 	for _, host := range end.Unconfirmed {
 		reason := g.reason(EndUnconfirmed, host.Host, "%s has not confirmed the end of %s", host.Host, g.id)
@@ -154,7 +165,8 @@ func (g *GrantReports) verifyEnd(claim api.EarlyEnd, endedAt statement.Time) End
 	return end
 }
 
-// HostUnlisted is the listing of a host that the broker no longer lists, so that no report of it can be verified.
+// HostUnlisted is the Listing of a host that the broker no longer lists, and whose reports therefore cannot be
+// verified.
 const HostUnlisted = "unlisted"
 
 // mustConfirm returns the hosts that the grant names. For a grant by label, those are the matching hosts that the client
@@ -170,8 +182,8 @@ func (g *GrantReports) mustConfirm(endedAt statement.Time) []statement.HostName 
 	})
 }
 
-// wasSelectedLater reports whether only a revision after the approval selects a host. That may have been after the end
-// too, so only brokers can say whether the host has to confirm it.
+// wasSelectedLater reports whether the grant selects a host only under a revision that came after the approval. That
+// revision may also have come after the grant's end, so only brokers can say whether the host has to confirm.
 func (g *GrantReports) wasSelectedLater(name statement.HostName) bool {
 	host, isEnrolled := g.hosts[name]
 	chain := g.client.Chain()

@@ -28,7 +28,7 @@ func (s *Selection) UseCache() (stop func()) {
 		for {
 			select {
 			case proof := <-unverified:
-				_, _ = statement.Open(proof) // it caches a success; the verdict opens the proof again
+				_, _ = statement.Open(proof) // only to fill the signature cache; errors show when the proof is opened again
 			case <-done:
 				return
 			}
@@ -50,7 +50,8 @@ func (c *eventCache) put(index uint64, e event.Event, size int) {
 	}
 	c.events[index] = e
 	c.bytes += size
-	if proof, isSigned := event.ProofOf(e); isSigned && !event.ChangesEnrolment(e) { // an answer needs few enrolments
+	// Skip enrolments, because most are never verified.
+	if proof, isSigned := event.ProofOf(e); isSigned && !event.ChangesEnrolment(e) {
 		c.unverified <- proof
 	}
 }

@@ -17,13 +17,13 @@ type export struct {
 	record *Selection
 	source *Recordings
 	writer *evidence.Writer
-	added  map[string]bool // grants; two entries can have one id
+	added  map[string]bool // by id; checked only for grants, because two sessions can share an id
 }
 
 // WriteEvidence writes the selected grants and break-glass sessions to a new evidence folder, has the user sign it, and
 // returns what the folder proves. It requires brokers, not a copy.
 func (s *Selection) WriteEvidence(ctx context.Context, dir string, allReports bool) (none evidence.Verdict, err error) {
-	if err := s.logs.client.Update(ctx); err != nil { // the checkpoint may cover a revision that came meanwhile
+	if err := s.logs.client.Update(ctx); err != nil { // the checkpoint may cover a revision that the client does not have yet
 		return none, err
 	}
 	accesses, err := s.Grants()
@@ -34,6 +34,7 @@ func (s *Selection) WriteEvidence(ctx context.Context, dir string, allReports bo
 		return none, broker.Refusef(broker.Missing, "pim-ssh audit grants", "no matching grants or break-glass sessions; a folder cannot "+
 			"prove that there were none")
 	}
+
 	x := &export{logs: s.logs, record: s, added: map[string]bool{}}
 	if x.source, err = s.Recordings(ctx); err != nil {
 		return none, err
@@ -45,6 +46,7 @@ func (s *Selection) WriteEvidence(ctx context.Context, dir string, allReports bo
 	if err := x.addAll(ctx, accesses); err != nil {
 		return none, err
 	}
+
 	gaps, err := x.source.gaps()
 	if err != nil {
 		return none, err
@@ -60,7 +62,7 @@ func (s *Selection) WriteEvidence(ctx context.Context, dir string, allReports bo
 func (x *export) create(dir string, allReports bool) (*evidence.Writer, error) {
 	s := x.record
 	chain := x.logs.config.Chain()
-	head, err := x.logs.client.Head(evidence.Kind, 0) // it names the newest revision that is not disputed
+	head, err := x.logs.client.Head(evidence.Kind, 0) // head.Policy is the newest revision that is not disputed
 	if err != nil {
 		return nil, err
 	}
@@ -85,8 +87,8 @@ func (x *export) addAll(ctx context.Context, accesses []*summary.Access) error {
 	return nil
 }
 
-// add adds a grant or entry, after the grant that it extends and before those that extend it: sessions go on from one to
-// the next.
+// add adds a grant or break-glass session. Sessions continue across extensions, so it first adds the grant that this
+// one extends, and afterwards the grants that extend it.
 func (x *export) add(ctx context.Context, a *summary.Access) error {
 	if a.Kind == summary.ByGrant && x.added[a.ID] {
 		return nil
@@ -95,6 +97,7 @@ func (x *export) add(ctx context.Context, a *summary.Access) error {
 	if err := x.addGrant(ctx, a.Extends); err != nil {
 		return err
 	}
+
 	read, in, err := x.source.input(ctx, a)
 	if err != nil {
 		return err
@@ -107,6 +110,7 @@ func (x *export) add(ctx context.Context, a *summary.Access) error {
 		return broker.Refusef(broker.Invalid, "upgrade the brokers, or specify a copy of the archive with --archive",
 			"cannot tell which hosts the labels of %s selected: %w", a.ID, ErrNeedsArchive)
 	}
+
 	ofStores, err := x.writer.Add(g)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -116,6 +120,7 @@ func (x *export) add(ctx context.Context, a *summary.Access) error {
 	for _, r := range ofStores {
 		x.logs.config.Warn("%s, the recording of %s on %s: %s", a.ID, r.Session, r.Host, r.Text)
 	}
+
 	for _, e := range g.Input.Events {
 		if filed, is := e.(*event.RequestFiled); is && evidence.Extended(e) == a.ID {
 			if err := x.addGrant(ctx, filed.Request.Stem().Grant()); err != nil {
@@ -132,7 +137,7 @@ func (x *export) addGrant(ctx context.Context, id broker.GrantID) error {
 	}
 	found, err := x.record.ask(summary.Question{ID: string(id), Host: x.record.Host}).Grants()
 	switch {
-	case broker.KindOf(err) == broker.Missing: // it was on other hosts
+	case broker.KindOf(err) == broker.Missing: // that grant does not cover the selected host
 		return nil
 	case err != nil:
 		return err

@@ -22,8 +22,8 @@ func (s *Selection) Fleet() *summary.Follower {
 	return cmp.Or(s.fleet.history, summary.NewFollower(s.chain))
 }
 
-// EachEarlierMode calls take for the verified readiness reports that some hosts of Fleet sent before the period, in
-// order. It does not read the archive.
+// EachEarlierMode calls take, in order, for the verified readiness reports that the given hosts sent before the period.
+// The hosts must be in Fleet. It does not read the archive.
 func (s *Selection) EachEarlierMode(hosts []statement.HostName, take func(summary.Event)) error {
 	if len(hosts) == 0 || s.log.First() >= s.record.Head.Size {
 		return nil

@@ -21,7 +21,7 @@ import (
 
 // Gaps is what the audit log may lack in a period.
 type Gaps struct {
-	Reasons []verdict.Reason // one without a host is a gap in the whole log
+	Reasons []verdict.Reason // a reason without a host is a gap in the whole log
 
 	logged map[broker.Stem]bool // the grants that the log does have
 }
@@ -40,7 +40,7 @@ func (x *gatherer) gaps() (Gaps, error) {
 	}
 	unreachable := x.outOfReach(found.Reasons)
 	found.Reasons = slices.DeleteFunc(found.Reasons, func(gap verdict.Reason) bool {
-		return unreachable[gap.Host] && gap.Code != GrantMissing // nothing shows that such a grant followed the policy
+		return unreachable[gap.Host] && gap.Code != GrantMissing // a grant that the log lacks may not have followed the policy
 	})
 	return found, nil
 }
@@ -61,8 +61,8 @@ func (s *Selection) findGaps(members *membership) (Gaps, error) {
 	return found, cmp.Or(errCovered, errRestores, errHosts)
 }
 
-// checkCovered finds a period that has not begun, or that began or ended after the last event of a copy. A period that
-// is not over is otherwise taken to end where the log does.
+// checkCovered returns a reason if the log cannot cover the period: the period is in the future, or it began or ended
+// after the last event of a copy. Otherwise, a period that is not over yet is taken to end where the log does.
 func (s *Selection) checkCovered() ([]verdict.Reason, error) {
 	uncovered := func(from statement.Time, format string, args ...any) []verdict.Reason {
 		return []verdict.Reason{{State: verdict.Incomplete, Code: PeriodNotCovered, From: from, Until: s.Until, Text: fmt.Sprintf(format, args...)}}
@@ -70,6 +70,7 @@ func (s *Selection) checkCovered() ([]verdict.Reason, error) {
 	if s.Since > s.now {
 		return uncovered(s.Since, "the period begins in the future, at %s, so the audit log cannot cover it yet", s.Since), nil
 	}
+
 	needed := s.Since
 	if s.Until != 0 && s.Until <= s.now {
 		needed = s.Until - 1
@@ -77,6 +78,7 @@ func (s *Selection) checkCovered() ([]verdict.Reason, error) {
 	if isCopy := s.log.index == nil; !isCopy || needed == 0 || s.record.Head.Size == 0 {
 		return nil, nil
 	}
+
 	last, err := s.event(s.record.Head.Size - 1)
 	if err != nil || last.Head().At >= needed {
 		return nil, err
@@ -85,8 +87,8 @@ func (s *Selection) checkCovered() ([]verdict.Reason, error) {
 		s.log.Name, last.Head().At), nil
 }
 
-// Restores returns the times between a backup and its restore. Hosts notice lost reports, but nothing shows whether
-// requests, unused grants or blocks were lost too, so every restore is a gap.
+// Restores returns a gap for the time between each backup and its restore, if that overlaps the period. Lost host
+// reports can be detected, but lost requests, unused grants and blocks cannot, so every restore is a gap.
 func (s *Selection) Restores() (found []verdict.Reason, _ error) {
 	first, err := s.firstAt(s.Since, 0)
 	if err != nil {
@@ -111,7 +113,7 @@ func (s *Selection) Covered() summary.Question {
 	}
 	q.Until = min(q.Until, s.now)
 	if isCopy := s.log.index == nil; isCopy && s.record.Head.Size > 0 {
-		if last, err := s.event(s.record.Head.Size - 1); err == nil { // otherwise the answer fails too
+		if last, err := s.event(s.record.Head.Size - 1); err == nil { // an error here also makes the answer itself fail
 			q.Until = max(q.Since, last.Head().At)
 		}
 	}
@@ -167,8 +169,8 @@ func (s *Selection) checkHosts(members *membership) (found []verdict.Reason, _ e
 	return found, nil
 }
 
-// outOfReach returns the hosts of gaps on which no policy revision, from the first gap on, gave access to the user and
-// role of the question.
+// outOfReach returns the hosts whose gaps cannot affect the answer, because no policy revision since the earliest gap
+// gave the question's user and role access to them.
 func (x *gatherer) outOfReach(gaps []verdict.Reason) map[statement.HostName]bool {
 	s := x.record
 	hosts := map[statement.HostName]bool{}

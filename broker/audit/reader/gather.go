@@ -16,10 +16,10 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// gatherer finds the events that package verify needs to judge grants and sessions. It believes none of them: an event
-// that it fails to find can only make a verdict incomplete.
+// gatherer finds the events that package verify needs in order to check grants and sessions. It need not be trusted:
+// package verify checks every event, and an event that it misses can only make a verdict incomplete.
 type gatherer struct {
-	tallies map[statement.Key]hoststate.Tally // verified, by the identity that signed them
+	tallies map[statement.Key]hoststate.Tally // cache of verified tallies, by the host key that signed them
 	record  *Selection
 	members *membership
 	shared  verify.Input           // what all grants have in common
@@ -55,30 +55,31 @@ func (x *gatherer) learnHosts(ctx context.Context) error {
 	return err
 }
 
-// gathering is the events of some grants or sessions, as far as they were read.
+// gathering holds the events that have been read so far for a group of grants or sessions.
 type gathering struct {
 	*gatherer
 	subjects []*subject
-	known    []*summary.Access // need not be searched for
+	known    []*summary.Access // grants already found, which need no further search
 	events   map[uint64]event.Event
 }
 
 // subject is one grant or session of a gathering.
 type subject struct {
 	*summary.Access
-	start, until statement.Time                // of its reports; with extensions
+	start, until statement.Time                // the time range of its reports, including extensions
 	last         map[statement.HostName]uint64 // for each host to read, the index of its last report of this access
 	anchored     map[statement.RecordingID]bool
 }
 
-// begin reads the accesses' own events, and those of their extensions. The known accesses include every extension that
-// began before searched.
+// begin reads the events of the accesses and of their extensions. known must include every extension that began before
+// the time searched.
 func (x *gatherer) begin(accesses, known []*summary.Access, searched statement.Time) (*gathering, error) {
 	g := &gathering{gatherer: x, known: known, events: map[uint64]event.Event{}}
 	owners := map[uint64]*subject{}
 	for _, e := range x.shared.Events {
 		g.events[e.Head().Index] = e
 	}
+
 	for _, a := range accesses {
 		one := &subject{Access: a, start: min(a.From, cmp.Or(a.EndedAt, a.From)), until: a.Until, // a grant can end before it begins
 			last: map[statement.HostName]uint64{}, anchored: map[statement.RecordingID]bool{}}
@@ -93,6 +94,7 @@ func (x *gatherer) begin(accesses, known []*summary.Access, searched statement.T
 		}
 		g.subjects = append(g.subjects, one)
 	}
+
 	for _, index := range slices.Sorted(maps.Keys(owners)) {
 		e, err := x.record.event(index)
 		if err != nil {
@@ -104,7 +106,7 @@ func (x *gatherer) begin(accesses, known []*summary.Access, searched statement.T
 	return g, g.addExtensions(searched)
 }
 
-// addHost has a host's reports read even if it has sent none about the subject.
+// addHost ensures that a host's reports are read, even if it has sent none about the subject.
 func (s *subject) addHost(host statement.HostName) {
 	if _, has := s.last[host]; !has {
 		s.last[host] = 0
@@ -136,6 +138,7 @@ func (g *gathering) addExtensions(searched statement.Time) error {
 		q.Person = g.subjects[0].Person
 		q.Role = g.subjects[0].Role
 	}
+
 	for {
 		var until statement.Time
 		for _, s := range g.subjects {
@@ -150,6 +153,7 @@ func (g *gathering) addExtensions(searched statement.Time) error {
 		if until <= searched {
 			return nil
 		}
+
 		q.Since = searched
 		q.Until = until.Add(verify.Slack)
 		searched = until
@@ -206,6 +210,7 @@ func (g *gathering) finish() (verify.Input, error) {
 	if err := g.addHosts(watches); err != nil {
 		return verify.Input{}, err
 	}
+
 	in := g.shared
 	for _, index := range slices.Sorted(maps.Keys(g.events)) {
 		in.Events = append(in.Events, g.events[index])
@@ -221,15 +226,18 @@ func (g *gathering) addSelected(s *subject) error {
 		s.addHost(g.record.Host)
 		return nil
 	}
+
 	if err := g.members.readAll(); errors.Is(err, ErrNeedsArchive) { // the verdict says that hosts may be missing
 		g.shared.AllHosts = false
 		return nil
 	} else if err != nil {
 		return err
 	}
+
 	all := g.members.all
 	g.shared.LastRevisions[s.ID] = all.RevisionAt(s.until - 1)
-	selects := all.Selector(s.Access, 0, s.until-1) // also machines that had left: package hostverify verifies that they had
+	// Includes machines that had already left, so that hostverify can check that they had.
+	selects := all.Selector(s.Access, 0, s.until-1)
 	for host := range all.Machines {
 		if selects(host) {
 			s.addHost(host)
@@ -238,7 +246,8 @@ func (g *gathering) addSelected(s *subject) error {
 	return nil
 }
 
-// addHosts looks ever further back for hosts whose last report before a grant has not been found.
+// addHosts adds each host's reports around its subjects. It needs the host's last report before a grant, so it looks
+// back first an hour, then two days, and finally to the start of the log.
 func (g *gathering) addHosts(subjects map[statement.HostName][]*subject) error {
 	if len(subjects) > fewHosts {
 		if err := g.members.readAll(); err != nil && !errors.Is(err, ErrNeedsArchive) {
@@ -257,9 +266,11 @@ func (g *gathering) addHosts(subjects map[statement.HostName][]*subject) error {
 				horizon = max(horizon, s.until.Add(verify.Slack))
 			}
 		}
+
 		if err := g.record.scanHosts(scans, horizon); err != nil {
 			return err
 		}
+
 		for _, k := range keepers {
 			if !k.isRooted {
 				continue
@@ -279,6 +290,7 @@ func (g *gathering) addKept(k *keeper, subjects []*subject) error {
 	for _, s := range subjects {
 		first = min(first, s.Events[0])
 	}
+
 	kept := k.result()
 	if len(kept) > 0 {
 		first = min(first, kept[0].Head().Index)
@@ -286,6 +298,7 @@ func (g *gathering) addKept(k *keeper, subjects []*subject) error {
 	if k.isDone() {
 		last = kept[len(kept)-1].Head().Index
 	}
+
 	terms, err := g.members.between(k.host, first, last)
 	for _, e := range slices.Concat(kept, terms) {
 		g.events[e.Head().Index] = e

@@ -2,12 +2,12 @@ package reader
 
 import "pim-ssh/broker/summary"
 
-// groupReports is about how many reports are verified together. Each needs some 2 kB of memory meanwhile.
+// groupReports is roughly how many reports are verified together. Each takes about 2 kB of memory during that time.
 const groupReports = 50_000
 
-// groupsOf divides accesses into the groups that are verified together, with about limit reports in each. Consecutive
-// grants share one pass over their hosts' reports. Each session is alone, because a host that was installed again uses
-// the same ids again.
+// groupsOf divides accesses into groups that are verified together, with about limit reports in each. Consecutive
+// grants share one pass over their hosts' reports. Each break-glass or console session gets its own group, because a
+// reinstalled host reuses session ids.
 func groupsOf(accesses []*summary.Access, limit int) (groups [][]*summary.Access) {
 	var sessions [][]*summary.Access
 	var grants []*summary.Access
@@ -25,6 +25,7 @@ func groupsOf(accesses []*summary.Access, limit int) (groups [][]*summary.Access
 			reports = 0
 		}
 	}
+
 	if len(grants) > 0 {
 		groups = append(groups, grants)
 	}

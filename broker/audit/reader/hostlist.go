@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// HostList is the hosts that a broker lists, and those of them that the client has verified. Nobody may change it.
+// HostList has the hosts that a broker lists, and those of them that the client has verified. It must not be modified.
 type HostList struct {
 	Shown    api.Hosts
 	Verified map[statement.HostName]client.Host

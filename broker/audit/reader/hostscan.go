@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// hostScan reads one host's events in order, from a time until take has had enough.
+// hostScan reads one host's events in order, starting at since, until take returns true.
 type hostScan struct {
 	host  statement.HostName
 	since statement.Time
@@ -20,22 +20,23 @@ type hostScan struct {
 	isDone bool
 }
 
-// fewHosts is how many hosts are cheaper to look up one by one than to find in one pass over the log.
+// fewHosts is the number of hosts up to which separate index lookups are cheaper than one pass over the log.
 const fewHosts = 16
 
 var errEnough = errors.New("enough events were read")
 
-// scanHosts runs scans. Most of them are expected to be done with the events up to a horizon.
+// scanHosts runs the scans to completion. horizon is the time by which most of them are expected to finish.
 func (s *Selection) scanHosts(scans []*hostScan, horizon statement.Time) error {
 	slices.SortStableFunc(scans, func(a, b *hostScan) int { return cmp.Compare(a.since, b.since) })
 	if s.index == nil || (s.indexes != nil && s.indexes.isGone) {
 		return s.scanTogether(scans, 0)
 	}
-	if len(scans) > fewHosts { // the earliest may begin long before the rest
+	if len(scans) > fewHosts { // the earliest scans use the index, because they may begin long before the rest
 		if err := s.scanTogether(scans[fewHosts:], horizon); err != nil {
 			return err
 		}
 	}
+
 	for _, scan := range scans {
 		if err := s.scanByIndex(scan); err != nil {
 			return err
@@ -44,18 +45,20 @@ func (s *Selection) scanHosts(scans []*hostScan, horizon statement.Time) error {
 	return nil
 }
 
-// scanByIndex reads what is left of one scan.
+// scanByIndex finishes one scan, using the index to read only that host's events.
 func (s *Selection) scanByIndex(scan *hostScan) (err error) {
 	size := s.record.Head.Size
 	first := scan.next
 	if scan.isDone || first >= size {
 		return nil
 	}
+
 	if first == 0 {
 		if first, err = s.firstAt(scan.since, 0); err != nil {
 			return err
 		}
 	}
+
 	p, err := s.planFor(summary.Lookup{Question: summary.Question{Host: scan.host, Since: scan.since}, First: first, End: size})
 	if err != nil {
 		return err
@@ -64,7 +67,8 @@ func (s *Selection) scanByIndex(scan *hostScan) (err error) {
 	return s.feed(p, []*hostScan{scan}, 0)
 }
 
-// scanTogether reads every event from the beginning of the first scan to a horizon, which may be zero.
+// scanTogether runs scans in one pass over every event, from the start of the first scan to horizon. A zero horizon
+// means no limit.
 func (s *Selection) scanTogether(scans []*hostScan, horizon statement.Time) error {
 	if len(scans) == 0 {
 		return nil
@@ -81,6 +85,7 @@ func (s *Selection) feed(p plan, scans []*hostScan, horizon statement.Time) erro
 	for _, scan := range scans {
 		running[scan.host] = scan
 	}
+
 	next := p.stop
 	err := s.read(p, func(e event.Event) error {
 		host := memberOf(e)
@@ -99,6 +104,7 @@ func (s *Selection) feed(p plan, scans []*hostScan, horizon statement.Time) erro
 		}
 		return nil
 	})
+
 	for _, scan := range running {
 		scan.next = next
 	}
@@ -108,10 +114,10 @@ func (s *Selection) feed(p plan, scans []*hostScan, horizon statement.Time) erro
 	return err
 }
 
-// claimedReport reads an event's report without verifying it; the zero report for any other event.
+// claimedReport decodes the host report in an event without verifying it. It returns the zero report for other events.
 func claimedReport(e event.Event) (r statement.Report) {
 	if reported, is := e.(*event.HostReported); is {
-		_ = statement.DecodeStrict(reported.Proof.Payload, &r) // package verify refuses what does not decode
+		_ = statement.DecodeStrict(reported.Proof.Payload, &r) // package verify later refuses a report that does not decode
 	}
 	return r
 }

@@ -13,16 +13,17 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file judges a machine that has not closed a period with a later report. An idle host writes nothing to the log, so
-// the tally in its status has to show that nothing is on its way.
+// This file decides whether a machine may still hold unsent reports from a period, if it has sent no later report. An
+// idle host writes nothing to the audit log, so the evidence is the tally in its status: a signed count of its reports.
 
 // hostStatuses is the newest status of each host, as one broker shows it.
 type hostStatuses struct {
-	of  map[statement.HostName]api.HostStateView // nil if nobody was asked; it lacks hosts up to 0.2.0
+	of  map[statement.HostName]api.HostStateView // nil for a copy of the log; lacks hosts up to 0.2.0
 	err error
 }
 
-// askStatuses asks a broker. Call it before the log is read, so that the log has every report that a tally counts.
+// askStatuses fetches the hosts' statuses from a broker. Call it before the log is read, so that the log has every
+// report that a tally counts.
 func (l *Logs) askStatuses(ctx context.Context) (s hostStatuses) {
 	if l.client == nil {
 		return s
@@ -33,16 +34,18 @@ func (l *Logs) askStatuses(ctx context.Context) (s hostStatuses) {
 	if err == nil {
 		views, err = brokers.HostStates(ctx, "")
 	}
+
 	for _, view := range views {
 		s.of[view.Host] = view
 	}
-	if broker.KindOf(err) != broker.Missing { // brokers up to 0.2.0
+	if broker.KindOf(err) != broker.Missing { // brokers up to 0.2.0 lack this route, which is not an error
 		s.err = err
 	}
 	return s
 }
 
-// tallyOf returns the tally that a machine signed, unless it is from the future: that one could be shown for too long.
+// tallyOf returns a machine's verified tally. It rejects one dated in the future, which a broker could pass off as
+// recent for too long.
 func (s *Selection) tallyOf(m *machine) (hoststate.Tally, bool) {
 	p := cmp.Or(m.lastTally, s.statuses.of[m.name].State.Tally)
 	if p == nil {
@@ -55,8 +58,8 @@ func (s *Selection) tallyOf(m *machine) (hoststate.Tally, bool) {
 	return t, true
 }
 
-// verifiedUpTo implements verify.Input.VerifiedUpTo. The time is that of the oldest tally that it would accept, so it also
-// holds for every other host of the answer.
+// verifiedUpTo implements verify.Input.VerifiedUpTo. It returns the oldest time that it would accept in a tally, and
+// not this tally's own, so that the same time is valid for every host in the answer.
 func (x *gatherer) verifiedUpTo(r hostverify.Reporter) statement.Time {
 	s := x.record
 	m := machine{name: r.Host.Name()}
@@ -73,11 +76,12 @@ func (x *gatherer) verifiedUpTo(r hostverify.Reporter) statement.Time {
 	return min(upTo, cmp.Or(s.Until, upTo))
 }
 
-// checkTail returns why a machine may still hold reports from a period that ends at end, if it may.
+// checkTail returns a reason if a machine may still hold unsent reports from a period that ends at end.
 func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 	if m.isClosed {
 		return nil
 	}
+
 	tally, hasTally := s.tallyOf(m)
 	from := cmp.Or(m.last.At, m.enrolled)
 	isCounted := tally.Last <= m.last.Sequence
@@ -87,7 +91,8 @@ func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 	if isCounted {
 		from = max(from, tally.At)
 	}
-	next := "" // the usual step, for a host that is listed
+
+	next := "" // empty means the default advice for an enrolled host
 	silent := func(format string, args ...any) []verdict.Reason {
 		when := "before " + end.String()
 		from = min(from, end)
@@ -97,6 +102,7 @@ func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 		return []verdict.Reason{{State: verdict.Incomplete, Code: HostSilent, Host: m.name, From: from, Until: end, Next: next,
 			Text: fmt.Sprintf("%s %s, so its reports from %s may be missing", m.name, fmt.Sprintf(format, args...), when)}}
 	}
+
 	switch {
 	case m.Token.Pool != "" && m.last.IsPowerOff() && isCounted && !tally.Backlog:
 		return nil

@@ -10,7 +10,8 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// indexFunc returns the next of the events that a lookup needs, from an index on; nothing after the last.
+// indexFunc returns the next page of indexes of the events that a lookup needs, starting at from. An empty page marks
+// the end.
 type indexFunc func(l summary.Lookup, from uint64) ([]uint64, error)
 
 // indexes joins the indexes of all brokers that have the events of a log. An index can only leave events out, so the
@@ -18,7 +19,7 @@ type indexFunc func(l summary.Lookup, from uint64) ([]uint64, error)
 type indexes struct {
 	logs   *Logs
 	own    Log
-	others []Log // without those that have failed to answer
+	others []Log // the other brokers, except those that have failed to answer
 	isUsed bool
 	isGone bool // the broker whose log is read has no index
 }
@@ -39,6 +40,7 @@ func (x *indexes) next(l summary.Lookup, from uint64) ([]uint64, error) {
 		group.Go(func() { pages[i], errs[i] = r.index(l, from) })
 	}
 	group.Wait()
+
 	if l.Hosts && slices.ContainsFunc(errs, func(err error) bool { return broker.KindOf(err) == broker.Invalid }) {
 		return nil, broker.Refusef(broker.Missing, "", "a broker is too old to list the enrolments of all hosts")
 	}
@@ -46,10 +48,11 @@ func (x *indexes) next(l summary.Lookup, from uint64) ([]uint64, error) {
 		x.isGone = !x.isUsed
 		return nil, errs[0]
 	}
+
 	x.others = nil
 	x.isUsed = true
 	var all []uint64
-	covered := uint64(math.MaxUint64) // up to here, every broker has named all that it will
+	covered := uint64(math.MaxUint64) // every broker's page is complete up to this index
 	for i, page := range pages {
 		if errs[i] != nil {
 			continue
@@ -62,6 +65,7 @@ func (x *indexes) next(l summary.Lookup, from uint64) ([]uint64, error) {
 			covered = min(covered, slices.Max(page))
 		}
 	}
+
 	if brokers := x.brokers(); len(brokers) < x.logs.majority() {
 		x.logs.incomplete(IndexUnconfirmed, x.own.Name, "only the index of %s was available, and it could omit events",
 			strings.Join(brokers, " and "))
@@ -70,7 +74,7 @@ func (x *indexes) next(l summary.Lookup, from uint64) ([]uint64, error) {
 	return slices.DeleteFunc(slices.Compact(all), func(index uint64) bool { return index > covered }), nil
 }
 
-// brokers returns the names of those that have answered every lookup so far; nil before the first.
+// brokers returns the names of the brokers that have answered every lookup so far, or nil before the first lookup.
 func (x *indexes) brokers() []string {
 	if x == nil || !x.isUsed {
 		return nil

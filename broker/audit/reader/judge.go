@@ -28,9 +28,9 @@ type Answer struct {
 	Verdict verdict.Verdict
 }
 
-// Answer returns what Grants does, and verifies it: each grant from its signed request, approvals, end and review, and
-// what hosts reported from their enrolments and signatures. It does not fetch recordings.
-// keep, if not nil, narrows the answer.
+// Answer returns the same accesses as Grants, but verifies them. It checks each grant against its signed request,
+// approvals, end and review, and the hosts' reports against their enrolments and signatures. It does not fetch
+// recordings. If keep is not nil, it filters the result.
 func (s *Selection) Answer(ctx context.Context, keep func([]*summary.Access) []*summary.Access) (Answer, error) {
 	defer s.showProgress("verifying the hosts' reports")()
 	all, err := s.Grants()
@@ -41,12 +41,13 @@ func (s *Selection) Answer(ctx context.Context, keep func([]*summary.Access) []*
 	if keep != nil {
 		found = keep(all)
 	}
+
 	x, err := s.newGatherer(ctx)
 	var own map[*summary.Access]verdict.Verdict
 	if err == nil {
 		own, err = x.judge(all)
 	}
-	if err := s.logs.tolerateArchive(err); err != nil { // the list itself did not need the archive
+	if err := s.logs.tolerateArchive(err); err != nil { // the grants were listed without the archive, so they can still be shown
 		return Answer{}, err
 	}
 
@@ -67,6 +68,7 @@ func (s *Selection) Answer(ctx context.Context, keep func([]*summary.Access) []*
 		reasons = append(reasons, v.Reasons...)
 		delete(own, one)
 	}
+
 	for _, dropped := range all {
 		if own[dropped].State == verdict.Failed { // it may have been altered so that keep would drop it
 			reasons = append(reasons, own[dropped].Reasons...)
@@ -97,7 +99,8 @@ func Join(period, grants verdict.Verdict) verdict.Verdict {
 func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdict.Verdict, error) {
 	verdicts := map[*summary.Access]verdict.Verdict{}
 	for _, group := range groupsOf(accesses, cmp.Or(x.record.groupReports, groupReports)) {
-		searched := cmp.Or(x.record.Until, math.MaxInt64) // an extension is for the same user and role, and later
+		// Accesses has all extensions up to Until, because they have the same user and role.
+		searched := cmp.Or(x.record.Until, math.MaxInt64)
 		if x.record.ID != "" {
 			searched = group[0].From
 		}
@@ -109,6 +112,7 @@ func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdic
 		if err != nil {
 			return verdicts, err
 		}
+
 		log := verify.NewLog(in)
 		for _, a := range group {
 			proven := openAccess(log, a, nil)
@@ -135,8 +139,8 @@ func isActivity(r statement.Report) bool {
 	return r.What == statement.SessionOpened || r.What == statement.CommandRan
 }
 
-// checkEndedEarly names the grants that were revoked or returned before the period, and the hosts on which they may
-// have been in use during it all the same.
+// checkEndedEarly returns a reason for each host on which a grant may still have been in use during the period,
+// although it was revoked or returned before the period began.
 func (x *gatherer) checkEndedEarly() (found []verdict.Reason, err error) {
 	verdicts, err := x.judge(x.record.endedEarly)
 	for _, a := range x.record.endedEarly {

@@ -11,27 +11,29 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// keeper keeps those of one host's reports that lie around some grants or sessions: for each, from the last report
-// before it to the first one that can show it to be over. Package hostverify decides whether they do.
+// keeper collects the reports of one host that surround some grants or sessions. For each, it keeps everything from the
+// last report before it began to the first report that can show that it is over. Package hostverify verifies the
+// result.
 type keeper struct {
 	host     statement.HostName
-	waiting  []*subject // by their start
+	waiting  []*subject // subjects that have not started yet, sorted by start
 	open     []*watch
-	previous event.Event // the last report, unless it is kept
+	previous event.Event // the latest report, if it is not in kept
 	kept     []event.Event
-	isRooted bool // no report from before the first that was seen is needed
+	isRooted bool // the scan began early enough: no earlier report is needed
 }
 
 // watch is a subject whose reports are being kept.
 type watch struct {
 	*subject
-	sessions map[string]bool // that were opened under it
-	isShared bool            // one of its sudo runs was opened under another grant, and may be reported after its end
+	sessions map[string]bool // the sessions that were opened under the subject
+	isShared bool            // a sudo run in another grant's session may be reported after this grant ends
 	isEnded  bool
 	closing  *hostverify.Closing
 }
 
-// newKeeper also returns from when to read: some time before the first subject, or with no lead from the beginning.
+// newKeeper returns a keeper and the time at which its scan must start: lead seconds before the first subject, or the
+// start of the log if lead is 0.
 func newKeeper(host statement.HostName, subjects []*subject, lead statement.Seconds) (*keeper, statement.Time) {
 	k := &keeper{host: host, waiting: slices.SortedFunc(slices.Values(subjects), func(a, b *subject) int {
 		return cmp.Compare(a.start, b.start)
@@ -43,7 +45,7 @@ func newKeeper(host statement.HostName, subjects []*subject, lead statement.Seco
 	return k, max(1, k.waiting[0].start.Add(-lead))
 }
 
-// take is for a hostScan. It also stops when the scan began too late.
+// take is the callback for a hostScan. It stops early, with isRooted false, if the scan began too late.
 func (k *keeper) take(e event.Event) (isDone bool) {
 	r := claimedReport(e)
 	if r.Host != k.host {
@@ -51,17 +53,19 @@ func (k *keeper) take(e event.Event) (isDone bool) {
 			k.kept = append(k.kept, e)
 		}
 		if _, isEnrolment := e.(*event.HostEnrolled); isEnrolment && memberOf(e) == k.host {
-			// A new machine uses the IDs of break-glass and console sessions again.
+			// A new machine reuses the IDs of break-glass and console sessions, so stop watching the old machine's.
 			k.open = slices.DeleteFunc(k.open, func(w *watch) bool {
 				return w.Kind != summary.ByGrant && e.Head().Index > w.last[k.host]
 			})
 		}
 		return k.isDone()
 	}
+
 	k.isRooted = k.isRooted || r.Sequence == 1 || r.Created < k.waiting[0].start
 	if !k.isRooted {
 		return true
 	}
+
 	for len(k.waiting) > 0 && r.Created >= k.waiting[0].start {
 		k.open = append(k.open, &watch{subject: k.waiting[0], sessions: map[string]bool{},
 			closing: hostverify.NewClosing(k.waiting[0].ID, k.waiting[0].until)})
@@ -71,11 +75,13 @@ func (k *keeper) take(e event.Event) (isDone bool) {
 		k.previous = e
 		return false
 	}
+
 	if k.previous != nil {
 		k.kept = append(k.kept, k.previous)
 		k.previous = nil
 	}
 	k.kept = append(k.kept, e)
+
 	for _, one := range r.Each() {
 		for _, w := range k.open {
 			w.see(one)
@@ -91,7 +97,7 @@ func (k *keeper) isDone() bool { return len(k.waiting)+len(k.open) == 0 }
 
 // result returns the events to keep, in order.
 func (k *keeper) result() []event.Event {
-	if k.previous != nil { // the host has been silent since
+	if k.previous != nil { // keep the last report of a host that has sent nothing since
 		k.kept = append(k.kept, k.previous)
 		k.previous = nil
 	}

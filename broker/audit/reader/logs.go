@@ -37,7 +37,7 @@ type Config struct {
 
 func (c Config) clock() statement.Time { return statement.TimeOf(c.Now()) }
 
-// Logs is the audit log as each broker that answers has it, or one copy of it. It is not safe for concurrent use.
+// Logs holds the audit logs of all brokers that answer, or a single local copy. It is not safe for concurrent use.
 type Logs struct {
 	All []Log // in the order of the brokers' names
 
@@ -49,10 +49,10 @@ type Logs struct {
 
 // Log is one broker's audit log, with its newest checkpoint. It has not been compared with any other.
 type Log struct {
-	Name   string       // the broker's, or that of the directory
-	Source audit.Source // with the archive behind it
+	Name   string       // the name of the broker, or of the copy's directory
+	Source audit.Source // reads dropped events from the archive
 	Signed audit.Signed
-	Err    error // why the checkpoint is not signed by that broker; nil when it is
+	Err    error // why the checkpoint is unreadable or not signed by this broker; nil if it is valid
 
 	api     *api.Client // nil for a copy
 	index   indexFunc   // nil for a copy
@@ -65,6 +65,7 @@ func Connect(ctx context.Context, config Config, c *client.Client) (*Logs, error
 	if err != nil {
 		return nil, err
 	}
+
 	l := &Logs{config: config, client: c}
 	var unreachable error
 	brokers := c.Policy().Brokers
@@ -74,6 +75,7 @@ func Connect(ctx context.Context, config Config, c *client.Client) (*Logs, error
 			l.incomplete(BrokerNotCompared, string(name), "PIM_SSH_BROKER excludes broker %s, so its audit log is not checked", name)
 			continue
 		}
+
 		one, err := api.NewClient(api.Config{Policy: c.Policy(), Address: cmp.Or(only, brokers[name].Address), Reader: session})
 		if err != nil {
 			return nil, err
@@ -81,6 +83,7 @@ func Connect(ctx context.Context, config Config, c *client.Client) (*Logs, error
 		context.AfterFunc(ctx, one.Close)
 		r := Log{Name: string(name), Source: one.Record(ctx), api: one}
 		r.index = func(l summary.Lookup, from uint64) ([]uint64, error) { return one.EventsFor(ctx, l, from) }
+
 		if err = r.awaitCheckpoint(ctx, config.Chain(), name); err == nil && config.ArchiveLocation() != "" {
 			err = l.askDropped(ctx, &r)
 		}
@@ -94,6 +97,7 @@ func Connect(ctx context.Context, config Config, c *client.Client) (*Logs, error
 		}
 		l.All = append(l.All, r)
 	}
+
 	if len(l.All) == 0 {
 		return nil, cmp.Or(unreachable, error(broker.Refusef(broker.Invalid, "unset it, or use an address that pim-ssh policy show lists",
 			"PIM_SSH_BROKER is %s, which is not the address of any broker in the policy", only)))
@@ -113,6 +117,7 @@ func OpenCopy(ctx context.Context, config Config, name string, files fs.FS) (*Lo
 	if err != nil {
 		return nil, err
 	}
+
 	if config.ArchiveLocation() != "" {
 		l.findDropped(ctx, &r)
 	}
@@ -137,14 +142,14 @@ func (r *Log) readCheckpoint(chain policy.Chain, name statement.BrokerName) erro
 	return nil
 }
 
-// publishTimeout is how long a broker may take to publish what another published already, and to find its own log
-// after a start.
+// publishTimeout is how long to wait for a broker's checkpoint to catch up with another's, or to appear after the
+// broker starts.
 const publishTimeout = 5 * time.Second
 
 const pollInterval = publishTimeout / 100
 
-// awaitCheckpoint is readCheckpoint for a broker that may have started a moment ago: it answers before it has found its
-// log.
+// awaitCheckpoint is like readCheckpoint, but retries while there is none, because a broker that has just started
+// answers requests before it has loaded its log.
 func (r *Log) awaitCheckpoint(ctx context.Context, chain policy.Chain, name statement.BrokerName) error {
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
@@ -161,12 +166,13 @@ func (l *Logs) AwaitNewest(ctx context.Context) error {
 	if l.client == nil {
 		return nil
 	}
+
 	brokers, err := l.client.API(ctx)
 	if err != nil {
 		return err
 	}
 	cluster, err := brokers.Cluster(ctx)
-	if cluster.Rules > event.Rules { // a search with an index would skip the event that says so
+	if cluster.Rules > event.Rules { // checked here, because an indexed search would skip the event that raised the rules version
 		return verifylog.TooOld("the audit log", fmt.Errorf("a broker reports rules version %d", cluster.Rules))
 	}
 	if err != nil {
@@ -177,8 +183,8 @@ func (l *Logs) AwaitNewest(ctx context.Context) error {
 	return nil
 }
 
-// await reads the checkpoints of shorter logs again until enough brokers have signed so many events, and reports whether
-// they have. It does not wait for more brokers than have a valid checkpoint.
+// await polls the checkpoints until enough brokers have signed at least size events, and reports whether they did so
+// within limit. It never waits for more brokers than have a valid checkpoint.
 func (l *Logs) await(ctx context.Context, limit time.Duration, size uint64, enough int) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -191,7 +197,8 @@ func (l *Logs) await(ctx context.Context, limit time.Duration, size uint64, enou
 	return true
 }
 
-// refresh reads the checkpoints that have fewer events again. A valid checkpoint is never given up for a worse one.
+// refresh rereads the checkpoints that have fewer than size events. It replaces one only with a valid, larger
+// checkpoint.
 func (l *Logs) refresh(size uint64) {
 	for i, r := range l.All {
 		if r.Err == nil && r.Signed.Size < size && r.readCheckpoint(l.config.Chain(), r.Signed.Broker) == nil &&
@@ -201,7 +208,7 @@ func (l *Logs) refresh(size uint64) {
 	}
 }
 
-// reaching returns the logs whose broker has signed at least so many events.
+// reaching returns the logs that have a valid checkpoint of at least size events.
 func (l *Logs) reaching(size uint64) []Log {
 	return slices.DeleteFunc(slices.Clone(l.All), func(r Log) bool { return r.Err != nil || r.Signed.Size < size })
 }

@@ -16,32 +16,32 @@ import (
 // reports that it signed count, so a forged one leaves a gap.
 type machine struct {
 	name            statement.HostName
-	enrolled        statement.Time   // for the first time
-	hostverify.Term                  // its last
-	lastTally       *statement.Proof // that was logged with its removal
+	enrolled        statement.Time   // when the machine first enrolled
+	hostverify.Term                  // its latest enrolment
+	lastTally       *statement.Proof // the tally that was logged with its removal
 
 	progress
 }
 
 // progress is what one pass over a machine's reports has found.
 type progress struct {
-	last       statement.Report // the one with the highest number
-	heard      statement.Time   // when that was logged
-	hasTallies bool             // the version in its newest readiness report signs them
-	isClosed   bool             // it has sent a later report in its turn
-	isUnrooted bool             // the pass began too late to tell whether reports from the period precede its first
+	last       statement.Report // the report with the highest sequence number
+	heard      statement.Time   // when last was logged
+	hasTallies bool             // the agent's version is new enough to sign tallies
+	isClosed   bool             // it has sent an in-order report from after the period
+	isUnrooted bool             // the pass began too late to tell whether the period's first reports are missing
 	gaps       []verdict.Reason
 }
 
-// machinesIn returns the machines of a name that could have been in use at some time from since to end.
+// machinesIn returns the machines with a host name that could have been in use between since and end.
 func machinesIn(name statement.HostName, all hostverify.Machines, since, end statement.Time) (found []*machine) {
 	for i, last := range all {
-		if len(all[i:].Of(last.Identity)) > 1 { // it came back
+		if len(all[i:].Of(last.Identity)) > 1 { // this machine enrolled again later, so use its last term
 			continue
 		}
 		enrolled := all.Of(last.Identity)[0].From
 		usableUntil := last.Until
-		if last.IsDropped { // for so long, it can return by itself
+		if last.IsDropped { // a dropped host can rejoin its pool without an operator for MaxPoolToken
 			usableUntil = min(last.Until.Add(statement.MaxPoolToken), cmp.Or(last.Removed, broker.Never))
 		}
 		if enrolled <= end && usableUntil > since {
@@ -51,23 +51,24 @@ func machinesIn(name statement.HostName, all hostverify.Machines, since, end sta
 	return found
 }
 
-// pass is a reading of hosts' reports about the period from since to end.
+// pass is one scan of hosts' reports about the period from since to end.
 type pass struct {
 	since, end statement.Time
-	from       statement.Time // it reads the events from this time on
-	isLast     bool           // no pass follows that begins earlier
+	from       statement.Time // the time at which the scan starts reading events
+	isLast     bool           // there will be no further pass that starts earlier
 }
 
-// see takes the next report that was logged under the machine's name.
+// see processes the next report that was logged under the machine's name.
 func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 	r, isReport := signed.Body.(statement.Report)
 	if !isReport || m.isClosed || r.Sequence <= m.last.Sequence || hostverify.CheckReporter(signed, m.name, m.Identity) != nil {
 		return
 	}
+
 	missed := r.Sequence - m.last.Sequence - 1
 	from := cmp.Or(m.last.At, m.enrolled)
 	isLate := max(e.At, r.Created) >= p.since
-	if m.last.Sequence == 0 && m.enrolled < p.from && missed > 0 { // the report before it was not read
+	if m.last.Sequence == 0 && m.enrolled < p.from && missed > 0 { // the previous report is from before the start of this pass
 		m.isUnrooted = isLate && !p.isLast
 		missed = e.Missed
 		from = 0
@@ -76,6 +77,7 @@ func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 		m.gaps = append(m.gaps, verdict.Reason{State: verdict.Incomplete, Code: hostverify.ReportsMissing, Host: m.name, From: from,
 			Until: r.At, Text: hostverify.DescribeHole(m.name, missed, from, r.At)})
 	}
+
 	m.last = r
 	m.heard = e.At
 	if r.What == statement.HostReady {
@@ -86,11 +88,12 @@ func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 	}
 }
 
-// maxSilence is how long a host that works stays silent at most. It reports its standing privileges every day.
+// maxSilence is the longest that a healthy host goes without a report, given that it reports its standing privileges
+// daily.
 const maxSilence = 2 * statement.Day
 
-// readReports has machines, which are sorted by name, see their reports from a while before the period. With isLast they
-// see all. It does not read the archive only to look back.
+// readReports feeds each machine its reports, starting a few days before the period, or from the oldest event if isLast
+// is set. The machines must be sorted by name. It does not open the archive just to look back before the period.
 func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool) error {
 	var earliest statement.Time
 	if first := s.log.First(); first > 0 && first < s.record.Head.Size && len(all) > 0 {
@@ -100,6 +103,7 @@ func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool)
 		}
 		earliest = min(s.Since, e.Head().At+1)
 	}
+
 	var scans []*hostScan
 	for len(all) > 0 {
 		p := pass{since: s.Since, end: end, from: s.Since, isLast: isLast}
@@ -108,7 +112,8 @@ func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool)
 			all[n].progress = progress{}
 			p.from = min(p.from, all[n].Until)
 		}
-		// Three days include a readiness report of any host that has not been silent for two.
+		// Read at least the last three days. They include a readiness report from every host that was not silent for
+		// two.
 		p.from = max(earliest, min(p.from.Add(-maxSilence), s.now.Add(-maxSilence-statement.Day)))
 		if isLast {
 			p.from = earliest
@@ -126,7 +131,7 @@ func (p pass) scanOf(machines []*machine) *hostScan {
 		if !isReport {
 			return false
 		}
-		signed, _ := statement.Open(reported.Proof) // what does not open leaves a gap
+		signed, _ := statement.Open(reported.Proof) // an invalid report is skipped, and so shows up as a gap
 		for _, m := range machines {
 			m.see(p, reported, signed)
 		}

@@ -10,15 +10,15 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// membership reads, and remembers, the events by which hosts joined and left.
+// membership reads and caches the events in which hosts enrolled and left.
 type membership struct {
 	selection *Selection
 	events    map[statement.HostName][]event.Event // in order
-	all       *summary.Follower                    // nil until those of every host have been read
+	all       *summary.Follower                    // nil until the events of every host have been read
 
-	// These are filled with all.
+	// These maps are filled in when the events of every host are read.
 	loggedUnder map[statement.Hash]uint64          // see hostverify.Trust
-	tallies     map[statement.Key]*statement.Proof // of removed machines
+	tallies     map[statement.Key]*statement.Proof // the last tallies of removed machines
 }
 
 func newMembership(s *Selection) *membership {
@@ -39,6 +39,7 @@ func (m *membership) of(host statement.HostName) ([]event.Event, error) {
 	if found, isRead := m.events[host]; isRead || m.all != nil {
 		return found, nil
 	}
+
 	p, err := m.selection.planFor(summary.Lookup{Question: summary.Question{Host: host, Until: beforeAnyEvent}})
 	if err != nil {
 		return nil, err
@@ -47,6 +48,7 @@ func (m *membership) of(host statement.HostName) ([]event.Event, error) {
 		err = m.readPlan(p)
 		return m.events[host], err
 	}
+
 	var found []event.Event
 	if err := m.selection.read(p, func(e event.Event) error {
 		if memberOf(e) == host {
@@ -57,7 +59,8 @@ func (m *membership) of(host statement.HostName) ([]event.Event, error) {
 		return nil, err
 	}
 	m.events[host] = found
-	if slices.ContainsFunc(found, isDeparture) { // nothing but loggedUnder confirms a machine that is gone
+
+	if slices.ContainsFunc(found, isDeparture) { // verifying a machine that has left needs loggedUnder, which readAll fills
 		err = m.readAll()
 	}
 	if errors.Is(err, ErrNeedsArchive) {
@@ -90,7 +93,10 @@ func (m *membership) readPlan(p plan) error {
 	events := map[statement.HostName][]event.Event{}
 	all := summary.NewFollower(m.selection.chain)
 	var newest uint64
-	var undated []statement.Hash // only the next revision dates them, because an index could leave out earlier ones
+	// Messages whose revision is not known yet. It is taken from the next adoption, because an index could omit earlier
+	// ones.
+	var undated []statement.Hash
+
 	err := m.selection.read(p, func(e event.Event) error {
 		if adopted, isPolicy := e.(*event.PolicyAdopted); isPolicy {
 			for _, hash := range undated {
@@ -106,12 +112,14 @@ func (m *membership) readPlan(p plan) error {
 		} else {
 			return nil
 		}
+
 		if removed, is := e.(*event.HostRemoved); is {
 			m.tallies[summary.Body[statement.Removal](removed.Proof).Identity] = removed.Checks.Tally
 		}
 		all.Row(e)
 		return nil
 	})
+
 	if err == nil {
 		m.events = events
 		m.all = all
@@ -119,7 +127,7 @@ func (m *membership) readPlan(p plan) error {
 	return err
 }
 
-// between returns a host's events from its last enrolment before one index up to another.
+// between returns a host's events from its last enrolment before index first, up to and including index last.
 func (m *membership) between(host statement.HostName, first, last uint64) ([]event.Event, error) {
 	all, err := m.of(host)
 	var found []event.Event
@@ -134,7 +142,8 @@ func (m *membership) between(host statement.HostName, first, last uint64) ([]eve
 	return found, err
 }
 
-// providerKeys returns every change of a provider's keys, in order. It reads nothing if no policy ever had an issuer.
+// providerKeys returns every change to an identity provider's keys, in order. It reads nothing if no revision had a
+// provider.
 func (s *Selection) providerKeys() (found []*event.ProviderKeysChanged, err error) {
 	if !s.hadIssuer() {
 		return nil, nil
@@ -161,5 +170,6 @@ func (s *Selection) hadIssuer() bool {
 	return false
 }
 
-// beforeAnyEvent, as the end of a period, selects no event by time. A lookup then returns only what it names.
+// beforeAnyEvent is an Until that matches no event by time. A lookup with it returns only the events that it asks for
+// explicitly, such as enrolments or keys.
 const beforeAnyEvent statement.Time = 1

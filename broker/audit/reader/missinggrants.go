@@ -15,7 +15,7 @@ import (
 type grantFinder struct {
 	summary.Question
 	grants map[broker.Stem]bool    // false once it is requested; true once it is opened
-	named  map[broker.GrantID]bool // in found
+	named  map[broker.GrantID]bool // the grants that already have a reason in found
 	found  []verdict.Reason
 }
 
@@ -40,13 +40,15 @@ func (f *grantFinder) add(ev event.Event, row summary.Event) {
 	}
 }
 
-// check takes a report. isCovered says that the log, if it has the grant, has it for this host.
+// check adds a reason if a report refers to a grant that the log lacks. isCovered says that the logged grant covers
+// this host.
 func (f *grantFinder) check(host statement.HostName, r statement.Report, isCovered bool) {
 	id := broker.GrantID(r.Grant)
 	what := "a session under"
 	if id == "" || f.named[id] {
 		return
 	}
+
 	switch isOpened, isFiled := f.grants[id.Stem()]; {
 	case isActivity(r) && !(isOpened && isCovered):
 	case r.What == statement.GrantEnded && !isFiled && f.Host == "": // a host also ends grants that no longer select it
@@ -54,6 +56,7 @@ func (f *grantFinder) check(host statement.HostName, r statement.Report, isCover
 	default:
 		return
 	}
+
 	f.named[id] = true
 	f.found = append(f.found, verdict.Reason{State: verdict.Incomplete, Code: GrantMissing, Grant: id, Host: host, From: r.At,
 		Text: fmt.Sprintf("%s reports %s %s at %s, but the audit log has no such grant for that host", host, what, id, r.At)})

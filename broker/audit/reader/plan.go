@@ -16,12 +16,12 @@ import (
 // plan says which events to read.
 type plan struct {
 	summary.Lookup
-	end         uint64 // of the events that were recorded in the period
-	start, stop uint64 // nothing outside is read
-	whole       bool   // the events of the period are read whatever the index says
+	end         uint64 // the index after the last event that was logged in the period
+	start, stop uint64 // only events in [start, stop) are read
+	whole       bool   // read every event of the period, even those that the index omits
 
-	index indexFunc // nil: all events are read
-	page  []uint64  // its first answer
+	index indexFunc // if nil, every event is read
+	page  []uint64  // the first page from index
 }
 
 func (s *Selection) plan() (plan, error) {
@@ -29,6 +29,7 @@ func (s *Selection) plan() (plan, error) {
 	if err != nil {
 		return plan{}, err
 	}
+
 	restores, err := s.restoresFrom(cmp.Or(l.First, end))
 	if err == nil && len(restores) > 0 {
 		l, end, err = s.findPeriod(restores...)
@@ -36,6 +37,7 @@ func (s *Selection) plan() (plan, error) {
 	if err != nil {
 		return plan{}, err
 	}
+
 	p, err := s.planFor(l)
 	p.end = end
 	p.whole = !s.NamesSomething()
@@ -59,6 +61,7 @@ func (s *Selection) planFor(l summary.Lookup) (p plan, err error) {
 	if s.index == nil || l.Question == (summary.Question{}) {
 		return p, nil
 	}
+
 	index := s.index
 	if s.across != nil {
 		index, err = s.across.prepare(l)
@@ -67,13 +70,13 @@ func (s *Selection) planFor(l summary.Lookup) (p plan, err error) {
 		p.page, err = index(l, 0)
 	}
 	if kind := broker.KindOf(err); kind == broker.Missing || kind == broker.Unavailable {
-		return p, nil // the broker is older than the index, or still builds it
+		return p, nil // the broker is too old to have an index, or is still building it
 	}
 	p.index = index
 	return p, err
 }
 
-// readAhead is read for a take that does not use the selection. It fetches the next events while take runs.
+// readAhead is like read, but fetches the next events while take runs. take must therefore not use the Selection.
 func (s *Selection) readAhead(p plan, take func(event.Event)) (err error) {
 	events := make(chan event.Event, 2*audit.Width)
 	go func() {
@@ -104,6 +107,7 @@ func (s *Selection) read(p plan, take func(event.Event) error) (err error) {
 				}
 				more = len(page) > 0
 			}
+
 			named := p.stop
 			if len(page) > 0 {
 				named = max(next, page[0])
@@ -116,6 +120,7 @@ func (s *Selection) read(p plan, take func(event.Event) error) (err error) {
 				break
 			}
 		}
+
 		e, err := s.event(next)
 		if err == nil {
 			err = take(e)
@@ -132,14 +137,16 @@ func (s *Selection) restoresFrom(start uint64) (restores []event.Header, err err
 	if start == s.record.Head.Size {
 		return nil, nil
 	}
+
 	finder := *s
 	if start >= s.log.First() {
-		finder.across = nil // it would open the archive for old keys of providers
+		finder.across = nil // otherwise the lookup would open the archive for old provider keys
 	}
 	p, err := finder.planFor(summary.Lookup{Question: summary.Question{Until: beforeAnyEvent}, Keys: true})
 	if err != nil {
 		return nil, err
 	}
+
 	p.start = start
 	err = s.read(p, func(e event.Event) error {
 		if begun, isRestore := e.(*event.EpochBegun); isRestore {
@@ -150,19 +157,22 @@ func (s *Selection) restoresFrom(start uint64) (restores []event.Header, err err
 	return restores, err
 }
 
-// firstAt returns the index of the first event at or after a time, and without a time the index given.
+// firstAt returns the index of the first event at or after a time. If at is zero, it returns the argument without.
 //
-// If the brokers' clocks were ahead, a restore sets the log's time back. The events that are dated ahead count as of
-// that restore. Without the restores, the result can be too early, but never too late.
+// If the brokers' clocks were ahead, a restore sets the log's time back. Events that are dated too late are then
+// treated as if they happened at that restore. If the restores are not passed, the result can be too early, but never
+// too late.
 func (s *Selection) firstAt(at statement.Time, without uint64, restores ...event.Header) (index uint64, err error) {
 	if at == 0 {
 		return without, nil
 	}
+
 	isLate := func(index uint64) bool {
 		e, errRead := s.event(index)
 		err = cmp.Or(err, errRead)
 		return err != nil || e.Head().At >= at
 	}
+
 	first := uint64(0)
 	end := s.record.Head.Size
 	if s.across != nil && s.across.record.dropped.Size > 0 {
@@ -178,11 +188,12 @@ func (s *Selection) firstAt(at statement.Time, without uint64, restores ...event
 	if first > end {
 		end = s.record.Head.Size
 	}
+
 	index = first + uint64(sort.Search(int(end-first), func(i int) bool { return isLate(first + uint64(i)) }))
 	return index, err
 }
 
-// event returns one event of the record. The index must be below the checkpoint's size.
+// event returns one event of the audit log. The index must be below the checkpoint's size.
 func (s *Selection) event(index uint64) (event.Event, error) {
 	if e := s.cache.get(index); e != nil {
 		return e, nil
@@ -198,7 +209,8 @@ func (s *Selection) event(index uint64) (event.Event, error) {
 	return e, err
 }
 
-// decode is event.DecodeUnchecked, but asks for an upgrade at an event or rules of a later release.
+// decode is like event.DecodeUnchecked, but tells the user to upgrade if the event or its rules version is from a later
+// release.
 func decode(leaf []byte) (event.Event, error) {
 	e, err := event.DecodeUnchecked(leaf)
 	if cause := cmp.Or(err, event.CheckRulesIn(e)); errors.Is(cause, event.ErrUnknownVersion) {

@@ -11,7 +11,7 @@ type Progress interface {
 	Done()
 }
 
-// withProgress returns a source that advances a progress bar, whose steps are events, by each bundle that is read.
+// withProgress wraps a source so that each bundle that is read advances a progress bar by a bundle's worth of events.
 func withProgress(source audit.Source, progress Progress) audit.Source {
 	return func(name string) ([]byte, error) {
 		data, err := source(name)

@@ -47,7 +47,8 @@ func (x *gatherer) learnAdoptions() error {
 	return err
 }
 
-// input gathers what is needed to verify a grant or entry. Stores then works for its recordings.
+// input gathers what is needed to verify a grant or break-glass session. Until the next call, Stores works for its
+// recordings.
 func (s *Recordings) input(ctx context.Context, a *summary.Access) (*gathering, verify.Input, error) {
 	alone := []*summary.Access{a}
 	g, err := s.begin(alone, alone, a.From)
@@ -64,9 +65,12 @@ func (s *Recordings) input(ctx context.Context, a *summary.Access) (*gathering, 
 	return g, in, cmp.Or(err, ctx.Err())
 }
 
-// Each verifies the accesses, and then the grants that only a broker's list of recordings names. While take runs, Stores
-// works for that access. Each skips those that cannot have recordings unless a report is missing. It returns their number,
-// and the verdict on everything that it did not pass to take: the log, the hosts of the period, and what it skipped.
+// Each verifies the accesses, followed by the grants that appear only in a broker's list of recordings, and calls take
+// for each. While take runs, Stores works for that access. It skips accesses that, according to the policy and the
+// reports, cannot have recordings.
+//
+// It returns the number skipped, and the verdict on everything that take did not get: the log, the period's hosts, and
+// the skipped accesses.
 func (s *Recordings) Each(ctx context.Context, accesses []*summary.Access, take func(*verify.Access) error) (int, verdict.Verdict, error) {
 	gaps, err := s.gaps()
 	if err != nil {
@@ -76,6 +80,7 @@ func (s *Recordings) Each(ctx context.Context, accesses []*summary.Access, take 
 	if err != nil {
 		return 0, verdict.Verdict{}, err
 	}
+
 	verdicts, err := s.judge(skipped)
 	if err != nil {
 		return 0, verdict.Verdict{}, err
@@ -100,13 +105,15 @@ func (s *Recordings) Each(ctx context.Context, accesses []*summary.Access, take 
 	return len(skipped), Join(period, verdict.Of(reasons...)), err
 }
 
-// each also returns the IDs of the grants that have recordings and are not in the audit log.
+// each calls take as described for Each. It returns the skipped accesses, and the IDs of the grants that have
+// recordings but are not in the audit log.
 func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, gaps Gaps,
 	take func(*verify.Access) error) (skipped []*summary.Access, unlogged []string, err error) {
 	isAsked := map[string]bool{}
 	for _, a := range accesses {
 		isAsked[a.ID] = true
 	}
+
 	open := func(a *summary.Access) error {
 		_, in, err := s.input(ctx, a)
 		if err != nil {
@@ -114,10 +121,11 @@ func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, gaps 
 		}
 		opened := openAccess(verify.NewLog(in), a, in.Listed)
 		opened.Recordings = slices.DeleteFunc(opened.Recordings, func(rec *verify.Recording) bool {
-			return rec.AllowedBy != a.ID && isAsked[rec.AllowedBy] // it comes with that grant
+			return rec.AllowedBy != a.ID && isAsked[rec.AllowedBy] // the recording is shown with the grant that allowed it
 		})
 		return take(opened)
 	}
+
 	listed := s.listedGrants(ctx)
 	for _, a := range accesses {
 		isListed := listed[a.ID]
@@ -128,9 +136,11 @@ func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, gaps 
 			return nil, nil, err
 		}
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(listed)) {
 		isFiltered := s.record.Person != "" || s.record.Role != ""
-		if isFiltered && gaps.logged[broker.GrantID(id).Stem()] { // it has another user or role
+		// The grant is in the log, but the filter on user or role excluded it.
+		if isFiltered && gaps.logged[broker.GrantID(id).Stem()] {
 			continue
 		}
 		found, err := s.record.ask(summary.Question{ID: id, Host: s.record.Host}).Grants()
@@ -147,7 +157,8 @@ func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, gaps 
 	return skipped, unlogged, nil
 }
 
-// Accesses returns what was asked for, after the grants that it extends: their sessions went on into it.
+// Accesses returns the selected accesses, each preceded by the grants that it extends, because their sessions continued
+// under it.
 func (s *Recordings) Accesses() ([]*summary.Access, error) {
 	all, err := s.record.Grants()
 	for i := 0; err == nil && i < len(all); {
@@ -158,16 +169,17 @@ func (s *Recordings) Accesses() ([]*summary.Access, error) {
 		}
 		var before []*summary.Access
 		if before, err = s.record.ask(summary.Question{ID: extends, Host: s.record.Host}).Grants(); broker.KindOf(err) == broker.Missing {
+			// The extended grant does not cover the selected host.
 			i = i + 1
-			err = nil // it was on other hosts
+			err = nil
 		}
 		all = slices.Insert(all, i, before...)
 	}
 	return all, err
 }
 
-// mayBeRecorded spares a period the grants of roles that no revision ever recorded. A sudo run is also recorded if
-// another grant of its user requires that.
+// mayBeRecorded reports whether an access could have recordings under any revision. Even if its role was never
+// recorded, a sudo run is recorded when another grant of the same user requires that.
 func mayBeRecorded(chain policy.Chain, a *summary.Access) bool {
 	for doc := range chain.Versions(1, policy.TopicRole(a.Role), policy.TopicRecordings) {
 		if doc.Roles[a.Role].Record != policy.RecordNone ||

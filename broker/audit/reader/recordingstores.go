@@ -17,19 +17,20 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Limits of what one broker may list for one grant, entry or period.
+// Limits on how many recordings one broker may list for one grant, break-glass session or period.
 const (
 	maxListed     = 1_000_000
 	maxUnanchored = 10_000
-	maxPlaces     = 4 // of one recording
+	maxPlaces     = 4 // listings of the same recording
 )
 
-// brokerStore is one broker's pieces. Each broker answers for all, but play asks every one: any of them may lie.
+// brokerStore reads recording chunks through one broker. Each broker answers for the whole cluster, but all of them are
+// asked, because any one may lie.
 type brokerStore struct {
 	name   statement.BrokerName
 	client *api.Client
-	places map[recordingKey][]api.Recording // for the last input
-	err    error                            // why it is asked no more
+	places map[recordingKey][]api.Recording // what the broker listed in the last call of Recordings.input
+	err    error                            // why this broker is no longer asked
 }
 
 type recordingKey struct {
@@ -37,14 +38,16 @@ type recordingKey struct {
 	id   statement.RecordingID
 }
 
-// listedGrants returns the grants of which any broker has a recording from the period, so that the broker whose record
-// is read cannot hide one. Lists have no person or role. The newest grants may not be in that record yet.
+// listedGrants returns the grants for which any broker has a recording from the period, so that the broker whose log is
+// read cannot hide one. It cannot filter by user or role, which the lists lack. It skips the newest recordings, whose
+// grants may not be in the log yet.
 func (s *Recordings) listedGrants(ctx context.Context) map[string]bool {
 	q := s.record.Question
 	grants := map[string]bool{}
 	if q.ID != "" {
 		return grants
 	}
+
 	settled := s.shared.Now.Add(-verify.Slack)
 	query := api.RecordingQuery{Host: q.Host, From: q.Since, To: min(cmp.Or(q.Until, settled), settled)}
 	for _, b := range s.brokers {
@@ -61,23 +64,26 @@ func (s *Recordings) listedGrants(ctx context.Context) map[string]bool {
 			s.leave(ctx, b, err)
 		}
 	}
-	delete(grants, "") // break-glass
+
+	delete(grants, "") // break-glass recordings have no grant
 	return grants
 }
 
-// leave asks a broker no more after an error.
+// leave stops using a broker if err is not nil, and warns about it.
 func (s *Recordings) leave(ctx context.Context, b *brokerStore, err error) {
 	if b.err = err; err != nil && ctx.Err() == nil {
 		s.record.logs.config.Warn("continuing without the recordings of broker %s: %s", b.name, err)
 	}
 }
 
-// list asks each broker for the recordings of a grant or entry, and returns those that the record does not anchor.
+// list asks each broker for the recordings of a grant or break-glass session, and returns those that have no hash in
+// the audit log.
 func (s *Recordings) list(ctx context.Context, g *subject) (all []verify.Listed) {
 	query := api.RecordingQuery{Grant: broker.GrantID(g.ID), Host: s.record.Host}
 	if g.Kind != summary.ByGrant {
 		query = api.RecordingQuery{Host: g.Hosts[0], From: g.From.Add(-verify.Slack), To: g.until.Add(verify.Slack)}
 	}
+
 	for _, b := range s.brokers {
 		b.places = map[recordingKey][]api.Recording{}
 		if b.err != nil {
@@ -102,10 +108,12 @@ func (b *brokerStore) list(ctx context.Context, query api.RecordingQuery, g *sub
 		if r.Grant != query.Grant || len(b.places[key]) == maxPlaces {
 			return nil
 		}
+
 		b.places[key] = append(b.places[key], r)
 		if g.anchored[r.ID] {
 			return nil
 		}
+
 		unanchored++
 		session, err := b.sessionOf(ctx, r)
 		if err == nil && (g.Kind == summary.ByGrant || strings.HasPrefix(g.ID, session+"@")) {
@@ -116,10 +124,10 @@ func (b *brokerStore) list(ctx context.Context, query api.RecordingQuery, g *sub
 	return listed, err
 }
 
-// sessionOf returns the session that a recording's first piece claims.
+// sessionOf returns the session id in the header of a recording's first chunk, unverified.
 func (b *brokerStore) sessionOf(ctx context.Context, r api.Recording) (session string, err error) {
 	_, err = b.client.Pieces(ctx, r, func(p recording.Piece) error {
-		h, _ := p.Claimed() // package verify names a piece without a header
+		h, _ := p.Claimed() // package verify later reports a chunk with an invalid header
 		session = h.Session
 		return errEnough
 	})
@@ -129,7 +137,7 @@ func (b *brokerStore) sessionOf(ctx context.Context, r api.Recording) (session s
 	return session, err
 }
 
-// Stores returns the places that have pieces of a recording of the last input.
+// Stores returns the sources of a recording's chunks. The recording must belong to the access that was gathered last.
 func (s *Recordings) Stores(ctx context.Context, rec *verify.Recording) (all []verify.Store) {
 	for _, b := range s.brokers {
 		if rec.Under != "" && b.err == nil && b.places[recordingKey{rec.Host, rec.ID}] == nil {
@@ -172,8 +180,9 @@ func (b *brokerStore) pieces(ctx context.Context, of api.Recording) iter.Seq2[[]
 				return err
 			})
 		}
+
 		if broker.KindOf(err) == broker.Unavailable {
-			b.err = err // or each recording would wait for it
+			b.err = err // otherwise every further recording would wait for this broker
 		}
 		if err != nil && !errors.Is(err, errEnough) {
 			yield(nil, err)

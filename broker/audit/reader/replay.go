@@ -27,8 +27,8 @@ type Event = verifylog.Event
 // NoIndex stands for no event.
 const NoIndex = tiles.NoIndex
 
-// Replay compares the logs, and repeats every decision in the longest. It passes on each event before the log is verified
-// as a whole, and returns the first one that failed, or NoIndex.
+// Replay compares the logs, and replays every decision in the longest. It calls each for every event before the log as
+// a whole is verified. It returns the index of the first event that failed, or NoIndex.
 func (l *Logs) Replay(ctx context.Context, each func(Event)) (failedAt uint64, err error) {
 	r, err := l.agreed(ctx)
 	if err != nil {
@@ -37,14 +37,15 @@ func (l *Logs) Replay(ctx context.Context, each func(Event)) (failedAt uint64, e
 	return l.replay(r, nil, each)
 }
 
-// replay reads a log that agreed has returned, behind a carryover, which may be nil.
+// replay verifies a log that agreed has returned. It starts after the archive snapshot from, or at the first event if
+// that is nil.
 func (l *Logs) replay(r Log, from *carryover.Carryover, each func(Event)) (failedAt uint64, err error) {
 	result, err := verifylog.Verify(verifylog.Record{Source: r.Source, Signed: r.Signed, Pinned: l.config.Chain(),
 		Now: l.config.clock(), From: from}, each)
 	return result.Failed, replayError(r, err)
 }
 
-// replayError words an error of verifylog.Verify for people.
+// replayError turns an error from verifylog.Verify into one for users.
 func replayError(r Log, err error) error {
 	if refusal := new(broker.Error); errors.Is(err, ErrNeedsArchive) && errors.As(err, &refusal) {
 		return refusal
@@ -63,11 +64,11 @@ func replayError(r Log, err error) error {
 
 // History is the events of one request and its grant, or of one break-glass or console session.
 type History struct {
-	ID      string // of the request or session, in full
+	ID      string // the full id of the request or session
 	Rows    []Row
 	From    uint64          // the events before this one were not read
 	Err     error           // why the log failed verification; nil if it did not
-	Verdict verdict.Verdict // on the log
+	Verdict verdict.Verdict // the verdict on the log itself
 }
 
 // Row is one row of a History. The rows of a batch share their event.
@@ -78,16 +79,18 @@ type Row struct {
 	Holds      bool   // the signatures are valid, and the event is in a log that verifies up to it
 }
 
-// History compares the logs, replays the longest, and returns the events of the request or session that an id fits.
+// History compares the logs, replays the longest, and returns the events of the request or session that matches id.
 func (l *Logs) History(ctx context.Context, id string) (History, error) {
 	log, err := l.readLogOf(ctx, id)
 	if err != nil {
 		return History{}, err
 	}
+
 	h := History{ID: id, From: log.from, Err: log.err, Verdict: l.Verdict()}
 	if log.err != nil {
 		h.Verdict = failure("", log.err).And(h.Verdict)
 	}
+
 	var stem broker.Stem
 	if !summary.IsEntry(id) {
 		if stem, err = stemOf(log.events, id); err != nil {
@@ -95,15 +98,18 @@ func (l *Logs) History(ctx context.Context, id string) (History, error) {
 		}
 		h.ID = string(stem.Request())
 	}
+
 	for _, e := range log.events {
 		text, holds := signatures(e.Event, log.failedAt)
-		holds = holds && (log.err == nil || log.failedAt != NoIndex) // else the tree itself is wrong, and no event is known to be in it
+		// A failure without an index means that the tree itself is wrong, so no event is proved to be in it.
+		holds = holds && (log.err == nil || log.failedAt != NoIndex)
 		for row := range e.row.Each {
 			if row.Thread() == h.ID || row.Entry == id || (stem != "" && refusedStem(e.Event.Event) == stem) {
 				h.Rows = append(h.Rows, Row{row, e.Event, text, holds})
 			}
 		}
 	}
+
 	if len(h.Rows) == 0 {
 		hint := "pim-ssh audit list"
 		if !strings.Contains(id, "@") {
@@ -114,7 +120,7 @@ func (l *Logs) History(ctx context.Context, id string) (History, error) {
 	return h, nil
 }
 
-// eventLog is what a log has about the requests or sessions that an id fits.
+// eventLog holds a log's events about the requests or sessions that match an id.
 type eventLog struct {
 	events   []loggedEvent
 	from     uint64 // the events before this one were not read
@@ -127,12 +133,14 @@ type loggedEvent struct {
 	row summary.Event
 }
 
-// readLogOf leaves out the archive if a broker has the request or session with an id from its first event on.
+// readLogOf replays the log and collects the events that match id. It reads the archive only if the broker no longer
+// has the first event of that request or session.
 func (l *Logs) readLogOf(ctx context.Context, id string) (eventLog, error) {
 	r, err := l.agreed(ctx)
 	if err != nil {
 		return eventLog{}, err
 	}
+
 	if l.client != nil && r.dropped.Size > 0 {
 		from, err := r.Carryover()
 		if err != nil {
@@ -146,7 +154,7 @@ func (l *Logs) readLogOf(ctx context.Context, id string) (eventLog, error) {
 	return l.replayLog(r, nil, id)
 }
 
-// replayLog reads a record behind a carryover, which may be nil.
+// replayLog replays a log after the archive snapshot from, which may be nil, and collects the events that match id.
 func (l *Logs) replayLog(r Log, from *carryover.Carryover, id string) (eventLog, error) {
 	log := eventLog{from: from.Size()}
 	f := summary.NewFollower(l.config.Chain())
@@ -156,6 +164,7 @@ func (l *Logs) replayLog(r Log, from *carryover.Carryover, id string) (eventLog,
 			f.Row(e)
 		}
 	}
+
 	log.failedAt, log.err = l.replay(r, from, func(e verifylog.Event) {
 		isEmpty = false
 		log.addIfAbout(id, f, e)
@@ -166,7 +175,8 @@ func (l *Logs) replayLog(r Log, from *carryover.Carryover, id string) (eventLog,
 	return log, nil
 }
 
-// addIfAbout shows the follower no other request or entry, so that memory does not grow with the record.
+// addIfAbout keeps an event if it matches id. Events of other requests and sessions are not passed to the follower, so
+// that its memory does not grow with the log.
 func (l *eventLog) addIfAbout(id string, f *summary.Follower, e verifylog.Event) {
 	q := summary.Question{ID: id}
 	row := summary.Of(e.Event)
@@ -180,7 +190,8 @@ func (l *eventLog) addIfAbout(id string, f *summary.Follower, e verifylog.Event)
 	}
 }
 
-// refusedStem returns the request about which an event refuses a statement; "" for any other event.
+// refusedStem returns the stem of the request that a refused message was about, or "" if the event is not such a
+// refusal.
 func refusedStem(e event.Event) broker.Stem {
 	refused, is := e.(*event.StatementRefused)
 	if !is {
@@ -189,11 +200,12 @@ func refusedStem(e event.Event) broker.Stem {
 	if refused.Statement == statement.KindRequest {
 		return broker.StemOf(refused.Hash)
 	}
+
 	var about struct {
 		Request string `json:"request"`
 		Grant   string `json:"grant"`
 	}
-	if err := json.Unmarshal(refused.Proof.Payload, &about); err != nil { // the payload has more members
+	if err := json.Unmarshal(refused.Proof.Payload, &about); err != nil { // not DecodeStrict, because the payload has other fields too
 		return ""
 	}
 	if hash, err := statement.ParseHash(about.Request); err == nil {
@@ -215,6 +227,7 @@ func stemOf(events []loggedEvent, id string) (broker.Stem, error) {
 			found = append(found, stem)
 		}
 	}
+
 	switch len(found) {
 	case 0:
 		return "", broker.Refusef(broker.Missing, "pim-ssh audit list", "no such request in the audit log: %s", id)
@@ -225,17 +238,19 @@ func stemOf(events []loggedEvent, id string) (broker.Stem, error) {
 		found[1].Request())
 }
 
-// VerdictOn returns the verdict on a history together with that on its grant or session, if it became one.
+// VerdictOn combines the verdict on a history's log with the verdict on its grant or session, if there is one.
 func (l *Logs) VerdictOn(ctx context.Context, h History) (verdict.Verdict, error) {
 	if h.Err != nil {
 		return h.Verdict, nil
 	}
+
 	s := Selection{Question: summary.Question{ID: h.ID}}
 	answer := Answer{}
 	err := s.Open(ctx, l)
 	if err == nil {
 		answer, err = s.Answer(ctx, nil)
 	}
+
 	switch {
 	case errors.Is(err, ErrNeedsArchive):
 		l.incomplete(EventsNotChecked, "", "the hosts' reports were not checked: %v", err)

@@ -30,6 +30,7 @@ func (x *Reports) fetchHosts(ctx context.Context, filter api.HostFilter) error {
 		}
 		return err
 	}
+
 	found, err := x.findHosts(ctx, filter)
 	if err != nil {
 		return err
@@ -59,8 +60,8 @@ func (g *GrantReports) fetchScope(ctx context.Context) error {
 	return err
 }
 
-// fetchReporters fetches the hosts that reports name. One may have lost the grant's labels, or have returned to its pool
-// since fetchScope.
+// fetchReporters fetches the hosts that reports claim to come from. fetchScope may have missed such a host, if it no
+// longer has the grant's labels or has returned to its pool since.
 func (g *GrantReports) fetchReporters(ctx context.Context, names []statement.HostName) error {
 	names = slices.DeleteFunc(names, func(name statement.HostName) bool {
 		_, invalid := statement.ParseHostName(string(name))
@@ -74,7 +75,7 @@ func (g *GrantReports) fetchReporters(ctx context.Context, names []statement.Hos
 	return g.fetchHosts(ctx, api.HostsNamed(names...))
 }
 
-// host returns the machine that has a name now.
+// host returns the machine that is currently enrolled under a name.
 func (x *Reports) host(trust hostverify.Trust, name statement.HostName) (hostverify.Host, error) {
 	listed, isListed := x.hosts[name]
 	if !isListed {
@@ -94,6 +95,7 @@ func (g *GrantReports) formerlySelected() (names []statement.HostName) {
 	if !isKnown || !g.grant.HasOpenHosts() {
 		return nil
 	}
+
 	now := g.client.Policy()
 	for _, entry := range slices.Concat(then.HostLabels, now.HostLabels) {
 		for _, name := range entry.Hosts {
@@ -102,7 +104,7 @@ func (g *GrantReports) formerlySelected() (names []statement.HostName) {
 			if wasListed && isListed && maps.Equal(before, after) {
 				continue
 			}
-			known, _ := g.client.KnownHosts(string(name)) // a file that cannot be read names no host
+			known, _ := g.client.KnownHosts(string(name)) // if the file cannot be read, the host is treated as unknown
 			host, isHost := known[name]
 			token := summary.Body[statement.HostToken](host.Enrolment.Token)
 			if isHost && broker.Selects(g.grant, name, then.LabelsOf(name, token.Pool, token.Labels)) {

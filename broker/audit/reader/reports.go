@@ -44,7 +44,7 @@ type reportSource interface {
 type Reports struct {
 	client  *client.Client
 	brokers reportSource                      // nil until it is needed
-	hosts   map[statement.HostName]listedHost // those that were needed so far
+	hosts   map[statement.HostName]listedHost // the hosts that have been fetched so far
 
 	findHosts func(context.Context, api.HostFilter) (client.FoundHosts, error)
 }
@@ -73,9 +73,9 @@ type GrantReports struct {
 	isClaimed bool // the request is that of an UnverifiedGrant
 
 	isProved bool                        // prove has run
-	grant    broker.Grant                // at its widest; zero if nothing proves it
-	revision uint64                      // the oldest that proves it
-	covers   func(hostverify.Host) error // whether a host could have honoured it
+	grant    broker.Grant                // the widest form of the grant; zero if nothing proves it
+	revision uint64                      // the oldest revision that proves the grant
+	covers   func(hostverify.Host) error // checks that a host could have honoured the grant
 	unproved []verdict.Reason
 	named    []statement.HostName // see mustConfirm; nil until it is needed
 
@@ -88,7 +88,7 @@ type GrantReports struct {
 	seen       map[statement.Hash]bool
 	signed     []statement.Report
 	refused    []verdict.Reason
-	unverified map[statement.HostName]bool // hosts in whose name there is a report that was refused
+	unverified map[statement.HostName]bool // hosts named by a report that failed verification
 }
 
 // Of returns the reports about the grant of a request that the client has verified.
@@ -109,6 +109,7 @@ func (g *GrantReports) prove(ctx context.Context) {
 		return
 	}
 	g.isProved = true
+
 	r := g.request
 	chain, _ := g.client.ChainFor(ctx, broker.SignInsOf(r.Dossier)...) // without a provider's keys, the proof fails below
 	proved, err := hostverify.ProveGrant(hostverify.Trust{Chain: chain}, r.Dossier)
@@ -118,7 +119,8 @@ func (g *GrantReports) prove(ctx context.Context) {
 		g.revision = proved.Chain().Ref().Revision
 		return
 	}
-	// The client may have proved it with a key that the provider has withdrawn since.
+
+	// The client may have proved the grant earlier, with a key that the identity provider has since withdrawn.
 	reason := g.reason(GrantUnverified, "", "cannot verify which hosts %s was approved for: %v", g.id, err)
 	if r.Grant == nil {
 		g.unproved = []verdict.Reason{reason}
@@ -130,10 +132,12 @@ func (g *GrantReports) prove(ctx context.Context) {
 		}
 		return
 	}
+
 	g.grant = *r.Grant
 	if slices.ContainsFunc(r.Decisions, func(d client.Decision) bool { return d.Unverified != nil }) {
+		// Anybody could have made an unverified approval, so it must not narrow the grant.
 		g.grant.Hosts = r.Hosts
-		g.grant.Labels = r.Labels // anybody may have made that approval, so it must not narrow the grant
+		g.grant.Labels = r.Labels
 		g.grant.Until = max(g.grant.Until, g.grant.From.Add(r.Duration))
 	}
 	g.unproved = []verdict.Reason{reason}
@@ -154,6 +158,7 @@ func (g *GrantReports) fetch(ctx context.Context) error {
 	if err := g.connect(ctx); err != nil {
 		return err
 	}
+
 	for deadline := time.Now().Add(activityTimeout); ; {
 		before := len(g.seen)
 		page, err := g.fetchPage(ctx, deadline)
@@ -163,6 +168,7 @@ func (g *GrantReports) fetch(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		g.isArchived = page.Archived
 		if page.After <= g.after {
 			return nil
@@ -212,12 +218,14 @@ func (g *GrantReports) addAll(ctx context.Context, proofs []statement.Proof) err
 			byHost[one.host] = append(byHost[one.host], one)
 		}
 	}
+
 	if len(proofs) > 0 {
 		g.prove(ctx)
 	}
 	if err := g.fetchReporters(ctx, slices.Sorted(maps.Keys(byHost))); err != nil {
 		return err
 	}
+
 	trust := hostverify.Trust{Chain: g.client.Chain()}
 	var verifying errgroup.Group
 	verifying.SetLimit(runtime.GOMAXPROCS(0))
@@ -228,6 +236,7 @@ func (g *GrantReports) addAll(ctx context.Context, proofs []statement.Proof) err
 		})
 	}
 	_ = verifying.Wait() // each report has its own error
+
 	for _, one := range shown {
 		g.add(one)
 	}
@@ -291,8 +300,8 @@ func (g *GrantReports) ReadActivity(ctx context.Context) Activity {
 
 const logNotReadText = "a broker could have left out reports; only an auditor can check that"
 
-// Earlier is what the requester of a pending request did under the same role before. Its verdict is never verified, for
-// the same reason as that of an Activity.
+// Earlier describes what the requester of a pending request did under earlier grants of the same role. As with
+// Activity, its verdict is never "verified", because a broker could have left out reports.
 type Earlier struct {
 	client.Earlier `json:",embed"`
 	Verdict        verdict.Verdict `json:"verdict"`
@@ -305,6 +314,7 @@ func (x *Reports) ReadEarlier(ctx context.Context, r client.Request) (Earlier, e
 	if err != nil {
 		return Earlier{}, err
 	}
+
 	var reasons []verdict.Reason
 	for _, earlier := range found.Grants {
 		g := x.OfID(earlier.ID)

@@ -21,13 +21,14 @@ import (
 
 // checkRow returns what is wrong with a row.
 func (g *gathering) checkRow(trust hostverify.Trust, a *summary.Access, proven *verify.Access) (found []verdict.Reason, _ error) {
-	if proven.From == 0 { // its own verdict says why
+	if proven.From == 0 { // the access could not be verified, and its own verdict says why
 		return nil, nil
 	}
 	own, causes, err := g.eventsOf(a)
 	if err != nil {
 		return nil, err
 	}
+
 	add := func(state verdict.State, code verdict.Code, format string, args ...any) {
 		found = append(found, verdict.Reason{State: state, Code: code, Grant: proven.Proof.Body().ID, From: proven.From,
 			Until: proven.Until, Text: fmt.Sprintf(format, args...)})
@@ -39,6 +40,7 @@ func (g *gathering) checkRow(trust hostverify.Trust, a *summary.Access, proven *
 			add(verdict.Failed, LogFailed, "event %d, about %s, failed verification: %v", e.Head().Index, a.ID, wrong)
 		}
 	})
+
 	if n := countUnlisted(a, own, proven); n > 0 {
 		add(verdict.Incomplete, hostverify.ReportsMissing, "hosts signed more reports about %s than are listed: %d more", a.ID, n)
 	}
@@ -52,7 +54,7 @@ type reportKey struct {
 	at       statement.Time
 }
 
-// countUnlisted counts the reports that the row should have been made from, and was not.
+// countUnlisted counts the verified reports about an access that are missing from the events of its row.
 func countUnlisted(row *summary.Access, own []event.Event, proven *verify.Access) (n int) {
 	listed := map[reportKey]bool{}
 	for _, e := range own {
@@ -60,8 +62,9 @@ func countUnlisted(row *summary.Access, own []event.Event, proven *verify.Access
 			listed[reportKey{r.Host, r.Sequence, r.At}] = true
 		}
 	}
+
 	for _, r := range proven.Reports() {
-		// A host that was installed again uses a session's id again.
+		// A reinstalled host reuses session ids, so a session's reports must also fall within its time.
 		isOwn := proven.Grant != nil || (r.At >= row.From && r.At <= cmp.Or(row.EndedAt, broker.Never))
 		if isOwn && r.What != statement.GrantEnded && !listed[reportKey{r.Host, r.Sequence, r.At}] {
 			n++
@@ -79,6 +82,7 @@ func (g *gathering) eventsOf(a *summary.Access) (own, causes []event.Event, err 
 		p, _ := event.ProofOf(filed)
 		return p
 	}
+
 	for _, index := range a.Events {
 		e := g.events[index]
 		own = append(own, e)
@@ -111,8 +115,9 @@ func (g *gathering) findRequest(id broker.GrantID) (event.Event, error) {
 	return g.record.event(found[0].Events[0])
 }
 
-// findCause reads back to the signed message that an event follows from; nil if there is none. Brokers log all that
-// follows from one message together. A block can end many grants, so it stops at one whose cause it knows.
+// findCause searches backwards for the signed message that caused an event, and returns nil if there is none. Brokers
+// log all the effects of one message together, with the same time. A block can end many grants, so results are cached
+// and the search stops at an event whose cause is known.
 func (x *gatherer) findCause(of event.Header) (event.Event, error) {
 	for index := of.Index; index > 0 && x.causes[of.Index] == nil; index-- {
 		e, err := x.record.event(index - 1)

@@ -15,13 +15,14 @@ import (
 	"pim-ssh/broker/bounded"
 )
 
-// SavedCheckpoints returns the newest checkpoint of each broker and epoch that an earlier audit verified. It warns of one
-// whose signer no policy lists, and leaves it out.
+// SavedCheckpoints returns the newest checkpoint of each broker and epoch that an earlier audit verified. It skips,
+// with a warning, any checkpoint whose signer is in no policy revision.
 func SavedCheckpoints(c Config) ([]verifylog.Seen, error) {
 	entries, err := os.ReadDir(c.Checkpoints)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+
 	var all []verifylog.Seen
 	for _, entry := range entries {
 		path := filepath.Join(c.Checkpoints, entry.Name())
@@ -32,13 +33,14 @@ func SavedCheckpoints(c Config) ([]verifylog.Seen, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		signed, err := verifylog.OpenCheckpoint(c.Chain(), text)
 		if err != nil {
 			c.Warn("cannot compare the audit log with the saved checkpoint %s: %v", path, err)
 			continue
 		}
 		_, suffix, _ := strings.Cut(entry.Name(), ".")
-		epoch, _ := strconv.ParseUint(suffix, 10, 64) // no suffix: before the first restore
+		epoch, _ := strconv.ParseUint(suffix, 10, 64) // a name without a suffix is from epoch 0, before any restore
 		all = append(all, verifylog.Seen{Signed: signed, Epoch: epoch})
 	}
 	return all, nil
@@ -56,6 +58,7 @@ func (l *Logs) Save(signed audit.Signed, epoch uint64) error {
 			return nil
 		}
 	}
+
 	path := filepath.Join(l.config.Checkpoints, string(signed.Broker))
 	if epoch > 0 {
 		path += "." + strconv.FormatUint(epoch, 10)

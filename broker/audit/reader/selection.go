@@ -18,35 +18,37 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// Selection is the part of the record that answers a question. Each event is proved to be under a broker's signed
-// checkpoint. None is decided again, and no statement's signature is checked: audit verify does that.
+// Selection is the part of the audit log that answers a question. Every event that it reads is proved to be covered by
+// a broker's signed checkpoint. It does not replay decisions, as audit verify does. Each and Grants check no signatures
+// of users or hosts either; Answer and EachVerified do.
 //
-// The brokers' indexes say which events to read. Whether one fits is decided here, so an index can add no event, and all
-// of them together must leave one out to hide it.
+// The brokers' indexes say which events to read, but whether an event matches is decided here. So an index cannot add
+// an event, and an event is hidden only if every index omits it.
 type Selection struct {
 	summary.Question
-	NoIndex bool // read the record itself
-	Late    bool // Each also takes the reports that happened in the period and were recorded after it
+	NoIndex bool // scan the log instead of using the brokers' indexes
+	Late    bool // Each also yields reports from the period that were logged after it
 
 	NoCommands   bool // Grants only counts sudo runs, which saves memory
-	groupReports int  // tests lower it; zero: the constant
+	groupReports int  // tests set it to override the constant groupReports
 
 	logs    *Logs
 	log     Log
 	record  tiles.Reader
 	cache   *eventCache
-	indexes *indexes // nil if index is
+	indexes *indexes // nil if no index is used
 	chain   policy.Chain
 	now     statement.Time
 	fleet   fleet // set by EachVerified
-	// index returns the next of the events that a lookup needs, from an index on; nil if there is no index.
+	// index looks up the events to read; nil if no index is used.
 	index  indexFunc
 	across *acrossIndex // nil if there is no archive
 
 	statuses hostStatuses // from before the log was read
 	missing  *grantFinder // from the last call of Grants
 
-	endedEarly []*summary.Access // that Grants left out, though they had not expired when the period began
+	// Grants that ended early before the period, but whose windows reach into it. The method Grants leaves them out.
+	endedEarly []*summary.Access
 }
 
 // Open compares the logs, and chooses the one to read. Call it before any other method.
@@ -54,11 +56,13 @@ func (s *Selection) Open(ctx context.Context, l *Logs) error {
 	if err := CheckID(s.ID); err != nil {
 		return err
 	}
+
 	s.statuses = l.askStatuses(ctx)
 	r, err := l.agreed(ctx)
 	if err != nil {
 		return err
 	}
+
 	s.logs = l
 	s.log = r
 	s.record = tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}
@@ -72,10 +76,11 @@ func (s *Selection) Open(ctx context.Context, l *Logs) error {
 	if r.dropped.size != nil {
 		s.across = &acrossIndex{record: r}
 	}
+
 	if err := s.checkNames(); err != nil || r.dropped.Size == 0 {
 		return err
 	}
-	p, err := s.plan() // so that it is known from the start whether the archive is read, and whether it can be
+	p, err := s.plan() // find out now whether the archive is needed, and whether it can be read
 	if err == nil && p.index == nil && s.Since == 0 {
 		_, err = s.leaf(0)
 	}
@@ -85,7 +90,7 @@ func (s *Selection) Open(ctx context.Context, l *Logs) error {
 // Basis says what an answer was read from.
 type Basis struct {
 	statement.LogHead
-	Brokers []string // that have signed all of these events
+	Brokers []string // the brokers that have signed all of these events
 	Indexes []string // the brokers whose indexes chose the events to read; nil if the log was scanned
 }
 
@@ -121,7 +126,8 @@ func CheckID(id string) error {
 	return nil
 }
 
-// checkNames refuses a person or a role that no policy ever had: an empty answer would look like a clean one.
+// checkNames refuses a user or role that no revision ever had. Otherwise a typo would look like proof that nothing
+// happened.
 func (s *Selection) checkNames() error {
 	hasPerson := s.Person == ""
 	hasRole := s.Role == ""
@@ -135,6 +141,7 @@ func (s *Selection) checkNames() error {
 			break
 		}
 	}
+
 	switch {
 	case !hasPerson:
 		return broker.Refusef(broker.Missing, "pim-ssh policy show", "no such user in any policy revision: %s", s.Person)
@@ -152,7 +159,8 @@ func (s *Selection) checkNames() error {
 	return nil
 }
 
-// Each calls take for each row that fits, in order, until it returns an error. A batch is one event with many rows.
+// Each calls take for each matching row, in order, until take returns an error. A batch of reports is one event with
+// many rows.
 func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 	p, err := s.plan()
 	if err != nil {
@@ -161,11 +169,13 @@ func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 	if p.index == nil && !s.Late && s.Host == "" { // a host may be enrolled after the period
 		p.stop = p.end
 	}
-	if p.index == nil && s.Host == "" && s.Since != 0 { // a host's labels may be of any age
+	// With a host filter, read from the start, because the host's labels may be very old.
+	if p.index == nil && s.Host == "" && s.Since != 0 {
 		if p.start, err = s.firstAt(max(1, s.Since.Add(-policy.MaxWindow-statement.Day)), 0); err != nil {
 			return err
 		}
 	}
+
 	found := false
 	next := p.First
 	follow := func(f *summary.Follower) error {
@@ -192,6 +202,7 @@ func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 			return nil
 		})
 	}
+
 	f := summary.NewFollower(s.chain)
 	if err = follow(f); errors.Is(err, errReadEarlier) {
 		f = summary.NewFollower(s.chain)
@@ -206,12 +217,14 @@ func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 
 var errReadEarlier = errors.New("an event refers to one before the first that was read")
 
-// Grants returns the grants and entries that fit and were open in the period, oldest first. With an ID it returns one.
+// Grants returns the matching grants and break-glass or console sessions that were open in the period, oldest first. If
+// the question has an ID, it returns only that one.
 func (s *Selection) Grants() ([]*summary.Access, error) {
 	p, err := s.plan()
 	if err != nil {
 		return nil, err
 	}
+
 	f := summary.NewFollower(s.chain)
 	sum := summary.NewAccesses(s.Question)
 	sum.NoCommands = s.NoCommands
@@ -223,6 +236,7 @@ func (s *Selection) Grants() ([]*summary.Access, error) {
 	}); err != nil {
 		return nil, err
 	}
+
 	found := sum.Answer(f, s.now)
 	s.endedEarly = sum.EndedEarly(f)
 	switch {
@@ -237,7 +251,8 @@ func (s *Selection) Grants() ([]*summary.Access, error) {
 	return found, nil
 }
 
-// explainMissing tells an ID that the record lacks from one that the rest of the question rules out.
+// explainMissing returns an error that says whether the ID is not in the audit log at all, or is excluded by the other
+// filters.
 func (s *Selection) explainMissing() error {
 	alone := s.ask(summary.Question{ID: s.ID})
 	if alone.Question == s.Question {
@@ -253,11 +268,13 @@ func (s *Selection) explainMissing() error {
 		s.ID, summary.Some(a.Scope(), ","), a.From)
 }
 
-// checkEmpty finds the mistyped names that only the record can tell: no policy lists hosts, or people of a directory.
+// checkEmpty checks whether an empty result is due to a mistyped host or directory user. Only the audit log can tell,
+// because the policy lists neither.
 func (s *Selection) checkEmpty(f *summary.Follower) error {
 	if s.Host != "" && !f.Knows(s.Host) {
 		return broker.Refusef(broker.Missing, "pim-ssh host list", "no host named %s was ever enrolled", s.Host)
 	}
+
 	if !s.Person.FromDirectory() {
 		return nil
 	}

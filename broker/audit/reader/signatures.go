@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// signatures says who signed an event's statement, and whether the signatures hold. failed is the first event of the
-// record that is not sound.
+// signatures describes who signed an event's message, and reports whether the event verifies. failed is the index of
+// the first event in the log that failed verification.
 func signatures(e verifylog.Event, failed uint64) (text string, holds bool) {
 	proof, signed := event.ProofOf(e.Event)
 	switch {
@@ -20,6 +20,7 @@ func signatures(e verifylog.Event, failed uint64) (text string, holds bool) {
 	case !signed:
 		return "derived from the signed messages", true
 	}
+
 	var keys []string
 	signers, err := openSigners(proof, e.Event)
 	if err != nil {
@@ -32,6 +33,7 @@ func signatures(e verifylog.Event, failed uint64) (text string, holds bool) {
 		}
 		keys = append(keys, name)
 	}
+
 	text = "valid: " + strings.Join(keys, "; ")
 	if e.Index > failed {
 		return text + "; but an earlier event failed verification", false

@@ -21,7 +21,8 @@ type UnverifiedGrant struct {
 	Cause   error
 }
 
-// AsUnverified returns the grant that a broker shows, if a missing key is the cause for which the client refused it.
+// AsUnverified wraps a grant that a broker shows, if the client refused it because an identity provider's key is
+// missing.
 func AsUnverified(view api.GrantView, cause error) (UnverifiedGrant, bool) {
 	if !errors.Is(cause, idtoken.ErrNoKey) {
 		return UnverifiedGrant{}, false

@@ -20,24 +20,24 @@ import (
 type Result struct {
 	Record     string                `json:"record"` // the broker's name, or the directory
 	Sound      bool                  `json:"sound"`
-	Events     uint64                `json:"events"` // as the checkpoint says
+	Events     uint64                `json:"events"` // the size in the checkpoint
 	Root       statement.Hash        `json:"root"`
 	SignedBy   statement.BrokerName  `json:"signed_by"`
 	Statements uint64                `json:"statements"`
 	Grants     uint64                `json:"grants"`
 	Refused    uint64                `json:"refused"`
-	ByPasskey  uint64                `json:"by_passkey,omitzero"` // of Statements
-	Complaints []verifylog.Complaint `json:"told"`                // hosts that reported a wrong record
+	ByPasskey  uint64                `json:"by_passkey,omitzero"` // how many of Statements a passkey signed
+	Complaints []verifylog.Complaint `json:"told"`                // hosts that reported a contradictory audit log
 	Epoch      uint64                `json:"epoch"`               // the newest; 0: never restored
 	Epochs     []verifylog.Restored  `json:"epochs"`
-	Where      string                `json:"where"` // of the first thing wrong: a file of the record, or ""
-	Event      *uint64               `json:"event"` // of the first thing wrong; null when it is about no one event
+	Where      string                `json:"where"` // the file with the first problem, or ""
+	Event      *uint64               `json:"event"` // the event with the first problem, or null
 	Why        string                `json:"why"`
 
 	From      uint64    `json:"from,omitzero"`    // the events before this one were not verified
-	IsArchive bool      `json:"archive,omitzero"` // Record is its place
+	IsArchive bool      `json:"archive,omitzero"` // Record is then the archive's location
 	Damaged   []Damaged `json:"damaged,omitempty"`
-	Periods   int       `json:"-"` // of the archive
+	Periods   int       `json:"-"` // the number of periods in the archive
 
 	Verdict verdict.Verdict `json:"verdict"` // Sound is true unless this is failed
 }
@@ -68,15 +68,17 @@ func (v *Result) blame(err error) {
 // checkpoints, the saved ones and those that hosts saw. It passes on each result as soon as it has it, and saves the
 // checkpoints of the logs that pass. The error joins those of the logs that do not.
 func (l *Logs) Verify(ctx context.Context, withoutArchive bool, take func(Result) error) error {
-	l.await(ctx, publishTimeout, l.newestSaved().Size, len(l.All))    // each broker publishes by itself
-	if r := l.longest(); r.Err == nil && l.compareBrokers(r) == nil { // a contradiction is reported with the log that has it
+	l.await(ctx, publishTimeout, l.newestSaved().Size, len(l.All))    // brokers publish checkpoints independently
+	if r := l.longest(); r.Err == nil && l.compareBrokers(r) == nil { // a contradiction is reported below, with its log
 		l.confirm(ctx, r)
 	}
+
 	var problems []error
 	x := verifier{Logs: l}
 	if l.config.ArchiveLocation() != "" && !withoutArchive {
 		x.archived, problems = l.verifyArchive(ctx, take)
 	}
+
 	var outage error
 	for _, r := range l.All {
 		result, err := x.verify(ctx, r)
@@ -100,22 +102,23 @@ func (l *Logs) Verify(ctx context.Context, withoutArchive bool, take func(Result
 	return errors.Join(append(problems, outage)...) // the first error decides the exit code
 }
 
-// verifier verifies one record after another.
+// verifier verifies the brokers' logs one after another.
 type verifier struct {
 	*Logs
 	archived soundPeriods
 
-	last     verifylog.Verified // the result for the record before
-	lastFrom statement.Hash     // of the carryover behind which that began
+	last     verifylog.Verified // the result for the previous log
+	lastFrom statement.Hash     // hash of the archive snapshot from which the previous log was verified
 }
 
-// verify finds the first thing wrong with one record.
+// verify verifies one log, and stops at the first problem.
 func (x *verifier) verify(ctx context.Context, r Log) (Result, error) {
 	v := Result{Record: r.Name, Events: r.Signed.Size, Root: r.Signed.Root, SignedBy: r.Signed.Broker}
 	err := r.Err
 	if err == nil {
 		err = x.replay(ctx, r, &v)
 	}
+
 	v.Sound = err == nil
 	v.Verdict = x.Verdict()
 	if v.Sound {
@@ -125,11 +128,14 @@ func (x *verifier) verify(ctx context.Context, r Log) (Result, error) {
 		}
 		return v, nil
 	}
+
 	isUnread := errors.Is(err, event.ErrUnknownVersion) || broker.KindOf(replayError(r, err)) == broker.Unavailable
 	isDamaged := strings.Contains(err.Error(), tiles.BeingRepaired)
-	if isUnread && !isDamaged && x.compareBrokers(r) == nil { // logs that differ fail without being read
+	// Logs that contradict each other fail even if they could not be replayed.
+	if isUnread && !isDamaged && x.compareBrokers(r) == nil {
 		return v, replayError(r, err)
 	}
+
 	v.blame(err)
 	v.Verdict = failure(string(r.Signed.Broker), err).And(v.Verdict)
 	hint := "save a copy of this audit log, and send it to the stewards with this message"
@@ -149,6 +155,7 @@ func (x *verifier) replay(ctx context.Context, r Log, v *Result) error {
 		x.last = verifylog.Verified{}
 		x.lastFrom = hash
 	}
+
 	progress := x.config.Progress("verifying the audit log of "+r.Name, r.Signed.Size-from.Size())
 	defer progress.Done()
 	checks := x.Checks(r)
@@ -159,13 +166,15 @@ func (x *verifier) replay(ctx context.Context, r Log, v *Result) error {
 	checks.From = from
 	checks.Earlier = x.last
 	x.last, err = verifylog.Verify(checks, nil)
+
 	v.From = from.Size() - before.Events
 	whole := addVerified(before, x.last)
 	v.count(whole)
 	return cmp.Or(err, whole.CheckHosts())
 }
 
-// DescribeRestore names the operator who restored the brokers. Nobody else can have left out what was logged before.
+// DescribeRestore describes a restore for users. It names the operator, since only they can have left out earlier
+// events.
 func DescribeRestore(r verifylog.Restored) string {
 	text := fmt.Sprintf("epoch %d begins at event %d: %s restored the brokers from a backup: %s", r.Epoch, r.Index, r.Person, r.Why)
 	if r.Despite != "" {

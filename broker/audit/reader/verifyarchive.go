@@ -14,19 +14,20 @@ import (
 	"pim-ssh/broker/audit/verifylog"
 )
 
-// soundPeriods is the periods of the archive that were found sound.
+// soundPeriods holds the archive's periods that passed verification.
 type soundPeriods struct {
-	archive *archive.Archive              // nil: none was read
-	upTo    map[uint64]verifylog.Verified // the sum of the periods up to each one's end, since the last that is lost
+	archive *archive.Archive              // nil if no archive was read
+	upTo    map[uint64]verifylog.Verified // running totals by the end of each period; a lost period resets them
 }
 
-// Damaged is one file of the archive that is altered, cut or missing.
+// Damaged is one file of the archive that is altered, truncated or missing.
 type Damaged struct {
 	File string `json:"file"`
 	Why  string `json:"why"`
 }
 
-// verifyArchive passes on the result on the archive. One that cannot be reached is no fault while brokers have all events.
+// verifyArchive verifies the archive and passes the result to take. If the policy's archive is unreachable but the
+// brokers still have all events, it only warns.
 func (l *Logs) verifyArchive(ctx context.Context, take func(Result) error) (soundPeriods, []error) {
 	c := l.config
 	at := l.config.ArchiveLocation()
@@ -42,6 +43,7 @@ func (l *Logs) verifyArchive(ctx context.Context, take func(Result) error) (soun
 			"--without-archive",
 			"cannot read the archive %s: %v", at, err)}
 	}
+
 	sound := soundPeriods{a, map[uint64]verifylog.Verified{}}
 	sum := verifylog.Verified{}
 	err = verifyPeriods(ctx, c, a, archive.Period{}, func(p archive.Period, found verifylog.Verified) {
@@ -54,6 +56,7 @@ func (l *Logs) verifyArchive(ctx context.Context, take func(Result) error) (soun
 	if len(damage) == 0 && err == nil {
 		err = checkBelongs(a, l.longest(), l.client == nil)
 	}
+
 	var more, lacking archive.Damage
 	if !errors.As(err, &more) && err != nil {
 		return sound, []error{broker.Refusef(broker.Invalid, "fix the problem and run the command again", "cannot read the archive %s: %v", at, err)}
@@ -65,8 +68,9 @@ func (l *Logs) verifyArchive(ctx context.Context, take func(Result) error) (soun
 	if len(damage) == 0 {
 		warnOfUnfinished(ctx, c, a)
 	}
+
 	result, problems := archiveResult(at, a.Newest(), sum, damage)
-	if sum.CheckHosts() != nil { // the restore that explains it may not be archived yet
+	if sum.CheckHosts() != nil { // a host's complaint may be explained by a restore that is not archived yet
 		x := verifier{Logs: l, archived: sound}
 		if live, err := x.verify(ctx, l.longest()); err == nil {
 			sum.Epochs = live.Epochs
@@ -93,16 +97,17 @@ func verifyPeriods(ctx context.Context, c Config, a *archive.Archive, after arch
 }
 
 func warnOfUnfinished(ctx context.Context, c Config, a *archive.Archive) {
-	if is, _ := a.HasUnfinished(ctx); is { // every other call to the place has worked
+	if is, _ := a.HasUnfinished(ctx); is { // an error is ignored, because all other reads of the archive have worked
 		c.Warn("the archive has a period whose %s is missing or still being written; the brokers still have its "+
 			"events, and pim-ssh audit archive will write it", archive.ManifestName(a.Newest().Number+1))
 	}
 }
 
-// checkBelongs returns Damage if the archive has another record than the brokers. A copy may be older than the archive.
+// checkBelongs returns Damage if the archive has events that are not in the log. A copy of a log may be shorter than
+// the archive.
 func checkBelongs(a *archive.Archive, r Log, isCopy bool) error {
 	if r.Err != nil {
-		return nil // its own verdict says so
+		return nil // the log's own verdict reports this error
 	}
 	err := a.CheckAgrees(r.Source, r.Signed.LogHead)
 	if errors.Is(err, audit.ErrForked) || (!isCopy && r.Signed.Size < a.Newest().Size) {
@@ -117,7 +122,7 @@ func checkBelongs(a *archive.Archive, r Log, isCopy bool) error {
 	return nil
 }
 
-// addVerified adds the result for some events to that for those before them.
+// addVerified combines the results for two consecutive ranges of events.
 func addVerified(before, next verifylog.Verified) verifylog.Verified {
 	next.Events = next.Events + before.Events
 	next.Statements = next.Statements + before.Statements
@@ -144,8 +149,8 @@ func archiveResult(at string, newest archive.Period, sum verifylog.Verified, dam
 	return v, problems
 }
 
-// before returns where the verification of a record begins, and the result for the events before that. The result is
-// zero if they are not verified.
+// before returns the archive snapshot from which to verify a log, and the result for the events before that snapshot.
+// The result is zero if those events were not verified.
 func (s soundPeriods) before(ctx context.Context, r Log) (*carryover.Carryover, verifylog.Verified, error) {
 	if s.archive != nil && s.archive.CheckHas(r.dropped.Size) == nil {
 		p := s.archive.Within(r.dropped.Size)

@@ -13,11 +13,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// tidyEvery is after how many events a Builder frees what no carryover can need. It changes no result.
+// tidyEvery is how often, in events, a Builder frees data that no snapshot can need. It does not affect the result.
 const tidyEvery = 1 << 16
 
-// Builder makes the next carryover from one and the events after it. It verifies no signature. Its memory does not grow
-// with the number of events.
+// Builder builds the next archive snapshot from the previous one and the events after it. It verifies no signatures.
+// Its memory use does not grow with the number of events.
 type Builder struct {
 	state *fsm.State
 	tree  *tiles.Tree
@@ -25,7 +25,7 @@ type Builder struct {
 	kept  map[slot]Kept
 }
 
-// NewBuilder begins behind a carryover, which may be nil.
+// NewBuilder returns a Builder that continues from a snapshot, or starts with the first event if from is nil.
 func NewBuilder(from *Carryover) (*Builder, error) {
 	state, err := from.State()
 	if err != nil {
@@ -45,7 +45,7 @@ func NewBuilder(from *Carryover) (*Builder, error) {
 // Size returns the index of the next event.
 func (b *Builder) Size() uint64 { return b.state.Index() }
 
-// Add takes the next event of a record that is known to be sound.
+// Add applies the next event, which must come from a verified audit log.
 func (b *Builder) Add(leaf []byte) error {
 	e, err := event.DecodeUnchecked(leaf)
 	if err != nil {
@@ -54,6 +54,7 @@ func (b *Builder) Add(leaf []byte) error {
 	if e.Head().Index != b.Size() {
 		return fmt.Errorf("event %d claims to be event %d", b.Size(), e.Head().Index)
 	}
+
 	fsm.Evolve(b.state, e)
 	b.tree.Add(leaf)
 	b.sum = event.NextSum(b.sum, leaf)
@@ -65,7 +66,7 @@ func (b *Builder) Add(leaf []byte) error {
 }
 
 func (b *Builder) keep(e event.Event, leaf []byte) {
-	if enrolled, is := e.(*event.HostEnrolled); is { // or the result would depend on when tidy ran
+	if enrolled, is := e.(*event.HostEnrolled); is { // forget the previous machine now, or the result would depend on when tidy ran
 		for _, kind := range ofEarlierMachine {
 			delete(b.kept, slot{aboutHost, string(enrolled.Host), kind})
 		}
@@ -85,8 +86,8 @@ func (b *Builder) tidy() (tiles.Edge, error) {
 	return edge, err
 }
 
-// Carryover returns the carryover of the events so far. They must be whole bundles, and end with the last event of a command. The
-// Builder can go on.
+// Carryover returns the snapshot of the events so far. They must fill whole bundles, and end with the last event of a
+// command. The Builder can still be used afterwards.
 func (b *Builder) Carryover() (*Carryover, error) {
 	edge, err := b.tidy()
 	if err != nil {
@@ -96,6 +97,7 @@ func (b *Builder) Carryover() (*Carryover, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	h := head{Edge: edge, Sum: b.sum, Until: b.state.Now()}
 	kept := slices.SortedFunc(maps.Values(b.kept), func(x, y Kept) int { return cmp.Compare(x.Index, y.Index) })
 	var leaves [][]byte
@@ -103,6 +105,7 @@ func (b *Builder) Carryover() (*Carryover, error) {
 		h.Kept = append(h.Kept, k.Index)
 		leaves = append(leaves, k.Leaf)
 	}
+
 	data, err := encode(h, state, leaves)
 	if err != nil {
 		return nil, err

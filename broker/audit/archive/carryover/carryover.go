@@ -13,14 +13,15 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// The encoding is the first line, then the head, the state and each kept event behind its length in four bytes,
-// big-endian.
+// An encoded snapshot starts with firstLine. The head, the state and the kept events follow, each prefixed by its
+// length as four big-endian bytes.
 const firstLine = "pim-ssh carryover 1\n"
 
-// MaxBytes bounds the encoding, for those who read one from outside.
+// MaxBytes is the size limit to apply when reading an encoded snapshot from an untrusted source.
 const MaxBytes = 2 << 30
 
-// Carryover stands for the first events of a record. It never changes. The nil Carryover stands for no events.
+// Carryover is an archive snapshot, which replaces the first events of an audit log. It is immutable. A nil Carryover
+// replaces no events.
 type Carryover struct {
 	head    head
 	state   []byte
@@ -32,22 +33,22 @@ type head struct {
 	Edge  tiles.Edge     `json:"edge"`
 	Sum   statement.Hash `json:"sum"`
 	Until statement.Time `json:"until"`
-	Kept  []uint64       `json:"kept"` // rising
+	Kept  []uint64       `json:"kept"` // indexes of the kept events, ascending
 }
 
-// Kept is an event that a carryover holds as it is.
+// Kept is an archived event that a snapshot contains unchanged.
 type Kept struct {
 	Index uint64
 	Leaf  []byte
 }
 
-// Edge returns the head of the events, and what their tree needs to grow.
+// Edge returns the head and the right edge of the events' Merkle tree, which is enough to append to it.
 func (b *Carryover) Edge() tiles.Edge { return b.orEmpty().head.Edge }
 
-// Size returns for how many events it stands.
+// Size returns the number of events that the snapshot replaces.
 func (b *Carryover) Size() uint64 { return b.Edge().Size }
 
-// Sum returns the events' sum, as event.NextSum makes it.
+// Sum returns the value of the hash chain after the last event; see event.NextSum.
 func (b *Carryover) Sum() statement.Hash { return b.orEmpty().head.Sum }
 
 // Until returns the time of the last event.
@@ -66,7 +67,7 @@ func (b *Carryover) orEmpty() *Carryover {
 	return b
 }
 
-// State returns the state after the events. It belongs to the caller.
+// State returns a new copy of the state after the last event.
 func (b *Carryover) State() (*fsm.State, error) {
 	if b == nil {
 		return fsm.NewState(), nil
@@ -84,7 +85,7 @@ func (b *Carryover) Statement(head statement.Head) statement.Archive {
 		Carryover: statement.HashOf(b.Bytes())}
 }
 
-// IsNamedBy reports whether an operator's statement is about this carryover.
+// IsNamedBy reports whether an operator's signed message is about exactly this snapshot.
 func (b *Carryover) IsNamedBy(a statement.Archive) bool { return b.Statement(a.Head) == a }
 
 func encode(h head, state []byte, leaves [][]byte) ([]byte, error) {
@@ -99,12 +100,14 @@ func encode(h head, state []byte, leaves [][]byte) ([]byte, error) {
 	return data, nil
 }
 
-// Parse reads a carryover, and keeps data. It proves nothing: compare the result with a statement.
+// Parse decodes a snapshot, and retains data. The result is unverified until it is compared with an operator's signed
+// message.
 func Parse(data []byte) (*Carryover, error) {
 	parts, err := split(data)
 	if err != nil {
 		return nil, fmt.Errorf("archive snapshot: %w", err)
 	}
+
 	b := &Carryover{state: parts[1], encoded: data}
 	if err = statement.DecodeStrict(parts[0], &b.head); err == nil {
 		err = b.head.Edge.Check()
@@ -112,6 +115,7 @@ func Parse(data []byte) (*Carryover, error) {
 	if err != nil {
 		return nil, fmt.Errorf("archive snapshot: %w", err)
 	}
+
 	if len(parts)-2 != len(b.head.Kept) {
 		return nil, fmt.Errorf("archive snapshot: it lists %d events but contains %d", len(b.head.Kept), len(parts)-2)
 	}
@@ -126,12 +130,13 @@ func Parse(data []byte) (*Carryover, error) {
 
 var errCut = errors.New("it is truncated")
 
-// split returns two parts or more.
+// split splits an encoded snapshot into its length-prefixed parts. On success there are at least two.
 func split(data []byte) (parts [][]byte, err error) {
 	data, found := bytes.CutPrefix(data, []byte(firstLine))
 	if !found {
 		return nil, errors.New("it is not a snapshot, or a newer version of pim-ssh wrote it")
 	}
+
 	for len(data) > 0 || len(parts) < 2 {
 		if len(data) < 4 {
 			return nil, errCut

@@ -12,7 +12,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// slot holds the newest event of some kind about one thing, for as long as the state knows that thing.
+// slot is the key under which a snapshot keeps the newest event of one kind about one thing, such as a host. The event
+// is kept for as long as the state knows that thing.
 type slot struct {
 	about thing
 	name  string
@@ -26,13 +27,13 @@ const (
 	aboutDeployment thing = iota // kept for ever
 	aboutHost
 	aboutRequest
-	aboutReport // an entry or an ask, by the index of its report
+	aboutReport // a break-glass session or a request made on a host, by the index of its report
 )
 
-// ofEarlierMachine are the kinds of a host's slots that an enrolment outdates.
+// ofEarlierMachine lists the kinds of slots that become obsolete when a host of the same name enrols.
 var ofEarlierMachine = []string{"HostRenewed", "HostDropped", string(statement.HostReady), string(statement.HostPrivileges)}
 
-// slotsOf returns where an event is kept; nowhere for most.
+// slotsOf returns the slots in which an event is kept. Most events have none.
 func slotsOf(ev event.Event) []slot {
 	kind := string(ev.Head().Kind)
 	index := indexName(ev.Head().Index)
@@ -59,7 +60,7 @@ func slotsOf(ev event.Event) []slot {
 		var report struct {
 			What statement.ReportWhat `json:"what"`
 		}
-		_ = json.Unmarshal(e.Proof.Payload, &report) // the rules have opened it
+		_ = json.Unmarshal(e.Proof.Payload, &report) // the state machine has already validated the payload
 		switch report.What {
 		case statement.HostReady, statement.HostPrivileges:
 			return []slot{{aboutHost, string(e.Host), string(report.What)}}
@@ -70,18 +71,19 @@ func slotsOf(ev event.Event) []slot {
 	return nil
 }
 
-// slotsOfKeys keeps the newest block or lift of each key: hosts get those, and the state has no lifts.
+// slotsOfKeys returns a slot for each key of a block or unblock. The newest of these must be kept because brokers send
+// it to hosts, and the state does not store unblocks.
 func slotsOfKeys(p statement.Proof) (slots []slot) {
 	var block statement.Block
-	_ = json.Unmarshal(p.Payload, &block) // the rules have opened it
+	_ = json.Unmarshal(p.Payload, &block) // the state machine has already validated the payload
 	for _, key := range block.Keys {
 		slots = append(slots, slot{aboutDeployment, string(key), string(statement.KindBlock)})
 	}
 	return slots
 }
 
-// neededBy returns whether a state still knows what a slot is about. Once it does not, only a new event can change
-// that.
+// neededBy returns a function that reports whether the state still knows the thing that a slot is about. Once the state
+// has forgotten it, only a new event can bring it back.
 func neededBy(state *fsm.State) func(slot) bool {
 	reports := map[string]bool{}
 	reviews := map[broker.Stem]bool{}

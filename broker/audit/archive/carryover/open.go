@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Open reads a carryover from outside, and checks that an operator of this deployment signed a statement about exactly
-// these bytes. It keeps data.
+// Open decodes an untrusted snapshot, and checks that an operator of this deployment signed for exactly these bytes. It
+// retains data.
 func Open(data []byte, p statement.Proof, chain policy.Chain) (*Carryover, error) {
 	body, err := OpenStatement(p, chain)
 	if err != nil {
@@ -24,8 +24,9 @@ func Open(data []byte, p statement.Proof, chain policy.Chain) (*Carryover, error
 	return c, err
 }
 
-// OpenStatement checks that an operator signed a statement about the archive. The revision that it names counts, or a
-// later one, by which brokers may have decided it. So it stays valid when that operator leaves.
+// OpenStatement checks that an operator signed a message about the archive. The signer may be an operator in the
+// revision that the message names or in any later one, since brokers may have accepted it under those. So the message
+// stays valid after that operator leaves.
 func OpenStatement(p statement.Proof, chain policy.Chain) (statement.Archive, error) {
 	body, opened, err := broker.OpenStatement[statement.Archive](chain, p)
 	if err != nil {

@@ -25,13 +25,13 @@ import (
 )
 
 const (
-	attempts       = 4 // of one request, to outlast a brief outage; then the command fails
+	attempts       = 4 // for each request, to outlast a brief outage
 	firstPause     = 200 * time.Millisecond
-	requestTimeout = 10 * time.Minute // of each attempt, which may transfer a large file
-	maxAnswer      = 4 << 20          // of all but a file
+	requestTimeout = 10 * time.Minute // for each attempt, which may transfer a large file
+	maxAnswer      = 4 << 20          // size limit of responses other than file contents
 )
 
-// bucket is a place behind the S3 interface.
+// bucket is a Place in an S3-compatible bucket.
 type bucket struct {
 	settings
 	root   url.URL // without a slash at its end
@@ -44,12 +44,14 @@ type bucket struct {
 
 var errNotImplemented = errors.New("the server does not implement this request")
 
-// openBucket takes only names that need no escaping: servers differ in how they sign others.
+// openBucket opens BUCKET/PREFIX. It accepts only names that need no escaping, because servers differ in how they sign
+// others.
 func openBucket(at string, getenv func(string) string, now func() time.Time) (*bucket, error) {
 	if !regexp.MustCompile(`^[a-z0-9][a-z0-9.-]+[a-z0-9](/[\w-][\w.-]*)*/?$`).MatchString(at) {
 		return nil, fmt.Errorf("invalid location s3://%.80s: expected s3://BUCKET/PREFIX, using only letters, digits "+
 			"and . _ - /", at)
 	}
+
 	name, prefix, _ := strings.Cut(strings.TrimSuffix(at, "/")+"/", "/")
 	s, err := readSettings(getenv)
 	if err != nil {
@@ -63,17 +65,19 @@ func openBucket(at string, getenv func(string) string, now func() time.Time) (*b
 	return b, err
 }
 
-// Read asks for the bytes as they are stored.
+// Read implements Place.
 func (b *bucket) Read(ctx context.Context, name string, limit int) ([]byte, error) {
 	return b.do(ctx, request{method: http.MethodGet, key: b.prefix + name, limit: limit})
 }
 
-// Create looks first, which spares the upload and keeps a file also where the server ignores If-None-Match.
+// Create implements Place. It first checks whether the file exists, which saves the upload and protects the file even
+// if the server ignores If-None-Match.
 func (b *bucket) Create(ctx context.Context, name string, data []byte) error {
 	key := b.prefix + name
 	if _, err := b.do(ctx, request{method: http.MethodHead, key: key}); !errors.Is(err, fs.ErrNotExist) {
 		return cmp.Or(err, fs.ErrExist)
 	}
+
 	if !b.isUnconditional.Load() {
 		_, err := b.do(ctx, request{method: http.MethodPut, key: key, body: data, ifAbsent: true, limit: maxAnswer})
 		if !errors.Is(err, errNotImplemented) {
@@ -95,7 +99,7 @@ type listing struct {
 	Next        string `xml:"NextContinuationToken"`
 }
 
-// List reads page after page.
+// List implements Place. It fetches all pages of the listing.
 func (b *bucket) List(ctx context.Context, folder string) (names []string, err error) {
 	query := url.Values{"list-type": {"2"}, "prefix": {b.prefix + folder + "/"}}
 	for {
@@ -106,6 +110,7 @@ func (b *bucket) List(ctx context.Context, folder string) (names []string, err e
 		for _, key := range page.Keys {
 			names = append(names, strings.TrimPrefix(key, b.prefix))
 		}
+
 		if !page.IsTruncated {
 			return names, nil
 		}
@@ -134,10 +139,10 @@ type request struct {
 	query    url.Values
 	body     []byte
 	ifAbsent bool
-	limit    int // of the answer
+	limit    int // the most bytes to read from the response
 }
 
-// do repeats a request that may succeed later. All of them can be sent twice.
+// do sends a request, and retries after temporary failures. Every request that we make is safe to repeat.
 func (b *bucket) do(ctx context.Context, r request) ([]byte, error) {
 	pauses := backoff.Pauses{First: firstPause, Max: firstPause << attempts}
 	for attempt := 1; ; attempt++ {
@@ -156,16 +161,19 @@ func (b *bucket) send(ctx context.Context, r request) (answer []byte, mayPass bo
 	if err != nil {
 		return nil, false, err
 	}
+
 	response, err := b.client.Do(signed)
 	if err != nil {
 		return nil, true, err
 	}
 	defer response.Body.Close()
+
 	if response.StatusCode == http.StatusOK {
 		answer, err = bounded.Read(response.Body, r.limit)
 		return answer, !errors.Is(err, ErrTooLarge), err
 	}
-	text, _ := bounded.Read(response.Body, maxAnswer) // the status is enough
+
+	text, _ := bounded.Read(response.Body, maxAnswer) // if this fails, the status code is enough
 	said := errorResponse{status: response.StatusCode}
 	_ = xml.Unmarshal(text, &said) // an answer to HEAD has no body
 	return nil, said.isTemporary(), b.refusal(r, said)
@@ -179,12 +187,14 @@ func (b *bucket) sign(ctx context.Context, r request) (*http.Request, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	keys := b.keys
 	if b.process != nil {
 		if keys, err = b.process.current(ctx, b.now); err != nil {
 			return nil, err
 		}
 	}
+
 	if r.ifAbsent {
 		signed.Header.Set("If-None-Match", "*")
 	}
@@ -193,6 +203,7 @@ func (b *bucket) sign(ctx context.Context, r request) (*http.Request, error) {
 		signed.Header.Set("X-Amz-Sdk-Checksum-Algorithm", "SHA256") // object lock demands a checksum
 		signed.Header.Set("X-Amz-Checksum-Sha256", base64.StdEncoding.EncodeToString(sum[:]))
 	}
+
 	signer := sigv4.New(func(o *v4.SignerOptions) {
 		o.DisableDoublePathEscape = true
 		o.AddPayloadHashHeader = true

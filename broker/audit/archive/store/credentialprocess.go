@@ -29,7 +29,7 @@ type credentialProcess struct {
 	mu      sync.Mutex // held while the command runs, so that parallel requests cause only one prompt
 	keys    credentials.Credentials
 	renewAt time.Time
-	failure error // final, or every remaining file would prompt again
+	failure error // permanent, because otherwise every remaining file would prompt again
 }
 
 // current returns the credentials, and renews them first if they are about to expire.
@@ -54,6 +54,7 @@ func (p *credentialProcess) renew(ctx context.Context, now func() time.Time) err
 	if err != nil || p.keys.Expires.IsZero() {
 		return err
 	}
+
 	left := p.keys.Expires.Sub(now())
 	if left <= 0 {
 		return fmt.Errorf("printed credentials that expired at %s; log in again, and check this computer's clock",
@@ -67,11 +68,13 @@ func (p *credentialProcess) renew(ctx context.Context, now func() time.Time) err
 func (p *credentialProcess) run(ctx context.Context) ([]byte, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, processTimeout, errors.New("it did not finish within 5 minutes"))
 	defer cancel()
+
 	var stdout, stderr limitedOutput
 	cmd := shellCommand(ctx, p.command)
 	cmd.Stdout = &stdout
 	cmd.Stderr = &stderr
 	cmd.WaitDelay = time.Second // a browser that it started may keep the output open
+
 	switch err := cmd.Run(); {
 	case max(len(stdout), len(stderr)) > maxProcessOutput:
 		return nil, fmt.Errorf("printed more than %d bytes; it must print only the credentials", maxProcessOutput)
@@ -104,11 +107,13 @@ func parseCredentials(output []byte) (credentials.Credentials, error) {
 	if err != nil || printed.Version != 1 || printed.AccessKeyID == "" || printed.SecretAccessKey == "" {
 		return credentials.Credentials{}, errors.New(`must print only a JSON object with "Version": 1, "AccessKeyId" and "SecretAccessKey"`)
 	}
+
 	keys := credentials.Credentials{AccessKeyID: printed.AccessKeyID, SecretAccessKey: printed.SecretAccessKey,
 		SessionToken: printed.SessionToken}
 	if printed.Expiration == "" {
 		return keys, nil
 	}
+
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05Z0700"} {
 		if keys.Expires, err = time.Parse(layout, printed.Expiration); err == nil {
 			return keys, nil

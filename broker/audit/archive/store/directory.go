@@ -15,10 +15,12 @@ import (
 	"pim-ssh/broker/bounded"
 )
 
-// directory is a place on a file system. Its files can be read by their group: auditors are not who writes them.
+// directory is a Place on a file system. Its files are group-readable, so that auditors can read what an operator
+// wrote.
 type directory string
 
-// openDirectory makes no directory: one that is missing may be a disk that is not mounted.
+// openDirectory opens an existing directory. It never creates one, because a missing directory may be an unmounted
+// disk.
 func openDirectory(at string) (directory, error) {
 	info, err := os.Stat(at)
 	switch {
@@ -34,7 +36,7 @@ func (d directory) path(name string) string {
 	return filepath.Join(string(d), filepath.FromSlash(name))
 }
 
-// Read refuses what is no plain file: opening a named pipe would wait for ever.
+// Read implements Place. It reads only regular files, because opening a named pipe would block for ever.
 func (d directory) Read(ctx context.Context, name string, limit int) ([]byte, error) {
 	info, err := os.Stat(d.path(name))
 	if err = errors.Join(err, context.Cause(ctx)); err != nil {
@@ -46,7 +48,8 @@ func (d directory) Read(ctx context.Context, name string, limit int) ([]byte, er
 	return bounded.ReadFileUpTo(d.path(name), limit)
 }
 
-// Create syncs the folders also if the file exists: whoever made it may have been killed before that.
+// Create implements Place. It syncs the parent directories even if the file exists, because the process that created
+// the file may have been killed before it synced them.
 func (d directory) Create(ctx context.Context, name string, data []byte) error {
 	if err := context.Cause(ctx); err != nil {
 		return err
@@ -55,6 +58,7 @@ func (d directory) Create(ctx context.Context, name string, data []byte) error {
 	if made != nil && !errors.Is(made, fs.ErrExist) {
 		return made
 	}
+
 	for folder := name; folder != "."; {
 		folder = path.Dir(folder)
 		if err := atomicfile.SyncDir(d.path(folder)); err != nil {
@@ -64,7 +68,8 @@ func (d directory) Create(ctx context.Context, name string, data []byte) error {
 	return made
 }
 
-// createFile gives a whole file its name by a hard link, which unlike a rename replaces nothing.
+// createFile writes a temporary file and hard-links it to its final name. Unlike a rename, a link never replaces a
+// file.
 func createFile(at string, data []byte) error {
 	if _, err := os.Lstat(at); err == nil {
 		return fs.ErrExist
@@ -72,11 +77,13 @@ func createFile(at string, data []byte) error {
 	if err := os.MkdirAll(filepath.Dir(at), 0o750); err != nil {
 		return err
 	}
+
 	temporary := filepath.Join(filepath.Dir(at), "."+rand.Text()+"~")
 	if err := atomicfile.WriteNoDirSync(temporary, data, 0o640); err != nil {
 		return err
 	}
 	defer os.Remove(temporary)
+
 	err := os.Link(temporary, at)
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("an archive requires a file system with hard links: %w", err)
@@ -84,14 +91,14 @@ func createFile(at string, data []byte) error {
 	return err
 }
 
-// List leaves out what an interrupted Create left.
+// List implements Place. It skips the temporary files of an interrupted Create.
 func (d directory) List(ctx context.Context, folder string) (names []string, err error) {
 	err = fs.WalkDir(os.DirFS(string(d)), folder, func(name string, entry fs.DirEntry, err error) error {
 		if name == folder && errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 		if failed, is := errors.AsType[*fs.PathError](err); is {
-			failed.Path = d.path(name) // it was relative
+			failed.Path = d.path(name) // report the full path instead of the relative one
 		}
 		if err == nil && !entry.IsDir() && !strings.HasSuffix(name, "~") {
 			names = append(names, name)

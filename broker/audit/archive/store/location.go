@@ -9,7 +9,8 @@ import (
 	"pim-ssh/broker/bounded"
 )
 
-// Place has files by names with slashes. Its methods are safe for concurrent use.
+// Place is an archive location, which stores files under slash-separated names. Its methods are safe for concurrent
+// use.
 type Place interface {
 	// Read returns a file, fs.ErrNotExist, or ErrTooLarge if it has more than limit bytes.
 	Read(ctx context.Context, name string, limit int) ([]byte, error)
@@ -22,7 +23,7 @@ type Place interface {
 // ErrTooLarge is the error for a file past the reader's limit.
 var ErrTooLarge = bounded.ErrTooLarge
 
-// Open returns the place at a path or at s3://BUCKET/PREFIX.
+// Open returns the archive location at a directory path or at s3://BUCKET/PREFIX.
 func Open(at string, getenv func(string) string, now func() time.Time) (Place, error) {
 	if rest, isBucket := strings.CutPrefix(at, "s3://"); isBucket {
 		return openBucket(rest, getenv, now)

@@ -24,11 +24,11 @@ type settings struct {
 	keys     credentials.Credentials
 	process  *credentialProcess // nil: use keys
 	region   string
-	endpoint string // empty: Amazon's
-	caBundle string // a file; empty: the system's authorities
+	endpoint string // empty for Amazon S3
+	caBundle string // a file name; if empty, the system's CAs are used
 }
 
-// readSettings takes each from its variable, or else from the profile.
+// readSettings reads each setting from its environment variable, or else from the AWS profile.
 func readSettings(getenv func(string) string) (settings, error) {
 	name := cmp.Or(getenv("AWS_PROFILE"), "default")
 	profile, err := readProfile(getenv, name)
@@ -39,6 +39,7 @@ func readSettings(getenv func(string) string) (settings, error) {
 		endpoint: cmp.Or(getenv("AWS_ENDPOINT_URL_S3"), getenv("AWS_ENDPOINT_URL"), profile["endpoint_url"]),
 		caBundle: cmp.Or(getenv("AWS_CA_BUNDLE"), profile["ca_bundle"]),
 	}
+
 	if s.keys.AccessKeyID == "" {
 		s.keys = credentials.Credentials{AccessKeyID: profile["aws_access_key_id"],
 			SecretAccessKey: profile["aws_secret_access_key"], SessionToken: profile["aws_session_token"]}
@@ -46,6 +47,7 @@ func readSettings(getenv func(string) string) (settings, error) {
 	if command := profile["credential_process"]; s.keys.AccessKeyID == "" && command != "" {
 		s.process = &credentialProcess{command: command}
 	}
+
 	switch {
 	case err != nil:
 	case s.process == nil && (s.keys.AccessKeyID == "" || s.keys.SecretAccessKey == ""):
@@ -73,6 +75,7 @@ func readProfile(getenv func(string) string, name string) (map[string]string, er
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
+
 		if name == "default" {
 			addSection(profile, string(text), name)
 		}
@@ -81,7 +84,7 @@ func readProfile(getenv func(string) string, name string) (map[string]string, er
 	return profile, nil
 }
 
-// addSection adds the settings of one section of an INI file. It leaves out those that are nested in another.
+// addSection copies the settings of one section of an INI file into a map. It skips nested settings.
 func addSection(to map[string]string, text, section string) {
 	isInside := false
 	isNested := false
@@ -93,6 +96,7 @@ func addSection(to map[string]string, text, section string) {
 			isNested = false
 			continue
 		}
+
 		key, value, isSetting := strings.Cut(trimmed, "=")
 		if !isInside || !isSetting || strings.ContainsAny(trimmed[:1], "#;") || (isNested && strings.ContainsAny(line[:1], " \t")) {
 			continue
@@ -102,7 +106,8 @@ func addSection(to map[string]string, text, section string) {
 	}
 }
 
-// addressOf has the bucket in the host name only at Amazon, and only if their certificate covers it.
+// addressOf returns a bucket's URL. It uses the virtual-hosted style only at Amazon, and only for names without a dot,
+// which Amazon's certificate covers.
 func (s settings) addressOf(bucket string) (url.URL, error) {
 	if s.endpoint == "" {
 		host := "s3." + s.region + ".amazonaws.com"
@@ -123,6 +128,7 @@ func (s settings) newClient() (*http.Client, error) {
 	transport.DisableCompression = true
 	transport.MaxIdleConnsPerHost = 16
 	transport.ResponseHeaderTimeout = time.Minute
+
 	if s.caBundle != "" {
 		text, err := bounded.ReadFile(s.caBundle)
 		if err != nil {
@@ -133,6 +139,7 @@ func (s settings) newClient() (*http.Client, error) {
 			return nil, fmt.Errorf("AWS_CA_BUNDLE: %s contains no certificate", s.caBundle)
 		}
 	}
+
 	return &http.Client{Transport: transport, Timeout: requestTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}, nil
 }

@@ -43,7 +43,8 @@ func (b *bucket) putUnconditionally(ctx context.Context, key string, data []byte
 	return nil
 }
 
-// countContents returns how many different versions a file has. A repeated request leaves identical ones.
+// countContents returns how many distinct contents a file's versions have. A retried upload leaves identical versions,
+// which count once.
 func (b *bucket) countContents(ctx context.Context, key string) (int, error) {
 	var list struct {
 		XMLName xml.Name `xml:"ListVersionsResult"`

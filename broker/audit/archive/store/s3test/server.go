@@ -31,23 +31,26 @@ const identities = `{"identities": [
 const lockForAYear = `<ObjectLockConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><ObjectLockEnabled>Enabled</ObjectLockEnabled>` +
 	`<Rule><DefaultRetention><Mode>COMPLIANCE</Mode><Days>365</Days></DefaultRetention></Rule></ObjectLockConfiguration>`
 
-// Server has the bucket corp-audit, with object lock in compliance mode.
+// Server is a running S3 server with one bucket, corp-audit, which has object lock in compliance mode.
 type Server struct {
 	URL     string
 	IsMinIO bool
 }
 
-// Start runs the program that MINIO or else WEED names, until the test ends.
+// Start runs an S3 server until the test ends: the program in $MINIO if that is set, and otherwise SeaweedFS from
+// $WEED.
 func Start(t testing.TB) Server {
 	t.Helper()
 	if program := os.Getenv("MINIO"); program != "" {
 		return startMinIO(t, program)
 	}
+
 	dir := t.TempDir()
 	ports := freePorts(t, 8)
 	if err := os.WriteFile(filepath.Join(dir, "s3.json"), []byte(identities), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	cmd := exec.CommandContext(t.Context(), cmp.Or(os.Getenv("WEED"), "weed"), "server", "-dir", dir, "-ip", "127.0.0.1",
 		"-ip.bind", "127.0.0.1", "-master.telemetry=false", "-master.volumeSizeLimitMB", "16", "-volume.max", "32",
 		"-volume.minFreeSpace", "0", "-s3", "-s3.config", "s3.json", "-s3.port.iceberg", "0")
@@ -66,11 +69,13 @@ func serve(t testing.TB, cmd *exec.Cmd, address string) Server {
 		t.Fatalf("set WEED to the program of SeaweedFS, or MINIO to MinIO's: %v", err)
 	}
 	t.Cleanup(func() {
+		// The end of the test has killed the server, so its exit status means nothing.
 		_ = cmd.Wait()
-		if t.Failed() { // the test's end has killed it
+		if t.Failed() {
 			t.Logf("the S3 server:\n%s", log.Bytes()[max(0, log.Len()-3000):])
 		}
 	})
+
 	s := Server{URL: "http://" + address}
 	for _, put := range [][2]string{{"", ""}, {"?object-lock=", lockForAYear}, {"/ready", "a volume takes files"}} {
 		for end := time.Now().Add(2 * time.Minute); ; <-time.After(200 * time.Millisecond) {
@@ -84,7 +89,7 @@ func serve(t testing.TB, cmd *exec.Cmd, address string) Server {
 	return s
 }
 
-// Environment returns the variables of the admin, the operator or the auditor.
+// Environment returns the AWS environment variables for "admin", "operator" or "auditor".
 func (s Server) Environment(who string) map[string]string {
 	return map[string]string{"AWS_ENDPOINT_URL_S3": s.URL, "AWS_ACCESS_KEY_ID": who,
 		"AWS_SECRET_ACCESS_KEY": who + "-secret"}
@@ -127,12 +132,14 @@ func (s Server) put(path, body string) error {
 	if path == "" {
 		request.Header.Set("X-Amz-Bucket-Object-Lock-Enabled", "true")
 	}
+
 	sum := sha256.Sum256([]byte(body))
 	err = sigv4.New(func(o *v4.SignerOptions) { o.AddPayloadHashHeader = true }).SignRequest(&sigv4.SignRequestInput{Request: request,
 		PayloadHash: sum[:], Credentials: credentials.Credentials{AccessKeyID: "admin", SecretAccessKey: "admin-secret"}, Service: "s3", Region: "us-east-1"})
 	if err != nil {
 		return err
 	}
+
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return err
