@@ -38,9 +38,9 @@ func (p listedPackage) folder() string { return strings.TrimPrefix(p.ImportPath,
 type source struct {
 	fset     *token.FileSet
 	info     *types.Info
-	packages []listedPackage           // each after those that it imports
+	packages []listedPackage           // in dependency order
 	checked  map[string]*types.Package // by import path: ours, and those that ours import
-	files    map[string]*ast.File      // ours, by path from the top of the repository
+	files    map[string]*ast.File      // our source files, by path from the top of the repository
 }
 
 // load type-checks our packages from source. It reads other packages from the build cache, so it compiles none of ours.
@@ -56,6 +56,7 @@ func load(root string, programs []string) (*source, error) {
 	if s.packages, err = goList(root, args...); err != nil {
 		return nil, err
 	}
+
 	if err := s.importOthers(root); err != nil {
 		return nil, err
 	}
@@ -79,6 +80,7 @@ func goList(root string, args ...string) ([]listedPackage, error) {
 	if err != nil {
 		return nil, fmt.Errorf("go list: %w", err)
 	}
+
 	var all []listedPackage
 	for decoder := json.NewDecoder(bytes.NewReader(out)); decoder.More(); {
 		var p listedPackage
@@ -100,10 +102,12 @@ func (s *source) importOthers(root string) error {
 			paths = append(paths, p.ImportPath)
 		}
 	}
+
 	others, err := goList(root, append([]string{"-export"}, paths...)...)
 	if err != nil {
 		return err
 	}
+
 	exports := map[string]string{}
 	for _, p := range others {
 		exports[p.ImportPath] = p.Export
@@ -141,6 +145,7 @@ func (s *source) check(p listedPackage) error {
 		s.files[path] = file
 		files = append(files, file)
 	}
+
 	config := types.Config{Importer: s, FakeImportC: true}
 	var err error
 	s.checked[p.ImportPath], err = config.Check(p.ImportPath, s.fset, files, s.info)

@@ -11,8 +11,8 @@ type reach struct {
 	isBoundary func(*declaration) bool
 
 	order     []*declaration                // everything that was reached
-	from      map[*declaration]*declaration // who refers to it first; nil for an entry point
-	stoppedAt map[*declaration]*declaration // the same for boundaries
+	from      map[*declaration]*declaration // the first declaration that refers to each; nil for an entry point
+	stoppedAt map[*declaration]*declaration // like from, for the boundaries where the search stopped
 	libraries map[string]bool               // other people's packages that are referred to
 
 	held   []*types.Named // our types of which reached code has a value
@@ -63,6 +63,7 @@ func (r *reach) follow(d *declaration) {
 		}
 		r.visit(r.byObject[used], d)
 	}
+
 	for _, t := range d.holds {
 		if r.byObject[t.Obj()] != nil && !slices.Contains(r.held, t) {
 			r.held = append(r.held, t)
@@ -71,6 +72,7 @@ func (r *reach) follow(d *declaration) {
 			}
 		}
 	}
+
 	if interfaceOf(d.object) != nil {
 		r.called = append(r.called, d)
 		for _, t := range r.held {

@@ -76,7 +76,7 @@ type Lists struct {
 
 	rules    rules
 	graph    *graph
-	searches []*reach // one for each question; each reaches all that the one before it does
+	searches []*reach // one per question; each includes everything that the previous search reached
 }
 
 // Derive computes the lists for the repository at root.
@@ -89,6 +89,7 @@ func (r rules) derive(root string) (*Lists, error) {
 	}
 	g := newGraph(s)
 	l := &Lists{rules: r, graph: g}
+
 	var entries []*declaration
 	for i, q := range r.questions {
 		entries = append(entries, g.named(namesOf(q.entries))...)
@@ -100,6 +101,7 @@ func (r rules) derive(root string) (*Lists, error) {
 		l.searches = append(l.searches, found)
 		l.addGoFiles(i+1, found)
 	}
+
 	for _, program := range r.programs {
 		entries = append(entries, g.named([]string{program + ".main"})...)
 	}
@@ -107,6 +109,7 @@ func (r rules) derive(root string) (*Lists, error) {
 	if err := l.addOtherFiles(root); err != nil {
 		return nil, err
 	}
+
 	slices.SortFunc(l.Files, func(a, b File) int { return strings.Compare(a.Path, b.Path) })
 	l.findStale()
 	return l, l.addLibraries()
@@ -191,6 +194,7 @@ func (l *Lists) addLibraries() error {
 		if err != nil {
 			return err
 		}
+
 		module := modules[p.Module.Path]
 		module.Path = p.Module.Path
 		module.Lines += lines
@@ -201,6 +205,7 @@ func (l *Lists) addLibraries() error {
 		}
 		modules[module.Path] = module
 	}
+
 	for _, module := range slices.Sorted(maps.Keys(modules)) {
 		l.Libraries = append(l.Libraries, modules[module])
 	}

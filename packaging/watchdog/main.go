@@ -61,7 +61,7 @@ func main() {
 		}
 	})
 	_ = goTest.Wait()                       // the exit code says how it ended
-	_ = syscall.Kill(-pid, syscall.SIGKILL) // whatever a stuck test was waiting for
+	_ = syscall.Kill(-pid, syscall.SIGKILL) // kills any process that a stuck test was waiting for
 	os.Exit(goTest.ProcessState.ExitCode())
 }
 

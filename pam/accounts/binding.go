@@ -19,7 +19,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Owner is one human: a listed Person, or the Subject of the issuer with the URL Issuer.
+// Owner identifies a user, either by their name in the policy (Person) or by an identity provider's URL (Issuer) and
+// their Subject there.
 type Owner struct {
 	Person  statement.Person `json:"person,omitzero"`
 	Since   uint64           `json:"since,omitzero"` // the revision from which Person is listed without a gap
@@ -27,8 +28,8 @@ type Owner struct {
 	Subject string           `json:"subject,omitzero"`
 }
 
-// OwnersOf returns all that a grant's holder is known as, first the one to whom a new account is bound. Somebody from
-// the directory who is listed later keeps their account by naming their subject.
+// OwnersOf returns all identities of a grant's holder. A new account is bound to the first. An SSO user who is later
+// added to the policy keeps their account if the policy names their subject.
 func OwnersOf(chain policy.Chain, g broker.Grant) (owners []Owner) {
 	doc := chain.Current()
 	entry, listed := doc.People[g.Person]
@@ -51,10 +52,10 @@ type Binding struct {
 	Owner   Owner             `json:"owner"`
 }
 
-// Files is where a machine has its accounts.
+// Files holds the paths of a host's account files.
 type Files struct {
-	Bindings string // a file for each uid that Make has given
-	Noted    string // a file for each other account in Passwd that somebody from a directory had a grant for
+	Bindings string // directory with a file for each uid that Make has assigned
+	Noted    string // directory with a file for each other local account that an SSO user had a grant for
 	Passwd   string
 	Shadow   string
 }
@@ -114,14 +115,15 @@ func (f Files) Made() (system.Passwd, error) {
 
 // MadeNames returns the names of the accounts that Made finds, even if a file cannot be read.
 func (f Files) MadeNames() (names []statement.Account) {
-	made, _ := f.Made() // doctor reports that, and the PAM module keeps the accounts closed all the same
+	made, _ := f.Made() // doctor reports the error, and the PAM module still refuses logins without a grant
 	for _, account := range made {
 		names = append(names, statement.Account(account.Name))
 	}
 	return names
 }
 
-// Unbound returns, by the name of each made account whose binding is lost or damaged, why no grant opens it.
+// Unbound returns an error, by account name, for each created account whose binding is lost or damaged. No grant gives
+// access to such an account.
 func (f Files) Unbound() map[string]error {
 	made, _ := f.Made() // readBinding fails for the same cause, and doctor reads passwd itself
 	unbound := map[string]error{}
@@ -140,6 +142,7 @@ func (f Files) CheckOwner(chain policy.Chain, g broker.Grant, account statement.
 	if !found {
 		return err
 	}
+
 	b, err := f.readBinding(local.UID)
 	switch owners := OwnersOf(chain, g); {
 	case errors.Is(err, fs.ErrNotExist) && !looksMade(local):
@@ -158,14 +161,15 @@ func (f Files) boundToAnother(account statement.Account, uid uint32, owner Owner
 	return err
 }
 
-// Note saves that an account is that of somebody from a directory, if only that tells it from a service's: it is in
-// Passwd, and was not made here.
+// Note marks a local account as belonging to an SSO user, because it would otherwise look like a service account. It
+// does nothing if the account is not in Passwd or was created by Make.
 func (f Files) Note(account statement.Account) (isNew bool, err error) {
 	passwd, err := system.ReadPasswd(f.Passwd)
 	local, found := passwd.Find(string(account))
 	if !found {
 		return false, err
 	}
+
 	if _, err := os.Lstat(f.bindingPath(local.UID)); err == nil || looksMade(local) {
 		return false, nil
 	}
@@ -173,6 +177,7 @@ func (f Files) Note(account statement.Account) (isNew bool, err error) {
 	if _, err := os.Lstat(path); err == nil {
 		return false, nil
 	}
+
 	if err := os.MkdirAll(f.Noted, 0o755); err != nil {
 		return false, err
 	}

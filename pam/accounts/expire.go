@@ -7,10 +7,12 @@ import (
 	"strings"
 )
 
-// The PAM module keeps a made account closed only while the host enforces. At other times the account is expired, which
-// sshd, login, cron and systemd obey: else a key or a job that its owner left there would come to life.
+// The PAM module protects a created account only while the host enforces. At other times the account is marked as
+// expired, which sshd, login, cron and systemd obey. Otherwise a key or job that its owner left there would work
+// without a grant.
 
-// expiredOn is the day of that expiry in shadow(5). Administrators write 0 or 1, so theirs is never taken back.
+// expiredOn is the expiry day that Expire writes to shadow(5). Administrators write 0 or 1, so Unexpire never removes
+// an expiry that they set.
 const expiredOn = "2"
 
 // Run runs a tool that changes the machine.
@@ -21,7 +23,7 @@ func (f Files) Expire(ctx context.Context, run Run) error {
 	return f.changeExpiry(ctx, run, "", expiredOn)
 }
 
-// Unexpire takes back what Expire did.
+// Unexpire undoes Expire.
 func (f Files) Unexpire(ctx context.Context, run Run) error {
 	return f.changeExpiry(ctx, run, expiredOn, "-1")
 }
@@ -32,6 +34,7 @@ func (f Files) changeExpiry(ctx context.Context, run Run, from, to string) error
 	if len(made) == 0 || err != nil {
 		return err
 	}
+
 	shadow, err := os.ReadFile(f.Shadow)
 	errs := []error{err}
 	for line := range strings.Lines(string(shadow)) {

@@ -23,7 +23,7 @@ const madeComment = "made by pim-ssh"
 // looksMade recognises a created account whose binding is lost. pam/module/ownaccounts.c has the same rule.
 func looksMade(a system.Account) bool { return a.UID >= MinUID && a.Comment == madeComment }
 
-// Order asks for a user's own account under a name.
+// Order tells Make which account name a user must have.
 type Order struct {
 	Account  statement.Account `json:"account"`
 	Owners   []Owner           `json:"owners"`             // see OwnersOf
@@ -59,6 +59,7 @@ func (m Maker) Make(ctx context.Context, o Order) error {
 	if err := o.check(); err != nil {
 		return err
 	}
+
 	all, err := m.readRecords()
 	if err != nil {
 		return err
@@ -68,6 +69,7 @@ func (m Maker) Make(ctx context.Context, o Order) error {
 			return err
 		}
 	}
+
 	own, others, err := m.planRenames(all, o)
 	if err != nil {
 		return err
@@ -75,6 +77,7 @@ func (m Maker) Make(ctx context.Context, o Order) error {
 	if err := m.checkGroup(ctx, all, o.Account); err != nil {
 		return err
 	}
+
 	for _, other := range others {
 		if err := m.rename(ctx, other, statement.Account(fmt.Sprint(formerPrefix, other.uid))); err != nil {
 			return err
@@ -88,6 +91,7 @@ func (m Maker) Make(ctx context.Context, o Order) error {
 	if err != nil {
 		return err
 	}
+
 	return m.complete(ctx, own, o.Claimed)
 }
 
@@ -119,12 +123,14 @@ func (m Maker) checkGroup(ctx context.Context, all []record, name statement.Acco
 	return fmt.Errorf("a group named %s already exists on this host, and the account must not join it: rename the group", name)
 }
 
-// bind chooses the uid and home of a new account. The binding exists before the account, because it keeps that closed.
+// bind chooses the uid and home of a new account, and saves its binding. The binding must exist before the account,
+// because it makes the PAM module refuse logins without a grant.
 func (m Maker) bind(ctx context.Context, all []record, o Order) (*record, error) {
 	uid, err := m.chooseUID(ctx, all, o.Owners[0])
 	if err != nil {
 		return nil, err
 	}
+
 	r := &record{uid: uid, Binding: Binding{o.Account, o.Owners[0]}}
 	r.Home = filepath.Join(m.Homes, string(o.Account))
 	if slices.ContainsFunc(all, func(other record) bool { return other.Home == r.Home }) {
@@ -133,6 +139,7 @@ func (m Maker) bind(ctx context.Context, all []record, o Order) (*record, error)
 	if err := r.checkHome(); err != nil {
 		return nil, err
 	}
+
 	if err := m.saveState(r); err != nil {
 		return nil, err
 	}
@@ -157,6 +164,7 @@ func (m Maker) create(ctx context.Context, r *record) error {
 	if err := r.checkHome(); err != nil {
 		return err
 	}
+
 	name := string(r.Account)
 	id := fmt.Sprint(r.uid)
 	group, err := m.NameService.nameOf(ctx, "group", r.uid)
@@ -166,6 +174,7 @@ func (m Maker) create(ctx context.Context, r *record) error {
 	if err != nil {
 		return err
 	}
+
 	// The password is "*", because sshd and PAM may take "!" for a locked account. No password expires or can be set.
 	_, err = system.Run(ctx, nil, "useradd", "--uid", id, "--gid", id, "--no-log-init", "--create-home", "--home-dir", r.Home,
 		"--shell", "/bin/bash", "--comment", madeComment, "--password", "*", "--expiredate", "", "--inactive", "-1",
@@ -183,16 +192,18 @@ func (m Maker) repair(ctx context.Context, r *record) error {
 	if err != nil {
 		return err
 	}
-	if info, err := os.Stat(r.Home); err == nil && r.owns(info) { // an administrator may have left a link to it
+
+	if info, err := os.Stat(r.Home); err == nil && r.owns(info) { // an administrator may have replaced the home with a symlink
 		return nil
 	}
-	_ = syscall.Rmdir(r.Home) // useradd can leave an empty one that root owns; Mkdir reports anything else
+	_ = syscall.Rmdir(r.Home) // useradd can leave an empty directory that root owns; Mkdir reports any other problem
 	if err := os.Mkdir(r.Home, 0o700); err != nil {
 		return fmt.Errorf("cannot create the home directory; fix the disk, or move what is there out of the way: %w", err)
 	}
 	if err := os.Lchown(r.Home, int(r.uid), int(r.uid)); err != nil {
 		return err
 	}
+
 	// The user may be logged in, so root must not write into the directory.
 	asUser := system.Runner{Attr: &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: r.uid, Gid: r.uid}}}
 	_, err = asUser.Run(ctx, "cp", "--recursive", "/etc/skel/.", r.Home)

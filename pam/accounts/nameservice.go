@@ -13,21 +13,22 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// NameService is where a machine says how it looks up accounts.
+// NameService holds the paths of the host's configuration for account lookups.
 type NameService struct {
 	Switch string // /etc/nsswitch.conf
 	SSSD   string // /etc/sssd
 }
 
-// Knows reports whether the host has an account. libc says "no such account" also when a directory is down, and an
-// account made then would hide the directory's. So it is an error unless each source is local, or is online before and
-// after the question.
+// Knows reports whether an account exists on the host. libc also reports "no such account" when a directory service is
+// down, and an account created then would hide the real one. So a missing account is an error unless every source is
+// local, or is online both before and after the lookup.
 func (n NameService) Knows(ctx context.Context, account statement.Account) (bool, error) {
 	before := n.checkSources(ctx)
 	line, err := n.entry(ctx, "passwd", string(account))
 	if line != "" || err != nil {
 		return line != "", err
 	}
+
 	if before == nil {
 		before = n.checkSources(ctx)
 	}
@@ -60,6 +61,7 @@ func (n NameService) checkSources(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	for _, line := range system.ParseSwitch(string(text)) {
 		if line.Database != "passwd" {
 			continue
@@ -81,14 +83,15 @@ func (n NameService) checkSources(ctx context.Context) error {
 	return nil
 }
 
-// checkSSSD asks sssd, because it answers "not found" while it is offline. The RHEL family names sss also where nobody
-// has set it up.
+// checkSSSD checks that every sssd domain is online, because an offline sssd answers "not found". It accepts an
+// unconfigured sssd, because the RHEL family lists sss in nsswitch.conf even then.
 func (n NameService) checkSSSD(ctx context.Context) error {
 	main, _ := filepath.Glob(n.SSSD + "/sssd.conf") // the patterns are well formed
 	more, _ := filepath.Glob(n.SSSD + "/conf.d/*.conf")
 	if len(main)+len(more) == 0 {
 		return nil
 	}
+
 	sssctl := system.Runner{Timeout: system.NameServiceTimeout}
 	domains, err := sssctl.Run(ctx, "sssctl", "domain-list")
 	if err != nil {

@@ -59,10 +59,12 @@ func (m Maker) readRecords() (all []record, err error) {
 	if err := errors.Join(errBound, errPasswd); err != nil {
 		return nil, err
 	}
+
 	local := map[uint32]system.Account{}
-	for _, a := range slices.Backward(passwd) { // the first line of a uid counts
+	for _, a := range slices.Backward(passwd) { // if several lines have the same uid, the first wins
 		local[a.UID] = a
 	}
+
 	for _, uid := range slices.Sorted(maps.Keys(bound)) {
 		b, err := m.readBinding(uid)
 		if err != nil {

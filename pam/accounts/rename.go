@@ -45,6 +45,7 @@ func (m Maker) planRenames(all []record, o Order) (own *record, others []*record
 			return nil, nil, m.boundToAnother(o.Account, r.uid, r.Owner, o.Owners)
 		}
 	}
+
 	if own != nil && o.isFromSSO() {
 		err = cmp.Or(err, o.checkMayRename(*own))
 	}
@@ -69,6 +70,7 @@ func (m Maker) rename(ctx context.Context, r *record, to statement.Account) erro
 	if err := m.saveState(r); err != nil {
 		return err
 	}
+
 	// usermod replaces passwd, shadow and group one by one. If it was killed in between, only going back to the name in
 	// the binding reunites the account with its expiry date and its groups.
 	for _, name := range []statement.Account{r.Account, to} {
@@ -76,6 +78,7 @@ func (m Maker) rename(ctx context.Context, r *record, to statement.Account) erro
 			return err
 		}
 	}
+
 	r.Account = to
 	return m.saveBinding(r.uid, r.Binding)
 }
@@ -94,6 +97,7 @@ func (m Maker) setName(ctx context.Context, r *record, name statement.Account) e
 		}
 		r.login = name
 	}
+
 	group, err := m.NameService.nameOf(ctx, "group", r.uid)
 	if group != "" && group != name {
 		_, err = system.Run(ctx, nil, "groupmod", "--new-name", string(name), "--", string(group))

@@ -11,7 +11,7 @@ import (
 	"slices"
 )
 
-// MaxAccounts is how many accounts a host makes, those that were deleted since included.
+// MaxAccounts is the maximum number of accounts that a host creates. Deleted accounts count too.
 const MaxAccounts = 10_000
 
 // MinUID is the lowest uid of a created account. Below it, useradd would hand out the uid of a deleted account again.
@@ -42,10 +42,12 @@ func (m Maker) chooseUID(ctx context.Context, all []record, o Owner) (uint32, er
 		return 0, fmt.Errorf("this host has reached its limit of %d created accounts: provide accounts from a "+
 			"directory service instead", len(all))
 	}
+
 	uids := cmp.Or(m.UIDs, defaultUIDs)
 	count := uids.Last - uids.First + 1
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %q %q", o.Person, o.Since, o.Issuer, o.Subject))
 	start := uint32(binary.BigEndian.Uint64(sum[:]) % uint64(count))
+
 	for i := range count {
 		uid := uids.First + (start+i)%count
 		if slices.ContainsFunc(all, func(r record) bool { return r.uid == uid }) {

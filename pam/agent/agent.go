@@ -34,11 +34,11 @@ type Units interface {
 	Open(ctx context.Context, w expiry.Window) (system.Cgroup, error)
 	// Cgroup finds a unit's cgroup without asking another process.
 	Cgroup(stem broker.Stem) (cgroup system.Cgroup, exists bool)
-	// IsIntact reports whether a unit and its timers still exist. It need only be asked after MayHaveChanged.
+	// IsIntact reports whether a unit and its timers still exist. Call it when MayHaveChanged returns true.
 	IsIntact(stem broker.Stem) bool
-	// MayHaveChanged reports whether any of them may have stopped since its last call.
+	// MayHaveChanged reports whether any unit or timer may have stopped since the previous call.
 	MayHaveChanged() bool
-	// Close returns when no process in the unit lives.
+	// Close returns once all processes in the unit have exited.
 	Close(ctx context.Context, stem broker.Stem) error
 	Stems(ctx context.Context) ([]broker.Stem, error)
 }
@@ -84,9 +84,9 @@ type Config struct {
 	ExemptKeys func() []policy.ExemptKey
 	// Accepts reports whether host.yaml accepts a finding. It may be nil.
 	Accepts func(finding.Finding) bool
-	// OwnAccounts may be nil: then no account is made.
+	// OwnAccounts creates users' own accounts. If it is nil, none are created.
 	OwnAccounts OwnAccounts
-	// Recorder may be nil: then nothing can be recorded.
+	// Recorder receives session recordings. If it is nil, no session can be recorded.
 	Recorder Recorder
 	// ApplyPolicy updates /etc to match the saved policy. It is called after each new revision, one call at a time, and
 	// may be nil.
@@ -112,7 +112,7 @@ type Agent struct {
 	openGrants   *index
 	sessions     *registry
 	removedRules removedRules
-	sudo         atomic.Pointer[sudoers.Tools] // Config.Tools, as this machine's sudo needs them
+	sudo         atomic.Pointer[sudoers.Tools] // Config.Tools, adapted to this host's sudo by probeSudo
 	groups       *groups.Memberships
 	terminals    *terminals.Notifier
 	status       func() string // Sockets.Status
@@ -127,7 +127,7 @@ type Agent struct {
 	claimsDue clock.Event // wakes checkClaims
 
 	applying sync.Mutex                    // one call of ApplyPolicy at a time
-	applied  atomic.Pointer[appliedPolicy] // nil until applyPolicies has looked
+	applied  atomic.Pointer[appliedPolicy] // nil until the first check by applyPolicies
 
 	// writeRulesFile is sudoers.Tools.WriteRules. TestLyingBrokers replaces it, because it starts two programs.
 	writeRulesFile func(sudoers.Tools, context.Context, string, broker.Grant) error
@@ -169,25 +169,30 @@ func New(ctx context.Context, c Config) (*Agent, error) {
 	}
 	a.shortages = shortage.Probe{RunDir: c.RunDir, RunSpace: c.RunSpace, NameServiceHangs: c.NameServiceHangs}
 	a.rounds.done.L = &a.rounds.mu
+
 	_, err := os.Stat(filepath.Join(c.RunDir, sudoersDir))
 	isFirstSinceBoot := errors.Is(err, fs.ErrNotExist)
 	a.groups = &groups.Memberships{RunDir: c.RunDir, Names: c.Names, Log: c.Log, Lookup: c.Lookup, IsShared: a.isGrantOnly}
 	if err := c.RunSpace.Use(a.prepareRunDir); err != nil {
 		return nil, fmt.Errorf("agent: %w", err)
 	}
+
 	if a.sessions, err = loadSessions(filepath.Join(c.RunDir, sessionsDir), c.Log); err != nil {
 		return nil, err
 	}
 	a.sessions.space = c.RunSpace
+
 	findings := a.loadFindings()
 	if a.IsEnforcing() && len(findings) > 0 {
 		a.ledger.SetFindings(ledger.NewFindings(findings))
 	}
 	a.loop.lostRights.checked = a.readCheckedRevision()
+
 	a.sudo.Store(&c.Tools)
 	probing, cancel := context.WithTimeout(ctx, firstProbeWait)
 	defer cancel()
 	a.probeSudo(probing)
+
 	if err := a.recover(ctx); err != nil {
 		return nil, err
 	}
@@ -216,6 +221,7 @@ func (a *Agent) Run(ctx context.Context, s Sockets, tasks ...func(context.Contex
 	defer stop()
 	answering, stopAnswering := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopAnswering()
+
 	var slow, all sync.WaitGroup
 	for _, task := range append([]func(context.Context){a.applyPolicies, a.ledger.RepairBlockFiles}, tasks...) {
 		slow.Go(func() { task(ctx) })
@@ -228,6 +234,7 @@ func (a *Agent) Run(ctx context.Context, s Sockets, tasks ...func(context.Contex
 		slow.Wait()
 		stopAnswering()
 	})
+
 	err := a.serve(answering, s)
 	stop()
 	all.Wait()

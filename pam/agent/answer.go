@@ -21,7 +21,7 @@ type verdict struct {
 	allow bool
 	left  time.Duration // how long the session may last, if a grant allows it
 	grant broker.Stem   // the grant that allows it, or that a refused caller is known to hold
-	// the session that the calling process was moved into; its Stem is empty if it was not moved
+	// started is the session that the calling process was moved into. Its Stem is empty if the process was not moved.
 	started     system.Session
 	runAs       string // in sudo's account phase: the accounts that the session may run commands as
 	afterAnswer func() // what is left to do once the answer is given; may be nil
@@ -31,7 +31,7 @@ type verdict struct {
 
 func deny(why error, hint string) verdict { return verdict{why: why, hint: hintFor(why, hint)} }
 
-// under names the grant in a refusal, whose report then names the holder.
+// under attaches a grant to a refusal, so that the report of the refusal names the grant's holder.
 func (v verdict) under(grant broker.Stem) verdict {
 	v.grant = grant
 	return v

@@ -17,8 +17,8 @@ import (
 // appliedPolicy is the revision for which sshd, sudo and PAM are configured.
 type appliedPolicy struct {
 	ref    statement.PolicyRef
-	logins map[statement.Account]bool // to which it gives logins here; nil if the revision is not known
-	err    error                      // why a newer one could not be applied
+	logins map[statement.Account]bool // accounts that the revision allows logins to on this host; nil if the revision is unknown
+	err    error                      // why a newer revision could not be applied
 }
 
 func (a *Agent) setApplied(now appliedPolicy) {
@@ -67,19 +67,22 @@ func (a *Agent) IsApplyingPolicy() bool {
 	return a.config.ApplyPolicy != nil && (applied == nil || applied.ref != a.ledger.Chain().Ref()) && a.IsEnforcing()
 }
 
-// unappliedFindings names the accounts for which sshd does not accept certificates yet, and a failure to change that.
+// unappliedFindings returns a finding for each account for which sshd does not accept certificates yet, and another if
+// applying the policy failed.
 func (a *Agent) unappliedFindings() (found []finding.Finding) {
 	applied := a.applied.Load()
 	doc := a.Policy()
 	if applied == nil || !a.IsApplyingPolicy() {
 		return nil
 	}
+
 	next := "wait a few seconds; if this lasts, run: pim-hostd enforce"
 	if applied.err != nil {
 		next = "pim-hostd enforce"
 		found = append(found, finding.New(finding.PolicyNotApplied, "enforce",
 			fmt.Sprintf("the agent cannot configure sshd and sudo for policy revision %d: %v", doc.Revision, applied.err), next))
 	}
+
 	for _, account := range slices.Sorted(maps.Keys(loginsOn(doc, a.ledger.Host()))) {
 		if applied.logins != nil && !applied.logins[account] {
 			f := finding.New(finding.PolicyPending, string(account),

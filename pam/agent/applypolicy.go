@@ -12,7 +12,7 @@ import (
 // errPolicyUnsaved keeps an older revision from counting as applied: pim-hostd enforce reads the policy from the disk.
 var errPolicyUnsaved = errors.New("it is not saved yet, because the disk of the state directory is full, read-only or hung")
 
-// applyPolicies keeps /etc in step with the policy, also with revisions that came while no agent ran.
+// applyPolicies updates /etc after each policy revision, including revisions that arrived while the agent was stopped.
 func (a *Agent) applyPolicies(ctx context.Context) {
 	for a.config.ApplyPolicy != nil {
 		var retry <-chan time.Time
@@ -37,6 +37,7 @@ func (a *Agent) applyPolicy(ctx context.Context) error {
 		a.setApplied(now)
 		return nil
 	}
+
 	a.config.StateChanged.Set()
 	err := errPolicyUnsaved
 	if a.config.Spool.IsPolicySaved() {
@@ -48,6 +49,7 @@ func (a *Agent) applyPolicy(ctx context.Context) error {
 		a.setApplied(before)
 		return err
 	}
+
 	a.setApplied(now)
 	a.observer.PrivilegesChanged()
 	return a.config.Spool.PutJSON(now.ref, storage.AppliedPolicyFile)

@@ -14,17 +14,19 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Moving a process between cgroups takes the kernel's one lock for that, whose first writer after a pause waits for an
-// RCU grace period: 0.03 ms when somebody moved something in the last 15 ms, 6–15 ms when not (measured on Linux 6.18).
-// So from the first question on, the agent moves itself into its own cgroup 8 ms after each last move, for as long as
-// another start is likely. This costs 0.3 % of one CPU for that while, and nothing when nobody comes. A start that
-// comes at the same moment waits for it, so the agent does not do it more often.
+// Moving a process between cgroups takes a global kernel lock. After an idle period, the first writer waits for an RCU
+// grace period: a move takes 0.03 ms if there was another in the last 15 ms, and 6–15 ms otherwise (measured on Linux
+// 6.18).
+//
+// So while a login or sudo run is likely, the agent keeps the lock fast by moving itself into its own cgroup 8 ms after
+// the last move. That costs 0.3 % of one CPU, and nothing on an idle host. The agent does not do it more often, because
+// a session that starts at the same moment has to wait.
 const (
 	lockRefreshPause = 8 * time.Millisecond
 	startLikelyFor   = 2 * time.Second
 )
 
-// expectStart notes that a start is likely.
+// expectStart tells keepCgroupLockFast that a login or sudo run is likely to start soon.
 func (a *Agent) expectStart() {
 	until := int64(a.clock.Boot() + startLikelyFor)
 	if a.startLikelyUntil.Swap(until) < int64(a.clock.Boot()) {
@@ -39,6 +41,7 @@ func (a *Agent) keepCgroupLockFast(ctx context.Context) {
 		return
 	}
 	defer unix.Close(procs)
+
 	for ctx.Err() == nil {
 		for now := a.clock.Boot(); int64(now) < a.startLikelyUntil.Load() && ctx.Err() == nil; now = a.clock.Boot() {
 			wait := time.Duration(a.lastMove.Load()) + lockRefreshPause - now
@@ -51,6 +54,7 @@ func (a *Agent) keepCgroupLockFast(ctx context.Context) {
 			case <-a.clock.After(wait):
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-a.startExpected:
@@ -58,12 +62,14 @@ func (a *Agent) keepCgroupLockFast(ctx context.Context) {
 	}
 }
 
-// OwnProcs finds the cgroup.procs file of the cgroup we live in ourselves: writing 0 to it moves nobody anywhere.
+// OwnProcs returns the path of cgroup.procs for this process's own cgroup. Writing 0 to it takes the kernel's lock
+// without changing any cgroup.
 func OwnProcs(trees []system.Hierarchy) (string, error) {
 	data, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
 		return "", err
 	}
+
 	for line := range bytes.Lines(data) {
 		fields := strings.SplitN(strings.TrimSpace(string(line)), ":", 3)
 		if len(fields) != 3 || (fields[0] != "0" && fields[1] != "name=systemd") {

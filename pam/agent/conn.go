@@ -25,7 +25,7 @@ type Conn struct {
 	FD       int // for system calls that package net does not offer
 	detached bool
 	listener *Listener
-	release  func() // gives up its slot among those that are answered at once
+	release  func() // frees the connection's concurrency slot
 }
 
 func newConn(socket *net.UnixConn) (*Conn, error) {

@@ -17,8 +17,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// A daemon that a user starts by hand is killed when the grant ends, perhaps hours after the repair. So it is named on the
-// user's terminal, by sudo when its command exits, and in the report of the end.
+// A daemon that a user starts by hand is killed when the grant ends, which may be hours later. So the agent warns about
+// it on the user's terminal, in sudo's output when the command exits, and in the report of the grant's end.
 
 const (
 	daemonPause = 2 * time.Second // between two searches; the agent's other loops wake up at the same time
@@ -45,7 +45,7 @@ func (a *Agent) noticeAfterSudo(ctx context.Context, p *system.Peer) string {
 	return daemonNotice(found, s.Stem)
 }
 
-// watchDaemons searches all sessions until ctx ends.
+// watchDaemons periodically searches all sessions for daemons, until ctx ends.
 func (a *Agent) watchDaemons(ctx context.Context) {
 	var told map[toldDaemon]bool
 	for clock.Await(ctx, a.clock.Tick(daemonPause)) {
@@ -54,13 +54,13 @@ func (a *Agent) watchDaemons(ctx context.Context) {
 	}
 }
 
-// toldDaemon is a daemon that was named on the terminals of a session.
+// toldDaemon identifies a daemon and a session whose terminals were warned about it.
 type toldDaemon struct {
 	session uint64
 	daemon  system.Process
 }
 
-// searchedSession is a session with what runs in it.
+// searchedSession is a session and the daemons found in it.
 type searchedSession struct {
 	system.Session
 	cgroup  system.Cgroup
@@ -68,8 +68,8 @@ type searchedSession struct {
 	daemons []system.Stat
 }
 
-// tellOfDaemons names each daemon once in its own session, and once in each login of the same user, because the command
-// that started it may have had no terminal. It returns what has been named.
+// tellOfDaemons warns about each daemon once in its own session, and once in each login of the same user, because the
+// command that started it may have had no terminal. Pass its result as before in the next call.
 func (a *Agent) tellOfDaemons(ctx context.Context, before map[toldDaemon]bool) map[toldDaemon]bool {
 	var listeners, withDaemons []searchedSession
 	isYoung := func(p system.Stat) bool { return a.clock.Boot()-p.Started() < daemonAge }
@@ -113,7 +113,8 @@ func (a *Agent) tellOfDaemons(ctx context.Context, before map[toldDaemon]bool) m
 	return told
 }
 
-// daemonsAtEnd searches sessions that are about to be killed. It waits only briefly for systemd to take a DHCP client.
+// daemonsAtEnd returns the daemons in sessions that are about to be killed. It waits only briefly for systemd to take
+// over a DHCP client.
 func (a *Agent) daemonsAtEnd(sessions map[string]system.Cgroup) (found []system.Stat) {
 	ctx, cancel := context.WithTimeout(context.Background(), expiry.TerminateAfter)
 	defer cancel()
@@ -125,8 +126,8 @@ func (a *Agent) daemonsAtEnd(sessions map[string]system.Cgroup) (found []system.
 	return found
 }
 
-// notesOnEnd returns what people should know about the end of a grant: which daemons were stopped, and where a job of its
-// holder could continue.
+// notesOnEnd returns notes for the report of a grant's end: which daemons were stopped, and under which other grant a
+// job of the holder could still be running.
 func (a *Agent) notesOnEnd(g ledger.Grant, stopped []system.Stat) (notes []string) {
 	if len(stopped) > 0 {
 		notes = append(notes, "stopped background processes: "+daemons.Names(stopped))
@@ -134,6 +135,7 @@ func (a *Agent) notesOnEnd(g ledger.Grant, stopped []system.Stat) (notes []strin
 	if !g.EndedEarly() {
 		return notes
 	}
+
 	gave := rights(policy.Role{Accounts: g.Accounts, Sudo: g.Sudo})
 	for _, s := range a.sessions.list() {
 		hadShell := right{as: s.Account}.isCoveredBy(gave) || right{s.Account, policy.All}.isCoveredBy(gave)

@@ -28,7 +28,7 @@ func (a *Agent) keepDHCPClient(ctx context.Context, s system.Session, all daemon
 	return remaining
 }
 
-// keepCustodiansDHCPClients does the same for break-glass sessions.
+// keepCustodiansDHCPClients hands the DHCP clients of break-glass sessions to the system.
 func (a *Agent) keepCustodiansDHCPClients(ctx context.Context) {
 	units, _ := filepath.Glob(a.config.BreakglassCgroups) // the pattern is valid
 	for _, unit := range units {
@@ -39,7 +39,7 @@ func (a *Agent) keepCustodiansDHCPClients(ctx context.Context) {
 	}
 }
 
-// handOver reports whether there is a DHCP client, and it has left its unit.
+// handOver moves a DHCP client's processes out of their unit. It returns false if there are none or the move fails.
 func (a *Agent) handOver(ctx context.Context, client []int, from string) bool {
 	if len(client) == 0 {
 		return false

@@ -16,20 +16,22 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// endIfOver ends everything of a grant that may open nothing any more, and returns how long until the loop must look at
-// it again.
+// endIfOver removes a grant from this host if it has ended, is no longer valid here, or is blocked by a finding. It
+// returns the time until the loop must check the grant again.
 func (a *Agent) endIfOver(ctx context.Context, s ledger.Snapshot, w *window) time.Duration {
-	g, _ := a.ledger.Lookup(w.stem) // only the loop drops dossiers; an unknown grant is for no host
+	g, _ := a.ledger.Lookup(w.stem) // only the loop removes grants from the ledger; an unknown grant fails CheckHost
 	refused := g.Refused
 	if refused == nil {
 		refused = hostverify.CheckHost(g.Grant, s.Host)
 	}
+
 	isOver := g.IsOver(s.Now()) || (w.onMachine && s.Remaining(w.end) <= 0)
 	if isOver && g.Tombstone == nil && refused == nil {
 		if err := a.ledger.EndLapsed(w.stem); err != nil {
 			a.log.Error("cannot save the end of a grant; trying again", "grant", g.ID, "error", err)
 		}
 	}
+
 	if g.EndedEarly() && g.Unreported {
 		w.awaitsBase = !a.endContinuedSessions(ctx, s, g)
 	}
@@ -43,16 +45,19 @@ func (a *Agent) endIfOver(ctx context.Context, s ledger.Snapshot, w *window) tim
 	isOver = isOver || refused != nil
 	withheld := s.WhyRoleWithheld(g.Grant)
 	if isOver && refused == nil && s.Remaining(w.sessionsEnd) > 0 {
-		// What would go on under an extension ends too, and for good: a lapsed grant cannot open again.
+		// If the role is blocked, the sessions that an extension would keep running end too. That is final, because an
+		// expired grant cannot open again.
 		refused = withheld
 	}
 	mustWithhold := !isOver && withheld != nil && !w.withheld
 	if !isOver && !mustWithhold {
 		return a.terminateBeforeEnd(s.Moment, w)
 	}
+
 	if wait := w.nextEndAt - s.Boot; wait > 0 {
 		return wait
 	}
+
 	var wait time.Duration
 	var err error
 	if mustWithhold {
@@ -67,13 +72,14 @@ func (a *Agent) endIfOver(ctx context.Context, s ledger.Snapshot, w *window) tim
 		a.log.Error("cannot end a grant; trying again", "grant", g.ID, "error", err)
 		return shortPause
 	}
+
 	w.failedEnds = 0
 	w.nextEndAt = 0
 	return wait
 }
 
-// endOrContinue ends everything of a grant that may start nothing more, or leaves what runs to the grant's extension.
-// It returns how long until the loop must look at the grant again.
+// endOrContinue removes a finished grant from this host, or lets its sessions continue under an extension. It returns
+// the time until the loop must check the grant again.
 func (a *Agent) endOrContinue(ctx context.Context, w *window, g ledger.Grant, refused error) (time.Duration, error) {
 	why := "the grant has expired"
 	switch {
@@ -82,6 +88,7 @@ func (a *Agent) endOrContinue(ctx context.Context, w *window, g ledger.Grant, re
 	case refused != nil:
 		why = refused.Error()
 	}
+
 	if !g.EndedEarly() && refused == nil {
 		if continues, err := a.continueUnderExtension(ctx, w, g.Grant); continues || err != nil {
 			return a.terminateBeforeEnd(a.clock.Moment(), w), err
@@ -89,11 +96,13 @@ func (a *Agent) endOrContinue(ctx context.Context, w *window, g ledger.Grant, re
 	} else if wait := a.terminateNow(w, why); wait > 0 {
 		return wait, nil
 	}
+
 	if err := a.endGrant(ctx, w); err != nil {
 		return 0, fmt.Errorf("%s, %w", why, err)
 	}
 	sessions, processes := w.termination.Found()
 	a.log.Info("grant ended", "grant", g.ID, "why", why, "sessions", sessions, "processes", processes)
+
 	w.onMachine = false
 	w.timersFor = 0
 	w.withheld = false
@@ -103,9 +112,9 @@ func (a *Agent) endOrContinue(ctx context.Context, w *window, g ledger.Grant, re
 	return longPause, nil
 }
 
-// withhold ends what runs under a grant whose role does not go on while there is a way past the grants. What runs as
-// its extension ends with the grants that lapsed. The grant itself is not over, so its window file stays: when it opens
-// again, its window is no longer than it was.
+// withhold ends a grant's sessions if its role has "on_finding: withhold" and the host has another way to get
+// privileges. Sessions of the expired grants that it extends are ended with those grants. The grant itself is not over,
+// so its window file stays, which keeps the window from getting longer when it opens again.
 func (a *Agent) withhold(ctx context.Context, w *window, why error) error {
 	if err := a.endAllButWindowFile(ctx, w); err != nil {
 		return fmt.Errorf("cannot end the sessions of a blocked grant: %w", err)
@@ -116,8 +125,8 @@ func (a *Agent) withhold(ctx context.Context, w *window, why error) error {
 	return nil
 }
 
-// endGrant removes everything of a grant from the machine, and last its window file. The loop calls it again until it
-// returns nil.
+// endGrant removes everything that was set up for a grant, with the window file last. The loop retries until it returns
+// nil.
 func (a *Agent) endGrant(ctx context.Context, w *window) error {
 	err := a.endAllButWindowFile(ctx, w)
 	if err := socketdir.Remove(a.config.RunDir, w.stem); err != nil {
@@ -129,9 +138,10 @@ func (a *Agent) endGrant(ctx context.Context, w *window) error {
 	return atomicfile.Remove(a.windowFilePath(w.stem))
 }
 
-// endAllButWindowFile removes a grant's sudo rules, so that nothing more starts; then its groups, its sessions in other
-// grants' units, all processes in its own unit, and whatever still carries its groups. A step that fails does not keep
-// the next from running. The timers go last, and only if all else is done: should this agent die, they finish the end.
+// endAllButWindowFile first removes a grant's sudo rules, so that no new session starts, and its group memberships.
+// Then it kills the grant's sessions in other units, the processes in its own unit, and any process that still has its
+// groups. Each step runs even if an earlier one failed. The timers are removed only if all steps succeeded, so that
+// they finish the job if the agent dies.
 func (a *Agent) endAllButWindowFile(ctx context.Context, w *window) error {
 	err := a.stopStarts(w)
 	w.termination.Count(a.sessionCgroups(w.stem))
@@ -157,8 +167,8 @@ func (a *Agent) killUnit(ctx context.Context, stem broker.Stem) error {
 	return expiry.KillAll(ctx, map[string]system.Cgroup{stem.Unit(): cgroup})
 }
 
-// stopStarts makes sure that nothing more starts under a grant. It removes the sudo rules, and notes them as removed,
-// before the grant stops counting as open: so no run that these rules allowed is taken for another grant's.
+// stopStarts prevents new sessions under a grant. It removes the sudo rules, and records their removal, before it marks
+// the grant as closed. Otherwise a sudo run that these rules allowed could be attributed to another grant.
 func (a *Agent) stopStarts(w *window) error {
 	err := atomicfile.Remove(a.sudoersPath(w.stem))
 	a.noteRemovedRules(w, err == nil)
@@ -168,7 +178,7 @@ func (a *Agent) stopStarts(w *window) error {
 	return err
 }
 
-// noteRemovedRules notes that the sudo rules which a grant had are gone, or should be but are still there.
+// noteRemovedRules records that a grant's sudo rules were removed or, if areGone is false, that removing them failed.
 func (a *Agent) noteRemovedRules(w *window, areGone bool) {
 	if w.open != nil {
 		w.rulesToRemove = &w.open.grant

@@ -13,32 +13,33 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// An extension is a grant of its own, requested and approved like any other. What runs under the grant that it extends
-// goes on until the extension's end; what starts after the old grant's end starts under the extension alone. The old
-// grant's timers are set to the later end while both windows lie ahead, so that no agent need live at the moment in
-// which the windows meet.
+// An extension is a separate grant, requested and approved like any other. Sessions of the original grant continue
+// until the extension ends. Sessions that start after the original has expired belong only to the extension. The
+// original's timers are moved to the later end in advance, so the agent need not be running when the original expires.
 
 const (
-	// maxUnitLife is the longest that any unit lives, however often its grant is extended: systemd fixes a unit's own
-	// clock when it starts. It is shorter than what lapsed is remembered for.
+	// maxUnitLife is the maximum lifetime of a unit, however often its grant is extended, because systemd fixes a
+	// unit's time limit when it starts. Expired grants are remembered for longer than this.
 	maxUnitLife = 4 * policy.MaxWindow
-	// idleUnitLife is how long the unit of a lapsed grant stays for its extension while it has no session. Without this
-	// limit a chain of short extensions would keep a unit and two timers for each.
+	// idleUnitLife is how long the unit of an expired but extended grant is kept if it has no sessions. Without this
+	// limit, a series of short extensions would keep a unit and two timers for each.
 	idleUnitLife = time.Minute
 )
 
-// sessionsEnd returns when what runs under a grant must end, and the extension whose window decides that. Without an
-// extension it returns the grant's own end and nil.
+// sessionsEnd returns when a grant's sessions must end, and the extension that sets that time. Without an extension it
+// returns the grant's own end and nil.
 func (a *Agent) sessionsEnd(s ledger.Snapshot, g broker.Grant, end clock.Deadline) (clock.Deadline, *broker.Grant) {
 	extension := a.lastExtension(s, g)
 	if extension == nil {
 		return end, nil
 	}
+
 	last, err := a.deadlineOf(*extension)
 	if err != nil {
 		a.log.Error("cannot use an extension; sessions end when the original grant expires", "grant", g.ID, "extension", extension.ID, "error", err)
 		return end, nil
 	}
+
 	if latest := g.From.Add(maxUnitLife); last.Wall > latest {
 		last.Boot = last.Boot - last.Wall.Sub(latest).Std()
 		last.Wall = latest
@@ -46,20 +47,22 @@ func (a *Agent) sessionsEnd(s ledger.Snapshot, g broker.Grant, end clock.Deadlin
 	return last, extension
 }
 
-// lastExtension returns the grant that lasts longest among the extensions of g and theirs; nil when there is none. Each
-// extension ends later than the grant it extends, so the recursion ends.
+// lastExtension returns the direct or indirect extension of g that ends last, or nil if there is none. Each extension
+// ends later than the grant it extends, so the recursion terminates.
 func (a *Agent) lastExtension(s ledger.Snapshot, g broker.Grant) (best *broker.Grant) {
 	for _, stem := range a.loop.extensions[g.ID] {
 		next, known := a.ledger.Lookup(stem)
 		if !known || !next.IsExtensionOf(g, s.Host) {
 			continue
 		}
-		// One that is on the machine already continues, as sessions do.
+
+		// Like a running session, an extension that is already set up on this host is not checked again.
 		hasLapsed := next.Tombstone != nil
 		if !hasLapsed && !a.windows.of(stem).onMachine &&
 			(s.MayExtend(next.Grant) != nil || a.ledger.CheckSigners(stem) != nil) {
 			continue
 		}
+
 		last := a.lastExtension(s, next.Grant)
 		if last == nil && !hasLapsed {
 			last = &next.Grant
@@ -71,7 +74,7 @@ func (a *Agent) lastExtension(s ledger.Snapshot, g broker.Grant) (best *broker.G
 	return best
 }
 
-// setSessionsEnd notes until when what runs may last, and by which extension; nil: by the grant's own window.
+// setSessionsEnd records when the grant's sessions must end, and the extension that sets that time, if any.
 func (w *window) setSessionsEnd(end clock.Deadline, extension *broker.Grant) {
 	w.sessionsEnd = end
 	w.extension = ""
@@ -85,7 +88,7 @@ func (w *window) setSessionsEnd(end clock.Deadline, extension *broker.Grant) {
 	}
 }
 
-// saveExtension saves the window file of an extension, which may be nil, before its own window may have begun.
+// saveExtension saves the window file of an extension, even if its window has not begun. It does nothing for nil.
 func (a *Agent) saveExtension(extension *broker.Grant) error {
 	if extension == nil {
 		return nil
@@ -94,6 +97,7 @@ func (a *Agent) saveExtension(extension *broker.Grant) error {
 	if w.onMachine {
 		return nil
 	}
+
 	end, err := a.deadlineOf(*extension)
 	if err != nil {
 		return err
@@ -107,8 +111,8 @@ func (a *Agent) saveExtension(extension *broker.Grant) error {
 	return nil
 }
 
-// continueUnderExtension keeps what runs under a lapsed grant for as long as an extension carries it, and reports
-// whether one does. Nothing starts under the lapsed grant any more.
+// continueUnderExtension keeps an expired grant's sessions running if an extension covers them, and reports whether it
+// does. No new session can start under the expired grant.
 func (a *Agent) continueUnderExtension(ctx context.Context, w *window, g broker.Grant) (bool, error) {
 	sessionsEnd, extension := a.sessionsEnd(a.Snapshot(), g, w.end)
 	if extension == nil || a.clock.Remaining(sessionsEnd) <= 0 {
@@ -117,14 +121,16 @@ func (a *Agent) continueUnderExtension(ctx context.Context, w *window, g broker.
 	if w.open == nil && a.clock.Remaining(w.end) < -idleUnitLife && len(a.sessions.ofGrant(w.stem)) == 0 {
 		return false, nil
 	}
+
 	if w.open != nil {
-		w.timersFor = 0 // until its rules are gone
+		w.timersFor = 0 // forces the steps below to run until the sudo rules are removed
 		a.log.Info("grant expired; its sessions continue under the extension", "grant", g.ID, "extension", extension.ID,
 			"until", sessionsEnd.Wall)
 	}
 	if w.timersFor == sessionsEnd.Wall {
 		return true, nil
 	}
+
 	err := errors.Join(a.stopStarts(w), a.leaveGroups(ctx, w))
 	if err == nil {
 		err = a.config.RunSpace.Use(func() error {
@@ -150,14 +156,15 @@ func (a *Agent) endContinuedSessions(ctx context.Context, s ledger.Snapshot, g l
 	return isDone
 }
 
-// moveSessions moves each session of a grant that belongs to several grants into the unit of the grant that ends first:
-// that unit's timers end the session when no agent lives.
+// moveSessions moves each session that this grant shares with others into the unit of the grant that ends first, so
+// that the unit's timers end the session on time even if the agent is down.
 func (a *Agent) moveSessions(stem broker.Stem) error {
 	for _, s := range a.sessions.ofGrant(stem) {
 		first := a.firstToEnd(s)
 		if first == s.Stem {
 			continue
 		}
+
 		from, fromExists := a.cgroupOf(s.Stem)
 		to, toExists := a.cgroupOf(first)
 		if !fromExists || !toExists {
@@ -166,6 +173,7 @@ func (a *Agent) moveSessions(stem broker.Stem) error {
 		if err := from.Child(s.Name()).MoveAllTo(to.Child(s.Name())); err != nil {
 			return fmt.Errorf("cannot move session %s to the unit of %s: %w", s.Name(), first.Grant(), err)
 		}
+
 		a.log.Info("moved a session to the unit of the grant that now expires first", "session", s.Name(), "from", s.Stem.Grant(), "to", first.Grant())
 		if err := a.sessions.setUnit(s.N, first); err != nil {
 			return err
@@ -175,18 +183,19 @@ func (a *Agent) moveSessions(stem broker.Stem) error {
 	return nil
 }
 
-// firstToEnd returns which of a session's grants ends first; in doubt, the one whose unit it is in.
+// firstToEnd returns the session's grant that ends first. On a tie it returns the grant whose unit the session is in.
 func (a *Agent) firstToEnd(s system.Session) broker.Stem {
 	first := s.Stem
 	least := time.Duration(0)
 	if w := a.windows.find(s.Stem); w != nil && w.onMachine {
 		least = a.clock.Remaining(w.sessionsEnd)
 	}
+
 	for _, stem := range s.Grants {
 		g, _ := a.ledger.Lookup(stem)
 		w := a.windows.find(stem)
 		if w == nil || !w.onMachine || g.EndedEarly() {
-			continue // its end ends the session too
+			continue // ending that grant kills the session anyway
 		}
 		if left := a.clock.Remaining(w.sessionsEnd); left < least {
 			first = stem

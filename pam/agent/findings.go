@@ -16,16 +16,17 @@ import (
 	"pim-ssh/pam/doctor/finding"
 )
 
-// findingsFile saves the findings for the next agent, which uses them until its own first look.
+// findingsFile keeps the findings across a restart. The agent uses them until its first check of the host.
 const findingsFile = "holes.json"
 
-// SetFindings takes what the last check of this host found. Findings only withhold: none allows a start.
+// SetFindings stores the result of the latest check of this host. Findings can only block access, never allow it.
 func (a *Agent) SetFindings(findings []finding.Finding) {
 	now := ledger.NewFindings(findings)
 	before := a.ledger.SetFindings(now)
 	if slices.Equal(before.All, findings) {
 		return
 	}
+
 	was := before.Parts()
 	is := now.Parts()
 	if !slices.Equal(was, is) {
@@ -35,6 +36,7 @@ func (a *Agent) SetFindings(findings []finding.Finding) {
 	if before.Past != nil && now.Past == nil {
 		a.log.Warn("no bypass of grants remains, except those accepted in host.yaml")
 	}
+
 	if err := a.writeFindings(findings); err != nil {
 		a.log.Error("cannot save findings", "error", err)
 	}
@@ -52,13 +54,14 @@ func (a *Agent) writeFindings(findings []finding.Finding) error {
 	return a.config.RunSpace.UseSpare(func() error { return atomicfile.WriteNoSync(path, data) })
 }
 
-// loadFindings reads the findings of the agent before this one. A damaged file is itself a finding, which withholds
-// nothing: the first look comes within seconds.
+// loadFindings reads the findings that were saved before a restart. A damaged file is reported as a finding that blocks
+// nothing, because the host is checked again within seconds.
 func (a *Agent) loadFindings() []finding.Finding {
 	data, err := os.ReadFile(filepath.Join(a.config.RunDir, findingsFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
+
 	var findings []finding.Finding
 	if err == nil {
 		err = statement.DecodeStrict(data, &findings)
@@ -68,8 +71,9 @@ func (a *Agent) loadFindings() []finding.Finding {
 		return []finding.Finding{{ID: "unread", Where: findingsFile, Kind: finding.Unread,
 			What: findingsFile + ": " + strings.ToValidUTF8(err.Error(), "?"), Next: "pim-hostd doctor"}}
 	}
+
 	for i, h := range findings {
-		if h.Kind == "" { // an agent of 0.1.0 wrote it, which withheld everything: so does this one until it has looked
+		if h.Kind == "" { // written by 0.1.0, where every finding blocked all access; keep that until the first check
 			findings[i].Withholds = finding.Parts(finding.Logins + " " + finding.SudoRules + " " + finding.Groups)
 		}
 	}

@@ -12,14 +12,15 @@ import (
 	"pim-ssh/pam/groups"
 )
 
-// loginDelay is how long a login may take from the module's question to its own look at the groups.
+// loginDelay is the time allowed between the PAM module's check of a login and the moment when the login reads its
+// groups.
 const loginDelay = 5 * time.Second
 
 // joinGroups makes sure that the account of a grant is in the grant's groups exactly while sessions may begin under the
 // grant.
 func (a *Agent) joinGroups(ctx context.Context, s ledger.Snapshot, w *window, g broker.Grant) {
 	want := len(w.membership.Groups) > 0 && w.open != nil && a.IsEnforcing() && a.mayStart(s, "", g) == nil &&
-		(w.joined || s.WhyWithheld(finding.Groups, g) == nil) // who is in them stays
+		(w.joined || s.WhyWithheld(finding.Groups, g) == nil) // a finding blocks only new memberships
 	switch {
 	case want && w.joined && a.groups.FilesExist(w.membership):
 		if s.Boot < w.lateLoginsUntil {
@@ -34,18 +35,20 @@ func (a *Agent) joinGroups(ctx context.Context, s ledger.Snapshot, w *window, g 
 		}
 		return
 	}
+
 	w.setJoined(true)
 	if err := a.config.RunSpace.Use(func() error { return a.groups.Add(ctx, g.Stem, w.membership) }); err != nil {
 		w.nextJoinAt = s.Boot + longPause
 		a.reportRefusedGroups(w, g, errors.Join(err, a.leaveGroups(ctx, w)))
 		return
 	}
+
 	w.lateLoginsUntil = s.Boot + loginDelay
 	a.groups.KillOutsideUnits(w.membership)
 	a.log.Info("added an account to the groups of a grant", "grant", g.ID, "account", g.Account, "groups", w.membership.ScriptArguments())
 }
 
-// leaveGroups takes a grant's groups back from its account: sessions that begin now do not have them.
+// leaveGroups removes the account from a grant's groups, so that new sessions do not get them.
 func (a *Agent) leaveGroups(ctx context.Context, w *window) error {
 	if err := groups.Run(ctx, a.groups.RemoveCommand(w.stem, w.membership)); err != nil {
 		return err
@@ -54,13 +57,15 @@ func (a *Agent) leaveGroups(ctx context.Context, w *window) error {
 	return nil
 }
 
-// userdbFilesRemoved reports whether somebody removed the files that give a grant's groups. It may have been the
-// grant's timers, after somebody set the clock forward and back: then the timers are set again before the files return.
+// userdbFilesRemoved reports whether the userdb files for a grant's groups have disappeared. The grant's timers may
+// have removed them if the clock was set forward and back, so the timers must be set again before the files are
+// restored.
 func (a *Agent) userdbFilesRemoved(w *window) bool {
 	return w.joined && !a.groups.FilesExist(w.membership)
 }
 
-// setMembership finds out which groups a grant gives here, and takes back those that it no longer gives.
+// setMembership resolves the groups that a grant gives on this host, and removes the memberships that it no longer
+// gives.
 func (a *Agent) setMembership(ctx context.Context, w *window, g broker.Grant) error {
 	var m groups.Membership
 	var refused error
@@ -73,19 +78,21 @@ func (a *Agent) setMembership(ctx context.Context, w *window, g broker.Grant) er
 	}); err != nil {
 		return fmt.Errorf("interrupted the lookup of its groups to end another grant: %w", err)
 	}
+
 	if gone := w.membership.Without(m); len(gone.Groups) > 0 {
 		err := errors.Join(groups.Run(ctx, a.groups.RemoveCommand(g.Stem, gone)), groups.Run(ctx, a.groups.KillCommand(gone)))
 		if err != nil {
 			return err
 		}
 	}
+
 	w.membership = m
 	a.reportRefusedGroups(w, g, refused)
 	return nil
 }
 
-// savedMembership returns which groups a grant gave to which account, by its window file; by its files among the
-// members when that is damaged.
+// savedMembership reads a grant's account and groups from its window file. If that is damaged, it uses the grant's
+// files in the members directory.
 func (a *Agent) savedMembership(ctx context.Context, stem broker.Stem) groups.Membership {
 	if f, err := a.readWindowFile(stem); err == nil && len(f.Member.Groups) > 0 {
 		return f.Member

@@ -18,14 +18,16 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// The account of a holder whom the policy does not list is a claim of their provider. A directory may lead many
-// spellings to one uid, so the agent resolves the claim and compares uids. It does that beside the loop, because a
-// directory can hang. Until then, and after a refusal, the grant gives only what needs no own account.
+// If the policy does not list a grant's holder, the account name is only a claim by the identity provider. A directory
+// service may map many spellings to one uid, so the agent resolves the name and compares uids. That happens outside the
+// loop, because a directory service can hang. Unless the claim is accepted, the grant gives only the access that does
+// not need the user's own account.
 
 const (
-	// claimPatience is how long a new grant waits for the check, so that it mostly opens once and whole.
+	// claimPatience is how long a new grant waits for its claim to be checked, so that it usually has to be set up only
+	// once.
 	claimPatience = 300 * time.Millisecond
-	// The pauses before a claim is checked again. A new revision ends them.
+	// How long to wait before checking a claim again. A new policy revision triggers a check at once.
 	refusedClaimPause  = 20 * time.Second
 	acceptedClaimPause = 10 * time.Minute
 )
@@ -36,8 +38,8 @@ var errAccountTaken = errors.New("the identity provider must supply the user's o
 // claimCheck is the last check of a grant's claim.
 type claimCheck struct {
 	revision uint64
-	account  statement.Account // that the grant got
-	nextAt   time.Duration     // boottime
+	account  statement.Account // the account that the check assigned to the grant
+	nextAt   time.Duration     // boottime of the next check
 	reported string            // the error that was last reported
 }
 
@@ -46,8 +48,9 @@ func needsAccount(g broker.Grant) bool {
 	return (len(g.Sudo) > 0 && g.SudoFrom == "") || len(g.Groups) > 0 || g.OwnAccount != policy.OwnAccountNone
 }
 
-// untilClaimIsChecked returns how long the loop still leaves a grant as it is, because its claim is being checked. After
-// a restart of the agent that is longer if the holder is in groups: opening without them would end their sessions.
+// untilClaimIsChecked returns how much longer the loop waits for a grant's claim to be checked. After a restart it
+// waits longer if the holder is in the grant's groups, because opening the grant without them would end the holder's
+// sessions.
 func (w *window) untilClaimIsChecked(now time.Duration, g ledger.Grant) time.Duration {
 	if g.Claim == nil || g.IsClaimChecked || !needsAccount(*g.Claim) {
 		return 0
@@ -74,12 +77,13 @@ func (a *Agent) checkClaims(ctx context.Context) {
 	}
 }
 
-// checkDueClaims returns the checks of the grants that have not ended.
+// checkDueClaims checks the claims that are due, and returns the latest check for each grant that has not ended.
 func (a *Agent) checkDueClaims(ctx context.Context, before map[broker.Stem]claimCheck) map[broker.Stem]claimCheck {
 	s := a.Snapshot()
 	checks := map[broker.Stem]claimCheck{}
 	others := sync.OnceValue(func() *otherAccounts { return a.otherAccounts(ctx, s.Chain.Current()) })
 	var unfinished []broker.Grant
+
 	for _, g := range a.ledger.Claims() {
 		current, _ := a.ledger.Lookup(g.Stem)
 		g.Account = current.Account // an earlier check in this round may have renamed the account
@@ -89,16 +93,18 @@ func (a *Agent) checkDueClaims(ctx context.Context, before map[broker.Stem]claim
 		if isFresh || !needsAccount(*g.Claim) || hostverify.CheckHost(g.Grant, s.Host) != nil || g.From > s.Now().Add(broker.MaxAhead) {
 			continue
 		}
+
 		account, err := a.resolveOwn(ctx, s.Chain, *g.Claim, others)
 		if ctx.Err() != nil {
 			break
 		}
+
 		check := claimCheck{revision: s.Chain.Ref().Revision, nextAt: a.clock.Boot() + acceptedClaimPause}
 		if err != nil {
 			check.nextAt = a.clock.Boot() + refusedClaimPause
 			check.reported = err.Error()
 			if !errors.Is(err, errAccountTaken) {
-				account = g.Account // a directory that is down takes nothing from a window that is open
+				account = g.Account // an open grant keeps its account while the directory service is down
 			}
 		}
 		if account == "" && check.reported != last.reported {
@@ -107,10 +113,12 @@ func (a *Agent) checkDueClaims(ctx context.Context, before map[broker.Stem]claim
 		if err == nil && a.mayMakeAccount(*g.Claim) && a.config.OwnAccounts.NeedsRepair(account) {
 			unfinished = append(unfinished, *g.Claim)
 		}
+
 		check.account = account
 		checks[g.Stem] = check
 		a.ledger.SetAccount(g.Stem, g.Claim.Account, account)
 	}
+
 	for _, g := range unfinished { // last, because a repair that is slow or fails must lock nobody out
 		if err := a.makeAccount(ctx, s.Chain, g, others); err != nil {
 			a.log.Error("cannot repair an account; trying again", "account", g.Account, "error", err)
@@ -122,11 +130,11 @@ func (a *Agent) checkDueClaims(ctx context.Context, before map[broker.Stem]claim
 	return checks
 }
 
-// otherAccounts are the accounts that no claim may lead to.
+// otherAccounts are the reserved accounts, which a claim must not resolve to.
 type otherAccounts struct {
-	whose map[statement.Account]string // by the names that the policy and host.yaml have
-	found system.Passwd                // those that exist here
-	err   error                        // why found is not known
+	whose map[statement.Account]string // why each account named in the policy or host.yaml is reserved
+	found system.Passwd                // the reserved accounts that exist on this host
+	err   error                        // set if looking them up failed
 }
 
 func (a *Agent) otherAccounts(ctx context.Context, doc *policy.Document) *otherAccounts {
@@ -139,6 +147,7 @@ func (a *Agent) otherAccounts(ctx context.Context, doc *policy.Document) *otherA
 			whose[key.Account] = "exempt in host.yaml"
 		}
 	}
+
 	if doc.ListedKeysOnly != nil {
 		for _, account := range doc.ListedKeysOnly.Except {
 			whose[account] = "an exception to listed_keys_only"
@@ -153,6 +162,7 @@ func (a *Agent) otherAccounts(ctx context.Context, doc *policy.Document) *otherA
 		}
 	}
 	delete(whose, "")
+
 	found, err := system.Getent(a.config.Names.Getent).Accounts(ctx, slices.Sorted(maps.Keys(whose)))
 	return &otherAccounts{whose, found, err}
 }
@@ -168,10 +178,12 @@ func (a *Agent) resolveClaim(ctx context.Context, claimed statement.Account, oth
 	if others.err != nil {
 		return "", others.err
 	}
+
 	found, err := system.Getent(a.config.Names.Getent).Account(ctx, claimed)
 	if err != nil {
 		return "", err
 	}
+
 	if err := others.checkName(found.Name); err != nil {
 		return "", err
 	}
@@ -181,6 +193,7 @@ func (a *Agent) resolveClaim(ctx context.Context, claimed statement.Account, oth
 	if slices.ContainsFunc(others.found, func(other system.Account) bool { return other.UID == found.UID }) {
 		return "", fmt.Errorf("it shares uid %d with an account that the policy or host.yaml names; %w", found.UID, errAccountTaken)
 	}
+
 	account, err := statement.ParseAccount(found.Name)
 	if err != nil {
 		return "", fmt.Errorf("%w; %w", err, errAccountTaken)
@@ -188,7 +201,8 @@ func (a *Agent) resolveClaim(ctx context.Context, claimed statement.Account, oth
 	return account, nil
 }
 
-// checkName refuses the name of another account in any case, also if that account does not exist here yet.
+// checkName refuses the name of a reserved account, ignoring case, even if that account does not exist on this host
+// yet.
 func (o *otherAccounts) checkName(name string) error {
 	for _, account := range slices.Sorted(maps.Keys(o.whose)) {
 		if strings.EqualFold(name, string(account)) {

@@ -27,7 +27,7 @@ type index struct {
 // indexKeys are the keys under which a grant is in the index.
 type indexKeys struct {
 	caller, holder statement.Account
-	uids           []uint32 // none if the caller's account had none
+	uids           []uint32 // the caller's uid; empty if it is unknown
 	logins         []statement.Account
 }
 
@@ -89,6 +89,7 @@ func (x *index) add(g broker.Grant, lookup func(statement.Account) (uint32, erro
 			x.putLocked(g.Stem, now)
 		}
 	}()
+
 	if !isBehind {
 		select {
 		case <-done:

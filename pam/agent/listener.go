@@ -19,11 +19,11 @@ import (
 type Listener struct {
 	MaxAtOnce int // connections that are answered at a time; more wait in the kernel
 
-	sessions sync.WaitGroup // what continues after an answer; Serve waits for it
+	sessions sync.WaitGroup // goroutines that outlive their answer; Serve waits for them
 	log      *slog.Logger
 	socket   *net.UnixListener
 	clock    clock.Clock
-	shares   inflight.Queue[uint32] // the slots of accounts, by uid
+	shares   inflight.Queue[uint32] // concurrency slots for each account, by uid
 }
 
 const (
@@ -45,6 +45,7 @@ func NewListener(l *net.UnixListener, c clock.Clock, log *slog.Logger) *Listener
 func (l *Listener) Serve(ctx context.Context, answer func(*Conn)) error {
 	stop := context.AfterFunc(ctx, func() { _ = l.socket.Close() })
 	defer stop()
+
 	var answering sync.WaitGroup
 	slots := make(chan struct{}, l.MaxAtOnce)
 	for ctx.Err() == nil {
@@ -61,6 +62,7 @@ func (l *Listener) Serve(ctx context.Context, answer func(*Conn)) error {
 			conn.release()
 		})
 	}
+
 	answering.Wait()
 	l.sessions.Wait()
 	if err := l.socket.Close(); !errors.Is(err, net.ErrClosed) {
@@ -69,8 +71,8 @@ func (l *Listener) Serve(ctx context.Context, answer func(*Conn)) error {
 	return nil
 }
 
-// accept returns the next connection; nil when ctx has ended. It tries again after errors, because a shortage of
-// descriptors or memory passes.
+// accept returns the next connection, or nil once ctx has ended. It retries after errors, because a shortage of
+// descriptors or memory is temporary.
 func (l *Listener) accept(ctx context.Context) *Conn {
 	for logged := false; ; {
 		socket, err := l.socket.AcceptUnix()
@@ -82,6 +84,7 @@ func (l *Listener) accept(ctx context.Context) *Conn {
 			_ = socket.Close() // its descriptor is unusable
 			continue
 		}
+
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -97,8 +100,8 @@ func (l *Listener) accept(ctx context.Context) *Conn {
 	}
 }
 
-// ListenOwn makes the two sockets without systemd. The PAM socket is root's from the first moment; who may connect to
-// the other is widened after it exists, never narrowed.
+// ListenOwn creates the PAM and principals sockets without systemd. Both start out accessible only to root, and the
+// principals socket is then opened to helperGroup.
 func ListenOwn(pamPath, principalsPath string, helperGroup int) (Sockets, error) {
 	pam, err := Listen(pamPath, -1, 0o600)
 	if err != nil {
@@ -111,7 +114,7 @@ func ListenOwn(pamPath, principalsPath string, helperGroup int) (Sockets, error)
 	return Sockets{PAM: pam, Principals: principals}, nil
 }
 
-// Listen makes a socket. A group of -1 is left as it is.
+// Listen creates a Unix socket with the given group and mode. A group of -1 leaves the group unchanged.
 func Listen(path string, group int, mode os.FileMode) (*net.UnixListener, error) {
 	if err := atomicfile.RemoveNoSync(path); err != nil {
 		return nil, fmt.Errorf("socket: %w", err)

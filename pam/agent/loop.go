@@ -11,7 +11,7 @@ import (
 
 // loopState needs no lock, because only the loop uses it.
 type loopState struct {
-	// These two are as they were when the round began. Each change starts another round.
+	// These two maps are computed at the start of each round. Any change to their inputs starts another round.
 	extensions map[broker.GrantID][]broker.Stem // by the grant that they extend
 	maySudo    map[statement.Account]bool       // who may run sudo
 
@@ -65,11 +65,12 @@ func (a *Agent) runLoop(ctx context.Context) {
 // long the loop may sleep.
 func (a *Agent) reconcile(ctx context.Context) time.Duration {
 	select {
-	case <-a.wake: // this round handles whatever it was for
+	case <-a.wake: // this round handles the pending wake-up too
 		a.loop.isIdle = false
 	default:
 	}
 	hasEvent := func() bool { return len(a.wake) > 0 || len(a.reload) > 0 }
+
 	a.ledger.Maintain()
 	if mayHaveClaims(a.Policy()) {
 		a.claimsDue.Set()

@@ -20,18 +20,18 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// A policy revision may take an account or a sudo rule out of a role and leave the role. The role's grants stay valid,
-// so the agent checks what runs against each new revision by itself: a session ends when something that may have let it
-// in is no longer given. Which rule allowed a sudo run cannot be known.
+// A policy revision may remove an account or a sudo rule from a role. The role's grants stay valid, so the agent checks
+// the running sessions against each new revision. It cannot know which rule allowed a sudo run, so it ends a session if
+// any right that could have allowed it is gone.
 
-// lostRights holds the sessions that must end although their grants go on, and how far their termination is. Only the
-// loop uses it.
+// lostRights tracks the termination of sessions that must end although their grants are still valid. Only the loop uses
+// it.
 type lostRights struct {
-	checked     statement.PolicyRef // the revision that what runs was checked against; zero: none is known
-	sessions    map[uint64]string   // why each ends, by number
+	checked     statement.PolicyRef // the revision that the sessions were last checked against; zero if unknown
+	sessions    map[uint64]string   // the reason for ending each session, by session number
 	termination expiry.Termination
 	nextStepAt  time.Duration // boottime of the next step
-	failedKills int           // kills that failed, in a row
+	failedKills int           // consecutive failures to kill the sessions
 }
 
 func (n *lostRights) add(session uint64, why string) {
@@ -41,12 +41,12 @@ func (n *lostRights) add(session uint64, why string) {
 	n.sessions[session] = why
 }
 
-// checkedFile, in /run, holds the last revision after which everything that had to end did: an agent that starts
-// compares with it.
+// checkedFile, in /run, names the last revision for which all sessions that lost their access were ended. After a
+// restart, the agent compares the current policy with that revision.
 const checkedFile = "held.json"
 
-// readCheckedRevision reads checkedFile. Without the file nothing that runs is older than the present revision, or an
-// agent that wrote no such file started it.
+// readCheckedRevision reads checkedFile. If the file is missing, then either no session is older than the current
+// revision, or the previous agent did not write such a file.
 func (a *Agent) readCheckedRevision() (checked statement.PolicyRef) {
 	data, err := os.ReadFile(filepath.Join(a.config.RunDir, checkedFile))
 	if err == nil {
@@ -87,8 +87,9 @@ func (a *Agent) checkNewRevision() {
 	}
 }
 
-// withdrawRights first closes the grants whose roles give less or record otherwise, until they are opened by the new
-// rules, and only then looks at what runs: so nothing can start by the old rules after that look.
+// withdrawRights finds the sessions that a new revision no longer allows. It first closes the grants whose roles lost
+// rights or changed their recording setting, so that no session can start under the old rules after the search. The
+// loop reopens those grants under the new rules.
 func (a *Agent) withdrawRights(before, now *policy.Document) {
 	roles := map[broker.Stem]statement.RoleName{}
 	for _, stem := range a.ledger.Stems() {
@@ -99,6 +100,7 @@ func (a *Agent) withdrawRights(before, now *policy.Document) {
 	for name, role := range before.Roles {
 		narrower[name] = len(missing(rights(role), rights(now.Roles[name]))) > 0 || role.Record != now.Roles[name].Record
 	}
+
 	for _, stem := range a.windows.onMachine() {
 		if !narrower[roles[stem]] {
 			continue
@@ -110,6 +112,7 @@ func (a *Agent) withdrawRights(before, now *policy.Document) {
 				"grant", stem.Grant(), "error", err)
 		}
 	}
+
 	for _, s := range a.sessions.filter(func(s system.Session) bool {
 		var had, has []policy.Role
 		for _, stem := range s.Grants {
@@ -141,8 +144,7 @@ func rights(roles ...policy.Role) []right {
 	return all
 }
 
-// losesRight reports whether something that may have let a session in is gone, comparing what the roles of its grants
-// gave with what they give now.
+// losesRight reports whether the roles of a session's grants have lost any right that could have allowed the session.
 func losesRight(s system.Session, before, now []policy.Role) bool {
 	return slices.ContainsFunc(missing(rights(before...), rights(now...)), func(r right) bool {
 		if s.Caller == "" {
@@ -163,10 +165,12 @@ func (a *Agent) endSessionsWithoutRights(ctx context.Context) time.Duration {
 	if len(n.sessions) == 0 {
 		return longPause
 	}
+
 	now := a.clock.Boot()
 	if wait := n.nextStepAt - now; wait > 0 {
 		return wait
 	}
+
 	cgroups := map[string]system.Cgroup{}
 	reasons := map[string]bool{}
 	for _, s := range a.sessions.filter(func(s system.Session) bool { return n.sessions[s.N] != "" }) {
@@ -176,6 +180,7 @@ func (a *Agent) endSessionsWithoutRights(ctx context.Context) time.Duration {
 		}
 	}
 	why := strings.Join(slices.Sorted(maps.Keys(reasons)), ", or ")
+
 	if n.termination.KillAt == 0 {
 		n.termination.KillAt = now + expiry.Grace
 	}
@@ -183,6 +188,7 @@ func (a *Agent) endSessionsWithoutRights(ctx context.Context) time.Duration {
 		n.nextStepAt = now + left
 		return left
 	}
+
 	if err := expiry.KillAll(ctx, cgroups); err != nil {
 		n.failedKills++
 		wait := pauseAfter(n.failedKills)
@@ -190,6 +196,7 @@ func (a *Agent) endSessionsWithoutRights(ctx context.Context) time.Duration {
 		a.log.Error("cannot kill the sessions that lost their access; trying again", "why", why, "error", err)
 		return wait
 	}
+
 	sessions, processes := n.termination.Found()
 	a.log.Info("ended the sessions that lost their access", "why", why, "revision", n.checked.Revision,
 		"sessions", sessions, "processes", processes)
@@ -198,14 +205,14 @@ func (a *Agent) endSessionsWithoutRights(ctx context.Context) time.Duration {
 	return longPause
 }
 
-// askEnd notes that a session is to be ended.
+// askEnd queues a session for the loop to end.
 func (r *registry) askEnd(n uint64, why string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.ends[n] = why
 }
 
-// takeEnds returns what askEnd noted since the last call.
+// takeEnds returns the sessions that askEnd has queued, and empties the queue.
 func (r *registry) takeEnds() map[uint64]string {
 	r.mu.Lock()
 	defer r.mu.Unlock()

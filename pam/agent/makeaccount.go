@@ -58,14 +58,15 @@ func (a *Agent) checkNameIsUnused(g broker.Grant) error {
 	return nil
 }
 
-// hasWindowFile reports whether anything of a grant may be on the machine: that file is written first and removed last.
+// hasWindowFile reports whether any part of a grant may be set up on this host. The window file is written first and
+// removed last.
 func (a *Agent) hasWindowFile(stem broker.Stem) bool {
 	_, err := os.Lstat(a.windowFilePath(stem))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// dropOldNames takes from the holder's grants the account names that no longer exist. While sudo rules for such a name
-// remain, checkRulesUsed refuses sudo under the new one.
+// dropOldNames removes account names that no longer exist from the holder's grants. While sudo rules for an old name
+// remain, checkRulesUsed refuses sudo under the new name.
 func (a *Agent) dropOldNames(ctx context.Context, g broker.Grant) {
 	for _, other := range a.ledger.Claims() {
 		if other.Account == "" || other.Account == g.Account || !other.SignIn.SameSubject(g.SignIn) {

@@ -13,12 +13,13 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Observer is told what happens on this host. Nothing that it does allows a start or delays an end: no method waits.
+// Observer is notified of events on this host. It cannot allow a session, and its methods must not block, so it cannot
+// delay the end of a grant either.
 type Observer interface {
 	ledger.Reports
 	SessionOpened(system.Session)
 	SessionClosed(system.Session)
-	// GrantOpening is called before anything of a grant is on the machine.
+	// GrantOpening is called before any part of a grant is set up.
 	GrantOpening(g broker.Grant, under *policy.Document)
 	GrantOpened(broker.Grant)
 	// GrantClosed is called when a grant is over and its unit has no processes.
@@ -87,7 +88,7 @@ func (a *Agent) reportEndOnce(w *window) {
 	w.endUnreported = false
 	sessions, processes := w.termination.Found()
 	if g.Refused != nil && sessions == 0 && !a.observer.HasRoom() {
-		return // a broker may have made it up, and takes no reports
+		return // a broker may have forged the grant, and is not accepting reports
 	}
 	if g.Tombstone != nil && (isNew || sessions > 0) {
 		a.observer.Ended(w.stem, g.Tombstone.How, sessions, processes, a.notesOnEnd(g, w.termination.Daemons)...)

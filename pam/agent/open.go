@@ -16,14 +16,15 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// open sets up everything that ends the window before the one thing that begins it: first the window file, the unit and
-// its timers (read back) and the sudo rules, and only then what lets sessions start.
+// open activates a grant. It sets up the window file, the unit, its timers (which are read back) and the sudo rules
+// before it lets sessions start, so no session exists without the timers that end it.
 func (a *Agent) open(ctx context.Context, w *window, g broker.Grant) error {
 	if w.failedOpens == 0 && !w.joined {
 		held, _ := a.ledger.Lookup(g.Stem)
 		resume := a.ledger.DelayLogins(held)
 		defer resume()
 	}
+
 	end, err := a.deadlineOf(g)
 	if err != nil {
 		return err
@@ -32,12 +33,14 @@ func (a *Agent) open(ctx context.Context, w *window, g broker.Grant) error {
 	if remaining <= 0 {
 		return a.ledger.EndLapsed(g.Stem)
 	}
+
 	if err := a.prepareWindow(ctx, w, g, end); err != nil {
 		if a.mayHaveLateTimers(a.Snapshot(), w, g) {
 			err = errors.Join(err, a.correctTimers(ctx, w, g))
 		}
 		return err
 	}
+
 	sessionsEnd, extension := a.sessionsEnd(a.Snapshot(), g, end)
 	cgroup, err := a.startUnit(ctx, w, g, sessionsEnd, extension)
 	if err != nil {
@@ -46,12 +49,14 @@ func (a *Agent) open(ctx context.Context, w *window, g broker.Grant) error {
 	if err := socketdir.Make(a.config.RunDir, g); err != nil {
 		a.log.Warn("cannot create the socket directory for tmux and screen", "grant", g.ID, "error", err)
 	}
+
 	sudo := *a.sudo.Load()
 	rulesHidden, err := a.openRules(ctx, w, g, sudo)
 	if err != nil {
 		return err
 	}
-	a.sessions.dropPrepared(g.Stem) // the unit may have been made anew
+
+	a.sessions.dropPrepared(g.Stem) // the unit may have been recreated
 	if err := a.sessions.prepare(g.Stem, cgroup); err != nil {
 		return err
 	}
@@ -84,9 +89,9 @@ func (a *Agent) prepareWindow(ctx context.Context, w *window, g broker.Grant, en
 	return a.saveWindowFile(w, g)
 }
 
-// startUnit makes sure that what runs under a grant ends at sessionsEnd, which is after the grant's own window if there
-// is an extension. First it saves the extension's window file, for an agent that restarts. Then it moves sessions that
-// now end with another of their grants to that grant's unit. Then it starts the unit and its timers.
+// startUnit ensures that a grant's sessions end at sessionsEnd, which is after the grant's own window if there is an
+// extension. It saves the extension's window file in case the agent restarts, moves each session whose other grant now
+// ends first to that grant's unit, and then starts the unit and its timers.
 func (a *Agent) startUnit(ctx context.Context, w *window, g broker.Grant, sessionsEnd clock.Deadline,
 	extension *broker.Grant) (system.Cgroup, error) {
 	if err := a.saveExtension(extension); err != nil {
@@ -137,9 +142,10 @@ func (a *Agent) openIfDue(ctx context.Context, w *window) time.Duration {
 	}
 	if a.isUpToDate(s, w, g) {
 		a.updateRules(ctx, s, w, g)
-		a.joinGroups(ctx, a.Snapshot(), w, g) // the rules may have taken a while
+		a.joinGroups(ctx, a.Snapshot(), w, g) // a new snapshot, because writing the rules may have been slow
 		return max(0, min(shortPause, a.clock.Remaining(w.open.end)))
 	}
+
 	setUp := a.open
 	if s.MayOpen(g) != nil {
 		setUp = a.correctTimers
@@ -152,14 +158,15 @@ func (a *Agent) openIfDue(ctx context.Context, w *window) time.Duration {
 		a.log.Error("cannot activate a grant; trying again", "grant", g.ID, "person", g.Person, "role", g.Role, "error", err)
 		return shortPause
 	}
+
 	w.failedOpens = 0
 	w.nextOpenAt = 0
 	return 0
 }
 
-// untilDue returns how long until there is something to open or to correct for a window; 0 or less when there is now.
-// One that gives groups is always due, because its memberships must be checked. It also returns the grant that this
-// holds for: a revision may replace the ledger's at any time.
+// untilDue returns the time until a window must be opened or corrected, or at most 0 if that is due now. A window with
+// groups is always due, because its memberships must be checked. It also returns the grant that it examined, because a
+// policy revision may replace the ledger's copy at any time.
 func (a *Agent) untilDue(s ledger.Snapshot, w *window) (broker.Grant, time.Duration) {
 	held, known := a.ledger.Lookup(w.stem)
 	g := held.Grant
@@ -181,9 +188,9 @@ func (a *Agent) untilDue(s ledger.Snapshot, w *window) (broker.Grant, time.Durat
 		if wait := g.From.Std().Sub(s.Wall); wait > 0 {
 			return g, min(shortPause, wait)
 		}
-		return g, shortPause // refused for what only an event, or a clock that somebody sets, can change
+		return g, shortPause // only an event or a change of the clock can make the grant valid
 	case !w.onMachine && a.ledger.CheckSigners(w.stem) != nil:
-		return g, shortPause // once on the machine, it would count as an extension despite the block
+		return g, shortPause // a signer is blocked, but the grant would count as an extension once it was set up
 	default:
 		return g, max(w.nextOpenAt-s.Boot, w.untilClaimIsChecked(s.Boot, held))
 	}
@@ -212,11 +219,13 @@ func (a *Agent) correctTimers(ctx context.Context, w *window, g broker.Grant) er
 	if a.clock.Remaining(end) <= 0 {
 		return a.ledger.EndLapsed(g.Stem)
 	}
+
 	if f, err := a.readWindowFile(g.Stem); err != nil || g.Until < f.Until {
 		if err := a.stopStarts(w); err != nil {
 			return err
 		}
 	}
+
 	w.end = end
 	sessionsEnd, extension := a.sessionsEnd(a.Snapshot(), g, end)
 	_, err = a.startUnit(ctx, w, g, sessionsEnd, extension)

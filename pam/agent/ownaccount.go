@@ -91,6 +91,7 @@ func (a *Agent) resolveOwn(ctx context.Context, chain policy.Chain, g broker.Gra
 		}
 		return g.Account, nil
 	}
+
 	account, err := resolve()
 	own := a.config.OwnAccounts
 	isTaken := !listed && a.checkOwner(g, g.Account) != nil
@@ -103,12 +104,14 @@ func (a *Agent) resolveOwn(ctx context.Context, chain policy.Chain, g broker.Gra
 		}
 		account, err = resolve()
 	}
+
 	if own == nil || err != nil || listed { // open checks the owner for listed users
 		return account, err
 	}
 	if err := a.checkOwner(g, account); err != nil {
 		return "", fmt.Errorf("%w; %w", err, errAccountTaken)
 	}
+
 	if g.OwnAccount != policy.OwnAccountNone || doc.ListedKeysOnly != nil {
 		isNew, err := own.Note(account)
 		if err != nil {

@@ -12,15 +12,15 @@ import (
 	"pim-ssh/pam/doctor/finding"
 )
 
-// progress is how the loop is getting on. Only the loop writes it.
+// progress tells OwnFindings whether the loop is stuck or failing. Only the loop writes it.
 type progress struct {
 	busySince atomic.Int64                 // boottime at which the loop began its present step; 0 while it sleeps
-	unopened  atomic.Pointer[grantFailure] // how the last opening of a grant went
-	unwritten atomic.Pointer[grantFailure] // the last time that sudo rules were not written
+	unopened  atomic.Pointer[grantFailure] // result of the latest attempt to open a grant
+	unwritten atomic.Pointer[grantFailure] // the latest failure to write sudo rules
 }
 
-// OwnFindings is what the agent knows to be wrong without the doctor's checks. Reasons to refuse are not listed here:
-// Snapshot.MayStartPart returns them.
+// OwnFindings returns the problems that the agent detects without doctor's checks. It omits reasons to refuse a
+// session, which Snapshot.MayStartPart returns.
 func (a *Agent) OwnFindings() []finding.Finding {
 	return slices.Concat(
 		a.shortages.Findings(),
@@ -35,7 +35,7 @@ func (a *Agent) OwnFindings() []finding.Finding {
 	)
 }
 
-// stuckAfter is how long one step of the loop may take before the host stops saying that it would open a grant.
+// stuckAfter is how long one step of the loop may take before the host reports that it cannot activate grants.
 const stuckAfter = 6 * time.Second
 
 func (a *Agent) stuckFinding() []finding.Finding {
@@ -48,13 +48,14 @@ func (a *Agent) stuckFinding() []finding.Finding {
 		Next: "systemctl status; journalctl -u pim-hostd"}}
 }
 
-// grantFailure is what the loop could not do for a grant; err is nil if it could.
+// grantFailure is the result of one of the loop's operations on a grant. err is nil on success.
 type grantFailure struct {
 	stem broker.Stem
 	err  error
 }
 
-// stillFails returns the grant of a failure, if it is live: then the loop tries again.
+// stillFails returns the grant that failed, and reports whether it is still valid, in which case the loop keeps
+// retrying.
 func (a *Agent) stillFails(f *grantFailure) (ledger.Grant, bool) {
 	if f == nil || f.err == nil {
 		return ledger.Grant{}, false
@@ -63,7 +64,8 @@ func (a *Agent) stillFails(f *grantFailure) (ledger.Grant, bool) {
 	return g, err == nil && a.clock.Now() < g.Until
 }
 
-// unopenedFinding lasts while the agent tries to open a grant, and no other has opened since: the next would fail too.
+// unopenedFinding returns a finding while the agent is retrying a grant that failed to open and no other grant has
+// opened since, because the next grant would probably fail too.
 func (a *Agent) unopenedFinding() []finding.Finding {
 	failure := a.progress.unopened.Load()
 	g, fails := a.stillFails(failure)
@@ -75,7 +77,7 @@ func (a *Agent) unopenedFinding() []finding.Finding {
 		Next: shortage.Fix(failure.err)}}
 }
 
-// unwrittenFinding lasts while a grant is open without the sudo rules that could not be written.
+// unwrittenFinding returns a finding while a grant is open but its sudo rules could not be written.
 func (a *Agent) unwrittenFinding() []finding.Finding {
 	failure := a.progress.unwritten.Load()
 	g, fails := a.stillFails(failure)

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// What reports, metrics and pim-ssh sudo read of the agent. These answers start nothing.
+// This file holds the read-only queries for reports, metrics and pim-ssh sudo. None of them can start a session.
 
 // HasWindowFile reports whether an agent opened the grant since the machine started.
 func (a *Agent) HasWindowFile(stem broker.Stem) bool {
@@ -48,38 +48,41 @@ func (a *Agent) LimitsUsed() map[string]float64 {
 		"session_connections": float64(a.sessions.connectionCount()) / float64(a.maxConnections)}
 }
 
-// SudoGrantOf returns the first of an account's live grants with sudo, under which its sessions are reported. Grants
-// that ended after a time count too: sudo's log is read later than it is written. It returns none for a shared account
-// in which several people hold one.
+// SudoGrantOf returns the grant under which an account's use of sudo is reported: its first valid grant with sudo
+// rules. Grants that have ended since the given time count too, because sudo's log is read with a delay. It returns
+// false for a shared account in which several users hold such a grant.
 func (a *Agent) SudoGrantOf(name string, at statement.Time) (broker.Stem, bool) {
 	host := a.ledger.Host()
 	fits := func(g broker.Grant) bool {
 		return string(g.SudoCaller()) == name && len(g.Sudo) > 0 && hostverify.CheckHost(g, host) == nil
 	}
 	found := a.ledger.Find(fits)
+
 	for _, stem := range a.ledger.Stems() {
 		g, _ := a.ledger.Lookup(stem)
-		if g.Claim != nil && !g.IsClaimChecked { // it ended under an earlier agent; only a report depends on this
+		if g.Claim != nil && !g.IsClaimChecked { // the grant ended before a restart; its unchecked claim is used only for a report
 			g.Grant = *g.Claim
 		}
 		if g.Refused == nil && g.Tombstone != nil && g.From <= at && at <= min(g.Until, g.Tombstone.At) && fits(g.Grant) {
 			found = append(found, g)
 		}
 	}
-	// One that began later counts only if there is no other: the host's clock may be behind.
+
+	// Prefer grants that had begun by then. A later grant is still a fallback, because the host's clock may be behind.
 	if hadBegun := slices.DeleteFunc(slices.Clone(found), func(g ledger.Grant) bool { return g.From > at }); len(hadBegun) > 0 {
 		found = hadBegun
 	}
 	if len(found) == 0 || slices.ContainsFunc(found, func(g ledger.Grant) bool { return !ledger.SameHolder(g.Grant, found[0].Grant) }) {
 		return "", false
 	}
-	// One that ended in that very second may have been over already.
+
+	// Prefer a grant that outlasted that second, because the others may have ended just before sudo ran.
 	lasted := slices.IndexFunc(found, func(g ledger.Grant) bool { return g.Tombstone == nil || g.Tombstone.At > at })
 	return found[max(0, lasted)].Stem, true
 }
 
-// CheckSudoCaller returns the uid of the account as which a process runs, or why sudo would refuse that process under
-// every grant, with the next thing to type.
+// CheckSudoCaller returns the uid of a process's account. If sudo would refuse the process under every grant, it
+// returns the reason and a command to try.
 func (a *Agent) CheckSudoCaller(account string, p *system.Peer) (uid uint32, hint string, err error) {
 	c, err := a.sudoCaller(account, p)
 	if err != nil {
@@ -89,8 +92,8 @@ func (a *Agent) CheckSudoCaller(account string, p *system.Peer) (uid uint32, hin
 	return c.uid, hint, err
 }
 
-// MaySudo reports whether an account may start sudo now, under an open grant whose rules fit. If one fits and may start
-// nothing, it says why. sudo asks again, through PAM.
+// MaySudo reports whether an account may run sudo now under an open grant whose rules satisfy fit. If a matching grant
+// cannot be used, it returns the reason. The result is advisory, because sudo asks again through PAM.
 func (a *Agent) MaySudo(account statement.Account, uid uint32, fit func([]policy.SudoRule) bool) (allowed bool, why error) {
 	s := a.Snapshot()
 	covers := func(g broker.Grant) bool { return fit(g.Sudo) && hostverify.CheckHost(g, s.Host) == nil }

@@ -13,16 +13,16 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Recorder takes the recordings of sessions. It can keep a session from starting, and never lets one start. No method
-// waits.
+// Recorder receives session recordings. It can prevent a session from starting, but never allow one. Its methods must
+// not block.
 type Recorder interface {
 	// CanRecord returns why a recording that began now would be lost.
 	CanRecord() error
-	// Missed is told of a session that runs already when a policy revision turns recording on.
+	// Missed is called for a session that is already running when a policy revision turns recording on.
 	Missed(system.Session)
 }
 
-// SessionOf returns the session in which a process runs. One of sudo may still be pending.
+// SessionOf returns the session in which a process runs. A sudo session may still be pending.
 func (a *Agent) SessionOf(p *system.Peer) (system.Session, error) {
 	in, name, err := system.GrantOfProcess(p.PID)
 	if err = errors.Join(err, p.CheckAlive()); err != nil {
@@ -34,7 +34,7 @@ func (a *Agent) SessionOf(p *system.Peer) (system.Session, error) {
 	return system.Session{}, errors.New("the process is not in a session that belongs to a grant")
 }
 
-// Sessions returns the sessions in which processes may live, by number.
+// Sessions returns the sessions that may still have processes, sorted by number.
 func (a *Agent) Sessions() []system.Session { return a.sessions.list() }
 
 // EndSession has the loop end a session that cannot be recorded, and does not wait. Its terminals are told why.
@@ -50,13 +50,14 @@ func stricter(a, b policy.Record) policy.Record {
 	return a
 }
 
-// recordingOfSudo returns the strictest that the grants of a sudo run ask. sudo logs the terminal by the caller's account,
-// whichever rule matched, and only a recorder empties that log. So any open grant of the account can turn recording on.
+// recordingOfSudo returns the strictest recording setting among the grants of a sudo run. sudo enables terminal logging
+// per calling account, whichever rule matched, and only a recorder drains that log. So any open grant of the account
+// can turn recording on.
 func (a *Agent) recordingOfSudo(caller statement.Account, grants []ledger.Grant) (record policy.Record) {
 	for _, g := range grants {
 		record = stricter(record, g.Record)
 	}
-	uid, _ := a.config.Lookup(caller) // sudoCaller has found it
+	uid, _ := a.config.Lookup(caller) // sudoCaller has already resolved this account
 	for _, stem := range a.openGrants.forSudo(caller, uid) {
 		if open, _ := a.windows.state(stem); open != nil && !open.rulesHidden && open.grant.Record != policy.RecordNone {
 			record = stricter(record, policy.RecordOn)
@@ -73,6 +74,7 @@ func (a *Agent) checkRecording(s *system.Session) error {
 	if s.Record == policy.RecordNone {
 		return nil
 	}
+
 	part := finding.RecordedLogins
 	accounts := []statement.Account{s.Account}
 	if s.Caller != "" {
@@ -80,6 +82,7 @@ func (a *Agent) checkRecording(s *system.Session) error {
 	} else if !a.isGrantOnly(s.Account) {
 		accounts = append(accounts, finding.OwnAccounts)
 	}
+
 	for _, f := range slices.Concat(a.Snapshot().Findings.All, a.recorderFinding()) {
 		switch {
 		case !f.SpoilsRecording(part, accounts...):
@@ -92,7 +95,7 @@ func (a *Agent) checkRecording(s *system.Session) error {
 	return nil
 }
 
-// recorderOf returns the Record of the answer that starts a session.
+// recorderOf returns the value of wire.Answer.Record for a session, which is empty if the session is not recorded.
 func recorderOf(s system.Session) string {
 	if s.Unrecorded != "" {
 		return ""
@@ -100,7 +103,7 @@ func recorderOf(s system.Session) string {
 	return string(s.Record)
 }
 
-// recorderFinding says why the Recorder takes nothing, on a host that a role records on.
+// recorderFinding returns a finding if a role asks for recording on this host and the Recorder is unavailable.
 func (a *Agent) recorderFinding() []finding.Finding {
 	err := errors.New("session recording is not available in this agent")
 	host := a.ledger.Host()
@@ -116,17 +119,18 @@ func (a *Agent) recorderFinding() []finding.Finding {
 	return nil
 }
 
-// raiseRecording gives the sessions that run what a new revision asks of their recording. No recorder can join a
-// session that began without one: that shows as a gap, or ends the session.
+// raiseRecording applies a new revision's stricter recording settings to the running sessions. A recorder cannot attach
+// to a running session, so an unrecorded session is reported as a gap, or is ended if recording is now required.
 func (a *Agent) raiseRecording() {
 	for _, s := range a.sessions.list() {
 		before := s.Record
 		for i, stem := range s.Grants {
 			g, _ := a.ledger.Lookup(stem)
-			if s.Caller != "" || (i == 0 && slices.Contains(g.Logins(), s.Account)) { // else it gave only groups
+			if s.Caller != "" || (i == 0 && slices.Contains(g.Logins(), s.Account)) { // a login's other grants only gave it groups
 				s.Record = stricter(s.Record, a.Policy().Roles[g.Role].Record)
 			}
 		}
+
 		if before == policy.RecordNone && s.Record != before {
 			s.Unrecorded = "the session started before a policy change turned recording on"
 			if a.config.Recorder != nil && !s.IsPending() {
@@ -136,6 +140,7 @@ func (a *Agent) raiseRecording() {
 		if s.Record == policy.RecordRequired && s.Unrecorded != "" {
 			a.loop.lostRights.add(s.N, "the policy now requires recording, and this session is not recorded")
 		}
+
 		if s.Record == before {
 			continue
 		}
@@ -145,7 +150,7 @@ func (a *Agent) raiseRecording() {
 	}
 }
 
-// setRecord notes that a revision asks more of a session's recording.
+// setRecord updates a session's recording setting after a policy revision, and saves the session.
 func (r *registry) setRecord(n uint64, record policy.Record, unrecorded string) error {
 	r.mu.Lock()
 	if s, known := r.all[n]; known {

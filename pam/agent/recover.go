@@ -23,6 +23,7 @@ func (a *Agent) recover(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("cannot list the grants that were set up before the agent restarted: %w", err)
 	}
+
 	a.loop.extensions = a.ledger.Extensions()
 	for _, stem := range stems {
 		g, known := a.ledger.Lookup(stem)
@@ -30,11 +31,13 @@ func (a *Agent) recover(ctx context.Context) error {
 		w.onMachine = known
 		w.endUnreported = g.Tombstone != nil
 	}
+
 	var errs []error
 	for _, stem := range stems {
 		errs = append(errs, a.keepOrEnd(ctx, a.windows.of(stem)))
 	}
 	errs = append(errs, a.groups.RemoveLeftovers(ctx))
+
 	a.observer.Recovered(func(stem broker.Stem) bool {
 		g, known := a.ledger.Lookup(stem)
 		return !known || (!a.windows.of(stem).onMachine && (g.Refused != nil || g.IsOver(a.clock.Now())))
@@ -48,6 +51,7 @@ func (a *Agent) findLeftovers(ctx context.Context) ([]broker.Stem, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for dir, stemIn := range map[string]func(name string) string{
 		sudoersDir: func(name string) string { return strings.TrimPrefix(name, "g-") },
 		openDir:    func(name string) string { return strings.TrimSuffix(name, ".json") },
@@ -61,10 +65,11 @@ func (a *Agent) findLeftovers(ctx context.Context) ([]broker.Stem, error) {
 				stems = append(stems, stem)
 				continue
 			}
-			path := filepath.Join(a.config.RunDir, dir, f.Name()) // it is not the agent's
+			path := filepath.Join(a.config.RunDir, dir, f.Name()) // the agent did not create this file
 			a.log.Warn("removed a file that does not belong to any grant", "file", path, "error", os.RemoveAll(path))
 		}
 	}
+
 	members, _ := filepath.Glob(filepath.Join(a.config.RunDir, groups.MembersDir, "*", "*", "*")) // the pattern is well formed
 	for _, path := range members {
 		if stem, err := broker.ParseStem(filepath.Base(path)); err == nil {
@@ -83,6 +88,7 @@ func (a *Agent) keepOrEnd(ctx context.Context, w *window) error {
 	if known {
 		end, why = a.keepUntil(g)
 	}
+
 	w.membership = a.savedMembership(ctx, w.stem)
 	if why == nil {
 		w.end = end
@@ -90,6 +96,7 @@ func (a *Agent) keepOrEnd(ctx context.Context, w *window) error {
 		w.setSessionsEnd(a.sessionsEnd(a.Snapshot(), g.Grant, end))
 		return a.adoptSessions(ctx, w.stem)
 	}
+
 	a.log.Warn("cleaning up a grant that is no longer active", "grant", w.stem.Grant(), "why", why)
 	if err := a.endGrant(ctx, w); err != nil {
 		// A process that cannot die, as on a hung disk, must not keep the agent from serving other grants. Once its
@@ -101,15 +108,16 @@ func (a *Agent) keepOrEnd(ctx context.Context, w *window) error {
 		}
 		return fmt.Errorf("grant %s is no longer active, but cleaning it up failed: %w", w.stem.Grant(), err)
 	}
+
 	w.onMachine = false
 	a.reportEndOnce(w)
 	w.termination = expiry.Termination{}
 	return nil
 }
 
-// keepUntil returns when the window of a grant that is still on the machine ends, or why the grant must end now. A
-// lapsed grant is kept while an extension continues what runs. A window file that cannot be read ends the grant: nobody
-// knows how long the window has been open.
+// keepUntil returns the end of the window of a grant that is still set up on this host, or the reason why the grant
+// must end now. An expired grant is kept while an extension covers its sessions. An unreadable window file ends the
+// grant, because the agent cannot tell how long the window has been open.
 func (a *Agent) keepUntil(g ledger.Grant) (clock.Deadline, error) {
 	switch {
 	case g.EndedEarly():
@@ -117,10 +125,12 @@ func (a *Agent) keepUntil(g ledger.Grant) (clock.Deadline, error) {
 	case g.Refused != nil:
 		return clock.Deadline{}, g.Refused
 	}
+
 	end, err := a.deadlineOf(g.Grant)
 	if err == nil && a.clock.Remaining(end) > 0 && g.Tombstone == nil {
 		return end, hostverify.CheckHost(g.Grant, a.ledger.Host())
 	}
+
 	if err = errors.Join(err, a.ledger.EndLapsed(g.Stem)); err != nil {
 		return clock.Deadline{}, err
 	}
@@ -130,8 +140,8 @@ func (a *Agent) keepUntil(g ledger.Grant) (clock.Deadline, error) {
 	return clock.Deadline{}, errors.New("the grant has expired")
 }
 
-// adoptSessions makes sure that no number of a running session is given again, and ends sessions without a file: their
-// agent died between starting and saving them, so nobody would know with which grants they end.
+// adoptSessions takes over a grant's sessions after a restart, and ensures that their numbers are not reused. It kills
+// sessions that the previous agent died before saving, because it cannot tell which grants they must end with.
 func (a *Agent) adoptSessions(ctx context.Context, stem broker.Stem) error {
 	cgroup, _ := a.cgroupOf(stem)
 	names := cgroup.SessionNames()

@@ -13,10 +13,10 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// What a user is told about a refusal, and what to type next. Nothing in this file returns a verdict, so nothing in it
-// can allow a start.
+// This file words refusals for users, and suggests a command to try. Nothing in it returns a verdict, so it cannot
+// allow a session.
 
-// hintFor returns the hint that some reasons always have, and else the given one.
+// hintFor returns the fixed hint for a refusal's reason, or the given hint if that reason has none.
 func hintFor(why error, hint string) string {
 	switch {
 	case errors.As(why, new(ledger.StaleError)):
@@ -34,8 +34,8 @@ const missingAccountHint = "ask a steward to add own_account: create or sudo_fro
 // maxText keeps an answer well below wire.MaxAnswer.
 const maxText = 600
 
-// refusalText is one line: why not, and what to type next. `pim-ssh sudo` of every release splits it at the prefix and
-// at "; try: ", so those must not change.
+// refusalText formats a refusal as one line, with the reason and a command to try. `pim-ssh sudo` of every release
+// splits the line at the prefix and at "; try: ", so those must not change.
 func refusalText(r verdict) string {
 	s := "pim-ssh: " + r.why.Error()
 	if r.hint != "" {
@@ -44,16 +44,17 @@ func refusalText(r verdict) string {
 	return text.Shorten(text.Printable(s), maxText)
 }
 
-// RefusalText is the line that a person is shown: why not, and what to type next.
+// RefusalText returns the line that a refused user sees: the reason and a command to try.
 func RefusalText(why error, hint string) string { return refusalText(deny(why, hint)) }
 
-// suggestCommand names what to type: a role here that the login's person may ask for, or any role that reaches the
-// account.
+// suggestCommand returns a command to try after a refusal. The command requests a role on this host that gives sudo to
+// login, or that allows logging in as account.
 func (a *Agent) suggestCommand(login, account statement.Account) string {
 	s := a.Snapshot()
 	if s.Removed != nil {
 		return "ask an operator: this machine was removed from the deployment"
 	}
+
 	doc := s.Chain.Current()
 	ownsLogin := func(p statement.Person) bool { return doc.People[p].Account == login }
 	mayBeInDirectory := len(doc.Issuers) > 0 && !doc.AccountIsTaken(login)
@@ -67,20 +68,22 @@ func (a *Agent) suggestCommand(login, account statement.Account) string {
 			fitting = append(fitting, "pim-ssh request "+string(name)+"@"+string(s.Host.Name))
 		}
 	}
+
 	if len(fitting) == 0 {
 		return "pim-ssh roles"
 	}
 	return slices.Min(fitting)
 }
 
-// IsForDirectory reports whether people whom the policy does not list may hold a role with an account of their own.
+// IsForDirectory reports whether SSO users whom the policy does not list may hold a role with their own account.
 func IsForDirectory(doc *policy.Document, role policy.Role) bool {
 	return slices.ContainsFunc(policy.DirectoryGroups(role.AskerNames()), func(group policy.Name) bool {
 		return doc.Issuers[doc.IssuerOf(group)].Account != ""
 	})
 }
 
-// whyNotService explains the refusal of a service other than sshd and sudo: what it starts would be in no grant's unit.
+// whyNotService explains why a PAM service other than sshd and sudo is refused. Its processes would not be in any
+// grant's unit.
 func (a *Agent) whyNotService(service string, account statement.Account) (hint string, why error) {
 	host := a.ledger.Host().Name
 	doc := a.Policy()
@@ -113,8 +116,8 @@ func (a *Agent) whyOtherSudoCaller(name statement.Account, p *system.Peer) (gran
 		fmt.Errorf("the sudo rules of %s work from the account %s, not from %s", g.Role, g.SudoCaller(), name)
 }
 
-// wayToSudoCaller returns what to type to get into the account from which a grant's sudo rules work. Somebody from a
-// directory may have no way in but a grant.
+// wayToSudoCaller returns the command for logging in to the account from which a grant's sudo rules work. An SSO user
+// may be unable to log in to it without a grant.
 func (a *Agent) wayToSudoCaller(g broker.Grant) string {
 	_, listed := a.Policy().People[g.Person]
 	opens := func(other broker.Grant) bool { return ledger.SameHolder(g, other) && other.OpensOwn(g.Account) }

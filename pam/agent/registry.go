@@ -32,9 +32,9 @@ type registry struct {
 	all         map[uint64]system.Session
 	lastNumber  uint64                        // the highest number ever given
 	connections int                           // how many sessions are Connected
-	starting    map[uint64]*system.OpenCgroup // of the sessions between start and finishStart
+	starting    map[uint64]*system.OpenCgroup // cgroups of the sessions between start and finishStart
 	prepared    map[broker.Stem][]emptyCgroup // empty cgroups for the next sessions, by unit
-	ends        map[uint64]string             // why the loop is to end sessions, until it takes them
+	ends        map[uint64]string             // sessions queued for the loop to end, with the reasons
 }
 
 // emptyCgroup is a cgroup that was made for a later session, with the number of that session.
@@ -43,8 +43,7 @@ type emptyCgroup struct {
 	cgroup *system.OpenCgroup
 }
 
-// maxPrepared is how many empty cgroups one unit has: so many sessions may start before another cgroup has to be
-// made.
+// maxPrepared is the maximum number of empty cgroups that a unit keeps ready for new sessions.
 const maxPrepared = 4
 
 // loadSessions reads the sessions that an earlier agent saved. It removes files that cannot be read.
@@ -56,6 +55,7 @@ func loadSessions(dir string, log *slog.Logger) (*registry, error) {
 	if err != nil {
 		return nil, fmt.Errorf("sessions: %w", err)
 	}
+
 	r := &registry{dir: dir, all: map[uint64]system.Session{}, starting: map[uint64]*system.OpenCgroup{},
 		prepared: map[broker.Stem][]emptyCgroup{}, ends: map[uint64]string{}}
 	for _, e := range entries {
@@ -101,6 +101,7 @@ func (r *registry) start(s system.Session, unit system.Cgroup) (system.Session, 
 		next.cgroup.Close()
 		return s, err
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.starting[s.N] = next.cgroup
@@ -144,17 +145,21 @@ func (r *registry) finishStart(s system.Session, start uint64) error {
 	if cgroup == nil {
 		return nil // it was removed meanwhile
 	}
+
 	over := cgroup.Empty()
 	cgroup.Close()
+
 	r.mu.Lock()
 	now, known := r.all[s.N]
-	// otherwise it was moved to another unit meanwhile, or its end is still to be reported
+	// An empty cgroup does not mean that the session is over if it has moved to another unit, or its end has not been
+	// reported yet.
 	over = over && now.Stem == s.Stem && (now.Closed || now.IsPending())
 	if known {
 		now.Process.Start = start
 		r.all[s.N] = now
 	}
 	r.mu.Unlock()
+
 	if over {
 		return nil
 	}
@@ -172,6 +177,7 @@ func (r *registry) save(n uint64) error {
 	if !known || isStarting {
 		return nil
 	}
+
 	data, err := json.Marshal(s)
 	if err != nil {
 		return err
@@ -196,6 +202,7 @@ func (r *registry) prepare(stem broker.Stem, unit system.Cgroup) error {
 	if err != nil {
 		return err
 	}
+
 	r.mu.Lock()
 	enough := len(r.prepared[stem]) >= maxPrepared
 	if !enough {
@@ -219,17 +226,17 @@ func (r *registry) dropPrepared(stem broker.Stem) {
 	}
 }
 
-// ofGrant returns the sessions that belong to a grant, by number.
+// ofGrant returns the sessions that belong to a grant, sorted by number.
 func (r *registry) ofGrant(stem broker.Stem) []system.Session {
 	return r.filter(func(s system.Session) bool { return slices.Contains(s.Grants, stem) })
 }
 
-// list returns all sessions, by number.
+// list returns all sessions, sorted by number.
 func (r *registry) list() []system.Session {
 	return r.filter(func(system.Session) bool { return true })
 }
 
-// filter returns the sessions that fit, by number.
+// filter returns the matching sessions, sorted by number.
 func (r *registry) filter(fits func(system.Session) bool) []system.Session {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -252,6 +259,7 @@ func (r *registry) remove(n uint64) (system.Session, bool) {
 	delete(r.all, n)
 	delete(r.starting, n)
 	r.mu.Unlock()
+
 	if cgroup != nil {
 		cgroup.Close()
 	}

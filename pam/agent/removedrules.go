@@ -13,19 +13,19 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// removedRules holds the rules that accounts had, each with the clock tick after boot in which it was removed: the
-// kernel counts the starts of processes in these ticks, whatever Clock says. It holds at most maxRemovedAccounts
-// accounts. The zero value has none.
+// removedRules remembers when each account lost each sudo rule. Times are in kernel clock ticks since boot, not from
+// Clock, so that they can be compared with the start times of processes. It holds at most maxRemovedAccounts accounts.
+// The zero value is empty.
 type removedRules struct {
 	mu        sync.RWMutex // guards byAccount
 	byAccount map[statement.Account]map[right]uint64
-	before    uint64 // until then an earlier agent, or a timer without one, may have taken any
+	before    uint64 // up to this tick, an earlier agent or a timer may have removed any account's rules
 }
 
 func ticksAfterBoot() uint64 {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
-		return math.MaxUint64 // then every process is too old
+		return math.MaxUint64 // fail closed: every process counts as older than the removal
 	}
 	return uint64(time.Duration(t.Nano()) / system.Tick)
 }
@@ -51,15 +51,16 @@ func (s *removedRules) addAt(g broker.Grant, tick uint64) {
 	}
 }
 
-// maxRemovedAccounts bounds removedRules, to which everybody in a directory may add an account.
+// maxRemovedAccounts limits the size of removedRules, because every SSO user can add an account to it.
 const maxRemovedAccounts = 1024
 
-// evictOldest forgets the account whose rules were removed longest ago, if there are too many. That removal then counts
-// for everybody, which refuses only `exec sudo` in a shell that is older. The caller holds mu.
+// evictOldest forgets the account whose rules were removed longest ago, if there are too many. That removal time then
+// applies to all accounts, whose only effect is to refuse `exec sudo` in shells started before it. The caller holds mu.
 func (s *removedRules) evictOldest() {
 	if len(s.byAccount) < maxRemovedAccounts {
 		return
 	}
+
 	oldest := statement.Account("")
 	oldestAt := uint64(math.MaxUint64)
 	for account, removed := range s.byAccount {
@@ -72,6 +73,7 @@ func (s *removedRules) evictOldest() {
 			oldestAt = last
 		}
 	}
+
 	delete(s.byAccount, oldest)
 	s.before = max(s.before, oldestAt)
 }

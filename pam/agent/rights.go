@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// right is one thing that a role gives: a command as an account, or the login to it, which has no command.
+// right is a single permission of a role: running a command as an account or, if command is empty, logging in to it.
 type right struct {
 	as      statement.Account
 	command policy.Command

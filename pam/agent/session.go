@@ -2,8 +2,8 @@ package agent
 
 import "pim-ssh/pam/system"
 
-// finishStart does what is left of a start once its answer is given: the answer must not wait for it, and only a later
-// agent needs it.
+// finishStart reports and saves a new session, and prepares a cgroup for the next. It runs after the answer is sent, so
+// that the login or sudo run does not wait for it.
 func (a *Agent) finishStart(w *window, s system.Session, p *system.Peer) {
 	start := uint64(0)
 	if !s.IsPending() {
@@ -15,6 +15,7 @@ func (a *Agent) finishStart(w *window, s system.Session, p *system.Peer) {
 	if err := a.sessions.finishStart(s, start); err != nil {
 		a.logUnsavedSession(s, err)
 	}
+
 	w.gate.RLock()
 	defer w.gate.RUnlock()
 	if w.open == nil {

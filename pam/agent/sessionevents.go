@@ -14,21 +14,23 @@ import (
 // The agent notes when a session begins and closes, for reports and recordings. Nothing in this file starts a session,
 // moves it or changes its grants.
 
-// watchSession reads the connection that started a session. It learns from it that the session begins and that it is
-// over, which is when the last process that holds the other end has exited. Nothing that it reads can start, move or
-// prolong anything.
+// watchSession reads from the connection that started a session. A message says that the session has begun, and EOF
+// means that the last process holding the other end has exited. Nothing that it reads can start, move or prolong a
+// session.
 func (a *Agent) watchSession(ctx context.Context, line io.ReadCloser, s system.Session) {
 	defer a.sessions.markDisconnected(s.N)
 	stop := context.AfterFunc(ctx, func() { _ = line.Close() })
 	defer stop()
 	defer line.Close()
+
 	q, err := wire.ReadQuestion(line)
 	if begun, isBegun := q.(*wire.Begun); isBegun {
 		a.sessionBegan(s, begun)
 	}
+
 	more, _ := io.Copy(io.Discard, line)
 	if ctx.Err() != nil {
-		return // the next agent has no such connection, and looks at the processes
+		return // after a restart, the agent detects the session's end from its processes
 	}
 	if _, isBegun := q.(*wire.Begun); more > 0 || (!isBegun && !errors.Is(err, io.EOF)) {
 		a.log.Warn("unexpected message from a session", "session", s.Name(), "grant", s.Stem.Grant(), "question",
@@ -37,8 +39,8 @@ func (a *Agent) watchSession(ctx context.Context, line io.ReadCloser, s system.S
 	a.closeSession(s.N)
 }
 
-// sessionBegan notes that a session that the account question started has begun: then sudo needs no open_session
-// question.
+// sessionBegan marks a session that was started in PAM's account phase as running. This saves sudo from asking again in
+// open_session.
 func (a *Agent) sessionBegan(s system.Session, q *wire.Begun) {
 	account, err := statement.ParseAccount(q.User)
 	if err == nil {
@@ -59,15 +61,15 @@ func (a *Agent) sessionBegan(s system.Session, q *wire.Begun) {
 func (a *Agent) sessionClosedBy(p *system.Peer) {
 	process, err := p.Process()
 	if err != nil {
-		return // it is gone; the loop finds that out
+		return // the process has exited, which the loop will notice
 	}
 	if s, found := a.sessions.ofProcess(process); found {
 		a.closeSession(s.N)
 	}
 }
 
-// closeSession reports a session's end, once. The session stays known until no process lives in it: what `sudo -b` left
-// must end with the session's grants.
+// closeSession reports a session's end, once. The session stays registered while it has processes, because those left
+// by `sudo -b` must still end with the session's grants.
 func (a *Agent) closeSession(n uint64) {
 	if s, unreported := a.sessions.markClosed(n); unreported {
 		a.observer.SessionClosed(s)

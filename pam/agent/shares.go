@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/inflight"
 )
 
-// Any account can make setuid sudo connect and then stop it. So the questions of accounts have slots of their own,
-// apart from those of sshd and root, and one account gets a quarter of them.
+// Any account can make setuid sudo connect and then suspend it, which occupies a slot. So unprivileged accounts have a
+// pool of slots separate from that of sshd and root, and one account can use only a quarter of it.
 const (
 	accountsAtOnce = 64
 	perAccount     = 16
@@ -17,8 +17,8 @@ const (
 
 var errCrowded = errors.New("too many sudo processes are waiting for pim-hostd")
 
-// moveToShare gives up the connection's slot among those that the listener answers at once, and waits for one of an
-// account's, for as long as the PAM module waits or until ctx ends.
+// moveToShare releases the connection's slot in the listener's main pool, and waits for a slot in the account's share.
+// It gives up when the PAM module would time out, or when ctx ends.
 func (c *Conn) moveToShare(ctx context.Context, uid uint32) error {
 	c.release()
 	var limit <-chan time.Time // made only when needed: a timer wakes another thread
@@ -39,6 +39,7 @@ func (c *Conn) moveToShare(ctx context.Context, uid uint32) error {
 		}
 		return errCrowded
 	}
+
 	release, err := c.listener.shares.Take([]inflight.Share[uint32]{{Key: uid, Limit: perAccount}}, wait)
 	c.release = release
 	return err

@@ -11,12 +11,12 @@ import (
 // endCheckPause is how long a slow tool may delay the end of a grant.
 const endCheckPause = 500 * time.Millisecond
 
-// yieldingToEnds is for the loop: it calls run with a context that is cancelled when a grant must be ended. A slow machine
-// or name service can thus give a tool much time, and revocations do not wait for it. run must not change any window.
+// yieldingToEnds calls run with a context that is cancelled when a grant must be ended. A slow tool or name service can
+// thus have a long timeout without delaying revocations. Only the loop may call it, and run must not change any window.
 func (a *Agent) yieldingToEnds(ctx context.Context, run func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	watched := make(chan struct{})
-	go func() { // it may read the loop's state, because the loop waits here
+	go func() { // may read the loop's state, because the loop is blocked in this function
 		defer close(watched)
 		for {
 			select {
@@ -29,11 +29,13 @@ func (a *Agent) yieldingToEnds(ctx context.Context, run func(context.Context) er
 			}
 		}
 	}()
+
 	defer func() { cancel(); <-watched }()
 	return run(ctx)
 }
 
-// isEndDue leaves out an end that has failed before: it may never succeed, and must not keep other grants from opening.
+// isEndDue reports whether a grant must be ended now. It returns false if ending it has failed before, because that may
+// never succeed and must not keep other grants from opening.
 func (a *Agent) isEndDue(stem broker.Stem) bool {
 	w := a.windows.find(stem)
 	g, _ := a.ledger.Lookup(stem)

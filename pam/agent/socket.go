@@ -23,15 +23,16 @@ type Sockets struct {
 // moduleWait is how long the PAM module and pim-principals wait for an answer at most: PIM_WAIT_MS in client.h.
 const moduleWait = 15 * time.Second
 
-// quietTime is how long this agent does nothing for a sudo run that it has just put into its unit, because any work
-// beside sudo slows it down. Messages on the connection wait there, and the session's file waits too: when an agent
-// is killed within that time, the next agent ends the run.
+// quietTime is how long the agent stays idle after moving a sudo run into its unit, because concurrent work slows sudo
+// down. It delays both reading from the connection and saving the session. If the agent is killed during that time, the
+// next agent ends the run.
 const quietTime = 25 * time.Millisecond
 
 // serve answers the sockets until ctx ends, and returns when the last answer is given. It closes them.
 func (a *Agent) serve(ctx context.Context, s Sockets) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+
 	var group sync.WaitGroup
 	errs := make([]error, 2)
 	group.Go(func() {
@@ -42,6 +43,7 @@ func (a *Agent) serve(ctx context.Context, s Sockets) error {
 		errs[1] = a.serveSocket(ctx, s.Principals, a.mayAskPrincipals)
 		stop()
 	})
+
 	group.Wait()
 	return errors.Join(errs...)
 }
@@ -68,23 +70,26 @@ func (a *Agent) handler(ctx context.Context, listener *Listener,
 		case err != nil:
 			listener.log.Warn("refused a malformed or unauthorised query", "error", err)
 		}
+
 		if !v.started.Connected {
 			return
 		}
 		kept := conn.detach()
 		listener.sessions.Go(func() {
-			if recorderOf(v.started) == "" { // a recording waits for sudo's message, and sudo for the recording
+			// No pause for a recorded run: sudo waits for the recording, which waits for sudo's message to be read.
+			if recorderOf(v.started) == "" {
 				select {
 				case <-ctx.Done():
 				case <-a.clock.After(quietTime):
 				}
 			}
+
 			hasEnded := kept.isClosed()
 			if !hasEnded {
 				v.afterAnswer()
 			}
 			a.watchSession(ctx, kept, v.started)
-			if hasEnded { // then nothing is saved if no process is left
+			if hasEnded { // the session is closed by now, so it is saved only if it left processes
 				v.afterAnswer()
 			}
 		})
@@ -103,12 +108,14 @@ func (a *Agent) answerQuestion(ctx context.Context, conn *Conn,
 		return verdict{}, fmt.Errorf("peer: %w", err)
 	}
 	defer p.Close()
+
 	isOrdinaryUser := p.RealUID != 0 && p.RealUID != a.config.Helper
 	if isOrdinaryUser {
 		if err := conn.moveToShare(ctx, p.RealUID); err != nil {
 			return verdict{}, fmt.Errorf("uid %d: %w", p.RealUID, err)
 		}
 	}
+
 	q, err := readQuestion(ctx, conn)
 	if err != nil {
 		return verdict{}, fmt.Errorf("pid %d: %w", p.PID, markIfLate(err))
@@ -116,6 +123,7 @@ func (a *Agent) answerQuestion(ctx context.Context, conn *Conn,
 	if err := may(q, p); err != nil {
 		return verdict{}, errors.Join(err, wire.WriteAnswer(conn, wire.Answer{}))
 	}
+
 	if _, isClose := q.(*wire.Close); isClose {
 		a.sessionClosedBy(p)
 		if !conn.isAbandoned() { // only a sudo whose command has left processes waits for an answer
@@ -126,6 +134,7 @@ func (a *Agent) answerQuestion(ctx context.Context, conn *Conn,
 	if conn.isAbandoned() { // the module has decided without us, so nothing may be moved or reported
 		return verdict{}, fmt.Errorf("pid %d: %w", p.PID, errLate)
 	}
+
 	ctx = context.WithValue(ctx, waitsKey{}, func() waits { return a.waitsFor(q) })
 	answer, v := a.answer(ctx, q, p)
 	writeErr := wire.WriteAnswer(conn, answer)

@@ -24,7 +24,7 @@ const maxRunAs = 600
 type caller struct {
 	account statement.Account
 	uid     uint32
-	exempt  bool // by host.yaml
+	exempt  bool // host.yaml allows it to use sudo without a grant
 }
 
 // sudoCaller identifies who runs sudo. The name from PAM is unverified, so it must match the kernel's real uid.
@@ -33,6 +33,7 @@ func (a *Agent) sudoCaller(name string, p *system.Peer) (caller, error) {
 	if err != nil {
 		return caller{}, err
 	}
+
 	uid, err := a.config.Lookup(account)
 	switch {
 	case err != nil:
@@ -42,6 +43,7 @@ func (a *Agent) sudoCaller(name string, p *system.Peer) (caller, error) {
 	case uid == 0:
 		return caller{}, fmt.Errorf("account %s has uid 0, and grants do not apply to uid 0", account)
 	}
+
 	exempt, err := a.isExemptCaller(account, p)
 	return caller{account: account, uid: uid, exempt: exempt}, err
 }
@@ -63,12 +65,14 @@ func (a *Agent) sudoGrants(ctx context.Context, c caller, p *system.Peer) (live 
 	} else if a.heardTooLate(ctx, c.uid, c.account) {
 		refusal = deny(errHeardTooLate, "")
 	}
+
 	if len(live) == 0 {
 		if grant, hint, why := a.whyOtherSudoCaller(c.account, p); why != nil {
 			refusal = deny(why, hint).under(grant)
 		}
 		return nil, refusal
 	}
+
 	if err := a.checkRulesUsed(live, c, p); err != nil {
 		return nil, deny(err, "").under(live[0].Stem)
 	}
@@ -95,7 +99,7 @@ func (a *Agent) liveSudo(s ledger.Snapshot, grants []ledger.Grant, name statemen
 	uid uint32) (live []ledger.Grant, refusal verdict) {
 	hangs := false // avoids waiting for a hung name service once for each other user's grant
 	for _, g := range grants {
-		if account := g.SudoCaller(); account != name { // the uid of name is known
+		if account := g.SudoCaller(); account != name { // name itself is already known to have this uid
 			if hangs {
 				continue
 			}
@@ -105,9 +109,10 @@ func (a *Agent) liveSudo(s ledger.Snapshot, grants []ledger.Grant, name statemen
 				continue
 			}
 		}
+
 		_, err := a.timeLeft(s, g.Grant, finding.Sudo)
 		if err != nil {
-			if !errors.Is(refusal.why, errNotOpen) { // retryWhenOpen waits for it, whatever other reasons there are
+			if !errors.Is(refusal.why, errNotOpen) { // retryWhenOpen must see errNotOpen, so no other reason replaces it
 				refusal = verdict{why: err}
 				if g.SudoFrom == "" { // in a shared account the caller may be somebody else
 					refusal.grant = g.Stem
@@ -117,6 +122,7 @@ func (a *Agent) liveSudo(s ledger.Snapshot, grants []ledger.Grant, name statemen
 		}
 		live = append(live, g)
 	}
+
 	if len(live) == 0 && refusal.why == nil {
 		refusal.why = fmt.Errorf("%s has no active grant that allows sudo on %s", name, s.Host.Name)
 	}
@@ -125,7 +131,7 @@ func (a *Agent) liveSudo(s ledger.Snapshot, grants []ledger.Grant, name statemen
 
 // mayRunAs reports whether one of the grants runs commands as an account, and no finding blocks that.
 func (a *Agent) mayRunAs(grants []ledger.Grant, account statement.Account) bool {
-	if _, err := statement.ParseAccount(string(account)); err != nil { // no report could name it
+	if _, err := statement.ParseAccount(string(account)); err != nil { // a report could not contain an invalid account name
 		return false
 	}
 	findings := a.Snapshot().Findings
@@ -161,9 +167,9 @@ func (a *Agent) ownersOfRun(live []ledger.Grant, run sudoers.Run, p *system.Peer
 	return owners
 }
 
-// ownerFirst moves to the front the grant under which a run is reported and recorded: one that allows any command as
-// the run's account, then full root, then one that may have allowed this command.
-// The run still ends with each of the grants.
+// ownerFirst sorts grants so that the first is the one under which a run is reported and recorded. It prefers a grant
+// that allows any command as the run's account, then one that gives full root, then one that may have allowed this
+// command. The run still ends when any of the grants does.
 func ownerFirst(grants []ledger.Grant, run sudoers.Run) []ledger.Grant {
 	rank := func(g ledger.Grant) int {
 		commands := run.MayMatch(g.Sudo)
@@ -180,9 +186,9 @@ func ownerFirst(grants []ledger.Grant, run sudoers.Run) []ledger.Grant {
 	return slices.SortedStableFunc(slices.Values(grants), func(x, y ledger.Grant) int { return rank(x) - rank(y) })
 }
 
-// grantsThatAllow picks the live grants to which a sudo run belongs. mayMatch returns the commands by which sudo may
-// have allowed it: PAM does not see which one did. If grants give all of these, the run belongs to the one that ends
-// last. Otherwise it belongs to each grant that may have allowed it.
+// grantsThatAllow selects the grants to which a sudo run belongs. PAM cannot see which rule allowed the run, so
+// mayMatch returns every command that could have. If some grants each give all of those commands, the run belongs to
+// the one among them that ends last. Otherwise it belongs to every grant that could have allowed it.
 func grantsThatAllow(live []ledger.Grant, mayMatch func([]policy.SudoRule) []policy.Command) []ledger.Grant {
 	var owners []ledger.Grant
 	var all []policy.Command
@@ -192,6 +198,7 @@ func grantsThatAllow(live []ledger.Grant, mayMatch func([]policy.SudoRule) []pol
 			all = append(all, commands...)
 		}
 	}
+
 	var last []ledger.Grant
 	for _, g := range owners {
 		own := mayMatch(g.Sudo)
@@ -202,6 +209,7 @@ func grantsThatAllow(live []ledger.Grant, mayMatch func([]policy.SudoRule) []pol
 			last = []ledger.Grant{g}
 		}
 	}
+
 	if last != nil {
 		return last
 	}
@@ -216,6 +224,7 @@ func (a *Agent) addGroupGrants(live []ledger.Grant, account statement.Account, p
 			live = append(live, g)
 		}
 	}
+
 	unit, name, err := system.GrantOfProcess(p.PID)
 	if unit == "" || err != nil {
 		return live, err
@@ -224,6 +233,7 @@ func (a *Agent) addGroupGrants(live []ledger.Grant, account statement.Account, p
 	if !known || s.Stem != unit {
 		return nil, errors.New("the agent does not know which grants this session belongs to: log in again")
 	}
+
 	for _, stem := range s.Grants {
 		live = a.addLoginGrant(live, stem)
 		if !a.isAmong(stem, live...) {

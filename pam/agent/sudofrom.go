@@ -8,8 +8,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// A grant's sudo rules work from one account: the holder's own, or the shared account that the role names in
-// sudo_from. In a shared account the uid does not say who calls. The unit in which the caller runs does.
+// A grant's sudo rules work from one account: the holder's own, or the shared account that the role names in sudo_from.
+// In a shared account the uid does not identify the user, so the agent uses the unit in which the caller runs.
 
 // keepCallersGrants drops other users' grants for sudo from a shared account. The caller is the holder of the grant in
 // whose unit the process runs. That may be another of their grants, because ssh cannot know which one a login will

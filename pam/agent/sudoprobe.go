@@ -16,8 +16,8 @@ const firstProbeWait = 5 * time.Second
 // maxRewrite is how long CheckSudo waits for the loop.
 const maxRewrite = 10 * time.Second
 
-// CheckSudo asks this machine's sudo again what it understands. If that has changed, it returns when the loop has
-// written the rules of open grants for it.
+// CheckSudo probes again which features this host's sudo supports. If they have changed, it waits for the loop to
+// rewrite the rules of open grants.
 func (a *Agent) CheckSudo(ctx context.Context) {
 	before := *a.sudo.Load()
 	a.probeSudo(ctx)
@@ -29,7 +29,8 @@ func (a *Agent) CheckSudo(ctx context.Context) {
 	a.awaitRound(ctx)
 }
 
-// probeSudo changes nothing while sudo gives no answer, as during an upgrade.
+// probeSudo detects and stores the features of this host's sudo. It keeps the previous result if sudo does not answer,
+// as during an upgrade.
 func (a *Agent) probeSudo(ctx context.Context) {
 	sudo, unfit := a.config.Tools.Probe(ctx)
 	if errors.Is(unfit, sudoers.ErrNoAnswer) {
@@ -38,6 +39,7 @@ func (a *Agent) probeSudo(ctx context.Context) {
 		}
 		return
 	}
+
 	if unfit == nil && *a.sudo.Swap(&sudo) != sudo {
 		a.log.Info("adapted the sudo rules of grants to this host's version of sudo", "notafter", !sudo.Basic, "commands_from_log", sudo.Log != "")
 	}
@@ -50,5 +52,5 @@ func (a *Agent) probeSudo(ctx context.Context) {
 	}
 }
 
-// SudoLogsRuns reports whether sudo writes what runs under grants to our log.
+// SudoLogsRuns reports whether sudo writes the commands that run under grants to pim-ssh's sudo log.
 func (a *Agent) SudoLogsRuns() bool { return a.sudo.Load().Log != "" }

@@ -15,15 +15,15 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// PAM cannot see which of sudo's rules allowed a run: with any live grant of the account, the agent allows it. So the
-// agent keeps two things apart.
+// PAM cannot see which sudo rule allowed a run, so the agent allows it if the account has any active grant. That needs
+// two precautions.
 //
-// The rules of a grant that may start nothing now, as under a stale role, are hidden while another grant of the same
-// account may start something. While no grant of the account may, they stay: then the agent refuses through PAM and
-// says why, which sudo without a rule would not.
+// First, if a grant is unusable at the moment, for example because of its role's offline limit, its rules are hidden
+// while the same account has another grant that is usable. If the account has none, the rules stay, so that sudo asks
+// PAM and the agent can explain the refusal.
 //
-// And sudo picks its rule first and asks PAM later. Its caller can stop it in between for as long as they like. So
-// every rule that may have allowed a run must be one that a live grant gives now.
+// Second, sudo matches a rule before it asks PAM, and the caller can suspend it in between for any length of time. So
+// every rule that could have allowed a run must still be given by an active grant.
 
 // accountsWithSudo returns the accounts that may run sudo now under an open grant.
 func (a *Agent) accountsWithSudo() map[statement.Account]bool {
@@ -39,8 +39,8 @@ func (a *Agent) accountsWithSudo() map[statement.Account]bool {
 	return found
 }
 
-// openRules writes a grant's sudo rules, or removes them while they must be hidden; updateRules brings them back. A
-// sudo that reads nothing now, as in the middle of an upgrade, keeps nobody from logging in.
+// openRules writes a grant's sudo rules. If the grant cannot use sudo now or writing fails, it removes them, and
+// updateRules restores them later. A broken sudo, as in the middle of an upgrade, therefore does not prevent logins.
 func (a *Agent) openRules(ctx context.Context, w *window, g broker.Grant, sudo sudoers.Tools) (hidden bool, err error) {
 	if len(sudoers.RulesOf(g)) == 0 {
 		return false, atomicfile.Remove(a.sudoersPath(g.Stem))
@@ -67,21 +67,22 @@ func (a *Agent) hidesRules(s ledger.Snapshot, g broker.Grant) bool {
 			(a.loop.maySudo[g.SudoCaller()] && a.mayStart(s, finding.Sudo, g) != nil))
 }
 
-// areRulesOutdated reports whether an open grant's sudo rules must be removed, written again, or written for another
-// sudo.
+// areRulesOutdated reports whether an open grant's sudo rules must be hidden, restored, or rewritten because sudo has
+// changed.
 func (a *Agent) areRulesOutdated(s ledger.Snapshot, w *window, g broker.Grant) bool {
 	hide := a.hidesRules(s, g)
 	return hide != w.open.rulesHidden || (!hide && len(g.Sudo) > 0 && w.open.sudo != *a.sudo.Load())
 }
 
-// updateRules removes a grant's sudo rules while PAM would allow their runs by another grant, and writes them again
-// after that, and when sudo has changed.
+// updateRules hides a grant's sudo rules when hidesRules says so, and restores them afterwards. It also rewrites them
+// when sudo has changed.
 func (a *Agent) updateRules(ctx context.Context, s ledger.Snapshot, w *window, g broker.Grant) {
 	hide := a.hidesRules(s, g)
 	sudo := *a.sudo.Load()
 	if !a.areRulesOutdated(s, w, g) || (!hide && s.Boot < w.nextOpenAt) {
 		return
 	}
+
 	var err error
 	if hide {
 		err = atomicfile.Remove(a.sudoersPath(g.Stem))
@@ -93,6 +94,7 @@ func (a *Agent) updateRules(ctx context.Context, s ledger.Snapshot, w *window, g
 		a.retryRules(w, g, err)
 		return
 	}
+
 	w.failedOpens = 0
 	w.nextOpenAt = 0
 	open := *w.open
@@ -114,13 +116,13 @@ func (a *Agent) retryRules(w *window, g broker.Grant, err error) {
 	a.log.Error("cannot update a grant's sudo rules; trying again", "grant", g.ID, "error", err)
 }
 
-// checkRulesUsed reports why a sudo run may not go on, though its caller holds live grants: a rule that these grants do
-// not give may have allowed it.
+// checkRulesUsed refuses a sudo run if sudo could have matched a rule that none of the caller's active grants gives.
 func (a *Agent) checkRulesUsed(live []ledger.Grant, c caller, p *system.Peer) error {
 	var has []right
 	for _, g := range live {
 		has = append(has, commands(g.Sudo)...)
 	}
+
 	for _, stem := range a.openGrants.forSudo(c.account, c.uid) {
 		opened, _ := a.windows.state(stem)
 		if opened == nil || opened.rulesHidden {
@@ -133,18 +135,20 @@ func (a *Agent) checkRulesUsed(live []ledger.Grant, c caller, p *system.Peer) er
 			return fmt.Errorf("another user's grant of role %s currently gives %s more sudo rules, and sudo cannot "+
 				"tell that user from you: ask a steward to give the roles different accounts", opened.grant.Role, c.account)
 		}
-		a.wake.Set() // the loop removes them
+		a.wake.Set() // makes the loop remove those rules
 		return fmt.Errorf("grant %s can no longer be used, and its sudo rules are still being removed: try again in a moment",
 			opened.grant.ID)
 	}
+
 	last := a.removedRules.lastRemoval(c.account, has)
 	if last == 0 {
-		return nil // none was ever taken; asking the kernel when a process began takes longer than all of the above
+		return nil // no rule was removed, so skip reading the process's start time, which is the slowest step
 	}
 	if last == notYetRemoved {
 		return errors.New("this host cannot remove the sudo rules of a grant that has ended: ask an administrator to " +
 			"check journalctl -u pim-hostd")
 	}
+
 	process, err := p.Process()
 	if err != nil {
 		return err

@@ -22,7 +22,7 @@ func (a *Agent) terminateBeforeEnd(m clock.Moment, w *window) time.Duration {
 		w.termination = expiry.Termination{}
 		return left - expiry.Grace
 	case left <= 0:
-		return shortPause // the timers are at work
+		return shortPause // systemd's timers are killing the sessions
 	}
 	a.terminate(a.sessionCgroups(w.stem), &w.termination, left, fmt.Sprintf("%s ends now: the grant has expired", w.stem.Grant()))
 	return min(left, expiry.RecheckPause)
@@ -39,7 +39,7 @@ func (a *Agent) terminateNow(w *window, why string) time.Duration {
 	return a.terminate(a.sessionCgroups(w.stem), &w.termination, left, fmt.Sprintf("%s ends now: %s", w.stem.Grant(), why))
 }
 
-// terminate takes the next step of a termination; the first writes line on the terminals.
+// terminate runs the next step of a termination. The first step writes line to the sessions' terminals.
 func (a *Agent) terminate(sessions map[string]system.Cgroup, t *expiry.Termination, left time.Duration, line string) time.Duration {
 	return t.Step(sessions, left, func(alive []system.Cgroup) {
 		a.terminals.Notify(alive, "pim-ssh: "+line)

@@ -16,17 +16,17 @@ import (
 // An answer may wait for a grant that is just arriving or opening. The question is then judged again from the start, so
 // nothing in this file can allow a start.
 
-// waits are how long an answer may wait for something else.
+// waits holds the time limits for delaying an answer.
 type waits struct {
-	opening time.Duration // for the loop to open a grant
-	broker  time.Duration // for a broker, before a refusal
+	opening time.Duration // how long to wait for the loop to open a grant
+	broker  time.Duration // how long to wait for a broker before refusing
 }
 
 // waitsKey is the context key of a function that returns a question's waits. A context with a deadline would start a
 // timer for each question, and wake a second thread for it, while hardly any answer waits.
 type waitsKey struct{}
 
-// maxOpeningWait is the wait of a caller that asks again, as pim-principals does, or that gives up after 0.8 s.
+// maxOpeningWait is the longest wait for a caller that retries, as pim-principals does, or that gives up after 0.8 s.
 const maxOpeningWait = 500 * time.Millisecond
 
 // waitsFor returns the waits of a question. On a host that enforces, PAM asks once and waits for moduleWait.
@@ -44,8 +44,8 @@ func waitsOf(ctx context.Context) waits {
 	return waits{maxOpeningWait, maxOpeningWait}
 }
 
-// catchUp is for a refusal on a host that may not have heard of a new grant. It reports whether the host has heard
-// from a broker just now, in time to judge again.
+// catchUp tries to reach a broker before a refusal, in case this host has not received a new grant yet. It reports
+// whether an update has just arrived, so that the question is worth deciding again.
 func (a *Agent) catchUp(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, waitsOf(ctx).broker)
 	defer cancel()
@@ -63,7 +63,7 @@ func (a *Agent) awaitOpening(ctx context.Context) {
 type rounds struct {
 	mu    sync.Mutex // guards count
 	count uint64
-	done  sync.Cond // broadcast after each
+	done  sync.Cond // broadcast after each round
 }
 
 func (r *rounds) finish() {
@@ -85,7 +85,7 @@ func (a *Agent) awaitRound(ctx context.Context) {
 		r.done.Broadcast()
 	})
 	defer stop()
-	for from := r.count; r.count < from+2 && ctx.Err() == nil; { // the next one may have begun before us
+	for from := r.count; r.count < from+2 && ctx.Err() == nil; { // two rounds, because the first may have begun before this call
 		a.wake.Set()
 		r.done.Wait()
 	}
@@ -93,11 +93,11 @@ func (a *Agent) awaitRound(ctx context.Context) {
 
 var errHeardTooLate = errors.New("this host has only just received your grant: run the command again")
 
-// heardTooLate reports whether a refused caller holds a grant after all. The run stays refused, because sudo read its
-// rules before it asked. A host that only observes lets no sudo wait.
+// heardTooLate reports whether a refused caller turns out to hold a grant once the host has caught up with a broker.
+// The run stays refused, because sudo read its rules before it asked. In observe mode, sudo is never delayed for this.
 //
-// sudo asks only when a rule matches, as under an open grant whose contact is stale. A caller without any rule has to
-// wait for the next dial.
+// sudo asks PAM only if a rule matches, for example that of an open grant whose offline limit has passed. A caller
+// without any rule has to wait until the host reconnects by itself.
 func (a *Agent) heardTooLate(ctx context.Context, uid uint32, name statement.Account) bool {
 	if !a.IsEnforcing() || !a.catchUp(ctx) {
 		return false
@@ -109,19 +109,20 @@ func (a *Agent) heardTooLate(ctx context.Context, uid uint32, name statement.Acc
 	return err == nil || errors.Is(err, errNotOpen)
 }
 
-// shouldAskAgain reports whether a refused certificate may be that of a grant which is on its way to being open here.
+// shouldAskAgain reports whether a refused certificate may belong to a grant that is about to open on this host.
 func (a *Agent) shouldAskAgain(q *wire.Principals, grant broker.Stem, why error, isCatchingUp bool) bool {
 	isClosed := errors.Is(why, errNotOpen)
 	mayBeUnderWay := errors.Is(why, ledger.ErrUnknownGrant) && a.isYounger(q, dossierDelay)
 	return mayBeUnderWay || ((isCatchingUp || isClosed) && a.isYounger(q, newGrant)) || (isClosed && a.isOpening(grant))
 }
 
-// newGrant is how long after its start a grant may still be on its way to being open here: a script logs in at once, and
-// a busy host may need some seconds for a provider's keys and the unit.
+// newGrant is how long after its start a grant may still be opening on this host. A script logs in at once, and a busy
+// host may need a few seconds to fetch an identity provider's keys and start the unit.
 const newGrant statement.Seconds = 10
 
-// dossierDelay is how long after its start a grant may be unknown although the stream works. It is short, because ssh
-// may also offer the certificate of another host's grant, and waits up to twice that for the refusal.
+// dossierDelay is how long after a grant's start its proof may still be in transit on a working stream. It is short,
+// because ssh may also offer the certificate of another host's grant, and then waits up to twice this long for the
+// refusal.
 const dossierDelay statement.Seconds = 3
 
 // isYounger reports whether the certificate's window began less than age ago.
@@ -131,8 +132,8 @@ func (a *Agent) isYounger(q *wire.Principals, age statement.Seconds) bool {
 	return err == nil && cert.ValidAfter <= uint64(now) && now < statement.Time(cert.ValidAfter).Add(age)
 }
 
-// isOpening reports whether the loop has only just begun to open a grant. It opens old ones too: after a restart, and
-// when a provider's keys come late.
+// isOpening reports whether the loop has only just begun to open a grant. The grant itself may be old, after a restart
+// or when an identity provider's keys arrive late.
 func (a *Agent) isOpening(stem broker.Stem) bool {
 	w := a.windows.find(stem)
 	if w == nil {
@@ -142,7 +143,7 @@ func (a *Agent) isOpening(stem broker.Stem) bool {
 	return since != 0 && a.clock.Boot()-since < newGrant.Std()
 }
 
-// noteDue notes the first round in which a window that is not open should be.
+// noteDue records when a closed window first became due to open.
 func (w *window) noteDue(now time.Duration) {
 	if w.open == nil {
 		w.dueAt.CompareAndSwap(0, int64(now))

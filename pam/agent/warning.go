@@ -13,10 +13,10 @@ import (
 // warningTimes are how long before their end sessions are warned.
 var warningTimes = []time.Duration{10 * time.Minute, 5 * time.Minute, time.Minute}
 
-// warning is the last warning of one end. When the end moves, the warnings start again.
+// warning tracks the expiry warnings for one end time. When that time changes, the warnings start again.
 type warning struct {
-	end  statement.Time // of what runs
-	left time.Duration  // what was left at the last warning, or when this end was first seen
+	end  statement.Time // when the sessions end
+	left time.Duration  // the time left at the last warning, or when this end was first seen
 }
 
 // due returns the warning time that was reached since the last call, 0 for none. A window that is not longer than a
@@ -41,10 +41,12 @@ func (a *Agent) warnBeforeEnd(m clock.Moment, w *window) {
 	if !w.onMachine || w.sessionsEnd.Wall == 0 {
 		return
 	}
+
 	mark := w.lastWarning.due(w.sessionsEnd.Wall, m.Remaining(w.sessionsEnd))
 	if mark == 0 {
 		return
 	}
+
 	left := fmt.Sprintf("%d minutes", mark/time.Minute)
 	if mark == time.Minute {
 		left = "1 minute"

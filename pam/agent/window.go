@@ -42,20 +42,20 @@ type window struct {
 	sessionsEnd   clock.Deadline    // running sessions end then: at end, or later under an extension
 	extension     broker.GrantID    // the extension that set sessionsEnd, if any
 	timersFor     statement.Time    // sessionsEnd, once this agent has read unit and timers back; else 0
-	membership    groups.Membership // what the timers remove
+	membership    groups.Membership // the group memberships, which the timers remove
 	withheld      bool              // taken off the machine because of a finding, except for its window file
-	awaitsBase    bool              // its end is not reported yet: see endContinuedSessions
+	awaitsBase    bool              // its end must not be reported until endContinuedSessions has succeeded
 	endUnreported bool              // it ended under an earlier agent, which left something on the machine
-	rulesToRemove *broker.Grant     // whose sudoers file could not be removed yet
+	rulesToRemove *broker.Grant     // set while the grant's sudoers file could not be removed
 	lastWarning   warning
 	termination   expiry.Termination
 
-	failedOpens, failedEnds int    // since the last that succeeded
+	failedOpens, failedEnds int    // consecutive failures
 	refusedGroups           string // why some of the grant's groups cannot be given, as last logged
-	// Boottimes.
+	// The remaining fields are times on the boottime clock.
 	nextOpenAt, nextEndAt, nextJoinAt time.Duration // the earliest retry after a failure
-	lateLoginsUntil                   time.Duration // until which logins may appear that began before the groups did
-	claimSeenAt                       time.Duration // at which the loop first waited for the check of the holder's account
+	lateLoginsUntil                   time.Duration // until then, logins that began before the groups were added may still appear
+	claimSeenAt                       time.Duration // when the loop first waited for the holder's account to be checked
 }
 
 // openWindow is what exists on this machine for a grant. It is replaced, and never changed.
@@ -64,7 +64,7 @@ type openWindow struct {
 	end, sessionsEnd clock.Deadline
 	grant            broker.Grant  // the grant as written to the sudoers file
 	rulesHidden      bool          // the grant is open without its sudo rules
-	sudo             sudoers.Tools // for which the rules were written
+	sudo             sudoers.Tools // the sudo that the rules were written for
 	membership       groups.Membership
 }
 
@@ -198,8 +198,8 @@ func (a *Agent) readWindowFile(stem broker.Stem) (f windowFile, err error) {
 	return f, err
 }
 
-// deadlineOf returns the end of a grant's window, or the end in its window file when this boot wrote one that is
-// earlier. If the window has become shorter since then, the end in the file is that much earlier too.
+// deadlineOf returns the end of a grant's window. If a window file from this boot has an earlier boottime deadline,
+// that deadline applies, less any time by which the grant has been shortened since.
 func (a *Agent) deadlineOf(g broker.Grant) (clock.Deadline, error) {
 	d := a.clock.Deadline(g.Until)
 	f, err := a.readWindowFile(g.Stem)

@@ -8,7 +8,7 @@ import (
 // LogPause is how long the same line is not logged again.
 const LogPause = 5 * time.Minute
 
-// maxKeys bounds a Throttle: beyond it, it starts over.
+// maxKeys bounds the size of a Throttle, which forgets all keys when it is full.
 const maxKeys = 1024
 
 // Throttle keeps something that happens again and again from being logged or reported each time.
@@ -16,13 +16,14 @@ type Throttle struct {
 	boot func() time.Duration
 
 	mu   sync.Mutex               // guards last
-	last map[string]time.Duration // boottime at which each key last counted
+	last map[string]time.Duration // boottime at which Recently last returned false for each key
 }
 
 // NewThrottle makes a Throttle that has seen no key.
 func NewThrottle(c Clock) *Throttle { return &Throttle{boot: c.Boot, last: map[string]time.Duration{}} }
 
-// Recently reports whether the key has counted within the pause. If not, it counts now.
+// Recently reports whether the key was let through less than pause ago. If not, it starts a new pause for the key and
+// returns false.
 func (t *Throttle) Recently(key string, pause time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

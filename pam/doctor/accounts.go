@@ -27,7 +27,7 @@ func CheckLogins(ctx context.Context, p HostState) []Finding {
 func checkAccounts(ctx context.Context, p HostState) []Finding {
 	var found []Finding
 	host := checker{p.host()}
-	servers := p.servers(ctx).Servers // Findings reports unread ones
+	servers := p.servers(ctx).Servers // Findings reports the servers that cannot be read
 	for _, account := range host.Logins {
 		name := string(account)
 		why, next := readLogin(ctx, name).refusal(dayOf(p.Now()))
@@ -62,7 +62,7 @@ type login struct {
 
 func readLogin(ctx context.Context, name string) login {
 	line := func(database string) string {
-		out, _ := system.Run(ctx, nil, "getent", database, name) // no output is the answer
+		out, _ := system.Run(ctx, nil, "getent", database, name) // empty output means that there is no such account
 		return strings.TrimSpace(string(out))
 	}
 	return login{name, line("passwd"), line("shadow")}

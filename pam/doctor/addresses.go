@@ -44,11 +44,12 @@ func CheckAddresses(p HostState, own []netip.Addr) []Finding {
 	if p.Unread != nil {
 		return nil
 	}
-	if _, inPool := p.Chain.Current().PoolOf(string(p.Host.Name)); inPool { // it renews its token instead
+	if _, inPool := p.Chain.Current().PoolOf(string(p.Host.Name)); inPool { // a pool host updates its address by renewing its token
 		return nil
 	}
+
 	path := filepath.Join(p.Spool, "own-addresses")
-	seen, _ := os.ReadFile(path) // there is none at first
+	seen, _ := os.ReadFile(path) // the file is missing before the first check
 	var stale []string
 	command := "pim-ssh host address " + string(p.Host.Name)
 	for _, address := range p.Chain.Current().AddressesOf(p.Host.Name, p.Addresses) {
@@ -63,7 +64,7 @@ func CheckAddresses(p HostState, own []netip.Addr) []Finding {
 		case isOwn && !wasOwn:
 			seen = append(seen, host+"\n"...)
 			_ = atomicfile.Write(path, seen, 0o600) // the next check tries again
-		case wasOwn && !isOwn && successor >= 0: // without one the network is down, as during a boot
+		case wasOwn && !isOwn && successor >= 0: // if there is no replacement address, the network is down, as during a boot
 			stale = append(stale, address)
 			address = strings.Replace(address, host, own[successor].String(), 1)
 		}
@@ -72,6 +73,7 @@ func CheckAddresses(p HostState, own []netip.Addr) []Finding {
 		}
 		command += " " + address
 	}
+
 	where := strings.Join(stale, ",")
 	f := finding.New(finding.AddressStale, where, "this host is listed with the address "+where+", which it no longer has",
 		"ask a steward: "+command)

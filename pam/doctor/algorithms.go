@@ -16,20 +16,21 @@ import (
 // A refusal is why a login fails, and what to do. The zero value refuses nothing.
 type refusal struct {
 	why, next string
-	partial   bool // some grants log in all the same
+	partial   bool // some grants can still log in
 }
 
-// seeFIPS is the next step for an sshd that takes no Ed25519.
+// seeFIPS is the suggested fix for an sshd that does not accept Ed25519.
 const seeFIPS = "allow that algorithm in sshd's configuration; if FIPS mode forbids it, see FIPS in the manual"
 
-// accepts reports whether one of sshd's lists of algorithms has one for a key. Those of RSA have other names than the key.
+// accepts reports whether sshd's algorithm list under keyword allows a key. RSA's algorithms are named differently from
+// its key type.
 func accepts(have sshd.Settings, keyword string, key statement.Key) bool {
 	return slices.ContainsFunc(strings.Split(have.Get(keyword), ","), func(algorithm string) bool {
 		return algorithm == key.Type() || (key.Type() == "ssh-rsa" && (algorithm == "rsa-sha2-256" || algorithm == "rsa-sha2-512"))
 	})
 }
 
-// refusalOfAlgorithms returns the list of sshd's that lacks the algorithm of grants' keys or of a CA.
+// refusalOfAlgorithms returns a refusal if sshd does not accept the algorithm of grants' certificates or of a CA.
 func (p checker) refusalOfAlgorithms(have sshd.Settings) refusal {
 	certificate := p.GrantKeys.CertificateAlgorithm()
 	if !slices.Contains(strings.Split(have.Get("PubkeyAcceptedAlgorithms"), ","), certificate) {
@@ -46,8 +47,8 @@ func (p checker) refusalOfAlgorithms(have sshd.Settings) refusal {
 		refused[0].Fingerprint()), seeFIPS, len(refused) < len(p.CAs)}
 }
 
-// refusalOfHostKeys finds an sshd that shows none of the keys that the host tells people of, so that their ssh refuses
-// it. Reading the keys takes a process for each, so an sshd that may show an Ed25519 key is not examined.
+// refusalOfHostKeys returns a refusal if sshd offers none of the host keys that users' clients know, so that ssh would
+// reject the host. Reading the keys starts a process for each, so the check is skipped if sshd allows Ed25519.
 func refusalOfHostKeys(ctx context.Context, s sshd.Server, have sshd.Settings) refusal {
 	if slices.Contains(strings.Split(have.Get("HostKeyAlgorithms"), ","), statement.Ed25519.Algorithm()) {
 		return refusal{}

@@ -24,7 +24,7 @@ type ChangeDetector struct {
 	Platform configfiles.Platform
 
 	watch     filewatch.Watch
-	files     string // their part of the fingerprint
+	files     string // the files' part of the fingerprint, cached
 	listeners sshd.Listeners
 }
 
@@ -49,7 +49,7 @@ func (s *ChangeDetector) Fingerprint() string {
 		files := expand(watched(s.Platform))
 		s.watch.Add(append(files, noLoginFile, configfiles.SudoersRSFile, configfiles.GrantRulesDir)...)
 		_, noLogin := os.Lstat(noLoginFile)
-		sudo, _ := filepath.EvalSymlinks(s.Platform.Sudo.Program) // a change of sudo may move only a link in between
+		sudo, _ := filepath.EvalSymlinks(s.Platform.Sudo.Program) // switching to another sudo may change only an intermediate symlink
 		s.files = fmt.Sprint(fingerprint(append(files, sudo, configfiles.SudoersRSFile)), unknownRuleFiles(), noLogin == nil)
 	}
 	return fmt.Sprint(s.files, s.listeners.Describe())
@@ -103,7 +103,7 @@ func addFileState(sum hash.Hash, file string) {
 	_, _ = sum.Write([]byte(file))
 }
 
-// unknownRuleFiles returns the files in the directory of grants' rules whose names are no grant's.
+// unknownRuleFiles returns the files in the grants' sudoers directory that are not named after a grant.
 func unknownRuleFiles() []string {
 	entries, _ := os.ReadDir(configfiles.GrantRulesDir)
 	var found []string

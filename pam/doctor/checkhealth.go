@@ -22,7 +22,7 @@ func CheckHealth(ctx context.Context, p HostState) Report {
 		checkSpecialFiles, checkOwnAddresses} {
 		r.Findings = append(r.Findings, finished(check(ctx, p))...)
 	}
-	if !enforce.Enforcing() { // else CheckEnforcement has them, because the agent refuses by them
+	if !enforce.Enforcing() { // on an enforcing host CheckEnforcement runs this check, because the agent refuses sessions based on it
 		r.Findings = append(r.Findings, finished(checkRecording(ctx, p))...)
 	}
 	return r
@@ -80,13 +80,13 @@ func checkPolicyExpiry(_ context.Context, p HostState) []Finding {
 	return nil
 }
 
-// checkAdvice finds what gives nobody a privilege but should be repaired: sudo Defaults that turn an allowed command
-// into another, secrets that others can read, and accounts that linger.
+// checkAdvice finds problems that give no privileges by themselves but should be fixed: sudo Defaults that let an
+// allowed command run another, secrets that other users can read, and accounts with systemd lingering enabled.
 func checkAdvice(ctx context.Context, p HostState) []Finding {
 	if p.Unread != nil || !enforce.Enforcing() {
 		return nil
 	}
 	sudo, _ := enforce.SudoTools(p.Platform.Sudo).Probe(ctx) // checkVersions reports the error
-	all, _ := allSudoers(ctx, sudo)                          // and Findings this one
+	all, _ := allSudoers(ctx, sudo)                          // Findings reports the error
 	return slices.Concat(verifyDefaults(all, p.host().KeepSudoers()...), verifySecrets(), p.host().VerifyLinger())
 }

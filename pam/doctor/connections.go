@@ -25,7 +25,7 @@ import (
 
 const (
 	answerTimeout = 2 * time.Second
-	// maxSilence, in seconds, is many times the interval at which brokers send.
+	// maxSilence is how long brokers may be silent before that is a finding. It is many heartbeat intervals.
 	maxSilence statement.Seconds = 60
 )
 
@@ -39,7 +39,7 @@ func atBoot(ctx context.Context, unit string) string {
 	return cmp.Or(state, "not installed")
 }
 
-// unmaskCommands undo the results of atBoot that mean a masked unit.
+// unmaskCommands maps each masked state that atBoot returns to the command that undoes it.
 var unmaskCommands = map[string]string{"masked": "systemctl unmask ", "masked-runtime": "systemctl unmask --runtime "}
 
 // checkConnections checks the agent, its uplink and the brokers. It leaves out an uplink that is down if the agent has
@@ -70,10 +70,11 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 				unit+" is masked, so the agent cannot reach any broker", unmask+unit+"; systemctl restart pim-hostd"))
 		}
 	}
+
 	status, err := askAgent(p.PAMSocket)
 	if err != nil {
 		fix := enable
-		if errors.Is(err, os.ErrDeadlineExceeded) { // it runs, so starting it would change nothing
+		if errors.Is(err, os.ErrDeadlineExceeded) { // the agent is running but stuck, so starting it would not help
 			fix = "systemctl restart pim-hostd"
 		}
 		return append(found, finding.New(finding.AgentSilent, p.PAMSocket,
@@ -83,6 +84,7 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 	if status.Removed {
 		return append(found, finding.New(finding.HostRemoved, "agent", oneLine(status.Why), storage.RemovedHint))
 	}
+
 	now := statement.TimeOf(p.Now())
 	if !status.Granting {
 		next := "journalctl -u pim-hostd -p err"
@@ -92,7 +94,7 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 		found = append(found, finding.New(finding.GrantingStopped, "agent", oneLine(status.Why), next))
 	}
 	if p.Unread == nil && status.Revision < p.Chain.Ref().Revision {
-		// an agent that is ahead got a revision after the spool was read
+		// An agent that is ahead is fine: it got a new revision after doctor read the state directory.
 		found = append(found, finding.New(finding.AgentBehind, "agent",
 			fmt.Sprintf("the agent uses policy revision %d, but its state directory has revision %d", status.Revision,
 				p.Chain.Ref().Revision), "systemctl reload pim-hostd"))
@@ -102,6 +104,7 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 			"a clone of this machine is running at "+status.CopyAt+", with this host's keys",
 			storage.CloneHint))
 	}
+
 	found = append(found, health.CheckSkew(status.Skew)...)
 	if now.Sub(status.Heard) > maxSilence {
 		found = append(found, finding.New(finding.BrokersUnheard, "agent", lastContact(now, status.Heard),
@@ -123,12 +126,14 @@ func askAgent(socket string) (health.Status, error) {
 		return health.Status{}, err
 	}
 	defer conn.Close()
+
 	if err := conn.SetDeadline(time.Now().Add(answerTimeout)); err != nil {
 		return health.Status{}, err
 	}
 	if err := wire.WriteQuestion(conn, &wire.Status{}); err != nil {
 		return health.Status{}, err
 	}
+
 	answer, err := wire.ReadAnswer(conn)
 	if err != nil {
 		return health.Status{}, err
@@ -141,6 +146,7 @@ func checkBrokers(ctx context.Context, p HostState) []Finding {
 	if p.Unread != nil {
 		return nil
 	}
+
 	all := p.Chain.Current().Brokers
 	names := slices.Sorted(maps.Keys(all))
 	errs := make([]error, len(names))
@@ -149,6 +155,7 @@ func checkBrokers(ctx context.Context, p HostState) []Finding {
 		checks.Go(func() { errs[i] = checkBroker(ctx, p, name, all[name]) })
 	}
 	checks.Wait()
+
 	var found []Finding
 	for i, name := range names {
 		err := errs[i]

@@ -11,7 +11,8 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 )
 
-// CheckConsole checks that root's password opens the console, unless the policy or host.yaml does without it.
+// CheckConsole checks that root can log in at the console with a password, unless the policy forbids that or host.yaml
+// accepts the finding.
 func CheckConsole(ctx context.Context, p configfiles.Plan, now time.Time) []Finding {
 	if p.Console == policy.ConsoleRefuses {
 		return nil

@@ -19,6 +19,7 @@ func (p checker) verifyCustodianLogin(ctx context.Context, servers []sshd.Server
 	if p.Breakglass == nil {
 		return nil
 	}
+
 	var found []Finding
 	for _, s := range servers {
 		wrong := p.checkCustodianLogin(ctx, s)
@@ -29,6 +30,7 @@ func (p checker) verifyCustodianLogin(ctx context.Context, servers []sshd.Server
 			found = wrong
 		}
 	}
+
 	if found == nil {
 		return custodiansRefused("no sshd on this host reads "+configfiles.SSHDDropIn, sshd.Server{}, sshd.Remote())
 	}
@@ -51,11 +53,13 @@ func (p checker) checkCustodianLogin(ctx context.Context, s sshd.Server) []Findi
 	if !all.IncludesOurs() {
 		return custodiansRefused(s.ConfigFile()+" does not include "+configfiles.SSHDDropIn, s, sshd.Remote())
 	}
+
 	groups := groupsOf(ctx, account)
 	from := all.Origins()
 	if len(groups) == 0 {
-		groups = []string{account} // as the account will have it
+		groups = []string{account} // the group that the account will have once it is created
 	}
+
 	admitted := false
 	first := ""
 	firstFrom := sshd.Connection{}
@@ -68,7 +72,7 @@ func (p checker) checkCustodianLogin(ctx context.Context, s sshd.Server) []Findi
 			return custodiansRefused(err.Error(), s, c)
 		}
 		if !slices.Contains(from, c) {
-			continue // custodians need not enter from this machine itself
+			continue // custodians need not be able to log in from this machine itself
 		}
 		why, partly := have.Refusal(account, groups)
 		admitted = admitted || why == ""
@@ -77,6 +81,7 @@ func (p checker) checkCustodianLogin(ctx context.Context, s sshd.Server) []Findi
 			firstFrom = c
 		}
 	}
+
 	switch {
 	case first == "":
 		return nil
@@ -88,11 +93,11 @@ func (p checker) checkCustodianLogin(ctx context.Context, s sshd.Server) []Findi
 		"add User *,!"+account+" to that Match block; to see the settings: "+s.SettingsCommand(account, firstFrom))}
 }
 
-// listKeywords add up: sshd uses the values of every Match block that matches. Settings.Refusal judges them.
+// listKeywords are cumulative: sshd uses the values of every Match block that matches. Settings.Refusal checks them.
 var listKeywords = []string{"AllowUsers", "DenyUsers", "AllowGroups", "DenyGroups"}
 
-// checkCustodianKeywords compares sshd's settings for custodians with ours, except for listKeywords and the
-// algorithms, of which sshd leaves out those that it lacks.
+// checkCustodianKeywords compares sshd's settings for custodians with ours. It skips listKeywords, and checks the
+// algorithms separately, because sshd omits those that it does not support.
 func (p checker) checkCustodianKeywords(have sshd.Settings) error {
 	for _, want := range append(p.CustodianSettings(), configfiles.Setting{Keyword: "UsePAM", Value: "yes"}) {
 		got := have.Get(want.Keyword)
@@ -113,6 +118,7 @@ func (p checker) verifyCustodiansRule(rules []sudoers.Spec) []Finding {
 		return []Finding{finding.New(finding.BreakglassSudo, configfiles.SudoersFile,
 			"custodians could log in by break-glass, but could not become root: "+what, next)}
 	}
+
 	ours := -1
 	for i, rule := range rules {
 		if rule.UserNames() == string(policy.BreakglassAccount) && rule.CommandNames() == "ALL" && !rule.Denies() {
@@ -122,6 +128,7 @@ func (p checker) verifyCustodiansRule(rules []sudoers.Spec) []Finding {
 	if ours < 0 {
 		return found("sudo has no rule for "+string(policy.BreakglassAccount), enforce.RunEnforce)
 	}
+
 	for _, rule := range rules[ours+1:] {
 		if rule.Denies() {
 			return found("a later rule for "+rule.UserNames()+" denies commands",

@@ -19,7 +19,7 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// Finding is one thing that is wrong. Ids never change; What and Next are for people.
+// Finding is one problem on the host. Its ID is stable, while What and Next are text for users.
 type Finding = finding.Finding
 
 // HostState is what the checks know about the host.
@@ -32,9 +32,10 @@ type HostState struct {
 	ExemptKeys []policy.ExemptKey
 	Accept     []string // names of findings that host.yaml accepts
 	Broker     string   // address to dial instead of the policy's; may be empty
-	Settings   error    // why host.yaml cannot be read, so that the last copy counts; else nil
+	Settings   error    // why host.yaml cannot be read, in which case its last valid copy applies
 
-	// CheckHealth leaves out what the agent knows already: CheckLogins, and that our package's files are unaltered.
+	// These make CheckHealth skip CheckLogins and the check of the package's files, when the agent already knows the
+	// results.
 	SkipLogins, SkipPackage bool
 
 	// Servers lets several checks share one sshd.Find. It may be nil.
@@ -42,10 +43,10 @@ type HostState struct {
 
 	Uplink link.Uplink // brokers are reached through it
 
-	Addresses []string // in this host's token
+	Addresses []string // the addresses in this host's token
 	Pool      Pool
 
-	Entries report.EntryFiles // they include drills
+	Entries report.EntryFiles // the files of break-glass sessions, including drills
 
 	Spool     string // directories of the agent
 	RunDir    string
@@ -54,7 +55,7 @@ type HostState struct {
 	Version   string
 	Now       func() time.Time
 	Account   func(service, account string) error // asks libpam whether an account may log in; nil if it may
-	// TryStack lets libpam run the text of an account phase for a login by sshd from a remote host.
+	// TryStack has libpam run a PAM account stack, given as text, as for an sshd login from remoteHost.
 	TryStack func(stack, account, remoteHost string) error
 }
 
@@ -110,7 +111,7 @@ func (p HostState) checkSettings() []Finding {
 		oneLine(p.Settings.Error())+"; the last valid version of the file stays in effect", "fix the file; then: pim-hostd check-config")}
 }
 
-// checkPAM asks libpam for an account that must not open without a grant.
+// checkPAM returns a finding if libpam admits an account that should need a grant.
 func (p HostState) checkPAM(service, account string) []Finding {
 	if p.Account(service, account) != nil {
 		return nil
@@ -150,14 +151,14 @@ func (p HostState) servers(ctx context.Context) sshd.Found {
 	return p.Servers()
 }
 
-// failsWithout has the parts of grants that need a file of ours.
+// failsWithout says which kinds of access fail if one of our files is missing.
 var failsWithout = map[string]finding.Parts{
 	"pim-principals": finding.Parts(finding.Logins),
 	"pam_pim.so":     finding.EveryPart,
 }
 
-// finished makes each text one line, because it may quote another program. It also says which parts of grants fail
-// although the agent allows them.
+// finished prepares findings for output. It puts each text on one line, because it may quote another program, and marks
+// the kinds of access that will fail even though the agent allows them.
 func finished(found []Finding) []Finding {
 	for i := range found {
 		f := &found[i]

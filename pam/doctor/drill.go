@@ -9,7 +9,7 @@ import (
 	"pim-ssh/pam/enforce"
 )
 
-// checkDrills reports a drill that failed on this host. When the next one is due is for pim-ssh doctor to say.
+// checkDrills reports a failed break-glass drill on this host. Overdue drills are reported by pim-ssh doctor instead.
 func checkDrills(_ context.Context, p HostState) []Finding {
 	if p.Unread != nil || !enforce.Enforcing() || p.Chain.Current().Breakglass == nil {
 		return nil

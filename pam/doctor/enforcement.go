@@ -30,17 +30,21 @@ func findingsOf(ctx context.Context, host enforce.Host, all sshd.Found) []Findin
 	if enforce.Enforcing() {
 		host.Plan, refused = host.WithoutRefusedExemptions()
 	}
+
 	host, sudo, unasked := host.WithSudo(ctx)
 	p := checker{host.WithServers(all.Servers)}
-	written := slices.DeleteFunc(p.Verify(), func(f Finding) bool { // without sudo's answer its text is not known
+	// If sudo could not be probed, the expected text of the sudoers drop-in is unknown.
+	written := slices.DeleteFunc(p.Verify(), func(f Finding) bool {
 		return unasked != nil && f.ID == finding.FileChanged && f.Where == configfiles.SudoersDropIn
 	})
+
 	sshdCheck := sshdcheck.Host{Plan: p.Plan, OtherAccounts: p.OtherAccounts()}
 	servers, found := sshdCheck.ReadConfigs(all)
 	found = slices.Concat(refused, sudo.Refused, found, verifySudoers(configfiles.SudoersFile, configfiles.SudoersDropIn),
 		verifySudoSources(), p.verifyPAM(), written,
 		verifyRuleFiles(configfiles.GrantRulesDir, openWindows), verifyOwners(p.Platform), sshdCheck.AskServers(ctx, servers),
 		p.verifySudoRules(ctx, sudo.Tools), p.VerifyBreakglass(ctx), p.verifyCustodianLogin(ctx, servers), p.VerifySELinux())
+
 	for i, f := range found {
 		found[i].Accepted = p.Accepts(f)
 	}

@@ -10,13 +10,13 @@ import (
 	"pim-ssh/pam/sudoers"
 )
 
-// IneffectiveRules lists the sudo rules that have no effect while this host enforces, and have one again afterwards. It
-// is empty on a host that observes, or if sudo's rules cannot be read. It leaves out root's own rules.
+// IneffectiveRules lists the existing sudo rules, other than root's, that have no effect while this host enforces. It
+// returns none in observe mode, or if the rules cannot be read.
 func IneffectiveRules(ctx context.Context, sudo configfiles.Sudo) []string {
 	if !enforce.Enforcing() {
 		return nil
 	}
-	tools, _ := enforce.SudoTools(sudo).Probe(ctx) // without an answer, cvtsudoers is tried
+	tools, _ := enforce.SudoTools(sudo).Probe(ctx) // if the probe fails, allSudoers tries cvtsudoers
 	all, err := allSudoers(ctx, tools)
 	if err != nil {
 		return nil

@@ -22,9 +22,10 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-// HashInputs returns a hash that stays the same while the checks of an enforcing host would find the same. It runs the
-// cheap checks and hashes their findings. For those that start sshd or sudo's tools, it hashes what these read. It leaves
-// out the connections to brokers, which the agent watches itself. After an error, all checks must run.
+// HashInputs returns a hash that changes whenever the checks of an enforcing host could give a different result. It
+// runs the cheap checks and hashes their findings. For checks that start sshd or sudo's tools, it hashes those
+// programs' inputs. It omits the connections to brokers, which the agent watches itself. After an error, all checks
+// must run.
 func HashInputs(ctx context.Context, p HostState) (string, error) {
 	if p.Unread != nil {
 		return "", p.Unread
@@ -33,16 +34,19 @@ func HashInputs(ctx context.Context, p HostState) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	all := p.servers(ctx)
 	c := checker{host.WithServers(all.Servers)}
 	sum := sha256.New()
 	fmt.Fprintln(sum, p.Chain.Ref(), p.Host, all.Others, c.cheapFindings(ctx), p.checkModuleRefuses())
 	addHealthInputs(ctx, sum, p)
+
 	matchesByUser, err := addSSHDInputs(sum, all.Servers)
 	names := append(p.loginAccounts(), c.GrantOnly...)
 	if matchesByUser {
 		names = append(names, c.OtherAccounts()...)
 	}
+
 	err = errors.Join(err, all.ProcessesErr, all.ServicesErr, addEtc(sum), addSudoers(sum), addAccounts(ctx, sum, names))
 	return hex.EncodeToString(sum.Sum(nil)), err
 }

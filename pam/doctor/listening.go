@@ -25,6 +25,7 @@ func checkListening(ctx context.Context, p HostState) []Finding {
 	if host := p.host(); len(host.Logins) == 0 && !host.OwnLogins && p.Chain.Current().Breakglass == nil {
 		return nil
 	}
+
 	at, err := sshd.Addresses(ctx, p.Platform.SSH)
 	pauses := backoff.Pauses{First: listenWait / 16, Max: listenWait}
 	for pause := pauses.Next(); err == nil && len(at) == 0 && pause < listenWait; pause = pauses.Next() {
@@ -33,6 +34,7 @@ func checkListening(ctx context.Context, p HostState) []Finding {
 		}
 		at, err = sshd.Addresses(ctx, p.Platform.SSH)
 	}
+
 	own := OwnAddresses()
 	listed := p.Chain.Current().AddressesOf(p.Host.Name, p.Addresses)
 	switch {
@@ -45,12 +47,13 @@ func checkListening(ctx context.Context, p HostState) []Finding {
 	case len(listed) == 0 || slices.ContainsFunc(listed, func(a string) bool { return reaches(a, at, own) }):
 		return nil
 	}
+
 	known := strings.Join(listed, ",")
 	f := finding.New(finding.SSHDPort, known,
 		fmt.Sprintf("this host is listed with the address %s (port 22 by default), but sshd listens on %v", known, at),
 		"configure sshd to listen on that address too, or ask a steward: pim-ssh host address "+string(p.Host.Name)+" HOST:PORT")
 	if p.host().Accepts(f) {
-		return nil // a gateway forwards the port, which is no privilege that operators must see
+		return nil // accepted because a gateway forwards the port; that gives no privileges, so operators need not see it
 	}
 	return []Finding{f}
 }

@@ -17,13 +17,14 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// checkGroupLookup checks that Unix groups of a grant would count: nss-systemd must read /run/userdb, and
-// nsswitch.conf must name it. Neither matters unless a role gives groups here.
+// checkGroupLookup checks that the Unix groups of a grant would take effect: nss-systemd must read /run/userdb, and
+// nsswitch.conf must list it. Neither matters unless a role gives groups on this host.
 func checkGroupLookup(_ context.Context, p HostState) []Finding {
 	role := p.roleWithGroups()
 	if role == "" {
 		return nil
 	}
+
 	packages := p.Platform.Packages
 	const conf = "/etc/nsswitch.conf"
 	var found []Finding
@@ -37,6 +38,7 @@ func checkGroupLookup(_ context.Context, p HostState) []Finding {
 				"Unix groups on this host",
 			"upgrade to a system with systemd 249 or later, or give this host a role without groups"))
 	}
+
 	text, err := os.ReadFile(conf)
 	if err != nil {
 		return append(found, finding.New(finding.UserDBGroup, conf, err.Error(), packages.Reinstall(packages.Libc)))
@@ -62,6 +64,7 @@ func verifyGroupSources(conf, text string) []Finding {
 				"set this line in "+conf+": "+want.String())}
 		}
 	}
+
 	if hasGroup {
 		return nil
 	}
@@ -95,6 +98,7 @@ func checkPackageFiles(ctx context.Context, p HostState) []Finding {
 	if p.SkipPackage {
 		return nil
 	}
+
 	packages := p.Platform.Packages
 	verify := append(slices.Clone(packages.Verify), packages.Host)
 	out, err := system.Runner{Stderr: true}.Run(ctx, verify[0], verify[1:]...)
@@ -106,7 +110,7 @@ func checkPackageFiles(ctx context.Context, p HostState) []Finding {
 		}
 		file := words[len(words)-1]
 		if strings.HasPrefix(file, "/usr/share/") { // images often leave out manuals
-			err = nil // rpm fails for them
+			err = nil // rpm exits with an error if they are missing
 			continue
 		}
 		found = append(found, finding.New(finding.FileAltered, file, file+" differs from the file that the package installed",

@@ -23,15 +23,15 @@ func checkBindings() (found []Finding) {
 	return found
 }
 
-// maxOwnAccounts is about how many accounts sshd is asked for one finding.
+// maxOwnAccounts roughly limits how many users' own accounts one check queries sshd about.
 const maxOwnAccounts = 64
 
-// ownHolders are those whose own accounts the roles of a host open.
+// ownHolders describes the users who can get a grant to log in to their own account on this host.
 type ownHolders struct {
 	listed      []statement.Account
-	inDirectory bool     // others too, whose accounts and groups are not known
-	areMade     bool     // a role makes the accounts
-	groups      []string // that the roles give
+	inDirectory bool     // SSO users are eligible too, and their accounts and groups are unknown
+	areMade     bool     // a role creates the accounts
+	groups      []string // the Unix groups that the roles give
 }
 
 func (p HostState) ownHolders() (h ownHolders) {
@@ -49,6 +49,7 @@ func (p HostState) ownHolders() (h ownHolders) {
 		h.inDirectory = h.inDirectory || len(policy.DirectoryGroups(role.AskerNames())) > 0
 		h.areMade = h.areMade || role.OwnAccount == policy.OwnAccountCreate
 	}
+
 	h.listed = slices.Compact(slices.Sorted(slices.Values(h.listed)))
 	return h
 }
@@ -66,14 +67,16 @@ func checkOwnLogins(ctx context.Context, p HostState) []Finding {
 	return checker{host}.ownRefusals(ctx, servers, p.ownHolders(), made)
 }
 
-// ownRefusals finds that sshd refuses the own account of each holder, or each account that the host would make.
+// ownRefusals returns a finding if sshd refuses the own accounts of all eligible users, or all accounts that the host
+// would create.
 func (p checker) ownRefusals(ctx context.Context, servers []sshd.Server, h ownHolders, made system.Passwd) []Finding {
 	var ofListed, ofMade []refusal
 	ask := func(account string, groups []string) refusal {
 		return p.refusalByAll(ctx, servers, account, slices.Concat(groups, h.groups))
 	}
-	// sshd is asked no more once it has admitted one
+	// The queries stop once sshd admits an account, so only the last result matters.
 	refusesAll := func(all []refusal) bool { return len(all) > 0 && all[len(all)-1].why != "" }
+
 	var toMake []string
 	if h.inDirectory {
 		toMake = append(toMake, "pim-ssh-anybody")
@@ -81,6 +84,7 @@ func (p checker) ownRefusals(ctx context.Context, servers []sshd.Server, h ownHo
 	for _, account := range made {
 		toMake = append(toMake, account.Name)
 	}
+
 	for _, account := range h.listed[:min(len(h.listed), maxOwnAccounts)] {
 		if !h.areMade && len(ofListed) > 0 && !refusesAll(ofListed) {
 			break
@@ -91,11 +95,13 @@ func (p checker) ownRefusals(ctx context.Context, servers []sshd.Server, h ownHo
 			ofListed = append(ofListed, ask(string(account), groups))
 		}
 	}
+
 	for _, name := range toMake[:min(len(toMake), maxOwnAccounts)] {
 		if h.areMade && (len(ofMade) == 0 || refusesAll(ofMade)) {
 			ofMade = append(ofMade, ask(name, append(groupsOf(ctx, name), name)))
 		}
 	}
+
 	closed := func(where, which string, r refusal) []Finding {
 		return []Finding{finding.New(finding.OwnAccountsClosed, where, "grants cannot be used to log in to "+which+": "+r.why,
 			cmp.Or(r.next, "change that setting in /etc/ssh/sshd_config or sshd_config.d; then: sshd -t && systemctl reload "+p.Platform.SSH.ShortName()))}

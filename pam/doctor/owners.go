@@ -28,7 +28,7 @@ func requiredFiles(platform configfiles.Platform) []string {
 		unitDir + "/pim-hostd.service", unitDir + "/pim-hostd.socket", spoolDir,
 		platform.LibExecDir + "/pim-uplink", unitDir + "/pim-uplink.service", unitDir + "/pim-uplink.socket",
 		platform.LibExecDir + "/pim-keyfetch", unitDir + "/pim-keyfetch@.service", unitDir + "/pim-keyfetch.socket"}
-	if pam.Tool == configfiles.Authselect { // enforce makes its profile
+	if pam.Tool == configfiles.Authselect { // with authselect, enforce creates the PAM profile
 		return files
 	}
 	return append(files, pam.ProfileDir+"/"+pam.ObserveProfile, pam.ProfileDir+"/"+pam.EnforceProfile)
@@ -65,6 +65,7 @@ func verifyOwners(platform configfiles.Platform) []Finding {
 				platform.Packages.Reinstall(platform.Packages.Host)))
 		}
 	}
+
 	for _, pattern := range writableByRootOnly(platform) {
 		files, _ := filepath.Glob(pattern)
 		for _, file := range files {
@@ -94,15 +95,18 @@ func verifyPath(path string, seen map[string]bool) []Finding {
 	if err != nil {
 		return nil // removed meanwhile
 	}
+
 	var found []Finding
 	own := verifyOwner(path, info)
-	// A link further up is resolved when its turn comes, so other paths need their real name only for a finding.
+	// A symlink in a parent directory is resolved when the recursion reaches it. So a path that is not itself a symlink
+	// needs resolving only if it has a finding.
 	if info.Mode()&fs.ModeSymlink != 0 || len(own) > 0 {
 		if real, err := filepath.EvalSymlinks(path); err == nil && real != path {
 			found = verifyPath(real, seen)
 		}
 	}
 	found = append(found, own...)
+
 	if path != "/" {
 		found = append(found, verifyPath(filepath.Dir(path), seen)...)
 	}
@@ -115,7 +119,7 @@ func verifyOwner(path string, info fs.FileInfo) []Finding {
 	switch {
 	case !known || mode&fs.ModeCharDevice != 0: // /dev/null, the target of a masked unit
 		return nil
-	// everybody may connect to these, so everybody may write to them
+	// Any user may connect to these sockets, which needs write permission.
 	case stat.Uid == 0 && (path == askSocket || path == protocol.Socket) && mode&fs.ModeSocket != 0:
 		return nil
 	case stat.Uid != 0:
@@ -132,7 +136,7 @@ func verifyOwner(path string, info fs.FileInfo) []Finding {
 	return nil
 }
 
-// askSocket is where everybody may ask for a command.
+// askSocket is the socket through which any user can request a sudo command.
 const askSocket = "/run/pim-ssh/ask.sock"
 
 // isPrincipalsSocket reports whether the path is the one socket that another group may write to.

@@ -13,13 +13,14 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// sshd's own PAM stack cannot tell whether a login with a grant would pass, because our module refuses doctor, who has
-// none. So doctor lets libpam run a copy of the account phase in which only the modules of judgingModules remain.
+// sshd's real PAM stack cannot show whether a login with a grant would succeed, because doctor has no grant and our
+// module refuses it. So doctor has libpam run a copy of the account phase that keeps only judgingModules.
 
 // ErrPAMRefuses is the error of HostState.TryStack if the stack ran and refused.
 var ErrPAMRefuses = errors.New("PAM refuses")
 
-// judgingModules decide and change nothing. Others may: pam_exec runs a program, and pam_faillock resets its count.
+// judgingModules have no side effects, so doctor can safely run them. Other modules may: pam_exec runs a program, and
+// pam_faillock resets its count.
 var judgingModules = []string{"pam_access.so", "pam_deny.so", "pam_ldap.so", "pam_listfile.so", "pam_localuser.so",
 	"pam_nologin.so", "pam_shells.so", "pam_sss.so", "pam_succeed_if.so", "pam_time.so", "pam_unix.so",
 	"pam_usertype.so", "pam_winbind.so"}
@@ -54,6 +55,7 @@ func (p HostState) pamRefusal(account string) (why, next string) {
 	if err != nil {
 		return "", "" // another finding names the file
 	}
+
 	var texts []string
 	for _, line := range lines {
 		texts = append(texts, line.text)
@@ -63,6 +65,7 @@ func (p HostState) pamRefusal(account string) (why, next string) {
 	if !known || !p.refusesAll(stack, account, from) {
 		return "", ""
 	}
+
 	for i, rule := range stack {
 		without := slices.Clone(stack)
 		without[i].module, without[i].arguments = "pam_permit.so", ""
@@ -108,8 +111,8 @@ func (r pamRule) accessFiles() []string {
 	return append([]string{"/etc/security/access.conf"}, more...)
 }
 
-// pamOrigins returns remote hosts to try: any one, and one for each that the rules name. known is false if a rule
-// depends on the remote host in a way that doctor cannot try.
+// pamOrigins returns the remote hosts to test: an arbitrary address, and a host for each origin that the rules name.
+// known is false if a rule depends on the remote host in a way that doctor cannot test.
 func pamOrigins(stack []pamRule) (origins []string, known bool) {
 	origins = []string{"203.0.113.7"}
 	for _, rule := range stack {
@@ -131,7 +134,7 @@ func pamOrigins(stack []pamRule) (origins []string, known bool) {
 	return origins, true
 }
 
-// localOrigin matches the origins in access.conf(5) that are no other machine: keywords, terminals and services.
+// localOrigin matches the origins in access.conf(5) that are not remote hosts: keywords, terminals and services.
 var localOrigin = regexp.MustCompile(
 	`(?i)^(all|except|local|localhost|127\..*|::1|:[0-9.]+|(/dev/)?(console|tty.*|pts/.*|vc/.*)|crond?|atd|systemd-user)$`)
 

@@ -60,7 +60,7 @@ func verifyPhase(pam configfiles.PAM, service, phase string, lines []pamLine) []
 		if line.text == phase+" required pam_pim.so" {
 			return nil
 		}
-		if beginsWith(lines[i:], pam.SessionStart) { // they jump over pam_deny only
+		if beginsWith(lines[i:], pam.SessionStart) { // these lines jump only over pam_deny
 			i += len(pam.SessionStart) - 1
 			continue
 		}
@@ -79,6 +79,7 @@ func verifyPhase(pam configfiles.PAM, service, phase string, lines []pamLine) []
 				"move that line in "+line.file+" below the line that includes "+pam.SharedStack(phase))}
 		}
 	}
+
 	file := "/etc/pam.d/" + service
 	return []Finding{finding.NewAbout(finding.Subject(service), finding.PAMNotCalled, file,
 		file+" does not call pam_pim.so in its "+phase+" phase",
@@ -88,7 +89,8 @@ func verifyPhase(pam configfiles.PAM, service, phase string, lines []pamLine) []
 // rootShortcut ends the account phase of su for root, whom our module lets pass too.
 const rootShortcut = "account sufficient pam_succeed_if.so uid = 0 use_uid quiet"
 
-// isAsStrict reports whether a line refuses everybody in a service that has no file. Grants need sshd and sudo.
+// isAsStrict reports whether a service has no PAM file and falls back to a pam_deny line, which is as safe as our
+// module. That is not acceptable for sshd and sudo, which grants need.
 func isAsStrict(service, phase string, line pamLine) bool {
 	return line == pamLine{otherService, phase + " required pam_deny.so"} &&
 		!slices.Contains([]string{"sshd", "sudo", "sudo-i"}, service)
@@ -112,6 +114,7 @@ func readPhase(pam configfiles.PAM, service, phase string, depth int) ([]pamLine
 	if err != nil {
 		return nil, err
 	}
+
 	var out []pamLine
 	for _, text := range lines {
 		words := strings.Fields(strings.TrimPrefix(text, "-"))
@@ -154,8 +157,8 @@ func pamFile(pam configfiles.PAM, service string) (file string, lines []string, 
 	return file, nil, err
 }
 
-// verifyPAM checks that our lines are where they have an effect: an empty account stack allows everybody, and
-// pam_systemd has moved the session before a line behind it runs.
+// verifyPAM checks that our PAM lines are present and in the right order. An empty account stack allows everybody, and
+// a line after pam_systemd runs when the session has already been moved.
 func (p checker) verifyPAM() []Finding {
 	pam := p.Platform.PAM
 	var found []Finding
@@ -165,7 +168,7 @@ func (p checker) verifyPAM() []Finding {
 		holds      func(lines []string) bool
 	}{
 		{pam.AccountStack, "call pam_pim.so first", "", func(lines []string) bool {
-			// behind pam_unix an expired password would end the phase first
+			// If our line came after pam_unix, an expired password would end the phase before it.
 			first := slices.IndexFunc(lines, func(line string) bool {
 				return strings.HasPrefix(strings.TrimPrefix(line, "-"), "account ") || strings.HasPrefix(line, "@include ")
 			})
@@ -178,7 +181,7 @@ func (p checker) verifyPAM() []Finding {
 			return slices.Contains(lines, "session required pam_pim.so")
 		}},
 		{pam.NoninteractiveStack, "call pam_pim.so inside directly before pam_systemd", "sudo", func(lines []string) bool {
-			return pam.Tool != configfiles.Authselect || hasInsideLines(lines) // there sudo passes pam_systemd
+			return pam.Tool != configfiles.Authselect || hasInsideLines(lines) // with authselect, sudo's stack includes pam_systemd
 		}},
 	} {
 		file := "/etc/pam.d/" + stack.name
@@ -211,6 +214,7 @@ func readStack(file string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var lines []string
 	for line := range strings.Lines(strings.ReplaceAll(string(text), "\\\n", " ")) {
 		line, _, _ = strings.Cut(line, "#")

@@ -15,16 +15,16 @@ import (
 
 // Pool is how this machine enrols in a pool. It is zero for other hosts.
 type Pool struct {
-	Key          string // a file
+	Key          string // path of the provisioning key
 	TokenCommand string
-	TokenCreated statement.Time // zero: it has no token of a pool
-	ImageExpires statement.Time // the signed policy file that it booted with; zero if unknown
+	TokenCreated statement.Time // zero if the host has no pool token
+	ImageExpires statement.Time // expiry of the signed policy file that the host booted with; zero if unknown
 	RenewalError string         // why the last renewal failed; "" if it did not
 	OldAddress   string         // with RenewalError: the enrolled address, if this machine no longer has it
 }
 
-// checkPool finds a renewal that fails, an image that is about to expire, and that others than root can choose or read
-// what enrols this machine.
+// checkPool reports a failing token renewal, an image that is about to expire, and enrolment files that users other
+// than root can change or read.
 func checkPool(_ context.Context, p HostState) (found []Finding) {
 	pool := p.Pool
 	if pool.TokenCommand != "" && pool.TokenCreated != 0 && statement.TimeOf(p.Now()).Sub(pool.TokenCreated) > statement.Day {
@@ -36,13 +36,16 @@ func checkPool(_ context.Context, p HostState) (found []Finding) {
 	if pool.RenewalError != "" {
 		found = append(found, pool.renewalFailed())
 	}
-	// Afterwards the image may well have been rebuilt, and a long-lived host would report it for ever.
+
+	// Warn only until the expiry. The image may have been rebuilt by then, and a long-lived host would report it for
+	// ever.
 	if now := statement.TimeOf(p.Now()); now < pool.ImageExpires && now.Add(expiryNotice) >= pool.ImageExpires {
 		found = append(found, finding.New(finding.PoolImageExpiresSoon, "pool",
 			fmt.Sprintf("the signed policy file that this host booted with expires at %s; after that, new machines "+
 				"with the same file cannot enrol", pool.ImageExpires),
 			"pim-ssh policy chain --out chain; put that file into the pool's image or user data, and replace this host or its file"))
 	}
+
 	seen := map[string]bool{}
 	for _, file := range append(filesOfCommand(pool.TokenCommand), pool.Key) {
 		if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() {
@@ -54,6 +57,7 @@ func checkPool(_ context.Context, p HostState) (found []Finding) {
 			fmt.Sprintf("%s has mode %04o, so other users can read the pool's provisioning key", pool.Key, info.Mode().Perm()),
 			"chmod 600 "+pool.Key+"; if anyone may have read it, replace the key in the policy"))
 	}
+
 	for i, f := range found {
 		found[i].Accepted = f.IsAcceptable() && slices.Contains(p.Accept, f.Name())
 	}

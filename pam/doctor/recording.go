@@ -18,9 +18,9 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
-// recorded is what the roles of a host record.
+// recorded describes the sessions that must be recorded on this host.
 type recorded struct {
-	logins []statement.Account // of roles, then own accounts; OwnAccounts stands for those whose names are not known
+	logins []statement.Account // the roles' accounts, then users' own; OwnAccounts stands for those with unknown names
 	sudo   bool
 }
 
@@ -42,6 +42,7 @@ func (p HostState) recorded() (r recorded) {
 		}
 		inDirectory = inDirectory || len(policy.DirectoryGroups(role.AskerNames())) > 0
 	}
+
 	if inDirectory {
 		own = append(own, accounts.Machine.MadeNames()...)
 	}
@@ -54,12 +55,13 @@ func (p HostState) recorded() (r recorded) {
 	return r
 }
 
-// checkRecording finds what keeps this host from recording what its roles record. It is no part of Findings, because
-// none of it keeps a host from enforcing.
+// checkRecording finds problems that prevent the session recording that roles ask for. It is separate from Findings,
+// because these problems do not keep a host from enforcing.
 func checkRecording(ctx context.Context, p HostState) (found []Finding) {
 	if p.Unread != nil {
 		return nil
 	}
+
 	r := p.recorded()
 	program := configfiles.RecorderProgram
 	if len(r.logins) == 0 && !r.sudo {
@@ -69,12 +71,14 @@ func checkRecording(ctx context.Context, p HostState) (found []Finding) {
 		return []Finding{finding.New(finding.RecorderMissing, program, "sessions are not recorded: "+program+" is missing or cannot be run",
 			p.Platform.Packages.Reinstall(p.Platform.Packages.Host))}
 	}
+
 	if r.sudo {
 		found = checkTerminalLog(ctx, p)
 	}
 	if len(r.logins) == 0 {
 		return found
 	}
+
 	for _, s := range p.servers(ctx).Servers {
 		found = append(found, checkRecordedLogins(ctx, s, r.logins)...)
 	}
@@ -108,17 +112,19 @@ func checkTerminalLog(ctx context.Context, p HostState) []Finding {
 		"remove log_input, log_output and log_servers from its Defaults; to see them: cvtsudoers -s privileges -f sudoers "+configfiles.SudoersFile)}
 }
 
-// checkRecordedLogins asks one sshd about the accounts. It does not know where people connect from, so a setting for any
-// connection counts for all.
+// checkRecordedLogins checks that one sshd's settings allow logins to the accounts to be recorded. The host does not
+// know where users connect from, so a bad setting for any connection is reported.
 func checkRecordedLogins(ctx context.Context, s sshd.Server, logins []statement.Account) (found []Finding) {
 	all, err := sshd.ReadConfig(s.ConfigFile())
 	if err != nil {
-		return nil // Findings reports that, and an sshd that does not answer
+		return nil // Findings reports this error, and also an sshd that does not answer
 	}
+
 	if !all.MatchesByUser() {
 		logins = logins[:1]
 	}
 	next := "change that setting in " + s.ConfigFile() + " or the files that it includes; then: sshd -t && systemctl reload " + s.SSH.ShortName()
+
 	for _, account := range logins {
 		name := string(account)
 		if account == finding.OwnAccounts {
@@ -132,6 +138,7 @@ func checkRecordedLogins(ctx context.Context, s sshd.Server, logins []statement.
 			f.Account = account
 			found = append(found, f)
 		}
+
 		for _, c := range all.Connections() {
 			have, err := s.Settings(ctx, name, c)
 			if err != nil {
@@ -176,6 +183,7 @@ func checkConfinedLogins(dir string, logins []statement.Account) (found []Findin
 			}
 		}
 	}
+
 	for _, account := range logins {
 		if user := cmp.Or(users[string(account)], users["__default__"], "unconfined_u"); user != "unconfined_u" {
 			f := finding.New(finding.RecorderOverruled, string(account),
@@ -213,14 +221,15 @@ func overrulesRecorder(have sshd.Settings) string {
 var startVariables = []string{"BASH_ENV", "BASH_FUNC_x%%", "ENV", "PS4", "SHELLOPTS", "ZDOTDIR", "XDG_CONFIG_HOME",
 	"XDG_DATA_HOME", "XDG_DATA_DIRS", "LD_PRELOAD", "LD_AUDIT", "LD_LIBRARY_PATH", "GCONV_PATH"}
 
-// letsCodeRunFirst returns the setting of sshd by which an account decides one of startVariables.
+// letsCodeRunFirst returns an sshd setting that lets a user control one of startVariables, or "".
 func letsCodeRunFirst(have sshd.Settings) string {
 	admits := func(pattern string) bool {
 		return strings.HasPrefix(pattern, "BASH_FUNC_") || slices.ContainsFunc(startVariables, func(name string) bool {
-			matches, _ := path.Match(pattern, name) // sshd takes a bad pattern for letters
+			matches, _ := path.Match(pattern, name) // sshd treats a malformed pattern as literal text
 			return matches
 		})
 	}
+
 	if value := have.Get("PermitUserEnvironment"); value == "yes" || slices.ContainsFunc(strings.Split(value, ","), admits) {
 		return "PermitUserEnvironment " + value
 	}
@@ -245,17 +254,19 @@ func leadsHome(line string) bool {
 	return m != nil && (m[1] == "HOME" || (slices.Contains(startVariables, m[1]) && inHome.MatchString(m[2])))
 }
 
-// checkPAMEnv finds the calls of pam_env by which an account decides one of startVariables.
+// checkPAMEnv finds the pam_env lines that let a user control one of startVariables.
 func checkPAMEnv(stack []pamLine) (found []Finding) {
 	add := func(file, what, next string) {
 		found = append(found, finding.New(finding.RecordingEvadable, file,
 			"logins can run code before recording starts: "+file+" "+what, next))
 	}
+
 	for _, line := range stack {
 		words := strings.Fields(line.text)
 		if !slices.ContainsFunc(words, func(word string) bool { return path.Base(word) == "pam_env.so" }) {
 			continue
 		}
+
 		options := map[string]string{"conffile": "/etc/security/pam_env.conf", "envfile": "/etc/environment", "user_readenv": "0"}
 		for _, word := range words {
 			name, value, _ := strings.Cut(word, "=")
@@ -265,8 +276,9 @@ func checkPAMEnv(stack []pamLine) (found []Finding) {
 		if !strings.HasPrefix(options["user_readenv"], "0") && !isForEnforce {
 			add(line.file, "reads ~/.pam_environment", "remove user_readenv from "+line.file)
 		}
+
 		for _, file := range []string{options["conffile"], options["envfile"]} {
-			text, _ := system.ReadRegular(file) // pam_env goes on without it too
+			text, _ := system.ReadRegular(file) // pam_env also ignores a file that it cannot read
 			for line := range strings.Lines(string(text)) {
 				if leadsHome(line) {
 					add(file, "has "+strings.TrimSpace(line), "set that variable in /etc/profile.d instead")

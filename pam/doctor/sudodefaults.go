@@ -14,8 +14,8 @@ import (
 // or through somebody else's code.
 var wideningDefaults = []struct {
 	option string
-	value  any            // nil: any value
-	holds  *regexp.Regexp // a pattern for the members of a list; nil: any
+	value  any            // nil matches any value
+	holds  *regexp.Regexp // a pattern for the members of a list; nil matches any
 }{
 	{"env_reset", false, nil},
 	{"setenv", true, nil},
@@ -27,7 +27,8 @@ var wideningDefaults = []struct {
 	{"noexec_file", nil, nil},
 }
 
-// verifyDefaults leaves out the settings for one of the accounts that keep their sudo rules, which hold no grant.
+// verifyDefaults reports the wideningDefaults that are set. It skips settings for accounts that keep their own sudo
+// rules, because those hold no grants.
 func verifyDefaults(all sudoers.File, keepSudoers ...statement.Account) []Finding {
 	var found []Finding
 	for _, d := range all.Defaults {

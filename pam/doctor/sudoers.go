@@ -20,6 +20,7 @@ func verifySudoers(file, dropIn string) []Finding {
 	if err != nil {
 		return finding.CannotRead(file, err)
 	}
+
 	var found []Finding
 	dir := filepath.Dir(dropIn)
 	lines := sudoersLines(text)
@@ -36,6 +37,7 @@ func verifySudoers(file, dropIn string) []Finding {
 		found = append(found, finding.New(finding.SudoersLastLine, file,
 			file+": its last line is "+last+", which could override the rule that denies everything", next))
 	}
+
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return append(found, finding.CannotRead(dir, err)...)
@@ -72,7 +74,8 @@ func verifySudoSources() []Finding {
 	return slices.Concat(found, verifySudoPlugins(conf, plugins), verifyOneSudoers(configfiles.SudoersFile, configfiles.SudoersRSFile))
 }
 
-// verifyOneSudoers checks that sudo-rs has no sudoers of its own. Anybody can run a sudo-rs that lies beside sudo.
+// verifyOneSudoers checks that sudo-rs has no separate sudoers file. Any user can run sudo-rs if it is installed
+// alongside sudo.
 func verifyOneSudoers(ours, own string) []Finding {
 	other, err := os.Stat(own)
 	if err != nil {
@@ -101,7 +104,8 @@ func verifySudoSource(nsswitch string, sources [][]string) []Finding {
 	return found
 }
 
-// withFilesLast returns a line for sudoers under which sudo asks every source, and the files decide.
+// withFilesLast rewrites the sudoers line of nsswitch.conf so that sudo queries every source, with the files last so
+// that they take precedence.
 func withFilesLast(sudoers string) string {
 	line := system.ParseSwitch(sudoers)[0].WithLast("files")
 	for i := range line.Sources {

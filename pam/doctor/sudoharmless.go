@@ -10,15 +10,15 @@ import (
 	"pim-ssh/pam/sudoers/sudoersfile"
 )
 
-// Hardening scripts append settings to sudoers. No setting overrides a rule, and its place matters only if it undoes one
-// of ours. So any other may follow our drop-in.
+// Hardening scripts append Defaults to sudoers. Defaults cannot override a rule, so they may follow our drop-in unless
+// they undo one of our own settings.
 var (
 	ourSettings = append(configfiles.SudoSettings(), "log_allowed", "log_denied", "log_stdin", "log_ttyin", "log_ttyout")
-	// These change only what sudo asks, or what else it logs.
+	// These affect only sudo's prompts and additional logging.
 	mayBeUndone = []string{"authfail_message", "log_stderr", "log_stdout", "passprompt", "passwd_tries", "verifypw"}
 )
 
-// notAComment matches the lines that begin with # and count: an include, or a rule for a uid.
+// notAComment matches sudoers lines that begin with # but are not comments: an include, or a rule for a uid.
 var notAComment = regexp.MustCompile(`^#(include|-?[0-9])`)
 
 // sudoersLines returns the lines of a sudoers file, without comments and empty lines.

@@ -23,8 +23,9 @@ import (
 // openWindows has the window file of each open grant.
 const openWindows = "/run/pim-ssh/open"
 
-// verifySudoRules reads all rules. Only exemptions and rules of grants may follow our rule that denies everything.
-// sudo-rs refuses many lines that classic sudo takes, and goes on without them. So its other lines are still checked.
+// verifySudoRules checks all sudo rules. Only exemptions and grants' rules may follow our default deny rule. sudo-rs
+// skips many lines that classic sudo accepts and still applies the rest, so with sudo-rs the check continues after a
+// refused line.
 func (p checker) verifySudoRules(ctx context.Context, sudo sudoers.Tools) []Finding {
 	var refused []Finding
 	if err := enforce.CheckSudoers(ctx, sudo, configfiles.SudoersFile); err != nil {
@@ -33,6 +34,7 @@ func (p checker) verifySudoRules(ctx context.Context, sudo sudoers.Tools) []Find
 			return refused
 		}
 	}
+
 	all, err := allSudoers(ctx, sudo)
 	if err != nil {
 		return append(refused, finding.CannotRead(configfiles.SudoersFile, err)...)
@@ -40,8 +42,8 @@ func (p checker) verifySudoRules(ctx context.Context, sudo sudoers.Tools) []Find
 	return slices.Concat(refused, p.verifyOrder(all.Specs), p.verifyCustodiansRule(all.Specs), verifyAsksPAM(all))
 }
 
-// refusedLine returns the finding for a line that visudo refuses. Where the other lines are still checked, it keeps no
-// earlier finding alive.
+// refusedLine returns the finding for a line that visudo refuses. With sudo-rs the other lines are still checked, so
+// this finding does not cause earlier findings to be kept.
 func refusedLine(sudo sudoers.Tools, why error) Finding {
 	var about finding.Subject
 	if sudo.Basic {
@@ -54,8 +56,8 @@ func refusedLine(sudo sudoers.Tools, why error) Finding {
 var asksPAM = map[string]any{"pam_acct_mgmt": true, "pam_session": true, "pam_service": "sudo",
 	"pam_login_service": "sudo-i", "pam_askpass_service": "sudo"}
 
-// verifyAsksPAM checks that no Defaults line turns off the options that our drop-in sets for all commands. Only later
-// lines for commands could.
+// verifyAsksPAM checks that no Defaults line overrides the PAM options that our drop-in sets for all commands. Only a
+// later command-specific Defaults line could do so.
 func verifyAsksPAM(all sudoers.File) []Finding {
 	pinned := map[string]bool{}
 	wrong := map[string]any{}
@@ -67,6 +69,7 @@ func verifyAsksPAM(all sudoers.File) []Finding {
 		for _, options := range d.Options {
 			maps.Copy(set, options)
 		}
+
 		for option, want := range asksPAM {
 			value, isSet := set[option]
 			switch {
@@ -78,6 +81,7 @@ func verifyAsksPAM(all sudoers.File) []Finding {
 			}
 		}
 	}
+
 	var found []Finding
 	for _, option := range slices.Sorted(maps.Keys(wrong)) {
 		found = append(found, finding.NewAbout(finding.Subject(option), finding.SudoWithoutPAM, option,
@@ -87,7 +91,7 @@ func verifyAsksPAM(all sudoers.File) []Finding {
 	return found
 }
 
-// allSudoers reads the host's sudoers with sudo's own parser, where it has one that says what it read.
+// allSudoers parses the host's sudoers with cvtsudoers, or with our own parser if this sudo has no such tool.
 func allSudoers(ctx context.Context, sudo sudoers.Tools) (sudoers.File, error) {
 	if sudo.Basic {
 		return readBasicSudoers("/")
@@ -102,8 +106,9 @@ func allSudoers(ctx context.Context, sudo sudoers.Tools) (sudoers.File, error) {
 	return sudoers.Parse(out)
 }
 
-// readBasicSudoers reads sudoers with our own parser. Grants' rules have no end to tell them by, so it leaves out their
-// directory, which verifyRuleFiles checks. A line that the parser skips could mean anything to sudo.
+// readBasicSudoers reads sudoers with our own parser. Under a basic sudo, grants' rules have no NOTAFTER to recognise
+// them by, so it skips their directory, which verifyRuleFiles checks. A line that the parser skips is an error, because
+// it could mean anything to sudo.
 func readBasicSudoers(root string) (sudoers.File, error) {
 	read, err := sudoersfile.Read(root, "", configfiles.SudoersFile)
 	all := sudoers.File{Defaults: read.Defaults}
@@ -115,7 +120,7 @@ func readBasicSudoers(root string) (sudoers.File, error) {
 	return all, errors.Join(append(read.Skipped, err)...)
 }
 
-// verifyOrder checks that only exemptions and rules with an end follow our rule that denies everything.
+// verifyOrder checks that only exemptions and rules with NOTAFTER follow our default deny rule.
 func (p checker) verifyOrder(rules []sudoers.Spec) []Finding {
 	deny := -1
 	mustBeDenied := func(account statement.Account) bool { return !slices.Contains(p.KeepSudoers(), account) }
@@ -129,6 +134,7 @@ func (p checker) verifyOrder(rules []sudoers.Spec) []Finding {
 			"sudo does not read "+configfiles.SudoersDropIn+", so pim-ssh's default deny rule is missing",
 			enforce.RunEnforce)}
 	}
+
 	var found []Finding
 	for _, rule := range rules[deny+1:] {
 		if !rule.HasNotAfter() && !p.exempts(rule) {
@@ -173,6 +179,7 @@ func verifyRuleFiles(rules, windows string) []Finding {
 	if err != nil {
 		return finding.CannotRead(rules, err)
 	}
+
 	var found []Finding
 	for _, e := range entries {
 		if strings.Contains(e.Name(), ".") || strings.HasSuffix(e.Name(), "~") {

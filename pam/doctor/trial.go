@@ -13,7 +13,7 @@ import (
 // Outcome is what a trial of enforce has shown.
 type Outcome struct {
 	enforce.Outcome
-	Logins []Finding // what would make logins fail afterwards; only TryEnforce looks for it
+	Logins []Finding // problems that would make logins fail after enforce; set only by TryEnforce
 }
 
 // CheckTrial finds what enforce would refuse on an enrolled host that observes. It calls enforce.Host.Trial, so it must
@@ -29,8 +29,8 @@ func CheckTrial(ctx context.Context, p HostState) (Outcome, error) {
 	return outcome, err
 }
 
-// TryEnforce is CheckTrial for a machine that may have neither an enrolment nor a running agent yet. Its changes
-// include the sudo rules that would give nothing.
+// TryEnforce is CheckTrial for a machine that may not be enrolled or have a running agent yet. The changes that it
+// returns include the sudo rules that would stop working.
 func TryEnforce(ctx context.Context, p HostState) (Outcome, error) {
 	host := p.trialHost()
 	host.BeforeAgent = true
@@ -62,8 +62,8 @@ func (p HostState) trialHost() enforce.Host {
 	return enforce.Host{Plan: p.assumedPlan()}
 }
 
-// assumedPlan is that of a policy with custodians and a role with sudo as root, which takes every step of enforce. It
-// has no keys of brokers or custodians.
+// assumedPlan returns the plan for a sample policy with custodians and a role with sudo as root, which exercises every
+// step of enforce. It contains no keys of brokers or custodians.
 func (p HostState) assumedPlan() configfiles.Plan {
 	return configfiles.Plan{Platform: p.Platform, GrantOnly: []statement.Account{"root"}, Exempt: p.Exempt,
 		ExemptKeys: p.ExemptKeys, Accept: p.Accept, Breakglass: &policy.Breakglass{Needed: 2, Longest: 3600}}

@@ -28,6 +28,7 @@ func Judge(ctx context.Context, p HostState, trial Outcome) Verdict {
 	r := p.report()
 	v := Verdict{Mode: r.Mode, Version: r.Version, Policy: r.Policy, CheckedAt: r.CheckedAt, Findings: []Finding{},
 		Warnings: []Finding{}, Changes: append([]enforce.Change{}, trial.Changes...)}
+
 	for _, f := range slices.Concat(p.checkSettings(), finished(checkVersions(ctx, p)), trial.Refusals) {
 		if !slices.ContainsFunc(v.Findings, func(known Finding) bool { return known.What == f.What }) {
 			v.Findings = append(v.Findings, f)
@@ -37,6 +38,7 @@ func Judge(ctx context.Context, p HostState, trial Outcome) Verdict {
 		v.Findings = append(v.Findings, p.notEnrolled())
 	}
 	v.CanEnforce = len(v.Findings) == 0
+
 	warnings := slices.Concat(
 		finished(checkGroupLookup(ctx, p)),
 		finished(checkSpecialFiles(ctx, p)),

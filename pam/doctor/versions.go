@@ -7,7 +7,7 @@ import (
 	"pim-ssh/pam/enforce"
 )
 
-// checkVersions reports what this machine's programs are too old for.
+// checkVersions reports the required features that this host's programs are too old to support.
 func checkVersions(ctx context.Context, p HostState) []Finding {
 	var found []Finding
 	if _, err := p.Tools.Probe(ctx); err != nil {

@@ -22,6 +22,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "explain:", err)
 		os.Exit(1)
 	}
+
 	for _, prefix := range flag.Args() {
 		if err := list.PrintWhy(os.Stdout, prefix); err != nil {
 			fmt.Fprintln(os.Stderr, "explain:", err)

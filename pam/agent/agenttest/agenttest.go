@@ -43,6 +43,7 @@ func New(m *hosttest.Machine, newReporter func(*ledger.Ledger, *storage.Spool) (
 			m.T.Fatal(err)
 		}
 	}
+
 	files := m.Spool()
 	runDir := filepath.Join(m.Dir, "run")
 	clocks := m.Clock.Clock()
@@ -52,10 +53,12 @@ func New(m *hosttest.Machine, newReporter func(*ledger.Ledger, *storage.Spool) (
 		Log: log})
 	must(err)
 	m.T.Cleanup(func() { _ = l.Close() })
+
 	reporter, err := newReporter(l, files)
 	must(err)
 	ownProcs, err := agent.OwnProcs(m.Units.Trees)
 	must(err)
+
 	a, err := agent.New(m.T.Context(), agent.Config{
 		Ledger: l, Spool: files, Observer: reporter, Units: m.Units, Names: m.NameService(), Clock: clocks, Log: log,
 		Connection: follow.New(follow.Config{Ledger: l, Spool: files, Reports: reporter, Clock: clocks, Log: log}),
@@ -68,7 +71,7 @@ func New(m *hosttest.Machine, newReporter func(*ledger.Ledger, *storage.Spool) (
 	return &Agent{a, l, reporter}
 }
 
-// TakeBeat gives the host a contact with a broker now.
+// TakeBeat simulates a heartbeat from a broker.
 func (a *Agent) TakeBeat() error {
 	stream := a.ledger.NewReceiver(a.reporter, func(statement.Restore, uint64) {}).NewStream(false, nil)
 	return stream.Take(watch.Frame{Beat: a.Snapshot().Now()})
@@ -83,10 +86,12 @@ func Run(m *hosttest.Machine, a *Agent) (socketDir string, stop func()) {
 		m.T.Fatal(err)
 	}
 	m.T.Cleanup(func() { _ = os.RemoveAll(dir) })
+
 	sockets, err := agent.ListenOwn(filepath.Join(dir, "pam.sock"), filepath.Join(dir, "principals.sock"), 0)
 	if err := errors.Join(err, os.Chmod(dir, 0o755)); err != nil {
 		m.T.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- a.Run(ctx, sockets) }()

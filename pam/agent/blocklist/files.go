@@ -26,22 +26,24 @@ const listName = "blocked-keys"
 // listFile is one copy of the list.
 type listFile struct {
 	path    string
-	seen    fs.FileInfo // when it was last found right or written; nil: it did not exist
-	changes uint64      // List.changes at that time; 0: never
+	seen    fs.FileInfo // the file's state when it was last checked or written; nil if it did not exist
+	changes uint64      // List.changes at that time; 0 if the file has not been synced
 	failed  bool        // the last write failed
 }
 
-// Open reads both copies of the list. A key is blocked if either has it. Open cannot fail: what is
-// lost is a finding until a broker sends it again. The caller calls Sync next.
+// Open reads both copies of the list. A key is blocked if either copy has it. Open cannot fail: lost keys are reported
+// as a finding until a broker sends them again. The caller must call Sync next.
 func Open(c Config) *List {
 	l := &List{config: c, blocked: map[statement.Key]block{}, changes: 1, notLifted: map[statement.Key]error{},
 		named: map[statement.Key]bool{}, forgotten: map[statement.Key]bool{},
 		files: []*listFile{{path: filepath.Join(c.RunDir, listName)}, {path: filepath.Join(c.StateDir, listName)}}}
+
 	run, runDamaged := parseList(readRegular(l.files[0].path))
 	disk, diskDamaged := parseList(readRegular(l.files[1].path))
 	maps.Copy(l.blocked, disk)
 	maps.Copy(l.blocked, run)
-	l.count, _ = strconv.Atoi(strings.TrimSpace(string(readRegular(c.CountFile)))) // none: no key was blocked
+
+	l.count, _ = strconv.Atoi(strings.TrimSpace(string(readRegular(c.CountFile)))) // the file is missing if no key was ever blocked
 	l.lost = max(0, l.count-len(l.blocked))
 	if runDamaged {
 		l.noteRepair(l.files[0])
@@ -49,6 +51,7 @@ func Open(c Config) *List {
 	if diskDamaged || len(disk) < l.count {
 		l.noteRepair(l.files[1])
 	}
+
 	l.logins = readLogins(c)
 	return l
 }
@@ -58,11 +61,11 @@ func readRegular(path string) []byte {
 	if info, err := os.Lstat(path); err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
-	data, _ := os.ReadFile(path) // what cannot be read counts as missing
+	data, _ := os.ReadFile(path) // an unreadable file is treated as missing
 	return data
 }
 
-// parseList returns the blocks of all lines that are sound, and whether there are other lines.
+// parseList returns the blocks from all valid lines, and reports whether any line was invalid.
 func parseList(text []byte) (blocked map[statement.Key]block, damaged bool) {
 	blocked = map[statement.Key]block{}
 	for line := range strings.Lines(string(text)) {
@@ -97,16 +100,19 @@ func formatList(blocked map[statement.Key]block) (text []byte) {
 	return text
 }
 
-// Sync writes the copies of the list that are out of date or were changed, and notes the logins from before each new
-// block. It costs two stat calls while nothing changes. What fails is a finding, and the next call tries again.
+// Sync rewrites the copies of the list that are outdated or were modified, and records which logins started before each
+// new block. It costs two stat calls if nothing has changed. A failure is reported as a finding, and the next call
+// retries.
 func (l *List) Sync(doc *policy.Document) {
 	l.syncing.Lock()
 	defer l.syncing.Unlock()
+
 	l.dropUnblockable(doc)
 	enforcing := l.config.IsEnforcing()
 	fresh := l.takePending(enforcing)
-	errs := []error{l.noteLogins(fresh, enforcing)} // before the lists too, in case the agent dies in between
-	hadGap := true                                  // no copy has refused the keys all the time since the last call
+	errs := []error{l.noteLogins(fresh, enforcing)} // also done before the lists are written, in case the agent dies in between
+
+	hadGap := true // stays true if neither copy has been intact ever since the last call
 	for i, f := range l.files {
 		hadFailed := f.failed
 		var wasChanged bool
@@ -121,10 +127,12 @@ func (l *List) Sync(doc *policy.Document) {
 		f.failed = err != nil
 		errs = append(errs, err)
 	}
+
 	if hadGap {
 		fresh = l.keys()
 	}
 	err := errors.Join(append(errs, l.noteLogins(fresh, enforcing), l.disk.Do(l.writeCount))...)
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if errors.Is(err, storage.ErrHung) && len(l.blocked) == 0 {
@@ -140,7 +148,8 @@ func (l *List) Sync(doc *policy.Document) {
 // module need not read the list on a disk that may hang.
 const currentName = listName + "-current"
 
-// markRunListCurrent creates or removes that file. Without it the module reads both lists, so errors do not matter.
+// markRunListCurrent creates or removes the currentName file. Without it the module reads both lists, so errors do not
+// matter.
 func (l *List) markRunListCurrent(isCurrent bool) {
 	path := filepath.Join(l.config.RunDir, currentName)
 	if _, err := os.Lstat(path); isCurrent && err != nil {
@@ -168,10 +177,11 @@ func (l *List) keys() []statement.Key {
 	return slices.Collect(maps.Keys(l.blocked))
 }
 
-// syncFile makes one copy right, and reports whether somebody else had changed it.
+// syncFile brings one copy of the list up to date, and reports whether another process had modified it.
 func (l *List) syncFile(f *listFile) (wasChanged bool, err error) {
 	info, _ := os.Lstat(f.path) // nil if it is missing
 	wasChanged = f.changes != 0 && !isSameVersion(info, f.seen)
+
 	l.mu.Lock()
 	changes := l.changes
 	text := []byte(nil)
@@ -183,11 +193,13 @@ func (l *List) syncFile(f *listFile) (wasChanged bool, err error) {
 	if !isDue {
 		return false, nil
 	}
+
 	if len(text) > 0 && bytes.Equal(readRegular(f.path), text) {
 		f.seen = info
 		f.changes = changes
 		return false, nil
 	}
+
 	if wasChanged {
 		l.noteRepair(f)
 	}
@@ -195,6 +207,7 @@ func (l *List) syncFile(f *listFile) (wasChanged bool, err error) {
 	if err := replace(f.path, info, text); err != nil {
 		return wasChanged, err
 	}
+
 	f.seen, _ = os.Lstat(f.path)
 	f.changes = changes
 	return wasChanged, nil
@@ -228,7 +241,8 @@ func (l *List) noteRepair(f *listFile) {
 	l.repairedAt = l.config.Clock.Boot()
 }
 
-// writeCount notes how many keys are blocked. While keys are lost the old number stays, for the next agent.
+// writeCount saves the number of blocked keys. While keys are lost it keeps the old number, so that the loss is still
+// detected after a restart.
 func (l *List) writeCount() error {
 	l.mu.Lock()
 	count := len(l.blocked)

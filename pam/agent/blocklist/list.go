@@ -42,10 +42,10 @@ type List struct {
 
 	mu         sync.Mutex // guards the fields below; locked after syncing
 	blocked    map[statement.Key]block
-	changes    uint64 // of blocked; a file that was written before the last change is out of date
+	changes    uint64 // counts the changes to blocked, to detect outdated files
 	logins     earlierLogins
-	lost       int                     // keys that the files had lost at the start, until a broker has sent them all
-	notLifted  map[statement.Key]error // why the lift that brokers show does not count here
+	lost       int                     // number of keys missing from the files at startup; reset once a broker has sent them all
+	notLifted  map[statement.Key]error // why this host refused the unblock that brokers sent
 	named      map[statement.Key]bool  // blocked keys that brokers have named since the last Complete
 	forgotten  map[statement.Key]bool  // blocked keys that the brokers do not know of
 	unwritten  error                   // why the last Sync failed
@@ -59,12 +59,13 @@ type block struct {
 	order broker.BlockOrder
 }
 
-// Take verifies a block or a lift of one key and applies it. Sync then writes the change.
+// Take verifies and applies a signed message that blocks or unblocks a key. Sync then writes the change.
 //
-// A valid block always counts, also an old one: brokers can take access away in other ways too. A lift counts only if
-// it comes after the newest block that this host knows.
+// A valid block is always applied, even an old one, because brokers have other ways to take access away anyway. An
+// unblock is applied only if it is newer than the newest block that this host knows.
 func (l *List) Take(chain policy.Chain, key statement.Key, p statement.Proof) error {
 	b, signer, err := broker.CheckBlockOnHost(chain, p, key)
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	known, isBlocked := l.blocked[key]
@@ -72,6 +73,7 @@ func (l *List) Take(chain policy.Chain, key statement.Key, p statement.Proof) er
 	if isBlocked || err == nil {
 		l.named[key] = true
 	}
+
 	switch {
 	case b.Lift && !isBlocked:
 		return nil
@@ -83,10 +85,11 @@ func (l *List) Take(chain policy.Chain, key statement.Key, p statement.Proof) er
 		l.config.Log.Warn("key blocked", "key", key.Fingerprint(), "of", b.Of, "by", b.Person, "why", b.Why)
 		l.logins.pending = append(l.logins.pending, key)
 	}
+
 	delete(l.notLifted, key)
 	order := broker.OrderOf(b)
-	// A signer can name any future revision, and no lift would ever come after that. If the revision is real, brokers
-	// send the block again once this host has it, because the digests differ.
+	// A signer could name a revision so far in the future that no unblock would ever be newer. If the revision is real,
+	// brokers send the block again once this host has it, because the digests differ.
 	order.Revision = min(order.Revision, chain.Ref().Revision)
 	if !isBlocked || order.After(known.order) {
 		l.blocked[key] = block{b.Of, order}
@@ -95,7 +98,7 @@ func (l *List) Take(chain policy.Chain, key statement.Key, p statement.Proof) er
 	return nil
 }
 
-// lift ends the block of a key, unless the statement is invalid or does not fit that block. The caller holds mu.
+// lift unblocks a key, unless the signed message is invalid or does not match the block. The caller holds mu.
 func (l *List) lift(key statement.Key, b statement.Block, signer statement.Key, invalid error) error {
 	known := l.blocked[key]
 	_, signerIsBlocked := l.blocked[signer]
@@ -123,8 +126,8 @@ func (l *List) remove(key statement.Key) {
 	l.changes++
 }
 
-// Complete says that a broker has sent every block that this host lacked. With all, it has just named every key that
-// it knows of. The others stay blocked.
+// Complete is called when a broker has sent every block that this host lacked. If all is true, the broker has sent its
+// full list. Keys that are not on it stay blocked, and are reported as a finding.
 func (l *List) Complete(all bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -137,7 +140,7 @@ func (l *List) Complete(all bool) {
 	clear(l.named)
 }
 
-// Digest returns the hash by which a broker sees whether this host lacks a block or a lift.
+// Digest returns a hash of the list, from which a broker can tell whether this host has missed a block or an unblock.
 func (l *List) Digest() statement.Hash {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -172,6 +175,7 @@ func (l *List) Findings() []finding.Finding {
 	add := func(id finding.ID, where, what, next string) {
 		found = append(found, finding.New(id, where, what, next))
 	}
+
 	if l.unwritten != nil {
 		add(finding.BlockedKeysUnwritten, l.config.StateDir, "cannot save the list of blocked keys, so a blocked key "+
 			"may be able to log in, now or after a reboot: "+l.unwritten.Error(), "df "+l.config.StateDir)

@@ -18,27 +18,27 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// A thief may have logged in to the owner's account before the block. Nobody can tell that login from the owner's, and
-// processes of one account can control each other. So the account gets no sudo while anything from before the block
-// runs in it. The owner can end all of that without any privilege. Nothing is ended unasked.
+// Someone with a stolen key may have logged in to its owner's account before the key was blocked. That login looks like
+// the owner's, and processes of one account can control each other. So the account cannot use sudo while it has any
+// process from before the block. The agent does not kill those processes, but the owner can do so without privileges.
 
 // loginsName is the file in RunDir that keeps earlierLogins for the next agent. A reboot ends all logins.
 const loginsName = "blocked-logins.json"
 
 // earlierLogins says which logins a blocked key may have opened.
 type earlierLogins struct {
-	Moments  []moment `json:"moments"`  // a key is in one of them at most
-	Observed bool     `json:"observed"` // the host only observed at the last Sync, so blocked keys opened accounts
+	Moments  []moment `json:"moments"`  // each key is in at most one moment
+	Observed bool     `json:"observed"` // the host was in observe mode at the last Sync, so blocked keys could still log in
 
 	pending []statement.Key // blocked since the last Sync
 	unsaved bool
 }
 
-// moment is when some keys stopped opening accounts here.
+// moment records when some keys stopped working on this host, and which logins existed then.
 type moment struct {
 	Keys    []statement.Key   `json:"keys"`
 	Tick    uint64            `json:"tick"`    // boottime, in the unit of the start times of processes
-	Cgroups map[string]uint64 `json:"cgroups"` // logind's sessions and user managers: the inode by the directory
+	Cgroups map[string]uint64 `json:"cgroups"` // inodes of the cgroups of logind's sessions and user managers, by path
 }
 
 func readLogins(c Config) (logins earlierLogins) {
@@ -53,7 +53,7 @@ func readLogins(c Config) (logins earlierLogins) {
 	return logins
 }
 
-// takePending returns the keys that could open accounts until now.
+// takePending returns the blocked keys that could still log in until now, and clears the pending list.
 func (l *List) takePending(enforcing bool) []statement.Key {
 	l.mu.Lock()
 	keys := l.logins.pending
@@ -66,12 +66,13 @@ func (l *List) takePending(enforcing bool) []statement.Key {
 	return keys
 }
 
-// noteLogins notes that the keys may have opened every login that exists now.
+// noteLogins records that any login that exists now may have used one of the keys.
 func (l *List) noteLogins(keys []statement.Key, enforcing bool) error {
 	now := moment{Keys: keys, Tick: uint64(l.config.Clock.Boot() / system.Tick)}
 	if len(keys) > 0 {
 		now.Cgroups = loginCgroups(l.config.Hierarchies)
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if observed := !enforcing && len(l.blocked) > 0; observed != l.logins.Observed {
@@ -81,6 +82,7 @@ func (l *List) noteLogins(keys []statement.Key, enforcing bool) error {
 	if len(keys) > 0 {
 		l.logins.add(now)
 	}
+
 	if !l.logins.unsaved {
 		return nil
 	}
@@ -123,7 +125,8 @@ func loginCgroups(trees []system.Hierarchy) map[string]uint64 {
 	return found
 }
 
-// inodeOf tells a cgroup from a later one of the same name. It returns 0 for anything but a directory.
+// inodeOf returns a cgroup's inode, which distinguishes it from a later cgroup with the same name. It returns 0 for
+// anything but a directory.
 func inodeOf(dir string) uint64 {
 	info, err := os.Stat(dir)
 	if err != nil || !info.IsDir() {
@@ -132,14 +135,15 @@ func inodeOf(dir string) uint64 {
 	return info.Sys().(*syscall.Stat_t).Ino
 }
 
-// CheckCaller refuses a process of a person's own account if a blocked key of that person may control it. It also
-// returns what the person types then.
+// CheckCaller refuses a process of a user's own account if a login with that user's blocked key could control it. It
+// also returns what the user should do next.
 func (l *List) CheckCaller(chain policy.Chain, account statement.Account, uid uint32,
 	pid int) (next string, err error) {
 	m, key, found := l.newestMoment(chain, account)
 	if !found {
 		return "", nil
 	}
+
 	slice := fmt.Sprintf("/user.slice/user-%d.slice/", uid)
 	why := fmt.Sprintf("the key %s is blocked, and", key.Fingerprint())
 	switch {
@@ -153,8 +157,8 @@ func (l *List) CheckCaller(chain policy.Chain, account statement.Account, uid ui
 	return "", nil
 }
 
-// newestMoment returns the last moment at which a key of the account's owner, which is still blocked, could log in.
-// A passkey never could.
+// newestMoment returns the last moment at which a currently blocked key of the account's owner could log in. It ignores
+// passkeys, which cannot log in to hosts.
 func (l *List) newestMoment(chain policy.Chain, account statement.Account) (moment, statement.Key, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -188,15 +192,15 @@ func (m moment) hasRunning(slice string) bool {
 
 func isBelow(pid int, slice string) bool {
 	var buffer [system.BufferSize]byte
-	text, _ := system.ReadFile(pid, "cgroup", &buffer) // a process that is gone is nowhere
+	text, _ := system.ReadFile(pid, "cgroup", &buffer) // a process that has exited is in no slice
 	return strings.Contains(string(text), ":"+slice)
 }
 
-// maxAncestors ends the walk if pids are reused under it.
+// maxAncestors bounds the walk up the process tree, which could loop if pids are reused meanwhile.
 const maxAncestors = 1000
 
-// isBeforeLoginOf is for logins that logind does not track. It reports whether the nearest ancestor of another account,
-// such as the sshd of the login, started after the moment. For a process that left its parent that is PID 1.
+// isBeforeLoginOf handles logins that logind does not track. It reports whether the process's nearest ancestor with a
+// different uid, such as the login's sshd, started after the moment. For an orphaned process, that ancestor is PID 1.
 func (m moment) isBeforeLoginOf(pid int, uid uint32) bool {
 	stat, err := system.ReadStat(pid)
 	for range maxAncestors {

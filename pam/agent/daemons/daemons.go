@@ -16,7 +16,7 @@ const recorder = "pim-record"
 // maxProcesses is the size of the largest session that is searched, so that a fork bomb cannot delay the end of a grant.
 const maxProcesses = 1000
 
-// Processes are those of one session, by pid.
+// Processes holds the processes of one session, by pid.
 type Processes map[int]system.Stat
 
 // Read returns the processes of a session, or none if there are too many.
@@ -62,10 +62,11 @@ func (all Processes) CanShowNotice() bool {
 	return hasTerminal
 }
 
-// IsTmuxServer goes by the name, and so serves only for messages.
+// IsTmuxServer reports whether a process is named like a tmux server. Names can be faked, so use it only for messages.
 func IsTmuxServer(p system.Stat) bool { return p.Name == "tmux: server" }
 
-// Names lists the names of processes for people. Their arguments may hold secrets, and stay out of the audit log.
+// Names formats the names of processes for a message. It omits their arguments, which may hold secrets that must stay
+// out of the audit log.
 func Names(processes []system.Stat) string {
 	const longest = 200
 	var names []string

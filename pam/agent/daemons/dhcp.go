@@ -21,11 +21,13 @@ func (all Processes) DHCPClient(daemon system.Stat) (pids []int) {
 	if !slices.Contains(dhcpClients, program) {
 		return nil
 	}
+
 	for _, p := range all {
 		if p.Session == daemon.Session && executableOf(p.PID) == program && runsRootsFile(p.PID) {
 			pids = append(pids, p.PID)
 		}
 	}
+
 	if !slices.Contains(pids, daemon.PID) || !slices.ContainsFunc(pids, hasRealUIDOfRoot) {
 		return nil
 	}

@@ -18,7 +18,7 @@ func (g Grant) withoutClaimedAccount(doc *policy.Document) Grant {
 		return g
 	}
 	claim := g.Grant
-	if claim.Account != "" { // a CI job has none
+	if claim.Account != "" { // a CI job has no own account
 		g.Claim = &claim
 	}
 	return g.withAccount(claim, "")

@@ -39,10 +39,12 @@ func (r *Receiver) takeAnnounced(p statement.Proof, inForce bool) error {
 	if !errors.As(err, &early) {
 		return nil
 	}
+
 	if r.announced == nil || r.announced.Proof.Hash() != p.Hash() {
 		r.announced = l.firstSeen(p, early)
 		l.logAnnounced(early, r.announced.remaining(l.clock))
 	}
+
 	heldBack := r.announced.inForce
 	r.announced.inForce = heldBack || inForce
 	err = r.followAnnounced()
@@ -64,6 +66,7 @@ func (l *Ledger) firstSeen(p statement.Proof, early *policy.Announced) *announce
 		}
 		l.logIfInvalid(l.spool.PutJSON(noted, storage.AnnouncedFile))
 	}
+
 	if noted.Boot != l.config.BootID {
 		noted.Since = wholeSeconds(contactAt(noted.Seen, l.clock).Boot)
 	}
@@ -96,7 +99,7 @@ func (r *Receiver) followAnnounced() error {
 	}
 	next, err := r.ledger.Chain().Adopt(r.announced.Proof)
 	if err != nil {
-		r.announced = nil // the stewards signed another
+		r.announced = nil // the stewards have signed a different revision meanwhile
 		return nil
 	}
 	if err := r.followPolicy(next); err != nil {

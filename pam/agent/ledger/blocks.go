@@ -10,8 +10,8 @@ import (
 	"pim-ssh/pam/clock"
 )
 
-// takeBlocks applies the blocks and lifts of a frame, and has them written before the next frame is read. One that is
-// refused is logged, and holds up nothing else.
+// takeBlocks applies the blocks and unblocks in a frame, and saves them before the next frame is read. It logs and
+// skips those that it refuses.
 func (r *Receiver) takeBlocks(frame watch.BlocksFrame) {
 	l := r.ledger
 	chain := r.ledger.Chain()
@@ -27,7 +27,7 @@ func (r *Receiver) takeBlocks(frame watch.BlocksFrame) {
 	l.changed.Set()
 }
 
-// blockRepairPause is the time between two looks at the files that list the blocked keys.
+// blockRepairPause is the interval between checks of the files that list the blocked keys.
 const blockRepairPause = 2 * time.Second
 
 // RepairBlockFiles writes the lists of blocked keys again whenever somebody changed them, until ctx ends. The PAM
@@ -43,11 +43,11 @@ func (l *Ledger) RepairBlockFiles(ctx context.Context) {
 	}
 }
 
-// BlocksDigest returns the hash by which a broker sees whether this host lacks a block or a lift.
+// BlocksDigest returns a hash from which a broker can tell whether this host has missed a block or an unblock.
 func (l *Ledger) BlocksDigest() statement.Hash { return l.blocks.Digest() }
 
-// CheckSigners refuses a grant that a blocked key asked for, approved, or named a key for. Honest brokers have ended
-// such a grant, unless a restore made them forget the block.
+// CheckSigners refuses a grant if a blocked key requested it, approved it, or named a key for it. Honest brokers have
+// already ended such a grant, unless a restore made them forget the block.
 func (l *Ledger) CheckSigners(stem broker.Stem) error {
 	g, known := l.Lookup(stem)
 	if !known {
@@ -56,8 +56,8 @@ func (l *Ledger) CheckSigners(stem broker.Stem) error {
 	return l.blocks.CheckSigners(g.ID, g.signers)
 }
 
-// CheckCaller refuses a process of a person's own account if a blocked key of that person may control it. It also
-// returns what the person types then.
+// CheckCaller refuses a process of a user's own account if a login with that user's blocked key could control it. It
+// also returns what the user should do next.
 func (l *Ledger) CheckCaller(account statement.Account, uid uint32, pid int) (next string, err error) {
 	return l.blocks.CheckCaller(l.Chain(), account, uid, pid)
 }

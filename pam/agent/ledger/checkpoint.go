@@ -17,14 +17,14 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// This host saves the newest checkpoint of the brokers' record that it has verified. It reports a broker whose record
-// is shorter or different, and does not count that broker's beats as contact.
+// This host saves the newest checkpoint of the audit log that it has verified. If a broker's audit log is shorter or
+// different, the host reports that and treats the broker as unreachable.
 
-// provePause is how long beats with a longer record count as contact without a new proof: ten thousand hosts must not
-// fetch tiles at every beat.
+// provePause is how long the host accepts heartbeats with a longer audit log without a new consistency proof, so that
+// ten thousand hosts do not fetch tiles at every heartbeat.
 const provePause = time.Minute
 
-// Reasons why a beat does not count as contact, although the broker may be honest.
+// Reasons to ignore the heartbeat of a broker that may still be honest.
 var (
 	errBehind       = errors.New("its audit log is shorter than the one that another broker showed")
 	errNoCheckpoint = errors.New("it sent no audit log checkpoint, although this host has received one before")
@@ -37,8 +37,8 @@ func isContradiction(err error) bool {
 	return audit.LacksEvents(err) || errors.Is(err, audit.ErrForged)
 }
 
-// takeCheckpoint compares the checkpoint that came with a beat with what this host has seen, and returns an error if
-// the beat does not count as contact. A broker without a checkpoint is accepted only by a host that never saw one.
+// takeCheckpoint compares a heartbeat's checkpoint with the saved one, and returns an error if the heartbeat must not
+// count as contact. A heartbeat without a checkpoint is accepted only by a host that has never seen one.
 func (r *Receiver) takeCheckpoint(text string, source audit.Source) error {
 	l := r.ledger
 	s := l.Snapshot()
@@ -47,6 +47,7 @@ func (r *Receiver) takeCheckpoint(text string, source audit.Source) error {
 		l.clearWarning(finding.RecordNotBelieved)
 		return nil
 	}
+
 	shown, err := r.lastShown.open([]byte(text), s.Chain)
 	if err == nil && !r.restoreProved && s.Epoch.MustBeShown(s.Chain) {
 		err = audit.Extends(source, s.Epoch.RestoredHead(), shown.LogHead)
@@ -63,6 +64,7 @@ func (r *Receiver) takeCheckpoint(text string, source audit.Source) error {
 		r.logRefusedCheckpoint(shown, err)
 		return err
 	}
+
 	l.clearWarning(finding.RecordNotBelieved)
 	if seen == nil {
 		return l.saveCheckpoint(shown)
@@ -70,10 +72,10 @@ func (r *Receiver) takeCheckpoint(text string, source audit.Source) error {
 	return nil
 }
 
-// checkpointCache remembers one valid checkpoint, because every beat repeats it until the audit log grows.
+// checkpointCache remembers one valid checkpoint, because every heartbeat repeats it until the audit log grows.
 type checkpointCache struct {
 	signed audit.Signed
-	policy statement.Hash // of the revision that lists its key
+	policy statement.Hash // hash of the revision that it was verified with
 }
 
 // open is audit.Open with the keys of the current policy.
@@ -88,7 +90,7 @@ func (c *checkpointCache) open(text []byte, chain policy.Chain) (audit.Signed, e
 	return signed, err
 }
 
-// checkContinues proves that the shown record continues the one that was seen.
+// checkContinues verifies that the broker's audit log (shown) extends the one that this host saw earlier (seen).
 func (r *Receiver) checkContinues(seen, shown audit.Signed, source audit.Source) error {
 	l := r.ledger
 	switch {
@@ -97,6 +99,7 @@ func (r *Receiver) checkContinues(seen, shown audit.Signed, source audit.Source)
 	case shown.Size > seen.Size && r.auditLogProvedAt != 0 && l.clock.Boot()-r.auditLogProvedAt < provePause:
 		return nil
 	}
+
 	if err := audit.Extends(source, seen.LogHead, shown.LogHead); err != nil {
 		return err
 	}
@@ -107,10 +110,10 @@ func (r *Receiver) checkContinues(seen, shown audit.Signed, source audit.Source)
 	return l.saveCheckpoint(shown)
 }
 
-// ProveNewRecord proves the new part of the brokers' record before a stream is opened, over the same connection.
-// Beside a stream each request needs a connection and a handshake of its own, and ten thousand hosts may reconnect at
-// once. Errors are not logged: only the stream shows a restore, and its first beat is compared with the record in any
-// case.
+// ProveNewRecord verifies the new part of the audit log over a connection that is about to carry a stream. Once the
+// stream is open, each request needs its own connection and handshake, which is costly when ten thousand hosts
+// reconnect at once. Errors are not logged, because the cause may be a restore, which only the stream reveals, and the
+// first heartbeat is checked anyway.
 func (r *Receiver) ProveNewRecord(source audit.Source) {
 	l := r.ledger
 	chain := r.ledger.Chain()
@@ -118,10 +121,12 @@ func (r *Receiver) ProveNewRecord(source audit.Source) {
 	if seen == nil {
 		return
 	}
+
 	text, err := source(audit.PathCheckpoint)
 	if err != nil {
 		return
 	}
+
 	shown, err := audit.Open(text, chain.Deployment(), chain.Current().LogKeys())
 	if err == nil && shown.Size > seen.Size && audit.Extends(source, seen.LogHead, shown.LogHead) == nil &&
 		l.saveCheckpoint(shown) == nil {
@@ -129,15 +134,16 @@ func (r *Receiver) ProveNewRecord(source audit.Source) {
 	}
 }
 
-// logRefusedCheckpoint writes to the journal. A contradiction also becomes a report that every auditor reads, and its
-// evidence is saved. A broker chooses how often it sends beats and the figures in an error's text, so each kind of
-// error is logged and saved only now and then.
+// logRefusedCheckpoint logs why a checkpoint was refused. A contradiction is also reported to auditors, and the
+// checkpoint is saved as evidence. Both are throttled by kind of error, not by its text, because a broker controls the
+// rate of heartbeats and the numbers in the text.
 func (r *Receiver) logRefusedCheckpoint(shown audit.Signed, why error) {
 	l := r.ledger
 	if isContradiction(why) && !r.throttle.Recently("record\x00"+string(shown.Broker), time.Hour) {
 		r.reports.Put(statement.Report{What: statement.LogRefused, Service: "pim-hostd", At: l.clock.Now(),
 			Why: fmt.Sprintf("broker %s: %v", shown.Broker, why)})
 	}
+
 	kind := slices.IndexFunc(checkpointErrors, func(known error) bool { return errors.Is(why, known) })
 	if r.throttle.Recently(fmt.Sprintf("checkpoint\x00%s\x00%d", shown.Broker, kind), clock.LogPause) {
 		return
@@ -146,6 +152,7 @@ func (r *Receiver) logRefusedCheckpoint(shown audit.Signed, why error) {
 	if refusal := new(broker.Error); errors.As(why, &refusal) {
 		cause = refusal.Err
 	}
+
 	log := l.log.With("broker", shown.Broker, "error", why, "cause", cause)
 	if !isContradiction(why) {
 		log.Warn("cannot verify the broker's audit log; treating this broker as unreachable")
@@ -207,7 +214,7 @@ func (l *Ledger) loadCheckpoint(chain policy.Chain) *audit.Signed {
 	return &seen
 }
 
-// SeenRecord returns the newest head of the brokers' record that was verified here, zero before the first, and the
+// SeenRecord returns the newest head of the audit log that this host has verified, or zero if there is none, and the
 // brokers' epoch.
 func (l *Ledger) SeenRecord() (head statement.LogHead, epoch uint64) {
 	l.mu.RLock()

@@ -40,6 +40,7 @@ func (s *Stream) takeBeat(frame watch.Frame) error {
 	if frame.Index != nil {
 		s.completeList(*frame.Index)
 	}
+
 	if err := r.followAnnounced(); err != nil {
 		return err
 	}
@@ -59,6 +60,7 @@ func (s *Stream) takeBeat(frame watch.Frame) error {
 	skew := now.Sub(frame.Beat)
 	contact := contactAt(now, l.clock)
 	isContact := max(skew, -skew) <= broker.MaxAhead
+
 	l.mu.Lock()
 	l.skew = skew
 	l.rules = int64(frame.Rules)
@@ -66,11 +68,13 @@ func (s *Stream) takeBeat(frame watch.Frame) error {
 		l.contact = contact
 	}
 	l.mu.Unlock()
+
 	if isContact {
 		r.saveContact(contact)
 	} else if !r.throttle.Recently("skew", writePause) {
 		l.log.Error("the clocks of this host and the broker differ too much; treating this broker as unreachable", "broker", frame.Beat, "host", now)
 	}
+
 	hasOtherBrokers := len(l.Chain().Current().Brokers) > 1
 	if !isContact && hasOtherBrokers && l.clock.Boot()-s.beganAt > skewPatience {
 		return ErrClocksDiffer
@@ -78,8 +82,8 @@ func (s *Stream) takeBeat(frame watch.Frame) error {
 	return nil
 }
 
-// skewPatience is how long a stream lasts although the clocks differ. The wrong one may be this host's, and it must
-// still get revocations and send reports.
+// skewPatience is how long the host stays with a broker whose clock differs from its own. The host's clock may be the
+// wrong one, and the host must still receive revocations and send reports.
 const skewPatience = 12 * time.Second
 
 // writePause is the time between two writes to disk or journal that a broker can cause.

@@ -2,10 +2,12 @@ package ledger
 
 import "pim-ssh/pam/storage"
 
-// A disk that is full, read-only or hung stops nothing: the spool keeps every change in memory and in /run. A reboot loses
-// those, and with them perhaps a revocation or a policy revision. So if the disk still fails after a reboot, nothing starts until
-// a broker has sent its policy and its list of live grants. If it works again, the host cannot tell the reboot from a power
-// cut, which must lock nobody out. It then acts as if it had been offline since the last contact that the disk saved.
+// The host keeps working if its disk is full, read-only or hung, because the spool keeps every change in memory and in
+// /run. A reboot loses those changes, which may include a revocation or a policy revision. So if the disk still fails
+// after a reboot, no session starts until a broker has sent its policy and its list of active grants.
+//
+// If the disk works again, the host cannot tell the reboot from a power cut, which must not lock users out. It then
+// acts as if it had been offline since the last contact that was saved.
 
 const errNeedsList = StaleError("this host may have lost revocations in a disk failure, and has not " +
 	"reached a broker since")
@@ -20,7 +22,8 @@ func (l *Ledger) checkUpToDate() {
 	}
 }
 
-// noteListed is called when every grant that a broker's whole list lacks has been ended.
+// noteListed stops waiting for a broker's list. It is called once all grants that are missing from a full list have
+// been ended.
 func (l *Ledger) noteListed() {
 	l.mu.Lock()
 	was := l.needsList

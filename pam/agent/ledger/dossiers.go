@@ -27,6 +27,7 @@ func (r *Receiver) takeDossier(d broker.Dossier) error {
 			return nil
 		}
 	}
+
 	forgotten, err := l.addDossier(d)
 	if forgotten && d.Ended == nil && !r.throttle.Recently("forgotten\x00"+string(stem), clock.LogPause) {
 		const why = "the request is too old for this host to tell whether it has already ended: submit a new request"
@@ -56,13 +57,14 @@ func (l *Ledger) addDossier(d broker.Dossier) (forgotten bool, err error) {
 }
 
 // proveAndSave verifies a grant proof, saves it with the provider keys that verified it, and only then adds it to the
-// ledger. One that is not new is saved only if it verifies now. The caller holds saving.
+// ledger. Unless isNew is set, the proof is saved only if it verifies. The caller holds saving.
 func (l *Ledger) proveAndSave(d broker.Dossier, isNew bool) error {
 	before, _ := l.Lookup(d.Stem())
 	proved := l.proveWithCopies(d, before.kept) // without mu, so that answers do not wait for the signatures
 	if before.Stem == "" || before.Refused != nil {
 		l.DelayLogins(proved)
 	}
+
 	mustSave := isNew || proved.Refused == nil
 	if mustSave {
 		if err := l.spool.PutDossier(d, proved.kept); err != nil {

@@ -8,7 +8,7 @@ import (
 
 // The end of a grant takes effect in memory at once, is saved as a tombstone, and is never undone.
 
-// EndLapsed notes for good that a grant's window is over, so that a clock that is set back does not open it again.
+// EndLapsed permanently marks a grant as expired, so that setting the clock back does not open it again.
 func (l *Ledger) EndLapsed(stem broker.Stem) error {
 	l.mu.RLock()
 	h := l.dossiers[stem]

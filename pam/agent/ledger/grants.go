@@ -30,8 +30,8 @@ type Grant struct {
 
 	// See signin.go.
 	kept    storage.ProviderKeys // the identity providers' keys that verified it
-	awaits  statement.IssuerName // it is refused, and this identity provider's keys may change that
-	isAhead bool                 // it has the keys, but is dated in the future
+	awaits  statement.IssuerName // for a refused grant: the identity provider whose keys could still verify it
+	isAhead bool                 // the provider's keys verify the grant, but it is dated in the future
 }
 
 // heldDossier is a grant proof that this host received, and what it proves. The ledger's mu guards it.

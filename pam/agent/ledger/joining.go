@@ -11,8 +11,8 @@ import (
 // module ignores a file that is ten seconds old, and no verdict depends on one.
 const joiningDir = "joining"
 
-// DelayLogins is called when a grant has just been proved, and when it is first opened. Once its groups are in effect or
-// have failed, the agent calls resume.
+// DelayLogins makes logins to the holder's account wait for a grant's groups. It is called when a grant has just been
+// proved, and when it is first opened. The agent calls resume once the groups are in effect or have failed.
 func (l *Ledger) DelayLogins(proved Grant) (resume func()) {
 	g := *cmp.Or(proved.Claim, &proved.Grant)
 	isStarting := g.From <= l.clock.Now()+1 && !proved.IsOver(l.clock.Now())

@@ -8,9 +8,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// What the ledger writes to the journal. Nothing in this file decides whether something starts or ends.
+// This file holds the ledger's logging. Nothing in it affects access.
 
-// logIfRefused logs why a dossier opens nothing now, once for each reason. The caller holds mu.
+// logIfRefused logs why a grant proof gives no access now, once for each reason. The caller holds mu.
 func (l *Ledger) logIfRefused(h *heldDossier) {
 	why := h.grant.Refused
 	if t := h.grant.Tombstone; t != nil {
@@ -27,7 +27,7 @@ func (l *Ledger) logIfRefused(h *heldDossier) {
 	}
 }
 
-// whyWaiting says why a dossier waits for an issuer's keys. The caller holds mu.
+// whyWaiting explains why a grant proof is waiting for an identity provider's keys. The caller holds mu.
 func (l *Ledger) whyWaiting(name statement.IssuerName) error {
 	if err := l.keyErrors[name]; err != nil {
 		return fmt.Errorf("this host cannot fetch the signing keys of the identity provider %s: %w", name, err)
@@ -48,7 +48,7 @@ func (l *Ledger) logAnnounced(early *policy.Announced, remaining time.Duration) 
 	}
 }
 
-// logIfInvalid takes the result of a write to the spool, which fails only for a value that cannot be encoded.
+// logIfInvalid logs the error from a write to the spool. Such a write fails only if the value cannot be encoded.
 func (l *Ledger) logIfInvalid(err error) {
 	if err != nil {
 		l.log.Error("cannot encode a state file", "error", err)

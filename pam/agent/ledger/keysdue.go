@@ -9,8 +9,8 @@ import (
 
 // pam/uplink/follow reads these to decide when to fetch an identity provider's keys. They can only delay a fetch.
 
-// KeysAge returns the age of the copy of an issuer's keys, by the clock that makes it older. Without a copy from the
-// address in the policy it returns KeysLife.
+// KeysAge returns the age of an identity provider's cached keys, by whichever clock makes them older. It returns
+// KeysLife if no keys from the URL in the policy are cached.
 func (l *Ledger) KeysAge(name statement.IssuerName) time.Duration {
 	m := l.clock.Moment()
 	l.mu.RLock()
@@ -22,15 +22,17 @@ func (l *Ledger) KeysAge(name statement.IssuerName) time.Duration {
 	return c.age(m)
 }
 
-// Waiting is a dossier that proves no grant, and that the next fetch of an issuer's keys may help.
+// Waiting describes a grant proof that does not verify yet, but may after the next fetch of an identity provider's
+// keys.
 type Waiting struct {
 	Grant    broker.GrantID
 	Issuer   statement.IssuerName
 	Since    time.Duration // boottime
-	LacksKey bool          // else it is dated ahead
+	LacksKey bool          // false if the key is known, but the proof is dated in the future
 }
 
-// WaitingForKeys returns the dossiers that wait and whose windows may still come, in no order.
+// WaitingForKeys returns the grant proofs that are waiting for keys and have not ended or expired, in no particular
+// order.
 func (l *Ledger) WaitingForKeys() (found []Waiting) {
 	now := l.clock.Now()
 	l.mu.RLock()

@@ -32,8 +32,8 @@ type Config struct {
 	RunDir       string             // /run/pim-ssh
 	EnforcingDir string             // /var/lib/pim-ssh/enforcing, which exists while this host enforces
 	MachineID    statement.Hash     // see HashMachineID
-	BootID       string             // the kernel's
-	Hierarchies  []system.Hierarchy // of cgroups, where logind keeps its sessions
+	BootID       string             // the kernel's boot ID
+	Hierarchies  []system.Hierarchy // the cgroup hierarchies in which logind keeps its sessions
 	KeyFetcher   link.KeyFetcher
 	Limits       Limits
 	Clock        clock.Clock
@@ -58,7 +58,7 @@ type Ledger struct {
 	changed, policyChanged clock.Event
 
 	enforcingDisk storage.Waiter
-	wasEnforcing  atomic.Bool // when the disk last answered
+	wasEnforcing  atomic.Bool // the last value that was read from the disk
 
 	// saving is held while disk and memory change together, so that Reload and Prune never see one change without the
 	// other. It is held during signature checks and short waits for the disk, so no answer to sshd or sudo may wait for
@@ -89,7 +89,7 @@ type Ledger struct {
 	findings   Findings
 	warnings   map[finding.ID]finding.Finding
 	keyCopies  map[statement.IssuerName]keyCopy
-	keyErrors  map[statement.IssuerName]error // of the last fetch
+	keyErrors  map[statement.IssuerName]error // the result of each provider's last fetch
 }
 
 // Open locks out other agents, reads the state directory and verifies every grant proof in it. The caller calls Close.
@@ -98,6 +98,7 @@ func Open(c Config) (*Ledger, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	l := &Ledger{
 		config:        c,
 		spool:         c.Spool,
@@ -109,6 +110,7 @@ func Open(c Config) (*Ledger, error) {
 		dossiers:      map[broker.Stem]*heldDossier{},
 		warnings:      map[finding.ID]finding.Finding{},
 	}
+
 	var saved storage.Contents
 	err = l.spool.TakeOver(c.RunDir)
 	if err == nil {
@@ -135,12 +137,14 @@ func Open(c Config) (*Ledger, error) {
 	l.epoch = saved.Epoch
 	l.checkpoint = l.loadCheckpoint(saved.Chain)
 	l.newestTime = saved.NewestTime
-	l.saveBoottime(contactFile, l.contact.Wall, l.contact.Boot) // so that the wall clock gives its age only once
+	// After a restart, the contact's age then no longer depends on the wall clock.
+	l.saveBoottime(contactFile, l.contact.Wall, l.contact.Boot)
 	l.tombstones = saved.Tombstones
 	l.forgotten = saved.Forgotten
 	if saved.NewestTimeRemoved {
 		l.rewindForgotten(l.clock.Now())
 	}
+
 	l.stops = stopReasons{hostRemoved: saved.Removed, epochDamaged: saved.EpochError, policyBroken: saved.PolicyError}
 	if saved.PolicyError != nil {
 		l.log.Error("granting has stopped on this host", "why", saved.PolicyError)
@@ -148,12 +152,14 @@ func Open(c Config) (*Ledger, error) {
 	if saved.Removed != nil {
 		l.log.Error("granting has stopped on this host", "why", saved.Removed, "try", storage.RemovedHint)
 	}
+
 	for stem, d := range saved.Dossiers {
 		h := l.hold(d, l.proveSaved(saved, stem))
 		l.logIfRefused(h)
 	}
 	l.keyCopies = l.loadKeyCopies()
 	l.keyErrors = map[statement.IssuerName]error{}
+
 	l.blocks = blocklist.Open(blocklist.Config{
 		StateDir:    filepath.Dir(c.EnforcingDir),
 		RunDir:      c.RunDir,
@@ -201,6 +207,7 @@ func (l *Ledger) Reload() error {
 	defer l.proveWaiting()
 	l.saving.Lock()
 	defer l.saving.Unlock()
+
 	saved, err := l.spool.Load()
 	if err != nil {
 		return err
@@ -210,6 +217,7 @@ func (l *Ledger) Reload() error {
 	if onDisk < known {
 		return fmt.Errorf("the state directory has policy revision %d, which is older than the current revision %d", onDisk, known)
 	}
+
 	proved := map[broker.Stem]Grant{}
 	for stem := range saved.Dossiers {
 		proved[stem] = l.proveSaved(saved, stem)
@@ -228,6 +236,7 @@ func (l *Ledger) Reload() error {
 	if saved.Contact != 0 && saved.Contact != l.contact.Wall {
 		l.contact = contact
 	}
+
 	maps.Copy(l.tombstones, saved.Tombstones)
 	for stem, d := range saved.Dossiers {
 		l.hold(d, proved[stem])
@@ -238,6 +247,7 @@ func (l *Ledger) Reload() error {
 		}
 		l.logIfRefused(h)
 	}
+
 	if saved.PolicyError != nil {
 		l.log.Error("granting has stopped on this host", "why", saved.PolicyError)
 	}
@@ -247,7 +257,7 @@ func (l *Ledger) Reload() error {
 
 // Maintain advances the newest time seen. The agent's loop calls it at the start of each round.
 func (l *Ledger) Maintain() {
-	l.spool.LimitReads() // the agent has started, and has read what it cannot do without
+	l.spool.LimitReads() // startup is over, so all essential files have been read
 	l.advanceCertainTime()
 	l.raiseNewestTime()
 }

@@ -22,7 +22,7 @@ type Snapshot struct {
 	Contact    Contact
 	Skew       statement.Seconds // how far this host's clock was ahead of the broker's at the last heartbeat
 	Rules      int64             // the version of the brokers' rules, from the last heartbeat; 0 before it
-	NewestTime statement.Time    // that this host has seen
+	NewestTime statement.Time    // the newest time that this host has seen
 	Findings   Findings
 	needsList  bool // see disk.go
 

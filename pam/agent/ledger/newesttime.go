@@ -18,7 +18,7 @@ import (
 // certainTime is a time that has passed even if this host's wall clock is wrong. It is the last time on which the host
 // and a broker agreed, plus the boottime that has elapsed since.
 type certainTime struct {
-	time  statement.Time // 0: no broker has agreed yet
+	time  statement.Time // 0 until a broker has agreed
 	boot  time.Duration  // the same moment on the boottime clock
 	saved statement.Time // what this agent last saved
 }
@@ -48,7 +48,7 @@ type timeInBoot struct {
 }
 
 // loadBoottime returns the boottime that was saved for a time during this boot, or else the fallback. It fails if a
-// shortage hid the file, because the fallback would then replace it.
+// shortage of resources prevents reading the file, because the fallback would then overwrite it.
 func (l *Ledger) loadBoottime(file string, t statement.Time, fallback time.Duration) (time.Duration, error) {
 	var f timeInBoot
 	data, err := os.ReadFile(filepath.Join(l.config.RunDir, file))
@@ -65,7 +65,8 @@ func (l *Ledger) saveBoottime(file string, t statement.Time, boot time.Duration)
 	data, err := json.Marshal(timeInBoot{t, l.config.BootID, int64(boot)})
 	l.logIfInvalid(err)
 	if err == nil {
-		_ = atomicfile.WriteNoSync(filepath.Join(l.config.RunDir, file), data) // or else the state directory has the time
+		// If this fails, the state directory still has the wall time.
+		_ = atomicfile.WriteNoSync(filepath.Join(l.config.RunDir, file), data)
 	}
 }
 
@@ -116,6 +117,7 @@ func (l *Ledger) advanceCertainTime() {
 		c.boot = s.Boot
 	}
 	c.time = min(c.time, max(s.NewestTime, s.Now()))
+
 	agrees := s.Contact.Wall != 0 && s.Boot-s.Contact.Boot <= strictLimit &&
 		s.Wall.Sub(s.Contact.Wall.Std()).Abs() <= strictLimit
 	latest := s.Now().Add(clock.MaxBehind)
@@ -129,6 +131,7 @@ func (l *Ledger) advanceCertainTime() {
 		l.saveNewestTime(lowered)
 		l.rewindForgotten(lowered)
 	}
+
 	if c.time.Sub(c.saved) >= clock.MaxBehind/2 || c.time < c.saved {
 		l.saveCertainTime()
 	}

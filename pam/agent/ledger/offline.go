@@ -16,10 +16,11 @@ type StaleError string
 
 func (s StaleError) Error() string { return string(s) }
 
-// StaleHint says what a person can do about a StaleError.
+// StaleHint says what a user can do about a StaleError.
 const StaleHint = "pim-ssh host list, and tell an operator that this host cannot reach the brokers"
 
-// CheckFresh returns an error if the last contact is too old for new starts under a role. Sessions that run continue.
+// CheckFresh returns an error if the last contact is older than a role allows for new sessions. Running sessions are
+// not affected.
 func (c Contact) CheckFresh(offline policy.Offline, m clock.Moment) error {
 	limit := strictLimit
 	switch offline.Mode {
@@ -28,6 +29,7 @@ func (c Contact) CheckFresh(offline policy.Offline, m clock.Moment) error {
 	case policy.OfflineGrace:
 		limit = offline.Grace.Std()
 	}
+
 	if c.Wall == 0 {
 		return StaleError(fmt.Sprintf("this host has not reached a broker yet (offline: %s)", offline.Mode))
 	}

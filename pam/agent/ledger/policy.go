@@ -21,6 +21,7 @@ func (r *Receiver) takePolicy(p statement.Proof) error {
 	if err == nil {
 		next, err = l.Chain().AdvanceOnHost(p)
 	}
+
 	var fork *policy.Fork
 	switch {
 	case errors.Is(err, policy.ErrKnown):
@@ -79,6 +80,7 @@ func (r *Receiver) followPolicy(next policy.Chain) error {
 		r.savedIndex = 0
 		err = l.spool.PutNumber(storage.LogIndexFile, 0)
 	}
+
 	r.announced = nil
 	err = errors.Join(err, l.spool.PutPolicy(next))
 	l.spool.Discard(storage.AnnouncedFile)
@@ -107,6 +109,7 @@ func (l *Ledger) proveAgain(chain policy.Chain, broken error) (lost map[broker.G
 	l.chain = chain
 	l.host.Labels = host.Labels
 	l.stops[policyBroken] = errors.Join(broken, outsidePool)
+
 	lost = map[broker.GrantID]*heldDossier{}
 	for _, h := range l.dossiers {
 		if h.grant.Tombstone != nil {

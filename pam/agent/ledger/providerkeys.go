@@ -25,7 +25,8 @@ import (
 // KeysLife is how long cached keys can verify new grants. It limits how long brokers can hide that a key was withdrawn.
 const KeysLife = 24 * time.Hour
 
-// keysFile has the copies for the next agent. It is in /run, because their age on the boottime clock ends with the boot.
+// keysFile keeps the cached keys across a restart of the agent. It is in /run, because their boottime is meaningless
+// after a reboot.
 const keysFile = "provider-keys.json"
 
 // keyCopy is the key set that an identity provider published at one moment.
@@ -72,6 +73,7 @@ func (l *Ledger) FetchKeys(ctx context.Context, name statement.IssuerName,
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+
 	l.mu.Lock()
 	l.keyErrors[name] = err
 	if err == nil {
@@ -96,6 +98,7 @@ func (l *Ledger) saveKeyCopies() {
 	})
 	data, err := json.Marshal(savedKeys{l.config.BootID, l.keyCopies})
 	l.mu.Unlock()
+
 	if err == nil {
 		err = atomicfile.Write(filepath.Join(l.config.RunDir, keysFile), data, 0o600)
 	}

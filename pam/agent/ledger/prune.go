@@ -11,25 +11,27 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Limits bound what brokers can make a host hold. At a limit the host loses access, and never an end.
+// Limits bound how much state brokers can make a host keep. Reaching a limit can remove access, but never revives a
+// grant that has ended.
 type Limits struct {
-	Tombstones int // beyond it, those of the person who has most are forgotten
-	Dossiers   int // beyond it, those that open nothing are dropped
+	Tombstones int // above this, tombstones of the user who has the most are deleted
+	Dossiers   int // above this, grant proofs that give no access are dropped
 }
 
 // DefaultLimits returns a host's limits. Live grants may exceed Dossiers, because brokers limit them only per user.
 func DefaultLimits() Limits { return Limits{Tombstones: 16_384, Dossiers: 4096} }
 
 const (
-	// endRetention is how long a tombstone and its dossier stay after the last possible window of their request.
+	// endRetention is how long a tombstone and its grant proof are kept after the last possible window of their
+	// request.
 	endRetention = statement.Day
 	expiryPause  = time.Hour // between two searches for tombstones that have expired
-	forgetAtOnce = 1024      // tombstones in one call of Prune, so that it delays no end for long
-	maxCarrying  = 2048      // extensions of one person that stay because they carry older sessions
+	forgetAtOnce = 1024      // most tombstones deleted per call of Prune, so that it does not hold up the loop
+	maxCarrying  = 2048      // most extensions kept per user because older sessions depend on them
 )
 
-// Prune forgets ends that have expired and keeps the ledger within its limits. onMachine lists the grants of which
-// something exists on the machine; they stay. Only the agent's loop knows those, so it alone calls Prune.
+// Prune deletes expired tombstones and keeps the ledger within its limits. It keeps the grants in onMachine, which are
+// still set up on this host. Only the agent's loop knows those, so it alone calls Prune.
 func (l *Ledger) Prune(onMachine []broker.Stem) {
 	l.forgetEnds(onMachine)
 	l.dropIdleDossiers(onMachine)
@@ -41,8 +43,8 @@ type idleEnd struct {
 	span    broker.RequestSpan
 }
 
-// forgetEnds deletes tombstones that have expired, with their dossiers. Beyond the limit it also deletes those of the
-// person who has most, so that nobody's ends displace another's. spool.Forgotten takes their place.
+// forgetEnds deletes expired tombstones and their grant proofs. Above the limit it also deletes those of the user who
+// has the most, so that one user cannot displace another's. The summary in l.forgotten replaces them.
 func (l *Ledger) forgetEnds(onMachine []broker.Stem) {
 	m := l.clock.Moment()
 	l.mu.RLock()
@@ -51,7 +53,8 @@ func (l *Ledger) forgetEnds(onMachine []broker.Stem) {
 	if !crowded && (m.Boot < l.nextExpiryAt || l.certain.time == 0) {
 		return
 	}
-	l.saving.Lock() // no dossier may come between the change of memory and that of the disk
+
+	l.saving.Lock() // no grant proof may be added between the updates of memory and disk
 	defer l.saving.Unlock()
 	now := min(m.Now(), l.certain.time)
 	ends := chooseEnds(l.idleEnds(onMachine), now, crowded)
@@ -64,34 +67,38 @@ func (l *Ledger) forgetEnds(onMachine []broker.Stem) {
 	if len(ends) == 0 {
 		return
 	}
+
 	requests := make([]statement.Hash, len(ends))
 	l.forgotten.Expire(now)
 	l.mu.Lock()
 	for i, e := range ends {
 		requests[i] = e.request
-		// A broker that names a time in the future must not make requests void that are yet to come.
+		// Cap the span, so that a broker cannot invalidate future requests by naming a future time.
 		l.forgotten.Add(e.span.Before(max(m.Now(), l.newestTime)), now)
 		delete(l.tombstones, e.request)
 		delete(l.dossiers, broker.StemOf(e.request))
 	}
 	l.mu.Unlock()
+
 	err := l.spool.PutForgotten(l.forgotten)
 	l.logIfInvalid(err)
 	if err == nil {
 		l.spool.DropRequests(requests)
 	}
 	if crowded || len(ends) == forgetAtOnce {
-		l.changed.Set() // there may be more
+		l.changed.Set() // another round may have more to delete
 	}
 }
 
-// chooseEnds returns the tombstones to delete next: expired ones. In a crowded table it takes those whose windows are
-// over, or else the half of one person's that is over first.
+// chooseEnds returns the tombstones to delete next, which are normally those past endRetention. If the table is
+// crowded, it returns those whose windows are over or, failing that, the earlier half of those of the user who has the
+// most.
 func chooseEnds(idle []idleEnd, now statement.Time, crowded bool) []idleEnd {
 	overBy := now.Add(-endRetention)
 	if crowded {
 		overBy = now
 	}
+
 	var chosen []idleEnd
 	byPerson := map[statement.Person][]idleEnd{}
 	for _, e := range idle {
@@ -101,6 +108,7 @@ func chooseEnds(idle []idleEnd, now statement.Time, crowded bool) []idleEnd {
 			byPerson[e.span.Person] = append(byPerson[e.span.Person], e)
 		}
 	}
+
 	if len(chosen) == 0 && len(byPerson) > 0 {
 		most := slices.MaxFunc(slices.Collect(maps.Values(byPerson)), func(a, b []idleEnd) int { return len(a) - len(b) })
 		slices.SortFunc(most, func(a, b idleEnd) int { return cmp.Compare(a.span.Until, b.span.Until) })
@@ -124,9 +132,9 @@ func (l *Ledger) idleEnds(onMachine []broker.Stem) []idleEnd {
 	return ends
 }
 
-// inUse returns the grants that must stay: those on the machine, and the extensions that carry what runs under them,
-// lapsed ones included. Beyond maxCarrying of one person's, the later ones are left out: when they go, that person's
-// oldest sessions end. The caller holds mu.
+// inUse returns the grants that must be kept: those set up on this host, and the extensions, even expired ones, that
+// keep their sessions running. It includes only the first maxCarrying extensions of each user. If the others are
+// dropped, that user's oldest sessions end. The caller holds mu.
 func (l *Ledger) inUse(onMachine []broker.Stem) map[broker.Stem]bool {
 	extensions := l.extensions()
 	inUse := map[broker.Stem]bool{}
@@ -137,6 +145,7 @@ func (l *Ledger) inUse(onMachine []broker.Stem) map[broker.Stem]bool {
 			next = append(next, h)
 		}
 	}
+
 	carrying := map[statement.Person]int{}
 	for i := 0; i < len(next); i++ {
 		for _, stem := range extensions[next[i].grant.ID] {
@@ -151,7 +160,8 @@ func (l *Ledger) inUse(onMachine []broker.Stem) map[broker.Stem]bool {
 	return inUse
 }
 
-// dropIdleDossiers drops the dossiers beyond the limit, as far as they open nothing here. Tombstones stay.
+// dropIdleDossiers drops grant proofs above the limit, but only those that give no access on this host. It keeps their
+// tombstones.
 func (l *Ledger) dropIdleDossiers(onMachine []broker.Stem) {
 	l.mu.RLock()
 	crowded := len(l.dossiers) > l.config.Limits.Dossiers
@@ -159,6 +169,7 @@ func (l *Ledger) dropIdleDossiers(onMachine []broker.Stem) {
 	if !crowded {
 		return
 	}
+
 	l.saving.Lock()
 	defer l.saving.Unlock()
 	for _, stem := range l.surplusDossiers(onMachine) {
@@ -169,11 +180,12 @@ func (l *Ledger) dropIdleDossiers(onMachine []broker.Stem) {
 	}
 }
 
-// surplusDossiers chooses the dossiers to drop: first those of grants that ended, then those that prove no grant of
-// this host, and last those that wait for a provider's keys.
+// surplusDossiers chooses the grant proofs to drop: first those of grants that have ended, then those that are invalid
+// or for other hosts, and last those that wait for an identity provider's keys.
 func (l *Ledger) surplusDossiers(onMachine []broker.Stem) []broker.Stem {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
+
 	inUse := l.inUse(onMachine)
 	var ended, useless, waiting []broker.Stem
 	for _, stem := range slices.Sorted(maps.Keys(l.dossiers)) {
@@ -187,6 +199,7 @@ func (l *Ledger) surplusDossiers(onMachine []broker.Stem) []broker.Stem {
 			useless = append(useless, stem)
 		}
 	}
+
 	idle := slices.Concat(ended, useless, waiting)
 	return idle[:min(len(idle), max(0, len(l.dossiers)-l.config.Limits.Dossiers))]
 }

@@ -15,9 +15,10 @@ import (
 // The host ends everything that runs under grants and never starts anything again. It continues to refuse, because a
 // removed host must not become an open one. Root can restore /etc, or enrol the machine again.
 
-// takeRemoval checks a removal that a broker shows. It must name this machine, and its signer must have been an
-// operator in the policy that it names. Anyone can name an old revision, so it must also be among the pins, if stewards
-// have pinned what that key signed. From then on nothing starts, and that is saved before anything else happens.
+// takeRemoval verifies a signed removal from a broker. It must name this machine, and its signer must have been an
+// operator in the revision that it names. A signer can name any old revision, so if the stewards have listed which of
+// that key's signatures remain valid, it must also be on that list. A valid removal stops new sessions, is saved, and
+// then ends all grants.
 func (r *Receiver) takeRemoval(p statement.Proof) error {
 	l := r.ledger
 	removal, err := hostverify.VerifyRemoval(l.Chain(), p)
@@ -34,6 +35,7 @@ func (r *Receiver) takeRemoval(p statement.Proof) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalidRemoval, err)
 	}
+
 	removed := storage.RemovedError{Removal: body}
 	l.setStop(hostRemoved, removed)
 	err = l.spool.PutJSON(p, storage.RemovalFile)

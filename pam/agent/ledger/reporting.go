@@ -11,12 +11,13 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// What the host's own statements need of the ledger. Nothing in this file decides whether something starts or ends.
+// This file supports the messages and reports that the host signs. Nothing in it affects access.
 
-// HashMachineID returns the hash that names a machine in statements, so that they do not reveal its machine-id.
+// HashMachineID returns the hash that identifies a machine in signed messages, so that they do not reveal its
+// machine-id.
 func HashMachineID(id string) statement.Hash { return statement.HashOf([]byte(strings.TrimSpace(id))) }
 
-// NewHead begins a statement by this host.
+// NewHead returns the header for a new message that this host will sign.
 func (l *Ledger) NewHead(kind statement.Kind, life statement.Seconds) (statement.Head, error) {
 	nonce := make([]byte, 16)
 	if _, err := io.ReadFull(l.config.Random, nonce); err != nil {
@@ -46,7 +47,7 @@ func (l *Ledger) IsRemoved() bool {
 	return l.stops[hostRemoved] != nil
 }
 
-// Reports takes what the brokers are to know. Nothing that it does or returns allows a start.
+// Reports queues this host's reports to the brokers. Nothing that it does or returns can allow a session.
 type Reports interface {
 	// Put queues a report, and never waits.
 	Put(statement.Report)
@@ -58,8 +59,8 @@ type Reports interface {
 	HasRoom() bool
 }
 
-// MarkReported notes that the agent reports the end of a grant, and returns the grant as it was before. Until then its
-// tombstone is not forgotten.
+// MarkReported marks a grant's end as reported, and returns the grant as it was before the call. Prune does not delete
+// a tombstone until then.
 func (l *Ledger) MarkReported(stem broker.Stem) Grant {
 	l.mu.Lock()
 	defer l.mu.Unlock()

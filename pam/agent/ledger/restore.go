@@ -14,9 +14,9 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// After the brokers were restored from a backup, they do not know which grants ended since the backup. So a restore
-// that an operator signed begins a new epoch, and every stream shows it first. This host then ends all its grants,
-// treats all earlier requests as void for ever, and follows no broker that still uses the record from before.
+// Brokers that were restored from a backup do not know which grants have ended since. So an operator signs the restore,
+// which begins a new epoch, and every stream sends it first. This host then ends all its grants, permanently refuses
+// all earlier requests, and rejects any broker that still uses the old audit log.
 
 // takeRestore checks a restore that a broker shows, and begins its epoch if it is newer than the present one.
 func (r *Receiver) takeRestore(p statement.Proof) error {
@@ -24,6 +24,7 @@ func (r *Receiver) takeRestore(p statement.Proof) error {
 	if p.Hash() == s.Epoch.Proof.Hash() && !s.Epoch.IsZero() {
 		return nil
 	}
+
 	body, isOperator, err := checkRestore(s.Chain, p)
 	switch {
 	case broker.KindOf(err) == broker.Unavailable:
@@ -36,6 +37,7 @@ func (r *Receiver) takeRestore(p statement.Proof) error {
 	if err != nil {
 		return fmt.Errorf("the broker sent an invalid restore message: %w: %w", err, ErrOldEpoch)
 	}
+
 	mustBeShown := s.Epoch.MustBeShown(s.Chain)
 	switch {
 	case broker.RestoreFollows(body, s.Epoch.Restore), !mustBeShown && isOperator && body.Created > s.Epoch.Created:
@@ -55,6 +57,7 @@ func checkRestore(chain policy.Chain, p statement.Proof) (body statement.Restore
 	if broker.KindOf(err) == broker.Unavailable {
 		return body, false, err
 	}
+
 	var named struct {
 		Policy statement.PolicyRef `json:"policy"`
 	}
@@ -72,13 +75,15 @@ func hasSameCustodians(chain policy.Chain, revision uint64) bool {
 	return then != nil && now != nil && then.Needed >= now.Needed && maps.Equal(then.Custodians, now.Custodians)
 }
 
-// beginEpoch ends everything. What it takes away is saved before anything else happens. It drops the saved checkpoint
-// only if the restore says that its backup lacks events, and its operator or its custodians are still in office.
+// beginEpoch saves a new epoch, and then ends all grants that were requested before it. It drops the saved checkpoint
+// only if the restore says that its backup lacks events, and the current policy still lists its operator or its
+// custodians.
 func (r *Receiver) beginEpoch(e storage.Epoch, isInOffice bool) error {
 	l := r.ledger
 	if err := errors.Join(l.spool.PutJSON(e.Proof, storage.EpochFile), l.spool.PutNumber(storage.LogIndexFile, 0)); err != nil {
 		return err
 	}
+
 	if isInOffice && e.MayLackEvents() {
 		if l.spool.Has(storage.CheckpointFile) {
 			l.spool.SetAside(fmt.Errorf("the audit log that was restored for epoch %d does not contain this checkpoint: %s", e.Epoch, e.DespiteText()),
@@ -86,6 +91,7 @@ func (r *Receiver) beginEpoch(e storage.Epoch, isInOffice bool) error {
 		}
 		l.setCheckpoint(nil)
 	}
+
 	r.reachedIndex = 0
 	r.savedIndex = 0
 	r.auditLogProvedAt = 0
@@ -95,6 +101,7 @@ func (r *Receiver) beginEpoch(e storage.Epoch, isInOffice bool) error {
 	l.stops[epochDamaged] = nil
 	l.host.Restored = max(l.host.Restored, e.Created)
 	l.mu.Unlock()
+
 	l.log.Warn("THE BROKERS WERE RESTORED FROM A BACKUP: all earlier grants are now invalid", "epoch", e.Epoch, "operator", e.Person,
 		"signed", e.Created, "why", e.Why, "despite", e.DespiteText())
 	l.revoke("it was requested before the brokers were restored from a backup", func(g Grant) bool { return g.Refused == nil && g.Asked <= e.Created })

@@ -10,10 +10,10 @@ import (
 
 // A grant can end before its window does. That needs no proof, because it only takes access away.
 
-// RevokeAll ends every grant for good. It is for a host that would not hear of a revocation.
+// RevokeAll permanently ends every grant. It is used when the host can no longer receive revocations.
 func (l *Ledger) RevokeAll(why string) { l.revoke(why, func(Grant) bool { return true }) }
 
-// revoke ends the grants that fit and are not over yet. It calls fits with mu held.
+// revoke ends the grants that satisfy fits and are not over yet. It calls fits with mu held.
 func (l *Ledger) revoke(why string, fits func(Grant) bool) {
 	now := l.clock.Now()
 	found := map[broker.GrantID]*heldDossier{}
@@ -35,11 +35,12 @@ func (l *Ledger) revokeEach(why string, grants map[broker.GrantID]*heldDossier) 
 	l.changed.Set()
 }
 
-// takeEnded accepts a broker's claim that a request has ended. It never refuses for lack of room: Prune makes room
-// afterwards.
+// takeEnded accepts a broker's claim that a request has ended. It adds the tombstone even above the limit, which Prune
+// enforces afterwards.
 func (r *Receiver) takeEnded(request statement.Hash, t storage.Tombstone) error {
 	l := r.ledger
 	stem := broker.StemOf(request)
+
 	l.mu.Lock()
 	h := l.dossiers[stem]
 	if h != nil && h.grant.Tombstone == nil {
@@ -47,6 +48,7 @@ func (r *Receiver) takeEnded(request statement.Hash, t storage.Tombstone) error 
 		defer l.changed.Set()
 		return l.end(h, t.How) // the agent reports it, once nothing of the grant is left
 	}
+
 	if h != nil {
 		t.Span = h.dossier.Span()
 	}
@@ -72,8 +74,8 @@ func (r *Receiver) takeEnded(request statement.Hash, t storage.Tombstone) error 
 	return err
 }
 
-// completeList takes the log index of a beat. The first one of a stream from the beginning ends every grant that the
-// broker did not list.
+// completeList handles the log index of a heartbeat. On a stream that started from the beginning, the first such
+// heartbeat completes the list of grants, so every grant that the broker did not list is ended.
 func (s *Stream) completeList(index uint64) {
 	r := s.receiver
 	l := s.receiver.ledger

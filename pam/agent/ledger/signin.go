@@ -35,6 +35,7 @@ func (l *Ledger) proveWithCopies(d broker.Dossier, kept storage.ProviderKeys) Gr
 	if len(chain.Current().Issuers) == 0 {
 		return prove(chain, d, kept, host)
 	}
+
 	withFreshKeys := chain.WithKeys(l.freshKeys())
 	keys := storage.ProviderKeys{}
 	maps.Copy(keys, kept)
@@ -54,6 +55,7 @@ func (l *Ledger) proveWithCopies(d broker.Dossier, kept storage.ProviderKeys) Gr
 			lacks = s.Issuer
 		}
 	}
+
 	g := prove(chain, d, keys, host)
 	switch {
 	case g.Refused != nil:
@@ -78,7 +80,7 @@ func (l *Ledger) proveSaved(saved storage.Contents, stem broker.Stem) Grant {
 	host := saved.Enrolment.Host
 	g := prove(saved.Chain, d, saved.ProviderKeys[stem], host)
 	var request statement.Request
-	_ = statement.DecodeStrict(d.Request.Payload, &request) // what is not a request never proves a grant
+	_ = statement.DecodeStrict(d.Request.Payload, &request) // an invalid request cannot prove a grant anyway
 
 	date := max(g.Newest, request.Created) // a proof that does not verify yet has only the request's date
 	latest := max(l.clock.Now(), saved.NewestTime).Add(broker.MaxAhead)

@@ -9,24 +9,25 @@ import (
 	"pim-ssh/pam/doctor/finding"
 )
 
-// A frame that this host cannot take does not end the stream, because a revocation may come next. The host skips it,
-// says so in its state, and asks for the brokers' whole list again.
+// A frame that this host cannot process does not end the stream, because a revocation may come next. The host skips the
+// frame, reports a finding, and requests the full list of grants again.
 //
-// What was skipped may have been an end. So no beat counts as contact until a whole list has come: that ends every
-// grant which it does not show as live, whatever else in it cannot be read.
+// The skipped frame may itself have been a revocation, so heartbeats do not count as contact until a full list has
+// arrived. That list ends every grant that it does not show as active, even if parts of it cannot be read.
 
 // Pauses before the whole list is requested again.
 const (
-	relistSoon  = 10 * time.Second // since the last such request, when an end may be missing
-	relistLater = time.Hour        // since something else was skipped: the same is likely to happen again
+	relistSoon  = 10 * time.Second // between requests, if a revocation may have been missed
+	relistLater = time.Hour        // after any other skipped frame, which will probably be skipped again
 )
 
-// skipped is what this host has not taken of the frames since its last whole list. Times are boottimes, and 0 is never.
+// skipped tracks the frames that this host has skipped since the last full list. Times are boottimes, and 0 means
+// never.
 type skipped struct {
 	mayLackEnd      bool
-	firstAt         time.Duration // the first frame that was skipped
-	policyRefusedAt time.Duration // the last policy revision that was refused
-	relistedAt      time.Duration // the last request for the list because of these
+	firstAt         time.Duration // when the first frame was skipped
+	policyRefusedAt time.Duration // when a policy revision was last refused
+	relistedAt      time.Duration // when the list was last requested for those reasons
 }
 
 // Skip takes the place of Take for a frame that cannot be decoded.
@@ -72,7 +73,7 @@ func (r *Receiver) mustRelist() bool {
 	return true
 }
 
-// forgetSkipped forgets what was skipped before a whole list that has just been taken.
+// forgetSkipped is called after a full list, which makes up for the frames that were skipped before it.
 func (s *Stream) forgetSkipped() {
 	r := s.receiver
 	r.skipped.mayLackEnd = s.mayLackEnd

@@ -4,11 +4,11 @@ package ledger
 type stopReason int
 
 const (
-	hostRemoved  stopReason = iota // by an operator; this also ends every grant
+	hostRemoved  stopReason = iota // an operator removed the host; this also ends every grant
 	hostCopied                     // another running machine has this identity
-	epochDamaged                   // the last restore cannot be read, so void requests are not known
+	epochDamaged                   // the last restore cannot be read, so the host cannot tell which requests it invalidated
 	policyBroken                   // a revision is missing, or the policy has a fork
-	sudoUnsafe                     // this machine's sudo cannot enforce; the last reason, and it stops sudo alone
+	sudoUnsafe                     // sudo cannot enforce grants; this stops only sudo, and must be the last constant
 )
 
 // stopReasons is the set of reasons that hold now, each with its cause.

@@ -18,14 +18,14 @@ type Receiver struct {
 	reports Reports
 	// beforeRestore is called before the epoch of a verified restore is saved, with the epoch before it.
 	beforeRestore func(restore statement.Restore, known uint64)
-	throttle      *clock.Throttle // of log lines, because a broker chooses how often it causes them
+	throttle      *clock.Throttle // limits log lines, because a broker controls how often it causes them
 
 	reachedIndex     uint64        // the newest log index that a broker of the present policy named here
 	savedIndex       uint64        // the reachedIndex that this receiver last saved
 	contactSavedAt   time.Duration // boottime; 0 before the first
 	auditLogProvedAt time.Duration // boottime at which new events of the audit log were last proved
 	restoreProved    bool          // it was proved that the audit log continues the restored one
-	announced        *announced    // nil: no revision is announced
+	announced        *announced    // nil if no revision is announced
 	skipped          skipped
 
 	lastShown, lastSaved checkpointCache
@@ -52,7 +52,7 @@ func (l *Ledger) NewReceiver(reports Reports, beforeRestore func(restore stateme
 // that is not on it has ended while this host had no stream.
 type Stream struct {
 	receiver *Receiver
-	auditLog audit.Source // the broker's
+	auditLog audit.Source // reads this broker's audit log
 	beganAt  time.Duration
 
 	fromBeginning bool
@@ -103,9 +103,11 @@ func (s *Stream) take(frame watch.Frame) error {
 	if frame.Beat != 0 && !isListing && r.mustRelist() {
 		return ErrStartOver
 	}
+
 	if frame.Index == nil && (frame.Policy != nil || frame.Dossier != nil) {
 		s.fromBeginning = true // the broker did not know our position
 	}
+
 	// A broker that missed a restore could serve grants that the restore cancelled, so it must show the restore first.
 	if (frame.Dossier != nil || frame.Beat != 0) && !s.epochShown {
 		if known := r.ledger.Snapshot(); known.Epoch.MustBeShown(known.Chain) {
@@ -113,6 +115,7 @@ func (s *Stream) take(frame watch.Frame) error {
 		}
 		s.epochShown = true
 	}
+
 	switch {
 	case frame.Policy != nil:
 		return s.skipIfFailed(r.takePolicy(*frame.Policy), false)

@@ -15,10 +15,10 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// What the ledger finds wrong goes into the host's state, where operators see it. Nothing in this file decides whether
-// something starts or ends.
+// This file turns the ledger's problems into findings, which operators see in the host's status. Nothing in it affects
+// access.
 
-// Warnings returns what the ledger finds wrong now, one finding for each id at most.
+// Warnings returns the ledger's current findings, at most one for each id.
 func (l *Ledger) Warnings() []finding.Finding {
 	l.mu.RLock()
 	found := slices.Collect(maps.Values(l.warnings))
@@ -54,7 +54,8 @@ func (l *Ledger) warnOfSkipped(why error) {
 		"systemctl restart pim-hostd; if it happens again, upgrade the package pim-ssh-host"))
 }
 
-// warnOfPolicy says that this host has refused a revision. New requests name it, so their grants open nothing here.
+// warnOfPolicy sets a finding that this host has refused a revision. New requests name that revision, so their grants
+// will not work here.
 func (l *Ledger) warnOfPolicy(payload []byte, why error) {
 	f := finding.New(finding.PolicyRefused, "policy", "this host refused the policy revision that the brokers use: "+why.Error(),
 		"systemctl restart pim-hostd; if it happens again, tell the stewards")
@@ -66,7 +67,8 @@ func (l *Ledger) warnOfPolicy(payload []byte, why error) {
 	l.setWarning(f)
 }
 
-// warnOfDelay says whether this host still waits before it follows a revision that brokers have adopted.
+// warnOfDelay sets a finding while this host waits out the delay of a revision that brokers have adopted, and otherwise
+// clears it.
 func (r *Receiver) warnOfDelay() {
 	l := r.ledger
 	if r.announced == nil || !r.announced.inForce {
@@ -86,11 +88,11 @@ func (r *Receiver) warnOfDelay() {
 	l.setWarning(f)
 }
 
-// lagPatience is how old the contact may grow behind a broker that lags, before this host's state says so.
+// lagPatience is how old the last contact may get before a lagging broker is reported as a finding.
 const lagPatience = 12 * time.Second
 
-// warnOfAuditLog says why this host refuses the record that a broker showed last. A broker may lag or show no checkpoint
-// for a moment, so that counts only when the contact has grown old.
+// warnOfAuditLog sets a finding that says why this host refused a broker's audit log. A broker may briefly lag or send
+// no checkpoint, so those cases are reported only after lagPatience.
 func (l *Ledger) warnOfAuditLog(why error, s Snapshot) {
 	next := "pim-ssh audit verify; pim-ssh cluster status; " + audit.HintSnapshot
 	switch {
@@ -103,11 +105,12 @@ func (l *Ledger) warnOfAuditLog(why error, s Snapshot) {
 			"this host: rm " +
 			l.spool.Path(storage.CheckpointFile) + "; systemctl restart pim-hostd"
 	}
+
 	l.setWarning(finding.New(finding.RecordNotBelieved, "record",
 		"this host cannot verify a broker's audit log, so it treats that broker as unreachable: "+why.Error(), next))
 }
 
-// warnOfOldEpoch says that this host left a broker because of its epoch.
+// warnOfOldEpoch sets a finding that this host disconnected from a broker because of the broker's epoch.
 func (l *Ledger) warnOfOldEpoch(why error) {
 	epoch := l.Snapshot().Epoch.Epoch
 	l.setWarning(finding.New(finding.RecordNotBelieved, "record",
@@ -117,8 +120,8 @@ func (l *Ledger) warnOfOldEpoch(why error) {
 			"pim-ssh cluster restore BACKUP --epoch %d", epoch+1)))
 }
 
-// recentEnds counts the tombstones of requests that were made within the time that a request can wait, in all and by
-// person. When Prune deletes such a tombstone for room, some of its person's waiting requests become void.
+// recentEnds counts the tombstones of requests that are recent enough to be still pending, in total and by user. If
+// Prune must delete such a tombstone, some of that user's pending requests become invalid on this host.
 func (l *Ledger) recentEnds() (all int, byPerson map[statement.Person]int) {
 	now := l.clock.Now()
 	l.mu.RLock()
@@ -133,19 +136,20 @@ func (l *Ledger) recentEnds() (all int, byPerson map[statement.Person]int) {
 	return all, byPerson
 }
 
-// EndsUsed returns how much of the table of tombstones recent ends fill, from 0 to 1.
+// EndsUsed returns the fraction of the tombstone limit, from 0 to 1, that recent requests use.
 func (l *Ledger) EndsUsed() float64 {
 	recent, _ := l.recentEnds()
 	return float64(recent) / float64(l.config.Limits.Tombstones)
 }
 
-// crowdedEnds warns when recent ends fill more than half of the table of tombstones.
+// crowdedEnds returns a finding if recent requests use more than half of the tombstone limit.
 func (l *Ledger) crowdedEnds() []finding.Finding {
 	limit := l.config.Limits.Tombstones
 	recent, byPerson := l.recentEnds()
 	if recent <= limit/2 {
 		return nil
 	}
+
 	most := slices.MaxFunc(slices.Sorted(maps.Keys(byPerson)), func(a, b statement.Person) int { return byPerson[a] - byPerson[b] })
 	f := finding.New(finding.EndsCrowded, "tombstones",
 		fmt.Sprintf("requests that ended early use over half of the %d slots that this host has for them; most are from %s", limit, most),

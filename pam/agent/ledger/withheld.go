@@ -10,19 +10,20 @@ import (
 	"pim-ssh/pam/doctor/finding"
 )
 
-// A finding raises an alarm and locks nothing: what runs under grants continues, and new starts are allowed. Only the
-// part of grants that would give more than they say is withheld, and all grants of roles that ask for it
-// (on_finding).
+// By default a finding only raises an alert: sessions continue, and new ones can start. The host withholds (blocks)
+// only the kinds of access that would give more than a grant says, and all grants of roles that have "on_finding:
+// withhold".
 
-// partNames names what does not start while a part is withheld.
+// partNames names each kind of access for the messages that say it is blocked.
 var partNames = map[finding.Part]string{finding.Logins: "certificate login", finding.Sudo: "sudo", finding.SudoRules: "sudo",
 	finding.Groups: "group membership by grant"}
 
 // Findings is this host's findings, and what they withhold. It is never changed once NewFindings has made it.
 type Findings struct {
 	All      []finding.Finding
-	Withheld map[finding.Part]error // why a part of grants starts nothing
-	// the first way past the grants, for roles that are withheld because of one; nil: there is none
+	Withheld map[finding.Part]error // why each kind of access is blocked
+	// Past is the first finding by which grants can be bypassed, or nil. It blocks the roles that have "on_finding:
+	// withhold".
 	Past error
 }
 
@@ -43,7 +44,8 @@ func NewFindings(findings []finding.Finding) Findings {
 	return f
 }
 
-// SetFindings replaces this host's findings, and returns those before. Findings only withhold: none allows a start.
+// SetFindings replaces this host's findings, and returns the previous ones. Findings can only block access, never allow
+// it.
 func (l *Ledger) SetFindings(now Findings) (before Findings) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -65,8 +67,8 @@ func (f Findings) Parts() []string {
 	return slices.Compact(parts)
 }
 
-// WhyRoleWithheld returns an error if a grant is withheld on this host as a whole: there is a way past the grants,
-// and the role asks to be withheld then.
+// WhyRoleWithheld returns an error if a grant is blocked entirely, because grants can be bypassed on this host and its
+// role has "on_finding: withhold".
 func (s Snapshot) WhyRoleWithheld(g broker.Grant) error {
 	if s.Findings.Past == nil || s.Chain.Current().Roles[g.Role].OnFinding != policy.OnFindingWithhold {
 		return nil
@@ -74,9 +76,8 @@ func (s Snapshot) WhyRoleWithheld(g broker.Grant) error {
 	return s.Findings.Past
 }
 
-// WhyWithheld returns an error if one part of a grant is withheld, though the grant is live. Grants that allow
-// everything as root keep sudo: a sudo rule that somebody planted gives them nothing more, and their holders can
-// remove it.
+// WhyWithheld returns an error if one kind of access is blocked for a valid grant. Grants with full root keep sudo
+// despite an unauthorised sudo rule, because it gives their holders nothing more and they can remove it.
 func (s Snapshot) WhyWithheld(part finding.Part, g broker.Grant) error {
 	why := s.Findings.Withheld[part]
 	if part == finding.Sudo {
@@ -89,6 +90,7 @@ func (s Snapshot) WhyWithheld(part finding.Part, g broker.Grant) error {
 			}
 		}
 	}
+
 	if why == nil {
 		return nil
 	}
@@ -102,7 +104,7 @@ type FindingError struct{ Finding finding.Finding }
 
 func (e FindingError) Error() string { return e.Finding.What + " (see pim-hostd doctor)" }
 
-// WhyAccountWithheld returns an error if a grant may start nothing as an account.
+// WhyAccountWithheld returns an error if a finding blocks a grant from using an account.
 func (f Findings) WhyAccountWithheld(account statement.Account, g broker.Grant) error {
 	for _, h := range f.All {
 		if withholdsAccount(h, account, g) {
@@ -112,7 +114,8 @@ func (f Findings) WhyAccountWithheld(account statement.Account, g broker.Grant) 
 	return nil
 }
 
-// withholdsAccount spares grants that allow everything as root: their holders can start anything anyway.
+// withholdsAccount reports whether a finding blocks a grant from using an account. Grants with full root are exempt,
+// because their holders can run anything anyway.
 func withholdsAccount(f finding.Finding, account statement.Account, g broker.Grant) bool {
 	return f.Where == string(account) && f.Kind != finding.Unread && !f.Accepted && f.Withholds.Has(finding.OneAccount) && !allowsAll(g)
 }

@@ -19,7 +19,7 @@ import (
 	"pim-ssh/pam/system/pids"
 )
 
-// fewPIDs is about what it takes to open a grant, log in under it and run sudo.
+// fewPIDs is about how many process IDs it takes to open a grant, log in under it and run sudo.
 const fewPIDs = 16
 
 // fewFiles is about how many file descriptors the agent needs at once to answer sudo or to start a program.
@@ -52,6 +52,7 @@ func (p *Probe) Findings() (found []finding.Finding) {
 		}
 		found = append(found, f)
 	}
+
 	if err := tryOpening(fewFiles); errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) {
 		f := finding.New(finding.FilesExhausted, "agent",
 			fmt.Sprintf("the agent has too few free file descriptors to answer sshd or sudo: %v", err),
@@ -59,11 +60,13 @@ func (p *Probe) Findings() (found []finding.Finding) {
 		f.Fails = finding.EveryPart
 		found = append(found, f)
 	}
+
 	if p.RunSpace.IsInUse() {
 		found = append(found, finding.New(finding.DiskFull, p.RunDir,
 			"/run is full or out of inodes; new grants work until the space that is reserved for them is used up",
 			Fix(unix.ENOSPC)))
 	}
+
 	if p.NameServiceHangs != nil && p.NameServiceHangs() {
 		found = append(found, finding.New(finding.NameServiceHangs, "/etc/nsswitch.conf",
 			"the name service does not answer, so logins, sudo and groups may fail for accounts that are not in /etc/passwd",
@@ -84,7 +87,7 @@ func tryOpening(n int) error {
 	return nil
 }
 
-// CannotOpen says why the next grant would not open, before any has failed.
+// CannotOpen returns findings that predict that the next grant will fail to open.
 func (p *Probe) CannotOpen() []finding.Finding {
 	var found []finding.Finding
 	add := func(where, what string, cause error) {

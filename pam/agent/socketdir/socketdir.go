@@ -35,14 +35,17 @@ func Make(runDir string, g broker.Grant) error {
 	if err := makeSearchableDir(filepath.Dir(link)); err != nil {
 		return err
 	}
+
 	if g.Extends != "" && os.Link(Path(runDir, g.Extends.Stem()), link) == nil {
 		return nil
 	}
+
 	// The names are short, because the path of a socket has at most 107 bytes.
 	target := fmt.Sprintf("%.6x/g-%.12s", sha256.Sum256([]byte(g.Person)), g.Stem)
 	if err := os.Symlink(target, link); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
+
 	dir, err := readSocketLink(link)
 	if err != nil {
 		return err
@@ -69,7 +72,7 @@ func Remove(runDir string, stem broker.Stem) error {
 	dir, err := readSocketLink(link)
 	if err == nil && unix.Lstat(link, &st) == nil && st.Nlink == 1 {
 		err = os.RemoveAll(dir)
-		_ = os.Remove(filepath.Dir(dir)) // unless the user has another grant
+		_ = os.Remove(filepath.Dir(dir)) // fails if the user has another grant
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -12,9 +12,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// device is a terminal of this machine by its device number, as in /proc/PID/stat. The package never looks at
-// people's own files to find or open a terminal: the number gives the path, and write checks that the opened file has
-// the number.
+// device is a terminal's device number, as in /proc/PID/stat. The package never uses users' files to find or open a
+// terminal: it derives the path from the number, and write checks that the opened file has that number.
 type device uint32
 
 const (
@@ -45,11 +44,13 @@ func (t device) write(line string) error {
 	if !known {
 		return fmt.Errorf("device %d:%d is not a terminal", unix.Major(uint64(t)), unix.Minor(uint64(t)))
 	}
+
 	fd, err := unix.Open(path, unix.O_WRONLY|unix.O_NOCTTY|unix.O_NONBLOCK|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	defer unix.Close(fd)
+
 	var info unix.Stat_t
 	if err := unix.Fstat(fd, &info); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
@@ -57,6 +58,7 @@ func (t device) write(line string) error {
 	if info.Mode&unix.S_IFMT != unix.S_IFCHR || info.Rdev != uint64(t) {
 		return fmt.Errorf("%s is not the expected device", path)
 	}
+
 	// sudo sets its terminal to raw mode, so the line needs its own carriage returns
 	if _, err := unix.Write(fd, []byte("\r\n"+text.Printable(line)+"\r\n")); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
@@ -64,8 +66,8 @@ func (t device) write(line string) error {
 	return nil
 }
 
-// devicesOf returns the terminals that people see. It leaves out a terminal whose output appears on another one, as
-// that of sudo does.
+// devicesOf returns the terminals that users see. It omits a terminal whose output is relayed to another, such as
+// sudo's.
 func devicesOf(all map[int]system.Stat) []device {
 	shown := map[device]bool{}
 	for _, m := range all {
@@ -87,6 +89,7 @@ func (t device) belongsTo(all map[int]system.Stat) bool {
 	if !known || unix.Lstat(path, &info) != nil {
 		return false
 	}
+
 	for pid, m := range all {
 		if device(m.Terminal) != t {
 			continue

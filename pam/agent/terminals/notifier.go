@@ -7,7 +7,7 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// notice is a line for everybody who works in some cgroups.
+// notice is a line to be written to all terminals of some cgroups.
 type notice struct {
 	cgroups []system.Cgroup
 	line    string
