@@ -17,7 +17,7 @@ type page struct {
 
 var (
 	title = regexp.MustCompile(`^# (\S+)\(([1-8])\)\n\n`)
-	// include is a line that a browser does not show. The man page has the named file there.
+	// include matches an HTML comment that the man page replaces with the named file.
 	include = regexp.MustCompile(`(?m)^<!-- man: include (\S+) -->$`)
 	// browserOnly is text that the man page leaves out, such as a table of contents.
 	browserOnly = regexp.MustCompile(`(?ms)^<!-- man: skip -->$.*?^<!-- man: end -->$`)
@@ -31,6 +31,7 @@ func readPages(dir fs.FS) ([]page, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var pages []page
 	for _, file := range files {
 		text, err := fs.ReadFile(dir, file)
@@ -61,6 +62,7 @@ func parsePage(dir fs.FS, text string) (page, error) {
 		return page{}, fmt.Errorf("the title must be followed by one line of the form %q", p.name+" - summary")
 	}
 	p.summary = summary
+
 	for _, directive := range include.FindAllStringSubmatch(body, -1) {
 		included, err := fs.ReadFile(dir, directive[1])
 		if err != nil {

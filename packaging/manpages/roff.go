@@ -16,7 +16,7 @@ import (
 // installedAt is where the package pim-ssh installs the Markdown of the reference. See packaging/stage/documents.sh.
 const installedAt = "/usr/share/doc/pim-ssh/packaging/doc/reference"
 
-// extensions are the ones that GitHub's Markdown has too.
+// extensions are the Markdown extensions that GitHub also supports.
 const extensions = blackfriday.NoIntraEmphasis | blackfriday.Tables | blackfriday.FencedCode | blackfriday.SpaceHeadings
 
 // footer is what the last line of every page shows.
@@ -145,7 +145,7 @@ func plainText(n *blackfriday.Node) string {
 
 func escape(text string) string { return strings.ReplaceAll(text, `\`, `\e`) }
 
-// toASCII writes other characters as escapes, because not every man reads UTF-8.
+// toASCII escapes non-ASCII characters, because not every man program reads UTF-8.
 func toASCII(text string) string {
 	var out strings.Builder
 	for _, r := range text {

@@ -90,8 +90,9 @@ func (t *target) loadC(top string, paths []string, selected func(file string) bo
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
+
 		m := cMutator{target: t, path: filepath.Join(t.dir, name), source: source, selected: selected(name)}
-		start := 0 // of the current declaration
+		start := 0 // index of the current declaration's first node
 		for i, n := range nodes {
 			if n.text == "{" && i >= 2 && nodes[i-1].text == "(" {
 				m.hash = hashOf([]byte(m.text(nodes[start : i+1])))
@@ -103,6 +104,7 @@ func (t *target) loadC(top string, paths []string, selected func(file string) bo
 				start = i + 1
 			}
 		}
+
 		if len(m.edits) > 0 {
 			t.sources[name] = applyEdits(source, m.edits)
 		}
@@ -135,7 +137,7 @@ func (m *cMutator) statements(nodes []cNode) {
 			end = 1
 		case "switch":
 			end = 1
-		case "static": // its value must be a constant
+		case "static": // a static initialiser must be constant, so it is not mutated
 		case "return":
 			if m.returnsBool {
 				m.condition(nodes[1:end], "return ", false, true)
@@ -159,7 +161,7 @@ func (m *cMutator) condition(e []cNode, prefix string, values ...bool) {
 	m.expression(e)
 }
 
-// expression takes an expression apart at its weakest operator.
+// expression splits an expression at its lowest-precedence operator, and mutates the parts.
 func (m *cMutator) expression(e []cNode) {
 	has := func(tokens ...string) bool { return indexOf(e, tokens...) < len(e) }
 	weak := indexOf(e, append([]string{"?", ":"}, cAssignments...)...)

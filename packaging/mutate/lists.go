@@ -32,6 +32,7 @@ func readReasons(path string) (map[string]bool, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	names := map[string]bool{}
 	unexplained := ""
 	for _, line := range lines {
@@ -42,6 +43,7 @@ func readReasons(path string) (map[string]bool, error) {
 			unexplained = line
 		}
 	}
+
 	if unexplained != "" {
 		return nil, fmt.Errorf("%s: no indented reason follows %q", path, unexplained)
 	}

@@ -21,7 +21,7 @@ const (
 
 type options struct {
 	top     string   // the module's directory
-	paths   []string // files and packages, relative to top; none for all of trusted
+	paths   []string // files and packages to mutate, relative to top; empty for all trusted files
 	trusted []string // the files that can give access
 	force   bool
 	jobs    int
@@ -34,6 +34,7 @@ func main() {
 	flag.IntVar(&o.jobs, "jobs", runtime.NumCPU(), "how many tests run at once")
 	flag.Parse()
 	o.paths = flag.Args()
+
 	var err error
 	if o.top, err = os.Getwd(); err == nil {
 		o.trusted, err = trustedFiles(o.top)
@@ -66,6 +67,7 @@ func run(o options, out io.Writer) error {
 	if err := os.MkdirAll(filepath.Join(o.top, workDir), 0o755); err != nil {
 		return err
 	}
+
 	targets, err := loadTargets(o)
 	if err != nil {
 		return err
@@ -80,6 +82,7 @@ func run(o options, out io.Writer) error {
 			return err
 		}
 	}
+
 	users, err := readUsers(filepath.Join(o.top, usersFile))
 	if err != nil {
 		return err
@@ -88,6 +91,7 @@ func run(o options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+
 	results, err := openResults(filepath.Join(o.top, workDir, "results.jsonl"))
 	if err != nil {
 		return err
@@ -96,6 +100,7 @@ func run(o options, out io.Writer) error {
 	if err := writeOverlay(o.top, targets); err != nil {
 		return err
 	}
+
 	r := runner{options: o, targets: targets, slow: slow, results: results, suites: map[string]*suite{}, out: out}
 	for _, t := range targets {
 		if err := r.tryTarget(t, append([]string{t.dir}, users[t.dir]...)); err != nil {

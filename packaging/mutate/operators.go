@@ -63,6 +63,7 @@ func (m *mutator) mutateDeclaration(name string, decl ast.Node) {
 		if _, returned := stack[len(stack)-1].(*ast.ReturnStmt); constant && !returned {
 			return false
 		}
+
 		switch t := m.info.TypeOf(e); {
 		case t == types.Typ[types.Bool] || t == types.Typ[types.UntypedBool]:
 			m.mutateBoolean(e, stack)
@@ -76,7 +77,8 @@ func (m *mutator) mutateDeclaration(name string, decl ast.Node) {
 	})
 }
 
-// mutateBoolean decides by its place what a boolean is forced to.
+// mutateBoolean adds mutants that force a boolean expression. The values that it is forced to depend on where it
+// appears.
 func (m *mutator) mutateBoolean(e ast.Expr, stack []ast.Node) {
 	text := m.text(e)
 	values := []bool{false, true}
@@ -120,6 +122,7 @@ func (m *mutator) mutateBoolean(e ast.Expr, stack []ast.Node) {
 	default:
 		return
 	}
+
 	for _, value := range values {
 		m.wrap(e, "_mutantForce", text, fmt.Sprint(value), value)
 	}
@@ -135,6 +138,7 @@ func (m *mutator) mutateError(e ast.Expr, stack []ast.Node) {
 		}
 		isCheck = callee == nil || !slices.Contains(errorMakers, callee.Name())
 	}
+
 	switch stack[len(stack)-1].(type) {
 	case *ast.ReturnStmt:
 		if isCheck || !underCondition(stack[:len(stack)-1]) {

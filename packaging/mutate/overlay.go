@@ -51,6 +51,7 @@ func writeOverlay(top string, targets []*target) error {
 	if err := writeGCC(top); err != nil {
 		return err
 	}
+
 	for _, t := range targets {
 		for name, source := range t.sources {
 			if filepath.Ext(name) != ".go" {
@@ -60,6 +61,7 @@ func writeOverlay(top string, targets []*target) error {
 		if t.name != "" {
 			t.sources["mutant_switches.go"] = t.fillIn(goSwitches)
 		}
+
 		dir := filepath.Join(top, t.sourcesDir())
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return err
@@ -71,6 +73,7 @@ func writeOverlay(top string, targets []*target) error {
 			}
 		}
 	}
+
 	data, err := json.Marshal(map[string]any{"Replace": replace})
 	if err != nil {
 		return err

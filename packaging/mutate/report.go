@@ -8,13 +8,14 @@ import (
 	"text/tabwriter"
 )
 
-// report prints the survivors without a reason, the reasons without a survivor, and a table. It fails if there is any
-// of the first two.
+// report prints the surviving mutants that have no stated reason, the reasons that match no survivor, and a summary
+// table. It fails if either list is not empty.
 func report(out io.Writer, targets []*target) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "package\tmutants\tkilled\texplained\tleft")
 	allLeft := 0
 	stale := 0
+
 	for _, t := range targets {
 		killed := 0
 		explained := 0
@@ -39,6 +40,7 @@ func report(out io.Writer, targets []*target) error {
 			}
 			delete(unused, m.name)
 		}
+
 		for _, name := range slices.Sorted(maps.Keys(unused)) {
 			fmt.Fprintf(out, "%s: no such survivor: %s\n", t.reasonsFile(), name)
 		}
@@ -46,6 +48,7 @@ func report(out io.Writer, targets []*target) error {
 		allLeft = allLeft + left
 		stale = stale + len(unused)
 	}
+
 	if err := table.Flush(); err != nil {
 		return err
 	}

@@ -14,11 +14,11 @@ import (
 type result struct {
 	Key               string
 	KillerDir, Killer string            // the test that failed, if any
-	Reached           bool              // by any test
+	Reached           bool              // whether any test reaches the mutant
 	Passed            map[string]string // the packages whose tests were tried, each with a hash of its test files
 }
 
-// results is a file with one result per line. The last line with a key is valid.
+// results is a file with one result per line. If several lines have the same key, the last wins.
 type results struct {
 	file  *os.File
 	byKey map[string]result // as they were before this run

@@ -22,7 +22,8 @@ const (
 	selectedInside  = "/tmp/mutant-selected" // a link to the value of PIM_MUTANT
 	memoryLimit     = 4 << 30
 
-	// exitTestFailed differs from the exit codes of a sandbox that could not start, which must never kill a mutant.
+	// exitTestFailed differs from the exit codes of a sandbox that could not start, so that such a failure never counts
+	// as killing a mutant.
 	exitTestFailed = 10
 )
 
@@ -54,11 +55,13 @@ func (s sandbox) run() (_ outcome, err error) {
 	if err != nil {
 		return outcome{}, err
 	}
+
 	cgroup, err := newCgroup()
 	if err != nil {
 		return outcome{}, fmt.Errorf("the sandbox requires root and cgroup version 2: %w", err)
 	}
 	defer func() { err = errors.Join(err, removeCgroup(cgroup)) }()
+
 	ctx, cancel := context.WithTimeout(context.Background(), s.Wall)
 	defer cancel()
 	var output limitedBuffer
@@ -77,6 +80,7 @@ func (s sandbox) run() (_ outcome, err error) {
 		Setsid:    true, // Ctrl-C must not look like a failed test
 		Pdeathsig: syscall.SIGKILL,
 	}
+
 	start := time.Now()
 	err = cmd.Run()
 	state := cmd.ProcessState
@@ -121,6 +125,7 @@ func runInside(spec string) (passed bool, err error) {
 	if err := s.mountAll(); err != nil {
 		return false, err
 	}
+
 	seconds := uint64(s.CPU.Seconds()) + 1
 	memory := uint64(memoryLimit)
 	if s.Programs != "" {
@@ -132,12 +137,14 @@ func runInside(spec string) (passed bool, err error) {
 		unix.Setrlimit(unix.RLIMIT_DATA, &unix.Rlimit{Cur: memory, Max: memory})); err != nil {
 		return false, err
 	}
+
 	child, err := syscall.ForkExec(s.Command[0], s.Command,
 		&syscall.ProcAttr{Dir: s.Dir, Env: os.Environ(), Files: []uintptr{0, 1, 2}})
 	if err != nil {
 		return false, fmt.Errorf("%s: %w", s.Command[0], err)
 	}
-	for { // the first process also collects orphans
+
+	for { // as PID 1, this process must also reap orphans
 		var status syscall.WaitStatus
 		pid, err := syscall.Wait4(-1, &status, 0, nil)
 		if err != nil && err != syscall.EINTR {
@@ -194,6 +201,7 @@ func (s sandbox) mountAll() error {
 	for to, from := range s.Replaced {
 		onTop = append(onTop, keep(from, to))
 	}
+
 	cgroups := cgroupRoot()
 	// This hides the hierarchies of version 1. Also, the kernel refuses to mount a file system directly on itself.
 	mount("tmpfs", "/sys/fs/cgroup", "")
@@ -205,6 +213,7 @@ func (s sandbox) mountAll() error {
 	mount("tmpfs", "/run", "size=64m,mode=755")
 	mount("tmpfs", "/dev", "size=64m,mode=755")
 	mount("devpts", "/dev/pts", "newinstance,ptmxmode=666")
+
 	for _, attach := range append(kept, onTop...) {
 		attach()
 	}

@@ -52,12 +52,14 @@ func (r *runner) suite(dir string) (*suite, error) {
 	if s := r.suites[dir]; s != nil {
 		return s, nil
 	}
+
 	s := &suite{dir: dir, binary: filepath.Join(r.top, workDir, labelOf(dir)+".test")}
 	_, err := goCommand(r.top, "test", "-c", "-tags=root,slow", "-vet=off", "-ldflags=-s -w", "-overlay", overlayFile,
 		"-o", s.binary, "./"+dir)
 	if err != nil {
 		return nil, err
 	}
+
 	list, err := r.sandbox(s, "-test.list=^(Test|Fuzz|Example)").run()
 	if err != nil {
 		return nil, err
@@ -65,6 +67,7 @@ func (r *runner) suite(dir string) (*suite, error) {
 	if !list.passed {
 		return nil, fmt.Errorf("the tests of %s do not start:\n%s", dir, list.output)
 	}
+
 	var group errgroup.Group
 	group.SetLimit(r.jobs)
 	for name := range strings.FieldsSeq(string(list.output)) {
@@ -107,6 +110,7 @@ func (r *runner) recordReach(s *suite, t *test) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
+
 	reached := filepath.Join(dir, "reached") // open to the test's other users, but only inside the sandbox
 	if err := os.Mkdir(reached, 0o755); err != nil {
 		return err
@@ -117,6 +121,7 @@ func (r *runner) recordReach(s *suite, t *test) error {
 			return err
 		}
 	}
+
 	box := r.sandbox(s, t.argument())
 	box.Writable = map[string]string{reachedInside: reached}
 	if cache := filepath.Join(r.top, gccCache); box.Programs != "" {
@@ -130,6 +135,7 @@ func (r *runner) recordReach(s *suite, t *test) error {
 		r.printf("%s: %s is left out, because it fails in the sandbox without a mutant:\n%.600s\n", s.dir, t.name, o.output)
 		return nil
 	}
+
 	t.cpu = o.cpu
 	t.wall = o.wall
 	t.reached = map[*target][]byte{}

@@ -22,7 +22,7 @@ import (
 type target struct {
 	dir     string // relative to the top of the module
 	name    string // of the Go package; empty if the directory has only C files
-	hasC    bool   // it has C files, which tests compile with gcc, or cgo does
+	hasC    bool   // whether it has C files, which the tests or cgo compile
 	whole   bool   // the package was named, and not just some of its files
 	mutants []*mutant
 	sources map[string][]byte // the files with all mutants compiled in, by name
@@ -33,7 +33,7 @@ type target struct {
 type mutant struct {
 	id       int    // its index in the target
 	name     string // function, source text and change; unique in the package
-	position string // file and line, for people only
+	position string // file and line, only for display
 	function string // hash of the function's text
 	selected bool
 	result   result
@@ -75,6 +75,7 @@ func loadTargets(o options) ([]*target, error) {
 			paths = append(paths, filepath.Dir(file))
 		}
 	}
+
 	var dirs []string
 	named := map[string]bool{}
 	for _, path := range paths {
@@ -93,6 +94,7 @@ func loadTargets(o options) ([]*target, error) {
 			dirs = append(dirs, path)
 		}
 	}
+
 	var targets []*target
 	for _, dir := range dirs {
 		t := &target{dir: dir, whole: named[dir], sources: map[string][]byte{}}
@@ -121,6 +123,7 @@ func (t *target) loadGo(top string, selected func(file string) bool) error {
 	if err != nil {
 		return err
 	}
+
 	type listed struct {
 		ImportPath, Name, Export string
 		GoFiles, CgoFiles        []string
@@ -135,6 +138,7 @@ func (t *target) loadGo(top string, selected func(file string) bool) error {
 		exports[pkg.ImportPath] = pkg.Export
 	}
 	t.name = pkg.Name
+
 	fset := token.NewFileSet()
 	names := append(pkg.GoFiles, pkg.CgoFiles...)
 	var files []*ast.File
@@ -148,12 +152,14 @@ func (t *target) loadGo(top string, selected func(file string) bool) error {
 		}
 		files = append(files, file)
 	}
+
 	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}}
 	lookup := func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) }
 	config := types.Config{Importer: importer.ForCompiler(fset, "gc", lookup), FakeImportC: true}
 	if _, err := config.Check(pkg.ImportPath, fset, files, info); err != nil {
 		return err
 	}
+
 	for i, name := range names {
 		m := mutator{target: t, info: info, file: fset.File(files[i].Pos()), source: t.sources[name]}
 		m.selected = selected(name)

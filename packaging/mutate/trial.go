@@ -26,7 +26,7 @@ type runner struct {
 	slow    []string // the lines of slowFile
 	suites  map[string]*suite
 
-	mu      sync.Mutex // for the following, and for each test's success
+	mu      sync.Mutex // guards the fields below, and each test's success
 	results *results
 	out     io.Writer
 }
@@ -49,6 +49,7 @@ func (r *runner) tryTarget(t *target, testDirs []string) error {
 			return err
 		}
 	}
+
 	for _, m := range t.mutants {
 		m.result = result{Key: t.dir + " " + m.function + " " + m.name, Passed: map[string]string{}}
 		known, found := r.results.byKey[m.result.Key]
@@ -57,6 +58,7 @@ func (r *runner) tryTarget(t *target, testDirs []string) error {
 			m.result = known
 		}
 	}
+
 	for _, dir := range testDirs {
 		version := hashOf(sources[dir])
 		pending := slices.DeleteFunc(slices.Clone(t.mutants), func(m *mutant) bool {
@@ -68,6 +70,7 @@ func (r *runner) tryTarget(t *target, testDirs []string) error {
 		if len(pending) == 0 || len(sources[dir]) == 0 {
 			continue
 		}
+
 		r.printf("%s %s: trying %d mutants with the tests of %s\n", time.Now().Format(time.TimeOnly), t.dir,
 			len(pending), dir)
 		s, err := r.suite(dir)
@@ -76,7 +79,7 @@ func (r *runner) tryTarget(t *target, testDirs []string) error {
 		}
 		var group errgroup.Group
 		group.SetLimit(r.jobs)
-		for _, explained := range []bool{false, true} { // those with a reason cost most, so they come last
+		for _, explained := range []bool{false, true} { // mutants that are expected to survive take longest, so try them last
 			for _, m := range pending {
 				if t.reasons[m.name] == explained {
 					group.Go(func() error { return r.tryMutant(t, m, s, version) })
@@ -101,6 +104,7 @@ func (r *runner) tryMutant(t *target, m *mutant, s *suite, version string) error
 		if err != nil {
 			return err
 		}
+
 		m.result.Reached = true
 		r.mu.Lock()
 		test.success /= 2
@@ -114,6 +118,7 @@ func (r *runner) tryMutant(t *target, m *mutant, s *suite, version string) error
 			break
 		}
 	}
+
 	m.result.Passed[s.dir] = version
 	r.mu.Lock()
 	defer r.mu.Unlock()

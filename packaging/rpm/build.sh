@@ -27,7 +27,7 @@ pack() { # PACKAGE
   mkdir -p "$top/tree"
   packaging/stage/stage.sh rpm "$1" "$top/tree"
   spec "$1" "$top/tree" >"$top/spec"
-  # HOME: no ~/.rpmmacros. The programs are packed as they are, and the header says nothing of this machine.
+  # HOME is set to avoid ~/.rpmmacros. The programs are packed unchanged, and the header has no details of this machine.
   HOME=$top rpmbuild -bb --quiet --target "${TRIPLET%%-*}-linux" "$top/spec" \
     --define "_topdir $top" --define "_tmppath $top" --define "_dbpath $top/db" --define "tree $top/tree" \
     --define "_rpmdir $(realpath "$DIR")" --define '_build_name_fmt %%{NAME}-%%{VERSION}-%%{RELEASE}.%%{ARCH}.rpm' \
@@ -59,10 +59,10 @@ SPEC
 # scriptlets PACKAGE: rpm passes the number of versions that will be installed, where dpkg passes a word.
 # shellcheck disable=SC2016
 scriptlets() {
-  local erase=remove # a broker keeps its keys and its record
+  local erase=remove # a broker keeps its keys and its audit log
   [ "$1" != pim-ssh-host ] || erase=erase
   scriptlet "$1" pre preinst ''
-  scriptlet "$1" post postinst 'set -- configure upgraded' # what an upgrade restarts does not run at a first installation
+  scriptlet "$1" post postinst 'set -- configure upgraded' # also safe on a first install, when no service runs yet
   scriptlet "$1" preun prerm '[ "$1" = 0 ] || exit 0; set -- remove'
   scriptlet "$1" postun postrm '[ "$1" = 0 ] || exit 0; set -- '$erase
   # A trigger can only warn, and is not told the version. 0.4.0 is the newest release that does not check for itself.

@@ -7,7 +7,7 @@ SOURCE_DATE_EPOCH=$(packaging/commit.sh time)
 export SOURCE_DATE_EPOCH
 shopt -s nullglob
 
-# state: one word for everything that the packages are made of, and for the names of those that are there
+# state prints a hash of all inputs of the packages, and of the names of the packages that exist.
 state() {
   {
     echo "$VERSION $ARCH $SOURCE_DATE_EPOCH $*" "$DIR"/*.{deb,rpm}

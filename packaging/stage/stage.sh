@@ -36,7 +36,7 @@ install_files() {
   list | while read -r mode source place; do
     place=$TREE$place
     if [ "$mode" = link ]; then mkdir -p "${place%/*}" && ln -s "$source" "$place"; else install -D -m "$mode" "$source" "$place"; fi
-    case $source in */pam_pim.so | */pim-principals) "$TRIPLET-strip" --strip-unneeded "$place" ;; esac # Go's have no symbols
+    case $source in */pam_pim.so | */pim-principals) "$TRIPLET-strip" --strip-unneeded "$place" ;; esac # the Go programs are already stripped
   done
 }
 
@@ -67,7 +67,7 @@ relink_limits() { # the Prometheus rules name a limits.md next to them; its rela
   sed -i -E 's,\]\(([^#):][^):]*)\),](../../doc/pim-ssh/packaging/doc/dev/\1),g' "$TREE/usr/share/pim-ssh/monitoring/limits.md"
 }
 
-install_completions() { # by build/pim-ssh, since the one in DIR may be for another processor
+install_completions() { # uses build/pim-ssh, since the one in DIR may be for another processor
   local share=$TREE/usr/share
   mkdir -p "$share"/{bash-completion/completions,"zsh/$ZSH",fish/vendor_completions.d}
   build/pim-ssh completion bash >"$share/bash-completion/completions/pim-ssh"

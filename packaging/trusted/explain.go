@@ -46,6 +46,7 @@ func (l *Lists) PrintWhy(w io.Writer, prefix string) error {
 	if strings.HasSuffix(prefix, "/") {
 		cleaned += "/"
 	}
+
 	for _, f := range l.Files {
 		if path.Clean(prefix) == "." || strings.HasPrefix(f.Path, cleaned) {
 			found = true
@@ -64,6 +65,7 @@ func (l *Lists) printWhy(w io.Writer, f File) {
 		fmt.Fprintf(w, "%s: in no list; the search for code that can give access does not reach it\n", f.Path)
 		return
 	}
+
 	fmt.Fprintf(w, "%s: list %d, %d of %d lines reached\n", f.Path, f.List, f.Reached, f.Lines)
 	search := l.searches[f.List-1]
 	first := slices.IndexFunc(search.order, func(d *declaration) bool { return d.file == f.Path })
@@ -73,6 +75,7 @@ func (l *Lists) printWhy(w io.Writer, f File) {
 	}
 	local := strings.NewReplacer(path.Dir(f.Path)+".", "")
 	fmt.Fprintln(w, "  path:", local.Replace(strings.Join(search.pathTo(search.order[first]), ", which uses ")))
+
 	var entered, others []string
 	for _, d := range search.named([]string{f.Path}) {
 		if from := search.from[d]; d.lines > 0 && from != nil && from.file != d.file {
@@ -81,6 +84,7 @@ func (l *Lists) printWhy(w io.Writer, f File) {
 			others = append(others, fmt.Sprintf("%s %d", d.name, d.lines))
 		}
 	}
+
 	if len(entered) > 0 {
 		fmt.Fprintln(w, "  used from other files:", local.Replace(strings.Join(entered, ", ")))
 	}

@@ -109,10 +109,12 @@ func (g *graph) addType(file string, spec *ast.TypeSpec, lines int) {
 		g.add(file, "", spec.Name, lines, spec)
 		return
 	}
+
 	d := g.add(file, "", spec.Name, lines)
 	if spec.TypeParams != nil {
 		g.addReferences(d, spec.TypeParams)
 	}
+
 	isDecoded := slices.ContainsFunc(members, func(f *ast.Field) bool { return f.Tag != nil })
 	for _, member := range members {
 		if isDecoded || len(member.Names) == 0 {
@@ -145,6 +147,7 @@ func (g *graph) addImplicitCalls() {
 			}
 			continue
 		}
+
 		t := namedType(receiver.Type())
 		fits := func(i *types.Interface) bool { return implements(t, i) }
 		if t != nil && (slices.Contains(calledByName, f.Name()) || slices.ContainsFunc(interfaces[f.Name()], fits)) {
@@ -152,6 +155,7 @@ func (g *graph) addImplicitCalls() {
 			owner.uses = append(owner.uses, f)
 		}
 	}
+
 	for _, d := range g.all {
 		d.uses = append(d.uses, inits[d.object.Pkg()]...)
 	}
@@ -172,6 +176,7 @@ func (g *graph) libraryInterfaces() map[string][]*types.Interface {
 			}
 		}
 	}
+
 	for _, p := range g.packages {
 		if pkg := g.checked[p.ImportPath]; pkg != nil && !p.isOurs() {
 			add(pkg)

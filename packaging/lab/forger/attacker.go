@@ -47,8 +47,8 @@ func (a Attacker) ApproveAs(p statement.Person, signer ssh.Signer, request state
 		Verdict: statement.Approve}, signer)
 }
 
-// SignAsKind signs a proof's payload as another kind of statement: the signature is real, but its namespace is not the
-// payload's.
+// SignAsKind signs a proof's payload as another kind of message. The signature is valid, but has the wrong namespace
+// for the payload.
 func (a Attacker) SignAsKind(p statement.Proof, kind statement.Kind, signer ssh.Signer) statement.Proof {
 	a.T.Helper()
 	proof, err := statement.SignPayload(kind, p.Payload, signer)
@@ -65,7 +65,7 @@ func WithPayload(t testing.TB, p statement.Proof, old, now string) statement.Pro
 	return statement.Proof{Payload: bytes.Replace(p.Payload, []byte(old), []byte(now), 1), Signatures: p.Signatures}
 }
 
-// SameKeysDeployment is another deployment with the same people, keys, brokers and roles.
+// SameKeysDeployment returns another deployment with the same users, keys, brokers and roles.
 func (a Attacker) SameKeysDeployment() *brokertest.Deployment {
 	a.T.Helper()
 	other := &brokertest.Deployment{T: a.T, Keys: a.Keys, CA: a.CA, LogKey: a.LogKey, BrokerKey: a.BrokerKey}

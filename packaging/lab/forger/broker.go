@@ -32,18 +32,18 @@ type Broker struct {
 	chain    []statement.Proof           // the policies that it serves
 	shown    []api.Frame                 // what every new stream gets first, after the policies
 	streams  map[chan []byte]bool        // lines to hosts with an open stream
-	filed    []statement.Proof           // what hosts have filed
-	skew     statement.Seconds           // how wrong the time in its beats is
-	frozen   bool                        // sends no beats
+	filed    []statement.Proof           // the signed messages that hosts have submitted
+	skew     statement.Seconds           // added to the time in heartbeats
+	frozen   bool                        // if set, no heartbeats are sent
 	override http.HandlerFunc            // answers every call, when set
 	conns    map[net.Conn]http.ConnState // connections to close
 	pipeTo   string                      // see PipeTo
 }
 
-// beatEvery is faster than an honest broker's, so that tests need not wait.
+// beatEvery is the heartbeat interval. It is shorter than a real broker's, so that tests need not wait.
 const beatEvery = time.Second
 
-// newBroker makes a broker that beats until the test ends, and listens nowhere yet.
+// newBroker returns a broker that sends heartbeats until the test ends. It has no listener yet.
 func (a Attacker) newBroker() *Broker {
 	b := &Broker{done: make(chan struct{}), key: a.BrokerKey, chain: a.Chain.Proofs(), streams: map[chan []byte]bool{},
 		conns: map[net.Conn]http.ConnState{}}
@@ -53,7 +53,7 @@ func (a Attacker) newBroker() *Broker {
 	return b
 }
 
-// Serve runs an owned broker on a listener until the test ends.
+// Serve runs a compromised broker on a listener until the test ends.
 func (a Attacker) Serve(l net.Listener) *Broker {
 	a.T.Helper()
 	b := a.newBroker()
@@ -61,10 +61,12 @@ func (a Attacker) Serve(l net.Listener) *Broker {
 	mux.HandleFunc("GET /v1/watch", b.watch)
 	mux.HandleFunc("POST /v1/statements", b.fileStatement)
 	mux.HandleFunc("POST /v1/key-pipe/{issuer}", b.keyPipe)
+
 	b.server = &http.Server{Handler: b.withOverride(mux), ConnState: b.track, ErrorLog: log.New(io.Discard, "", 0),
 		TLSConfig: &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{api.ProtocolHTTP},
 			ClientAuth:             tls.RequestClientCert,
 			SessionTicketsDisabled: true, GetCertificate: b.certificate}}
+
 	go func() {
 		defer close(b.done)
 		_ = b.server.ServeTLS(l, "", "")
@@ -96,15 +98,15 @@ func (b *Broker) withOverride(next http.Handler) http.Handler {
 	})
 }
 
-// Impersonate changes the broker's identity key and answers all calls by override (nil: as a broker does). It closes
-// all connections, so that hosts connect again.
+// Impersonate changes the broker's identity key and, unless instead is nil, answers all calls with that handler. It
+// closes all connections, so that hosts connect again.
 func (b *Broker) Impersonate(key ed25519.PrivateKey, instead http.HandlerFunc) {
 	b.mu.Lock()
 	b.key = key
 	b.override = instead
 	conns := b.conns
 	b.conns = map[net.Conn]http.ConnState{}
-	clear(b.streams) // nobody listens until they call again
+	clear(b.streams) // the streams are dead until the hosts reconnect
 	b.mu.Unlock()
 	for c := range conns {
 		_ = c.Close()
@@ -121,7 +123,7 @@ func (b *Broker) track(c net.Conn, state http.ConnState) {
 	b.conns[c] = state
 }
 
-// fileStatement accepts every statement that a host files.
+// fileStatement accepts every signed message that a host submits.
 func (b *Broker) fileStatement(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(io.LimitReader(r.Body, api.MaxStatementBody))
 	if err != nil {
@@ -132,6 +134,7 @@ func (b *Broker) fileStatement(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
+
 	b.mu.Lock()
 	b.filed = append(b.filed, proof)
 	b.mu.Unlock()
@@ -139,14 +142,15 @@ func (b *Broker) fileStatement(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, `{"index":1,"grant":null}`)
 }
 
-// Filed are the statements that hosts have filed so far.
+// Filed returns the signed messages that hosts have submitted so far.
 func (b *Broker) Filed() []statement.Proof {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Clone(b.filed)
 }
 
-// openStream returns the lines of a new stream: the policies, everything shown so far, a beat, and then what comes.
+// openStream returns the lines of a new stream: the policies, all frames shown so far, a heartbeat, and then later
+// frames.
 func (b *Broker) openStream() (lines chan []byte, end func()) {
 	lines = make(chan []byte, 1024)
 	b.mu.Lock()
@@ -161,6 +165,7 @@ func (b *Broker) openStream() (lines chan []byte, end func()) {
 	}
 	b.streams[lines] = true
 	b.mu.Unlock()
+
 	return lines, func() {
 		b.mu.Lock()
 		delete(b.streams, lines)
@@ -194,14 +199,14 @@ func (b *Broker) ServePolicies(chain []statement.Proof) {
 	b.chain = chain
 }
 
-// ForgetShown makes new streams get nothing of what was shown so far.
+// ForgetShown stops replaying earlier frames to new streams.
 func (b *Broker) ForgetShown() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.shown = nil
 }
 
-// Show sends a dossier to every host, now and in new streams.
+// Show sends a grant proof to every host, now and in new streams.
 func (b *Broker) Show(d broker.Dossier) { b.sendFrame(api.Frame{Dossier: &d}, true) }
 
 // ShowPolicy sends a policy revision to every host, now and in new streams.
@@ -221,7 +226,7 @@ func (b *Broker) sendFrame(f api.Frame, again bool) {
 	b.send(line(f))
 }
 
-// send drops the line for a host that does not read. The caller holds mu.
+// send queues a line on every stream, except those whose host has stopped reading. The caller holds mu.
 func (b *Broker) send(bytes []byte) {
 	for lines := range b.streams {
 		select {
@@ -231,7 +236,7 @@ func (b *Broker) send(bytes []byte) {
 	}
 }
 
-// Freeze stops the beats, or starts them again with a clock that is wrong by skew.
+// Freeze stops the heartbeats, or resumes them with a clock that is wrong by skew.
 func (b *Broker) Freeze(frozen bool, skew statement.Seconds) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -32,11 +32,11 @@ import (
 type View struct {
 	Events []event.Event
 	Pieces map[statement.RecordingID][]recording.Piece // in the order in which they are served
-	Listed []api.Recording                             // nil: the broker lists its own
+	Listed []api.Recording                             // if nil, the real broker's list is served
 }
 
-// Front stands before a real broker, with that broker's keys. It serves a record and recordings of the test's choice,
-// and passes every other call on.
+// Front is a proxy in front of a real broker, with that broker's keys. It serves an audit log and recordings of the
+// test's choice, and forwards every other call.
 type Front struct {
 	LogKey     ssh.Signer
 	Deployment statement.Hash
@@ -55,9 +55,11 @@ func (f *Front) Serve(t testing.TB, l net.Listener, identity ed25519.PrivateKey,
 	must(t, err)
 	pin, err := statement.KeyOfPublic(identity.Public())
 	must(t, err)
+
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "https", Host: "broker"})
 	proxy.Transport = &http.Transport{DisableKeepAlives: true, TLSClientConfig: api.ClientTLS(api.ProtocolHTTP, []statement.Key{pin}, nil),
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dialBroker(ctx) }}
+
 	mux := http.NewServeMux()
 	mux.Handle("/", proxy)
 	mux.HandleFunc("GET /v1/checkpoint", f.file)
@@ -65,6 +67,7 @@ func (f *Front) Serve(t testing.TB, l net.Listener, identity ed25519.PrivateKey,
 	mux.HandleFunc("GET /v1/events-for", f.index)
 	mux.Handle("GET /v1/recordings", f.list(proxy))
 	mux.HandleFunc("GET /v1/pieces/{recording...}", f.piecesOf)
+
 	server := &http.Server{Handler: mux, ErrorLog: log.New(io.Discard, "", 0)}
 	done := make(chan struct{})
 	go func() {
@@ -77,7 +80,7 @@ func (f *Front) Serve(t testing.TB, l net.Listener, identity ed25519.PrivateKey,
 	})
 }
 
-// Show numbers the view's events anew, makes a record of them and signs it.
+// Show renumbers the view's events, builds and signs an audit log from them, and serves the view from now on.
 func (f *Front) Show(t testing.TB, v View) {
 	t.Helper()
 	var leaves [][]byte
@@ -87,6 +90,7 @@ func (f *Front) Show(t testing.TB, v View) {
 		must(t, err)
 		leaves = append(leaves, leaf)
 	}
+
 	dir := fstest.MapFS{}
 	head, files, err := tiles.Grow(statement.LogHead{}, tiles.FromFS(dir), leaves)
 	must(t, err)
@@ -95,6 +99,7 @@ func (f *Front) Show(t testing.TB, v View) {
 	for _, file := range append(files, tiles.File{Path: audit.PathCheckpoint, Data: checkpoint}) {
 		dir[file.Path] = &fstest.MapFile{Data: file.Data}
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.size = head.Size
@@ -114,7 +119,7 @@ func (f *Front) file(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(data)
 }
 
-// index names every event: the reader decides which ones fit.
+// index answers a search with all events, and leaves the filtering to the client.
 func (f *Front) index(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -140,11 +145,11 @@ func (f *Front) list(broker http.Handler) http.HandlerFunc {
 	}
 }
 
-// piecesOf gives the pieces rising keys, whatever their headers say.
+// piecesOf serves a recording's chunks with ascending keys, whatever their headers say.
 func (f *Front) piecesOf(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	of, _ := api.ParseRecording(r.PathValue("recording")) // what is no recording has no pieces
+	of, _ := api.ParseRecording(r.PathValue("recording")) // an invalid name has no chunks
 	var answer api.Pieces
 	for i, piece := range f.pieces[of.ID] {
 		answer.Pieces = append(answer.Pieces,

@@ -21,7 +21,7 @@ import (
 	"pim-ssh/broker/brokertest"
 )
 
-// PipeTo makes the key pipes of hosts lead to an address, whichever the policy names.
+// PipeTo connects hosts' key pipes to the given address, instead of the identity provider in the policy.
 func (b *Broker) PipeTo(address string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -32,28 +32,32 @@ func (b *Broker) keyPipe(w http.ResponseWriter, _ *http.Request) {
 	b.mu.Lock()
 	address := b.pipeTo
 	b.mu.Unlock()
+
 	far, err := net.Dial("tcp", address)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
 	defer far.Close()
+
 	host, _, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		return
 	}
 	defer host.Close()
+
 	fmt.Fprintf(host, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n", api.ProtocolKeyPipe)
 	go func() { _, _ = io.Copy(far, host) }()
 	_, _ = io.Copy(host, far)
 }
 
-// ServeKeys lists the key of the attacker's own provider on loopback, and returns the address. With TLS its certificate
-// is for 127.0.0.1, and signed by itself.
+// ServeKeys publishes the key of a fake identity provider on loopback, and returns the address. With TLS, it uses a
+// self-signed certificate for 127.0.0.1.
 func (a Attacker) ServeKeys(p *brokertest.Provider, withTLS bool) string {
 	a.T.Helper()
 	key, err := jose.JSONWebKey{Key: p.Private.Public(), KeyID: p.Key.ID}.MarshalJSON()
 	a.must(err)
+
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintf(w, `{"keys":[%s]}`, key)
 	}))
@@ -63,6 +67,7 @@ func (a Attacker) ServeKeys(p *brokertest.Provider, withTLS bool) string {
 		server.Start()
 		return server.Listener.Addr().String()
 	}
+
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	a.must(err)
 	template := &x509.Certificate{SerialNumber: big.NewInt(1), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},

@@ -18,6 +18,7 @@ func Login(conn net.Conn, account string, offers ...ssh.Signer) (string, error) 
 	if err := conn.SetDeadline(time.Now().Add(loginTime)); err != nil {
 		return "", err
 	}
+
 	transport, channels, requests, err := ssh.NewClientConn(conn, "", &ssh.ClientConfig{
 		User: account, Auth: []ssh.AuthMethod{ssh.PublicKeys(offers...)},
 		HostKeyCallback: ssh.InsecureIgnoreHostKey(), // an attacker does not mind whose machine it is
@@ -27,6 +28,7 @@ func Login(conn net.Conn, account string, offers ...ssh.Signer) (string, error) 
 	}
 	client := ssh.NewClient(transport, channels, requests)
 	defer client.Close()
+
 	session, err := client.NewSession()
 	if err != nil {
 		return "", err

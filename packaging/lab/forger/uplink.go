@@ -15,14 +15,14 @@ import (
 	"pim-ssh/pam/uplink/link"
 )
 
-// Uplink is a pim-uplink that the attacker runs, on the socket at which a host's root agent calls. It asks no broker:
-// its streams have what its Broker is told to show.
+// Uplink is a compromised pim-uplink, on the socket to which a host's agent connects. It contacts no real broker: its
+// streams come from the embedded Broker.
 type Uplink struct {
 	*Broker
 
 	mu       sync.Mutex // guards the fields below
 	conns    map[net.Conn]bool
-	session  net.Conn // the newest one of the agent
+	session  net.Conn // the agent's latest session connection
 	identity ed25519.PublicKey
 	watches  int
 	instead  func(io.Writer) // writes each stream, when set
@@ -40,6 +40,7 @@ func (a Attacker) ServeUplink(l net.Listener) *Uplink {
 			go u.answer(conn)
 		}
 	}()
+
 	a.T.Cleanup(func() {
 		l.Close()
 		u.WriteStreams(nil)
@@ -54,6 +55,7 @@ func (u *Uplink) answer(conn net.Conn) {
 		conn.Close()
 		return
 	}
+
 	u.mu.Lock()
 	u.conns[conn] = true
 	if key, given := call.Identity.Public().(ssh.CryptoPublicKey); given {
@@ -65,6 +67,7 @@ func (u *Uplink) answer(conn net.Conn) {
 	}
 	instead := u.instead
 	u.mu.Unlock()
+
 	results := map[link.Op]string{link.OpOpen: `"s"`, link.OpSubmit: "1", link.OpClaimIdentity: "false"}
 	if link.Write(conn, link.KindDone, []byte(cmp.Or(results[call.Op], "null"))) != nil || call.Op == link.OpOpen {
 		return
@@ -73,6 +76,7 @@ func (u *Uplink) answer(conn net.Conn) {
 	if call.Op != link.OpWatch {
 		return
 	}
+
 	hungUp := make(chan struct{})
 	go func() {
 		defer close(hungUp)
@@ -83,6 +87,7 @@ func (u *Uplink) answer(conn net.Conn) {
 		<-hungUp
 		return
 	}
+
 	lines, end := u.openStream()
 	defer end()
 	for {
@@ -90,13 +95,13 @@ func (u *Uplink) answer(conn net.Conn) {
 		case <-hungUp:
 			return
 		case line := <-lines:
-			_ = link.Write(conn, link.KindItem, bytes.TrimSuffix(line, []byte("\n"))) // hungUp follows an error
+			_ = link.Write(conn, link.KindItem, bytes.TrimSuffix(line, []byte("\n"))) // after a write error, hungUp ends the loop
 		}
 	}
 }
 
-// WriteStreams has write produce the raw bytes of each stream from now on; nil: frames, as an honest uplink. It closes
-// all connections, so that the agent calls again.
+// WriteStreams makes write produce the raw bytes of every later stream. With nil, streams carry ordinary frames again.
+// It closes all connections, so that the agent reconnects.
 func (u *Uplink) WriteStreams(write func(io.Writer)) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

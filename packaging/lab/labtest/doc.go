@@ -1,5 +1,6 @@
-// Package labtest gives tests real Debian machines, by the program packaging/lab/lab.
+// Package labtest gives tests real Debian machines, using the program packaging/lab/lab.
 //
-// It knows nothing of pim-ssh: a test sees what a person on desk or root on a machine sees, exit codes and output. Each
-// Up is a lab of its own, which ends with the test, however the test ends. Only tests import it. Read lab.go first.
+// It knows nothing of pim-ssh's internals. A test sees only exit codes and output, like a user on the workstation
+// "desk" or root on a host. Each call of Up creates a separate lab, which is taken down however the test ends. Only
+// tests import this package. Read lab.go first.
 package labtest

@@ -17,7 +17,7 @@ import (
 	"pim-ssh/packaging/testcache"
 )
 
-// Lab is a set of running machines: brokers b1 …, hosts db1 web1 h3 …, and desk, where people work.
+// Lab is a set of running machines: brokers b1 …, hosts db1 web1 h3 …, and the users' workstation, desk.
 type Lab struct {
 	name   string // the variable LAB of the lab program
 	shells shells
@@ -59,8 +59,9 @@ func (l *Lab) downAtEnd(t testing.TB, letGo func()) {
 	})
 }
 
-// InstallTrees installs systems that are not cached; without any, Debian 12 and 13. A test that needs another than Debian 12
-// calls it before it runs in parallel: beside the machines of other tests it would take many times as long.
+// InstallTrees installs the operating systems that are not cached yet, by default Debian 12 and 13. A test that needs a
+// system other than Debian 12 should call it before t.Parallel, because installing is many times slower while other
+// tests' machines run.
 func InstallTrees(t testing.TB, systems ...string) {
 	t.Helper()
 	if out, err := exec.Command(program(), append([]string{"trees"}, systems...)...).CombinedOutput(); err != nil {
@@ -110,6 +111,7 @@ func (l *Lab) guard(t testing.TB) (letGo func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	guard := exec.Command("/bin/sh", "-c", `read _; exec "$0" down`, program())
 	guard.Env = append(os.Environ(), "LAB="+l.name)
 	guard.Stdin = theirs
@@ -118,6 +120,7 @@ func (l *Lab) guard(t testing.TB) (letGo func()) {
 		t.Fatal(err)
 	}
 	theirs.Close()
+
 	return func() {
 		ours.Close()
 		if err := guard.Wait(); err != nil {
@@ -154,7 +157,7 @@ func (l *Lab) KillMachine(t testing.TB, machine string) {
 // PowerOff shuts a machine down cleanly, and returns when it is off.
 func (l *Lab) PowerOff(t testing.TB, machine string) {
 	t.Helper()
-	l.leave(machine) // or the shutdown waits 90 seconds for them
+	l.leave(machine) // otherwise the shutdown waits 90 seconds for our open shells
 	l.Do(t, "poweroff", machine)
 }
 
@@ -171,7 +174,7 @@ func (l *Lab) AwaitSSHD(t testing.TB, machine string) {
 	})
 }
 
-// As runs a command on desk as a person, with the person's account, keys and ssh-agent.
+// As runs a command on desk as a user, with that user's account, keys and ssh-agent.
 func (l *Lab) As(t testing.TB, person string, command ...string) Result {
 	t.Helper()
 	const env = "XDG_RUNTIME_DIR=/run/user/$uid SSH_AUTH_SOCK=/run/lab-agent/%s/socket " +
@@ -230,8 +233,8 @@ func (l *Lab) Command(args ...string) *exec.Cmd {
 	cmd.Env = append(os.Environ(), "LAB="+l.name)
 	// Processes that a command leaves in a machine may keep its output open. Do not wait for them.
 	cmd.WaitDelay = time.Second
-	// In a session of its own, so that it can be ended with all it started. Linux shares processor time by session:
-	// in ours, the commands of all tests together would get as much as one service of one machine.
+	// Use a new session, so that the command can be killed with all its children. Also, Linux shares CPU time by
+	// session: in ours, the commands of all tests together would get only as much as one service of one machine.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	return cmd
 }

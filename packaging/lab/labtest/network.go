@@ -18,7 +18,7 @@ import (
 // Gateway is the address of this machine for the lab's machines, while Inside is used.
 const Gateway = "10.77.0.1"
 
-// Inside calls do on the machines' own network. A socket that is made there stays there.
+// Inside calls do in the lab's network namespace. Sockets that do creates stay in that namespace.
 func (l *Lab) Inside(t testing.TB, do func() error) {
 	t.Helper()
 	holder, err := l.holder()
@@ -36,14 +36,15 @@ func (l *Lab) holder() (string, error) {
 	return filepath.Join("/proc", strings.TrimSpace(string(pid)), "ns/net"), err
 }
 
-// inNetwork moves this thread only to a network namespace and back. A thread that cannot return ends with its
-// goroutine.
+// inNetwork calls do with the current thread in another network namespace. If the thread cannot switch back, it stays
+// locked, so that it exits with its goroutine.
 func inNetwork(path string, do func() error) error {
 	theirs, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer theirs.Close()
+
 	runtime.LockOSThread()
 	ours, err := os.Open("/proc/thread-self/ns/net")
 	if err != nil {
@@ -55,6 +56,7 @@ func inNetwork(path string, do func() error) error {
 		runtime.UnlockOSThread()
 		return err
 	}
+
 	failed := do()
 	if err := unix.Setns(int(ours.Fd()), unix.CLONE_NEWNET); err != nil {
 		return err
@@ -77,6 +79,7 @@ func (l *Lab) Dial(ctx context.Context, network, address string) (net.Conn, erro
 	if err != nil {
 		return nil, err
 	}
+
 	var conn net.Conn
 	err = inNetwork(holder, func() error {
 		var refused error

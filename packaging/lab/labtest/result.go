@@ -53,6 +53,7 @@ func (l *Lab) run(t testing.TB, input string, args []string) Result {
 	cmd.Stdin = strings.NewReader(input)
 	cmd.Stdout = &out
 	cmd.Stderr = &talk
+
 	begun := time.Now()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -66,7 +67,7 @@ func (l *Lab) run(t testing.TB, input string, args []string) Result {
 	return Result{out.String(), talk.String(), codeOf(err), time.Since(begun), args}
 }
 
-// codeOf is the exit code in Wait's error, as a shell counts.
+// codeOf converts Wait's error to the exit code that a shell would report.
 func codeOf(err error) int {
 	var exit *exec.ExitError
 	if !errors.As(err, &exit) {

@@ -9,18 +9,18 @@ import (
 	"time"
 )
 
-// Session is a command that goes on while the test does other things, such as an open ssh.
+// Session is a command that keeps running while the test does other things, such as an open ssh.
 type Session struct {
 	cmd   *exec.Cmd
 	input io.WriteCloser
 	done  chan struct{} // closed when the command has ended
-	err   error         // of Wait; read it after done
+	err   error         // the result of Wait; read it only after done is closed
 
 	mu     sync.Mutex
-	output strings.Builder // both streams, as they came
+	output strings.Builder // stdout and stderr, interleaved
 }
 
-// Begin starts a command on desk as a person, on a terminal of its own. The command ends with the test.
+// Begin starts a command on desk as a user, on its own terminal. The command is killed when the test ends.
 func (l *Lab) Begin(t testing.TB, person string, command ...string) *Session {
 	t.Helper()
 	return l.BeginLab(t, append([]string{"as", person, "-t", "--"}, command...)...)
@@ -38,6 +38,7 @@ func (l *Lab) BeginLab(t testing.TB, args ...string) *Session {
 	if err := s.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	go func() {
 		s.err = s.cmd.Wait()
 		close(s.done)

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// shells are open root shells on each machine. A command in one takes a few milliseconds, and ten times as long when it
-// enters the machine anew. Each shell runs one command at a time.
+// shells is a pool of open root shells on each machine. A command takes a few milliseconds in an open shell, and ten
+// times as long in a new one. Each shell runs one command at a time.
 type shells struct {
 	mu   sync.Mutex
 	idle map[string][]*shell
@@ -30,7 +30,7 @@ type shell struct {
 	ended    chan struct{} // closed when it has ended
 }
 
-// take returns a free shell, or a new one; nil when the machine gives none.
+// take returns an idle shell or opens a new one. It returns nil if that fails.
 func (l *Lab) take(machine string) *shell {
 	l.shells.mu.Lock()
 	for idle := l.shells.idle[machine]; len(idle) > 0; idle = l.shells.idle[machine] {
@@ -78,6 +78,7 @@ func (l *Lab) open(machine string) *shell {
 	if err != nil || s.cmd.Start() != nil {
 		return nil
 	}
+
 	s.in = in
 	s.out = bufio.NewReader(out)
 	s.err = bufio.NewReader(talk)
@@ -85,6 +86,7 @@ func (l *Lab) open(machine string) *shell {
 		_, _ = s.cmd.Process.Wait()
 		close(s.ended)
 	}()
+
 	if _, _, _, err := s.do("declare -A uids gids"); err != nil {
 		s.end()
 		return nil
@@ -112,6 +114,7 @@ func (s *shell) do(command string) (out, talk string, code int, err error) {
 		s.mark); err != nil {
 		return "", "", 0, err
 	}
+
 	output := make(chan error, 1)
 	go func() {
 		var failed error
@@ -125,11 +128,12 @@ func (s *shell) do(command string) (out, talk string, code int, err error) {
 	if err != nil {
 		return out, talk, 0, err
 	}
+
 	code, err = strconv.Atoi(end)
 	return out, talk, code, err
 }
 
-// until reads up to the line that ends with a mark and something behind it.
+// until reads up to the line that contains mark. It returns the text before the mark, and the rest of that line.
 func until(r *bufio.Reader, mark string) (before, behind string, err error) {
 	var all bytes.Buffer
 	for {
@@ -152,6 +156,7 @@ func (l *Lab) inShell(t testing.TB, machine, command string, args []string) Resu
 	if s == nil { // the machine may be off: the lab program says why
 		return l.run(t, "", args)
 	}
+
 	begun := time.Now()
 	timeout := timeoutOf("exec")
 	late := time.AfterFunc(timeout, func() { endGroup(s.cmd) })

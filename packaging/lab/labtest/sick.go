@@ -2,17 +2,18 @@ package labtest
 
 import "testing"
 
-// OwnDisks reboots a machine with /, /tmp and /var on small disks of their own, which Break needs for the conditions of
-// a file system. The flag "--run" puts /run on a disk too, so that it can be read-only or hung. From then on, Tree does
-// not show what the machine writes.
+// OwnDisks reboots a machine with /, /tmp and /var on separate small disks, which Break needs for file system faults.
+// The flag "--run" puts /run on a disk too, so that it can be read-only or hung. From then on, Tree does not show what
+// the machine writes.
 func (l *Lab) OwnDisks(t testing.TB, machine string, flags ...string) {
 	t.Helper()
 	l.leave(machine)
 	l.Do(t, append([]string{"disks", machine}, flags...)...)
 }
 
-// Break makes a machine sick until Repair, also across a Reboot. `lab help` lists the conditions, such as "/var:full",
-// "pids:0" and "agent:stalled". Commands of Exec may escape the limits on pids and memory, so test those through ssh.
+// Break injects faults into a machine until Repair, even across a Reboot. `lab help` lists the conditions, such as
+// "/var:full", "pids:0" and "agent:stalled". Commands of Exec may escape the limits on pids and memory, so test those
+// through ssh.
 func (l *Lab) Break(t testing.TB, machine string, conditions ...string) {
 	t.Helper()
 	l.Do(t, append([]string{"break", machine}, conditions...)...)

@@ -26,7 +26,7 @@ type OnCall struct {
 // Mock serves a fixed list of shifts.
 type Mock struct {
 	OnCalls        []OnCall
-	ResetSeconds   int          // of the rate limit
+	ResetSeconds   int          // sent in the ratelimit-reset header
 	LastPageStatus atomic.Int32 // if set, the last page fails with this HTTP status
 	Calls          atomic.Int32
 }
@@ -67,6 +67,7 @@ func (m *Mock) answer(r *http.Request) (object, int) {
 	case r.Header.Get("Accept") != "application/vnd.pagerduty+json;version=2":
 		return nil, http.StatusBadRequest
 	}
+
 	query := r.URL.Query()
 	policies := query["escalation_policy_ids[]"]
 	entries := []object{}
@@ -75,6 +76,7 @@ func (m *Mock) answer(r *http.Request) (object, int) {
 			entries = append(entries, o.entry(slices.Contains(query["include[]"], "users")))
 		}
 	}
+
 	offset, _ := strconv.Atoi(query.Get("offset"))
 	limit, err := strconv.Atoi(query.Get("limit"))
 	if err != nil {

@@ -74,6 +74,7 @@ func run(out io.Writer, args []string) error {
 	if err != nil {
 		return fmt.Errorf("the release's time must be in seconds since 1970: %w", err)
 	}
+
 	var programs []program
 	for _, folder := range args[2:] {
 		found, err := findPrograms(folder)
@@ -82,6 +83,7 @@ func run(out io.Writer, args []string) error {
 		}
 		programs = append(programs, found...)
 	}
+
 	encoder := json.NewEncoder(out)
 	encoder.SetIndent("", "  ")
 	return encoder.Encode(newBill(args[0], time.Unix(seconds, 0).UTC(), programs))
@@ -121,6 +123,7 @@ func newBill(version string, at time.Time, programs []program) bill {
 		b.Dependencies = append(b.Dependencies, needs)
 		whole.DependsOn = append(whole.DependsOn, p.Ref)
 	}
+
 	for _, ref := range slices.Sorted(maps.Keys(modules)) {
 		b.Components = append(b.Components, modules[ref])
 	}

@@ -28,6 +28,7 @@ func readProgram(path string) (program, error) {
 	if err != nil {
 		return program{}, err
 	}
+
 	p := program{component: component{Type: "application", Name: filepath.Base(path),
 		Hashes: []hash{{"SHA-256", fmt.Sprintf("%x", sha256.Sum256(content))}}}}
 	var platform string
@@ -42,6 +43,7 @@ func readProgram(path string) (program, error) {
 	if platform == "" {
 		return program{}, errNoProgram
 	}
+
 	p.Ref = platform + "/" + p.Name
 	p.addProperty("platform", platform)
 	return p, nil
@@ -57,6 +59,7 @@ func (p *program) addELF(content []byte) (platform string, err error) {
 	if err != nil {
 		return "", err
 	}
+
 	libraries, err := file.ImportedLibraries()
 	if err != nil {
 		return "", err
@@ -64,6 +67,7 @@ func (p *program) addELF(content []byte) (platform string, err error) {
 	for _, library := range libraries {
 		p.addProperty("loads", library)
 	}
+
 	if section := file.Section(".comment"); section != nil {
 		compilers, err := section.Data()
 		if err != nil {
