@@ -68,7 +68,8 @@ func (p HostState) pamRefusal(account string) (why, next string) {
 
 	for i, rule := range stack {
 		without := slices.Clone(stack)
-		without[i].module, without[i].arguments = "pam_permit.so", ""
+		without[i].module = "pam_permit.so"
+		without[i].arguments = ""
 		if rule.module != "pam_permit.so" && !p.refusesAll(without, account, from) {
 			return "PAM's " + strings.TrimSpace(rule.module+" "+rule.arguments) + " refuses it", rule.hint(p.Platform.PAM, account)
 		}

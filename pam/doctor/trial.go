@@ -49,7 +49,8 @@ func TryEnforce(ctx context.Context, p HostState) (Outcome, error) {
 func trial(ctx context.Context, host enforce.Host) (Outcome, error) {
 	outcome, err := host.Trial(ctx, Findings)
 	for i := range finished(outcome.Refusals) {
-		outcome.Refusals[i].Withholds, outcome.Refusals[i].Fails = "", ""
+		outcome.Refusals[i].Withholds = ""
+		outcome.Refusals[i].Fails = ""
 	}
 	return Outcome{Outcome: outcome}, err
 }

@@ -30,7 +30,8 @@ func (l *Lab) Begin(t testing.TB, person string, command ...string) *Session {
 func (l *Lab) BeginLab(t testing.TB, args ...string) *Session {
 	t.Helper()
 	s := &Session{cmd: l.Command(args...), done: make(chan struct{})}
-	s.cmd.Stdout, s.cmd.Stderr = s, s
+	s.cmd.Stdout = s
+	s.cmd.Stderr = s
 	var err error
 	if s.input, err = s.cmd.StdinPipe(); err != nil {
 		t.Fatal(err)

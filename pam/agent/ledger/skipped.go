@@ -52,7 +52,8 @@ func (s *Stream) skip(why error, mayBeEnd bool) {
 		r.skipped.firstAt = l.clock.Boot()
 	}
 	if mayBeEnd {
-		s.mayLackEnd, r.skipped.mayLackEnd = true, true
+		s.mayLackEnd = true
+		r.skipped.mayLackEnd = true
 	}
 	l.warnOfSkipped(why)
 	if !r.throttle.Recently("skipped", clock.LogPause) {
